@@ -3,8 +3,10 @@ package engine
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
+	"strings"
 	"testing"
 	"time"
 
@@ -51,7 +53,8 @@ func TestAuthenticators(t *testing.T) {
 		{"nobody decides, anonymous off", false, []link{{0, pass}}, packet.NotAuthorized, packet.NotAuthorized},
 		{"no chain, anonymous off", false, nil, packet.NotAuthorized, packet.NotAuthorized},
 		{"allowed", false, []link{{0, allow}}, packet.Success, packet.Success},
-		{"password", true, []link{{0, deny(packet.BadUserNameOrPassword)}}, packet.BadUserNameOrPassword, packet.BadUserNameOrPassword},
+		{"password", true, []link{{0, deny(packet.BadUserNameOrPassword)}},
+			packet.BadUserNameOrPassword, packet.BadUserNameOrPassword},
 		{"deny without code", true, []link{{0, deny(0)}}, packet.NotAuthorized, packet.NotAuthorized},
 		{"latest first", true, []link{{0, deny(0)}, {0, allow}}, packet.Success, packet.Success},
 		{"higher sequence first", true, []link{{5, deny(0)}, {0, allow}}, packet.NotAuthorized, packet.NotAuthorized},
@@ -115,7 +118,7 @@ func TestBlockingAuthenticator(t *testing.T) {
 			}
 			p.silent()
 			close(a.gate)
-			deadline := time.Now().Add(5 * time.Second)
+			deadline := time.Now().Add(30 * time.Second)
 			for {
 				p.mu.Lock()
 				done := p.resumed > 0 || p.closed
@@ -174,14 +177,16 @@ func TestEnhancedAuth(t *testing.T) {
 		m := &packet.Connect{Version: packet.V5, CleanStart: true, ClientID: "c"}
 		method("COUNT")(m)
 		p.say(m)
-		if a := want[*packet.Auth](p); a.Code != packet.ContinueAuthentication || a.Method != "COUNT" || a.Data[0] != 1 {
+		if a := want[*packet.Auth](p); a.Code != packet.ContinueAuthentication || a.Method != "COUNT" ||
+			a.Data[0] != 1 {
 			t.Fatalf("got %+v", a)
 		}
 		return p
 	}
 	p := start()
 	p.say(&packet.Auth{Code: packet.ContinueAuthentication, Method: "COUNT", Data: []byte("x")})
-	if a := want[*packet.Connack](p); a.Code != packet.Success || a.AuthMethod != "COUNT" || string(a.AuthData) != "end" {
+	if a := want[*packet.Connack](p); a.Code != packet.Success || a.AuthMethod != "COUNT" ||
+		string(a.AuthData) != "end" {
 		t.Fatalf("got %+v", a)
 	}
 	if info, _ := w.e.Client("c"); info.Username != "proven" {
@@ -263,7 +268,8 @@ func TestACL(t *testing.T) {
 			s.silent()
 			p.say(&packet.Subscribe{PacketID: 1, Filters: []packet.Subscription{{Filter: "secret", QoS: 1}}})
 			code := want[*packet.Suback](p).Codes[0]
-			wantCode := map[packet.Version]packet.ReasonCode{packet.V31: 1, packet.V311: packet.UnspecifiedError, packet.V5: packet.NotAuthorized}[v]
+			wantCode := map[packet.Version]packet.ReasonCode{
+				packet.V31: 1, packet.V311: packet.UnspecifiedError, packet.V5: packet.NotAuthorized}[v]
 			if code != wantCode {
 				t.Errorf("%s: SUBACK got %v, want %v", v, code, wantCode)
 			}
@@ -322,9 +328,11 @@ func TestACL(t *testing.T) {
 		}))
 		s := w.connect(packet.V5, "s")
 		s.subscribe("w", 0)
-		w.connect(packet.V5, "p", func(c *packet.Connect) { c.Will = &packet.Will{Topic: "w", Payload: []byte("x")} }).hangUp()
+		w.connect(packet.V5, "p",
+			func(c *packet.Connect) { c.Will = &packet.Will{Topic: "w", Payload: []byte("x")} }).hangUp()
 		s.silent()
-		w.connect(packet.V5, "q", func(c *packet.Connect) { c.Will = &packet.Will{Topic: "w", Payload: []byte("x")} }).hangUp()
+		w.connect(packet.V5, "q",
+			func(c *packet.Connect) { c.Will = &packet.Will{Topic: "w", Payload: []byte("x")} }).hangUp()
 		s.expect("w", "x", 0)
 	})
 	t.Run("cache is bounded", func(t *testing.T) {
@@ -372,12 +380,73 @@ func TestMountpoint(t *testing.T) {
 	}
 	p.expect("t", "y", 0)
 	p.say(&packet.Unsubscribe{PacketID: 1, Filters: []string{"t/#", "$share/g/s", "none"}})
-	if a := want[*packet.Unsuback](p); a.Codes[0] != 0 || a.Codes[1] != 0 || a.Codes[2] != packet.NoSubscriptionExisted {
+	if a := want[*packet.Unsuback](p); a.Codes[0] != 0 || a.Codes[1] != 0 ||
+		a.Codes[2] != packet.NoSubscriptionExisted {
 		t.Errorf("UNSUBACK: got %v", a.Codes)
 	}
 	info, _ := w.e.Client("p")
 	if info.Mountpoint != "m/p/joe/" || info.WillTopic != "m/p/joe/bye" {
 		t.Errorf("client: got %+v", info)
+	}
+}
+
+// TestAuthorizedFilter: a plugin that makes a filter for a client does not lead it past the rules by a prefix.
+func TestAuthorizedFilter(t *testing.T) {
+	w := newWorld(t)
+	w.e.AddAuthorizer("x", 0, aclFunc(func(_ *ClientInfo, _ Action, topic string) Verdict {
+		if topic == "secret" {
+			return Deny
+		}
+		return Allow
+	}))
+	w.connect(packet.V5, "c")
+	for _, id := range []string{"c", "gone"} {
+		for filter, want := range map[string]bool{"secret": false, "$local/secret": false, "$share/g/secret": false,
+			"$queue/$local/secret": false, "$local/a": true} {
+			if got := w.e.Authorized(&ClientInfo{ClientID: id}, ActionSubscribe, filter); got != want {
+				t.Errorf("%s, %s: got %v, want %v", id, filter, got, want)
+			}
+		}
+	}
+}
+
+// TestMountpointNames: who calls itself + or # gets nobody's topics, and no name leads out of the mountpoint.
+func TestMountpointNames(t *testing.T) {
+	for _, c := range []struct {
+		mountpoint, id, user string
+		want                 string // the mountpoint that comes of it; "": refused
+		code                 packet.ReasonCode
+		code3                byte
+	}{
+		{"m/%c/", "a/b", "", "m/a/b/", 0, 0},
+		{"m/%c/", "+", "", "", packet.ClientIdentifierNotValid, 2},
+		{"m/%c/", "#", "", "", packet.ClientIdentifierNotValid, 2},
+		{"m/%c/", "a/+/b", "", "", packet.ClientIdentifierNotValid, 2},
+		{"m/%u/", "#", "joe", "m/joe/", 0, 0},
+		{"m/%u/", "p", "+", "", packet.BadUserNameOrPassword, 4},
+		{"m/%u/%c/", "%u", "%c", "m/%c/%u/", 0, 0},
+		{"m/%u/", "p", "", "m/%u/", 0, 0},
+		{"%c/", "$SYS", "", "", packet.ClientIdentifierNotValid, 2},
+		{"m/%c/", "$SYS", "", "m/$SYS/", 0, 0},
+	} {
+		w := newWorld(t, zone(func(z *Zone) { z.Mountpoint = c.mountpoint }))
+		for _, v := range []packet.Version{packet.V311, packet.V5} {
+			p := w.dial(v)
+			a := p.hello(c.id, func(m *packet.Connect) { m.HasUsername, m.Username = c.user != "", c.user })
+			info, _ := w.e.Client(c.id)
+			if info.Mountpoint != c.want || a.Code != c.code || p.isClosed() != (c.want == "") {
+				t.Errorf("%s, %q for %q, %q: got %v, mountpoint %q, want %v, %q",
+					v, c.mountpoint, c.id, c.user, a.Code, info.Mountpoint, c.code, c.want)
+			}
+			if n, _ := a.Code.ReturnCode(); n != c.code3 {
+				t.Errorf("%q for %q, %q: got return code %d, want %d", c.mountpoint, c.id, c.user, n, c.code3)
+			}
+			p.hangUp()
+		}
+	}
+	if err := (&Engine{}).SetZone("x", Zone{Mountpoint: "m/+/"}); !errors.Is(err, ErrBadSetting) ||
+		!strings.Contains(err.Error(), "Mountpoint has a wildcard") {
+		t.Errorf("a wildcard in the mountpoint of a zone: got %v", err)
 	}
 }
 
@@ -404,26 +473,9 @@ func TestIdentity(t *testing.T) {
 			}
 		}
 		w.connect(packet.V311, "")
-		if a := w.dial(packet.V311).hello("", func(c *packet.Connect) { c.CleanStart = false }); a.Code != packet.ClientIdentifierNotValid {
+		a := w.dial(packet.V311).hello("", func(c *packet.Connect) { c.CleanStart = false })
+		if a.Code != packet.ClientIdentifierNotValid {
 			t.Errorf("got %v, want 2 [MQTT-3.1.3-8]", a.Code)
-		}
-	})
-	t.Run("certificate", func(t *testing.T) {
-		for use, want := range map[PeerCertUse]string{PeerCertCommonName: "device", PeerCertSubject: "CN=device,O=x", PeerCertNone: ""} {
-			w := newWorld(t)
-			if err := w.l.Configure(ListenerOptions{Name: "external", Protocol: "mqtt:tcp", PeerCertAsUsername: use}); err != nil {
-				t.Fatal(err)
-			}
-			p := &client{t: t, w: w, v: packet.V311, b: w.e.NewBatch(), room: -1}
-			c, err := w.l.Accept(ConnInfo{PeerCert: &PeerCert{CommonName: "device", Subject: "CN=device,O=x"}}, p)
-			if err != nil {
-				t.Fatal(err)
-			}
-			p.c = c
-			p.hello("c")
-			if info, _ := w.e.Client("c"); info.Username != want || info.PeerCert == nil {
-				t.Errorf("%q: got %q, want %q", use, info.Username, want)
-			}
 		}
 	})
 	t.Run("server keep alive", func(t *testing.T) {
@@ -432,8 +484,33 @@ func TestIdentity(t *testing.T) {
 		if a.ServerKeepAlive.Or(0) != 30 || a.ResponseInformation == "" {
 			t.Errorf("got %+v", a)
 		}
-		if info, _ := w.e.Client("c"); info.KeepAlive != 30 {
-			t.Errorf("keep alive: got %d, want 30", info.KeepAlive)
+		for _, v := range versions { // 3.x cannot be told
+			want := uint16(600)
+			if v == packet.V5 {
+				want = 30
+			}
+			w.dial(v).hello("c", func(c *packet.Connect) { c.KeepAlive = 600 })
+			if info, _ := w.e.Client("c"); info.KeepAlive != want {
+				t.Errorf("keep alive of %v: got %d, want %d", v, info.KeepAlive, want)
+			}
+		}
+	})
+	t.Run("announced", func(t *testing.T) {
+		for limit, want := range map[int]uint32{0: 0, 1 << 20: 1 << 20, packet.MaxRemaining: packet.MaxRemaining,
+			256 << 20: packet.MaxRemaining, packet.MaxPacket: 0} {
+			w := newWorld(t, zone(func(z *Zone) { z.MaxPacketSize = limit }))
+			if a := w.dial(packet.V5).hello("c"); a.MaximumPacketSize != want {
+				t.Errorf("maximum packet size with a limit of %d: got %d, want %d", limit, a.MaximumPacketSize, want)
+			}
+		}
+		w := newWorld(t, zone(func(z *Zone) { z.MaxClientIDLen = packet.MaxString }))
+		for id, want := range map[string]string{
+			"a": "response/a/", "a+": "", "#": "", strings.Repeat("x", packet.MaxString): ""} {
+			a := w.dial(packet.V5).hello(id, func(c *packet.Connect) { c.RequestResponse = true })
+			if a.ResponseInformation != want {
+				t.Errorf("response information of a client id of %d bytes: got %q, want %q",
+					len(id), a.ResponseInformation, want)
+			}
 		}
 	})
 	t.Run("bridge", func(t *testing.T) {

@@ -5,11 +5,12 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine/internal/bufpool"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// Conn is the state machine of one connection. Feed, Writable and Closed of one Conn are called one at a time; anything else
-// that happens to it may happen meanwhile on other goroutines.
+// Conn is the state machine of one connection. Feed, Writable and Closed of one Conn are called one at a time; anything
+// else that happens to it may happen meanwhile on other goroutines.
 type Conn struct {
 	l    *Listener
 	t    Transport
@@ -17,15 +18,15 @@ type Conn struct {
 	zone *zoneRef
 
 	// Known from CONNECT on. They are written before the session can be found and not changed afterwards.
-	session     *Session // guarded by registry.mu until then
+	session     *Session // guarded by sessions.mu until then
 	version     packet.Version
 	cleanStart  bool
 	bridge      bool
 	link        *linkConn // of another node; nil for clients
 	superuser   bool
-	problemInfo bool // reason strings and user properties are welcome everywhere [MQTT-3.1.2-29]
-	shaped      bool // frames for this client are encoded for it alone: mountpoint or aliases
-	keepAlive   uint16
+	problemInfo bool   // reason strings and user properties are welcome everywhere [MQTT-3.1.2-29]
+	shaped      bool   // frames for this client are encoded for it alone: mountpoint or aliases
+	keepAlive   uint16 // seconds; SetKeepAlive changes it with mu held
 	receiveMax  uint16 // QoS>0 deliveries that may be open
 	aliasMaxOut uint16
 	aliasMaxIn  uint16
@@ -41,6 +42,7 @@ type Conn struct {
 
 	ended      atomic.Bool  // end was called
 	publishing atomic.Bool  // a publication of QoS 2 is in progress
+	halted     atomic.Bool  // it is in Engine.halts
 	lastSeen   atomic.Int64 // when a packet came last, ns since the epoch
 	timer      timer
 	aliasIn    map[uint16]string        // topic aliases of the client; used by Feed only
@@ -68,6 +70,7 @@ type Conn struct {
 	told      bool              // ClientConnected was called
 	gone      bool              // the carrier has ended
 	endReason string
+	marked    marked
 	sent      struct {
 		bytes, packets, messages int64
 		delivered                int64 // messages, without repeats
@@ -81,11 +84,15 @@ func (c *Conn) fire(b *Batch) {
 	}
 	c.mu.Lock()
 	connected, held, since, lim := c.ready, c.held, c.connectedAt, c.limits
+	var patience int64 // 0: for ever
+	if connected {     // before that CONNECT may set the keep alive
+		patience = c.patience()
+	}
 	c.mu.Unlock()
 	if lim != nil {
 		if until := lim.until.Load(); until != 0 {
 			if b.now < until {
-				b.e.wheel.set(&c.timer, until)
+				b.e.wheel.Set(&c.timer, until)
 				return
 			}
 			lim.until.Store(0)
@@ -93,27 +100,31 @@ func (c *Conn) fire(b *Batch) {
 			c.t.Resume()
 		}
 	}
+	if c.halted.Load() { // it is we who let it wait, and not for ever
+		b.e.wheel.Set(&c.timer, b.now+int64(haltLook))
+		return
+	}
 	woke := b.e.woke.Load()
 	last := max(c.lastSeen.Load(), woke)
 	if !connected {
 		if due := max(since, woke) + int64(c.zone.load().IdleTimeout); c.zone.load().IdleTimeout == 0 {
 			return
 		} else if b.now < due {
-			b.e.wheel.set(&c.timer, due)
+			b.e.wheel.Set(&c.timer, due)
 			return
 		}
 		c.end(b, ending{reason: ReasonIdle})
 		return
 	}
-	if c.keepAlive == 0 {
+	if patience == 0 {
 		return
 	}
-	due := last + c.patience()
+	due := last + patience
 	if held && b.now >= due { // it is we who do not read
-		due = b.now + c.patience()
+		due = b.now + patience
 	}
 	if b.now < due {
-		b.e.wheel.set(&c.timer, due)
+		b.e.wheel.Set(&c.timer, due)
 		return
 	}
 	// [MQTT-3.1.2-24] [MQTT-3.1.2-22]
@@ -126,6 +137,29 @@ func (c *Conn) patience() int64 {
 	return int64(2 * backoff * float64(c.keepAlive) * float64(time.Second))
 }
 
+// SetKeepAlive changes the keep alive, seconds, 0 for none, which begins anew. It is for drivers whose clients may do
+// so, is called as Feed is, and does nothing to a client that is not let in.
+func (c *Conn) SetKeepAlive(seconds uint16) {
+	now := c.l.e.time()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.ready {
+		return
+	}
+	c.keepAlive = seconds
+	c.lastSeen.Store(now)
+	if seconds > 0 {
+		c.l.e.wheel.Set(&c.timer, now+c.patience())
+	}
+}
+
+// Do calls f with a Batch and flushes it: for drivers that have none of their own.
+func (c *Conn) Do(f func(b *Batch)) {
+	b := c.l.e.borrow()
+	defer b.giveBack()
+	f(b)
+}
+
 // Feed takes bytes that arrived. p may be reused when it returns.
 func (c *Conn) Feed(b *Batch, p []byte) Next {
 	b.begin()
@@ -134,14 +168,40 @@ func (c *Conn) Feed(b *Batch, p []byte) Next {
 	}
 	b.counts[BytesReceived] += int64(len(p))
 	c.received.bytes.Add(int64(len(p)))
-	packets := b.counts[PacketsReceived]
-	messages := b.counts[MessagesReceived]
+	if c.halted.Load() {
+		if next, waits := c.hear(b, p); waits {
+			return next
+		}
+	}
 	if c.link != nil {
 		return c.feedLink(b, p)
 	}
-	next := c.parse(b, p)
+	next, messages := c.read(b, p)
+	if next == listen {
+		return ReadOn
+	}
+	if next != ReadOn {
+		return next
+	}
+	if c.limits != nil && c.limits.spend(b.now, len(p), int(messages)) {
+		b.counts[RateHolds]++
+		b.e.wheel.Set(&c.timer, c.limits.until.Load())
+		return Hold
+	}
+	if c.overfull(b) {
+		return Hold
+	}
+	return ReadOn
+}
+
+// read is parse, and counts what has come. messages are those in p.
+func (c *Conn) read(b *Batch, p []byte) (next Next, messages int64) {
+	packets := b.counts[PacketsReceived]
+	messages = b.counts[MessagesReceived]
+	next = c.parse(b, p)
 	messages = b.counts[MessagesReceived] - messages
-	if n := b.counts[PacketsReceived] - packets; n != 0 { // parts of a packet are no sign of life [MQTT-3.1.2-24] [MQTT-3.1.2-22]
+	// parts of a packet are no sign of life [MQTT-3.1.2-24] [MQTT-3.1.2-22]
+	if n := b.counts[PacketsReceived] - packets; n != 0 {
 		c.lastSeen.Store(b.now)
 		c.received.packets.Add(n)
 		if messages != 0 {
@@ -149,18 +209,7 @@ func (c *Conn) Feed(b *Batch, p []byte) Next {
 			c.received.messages.Add(messages)
 		}
 	}
-	if next != ReadOn {
-		return next
-	}
-	if c.limits != nil && c.limits.spend(b.now, len(p), int(messages)) {
-		b.counts[RateHolds]++
-		b.e.wheel.set(&c.timer, c.limits.until.Load())
-		return Hold
-	}
-	if c.overfull(b) {
-		return Hold
-	}
-	return ReadOn
+	return next, messages
 }
 
 // overfull reports whether so much output waits for the client that nothing more is read from it, and sees to it that
@@ -203,12 +252,12 @@ func (c *Conn) packets(b *Batch, p []byte) Next {
 			if len(p) == 0 {
 				return ReadOn
 			}
-			c.tail = appendBuffer(c.tail, p[:1], 0)
+			c.tail = bufpool.Append(c.tail, p[:1], 0)
 			p = p[1:]
 			continue
 		case size > len(c.tail):
 			more := min(size-len(c.tail), len(p))
-			c.tail = appendBuffer(c.tail, p[:more], size)
+			c.tail = bufpool.Append(c.tail, p[:more], size)
 			p = p[more:]
 			if len(c.tail) < size {
 				return ReadOn
@@ -227,7 +276,7 @@ func (c *Conn) packets(b *Batch, p []byte) Next {
 		if len(tail) > size {
 			c.tail = tail[size:]
 		} else {
-			putBuffer(tail)
+			bufpool.Put(tail)
 		}
 	}
 	ahead := b.lookAhead && c.link == nil && c.mountpoint == ""
@@ -245,7 +294,7 @@ func (c *Conn) packets(b *Batch, p []byte) Next {
 		}
 		size := n + h.Remaining
 		if n == 0 || size > len(p) {
-			c.tail = appendBuffer(nil, p, size)
+			c.tail = bufpool.Append(nil, p, size)
 			return ReadOn
 		}
 		if next := c.packet(b, h, p[n:size]); next != ReadOn {
@@ -289,7 +338,7 @@ func (c *Conn) packet(b *Batch, h packet.Header, body []byte) Next {
 	b.staged = 0
 	next := c.dispatch(b, h, body)
 	if len(b.events)+len(b.lines) > 0 {
-		b.settle()
+		b.tellEvents()
 	}
 	return next
 }
@@ -351,7 +400,11 @@ func (c *Conn) fail(b *Batch, err error) Next {
 		return c.refuse(b, code)
 	}
 	b.e.log.Debug("bad packet", "clientid", c.clientID(), "peer", c.info.Peer, "listener", c.l.name(), "err", err)
-	c.end(b, ending{reason: reason, code: code})
+	words := err.Error()
+	if words == code.String() {
+		words = ""
+	}
+	c.end(b, ending{reason: reason, code: code, words: words})
 	return Stop
 }
 

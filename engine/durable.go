@@ -5,12 +5,15 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/packetid"
 )
 
-// kept is what the store has of a durable session: one that outlives its connection. Its fields are guarded by Session.mu.
+// kept is what the store has of a durable session: one that outlives its connection. Its fields are guarded by
+// Session.mu.
 //
-// Everything about a session is staged while its mu is held and it is not dead, so that its records stand in the order of its
-// changes. EndSession is staged last, when what it leaves behind has been dealt with.
+// Everything about a session is staged while its mu is held and it is not dead, so that its records stand in the order
+// of its changes. EndSession is staged last, when what it leaves behind has been dealt with.
 type kept struct {
 	number   uint64    // of the session in the store; does not change
 	seq      uint64    // number given to a delivery of QoS 1 or 2 last
@@ -18,19 +21,22 @@ type kept struct {
 	last     Position  // of what was staged for the session last
 	oldest   Position  // all that holds of the session was staged behind it
 	barriers []barrier // QoS 2 deliveries in the queue that may not go out yet, by seq
+	lifted   int       // of them, those that are over
 	subs     int64     // estimated bytes of subscriptions
-	listed   bool      // in durability.gated
+	listed   bool      // in durability.blocked
 	apart    bool      // deliveries may have numbers so far from each other that they share an identifier
-	over     *releases // if apart: identifiers of deliveries that have ended, and the Position behind that; some may be committed
+	over     *overs    // if apart: identifiers of ended deliveries, and the Position behind that; some may be committed
 	overAt   Position  // the greatest of them
+	lentTill int64     // another node may take the session until then, and has been told of its will, which waits
 }
 
-// barrier holds a QoS 2 delivery back until it is committed, and the whole publication with it. If it went out earlier, a crash would
-// make the broker forget that, and the client would get it again when the publisher repeats it [MQTT-4.3.3-2].
+// barrier holds a QoS 2 delivery back until it is committed, and the whole publication with it. If it went out earlier,
+// a crash would make the broker forget that, and the client would get it again when the publisher repeats it
+// [MQTT-4.3.3-2].
 type barrier struct {
 	seq uint64
 	at  Position
-	m   *shared // held
+	m   *refMessage // held; nil: it is over
 }
 
 // durability is what the engine has around its store.
@@ -41,16 +47,16 @@ type durability struct {
 	live     atomic.Int64  // bytes of what holds, estimated
 	progress chan struct{} // holds one: the store has moved on
 	restored chan struct{} // closed when everything that was stored is in the tables
-	// rewritten is the Position up to which the store may forget what was staged: a message that was staged before it, and gets another
-	// delivery, is staged again.
+	// rewritten is the Position up to which the store may forget what was staged: a message that was staged before it,
+	// and gets another delivery, is staged again.
 	rewritten atomic.Uint64
 
-	releasing sync.Mutex            // excludes calls of release
+	answering sync.Mutex            // excludes calls of answerCommitted
 	mu        sync.Mutex            // a leaf
 	pending   []*Conn               // have output that waits
-	gated     []*Session            // have deliveries that wait, and a client
+	blocked   []*Session            // have deliveries that wait, and a client
 	callers   []caller              // wait for a position
-	ending    map[*Session]struct{} // dead, out of the registry, and still in the store
+	ending    map[*Session]struct{} // dead, out of the table of sessions, and still in the store
 }
 
 // What records take on the medium, about, bytes.
@@ -60,8 +66,8 @@ const (
 	sizeMessage  = 96
 )
 
-// identifier is the packet identifier of a stored delivery. It follows from the number of the delivery, so that it goes out again
-// under the identifier that it had before a crash [MQTT-4.4.0-1].
+// identifier is the packet identifier of a stored delivery. It follows from the number of the delivery, so that it goes
+// out again under the identifier that it had before a crash [MQTT-4.4.0-1].
 func identifier(seq uint64) uint16 { return uint16((seq-1)%identifiers) + 1 }
 
 // stored is what m takes on the medium, about, bytes.
@@ -69,7 +75,8 @@ func (m *Message) stored() int64 {
 	return int64(sizeMessage + len(m.Topic) + len(m.Payload) + len(m.Properties) + len(m.From) + len(m.Username))
 }
 
-// maxBehind is how much may be staged and not committed, bytes, before nothing is taken any more that a failing store might refuse.
+// maxBehind is how much may be staged and not committed, bytes, before nothing is taken any more that a failing store
+// might refuse.
 const maxBehind = 64 << 20
 
 // behind is how much is staged and not committed, bytes.
@@ -91,7 +98,7 @@ func (e *Engine) keep(s *Session) {
 	du.live.Add(sizeSession)
 }
 
-// putSession stages what s is, if it is durable. s.mu and registry.mu are held.
+// putSession stages what s is, if it is durable. s.mu and sessions.mu are held.
 func (s *Session) putSession(b *Batch) {
 	d := s.kept.Load()
 	if d == nil || s.dead {
@@ -102,14 +109,14 @@ func (s *Session) putSession(b *Batch) {
 
 // renew is putSession for callers without locks.
 func (e *Engine) renew(b *Batch, s *Session) {
-	e.registry.mu.RLock()
+	e.sessions.mu.RLock()
 	s.mu.Lock()
 	s.putSession(b)
 	s.mu.Unlock()
-	e.registry.mu.RUnlock()
+	e.sessions.mu.RUnlock()
 }
 
-// record is s for the store. s.mu and registry.mu are held.
+// record is s for the store. s.mu and sessions.mu are held.
 func (s *Session) record(d *kept) *StoredSession {
 	c := s.conn.Load()
 	r := &StoredSession{
@@ -139,7 +146,7 @@ func (s *Session) letGo(b *Batch) {
 	forget := func(p *slot) {
 		du.live.Add(-sizeDelivery)
 		if p.m != nil {
-			du.forget(p.m)
+			du.dropUse(p.m)
 		}
 		p.seq = 0
 	}
@@ -196,7 +203,8 @@ func (u *sub) record() *StoredSubscription {
 // stored is what u takes on the medium, about, bytes.
 func (u *sub) stored() int64 { return int64(32 + len(u.name)) }
 
-// number gives the next delivery of s its number. Identifiers that a delivery in the window has are passed over. s.mu is held.
+// number gives the next delivery of s its number. Identifiers that a delivery in the window has are passed over. s.mu
+// is held.
 func (s *Session) number(d *kept) uint64 {
 	for {
 		d.seq++
@@ -206,7 +214,7 @@ func (s *Session) number(d *kept) uint64 {
 	}
 }
 
-// end marks s, which has died, until the store knows. registry.mu is held.
+// end marks s, which has died, until the store knows. sessions.mu is held.
 func (du *durability) end(s *Session) {
 	if s.kept.Load() == nil {
 		return
@@ -239,18 +247,19 @@ func (s *Session) putDelivery(b *Batch, d *kept, sl *slot) {
 		f.noted, f.owed = f.given, !f.last
 	}
 	d.oldest = min(d.oldest, Position(sl.m.at.Load()-1))
-	du.hold(sl.m)
+	du.addUse(sl.m)
 	du.live.Add(sizeDelivery)
 	if sl.qos == 2 {
-		g := barrier{sl.seq, d.last, sl.m.hold()}
-		if n := len(d.barriers); n > 0 && d.barriers[n-1].seq > sl.seq { // it has come from another node, behind this node's own
-			i, _ := d.barrierOf(sl.seq)
+		g := barrier{sl.seq, d.last, sl.m.ref()}
+		// it has come from another node, behind this node's own
+		if n := len(d.barriers); n > 0 && d.barriers[n-1].seq > sl.seq {
+			i, _ := d.barrierAt(sl.seq)
 			d.barriers = slices.Insert(d.barriers, i, g)
 		} else {
 			d.barriers = append(d.barriers, g)
 		}
 		if s.conn.Load() != nil {
-			b.e.listGated(s, d)
+			b.e.listBlocked(s, d)
 		}
 	}
 }
@@ -271,7 +280,7 @@ func (sl *slot) record(r *StoredDelivery) *StoredDelivery {
 }
 
 // endDelivery has the store forget a delivery that is over. m is its message, nil after PUBREC. s.mu is held.
-func (s *Session) endDelivery(b *Batch, seq uint64, m *shared) {
+func (s *Session) endDelivery(b *Batch, seq uint64, m *refMessage) {
 	d := s.kept.Load()
 	if d == nil || seq == 0 || s.dead {
 		return
@@ -281,7 +290,7 @@ func (s *Session) endDelivery(b *Batch, seq uint64, m *shared) {
 	s.noteOver(d, seq)
 	du.live.Add(-sizeDelivery)
 	if m != nil {
-		du.forget(m)
+		du.dropUse(m)
 	}
 	if i, ok := d.barrierOf(seq); ok {
 		d.lift(i)
@@ -291,9 +300,12 @@ func (s *Session) endDelivery(b *Batch, seq uint64, m *shared) {
 // identifiers is how many packet identifiers there are: numbers that differ by it share one.
 const identifiers = 65535
 
-// noteOver notes that the identifier of a delivery is free once that is committed. After a crash that forgets the end of a delivery the client would be told
-// to forget the identifier, and take the next message that had it already for a new one. That next one has to be stored already: all others are stored behind
-// the end. s.mu is held.
+// overs are packet identifiers of deliveries that have ended, with the Position behind that.
+type overs = packetid.Table[Position]
+
+// noteOver notes that the identifier of a delivery is free once that is committed. After a crash that forgets the end
+// of a delivery the client would be told to forget the identifier, and take the next message that had it already for a
+// new one. That next one has to be stored already: all others are stored behind the end. s.mu is held.
 func (s *Session) noteOver(d *kept, seq uint64) {
 	d.apart = d.apart || d.seq-seq >= identifiers
 	if !d.apart {
@@ -303,30 +315,35 @@ func (s *Session) noteOver(d *kept, seq uint64) {
 		d.apart, d.over = false, nil
 		return
 	}
+	if d.over == nil {
+		d.over = &overs{}
+	}
 	if d.overAt <= s.e.durable.store.Committed() {
-		d.over.clear()
+		d.over.Clear()
 	}
 	d.overAt = d.last
-	d.over = d.over.put(identifier(seq), int64(d.last))
+	d.over.Put(identifier(seq), d.last)
 }
 
-// overBefore is the Position that has to be committed before a delivery with that number may take its identifier from the one before. s.mu is held.
+// overBefore is the Position that has to be committed before a delivery with that number may take its identifier from
+// the one before. s.mu is held.
 func (d *kept) overBefore(seq uint64) Position {
-	if i := d.over.find(identifier(seq)); i >= 0 {
-		return Position(d.over.places[i].at)
+	if d.over != nil {
+		at, _ := d.over.Get(identifier(seq))
+		return at
 	}
 	return 0
 }
 
-// noteRecorded stages that PUBREC has come for a delivery: PUBREL waits for it. If it went out earlier, a crash could make the client
-// get the message again after it has forgotten the identifier. s.mu is held.
-func (s *Session) noteRecorded(b *Batch, seq uint64, m *shared) {
+// noteRecorded stages that PUBREC has come for a delivery: PUBREL waits for it. If it went out earlier, a crash could
+// make the client get the message again after it has forgotten the identifier. s.mu is held.
+func (s *Session) noteRecorded(b *Batch, seq uint64, m *refMessage) {
 	d := s.kept.Load()
 	if d == nil || seq == 0 || s.dead {
 		return
 	}
 	d.last = b.stage(b.e.durable.store.Recorded(d.number, seq))
-	b.e.durable.forget(m)
+	b.e.durable.dropUse(m)
 }
 
 // storedTo is the position of everything that was staged for s. s.mu is held.
@@ -337,18 +354,30 @@ func (s *Session) storedTo() Position {
 	return 0
 }
 
+// barrierOf gives the place of the barrier of a delivery, if it has one.
 func (d *kept) barrierOf(seq uint64) (int, bool) {
+	i, ok := d.barrierAt(seq)
+	return i, ok && d.barriers[i].m != nil
+}
+
+// barrierAt gives where that of a delivery is, or would be.
+func (d *kept) barrierAt(seq uint64) (int, bool) {
 	return slices.BinarySearchFunc(d.barriers, seq, func(g barrier, seq uint64) int { return cmp.Compare(g.seq, seq) })
 }
 
-// lift takes the i-th barrier away. That is the first one mostly, and there may be many: they stay where they are then (BenchmarkBacklog).
+// lift takes the i-th barrier away. There may be many: the others stay where they are until half of them are over
+// (BenchmarkBacklog).
 func (d *kept) lift(i int) {
-	d.barriers[i].m.release()
-	if i == 0 {
-		d.barriers[0] = barrier{}
+	d.barriers[i].m.unref()
+	d.barriers[i].m = nil
+	d.lifted++
+	for len(d.barriers) > 0 && d.barriers[0].m == nil {
 		d.barriers = d.barriers[1:]
-	} else {
-		d.barriers = slices.Delete(d.barriers, i, i+1)
+		d.lifted--
+	}
+	if d.lifted > 32 && d.lifted > len(d.barriers)/2 {
+		d.barriers = slices.DeleteFunc(d.barriers, func(g barrier) bool { return g.m == nil })
+		d.lifted = 0
 	}
 	if len(d.barriers) == 0 {
 		d.barriers = nil
@@ -357,12 +386,15 @@ func (d *kept) lift(i int) {
 
 func (d *kept) dropBarriers() {
 	for i := range d.barriers {
-		d.barriers[i].m.release()
+		if m := d.barriers[i].m; m != nil {
+			m.unref()
+		}
 	}
-	d.barriers = nil
+	d.barriers, d.lifted = nil, 0
 }
 
-// mayBegin reports whether a QoS 2 delivery in the queue may go out; if not, release goes on with it. s.mu is held.
+// mayBegin reports whether a QoS 2 delivery in the queue may go out; if not, answerCommitted goes on with it. s.mu is
+// held.
 func (s *Session) mayBegin(b *Batch, seq uint64) bool {
 	d := s.kept.Load()
 	if d == nil {
@@ -371,7 +403,7 @@ func (s *Session) mayBegin(b *Batch, seq uint64) bool {
 	committed := b.e.durable.store.Committed()
 	if at := d.overBefore(seq); at > committed {
 		b.wanted = max(b.wanted, at)
-		b.e.listGated(s, d)
+		b.e.listBlocked(s, d)
 		return false
 	}
 	i, ok := d.barrierOf(seq)
@@ -381,51 +413,51 @@ func (s *Session) mayBegin(b *Batch, seq uint64) bool {
 	g := &d.barriers[i]
 	end := Position(g.m.end.Load())
 	if end == 0 || end > committed || g.at > committed {
-		b.e.listGated(s, d)
+		b.e.listBlocked(s, d)
 		return false
 	}
 	d.lift(i)
 	return true
 }
 
-// listGated has release pump s. s.mu is held.
-func (e *Engine) listGated(s *Session, d *kept) {
+// listBlocked has answerCommitted pump s. s.mu is held.
+func (e *Engine) listBlocked(s *Session, d *kept) {
 	if d.listed {
 		return
 	}
 	d.listed = true
 	du := &e.durable
 	du.mu.Lock()
-	du.gated = append(du.gated, s)
+	du.blocked = append(du.blocked, s)
 	du.mu.Unlock()
 }
 
-// hold counts something that the store has m for.
-func (du *durability) hold(m *shared) {
-	if m.keeps.Add(1) == 1 {
+// addUse counts something that the store has m for.
+func (du *durability) addUse(m *refMessage) {
+	if m.uses.Add(1) == 1 {
 		du.live.Add(m.stored())
 	}
 }
 
-// forget undoes hold.
-func (du *durability) forget(m *shared) {
-	if m.keeps.Add(-1) == 0 {
+// dropUse undoes addUse.
+func (du *durability) dropUse(m *refMessage) {
+	if m.uses.Add(-1) == 0 {
 		du.live.Add(-m.stored())
 	}
 }
 
 // store has the store take the message of k, once, for the deliveries that follow.
-func (k *cast) store(b *Batch) {
+func (k *fanout) store(b *Batch) {
 	if k.stored {
 		return
 	}
 	k.stored = true
-	m := k.shared()
+	m := k.refMessage()
 	b.e.putMessage(b, m, k.open)
 }
 
 // putMessage stages m. open says that EndPublication follows.
-func (e *Engine) putMessage(b *Batch, m *shared, open bool) {
+func (e *Engine) putMessage(b *Batch, m *refMessage, open bool) {
 	du := &e.durable
 	du.name(m)
 	at := uint64(b.stage(du.store.PutMessage(m.number.Load(), &m.Message, open)))
@@ -436,15 +468,15 @@ func (e *Engine) putMessage(b *Batch, m *shared, open bool) {
 }
 
 // name gives m a number if it has none.
-func (du *durability) name(m *shared) {
+func (du *durability) name(m *refMessage) {
 	if m.number.Load() == 0 {
 		m.number.CompareAndSwap(0, du.messages.Add(1))
 	}
 }
 
-// closePublication ends the publication of k: a crash leaves all of it or nothing. With it the identifier of a QoS 2 publication is noted
-// for publisher, a durable session; nil for others.
-func (k *cast) closePublication(b *Batch, publisher *Session, id uint16) {
+// closePublication ends the publication of k: a crash leaves all of it or nothing. With it the identifier of a QoS 2
+// publication is noted for publisher, a durable session; nil for others.
+func (k *fanout) closePublication(b *Batch, publisher *Session, id uint16) {
 	du := &b.e.durable
 	var number uint64
 	if publisher != nil {
@@ -457,14 +489,14 @@ func (k *cast) closePublication(b *Batch, publisher *Session, id uint16) {
 	}
 	switch {
 	case k.stored && k.open:
-		k.sh.end.Store(uint64(b.stage(du.store.EndPublication(k.sh.number.Load(), number, id, b.now))))
+		k.ref.end.Store(uint64(b.stage(du.store.EndPublication(k.ref.number.Load(), number, id, b.now))))
 	case number != 0:
 		b.stage(du.store.PutRelease(number, id, b.now))
 	}
 }
 
-// unkept reports whether a message has to be stored, but the store can promise nothing now: it is refused before anything is done
-// with it. publisher is as for closePublication.
+// unkept reports whether a message has to be stored, but the store can promise nothing now: it is refused before
+// anything is done with it. publisher is as for closePublication.
 func (b *Batch) unkept(m *Message, en *topicEntry, publisher *Session) bool {
 	store := b.e.durable.store
 	if store == nil || m.QoS == 0 || store.Err() == nil {

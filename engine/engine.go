@@ -1,7 +1,7 @@
 // Package engine is the MQTT broker: connections as state machines, sessions, routing, retained messages, wills, shared
-// subscriptions, limits, hooks, and what management wants to read and do. It speaks MQTT 3.1, 3.1.1 and 5.0 and does no I/O:
-// a driver (package engine/transport, a test, a fuzzer) hands it the bytes that arrive with Conn.Feed and carries away what it
-// hands to Transport.Write. DESIGN.md says how it works and why.
+// subscriptions, limits, hooks, and what management wants to read and do. It speaks MQTT 3.1, 3.1.1 and 5.0 and does no
+// I/O: a driver (package engine/transport, a test, a fuzzer) hands it the bytes that arrive with Conn.Feed and carries
+// away what it hands to Transport.Write. DESIGN.md says how it works and why.
 //
 //	e, err := engine.New(engine.Options{Node: "emqx@127.0.0.1"})
 //	go e.Run(ctx)
@@ -22,6 +22,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine/internal/hlc"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/sieve"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/timerwheel"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
@@ -39,16 +42,17 @@ const DefaultZoneName = "external"
 
 // Options are what New needs. The zero value works.
 type Options struct {
-	ID       string           // identity of the node in its cluster; nodes that have links to each other have different ones
+	ID       string           // identity of the node in its cluster; nodes with links to each other have different ones
 	Node     string           // name of the node in $SYS topics; "": "emqx@127.0.0.1"
 	Version  string           // shown in $SYS/brokers/{node}/version
 	SysDescr string           // shown in $SYS/brokers/{node}/sysdescr; "": "Lacewing"
 	Logger   *slog.Logger     // nil: logs are discarded
 	Settings *Settings        // nil: DefaultSettings
 	Zones    map[string]Zone  // "external" is made with DefaultZone if absent
-	Store    Store            // keeps durable sessions, retained and delayed messages; nil: they end with the process. New loads it
+	Store    Store            // keeps sessions, retained and delayed messages; nil: they end with the process
 	Now      func() time.Time // test seam; nil: time.Now
-	// HoldWills keeps the wills of restored sessions back until ReleaseWill or ReleaseWills: another node may have published them.
+	// HoldWills keeps the wills of restored sessions back until ReleaseWill or ReleaseWills: another node may have
+	// published them.
 	HoldWills bool
 }
 
@@ -60,17 +64,18 @@ type Engine struct {
 	now                  func() time.Time
 	started              int64
 	clock                atomic.Int64 // ns since the epoch, renewed by Advance
-	woke                 atomic.Int64 // end of the last step above stallLimit, ns since the epoch; no client counts as silent before it
+	woke                 atomic.Int64 // end of the last step above stallLimit, ns: no silence counts before it
 	settings             atomic.Pointer[Settings]
 	zones                zoneTable
 	hooks                hookTable
 	authenticators       chain[authLink]
-	authorizers          chain[Authorizer]
+	authorizers          chain[accessLink]
+	parting              parting
 	aclEpoch             atomic.Uint64
 	methods              authMethods
 	banCheck             atomic.Pointer[func(clientID, username string, ip netip.Addr) bool]
 	router               router
-	registry             registry
+	sessions             sessionTable
 	retainer             retainer
 	delayed              delayed
 	durable              durability
@@ -79,8 +84,9 @@ type Engine struct {
 	held                 heldWills
 	moves                moves
 	listeners            listenerTable
-	wheel                wheel
+	wheel                timerwheel.Wheel[timerOwner]
 	alarms               Alarms
+	busy                 busyTopics
 	traces               atomic.Pointer[[]*trace]
 	traceMu              sync.Mutex
 	gauges               gauges
@@ -89,12 +95,15 @@ type Engine struct {
 	batchCount           atomic.Uint32
 	pumps                pumpList
 	workers              workers
+	halts                halts
 	sysDue, heartbeatDue int64 // used by Advance only
 	sweepDue             int64
 	sweeps               atomic.Uint32
 	stepping             sync.Mutex
 	closing              atomic.Bool
 	draining             atomic.Bool     // see Drain
+	refusal              atomic.Uint32   // see RefuseClients
+	misnamed             sieve.Sieve     // clients whose names have no place in their mountpoint
 	ctx                  context.Context // of blocking authenticators
 	cancel               context.CancelFunc
 }
@@ -119,11 +128,11 @@ func New(o Options) (*Engine, error) {
 	}
 	e.started = e.now().UnixNano()
 	e.clock.Store(e.started)
-	e.wheel.now = e.started / int64(wheelTick)
+	e.wheel.Begin(e.started)
 	e.batches.New = func() any { return e.NewBatch() }
 	e.hooks.Store(&hookSet{})
 	e.retainer.e = e
-	e.id, e.retainer.clock.node = o.ID, nodeStamp(o.ID)|rand.Uint64()&processStamp
+	e.id, e.retainer.clock.Node = o.ID, hlc.NodeOf(o.ID)|rand.Uint64()&hlc.ProcessBits
 	e.alarms.e = e
 	e.durable.progress = make(chan struct{}, 1)
 	e.pumps.wake = make(chan struct{}, 1)
@@ -176,65 +185,6 @@ func (s *Settings) maxOutput() int {
 	return s.MaxOutput
 }
 
-// zoneRef is a zone as listeners and sessions refer to it: its values may be replaced at any time.
-type zoneRef struct {
-	name  string
-	value atomic.Pointer[Zone]
-}
-
-func (r *zoneRef) load() *Zone { return r.value.Load() }
-
-// zoneTable is all zones.
-type zoneTable struct {
-	mu sync.Mutex
-	m  map[string]*zoneRef
-}
-
-// SetZone adds or replaces a zone. A bad value refuses all of it.
-func (e *Engine) SetZone(name string, z Zone) error {
-	if err := z.Validate(); err != nil {
-		return fmt.Errorf("zone %s: %w", name, err)
-	}
-	z.QueuePriorities = maps.Clone(z.QueuePriorities)
-	e.zones.mu.Lock()
-	defer e.zones.mu.Unlock()
-	if e.zones.m == nil {
-		e.zones.m = map[string]*zoneRef{}
-	}
-	r := e.zones.m[name]
-	if r == nil {
-		r = &zoneRef{name: name}
-		e.zones.m[name] = r
-	}
-	r.value.Store(&z)
-	return nil
-}
-
-// Zone gives the zone that listeners with that name use.
-func (e *Engine) Zone(name string) (Zone, bool) {
-	r := e.zoneRef(name)
-	if r == nil {
-		return Zone{}, false
-	}
-	z := *r.load()
-	z.QueuePriorities = maps.Clone(z.QueuePriorities)
-	return z, true
-}
-
-func (e *Engine) zoneRef(name string) *zoneRef {
-	e.zones.mu.Lock()
-	defer e.zones.mu.Unlock()
-	return e.zones.m[name]
-}
-
-// storedZone is the zone that a session had, or the default one where there is none of that name any more.
-func (e *Engine) storedZone(name string) *zoneRef {
-	if z := e.zoneRef(name); z != nil {
-		return z
-	}
-	return e.zoneRef(DefaultZoneName)
-}
-
 // SetBanCheck sets the function that says who is banned; nil: nobody. It must not block.
 func (e *Engine) SetBanCheck(check func(clientID, username string, ip netip.Addr) bool) {
 	if check == nil {
@@ -250,9 +200,9 @@ func (e *Engine) Uptime() time.Duration { return time.Duration(e.now().UnixNano(
 // Node is the name of the node.
 func (e *Engine) Node() string { return e.node }
 
-// Close ends all connections with DISCONNECT 0x8B, publishes wills as the standard says and ends all sessions that are not durable.
-// Afterwards Accept refuses. What is staged then is the store's to commit: who has made it closes it. ctx bounds the waiting for
-// handshakes in progress. Calls after the first return nil.
+// Close ends all connections with DISCONNECT 0x8B, publishes wills as the standard says and ends all sessions that are
+// not durable. Afterwards Accept refuses. What is staged then is the store's to commit: who has made it closes it. ctx
+// bounds the waiting for handshakes in progress. Calls after the first return nil.
 func (e *Engine) Close(ctx context.Context) error {
 	if !e.closing.CompareAndSwap(false, true) {
 		return nil
@@ -280,44 +230,4 @@ func (e *Engine) Close(ctx context.Context) error {
 		return fmt.Errorf("close: waiting for handshakes: %w", err)
 	}
 	return nil
-}
-
-// workers are the goroutines of blocking authenticators.
-type workers struct {
-	mu     sync.Mutex
-	wg     sync.WaitGroup
-	closed bool
-}
-
-// start runs f on a goroutine of its own, or reports false if no more are started.
-func (w *workers) start(f func()) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.closed {
-		return false
-	}
-	w.wg.Add(1)
-	go func() {
-		defer w.wg.Done()
-		f()
-	}()
-	return true
-}
-
-// wait lets no more start and waits until all have ended.
-func (w *workers) wait(ctx context.Context) error {
-	w.mu.Lock()
-	w.closed = true
-	w.mu.Unlock()
-	done := make(chan struct{})
-	go func() {
-		w.wg.Wait()
-		close(done)
-	}()
-	select {
-	case <-done:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

@@ -8,6 +8,10 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/tokenbucket"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
 // The errors of Listener.Accept.
@@ -25,12 +29,14 @@ const (
 	PeerCertNone       PeerCertUse = ""
 	PeerCertCommonName PeerCertUse = "cn"
 	PeerCertSubject    PeerCertUse = "dn"
+	PeerCertWhole      PeerCertUse = "crt" // all of it, DER: no text
 )
 
 // ListenerOptions describe the engine's side of one listening address.
 type ListenerOptions struct {
 	Name           string // "external", "internal", ...; with Protocol unique
 	Protocol       string // "mqtt:tcp", "mqtt:ssl", "mqtt:ws", "mqtt:wss"
+	ProtoName      string // what its clients speak, as ClientInfo.ProtoName shows it; "": as their CONNECT says
 	Address        string // as shown, such as "0.0.0.0:1883"
 	Acceptors      int    // shown, and for the driver
 	MaxConnections int    // 0: no limit
@@ -38,8 +44,10 @@ type ListenerOptions struct {
 	Zone           string // "": "external"
 	Mountpoint     string // overrides that of the zone
 	// ByteLimit and MessageLimit bound what one connection may send. At them it is not read for a while.
-	ByteLimit          RateLimit
-	MessageLimit       RateLimit
+	ByteLimit    RateLimit
+	MessageLimit RateLimit
+	// PeerCertAsUsername has the user name come from the client's certificate. A client without one is let in only if
+	// an authenticator allows it.
 	PeerCertAsUsername PeerCertUse
 }
 
@@ -49,7 +57,7 @@ type ListenerInfo struct {
 	CurrentConnections int
 	Accepted           int64
 	Refused            int64            // by MaxConnections and MaxConnRate
-	ShutdownCount      map[string]int64 // ended connections by reason; see the Reason constants
+	ShutdownCount      map[string]int64 // ended and refused connections by reason; see the Reason constants
 }
 
 // Listener is the engine's side of one listening address: limits and counters.
@@ -63,7 +71,8 @@ type Listener struct {
 
 	mu       sync.Mutex
 	shutdown map[string]int64
-	rate     bucket // of MaxConnRate
+	rate     tokenbucket.Bucket // of MaxConnRate
+	nameless nameless
 }
 
 type listenerState struct {
@@ -109,7 +118,7 @@ func (l *Listener) set(o ListenerOptions) error {
 		return fmt.Errorf("listener %s %s: %w: zone %q does not exist", o.Protocol, o.Name, ErrBadSetting, o.Zone)
 	case o.MaxConnections < 0 || o.MaxConnRate < 0 || o.ByteLimit.Rate < 0 || o.ByteLimit.Burst < 0 || o.MessageLimit.Rate < 0 || o.MessageLimit.Burst < 0:
 		return fmt.Errorf("listener %s %s: %w: a limit is negative", o.Protocol, o.Name, ErrBadSetting)
-	case o.PeerCertAsUsername != PeerCertNone && o.PeerCertAsUsername != PeerCertCommonName && o.PeerCertAsUsername != PeerCertSubject:
+	case !o.PeerCertAsUsername.known():
 		return fmt.Errorf("listener %s %s: %w: PeerCertAsUsername is unknown", o.Protocol, o.Name, ErrBadSetting)
 	case strings.ContainsAny(o.Mountpoint, "+#\x00"):
 		return fmt.Errorf("listener %s %s: %w: mountpoint has a wildcard", o.Protocol, o.Name, ErrBadSetting)
@@ -150,6 +159,22 @@ func (l *Listener) Configure(o ListenerOptions) error {
 	return l.set(o)
 }
 
+// Pace takes the place of one connection in MaxConnRate, or says how long to wait for it. A driver that asks before it
+// takes a connection from the system, and says so in ConnInfo.Paced, lets the peers wait that Accept would refuse.
+func (l *Listener) Pace() (wait time.Duration) {
+	limit := RateLimit{Rate: float64(l.options().MaxConnRate)}
+	if limit.Rate == 0 {
+		return 0
+	}
+	now := l.e.time()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.rate.Take(now, limit, 1) {
+		return 0
+	}
+	return l.rate.Wait(limit, 1)
+}
+
 // Accept makes the state machine of a new connection. The error says why the driver has to close the carrier instead.
 func (l *Listener) Accept(info ConnInfo, t Transport) (*Conn, error) {
 	e := l.e
@@ -158,26 +183,26 @@ func (l *Listener) Accept(info ConnInfo, t Transport) (*Conn, error) {
 	}
 	st := l.opts.Load()
 	now := e.time()
-	if st.MaxConnRate > 0 {
+	if st.MaxConnRate > 0 && !info.Paced {
 		l.mu.Lock()
-		ok := l.rate.take(now, RateLimit{Rate: float64(st.MaxConnRate)}, 1)
+		ok := l.rate.Take(now, RateLimit{Rate: float64(st.MaxConnRate)}, 1)
 		l.mu.Unlock()
 		if !ok {
-			l.refused.Add(1)
+			l.refuse(ReasonAcceptRate)
 			return nil, ErrAcceptRate
 		}
 	}
 	if n := l.current.Add(1); st.MaxConnections > 0 && n > int64(st.MaxConnections) {
 		l.current.Add(-1)
-		l.refused.Add(1)
+		l.refuse(ReasonListenerFull)
 		return nil, ErrListenerFull
 	}
 	l.accepted.Add(1)
 	c := &Conn{l: l, t: t, info: info, zone: st.zone, connectedAt: now}
-	c.timer.owner = c
+	c.timer.Owner = c
 	c.lastSeen.Store(now)
 	if idle := st.zone.load().IdleTimeout; idle > 0 {
-		e.wheel.set(&c.timer, now+int64(idle))
+		e.wheel.Set(&c.timer, now+int64(idle))
 	}
 	return c, nil
 }
@@ -190,9 +215,28 @@ func (l *Listener) count(reason string) {
 	l.mu.Unlock()
 }
 
+// refuse notes a connection that was not let in.
+func (l *Listener) refuse(reason string) {
+	l.refused.Add(1)
+	l.mu.Lock()
+	l.shutdown[reason]++
+	l.mu.Unlock()
+}
+
 func (l *Listener) options() *ListenerOptions { return &l.opts.Load().ListenerOptions }
 
 func (l *Listener) name() string { return l.options().Name }
+
+// protoName is the protocol that a client of version v speaks.
+func (o *ListenerOptions) protoName(v packet.Version) string {
+	switch {
+	case o.ProtoName != "":
+		return o.ProtoName
+	case v == packet.V31:
+		return "MQIsdp"
+	}
+	return "MQTT"
+}
 
 func (l *Listener) mountpoint(z *Zone) string {
 	if m := l.options().Mountpoint; m != "" {

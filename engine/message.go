@@ -1,13 +1,15 @@
 package engine
 
 import (
+	"math"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
-// Message is an application message. Once it is published nobody may change it, except a Publish hook while it is called.
-// A Message that a hook is given, and what it points to, is valid during that call only: Clone it to keep it.
+// Message is an application message. Once it is published nobody may change it, except a Publish hook while it is
+// called. A Message that a hook is given, and what it points to, is valid during that call only: Clone it to keep it.
 type Message struct {
 	Topic   string
 	Payload []byte
@@ -19,15 +21,20 @@ type Message struct {
 	Inside      bool // by Engine.Publish and by no client: From is a label then
 	HasUsername bool // there is a Username
 	HasExpiry   bool
+	left        bool      // as for Batch.inject
 	Expiry      uint32    // message expiry interval, seconds from At [MQTT-3.3.2-5]
 	From        string    // client id of the publisher, or a label for publishers that are no clients
 	Username    string    // of the publisher
 	At          time.Time // when the broker took it
-	Properties  []byte    // further MQTT 5.0 properties to forward, encoded, without topic alias, message expiry and identifiers
+	Properties  []byte    // further properties of 5.0 to forward, encoded: no topic alias, message expiry, identifiers
 
 	stamp  Stamp    // of a retained message that other nodes hear of
-	staged Position // what a hook that has taken the message over has staged for it
+	staged Position // what a hook that has taken the message over has staged for it, or cannotKeep
 }
+
+// cannotKeep stands in Message.staged where a hook had to refuse the message because there is no room for it, or the
+// store can promise nothing: a client of 3.x, which cannot be told, keeps it.
+const cannotKeep = Position(math.MaxUint64)
 
 // Clone gives a copy of m that shares nothing with it but strings.
 func (m *Message) Clone() *Message {
@@ -64,3 +71,7 @@ func (m *Message) expired(now int64) bool {
 
 // uncounted reports whether deliveries of m do not count in the metrics: those below $SYS do not.
 func (m *Message) uncounted() bool { return isSys(m.Topic) }
+
+func isSys[S ~string | ~[]byte](s S) bool { return topic.IsSys(s) }
+
+func levels[S ~string | ~[]byte](s S) int { return topic.Levels(s) }

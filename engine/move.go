@@ -3,55 +3,120 @@ package engine
 import (
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// A session moves to another node while messages for it are on their way from every node. Which of them goes by the old home and
-// which straight to the new one is decided by the node that publishes it, at one moment, the cut: it puts the same mark into what
-// goes to either of them, while no publication is in progress. Before the mark the old home takes the message, and passes it on; behind
-// it the new one does. Links keep the order and deliver once, so nothing is compared or remembered. DESIGN.md tells it whole.
+// A session moves to another node while messages for it are on their way from every node. The registry of the cluster
+// (Homes) gives a fence, and says who has the session. The new home then
+//
+// 1. has the old one end the connection and say what the session is (BeginMove), once no publication of the client is
+//    in progress, and all of it is committed;
+// 2. makes the session, unsure and deaf, subscribes, and waits until every node that is up knows the routes, and its
+//    own store has the session;
+// 3. has the old home give it up (CommitMove). What is left there is a forwarding stub under a new number, in no table
+//    of clients: what it has is put into the queue of the link to the new home, in order, with number and state, and
+//    from then on it passes on what still comes. The record that ends the old number is staged last, and nothing goes
+//    out before it is kept: a crash leaves the session there or here, whole;
+// 4. lets the client in, and asks every node for its cut.
+//
+// A cut decides which messages go by way of the old home and which straight. The node that publishes puts one marker
+// into the queues of both links, while none of its own publications of QoS 1 and 2 is being routed. Before the marker
+// the stub takes a message and the new home ignores it; behind it the other way round. Links keep the order and deliver
+// once, so nothing is compared or remembered, and messages carry no serial number for the few that move. What comes
+// straight waits behind what comes by way of the stub, until that has said that the node's marker has reached it too
+// (linkproto.NodeDone). If the old home is away it waits as long as clients wait for a home (SetWaitHome), 10 s at
+// least; then only the order is given up. Until then the session does not move again. A stub ends when all markers have
+// come.
+//
+// A session that is not sure is nobody's: the registry is not told of it, and only a claim after its own ends it. Where
+// the registry names a node that has no such session, all others are asked before the client gets a new one: two of the
+// three that know of a move may have died.
+//
+// What is stored of a move stands in the record of the session, so both ends go on after a crash: an unsure session
+// asks the old home, which repeats the answer; the cut of this node is made again before anybody can publish; the first
+// marker of a node counts. What has waited goes out when it is committed that it need not wait (arrival.open, free): a
+// crash would put it back behind the others, although the client may have it. Deliveries of the new home have numbers
+// 2^32 ahead, so that what comes by way of the old one stays before them and keeps its number, and so its packet
+// identifier: also what has waited in a queue, since a home that has crashed does not know how much of that had gone
+// out (TestMoveBehindCrash). Where two open deliveries have one identifier, the later waits until the end of the
+// earlier is committed (TestIdentifierOfTwo).
+//
+// Several moves at a time: a node that is away may not have made its cut for the first move when the session goes on.
+// It moves all the same, unless the new home is that node, and the stubs form a chain. CommitMove names the nodes that
+// are late (Except); the new home asks them only when the stub before it says that they have made the cut of the move
+// before (linkproto.NodeReady), so a node makes the cuts in the order of the moves. A stub that is still an arrival
+// keeps what comes straight behind what comes by the way before it, on disk too, and passes it on then.
+//
+// Retained messages that a subscription is still owed are not passed on: BeginMove says behind which name they begin,
+// and the new home gives them from its own table. An older node neither says nor hears that.
 
-// gates is how many locks the publications of QoS 1 and 2 are spread over.
-const gates = 8
+// publishLocks is how many locks the publications of QoS 1 and 2 are spread over.
+const publishLocks = 8
 
 // moves is what the engine has around sessions that move between nodes.
 type moves struct {
-	on      atomic.Bool // publications of QoS 1 and 2 hold a gate
-	gates   [gates]routeGate
+	on      atomic.Bool // publications of QoS 1 and 2 hold a publish lock
+	locks   [publishLocks]publishLock
 	asking  atomic.Bool // nodes may have to be asked for cuts
 	looking atomic.Bool // resolveAll is in progress
 	looked  int64       // used by Advance only: when it began last
 
-	mu       sync.Mutex          // a leaf
-	arriving map[string]*Session // by the token of the move
-	left     map[string]*Session // the remnants of sessions that have moved away, likewise
+	mu       sync.Mutex            // a leaf
+	arriving map[string]*Session   // by the token of the move
+	stubs    map[string]*Session   // the stubs of sessions that have moved away, likewise
+	stubsOf  map[string][]*Session // the same by client id
 }
 
-// routeGate is a lock on a cache line of its own.
-type routeGate struct {
+// addStub notes what is left of a session that has moved away.
+func (m *moves) addStub(token string, s *Session) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.stubs == nil {
+		m.stubs, m.stubsOf = map[string]*Session{}, map[string][]*Session{}
+	}
+	m.stubs[token] = s
+	m.stubsOf[s.clientID] = append(m.stubsOf[s.clientID], s)
+}
+
+// removeStub undoes addStub. m.mu is held.
+func (m *moves) removeStub(token string) {
+	s := m.stubs[token]
+	if s == nil {
+		return
+	}
+	delete(m.stubs, token)
+	rest := slices.DeleteFunc(m.stubsOf[s.clientID], func(o *Session) bool { return o == s })
+	if m.stubsOf[s.clientID] = rest; len(rest) == 0 {
+		delete(m.stubsOf, s.clientID)
+	}
+}
+
+// publishLock is a lock on a cache line of its own.
+type publishLock struct {
 	sync.RWMutex
 	_ [40]byte
 }
 
-// halt waits for the publications in progress and keeps others from beginning until resume.
-func (m *moves) halt() {
-	for i := range m.gates {
-		m.gates[i].Lock()
+// lockPublications waits for the publications in progress and keeps others from beginning until unlockPublications.
+func (m *moves) lockPublications() {
+	for i := range m.locks {
+		m.locks[i].Lock()
 	}
 }
 
-func (m *moves) resume() {
-	for i := range m.gates {
-		m.gates[i].Unlock()
+func (m *moves) unlockPublications() {
+	for i := range m.locks {
+		m.locks[i].Unlock()
 	}
 }
 
-// moving says that a session is on its way: here, from here, or both. It is replaced as a whole with registry.mu and Session.mu held.
+// moving says that a session is on its way: here, from here, or both. It is replaced as a whole with sessions.mu and
+// Session.mu held.
 type moving struct {
 	in  *arrival
 	out *departure
@@ -79,15 +144,15 @@ func (o *origins) all() uint64 { return 1<<len(o.nodes) - 1 }
 // arrival is the coming of a session from another node.
 type arrival struct {
 	origins
-	from    string        // the home so far
-	token   string        // of the move
-	fence   Fence         // of the claim
-	base    uint64        // deliveries of this node's own have greater numbers than those that were begun there
-	version uint64        // of the routes that the nodes have to know
-	sure    atomic.Bool   // the old home has given it up
-	marked  atomic.Uint64 // nodes whose messages come straight from now on; changed with Session.mu held
-	done    atomic.Uint64 // nodes of which nothing comes by way of the old home any more; likewise
-	later   atomic.Uint64 // nodes whose cut of the move before has to come first; likewise
+	from     string        // the home so far
+	token    string        // of the move
+	fence    Fence         // of the claim
+	base     uint64        // deliveries of this node's own have greater numbers than those that were begun there
+	version  uint64        // of the routes that the nodes have to know
+	sure     atomic.Bool   // the old home has given it up
+	straight atomic.Uint64 // nodes whose messages come straight from now on; changed with Session.mu held
+	done     atomic.Uint64 // nodes of which nothing comes by way of the old home any more; likewise
+	later    atomic.Uint64 // nodes whose cut of the move before has to come first; likewise
 
 	// Guarded by Session.mu.
 	ready  uint64 // nodes of which that has been heard
@@ -104,10 +169,10 @@ type arrival struct {
 }
 
 // blocked reports whether what came straight has to wait. Session.mu is held.
-func (a *arrival) blocked() bool { return !a.free && a.marked.Load()&^a.done.Load() != 0 }
+func (a *arrival) blocked() bool { return !a.free && a.straight.Load()&^a.done.Load() != 0 }
 
-// keeps reports whether what comes straight goes behind: also while something is there that need not wait any more, and that unblock has still
-// to give out. Session.mu is held.
+// keeps reports whether what comes straight goes behind: also while something is there that need not wait any more, and
+// that unblock has still to give out. Session.mu is held.
 func (a *arrival) keeps() bool { return a.behind.n > 0 || a.blocked() }
 
 // before is the last number that the session had given a delivery when it left the old home.
@@ -121,10 +186,11 @@ func (s *Session) isUnsure() bool {
 
 // complete reports whether the move is over.
 func (a *arrival) complete() bool {
-	return a.sure.Load() && a.marked.Load() == a.all() && a.done.Load() == a.all()
+	return a.sure.Load() && a.straight.Load() == a.all() && a.done.Load() == a.all()
 }
 
-// departure is the leaving of a session to another node. What is left here is a remnant: in no table of clients, it passes on what it gets.
+// departure is the leaving of a session to another node. What is left here is a forwarding stub: in no table of
+// clients, it passes on what it gets.
 type departure struct {
 	origins
 	to     string
@@ -141,7 +207,7 @@ type departure struct {
 // takes reports whether a message of that node, "" for this one, is the session's business here.
 func (m *moving) takes(peer string) bool {
 	if in := m.in; in != nil {
-		if bit := in.bit(peer); bit != 0 && in.marked.Load()&bit == 0 {
+		if bit := in.bit(peer); bit != 0 && in.straight.Load()&bit == 0 {
 			return false
 		}
 	}
@@ -163,19 +229,18 @@ func (o *origins) named(node string) uint64 {
 // cut makes the cut of a move for this node: from is the old home, requested by the new one, whose session is given.
 func (e *Engine) cut(b *Batch, from string, to *Session, token string) {
 	old := e.linkSessionOf(from)
-	e.moves.halt()
-	b.mark(token, old, to)
-	e.moves.resume()
+	e.moves.lockPublications()
+	b.sendMarker(token, old, to)
+	e.moves.unlockPublications()
 }
 
 // askedCut handles what an UNSUBSCRIBE of a node says about a move. handled is false for something else.
 func (c *Conn) askedCut(b *Batch, name string) (code packet.ReasonCode, handled bool) {
-	rest, ok := strings.CutPrefix(name, cutPrefix)
-	if !ok {
+	from, token, is, ok := linkproto.ParseCutRequest(name)
+	if !is {
 		return 0, false
 	}
-	from, token, ok := strings.Cut(rest, "/")
-	if !ok || from == "" || token == "" || strings.Contains(token, "/") {
+	if !ok {
 		return packet.TopicFilterInvalid, true
 	}
 	if store := b.e.durable.store; store.Err() != nil {
@@ -221,7 +286,7 @@ func (e *Engine) askCuts(b *Batch) {
 		var names []string
 		for _, a := range list {
 			bit := a.named(c.link.peer)
-			if bit == 0 || c.link.peer == a.from || (a.marked.Load()|a.later.Load()|a.asked)&bit != 0 {
+			if bit == 0 || c.link.peer == a.from || (a.straight.Load()|a.later.Load()|a.asked)&bit != 0 {
 				continue
 			}
 			if known[i] < a.version {
@@ -229,7 +294,7 @@ func (e *Engine) askCuts(b *Batch) {
 				continue
 			}
 			a.asked |= bit
-			names = append(names, cutPrefix+a.from+"/"+a.token)
+			names = append(names, linkproto.CutRequest(a.from, a.token))
 		}
 		c.askAll(b, names, false, 0, 0)
 	}
@@ -253,11 +318,13 @@ func (e *Engine) forgetAsked(peer string) {
 	}
 }
 
-// homeAway is how long the old home of a session is away at least until what comes straight does not wait for it any more: the order of the
-// messages is lost then. It is longer where clients wait longer for a home that is away, see SetWaitHome.
+// homeAway is how long the old home of a session is away at least until what comes straight does not wait for it any
+// more: the order of the messages is lost then. It is longer where clients wait longer for a home that is away, see
+// SetWaitHome.
 const homeAway = int64(10 * time.Second)
 
-// homeSilent is how much longer it is until then if the old home is there and nothing comes by way of it: a home before it may be away.
+// homeSilent is how much longer it is until then if the old home is there and nothing comes by way of it: a home before
+// it may be away.
 const homeSilent = int64(10 * time.Second)
 
 // tickMoves asks for cuts, and gives up waiting for old homes that are away. e.stepping is held.
@@ -288,7 +355,7 @@ func (e *Engine) tickMoves(now int64) {
 		} else if mv.in.lost == 0 {
 			mv.in.lost = now
 		}
-		e.registry.mu.RLock()
+		e.sessions.mu.RLock()
 		s.mu.Lock()
 		if !mv.in.blocked() || mv.in.heard == 0 {
 			mv.in.heard = now
@@ -299,7 +366,7 @@ func (e *Engine) tickMoves(now int64) {
 			s.tell(b)
 		}
 		s.mu.Unlock()
-		e.registry.mu.RUnlock()
+		e.sessions.mu.RUnlock()
 	}
 	e.askCuts(b)
 	if unsure && e.home() != nil && now-m.looked >= int64(time.Second) && m.looking.CompareAndSwap(false, true) {
@@ -312,9 +379,9 @@ func (e *Engine) tickMoves(now int64) {
 
 // nodeGone has no move wait any more for a node that has lost its session here, or is no member.
 func (e *Engine) nodeGone(b *Batch, peer string) {
-	m, in, out := &e.moves, e.arrivals(), e.remnants()
+	m, in, out := &e.moves, e.arrivals(), e.stubs()
 	for _, s := range in {
-		e.registry.mu.RLock()
+		e.sessions.mu.RLock()
 		s.mu.Lock()
 		if mv := s.moving.Load(); mv != nil && mv.in != nil && !s.dead {
 			bit := mv.in.named(peer)
@@ -324,12 +391,12 @@ func (e *Engine) nodeGone(b *Batch, peer string) {
 				mv.in.later.Store(0)
 				m.asking.Store(true)
 			}
-			mv.in.marked.Store(mv.in.marked.Load() | bit)
+			mv.in.straight.Store(mv.in.straight.Load() | bit)
 			mv.in.done.Store(mv.in.done.Load() | bit)
 			s.putSession(b)
 		}
 		s.mu.Unlock()
-		e.registry.mu.RUnlock()
+		e.sessions.mu.RUnlock()
 		e.arrived(b, s)
 	}
 	for _, s := range out {
@@ -337,7 +404,7 @@ func (e *Engine) nodeGone(b *Batch, peer string) {
 		switch {
 		case mv == nil || mv.out == nil:
 		case mv.out.to == peer:
-			e.endRemnant(b, s)
+			e.endStub(b, s)
 		case mv.out.named(peer) != 0:
 			e.passed(b, s, mv.out, mv.out.named(peer))
 		}
@@ -347,18 +414,20 @@ func (e *Engine) nodeGone(b *Batch, peer string) {
 // movedTo gives the node that a client's session has moved to, as far as this one knows.
 func (e *Engine) movedTo(clientID string) (node string) {
 	newest := uint64(0)
-	for _, s := range e.remnants() {
+	e.moves.mu.Lock()
+	defer e.moves.mu.Unlock()
+	for _, s := range e.moves.stubsOf[clientID] {
 		mv, d := s.moving.Load(), s.kept.Load()
-		if s.clientID == clientID && mv != nil && mv.out != nil && d != nil && d.number > newest {
+		if mv != nil && mv.out != nil && d != nil && d.number > newest {
 			node, newest = mv.out.to, d.number
 		}
 	}
 	return node
 }
 
-// MovedFrom calls yield for every client from a client id on, in order, that another node knows more of, until that says false: its session has
-// moved there and may still have messages on their way here, or was to come from there, and it is not known whether it was given up. It gives the fence
-// that it moved under, and the node.
+// MovedFrom calls yield for every client from a client id on, in order, that another node knows more of, until that
+// says false: its session has moved there and may still have messages on their way here, or was to come from there, and
+// it is not known whether it was given up. It gives the fence that it moved under, and the node.
 func (e *Engine) MovedFrom(from string, yield func(clientID string, f Fence, node string) bool) {
 	type row struct {
 		node string
@@ -370,7 +439,7 @@ func (e *Engine) MovedFrom(from string, yield func(clientID string, f Fence, nod
 			last[s.clientID] = r
 		}
 	}
-	for _, s := range e.remnants() {
+	for _, s := range e.stubs() {
 		s.mu.Lock()
 		mv, f := s.moving.Load(), s.fence
 		s.mu.Unlock()
@@ -390,11 +459,11 @@ func (e *Engine) MovedFrom(from string, yield func(clientID string, f Fence, nod
 	}
 }
 
-// remnants gives what is left of sessions that have moved away.
-func (e *Engine) remnants() []*Session {
+// stubs gives what is left of sessions that have moved away.
+func (e *Engine) stubs() []*Session {
 	e.moves.mu.Lock()
 	defer e.moves.mu.Unlock()
-	return slices.Collect(maps.Values(e.moves.left))
+	return slices.Collect(maps.Values(e.moves.stubs))
 }
 
 // arrivals gives the sessions that have come from other nodes, or may, and wait for something still.
@@ -418,5 +487,5 @@ func (e *Engine) moveNodes(self string) []string {
 func (e *Engine) Moves() (coming, left int) {
 	e.moves.mu.Lock()
 	defer e.moves.mu.Unlock()
-	return len(e.moves.arriving), len(e.moves.left)
+	return len(e.moves.arriving), len(e.moves.stubs)
 }

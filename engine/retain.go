@@ -3,13 +3,25 @@ package engine
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"sync/atomic"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/hashtree"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/hlc"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
+
+// Stamp is a timestamp of a hybrid logical clock. It orders the changes of a retained message in a cluster: the
+// greatest one wins on every node. The zero Stamp is that of a message which was stored before there were stamps.
+type Stamp = hlc.Timestamp
+
+// RetainerOptions are the limits of the retainer. Zero values do not limit.
+type RetainerOptions struct {
+	MaxMessages int           // a message for a further topic, or any message while there are more, is not retained
+	MaxPayload  int           // bytes; a larger payload is not retained
+	Expiry      time.Duration // life of messages that bring no expiry interval; those below $SYS/ have none
+	Volatile    bool          // messages are not stored: they end with the process
+}
 
 // retainer keeps the last message with RETAIN of each topic [MQTT-3.3.1-5].
 type retainer struct {
@@ -17,18 +29,18 @@ type retainer struct {
 	options  atomic.Pointer[RetainerOptions] // nil: off
 	names    topic.Names[retained, *retained]
 	restored atomic.Bool // what the store had has no default expiry yet
-	clock    stampClock
-	ledger   atomic.Pointer[ledger] // nil: the node is alone
-	warned   atomic.Int64           // when stamps from the future were logged last
+	clock    hlc.Clock
+	tree     atomic.Pointer[retainedTree] // nil: the node is alone
+	warned   atomic.Int64                 // when stamps from the future were logged last
 }
 
 // retained is one stored message. It never changes: the next message of the topic replaces it.
 type retained struct {
-	m      *shared         // never goes back to the pool, because deliveries in progress may refer to it
+	m      *refMessage     // never goes back to the pool, because deliveries in progress may refer to it
 	expiry *retainedExpiry // nil for never
-	at     atomic.Uint64   // Position behind the record that says that the store has it; its message may have been staged again by others
-	slot   int32           // in the ledger, from 1; 0: it is not there. Guarded by ledger.mu
-	state  atomic.Uint32   // of retainedStored and retainedOver: there are many of these, and two fields would need half as much memory again
+	at     atomic.Uint64   // Position behind the record that it is stored; others may have staged its message again
+	place  int32           // in the tree
+	state  atomic.Uint32   // retainedStored, retainedOver: two fields would make each of many half as large again
 }
 
 const (
@@ -40,32 +52,42 @@ func (n *retained) stored() bool { return n.state.Load()&retainedStored != 0 }
 
 func (n *retained) over() bool { return n.state.Load()&retainedOver != 0 }
 
-// expired reports whether its time is over at now.
-func (n *retained) expired(now int64) bool { return n.expiry != nil && n.expiry.at <= now }
+// Expired reports whether its time is over at now.
+func (n *retained) Expired(now int64) bool { return n.expiry != nil && n.expiry.at <= now }
 
-// until has n, which nobody else knows yet, end at that time, ns since the epoch. The caller arms it when it is in the index.
+// until has n, which nobody else knows yet, end at that time, ns since the epoch. The caller arms it when it is in the
+// index.
 func (r *retainer) until(n *retained, at int64) {
 	n.expiry = &retainedExpiry{r: r, n: n, at: at}
-	n.expiry.timer.owner = n.expiry
+	n.expiry.timer.Owner = n.expiry
 }
 
 // arm sets the timer of n, if it has one.
 func (r *retainer) arm(n *retained) {
 	if n.expiry != nil {
-		r.e.wheel.set(&n.expiry.timer, n.expiry.at)
+		r.e.wheel.Set(&n.expiry.timer, n.expiry.at)
 	}
 }
 
 // Key gives the topic.
 func (n *retained) Key() string { return n.m.Topic }
 
-// stamp gives the stamp of a change of m's topic, which has v, that this node takes now; zero if other nodes do not hear of it. names is
-// locked.
+// retainedTree is what a node of a cluster knows of its retained messages so that it can be held against what another
+// has.
+type retainedTree = hashtree.Tree[*retained]
+
+// What a retainedTree wants to know of n besides its Key.
+func (n *retained) Changed() Stamp { return n.m.stamp }
+func (n *retained) Size() int      { return len(n.m.Payload) }
+func (n *retained) Place() *int32  { return &n.place }
+
+// stamp gives the stamp of a change of m's topic, which has v, that this node takes now; zero if other nodes do not
+// hear of it. names is locked.
 func (r *retainer) stamp(b *Batch, m *Message, v *retained) Stamp {
-	if !spreads(m) {
+	if !replicated(m) {
 		return Stamp{}
 	}
-	return r.clock.next(b.now, r.known(m.Topic, v))
+	return r.clock.Next(b.now, r.known(m.Topic, v))
 }
 
 // known gives the stamp of the last change of a topic, which has v, as far as that is known. names is locked.
@@ -73,13 +95,14 @@ func (r *retainer) known(name string, v *retained) Stamp {
 	if v != nil {
 		return v.m.stamp
 	}
-	if l := r.ledger.Load(); l != nil {
-		return l.when(name)
+	if l := r.tree.Load(); l != nil {
+		return l.Deleted(name)
 	}
 	return Stamp{}
 }
 
-// put stores or removes the retained message of m's topic. It gives m the stamp of the change, if others are to hear of it.
+// put stores or removes the retained message of m's topic. It gives m the stamp of the change, if others are to hear of
+// it.
 func (r *retainer) put(b *Batch, m *Message) {
 	o := r.options.Load()
 	if o == nil {
@@ -131,20 +154,20 @@ func (r *retainer) put(b *Batch, m *Message) {
 	r.entered(n, old)
 }
 
-// enter stages that n takes the place of v, if it is to be stored, and notes it in the ledger. names is locked.
+// enter stages that n takes the place of v, if it is to be stored, and notes it in the tree. names is locked.
 func (r *retainer) enter(b *Batch, n, v *retained, store Store) {
 	if store != nil {
 		r.stage(b, n)
-		r.e.durable.hold(n.m)
+		r.e.durable.addUse(n.m)
 		n.state.Or(retainedStored)
 	} else if v != nil && v.stored() {
 		b.stage(r.e.durable.store.EndRetained(n.m.Topic))
 	}
-	if l := r.ledger.Load(); l != nil {
+	if l := r.tree.Load(); l != nil {
 		if n.m.stamp == (Stamp{}) {
-			l.replace(v, nil)
+			l.Replace(v, nil)
 		} else {
-			l.replace(v, n)
+			l.Replace(v, n)
 		}
 	}
 }
@@ -158,8 +181,8 @@ func (r *retainer) entered(n, old *retained) {
 	r.e.gauges.retained.set(int64(r.names.Len()))
 }
 
-// clear removes the retained message of m's topic. It gives m the stamp of the change, if others are to hear of it, and reports whether there was a
-// message.
+// clear removes the retained message of m's topic. It gives m the stamp of the change, if others are to hear of it, and
+// reports whether there was a message.
 func (r *retainer) clear(b *Batch, m *Message) bool {
 	var old *retained
 	r.names.Update(m.Topic, func(v *retained) *retained {
@@ -174,42 +197,42 @@ func (r *retainer) clear(b *Batch, m *Message) bool {
 	return old != nil
 }
 
-// leave stages that v, nil for none, is not the message of a topic any more, and notes it in the ledger. With a stamp, nodes that
-// have not heard of it are told. names is locked.
+// leave stages that v, nil for none, is not the message of a topic any more, and notes it in the tree. With a stamp,
+// nodes that have not heard of it are told. names is locked.
 func (r *retainer) leave(b *Batch, name string, v *retained, s Stamp) {
-	du, l := &r.e.durable, r.ledger.Load()
+	du, l := &r.e.durable, r.tree.Load()
 	if l == nil || s == (Stamp{}) {
 		if v != nil && v.stored() {
 			b.stage(du.store.EndRetained(name))
 		}
 		if l != nil {
-			l.replace(v, nil)
+			l.Replace(v, nil)
 		}
 		return
 	}
-	l.replace(v, nil)
-	c, over := l.clear(name, s)
+	l.Replace(v, nil)
+	c, over := l.Delete(name, s)
 	for _, x := range over {
 		b.counts[RetainedForgotten]++
-		r.endCleared(b, x)
+		r.endTombstone(b, x)
 	}
 	o := r.options.Load()
 	switch {
-	case du.store != nil && l.isThere(c) && (o == nil || !o.Volatile):
-		c.stored = true
-		du.live.Add(int64(clearedSize + len(name)))
+	case du.store != nil && l.HasTombstone(c) && (o == nil || !o.Volatile):
+		c.Stored = true
+		du.live.Add(c.Size())
 		at := b.stage(du.store.ClearRetained(name, s))
-		l.stagedAt(c, at)
+		l.StoredAt(c, uint64(at))
 	case v != nil && v.stored():
 		b.stage(du.store.EndRetained(name))
 	}
 }
 
-// endCleared has the store forget a topic that was cleared and is out of the ledger. names is locked.
-func (r *retainer) endCleared(b *Batch, c *clearedTopic) {
-	if c.stored {
-		r.e.durable.store.EndRetained(c.topic)
-		r.e.durable.live.Add(-int64(clearedSize + len(c.topic)))
+// endTombstone has the store forget a tombstone that is out of the tree. names is locked.
+func (r *retainer) endTombstone(b *Batch, c *hashtree.Tombstone) {
+	if c.Stored {
+		r.e.durable.store.EndRetained(c.Key)
+		r.e.durable.live.Add(-c.Size())
 	}
 }
 
@@ -243,10 +266,10 @@ func (r *retainer) expire(b *Batch, v *retained) {
 func (r *retainer) forget(old *retained) {
 	old.state.Or(retainedOver)
 	if old.stored() {
-		r.e.durable.forget(old.m)
+		r.e.durable.dropUse(old.m)
 	}
 	if old.expiry != nil {
-		r.e.wheel.stop(&old.expiry.timer)
+		r.e.wheel.Stop(&old.expiry.timer)
 	}
 	r.e.gauges.retained.set(int64(r.names.Len()))
 }
@@ -261,187 +284,10 @@ type retainedExpiry struct {
 
 func (x *retainedExpiry) fire(b *Batch) {
 	if b.now < x.at {
-		b.e.wheel.set(&x.timer, x.at)
+		b.e.wheel.Set(&x.timer, x.at)
 		return
 	}
 	x.r.expire(b, x.n)
-}
-
-// retainedFeed is a subscription that still gets retained messages. It is guarded by Session.mu, but for what feed uses
-// while Session.feeding is set.
-type retainedFeed struct {
-	u       *sub
-	cursor  topic.Cursor
-	chunk   []*retained // what was found last; it is used again for what comes next
-	pending []*retained // the part of it that is not delivered
-	done    bool        // there is nothing more to find
-	again   bool        // begin anew
-
-	// What a crash or a move goes on from. It means something where messages go out in the order of their names: in durable sessions.
-	given string // topic of the last message that was gone through; "" for none
-	noted string // given, as far as the store knows
-	owed  bool   // the store has it that there are more
-	last  bool   // the message in hand is the last one that is stored for the session
-}
-
-// startFeed has u get the retained messages. If it still gets those of before, that begins anew: what a client that does not read can make
-// grow is bounded by its subscriptions. owed says that the store is to know. s.mu is held.
-func (s *Session) startFeed(u *sub, owed bool) {
-	if u.feed == nil {
-		u.feed = &retainedFeed{u: u}
-		s.feeds = append(s.feeds, u.feed)
-	} else {
-		u.feed.again, u.feed.given = true, ""
-	}
-	u.feed.owed = owed
-}
-
-// resumeFeed has u, which is new here, get the retained messages that it is owed. s.mu is held, or nobody else has s.
-func (s *Session) resumeFeed(u *sub, x *StoredSubscription) {
-	if x.Owed {
-		u.feed = &retainedFeed{u: u, cursor: topic.Behind(x.Given), given: x.Given, noted: x.Given, owed: true}
-		s.feeds = append(s.feeds, u.feed)
-	}
-}
-
-// owes reports whether some of the retained messages for u will be stored for its session, or there are so many that this takes a while to
-// find out.
-func (r *retainer) owes(u *sub, z *Zone) bool {
-	filter, _ := topic.CutLocal(u.Filter)
-	found, cur := r.names.Match(filter, topic.Cursor{}, feedChunk, nil)
-	return !cur.Done() || slices.ContainsFunc(found, func(r *retained) bool { return u.qosOf(r, z) > 0 })
-}
-
-// qosOf is the QoS with which u gets a retained message.
-func (u *sub) qosOf(r *retained, z *Zone) packet.QoS {
-	if z.UpgradeQoS {
-		return u.QoS
-	}
-	return min(r.m.QoS, u.QoS)
-}
-
-// feedChunk is how many retained messages are looked up at a time.
-const feedChunk = 256
-
-// feed delivers retained messages to a session as far as its connection takes them, one chunk at most: the rest follows in later
-// rounds, so that nobody waits for a subscriber to many.
-func (e *Engine) feed(b *Batch, s *Session) {
-	if s.link != nil {
-		e.feedNode(b, s)
-		return
-	}
-	s.mu.Lock()
-	if len(s.feeds) == 0 || s.feeding || s.dead {
-		s.mu.Unlock()
-		return
-	}
-	s.feeding = true
-	f := s.feeds[0]
-	if f.again {
-		*f = retainedFeed{u: f.u, owed: f.owed}
-	}
-	filter, _ := topic.CutLocal(f.u.Filter)
-	s.mu.Unlock()
-
-	if len(f.pending) == 0 && !f.done {
-		if e.retainer.options.Load() == nil {
-			f.done = true
-		} else {
-			f.chunk, f.cursor = e.retainer.names.Match(filter, f.cursor, feedChunk, f.chunk[:0])
-			f.pending, f.done = f.chunk, f.cursor.Done()
-			if s.kept.Load() == nil {
-				slices.SortStableFunc(f.pending, func(a, b *retained) int { return a.m.At.Compare(b.m.At) })
-			}
-		}
-	}
-
-	s.mu.Lock()
-	s.feeding = false
-	more := false
-	if c := s.conn.Load(); c != nil && len(s.feeds) > 0 && s.feeds[0] == f {
-		more = s.feedLocked(b, c, f)
-	} else {
-		more = len(s.feeds) > 0 && c != nil
-	}
-	s.mu.Unlock()
-	if more {
-		b.feeds = append(b.feeds, s)
-	}
-}
-
-// feedLocked delivers what f has pending. It reports whether feed can go on at once. s.mu is held.
-func (s *Session) feedLocked(b *Batch, c *Conn, f *retainedFeed) (more bool) {
-	if f.again {
-		return true
-	}
-	if mv := s.moving.Load(); mv != nil && mv.in != nil && mv.in.keeps() { // unblock goes on
-		return false
-	}
-	z := s.policy()
-	stored := func(r *retained) bool { return f.u.qosOf(r, z) > 0 }
-	for i, r := range f.pending {
-		if !c.hasRoom(b) || s.unsent > 0 || stored(r) && (s.queue.n > 0 || s.window.live >= s.openMax(c, z)) {
-			f.pending = f.pending[i:]
-			return false // a flush or an acknowledgement goes on
-		}
-		f.given, f.last = r.m.Topic, f.done && stored(r) && !slices.ContainsFunc(f.pending[i+1:], stored)
-		b.e.giveRetained(b, s, f, r, z)
-	}
-	f.pending = nil
-	if !f.done {
-		if f.given != f.noted { // the chunk ended with messages that are not stored for s
-			f.owed = true
-			s.putSub(b, f.u, f.u)
-		}
-		return true
-	}
-	s.feeds[0] = nil
-	s.feeds = s.feeds[1:]
-	if len(s.feeds) == 0 {
-		s.feeds = nil
-	}
-	f.u.feed = nil
-	if f.owed {
-		s.putSub(b, f.u, f.u)
-	}
-	return len(s.feeds) > 0
-}
-
-// giveRetained delivers r to f, or what the topic has now if r is over: its successor may have gone out. s.mu is held.
-func (e *Engine) giveRetained(b *Batch, s *Session, f *retainedFeed, r *retained, z *Zone) {
-	give := func(r *retained) *retained {
-		if r == nil || r.expired(b.now) || f.u.NoLocal && r.m.From == s.clientID {
-			return r
-		}
-		k := &b.fed
-		k.begin(b, &r.m.Message, !r.m.uncounted())
-		k.sh, k.stored = r.m, r.stored()
-		b.feed = f
-		s.accept(b, k, &slot{m: r.m, ids: f.u.ids, qos: f.u.qosOf(r, z), flags: slotRetain, at: b.now}, z) // [MQTT-3.3.1-8]
-		b.feed, k.sh = nil, nil
-		return r
-	}
-	if r.over() || r.stored() && s.kept.Load() != nil && f.u.qosOf(r, z) > 0 {
-		// What is stored for the session is in the store already as long as it is retained: it must not be replaced meanwhile.
-		e.retainer.names.Update(r.m.Topic, give)
-		return
-	}
-	give(r)
-}
-
-// hasRoom reports whether the output is short enough for bulk; if not, its flush goes on with it.
-func (c *Conn) hasRoom(b *Batch) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.dead || !c.ready {
-		return false
-	}
-	if c.out != nil && c.out.size > min(b.e.settings.Load().maxOutput()/4, earlyFlush) {
-		c.hungry = true
-		c.touch(b)
-		return false
-	}
-	return true
 }
 
 // EnableRetainer switches retained messages on, or changes the limits.
@@ -476,8 +322,8 @@ func (r *retainer) age(expiry time.Duration) {
 				if now != v {
 					return now
 				}
-				if l := r.ledger.Load(); l != nil && v.m.stamp != (Stamp{}) {
-					l.replace(v, n)
+				if l := r.tree.Load(); l != nil && v.m.stamp != (Stamp{}) {
+					l.Replace(v, n)
 				}
 				return n
 			}); now == n {
@@ -500,28 +346,37 @@ func (r *retainer) eachSome(f func([]*retained)) {
 	}
 }
 
-// Retained gives a page of the retained messages in the order of their topics. A page costs what lies before it too.
+// RetainedOf gives the retained message of a topic, or nil.
+func (e *Engine) RetainedOf(name string) *Message {
+	if v := e.retainer.names.Get(name); v != nil && !v.over() {
+		return &v.m.Message
+	}
+	return nil
+}
+
+// Retained gives a page of the retained messages in the order of their topics, those below $SYS last, and how many
+// there are.
 func (e *Engine) Retained(offset, limit int) (rows []*Message, total int) {
 	total = e.retainer.names.Len()
 	if offset < 0 || limit <= 0 {
 		return nil, total
 	}
-	for _, filter := range []string{"#", "$SYS/#"} {
-		var cur topic.Cursor
-		for !cur.Done() && len(rows) < limit {
-			var found []*retained
-			found, cur = e.retainer.names.Match(filter, cur, feedChunk, nil)
-			for _, r := range found {
-				if offset > 0 {
-					offset--
-				} else if len(rows) < limit {
-					rows = append(rows, &r.m.Message)
-				}
-			}
-		}
+	var found []*retained
+	for _, part := range retainedOrder {
+		var there int
+		was := len(found)
+		found, there = e.retainer.names.Range(part[0], part[1], offset, limit, found)
+		limit -= len(found) - was
+		offset = max(0, offset-there)
+	}
+	for _, r := range found {
+		rows = append(rows, &r.m.Message)
 	}
 	return rows, total
 }
+
+// retainedOrder is the topics that # and $SYS/# match, from and to.
+var retainedOrder = [...][2]string{{"", "$"}, {"%", ""}, {"$SYS", "$SYS\x00"}, {"$SYS/", "$SYS0"}}
 
 // CleanRetained removes the retained messages whose topics match filter and says how many these were.
 func (e *Engine) CleanRetained(filter string) int {

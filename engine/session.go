@@ -6,48 +6,53 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine/internal/packetid"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// Session is all state of one client id: subscriptions, queue, window, will. It outlives connections; a connection borrows it.
+// Session is all state of one client id: subscriptions, queue, window, will. It outlives connections; a connection
+// borrows it.
 type Session struct {
 	e           *Engine
 	clientID    string
 	zone        atomic.Pointer[zoneRef]
 	createdAt   int64
 	timer       timer
-	conn        atomic.Pointer[Conn]   // changed with registry.mu and mu held
+	conn        atomic.Pointer[Conn]   // changed with sessions.mu and mu held
 	link        *linkSession           // of another node; nil for clients
 	moving      atomic.Pointer[moving] // it is on its way from a node to another; nil mostly
-	kept        atomic.Pointer[kept]   // what the store has of it; nil for a session that ends with its connection; changed with mu held
-	username    string                 // these three as of the last connection; guarded by registry.mu
+	kept        atomic.Pointer[kept]   // what the store has; nil if it ends with its connection; changed with mu held
+	username    string                 // these three as of the last connection; guarded by sessions.mu
 	hasUsername bool
 	cleanStart  bool
-	fence       Fence // of the claim to the client id; zero: there was none. Changed with registry.mu and mu held
+	fence       Fence // of the claim to the client id; zero: there was none. Changed with sessions.mu and mu held
 
 	mu        sync.Mutex
 	dead      bool // ended: takes nothing any more
 	alarmed   bool // queue_high_watermark is raised
 	armed     bool // the timer is set for retry or trim
 	feeding   bool // somebody looks up the first feed's messages
+	due       bool // it is in a list of sessions that can take more retained messages
 	queue     queue
 	window    window
-	unsent    int32           // slots of the window that did not go out on the present connection
-	comp      int32           // slots that wait for PUBCOMP
-	rel       *releases       // QoS 2 publications of the client that wait for PUBREL
-	busy      *Conn           // a connection that has lost the session while it was publishing one of them; nil mostly
-	feeds     []*retainedFeed // retained messages that are still to be delivered
-	expiry    uint32          // session expiry interval of the last connection, seconds
-	expireAt  int64           // when the session ends, ns since the epoch; 0 while connected or never
-	will      *will           // waits for its delay
+	unsent    int32                 // slots of the window that did not go out on the present connection
+	comp      int32                 // slots that wait for PUBCOMP
+	rel       *packetid.AwaitingRel // QoS 2 publications of the client that wait for PUBREL
+	busy      *Conn                 // a connection that lost the session while publishing one of them; nil mostly
+	feeds     feedList              // retained messages that are still to be delivered
+	expiry    uint32                // session expiry interval of the last connection, seconds
+	ackTime   int32                 // see timeAck; 0: nothing was acknowledged since the last mark
+	expireAt  int64                 // when the session ends, ns since the epoch; 0 while connected or never
+	will      *will                 // waits for its delay
 	willAt    int64
 	enqueued  int64
 	delivered int64        // on connections before
 	lost      int64        // dropped from the queue
 	sweepAt   int64        // when to look for messages in the queue that have expired; 0: none can
-	queued0   atomic.Int32 // QoS 0 deliveries in the queue: while there are any, later ones go behind them [MQTT-4.6.0-6]
+	missed    atomic.Int64 // of QoS 0, dropped because the output was full
+	queued0   atomic.Int32 // QoS 0 deliveries in the queue: later ones go behind them [MQTT-4.6.0-6]
 
-	subMu  sync.Mutex // excludes changes of subscriptions; taken before router.mu and registry.mu
+	subMu  sync.Mutex // excludes changes of subscriptions; taken before router.mu and sessions.mu
 	subs   subTable
 	closed bool // no subscription is accepted any more
 }
@@ -55,12 +60,12 @@ type Session struct {
 // policy is the zone of the last connection.
 func (s *Session) policy() *Zone { return s.zone.Load().load() }
 
-// enqueue puts sl into the queue and makes room for it if need be. It takes its own reference to the message, and reports false
-// when it is sl that had to go. s.mu is held.
+// enqueue puts sl into the queue and makes room for it if need be. It takes its own reference to the message, and
+// reports false when it is sl that had to go. s.mu is held.
 func (s *Session) enqueue(b *Batch, sl slot, z *Zone) bool {
 	priority := z.priority(sl.m.Topic)
 	size := sl.m.queued()
-	for z.MaxQueueLen > 0 && s.queue.n >= z.MaxQueueLen || z.MaxQueueBytes > 0 && s.queue.n > 0 && s.queue.bytes+size > z.MaxQueueBytes {
+	for s.queue.full(z, size) {
 		old, ok := s.queue.evict(priority)
 		s.lost++
 		if !ok {
@@ -72,11 +77,11 @@ func (s *Session) enqueue(b *Batch, sl slot, z *Zone) bool {
 		}
 		b.dropped(s, old.m, DropQueueFull)
 		s.endDelivery(b, old.seq, old.m)
-		old.m.release()
+		old.m.unref()
 	}
 	sl.state = slotQueued
 	sl.at = b.now
-	sl.m.hold()
+	sl.m.ref()
 	if sl.qos == 0 {
 		s.queued0.Add(1)
 	}
@@ -94,15 +99,16 @@ func (s *Session) enqueue(b *Batch, sl slot, z *Zone) bool {
 // expireEvery is how long a session leaves messages in its queue at most that have expired.
 const expireEvery = int64(10 * time.Second)
 
-// noteExpiry has fire look after a message in the queue that expires, whether its client comes back or not [MQTT-3.3.2-5]. s.mu is held.
-func (s *Session) noteExpiry(b *Batch, m *shared) {
+// noteExpiry has fire look after a message in the queue that expires, whether its client comes back or not
+// [MQTT-3.3.2-5]. s.mu is held.
+func (s *Session) noteExpiry(b *Batch, m *refMessage) {
 	if !m.HasExpiry {
 		return
 	}
 	at := m.At.UnixNano() + int64(m.Expiry)*int64(time.Second) + expireEvery
 	if s.sweepAt == 0 || at < s.sweepAt {
 		s.sweepAt = at
-		b.e.wheel.set(&s.timer, at)
+		b.e.wheel.Set(&s.timer, at)
 	}
 }
 
@@ -123,7 +129,7 @@ func (s *Session) dropExpired(b *Batch) {
 		}
 		b.dropped(s, sl.m, DropExpired)
 		s.endDelivery(b, sl.seq, sl.m)
-		sl.m.release()
+		sl.m.unref()
 	}
 	if len(gone) > 0 {
 		s.relaxed(b, s.policy())
@@ -135,10 +141,10 @@ func (s *Session) dropExpired(b *Batch) {
 func (s *Session) alarm(b *Batch, z *Zone) {
 	high := b.e.settings.Load().QueueHighMark
 	reason := ""
-	if mark := high * float64(z.MaxQueueLen); z.MaxQueueLen > 0 && float64(s.queue.n) > mark {
-		reason = fmt.Sprintf("queue len %d > high_watermark %.0f", s.queue.n, mark)
-	} else if mark := high * float64(z.MaxQueueBytes); z.MaxQueueBytes > 0 && float64(s.queue.bytes) > mark {
-		reason = fmt.Sprintf("queue bytes %d > high_watermark %.0f", s.queue.bytes, mark)
+	if watermark := high * float64(z.MaxQueueLen); z.MaxQueueLen > 0 && float64(s.queue.n) > watermark {
+		reason = fmt.Sprintf("queue len %d > high_watermark %.0f", s.queue.n, watermark)
+	} else if watermark := high * float64(z.MaxQueueBytes); z.MaxQueueBytes > 0 && float64(s.queue.bytes) > watermark {
+		reason = fmt.Sprintf("queue bytes %d > high_watermark %.0f", s.queue.bytes, watermark)
 	}
 	if reason != "" {
 		s.alarmed = true
@@ -208,18 +214,18 @@ func (s *Session) pumpLocked(b *Batch, c *Conn) {
 			continue
 		}
 		if f.seq != 0 && f.qos == 2 {
-			if f.m.refused.Load() {
+			if f.m.fate.Load() != fateTaken && !s.mayBegin(b, f.seq) {
+				break
+			}
+			if !f.m.decide(fateOut) {
 				s.giveUp(b)
 				continue
 			}
-			if !s.mayBegin(b, f.seq) {
-				break
-			}
 		}
 		k.begin(b, &f.m.Message, !f.m.uncounted())
-		k.sh = f.m
+		k.ref = f.m
 		out := s.begin(b, c, k, f, z)
-		k.sh = nil
+		k.ref = nil
 		if out == dropped {
 			s.giveUp(b)
 			continue
@@ -227,7 +233,7 @@ func (s *Session) pumpLocked(b *Batch, c *Conn) {
 		if out != sent {
 			break
 		}
-		s.dequeue().m.release()
+		s.dequeue().m.unref()
 	}
 	s.relaxed(b, z)
 	if s.queue.n == 0 && len(s.queue.first.buf) > longQueue {
@@ -235,8 +241,8 @@ func (s *Session) pumpLocked(b *Batch, c *Conn) {
 	}
 	if c.link != nil && c.owesRetained() {
 		b.e.needPump(s)
-	} else if len(s.feeds) > 0 && s.queue.n == 0 {
-		b.feeds = append(b.feeds, s)
+	} else if !s.feeds.Empty() && s.queue.n == 0 {
+		s.needFeed(b)
 	}
 }
 
@@ -244,16 +250,17 @@ func (s *Session) pumpLocked(b *Batch, c *Conn) {
 func (s *Session) giveUp(b *Batch) {
 	sl := s.dequeue()
 	s.endDelivery(b, sl.seq, sl.m)
-	sl.m.release()
+	sl.m.unref()
 }
 
 // repeat sends the slots of the window that the present connection has not seen, in their order [MQTT-4.4.0-1]
 // [MQTT-4.6.0-1]. It reports whether that is all done. s.mu is held.
 func (s *Session) repeat(b *Batch, c *Conn, z *Zone) bool {
 	limit := s.openMax(c, z)
-	for i := 0; i < s.window.n && s.unsent > 0; i++ {
-		p := s.window.at(i)
+	for w := &s.window; s.unsent > 0 && w.seen < w.n; {
+		p := w.at(w.seen)
 		if p.state == slotFree || p.flags&slotOpen != 0 {
+			w.seen++
 			continue
 		}
 		if s.window.live-int(s.unsent) >= limit {
@@ -262,15 +269,12 @@ func (s *Session) repeat(b *Batch, c *Conn, z *Zone) bool {
 		if !s.resend(b, c, p) {
 			return false
 		}
-		if p.flags&slotOpen == 0 { // freed: compaction may have moved the rest
-			i = -1
-		}
 	}
 	return s.unsent == 0
 }
 
-// resend sends the slot p, again if it went out before. It reports false when the output is full or gone. A PUBLISH that is
-// too large for the client is given up. s.mu is held.
+// resend sends the slot p, again if it went out before. It reports false when the output is full or gone. A PUBLISH
+// that is too large for the client is given up. s.mu is held.
 func (s *Session) resend(b *Batch, c *Conn, p *slot) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -288,9 +292,9 @@ func (s *Session) resend(b *Batch, c *Conn, p *slot) bool {
 	} else {
 		k := &b.fed
 		k.begin(b, &p.m.Message, !p.m.uncounted())
-		k.sh, k.group = p.m, p.group
+		k.ref, k.group = p.m, p.group
 		out := c.write(b, k, p.ids, p.qos, p.flags&slotRetain != 0, p.id, p.flags&slotSent != 0)
-		k.sh = nil
+		k.ref = nil
 		switch out {
 		case dropped:
 			if p.flags&slotOpen == 0 {
@@ -299,7 +303,7 @@ func (s *Session) resend(b *Batch, c *Conn, p *slot) bool {
 			m := p.m
 			s.endDelivery(b, p.seq, m)
 			s.window.free(p)
-			m.release()
+			m.unref()
 			return true
 		case sent:
 			if p.flags&slotSent == 0 {
@@ -320,7 +324,9 @@ func (s *Session) resend(b *Batch, c *Conn, p *slot) bool {
 // attached prepares the session for its new connection. s.mu is held.
 func (s *Session) attached() {
 	s.expireAt = 0
+	s.rel.Attach()
 	s.window.compact()
+	s.window.seen = 0
 	s.unsent = int32(s.window.live)
 	for i := range s.window.n {
 		s.window.at(i).flags &^= slotOpen
@@ -343,10 +349,28 @@ func (s *Session) armRetry(b *Batch, c *Conn, z *Zone) {
 	if c.version != packet.V5 && z.RetryInterval > 0 {
 		d = min(d, int64(z.RetryInterval))
 	}
-	b.e.wheel.set(&s.timer, b.now+d)
+	b.e.wheel.Set(&s.timer, b.now+d)
 }
 
-// fire is called by the wheel: retries, time-outs of PUBREL, will delay, session expiry, trimming.
+// agenda tells what is due from what is later, and remembers the first of that.
+type agenda struct{ now, next int64 } // ns since the epoch; next is 0 if there is nothing
+
+// due reports whether something at that time is due; 0 is never.
+func (a *agenda) due(at int64) bool {
+	if at == 0 {
+		return false
+	}
+	if at <= a.now {
+		return true
+	}
+	if a.next == 0 || at < a.next {
+		a.next = at
+	}
+	return false
+}
+
+// fire is called by the wheel: session expiry, will delay, retries, messages that expire, time-outs of PUBREL,
+// trimming.
 func (s *Session) fire(b *Batch) {
 	s.mu.Lock()
 	if s.dead {
@@ -355,78 +379,86 @@ func (s *Session) fire(b *Batch) {
 	}
 	z := s.policy()
 	s.armed = false
-	next := int64(0)
-	due := func(at int64) bool {
-		if at == 0 {
-			return false
-		}
-		if at <= b.now {
-			return true
-		}
-		if next == 0 || at < next {
-			next = at
-		}
-		return false
-	}
-	if due(s.expireAt) {
+	a := agenda{now: b.now}
+	if a.due(s.expireAt) {
 		s.mu.Unlock()
 		b.e.expire(b, s)
 		return
 	}
-	var w *will
+	w := s.dueWill(&a)
+	s.retry(b, &a, z)
+	if a.due(s.sweepAt) {
+		s.dropExpired(b)
+		a.due(s.sweepAt)
+	}
+	s.dropUnreleased(b, &a, z)
+	s.window.trim()
+	s.queue.trim()
+	if s.window.n > 0 {
+		a.due(b.now + trimAfter)
+	}
+	s.armed = a.next != 0
+	s.mu.Unlock()
+	if a.next != 0 {
+		b.e.wheel.Set(&s.timer, a.next)
+	}
+	if w != nil {
+		if b.e.publishWill(b, s, w) {
+			b.e.renew(b, s) // not before: a crash between the two repeats the will, and does not lose it
+		}
+		b.e.tellHome(s)
+	}
+}
+
+// dueWill takes the will whose delay is over, nil for none [MQTT-3.1.2-8]. s.mu is held.
+func (s *Session) dueWill(a *agenda) (w *will) {
 	if s.isUnsure() { // the old home may publish it
-		due(b.now + int64(time.Second))
-	} else if due(s.willAt) { // [MQTT-3.1.2-8]
+		a.due(a.now + int64(time.Second))
+	} else if d := s.kept.Load(); d != nil && s.willAt != 0 && d.lentTill > a.now { // the new home may publish it
+		a.due(d.lentTill)
+	} else if a.due(s.willAt) {
 		w, s.will, s.willAt = s.will, nil, 0
 	}
-	if c := s.conn.Load(); c != nil && c.version != packet.V5 && z.RetryInterval > 0 {
-		stuck := c.stuck() // what it was sent has not left yet: a repeat would only be longer
-		for i := 0; i < s.window.n; i++ {
-			p := s.window.at(i)
-			if p.state == slotFree || p.flags&slotOpen == 0 {
-				continue
-			}
-			if due(p.at+int64(z.RetryInterval)) && (stuck || !s.resend(b, c, p)) {
-				due(b.now + int64(z.RetryInterval))
-				break
-			}
+	return w
+}
+
+// retry sends again what a client of 3.x has not acknowledged in time. s.mu is held.
+func (s *Session) retry(b *Batch, a *agenda, z *Zone) {
+	c := s.conn.Load()
+	if c == nil || c.version == packet.V5 || z.RetryInterval <= 0 {
+		return
+	}
+	stuck := c.stuck() // what it was sent has not left yet: a repeat would only be longer
+	for i := 0; i < s.window.n; i++ {
+		p := s.window.at(i)
+		if p.state == slotFree || p.flags&slotOpen == 0 {
+			continue
+		}
+		if a.due(p.at+int64(z.RetryInterval)) && (stuck || !s.resend(b, c, p)) {
+			a.due(b.now + int64(z.RetryInterval))
+			return
 		}
 	}
-	if due(s.sweepAt) {
-		s.dropExpired(b)
-		due(s.sweepAt)
-	}
+}
+
+// dropUnreleased forgets QoS 2 publications of the client whose PUBREL has not come in time. s.mu is held.
+func (s *Session) dropUnreleased(b *Batch, a *agenda, z *Zone) {
 	if timeout := int64(z.AwaitRelTimeout); timeout > 0 {
 		var gone []uint16
-		for id, at := range s.rel.all() {
-			if due(at + timeout) {
+		for id, at := range s.rel.All() {
+			if a.due(at + timeout) {
 				gone = append(gone, id)
 			}
 		}
 		for _, id := range gone {
-			s.rel.remove(id)
+			s.rel.Remove(id)
 			if d := s.kept.Load(); d != nil {
 				d.last = b.e.durable.store.EndRelease(d.number, id)
 			}
 			b.counts[MessagesQoS2Expired]++
 		}
 	}
-	if s.rel.len() == 0 {
+	if s.rel.Len() == 0 {
 		s.rel = nil
-	}
-	s.window.trim()
-	s.queue.trim()
-	if s.window.n > 0 {
-		due(b.now + trimAfter)
-	}
-	s.armed = next != 0
-	s.mu.Unlock()
-	if next != 0 {
-		b.e.wheel.set(&s.timer, next)
-	}
-	if w != nil {
-		b.e.publishWill(b, s, w)
-		b.e.renew(b, s) // not before: a crash between the two repeats the will, and does not lose it
-		b.e.tellHome(s)
 	}
 }

@@ -8,48 +8,99 @@ import (
 type shareGroup struct {
 	node    *filterNode
 	name    string
-	sibling *shareGroup // another one of the same filter
+	place   int // among those of the filter
 	members members
 	next    uint32 // of round robin
 	sticky  *sub
 	here    int32  // members that other nodes are told of
 	heavy   []*sub // the members that are nodes and have more than one member there
 	extra   int    // what their weights have above one, together
-	word    string // what a link tells in place of the name of a group; no group then
+	control string // what a link tells in place of the name of a group; no group then
 }
 
-// groupOf gives the group of that name and makes it if need be. n.mu is held.
-func (n *filterNode) groupOf(name string) *shareGroup {
-	for g := n.groups; g != nil; g = g.sibling {
+// groupTable is the share groups of one filter. It is guarded by node.mu.
+type groupTable struct {
+	list  []*shareGroup
+	named map[string]*shareGroup // nil while there are few
+}
+
+const fewGroups = 8
+
+// all gives the groups. The next change spoils the list.
+func (t *groupTable) all() []*shareGroup {
+	if t == nil {
+		return nil
+	}
+	return t.list
+}
+
+// get gives the group of that name, or nil.
+func (t *groupTable) get(name string) *shareGroup {
+	if t == nil {
+		return nil
+	}
+	if t.named != nil {
+		return t.named[name]
+	}
+	for _, g := range t.list {
 		if g.name == name {
 			return g
 		}
 	}
-	n.groups = &shareGroup{node: n, name: name, sibling: n.groups}
-	return n.groups
+	return nil
+}
+
+// groupOf gives the group of that name and makes it if need be. n.mu is held.
+func (n *filterNode) groupOf(name string) *shareGroup {
+	t := n.groups
+	if g := t.get(name); g != nil {
+		return g
+	}
+	if t == nil {
+		t = &groupTable{}
+		n.groups = t
+	}
+	g := &shareGroup{node: n, name: name, place: len(t.list)}
+	t.list = append(t.list, g)
+	switch {
+	case t.named != nil:
+		t.named[name] = g
+	case len(t.list) > fewGroups:
+		t.named = make(map[string]*shareGroup, len(t.list))
+		for _, g := range t.list {
+			t.named[g.name] = g
+		}
+	}
+	return g
 }
 
 // dropGroup removes an empty group. n.mu is held.
 func (n *filterNode) dropGroup(g *shareGroup) {
-	for at := &n.groups; *at != nil; at = &(*at).sibling {
-		if *at == g {
-			*at = g.sibling
-			return
-		}
+	t := n.groups
+	last := len(t.list) - 1
+	if last == 0 {
+		n.groups = nil
+		return
+	}
+	t.list[last].place = g.place
+	t.list[g.place], t.list[last] = t.list[last], nil
+	t.list = t.list[:last]
+	if t.named != nil {
+		delete(t.named, g.name)
 	}
 }
 
 var shareSeed = maphash.MakeSeed()
 
-// maxShareScan is how many members a pick looks at to find a connected one. Groups with more disconnected members in a row
-// get an occasional message into the queue of one of these.
+// maxShareScan is how many members a pick looks at to find a connected one. Groups with more disconnected members in a
+// row get an occasional message into the queue of one of these.
 const maxShareScan = 256
 
 // shareDraws is how often a pick by chance draws before it looks at one member after the other.
 const shareDraws = 8
 
-// pick chooses a member for a message from that publisher, other than not: a connected one if there is any, else one whose
-// session queues. A node counts as often as it has members. here leaves other nodes out, and what does not get
+// pick chooses a member for a message from that publisher, other than not: a connected one if there is any, else one
+// whose session queues. A node counts as often as it has members. here leaves other nodes out, and what does not get
 // messages of theirs. nil if there is none.
 func (g *shareGroup) pick(b *Batch, strategy SharedStrategy, from string, not *Session, here bool) *sub {
 	g.node.mu.Lock()

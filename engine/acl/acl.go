@@ -5,10 +5,19 @@
 //	{deny, all, subscribe, ["$SYS/#", {eq, "#"}]}.
 //	{allow, all}.
 //
-// The first rule that matches decides. A rule names who it is about (all, a user name, a client id, an address or network, or
-// several of these with 'and' and 'or'), what they do (subscribe, publish or pubsub) and the topics: filters that are matched
-// against the topic or filter in question, or {eq, Topic}, which is compared with it. A level that is %u or %c stands for the
-// user name or client id. Rules are immutable and may be used from several goroutines.
+// The first rule that matches decides. A rule names who it is about (all, a user name, a client id, an address or
+// network, or several of these with 'and' and 'or'), what they do (subscribe, publish or pubsub) and the topics:
+// filters, or {eq, Topic}, which is compared. A level that is %u or %c stands for the user name or client id, which is
+// never a wildcard (topic.Fill).
+//
+// A rule that allows errs to the side of no, one that denies too:
+//
+//   - What a client subscribes to is allowed by a filter that covers all of it: a/+ does not allow a/#. It is denied
+//     by a filter that matches it level by level, so a/+ denies a/#, and a/secret does not.
+//   - A wildcard at the beginning denies all topics that begin with $ as well, as in EMQ, and allows them but for
+//     $SYS/.
+//
+// Rules are immutable and may be used from several goroutines.
 package acl
 
 import (
@@ -52,6 +61,7 @@ func Default() *Rules {
 // Rules are the rules of one file.
 type Rules struct {
 	rules []rule
+	said  []string // of a file: where each rule stands, and its text
 }
 
 // Len is the number of rules.
@@ -72,7 +82,6 @@ type who interface {
 
 type (
 	everybody struct{}
-	anyUser   struct{} // gave a user name
 	user      string
 	client    string
 	network   netip.Prefix
@@ -81,7 +90,6 @@ type (
 )
 
 func (everybody) is(*engine.ClientInfo) bool   { return true }
-func (anyUser) is(c *engine.ClientInfo) bool   { return c.HasUsername }
 func (u user) is(c *engine.ClientInfo) bool    { return c.HasUsername && c.Username == string(u) }
 func (id client) is(c *engine.ClientInfo) bool { return c.ClientID == string(id) }
 func (n network) is(c *engine.ClientInfo) bool {
@@ -109,71 +117,106 @@ func (l either) is(c *engine.ClientInfo) bool {
 // pattern is one entry of a list of topics.
 type pattern struct {
 	text  string
-	equal bool // compared, not matched
-	fill  bool // has %u or %c
+	deny  bool
+	equal bool   // compared, not matched
+	fill  bool   // has %u or %c
+	head  string // of one to fill, the text before wildcards and names: most topics differ from it already
+	// open says that the first level is a wildcard or a name, so that $SYS is not meant by it; of a pattern that
+	// allows.
+	open bool
+	// dollar says the same of all topics that begin with $.
+	dollar bool
+	use    topic.Use
 }
 
-func (p *pattern) matches(c *engine.ClientInfo, name string) bool {
-	switch {
-	case p.fill:
-		return p.matchFilled(c, name)
-	case p.equal:
-		return p.text == name
+// prepare sets what follows from the text.
+func (p *pattern) prepare() {
+	p.fill = topic.HasPlaceholder(p.text, p.use)
+	p.head = p.text[:max(0, strings.IndexAny(p.text, "%+#"))]
+	p.open = !p.deny && p.first()
+}
+
+// first reports whether the first level is a wildcard or a name.
+func (p *pattern) first() bool {
+	first, _, _ := strings.Cut(p.text, "/")
+	return first == "#" || first == "+" || first == "%c" || first == "%u"
+}
+
+// useOf is what names may be in the rules of files.
+func useOf(deny bool) topic.Use {
+	if deny {
+		return topic.Denying
 	}
-	return topic.Match(p.text, name)
+	return topic.Allowing
 }
 
-// matchFilled matches level by level. What stands for a placeholder is compared as it is: a client whose id is a wildcard does
-// not get a rule for all topics, and one whose id has a slash gets none.
-func (p *pattern) matchFilled(c *engine.ClientInfo, name string) bool {
-	filter := p.text
-	if !p.equal && strings.HasPrefix(name, "$") && (filter[0] == '+' || filter[0] == '#') {
+// matches decides about a topic, or a filter that a client subscribes to.
+func (p *pattern) matches(c *engine.ClientInfo, wanted string) bool {
+	if p.open && topic.IsSys(wanted) || p.dollar && strings.HasPrefix(wanted, "$") {
 		return false
 	}
-	for more, left := true, true; ; {
-		var want, have string
-		if !more {
-			return !left
-		}
-		want, filter, more = strings.Cut(filter, "/")
-		if want == "#" && !p.equal {
-			return true
-		}
-		if !left {
-			return false
-		}
-		have, name, left = strings.Cut(name, "/")
-		switch {
-		case want == "+" && !p.equal:
-			continue
-		case want == "%u" && c.HasUsername:
-			want = c.Username
-		case want == "%c":
-			want = c.ClientID
-		}
-		if want != have {
-			return false
-		}
+	if !p.fill {
+		return matches(p, p.text, wanted)
 	}
+	if !strings.HasPrefix(wanted, p.head) {
+		return false
+	}
+	o := topic.Owner{ClientID: c.ClientID}
+	if c.HasUsername {
+		o.Username = c.Username
+	}
+	var room [128]byte
+	filter, ok := topic.Fill(room[:0], p.text, o, p.use)
+	return ok && matches(p, filter, wanted)
 }
 
-// Authorize gives the verdict of the first rule that matches, Ignore if none does.
+// matches is pattern.matches for the text of p with the names in it.
+func matches[F string | []byte](p *pattern, filter F, wanted string) bool {
+	switch {
+	case p.equal:
+		return string(filter) == wanted
+	case p.deny:
+		return topic.MatchDollar(filter, wanted)
+	}
+	return topic.Covers(filter, wanted)
+}
+
+// Authorize gives the verdict of the first rule that matches, Ignore if none does, and where r is nil.
 func (r *Rules) Authorize(c *engine.ClientInfo, action engine.Action, name string) engine.Verdict {
+	if i := r.first(c, action, name); i >= 0 {
+		return r.rules[i].verdict
+	}
+	return engine.Ignore
+}
+
+// RuleFor gives the place and the text of the rule that decides, "" if none does or the rules are from no file.
+func (r *Rules) RuleFor(c *engine.ClientInfo, action engine.Action, name string) string {
+	if i := r.first(c, action, name); i >= 0 && i < len(r.said) {
+		return r.said[i]
+	}
+	return ""
+}
+
+// first is the number of the rule that decides, or below 0.
+func (r *Rules) first(c *engine.ClientInfo, action engine.Action, name string) int {
+	if r == nil { // a source that has none for a client may say so in this way
+		return -1
+	}
 	for i := range r.rules {
 		u := &r.rules[i]
 		if action == engine.ActionPublish && !u.publish || action == engine.ActionSubscribe && !u.subscr || !u.who.is(c) {
 			continue
 		}
 		if u.topics == nil {
-			return u.verdict
+			return i
 		}
 		for j := range u.topics {
 			if u.topics[j].matches(c, name) {
-				return u.verdict
+				return i
 			}
 		}
 	}
-	return engine.Ignore
+	return -1
 }
 
 // Parse reads a file; name is for errors. The error is an *Error, or that of r.
@@ -200,7 +243,11 @@ func Parse(name string, r io.Reader) (*Rules, error) {
 			return nil, &Error{name, bad.line, bad.reason}
 		}
 		rules.rules = append(rules.rules, u)
+		rules.said = append(rules.said, fmt.Sprintf("%s:%d: %s", name, t.line, clip(t)))
 	}
 }
 
-var _ engine.Authorizer = (*Rules)(nil)
+var (
+	_ engine.Authorizer = (*Rules)(nil)
+	_ engine.RuleNamer  = (*Rules)(nil)
+)

@@ -2,11 +2,14 @@ package acl
 
 import (
 	"errors"
+	"fmt"
+	"math/rand/v2"
 	"net/netip"
 	"strings"
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
 func who1(id, username, ip string) *engine.ClientInfo {
@@ -36,7 +39,8 @@ func TestAuthorize(t *testing.T) {
 		{"first wins", "{deny, all, publish, [\"a\"]}. {allow, all}.", who1("c", "", "10.0.0.1"), pub, "a", no},
 		{"user", `{allow, {user, "u"}, publish, ["a"]}.`, who1("c", "u", "10.0.0.1"), pub, "a", yes},
 		{"other user", `{allow, {user, "u"}, publish, ["a"]}.`, who1("c", "v", "10.0.0.1"), pub, "a", dunno},
-		{"any user, none given", `{allow, {user, all}, publish, ["a"]}.`, who1("c", "", "10.0.0.1"), pub, "a", dunno},
+		{"{user, all} is everybody", `{deny, {user, all}, subscribe, ["wages/#"]}.`, who1("c", "", "10.0.0.1"), sub, "wages/may", no},
+		{"{client, all} is everybody", `{deny, {client, all}, subscribe, ["wages/#"]}.`, who1("c", "", "10.0.0.1"), sub, "wages/may", no},
 		{"client", `{allow, {client, "c"}, publish, "a/+"}.`, who1("c", "", "10.0.0.1"), pub, "a/b", yes},
 		{"network", `{allow, {ipaddr, "10.0.0.0/8"}, publish, ["a"]}.`, who1("c", "", "10.9.9.9"), pub, "a", yes},
 		{"other network", `{allow, {ipaddr, "10.0.0.0/8"}, publish, ["a"]}.`, who1("c", "", "11.9.9.9"), pub, "a", dunno},
@@ -49,7 +53,34 @@ func TestAuthorize(t *testing.T) {
 		{"%c of another", `{allow, all, publish, ["dev/%c/#"]}.`, who1("c", "", "10.0.0.1"), pub, "dev/d/x", dunno},
 		{"%c that is a wildcard", `{allow, all, subscribe, ["dev/%c"]}.`, who1("+", "", "10.0.0.1"), sub, "dev/x", dunno},
 		{"%c that is a wildcard itself", `{allow, all, subscribe, ["%c"]}.`, who1("#", "", "10.0.0.1"), sub, "a/b", dunno},
-		{"%c with a slash", `{allow, all, subscribe, ["dev/%c"]}.`, who1("a/b", "", "10.0.0.1"), sub, "dev/a/b", dunno},
+		{"%c that is #", `{allow, all, subscribe, ["dev/%c"]}.`, who1("#", "", "10.0.0.1"), sub, "dev/#", dunno},
+		{"%c that is +", `{allow, all, subscribe, ["dev/%c/#"]}.`, who1("+", "", "10.0.0.1"), sub, "dev/+/#", dunno},
+		{"%u that is #", `{allow, all, subscribe, ["dev/%u"]}.`, who1("c", "#", "10.0.0.1"), sub, "dev/#", dunno},
+		{"eq with %c that is #", `{allow, all, subscribe, [{eq, "dev/%c"}]}.`, who1("#", "", "10.0.0.1"), sub, "dev/#", dunno},
+		{"%c that is %u", `{allow, all, subscribe, ["dev/%c/%u"]}.`, who1("%u", "%c", "10.0.0.1"), sub, "dev/%u/%c", yes},
+		{"%c that is %u is not filled again", `{allow, all, subscribe, ["dev/%c"]}.`, who1("%u", "boss", "10.0.0.1"), sub, "dev/boss", dunno},
+		{"%c that is $SYS", `{allow, all, subscribe, ["%c/#"]}.`, who1("$SYS", "", "10.0.0.1"), sub, "$SYS/#", dunno},
+		{"%c with a slash allows nothing", `{allow, all, subscribe, ["dev/%c"]}.`, who1("a/b", "", "10.0.0.1"), sub, "dev/a/b", dunno},
+		{"%c with a slash leads out of no deny", `{deny, all, publish, ["cmd/%c"]}.`, who1("a/b", "", "10.0.0.1"), pub, "cmd/a/b", no},
+		{"%u without user name is no text either", `{allow, all, publish, ["u/%u"]}.`, who1("c", "", "10.0.0.1"), pub, "u/%u", dunno},
+		{"%u of an empty user name", `{allow, all, subscribe, ["%u/#"]}.`, &engine.ClientInfo{ClientID: "c", HasUsername: true}, sub, "/#", dunno},
+
+		{"deny # and $SYS", `{deny, all, subscribe, ["#"]}.`, who1("c", "", "10.0.0.1"), sub, "$SYS/#", no},
+		{"deny +/# and $SYS", `{deny, all, subscribe, ["+/brokers"]}.`, who1("c", "", "10.0.0.1"), sub, "$SYS/brokers", no},
+		{"deny # and others with $", `{deny, all, publish, ["#"]}.`, who1("c", "", "10.0.0.1"), pub, "$delayed/5/a", no},
+		{"allow # and $SYS", `{allow, all, subscribe, ["#"]}.`, who1("c", "", "10.0.0.1"), sub, "$SYS/#", dunno},
+		{"allow + and $SYS", `{allow, all, subscribe, ["+"]}.`, who1("c", "", "10.0.0.1"), sub, "$SYS", dunno},
+		{"allow +/# and $SYS", `{allow, all, subscribe, ["+/#"]}.`, who1("c", "", "10.0.0.1"), sub, "$SYS/a/b", dunno},
+		{"allow # and others with $", `{allow, all, publish, ["#"]}.`, who1("c", "", "10.0.0.1"), pub, "$delayed/5/a", yes},
+		{"allow $SYS by name", `{allow, all, subscribe, ["$SYS/#"]}.`, who1("c", "", "10.0.0.1"), sub, "$SYS/+/x", yes},
+		{"allow all is all", `{allow, all}.`, who1("c", "", "10.0.0.1"), sub, "$SYS/#", yes},
+
+		{"a/+ does not allow a/#", `{allow, all, subscribe, ["a/+"]}.`, who1("c", "", "10.0.0.1"), sub, "a/#", dunno},
+		{"a/+ allows a/+", `{allow, all, subscribe, ["a/+"]}.`, who1("c", "", "10.0.0.1"), sub, "a/+", yes},
+		{"a/# allows a/+/b", `{allow, all, subscribe, ["a/#"]}.`, who1("c", "", "10.0.0.1"), sub, "a/+/b", yes},
+		{"a/+ denies a/#", `{deny, all, subscribe, ["a/+"]}.`, who1("c", "", "10.0.0.1"), sub, "a/#", no},
+		{"a/secret does not deny a/#", `{deny, all, subscribe, ["a/secret"]}.`, who1("c", "", "10.0.0.1"), sub, "a/#", dunno},
+		{"eq # does not deny +/#", `{deny, all, subscribe, [{eq, "#"}]}.`, who1("c", "", "10.0.0.1"), sub, "+/#", dunno},
 		{"%u without user name", `{allow, all, publish, ["u/%u"]}.`, who1("c", "", "10.0.0.1"), pub, "u/x", dunno},
 		{"%u", `{allow, all, publish, ["u/%u/+"]}.`, who1("c", "joe", "10.0.0.1"), pub, "u/joe/x", yes},
 		{"%u within a level is literal", `{allow, all, publish, ["u-%u"]}.`, who1("c", "joe", "10.0.0.1"), pub, "u-joe", dunno},
@@ -67,6 +98,51 @@ func TestAuthorize(t *testing.T) {
 				t.Errorf("%s %q: got %v, want %v", tt.action, tt.topic, got, tt.want)
 			}
 		})
+	}
+}
+
+// TestAllowedIsAllOfIt: what a rule lets a client subscribe to brings nothing that it does not allow by name, whatever
+// the client calls itself.
+func TestAllowedIsAllOfIt(t *testing.T) {
+	rnd := rand.New(rand.NewPCG(5, 6))
+	pick := func(of ...string) string { return of[rnd.IntN(len(of))] }
+	text := func(levels ...string) string {
+		n := make([]string, 1+rnd.IntN(3))
+		for i := range n {
+			n[i] = pick(levels...)
+		}
+		if rnd.IntN(3) == 0 {
+			n[len(n)-1] = "#"
+		}
+		return strings.Join(n, "/")
+	}
+	var names []string
+	for _, a := range []string{"a", "b", "$SYS", "x", "%u"} {
+		names = append(names, a)
+		for _, b := range []string{"a", "b", "x"} {
+			names = append(names, a+"/"+b, a+"/"+b+"/a", a+"/"+b+"/b", a+"/"+b+"/x/x")
+		}
+	}
+	allowed := 0
+	for range 20_000 {
+		filter, wanted := text("a", "b", "+", "%c", "%u", "$SYS"), text("a", "b", "+", "$SYS")
+		c := who1(pick("a", "+", "#", "a/b", "%u", "$SYS"), pick("", "b", "#", "+/a", "%c"), "10.0.0.1")
+		r, err := Parse("f", strings.NewReader(fmt.Sprintf("{allow, all, pubsub, [%q]}.", filter)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if r.Authorize(c, engine.ActionSubscribe, wanted) != engine.Allow {
+			continue
+		}
+		allowed++
+		for _, n := range names {
+			if topic.Match(wanted, n) && r.Authorize(c, engine.ActionPublish, n) != engine.Allow {
+				t.Fatalf("%q lets %q, %q subscribe to %q, which brings %q", filter, c.ClientID, c.Username, wanted, n)
+			}
+		}
+	}
+	if allowed < 500 {
+		t.Errorf("%d were allowed: the test proves little", allowed)
 	}
 }
 

@@ -3,7 +3,6 @@ package acl
 import (
 	"fmt"
 	"net/netip"
-	"slices"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -62,7 +61,7 @@ func compile(t *term) (u rule, err *fault) {
 		return u, topics.fault("a list of topics expected, not %s", clip(topics))
 	}
 	for _, e := range topics.elems {
-		p, err := compileTopic(e)
+		p, err := compileTopic(e, u.verdict == engine.Deny)
 		if err != nil {
 			return u, err
 		}
@@ -71,7 +70,8 @@ func compile(t *term) (u rule, err *fault) {
 	return u, nil
 }
 
-func compileTopic(t *term) (p pattern, err *fault) {
+func compileTopic(t *term, deny bool) (p pattern, err *fault) {
+	p.deny, p.use = deny, useOf(deny)
 	if t.kind == tuple && len(t.elems) == 2 && t.elems[0].isAtom("eq") && t.elems[1].kind == text {
 		p.text, p.equal = t.elems[1].word, true
 	} else if t.kind == text {
@@ -82,8 +82,7 @@ func compileTopic(t *term) (p pattern, err *fault) {
 	} else {
 		return p, t.fault("a topic is a text or {eq, Text}, not %s", clip(t))
 	}
-	levels := strings.Split(p.text, "/")
-	p.fill = slices.Contains(levels, "%u") || slices.Contains(levels, "%c")
+	p.prepare()
 	return p, nil
 }
 
@@ -97,8 +96,8 @@ func compileWho(t *term) (who, *fault) {
 	arg := t.elems[1]
 	switch t.elems[0].word {
 	case "user":
-		if arg.isAtom("all") {
-			return anyUser{}, nil
+		if arg.isAtom("all") { // those without a user name too
+			return everybody{}, nil
 		}
 		if arg.kind == text {
 			return user(arg.word), nil

@@ -18,8 +18,8 @@ const reasonAllowed = propertySet(1<<PropReasonString | 1<<PropUser)
 // Type is a.Kind.
 func (a *Ack) Type() Type { return a.Kind }
 
-// Decode fills a from the flags of the fixed header and the body; a.Kind must be set. It allocates for a reason string and
-// user properties only.
+// Decode fills a from the flags of the fixed header and the body; a.Kind must be set. It allocates for a reason string
+// and user properties only.
 func (a *Ack) Decode(v Version, flags byte, body []byte) error {
 	*a = Ack{Kind: a.Kind}
 	if err := checkFlags(v, a.Kind, flags); err != nil {
@@ -114,7 +114,8 @@ func ackFlags(kind Type) byte {
 	return 0
 }
 
-// AppendAck appends an encoded PUBACK, PUBREC, PUBREL or PUBCOMP without properties to dst. The code is left out in 3.x.
+// AppendAck appends an encoded PUBACK, PUBREC, PUBREL or PUBCOMP without properties to dst. The code is left out in
+// 3.x.
 func AppendAck(dst []byte, v Version, kind Type, id uint16, code ReasonCode) []byte {
 	first := byte(kind)<<4 | ackFlags(kind)
 	if v != V5 || code == Success {
@@ -123,8 +124,8 @@ func AppendAck(dst []byte, v Version, kind Type, id uint16, code ReasonCode) []b
 	return append(dst, first, 3, byte(id>>8), byte(id), byte(code))
 }
 
-// PlainAck reads the acknowledgement at the start of p if it is one of the four bytes that all versions share: PUBACK, PUBREC, PUBREL or PUBCOMP
-// with an identifier and nothing else. id is 0 otherwise.
+// PlainAck reads the acknowledgement at the start of p if it is one of the four bytes that all versions share: PUBACK,
+// PUBREC, PUBREL or PUBCOMP with an identifier and nothing else. id is 0 otherwise.
 func PlainAck(p []byte) (kind Type, id uint16) {
 	if len(p) < 4 || p[1] != 2 {
 		return 0, 0

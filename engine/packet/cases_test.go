@@ -2,8 +2,8 @@ package packet
 
 import "bytes"
 
-// packetCase is one packet as bytes beside what it means, or the fault that is found in it. Decode, encode, framing and the
-// seeds of the fuzz targets all walk the table.
+// packetCase is one packet as bytes beside what it means, or the fault that is found in it. Decode, encode, framing and
+// the seeds of the fuzz targets all walk the table.
 type packetCase struct {
 	name    string
 	version Version
@@ -95,6 +95,10 @@ var connectCases = []packetCase{
 	{"connect 3.1 with user name but no password", V31, frame(0x10, "MQIsdp", 3, 0xC2, 0, 10, "zen", "u"),
 		&Connect{Version: V31, CleanStart: true, KeepAlive: 10, ClientID: "zen", ReceiveMaximum: 65535, HasUsername: true, Username: "u"}, nil, true},
 	{"connect 3.1 ignores bits without meaning", V31, frame(0x10, "MQIsdp", 3, 0x29, 0, 10, "zen"),
+		&Connect{Version: V31, KeepAlive: 10, ClientID: "zen", ReceiveMaximum: 65535}, nil, true},
+	{"connect 3.1 ignores the QoS of a will that is not there", V31, frame(0x10, "MQIsdp", 3, 0x18, 0, 10, "zen"),
+		&Connect{Version: V31, KeepAlive: 10, ClientID: "zen", ReceiveMaximum: 65535}, nil, true},
+	{"connect 3.1 with flags in the fixed header", V31, frame(0x1B, "MQIsdp", 3, 0, 0, 10, "zen"),
 		&Connect{Version: V31, KeepAlive: 10, ClientID: "zen", ReceiveMaximum: 65535}, nil, true},
 	{"connect client id with U+FEFF", V311, frame(0x10, "MQTT", 4, 2, 0, 0, "\ufeffz"),
 		&Connect{Version: V311, CleanStart: true, ClientID: "\ufeffz", ReceiveMaximum: 65535}, nil, false},
@@ -261,6 +265,7 @@ var ackCases = []packetCase{
 
 	{"puback flags", V311, []byte{0x42, 2, 0, 7}, nil, errFlags, false},
 	{"pubrel flags", V311, []byte{0x60, 2, 0, 7}, nil, errFlags, false},
+	{"pubrel other flags 3.1", V31, []byte{0x61, 2, 0, 7}, &Ack{Kind: TypePubrel, PacketID: 7}, nil, true},
 	{"pubrel again 3.1.1", V311, []byte{0x6A, 2, 0, 7}, nil, errFlags, false},
 	{"pubrel again 5.0", V5, []byte{0x6A, 2, 0, 7}, nil, errFlags, false},
 	{"puback short", V311, []byte{0x40, 1, 7}, nil, errShort, false},

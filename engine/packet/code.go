@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// ReasonCode is a reason code of MQTT 5.0. Codes from 0x80 up are failures. A ReasonCode is an error, so that the code that
-// refuses is the code that is sent.
+// ReasonCode is a reason code of MQTT 5.0. Codes from 0x80 up are failures. A ReasonCode is an error, so that the code
+// that refuses is the code that is sent.
 type ReasonCode byte
 
 // The reason codes of MQTT 5.0. 0x00 has three names, by the packet it is in.
@@ -158,8 +158,8 @@ func FromReturnCode(code byte) ReasonCode {
 	return UnspecifiedError
 }
 
-// Error is what Decode and ParseHeader return: a ReasonCode and what exactly was wrong. errors.Is(err, MalformedPacket) holds
-// for an Error with that code.
+// Error is what Decode and ParseHeader return: a ReasonCode and what exactly was wrong. errors.Is(err, MalformedPacket)
+// holds for an Error with that code.
 type Error struct {
 	Code   ReasonCode
 	Detail string // lower case, no values from the packet

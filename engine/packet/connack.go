@@ -3,7 +3,8 @@ package packet
 // Connack is a CONNACK packet.
 type Connack struct {
 	SessionPresent bool
-	// Code is the reason code; for 3.x Append sends what its ReturnCode gives, and Decode what FromReturnCode makes of it.
+	// Code is the reason code; for 3.x Append sends what its ReturnCode gives, and Decode what FromReturnCode makes of
+	// it.
 	Code ReasonCode
 
 	// 5.0 only.
@@ -148,8 +149,8 @@ func connackCodeAllowed(c ReasonCode) bool {
 	return false
 }
 
-// Append appends the encoded packet to dst. For 3.x it appends nothing if no return code stands for c.Code [MQTT-3.2.2-6].
-// Any version below V5 that is not V31 is encoded as 3.1.1.
+// Append appends the encoded packet to dst. For 3.x it appends nothing if no return code stands for c.Code
+// [MQTT-3.2.2-6]. Any version below V5 that is not V31 is encoded as 3.1.1.
 func (c *Connack) Append(dst []byte, v Version) []byte {
 	var present byte
 	if c.SessionPresent && c.Code == Success && v != V31 { // [MQTT-3.2.2-4] [MQTT-3.2.2-6]

@@ -1,9 +1,11 @@
 package packet
 
+import "bytes"
+
 // Connect is a CONNECT packet.
 type Connect struct {
-	// Version is the protocol level. After an error it is what the client asked for, if Decode came that far, and so the
-	// level with which a refusal can be encoded: V5 for reason codes, anything else for the return codes of 3.x.
+	// Version is the protocol level. After an error it is what the client asked for, if Decode came that far, and so
+	// the level with which a refusal can be encoded: V5 for reason codes, anything else for the return codes of 3.x.
 	Version    Version
 	CleanStart bool   // called Clean Session in 3.x
 	KeepAlive  uint16 // seconds, 0 for none
@@ -14,6 +16,11 @@ type Connect struct {
 	Username    string
 	HasPassword bool
 	Password    []byte // aliases the body
+
+	// Lenient, set before Decode, has it take from clients of 3.x what many devices send against the standard: a
+	// password without a user name, a will of QoS 3, which is taken as 2, and one with a wildcard in its topic, which
+	// is left out.
+	Lenient bool
 
 	// 5.0 only.
 
@@ -63,6 +70,9 @@ const (
 	connectUsername   = 0x80
 )
 
+// connect31 is how the body of a CONNECT of 3.1 begins.
+var connect31 = []byte("\x00\x06MQIsdp\x03")
+
 // Type is TypeConnect.
 func (c *Connect) Type() Type { return TypeConnect }
 
@@ -70,8 +80,8 @@ func (c *Connect) Type() Type { return TypeConnect }
 // Byte fields alias body. A protocol name or level that is not known gives UnsupportedProtocolVersion
 // [MQTT-3.1.2-1] [MQTT-3.1.2-2]; see Version for how to answer.
 func (c *Connect) Decode(_ Version, flags byte, body []byte) error {
-	*c = Connect{}
-	if flags != 0 {
+	*c = Connect{Lenient: c.Lenient}
+	if flags != 0 && !bytes.HasPrefix(body, connect31) { // [MQTT-2.2.2-2] [MQTT-2.1.3-1]
 		return errFlags
 	}
 	name, body, err := cutUTF8(body)
@@ -105,7 +115,8 @@ func (c *Connect) Decode(_ Version, flags byte, body []byte) error {
 	bits := body[1]
 	c.KeepAlive = uint16(body[2])<<8 | uint16(body[3])
 	body = body[4:]
-	if err := checkConnectFlags(level, bits); err != nil {
+	lenient := c.Lenient && level != V5
+	if err := checkConnectFlags(level, bits); err != nil && !(lenient && (err == errWillQoS || err == errPasswordAlone)) {
 		return err
 	}
 	c.CleanStart = bits&connectCleanStart != 0
@@ -121,8 +132,14 @@ func (c *Connect) Decode(_ Version, flags byte, body []byte) error {
 	}
 	if bits&connectWill != 0 { // [MQTT-3.1.2-9]
 		c.Will = &Will{QoS: QoS(bits >> 3 & 3), Retain: bits&connectWillRetain != 0}
-		if body, err = c.Will.decode(level, body); err != nil {
+		body, err = c.Will.decode(level, body)
+		switch {
+		case err == errTopicWildcard && lenient:
+			c.Will = nil
+		case err != nil:
 			return err
+		case c.Will.QoS > 2: // Lenient
+			c.Will.QoS = 2
 		}
 	}
 	// In 3.1 the remaining length takes precedence over these two flags: the fields may be missing.
@@ -147,7 +164,7 @@ func (c *Connect) Decode(_ Version, flags byte, body []byte) error {
 }
 
 func checkConnectFlags(v Version, bits byte) error {
-	if bits>>3&3 == 3 { // [MQTT-3.1.2-14] [MQTT-3.1.2-12]
+	if bits>>3&3 == 3 && (v != V31 || bits&connectWill != 0) { // [MQTT-3.1.2-14] [MQTT-3.1.2-12]
 		return errWillQoS
 	}
 	if bits&connectPassword != 0 && bits&connectUsername == 0 && v != V5 { // [MQTT-3.1.2-22]
@@ -206,7 +223,7 @@ func (c *Connect) decodeProperties(body []byte) (rest []byte, err error) {
 	return rest, nil
 }
 
-// decode takes the will fields off the front of body.
+// decode takes the will fields off the front of body, also where the topic has a wildcard, which it gives as an error.
 func (w *Will) decode(v Version, body []byte) (rest []byte, err error) {
 	if v == V5 {
 		var r properties
@@ -235,15 +252,18 @@ func (w *Will) decode(v Version, body []byte) (rest []byte, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := checkTopicName(topic); err != nil { // [MQTT-3.1.3-10] [MQTT-3.1.3-11]
-		return nil, err
+	fault := checkTopicName(topic)
+	if fault != nil && fault != errTopicWildcard { // [MQTT-3.1.3-10] [MQTT-3.1.3-11]
+		return nil, fault
 	}
 	if len(topic) == 0 { // [MQTT-4.7.3-1]
 		return nil, errTopicEmpty
 	}
 	w.Topic = string(topic)
-	w.Payload, body, err = cutBytes(body)
-	return body, err
+	if w.Payload, body, err = cutBytes(body); err != nil {
+		return nil, err
+	}
+	return body, fault
 }
 
 // Append appends the encoded packet to dst. The version is c.Version; the argument is not used.

@@ -20,8 +20,8 @@ func (d *Disconnect) Type() Type { return TypeDisconnect }
 // expiry interval is the receiver's question.
 func (d *Disconnect) Decode(v Version, flags byte, body []byte) error {
 	*d = Disconnect{}
-	if flags != 0 { // [MQTT-3.14.1-1]
-		return errFlags
+	if err := checkFlags(v, TypeDisconnect, flags); err != nil { // [MQTT-3.14.1-1]
+		return err
 	}
 	if len(body) == 0 {
 		return nil

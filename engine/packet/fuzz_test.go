@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// FuzzDecode throws bytes at the codec in each version: nothing panics, and what is accepted is encoded to a packet that means the same.
+// FuzzDecode throws bytes at the codec in each version: nothing panics, and what is accepted is encoded to a packet
+// that means the same.
 func FuzzDecode(f *testing.F) {
 	for _, c := range cases {
 		f.Add(byte(c.version), c.raw)

@@ -1,17 +1,18 @@
 // Package packet is the codec of MQTT 3.1 (protocol name MQIsdp, level 3), 3.1.1 (level 4) and 5.0 (level 5).
 //
-// It does no I/O, takes no locks and knows no configuration. ParseHeader frames; every packet type is one small struct with
-// Decode, which fills a struct owned by the caller from the body of a packet, and Append, which appends the whole packet,
-// fixed header included, to a buffer. Decode of PUBLISH and of acknowledgements without a reason string or user properties,
-// and every Append into a buffer that is large enough, allocate nothing. What Decode allocates otherwise is bounded by the
-// length of its input.
+// It does no I/O, takes no locks and knows no configuration. ParseHeader frames; every packet type is one small struct
+// with Decode, which fills a struct owned by the caller from the body of a packet, and Append, which appends the whole
+// packet, fixed header included, to a buffer. Decode of PUBLISH and of acknowledgements without a reason string or user
+// properties, and every Append into a buffer that is large enough, allocate nothing. What Decode allocates otherwise is
+// bounded by the length of its input.
 //
 // Errors are *Error values that are made once and hold the ReasonCode with which the connection ends; see CodeOf.
 package packet
 
 import "errors"
 
-// Version is the protocol level byte of CONNECT. The zero Version stands for a connection that has not said CONNECT yet.
+// Version is the protocol level byte of CONNECT. The zero Version stands for a connection that has not said CONNECT
+// yet.
 type Version byte
 
 // The protocol levels that the codec knows.
@@ -71,8 +72,11 @@ func (q QoS) Valid() bool { return q <= 2 }
 // MaxRemaining is the largest remaining length that a fixed header can state, in bytes.
 const MaxRemaining = 268_435_455
 
-// MaxString is the largest length of a string or of binary data in a packet, in bytes. Append functions panic when a field
-// is longer: its origin has to refuse it before.
+// MaxPacket is the length of the largest packet, in bytes: a fixed header of five, and MaxRemaining behind it.
+const MaxPacket = 5 + MaxRemaining
+
+// MaxString is the largest length of a string or of binary data in a packet, in bytes. Append functions panic when a
+// field is longer: its origin has to refuse it before.
 const MaxString = 65_535
 
 // Header is the fixed header of a packet.
@@ -82,15 +86,16 @@ type Header struct {
 	Remaining int  // length of the body, in bytes
 }
 
-// ErrIncomplete is returned by ParseHeader when buf ends within the fixed header and is right so far. It is no ReasonCode.
+// ErrIncomplete is returned by ParseHeader when buf ends within the fixed header and is right so far. It is no
+// ReasonCode.
 var ErrIncomplete = errors.New("packet: incomplete")
 
-// ParseHeader reads the fixed header at the start of buf. n is its length, so that buf[n:n+h.Remaining] is the body, which
-// need not be in buf yet. v is the version of the connection, 0 before CONNECT.
+// ParseHeader reads the fixed header at the start of buf. n is its length, so that buf[n:n+h.Remaining] is the body,
+// which need not be in buf yet. v is the version of the connection, 0 before CONNECT.
 //
-// The error is ErrIncomplete when more bytes are needed, else MalformedPacket: a reserved type, flags other than those of
-// the table of the specification [MQTT-2.2.2-2] [MQTT-2.1.3-1], QoS 3 [MQTT-3.3.1-4], a remaining length of more than
-// four bytes, and in 5.0 one that is not in its shortest form [MQTT-1.5.5-1].
+// The error is ErrIncomplete when more bytes are needed, else MalformedPacket: a reserved type, flags other than those
+// of the table of the specification [MQTT-2.2.2-2] [MQTT-2.1.3-1], QoS 3 [MQTT-3.3.1-4], a remaining length of more
+// than four bytes, and in 5.0 one that is not in its shortest form [MQTT-1.5.5-1].
 func ParseHeader(v Version, buf []byte) (h Header, n int, err error) {
 	if len(buf) == 0 {
 		return h, 0, ErrIncomplete
@@ -119,7 +124,9 @@ func ParseHeader(v Version, buf []byte) (h Header, n int, err error) {
 	return h, 0, ErrIncomplete
 }
 
-// checkFlags holds the flags of a fixed header against the table of the specification.
+// checkFlags holds the flags of a fixed header against the table of the specification. In 3.1 they have a meaning in
+// PUBLISH only: elsewhere DUP may stand for a packet that is sent again, and the others are not used. A version of 0
+// may become 3.1; Decode of CONNECT finds out.
 func checkFlags(v Version, t Type, flags byte) error {
 	switch t {
 	case TypePublish:
@@ -127,12 +134,6 @@ func checkFlags(v Version, t Type, flags byte) error {
 			return errQoS3
 		}
 		return nil
-	case TypePubrel, TypeSubscribe, TypeUnsubscribe: // [MQTT-3.6.1-1] [MQTT-3.8.1-1] [MQTT-3.10.1-1]
-		// In 3.1 these are sent at QoS 1 and may be sent again, with DUP.
-		if flags == 2 || flags == 10 && v <= V31 {
-			return nil
-		}
-		return errFlags
 	case 0:
 		return errType
 	case TypeAuth:
@@ -140,7 +141,11 @@ func checkFlags(v Version, t Type, flags byte) error {
 			return errType
 		}
 	}
-	if flags != 0 {
+	want := byte(0)
+	if t == TypePubrel || t == TypeSubscribe || t == TypeUnsubscribe { // [MQTT-3.6.1-1] [MQTT-3.8.1-1] [MQTT-3.10.1-1]
+		want = 2
+	}
+	if flags != want && v > V31 {
 		return errFlags
 	}
 	return nil

@@ -166,8 +166,8 @@ func TestParseHeader(t *testing.T) {
 		{[]byte{0x10}, 0, 0, 0, ErrIncomplete},
 		{[]byte{0x10, 0x80}, 0, 0, 0, ErrIncomplete},
 		{[]byte{0x10, 0x80, 0x80, 0x80}, 0, 0, 0, ErrIncomplete},
-		{[]byte{0x13}, 0, 0, 0, errFlags}, // refused before the rest is there
-		{[]byte{0x8A, 0}, 0, 0, 2, nil},   // may be 3.1
+		{[]byte{0x83}, V311, 0, 0, errFlags}, // refused before the rest is there
+		{[]byte{0x18, 0}, 0, 0, 2, nil},      // may be 3.1
 	} {
 		h, n, err := ParseHeader(c.version, c.in)
 		if err != c.err || n != c.n || err == nil && h.Remaining != c.remaining {
@@ -187,11 +187,11 @@ func TestFlags(t *testing.T) {
 			case TypePublish:
 				want = flags&6 != 6
 			case TypePubrel, TypeSubscribe, TypeUnsubscribe:
-				want = flags == 2 || v == V31 && flags == 10
+				want = flags == 2 || v == V31
 			case TypeAuth:
 				want = flags == 0 && v == V5
 			default:
-				want = flags == 0
+				want = flags == 0 || v == V31
 			}
 			_, _, err := ParseHeader(v, []byte{byte(b), 0})
 			if got := err == nil; got != want {
@@ -418,7 +418,8 @@ func TestNoAllocations(t *testing.T) {
 	}
 }
 
-// TestAllocationBound feeds packets that consist of as many small things as fit: memory stays in proportion to the input.
+// TestAllocationBound feeds packets that consist of as many small things as fit: memory stays in proportion to the
+// input.
 func TestAllocationBound(t *testing.T) {
 	users := bytes.Repeat([]byte{0x26, 0, 0, 0, 0}, 200_000)
 	filters := bytes.Repeat([]byte{0, 1, 'a', 0}, 250_000)

@@ -134,8 +134,8 @@ type properties struct {
 	seen    propertySet
 }
 
-// cutProperties takes a property block with its length off the front of body. The properties in allowed may be there, those
-// in repeat any number of times.
+// cutProperties takes a property block with its length off the front of body. The properties in allowed may be there,
+// those in repeat any number of times.
 func cutProperties(body []byte, allowed, repeat propertySet) (p properties, rest []byte, err error) {
 	n, rest, err := cutVarint(body)
 	if err != nil {
@@ -220,10 +220,10 @@ func (p *properties) next() (v property, err error) {
 func (v property) user() UserProperty { return UserProperty{string(v.data), string(v.value)} }
 
 // Properties are the properties of a message that a server passes on unaltered, in wire form and in the order of the
-// publisher: payload format indicator, content type, response topic, correlation data, user properties
-// [MQTT-3.3.2-4] [MQTT-3.3.2-15] [MQTT-3.3.2-16] [MQTT-3.3.2-17] [MQTT-3.3.2-18] [MQTT-3.3.2-20].
-// A value that did not come from Decode is built with the AddX methods; each single one may be added once, and AddX panics
-// on a field longer than MaxString. The zero value is no properties.
+// publisher: payload format indicator, content type, response topic, correlation data, user properties [MQTT-3.3.2-4]
+// [MQTT-3.3.2-15] [MQTT-3.3.2-16] [MQTT-3.3.2-17] [MQTT-3.3.2-18] [MQTT-3.3.2-20]. A value that did not come from
+// Decode is built with the AddX methods; each single one may be added once, and AddX panics on a field longer than
+// MaxString. The zero value is no properties.
 type Properties []byte
 
 const forwarded = propertySet(1<<PropPayloadFormat | 1<<PropContentType | 1<<PropResponseTopic | 1<<PropCorrelationData | 1<<PropUser)

@@ -14,16 +14,16 @@ type Publish struct {
 	QoS      QoS
 	PacketID uint16 // 0 with QoS 0, never 0 otherwise
 
-	// Topic is the topic name. Decode has checked it: UTF-8 without U+0000 and wildcards; and not empty, but in 5.0 with a
-	// TopicAlias, where the receiver knows the name from before. It aliases the body.
+	// Topic is the topic name. Decode has checked it: UTF-8 without U+0000 and wildcards; and not empty, but in 5.0
+	// with a TopicAlias, where the receiver knows the name from before. It aliases the body.
 	Topic []byte
 	// Payload is the application message. It aliases the body.
 	Payload []byte
 
 	// The fields below exist in 5.0 only; for other versions Decode clears and Append ignores them.
 
-	// Properties are those that a server passes on unaltered. They alias the body, or memory of the Publish: either way they
-	// are good until the next Decode.
+	// Properties are those that a server passes on unaltered. They alias the body, or memory of the Publish: either way
+	// they are good until the next Decode.
 	Properties Properties
 	// TopicAlias is 1 to 65535, 0 for none. Its upper limit is the receiver's to check (TopicAliasInvalid).
 	TopicAlias uint16
@@ -31,10 +31,13 @@ type Publish struct {
 	HasExpiry bool
 	// Expiry is the message expiry interval in seconds.
 	Expiry uint32
-	// SubscriptionIDs are those of the matching subscriptions, each 1 to MaxSubscriptionID. A server must refuse a PUBLISH from a
-	// client that has any with ProtocolError [MQTT-3.3.4-6]; the codec accepts them, because clients and servers share it.
-	// Decode reuses the slice.
+	// SubscriptionIDs are those of the matching subscriptions, each 1 to MaxSubscriptionID. A server must refuse a
+	// PUBLISH from a client that has any with ProtocolError [MQTT-3.3.4-6]; the codec accepts them, because clients and
+	// servers share it. Decode reuses the slice.
 	SubscriptionIDs []uint32
+
+	// AnyID has Decode take the packet identifier 0 with QoS 1, which some devices send against the standard.
+	AnyID bool
 
 	// Known is a topic name that Decode need not check, because it was checked before; empty for none.
 	Known string
@@ -47,8 +50,9 @@ const publishAllowed = forwarded | 1<<PropMessageExpiry | 1<<PropTopicAlias | 1<
 // Type is TypePublish.
 func (p *Publish) Type() Type { return TypePublish }
 
-// Decode fills p from the flags of the fixed header and the body. The byte fields alias body. It allocates only when the
-// properties to forward do not lie together, or there are subscription identifiers, and then only until p has room for them.
+// Decode fills p from the flags of the fixed header and the body. The byte fields alias body. It allocates only when
+// the properties to forward do not lie together, or there are subscription identifiers, and then only until p has room
+// for them.
 func (p *Publish) Decode(v Version, flags byte, body []byte) error {
 	qos := QoS(flags >> 1 & 3)
 	p.Dup, p.QoS, p.Retain = flags&8 != 0, qos, flags&1 != 0
@@ -79,7 +83,8 @@ func (p *Publish) Decode(v Version, flags byte, body []byte) error {
 		if len(body) < 2 {
 			return errShort
 		}
-		if p.PacketID = binary.BigEndian.Uint16(body); p.PacketID == 0 { // [MQTT-2.3.1-1] [MQTT-2.2.1-3]
+		p.PacketID = binary.BigEndian.Uint16(body)
+		if p.PacketID == 0 && !(p.AnyID && qos == 1) { // [MQTT-2.3.1-1] [MQTT-2.2.1-3]
 			return errPacketID
 		}
 		body = body[2:]
@@ -135,7 +140,8 @@ func (p *Publish) decodeProperties(body []byte) (rest []byte, err error) {
 	return rest, nil
 }
 
-// forwardCollector gathers the encoded properties that are to be forwarded: without a copy as long as they lie together.
+// forwardCollector gathers the encoded properties that are to be forwarded: without a copy as long as they lie
+// together.
 type forwardCollector struct {
 	result  []byte
 	scratch []byte
@@ -158,8 +164,8 @@ func (f *forwardCollector) add(b []byte) {
 	}
 }
 
-// CheckPayload returns PayloadFormatInvalid if the properties say that the payload is UTF-8 and it is not. Decode does not
-// look at the payload: a server may check it, and need not.
+// CheckPayload returns PayloadFormatInvalid if the properties say that the payload is UTF-8 and it is not. Decode does
+// not look at the payload: a server may check it, and need not.
 func (p *Publish) CheckPayload() error {
 	if len(p.Properties) > 0 && p.Properties.UTF8Payload() && !utf8.Valid(p.Payload) {
 		return errPayloadFormat
@@ -195,21 +201,22 @@ func (p *Publish) remaining(v Version) (n, props int) {
 	return n, props
 }
 
-// Size is the length in bytes of the packet that Append makes: what counts against the maximum packet size of the receiver.
+// Size is the length in bytes of the packet that Append makes: what counts against the maximum packet size of the
+// receiver.
 func (p *Publish) Size(v Version) int {
 	n, _ := p.remaining(v)
 	return 1 + varintSize(n) + n
 }
 
-// Append appends the encoded packet to dst. With TopicAlias set, Topic may be empty. It panics when the topic is longer than
-// MaxString or the packet than a fixed header can say.
+// Append appends the encoded packet to dst. With TopicAlias set, Topic may be empty. It panics when the topic is longer
+// than MaxString or the packet than a fixed header can say.
 func (p *Publish) Append(dst []byte, v Version) []byte {
 	dst = slices.Grow(dst, p.Size(v))
 	return append(p.AppendHead(dst, v), p.Payload...)
 }
 
-// AppendPlain is AppendHead for 3.x and a payload of size bytes, with packet identifier 0 and without DUP. id is the offset of the
-// identifier, 0 with QoS 0. BenchmarkForward of the engine is why it stands beside AppendHead.
+// AppendPlain is AppendHead for 3.x and a payload of size bytes, with packet identifier 0 and without DUP. id is the
+// offset of the identifier, 0 with QoS 0. BenchmarkForward of the engine is why it stands beside AppendHead.
 func AppendPlain(dst []byte, qos QoS, retain bool, topic string, size int) (head []byte, id int) {
 	if len(topic) > MaxString {
 		panic(fmt.Sprintf("packet: field of %d bytes", len(topic)))
@@ -263,9 +270,9 @@ func (p *Publish) AppendHead(dst []byte, v Version) []byte {
 	return append(dst, p.Properties...)
 }
 
-// PacketIDOffset gives the offset of the packet identifier in frame, an encoded PUBLISH of QoS 1 or 2 (its head is enough).
-// Copies of one frame for many subscribers differ in these two bytes only. It returns 0 for QoS 0 and for anything that is no
-// PUBLISH.
+// PacketIDOffset gives the offset of the packet identifier in frame, an encoded PUBLISH of QoS 1 or 2 (its head is
+// enough). Copies of one frame for many subscribers differ in these two bytes only. It returns 0 for QoS 0 and for
+// anything that is no PUBLISH.
 func PacketIDOffset(frame []byte) int {
 	if len(frame) < 4 || frame[0]>>4 != byte(TypePublish) || frame[0]&6 == 0 {
 		return 0
@@ -292,3 +299,14 @@ func SetPacketID(frame []byte, offset int, id uint16) {
 
 // SetDup sets the DUP flag in frame, an encoded PUBLISH of QoS 1 or 2 that is sent again [MQTT-3.3.1-1].
 func SetDup(frame []byte) { frame[0] |= 8 }
+
+// PublishSize gives the size of the packet that has that many bytes of payload and otherwise the head of another one,
+// which was made without a payload.
+func PublishSize(head []byte, payload int) int {
+	_, rest, err := cutVarint(head[1:])
+	if err != nil {
+		return len(head) + payload
+	}
+	n := len(rest) + payload
+	return 1 + varintSize(n) + n
+}

@@ -3,9 +3,9 @@ package packet
 // Suback is a SUBACK packet.
 type Suback struct {
 	PacketID uint16
-	// Codes has one reason code for each filter of the SUBSCRIBE, in its order [MQTT-3.9.3-1]: the QoS granted, or a failure.
-	// In 3.x every failure is sent as 0x80 [MQTT-3.9.3-2]; 3.1 knows no failure and has to be answered as granted. Decode reuses
-	// the slice.
+	// Codes has one reason code for each filter of the SUBSCRIBE, in its order [MQTT-3.9.3-1]: the QoS granted, or a
+	// failure. In 3.x every failure is sent as 0x80 [MQTT-3.9.3-2]; 3.1 knows no failure and has to be answered as
+	// granted. Decode reuses the slice.
 	Codes []ReasonCode
 
 	// 5.0 only.

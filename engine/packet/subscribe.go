@@ -12,8 +12,8 @@ type Subscribe struct {
 
 // Subscription is one topic filter of a SUBSCRIBE with its options. The zero options are those of QoS 0 in 3.x.
 type Subscription struct {
-	// Filter is not empty and valid UTF-8; whether it is a valid filter is a question for package topic, because the answer is
-	// a reason code in SUBACK.
+	// Filter is not empty and valid UTF-8; whether it is a valid filter is a question for package topic, because the
+	// answer is a reason code in SUBACK.
 	Filter            string
 	QoS               QoS
 	NoLocal           bool // 5.0 only

@@ -80,8 +80,8 @@ const (
 // zeroes has the high bit of the lowest zero byte of w set, and is 0 if there is none.
 func zeroes(w uint64) uint64 { return (w - lows) &^ w & highs }
 
-// ValidString reports whether s may stand as a UTF-8 string in a packet: well-formed, no surrogates, no U+0000. U+FEFF is a
-// character like any other [MQTT-1.5.3-3] [MQTT-1.5.4-3].
+// ValidString reports whether s may stand as a UTF-8 string in a packet: well-formed, no surrogates, no U+0000. U+FEFF
+// is a character like any other [MQTT-1.5.3-3] [MQTT-1.5.4-3].
 func ValidString(s []byte) bool {
 	i := 0
 	for ; i+8 <= len(s); i += 8 {
@@ -174,8 +174,8 @@ func appendString[S string | []byte](dst []byte, s S) []byte {
 	return append(appendUint16(dst, uint16(len(s))), s...)
 }
 
-// insertVarint puts the length of dst[at:] as a variable byte integer before dst[at:], with room bytes left free before it.
-// Packets that are not sent for each message are encoded body first, so that their size needs no second function.
+// insertVarint puts the length of dst[at:] as a variable byte integer before dst[at:], with room bytes left free before
+// it. Packets that are not sent for each message are encoded body first, so that their size needs no second function.
 func insertVarint(dst []byte, at, room int) []byte {
 	n := len(dst) - at
 	shift := room + varintSize(n)

@@ -1,9 +1,9 @@
 package packet
 
 // AppendWithin appends the encoded packet p to dst like p.Append, but holds it to limit, the maximum packet size of the
-// receiver in bytes (0 for none): user properties are left out if they make the packet too large, and then the reason string
-// [MQTT-3.2.2-19] [MQTT-3.2.2-20] [MQTT-3.4.2-2] [MQTT-3.4.2-3] [MQTT-3.9.2-1] [MQTT-3.9.2-2] [MQTT-3.14.2-3] [MQTT-3.14.2-4].
-// A packet that is too large even so must not be sent [MQTT-3.1.2-24]: then dst comes back as it was.
+// receiver in bytes (0 for none): user properties are left out if they make the packet too large, and then the reason
+// string [MQTT-3.2.2-19] [MQTT-3.2.2-20] [MQTT-3.4.2-2] [MQTT-3.4.2-3] [MQTT-3.9.2-1] [MQTT-3.9.2-2] [MQTT-3.14.2-3]
+// [MQTT-3.14.2-4]. A packet that is too large even so must not be sent [MQTT-3.1.2-24]: then dst comes back as it was.
 func AppendWithin(dst []byte, v Version, p Packet, limit uint32) []byte {
 	at := len(dst)
 	dst = p.Append(dst, v)

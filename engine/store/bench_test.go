@@ -65,8 +65,9 @@ func (w *waiters) wait(p engine.Position) {
 	w.mu.Unlock()
 }
 
-// BenchmarkCommit has 1, 64 and 1024 publishers that each stage a message of 64 bytes with its delivery and wait until it is committed,
-// beside a loop that appends as much to a file and syncs it. ns/op is for each message, "bare ns" for each turn of the loop.
+// BenchmarkCommit has 1, 64 and 1024 publishers that each stage a message of 64 bytes with its delivery and wait until
+// it is committed, beside a loop that appends as much to a file and syncs it. ns/op is for each message, "bare ns" for
+// each turn of the loop.
 func BenchmarkCommit(b *testing.B) {
 	for _, n := range []int{1, 64, 1024} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
@@ -128,9 +129,15 @@ func bareLoop(b *testing.B, n, size int) time.Duration {
 	return time.Since(begin) / time.Duration(n)
 }
 
-// BenchmarkLoad loads a million messages of 64 bytes that are queued in 100 000 sessions.
+// BenchmarkLoad loads messages of 64 bytes that are queued in sessions, ten in each.
 func BenchmarkLoad(b *testing.B) {
-	const sessions, each = 100_000, 10
+	for _, n := range []uint64{10_000, 100_000} {
+		b.Run(fmt.Sprint("sessions=", n), func(b *testing.B) { benchLoad(b, n) })
+	}
+}
+
+func benchLoad(b *testing.B, sessions uint64) {
+	const each = 10
 	dir := filepath.Join(b.TempDir(), "store")
 	o := Options{Dir: dir, Durability: Off}
 	d := disk(b, o)
@@ -141,12 +148,12 @@ func BenchmarkLoad(b *testing.B) {
 	c.OnRewrite = func(engine.Position) bool { return false }
 	d.Start(c)
 	payload := make([]byte, 64)
-	for i := range uint64(sessions) {
+	for i := range sessions {
 		d.PutSession(i+1, &engine.StoredSession{ClientID: fmt.Sprint("client", i), Zone: "external", Expiry: 3600, CreatedAt: 1})
 		d.PutSubscription(i+1, &engine.StoredSubscription{Subscription: engine.Subscription{Filter: fmt.Sprint("topic/", i), QoS: 1}})
 	}
 	for k := range uint64(each) {
-		for i := range uint64(sessions) {
+		for i := range sessions {
 			m := k*sessions + i + 1
 			d.PutMessage(m, &engine.Message{Topic: fmt.Sprint("topic/", i), Payload: payload, QoS: 1, From: "publisher", At: time.Unix(1, 1)}, true)
 			d.PutDelivery(i+1, &engine.StoredDelivery{Seq: k + 1, Message: m, QoS: 1, At: 1})
@@ -160,7 +167,7 @@ func BenchmarkLoad(b *testing.B) {
 	for b.Loop() {
 		d := disk(b, o)
 		s, err := d.Load()
-		if err != nil || len(s.Sessions) != sessions || len(s.Sessions[5].Deliveries) != each {
+		if err != nil || uint64(len(s.Sessions)) != sessions || len(s.Sessions[5].Deliveries) != each {
 			b.Fatalf("%v", err)
 		}
 		b.ReportMetric(float64(s.Bytes)/1e6, "MB")
@@ -168,5 +175,6 @@ func BenchmarkLoad(b *testing.B) {
 			b.Fatal(err)
 		}
 	}
+	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/float64(sessions*each), "ns/msg")
 	_ = os.RemoveAll(dir) // a few hundred megabytes
 }

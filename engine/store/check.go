@@ -44,18 +44,22 @@ type FileReport struct {
 
 const repairSuffix = ".repair" // of the directory that a repair makes
 
-// Check reads the store in dir and reports what it holds and what is damaged. It changes nothing. The error says why it cannot
-// be read at all, such as ErrInUse and ErrNewer.
+// Check reads the store in dir and reports what it holds and what is damaged. It changes nothing. The error says why it
+// cannot be read at all, such as ErrInUse and ErrNewer.
 func Check(dir string) (*Report, error) {
 	lock, err := systemFS{}.Lock(lockName(dir))
 	if err != nil {
 		return nil, fmt.Errorf("check the store: %w", err)
 	}
-	report, _, err := check(dir)
+	report, parts, err := read(dir)
+	if err == nil {
+		report.take(parts, nil)
+	}
 	return report, errors.Join(err, lock.Close())
 }
 
-func check(dir string) (*Report, *engine.Stored, error) {
+// read reads the store. The report lacks what take counts.
+func read(dir string) (*Report, *engine.StoredParts, error) {
 	if _, err := os.Stat(dir); err != nil {
 		return nil, nil, fmt.Errorf("check the store: %w", err)
 	}
@@ -63,10 +67,9 @@ func check(dir string) (*Report, *engine.Stored, error) {
 	if err != nil {
 		return nil, nil, fmt.Errorf("check the store: %w", err)
 	}
-	s := r.state.finish()
+	s := r.state.parts()
 	report := &Report{
-		Dir: dir, Damage: r.damage, Torn: r.torn, Orderly: s.Orderly && r.torn == 0, Bytes: r.bytes, Records: r.state.records,
-		Sessions: len(s.Sessions), Retained: len(s.Retained), Delayed: len(s.Delayed),
+		Dir: dir, Damage: r.damage, Torn: r.torn, Orderly: s.Orderly && r.torn == 0, Bytes: r.bytes, Records: r.state.records, Sessions: len(s.Sessions),
 	}
 	for _, name := range r.void {
 		report.Files = append(report.Files, FileReport{Name: name, Leftover: true})
@@ -76,29 +79,11 @@ func check(dir string) (*Report, *engine.Stored, error) {
 			Name: f.name, Base: f.base, End: f.end, Bytes: int64(f.size), Used: int64(f.used), Groups: f.groups, Records: f.records,
 		})
 	}
-	messages := map[uint64]bool{}
-	for _, x := range s.Sessions {
-		report.Subscriptions += len(x.Subscriptions)
-		report.Deliveries += len(x.Deliveries)
-		report.Releases += len(x.Releases)
-		for i := range x.Deliveries {
-			if x.Deliveries[i].Body != nil {
-				messages[x.Deliveries[i].Message] = true
-			}
-		}
-	}
-	for _, m := range s.Retained {
-		messages[m.Number] = true
-	}
-	for _, m := range s.Delayed {
-		messages[m.Number] = true
-	}
-	report.Messages = len(messages)
 	return report, s, nil
 }
 
-// Repair writes what can be read of the store in dir anew, and puts the damaged files beside it, into a directory named in the
-// report, which says what is lost. A store that is not damaged stays as it is.
+// Repair writes what can be read of the store in dir anew, and puts the damaged files beside it, into a directory named
+// in the report, which says what is lost. A store that is not damaged stays as it is.
 func Repair(dir string) (*Report, error) {
 	dir = filepath.Clean(dir)
 	lock, err := systemFS{}.Lock(lockName(dir))
@@ -113,18 +98,22 @@ func Repair(dir string) (*Report, error) {
 }
 
 func repair(dir string) (*Report, error) {
-	if err := settleRepair(systemFS{}, dir); err != nil {
+	if err := finishRepair(systemFS{}, dir); err != nil {
 		return nil, err
 	}
-	report, state, err := check(dir)
-	if err != nil || len(report.Damage) == 0 {
-		return report, err
+	report, parts, err := read(dir)
+	if err != nil {
+		return nil, err
+	}
+	if len(report.Damage) == 0 {
+		report.take(parts, nil)
+		return report, nil
 	}
 	fresh := dir + repairSuffix
 	if err := os.RemoveAll(fresh); err != nil { // of a repair that was interrupted
 		return nil, err
 	}
-	if err := write(fresh, state); err != nil {
+	if err := write(fresh, report, parts); err != nil {
 		return nil, err
 	}
 	saved := dir + ".damaged-" + time.Now().UTC().Format("20060102T150405.000")
@@ -132,11 +121,11 @@ func repair(dir string) (*Report, error) {
 		return nil, err
 	}
 	report.Saved = saved
-	return report, settleRepair(systemFS{}, dir)
+	return report, finishRepair(systemFS{}, dir)
 }
 
-// write makes a store of state in the directory dir.
-func write(dir string, state *engine.Stored) error {
+// write makes a store of parts in the directory dir.
+func write(dir string, report *Report, parts *engine.StoredParts) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
@@ -150,7 +139,7 @@ func write(dir string, state *engine.Stored) error {
 	}
 	d.plain = true
 	d.Start(nothing{})
-	putAll(d.journal, state)
+	report.take(parts, d)
 	return d.Close()
 }
 
@@ -162,44 +151,61 @@ func (nothing) Progress()                    {}
 func (nothing) Rewrite(engine.Position) bool { return false }
 func (nothing) Live() int64                  { return 0 }
 
-// putAll stages everything that state holds.
-func putAll(j *journal, state *engine.Stored) {
-	put := map[uint64]bool{}
+// maxWaiting is how much a repair stages that is not written yet, bytes.
+const maxWaiting = 8 << 20
+
+// take fetches everything that parts has, counts it, and stages it in d unless that is nil.
+func (r *Report) take(parts *engine.StoredParts, d *Disk) {
+	j := &journal{now: func() int64 { return 0 }, closed: true} // throws away what is staged
+	if d != nil {
+		j = d.journal
+	}
 	message := func(m *engine.StoredMessage) {
-		if m != nil && !put[m.Number] {
-			put[m.Number] = true
+		if m != nil && m.Held == nil {
+			m.Held = m.Message.Topic
 			j.PutMessage(m.Number, &m.Message, false)
+			r.Messages++
+		}
+		for d != nil && j.waiting() > maxWaiting && d.Err() == nil {
+			d.rouse()
+			time.Sleep(time.Millisecond)
 		}
 	}
-	for _, s := range state.Sessions {
+	for i, s := range parts.Sessions {
 		j.PutSession(s.Number, s)
 		for i := range s.Subscriptions {
 			j.PutSubscription(s.Number, &s.Subscriptions[i])
 		}
-		for i := range s.Deliveries {
-			message(s.Deliveries[i].Body)
-			j.PutDelivery(s.Number, &s.Deliveries[i])
+		_, queue := parts.Queue(i)
+		for x := range queue {
+			message(x.Body)
+			j.PutDelivery(s.Number, x)
+			r.Deliveries++
 		}
-		for _, r := range s.Releases {
-			j.PutRelease(s.Number, r.ID, r.At)
+		for _, x := range s.Releases {
+			j.PutRelease(s.Number, x.ID, x.At)
 		}
+		r.Subscriptions += len(s.Subscriptions)
+		r.Releases += len(s.Releases)
 	}
-	for _, m := range state.Retained {
+	for m := range parts.EachRetained {
 		message(m)
-		j.PutRetained(m.Number, m.Message.Topic, m.Stamp)
+		j.PutRetained(m.Number, m.Held.(string), m.Stamp)
+		r.Retained++
 	}
-	for _, x := range state.Cleared {
+	for _, x := range parts.Cleared {
 		j.ClearRetained(x.Topic, x.Stamp)
 	}
-	for _, m := range state.Delayed {
+	for m := range parts.EachDelayed {
 		message(m.StoredMessage)
 		j.PutDelayed(m.Number, m.Due)
+		r.Delayed++
 	}
 }
 
-// settleRepair ends a repair that was interrupted between its last two steps: the damaged directory is out of the way, the new one
-// is whole.
-func settleRepair(fsys FS, dir string) error {
+// finishRepair ends a repair that was interrupted between its last two steps: the damaged directory is out of the way,
+// the new one is whole.
+func finishRepair(fsys FS, dir string) error {
 	dir = filepath.Clean(dir)
 	if _, err := fsys.List(dir); !errors.Is(err, fs.ErrNotExist) {
 		return err

@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	// leastSegments are kept before anything is cleaned; reserveSegments are what a full store keeps free, for rewriting and for
-	// acknowledgements.
+	// leastSegments are kept before anything is cleaned; reserveSegments are what a full store keeps free, for
+	// rewriting and for acknowledgements.
 	leastSegments   = 4
 	reserveSegments = 2
 	// mostSegments is the number of files from which on small ones are put together, however little they hold.
@@ -120,11 +120,11 @@ func (d *Disk) choose() ([]segment, engine.Position) {
 	return append([]segment(nil), d.segments[:k]...), d.segments[k].base
 }
 
-// cleanStep frees the segments old, which end at before. It reports whether that gained anything worth the work; ok is false when
-// it was interrupted.
+// cleanStep frees the segments old, which end at before. It reports whether that gained anything worth the work; ok is
+// false when it was interrupted.
 func (d *Disk) cleanStep(old []segment, before engine.Position) (fruitful, ok bool) {
 	// A publication that is open is nobody's yet, so the engine need not know how to write it anew.
-	if !d.settle(before, d.idle) {
+	if !d.awaitPublications(before, d.idle) {
 		return false, false
 	}
 	d.o.FailPoint("rewrite")
@@ -134,7 +134,7 @@ func (d *Disk) cleanStep(old []segment, before engine.Position) (fruitful, ok bo
 	}
 	to := d.Staged()
 	// What an open publication replaces is not written anew any more, but is needed until that publication has ended.
-	if !d.settle(to, d.idle) {
+	if !d.awaitPublications(to, d.idle) {
 		return false, false
 	}
 	to = d.Staged()
@@ -156,7 +156,8 @@ func (d *Disk) cleanStep(old []segment, before engine.Position) (fruitful, ok bo
 		}
 	}
 	if err := d.o.FS.SyncDir(d.o.Dir); err != nil {
-		d.o.Logger.Warn("the store cannot sync its directory", "dir", d.o.Dir, "err", err) // deleted files may come back: they are known
+		// deleted files may come back: they are known
+		d.o.Logger.Warn("the store cannot sync its directory", "dir", d.o.Dir, "err", err)
 	}
 	again := min(int64(to-from), freed)
 	d.mu.Lock()

@@ -10,8 +10,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/store/storetest"
 )
 
-// A publication that was open when cleaning began is not asked for, and one that is open when it could end keeps what it replaces on
-// the medium: both keep the cleaner waiting.
+// A publication that was open when cleaning began is not asked for, and one that is open when it could end keeps what
+// it replaces on the medium: both keep the cleaner waiting.
 func TestCleaningWaitsForOpenPublications(t *testing.T) {
 	var rewritten, discarded atomic.Int64
 	d := disk(t, Options{FS: newFaultFS(), Dir: testDir, SegmentSize: minSegmentSize, FailPoint: func(name string) {
@@ -92,14 +92,14 @@ func TestDeliveries(t *testing.T) {
 		for i := range rapid.IntRange(1, 300).Draw(rt, "steps") {
 			seq := uint64(rapid.IntRange(1, 200).Draw(rt, "seq"))
 			x := d.find(seq)
-			if _, ok := want[seq]; ok != (x != nil && !x.dead) {
+			if _, ok := want[seq]; ok != (x != nil && x.terms != nil) {
 				rt.Fatalf("%d: found %v, want %v", seq, x, ok)
 			}
 			switch {
 			case x == nil:
-				d.add(delivery{seq: seq, at: int64(i)})
+				d.add(delivery{seq: seq, at: int64(i), terms: &plain[0]})
 				want[seq] = int64(i)
-			case !x.dead:
+			case x.terms != nil:
 				if x.at != want[seq] {
 					rt.Fatalf("%d: got %d, want %d", seq, x.at, want[seq])
 				}

@@ -23,8 +23,8 @@ type writer struct {
 
 	filled fullFile // the one before, until the new one has its name
 
-	// kept are the groups that are not on the medium for certain, in order; the first written ones are in the file. With Off they
-	// are let go once they are written.
+	// kept are the groups that are not on the medium for certain, in order; the first written ones are in the file.
+	// With Off they are let go once they are written.
 	kept    []*group
 	written int
 
@@ -220,12 +220,12 @@ func (d *Disk) sync() error {
 		return fmt.Errorf("sync %s: %w", d.path, err)
 	}
 	d.o.FailPoint("synced")
-	d.settled()
+	d.noteDurable()
 	return nil
 }
 
-// settled notes that everything written is on the medium.
-func (d *Disk) settled() {
+// noteDurable notes that everything written is on the medium.
+func (d *Disk) noteDurable() {
 	d.durable = d.end
 	d.markAt = time.Now().Add(markAfter)
 	d.drop()
@@ -256,12 +256,13 @@ func (d *Disk) count(groups []*group) {
 		d.stats.Records += int64(g.records)
 		d.stats.CommittedBytes += int64(len(g.buf))
 		add(&d.stats.GroupSizes, int64(g.records))
-		add(&d.stats.CommitTimes, max(now-g.first, 0)/1000)
+		add(&d.stats.CommitTimes, (max(now-g.first, 0)+999)/1000)
 	}
 }
 
+// add counts a value, 0 or more, below the first power of two that it is not above.
 func add(h *engine.Histogram, v int64) {
-	h.Counts[min(bits.Len64(uint64(v)), len(h.Counts)-1)]++
+	h.Counts[min(bits.Len64(uint64(max(v-1, 0))), len(h.Counts)-1)]++
 	h.Sum += v
 }
 
@@ -273,8 +274,8 @@ func (d *Disk) base() engine.Position {
 	return d.end
 }
 
-// create begins a new file with groups, the first of what is kept. It gets its name when all of it is on the medium, so that a
-// file that has its name is whole: what an earlier file holds from its base on is void from then on.
+// create begins a new file with groups, the first of what is kept. It gets its name when all of it is on the medium, so
+// that a file that has its name is whole: what an earlier file holds from its base on is void from then on.
 func (d *Disk) create(groups []*group) error {
 	base := d.base()
 	name := segmentName(base)
@@ -307,7 +308,7 @@ func (d *Disk) create(groups []*group) error {
 	d.used += off
 	d.mu.Unlock()
 	d.o.FailPoint("synced")
-	d.settled()
+	d.noteDurable()
 	d.claimed = d.durable
 	return nil
 }
@@ -349,8 +350,8 @@ func (d *Disk) fill(path string, base engine.Position, groups []*group) (h segme
 	return h, off, nil
 }
 
-// fullFile is a file that is full: what it has no use for is given up once another one follows. Before, a file that is shorter than its
-// header says is one that has lost its end.
+// fullFile is a file that is full: what it has no use for is given up once another one follows. Before, a file that is
+// shorter than its header says is one that has lost its end.
 type fullFile struct {
 	file File // nil: there is none
 	off  int64
@@ -411,7 +412,8 @@ func (d *Disk) tell(now time.Time, final bool) error {
 	return nil
 }
 
-// claim writes an empty group: its header tells what is on the medium, so that damage there can be told from a torn end.
+// claim writes an empty group: its header tells what is on the medium, so that damage there can be told from a torn
+// end.
 func (d *Disk) claim() error {
 	g := &group{buf: make([]byte, groupHeaderSize), start: d.end}
 	d.begin(g)
@@ -454,8 +456,8 @@ func (d *Disk) promise(length int64) error {
 	return nil
 }
 
-// fault gives up the file: after a failed write or sync nobody knows what it holds from then on. What is not on the medium stays
-// in memory and goes to a new file.
+// fault gives up the file: after a failed write or sync nobody knows what it holds from then on. What is not on the
+// medium stays in memory and goes to a new file.
 func (d *Disk) fault(err error) {
 	if d.file != nil {
 		_ = d.file.Close() // there is a worse error

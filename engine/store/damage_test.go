@@ -66,8 +66,8 @@ func load(t testing.TB, f *faultFS) (*engine.Stored, *Disk, error) {
 	return s, d, err
 }
 
-// small makes a journal of several segments and groups, and stops it as kill -9 would, after the last change was committed and
-// before anything says so. It gives the files and what they hold.
+// small makes a journal of several segments and groups, and stops it as kill -9 would, after the last change was
+// committed and before anything says so. It gives the files and what they hold.
 func small(t testing.TB) (image, *engine.Stored, *Disk) {
 	t.Helper()
 	f := newFaultFS()
@@ -122,8 +122,8 @@ func isPrefix(got, whole *engine.Stored, least int) error {
 	return nil
 }
 
-// Zeros where something was not known to be acknowledged are the end, and zeros before that are refused. A file that is shorter than it
-// was made has lost its end, wherever that is.
+// Zeros where something was not known to be acknowledged are the end, and zeros before that are refused. A file that is
+// shorter than it was made has lost its end, wherever that is.
 func TestTornTails(t *testing.T) {
 	m, whole, _ := small(t)
 	names := m.names()
@@ -224,7 +224,7 @@ func TestDamageInTheLastGroup(t *testing.T) {
 	seed := headerOf(t, f.contents()[name]).seed()
 	waitFor(t, func() bool {
 		var c claims
-		c.gather(f.contents()[name], segmentHeaderSize, seed)
+		c.gather(whole(f.contents()[name]), segmentHeaderSize, seed)
 		return c.durable == d.Staged()
 	})
 	m := f.contents()

@@ -1,20 +1,29 @@
 package store
 
-import "slices"
+import (
+	"bytes"
+	"slices"
+)
 
 // delivery is a delivery while the journal is read.
 type delivery struct {
 	seq     uint64
 	at      int64
 	message *message // nil after PUBREC
-	ids     []byte   // encoded
-	share   []byte
-	flags   byte
-	dead    bool
+	terms   *terms   // nil: it is dead
 }
 
-// deliveries are those of one session: sorted runs, each more than twice as long as the next. Numbers nearly always ascend, so
-// that there is one run; what is put again out of order opens another. No run holds a number that another has.
+// terms are what many deliveries have in common.
+type terms struct {
+	flags   byte
+	encoded []byte   // identifiers as in a record
+	ids     []uint32 // decoded
+	share   string
+}
+
+// deliveries are those of one session: sorted runs, each more than twice as long as the next. Numbers nearly always
+// ascend, so that there is one run; what is put again out of order opens another. No run holds a number that another
+// has.
 type deliveries struct {
 	runs [][]delivery
 	dead int
@@ -41,6 +50,28 @@ func (d *deliveries) find(seq uint64) *delivery {
 		}
 	}
 	return nil
+}
+
+// plain are terms without identifiers and share, by their flags.
+var plain = func() (all [1 << 7]terms) {
+	for i := range all {
+		all[i].flags = byte(i)
+	}
+	return all
+}()
+
+// terms gives those of r, which is put next.
+func (d *deliveries) terms(r *record) *terms {
+	if len(r.ids)+len(r.name) == 0 {
+		return &plain[r.flags]
+	}
+	if n := len(d.runs); n > 0 {
+		last := d.runs[n-1]
+		if x := last[len(last)-1].terms; x != nil && x.flags == r.flags && x.share == string(r.name) && bytes.Equal(x.encoded, r.ids) {
+			return x
+		}
+	}
+	return &terms{r.flags, bytes.Clone(r.ids), readIDs(r.ids), string(r.name)}
 }
 
 // add takes a delivery whose number is not there.
@@ -82,12 +113,17 @@ func merge(a, b []delivery) []delivery {
 	return append(append(out, a...), b...)
 }
 
-// kill takes a delivery out. What is dead is thrown out once it is the greater part, so that a long queue costs no more for each
-// acknowledgement than a short one.
+// kill takes a delivery out. What is dead is thrown out once it is the greater part, so that a long queue costs no more
+// for each acknowledgement than a short one.
 func (d *deliveries) kill(x *delivery) {
-	*x = delivery{seq: x.seq, dead: true}
+	*x = delivery{seq: x.seq}
 	if d.dead++; d.dead > 16 && 2*d.dead > d.all {
 		d.runs, d.all, d.dead = d.live(), d.all-d.dead, 0
+		for i, run := range d.runs {
+			if cap(run) > 4*len(run) {
+				d.runs[i] = append(make([]delivery, 0, 2*len(run)), run...)
+			}
+		}
 	}
 }
 
@@ -98,7 +134,7 @@ func (d *deliveries) live() [][]delivery {
 	}
 	var all []delivery
 	for i, run := range d.runs {
-		run = slices.DeleteFunc(run, func(x delivery) bool { return x.dead })
+		run = slices.DeleteFunc(run, func(x delivery) bool { return x.terms == nil })
 		switch {
 		case len(run) == 0:
 		case i == 0 || all == nil:

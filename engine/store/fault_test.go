@@ -37,8 +37,8 @@ func releases(t testing.TB, d *Disk, c *storetest.Client, from, to int) {
 	}
 }
 
-// After one failed sync the file is never written again, and nothing that was in it and not committed is taken from it: not by this
-// process and not by the next, though its pages look written.
+// After one failed sync the file is never written again, and nothing that was in it and not committed is taken from it:
+// not by this process and not by the next, though its pages look written.
 func TestFailedSync(t *testing.T) {
 	for _, durability := range []Durability{Fsync, Interval} {
 		t.Run(string(durability), func(t *testing.T) {
@@ -89,8 +89,8 @@ func TestFailedSync(t *testing.T) {
 	}
 }
 
-// A process that dies after a failed sync leaves pages that can be read and are not on the medium. The next one writes them anew before
-// it relies on them.
+// A process that dies after a failed sync leaves pages that can be read and are not on the medium. The next one writes
+// them anew before it relies on them.
 func TestPagesThatOnlyLookWritten(t *testing.T) {
 	f := newFaultFS()
 	d, c := running(t, Options{FS: f, Dir: testDir, RetryInterval: time.Hour})

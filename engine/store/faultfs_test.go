@@ -11,7 +11,8 @@ import (
 	"testing"
 )
 
-// faultFS is a file system in memory that forgets, when the power goes, what was not synced, and fails when it is told to.
+// faultFS is a file system in memory that forgets, when the power goes, what was not synced, and fails when it is told
+// to.
 type faultFS struct {
 	mu      sync.Mutex
 	names   map[string]*faultFile // as they are seen
@@ -81,8 +82,9 @@ func (f *faultFS) image() *faultFS {
 	return out
 }
 
-// powerLoss gives a file system as it is found when the power has gone: what was synced, and of the rest what random decides. Names
-// change in their order, writes in none, and a write may be torn, but not the head of a file, which lies in one sector.
+// powerLoss gives a file system as it is found when the power has gone: what was synced, and of the rest what random
+// decides. Names change in their order, writes in none, and a write may be torn, but not the head of a file, which lies
+// in one sector.
 func (f *faultFS) powerLoss(random func(n int) int) *faultFS {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -59,7 +59,8 @@ func segmentChecksum(b []byte) uint32 {
 	return crc32.Update(crc32.Checksum(b[:12], castagnoli), castagnoli, b[16:segmentHeaderSize])
 }
 
-// parseSegmentHeader reads the head of a file. The error is errBadHeader, or ErrNewer when only that is why it cannot be read.
+// parseSegmentHeader reads the head of a file. The error is errBadHeader, or ErrNewer when only that is why it cannot
+// be read.
 func parseSegmentHeader(b []byte) (h segmentHeader, err error) {
 	if len(b) < segmentHeaderSize || string(b[:8]) != segmentMagic || binary.LittleEndian.Uint32(b[12:]) != segmentChecksum(b) {
 		return h, errBadHeader
@@ -84,7 +85,8 @@ func parseSegmentHeader(b []byte) (h segmentHeader, err error) {
 // maxPosition bounds positions that are read, so that adding to them cannot overflow.
 const maxPosition = 1 << 62
 
-// seed begins every checksum of a group, so that a group of another store, or one that a client has put into a message, is none.
+// seed begins every checksum of a group, so that a group of another store, or one that a client has put into a message,
+// is none.
 func (h segmentHeader) seed() uint32 { return crc32.Checksum(h.id[:], castagnoli) }
 
 // groupHeader is the head of a group.
@@ -142,44 +144,6 @@ func parseGroup(b []byte, seed uint32) (h groupHeader, payload []byte, ok bool) 
 	}
 	payload = b[groupHeaderSize : groupHeaderSize+h.length]
 	return h, payload, crc32.Update(seed, castagnoli, payload) == h.checksum
-}
-
-// findHeader looks for the header of a group in b, from off on; -1: there is none.
-func findHeader(b []byte, off int, seed uint32) (int, groupHeader) {
-	for off < len(b) {
-		i := bytes.Index(b[off:], groupMagicText)
-		if i < 0 {
-			break
-		}
-		off += i
-		if h, ok := parseGroupHeader(b[off:], seed); ok {
-			return off, h
-		}
-		off++
-	}
-	return -1, groupHeader{}
-}
-
-// claims are the greatest positions that headers tell of.
-type claims struct{ durable, discard engine.Position }
-
-// gather adds what all group headers in b from off on tell, whether their payloads are whole or not.
-func (c *claims) gather(b []byte, off int, seed uint32) {
-	for off < len(b) {
-		h, ok := parseGroupHeader(b[off:], seed)
-		if !ok {
-			if off, h = findHeader(b, off+1, seed); off < 0 {
-				return
-			}
-		}
-		c.durable, c.discard = max(c.durable, h.durable), max(c.discard, h.discard)
-		off += groupHeaderSize
-		if h.length <= len(b)-off {
-			if _, ok := parseGroupHeader(b[off+h.length:], seed); ok {
-				off += h.length
-			}
-		}
-	}
 }
 
 // used gives the length of b without the zeros at its end.

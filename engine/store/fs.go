@@ -1,6 +1,7 @@
 package store
 
 import (
+	"errors"
 	"io"
 	"os"
 )
@@ -20,8 +21,22 @@ type FS interface {
 	Remove(path string) error
 	// SyncDir returns when the names in dir are on the medium.
 	SyncDir(dir string) error
-	// Lock takes the lock that path stands for, until it is closed or the process ends. The error is ErrInUse if another has it.
+	// Lock takes the lock that path stands for, until it is closed or the process ends. The error is ErrInUse if
+	// another has it.
 	Lock(path string) (io.Closer, error)
+}
+
+// PartsFS is an FS that can read files in parts. Of others whole files are read.
+type PartsFS interface {
+	FS
+	// OpenParts opens a file for reading, and gives its length.
+	OpenParts(path string) (FileParts, int64, error)
+}
+
+// FileParts is a file that is open for reading.
+type FileParts interface {
+	io.ReaderAt
+	io.Closer
 }
 
 // File is a file that is open for writing.
@@ -71,6 +86,18 @@ func (systemFS) Open(path string) (File, error) {
 		return nil, err
 	}
 	return systemFile{f}, nil
+}
+
+func (systemFS) OpenParts(path string) (FileParts, int64, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, 0, err
+	}
+	info, err := f.Stat()
+	if err != nil {
+		return nil, 0, errors.Join(err, f.Close())
+	}
+	return f, info.Size(), nil
 }
 
 type systemFile struct{ *os.File }

@@ -57,7 +57,7 @@ func (r *record) encode() []byte {
 	case kindPublicationEnd:
 		return appendPublicationEnd(nil, r.message, r.session, r.id, r.at)
 	case kindDelivery, kindGiven:
-		d := delivery{seq: r.seq, at: r.at, ids: r.ids, share: r.name, flags: r.flags}
+		d := delivery{seq: r.seq, at: r.at, terms: (&deliveries{}).terms(r)}
 		x := d.build()
 		x.Message = r.message
 		if r.kind == kindGiven {
@@ -197,7 +197,8 @@ func FuzzGroup(f *testing.F) {
 	})
 }
 
-// FuzzLoad loads a directory of one file whose groups' checksums are right, and what that gives once more after it was written anew.
+// FuzzLoad loads a directory of one file whose groups' checksums are right, and what that gives once more after it was
+// written anew.
 func FuzzLoad(f *testing.F) {
 	var all []byte
 	for _, b := range everyRecord() {
@@ -222,12 +223,17 @@ func FuzzLoad(f *testing.F) {
 		file = append(file, records...)
 		m := image{testDir + "/" + segmentName(0): file}
 		s, d, err := load(t, m.fs())
+		_ = d.Close()
 		if err != nil {
-			_ = d.Close()
 			return
 		}
+		d = disk(t, Options{FS: m.fs(), Dir: testDir})
+		parts, err := d.LoadParts()
+		if err != nil {
+			t.Fatal(err)
+		}
 		d.Start(storetest.NewClient())
-		putAll(d.journal, s)
+		(&Report{}).take(parts, d)
 		if err := d.Close(); err != nil {
 			t.Fatal(err)
 		}

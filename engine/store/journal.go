@@ -172,8 +172,8 @@ func (j *journal) endOpen(message uint64) {
 	}
 }
 
-// settle waits until every publication that was begun at or before p has ended. false: stop came first.
-func (j *journal) settle(p engine.Position, stop <-chan struct{}) bool {
+// awaitPublications waits until every publication that was begun at or before p has ended. false: stop came first.
+func (j *journal) awaitPublications(p engine.Position, stop <-chan struct{}) bool {
 	quiet := make(chan struct{}, 1)
 	defer func() {
 		j.mu.Lock()

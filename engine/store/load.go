@@ -41,9 +41,18 @@ func ignoreMissing(err error) error {
 	return err
 }
 
-// Load reads everything that is stored. The error is a *DamageError when something that was promised cannot be read, and wraps
-// ErrNewer when a newer release has written the files.
+// Load reads everything that is stored. The error is a *DamageError when something that was promised cannot be read,
+// and wraps ErrNewer when a newer release has written the files.
 func (d *Disk) Load() (*engine.Stored, error) {
+	parts, err := d.LoadParts()
+	if err != nil {
+		return nil, err
+	}
+	return parts.Whole(), nil
+}
+
+// LoadParts is Load for who takes over what is stored one by one. It needs less memory than what it gives will take.
+func (d *Disk) LoadParts() (*engine.StoredParts, error) {
 	if d.loaded {
 		panic("store: Load comes once")
 	}
@@ -55,7 +64,7 @@ func (d *Disk) Load() (*engine.Stored, error) {
 	if len(r.damage) > 0 {
 		return nil, &DamageError{Damage: r.damage[0], Dir: d.o.Dir, More: len(r.damage) - 1}
 	}
-	state := r.state.finish()
+	state := r.state.parts()
 	state.Bytes = r.bytes
 	state.Orderly = state.Orderly && r.torn == 0
 	if err := d.resume(r); err != nil {
@@ -85,7 +94,10 @@ func (d *Disk) resume(r *reading) error {
 	}
 	d.staged.Store(uint64(r.end))
 	d.end, d.durable, d.claimed = r.end, r.end, r.durable
-	for _, f := range r.files {
+	for i, f := range r.files {
+		if i < len(r.files)-1 && f.size > f.used { // the process ended before it did that
+			d.trim(f, f.used)
+		}
 		d.segments = append(d.segments, segment{f.name, f.base, int64(f.used)})
 		d.used += int64(f.used)
 	}
@@ -98,18 +110,72 @@ func (d *Disk) resume(r *reading) error {
 		if r.torn == 0 && r.durable == r.end && int64(last.used) < d.o.SegmentSize && last.head.version == formatVersion {
 			return d.reopen(last)
 		}
-		// What is not known to be on the medium goes to a file of its own, also if it can be read: a process that ended after a failed
-		// sync leaves pages that look written and are not. The old file is void from there on.
-		d.end, d.durable = r.durable, r.durable
-		for _, p := range r.unsure {
-			g := &group{buf: make([]byte, groupHeaderSize, groupHeaderSize+len(p.payload)), start: p.start, records: int(p.records), first: d.now()}
-			g.buf = append(g.buf, p.payload...)
-			d.kept = append(d.kept, g)
+		if err := d.replace(r, last); err != nil {
+			return fmt.Errorf("%s: %w", d.join(last.name), err)
 		}
 	}
-	d.committed.Store(uint64(d.durable))
-	d.synced = d.durable
+	d.committed.Store(uint64(r.durable))
+	d.synced = r.durable
 	return nil
+}
+
+// replace has the next file begin with what last holds and is not known to be on the medium, also if it can be read: a
+// process that ended after a failed sync leaves pages that look written and are not. The old file is void from there
+// on. If it holds little, the next file takes all of it and its name: otherwise there would be one more with each
+// crash.
+func (d *Disk) replace(r *reading, last *fileReading) error {
+	from, base := last.sure, r.durable
+	if int64(last.used) <= min(smallFile, d.o.SegmentSize/2) {
+		from, base = segmentHeaderSize, last.base
+	}
+	d.end, d.durable = base, r.durable
+	var w window
+	done, err := w.open(d.o.FS, d.join(last.name))
+	if err != nil {
+		return err
+	}
+	target := groupTarget
+	// it was larger; one group goes into one file, whatever its size, and the old one is void from then on
+	if int64(last.used-from) > d.o.SegmentSize {
+		target = last.used
+	}
+	var g *group
+	for off := from; off < last.used; {
+		h, payload, ok := w.group(off, r.seed)
+		if !ok {
+			return errors.Join(errors.New("it changes while it is read"), done())
+		}
+		off += groupHeaderSize + h.length
+		if h.length == 0 {
+			continue
+		}
+		if g == nil || len(g.buf)+h.length > target {
+			g = &group{buf: make([]byte, groupHeaderSize, groupHeaderSize+h.length), start: h.start, first: d.now()}
+			d.kept = append(d.kept, g)
+		}
+		g.buf = append(g.buf, payload...)
+		g.records += int(h.records)
+	}
+	if err := done(); err != nil {
+		return err
+	}
+	if base > last.base {
+		if f, err := d.o.FS.Open(d.join(last.name)); err == nil { // else the next start does it
+			d.filled = fullFile{f, int64(from)}
+		}
+	}
+	return nil
+}
+
+// smallFile is what a file may hold to be written anew at a start after a crash, bytes.
+const smallFile = groupTarget
+
+// trim cuts a file that is followed by another to what it uses. If that fails it stays as long as it is; nothing else
+// depends on it.
+func (d *Disk) trim(f *fileReading, length int) {
+	if file, err := d.o.FS.Open(d.join(f.name)); err == nil {
+		(&fullFile{file, int64(length)}).trim()
+	}
 }
 
 // reopen goes on in the last file.
@@ -151,8 +217,9 @@ type reading struct {
 	durable engine.Position // at least that much of what can be read is on the medium
 	end     engine.Position
 	torn    int // bytes behind the last whole group that nothing says was acknowledged
-	unsure  []unsureGroup
 	state   *replay
+
+	window window // on the file at hand
 
 	fsys FS
 	dir  string
@@ -166,22 +233,16 @@ type fileReading struct {
 	base    engine.Position
 	end     engine.Position // behind what was read of it
 	head    segmentHeader
-	data    []byte
 	size    int
 	used    int // bytes that hold what counts
+	sure    int // of the last file: bytes of it that are on the medium for certain
 	groups  int
 	records int64
 	bad     bool // its header is damaged
 }
 
-// unsureGroup is a group of the last file that may not be on the medium.
-type unsureGroup struct {
-	start   engine.Position
-	records uint32
-	payload []byte
-}
-
-// readDir reads the journal in dir. What is damaged is noted and left out; the error is about what keeps it from being read at all.
+// readDir reads the journal in dir. What is damaged is noted and left out; the error is about what keeps it from being
+// read at all.
 func readDir(fsys FS, dir string, log *slog.Logger) (*reading, error) {
 	r := &reading{state: newReplay(), fsys: fsys, dir: dir, log: log, told: time.Now()}
 	if err := r.open(); err != nil {
@@ -197,10 +258,11 @@ func readDir(fsys FS, dir string, log *slog.Logger) (*reading, error) {
 		if !last {
 			limit = r.files[i+1].base
 		}
-		if err := r.file(f, limit, last); err != nil {
-			return nil, fmt.Errorf("%s: %w", filepath.Join(dir, f.name), err)
+		if err := r.within(f, func() error { return r.file(f, limit, last) }); err != nil {
+			return nil, err
 		}
-		if last && int64(f.size) < f.head.length { // one that is being written never is, and one that was ended in order says where
+		// one that is being written never is, and one that was ended in order says where
+		if last && int64(f.size) < f.head.length {
 			r.lose(f, f.size, fmt.Sprintf("its end, or the file that followed it: %d bytes are left of at least %d", f.size, f.head.length))
 			r.state.giveIn()
 		}
@@ -212,7 +274,7 @@ func readDir(fsys FS, dir string, log *slog.Logger) (*reading, error) {
 	return r, nil
 }
 
-// open reads the files.
+// open finds the files.
 func (r *reading) open() error {
 	names, err := r.fsys.List(r.dir)
 	if ignoreMissing(err) != nil {
@@ -223,52 +285,94 @@ func (r *reading) open() error {
 		if strings.HasSuffix(name, segmentSuffix+tempSuffix) {
 			r.void = append(r.void, name)
 		}
-		base, ok := segmentBase(name)
-		if !ok {
-			continue
+		if base, ok := segmentBase(name); ok {
+			r.files = append(r.files, &fileReading{name: name, base: base, end: base})
 		}
-		data, err := r.fsys.ReadFile(filepath.Join(r.dir, name))
-		if err != nil {
-			return err
-		}
-		r.bytes += int64(len(data))
-		r.files = append(r.files, &fileReading{name: name, base: base, end: base, data: data, size: len(data)})
-		r.tell("read")
+	}
+	return nil
+}
+
+// within calls do with the window on f.
+func (r *reading) within(f *fileReading, do func() error) error {
+	path := filepath.Join(r.dir, f.name)
+	done, err := r.window.open(r.fsys, path)
+	if err != nil {
+		return err
+	}
+	err = do()
+	if derr := done(); derr != nil { // what was found is worth nothing then
+		err = derr
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", path, err)
 	}
 	return nil
 }
 
 // heads reads the headers of the files, and what the headers of groups tell.
 func (r *reading) heads() error {
+	bad := false
 	for _, f := range r.files {
-		h, err := parseSegmentHeader(f.data)
-		switch {
-		case errors.Is(err, ErrNewer):
-			return fmt.Errorf("%s: %w (its format is version %d, this release reads up to %d)", filepath.Join(r.dir, f.name), err, h.version, formatVersion)
-		case err != nil || h.base != f.base:
-			f.bad = true
-		case !r.known:
-			r.id, r.seed, r.known = h.id, h.seed(), true
-		case h.id != r.id:
-			f.bad = true
+		if err := r.within(f, func() error { return r.head(f) }); err != nil {
+			return err
 		}
-		if !f.bad {
-			r.discard, f.head = max(r.discard, h.discard), h
-		}
+		bad = bad || f.bad
 	}
-	if !r.known {
-		for _, f := range r.files {
-			if r.seed, r.known = guessSeed(f.data); r.known {
-				break
-			}
-		}
+	if err := r.guess(); err != nil {
+		return err
 	}
 	for i, f := range r.files {
-		c := claims{}
-		c.gather(f.data, segmentHeaderSize, r.seed)
-		r.discard = max(r.discard, c.discard)
-		if i == len(r.files)-1 {
-			r.durable = max(f.base, f.head.whole, c.durable)
+		last := i == len(r.files)-1
+		if !last && !bad { // the header of the last file tells as much
+			continue
+		}
+		if err := r.within(f, func() error {
+			c := claims{}
+			c.gather(&r.window, segmentHeaderSize, r.seed)
+			r.discard = max(r.discard, c.discard)
+			if last {
+				r.durable = max(f.base, f.head.whole, c.durable)
+			}
+			return nil
+		}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// head reads the header of f.
+func (r *reading) head(f *fileReading) error {
+	f.size = r.window.size
+	r.bytes += int64(f.size)
+	h, err := parseSegmentHeader(r.window.at(0, segmentHeaderSize))
+	switch {
+	case errors.Is(err, ErrNewer):
+		return fmt.Errorf("%w (its format is version %d, this release reads up to %d)", err, h.version, formatVersion)
+	case err != nil || h.base != f.base:
+		f.bad = true
+	case !r.known:
+		r.id, r.seed, r.known = h.id, h.seed(), true
+	case h.id != r.id:
+		f.bad = true
+	}
+	if !f.bad {
+		r.discard, f.head = max(r.discard, h.discard), h
+	}
+	return nil
+}
+
+// guess finds the seed where the header of every file is damaged.
+func (r *reading) guess() error {
+	for _, f := range r.files {
+		if r.known {
+			break
+		}
+		if err := r.within(f, func() error {
+			r.seed, r.known = guessSeed(&r.window)
+			return nil
+		}); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -310,13 +414,15 @@ func (r *reading) file(f *fileReading, limit engine.Position, last bool) error {
 	if f.bad {
 		r.lose(f, 0, "the header of the file")
 	}
-	off := min(segmentHeaderSize, len(f.data))
+	w := &r.window
+	off := min(segmentHeaderSize, f.size)
+	f.sure = off
 	for {
 		f.used = off
 		if !last && r.end >= limit {
 			return nil // what follows is void: it was written anew in the next file
 		}
-		h, payload, ok := parseGroup(f.data[off:], r.seed)
+		h, payload, ok := w.group(off, r.seed)
 		if ok && h.start == r.end && h.end() <= limit {
 			if err := r.group(f, off, h, payload, last); err != nil {
 				return err
@@ -324,14 +430,14 @@ func (r *reading) file(f *fileReading, limit engine.Position, last bool) error {
 			off += groupHeaderSize + h.length
 			continue
 		}
-		rest := used(f.data[off:])
+		rest := w.rest(off)
 		if last && r.durable <= r.end {
 			// The end of everything; what follows was being written, and nothing says that it was acknowledged.
 			r.torn = rest
 			return nil
 		}
-		next := r.after(f, off, limit)
-		r.lose(f, off, r.lost(f, off, next, limit))
+		next := r.after(off, limit)
+		r.lose(f, off, r.lost(off, next, limit))
 		r.state.giveIn()
 		if next < 0 {
 			if !last {
@@ -341,7 +447,7 @@ func (r *reading) file(f *fileReading, limit engine.Position, last bool) error {
 			}
 			return nil
 		}
-		h, _, _ = parseGroup(f.data[next:], r.seed)
+		h, _ = w.header(next, r.seed)
 		r.end, off = h.start, next
 	}
 }
@@ -357,21 +463,21 @@ func (r *reading) group(f *fileReading, off int, h groupHeader, payload []byte, 
 	r.end, f.end = h.end(), h.end()
 	f.groups++
 	f.records += int64(h.records)
-	if last && h.length > 0 && h.end() > r.durable {
-		r.unsure = append(r.unsure, unsureGroup{h.start, h.records, payload})
+	if last && h.end() <= r.durable {
+		f.sure = off + groupHeaderSize + h.length
 	}
-	r.tell("apply")
+	r.tell()
 	return nil
 }
 
-// after gives the offset of the next whole group of f, or -1.
-func (r *reading) after(f *fileReading, off int, limit engine.Position) int {
+// after gives the offset of the next whole group, or -1.
+func (r *reading) after(off int, limit engine.Position) int {
 	for {
-		next, h := findHeader(f.data, off+1, r.seed)
+		next, _ := r.window.find(off+1, r.seed)
 		if next < 0 {
 			return -1
 		}
-		if _, _, ok := parseGroup(f.data[next:], r.seed); ok && h.start >= r.end && h.end() <= limit {
+		if h, _, ok := r.window.group(next, r.seed); ok && h.start >= r.end && h.end() <= limit {
 			return next
 		}
 		off = next
@@ -379,15 +485,15 @@ func (r *reading) after(f *fileReading, off int, limit engine.Position) int {
 }
 
 // lost says what is gone between off and next.
-func (r *reading) lost(f *fileReading, off, next int, limit engine.Position) string {
-	if h, ok := parseGroupHeader(f.data[off:], r.seed); ok && h.start == r.end {
+func (r *reading) lost(off, next int, limit engine.Position) string {
+	if h, ok := r.window.header(off, r.seed); ok && h.start == r.end {
 		if to := off + groupHeaderSize + h.length; to == next || next < 0 && h.end() == limit {
 			return fmt.Sprintf("1 group of %s, %s", count(int(h.records), "change"), span(h.start, h.end()))
 		}
 	}
 	switch {
 	case next >= 0:
-		_, h := findHeader(f.data, next, r.seed)
+		h, _ := r.window.header(next, r.seed)
 		return span(r.end, h.start)
 	case limit < maxPosition:
 		return span(r.end, limit)
@@ -396,22 +502,22 @@ func (r *reading) lost(f *fileReading, off, next int, limit engine.Position) str
 }
 
 // tell logs how far reading is, now and then.
-func (r *reading) tell(step string) {
+func (r *reading) tell() {
 	if now := time.Now(); now.Sub(r.told) > 2*time.Second {
 		r.told = now
-		r.log.Info("the store is being loaded", "dir", r.dir, "step", step, "bytes", r.bytes, "position", uint64(r.end), "changes", r.state.records)
+		r.log.Info("the store is being loaded", "dir", r.dir, "bytes", r.bytes, "position", uint64(r.end), "changes", r.state.records)
 	}
 }
 
-// guessSeed finds what checksums of a store begin with when every header of a file is damaged: a checksum can be computed
-// backwards. false: no group bears it out.
-func guessSeed(b []byte) (uint32, bool) {
-	if len(b) < segmentHeaderSize+groupHeaderSize {
+// guessSeed finds what checksums of a store begin with when every header of a file is damaged: a checksum can be
+// computed backwards. false: no group bears it out.
+func guessSeed(w *window) (uint32, bool) {
+	b := w.at(segmentHeaderSize, groupHeaderSize)
+	if len(b) < groupHeaderSize {
 		return 0, false
 	}
-	b = b[segmentHeaderSize:]
 	seed := unwind(binary.LittleEndian.Uint32(b[4:]), b[8:groupHeaderSize])
-	_, _, ok := parseGroup(b, seed)
+	_, _, ok := w.group(segmentHeaderSize, seed)
 	return seed, ok
 }
 

@@ -9,8 +9,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 )
 
-// Memory is a store whose medium is a slice of bytes: the journal of Disk without files. It is for tests, which say when it
-// commits, fails and crashes. It forgets nothing but by Clean.
+// Memory is a store whose medium is a slice of bytes: the journal of Disk without files. It is for tests, which say
+// when it commits, fails and crashes. It forgets nothing but by Clean.
 type Memory struct {
 	*journal
 	committed, refused atomic.Uint64
@@ -34,8 +34,8 @@ type Memory struct {
 
 var _ engine.Store = (*Memory)(nil)
 
-// NewMemory makes an empty store. If auto, a goroutine commits what is wanted; otherwise nothing is committed but by Commit and
-// CommitAll.
+// NewMemory makes an empty store. If auto, a goroutine commits what is wanted; otherwise nothing is committed but by
+// Commit and CommitAll.
 func NewMemory(auto bool) *Memory {
 	m := &Memory{auto: auto, wake: make(chan struct{}, 1)}
 	m.journal = &journal{now: func() int64 { return time.Now().UnixNano() }}
@@ -45,6 +45,15 @@ func NewMemory(auto bool) *Memory {
 
 // Load gives what an earlier store has left: see Crash.
 func (m *Memory) Load() (*engine.Stored, error) {
+	parts, err := m.LoadParts()
+	if err != nil {
+		return nil, err
+	}
+	return parts.Whole(), nil
+}
+
+// LoadParts is Load for who takes over what is stored one by one.
+func (m *Memory) LoadParts() (*engine.StoredParts, error) {
 	if m.loaded {
 		panic("store: Load comes once")
 	}
@@ -57,7 +66,7 @@ func (m *Memory) Load() (*engine.Stored, error) {
 	if lost := r.missing(); lost != (missing{}) {
 		return nil, fmt.Errorf("load the store: lost: %v", lost)
 	}
-	s := r.finish()
+	s := r.parts()
 	s.Bytes = int64(len(m.data))
 	return s, nil
 }
@@ -148,8 +157,8 @@ func (m *Memory) Fail(err error) {
 	}
 }
 
-// Crash gives the store that is found after m has stopped where it is: what was committed, and at most more changes of what was
-// staged. m can be closed afterwards without being heard of again.
+// Crash gives the store that is found after m has stopped where it is: what was committed, and at most more changes of
+// what was staged. m can be closed afterwards without being heard of again.
 func (m *Memory) Crash(more int) *Memory {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -171,12 +180,12 @@ func (m *Memory) Crash(more int) *Memory {
 	return c
 }
 
-// Clean has the engine stage again what holds, commits that and forgets what was staged before. It waits for publications that are
-// open, and reports whether it could.
+// Clean has the engine stage again what holds, commits that and forgets what was staged before. It waits for
+// publications that are open, and reports whether it could.
 func (m *Memory) Clean() bool {
 	before := m.Staged()
 	stop := make(chan struct{})
-	if !m.settle(before, stop) || !m.client.Rewrite(before) || !m.settle(m.Staged(), stop) || m.CommitAll() != nil {
+	if !m.awaitPublications(before, stop) || !m.client.Rewrite(before) || !m.awaitPublications(m.Staged(), stop) || m.CommitAll() != nil {
 		return false
 	}
 	m.mu.Lock()

@@ -605,16 +605,43 @@ func readTopic(b []byte) []byte {
 }
 
 // readBody copies a message out of what body has found good.
-func readBody(b []byte) engine.Message {
+func readBody(b []byte) engine.Message { return names(nil).readBody(b) }
+
+// names holds texts that many messages have, so that each is in memory once. nil: it is not looked for them.
+type names map[string]string
+
+// mostNames is how many are remembered: messages that have the same follow each other mostly.
+const mostNames = 4 << 10
+
+func (n names) of(b []byte) string {
+	if n == nil {
+		return string(b)
+	}
+	s, ok := n[string(b)]
+	if !ok {
+		if len(n) >= mostNames {
+			clear(n)
+		}
+		s = string(b)
+		n[s] = s
+	}
+	return s
+}
+
+// readBody makes a message out of what body has found good. The data stays where it lies if that is most of b and n is
+// not nil.
+func (n names) readBody(b []byte) engine.Message {
 	c := cursor{b: b}
 	h := c.bodyHead()
-	text := string(c.take(h.topic + h.from + h.username))
-	data := append([]byte(nil), c.b...)
 	m := engine.Message{
-		Topic: text[:h.topic], From: text[h.topic : h.topic+h.from], Username: text[h.topic+h.from:],
+		Topic: n.of(c.take(h.topic)), From: n.of(c.take(h.from)), Username: n.of(c.take(h.username)),
 		QoS: packet.QoS(h.flags & flagQoS), Retain: h.flags&messageRetain != 0, Sys: h.flags&messageSys != 0, Dup: h.flags&messageDup != 0,
 		Inside: h.flags&messageInside != 0, HasUsername: h.flags&messageHasUsername != 0, HasExpiry: h.flags&messageHasExpiry != 0,
 		Expiry: h.expiry, At: timeOf(h.at),
+	}
+	data := c.b
+	if n == nil || len(data) < cap(b)/8*7 {
+		data = append([]byte(nil), data...)
 	}
 	if h.payload > 0 {
 		m.Payload = data[:h.payload:h.payload]

@@ -1,19 +1,17 @@
 package store
 
 import (
-	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
-	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// replay makes the state out of changes. It refers to the bytes that it is given and copies only what there is at the end.
+// replay makes the state out of changes. What it keeps of them is less than what the engine will have of the same, and
+// it keeps nothing of the bytes that it is given, but long bodies (bodyOf).
 //
-// Once old segments are gone, a change may come before what it refers to is put again. Sessions and messages are made up then;
-// finish counts those that never came.
+// Once old segments are gone, a change may come before what it refers to is put again. Sessions and messages are made
+// up then; finish counts those that never came.
 type replay struct {
 	sessions map[uint64]*session
 	messages map[uint64]*message
@@ -30,16 +28,22 @@ type replay struct {
 	madeUp bool     // something was referred to before it was put
 	latest *message // that was looked up; changes of one publication follow each other
 
-	slab         []message // not used yet
-	spare        []*message
-	publications []*publication // to use again
+	spare        []*message // to use again, as the next
+	publications []*publication
 }
+
+// Few messages are kept to be used again, without long bodies, and few publications: what there was of them once is not
+// needed for ever.
+const (
+	spareMessages, spareBody             = 1024, 4 << 10
+	sparePublications, spareDeliveryKeys = 16, 4 << 10
+)
 
 // session is a session while the journal is read.
 type session struct {
 	stored        *engine.StoredSession // nil: not put yet
 	seq, begun    uint64
-	subscriptions map[string]engine.StoredSubscription
+	subscriptions subscriptions
 	deliveries    deliveries
 	releases      map[uint16]int64
 }
@@ -47,13 +51,27 @@ type session struct {
 // message is a message while the journal is read.
 type message struct {
 	number   uint64
-	body     []byte // nil: not put yet
+	body     []byte // empty: not put yet, or held
 	position engine.Position
-	refs     int
-	at       int          // in replay.open
-	stamp    engine.Stamp // as a retained message
+	refs     int32
+	at       int32        // in replay.open
 	open     *publication // nil: its publication has ended
-	stored   *engine.StoredMessage
+	held     any          // what it has become: there is no body then
+}
+
+// there reports whether the message was put.
+func (m *message) there() bool { return len(m.body) > 0 || m.held != nil }
+
+// bodyOf copies a body to where there was one before, if it fits. One that is longer than any buffer that is used again
+// (window) stays where it is.
+func bodyOf(before, b []byte) []byte {
+	switch {
+	case len(b) > windowSize:
+		return b
+	case cap(before) < len(b) || cap(before) > min(2*len(b), windowSize):
+		before = make([]byte, 0, len(b))
+	}
+	return append(before[:0], b...)
 }
 
 // publication is what refers to an open message.
@@ -64,11 +82,17 @@ type publication struct {
 
 type deliveryKey struct{ session, seq uint64 }
 
-// topicStack holds the retained messages of one topic: the last one whose publication has ended, and those put after it whose
-// publications are open.
+// topicStack holds the retained messages of one topic: the last one whose publication has ended, and those put after it
+// whose publications are open.
 type topicStack struct {
 	topic string
-	list  []*message
+	list  []stamped
+}
+
+// stamped is a message as the retained one of a topic.
+type stamped struct {
+	*message
+	stamp engine.Stamp
 }
 
 // cleared is when a topic was cleared, and the Position behind the record that says so.
@@ -133,24 +157,21 @@ func (l *replay) apply(r *record, at engine.Position) {
 		if s := l.sessions[r.session]; s != nil {
 			for _, run := range s.deliveries.runs {
 				for i := range run {
-					l.release(run[i].message)
+					l.unref(run[i].message)
 				}
 			}
 			delete(l.sessions, r.session)
 		}
 	case kindSubscription, kindOwed:
 		s := l.session(r.session)
-		if s.subscriptions == nil {
-			s.subscriptions = map[string]engine.StoredSubscription{}
-		}
-		s.subscriptions[r.subscription.Name()] = r.subscription
+		s.subscriptions.put(r.subscription)
 	case kindSubscriptionEnd:
 		if s := l.sessions[r.session]; s != nil {
-			delete(s.subscriptions, string(r.name))
+			s.subscriptions.remove(string(r.name))
 		}
 	case kindMessage:
 		m := l.message(r.message)
-		m.body, m.position = r.body, at
+		m.body, m.position = bodyOf(m.body, r.body), at
 		if r.open {
 			l.begin(m)
 		} else {
@@ -159,8 +180,8 @@ func (l *replay) apply(r *record, at engine.Position) {
 	case kindPublicationEnd:
 		if m := l.known(r.message); m != nil {
 			l.end(m)
-			l.hold(m)
-			l.release(m) // it is not there any more unless something refers to it
+			l.ref(m)
+			l.unref(m) // it is not there any more unless something refers to it
 		}
 		if r.session != 0 {
 			l.session(r.session).release(r.id, r.at)
@@ -174,12 +195,17 @@ func (l *replay) apply(r *record, at engine.Position) {
 		if s, d := l.delivery(r.session, r.seq); d != nil {
 			m := d.message
 			s.deliveries.kill(d)
-			l.release(m)
+			l.unref(m)
 		}
 	case kindRecorded:
 		if _, d := l.delivery(r.session, r.seq); d != nil {
-			l.release(d.message)
-			d.message, d.flags = nil, d.flags|deliveryRecorded
+			l.unref(d.message)
+			t := *d.terms
+			t.flags |= deliveryRecorded
+			d.message, d.terms = nil, &t
+			if len(t.encoded)+len(t.share) == 0 {
+				d.terms = &plain[t.flags]
+			}
 		}
 	case kindBegun:
 		if s := l.sessions[r.session]; s != nil {
@@ -205,7 +231,7 @@ func (l *replay) apply(r *record, at engine.Position) {
 			d.due = r.at
 			break
 		}
-		l.hold(m)
+		l.ref(m)
 		l.delayed[r.message] = &delayed{m, r.at}
 	case kindDelayedEnd:
 		l.undelay(r.message)
@@ -238,12 +264,8 @@ func (l *replay) message(number uint64) *message {
 	if m == nil {
 		if n := len(l.spare); n > 0 {
 			m, l.spare = l.spare[n-1], l.spare[:n-1]
-			*m = message{}
 		} else {
-			if len(l.slab) == 0 {
-				l.slab = make([]message, 128)
-			}
-			m, l.slab = &l.slab[0], l.slab[1:]
+			m = &message{}
 		}
 		m.number = number
 		l.messages[number] = m
@@ -270,7 +292,7 @@ func (l *replay) known(number uint64) *message {
 // refer gives the message that a change refers to.
 func (l *replay) refer(r *record) *message {
 	m := l.message(r.message)
-	if m.body == nil {
+	if !m.there() {
 		l.madeUp = true
 		if r.open {
 			l.begin(m)
@@ -279,14 +301,14 @@ func (l *replay) refer(r *record) *message {
 	return m
 }
 
-func (l *replay) hold(m *message) {
+func (l *replay) ref(m *message) {
 	if m != nil {
 		m.refs++
 	}
 }
 
-// release takes a reference back. The last one takes the message with it.
-func (l *replay) release(m *message) {
+// unref takes a reference back. The last one takes the message with it.
+func (l *replay) unref(m *message) {
 	if m == nil {
 		return
 	}
@@ -295,7 +317,13 @@ func (l *replay) release(m *message) {
 		if l.latest == m {
 			l.latest = nil
 		}
-		l.spare = append(l.spare, m)
+		if len(l.spare) < spareMessages {
+			*m = message{body: m.body[:0]}
+			if cap(m.body) > spareBody {
+				m.body = nil
+			}
+			l.spare = append(l.spare, m)
+		}
 	}
 }
 
@@ -309,7 +337,7 @@ func (l *replay) begin(m *message) {
 	} else {
 		m.open = &publication{}
 	}
-	m.at = len(l.open)
+	m.at = int32(len(l.open))
 	l.open = append(l.open, m)
 }
 
@@ -322,7 +350,7 @@ func (l *replay) end(m *message) {
 	l.close(m)
 	for _, t := range p.topics {
 		for i := len(t.list) - 1; i >= 0; i-- {
-			if t.list[i] == m {
+			if t.list[i].message == m {
 				l.cut(t, i)
 				break
 			}
@@ -342,15 +370,15 @@ func (l *replay) close(m *message) {
 func (l *replay) reuse(p *publication) {
 	clear(p.topics)
 	p.deliveries, p.topics = p.deliveries[:0], p.topics[:0]
-	if len(l.publications) < 16 {
+	if n := len(l.publications); n == 0 || n < sparePublications && cap(p.deliveries) <= spareDeliveryKeys {
 		l.publications = append(l.publications, p)
 	}
 }
 
 // cut takes the n oldest messages of t away.
 func (l *replay) cut(t *topicStack, n int) {
-	for _, m := range t.list[:n] {
-		l.release(m)
+	for _, x := range t.list[:n] {
+		l.unref(x.message)
 	}
 	t.list = slices.Delete(t.list, 0, n)
 }
@@ -363,15 +391,15 @@ func (l *replay) giveUp() {
 		for _, k := range p.deliveries {
 			if s, d := l.delivery(k.session, k.seq); d != nil && d.message == m {
 				s.deliveries.kill(d)
-				l.release(m)
+				l.unref(m)
 			}
 		}
 		for _, t := range p.topics {
-			t.list = slices.DeleteFunc(t.list, func(x *message) bool {
-				if x == m {
-					l.release(m)
+			t.list = slices.DeleteFunc(t.list, func(x stamped) bool {
+				if x.message == m {
+					l.unref(m)
 				}
-				return x == m
+				return x.message == m
 			})
 			if len(t.list) == 0 && l.retained[t.topic] == t {
 				delete(l.retained, t.topic)
@@ -380,8 +408,8 @@ func (l *replay) giveUp() {
 		l.undelay(m.number)
 		l.close(m)
 		l.reuse(p)
-		l.hold(m)
-		l.release(m)
+		l.ref(m)
+		l.unref(m)
 	}
 }
 
@@ -391,7 +419,7 @@ func (l *replay) delivery(number, seq uint64) (*session, *delivery) {
 		return nil, nil
 	}
 	d := s.deliveries.find(seq)
-	if d == nil || d.dead {
+	if d == nil || d.terms == nil {
 		return s, nil
 	}
 	return s, d
@@ -400,11 +428,11 @@ func (l *replay) delivery(number, seq uint64) (*session, *delivery) {
 func (l *replay) deliver(r *record) {
 	s := l.session(r.session)
 	s.seq = max(s.seq, r.seq)
-	d := delivery{seq: r.seq, at: r.at, ids: r.ids, share: r.name, flags: r.flags}
+	d := delivery{seq: r.seq, at: r.at, terms: s.deliveries.terms(r)}
 	if r.message != 0 && r.flags&deliveryRecorded == 0 {
 		m := l.refer(r)
 		d.message = m
-		l.hold(m)
+		l.ref(m)
 		if m.open != nil {
 			m.open.deliveries = append(m.open.deliveries, deliveryKey{r.session, r.seq})
 		}
@@ -414,27 +442,26 @@ func (l *replay) deliver(r *record) {
 		s.deliveries.add(d)
 		return
 	}
-	if old.dead {
+	if old.terms == nil {
 		s.deliveries.dead--
 	}
 	m := old.message
 	*old = d
-	l.release(m)
+	l.unref(m)
 }
 
-// give notes how far the subscription has come that was owed the delivery r. One that is not there has ended, or is put again later.
+// give notes how far the subscription has come that was owed the delivery r. One that is not there has ended, or is put
+// again later.
 func (l *replay) give(r *record) {
-	subs := l.sessions[r.session].subscriptions
-	x, ok := subs[string(r.owed)]
-	if !ok {
+	x := l.sessions[r.session].subscriptions.find(string(r.owed))
+	if x == nil {
 		return
 	}
 	if x.Owed = !r.last; r.last {
 		x.Given = ""
-	} else if m := l.known(r.message); m != nil && m.body != nil {
+	} else if m := l.known(r.message); m != nil && m.there() {
 		x.Given = string(readTopic(m.body))
 	}
-	subs[x.Name()] = x
 }
 
 func (l *replay) retain(r *record) {
@@ -444,9 +471,8 @@ func (l *replay) retain(r *record) {
 		l.retained[t.topic] = t
 	}
 	m := l.refer(r)
-	l.hold(m)
-	m.stamp = r.stamp
-	t.list = append(t.list, m)
+	l.ref(m)
+	t.list = append(t.list, stamped{m, r.stamp})
 	if m.open != nil {
 		m.open.topics = append(m.open.topics, t)
 	} else {
@@ -464,7 +490,7 @@ func (l *replay) unretain(r *record) {
 func (l *replay) undelay(number uint64) {
 	if d := l.delayed[number]; d != nil {
 		delete(l.delayed, number)
-		l.release(d.message)
+		l.unref(d.message)
 	}
 }
 
@@ -475,7 +501,8 @@ func (m missing) String() string {
 	return fmt.Sprintf("%s and %s that changes refer to", count(m.sessions, "session"), count(m.messages, "message"))
 }
 
-// giveIn ends all open publications: what says so may be lost, and what was acknowledged is worth more than what was not.
+// giveIn ends all open publications: what says so may be lost, and what was acknowledged is worth more than what was
+// not.
 func (l *replay) giveIn() {
 	for len(l.open) > 0 {
 		l.end(l.open[len(l.open)-1])
@@ -488,7 +515,7 @@ func (l *replay) missing() (lost missing) {
 		return missing{}
 	}
 	for _, m := range l.messages {
-		if m.refs > 0 && m.body == nil {
+		if m.refs > 0 && !m.there() {
 			lost.messages++
 		}
 	}
@@ -498,89 +525,4 @@ func (l *replay) missing() (lost missing) {
 		}
 	}
 	return lost
-}
-
-// finish gives up what is open and makes the result. What is missing, and what refers to it, is left out.
-func (l *replay) finish() *engine.Stored {
-	l.giveUp()
-	out := &engine.Stored{LastSession: l.lastSession, LastMessage: l.lastMessage, Orderly: l.orderly}
-	numbers := slices.Sorted(maps.Keys(l.sessions))
-	out.Sessions = make([]*engine.StoredSession, 0, len(numbers))
-	for _, n := range numbers {
-		if s := l.sessions[n]; s.stored != nil {
-			out.Sessions = append(out.Sessions, s.build())
-		}
-	}
-	for _, t := range l.retained {
-		delete(l.cleared, t.topic) // it has a message again
-		if m := t.list[len(t.list)-1]; m.body != nil {
-			x := m.build()
-			x.Stamp = m.stamp
-			out.Retained = append(out.Retained, x)
-		}
-	}
-	slices.SortFunc(out.Retained, byNumber)
-	for topic, x := range l.cleared {
-		out.Cleared = append(out.Cleared, engine.StoredClear{Topic: topic, Stamp: x.stamp, Position: x.at})
-	}
-	slices.SortFunc(out.Cleared, func(a, b engine.StoredClear) int { return cmp.Compare(a.Position, b.Position) })
-	for _, d := range l.delayed {
-		if d.message.body != nil {
-			out.Delayed = append(out.Delayed, engine.StoredDelayed{StoredMessage: d.message.build(), Due: d.due})
-		}
-	}
-	slices.SortFunc(out.Delayed, func(a, b engine.StoredDelayed) int { return byNumber(a.StoredMessage, b.StoredMessage) })
-	return out
-}
-
-func byNumber(a, b *engine.StoredMessage) int {
-	if a.Number < b.Number {
-		return -1
-	}
-	return 1
-}
-
-func (m *message) build() *engine.StoredMessage {
-	if m.stored == nil {
-		m.stored = &engine.StoredMessage{Number: m.number, Position: m.position, Message: readBody(m.body)}
-	}
-	return m.stored
-}
-
-func (s *session) build() *engine.StoredSession {
-	out := s.stored
-	out.Seq, out.Begun = s.seq, s.begun
-	if len(s.subscriptions) > 0 {
-		out.Subscriptions = make([]engine.StoredSubscription, 0, len(s.subscriptions))
-		for _, name := range slices.Sorted(maps.Keys(s.subscriptions)) {
-			out.Subscriptions = append(out.Subscriptions, s.subscriptions[name])
-		}
-	}
-	if len(s.releases) > 0 {
-		out.Releases = make([]engine.StoredRelease, 0, len(s.releases))
-		for _, id := range slices.Sorted(maps.Keys(s.releases)) {
-			out.Releases = append(out.Releases, engine.StoredRelease{ID: id, At: s.releases[id]})
-		}
-	}
-	for _, run := range s.deliveries.live() {
-		out.Deliveries = make([]engine.StoredDelivery, 0, len(run))
-		for i := range run {
-			if d := run[i]; d.message == nil || d.message.body != nil {
-				out.Deliveries = append(out.Deliveries, d.build())
-			}
-		}
-	}
-	return out
-}
-
-func (d *delivery) build() engine.StoredDelivery {
-	out := engine.StoredDelivery{
-		Seq: d.seq, At: d.at, QoS: packet.QoS(d.flags & flagQoS), Retain: d.flags&deliveryRetain != 0,
-		Recorded: d.flags&deliveryRecorded != 0, IDs: readIDs(d.ids), Share: string(d.share),
-	}
-	if d.message != nil {
-		out.Body = d.message.build()
-		out.Message = out.Body.Number
-	}
-	return out
 }

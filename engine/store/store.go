@@ -1,8 +1,8 @@
 // Package store keeps an engine's durable state: engine.Store as a journal on disk, and as one in memory for tests.
 //
-// A Disk appends what the engine stages to segment files, many changes with one write and one sync, reads them once at the start,
-// and drops old segments after it has had the engine stage again what still holds. DESIGN.md has the format of the files, what
-// is promised when, and why.
+// A Disk appends what the engine stages to segment files, many changes with one write and one sync, reads them once at
+// the start, and drops old segments after it has had the engine stage again what still holds. DESIGN.md has the format
+// of the files, what is promised when, and why.
 package store
 
 import (
@@ -24,7 +24,8 @@ type Durability string
 const (
 	// Fsync: once it is on the medium. Nothing committed is lost, whatever stops.
 	Fsync Durability = "fsync"
-	// Interval: once the operating system has it; the medium has it within SyncInterval. When the machine stops, as much is lost.
+	// Interval: once the operating system has it; the medium has it within SyncInterval. When the machine stops, as
+	// much is lost.
 	Interval Durability = "interval"
 	// Off: once the operating system has it. When the machine stops, anything since the last segment began may be lost.
 	Off Durability = "off"
@@ -157,8 +158,8 @@ type segment struct {
 
 var _ engine.Store = (*Disk)(nil)
 
-// Open takes the directory of a store, making it if it is not there. Nothing is read before Load. The error wraps ErrInUse when
-// somebody else has it.
+// Open takes the directory of a store, making it if it is not there. Nothing is read before Load. The error wraps
+// ErrInUse when somebody else has it.
 func Open(o Options) (*Disk, error) {
 	if err := o.fill(); err != nil {
 		return nil, err
@@ -172,7 +173,7 @@ func Open(o Options) (*Disk, error) {
 			return nil, fmt.Errorf("open the store: %w", err)
 		}
 	}
-	if err = settleRepair(o.FS, o.Dir); err == nil {
+	if err = finishRepair(o.FS, o.Dir); err == nil {
 		err = o.FS.MkdirAll(o.Dir)
 	}
 	if err == nil { // a loss of power must not take the directory with all that is in it
@@ -207,8 +208,8 @@ func (d *Disk) arm() {
 	}
 }
 
-// Start begins the work in the background. That a process has begun is on the medium when it returns, unless that fails: otherwise
-// a crash soon after would look like the orderly stop before it.
+// Start begins the work in the background. That a process has begun is on the medium when it returns, unless that
+// fails: otherwise a crash soon after would look like the orderly stop before it.
 func (d *Disk) Start(c engine.StoreClient) {
 	if !d.loaded || d.started {
 		panic("store: Start comes once, after Load")
@@ -271,8 +272,8 @@ func (d *Disk) Stats() engine.StoreStats {
 	return s
 }
 
-// Close commits what is staged and ends the work in the background. It gives the error that keeps the last changes from being
-// committed, if there is one.
+// Close commits what is staged and ends the work in the background. It gives the error that keeps the last changes from
+// being committed, if there is one.
 func (d *Disk) Close() error {
 	d.closing.Do(func() {
 		if d.started {

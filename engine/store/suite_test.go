@@ -43,8 +43,8 @@ func memoryMedium(testing.TB) *storetest.Medium {
 
 func TestMemory(t *testing.T) { storetest.Run(t, memoryMedium) }
 
-// diskMedium keeps its files in a faultFS. With Fsync a crash is a loss of power, or sometimes only the end of the process; without
-// it is that.
+// diskMedium keeps its files in a faultFS. With Fsync a crash is a loss of power, or sometimes only the end of the
+// process; without it is that.
 func diskMedium(o Options) func(t testing.TB) *storetest.Medium {
 	return func(t testing.TB) *storetest.Medium {
 		fsys := newFaultFS()
@@ -92,7 +92,8 @@ func TestDiskSystem(t *testing.T) {
 			Crash: func(s engine.Store, _ func(int) int) {
 				d := s.(*Disk)
 				to := filepath.Join(t.TempDir(), "store")
-				// The committer holds d.mu nowhere while it writes: nothing is staged or wanted, so it is at rest once this is committed.
+				// The committer holds d.mu nowhere while it writes: nothing is staged or wanted, so it is at rest once
+				// this is committed.
 				if err := os.CopyFS(to, os.DirFS(o.Dir)); err != nil {
 					t.Fatal(err)
 				}

@@ -360,7 +360,8 @@ func TestTrieMemory(t *testing.T) {
 	}
 }
 
-// BenchmarkTrieMatch: budget 100 ns for one matching filter, whatever else is in the index and fits the cache; 0 allocations.
+// BenchmarkTrieMatch: budget 100 ns for one matching filter, whatever else is in the index and fits the cache; 0
+// allocations.
 func BenchmarkTrieMatch(b *testing.B) {
 	for _, c := range []struct{ name, format, topic string }{
 		{"exact", "site/%d/device/temperature", "site/%d/device/temperature"},

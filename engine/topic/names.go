@@ -8,11 +8,11 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/ordered"
 )
 
-// Names is an index of topic names, one value for each, which knows its name. Match finds the values of all names that match a filter, a chunk at a
-// time. The zero value is an empty index. A Names must not be copied.
+// Names is an index of topic names, one value for each, which knows its name. Match finds the values of all names that
+// match a filter, a chunk at a time. The zero value is an empty index. A Names must not be copied.
 //
-// All methods may be called at any time by any goroutine. Get, Len, and Set of a name that is there take no lock that waits
-// for a Match.
+// All methods may be called at any time by any goroutine. Get, Len, and Set of a name that is there take no lock that
+// waits for a Match.
 type Names[T any, P Keyed[T]] struct {
 	mu     sync.Mutex // excludes writers
 	table  table[T]
@@ -52,9 +52,9 @@ func (n *Names[T, P]) Delete(name string) (old *T) {
 	return old
 }
 
-// Update replaces the value of a valid name in one step: change gets the value, nil if the name is not there, and returns the
-// new one, whose Key is name, or nil to delete the name. No other change happens between the two, so change must be short and must not use the
-// Names. Update returns what change returned.
+// Update replaces the value of a valid name in one step: change gets the value, nil if the name is not there, and
+// returns the new one, whose Key is name, or nil to delete the name. No other change happens between the two, so change
+// must be short and must not use the Names. Update returns what change returned.
 func (n *Names[T, P]) Update(name string, change func(old *T) *T) *T {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -100,9 +100,10 @@ func (c Cursor) Done() bool { return c.done }
 // does not keep writers waiting either.
 const stepsPerResult = 4
 
-// Match appends the values of names that match a valid filter to dst, at most limit (1 or more) of them, in order of the names, and
-// returns the Cursor to go on with. The caller calls it until the Cursor is done; a call may also find nothing and not be done. A
-// filter that begins with a wildcard does not match a name that begins with $ [MQTT-4.7.2-1].
+// Match appends the values of names that match a valid filter to dst, at most limit (1 or more) of them, in order of
+// the names, and returns the Cursor to go on with. The caller calls it until the Cursor is done; a call may also find
+// nothing and not be done. A filter that begins with a wildcard does not match a name that begins with $
+// [MQTT-4.7.2-1].
 //
 // The cost is that of what matches, and of one search for each level value that a + goes over in vain. No lock is held
 // between calls: names that are set or deleted meanwhile may be seen or not, all others are seen once.
@@ -185,8 +186,8 @@ const (
 
 // advance holds name, in which all names from here on are not lower, against filter.
 //
-// Names with a common beginning that ends with a slash stand together. So where a level is wrong, the search can go on at the
-// right level if that is still to come, else behind everything with the same levels before it.
+// Names with a common beginning that ends with a slash stand together. So where a level is wrong, the search can go on
+// at the right level if that is still to come, else behind everything with the same levels before it.
 func advance(filter, name string) (next string, v verdict) {
 	if name[0] == '$' && (filter[0] == '+' || filter[0] == '#') { // [MQTT-4.7.2-1]
 		return "%", seek // the byte after $

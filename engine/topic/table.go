@@ -6,7 +6,8 @@ import (
 	"sync/atomic"
 )
 
-// Keyed is what an index holds: pointers that say themselves under which name or filter they stand there. The answer does not change.
+// Keyed is what an index holds: pointers that say themselves under which name or filter they stand there. The answer
+// does not change.
 type Keyed[T any] interface {
 	*T
 	Key() string
@@ -15,15 +16,17 @@ type Keyed[T any] interface {
 // shardBits is how many bits of a hash choose the shard.
 const shardBits = 8
 
-// table is a hash table of pointers; what is equal is its user's business. Readers take no lock; writers are serialised by the owner of the
-// table. It is cut into shards so that growing, which copies the places of a shard, is short work also among millions.
+// table is a hash table of pointers; what is equal is its user's business. Readers take no lock; writers are serialised
+// by the owner of the table. It is cut into shards so that growing, which copies the places of a shard, is short work
+// also among millions.
 type table[E any] struct {
 	shards [1 << shardBits]atomic.Pointer[shard[E]]
 }
 
-// shard is one generation of a shard: open addressing in groups of eight places, whose tags are one word. So a search for what is not there
-// reads a word for each group and nothing else, and the words of 100 000 entries fit into the processor's cache (BenchmarkManyTopics of the
-// engine). A place gets an entry once in the life of the generation; then the entry may be replaced by an equal one, or buried: nil.
+// shard is one generation of a shard: open addressing in groups of eight places, whose tags are one word. So a search
+// for what is not there reads a word for each group and nothing else, and the words of 100 000 entries fit into the
+// processor's cache (BenchmarkManyTopics of the engine). A place gets an entry once in the life of the generation; then
+// the entry may be replaced by an equal one, or buried: nil.
 type shard[E any] struct {
 	tags    []atomic.Uint64
 	entries []atomic.Pointer[E] // eight for each word of tags
@@ -64,8 +67,8 @@ func (t *table[E]) get(h uint64, is func(*E) bool) *E {
 	return nil
 }
 
-// peek gives an entry that has the tag of h where one with that hash is looked for first: most likely it, if there is any. It does not look at
-// the entry.
+// peek gives an entry that has the tag of h where one with that hash is looked for first: most likely it, if there is
+// any. It does not look at the entry.
 func (t *table[E]) peek(h uint64) *E {
 	s := t.shards[h>>(64-shardBits)].Load()
 	if s == nil {

@@ -1,6 +1,6 @@
 // Package topic knows topic names and topic filters: what is valid, what matches, the prefixes with a meaning, and two
-// indexes: Trie, from which all filters that match a name are found, and Names, from which all names that match a filter
-// are found.
+// indexes: Trie, from which all filters that match a name are found, and Names, from which all names that match a
+// filter are found.
 //
 // Matching is on the bytes as they are: case counts, nothing is normalised [MQTT-4.7.3-4]. That text is UTF-8 is the
 // codec's business. An empty level is a level like any other.
@@ -8,8 +8,8 @@ package topic
 
 import "strings"
 
-// MaxLength is the largest length of a name or filter, in bytes, that the protocol allows [MQTT-4.7.3-3]. Callers with a
-// tighter limit check it themselves.
+// MaxLength is the largest length of a name or filter, in bytes, that the protocol allows [MQTT-4.7.3-3]. Callers with
+// a tighter limit check it themselves.
 const MaxLength = 65_535
 
 // text is a name or filter as it comes: in a packet as bytes, elsewhere as a string.
@@ -29,8 +29,10 @@ func ValidName[S text](s S) bool {
 	return true
 }
 
-// ValidFilter reports whether s is a topic filter: 1 to MaxLength bytes without U+0000, where # and + fill a whole level each and
-// # is the last [MQTT-4.7.1-1] [MQTT-4.7.1-2] [MQTT-4.7.1-3] [MQTT-4.7.3-1] [MQTT-4.7.3-2]. Filters with the prefix of a
+// ValidFilter reports whether s is a topic filter: 1 to MaxLength bytes without U+0000, where # and + fill a whole
+// level each and
+// # is the last [MQTT-4.7.1-1] [MQTT-4.7.1-2] [MQTT-4.7.1-3] [MQTT-4.7.3-1] [MQTT-4.7.3-2]. Filters with the prefix of
+// a
 // shared subscription have to go through ParseShare first.
 func ValidFilter[S text](s S) bool {
 	if len(s) == 0 || len(s) > MaxLength {
@@ -74,12 +76,31 @@ func Levels[S text](s S) int {
 	return n
 }
 
-// Match reports whether the valid filter matches the valid name. A filter that begins with a wildcard does not match a name
-// that begins with $ [MQTT-4.7.2-1].
+// Match reports whether the valid filter matches the valid name. A filter that begins with a wildcard does not match a
+// name that begins with $ [MQTT-4.7.2-1].
 func Match[F, N text](filter F, name N) bool {
 	if len(filter) > 0 && len(name) > 0 && name[0] == '$' && (filter[0] == '+' || filter[0] == '#') {
 		return false
 	}
+	return MatchDollar(filter, name)
+}
+
+// Covers reports whether the valid filter matches every name that the valid filter other matches: a/# covers a/+, and
+// a/+ does not cover a/#. A wildcard at its beginning covers names that begin with $ as well.
+func Covers[F, N text](filter F, other N) bool {
+	if !MatchDollar(filter, other) {
+		return false
+	}
+	if len(other) == 0 || other[len(other)-1] != '#' {
+		return true
+	}
+	// Other matches names of any length from that of its levels before # on, but of one level at least.
+	return filter[len(filter)-1] == '#' && Levels(filter) <= max(Levels(other), 2)
+}
+
+// MatchDollar is Match without its exception: a wildcard at the beginning matches names that begin with $ as well. The
+// wildcards of a filter in the place of name are levels like others.
+func MatchDollar[F, N text](filter F, name N) bool {
 	i, j := 0, 0 // starts of a level in filter and name
 	for {
 		if i < len(filter) && filter[i] == '#' {
@@ -124,9 +145,9 @@ const (
 // QueueGroup is the group that ParseShare gives for $queue filters. No $share group can have this name.
 const QueueGroup = "$queue/"
 
-// ParseShare takes the prefix of a shared subscription off s. shared tells whether s has one; if not, filter is s. ok is
-// false if there is a prefix with a malformed group or an invalid filter behind it: a group is at least one character without
-// slash and wildcards [MQTT-4.8.2-1] [MQTT-4.8.2-2]. For unshared s, ok is ValidFilter(s).
+// ParseShare takes the prefix of a shared subscription off s. shared tells whether s has one; if not, filter is s. ok
+// is false if there is a prefix with a malformed group or an invalid filter behind it: a group is at least one
+// character without slash and wildcards [MQTT-4.8.2-1] [MQTT-4.8.2-2]. For unshared s, ok is ValidFilter(s).
 func ParseShare(s string) (group, filter string, shared, ok bool) {
 	switch {
 	case strings.HasPrefix(s, SharePrefix):

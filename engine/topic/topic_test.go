@@ -219,8 +219,8 @@ func TestPrefixes(t *testing.T) {
 	}
 }
 
-// FuzzMatch holds the matcher and both indexes against the naive matcher. The hashes are seeded anew in each process, so run it
-// with -fuzzminimizetime 10x: minimising by coverage leads nowhere.
+// FuzzMatch holds the matcher and both indexes against the naive matcher. The hashes are seeded anew in each process,
+// so run it with -fuzzminimizetime 10x: minimising by coverage leads nowhere.
 func FuzzMatch(f *testing.F) {
 	for _, s := range []string{"a/b a/b", "+/b a/b", "a/# a", "# $SYS", "/+ /", "a/+/# a/b"} {
 		filter, name, _ := strings.Cut(s, " ")

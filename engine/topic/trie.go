@@ -6,11 +6,12 @@ import (
 	"sync/atomic"
 )
 
-// Trie is an index of topic filters, one value for each, which knows its filter. Match finds the values of all filters that match a name.
-// The zero value is an empty index. A Trie must not be copied.
+// Trie is an index of topic filters, one value for each, which knows its filter. Match finds the values of all filters
+// that match a name. The zero value is an empty index. A Trie must not be copied.
 //
-// Readers (Match, Exact, Wild, Get, Len, Generation) take no lock and may run beside writers; writers exclude each other. A Match beside a
-// writer sees each filter either with or without the change; one that begins after a writer has returned sees its change.
+// Readers (Match, Exact, Wild, Get, Len, Generation) take no lock and may run beside writers; writers exclude each
+// other. A Match beside a writer sees each filter either with or without the change; one that begins after a writer has
+// returned sees its change.
 type Trie[T any, P Keyed[T]] struct {
 	exact      table[T]       // the filters without wildcards
 	levels     table[node[T]] // of the others
@@ -52,8 +53,9 @@ func lookup[T any, P Keyed[T], S text](t *table[T], key S) *atomic.Pointer[T] {
 	return t.find(hashOf(key), func(v *T) bool { return P(v).Key() == string(key) })
 }
 
-// Match appends the values of all filters that match name, a valid topic name, to dst, in no particular order. A filter that
-// begins with a wildcard does not match a name that begins with $ [MQTT-4.7.2-1]. It allocates only when dst is too small.
+// Match appends the values of all filters that match name, a valid topic name, to dst, in no particular order. A filter
+// that begins with a wildcard does not match a name that begins with $ [MQTT-4.7.2-1]. It allocates only when dst is
+// too small.
 func (t *Trie[T, P]) Match(name []byte, dst []*T) []*T {
 	if v := t.Exact(name, Hash(name)); v != nil {
 		dst = append(dst, v)
@@ -64,7 +66,8 @@ func (t *Trie[T, P]) Match(name []byte, dst []*T) []*T {
 // Hash is what Exact and Peek want to know of a name besides: a hash that nobody outside of the process can predict.
 func Hash(name []byte) uint64 { return hashOf(name) }
 
-// Exact is the part of Match that looks for the filter that equals name, whose Hash is h. It gives nil if there is none.
+// Exact is the part of Match that looks for the filter that equals name, whose Hash is h. It gives nil if there is
+// none.
 func (t *Trie[T, P]) Exact(name []byte, h uint64) *T {
 	return t.exact.get(h, func(v *T) bool { return P(v).Key() == string(name) })
 }
@@ -85,12 +88,13 @@ func (t *Trie[T, P]) Wild(name []byte, dst []*T) []*T {
 	return t.walk(n, name, more, dst)
 }
 
-// Peek gives what is most likely the value of the filter that equals the name with that Hash, or nil. It is for callers that want memory to be on its way
-// before they Match: it does not look at the value, and waits for nothing but the place in which that stands.
+// Peek gives what is most likely the value of the filter that equals the name with that Hash, or nil. It is for callers
+// that want memory to be on its way before they Match: it does not look at the value, and waits for nothing but the
+// place in which that stands.
 func (t *Trie[T, P]) Peek(h uint64) *T { return t.exact.peek(h) }
 
-// walk appends the values of all filters in the branch of n that match what is left of a name; more is false if nothing is,
-// not even an empty level.
+// walk appends the values of all filters in the branch of n that match what is left of a name; more is false if nothing
+// is, not even an empty level.
 func (t *Trie[T, P]) walk(n *node[T], name []byte, more bool, dst []*T) []*T {
 	for {
 		if v := n.rest.Load(); v != nil { // # also stands for no level at all
@@ -156,12 +160,13 @@ func (t *Trie[T, P]) Get(filter string) *T {
 // Len is the number of filters.
 func (t *Trie[T, P]) Len() int { return int(t.length.Load()) }
 
-// Generation changes with each filter with wildcards that is inserted, deleted or gets another value, after the change can be seen. The
-// result of a Wild that began after Generation gave g is current as long as Generation gives g. It is never 0.
+// Generation changes with each filter with wildcards that is inserted, deleted or gets another value, after the change
+// can be seen. The result of a Wild that began after Generation gave g is current as long as Generation gives g. It is
+// never 0.
 func (t *Trie[T, P]) Generation() uint64 { return t.generation.Load() + 1 }
 
-// GetOrInsert gives the value of a valid filter. If the filter is not there it is inserted with the value that newValue returns,
-// which must not be nil; newValue must not use the Trie.
+// GetOrInsert gives the value of a valid filter. If the filter is not there it is inserted with the value that newValue
+// returns, which must not be nil; newValue must not use the Trie.
 func (t *Trie[T, P]) GetOrInsert(filter string, newValue func() *T) (value *T, inserted bool) {
 	value = t.Update(filter, func(old *T) *T {
 		if old != nil {
@@ -182,9 +187,9 @@ func (t *Trie[T, P]) Delete(filter string) (old *T) {
 	return old
 }
 
-// Update replaces the value of a valid filter in one step: change gets the value, nil if the filter is not there, and returns
-// the new one, whose Key is filter, or nil to delete the filter. No other change happens between the two, so change must be short and must not use
-// the Trie. Update returns what change returned.
+// Update replaces the value of a valid filter in one step: change gets the value, nil if the filter is not there, and
+// returns the new one, whose Key is filter, or nil to delete the filter. No other change happens between the two, so
+// change must be short and must not use the Trie. Update returns what change returned.
 func (t *Trie[T, P]) Update(filter string, change func(old *T) *T) *T {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -232,7 +237,8 @@ func (t *Trie[T, P]) store(filter string, value *T) {
 	n.value.Store(value)
 }
 
-// below gives the node of a level below n and makes it if need be. size is the length of the whole filter. t.mu is held.
+// below gives the node of a level below n and makes it if need be. size is the length of the whole filter. t.mu is
+// held.
 func (t *Trie[T, P]) below(n *node[T], level string, size int) *node[T] {
 	if level == "+" {
 		plus := n.plus.Load()

@@ -8,6 +8,7 @@ import (
 	"os"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 )
@@ -17,7 +18,10 @@ type acceptor struct {
 	ln    *Listener
 	loop  *loop
 	fd    int
-	spare int // a descriptor to give up when there is none left; -1 without
+	spare int                                               // a descriptor to give up when none is left; -1 without
+	turn  bool                                              // Listener.pace lets one more connection come
+	fails int                                               // accepts that have failed one after the other
+	take  func(fd int) (int, netip.AddrPort, syscall.Errno) // rawAccept
 	bound netip.AddrPort
 	file  string        // of a unix socket, removed when it is closed; "" otherwise
 	done  chan struct{} // closed when the socket is
@@ -29,7 +33,7 @@ const acceptsAtOnce = 64
 
 // listen binds an address of ParseAddress for an event loop; start begins to accept.
 func (ls *loops) listen(ln *Listener, network, address string, o ListenOptions) (*acceptor, error) {
-	a := &acceptor{ln: ln, loop: ls.least(), spare: -1, done: make(chan struct{})}
+	a := &acceptor{ln: ln, loop: ls.least(), spare: -1, take: rawAccept, done: make(chan struct{})}
 	var err error
 	if network == "unix" {
 		a.fd, err = bind(syscall.AF_UNIX, &syscall.SockaddrUnix{Name: address}, o)
@@ -91,6 +95,11 @@ func bind(family int, sa syscall.Sockaddr, o ListenOptions) (fd int, err error) 
 		if !o.Delay {
 			set(syscall.IPPROTO_TCP, syscall.TCP_NODELAY, 1)
 		}
+		// For sock.KeepAlive, which only has to switch them on.
+		k := o.KeepAlive.config()
+		set(syscall.IPPROTO_TCP, syscall.TCP_KEEPIDLE, int(k.Idle/time.Second))
+		set(syscall.IPPROTO_TCP, syscall.TCP_KEEPINTVL, int(k.Interval/time.Second))
+		set(syscall.IPPROTO_TCP, syscall.TCP_KEEPCNT, k.Count)
 	}
 	if sa, ok := sa.(*syscall.SockaddrInet6); ok {
 		v6only := 1
@@ -183,23 +192,25 @@ func (l *loop) forget(a *acceptor) {
 // accept takes what has queued up.
 func (a *acceptor) accept() {
 	for range acceptsAtOnce {
-		fd, peer, errno := rawAccept(a.fd)
-		switch errno {
-		case 0:
-			a.admit(fd, peer)
-		case syscall.EAGAIN:
-			return
-		case syscall.EMFILE, syscall.ENFILE:
-			if !a.shed() {
-				a.pause(errno)
+		if a.ln.pace != nil && !a.turn {
+			if a.ln.pace() > 0 { // the next look is soon enough
+				a.pause()
 				return
 			}
-		case syscall.ENOBUFS, syscall.ENOMEM, syscall.EPERM:
-			a.pause(errno)
+			a.turn = true
+		}
+		fd, peer, errno := a.take(a.fd)
+		switch {
+		case errno == 0:
+			a.fails, a.turn = 0, false
+			a.admit(fd, peer)
+		case errno == syscall.EAGAIN:
+			a.fails = 0
 			return
-		default:
-			// The connection was broken before it was taken, or a signal came.
-			// Those that wait behind it are not concerned.
+		case (errno == syscall.EMFILE || errno == syscall.ENFILE) && a.shed():
+		case !a.ln.broken(errno, &a.fails):
+			a.pause()
+			return
 		}
 	}
 }
@@ -212,7 +223,7 @@ func (a *acceptor) shed() bool {
 		return false
 	}
 	_ = syscall.Close(a.spare) // only there to be closed
-	fd, peer, errno := rawAccept(a.fd)
+	fd, peer, errno := a.take(a.fd)
 	if errno == 0 {
 		a.ln.refused(peer, ErrDescriptors)
 		_ = syscall.Close(fd) // refused
@@ -230,8 +241,7 @@ func (a *acceptor) openSpare() {
 }
 
 // pause stops accepting until the next sweep of the loop.
-func (a *acceptor) pause(err error) {
-	a.ln.refused(netip.AddrPort{}, fmt.Errorf("accept: %w", err))
+func (a *acceptor) pause() {
 	epollControl(a.loop.epfd, syscall.EPOLL_CTL_DEL, a.fd, 0, 0)
 	a.loop.paused = append(a.loop.paused, a)
 }
@@ -265,7 +275,10 @@ func (a *acceptor) admit(fd int, peer netip.AddrPort) {
 		}
 	}
 	s := a.loop.ls.newSock(fd)
-	info := engine.ConnInfo{Peer: peer, Local: local}
+	if o.KeepAlive.Off {
+		s.flags = unprobed
+	}
+	info := engine.ConnInfo{Peer: peer, Local: local, Paced: a.ln.pace != nil}
 	if a.ln.tls != nil || o.ProxyProtocol || o.Upgrader != nil {
 		s.early = &early{ln: a.ln, o: o, info: info}
 		if s.loop == a.loop {

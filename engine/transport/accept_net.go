@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"net/netip"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -18,7 +17,7 @@ import (
 // listenNet binds an address for acceptNet.
 func listenNet(network, address string) (net.Listener, error) {
 	var lc net.ListenConfig
-	lc.KeepAlive = -1 // MQTT has its own
+	lc.KeepAlive = -1 // MQTT has its own; stream.KeepAlive is for those who do without
 	return lc.Listen(context.Background(), network, address)
 }
 
@@ -44,20 +43,24 @@ func (o *ListenOptions) tune(nc net.Conn) {
 // that lives until the handshakes are done. It returns when the listener is
 // closed.
 func (l *Listener) acceptNet() {
+	fails, turn := 0, false
 	for pause := time.Duration(0); ; {
+		if turn = turn || l.turn(); !turn {
+			return
+		}
 		nc, err := l.net.Accept()
 		if err != nil {
 			if errors.Is(err, net.ErrClosed) {
 				return
 			}
-			// Out of descriptors or memory: what waits in the queue has to
-			// wait until there are some again.
-			l.refused(netip.AddrPort{}, fmt.Errorf("accept: %w", err))
+			if l.broken(err, &fails) {
+				continue
+			}
 			pause = min(max(2*pause, 5*time.Millisecond), time.Second)
 			time.Sleep(pause)
 			continue
 		}
-		pause = 0
+		pause, fails, turn = 0, 0, false
 		peer := addrPort(nc.RemoteAddr())
 		err = nil
 		if !l.options().Access.Allows(peer.Addr()) {
@@ -80,11 +83,30 @@ func (l *Listener) acceptNet() {
 	}
 }
 
+// turn waits until the next connection may come; false when the listener was closed
+// meanwhile.
+func (l *Listener) turn() bool {
+	for l.pace != nil {
+		wait := l.pace()
+		if wait == 0 {
+			return true
+		}
+		l.mu.Lock()
+		closed := l.closed
+		l.mu.Unlock()
+		if closed {
+			return false
+		}
+		time.Sleep(min(wait, 100*time.Millisecond))
+	}
+	return true
+}
+
 // prepare does the handshakes of a connection and hands it to its driver.
 func (l *Listener) prepare(nc net.Conn, el *list.Element) {
 	o := l.options()
 	o.tune(nc)
-	info := engine.ConnInfo{Peer: addrPort(nc.RemoteAddr()), Local: addrPort(nc.LocalAddr())}
+	info := engine.ConnInfo{Peer: addrPort(nc.RemoteAddr()), Local: addrPort(nc.LocalAddr()), Paced: l.pace != nil}
 	c, err := l.handshake(nc, o, &info)
 	l.d.endShake(el)
 	if err != nil {
@@ -94,7 +116,7 @@ func (l *Listener) prepare(nc net.Conn, el *list.Element) {
 	}
 	_ = nc.SetDeadline(time.Time{}) // fails on a closed connection only, which the first read finds
 	info.WebSocket = c.codec != nil
-	if err := l.d.stream(l, c, info); err != nil {
+	if err := l.d.stream(l, c, info, o.KeepAlive); err != nil {
 		c.close()
 	}
 }
@@ -136,13 +158,13 @@ func (l *Listener) handshake(nc net.Conn, o *ListenOptions, info *engine.ConnInf
 		if err := c.wire.computing(l.d.compute, c.tls.Handshake); err != nil {
 			return nil, fmt.Errorf("%w: %w", errHandshake, err)
 		}
-		info.PeerCert = peerCert(c.tls.ConnectionState())
+		noteCert(info, c.tls.ConnectionState())
 	}
 	if o.Upgrader != nil {
 		var err error
 		c.rest, err = collect(c.conn(), func(got []byte) (used int, err error) {
 			var answer []byte
-			c.codec, used, answer, err = o.Upgrader.Upgrade(got)
+			c.codec, used, answer, err = upgrade(o.Upgrader, info, got)
 			if len(answer) > 0 {
 				_, werr := c.conn().Write(answer)
 				err = cmp.Or(err, werr)
@@ -163,8 +185,8 @@ func (w *wire) readProxy(timeout time.Duration, info *engine.ConnInfo) (err erro
 	}
 	w.in, err = collect(w.Conn, func(got []byte) (int, error) {
 		h, used, err := parseProxy(got)
-		if used > 0 && !h.local {
-			info.Peer, info.Local = h.src, h.dst
+		if used > 0 {
+			h.tell(info)
 		}
 		return used, err
 	})

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
 )
 
@@ -14,7 +15,7 @@ import (
 func BenchmarkForward(b *testing.B) {
 	for _, c := range []struct {
 		name        string
-		qos         byte
+		qos         packet.QoS
 		subs, batch int // batch: messages in flight
 		o           transport.Options
 	}{
@@ -52,14 +53,14 @@ func BenchmarkForward(b *testing.B) {
 					b.Fatal(err)
 				}
 				for _, sub := range subs {
-					if _, err := io.ReadFull(sub.r, in); err != nil {
+					if _, err := io.ReadFull(sub, in); err != nil {
 						b.Fatal(err)
 					}
 				}
 				if c.qos == 0 {
 					continue
 				}
-				if _, err := io.ReadFull(pub.r, acks); err != nil {
+				if _, err := io.ReadFull(pub, acks); err != nil {
 					b.Fatal(err)
 				}
 				for i := range c.batch { // each delivery has an identifier of its own

@@ -6,6 +6,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
 )
 
 // An Upgrader makes connections speak another protocol before MQTT begins, as
@@ -16,6 +18,23 @@ type Upgrader interface {
 	// the codec for what follows. answer is sent in any case: with an error,
 	// which ends the connection, it tells the peer what is wrong.
 	Upgrade(p []byte) (c Codec, used int, answer []byte, err error)
+}
+
+// A PeerUpgrader is an Upgrader whose handshake may tell who the peer really is, as a
+// request does that an HTTP proxy has passed on.
+type PeerUpgrader interface {
+	Upgrader
+	// UpgradeConn is Upgrade for a connection of which info is known so far. It
+	// changes info.Peer where it believes what the handshake says of it.
+	UpgradeConn(info *engine.ConnInfo, p []byte) (c Codec, used int, answer []byte, err error)
+}
+
+// upgrade is what both drivers ask of an Upgrader.
+func upgrade(u Upgrader, info *engine.ConnInfo, p []byte) (c Codec, used int, answer []byte, err error) {
+	if u, ok := u.(PeerUpgrader); ok {
+		return u.UpgradeConn(info, p)
+	}
+	return u.Upgrade(p)
 }
 
 // A Codec packs MQTT bytes into the frames of another protocol. It does no
@@ -67,7 +86,7 @@ type wire struct {
 	in       []byte        // of the reader: read before Conn is
 	borrowed bool          // of the reader: in is the loop's buffer
 	tokens   chan struct{} // of the reader: one of these is held, but not while waiting for input
-	starve   func() bool   // of the reader, during a handshake on a loop: returns when there is input, and false when none will come
+	starve   func() bool   // of the reader, in a handshake on a loop: waits for input; false: none will come
 
 	mu  sync.Mutex
 	out []byte // under mu: collected without Conn
@@ -103,7 +122,7 @@ func (w *wire) pending() bool {
 	return len(w.out) > 0
 }
 
-// take returns the output collected and forgets it. release may be called with
+// take returns the output collected and forgets it. recycle may be called with
 // it when it is not needed any more.
 func (w *wire) take() []byte {
 	w.mu.Lock()
@@ -113,7 +132,7 @@ func (w *wire) take() []byte {
 	return out
 }
 
-func (w *wire) release(out []byte) {
+func (w *wire) recycle(out []byte) {
 	if cap(out) > 0 && cap(out) <= 2*frameMost {
 		out = out[:0]
 		wireBuffers.Put(&out)

@@ -20,7 +20,6 @@ import (
 	"runtime"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 )
@@ -244,25 +243,6 @@ func (d *Driver) SetReserveFiles(n int) error {
 		d.loops.limitFiles()
 	}
 	return nil
-}
-
-// A sieve lets one line of a kind through in ten seconds and counts the rest.
-type sieve struct {
-	last    atomic.Int64 // unix nanoseconds
-	dropped atomic.Int64
-}
-
-const sieveEvery = 10 * time.Second
-
-// pass reports whether to log now, and how many lines were kept back before.
-func (s *sieve) pass() (dropped int64, ok bool) {
-	now := time.Now().UnixNano()
-	last := s.last.Load()
-	if now-last < int64(sieveEvery) || !s.last.CompareAndSwap(last, now) {
-		s.dropped.Add(1)
-		return 0, false
-	}
-	return s.dropped.Swap(0), true
 }
 
 // isTimeout reports whether an operation ended by its deadline.

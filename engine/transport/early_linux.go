@@ -59,7 +59,7 @@ func (s *sock) proceed() bool {
 		}
 	default:
 		conn, err := e.ln.admit(e.info, s)
-		s.settle(nil)
+		s.endEarly(nil)
 		if err != nil {
 			s.end(nil)
 			return false
@@ -81,9 +81,7 @@ func (s *sock) herald(p []byte) []byte {
 	if used == 0 {
 		return nil
 	}
-	if !h.local {
-		e.info.Peer, e.info.Local = h.src, h.dst
-	}
+	h.tell(&e.info)
 	rest := e.got[used:]
 	e.got = nil
 	if !s.proceed() {
@@ -97,14 +95,14 @@ func (s *sock) herald(p []byte) []byte {
 func (s *sock) upgrade(p []byte) (rest []byte, ok bool) {
 	e := s.early
 	e.got = append(e.got, p...)
-	codec, used, answer, err := e.o.Upgrader.Upgrade(e.got)
+	codec, used, answer, err := upgrade(e.o.Upgrader, &e.info, e.got)
 	if used == 0 && err == nil {
 		return nil, false
 	}
 	s.layer.codec = codec
 	s.say(answer)
 	if err != nil {
-		s.settle(err)
+		s.endEarly(err)
 		s.farewell(nil)
 		return nil, false
 	}
@@ -113,8 +111,8 @@ func (s *sock) upgrade(p []byte) (rest []byte, ok bool) {
 	return rest, s.proceed()
 }
 
-// settle ends what comes before MQTT. err says why nothing comes of it.
-func (s *sock) settle(err error) {
+// endEarly ends what comes before MQTT. err says why nothing comes of it.
+func (s *sock) endEarly(err error) {
 	e := s.early
 	s.early = nil
 	if e.shaking != nil {
@@ -261,10 +259,10 @@ func (s *sock) shaken(h *handshake, more bool) {
 			s.shake(nil)
 		}
 	case h.err != nil:
-		s.settle(h.err)
+		s.endEarly(h.err)
 		s.farewell(nil)
 	default:
-		e.info.PeerCert = peerCert(h.tls.ConnectionState())
+		noteCert(&e.info, h.tls.ConnectionState())
 		h.wire.give(e.got)
 		e.got = nil
 		if s.proceed() && s.feed(nil) != engine.ReadOn {

@@ -1,11 +1,9 @@
 package transport_test
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"crypto/tls"
-	"encoding/binary"
 	"fmt"
 	"io"
 	"net"
@@ -13,6 +11,8 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
 	"github.com/lacewing-mqtt/lacewing/engine/transport/transporttest"
 )
@@ -69,11 +69,8 @@ func startBroker(t testing.TB, zone func(*engine.Zone), o transport.Options, lo 
 	return &broker{e, d, ln, el}
 }
 
-// client is a few lines of MQTT 3.1.1.
-type client struct {
-	net.Conn
-	r *bufio.Reader
-}
+// client is a client of MQTT 3.1.1.
+type client struct{ *testclient.Conn }
 
 func (b *broker) connect(t testing.TB, id string, keepAlive uint16) *client {
 	t.Helper()
@@ -88,61 +85,47 @@ func connectOn(t testing.TB, nc net.Conn, id string, keepAlive uint16) *client {
 	t.Helper()
 	t.Cleanup(func() { _ = nc.Close() })
 	_ = nc.SetDeadline(time.Now().Add(3 * patience)) // what is below fails then
-	c := &client{nc, bufio.NewReaderSize(nc, 64<<10)}
-	if _, err := nc.Write(connectPacket(id, keepAlive)); err != nil {
+	c, err := testclient.Over(nc, hello(id, keepAlive))
+	if err != nil {
 		t.Fatal(err)
 	}
-	if p := c.packet(t); p[0] != 0x20 || p[len(p)-1] != 0 {
-		t.Fatalf("CONNECT was answered by % x", p)
-	}
-	return c
+	return &client{c}
+}
+
+func hello(id string, keepAlive uint16) packet.Connect {
+	return packet.Connect{Version: packet.V311, ClientID: id, CleanStart: true, KeepAlive: keepAlive}
 }
 
 func connectPacket(id string, keepAlive uint16) []byte {
-	p := []byte{0x10, byte(12 + len(id)), 0, 4, 'M', 'Q', 'T', 'T', 4, 2, byte(keepAlive >> 8), byte(keepAlive), 0, byte(len(id))}
-	return append(p, id...)
+	p := hello(id, keepAlive)
+	return p.Append(nil, packet.V311)
 }
 
-func publishPacket(topic string, qos byte, payload []byte) []byte {
-	n := 2 + len(topic) + len(payload)
-	if qos > 0 {
-		n += 2
-	}
-	p := binary.AppendUvarint([]byte{0x30 | qos<<1}, uint64(n)) // MQTT has the same variable integers
-	p = append(append(p, byte(len(topic)>>8), byte(len(topic))), topic...)
-	if qos > 0 {
-		p = append(p, 0, 1)
-	}
-	return append(p, payload...)
+func publishPacket(topic string, qos packet.QoS, payload []byte) []byte {
+	return (&packet.Publish{Topic: []byte(topic), QoS: qos, PacketID: 1, Payload: payload}).Append(nil, packet.V311)
 }
 
-// packet reads one packet.
-func (c *client) packet(t testing.TB) []byte {
+// next reads the next packet, which must be of type T.
+func next[T packet.Packet](t testing.TB, c *client) T {
 	t.Helper()
-	first, err := c.r.ReadByte()
+	p, err := c.Next(3 * patience)
 	if err != nil {
 		t.Fatal("read packet:", err)
 	}
-	n, err := binary.ReadUvarint(c.r)
-	if err != nil {
-		t.Fatal("read packet:", err)
+	got, ok := p.(T)
+	if !ok {
+		t.Fatalf("got %T, want %T", p, got)
 	}
-	p := make([]byte, 1+n)
-	p[0] = first
-	if _, err := io.ReadFull(c.r, p[1:]); err != nil {
-		t.Fatal("read packet:", err)
-	}
-	return p
+	return got
 }
 
-func (c *client) subscribe(t testing.TB, filter string, qos byte) {
+func (c *client) subscribe(t testing.TB, filter string, qos packet.QoS) {
 	t.Helper()
-	p := append([]byte{0x82, byte(5 + len(filter)), 0, 1, 0, byte(len(filter))}, filter...)
-	if _, err := c.Write(append(p, qos)); err != nil {
+	if err := c.Send(&packet.Subscribe{PacketID: 1, Filters: []packet.Subscription{{Filter: filter, QoS: qos}}}); err != nil {
 		t.Fatal(err)
 	}
-	if got := c.packet(t); !bytes.Equal(got, []byte{0x90, 0, 1, qos}) {
-		t.Fatalf("SUBSCRIBE was answered by % x", got)
+	if got := next[*packet.Suback](t, c); got.Codes[0] != packet.ReasonCode(qos) {
+		t.Fatalf("SUBSCRIBE was answered by %v", got.Codes[0])
 	}
 }
 
@@ -151,8 +134,8 @@ func (c *client) roundTrip(t testing.TB, topic string, payload []byte) {
 	t.Helper()
 	p := publishPacket(topic, 0, payload)
 	go func() { _, _ = c.Write(p) }() // a large packet comes back while it is written; the reader judges
-	if got := c.packet(t); !bytes.HasSuffix(got, payload) || len(got) != 1+2+len(topic)+len(payload) {
-		t.Fatalf("got %d bytes back of %d", len(got), len(payload))
+	if got := next[*packet.Publish](t, c); !bytes.Equal(got.Payload, payload) || string(got.Topic) != topic {
+		t.Fatalf("got %d bytes back of %d", len(got.Payload), len(payload))
 	}
 }
 
@@ -219,7 +202,7 @@ func TestSilence(t *testing.T) {
 	}()
 	mute := dial(t, b.ln)
 	refused(t, mute)
-	if _, err := io.Copy(io.Discard, slow); err != nil && time.Since(started) > patience/2 {
+	if _, err := io.Copy(io.Discard, slow); err != nil && time.Since(started) > patience/6 {
 		t.Fatal(err)
 	}
 	if took := time.Since(started); took < 800*time.Millisecond || took > 5*time.Second {
@@ -242,18 +225,19 @@ func TestSlowConsumer(t *testing.T) {
 	stuck.subscribe(t, "a", 0)
 	good.subscribe(t, "a", 0)
 	payload := random(16 << 10)
-	packet := publishPacket("a", 0, payload)
+	message := publishPacket("a", 0, payload)
 	const n = 4000 // 64 MB
-	// What good has room for on any machine: what lies ahead of it fits into the send buffer of its socket, however little its own end takes.
+	// What good has room for on any machine: what lies ahead of it fits into the send buffer of its socket, however
+	// little its own end takes.
 	const window = 2
 	for i := range n + window {
 		if i >= window {
-			if p := good.packet(t); !bytes.HasSuffix(p, payload) {
-				t.Fatalf("message %d has %d bytes", i, len(p))
+			if p := next[*packet.Publish](t, good); !bytes.Equal(p.Payload, payload) {
+				t.Fatalf("message %d has %d bytes", i, len(p.Payload))
 			}
 		}
 		if i < n {
-			if _, err := pub.Write(packet); err != nil {
+			if _, err := pub.Write(message); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -263,7 +247,7 @@ func TestSlowConsumer(t *testing.T) {
 		t.Errorf("%d messages counted as dropped, want some of %d", got, n)
 	}
 	// It reads at last: what it gets are whole messages, and it is still a client.
-	for !bytes.HasSuffix(stuck.packet(t), []byte("fresh")) {
+	for string(next[*packet.Publish](t, stuck).Payload) != "fresh" {
 		if _, err := pub.Write(publishPacket("a", 0, []byte("fresh"))); err != nil {
 			t.Fatal(err)
 		}

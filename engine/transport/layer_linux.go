@@ -151,7 +151,7 @@ func (l *layer) encrypt(p []byte) {
 	}
 	out := l.wire.take()
 	l.out = append(l.out, out...)
-	l.wire.release(out)
+	l.wire.recycle(out)
 }
 
 // writeLayer is Write for a socket with a layer. The caller holds mu.
@@ -226,7 +226,7 @@ func (s *sock) writeTLS(front []byte, head [][]byte) error {
 		s.layer.out = append(s.layer.out, out[done:]...)
 		s.wait()
 	}
-	s.layer.wire.release(out)
+	s.layer.wire.recycle(out)
 	return nil
 }
 

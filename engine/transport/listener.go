@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/sieve"
 )
 
 var errAccess = errors.New("address is not allowed by the access rules")
@@ -36,8 +37,14 @@ type ListenOptions struct {
 	// HandshakeTimeout is the time for the TLS handshake and the upgrade together; 0 means 15 s.
 	HandshakeTimeout time.Duration
 
+	// Refused is called for each connection that the engine does not let in; it must not
+	// wait. Nil: the engine's own counters tell.
+	Refused func(peer netip.AddrPort, err error)
+
+	// KeepAlive is for clients that have none of MQTT.
+	KeepAlive KeepAlive
 	// Backlog is the length of the kernel's queue of connections that are not
-	// accepted yet; 0 means 1024. The kernel cuts it to net.core.somaxconn.
+	// accepted yet; 0 means 4096. The kernel cuts it to net.core.somaxconn.
 	Backlog int
 	// Delay leaves Nagle's algorithm on (TCP_NODELAY off).
 	Delay bool
@@ -48,7 +55,7 @@ type ListenOptions struct {
 
 func (o *ListenOptions) backlog() int {
 	if o.Backlog == 0 {
-		return 1024
+		return 4096
 	}
 	return o.Backlog
 }
@@ -80,6 +87,9 @@ func (o *ListenOptions) check() error {
 			return fmt.Errorf("listener %s: %s must not be negative", o.Name, n.name)
 		}
 	}
+	if err := o.KeepAlive.check(); err != nil {
+		return fmt.Errorf("listener %s: %w", o.Name, err)
+	}
 	return nil
 }
 
@@ -89,7 +99,8 @@ type Listener struct {
 	d    *Driver
 	addr net.Addr
 	eng  AcceptFunc
-	tls  *certificates // nil: plain
+	pace func() time.Duration // says how long the next connection has to wait; nil: not at all
+	tls  *certificates        // nil: plain
 
 	set atomic.Pointer[ListenOptions]
 
@@ -100,7 +111,7 @@ type Listener struct {
 	serving bool
 	closed  bool
 
-	sieves map[error]*sieve
+	sieves map[error]*sieve.Sieve
 	refusals
 }
 
@@ -131,7 +142,7 @@ func (d *Driver) Open(o ListenOptions) (*Listener, error) {
 		return nil, err
 	}
 	ln := &Listener{d: d,
-		sieves: map[error]*sieve{errAccess: {}, ErrDescriptors: {}, ErrProxyHeader: {}, errHandshake: {}, errOther: {}}}
+		sieves: map[error]*sieve.Sieve{errAccess: {}, ErrDescriptors: {}, ErrProxyHeader: {}, errHandshake: {}, errOther: {}}}
 	ln.set.Store(&o)
 	if o.TLS != nil {
 		c, err := loadCertificates(*o.TLS)
@@ -170,7 +181,7 @@ func (l *Listener) Addr() net.Addr { return l.addr }
 // Serve begins to accept connections for the engine's listener. It returns at
 // once, and may be called once.
 func (l *Listener) Serve(e *engine.Listener) error {
-	return l.ServeFunc(func(i engine.ConnInfo, t engine.Transport) (Endpoint, error) {
+	return l.serve(e.Pace, func(i engine.ConnInfo, t engine.Transport) (Endpoint, error) {
 		c, err := e.Accept(i, t)
 		if err != nil {
 			return nil, err
@@ -181,7 +192,12 @@ func (l *Listener) Serve(e *engine.Listener) error {
 
 // ServeFunc is Serve with another core than the engine behind it: a test, or
 // something that wraps connections.
-func (l *Listener) ServeFunc(a AcceptFunc) error {
+func (l *Listener) ServeFunc(a AcceptFunc) error { return l.serve(nil, a) }
+
+// ServePaced is ServeFunc for connections that wait for their turn at e, whose clients they are in the end.
+func (l *Listener) ServePaced(e *engine.Listener, a AcceptFunc) error { return l.serve(e.Pace, a) }
+
+func (l *Listener) serve(pace func() time.Duration, a AcceptFunc) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
@@ -190,7 +206,7 @@ func (l *Listener) ServeFunc(a AcceptFunc) error {
 	case l.serving:
 		return errors.New("transport: listener serves already")
 	}
-	l.eng = a
+	l.eng, l.pace = a, pace
 	if l.loop != nil {
 		if err := l.loop.start(); err != nil {
 			return fmt.Errorf("listener %s: %w", l.options().Name, err)
@@ -292,13 +308,18 @@ func (l *Listener) refused(peer netip.AddrPort, err error) {
 		kind, n = errHandshake, &l.byTLS
 	}
 	n.Add(1)
-	if dropped, ok := l.sieves[kind].pass(); ok {
+	if dropped, ok := l.sieves[kind].Pass(time.Now().UnixNano()); ok {
 		l.d.log.Warn("connection refused", "listener", l.options().Name, "peer", peer, "err", err, "dropped", dropped)
 	}
 }
 
-// admit asks the engine to let a connection in. The engine counts and logs
-// those that it refuses.
+// admit asks the engine to let a connection in. The engine counts those that it refuses.
 func (l *Listener) admit(info engine.ConnInfo, t engine.Transport) (Endpoint, error) {
-	return l.eng(info, t)
+	conn, err := l.eng(info, t)
+	if err != nil {
+		if told := l.options().Refused; told != nil {
+			told(info.Peer, err)
+		}
+	}
+	return conn, err
 }

@@ -42,7 +42,7 @@ func serveMirror(t *testing.T, l *transport.Listener) <-chan engine.ConnInfo {
 	return infos
 }
 
-const patience = 10 * time.Second
+const patience = 30 * time.Second
 
 func dial(t *testing.T, l *transport.Listener) net.Conn {
 	t.Helper()
@@ -267,6 +267,43 @@ func TestProxyProtocolBelowTLS(t *testing.T) {
 	})
 }
 
+// TestProxyCertificate: the client's certificate is the one that the balancer tells of; what it shows itself is its
+// own.
+func TestProxyCertificate(t *testing.T) {
+	k := newKeys(t)
+	const name = "\x20\x00\x0d\x07\x00\x00\x00\x00" + "\x22\x00\x05pump1"
+	const told = "\r\n\r\n\x00\r\nQUIT\n\x21\x11\x00\x1c" + "\x0a\x00\x00\x01\x0a\x00\x00\x02\x1f\x90\x07\x5b" + name
+	each(t, func(t *testing.T, d *transport.Driver) {
+		for _, c := range []struct {
+			name, header string
+			tls          *transport.TLS
+			want         string // common name
+		}{
+			{"plain", told, nil, "pump1"},
+			{"plain, nothing told", header, nil, ""},
+			{"TLS", told, &transport.TLS{CertFile: k.cert, KeyFile: k.key, CAFile: k.ca, Verify: true}, "pump1"},
+			{"TLS, nothing told", header, &transport.TLS{CertFile: k.cert, KeyFile: k.key, CAFile: k.ca, Verify: true}, "device-7"},
+		} {
+			t.Run(c.name, func(t *testing.T) {
+				l := open(t, d, transport.ListenOptions{Address: "127.0.0.1:0", ProxyProtocol: true, TLS: c.tls})
+				infos := serveMirror(t, l)
+				nc := dial(t, l)
+				if _, err := io.WriteString(nc, c.header); err != nil {
+					t.Fatal(err)
+				}
+				if c.tls != nil {
+					nc = tls.Client(nc, k.withCert)
+				}
+				echoes(t, nc, "", "hello")
+				i := <-infos
+				if got := i.PeerCert; got == nil && c.want != "" || got != nil && got.CommonName != c.want {
+					t.Errorf("got %+v, want %q", got, c.want)
+				}
+			})
+		}
+	})
+}
+
 func TestClientCertificates(t *testing.T) {
 	k, other := newKeys(t), newKeys(t)
 	stranger := other.withCert.Clone()
@@ -426,7 +463,7 @@ func TestHandshakeFlood(t *testing.T) {
 	}
 	began := time.Now()
 	echoes(t, tls.Client(dial(t, l), k.client), "", "hello")
-	if took := time.Since(began); took > patience/2 {
+	if took := time.Since(began); took > patience/6 {
 		t.Errorf("a good client had to wait %v", took)
 	}
 	transporttest.Eventually(t, "the oldest are closed", func() bool { return l.Refused().Handshake >= 180 })

@@ -25,17 +25,17 @@ type loops struct {
 // A loop is one goroutine that waits for its sockets and feeds the engine. All
 // fields without a note belong to that goroutine.
 type loop struct {
-	ls     *loops
-	epfd   int
-	gate   *os.File // an epoll set of epfd alone, watched by Go's poller
-	gateFD int
-	shut   bool // the gate lets no event through
-	raw    syscall.RawConn
-	wakeFD int
-	batch  *engine.Batch
-	buf    []byte
-	events []syscall.EpollEvent
-	count  atomic.Int64 // sockets, to spread new ones
+	ls      *loops
+	epfd    int
+	outer   *os.File // an epoll set of epfd alone, watched by Go's poller
+	outerFD int
+	shut    bool // it lets no event of epfd through
+	raw     syscall.RawConn
+	wakeFD  int
+	batch   *engine.Batch
+	buf     []byte
+	events  []syscall.EpollEvent
+	count   atomic.Int64 // sockets, to spread new ones
 
 	plain   []byte  // decrypted input; made when it is needed
 	answer  []byte  // what a codec answers
@@ -84,7 +84,7 @@ func startLoops(d *Driver) (*loops, error) {
 		l, err := ls.open()
 		if err != nil {
 			for _, l := range ls.all {
-				l.release()
+				l.close()
 			}
 			return nil, err
 		}
@@ -111,51 +111,51 @@ func (ls *loops) open() (*loop, error) {
 	if errno != 0 {
 		return nil, errors.Join(errno, syscall.Close(epfd))
 	}
-	gate, err := syscall.EpollCreate1(syscall.EPOLL_CLOEXEC)
+	outer, err := syscall.EpollCreate1(syscall.EPOLL_CLOEXEC)
 	if err == nil {
-		err = syscall.SetNonblock(gate, true) // or Go's poller does not take it
+		err = syscall.SetNonblock(outer, true) // or Go's poller does not take it
 	}
 	if err != nil {
 		return nil, errors.Join(err, syscall.Close(epfd), syscall.Close(int(wake)))
 	}
-	l := &loop{ls: ls, epfd: epfd, gate: os.NewFile(uintptr(gate), "epoll"), gateFD: gate, wakeFD: int(wake), batch: ls.d.eng.NewBatch(),
+	l := &loop{ls: ls, epfd: epfd, outer: os.NewFile(uintptr(outer), "epoll"), outerFD: outer, wakeFD: int(wake), batch: ls.d.eng.NewBatch(),
 		buf: make([]byte, ls.d.opts.ReadBuffer), events: make([]syscall.EpollEvent, eventsAtOnce),
 		accepts: map[int32]*acceptor{}}
 	// A descriptor that Go's poller did not take has no deadlines, and waiting
 	// for it would not wait.
-	err = l.gate.SetReadDeadline(time.Time{})
+	err = l.outer.SetReadDeadline(time.Time{})
 	if err == nil {
-		l.raw, err = l.gate.SyscallConn()
+		l.raw, err = l.outer.SyscallConn()
 	}
 	if err != nil {
-		l.release()
+		l.close()
 		return nil, err
 	}
 	errno = epollControl(epfd, syscall.EPOLL_CTL_ADD, l.wakeFD, syscall.EPOLLIN, 0)
 	if errno == 0 {
-		errno = epollControl(gate, syscall.EPOLL_CTL_ADD, epfd, syscall.EPOLLIN, 0)
+		errno = epollControl(outer, syscall.EPOLL_CTL_ADD, epfd, syscall.EPOLLIN, 0)
 	}
 	if errno != 0 {
-		l.release()
+		l.close()
 		return nil, errno
 	}
 	return l, nil
 }
 
-// watch has Go's poller told of events, or not. It would wake a thread for each of them, also while the loop is at work and will ask by itself:
-// that was up to a tenth of the CPU. What came before it began is to be asked for.
+// watch has Go's poller told of events, or not. It would wake a thread for each of them, also while the loop is at work
+// and will ask by itself: that was up to a tenth of the CPU. What came before it began is to be asked for.
 func (l *loop) watch(on bool) {
 	events := uint32(0)
 	if on {
 		events = syscall.EPOLLIN
 	}
 	// It fails on descriptors that are not open only, and these are.
-	_ = epollControl(l.gateFD, syscall.EPOLL_CTL_MOD, l.epfd, events, 0)
+	_ = epollControl(l.outerFD, syscall.EPOLL_CTL_MOD, l.epfd, events, 0)
 	l.shut = !on
 }
 
-func (l *loop) release() {
-	_ = l.gate.Close() // nothing was written to these: closing cannot lose anything
+func (l *loop) close() {
+	_ = l.outer.Close() // nothing was written to these: closing cannot lose anything
 	_ = syscall.Close(l.epfd)
 	_ = syscall.Close(l.wakeFD)
 }
@@ -189,17 +189,17 @@ func (ls *loops) least() *loop {
 }
 
 func (l *loop) run() {
-	defer l.release()
+	defer l.close()
 	for !l.ended {
 		if l.timing = l.waits(); l.timing {
 			// It fails on a closed descriptor only, and this one is open.
-			_ = l.gate.SetReadDeadline(time.Now().Add(sweepEvery))
+			_ = l.outer.SetReadDeadline(time.Now().Add(sweepEvery))
 		}
 		if err := l.raw.Read(l.rounds); err != nil { // the deadline has passed
 			l.round(0)
 		}
 		if l.timing {
-			_ = l.gate.SetReadDeadline(time.Time{}) // as above
+			_ = l.outer.SetReadDeadline(time.Time{}) // as above
 		}
 	}
 }
@@ -251,6 +251,7 @@ func (l *loop) round(n int) {
 	l.spent = l.spent && n == 1
 	if l.hasWork.Load() {
 		l.ended = l.work()
+		l.spent = false // what is waited for may have changed, see look
 	}
 	l.more = l.batch.FlushRound()
 	if len(l.drained) > 0 {
@@ -275,6 +276,15 @@ func (l *loop) wake() {
 		one := [8]byte{0: 1, 7: 1} // 1 in either byte order does: any value but 0 wakes
 		rawWrite(l.wakeFD, one[:])
 	}
+}
+
+// look has the loop ask epoll before it parks. Where more is waited for than before, and it is there already, epoll
+// wakes nobody if the socket is still in the list of what was ready last: that is as long as nobody has asked again.
+func (l *loop) look() {
+	l.mu.Lock()
+	l.hasWork.Store(true)
+	l.mu.Unlock()
+	l.wake()
 }
 
 // post asks the loop's goroutine to look at s.

@@ -2,8 +2,14 @@ package transport
 
 import (
 	"bytes"
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/x509"
+	"crypto/x509/pkix"
 	"encoding/binary"
+	"math/big"
 	"net/netip"
+	"reflect"
 	"strings"
 	"testing"
 )
@@ -51,7 +57,7 @@ var proxyCases = []struct {
 	{"v2 other version", proxyV2(0x11, 0x11, body4...), "", "", -1},
 	{"v2 unknown command", proxyV2(0x22, 0x11, body4...), "", "", -1},
 	{"v2 unknown family", proxyV2(0x21, 0x55, body4...), "", "", -1},
-	{"v2 very long", proxyV2(0x21, 0x11, make([]byte, 5000)...)[:16], "", "", -1},
+	{"v2 as long as can be", proxyV2(0x21, 0x11, append(body4[:12:12], make([]byte, 65535-12)...)...), "10.0.0.1:8080", "10.0.0.2:1883", 65551},
 	{"CONNECT", "\x10\x0c\x00\x04MQTT\x04\x02\x00\x00\x00\x00", "", "", -1},
 	{"nothing", "", "", "", 0},
 }
@@ -75,12 +81,63 @@ func TestParseProxy(t *testing.T) {
 			if c.used <= 0 {
 				return
 			}
-			for n := range c.used { // every part of it is incomplete, none is refused
+			for n := 0; n < c.used; n += 1 + n/1000 { // every part of it is incomplete, none is refused
 				if _, used, err := parseProxy([]byte(c.in[:n])); used != 0 || err != nil {
 					t.Fatalf("first %d bytes: used %d, error %v", n, used, err)
 				}
 			}
 		})
+	}
+}
+
+// tlv makes a TLV of version 2.
+func tlv(kind byte, value ...byte) []byte {
+	return append(binary.BigEndian.AppendUint16([]byte{kind}, uint16(len(value))), value...)
+}
+
+// ssl makes the TLV about the client's TLS.
+func ssl(verify byte, more ...[]byte) []byte {
+	return tlv(proxySSL, append([]byte{7, 0, 0, 0, verify}, bytes.Join(more, nil)...)...)
+}
+
+func TestProxyCertificate(t *testing.T) {
+	cert := &x509.Certificate{SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "device-7", Organization: []string{"Plant"}}}
+	public, private, _ := ed25519.GenerateKey(rand.Reader)
+	der, err := x509.CreateCertificate(rand.Reader, cert, cert, public, private)
+	if err != nil {
+		t.Fatal(err)
+	}
+	name, other := tlv(proxySSLName, []byte("device-7")...), tlv(0x21, []byte("TLSv1.3")...)
+	for _, c := range []struct {
+		name, subject string // "" for none
+		tlvs          []byte
+	}{
+		{"name", "device-7", ssl(0, other, name)},
+		{"name behind other TLVs", "device-7", append(tlv(0x02, []byte("host")...), ssl(0, name)...)},
+		{"certificate", "CN=device-7,O=Plant", ssl(0, name, tlv(proxySSLCert, der...))},
+		{"damaged certificate", "device-7", ssl(0, name, tlv(proxySSLCert, 1, 2, 3))},
+		{"not verified", "", ssl(1, name, tlv(proxySSLCert, der...))},
+		{"no certificate", "", ssl(0, other)},
+		{"empty name", "", ssl(0, tlv(proxySSLName))},
+		{"no text", "", ssl(0, tlv(proxySSLName, 'a', 0, 'b'))},
+		{"name outside", "", append(ssl(0), name...)},
+		{"cut", "", ssl(0, name)[:18]},
+		{"short", "", tlv(proxySSL, 7, 0, 0)},
+		{"nothing", "", nil},
+	} {
+		for family, size := range map[byte]int{0x00: 0, 0x11: 12, 0x21: 36, 0x31: 216} {
+			h, _, err := parseProxy([]byte(proxyV2(0x21, family, append(make([]byte, size), c.tlvs...)...)))
+			got := ""
+			if h.cert != nil {
+				got = h.cert.Subject
+			}
+			if err != nil || got != c.subject {
+				t.Errorf("%s, family %#x: got %q, %v, want %q", c.name, family, got, err, c.subject)
+			}
+		}
+		if h, _, err := parseProxy([]byte(proxyV2(0x20, 0x11, append(body4[:12:12], c.tlvs...)...))); err != nil || h.cert != nil {
+			t.Errorf("%s, LOCAL: got %+v, %v", c.name, h.cert, err)
+		}
 	}
 }
 
@@ -96,7 +153,7 @@ func FuzzParseProxy(f *testing.F) {
 			t.Fatalf("used %d of %d, error %v", used, len(p), err)
 		}
 		h2, used2, err2 := parseProxy(append(bytes.Clone(p), "\r\nmore"...))
-		if used > 0 && (h2 != h || used2 != used || err2 != nil) {
+		if used > 0 && (!reflect.DeepEqual(h2, h) || used2 != used || err2 != nil) {
 			t.Fatalf("%+v %d became %+v %d %v with more behind it", h, used, h2, used2, err2)
 		}
 		if err != nil && err2 == nil {

@@ -43,13 +43,14 @@ const (
 type sockFlag uint8
 
 const (
-	wantIn  sockFlag = 1 << iota // the loop waits for input
-	wantOut                      // the loop waits for room for output
-	full                         // the kernel took less than there was
-	held                         // the engine wants no input for now
-	resumed                      // the engine wants input again
-	closing                      // the engine wants it closed
-	gone                         // the descriptor is closed
+	wantIn   sockFlag = 1 << iota // the loop waits for input
+	wantOut                       // the loop waits for room for output
+	full                          // the kernel took less than there was
+	held                          // the engine wants no input for now
+	resumed                       // the engine wants input again
+	closing                       // the engine wants it closed
+	gone                          // the descriptor is closed
+	unprobed                      // TCP does not ask whether the peer is there
 )
 
 const (
@@ -62,8 +63,8 @@ const (
 	lingerers  = 4096 // sockets of a loop that may have deadlines at a time
 )
 
-// inputEvents is what is waited for to read. EPOLLRDHUP tells an end that has come with the input, and so that one short
-// read was not all.
+// inputEvents is what is waited for to read. EPOLLRDHUP tells an end that has come with the input, and so that one
+// short read was not all.
 const inputEvents = syscall.EPOLLIN | syscall.EPOLLRDHUP
 
 // begin puts a socket on its loop. The descriptor belongs to the sock from here
@@ -74,7 +75,7 @@ func (s *sock) begin() {
 	s.loop.ls.table.set(fd, s)
 	s.mu.Lock()
 	s.flags |= wantIn
-	errno := epollControl(s.loop.epfd, syscall.EPOLL_CTL_ADD, fd, inputEvents, s.gen)
+	errno := epollControl(s.loop.epfd, syscall.EPOLL_CTL_ADD, fd, s.flags.events(), s.gen)
 	if errno != 0 {
 		s.errno = uint16(errno) // out of memory or epoll watches
 	}
@@ -99,17 +100,25 @@ func (s *sock) launch(conn Endpoint) {
 
 // arm changes what the loop waits for to what f says. The caller holds mu.
 func (s *sock) arm(f sockFlag) {
+	more := f.events()&^s.flags.events() != 0
 	s.flags = f
-	var events uint32
+	if errno := epollControl(s.loop.epfd, syscall.EPOLL_CTL_MOD, int(s.fd), f.events(), s.gen); errno != 0 {
+		shutdown(int(s.fd), syscall.SHUT_RDWR)
+	}
+	if more {
+		s.loop.look()
+	}
+}
+
+// events are what the loop is to wait for.
+func (f sockFlag) events() (events uint32) {
 	if f&wantIn != 0 {
 		events |= inputEvents
 	}
 	if f&wantOut != 0 {
 		events |= syscall.EPOLLOUT
 	}
-	if errno := epollControl(s.loop.epfd, syscall.EPOLL_CTL_MOD, int(s.fd), events, s.gen); errno != 0 {
-		shutdown(int(s.fd), syscall.SHUT_RDWR)
-	}
+	return events
 }
 
 // Write hands output to the kernel without waiting. See engine.Transport.
@@ -137,7 +146,11 @@ func (s *sock) Write(bufs [][]byte) (int, error) {
 
 // wait arms the wake-up for room. The caller holds mu.
 func (s *sock) wait() {
-	if s.flags |= full; s.flags&wantOut == 0 {
+	s.flags |= full
+	switch {
+	case s.flags&(wantIn|held) == 0: // not on its loop yet: begin looks
+		s.flags |= wantOut
+	case s.flags&wantOut == 0:
 		s.arm(s.flags | wantOut)
 	}
 }
@@ -156,6 +169,16 @@ func (s *sock) Resume() { s.ask(resumed) }
 // Close ends the connection; see engine.Transport. All that Write has taken is
 // with the kernel already, or waits in the layer and is tried once more.
 func (s *sock) Close() { s.ask(closing) }
+
+// KeepAlive has TCP ask the peer from time to time whether it is still there. See engine.KeepAliver.
+func (s *sock) KeepAlive() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.flags&(gone|unprobed) == 0 {
+		// It fails on a descriptor that is no socket only.
+		_ = syscall.SetsockoptInt(int(s.fd), syscall.SOL_SOCKET, syscall.SO_KEEPALIVE, 1)
+	}
+}
 
 func (s *sock) ask(f sockFlag) {
 	s.mu.Lock()
@@ -326,7 +349,7 @@ func (s *sock) end(err error) {
 		return
 	}
 	if s.early != nil {
-		s.settle(cmp.Or(err, io.ErrUnexpectedEOF))
+		s.endEarly(cmp.Or(err, io.ErrUnexpectedEOF))
 	}
 	was := s.phase
 	s.phase = ended

@@ -20,6 +20,8 @@ type stream struct {
 	codec Codec
 	rest  []byte // read before the stream began
 	conn  Endpoint
+	tcp   *net.TCPConn // below nc, for KeepAlive; nil where that is somebody else's
+	probe KeepAlive
 
 	call sync.Mutex // held while conn is called: one call at a time
 
@@ -42,8 +44,9 @@ const (
 
 var largeBuffers = sync.Pool{New: func() any { return new([streamLarge]byte) }}
 
-// outBuffers has buffers of outputs. Each burst begins with an empty output, as an idle stream has none: one that grows from nothing is copied
-// and thrown away several times, which on links between nodes was most of the garbage (BenchmarkForward/goroutines).
+// outBuffers has buffers of outputs. Each burst begins with an empty output, as an idle stream has none: one that grows
+// from nothing is copied and thrown away several times, which on links between nodes was most of the garbage
+// (BenchmarkForward/goroutines).
 var outBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
 const (
@@ -73,24 +76,35 @@ func giveBack(buf []byte) {
 }
 
 // stream lets a connection in and starts its goroutine.
-func (d *Driver) stream(l *Listener, c *carrier, info engine.ConnInfo) error {
-	return d.run(&stream{nc: c.conn(), codec: c.codec, rest: c.rest}, info, l.admit)
+func (d *Driver) stream(l *Listener, c *carrier, info engine.ConnInfo, k KeepAlive) error {
+	tcp, _ := c.wire.Conn.(*net.TCPConn)
+	return d.run(&stream{nc: c.conn(), codec: c.codec, rest: c.rest, tcp: tcp, probe: k}, info, l.admit)
 }
 
 // Carry drives a connection that somebody else has made, who has read nothing
 // of it that is not in first. The driver closes nc at its end; after an error
 // that is the caller's to do.
 func (d *Driver) Carry(nc net.Conn, first []byte, info engine.ConnInfo, accept AcceptFunc) error {
-	return d.run(&stream{nc: nc, rest: first}, info, accept)
+	return d.CarryCoded(nc, nil, first, info, accept)
+}
+
+// CarryCoded is Carry for a connection whose bytes go through a codec.
+func (d *Driver) CarryCoded(nc net.Conn, c Codec, first []byte, info engine.ConnInfo, accept AcceptFunc) error {
+	return d.run(&stream{nc: nc, codec: c, rest: first}, info, accept)
 }
 
 func (d *Driver) run(s *stream, info engine.ConnInfo, accept AcceptFunc) error {
 	s.d, s.wakeup, s.written = d, make(chan struct{}, 1), make(chan struct{})
+	s.call.Lock() // who is let in may write at once, and hear of it only when conn is known
 	conn, err := accept(info, s)
+	s.conn = conn
+	s.call.Unlock()
 	if err != nil {
+		s.mu.Lock()
+		s.closing = true
+		s.mu.Unlock()
 		return err
 	}
-	s.conn = conn
 	d.mu.Lock()
 	closed := d.closed
 	if !closed {
@@ -368,6 +382,13 @@ func (s *stream) wake() {
 	select {
 	case s.wakeup <- struct{}{}:
 	default: // a token is there already
+	}
+}
+
+// KeepAlive has TCP ask the peer from time to time whether it is still there. See engine.KeepAliver.
+func (s *stream) KeepAlive() {
+	if s.tcp != nil && !s.probe.Off {
+		_ = s.tcp.SetKeepAliveConfig(s.probe.config()) // fails on a closed connection only
 	}
 }
 

@@ -16,6 +16,9 @@ import (
 type TLS struct {
 	CertFile string // the server's certificate, followed by intermediate ones
 	KeyFile  string
+	// Others are further certificates for the same names, for clients that cannot use the
+	// first: one with an RSA key beside one with ECDSA.
+	Others []KeyPair
 	// CAFile has the certificates that client certificates are checked
 	// against. Empty with Verify means those of the system.
 	CAFile string
@@ -26,12 +29,15 @@ type TLS struct {
 	// 1.2 and the newest.
 	MinVersion, MaxVersion uint16
 	// Ciphers are the cipher suites for TLS 1.2 and older, by their names in
-	// the IANA registry or in OpenSSL; empty means Go's choice. Those of TLS
-	// 1.3 are not configurable.
+	// the IANA registry or in OpenSSL; empty means Go's choice, and with a MinVersion
+	// below TLS 1.2 also what clients of that age have. Those of TLS 1.3 are not configurable.
 	Ciphers []string
 	// NoTickets switches session resumption off.
 	NoTickets bool
 }
+
+// A KeyPair is a certificate, followed by intermediate ones, and its key.
+type KeyPair struct{ CertFile, KeyFile string }
 
 // certificates are the TLS configuration in force, replaced as a whole.
 type certificates struct {
@@ -45,7 +51,7 @@ func loadCertificates(o TLS) (*certificates, error) {
 
 // replace reads everything anew, and changes nothing if there is an error.
 func (c *certificates) replace(o TLS) error {
-	cfg, err := o.config()
+	cfg, err := o.Config()
 	if err != nil {
 		return err
 	}
@@ -58,19 +64,28 @@ func (c *certificates) replace(o TLS) error {
 // certificate again.
 func (c *certificates) config() *tls.Config { return c.now.Load() }
 
-func (o TLS) config() (*tls.Config, error) {
+// Config reads the files and makes the configuration of a server.
+func (o TLS) Config() (*tls.Config, error) {
 	if o.CertFile == "" || o.KeyFile == "" {
 		return nil, errors.New("tls: certificate file and key file are needed")
 	}
-	cert, err := tls.LoadX509KeyPair(o.CertFile, o.KeyFile)
-	if err != nil {
-		return nil, fmt.Errorf("read certificate %s and key %s: %w", o.CertFile, o.KeyFile, err)
+	var certs []tls.Certificate
+	for _, p := range append([]KeyPair{{o.CertFile, o.KeyFile}}, o.Others...) {
+		cert, err := tls.LoadX509KeyPair(p.CertFile, p.KeyFile)
+		if err != nil {
+			return nil, fmt.Errorf("read certificate %s and key %s: %w", p.CertFile, p.KeyFile, err)
+		}
+		certs = append(certs, cert)
 	}
 	cfg := &tls.Config{
-		Certificates:           []tls.Certificate{cert},
 		MinVersion:             o.MinVersion,
 		MaxVersion:             o.MaxVersion,
 		SessionTicketsDisabled: o.NoTickets,
+	}
+	if len(certs) == 1 {
+		cfg.Certificates = certs
+	} else {
+		cfg.GetCertificate = func(h *tls.ClientHelloInfo) (*tls.Certificate, error) { return usable(h, certs), nil }
 	}
 	if cfg.MinVersion == 0 {
 		cfg.MinVersion = tls.VersionTLS12
@@ -101,7 +116,36 @@ func (o TLS) config() (*tls.Config, error) {
 		}
 		cfg.CipherSuites = append(cfg.CipherSuites, id)
 	}
+	if len(o.Ciphers) == 0 && cfg.MinVersion < tls.VersionTLS12 {
+		cfg.CipherSuites = oldSuites()
+	}
 	return cfg, nil
+}
+
+// usable is the first certificate whose key the client can use; the names in them are the
+// same, and a client that asks for another one is told so by any.
+func usable(h *tls.ClientHelloInfo, certs []tls.Certificate) *tls.Certificate {
+	nameless := *h
+	nameless.ServerName = ""
+	for i := range certs {
+		if nameless.SupportsCertificate(&certs[i]) == nil {
+			return &certs[i]
+		}
+	}
+	return &certs[0]
+}
+
+// oldSuites are all suites but those with RC4. Go leaves out by itself what the clients
+// that speak nothing newer than TLS 1.1 often have alone: keys exchanged by RSA, and 3DES.
+func oldSuites() (ids []uint16) {
+	for _, list := range [][]*tls.CipherSuite{tls.CipherSuites(), tls.InsecureCipherSuites()} {
+		for _, s := range list {
+			if !strings.Contains(s.Name, "_RC4_") {
+				ids = append(ids, s.ID)
+			}
+		}
+	}
+	return ids
 }
 
 // CipherSuite finds a cipher suite of TLS 1.2 or older by its IANA name
@@ -131,11 +175,15 @@ func openSSLName(iana string) string {
 	return strings.ReplaceAll(s, "_", "-")
 }
 
-// peerCert is what the engine needs to know of a verified client certificate.
-func peerCert(cs tls.ConnectionState) *engine.PeerCert {
-	if len(cs.VerifiedChains) == 0 {
-		return nil
+// noteCert tells the engine of a verified client certificate. One in a PROXY header is that of the client, and this one
+// then the balancer's own.
+func noteCert(info *engine.ConnInfo, cs tls.ConnectionState) {
+	if info.PeerCert == nil && len(cs.VerifiedChains) > 0 {
+		info.PeerCert = certFacts(cs.VerifiedChains[0][0])
 	}
-	subject := cs.VerifiedChains[0][0].Subject
-	return &engine.PeerCert{CommonName: subject.CommonName, Subject: subject.String()}
+}
+
+// certFacts is what the engine needs to know of a client certificate.
+func certFacts(c *x509.Certificate) *engine.PeerCert {
+	return &engine.PeerCert{CommonName: c.Subject.CommonName, Subject: c.Subject.String(), DER: string(c.Raw)}
 }

@@ -1,5 +1,5 @@
-// Package ordered holds Tree, an ordered map that also counts: the page of a listing that begins at the n-th row is found
-// without walking over the rows before it.
+// Package ordered holds Tree, an ordered map that also counts: the page of a listing that begins at the n-th row is
+// found without walking over the rows before it.
 package ordered
 
 import "iter"
@@ -34,8 +34,8 @@ func (s *Sums) subWeights(w Weights) {
 // Any stands for a weight of 1 that every entry has, where a dimension is asked for.
 const Any = -1
 
-// The capacity of nodes. A leaf of strings and pointers has 768 bytes, one of strings alone 512, which are sizes that the allocator has; random
-// insertion fills two thirds of it.
+// The capacity of nodes. A leaf of strings and pointers has 768 bytes, one of strings alone 512, which are sizes that
+// the allocator has; random insertion fills two thirds of it.
 const (
 	leafCap  = 31
 	innerCap = 32
@@ -43,8 +43,8 @@ const (
 	innerMin = innerCap / 4
 )
 
-// Tree is an ordered map with the keys in bytewise order. Each entry carries Weights, and the tree knows their sums. Set, Delete,
-// SetWeights, Get, Rank and Seek cost O(log n). The zero value is an empty tree.
+// Tree is an ordered map with the keys in bytewise order. Each entry carries Weights, and the tree knows their sums.
+// Set, Delete, SetWeights, Get, Rank and Seek cost O(log n). The zero value is an empty tree.
 //
 // A Tree does no locking. It must not be changed during an iteration.
 type Tree[K ~string, V any] struct {
@@ -62,7 +62,7 @@ type link[K ~string, V any] struct {
 type leaf[K ~string, V any] struct {
 	keys    [leafCap]K
 	values  [leafCap]V
-	weights *[leafCap]Weights // nil while all of them are plain, which they always are where a tree counts nothing but rows
+	weights *[leafCap]Weights // nil while all are plain, as they always are where a tree counts rows only
 	n       int
 }
 
@@ -199,8 +199,9 @@ func (t *Tree[K, V]) Set(key K, value V, w Weights) (replaced bool) {
 	return t.length == before
 }
 
-// put sets an entry below at. If that splits the node, it returns the new right half and its lowest key. last tells that the
-// node is the rightmost of its level: there a split leaves the left half full, because keys often come in order.
+// put sets an entry below at. If that splits the node, it returns the new right half and its lowest key. last tells
+// that the node is the rightmost of its level: there a split leaves the left half full, because keys often come in
+// order.
 func (t *Tree[K, V]) put(at link[K, V], key K, value V, w Weights, last bool) (delta Sums, right link[K, V], sep K) {
 	delta.addWeights(w)
 	if l := at.leaf; l != nil {
@@ -440,8 +441,8 @@ func (in *inner[K, V]) refill(i int) {
 	}
 }
 
-// Seek finds the entry that holds unit number offset, from 0, of weight dim, 0 to Dimensions-1, when the units of all entries
-// stand in a row in key order. remainder is the number of the unit within the entry. ok is false when offset is
+// Seek finds the entry that holds unit number offset, from 0, of weight dim, 0 to Dimensions-1, when the units of all
+// entries stand in a row in key order. remainder is the number of the unit within the entry. ok is false when offset is
 // negative or not below Total(dim).
 func (t *Tree[K, V]) Seek(dim int, offset int64) (key K, remainder int64, ok bool) {
 	if offset < 0 || offset >= t.total[dim] {

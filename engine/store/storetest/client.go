@@ -1,5 +1,5 @@
-// Package storetest is the suite of engine.Store: its contract clause by clause, and a model that random histories are compared
-// with.
+// Package storetest is the suite of engine.Store: its contract clause by clause, and a model that random histories are
+// compared with.
 package storetest
 
 import (
@@ -12,8 +12,8 @@ import (
 type Medium struct {
 	// Open gives a store over what the medium holds; the first time that is nothing.
 	Open func() engine.Store
-	// Crash ends s as the end of its process and of the power would. The next Open finds what that leaves: what random(n), from
-	// [0, n), decides about what was not committed. s may still be closed.
+	// Crash ends s as the end of its process and of the power would. The next Open finds what that leaves: what
+	// random(n), from [0, n), decides about what was not committed. s may still be closed.
 	Crash func(s engine.Store, random func(n int) int)
 	// Fail makes the medium of s one that cannot be written, until Fail(s, nil).
 	Fail func(s engine.Store, err error)

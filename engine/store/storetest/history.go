@@ -8,8 +8,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 )
 
-// History stages changes as an engine might, commits, fails, cleans, stops and crashes, and compares what is found after each stop
-// with what a naive reading of the changes says. draw(what, n), from [0, n), decides everything.
+// History stages changes as an engine might, commits, fails, cleans, stops and crashes, and compares what is found
+// after each stop with what a naive reading of the changes says. draw(what, n), from [0, n), decides everything.
 func History(t T, medium *Medium, draw func(what string, n int) int) {
 	h := &history{world: newWorld(t, medium), draw: draw}
 	defer func() {

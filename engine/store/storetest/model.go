@@ -28,8 +28,8 @@ type op struct {
 	del     engine.StoredDelivery
 }
 
-// model stages changes and remembers them. What a store must hold at a Position follows from the list of what was staged up to
-// there, as naively as can be.
+// model stages changes and remembers them. What a store must hold at a Position follows from the list of what was
+// staged up to there, as naively as can be.
 type model struct {
 	s   engine.Store
 	ops []op
@@ -116,8 +116,8 @@ type modelSession struct {
 	releases   map[uint16]int64
 }
 
-// void gives the changes that do not count: those that refer to a publication that has not ended before the process did. With now
-// set the publications that are open at the end count.
+// void gives the changes that do not count: those that refer to a publication that has not ended before the process
+// did. With now set the publications that are open at the end count.
 func (m *model) void(now bool) []bool {
 	void := make([]bool, len(m.ops))
 	open := map[uint64][]int{}
@@ -266,8 +266,8 @@ func (m *model) state(now bool) *engine.Stored {
 	return out
 }
 
-// rewrite stages everything again that holds, as an engine does: it knows nothing of what an open publication has replaced, and
-// leaves open publications alone.
+// rewrite stages everything again that holds, as an engine does: it knows nothing of what an open publication has
+// replaced, and leaves open publications alone.
 func (m *model) rewrite() {
 	open := map[uint64]bool{}
 	for _, o := range m.ops {

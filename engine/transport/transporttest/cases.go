@@ -90,6 +90,10 @@ func slowReader(t *testing.T, w *world) {
 	}
 	got, buf := make([]byte, 0, total), make([]byte, 100_000)
 	for len(got) < total {
+		// there is much of it, and the machine may be busy
+		if err := c.SetDeadline(time.Now().Add(patience)); err != nil {
+			t.Fatal(err)
+		}
 		n, err := c.Read(buf)
 		got = append(got, buf[:n]...)
 		if err != nil {
@@ -300,8 +304,8 @@ func peerEndsSpeaking(t *testing.T, w *world) {
 		accepted.set()
 	})
 	c := w.dial()
-	release := sync.OnceFunc(sent.set)
-	defer release() // when the test fails before
+	goOn := sync.OnceFunc(sent.set)
+	defer goOn() // when the test fails before
 	if _, err := c.Write([]byte("one ")); err != nil {
 		t.Fatal(err)
 	}
@@ -312,7 +316,7 @@ func peerEndsSpeaking(t *testing.T, w *world) {
 	if err := c.Close(); err != nil {
 		t.Fatal(err)
 	}
-	release()
+	goOn()
 	accepted.wait(t, "accepted")
 	e.done.wait(t, "Closed is called")
 	if string(got) != "one and last" || e.err != nil {

@@ -1,0 +1,541 @@
+package engine
+
+import (
+	"context"
+	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/sieve"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+)
+
+// source is a link of the chain of access rules that has to ask somebody else.
+//
+// Rules are fetched when a client needs them first, and not at its login. After a restart 100 000 clients come back
+// with their sessions: most of them only listen, and superusers need no rules, so the database has half of the work,
+// and none that a refused login would waste; while it is away clients connect all the same. The price is the time of
+// one answer at the first SUBSCRIBE or PUBLISH. Rules are fetched again in the same way, so an idle client costs
+// nothing. Sources are asked one after the other, as mostly the first one decides.
+//
+// The packet in hand is handled again with the answer, which holds for that packet whatever the time is by then: so it
+// comes to an end also where nothing is cached. What lies behind it waits, and order stays. Without an answer what the
+// source has said before holds on, so that a database that restarts takes no deny rule away.
+type source struct {
+	rules     RuleSource  // one of the two
+	topics    TopicSource // or nil
+	selective Selective   // nil: it is asked about every client
+	desk      *desk
+	gone      atomic.Bool
+	failures  sieve.Sieve
+}
+
+// AddRuleSource adds a link to the chain of access rules, in the order of AddAuthorizer, and empties the caches of
+// decisions. It may be Limited, and Selective. When it is removed the contexts of its questions end, and those who wait
+// are held against the other links.
+func (e *Engine) AddRuleSource(name string, sequence int, s RuleSource) (remove func()) {
+	return e.addSource(name, sequence, &source{rules: s}, s)
+}
+
+// AddTopicSource is AddRuleSource for a TopicSource.
+func (e *Engine) AddTopicSource(name string, sequence int, s TopicSource) (remove func()) {
+	return e.addSource(name, sequence, &source{topics: s}, s)
+}
+
+func (e *Engine) addSource(name string, sequence int, s *source, a any) (remove func()) {
+	s.desk = e.makeDesk(name, a)
+	s.desk.access = true
+	s.selective, _ = a.(Selective)
+	undo := e.authorizers.add(name, sequence, accessLink{source: s})
+	e.CleanACLAll()
+	return func() {
+		undo()
+		e.CleanACLAll()
+		s.gone.Store(true)
+		s.desk.close()
+	}
+}
+
+// AccessWaits is AuthWaits for the sources of access rules.
+func (e *Engine) AccessWaits() []AuthWait {
+	var desks []*desk
+	for _, l := range e.authorizers.get() {
+		if s := l.value.source; s != nil {
+			desks = append(desks, s.desk)
+		}
+	}
+	return e.waits(desks)
+}
+
+func (s *source) onFailure() Verdict {
+	if s.rules != nil {
+		return s.rules.OnFailure()
+	}
+	return s.topics.OnFailure()
+}
+
+// failureHold is how long it is taken for granted that a source does not answer about a client or topic, after it has
+// not. Without it a client whose source hangs would wait for the whole time again at each message.
+const failureHold = 5 * time.Second
+
+// heard is what sources have said about one client. The mu of its cache guards it.
+type heard struct {
+	rights     Authorizer // that came with the login, as the next two; nil: none
+	attributes *Attributes
+	lease      *lease // nil: the login holds for good
+	rules      []fetched
+	answers    []answer // about topics of the packet in hand: the cache of decisions has what came of older ones
+	cleaned    uint64   // times that CleanACL was called
+	wished     *question
+}
+
+// fetched is the rules that a source has given.
+type fetched struct {
+	source  *source
+	rules   Authorizer // nil: it has none for the client
+	known   bool       // it has answered at least once
+	version uint64     // see heard.version
+	until   int64      // ns since the epoch
+	inHand  bool       // the packet in hand has waited for them and goes by them, whatever the time is
+}
+
+type answer struct {
+	source  *source
+	key     aclKey
+	verdict Verdict
+	until   int64
+}
+
+// version changes whenever what sources have said is to be forgotten.
+func (h *heard) version(e *Engine) uint64 { return e.aclEpoch.Load() + h.cleaned }
+
+// hear gives the heard of a.
+func (a *aclCache) hear() *heard {
+	if a.heard.Load() == nil {
+		a.heard.CompareAndSwap(nil, new(heard))
+	}
+	return a.heard.Load()
+}
+
+// heardOf is what is in p, or nil.
+func heardOf(p *atomic.Pointer[aclCache]) (*aclCache, *heard) {
+	if a := p.Load(); a != nil {
+		return a, a.heard.Load()
+	}
+	return nil, nil
+}
+
+// granted asks the rules that came with the login.
+func (a *aclCache) granted(c *ClientInfo, key aclKey) Verdict {
+	a.mu.Lock()
+	rights := a.heard.Load().rights
+	a.mu.Unlock()
+	if rights == nil {
+		return Ignore
+	}
+	return rights.Authorize(c, key.action, key.topic)
+}
+
+// known gives what s has said about c, whose cache is in p. It holds before until. q is the question if s has to be
+// asked.
+func (s *source) known(p *atomic.Pointer[aclCache], c *ClientInfo, key aclKey, now int64) (
+	v Verdict, until int64, q *question) {
+	if s.selective != nil && !s.selective.Concerns(c) {
+		return Ignore, math.MaxInt64, nil
+	}
+	a := cacheOf(p)
+	h := a.hear()
+	a.mu.Lock()
+	version := h.version(s.desk.e)
+	for _, r := range h.rules {
+		if r.source != s || !r.inHand && (now >= r.until || r.version != version) {
+			continue
+		}
+		a.mu.Unlock()
+		switch {
+		case !r.known:
+			v = s.onFailure()
+		case r.rules != nil:
+			v = r.rules.Authorize(c, key.action, key.topic)
+		}
+		return v, r.until, nil
+	}
+	for _, r := range h.answers {
+		if r.source == s && r.key == key {
+			a.mu.Unlock()
+			return r.verdict, r.until, nil
+		}
+	}
+	a.mu.Unlock()
+	return Ignore, 0, &question{source: s, client: *c, key: key, version: version}
+}
+
+// question is what a source has to be asked about a client.
+type question struct {
+	source  *source
+	client  ClientInfo
+	key     aclKey
+	version uint64 // of heard, when it was asked
+}
+
+type reply struct {
+	rules   Authorizer
+	verdict Verdict
+	err     error
+}
+
+// noReply stands for an answer that did not come.
+var noReply = reply{err: errNoAnswer}
+
+// ask may block until ctx ends.
+func (q *question) ask(ctx context.Context) (r reply) {
+	if s := q.source; s.rules != nil {
+		r.rules, r.err = s.rules.FetchRules(ctx, &q.client)
+	} else {
+		r.verdict, r.err = s.topics.AskTopic(ctx, &q.client, q.key.action, q.key.topic)
+	}
+	return r
+}
+
+// note keeps a reply in p.
+func (q *question) note(p *atomic.Pointer[aclCache], r reply) {
+	s := q.source
+	e := s.desk.e
+	now := e.time()
+	until := now
+	if cfg := &e.settings.Load().ACLCache; cfg.Enabled {
+		until = cfg.end(now)
+	}
+	if r.err != nil {
+		until = now + int64(failureHold)
+		r.verdict = s.onFailure()
+		if r.err != errNoAnswer { // of which the desk has told
+			if dropped, ok := s.failures.Pass(now); ok {
+				e.log.Error("access rules are not known: their source has failed",
+					"source", s.desk.name, "clientid", q.client.ClientID,
+					"peer", q.client.Peer, "err", r.err, "dropped", dropped)
+			}
+		}
+	}
+	a := cacheOf(p)
+	h := a.hear()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if s.topics != nil {
+		if q.version != h.version(e) { // somebody wants it asked anew
+			until = now
+		}
+		h.answers = append(h.answers, answer{s, q.key, r.verdict, until})
+		return
+	}
+	next := fetched{source: s, rules: r.rules, known: r.err == nil, version: q.version, until: until, inHand: true}
+	h.rules = slices.DeleteFunc(h.rules, func(old fetched) bool {
+		if old.source == s && r.err != nil {
+			next.rules, next.known = old.rules, old.known
+		}
+		return old.source == s || old.source.gone.Load()
+	})
+	if r.err != nil {
+		next.version = h.version(e)
+	}
+	h.rules = append(h.rules, next)
+}
+
+// handled ends what holds for the packet in hand alone.
+func handled(p *atomic.Pointer[aclCache]) {
+	a, h := heardOf(p)
+	if h == nil {
+		return
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	h.answers = nil
+	for i := range h.rules {
+		h.rules[i].inHand = false
+	}
+}
+
+// wish notes a question that a hook had. Who has called the hook sees to it that it is asked.
+func (q *question) wish(p *atomic.Pointer[aclCache]) {
+	a := cacheOf(p)
+	h := a.hear()
+	a.mu.Lock()
+	h.wished = q
+	a.mu.Unlock()
+}
+
+// wished takes the question that a hook had, or nil.
+func wished(p *atomic.Pointer[aclCache]) (q *question) {
+	a, h := heardOf(p)
+	if h == nil {
+		return nil
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	q, h.wished = h.wished, nil
+	return q
+}
+
+// wonders reports whether a hook has refused only because a source has to be asked first; b.unknown is the question
+// then.
+func (c *Conn) wonders(b *Batch) bool {
+	b.unknown = wished(&c.acl)
+	return b.unknown != nil
+}
+
+// inquire has the connection wait for the answer to b.unknown, and then go on with then, which handles the packet in
+// hand once more.
+func (c *Conn) inquire(b *Batch, then func(*Batch) Next) Next {
+	q := b.unknown
+	b.unknown = nil
+	c.sendAnswers(b)
+	hs := c.hs
+	goOn := func(r reply) func(*Batch) Next {
+		return func(b *Batch) Next {
+			c.hs = hs
+			if c.ended.Load() {
+				return Stop
+			}
+			if r.err != nil && b.e.closing.Load() { // its source is not to blame, and the client can come again
+				return c.refuseWork(b)
+			}
+			q.note(&c.acl, r)
+			b.staged = 0
+			next := then(b)
+			c.sendAnswers(b)
+			if next != Hold { // else there is one more question
+				handled(&c.acl)
+			}
+			return next
+		}
+	}
+	if hs == nil {
+		c.hs = &handshake{}
+	}
+	c.hs.desk = q.source.desk
+	c.hs.work = func(ctx context.Context) func(*Batch) Next { return goOn(q.ask(ctx)) }
+	c.hs.unasked = goOn(noReply)
+	return Hold
+}
+
+// postpone has the message in hand, to the topic name, wait for the answer to b.unknown. next is the hook that goes on
+// with it then. Its identifier is free meanwhile: a client that comes back before, and sends it again, is not told that
+// the broker has it.
+func (c *Conn) postpone(b *Batch, p *packet.Publish, name string, next int) Next {
+	if p.QoS == 2 {
+		s := c.session
+		s.mu.Lock()
+		if s.conn.Load() == c {
+			s.rel.Remove(p.PacketID)
+		}
+		s.mu.Unlock()
+	}
+	in, m, hooks := *p, b.msg.Clone(), b.e.hooks.Load()
+	in.Topic, in.Payload, in.Properties = nil, nil, nil // they lie in the read buffer
+	return c.inquire(b, func(b *Batch) Next {
+		if in.QoS == 2 {
+			c.publishing.Store(true)
+			defer c.publishing.Store(false)
+		}
+		if b.e.hooks.Load() != hooks {
+			next = 0
+		}
+		b.in, b.msg = in, *m
+		b.name = append(b.name[:0], name...)
+		return c.pass(b, &b.in, c.zone.load(), b.lookup(b.name), next)
+	})
+}
+
+// gated is how far the hooks have come with a subscription when one of them had a question.
+type gated struct {
+	hooks *hookSet
+	next  int
+	sub   Subscription
+}
+
+// postponeSubscribe is postpone for a SUBSCRIBE, of which x is done. Its filters lie where they may stay.
+func (c *Conn) postponeSubscribe(b *Batch, p packet.Subscribe, x subscribing) Next {
+	staged := b.staged
+	return c.inquire(b, func(b *Batch) Next {
+		b.staged = staged
+		return c.subscribeRest(b, &p, x)
+	})
+}
+
+// parting is the wills that are being published, by client id, while there are sources: hooks ask about clients that
+// have gone.
+type parting struct {
+	n  atomic.Int32
+	mu sync.Mutex // a leaf
+	m  map[string]*will
+}
+
+func (p *parting) of(id string) *will {
+	if p.n.Load() == 0 {
+		return nil
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.m[id]
+}
+
+// add says that w is being published until done is called.
+func (p *parting) add(id string, w *will) (done func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.m == nil {
+		p.m = map[string]*will{}
+	}
+	p.m[id] = w
+	p.n.Store(int32(len(p.m)))
+	return func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if p.m[id] == w {
+			delete(p.m, id)
+		}
+		p.n.Store(int32(len(p.m)))
+	}
+}
+
+// askWill has w wait for the answer to q. What the store has of it stays until it is published.
+func (e *Engine) askWill(b *Batch, s *Session, w *will, q *question) {
+	goOn := func(r reply) func(*Batch) Next {
+		return func(b *Batch) Next {
+			q.note(&w.acl, r)
+			if e.publishWill(b, s, w) {
+				e.renew(b, s)
+			}
+			return Stop
+		}
+	}
+	q.inquire(b, goOn)
+}
+
+// inquire has q answered, without a connection that waits for it, and does what goOn gives for the answer.
+func (q *question) inquire(b *Batch, goOn func(reply) func(*Batch) Next) {
+	if b.e.closing.Load() { // nobody is asked any more
+		goOn(noReply)(b)
+		return
+	}
+	h := &halt{unasked: goOn(noReply)}
+	h.timer.Owner = h
+	q.source.desk.enter(b, h, func(ctx context.Context) func(*Batch) Next { return goOn(q.ask(ctx)) })
+}
+
+// WhenAuthorized is Authorized for who can wait: then is called once with the answer, before it returns if that is
+// known, and otherwise on another goroutine when the sources have been asked.
+func (e *Engine) WhenAuthorized(c *ClientInfo, action Action, topic string, then func(allowed bool)) {
+	who := *c
+	if action == ActionSubscribe {
+		topic = bareFilter(topic)
+	}
+	e.whenAuthorized(&who, new(atomic.Pointer[aclCache]), action, topic, then)
+}
+
+// whenAuthorized is WhenAuthorized. own has what sources have said about a client that is not connected.
+func (e *Engine) whenAuthorized(
+	c *ClientInfo, own *atomic.Pointer[aclCache], action Action, topic string, then func(allowed bool)) {
+	b := e.borrow()
+	defer b.giveBack()
+	var allowed bool
+	var q *question
+	if conn := e.connOf(c.ClientID); conn != nil {
+		own = &conn.acl
+		allowed = conn.allowed(b, action, topic)
+		q, b.unknown = b.unknown, nil
+	} else {
+		allowed, q = e.permitted(c, own, action, topic, b.now)
+	}
+	if q == nil {
+		handled(own)
+		then(allowed)
+		return
+	}
+	q.inquire(b, func(r reply) func(*Batch) Next {
+		return func(*Batch) Next {
+			q.note(own, r)
+			e.whenAuthorized(c, own, action, topic, then)
+			return Stop
+		}
+	})
+}
+
+// AccessStep is what one link of the chain of access rules has said.
+type AccessStep struct {
+	Name    string // of the link; "" for the rules that came with the login, and at the end for ACLNoMatch
+	Verdict Verdict
+	Took    time.Duration
+	Err     error  // of a source; Verdict is its OnFailure then
+	Rule    string // that decides, where the link can say so
+}
+
+// A RuleNamer is an Authorizer that can say by which of its rules it decides.
+type RuleNamer interface {
+	RuleFor(c *ClientInfo, action Action, topic string) string
+}
+
+// ExplainAccess asks the chain of access rules as for a packet of c, but every source anew, and says what each link has
+// answered up to the one that decides. It may block until ctx ends. There are no steps where no rule is asked: a
+// superuser, or a zone without them.
+func (e *Engine) ExplainAccess(ctx context.Context, c *ClientInfo, action Action, topic string) (
+	allowed bool, steps []AccessStep) {
+	if action == ActionSubscribe {
+		topic = bareFilter(topic)
+	}
+	if c.Superuser {
+		return true, nil
+	}
+	if z, ok := e.Zone(c.Zone); ok && !z.EnableACL {
+		return true, nil
+	}
+	key := newACLKey(topic, action)
+	say := func(name string, v Verdict, began time.Time, err error) bool {
+		steps = append(steps, AccessStep{Name: name, Verdict: v, Took: e.now().Sub(began), Err: err})
+		return v != Ignore
+	}
+	if conn := e.connOf(c.ClientID); conn != nil {
+		if a, h := heardOf(&conn.acl); h != nil {
+			if v := a.granted(c, key); v != Ignore {
+				say("", v, e.now(), nil)
+				return v == Allow, steps
+			}
+		}
+	}
+	for _, l := range e.authorizers.get() {
+		began := e.now()
+		var v Verdict
+		var err error
+		if s := l.value.source; s == nil {
+			v = l.value.Authorize(c, action, topic)
+		} else if s.selective == nil || s.selective.Concerns(c) {
+			v, err = s.judge(ctx, c, key)
+		}
+		if say(l.name, v, began, err) {
+			if r, ok := l.value.Authorizer.(RuleNamer); ok {
+				steps[len(steps)-1].Rule = r.RuleFor(c, action, topic)
+			}
+			return v == Allow, steps
+		}
+	}
+	v := e.settings.Load().ACLNoMatch
+	say("", v, e.now(), nil)
+	return v == Allow, steps
+}
+
+// judge asks s now.
+func (s *source) judge(ctx context.Context, c *ClientInfo, key aclKey) (Verdict, error) {
+	ctx, cancel := context.WithTimeout(ctx, s.desk.limits().Timeout)
+	defer cancel()
+	q := question{source: s, client: *c, key: key}
+	r := q.ask(ctx)
+	switch {
+	case r.err != nil:
+		return s.onFailure(), r.err
+	case r.rules != nil:
+		return r.rules.Authorize(c, key.action, key.topic), nil
+	}
+	return r.verdict, nil
+}

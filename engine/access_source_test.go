@@ -1,0 +1,679 @@
+package engine
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+)
+
+// oracle is a source of access rules that answers when the test says so. Clients whose id begins with x do not concern
+// it.
+type oracle struct {
+	limits  AuthLimits
+	failure Verdict
+
+	mu    sync.Mutex
+	asked []*inquiry
+}
+
+type inquiry struct {
+	what   string
+	ctx    context.Context
+	answer chan reply
+}
+
+func (o *oracle) AuthLimits() AuthLimits      { return o.limits }
+func (o *oracle) OnFailure() Verdict          { return o.failure }
+func (o *oracle) Concerns(c *ClientInfo) bool { return !strings.HasPrefix(c.ClientID, "x") }
+func (o *oracle) ask(ctx context.Context, what string) reply {
+	q := &inquiry{what, ctx, make(chan reply, 1)}
+	o.mu.Lock()
+	o.asked = append(o.asked, q)
+	o.mu.Unlock()
+	select {
+	case r := <-q.answer:
+		return r
+	case <-ctx.Done():
+		return reply{err: ctx.Err()}
+	}
+}
+
+type (
+	ruleOracle  struct{ *oracle }
+	topicOracle struct{ *oracle }
+)
+
+func (o ruleOracle) FetchRules(ctx context.Context, c *ClientInfo) (Authorizer, error) {
+	r := o.ask(ctx, c.ClientID)
+	return r.rules, r.err
+}
+
+func (o topicOracle) AskTopic(ctx context.Context, c *ClientInfo, a Action, topic string) (Verdict, error) {
+	r := o.ask(ctx, fmt.Sprint(c.ClientID, " ", a, " ", topic))
+	return r.verdict, r.err
+}
+
+// questions are those that it had since the last call, in order.
+func (o *oracle) questions() string {
+	synctest.Wait()
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	var all []string
+	for _, q := range o.asked {
+		if q.what != "" {
+			all = append(all, q.what)
+		}
+		q.what = ""
+	}
+	return strings.Join(all, ", ")
+}
+
+// expect answers the question that is open, which has to be this one.
+func (o *oracle) expect(t *testing.T, what string, r reply) {
+	t.Helper()
+	if got := o.questions(); got != what {
+		t.Errorf("asked %q, want %q", got, what)
+	}
+	o.mu.Lock()
+	open := slices.DeleteFunc(slices.Clone(o.asked),
+		func(q *inquiry) bool { return q.answer == nil || q.ctx.Err() != nil })
+	for _, q := range open {
+		q.answer <- r
+		q.answer = nil
+	}
+	o.mu.Unlock()
+	synctest.Wait()
+}
+
+// except denies one topic and allows all others.
+func except(topic string) reply {
+	return reply{rules: aclFunc(func(_ *ClientInfo, _ Action, t string) Verdict {
+		if t == topic {
+			return Deny
+		}
+		return Allow
+	})}
+}
+
+func wants(id uint16, filters ...string) *packet.Subscribe {
+	s := &packet.Subscribe{PacketID: id}
+	for _, f := range filters {
+		s.Filters = append(s.Filters, packet.Subscription{Filter: f, QoS: 1})
+	}
+	return s
+}
+
+// acked checks the next packet, an acknowledgement.
+func (p *client) acked(kind packet.Type, id uint16, code packet.ReasonCode) {
+	p.t.Helper()
+	if a := want[*packet.Ack](p); a.Kind != kind || a.PacketID != id || a.Code != code {
+		p.t.Errorf("got %s, want %s %d %v", show(a), kind, id, code)
+	}
+}
+
+// TestRuleSource: the rules of a client are fetched when it needs them, once for all topics, while it alone waits, and
+// what it sent is handled in order.
+func TestRuleSource(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world, log *bytes.Buffer) {
+		o := &oracle{}
+		w.e.AddAuthorizer("file", 0, aclFunc(func(_ *ClientInfo, _ Action, topic string) Verdict {
+			return map[string]Verdict{"closed": Deny}[topic]
+		}))
+		w.e.AddRuleSource("mysql", 1, ruleOracle{o})
+		x := w.connect(packet.V5, "x")
+		x.subscribe("#", 1)
+		p := w.connect(packet.V5, "p")
+		if got := o.questions(); got != "" {
+			t.Errorf("asked %q though nobody needs it", got)
+		}
+		p.say(pub("a", "1", 1, 1), pub("secret", "2", 1, 2), pub("b", "3", 2, 3), wants(4, "c", "secret"),
+			&packet.Pingreq{})
+		p.silent()
+		x.say(pub("x", "0", 0, 0))
+		x.expect("x", "0", 0)
+		o.expect(t, "p", except("secret"))
+		p.acked(packet.TypePuback, 1, packet.Success)
+		p.acked(packet.TypePuback, 2, packet.NotAuthorized)
+		p.acked(packet.TypePubrec, 3, packet.Success)
+		if a := want[*packet.Suback](p); !slices.Equal(a.Codes, []packet.ReasonCode{1, packet.NotAuthorized}) {
+			t.Errorf("SUBACK: got %v", a.Codes)
+		}
+		want[*packet.Pingresp](p)
+		x.expect("a", "1", 1)
+		x.expect("b", "3", 1)
+		if info, _ := w.e.Client("p"); info.Counters.MessagesReceived != 3 || info.Counters.PacketsReceived != 6 {
+			t.Errorf("counted: got %+v, want 3 messages in 6 packets", info.Counters)
+		}
+
+		w.pass(time.Hour)
+		if got := o.questions(); got != "" {
+			t.Errorf("asked %q about an idle client", got)
+		}
+		p.say(pub("a", "4", 1, 5)) // a decision that was cached, whose rules are over
+		o.expect(t, "p", except("a"))
+		p.acked(packet.TypePuback, 5, packet.NotAuthorized)
+		w.pass(59 * time.Second)
+		p.say(pub("b", "5", 1, 6)) // decided late by rules that are nearly over
+		p.acked(packet.TypePuback, 6, packet.Success)
+		x.expect("b", "5", 1)
+		w.pass(2 * time.Second)
+		p.say(pub("b", "6", 1, 7))
+		o.expect(t, "p", reply{}) // has no rules any more
+		p.acked(packet.TypePuback, 7, packet.Success)
+		x.expect("b", "6", 1)
+		p.say(pub("closed", "7", 1, 8))
+		p.acked(packet.TypePuback, 8, packet.NotAuthorized)
+		if got := o.questions(); got != "" {
+			t.Errorf("asked %q though it has answered", got)
+		}
+		if err := w.e.CleanACL("p", "b"); err != nil {
+			t.Error(err)
+		}
+		p.say(pub("b", "8", 1, 9))
+		o.expect(t, "p", except("b"))
+		p.acked(packet.TypePuback, 9, packet.NotAuthorized)
+		x.silent()
+	})
+}
+
+// TestTopicSource: who can only be asked topic by topic is asked about each once, behind those before it in the chain.
+func TestTopicSource(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world, _ *bytes.Buffer) {
+		db, web := &oracle{}, &oracle{}
+		w.e.AddTopicSource("http", 0, topicOracle{web})
+		w.e.AddRuleSource("mysql", 1, ruleOracle{db})
+		s := w.connect(packet.V5, "x")
+		s.subscribe("#", 2)
+		p := w.connect(packet.V311, "p")
+		p.say(wants(1, "$share/g/a/+", "b"), pub("a/1", "one", 2, 2), pub("a/1", "two", 1, 3), pub("a/2", "no", 1, 4))
+		db.expect(t, "p", reply{rules: aclFunc(func(_ *ClientInfo, _ Action, topic string) Verdict {
+			return map[string]Verdict{"b": Allow}[topic]
+		})})
+		web.expect(t, "p subscribe a/+", reply{verdict: Allow})
+		if a := want[*packet.Suback](p); !slices.Equal(a.Codes, []packet.ReasonCode{1, 1}) {
+			t.Errorf("SUBACK: got %v", a.Codes)
+		}
+		web.expect(t, "p publish a/1", reply{verdict: Allow})
+		p.fetch(packet.TypePubrec)
+		p.fetch(packet.TypePuback)
+		web.expect(t, "p publish a/2", reply{verdict: Deny})
+		p.fetch(packet.TypePuback)
+		s.expect("a/1", "one", 2)
+		s.expect("a/1", "two", 1)
+		p.say(ack(packet.TypePubrel, 2), pub("a/2", "no", 0, 0), pub("a/1", "three", 0, 0))
+		s.expect("a/1", "three", 0)
+		w.e.CleanACL("p", "a/1")
+		p.say(pub("a/1", "four", 0, 0))
+		db.expect(t, "p", reply{})
+		web.expect(t, "p publish a/1", reply{verdict: Deny})
+		s.silent()
+		if got := db.questions() + web.questions(); got != "" {
+			t.Errorf("asked %q", got)
+		}
+	})
+}
+
+// TestSourceFails: nobody waits for ever, what a source has said before holds on, and else what stands for no answer.
+func TestSourceFails(t *testing.T) {
+	for _, failure := range []Verdict{Ignore, Deny} {
+		t.Run(failure.String(), func(t *testing.T) {
+			bubble(t, func(t *testing.T, w *world, log *bytes.Buffer) {
+				code := map[Verdict]packet.ReasonCode{
+					Ignore: packet.NoMatchingSubscribers, Deny: packet.NotAuthorized}[failure]
+				o := &oracle{failure: failure, limits: AuthLimits{Concurrent: 1, Queue: 1, Timeout: 20 * time.Second,
+					QueueTimeout: 15 * time.Second, TimeoutKey: "auth.mysql.timeout"}}
+				w.e.AddRuleSource("mysql", 0, ruleOracle{o})
+				// is not blamed for the time that it waits
+				a := w.connect(packet.V5, "a", func(c *packet.Connect) { c.KeepAlive = 5 })
+				b, c := w.connect(packet.V5, "b"), w.connect(packet.V5, "c")
+				for _, p := range []*client{a, b, c} {
+					p.say(pub("t", "", 1, 1), pub("u", "", 1, 2))
+					synctest.Wait()
+				}
+				c.acked(packet.TypePuback, 1, code) // no room in the queue
+				c.acked(packet.TypePuback, 2, code)
+				if got := fmt.Sprint(w.e.AccessWaits()); got != "[{mysql 1 1}]" {
+					t.Errorf("waits: got %s", got)
+				}
+				w.pass(16 * time.Second)
+				b.acked(packet.TypePuback, 1, code)
+				b.acked(packet.TypePuback, 2, code)
+				a.silent()
+				w.pass(5 * time.Second)
+				a.acked(packet.TypePuback, 1, code)
+				a.acked(packet.TypePuback, 2, code)
+				if m := w.e.Metrics(); m[AccessQueueFull] != 1 || m[AccessTimeout] != 2 ||
+					m[AuthQueueFull]+m[AuthTimeout] != 0 {
+					t.Errorf("counted: got %d and %d, want 1 and 2", m[AccessQueueFull], m[AccessTimeout])
+				}
+				for _, line := range []string{
+					"source=mysql key=auth.max_queue_len clientid=c",
+					"source=mysql key=auth.queue_timeout clientid=b",
+					"source=mysql key=auth.mysql.timeout clientid=a",
+				} {
+					if strings.Count(log.String(), line) != 1 {
+						t.Errorf("log lacks %q: %s", line, log)
+					}
+				}
+				a.c.SetKeepAlive(0)
+				w.pass(failureHold)
+				o.questions()
+				a.say(pub("t", "", 1, 3)) // it is there again
+				o.expect(t, "a", except("t"))
+				a.acked(packet.TypePuback, 3, packet.NotAuthorized)
+				w.pass(2 * time.Minute)
+				a.say(pub("t", "", 1, 4)) // and away
+				o.expect(t, "a", reply{err: errors.New("connection refused")})
+				a.acked(packet.TypePuback, 4, packet.NotAuthorized)
+				a.say(pub("u", "", 1, 5))
+				a.acked(packet.TypePuback, 5, packet.NoMatchingSubscribers)
+				w.pass(2 * time.Minute)
+				b.say(pub("t", "", 1, 6))
+				o.expect(t, "b", reply{}) // it has none
+				b.acked(packet.TypePuback, 6, packet.NoMatchingSubscribers)
+				w.pass(2 * time.Minute)
+				b.say(pub("t", "", 1, 7))
+				o.expect(t, "b", reply{err: errors.New("connection refused")})
+				b.acked(packet.TypePuback, 7, packet.NoMatchingSubscribers)
+				if !strings.Contains(log.String(), "connection refused") {
+					t.Errorf("log: got %s", log)
+				}
+			})
+		})
+	}
+}
+
+// TestSourceLeft: the question about a client that has gone ends. What it published and nobody has taken is taken when
+// it comes again.
+func TestSourceLeft(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world, _ *bytes.Buffer) {
+		o := &oracle{}
+		remove := w.e.AddTopicSource("http", 0, topicOracle{o})
+		s := w.connect(packet.V5, "x")
+		s.subscribe("t", 2)
+		p := w.connect(packet.V311, "p", persistent)
+		p.say(pub("t", "1", 2, 7))
+		if got := o.questions(); got != "p publish t" {
+			t.Errorf("asked %q", got)
+		}
+		q := w.connect(packet.V311, "p", persistent) // while the other waits
+		if synctest.Wait(); o.asked[0].ctx.Err() == nil || !p.isClosed() {
+			t.Error("the question about who has left goes on")
+		}
+		again := pub("t", "1", 2, 7)
+		again.Dup = true
+		q.say(again)
+		o.expect(t, "p publish t", reply{verdict: Allow})
+		q.acked(packet.TypePubrec, 7, packet.Success)
+		s.expect("t", "1", 2)
+		q.say(again)
+		q.acked(packet.TypePubrec, 7, packet.Success)
+		s.silent()
+		q.say(pub("u", "", 1, 8))
+		o.questions()
+		remove()
+		synctest.Wait()
+		q.acked(packet.TypePuback, 8, packet.Success) // by the other links
+		q.say(pub("v", "", 0, 0), &packet.Disconnect{})
+		if !q.isClosed() {
+			t.Error("DISCONNECT was not handled")
+		}
+	})
+}
+
+// TestWillAsks: a will is held against the rules when it is published, whoever has to be asked.
+func TestWillAsks(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world, _ *bytes.Buffer) {
+		db, web := &oracle{}, &oracle{failure: Deny}
+		w.e.AddTopicSource("http", 0, topicOracle{web})
+		w.e.AddRuleSource("mysql", 1, ruleOracle{db})
+		s := w.connect(packet.V5, "x")
+		s.subscribe("#", 1)
+		die := func(id string, delay uint32) {
+			w.connect(packet.V5, id, persistent, func(c *packet.Connect) {
+				c.Will = &packet.Will{Topic: "w/" + id, Payload: []byte("x"), Delay: delay}
+			}).hangUp()
+		}
+		die("a", 0)
+		db.expect(t, "a", reply{})
+		web.expect(t, "a publish w/a", reply{verdict: Allow})
+		s.expect("w/a", "x", 0)
+		die("b", 60)
+		if got := db.questions(); got != "" {
+			t.Errorf("asked %q before its time", got)
+		}
+		w.pass(61 * time.Second)
+		db.expect(t, "b", except("w/b"))
+		die("c", 0)
+		db.expect(t, "c", reply{})
+		web.questions()
+		w.pass(11 * time.Second)
+		s.silent()
+		remove := w.e.AddHooks("rewrite", Hooks{Publish: func(m *Message) (bool, packet.ReasonCode) {
+			if !w.e.Authorized(&ClientInfo{ClientID: m.From}, ActionPublish, "to") {
+				return false, packet.NotAuthorized
+			}
+			m.Topic = "to"
+			return false, packet.Success
+		}})
+		die("d", 0)
+		db.expect(t, "d", reply{})
+		web.expect(t, "d publish w/d", reply{verdict: Allow})
+		web.expect(t, "d publish to", reply{verdict: Allow})
+		s.expect("to", "x", 0)
+		remove()
+		die("e", 0)
+		db.questions()
+	})
+}
+
+// TestHookAsks: a hook that puts another topic in the place of the client's has that one asked about too. The hooks
+// before it are called once.
+func TestHookAsks(t *testing.T) {
+	for _, cached := range []bool{true, false} {
+		t.Run(fmt.Sprintf("cached %t", cached), func(t *testing.T) {
+			bubble(t, func(t *testing.T, w *world, _ *bytes.Buffer) {
+				st := w.e.Settings()
+				st.ACLCache.Enabled = cached
+				if err := w.e.Configure(st); err != nil {
+					t.Fatal(err)
+				}
+				o := &oracle{}
+				w.e.AddTopicSource("http", 0, topicOracle{o})
+				calls := 0
+				w.e.AddHooks("first", Hooks{
+					Publish:   func(*Message) (bool, packet.ReasonCode) { calls++; return false, packet.Success },
+					Subscribe: func(*ClientInfo, *Subscription) packet.ReasonCode { calls++; return packet.Success },
+				})
+				w.e.AddHooks("rewrite", Hooks{
+					Publish: func(m *Message) (bool, packet.ReasonCode) {
+						if m.From == "p" &&
+							!w.e.Authorized(&ClientInfo{ClientID: m.From}, ActionPublish, "new/"+m.Topic) {
+							return false, packet.NotAuthorized
+						}
+						m.Topic = "new/" + m.Topic
+						return false, packet.Success
+					},
+					Subscribe: func(c *ClientInfo, s *Subscription) packet.ReasonCode {
+						if c.ClientID == "p" && !w.e.Authorized(c, ActionSubscribe, "new/"+s.Filter) {
+							return packet.NotAuthorized
+						}
+						s.Filter = "new/" + s.Filter
+						return packet.Success
+					},
+				})
+				x := w.connect(packet.V5, "x")
+				x.subscribe("a", 0)
+				p := w.connect(packet.V5, "p")
+				calls = 0
+				p.say(pub("a", "1", 1, 1))
+				o.expect(t, "p publish a", reply{verdict: Allow})
+				o.expect(t, "p publish new/a", reply{verdict: Allow})
+				p.acked(packet.TypePuback, 1, packet.Success)
+				x.expect("new/a", "1", 0)
+				p.say(wants(2, "b", "c"))
+				o.expect(t, "p subscribe b", reply{verdict: Allow})
+				o.expect(t, "p subscribe new/b", reply{verdict: Allow})
+				o.expect(t, "p subscribe c", reply{verdict: Allow})
+				o.expect(t, "p subscribe new/c", reply{verdict: Deny})
+				if a := want[*packet.Suback](p); !slices.Equal(a.Codes, []packet.ReasonCode{1, packet.NotAuthorized}) {
+					t.Errorf("SUBACK: got %v", a.Codes)
+				}
+				if calls != 3 {
+					t.Errorf("the hook before was called %d times, want 3", calls)
+				}
+				p.say(pub("a", "2", 0, 0))
+				if !cached { // then each packet is asked about
+					o.expect(t, "p publish a", reply{verdict: Allow})
+					o.expect(t, "p publish new/a", reply{verdict: Allow})
+				}
+				x.expect("new/a", "2", 0)
+			})
+		})
+	}
+}
+
+// TestSourceAtTheEnd: what waits for its rights when the engine closes is not published without them.
+func TestSourceAtTheEnd(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world, _ *bytes.Buffer) {
+		o := &oracle{limits: AuthLimits{Concurrent: 1}}
+		w.e.AddRuleSource("mysql", 0, ruleOracle{o})
+		p, q := w.connect(packet.V5, "p"), w.connect(packet.V5, "q")
+		p.say(pub("t", "", 1, 1))
+		q.say(pub("t", "", 1, 1))
+		synctest.Wait()
+		if err := w.e.Close(t.Context()); err != nil {
+			t.Error(err)
+		}
+		for _, c := range []*client{p, q} {
+			if d := want[*packet.Disconnect](c); d.Code != packet.ServerShuttingDown {
+				t.Errorf("got %v", d.Code)
+			}
+		}
+	})
+}
+
+// TestWhenAuthorized: who can wait for the answer gets it, and the client need not be asked about again.
+func TestWhenAuthorized(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world, _ *bytes.Buffer) {
+		o := &oracle{}
+		w.e.AddRuleSource("mysql", 0, ruleOracle{o})
+		var got []string
+		w.e.AddHooks("subscription", Hooks{ClientConnected: func(c ClientInfo) {
+			for _, f := range []string{"$share/g/secret", "t"} {
+				w.e.WhenAuthorized(&c, ActionSubscribe, f, func(allowed bool) {
+					got = append(got, fmt.Sprint(c.ClientID, " ", f, " ", allowed))
+				})
+			}
+		}})
+		w.connect(packet.V5, "x")
+		p := w.connect(packet.V5, "p")
+		if s := fmt.Sprint(got); s != "[x $share/g/secret true x t true]" {
+			t.Errorf("got %s", s)
+		}
+		got = nil
+		o.expect(t, "p, p", except("secret"))
+		slices.Sort(got)
+		if s := fmt.Sprint(got); s != "[p $share/g/secret false p t true]" {
+			t.Errorf("got %s", s)
+		}
+		p.say(pub("secret", "", 1, 1))
+		p.acked(packet.TypePuback, 1, packet.NotAuthorized)
+		w.pass(2 * time.Minute)
+		p.say(pub("secret", "", 1, 2)) // nor is it held against old rules
+		o.expect(t, "p", reply{})
+		p.acked(packet.TypePuback, 2, packet.NoMatchingSubscribers)
+	})
+}
+
+// TestLoginRules: rules that come with the login are asked before all others, hold for the will, and change with a
+// re-authentication.
+func TestLoginRules(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world, _ *bytes.Buffer) {
+		w.e.AddAuthorizer("file", 0, aclFunc(func(*ClientInfo, Action, string) Verdict { return Deny }))
+		m := &slowMethod{make(chan AuthStep, 1)}
+		w.e.AddAuthMethod("jwt", m)
+		only := func(topic string) AuthStep {
+			return AuthStep{Decision: Decision{Rules: aclFunc(func(_ *ClientInfo, _ Action, t string) Verdict {
+				return map[string]Verdict{topic: Allow}[t]
+			})}}
+		}
+		m.steps <- only("a")
+		p := w.dial(packet.V5)
+		p.say(&packet.Connect{Version: packet.V5, CleanStart: true, ClientID: "p", ReceiveMaximum: 9,
+			AuthMethod: "jwt", Will: &packet.Will{Topic: "b"}})
+		p.answered(packet.Success)
+		p.say(pub("a", "", 1, 1), pub("b", "", 1, 2))
+		p.acked(packet.TypePuback, 1, packet.NoMatchingSubscribers)
+		p.acked(packet.TypePuback, 2, packet.NotAuthorized)
+		m.steps <- only("b")
+		p.say(&packet.Auth{Code: packet.ReAuthenticate, Method: "jwt"})
+		synctest.Wait()
+		want[*packet.Auth](p)
+		p.say(pub("a", "", 1, 1), pub("b", "", 1, 2))
+		p.acked(packet.TypePuback, 1, packet.NotAuthorized)
+		p.acked(packet.TypePuback, 2, packet.NoMatchingSubscribers)
+		before := w.e.Metrics()[MessagesDropped]
+		p.hangUp()
+		if n := w.e.Metrics()[MessagesDropped] - before; n != 1 {
+			t.Errorf("the will was published %d times, want once", n)
+		}
+	})
+}
+
+// TestExplainAccess: what each link has said, up to the one that decides.
+func TestExplainAccess(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world, _ *bytes.Buffer) {
+		o := &oracle{failure: Ignore}
+		w.e.AddAuthorizer("file", 0, aclFunc(func(_ *ClientInfo, _ Action, t string) Verdict {
+			return map[string]Verdict{"shut": Deny}[t]
+		}))
+		w.e.AddTopicSource("http", 1, topicOracle{o})
+		w.e.AddRuleSource("mysql", 2, ruleOracle{o})
+		ask := func(id string, topic string, answers ...reply) string {
+			done := make(chan string)
+			go func() {
+				allowed, steps := w.e.ExplainAccess(t.Context(), &ClientInfo{ClientID: id}, ActionPublish, topic)
+				s := fmt.Sprint(allowed)
+				for _, x := range steps {
+					s += fmt.Sprintf(", %s %v %v", x.Name, x.Verdict, x.Err)
+				}
+				done <- strings.ReplaceAll(s, "<nil>", "-")
+			}()
+			for _, r := range answers {
+				synctest.Wait()
+				o.mu.Lock()
+				o.asked[len(o.asked)-1].answer <- r
+				o.mu.Unlock()
+			}
+			return <-done
+		}
+		away := reply{err: errors.New("away")}
+		for got, want := range map[string]string{
+			ask("a", "t", except("t")):      "false, mysql deny -",
+			ask("a", "t", reply{}, away):    "true, mysql ignore -, http ignore away, file ignore -,  allow -",
+			ask("a", "shut", away, reply{}): "false, mysql ignore away, http ignore -, file deny -",
+			ask("x", "shut"):                "false, mysql ignore -, http ignore -, file deny -",
+		} {
+			if got != want {
+				t.Errorf("got %s, want %s", got, want)
+			}
+		}
+	})
+}
+
+// fickle answers in a moment, or not at all.
+type fickle struct{ now, most atomic.Int32 }
+
+func (h *fickle) OnFailure() Verdict { return Deny }
+func (h *fickle) wait(ctx context.Context) error {
+	n := h.now.Add(1)
+	defer h.now.Add(-1)
+	for m := h.most.Load(); n > m && !h.most.CompareAndSwap(m, n); m = h.most.Load() {
+	}
+	select {
+	case <-time.After(time.Duration(rand.N(5)) * time.Millisecond):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (h *fickle) FetchRules(ctx context.Context, _ *ClientInfo) (Authorizer, error) {
+	return nil, h.wait(ctx)
+}
+
+func (h *fickle) AskTopic(ctx context.Context, _ *ClientInfo, _ Action, _ string) (Verdict, error) {
+	return Allow, h.wait(ctx)
+}
+
+// TestSourceRaces has clients talk, leave and come back at any moment. What they were told that the broker has arrived,
+// in order, and nobody is left behind.
+func TestSourceRaces(t *testing.T) {
+	bubble(t, func(t *testing.T, w *world, _ *bytes.Buffer) {
+		h := &fickle{}
+		w.e.AddRuleSource("mysql", 0, h)
+		w.e.AddTopicSource("http", 0, h)
+		s := w.connect(packet.V5, "s")
+		s.say(&packet.Subscribe{PacketID: 1, Filters: []packet.Subscription{{Filter: "#"}}})
+		time.Sleep(time.Second)
+		want[*packet.Suback](s)
+		const clients, messages = 100, 20
+		var wg sync.WaitGroup
+		var taken atomic.Int64
+		for i := range clients {
+			wg.Go(func() {
+				p := w.connect(packet.V311, fmt.Sprint(i),
+					func(c *packet.Connect) { c.Will = &packet.Will{Topic: "w"} })
+				var list []packet.Packet
+				for n := range messages {
+					list = append(list, pub(fmt.Sprintf("%d/%d", i, n%7), fmt.Sprint(n), 1, uint16(n+1)))
+				}
+				p.say(list...)
+				time.Sleep(time.Duration(rand.N(30)) * time.Millisecond)
+				switch rand.N(4) {
+				case 0:
+					w.e.CleanACLAll()
+				case 1:
+					w.e.CleanACL(fmt.Sprint(i), "t")
+				case 2:
+					w.e.Authorized(&ClientInfo{ClientID: fmt.Sprint(i)}, ActionPublish, "x")
+				}
+				if i%2 == 0 {
+					time.Sleep(time.Second)
+				}
+				p.hangUp()
+				for n := range messages {
+					a, ok := p.next().(*packet.Ack)
+					if !ok {
+						if i%2 == 0 {
+							t.Errorf("%d of %d messages are acknowledged", n, messages)
+						}
+						break
+					}
+					if int(a.PacketID) != n+1 {
+						t.Errorf("got %s, want PUBACK %d", show(a), n+1)
+					}
+					taken.Add(1)
+				}
+			})
+		}
+		wg.Wait()
+		time.Sleep(time.Second)
+		synctest.Wait()
+		var got, wills int64
+		last := map[string]int{}
+		for m := s.next(); m != nil; m = s.next() {
+			m := m.(*packet.Publish)
+			if string(m.Topic) == "w" {
+				wills++
+				continue
+			}
+			got++
+			id, _, _ := strings.Cut(string(m.Topic), "/")
+			n := 0
+			fmt.Sscan(string(m.Payload), &n)
+			if n+1 <= last[id] {
+				t.Errorf("%s: %d came behind %d", id, n, last[id]-1)
+			}
+			last[id] = n + 1
+		}
+		if got < taken.Load() || wills != clients {
+			t.Errorf("got %d messages and %d wills; %d were acknowledged, %d left", got, wills, taken.Load(), clients)
+		}
+		if n := w.e.Stats().Connections.Count; n != 1 || h.most.Load() > 2*64 {
+			t.Errorf("%d are connected, %d asked about at a time", n, h.most.Load())
+		}
+	})
+}

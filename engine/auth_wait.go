@@ -1,0 +1,348 @@
+package engine
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/list"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/sieve"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+)
+
+// AuthLimits bound how many clients an authenticator or a method that is Blocking is asked about, and how long they
+// wait. A value of 0 is that of the settings, and there that of DefaultAuthLimits.
+type AuthLimits struct {
+	Concurrent   int           // clients that it is asked about at a time
+	Queue        int           // further clients that wait for their turn
+	QueueTimeout time.Duration // longest wait for the turn
+	// Timeout is the longest wait for the answer, from then on. With one time for both, when more come than are
+	// answered, everybody would come to the front with nothing left for the answer.
+	Timeout time.Duration
+	// TimeoutKey is the configuration key of Timeout, for the log; "": auth.timeout.
+	TimeoutKey string
+}
+
+// DefaultAuthLimits gives the shipped limits, made for a fleet of 50 000 that comes back at once. 64 at a time are 12
+// 800 logins a second with answers of 5 ms, 1280 with 50 ms: all are in after 4 or 39 s. The queue has room for twice
+// the fleet, at less than 1 KB each. Client libraries mostly give up after 30 s, so a minute is for those that do not.
+// 10 s are far above any healthy answer.
+func DefaultAuthLimits() AuthLimits {
+	return AuthLimits{Concurrent: 64, Queue: 100_000, QueueTimeout: time.Minute,
+		Timeout: 10 * time.Second, TimeoutKey: "auth.timeout"}
+}
+
+// Limited is an authenticator or a method that is Blocking and has limits of its own, such as the size of its pool.
+// They may change at any time; AuthLimits must not block.
+type Limited interface{ AuthLimits() AuthLimits }
+
+// A Screener is an Authenticator that is Blocking and knows of some clients without asking anybody: those without a
+// password, say. Screen is called first, and must not block. Only clients that are not known wait for Authenticate.
+type Screener interface {
+	Screen(r *ConnectRequest) (d Decision, known bool)
+}
+
+// or fills what is 0 with what l2 has.
+func (l AuthLimits) or(l2 AuthLimits) AuthLimits {
+	return AuthLimits{
+		Concurrent: cmp.Or(l.Concurrent, l2.Concurrent), Queue: cmp.Or(l.Queue, l2.Queue),
+		QueueTimeout: cmp.Or(l.QueueTimeout, l2.QueueTimeout),
+		Timeout:      cmp.Or(l.Timeout, l2.Timeout), TimeoutKey: cmp.Or(l.TimeoutKey, l2.TimeoutKey),
+	}
+}
+
+// AuthWait is how many clients wait for the authenticators and methods of a name that are Blocking.
+type AuthWait struct {
+	Name   string
+	Asked  int // clients that it is asked about, and calls that still run though their client is refused or gone
+	Queued int // clients that wait for their turn
+}
+
+// AuthWaits tells how many clients wait for whom, by name.
+func (e *Engine) AuthWaits() []AuthWait {
+	var desks []*desk
+	for _, l := range e.authenticators.get() {
+		desks = append(desks, l.value.desk)
+	}
+	e.methods.mu.RLock()
+	for _, m := range e.methods.m {
+		desks = append(desks, m.desk)
+	}
+	e.methods.mu.RUnlock()
+	return e.waits(desks)
+}
+
+// waits adds up desks by name.
+func (e *Engine) waits(desks []*desk) (out []AuthWait) {
+	e.halts.mu.Lock()
+	defer e.halts.mu.Unlock()
+	for _, d := range desks {
+		if d == nil {
+			continue
+		}
+		i, found := slices.BinarySearchFunc(out, d.name,
+			func(w AuthWait, name string) int { return cmp.Compare(w.Name, name) })
+		if !found {
+			out = slices.Insert(out, i, AuthWait{Name: d.name})
+		}
+		out[i].Asked += d.busy
+		out[i].Queued += d.waiting
+	}
+	return out
+}
+
+func (l AuthLimits) validate() error {
+	if l.Concurrent < 0 || l.Queue < 0 || l.QueueTimeout < 0 || l.Timeout < 0 {
+		return fmt.Errorf("%w: AuthLimits has a negative value", ErrBadSetting)
+	}
+	return nil
+}
+
+// desk is where clients wait for one authenticator or method that is Blocking, or for one source of access rules. Each
+// has its own, so a slow one delays nobody who has not to ask it: the connection walks the chain of authenticators,
+// stops at the link that may block, and goes on behind it, maybe at another desk. Bans and RefuseClients are asked
+// again when it has waited. A goroutine that is done with a client goes on with the next in the queue; one whose call
+// does not heed its context keeps its place, so their number stays bounded.
+//
+// Who is refused here was not judged, so neither the next link nor AllowAnonymous is asked, even if the authenticator
+// says Ignore when its context ends. e.halts.mu guards what is below it.
+type desk struct {
+	e      *Engine
+	name   string
+	access bool    // it is one of access rules
+	own    Limited // nil: it has no limits of its own
+	lines  [numTardy]sieve.Sieve
+	ctx    context.Context // ends when it is taken away, and with the engine
+	cancel context.CancelFunc
+
+	busy    int // goroutines, each with one client
+	waiting int // clients in the queue
+	queue   list.List[*halt]
+	closed  bool
+}
+
+// newDesk gives the desk of a, nil if it does not block.
+func (e *Engine) newDesk(name string, a any) *desk {
+	if bl, ok := a.(Blocking); !ok || !bl.Blocking() {
+		return nil
+	}
+	return e.makeDesk(name, a)
+}
+
+// makeDesk gives the desk of a, which blocks.
+func (e *Engine) makeDesk(name string, a any) *desk {
+	d := &desk{e: e, name: name}
+	d.own, _ = a.(Limited)
+	d.ctx, d.cancel = context.WithCancel(e.ctx)
+	return d
+}
+
+func (d *desk) limits() AuthLimits {
+	l := d.e.settings.Load().AuthLimits.or(DefaultAuthLimits())
+	if d.own != nil {
+		l = d.own.AuthLimits().or(l)
+	}
+	return l
+}
+
+// tardy says why a client is refused that should have been asked about.
+type tardy int
+
+const (
+	queueFull tardy = iota
+	queueSlow
+	noAnswer
+	numTardy
+)
+
+var errNoAnswer = errors.New("no answer within the time")
+
+// enter has q wait for its turn, and work done then, with a context that ends with the connection, or when the time is
+// over.
+func (d *desk) enter(b *Batch, q *halt, work func(context.Context) func(*Batch) Next) Next {
+	l, p := d.limits(), &d.e.halts
+	p.mu.Lock()
+	free := d.busy < l.Concurrent
+	if d.closed || !free && d.waiting >= l.Queue {
+		closed := d.closed
+		p.mu.Unlock()
+		if !closed {
+			d.tell(b, q, queueFull)
+		}
+		if q.unasked == nil {
+			return q.c.unavailable(b)
+		}
+		// its driver has others to serve, and much more may lie behind it
+		if !d.e.workers.start(func() { q.goOn(q.unasked) }) {
+			return q.lastWord(b)
+		}
+		return Hold
+	}
+	q.desk, q.work, q.state, q.due = d, work, turnWaits, b.now+int64(l.QueueTimeout)
+	d.push(q)
+	d.e.wheel.Set(&q.timer, q.due)
+	var first *halt
+	if free {
+		d.busy++
+		first = d.pop(b.now, l)
+	}
+	p.mu.Unlock()
+	if free {
+		d.start(first)
+	}
+	return Hold
+}
+
+// start has a goroutine ask about q, for which busy has its place already.
+func (d *desk) start(q *halt) {
+	if d.e.workers.start(func() { d.serve(q) }) {
+		return
+	}
+	p := &d.e.halts
+	p.mu.Lock()
+	d.busy--
+	p.mu.Unlock()
+	if first, _ := q.answered(); first { // the engine is closing
+		b := d.e.borrow()
+		q.lastWord(b)
+		b.giveBack()
+	}
+}
+
+// lastWord ends the wait of q while the engine closes.
+func (q *halt) lastWord(b *Batch) Next {
+	if q.c == nil {
+		return q.unasked(b)
+	}
+	return q.c.refuseWork(b)
+}
+
+// serve asks about q and then about those who wait, one after the other.
+func (d *desk) serve(q *halt) {
+	for ; q != nil; q = d.next() {
+		var then func(*Batch) Next
+		if q.ctx.Err() == nil {
+			then = q.work(q.ctx)
+		}
+		switch answered, valid := q.answered(); {
+		case !answered: // the client has left, or was refused meanwhile
+		case valid:
+			q.goOn(then)
+		case q.unasked != nil:
+			q.goOn(q.unasked)
+		default:
+			q.goOn(q.c.unavailable)
+		}
+	}
+}
+
+// next gives the client whose turn it is; nil: the goroutine is not needed any more.
+func (d *desk) next() *halt {
+	l, now, p := d.limits(), d.e.time(), &d.e.halts
+	p.mu.Lock()
+	if d.queue.Empty() || d.busy > l.Concurrent {
+		d.busy--
+		p.mu.Unlock()
+		return nil
+	}
+	q := d.pop(now, l)
+	var more *halt // the limit was raised
+	if !d.queue.Empty() && d.busy < l.Concurrent {
+		d.busy++
+		more = d.pop(now, l)
+	}
+	p.mu.Unlock()
+	if more != nil {
+		d.start(more)
+	}
+	return q
+}
+
+// push puts q at the end of the queue. e.halts.mu is held, as for the next two.
+func (d *desk) push(q *halt) {
+	d.queue.Push(&q.place, q)
+	d.waiting++
+}
+
+// unlink takes q out of the queue.
+func (d *desk) unlink(q *halt) {
+	d.queue.Remove(&q.place)
+	d.waiting--
+}
+
+// pop begins the turn of the first in the queue.
+func (d *desk) pop(now int64, l AuthLimits) *halt {
+	q := d.queue.First()
+	d.unlink(q)
+	q.state, q.due = turnAsks, now+int64(l.Timeout)
+	q.ctx, q.cancel = context.WithCancelCause(d.ctx)
+	d.e.wheel.Set(&q.timer, q.due)
+	return q
+}
+
+// close refuses all who wait: another may decide about them when they come again, but not nobody. It is called when the
+// authenticator is taken away.
+func (d *desk) close() {
+	p := &d.e.halts
+	var list []*halt
+	p.mu.Lock()
+	d.closed = true
+	for q := d.queue.First(); q != nil; q = d.queue.First() {
+		q.endTurn()
+		list = append(list, q)
+	}
+	p.mu.Unlock()
+	d.cancel()
+	for len(list) > 0 {
+		some := list[:min(len(list), 1000)]
+		list = list[len(some):]
+		b := d.e.borrow()
+		for _, q := range some {
+			q.giveUp(b)
+		}
+		b.giveBack()
+	}
+}
+
+// tell counts a client that could not be asked about, and tells the operator.
+func (d *desk) tell(b *Batch, q *halt, why tardy) {
+	l := d.limits()
+	count, key, text := AuthTimeout, "auth.queue_timeout", "its turn has not come within the time"
+	switch why {
+	case queueFull:
+		count, key, text = AuthQueueFull, "auth.max_queue_len", "too many wait"
+	case noAnswer:
+		key, text = l.TimeoutKey, "there was no answer within the time"
+	}
+	if d.access {
+		count += AccessQueueFull - AuthQueueFull
+	}
+	b.counts[count]++
+	dropped, ok := d.lines[why].Pass(b.now)
+	switch {
+	case !ok:
+	case q.c == nil:
+		d.e.log.Error("access rules for a will or a plugin are not known: their source is too slow: "+text,
+			"source", d.name, "key", key, "dropped", dropped)
+	case d.access:
+		d.e.log.Error("access rules of a client are not known: their source is too slow: "+text,
+			"source", d.name, "key", key, "clientid", q.c.clientID(),
+			"peer", q.c.info.Peer, "listener", q.c.l.name(), "dropped", dropped)
+	default: // nobody else decides about it, and it is not let in as anonymous
+		d.e.log.Error("client refused: an authenticator is too slow: "+text, "authenticator", d.name, "key", key,
+			"clientid", q.c.clientID(), "peer", q.c.info.Peer, "listener", q.c.l.name(), "dropped", dropped)
+	}
+}
+
+// unavailable ends a connection because nobody can say whether its client may connect, or stay.
+func (c *Conn) unavailable(b *Batch) Next {
+	if c.session == nil {
+		return c.refuse(b, packet.ServerUnavailable)
+	}
+	c.hs = nil
+	c.end(b, ending{reason: ReasonBusy, code: packet.ServerBusy}) // DISCONNECT has no 0x88
+	return Stop
+}

@@ -1,0 +1,179 @@
+package engine
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+)
+
+func TestPacketSizes(t *testing.T) {
+	w := newWorld(t, zone(func(z *Zone) { z.MaxPacketSize = 100 }))
+	s := w.connect(packet.V5, "s", func(c *packet.Connect) { c.MaximumPacketSize = 40 })
+	s.subscribe("t", 1)
+	p := w.connect(packet.V5, "p")
+	p.say(pub("t", strings.Repeat("x", 60), 1, 1), pub("t", "small", 1, 2))
+	s.expect("t", "small", 1)
+	s.silent()
+	if info, _ := w.e.Session("s"); info.Inflight != 0 {
+		t.Errorf("inflight: got %d, want 0", info.Inflight)
+	}
+	for _, v := range versions {
+		c := w.connect(v, "big")
+		c.say(pub("t", strings.Repeat("x", 100), 0, 0))
+		if v == packet.V5 {
+			if d := want[*packet.Disconnect](c); d.Code != packet.PacketTooLarge {
+				t.Errorf("got %v, want 0x95", d.Code)
+			}
+		}
+		c.silent()
+		if !c.isClosed() {
+			t.Errorf("%s: open after a packet that is too large", v)
+		}
+	}
+}
+
+func TestLimits(t *testing.T) {
+	t.Run("publish rate", func(t *testing.T) {
+		w := newWorld(t, zone(func(z *Zone) { z.PublishLimit = RateLimit{Rate: 10, Burst: 5} }))
+		p := w.connect(packet.V311, "p")
+		for i := range 6 {
+			next := p.say(pub("t", "", 0, 0))
+			if want := map[bool]Next{false: ReadOn, true: Hold}[i == 5]; next != want {
+				t.Fatalf("publication %d: got %v, want %v", i, next, want)
+			}
+		}
+		w.pass(time.Second)
+		if p.resumed != 1 {
+			t.Errorf("resumed: got %d, want 1", p.resumed)
+		}
+		if next := p.say(pub("t", "", 0, 0)); next != ReadOn {
+			t.Errorf("got %v after the pause, want ReadOn", next)
+		}
+	})
+	t.Run("connections", func(t *testing.T) {
+		w := newWorld(t)
+		l, err := w.e.AddListener(ListenerOptions{Name: "two", Protocol: "mqtt:tcp", MaxConnections: 2})
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.l = l
+		p := w.connect(packet.V311, "a")
+		w.connect(packet.V311, "b")
+		if _, err := l.Accept(ConnInfo{}, &sink{}); err != ErrListenerFull {
+			t.Errorf("got %v, want ErrListenerFull", err)
+		}
+		p.hangUp()
+		w.connect(packet.V311, "c")
+		if i := l.Info(); i.CurrentConnections != 2 || i.Accepted != 3 || i.Refused != 1 || i.ShutdownCount[ReasonClosed] != 1 || i.ShutdownCount[ReasonListenerFull] != 1 {
+			t.Errorf("info: got %+v", i)
+		}
+	})
+	t.Run("connection rate", func(t *testing.T) {
+		w := newWorld(t)
+		l, err := w.e.AddListener(ListenerOptions{Name: "slow", Protocol: "mqtt:tcp", MaxConnRate: 3})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for i := range 4 {
+			_, err := l.Accept(ConnInfo{}, &sink{})
+			if i < 3 && err != nil || i == 3 && err != ErrAcceptRate {
+				t.Errorf("connection %d: got %v", i, err)
+			}
+		}
+		w.pass(time.Second)
+		if _, err := l.Accept(ConnInfo{}, &sink{}); err != nil {
+			t.Errorf("got %v a second later", err)
+		}
+		w.pass(time.Second)
+		for i := range 3 {
+			if wait := l.Pace(); wait != 0 {
+				t.Errorf("connection %d has to wait for %v", i, wait)
+			}
+			if _, err := l.Accept(ConnInfo{Paced: true}, &sink{}); err != nil {
+				t.Errorf("connection %d had its turn: got %v", i, err)
+			}
+		}
+		if wait := l.Pace(); wait < 300*time.Millisecond || wait > 334*time.Millisecond {
+			t.Errorf("the fourth has to wait for %v, want a third of a second", wait)
+		}
+	})
+	t.Run("sessions and subscriptions", func(t *testing.T) {
+		w := newWorld(t, settings(func(s *Settings) { s.MaxSessions = 1 }), zone(func(z *Zone) { z.MaxSubscriptions = 1 }))
+		p := w.connect(packet.V5, "a")
+		if a := w.dial(packet.V5).hello("b"); a.Code != packet.QuotaExceeded {
+			t.Errorf("got %v, want 0x97", a.Code)
+		}
+		p.subscribe("x", 1)
+		p.subscribe("x", 0)
+		p.say(&packet.Subscribe{PacketID: 1, Filters: []packet.Subscription{{Filter: "y"}}})
+		if a := want[*packet.Suback](p); a.Codes[0] != packet.QuotaExceeded {
+			t.Errorf("got %v, want 0x97", a.Codes[0])
+		}
+	})
+	t.Run("topics", func(t *testing.T) {
+		w := newWorld(t, zone(func(z *Zone) { z.MaxTopicLevels, z.MaxTopicLen = 3, 20 }))
+		p := w.connect(packet.V5, "a")
+		for _, name := range []string{"a/b/c/d", strings.Repeat("x", 21)} {
+			p.say(pub(name, "", 1, 1))
+			if a := want[*packet.Ack](p); a.Code != packet.TopicNameInvalid {
+				t.Errorf("publish to %q: got %v, want 0x90", name, a.Code)
+			}
+			p.say(&packet.Subscribe{PacketID: 1, Filters: []packet.Subscription{{Filter: name}}})
+			if a := want[*packet.Suback](p); a.Codes[0] != packet.TopicFilterInvalid {
+				t.Errorf("subscribe to %q: got %v, want 0x8F", name, a.Codes[0])
+			}
+		}
+	})
+	t.Run("topics of 3.x", func(t *testing.T) { // there is no answer for them, and what is acknowledged is delivered
+		w := newWorld(t, zone(func(z *Zone) { z.MaxTopicLevels, z.MaxTopicLen = 3, 20 }))
+		for _, name := range []string{"a/b/c/d", strings.Repeat("x", 21)} {
+			for qos := range packet.QoS(3) {
+				p := w.connect(packet.V311, "a")
+				p.say(pub(name, "", qos, 1))
+				p.silent()
+				if p.isClosed() != (qos > 0) {
+					t.Errorf("publish to %q at QoS %d: got closed %v", name, qos, p.isClosed())
+				}
+			}
+		}
+	})
+	t.Run("levels behind a mountpoint", func(t *testing.T) {
+		w := newWorld(t, zone(func(z *Zone) { z.MaxTopicLevels, z.Mountpoint = 3, "m/n/" }))
+		p := w.connect(packet.V5, "a")
+		p.subscribe("a/b/c", 1)
+		p.say(pub("a/b/c", "x", 1, 1), pub("a/b/c/d", "x", 1, 2))
+		p.expect("a/b/c", "x", 1)
+		for _, code := range []packet.ReasonCode{packet.Success, packet.TopicNameInvalid} {
+			if a := want[*packet.Ack](p); a.Code != code {
+				t.Errorf("got %s, want %v", show(a), code)
+			}
+		}
+	})
+	t.Run("payload format", func(t *testing.T) {
+		for _, strict := range []bool{false, true} {
+			w := newWorld(t, zone(func(z *Zone) { z.StrictMode = strict }))
+			p := w.connect(packet.V5, "a")
+			p.subscribe("t", 0)
+			m := pub("t", "\xff", 1, 1)
+			m.Properties = packet.Properties(nil).AddPayloadFormat(true)
+			p.say(m)
+			if a := p.fetch(packet.TypePuback); a.Code.Failed() != strict {
+				t.Errorf("strict %v: got %s", strict, show(a))
+			}
+		}
+	})
+	t.Run("long topics", func(t *testing.T) {
+		w := newWorld(t)
+		for _, v := range versions {
+			p := w.connect(v, "a")
+			p.subscribe("#", 1)
+			for _, name := range []string{strings.Repeat("x", 4097), strings.Repeat("x/", 20000), strings.Repeat("x", packet.MaxString)} {
+				p.say(pub(name, "y", 1, 1))
+				p.fetch(packet.TypePuback)
+				p.expect(name, "y", 1)
+			}
+		}
+	})
+}

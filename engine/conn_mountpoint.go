@@ -1,0 +1,34 @@
+package engine
+
+import (
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/topic"
+)
+
+// mount gives the client its mountpoint. A code other than Success refuses it: a name in the mountpoint would be a
+// wildcard, and the client would have the topics of others.
+func (c *Conn) mount(b *Batch, z *Zone, r *ConnectRequest) packet.ReasonCode {
+	text := c.l.mountpoint(z)
+	if text == "" {
+		return packet.Success
+	}
+	o := topic.Owner{ClientID: r.ClientID, Username: r.Username}
+	if !r.HasUsername || r.Username == "" {
+		o.Username = "%u" // those without a user name have a place in common, as in EMQ
+	}
+	place, ok := topic.Fill(nil, text, o, topic.Mounting)
+	if ok {
+		c.mountpoint = string(place)
+		c.mounted = levels(c.mountpoint) - 1
+		return packet.Success
+	}
+	code := packet.ClientIdentifierNotValid
+	if _, ok := topic.Fill(nil, text, topic.Owner{ClientID: "id", Username: o.Username}, topic.Mounting); !ok {
+		code = packet.BadUserNameOrPassword
+	}
+	if dropped, ok := b.e.misnamed.Pass(b.now); ok {
+		b.e.log.Warn("client refused: its name has +, # or a leading $ and cannot be part of the mountpoint", "clientid", r.ClientID,
+			"username", r.Username, "peer", c.info.Peer, "listener", c.l.name(), "mountpoint", text, "dropped", dropped)
+	}
+	return code
+}

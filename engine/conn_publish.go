@@ -1,0 +1,330 @@
+package engine
+
+import (
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/topic"
+)
+
+// handlePublish handles a PUBLISH of the client. Topic and payload stay where they lie in the read buffer until a
+// session or the retainer wants to keep them.
+func (c *Conn) handlePublish(b *Batch, flags byte, body []byte) Next {
+	if packet.QoS(flags>>1&3) == 2 { // whoever takes the session over waits for it
+		c.publishing.Store(true)
+		defer c.publishing.Store(false)
+	}
+	if c.link != nil {
+		return c.handleForward(b, flags, body)
+	}
+	return c.takePublish(b, flags, body)
+}
+
+// takePublish is handlePublish for what a client publishes.
+func (c *Conn) takePublish(b *Batch, flags byte, body []byte) Next {
+	p := &b.in
+	if err := p.Decode(c.version, flags, body); err != nil && !c.pardon(p, flags, body) {
+		b.counts[PacketsPublishReceived]++
+		return c.fail(b, err)
+	}
+	b.counts[PacketsPublishReceived]++
+	b.counts[MessagesReceived]++
+	b.counts[MessagesQoS0Received+2*Metric(p.QoS)]++
+	z := c.zone.load()
+	if c.version == packet.V5 {
+		if code := c.resolve(b, p, z); code != packet.Success {
+			return c.fail(b, code)
+		}
+	}
+	if code := z.takes(p.QoS, p.Retain); code != packet.Success {
+		return c.fail(b, code)
+	}
+	if z.MaxTopicLen > 0 && len(p.Topic) > z.MaxTopicLen {
+		b.msg = Message{}
+		return c.rejectName(b, p)
+	}
+	name := p.Topic
+	if c.mountpoint != "" {
+		if len(c.mountpoint)+len(name) > packet.MaxString {
+			return c.fail(b, packet.TopicNameInvalid)
+		}
+		b.name = append(append(b.name[:0], c.mountpoint...), name...)
+		name = b.name
+	}
+	en := b.lookup(name)
+	if c.mountpoint == "" {
+		p.Known = en.topic
+	}
+	s := c.session
+	m := &b.msg
+	*m = Message{} // BenchmarkForward: a literal with all fields is made elsewhere and copied
+	m.Topic, m.Payload, m.QoS, m.Retain, m.Dup = en.topic, p.Payload, p.QoS, p.Retain, p.Dup
+	m.From, m.Username, m.HasUsername, m.At = s.clientID, c.username, c.hasUsername, time.Unix(0, b.now)
+	m.HasExpiry, m.Expiry, m.Properties = p.HasExpiry, p.Expiry, p.Properties
+	if b.e.traces.Load() != nil {
+		c.tracePublish(b, m, false, p.QoS, p.Retain, p.Dup, p.PacketID)
+	}
+	if z.MaxTopicLevels > 0 && levels(en.topic)-c.mounted > z.MaxTopicLevels {
+		return c.rejectName(b, p)
+	}
+	if z.StrictMode && p.CheckPayload() != nil {
+		return c.reject(b, p, packet.PayloadFormatInvalid)
+	}
+	return c.pass(b, p, z, en, 0)
+}
+
+// takes refuses publications of kinds that the zone does not have.
+func (z *Zone) takes(qos packet.QoS, retain bool) packet.ReasonCode {
+	if qos > z.MaxQoS { // [MQTT-3.2.2-11]
+		return packet.QoSNotSupported
+	}
+	if retain && !z.RetainAvailable { // [MQTT-3.2.2-14]
+		return packet.RetainNotSupported
+	}
+	return packet.Success
+}
+
+// pass publishes the message in hand, which p has brought and en is the topic of, if the access rules and the hooks
+// from the first-th on let it.
+func (c *Conn) pass(b *Batch, p *packet.Publish, z *Zone, en *topicEntry, first int) Next {
+	m := &b.msg
+	if p.QoS == 2 {
+		known, code := c.take(b, p.PacketID, z)
+		if code != packet.Success {
+			return c.fail(b, code)
+		}
+		if known {
+			c.acknowledge(b, p, packet.Success, nil)
+			return ReadOn
+		}
+	}
+	if !c.allowed(b, ActionPublish, en.topic) {
+		if b.unknown != nil {
+			return c.postpone(b, p, en.topic, first)
+		}
+		b.counts[PublishAuthError]++
+		return c.reject(b, p, packet.NotAuthorized)
+	}
+	if gates := b.e.hooks.Load().publish; len(gates) > first {
+		var next Next
+		if en, next = c.askGates(b, p, en, gates, first); en == nil {
+			return next
+		}
+	}
+	if p.QoS == 0 {
+		b.publish(m, en, nil, 0)
+		return ReadOn
+	}
+	return c.publishAnswered(b, p, en)
+}
+
+// askGates asks the Publish hooks from the first-th on. They may give the message another topic, whose entry is
+// returned; nil says that one of them has decided, and next what the driver does then.
+func (c *Conn) askGates(b *Batch, p *packet.Publish, en *topicEntry, gates []func(*Message) (bool, packet.ReasonCode), first int) (_ *topicEntry, next Next) {
+	m := &b.msg
+	handled, code, n := gate(gates[first:], m)
+	switch {
+	case code.Failed():
+		if code == packet.NotAuthorized && c.wonders(b) {
+			return nil, c.postpone(b, p, en.topic, first+n)
+		}
+		if m.staged == cannotKeep && p.QoS > 0 {
+			return nil, c.refuseKept(b, p)
+		}
+		return nil, c.reject(b, p, code)
+	case handled:
+		b.stage(m.staged)
+		b.closeHandled(c, p)
+		c.acknowledge(b, p, code, nil)
+		return nil, ReadOn
+	case m.Topic != en.topic:
+		if !topic.ValidName(m.Topic) {
+			return nil, c.reject(b, p, packet.TopicNameInvalid)
+		}
+		b.name = append(b.name[:0], m.Topic...)
+		en = b.lookup(b.name)
+	}
+	return en, ReadOn
+}
+
+// publishAnswered publishes the message in hand with QoS 1 or 2, and acknowledges it.
+func (c *Conn) publishAnswered(b *Batch, p *packet.Publish, en *topicEntry) Next {
+	m := &b.msg
+	publisher := c.durable(p)
+	if b.unkept(m, en, publisher) || b.linkFull(m, en) {
+		return c.refuseKept(b, p)
+	}
+	code := packet.Success
+	n, sh := b.publish(m, en, publisher, p.PacketID)
+	if n == 0 {
+		code = packet.NoMatchingSubscribers
+	}
+	if c.version != packet.V5 && publisher != nil { // sends it again under an identifier that its session knows
+		c.acknowledge(b, p, code, nil)
+	} else {
+		c.acknowledge(b, p, code, sh)
+	}
+	if sh != nil {
+		sh.unref()
+	}
+	return ReadOn
+}
+
+// durable gives the session that p's identifier is to be stored for: that of a QoS 2 publication, if it is durable.
+func (c *Conn) durable(p *packet.Publish) *Session {
+	if p.QoS == 2 && c.session.kept.Load() != nil {
+		return c.session
+	}
+	return nil
+}
+
+// closeHandled stores the identifier of a QoS 2 publication that a hook has taken over.
+func (b *Batch) closeHandled(c *Conn, p *packet.Publish) {
+	if s := c.durable(p); s != nil {
+		b.fanout.stored = false
+		b.fanout.closePublication(b, s, p.PacketID)
+	}
+}
+
+// rejectName answers a publication whose topic is beyond the limits of the zone. 3.x has no answer for it, and what is
+// acknowledged is delivered: such a client is cut off, as for any other topic name that is not valid.
+func (c *Conn) rejectName(b *Batch, p *packet.Publish) Next {
+	if p.QoS == 0 || c.version == packet.V5 {
+		return c.reject(b, p, packet.TopicNameInvalid)
+	}
+	b.counts[PublishError]++
+	return c.fail(b, packet.TopicNameInvalid)
+}
+
+// refuseKept answers a publication that has to be stored while the store can promise nothing. 3.x has no answer for it,
+// and a node would forget it: they are cut off, and keep the message.
+func (c *Conn) refuseKept(b *Batch, p *packet.Publish) Next {
+	if c.version == packet.V5 && c.link == nil {
+		return c.reject(b, p, packet.QuotaExceeded)
+	}
+	b.counts[PublishError]++
+	if p.QoS == 2 {
+		c.session.mu.Lock()
+		c.session.rel.Remove(p.PacketID)
+		c.session.mu.Unlock()
+	}
+	c.end(b, ending{reason: ReasonBusy})
+	return Stop
+}
+
+// resolve applies the rules of 5.0: topic alias, subscription identifiers.
+func (c *Conn) resolve(b *Batch, p *packet.Publish, z *Zone) packet.ReasonCode {
+	if len(p.SubscriptionIDs) > 0 { // [MQTT-3.3.4-6]
+		return packet.ProtocolError
+	}
+	if p.TopicAlias == 0 {
+		return packet.Success
+	}
+	if p.TopicAlias > c.aliasMaxIn { // [MQTT-3.3.2-9] [MQTT-3.2.2-17] [MQTT-3.2.2-18]
+		return packet.TopicAliasInvalid
+	}
+	if len(p.Topic) == 0 {
+		name, ok := c.aliasIn[p.TopicAlias]
+		if !ok {
+			return packet.ProtocolError
+		}
+		b.alias = append(b.alias[:0], name...)
+		p.Topic = b.alias
+		return packet.Success
+	}
+	if z.MaxTopicLen > 0 && len(p.Topic) > z.MaxTopicLen {
+		return packet.TopicNameInvalid
+	}
+	if c.aliasIn == nil {
+		c.aliasIn = map[uint16]string{}
+	}
+	if c.aliasIn[p.TopicAlias] != string(p.Topic) {
+		c.aliasIn[p.TopicAlias] = string(p.Topic) // [MQTT-3.3.2-12]
+	}
+	return packet.Success
+}
+
+// take notes the identifier of a QoS 2 publication until its PUBREL. known says that it is noted already: the packet is
+// a repeat and its message was taken before [MQTT-4.3.3-10]. ServerBusy says that this may still be in progress on the
+// connection before: what the client sends next would overtake it, and to wait would keep others from being served.
+func (c *Conn) take(b *Batch, id uint16, z *Zone) (known bool, code packet.ReasonCode) {
+	s := c.session
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.conn.Load() != c {
+		return true, packet.Success
+	}
+	if s.rel.Has(id) {
+		if !s.published() {
+			return true, packet.ServerBusy
+		}
+		b.staged = max(b.staged, s.storedTo())
+		return true, packet.Success
+	}
+	// What the session has left over from before is no part of what was announced [MQTT-3.3.4-7]. 3.x cannot be told of
+	// a limit, and not to read on would be to wait for ever: the PUBRELs that make room lie behind.
+	if c.version == packet.V5 && s.rel.Here() >= int(c.announced) {
+		b.counts[MessagesQoS2Dropped]++
+		return false, packet.ReceiveMaximumExceeded
+	}
+	s.rel = s.rel.Put(id, b.now)
+	if z.AwaitRelTimeout > 0 && !s.armed {
+		s.armed = true
+		b.e.wheel.Set(&s.timer, b.now+int64(z.AwaitRelTimeout))
+	}
+	return false, packet.Success
+}
+
+// acknowledge answers a publication by its QoS [MQTT-3.3.4-1]: once the message is where it has to be. m is the message
+// of a QoS 2 publication that can be taken back if it cannot be stored.
+func (c *Conn) acknowledge(b *Batch, p *packet.Publish, code packet.ReasonCode, m *refMessage) {
+	w := wait{at: b.staged, id: p.PacketID, m: m}
+	switch p.QoS {
+	case 0:
+		return
+	case 1:
+		w.kind = packet.TypePuback // [MQTT-4.3.2-4]
+		b.counts[PacketsPubackSent]++
+	case 2:
+		w.kind = packet.TypePubrec // [MQTT-4.3.3-8]
+		b.counts[PacketsPubrecSent]++
+		if code.Failed() && c.version == packet.V5 { // [MQTT-4.3.3-9]; a 3.x client goes on with PUBREL
+			s := c.session
+			s.mu.Lock()
+			s.rel.Remove(p.PacketID)
+			s.mu.Unlock()
+		}
+	}
+	c.answer(b, w, code)
+}
+
+// reject answers a publication that is not taken: with the code in 5.0, with a plain acknowledgement in 3.x, which has
+// no other [MQTT-3.3.5-2]; then the deny action is applied.
+func (c *Conn) reject(b *Batch, p *packet.Publish, code packet.ReasonCode) Next {
+	b.counts[PublishError]++
+	c.happened(ClientEvent{Kind: PublishRefused, Code: code, Topic: b.msg.Topic})
+	if len(b.e.hooks.Load().dropped) > 0 && b.msg.Topic != "" {
+		for _, h := range b.e.hooks.Load().dropped {
+			h(ClientName{}, &b.msg, DropDenied)
+		}
+	}
+	if code == packet.NotAuthorized {
+		action := c.zone.load().ACLDenyAction
+		if action == "" {
+			action = b.e.settings.Load().ACLDenyAction
+		}
+		if action == DenyDisconnect {
+			c.end(b, ending{reason: ReasonNotAllowed, code: code})
+			return Stop
+		}
+	}
+	switch code {
+	case packet.NotAuthorized, packet.TopicNameInvalid, packet.QuotaExceeded, packet.PayloadFormatInvalid,
+		// [MQTT-3.4.2-1] [MQTT-3.5.2-1]
+		packet.UnspecifiedError, packet.ImplementationSpecificError, packet.PacketIdentifierInUse:
+	default:
+		code = packet.UnspecifiedError
+	}
+	c.acknowledge(b, p, code, nil)
+	return ReadOn
+}

@@ -1,0 +1,67 @@
+package engine
+
+import (
+	"fmt"
+	"maps"
+	"sync"
+	"sync/atomic"
+)
+
+// zoneRef is a zone as listeners and sessions refer to it: its values may be replaced at any time.
+type zoneRef struct {
+	name  string
+	value atomic.Pointer[Zone]
+}
+
+func (r *zoneRef) load() *Zone { return r.value.Load() }
+
+// zoneTable is all zones.
+type zoneTable struct {
+	mu sync.Mutex
+	m  map[string]*zoneRef
+}
+
+// SetZone adds or replaces a zone. A bad value refuses all of it.
+func (e *Engine) SetZone(name string, z Zone) error {
+	if err := z.Validate(); err != nil {
+		return fmt.Errorf("zone %s: %w", name, err)
+	}
+	z.QueuePriorities = maps.Clone(z.QueuePriorities)
+	e.zones.mu.Lock()
+	defer e.zones.mu.Unlock()
+	if e.zones.m == nil {
+		e.zones.m = map[string]*zoneRef{}
+	}
+	r := e.zones.m[name]
+	if r == nil {
+		r = &zoneRef{name: name}
+		e.zones.m[name] = r
+	}
+	r.value.Store(&z)
+	return nil
+}
+
+// Zone gives the zone that listeners with that name use.
+func (e *Engine) Zone(name string) (Zone, bool) {
+	r := e.zoneRef(name)
+	if r == nil {
+		return Zone{}, false
+	}
+	z := *r.load()
+	z.QueuePriorities = maps.Clone(z.QueuePriorities)
+	return z, true
+}
+
+func (e *Engine) zoneRef(name string) *zoneRef {
+	e.zones.mu.Lock()
+	defer e.zones.mu.Unlock()
+	return e.zones.m[name]
+}
+
+// storedZone is the zone that a session had, or the default one where there is none of that name any more.
+func (e *Engine) storedZone(name string) *zoneRef {
+	if z := e.zoneRef(name); z != nil {
+		return z
+	}
+	return e.zoneRef(DefaultZoneName)
+}

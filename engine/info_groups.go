@@ -1,0 +1,52 @@
+package engine
+
+import "time"
+
+// GroupInfo is a shared subscription, with what its members here come to.
+type GroupInfo struct {
+	Share, Filter   string
+	Members, Online int
+	Queue           int       // messages that wait for them, whatever subscription they came by
+	Oldest          time.Time // of these; zero: there are none
+	Sent            int64     // messages that went to the members on their present connections
+}
+
+// Groups gives all shared subscriptions that clients of this node have, in no order. It looks at each member.
+func (e *Engine) Groups() []GroupInfo {
+	e.router.mu.Lock()
+	groups := make([]*shareGroup, 0, len(e.router.groups))
+	for g := range e.router.groups {
+		groups = append(groups, g)
+	}
+	e.router.mu.Unlock()
+	var some []*Session
+	out := make([]GroupInfo, 0, len(groups))
+	for _, g := range groups {
+		some = some[:0]
+		g.node.mu.Lock()
+		for i := range g.members {
+			if m := &g.members[i]; !m.far {
+				some = append(some, m.s)
+			}
+		}
+		g.node.mu.Unlock()
+		if len(some) == 0 {
+			continue
+		}
+		x := GroupInfo{Share: g.name, Filter: g.node.filter, Members: len(some)}
+		for _, s := range some {
+			var v Vitals
+			s.vitals(&v, false)
+			if v.Connected {
+				x.Online++
+			}
+			x.Queue += v.Queue
+			x.Sent += v.Sent
+			if v.Queue > 0 && (x.Oldest.IsZero() || v.Oldest.Before(x.Oldest)) {
+				x.Oldest = v.Oldest
+			}
+		}
+		out = append(out, x)
+	}
+	return out
+}

@@ -1,0 +1,134 @@
+package engine
+
+import (
+	"iter"
+	"net/netip"
+	"runtime"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/ordered"
+	"github.com/lacewing-mqtt/lacewing/engine/topic"
+)
+
+// searchStep is how many clients or subscriptions are looked at while others wait.
+const searchStep = 1000
+
+// ClientLabels is what a client can be looked for by.
+type ClientLabels struct {
+	ClientID  string
+	Username  string // "" for clients that gave none
+	Peer      netip.AddrPort
+	Connected bool
+}
+
+// Labels gives the clients from that client id on, connected or not, in the order of their ids. Clients may come and go
+// meanwhile: who stays is there.
+func (e *Engine) Labels(from string) iter.Seq[ClientLabels] {
+	return func(yield func(ClientLabels) bool) {
+		rows := make([]ClientLabels, 0, searchStep)
+		for {
+			rows = rows[:0]
+			e.sessions.mu.RLock()
+			for _, s := range e.sessions.tree.Ascend(dimSession, from) {
+				row := ClientLabels{ClientID: s.clientID, Username: s.username}
+				if c := s.conn.Load(); c != nil {
+					row.Peer, row.Connected = c.info.Peer, true
+				}
+				if rows = append(rows, row); len(rows) == searchStep {
+					break
+				}
+			}
+			e.sessions.mu.RUnlock()
+			for _, row := range rows {
+				if !yield(row) {
+					return
+				}
+			}
+			if len(rows) < searchStep {
+				return
+			}
+			from = rows[len(rows)-1].ClientID + "\x00"
+			runtime.Gosched() // messages first
+		}
+	}
+}
+
+// SubscriptionsFrom gives the subscriptions of the clients from that client id on, in the order of ids and names.
+func (e *Engine) SubscriptionsFrom(clientID string) iter.Seq[SubscriptionInfo] {
+	return func(yield func(SubscriptionInfo) bool) {
+		var some []*Session
+		var subs []*sub
+		for from := clientID; ; {
+			some = some[:0]
+			n := 0
+			e.sessions.mu.RLock()
+			for _, s := range e.sessions.tree.Ascend(dimSubs, from) {
+				some = append(some, s)
+				if n += int(s.subs.len.Load()); n >= searchStep {
+					break
+				}
+			}
+			e.sessions.mu.RUnlock()
+			for _, s := range some {
+				for after := ""; ; after = subs[searchStep-1].name {
+					s.subMu.Lock()
+					subs = s.subs.after(after, searchStep, subs[:0])
+					s.subMu.Unlock()
+					for _, u := range subs {
+						if !yield(SubscriptionInfo{s.clientID, u.Subscription}) {
+							return
+						}
+					}
+					if len(subs) < searchStep {
+						break
+					}
+					runtime.Gosched()
+				}
+			}
+			if n < searchStep {
+				return
+			}
+			from = some[len(some)-1].clientID + "\x00"
+			runtime.Gosched()
+		}
+	}
+}
+
+// after appends at most limit subscriptions that come after that name, "" for all.
+func (t *subTable) after(name string, limit int, to []*sub) []*sub {
+	if t.tree != nil {
+		for _, u := range t.tree.Ascend(ordered.Any, name+"\x00") {
+			if to = append(to, u); len(to) == limit {
+				break
+			}
+		}
+		return to
+	}
+	i, there := t.find(name)
+	if there {
+		i++
+	}
+	return append(to, t.list[i:min(len(t.list), i+limit)]...)
+}
+
+// Receivers gives the subscriptions that a message to that topic goes to, of the clients of this node and in no order:
+// all members of a shared subscription, of whom one gets it.
+func (e *Engine) Receivers(name string) (rows []SubscriptionInfo) {
+	if !topic.ValidName(name) {
+		return nil
+	}
+	var all members
+	for _, node := range e.router.trie.Match([]byte(name), nil) {
+		node.mu.Lock() // as long as match has it
+		all = append(all[:0], node.subs()...)
+		for _, g := range node.groups.all() {
+			all = append(all, g.members...)
+		}
+		node.mu.Unlock()
+		for i := range all {
+			if !all[i].far {
+				rows = append(rows, SubscriptionInfo{all[i].s.clientID, all[i].u.Subscription})
+			}
+		}
+	}
+	return rows
+}

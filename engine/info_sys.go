@@ -1,0 +1,95 @@
+package engine
+
+import (
+	"fmt"
+	"strconv"
+	"time"
+)
+
+// publishSys publishes a message of the broker about itself below $SYS/brokers/{node}/.
+func (e *Engine) publishSys(name string, payload []byte, retain bool) {
+	e.publishOwn("$SYS/brokers/"+e.node+"/"+name, payload, retain)
+}
+
+func (e *Engine) publishOwn(name string, payload []byte, retain bool) {
+	b := e.borrow()
+	defer b.giveBack()
+	if _, err := b.inject(&Message{Topic: name, Payload: payload, Retain: retain, Sys: true, From: e.node}, true); err != nil {
+		e.log.Debug("not published", "topic", name, "err", err)
+	}
+}
+
+// sysTick publishes the $SYS topics that are due. e.stepping is held.
+func (e *Engine) sysTick(now int64) {
+	s := e.settings.Load()
+	if s.SysHeartbeat > 0 && now >= e.heartbeatDue {
+		e.heartbeatDue = now + int64(s.SysHeartbeat)
+		e.publishSys("uptime", []byte(FormatUptime(time.Duration(now-e.started))), false)
+		e.publishSys("datetime", time.Unix(0, now).Local().AppendFormat(nil, time.DateTime), false)
+	}
+	if s.SysInterval <= 0 || now < e.sysDue {
+		return
+	}
+	e.sysDue = now + int64(s.SysInterval)
+	e.publishOwn("$SYS/brokers", []byte(e.node), true)
+	e.publishSys("version", []byte(e.version), true)
+	e.publishSys("sysdescr", []byte(e.descr), true)
+	figure := func(name string, n int64) {
+		text := strconv.AppendInt(nil, n, 10)
+		e.publishSys(name, text, false)
+		if also := sysNames[s.SysNames][name]; also != "" {
+			e.publishSys(also, text, false)
+		}
+	}
+	m := e.Metrics()
+	for i := range NumMetricsV30 {
+		figure("metrics/"+Metric(i).Name(), m[i])
+	}
+	for _, st := range e.Stats().Named() {
+		figure("stats/"+st.Name+"/count", st.Count)
+		figure("stats/"+st.Name+"/max", st.Max)
+	}
+}
+
+// SysNames says for which monitors the figures in $SYS have a second name.
+type SysNames string
+
+// SysNames23 adds the names that EMQ 2.3 has where 3.0 has another.
+const SysNames23 SysNames = "2.3"
+
+// sysNames are second names of figures, by their first.
+var sysNames = map[SysNames]map[string]string{SysNames23: {
+	"stats/connections/count": "stats/clients/count", "stats/connections/max": "stats/clients/max",
+	"metrics/packets/disconnect/received": "metrics/packets/disconnect",
+}}
+
+// NamedStat is a Stat and its name in the documents, without /count and /max.
+type NamedStat struct {
+	Name string
+	Stat
+}
+
+// Named gives the stats with the names that 3.0 has for them.
+func (s Stats) Named() []NamedStat {
+	return []NamedStat{
+		{"connections", s.Connections}, {"sessions", s.Sessions}, {"sessions/persistent", s.SessionsPersistent},
+		{"topics", s.Topics}, {"subscribers", s.Subscribers}, {"subscriptions", s.Subscriptions},
+		{"subscriptions/shared", s.SubscriptionsShared}, {"routes", s.Routes}, {"retained", s.Retained},
+	}
+}
+
+// FormatUptime writes a duration as EMQ does: largest unit that is not zero first, smaller ones kept, always plural.
+func FormatUptime(d time.Duration) string {
+	n := int64(d / time.Second)
+	s := fmt.Sprintf("%d seconds", n%60)
+	if n >= 60 {
+		s = fmt.Sprintf("%d minutes, %s", n/60%60, s)
+	}
+	if n >= 3600 {
+		s = fmt.Sprintf("%d hours, %s", n/3600%24, s)
+	}
+	if n >= 86400 {
+		s = fmt.Sprintf("%d days,%s", n/86400, s)
+	}
+	return s
+}

@@ -1,0 +1,67 @@
+package linkproto
+
+import (
+	"reflect"
+	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/digest"
+)
+
+// The names are told between nodes of different versions and lie in the store, so they never change.
+func TestTransfer(t *testing.T) {
+	for text, want := range map[string]Transfer{
+		"$to/ab/q/0/0/0//":                 {Token: "ab", Kind: Queued},
+		"$to/ab/s/1f/2/1/1,200/$share/g/t": {Token: "ab", Kind: Sent, Seq: 31, QoS: 2, Retain: true, IDs: []uint32{1, 200}, Name: "$share/g/t"},
+		"$to/ab/d/0/0/0//n1":               {Token: "ab", Kind: NodeDone, Name: "n1"},
+	} {
+		if got, ok := ParseTransfer(text); !ok || !reflect.DeepEqual(got, want) || got.String() != text {
+			t.Errorf("%s: got %+v, %v, which is %s", text, got, ok, got.String())
+		}
+		if k, _ := ParseControl(text); k != ToSession || !IsTransferOf(text, "ab") || IsTransferOf(text, "a") {
+			t.Errorf("%s is not taken for what it is", text)
+		}
+	}
+	for _, text := range []string{
+		"", "$to/", "$to/ab", "$to//q/0/0/0//", "$to/ab/x/0/0/0//", "$to/ab/s/0/1/0//", "$to/ab/q/0/3/0//", "$to/ab/q/0/0/2//", "$to/ab/q/0/0/0/x/", "$cut/ab",
+	} {
+		if got, ok := ParseTransfer(text); ok {
+			t.Errorf("%q is taken for %+v", text, got)
+		}
+	}
+}
+
+func TestControl(t *testing.T) {
+	for name, want := range map[string]Control{"$cut/ab": Marker, "$end/ab": Ended, "$due/zz/1": Delayed, "$share/g/t": NoControl, "$queue/t": NoControl, "": NoControl} {
+		if k, text := ParseControl(name); k != want || k != NoControl && k.Name(text) != name {
+			t.Errorf("%q: got %d with %q", name, k, text)
+		}
+	}
+	if name := DelayedName(1_800_000_000_000_000_000, 2); name != "$due/dobiqwe988w0/2" {
+		t.Errorf("a delayed message is %s", name)
+	}
+	if due, qos, ok := ParseDelayed("dobiqwe988w0/2"); due != 1_800_000_000_000_000_000 || qos != 2 || !ok {
+		t.Errorf("it is read as %d, %d, %v", due, qos, ok)
+	}
+	for _, text := range []string{"", "a", "a/3", "-/1", "a/1/"} {
+		if _, _, ok := ParseDelayed(text); ok {
+			t.Errorf("%q is taken for a time", text)
+		}
+	}
+}
+
+func TestQuestions(t *testing.T) {
+	if got := RoutesEqual(digest.Set{Count: 3, Sum: 0xab}); got != "$node/equal/3/ab" {
+		t.Errorf("got %s", got)
+	}
+	for name, want := range map[string][4]any{
+		"$node/cut/n1/ab": {"n1", "ab", true, true}, "$node/cut/n1/a/b": {"n1", "a/b", true, false}, "$node/cut/n1": {"n1", "", true, false}, RoutesEnd: {"", "", false, false},
+	} {
+		from, token, is, ok := ParseCutRequest(name)
+		if got := [4]any{from, token, is, ok}; is != want[2] || is && ok != want[3] || is && ok && got != want {
+			t.Errorf("%s: got %v", name, got)
+		}
+	}
+	if got := CutRequest("n1", "ab"); got != "$node/cut/n1/ab" {
+		t.Errorf("got %s", got)
+	}
+}

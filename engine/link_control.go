@@ -1,0 +1,151 @@
+package engine
+
+import (
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+)
+
+// Control messages of a link: what crosses it for a session that moves, and delayed messages. See package linkproto.
+
+// transfer says what a slot is at the new home.
+func (out *departure) transfer(p *slot, kind linkproto.TransferKind) linkproto.Transfer {
+	d := linkproto.Transfer{Token: out.token, Kind: kind, Seq: p.seq, QoS: p.qos, Retain: p.flags&slotRetain != 0}
+	if p.ids != nil {
+		d.IDs = *p.ids
+	}
+	if p.group != nil {
+		d.Name = p.group.subscription()
+	}
+	return d
+}
+
+// controlGroup stands for a share group where a slot is a control message of that name.
+func controlGroup(name string) *shareGroup { return &shareGroup{control: name} }
+
+// handleControlMessage handles a PUBLISH of another node that goes to no subscriber: it belongs to a move, or waits for
+// its time.
+func (c *Conn) handleControlMessage(b *Batch, p *packet.Publish, m *Message) Next {
+	e := b.e
+	if p.QoS != 2 {
+		return c.fail(b, packet.ProtocolError)
+	}
+	if store := e.durable.store; store.Err() != nil { // the other node keeps it
+		return c.refuseKept(b, p)
+	}
+	publisher := c.durable(p)
+	switch kind, text := linkproto.ParseControl(b.share); kind {
+	case linkproto.Delayed:
+		return c.handleDelayed(b, p, m, publisher, text)
+	case linkproto.Marker, linkproto.Ended:
+		if kind == linkproto.Marker {
+			e.handleMarker(b, text, c.link.peer)
+		} else {
+			e.stopped(b, text, c.link.peer)
+		}
+		k := b.beginControl()
+		k.closePublication(b, publisher, p.PacketID)
+		k.end()
+		c.acknowledge(b, p, packet.Success, nil)
+		return ReadOn
+	}
+	d, ok := linkproto.ParseTransfer(b.share)
+	if !ok {
+		return c.fail(b, packet.ProtocolError)
+	}
+	m.Topic, m.QoS = string(p.Topic), d.QoS
+	k := &b.fanout
+	k.begin(b, m, false)
+	k.open = true
+	s := e.arrivingSession(d.Token)
+	if s != nil {
+		group := s.groupNamed(d.Name)
+		e.sessions.mu.RLock()
+		s.mu.Lock()
+		s.arrive(b, k, &d, group)
+		s.mu.Unlock()
+		e.sessions.mu.RUnlock()
+	}
+	k.closePublication(b, publisher, p.PacketID)
+	k.end()
+	if s != nil && (d.Kind == linkproto.NodeDone || d.Kind == linkproto.NodeReady) {
+		e.arrived(b, s)
+	}
+	c.acknowledge(b, p, packet.Success, nil)
+	return ReadOn
+}
+
+// arrivingSession gives the session that arrives by a token, or nil.
+func (e *Engine) arrivingSession(token string) *Session {
+	e.moves.mu.Lock()
+	defer e.moves.mu.Unlock()
+	return e.moves.arriving[token]
+}
+
+// groupNamed gives the share group of a subscription that s has, or nil.
+func (s *Session) groupNamed(name string) *shareGroup {
+	s.subMu.Lock()
+	defer s.subMu.Unlock()
+	if u := s.subs.get(name); u != nil {
+		return u.group
+	}
+	return nil
+}
+
+// relay passes sl, a delivery of a stub, on to where the session is. s.mu is held.
+func (s *Session) relay(b *Batch, out *departure, k *fanout, sl slot, kind linkproto.TransferKind) bool {
+	return s.pass(b, out, k, out.transfer(&sl, kind))
+}
+
+// pass sends the message of k on with d. s.mu is held.
+func (s *Session) pass(b *Batch, out *departure, k *fanout, d linkproto.Transfer) bool {
+	out.link.mu.Lock()
+	defer out.link.mu.Unlock()
+	return s.passLocked(b, out, k, d)
+}
+
+// passLocked is pass with the mu of the link held too.
+func (s *Session) passLocked(b *Batch, out *departure, k *fanout, d linkproto.Transfer) bool {
+	if !packet.ValidString([]byte(k.m.Topic)) {
+		b.dropped(s, k.refMessage(), DropSessionEnded)
+		return true
+	}
+	d.Token = out.token
+	l := out.link
+	return l.accept(b, k, &slot{m: k.refMessage(), qos: 2, at: b.now, flags: retainFlag(d.Retain), group: controlGroup(d.String())}, l.policy())
+}
+
+// beginControl begins the publication of a control message that has no message of its own.
+func (b *Batch) beginControl() *fanout {
+	k := &b.fanout
+	k.begin(b, &Message{Topic: linkproto.NoTopic, QoS: 2, At: time.Unix(0, b.now), Inside: true}, false)
+	k.open = true
+	return k
+}
+
+// sendControl is the whole publication of one: to puts it into sessions.
+func (b *Batch) sendControl(to func(k *fanout)) {
+	k := b.beginControl()
+	to(k)
+	k.closePublication(b, nil, 0)
+	k.end()
+}
+
+// sendMarker puts the marker of a move into what goes to the nodes of these sessions. All publish locks are held.
+func (b *Batch) sendMarker(token string, links ...*Session) {
+	b.sendControl(func(k *fanout) {
+		for _, l := range links {
+			if l != nil {
+				l.mu.Lock()
+				l.acceptMarker(b, k, token)
+				l.mu.Unlock()
+			}
+		}
+	})
+}
+
+// acceptMarker takes the marker of a move, at the session of a node. s.mu is held.
+func (s *Session) acceptMarker(b *Batch, k *fanout, token string) {
+	s.accept(b, k, &slot{m: k.refMessage(), qos: 2, at: b.now, group: controlGroup(linkproto.Marker.Name(token))}, s.policy())
+}

@@ -1,0 +1,466 @@
+package engine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+)
+
+// The old home of a session that moves: how it gives the session, and what the stub that is left of it passes on.
+
+// moveWait bounds how long a move waits for the one before it, and for nodes to know the routes.
+const moveWait = 2 * time.Second
+
+var errMove = errors.New("session cannot be moved now")
+
+// lendTime is how long the will of a session that another node has asked for waits here. A move takes less.
+const lendTime = time.Minute
+
+// BeginMove ends the connection of a client, which connects at another node, and gives what its session is. Nothing
+// else changes before CommitMove. The error says that it has to be tried again.
+func (e *Engine) BeginMove(ctx context.Context, r MoveRequest) (st MoveState, err error) {
+	if code := e.resolveArrival(ctx, r.ClientID); code != packet.Success {
+		return st, fmt.Errorf("%w: its last move has not ended", errMove)
+	}
+	s := e.sessionOf(r.ClientID)
+	if s == nil {
+		st.Moved = e.movedTo(r.ClientID)
+		return st, nil
+	}
+	s.mu.Lock()
+	older := s.fence.Before(r.Fence)
+	s.mu.Unlock()
+	if !older {
+		return st, fmt.Errorf("%w: a later claim has it", errMove)
+	}
+	if err := e.disconnectFor(ctx, s, r.End); err != nil || r.End {
+		return st, err
+	}
+	if err := s.awaitUnblocked(ctx, r.To); err != nil {
+		return st, err
+	}
+	s.subMu.Lock()
+	e.sessions.mu.RLock()
+	s.mu.Lock()
+	d := s.kept.Load()
+	if !s.dead && s.conn.Load() == nil && d != nil {
+		st = MoveState{
+			Found: true, Username: s.username, HasUsername: s.hasUsername, CleanStart: s.cleanStart, CreatedAt: s.createdAt,
+			Expiry: s.expiry, Seq: d.seq, Zone: s.zone.Load().name,
+		}
+		now := e.now().UnixNano()
+		if s.expireAt != 0 {
+			st.ExpireIn = max(1, s.expireAt-now)
+		}
+		w, at := s.will, s.willAt
+		if h, held := e.held.of(s); held {
+			w, at = h.w, h.at
+		}
+		if w != nil {
+			st.Will, st.WillIn = &StoredWill{Message: w.m, Delay: w.delay, Author: w.info}, max(1, at-now)
+			d.lentTill = now + int64(lendTime)
+		}
+		for _, u := range s.subs.all() {
+			x := u.record()
+			x.Owed = u.feed != nil
+			st.Subscriptions = append(st.Subscriptions, *x)
+		}
+		for id, at := range s.rel.All() {
+			st.Releases = append(st.Releases, StoredRelease{id, at})
+		}
+	} else if !s.dead {
+		err = fmt.Errorf("%w: its client has come back", errMove)
+	}
+	s.mu.Unlock()
+	e.sessions.mu.RUnlock()
+	s.subMu.Unlock()
+	if err == nil { // what the new home takes for known has to be
+		err = e.await(ctx, e.durable.store.Staged())
+	}
+	return st, err
+}
+
+// disconnectFor ends the connection of s for one elsewhere, and the session if it is not to go on, and waits until a
+// publication of QoS 2 that is in progress has been routed.
+func (e *Engine) disconnectFor(ctx context.Context, s *Session, end bool) error {
+	b := e.borrow()
+	if c := s.conn.Load(); c != nil {
+		c.end(b, ending{reason: ReasonTakenOver, code: packet.SessionTakenOver, endSession: end})
+	}
+	if end {
+		e.drop(b, s, ReasonTakenOver)
+	}
+	b.giveBack()
+	return s.awaitPublished(ctx)
+}
+
+// awaitPublished waits until a publication of QoS 2 has been routed that was in progress when the connection ended.
+func (s *Session) awaitPublished(ctx context.Context) error {
+	for {
+		s.mu.Lock()
+		done := s.published()
+		s.mu.Unlock()
+		if done {
+			return nil
+		}
+		if err := pause(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+// pause waits a moment.
+func pause(ctx context.Context) error {
+	select {
+	case <-time.After(time.Millisecond):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// awaitUnblocked waits until nothing of s waits for the old home of a move before, and the node that it is to go to has
+// made its cut for that.
+func (s *Session) awaitUnblocked(ctx context.Context, to string) error {
+	ctx, cancel := context.WithTimeout(ctx, moveWait)
+	defer cancel()
+	for {
+		s.mu.Lock()
+		mv := s.moving.Load()
+		waits := mv != nil && mv.in != nil && (mv.in.keeps() || !mv.in.cutBy(to))
+		s.mu.Unlock()
+		if !waits {
+			return nil
+		}
+		if pause(ctx) != nil {
+			return fmt.Errorf("%w: its last move is not over", errMove)
+		}
+	}
+}
+
+// cutBy reports whether a node has made its cut, or need not.
+func (a *arrival) cutBy(node string) bool {
+	bit := a.named(node)
+	return a.straight.Load()&bit == bit
+}
+
+// CommitMove gives a session up to the node that has begun to take it. From then on what comes for it here is passed
+// on. It may be repeated. After an error it is not known whether it was done.
+func (e *Engine) CommitMove(ctx context.Context, r MoveCommit) (res MoveResult, err error) {
+	h, du := e.home(), &e.durable
+	if h == nil || du.store == nil {
+		return res, errMove
+	}
+	e.moves.mu.Lock()
+	s := e.moves.stubs[r.Token]
+	e.moves.mu.Unlock()
+	if s != nil { // it was done before
+		if mv := s.moving.Load(); mv != nil && mv.out != nil {
+			s.mu.Lock()
+			res = MoveResult{Done: true, Except: mv.in.uncut(r.Nodes)}
+			s.mu.Unlock()
+		}
+		return res, e.await(ctx, du.store.Staged())
+	}
+	s = e.sessionOf(r.ClientID)
+	if s == nil {
+		return res, nil
+	}
+	link := e.linkSessionOf(r.To)
+	nodes := e.moveNodes(h.Self())
+	if link == nil || len(nodes) > 64 || !slices.Equal(nodes, r.Nodes) || du.store.Err() != nil {
+		return res, nil
+	}
+	b := e.borrow()
+	e.moves.lockPublications()
+	res, at := s.depart(b, r, link, h.Self())
+	e.moves.unlockPublications()
+	if res.Done {
+		e.wheel.Stop(&s.timer)
+		e.stayBehind(b, s)
+	}
+	b.giveBack()
+	if !res.Done {
+		return res, nil
+	}
+	e.log.Debug("session has moved", "clientid", r.ClientID, "id", r.To)
+	// Not ctx: if who asked dies meanwhile, others have to know all the more.
+	if err := e.await(e.ctx, at); err != nil {
+		return res, err
+	}
+	h.Moved(r.ClientID, r.Fence, r.To)
+	return res, nil
+}
+
+// uncut gives those of nodes that have still to make their cut for a.
+func (a *arrival) uncut(nodes []string) (out []string) {
+	for _, n := range nodes {
+		if a != nil && !a.cutBy(n) {
+			out = append(out, n)
+		}
+	}
+	return out
+}
+
+// depart makes s a stub and passes on what it has. All publish locks are held.
+func (s *Session) depart(b *Batch, r MoveCommit, link *Session, self string) (res MoveResult, at Position) {
+	e := b.e
+	store := e.durable.store
+	s.subMu.Lock()
+	defer s.subMu.Unlock()
+	e.sessions.mu.Lock()
+	defer e.sessions.mu.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	old := s.kept.Load()
+	if s.dead || old == nil || !s.fence.Before(r.Fence) {
+		return res, 0
+	}
+	mv := s.moving.Load()
+	if s.conn.Load() != nil || mv != nil && (mv.out != nil || !mv.in.sure.Load() || mv.in.keeps() || !mv.in.cutBy(r.To)) {
+		return res, 0
+	}
+	next := &moving{}
+	out := &departure{to: r.To, token: r.Token, was: old.number, link: link}
+	out.nodes = r.Nodes
+	out.self, _ = slices.BinarySearch(out.nodes, self)
+	if mv != nil {
+		next.in = mv.in
+		res.Except = mv.in.uncut(r.Nodes)
+	}
+	for _, n := range res.Except {
+		out.later |= out.named(n)
+	}
+	out.passed.Store(out.bit(""))
+	next.out = out
+	s.moving.Store(next)
+
+	// In the store the stub is a session of its own: until the old one has ended, which is staged last, it is void.
+	d := &kept{number: e.durable.sessions.Add(1), seq: old.seq, begun: old.begun, oldest: store.Staged(), subs: old.subs}
+	s.kept.Store(d)
+	s.fence = r.Fence // who asks where the session is, is told under which
+	s.will, s.willAt, s.expireAt = nil, 0, 0
+	e.held.drop(s)
+	s.rel = nil
+	s.feeds.Clear()
+	s.putSession(b)
+	for _, u := range s.subs.all() {
+		u.feed = nil
+		d.last = b.stage(store.PutSubscription(d.number, u.record()))
+	}
+	link.mu.Lock()
+	from := link.newest()
+	s.passAll(b, out)
+	s.report(b, next)
+	b.sendControl(func(k *fanout) { link.acceptMarker(b, k, out.token) })
+	at = b.stage(store.EndSession(old.number))
+	d.last = at
+	link.holdBack(from, at) // none of it goes out before all of it is kept
+	link.mu.Unlock()
+	old.dropBarriers()
+
+	e.sessions.tree.Delete(s.clientID)
+	if !s.cleanStart {
+		e.sessions.persistent--
+	}
+	e.gaugeSessions()
+	e.moves.addStub(out.token, s)
+	res.Done = true
+	return res, at
+}
+
+// passAll passes on the deliveries of s, and leaves it without. s.mu and that of the link are held.
+func (s *Session) passAll(b *Batch, out *departure) {
+	du := &b.e.durable
+	pass := func(p *slot) {
+		kind := linkproto.Queued
+		switch {
+		case p.state == slotFree:
+			return
+		case p.state == slotWaitComp:
+			kind = linkproto.Recorded
+		case p.flags&slotSent != 0:
+			kind = linkproto.Sent
+		}
+		s.give(b, out, p, kind)
+		if p.seq != 0 {
+			du.live.Add(-sizeDelivery)
+			if p.m != nil {
+				du.dropUse(p.m)
+			}
+		}
+		if p.m != nil {
+			p.m.unref()
+		}
+	}
+	for i := range s.window.n {
+		pass(s.window.at(i))
+	}
+	s.queue.each(pass)
+	s.window, s.queue = window{}, queue{}
+	s.unsent, s.comp = 0, 0
+	s.queued0.Store(0)
+	if s.alarmed {
+		s.alarmed = false
+		b.events = append(b.events, event{kind: evQueueAlarm, s: s})
+	}
+}
+
+// give passes one delivery on. s.mu and that of the link are held.
+func (s *Session) give(b *Batch, out *departure, p *slot, kind linkproto.TransferKind) {
+	var k *fanout
+	if p.m == nil {
+		k = b.beginControl()
+	} else {
+		k = &b.fanout
+		k.begin(b, &p.m.Message, !p.m.uncounted())
+		k.ref = p.m.ref()
+		k.stored = p.seq != 0
+	}
+	s.passLocked(b, out, k, out.transfer(p, kind))
+	if p.m == nil {
+		k.closePublication(b, nil, 0)
+	}
+	k.end()
+}
+
+// stayBehind takes back the subscriptions of a stub that need not wait for cuts: messages for share groups go to one
+// node only, and local ones do not come from elsewhere.
+func (e *Engine) stayBehind(b *Batch, s *Session) {
+	s.subMu.Lock()
+	defer s.subMu.Unlock()
+	for _, u := range s.subs.all() {
+		if u.Share == "" && crosses(u.Filter) {
+			continue
+		}
+		e.dropSub(s, u)
+		s.mu.Lock()
+		if d := s.kept.Load(); d != nil && !s.dead {
+			d.last = b.stage(e.durable.store.EndSubscription(d.number, u.name))
+			d.subs -= u.stored()
+			e.durable.live.Add(-u.stored())
+		}
+		s.mu.Unlock()
+	}
+}
+
+// giveBehind passes on what has waited behind at a stub. s.mu is held.
+func (s *Session) giveBehind(b *Batch, mv *moving) {
+	link := mv.out.link
+	link.mu.Lock()
+	defer link.mu.Unlock()
+	from := link.newest()
+	for mv.in.behind.n > 0 {
+		sl := mv.in.behind.pop()
+		s.give(b, mv.out, &sl, linkproto.Queued)
+		s.endDelivery(b, sl.seq, sl.m)
+		sl.m.unref()
+	}
+	mv.in.behind.trim()
+	if d := s.kept.Load(); d != nil {
+		link.holdBack(from, d.last)
+	}
+}
+
+// report tells the new home of a stub what it may go by: of which nodes nothing more comes by way of here, and which
+// have made the cut of the move before. s.mu and that of the link are held.
+func (s *Session) report(b *Batch, mv *moving) {
+	in, out := mv.in, mv.out
+	say := func(kind linkproto.TransferKind, node string) {
+		b.sendControl(func(k *fanout) { s.passLocked(b, out, k, linkproto.Transfer{Kind: kind, Name: node}) })
+	}
+	for i, node := range out.nodes {
+		bit, before := uint64(1)<<i, uint64(0)
+		if in != nil {
+			before = in.named(node)
+		}
+		switch {
+		case out.said&bit != 0:
+		case out.passed.Load()&bit != 0 && (in == nil || in.done.Load()&before == before && in.behind.n == 0):
+			out.said |= bit
+			say(linkproto.NodeDone, node)
+		case out.later&bit != 0 && (in == nil || in.straight.Load()&before == before):
+			out.later &^= bit
+			say(linkproto.NodeReady, node)
+		}
+	}
+}
+
+// tell is report where the link is not locked. s.mu is held.
+func (s *Session) tell(b *Batch) {
+	if mv := s.moving.Load(); mv != nil && mv.out != nil && mv.out.link != nil && !s.dead {
+		mv.out.link.mu.Lock()
+		s.report(b, mv)
+		mv.out.link.mu.Unlock()
+	}
+}
+
+// passed notes that a node, whose bit is given, sends nothing more by way of the stub s, says so to the new home once
+// nothing of that node is on its way here either, and ends s when that holds of all. It may come again.
+func (e *Engine) passed(b *Batch, s *Session, out *departure, bit uint64) {
+	e.sessions.mu.RLock()
+	s.mu.Lock()
+	if s.dead {
+		s.mu.Unlock()
+		e.sessions.mu.RUnlock()
+		return
+	}
+	out.passed.Store(out.passed.Load() | bit)
+	s.tell(b) // before the record: a crash between the two repeats it
+	over := out.passed.Load() == out.all() && s.moving.Load().in == nil
+	if !over {
+		s.putSession(b)
+	}
+	s.mu.Unlock()
+	e.sessions.mu.RUnlock()
+	if over {
+		e.endStub(b, s)
+	}
+}
+
+// stopped ends a stub whose session has ended at its new home.
+func (e *Engine) stopped(b *Batch, token, peer string) {
+	e.moves.mu.Lock()
+	s := e.moves.stubs[token]
+	e.moves.mu.Unlock()
+	if s == nil {
+		return
+	}
+	if mv := s.moving.Load(); mv != nil && mv.out != nil && mv.out.to == peer {
+		b.forgetMove(s)
+		e.endStub(b, s)
+	}
+}
+
+// endStub ends what is left of a session that has moved away.
+func (e *Engine) endStub(b *Batch, s *Session) {
+	mv := s.moving.Load()
+	e.moves.mu.Lock()
+	if mv != nil && mv.out != nil {
+		e.moves.removeStub(mv.out.token)
+	}
+	if mv != nil && mv.in != nil {
+		delete(e.moves.arriving, mv.in.token)
+	}
+	e.moves.mu.Unlock()
+	e.dropSubs(s)
+	s.mu.Lock()
+	if !s.dead {
+		if mv != nil && mv.in != nil {
+			for mv.in.behind.n > 0 {
+				sl := mv.in.behind.pop()
+				s.endDelivery(b, sl.seq, sl.m)
+				sl.m.unref()
+			}
+		}
+		s.dead = true
+		s.letGo(b)
+	}
+	s.mu.Unlock()
+	e.wheel.Stop(&s.timer)
+}

@@ -1,0 +1,112 @@
+package engine
+
+import (
+	"iter"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
+)
+
+// What the store has of moves, and how they go on after a restart.
+
+// records gives what the store has of a move.
+func (m *moving) records() (a *StoredArrival, d *StoredDeparture) {
+	if in := m.in; in != nil {
+		a = &StoredArrival{
+			From: in.from, Token: in.token, Fence: in.fence, Nodes: in.nodes, Self: in.self, Base: in.base, Sure: in.sure.Load(),
+			Marked: in.straight.Load(), Done: in.done.Load(), Later: in.later.Load(), Open: in.open, Free: in.free,
+		}
+	}
+	if out := m.out; out != nil {
+		d = &StoredDeparture{To: out.to, Token: out.token, Nodes: out.nodes, Self: out.self, Was: out.was, Passed: out.passed.Load()}
+	}
+	return a, d
+}
+
+// restoredMove is the move of a session that is restored, with its deliveries.
+func restoredMove(x *StoredSession, queue iter.Seq[*StoredDelivery]) *moving {
+	if x.Arrival == nil && x.Departure == nil {
+		return nil
+	}
+	m := &moving{}
+	if a := x.Arrival; a != nil {
+		m.in = &arrival{origins: origins{a.Nodes, a.Self}, from: a.From, token: a.Token, fence: a.Fence, base: a.Base, open: a.Open, free: a.Free}
+		m.in.low = m.in.before()
+		for d := range queue {
+			if d.Seq > a.Base {
+				break
+			}
+			m.in.low = max(m.in.low, d.Seq)
+		}
+		m.in.sure.Store(a.Sure)
+		m.in.straight.Store(a.Marked)
+		m.in.done.Store(a.Done)
+		m.in.later.Store(a.Later)
+	}
+	if d := x.Departure; d != nil {
+		m.out = &departure{origins: origins{d.Nodes, d.Self}, to: d.To, token: d.Token, was: d.Was}
+		m.out.passed.Store(d.Passed)
+		if m.out.said = d.Passed; m.in != nil { // it may not have been said
+			m.out.said, m.out.later = 0, m.out.all()
+		}
+	}
+	return m
+}
+
+// resumeMoves goes on with the moves that a restart has interrupted, before anybody can publish.
+func (e *Engine) resumeMoves(b *Batch) {
+	for _, s := range e.stubs() {
+		mv := s.moving.Load()
+		if mv.out.link = e.linkSessionOf(mv.out.to); mv.out.link == nil {
+			e.endStub(b, s)
+			continue
+		}
+		e.sessions.mu.RLock()
+		s.mu.Lock()
+		s.forgetGiven(b, mv)
+		s.unblock(b)
+		s.mu.Unlock()
+		e.sessions.mu.RUnlock()
+		e.passed(b, s, mv.out, 0)
+	}
+	list := e.arrivals()
+	for _, s := range list {
+		// The cut of this node, once more: that of before may not have been kept, and nothing behind it then.
+		if mv := s.moving.Load(); mv.in.sure.Load() {
+			b.sendMarker(mv.in.token, e.linkSessionOf(mv.in.from))
+			e.moves.asking.Store(true)
+		}
+		e.arrived(b, s) // the last word may have been kept, and what follows from it not
+	}
+	if len(list) > 0 {
+		e.moves.on.Store(true)
+	}
+}
+
+// forgetGiven ends what the restored stub s had passed on when the process ended, and had not ended. s.mu is held.
+func (s *Session) forgetGiven(b *Batch, mv *moving) {
+	if mv.in == nil || mv.in.behind.n == 0 {
+		return
+	}
+	given := map[*refMessage]bool{}
+	note := func(p *slot) {
+		if p.m != nil && p.group != nil && linkproto.IsTransferOf(p.group.control, mv.out.token) {
+			given[p.m] = true
+		}
+	}
+	link := mv.out.link
+	link.mu.Lock()
+	for i := range link.window.n {
+		note(link.window.at(i))
+	}
+	link.queue.each(note)
+	link.mu.Unlock()
+	for range mv.in.behind.n {
+		sl := mv.in.behind.pop()
+		if !given[sl.m] {
+			mv.in.behind.push(&sl)
+			continue
+		}
+		s.endDelivery(b, sl.seq, sl.m)
+		sl.m.unref()
+	}
+}

@@ -1,0 +1,410 @@
+package engine
+
+import (
+	"encoding/binary"
+	"slices"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/hashtree"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+)
+
+// Anti-entropy: how two nodes find out in what their retained messages differ: one of them sends the sums of its
+// buckets, then of the leaves of those that are not equal, then lists the leaves; both tell what the other lacks
+// (retain_replicate.go).
+
+// syncPacket is something about retained messages that is none of them.
+type syncPacket struct {
+	kind byte
+	body []byte
+}
+
+// The kinds of sync packets. All numbers in them are little endian.
+const (
+	syncSums   = 's' // sums of all buckets
+	syncLeaves = 'l' // buckets that differ: 1 byte number, 8 bytes of leaves left out, sums of the rest. Answers sums
+	syncList   = 't' // a leaf, 2 bytes; from, to: the hashes that the list is about; entries
+	syncReply  = 'r' // a leaf; 4 bytes number of wanted hashes; these; entries that the other may want. Answers a list
+	syncWant   = 'w' // a leaf; hashes that are wanted. Answers a reply
+)
+
+const (
+	syncTopic = LinkPrefix // of sync packets; nobody looks at it
+
+	listMost  = 1000 // entries of a list
+	listsOpen = 4    // that were not answered
+	inboxMost = 64   // sync packets that wait: no node sends more
+	leavesPer = 16   // buckets in one packet
+	bucketLen = 1 + 8 + 8*hashtree.BucketLeaves
+
+	refusedFirst, refusedMost = 10 * time.Second, 10 * time.Minute
+)
+
+// asks reports whether it is this node that begins to compare. One of two does.
+func (c *Conn) asks() bool { return c.l.e.id < c.link.peer }
+
+// compareRetained begins to hold what this node has against what the node of c has, unless that is being done.
+func (c *Conn) compareRetained(b *Batch) {
+	r := &b.e.retainer
+	l, o := r.tree.Load(), r.options.Load()
+	if !c.link.retains || l == nil {
+		return
+	}
+	c.tellRepaired(b)
+	if o == nil || !c.asks() || b.e.durable.store.Err() != nil {
+		return
+	}
+	k := &c.link.retained
+	k.mu.Lock()
+	busy := k.waiting || k.listed+len(k.leaves)+len(k.parts) > 0
+	if !busy {
+		k.waiting, k.differ, k.seen = true, 0, [hashtree.Buckets]bool{}
+	}
+	k.mu.Unlock()
+	if busy {
+		return
+	}
+	sums := l.BucketSums()
+	body := make([]byte, 0, 8*len(sums))
+	for _, x := range sums {
+		body = binary.LittleEndian.AppendUint64(body, x)
+	}
+	c.sendSync(b, syncSums, body)
+}
+
+// tellRepaired logs what was put right, and raises or clears the alarm about what cannot be.
+func (c *Conn) tellRepaired(b *Batch) {
+	k := &c.link.retained
+	k.mu.Lock()
+	n, refused := k.repaired, len(k.refused)
+	k.repaired = 0
+	changed := k.alarmed != (refused > 0)
+	k.alarmed = refused > 0
+	k.mu.Unlock()
+	if n > 0 {
+		b.e.log.Info("retained messages were put right: another node had newer ones", "id", c.link.peer, "messages", n)
+	}
+	if changed && refused > 0 {
+		b.e.alarms.Raise(Alarm{
+			ID: retainedAlarmID + c.link.peer, Severity: "warning", Title: "Limits keep retained messages out",
+			Summary: "another node has retained messages that are above the limits of this one",
+		})
+	} else if changed {
+		b.e.alarms.Clear(retainedAlarmID + c.link.peer)
+	}
+}
+
+const retainedAlarmID = "retained_limit." + LinkPrefix
+
+// dropRetained ends what depends on the connection.
+func (c *Conn) dropRetained(e *Engine) {
+	k := &c.link.retained
+	k.mu.Lock()
+	alarmed := k.alarmed
+	k.alarmed, k.refused = false, nil
+	k.mu.Unlock()
+	if alarmed {
+		e.alarms.Clear(retainedAlarmID + c.link.peer)
+	}
+}
+
+// sendSync sends a sync packet.
+func (c *Conn) sendSync(b *Batch, kind byte, body []byte) {
+	b.origin = packet.Properties(b.origin[:0]).AddUser(originSync, string(kind))
+	p := packet.Publish{Topic: []byte(syncTopic), Payload: body, Properties: b.origin}
+	c.send(b, p.Append(nil, c.version))
+}
+
+// handleSync takes a sync packet of a node.
+func (c *Conn) handleSync(b *Batch, kind string, body []byte) Next {
+	if !c.link.retains || len(kind) != 1 {
+		return c.fail(b, packet.ProtocolError)
+	}
+	if answer := kind[0] == syncLeaves || kind[0] == syncReply; answer != c.asks() {
+		return c.fail(b, packet.ProtocolError)
+	}
+	switch kind[0] {
+	case syncSums:
+		return c.handleSums(b, body)
+	case syncLeaves:
+		return c.handleLeaves(b, body)
+	case syncList, syncReply, syncWant:
+	default:
+		return c.fail(b, packet.ProtocolError)
+	}
+	k := &c.link.retained
+	k.mu.Lock()
+	full := len(k.inbox) >= inboxMost
+	if !full {
+		k.inbox = append(k.inbox, syncPacket{kind[0], slices.Clone(body)})
+	}
+	k.mu.Unlock()
+	if full {
+		return c.fail(b, packet.ProtocolError)
+	}
+	b.e.needPump(c.session)
+	return ReadOn
+}
+
+// handleSums answers which buckets differ here.
+func (c *Conn) handleSums(b *Batch, body []byte) Next {
+	if len(body) != 8*hashtree.Buckets {
+		return c.fail(b, packet.ProtocolError)
+	}
+	r, k := &b.e.retainer, &c.link.retained
+	l := r.tree.Load()
+	if l == nil || r.options.Load() == nil || b.e.durable.store.Err() != nil {
+		c.sendSync(b, syncLeaves, nil)
+		return ReadOn
+	}
+	var equal [hashtree.Buckets]bool
+	var list []byte
+	n := 0
+	for i, mine := range l.BucketSums() {
+		if equal[i] = binary.LittleEndian.Uint64(body[8*i:]) == mine; equal[i] {
+			continue
+		}
+		if n++; n > 1 && n%leavesPer == 1 { // a packet that is full says by its length that more follow
+			c.sendSync(b, syncLeaves, list)
+			list = list[:0]
+		}
+		list = append(list, byte(i))
+		list = binary.LittleEndian.AppendUint64(list, k.left(i, b.now))
+		for _, x := range l.LeafSums(i) {
+			list = binary.LittleEndian.AppendUint64(list, x)
+		}
+	}
+	if n > 0 && n%leavesPer == 0 {
+		c.sendSync(b, syncLeaves, list)
+		list = nil
+	}
+	c.sendSync(b, syncLeaves, list)
+	k.acceptLeaves(func(leaf uint16) bool { return equal[leaf/hashtree.BucketLeaves] })
+	return ReadOn
+}
+
+// handleLeaves notes which leaves differ: they are listed.
+func (c *Conn) handleLeaves(b *Batch, body []byte) Next {
+	r, k := &b.e.retainer, &c.link.retained
+	l := r.tree.Load()
+	if len(body)%bucketLen != 0 || len(body) > leavesPer*bucketLen || l == nil {
+		return c.fail(b, packet.ProtocolError)
+	}
+	n := len(body) / bucketLen
+	var leaves []uint16
+	var seen [hashtree.Buckets]bool
+	for ; len(body) > 0; body = body[bucketLen:] {
+		bucket := int(body[0])
+		seen[bucket] = true
+		out := binary.LittleEndian.Uint64(body[1:]) | k.left(bucket, b.now)
+		for i, mine := range l.LeafSums(bucket) {
+			if out>>i&1 == 0 && binary.LittleEndian.Uint64(body[9+8*i:]) != mine {
+				leaves = append(leaves, uint16(bucket*hashtree.BucketLeaves+i))
+			}
+		}
+	}
+	k.mu.Lock()
+	if !k.waiting { // nobody has asked
+		k.mu.Unlock()
+		return c.fail(b, packet.ProtocolError)
+	}
+	if k.leaves = append(k.leaves, leaves...); len(k.leaves) > hashtree.Buckets*hashtree.BucketLeaves {
+		k.mu.Unlock()
+		return c.fail(b, packet.ProtocolError)
+	}
+	k.differ += n
+	for i := range seen {
+		k.seen[i] = k.seen[i] || seen[i]
+	}
+	all := n < leavesPer
+	if seen = k.seen; all {
+		k.waiting = false
+	}
+	k.mu.Unlock()
+	if all {
+		k.acceptLeaves(func(leaf uint16) bool { return !seen[leaf/hashtree.BucketLeaves] })
+	}
+	if len(leaves) > 0 {
+		b.e.needPump(c.session)
+	}
+	return ReadOn
+}
+
+// list lists a leaf, in as many packets as it takes.
+func (c *Conn) list(b *Batch, leaf int) {
+	l := b.e.retainer.tree.Load()
+	all := l.Entries(leaf, b.now)
+	var parts [][]byte
+	for from, done := uint64(0), false; !done; {
+		n := min(len(all), listMost)
+		to := ^uint64(0)
+		if done = n == len(all); !done {
+			for n < len(all) && all[n].Hash == all[n-1].Hash {
+				n++
+			}
+			if done = n == len(all); !done {
+				to = all[n].Hash - 1
+			}
+		}
+		p := binary.LittleEndian.AppendUint16(nil, uint16(leaf))
+		p = binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(p, from), to)
+		parts = append(parts, hashtree.AppendEntries(p, all[:n]))
+		all, from = all[n:], to+1
+	}
+	k := &c.link.retained
+	k.mu.Lock()
+	k.listed++
+	k.parts = append(k.parts, parts[1:]...)
+	k.mu.Unlock()
+	c.sendSync(b, syncList, parts[0])
+}
+
+// handleListed looks at a list, a reply or what is wanted.
+func (c *Conn) handleListed(b *Batch, p syncPacket) Next {
+	body := p.body
+	if len(body) < 2 {
+		return c.fail(b, packet.ProtocolError)
+	}
+	leaf := int(binary.LittleEndian.Uint16(body))
+	body = body[2:]
+	if leaf >= hashtree.Buckets*hashtree.BucketLeaves {
+		return c.fail(b, packet.ProtocolError)
+	}
+	switch p.kind {
+	case syncList:
+		return c.handleList(b, leaf, body)
+	case syncReply:
+		return c.handleReply(b, leaf, body)
+	}
+	if len(body)%8 != 0 || len(body) > 8*listMost {
+		return c.fail(b, packet.ProtocolError)
+	}
+	c.oweWanted(b, leaf, body)
+	return ReadOn
+}
+
+// handleList holds the list of a part of a leaf against what is here: it wants what is newer there, and names what is
+// newer here.
+func (c *Conn) handleList(b *Batch, leaf int, body []byte) Next {
+	l := b.e.retainer.tree.Load()
+	if l == nil || len(body) < 16 {
+		return c.fail(b, packet.ProtocolError)
+	}
+	from, to := binary.LittleEndian.Uint64(body), binary.LittleEndian.Uint64(body[8:])
+	theirs, ok := hashtree.ReadEntries(body[16:], leaf)
+	if !ok {
+		return c.fail(b, packet.ProtocolError)
+	}
+	var newer []hashtree.Entry
+	mine := l.Entries(leaf, b.now)
+	want := c.wanted(b, leaf, theirs, mine)
+	for _, x := range mine {
+		if x.Hash < from || x.Hash > to {
+			continue
+		}
+		if len(newer) == listMost {
+			break // the next comparison finds the rest
+		}
+		i, there := hashtree.Find(theirs, x.Hash)
+		if !there || x.Changed.Compare(theirs[i].Changed) > 0 {
+			newer = append(newer, x)
+		}
+	}
+	p := binary.LittleEndian.AppendUint16(nil, uint16(leaf))
+	p = binary.LittleEndian.AppendUint32(p, uint32(len(want)))
+	for _, hash := range want {
+		p = binary.LittleEndian.AppendUint64(p, hash)
+	}
+	c.sendSync(b, syncReply, hashtree.AppendEntries(p, newer))
+	return ReadOn
+}
+
+// handleReply takes the answer to a list.
+func (c *Conn) handleReply(b *Batch, leaf int, body []byte) Next {
+	l, k := b.e.retainer.tree.Load(), &c.link.retained
+	k.mu.Lock()
+	k.listed--
+	bad := k.listed < 0
+	k.mu.Unlock()
+	if bad || l == nil || len(body) < 4 {
+		return c.fail(b, packet.ProtocolError)
+	}
+	n := int(binary.LittleEndian.Uint32(body))
+	if body = body[4:]; n > len(body)/8 {
+		return c.fail(b, packet.ProtocolError)
+	}
+	c.oweWanted(b, leaf, body[:8*n])
+	theirs, ok := hashtree.ReadEntries(body[8*n:], leaf)
+	if !ok {
+		return c.fail(b, packet.ProtocolError)
+	}
+	p := binary.LittleEndian.AppendUint16(nil, uint16(leaf))
+	for some := range slices.Chunk(c.wanted(b, leaf, theirs, l.Entries(leaf, b.now)), listMost) {
+		p = p[:2]
+		for _, hash := range some {
+			p = binary.LittleEndian.AppendUint64(p, hash)
+		}
+		c.sendSync(b, syncWant, p)
+	}
+	return ReadOn
+}
+
+// wanted gives the hashes of what is newer there and can be taken here. What was cleared there is cleared here at once.
+func (c *Conn) wanted(b *Batch, leaf int, theirs, mine []hashtree.Entry) (hashes []uint64) {
+	r, k := &b.e.retainer, &c.link.retained
+	o, l := r.options.Load(), r.tree.Load()
+	if o == nil || b.e.durable.store.Err() != nil {
+		return nil
+	}
+	refused := false
+	for _, x := range theirs {
+		i, here := hashtree.Find(mine, x.Hash)
+		if here && x.Changed.Compare(mine[i].Changed) <= 0 {
+			continue
+		}
+		switch {
+		case x.Deleted && here:
+			m := Message{Topic: mine[i].Key, stamp: x.Changed}
+			if r.merge(b, &m) == mergeTaken {
+				b.counts[RetainedRepaired]++
+				k.mu.Lock()
+				k.repaired++
+				k.mu.Unlock()
+			}
+		case x.Deleted:
+			switch over, full := l.Forgets(x.Changed, b.now); {
+			case full:
+				refused = true
+			case !over:
+				hashes = append(hashes, x.Hash)
+			}
+		case o.MaxPayload > 0 && int64(x.Size) > int64(o.MaxPayload), o.MaxMessages > 0 && !here && r.names.Len() >= o.MaxMessages:
+			refused = true
+		default:
+			hashes = append(hashes, x.Hash)
+		}
+	}
+	if refused {
+		c.refuseLeaf(b, uint16(leaf))
+	} else if len(hashes) == 0 {
+		k.acceptLeaves(func(x uint16) bool { return int(x) == leaf })
+	}
+	return hashes
+}
+
+// oweWanted notes what the node wants of a leaf.
+func (c *Conn) oweWanted(b *Batch, leaf int, hashes []byte) {
+	mine := b.e.retainer.tree.Load().Entries(leaf, b.now)
+	for ; len(hashes) > 0; hashes = hashes[8:] {
+		if i, ok := hashtree.Find(mine, binary.LittleEndian.Uint64(hashes)); ok {
+			c.link.retained.owe(mine[i].Key, true)
+		}
+	}
+}
+
+// describe gives how many buckets differed when that was looked at last.
+func (k *linkRetained) describe() int {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.differ
+}

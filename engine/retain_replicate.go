@@ -1,0 +1,487 @@
+package engine
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/digest"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/hashtree"
+	"github.com/lacewing-mqtt/lacewing/engine/internal/hlc"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+)
+
+// How nodes agree on retained messages: each change is told to all of them, with a stamp that says which of two is the
+// later one, and every few seconds each two of them compare sums, list the parts that differ, and tell each other what
+// is missing. DESIGN.md of package cluster says why that is enough.
+
+// linkRetained is what the connection of a node has for retained messages. Its fields are guarded by mu, a leaf.
+type linkRetained struct {
+	mu    sync.Mutex
+	tell  map[string]bool // topics whose state the node is to be told; true: it has asked
+	order []string        // of them
+	inbox []syncPacket    // that wait until there is less to tell
+
+	// Of the one of the two that asks.
+	leaves  []uint16 // to be listed
+	listed  int      // lists that were not answered
+	waiting bool     // for the sums of leaves
+	parts   [][]byte // of a leaf that is larger than a list
+	differ  int      // buckets that differed when that was looked at last
+	seen    [hashtree.Buckets]bool
+
+	refused  map[uint16]refusal // leaves that cannot be equal because of a limit of this node
+	alarmed  bool
+	repaired int // since the last look, here
+}
+
+// refusal says when a leaf that cannot be equal is looked at again.
+type refusal struct {
+	until int64
+	pause time.Duration
+}
+
+const (
+	tellMost  = 64 << 10 // topics that wait to be told; what is more is left to the comparison
+	tellFew   = 1000     // below it the next list is looked at
+	sweepMost = 100000   // tombstones that are forgotten at a time
+)
+
+// replicated reports whether other nodes hear of m as a retained message.
+func replicated(m *Message) bool {
+	return !m.Sys && crosses(m.Topic) && len(m.Topic) <= packet.MaxString && (!m.Inside || packet.ValidString([]byte(m.Topic)))
+}
+
+// keepTree begins to keep one.
+func (r *retainer) keepTree() {
+	l := hashtree.New[*retained]()
+	r.names.Update("$", func(v *retained) *retained {
+		if old := r.tree.Load(); old != nil {
+			l = nil
+		} else {
+			r.tree.Store(l)
+		}
+		return v
+	})
+	if l == nil {
+		return
+	}
+	r.eachSome(func(found []*retained) {
+		for _, v := range found {
+			r.names.Update(v.m.Topic, func(now *retained) *retained {
+				if now != nil && now.m.stamp != (Stamp{}) && !l.Has(now) {
+					l.Replace(nil, now)
+				}
+				return now
+			})
+		}
+	})
+}
+
+// restamp takes over the stamp of a message that comes from the store. One that has none has that of the time when it
+// was taken.
+func (r *retainer) restamp(n *retained, s Stamp) {
+	m := &n.m.Message
+	if !replicated(m) {
+		return
+	}
+	if s == (Stamp{}) {
+		s = Stamp{Time: max(hlc.TimeOf(m.At.UnixNano()), 1), Node: hlc.NodeOf(r.e.id)}
+	}
+	m.stamp = s
+	r.clock.Observe(r.e.clock.Load(), s)
+	if l := r.tree.Load(); l != nil {
+		l.Replace(nil, n)
+	}
+}
+
+// restoreTombstones takes over the tombstones.
+func (r *retainer) restoreTombstones(b *Batch, list []StoredClear) {
+	l, du := r.tree.Load(), &r.e.durable
+	for _, x := range list {
+		if l == nil || hashtree.TooOld(x.Stamp, b.now) {
+			du.store.EndRetained(x.Topic)
+			continue
+		}
+		r.clock.Observe(b.now, x.Stamp)
+		c, over := l.Delete(x.Topic, x.Stamp)
+		c.Stored = true
+		du.live.Add(c.Size())
+		l.StoredAt(c, uint64(x.Position))
+		for _, x := range over {
+			b.counts[RetainedForgotten]++
+			r.endTombstone(b, x)
+		}
+	}
+}
+
+// rewriteTombstones is Rewrite for tombstones.
+func (r *retainer) rewriteTombstones(before Position) {
+	l := r.tree.Load()
+	if l == nil {
+		return
+	}
+	for some := range slices.Chunk(l.StoredBefore(uint64(before)), feedChunk) {
+		for _, c := range some {
+			r.names.Update(c.Key, func(v *retained) *retained {
+				if l.HasTombstone(c) {
+					l.StoredAt(c, uint64(r.e.durable.store.ClearRetained(c.Key, c.Deleted)))
+				}
+				return v
+			})
+		}
+		if r.e.ctx.Err() != nil {
+			return
+		}
+	}
+}
+
+// sweepTombstones forgets those that are old.
+func (e *Engine) sweepTombstones() {
+	r := &e.retainer
+	l := r.tree.Load()
+	if l == nil {
+		return
+	}
+	b := e.borrow()
+	defer b.giveBack()
+	for range sweepMost {
+		c := l.Due(b.now)
+		if c == nil {
+			return
+		}
+		r.names.Update(c.Key, func(v *retained) *retained {
+			if l.Forget(c) {
+				r.endTombstone(b, c)
+			}
+			return v
+		})
+	}
+}
+
+// merged is what became of a change of another node.
+type merged byte
+
+const (
+	mergeKnown   merged = iota // it is not newer than what is here
+	mergeTaken                 //
+	mergeRefused               // a limit of this node refuses it
+	mergeLater                 // nothing can be taken now
+)
+
+// merge takes a change of another node over, m with its stamp, if it is newer than what is known of the topic.
+func (r *retainer) merge(b *Batch, m *Message) merged {
+	o, store := r.options.Load(), r.e.durable.store
+	if o == nil || !replicated(m) || r.tree.Load() == nil {
+		return mergeLater
+	}
+	if o.Volatile {
+		store = nil
+	}
+	if r.clock.Observe(b.now, m.stamp) {
+		r.noteAhead(b, m)
+	}
+	if v := r.names.Get(m.Topic); v != nil && m.stamp.Compare(v.m.stamp) <= 0 { // most of what comes twice
+		return mergeKnown
+	}
+	if store != nil && store.Err() != nil {
+		return mergeLater
+	}
+	n, why := r.takeOver(b, m, o)
+	result := mergeTaken
+	var old *retained
+	r.names.Update(m.Topic, func(v *retained) *retained {
+		if m.stamp.Compare(r.known(m.Topic, v)) <= 0 {
+			result = mergeKnown
+			return v
+		}
+		if count := r.names.Len(); n != nil && why == "" && o.MaxMessages > 0 && (count > o.MaxMessages || count == o.MaxMessages && v == nil) {
+			why = "too many retained messages"
+		}
+		old = v
+		switch {
+		case why != "": // what was here is not the message of the topic any more
+			result = mergeRefused
+			r.leave(b, m.Topic, v, Stamp{})
+			return nil
+		case n == nil:
+			r.leave(b, m.Topic, v, m.stamp)
+			return nil
+		}
+		r.enter(b, n, v, store)
+		return n
+	})
+	switch {
+	case result == mergeKnown:
+	case why != "" || n == nil:
+		if old != nil {
+			r.forget(old)
+		}
+		if why != "" {
+			r.refuse(b, m, why)
+		}
+	default:
+		r.entered(n, old)
+	}
+	return result
+}
+
+// takeOver gives the message of m, which another node has, in the form that is kept; nil for a tombstone. why says that
+// a limit of this node refuses it.
+func (r *retainer) takeOver(b *Batch, m *Message, o *RetainerOptions) (n *retained, why string) {
+	if len(m.Payload) == 0 {
+		return nil, ""
+	}
+	n = &retained{}
+	switch {
+	case m.HasExpiry:
+		r.until(n, m.At.UnixNano()+int64(m.Expiry)*int64(time.Second))
+	case o.Expiry > 0:
+		r.until(n, m.At.UnixNano()+int64(o.Expiry))
+	}
+	switch {
+	case o.MaxPayload > 0 && len(m.Payload) > o.MaxPayload:
+		return n, "payload too large"
+	case n.Expired(b.now):
+		return n, "its time is over"
+	}
+	n.m = keepMessage(m)
+	return n, ""
+}
+
+// noteAhead counts a stamp from the future, and logs it now and then.
+func (r *retainer) noteAhead(b *Batch, m *Message) {
+	b.counts[RetainedAhead]++
+	if last := r.warned.Load(); b.now-last > int64(time.Minute) && r.warned.CompareAndSwap(last, b.now) {
+		at := time.UnixMilli(int64(m.stamp.Time >> hlc.CounterBits))
+		r.e.log.Warn("a retained message is from the future: the clocks of nodes differ", "topic", m.Topic, "ahead", at.Sub(time.Unix(0, b.now)).Round(time.Second))
+	}
+}
+
+// tellRetained tells the other nodes of the change of a retained message that this node has taken, unless the message
+// itself goes there: en is where it goes, nil for nowhere.
+func (b *Batch) tellRetained(en *topicEntry, m *Message) {
+	l := &b.e.links
+	if m.stamp == (Stamp{}) || l.retaining.Load() == 0 {
+		return
+	}
+	l.mu.Lock()
+	conns := l.conns
+	l.mu.Unlock()
+	for _, c := range conns {
+		if !c.link.retains || en != nil && slices.ContainsFunc(en.links, func(d delivery) bool { return d.s == c.session }) {
+			continue
+		}
+		if c.link.retained.idle() && c.hasRoom(b) {
+			c.sendState(b, m.Topic, false)
+		} else if c.link.retained.owe(m.Topic, false) {
+			b.e.needPump(c.session)
+		}
+	}
+}
+
+// oweRetained notes that m, which was on its way to the node of s, was dropped.
+func (b *Batch) oweRetained(s *Session, m *Message) {
+	if c := s.conn.Load(); c != nil && m.Retain && m.stamp != (Stamp{}) && c.link.retains && c.link.retained.owe(m.Topic, false) {
+		b.e.needPump(s)
+	}
+}
+
+// idle reports whether nothing waits to be told.
+func (k *linkRetained) idle() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return len(k.order) == 0
+}
+
+// owe notes that the node is to be told of a topic. It reports whether that is the first one.
+func (k *linkRetained) owe(name string, asked bool) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if was, there := k.tell[name]; there {
+		k.tell[name] = was || asked
+		return false
+	}
+	if len(k.order) >= tellMost && !asked {
+		return false
+	}
+	if k.tell == nil {
+		k.tell = map[string]bool{}
+	}
+	k.tell[name] = asked
+	k.order = append(k.order, name)
+	return len(k.order) == 1
+}
+
+// next takes out the first topic that is to be told.
+func (k *linkRetained) next() (name string, asked, ok bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if len(k.order) == 0 {
+		return "", false, false
+	}
+	name = k.order[0]
+	asked = k.tell[name]
+	delete(k.tell, name)
+	k.order[0] = ""
+	if k.order = k.order[1:]; len(k.order) == 0 {
+		k.order, k.tell = nil, nil
+	}
+	return name, asked, true
+}
+
+// work gives what can be done besides telling: a sync packet to look at, or a leaf to list.
+func (k *linkRetained) work() (p syncPacket, leaf int, ok bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	switch {
+	case len(k.order) > tellFew:
+	case len(k.inbox) > 0:
+		p = k.inbox[0]
+		if k.inbox = k.inbox[1:]; len(k.inbox) == 0 {
+			k.inbox = nil
+		}
+		return p, 0, true
+	case k.listed < listsOpen && len(k.parts) > 0:
+		p = syncPacket{syncList, k.parts[0]}
+		k.parts = k.parts[1:]
+		k.listed++
+		return p, 0, true
+	case k.listed < listsOpen && len(k.leaves) > 0:
+		leaf = int(k.leaves[0])
+		if k.leaves = k.leaves[1:]; len(k.leaves) == 0 {
+			k.leaves = nil
+		}
+		return p, leaf, true
+	}
+	return p, 0, false
+}
+
+// owesRetained reports whether feedNode has something to do.
+func (c *Conn) owesRetained() bool {
+	k := &c.link.retained
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return len(k.order)+len(k.inbox) > 0 || k.listed < listsOpen && len(k.leaves)+len(k.parts) > 0
+}
+
+// feedNode tells a node what it is to be told of retained messages, as far as its connection takes it, one chunk at
+// most: the rest follows from Run, as for subscribers.
+func (e *Engine) feedNode(b *Batch, s *Session) {
+	c := s.conn.Load()
+	if c == nil || !c.link.retains {
+		return
+	}
+	for range feedChunk {
+		if !c.hasRoom(b) { // its flush goes on
+			return
+		}
+		if name, asked, ok := c.link.retained.next(); ok {
+			c.sendState(b, name, asked)
+			continue
+		}
+		p, leaf, ok := c.link.retained.work()
+		switch {
+		case !ok:
+			return
+		case p.kind == syncList && p.body != nil && c.asks():
+			c.sendSync(b, p.kind, p.body)
+		case p.kind != 0:
+			if c.handleListed(b, p) != ReadOn {
+				return
+			}
+		default:
+			c.list(b, leaf)
+		}
+	}
+	if c.owesRetained() {
+		e.needPump(s)
+	}
+}
+
+// sendState tells a node what a topic has: its message, or that it was cleared.
+func (c *Conn) sendState(b *Batch, name string, asked bool) {
+	r := &b.e.retainer
+	m := &Message{Topic: name}
+	if v := r.names.Get(name); v != nil {
+		if m = &v.m.Message; v.Expired(b.now) {
+			return
+		}
+	} else if l := r.tree.Load(); l != nil {
+		m.stamp = l.Deleted(name)
+	}
+	if m.stamp == (Stamp{}) {
+		return
+	}
+	b.origin = append(appendOrigin(b.origin[:0], m, nil, originState, asked), m.Properties...)
+	p := packet.Publish{Topic: []byte(name), Payload: m.Payload, Retain: true, Properties: b.origin, HasExpiry: m.HasExpiry}
+	if m.HasExpiry {
+		p.Expiry = m.remaining(b.now)
+	}
+	b.bytes = p.Append(b.bytes[:0], c.version)
+	c.mu.Lock()
+	c.queue(b, b.bytes) // behind no acknowledgement: hasRoom does not see what waits for the store
+	c.mu.Unlock()
+}
+
+// handleState takes over what a node tells of a topic.
+func (c *Conn) handleState(b *Batch, m *Message, asked bool) Next {
+	k := &c.link.retained
+	switch b.e.retainer.merge(b, m) {
+	case mergeTaken:
+		if asked {
+			b.counts[RetainedRepaired]++
+			k.mu.Lock()
+			k.repaired++
+			k.mu.Unlock()
+		}
+	case mergeRefused:
+		if asked {
+			c.refuseLeaf(b, uint16(hashtree.LeafOf(digest.Text(m.Topic))))
+		}
+	}
+	return ReadOn
+}
+
+// refuseLeaf notes that a leaf cannot be equal because of a limit here. It is looked at less and less often.
+func (c *Conn) refuseLeaf(b *Batch, leaf uint16) {
+	k := &c.link.retained
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.refused == nil {
+		k.refused = map[uint16]refusal{}
+	}
+	x := k.refused[leaf]
+	if x.until > b.now {
+		return
+	}
+	x.pause = min(max(2*x.pause, refusedFirst), refusedMost)
+	x.until = b.now + int64(x.pause)
+	k.refused[leaf] = x
+}
+
+// acceptLeaves forgets refusals of leaves which are, or can be, equal.
+func (k *linkRetained) acceptLeaves(which func(leaf uint16) bool) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for leaf := range k.refused {
+		if which(leaf) {
+			delete(k.refused, leaf)
+		}
+	}
+}
+
+// left gives the leaves of a bucket that are not looked at now, a bit for each.
+func (k *linkRetained) left(bucket int, now int64) (bits uint64) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if len(k.refused) == 0 {
+		return 0
+	}
+	for i := range hashtree.BucketLeaves {
+		if x, ok := k.refused[uint16(bucket*hashtree.BucketLeaves+i)]; ok && x.until > now {
+			bits |= 1 << i
+		}
+	}
+	return bits
+}

@@ -1,0 +1,201 @@
+package engine
+
+import (
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/topic"
+)
+
+// gate asks the Publish hooks. The n-th has decided.
+func gate(gates []func(*Message) (bool, packet.ReasonCode), m *Message) (handled bool, code packet.ReasonCode, n int) {
+	for n, g := range gates {
+		if handled, code = g(m); handled || code.Failed() {
+			return handled, code, n
+		}
+	}
+	return false, packet.Success, 0
+}
+
+// publish stores and routes a message whose entry is en, and gives the number of sessions that took it. publisher and
+// id are those of a QoS 2 publication of a durable session. back is the message, held, if the publication can be taken
+// back later.
+func (b *Batch) publish(m *Message, en *topicEntry, publisher *Session, id uint16) (n int, back *refMessage) {
+	if b.unsampled--; b.unsampled < 0 {
+		b.sample(m, en)
+	}
+	if m.Retain && !en.crossed {
+		b.e.retainer.put(b, m)
+	}
+	locked := m.QoS > 0 && b.e.moves.on.Load()
+	if locked {
+		b.publishLock.RLock()
+	}
+	n, back = b.fanOut(m, en, publisher, id)
+	if locked {
+		b.publishLock.RUnlock()
+	}
+	if n == 0 {
+		b.unmatched(m, en)
+	}
+	return n, back
+}
+
+// fanOut routes the message of publish.
+func (b *Batch) fanOut(m *Message, en *topicEntry, publisher *Session, id uint16) (n int, back *refMessage) {
+	b.route(en)
+	if m.stamp != (Stamp{}) && !en.crossed {
+		b.tellRetained(en, m)
+	}
+	deliveries, groups := en.deliveries, en.groups
+	if en.crossed {
+		deliveries, groups = b.crossed(en)
+	}
+	k := &b.fanout
+	k.begin(b, m, !en.sys)
+	k.crossed = en.crossed
+	if len(deliveries)+len(en.links)+len(groups) == 0 {
+		if publisher != nil {
+			k.closePublication(b, publisher, id)
+		}
+		return 0, nil
+	}
+	k.several = len(deliveries)+len(en.links)+len(groups) > 1
+	k.open = publisher != nil || k.several
+	for i := range deliveries {
+		d := deliveries[i].forPublisher(m.From)
+		if d.s.deliver(b, k, d, nil, m.From) {
+			n++
+		}
+		if len(b.touched) >= manyTouched {
+			b.writeTouched()
+		}
+	}
+	if len(en.links) > 0 && (!m.Inside || packet.ValidString([]byte(m.Topic))) {
+		for i := range en.links {
+			d := &en.links[i]
+			if d.s.deliver(b, k, d, nil, "") {
+				n++
+			}
+		}
+	}
+	for _, g := range groups {
+		if b.deliverShared(k, g, nil) {
+			n++
+		}
+	}
+	if k.stored || publisher != nil {
+		k.closePublication(b, publisher, id)
+		if m.QoS == 2 && k.stored && !k.final && !m.Retain {
+			back = k.ref.ref()
+		}
+	}
+	k.end()
+	if len(b.urgent) > 0 {
+		b.flushUrgent()
+	}
+	return n, back
+}
+
+// unmatched counts a message that nobody wants.
+func (b *Batch) unmatched(m *Message, en *topicEntry) {
+	if !en.sys {
+		b.counts[MessagesDropped]++
+	}
+	for _, h := range b.e.hooks.Load().dropped {
+		h(ClientName{}, m, DropNoSubscribers)
+	}
+}
+
+// deliverShared gives the message of k to one member of g, other than not [MQTT-4.8.2-3].
+func (b *Batch) deliverShared(k *fanout, g *shareGroup, not *Session) bool {
+	here := k.crossed
+	for range 3 { // a member may end before it takes the message
+		u := g.pick(b, b.e.settings.Load().SharedStrategy, k.m.From, not, here)
+		if u == nil && here {
+			here = false // the members here have gone meanwhile
+			u = g.pick(b, b.e.settings.Load().SharedStrategy, k.m.From, not, here)
+		}
+		if u == nil {
+			return false
+		}
+		d := u.delivery()
+		if u.s.deliver(b, k, &d, g, "") {
+			return true
+		}
+		not = u.s
+	}
+	return false
+}
+
+// redispatch gives a message of a share group that a session did not acknowledge before it ended to another member.
+func (b *Batch) redispatch(s *Session, sl slot) {
+	if sl.m.expired(b.now) {
+		b.dropped(s, sl.m, DropExpired)
+		return
+	}
+	k := &b.fanout
+	k.begin(b, &sl.m.Message, !sl.m.uncounted())
+	k.ref = sl.m.ref()
+	k.stored = sl.seq != 0 // the session that gives it up still holds it there
+	if b.deliverShared(k, sl.group, s) {
+		b.counts[SharedRedelivered]++
+	} else {
+		b.dropped(s, sl.m, DropSessionEnded)
+	}
+	k.end()
+}
+
+// Publish publishes a message from inside: it goes through the hooks, the retainer and routing, and is not counted as
+// received. matched is the number of sessions that took it. The error is ErrBadTopic or the packet.ReasonCode of a
+// hook. m and what it points to may be used again when Publish returns.
+func (e *Engine) Publish(m *Message) (matched int, err error) {
+	b := e.borrow()
+	defer b.giveBack()
+	inside := *m
+	inside.Inside = true
+	return b.inject(&inside, false)
+}
+
+// Wanted reports whether anybody would see a message to that topic which is not retained, be it a Dropped hook: who has
+// news about each client need not make a message of them otherwise.
+func (e *Engine) Wanted(name string) bool {
+	return len(e.hooks.Load().dropped) > 0 || len(e.router.trie.Match([]byte(name), nil)) > 0
+}
+
+// inject is Publish within a round, also for what clients have left behind (wills): these are taken even if the store
+// can promise nothing, because nobody would repeat them.
+func (b *Batch) inject(m *Message, left bool) (matched int, err error) {
+	if !topic.ValidName(m.Topic) || !m.QoS.Valid() {
+		return 0, ErrBadTopic
+	}
+	own := *m
+	own.left = left
+	if own.At.IsZero() {
+		own.At = time.Unix(0, b.now)
+	}
+	if gates := b.e.hooks.Load().publish; len(gates) > 0 && !m.Sys {
+		handled, code, _ := gate(gates, &own)
+		if code.Failed() {
+			return 0, code
+		}
+		if handled {
+			b.stage(own.staged)
+			return 0, nil
+		}
+		if !topic.ValidName(own.Topic) {
+			return 0, ErrBadTopic
+		}
+	}
+	b.name = append(b.name[:0], own.Topic...)
+	en := b.lookup(b.name)
+	if b.unkept(&own, en, nil) && !(left && b.e.durable.behind() < maxBehind) || !left && b.linkFull(&own, en) {
+		return 0, packet.QuotaExceeded
+	}
+	matched, back := b.publish(&own, en, nil, 0)
+	if back != nil {
+		back.unref()
+	}
+	b.tellEvents()
+	return matched, nil
+}

@@ -1,0 +1,123 @@
+package engine
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/topic"
+)
+
+// will is the message that a client leaves behind [MQTT-3.1.2-8] [MQTT-3.1.2-7]. It belongs to the connection, and to
+// the session while it waits for its delay.
+type will struct {
+	m     Message
+	delay uint32                   // seconds
+	info  *ClientInfo              // who left it, for the access rules; nil where there are none
+	acl   atomic.Pointer[aclCache] // what sources have said about that client
+}
+
+// newWill copies the will of a CONNECT.
+func newWill(w *packet.Will, mountpoint string, r *ConnectRequest) *will {
+	return &will{
+		delay: w.Delay,
+		m: Message{
+			Topic: mountpoint + w.Topic, Payload: append([]byte(nil), w.Payload...), QoS: w.QoS, Retain: w.Retain,
+			From: r.ClientID, Username: r.Username, HasUsername: r.HasUsername,
+			HasExpiry: w.HasExpiry, Expiry: w.Expiry, Properties: append([]byte(nil), w.Properties...),
+		},
+	}
+}
+
+// checkWill holds the will of a client against the rules and limits of the zone; nil is none.
+func (z *Zone) checkWill(w *packet.Will) packet.ReasonCode {
+	switch {
+	case w == nil:
+	case w.QoS > z.MaxQoS: // [MQTT-3.2.2-12]
+		return packet.QoSNotSupported
+	case w.Retain && !z.RetainAvailable: // [MQTT-3.2.2-13]
+		return packet.RetainNotSupported
+	case !z.nameFits(w.Topic) || !topic.ValidName(w.Topic):
+		return packet.TopicNameInvalid
+	}
+	return packet.Success
+}
+
+// SetWill changes the will that the client leaves, nil for none. An error is the packet.ReasonCode that a CONNECT with
+// it would get, or packet.ProtocolError before the client is let in. It is for drivers whose clients may do so, and
+// called as Feed is.
+func (c *Conn) SetWill(w *packet.Will) error {
+	if code := c.zone.load().checkWill(w); code != packet.Success {
+		return code
+	}
+	e := c.l.e
+	c.mu.Lock()
+	if !c.ready {
+		c.mu.Unlock()
+		return packet.ProtocolError
+	}
+	c.will = nil
+	if w != nil {
+		c.will = newWill(w, c.mountpoint, &ConnectRequest{ClientID: c.session.clientID, Username: c.username, HasUsername: c.hasUsername})
+	}
+	c.mu.Unlock()
+	c.Do(func(b *Batch) { e.renew(b, c.session) })
+	e.tellHome(c.session)
+	return nil
+}
+
+// signWill notes who leaves the will, if there are rules to ask.
+func (c *Conn) signWill(e *Engine) {
+	c.mu.Lock()
+	w, ready := c.will, c.ready
+	c.mu.Unlock()
+	if w == nil || !ready {
+		return
+	}
+	a, h := heardOf(&c.acl)
+	if h != nil {
+		w.acl.Store(a)
+	}
+	if h != nil || e.asksRules() {
+		info := c.describe()
+		w.info = &info
+	}
+}
+
+// asksRules reports whether there are access rules that a will has to be held against.
+func (e *Engine) asksRules() bool {
+	return len(e.authorizers.get()) > 0 || e.settings.Load().ACLNoMatch == Deny
+}
+
+// publishWill publishes a will once its time has come; the access rules are asked now. It reports false if that is
+// still to come, because a source of them has to be asked first.
+func (e *Engine) publishWill(b *Batch, s *Session, w *will) (done bool) {
+	m := &w.m
+	if len(m.Topic) > packet.MaxString || !topic.ValidName(m.Topic) {
+		return true
+	}
+	m.At = time.Unix(0, b.now)
+	if w.info != nil {
+		allow, q := e.permitted(w.info, &w.acl, ActionPublish, m.Topic, b.now)
+		if q != nil {
+			e.askWill(b, s, w, q)
+			return false
+		}
+		if !allow {
+			e.log.Debug("will denied", "clientid", s.clientID, "topic", m.Topic)
+			b.counts[PublishAuthError]++
+			return true
+		}
+	}
+	if _, h := heardOf(&w.acl); h != nil {
+		defer e.parting.add(s.clientID, w)()
+	}
+	if _, err := b.inject(m, true); err != nil {
+		if q := wished(&w.acl); q != nil && err == packet.NotAuthorized {
+			e.askWill(b, s, w, q)
+			return false
+		}
+		e.log.Debug("will refused", "clientid", s.clientID, "topic", m.Topic, "err", err)
+	}
+	return true
+}

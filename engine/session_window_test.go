@@ -1,0 +1,137 @@
+package engine
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+)
+
+// The window against a plain list, with identifiers going round, deliveries that stay open for long, and numbers as
+// they come when sessions move.
+func TestWindow(t *testing.T) {
+	r := rand.New(rand.NewPCG(3, 4))
+	for k := range 4 {
+		stuck, numbered := k&1 != 0, k&2 != 0
+		var w window
+		seq := uint64(0)
+		push := func() *slot {
+			if !numbered {
+				return w.push(&slot{state: slotWaitAck})
+			}
+			if r.IntN(500) == 0 {
+				seq += moveTurn
+			}
+			for {
+				seq++
+				if old := w.find(identifier(seq)); old == nil || old.state == slotFree {
+					return w.pushNumbered(&slot{state: slotWaitAck, seq: seq})
+				}
+			}
+		}
+		var model []uint16 // open identifiers in order
+		for i := range 400_000 {
+			if len(model) < 1+r.IntN(40) {
+				p := push()
+				if p.id == 0 || slices.Contains(model, p.id) {
+					t.Fatalf("identifier %d is 0 or in use", p.id)
+				}
+				model = append(model, p.id)
+			} else {
+				j := r.IntN(min(len(model), 1+r.IntN(4)))
+				if stuck && j == 0 && len(model) > 1 {
+					j = 1 // the first delivery stays open
+				}
+				id := model[j]
+				p := w.find(id)
+				if p == nil || p.id != id || p.state != slotWaitAck {
+					t.Fatalf("identifier %d: got %+v", id, p)
+				}
+				w.free(p)
+				model = slices.Delete(model, j, j+1)
+				if p := w.find(id); p != nil && p.state != slotFree {
+					t.Fatalf("identifier %d is open after free", id)
+				}
+			}
+			if w.live != len(model) {
+				t.Fatalf("live: got %d, want %d", w.live, len(model))
+			}
+			if w.n > 1000 {
+				t.Fatalf("%d slots for %d deliveries", w.n, w.live)
+			}
+			if i%1000 == 0 {
+				var got []uint16
+				for k := range w.n {
+					if p := w.at(k); p.state != slotFree {
+						got = append(got, p.id)
+					}
+				}
+				if !slices.Equal(got, model) {
+					t.Fatalf("order: got %v, want %v", got, model)
+				}
+			}
+		}
+	}
+}
+
+func TestReceiveMaximum(t *testing.T) {
+	w := newWorld(t, zone(func(z *Zone) { z.ReceiveMaximum = 2; z.MaxAwaitingRel = 10 }))
+	s := w.connect(packet.V5, "s", func(c *packet.Connect) { c.ReceiveMaximum = 2 })
+	s.subscribe("t", 2)
+	p := w.connect(packet.V5, "p")
+	for i := range 4 {
+		p.say(pub("t", fmt.Sprint(i), 1, uint16(i+1)))
+	}
+	m := want[*packet.Publish](s)
+	want[*packet.Publish](s)
+	s.silent()
+	s.say(&packet.Pingreq{}) // not held back [MQTT-3.3.4-10]
+	want[*packet.Pingresp](s)
+	s.say(ack(packet.TypePuback, m.PacketID))
+	if m := want[*packet.Publish](s); string(m.Payload) != "2" {
+		t.Errorf("got %s, want the third", show(m))
+	}
+	s.silent()
+	q := w.dial(packet.V5)
+	if a := q.hello("q"); a.ReceiveMaximum != 2 {
+		t.Errorf("announced: got %d, want 2", a.ReceiveMaximum)
+	}
+	q.say(pub("x", "", 2, 1), pub("x", "", 2, 2), pub("x", "", 2, 3))
+	q.fetch(packet.TypePubrec)
+	q.fetch(packet.TypePubrec)
+	if d := want[*packet.Disconnect](q); d.Code != packet.ReceiveMaximumExceeded {
+		t.Errorf("got %v, want 0x93", d.Code)
+	}
+}
+
+func TestRetry(t *testing.T) {
+	for _, v := range versions {
+		t.Run(v.String(), func(t *testing.T) {
+			w := newWorld(t)
+			s := w.connect(v, "s", func(c *packet.Connect) { c.KeepAlive = 0 })
+			s.subscribe("t", 2)
+			p := w.connect(v, "p")
+			p.say(pub("t", "1", 1, 1), pub("t", "2", 2, 2))
+			m1, m2 := want[*packet.Publish](s), want[*packet.Publish](s)
+			s.say(ack(packet.TypePubrec, m2.PacketID))
+			want[*packet.Ack](s)
+			w.pass(21 * time.Second)
+			if v == packet.V5 { // [MQTT-4.4.0-1]
+				s.silent()
+				return
+			}
+			if r := want[*packet.Publish](s); !r.Dup || r.PacketID != m1.PacketID {
+				t.Errorf("got %s, want a repeat of %d", show(r), m1.PacketID)
+			}
+			if r := want[*packet.Ack](s); r.Kind != packet.TypePubrel || r.PacketID != m2.PacketID {
+				t.Errorf("got %s, want PUBREL %d", show(r), m2.PacketID)
+			}
+			s.say(ack(packet.TypePuback, m1.PacketID), ack(packet.TypePubcomp, m2.PacketID))
+			w.pass(60 * time.Second)
+			s.silent()
+		})
+	}
+}

@@ -1,0 +1,148 @@
+package store
+
+import (
+	"cmp"
+	"iter"
+	"maps"
+	"slices"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+)
+
+// finish is parts for who wants all of it at once.
+func (l *replay) finish() *engine.Stored { return l.parts().Whole() }
+
+// parts gives up what is open and hands over the result; l is empty afterwards. What is missing, and what refers to it,
+// is left out. What has been fetched is not kept, so that it is in memory once, as what it becomes.
+func (l *replay) parts() *engine.StoredParts {
+	l.giveUp()
+	out := &engine.StoredParts{Stored: engine.Stored{LastSession: l.lastSession, LastMessage: l.lastMessage, Orderly: l.orderly}}
+	out.Sessions = make([]*engine.StoredSession, 0, len(l.sessions))
+	queues := make([]deliveries, 0, len(l.sessions))
+	for _, n := range slices.Sorted(maps.Keys(l.sessions)) {
+		if s := l.sessions[n]; s.stored != nil {
+			out.Sessions = append(out.Sessions, s.build())
+			queues = append(queues, s.deliveries)
+		}
+		delete(l.sessions, n)
+	}
+	retained := make([]stamped, 0, len(l.retained))
+	for _, t := range l.retained {
+		delete(l.cleared, t.topic) // it has a message again
+		if m := t.list[len(t.list)-1]; m.there() {
+			retained = append(retained, m)
+		}
+	}
+	slices.SortFunc(retained, func(a, b stamped) int { return cmp.Compare(a.number, b.number) })
+	for topic, x := range l.cleared {
+		out.Cleared = append(out.Cleared, engine.StoredClear{Topic: topic, Stamp: x.stamp, Position: x.at})
+	}
+	slices.SortFunc(out.Cleared, func(a, b engine.StoredClear) int { return cmp.Compare(a.Position, b.Position) })
+	late := make([]*delayed, 0, len(l.delayed))
+	for _, d := range l.delayed {
+		if d.message.there() {
+			late = append(late, d)
+		}
+	}
+	slices.SortFunc(late, func(a, b *delayed) int { return cmp.Compare(a.message.number, b.message.number) })
+	*l = replay{records: l.records}
+	f := fetcher{names: names{}}
+	out.Queue = func(i int) (int, iter.Seq[*engine.StoredDelivery]) {
+		n, runs := queues[i].all-queues[i].dead, queues[i].live()
+		queues[i] = deliveries{}
+		return n, f.deliveries(runs)
+	}
+	var body engine.StoredMessage
+	out.EachRetained = func(yield func(*engine.StoredMessage) bool) {
+		for i, x := range retained {
+			f.fetch(x.message, &body)
+			body.Stamp, retained[i] = x.stamp, stamped{}
+			more := yield(&body)
+			if x.keep(&body); !more {
+				return
+			}
+		}
+	}
+	out.EachDelayed = func(yield func(engine.StoredDelayed) bool) {
+		for i, d := range late {
+			f.fetch(d.message, &body)
+			late[i] = nil
+			more := yield(engine.StoredDelayed{StoredMessage: &body, Due: d.due})
+			if d.message.keep(&body); !more {
+				return
+			}
+		}
+	}
+	return out
+}
+
+func (s *session) build() *engine.StoredSession {
+	out := s.stored
+	out.Seq, out.Begun = s.seq, s.begun
+	out.Subscriptions = s.subscriptions.sorted()
+	if len(s.releases) > 0 {
+		out.Releases = make([]engine.StoredRelease, 0, len(s.releases))
+		for _, id := range slices.Sorted(maps.Keys(s.releases)) {
+			out.Releases = append(out.Releases, engine.StoredRelease{ID: id, At: s.releases[id]})
+		}
+	}
+	return out
+}
+
+// fetcher makes what is stored out of what replay has kept.
+type fetcher struct {
+	names names
+}
+
+// deliveries gives those of one session.
+func (f *fetcher) deliveries(runs [][]delivery) iter.Seq[*engine.StoredDelivery] {
+	return func(yield func(*engine.StoredDelivery) bool) {
+		var out engine.StoredDelivery
+		var body engine.StoredMessage
+		for _, run := range runs {
+			for i := range run {
+				d := &run[i]
+				m := d.message
+				if m != nil && !m.there() {
+					continue
+				}
+				if out = d.build(); m != nil {
+					f.fetch(m, &body)
+					out.Body, out.Message = &body, m.number
+				}
+				more := yield(&out)
+				if m != nil {
+					m.keep(&body)
+				}
+				if !more {
+					return
+				}
+			}
+		}
+	}
+}
+
+// build gives d without its message.
+func (d *delivery) build() engine.StoredDelivery {
+	t := d.terms
+	return engine.StoredDelivery{
+		Seq: d.seq, At: d.at, QoS: packet.QoS(t.flags & flagQoS), Retain: t.flags&deliveryRetain != 0, Recorded: t.flags&deliveryRecorded != 0,
+		IDs: t.ids, Share: t.share,
+	}
+}
+
+// fetch makes m into out.
+func (f *fetcher) fetch(m *message, out *engine.StoredMessage) {
+	*out = engine.StoredMessage{Number: m.number, Position: m.position, Held: m.held}
+	if m.held == nil {
+		out.Message = f.names.readBody(m.body)
+	}
+}
+
+// keep notes what has been made of m; the body is not needed any more then.
+func (m *message) keep(out *engine.StoredMessage) {
+	if m.held = out.Held; m.held != nil {
+		m.body = nil
+	}
+}

@@ -1,0 +1,27 @@
+package topic
+
+import "github.com/lacewing-mqtt/lacewing/engine/internal/ordered"
+
+// Range appends the values of the names from first on and below end, "" for no end, to dst: at most limit of them,
+// behind the first offset. It also gives how many there are. The cost is that of what it gives, and of a few searches.
+func (n *Names[T, P]) Range(first, end string, offset, limit int, dst []*T) ([]*T, int) {
+	n.treeMu.RLock()
+	defer n.treeMu.RUnlock()
+	before, all := n.tree.Rank(0, first), int64(n.tree.Len())
+	if end != "" {
+		all = n.tree.Rank(0, end)
+	}
+	total := int(all - before)
+	if limit = min(limit, total-offset); limit <= 0 {
+		return dst, total
+	}
+	at, _, _ := n.tree.Seek(0, before+int64(offset))
+	for name := range n.tree.Ascend(ordered.Any, at) {
+		if limit == 0 {
+			break
+		}
+		dst = append(dst, n.Get(name))
+		limit--
+	}
+	return dst, total
+}

@@ -1,0 +1,82 @@
+package transport
+
+import (
+	"context"
+	"net"
+	"testing"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+)
+
+// holder is told once to read on while it still holds, and gets more input in between.
+type holder struct {
+	s    *sock
+	more func()
+	got  chan string
+}
+
+func (h *holder) Feed(_ *engine.Batch, p []byte) engine.Next {
+	if len(p) == 0 {
+		return engine.ReadOn
+	}
+	h.got <- string(p)
+	if h.more == nil {
+		return engine.ReadOn
+	}
+	h.s.loop.do(h.more) // before the socket is attended to
+	h.more = nil
+	h.s.Resume()
+	return engine.Hold
+}
+func (h *holder) Writable(*engine.Batch)      {}
+func (h *holder) Closed(*engine.Batch, error) {}
+
+// TestInputWhileHeld: epoll does not tell by itself of input that came while nobody waited for it, if it was asked in
+// the same round for what was before.
+func TestInputWhileHeld(t *testing.T) {
+	e, err := engine.New(engine.Options{Node: "n@h"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	d, err := New(e, Options{Loops: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer d.Close(context.Background())
+	l, err := d.Open(ListenOptions{Address: "127.0.0.1:0"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	dialed := make(chan net.Conn, 1)
+	h := &holder{got: make(chan string, 2), more: func() {
+		if _, err := (<-dialed).Write([]byte("second")); err != nil {
+			t.Error(err)
+		}
+	}}
+	if err := l.ServeFunc(func(_ engine.ConnInfo, c engine.Transport) (Endpoint, error) {
+		h.s = c.(*sock)
+		return h, nil
+	}); err != nil {
+		t.Fatal(err)
+	}
+	peer, err := net.Dial("tcp", l.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer peer.Close()
+	dialed <- peer
+	if _, err := peer.Write([]byte("first")); err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"first", "second"} {
+		select {
+		case got := <-h.got:
+			if got != want {
+				t.Fatalf("got %q, want %q", got, want)
+			}
+		case <-time.After(10 * time.Second):
+			t.Fatalf("%s input does not come", want)
+		}
+	}
+}

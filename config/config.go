@@ -35,6 +35,8 @@ type Config struct {
 	table   *Table
 	set     map[string]entry // by canonical concrete name
 	base    map[string]entry // set without the replicated layers
+	file    string           // the configuration file, "" without one
+	guessed Release          // see GuessedRelease
 	notices []string
 }
 
@@ -77,7 +79,7 @@ func (c *Config) With(o Overrides) (*Config, error) {
 	l.layer(OriginCluster, o.Cluster)
 	l.layer(OriginPlugin, o.Plugin)
 	l.layer(OriginNode, o.Node)
-	n := &Config{table: c.table, set: l.set, base: c.base, notices: c.notices}
+	n := &Config{table: c.table, set: l.set, base: c.base, file: c.file, notices: c.notices}
 	return n, l.err()
 }
 
@@ -96,12 +98,18 @@ func (c *Config) resolve(tg target) entry {
 	}
 	k := tg.key
 	text, named := k.Named[tg.instance]
+	if as, ok := k.Compat[c.release()]; ok {
+		text, named = as, true
+	}
 	if !named && k.Inherit != "" {
 		in, _ := c.lookup(k.Inherit)
 		return entry{key: k, value: in.value, origin: in.origin, source: in.source}
 	}
 	if !named {
 		text = k.Default
+	}
+	if k.Sole && c.configures(k) {
+		text = ""
 	}
 	e := entry{key: k, origin: OriginDefault}
 	if text != "" {
@@ -110,6 +118,26 @@ func (c *Config) resolve(tg target) entry {
 		e.value = value{shown: emptyShown(k.Type)}
 	}
 	return e
+}
+
+// configures reports whether somebody has set keys of the plugin of a key and left that
+// one out. Variables of EMQ's images do not leave anything out: they change lines of the
+// file that the image has. Its secrets are known to everybody, so those do not count.
+func (c *Config) configures(k *Key) bool {
+	for _, e := range c.set {
+		if e.key.Plugin == k.Plugin && (k.Type == SecretT || !e.ofImage()) {
+			return true
+		}
+	}
+	return false
+}
+
+// release is the release of EMQ whose defaults hold, Own for none.
+func (c *Config) release() Release {
+	if r := c.set["compat.release"].value.raw; r != "documented" {
+		return Release(r)
+	}
+	return Own
 }
 
 func (c *Config) must(name string, types ...Type) entry {
@@ -154,11 +182,11 @@ func (c *Config) List(name string) []string { return slices.Clone(c.must(name, L
 // Secret returns a secret.
 func (c *Config) Secret(name string) Secret { return Secret(c.must(name, SecretT).value.raw) }
 
-// Pair returns the two numbers of a Rate: amount a second, and burst, which is the
-// amount where it is not given.
-func (c *Config) Pair(name string) (first, second int64) {
+// Rate returns a Rate: the amount a second, and the burst, which is the amount where it
+// is not given.
+func (c *Config) Rate(name string) (perSecond float64, burst int64) {
 	v := c.must(name, Rate).value
-	return v.num, v.num2
+	return v.frac, v.num2
 }
 
 // Text returns any value as the hot configuration shows it (sizes in bytes,
@@ -193,8 +221,7 @@ func (c *Config) Instances(pattern string) []string {
 		panic("config: no pattern in " + pattern)
 	}
 	same := func(k *Key) bool {
-		kl := strings.Split(k.Name, ".")
-		return wildLevel(k.Name) == wild && slices.Equal(kl[:wild+1], levels[:wild+1])
+		return k.wild == wild && slices.Equal(k.levels[:wild+1], levels[:wild+1])
 	}
 	found := map[string]bool{}
 	for _, k := range c.table.keys {
@@ -228,6 +255,7 @@ type Value struct {
 	Origin Origin
 	Source string
 	Hot    bool
+	Row    *Key // of the table: what the key means, and what it may be
 }
 
 // Values returns every value of the snapshot in the order of the table,
@@ -237,7 +265,7 @@ func (c *Config) Values() []Value {
 	for _, k := range c.table.keys {
 		for _, name := range c.concrete(k) {
 			e, _ := c.lookup(name)
-			out = append(out, Value{Key: name, Text: e.shown(), Origin: e.origin, Source: e.source, Hot: k.Hot})
+			out = append(out, Value{Key: name, Text: e.shown(), Origin: e.origin, Source: e.source, Hot: k.Hot, Row: k})
 		}
 	}
 	return out
@@ -245,7 +273,7 @@ func (c *Config) Values() []Value {
 
 // concrete returns the names that a key has in this snapshot.
 func (c *Config) concrete(k *Key) []string {
-	if wildLevel(k.Name) < 0 {
+	if k.wild < 0 {
 		return []string{k.Name}
 	}
 	var out []string

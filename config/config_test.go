@@ -102,7 +102,6 @@ func TestFaults(t *testing.T) {
 		conf + ":4: completely.unknown.thing: unknown key",
 		conf + `:5: log.level: "loud" is none of debug, info, notice, warning, error, critical, alert, emergency, none`,
 		conf + ":6: is not key = value",
-		conf + ":8: log.format: is also set in line 7",
 		conf + `:9: zone.external.idle_timeout: "15" has no unit: 500ms, 30s, 1h30m`,
 		conf + `:10: mqtt.max_clientid_len: "12 # bytes" is not a whole number (a comment needs its own line)`,
 		conf + `:11: dashboard.default_user.password: "******" holds a control character`,
@@ -148,8 +147,12 @@ func TestFaults(t *testing.T) {
 
 func TestBroughtAlong(t *testing.T) {
 	c := load(t, config.LoadOptions{File: "testdata/brought.conf"})
-	if got := c.Notices(); len(got) != 9 || !strings.HasSuffix(got[0], ":5: node.process_limit has no effect in Lacewing") || !strings.HasSuffix(got[2], ":9: cluster.autoheal has no effect in Lacewing") {
-		t.Errorf("notices: got %d: %s", len(got), strings.Join(got, "\n"))
+	if got, want := c.Notices(), []string{
+		"testdata/brought.conf:3: node.cookie is the one that EMQ ships, which everybody knows: who reaches the cluster port is let in",
+		"settings of EMQ without a meaning here: cluster.autoheal, listener.ssl.external.reuse_sessions, " +
+			"listener.tcp.external.send_timeout, log.to, node.max_ports, node.process_limit, rpc.tcp_server_port, zone.external.force_gc_policy",
+	}; !slices.Equal(got, want) {
+		t.Errorf("notices: got %q, want %q", got, want)
 	}
 	if got, want := c.Zones(), []string{"external", "internal", "sensors"}; !slices.Equal(got, want) {
 		t.Errorf("zones: got %v, want %v", got, want)

@@ -17,7 +17,7 @@ var LogLevels = []string{"debug", "info", "notice", "warning", "error", "critica
 // Core returns the keys of the broker itself: node, log, listeners, HTTP,
 // MQTT, zones, broker, monitors.
 func Core() []Key {
-	return slices.Concat(nodeKeys(), clusterKeys(), storeKeys(), logKeys(), listenerKeys(), httpKeys(), mqttKeys(), zoneKeys(), brokerKeys(), monitorKeys())
+	return slices.Concat(nodeKeys(), clusterKeys(), storeKeys(), logKeys(), listenerKeys(), httpKeys(), mqttKeys(), authKeys(), zoneKeys(), brokerKeys(), monitorKeys(), historyKeys())
 }
 
 func nodeKeys() []Key {
@@ -28,6 +28,10 @@ func nodeKeys() []Key {
 			Doc: "Directory of everything the node keeps: metadata, certificates it has made, the control socket. One node at a time can use it."},
 		{Name: "node.shutdown_timeout", Type: Duration, Default: "30s", Min: 1,
 			Doc: "Longest time that an orderly stop may take; what is still open then is closed hard."},
+		{Name: "plugins.loaded", Aliases: []string{"loaded_plugins"}, Type: String,
+			Doc: "Plugins that are loaded at the first start, separated by commas, instead of the usual ones; what is loaded or unloaded later holds from then on. Unset is the list in data/loaded_plugins of EMQ's folder, where a file of EMQ is given. The REST API, and the modules where only names of 3.x are listed, are loaded in any case."},
+		{Name: "compat.release", Type: Enum, Enum: []string{"documented", string(Release2), string(Release3)}, Default: "documented",
+			Doc: "Release of EMQ whose ways hold where it did something else than its documents say: defaults of management.v3_dialect and management.v2_aggregates, codes of refused logins, devices that break a rule and were let in. Unset is the release of EMQ's files or variables, where the node is given such."},
 	}
 }
 
@@ -66,7 +70,7 @@ func clusterKeys() []Key {
 		{Name: "cluster.tls.keyfile", Type: String,
 			Doc: "Private key of the cluster port, PEM. With key, certificate and cacertfile the nodes speak TLS and check each other's certificates."},
 		{Name: "cluster.tls.certfile", Type: String,
-			Doc: "Certificate of the cluster port and its chain, PEM, good for server and client, and for the host of node.name."},
+			Doc: "Certificate of the cluster port and its chain, PEM, good for server and client, and for the host of node.name or for cluster.dns.name. They are read again as those of listeners are."},
 		{Name: "cluster.tls.cacertfile", Type: String,
 			Doc: "Certificates of the authorities that sign those of the nodes, PEM."},
 	}
@@ -82,6 +86,8 @@ func logKeys() []Key {
 	}
 }
 
+const accessDoc = "Rules on the address that connects, behind a proxy that of the proxy, in the order of their numbers; the first that matches decides, without a match the peer is let in. Example: allow 10.0.0.0/8"
+
 func listenerKeys() []Key {
 	type kind struct {
 		proto, title string
@@ -91,48 +97,38 @@ func listenerKeys() []Key {
 	}
 	kinds := []kind{
 		{"tcp", "MQTT over TCP", map[string]string{"external": "0.0.0.0:1883", "internal": "127.0.0.1:11883"},
-			map[string]string{"external": "8", "internal": "4"}, map[string]string{"external": "1024000", "internal": "10240000"}},
+			map[string]string{"external": "8", "internal": "4"}, map[string]string{"external": "1024000", "internal": "1024000"}},
 		{"ssl", "MQTT over TLS", map[string]string{"external": "8883"}, map[string]string{"external": "16"}, map[string]string{"external": "102400"}},
 		{"ws", "MQTT over WebSocket", map[string]string{"external": "8083"}, map[string]string{"external": "4"}, map[string]string{"external": "102400"}},
-		{"wss", "MQTT over secure WebSocket", map[string]string{"external": "8084"}, map[string]string{"external": "4"}, map[string]string{"external": "16"}},
+		{"wss", "MQTT over secure WebSocket", map[string]string{"external": "8084"}, map[string]string{"external": "4"}, map[string]string{"external": "102400"}},
 	}
 	var keys []Key
 	for _, k := range kinds {
 		p := "listener." + k.proto + ".$name"
-		zones := map[string]string(nil)
+		named := map[string]map[string]string{p: k.address, p + ".acceptors": k.acceptors, p + ".max_connections": k.max}
 		if k.proto == "tcp" {
-			zones = map[string]string{"internal": "internal"}
+			named[p+".zone"] = map[string]string{"internal": "internal"}
 		}
-		keys = append(keys,
-			Key{Name: p, Type: Address, Named: k.address,
-				Doc: k.title + ": the address to listen on. A port alone is every address, port 0 lets the system choose one and logs it, off does not listen."},
-			Key{Name: p + ".acceptors", Type: Integer, Default: "4", Named: k.acceptors, Min: 1, Max: 1024,
-				Doc: "How many connections the listener takes in at the same time."},
-			Key{Name: p + ".max_connections", Aliases: []string{p + ".max_clients"}, Type: Integer, Default: "102400", Named: k.max, Min: 1,
-				Doc: "Most connections that the listener has at a time; more are closed at once."},
-			Key{Name: p + ".max_conn_rate", Type: Integer, Default: "0", Min: 0,
-				Doc: "Most connections that the listener takes in a second; further ones wait. 0 is no limit."},
-			Key{Name: p + ".zone", Type: String, Default: "external", Named: zones, Check: checkWord,
-				Doc: "Zone whose settings apply to the connections of the listener."},
-			Key{Name: p + ".mountpoint", Type: String,
-				Doc: "Text put before every topic of the listener's clients, and taken off what they receive. %c is the client identifier, %u the user name."},
-			Key{Name: p + ".rate_limit", Type: Rate, Default: "0",
-				Doc: "Bytes a second that are read from one connection, and the burst after a comma; beyond it reading waits. 0 is no limit."},
-			Key{Name: p + ".access.$N", Type: Access,
-				Doc: "Rules on the peer's address in the order of their numbers; the first that matches decides, without a match the peer is let in. Example: allow 10.0.0.0/8"},
-			Key{Name: p + ".proxy_protocol", Type: Flag, Default: "off",
-				Doc: "Whether connections begin with a PROXY protocol header, version 1 or 2, that names the real peer."},
-			Key{Name: p + ".proxy_protocol_timeout", Type: Duration, Default: "3s", Min: 1,
-				Doc: "Longest wait for the PROXY protocol header."},
-		)
+		for _, key := range streamKeys(p, k.title) {
+			key.Named = named[key.Name]
+			keys = append(keys, key)
+		}
+		if k.proto == "ws" || k.proto == "wss" {
+			keys = append(keys,
+				Key{Name: p + ".mqtt_path", Type: String, Default: "/mqtt", Check: checkPath,
+					Doc: "Path of the requests that open a connection. A slash at the end and a query do not matter."},
+				Key{Name: p + ".proxy_address_header", Type: String, Check: checkHeader,
+					Doc: "Header in which an HTTP proxy names the address of the client, such as X-Forwarded-For, or Forwarded as in RFC 7239. That address then counts in access rules, bans and lists. Of several the last one counts that is not itself one of trusted_proxies. Without this key all clients of a proxy have its address, and where that is 127.0.0.1 the rights of this machine."},
+				Key{Name: p + ".proxy_port_header", Type: String, Check: checkHeader,
+					Doc: "Header in which the proxy names the port of the client. Some proxies write their own port into X-Forwarded-Port."},
+				Key{Name: p + ".trusted_proxies", Type: List, Default: "127.0.0.0/8,::1", Check: checkProxies,
+					Doc: "Addresses and ranges of the proxies whose headers are believed; all believes everybody, who can then take any address. The proxy has to set the header or to add to it, not to pass on what the client sent."},
+			)
+		}
 		if k.proto == "ssl" || k.proto == "wss" {
 			keys = append(keys, tlsKeys(p, "listener")...)
-			keys = append(keys, Key{Name: p + ".peer_cert_as_username", Type: Enum, Enum: []string{"off", "cn", "dn", "crt"}, Default: "off",
-				Doc: "Take the user name from the client's certificate: its common name, its distinguished name, or the certificate itself (PEM)."})
-		} else {
-			keys = append(keys, Key{Name: p + ".peer_cert_as_username", Type: Enum, Enum: []string{"off", "cn"}, Default: "off",
-				Doc: "Take the user name from the common name that the PROXY protocol header carries."})
 		}
+		keys = append(keys, peerCertKey(p))
 	}
 	for i := range keys {
 		keys[i].For = "external"
@@ -140,12 +136,51 @@ func listenerKeys() []Key {
 	return keys
 }
 
+// streamKeys are those of a listening address for connections beneath p.
+func streamKeys(p, what string) []Key {
+	return []Key{
+		{Name: p, Type: Address,
+			Doc: what + ": the address to listen on. A port alone is every address, port 0 lets the system choose one and logs it, off does not listen."},
+		{Name: p + ".acceptors", Type: Integer, Default: "4", Min: 1, Max: 1024,
+			Doc: "How many connections the listener takes in at the same time."},
+		{Name: p + ".max_connections", Aliases: []string{p + ".max_clients"}, Type: Integer, Default: "102400", Min: 1,
+			Doc: "Most connections that the listener has at a time; more are closed at once."},
+		{Name: p + ".max_conn_rate", Type: Integer, Default: "0", Min: 0,
+			Doc: "Most connections that the listener takes in a second; further ones wait. 0 is no limit."},
+		{Name: p + ".zone", Type: String, Default: "external", Check: checkWord,
+			Doc: "Zone whose settings apply to the connections of the listener."},
+		{Name: p + ".mountpoint", Type: String, Check: checkMountpoint,
+			Doc: "Text put before every topic of the listener's clients, and taken off what they receive. %c is the client identifier, %u the user name; a client whose name has + or # is refused then."},
+		{Name: p + ".rate_limit", Type: Rate, Default: "0",
+			Doc: "Bytes a second that are read from one connection, and the burst after a comma; beyond it reading waits. 0 is no limit."},
+		{Name: p + ".access.$N", Type: Access,
+			Doc: accessDoc},
+		{Name: p + ".proxy_protocol", Type: Flag, Default: "off",
+			Doc: "Whether connections begin with a PROXY protocol header, version 1 or 2, that names the real peer."},
+		{Name: p + ".proxy_protocol_timeout", Type: Duration, Default: "3s", Min: 1,
+			Doc: "Longest wait for the PROXY protocol header."},
+		{Name: p + ".tcp_keepalive", Type: String, Default: "600,60,10", Check: checkKeepAlive,
+			Doc: "How TCP finds out that a client without a keep-alive of MQTT is gone: seconds of silence before the first probe, seconds between probes, and how many of them without an answer end the connection. Clients with a keep-alive are not asked. off asks nobody."},
+		{Name: p + ".backlog", Type: Integer, Default: "4096", Min: 1, Max: 1 << 20,
+			Doc: "Connections that may wait to be taken in; the system cuts it to its own limit (net.core.somaxconn)."},
+		{Name: p + ".recbuf", Type: Bytesize, Default: "0", Min: 0, Max: 1 << 30,
+			Doc: "Buffer of the system for what comes from one connection. 0 lets the system size it by need."},
+		{Name: p + ".sndbuf", Type: Bytesize, Default: "0", Min: 0, Max: 1 << 30,
+			Doc: "Buffer of the system for what goes to one connection. 0 lets the system size it by need."},
+	}
+}
+
+func peerCertKey(p string) Key {
+	return Key{Name: p + ".peer_cert_as_username", Type: Enum, Enum: []string{"off", "cn", "dn", "crt"}, Default: "off",
+		Doc: "Take the user name from the client's certificate: its common name, its distinguished name, or the certificate itself (DER, which is no text). Behind a balancer that ends TLS it is that of the PROXY protocol header, version 2. A client without one is let in only if an authentication plugin accepts its password."}
+}
+
 func tlsKeys(p, what string) []Key {
 	return []Key{
 		{Name: p + ".keyfile", Type: String, Hot: false,
-			Doc: "Private key of the " + what + ", PEM. Without key and certificate a self-signed pair is made in the data directory."},
+			Doc: "Private key of the " + what + ", PEM. Without key and certificate self-signed ones are made in the data directory, with ECDSA and for older devices with RSA."},
 		{Name: p + ".certfile", Type: String,
-			Doc: "Certificate of the " + what + " and its chain, PEM. It is read again when it has changed."},
+			Doc: "Certificate of the " + what + " and its chain, PEM. SIGHUP and lacewing ctl reload certificates read it again."},
 		{Name: p + ".cacertfile", Type: String,
 			Doc: "Certificates of the authorities that may sign clients' certificates, PEM."},
 		{Name: p + ".verify", Type: Enum, Enum: []string{"verify_none", "verify_peer"}, Default: "verify_none",
@@ -153,9 +188,9 @@ func tlsKeys(p, what string) []Key {
 		{Name: p + ".fail_if_no_peer_cert", Type: Flag, Default: "off",
 			Doc: "With verify_peer: whether a client without a certificate is refused."},
 		{Name: p + ".tls_versions", Type: List, Enum: []string{"tlsv1.3", "tlsv1.2", "tlsv1.1", "tlsv1"}, Default: "tlsv1.3,tlsv1.2",
-			Doc: "Versions of TLS that are spoken; all between the lowest and the highest one named."},
+			Doc: "Versions of TLS that are spoken; all between the lowest and the highest one named. tlsv1 and tlsv1.1 are not safe any more and only for devices that know nothing newer; a line at the start says so."},
 		{Name: p + ".ciphers", Type: List,
-			Doc: "Cipher suites of TLS 1.2 and below, by their IANA or OpenSSL names. Empty is a safe choice."},
+			Doc: "Cipher suites of TLS 1.2 and below, by their IANA or OpenSSL names; those that are unknown here are left out. Empty is a safe choice, and with tlsv1 or tlsv1.1 all that such devices may need."},
 		{Name: p + ".handshake_timeout", Type: Duration, Default: "15s", Min: 1,
 			Doc: "Longest time for the TLS handshake."},
 	}
@@ -177,6 +212,10 @@ func httpKeys() []Key {
 				Doc: "How many connections the listener takes in at the same time."},
 			{Name: http + ".max_clients", Aliases: with(".max_clients"), Type: Integer, Default: "512", Min: 1,
 				Doc: "Most connections that the listener has at a time; a further one takes the place of the one that has been without a request for the longest."},
+			{Name: http + ".access.$N", Aliases: with(".access.$N"), Type: Access,
+				Doc: accessDoc},
+			{Name: https + ".access.$N", Type: Access,
+				Doc: accessDoc},
 			{Name: https, Type: Address, Default: "off",
 				Doc: what + " over TLS: the address to listen on, or off."},
 			{Name: https + ".acceptors", Type: Integer, Default: tlsAcceptors, Min: 1, Max: 1024,
@@ -190,9 +229,9 @@ func httpKeys() []Key {
 	keys = append(keys,
 		Key{Name: "management.max_row_limit", Type: Integer, Default: "10000", Min: 1, Max: 1000000,
 			Doc: "Rows of a page of the v3 API when the request does not say, and the most that one page holds."},
-		Key{Name: "management.v3_dialect", Type: Enum, Enum: []string{"items", "code"}, Default: "items",
+		Key{Name: "management.v3_dialect", Type: Enum, Enum: []string{"items", "code"}, Default: "items", Compat: map[Release]string{Release3: "code"},
 			Doc: "Form of the answers of the v3 API: items is the documented one, code the one of the releases 3.0 to 3.2."},
-		Key{Name: "management.v2_aggregates", Type: Enum, Enum: []string{"object", "array"}, Default: "object",
+		Key{Name: "management.v2_aggregates", Type: Enum, Enum: []string{"object", "array"}, Default: "object", Compat: map[Release]string{Release2: "array"},
 			Doc: "Form of the v2 answers for listeners, metrics and stats of all nodes: an object by node name, or an array that holds it."},
 		Key{Name: "management.metric_names", Type: Enum, Enum: []string{"slash", "dot"}, Default: "slash",
 			Doc: "Names of metrics and stats in the v3 API: packets/received, or packets.received as from release 3.2."},
@@ -209,6 +248,8 @@ func httpKeys() []Key {
 			Doc: "Name of the admin user that is made at start when it does not exist."},
 		Key{Name: "dashboard.default_user.password", Type: SecretT, Default: "public",
 			Doc: "First password of that user. While it is the built-in one, it is good from loopback only."},
+		Key{Name: "dashboard.login_timeout", Type: Duration, Default: "12h", Min: 60_000, Max: 30 * 86_400_000, Hot: true,
+			Doc: "How long a login to the console lasts while its pages are not looked at."},
 	)
 	for i := range dashboard {
 		dashboard[i].Plugin = "dashboard"
@@ -226,7 +267,7 @@ func mqttKeys() []Key {
 			Doc: "What happens to a publish or subscribe on which no rule has decided."},
 		{Name: "mqtt.acl_file", Aliases: []string{"acl_file"}, Type: String, Default: "etc/acl.conf", Hot: true, App: "emqx",
 			V2:  []V2{{App: "emqttd", Key: "mqtt.acl_file", Datatype: "string"}},
-			Doc: "File of access rules. While the file of the default name does not exist, the built-in rules hold."},
+			Doc: "File of access rules, which docs/access.md describes. While the file of the default name does not exist, the built-in rules hold."},
 		{Name: "mqtt.cache_acl", Aliases: []string{"enable_acl_cache"}, Type: Flag, Default: "true", Hot: true, App: "emqx", Datatype: enumWord,
 			V2:  []V2{{App: "emqttd", Key: "mqtt.cache_acl", Datatype: enumWord}},
 			Doc: "Whether a connection remembers what it may publish and subscribe."},
@@ -264,6 +305,23 @@ func mqttKeys() []Key {
 		{Name: "mqtt.mqueue.high_watermark", Type: Percent, Default: "60%", Hot: true, App: "emqx",
 			V2:  []V2{{App: "emqttd", Key: "mqtt.mqueue.high_watermark", Datatype: "percent"}},
 			Doc: "Share of max_mqueue_len above which the alarm queue_high_watermark.CLIENTID is raised."},
+	}
+}
+
+// authKeys are about authenticators. Those about such that ask somebody else (databases, HTTP services)
+// take effect when the file is read again, and are in no list of the APIs: no plugin of this build asks anybody.
+func authKeys() []Key {
+	return []Key{
+		{Name: "auth.order", Type: List, Hot: true, App: "emqx", Check: pluginNames,
+			Doc: "Plugins for authentication, separated by commas, in the order in which they are asked about a client and its rights: the first that knows the client decides. emqx_auth_mysql, auth_mysql and mysql are one. Those that are not named come after them. Unset, the plugin that was loaded last is asked first."},
+		{Name: "auth.max_concurrent", Type: Integer, Default: "64", Min: 1, Max: 100000, Hot: true,
+			Doc: "Clients that one authenticator which asks a database or a service is asked about at the same time, unless it has a number of its own, such as the size of its pool. This limit and the next three also hold, counted apart, for access rules that are asked for: a client about which nobody can be asked in time goes by what was answered before, or by what its plugin says for no answer."},
+		{Name: "auth.max_queue_len", Type: Integer, Default: "100000", Min: 1, Max: 10000000, Hot: true,
+			Doc: "Further clients that wait for such an authenticator, for each one. One more is refused as if the server was not available, and never let in unasked."},
+		{Name: "auth.queue_timeout", Type: Duration, Default: "1m", Min: 1, Hot: true,
+			Doc: "Longest time that a client waits there for its turn; then it is refused in the same way."},
+		{Name: "auth.timeout", Type: Duration, Default: "10s", Min: 1, Hot: true,
+			Doc: "Longest time for the answer about a client, from its turn on, unless the authenticator has a time of its own; then the client is refused in the same way."},
 	}
 }
 
@@ -313,7 +371,7 @@ func zoneKeys() []Key {
 		z(Key{Name: "retry_interval", Type: Duration, Default: "20s", Min: 0, V2: v2("mqtt.session.retry_interval", "duration"),
 			Doc: "Time after which an unacknowledged message is sent again to clients of MQTT 3.1 and 3.1.1; MQTT 5 forbids it on a live connection. 0 is never."}),
 		z(Key{Name: "max_awaiting_rel", Type: Integer, Default: "100", Min: 0, Max: 65535, V2: v2("mqtt.session.max_awaiting_rel", "integer"),
-			Doc: "Messages of QoS 2 of which the client still owes the PUBREL; beyond it they are refused and counted. 0 is no limit but the packet identifiers."}),
+			Doc: "Messages that an MQTT 5 client is told it may have open at a time; one more of QoS 2 closes the connection. Clients of 3.1 and 3.1.1 cannot be told: for them there is no limit but the packet identifiers, as there is with 0."}),
 		z(Key{Name: "await_rel_timeout", Type: Duration, Default: "300s", Min: 0, V2: v2("mqtt.session.await_rel_timeout", "duration"),
 			Doc: "Time after which the broker stops waiting for a PUBREL. 0 is never."}),
 		z(Key{Name: "ignore_loop_deliver", Aliases: []string{"mqtt.ignore_loop_deliver"}, Type: Flag, Default: "false", Datatype: enumWord, V2: v2("mqtt.session.ignore_loop_deliver", enumWord),
@@ -330,8 +388,8 @@ func zoneKeys() []Key {
 			Doc: "Priority of topics that mqueue_priorities does not name."}),
 		z(Key{Name: "mqueue_store_qos0", Type: Flag, Default: "true", Datatype: enumWord, V2: v2("mqtt.mqueue.store_qos0", enumWord),
 			Doc: "Whether messages of QoS 0 wait in the queue of a session whose client is away."}),
-		z(Key{Name: "mountpoint", Type: String,
-			Doc: "Text put before every topic of the zone's clients; the listener's mountpoint comes first. %c is the client identifier, %u the user name."}),
+		z(Key{Name: "mountpoint", Type: String, Check: checkMountpoint,
+			Doc: "Text put before every topic of the zone's clients; the listener's mountpoint comes first. %c is the client identifier, %u the user name; a client whose name has + or # is refused then."}),
 		z(Key{Name: "use_username_as_clientid", Type: Flag, Default: "off",
 			Doc: "Whether the user name is taken as client identifier."}),
 	}
@@ -347,6 +405,11 @@ func brokerKeys() []Key {
 		{Name: "broker.shared_subscription_strategy", Type: Enum, Enum: []string{"random", "round_robin", "sticky", "hash"}, Default: "random", Hot: true, App: "emqx",
 			Doc: "How the member of a share group is chosen: at random, in turn, the same as long as it is there, or by the publisher's identifier."},
 	}
+}
+
+func historyKeys() []Key {
+	return []Key{{Name: "history.enabled", Type: Flag, Default: "on", Hot: true, App: "emqx",
+		Doc: "Keep figures of the last seven days, one record each 10 s, in the file history of the data directory, which takes 7.4 MB."}}
 }
 
 func monitorKeys() []Key {
@@ -366,6 +429,8 @@ func monitorKeys() []Key {
 		k("vm_mon.check_interval", Duration, "30s", "Time between two looks at the number of connections."),
 		k("vm_mon.process_high_watermark", Percent, "80%", "Share of the connections that the descriptor limit allows above which the alarm too_many_processes is raised."),
 		k("vm_mon.process_low_watermark", Percent, "60%", "Share below which it is cleared."),
+		{Name: "events.size", Type: Integer, Default: "20000", Max: 1000000, Hot: true, App: "emqx",
+			Doc: "How many of the latest events of its clients a node keeps in memory: who came, left and why, what was refused and dropped. A thousand of them take about 400 KB. 0 keeps none."},
 	}
 }
 
@@ -380,6 +445,41 @@ func checkNodeName(s string) error {
 func checkWord(s string) error {
 	if !validInstance(s) {
 		return errors.New("holds something other than letters, digits, _ and -")
+	}
+	return nil
+}
+
+func checkMountpoint(s string) error {
+	if strings.ContainsAny(s, "+#") {
+		return errors.New("has a wildcard")
+	}
+	return nil
+}
+
+func checkKeepAlive(s string) error {
+	_, err := parseKeepAlive(s)
+	return err
+}
+
+func checkPath(s string) error {
+	if !strings.HasPrefix(s, "/") || strings.ContainsAny(s, "?# ") {
+		return errors.New("is not a path that begins with /")
+	}
+	return nil
+}
+
+func checkHeader(s string) error {
+	if strings.ContainsFunc(s, func(r rune) bool { return r <= ' ' || r > '~' || strings.ContainsRune(`:,;"/()<>@[]={}?\`, r) }) {
+		return errors.New("is not the name of a header")
+	}
+	return nil
+}
+
+func checkProxies(s string) error {
+	for _, who := range splitList(s) {
+		if _, err := parseAccess("allow " + who); err != nil {
+			return fmt.Errorf("holds %q, which is not all, an address or a CIDR range", who)
+		}
 	}
 	return nil
 }

@@ -132,6 +132,9 @@ func (c *Config) Update(app, key, text string) (canonical, keep string, err erro
 
 func (c *Config) keep(tg target, key, text string) (string, error) {
 	text = strings.TrimSpace(text)
+	if tg.key.Type == SecretT && text == Stars { // as it was shown: nobody has changed it
+		text = c.resolve(tg).value.raw
+	}
 	l := loader{table: c.table, hot: true}
 	unit := l.bareUnit(tg)
 	if text == "" && tg.key.Type.mayBeEmpty() {
@@ -209,11 +212,7 @@ func (c *Config) CheckPlugin(plugin string, set map[string]string) (map[string]s
 			faults = append(faults, fmt.Errorf("%w %s", ErrUnknownKey, name))
 			continue
 		}
-		text := set[name]
-		if tg.key.Type == SecretT && text == Stars {
-			text = c.resolve(tg).value.raw
-		}
-		text, err := c.keep(tg, name, text)
+		text, err := c.keep(tg, name, set[name])
 		if err != nil && strings.TrimSpace(set[name]) != "" {
 			faults = append(faults, err)
 			continue

@@ -242,3 +242,44 @@ func TestPluginRows(t *testing.T) {
 		t.Errorf("got %v, %v", n.Duration("retainer.expiry_interval"), err)
 	}
 }
+
+func TestHide(t *testing.T) {
+	table, err := config.NewTable([]config.Key{
+		{Name: "db.$N.password", Type: config.SecretT, Doc: "A secret."}, {Name: "db.token", Type: config.SecretT, Default: "shipped", Doc: "Another."},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, err := config.Load(table, config.LoadOptions{Set: []string{"db.1.password=a&b", "db.2.password=a&b&c"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for text, want := range map[string]string{
+		"dial tcp 10.0.0.1:3306: connection refused": "dial tcp 10.0.0.1:3306: connection refused",
+		"login with a&b&c, a&b, a%26b and shipped":   "login with ******, ******, ****** and ******",
+		`Get "http://h:1/auth?c=1&password=x": EOF`:  `Get "http://h:1/auth?******": EOF`,
+		"redis://:p@ss/w@h:6379/0 is away":           "redis://******@h:6379/0 is away",
+		"what? ann@example.com":                      "what? ann@example.com",
+	} {
+		if got := c.Hide(text); got != want {
+			t.Errorf("%s: got %s, want %s", text, got, want)
+		}
+	}
+}
+
+// A secret is shown as stars. Who sends those back has not changed it.
+func TestStarsChangeNoSecret(t *testing.T) {
+	table, err := config.NewTable([]config.Key{{Name: "x.password", Type: config.SecretT, Hot: true, App: "emqx_x", Doc: "A password."}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, err := config.Load(table, config.LoadOptions{Set: []string{"x.password=hidden"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for text, want := range map[string]string{config.Stars: "hidden", "other": "other", "": ""} {
+		if _, keep, err := c.Update("emqx_x", "x.password", text); keep != want || err != nil {
+			t.Errorf("%q: got %q, %v, want %q", text, keep, err, want)
+		}
+	}
+}

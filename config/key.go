@@ -28,7 +28,7 @@ const (
 	Address  Type = "address"  // off, port, host:port, [v6]:port
 	List     Type = "list"     // words separated by commas; each of Key.Enum where that is set
 	SecretT  Type = "secret"   // text that is never shown
-	Rate     Type = "rate"     // amount a second, and the burst after a comma: 10,100; 0 is unlimited
+	Rate     Type = "rate"     // amount a second, and the burst after a comma: 10,100; or an amount and its time: 10,1m; 0 is unlimited
 	Access   Type = "access"   // allow or deny, and all, an address or a CIDR range
 )
 
@@ -48,12 +48,14 @@ type Key struct {
 	For string
 
 	Type    Type
-	Default string            // text as a file would have it; "" is unset
-	Named   map[string]string // defaults of single instances of a pattern; these instances always exist
-	Inherit string            // the key whose value is used while this one is not set
-	Enum    []string          // the words of an Enum, or those a List may hold
-	Min     float64           // lower bound of numbers, in the unit that is shown
-	Max     float64           // upper bound; 0 is none
+	Default string             // text as a file would have it; "" is unset
+	Named   map[string]string  // defaults of single instances of a pattern; these instances always exist
+	Sole    bool               // the default holds only while no key of Plugin is set, but for variables of EMQ's images: who sets some and leaves this one out means it off
+	Compat  map[Release]string // defaults that hold instead where compat.release names a release
+	Inherit string             // the key whose value is used while this one is not set
+	Enum    []string           // the words of an Enum, or those a List may hold
+	Min     float64            // lower bound of numbers, in the unit that is shown
+	Max     float64            // upper bound; 0 is none
 	Check   func(string) error
 
 	// Hot keys take effect at once, the others at the next start.
@@ -71,6 +73,9 @@ type Key struct {
 	Plugin string
 
 	Doc string // what the key does, in sentences, for the reference
+
+	levels []string // of Name, set by NewTable
+	wild   int      // the pattern level among them, -1 without one
 }
 
 // V2 is a row of the hot configuration of the REST API v2. Key is accepted as

@@ -1,13 +1,10 @@
 package config
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"time"
-	"unicode/utf8"
 )
 
 // EnvPrefix begins every variable of the environment that sets a key. The
@@ -18,6 +15,7 @@ const EnvPrefix = "LACEWING_"
 // LoadOptions name the layers above the defaults.
 type LoadOptions struct {
 	File    string   // path of the configuration file; "" for none
+	Brought []string // without File: main files of EMQ of which the first is read that is there, or has something in its folder
 	Environ []string // as os.Environ returns it
 	Set     []string // key=value, as --set takes it
 }
@@ -39,12 +37,18 @@ func (f *Fault) Error() string {
 
 // Load reads the layers over the defaults of the table. It reports all faults
 // at once, joined, each a [*Fault]; an unknown key comes with the nearest
-// known one. A key that EMQ has and that has no effect here is a notice.
+// known one. A key that EMQ has and that has no effect here is named in a notice.
+//
+// A file of EMQ brings its folder along: plugins/*.conf beside it, and the list
+// of loaded plugins.
 func Load(table *Table, o LoadOptions) (*Config, error) {
 	l := loader{table: table, set: map[string]entry{}}
 	if o.File != "" {
 		l.file(o.File)
+	} else {
+		o.File = l.first(o.Brought)
 	}
+	l.emqEnviron(o.Environ)
 	l.environ(o.Environ)
 	for _, s := range o.Set {
 		key, val, ok := strings.Cut(s, "=")
@@ -54,8 +58,9 @@ func Load(table *Table, o LoadOptions) (*Config, error) {
 		}
 		l.put(OriginFlag, "--set", strings.TrimSpace(key), val)
 	}
-	c := &Config{table: table, set: l.set, base: l.set, notices: l.notices}
+	c := &Config{table: table, set: l.set, base: l.set, file: o.File}
 	l.whole(c)
+	l.finish(c)
 	if err := l.err(); err != nil {
 		return nil, err
 	}
@@ -66,9 +71,14 @@ func Load(table *Table, o LoadOptions) (*Config, error) {
 type loader struct {
 	table   *Table
 	set     map[string]entry
-	hot     bool // replicated layers: numbers shown by the API are read back
+	hot     bool    // replicated layers: numbers shown by the API are read back
+	release Release // of EMQ, that the layer in hand was written for
 	faults  []error
 	notices []string
+	without []string // names without a meaning here, in the order they came
+
+	brought Release // the release whose files or variables the node was given
+	by      string  // which of them
 }
 
 func (l *loader) err() error { return errors.Join(l.faults...) }
@@ -77,15 +87,28 @@ func (l *loader) fault(source, key, format string, args ...any) {
 	l.faults = append(l.faults, &Fault{Source: source, Key: key, Reason: fmt.Sprintf(format, args...)})
 }
 
+// find is that of the table, for a name of any release.
+func (l *loader) find(name string) (target, bool) {
+	if l.release != Own && among(besides, name) {
+		return target{}, false
+	}
+	if tg, ok := l.table.find(name); ok {
+		return tg, true
+	}
+	return l.table.find(present(name))
+}
+
 func (l *loader) put(origin Origin, source, name, text string) {
-	tg, ok := l.table.find(name)
+	tg, ok := l.find(name)
 	if !ok {
-		switch near := l.table.nearest(name); {
-		case withoutEffect(name):
-			l.notices = append(l.notices, fmt.Sprintf("%s: %s has no effect in Lacewing", source, name))
-		case near != "":
+		if l.credential(origin, source, name, text) {
+			return
+		}
+		if meaningless(name, l.release) {
+			l.without = append(l.without, name)
+		} else if near := l.table.nearest(name); near != "" {
 			l.fault(source, name, "unknown key; the nearest is %s", near)
-		default:
+		} else {
 			l.fault(source, name, "unknown key")
 		}
 		return
@@ -95,7 +118,14 @@ func (l *loader) put(origin Origin, source, name, text string) {
 		l.set[tg.name] = entry{key: tg.key, value: value{shown: emptyShown(tg.key.Type)}, origin: origin, source: source}
 		return
 	}
-	v, err := parse(tg.key, text, l.bareUnit(tg))
+	if l.release != Own {
+		var notice string
+		text, notice = emqValue(l.release, tg.name, strings.TrimSpace(platform.Replace(text)))
+		if notice != "" {
+			l.notices = append(l.notices, source+": "+notice)
+		}
+	}
+	v, err := parse(tg.key, text, l.bare(tg, name))
 	if err != nil {
 		l.fault(source, name, "%v", err)
 		return
@@ -116,52 +146,6 @@ func (l *loader) bareUnit(tg target) time.Duration {
 func (l *loader) layer(origin Origin, values map[string]string) {
 	for _, name := range sortedKeys(values) {
 		l.put(origin, origin.String()+" override", name, values[name])
-	}
-}
-
-// maxLine bounds a line of the configuration file.
-const maxLine = 64 << 10
-
-// file reads "key = value" lines. A line that begins with # is a comment; # in
-// a value belongs to it, as topic filters need it.
-func (l *loader) file(path string) {
-	f, err := os.Open(path)
-	if err != nil {
-		l.fault(path, "", "%v", errors.Unwrap(err))
-		return
-	}
-	defer f.Close() // only read
-	seen := map[string]int{}
-	in := bufio.NewScanner(f)
-	in.Buffer(nil, maxLine)
-	n := 0
-	for in.Scan() {
-		n++
-		line := in.Text()
-		if n == 1 {
-			line = strings.TrimPrefix(line, "\ufeff")
-		}
-		line = strings.TrimSpace(line)
-		if line == "" || line[0] == '#' {
-			continue
-		}
-		source := fmt.Sprintf("%s:%d", path, n)
-		key, val, ok := strings.Cut(line, "=")
-		key = strings.TrimSpace(key)
-		switch {
-		case !utf8.ValidString(line):
-			l.fault(source, "", "is not UTF-8")
-		case !ok:
-			l.fault(source, "", "is not key = value")
-		case seen[key] > 0:
-			l.fault(source, key, "is also set in line %d", seen[key])
-		default:
-			seen[key] = n
-			l.put(OriginFile, source, key, val)
-		}
-	}
-	if err := in.Err(); err != nil {
-		l.fault(fmt.Sprintf("%s:%d", path, n+1), "", "%v", err)
 	}
 }
 

@@ -41,16 +41,17 @@ const referenceHead = `# Configuration
 
 This page is printed from the table of keys by ` + "`lacewing config reference`" + `.
 
-A file has lines of ` + "`key = value`" + `; a line that begins with ` + "`#`" + ` is a comment. The same key in the
-environment is written in capitals, with ` + "`__`" + ` for a dot, after ` + "`LACEWING_`" + `: ` + "`LACEWING_LISTENER__TCP__EXTERNAL=0.0.0.0:1884`" + `.
-On the command line it is ` + "`--set key=value`" + `. Values set through the APIs are replicated and survive a restart.
+A file has lines of ` + "`key = value`" + `; a line that begins with ` + "`#`" + ` is a comment. The same key in the environment is written
+in capitals, with ` + "`__`" + ` for a dot, after ` + "`LACEWING_`" + `: ` + "`LACEWING_LISTENER__TCP__EXTERNAL=0.0.0.0:1884`" + `. On the command
+line it is ` + "`--set key=value`" + `. Values set through the APIs are replicated and survive a restart.
 
-A higher layer wins: default, file, environment, flag, cluster (API), plugin configuration of the node (API), node (API).
+A higher layer wins: default, file, environment, flag, cluster (API), plugin configuration of the node (API), node
+(API).
 
 Durations are written with units (` + "`500ms`, `30s`, `1h30m`, `7d`" + `), sizes with ` + "`KB`, `MB`, `GB`" + ` (powers of 1024), flags as
-` + "`on`, `off`, `true`, `false`" + `, addresses as ` + "`off`" + `, a port, ` + "`host:port` or `[v6]:port`" + `. ` + "`$name`" + ` stands for any name, ` + "`$N`" + ` for a number from 1.
-A text, list or address without a value (` + "`key =`" + `) takes back what a lower layer set. Keys marked *at once* take effect while the node runs,
-the others at the next start.
+` + "`on`, `off`, `true`, `false`" + `, addresses as ` + "`off`" + `, a port, ` + "`host:port`" + ` or ` + "`[v6]:port`" + `. ` + "`$name`" + ` stands for any name, ` + "`$N`" + `
+for a number from 1. A text, list or address without a value (` + "`key =`" + `) takes back what a lower layer set. Keys marked
+*at once* take effect while the node runs, the others at the next start.
 `
 
 // grouped returns the keys with those of a group together, in the order in

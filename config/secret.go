@@ -4,6 +4,10 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
 )
 
 // Stars is what every secret prints as.
@@ -35,3 +39,35 @@ var (
 	_ fmt.Formatter  = Secret("")
 	_ slog.LogValuer = Secret("")
 )
+
+// Parts of addresses that may hold a secret: what is before the @, and the query.
+var (
+	queries = regexp.MustCompile(`(://[^\s"'?]*\?)[^\s"']*`)
+	logins  = regexp.MustCompile(`(://)[^\s"']*@`)
+)
+
+// Hide returns a text that came from elsewhere, such as the error of a database, with
+// stars in the place of every secret of the configuration, and of what addresses have as
+// user, password or query.
+func (c *Config) Hide(text string) string {
+	text = queries.ReplaceAllString(text, "${1}"+Stars)
+	text = logins.ReplaceAllString(text, "${1}"+Stars+"@")
+	var secrets []string
+	for _, k := range c.table.keys {
+		if k.Type != SecretT {
+			continue
+		}
+		for _, name := range c.concrete(k) {
+			if e, _ := c.lookup(name); e.value.raw != "" {
+				secrets = append(secrets, e.value.raw, url.QueryEscape(e.value.raw))
+			}
+		}
+	}
+	slices.SortFunc(secrets, func(a, b string) int { return len(b) - len(a) }) // one may be part of another
+	for _, secret := range secrets {
+		if secret != Stars {
+			text = strings.ReplaceAll(text, secret, Stars)
+		}
+	}
+	return text
+}

@@ -45,11 +45,12 @@ func NewTable(groups ...[]Key) (*Table, error) {
 	for _, group := range groups {
 		for i := range group {
 			k := group[i]
+			k.levels, k.wild = strings.Split(k.Name, "."), wildLevel(k.Name)
 			t.keys = append(t.keys, &k)
 		}
 	}
 	for _, k := range t.keys {
-		wild := wildLevel(k.Name)
+		wild := k.wild
 		names := append([]string{k.Name}, k.Aliases...)
 		for i := range k.V2 {
 			if !slices.Contains(names, k.V2[i].Key) {

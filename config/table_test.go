@@ -144,10 +144,48 @@ func TestCoreDefaults(t *testing.T) {
 	for key, want := range map[string]string{
 		"node.name": "emqx@127.0.0.1", "node.data_dir": "data", "management.listener.http": "8080", "dashboard.listener.http": "18083",
 		"management.v3_dialect": "items", "management.v2_aggregates": "object", "management.metric_names": "slash",
-		"listener.tcp.internal.max_connections": "10240000", "listener.wss.external.max_connections": "16",
+		"listener.tcp.internal.max_connections": "1024000", "listener.wss.external.max_connections": "102400",
 	} {
 		if got := c.Text(key); got != want {
 			t.Errorf("%s: got %q, want %q", key, got, want)
+		}
+	}
+}
+
+// TestSole leaves a query out of a plugin's file: it is off then, and no default comes in its place.
+func TestSole(t *testing.T) {
+	table, err := config.NewTable(config.Core(), []config.Key{
+		{Name: "auth.x.server", Type: config.String, Default: "127.0.0.1", Plugin: "auth_x", Doc: "A server."},
+		{Name: "auth.x.query", Type: config.String, Default: "select", Compat: map[config.Release]string{config.Release2: "old"}, Sole: true, Plugin: "auth_x", Doc: "A query."},
+		{Name: "auth.x.secret", Type: config.SecretT, Default: "known", Sole: true, Plugin: "auth_x", Doc: "A secret."},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, tt := range []struct {
+		set  []string
+		want string
+	}{
+		{nil, "select"}, {[]string{"mqtt.max_clientid_len=100"}, "select"}, {[]string{"auth.x.server=h"}, ""},
+		{[]string{"auth.x.query="}, ""}, {[]string{"auth.x.query=other"}, "other"},
+		{[]string{"compat.release=2.3"}, "old"}, {[]string{"compat.release=2.3", "auth.x.server=h"}, ""},
+	} {
+		c, err := config.Load(table, config.LoadOptions{Set: tt.set})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := c.String("auth.x.query"); got != tt.want {
+			t.Errorf("%q: got %q, want %q", tt.set, got, tt.want)
+		}
+	}
+	// In EMQ's images a variable changes one line of the file that is there.
+	for environ, want := range map[string]string{"EMQX_AUTH__X__SERVER=h": "select", "EMQ_AUTH__X__SERVER=h": "old", "LACEWING_AUTH__X__SERVER=h": ""} {
+		c, err := config.Load(table, config.LoadOptions{Environ: []string{environ}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := c.String("auth.x.query"); got != want || c.String("auth.x.server") != "h" || c.Secret("auth.x.secret").Reveal() != "" {
+			t.Errorf("%s: got %q and secret %q, want %q and none", environ, got, c.Secret("auth.x.secret").Reveal(), want)
 		}
 	}
 }

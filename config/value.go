@@ -54,6 +54,9 @@ func (t Type) mayBeEmpty() bool {
 // in unit; 0 refuses it.
 func parse(k *Key, text string, unit time.Duration) (value, error) {
 	text = strings.TrimSpace(text)
+	if k.Type != String && k.Type != SecretT {
+		text = unquoted(text) // in text they belong to the value, as in EMQ
+	}
 	v := value{raw: text, shown: text}
 	var err error
 	if len(text) > maxValue {
@@ -117,17 +120,16 @@ func parse(k *Key, text string, unit time.Duration) (value, error) {
 			}
 		}
 	case Rate:
-		err = v.parsePair(text, ",", parseBytes)
-		if err == nil && v.num2 == 0 {
-			v.num2 = v.num
-		}
+		err = v.parseRate(text)
 	case Access:
 		_, err = parseAccess(text)
 	default:
 		err = fmt.Errorf("has the unknown type %q", k.Type)
 	}
 	if err == nil && k.Check != nil {
-		err = k.Check(text)
+		if err = k.Check(text); err == nil && unquoted(text) != text {
+			err = errors.New("has quotes around it, which would belong to the value")
+		}
 	}
 	if err != nil {
 		if k.Type == SecretT {
@@ -151,20 +153,46 @@ func (k *Key) within(n float64, unit string) error {
 	return nil
 }
 
-func (v *value) parsePair(text, sep string, second func(string) (int64, error)) error {
-	a, b, both := strings.Cut(text, sep)
-	var err error
-	if v.num, err = parseBytes(a); err == nil && both {
-		v.num2, err = second(b)
-	}
+// parseRate reads an amount a second, and the burst after a comma, or as EMQ has it, an
+// amount and the time in which it may come: 10,1m is ten at once, and then one in six seconds.
+func (v *value) parseRate(text string) error {
+	amount, second, both := strings.Cut(text, ",")
+	second = strings.TrimSpace(second)
+	n, err := parseBytes(amount)
 	if err != nil {
-		return fmt.Errorf("is not a number, or two with %q between", sep)
+		return errors.New("is not an amount a second such as 100 or 100KB, or two with a comma between")
 	}
-	v.shown = strconv.FormatInt(v.num, 10)
-	if both {
-		v.shown += sep + strconv.FormatInt(v.num2, 10)
+	v.num, v.num2, v.frac = n, n, float64(n)
+	v.shown = strconv.FormatInt(n, 10)
+	if !both {
+		return nil
+	}
+	if d, err := parseDuration(second, 0); err == nil && second != "0" {
+		if d < time.Millisecond {
+			return errors.New("has no time for the amount")
+		}
+		v.frac /= d.Seconds()
+		v.num = int64(math.Ceil(v.frac))
+		v.shown += "," + strconv.FormatInt(d.Milliseconds(), 10) + "ms"
+		return nil
+	}
+	burst, err := parseBytes(second)
+	if err != nil {
+		return errors.New("has neither a burst nor a time behind the comma")
+	}
+	v.shown += "," + strconv.FormatInt(burst, 10)
+	if burst > 0 {
+		v.num2 = burst
 	}
 	return nil
+}
+
+// unquoted takes a pair of quotes off.
+func unquoted(text string) string {
+	if n := len(text); n > 1 && text[0] == text[n-1] && (text[0] == '"' || text[0] == '\'') {
+		return strings.TrimSpace(text[1 : n-1])
+	}
+	return text
 }
 
 func parsePercent(text string) (float64, error) {

@@ -1,6 +1,9 @@
 package config
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // whole checks what no single key can say.
 func (l *loader) whole(c *Config) {
@@ -22,6 +25,7 @@ func (l *loader) whole(c *Config) {
 			}
 		}
 	}
+	l.zones(c)
 	for _, pair := range [][2]string{
 		{"mqtt.mqueue.low_watermark", "mqtt.mqueue.high_watermark"},
 		{"os_mon.cpu_low_watermark", "os_mon.cpu_high_watermark"},
@@ -34,5 +38,16 @@ func (l *loader) whole(c *Config) {
 			}
 			l.fault(source, pair[0], "is above %s", pair[1])
 		}
+	}
+}
+
+// zones names those of listeners that nothing else names.
+func (l *loader) zones(c *Config) {
+	for _, name := range sortedKeys(c.set) {
+		e := c.set[name]
+		if !strings.HasPrefix(name, "listener.") || !strings.HasSuffix(name, ".zone") || slices.Contains(c.Zones(), e.value.raw) {
+			continue
+		}
+		l.notices = append(l.notices, e.source+": nothing else names the zone "+e.value.raw+": its settings are the defaults")
 	}
 }

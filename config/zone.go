@@ -2,7 +2,9 @@ package config
 
 import (
 	"cmp"
+	"errors"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -12,7 +14,7 @@ import (
 type Zone struct {
 	Name                 string
 	IdleTimeout          time.Duration
-	PublishRate          int64 // messages a second; 0 is no limit
+	PublishRate          float64 // messages a second; 0 is no limit
 	PublishBurst         int64
 	AllowAnonymous       bool
 	EnableACL            bool
@@ -44,6 +46,7 @@ type Zone struct {
 	MqueueStoreQoS0      bool
 	Mountpoint           string
 	UsernameAsClientID   bool
+	Release              Release // of EMQ, whose ways with devices hold; Own: those of the standard
 }
 
 // Zones returns the names of all zones.
@@ -55,6 +58,7 @@ func (c *Config) Zone(name string) Zone {
 	p := "zone." + name + "."
 	z := Zone{
 		Name:                 name,
+		Release:              c.release(),
 		IdleTimeout:          c.Duration(p + "idle_timeout"),
 		AllowAnonymous:       c.Bool(p + "allow_anonymous"),
 		EnableACL:            c.Bool(p + "enable_acl"),
@@ -86,7 +90,7 @@ func (c *Config) Zone(name string) Zone {
 		Mountpoint:           c.String(p + "mountpoint"),
 		UsernameAsClientID:   c.Bool(p + "use_username_as_clientid"),
 	}
-	z.PublishRate, z.PublishBurst = c.Pair(p + "publish_limit")
+	z.PublishRate, z.PublishBurst = c.Rate(p + "publish_limit")
 	typ := c.must(p+"mqueue_type", Enum)
 	prio, _ := ParsePriorities(c.String(p + "mqueue_priorities")) // checked when it was set
 	if len(prio) > 0 && (typ.value.raw == "priority" || typ.origin == OriginDefault) {
@@ -105,13 +109,31 @@ type Listener struct {
 	MaxConnRate          int // connections a second; 0 is no limit
 	Zone                 string
 	Mountpoint           string
-	ByteRate             int64 // bytes a second read from one connection; 0 is no limit
+	ByteRate             float64 // bytes a second read from one connection; 0 is no limit
 	ByteBurst            int64
 	Access               []AccessRule // the first that matches decides; none: let in
 	ProxyProtocol        bool
 	ProxyProtocolTimeout time.Duration
 	PeerCertAsUsername   string // "", cn, dn, crt
 	TLS                  *TLS   // nil for tcp and ws
+	KeepAlive            KeepAlive
+	Backlog              int
+	ReceiveBuffer        int64      // bytes; 0 leaves it to the system
+	SendBuffer           int64      // as above
+	WebSocket            *WebSocket // nil for tcp and ssl
+}
+
+// KeepAlive is the resolved tcp_keepalive of a listener; the zero value is off.
+type KeepAlive struct {
+	Idle, Interval time.Duration
+	Probes         int
+}
+
+// WebSocket is the resolved settings of a WebSocket listener.
+type WebSocket struct {
+	Path                      string
+	AddressHeader, PortHeader string // "": none is believed
+	TrustedProxies            []AccessRule
 }
 
 // TLS is the resolved settings of a TLS listener.
@@ -140,34 +162,45 @@ func (c *Config) Listeners() []Listener {
 	for _, typ := range listenerTypes {
 		for _, name := range c.Instances("listener." + typ + ".$name") {
 			p := "listener." + typ + "." + name
-			l := Listener{
-				Type:                 typ,
-				Name:                 name,
-				Address:              c.String(p),
-				Acceptors:            c.Int(p + ".acceptors"),
-				MaxConnections:       c.Int(p + ".max_connections"),
-				MaxConnRate:          c.Int(p + ".max_conn_rate"),
-				Zone:                 c.String(p + ".zone"),
-				Mountpoint:           c.String(p + ".mountpoint"),
-				ProxyProtocol:        c.Bool(p + ".proxy_protocol"),
-				ProxyProtocolTimeout: c.Duration(p + ".proxy_protocol_timeout"),
-			}
-			if l.Address == "" || l.Address == "off" {
+			l := c.limits(p)
+			c.stream(p, &l)
+			if l.Type, l.Name, l.Address = typ, name, c.String(p); l.Address == "" || l.Address == "off" {
 				continue
 			}
-			l.ByteRate, l.ByteBurst = c.Pair(p + ".rate_limit")
-			if as := c.String(p + ".peer_cert_as_username"); as != "off" {
-				l.PeerCertAsUsername = as
-			}
-			l.Access = c.access(p)
 			if typ == "ssl" || typ == "wss" {
 				t := c.TLS(p)
 				l.TLS = &t
+			}
+			if typ == "ws" || typ == "wss" {
+				w := &WebSocket{Path: c.String(p + ".mqtt_path"), AddressHeader: c.String(p + ".proxy_address_header"), PortHeader: c.String(p + ".proxy_port_header")}
+				for _, who := range c.List(p + ".trusted_proxies") {
+					r, _ := parseAccess("allow " + who) // checked when it was set
+					w.TrustedProxies = append(w.TrustedProxies, r)
+				}
+				l.WebSocket = w
 			}
 			out = append(out, l)
 		}
 	}
 	return out
+}
+
+// parseKeepAlive reads tcp_keepalive: off, or idle, interval and probes.
+func parseKeepAlive(s string) (k KeepAlive, err error) {
+	if s == "off" || s == "none" {
+		return k, nil
+	}
+	words := splitList(s)
+	if len(words) == 3 {
+		var n [3]int
+		for i, most := range [3]int{32767, 32767, 127} { // what Linux takes
+			if n[i], err = strconv.Atoi(words[i]); err != nil || n[i] < 1 || n[i] > most {
+				return k, errors.New("needs numbers from 1 to 32767, and at most 127 probes")
+			}
+		}
+		return KeepAlive{time.Duration(n[0]) * time.Second, time.Duration(n[1]) * time.Second, n[2]}, nil
+	}
+	return k, errors.New("is not off, and not seconds before the first probe, seconds between probes and their number, such as 600,60,10")
 }
 
 var listenerTypes = []string{"tcp", "ssl", "ws", "wss"}
@@ -176,9 +209,9 @@ var listenerTypes = []string{"tcp", "ssl", "ws", "wss"}
 // ("listener.ssl.external", "management.listener.https").
 func (c *Config) TLS(key string) TLS {
 	return TLS{
-		KeyFile:          c.String(key + ".keyfile"),
-		CertFile:         c.String(key + ".certfile"),
-		CAFile:           c.String(key + ".cacertfile"),
+		KeyFile:          c.Path(key + ".keyfile"),
+		CertFile:         c.Path(key + ".certfile"),
+		CAFile:           c.Path(key + ".cacertfile"),
 		VerifyPeer:       c.String(key+".verify") == "verify_peer",
 		FailIfNoPeerCert: c.Bool(key + ".fail_if_no_peer_cert"),
 		Versions:         c.List(key + ".tls_versions"),
@@ -187,9 +220,10 @@ func (c *Config) TLS(key string) TLS {
 	}
 }
 
-// access returns the rules of a listener. Its numbers are the second pattern
+// Access returns the rules on addresses beneath a listener's key
+// ("management.listener.http"): the first that matches decides. Their numbers are the second pattern
 // level of their key, so they are found here and not by Instances.
-func (c *Config) access(listener string) []AccessRule {
+func (c *Config) Access(listener string) []AccessRule {
 	type numbered struct {
 		n    int
 		rule AccessRule

@@ -1,0 +1,52 @@
+package config_test
+
+import (
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/config"
+)
+
+// TestListenerKeys: what EMQ's keys of a listener become.
+func TestListenerKeys(t *testing.T) {
+	c := load(t, config.LoadOptions{Set: []string{
+		"listener.tcp.external.tcp_keepalive=240,30,5", "listener.tcp.external.backlog=512", "listener.tcp.external.sndbuf=16KB", "listener.tcp.internal.tcp_keepalive=off",
+		"listener.ws.external.mqtt_path=/broker/", "listener.ws.external.proxy_address_header=X-Forwarded-For", "listener.ws.external.trusted_proxies=10.0.0.0/8, ::1",
+		"listener.wss.external.max_connections=16",
+	}})
+	of := map[string]config.Listener{}
+	for _, l := range c.Listeners() {
+		of[l.Type+" "+l.Name] = l
+	}
+	l := of["tcp external"]
+	if want := (config.KeepAlive{Idle: 240 * time.Second, Interval: 30 * time.Second, Probes: 5}); l.KeepAlive != want || l.Backlog != 512 || l.SendBuffer != 16<<10 || l.ReceiveBuffer != 0 || l.WebSocket != nil {
+		t.Errorf("tcp: got %+v", l)
+	}
+	if k := of["tcp internal"].KeepAlive; k != (config.KeepAlive{}) {
+		t.Errorf("off: got %+v", k)
+	}
+	w := of["ws external"].WebSocket
+	if w == nil || w.Path != "/broker/" || w.AddressHeader != "X-Forwarded-For" || w.PortHeader != "" || len(w.TrustedProxies) != 2 || !w.TrustedProxies[0].Match(netip.MustParseAddr("10.1.2.3")) {
+		t.Errorf("ws: got %+v", w)
+	}
+	w = of["wss external"].WebSocket
+	if w == nil || w.Path != "/mqtt" || w.AddressHeader != "" || !w.TrustedProxies[0].Match(netip.MustParseAddr("127.0.0.1")) || w.TrustedProxies[0].Match(netip.MustParseAddr("10.0.0.1")) {
+		t.Errorf("wss: got %+v", w)
+	}
+	if n := of["wss external"].MaxConnections; n != 16 {
+		t.Errorf("wss: %d connections, want the 16 of its line", n)
+	}
+	for set, want := range map[string]string{
+		"listener.tcp.external.tcp_keepalive=60":                  "600,60,10",
+		"listener.tcp.external.tcp_keepalive=60,0,5":              "1 to 32767",
+		"listener.ws.external.mqtt_path=mqtt":                     "begins with /",
+		"listener.ws.external.proxy_address_header=X-A: b":        "name of a header",
+		"listener.ws.external.trusted_proxies=10.0.0.1,localhost": `"localhost"`,
+	} {
+		if _, err := config.Load(coreTable(t), config.LoadOptions{Set: []string{set}}); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want something about %s", set, err, want)
+		}
+	}
+}

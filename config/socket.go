@@ -1,0 +1,113 @@
+package config
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Socket is a listening address of a plugin. Its keys mean what those of MQTT listeners do, and have the names of the
+// plugin's manual. The zero values of Address and Most leave the address off, and 102400 clients.
+type Socket struct {
+	Plugin string // without prefix: "stomp"
+	Key    string // of the address: "stomp.listener", "mqtt.sn.port"
+	Under  string // what its other keys begin with: "mqtt.sn"; "": Key
+	// Protocol is its name in the lists of listeners: "stomp". No other address has it.
+	Protocol string
+	Title    string // what its clients speak, in the lists of clients and the reference: "STOMP"
+	Address  string // without a configured one
+	Most     int    // clients at a time, without a configured number
+	Packets  bool   // over UDP: no TLS, no PROXY protocol
+}
+
+// streamsOnly are keys of connections that datagrams have no use for.
+var streamsOnly = []string{"acceptors", "proxy_protocol", "proxy_protocol_timeout", "tcp_keepalive", "backlog"}
+
+// packetDocs say what keys mean where there are no connections.
+var packetDocs = map[string]string{
+	"max_connections": "Most clients at a time; more are refused.",
+	"max_conn_rate":   "Most clients that are let in in a second; more are refused. 0 is no limit.",
+	"recbuf":          "Buffer of the system for what waits to be read. What does not fit is dropped and counted. 0 leaves the size to the system, which also has a largest one (net.core.rmem_max).",
+	"sndbuf":          "Buffer of the system for what waits to be sent. 0 leaves the size to the system.",
+}
+
+// Prefix is what the keys of its limits begin with.
+func (s Socket) Prefix() string {
+	if s.Under != "" {
+		return s.Under
+	}
+	return s.Key
+}
+
+// Keys are the rows of the table for the address.
+func (s Socket) Keys() []Key {
+	p := s.Prefix()
+	var keys []Key
+	for _, k := range streamKeys(p, s.Title) {
+		name := strings.TrimPrefix(strings.TrimPrefix(k.Name, p), ".")
+		switch {
+		case s.Packets && slices.Contains(streamsOnly, name):
+			continue
+		case name == "":
+			k.Name, k.Default = s.Key, s.Address
+			if k.Default == "" {
+				k.Default = "off"
+			}
+		case name == "max_connections" && s.Most > 0:
+			k.Default = strconv.Itoa(s.Most)
+		}
+		if text, ok := packetDocs[name]; ok && s.Packets {
+			k.Doc = text
+		}
+		keys = append(keys, k)
+	}
+	if !s.Packets {
+		keys = append(keys, Key{Name: p + ".ssl", Type: Flag, Default: "off", Doc: "Whether the listener speaks TLS."})
+		keys = append(keys, tlsKeys(p, "listener")...)
+		keys = append(keys, peerCertKey(p))
+	}
+	for i := range keys {
+		keys[i].Plugin = s.Plugin
+	}
+	return keys
+}
+
+// Socket is what the configuration says of a plugin's address; on is false where that is off. Type and Name are empty.
+func (c *Config) Socket(s Socket) (l Listener, on bool) {
+	p := s.Prefix()
+	l = c.limits(p)
+	l.Address = c.String(s.Key)
+	if !s.Packets {
+		c.stream(p, &l)
+		if c.Bool(p + ".ssl") {
+			t := c.TLS(p)
+			l.TLS = &t
+		}
+	}
+	return l, l.Address != "" && l.Address != "off"
+}
+
+// limits reads what the keys beneath p say of the clients of a listener, whatever carries them.
+func (c *Config) limits(p string) Listener {
+	l := Listener{
+		MaxConnections: c.Int(p + ".max_connections"),
+		MaxConnRate:    c.Int(p + ".max_conn_rate"),
+		Zone:           c.String(p + ".zone"),
+		Mountpoint:     c.String(p + ".mountpoint"),
+		Access:         c.Access(p),
+		ReceiveBuffer:  c.Bytes(p + ".recbuf"),
+		SendBuffer:     c.Bytes(p + ".sndbuf"),
+	}
+	l.ByteRate, l.ByteBurst = c.Rate(p + ".rate_limit")
+	return l
+}
+
+// stream reads what the keys beneath p say of connections.
+func (c *Config) stream(p string, l *Listener) {
+	l.Acceptors, l.Backlog = c.Int(p+".acceptors"), c.Int(p+".backlog")
+	l.ProxyProtocol, l.ProxyProtocolTimeout = c.Bool(p+".proxy_protocol"), c.Duration(p+".proxy_protocol_timeout")
+	l.KeepAlive, _ = parseKeepAlive(c.String(p + ".tcp_keepalive")) // checked when it was set
+	if as := c.String(p + ".peer_cert_as_username"); as != "off" {
+		l.PeerCertAsUsername = as
+	}
+}

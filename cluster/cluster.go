@@ -51,7 +51,7 @@ type Options struct {
 	// Dir is the data directory.
 	Dir    string
 	Cookie []byte
-	TLS    *tls.Config // for both directions; nil is plain
+	TLS    func() *tls.Config // for both directions, asked for each connection; nil is plain
 
 	Discovery string   // Manual, Static or DNS
 	Seeds     []string // of Static: name@host or name@host:port, all of the first cluster
@@ -83,6 +83,9 @@ type Cluster struct {
 	refused  refusals
 	boot     string      // names this process
 	ready    atomic.Bool // see Ready
+	left     atomic.Bool // it has left its cluster, and was not started again since
+	back     atomic.Bool // it was started again after that and is not in a cluster yet
+	followed atomic.Bool // this process has had a leader
 	started  time.Time
 
 	mu      sync.Mutex
@@ -124,7 +127,11 @@ func Listen(o Options) (*Cluster, error) {
 	c.lease.until = c.started
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	c.address = advertised(socket.Addr(), o.Node)
-	c.mux = newMux(socket, o.TLS, o.Cookie, c.report)
+	alias := ""
+	if o.Discovery == DNS {
+		alias = o.DNSName
+	}
+	c.mux = newMux(socket, o.TLS, alias, o.Cookie, c.report)
 	c.http = &http.Transport{
 		DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
 			id, _, err := net.SplitHostPort(addr)
@@ -214,6 +221,7 @@ func (c *Cluster) SetAlarms(a *engine.Alarms) { c.alarms.Store(a) }
 // Start looks after the membership of this node from now on.
 func (c *Cluster) Start(s *raftstore.Store) {
 	c.store.Store(s)
+	c.comeBack(s)
 	c.background.Go(func() { c.tend(c.ctx) })
 	c.background.Go(func() { c.watch(c.ctx) })
 	c.background.Go(func() { c.keepMarks(c.ctx) })

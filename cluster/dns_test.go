@@ -2,12 +2,19 @@ package cluster_test
 
 import (
 	"context"
+	"crypto/tls"
+	"fmt"
+	"io"
+	"maps"
 	"net"
+	"os"
 	"strconv"
 	"strings"
 	"testing"
 
 	"golang.org/x/net/dns/dnsmessage"
+
+	"github.com/lacewing-mqtt/lacewing/cluster"
 )
 
 // dnsVar is the address of the name server that a child asks.
@@ -20,7 +27,8 @@ func useNameServer(at string) {
 	}}
 }
 
-// nameServer answers for services at ports, whose hosts are 127.0.0.1 and on.
+// nameServer answers for services at ports, whose hosts are 127.0.0.1 and on, h1 and so on. Each host has a second address, 127.0.1.1 and on, as it
+// has in a network of two protocols; the name all leads to both of every one.
 func nameServer(t *testing.T, ports []string) string {
 	t.Helper()
 	c, err := net.ListenPacket("udp", "127.0.0.1:0")
@@ -51,9 +59,15 @@ func nameServer(t *testing.T, ports []string) string {
 					target := dnsmessage.MustNewName("h" + strconv.Itoa(i+1) + ".cluster.test.")
 					m.Answers = append(m.Answers, dnsmessage.Resource{Header: head, Body: &dnsmessage.SRVResource{Port: uint16(port), Target: target}})
 				}
-			case q.Type == dnsmessage.TypeA && strings.HasPrefix(host, "h"):
-				last, _ := strconv.Atoi(host[1:])
-				m.Answers = append(m.Answers, dnsmessage.Resource{Header: head, Body: &dnsmessage.AResource{A: [4]byte{127, 0, 0, byte(last)}}})
+			case q.Type == dnsmessage.TypeA:
+				for i := range ports {
+					if host != "all" && host != "h"+strconv.Itoa(i+1) {
+						continue
+					}
+					for net := range byte(2) {
+						m.Answers = append(m.Answers, dnsmessage.Resource{Header: head, Body: &dnsmessage.AResource{A: [4]byte{127, 0, net, byte(i + 1)}}})
+					}
+				}
 			}
 			if out, err := m.Pack(); err == nil {
 				c.WriteTo(out, from) // who asks asks again
@@ -82,4 +96,100 @@ func TestDNS(t *testing.T) {
 	if !f.boxes[0].hasUser("found") {
 		t.Error("the metadata are not shared")
 	}
+}
+
+// samePort is one that is free at several hosts.
+func samePort(t *testing.T, hosts ...string) string {
+	t.Helper()
+	for range 100 {
+		port := strconv.Itoa(freePort(t, hosts[0]))
+		free := true
+		for _, h := range hosts[1:] {
+			l, err := net.Listen("tcp", net.JoinHostPort(h, port))
+			if free = free && err == nil; err == nil {
+				l.Close()
+			}
+		}
+		if free {
+			return port
+		}
+	}
+	t.Fatal("no port is free at all of them")
+	return ""
+}
+
+// relay makes a node answer at a second address too.
+func relay(t *testing.T, at, to string) {
+	t.Helper()
+	l, err := net.Listen("tcp", at)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { l.Close() })
+	go func() {
+		for {
+			in, err := l.Accept()
+			if err != nil {
+				return
+			}
+			go func() {
+				defer in.Close()
+				out, err := net.Dial("tcp", to)
+				if err != nil {
+					return
+				}
+				defer out.Close()
+				go func() { io.Copy(out, in); out.Close() }()
+				io.Copy(in, out)
+			}()
+		}
+	}()
+}
+
+// TestDNSAddresses lets three nodes find each other by addresses, two for each of them, with certificates for their names. At the second address of the
+// third node nobody answers. A new certificate is used once it has been read.
+func TestDNSAddresses(t *testing.T) {
+	f := newFleet(t, 3, map[string]string{"cluster.discovery": "dns", "cluster.dns.name": "all.cluster.test", "cluster.static.seeds": ""})
+	port := samePort(t, "127.0.0.1", "127.0.0.2", "127.0.0.3", "127.0.1.1", "127.0.1.2", "127.0.1.3")
+	ca := cluster.NewAuthority(t)
+	var certs []string
+	for i, b := range f.boxes {
+		host := fmt.Sprintf("h%d.cluster.test", i+1)
+		certs = append(certs, t.TempDir())
+		maps.Copy(b.settings, ca.Write(certs[i], host))
+		b.name = "lacewing@" + host
+		b.settings["node.name"], b.settings["cluster.listen"] = b.name, net.JoinHostPort(b.host, port)
+		if i < 2 {
+			relay(t, fmt.Sprintf("127.0.1.%d:%s", i+1, port), b.settings["cluster.listen"])
+		}
+	}
+	f.dns = nameServer(t, []string{port, port, port})
+	f.start(f.boxes...)
+	f.agree(3, f.boxes...)
+
+	shown := func() string {
+		pair, err := tls.LoadX509KeyPair(certs[1]+"/certfile.pem", certs[1]+"/keyfile.pem")
+		if err != nil {
+			t.Fatal(err)
+		}
+		c, err := tls.Dial("tcp", f.boxes[0].settings["cluster.listen"], &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{pair}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		return c.ConnectionState().PeerCertificates[0].SerialNumber.String()
+	}
+	old := shown()
+	ca.Write(certs[0], "h1.cluster.test")
+	f.must(f.boxes[0], "POST", "/api/node/reload?what=certificates", nil)
+	if now := shown(); now == old {
+		t.Error("the cluster port shows its old certificate after it was read again")
+	}
+	if err := os.WriteFile(certs[0]+"/certfile.pem", []byte("no certificate"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if a, err := f.boxes[0].call("POST", "/api/node/reload?what=certificates", nil); err != nil || a.status != 409 || !strings.Contains(a.body, "cluster port") {
+		t.Errorf("a certificate that is none: %v %d %s, want 409 that names the cluster port", err, a.status, a.body)
+	}
+	f.agree(3, f.boxes...)
 }

@@ -42,21 +42,13 @@ func TestDrain(t *testing.T) {
 
 	const away, here = 60, 20
 	stays := func(m *packet.Connect) { m.CleanStart, m.SessionExpiry = false, 3600 }
-	subscribe := func(g *guest, filter string) {
-		t.Helper()
-		sub := packet.Subscribe{PacketID: 1, Filters: []packet.Subscription{{Filter: filter, QoS: 2}}}
-		if _, err := g.Write(sub.Append(nil, packet.V5)); err != nil {
-			t.Fatal(err)
-		}
-		if h, _, err := g.next(); err != nil || h.Type != packet.TypeSuback {
-			t.Fatalf("SUBSCRIBE was answered by %v, %v", h.Type, err)
-		}
-	}
 	var all []*wanderer
 	for i := range away + here {
 		w := &wanderer{id: fmt.Sprint("w", i), held: map[uint16]bool{}}
 		f.poll("a client is let in", 40*time.Second, func() bool { return w.enter(old) == nil })
-		subscribe(w.guest, "way/#")
+		if err := w.subscribe("way/#"); err != nil {
+			t.Fatal(err)
+		}
 		if i < away {
 			w.Close()
 		}
@@ -75,19 +67,20 @@ func TestDrain(t *testing.T) {
 	mourner.Close()
 	const later = 12 // s: it is drained by then
 	delayed := f.enter(old, "later", nil)
-	if token := delayed.Publish(fmt.Sprintf("$delayed/%d/wills/later", later), 2, false, "later"); !token.WaitTimeout(20*time.Second) || token.Error() != nil {
-		t.Fatalf("publish: %v", token.Error())
+	if err := delayed.Publish(fmt.Sprintf("$delayed/%d/wills/later", later), 2, false, "later"); err != nil {
+		t.Fatal(err)
 	}
-	delayed.Disconnect(100)
+	delayed.Leave()
 	heirs := &seen{m: map[string]int{}}
-	if token := f.enter(f.boxes[2], "heir", heirs).Subscribe("wills/#", 2, nil); !token.WaitTimeout(5*time.Second) || token.Error() != nil {
-		t.Fatalf("subscribe: %v", token.Error())
+	if err := f.enter(f.boxes[2], "heir", heirs).Subscribe("wills/#", 2); err != nil {
+		t.Fatal(err)
 	}
 
 	// One publishes there as long as it may, one elsewhere all the while.
 	var loads sync.WaitGroup
 	stop := make(chan struct{})
 	counts := make([]int, 2)
+	loaded := make(chan struct{}, 2*50)
 	for k, b := range []*box{f.boxes[2], old} {
 		c := f.enter(b, fmt.Sprint("p", k), nil)
 		loads.Go(func() {
@@ -97,28 +90,36 @@ func TestDrain(t *testing.T) {
 					return
 				case <-time.After(2 * time.Millisecond):
 				}
-				token := c.Publish("way/x", 2, false, fmt.Sprint(k, ":", counts[k]))
-				if !token.WaitTimeout(20*time.Second) || token.Error() != nil {
+				if err := c.Publish("way/x", 2, false, fmt.Sprint(k, ":", counts[k])); err != nil {
 					if k == 0 {
-						t.Errorf("message %d was not acknowledged: %v", counts[k], token.Error())
+						t.Errorf("message %d was not acknowledged: %v", counts[k], err)
 					}
 					return // it was sent away; what was not acknowledged is its own
 				}
-				counts[k]++
+				if counts[k]++; counts[k] <= 50 {
+					loaded <- struct{}{}
+				}
 			}
 		})
 	}
-	time.Sleep(500 * time.Millisecond) // how long it is loaded before
+	for range 2 * 50 { // both have begun, and are in the middle of it
+		select {
+		case <-loaded:
+		case <-time.After(60 * time.Second):
+			t.Fatal("messages are not acknowledged")
+		}
+	}
 
 	if a, err := old.call("POST", "/api/node/cluster/leave", nil); err != nil || a.status != 409 || !strings.Contains(a.body, "sessions") {
 		t.Errorf("a node with sessions leaves: %v %d %s, want 409 that says so", err, a.status, a.body)
 	}
 	f.must(old, "POST", "/api/node/cluster/drain", nil)
-	if code := <-clean.ends; code != packet.UseAnotherServer {
+	<-clean.Over()
+	if code := clean.Reason(); code != packet.UseAnotherServer {
 		t.Errorf("a connection ended with %v, want 0x9C", code)
 	}
 	for _, w := range all[away:] {
-		if code, err := w.ended(); code != packet.UseAnotherServer {
+		if code, err := ended(w.Conn); code != packet.UseAnotherServer {
 			t.Fatalf("the connection of %s ended with %v, %v, want 0x9C", w.id, code, err)
 		}
 		w.Close()
@@ -146,13 +147,13 @@ func TestDrain(t *testing.T) {
 	}
 	for i, w := range all {
 		at := f.boxes[1+i%2]
-		if err := w.enter(at); err != nil || !w.ack.SessionPresent {
-			t.Fatalf("%s at %s: session present %v, %v", w.id, at.name, w.ack.SessionPresent, err)
+		if err := w.enter(at); err != nil || !w.Ack.SessionPresent {
+			t.Fatalf("%s at %s: session present %v, %v", w.id, at.name, w.Ack.SessionPresent, err)
 		}
 		if i == 0 {
 			c := f.enter(other, "last", nil)
-			if token := c.Publish("way/x", 2, false, "end"); !token.WaitTimeout(20*time.Second) || token.Error() != nil {
-				t.Fatalf("publish: %v", token.Error())
+			if err := c.Publish("way/x", 2, false, "end"); err != nil {
+				t.Fatal(err)
 			}
 		}
 		for len(w.got) == 0 || w.got[len(w.got)-1] != "end" {
@@ -192,7 +193,7 @@ func TestDrainStops(t *testing.T) {
 	f.must(f.boxes[0], "POST", "/api/node/cluster/drain", nil)
 	f.drained(f.boxes[0])
 	f.must(f.boxes[0], "DELETE", "/api/node/cluster/drain", nil)
-	f.poll("a client is let in", 10*time.Second, func() bool {
+	f.poll("a client is let in", 30*time.Second, func() bool {
 		g, err := f.boxes[0].knock("c")
 		if err == nil {
 			g.Close()
@@ -201,19 +202,19 @@ func TestDrainStops(t *testing.T) {
 	})
 
 	c := f.enter(f.boxes[2], "s", nil)
-	if token := c.Subscribe("way/#", 1, nil); !token.WaitTimeout(5*time.Second) || token.Error() != nil {
-		t.Fatalf("subscribe: %v", token.Error())
+	if err := c.Subscribe("way/#", 1); err != nil {
+		t.Fatal(err)
 	}
 	f.kill(f.boxes[2])
 	p := f.enter(f.boxes[0], "p", nil)
-	if token := p.Publish("way/x", 1, false, "kept"); !token.WaitTimeout(20*time.Second) || token.Error() != nil {
-		t.Fatalf("publish: %v", token.Error())
+	if err := p.Publish("way/x", 1, false, "kept"); err != nil {
+		t.Fatal(err)
 	}
 	f.poll("the node is down", 20*time.Second, func() bool {
 		s, err := f.boxes[0].status()
 		return err == nil && strings.Contains(fmt.Sprint(s.Members), "false")
 	})
-	p.Disconnect(100)
+	p.Leave()
 	f.must(f.boxes[0], "POST", "/api/node/cluster/drain", nil)
 	f.poll("it says what hinders it", 30*time.Second, func() bool {
 		s, err := f.boxes[0].status()

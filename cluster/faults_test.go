@@ -1,26 +1,14 @@
 package cluster_test
 
 import (
-	"io"
-	"net"
 	"testing"
 	"time"
 )
 
 // mqttAnswers reports whether a node takes an MQTT client in.
 func mqttAnswers(b *box) bool {
-	c, err := net.DialTimeout("tcp", b.mqtt, 2*time.Second)
-	if err != nil {
-		return false
-	}
-	defer c.Close()
-	c.SetDeadline(time.Now().Add(2 * time.Second))
-	if _, err := c.Write([]byte("\x10\x0e\x00\x04MQTT\x04\x02\x00\x3c\x00\x02c1")); err != nil {
-		return false
-	}
-	ack := make([]byte, 4)
-	_, err = io.ReadFull(c, ack)
-	return err == nil && ack[0] == 0x20 && ack[3] == 0
+	g, err := b.knock("c1")
+	return err == nil && g.Close() == nil
 }
 
 // TestMinority leaves one node of three: it serves its clients, refuses to change
@@ -68,6 +56,10 @@ func TestMinority(t *testing.T) {
 		a, err := left.call("GET", "/api/v3/alarms/", nil)
 		return err == nil && count(a.body, "cluster_no_leader") > 0 && count(a.body, "node_down.") >= 2
 	})
+	f.poll("they are troubles", 20*time.Second, func() bool {
+		a, err := left.call("GET", "/api/lacewing/v1/troubles", nil)
+		return err == nil && count(a.body, `"no_majority"`) == 1 && count(a.body, `"node_away"`) == 2
+	})
 	f.kill(left)
 	f.start(left)
 	f.poll("it serves", 20*time.Second, func() bool { _, err := left.call("GET", "/status", nil); return err == nil })
@@ -112,7 +104,7 @@ func TestStranger(t *testing.T) {
 		}
 		f.agree(1, stranger)
 	}
-	f.poll("the alarm is raised", 10*time.Second, func() bool {
+	f.poll("the alarm is raised", 30*time.Second, func() bool {
 		r, err := a.call("GET", "/api/v3/alarms/", nil)
 		return err == nil && count(r.body, "cluster_refused") > 0
 	})

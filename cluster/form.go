@@ -21,7 +21,7 @@ import (
 
 // Files in the data directory that say what this node was told.
 const (
-	leftFile    = "left"    // it has left: discovery does not bring it back
+	leftFile    = "left"    // it has left: it asks to be let in at its next start, and forms no cluster
 	joiningFile = "joining" // it has given its metadata up to join the node that the file names
 )
 
@@ -47,11 +47,8 @@ func (c *Cluster) unmark(name string) error {
 // Waits reports whether a node with nothing on disk is to wait for others, and
 // not to be a cluster of one: see raftstore.Options.Wait.
 func Waits(discovery, dir string) bool {
-	marked := func(name string) bool {
-		_, err := os.Stat(filepath.Join(dir, name))
-		return err == nil
-	}
-	return marked(joiningFile) || discovery != Manual && !marked(leftFile)
+	_, err := os.Stat(filepath.Join(dir, joiningFile))
+	return err == nil || discovery != Manual
 }
 
 // hostOf is the host of a node's name.
@@ -122,36 +119,65 @@ func (c *Cluster) lookFor(ctx context.Context) ([]string, error) {
 	return slices.Compact(out), nil
 }
 
-// maxLook bounds how many addresses are asked.
-const maxLook = 64
+// maxLook bounds how many addresses are asked: a node may have two.
+const maxLook = 128
 
-// look asks who is there, all addresses at the same time.
-func (c *Cluster) look(ctx context.Context, addresses []string) (found []api.PeerState, silent []string) {
+// look asks who is there, all addresses at the same time. A node is found once, however many addresses it has, and none of them is silent then.
+func (c *Cluster) look(ctx context.Context, addresses []string) (found []api.PeerState, silent []silence) {
 	if len(addresses) > maxLook {
 		addresses = addresses[:maxLook]
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	asking, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	states, errs := make([]api.PeerState, len(addresses)), make([]error, len(addresses))
 	var wg sync.WaitGroup
 	for i, a := range addresses {
-		wg.Go(func() { states[i], errs[i] = c.find(ctx, a) })
+		wg.Go(func() { states[i], errs[i] = c.find(asking, a) })
 	}
 	wg.Wait()
 	for i, s := range states {
 		switch {
 		case errs[i] != nil:
-			why := ""
-			if r, is := errors.AsType[*RefusedError](errs[i]); is {
-				why = " (" + r.Error() + ")"
+			if _, is := errors.AsType[*RefusedError](errs[i]); is {
 				c.report(addresses[i], errs[i])
 			}
-			silent = append(silent, addresses[i]+why)
-		case s.Id != c.self:
+			silent = append(silent, silence{addresses[i], why(errs[i])})
+		case s.Id != c.self && !slices.ContainsFunc(found, func(o api.PeerState) bool { return o.Id == s.Id }):
 			found = append(found, s)
 		}
 	}
-	return found, silent
+	return found, c.strangers(ctx, found, silent)
+}
+
+// strangers are the silent addresses that belong to none of the nodes that were found: one may listen at some of its addresses only.
+func (c *Cluster) strangers(ctx context.Context, found []api.PeerState, silent []silence) []silence {
+	if len(silent) == 0 || c.o.Discovery != DNS {
+		return silent
+	}
+	var mutex sync.Mutex
+	theirs := map[string]bool{}
+	var wg sync.WaitGroup
+	for _, s := range append([]api.PeerState{{Name: c.o.Node, Address: c.address}}, found...) {
+		host, port, err := net.SplitHostPort(s.Address)
+		if err != nil {
+			continue
+		}
+		for _, host := range []string{host, hostOf(s.Name)} {
+			wg.Go(func() {
+				addresses, err := net.DefaultResolver.LookupHost(ctx, host)
+				if err != nil {
+					return // then it has the addresses that have answered
+				}
+				mutex.Lock()
+				defer mutex.Unlock()
+				for _, a := range addresses {
+					theirs[net.JoinHostPort(a, port)] = true
+				}
+			})
+		}
+	}
+	wg.Wait()
+	return slices.DeleteFunc(silent, func(s silence) bool { return theirs[s.address] })
 }
 
 // discover is one try of a node that has no cluster: it joins the one that it
@@ -159,7 +185,7 @@ func (c *Cluster) look(ctx context.Context, addresses []string) (found []api.Pee
 func (c *Cluster) discover(ctx context.Context) (note string, err error) {
 	addresses, err := c.lookFor(ctx)
 	if err != nil {
-		return "the name of the cluster does not resolve: " + err.Error(), nil
+		return "the name of the cluster does not resolve: " + why(err), nil
 	}
 	found, silent := c.look(ctx, addresses)
 	c.setRoll(c.rollOf(found))
@@ -184,6 +210,12 @@ func (c *Cluster) discover(ctx context.Context) (note string, err error) {
 		}
 	case len(members) > 0:
 		return "the cluster of " + members[0].Name + " has no leader", nil
+	case c.back.Load():
+		note := "this node has left its cluster, and finds no member of it"
+		if len(silent) > 0 {
+			note += ": no answer from " + listed(silent)
+		}
+		return note, nil
 	}
 	return c.formWith(found, silent)
 }
@@ -201,17 +233,27 @@ func (c *Cluster) rollOf(found []api.PeerState) string {
 			return ""
 		}
 	case DNS:
-		if len(found)+1 != c.o.Expect {
+		if names = c.first(found); names == nil {
 			return ""
-		}
-		names = append(names, c.o.Node)
-		for _, s := range found {
-			names = append(names, s.Name)
 		}
 	}
 	slices.Sort(names)
 	sum := sha256.Sum256([]byte(strings.Join(slices.Compact(names), "\n")))
 	return hex.EncodeToString(sum[:])
+}
+
+// first are the names of the nodes that form the first cluster when DNS finds them: the least ones, as many as are expected; nil while there are
+// not enough.
+func (c *Cluster) first(found []api.PeerState) []string {
+	names := []string{c.o.Node}
+	for _, s := range found {
+		names = append(names, s.Name)
+	}
+	if len(names) < c.o.Expect {
+		return nil
+	}
+	slices.Sort(names)
+	return names[:c.o.Expect]
 }
 
 func (c *Cluster) setRoll(r string) {
@@ -224,32 +266,44 @@ func (c *Cluster) setRoll(r string) {
 // to it are there, have nothing of another, and agree on who they are; then the
 // one of the least name does. A node that is missing keeps the others waiting:
 // it may have the data.
-func (c *Cluster) formWith(found []api.PeerState, silent []string) (string, error) {
+func (c *Cluster) formWith(found []api.PeerState, silent []silence) (string, error) {
 	store := c.store.Load()
 	own := c.rollOf(found)
 	if own == "" {
 		if c.o.Discovery == Static {
 			return "this node is not one of the seeds, and none of them is in a cluster", nil
 		}
-		return fmt.Sprintf("found %d of %d nodes", len(found)+1, c.o.Expect), nil
+		note := fmt.Sprintf("found %d of %d nodes", len(found)+1, c.o.Expect)
+		if len(silent) > 0 {
+			note += ", no answer from " + listed(silent)
+		}
+		return note, nil
+	}
+	var first []string // nil: all that were found
+	if c.o.Discovery == DNS {
+		first = c.first(found)
 	}
 	names := map[string]bool{c.o.Node: true}
 	least, members := c.o.Node, []raftstore.Member{c.own()}
 	for _, s := range found {
 		switch {
 		case !s.Empty:
-			return "node " + s.Name + " has data and is in no cluster", nil
-		case s.Roll != own:
-			return "node " + s.Name + " waits for other nodes than this one", nil
+			return "node " + s.Name + " was in a cluster that is not there", nil
 		case names[s.Name]:
 			return "two nodes are called " + s.Name, nil
+		case s.Roll == "":
+			return "node " + s.Name + " has not found the others yet", nil
+		case s.Roll != own:
+			return "node " + s.Name + " waits for other nodes than this one", nil
 		}
 		names[s.Name] = true
 		least = min(least, s.Name)
-		members = append(members, raftstore.Member{ID: s.Id, Name: s.Name})
+		if first == nil || slices.Contains(first, s.Name) {
+			members = append(members, raftstore.Member{ID: s.Id, Name: s.Name})
+		}
 	}
 	if len(silent) > 0 {
-		return "waiting for " + strings.Join(silent, ", "), nil
+		return "waiting for " + listed(silent), nil
 	}
 	if c.o.Discovery == Static {
 		for _, s := range c.o.Seeds {
@@ -266,5 +320,5 @@ func (c *Cluster) formWith(found []api.PeerState, silent []string) (string, erro
 		return "", err
 	}
 	c.log.Info("cluster formed", "members", len(members))
-	return "the cluster is formed", nil
+	return "", nil // nothing is waited for, and a leader gets the time of a start
 }

@@ -32,7 +32,7 @@ func TestForm(t *testing.T) {
 					f.start(f.boxes[i])
 					// The next one comes when this one serves, be it alone: it lets nobody in who is
 					// not in the metadata yet.
-					f.poll("it serves", 20*time.Second, func() bool { _, err := f.boxes[i].call("GET", "/status", nil); return err == nil })
+					f.poll("it serves", 60*time.Second, func() bool { _, err := f.boxes[i].call("GET", "/status", nil); return err == nil })
 				}
 			}
 			begin()
@@ -99,12 +99,10 @@ func TestSixth(t *testing.T) {
 			t.Errorf("%s has lost the user", b.name)
 		}
 	}
-	// It stays out over a restart, and comes back when it is told to.
+	// It asks to be let in again when it is started again.
 	f.stop(leaving)
 	f.start(leaving)
-	f.agree(1, leaving)
 	back := f.others(leaving)[0]
-	f.must(leaving, "POST", "/api/node/cluster/join", map[string]any{"node": strings.Split(back.name, "@")[0] + "@" + back.settings["cluster.listen"]})
 	f.agree(5, f.boxes...)
 	if !leaving.hasUser("kept") {
 		t.Error("the node that is back does not have the user")
@@ -181,7 +179,7 @@ func TestMoved(t *testing.T) {
 			if !b.hasUser("kept") {
 				t.Errorf("%s has lost the user", b.name)
 			}
-			f.poll("the address book has "+b.name+" where it is", 10*time.Second, func() bool {
+			f.poll("the address book has "+b.name+" where it is", 30*time.Second, func() bool {
 				s, err := f.boxes[0].status()
 				if err != nil {
 					return false

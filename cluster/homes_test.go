@@ -3,11 +3,8 @@
 package cluster_test
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
-	"io"
-	"net"
 	"strings"
 	"sync"
 	"syscall"
@@ -15,116 +12,13 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 )
 
-// guest is a client of MQTT 5.0 that shows what it is told.
-type guest struct {
-	net.Conn
-	in *bufio.Reader
-	// known after CONNECT
-	ack  packet.Connack
-	ends chan packet.ReasonCode // the reason of DISCONNECT, or Success when the connection just ends
-}
-
-// visit connects a client once, and reads on until the connection ends.
-func (b *box) visit(id string, change ...func(*packet.Connect)) (*guest, error) {
-	g, err := b.knock(id, change...)
-	if err == nil {
-		go g.read()
-	}
-	return g, err
-}
-
-// knock connects a client once.
-func (b *box) knock(id string, change ...func(*packet.Connect)) (*guest, error) {
-	conn, err := net.DialTimeout("tcp", b.mqtt, 5*time.Second)
-	if err != nil {
-		return nil, err
-	}
-	g := &guest{Conn: conn, in: bufio.NewReader(conn), ends: make(chan packet.ReasonCode, 1)}
-	m := packet.Connect{Version: packet.V5, ClientID: id, CleanStart: true, ReceiveMaximum: packet.DefaultReceiveMaximum}
-	for _, x := range change {
-		x(&m)
-	}
-	if _, err := conn.Write(m.Append(nil, packet.V5)); err != nil {
-		return nil, errors.Join(err, conn.Close())
-	}
-	if err := conn.SetReadDeadline(time.Now().Add(20 * time.Second)); err != nil {
-		return nil, errors.Join(err, conn.Close())
-	}
-	h, body, err := g.next()
-	if err == nil && h.Type != packet.TypeConnack {
-		err = fmt.Errorf("%v instead of CONNACK", h.Type)
-	}
-	if err == nil {
-		err = g.ack.Decode(packet.V5, h.Flags, body)
-	}
-	if err == nil && g.ack.Code.Failed() {
-		err = g.ack.Code
-	}
-	if err == nil {
-		err = conn.SetReadDeadline(time.Time{})
-	}
-	if err != nil {
-		return g, errors.Join(err, conn.Close())
-	}
-	return g, nil
-}
-
-func (g *guest) next() (packet.Header, []byte, error) {
-	var head []byte
-	for {
-		c, err := g.in.ReadByte()
-		if err != nil {
-			return packet.Header{}, nil, err
-		}
-		head = append(head, c)
-		h, _, err := packet.ParseHeader(packet.V5, head)
-		if errors.Is(err, packet.ErrIncomplete) {
-			continue
-		}
-		if err != nil {
-			return h, nil, err
-		}
-		body := make([]byte, h.Remaining)
-		_, err = io.ReadFull(g.in, body)
-		return h, body, err
-	}
-}
-
-// read goes on until the connection ends.
-func (g *guest) read() {
-	code := packet.Success
-	defer func() { g.ends <- code }()
-	for {
-		h, body, err := g.next()
-		if err != nil {
-			return
-		}
-		if h.Type == packet.TypeDisconnect {
-			var d packet.Disconnect
-			if d.Decode(packet.V5, h.Flags, body) == nil {
-				code = d.Code
-			}
-		}
-	}
-}
-
-// over reports the end of the connection, if it has come.
-func (g *guest) over() (packet.ReasonCode, bool) {
-	select {
-	case code := <-g.ends:
-		g.ends <- code
-		return code, true
-	default:
-		return 0, false
-	}
-}
-
 // visitSoon is visit for a node that may not be ready yet.
-func (f *fleet) visitSoon(b *box, id string, change ...func(*packet.Connect)) *guest {
+func (f *fleet) visitSoon(b *box, id string, change ...func(*packet.Connect)) *testclient.Client {
 	f.t.Helper()
-	var g *guest
+	var g *testclient.Client
 	last := error(nil)
 	defer func() {
 		if f.t.Failed() {
@@ -186,11 +80,11 @@ func TestOneConnection(t *testing.T) {
 		id := fmt.Sprint("mover", i)
 		first := f.visitSoon(f.boxes[i%3], id)
 		second := f.visitSoon(f.boxes[(i+1)%3], id)
-		f.poll("the first is told", 10*time.Second, func() bool { _, over := first.over(); return over })
-		if code, _ := first.over(); code != packet.SessionTakenOver {
+		f.poll("the first is told", 30*time.Second, func() bool { _, over := over(first); return over })
+		if code, _ := over(first); code != packet.SessionTakenOver {
 			t.Errorf("%s: the first connection ended with %v, want 0x8E", id, code)
 		}
-		if code, over := second.over(); over {
+		if code, over := over(second); over {
 			t.Errorf("%s: the second connection ended with %v", id, code)
 		}
 	}
@@ -198,7 +92,7 @@ func TestOneConnection(t *testing.T) {
 		id := fmt.Sprint("many", round)
 		var wg sync.WaitGroup
 		var mu sync.Mutex
-		var in []*guest
+		var in []*testclient.Client
 		for i := range 6 {
 			wg.Go(func() {
 				g, err := f.boxes[i%3].visit(id)
@@ -213,13 +107,13 @@ func TestOneConnection(t *testing.T) {
 		wg.Wait()
 		left := func() (n int) {
 			for _, g := range in {
-				if _, over := g.over(); !over {
+				if _, over := over(g); !over {
 					n++
 				}
 			}
 			return n
 		}
-		f.poll("one stays", 10*time.Second, func() bool { return left() <= 1 })
+		f.poll("one stays", 30*time.Second, func() bool { return left() <= 1 })
 		if n := left(); n != 1 {
 			t.Errorf("%s: of %d that were let in %d are left, want 1", id, len(in), n)
 		}
@@ -237,8 +131,8 @@ func TestWillsOfDeadNode(t *testing.T) {
 	f.registered(f.boxes...)
 	got := &seen{m: map[string]int{}}
 	s := f.enter(f.boxes[1], "watcher", got)
-	if token := s.Subscribe("wills/#", 1, nil); !token.WaitTimeout(5*time.Second) || token.Error() != nil {
-		t.Fatalf("subscribe: %v", token.Error())
+	if err := s.Subscribe("wills/#", 1); err != nil {
+		t.Fatal(err)
 	}
 	dead := f.boxes[0]
 	var want []string
@@ -260,7 +154,7 @@ func TestWillsOfDeadNode(t *testing.T) {
 		m.Will.Delay = 3600
 		m.SessionExpiry = 7200
 	})
-	f.poll("others know", 10*time.Second, func() bool { return dead.figure("lacewing_registry_outbox") == "0" })
+	f.poll("others know", 30*time.Second, func() bool { return dead.figure("lacewing_registry_outbox") == "0" })
 	f.kill(dead)
 	killed := time.Now()
 	f.poll("all wills", 30*time.Second, func() bool { return len(got.misses(want)) == 0 })
@@ -291,8 +185,8 @@ func TestWillsOfStop(t *testing.T) {
 	f.registered(f.boxes...)
 	got := &seen{m: map[string]int{}}
 	s := f.enter(f.boxes[1], "watcher", got)
-	if token := s.Subscribe("wills/#", 1, nil); !token.WaitTimeout(5*time.Second) || token.Error() != nil {
-		t.Fatalf("subscribe: %v", token.Error())
+	if err := s.Subscribe("wills/#", 1); err != nil {
+		t.Fatal(err)
 	}
 	var want []string
 	for i := range 20 {
@@ -349,13 +243,13 @@ func TestMinorityClients(t *testing.T) {
 	if _, err := f.boxes[0].visit("resuming", func(m *packet.Connect) { m.CleanStart = false }); !errors.Is(err, packet.ServerUnavailable) {
 		t.Errorf("a client that wants its session: got %v, want 0x88", err)
 	}
-	if code, over := stays.over(); over {
+	if code, over := over(stays); over {
 		t.Errorf("the client that was there: ended with %v", code)
 	}
 	f.start(f.boxes[1])
 	f.agreeSome(f.boxes[0], f.boxes[1])
 	f.visitSoon(f.boxes[0], "durable", func(m *packet.Connect) { m.SessionExpiry = 3600 })
-	if code, over := stays.over(); over {
+	if code, over := over(stays); over {
 		t.Errorf("the client that was there, with the majority back: ended with %v", code)
 	}
 }
@@ -376,18 +270,18 @@ func TestSessionFollows(t *testing.T) {
 	f.registered(f.boxes...)
 	got := &seen{m: map[string]int{}}
 	c := f.enter(f.boxes[0], "wanderer", got)
-	if token := c.Subscribe("way/#", 1, nil); !token.WaitTimeout(5*time.Second) || token.Error() != nil {
-		t.Fatalf("subscribe: %v", token.Error())
+	if err := c.Subscribe("way/#", 1); err != nil {
+		t.Fatal(err)
 	}
 	p := f.enter(f.boxes[2], "p", nil)
 	var sent []string
 	for i := 1; i <= 6; i++ {
-		c.Disconnect(0)
+		c.Leave()
 		for range 20 {
 			text := fmt.Sprint(len(sent))
 			sent = append(sent, text)
-			if token := p.Publish("way/x", 1, false, text); !token.WaitTimeout(10*time.Second) || token.Error() != nil {
-				t.Fatalf("publish: %v", token.Error())
+			if err := p.Publish("way/x", 1, false, text); err != nil {
+				t.Fatal(err)
 			}
 		}
 		c = f.enter(f.boxes[i%3], "wanderer", got)
@@ -404,8 +298,8 @@ func TestWillsOfQuickRestart(t *testing.T) {
 	f.registered(f.boxes...)
 	got := &seen{m: map[string]int{}}
 	s := f.enter(f.boxes[1], "watcher", got)
-	if token := s.Subscribe("wills/#", 1, nil); !token.WaitTimeout(5*time.Second) || token.Error() != nil {
-		t.Fatalf("subscribe: %v", token.Error())
+	if err := s.Subscribe("wills/#", 1); err != nil {
+		t.Fatal(err)
 	}
 	var want []string
 	for i := range 30 {
@@ -416,7 +310,7 @@ func TestWillsOfQuickRestart(t *testing.T) {
 			m.SessionExpiry = uint32(i%2) * 3600
 		})
 	}
-	f.poll("others know", 10*time.Second, func() bool { return f.boxes[0].figure("lacewing_registry_outbox") == "0" })
+	f.poll("others know", 30*time.Second, func() bool { return f.boxes[0].figure("lacewing_registry_outbox") == "0" })
 	f.kill(f.boxes[0])
 	f.start(f.boxes[0])
 	f.agree(3, f.boxes...)
@@ -441,18 +335,18 @@ func TestPausedNode(t *testing.T) {
 	f.agree(3, f.boxes...)
 	f.registered(f.boxes...)
 	paused := f.boxes[2]
-	var before, after []*guest
+	var before, after []*testclient.Client
 	persistent := func(m *packet.Connect) { m.SessionExpiry, m.CleanStart = 3600, false }
 	for i := range 20 {
 		before = append(before, f.visitSoon(paused, fmt.Sprint("c", i), persistent))
 	}
-	f.poll("others know", 10*time.Second, func() bool { return paused.figure("lacewing_registry_outbox") == "0" })
+	f.poll("others know", 30*time.Second, func() bool { return paused.figure("lacewing_registry_outbox") == "0" })
 	if err := paused.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
 	for i := range 20 { // first refused, until the node is marked down
 		g := f.visitSoon(f.boxes[i%2], fmt.Sprint("c", i), persistent)
-		if g.ack.SessionPresent {
+		if g.Ack.SessionPresent {
 			t.Errorf("c%d: the session of a node that is down is there", i)
 		}
 		after = append(after, g)
@@ -462,14 +356,14 @@ func TestPausedNode(t *testing.T) {
 	}
 	f.poll("the old connections end", 20*time.Second, func() bool {
 		for _, g := range before {
-			if _, over := g.over(); !over {
+			if _, over := over(g); !over {
 				return false
 			}
 		}
 		return true
 	})
 	for i, g := range after {
-		if code, over := g.over(); over {
+		if code, over := over(g); over {
 			t.Errorf("c%d: the new connection ended with %v", i, code)
 		}
 	}

@@ -6,7 +6,8 @@ import (
 	"testing"
 	"time"
 
-	mqtt "github.com/eclipse/paho.mqtt.golang"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 )
 
 // seen is what a client has got, however often.
@@ -15,10 +16,26 @@ type seen struct {
 	m  map[string]int
 }
 
-func (s *seen) note(_ mqtt.Client, m mqtt.Message) {
+// note notes what c gets, until its connection ends.
+func (s *seen) note(c *testclient.Client) {
+	for {
+		select {
+		case m := <-c.Messages():
+			s.add(m)
+			continue
+		case <-c.Over():
+		}
+		for len(c.Messages()) > 0 {
+			s.add(<-c.Messages())
+		}
+		return
+	}
+}
+
+func (s *seen) add(m testclient.Message) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.m[string(m.Payload())]++
+	s.m[m.Payload]++
 }
 
 func (s *seen) misses(want []string) (list []string) {
@@ -32,21 +49,19 @@ func (s *seen) misses(want []string) (list []string) {
 	return list
 }
 
-// enter connects a client with a session that stays.
-func (f *fleet) enter(b *box, id string, got *seen) mqtt.Client {
+// enter connects a client of MQTT 3.1.1 with a session that stays.
+func (f *fleet) enter(b *box, id string, got *seen) *testclient.Client {
 	f.t.Helper()
-	o := mqtt.NewClientOptions().AddBroker("tcp://" + b.mqtt).SetClientID(id).SetProtocolVersion(4).SetCleanSession(false).
-		SetAutoReconnect(false).SetConnectTimeout(5 * time.Second)
-	if got != nil {
-		o.SetDefaultPublishHandler(got.note)
-	}
-	var c mqtt.Client
+	var c *testclient.Client
 	f.poll(id+" is let in", 20*time.Second, func() bool {
-		c = mqtt.NewClient(o)
-		token := c.Connect()
-		return token.WaitTimeout(5*time.Second) && token.Error() == nil
+		var err error
+		c, err = testclient.Dial(b.mqtt, packet.Connect{Version: packet.V311, ClientID: id, KeepAlive: 30})
+		return err == nil
 	})
-	f.t.Cleanup(func() { c.Disconnect(0) })
+	f.t.Cleanup(c.Leave)
+	if got != nil {
+		go got.note(c)
+	}
 	return c
 }
 
@@ -58,21 +73,19 @@ func TestLinkSurvivesKills(t *testing.T) {
 	from, to := f.boxes[0], f.boxes[2]
 	got := &seen{m: map[string]int{}}
 	s := f.enter(to, "s", got)
-	if token := s.Subscribe("k/#", 1, nil); !token.WaitTimeout(5*time.Second) || token.Error() != nil {
-		t.Fatalf("subscribe: %v", token.Error())
+	if err := s.Subscribe("k/#", 1); err != nil {
+		t.Fatal(err)
 	}
 	p := f.enter(from, "p", nil)
 	f.poll("messages cross", 20*time.Second, func() bool {
-		p.Publish("k/1", 1, false, "first").WaitTimeout(5 * time.Second)
-		return got.misses([]string{"first"}) == nil
+		return p.Publish("k/1", 1, false, "first") == nil && got.misses([]string{"first"}) == nil
 	})
 	var acked []string
 	publish := func(n int, meanwhile func(i int)) {
 		for i := range n {
 			text := fmt.Sprint(len(acked))
-			token := p.Publish("k/2", 1, false, text)
-			if !token.WaitTimeout(10*time.Second) || token.Error() != nil {
-				t.Fatalf("publish: %v", token.Error())
+			if err := p.Publish("k/2", 1, false, text); err != nil {
+				t.Fatal(err)
 			}
 			acked = append(acked, text)
 			meanwhile(i)
@@ -92,8 +105,7 @@ func TestLinkSurvivesKills(t *testing.T) {
 	f.poll("everything that was acknowledged has come", 40*time.Second, func() bool { return got.misses(acked) == nil })
 	p = f.enter(from, "p", nil)
 	f.poll("messages cross again", 20*time.Second, func() bool {
-		p.Publish("k/1", 1, false, "last").WaitTimeout(5 * time.Second)
-		return got.misses([]string{"last"}) == nil
+		return p.Publish("k/1", 1, false, "last") == nil && got.misses([]string{"last"}) == nil
 	})
 	t.Logf("%d acknowledged messages have come", len(acked))
 }

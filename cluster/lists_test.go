@@ -2,32 +2,11 @@ package cluster_test
 
 import (
 	"fmt"
-	"io"
-	"net"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 )
-
-// stay connects an MQTT client that stays until the test ends.
-func (b *box) stay(t *testing.T, id string) {
-	t.Helper()
-	c, err := net.DialTimeout("tcp", b.mqtt, 5*time.Second)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { c.Close() })
-	c.SetDeadline(time.Now().Add(5 * time.Second))
-	body := "\x00\x04MQTT\x04\x02\x00\x00" + string([]byte{0, byte(len(id))}) + id
-	if _, err := c.Write([]byte("\x10" + string(rune(len(body))) + body)); err != nil {
-		t.Fatal(err)
-	}
-	ack := make([]byte, 4)
-	if _, err := io.ReadFull(c, ack); err != nil || ack[3] != 0 {
-		t.Fatalf("client %s: %x, %v", id, ack, err)
-	}
-}
 
 // TestListsWithoutANode pauses and kills a node: lists go on without it, at once and
 // when everybody has noticed, they say so, and have it again when it is back.
@@ -40,7 +19,11 @@ func TestListsWithoutANode(t *testing.T) {
 	var ids []string
 	for i, b := range f.boxes {
 		ids = append(ids, fmt.Sprint("client-", i))
-		b.stay(t, ids[i])
+		g, err := b.knock(ids[i])
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { g.Close() })
 	}
 	has := func(a answered, id string) bool { return strings.Contains(a.body, `"`+id+`"`) }
 	whole := func() {

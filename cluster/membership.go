@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -27,6 +28,7 @@ func (c *Cluster) tend(ctx context.Context) {
 	defer tick.Stop()
 	said, saidAt := "", time.Time{}
 	leaderless := time.Now()
+	var plaint plaint
 	for {
 		note, err := c.round(ctx)
 		if err != nil && ctx.Err() == nil {
@@ -35,11 +37,20 @@ func (c *Cluster) tend(ctx context.Context) {
 		c.mu.Lock()
 		c.note = note
 		c.mu.Unlock()
+		if plaint.isNew(note, time.Now()) {
+			what := "the cluster does not form: "
+			if c.store.Load().IsMember() {
+				what = "the cluster does not work: "
+			}
+			c.log.Error(what + note)
+			said, saidAt = note, time.Now()
+		}
 		if note != "" && (note != said || time.Since(saidAt) > saidEvery) {
 			c.log.Info("cluster: " + note)
 			said, saidAt = note, time.Now()
 		}
 		if c.store.Load().HasLeader() {
+			c.followed.Store(true)
 			leaderless = time.Time{}
 			c.clear(alarmNoLeader)
 		} else if leaderless.IsZero() {
@@ -67,16 +78,23 @@ func (c *Cluster) round(ctx context.Context) (note string, err error) {
 	switch {
 	case !s.IsMember() && c.marked(joiningFile):
 		return c.goOnJoining(ctx)
-	case !s.IsMember() && c.o.Discovery != Manual && !c.marked(leftFile):
+	case !s.IsMember() && c.o.Discovery != Manual && !c.left.Load():
 		return c.discover(ctx)
 	case !s.IsMember():
 		return "this node is in no cluster", nil
+	case !s.HasLeader() && c.back.Load() && c.isOutcast():
+		return "", s.Forget(false) // it was taken out, as it had asked, and ended before it knew
 	case !s.HasLeader():
-		c.lookAgain(ctx)
-		return "there is no leader", nil
+		return c.leaderless(ctx), nil
 	}
 	if err := c.unmark(joiningFile); err != nil {
 		return "", err
+	}
+	if c.back.Load() {
+		if err := c.unmark(leftFile); err != nil {
+			return "", err
+		}
+		c.back.Store(false)
 	}
 	if err := c.keepRow(ctx); err != nil {
 		return "the address book", err
@@ -94,11 +112,24 @@ func (c *Cluster) round(ctx context.Context) (note string, err error) {
 	return "", nil
 }
 
-// lookAgain finds nodes that have moved while nobody could tell.
-func (c *Cluster) lookAgain(ctx context.Context) {
+// leaderless finds nodes that have moved while nobody could tell, and says which members do not answer.
+func (c *Cluster) leaderless(ctx context.Context) string {
 	if addresses, err := c.lookFor(ctx); err == nil && len(addresses) > 0 {
 		c.look(ctx, addresses)
 	}
+	var silent []silence
+	c.mu.Lock()
+	for _, p := range c.peers {
+		if p.fault != "" && c.isDown(p, time.Now()) {
+			silent = append(silent, silence{p.name, strings.TrimPrefix(p.fault, "node "+p.name+": ")})
+		}
+	}
+	c.mu.Unlock()
+	if len(silent) == 0 {
+		return "there is no leader"
+	}
+	slices.SortFunc(silent, func(a, b silence) int { return strings.Compare(a.address, b.address) })
+	return "there is no leader, and no answer from " + listed(silent)
 }
 
 // keepRow writes this node's row of the address book when it is not what it
@@ -318,7 +349,7 @@ func (c *Cluster) Join(ctx context.Context, target string, force bool) error {
 		return err
 	}
 	if s.HasOwn() && !force && !c.isOutcast() {
-		return fmt.Errorf("%w: the node has users, applications, bans or configuration of its own, which it would give up", ErrRefused)
+		return fmt.Errorf("%w: the node has users, applications, bans or configuration of its own, which it gives up with --force (force: true)", ErrRefused)
 	}
 	if err := errors.Join(c.mark(joiningFile, target), c.unmark(leftFile)); err != nil {
 		return err
@@ -334,6 +365,8 @@ func (c *Cluster) Join(ctx context.Context, target string, force bool) error {
 		// It is alone as before, without what it had.
 		return errors.Join(err, c.unmark(joiningFile), s.Forget(true))
 	}
+	c.left.Store(false)
+	c.back.Store(false)
 	c.mu.Lock()
 	c.outcast = time.Time{}
 	c.mu.Unlock()
@@ -367,7 +400,7 @@ func (c *Cluster) goOnJoining(ctx context.Context) (string, error) {
 }
 
 // Leave takes this node out of its cluster; it is a cluster of one then, with
-// empty metadata.
+// empty metadata, and not fit for clients until it is started again.
 func (c *Cluster) Leave(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -378,6 +411,7 @@ func (c *Cluster) Leave(ctx context.Context) error {
 	if err := c.mark(leftFile, ""); err != nil {
 		return err
 	}
+	c.left.Store(true)
 	err := again(ctx, func() error {
 		if s.Leads() {
 			if err := s.HandOver(); err != nil {
@@ -392,11 +426,57 @@ func (c *Cluster) Leave(ctx context.Context) error {
 		return err
 	})
 	if err != nil {
+		c.left.Store(false)
 		return errors.Join(err, c.unmark(leftFile))
 	}
 	c.changing.Lock()
 	defer c.changing.Unlock()
 	return s.Forget(true)
+}
+
+// comeBack prepares a node that has left its cluster, and was started again, to be let in by those that discovery finds. What somebody has stored
+// here since is not given up for that.
+func (c *Cluster) comeBack(s *raftstore.Store) {
+	if c.o.Discovery == Manual || !c.marked(leftFile) {
+		return
+	}
+	if s.IsMember() && len(c.others()) == 0 {
+		err := s.AwaitLeader(c.ctx, patience)
+		if err == nil && s.HasOwn() {
+			c.left.Store(true)
+			c.log.Error("this node has left its cluster, and has users, applications, bans or configuration of its own since: it stays alone, and is not ready, " +
+				"until it gives them up (lacewing ctl cluster join --force NAME) or has cluster.discovery = manual")
+			return
+		}
+		if err == nil {
+			err = s.Forget(false)
+		}
+		if err != nil {
+			c.left.Store(true)
+			c.log.Error("this node has left its cluster and cannot ask to be let in again", "err", err)
+			return
+		}
+	}
+	c.back.Store(true)
+}
+
+// Fit says why this node is no place for clients: they would be alone there. Without a leader it is one, if it has had one: a process that has never
+// found its cluster may never do so.
+func (c *Cluster) Fit() error {
+	s := c.store.Load()
+	switch {
+	case s == nil:
+		return errors.New("the node is starting")
+	case c.left.Load():
+		return errors.New("the node has left its cluster: it asks to be let in again when it is started again")
+	case c.isOutcast():
+		return errors.New("the node was taken out of its cluster")
+	case !s.IsMember():
+		return errors.New("the node is in no cluster yet")
+	case !c.followed.Load() && !s.HasLeader():
+		return errors.New("the node has not found the leader of its cluster yet")
+	}
+	return nil
 }
 
 // ForceLeave takes a member out that is dead. Errors: raftstore.ErrNotFound,

@@ -25,7 +25,8 @@ type owner func(net.Conn, Hello)
 // their purpose once they have proven that they know the cookie.
 type mux struct {
 	socket net.Listener
-	tls    *tls.Config // nil: plain
+	tls    func() *tls.Config // asked for each connection; nil: plain
+	alias  string             // a name that certificates may have in place of the node's; "" for none
 	cookie []byte
 	report func(remote string, err error) // of what was refused
 
@@ -59,9 +60,9 @@ func (c *conn) Close() error {
 	return c.err
 }
 
-func newMux(socket net.Listener, t *tls.Config, cookie []byte, report func(string, error)) *mux {
+func newMux(socket net.Listener, t func() *tls.Config, alias string, cookie []byte, report func(string, error)) *mux {
 	m := &mux{
-		socket: socket, tls: t, cookie: cookie, report: report, owners: map[Purpose]owner{}, conns: map[*conn]struct{}{},
+		socket: socket, tls: t, alias: alias, cookie: cookie, report: report, owners: map[Purpose]owner{}, conns: map[*conn]struct{}{},
 		half: make(chan struct{}, maxHalfOpen),
 	}
 	m.ctx, m.begun = context.WithCancel(context.Background())
@@ -132,7 +133,7 @@ func (m *mux) accept() {
 func (m *mux) admit(raw net.Conn) {
 	remote := raw.RemoteAddr().String()
 	if m.tls != nil {
-		raw = tls.Server(raw, m.tls)
+		raw = tls.Server(raw, m.tls())
 	}
 	c, err := m.track(raw)
 	if err != nil {
@@ -178,9 +179,7 @@ func (m *mux) dial(ctx context.Context, address string, p Purpose) (net.Conn, He
 		return nil, Hello{}, err
 	}
 	if m.tls != nil {
-		cfg := m.tls.Clone()
-		cfg.ServerName, _, _ = net.SplitHostPort(address)
-		raw = tls.Client(raw, cfg)
+		raw = m.secured(raw, m.tls(), address)
 	}
 	c, err := m.track(raw)
 	if err != nil {
@@ -191,6 +190,9 @@ func (m *mux) dial(ctx context.Context, address string, p Purpose) (net.Conn, He
 		patience = min(patience, time.Until(deadline))
 	}
 	peer, err := greet(raw, m.cookie, m.hello(p), patience)
+	if err == nil {
+		err = m.checkName(raw, address, peer)
+	}
 	if err != nil {
 		c.Close() // the error before matters
 		return nil, peer, err

@@ -10,11 +10,12 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 )
 
 // wanderer is a client of MQTT 5.0 that takes messages of QoS 2, at any node, with the memory that the protocol asks of it.
 type wanderer struct {
-	*guest
+	*testclient.Conn
 	id   string
 	held map[uint16]bool // identifiers of QoS 2 that were not released
 	got  []string
@@ -24,23 +25,28 @@ type wanderer struct {
 func (w *wanderer) enter(b *box) error {
 	g, err := b.knock(w.id, func(m *packet.Connect) { m.CleanStart, m.SessionExpiry = false, 3600 })
 	if err == nil {
-		w.guest = g
+		w.Conn = g
+	}
+	return err
+}
+
+// subscribe takes all messages of a filter, up to QoS 2, on a connection on which nothing else is on its way.
+func (w *wanderer) subscribe(filter string) error {
+	if err := w.Send(&packet.Subscribe{PacketID: 1, Filters: []packet.Subscription{{Filter: filter, QoS: 2}}}); err != nil {
+		return err
+	}
+	p, err := w.Next(testclient.Patience)
+	if _, ok := p.(*packet.Suback); err == nil && !ok {
+		err = fmt.Errorf("SUBSCRIBE was answered by %T", p)
 	}
 	return err
 }
 
 // take takes what comes until that are so many new messages.
 func (w *wanderer) take(n int) error {
-	if err := w.SetReadDeadline(time.Now().Add(60 * time.Second)); err != nil {
-		return err
-	}
 	for n > 0 {
-		h, body, err := w.next()
+		p, err := w.Next(testclient.Patience)
 		if err != nil {
-			return err
-		}
-		p := packet.New(h.Type)
-		if err := p.Decode(packet.V5, h.Flags, body); err != nil {
 			return err
 		}
 		answer := packet.Ack{}
@@ -62,30 +68,12 @@ func (w *wanderer) take(n int) error {
 			return p.Code
 		}
 		if answer.Kind != 0 {
-			if _, err := w.Write(answer.Append(nil, packet.V5)); err != nil {
+			if err := w.Send(&answer); err != nil {
 				return err
 			}
 		}
 	}
 	return nil
-}
-
-// ended gives the reason with which a connection was ended, whatever came before.
-func (g *guest) ended() (packet.ReasonCode, error) {
-	if err := g.SetReadDeadline(time.Now().Add(30 * time.Second)); err != nil {
-		return 0, err
-	}
-	for {
-		h, body, err := g.next()
-		if err != nil {
-			return 0, err
-		}
-		if h.Type == packet.TypeDisconnect {
-			var d packet.Disconnect
-			err := d.Decode(packet.V5, h.Flags, body)
-			return d.Code, err
-		}
-	}
 }
 
 // TestPingPong has a client with a backlog of 10 000 messages of QoS 2 go from node to node while others publish: each comes once, in order.
@@ -96,12 +84,8 @@ func TestPingPong(t *testing.T) {
 	f.registered(f.boxes...)
 	w := &wanderer{id: "wanderer", held: map[uint16]bool{}}
 	f.poll("the client is let in", 40*time.Second, func() bool { return w.enter(f.boxes[0]) == nil })
-	sub := packet.Subscribe{PacketID: 1, Filters: []packet.Subscription{{Filter: "way/#", QoS: 2}}}
-	if _, err := w.Write(sub.Append(nil, packet.V5)); err != nil {
+	if err := w.subscribe("way/#"); err != nil {
 		t.Fatal(err)
-	}
-	if h, _, err := w.next(); err != nil || h.Type != packet.TypeSuback {
-		t.Fatalf("SUBSCRIBE was answered by %v, %v", h.Type, err)
 	}
 	w.Close()
 
@@ -114,10 +98,10 @@ func TestPingPong(t *testing.T) {
 		window := make(chan struct{}, 100)
 		for i := range n {
 			window <- struct{}{}
-			token := c.Publish("way/x", 2, false, fmt.Sprint(name, ":", i))
+			acknowledged := c.Begin("way/x", 2, false, fmt.Sprint(name, ":", i))
 			go func() {
-				if !token.WaitTimeout(60*time.Second) || token.Error() != nil {
-					t.Errorf("%s: message %d was not acknowledged: %v", name, i, token.Error())
+				if err := acknowledged(); err != nil {
+					t.Errorf("%s: message %d was not acknowledged: %v", name, i, err)
 				}
 				<-window
 			}()
@@ -134,15 +118,15 @@ func TestPingPong(t *testing.T) {
 	}()
 	moves := 0
 	for at := 1; len(w.got) < backlog+more; at++ {
-		old := w.guest
+		old := w.Conn
 		if err := w.enter(f.boxes[at%3]); err != nil {
 			t.Fatalf("move %d, after %d messages: %v", moves+1, len(w.got), err)
 		}
-		if !w.ack.SessionPresent {
+		if !w.Ack.SessionPresent {
 			t.Fatalf("move %d, after %d messages: no session", moves+1, len(w.got))
 		}
 		if moves++; moves > 1 {
-			if code, err := old.ended(); code != packet.SessionTakenOver {
+			if code, err := ended(old); code != packet.SessionTakenOver {
 				t.Fatalf("move %d: the connection before ended with %v, %v; want 0x8E", moves, code, err)
 			}
 		}
@@ -166,8 +150,8 @@ func TestPingPong(t *testing.T) {
 	t.Logf("%d moves", moves)
 	// And nothing comes again behind them.
 	c := f.enter(f.boxes[0], "last", nil)
-	if token := c.Publish("way/x", 2, false, "end"); !token.WaitTimeout(20*time.Second) || token.Error() != nil {
-		t.Fatalf("publish: %v", token.Error())
+	if err := c.Publish("way/x", 2, false, "end"); err != nil {
+		t.Fatal(err)
 	}
 	if err := w.take(1); err != nil || w.got[len(w.got)-1] != "end" {
 		t.Errorf("got %q, %v; want the end", w.got[len(w.got)-1], err)

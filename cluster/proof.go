@@ -27,7 +27,8 @@ import (
 // dialer's hello, and for the listener's also the verdict, its own hello and
 // the dialer's proof: nothing said before a proof can be changed by somebody in
 // between, and no proof can be used twice or by the other side. The dialer proves
-// first, so that a stranger who dials gets nothing to guess the cookie with.
+// first, so that a stranger who dials gets nothing to guess the cookie with; who
+// poses as a node gets one HMAC, of no use against 16 bytes or more.
 // After it the connection belongs to the purpose that the dialer's hello names.
 const (
 	opening      = "LACEWING"
@@ -48,7 +49,8 @@ const (
 )
 
 // Level is that of the features this release knows; a node refuses to talk to
-// one below MinLevel.
+// one below MinLevel. Level 1 knows no marks: with such a member a cluster has no
+// registry, and one that has marks takes none in.
 const (
 	Level    = 5
 	MinLevel = 1

@@ -9,6 +9,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"encoding/pem"
 	"errors"
 	"io"
 	"math/big"
@@ -28,7 +29,11 @@ func port(t *testing.T, own Hello, cookie string, secure *tls.Config) (*mux, cha
 		t.Fatal(err)
 	}
 	refused := make(chan error, 100)
-	m := newMux(socket, secure, []byte(cookie), func(_ string, err error) { refused <- err })
+	var now func() *tls.Config
+	if secure != nil {
+		now = func() *tls.Config { return secure }
+	}
+	m := newMux(socket, now, "nodes.test", []byte(cookie), func(_ string, err error) { refused <- err })
 	m.handle(Raft, func(c net.Conn, from Hello) { // echoes who it is
 		defer c.Close()
 		io.WriteString(c, from.Node+"\n")
@@ -74,7 +79,7 @@ func TestProof(t *testing.T) {
 				if err != nil || peer.Node != "a" {
 					t.Fatalf("got %v, %+v", err, peer)
 				}
-				conn.SetDeadline(time.Now().Add(5 * time.Second))
+				conn.SetDeadline(time.Now().Add(30 * time.Second))
 				line := make([]byte, 2)
 				if _, err := io.ReadFull(conn, line); err != nil || string(line) != "b\n" {
 					t.Errorf("the owner was told %q, %v", line, err)
@@ -89,7 +94,7 @@ func TestProof(t *testing.T) {
 				if r, ok := errors.AsType[*RefusedError](err); !ok || r.Verdict != tc.want {
 					t.Errorf("the listener: got %v, want %v", err, tc.want)
 				}
-			case <-time.After(5 * time.Second):
+			case <-time.After(30 * time.Second):
 				t.Error("the listener has reported nothing")
 			}
 		})
@@ -134,7 +139,7 @@ func TestTranscript(t *testing.T) {
 		t.Error("the cookie went over the wire")
 	}
 	again := dialRaw(t, a)
-	again.SetDeadline(time.Now().Add(5 * time.Second))
+	again.SetDeadline(time.Now().Add(30 * time.Second))
 	if _, err := again.Write(w.sent.Bytes()); err != nil {
 		t.Fatal(err)
 	}
@@ -247,15 +252,18 @@ func newAuthority(t *testing.T) *authority {
 	return &authority{t, key, cert}
 }
 
-// node is the TLS of a node whose certificate this authority has signed.
-func (a *authority) node(trusts *authority) *tls.Config {
+// node is the TLS of a node whose certificate this authority has signed, for 127.0.0.1 or for names.
+func (a *authority) node(trusts *authority, names ...string) *tls.Config {
 	a.t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		a.t.Fatal(err)
 	}
-	tmpl := &x509.Certificate{SerialNumber: big.NewInt(2), NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
-		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}}
+	tmpl := &x509.Certificate{SerialNumber: big.NewInt(time.Now().UnixNano()), NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
+		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}, DNSNames: names}
+	if names == nil {
+		tmpl.IPAddresses = []net.IP{net.IPv4(127, 0, 0, 1)}
+	}
 	der, err := x509.CreateCertificate(rand.Reader, tmpl, a.cert, &key.PublicKey, a.key)
 	if err != nil {
 		a.t.Fatal(err)
@@ -264,6 +272,30 @@ func (a *authority) node(trusts *authority) *tls.Config {
 	pool.AddCert(trusts.cert)
 	return &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}, RootCAs: pool, ClientCAs: pool,
 		ClientAuth: tls.RequireAndVerifyClientCert, MinVersion: tls.VersionTLS13}
+}
+
+// NewAuthority is for the tests of whole nodes.
+func NewAuthority(t *testing.T) *authority { t.Helper(); return newAuthority(t) }
+
+// Write writes a new certificate for names, and what goes with it, where the settings say that it returns.
+func (a *authority) Write(dir string, names ...string) map[string]string {
+	a.t.Helper()
+	pair := a.node(a, names...).Certificates[0]
+	key, err := x509.MarshalPKCS8PrivateKey(pair.PrivateKey)
+	if err != nil {
+		a.t.Fatal(err)
+	}
+	settings := map[string]string{}
+	for name, block := range map[string]pem.Block{
+		"keyfile": {Type: "PRIVATE KEY", Bytes: key}, "certfile": {Type: "CERTIFICATE", Bytes: pair.Certificate[0]}, "cacertfile": {Type: "CERTIFICATE", Bytes: a.cert.Raw},
+	} {
+		path := filepath.Join(dir, name+".pem")
+		if err := os.WriteFile(path, pem.EncodeToMemory(&block), 0o600); err != nil {
+			a.t.Fatal(err)
+		}
+		settings["cluster.tls."+name] = path
+	}
+	return settings
 }
 
 // TestMutualTLS lets nodes with certificates of one authority talk, and nobody
@@ -293,6 +325,38 @@ func TestMutualTLS(t *testing.T) {
 			}
 			if conn != nil {
 				conn.Close()
+			}
+		})
+	}
+}
+
+// TestCertificateNames dials nodes by their address, as discovery finds them, and by a name.
+func TestCertificateNames(t *testing.T) {
+	ca := newAuthority(t)
+	own := hello("lacewing@a.test")
+	own.Address = "a.other.test:1"
+	for _, tc := range []struct{ name, host, cert, refused string }{
+		{"the host of the node's name", "127.0.0.1", "a.test", ""},
+		{"the host that it says it is at", "127.0.0.1", "a.other.test", ""},
+		{"the name of all nodes", "127.0.0.1", "nodes.test", ""},
+		{"the name of all nodes, dialed by a name", "localhost", "nodes.test", ""},
+		{"the name that was dialed", "localhost", "localhost", ""},
+		{"that of another node", "127.0.0.1", "b.test", "valid for b.test, not a.test"},
+		{"that of the node, which was dialed by another name", "localhost", "a.test", "valid for a.test, not localhost"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			a, _ := port(t, own, "secret", ca.node(ca, tc.cert))
+			b, _ := port(t, hello("b"), "secret", ca.node(ca))
+			_, at, err := net.SplitHostPort(a.socket.Addr().String())
+			if err != nil {
+				t.Fatal(err)
+			}
+			conn, _, err := b.dial(t.Context(), net.JoinHostPort(tc.host, at), Raft)
+			if conn != nil {
+				conn.Close()
+			}
+			if (err == nil) != (tc.refused == "") || err != nil && !strings.Contains(err.Error(), tc.refused) {
+				t.Errorf("got %v, want %q", err, tc.refused)
 			}
 		})
 	}

@@ -1,54 +1,41 @@
 package cluster_test
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"os"
 	"slices"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
 
-	mqtt "github.com/eclipse/paho.mqtt.golang"
-
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 )
 
 // keeps gives what a new subscriber on a node gets of retained messages: everything that comes before a message of its own does.
 func (f *fleet) keeps(b *box, n int) (map[string]string, error) {
 	id := fmt.Sprint("reader", n)
-	got, own := map[string]string{}, make(chan struct{})
-	var mu sync.Mutex
-	o := mqtt.NewClientOptions().AddBroker("tcp://" + b.mqtt).SetClientID(id).SetProtocolVersion(4).SetAutoReconnect(false).
-		SetConnectTimeout(5 * time.Second).SetDefaultPublishHandler(func(_ mqtt.Client, m mqtt.Message) {
-		mu.Lock()
-		defer mu.Unlock()
-		if m.Topic() == "r/"+id {
-			close(own)
-		} else if m.Retained() {
-			got[m.Topic()] = string(m.Payload())
+	c, err := testclient.Dial(b.mqtt, packet.Connect{Version: packet.V311, ClientID: id, CleanStart: true})
+	if err != nil {
+		return nil, err
+	}
+	defer c.Leave()
+	if err := errors.Join(c.Subscribe("r/#", 0), c.Publish("r/"+id, 0, false, "x")); err != nil {
+		return nil, err
+	}
+	got := map[string]string{}
+	for {
+		m, err := c.Message()
+		if err != nil || m.Topic == "r/"+id {
+			return got, err
 		}
-	})
-	c := mqtt.NewClient(o)
-	defer c.Disconnect(0)
-	for _, do := range []func() mqtt.Token{
-		c.Connect,
-		func() mqtt.Token { return c.Subscribe("r/#", 0, nil) },
-		func() mqtt.Token { return c.Publish("r/"+id, 0, false, "x") },
-	} {
-		if t := do(); !t.WaitTimeout(5*time.Second) || t.Error() != nil {
-			return nil, fmt.Errorf("reader: %v", t.Error())
+		if m.Retain {
+			got[m.Topic] = m.Payload
 		}
 	}
-	select {
-	case <-own:
-	case <-time.After(5 * time.Second):
-		return nil, fmt.Errorf("reader: its own message does not come")
-	}
-	mu.Lock()
-	defer mu.Unlock()
-	return maps.Clone(got), nil
 }
 
 // All nodes have the same retained messages, also those that were away, stood still, or have lost everything.
@@ -72,16 +59,16 @@ func TestRetainedAgree(t *testing.T) {
 			t.Logf("%s: %s after %v", what, b.name, time.Since(begin).Round(time.Millisecond))
 		}
 	}
-	set := func(c mqtt.Client, topic, text string) {
+	set := func(c *testclient.Client, topic, text string) {
 		t.Helper()
-		if token := c.Publish(topic, 1, true, text); !token.WaitTimeout(10*time.Second) || token.Error() != nil {
-			t.Fatalf("publish: %v", token.Error())
+		if err := c.Publish(topic, 1, true, text); err != nil {
+			t.Fatal(err)
 		}
 		if want[topic] = text; text == "" {
 			delete(want, topic)
 		}
 	}
-	p := make([]mqtt.Client, 3)
+	p := make([]*testclient.Client, 3)
 	for i, b := range f.boxes {
 		p[i] = f.enter(b, fmt.Sprint("p", i), nil)
 		for j := range 20 {

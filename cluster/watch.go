@@ -21,6 +21,7 @@ type peer struct {
 	asking bool
 	boot   string    // of its process, as it said last
 	ready  time.Time // when it said so; at first as heard
+	fault  string    // why it has not answered the last time; "" when it has
 }
 
 // watch asks every other member how it is, beat by beat.
@@ -88,9 +89,10 @@ func (c *Cluster) askState(ctx context.Context, m raftstore.Member) {
 	}
 	p.asking = false
 	if err != nil {
+		p.fault = why(err)
 		return
 	}
-	p.heard, p.state = time.Now(), s
+	p.heard, p.state, p.fault = time.Now(), s, ""
 	if s.Boot != nil {
 		p.boot, p.ready = *s.Boot, p.heard
 	}
@@ -194,7 +196,7 @@ func (c *Cluster) State(asker string) (api.PeerState, error) {
 	}
 	out := api.PeerState{
 		Id: c.self, Name: c.o.Node, Address: c.address, Version: c.o.Version, Level: Level,
-		Member: s.IsMember(), Empty: s.IsEmpty(), Applied: int64(s.AppliedIndex()),
+		Member: s.IsMember(), Empty: s.IsEmpty() && !c.back.Load(), Applied: int64(s.AppliedIndex()),
 	}
 	if l := s.Leader(); l != "" {
 		out.Leader = &l

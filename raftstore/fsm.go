@@ -59,14 +59,15 @@ func (f *fsm) again(forget bool) {
 	}
 }
 
-// reach makes a state the current one.
+// reach makes a state the current one. [fsm.index] follows what can be read, and never
+// runs ahead of it.
 func (f *fsm) reach(s *state, index uint64, ch changes) {
 	now := &reached{s, index}
-	f.current.Store(now)
 	if f.shown.Load().index <= index {
 		f.shown.Store(now)
 		f.wake(ch)
 	}
+	f.current.Store(now) // last: who has seen the index reads what is shown, and finds the watchers awake
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.moved != nil {

@@ -105,3 +105,10 @@ func (s *Store) matchKey(ctx context.Context) error {
 	}
 	return err
 }
+
+// Derive returns a key of 32 bytes for a purpose of its own. All nodes of a cluster have the same.
+func (v View) Derive(purpose string) []byte {
+	h := hmac.New(sha256.New, v.seal.key)
+	h.Write([]byte(purpose)) // never fails
+	return h.Sum(nil)
+}

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
 )
 
 // raftLogger hands raft's lines on. What raft tells about elections is for
@@ -36,7 +37,7 @@ func (s sink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 		case "error":
 			args[i] = "err"
 			err, is := args[i+1].(error)
-			closed = is && errors.Is(err, net.ErrClosed)
+			closed = is && (errors.Is(err, net.ErrClosed) || errors.Is(err, raft.ErrTransportShutdown))
 		case "time", "level", "msg": // the line has these of its own
 			args[i] = "raft_" + args[i].(string)
 		case "peer", "target", "server-id":

@@ -65,7 +65,7 @@ type Scram struct {
 }
 
 func newScram(password string, salt []byte) (*Scram, error) {
-	salted, err := pbkdf2.Key(sha256.New, password, salt, ScramIterations, sha256.Size)
+	salted, err := pbkdf2.Key(sha256.New, Prepared(password), salt, ScramIterations, sha256.Size)
 	if err != nil {
 		return nil, fmt.Errorf("hash password for SCRAM: %w", err)
 	}

@@ -3,8 +3,10 @@ package raftstore
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -143,7 +145,21 @@ func (s *Store) raftConfig(hlog hclog.Logger, brisk bool) *raft.Config {
 	return cfg
 }
 
+// openSnapshots opens the snapshots while raft is not running. One that a crash has interrupted is a directory that raft leaves there for
+// ever; it is deleted.
 func openSnapshots(path string, hlog hclog.Logger) (raft.SnapshotStore, error) {
+	dir := filepath.Join(path, "snapshots")
+	entries, err := os.ReadDir(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	for _, e := range entries {
+		if strings.HasSuffix(e.Name(), ".tmp") {
+			if err := os.RemoveAll(filepath.Join(dir, e.Name())); err != nil {
+				return nil, err
+			}
+		}
+	}
 	files, err := raft.NewFileSnapshotStoreWithLogger(path, 2, hlog)
 	return indexed{files}, err
 }

@@ -159,7 +159,13 @@ func (s *Store) start() error {
 		s.background.Go(func() { s.keepKey(ctx) })
 		return nil
 	}
-	return s.AwaitLeader(ctx, s.o.LeaderWait)
+	for {
+		// A long log takes its time: as long as it is being applied nothing is wrong.
+		before := s.AppliedIndex()
+		if err := s.AwaitLeader(ctx, s.o.LeaderWait); err == nil || s.AppliedIndex() == before {
+			return err
+		}
+	}
 }
 
 // AwaitLeader waits until the node leads, or knows who does, and every write that
@@ -170,7 +176,7 @@ func (s *Store) AwaitLeader(ctx context.Context, most time.Duration) error {
 	defer cancel()
 	for {
 		if r := s.run.Load(); r.raft.State() == raft.Leader {
-			if deadline, _ := ctx.Deadline(); r.raft.Barrier(time.Until(deadline)).Error() == nil {
+			if r.settles(ctx) {
 				return nil
 			}
 		} else if s.Sync(ctx) {
@@ -180,6 +186,20 @@ func (s *Store) AwaitLeader(ctx context.Context, most time.Duration) error {
 			return fmt.Errorf("%w after %v", ErrNoLeader, most)
 		}
 	}
+}
+
+// settles reports whether everything that was in the log is applied before ctx ends. Raft bounds only how long a barrier waits to be taken: without a
+// majority, or behind a long log, it would last.
+func (r *run) settles(ctx context.Context) bool {
+	done := make(chan error, 1)
+	go func() { done <- r.raft.Barrier(turnWait).Error() }() // it ends with the lead at the latest, or with raft
+	select {
+	case err := <-done:
+		return err == nil
+	case <-r.over: // raft may have taken it in and stopped before it looked at it
+	case <-ctx.Done():
+	}
+	return false
 }
 
 // Close stops the store and lets go of the data directory. It is idempotent.

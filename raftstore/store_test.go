@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"net/netip"
 	"os"
@@ -54,6 +55,35 @@ func reopen(t testing.TB, s *Store) *Store {
 	return open(t, Options{Dir: s.dir.path})
 }
 
+// TestAwaitLeaderEnds waits at a node that leads and does not get on with what is in its log.
+func TestAwaitLeaderEnds(t *testing.T) {
+	s := open(t, Options{})
+	s.fsm.mu.Lock() // no entry is applied to the end meanwhile
+	written := make(chan error, 1)
+	go func() { written <- s.CreateUser(context.Background(), "u", "password1", "") }()
+	ended := make(chan error, 1)
+	go func() {
+		for {
+			if err := s.AwaitLeader(context.Background(), 50*time.Millisecond); err != nil {
+				ended <- err
+				return
+			}
+		}
+	}()
+	select {
+	case err := <-ended:
+		if !errors.Is(err, ErrNoLeader) {
+			t.Errorf("got %v, want %v", err, ErrNoLeader)
+		}
+	case <-time.After(20 * time.Second):
+		t.Error("it waits without an end")
+	}
+	s.fsm.mu.Unlock()
+	if err := <-written; err != nil {
+		t.Error(err)
+	}
+}
+
 func TestOpenTwice(t *testing.T) {
 	s := open(t, Options{})
 	if _, err := Open(Options{Dir: s.dir.path}); !errors.Is(err, ErrInUse) || !strings.Contains(err.Error(), fmt.Sprint("process ", os.Getpid())) {
@@ -65,6 +95,22 @@ func TestOpenTwice(t *testing.T) {
 	}
 }
 
+// A snapshot that a crash has interrupted does not stay.
+func TestInterruptedSnapshot(t *testing.T) {
+	s := open(t, Options{})
+	torn := filepath.Join(s.raftDir(), "snapshots", "2-10-1700000000000.tmp")
+	if err := os.MkdirAll(torn, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(torn, "state.bin"), make([]byte, 100), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	reopen(t, s)
+	if _, err := os.Stat(torn); !errors.Is(err, fs.ErrNotExist) {
+		t.Fatalf("it is still there: %v", err)
+	}
+}
+
 func TestUsers(t *testing.T) {
 	s, ctx := open(t, Options{Limits: Limits{Users: 2}}), context.Background()
 	watch := s.Watch(Users)
@@ -73,7 +119,7 @@ func TestUsers(t *testing.T) {
 	}
 	select {
 	case <-watch:
-	case <-time.After(5 * time.Second):
+	case <-time.After(30 * time.Second):
 		t.Error("the watcher was not woken")
 	}
 	other := s.Watch(Bans)

@@ -1,0 +1,28 @@
+package raftstore
+
+import (
+	"bytes"
+	"errors"
+	"log/slog"
+	"net"
+	"strings"
+	"testing"
+
+	"github.com/hashicorp/raft"
+)
+
+// A node that stops ends connections of its own: raft calls that errors, operators should not read of them.
+func TestRaftLines(t *testing.T) {
+	for err, want := range map[error]string{
+		raft.ErrTransportShutdown: "DEBUG",
+		net.ErrClosed:             "DEBUG",
+		errors.New("a full disk"): "ERROR",
+	} {
+		var out bytes.Buffer
+		raftLogger(slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug})), false).
+			Error("failed to decode incoming command", "error", err)
+		if !strings.Contains(out.String(), "level="+want) {
+			t.Errorf("%v: got %q, want %s", err, &out, want)
+		}
+	}
+}

@@ -45,7 +45,8 @@ var (
 // next start.
 type Plugin interface {
 	// Start begins the work of the plugin and returns when it is in effect. On an
-	// error everything it had begun is undone.
+	// error everything it had begun is undone. It waits for no server: one that is away
+	// is no error, see [Health].
 	Start(ctx context.Context, env Env) error
 	// Stop ends it, waits for its goroutines, and takes back every hook. ctx bounds
 	// the waiting.
@@ -65,6 +66,12 @@ type Guard interface {
 	MayStop(ctx context.Context) error
 }
 
+// Strict is a Plugin for authentication that may leave nobody to others: whom it does not know is
+// refused, whatever mqtt.allow_anonymous says.
+type Strict interface {
+	Strict() bool
+}
+
 // Env is what a plugin may use. Everything in it outlives the plugin.
 type Env struct {
 	Node   string // name of this node, such as emqx@127.0.0.1
@@ -72,6 +79,8 @@ type Env struct {
 	Store  *raftstore.Store
 	Config *config.Config // of the whole node; a plugin reads its own keys
 	Logger *slog.Logger
+	// Sockets opens listening addresses. They are closed when the plugin has stopped.
+	Sockets Sockets
 }
 
 // Listing is how one of the two documented products shows a plugin. The zero
@@ -99,6 +108,11 @@ type Status struct {
 	Name   string // without prefix
 	V2, V3 Listing
 	Active bool
+	// AuthOrder is its place among those that are asked about a client: 1 is asked first.
+	// 0 is a plugin that is not asked.
+	AuthOrder int
+	Health    bool   // it is a Health that runs
+	Away      []Away // what it lacks
 }
 
 // documented holds the plugins of both documents, so that a name without a

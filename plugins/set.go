@@ -6,8 +6,9 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strconv"
 	"strings"
-	"sync"
+	"sync/atomic"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -20,7 +21,16 @@ type Options struct {
 	Engine *engine.Engine
 	Store  *raftstore.Store
 	Logger *slog.Logger
+	// Say takes the lines about what plugins lack, which an operator needs at any level;
+	// nil is Logger.
+	Say    *slog.Logger
 	States States
+	// Lacking is told which plugins plugins.loaded names and this build has not, without
+	// prefix, ascending; and again when somebody has taken one off the list by Unload.
+	// It must not call the Set. nil is told nothing.
+	Lacking func(names []string)
+	// Sockets makes the room for the addresses of a plugin; nil: there are none.
+	Sockets func(plugin string) Sockets
 }
 
 // States is the lasting memory of a Set: which plugins are active on this node
@@ -31,10 +41,15 @@ type States interface {
 	Active(name string) (active, known bool)
 	SetActive(ctx context.Context, name string, active bool) error
 
-	// Stored returns the configuration that Store stored, canonical keys with their
-	// text; known is false when none was.
-	Stored(name string) (set map[string]string, known bool)
+	// Store keeps the configuration of a plugin: canonical keys with their text.
 	Store(ctx context.Context, name string, set map[string]string) error
+
+	// Loads returns the plugins of the cluster that somebody has loaded, the latest load
+	// first.
+	Loads() []string
+	// PutFirst brings a plugin to the front of Loads, unless it is active on another node.
+	// unswitched says what it is on nodes where nobody has switched it.
+	PutFirst(ctx context.Context, name string, unswitched bool) error
 
 	// Config is the present configuration of the node, stored ones included.
 	Config() *config.Config
@@ -42,30 +57,55 @@ type States interface {
 	Preview(name string, set map[string]string) (*config.Config, error)
 }
 
-// Set holds the plugins of one node. Its methods may be called from any goroutine;
-// starts and stops are done one at a time.
+// Set holds the plugins of one node. Its methods may be called from any goroutine.
+// Starts and stops are done one at a time, and wait for each other as long as their
+// context lasts; List, Running and Config wait for nobody.
 type Set struct {
-	opt   Options
-	order []string // as given to NewSet: the order of starting
-
-	mu      sync.Mutex // held over starts and stops
-	closed  bool
+	opt     Options
+	order   []string // as given to NewSet: the order of starting
 	entries map[string]*entry
+
+	turn   chan struct{} // holds one: who has put it there starts and stops
+	closed atomic.Bool
+	lacks  []string // with the turn: what Lacking was told last
+
+	asking asking
 }
 
 type entry struct {
 	Descriptor
-	running Plugin         // nil: not active
-	config  *config.Config // that it runs with
+	now atomic.Pointer[state] // changed with the turn; nil: not active
+
+	standIn *standIn // with the turn; nil: there is none
+	failed  atomic.Pointer[Away]
+	sockets Sockets // with the turn: addresses of the instance that was started last
+}
+
+// state is a plugin that is active.
+type state struct {
+	plugin Plugin         // nil while it is being restarted
+	config *config.Config // that it runs with
+	watch  *watch         // nil: it is no Health
+}
+
+// running returns the plugin, nil if it does not run.
+func (e *entry) running() Plugin {
+	if now := e.now.Load(); now != nil {
+		return now.plugin
+	}
+	return nil
 }
 
 // NewSet makes a Set of the given plugins; none is started. It panics on two
-// descriptors of one name and on a name that no document has.
+// descriptors of one name and on a name that nobody could load.
 func NewSet(opt Options, descriptors ...Descriptor) *Set {
-	s := &Set{opt: opt, entries: make(map[string]*entry)}
+	if opt.Say == nil {
+		opt.Say = opt.Logger
+	}
+	s := &Set{opt: opt, entries: make(map[string]*entry), turn: make(chan struct{}, 1)}
 	for _, d := range descriptors {
-		if !documented[d.Name] || s.entries[d.Name] != nil {
-			panic("plugins: descriptor " + d.Name + " is repeated or not documented")
+		if d.Name == "" || d.Name != BareName(d.Name) || s.entries[d.Name] != nil {
+			panic("plugins: the name " + strconv.Quote(d.Name) + " is repeated, empty or begins with emq_ or emqx_")
 		}
 		s.entries[d.Name] = &entry{Descriptor: d}
 		s.order = append(s.order, d.Name)
@@ -73,19 +113,38 @@ func NewSet(opt Options, descriptors ...Descriptor) *Set {
 	return s
 }
 
-// Start starts every plugin that the stored state, or without one its default,
-// says is active. The first failure is returned, after what had been started is
-// stopped again: a broker without its authentication would be an open one.
+// begin waits until no other plugin is being started or stopped.
+func (s *Set) begin(ctx context.Context) error {
+	select {
+	case s.turn <- struct{}{}:
+		return nil
+	default:
+	}
+	select {
+	case s.turn <- struct{}{}:
+		return nil
+	case <-ctx.Done():
+		return fmt.Errorf("another plugin is being started or stopped: %w", ctx.Err())
+	}
+}
+
+func (s *Set) end() { <-s.turn }
+
+// Start starts every plugin that the stored state, or without one plugins.loaded, or
+// without that its default, says is active. The first failure is returned, after what
+// had been started is stopped again: a broker without its authentication would be an
+// open one.
 func (s *Set) Start(ctx context.Context) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	if err := s.begin(ctx); err != nil {
+		return err
+	}
+	defer s.end()
+	s.arrange(s.opt.States.Config())
+	list := readList(s.opt.States.Config().LoadedPlugins())
+	s.lacking(list)
 	for _, name := range s.order {
 		e := s.entries[name]
-		active, known := s.opt.States.Active(name)
-		if !known {
-			active = e.Default
-		}
-		if !active || e.running != nil {
+		if !s.wanted(e, list) || e.running() != nil {
 			continue
 		}
 		if err := s.start(ctx, e, s.opt.States.Config()); err != nil {
@@ -96,26 +155,31 @@ func (s *Set) Start(ctx context.Context) error {
 }
 
 // Sync brings the plugins to the recorded states, after those were changed by others:
-// a restored backup, another node. A plugin that guards itself stays. Every plugin is
-// tried.
+// a restored backup, another node; and starts those that have failed to. A plugin that
+// guards itself stays. Every plugin is tried.
 func (s *Set) Sync(ctx context.Context) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.closed {
+	if err := s.begin(ctx); err != nil {
+		return err
+	}
+	defer s.end()
+	if s.closed.Load() {
 		return nil
 	}
+	s.Arrange()
+	list := readList(s.opt.States.Config().LoadedPlugins())
+	s.lacking(list)
 	var errs []error
 	for _, name := range s.order {
 		e := s.entries[name]
-		active, known := s.opt.States.Active(name)
-		if !known {
-			active = e.Default
-		}
-		switch {
-		case active && e.running == nil:
-			errs = append(errs, s.start(ctx, e, s.opt.States.Config()))
-		case !active && e.running != nil:
-			if g, ok := e.running.(Guard); ok && g.MayStop(ctx) != nil {
+		switch active, p := s.wanted(e, list), e.running(); {
+		case active && p == nil:
+			err := s.start(ctx, e, s.opt.States.Config())
+			if err != nil {
+				s.miss(e, err)
+			}
+			errs = append(errs, err)
+		case !active:
+			if g, ok := p.(Guard); ok && g.MayStop(ctx) != nil {
 				continue
 			}
 			errs = append(errs, s.stop(ctx, e))
@@ -127,9 +191,11 @@ func (s *Set) Sync(ctx context.Context) error {
 // Close stops the running plugins, last started first, without changing their
 // recorded state.
 func (s *Set) Close(ctx context.Context) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.closed = true
+	s.closed.Store(true)
+	if err := s.begin(ctx); err != nil {
+		return err
+	}
+	defer s.end()
 	return s.stopAll(ctx)
 }
 
@@ -145,11 +211,22 @@ func (s *Set) stopAll(ctx context.Context) error {
 
 // List returns every plugin of this build, ascending by name.
 func (s *Set) List() []Status {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	var asked []string
+	if s.opt.Engine != nil {
+		asked = s.opt.Engine.AuthOrder()
+	}
 	rows := make([]Status, 0, len(s.order))
 	for _, e := range s.entries {
-		rows = append(rows, Status{Name: e.Name, V2: e.V2, V3: e.V3, Active: e.running != nil})
+		row := Status{Name: e.Name, V2: e.V2, V3: e.V3}
+		now, failed := e.now.Load(), e.failed.Load()
+		switch {
+		case failed != nil:
+			row.Away = []Away{*failed}
+		case now != nil:
+			row.Active, row.AuthOrder = true, slices.Index(asked, e.Name)+1
+			row.Health, row.Away = now.watch != nil, now.watch.list()
+		}
+		rows = append(rows, row)
 	}
 	slices.SortFunc(rows, func(a, b Status) int { return strings.Compare(a.Name, b.Name) })
 	return rows
@@ -158,26 +235,40 @@ func (s *Set) List() []Status {
 // Running returns the running plugin of that name, for calls that a plugin offers
 // beyond this package.
 func (s *Set) Running(name string) (Plugin, bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if e := s.entries[BareName(name)]; e != nil && e.running != nil {
-		return e.running, true
+	if e := s.entries[BareName(name)]; e != nil {
+		p := e.running()
+		return p, p != nil
 	}
 	return nil, false
+}
+
+// Strict reports whether a plugin that runs refuses every client that it does not know.
+func (s *Set) Strict() bool {
+	for _, e := range s.entries {
+		if p, ok := e.running().(Strict); ok && p.Strict() {
+			return true
+		}
+	}
+	return false
 }
 
 // Load starts a plugin and records that it is active. Errors: ErrUnknown,
 // ErrNotInstalled, ErrAlreadyStarted, that of the plugin, that of the store; after
 // each of them the plugin is as it was.
 func (s *Set) Load(ctx context.Context, name string) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	if err := s.begin(ctx); err != nil {
+		return err
+	}
+	defer s.end()
 	e, err := s.find(name)
 	if err != nil {
 		return err
 	}
-	if e.running != nil {
+	if e.running() != nil {
 		return named(e.Name, ErrAlreadyStarted)
+	}
+	if err := s.putFirst(ctx, e); err != nil {
+		return named(e.Name, err)
 	}
 	if err := s.start(ctx, e, s.opt.States.Config()); err != nil {
 		return err
@@ -190,15 +281,18 @@ func (s *Set) Load(ctx context.Context, name string) error {
 
 // Unload records that a plugin is not active and stops it. Errors: ErrUnknown,
 // ErrNotInstalled, ErrNotStarted, ErrInUse, that of the store. A plugin that fails
-// to stop cleanly is dropped all the same, and its error returned.
+// to stop cleanly is dropped all the same, and its error returned. A plugin that
+// plugins.loaded names and this build has not is taken off that list.
 func (s *Set) Unload(ctx context.Context, name string) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	e, err := s.findActive(name)
-	if err != nil {
+	if err := s.begin(ctx); err != nil {
 		return err
 	}
-	if g, ok := e.running.(Guard); ok {
+	defer s.end()
+	e, err := s.findActive(name)
+	if err != nil {
+		return s.strike(ctx, name, err)
+	}
+	if g, ok := e.running().(Guard); ok {
 		if err := g.MayStop(ctx); err != nil {
 			return named(e.Name, err)
 		}
@@ -209,11 +303,11 @@ func (s *Set) Unload(ctx context.Context, name string) error {
 	return s.stop(ctx, e)
 }
 
-// findActive is find for a plugin that runs; ErrNotStarted for one that does not.
-// Called with mu held.
+// findActive is find for a plugin that runs, or is to and failed; ErrNotStarted for
+// any other.
 func (s *Set) findActive(name string) (*entry, error) {
 	e, err := s.find(name)
-	if err == nil && e.running == nil {
+	if err == nil && e.running() == nil && e.failed.Load() == nil {
 		err = named(e.Name, ErrNotStarted)
 	}
 	return e, err
@@ -222,8 +316,10 @@ func (s *Set) findActive(name string) (*entry, error) {
 // Reload stops an active plugin and starts it again with its configuration read
 // anew.
 func (s *Set) Reload(ctx context.Context, name string) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	if err := s.begin(ctx); err != nil {
+		return err
+	}
+	defer s.end()
 	e, err := s.findActive(name)
 	if err != nil {
 		return err
@@ -235,8 +331,6 @@ func (s *Set) Reload(ctx context.Context, name string) error {
 // Config returns the configuration of a plugin: first the keys that have a value,
 // then those that only the table knows. Secrets are stars.
 func (s *Set) Config(name string) ([]config.PluginRow, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	e, err := s.find(name)
 	if err != nil {
 		return nil, err
@@ -250,8 +344,10 @@ func (s *Set) Config(name string) ([]config.PluginRow, error) {
 // them it goes on with the old ones and nothing is stored. Errors: ErrUnknown,
 // ErrNotInstalled, ErrBadConfig, that of the store.
 func (s *Set) SetConfig(ctx context.Context, name string, set map[string]string) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	if err := s.begin(ctx); err != nil {
+		return err
+	}
+	defer s.end()
 	e, err := s.find(name)
 	if err != nil {
 		return err
@@ -259,7 +355,7 @@ func (s *Set) SetConfig(ctx context.Context, name string, set map[string]string)
 	return s.setConfig(ctx, e, set)
 }
 
-// setConfig is SetConfig. Called with mu held.
+// setConfig is SetConfig, with the turn.
 func (s *Set) setConfig(ctx context.Context, e *entry, set map[string]string) error {
 	before := s.opt.States.Config()
 	set, err := before.CheckPlugin(e.Name, set)
@@ -270,14 +366,15 @@ func (s *Set) setConfig(ctx context.Context, e *entry, set map[string]string) er
 	if err != nil {
 		return named(e.Name, fmt.Errorf("%w: %w", ErrBadConfig, err))
 	}
-	if e.running != nil {
+	active := e.now.Load() != nil
+	if active {
 		if err := s.apply(ctx, e, before, after); err != nil {
 			return fmt.Errorf("%w: %w", ErrBadConfig, err)
 		}
 	}
 	if err := s.opt.States.Store(ctx, e.Name, set); err != nil {
 		err = fmt.Errorf("store configuration: %w", err)
-		if e.running != nil {
+		if active {
 			err = errors.Join(err, s.apply(ctx, e, after, before))
 		}
 		return named(e.Name, err)
@@ -289,12 +386,24 @@ func (s *Set) setConfig(ctx context.Context, e *entry, set map[string]string) er
 // values of their keys. Every plugin is tried; one that refuses goes on with its
 // old values.
 func (s *Set) Refresh(ctx context.Context, to *config.Config) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	if err := s.begin(ctx); err != nil {
+		return err
+	}
+	defer s.end()
+	s.arrange(to)
 	var errs []error
+	seen := make(map[*config.Config]map[string]bool) // plugins run with few different ones
 	for _, name := range s.order {
-		if e := s.entries[name]; e.running != nil && differs(e.config, to, name) {
-			if err := s.apply(ctx, e, e.config, to); err != nil {
+		e := s.entries[name]
+		now := e.now.Load()
+		if now == nil {
+			continue
+		}
+		if seen[now.config] == nil {
+			seen[now.config] = differing(now.config, to)
+		}
+		if seen[now.config][name] {
+			if err := s.apply(ctx, e, now.config, to); err != nil {
 				errs = append(errs, err)
 			}
 		}
@@ -302,22 +411,25 @@ func (s *Set) Refresh(ctx context.Context, to *config.Config) error {
 	return errors.Join(errs...)
 }
 
-// differs reports whether two configurations differ in a key of a plugin.
-func differs(from, to *config.Config, name string) bool {
+// differing returns the plugins whose keys differ between two configurations.
+func differing(from, to *config.Config) map[string]bool {
+	plugins := make(map[string]bool)
 	if from == to {
-		return false
+		return plugins
 	}
-	return slices.ContainsFunc(config.Diff(from, to), func(c config.Change) bool {
-		k, _, ok := to.Table().Lookup(c.Key)
-		return ok && k.Plugin == name
-	})
+	for _, c := range config.Diff(from, to) {
+		if k, _, ok := to.Table().Lookup(c.Key); ok {
+			plugins[k.Plugin] = true
+		}
+	}
+	return plugins
 }
 
-// find returns the entry of a name with or without prefix. Called with mu held.
+// find returns the entry of a name with or without prefix.
 func (s *Set) find(name string) (*entry, error) {
 	bare := BareName(name)
 	if e := s.entries[bare]; e != nil {
-		if s.closed {
+		if s.closed.Load() {
 			return nil, named(bare, errors.New("the node is stopping"))
 		}
 		return e, nil
@@ -328,54 +440,74 @@ func (s *Set) find(name string) (*entry, error) {
 	return nil, named(bare, ErrUnknown)
 }
 
-// start makes and starts a new instance. Called with mu held.
+// start makes and starts a new instance. It has the turn, as all below.
 func (s *Set) start(ctx context.Context, e *entry, cfg *config.Config) error {
 	p := e.New()
+	e.sockets = s.sockets(e.Name)
 	err := p.Start(ctx, Env{
-		Node:   s.opt.Node,
-		Engine: s.opt.Engine,
-		Store:  s.opt.Store,
-		Config: cfg,
-		Logger: s.opt.Logger.With("plugin", e.Name),
+		Node:    s.opt.Node,
+		Engine:  s.opt.Engine,
+		Store:   s.opt.Store,
+		Config:  cfg,
+		Logger:  s.opt.Logger.With("plugin", e.Name),
+		Sockets: e.sockets,
 	})
 	if err != nil {
+		err = errors.Join(err, e.sockets.Close(ctx))
 		return named(e.Name, fmt.Errorf("start: %w", err))
 	}
-	e.running, e.config = p, cfg
+	now := &state{plugin: p, config: cfg}
+	if h, ok := p.(Health); ok {
+		now.watch = s.watch(e, h)
+	}
+	e.now.Store(now)
+	s.found(e)
 	return nil
 }
 
-// stop stops the instance that runs, if any. Called with mu held.
+// stop stops the instance that runs, if any, and ends the wait for one that failed.
 func (s *Set) stop(ctx context.Context, e *entry) error {
-	p := e.running
-	if p == nil {
+	err := s.halt(ctx, e)
+	e.now.Store(nil)
+	s.found(e)
+	return err
+}
+
+// halt stops the instance that runs, if any, and leaves the plugin active.
+func (s *Set) halt(ctx context.Context, e *entry) error {
+	now := e.now.Load()
+	if now == nil || now.plugin == nil {
 		return nil
 	}
-	e.running = nil
-	if err := p.Stop(ctx); err != nil {
+	e.now.Store(&state{config: now.config})
+	err := errors.Join(now.plugin.Stop(ctx), e.sockets.Close(ctx))
+	now.watch.stop()
+	if err != nil {
 		return named(e.Name, fmt.Errorf("stop: %w", err))
 	}
 	return nil
 }
 
-// apply brings a running plugin from one configuration to another; on an error it
-// runs with the old one. Called with mu held.
+// apply brings an active plugin from one configuration to another; on an error it
+// runs with the old one.
 func (s *Set) apply(ctx context.Context, e *entry, from, to *config.Config) error {
-	c, ok := e.running.(Configurer)
+	now := e.now.Load()
+	c, ok := now.plugin.(Configurer)
 	if !ok {
 		return s.restart(ctx, e, from, to)
 	}
 	if err := c.Configure(ctx, to); err != nil {
 		return named(e.Name, err)
 	}
-	e.config = to
+	e.now.Store(&state{plugin: now.plugin, config: to, watch: now.watch})
 	return nil
 }
 
 // restart stops the instance and starts one with the values to; if that fails, one
-// with the values from. Called with mu held.
+// with the values from.
 func (s *Set) restart(ctx context.Context, e *entry, from, to *config.Config) error {
-	if err := s.stop(ctx, e); err != nil {
+	s.hold(e)
+	if err := s.halt(ctx, e); err != nil {
 		s.opt.Logger.Warn("plugin did not stop cleanly", "plugin", e.Name, "err", err)
 	}
 	err := s.start(ctx, e, to)
@@ -383,7 +515,8 @@ func (s *Set) restart(ctx context.Context, e *entry, from, to *config.Config) er
 		return nil
 	}
 	if back := s.start(ctx, e, from); back != nil {
-		return errors.Join(err, fmt.Errorf("and with the old configuration: %w", back))
+		err = errors.Join(err, fmt.Errorf("and with the old configuration: %w", back))
+		s.miss(e, err)
 	}
 	return err
 }

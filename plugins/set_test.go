@@ -19,6 +19,9 @@ type memory struct {
 	active map[string]bool
 	stored map[string]map[string]string
 	fail   error // of every write
+
+	loads     []string
+	elsewhere map[string]bool // what runs on another node
 }
 
 func (m *memory) Active(name string) (bool, bool) { a, ok := m.active[name]; return a, ok }
@@ -40,6 +43,15 @@ func (m *memory) Store(_ context.Context, name string, set map[string]string) er
 	var err error
 	m.now, err = m.Preview(name, set)
 	return err
+}
+
+func (m *memory) Loads() []string { return m.loads }
+
+func (m *memory) PutFirst(_ context.Context, name string, _ bool) error {
+	if m.fail == nil && !m.elsewhere[name] {
+		m.loads = append([]string{name}, slices.DeleteFunc(m.loads, func(n string) bool { return n == name })...)
+	}
+	return m.fail
 }
 
 func (m *memory) Config() *config.Config { return m.now }
@@ -300,5 +312,31 @@ func TestNames(t *testing.T) {
 	}
 	if got := Caller(t.Context()); got != "" {
 		t.Errorf("got caller %q, want none", got)
+	}
+}
+
+// TestOwnNames: a program may bring plugins of its own, with a name that can be typed with every prefix.
+func TestOwnNames(t *testing.T) {
+	made := func(names ...string) (fault any) {
+		defer func() { fault = recover() }()
+		var d []Descriptor
+		for _, name := range names {
+			d = append(d, Descriptor{Name: name})
+		}
+		s := NewSet(Options{}, d...)
+		for _, name := range []string{"json_only", "emqx_json_only", "emq_json_only"} {
+			if _, err := s.find(name); err != nil {
+				t.Errorf("%s: %v", name, err)
+			}
+		}
+		return nil
+	}
+	if fault := made("json_only", "statsd"); fault != nil {
+		t.Errorf("got %v, want a set", fault)
+	}
+	for _, names := range [][]string{{"json_only", "json_only"}, {""}, {"emqx_json_only"}} {
+		if made(names...) == nil {
+			t.Errorf("%q: got a set, want a refusal", names)
+		}
 	}
 }

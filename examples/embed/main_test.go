@@ -5,9 +5,9 @@ import (
 	"context"
 	"io"
 	"testing"
-	"time"
 
-	mqtt "github.com/eclipse/paho.mqtt.golang"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 )
 
 func TestServe(t *testing.T) {
@@ -26,21 +26,19 @@ func TestServe(t *testing.T) {
 	if got, want := next(), "hello: from inside"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	client := mqtt.NewClient(mqtt.NewClientOptions().AddBroker("tcp://" + address).SetClientID("embed"))
-	wait := func(what string, token mqtt.Token) {
-		t.Helper()
-		if !token.WaitTimeout(10*time.Second) || token.Error() != nil {
-			t.Fatalf("%s: %v", what, token.Error())
-		}
+	client, err := testclient.Dial(address, packet.Connect{ClientID: "embed", CleanStart: true})
+	if err != nil {
+		t.Fatal(err)
 	}
-	wait("connect", client.Connect())
 	// The line is printed while the message is handled, so it has to be read before the acknowledgement can come.
-	acknowledged := client.Publish("from/client", 1, false, "hi")
+	acknowledged := client.Begin("from/client", 1, false, "hi")
 	if got, want := next(), "from/client: hi"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	wait("publish", acknowledged)
-	client.Disconnect(100)
+	if err := acknowledged(); err != nil {
+		t.Fatal(err)
+	}
+	client.Leave()
 	stop()
 	if err := <-ended; err != nil {
 		t.Errorf("serve: %v", err)

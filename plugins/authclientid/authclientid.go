@@ -13,7 +13,8 @@ const Kind = "auth_clientid"
 
 var table = credential.Table{
 	Kind: Kind, Prefix: "auth.client", Field: "clientid",
-	Name: func(r *engine.ConnectRequest) (string, bool) { return r.ClientID, r.ClientID != "" },
+	Name:   func(r *engine.ConnectRequest) (string, bool) { return r.ClientID, r.ClientID != "" },
+	IDOnly: true,
 }
 
 // Descriptor describes the plugin.

@@ -26,18 +26,18 @@ func Descriptor() plugins.Descriptor {
 		V2:   plugins.Listing{Version: "2.3", Description: "Authentication with Username/Password"},
 		V3:   plugins.Listing{Version: "3.0", Description: "EMQ X Authentication with Username/Password"},
 		Keys: table.Keys(),
-		New:  func() plugins.Plugin { return &authUsername{passwords: credential.Plugin{Table: table}} },
+		New:  func() plugins.Plugin { return &authUsername{Plugin: credential.Plugin{Table: table}} },
 	}
 }
 
 type authUsername struct {
-	passwords credential.Plugin
-	remove    func()
+	credential.Plugin // by password
+	remove            func()
 }
 
 // Start begins to be asked, by CONNECT with a password and by SCRAM.
 func (a *authUsername) Start(ctx context.Context, env plugins.Env) error {
-	if err := a.passwords.Start(ctx, env); err != nil {
+	if err := a.Plugin.Start(ctx, env); err != nil {
 		return err
 	}
 	a.remove = env.Engine.AddAuthMethod(Method, scram{env.Store})
@@ -47,7 +47,7 @@ func (a *authUsername) Start(ctx context.Context, env plugins.Env) error {
 // Stop ends both.
 func (a *authUsername) Stop(ctx context.Context) error {
 	a.remove()
-	return a.passwords.Stop(ctx)
+	return a.Plugin.Stop(ctx)
 }
 
 var _ plugins.Plugin = (*authUsername)(nil)

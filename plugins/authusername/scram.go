@@ -79,23 +79,34 @@ func (e *exchange) first(text string) engine.AuthStep {
 		return failed
 	}
 	user, ok := unescape(fields[0][2:])
-	if !ok || user == "" || e.hasConnect && e.connect != user {
+	if !ok || user == "" || e.hasConnect && raftstore.Prepared(e.connect) != raftstore.Prepared(user) {
 		return failed
 	}
-	e.user = user
-	c, ok := e.store.View().Credential(Kind, user)
-	e.known = ok && c.Scram != nil
-	if e.known {
-		e.credential = c
-	} else {
-		e.credential = decoy(user)
-	}
+	e.find(user)
 	var fresh [18]byte
 	rand.Read(fresh[:]) // never fails: crypto/rand ends the program instead
 	e.nonce = fields[1][2:] + base64.RawStdEncoding.EncodeToString(fresh[:])
 	answer := fmt.Sprintf("r=%s,s=%s,i=%d", e.nonce, base64.StdEncoding.EncodeToString(e.credential.Salt), e.credential.Scram.Iterations)
 	e.transcript = bare + "," + answer
 	return engine.AuthStep{Code: packet.ContinueAuthentication, Data: []byte(answer)}
+}
+
+// find looks the user up. Names are kept as they were given, for logins by password, and
+// SCRAM prepares them: that of CONNECT goes first, which the client need not have
+// prepared, then the name as it was sent, then the prepared one.
+func (e *exchange) find(sent string) {
+	names := []string{sent, raftstore.Prepared(sent)}
+	if e.hasConnect {
+		names = append([]string{e.connect}, names...)
+	}
+	view := e.store.View()
+	for _, name := range names {
+		if c, ok := view.Credential(Kind, name); ok && c.Scram != nil {
+			e.user, e.credential, e.known = name, c, true
+			return
+		}
+	}
+	e.credential = decoy(raftstore.Prepared(sent))
 }
 
 // final takes "c=biws,r=nonce,p=proof" and answers "v=signature".

@@ -59,7 +59,7 @@ func (d *Delayed) Start(ctx context.Context, env plugins.Env) error {
 	if err := d.Configure(ctx, env.Config); err != nil {
 		return err
 	}
-	d.remove = env.Engine.AddHooks("delayed_publish", engine.Hooks{Publish: d.take})
+	d.remove = env.Engine.AddHooks("delayed_publish", engine.Hooks{Publish: d.take, Foresee: foresee})
 	return nil
 }
 
@@ -109,14 +109,35 @@ func parse(name string, now time.Time) (to string, due time.Time, err error) {
 	return to, due, nil
 }
 
+// target is parse for a message, which may not be delayed twice.
+func target(m *engine.Message) (to string, due time.Time, err error) {
+	to, due, err = parse(m.Topic, m.At)
+	if err == nil && strings.HasPrefix(to, Prefix) {
+		err = fmt.Errorf("%w: the topic behind the seconds is delayed itself", errDelay)
+	}
+	return to, due, err
+}
+
+// foresee says what take would do.
+func foresee(m *engine.Message) (handled bool, code packet.ReasonCode, why string) {
+	if !strings.HasPrefix(m.Topic, Prefix) {
+		return false, packet.Success, ""
+	}
+	to, due, err := target(m)
+	if err != nil {
+		return true, packet.TopicNameInvalid, err.Error()
+	}
+	m.Topic = to
+	return true, packet.Success, fmt.Sprintf("it is published in %s", due.Sub(m.At).Round(time.Second))
+}
+
 // take is the publish hook.
 func (d *Delayed) take(m *engine.Message) (bool, packet.ReasonCode) {
 	if !strings.HasPrefix(m.Topic, Prefix) {
 		return false, packet.Success
 	}
-	now := time.Now()
-	to, due, err := parse(m.Topic, now)
-	if err != nil || strings.HasPrefix(to, Prefix) {
+	to, due, err := target(m)
+	if err != nil {
 		return true, packet.TopicNameInvalid
 	}
 	// The delay may not open a way to topics that the client may not publish to.

@@ -1,17 +1,13 @@
 package delayedpublish
 
 import (
-	"context"
 	"errors"
-	"log/slog"
-	"sync"
+	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/config"
-	"github.com/lacewing-mqtt/lacewing/engine"
-	"github.com/lacewing-mqtt/lacewing/plugins"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 )
 
 func TestParse(t *testing.T) {
@@ -49,70 +45,34 @@ func TestParse(t *testing.T) {
 	}
 }
 
-// TestOrder publishes hours ahead in the time of synctest.
+// TestOrder publishes hours ahead, and looks each minute who has been published.
 func TestOrder(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		e, err := engine.New(engine.Options{})
-		if err != nil {
-			t.Fatal(err)
+	b := plugintest.Start(t, Descriptor(), "delayed_publish.max_bytes=64")
+	c := b.Connect(plugintest.Anonymous("c"))
+	for _, filter := range []string{"late", "first", "hour", "hour2"} {
+		c.Subscribe(filter)
+	}
+	for _, topic := range []string{"$delayed/7200/late", "$delayed/1/first", "$delayed/3600/hour", "$delayed/3600/hour2"} {
+		if code := c.Publish(topic, "x", false); code != packet.Success {
+			t.Fatalf("%s: got %v", topic, code)
 		}
-		var mu sync.Mutex
-		var got []string
-		begin := time.Now()
-		table, err := config.NewTable(Descriptor().Keys)
-		if err != nil {
-			t.Fatal(err)
+	}
+	for topic, want := range map[string]packet.ReasonCode{"$delayed/1/large": packet.QuotaExceeded, "$delayed/x/a": packet.TopicNameInvalid} {
+		if code := c.Publish(topic, strings.Repeat("x", 100), false); code != want {
+			t.Errorf("%s: got %v, want %v", topic, code, want)
 		}
-		cfg, err := config.Load(table, config.LoadOptions{Set: []string{"delayed_publish.max_bytes=64"}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		ctx, cancel := context.WithCancel(t.Context())
-		ended := make(chan error)
-		go func() { ended <- e.Run(ctx) }()
-		defer func() {
-			cancel()
-			<-ended
-		}()
-		d := new(Delayed)
-		if err := d.Start(t.Context(), plugins.Env{Engine: e, Config: cfg, Logger: slog.New(slog.DiscardHandler)}); err != nil {
-			t.Fatal(err)
-		}
-		remove := e.AddHooks("test", engine.Hooks{Dropped: func(_ string, m *engine.Message, _ string) {
-			if m.Sys {
-				return
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			got = append(got, m.Topic+" "+time.Since(begin).Round(time.Second).String())
-		}})
-		defer remove()
-		for _, topic := range []string{"$delayed/7200/late", "$delayed/1/first", "$delayed/3600/hour", "$delayed/3600/hour2"} {
-			if _, err := e.Publish(&engine.Message{Topic: topic, Payload: []byte("x"), From: "test", At: time.Now()}); err != nil {
-				t.Fatalf("%s: %v", topic, err)
-			}
-		}
-		if _, err := e.Publish(&engine.Message{Topic: "$delayed/1/large", Payload: make([]byte, 100), From: "test"}); err == nil {
-			t.Error("a message above max_bytes was taken")
-		}
-		if n, refused := e.Delayed(); n != 4 || refused != 1 {
-			t.Errorf("got %d waiting and %d refused, want 4 and 1", n, refused)
-		}
-		time.Sleep(3 * time.Hour)
-		synctest.Wait()
-		mu.Lock()
-		defer mu.Unlock()
-		want := []string{"first 1s", "hour 1h0m0s", "hour2 1h0m0s", "late 2h0m0s"}
-		if len(got) != len(want) {
-			t.Fatalf("got %q, want %q", got, want)
-		}
-		for i := range want {
-			if got[i] != want[i] {
-				t.Errorf("got %q, want %q", got, want)
-			}
-		}
-		if err := d.Stop(t.Context()); err != nil {
-			t.Error(err)
-		}
-	})
+	}
+	if n, refused := b.Engine.Delayed(); n != 4 || refused != 1 {
+		t.Errorf("got %d waiting and %d refused, want 4 and 1", n, refused)
+	}
+	c.WantNothing("no time has passed")
+	b.Pass(time.Minute)
+	c.Want("first", "x")
+	b.Pass(58 * time.Minute)
+	c.WantNothing("the hour is not over")
+	b.Pass(time.Minute + time.Second)
+	c.Want("hour", "x")
+	c.Want("hour2", "x")
+	b.Pass(time.Hour)
+	c.Want("late", "x")
 }

@@ -6,7 +6,7 @@ package modules
 import (
 	"context"
 	"fmt"
-	"strings"
+	"log/slog"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -42,7 +42,7 @@ var keys = []config.Key{
 	},
 	{
 		Name: "module.subscription.$N.topic", Type: config.String, Plugin: "modules", Check: checkFilter,
-		Doc: "A filter that every client is subscribed to. A level that is %c or %u stands for the client id or the user name.",
+		Doc: "A filter that every client is subscribed to. A level that is %c or %u stands for the client id or the user name; who has none, or one with + or #, is not subscribed.",
 	},
 	{
 		Name: "module.subscription.$N.qos", Type: config.Integer, Default: "1", Max: 2, Plugin: "modules",
@@ -54,12 +54,12 @@ var keys = []config.Key{
 	},
 	{
 		Name: "module.rewrite.rule.$N", Type: config.String, Plugin: "modules", Check: checkRule,
-		Doc: "A rule: a filter, a regular expression and a destination with $1, $2, ... for its groups, with blanks between. The first rule whose filter matches a topic decides; where its expression does not match, the topic stays as it is.",
+		Doc: "A rule: a filter, a regular expression and a destination with $1, $2, ... for its groups, %c for the client id and %u for the user name, with blanks between. The first rule whose filter matches a topic decides; where its expression does not match, the topic stays as it is.",
 	},
 }
 
 func checkFilter(text string) error {
-	if !topic.ValidFilter(text) {
+	if _, _, _, ok := topic.ParseShare(text); !ok {
 		return fmt.Errorf("is no topic filter")
 	}
 	return nil
@@ -73,7 +73,7 @@ func checkRule(text string) error {
 type modules struct {
 	node   string
 	engine *engine.Engine
-	log    func(msg string, args ...any)
+	log    *slog.Logger
 	// remove takes the hooks back.
 	remove func()
 
@@ -85,7 +85,7 @@ type modules struct {
 // Start puts the modules that are on into effect.
 func (m *modules) Start(_ context.Context, env plugins.Env) error {
 	cfg := env.Config
-	m.node, m.engine, m.log = env.Node, env.Engine, env.Logger.Warn
+	m.node, m.engine, m.log = env.Node, env.Engine, env.Logger
 	var hooks []engine.Hooks
 	if cfg.Bool("module.presence") {
 		m.presence = presence{engine: env.Engine, node: env.Node, qos: packet.QoS(cfg.Int("module.presence.qos"))}
@@ -97,9 +97,13 @@ func (m *modules) Start(_ context.Context, env plugins.Env) error {
 			if filter == "" {
 				continue
 			}
+			group, filter, _, ok := topic.ParseShare(filter)
+			if !ok {
+				return fmt.Errorf("module.subscription.%s.topic: is no topic filter", n)
+			}
 			m.subscriptions = append(m.subscriptions, engine.Subscription{
-				Filter: filter,
-				QoS:    packet.QoS(cfg.Int("module.subscription." + n + ".qos")),
+				Filter: filter, Share: group,
+				QoS: packet.QoS(cfg.Int("module.subscription." + n + ".qos")),
 			})
 		}
 		hooks = append(hooks, engine.Hooks{ClientConnected: m.subscribe})
@@ -139,30 +143,50 @@ func (m *modules) Stop(context.Context) error {
 // subscribe gives a client the configured filters, as if it had asked for them.
 func (m *modules) subscribe(c engine.ClientInfo) {
 	for _, s := range m.subscriptions {
-		s.Filter = fill(s.Filter, c)
-		if err := m.engine.Subscribe(c.ClientID, s); err != nil {
-			m.log("automatic subscription failed", "clientid", c.ClientID, "topic", s.Filter, "err", err)
+		levels := topic.Levels(s.Filter)
+		if !fill(&s, &c) {
+			m.log.Debug("no automatic subscription: the client has no name for it", "clientid", c.ClientID, "topic", s.Filter)
+			continue
 		}
+		// The client a/b may be meant to have dev/a/b, and may be after what is below dev/a: the access rules know.
+		if topic.Levels(s.Filter) == levels {
+			m.add(c.ClientID, s)
+			continue
+		}
+		m.engine.WhenAuthorized(&c, engine.ActionSubscribe, s.Filter, func(allowed bool) {
+			if !allowed {
+				m.log.Debug("no automatic subscription: access denied", "clientid", c.ClientID, "topic", s.Filter)
+				return
+			}
+			m.add(c.ClientID, s)
+		})
 	}
 }
 
-// fill replaces levels that are exactly %c or %u. Without a user name %u stays: it
-// is no wildcard and matches nothing by accident. A name that would change the
-// shape of the filter stays out too.
-func fill(filter string, c engine.ClientInfo) string {
-	if !strings.Contains(filter, "%") {
-		return filter
+func (m *modules) add(clientID string, s engine.Subscription) {
+	if err := m.engine.Subscribe(clientID, s); err != nil {
+		m.log.Warn("automatic subscription failed", "clientid", clientID, "topic", s.Filter, "err", err)
 	}
-	levels := strings.Split(filter, "/")
-	for i, l := range levels {
-		switch {
-		case l == "%c" && !strings.ContainsAny(c.ClientID, "+#/"):
-			levels[i] = c.ClientID
-		case l == "%u" && c.HasUsername && !strings.ContainsAny(c.Username, "+#/"):
-			levels[i] = c.Username
-		}
+}
+
+func owner(c *engine.ClientInfo) topic.Owner {
+	return topic.Owner{ClientID: c.ClientID, Username: c.Username}
+}
+
+// fill puts the names of a client into a subscription; false, and s as it was, if they have no place there.
+func fill(s *engine.Subscription, c *engine.ClientInfo) bool {
+	o := owner(c)
+	rest, local := topic.CutLocal(s.Filter)
+	filter, ok := topic.Fill(nil, rest, o, topic.Making)
+	group, fits := topic.Fill(nil, s.Share, o, topic.Grouping)
+	if !ok || !fits {
+		return false
 	}
-	return strings.Join(levels, "/")
+	s.Filter, s.Share = string(filter), string(group)
+	if local {
+		s.Filter = topic.LocalPrefix + s.Filter
+	}
+	return true
 }
 
 var _ plugins.Plugin = (*modules)(nil)

@@ -2,6 +2,7 @@ package modules
 
 import (
 	"encoding/json"
+	"strings"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -66,8 +67,11 @@ func (p presence) disconnected(c engine.ClientInfo, reason string) {
 	})
 }
 
+// inTopic writes a client id as a topic name can have it. The body has it as it is.
+var inTopic = strings.NewReplacer("+", "%2B", "#", "%23")
+
 func (p presence) topic(clientID, event string) string {
-	return "$SYS/brokers/" + p.node + "/clients/" + clientID + "/" + event
+	return "$SYS/brokers/" + p.node + "/clients/" + inTopic.Replace(clientID) + "/" + event
 }
 
 func (p presence) publish(topic string, body any) {

@@ -18,6 +18,7 @@ type rule struct {
 	filter string
 	expr   *regexp.Regexp
 	dest   []part
+	named  bool // dest has %c or %u
 }
 
 // part is a piece of a destination: text, or the group of the expression.
@@ -42,6 +43,9 @@ func parseRule(text string) (rule, error) {
 	}
 	if r.dest, err = parseDest(f[2], r.expr.NumSubexp()); err != nil {
 		return rule{}, err
+	}
+	for _, p := range r.dest {
+		r.named = r.named || topic.HasPlaceholder(p.text, topic.Rewriting)
 	}
 	return r, nil
 }
@@ -75,28 +79,44 @@ func parseDest(text string, groups int) ([]part, error) {
 	return parts, nil
 }
 
-// rewrite gives the topic that the rules make of t; ok is false where they leave it
-// as it is.
-func (m *modules) rewrite(t string) (to string, ok bool) {
+// rewrite gives the topic that the rules make of t for a client; ok is false where they
+// leave it as it is, and to is "" where the names of the client have no place in it.
+func (m *modules) rewrite(t string, o topic.Owner) (to string, ok bool) {
 	for _, r := range m.rules {
 		if !topic.Match(r.filter, t) {
 			continue
 		}
 		groups := r.expr.FindStringSubmatch(t)
-		if groups == nil {
+		if groups == nil || r.named && o == (topic.Owner{}) {
 			return "", false
 		}
-		var b strings.Builder
+		var b []byte
 		for _, p := range r.dest {
 			if p.group > 0 {
-				b.WriteString(groups[p.group])
-			} else {
-				b.WriteString(p.text)
+				b = append(b, groups[p.group]...)
+			} else if b, ok = topic.Fill(b, p.text, o, topic.Rewriting); !ok {
+				return "", true
 			}
 		}
-		return b.String(), b.String() != t
+		return string(b), string(b) != t
 	}
 	return "", false
+}
+
+// destination gives the topic that a message gets, which may be its own.
+func (m *modules) destination(msg *engine.Message) (to string, code packet.ReasonCode) {
+	var o topic.Owner
+	if !msg.Inside { // else From is no client
+		o = topic.Owner{ClientID: msg.From, Username: msg.Username}
+	}
+	to, ok := m.rewrite(msg.Topic, o)
+	if !ok {
+		return msg.Topic, packet.Success
+	}
+	if !topic.ValidName(to) {
+		return "", packet.TopicNameInvalid
+	}
+	return to, packet.Success
 }
 
 // rewriteHooks replaces topics before anything else sees them. The engine has
@@ -105,12 +125,9 @@ func (m *modules) rewrite(t string) (to string, ok bool) {
 func (m *modules) rewriteHooks() engine.Hooks {
 	return engine.Hooks{
 		Publish: func(msg *engine.Message) (bool, packet.ReasonCode) {
-			to, ok := m.rewrite(msg.Topic)
-			if !ok {
-				return false, packet.Success
-			}
-			if !topic.ValidName(to) {
-				return false, packet.TopicNameInvalid
+			to, code := m.destination(msg)
+			if code.Failed() || to == msg.Topic {
+				return false, code
 			}
 			if !plugins.MayPublish(m.engine, msg, to) {
 				return false, packet.NotAuthorized
@@ -118,8 +135,16 @@ func (m *modules) rewriteHooks() engine.Hooks {
 			msg.Topic = to
 			return false, packet.Success
 		},
+		Foresee: func(msg *engine.Message) (bool, packet.ReasonCode, string) {
+			to, code := m.destination(msg)
+			if code.Failed() {
+				return false, code, "a rewrite rule makes of it what is no topic"
+			}
+			msg.Topic = to
+			return false, packet.Success, ""
+		},
 		Subscribe: func(c *engine.ClientInfo, s *engine.Subscription) packet.ReasonCode {
-			to, ok := m.rewrite(s.Filter)
+			to, ok := m.rewrite(s.Filter, owner(c))
 			if !ok {
 				return packet.Success
 			}
@@ -132,8 +157,8 @@ func (m *modules) rewriteHooks() engine.Hooks {
 			s.Filter = to
 			return packet.Success
 		},
-		Unsubscribe: func(_ *engine.ClientInfo, filter *string) {
-			if to, ok := m.rewrite(*filter); ok && topic.ValidFilter(to) {
+		Unsubscribe: func(c *engine.ClientInfo, filter *string) {
+			if to, ok := m.rewrite(*filter, owner(c)); ok && topic.ValidFilter(to) {
 				*filter = to
 			}
 		},

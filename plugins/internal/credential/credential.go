@@ -8,11 +8,14 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync/atomic"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/plugins"
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -23,6 +26,8 @@ type Table struct {
 	Field  string // that names the name in the keys: "username"
 	// Name is what the client is looked up by; ok is false where it gave none.
 	Name func(r *engine.ConnectRequest) (name string, ok bool)
+	// IDOnly says that it is the client id.
+	IDOnly bool
 }
 
 // Keys are the keys of the plugin.
@@ -40,23 +45,45 @@ func (t Table) Keys() []config.Key {
 			Name: t.Prefix + ".password_hash", Type: config.Enum, Enum: []string{"plain", "md5", "sha", "sha256"}, Default: "sha256", Plugin: t.Kind,
 			Doc: "How passwords are stored that are set from now on, salted in every case. plain is taken and stored as sha256.",
 		},
+		backend.AnonymousKey(t.Kind, t.Prefix+".anonymous"),
 	}
 }
 
 // Plugin asks one Table.
 type Plugin struct {
-	Table  Table
-	store  *raftstore.Store
-	log    *slog.Logger
-	remove func()
+	Table     Table
+	store     *raftstore.Store
+	log       *slog.Logger
+	remove    func()
+	anonymous backend.Anonymous
+
+	cancel context.CancelFunc
+	done   chan struct{}
+	unmade atomic.Bool // configured credentials wait for a leader
 }
 
-// Start writes the configured pairs that do not exist yet and begins to be asked.
+// Start begins to be asked, once the configured pairs that do not exist yet are written. A
+// cluster without a leader writes nothing: they are made as soon as it has one.
 func (p *Plugin) Start(ctx context.Context, env plugins.Env) error {
 	p.store, p.log = env.Store, env.Logger
-	if err := p.seed(ctx, env.Config); err != nil {
+	p.anonymous = backend.Anonymous(env.Config.String(p.Table.Prefix + ".anonymous"))
+	pairs, err := p.missing(env.Config)
+	if err != nil {
 		return err
 	}
+	if len(pairs) > 0 && p.store.HasLeader() {
+		if pairs, err = p.make(ctx, pairs); err != nil && !errors.Is(err, raftstore.ErrNoLeader) {
+			return err
+		}
+	}
+	var life context.Context
+	life, p.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	p.done = make(chan struct{})
+	p.unmade.Store(len(pairs) > 0)
+	go func() {
+		defer close(p.done)
+		p.makeLater(life, pairs)
+	}()
 	p.remove = env.Engine.AddAuthenticator(p.Table.Kind, 0, p)
 	return nil
 }
@@ -64,31 +91,82 @@ func (p *Plugin) Start(ctx context.Context, env plugins.Env) error {
 // Stop ends the asking. Credentials stay.
 func (p *Plugin) Stop(context.Context) error {
 	p.remove()
+	p.cancel()
+	<-p.done
 	return nil
 }
 
-// seed makes the configured credentials. One that exists is not overwritten: its
-// password may have been changed since.
-func (p *Plugin) seed(ctx context.Context, cfg *config.Config) error {
-	t := p.Table
+// Health implements plugins.Health.
+func (p *Plugin) Health() []plugins.Away {
+	if !p.unmade.Load() {
+		return nil
+	}
+	return []plugins.Away{{What: "leader of the cluster", Why: errors.New("configured credentials are made once there is one")}}
+}
+
+// pair is a configured credential.
+type pair struct{ key, name, password, hash string }
+
+// missing returns the configured credentials that do not exist. One that exists is not
+// overwritten: its password may have been changed since.
+func (p *Plugin) missing(cfg *config.Config) (out []pair, err error) {
+	t, view := p.Table, p.store.View()
 	for _, n := range cfg.Instances(t.Prefix + ".$N." + t.Field) {
-		name := cfg.String(t.Prefix + "." + n + "." + t.Field)
-		password := cfg.Secret(t.Prefix + "." + n + ".password").Reveal()
-		if name == "" && password == "" {
+		c := pair{
+			key: t.Prefix + "." + n, name: cfg.String(t.Prefix + "." + n + "." + t.Field),
+			password: cfg.Secret(t.Prefix + "." + n + ".password").Reveal(), hash: cfg.String(t.Prefix + ".password_hash"),
+		}
+		if c.name == "" && c.password == "" {
 			continue
 		}
-		if name == "" || password == "" {
-			return fmt.Errorf("%s.%s has a %s and a password only together", t.Prefix, n, t.Field)
+		if c.name == "" || c.password == "" {
+			return nil, fmt.Errorf("%s has a %s and a password only together", c.key, t.Field)
 		}
-		c, err := raftstore.NewCredential(t.Kind, name, cfg.String(t.Prefix+".password_hash"), password)
+		if _, there := view.Credential(t.Kind, c.name); !there {
+			out = append(out, c)
+		}
+	}
+	return out, nil
+}
+
+// make writes credentials, and returns those that an error has left.
+func (p *Plugin) make(ctx context.Context, pairs []pair) ([]pair, error) {
+	for i, one := range pairs {
+		c, err := raftstore.NewCredential(p.Table.Kind, one.name, one.hash, one.password)
 		if err == nil {
 			err = p.store.PutCredential(ctx, c, raftstore.IfAbsent)
 		}
 		if err != nil && !errors.Is(err, raftstore.ErrExists) {
-			return fmt.Errorf("credential of %s.%s: %w", t.Prefix, n, err)
+			return pairs[i:], fmt.Errorf("credential of %s: %w", one.key, err)
 		}
 	}
-	return nil
+	return nil, nil
+}
+
+// betweenTries is the time between two looks whether there is a leader.
+const betweenTries = 500 * time.Millisecond
+
+// makeLater writes credentials when the cluster has a leader.
+func (p *Plugin) makeLater(ctx context.Context, pairs []pair) {
+	for len(pairs) > 0 {
+		var err error
+		if p.store.Sync(ctx) {
+			if pairs, err = p.make(ctx, pairs); err != nil && ctx.Err() == nil && !errors.Is(err, raftstore.ErrNoLeader) {
+				p.log.Error("configured credential not made", "err", err)
+				pairs = pairs[1:] // this one will not be: it was refused
+				continue
+			}
+		}
+		if len(pairs) == 0 {
+			break
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(betweenTries):
+		}
+	}
+	p.unmade.Store(false)
 }
 
 // Authenticate implements engine.Authenticator: without a name or a password the
@@ -96,20 +174,21 @@ func (p *Plugin) seed(ctx context.Context, cfg *config.Config) error {
 func (p *Plugin) Authenticate(_ context.Context, r *engine.ConnectRequest) engine.Decision {
 	refused := engine.Decision{Result: engine.Deny, Code: packet.BadUserNameOrPassword}
 	name, ok := p.Table.Name(r)
-	if !ok || r.Password == nil {
+	if !p.anonymous.Ignores(r) && (!ok || r.Password == nil) {
 		return refused
 	}
 	c, ok := p.store.View().Credential(p.Table.Kind, name)
 	if !ok {
 		return engine.Decision{Result: engine.Ignore}
 	}
-	if !c.Check(string(r.Password)) {
+	if r.Password == nil || !c.Check(string(r.Password)) {
 		return refused
 	}
-	return engine.Decision{Result: engine.Allow}
+	return engine.Decision{Result: engine.Allow, IDOnly: p.Table.IDOnly}
 }
 
 var (
 	_ plugins.Plugin       = (*Plugin)(nil)
+	_ plugins.Health       = (*Plugin)(nil)
 	_ engine.Authenticator = (*Plugin)(nil)
 )

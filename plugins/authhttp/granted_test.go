@@ -1,0 +1,85 @@
+package authhttp
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
+)
+
+// TestGranted has a service that answers as one for EMQX does. The password of a client is the answer that it gets.
+func TestGranted(t *testing.T) {
+	var asked atomic.Int32
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		text, _ := io.ReadAll(r.Body)
+		q, _ := url.ParseQuery(string(text))
+		asked.Add(1)
+		fmt.Fprint(w, strings.TrimSpace(q.Get("password")))
+	}))
+	defer server.Close()
+	settings := []string{"auth.http.auth_req=" + server.URL, "auth.http.auth_req.answer=json", "mqtt.allow_anonymous=false", "mqtt.acl_nomatch=deny", "auth.http.cache.ttl=1h"}
+	b := plugintest.Start(t, Descriptor(), settings...)
+	for _, tt := range []struct {
+		answer string
+		want   packet.ReasonCode
+		may    string // of a/c, b/c and dev/ann/x
+	}{
+		{plugintest.Manual(t, "A web service").Typed[1], packet.Success, "dev/ann/x"},
+		{`{"result":"allow"}`, packet.Success, ""},
+		{`{"result":"allow","is_superuser":true}`, packet.Success, "a/c b/c dev/ann/x"},
+		{`{"result":"allow","acl":[{"permission":"allow","action":"publish","topic":"a/${clientid}"}]}`, packet.Success, "a/c"},
+		{`{"result":"allow","acl":{"all":["b/#"]},"expire_at":4000000000,"client_attrs":{"site":"north"}}`, packet.Success, "b/c"},
+		{`{"result":"allow","acl":[],"pad":"` + strings.Repeat("x", maxKept) + `"}`, packet.Success, ""},
+		{`{"result":"allow","expire_at":1000000000}`, packet.NotAuthorized, ""},
+		{`{"result":"deny","is_superuser":true}`, packet.NotAuthorized, ""},
+		{`{"result":"ignore"}`, packet.NotAuthorized, ""}, // there is nobody else
+		{`ignore`, packet.NotAuthorized, ""},
+		{` `, packet.ServerUnavailable, ""},
+		{`{}`, packet.ServerUnavailable, ""},
+		{`<html>Log in</html>`, packet.ServerUnavailable, ""},
+		{`{"result":"allow","is_superuser":"false"}`, packet.ServerUnavailable, ""},
+		{`{"result":"allow","acl":[{"permission":"deny","topic":"a/#","qos":[1]}]}`, packet.ServerUnavailable, ""},
+		{`{"result":"allow","acl":"all"}`, packet.ServerUnavailable, ""},
+	} {
+		for range 2 { // the second time from the cache
+			c, code := b.Login(plugintest.User("c", "ann", tt.answer))
+			if code != tt.want {
+				t.Errorf("%.80s: got %v, want %v", tt.answer, code, tt.want)
+			}
+			if c == nil {
+				continue
+			}
+			var may []string
+			for _, topic := range []string{"a/c", "b/c", "dev/ann/x"} {
+				if c.Publish(topic, "x", false) != packet.NotAuthorized {
+					may = append(may, topic)
+				}
+			}
+			if got := strings.Join(may, " "); got != tt.may {
+				t.Errorf("%.80s: may publish to %q, want %q", tt.answer, got, tt.may)
+			}
+		}
+	}
+	if n := asked.Load(); n != 17 {
+		t.Errorf("asked %d times: a long answer is not kept, all others are", n)
+	}
+	if d, err := granted(answer{status: http.StatusNoContent}); d.Result != engine.Allow || err != nil {
+		t.Errorf("204: got %v, %v", d.Result, err)
+	}
+	d, err := granted(answer{status: http.StatusOK, body: []byte(`{"result":"allow","expire_at":4000000000,"client_attrs":{"site":"north"}}`)})
+	if site, _ := d.Attributes.Get("site"); err != nil || !d.Until.Equal(time.Unix(4e9, 0)) || site != "north" {
+		t.Errorf("got %+v, %v", d, err)
+	}
+	if _, code := plugintest.Start(t, Descriptor(), settings[0]).Login(plugintest.User("c", "ann", `{"result":"deny"}`)); code != packet.Success {
+		t.Errorf("the status decides unless something else is set: got %v", code)
+	}
+}

@@ -1,0 +1,186 @@
+package authjwt
+
+import (
+	"bytes"
+	"crypto"
+	"crypto/ecdsa"
+	"crypto/ed25519"
+	"crypto/rsa"
+	"crypto/x509"
+	"encoding/asn1"
+	"encoding/base64"
+	"encoding/json"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"math/big"
+	"strings"
+
+	"github.com/golang-jwt/jwt/v5"
+)
+
+// token is one that nobody has checked yet.
+type token struct {
+	alg, kid  string
+	signed    string // what the signature is over
+	signature []byte
+	claims    map[string]any // numbers are float64
+	err       error          // why it is none that could be good
+}
+
+// parse takes a token apart. What has not three parts with a JSON object in the first is none,
+// but maybe a password that somebody else knows.
+func parse(text string) (t token, ok bool) {
+	parts := strings.Split(text, ".")
+	if len(parts) != 3 {
+		return t, false
+	}
+	var header map[string]any
+	if raw, err := decode(parts[0]); err != nil || json.Unmarshal(raw, &header) != nil || header == nil {
+		return t, false
+	}
+	t.alg, _ = header["alg"].(string)
+	t.kid, _ = header["kid"].(string)
+	t.signed = parts[0] + "." + parts[1]
+	claims, err := decode(parts[1])
+	if err == nil {
+		err = json.Unmarshal(claims, &t.claims)
+	}
+	if err == nil {
+		t.signature, err = decode(parts[2])
+	}
+	switch {
+	case err != nil || t.claims == nil:
+		t.err = errors.New("the token is damaged")
+	case header["crit"] != nil: // RFC 7515, 4.1.11
+		t.err = errors.New("the token wants what nobody here understands")
+	}
+	return t, true
+}
+
+// decode takes base64url as it should be, and with padding.
+func decode(s string) ([]byte, error) {
+	return base64.RawURLEncoding.DecodeString(strings.TrimRight(s, "="))
+}
+
+// errUnknownKey says that the key set may have the key of a token, and has to be read for it.
+var errUnknownKey = errors.New("unknown key")
+
+// verify checks the signature of t with the keys that are for its method: a token chooses the
+// method, and never the kind of key.
+func (a *authJWT) verify(t token) error {
+	if t.err != nil {
+		return t.err
+	}
+	m := jwt.GetSigningMethod(t.alg)
+	var bad = errors.New("the signature of the token is wrong")
+	switch m := m.(type) {
+	case *jwt.SigningMethodHMAC:
+		if a.secret == nil {
+			return fmt.Errorf("the token has %s, and there is no auth.jwt.secret", t.alg)
+		}
+		if m.Verify(t.signed, t.signature, a.secret) != nil {
+			return bad
+		}
+		return nil
+	case *jwt.SigningMethodRSA, *jwt.SigningMethodRSAPSS, *jwt.SigningMethodECDSA, *jwt.SigningMethodEd25519:
+	default: // none, too
+		return fmt.Errorf("tokens with the method %.20q are not taken", t.alg)
+	}
+	if a.local == nil && a.set == nil {
+		return fmt.Errorf("the token has %s, and there is neither auth.jwt.pubkey nor auth.jwt.jwks", t.alg)
+	}
+	if a.local != nil && fits(m, a.local) && signs(m, a.local, t) {
+		return nil
+	}
+	if a.set == nil {
+		return bad
+	}
+	keys, named := a.set.find(t.kid)
+	for _, k := range keys {
+		if (k.alg == "" || k.alg == t.alg) && fits(m, k.public) && signs(m, k.public, t) {
+			return nil
+		}
+	}
+	if named || !a.set.mayRenew() {
+		return bad
+	}
+	return errUnknownKey
+}
+
+// fits reports whether a method works with such a key.
+func fits(m jwt.SigningMethod, key crypto.PublicKey) bool {
+	switch k := key.(type) {
+	case *rsa.PublicKey:
+		_, pkcs := m.(*jwt.SigningMethodRSA)
+		_, pss := m.(*jwt.SigningMethodRSAPSS)
+		return pkcs || pss
+	case *ecdsa.PublicKey:
+		m, ok := m.(*jwt.SigningMethodECDSA)
+		return ok && k.Curve.Params().BitSize == m.CurveBits
+	case ed25519.PublicKey:
+		_, ok := m.(*jwt.SigningMethodEd25519)
+		return ok
+	}
+	return false
+}
+
+// signs reports whether key has signed t. Signatures of elliptic curves are two numbers side by
+// side (RFC 7518, 3.4), or in DER, as EMQ and openssl write them.
+func signs(m jwt.SigningMethod, key crypto.PublicKey, t token) bool {
+	if m.Verify(t.signed, t.signature, key) == nil {
+		return true
+	}
+	ec, ok := m.(*jwt.SigningMethodECDSA)
+	if !ok {
+		return false
+	}
+	var pair struct{ R, S *big.Int }
+	if rest, err := asn1.Unmarshal(t.signature, &pair); err != nil || len(rest) > 0 {
+		return false
+	}
+	size := 8 * ec.KeySize
+	if pair.R.Sign() < 0 || pair.S.Sign() < 0 || pair.R.BitLen() > size || pair.S.BitLen() > size {
+		return false
+	}
+	plain := make([]byte, 2*ec.KeySize)
+	pair.R.FillBytes(plain[:ec.KeySize])
+	pair.S.FillBytes(plain[ec.KeySize:])
+	return m.Verify(t.signed, plain, key) == nil
+}
+
+// readPEM reads a public key, or that of a certificate.
+func readPEM(text []byte) (crypto.PublicKey, error) {
+	for {
+		var block *pem.Block
+		if block, text = pem.Decode(bytes.TrimSpace(text)); block == nil {
+			return nil, errors.New("there is no public key or certificate in PEM")
+		}
+		var key crypto.PublicKey
+		var err error
+		switch block.Type {
+		case "PUBLIC KEY":
+			key, err = x509.ParsePKIXPublicKey(block.Bytes)
+		case "RSA PUBLIC KEY":
+			key, err = x509.ParsePKCS1PublicKey(block.Bytes)
+		case "CERTIFICATE":
+			var c *x509.Certificate
+			if c, err = x509.ParseCertificate(block.Bytes); err == nil {
+				key = c.PublicKey
+			}
+		case "PRIVATE KEY", "RSA PRIVATE KEY", "EC PRIVATE KEY":
+			return nil, errors.New("that is a private key: tokens are checked with the public one, and nobody else should have this")
+		default: // EC PARAMETERS, which openssl puts in front
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		for _, alg := range jwt.GetAlgorithms() {
+			if fits(jwt.GetSigningMethod(alg), key) {
+				return key, nil
+			}
+		}
+		return nil, errors.New("no token is signed with such a key")
+	}
+}

@@ -1,0 +1,110 @@
+// Package backend knows whether the server that a plugin asks is there, and keeps asking
+// until it is: nothing that starts waits for a server.
+package backend
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/plugins"
+)
+
+// How often a server is looked after, and how long it may take to answer.
+const (
+	whileWell = 10 * time.Second
+	whileAway = time.Second
+	patience  = 5 * time.Second
+)
+
+// Server is one server, or some that stand for each other.
+type Server struct {
+	name   string
+	ping   func(context.Context) error
+	doubt  chan struct{} // of size 1: look now
+	cancel context.CancelFunc
+	ended  chan struct{}
+
+	mu       sync.Mutex
+	why      error     // guarded by mu: nil while it is there
+	answered time.Time // guarded by mu: when it last was, as Heard knows
+}
+
+// Watch looks after a server until Stop is called. name is for people: "MySQL server
+// 10.0.0.1:3306". ping asks it something that costs nothing.
+func Watch(name string, ping func(context.Context) error) *Server {
+	ctx, cancel := context.WithCancel(context.Background())
+	s := &Server{name: name, ping: ping, doubt: make(chan struct{}, 1), cancel: cancel, ended: make(chan struct{})}
+	go s.run(ctx)
+	return s
+}
+
+func (s *Server) run(ctx context.Context) {
+	defer close(s.ended)
+	for {
+		begin := time.Now()
+		once, cancel := context.WithTimeout(ctx, patience)
+		err := s.ping(once)
+		cancel()
+		if ctx.Err() != nil {
+			return
+		}
+		s.mu.Lock()
+		if s.answered.After(begin) {
+			err = nil // it has come back meanwhile
+		}
+		s.why = err
+		s.mu.Unlock()
+		wait := whileWell
+		if err != nil {
+			wait = whileAway
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(wait):
+		case <-s.doubt:
+		}
+	}
+}
+
+// Doubt says that a question to the server has failed: it is looked after at once.
+func (s *Server) Doubt() {
+	select {
+	case s.doubt <- struct{}{}:
+	default:
+	}
+}
+
+// Heard says how a question to the server has gone: one that answers is there.
+func (s *Server) Heard(err error) {
+	if err != nil {
+		s.Doubt()
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.why, s.answered = nil, time.Now()
+}
+
+// Away tells why the server does not answer, nil as long as nothing is known against it.
+// Who has a question need not wait for it then.
+func (s *Server) Away() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.why
+}
+
+// Health is what [plugins.Health] of the plugin says.
+func (s *Server) Health() []plugins.Away {
+	if why := s.Away(); why != nil {
+		return []plugins.Away{{What: s.name, Why: why}}
+	}
+	return nil
+}
+
+// Stop ends the looking after.
+func (s *Server) Stop() {
+	s.cancel()
+	<-s.ended
+}

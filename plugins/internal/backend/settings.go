@@ -1,0 +1,114 @@
+package backend
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"strconv"
+	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/config"
+)
+
+// Address reads where a server is: HOST, HOST:PORT, a port alone, which is on this machine,
+// or the path of a socket. port is the usual one.
+func Address(text string, port int) (string, error) {
+	host, number := strings.TrimSpace(text), strconv.Itoa(port)
+	if strings.HasPrefix(host, "/") {
+		return host, nil
+	}
+	if _, err := strconv.Atoi(host); err == nil {
+		host, number = "127.0.0.1", host
+	} else if h, p, err := net.SplitHostPort(host); err == nil {
+		host, number = h, p
+	} else {
+		host = strings.TrimSuffix(strings.TrimPrefix(host, "["), "]")
+	}
+	if n, err := strconv.Atoi(number); err != nil || n < 1 || n > 65535 || host == "" || strings.ContainsAny(host, "/@ ") {
+		return "", fmt.Errorf("%q is no address such as 10.0.0.1:%d", text, port)
+	}
+	return net.JoinHostPort(host, number), nil
+}
+
+// TLSKeys are the keys of a plugin for TLS to its server, below prefix:
+// "auth.redis.ssl".
+func TLSKeys(plugin, prefix string) []config.Key {
+	return []config.Key{
+		{
+			Name: prefix + ".cacertfile", Type: config.String, Plugin: plugin,
+			Doc: "Certificates of the authorities that the server's certificate must come from, PEM. Without a value verify_peer takes those of the system.",
+		},
+		{
+			Name: prefix + ".certfile", Type: config.String, Plugin: plugin,
+			Doc: "Certificate that the server is shown, PEM. It is read for each connection, so a new one needs no restart.",
+		},
+		{
+			Name: prefix + ".keyfile", Type: config.String, Plugin: plugin,
+			Doc: "Private key of that certificate, PEM.",
+		},
+		{
+			Name: prefix + ".verify", Type: config.Enum, Enum: []string{"verify_peer", "verify_none"}, Plugin: plugin,
+			Doc: "verify_peer checks the server's certificate and that it is made for its name; verify_none takes any, so that somebody between may read and change all answers. Without a value, as in EMQ's files, a certificate has to come from cacertfile where that is set, and is not checked where it is not.",
+		},
+		{
+			Name: prefix + ".server_name_indication", Type: config.String, Plugin: plugin,
+			Doc: "Name that the server's certificate has, where that is not the name in its address.",
+		},
+	}
+}
+
+// TLS gives what those keys say. The server's name is for the dialer to fill in where it is
+// empty.
+func TLS(cfg *config.Config, prefix string) (*tls.Config, error) {
+	c := &tls.Config{
+		ServerName:         cfg.String(prefix + ".server_name_indication"),
+		InsecureSkipVerify: cfg.String(prefix+".verify") != "verify_peer",
+	}
+	if ca := cfg.Path(prefix + ".cacertfile"); ca != "" {
+		text, err := os.ReadFile(ca)
+		if err != nil {
+			return nil, fmt.Errorf("%s.cacertfile: %w", prefix, err)
+		}
+		if c.RootCAs = x509.NewCertPool(); !c.RootCAs.AppendCertsFromPEM(text) {
+			return nil, fmt.Errorf("%s.cacertfile: %s has no certificate", prefix, ca)
+		}
+	}
+	if c.RootCAs != nil && cfg.String(prefix+".verify") == "" {
+		c.VerifyConnection = func(s tls.ConnectionState) error { return comesFrom(c.RootCAs, s.PeerCertificates) }
+	}
+	cert, key := cfg.Path(prefix+".certfile"), cfg.Path(prefix+".keyfile")
+	if cert == "" && key == "" {
+		return c, nil
+	}
+	load := func() (*tls.Certificate, error) {
+		pair, err := tls.LoadX509KeyPair(cert, key)
+		if err != nil {
+			return nil, fmt.Errorf("certificate of %s: %w", prefix, err)
+		}
+		return &pair, nil
+	}
+	if cert == "" || key == "" {
+		return nil, errors.New(prefix + " has a certfile and a keyfile only together")
+	}
+	if _, err := load(); err != nil {
+		return nil, err
+	}
+	c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return load() }
+	return c, nil
+}
+
+// comesFrom checks a certificate without its name: files that worked have the address of a
+// server whose certificate names it otherwise.
+func comesFrom(roots *x509.CertPool, chain []*x509.Certificate) error {
+	o := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool()}
+	for _, c := range chain[1:] {
+		o.Intermediates.AddCert(c)
+	}
+	if _, err := chain[0].Verify(o); err != nil {
+		return fmt.Errorf("certificate of the server: %w", err)
+	}
+	return nil
+}

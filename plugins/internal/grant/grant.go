@@ -1,0 +1,115 @@
+// Package grant reads what a token or a web service grants to a client, in the JSON that EMQX has for it.
+package grant
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/acl"
+)
+
+// Moment gives a time in seconds since 1970, or one that is as far away as matters.
+func Moment(seconds float64) time.Time {
+	const far = 1 << 40
+	seconds = min(max(seconds, -far), far)
+	whole := int64(seconds)
+	return time.Unix(whole, int64((seconds-float64(whole))*1e9))
+}
+
+// Text gives one value of JSON as a configuration has it.
+func Text(v any) (string, bool) {
+	switch v := v.(type) {
+	case string:
+		return v, true
+	case bool:
+		return strconv.FormatBool(v), true
+	case float64:
+		return strconv.FormatFloat(v, 'f', -1, 64), true
+	}
+	return "", false
+}
+
+// Attributes reads {"site": "north"}.
+func Attributes(v any) *engine.Attributes {
+	members, _ := v.(map[string]any)
+	m := map[string]string{}
+	for name, v := range members {
+		if s, ok := Text(v); ok {
+			m[name] = s
+		}
+	}
+	return engine.NewAttributes(m)
+}
+
+// Rules reads access rules, in either form that EMQX has; nil where there are none:
+//
+//	{"pub": ["a/%c"], "sub": ["b/#"], "all": []}                         and nothing else is allowed
+//	[{"permission": "allow", "action": "publish", "topic": "a/${clientid}"}]   all else is for others to decide
+func Rules(v any) (engine.Authorizer, error) {
+	out := &acl.Rules{}
+	switch c := v.(type) {
+	case nil:
+		return nil, nil
+	case map[string]any:
+		for _, part := range []struct {
+			name     string
+			pub, sub bool
+		}{{"pub", true, false}, {"sub", false, true}, {"all", true, true}} {
+			list, ok := c[part.name].([]any)
+			if !ok && c[part.name] != nil {
+				return nil, fmt.Errorf("%s is no list", part.name)
+			}
+			for _, t := range list {
+				if err := add(out, acl.Rule{Publish: part.pub, Subscribe: part.sub}, t); err != nil {
+					return nil, err
+				}
+			}
+		}
+		return out, out.Add(acl.Rule{Deny: true, Publish: true, Subscribe: true})
+	case []any:
+		for _, one := range c {
+			if err := addRule(out, one); err != nil {
+				return nil, err
+			}
+		}
+		return out, nil
+	}
+	return nil, errors.New("they are neither a list nor an object")
+}
+
+// addRule adds a rule of the second form. One that says more than is understood here would allow
+// or deny too much.
+func addRule(out *acl.Rules, one any) error {
+	m, _ := one.(map[string]any)
+	u := acl.Rule{Deny: m["permission"] == "deny", Publish: m["action"] != "subscribe", Subscribe: m["action"] != "publish"}
+	if !u.Deny && m["permission"] != "allow" {
+		return errors.New("one has neither the permission allow nor deny")
+	}
+	if action, there := m["action"]; there && !slices.Contains([]any{"publish", "subscribe", "all"}, action) {
+		return errors.New("one has an unknown action")
+	}
+	for member := range m {
+		if !slices.Contains([]string{"permission", "action", "topic"}, member) {
+			return fmt.Errorf("one has the member %.20q, which is not understood", member)
+		}
+	}
+	return add(out, u, m["topic"])
+}
+
+var names = strings.NewReplacer("${clientid}", "%c", "${username}", "%u")
+
+func add(out *acl.Rules, u acl.Rule, topic any) error {
+	text, ok := topic.(string)
+	if !ok || text == "" {
+		return errors.New("one has no topic")
+	}
+	if u.Topic, u.Equal = strings.CutPrefix(text, "eq "); !u.Equal {
+		u.Topic = names.Replace(text)
+	}
+	return out.Add(u)
+}

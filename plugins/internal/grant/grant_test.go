@@ -1,0 +1,47 @@
+package grant
+
+import (
+	"encoding/json"
+	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+)
+
+// TestRules has access rules in both forms, and some that nobody can hold a client against.
+func TestRules(t *testing.T) {
+	c := &engine.ClientInfo{ClientID: "c", Username: "ann", HasUsername: true}
+	for text, want := range map[string]string{ // what comes of publishing to a/c, subscribing to b/x and subscribing to $SYS/x
+		`null`:                                   "none",
+		`{"pub": ["a/%c"], "sub": ["b/#"]}`:      "allow allow deny",
+		`{"all": ["a/${clientid}", "$SYS/#"]}`:   "allow deny allow",
+		`{}`:                                     "deny deny deny",
+		`[]`:                                     "ignore ignore ignore",
+		`{"pub": "a/c"}`:                         "error",
+		`{"pub": ["a/#/b"]}`:                     "error",
+		`"all"`:                                  "error",
+		`[{"permission":"allow","topic":"a/+"}]`: "allow ignore ignore",
+		`[{"permission":"allow","action":"publish","topic":"a/c"},{"permission":"deny","action":"all","topic":"#"}]`: "allow deny deny",
+		`[{"permission":"deny","action":"subscribe","topic":"eq b/x"}]`:                                              "ignore deny ignore",
+		`[{"permission":"allow","action":"publish","topic":"a/c","retain":false}]`:                                   "error",
+		`[{"permission":"maybe","topic":"a/c"}]`:                                                                     "error",
+		`[{"permission":"allow","action":"pub","topic":"a/c"}]`:                                                      "error",
+		`[{"permission":"allow"}]`:                                                                                   "error",
+		`["a/c"]`:                                                                                                    "error",
+	} {
+		var claim any
+		if err := json.Unmarshal([]byte(text), &claim); err != nil {
+			t.Fatal(err)
+		}
+		r, err := Rules(claim)
+		got := "none"
+		if err != nil {
+			got = "error"
+		} else if r != nil {
+			got = r.Authorize(c, engine.ActionPublish, "a/c").String() + " " + r.Authorize(c, engine.ActionSubscribe, "b/x").String() + " " +
+				r.Authorize(c, engine.ActionSubscribe, "$SYS/x").String()
+		}
+		if got != want {
+			t.Errorf("%s: got %s (%v), want %s", text, got, err, want)
+		}
+	}
+}

@@ -1,0 +1,172 @@
+// Package password compares passwords with what databases keep of them, in the forms that
+// the key password_hash of the plugins names, and those that say themselves what they are.
+package password
+
+import (
+	"context"
+	"crypto/md5"
+	"crypto/pbkdf2"
+	"crypto/sha1"
+	"crypto/sha256"
+	"crypto/sha512"
+	"crypto/subtle"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"hash"
+	"runtime"
+	"strconv"
+	"strings"
+
+	"golang.org/x/crypto/bcrypt"
+	//lint:ignore SA1019 databases have it
+	"golang.org/x/crypto/md4"
+	//lint:ignore SA1019 databases have it
+	"golang.org/x/crypto/ripemd160"
+)
+
+// Errors of Form.Check.
+var (
+	// ErrNoSalt says that the form wants a salt and the database gave none.
+	ErrNoSalt = errors.New("password_hash wants a salt, which the query does not give")
+	// ErrSalt says that the database gave a salt that the form does not use.
+	ErrSalt = errors.New("the query gives a salt, which password_hash does not use")
+)
+
+var digests = map[string]func() hash.Hash{
+	"md4": md4.New, "md5": md5.New, "ripemd160": ripemd160.New, "sha": sha1.New,
+	"sha224": sha256.New224, "sha256": sha256.New, "sha384": sha512.New384, "sha512": sha512.New,
+}
+
+// Form is a value of password_hash. The zero Form is plain.
+type Form struct {
+	name   string // "plain", "digest", "bcrypt", "pbkdf2"
+	digest func() hash.Hash
+	salt   saltPlace
+	rounds int // of PBKDF2
+	length int // of its key, bytes
+}
+
+type saltPlace uint8
+
+const (
+	saltNone saltPlace = iota
+	saltBefore
+	saltBehind
+)
+
+// maxRounds bounds the iterations of PBKDF2.
+const maxRounds = 10_000_000
+
+// ParseForm reads a value of password_hash: plain, md5, sha, sha256 or sha512, with salt on
+// one side of it where there is one, bcrypt, or pbkdf2,DIGEST,ITERATIONS,BYTES.
+func ParseForm(text string) (Form, error) {
+	words := strings.FieldsFunc(strings.ToLower(text), func(r rune) bool { return r == ',' || r == ' ' || r == '\t' })
+	f := Form{}
+	if len(words) == 4 && words[0] == "pbkdf2" {
+		var err1, err2 error
+		f = Form{name: "pbkdf2", digest: digests[words[1]], salt: saltBehind}
+		f.rounds, err1 = strconv.Atoi(words[2])
+		f.length, err2 = strconv.Atoi(words[3])
+		if f.digest == nil || err1 != nil || err2 != nil || f.rounds < 1 || f.rounds > maxRounds || f.length < 1 || f.length > 1024 {
+			return f, fmt.Errorf("%q is not pbkdf2,DIGEST,ITERATIONS,BYTES with a digest of md4, md5, ripemd160, sha, sha224, sha256, sha384, sha512", text)
+		}
+		return f, nil
+	}
+	switch {
+	case len(words) == 2 && words[0] == "salt":
+		f.salt, words = saltBefore, words[1:]
+	case len(words) == 2 && words[1] == "salt":
+		f.salt, words = saltBehind, words[:1]
+	}
+	if len(words) == 1 {
+		switch word := words[0]; word {
+		case "plain":
+			if f.salt == saltNone {
+				return Form{}, nil
+			}
+		case "bcrypt":
+			f.name = "bcrypt"
+			return f, nil
+		case "md5", "sha", "sha256", "sha512":
+			f.name, f.digest = "digest", digests[word]
+			return f, nil
+		}
+	}
+	return f, fmt.Errorf("%q is no form of a password: plain, md5, sha, sha256, sha512, each but the first also as salt,md5 or md5,salt, bcrypt, pbkdf2,sha256,1000,20", text)
+}
+
+// Salted reports whether the database has to give a salt.
+func (f Form) Salted() bool { return f.salt != saltNone && f.name != "bcrypt" }
+
+// Check reports whether given is the password that stored and salt are kept for. salt is nil
+// where the database has no column for it. What says itself how it was made ($2y$..., $argon2id$...,
+// $scrypt$..., $pbkdf2-sha256$...) is taken with every form but plain. The dear ones wait for
+// their turn until ctx ends.
+func (f Form) Check(ctx context.Context, stored string, salt *string, given []byte) (bool, error) {
+	if f.name == "" {
+		return same(stored, string(given)), nil
+	}
+	if f.name == "bcrypt" || strings.HasPrefix(stored, "$") {
+		return checkTagged(ctx, stored, salt, given)
+	}
+	switch {
+	case f.Salted() && salt == nil:
+		return false, ErrNoSalt
+	case !f.Salted() && salt != nil:
+		return false, ErrSalt
+	}
+	var sum []byte
+	if f.name == "pbkdf2" {
+		done, err := turn(ctx)
+		if err != nil {
+			return false, err
+		}
+		defer done()
+		if sum, err = pbkdf2.Key(f.digest, string(given), []byte(*salt), f.rounds, f.length); err != nil {
+			return false, fmt.Errorf("pbkdf2: %w", err)
+		}
+	} else {
+		h := f.digest()
+		if f.salt == saltBefore {
+			h.Write([]byte(*salt)) // a hash never fails
+		}
+		h.Write(given)
+		if f.salt == saltBehind {
+			h.Write([]byte(*salt))
+		}
+		sum = h.Sum(nil)
+	}
+	return same(strings.ToLower(stored), hex.EncodeToString(sum)), nil
+}
+
+func same(a, b string) bool { return subtle.ConstantTimeCompare([]byte(a), []byte(b)) == 1 }
+
+// turns bounds how many dear comparisons run at a time: they take the processor from everybody else.
+var turns = make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))
+
+func turn(ctx context.Context) (done func(), err error) {
+	select {
+	case turns <- struct{}{}:
+		return func() { <-turns }, nil
+	case <-ctx.Done():
+		return nil, fmt.Errorf("waiting to check a password: %w", ctx.Err())
+	}
+}
+
+// saltOfBcrypt is how long version, cost and salt of a bcrypt text are.
+const saltOfBcrypt = 29
+
+func checkBcrypt(stored string, salt *string, given []byte) (bool, error) {
+	if salt != nil && (len(*salt) < saltOfBcrypt || len(stored) < saltOfBcrypt || !same((*salt)[:saltOfBcrypt], stored[:saltOfBcrypt])) {
+		return false, nil
+	}
+	err := bcrypt.CompareHashAndPassword([]byte(stored), given)
+	if errors.Is(err, bcrypt.ErrMismatchedHashAndPassword) {
+		return false, nil
+	}
+	if err != nil {
+		return false, fmt.Errorf("the stored password is no bcrypt text: %w", err)
+	}
+	return true, nil
+}

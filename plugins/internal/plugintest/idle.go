@@ -1,0 +1,36 @@
+package plugintest
+
+import (
+	"fmt"
+	"net"
+	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/plugins"
+)
+
+// Idle starts a plugin whose configuration names a server, by its key, and nothing that it could be asked. The list of
+// plugins has to say that missing is.
+func Idle(t *testing.T, d plugins.Descriptor, server, missing string, more ...string) {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = l.Close() })
+	b := Start(t, d, append([]string{server + "=" + l.Addr().String()}, more...)...)
+	b.Misses(missing)
+}
+
+// Misses waits until the list of plugins says that something is missing.
+func (b *Broker) Misses(what string) {
+	b.t.Helper()
+	Eventually(b.t, func() error {
+		away := b.Plugins.List()[0].Away
+		for _, a := range away {
+			if a.What == what && a.Missing {
+				return nil
+			}
+		}
+		return fmt.Errorf("the list of plugins has %+v, want %s", away, what)
+	})
+}

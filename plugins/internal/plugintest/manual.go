@@ -1,0 +1,142 @@
+package plugintest
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/engine/acl"
+	"github.com/lacewing-mqtt/lacewing/engine/transport"
+)
+
+// Samples is what a section of docs/databases.md has people type.
+type Samples struct {
+	Typed    []string // each block of code as it stands, but for settings and sessions
+	Settings []string // "key=value", as Start takes them
+	session  []command
+}
+
+// command is a line of a shell after "$ ", and the lines below it. "..." in these stands for anything.
+type command struct{ typed, prints string }
+
+var setting = regexp.MustCompile(`^([a-z_]+\.[a-zA-Z0-9_.]+) = (.*)\n$`)
+
+// Manual reads the samples below a heading.
+func Manual(t testing.TB, heading string) *Samples {
+	t.Helper()
+	name := "docs/databases.md"
+	page, err := os.ReadFile(name)
+	for up := 0; errors.Is(err, fs.ErrNotExist) && up < 5; up++ {
+		name = "../" + name
+		page, err = os.ReadFile(name)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, section, _ := strings.Cut(string(page), "\n## "+heading+"\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	s := &Samples{}
+	within, below := false, false // within a block that is typed, below a command
+	for line := range strings.Lines(section) {
+		text, isCode := strings.CutPrefix(line, "    ")
+		typed, isCommand := strings.CutPrefix(text, "$ ")
+		m := setting.FindStringSubmatch(text)
+		switch {
+		case !isCode:
+			within, below = false, false
+		case within:
+			s.Typed[len(s.Typed)-1] += text
+		case m != nil:
+			s.Settings = append(s.Settings, m[1]+"="+m[2])
+		case isCommand:
+			s.session, below = append(s.session, command{typed: typed}), true
+		case below:
+			s.session[len(s.session)-1].prints += text
+		default:
+			s.Typed, within = append(s.Typed, text), true
+		}
+	}
+	if len(s.Typed) == 0 {
+		t.Fatalf("%s has no samples below %q", name, heading)
+	}
+	return s
+}
+
+// Try types the commands of the section into a shell, after what first has, and wants the output that the page shows. The
+// mosquitto clients of that shell connect to b, which has the access rules of a fresh node meanwhile.
+func (s *Samples) Try(t testing.TB, b *Broker, first string) {
+	t.Helper()
+	if Program(t, "mosquitto_pub"); len(s.session) == 0 {
+		t.Fatal("the section has no commands with what they print")
+	}
+	_, port, err := net.SplitHostPort(b.Listen())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer b.Engine.AddAuthorizer("internal", -1, acl.Default())()
+	dir := t.TempDir()
+	for _, client := range []string{"mosquitto_pub", "mosquitto_sub"} {
+		if err := os.WriteFile(filepath.Join(dir, client), []byte("-h 127.0.0.1\n-p "+port+"\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const end = "\x01\n" // of the output of a command
+	script := first + "\nprintf '\\001\\n'\n"
+	for _, c := range s.session {
+		script += c.typed + "printf '\\001\\n'\n"
+	}
+	out := Shell(t, script, "XDG_CONFIG_HOME="+dir)
+	got := strings.Split(out, end)
+	if len(got) != len(s.session)+2 || got[0] != "" {
+		t.Fatalf("got %q", out)
+	}
+	for i, c := range s.session {
+		want := strings.ReplaceAll(regexp.QuoteMeta(c.prints), `\.\.\.`, ".*")
+		if !regexp.MustCompile("^" + want + "$").MatchString(got[i+1]) {
+			t.Errorf("$ %sgot:\n%swant:\n%s", c.typed, got[i+1], c.prints)
+		}
+	}
+}
+
+// Shell runs what somebody types into a shell, and gives what it prints.
+func Shell(t testing.TB, script string, env ...string) string {
+	t.Helper()
+	c := exec.CommandContext(t.Context(), Program(t, "bash"), "-c", script)
+	c.Env = append(append(os.Environ(), "PATH="+os.Getenv("PATH")+":/usr/sbin"), env...)
+	out, err := c.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v\n%s\n%s", err, script, out)
+	}
+	return string(out)
+}
+
+// Listen opens a port for clients that are programs of others, and gives its address.
+func (b *Broker) Listen() string {
+	b.t.Helper()
+	driver, err := transport.New(b.Engine, transport.Options{})
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	b.t.Cleanup(func() {
+		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		defer cancel()
+		if err := driver.Close(ctx); err != nil {
+			b.t.Errorf("close the port: %v", err)
+		}
+	})
+	l, err := driver.Open(transport.ListenOptions{Address: "127.0.0.1:0"})
+	if err == nil {
+		err = l.Serve(b.listener)
+	}
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	return l.Addr().String()
+}

@@ -1,0 +1,317 @@
+// Package plugintest starts a broker with one plugin in a test: an engine on a clock that
+// stands still, a store of metadata, and clients that are structs instead of sockets.
+//
+//	b := plugintest.Start(t, Descriptor(), "auth.user.1.username=ann", "auth.user.1.password=secret")
+//	c := b.Connect(&packet.Connect{ClientID: "c", Username: "ann", HasUsername: true, ...})
+//	c.Subscribe("a/#")
+//	c.Publish("a/b", "hello")
+//	c.Want("a/b", "hello")
+package plugintest
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/inproc"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/plugins"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
+)
+
+// patience is how long a client waits for a packet: for a login that asks somebody else.
+// Nothing waits that long in a test that passes.
+const patience = 30 * time.Second
+
+// Node is the name of the node.
+const Node = "emqx@127.0.0.1"
+
+// Broker is a broker with one plugin, which is active.
+type Broker struct {
+	Engine  *engine.Engine
+	Store   *raftstore.Store
+	Plugins *plugins.Set
+
+	t        testing.TB
+	name     string
+	clock    *engine.Clock
+	listener *engine.Listener
+}
+
+// Start starts a plugin with settings (key=value) of its own and of the core table, and
+// ends it with the test. Of the core table mqtt.allow_anonymous and mqtt.acl_nomatch have
+// an effect.
+func Start(t testing.TB, d plugins.Descriptor, settings ...string) *Broker {
+	t.Helper()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	table, err := config.NewTable(config.Core(), d.Keys)
+	must(err)
+	cfg, err := config.Load(table, config.LoadOptions{Set: settings})
+	must(err)
+	log := slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))
+
+	b := &Broker{t: t, name: d.Name, clock: engine.NewClock(time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC))}
+	b.Store, err = raftstore.Open(raftstore.Options{Dir: t.TempDir()})
+	must(err)
+	t.Cleanup(func() {
+		if err := b.Store.Close(); err != nil {
+			t.Errorf("close the store: %v", err)
+		}
+	})
+	s := engine.DefaultSettings()
+	s.SysInterval, s.SysHeartbeat, s.AllowAnonymous = 0, 0, cfg.Bool("mqtt.allow_anonymous")
+	if cfg.String("mqtt.acl_nomatch") == "deny" {
+		s.ACLNoMatch = engine.Deny
+	}
+	b.Engine, err = engine.New(engine.Options{Node: Node, Now: b.clock.Now, Settings: &s, Logger: log})
+	must(err)
+	b.listener, err = b.Engine.AddListener(engine.ListenerOptions{Name: "test", Protocol: "mqtt:test"})
+	must(err)
+
+	d.Default = false
+	b.Plugins = plugins.NewSet(plugins.Options{
+		Node: Node, Engine: b.Engine, Store: b.Store, Logger: log, States: &states{cfg: cfg, active: map[string]bool{d.Name: true}},
+	}, d)
+	must(b.Plugins.Start(t.Context()))
+	t.Cleanup(func() {
+		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		defer cancel()
+		if err := b.Engine.Close(ctx); err != nil {
+			t.Errorf("close the engine: %v", err)
+		}
+		if err := b.Plugins.Close(ctx); err != nil {
+			t.Errorf("close the plugin: %v", err)
+		}
+	})
+	return b
+}
+
+// Pass lets time go by on the clock of the engine. A day takes about a millisecond.
+func (b *Broker) Pass(d time.Duration) { b.clock.Pass(b.Engine, d) }
+
+// Now is what the clock of the engine shows.
+func (b *Broker) Now() time.Time { return b.clock.Now() }
+
+// Configure gives the plugin a whole new configuration, as the APIs do: a key that is left
+// out has its default.
+func (b *Broker) Configure(set map[string]string) {
+	b.t.Helper()
+	if err := b.Plugins.SetConfig(b.t.Context(), b.name, set); err != nil {
+		b.t.Fatal(err)
+	}
+}
+
+// Login sends a CONNECT and returns the code of the answer. A client that is let in is to
+// be used for what comes next, and is nil otherwise.
+func (b *Broker) Login(p *packet.Connect) (*Client, packet.ReasonCode) {
+	b.t.Helper()
+	c := &Client{t: b.t, more: make(chan struct{}, 1)}
+	var err error
+	c.Client, err = inproc.Dial(b.listener, engine.ConnInfo{Peer: netip.MustParseAddrPort("192.0.2.7:1883")}, func() {
+		select {
+		case c.more <- struct{}{}:
+		default: // it is told already
+		}
+	})
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	b.t.Cleanup(c.Close)
+	c.send(p)
+	ack := next[*packet.Connack](c)
+	if ack.Code != packet.Success {
+		return nil, ack.Code
+	}
+	return c, packet.Success
+}
+
+// Connect connects a client that has to be let in.
+func (b *Broker) Connect(p *packet.Connect) *Client {
+	b.t.Helper()
+	c, code := b.Login(p)
+	if c == nil {
+		b.t.Fatalf("client %q: got %v, want to be let in", p.ClientID, code)
+	}
+	return c
+}
+
+// User is a CONNECT of MQTT 5.0 with a name and a password.
+func User(clientID, name, password string) *packet.Connect {
+	return &packet.Connect{
+		ClientID: clientID, CleanStart: true, Username: name, HasUsername: true, Password: []byte(password), HasPassword: true,
+	}
+}
+
+// Anonymous is a CONNECT of MQTT 5.0 without a name.
+func Anonymous(clientID string) *packet.Connect {
+	return &packet.Connect{ClientID: clientID, CleanStart: true}
+}
+
+// Client is a client that is connected. What it does not expect ends the test.
+type Client struct {
+	*inproc.Client
+	t        testing.TB
+	more     chan struct{}
+	id       uint16
+	messages []*packet.Publish // that came before the answer to something else
+}
+
+func (c *Client) send(p packet.Packet) {
+	c.t.Helper()
+	deadline := time.After(patience)
+	for {
+		err := c.Send(p)
+		if err == nil {
+			return
+		}
+		if !errors.Is(err, inproc.ErrBusy) { // its rights are asked for, or were a moment ago
+			c.t.Fatal(err)
+		}
+		select {
+		case <-c.more:
+		case <-time.After(time.Millisecond): // somebody else may have taken the word
+		case <-deadline:
+			c.t.Fatalf("%v for %v", err, patience)
+		}
+	}
+}
+
+// next takes the next packet, which must be of type T.
+func next[T packet.Packet](c *Client) T {
+	c.t.Helper()
+	deadline := time.After(patience)
+	for {
+		if p := c.Next(); p != nil {
+			if got, ok := p.(T); ok {
+				return got
+			}
+			m, ok := p.(*packet.Publish)
+			if !ok {
+				c.t.Fatalf("got %T %+v, want %T", p, p, *new(T))
+			}
+			c.messages = append(c.messages, m)
+			continue
+		}
+		if c.Closed() {
+			c.t.Fatalf("the connection has ended, want %T", *new(T))
+		}
+		select {
+		case <-c.more:
+		case <-deadline:
+			c.t.Fatalf("no answer within %v, want %T", patience, *new(T))
+		}
+	}
+}
+
+// Subscribe subscribes to a filter with QoS 0, and returns the code of the answer.
+func (c *Client) Subscribe(filter string) packet.ReasonCode {
+	c.t.Helper()
+	c.id++
+	c.send(&packet.Subscribe{PacketID: c.id, Filters: []packet.Subscription{{Filter: filter}}})
+	return next[*packet.Suback](c).Codes[0]
+}
+
+// Publish publishes with QoS 1, and returns the code of the answer.
+func (c *Client) Publish(topic, payload string, retain bool) packet.ReasonCode {
+	c.t.Helper()
+	c.id++
+	c.send(&packet.Publish{Topic: []byte(topic), Payload: []byte(payload), QoS: 1, PacketID: c.id, Retain: retain})
+	return next[*packet.Ack](c).Code
+}
+
+// Want takes the next message, which must be this one.
+func (c *Client) Want(topic, payload string) {
+	c.t.Helper()
+	if got := c.Message(); string(got.Topic) != topic || string(got.Payload) != payload {
+		c.t.Fatalf("got %.200q on %q, want %.200q on %q", got.Payload, got.Topic, payload, topic)
+	}
+}
+
+// Message takes the next message.
+func (c *Client) Message() *packet.Publish {
+	c.t.Helper()
+	if len(c.messages) == 0 {
+		return next[*packet.Publish](c)
+	}
+	m := c.messages[0]
+	c.messages = c.messages[1:]
+	return m
+}
+
+// WantNothing fails if there is a message now.
+func (c *Client) WantNothing(why string) {
+	c.t.Helper()
+	if len(c.messages) > 0 {
+		c.t.Fatalf("got %+v, want nothing: %s", c.messages[0], why)
+	}
+	if p := c.Next(); p != nil {
+		c.t.Fatalf("got %T %+v, want nothing: %s", p, p, why)
+	}
+}
+
+// states is plugins.States in memory.
+type states struct {
+	mu     sync.Mutex
+	cfg    *config.Config // under mu, as all
+	active map[string]bool
+	loads  []string
+}
+
+func (s *states) Active(name string) (active, known bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	active, known = s.active[name]
+	return active, known
+}
+
+func (s *states) SetActive(_ context.Context, name string, active bool) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.active[name] = active
+	return nil
+}
+
+func (s *states) Loads() []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Clone(s.loads)
+}
+
+func (s *states) PutFirst(_ context.Context, name string, _ bool) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.loads = append([]string{name}, slices.DeleteFunc(s.loads, func(n string) bool { return n == name })...)
+	return nil
+}
+
+func (s *states) Store(_ context.Context, name string, set map[string]string) error {
+	next, err := s.Preview(name, set)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.cfg = next
+	return err
+}
+
+func (s *states) Config() *config.Config {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.cfg
+}
+
+func (s *states) Preview(name string, set map[string]string) (*config.Config, error) {
+	return s.Config().With(config.Overrides{Plugin: set, Replaced: []string{name}})
+}
+
+var _ plugins.States = (*states)(nil)

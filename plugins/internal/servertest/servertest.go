@@ -1,0 +1,251 @@
+// Package servertest starts the servers of others for tests, from Debian's packages, each with
+// data of its own that ends with the test.
+package servertest
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/go-sql-driver/mysql"
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/stdlib"
+
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
+)
+
+// unprivileged is the user nobody, which servers run as that refuse to be root; nil for who is not root.
+func unprivileged() *syscall.SysProcAttr {
+	if os.Getuid() != 0 {
+		return nil
+	}
+	return &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534, NoSetGroups: true}}
+}
+
+// folder makes a folder that such a server can use. It is short, as names of sockets have to be.
+func folder(t testing.TB) string {
+	t.Helper()
+	dir, err := os.MkdirTemp("/tmp", "server")
+	if err == nil && os.Getuid() == 0 {
+		err = os.Chown(dir, 65534, 65534)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := os.RemoveAll(dir); err != nil {
+			t.Error(err)
+		}
+	})
+	return dir
+}
+
+// command is a program in such a folder.
+func command(dir, name string, args ...string) *exec.Cmd {
+	c := exec.Command(name, args...)
+	c.Dir, c.SysProcAttr, c.Env = dir, unprivileged(), append(os.Environ(), "HOME="+dir)
+	return c
+}
+
+// run runs a program to its end.
+func run(t testing.TB, dir, name string, args ...string) {
+	t.Helper()
+	if out, err := command(dir, name, args...).CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v\n%s", name, err, out)
+	}
+}
+
+// Server is a database server.
+type Server struct {
+	*plugintest.Process
+	Addr string // 127.0.0.1:port
+	DB   *sql.DB
+
+	t testing.TB
+}
+
+// start runs the server, which is ready when it answers.
+func (s *Server) start(c *exec.Cmd) {
+	s.t.Helper()
+	s.Process = plugintest.RunCommand(s.t, func() error {
+		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+		defer cancel()
+		return s.DB.PingContext(ctx)
+	}, c)
+}
+
+// Exec runs statements.
+func (s *Server) Exec(statements ...string) {
+	s.t.Helper()
+	for _, text := range statements {
+		if _, err := s.DB.Exec(text); err != nil {
+			s.t.Fatalf("%s: %v", text, err)
+		}
+	}
+}
+
+// PostgreSQL starts a server with database mqtt, which root may use without a password.
+func PostgreSQL(t testing.TB, settings ...string) *Server {
+	t.Helper()
+	dir, port := folder(t), plugintest.FreePort(t)
+	data := filepath.Join(dir, "data")
+	run(t, dir, plugintest.Program(t, "initdb"), "-D", data, "-U", "root", "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync")
+	s := &Server{t: t, Addr: "127.0.0.1:" + strconv.Itoa(port)}
+	args := []string{"-D", data, "-k", dir, "-h", "127.0.0.1", "-p", strconv.Itoa(port), "-F"}
+	for _, set := range settings {
+		args = append(args, "-c", set)
+	}
+	open := func(name string) *sql.DB {
+		c, err := pgx.ParseConfig("host=127.0.0.1 sslmode=disable user=root port=" + strconv.Itoa(port) + " dbname=" + name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return stdlib.OpenDB(*c)
+	}
+	s.DB = open("postgres")
+	s.start(command(dir, plugintest.Program(t, "postgres"), args...))
+	s.Exec("create database mqtt")
+	_ = s.DB.Close()
+	s.DB = open("mqtt")
+	t.Cleanup(func() { _ = s.DB.Close() })
+	return s
+}
+
+// MariaDB starts a server with database mqtt, for user mqtt with password public.
+func MariaDB(t testing.TB, options ...string) *Server {
+	t.Helper()
+	dir, port := folder(t), plugintest.FreePort(t)
+	data, socket := filepath.Join(dir, "data"), filepath.Join(dir, "sock")
+	run(t, dir, plugintest.Program(t, "mariadb-install-db"), "--no-defaults", "--datadir="+data, "--auth-root-authentication-method=normal", "--skip-test-db")
+	s := &Server{t: t, Addr: "127.0.0.1:" + strconv.Itoa(port)}
+	args := append([]string{
+		"--no-defaults", "--datadir=" + data, "--socket=" + socket, "--bind-address=127.0.0.1",
+		"--port=" + strconv.Itoa(port), "--innodb-flush-log-at-trx-commit=2", "--innodb-buffer-pool-size=16M",
+	}, options...)
+	c := mysql.NewConfig()
+	c.User, c.Net, c.Addr, c.Logger = "root", "unix", socket, &mysql.NopLogger{}
+	to, err := mysql.NewConnector(c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.DB = sql.OpenDB(to)
+	s.DB.SetMaxOpenConns(1) // so that "use" holds
+	t.Cleanup(func() { _ = s.DB.Close() })
+	s.start(command(dir, plugintest.Program(t, "mariadbd"), args...))
+	s.Exec("create database mqtt character set utf8mb4", "create user mqtt@'%' identified by 'public'", "grant all on mqtt.* to mqtt@'%'", "use mqtt")
+	return s
+}
+
+// Line is a way to a server that can be cut or hang, as networks do.
+type Line struct {
+	Addr string // to be used in place of the server's
+
+	l    net.Listener
+	to   string
+	mu   sync.Mutex
+	free *sync.Cond    // of mu
+	held bool          // under mu: nothing gets through
+	away bool          // under mu: nobody is let in
+	late time.Duration // under mu: what each answer takes longer
+	open map[net.Conn]bool
+}
+
+// NewLine makes a way to a server.
+func NewLine(t testing.TB, to string) *Line {
+	t.Helper()
+	n, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	l := &Line{Addr: n.Addr().String(), l: n, to: to, open: map[net.Conn]bool{}}
+	l.free = sync.NewCond(&l.mu)
+	go l.serve()
+	t.Cleanup(func() { _ = n.Close(); l.Hold(false); l.Cut(true) })
+	return l
+}
+
+func (l *Line) serve() {
+	for {
+		in, err := l.l.Accept()
+		if err != nil {
+			return // closed
+		}
+		l.mu.Lock()
+		away := l.away
+		l.mu.Unlock()
+		out, err := net.Dial("tcp", l.to)
+		if away || err != nil {
+			_ = in.Close()
+			if err == nil {
+				_ = out.Close()
+			}
+			continue
+		}
+		l.mu.Lock()
+		l.open[in], l.open[out] = true, true
+		l.mu.Unlock()
+		go l.carry(in, out, false)
+		go l.carry(out, in, true)
+	}
+}
+
+func (l *Line) carry(from, to net.Conn, answers bool) {
+	defer func() { // the other direction ends with it
+		_ = from.Close()
+		_ = to.Close()
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		delete(l.open, from)
+	}()
+	buf := make([]byte, 32<<10)
+	for {
+		n, err := from.Read(buf)
+		l.mu.Lock()
+		for l.held {
+			l.free.Wait()
+		}
+		late := l.late
+		l.mu.Unlock()
+		if answers {
+			time.Sleep(late) // that is how far away the server is
+		}
+		if _, werr := to.Write(buf[:n]); werr != nil || errors.Is(err, io.EOF) || err != nil {
+			return
+		}
+	}
+}
+
+// Hold has nothing get through, until it is called with false.
+func (l *Line) Hold(on bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.held = on
+	l.free.Broadcast()
+}
+
+// Delay has each answer come so much later.
+func (l *Line) Delay(d time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.late = d
+}
+
+// Cut ends all connections, and refuses new ones as long as away says.
+func (l *Line) Cut(away bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.away = away
+	for c := range l.open {
+		_ = c.Close()
+	}
+}

@@ -1,0 +1,90 @@
+package plugins
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// listed is what plugins.loaded says: which plugins are active as long as nobody has
+// switched them.
+type listed struct {
+	given bool            // false: each plugin's default holds
+	names map[string]bool // without prefix
+	old   bool            // the list is one of 2.x, where modules are a plugin and the API is none
+}
+
+// readList reads the names of plugins.loaded. EMQ 2.0 had a plugin for each module.
+func readList(names []string, given bool) listed {
+	l := listed{given: given, names: make(map[string]bool)}
+	for _, name := range names {
+		l.old = l.old || strings.HasPrefix(name, "emq_")
+		bare := BareName(name)
+		switch rest, module := strings.CutPrefix(bare, "mod_"); {
+		case rest == "retainer":
+			bare = "retainer"
+		case module:
+			bare = "modules"
+		}
+		l.names[bare] = true
+	}
+	return l
+}
+
+// active reports whether a plugin is loaded that nobody has switched. The API stays in
+// any case, and the modules are no plugin in 3.x, whose list does not name them.
+func (l listed) active(e *entry) bool {
+	switch {
+	case !l.given:
+		return e.Default
+	case e.Name == "management", e.Name == "modules" && !l.old:
+		return true
+	}
+	return l.names[e.Name]
+}
+
+// wanted reports whether a plugin is to run.
+func (s *Set) wanted(e *entry, l listed) bool {
+	if active, known := s.opt.States.Active(e.Name); known {
+		return active
+	}
+	return l.active(e)
+}
+
+// lacking finds what the list names and this build has not, and tells Options.Lacking.
+// It has the turn.
+func (s *Set) lacking(l listed) {
+	was := s.lacks
+	s.lacks = nil
+	for name := range l.names {
+		if active, known := s.opt.States.Active(name); s.entries[name] == nil && (active || !known) {
+			s.lacks = append(s.lacks, name)
+		}
+	}
+	slices.Sort(s.lacks)
+	if s.opt.Lacking != nil && !slices.Equal(was, s.lacks) {
+		s.opt.Lacking(s.lacks)
+	}
+}
+
+// Protects reports whether a plugin by its name decides who may come in and what they
+// may do: the name of one that others made says so too.
+func Protects(name string) bool {
+	return strings.Contains(name, "auth") || strings.Contains(name, "acl") || name == "psk_file" || name == "sasl"
+}
+
+// strike takes a plugin that this build has not off the list for good; err is what else
+// is to be answered. It has the turn.
+func (s *Set) strike(ctx context.Context, name string, err error) error {
+	bare := BareName(name)
+	if !slices.Contains(s.lacks, bare) || !(errors.Is(err, ErrNotInstalled) || errors.Is(err, ErrUnknown)) {
+		return err
+	}
+	if err := s.opt.States.SetActive(ctx, bare, false); err != nil {
+		return named(bare, fmt.Errorf("record state: %w", err))
+	}
+	s.lacking(readList(s.opt.States.Config().LoadedPlugins()))
+	return nil
+}

@@ -1,0 +1,32 @@
+package modules
+
+import (
+	"encoding/json"
+	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
+)
+
+// TestModules connects a client that is subscribed by the broker, has its topics rewritten,
+// and is told of to another.
+func TestModules(t *testing.T) {
+	b := plugintest.Start(t, Descriptor(),
+		"module.subscription=on", "module.subscription.1.topic=to/%c/%u",
+		"module.rewrite=on", "module.rewrite.rule.1=x/# ^x/(.+)$ to/$1")
+	watch := b.Connect(plugintest.Anonymous("watch"))
+	watch.Subscribe("$SYS/brokers/+/clients/#")
+	c := b.Connect(plugintest.User("c1", "ann", ""))
+	m := watch.Message()
+	if want := "$SYS/brokers/" + plugintest.Node + "/clients/c1/connected"; string(m.Topic) != want {
+		t.Errorf("got a message on %s, want %s", m.Topic, want)
+	}
+	var body struct {
+		ClientID, Username string
+		TS                 int64
+	}
+	if err := json.Unmarshal(m.Payload, &body); err != nil || body.ClientID != "c1" || body.Username != "ann" || body.TS != b.Now().Unix() {
+		t.Errorf("got %s (%v), want c1, ann and the time of the engine, %d", m.Payload, err, b.Now().Unix())
+	}
+	watch.Publish("x/c1/ann", "hello", false)
+	c.Want("to/c1/ann", "hello")
+}

@@ -1,0 +1,129 @@
+// Package plugintemplate is the plugin that writes a line for everything that plugins are told, and decides nothing. It is
+// there to be copied: take what you need, and leave out the rest.
+package plugintemplate
+
+import (
+	"context"
+	"log/slog"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/plugins"
+)
+
+const name = "plugin_template"
+
+// Descriptor describes the plugin.
+func Descriptor() plugins.Descriptor {
+	return plugins.Descriptor{
+		Name: name,
+		V2:   plugins.Listing{Version: "2.3", Description: "EMQ Plugin Template"},
+		V3:   plugins.Listing{Version: "3.0", Description: "EMQ X Plugin Template"},
+		New:  func() plugins.Plugin { return &template{} },
+	}
+}
+
+type template struct {
+	log    *slog.Logger
+	remove []func()
+}
+
+// Start implements plugins.Plugin.
+func (t *template) Start(_ context.Context, env plugins.Env) error {
+	t.log = env.Logger
+	t.remove = []func(){
+		env.Engine.AddAuthenticator(name, 0, t),
+		env.Engine.AddAuthorizer(name, 0, t),
+		env.Engine.AddHooks(name, t.hooks()),
+	}
+	return nil
+}
+
+// Stop implements plugins.Plugin.
+func (t *template) Stop(context.Context) error {
+	for _, remove := range t.remove {
+		remove()
+	}
+	return nil
+}
+
+// Authenticate implements engine.Authenticator. engine.Allow lets the client in, engine.Deny refuses it, and the zero
+// Decision leaves it to others.
+func (t *template) Authenticate(_ context.Context, r *engine.ConnectRequest) engine.Decision {
+	t.log.Info("may the client connect?", "clientid", r.ClientID, "username", r.Username, "peer", r.Peer)
+	return engine.Decision{}
+}
+
+// Authorize implements engine.Authorizer. It is asked once for a topic; the connection remembers the answer for a while.
+func (t *template) Authorize(c *engine.ClientInfo, action engine.Action, topic string) engine.Verdict {
+	ask := "may the client publish?"
+	if action == engine.ActionSubscribe {
+		ask = "may the client subscribe?"
+	}
+	t.log.Info(ask, "clientid", c.ClientID, "topic", topic)
+	return engine.Ignore
+}
+
+// hooks are called while the client or the message waits, so none of them may block.
+func (t *template) hooks() engine.Hooks {
+	log := t.log
+	return engine.Hooks{
+		ClientConnected: func(c engine.ClientInfo) {
+			log.Info("client connected", "clientid", c.ClientID, "username", c.Username, "peer", c.Peer)
+		},
+		ClientDisconnected: func(c engine.ClientInfo, reason string) {
+			log.Info("client disconnected", "clientid", c.ClientID, "reason", reason)
+		},
+		ClientRefused: func(c engine.ClientInfo, code packet.ReasonCode) {
+			log.Info("client refused", "clientid", c.ClientID, "code", code)
+		},
+
+		// These three may change what they are given, and refuse it with a code such as packet.NotAuthorized.
+		Subscribe: func(c *engine.ClientInfo, s *engine.Subscription) packet.ReasonCode {
+			log.Info("client subscribes", "clientid", c.ClientID, "topic", s.Name(), "qos", s.QoS)
+			return packet.Success
+		},
+		Unsubscribing: func(c *engine.ClientInfo, s *engine.Subscription) packet.ReasonCode {
+			log.Info("client unsubscribes", "clientid", c.ClientID, "topic", s.Name())
+			return packet.Success
+		},
+		Publish: func(m *engine.Message) (handled bool, code packet.ReasonCode) {
+			if !m.Sys { // what the broker says below $SYS is no message of a client
+				log.Info("message published", "clientid", m.From, "topic", m.Topic, "qos", m.QoS, "retain", m.Retain, "bytes", len(m.Payload))
+			}
+			return false, packet.Success
+		},
+
+		SessionCreated: func(s engine.SessionInfo) { log.Info("session created", "clientid", s.ClientID) },
+		SessionResumed: func(s engine.SessionInfo) { log.Info("session resumed", "clientid", s.ClientID) },
+		Subscribed: func(c engine.ClientName, s engine.Subscription, again bool) {
+			log.Info("session subscribed", "clientid", c.ClientID, "topic", s.Name(), "again", again)
+		},
+		Unsubscribed: func(c engine.ClientName, s engine.Subscription) {
+			log.Info("session unsubscribed", "clientid", c.ClientID, "topic", s.Name())
+		},
+		Terminated: func(c engine.ClientName, reason string) {
+			log.Info("session terminated", "clientid", c.ClientID, "reason", reason)
+		},
+
+		DeliveredTo: func(c engine.ClientName, m *engine.Message) {
+			if !m.Sys {
+				log.Info("message delivered", "clientid", c.ClientID, "topic", m.Topic)
+			}
+		},
+		AckedBy: func(c engine.ClientName, m *engine.Message) {
+			log.Info("message acknowledged", "clientid", c.ClientID, "topic", m.Topic)
+		},
+		DroppedFor: func(c engine.ClientName, m *engine.Message, reason string) {
+			if !m.Sys {
+				log.Info("message dropped", "clientid", c.ClientID, "topic", m.Topic, "reason", reason)
+			}
+		},
+	}
+}
+
+var (
+	_ plugins.Plugin       = (*template)(nil)
+	_ engine.Authenticator = (*template)(nil)
+	_ engine.Authorizer    = (*template)(nil)
+)

@@ -1,0 +1,94 @@
+package plugins
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+)
+
+// standIn has the place of a plugin that decides about clients, is to run, and does not. Of
+// who connects it refuses those whom nobody before it knows. If the plugin has access rules,
+// who asks for them waits: until the plugin is back and answers, or is lost.
+type standIn struct {
+	remove []func()
+	lost   chan struct{} // closed when the plugin will not be back by itself
+}
+
+// errLost is the answer about the rights of a client while a plugin does not run.
+var errLost = errors.New("the plugin does not run")
+
+// Authenticate implements engine.Authenticator: nobody can say whether the client may
+// connect.
+func (*standIn) Authenticate(context.Context, *engine.ConnectRequest) engine.Decision {
+	return engine.Decision{Result: engine.Deny, Code: packet.ServerUnavailable}
+}
+
+// AskTopic implements engine.TopicSource. When it is taken away, whoever waits is held
+// against what is there then.
+func (s *standIn) AskTopic(ctx context.Context, _ *engine.ClientInfo, _ engine.Action, _ string) (engine.Verdict, error) {
+	select {
+	case <-ctx.Done():
+		return engine.Ignore, ctx.Err()
+	case <-s.lost:
+		return engine.Ignore, errLost
+	}
+}
+
+// OnFailure implements engine.TopicSource.
+func (*standIn) OnFailure() engine.Verdict { return engine.Deny }
+
+// hold keeps the place of a plugin that decides about clients, until found.
+func (s *Set) hold(e *entry) {
+	if s.opt.Engine == nil || e.standIn != nil || !Protects(e.Name) {
+		return
+	}
+	in := &standIn{lost: make(chan struct{})}
+	in.remove = append(in.remove, s.opt.Engine.AddAuthenticator(e.Name, 0, in))
+	if slices.ContainsFunc(s.opt.Engine.AccessWaits(), func(w engine.AuthWait) bool { return w.Name == e.Name }) {
+		in.remove = append(in.remove, s.opt.Engine.AddTopicSource(e.Name, 0, in))
+	}
+	e.standIn = in
+}
+
+// miss notes that a plugin which is to run does not start. Sync tries again.
+func (s *Set) miss(e *entry, err error) {
+	if e.now.Load() == nil {
+		e.now.Store(&state{config: s.opt.States.Config()})
+	}
+	away := Away{What: "plugin " + e.Name, Since: time.Now(), Why: s.reason(err)}
+	if before := e.failed.Load(); before != nil {
+		away.Since = before.Since
+		e.failed.Store(&away)
+		return
+	}
+	e.failed.Store(&away)
+	summary := away.Why.Error()
+	if s.hold(e); e.standIn != nil {
+		close(e.standIn.lost)
+		summary = "clients that it would be asked about are refused: " + summary
+	}
+	s.opt.Say.Error("plugin does not run", "plugin", e.Name, "err", summary)
+	s.alarm(engine.Alarm{ID: "plugin_failed." + e.Name, Severity: "critical", Title: "Plugin " + e.Name + " does not run", Summary: summary})
+}
+
+// found ends what hold and miss have begun.
+func (s *Set) found(e *entry) {
+	if e.failed.Swap(nil) != nil {
+		s.clear("plugin_failed." + e.Name)
+	}
+	if e.standIn != nil {
+		for _, remove := range e.standIn.remove {
+			remove()
+		}
+		e.standIn = nil
+	}
+}
+
+var (
+	_ engine.Authenticator = (*standIn)(nil)
+	_ engine.TopicSource   = (*standIn)(nil)
+)

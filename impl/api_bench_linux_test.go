@@ -15,6 +15,7 @@ import (
 	"time"
 	"unsafe"
 
+	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
@@ -176,8 +177,8 @@ func BenchmarkPublishWhileListing(b *testing.B) {
 			runtime.LockOSThread()
 			defer runtime.UnlockOSThread()
 			batch := s.engine.NewBatch()
-			sub := s.enter(b, l, batch, "listener", 1, packet.Subscription{Filter: "load/topic", QoS: 1})
-			pub := s.enter(b, l, batch, "publisher", 2)
+			sub := s.enter(b, l, batch, "listener", packet.Subscription{Filter: "load/topic", QoS: 1})
+			pub := s.enter(b, l, batch, "publisher")
 			defer pub.Closed(batch, nil)
 			defer sub.Closed(batch, nil)
 			const messages = 32
@@ -225,4 +226,34 @@ func BenchmarkPublishWhileListing(b *testing.B) {
 			}
 		})
 	}
+}
+
+// sink takes everything.
+type sink struct{}
+
+func (sink) Write(bufs [][]byte) (n int, err error) {
+	for _, b := range bufs {
+		n += len(b)
+	}
+	return n, nil
+}
+func (sink) Resume() {}
+func (sink) Close()  {}
+
+// enter connects one client whose packets are bytes already, so that the measured time is the engine's.
+func (b *bench) enter(t testing.TB, l *engine.Listener, batch *engine.Batch, id string, subs ...packet.Subscription) *engine.Conn {
+	t.Helper()
+	c, err := l.Accept(engine.ConnInfo{}, sink{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := (&packet.Connect{Version: packet.V311, CleanStart: true, ClientID: id}).Append(nil, packet.V311)
+	if len(subs) > 0 {
+		p = (&packet.Subscribe{PacketID: 1, Filters: subs}).Append(p, packet.V311)
+	}
+	if next := c.Feed(batch, p); next != engine.ReadOn {
+		t.Fatalf("client %s: %v", id, next)
+	}
+	batch.Flush()
+	return c
 }

@@ -23,6 +23,14 @@ func remote(r *http.Request) netip.Addr {
 
 // admitUser lets an admin user in, or answers the request.
 func (s *Server) admitUser(w http.ResponseWriter, r *http.Request, v *version) bool {
+	if token, ok := bearer(r); ok {
+		if _, good := s.o.Admin.CheckToken(r.Context(), token); good {
+			return true
+		}
+		w.Header().Set("WWW-Authenticate", "Bearer") // a browser asks for a password when it is Basic
+		writeText(w, http.StatusUnauthorized, "the login has ended")
+		return false
+	}
 	name, password, ok := r.BasicAuth()
 	if !ok {
 		s.unauthorized(w, v, "")
@@ -90,6 +98,10 @@ func (s *Server) limited(w http.ResponseWriter, r *http.Request, v *version) boo
 		return false
 	}
 	s.counts.limited.Add(1)
+	if !s.caughtUp.Load() { // what failed here may be right, as in denied
+		s.denied(w, v)
+		return true
+	}
 	w.Header().Set("Retry-After", strconv.Itoa(max(1, int(math.Ceil(wait.Seconds())))))
 	s.refuse(w, v, fail(admin.LoginLimited))
 	return true

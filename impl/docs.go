@@ -25,9 +25,10 @@ const docsBase = "/api-docs/"
 // Docs serves the OpenAPI documents and Swagger UI over them. It needs no network and no credentials:
 //
 //	/api-docs/                                the pages, with a selector for all documents
-//	/api-docs/{v2,v3,v3-code,node}.{json,yaml} each document under a fixed name
+//	/api-docs/{v2,v3,v3-code,lacewing,node}.{json,yaml} each document under a fixed name
 //	/api/v2/openapi.{json,yaml}               the document of that version,
 //	/api/v3/openapi.{json,yaml}               for v3 in the dialect in force,
+//	/api/lacewing/v1/openapi.{json,yaml}      of the Lacewing API,
 //	/api/node/openapi.{json,yaml}             and of the control of this node
 type Docs struct {
 	dialect func() openapi.Document
@@ -42,8 +43,23 @@ type docFile struct {
 	gzipped     []byte // body, compressed; nil for small files
 }
 
+// serve answers with the file, compressed where the client takes that.
+func (f docFile) serve(w http.ResponseWriter, r *http.Request) {
+	h := w.Header()
+	h.Set("X-Content-Type-Options", "nosniff")
+	h.Set("Content-Type", f.contentType)
+	h.Set("Vary", "Accept-Encoding")
+	body, etag := f.body, f.etag
+	if f.gzipped != nil && strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
+		h.Set("Content-Encoding", "gzip")
+		body, etag = f.gzipped, f.etag+"-gzip"
+	}
+	h.Set("ETag", `"`+etag+`"`)
+	http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(body))
+}
+
 // shown are the documents of the pages, in their order.
-var shown = append(slices.Clone(openapi.Documents), openapi.Node)
+var shown = append(slices.Clone(openapi.Documents), openapi.Lacewing, openapi.Node)
 
 // NewDocs lists what is served; a file is prepared when it is first asked for. dialect says which v3 document is in
 // force; it is asked for each request.
@@ -106,6 +122,8 @@ func (d *Docs) fixed(path string) string {
 		return docsBase + string(openapi.V2) + path[len(path)-5:]
 	case "/api/v3/openapi.json", "/api/v3/openapi.yaml":
 		return docsBase + string(d.dialect()) + path[len(path)-5:]
+	case "/api/lacewing/v1/openapi.json", "/api/lacewing/v1/openapi.yaml":
+		return docsBase + string(openapi.Lacewing) + path[len(path)-5:]
 	case "/api/node/openapi.json", "/api/node/openapi.yaml":
 		return docsBase + string(openapi.Node) + path[len(path)-5:]
 	}
@@ -151,15 +169,7 @@ func (d *Docs) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		// Everything comes from this server; Swagger UI sets styles and shows pictures that it carries itself.
 		h.Set("Content-Security-Policy", "default-src 'self'; style-src 'self' 'unsafe-inline'; img-src 'self' data:; frame-ancestors 'none'; base-uri 'none'; form-action 'self'")
 	}
-	h.Set("Content-Type", f.contentType)
-	h.Set("Vary", "Accept-Encoding")
-	body, etag := f.body, f.etag
-	if f.gzipped != nil && strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
-		h.Set("Content-Encoding", "gzip")
-		body, etag = f.gzipped, f.etag+"-gzip"
-	}
-	h.Set("ETag", `"`+etag+`"`)
-	http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(body))
+	f.serve(w, r)
 }
 
 // script starts Swagger UI with all documents, that of the dialect in force first.
@@ -170,7 +180,8 @@ func (d *Docs) script() []byte {
 	}
 	names := map[openapi.Document]string{
 		openapi.V2: "REST API v2", openapi.V3Items: "REST API v3, items dialect", openapi.V3Code: "REST API v3, code dialect",
-		openapi.Node: "Node API (dashboard listener)",
+		openapi.Lacewing: "Lacewing API",
+		openapi.Node:     "Node API (dashboard listener)",
 	}
 	inForce := d.dialect()
 	entries := []entry{{docsBase + string(inForce) + ".yaml", names[inForce] + " (in force)"}}
@@ -192,9 +203,16 @@ func (d *Docs) script() []byte {
   displayOperationId: true,
   docExpansion: "list",
   defaultModelsExpandDepth: -1,
-  validatorUrl: null
+  validatorUrl: null,
+  // The documented sample of a ban ended in 2018. One that is tried ends in an hour.
+  responseInterceptor: (answer) => {
+    if (answer.url.includes("%s") && answer.text) {
+      answer.text = answer.text.replace(/(until: )1[0-9]{9}\b/g, (_, key) => key + Math.floor(Date.now() / 1000 + 3600));
+    }
+    return answer;
+  }
 });
-`, urls)
+`, urls, docsBase)
 }
 
 const page = `<!DOCTYPE html>

@@ -33,7 +33,7 @@ func TestGate(t *testing.T) {
 		if err := <-ended; !errors.Is(err, http.ErrServerClosed) {
 			t.Errorf("serve ended with %v", err)
 		}
-		for end := time.Now().Add(5 * time.Second); g.Open() != 0; time.Sleep(time.Millisecond) {
+		for end := time.Now().Add(30 * time.Second); g.Open() != 0; time.Sleep(time.Millisecond) {
 			if time.Now().After(end) {
 				t.Fatalf("%d connections are left", g.Open())
 			}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/inproc"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/plugins"
@@ -24,13 +25,13 @@ import (
 
 // bench is a server over a real engine and store, without sockets.
 type bench struct {
-	server *Server
-	engine *engine.Engine
-	store  *raftstore.Store
-	cfg    atomic.Pointer[config.Config]
-	logged bytes.Buffer
-	ready  error
-	behind bool // the metadata may be old
+	server         *Server
+	engine         *engine.Engine
+	store          *raftstore.Store
+	cfg            atomic.Pointer[config.Config]
+	logged         bytes.Buffer
+	ready, changes error
+	behind         bool // the metadata may be old
 }
 
 // states are those of a node without plugins.
@@ -72,7 +73,7 @@ func newBench(t testing.TB, settings ...string) *bench {
 		}),
 		Store: b.store, Config: b.cfg.Load, Logger: logger,
 	})
-	b.server, err = New(Options{Admin: service, Config: b.cfg.Load, Logger: logger, Ready: func() error { return b.ready },
+	b.server, err = New(Options{Admin: service, Config: b.cfg.Load, Logger: logger, Ready: func() error { return b.ready }, Changes: func() error { return b.changes },
 		Sync: func(context.Context) bool { return !b.behind }})
 	if err != nil {
 		t.Fatal(err)
@@ -197,6 +198,11 @@ func TestNotCaughtUp(t *testing.T) {
 	if w := b.ask(Dashboard, near, "GET", "/api/v2/users", "", "admin", "public"); w.Code != 200 || w.Header().Get(staleHeader) == "" {
 		t.Errorf("credentials that are known: got %d %v, want 200, stale", w.Code, w.Header())
 	}
+	for range 2 * failBurst { // a client that comes again and again has not guessed
+		if w := b.ask(API, far, "GET", "/api/v2/users", "", "nobody", "secret"); w.Code != 503 || w.Header().Get("Retry-After") == "" {
+			t.Fatalf("again: got %d %v, want 503 with Retry-After", w.Code, w.Header())
+		}
+	}
 	b.behind = false
 	for range 2 {
 		for _, path := range paths {
@@ -241,6 +247,16 @@ func TestNoLeader(t *testing.T) {
 	b.ready = errors.New("no leader")
 	if w := b.ask(API, far, "GET", "/readyz", ""); w.Code != 503 || w.Header().Get("Retry-After") == "" {
 		t.Errorf("readyz: got %d", w.Code)
+	}
+	if w := b.ask(API, far, "GET", "/readyz/changes", ""); w.Code != 200 {
+		t.Errorf("readyz/changes: got %d", w.Code)
+	}
+	b.ready, b.changes = nil, errors.New("no leader")
+	if w := b.ask(API, far, "GET", "/readyz", ""); w.Code != 200 {
+		t.Errorf("readyz without a leader: got %d", w.Code)
+	}
+	if w := b.ask(API, far, "GET", "/readyz/changes", ""); w.Code != 503 || w.Header().Get("Retry-After") == "" || !strings.Contains(w.Body.String(), "no leader") {
+		t.Errorf("readyz/changes without a leader: got %d %s", w.Code, w.Body)
 	}
 	if w := b.ask(API, far, "GET", "/livez", ""); w.Code != 200 {
 		t.Errorf("livez: got %d", w.Code)
@@ -305,18 +321,6 @@ func TestFailuresAreLimited(t *testing.T) {
 	}
 }
 
-// carrier is the transport of a client that never reads.
-type carrier struct{}
-
-func (carrier) Write(bufs [][]byte) (n int, err error) {
-	for _, b := range bufs {
-		n += len(b)
-	}
-	return n, nil
-}
-func (carrier) Resume() {}
-func (carrier) Close()  {}
-
 // crowd puts clients with so many subscriptions each, all different, into the engine.
 func (b *bench) crowd(t testing.TB, clients, each int) *engine.Listener {
 	t.Helper()
@@ -324,13 +328,23 @@ func (b *bench) crowd(t testing.TB, clients, each int) *engine.Listener {
 	if err != nil {
 		t.Fatal(err)
 	}
-	batch := b.engine.NewBatch()
 	for i := range clients {
 		var subs []packet.Subscription
 		for k := range each {
 			subs = append(subs, packet.Subscription{Filter: fmt.Sprintf("site/%d/device/%d/%d", i%1000, i, k), QoS: 1})
 		}
-		b.enter(t, l, batch, fmt.Sprintf("client-%07d", i), i, subs...)
+		peer := netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, byte(i >> 16), byte(i >> 8), byte(i)}), 40000)
+		client, err := inproc.Dial(l, engine.ConnInfo{Peer: peer, Local: peer}, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		hello := []packet.Packet{&packet.Connect{Version: packet.V311, CleanStart: true, ClientID: fmt.Sprintf("client-%07d", i)}}
+		if len(subs) > 0 {
+			hello = append(hello, &packet.Subscribe{PacketID: 1, Filters: subs})
+		}
+		if err := client.Send(hello...); err != nil {
+			t.Fatal(err)
+		}
 	}
 	if _, total := b.engine.Clients(0, 0); total != clients {
 		t.Fatalf("%d clients are connected, want %d", total, clients)
@@ -339,25 +353,6 @@ func (b *bench) crowd(t testing.TB, clients, each int) *engine.Listener {
 		t.Fatalf("%d subscriptions, want %d", total, clients*each)
 	}
 	return l
-}
-
-// enter connects one client.
-func (b *bench) enter(t testing.TB, l *engine.Listener, batch *engine.Batch, id string, n int, subs ...packet.Subscription) *engine.Conn {
-	t.Helper()
-	peer := netip.AddrPortFrom(netip.AddrFrom4([4]byte{10, byte(n >> 16), byte(n >> 8), byte(n)}), 40000)
-	c, err := l.Accept(engine.ConnInfo{Peer: peer, Local: peer}, carrier{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	p := (&packet.Connect{Version: packet.V311, CleanStart: true, ClientID: id}).Append(nil, packet.V311)
-	if len(subs) > 0 {
-		p = (&packet.Subscribe{PacketID: 1, Filters: subs}).Append(p, packet.V311)
-	}
-	if next := c.Feed(batch, p); next != engine.ReadOn {
-		t.Fatalf("client %s: %v", id, next)
-	}
-	batch.Flush()
-	return c
 }
 
 // BenchmarkClientPages asks for pages at both ends of a list of 100 000: the

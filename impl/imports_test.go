@@ -12,10 +12,16 @@ import (
 func TestImportsGoDown(t *testing.T) {
 	const module = "github.com/lacewing-mqtt/lacewing/"
 	for dir, allowed := range map[string][]string{
-		"v2":    {"gen/v2", "impl/admin"},
-		"v3":    {"gen/v3", "impl/admin"},
-		"peer":  {"gen/node", "impl/admin"},
-		"admin": {"config", "engine", "engine/packet", "engine/topic", "plugins", "raftstore"},
+		"v2":   {"gen/v2", "impl/admin"},
+		"v3":   {"gen/v3", "impl/admin"},
+		"peer": {"gen/node", "impl/admin"},
+		"control": {
+			"gen/node", "impl/admin", "impl/peer", "openapi", // and the parts that no documented API shows:
+			"cluster", "config", "engine", "engine/packet", "engine/topic", "plugins", "plugins/recon", "raftstore",
+		},
+		"lacewing":  {"gen/lacewing", "impl/admin", "impl/diagnosis", "openapi"},
+		"diagnosis": {"gen/lacewing", "gen/node", "impl/admin", "impl/diagnosis/history", "config", "engine", "engine/packet", "engine/topic", "cluster", "plugins", "raftstore"},
+		"admin":     {"config", "engine", "engine/packet", "engine/topic", "plugins", "raftstore"},
 	} {
 		p, err := build.ImportDir(dir, 0)
 		if err != nil {
@@ -26,8 +32,8 @@ func TestImportsGoDown(t *testing.T) {
 			if found && !slices.Contains(allowed, ours) {
 				t.Errorf("impl/%s imports %s", dir, path)
 			}
-			if dir == "admin" && strings.Contains(path, "http") {
-				t.Errorf("impl/admin imports %s", path)
+			if (dir == "admin" || dir == "diagnosis") && strings.Contains(path, "http") {
+				t.Errorf("impl/%s imports %s", dir, path)
 			}
 		}
 	}

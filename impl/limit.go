@@ -87,6 +87,14 @@ func (f *failures) failed(src netip.Addr, now time.Time) {
 	b.tokens = max(b.tokens-1, 0)
 }
 
+// forget gives every source all of its tries back.
+func (f *failures) forget() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	clear(f.bySrc)
+	f.order.Init()
+}
+
 // size is the number of sources that are remembered.
 func (f *failures) size() int {
 	f.mu.Lock()

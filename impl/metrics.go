@@ -2,8 +2,11 @@ package impl
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"net/http"
 	"runtime/metrics"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -49,6 +52,7 @@ func (c *counts) add(v *version, status int, took time.Duration) {
 // Figure is one figure for Prometheus: a gauge, or a counter.
 type Figure struct {
 	Name, Help string
+	Labels     map[string]string // nil for none
 	Counter    bool
 	Value      float64
 }
@@ -58,7 +62,7 @@ type Figure struct {
 func (s *Server) newMetrics() http.Handler {
 	reg := prometheus.NewRegistry()
 	reg.MustRegister(
-		s.counts.requests, s.counts.seconds, &brokerCollector{s: s},
+		s.counts.requests, s.counts.seconds, s.broker,
 		collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 	)
 	return promhttp.HandlerFor(reg, promhttp.HandlerOpts{})
@@ -68,8 +72,10 @@ func (s *Server) newMetrics() http.Handler {
 type brokerCollector struct {
 	s *Server
 
-	mu          sync.Mutex
-	total, idle float64 // processor seconds at the last reading
+	mu    sync.Mutex
+	at    time.Time // guarded by mu: of the last measurement of the processors
+	share float64   // guarded by mu: in use then, 0 to 1
+	known bool      // guarded by mu
 }
 
 // Describe implements [prometheus.Collector]: what there is follows from what
@@ -83,7 +89,31 @@ func (c *brokerCollector) Collect(ch chan<- prometheus.Metric) {
 	send := func(kind prometheus.ValueType, name string, v float64) {
 		ch <- prometheus.MustNewConstMetric(prometheus.NewDesc(name, help(name), nil, nil), kind, v)
 	}
-	if m, err := c.s.o.Admin.Metrics(ctx, ""); err == nil {
+	_ = c.broker(ctx, send) // what could be read is sent
+	if st, err := c.s.o.Admin.Storage(ctx); err == nil {
+		c.store(ch, st)
+	}
+	if c.s.o.Figures != nil {
+		for _, f := range c.s.o.Figures() {
+			kind := prometheus.GaugeValue
+			if f.Counter {
+				kind = prometheus.CounterValue
+			}
+			ch <- prometheus.MustNewConstMetric(prometheus.NewDesc(f.Name, f.Help, nil, f.Labels), kind, f.Value)
+		}
+	}
+	raft := c.s.o.Admin.Raft()
+	send(prometheus.GaugeValue, "lacewing_raft_leader", flag(raft.Leads))
+	send(prometheus.GaugeValue, "lacewing_raft_has_leader", flag(raft.HasLeader))
+	send(prometheus.CounterValue, "lacewing_http_logins_failed_total", float64(c.s.counts.loginsFailed.Load()))
+	send(prometheus.CounterValue, "lacewing_http_logins_limited_total", float64(c.s.counts.limited.Load()))
+	send(prometheus.GaugeValue, "lacewing_http_login_sources", float64(c.s.failed.size()))
+}
+
+// broker gives send the figures that have names of EMQ X.
+func (c *brokerCollector) broker(ctx context.Context, send func(kind prometheus.ValueType, name string, v float64)) error {
+	m, err := c.s.o.Admin.Metrics(ctx, "")
+	if err == nil {
 		for name, v := range m {
 			kind := prometheus.CounterValue
 			if name == "messages/retained" {
@@ -94,33 +124,34 @@ func (c *brokerCollector) Collect(ch chan<- prometheus.Metric) {
 		send(prometheus.CounterValue, "emqx_message_forward", float64(m["messages/forward"]))
 		send(prometheus.CounterValue, "emqx_message_expired", float64(m["messages/expired"]))
 	}
-	if g, err := c.s.o.Admin.Stats(ctx, ""); err == nil {
+	g, failed := c.s.o.Admin.Stats(ctx, "")
+	if failed == nil {
 		for name, v := range g {
 			send(prometheus.GaugeValue, brokerName(name), float64(v))
 		}
 	}
-	if st, err := c.s.o.Admin.Storage(ctx); err == nil {
-		c.store(ch, st)
+	if use, known := c.processor(); known {
+		send(prometheus.GaugeValue, "emqx_vm_cpu_use", use)
+		send(prometheus.GaugeValue, "emqx_vm_cpu_idle", 100-use)
 	}
-	if c.s.o.Figures != nil {
-		for _, f := range c.s.o.Figures() {
-			kind := prometheus.GaugeValue
-			if f.Counter {
-				kind = prometheus.CounterValue
-			}
-			ch <- prometheus.MustNewConstMetric(prometheus.NewDesc(f.Name, f.Help, nil, nil), kind, f.Value)
+	send(prometheus.GaugeValue, "emqx_vm_run_queue", runnable())
+	return errors.Join(err, failed)
+}
+
+// Pushed gives the figures that have names of EMQ X in the text format of Prometheus, for a push gateway. They are those of
+// /metrics.
+func (s *Server) Pushed(ctx context.Context) ([]byte, error) {
+	var lines []string
+	err := s.broker.broker(ctx, func(kind prometheus.ValueType, name string, v float64) {
+		word := "gauge"
+		// A gateway refuses a name that another node pushes with another type, and EMQ X says counter of this one too.
+		if kind == prometheus.CounterValue || name == "emqx_messages_retained" {
+			word = "counter"
 		}
-	}
-	raft := c.s.o.Admin.Raft()
-	send(prometheus.GaugeValue, "lacewing_raft_leader", flag(raft.Leads))
-	send(prometheus.GaugeValue, "lacewing_raft_has_leader", flag(raft.HasLeader))
-	send(prometheus.CounterValue, "lacewing_http_logins_failed_total", float64(c.s.counts.loginsFailed.Load()))
-	send(prometheus.CounterValue, "lacewing_http_logins_limited_total", float64(c.s.counts.limited.Load()))
-	send(prometheus.GaugeValue, "lacewing_http_login_sources", float64(c.s.failed.size()))
-	use, runnable := c.processor()
-	send(prometheus.GaugeValue, "emqx_vm_cpu_use", use)
-	send(prometheus.GaugeValue, "emqx_vm_cpu_idle", 100-use)
-	send(prometheus.GaugeValue, "emqx_vm_run_queue", runnable)
+		lines = append(lines, fmt.Sprintf("# TYPE %s %s\n%[1]s %[3]v\n", name, word, v))
+	})
+	slices.Sort(lines)
+	return []byte(strings.Join(lines, "")), err
 }
 
 // store sends the figures of the store of sessions and messages.
@@ -153,26 +184,32 @@ func (c *brokerCollector) store(ch chan<- prometheus.Metric, st admin.Storage) {
 	histogram("commit_seconds", "Time from the first change of a group to its commit.", st.CommitTimes, 1e-6)
 }
 
-// processor returns the share of the processors in percent that was used since
-// the last reading, and how many tasks wait for one.
-func (c *brokerCollector) processor() (use, runnable float64) {
-	samples := []metrics.Sample{
-		{Name: "/cpu/classes/total:cpu-seconds"},
-		{Name: "/cpu/classes/idle:cpu-seconds"},
-		{Name: "/sched/goroutines/runnable:goroutines"},
+// runnable is how many tasks wait for a processor.
+func runnable() float64 {
+	sample := []metrics.Sample{{Name: "/sched/goroutines/runnable:goroutines"}}
+	if metrics.Read(sample); sample[0].Value.Kind() != metrics.KindUint64 {
+		return 0
 	}
-	metrics.Read(samples)
-	if samples[2].Value.Kind() == metrics.KindUint64 {
-		runnable = float64(samples[2].Value.Uint64())
+	return float64(sample[0].Value.Uint64())
+}
+
+// processorEvery is the shortest time over which the load of the processors is
+// measured, however many scrape.
+const processorEvery = time.Second
+
+// processor returns the share of the processors in percent that was in use between
+// the last two measurements.
+func (c *brokerCollector) processor() (use float64, known bool) {
+	if c.s.o.Processor == nil {
+		return 0, false
 	}
-	total, idle := samples[0].Value.Float64(), samples[1].Value.Float64()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if d := total - c.total; d > 0 {
-		use = min(100, max(0, 100*(1-(idle-c.idle)/d)))
+	if now := time.Now(); !c.known || now.Sub(c.at) >= processorEvery {
+		c.share, c.known = c.s.o.Processor()
+		c.at = now
 	}
-	c.total, c.idle = total, idle
-	return use, runnable
+	return 100 * c.share, c.known
 }
 
 func brokerName(name string) string { return "emqx_" + strings.ReplaceAll(name, "/", "_") }

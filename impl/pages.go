@@ -2,8 +2,6 @@ package impl
 
 import (
 	"encoding/json"
-	"fmt"
-	"html"
 	"net/http"
 	"strings"
 	"time"
@@ -13,10 +11,18 @@ import (
 
 // page answers what is outside both versions.
 func (s *Server) page(k Kind, w http.ResponseWriter, r *http.Request) {
+	if k == Dashboard && s.console.serve(w, r) {
+		return
+	}
+	if k == Dashboard && r.URL.Path == mqttPath && s.o.MQTT != nil {
+		s.o.MQTT.ServeHTTP(w, r)
+		return
+	}
 	if r.Method == http.MethodGet || r.Method == http.MethodHead {
 		switch r.URL.Path {
-		case "/":
-			s.rootPage(k, w)
+		case "/": // what v2 documents; dashboard listeners have the console
+			w.Header().Set("Content-Type", "application/json")
+			_, _ = w.Write(s.root) // a client that is gone cannot be told
 			return
 		case "/status":
 			// Clients look for the word running; the one before it came with
@@ -30,13 +36,11 @@ func (s *Server) page(k Kind, w http.ResponseWriter, r *http.Request) {
 		case "/livez":
 			writeText(w, http.StatusOK, "ok")
 			return
-		case "/readyz":
-			if err := s.o.Ready(); err != nil {
-				w.Header().Set("Retry-After", retryLeader)
-				writeText(w, http.StatusServiceUnavailable, err.Error())
-				return
-			}
-			writeText(w, http.StatusOK, "ok")
+		case "/readyz": // for clients
+			writeReady(w, s.o.Ready())
+			return
+		case "/readyz/changes": // for the management
+			writeReady(w, s.o.Changes())
 			return
 		case "/metrics":
 			if s.maySeeMetrics(k, w, r) {
@@ -46,6 +50,15 @@ func (s *Server) page(k Kind, w http.ResponseWriter, r *http.Request) {
 		}
 	}
 	writeText(w, http.StatusNotFound, v3.NotFound)
+}
+
+func writeReady(w http.ResponseWriter, err error) {
+	if err != nil {
+		w.Header().Set("Retry-After", retryLeader)
+		writeText(w, http.StatusServiceUnavailable, err.Error())
+		return
+	}
+	writeText(w, http.StatusOK, "ok")
 }
 
 // maySeeMetrics lets in who is on this machine, admin users and, on API
@@ -59,35 +72,6 @@ func (s *Server) maySeeMetrics(k Kind, w http.ResponseWriter, r *http.Request) b
 	}
 	return s.admitUser(w, r, nil)
 }
-
-// rootPage is the list of paths of v2 on API listeners, and on the others a
-// page with links.
-func (s *Server) rootPage(k Kind, w http.ResponseWriter) {
-	if k != Dashboard {
-		w.Header().Set("Content-Type", "application/json")
-		_, _ = w.Write(s.root) // a client that is gone cannot be told
-		return
-	}
-	w.Header().Set("Content-Type", "text/html; charset=utf-8")
-	w.Header().Set("Content-Security-Policy", "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'")
-	fmt.Fprintf(w, dashboardPage, html.EscapeString(s.o.Admin.NodeName()))
-}
-
-const dashboardPage = `<!DOCTYPE html>
-<html lang="en">
-<head><meta charset="utf-8"><title>Lacewing</title>
-<style>body{font:16px/1.5 sans-serif;max-width:40em;margin:3em auto;padding:0 1em}</style></head>
-<body>
-<h1>Lacewing</h1>
-<p>MQTT broker, node <code>%s</code>.</p>
-<ul>
-<li><a href="/api-docs/">REST API: read the documents and try the calls</a></li>
-<li><a href="/api/v2/openapi.json">OpenAPI document of v2</a>, <a href="/api/v3/openapi.json">of v3</a></li>
-<li><a href="/status">Status</a>, <a href="/metrics">metrics</a></li>
-</ul>
-</body>
-</html>
-`
 
 // rootPaths is the answer to GET / that v2 documents.
 func rootPaths(v *version) ([]byte, error) {

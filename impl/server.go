@@ -12,6 +12,7 @@ package impl
 import (
 	"context"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"net/http"
 	"runtime/debug"
@@ -21,6 +22,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/v3"
 	"github.com/lacewing-mqtt/lacewing/openapi"
 )
@@ -57,16 +59,21 @@ const (
 const partialHeader = "X-Cluster-Partial"
 
 // staleHeader marks answers from metadata that may be old: the cluster has no
-// leader.
+// leader, or what is stored is not in effect yet.
 const staleHeader = "X-Cluster-Stale"
+
+// endedHeader marks the answer to a ban that has ended already, and bans nobody.
+const endedHeader = "X-Ban-Ended"
 
 // Options are the parts of a [Server]. Admin and Config are needed.
 type Options struct {
 	Admin  *admin.Service
 	Config func() *config.Config
 	Logger *slog.Logger
-	// Ready says why the node does not serve yet or no more; nil when it does.
+	// Ready says why the node is no place for clients, yet or any more; nil when it is.
 	Ready func() error
+	// Changes says why metadata cannot be changed through the node; nil when they can.
+	Changes func() error
 	// Sync waits until the metadata have everything that was acknowledged anywhere
 	// in the cluster, and reports false when they may be old. Nil for a node that is
 	// always up to date.
@@ -77,6 +84,15 @@ type Options struct {
 	// Private are further handlers by path prefix ("/api/node/"), for admin
 	// users on dashboard listeners and for everybody on control listeners.
 	Private map[string]http.Handler
+	// Lacewing answers the Lacewing API, for whoever may use v3 on a listener.
+	Lacewing http.Handler
+	// Console has the files of the console, index.html first of all. Nil for none.
+	Console fs.FS
+	// MQTT takes WebSocket clients of the console's own page over. Nil for none.
+	MQTT http.Handler
+	// Processor is the share of the processors that was in use since the last call, 0 to
+	// 1; false where it is unknown. Nil for a node that cannot tell.
+	Processor func() (share float64, known bool)
 	// Figures are further ones of this node for Prometheus; nil for none.
 	Figures func() []Figure
 }
@@ -87,7 +103,9 @@ type Server struct {
 	log      *slog.Logger
 	versions []*version
 	docs     *Docs
+	console  console
 	metrics  http.Handler
+	broker   *brokerCollector
 	root     []byte // what GET / answers on API listeners
 	failed   *failures
 	timeout  time.Duration // requestTimeout; less in tests
@@ -102,6 +120,9 @@ func New(o Options) (*Server, error) {
 	}
 	if o.Ready == nil {
 		o.Ready = func() error { return nil }
+	}
+	if o.Changes == nil {
+		o.Changes = o.Ready
 	}
 	if o.Sync == nil {
 		o.Sync = func(context.Context) bool { return true }
@@ -123,6 +144,10 @@ func New(o Options) (*Server, error) {
 		return nil, err
 	}
 	s.docs = NewDocs(s.document)
+	if s.console, err = newConsole(o.Console); err != nil {
+		return nil, err
+	}
+	s.broker = &brokerCollector{s: s}
 	s.metrics = s.newMetrics()
 	return s, nil
 }
@@ -164,13 +189,17 @@ func (s *Server) serve(k Kind, v *version, w http.ResponseWriter, r *http.Reques
 	}
 	for prefix, h := range s.o.Private {
 		if k != API && strings.HasPrefix(r.URL.Path, prefix) {
+			if k != Control {
+				s.catchUp(ctx) // of a user whose password was changed, too
+			}
 			if k == Control || s.admitUser(w, r, nil) {
 				h.ServeHTTP(w, r)
 			}
 			return
 		}
 	}
-	if v == nil {
+	own := s.o.Lacewing != nil && strings.HasPrefix(r.URL.Path, lacewing.Path+"/")
+	if v == nil && !own {
 		s.page(k, w, r)
 		return
 	}
@@ -181,7 +210,12 @@ func (s *Server) serve(k Kind, v *version, w http.ResponseWriter, r *http.Reques
 		w.Header().Set(staleHeader, "true")
 	}
 	ctx, without := admin.WithAbsent(ctx)
-	v.serve(k, &partial{w, without}, r.WithContext(ctx))
+	w, r = &partial{w, without}, r.WithContext(ctx)
+	if own {
+		s.serveLacewing(k, w, r)
+		return
+	}
+	v.serve(k, w, r)
 }
 
 // catchUp has the metadata here get everything, and reports whether they have.
@@ -189,7 +223,9 @@ func (s *Server) catchUp(ctx context.Context) bool {
 	if !s.o.Sync(ctx) {
 		return false
 	}
-	s.caughtUp.Store(true)
+	if s.caughtUp.CompareAndSwap(false, true) {
+		s.failed.forget() // they failed against metadata that did not have everything
+	}
 	return true
 }
 
@@ -204,6 +240,12 @@ type partial struct {
 func (p *partial) WriteHeader(status int) {
 	if names := p.without.Names(); len(names) > 0 {
 		p.Header().Set(partialHeader, strings.Join(names, ", "))
+	}
+	if p.without.Stale() {
+		p.Header().Set(staleHeader, "true")
+	}
+	if p.without.Ended() {
+		p.Header().Set(endedHeader, "true")
 	}
 	p.ResponseWriter.WriteHeader(status)
 }

@@ -10,10 +10,8 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/getkin/kin-openapi/openapi3"
 	"github.com/getkin/kin-openapi/openapi3filter"
@@ -80,8 +78,8 @@ func (v *version) parameters(op *operation, query url.Values, body []byte) ([]by
 			body = []byte("[]")
 		}
 	}
-	if !json.Valid(body) || !utf8.Valid(body) { // JSON is UTF-8; the decoder would put other characters in
-		return nil, fail(admin.BadJSON)
+	if err := notJSON(body); err != nil {
+		return nil, &admin.Error{Kind: admin.BadJSON, Message: err.Error()}
 	}
 	if !object {
 		return body, nil
@@ -157,7 +155,10 @@ func classify(op *operation, re *openapi3filter.RequestError) *admin.Error {
 		case errors.Is(re.Err, openapi3filter.ErrInvalidRequired):
 			return admin.Missing(p.Name)
 		}
-		return illTyped(p.Name, p.Schema.Value)
+		if se, ok := errors.AsType[*openapi3.SchemaError](re.Err); ok {
+			return illTyped(p.Name, se.Schema, se.SchemaField, se.Value)
+		}
+		return illTyped(p.Name, p.Schema.Value, "type", nil)
 	}
 	var worst *admin.Error
 	var walk func(error)
@@ -177,7 +178,7 @@ func classify(op *operation, re *openapi3filter.RequestError) *admin.Error {
 		case se.SchemaField == "required" && len(se.JSONPointer()) <= 1:
 			worst = admin.Missing(op.body.Required...)
 		case worst == nil:
-			worst = illTyped(strings.Join(se.JSONPointer(), "."), se.Schema)
+			worst = illTyped(strings.Join(se.JSONPointer(), "."), se.Schema, se.SchemaField, se.Value)
 		}
 	}
 	walk(re.Err)
@@ -186,24 +187,3 @@ func classify(op *operation, re *openapi3filter.RequestError) *admin.Error {
 	}
 	return worst
 }
-
-// illTyped says what a parameter may be.
-func illTyped(name string, schema *openapi3.Schema) *admin.Error {
-	e := &admin.Error{Kind: admin.BadParam, Message: "value of '" + name + "' has the wrong type"}
-	switch {
-	case schema == nil:
-	case len(schema.Enum) > 0:
-		var words []string
-		for _, w := range schema.Enum {
-			words = append(words, fmt.Sprint(w))
-		}
-		e.Message = "value of '" + name + "' must be one of: ['" + strings.Join(words, "', '") + "']"
-	case schema.Min != nil && schema.Max != nil:
-		e.Message = "value of '" + name + "' must be between " + number(*schema.Min) + " and " + number(*schema.Max)
-	case schema.Type != nil && len(*schema.Type) == 1:
-		e.Message = "value of '" + name + "' must be of type " + (*schema.Type)[0]
-	}
-	return e
-}
-
-func number(f float64) string { return strconv.FormatFloat(f, 'f', -1, 64) }

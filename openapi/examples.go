@@ -19,7 +19,8 @@ type Example struct {
 	Status     int               `json:"status"`     //
 	Documented bool              `json:"documented"` // whether the public document has it; otherwise it comes from the reference server
 
-	// Contradiction names the entry of the contract that overrules the example, such as C12.
+	// Contradiction says why the answer is another than the example, by the name that conformance/api/contradictions_test.go has for
+	// it, such as C12.
 	Contradiction string `json:"contradiction"`
 
 	// Operation is the id of the operation that the example belongs to; empty for requests outside the API.

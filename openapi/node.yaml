@@ -163,7 +163,7 @@ paths:
       operationId: list_plugins
       tags: [Node]
       summary: List the plugins
-      description: 'Every plugin of this build, whichever document lists it, under the prefix `emqx_`, by name.'
+      description: 'Every plugin of this build, whichever document lists it, under the prefix `emqx_`, by name, with its place in the order of authentication and what it lacks.'
       responses:
         '200':
           description: The plugins.
@@ -183,6 +183,23 @@ paths:
         '401': {$ref: '#/components/responses/Unauthorized'}
         '409': {$ref: '#/components/responses/Refused'}
 
+  /auth/test:
+    post:
+      operationId: test_login
+      tags: [Sessions]
+      summary: Ask who would let a client in, and to which topic
+      description: >-
+        Each authenticator is asked in its order, and then each source of access rules, up to the one that decides. Nobody connects,
+        and nothing is published. What a database or a service is asked is what a login would ask it.
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/LoginTest'}}}
+      responses:
+        '200':
+          description: What each has answered.
+          content: {application/json: {schema: {$ref: '#/components/schemas/LoginTested'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+
   /trace:
     get:
       operationId: trace
@@ -199,11 +216,69 @@ paths:
           in: query
           description: The longest time.
           schema: {type: integer, minimum: 1, maximum: 86400, default: 600}
+        - name: file
+          in: query
+          description: 'Where the caller keeps the packets. The trace is listed with it then, and others can stop it.'
+          schema: {type: string, minLength: 1, maxLength: 4096}
       responses:
         '200':
           description: The packets, one TracedPacket on each line.
           content: {application/x-ndjson: {schema: {$ref: '#/components/schemas/TracedPacket'}}}
         '401': {$ref: '#/components/responses/Unauthorized'}
+        '409': {$ref: '#/components/responses/Refused'}
+
+  /traces:
+    get:
+      operationId: list_traces
+      tags: [Sessions]
+      summary: List the traces into files
+      description: 'The traces that have named a file and still run, the oldest first.'
+      responses:
+        '200':
+          description: The traces.
+          content:
+            application/json:
+              schema: {type: array, items: {$ref: '#/components/schemas/RunningTrace'}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+    delete:
+      operationId: stop_traces
+      tags: [Sessions]
+      summary: Stop traces into files
+      description: 'Ends the listed traces of exactly this client, or of exactly this filter.'
+      parameters:
+        - {name: client_id, in: query, description: The client identifier., schema: {type: string}}
+        - {name: topic, in: query, description: The topic filter., schema: {type: string}}
+      responses:
+        '200':
+          description: How many there were.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Counted'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/NotFound'}
+
+  /listeners/{name}/stop:
+    post:
+      operationId: stop_listener
+      tags: [Node]
+      summary: Close an MQTT listener
+      description: 'Nobody can connect to it any more; who is connected stays. It is open again after a restart of it or of the node.'
+      parameters: [{$ref: '#/components/parameters/ListenerName'}]
+      responses:
+        '204': {description: The listener is closed.}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '409': {$ref: '#/components/responses/Refused'}
+
+  /listeners/{name}/restart:
+    post:
+      operationId: restart_listener
+      tags: [Node]
+      summary: Open an MQTT listener anew
+      description: 'Closes the listener if it is open, and opens it as it is configured. Who is connected stays.'
+      parameters: [{$ref: '#/components/parameters/ListenerName'}]
+      responses:
+        '204': {description: The listener is open.}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/NotFound'}
         '409': {$ref: '#/components/responses/Refused'}
 
   /retained:
@@ -470,6 +545,27 @@ paths:
         '200':
           description: The node.
           content: {application/json: {schema: {$ref: '#/components/schemas/PeerNode'}}}
+        '503': {$ref: '#/components/responses/Unavailable'}
+
+  /peer/ask/{question}:
+    post:
+      operationId: peer_ask
+      tags: [Members]
+      summary: Ask a node about itself
+      description: >-
+        What the Lacewing API asks of every node, one question for each of its parts. Body and answer are JSON, as the question has them; 503 when the
+        node is of a release that does not know it.
+      security: []
+      parameters:
+        - {name: question, in: path, required: true, schema: {type: string}}
+      requestBody:
+        required: true
+        content: {application/octet-stream: {schema: {type: string, format: binary}}}
+      responses:
+        '200':
+          description: The answer.
+          content: {application/octet-stream: {schema: {type: string, format: binary}}}
+        '409': {$ref: '#/components/responses/PeerRefused'}
         '503': {$ref: '#/components/responses/Unavailable'}
 
   /peer/clients:
@@ -945,6 +1041,12 @@ components:
     adminUser: {type: http, scheme: basic, description: Name and password of an admin user.}
 
   parameters:
+    ListenerName:
+      name: name
+      in: path
+      required: true
+      description: 'Type and name as the status shows them, `mqtt:tcp external`, or type and address or port, `mqtt:tcp 1883`.'
+      schema: {type: string, minLength: 1}
     PeerOffset: {name: offset, in: query, required: true, description: Rows to pass over., schema: {type: integer, minimum: 0}}
     PeerLimit: {name: limit, in: query, required: true, description: Rows of the page., schema: {type: integer, minimum: 0, maximum: 1000000}}
     PeerClientID: {name: client_id, in: query, required: true, description: The client identifier., schema: {type: string}}
@@ -982,15 +1084,69 @@ components:
       properties:
         password: {type: string, minLength: 1, format: password}
 
+    LoginTest:
+      type: object
+      required: [client_id]
+      properties:
+        client_id: {type: string}
+        username: {type: string, description: Without it the client gives no name.}
+        password: {type: string, format: password, description: Without it the client gives no password.}
+        topic: {type: string, description: 'A topic, or a filter to subscribe to, that the access rules are asked about.'}
+        address: {type: string, description: 'IP address of the client, which rules may be about.', default: 127.0.0.1}
+
+    LoginTested:
+      type: object
+      required: [allowed, superuser, login]
+      properties:
+        allowed: {type: boolean, description: Whether the client may connect.}
+        superuser: {type: boolean, description: Whether no access rule holds for it.}
+        login: {type: array, items: {$ref: '#/components/schemas/AccessAnswer'}}
+        publish: {$ref: '#/components/schemas/TopicTested'}
+        subscribe: {$ref: '#/components/schemas/TopicTested'}
+
+    TopicTested:
+      type: object
+      required: [allowed, answers]
+      properties:
+        allowed: {type: boolean}
+        answers: {type: array, items: {$ref: '#/components/schemas/AccessAnswer'}}
+
+    AccessAnswer:
+      type: object
+      required: [by, answer, milliseconds]
+      properties:
+        by: {type: string, description: 'Who has answered: a plugin, the ACL file, the rules of a token, or the setting that holds when nobody decides.'}
+        answer: {type: string, enum: [allow, deny, ignore]}
+        why: {type: string}
+        milliseconds: {type: number}
+
     PluginList:
       type: array
-      items:
-        type: object
-        required: [name, description, active]
-        properties:
-          name: {type: string}
-          description: {type: string}
-          active: {type: boolean}
+      items: {$ref: '#/components/schemas/BuiltPlugin'}
+
+    BuiltPlugin:
+      type: object
+      required: [name, description, active]
+      properties:
+        name: {type: string}
+        description: {type: string}
+        active: {type: boolean}
+        auth_order:
+          type: integer
+          minimum: 1
+          description: 'Place among the active plugins that are asked about a client: 1 is asked first. Plugins that are not asked have none.'
+        away:
+          type: array
+          description: 'What the plugin needs and has not, such as its database. Missing when all is well.'
+          items: {$ref: '#/components/schemas/PluginNeed'}
+
+    PluginNeed:
+      type: object
+      required: [what, since, why]
+      properties:
+        what: {type: string, example: 'MySQL server 10.0.0.1:3306'}
+        since: {type: string, format: date-time}
+        why: {type: string, description: 'The latest error, without secrets.', example: 'dial tcp 10.0.0.1:3306: connection refused'}
 
     NodeStatus:
       type: object
@@ -1098,6 +1254,9 @@ components:
         origin: {type: string, enum: [default, file, environment, flag, cluster, plugin, node]}
         source: {type: string, description: 'Where exactly, such as a file and its line; empty for defaults.'}
         hot: {type: boolean, description: Whether a change takes effect at once.}
+        about: {type: string, description: What it does., x-go-type-skip-optional-pointer: true}
+        app: {type: string, description: 'The application under which the REST API v3 changes it; absent where only a file can.', x-go-type-skip-optional-pointer: true}
+        words: {type: array, description: 'What it may be, where these are words.', items: {type: string}, x-go-type-skip-optional-pointer: true}
 
     TracedPacket:
       type: object
@@ -1116,6 +1275,15 @@ components:
         size: {type: integer, description: Bytes of the payload.}
         code: {type: integer, description: Reason code.}
         missed: {type: integer, format: int64, description: Packets since the line before that were not shown.}
+
+    RunningTrace:
+      type: object
+      required: [file, since]
+      properties:
+        client_id: {type: string, x-go-type-skip-optional-pointer: true}
+        topic: {type: string, x-go-type-skip-optional-pointer: true}
+        file: {type: string, description: 'On the machine of the caller.'}
+        since: {type: string, format: date-time}
 
     RetainedPage:
       type: object
@@ -1506,6 +1674,20 @@ components:
         bridge: {type: boolean}
         peer_cert: {type: string}
         will_topic: {type: string}
+        traffic: {$ref: '#/components/schemas/PeerTraffic'}
+
+    PeerTraffic:
+      type: object
+      description: What a connection has carried. Nodes of 0.1 do not say.
+      required: [bytes_received, packets_received, messages_received, bytes_sent, packets_sent, messages_sent, bytes_waiting]
+      properties:
+        bytes_received: {type: integer, format: int64}
+        packets_received: {type: integer, format: int64}
+        messages_received: {type: integer, format: int64}
+        bytes_sent: {type: integer, format: int64}
+        packets_sent: {type: integer, format: int64}
+        messages_sent: {type: integer, format: int64}
+        bytes_waiting: {type: integer, format: int64}
 
     PeerSessionPage:
       type: object

@@ -238,7 +238,7 @@ func TestExamplesFitTheirSchemas(t *testing.T) {
 					t.Fatalf("response %d has no %s", e.Status, e.MediaType)
 				}
 				err := media.Schema.Value.VisitJSON(e.Response)
-				if e.Contradiction == "C12" { // the document shows another call's answer here
+				if e.Contradiction == "C12" { // the document shows bare success where the configuration is listed
 					if err == nil {
 						t.Errorf("fits the schema, though the contract overrules it")
 					}

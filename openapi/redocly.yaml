@@ -14,3 +14,4 @@ apis:
   v3: {root: v3.yaml}
   v3-code: {root: v3-code.yaml}
   node: {root: node.yaml}
+  lacewing: {root: lacewing.yaml}

@@ -2111,7 +2111,7 @@ components:
       properties:
         name: {type: string, description: 'Name with the prefix `emq_`.'}
         version: {type: string}
-        description: {type: string}
+        description: {type: string, description: 'What it is and, in brackets, what it needs and has not, such as its database.'}
         active: {type: boolean, description: Whether it runs.}
     ShutdownReasons:
       type: object
@@ -3374,9 +3374,9 @@ components:
               subscriptions/max: 0
               topics/count: 0
               topics/max: 0
-    v2e.missing_param: {summary: Errors, value: {code: 107, message: params error}}
-    v2e.param_type: {summary: Errors, value: {code: 108, message: params type error}}
-    v2e.not_json: {summary: Errors, value: {code: 109, message: Body not json}}
+    v2e.missing_param: {summary: Errors, value: {code: 107, message: "params error: missing mandatory params: ['topic']"}}
+    v2e.param_type: {summary: Errors, value: {code: 108, message: "params type error: value of 'topic' must be a string, and is the number 1"}}
+    v2e.not_json: {summary: Errors, value: {code: 109, message: "Body not json: at byte 2 of the body: invalid character 'o' in literal true (expecting 'r')"}}
     v2e.bad_topic.request: {summary: Errors, value: {topic: 'a/#', payload: x}}
     v2e.bad_topic: {summary: Errors, value: {code: 102, message: 'validate topic: a/# fail'}}
     v2e.subscribe_unknown.request: {summary: Errors, value: {client_id: nobody, topic: t}}

@@ -1479,7 +1479,7 @@ paths:
       tags: [Banned]
       summary: 'Ban a client id, user name or address'
       description: >-
-        Refuses matching clients at their next CONNECT, until `until` or for ever; who is connected stays. A second ban of the same `as` and `who` replaces the first. Echoes the request. An `ip_address` is one IPv4 or IPv6 address, no range (108).
+        Refuses matching clients at their next CONNECT, until `until` or for ever; who is connected stays. A second ban of the same `as` and `who` replaces the first. Echoes the request. An `ip_address` is one IPv4 or IPv6 address, no range (108). An `until` in the past bans nobody; the answer says so by the header `X-Ban-Ended: true`.
       requestBody:
         required: true
         content:
@@ -2310,7 +2310,7 @@ components:
       description: The body is not JSON.
       content:
         text/plain:
-          schema: {type: string, pattern: '^Bad Request$'}
+          schema: {type: string, pattern: '^Bad Request'}
           examples:
             v3e.not_json: {$ref: '#/components/examples/v3e.not_json'}
     Unauthorized:
@@ -2322,14 +2322,14 @@ components:
           schema: {type: string}
       content:
         text/plain:
-          schema: {type: string, pattern: '^UNAUTHORIZED$'}
+          schema: {type: string, enum: ['UNAUTHORIZED']}
           examples:
             v3e.unauthorized: {$ref: '#/components/examples/v3e.unauthorized'}
     NotFound:
       description: 'Unknown path, method, node or plugin, or a call that this listener does not serve.'
       content:
         text/plain:
-          schema: {type: string, pattern: '^Not found\.$'}
+          schema: {type: string, enum: ['Not found.']}
           examples:
             v3e.plugin_unknown: {$ref: '#/components/examples/v3e.plugin_unknown'}
             v3e.unknown_node: {$ref: '#/components/examples/v3e.unknown_node'}
@@ -2338,12 +2338,12 @@ components:
       description: The request body did not arrive in time.
       content:
         text/plain:
-          schema: {type: string, pattern: '^Request Timeout$'}
+          schema: {type: string, enum: ['Request Timeout']}
     TooLarge:
       description: The request body is larger than 1 MiB.
       content:
         text/plain:
-          schema: {type: string, pattern: '^Request Entity Too Large$'}
+          schema: {type: string, enum: ['Request Entity Too Large']}
     TooManyFailures:
       description: Too many failed logins from this address.
       headers:
@@ -2352,12 +2352,12 @@ components:
           schema: {type: integer, minimum: 1}
       content:
         text/plain:
-          schema: {type: string, pattern: '^Too Many Requests$'}
+          schema: {type: string, enum: ['Too Many Requests']}
     Failed:
       description: An internal failure, or a page that cannot be.
       content:
         text/plain:
-          schema: {type: string, pattern: '^Internal Error$'}
+          schema: {type: string, enum: ['Internal Error']}
     NoLeader:
       description: 'The cluster has no leader now, so nothing can be changed.'
       headers:
@@ -2571,6 +2571,18 @@ components:
         is_bridge: {type: boolean, description: Whether it is a bridge.}
         peercert: {type: string, description: '`nossl` on plain connections.'}
         will_topic: {type: string, description: 'Topic of the will; `undefined` without one.'}
+        recv_oct: {type: integer, format: int64, description: Bytes received.}
+        recv_cnt: {type: integer, format: int64, description: 'Packets received, as `recv_pkt`.'}
+        recv_pkt: {type: integer, format: int64, description: MQTT packets received.}
+        recv_msg: {type: integer, format: int64, description: Messages received.}
+        send_oct: {type: integer, format: int64, description: Bytes sent.}
+        send_cnt: {type: integer, format: int64, description: 'Packets sent, as `send_pkt`.'}
+        send_pkt: {type: integer, format: int64, description: MQTT packets sent.}
+        send_msg: {type: integer, format: int64, description: Messages sent.}
+        send_pend: {type: integer, format: int64, description: Bytes that wait to be sent.}
+        mailbox_len: {type: integer, format: int64, description: A figure of Erlang processes; 0 here.}
+        heap_size: {type: integer, format: int64, description: A figure of Erlang processes; 0 here.}
+        reductions: {type: integer, format: int64, description: A figure of Erlang processes; 0 here.}
     SessionRow:
       type: object
       description: 'A session, of a client that is connected or away.'
@@ -2642,7 +2654,7 @@ components:
       properties:
         name: {type: string, description: 'Name with the prefix `emqx_`.'}
         version: {type: string}
-        description: {type: string}
+        description: {type: string, description: 'What it is and, in brackets, what it needs and has not, such as its database.'}
         active: {type: boolean, description: Whether it runs.}
     NodePlugins:
       type: object
@@ -3397,7 +3409,7 @@ components:
           type: integer
           format: int64
           nullable: true
-          description: Unix seconds; absent or null means for ever.
+          description: Unix seconds; absent or null means for ever. One in the past bans nobody.
       additionalProperties: true
     BanEcho:
       description: 'The members of the request, nothing added.'
@@ -4984,12 +4996,12 @@ components:
       value: {code: 107, message: "missing mandatory params: ['who', 'as']"}
     v3e.banned_bad_as:
       summary: Errors
-      value: {code: 108, message: "value of 'as' must be one of: ['client_id', 'username', 'ip_address']"}
+      value: {code: 108, message: "value of 'as' must be one of: ['client_id', 'username', 'ip_address'], and is the string \"nick\""}
     v3e.delete_admin: {summary: Errors, value: {code: 102, message: Cannot delete admin}}
     v3e.auth_failed.request: {summary: Errors, value: {username: admin, password: wrong}}
     v3e.auth_failed: {summary: Errors, value: {code: 102, message: Password Error}}
     v3e.unauthorized: {summary: Errors, value: UNAUTHORIZED}
-    v3e.not_json: {summary: Errors, value: Bad Request}
+    v3e.not_json: {summary: Errors, value: "Bad Request: at byte 2 of the body: invalid character 'o' in literal true (expecting 'r')"}
     v3e.unknown_node: {summary: Errors, value: Not found.}
     v3e.no_such_path: {summary: Errors, value: Not found.}
     v3.pagination:

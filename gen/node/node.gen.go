@@ -23,6 +23,27 @@ import (
 	"github.com/oapi-codegen/runtime"
 )
 
+// Defines values for AccessAnswerAnswer.
+const (
+	Allow  AccessAnswerAnswer = "allow"
+	Deny   AccessAnswerAnswer = "deny"
+	Ignore AccessAnswerAnswer = "ignore"
+)
+
+// Valid indicates whether the value is a known member of the AccessAnswerAnswer enum.
+func (e AccessAnswerAnswer) Valid() bool {
+	switch e {
+	case Allow:
+		return true
+	case Deny:
+		return true
+	case Ignore:
+		return true
+	default:
+		return false
+	}
+}
+
 // Defines values for ClusterMemberLink.
 const (
 	Down ClusterMemberLink = "down"
@@ -293,6 +314,32 @@ func (e VmProfileParamsName) Valid() bool {
 	}
 }
 
+// AccessAnswer defines model for AccessAnswer.
+type AccessAnswer struct {
+	Answer AccessAnswerAnswer `json:"answer"`
+
+	// By Who has answered: a plugin, the ACL file, the rules of a token, or the setting that holds when nobody decides.
+	By           string  `json:"by"`
+	Milliseconds float32 `json:"milliseconds"`
+	Why          *string `json:"why,omitempty"`
+}
+
+// AccessAnswerAnswer defines model for AccessAnswer.Answer.
+type AccessAnswerAnswer string
+
+// BuiltPlugin defines model for BuiltPlugin.
+type BuiltPlugin struct {
+	Active bool `json:"active"`
+
+	// AuthOrder Place among the active plugins that are asked about a client: 1 is asked first. Plugins that are not asked have none.
+	AuthOrder *int `json:"auth_order,omitempty"`
+
+	// Away What the plugin needs and has not, such as its database. Missing when all is well.
+	Away        *[]PluginNeed `json:"away,omitempty"`
+	Description string        `json:"description"`
+	Name        string        `json:"name"`
+}
+
 // ClusterDrain How far a node is that gives its sessions to others; absent while it does not.
 type ClusterDrain struct {
 	// Delayed Messages of the plugin delayed_publish that wait for their time here. Another node gets them and publishes them when they are due; while a member is of a release that does not know of that they stay, and are published by this node alone once it has left.
@@ -415,6 +462,12 @@ type Counted struct {
 
 // EffectiveConfig defines model for EffectiveConfig.
 type EffectiveConfig struct {
+	// About What it does.
+	About string `json:"about,omitempty"`
+
+	// App The application under which the REST API v3 changes it; absent where only a file can.
+	App string `json:"app,omitempty"`
+
 	// Hot Whether a change takes effect at once.
 	Hot    bool                  `json:"hot"`
 	Key    string                `json:"key"`
@@ -423,6 +476,9 @@ type EffectiveConfig struct {
 	// Source Where exactly, such as a file and its line; empty for defaults.
 	Source string `json:"source"`
 	Value  string `json:"value"`
+
+	// Words What it may be, where these are words.
+	Words []string `json:"words,omitempty"`
 }
 
 // EffectiveConfigOrigin defines model for EffectiveConfig.Origin.
@@ -431,6 +487,34 @@ type EffectiveConfigOrigin string
 // Failure defines model for Failure.
 type Failure struct {
 	Message string `json:"message"`
+}
+
+// LoginTest defines model for LoginTest.
+type LoginTest struct {
+	// Address IP address of the client, which rules may be about.
+	Address  *string `json:"address,omitempty"`
+	ClientId string  `json:"client_id"`
+
+	// Password Without it the client gives no password.
+	Password *string `json:"password,omitempty"`
+
+	// Topic A topic, or a filter to subscribe to, that the access rules are asked about.
+	Topic *string `json:"topic,omitempty"`
+
+	// Username Without it the client gives no name.
+	Username *string `json:"username,omitempty"`
+}
+
+// LoginTested defines model for LoginTested.
+type LoginTested struct {
+	// Allowed Whether the client may connect.
+	Allowed   bool           `json:"allowed"`
+	Login     []AccessAnswer `json:"login"`
+	Publish   *TopicTested   `json:"publish,omitempty"`
+	Subscribe *TopicTested   `json:"subscribe,omitempty"`
+
+	// Superuser Whether no access rule holds for it.
+	Superuser bool `json:"superuser"`
 }
 
 // NewPassword defines model for NewPassword.
@@ -555,10 +639,13 @@ type PeerClient struct {
 	PeerCert  *string `json:"peer_cert,omitempty"`
 	Protocol  string  `json:"protocol"`
 	Superuser bool    `json:"superuser"`
-	Username  string  `json:"username"`
-	Version   int     `json:"version"`
-	WillTopic *string `json:"will_topic,omitempty"`
-	Zone      string  `json:"zone"`
+
+	// Traffic What a connection has carried. Nodes of 0.1 do not say.
+	Traffic   *PeerTraffic `json:"traffic,omitempty"`
+	Username  string       `json:"username"`
+	Version   int          `json:"version"`
+	WillTopic *string      `json:"will_topic,omitempty"`
+	Zone      string       `json:"zone"`
 }
 
 // PeerClientName defines model for PeerClientName.
@@ -1010,6 +1097,17 @@ type PeerTopic struct {
 	Topic    string `json:"topic"`
 }
 
+// PeerTraffic What a connection has carried. Nodes of 0.1 do not say.
+type PeerTraffic struct {
+	BytesReceived    int64 `json:"bytes_received"`
+	BytesSent        int64 `json:"bytes_sent"`
+	BytesWaiting     int64 `json:"bytes_waiting"`
+	MessagesReceived int64 `json:"messages_received"`
+	MessagesSent     int64 `json:"messages_sent"`
+	PacketsReceived  int64 `json:"packets_received"`
+	PacketsSent      int64 `json:"packets_sent"`
+}
+
 // PeerWill defines model for PeerWill.
 type PeerWill struct {
 	// Author Who leaves a will, for the access rules.
@@ -1030,10 +1128,19 @@ type PeerWill struct {
 }
 
 // PluginList defines model for PluginList.
-type PluginList = []struct {
-	Active      bool   `json:"active"`
-	Description string `json:"description"`
-	Name        string `json:"name"`
+type PluginList = []BuiltPlugin
+
+// PluginNeed defines model for PluginNeed.
+type PluginNeed struct {
+	Since time.Time `json:"since"`
+
+	// What Example: MySQL server 10.0.0.1:3306
+	What string `json:"what"`
+
+	// Why The latest error, without secrets.
+	//
+	// Example: dial tcp 10.0.0.1:3306: connection refused
+	Why string `json:"why"`
 }
 
 // Reloaded defines model for Reloaded.
@@ -1057,6 +1164,16 @@ type RetainedMessage struct {
 type RetainedPage struct {
 	Items []RetainedMessage `json:"items"`
 	Total int               `json:"total"`
+}
+
+// RunningTrace defines model for RunningTrace.
+type RunningTrace struct {
+	ClientId string `json:"client_id,omitempty"`
+
+	// File On the machine of the caller.
+	File  string    `json:"file"`
+	Since time.Time `json:"since"`
+	Topic string    `json:"topic,omitempty"`
 }
 
 // StoreStatus defines model for StoreStatus.
@@ -1116,6 +1233,12 @@ type StoreStatus struct {
 
 // StoreStatusDurability defines model for StoreStatus.Durability.
 type StoreStatusDurability string
+
+// TopicTested defines model for TopicTested.
+type TopicTested struct {
+	Allowed bool           `json:"allowed"`
+	Answers []AccessAnswer `json:"answers"`
+}
 
 // TracedPacket defines model for TracedPacket.
 type TracedPacket struct {
@@ -1183,6 +1306,9 @@ type VM struct {
 		Threads           int     `json:"threads"`
 	} `json:"scheduler"`
 }
+
+// ListenerName defines model for ListenerName.
+type ListenerName = string
 
 // PeerAPIVersion defines model for PeerAPIVersion.
 type PeerAPIVersion = int
@@ -1320,6 +1446,18 @@ type TraceParams struct {
 
 	// Seconds The longest time.
 	Seconds *int `form:"seconds,omitempty" json:"seconds,omitempty"`
+
+	// File Where the caller keeps the packets. The trace is listed with it then, and others can stop it.
+	File *string `form:"file,omitempty" json:"file,omitempty"`
+}
+
+// StopTracesParams defines parameters for StopTraces.
+type StopTracesParams struct {
+	// ClientId The client identifier.
+	ClientId *string `form:"client_id,omitempty" json:"client_id,omitempty"`
+
+	// Topic The topic filter.
+	Topic *string `form:"topic,omitempty" json:"topic,omitempty"`
 }
 
 // VmProfileParams defines parameters for VmProfile.
@@ -1333,6 +1471,9 @@ type VmProfileParams struct {
 
 // VmProfileParamsName defines parameters for VmProfile.
 type VmProfileParamsName string
+
+// TestLoginJSONRequestBody defines body for TestLogin for application/json ContentType.
+type TestLoginJSONRequestBody = LoginTest
 
 // ClusterJoinJSONRequestBody defines body for ClusterJoin for application/json ContentType.
 type ClusterJoinJSONRequestBody = ClusterJoin
@@ -1465,6 +1606,24 @@ func WithRequestEditorFn(fn RequestEditorFn) ClientOption {
 // The interface specification for the client above.
 type ClientInterface interface {
 
+	// TestLoginWithBody Ask who would let a client in, and to which topic
+	//
+	// Each authenticator is asked in its order, and then each source of access rules, up to the one that decides. Nobody connects, and nothing is published. What a database or a service is asked is what a login would ask it.
+	//
+	// Takes any type of body and a specified content type.
+	//
+	// Corresponds with POST /auth/test (the `TestLogin` operationId).
+	TestLoginWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// TestLogin Ask who would let a client in, and to which topic
+	//
+	// Each authenticator is asked in its order, and then each source of access rules, up to the one that decides. Nobody connects, and nothing is published. What a database or a service is asked is what a login would ask it.
+	//
+	// Takes a body of the `application/json` content type.
+	//
+	// Corresponds with POST /auth/test (the `TestLogin` operationId).
+	TestLogin(ctx context.Context, body TestLoginJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
+
 	// Backup Copy the metadata
 	//
 	// A copy of all stored metadata: users, applications, bans, configuration, plugin states and credentials. It holds secrets: keep it as such.
@@ -1561,12 +1720,35 @@ type ClientInterface interface {
 	// Corresponds with GET /configs (the `EffectiveConfigs` operationId).
 	EffectiveConfigs(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
+	// RestartListener Open an MQTT listener anew
+	//
+	// Closes the listener if it is open, and opens it as it is configured. Who is connected stays.
+	//
+	// Corresponds with POST /listeners/{name}/restart (the `RestartListener` operationId).
+	RestartListener(ctx context.Context, name ListenerName, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// StopListener Close an MQTT listener
+	//
+	// Nobody can connect to it any more; who is connected stays. It is open again after a restart of it or of the node.
+	//
+	// Corresponds with POST /listeners/{name}/stop (the `StopListener` operationId).
+	StopListener(ctx context.Context, name ListenerName, reqEditors ...RequestEditorFn) (*http.Response, error)
+
 	// PeerAlarms List what is raised
 	//
 	// Alarms of this node, by identifier.
 	//
 	// Corresponds with GET /peer/alarms (the `PeerAlarms` operationId).
 	PeerAlarms(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// PeerAskWithBody Ask a node about itself
+	//
+	// What the Lacewing API asks of every node, one question for each of its parts. Body and answer are JSON, as the question has them; 503 when the node is of a release that does not know it.
+	//
+	// Takes any type of body and a specified content type.
+	//
+	// Corresponds with POST /peer/ask/{question} (the `PeerAsk` operationId).
+	PeerAskWithBody(ctx context.Context, question string, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// PeerCleanAclWithBody Forget decisions about a topic
 	//
@@ -1989,7 +2171,7 @@ type ClientInterface interface {
 
 	// ListPlugins List the plugins
 	//
-	// Every plugin of this build, whichever document lists it, under the prefix `emqx_`, by name.
+	// Every plugin of this build, whichever document lists it, under the prefix `emqx_`, by name, with its place in the order of authentication and what it lacks.
 	//
 	// Corresponds with GET /plugins (the `ListPlugins` operationId).
 	ListPlugins(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
@@ -2059,6 +2241,20 @@ type ClientInterface interface {
 	// Corresponds with GET /trace (the `Trace` operationId).
 	Trace(ctx context.Context, params *TraceParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
+	// StopTraces Stop traces into files
+	//
+	// Ends the listed traces of exactly this client, or of exactly this filter.
+	//
+	// Corresponds with DELETE /traces (the `StopTraces` operationId).
+	StopTraces(ctx context.Context, params *StopTracesParams, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// ListTraces List the traces into files
+	//
+	// The traces that have named a file and still run, the oldest first.
+	//
+	// Corresponds with GET /traces (the `ListTraces` operationId).
+	ListTraces(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
+
 	// SetPasswordWithBody Set the password of an admin user
 	//
 	// For who has forgotten it: the old password is not asked for.
@@ -2097,6 +2293,44 @@ type ClientInterface interface {
 	//
 	// Corresponds with GET /vm/profiles/{name} (the `VmProfile` operationId).
 	VmProfile(ctx context.Context, name VmProfileParamsName, params *VmProfileParams, reqEditors ...RequestEditorFn) (*http.Response, error)
+}
+
+// TestLoginWithBody Ask who would let a client in, and to which topic
+//
+// Each authenticator is asked in its order, and then each source of access rules, up to the one that decides. Nobody connects, and nothing is published. What a database or a service is asked is what a login would ask it.
+//
+// Takes any type of body and a specified content type.
+//
+// Corresponds with POST /auth/test (the `TestLogin` operationId).
+func (c *APIClient) TestLoginWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewTestLoginRequestWithBody(c.Server, contentType, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// TestLogin Ask who would let a client in, and to which topic
+//
+// Each authenticator is asked in its order, and then each source of access rules, up to the one that decides. Nobody connects, and nothing is published. What a database or a service is asked is what a login would ask it.
+//
+// Takes a body of the `application/json` content type.
+//
+// Corresponds with POST /auth/test (the `TestLogin` operationId).
+func (c *APIClient) TestLogin(ctx context.Context, body TestLoginJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewTestLoginRequest(c.Server, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
 }
 
 // Backup Copy the metadata
@@ -2315,6 +2549,40 @@ func (c *APIClient) EffectiveConfigs(ctx context.Context, reqEditors ...RequestE
 	return c.Client.Do(req)
 }
 
+// RestartListener Open an MQTT listener anew
+//
+// Closes the listener if it is open, and opens it as it is configured. Who is connected stays.
+//
+// Corresponds with POST /listeners/{name}/restart (the `RestartListener` operationId).
+func (c *APIClient) RestartListener(ctx context.Context, name ListenerName, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewRestartListenerRequest(c.Server, name)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// StopListener Close an MQTT listener
+//
+// Nobody can connect to it any more; who is connected stays. It is open again after a restart of it or of the node.
+//
+// Corresponds with POST /listeners/{name}/stop (the `StopListener` operationId).
+func (c *APIClient) StopListener(ctx context.Context, name ListenerName, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewStopListenerRequest(c.Server, name)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
 // PeerAlarms List what is raised
 //
 // Alarms of this node, by identifier.
@@ -2322,6 +2590,25 @@ func (c *APIClient) EffectiveConfigs(ctx context.Context, reqEditors ...RequestE
 // Corresponds with GET /peer/alarms (the `PeerAlarms` operationId).
 func (c *APIClient) PeerAlarms(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
 	req, err := NewPeerAlarmsRequest(c.Server)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// PeerAskWithBody Ask a node about itself
+//
+// What the Lacewing API asks of every node, one question for each of its parts. Body and answer are JSON, as the question has them; 503 when the node is of a release that does not know it.
+//
+// Takes any type of body and a specified content type.
+//
+// Corresponds with POST /peer/ask/{question} (the `PeerAsk` operationId).
+func (c *APIClient) PeerAskWithBody(ctx context.Context, question string, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewPeerAskRequestWithBody(c.Server, question, contentType, body)
 	if err != nil {
 		return nil, err
 	}
@@ -3263,7 +3550,7 @@ func (c *APIClient) PeerUnsubscribe(ctx context.Context, body PeerUnsubscribeJSO
 
 // ListPlugins List the plugins
 //
-// Every plugin of this build, whichever document lists it, under the prefix `emqx_`, by name.
+// Every plugin of this build, whichever document lists it, under the prefix `emqx_`, by name, with its place in the order of authentication and what it lacks.
 //
 // Corresponds with GET /plugins (the `ListPlugins` operationId).
 func (c *APIClient) ListPlugins(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3433,6 +3720,40 @@ func (c *APIClient) Trace(ctx context.Context, params *TraceParams, reqEditors .
 	return c.Client.Do(req)
 }
 
+// StopTraces Stop traces into files
+//
+// Ends the listed traces of exactly this client, or of exactly this filter.
+//
+// Corresponds with DELETE /traces (the `StopTraces` operationId).
+func (c *APIClient) StopTraces(ctx context.Context, params *StopTracesParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewStopTracesRequest(c.Server, params)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// ListTraces List the traces into files
+//
+// The traces that have named a file and still run, the oldest first.
+//
+// Corresponds with GET /traces (the `ListTraces` operationId).
+func (c *APIClient) ListTraces(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewListTracesRequest(c.Server)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
 // SetPasswordWithBody Set the password of an admin user
 //
 // For who has forgotten it: the old password is not asked for.
@@ -3520,6 +3841,46 @@ func (c *APIClient) VmProfile(ctx context.Context, name VmProfileParamsName, par
 		return nil, err
 	}
 	return c.Client.Do(req)
+}
+
+// NewTestLoginRequest calls the generic TestLogin builder with application/json body
+func NewTestLoginRequest(server string, body TestLoginJSONRequestBody) (*http.Request, error) {
+	var bodyReader io.Reader
+	buf, err := json.Marshal(body)
+	if err != nil {
+		return nil, err
+	}
+	bodyReader = bytes.NewReader(buf)
+	return NewTestLoginRequestWithBody(server, "application/json", bodyReader)
+}
+
+// NewTestLoginRequestWithBody constructs an http.Request for the TestLogin method, with any body, and a specified content type
+func NewTestLoginRequestWithBody(server string, contentType string, body io.Reader) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/auth/test")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodPost, queryURL.String(), body)
+	if err != nil {
+		return nil, err
+	}
+
+	req.Header.Add("Content-Type", contentType)
+
+	return req, nil
 }
 
 // NewBackupRequest constructs an http.Request for the Backup method
@@ -3811,6 +4172,74 @@ func NewEffectiveConfigsRequest(server string) (*http.Request, error) {
 	return req, nil
 }
 
+// NewRestartListenerRequest constructs an http.Request for the RestartListener method
+func NewRestartListenerRequest(server string, name ListenerName) (*http.Request, error) {
+	var err error
+
+	var pathParam0 string
+
+	pathParam0, err = runtime.StyleParamWithOptions("simple", false, "name", name, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationPath, Type: "string", Format: ""})
+	if err != nil {
+		return nil, err
+	}
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/listeners/%s/restart", pathParam0)
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodPost, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewStopListenerRequest constructs an http.Request for the StopListener method
+func NewStopListenerRequest(server string, name ListenerName) (*http.Request, error) {
+	var err error
+
+	var pathParam0 string
+
+	pathParam0, err = runtime.StyleParamWithOptions("simple", false, "name", name, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationPath, Type: "string", Format: ""})
+	if err != nil {
+		return nil, err
+	}
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/listeners/%s/stop", pathParam0)
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodPost, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
 // NewPeerAlarmsRequest constructs an http.Request for the PeerAlarms method
 func NewPeerAlarmsRequest(server string) (*http.Request, error) {
 	var err error
@@ -3834,6 +4263,42 @@ func NewPeerAlarmsRequest(server string) (*http.Request, error) {
 	if err != nil {
 		return nil, err
 	}
+
+	return req, nil
+}
+
+// NewPeerAskRequestWithBody constructs an http.Request for the PeerAsk method, with any body, and a specified content type
+func NewPeerAskRequestWithBody(server string, question string, contentType string, body io.Reader) (*http.Request, error) {
+	var err error
+
+	var pathParam0 string
+
+	pathParam0, err = runtime.StyleParamWithOptions("simple", false, "question", question, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationPath, Type: "string", Format: ""})
+	if err != nil {
+		return nil, err
+	}
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/peer/ask/%s", pathParam0)
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodPost, queryURL.String(), body)
+	if err != nil {
+		return nil, err
+	}
+
+	req.Header.Add("Content-Type", contentType)
 
 	return req, nil
 }
@@ -5688,10 +6153,115 @@ func NewTraceRequest(server string, params *TraceParams) (*http.Request, error) 
 
 		}
 
+		if params.File != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "file", *params.File, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
 		if encoded := queryValues.Encode(); encoded != "" {
 			rawQueryFragments = append(rawQueryFragments, encoded)
 		}
 		queryURL.RawQuery = strings.Join(rawQueryFragments, "&")
+	}
+
+	req, err := http.NewRequest(http.MethodGet, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewStopTracesRequest constructs an http.Request for the StopTraces method
+func NewStopTracesRequest(server string, params *StopTracesParams) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/traces")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	if params != nil {
+		// queryValues collects non-styled parameters (passthrough, JSON)
+		// that are safe to round-trip through url.Values.Encode().
+		queryValues := queryURL.Query()
+		// rawQueryFragments collects pre-encoded query fragments from
+		// styled parameters, preserving literal commas as delimiters
+		// per the OpenAPI spec (e.g. "color=blue,black,brown").
+		var rawQueryFragments []string
+
+		if params.ClientId != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "client_id", *params.ClientId, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Topic != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "topic", *params.Topic, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if encoded := queryValues.Encode(); encoded != "" {
+			rawQueryFragments = append(rawQueryFragments, encoded)
+		}
+		queryURL.RawQuery = strings.Join(rawQueryFragments, "&")
+	}
+
+	req, err := http.NewRequest(http.MethodDelete, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewListTracesRequest constructs an http.Request for the ListTraces method
+func NewListTracesRequest(server string) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/traces")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
 	}
 
 	req, err := http.NewRequest(http.MethodGet, queryURL.String(), nil)
@@ -5920,6 +6490,24 @@ func WithBaseURL(baseURL string) ClientOption {
 // ClientWithResponsesInterface is the interface specification for the client with responses above.
 type ClientWithResponsesInterface interface {
 
+	// TestLoginWithBodyWithResponse Ask who would let a client in, and to which topic
+	//
+	// Each authenticator is asked in its order, and then each source of access rules, up to the one that decides. Nobody connects, and nothing is published. What a database or a service is asked is what a login would ask it.
+	//
+	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /auth/test (the `TestLogin` operationId).
+	TestLoginWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*TestLoginResponse, error)
+
+	// TestLoginWithResponse Ask who would let a client in, and to which topic
+	//
+	// Each authenticator is asked in its order, and then each source of access rules, up to the one that decides. Nobody connects, and nothing is published. What a database or a service is asked is what a login would ask it.
+	//
+	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /auth/test (the `TestLogin` operationId).
+	TestLoginWithResponse(ctx context.Context, body TestLoginJSONRequestBody, reqEditors ...RequestEditorFn) (*TestLoginResponse, error)
+
 	// BackupWithResponse Copy the metadata
 	//
 	// A copy of all stored metadata: users, applications, bans, configuration, plugin states and credentials. It holds secrets: keep it as such.
@@ -6028,6 +6616,24 @@ type ClientWithResponsesInterface interface {
 	// Corresponds with GET /configs (the `EffectiveConfigs` operationId).
 	EffectiveConfigsWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*EffectiveConfigsResponse, error)
 
+	// RestartListenerWithResponse Open an MQTT listener anew
+	//
+	// Closes the listener if it is open, and opens it as it is configured. Who is connected stays.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /listeners/{name}/restart (the `RestartListener` operationId).
+	RestartListenerWithResponse(ctx context.Context, name ListenerName, reqEditors ...RequestEditorFn) (*RestartListenerResponse, error)
+
+	// StopListenerWithResponse Close an MQTT listener
+	//
+	// Nobody can connect to it any more; who is connected stays. It is open again after a restart of it or of the node.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /listeners/{name}/stop (the `StopListener` operationId).
+	StopListenerWithResponse(ctx context.Context, name ListenerName, reqEditors ...RequestEditorFn) (*StopListenerResponse, error)
+
 	// PeerAlarmsWithResponse List what is raised
 	//
 	// Alarms of this node, by identifier.
@@ -6036,6 +6642,15 @@ type ClientWithResponsesInterface interface {
 	//
 	// Corresponds with GET /peer/alarms (the `PeerAlarms` operationId).
 	PeerAlarmsWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*PeerAlarmsResponse, error)
+
+	// PeerAskWithBodyWithResponse Ask a node about itself
+	//
+	// What the Lacewing API asks of every node, one question for each of its parts. Body and answer are JSON, as the question has them; 503 when the node is of a release that does not know it.
+	//
+	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /peer/ask/{question} (the `PeerAsk` operationId).
+	PeerAskWithBodyWithResponse(ctx context.Context, question string, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PeerAskResponse, error)
 
 	// PeerCleanAclWithBodyWithResponse Forget decisions about a topic
 	//
@@ -6498,7 +7113,7 @@ type ClientWithResponsesInterface interface {
 
 	// ListPluginsWithResponse List the plugins
 	//
-	// Every plugin of this build, whichever document lists it, under the prefix `emqx_`, by name.
+	// Every plugin of this build, whichever document lists it, under the prefix `emqx_`, by name, with its place in the order of authentication and what it lacks.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -6586,6 +7201,24 @@ type ClientWithResponsesInterface interface {
 	// Corresponds with GET /trace (the `Trace` operationId).
 	TraceWithResponse(ctx context.Context, params *TraceParams, reqEditors ...RequestEditorFn) (*TraceResponse, error)
 
+	// StopTracesWithResponse Stop traces into files
+	//
+	// Ends the listed traces of exactly this client, or of exactly this filter.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with DELETE /traces (the `StopTraces` operationId).
+	StopTracesWithResponse(ctx context.Context, params *StopTracesParams, reqEditors ...RequestEditorFn) (*StopTracesResponse, error)
+
+	// ListTracesWithResponse List the traces into files
+	//
+	// The traces that have named a file and still run, the oldest first.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with GET /traces (the `ListTraces` operationId).
+	ListTracesWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*ListTracesResponse, error)
+
 	// SetPasswordWithBodyWithResponse Set the password of an admin user
 	//
 	// For who has forgotten it: the old password is not asked for.
@@ -6630,6 +7263,47 @@ type ClientWithResponsesInterface interface {
 	//
 	// Corresponds with GET /vm/profiles/{name} (the `VmProfile` operationId).
 	VmProfileWithResponse(ctx context.Context, name VmProfileParamsName, params *VmProfileParams, reqEditors ...RequestEditorFn) (*VmProfileResponse, error)
+}
+
+type TestLoginResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *LoginTested
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r TestLoginResponse) GetJSON200() *LoginTested {
+	return r.JSON200
+}
+
+// GetBody returns the raw response body bytes
+func (r TestLoginResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r TestLoginResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r TestLoginResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r TestLoginResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
 }
 
 type BackupResponse struct {
@@ -7050,6 +7724,102 @@ func (r EffectiveConfigsResponse) ContentType() string {
 	return ""
 }
 
+type RestartListenerResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON404 the response for an HTTP 404 `application/json` response
+	JSON404 *NotFound
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *Refused
+}
+
+// GetJSON404 returns the response for an HTTP 404 `application/json` response
+func (r RestartListenerResponse) GetJSON404() *NotFound {
+	return r.JSON404
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r RestartListenerResponse) GetJSON409() *Refused {
+	return r.JSON409
+}
+
+// GetBody returns the raw response body bytes
+func (r RestartListenerResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r RestartListenerResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r RestartListenerResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r RestartListenerResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type StopListenerResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON404 the response for an HTTP 404 `application/json` response
+	JSON404 *NotFound
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *Refused
+}
+
+// GetJSON404 returns the response for an HTTP 404 `application/json` response
+func (r StopListenerResponse) GetJSON404() *NotFound {
+	return r.JSON404
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r StopListenerResponse) GetJSON409() *Refused {
+	return r.JSON409
+}
+
+// GetBody returns the raw response body bytes
+func (r StopListenerResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r StopListenerResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r StopListenerResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r StopListenerResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
 type PeerAlarmsResponse struct {
 	Body         []byte
 	HTTPResponse *http.Response
@@ -7099,6 +7869,54 @@ func (r PeerAlarmsResponse) StatusCode() int {
 
 // ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
 func (r PeerAlarmsResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type PeerAskResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *PeerRefused
+	// JSON503 the response for an HTTP 503 `application/json` response
+	JSON503 *Unavailable
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r PeerAskResponse) GetJSON409() *PeerRefused {
+	return r.JSON409
+}
+
+// GetJSON503 returns the response for an HTTP 503 `application/json` response
+func (r PeerAskResponse) GetJSON503() *Unavailable {
+	return r.JSON503
+}
+
+// GetBody returns the raw response body bytes
+func (r PeerAskResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r PeerAskResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r PeerAskResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r PeerAskResponse) ContentType() string {
 	if r.HTTPResponse != nil {
 		return r.HTTPResponse.Header.Get("Content-Type")
 	}
@@ -9362,6 +10180,95 @@ func (r TraceResponse) ContentType() string {
 	return ""
 }
 
+type StopTracesResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *Counted
+	// JSON404 the response for an HTTP 404 `application/json` response
+	JSON404 *NotFound
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r StopTracesResponse) GetJSON200() *Counted {
+	return r.JSON200
+}
+
+// GetJSON404 returns the response for an HTTP 404 `application/json` response
+func (r StopTracesResponse) GetJSON404() *NotFound {
+	return r.JSON404
+}
+
+// GetBody returns the raw response body bytes
+func (r StopTracesResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r StopTracesResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r StopTracesResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r StopTracesResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type ListTracesResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *[]RunningTrace
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r ListTracesResponse) GetJSON200() *[]RunningTrace {
+	return r.JSON200
+}
+
+// GetBody returns the raw response body bytes
+func (r ListTracesResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r ListTracesResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r ListTracesResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r ListTracesResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
 type SetPasswordResponse struct {
 	Body         []byte
 	HTTPResponse *http.Response
@@ -9547,6 +10454,36 @@ func (r VmProfileResponse) ContentType() string {
 	return ""
 }
 
+// TestLoginWithBodyWithResponse Ask who would let a client in, and to which topic
+//
+// Each authenticator is asked in its order, and then each source of access rules, up to the one that decides. Nobody connects, and nothing is published. What a database or a service is asked is what a login would ask it.
+//
+// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /auth/test (the `TestLogin` operationId).
+func (c *ClientWithResponses) TestLoginWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*TestLoginResponse, error) {
+	rsp, err := c.TestLoginWithBody(ctx, contentType, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseTestLoginResponse(rsp)
+}
+
+// TestLoginWithResponse Ask who would let a client in, and to which topic
+//
+// Each authenticator is asked in its order, and then each source of access rules, up to the one that decides. Nobody connects, and nothing is published. What a database or a service is asked is what a login would ask it.
+//
+// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /auth/test (the `TestLogin` operationId).
+func (c *ClientWithResponses) TestLoginWithResponse(ctx context.Context, body TestLoginJSONRequestBody, reqEditors ...RequestEditorFn) (*TestLoginResponse, error) {
+	rsp, err := c.TestLogin(ctx, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseTestLoginResponse(rsp)
+}
+
 // BackupWithResponse Copy the metadata
 //
 // A copy of all stored metadata: users, applications, bans, configuration, plugin states and credentials. It holds secrets: keep it as such.
@@ -9727,6 +10664,36 @@ func (c *ClientWithResponses) EffectiveConfigsWithResponse(ctx context.Context, 
 	return ParseEffectiveConfigsResponse(rsp)
 }
 
+// RestartListenerWithResponse Open an MQTT listener anew
+//
+// Closes the listener if it is open, and opens it as it is configured. Who is connected stays.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /listeners/{name}/restart (the `RestartListener` operationId).
+func (c *ClientWithResponses) RestartListenerWithResponse(ctx context.Context, name ListenerName, reqEditors ...RequestEditorFn) (*RestartListenerResponse, error) {
+	rsp, err := c.RestartListener(ctx, name, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseRestartListenerResponse(rsp)
+}
+
+// StopListenerWithResponse Close an MQTT listener
+//
+// Nobody can connect to it any more; who is connected stays. It is open again after a restart of it or of the node.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /listeners/{name}/stop (the `StopListener` operationId).
+func (c *ClientWithResponses) StopListenerWithResponse(ctx context.Context, name ListenerName, reqEditors ...RequestEditorFn) (*StopListenerResponse, error) {
+	rsp, err := c.StopListener(ctx, name, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseStopListenerResponse(rsp)
+}
+
 // PeerAlarmsWithResponse List what is raised
 //
 // Alarms of this node, by identifier.
@@ -9740,6 +10707,21 @@ func (c *ClientWithResponses) PeerAlarmsWithResponse(ctx context.Context, reqEdi
 		return nil, err
 	}
 	return ParsePeerAlarmsResponse(rsp)
+}
+
+// PeerAskWithBodyWithResponse Ask a node about itself
+//
+// What the Lacewing API asks of every node, one question for each of its parts. Body and answer are JSON, as the question has them; 503 when the node is of a release that does not know it.
+//
+// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /peer/ask/{question} (the `PeerAsk` operationId).
+func (c *ClientWithResponses) PeerAskWithBodyWithResponse(ctx context.Context, question string, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PeerAskResponse, error) {
+	rsp, err := c.PeerAskWithBody(ctx, question, contentType, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParsePeerAskResponse(rsp)
 }
 
 // PeerCleanAclWithBodyWithResponse Forget decisions about a topic
@@ -10509,7 +11491,7 @@ func (c *ClientWithResponses) PeerUnsubscribeWithResponse(ctx context.Context, b
 
 // ListPluginsWithResponse List the plugins
 //
-// Every plugin of this build, whichever document lists it, under the prefix `emqx_`, by name.
+// Every plugin of this build, whichever document lists it, under the prefix `emqx_`, by name, with its place in the order of authentication and what it lacks.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -10657,6 +11639,36 @@ func (c *ClientWithResponses) TraceWithResponse(ctx context.Context, params *Tra
 	return ParseTraceResponse(rsp)
 }
 
+// StopTracesWithResponse Stop traces into files
+//
+// Ends the listed traces of exactly this client, or of exactly this filter.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with DELETE /traces (the `StopTraces` operationId).
+func (c *ClientWithResponses) StopTracesWithResponse(ctx context.Context, params *StopTracesParams, reqEditors ...RequestEditorFn) (*StopTracesResponse, error) {
+	rsp, err := c.StopTraces(ctx, params, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseStopTracesResponse(rsp)
+}
+
+// ListTracesWithResponse List the traces into files
+//
+// The traces that have named a file and still run, the oldest first.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with GET /traces (the `ListTraces` operationId).
+func (c *ClientWithResponses) ListTracesWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*ListTracesResponse, error) {
+	rsp, err := c.ListTraces(ctx, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseListTracesResponse(rsp)
+}
+
 // SetPasswordWithBodyWithResponse Set the password of an admin user
 //
 // For who has forgotten it: the old password is not asked for.
@@ -10730,6 +11742,32 @@ func (c *ClientWithResponses) VmProfileWithResponse(ctx context.Context, name Vm
 		return nil, err
 	}
 	return ParseVmProfileResponse(rsp)
+}
+
+// ParseTestLoginResponse parses an HTTP response from a TestLoginWithResponse call
+func ParseTestLoginResponse(rsp *http.Response) (*TestLoginResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &TestLoginResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest LoginTested
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	}
+
+	return response, nil
 }
 
 // ParseBackupResponse parses an HTTP response from a BackupWithResponse call
@@ -11018,6 +12056,78 @@ func ParseEffectiveConfigsResponse(rsp *http.Response) (*EffectiveConfigsRespons
 	return response, nil
 }
 
+// ParseRestartListenerResponse parses an HTTP response from a RestartListenerWithResponse call
+func ParseRestartListenerResponse(rsp *http.Response) (*RestartListenerResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &RestartListenerResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case rsp.StatusCode == 204:
+		break // No content-type
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest NotFound
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON404 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Refused
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseStopListenerResponse parses an HTTP response from a StopListenerWithResponse call
+func ParseStopListenerResponse(rsp *http.Response) (*StopListenerResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &StopListenerResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case rsp.StatusCode == 204:
+		break // No content-type
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest NotFound
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON404 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Refused
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
+
+	}
+
+	return response, nil
+}
+
 // ParsePeerAlarmsResponse parses an HTTP response from a PeerAlarmsWithResponse call
 func ParsePeerAlarmsResponse(rsp *http.Response) (*PeerAlarmsResponse, error) {
 	bodyBytes, err := io.ReadAll(rsp.Body)
@@ -11039,6 +12149,39 @@ func ParsePeerAlarmsResponse(rsp *http.Response) (*PeerAlarmsResponse, error) {
 		}
 		response.JSON200 = &dest
 
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest PeerRefused
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 503:
+		var dest Unavailable
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON503 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParsePeerAskResponse parses an HTTP response from a PeerAskWithResponse call
+func ParsePeerAskResponse(rsp *http.Response) (*PeerAskResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &PeerAskResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
 		var dest PeerRefused
 		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
@@ -12670,6 +13813,65 @@ func ParseTraceResponse(rsp *http.Response) (*TraceResponse, error) {
 	return response, nil
 }
 
+// ParseStopTracesResponse parses an HTTP response from a StopTracesWithResponse call
+func ParseStopTracesResponse(rsp *http.Response) (*StopTracesResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &StopTracesResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest Counted
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest NotFound
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON404 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseListTracesResponse parses an HTTP response from a ListTracesWithResponse call
+func ParseListTracesResponse(rsp *http.Response) (*ListTracesResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &ListTracesResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest []RunningTrace
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	}
+
+	return response, nil
+}
+
 // ParseSetPasswordResponse parses an HTTP response from a SetPasswordWithResponse call
 func ParseSetPasswordResponse(rsp *http.Response) (*SetPasswordResponse, error) {
 	bodyBytes, err := io.ReadAll(rsp.Body)
@@ -12800,6 +14002,9 @@ func ParseVmProfileResponse(rsp *http.Response) (*VmProfileResponse, error) {
 
 // ServerInterface represents all server handlers.
 type ServerInterface interface {
+	// TestLogin Ask who would let a client in, and to which topic
+	// (POST /auth/test)
+	TestLogin(ctx echo.Context) error
 	// Backup Copy the metadata
 	// (GET /backup)
 	Backup(ctx echo.Context) error
@@ -12827,9 +14032,18 @@ type ServerInterface interface {
 	// EffectiveConfigs List every value and where it came from
 	// (GET /configs)
 	EffectiveConfigs(ctx echo.Context) error
+	// RestartListener Open an MQTT listener anew
+	// (POST /listeners/{name}/restart)
+	RestartListener(ctx echo.Context, name ListenerName) error
+	// StopListener Close an MQTT listener
+	// (POST /listeners/{name}/stop)
+	StopListener(ctx echo.Context, name ListenerName) error
 	// PeerAlarms List what is raised
 	// (GET /peer/alarms)
 	PeerAlarms(ctx echo.Context) error
+	// PeerAsk Ask a node about itself
+	// (POST /peer/ask/{question})
+	PeerAsk(ctx echo.Context, question string) error
 	// PeerCleanAcl Forget decisions about a topic
 	// (POST /peer/clean_acl)
 	PeerCleanAcl(ctx echo.Context) error
@@ -12968,6 +14182,12 @@ type ServerInterface interface {
 	// Trace Watch the packets of a client or a topic
 	// (GET /trace)
 	Trace(ctx echo.Context, params TraceParams) error
+	// StopTraces Stop traces into files
+	// (DELETE /traces)
+	StopTraces(ctx echo.Context, params StopTracesParams) error
+	// ListTraces List the traces into files
+	// (GET /traces)
+	ListTraces(ctx echo.Context) error
 	// SetPassword Set the password of an admin user
 	// (PUT /users/{name}/password)
 	SetPassword(ctx echo.Context, name string) error
@@ -12985,6 +14205,15 @@ type ServerInterface interface {
 // ServerInterfaceWrapper converts echo contexts to parameters.
 type ServerInterfaceWrapper struct {
 	Handler ServerInterface
+}
+
+// TestLogin converts echo context to params.
+func (w *ServerInterfaceWrapper) TestLogin(ctx echo.Context) error {
+	var err error
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.TestLogin(ctx)
+	return err
 }
 
 // Backup converts echo context to params.
@@ -13075,12 +14304,60 @@ func (w *ServerInterfaceWrapper) EffectiveConfigs(ctx echo.Context) error {
 	return err
 }
 
+// RestartListener converts echo context to params.
+func (w *ServerInterfaceWrapper) RestartListener(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "name" -------------
+	var name ListenerName
+
+	err = runtime.BindStyledParameterWithOptions("simple", "name", ctx.Param("name"), &name, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter name: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.RestartListener(ctx, name)
+	return err
+}
+
+// StopListener converts echo context to params.
+func (w *ServerInterfaceWrapper) StopListener(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "name" -------------
+	var name ListenerName
+
+	err = runtime.BindStyledParameterWithOptions("simple", "name", ctx.Param("name"), &name, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter name: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.StopListener(ctx, name)
+	return err
+}
+
 // PeerAlarms converts echo context to params.
 func (w *ServerInterfaceWrapper) PeerAlarms(ctx echo.Context) error {
 	var err error
 
 	// Invoke the callback with all the unmarshaled arguments
 	err = w.Handler.PeerAlarms(ctx)
+	return err
+}
+
+// PeerAsk converts echo context to params.
+func (w *ServerInterfaceWrapper) PeerAsk(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "question" -------------
+	var question string
+
+	err = runtime.BindStyledParameterWithOptions("simple", "question", ctx.Param("question"), &question, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter question: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.PeerAsk(ctx, question)
 	return err
 }
 
@@ -13689,8 +14966,49 @@ func (w *ServerInterfaceWrapper) Trace(ctx echo.Context) error {
 		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter seconds: %s", err))
 	}
 
+	// ------------- Optional query parameter "file" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "file", ctx.QueryParams(), &params.File, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter file: %s", err))
+	}
+
 	// Invoke the callback with all the unmarshaled arguments
 	err = w.Handler.Trace(ctx, params)
+	return err
+}
+
+// StopTraces converts echo context to params.
+func (w *ServerInterfaceWrapper) StopTraces(ctx echo.Context) error {
+	var err error
+
+	// Parameter object where we will unmarshal all parameters from the context
+	var params StopTracesParams
+	// ------------- Optional query parameter "client_id" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "client_id", ctx.QueryParams(), &params.ClientId, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter client_id: %s", err))
+	}
+
+	// ------------- Optional query parameter "topic" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "topic", ctx.QueryParams(), &params.Topic, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter topic: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.StopTraces(ctx, params)
+	return err
+}
+
+// ListTraces converts echo context to params.
+func (w *ServerInterfaceWrapper) ListTraces(ctx echo.Context) error {
+	var err error
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.ListTraces(ctx)
 	return err
 }
 
@@ -13817,7 +15135,12 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 	router.PUT(options.BaseURL+"/users/:name/password", wrapper.SetPassword, options.OperationMiddlewares["set_password"]...)
 	router.GET(options.BaseURL+"/plugins", wrapper.ListPlugins, options.OperationMiddlewares["list_plugins"]...)
 	router.POST(options.BaseURL+"/plugins/:name/reload", wrapper.ReloadPlugin, options.OperationMiddlewares["reload_plugin"]...)
+	router.POST(options.BaseURL+"/auth/test", wrapper.TestLogin, options.OperationMiddlewares["test_login"]...)
 	router.GET(options.BaseURL+"/trace", wrapper.Trace, options.OperationMiddlewares["trace"]...)
+	router.DELETE(options.BaseURL+"/traces", wrapper.StopTraces, options.OperationMiddlewares["stop_traces"]...)
+	router.GET(options.BaseURL+"/traces", wrapper.ListTraces, options.OperationMiddlewares["list_traces"]...)
+	router.POST(options.BaseURL+"/listeners/:name/stop", wrapper.StopListener, options.OperationMiddlewares["stop_listener"]...)
+	router.POST(options.BaseURL+"/listeners/:name/restart", wrapper.RestartListener, options.OperationMiddlewares["restart_listener"]...)
 	router.DELETE(options.BaseURL+"/retained", wrapper.CleanRetained, options.OperationMiddlewares["clean_retained"]...)
 	router.GET(options.BaseURL+"/retained", wrapper.ListRetained, options.OperationMiddlewares["list_retained"]...)
 	router.GET(options.BaseURL+"/store", wrapper.StoreStatus, options.OperationMiddlewares["store_status"]...)
@@ -13836,6 +15159,7 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 	router.POST(options.BaseURL+"/peer/commands", wrapper.PeerCommand, options.OperationMiddlewares["peer_command"]...)
 	router.POST(options.BaseURL+"/peer/read_index", wrapper.PeerReadIndex, options.OperationMiddlewares["peer_read_index"]...)
 	router.GET(options.BaseURL+"/peer/node", wrapper.PeerNode, options.OperationMiddlewares["peer_node"]...)
+	router.POST(options.BaseURL+"/peer/ask/:question", wrapper.PeerAsk, options.OperationMiddlewares["peer_ask"]...)
 	router.GET(options.BaseURL+"/peer/clients", wrapper.PeerClients, options.OperationMiddlewares["peer_clients"]...)
 	router.GET(options.BaseURL+"/peer/client", wrapper.PeerClient, options.OperationMiddlewares["peer_client"]...)
 	router.POST(options.BaseURL+"/peer/kick", wrapper.PeerKick, options.OperationMiddlewares["peer_kick"]...)
@@ -13879,6 +15203,39 @@ type RefusedJSONResponse Failure
 type UnauthorizedTextResponse string
 
 type UnavailableJSONResponse Failure
+
+type TestLoginRequestObject struct {
+	Body *TestLoginJSONRequestBody
+}
+
+type TestLoginResponseObject interface {
+	VisitTestLoginResponse(w http.ResponseWriter) error
+}
+
+type TestLogin200JSONResponse LoginTested
+
+func (response TestLogin200JSONResponse) VisitTestLoginResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type TestLogin401TextResponse UnauthorizedTextResponse
+
+func (response TestLogin401TextResponse) VisitTestLoginResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
 
 type BackupRequestObject struct {
 }
@@ -14298,6 +15655,116 @@ func (response EffectiveConfigs401TextResponse) VisitEffectiveConfigsResponse(w 
 	return err
 }
 
+type RestartListenerRequestObject struct {
+	Name ListenerName `json:"name"`
+}
+
+type RestartListenerResponseObject interface {
+	VisitRestartListenerResponse(w http.ResponseWriter) error
+}
+
+type RestartListener204Response struct {
+}
+
+func (response RestartListener204Response) VisitRestartListenerResponse(w http.ResponseWriter) error {
+	w.WriteHeader(204)
+	return nil
+}
+
+type RestartListener401TextResponse UnauthorizedTextResponse
+
+func (response RestartListener401TextResponse) VisitRestartListenerResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type RestartListener404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response RestartListener404JSONResponse) VisitRestartListenerResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type RestartListener409JSONResponse struct{ RefusedJSONResponse }
+
+func (response RestartListener409JSONResponse) VisitRestartListenerResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type StopListenerRequestObject struct {
+	Name ListenerName `json:"name"`
+}
+
+type StopListenerResponseObject interface {
+	VisitStopListenerResponse(w http.ResponseWriter) error
+}
+
+type StopListener204Response struct {
+}
+
+func (response StopListener204Response) VisitStopListenerResponse(w http.ResponseWriter) error {
+	w.WriteHeader(204)
+	return nil
+}
+
+type StopListener401TextResponse UnauthorizedTextResponse
+
+func (response StopListener401TextResponse) VisitStopListenerResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type StopListener404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response StopListener404JSONResponse) VisitStopListenerResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type StopListener409JSONResponse struct{ RefusedJSONResponse }
+
+func (response StopListener409JSONResponse) VisitStopListenerResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type PeerAlarmsRequestObject struct {
 }
 
@@ -14336,6 +15803,63 @@ func (response PeerAlarms409JSONResponse) VisitPeerAlarmsResponse(w http.Respons
 type PeerAlarms503JSONResponse struct{ UnavailableJSONResponse }
 
 func (response PeerAlarms503JSONResponse) VisitPeerAlarmsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(503)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PeerAskRequestObject struct {
+	Question string `json:"question"`
+	Body     io.Reader
+}
+
+type PeerAskResponseObject interface {
+	VisitPeerAskResponse(w http.ResponseWriter) error
+}
+
+type PeerAsk200ApplicationoctetStreamResponse struct {
+	Body          io.Reader
+	ContentLength int64
+}
+
+func (response PeerAsk200ApplicationoctetStreamResponse) VisitPeerAskResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "application/octet-stream")
+	if response.ContentLength != 0 {
+		w.Header().Set("Content-Length", fmt.Sprint(response.ContentLength))
+	}
+	w.WriteHeader(200)
+
+	if closer, ok := response.Body.(io.ReadCloser); ok {
+		defer closer.Close()
+	}
+	_, err := io.Copy(w, response.Body)
+	return err
+}
+
+type PeerAsk409JSONResponse struct{ PeerRefusedJSONResponse }
+
+func (response PeerAsk409JSONResponse) VisitPeerAskResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type PeerAsk503JSONResponse struct{ UnavailableJSONResponse }
+
+func (response PeerAsk503JSONResponse) VisitPeerAskResponse(w http.ResponseWriter) error {
 
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response); err != nil {
@@ -16362,6 +17886,85 @@ func (response Trace409JSONResponse) VisitTraceResponse(w http.ResponseWriter) e
 	return err
 }
 
+type StopTracesRequestObject struct {
+	Params StopTracesParams
+}
+
+type StopTracesResponseObject interface {
+	VisitStopTracesResponse(w http.ResponseWriter) error
+}
+
+type StopTraces200JSONResponse Counted
+
+func (response StopTraces200JSONResponse) VisitStopTracesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type StopTraces401TextResponse UnauthorizedTextResponse
+
+func (response StopTraces401TextResponse) VisitStopTracesResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type StopTraces404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response StopTraces404JSONResponse) VisitStopTracesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListTracesRequestObject struct {
+}
+
+type ListTracesResponseObject interface {
+	VisitListTracesResponse(w http.ResponseWriter) error
+}
+
+type ListTraces200JSONResponse []RunningTrace
+
+func (response ListTraces200JSONResponse) VisitListTracesResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListTraces401TextResponse UnauthorizedTextResponse
+
+func (response ListTraces401TextResponse) VisitListTracesResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
 type SetPasswordRequestObject struct {
 	Name string `json:"name"`
 	Body *SetPasswordJSONRequestBody
@@ -16566,6 +18169,9 @@ func (response VmProfile409JSONResponse) VisitVmProfileResponse(w http.ResponseW
 
 // StrictServerInterface represents all server handlers.
 type StrictServerInterface interface {
+	// TestLogin Ask who would let a client in, and to which topic
+	// (POST /auth/test)
+	TestLogin(ctx context.Context, request TestLoginRequestObject) (TestLoginResponseObject, error)
 	// Backup Copy the metadata
 	// (GET /backup)
 	Backup(ctx context.Context, request BackupRequestObject) (BackupResponseObject, error)
@@ -16593,9 +18199,18 @@ type StrictServerInterface interface {
 	// EffectiveConfigs List every value and where it came from
 	// (GET /configs)
 	EffectiveConfigs(ctx context.Context, request EffectiveConfigsRequestObject) (EffectiveConfigsResponseObject, error)
+	// RestartListener Open an MQTT listener anew
+	// (POST /listeners/{name}/restart)
+	RestartListener(ctx context.Context, request RestartListenerRequestObject) (RestartListenerResponseObject, error)
+	// StopListener Close an MQTT listener
+	// (POST /listeners/{name}/stop)
+	StopListener(ctx context.Context, request StopListenerRequestObject) (StopListenerResponseObject, error)
 	// PeerAlarms List what is raised
 	// (GET /peer/alarms)
 	PeerAlarms(ctx context.Context, request PeerAlarmsRequestObject) (PeerAlarmsResponseObject, error)
+	// PeerAsk Ask a node about itself
+	// (POST /peer/ask/{question})
+	PeerAsk(ctx context.Context, request PeerAskRequestObject) (PeerAskResponseObject, error)
 	// PeerCleanAcl Forget decisions about a topic
 	// (POST /peer/clean_acl)
 	PeerCleanAcl(ctx context.Context, request PeerCleanAclRequestObject) (PeerCleanAclResponseObject, error)
@@ -16734,6 +18349,12 @@ type StrictServerInterface interface {
 	// Trace Watch the packets of a client or a topic
 	// (GET /trace)
 	Trace(ctx context.Context, request TraceRequestObject) (TraceResponseObject, error)
+	// StopTraces Stop traces into files
+	// (DELETE /traces)
+	StopTraces(ctx context.Context, request StopTracesRequestObject) (StopTracesResponseObject, error)
+	// ListTraces List the traces into files
+	// (GET /traces)
+	ListTraces(ctx context.Context, request ListTracesRequestObject) (ListTracesResponseObject, error)
 	// SetPassword Set the password of an admin user
 	// (PUT /users/{name}/password)
 	SetPassword(ctx context.Context, request SetPasswordRequestObject) (SetPasswordResponseObject, error)
@@ -16758,6 +18379,52 @@ func NewStrictHandler(ssi StrictServerInterface, middlewares []StrictMiddlewareF
 type strictHandler struct {
 	ssi         StrictServerInterface
 	middlewares []StrictMiddlewareFunc
+}
+
+// TestLogin operation middleware
+func (sh *strictHandler) TestLogin(ctx echo.Context) error {
+	var request TestLoginRequestObject
+
+	var body TestLoginJSONRequestBody
+	var err error
+	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
+		// A request validator built on kin-openapi's openapi3filter with
+		// KeepValidatedValue leaves the value it validated on the body. Bind
+		// that value, matching member names exactly, so the handler receives
+		// what was validated instead of a second, case-insensitive decode.
+		// Otherwise bind only the request body, so that path and query
+		// parameters are not also bound into the body struct.
+		if vb, ok := ctx.Request().Body.(interface{ ValidatedValue() any }); !ok || runtime.BindJSONValue(vb.ValidatedValue(), &body) != nil {
+			err = binder.BindBody(ctx, &body)
+		}
+	} else {
+		// A custom binder is installed on the Echo instance; defer to it
+		// entirely, since echo.Binder does not expose body-only binding and
+		// the binder may do more than decode (for example call ctx.Validate).
+		err = ctx.Bind(&body)
+	}
+	if err != nil {
+		return err
+	}
+	request.Body = &body
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.TestLogin(ctx.Request().Context(), request.(TestLoginRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "TestLogin")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(TestLoginResponseObject); ok {
+		return validResponse.VisitTestLoginResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
 }
 
 // Backup operation middleware
@@ -17041,6 +18708,56 @@ func (sh *strictHandler) EffectiveConfigs(ctx echo.Context) error {
 	return nil
 }
 
+// RestartListener operation middleware
+func (sh *strictHandler) RestartListener(ctx echo.Context, name ListenerName) error {
+	var request RestartListenerRequestObject
+
+	request.Name = name
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.RestartListener(ctx.Request().Context(), request.(RestartListenerRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "RestartListener")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(RestartListenerResponseObject); ok {
+		return validResponse.VisitRestartListenerResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// StopListener operation middleware
+func (sh *strictHandler) StopListener(ctx echo.Context, name ListenerName) error {
+	var request StopListenerRequestObject
+
+	request.Name = name
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.StopListener(ctx.Request().Context(), request.(StopListenerRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "StopListener")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(StopListenerResponseObject); ok {
+		return validResponse.VisitStopListenerResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
 // PeerAlarms operation middleware
 func (sh *strictHandler) PeerAlarms(ctx echo.Context) error {
 	var request PeerAlarmsRequestObject
@@ -17058,6 +18775,33 @@ func (sh *strictHandler) PeerAlarms(ctx echo.Context) error {
 		return err
 	} else if validResponse, ok := response.(PeerAlarmsResponseObject); ok {
 		return validResponse.VisitPeerAlarmsResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// PeerAsk operation middleware
+func (sh *strictHandler) PeerAsk(ctx echo.Context, question string) error {
+	var request PeerAskRequestObject
+
+	request.Question = question
+
+	request.Body = ctx.Request().Body
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.PeerAsk(ctx.Request().Context(), request.(PeerAskRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "PeerAsk")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(PeerAskResponseObject); ok {
+		return validResponse.VisitPeerAskResponse(ctx.Response())
 	} else if response != nil {
 		return fmt.Errorf("unexpected response type: %T", response)
 	}
@@ -18505,6 +20249,54 @@ func (sh *strictHandler) Trace(ctx echo.Context, params TraceParams) error {
 	return nil
 }
 
+// StopTraces operation middleware
+func (sh *strictHandler) StopTraces(ctx echo.Context, params StopTracesParams) error {
+	var request StopTracesRequestObject
+
+	request.Params = params
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.StopTraces(ctx.Request().Context(), request.(StopTracesRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "StopTraces")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(StopTracesResponseObject); ok {
+		return validResponse.VisitStopTracesResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// ListTraces operation middleware
+func (sh *strictHandler) ListTraces(ctx echo.Context) error {
+	var request ListTracesRequestObject
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.ListTraces(ctx.Request().Context(), request.(ListTracesRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "ListTraces")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(ListTracesResponseObject); ok {
+		return validResponse.VisitListTracesResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
 // SetPassword operation middleware
 func (sh *strictHandler) SetPassword(ctx echo.Context, name string) error {
 	var request SetPasswordRequestObject
@@ -18630,194 +20422,220 @@ func (sh *strictHandler) VmProfile(ctx echo.Context, name VmProfileParamsName, p
 // const string: with thousands of chunks the chained `+` fold is several
 // times slower for the Go compiler than parsing a slice literal.
 var swaggerSpec = []string{
-	"7H1rk9s2luhfQWn3w24Vo+62k2zS/rKOM0m8m8Ret5PUrUmqDZGQhGkSoAGw1ZqU//stnAOAoARQVD/S",
-	"cWruVN11WiQBnHNw3o/fZ6VsWimYMHp2/vuspYo2zDAF//WaMfX89cufmdJcCvuXiulS8dbAf87erhm5",
-	"xh+JXBKzZuT565cFeUKkIk/ns2LG7WPvO6a2s2ImaMNm5zPa8lkxU+x9xxWrZudGdayY6XLNGmrXaOgN",
-	"b7pmdv60mDVc4L+fFDOzbe3rXBi2Ymr24UMBG3xRcybMy6/T2yvhV8IrJgxfcqZyu8IHL3k1uje3B20U",
-	"F6uwhW94bZja38BzYmTLS7KE33Mr46+3WPZ73nCzv+obudEeHS1dsdy6Nbw+CRNnp/D/InycZvHxarnU",
-	"LLctI0lLtSbyOg8PiR8Y3djhbbyuuxUXry097+8FfyR2wYJsuFlbgrX/V3aGtIot+U1udy28ehS2PtiH",
-	"dSuFZnCtfpTmG9mJyv67lMIwAeCibVvzktotnvxD433rP/rvii1n57N/O+kv7An+qk++obzuFMOl9u6A",
-	"YoRrIiTRXbkmZs3Faj5zUHrDlp1m97cTuA353bw0pKRCSEMWjFRSsGdks6bG7m+jpFjZf3BBNlJVmhj7",
-	"iyViISuG/0X1lSZXQm40nOC+d3/czoUEWJI11aRcU7FiFVl0Bk9k990wremKAZnhhn8StDNrqfg/93Zt",
-	"2I05aWvKd/abIKbhzn6UpFQM+ButdQGUDLCUol/1mvKaLmr2KKAiQm6eEWrhxRRgE3Zp1lzbTZKaGqYK",
-	"+xKpJOFmDpfYrWQ38qLutGHqa+WgM1zvO7khS6oIRULhjnJW/Jppwo0mmmkrooD7wB70M0IX2sqFzZrX",
-	"jHBDKsnsHTH22rdKtkwZjre1YjXdIrqG6/6A6O15LTIV9/xl2y1qrte4mQ3lhizh0IwrYnjDiL2Zc/I8",
-	"AgtZMWN3zxpCRUXcF5j702bNhP3XllDFSNXB5bHbp6RhzYIpe3S5JJQoVjOq3Z3xJ4N7g3tF+twSbei2",
-	"gKXsF/1yFVlsETmwJ1pbHElRApwssddsCXDa5bzFzGJ7H1A/uovC8VU8eP/+QsqaUWHfdzdGjwC7Bydw",
-	"NgvTHoAaT9Mj3D68pteMrOwhNmupw7XURBte16SUDbMn3tCthc7O5qLDCWkSh/sFluCiYkoD7Ra7V7aY",
-	"+f3sv30x2KnFAm4qvwvNRQnbWErVUDM7n1XUsE8sRe0v/SEWU3937zo0RduKAF8Eev8tfE0u/sFKYxd3",
-	"F/F/JN7D4UVZSlU6AC1pV5vZ+ZLWmu2yh2/5NSNdGxi/NlKxaoQoLGJTuhVQp7t7JW6sAF7732upjWMx",
-	"jNCqUkzDzbDMwD1JWqlMQeyT5/afdml2Q5vW8sgZa97f/PfZ6dz+72wGas/3TKzMenZ+dgjIsN0R4H3P",
-	"6DXbh56Qm8OwC+RiqbwZXAlLO3Aj7D/sdbd3hFX2gpzHIHJ8EThK16Yg/iG/9x+Az+xv3sF4H0uv9oE+",
-	"hLQH8vlnT//rNHV3KrkRl4Hod+8eckQkhY1lTVRbxkBVReTSrjTllhQznmDvL0Gkmq0nMZRbDbUs0cCp",
-	"llxpY5moSl/7f0guUHBM20XNrlmdhKFdf8mo6ZRHNzdeD0oxiZqLqyS4gFMGwimV1JosmNkwJuwnLVnt",
-	"aFxCb5jShRU15RrYv9cklZW7UllQsHo5J99TA9KXxq+Xdpc1q4BOpSS6lpt6C+9RcvHTV89f/K8Vy0E+",
-	"Igdlwir3f5917ayYWfVghoQQ3asebKiY/z5yffdeUbJOspSlrGu5YQrOiSqcoRU1FCAjJLmWhsUbrBmt",
-	"wHazPyigN/xCcqeqE8L+s1frIjZ3nbOy3zhpLpfke1qyDejvh7gQ2LEAmSLczn4NT2sOEv3ORvjWG1Za",
-	"q22U7w/UMgoK14IRax9lGE28ZfzOyA4uDDWd3t+A4y4JxYM2uxJin8+XdZLtcA3H3QJlOWw3VHTUPq4N",
-	"Nby0RCl0EtOVV1XHdOiBWgv3H4hp9Bj91bJP7yqyprf2BEvyJNQUAWzcsEZP3KNj/L1ooErRbV46v00x",
-	"keSGRrSqiLMDu5WqIHzptfW0pmVo+nPI+cIXgU05rRlU5qBAhLXCw0DGloODsbLhZl0Qy9rBeEF7y5I6",
-	"vWKCyM7Y7znoB7pB6BUz+3G7U5QN+C/FGnk90LcyV9qTuYN5TKP+4D1+k9dI1jUrDYqknTusGKsuF1sT",
-	"rjTKKy7M55/Okk6WwdWNXk+v3InkuqX9IeKHuQXwudSn/7ZcstLwa/ZCiiVf7S+xliZPENRZ7oA+TRh8",
-	"zMp3a++k1dErtk3Y5cVMKr7CO+/R7nW5YrbkwGWZuOZKisZa38VsWVOL/x6twbW0o0JG5C07lVGEFCPs",
-	"hpam3hYonqkl8SXYh6ICfaXmgj0jrGkNCmC3v/RNuqZ1x9K+xxgxFhr+4QCDsNECoJ9Cm/cf7KHLKSeH",
-	"V/YPpr7+I9u8plpvpErQXBv9Egg9/PE4ZT+8ltyFrFhWZsmmpYYvUnqIE/ja2avPX7/UaBq28oqJoQR7",
-	"Mn86PzsryNOcqlNKlbKnXytZMq2lVe0WW/K+k4aSDZBRECKOi/XKq+wWdaS5is4LBasiXVZcJS+GX1iq",
-	"xD7Ahw0ss2UCyBWNGy3LK2Z0QU4ty++EVSPFYDc51lTMVnJ/nW+l94oURG+1cS4Wqso1N6y0mvUQsCt5",
-	"Nn/y+fwLe2u6mxPaVPFqkdLOtWHiGJH6qmXie/dWSqI2rJGodwyP8JVlrxZU+ADgDXz4Cbw9uw3cvCjf",
-	"VaSf/Fdek+5aa81calZKUU2THceruv2GTudn89PZJBM81naj2wbksbfviISHBOsvUEBLjPHUpR9gd8xQ",
-	"jg8F/zs/++KLp7NJBk7z3phzU7aE3RimBK0Pg2RoCqR2DtG+quHa4ya79VEOWczKNSuvDjszXol6SzTd",
-	"WvIFYWwpWXZ1BTYDqFNcpGUw2usHthHM6QSlO4ge+EJEp/dhbeWBLtukdlSzpUnp1tL7dksAl3O1I8iE",
-	"3EDoynOivUMN2c3OQWDF0X0maQODpzrnRFlypnRviMGzTrgFV60VcM5chHMslWwS0Z/xszX05iX+eAbh",
-	"ytGz+k1nj1tT1STugZnu0UE6TfiDr5niJq1H6q5pqEr/Zrip2URyDIv41/pPF/YQ2WO3bc1T1MhFxW5y",
-	"uidgVjYNyG5DRQWBPPvXWq4myh/ZmVI2CYXoFMJIBTkj7IZrqxU8AaJfyk5UBXkKnqWGiu38sKmCp+gX",
-	"y4IBAnWp40prel9bPYVseF0XwVikpVWpiOpqtE6H4FsoXg30Ws/PitnNJyv5if3rJ/qKt5/gLaP1J620",
-	"p1AYYbaM1T5/CQ7HO37H5zqkiKyUQoCZeHkMqV8x1l7Sml+zBMudvrU6Ep3DNY74hixpneYP1oyEx+/y",
-	"/ZaxtKbbKmlkKes7fdx949LLqASDaJnq9GAPx9OA/UB2iX3BF13Tf7og3+1OmGTCmHYDcPXo24XEUJ2L",
-	"KDR3gTEvaJ+NZe/hwQt267uRuWijV+YAtUZkuOPEduEuCCDLTGTCvnpZMmWOJOMD1HcnsrK89BLypZLv",
-	"pqkuKfnCHgJJxXiNzhfTVISMHTS7teOjF56KxonvRweIlLKU5r7Z2zG+0GvnMdkR2F5PmmSWRncmYZQa",
-	"aWg9nmu2WcuaEcvAJ4hh/J7X5bKnA7+h8vYHR47yejf8cEixSH77a26BvugyGq1dWaeMcNLKjVdnN3Kg",
-	"j07fSoCr7prbOFzd9vD9HPSyPrYrLqqMz30DwQQlxaqw+o1UVSaMkPPS2S3hLtILcAj604XszOEoFmy0",
-	"GHX1wUFZMjz8SkFSBhodlDfgyKfplNCMW3oPL2OZh8WMtbJcH/3ezqHxI8WIz9ue+TvZsBf2VMcxGHuT",
-	"r5hIB5kiWD2Df2raMMw7QrQp1jJqWHUYc7FcxxUPHiQZ2fN/n8zCergM7MEnn32+f/kCupIB94aqKw2Z",
-	"QRD6tn+SG8Ew3FNa63WaYy2HXjzbGFi+VTSlwSw9uR/MxIQHPxSzNaur416QdTIUmUqK8FlWSD3OoCda",
-	"kiVV+4RyjBqvTTqyiLuzBFk57+at1eAQMPRBm5WFObNku+j0FuJzmGR6MD6HnzqIzwSZr8LfjyJzJI9D",
-	"Lh338bF9/QAByCP5yPFUaOQxBBUTkyUuiJISI4/jPbhLWHsMAmkFqvFwGe75RdqDBXmGuEu6oVvM0aJb",
-	"n9EHv4aUUeEyQe2DPvXtKOQjznaRP53wBbsxY84c+zuUD5AFW3HRZxo41DBR3eVyK7k5nuDfyM1BcocP",
-	"j6K6q+t9VOcl976UXyrZjIEuAzVIF7sLzPSaqkqn8pYWLnuK0XLtb9LZ6ZNPCb4yEFOLrTmcKeqFlFty",
-	"DJ5vmDUzE3a2TAXeXy2J5evnEJBuMQh5F5jcN49aJx2Q/a6z7GpfGB19lrRaXsqGi9V55DsPCrRzmNfM",
-	"EC4w9dm5JiF923knlWx88iCBQAR5SqR4Bhxp97OWhp9BsvR5nDoPDJiJilXPIIX7vFcUSWl1RCN9OcQz",
-	"B6nou5Bgswcpt7PNWsLXr1gLxoHTG8g39kcqUOU6JxXXJVXV+UAscE1YrRmGPyFH9JnPYi9IpWR7HrKM",
-	"AVKQ6u2tVcuUE4KmIgu2lIpBGn3I7fTaASJjVsws8CCWCJ4BCJs4jQXzciikErjN2L8p2aZTOtKprYHi",
-	"UPms+ZJhBvMUlXM6yVkoTLkfv9jnvJOGmpFUXICrRXHHCiKokC7EivhB0WGZyzNy2ietRRQYXC/3edC0",
-	"WbmvJxzmcwntja6SZSnuebKxxNnfCbgH65AbSfUVJmkTWtd9jjoqGPDlO6m3x4g11R/wOKmMAmAn/Pbk",
-	"0wOC2osYv+wo7DE5/mHVU28k7dsbMXfAoM8ekwDmi7mDLoop6wq5D/Id3V/fW2PzDrf1gW7S9Cv00kcP",
-	"M0HFY81ofDG32kgGRlmykIu0fwmiLIdcYMxX8iQc9vTm8uBD4951pq55Sh7QlhOpSEX1eiGpqoooj++H",
-	"/3v7Np0Nu+6MFbV39Z/umj9Ss4pEByWLLVGMahkzK4+QXSvZnXDghu9zJnr07INziIEx1Lsk+91CvugU",
-	"v98h26MPGsSfzO3nh95VuptzmzIjnpOaLljt1RRttS6VDuLQbS3pMI0xrdwXs/dSDwq6nxzyZCpmnFTb",
-	"j/HkgjR7Lv4WcuT9PnEX4dPOjsqCTV6zF7JxFe4Py/khyzvrm+DIu618dungXmuUIq5LhtJILq60c1JM",
-	"TcGZ4JJt5DW7rd/DftofcQzYLvfuYMJLnk0M8JHl29V4+glu5X3H9NGIZ+KA/OZYCGskWUki76ZZHUtl",
-	"txacCBANeXR7LG0YFL2Ffnhj2e1A5Run1iP0hOxpLrzPdRe595TdoiBGcc+Kj4VVyxW75Mmb2ts5nTC8",
-	"tpYsgySoWKPva7GtRuh9Q+ehOlvcr3EHG97eLxCWvnFFong77S3Ne3hdObl37BJaK0ar7Z3cii51/igj",
-	"JuZ+t3eoavb+fkGtu0WA4/EHuojevsOpRvM5bmWPTLs/O66E+70Y95rBhDdijHsPULGvBobmQXvwXfHr",
-	"lF7w0tXNgwcLjE14EGCGyhWLqsPdtQNtTJMFW3Mo8uWufM1laUpVYSkchiWgZUnMoDLlhLy6X5oX8nI3",
-	"e+94AXBLZfeS6svQA+NOG3DfW1NR1c4UmbiZ44IB90jEvgeVhV2Oln909SHZ3O9EIbqk1dkwUS5bRATP",
-	"fnbEw1OftXYkVBZN1GOx0uMypDxNf8V3I5pSbJNjqq4RxLTMQtUr7ft6m7VK0mi5RdVOup7Er58oqLHn",
-	"2IHlEE5+hzGCikBOnnY8qgN95KgTe3qlHD5mmGEZtxahqWjPL3uNwPZ9BU+myD3virAvPD3qhUz1Dh5l",
-	"HAK5Otg2wCfhdTJ22VE3Uc4syLh5Qi1r+Pb4rtOpkv2e9zGUbtl2oFwTvze+lQvccdqBlEnkTZdr9Esn",
-	"Gz7cpsIW9hA9kDvKG9kZNjUtdIKD4jGyP123m8SVdnX0lxTrzBJuXP+EvWgHHlG5KrHD2eDT6igyL6fN",
-	"1FF2X7GaXzM1WchUSrbt5KeZeN+xbvrjwbzcbVIEImBi0Q8Xy5qv1ibvUT+MKPvU4e/A4fI/75lb+4+N",
-	"fGHC2yOm1IhzKEpmH2ax9+QVUDEgqt09pU4ZgX8Hiv6wMeh6etq5PQk8FcNLunsjY1KOCO8AJ7ivNHfP",
-	"WP5EnC4jcmjbpmvqqaH4xyPE0e0Ejl+pgM1kT5D26Y2F02hfaJhu6Oj8Q5C1cXQxYTr9qHepu9yjfCdI",
-	"opm67stVtyxdSgNhuKSNjr2ysPWhXBIqtqEPmhSk4voqXdwM7csuG50GTC3FitCVTHVGtStirx0Wm/gN",
-	"r2vuFPPovJjV7XY5lVunRV2uc9Gu7w+fy3Ywm1S7DWnZ+0v9rZV97humbu8tM82QWyRPYlxv2qhVEF8S",
-	"Keqtz9pIpyKPmXpK1nVGud2sZdMXxEP3oWhl6O2ypnrt27l4bOLj0NFYyIVMOVNHI53FbCu7g+2cLK3t",
-	"dFAK1QJRn60D/b6mtigL3ZPwqjmw9fwD95xnTFIlxcb0ZkfFDJsETX4awpaXVombJI4GlUjh/eNWM5PV",
-	"tvD85TEQqDpFF7zOFa27Pg+5X6auslKyay81/+ftAGc1iqNOZdWWY55vlWx4xt2i2EZZuIqjvqjZqsm7",
-	"z7Shq8mI1VtRXkYZd0e8disXUEQSPWQKd69i2A4QEx05nC8m4p78+2u3T7R+24lT72MiEOGQwHYuapaB",
-	"oMa8YMeGo492Q0/MqxiWVmGOxZjbdjz8MOkMj7LXe9P2xyJhj6byv/UAPK5275ZQz+3iF54qhqCh98Uh",
-	"2LouGR9c2+g7OQNuE9hONgkn+DuBl65pXRB9lEvCJ2bduoXDEYlZbToXL/n4g0fAjkv3OsajcSAXLEme",
-	"4Iz9nuthesp05/6hfL9pO3cKavyxUUf8Lnd5w+yBU+V1KvolVYlNNVGMVn0W+C17OoV1Utt94+LF2SzF",
-	"Y9yT6YzGF7v11mFgggu2ptMbs6LHSu87CaVYELnPub1nM9M8mO5DJu2CfEwk3VnUWPMn24QyKKo7PJv/",
-	"k3mjFsJyE/lmZCXtUAD+4Jw4zdTPoXbWfnYaByqHX/7GdwnDXuyumSsUHIGqR4zE/Cv4VkEaVnEqCmwE",
-	"AI0coj4OE0LJfk9ffpkMnh56MXGCb+02QdFw4CNOeY0KZkIZ0rHmYKquXbNQFBWePfbbdzAdfSXV0iru",
-	"4IBGIT0rZnK5TJZIMaXSnbi2RLDNzhwEqLPFrBg3WYIqRlwR93677K2fl5DkQb3xurO04sY3KrV2CC69",
-	"pLyeDEu0RNrPTkeviyPjuxOuW+7LL6fmVwxM6YR4clXNsq50QZg2vKHTCWlgd2cawtrregr1DWK3Ee0k",
-	"Az2xZyrigQQhR4roTl3DVAxwnGWGuCTs+32isPcW5DX0DFeMEWxVcAwbjV0CO9zOf2XMU5BpGkvrOnCY",
-	"vjfDVLdClgG/5Q0jugUBn+DueQILbof970UZ9hXXV6AJwdwNI8kVY250jP2rw8ht2nD8ibwXR3guLL+I",
-	"L3NSSibFVEo5eKtoaXWa8oqZu2l+hyLhVbLNNdVSEPtjZpoUV1jsE8sNSCqRnUmPXejaTG4y1zp1PfDs",
-	"cXFqzQXz1X04a4q5gTp6Pb2VcgvfvUxXRIx0EMwqvWMGmleIMzcfWxKA3ZWGc97A8yHGvvPw65+++v7l",
-	"xXcHM20gAJ1o7tfj1H0hRZc//5DqCz/SFTvVwQlmHfho/ASUrRltJz5aU20uy3iawrRbIthNeC8R3WO0",
-	"JRaXhBpX9r2iamEFFOhqbjnozDG1oyqAdLJ3m3aa5Vn987om8IgmRq6gZfNEXu9irSkWoMEsxGN7WsWn",
-	"b9X63eUjJm76t5AivaDllRUjoFVDG/ipUtDQ8mpyk7e0RzEMNVGdwAmAVPd9jo/aTpc84ytEt5sPw68Z",
-	"kSrMA+sJyIWyj5WYHotudXdjAmgi4BfBMPUEuEP7xeB+7lJeiiVY47nq6lRF70oq2RkuWC4HmRomyu24",
-	"IRlC6/3X/AQ1Iy3CilF7bESR9qsfbTK2YURDxtuxVoxWeoKbIIJQ/9pggTSU0rv/7VDuZ+iU3yMt+Y5m",
-	"Zae42V6Ua9b4fJGGi590dgoSdDV1MzcwqYLAK6TTyI3AyQLykWpw8rhl18a0OKyUi2WiD9ULKYyStRve",
-	"A8Fu1zzEkho1UmkimLUmheXAHBrW+9KKjSSVLDurF1qrggq6YvY/cHTHmuo5edv3x/5VvKvdcANSmvod",
-	"htL7XinczH8VvwpX5cGUr44K5/Tto/pqcOLbJmMTGDBjll1dE8VXaxOeL90hcbiGz6mB+WYol6XaErn8",
-	"VfTz7lAOQZqDa3EtO9xmyD8pqYDpHXPyt2umtmAGdziJ4t3vv/rmjb/Ozsl8Pv/wbv4rBPd5yQQaam6w",
-	"8vOWlmv2yZP5adTpfObHQOBSz1+/jFIEzmdn81N83K5PWz47nz2dn86fAksxayCpE8vzUS9cpeZSPyel",
-	"bLfeRHI+Az/37RwBXpBoUq4uyILa/7+ETOtOwV8LP/8V2sChbyCayzsnLw1ay0SzUjGjz9GW4YZQDRN7",
-	"LPkisXEpXlZWt8Gd74yPfnJ6OjLGV5aGmU+0UQwHX/fjfPvgAhfYBf7gbGFLtQg+GCT86elZzrkZdngy",
-	"mHEML315+CU/yflD3AB/9sIiJh7DBzUDK22ZzA/+T7/Zd06iGXBJLL+Fr8BsrJ2JcMQ1LtwbV4Z5Q2DT",
-	"FtCmCCauuRu2lr6PkZMLmzXaoUMMDifXHYXI4+YxDxfKoDLk5jwCLi/WchODPUKl2/sQkydVP+25ZoaN",
-	"VnY7lScaBOz8gDBKQhu6ddNxQnEhVyGzDwcA0/Iqiz6Y0HdhZPvoGEQihVllbvuPgsy39IoNuxQl0VnM",
-	"2mQPz2+k2u0IZtxUBRzb6923beuaI1nVjClgoujK7ZskgQINo61FgTXXTtSF7iRxsfF/nN58+aKwXD0M",
-	"JAcRq/6zCC1MYzKysB4OEffT1Nyc5OB+9qOn7Q42vYd0ME+wgROsJHaADJXicP4apLw9dNHzI9fODaes",
-	"essITvmMvIMb8i5k3wHhEE23mqz7DFqu5+QNtO2FEdzY5Y2qpmYahRK09QUkuzlSQkYQsKqvHr8Yj3op",
-	"XJ7tgq2sii6VB+6jXAsYbW0GbEnuUtRBvvcPP1w72/52cHGwgZjvMbWbkhkSjhPtCq3eVSHVIkeR125E",
-	"Zph666fFu8+c+zxXMCqx6Lhr5wSav2nZsIWstoAPp0bZv7nZ78IJ0ncw5vWdb4Gm6ZZoOSfPh3uLE21R",
-	"ncXB/f41uBeWmkNTzSR9wqByNE6YNl/JanvflAkrfBhaQKEK+NElRZSk+ygXwkJnlw4923VD2sYvQx2G",
-	"pR9zG9YwfwjIeeN4v9Pd+M6g1sHseHsTPG+mOiJAZxQCHWK+tb8hwEGtfqHtFwtYjtl1w2xWsuTCrpxi",
-	"9vaq7/Ng3xMxdAr03KRIyBwZjfO2QibiNHZNy+XJOyE371AwhMBKchr8OQGRcvhe4Qz7B71YuMQHd7X+",
-	"FDephjjkI1wjgMVRyrMzdU5+t0z+w5gWvauLQdMN36IG1WLyyve5sspARKzngZ4dQ15s/TT4HOV8Y7m/",
-	"J5+WKtowHPDx9z1/j92S3T6kPgmY0WrWvmTgvK9Aj9luESF+fI7rb3tk9ekIf4HOUV62UrEljVR3ooVP",
-	"D7/0ozTfQG+Re9DVKakYrfAs+6zvIDmpaPb7iEbvmUoYCFBLbVxBzj+kcoVAVoeAcfnIsVZSVugfS3Dy",
-	"wI7rwIAHCgpq9c/iWd1gwbuWq6TptCECOHKg5/AZrgjy8F+Gw9Opr1PiMWfOkrQfjP+g7NAv8qdWNQBJ",
-	"rgt19TiW6Q9I7QO9Fy5vxXB/eVoHb57OepDQuXnFho2sAklCvaTVW3GG+JxcoJsPJzcbqhJW1M7s8js7",
-	"iCalH+4OTN9PH00iGc53a5wOxRnXhjAAJ0INPWpw+wz2E3fZmAFTsafV4atlTJ3QmqomjzMY4akHVABj",
-	"k4ezf4ZICaM//xh09JNGJyDCRxCBT80nXxVoCOGvSzH77PTpJPxdU17TRc0GwZrZ+d9/20OmTyhUlPvO",
-	"Lt5LC3pIjDKsYqdlPabWhwm3mLyHgtf5giyT6d07aQS+sIs8L+sHYsp9Acckfvxprp606jXKR0bjN1Kt",
-	"mCEVK7lzc8GAAUp8svQoRv2kxeQltNqjkhuwVXwqXwpj8JE9pTB1vP6RaGrdy69nCaXugW5sblDex3Fl",
-	"pbyyMjLcIQJBpoMYzvPZr7b7U9UsozVswzWbk+duUL1cklMsH/Yzc2vQ0L1tlScMfSvKeLVcambRNOlp",
-	"SD29OxFNox2oJMjI2pau2J+Iu+/602NxeoBuMOKtxz04TtvGem7wu7hB0i4aF3mjcQ5JKSvvufSxuqid",
-	"gSU3P6gufIpHnRGcmx9LBgxv2Jx8dvoUZjUtWP8qXUJ00C3vTQKNU6cztIqrTZY6dwzW/nF2QDwYPBdc",
-	"jCCNT86P1+XvmXztlrcxQcl8OHmPeNeyYfqkH0GYJuDnYKc6kwDnA4Yumjg9ySqczsMSEvuwDqOPQMLl",
-	"GhIuDNc5nmwL+4cFLOVJF3aVJtjv7BlxXOLDaUrRhMdHINto8F5OPMPYrME0I98XlSvsjDq/d9J8gcvt",
-	"Sk09hSZbP8JshCIX25giFSSbIG06qgzqtWAbLJNyCU+9wWy5LRJzU7ipZlsnnLLEBOPVHpaWYIlHoqRJ",
-	"YvuBRLDjFgGFU0glGuqTppYLS3+D4AS9YuKZ4yeJmHEe9W4Q0MMi349hupvhJaRx8ulecfWW1TVeIgxK",
-	"+4FjfVPTEYRdcexmmLnVXgxE43hXWaX5fzk0XXsoRETjzf8qBjBMtRlYRePY8hmXeaPou7dvX4fETE24",
-	"KOuuYhnN8fvwuT/KhA0jkv4CfifZsgPocgGxCffLCU7U96Hg0uXADpLLIAmISDGSXJP2LFbWxny4m2m/",
-	"75ob3vJijiQPPKIm76JYuDHh9Pj98FUe8ye/82o0EHpbAkii+WuuLR4OxThTszEy4U5ePUqwc36rcOWD",
-	"oX40dplEvlG8zPPoi2FNxy4e9hH7g/vgQ/uIZCeAZj4OZtwn9/p9j2NFXjN9QiuJo4em5Pb4noMwu8ml",
-	"6kDqyjA3c0O3c4Lhg17tihoDWI0pmhnbMCow4abPEc7gXV6z57Dhh+Td0jWpegTnjl077dz5xaVQOdN4",
-	"/jAX3ONwCuXAbO2JLpmehKxKzt3k6cj3zUSf1O8OKoXmGi0tl62VJ4qv2OrBcgx356E9Al3087oyRq/D",
-	"G+Ztx5zJxXrum1gA3pYNWFIg1K8/hWzKfpxgluNEo+JcptwOD/L1muIWyl800/BhCcYt8kj04qbVPQYr",
-	"gQzsQBQH41rCNSZI6gbf0NJguj/kHvTF9Hnt4EeMiDwohGGNkUyc+wfqBd16zyA2QQRIoCKs1zDmZQTG",
-	"WBZ3WYaxJNn6rCu21YTq0HfKdTNeu+THJg3zwdST2wQJ8QOv7R//wAjycNbIx2mDR2pflJ+D7bfCAJh9",
-	"0ihmbZchAWy0qZl5hs16jL3PrrASUv8heZu79uWwNMUhcT5MkiaSC2Z26OSh2O9gmb+Kc+wNa2vqDKXj",
-	"cL3DBvKW2C/OlbPoeG0gScvn/uau/B/nKnOjpT5iRxn01UCoHRG+d2+c+G6m0z3TIQ8S5KdipVRZ16dr",
-	"9IltQR/2Wv6lPNYX4LE46vaddOKPwOVPov4XNo/GpmynIhP7ph6HRazIKyDx6v/kBTkDbD7JoNGt8IBW",
-	"im9++hdBn4MYeMyxqaAzFCcxWsVodclFxW6mZUr5pCdu1lZPgjfDjBW56v0dkGWNFZjGN80btEAMnc5Q",
-	"kypc1hM32HFPd6of1owFzS63P0U2bxitXsIpHtgGwkUyRhBA42GsIF9XPahBoeogdr3ONFLKCFNfUuhy",
-	"pbQ7iMohoF/p47xFxjnj4cxDVRPCPiiJDsBbdq5BZy5ZFcfd3leG6htc7y+ToNrPjvx48lMRo6HANc5g",
-	"0n6ABxacTaGdS7nM1wHd0NJAOySuAyH5OV9ck4aacp3Tj5BUXi1vRSzf4JDm+/NRHOoj/xElsyMiDjr8",
-	"dD9S9A61ChfB5/xRFCtkxx1+TAie6tINcaTHqFW46INYfxFZEE/e/HikQQgIT/d1xDOw07WEmlDiWs95",
-	"Xfv565fgAdeuaXjS8YifvQ1FPH/98mfX6+6P5BYfs0s6kMAaWhgM9cdJ2qP2k0wzVHDFKle8ig0xyWLr",
-	"/hsThDBvBiPKi21clV5bTraMK+UzNAM7eOiLPRrUtT8+nAnV62faUHEokdluZsRv3Bfzr/lq/cmGWj0A",
-	"BoDmofuv/J1MIGdFuxU7iI8wUTOJkZcQvoOIaQ4D+IEHp3Bc5iNDAdi+kOQfd5zzTX4OoGYwqzCTHEP4",
-	"MqonIGtaYbONAvxJUPUrnIuJhERL+2gGm2HNh/MW9mv8Zdy9/kRTU1j2BswfodxCusr9+jwudubI/1XU",
-	"3d35kx+Rzhtj5BjFN35vzPER/GYTKOKWHo7HMI5Hp4N+XDrvHgn4tuLjFNCJKXLDu1hCCzlvkYeB+ZCo",
-	"w6GZdZnNgfspWuxfzTmOyoCP0UvkcjlFdBzIusCmRi7BxvOMRcfryrV+x2aGrrm9S/7ipiCdqFyz0Fax",
-	"Jb8h71jz/uby3UjmhiXTe8rcGEV/Pzc0x7xxE/fXyyjKrogwAYl6AzS4dnwnOJFzPNTncAKzGnzKcmTM",
-	"UsE2VoK7x0JPV2l81tRY5zIcSvrax5pHa1TwKcBp4VqxqqApIvIfuUOfB1UntB+W+hgNzuMAPvaChgQN",
-	"bvY6ZEeUcYgU3gD+IeuUNqzCQXL4wXM/kYFpTVRXM42No0umrOJX0mj+UyhDLBI5XPabc/KLQ6ldR+99",
-	"GtsE73y9IFSTi5fffvfTa5ACcwLSsaTC0iE0JaAVkAskcuL8DKKYA0zf9NRBy6d/ko3v6ee6/lLlernn",
-	"SPkQEaPUljsDddlNW0MGMBImkPD7jkG7DUfDmzVMskooFn4gGYUuUzFYYLzNoGFZcTDU8pCKbRhBnFNn",
-	"/KjhR7k3lsJjsj7Q9s1SjxwLpLtcRZ0a54GtOHCiBc6S6UCexbFly1WX2A/S81T/hp+f6KJ9KWLEzf1J",
-	"+r98mpuD4btn+rkJyCQecdJHnGB6eNiHchOUD/S1XTGDjMw/37dK3mCHOasluohtFEV+Rt7927terXU/",
-	"47MLVssNeffvF//v4uRdqiUoo8IPeD7ElJ7jRyOrKsWB8Nd7laP32B8U/JxJzvKd3JCGCj95Y8PU4zRP",
-	"dp3t9mggIq+AsN8+FPm4MDRAcVdln6Jco3PoFtN3AEKqmZPXOH9Rh2lsYZjkvo48lXzewHQaCfOwoNl5",
-	"joIkelpiiqkYDBadnZ8Wlnp4Y2XZaWoEXHLVMFVyxXKLgmspvebZ6SkMWMVVz05PT+NdnCV28bDSMRrt",
-	"ftjdcw/mwkRStJzO+4BPfg+zNEeL2KGLxe4ElL5iGj2Dy75GTwqGkaqlY5dROS0q+0Ofgn30fce6hHn3",
-	"tZJtNjEiYR3Ew0Ef3ESIyvpWd+ziflQp/AD5fxNV0mQPWQMO52Faf5IV/QiGmAtEF6RrYZQk9MKrKsW0",
-	"HhaqFU7/bzhqOjBz0m6uCJNsgnGwj1RrqTz88KpolUOFbXe9gFjLJn0KbdooCxpmvlLlirFWExgiXbNo",
-	"QgOyfbgiuuhvugX17vCGc4iFarpkO4PJwdXCdREKkt14FhFGYg/rldH0+iHS6qyEgTkO+xi9sGd7eJTG",
-	"y2RwGmKE94HWo6NnEbqNoiUbTQn7n4tXPxKcXAkxEmgYhzOeC/wPy1vcbJyaW6YaJo1Bui5TpEyzZnSi",
-	"wR3mToyDKe65NbYttGriQpq1K4aUqJRm9Qry3K+KYxvQiSAl0bXc1FsC47C1O4F+BoQIuhqWe7zDcdlh",
-	"tJRgNwaOtU9OMEL8kKbyNhI+g87bKcUhlgs9re1Nm76dMu27GR/xYci7l9buc10XM5/uh6YmVJ7PByrP",
-	"F59/es8qz80nojrugg5mv2fVHqCPAlpuxy9YcgeyR6J4BK3+l2CzuU3G4Q4Ye7zXuXpHzMJgT++R9TNl",
-	"wa3QZQZcWLmB4lOtpDFQWoNOOFlHY2m9GxYyhZYyES67YOa1X3CKqnQfjtT7j7P8yDbhFHdxR8SA08x8",
-	"HFNVLphz++eGEee9F9dNvuXAsNHAt9KPCp+TT0+/jGZDhehAiUpt7/ffp7afm4cU9D//8EDy/e7TRnEO",
-	"dRGP9PZe7H4ydVIjuG5OVmXexfgCh5frMJ9fyE3UkqgT4NTG5VMj5++EzBdhhvoDenXcqPixHh5LxVj1",
-	"SGOBYXse+lkUtkqCXzmagpWZAO2eDN6dTgguVn7e5py8K9vuXTQ8zg9KxBGITvIXccRCe4W0kVadn45y",
-	"kF2ucXMY0B42yDVZMCgPS0dDfm5e45P3I1d8jKNsu37eP61rCR3Qwr2aFbNFLaHjaNMZKP/DKfOlYtSw",
-	"RPwjo2Zh2hH2FNg9+630rrNY7fr8kM61t6nTkBG1lKpBZfrdSlpVuiat3dg7VK4LcmYR9wSfZzcmt9uK",
-	"LbpV3hXnt/rkgFvut8edCR5Q8lizh6nfQuLyDxMpfp+BTP7JiuTzv/9mIYcDf3OGiveGILb9/P01JIRg",
-	"GsR5NHj/P86+OP3i6X96O244Yd8SQafq2fnshLYcuw3ZDbgd/56GLARdvW+moeXaGV6OgrD/zx6p/gzz",
-	"meLZZlLxFRexq0BH8U+sT664voq+PQy47S9yERvVuIpTv6OPBD074Tze9XxGrwXPZ2LZnSgeDOeEVjHR",
-	"+0HL2n//F5zWPpxFGh/btZJMvRl1AQs2hp8bf+Vsf8us5+QCSUUOJ562UhlMpCxc1CkepQHmfKvkNRMh",
-	"sWoLg+cdOckrPjwkZvd8+O3D/w8AAP//",
+	"7H1rc9w2luhfQfXuh90qRg87k03kL6t4koxnHVtrOUndmqRkNInuxogEGABUqyfl/34L5wAg2A2w2XpE",
+	"cWrvVt2J1SQBnHNw3o/fZqVsWimYMHp29tuspYo2zDAF/3rNtWGCqTe0YfbfFdOl4q3hUszOZu83LSNU",
+	"VETQhhGqiVkxog01nSZ6Jdfwh6YgH5pfjTkzZUvYrWFK0PpDQaQixr9Pq0oxre3fWqlM/Mbpl18+/3A0",
+	"K2bcrthSs5oVMwHbwf8pZor92nHFqtmZUR0rZrpcsYba7TZcvGZiaVazs9NiZpebnc20UVwsZx8/FrML",
+	"xtT5xasfmdJwop0Drhi5wR+JXMDxzi9eFeSZ3enzsKtfO6Y2/bZoy8d3RW950zWzs+eF3SH+97OwPy4M",
+	"WzIVNviy5kyYV39Nb6+EXwmvmDB8wZnK7QofvOLV6N7SMPqW14ap3Q2cEyNbXpIF/J5bGX+9w7KvecPN",
+	"7qrvLGU5dLR0yXLr1vD6JEycnsD/i/BxksXH28VCs9y2jCQttZR8k4eHxA/sIdx927iouyUXF/a67u4F",
+	"f4R7WZA1NytLsPZ/ZWdIq9iC3+Z218KrB2Hro31Yt1JoBlzjjTTfyk5U9r9LKQwTAC7atjUvqd3i8T81",
+	"3rf+o/+u2GJ2Nvu3454fHeOv+vhbyutOMVxq5w4oRrgmQhLdlStiVlwsj2YOSu/YotPs4XYCtyG/m1eG",
+	"lFQIacickUoK9oKsV9TY/a2VFEv7H1yQtVSVZY7UABELWTH8F9XXmlwLudZwgofe/WE7FxJgSVZUk3JF",
+	"xZJVZN4ZPJHdd8O0pksGZIYb/kHQzqyk4v/a2bVht+a4rSnf2m+CmIY7eyNJqRjwN1prEBwISyn6VW8o",
+	"r+m8Zk8CKiLk+gWhFl5MATZRvK24tpskNTVMFfYlUknCzRFcYreS3ch5WTKtz4VeI5dtlWyZMhyvEw1/",
+	"Z8LyhH/MaF3L9czuS9iby5dCKjb7ZUfEFbP5Zpc5/LSSgFP8LqvOCCV46wsUcS9fW47O8F+qqxmwW0qM",
+	"vGbCHY0RzYyx5AGEu5J1pcl6xQQRci6rDalYySuLoMSuGl7XXLNSikpHNCC6Zm45XDFbrzZpsdAzpX/Y",
+	"sxUeOFvf7EEh5/9kpbHf/LrjtUHGmIBxafgNi9acS1kzKuyLlqSvpKpSEvCipiUjtJEACEbwOw6c7opT",
+	"ZZWja1YROrf8lzqhfUZOLT/AnxZcaXNELrZftGSGT6zojf2nAHkXBMTproAoZnRNk3h397Z10oGxSoP+",
+	"ZalBSFMgB6WacKNJRQ2dU82OyPdca4tpQC+ta2BnrK5BhBjW6L1cExZ8w1hld+f2S5Wim9n27fptl1qE",
+	"Uz7HqcEpg/HHCo/WFDm8rDttmPqrchxpCKu/yTVZUEUoMmfuMLLkNwyho5m2aiFIfLj3+gWhc211sfWK",
+	"14xwQyrJAK4WTkNyq1hNN8gih+t+jyy1128QVe75q7ab11yvcDNryg1Z4G3kihjeMGKl4RE5j1gRWTKD",
+	"ijig2n2BuT8BSs2KbYDYqg4Elt0+JQ2zt9EeHS6/YjWj2skpfzKQVbhXpK2N1f83BWr1ioXlKjLfIEOE",
+	"PdHa8kUpSoCTJb+aLUzEKyJithx2F1BvnHDi+CoevH8/ur5OSukRYPfgBG3CwrQHoMbT9AgHfmcv49Ie",
+	"Yr2SOohCTbThdU1K2TB74jXdWOhsbS46nJCGZW7qiouKKQ3yIsFD/X52374c7NRiATeV34XmooRtLKRq",
+	"qJmdzSpq2GeWombFnnuH7zo0RduKAF8Eeh+5iH+XKb68kKp0AFrQrjazswWtNdsWyd9Zptu1QdnSRirL",
+	"MrNEYRGbsmeAOt3dK3FjBeg3/72S2gTZFwzWBTAD96QzXu2TZ/Y/7dLsljat1UtmrPn19r9PT47s/50i",
+	"Cx81TgfMzW53BHivGUXpNYSekOv9sAvkYqm8GVwJSztwI7wksnfECiupzmIQOb4IHKVrUxD/mN/798Bn",
+	"EiIZYbyLpbe7QB9C2gP57C/P/+skdXcquRZXgei37x5yRCSFtWVNVFvGQFVF5MKuNOWWFDOeYO+vQI01",
+	"G09iqCs21LJEA6cCPcAyUZW+9v+UXKDgmLaLmt2wOglDu/6CUdMpj25uvO2RYhI1F9dJcAGnDIRTKqk1",
+	"mTOzZkzYT1qy2rJyQGfThRU15cppH6h7KCt3pbKgYPXiiLymBqQvjV8v7S5rVgGdSkl0Ldf1Bt6j5PKH",
+	"r89f/o8Vy0E+Igf1ynPXzoqZVclnSAhJvdnrHPnru/OKknWSpSyk1daZgnOi2WSoVa7QdSbJjTQs3mDN",
+	"aAUqrf1BAb3hF5I7VZ0Q9j+TqutNzrP1zklzuSCvacnWYDPv40LgO3J6lr+d/Rqe1hwk+p2N8K13rJQ3",
+	"qcsf8f2BWkZB4ZozYlTHMowm3jJ+Z2QHl+Cu3N2A4y4JxYM22xJil8+XdZLtcA3H3cS2XENFR+3j2lDD",
+	"S0uUQicxXXlVdUzVHqi1cP9pte8Y/dWyT28rsqb3sAiWNueAgwPYJpkDQ8afsAjS0vl9iokkNzSiVUWc",
+	"HditVAXhC6+tpzUtQ9OfQ84XvghsymnNoDIHBSKsFR4GMrYcHBwEa25WBbGsHRwG6OOwpE6vmSDWZpQL",
+	"4qAf6AahV8zsx+1OUTbgfynWyJuBvpW50p7MHcxjGvUH7/GbvEayrllpUCRt3WHFWHU135hwpVFecWG+",
+	"+HyWdGwOrm70enrlTiTXLe0PET/MLYDPpT79zWLBwHJ8KcWCLxO6iTXkMxSWJaVidvvZUn5m//iZvubt",
+	"ZxLeo/VnrbR7VOhptfZ726bJP/Jnkc6aB06EWrJ6983le3J+8YrcPHfuOms7RJfZXmMp6g2h4N4hJRX3",
+	"2eRKmvyloG4LQMKaMACo1XGszZdWya/ZJmn+S8Wdy8aTvtdni5k9B9yJG66kaJiAP9bUnqMn7eDS3lKj",
+	"oysuO5VRBhUj7JaWpt707hEHQCu/7cWuuWAvCGtag0qI21+am9zQumPJg4JXOE9UDd2QOSscIs2KadTL",
+	"4bWBK2bnywP+OhXDW7fFosfvPiAlQA7JIXWXvCN15w45jXG/Z8c/mPr6a7nk4j3TZo/94Ayg2emz/woa",
+	"3JZqfhFbdSaE1ryWin5QRAI68pLo7cNsKUS0VGuLrwSWXXCGm2htZ1cJDCrZFwfmR/haYh8QmMtG7EDC",
+	"UBe3s6JId3P7mFWsZNFHJig4pt3Zt/yYyeN3mimRDBbvOaB9ab8G2kN3lBhSUgF85imXWyzH3a4slksp",
+	"BCtNmlfV0rGkSfrOwL2fUHeck2zfZ95bzLnjWZ7lUXbwey1TFk95UAgZY94593tLao/O7SEdL+VBlkLb",
+	"G7a+iO7FEG3xjUkR/iFelPBacheyYlljQDYtNXyeMvCcJaWdI/D84hXeFN3KayaGpsGzo+dHp6cFeZ6z",
+	"IUupUo7KCyUtNqS1mecb8msnDe3lAGrnTj3svQKym9eRS6APrljb86riKsmh/MJSJfYBAXnQRVsmQAai",
+	"10jL8poZXZATq0t3wtrnYrCbnM5XzJZyd53vpHc3F0RvtHG+a6rKFTesNB269XrALuXp0bMvjr60ori7",
+	"PaZNFa8WeUNcPst0W+Vty4TPgknd3YY1UiWCLV9bvdWCCh8AvEFCQgJvL+4CN28jbXsoIgG3y51bwxt2",
+	"FUXeJix0qA+h39DJ0enRyWySbzN2I0S3DchjZ98RCQ8J1l+ggJYY46lLP8DumAYRHwr+7+z0yy+fzyZ5",
+	"jnayn/aDZOhjSe0cUpeqhmuPm+zWRzlkMStXrLze7yV+aw0HTTeWfEFGWEqWXV2BMwbsVC7SwhJ1oT3b",
+	"CH7KBKU7iO75QkSnD+HGygNdtkkFo2YLk7LapA+alQAulzeAIBNyfYDmvn0QWHF0n0naQCVH57zTC87U",
+	"lg7shVuIgVkB5/xwcI6Fkk0ilWX8bA29fYU/nkLu1ehZ/aazx62pahL3wEx3lWd0ds1umOImbZzqrmmo",
+	"Sv9muKnZRHIMi/jX+k8X9hDZY7dtzVPUyEXFbnMGLWBWNg3IbkNFBVlJ9q+1XE6UP7IzpUwp+ieQE1OQ",
+	"U8JuubZawTMg+oXsRFWQ5+Cyb6jYHO33AeEp+sWyYICso3SqS82otTEoWfO6LoIXLjZtdgP0c8WrZSof",
+	"ZLp/pLTPX0Ek557fGbMonZnCqqtDSP2asfaK1sOUF4+E6VurI9F5VzdSLUtap/mD7ISBx+/z/ZaxtKbb",
+	"KmlkKet7fdx94yqTo7Jlbd2ZBmKzeoLgi67pv1z2xN1OmDW/HVw9+rYhMVTnIgrNXWBMct5lY9l7uPeC",
+	"3fluZC7a6JXZQ60RGW65Y5zHCTJzZCbka1+9KpkyB5LxHuqzEkrRxQLdRPuSXt+7R+9FjJYDXwXP1M67",
+	"aVpNysuwh0CIMTVEUIkpMULhFnG4tYceC0d74yTrKyNSKlaaZx/k0uoXunC+0i0x77WraXl4/U1LmLJG",
+	"GlqPp9uvV7JmxLL9CcIbv+c1wOzpIIyjvNXCkQ9dbEeD96kjyW//lVugz7uMHmxX1inTnbRy7ZXgtRxo",
+	"sdO3EuCqu+Yu8S+3PXw/B72sd/2aiyoTS1hDOEhJsSysVuS8yomobs4/D75H2EU2WMF11km8HVewGy1G",
+	"nfxwUJbM1nmrIEcOTRXKG4ir0nRVTCZKuIOXseKLYsZaWa4Ofm/r0PiRYiQEac/8N9mwl/ZUhzEYe5Ov",
+	"mUjH/CNYvcA0btowTANFtCnWMmpYdYgz3q+49yDJRAv/98ksrIfLwIp89pcvdi9fQFcy/6mh6lpDomYI",
+	"o8q1YBh9L63NO80dl0Mvnm0MLN8pmtJ7Fp7c9xajwIMfi9mK1dVhL8g6mRmSylHzSa+uxA/dAERLsqDq",
+	"PjHkWmqTjnTj7ixBVs4nemflOeRv+Pjx0sIcAhTzTm8gXQLrbPamS+Cn9uIzQebL8PeDyBzJY58jyH18",
+	"bF/fQz7IgXzkcCo08hCCionJEhckrRAjD+M9uEtYewwCaQWq8XAZ7vll2u8Fad+4S7qmG0yZpRufYA2/",
+	"hgx+4RLz7YM+E/kg5CPO7hq/L2aC3ZoxF5D9HSooyZwtuegTvxxqmKjuc7mVXB9O8O/kei+5w4dHUd3V",
+	"9S6q85J7V8ovlGzGQJeBGlbx3ANmekWTSSDnZO6SWRktV/4mnZ48+5zgKwMxNd+Y/Yn7Xki5Jcfg+Y5Z",
+	"4zRhnctUDtDbBbF8/QxyY1oMXd4HJg/No1ZJt2W/6yy72hVGB58lrZaXsuFieRanIHgF2rnZa2YIF1iJ",
+	"4hyaUE3jfJpKNj6Xm0D4gjwnUrwAjrT9WUvDL6B25SyuZAIGzETFqhdQUXPWK4qktDqikb4i9IWDVPRd",
+	"yHfcgZTb2doVHF6zFowDpzeQb+2PVKDKdUYqrkuqqrOBWOCasFozDJpCyv4LX1RUkErJ9iwUfQCkoPLG",
+	"W6uWKScETUXmbCEVg6qmkGrvtQNExqyYWeBBBBI8AxBscRoLpklSSEDwyRvFzO4mnV2WrjQIFIfKZ80X",
+	"DAtKpqic00nOQmHK/fjJPuedNNSMVEYAXC2KO1YQQYV0gVnED4oOy1xekJM+hziiwOB6eciDps3KXT1h",
+	"P59LaG90mawSdM+TtSXO/k7APViFVHVX4CkV1E6GkiFUMODL91JvDxFrqj/gYVIZBcBW0O7Z53sEtRcx",
+	"ftlR2GOt0uOqp95I2rU3Yu6AoaIdJgHMF1O5XexT1hVyH+Q7ur++d8bmPW7rI92k6VfolY85ZkKRh5rR",
+	"+GJutZG8jbJkIYMpUR3d50bkwmm+sDLh5qe3V3sfGvfJM3XDU/KAtpxIRSqqV3NJVVVEKcXf/+/79+ni",
+	"hFVnrKi9r/902/yRmlUkOiiZb4hiVMuYWXmEbFvJ7oQDN3yfadGjZxecQwyMod7VPG3XVY+Xkk/OEemD",
+	"BvEnc/v5vneVbpdApMyIc1LTOau9mqKt1qXSoR+6qSUdJj+mlfti9qvUg542z/Z5MhUzTqolIkOZIM2O",
+	"i7+FkiW/T9xF+LSzo7JgkzfspWxck5/H5fxQdJP1TXDX4qKufXWO1xqliFuzQKU6F9faOSmmJu5McMk2",
+	"8obd1e9hP+2POAZsl7G3N00mzyYG+Mjy7Wo8aQW38muXTNsfRzwTe+Q3x74ERpKlJPJ+mtWhVHZnwYkA",
+	"0ZB9t8PShkHRO+iHt5bdDlS+BysQyZ7m0vtct5H7QDkxCmIUD6z4WFi1XLErnrypvZ3TCcNra8kySJ2K",
+	"Nfq+NYbVCL1v6Cw0yxAPa9zBhjcPC4SF792V6KWR9pbmPbyuu4d37BJaK0arzb3cii7h/iAjJuZ+d3eo",
+	"avbrw4La1XC0QZc86ECX0dv3ONVoPsed7JFp92fLlfCwF+NB857wRoxx7wEqdtXA0D9xB75LfpPSC165",
+	"NibgwQJjEx7EjlygXLGoWYe7dqCNaTJnKw49F7irJna5ndDCyj3LFXZtixlUprqbVw9L80Jebef8HS4A",
+	"7qjsXlF9FVoS3WsD7nsrKqramSITN3NYMOABidi34bSwy9HyG1dVks0YT/QFkbQ6HabXZUuP4Nm/HPDw",
+	"1GetHQn1SBP1WKwPuQopT9Nf8Q0Zp5To5Jiq68szLR9R9Ur7rt5mrZI0Wu5Q65OuQvHrJ8pwBHQhHMBy",
+	"CCe/wxhBRSAnTzse1YE+ctR5l+5949WofS/UXV/Bsylyz7si7AvPD3ohU/OT71jXQyDXlqAN8El4naBb",
+	"46ibKGcWZNw8oaw+fHt81+lUyX7PuxhKd63dU+SJ3xvfyiXuOO1AyqT/pos8+qWT/Xcyxf6jtfWwh+iB",
+	"3FHeyc6wqWmhExwUT5H96ZqPJa60a2tyRbE6LdnkEp+wF23PIypXW7Y/h3xa9UXm5bSZOsruK1bzG6Ym",
+	"C5lKybad/DQTv3asm/54MC+3e8aBCJhYKsTFoubLlcl71Pcjyj61/ztwuPzPO+bW7mMjX5jw9ogpNeIc",
+	"ipLZh1nsPXkFVAyIantPqVNG4N+Coj9sDLqenrZuTwJPxfCSbt/ImJQjwtvDCR4qzd0zlj8Qp8uIHNfs",
+	"Z5cRUEPxjweIo7sJHL8Sdh7KniDt0xsLp9G+PDHdX9f5hyBr4+ASxHT6Ue9Sd7lH+ca8RDN10xe5bli6",
+	"AAfCcEkb3TVOhk60ckGo2IS2lFKQiuvrdEk0dJO8anQaMLUUS0KXMtUcPm7cHZn4cffruOWT8BB2bYgP",
+	"dfHHBdp0UrowPpdtKDmp4hvSsneX+qaVfe4bpm7vLDPNkJsnT2Jce/6ocxtfYMssl7WRTkUeM/WUrOuM",
+	"crteyaYvo4dmcNHK0GZqRfXKd5by2MTHYagDtlpPWy/ZSGcx28hub3c9S2tbDe1CtUDU9nBPK5ipHSND",
+	"Mzu8ag5sPf/APecZk1RJsTG991wxcy3Tpj4NYcsrq8RNEkeDSqTw/mGrmclqW3j+6hAIVJ2ic17nSt1d",
+	"d4jcL1NXWSrZtVea/+tugLMaxUGnsmrLIc+3SjY8425RbK0sXMVBX9Rs2eTdZ9rQ5WTE6o0or6KMuwNe",
+	"u5MLKCKJHjKFu1cxbAeIiY4czhcTcU/+/bXbJVq/7cSpdzERiHBIYFsXNctA4lZah4SjD3ZDT8yrGJZW",
+	"YY7FmNt2PPww6QxPstcH0/bHImFPpvK/9wA8rHbvjlDP7qIv8k7UatIoyQtVcaoUZ9UReQOJMHJBTo5O",
+	"SSVRX6abRK8MewOvFCsZv5nMyfAlzYQ56AXf7Haqyx4DZIduLrx3wP5aCj3QDl3KvzZ5pZ0hOAPgJ/aR",
+	"AsMA/lub2D7+NuhzdPYTTxXd0NCZZd8ddj1cPrppEfdyOt0lgSI5G4Tg7wReuqF1QfRBri+fAHjnBiMH",
+	"JAC26ZzP5OOPHmk9LK3wEM/ZnpzDJHmC0/8112ayVImnRSUESjTRaIfkD5qmUszWK3QP9w3jvt9c/u9r",
+	"9E0oEoZZPH9+8kX6/U3amqupYdoQppRURYijaFYqhr2J+xUrTmsC4zbj1c5i2eBrZPfFX+A4RRgLY3eX",
+	"Qsk7ZpGXAp+Kfkl1L6CaKEarvnLijt3Twjrp7WGORTaz9xCXfjoL+OV2j4Iw88klKKRTgrPqmtV476XI",
+	"xcqb+5zbezab04PpIfS4bZCPqXH3Vs/e4WyK94qWhyn9B6TR8VS72LfCea/KFRf9IAla1xl8H8hNMri+",
+	"e84IC5c5BcdLI1W2bW4wkrfkOP8X8w41SAmYKEsjD83WTfLd7gG2zdTPoWXY/uUkTpIYfvlb39cQx/K4",
+	"nvZQ7AhmJjEScz/hWwVpWMWpKLAJCTSRiXrITEhj8Xv66qtk4sa+FxMn+M5uE9R4PxPAGc5RsV4ogTzU",
+	"FZXqqaFZKMgMzx767Xu4rXwV50JvRAnBL1TcZsVMLhbJ8kwQkClpsyGCrbdGYkGNP2bkuSFjVDEvHHcn",
+	"p2z86Kzk3e4dZ1tLK258a+WNKN3SC8rrybBEL0j7l5PR6+LI+P6E65b76qupuV0DN15CzLuOCrKudEGY",
+	"Nryh0wlp4PPLtLC21/UEaqvEduvsSc7BlC0t4tlUIT+T6E7dQJ97cNpn5vklfIu7RGHvLeg9MD5GMUaw",
+	"TcohbDR2R25xO/+VMS9lps01revAYfq+MFNdmlkG/J43jOgWFKUEd88TWHB57n4vqu6puL4GjRJGsBlJ",
+	"rhlzUwTtXx1G7tIC6A/kOT3Aa2r5RXyZk1IyKaZSykE8eGBsHkNi5C4Od3qgCQvZ+QR+meTmrWpYXYBn",
+	"5H7q/74Uoio5VYBqKYj9MTMVlSs0zGKhB9l4sjPp8WFdmynq4Fqn7jaePa7qr63K6sqicWYqc4Mh9Wp6",
+	"53r0Nl2lS8lGGrZmLZ8xj4O3ijJsC3u5gCMhDee8x8LnZvRW9MUPX79+dfm3vSYyGMiJXqo9Tt0XUnT5",
+	"4/epUTojQwhSre9gZpdPY5qAshWj7cRHa6rNVRlPBZt2SwS7De8l0iIYbYnFJaHG9ctYUjW30hUUTbcc",
+	"tDSa2sAaQDo5LEg7zfJy6ryuCTyiiZFL6JA/UVC5JJUUC9DgG8Bje1rFp+80acMlcidu+ndQWzKn5bWV",
+	"gWASwNSNqSLc0PJ6cnfMdCgmDOdTncBJ1lT3beUP2k6XPONbRLebc8hvGIxAcuyrJyCXA3SouPdYdKu7",
+	"GxNAEwG/CN4JT4BbtF8M7uc25aVYgpWCVVenWiEspZKd4YLlijeoYaLcjFvBISep/5qfBGykRVgxakyO",
+	"WAF+9YPt3TZMxMm4vFaK0UpP8BVFEOpfGyyQhlJ697/sS5oPg0l6pCXf0azsFDebS6vh+ES7hosfdHaa",
+	"JzSRdiOOMBuNwCuk08iNQFsC+Ug1ePrcsitj2tnHj5ipm2jg91IKo2TthlBClpDrumRJjRqpNBHMmsLC",
+	"cmAO80F8TdpakkqWnVVqrUlEBV0y+w+clLSi+oi878cR/Cw+1G6WDClN/QFzkPomU9wc/Sx+Fq48jilf",
+	"VhrO6fvu9W00iO9Sj92zwAZbdHVNFF+uTHi+dIfEWUY+GRHm9KJclmpD5OJn0c9tRjkE+WFuooDscJsh",
+	"ca+kAoYlHZFvbpjagA3f4eCfD7/97CNtP8/OyNHR0ccPRz9DVhQvmUArE0Mis/OWliv22bOjk2iwxMxP",
+	"3cGlzi9eRblVZ7PToxN83K5PWz47mz0/Ojl6DizFrICkjmlnVsfGF+Inu3F+Q8sVsc8xYXhpsQ1IgaZG",
+	"XGBanKo8eO1j2KMOJwMCIUajFgqCXrNBb4WKlbxi+oi8gYQ2H3Zwk/dFP+o/1O4dERe9tgiawxQiRShx",
+	"nUeiDWokVEpg/phLnqP62pnhSMBcileVtQ6ZNjBEzpVfMG2+ltUGdSZhXIg2GsJ5/E+NGjgaIvvMlH5a",
+	"4cchXwhFhbqVwtU2Pzs5efiFWYVLJ4QvIC1OLz2yxPP5yWnu42G3xz8IDPPyf8H3o7Eos3NrYK+kA3zN",
+	"TNSd2fWzM9K333UBCEOX2vJKP5l+9ov95rHVT9CGWTKT6qpSynbjfRHOOednbZ8hcyjiCaq6IHNq//8S",
+	"yqk6JISCYAURgV6v6IQrFYMoDa31EXll3EA8F0k7Q6cBN4RqmBC6S1df484PQrAsDTOfaaMYbYaI7iO7",
+	"XOCAmG1zYwfBlsMi+O6KVPvSV/tfeueihEMieGkRE48+j5D8vf8TIjmau53E8nv4Cswj3prCTVx34p0R",
+	"0ZgcDM6jAmgRplw7abCSvlmh02HWK3T4DDE4nBb+iDd1uFAGlSEB9wlwebmS6xjsESrd3oeYPA5jyytW",
+	"M8NG27c49Vy6KZQVcy13ccqUNnTjBueFDgJchfR9KCKwVJ5FH0xFvzSyfXIMIpHCbGS3/SdB5nt6zYat",
+	"CJPoLDKqwbcgdAdtP40buAQTZkOcpG1dB0RrRjAFTBRjJn0nRDD2hFwTy4OhsYpTy0ILsrijyH+c3H71",
+	"srBcnVCB9IIJE/9ZhD7lMRlZWMftTnWY3gzZRlE3BWQMGnaw7kMRgxnuDZxgKbHNc2gHA+evQaLZQxc9",
+	"P3I9W2GEamiKC6d8QT7ADfkQUuyBcIimG01WfZkM10fkHfTmB10IW7lS1dRMo1CC3v2AZDdiUsgIAtZM",
+	"0+MX40kvhSummbOlNSel8sB9kmvxHb9hcc9YHTTWnqL28r1/Sleqnu1xP7g4qK/6RpLbdRehqijRk9ja",
+	"CJVTpYCjyBs3ztiLW3yNGv+ZM1/MAg4Q7CzStVantlxWNgy0cIsPp0bZvzklXDhB+mEhVck++D6nmm6I",
+	"lkfkfLi3uJoGTS8Aofavwb2w1Bw6Zyfp8+/y0XTyeIXfWSufLimiSpwnuRAWOtt06Nmum986fhkAzwff",
+	"hhWMJgRyXjve73Q3rp1OIDuzdUfwJnjeTHVEgM6BAXSIRVX+hgAHtfqFtl8sYDlm1624LiWa7lzYlVPM",
+	"3l71XR7sGx+HdsCemxQJmSNVn2hghUzEaeyalsuTD0KuP6BgCBFMfzQcpG6vJunaMwIiZf+9es2wx/Uj",
+	"Xixc4qO7Wn+Im1RDwP8JrhHA4iDl2Zk6x79ZJv9xTIve1sWgs5bvQ4dqMXnrHS5WGYiI9SzQs2PI842V",
+	"EKxeZCnnW8v9Pfm0VNGG4RSvf+z4Ju2W/Hh/KxLB/eTrAs/6NjMx2y0ixI+PeP9lh6w+H+Ev0B7Sy1Yq",
+	"NqSR6l608Pn+l95I8y00EHsAXZ2SitEKz7LL+vaSk2LAzPKMGKnIM5Uw9aeW2ri8xX9K5ap9rQ5xIy3W",
+	"gWMtpazQl5vg5IEd14EBDxQU1OpfBH7pOBx1fdVJ02lDBHDkQM/hM1wR5OE/eZ6rnMh0xcg85sxZkn7n",
+	"gPOo7NAv8odWNQBJbtRE9TSW6fdI7QO9Fy5vxXB/eVoHb57OepDQEX/Nht0qA0lCUwSrt7LFgpXmiFyi",
+	"mw9oURuqElbUN/Aov2Ev3dr3xOSknJetRRNpL0kkw/n0g/h2X3NtCANwItTQowa3z+DQEJc+HjAVe1od",
+	"vsKEfifkjl27/TyTgu7k2mWk4MvYhNUSr2yZ8yvb/9LOL8v94AlYHuMHcjCLArW/Xdy+w92EbvM70i4F",
+	"vv6RY/8idL+aLq36g+GRPg0Z9bZlglAB7er7I1DB1hERQI/BDO61kW0e8T48RIXHGyZgB0n+wjt0t9Hq",
+	"lHPZhgRKugCfcRjuAALNquERV9ilhksj26ckhRIa838axADXdIca0oTQMqaOaU1Vk2fcMOJfD0RBAZrq",
+	"YMrnEF9QWIif/T14clhuCjf2KS+grBxNBja0fvMAL2Z/OXk+iQxuKK/pvGaD7ILZ2T9+2eHoPn1fUe57",
+	"OPpQDRgjA5Tp6+PfQFniUnzM39yQ3hNi1ucXr7DLiFw4GYIItaqH/+Bg4Bk4Tqky+ohYxQxYPEZ4QDT/",
+	"/fLtm8LHgMIHnCu4eUH+cvIcW6iYSNOBSg6XmuNC0b410LWQ62SQGHCsr3dvf8K28fsYtW+SFs0UBfSe",
+	"IcL7aJ8PHp1ETP4xbsG5vvamNM5gQ1t4/CZg5zZa1mNeLunJDItG0A51oRFL+H20I013L+0i52X9SDZK",
+	"37RgEoF8nuuhVPUOlidG5bdSLRkmmLioDyCU7uQaJDHKHUST4uitYETJNbjufAlJCmPc19gfoir0r776",
+	"a0pVeCTZlRsO/2kILymvh/0sIOdiL4bzGsfXm91J4lblMGzNNTsi56T25UQnKMxcfJDU4LDyrsY8Yeg7",
+	"UcbbxUIzi6ZJT0PJ0/2JaBrtQCVwhse3dMn+QHrOdng5Viz30A0mK+rxgIZzPmEPMwhD4Gs+OSUKzuLs",
+	"zVJWPpDnU1eiFn6W3Pxw9vApHnUDdLoPlqoa3rAjUHoauiFz1r/qDB+3vPeQWdLtRJWhVVxt9gkoJofT",
+	"7bnrMZfLtYkgjU8eHW4XPbSC0rb1JiYomc+u2iHelWyYPu7H7qcJ+Bzcts4Wxpn4YXIETgy2ppfXkkw/",
+	"QF+zKCEHLteQcGGg7OFkW9g/zGEpT7qwqzTB/s2e8aVd6hE1JbvISwTjE5BtNGx+NKNzMMHXzwLhCnN2",
+	"jx6cNF/icttSU0+hydaP7R6hyPkmpkgFuZdIm44qg3ot2Bq9Qy5XvfcfW26LxNwUbpL3xgmnLDHBSPHH",
+	"pSVY4okoaZLYfiQR7LhFQOEUUokG2aap5dLS3yBWT6+ZeOH4SSKFKo96N/z2cZHvRw/fz/AS0jj59KC4",
+	"es/qGi8R5mj5Idv9II8RhF1z7OCfudVeDHhNh2uYTZ7Gx/9waDT+WIhAFRbds38SA9g5YSNFdxxbwSOf",
+	"NYr+9v79RfDmasJFWXcVy2iOr8Pnfi8TNnjn/wQeWNmyPehy+SET7pcTnKjvF33RxTDXGnJiiRQjuaZp",
+	"h2hlbczHu5n2+66h/x0v5kgu3RNq8i6pAzcmnB6/m82Rx/zxb7wazQu6KwEk0fxXri0e9qX8pOZBZrJ/",
+	"ePUkuT9HdwqGPRrqR1N5ksg3ipd5Hn05LMcdj2niBGv84GP7iGQngGY+DWbc17r4fY9jRd4wfUwr2Zqp",
+	"qa6+zz7MK3aZq5DJOSxVWNPNEcHwQa92RQ2prMZEWK0ZZl80jArMP+1LZjJ4lzfsHDb8mLxbusbMT+Dc",
+	"sWuPFD36PBUjjx7ngnscTqGcOVuOlQwMXDI9Ca0gveXM9aELvm8m+ho3d1ApNNdoabnk5TxRfM0erwx2",
+	"ewb4E9BFP6M6Y/Q6vGEZU8yZXKznoYkF4G3ZgCUFqGTWeq+yjmRT9iP0sxwnGo/uAvFbPMi32hB3UP6i",
+	"Of6PSzBukSeiFzeh/SlYCRQkBaLYG9cSrqdUUjf4lpYGq98wF07v1w7eYETkUSEMa4wkpj48UC/pxnsG",
+	"MckKIIGKsF7J9TiMsUr8qgyjOLPlytdsozEHEfudulr4lasFaNIwH0z6vEuQED9wYf/4O0aQh/M1P00b",
+	"PFL7onRVTBYKQ093SaOYtV2GBHC4hGbmBTaJNPY+uz4DkKIEtUzc9BlKJcXB6H0zhhSRXDKzRSePxX4H",
+	"y/xZnGPvWFtTZygdhustNpC3xH5yrpx5x2sD6Yq+FCZ35X8/V1muvf2n4yiDlmgItQPC9+6NYz9ZYbpn",
+	"OpQFgPxUrJQq6/p0QwdwRMHjXss/lcf6EjwWB92+4078Hrj8QdT/h82DsSnbqcjE5k6HYREL1AtIvPpf",
+	"eUlOAZvPMmh0KzyileKHF/xJ0OcgBh5zbGbtDMVJjFYxWl1xUbHbaZlSPumJm5XVk+DNMFdULnt/BySM",
+	"Y0MC45s1D1pvhya1qEkVLuuJG+z0rDvfwZb7/h6u1C1FNu8YrV7BKR7ZBsJFMkYQQONxrCDfZmRQkknV",
+	"XuyGeqqRxH+otU+gy3WW2EJUDgH9Sp/mLTLOGQ9nHqqaEPZBSbQH3rJzjeFzyaoLXpuHy1B9h+v9aRJU",
+	"4TyfWH4qYjT0e4gzmLQfWon111No50ou8mWxt7Q00MmS60BIUevFhppyldOPkFTeLu5ELN/CYg/oo9g3",
+	"B+oTSmZHROx1+Hlv8f1qFS6Dz/mTKFbIjvj/lBA81aUb4khPUatw2Qex/iSywJ3oE5MGISA83deh0RM7",
+	"UlWrCSWua7DXtc8vXoEHXGcLIC/9Z+9CEecXr350bYp/T27xKbukAwmsoKPPUH+cpD1CO9sRKrhmlavD",
+	"xV7mZL5x/8YEIcybwYjyfBM3aaktJ1vEjWMyNAM7eOyLPRrUtT8+ngnV62faULEvkdluZsRv3Pe2WfHl",
+	"6rM1tXpAQ9W1zkP3//J3MoGcJe2WbC8+pHJjLJMYeQXhO4iY5jCAH3h0CsdlPjEUgO0LSf5xA1bf824P",
+	"agbz+TPJMYQvonoCsqIV9p7qR99S4RsGhERL+2gGm2HNx/MW9mv8ady9/kRTU1h0NLn/UOUW0lUe1udx",
+	"OdjOn0fdjY71qem8MUYOUXzj98YcH8FvNoEi7ujheArjONr2p67z7pCAHyExTgGdmCI3vIsldFT1Fnno",
+	"BAOJOhxmO5TZHLgfosX+rznHQRnwMXqJXCymiI49WRfY488l2HieMe94XbmpPdjb180lcslf3BSkE5Xr",
+	"nd0qtuC35ANrfr29+hAyNwo/xFUTzB1xjZGhnBZos5+UY88TJ+DWtExp75bOHyj1Y5R+MB+Ba5Pl/riJ",
+	"h+sNGKVnZNp+ufh96Pw3HsbvN0lgTpfPeY6sYSrY2qoA7rHQI10an3Y11gn0HWzgwgerR4tc8KmYKKQK",
+	"qiZSzxN3vPWg6oQb7vA0A0PiDACcrQAZHtzsTJyIKGMfKbwD/EPaKm1YhROQ8YNnfhpXNHQKtH2mrOZY",
+	"0mj2Z6hjLBJJYPabR+Qnh1K7jt75tB96Nfg69CG7fPXd3364ADHiplWVVFg6hK4GtAJygUxQnJ0WOhFG",
+	"TcQdtHz+KFn7Hrmuiz5VbjZKjpT3ETGKfYkbcjRSzNhtW0MKMRImkPCvHYN+HY6GLU+bFSnNxA+jpdCm",
+	"KgYLjDYcNAAt9sZqHlMzRhCNVIesqQbIPMm9sRQek/WeNqqWeuRYJN4lO+rUeCzs5YETonCOYGewaWof",
+	"nLZcdYH9lT1P9W/4wd8uXJhuoioV+6M0kPk8N1fKd6P2c4iQSTzh5Kw4Q3X/8CwchOynn2b7xC+ZQUbm",
+	"n+9HD6yxRZ1VM13INwpDvyAf/u1Drxe7n/HZOavlmnz498v/d3n8IdVim1Hxzm9vD1M6x49GZlmKA+Gv",
+	"DypHH7DfNjhKk5zlb3JNGir8JKs1U08zjMC1xtuhgYi8AsJ++VjkA8vQQcVdlV2K2taP0aeNVHNELnD2",
+	"tg6TeMMg8V0deSr5vINpbxJmocLwkBwFSXTVxBRTsQXtajM7Oyks9fDGyrKT1Pjf5KphoviS5RYF31R6",
+	"zdMTuyq9xVVPT05O4l2cJnbxuNIRwT3RX/QA5sJEUrSczjuRj38Lc9RHq+CjluFRjaQceIzRf4xFflIw",
+	"DHUtHLuM6nFR2R86Jeyjv3asS7gV/6pkm82sSFgH8WD4RzcRorrA5T2nohxUSz9A/jeiStr8W/M/cTBa",
+	"1uZ/A4aYi2QXpGthjDg006sqxbQeVroVTv9vOGo6MG/cbq4Ik+GCcbCLVGupPP4wyGiVfZVx972AWAwn",
+	"fQ5u2igLGma+1OWasVaTqlN0XrNo4hGyfbgiuuhvugX19jCkMwimarpgWCwV0nrBV8N1ERwqbtyZG9XM",
+	"9fWw4BlNr+8jrc5KGJiLlOzsrn4HlMbLZHAagowPgdaDw28Ruo2iJRvNKfv75ds3BKeW9726W1peM1O4",
+	"xt0izJqruWWqYXIn5PsyhS3td1kzeuHgDnMnxsEU99wa+x5aNXEuzcpVU0pUSrN6BTn3q+IYJHQiSEl0",
+	"Ldf1hjQc2ASeQL8AQgRdDetFPsDvVRjVKNitgWMlRkkD7PZoKu8j4TNoYp9SHGK5kG8eXtxNmfbtkA/4",
+	"MCTuS2v3ubaNmU/3A/MTKs8XA5Xnyy8+36vyFLtsh0UJ5Ew5FoR6GOARpxIBNVtEAluvvB8XoohuYAg6",
+	"VUoqYHynYxMZ24MNDtTQWy+OPz/56oviQU2P289EdRiXAeqrLuD4ed0NgIMd9+MX7J2Fu4uU/QSmyU/B",
+	"8HSbjIM+OOl9z6xwQLYe0wi/8RNmHTngGzCNIM6ExjULNxiE7SZJp2eEvMf1/wD3H0j/QTjAn8Nevrua",
+	"Co5sRybgFwPnXJoGi3w7APeFvnkPOrApOtfQ48vrmqhOoI4q68ry2MwkR2s5BWp7/Njyu04ILpYo3iaO",
+	"nMITP2xYaSIeLC+Ayf8+xNRSrddSYWShy0zAs4ow2gNqKY2BYsMzjwviPxHiSpA7uZApVsDMhV9wiu33",
+	"EJGhh488v2HrcIr7+FdjwGlmPo0pRpfMxTH95mH0LaFVwwWxpJV3x940+SYsw9Yr30l73bH59ecnX0XD",
+	"Y0O4s0QrvQ9k7lLbj81jWi4/fv9IBsv90AMqOmuk2hRkKZXsDBdRWM7uvurq3Nypm+Z4WY5MmpN1zUqj",
+	"yZKqOV0ymE/fN2nrBETpcHmcSekyC/VGG9bcD5lu8Ucdy45LjDdIWyjGniYE5rbnoZ9FYaskyIBoTG46",
+	"y524J4O7GqWZH8h/RD6Ubfchmi7tJ6njjHRnyhRxCFZ7C7uRDRNmOspBj3Wt7N36UoUNck3mDApm0+Hd",
+	"H5sLfPJh5IoP2pZtNytmK0bbWTGjdS2hJ2S4V7NiNq8l9GBuOgMF0WZlrehSMWpYIqCbsRsxERO7rGyf",
+	"/U6G5GlsR35xsBF5EnJEF1I1qJx9WEpipKxJazf2Ab0FBTm1iHuGz7PbrIlYsXm3zMcW/Faf7Ykz/PK0",
+	"Y7kCSp7g9rv0sDbQ+fblH6aW/TYDmfyDFcln//jFQk4zdZO3vMJcRcA2PFuhZecTw85IRfVqLqmqyH+c",
+	"fnny5fP/9I4piwAla6KlNVAtEXSqnp3NjmnLsf+a3YDb8W9pyEIWiXc2N7RcOU+SoyDsiLZDqj/CANd4",
+	"+LFUfMlF7PvUUUIHdmyouL6Ovj3MINhd5DL2EuIq3pnSfyTo2Ylo2HYoJ3othHISy26lJcD0fmieFb0f",
+	"tKyUL0g6V13USjc+tmuum3oz6osY/A04fJjqa+fMtMz6iFwiqcjBKqSVymBqeeHC6PFwIbD0WiVvmAip",
+	"phscMojkJK/58JCY7/jxl4//PwAA//8=",
 }
 
 // decodeSpec returns the embedded OpenAPI spec as raw JSON bytes,

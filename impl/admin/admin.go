@@ -34,13 +34,15 @@ type Options struct {
 // Service is the management of a cluster, asked at one of its nodes. Its
 // methods may be called from any goroutine.
 type Service struct {
-	local  Node
-	peers  func() []Node
-	store  *raftstore.Store
-	config func() *config.Config
-	log    *slog.Logger
-	now    func() time.Time
-	logins *logins
+	local    Node
+	peers    func() []Node
+	store    *raftstore.Store
+	config   func() *config.Config
+	log      *slog.Logger
+	now      func() time.Time
+	logins   *logins
+	tokens   tokens
+	defaults defaults
 }
 
 // New makes a Service.

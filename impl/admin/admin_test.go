@@ -13,6 +13,8 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/inproc"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -129,17 +131,6 @@ func newCluster(t *testing.T, names ...string) *cluster {
 	return c
 }
 
-type carrier struct{}
-
-func (carrier) Write(bufs [][]byte) (n int, err error) {
-	for _, b := range bufs {
-		n += len(b)
-	}
-	return n, nil
-}
-func (carrier) Resume() {}
-func (carrier) Close()  {}
-
 // connect puts clients on a node.
 func (c *cluster) connect(t *testing.T, node string, ids ...string) {
 	t.Helper()
@@ -148,14 +139,14 @@ func (c *cluster) connect(t *testing.T, node string, ids ...string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := e.NewBatch()
 	for _, id := range ids {
-		conn, err := l.Accept(engine.ConnInfo{Peer: netip.MustParseAddrPort("10.0.0.1:1")}, carrier{})
+		client, err := inproc.Dial(l, engine.ConnInfo{Peer: netip.MustParseAddrPort("10.0.0.1:1")}, nil)
+		if err == nil {
+			err = client.Send(&packet.Connect{Version: packet.V311, CleanStart: true, ClientID: id})
+		}
 		if err != nil {
 			t.Fatal(err)
 		}
-		conn.Feed(b, append([]byte{0x10, byte(12 + len(id)), 0, 4, 'M', 'Q', 'T', 'T', 4, 2, 0, 0, 0, byte(len(id))}, id...))
-		b.Flush()
 		if _, there := e.Client(id); !there {
 			t.Fatalf("%s is not connected", id)
 		}

@@ -24,8 +24,12 @@ func (s *Service) Bans(_ context.Context, w Window) (Page[Ban], error) {
 	return Page[Ban]{Rows: convert(rows, func(b raftstore.Ban) Ban { return Ban(b) }), Total: total, Pages: pages(total, limit)}, nil
 }
 
-// Ban adds a ban, or replaces the one of the same As and Who. BadParam.
+// Ban adds a ban, or replaces the one of the same As and Who. One that has ended bans
+// nobody, which ctx notes for the answer. BadParam.
 func (s *Service) Ban(ctx context.Context, b Ban) error {
+	if b.Until > 0 && b.Until <= s.now().Unix() {
+		noteEnded(ctx)
+	}
 	return storeError(s.store.PutBan(ctx, raftstore.Ban(b)))
 }
 

@@ -16,17 +16,19 @@ const (
 	actWait    = 10 * time.Second // for a change of one node
 )
 
-// Absent collects the names of the nodes that an answer is without. Its methods
-// may be called from any goroutine.
+// Absent collects what an answer is without: nodes that did not answer, the latest
+// changes of the metadata, and effect where it is about a ban that has ended. Its methods may be called from any goroutine.
 type Absent struct {
 	mu    sync.Mutex
 	names []string // guarded by mu: sorted
+	stale bool     // guarded by mu
+	ended bool     // guarded by mu
 }
 
 type absentKey struct{}
 
-// WithAbsent returns a context that collects the nodes that answers are without,
-// and what it collects into.
+// WithAbsent returns a context that collects what answers are without, and what it
+// collects into.
 func WithAbsent(ctx context.Context) (context.Context, *Absent) {
 	a := &Absent{}
 	return context.WithValue(ctx, absentKey{}, a), a
@@ -37,6 +39,38 @@ func (a *Absent) Names() []string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return slices.Clone(a.names)
+}
+
+// Stale reports whether an answer may be older than the last change that was
+// acknowledged before it was asked for.
+func (a *Absent) Stale() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.stale
+}
+
+// NoteStale notes that an answer may be without the latest changes.
+func NoteStale(ctx context.Context) {
+	if a, ok := ctx.Value(absentKey{}).(*Absent); ok {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		a.stale = true
+	}
+}
+
+// Ended reports whether a ban was asked for that has ended already.
+func (a *Absent) Ended() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.ended
+}
+
+func noteEnded(ctx context.Context) {
+	if a, ok := ctx.Value(absentKey{}).(*Absent); ok {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		a.ended = true
+	}
 }
 
 func (a *Absent) add(name string) {

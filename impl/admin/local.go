@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
@@ -23,9 +24,14 @@ type LocalOptions struct {
 	Config func() *config.Config
 	// Reconfigure puts the stored configuration into effect.
 	Reconfigure func(ctx context.Context) error
+	// Effective waits until what the store has of configuration and of plugins is in
+	// effect, and reports false when it is not in time. Nil for a node whose store
+	// nobody else writes.
+	Effective func(ctx context.Context) bool
 	// HTTPListeners lists the listeners of the API and the dashboard.
 	HTTPListeners func() []Listener
 	Started       time.Time
+	Questions     Questions // may be added to until the node serves
 }
 
 // Local is the node that this process runs, straight on its parts.
@@ -170,14 +176,32 @@ var promises = map[string]string{
 	"memory":   "messages and sessions end with the process",
 }
 
+// latest has what is in effect follow the store, or notes that it does not.
+func (l *Local) latest(ctx context.Context) {
+	if l.o.Effective != nil && !l.o.Effective(ctx) {
+		NoteStale(ctx)
+	}
+}
+
 // Plugins implements [Node].
-func (l *Local) Plugins(context.Context) ([]Plugin, error) {
+func (l *Local) Plugins(ctx context.Context) ([]Plugin, error) {
+	l.latest(ctx)
 	return convert(l.o.Plugins.List(), func(s plugins.Status) Plugin {
 		return Plugin{
 			Name: s.Name, Active: s.Active,
-			V2: Listing{s.V2.Version, s.V2.Description}, V3: Listing{s.V3.Version, s.V3.Description},
+			V2: Listing{s.V2.Version, described(s.V2, s.Away)}, V3: Listing{s.V3.Version, described(s.V3, s.Away)},
 		}
 	}), nil
+}
+
+// described is the description of a plugin, with what is away: the documented answers have
+// no other place for it.
+func described(l plugins.Listing, away []plugins.Away) string {
+	text := l.Description
+	for _, a := range away {
+		text += fmt.Sprintf(" (%s since %s: %v)", a.Title(), a.Since.UTC().Format(time.RFC3339), a.Why)
+	}
+	return text
 }
 
 // LoadPlugin implements [Node].
@@ -191,7 +215,8 @@ func (l *Local) UnloadPlugin(ctx context.Context, name string) error {
 }
 
 // PluginConfig implements [Node].
-func (l *Local) PluginConfig(_ context.Context, name string) ([]PluginSetting, error) {
+func (l *Local) PluginConfig(ctx context.Context, name string) ([]PluginSetting, error) {
+	l.latest(ctx)
 	rows, err := l.o.Plugins.Config(name)
 	if err != nil {
 		return nil, pluginError(err, name)
@@ -248,7 +273,8 @@ func (l *Local) Stats(context.Context) (Stats, error) {
 }
 
 // Settings implements [Node].
-func (l *Local) Settings(_ context.Context, v Version) ([]Setting, error) {
+func (l *Local) Settings(ctx context.Context, v Version) ([]Setting, error) {
+	l.latest(ctx)
 	running := make(map[string]bool)
 	for _, p := range l.o.Plugins.List() {
 		running[p.Name] = p.Active
@@ -280,6 +306,10 @@ func (l *Local) client(c engine.ClientInfo) Client {
 		Node: l.o.Name, ID: c.ClientID, Username: Undefined, Peer: c.Peer, CleanStart: c.CleanStart,
 		Protocol: c.ProtoName, Version: int(c.ProtoVer), KeepAlive: int(c.KeepAlive), ConnectedAt: c.ConnectedAt,
 		Zone: c.Zone, Mountpoint: c.Mountpoint, Superuser: c.Superuser, Bridge: c.Bridge, WillTopic: c.WillTopic,
+		Traffic: &Traffic{
+			BytesReceived: c.Counters.BytesReceived, PacketsReceived: c.Counters.PacketsReceived, MessagesReceived: c.Counters.MessagesReceived,
+			BytesSent: c.Counters.BytesSent, PacketsSent: c.Counters.PacketsSent, MessagesSent: c.Counters.MessagesSent, BytesWaiting: c.Counters.BytesWaiting,
+		},
 	}
 	if c.HasUsername {
 		row.Username = c.Username

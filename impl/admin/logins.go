@@ -36,7 +36,7 @@ func (s *Service) CheckUser(ctx context.Context, name, password string) error {
 	case !right:
 		return failOn(LoginWrong, name, "wrong password")
 	case s.isDefault(name, password) && !Origin(ctx).IsLoopback():
-		return fail(LoginLocal, "the default password works from this machine only; change it first (lacewing ctl users passwd "+name+")")
+		return fail(LoginLocal, "the default password works from this machine only; change it first (lacewing ctl admins passwd "+name+" NEW)")
 	}
 	return nil
 }

@@ -84,6 +84,10 @@ type Node interface {
 
 	// Alarms lists what is raised now.
 	Alarms(ctx context.Context) ([]Alarm, error)
+
+	// Ask asks one of the [Questions]; [Ask] is the way to do so. The answer of another
+	// node is a json.RawMessage.
+	Ask(ctx context.Context, question string, args any) (any, error)
 }
 
 // Version is a documented API whose names for keys differ.
@@ -128,7 +132,7 @@ type Storage struct {
 	GroupSizes, CommitTimes    Distribution // changes in a group; microseconds
 }
 
-// Distribution counts values by powers of two: Counts[i] those below 1<<i and not below half of that.
+// Distribution counts values by powers of two: Counts[i] those up to 1<<i and above half of that.
 type Distribution struct {
 	Counts []int64
 	Sum    int64
@@ -142,7 +146,7 @@ func (d Distribution) Total() (n int64) {
 	return n
 }
 
-// Quantile returns the bound below which that share of the values is, 0 to 1; 0 without values.
+// Quantile returns the bound up to which that share of the values is, 0 to 1; 0 without values.
 func (d Distribution) Quantile(q float64) float64 {
 	total, seen := d.Total(), int64(0)
 	for i, c := range d.Counts {
@@ -168,8 +172,20 @@ type Client struct {
 	Mountpoint  string // "" for none
 	Superuser   bool
 	Bridge      bool
-	PeerCert    string // subject of the client's certificate, "" for none
-	WillTopic   string // "" for none
+	PeerCert    string   // subject of the client's certificate, "" for none
+	WillTopic   string   // "" for none
+	Traffic     *Traffic // nil where the node does not say
+}
+
+// Traffic is what a connection has carried. Its fields are those of the node API, in order.
+type Traffic struct {
+	BytesReceived    int64
+	BytesSent        int64
+	BytesWaiting     int64 // to be sent
+	MessagesReceived int64
+	MessagesSent     int64
+	PacketsReceived  int64
+	PacketsSent      int64
 }
 
 // Session is the state of one client id, connected or not.

@@ -69,3 +69,12 @@ func (s *Service) AllAlarms(ctx context.Context) ([]Of[[]Alarm], error) {
 func (s *Service) Alarms(ctx context.Context, node string) ([]Alarm, error) {
 	return askOne(ctx, s, node, func(ctx context.Context, n Node) ([]Alarm, error) { return n.Alarms(ctx) })
 }
+
+// Members returns the names of all members of the cluster by their identities, of those that are away too. It asks nobody.
+func (s *Service) Members() map[string]string {
+	out := map[string]string{}
+	for _, n := range s.nodes() {
+		out[n.ID()] = n.Name()
+	}
+	return out
+}

@@ -1,10 +1,13 @@
 package peer
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
+	"io"
 	"net/http"
+	"time"
 
 	"github.com/labstack/echo/v4"
 
@@ -22,11 +25,33 @@ type Handlers struct {
 	Sync func(ctx context.Context) bool
 }
 
-// Failures writes failures of management operations as the document has them. It
-// stands around the handlers.
+// staleHeader marks answers that may be without the latest changes of the metadata.
+const staleHeader = "X-Cluster-Stale"
+
+// syncWait is less than the shortest time for which a node that asks waits: an old
+// answer that says so is worth more to it than none.
+const syncWait = 400 * time.Millisecond
+
+// Latest has the metadata here get what was stored before the call, or notes that
+// the answer may be without.
+func (h *Handlers) Latest(ctx context.Context) {
+	limited, cancel := context.WithTimeout(ctx, syncWait)
+	defer cancel()
+	if !h.Sync(limited) {
+		admin.NoteStale(ctx)
+	}
+}
+
+// Failures writes failures of management operations as the document has them, and
+// marks answers that may be old. It stands around the handlers.
 func (h *Handlers) Failures(f api.StrictHandlerFunc, _ string) api.StrictHandlerFunc {
 	return func(c echo.Context, request any) (any, error) {
+		ctx, without := admin.WithAbsent(c.Request().Context())
+		c.SetRequest(c.Request().WithContext(ctx))
 		answer, err := f(c, request)
+		if without.Stale() {
+			c.Response().Header().Set(staleHeader, "true")
+		}
 		if e, ok := errors.AsType[*admin.Error](err); ok {
 			var status int
 			var body any
@@ -177,6 +202,7 @@ func (h *Handlers) PeerPublish(ctx context.Context, r api.PeerPublishRequestObje
 
 // PeerPlugins implements peer_plugins.
 func (h *Handlers) PeerPlugins(ctx context.Context, _ api.PeerPluginsRequestObject) (api.PeerPluginsResponseObject, error) {
+	h.Latest(ctx)
 	rows, err := tellList(h, pluginOut, func(n admin.Node) ([]admin.Plugin, error) { return n.Plugins(ctx) })
 	return api.PeerPlugins200JSONResponse(rows), err
 }
@@ -193,6 +219,7 @@ func (h *Handlers) PeerPluginUnload(ctx context.Context, r api.PeerPluginUnloadR
 
 // PeerPluginConfig implements peer_plugin_config.
 func (h *Handlers) PeerPluginConfig(ctx context.Context, r api.PeerPluginConfigRequestObject) (api.PeerPluginConfigResponseObject, error) {
+	h.Latest(ctx)
 	rows, err := tellList(h, pluginSettingOut, func(n admin.Node) ([]admin.PluginSetting, error) { return n.PluginConfig(ctx, r.Params.Plugin) })
 	return api.PeerPluginConfig200JSONResponse(rows), err
 }
@@ -222,6 +249,7 @@ func (h *Handlers) PeerStats(ctx context.Context, _ api.PeerStatsRequestObject) 
 
 // PeerSettings implements peer_settings.
 func (h *Handlers) PeerSettings(ctx context.Context, r api.PeerSettingsRequestObject) (api.PeerSettingsResponseObject, error) {
+	h.Latest(ctx)
 	rows, err := tellList(h, settingOut, func(n admin.Node) ([]admin.Setting, error) { return n.Settings(ctx, admin.Version(r.Params.Api)) })
 	return api.PeerSettings200JSONResponse(rows), err
 }
@@ -245,4 +273,22 @@ func (h *Handlers) PeerStorage(ctx context.Context, _ api.PeerStorageRequestObje
 func (h *Handlers) PeerAlarms(ctx context.Context, _ api.PeerAlarmsRequestObject) (api.PeerAlarmsResponseObject, error) {
 	rows, err := tellList(h, alarmOut, func(n admin.Node) ([]admin.Alarm, error) { return n.Alarms(ctx) })
 	return api.PeerAlarms200JSONResponse(rows), err
+}
+
+// PeerAsk implements peer_ask.
+func (h *Handlers) PeerAsk(ctx context.Context, r api.PeerAskRequestObject) (api.PeerAskResponseObject, error) {
+	args, err := io.ReadAll(r.Body) // the listener has a limit
+	if err != nil {
+		return nil, err
+	}
+	n, err := h.Node()
+	if err != nil {
+		return nil, err
+	}
+	said, err := n.Ask(ctx, r.Question, json.RawMessage(args))
+	if err != nil {
+		return nil, err
+	}
+	body, err := json.Marshal(said)
+	return api.PeerAsk200ApplicationoctetStreamResponse{Body: bytes.NewReader(body), ContentLength: int64(len(body))}, err
 }

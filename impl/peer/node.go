@@ -1,9 +1,11 @@
 package peer
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 
@@ -49,6 +51,9 @@ func (r *Node) call(f func(*api.APIClient) (*http.Response, error)) ([]byte, err
 		return nil, admin.Away(r.o.Name, err)
 	}
 	defer resp.Body.Close() // all of it was read, or it is of no use
+	if resp.Header.Get(staleHeader) != "" {
+		admin.NoteStale(resp.Request.Context())
+	}
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer+1))
 	switch {
 	case err != nil:
@@ -310,4 +315,16 @@ func (r *Node) Storage(ctx context.Context) (admin.Storage, error) {
 // Alarms implements [admin.Node].
 func (r *Node) Alarms(ctx context.Context) ([]admin.Alarm, error) {
 	return askList(r, alarmIn, func(c *api.APIClient) (*http.Response, error) { return c.PeerAlarms(ctx) })
+}
+
+// Ask implements [admin.Node].
+func (r *Node) Ask(ctx context.Context, question string, args any) (any, error) {
+	body, err := json.Marshal(args)
+	if err != nil {
+		return nil, fmt.Errorf("ask %s: %w", question, err)
+	}
+	said, err := r.call(func(c *api.APIClient) (*http.Response, error) {
+		return c.PeerAskWithBody(ctx, question, "application/octet-stream", bytes.NewReader(body))
+	})
+	return json.RawMessage(said), err
 }

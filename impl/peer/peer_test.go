@@ -16,11 +16,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/labstack/echo/v4"
 	"go.uber.org/goleak"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/inproc"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/peer"
@@ -36,6 +37,7 @@ type parts struct {
 	local  *admin.Local
 	engine *engine.Engine
 	synced int   // calls of Sync
+	behind bool  // what Sync says
 	refuse error // of Reconfigure
 }
 
@@ -51,8 +53,9 @@ func (s *states) SetActive(_ context.Context, name string, active bool) error {
 	s.active[name] = active
 	return nil
 }
-func (s *states) Stored(string) (map[string]string, bool) { return nil, false }
-func (s *states) Config() *config.Config                  { return s.now }
+func (s *states) Loads() []string                              { return nil }
+func (s *states) PutFirst(context.Context, string, bool) error { return nil }
+func (s *states) Config() *config.Config                       { return s.now }
 func (s *states) Preview(name string, set map[string]string) (*config.Config, error) {
 	return s.base.With(config.Overrides{Plugin: maps.Clone(set), Replaced: []string{name}})
 }
@@ -92,14 +95,42 @@ func newParts(t testing.TB) *parts {
 		}
 	})
 	p := &parts{engine: e}
+	q := admin.Questions{}
+	admin.Answer(q, "double", func(_ context.Context, n int) (doubled, error) {
+		if n == 0 {
+			return doubled{}, &admin.Error{Kind: admin.BadParam, Message: "nothing to double"}
+		}
+		return doubled{2 * n}, nil
+	})
 	p.local = admin.NewLocal(admin.LocalOptions{
-		Name: name, ID: "id", Release: "1.2.3", Engine: e, Plugins: set, Config: s.Config, Started: time.Now().Add(-time.Hour),
+		Name: name, ID: "id", Release: "1.2.3", Engine: e, Plugins: set, Config: s.Config, Started: time.Now().Add(-time.Hour), Questions: q,
 		Reconfigure: func(context.Context) error { return p.refuse },
 		HTTPListeners: func() []admin.Listener {
 			return []admin.Listener{{Service: admin.ServiceAPI, Protocol: "http", Address: "8080", Shutdowns: map[string]int64{"overload": 3}}}
 		},
 	})
 	return p
+}
+
+// doubled is the answer to the question double.
+type doubled struct{ Result int }
+
+// TestAsk: a question has the same answer on this node and on another one, and one that a node does not know is a node that cannot be asked.
+func TestAsk(t *testing.T) {
+	p := newParts(t)
+	for where, n := range map[string]admin.Node{"local": p.local, "remote": p.remote(t)} {
+		s := admin.New(admin.Options{Local: n})
+		got, err := admin.Ask[doubled](t.Context(), s, "", "double", 21)
+		if err != nil || len(got) != 1 || got[0] != (admin.Of[doubled]{Node: name, Value: doubled{42}}) {
+			t.Errorf("%s: %v, %v", where, got, err)
+		}
+		if _, err := admin.Ask[doubled](t.Context(), s, name, "double", 0); admin.KindOf(err) != admin.BadParam {
+			t.Errorf("%s: a wrong argument: %v", where, err)
+		}
+		if _, err := admin.Ask[doubled](t.Context(), s, name, "treble", 1); admin.KindOf(err) != admin.NodeDown {
+			t.Errorf("%s: an unknown question: %v", where, err)
+		}
+	}
 }
 
 type rest struct{ api.StrictServerInterface }
@@ -109,14 +140,13 @@ func (p *parts) serve(t testing.TB) *api.APIClient {
 	t.Helper()
 	h := &peer.Handlers{
 		Node: func() (admin.Node, error) { return p.local, nil },
-		Sync: func(context.Context) bool { p.synced++; return true },
+		Sync: func(context.Context) bool { p.synced++; return !p.behind },
 	}
-	e := echo.New()
-	api.RegisterHandlersWithBaseURL(e, api.NewStrictHandler(struct {
+	failed := func(w http.ResponseWriter, status int, message string) { http.Error(w, message, status) }
+	return client(t, peer.NewRouter(struct {
 		rest
 		*peer.Handlers
-	}{Handlers: h}, []api.StrictMiddlewareFunc{h.Failures}), "/api/node")
-	return client(t, e)
+	}{Handlers: h}, "/api/node", failed, h.Failures))
 }
 
 func client(t testing.TB, h http.Handler) *api.APIClient {
@@ -134,17 +164,6 @@ func (p *parts) remote(t testing.TB) admin.Node {
 	return peer.New(peer.Options{Name: name, ID: "id", Client: p.serve(t)})
 }
 
-type carrier struct{}
-
-func (carrier) Write(bufs [][]byte) (n int, err error) {
-	for _, b := range bufs {
-		n += len(b)
-	}
-	return n, nil
-}
-func (carrier) Resume() {}
-func (carrier) Close()  {}
-
 // connect puts clients with a name and a will into the engine.
 func (p *parts) connect(t testing.TB, ids ...string) {
 	t.Helper()
@@ -152,16 +171,17 @@ func (p *parts) connect(t testing.TB, ids ...string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	field := func(s string) string { return string([]byte{0, byte(len(s))}) + s }
-	b := p.engine.NewBatch()
 	for i, id := range ids {
-		conn, err := l.Accept(engine.ConnInfo{Peer: netip.AddrPortFrom(netip.MustParseAddr("2001:db8::1"), uint16(i+1))}, carrier{})
+		client, err := inproc.Dial(l, engine.ConnInfo{Peer: netip.AddrPortFrom(netip.MustParseAddr("2001:db8::1"), uint16(i+1))}, nil)
+		if err == nil {
+			err = client.Send(&packet.Connect{
+				Version: packet.V311, CleanStart: true, KeepAlive: 60, ClientID: id, HasUsername: true, Username: "user",
+				Will: &packet.Will{Topic: "will", Payload: []byte("w")},
+			})
+		}
 		if err != nil {
 			t.Fatal(err)
 		}
-		body := field("MQTT") + "\x04\x86\x00\x3c" + field(id) + field("will") + field("w") + field("user")
-		conn.Feed(b, []byte(string([]byte{0x10, byte(len(body))})+body))
-		b.Flush()
 		if _, there := p.engine.Client(id); !there {
 			t.Fatalf("%q is not connected", id)
 		}
@@ -455,5 +475,25 @@ func TestAnswers(t *testing.T) {
 	defer cancel()
 	if _, err := peer.New(peer.Options{Name: name, Client: hangs}).Stats(ctx); admin.KindOf(err) != admin.NodeDown || !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("a node that hangs: %v", err)
+	}
+}
+
+// TestStale asks a node that does not know the latest changes: what the configuration or the plugins are is told, and
+// marked as what may be old.
+func TestStale(t *testing.T) {
+	p := newParts(t)
+	n := p.remote(t)
+	for _, behind := range []bool{true, false} {
+		p.behind = behind
+		for what, ask := range map[string]func(context.Context) error{
+			"settings":                  func(ctx context.Context) error { _, err := n.Settings(ctx, admin.V3); return err },
+			"plugins":                   func(ctx context.Context) error { _, err := n.Plugins(ctx); return err },
+			"configuration of a plugin": func(ctx context.Context) error { _, err := n.PluginConfig(ctx, "retainer"); return err },
+		} {
+			ctx, without := admin.WithAbsent(t.Context())
+			if err := ask(ctx); err != nil || without.Stale() != behind {
+				t.Errorf("%s of a node that is behind %t: marked %t, %v", what, behind, without.Stale(), err)
+			}
+		}
 	}
 }

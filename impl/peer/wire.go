@@ -99,7 +99,7 @@ func clientOut(c admin.Client) api.PeerClient {
 	return api.PeerClient{
 		Id: c.ID, Username: c.Username, Peer: c.Peer.String(), CleanStart: c.CleanStart, Protocol: c.Protocol, Version: c.Version,
 		KeepAlive: c.KeepAlive, ConnectedAt: c.ConnectedAt, Zone: c.Zone, Mountpoint: textOut(c.Mountpoint), Superuser: c.Superuser,
-		Bridge: c.Bridge, PeerCert: textOut(c.PeerCert), WillTopic: textOut(c.WillTopic),
+		Bridge: c.Bridge, PeerCert: textOut(c.PeerCert), WillTopic: textOut(c.WillTopic), Traffic: (*api.PeerTraffic)(c.Traffic),
 	}
 }
 
@@ -108,7 +108,7 @@ func (r *Node) client(c api.PeerClient) admin.Client {
 	return admin.Client{
 		Node: r.o.Name, ID: c.Id, Username: c.Username, Peer: peer, CleanStart: c.CleanStart, Protocol: c.Protocol, Version: c.Version,
 		KeepAlive: c.KeepAlive, ConnectedAt: c.ConnectedAt, Zone: c.Zone, Mountpoint: text(c.Mountpoint), Superuser: c.Superuser,
-		Bridge: c.Bridge, PeerCert: text(c.PeerCert), WillTopic: text(c.WillTopic),
+		Bridge: c.Bridge, PeerCert: text(c.PeerCert), WillTopic: text(c.WillTopic), Traffic: (*admin.Traffic)(c.Traffic),
 	}
 }
 

@@ -142,7 +142,7 @@ func client(c admin.Client) gen.ClientRow {
 	}
 }
 
-// session has the figures of both generations of the document in one row (C5).
+// session has the figures in one row under the names of both generations: those of the document and those of 2.3.11.
 func session(s admin.Session) gen.SessionRow {
 	return gen.SessionRow{
 		ClientId: s.ClientID, CleanSess: s.CleanStart, CreatedAt: admin.FormatTime(s.CreatedAt),

@@ -66,6 +66,10 @@ func Refusal(err error) (status int, body *gen.Failure) {
 		words = "validate topic: " + e.Subject + " fail"
 	case admin.SessionNotFound:
 		words = "Clientid: " + e.Subject + " not found"
+	case admin.BadJSON, admin.MissingParam, admin.BadParam: // the documented words come first
+		if e.Message != "" {
+			words += ": " + e.Message
+		}
 	case admin.PluginRefused, admin.PublishRefused, admin.LoginLocal:
 		words = e.Message
 	}

@@ -43,7 +43,8 @@ func (h *Handlers) SwitchNodePlugin(ctx context.Context, r gen.SwitchNodePluginR
 	return gen.SwitchNodePlugin200JSONResponse(done()), h.switchPlugin(ctx, r.Node, r.Name, r.Body.Active)
 }
 
-// SwitchPlugin answers PUT nodes/plugins/{name}: on the node that answers (C2).
+// SwitchPlugin answers PUT nodes/plugins/{name}: on the node that answers. The document has this path, and the implementation
+// that of SwitchNodePlugin.
 func (h *Handlers) SwitchPlugin(ctx context.Context, r gen.SwitchPluginRequestObject) (gen.SwitchPluginResponseObject, error) {
 	return gen.SwitchPlugin200JSONResponse(done()), h.switchPlugin(ctx, "", r.Name, r.Body.Active)
 }

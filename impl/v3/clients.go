@@ -95,7 +95,7 @@ func (h *Handlers) LookupClientSubscriptionsWithNode(ctx context.Context, r gen.
 	return gen.LookupClientSubscriptionsWithNode200JSONResponse(rows(list, subscription)), err
 }
 
-// ListRoutes answers GET routes/ (C11).
+// ListRoutes answers GET routes/, where the document repeats the call that lists nodes.
 func (h *Handlers) ListRoutes(ctx context.Context, r gen.ListRoutesRequestObject) (gen.ListRoutesResponseObject, error) {
 	w := h.window(r.Params.Page, r.Params.Limit)
 	p, err := h.admin.Routes(ctx, w)
@@ -140,6 +140,11 @@ func connection(c admin.Client) gen.ConnectionRow {
 	}
 	if c.PeerCert != "" {
 		row.Peercert = c.PeerCert
+	}
+	if t := c.Traffic; t != nil {
+		row.RecvOct, row.RecvCnt, row.RecvPkt, row.RecvMsg = &t.BytesReceived, &t.PacketsReceived, &t.PacketsReceived, &t.MessagesReceived
+		row.SendOct, row.SendCnt, row.SendPkt, row.SendMsg = &t.BytesSent, &t.PacketsSent, &t.PacketsSent, &t.MessagesSent
+		row.SendPend, row.MailboxLen, row.HeapSize, row.Reductions = &t.BytesWaiting, new(int64), new(int64), new(int64)
 	}
 	return row
 }

@@ -93,6 +93,9 @@ func Refusal(d Dialect, err error) (status int, body any) {
 	if e, ours := errors.AsType[*admin.Error](err); ours && words == "" {
 		words = e.Message
 	}
+	if e, ours := errors.AsType[*admin.Error](err); ours && e.Kind == admin.BadJSON && e.Message != "" {
+		words += ": " + e.Message
+	}
 	switch {
 	case r.form == text:
 		return r.status, words

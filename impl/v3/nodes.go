@@ -27,7 +27,7 @@ func (h *Handlers) ListNodes(ctx context.Context, _ gen.ListNodesRequestObject) 
 }
 
 // GetNode answers GET nodes/{node}. Memory is in bytes here and text with a
-// unit in the list (C18).
+// unit in the list, as in the document.
 func (h *Handlers) GetNode(ctx context.Context, r gen.GetNodeRequestObject) (gen.GetNodeResponseObject, error) {
 	n, err := h.admin.Node(ctx, r.Node)
 	return gen.GetNode200JSONResponse{
@@ -80,7 +80,7 @@ func (h *Handlers) LookupNodeStats(ctx context.Context, r gen.LookupNodeStatsReq
 	return gen.LookupNodeStats200JSONResponse(h.stats(s)), err
 }
 
-// ListAllAlarms answers GET alarms/ (C15).
+// ListAllAlarms answers GET alarms/ with a list for each node: the document has its title and that of the next swapped.
 func (h *Handlers) ListAllAlarms(ctx context.Context, _ gen.ListAllAlarmsRequestObject) (gen.ListAllAlarmsResponseObject, error) {
 	all, err := h.admin.AllAlarms(ctx)
 	return gen.ListAllAlarms200JSONResponse(rows(all, func(of admin.Of[[]admin.Alarm]) gen.NodeAlarms {
@@ -88,7 +88,7 @@ func (h *Handlers) ListAllAlarms(ctx context.Context, _ gen.ListAllAlarmsRequest
 	})), err
 }
 
-// ListNodeAlarms answers GET alarms/{node} (C15).
+// ListNodeAlarms answers GET alarms/{node} with the alarms of one node.
 func (h *Handlers) ListNodeAlarms(ctx context.Context, r gen.ListNodeAlarmsRequestObject) (gen.ListNodeAlarmsResponseObject, error) {
 	list, err := h.admin.Alarms(ctx, r.Node)
 	return gen.ListNodeAlarms200JSONResponse(rows(list, alarm)), err

@@ -53,7 +53,7 @@ func (h *Handlers) GetAllConfigs(ctx context.Context, _ gen.GetAllConfigsRequest
 }
 
 // GetNodeConfigs answers GET nodes/{node}/configs/ with the entries, where the
-// document shows bare success (C12).
+// document shows bare success.
 func (h *Handlers) GetNodeConfigs(ctx context.Context, r gen.GetNodeConfigsRequestObject) (gen.GetNodeConfigsResponseObject, error) {
 	list, err := h.admin.Settings(ctx, admin.V3, r.Node)
 	return gen.GetNodeConfigs200JSONResponse(rows(list, setting)), err

@@ -83,7 +83,8 @@ func (h *Handlers) AuthUser(ctx context.Context, r gen.AuthUserRequestObject) (g
 	return gen.AuthUser200JSONResponse(ok), h.admin.Login(ctx, r.Body.Username, r.Body.Password)
 }
 
-// ChangePwd answers PUT change_pwd/{username}; either pair of names is taken (C3).
+// ChangePwd answers PUT change_pwd/{username}; the passwords are taken under the names of
+// the document and under those of the dashboards.
 func (h *Handlers) ChangePwd(ctx context.Context, r gen.ChangePwdRequestObject) (gen.ChangePwdResponseObject, error) {
 	err := h.admin.ChangePassword(ctx, r.Username, admin.PasswordPair{
 		OldPwd: r.Body.OldPwd, NewPwd: r.Body.NewPwd, OldPassword: r.Body.Oldpassword, Password: r.Body.Password,

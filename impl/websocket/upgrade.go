@@ -5,9 +5,8 @@
 // connection is kept but the state of the frame that is being read, and the
 // event loops of that package carry it like plain TCP.
 //
-// Extensions (compression) are not offered, the Origin header is not checked,
-// and headers that claim another peer address are ignored: the PROXY protocol
-// is the way to hand that on.
+// Extensions (compression) are not offered, and the Origin header is not checked.
+// Whose address a request has that an HTTP proxy has passed on is said by Forwarding.
 package websocket
 
 import (
@@ -16,18 +15,23 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"strings"
 	"sync/atomic"
 
 	"github.com/gobwas/ws"
 
+	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
 )
 
 // Options of an Upgrader. The zero value works.
 type Options struct {
-	// Path is the path of the HTTP request; "" means "/mqtt". A query is ignored.
+	// Path is the path of the HTTP request; "" means "/mqtt". A query is ignored, and so
+	// is a slash at the end of either.
 	Path string
+	// Forwarding says whose word counts for the address of a client.
+	Forwarding Forwarding
 	// AnyProtocol admits clients that do not offer a subprotocol of MQTT
 	// (mqtt.websocket_protocol_header = off). [MQTT-6.0.0-3] wants one.
 	AnyProtocol bool
@@ -72,6 +76,7 @@ func (u *Upgrader) Configure(o Options) error {
 	if !strings.HasPrefix(o.Path, "/") {
 		return fmt.Errorf("websocket path %q: must begin with /", o.Path)
 	}
+	o.Path = bare(o.Path)
 	if o.MaxFrame < 0 {
 		return fmt.Errorf("websocket frame limit %d: must not be negative", o.MaxFrame)
 	}
@@ -82,8 +87,17 @@ func (u *Upgrader) Configure(o Options) error {
 	return nil
 }
 
+// bare is a path without slashes at its end.
+func bare(path string) string { return strings.TrimRight(path, "/") }
+
 // Upgrade reads the request and answers it. See transport.Upgrader.
 func (u *Upgrader) Upgrade(p []byte) (c transport.Codec, used int, answer []byte, err error) {
+	return u.UpgradeConn(&engine.ConnInfo{}, p)
+}
+
+// UpgradeConn is Upgrade for a connection whose client may be behind an HTTP proxy. See
+// transport.PeerUpgrader.
+func (u *Upgrader) UpgradeConn(info *engine.ConnInfo, p []byte) (c transport.Codec, used int, answer []byte, err error) {
 	o := u.set.Load()
 	request, _, whole := bytes.Cut(p[:min(len(p), maxRequest)], []byte(headerEnd))
 	switch used = len(request) + len(headerEnd); {
@@ -94,13 +108,18 @@ func (u *Upgrader) Upgrade(p []byte) (c transport.Codec, used int, answer []byte
 	case !whole:
 		return nil, 0, nil, nil
 	}
-	chosen := false
+	chosen, from := false, forwarded{o: &o.Forwarding}
 	up := ws.Upgrader{
 		ReadBufferSize: maxRequest,
 		OnRequest: func(uri []byte) error {
-			if path, _, _ := bytes.Cut(uri, []byte("?")); string(path) != o.Path {
+			// A proxy may write the whole address [RFC 9112, 3.2.2].
+			if u, err := url.ParseRequestURI(string(uri)); err != nil || bare(u.Path) != o.Path {
 				return ws.RejectConnectionError(ws.RejectionStatus(http.StatusNotFound), ws.RejectionReason("no such path"))
 			}
+			return nil
+		},
+		OnHeader: func(key, value []byte) error {
+			from.header(string(key), string(value))
 			return nil
 		},
 		// Asked for each that the client offers, in its order, until one is taken.
@@ -112,6 +131,11 @@ func (u *Upgrader) Upgrade(p []byte) (c transport.Codec, used int, answer []byte
 			if !chosen && !o.AnyProtocol {
 				return nil, ws.RejectConnectionError(ws.RejectionStatus(http.StatusBadRequest), ws.RejectionReason("subprotocol mqtt is needed"))
 			}
+			client, ok := from.client(info.Peer)
+			if !ok {
+				return nil, ws.RejectConnectionError(ws.RejectionStatus(http.StatusBadRequest), ws.RejectionReason(o.Forwarding.Address+" holds no address"))
+			}
+			info.Peer = client
 			return nil, nil
 		},
 	}
@@ -126,4 +150,4 @@ func (u *Upgrader) Upgrade(p []byte) (c transport.Codec, used int, answer []byte
 	return &codec{maxFrame: o.MaxFrame}, used, out.Bytes(), nil
 }
 
-var _ transport.Upgrader = (*Upgrader)(nil)
+var _ transport.PeerUpgrader = (*Upgrader)(nil)

@@ -52,7 +52,7 @@ func sendBy(nc net.Conn, s string, n int) {
 func TestHandshake(t *testing.T) {
 	for name, o := range drivers {
 		_, strict := listen(t, o, websocket.Options{})
-		_, any := listen(t, o, websocket.Options{Path: "/other", AnyProtocol: true})
+		_, any := listen(t, o, websocket.Options{Path: "/other/", AnyProtocol: true})
 		for _, l := range []*transport.Listener{strict, any} {
 			if err := l.ServeFunc(echo); err != nil {
 				t.Fatal(err)
@@ -68,6 +68,10 @@ func TestHandshake(t *testing.T) {
 			{"mqttv3.1", "GET /mqtt HTTP/1.1\r\n" + good + "Sec-WebSocket-Protocol: mqttv3.1\r\n\r\n", strict, 101, "mqttv3.1"},
 			{"the first that fits", "GET /mqtt HTTP/1.1\r\n" + good + "Sec-WebSocket-Protocol: chat, mqttv3.1, mqtt\r\n\r\n", strict, 101, "mqttv3.1"},
 			{"query", "GET /mqtt?x=1 HTTP/1.1\r\n" + good + "Sec-WebSocket-Protocol: mqtt\r\n\r\n", strict, 101, "mqtt"},
+			{"slash at the end", "GET /mqtt/ HTTP/1.1\r\n" + good + "Sec-WebSocket-Protocol: mqtt\r\n\r\n", strict, 101, "mqtt"},
+			{"slash and query", "GET /mqtt/?x=/y HTTP/1.1\r\n" + good + "Sec-WebSocket-Protocol: mqtt\r\n\r\n", strict, 101, "mqtt"},
+			{"whole address", "GET http://x/mqtt?x=1 HTTP/1.1\r\n" + good + "Sec-WebSocket-Protocol: mqtt\r\n\r\n", strict, 101, "mqtt"},
+			{"below the path", "GET /mqtt/x HTTP/1.1\r\n" + good + "Sec-WebSocket-Protocol: mqtt\r\n\r\n", strict, 404, ""},
 			{"no subprotocol", "GET /mqtt HTTP/1.1\r\n" + good + "\r\n", strict, 400, ""},
 			{"another subprotocol", "GET /mqtt HTTP/1.1\r\n" + good + "Sec-WebSocket-Protocol: chat\r\n\r\n", strict, 400, ""},
 			{"no subprotocol, allowed", "GET /other HTTP/1.1\r\n" + good + "\r\n", any, 101, ""},

@@ -1,0 +1,90 @@
+package control
+
+import (
+	"context"
+	"net/netip"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	api "github.com/lacewing-mqtt/lacewing/gen/node"
+)
+
+// TestLogin implements test_login.
+func (h *handlers) TestLogin(ctx context.Context, request api.TestLoginRequestObject) (api.TestLoginResponseObject, error) {
+	in := request.Body
+	client := engine.ClientInfo{ClientID: in.ClientId, Zone: "external"}
+	if in.Username != nil {
+		client.Username, client.HasUsername = *in.Username, true
+	}
+	address := netip.AddrFrom4([4]byte{127, 0, 0, 1})
+	if in.Address != nil {
+		if a, err := netip.ParseAddr(*in.Address); err == nil {
+			address = a
+		}
+	}
+	client.Peer = netip.AddrPortFrom(address, 0)
+	login := engine.ConnectRequest{
+		ClientID: client.ClientID, Username: client.Username, HasUsername: client.HasUsername, Peer: client.Peer, Zone: client.Zone, CleanStart: true,
+	}
+	if in.Password != nil {
+		login.Password = []byte(*in.Password)
+	}
+	d, steps := h.o.Engine().ExplainLogin(ctx, &login)
+	out := api.TestLogin200JSONResponse{Allowed: d.Result == engine.Allow, Superuser: d.Superuser, Login: []api.AccessAnswer{}}
+	for _, s := range steps {
+		out.Login = append(out.Login, h.answer(orNobody(s.Name, "allow_anonymous"), s.Decision.Result, s.Decision.Why, s.Took))
+	}
+	if in.Topic == nil || !out.Allowed {
+		return out, nil
+	}
+	if d.ClientID != "" {
+		client.ClientID = d.ClientID
+	}
+	if d.Username != "" {
+		client.Username, client.HasUsername = d.Username, true
+	}
+	client.Superuser, client.Attributes = d.Superuser, d.Attributes
+	out.Publish = h.testTopic(ctx, &client, d.Rules, engine.ActionPublish, *in.Topic)
+	out.Subscribe = h.testTopic(ctx, &client, d.Rules, engine.ActionSubscribe, *in.Topic)
+	return out, nil
+}
+
+// testTopic asks the rules that the login has brought, and then the others.
+func (h *handlers) testTopic(ctx context.Context, c *engine.ClientInfo, own engine.Authorizer, action engine.Action, topic string) *api.TopicTested {
+	out := &api.TopicTested{Answers: []api.AccessAnswer{}}
+	if own != nil && !c.Superuser {
+		v := own.Authorize(c, action, topic)
+		out.Answers = append(out.Answers, h.answer("login", v, "", 0))
+		if v != engine.Ignore {
+			out.Allowed = v == engine.Allow
+			return out
+		}
+	}
+	allowed, steps := h.o.Engine().ExplainAccess(ctx, c, action, topic)
+	out.Allowed = allowed
+	for _, s := range steps {
+		why := ""
+		if s.Err != nil {
+			why = s.Err.Error()
+		}
+		out.Answers = append(out.Answers, h.answer(orNobody(s.Name, "acl_nomatch"), s.Verdict, why, s.Took))
+	}
+	return out
+}
+
+func (h *handlers) answer(by string, v engine.Verdict, why string, took time.Duration) api.AccessAnswer {
+	a := api.AccessAnswer{By: by, Answer: api.AccessAnswerAnswer(v.String()), Milliseconds: float32(took.Microseconds()) / 1000}
+	if why != "" {
+		why = h.o.Node.Config().Hide(why)
+		a.Why = &why
+	}
+	return a
+}
+
+// orNobody names the setting that holds when nobody decides.
+func orNobody(name, setting string) string {
+	if name == "" {
+		return setting
+	}
+	return name
+}

@@ -1,0 +1,113 @@
+package control
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/cluster"
+	api "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
+)
+
+// failure sorts the errors of the cluster by status.
+func failure(err error) (missing *api.NotFoundJSONResponse, later *api.UnavailableJSONResponse, refusal *api.RefusedJSONResponse) {
+	message := api.Failure{Message: strings.TrimPrefix(strings.TrimPrefix(err.Error(), cluster.ErrRefused.Error()+": "), cluster.ErrUnavailable.Error()+": ")}
+	switch {
+	case errors.Is(err, raftstore.ErrNotFound):
+		return &api.NotFoundJSONResponse{Message: "no such node"}, nil, nil
+	case errors.Is(err, cluster.ErrUnavailable), errors.Is(err, raftstore.ErrNotLeader), errors.Is(err, raftstore.ErrNoLeader), errors.Is(err, raftstore.ErrClosed),
+		errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
+		return nil, (*api.UnavailableJSONResponse)(&message), nil
+	}
+	return nil, nil, (*api.RefusedJSONResponse)(&message)
+}
+
+// refusedBy is the answer to an operator, who is told whatever it was.
+func refusedBy(err error) api.RefusedJSONResponse {
+	missing, later, refusal := failure(err)
+	switch {
+	case missing != nil:
+		return api.RefusedJSONResponse(*missing)
+	case later != nil:
+		return api.RefusedJSONResponse(*later)
+	}
+	return *refusal
+}
+
+// ClusterStatus implements cluster_status.
+func (h *handlers) ClusterStatus(context.Context, api.ClusterStatusRequestObject) (api.ClusterStatusResponseObject, error) {
+	s, err := h.o.Members.Status()
+	if err != nil {
+		return api.ClusterStatus409JSONResponse{RefusedJSONResponse: refusedBy(err)}, nil
+	}
+	return api.ClusterStatus200JSONResponse(s), nil
+}
+
+// then says how the node stands after a change.
+func (h *handlers) then(err error) (api.ClusterStatus, error) {
+	if err != nil {
+		return api.ClusterStatus{}, err
+	}
+	return h.o.Members.Status()
+}
+
+// ClusterJoin implements cluster_join.
+func (h *handlers) ClusterJoin(ctx context.Context, request api.ClusterJoinRequestObject) (api.ClusterJoinResponseObject, error) {
+	force := request.Body.Force != nil && *request.Body.Force
+	s, err := h.then(h.o.Members.Join(ctx, request.Body.Node, force))
+	if err != nil {
+		return api.ClusterJoin409JSONResponse{RefusedJSONResponse: refusedBy(err)}, nil
+	}
+	return api.ClusterJoin200JSONResponse(s), nil
+}
+
+// ClusterLeave implements cluster_leave.
+func (h *handlers) ClusterLeave(ctx context.Context, request api.ClusterLeaveRequestObject) (api.ClusterLeaveResponseObject, error) {
+	now := request.Body != nil && request.Body.Now != nil && *request.Body.Now
+	s, err := h.then(h.o.Members.Leave(ctx, now))
+	if err != nil {
+		return api.ClusterLeave409JSONResponse{RefusedJSONResponse: refusedBy(err)}, nil
+	}
+	return api.ClusterLeave200JSONResponse(s), nil
+}
+
+// ClusterForceLeave implements cluster_force_leave.
+func (h *handlers) ClusterForceLeave(ctx context.Context, request api.ClusterForceLeaveRequestObject) (api.ClusterForceLeaveResponseObject, error) {
+	switch err := h.o.Members.ForceLeave(ctx, request.Name); {
+	case err == nil:
+		return api.ClusterForceLeave204Response{}, nil
+	case errors.Is(err, raftstore.ErrNotFound):
+		return api.ClusterForceLeave404JSONResponse{NotFoundJSONResponse: api.NotFoundJSONResponse{Message: "no node of that name is a member"}}, nil
+	default:
+		return api.ClusterForceLeave409JSONResponse{RefusedJSONResponse: refusedBy(err)}, nil
+	}
+}
+
+// ClusterRecover implements cluster_recover.
+func (h *handlers) ClusterRecover(ctx context.Context, request api.ClusterRecoverRequestObject) (api.ClusterRecoverResponseObject, error) {
+	s, err := h.then(h.o.Members.Recover(ctx, request.Body.Force))
+	if err != nil {
+		return api.ClusterRecover409JSONResponse{RefusedJSONResponse: refusedBy(err)}, nil
+	}
+	return api.ClusterRecover200JSONResponse(s), nil
+}
+
+// ClusterDrain implements cluster_drain.
+func (h *handlers) ClusterDrain(context.Context, api.ClusterDrainRequestObject) (api.ClusterDrainResponseObject, error) {
+	s, err := h.then(h.o.Members.Drain())
+	if err != nil {
+		return api.ClusterDrain409JSONResponse{RefusedJSONResponse: refusedBy(err)}, nil
+	}
+	return api.ClusterDrain200JSONResponse(s), nil
+}
+
+// ClusterDrainStop implements cluster_drain_stop.
+func (h *handlers) ClusterDrainStop(context.Context, api.ClusterDrainStopRequestObject) (api.ClusterDrainStopResponseObject, error) {
+	h.o.Members.StopDrain()
+	s, err := h.o.Members.Status()
+	if err != nil {
+		return api.ClusterDrainStop409JSONResponse{RefusedJSONResponse: refusedBy(err)}, nil
+	}
+	return api.ClusterDrainStop200JSONResponse(s), nil
+}

@@ -1,0 +1,185 @@
+package control
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"sync"
+
+	"github.com/lacewing-mqtt/lacewing/cluster"
+	"github.com/lacewing-mqtt/lacewing/engine"
+	api "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
+)
+
+// PeerState implements peer_state.
+func (h *handlers) PeerState(ctx context.Context, _ api.PeerStateRequestObject) (api.PeerStateResponseObject, error) {
+	from, _ := cluster.PeerOf(ctx)
+	s, err := h.o.Cluster().State(from.ID)
+	if err != nil {
+		return api.PeerState503JSONResponse{UnavailableJSONResponse: api.UnavailableJSONResponse{Message: err.Error()}}, nil
+	}
+	return api.PeerState200JSONResponse(s), nil
+}
+
+// PeerAdmit implements peer_admit.
+func (h *handlers) PeerAdmit(ctx context.Context, request api.PeerAdmitRequestObject) (api.PeerAdmitResponseObject, error) {
+	b := request.Body
+	m := raftstore.Member{ID: b.Id, Name: b.Name, Address: b.Address, Version: b.Version, Level: b.Level}
+	err := h.o.Cluster().Admit(ctx, m, b.Check != nil && *b.Check)
+	if err == nil {
+		return api.PeerAdmit204Response{}, nil
+	}
+	if _, later, _ := failure(err); later != nil {
+		return api.PeerAdmit503JSONResponse{UnavailableJSONResponse: *later}, nil
+	}
+	return api.PeerAdmit409JSONResponse{RefusedJSONResponse: refusedBy(err)}, nil
+}
+
+// PeerDismiss implements peer_dismiss.
+func (h *handlers) PeerDismiss(ctx context.Context, request api.PeerDismissRequestObject) (api.PeerDismissResponseObject, error) {
+	err := h.o.Cluster().Dismiss(ctx, request.Id)
+	if err == nil {
+		return api.PeerDismiss204Response{}, nil
+	}
+	if missing, _, _ := failure(err); missing != nil {
+		return api.PeerDismiss404JSONResponse{NotFoundJSONResponse: *missing}, nil
+	}
+	return api.PeerDismiss503JSONResponse{UnavailableJSONResponse: api.UnavailableJSONResponse(refusedBy(err))}, nil
+}
+
+// maxCommand bounds a command that another node sends: more than any has.
+const maxCommand = 128 << 20
+
+// PeerCommand implements peer_command.
+func (h *handlers) PeerCommand(ctx context.Context, request api.PeerCommandRequestObject) (api.PeerCommandResponseObject, error) {
+	var command bytes.Buffer
+	_, err := io.Copy(&command, io.LimitReader(request.Body, maxCommand))
+	if err != nil {
+		return nil, fmt.Errorf("read the command: %w", err)
+	}
+	a, err := h.o.Store().Apply(ctx, command.Bytes())
+	if err == nil {
+		return api.PeerCommand200JSONResponse{Index: int64(a.Index), Outcome: int(a.Outcome)}, nil
+	}
+	if _, later, _ := failure(err); later != nil {
+		return api.PeerCommand503JSONResponse{UnavailableJSONResponse: *later}, nil
+	}
+	return api.PeerCommand409JSONResponse{RefusedJSONResponse: refusedBy(err)}, nil
+}
+
+// PeerReadIndex implements peer_read_index.
+func (h *handlers) PeerReadIndex(ctx context.Context, _ api.PeerReadIndexRequestObject) (api.PeerReadIndexResponseObject, error) {
+	i, err := h.o.Store().ReadIndex(ctx)
+	if err != nil {
+		return api.PeerReadIndex503JSONResponse{UnavailableJSONResponse: api.UnavailableJSONResponse{Message: err.Error()}}, nil
+	}
+	return api.PeerReadIndex200JSONResponse{Index: int64(i)}, nil
+}
+
+// notYet has another member come again.
+func notYet(err error) api.UnavailableJSONResponse {
+	return api.UnavailableJSONResponse{Message: err.Error()}
+}
+
+// PeerHomesClaim implements peer_homes_claim.
+func (h *handlers) PeerHomesClaim(ctx context.Context, request api.PeerHomesClaimRequestObject) (api.PeerHomesClaimResponseObject, error) {
+	from, _ := cluster.PeerOf(ctx)
+	r, err := h.o.Homes()
+	if err != nil {
+		return api.PeerHomesClaim503JSONResponse{UnavailableJSONResponse: notYet(err)}, nil
+	}
+	out, err := r.AnswerClaims(from.ID, *request.Body)
+	if err != nil {
+		return api.PeerHomesClaim503JSONResponse{UnavailableJSONResponse: notYet(err)}, nil
+	}
+	return api.PeerHomesClaim200JSONResponse(out), nil
+}
+
+// PeerHomesReport implements peer_homes_report.
+func (h *handlers) PeerHomesReport(ctx context.Context, request api.PeerHomesReportRequestObject) (api.PeerHomesReportResponseObject, error) {
+	from, _ := cluster.PeerOf(ctx)
+	r, err := h.o.Homes()
+	if err == nil {
+		err = r.AnswerReports(from.ID, *request.Body)
+	}
+	if err != nil {
+		return api.PeerHomesReport503JSONResponse{UnavailableJSONResponse: notYet(err)}, nil
+	}
+	return api.PeerHomesReport204Response{}, nil
+}
+
+// PeerHomesPull implements peer_homes_pull.
+func (h *handlers) PeerHomesPull(ctx context.Context, request api.PeerHomesPullRequestObject) (api.PeerHomesPullResponseObject, error) {
+	from, _ := cluster.PeerOf(ctx)
+	r, err := h.o.Homes()
+	if err != nil {
+		return api.PeerHomesPull503JSONResponse{UnavailableJSONResponse: notYet(err)}, nil
+	}
+	out, err := r.AnswerPull(from.ID, *request.Body)
+	if err != nil {
+		return api.PeerHomesPull503JSONResponse{UnavailableJSONResponse: notYet(err)}, nil
+	}
+	return api.PeerHomesPull200JSONResponse(out), nil
+}
+
+// PeerMoveBegin implements peer_move_begin.
+func (h *handlers) PeerMoveBegin(ctx context.Context, request api.PeerMoveBeginRequestObject) (api.PeerMoveBeginResponseObject, error) {
+	from, _ := cluster.PeerOf(ctx)
+	_, err := h.o.Homes()
+	var s engine.MoveState
+	if err == nil {
+		s, err = h.o.Engine().BeginMove(ctx, cluster.MoveRequestIn(from.ID, *request.Body))
+	}
+	if err != nil {
+		return api.PeerMoveBegin503JSONResponse{UnavailableJSONResponse: notYet(err)}, nil
+	}
+	return api.PeerMoveBegin200JSONResponse(cluster.MoveStateOut(s)), nil
+}
+
+// PeerMoveCommit implements peer_move_commit.
+func (h *handlers) PeerMoveCommit(ctx context.Context, request api.PeerMoveCommitRequestObject) (api.PeerMoveCommitResponseObject, error) {
+	from, _ := cluster.PeerOf(ctx)
+	_, err := h.o.Homes()
+	var s engine.MoveResult
+	if err == nil {
+		s, err = h.o.Engine().CommitMove(ctx, cluster.MoveCommitIn(from.ID, *request.Body))
+	}
+	if err != nil {
+		return api.PeerMoveCommit503JSONResponse{UnavailableJSONResponse: notYet(err)}, nil
+	}
+	return api.PeerMoveCommit200JSONResponse(cluster.MoveResultOut(s)), nil
+}
+
+// adoptWidth is how many sessions are taken over side by side.
+const adoptWidth = 32
+
+// PeerMoveAdopt implements peer_move_adopt.
+func (h *handlers) PeerMoveAdopt(ctx context.Context, request api.PeerMoveAdoptRequestObject) (api.PeerMoveAdoptResponseObject, error) {
+	from, _ := cluster.PeerOf(ctx)
+	if _, err := h.o.Homes(); err != nil {
+		return api.PeerMoveAdopt503JSONResponse{UnavailableJSONResponse: notYet(err)}, nil
+	}
+	clients := request.Body.Clients
+	failed := make([]bool, len(clients))
+	var all sync.WaitGroup
+	for k := range min(adoptWidth, len(clients)) {
+		all.Go(func() {
+			for i := k; i < len(clients) && ctx.Err() == nil; i += adoptWidth {
+				if err := h.o.Engine().Adopt(ctx, clients[i], from.ID); err != nil {
+					h.o.Logger.Debug("session is not taken", "clientid", clients[i], "err", err)
+					failed[i] = true
+				}
+			}
+		})
+	}
+	all.Wait()
+	left := []string{}
+	for i, id := range clients {
+		if failed[i] {
+			left = append(left, id)
+		}
+	}
+	return api.PeerMoveAdopt200JSONResponse{Left: left}, nil
+}

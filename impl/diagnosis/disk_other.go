@@ -1,0 +1,6 @@
+//go:build !linux && !darwin
+
+package diagnosis
+
+// diskFree is not known here.
+func diskFree(string) (free, size int64, ok bool) { return 0, 0, false }

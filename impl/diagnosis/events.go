@@ -1,0 +1,276 @@
+package diagnosis
+
+import (
+	"context"
+	"hash/maphash"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+	"unicode/utf8"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+)
+
+// askEvents is the question for the events of one node. Its arguments are those of the call.
+const askEvents = "events"
+
+// eventLog keeps what happens to the clients of one node.
+type eventLog struct {
+	o       *Options
+	ring    *ring
+	tallies *tallies
+
+	mu     sync.Mutex // excludes gather
+	size   int        // guarded by mu, as the next
+	remove func()     // the hooks; nil while the log is off
+}
+
+func newEventLog(o *Options) *eventLog {
+	l := &eventLog{o: o, ring: newRing(0, o.Now().UnixNano()), tallies: &tallies{seed: maphash.MakeSeed()}}
+	l.configure()
+	return l
+}
+
+// configure follows the configuration. Without a log the engine has nothing to tell.
+func (l *eventLog) configure() {
+	size := l.o.Config().Int("events.size")
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if size == l.size {
+		return
+	}
+	l.size = size
+	l.ring.resize(size)
+	if size == 0 {
+		l.remove()
+		l.remove = nil
+	} else if l.remove == nil {
+		l.remove = l.o.Engine.AddHooks("events", engine.Hooks{Happened: l.happened, Lost: l.lost})
+	}
+}
+
+// run keeps the log until the context ends.
+func (l *eventLog) run(ctx context.Context) {
+	tick := time.NewTicker(time.Second)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+			l.gather()
+		}
+	}
+}
+
+// gather puts what was counted into the ring.
+func (l *eventLog) gather() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.tallies.empty(l.o.Now().UnixNano(), func(e event) {
+		if e.user == "" { // messages are lost for clients that are away, too
+			e.user, _ = l.o.Engine.UsernameOf(e.id)
+		}
+		l.ring.add(short(e))
+	})
+}
+
+// short cuts the texts of strangers to what is kept of them.
+func short(e event) event {
+	e.id, e.user, e.topic, e.reason = cut(e.id, longestName), cut(e.user, longestName), cut(e.topic, longestName), cut(e.reason, longestReason)
+	return e
+}
+
+// cut gives the first bytes of a text with a mark that it goes on.
+func cut(s string, most int) string {
+	if len(s) <= most {
+		return s
+	}
+	for most -= len("…"); !utf8.RuneStart(s[most]); most-- {
+	}
+	return s[:most] + "…"
+}
+
+// ends say who ended a connection, and why, by the reason of the engine.
+var ends = map[string]struct {
+	by  api.EventBy
+	why string
+}{
+	engine.ReasonNormal:       {api.EventByClient, "DISCONNECT of the client"},
+	engine.ReasonClosed:       {api.EventByNetwork, "closed without DISCONNECT"},
+	engine.ReasonKicked:       {api.EventByOperator, "kicked"},
+	engine.ReasonTakenOver:    {api.EventByClient, "the client id connected again"},
+	engine.ReasonKeepAlive:    {api.EventByBroker, "nothing came within the keep-alive time"},
+	engine.ReasonProtocol:     {api.EventByBroker, "a packet against the protocol"},
+	engine.ReasonTooLarge:     {api.EventByBroker, "a packet that is too large"},
+	engine.ReasonNotAllowed:   {api.EventByBroker, "the access rules do not allow what it did"},
+	engine.ReasonBadUser:      {api.EventByBroker, "wrong user name or password"},
+	engine.ReasonRefusedBan:   {api.EventByOperator, "banned"},
+	engine.ReasonBusy:         {api.EventByBroker, "the broker is at a limit"},
+	engine.ReasonShutdown:     {api.EventByBroker, "the node stops"},
+	engine.ReasonAuth:         {api.EventByBroker, "the authentication failed"},
+	engine.ReasonLoginExpired: {api.EventByBroker, "the time of its login is over"},
+	engine.ReasonDrained:      {api.EventByOperator, "sent to another node"},
+	engine.ReasonSessionEnded: {api.EventByOperator, "its session was ended"},
+	engine.ReasonExpired:      {api.EventByBroker, "it was away for longer than its session expiry"},
+}
+
+// drops are the words for lost messages, by the reason of the engine.
+var drops = map[string]string{
+	engine.DropQueueFull:    "its queue is full",
+	engine.DropOutputFull:   "it reads too slowly for QoS 0",
+	engine.DropExpired:      "the message expired",
+	engine.DropTooLarge:     "larger than the client takes",
+	engine.DropSessionEnded: "its session ended",
+	engine.DropOffline:      "QoS 0 while it was away",
+}
+
+// happened is called by the engine.
+func (l *eventLog) happened(ev engine.ClientEvent) {
+	e := event{id: ev.Client.ClientID, code: uint8(ev.Code), topic: ev.Topic, count: 1}
+	rest := func(e *event) {
+		e.user, e.peer = ev.Client.Username, ev.Peer
+		e.at = l.o.Now().UnixNano()
+		e.first = e.at
+	}
+	switch ev.Kind {
+	case engine.PublishRefused, engine.SubscribeRefused:
+		e.kind, e.reason = api.EventKindRefusedPublish, ev.Code.String()
+		if ev.Kind == engine.SubscribeRefused {
+			e.kind = api.EventKindRefusedSubscribe
+		}
+		l.tallies.count(e, rest)
+		return
+	case engine.ClientCame:
+		e.kind = api.EventKindConnected
+	case engine.LoginRefused:
+		e.kind, e.reason = api.EventKindRefusedLogin, withWords(ev.Code.String(), ev.Text)
+	case engine.ClientLeft:
+		end, known := ends[ev.Reason]
+		if !known {
+			end.by, end.why = api.EventByBroker, ev.Reason
+		}
+		e.kind, e.by, e.reason = api.EventKindDisconnected, end.by, end.why
+		switch {
+		case ev.Reason == engine.ReasonTakenOver:
+			e.kind = api.EventKindTakenOver
+		case ev.Reason == engine.ReasonKicked:
+			e.kind = api.EventKindKicked
+		case ev.Reason == engine.ReasonNormal && ev.Code != packet.NormalDisconnection:
+			e.reason = withWords(e.reason+", "+ev.Code.String(), ev.Text)
+			ev.Text = ""
+		}
+		e.reason = withWords(e.reason, ev.Text)
+	case engine.SessionOver:
+		e.kind, e.reason = api.EventKindSessionEnded, ev.Reason
+		if end, known := ends[ev.Reason]; known {
+			e.reason = end.why
+		}
+	default:
+		return
+	}
+	rest(&e)
+	l.ring.add(short(e))
+}
+
+// withWords puts further words behind a reason.
+func withWords(reason, words string) string {
+	if words == "" || strings.EqualFold(reason, words) {
+		return reason
+	}
+	return reason + ": " + words
+}
+
+// lost is called by the engine, with locks held.
+func (l *eventLog) lost(id, topic, reason string) {
+	l.tallies.count(event{kind: api.EventKindDropped, id: id, topic: topic, reason: reason}, func(e *event) {
+		e.at = l.o.Now().UnixNano()
+		e.first = e.at
+	})
+}
+
+// events answers for this node.
+func (l *eventLog) events(_ context.Context, p api.ListEventsParams) (api.Events, error) {
+	l.gather()
+	before := int64(1<<63 - 1)
+	if p.Before != nil {
+		before = p.Before.UnixNano()
+	}
+	is := func(want *string) func(string) bool {
+		if want == nil {
+			return func(string) bool { return true }
+		}
+		text := cut(*want, longestName)
+		return func(s string) bool { return s == text }
+	}
+	id, user := is(p.ClientId), is(p.Username)
+	found, since := l.ring.list(rows(p.Limit, 50), func(e *event) bool {
+		return e.at < before && (p.Kind == nil || e.kind == *p.Kind) && id(e.id) && user(e.user)
+	})
+	from := time.Unix(0, since).UTC()
+	out := api.Events{Items: make([]api.Event, len(found)), Since: &from}
+	for i := range found {
+		out.Items[i] = found[i].show(l.o.Node)
+	}
+	return out, nil
+}
+
+// rows is how many rows are wanted.
+func rows(limit *int, usual int) int {
+	if limit == nil {
+		return usual
+	}
+	return min(max(*limit, 1), 1000)
+}
+
+// show gives the event as the API has it.
+func (e *event) show(node string) api.Event {
+	reason := e.reason
+	if e.kind == api.EventKindDropped {
+		reason = drops[reason]
+	}
+	out := api.Event{At: time.Unix(0, e.at).UTC(), Node: node, Kind: e.kind, ClientId: e.id, Count: int(e.count),
+		Username: some(e.user), Reason: some(reason), Topic: some(e.topic), By: some(e.by)}
+	if e.count > 1 {
+		first := time.Unix(0, e.first).UTC()
+		out.First = &first
+	}
+	if e.code != 0 {
+		code := int(e.code)
+		out.ReasonCode = &code
+	}
+	if e.peer.IsValid() {
+		out.Address = some(e.peer.String())
+	}
+	return out
+}
+
+// some gives nil for what is zero.
+func some[T comparable](v T) *T {
+	if v == *new(T) {
+		return nil
+	}
+	return &v
+}
+
+// Events lists what happened to clients, the newest first.
+func (m *Monitor) Events(ctx context.Context, p api.ListEventsParams) (api.Events, error) {
+	all, err := admin.Ask[api.Events](ctx, m.admin, "", askEvents, p)
+	if err != nil {
+		return api.Events{}, err
+	}
+	out := api.Events{Items: []api.Event{}}
+	for _, of := range all {
+		out.Items = append(out.Items, of.Value.Items...)
+		if since := of.Value.Since; since != nil && (out.Since == nil || since.After(*out.Since)) {
+			out.Since = since
+		}
+	}
+	slices.SortStableFunc(out.Items, func(a, b api.Event) int { return b.At.Compare(a.At) })
+	out.Items = out.Items[:min(len(out.Items), rows(p.Limit, 50))]
+	return out, nil
+}

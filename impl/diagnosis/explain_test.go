@@ -1,0 +1,465 @@
+package diagnosis
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/acl"
+	"github.com/lacewing-mqtt/lacewing/engine/inproc"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/store"
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/plugins"
+)
+
+// world is a node with clients, and without a network.
+type world struct {
+	t testing.TB
+	m *Monitor
+	e *engine.Engine
+	l *engine.Listener
+
+	local *admin.Local
+	peers []admin.Node
+	disk  *store.Memory // nil for a node that keeps nothing
+}
+
+// commit has the engine go on with what waits for the disk.
+func (w *world) commit() {
+	w.t.Helper()
+	if w.disk == nil {
+		return
+	}
+	if err := w.disk.CommitAll(); err != nil {
+		w.t.Fatal(err)
+	}
+	w.e.Advance(time.Now())
+}
+
+func newWorld(t testing.TB, rules string, change func(*engine.Zone)) *world {
+	return newNode(t, "n", rules, change)
+}
+
+func newNode(t testing.TB, id, rules string, change func(*engine.Zone)) *world {
+	t.Helper()
+	z := engine.DefaultZone()
+	if change != nil {
+		change(&z)
+	}
+	w := &world{t: t}
+	o := engine.Options{ID: id, Zones: map[string]engine.Zone{engine.DefaultZoneName: z}}
+	if id != "n" {
+		w.disk = store.NewMemory(false)
+		o.Store = w.disk
+	}
+	e, err := engine.New(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if rules != "" {
+		r, err := acl.Parse("acl.conf", strings.NewReader(rules))
+		if err != nil {
+			t.Fatal(err)
+		}
+		e.AddAuthorizer("internal", -1, r)
+	}
+	table, err := config.NewTable(config.Core())
+	if err != nil {
+		t.Fatal(err)
+	}
+	cfg, err := config.Load(table, config.LoadOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	q, get := admin.Questions{}, func() *config.Config { return cfg }
+	name := id + "@h"
+	m, err := New(Options{Node: name, Engine: e, Config: get, Logger: slog.New(slog.DiscardHandler)}, q)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.m, w.e = m, e
+	w.local = admin.NewLocal(admin.LocalOptions{Name: name, ID: id, Engine: e, Config: get, Questions: q,
+		Plugins: plugins.NewSet(plugins.Options{Engine: e, Logger: slog.New(slog.DiscardHandler)})})
+	m.Join(admin.New(admin.Options{Local: w.local, Peers: func() []admin.Node { return w.peers }, Config: get}))
+	if w.l, err = e.AddListener(engine.ListenerOptions{Name: "test", Protocol: "mqtt:tcp"}); err != nil {
+		t.Fatal(err)
+	}
+	return w
+}
+
+// client is a real client, which notes what it gets.
+type client struct {
+	*inproc.Client
+	w  *world
+	id uint16
+}
+
+func (w *world) connect(id string, change ...func(*packet.Connect)) *client {
+	w.t.Helper()
+	c, err := inproc.Dial(w.l, engine.ConnInfo{}, nil)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	w.t.Cleanup(c.Close)
+	hello := &packet.Connect{ClientID: id, CleanStart: true}
+	for _, f := range change {
+		f(hello)
+	}
+	p := &client{c, w, 0}
+	p.say(hello)
+	w.commit()
+	if a, ok := c.Next().(*packet.Connack); !ok || a.Code != packet.Success {
+		w.t.Fatalf("%s is not let in", id)
+	}
+	return p
+}
+
+func stays(c *packet.Connect) { c.SessionExpiry, c.CleanStart = 1000, false }
+
+func (c *client) say(p ...packet.Packet) {
+	c.w.t.Helper()
+	if err := c.Send(p...); err != nil {
+		c.w.t.Fatal(err)
+	}
+}
+
+func (c *client) subscribe(filter string, qos packet.QoS) *client {
+	c.id++
+	c.say(&packet.Subscribe{PacketID: c.id, Filters: []packet.Subscription{{Filter: filter, QoS: qos}}})
+	c.got("")
+	return c
+}
+
+func (c *client) publish(name, payload string, qos packet.QoS) {
+	p := &packet.Publish{Topic: []byte(name), Payload: []byte(payload), QoS: qos}
+	if qos > 0 {
+		c.id++
+		p.PacketID = c.id
+	}
+	c.say(p)
+	if qos == 2 {
+		_ = c.Send(&packet.Ack{Kind: packet.TypePubrel, PacketID: c.id}) // who may not publish so is cut off
+	}
+}
+
+// got takes all that came and reports whether that payload was among it.
+func (c *client) got(payload string) (is bool) {
+	for p := c.Next(); p != nil; p = c.Next() {
+		if m, ok := p.(*packet.Publish); ok && string(m.Payload) == payload {
+			is = true
+		}
+	}
+	return is
+}
+
+func (w *world) explain(q api.Question) api.Explanation {
+	w.t.Helper()
+	x, err := w.m.Explain(context.Background(), q)
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	return x
+}
+
+// end is the step at which the message ends.
+func end(x api.Explanation) api.Step {
+	i := slices.IndexFunc(x.Steps, func(s api.Step) bool { return s.Outcome == api.StepOutcomeEnds })
+	if i < 0 {
+		return api.Step{}
+	}
+	return x.Steps[i]
+}
+
+// TestExplainCauses has messages that do not arrive, each for another cause: the client "to" really does not get what "from" publishes, and that
+// cause is named as the end.
+func TestExplainCauses(t *testing.T) {
+	const rules = `{deny, {client, "from"}, publish, ["secret/#"]}. {deny, {client, "to"}, subscribe, ["hidden/#", {eq, "all/#"}]}. {allow, all}.`
+	long := strings.Repeat("x", 200)
+	for _, c := range []struct {
+		name    string
+		zone    func(*engine.Zone)
+		prepare func(w *world, from *client) (to *client) // nil for one that is away
+		self    bool                                      // the publisher is the receiver
+		topic   string
+		payload string
+		qos     packet.QoS
+		stage   api.StepStage
+		says    string
+	}{
+		{name: "rule for the publisher", topic: "secret/a", stage: api.StepStagePublishRules, says: "acl.conf:1: {deny, {client, \"from\"}",
+			prepare: func(w *world, _ *client) *client { return w.connect("to").subscribe("#", 0) }},
+		{name: "rule for the receiver", topic: "hidden/a", stage: api.StepStageReceiveRules, says: "acl.conf:1: {deny, {client, \"to\"}",
+			prepare: func(w *world, _ *client) *client { return w.connect("to").subscribe("hidden/a", 0) }},
+		{name: "filter that was refused", topic: "all/a", stage: api.StepStageReceiveRules, says: "subscribed to all/#",
+			prepare: func(w *world, _ *client) *client { return w.connect("to").subscribe("all/#", 0) }},
+		{name: "too many levels", topic: "a/b/c", stage: api.StepStageLimits, says: "3 levels", zone: func(z *engine.Zone) { z.MaxTopicLevels = 2 },
+			prepare: func(w *world, _ *client) *client { return w.connect("to").subscribe("a/#", 0) }},
+		{name: "QoS above the limit", topic: "a", qos: 2, stage: api.StepStageLimits, says: "QoS 1", zone: func(z *engine.Zone) { z.MaxQoS = 1 },
+			prepare: func(w *world, _ *client) *client { return w.connect("to").subscribe("a", 1) }},
+		{name: "no session", topic: "a", stage: api.StepStageSession, says: "no session waits",
+			prepare: func(w *world, _ *client) *client { w.connect("to").subscribe("a", 1).Close(); return nil }},
+		{name: "nothing subscribed", topic: "a", stage: api.StepStageRoutes, says: "subscribed to nothing",
+			prepare: func(w *world, _ *client) *client { return w.connect("to") }},
+		{name: "another topic", topic: "a/b", stage: api.StepStageRoutes, says: "b/+, c",
+			prepare: func(w *world, _ *client) *client { return w.connect("to").subscribe("b/+", 0).subscribe("c", 0) }},
+		{name: "a slash too many", topic: "home/door", stage: api.StepStageRoutes, says: "/home/+ is nearly it",
+			prepare: func(w *world, _ *client) *client { return w.connect("to").subscribe("/home/+", 0) }},
+		{name: "no-local", topic: "a", stage: api.StepStageSession, says: "its own message", self: true, zone: func(z *engine.Zone) { z.IgnoreLoopDeliver = true },
+			prepare: func(_ *world, from *client) *client { return from.subscribe("a", 0) }},
+		{name: "QoS 0 while away", topic: "a", stage: api.StepStageSession, says: "QoS 0 do not wait", zone: func(z *engine.Zone) { z.StoreQoS0 = false },
+			prepare: func(w *world, _ *client) *client { w.connect("to", stays).subscribe("a", 1).Close(); return nil }},
+		{name: "too large for the receiver", topic: "a", payload: long, stage: api.StepStageDelivery, says: "Maximum Packet Size",
+			prepare: func(w *world, _ *client) *client {
+				return w.connect("to", func(c *packet.Connect) { c.MaximumPacketSize = 100 }).subscribe("a", 1)
+			}},
+		{name: "too large for the zone", topic: "a", payload: long, stage: api.StepStageLimits, says: "larger than 150", zone: func(z *engine.Zone) { z.MaxPacketSize = 150 },
+			prepare: func(w *world, _ *client) *client { return w.connect("to").subscribe("a", 0) }},
+		{name: "queue full of what is more important", topic: "a", qos: 1, stage: api.StepStageQueue, says: "higher priority",
+			zone: func(z *engine.Zone) { z.MaxQueueLen, z.QueuePriorities = 1, map[string]int{"urgent": 9} },
+			prepare: func(w *world, from *client) *client {
+				w.connect("to", stays).subscribe("#", 1).Close()
+				from.publish("urgent", "u", 1)
+				return nil
+			}},
+		{name: "another member of the group", topic: "a", qos: 1, stage: api.StepStageShare, says: "others are connected",
+			prepare: func(w *world, _ *client) *client {
+				w.connect("to", stays).subscribe("$share/g/a", 1).Close()
+				w.connect("other").subscribe("$share/g/a", 1)
+				return nil
+			}},
+		{name: "a plugin", topic: "plug/a", stage: api.StepStageRewrite, says: "not today",
+			prepare: func(w *world, _ *client) *client {
+				refuse := func(m *engine.Message) (bool, packet.ReasonCode) { return false, packet.NotAuthorized }
+				w.e.AddHooks("guard", engine.Hooks{Publish: refuse, Foresee: func(*engine.Message) (bool, packet.ReasonCode, string) {
+					return false, packet.NotAuthorized, "not today"
+				}})
+				return w.connect("to").subscribe("#", 0)
+			}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			w := newWorld(t, rules, c.zone)
+			from := w.connect("from")
+			to := c.prepare(w, from)
+			receiver, payload, qos, size := "to", c.payload+"!", int(c.qos), len(c.payload)+1
+			if c.self {
+				receiver = "from"
+			}
+			publisher := "from"
+			x := w.explain(api.Question{Topic: c.topic, Publisher: &publisher, Receiver: &receiver, Qos: &qos, Size: &size})
+			s := end(x)
+			said := s.Message + " " + deref(s.Rule) + " " + deref(s.Advice)
+			if x.Arrives != "no" || s.Stage != c.stage || !strings.Contains(said, c.says) {
+				t.Errorf("ends %q at %q: %s; want %q with %q", x.Arrives, s.Stage, said, c.stage, c.says)
+			}
+			before, _ := w.e.Session("to")
+			from.publish(c.topic, payload, c.qos)
+			if to == nil {
+				if s, _ := w.e.Session("to"); s.QueueLen != before.QueueLen {
+					t.Error("the message waits for the client")
+				}
+				to = w.connect("to", stays)
+			}
+			if to.got(payload) {
+				t.Error("the message arrives")
+			}
+		})
+	}
+}
+
+// TestExplainAgrees makes random rules, subscriptions and topics: what is said is what happens.
+func TestExplainAgrees(t *testing.T) {
+	topics := []string{"a", "a/b", "a/c", "b", "b/c", "/a"}
+	filters := append([]string{"#", "+", "a/+", "+/c", "/#", "b/#"}, topics...)
+	yes := 0
+	for seed := range uint64(150) {
+		r := rand.New(rand.NewPCG(seed, 3))
+		pick := func(from []string) string { return from[r.IntN(len(from))] }
+		var rules strings.Builder
+		for range r.IntN(4) {
+			fmt.Fprintf(&rules, "{%s, {client, %q}, %s, [%q]}.\n", pick([]string{"allow", "deny"}), fmt.Sprint("c", r.IntN(3)), pick([]string{"publish", "subscribe", "pubsub"}), pick(filters))
+		}
+		w := newWorld(t, rules.String()+"{allow, all}.", func(z *engine.Zone) { z.StoreQoS0 = r.IntN(2) == 0 })
+		var clients []*client
+		for i := range 3 {
+			c := w.connect(fmt.Sprint("c", i), stays)
+			for range r.IntN(3) {
+				c.subscribe(pick(filters), packet.QoS(r.IntN(3)))
+			}
+			clients = append(clients, c)
+		}
+		away := r.IntN(4) // 3 for nobody
+		if away < 3 {
+			clients[away].Close()
+		}
+		for n := range 20 {
+			from, to := r.IntN(3), r.IntN(3)
+			if from == away {
+				continue
+			}
+			publisher, receiver, qos, payload := fmt.Sprint("c", from), fmt.Sprint("c", to), r.IntN(3), fmt.Sprintf("%04d", n)
+			size := len(payload)
+			q := api.Question{Topic: pick(topics), Publisher: &publisher, Receiver: &receiver, Qos: &qos, Size: &size}
+			x := w.explain(q)
+			before, _ := w.e.Session(receiver)
+			clients[from].publish(q.Topic, payload, packet.QoS(qos))
+			var got bool
+			if to == away {
+				after, _ := w.e.Session(receiver)
+				got = after.QueueLen > before.QueueLen
+			} else {
+				got = clients[to].got(payload)
+			}
+			if want := map[bool]string{true: "yes", false: "no"}[got]; string(x.Arrives) != want && !(got && to == away && x.Arrives == "later") {
+				t.Fatalf("seed %d: %s from %s to %s, QoS %d: said %q, happens %q\n%s%+v", seed, q.Topic, publisher, receiver, qos, x.Arrives, want, rules.String(), end(x))
+			}
+			if got {
+				yes++
+			}
+		}
+	}
+	if yes < 100 {
+		t.Errorf("only %d messages have arrived: the test says little", yes)
+	}
+}
+
+// TestExplainChangesNothing: nobody gets anything, and no counter moves.
+func TestExplainChangesNothing(t *testing.T) {
+	w := newWorld(t, "", nil)
+	to := w.connect("to", func(c *packet.Connect) { c.TopicAliasMaximum = 5 }).subscribe("a", 1)
+	w.connect("from")
+	before := w.e.Metrics()
+	from, receiver, retain := "from", "to", true
+	for _, q := range []api.Question{{Topic: "a", Publisher: &from, Retain: &retain}, {Topic: "a", Receiver: &receiver}, {Topic: "a", Publisher: &from, Receiver: &receiver}} {
+		if x := w.explain(q); x.Arrives != "yes" || x.Receivers != 1 {
+			t.Errorf("%+v: got %+v", q, x)
+		}
+	}
+	stranger := "stranger"
+	w.explain(api.Question{Topic: "a", Publisher: &stranger})
+	if after := w.e.Metrics(); after != before || to.Next() != nil {
+		t.Errorf("counters are %v, were %v", after, before)
+	}
+}
+
+// far is another node, which is asked as over the network.
+type far struct{ admin.Node }
+
+func (f far) Ask(ctx context.Context, question string, args any) (any, error) {
+	raw, err := json.Marshal(args)
+	if err != nil {
+		return nil, err
+	}
+	said, err := f.Node.Ask(ctx, question, json.RawMessage(raw))
+	if err != nil {
+		return nil, err
+	}
+	raw, err = json.Marshal(said)
+	return json.RawMessage(raw), err
+}
+
+// linkEnd is one end of a link: what the engine writes waits until the test carries it.
+type linkEnd struct {
+	c   *engine.Conn
+	b   *engine.Batch
+	out []byte
+}
+
+func (l *linkEnd) Write(bufs [][]byte) (n int, _ error) {
+	for _, b := range bufs {
+		l.out = append(l.out, b...)
+		n += len(b)
+	}
+	return n, nil
+}
+func (l *linkEnd) Resume() {}
+func (l *linkEnd) Close()  {}
+
+// TestExplainOverNodes has publisher and receiver on two nodes, while these are strangers, linked, and apart.
+func TestExplainOverNodes(t *testing.T) {
+	nodes := [2]*world{newNode(t, "n0", "", nil), newNode(t, "n1", "", nil)}
+	nodes[0].peers, nodes[1].peers = []admin.Node{far{nodes[1].local}}, []admin.Node{far{nodes[0].local}}
+	var ends [2]*linkEnd
+	settle := func() {
+		t.Helper()
+		for range 200 {
+			for i, w := range nodes {
+				w.commit()
+				if other := ends[1-i]; other != nil && len(ends[i].out) > 0 {
+					some := ends[i].out
+					ends[i].out = nil
+					other.c.Feed(other.b, some)
+					other.b.Flush()
+				}
+			}
+		}
+	}
+	from := nodes[0].connect("from")
+	to := nodes[1].connect("to", stays)
+	to.say(&packet.Subscribe{PacketID: 1, Filters: []packet.Subscription{{Filter: "a", QoS: 1}}})
+	settle()
+	to.got("")
+	ask := func(qos int, want, says string) {
+		t.Helper()
+		publisher, receiver := "from", "to"
+		for i, w := range nodes { // whichever is asked
+			x := w.explain(api.Question{Topic: "a", Publisher: &publisher, Receiver: &receiver, Qos: &qos})
+			var said []string
+			for _, s := range x.Steps {
+				said = append(said, s.Message)
+			}
+			if string(x.Arrives) != want || !strings.Contains(strings.Join(said, "; "), says) {
+				t.Errorf("node %d says %q: %q; want %q with %q", i, x.Arrives, said, want, says)
+			}
+		}
+	}
+	ask(0, "no", "does not know")
+
+	for i, w := range nodes {
+		o := engine.LinkOptions{Peer: fmt.Sprint("n", 1-i), Epoch: "1"}
+		ends[i] = &linkEnd{b: w.e.NewBatch()}
+		var err error
+		if ends[i].c, err = w.e.OpenLink(o, engine.ConnInfo{}, ends[i]); err != nil {
+			t.Fatal(err)
+		}
+		ends[i].c.Feed(ends[i].b, o.Hello())
+		ends[i].b.Flush()
+	}
+	settle()
+	ask(0, "yes", "goes to n1@h")
+	from.publish("a", "over", 0)
+	settle()
+	if !to.got("over") {
+		t.Error("the message does not arrive")
+	}
+
+	for i, end := range ends {
+		ends[i] = nil
+		end.c.Closed(end.b, nil)
+		end.b.Flush()
+	}
+	ask(0, "no", "no connection to n1@h")
+	ask(1, "later", "waits for the connection to n1@h")
+}
+
+func TestJoinMarks(t *testing.T) {
+	at := time.Unix(1000, 0)
+	a, b := "a", "b"
+	got := joinMarks([]api.Mark{
+		{At: at, Node: &a, Kind: "started", Text: "s"}, {At: at.Add(time.Minute), Node: &a, Kind: "setting", Text: "x"},
+		{At: at, Node: &b, Kind: "started", Text: "s"}, {At: at.Add(70 * time.Second), Node: &b, Kind: "setting", Text: "x"},
+		{At: at.Add(3 * time.Minute), Node: &b, Kind: "setting", Text: "x"},
+	})
+	if len(got) != 4 || got[2].Node != nil || got[3].Node != &b {
+		t.Errorf("got %+v", got)
+	}
+}

@@ -1,0 +1,310 @@
+package diagnosis
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"math"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/oapi-codegen/nullable"
+
+	"github.com/lacewing-mqtt/lacewing/config"
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/diagnosis/history"
+)
+
+const (
+	historyKey  = "history.enabled"
+	historySync = time.Minute // what a power cut may cost
+)
+
+// keeper writes the history of this node. It is used by one goroutine.
+type keeper struct {
+	m      *Monitor
+	before *reading
+	synced time.Time
+	failed bool // the last write was not possible, and the log says so
+
+	cfg     *config.Config
+	plugins map[string]bool   // that are loaded
+	members map[string]string // names by identity
+}
+
+// keepHistory writes a record each ten seconds until the context ends, and a mark where something is another than before.
+func (m *Monitor) keepHistory(ctx context.Context) {
+	if m.o.Dir == "" {
+		return
+	}
+	k := &keeper{m: m}
+	defer func() {
+		if h := m.history.Swap(nil); h != nil {
+			k.note(h.Close())
+		}
+	}()
+	timer := time.NewTimer(0) // one at once: it says that the node has started
+	defer timer.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-timer.C:
+		}
+		k.step(ctx)
+		timer.Reset(history.Step - time.Duration(m.o.Now().UnixNano())%history.Step)
+	}
+}
+
+// step is what is done each ten seconds.
+func (k *keeper) step(ctx context.Context) {
+	m := k.m
+	now := m.read()
+	figures := record(now, k.before)
+	k.before = now
+	m.figures.Store(&figures)
+	h := m.history.Load()
+	if !m.o.Config().Bool(historyKey) {
+		if m.history.Store(nil); h != nil {
+			k.note(h.Close())
+		}
+		return
+	}
+	if h == nil {
+		var err error
+		if h, err = history.Open(filepath.Join(m.o.Dir, "history"), m.o.Logger); err != nil {
+			k.note(err)
+			return
+		}
+		m.history.Store(h)
+	}
+	err := h.Put(now.at, &figures)
+	for _, mark := range k.changes(ctx) {
+		mark.At = now.at
+		err = cmp.Or(err, h.Mark(mark))
+	}
+	if err == nil && now.at.Sub(k.synced).Abs() >= historySync {
+		err, k.synced = h.Sync(), now.at
+	}
+	k.note(err)
+}
+
+// note writes one line when the history cannot be written, and one when it can again.
+func (k *keeper) note(err error) {
+	switch {
+	case err != nil && !k.failed:
+		k.m.o.Logger.Warn("the history of figures cannot be written", "err", err)
+	case err == nil && k.failed:
+		k.m.o.Logger.Info("the history of figures is written again")
+	}
+	k.failed = err != nil
+}
+
+// maxChanges is how many settings get a mark of their own when they are changed at once.
+const maxChanges = 20
+
+// changes gives the marks for what is another than at the last call. Looking here finds every change once, whichever way it came.
+func (k *keeper) changes(ctx context.Context) (marks []history.Mark) {
+	mark := func(kind history.Kind, format string, args ...any) {
+		marks = append(marks, history.Mark{Kind: kind, Text: fmt.Sprintf(format, args...)})
+	}
+	cfg := k.m.o.Config()
+	first := k.cfg == nil
+	if first {
+		info, err := k.m.admin.Node(ctx, "")
+		if err != nil {
+			return nil // the context has ended
+		}
+		mark(history.Started, "started, release %s", info.Release)
+	} else if cfg != k.cfg {
+		changes := config.Diff(k.cfg, cfg)
+		given := map[config.Change]bool{} // zones take over what mqtt.* has
+		changes = slices.DeleteFunc(changes, func(c config.Change) bool {
+			zone := strings.HasPrefix(c.Key, "zone.")
+			c.Key = c.Key[strings.LastIndexByte(c.Key, '.')+1:]
+			if zone {
+				return given[c]
+			}
+			given[c] = true
+			return false
+		})
+		for _, c := range changes[:min(len(changes), maxChanges)] {
+			mark(history.Setting, "%s: %s instead of %s", c.Key, named(cfg.Hide(c.New)), named(k.cfg.Hide(c.Old)))
+		}
+		if more := len(changes) - maxChanges; more > 0 {
+			mark(history.Setting, "%d further settings", more)
+		}
+	}
+	k.cfg = cfg
+
+	if rows, err := k.m.admin.Plugins(ctx, ""); err == nil {
+		loaded := map[string]bool{}
+		for _, p := range rows {
+			if p.Active {
+				loaded[p.Name] = true
+			}
+		}
+		for _, name := range slices.Sorted(maps.Keys(loaded)) {
+			if !first && !k.plugins[name] {
+				mark(history.Plugin, "%s loaded", name)
+			}
+		}
+		for _, name := range slices.Sorted(maps.Keys(k.plugins)) {
+			if !loaded[name] {
+				mark(history.Plugin, "%s unloaded", name)
+			}
+		}
+		k.plugins = loaded
+	}
+
+	members := k.m.admin.Members()
+	for _, id := range slices.Sorted(maps.Keys(members)) {
+		if _, was := k.members[id]; !first && !was {
+			mark(history.Member, "%s is a member", members[id])
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(k.members)) {
+		if _, is := members[id]; !is {
+			mark(history.Member, "%s is no member any more", k.members[id])
+		}
+	}
+	k.members = members
+	return marks
+}
+
+func named(value string) string { return cmp.Or(value, `""`) }
+
+// historyQuestion is what a node is asked for its history.
+type historyQuestion struct {
+	From    time.Time
+	Step    int // seconds
+	Len     int
+	Figures []string // those that a node does not know are left out
+}
+
+type historyAnswer struct {
+	Off    bool // it keeps none
+	Series []api.Series
+	Marks  []api.Mark
+}
+
+// ownHistory answers for this node.
+func (m *Monitor) ownHistory(_ context.Context, q historyQuestion) (out historyAnswer, err error) {
+	if !m.o.Config().Bool(historyKey) {
+		return historyAnswer{Off: true}, nil
+	}
+	var columns []history.Column
+	for i, f := range figures {
+		if slices.Contains(q.Figures, f.name) {
+			columns = append(columns, history.Column{Number: i, Peak: f.peak})
+			out.Series = append(out.Series, api.Series{Node: m.o.Node, Figure: f.name})
+		}
+	}
+	span := history.Span{From: q.From, Step: time.Duration(q.Step) * time.Second, Len: q.Len}
+	h := m.history.Load()
+	if h == nil { // it begins within ten seconds
+		return historyAnswer{}, nil
+	}
+	rows, err := h.Read(span, columns)
+	if err != nil {
+		return historyAnswer{}, err
+	}
+	for i, row := range rows {
+		values := make([]nullable.Nullable[float64], len(row))
+		for k, v := range row {
+			if math.IsNaN(v) {
+				values[k] = nullable.NewNullNullable[float64]()
+			} else {
+				values[k] = nullable.NewNullableWithValue(math.Round(v*1000) / 1000)
+			}
+		}
+		out.Series[i].Values = values
+	}
+	for _, mark := range h.Marks(span.From, span.From.Add(span.Step*time.Duration(span.Len))) {
+		if kind := api.MarkKind(mark.Kind.String()); kind.Valid() { // a later release may have had others
+			out.Marks = append(out.Marks, api.Mark{At: mark.At.UTC(), Node: &m.o.Node, Kind: kind, Text: mark.Text})
+		}
+	}
+	return out, nil
+}
+
+// HistoryRange says which part of the history is asked for. Zero values stand for what the document says.
+type HistoryRange struct {
+	Figures  []string
+	From, To time.Time
+	Points   int
+	Node     string
+}
+
+// History gives figures over time, of one node or of all.
+func (m *Monitor) History(ctx context.Context, r HistoryRange) (api.History, error) {
+	now := m.o.Now()
+	if r.To.IsZero() {
+		r.To = now
+	}
+	if r.From.IsZero() {
+		r.From = r.To.Add(-time.Hour)
+	}
+	if !r.From.Before(r.To) {
+		return api.History{}, &admin.Error{Kind: admin.BadParam, Message: "from is not before to"}
+	}
+	span := history.Cut(r.From, r.To, now, cmp.Or(r.Points, 300))
+	out := api.History{From: span.From, Step: int(span.Step / time.Second), Figures: []api.Figure{}, Series: []api.Series{}, Marks: []api.Mark{}}
+	q := historyQuestion{From: span.From, Step: out.Step, Len: span.Len}
+	for _, f := range figures {
+		if len(r.Figures) == 0 || slices.Contains(r.Figures, f.name) {
+			q.Figures = append(q.Figures, f.name)
+			out.Figures = append(out.Figures, api.Figure{Name: f.name, Unit: f.unit, Description: f.text})
+		}
+	}
+	for _, name := range r.Figures {
+		if !slices.Contains(q.Figures, name) {
+			return api.History{}, &admin.Error{Kind: admin.BadParam, Message: "no such figure", Subject: name}
+		}
+	}
+	answers, err := admin.Ask[historyAnswer](ctx, m.admin, r.Node, "history", q)
+	if err != nil {
+		return api.History{}, err
+	}
+	off := 0
+	for _, a := range answers {
+		if a.Value.Off {
+			off++
+		}
+		out.Series = append(out.Series, a.Value.Series...)
+		out.Marks = append(out.Marks, a.Value.Marks...)
+	}
+	if off > 0 && off == len(answers) {
+		return api.History{}, &admin.Error{Kind: admin.ConfigRefused, Message: "no history is kept: " + historyKey + " is off"}
+	}
+	slices.SortStableFunc(out.Series, func(a, b api.Series) int {
+		return slices.Index(q.Figures, a.Figure) - slices.Index(q.Figures, b.Figure)
+	})
+	out.Marks = joinMarks(out.Marks)
+	return out, nil
+}
+
+// sameMark is how far apart nodes may notice the same.
+const sameMark = 30 * time.Second
+
+// joinMarks puts marks in the order of their time, and makes one of those in which several nodes say the same.
+func joinMarks(marks []api.Mark) []api.Mark {
+	slices.SortStableFunc(marks, func(a, b api.Mark) int { return a.At.Compare(b.At) })
+	out := marks[:0]
+next:
+	for _, m := range marks {
+		for i := len(out) - 1; i >= 0 && m.At.Sub(out[i].At) <= sameMark; i-- {
+			o := &out[i]
+			if string(m.Kind) != history.Started.String() && o.Kind == m.Kind && o.Text == m.Text && (o.Node == nil || m.Node == nil || *o.Node != *m.Node) {
+				o.Node = nil
+				continue next
+			}
+		}
+		out = append(out, m)
+	}
+	return out
+}

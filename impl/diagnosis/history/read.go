@@ -1,0 +1,104 @@
+package history
+
+import (
+	"fmt"
+	"math"
+	"time"
+)
+
+// Column is one figure of the records, and what several of them come to.
+type Column struct {
+	Number int  // in the record, below [Width]
+	Peak   bool // the highest value counts, and not the mean
+}
+
+// Span is a part of the week, cut into steps of equal length.
+type Span struct {
+	From time.Time
+	Step time.Duration
+	Len  int
+}
+
+// spans are the steps that charts have, in records of [Step].
+var spans = []int64{1, 2, 3, 6, 12, 30, 60, 90, 180, 360, 720, 1440, 4320, 8640, 60480}
+
+// Cut gives the span from one time to another with the finest step that has no more than points values. It lies within a week before now, and its
+// borders are the same for everybody who asks about the same time.
+func Cut(from, to, now time.Time, points int) Span {
+	if to.After(now) {
+		to = now
+	}
+	if oldest := now.Add(-Keep); from.Before(oldest) {
+		from = oldest
+	}
+	first, _ := stepOf(from)
+	last, _ := stepOf(to)
+	if last < first {
+		last = first
+	}
+	for _, per := range spans {
+		begin, end := int64(first)/per, int64(last)/per
+		if n := end - begin + 1; n <= int64(max(points, 2)) || per == spans[len(spans)-1] {
+			if n > int64(points) { // one value is asked for, and the time is cut by a border
+				begin, n = end, 1
+			}
+			return Span{time.Unix(begin*per*int64(Step/time.Second), 0).UTC(), time.Duration(per) * Step, int(n)}
+		}
+	}
+	panic("unreachable: the last step is as long as the week")
+}
+
+// Read gives the columns over a span, one value for each step, NaN where there is none.
+func (h *File) Read(s Span, columns []Column) ([][]float64, error) {
+	out := make([][]float64, len(columns))
+	for i := range out {
+		out[i] = make([]float64, s.Len)
+	}
+	first, ok := stepOf(s.From)
+	per := int64(s.Step / Step)
+	if per < 1 || s.Len < 0 || int64(s.Len)*per > slots+spans[len(spans)-1] {
+		return nil, fmt.Errorf("history: no such span: %d steps of %s", s.Len, s.Step)
+	}
+	counts := make([]int, len(columns))
+	var buf [512 * recordSize]byte
+	var have []byte
+	n := int64(first)
+	for i := range s.Len {
+		clear(counts)
+		for range per {
+			if len(have) == 0 {
+				// A span may be longer than the ring: what is not there is found by its number.
+				at := placeOf(uint32(n))
+				have = buf[:min(int64(len(buf)), marksAt-at)]
+				if _, err := h.f.ReadAt(have, at); err != nil {
+					return nil, fmt.Errorf("read the history: %w", err)
+				}
+			}
+			record := have[:recordSize]
+			have = have[recordSize:]
+			if ok && n > 0 && n < math.MaxUint32 && holds(record, uint32(n)) {
+				for k, c := range columns {
+					v := float64(math.Float32frombits(order.Uint32(record[8+4*c.Number:])))
+					if math.IsNaN(v) || math.IsInf(v, 0) {
+						continue
+					}
+					if at := &out[k][i]; !c.Peak || counts[k] == 0 {
+						*at += v
+					} else {
+						*at = max(*at, v)
+					}
+					counts[k]++
+				}
+			}
+			n++
+		}
+		for k, c := range columns {
+			if counts[k] == 0 {
+				out[k][i] = math.NaN()
+			} else if !c.Peak {
+				out[k][i] /= float64(counts[k])
+			}
+		}
+	}
+	return out, nil
+}

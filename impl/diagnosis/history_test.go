@@ -1,0 +1,91 @@
+package diagnosis
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/config"
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+)
+
+// TestHistoryOfTwoNodes keeps two nodes for half a minute each, one later than the other, changes a setting of both, and asks one of them.
+func TestHistoryOfTwoNodes(t *testing.T) {
+	nodes := [2]*world{newNode(t, "n0", "", nil), newNode(t, "n1", "", nil)}
+	nodes[0].peers, nodes[1].peers = []admin.Node{far{nodes[1].local}}, []admin.Node{far{nodes[0].local}}
+	nodes[0].connect("client")
+	now := time.Date(2026, 5, 6, 7, 0, 0, 0, time.UTC)
+	var keepers [2]*keeper
+	for i, w := range nodes {
+		w.m.o.Dir, w.m.o.Now = t.TempDir(), func() time.Time { return now }
+		keepers[i] = &keeper{m: w.m}
+	}
+	old := nodes[0].m.o.Config()
+	next, err := config.Load(old.Table(), config.LoadOptions{Set: []string{"mqtt.max_topic_levels=7"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for step := range 6 {
+		if step == 4 {
+			for _, w := range nodes {
+				w.m.o.Config = func() *config.Config { return next }
+			}
+		}
+		keepers[0].step(t.Context())
+		if step >= 3 {
+			keepers[1].step(t.Context())
+		}
+		now = now.Add(10 * time.Second)
+	}
+	now = now.Add(-10 * time.Second)
+	h, err := nodes[1].m.History(context.Background(), HistoryRange{Figures: []string{"messages_in", "connections"}, From: now.Add(-50 * time.Second)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if h.Step != 10 || len(h.Series) != 4 || h.Figures[0].Name != "connections" {
+		t.Fatalf("got %+v", h)
+	}
+	var there [4][]bool
+	for i, s := range h.Series {
+		for _, v := range s.Values {
+			there[i] = append(there[i], !v.IsNull())
+		}
+	}
+	first, last := h.Series[0].Values, []bool{false, false, false, true, true, true}
+	if v, err := first[5].Get(); err != nil || v != 1 || !slices.Equal(there[1], last) || there[2][0] || !there[2][1] {
+		t.Errorf("got %v with values at %v", first, there)
+	}
+	var marks []string
+	for _, m := range h.Marks {
+		marks = append(marks, deref(m.Node)+" "+m.Text)
+	}
+	if want := []string{"n0@h started, release ", "n1@h started, release ", " mqtt.max_topic_levels: 7 instead of 0"}; !slices.Equal(marks, want) {
+		t.Errorf("got marks %q, want %q", marks, want)
+	}
+	off, err := config.Load(old.Table(), config.LoadOptions{Set: []string{historyKey + "=off"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, w := range nodes {
+		w.m.o.Config = func() *config.Config { return off }
+		keepers[i].step(t.Context())
+	}
+	if _, err := nodes[0].m.History(context.Background(), HistoryRange{}); admin.KindOf(err) != admin.ConfigRefused {
+		t.Errorf("with %s=off: got %v", historyKey, err)
+	}
+}
+
+func TestFiguresHaveOnePlaceEach(t *testing.T) {
+	seen := map[string]bool{}
+	for _, f := range figures {
+		if seen[f.name] || !f.unit.Valid() || f.text == "" {
+			t.Errorf("%s: is there twice, or has no unit or text", f.name)
+		}
+		seen[f.name] = true
+	}
+	if len(figures) > 28 || figures[0].name != "connections" || figures[20].name != "held" || figures[20].unit != api.FigureUnitPerSecond {
+		t.Error("the places of figures are in files: new ones go to the end")
+	}
+}

@@ -1,0 +1,78 @@
+package diagnosis
+
+import (
+	"context"
+	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+)
+
+// match gives the clients of this node from that client id on that a search finds, in order, for as long as more are wanted.
+func (m *Monitor) match(ctx context.Context, from string, p *pattern, state api.ClientState, found func(engine.ClientLabels) bool) error {
+	n := 0
+	for c := range m.o.Engine.Labels(from) {
+		if n++; n%4096 == 0 && ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if state == api.Online && !c.Connected || state == api.Offline && c.Connected || !p.fits(&c) {
+			continue
+		}
+		if !found(c) {
+			break
+		}
+	}
+	return nil
+}
+
+// pattern is what a search looks for: the text that something begins with, where * stands for any text.
+type pattern struct {
+	parts             []string // between the stars, in lower case; none: everything fits
+	id, user, address bool     // where it looks
+	scratch           []byte
+}
+
+func newPattern(q string) *pattern {
+	p := &pattern{id: true, user: true, address: true}
+	for word, only := range map[string]pattern{"id:": {id: true}, "user:": {user: true}, "address:": {address: true}} {
+		if len(q) >= len(word) && strings.EqualFold(q[:len(word)], word) {
+			p.id, p.user, p.address = only.id, only.user, only.address
+			q = q[len(word):]
+			break
+		}
+	}
+	if q != "" {
+		p.parts = strings.Split(strings.ToLower(q), "*")
+	}
+	p.address = p.address && strings.Trim(strings.Join(p.parts, ""), "0123456789abcdef.:[]%") == ""
+	return p
+}
+
+func (p *pattern) fits(c *engine.ClientLabels) bool {
+	switch {
+	case len(p.parts) == 0:
+		return p.id || p.user && c.Username != "" || p.address && c.Connected
+	case p.id && begins(strings.ToLower(c.ClientID), p.parts), p.user && c.Username != "" && begins(strings.ToLower(c.Username), p.parts):
+		return true
+	case !p.address || !c.Peer.IsValid():
+		return false
+	}
+	p.scratch = c.Peer.AppendTo(p.scratch[:0])
+	return begins(p.scratch, p.parts) || len(p.scratch) > 0 && p.scratch[0] == '[' && begins(p.scratch[1:], p.parts)
+}
+
+// begins reports whether s begins with the parts, with any text between them.
+func begins[S ~string | ~[]byte](s S, parts []string) bool {
+	if len(s) < len(parts[0]) || string(s[:len(parts[0])]) != parts[0] {
+		return false
+	}
+	rest := string(s[len(parts[0]):])
+	for _, part := range parts[1:] {
+		at := strings.Index(rest, part)
+		if at < 0 {
+			return false
+		}
+		rest = rest[at+len(part):]
+	}
+	return true
+}

@@ -1,0 +1,179 @@
+package diagnosis
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"time"
+
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
+)
+
+// Questions about nodes, and what they are told to do.
+const (
+	askState = "node.state"
+	askDrain = "node.drain"
+)
+
+// Members is a node's place in its cluster. Errors are in words for an operator.
+type Members interface {
+	Status() (nodeapi.ClusterStatus, error)
+	Drain() error
+	StopDrain()
+	Leave(ctx context.Context, now bool) error
+	ForceLeave(ctx context.Context, name string) error
+}
+
+// What a node is told to do.
+const (
+	drainBegin = "begin"
+	drainEnd   = "end"
+	drainLeave = "leave"
+)
+
+// drain has this node give its clients away, take some again, or leave.
+func (m *Monitor) drain(ctx context.Context, what string) (bool, error) {
+	var err error
+	switch what {
+	case drainBegin:
+		err = m.o.Members.Drain()
+	case drainEnd:
+		m.o.Members.StopDrain()
+	case drainLeave:
+		err = m.o.Members.Leave(ctx, false)
+	default:
+		err = errors.New("a later release knows what to do")
+	}
+	if err != nil {
+		return false, &admin.Error{Kind: admin.ConfigRefused, Message: err.Error()}
+	}
+	return true, nil
+}
+
+// Drain has a node give its clients to the others. UnknownNode, NodeDown, ConfigRefused.
+func (m *Monitor) Drain(ctx context.Context, node string) error {
+	return m.tell(ctx, node, drainBegin)
+}
+
+// StopDrain has it take clients again. UnknownNode, NodeDown.
+func (m *Monitor) StopDrain(ctx context.Context, node string) error {
+	return m.tell(ctx, node, drainEnd)
+}
+
+func (m *Monitor) tell(ctx context.Context, node, what string) error {
+	_, err := admin.Ask[bool](ctx, m.admin, node, askDrain, what)
+	return err
+}
+
+// Remove takes a node out of the cluster: by itself where it runs, by the others where it is away. UnknownNode, NodeDown, ConfigRefused.
+func (m *Monitor) Remove(ctx context.Context, node string) error {
+	err := m.tell(ctx, node, drainLeave)
+	if admin.KindOf(err) != admin.NodeDown {
+		return err
+	}
+	switch err := m.o.Members.ForceLeave(ctx, node); {
+	case errors.Is(err, raftstore.ErrNotFound):
+		return &admin.Error{Kind: admin.UnknownNode, Subject: node, Message: "unknown node"}
+	case err != nil:
+		return &admin.Error{Kind: admin.ConfigRefused, Message: err.Error()}
+	}
+	return nil
+}
+
+// state is what this node says of itself.
+func (m *Monitor) state(ctx context.Context, _ struct{}) (api.NodeState, error) {
+	info, err := m.admin.Node(ctx, "")
+	if err != nil {
+		return api.NodeState{}, err
+	}
+	store, fault := m.o.Engine.StoreStats()
+	s := api.NodeState{
+		Node: m.o.Node, Running: true, Release: some(info.Release), Uptime: new(int64(info.Uptime.Seconds())), Clients: new(int64(info.Clients)),
+		Sessions: new(m.o.Engine.Stats().Sessions.Count), Durability: some(api.NodeStateDurability(store.Durability)), DiskUsed: new(store.Bytes),
+	}
+	if fault != nil {
+		s.DiskFault = new(fault.Error())
+	}
+	if f := m.figures.Load(); f != nil {
+		value := func(name string) *float64 {
+			v := float64(f[slices.IndexFunc(figures, func(f figure) bool { return f.name == name })])
+			if math.IsNaN(v) {
+				return nil
+			}
+			return &v
+		}
+		s.In, s.Out, s.Processor, s.SyncTime = value("messages_in"), value("messages_out"), value("processor"), value("sync_time")
+		if b := value("memory"); b != nil {
+			s.Memory = new(int64(*b))
+		}
+	}
+	if m.o.Members == nil {
+		return s, nil
+	}
+	c, err := m.o.Members.Status()
+	if err != nil {
+		return s, nil // it is in no cluster
+	}
+	s.Note = c.Note
+	if d := c.Drain; d != nil {
+		s.Draining, s.Drained, s.Left = new(true), new(d.Done), new(int64(d.Sessions+d.Messages+d.Delayed))
+		s.Note = cmp.Or(d.Note, s.Note)
+	}
+	links := []api.Link{}
+	for _, l := range m.o.Engine.Links() {
+		for _, peer := range c.Members {
+			if peer.Id == l.Peer {
+				links = append(links, api.Link{Node: peer.Name, Up: l.Up, Queue: l.Queue})
+			}
+		}
+	}
+	s.Links = &links
+	return s, nil
+}
+
+// Nodes shows all nodes by name, those that are away too.
+func (m *Monitor) Nodes(ctx context.Context) (api.Nodes, error) {
+	said, err := admin.Ask[api.NodeState](ctx, m.admin, "", askState, struct{}{})
+	if err != nil {
+		return api.Nodes{}, err
+	}
+	out := api.Nodes{Items: []api.NodeState{}, Majority: m.admin.Raft().HasLeader}
+	for _, of := range said {
+		of.Value.Self = of.Node == m.o.Node
+		out.Items = append(out.Items, of.Value)
+	}
+	var c nodeapi.ClusterStatus
+	if m.o.Members != nil {
+		c, _ = m.o.Members.Status() // without a cluster this node is all there is
+	}
+	for _, peer := range c.Members {
+		i := slices.IndexFunc(out.Items, func(s api.NodeState) bool { return s.Node == peer.Name })
+		if i < 0 {
+			away := api.NodeState{Node: peer.Name, Release: some(peer.Version), Note: new("it does not answer")}
+			if peer.DownSince != nil {
+				away.Note = new("nothing heard since " + peer.DownSince.UTC().Format(time.DateTime) + " UTC")
+			}
+			out.Items = append(out.Items, away)
+			i = len(out.Items) - 1
+		}
+		out.Items[i].Leader = new(peer.Name == deref(c.Leader))
+	}
+	slices.SortFunc(out.Items, func(a, b api.NodeState) int { return cmp.Compare(a.Node, b.Node) })
+	return out, nil
+}
+
+// Retained shows the retained message of a topic. All nodes have the same ones. SessionNotFound where there is none.
+func (m *Monitor) Retained(topic string) (api.StoredMessage, error) {
+	r := m.o.Engine.RetainedOf(topic)
+	if r == nil {
+		return api.StoredMessage{}, &admin.Error{Kind: admin.SessionNotFound, Subject: topic, Message: "the topic has no retained message"}
+	}
+	return api.StoredMessage{
+		Topic: r.Topic, Payload: r.Payload[:min(len(r.Payload), longestPayload)], Size: len(r.Payload), Qos: int(r.QoS), Retain: true, From: some(r.From), At: r.At.UTC(),
+	}, nil
+}

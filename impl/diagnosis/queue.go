@@ -1,0 +1,61 @@
+package diagnosis
+
+import (
+	"context"
+	"errors"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+)
+
+// askQueue is the question for the queue of a client.
+const askQueue = "queue"
+
+// queueSearch is what a node is asked for.
+type queueSearch struct {
+	Client string
+	Limit  int
+}
+
+// What an answer has of payloads, bytes: of one message, and of all together.
+const (
+	longestPayload = 64 << 10
+	mostPayload    = 4 << 20
+)
+
+// Queue shows the first messages that wait for a client. SessionNotFound.
+func (m *Monitor) Queue(ctx context.Context, client string, limit *int) (api.Queue, error) {
+	return ofClient[api.Queue](ctx, m, client, askQueue, queueSearch{client, rows(limit, 20)})
+}
+
+// queue answers for this node; nil where the client has no session here.
+func (m *Monitor) queue(_ context.Context, q queueSearch) (*api.Queue, error) {
+	first, total, err := m.o.Engine.Waiting(q.Client, q.Limit, min(longestPayload, mostPayload/max(q.Limit, 1)))
+	if errors.Is(err, engine.ErrNotFound) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	out := &api.Queue{Items: make([]api.StoredMessage, len(first)), Total: total}
+	for i, w := range first {
+		out.Items[i] = api.StoredMessage{
+			Topic: w.Topic, Payload: w.Payload, Size: w.Size, Qos: int(w.QoS), Retain: w.Retain, From: some(w.From), At: w.At.UTC(),
+		}
+	}
+	return out, nil
+}
+
+// ofClient asks all nodes for something that only the node of a client has, the others answer with nil. SessionNotFound.
+func ofClient[R any](ctx context.Context, m *Monitor, client, question string, args any) (r R, err error) {
+	all, err := admin.Ask[*R](ctx, m.admin, "", question, args)
+	if err != nil {
+		return r, err
+	}
+	for _, of := range all {
+		if of.Value != nil {
+			return *of.Value, nil
+		}
+	}
+	return r, &admin.Error{Kind: admin.SessionNotFound, Subject: client, Message: "there is no such client"}
+}

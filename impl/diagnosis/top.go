@@ -1,0 +1,233 @@
+package diagnosis
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+)
+
+// The questions of this file.
+const (
+	askTopClients = "top_clients"
+	askTopTopics  = "top_topics"
+	askGroups     = "groups"
+)
+
+// usualTop is how many rows there are where nobody says.
+const usualTop = 20
+
+// figureOf is the value of a figure in a row.
+func figureOf(c *api.Client, by api.ClientFigure) float64 {
+	of := func(p *float64) float64 {
+		if p == nil {
+			return 0
+		}
+		return *p
+	}
+	switch by {
+	case api.ClientFigureAge:
+		return of(c.Age)
+	case api.ClientFigureDropped:
+		return float64(c.Dropped)
+	case api.ClientFigureAckTime:
+		return of(c.AckTime)
+	case api.ClientFigureIn:
+		return c.In
+	case api.ClientFigureOut:
+		return c.Out
+	case api.ClientFigureReconnects:
+		return float64(c.Reconnects)
+	}
+	return float64(c.Queue)
+}
+
+// figure is the value of a figure in a sample.
+func (s *sample) figure(by api.ClientFigure, now int64) float64 {
+	switch by {
+	case api.ClientFigureAge:
+		if s.oldest == 0 {
+			return 0
+		}
+		return float64(max(now-s.oldest, 1))
+	case api.ClientFigureDropped:
+		return float64(s.dropped)
+	case api.ClientFigureAckTime:
+		return float64(s.ackTime)
+	case api.ClientFigureIn:
+		return float64(s.in)
+	case api.ClientFigureOut:
+		return float64(s.out)
+	}
+	return float64(s.queue)
+}
+
+// ranked keeps the highest of what is put in, so many.
+type ranked[T any] struct {
+	most int
+	list []rankedValue[T]
+}
+
+type rankedValue[T any] struct {
+	value float64
+	of    T
+}
+
+func (r *ranked[T]) put(value float64, of T) {
+	if len(r.list) >= 2*r.most+16 {
+		r.cut()
+	}
+	r.list = append(r.list, rankedValue[T]{value, of})
+}
+
+func (r *ranked[T]) cut() []rankedValue[T] {
+	slices.SortStableFunc(r.list, func(a, b rankedValue[T]) int { return cmp.Compare(b.value, a.value) })
+	r.list = r.list[:min(len(r.list), r.most)]
+	return r.list
+}
+
+// topClients answers for this node, from what the last look has found.
+func (m *Monitor) topClients(_ context.Context, p api.TopClientsParams) (api.Clients, error) {
+	by, now := cmp.Or(deref(p.By), api.ClientFigureQueue), m.o.Now().UnixNano()
+	top, total := ranked[string]{most: cmp.Or(deref(p.Limit), usualTop)}, 0
+	if by == api.ClientFigureReconnects {
+		m.happenings.came.each(now, 1, func(id string, n int, _ *repeat) {
+			total++
+			top.put(float64(n), id)
+		})
+	} else {
+		samples := m.latest.Load().samples
+		for i := range samples {
+			if v := samples[i].figure(by, now); v > 0 {
+				total++
+				top.put(v, samples[i].id)
+			}
+		}
+	}
+	out := api.Clients{Items: []api.Client{}, Total: total}
+	for _, x := range top.cut() {
+		c, there := m.clientOf(x.of)
+		if !there && by == api.ClientFigureReconnects { // it is away, and leaves no session
+			c, there = api.Client{ClientId: x.of, Node: m.o.Node, Reconnects: int(x.value)}, true
+		}
+		if there && figureOf(&c, by) > 0 {
+			out.Items = append(out.Items, c)
+		}
+	}
+	return out, nil
+}
+
+func deref[T any](p *T) (v T) {
+	if p != nil {
+		v = *p
+	}
+	return v
+}
+
+// TopClients gives the clients with the highest value of a figure.
+func (m *Monitor) TopClients(ctx context.Context, p api.TopClientsParams) (api.Clients, error) {
+	all, err := admin.Ask[api.Clients](ctx, m.admin, deref(p.Node), askTopClients, p)
+	if err != nil {
+		return api.Clients{}, err
+	}
+	out := api.Clients{Items: []api.Client{}}
+	for _, of := range all {
+		out.Items = append(out.Items, of.Value.Items...)
+		out.Total += of.Value.Total
+	}
+	by := cmp.Or(deref(p.By), api.ClientFigureQueue)
+	slices.SortStableFunc(out.Items, func(a, b api.Client) int { return cmp.Compare(figureOf(&b, by), figureOf(&a, by)) })
+	out.Items = out.Items[:min(len(out.Items), cmp.Or(deref(p.Limit), usualTop))]
+	return out, nil
+}
+
+// topTopics answers for this node.
+func (m *Monitor) topTopics(_ context.Context, p api.TopTopicsParams) (api.BusyTopics, error) {
+	return api.BusyTopics{Items: busiest(slices.Clone(m.latest.Load().busy), p)}, nil
+}
+
+// busiest sorts and cuts.
+func busiest(items []api.BusyTopic, p api.TopTopicsParams) []api.BusyTopic {
+	slices.SortStableFunc(items, func(a, b api.BusyTopic) int {
+		if deref(p.By) == api.TopTopicsParamsByBytes {
+			return cmp.Compare(b.Bytes, a.Bytes)
+		}
+		return cmp.Compare(b.Messages, a.Messages)
+	})
+	return items[:min(len(items), cmp.Or(deref(p.Limit), usualTop))]
+}
+
+// TopTopics gives the topics with most messages. What clients publish at several nodes is one topic.
+func (m *Monitor) TopTopics(ctx context.Context, p api.TopTopicsParams) (api.BusyTopics, error) {
+	limit := 1000 // for one that is second everywhere is first of all
+	all, err := admin.Ask[api.BusyTopics](ctx, m.admin, deref(p.Node), askTopTopics, api.TopTopicsParams{By: p.By, Limit: &limit})
+	if err != nil {
+		return api.BusyTopics{}, err
+	}
+	items, places := []api.BusyTopic{}, map[string]int{}
+	for _, of := range all {
+		for _, x := range of.Value.Items {
+			i, there := places[x.Topic]
+			if !there {
+				places[x.Topic] = len(items)
+				items = append(items, x)
+				continue
+			}
+			y := &items[i]
+			mine, its := deref(y.Share)*y.Messages, deref(x.Share)*x.Messages
+			if its > mine {
+				y.Publisher, mine = x.Publisher, its
+			}
+			y.Messages += x.Messages
+			y.Bytes += x.Bytes
+			share := mine / max(y.Messages, 1e-9)
+			y.Share = &share
+		}
+	}
+	return api.BusyTopics{Items: busiest(items, p)}, nil
+}
+
+// groups answers for this node.
+func (m *Monitor) groups(context.Context, api.ListGroupsParams) (api.Groups, error) {
+	all := m.latest.Load().groups
+	return api.Groups{Items: all, Total: len(all)}, nil
+}
+
+// Groups gives the shared subscriptions with most messages that wait. One that has members at several nodes is one.
+func (m *Monitor) Groups(ctx context.Context, p api.ListGroupsParams) (api.Groups, error) {
+	all, err := admin.Ask[api.Groups](ctx, m.admin, "", askGroups, p)
+	if err != nil {
+		return api.Groups{}, err
+	}
+	items, places := []api.Group{}, map[[2]string]int{}
+	for _, of := range all {
+		for _, x := range of.Value.Items {
+			key := [2]string{x.Group, x.Filter}
+			i, there := places[key]
+			if !there {
+				places[key] = len(items)
+				items = append(items, x)
+				continue
+			}
+			y := &items[i]
+			y.Members += x.Members
+			y.Online += x.Online
+			y.Queue += x.Queue
+			y.QueueRate, y.Out = sum(y.QueueRate, x.QueueRate), sum(y.Out, x.Out)
+			if x.Age != nil && *x.Age > deref(y.Age) {
+				y.Age = x.Age
+			}
+		}
+	}
+	slices.SortStableFunc(items, func(a, b api.Group) int {
+		return cmp.Or(cmp.Compare(b.Queue, a.Queue), cmp.Compare(a.Filter, b.Filter), cmp.Compare(a.Group, b.Group))
+	})
+	return api.Groups{Items: items[:min(len(items), cmp.Or(deref(p.Limit), usualTop))], Total: len(items)}, nil
+}
+
+func sum(a, b *float64) *float64 {
+	n := deref(a) + deref(b)
+	return &n
+}

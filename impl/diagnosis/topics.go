@@ -1,0 +1,125 @@
+package diagnosis
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+)
+
+// askTopics is the question for the levels below a branch.
+const askTopics = "topics"
+
+// usualPage is how many rows a page has where nobody says.
+const usualPage = 50
+
+// busyNow makes the rates of busy topics, sorted by topic, of what a span of time has brought.
+func busyNow(found []engine.BusyTopic, seconds float64) []api.BusyTopic {
+	out := make([]api.BusyTopic, 0, len(found))
+	for i := range found {
+		x := &found[i]
+		if x.Messages <= 0 {
+			continue
+		}
+		share := float64(x.FromMessages) / float64(x.Messages)
+		row := api.BusyTopic{Topic: x.Topic, Messages: float64(x.Messages) / seconds, Bytes: float64(x.Bytes) / seconds, Share: &share}
+		if x.From != "" {
+			row.Publisher = &x.From
+		}
+		out = append(out, row)
+	}
+	slices.SortFunc(out, func(a, b api.BusyTopic) int { return cmp.Compare(a.Topic, b.Topic) })
+	return out
+}
+
+// topics answers for this node.
+func (m *Monitor) topics(_ context.Context, p api.BrowseTopicsParams) (api.TopicLevels, error) {
+	prefix := ""
+	if p.Under != nil {
+		prefix = *p.Under + "/"
+	}
+	limit := cmp.Or(deref(p.Limit), usualPage)
+	busy := m.latest.Load().busy
+	names := make([]string, len(busy))
+	for i := range busy {
+		names[i] = busy[i].Topic
+	}
+	levels, more := m.o.Engine.TopicLevels(prefix, p.Cursor, limit, names)
+	out := api.TopicLevels{Items: make([]api.TopicLevel, len(levels))}
+	for i := range levels {
+		x := &levels[i]
+		row := api.TopicLevel{Level: x.Level, Topic: x.Topic, Deeper: x.Deeper, Retained: x.Retained}
+		if x.RetainedBelow > 0 {
+			row.RetainedBelow = &x.RetainedBelow
+		}
+		if x.Subscribers > 0 {
+			row.Subscribers = &x.Subscribers
+		}
+		var messages, bytes float64
+		add := func(from string, in func(string) bool) {
+			at, _ := slices.BinarySearch(names, from)
+			for ; at < len(names) && in(names[at]); at++ {
+				messages += busy[at].Messages
+				bytes += busy[at].Bytes
+			}
+		}
+		add(x.Topic, func(s string) bool { return s == x.Topic })
+		add(x.Topic+"/", func(s string) bool { return strings.HasPrefix(s, x.Topic+"/") })
+		if messages > 0 {
+			row.Messages, row.Bytes = &messages, &bytes
+		}
+		out.Items[i] = row
+	}
+	if more && len(levels) > 0 {
+		out.Next = &levels[len(levels)-1].Level
+	}
+	return out, nil
+}
+
+// Topics gives a page of the levels below a branch, by name.
+func (m *Monitor) Topics(ctx context.Context, p api.BrowseTopicsParams) (api.TopicLevels, error) {
+	all, err := admin.Ask[api.TopicLevels](ctx, m.admin, "", askTopics, p)
+	if err != nil {
+		return api.TopicLevels{}, err
+	}
+	out, places := api.TopicLevels{Items: []api.TopicLevel{}}, map[string]int{}
+	var end *string // the last level that all nodes have looked for
+	for _, of := range all {
+		if next := of.Value.Next; next != nil && (end == nil || *next < *end) {
+			end = next
+		}
+		for _, x := range of.Value.Items {
+			i, there := places[x.Level]
+			if !there {
+				places[x.Level] = len(out.Items)
+				out.Items = append(out.Items, x)
+				continue
+			}
+			y := &out.Items[i]
+			y.Deeper, y.Retained = y.Deeper || x.Deeper, y.Retained || x.Retained
+			if deref(x.RetainedBelow) > deref(y.RetainedBelow) { // all nodes have the same ones
+				y.RetainedBelow = x.RetainedBelow
+			}
+			if n := deref(x.Subscribers) + deref(y.Subscribers); n > 0 {
+				y.Subscribers = &n
+			}
+			if x.Messages != nil {
+				y.Messages, y.Bytes = sum(y.Messages, x.Messages), sum(y.Bytes, x.Bytes)
+			}
+		}
+	}
+	slices.SortFunc(out.Items, func(a, b api.TopicLevel) int { return cmp.Compare(a.Level, b.Level) })
+	n := min(len(out.Items), cmp.Or(deref(p.Limit), usualPage))
+	for end != nil && n > 0 && out.Items[n-1].Level > *end {
+		n--
+	}
+	if more := end != nil || n < len(out.Items); more && n > 0 {
+		out.Next = &out.Items[n-1].Level
+	}
+	out.Items = out.Items[:n]
+	return out, nil
+}

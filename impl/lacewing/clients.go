@@ -1,0 +1,38 @@
+package lacewing
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/diagnosis"
+)
+
+func (h *handlers) SearchClients(ctx context.Context, r api.SearchClientsRequestObject) (api.SearchClientsResponseObject, error) {
+	found, err := h.o.Monitor.Clients(ctx, r.Params)
+	return api.SearchClients200JSONResponse(found), err
+}
+
+func (h *handlers) GetClient(ctx context.Context, r api.GetClientRequestObject) (api.GetClientResponseObject, error) {
+	c, err := h.o.Monitor.Client(ctx, r.ClientId)
+	return api.GetClient200JSONResponse(c), err
+}
+
+func (h *handlers) ActOnClients(ctx context.Context, r api.ActOnClientsRequestObject) (api.ActOnClientsResponseObject, error) {
+	done, err := h.o.Monitor.Act(ctx, *r.Body, cmp.Or(caller(ctx).Token.User, "ctl"))
+	if other, ok := errors.AsType[*diagnosis.UnexpectedError](err); ok {
+		return api.ActOnClients409JSONResponse{Message: other.Error(), Found: other.Found}, nil
+	}
+	return api.ActOnClients200JSONResponse(done), err
+}
+
+func (h *handlers) GetClientQueue(ctx context.Context, r api.GetClientQueueRequestObject) (api.GetClientQueueResponseObject, error) {
+	q, err := h.o.Monitor.Queue(ctx, r.ClientId, r.Params.Limit)
+	return api.GetClientQueue200JSONResponse(q), err
+}
+
+func (h *handlers) SearchSubscriptions(ctx context.Context, r api.SearchSubscriptionsRequestObject) (api.SearchSubscriptionsResponseObject, error) {
+	found, err := h.o.Monitor.Subscriptions(ctx, r.Params)
+	return api.SearchSubscriptions200JSONResponse(found), err
+}

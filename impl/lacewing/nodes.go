@@ -1,0 +1,34 @@
+package lacewing
+
+import (
+	"context"
+
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+)
+
+// ListNodes implements list_nodes.
+func (h *handlers) ListNodes(ctx context.Context, _ api.ListNodesRequestObject) (api.ListNodesResponseObject, error) {
+	n, err := h.o.Monitor.Nodes(ctx)
+	return api.ListNodes200JSONResponse(n), err
+}
+
+// DrainNode implements drain_node.
+func (h *handlers) DrainNode(ctx context.Context, r api.DrainNodeRequestObject) (api.DrainNodeResponseObject, error) {
+	return api.DrainNode204Response{}, h.o.Monitor.Drain(ctx, r.Node)
+}
+
+// StopDrainingNode implements stop_draining_node.
+func (h *handlers) StopDrainingNode(ctx context.Context, r api.StopDrainingNodeRequestObject) (api.StopDrainingNodeResponseObject, error) {
+	return api.StopDrainingNode204Response{}, h.o.Monitor.StopDrain(ctx, r.Node)
+}
+
+// RemoveNode implements remove_node.
+func (h *handlers) RemoveNode(ctx context.Context, r api.RemoveNodeRequestObject) (api.RemoveNodeResponseObject, error) {
+	return api.RemoveNode204Response{}, h.o.Monitor.Remove(ctx, r.Node)
+}
+
+// GetRetained implements get_retained.
+func (h *handlers) GetRetained(_ context.Context, r api.GetRetainedRequestObject) (api.GetRetainedResponseObject, error) {
+	m, err := h.o.Monitor.Retained(r.Params.Topic)
+	return api.GetRetained200JSONResponse(m), err
+}

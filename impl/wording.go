@@ -1,0 +1,113 @@
+package impl
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/getkin/kin-openapi/openapi3"
+
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+)
+
+// notJSON says what keeps a body from being JSON, and where; nil for nothing.
+func notJSON(body []byte) error {
+	if !utf8.Valid(body) { // the decoder would put other characters in
+		return errors.New("the body is not UTF-8")
+	}
+	var any json.RawMessage
+	err := json.Unmarshal(body, &any)
+	if se, ok := errors.AsType[*json.SyntaxError](err); ok {
+		return fmt.Errorf("at byte %d of the body: %w", se.Offset, err)
+	}
+	return err
+}
+
+// illTyped says what a parameter may be and what it was. field is the rule of the
+// schema that the value breaks; a nil value is one that is not known.
+func illTyped(name string, schema *openapi3.Schema, field string, value any) *admin.Error {
+	text := "value of '" + name + "' " + wanted(schema, field)
+	if name == "" {
+		text = "the body " + wanted(schema, field)
+	}
+	if came := came(name, value); came != "" && field != "minLength" {
+		text += ", and is " + came
+	}
+	return &admin.Error{Kind: admin.BadParam, Message: text}
+}
+
+// wanted is what a value must be.
+func wanted(schema *openapi3.Schema, field string) string {
+	switch {
+	case schema == nil:
+	case field == "minLength" && schema.MinLength == 1:
+		return "must not be empty"
+	case field == "minLength":
+		return fmt.Sprintf("must have at least %d characters", schema.MinLength)
+	case field == "maxLength" && schema.MaxLength != nil:
+		return fmt.Sprintf("must have at most %d characters", *schema.MaxLength)
+	case len(schema.Enum) > 0:
+		words := make([]string, len(schema.Enum))
+		for i, w := range schema.Enum {
+			words[i] = fmt.Sprint(w)
+			if text, is := w.(string); is {
+				words[i] = "'" + text + "'"
+			}
+		}
+		return "must be one of: [" + strings.Join(words, ", ") + "]"
+	case schema.Type != nil && len(*schema.Type) == 1:
+		text := "must be " + typeNames[(*schema.Type)[0]]
+		switch {
+		case schema.Min != nil && schema.Max != nil:
+			text += " from " + number(*schema.Min) + " to " + number(*schema.Max)
+		case schema.Min != nil:
+			text += ", at least " + number(*schema.Min)
+		case schema.Max != nil:
+			text += ", at most " + number(*schema.Max)
+		case field == "format" && schema.Format != "":
+			text += " of the format " + schema.Format
+		case field == "pattern" && schema.Pattern != "":
+			text += " that matches " + schema.Pattern
+		}
+		return text
+	}
+	return "does not fit the specification"
+}
+
+var typeNames = map[string]string{
+	openapi3.TypeString: "a string", openapi3.TypeInteger: "an integer", openapi3.TypeNumber: "a number",
+	openapi3.TypeBoolean: "true or false", openapi3.TypeArray: "a list", openapi3.TypeObject: "an object", openapi3.TypeNull: "null",
+}
+
+// shownText is how many bytes of a text an answer repeats.
+const shownText = 40
+
+// came is what a value is, "" where that is not known. Secrets are not repeated.
+func came(name string, value any) string {
+	secret := strings.Contains(name, "password") || strings.Contains(name, "pwd") || strings.Contains(name, "secret")
+	switch v := value.(type) {
+	case nil:
+		return ""
+	case string:
+		switch {
+		case secret || len(v) > shownText:
+			return fmt.Sprintf("a string of %d bytes", len(v))
+		}
+		return "the string " + strconv.Quote(v)
+	case bool:
+		return strconv.FormatBool(v)
+	case []any:
+		return "a list"
+	case map[string]any:
+		return "an object"
+	}
+	if secret {
+		return "a number"
+	}
+	return fmt.Sprintf("the number %v", value)
+}
+
+func number(f float64) string { return strconv.FormatFloat(f, 'f', -1, 64) }

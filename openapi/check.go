@@ -1,0 +1,64 @@
+package openapi
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+
+	"github.com/getkin/kin-openapi/openapi3"
+	"github.com/getkin/kin-openapi/openapi3filter"
+	"github.com/getkin/kin-openapi/routers"
+	"github.com/getkin/kin-openapi/routers/legacy"
+)
+
+// Check passes on the requests that fit a document of ours (Node, Lacewing), with defaults filled in, and has fail answer the others. Bodies are
+// checked where bodies says so: those that are files are not. Credentials are none of its business. The documented REST APIs have rules of their own.
+func Check(doc *openapi3.T, bodies bool, next http.Handler, fail func(w http.ResponseWriter, status int, message string)) (http.Handler, error) {
+	router, err := legacy.NewRouter(doc)
+	if err != nil {
+		return nil, fmt.Errorf("route by %s: %w", doc.Info.Title, err)
+	}
+	options := &openapi3filter.Options{AuthenticationFunc: openapi3filter.NoopAuthenticationFunc, ExcludeRequestBody: !bodies}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		route, params, err := router.FindRoute(r)
+		if err != nil {
+			status := http.StatusNotFound
+			if errors.Is(err, routers.ErrMethodNotAllowed) {
+				status = http.StatusMethodNotAllowed
+			}
+			fail(w, status, "no such call")
+			return
+		}
+		if bodies && route.Operation.RequestBody != nil {
+			r.Header.Set("Content-Type", "application/json") // curl -d says that it is a form
+		}
+		err = openapi3filter.ValidateRequest(r.Context(), &openapi3filter.RequestValidationInput{Request: r, PathParams: params, Route: route, Options: options})
+		if err != nil {
+			fail(w, http.StatusBadRequest, reason(err))
+			return
+		}
+		next.ServeHTTP(w, r)
+	}), nil
+}
+
+// reason says in a few words what is wrong with a request.
+func reason(err error) string {
+	re, ok := errors.AsType[*openapi3filter.RequestError](err)
+	if !ok {
+		return err.Error()
+	}
+	what := ""
+	if se, ok := errors.AsType[*openapi3.SchemaError](re.Err); ok {
+		what = ": " + se.Reason
+		if at := se.JSONPointer(); len(at) > 0 {
+			what = fmt.Sprintf(" at %v%s", at, what)
+		}
+	}
+	if re.Parameter != nil {
+		return "bad parameter " + re.Parameter.Name + what
+	}
+	if what == "" && re.Err != nil {
+		what = ": " + re.Err.Error()
+	}
+	return "bad body" + what
+}

@@ -1,0 +1,79 @@
+// The calls of our OpenAPI documents, with the login of this page:
+//
+//	const found = await ask(lacewing.GET('/clients', { params: { query: { q } } }))
+import createClient, { type Middleware } from 'openapi-fetch'
+import { ref } from 'vue'
+import type { components, paths as Lacewing } from './gen/lacewing'
+import type { paths as Node } from './gen/node'
+import type { paths as V3 } from './gen/v3'
+import { leave, token } from './login'
+import { t } from './texts'
+
+export type Schemas = components['schemas']
+
+/** The nodes that the last answer about the whole cluster is without. */
+export const missing = ref('')
+
+const session: Middleware = {
+	onRequest({ request }) {
+		if (token.value) request.headers.set('Authorization', `Bearer ${token.value}`)
+	},
+	onResponse({ request, response }) {
+		if (response.status === 401 && request.headers.get('Authorization') === `Bearer ${token.value}`) leave()
+	},
+}
+
+const whole: Middleware = {
+	onResponse({ response }) {
+		missing.value = response.headers.get('X-Cluster-Partial') ?? ''
+	},
+}
+
+// The documents of v3 know two dialects; what is written in the code dialect becomes the items dialect here.
+const dialect: Middleware = {
+	async onResponse({ response }) {
+		if (!response.headers.get('Content-Type')?.includes('json')) return
+		const body = await response.clone().json()
+		if (typeof body?.code !== 'number') return
+		const { status, headers } = response
+		if (body.code !== 0) return 'message' in body ? Response.json(body, { status: status < 400 ? 500 : status }) : undefined
+		if (!('data' in body)) return
+		return Response.json(body.meta ? { items: body.data, meta: body.meta } : body.data, { status, headers: { 'X-Cluster-Partial': headers.get('X-Cluster-Partial') ?? '' } })
+	},
+}
+
+export const lacewing = createClient<Lacewing>({ baseUrl: 'api/lacewing/v1' })
+export const node = createClient<Node>({ baseUrl: 'api/node' })
+export const v3 = createClient<V3>({ baseUrl: 'api/v3' })
+lacewing.use(session, whole)
+node.use(session)
+v3.use(session, whole, dialect)
+
+/** A call that was refused, or got no answer (status 0). */
+export class Refusal extends Error {
+	constructor(
+		public status: number,
+		message: string,
+		/** The answer as it came. */
+		public body?: unknown,
+	) {
+		super(message)
+	}
+}
+
+type Answer<T> = { data?: T; error?: unknown; response: Response }
+
+/** Waits for a call, and gives its answer or throws a Refusal. */
+export async function ask<T>(call: Promise<Answer<T>>): Promise<T> {
+	let answer: Answer<T>
+	try {
+		answer = await call
+	} catch (error) {
+		if ((error as Error).name === 'AbortError') throw error
+		throw new Refusal(0, t.common.no_answer)
+	}
+	const { data, error, response } = answer
+	if (response.ok) return data as T
+	const message = typeof error === 'string' ? error.trim() : (error as { message?: string } | undefined)?.message
+	throw new Refusal(response.status, message || `HTTP ${response.status}`, error)
+}

@@ -1,0 +1,37 @@
+// Columns of clients, which several views show.
+import type { Schemas } from './api'
+import { count, millis, rate, since, span } from './format'
+import type { Column } from './parts/Table.vue'
+import { t } from './texts'
+
+export type Client = Schemas['Client']
+
+/** The queue is nearly full, so messages are or will be lost. */
+export const full = (c: { queue: number; max_queue?: number }) => !!c.max_queue && c.queue >= 0.9 * c.max_queue
+
+/** Where a queue goes: "empty in 4 min", "grows by 12/s"; nothing for one that stands or is empty. */
+export function trend(c: { queue: number; queue_rate?: number }): string {
+	if (!c.queue || !c.queue_rate || Math.abs(c.queue_rate) < 0.05) return c.queue ? t.clients.stands : ''
+	return c.queue_rate > 0 ? t.clients.grows(rate(c.queue_rate)) : t.clients.shrinks(span(c.queue / -c.queue_rate))
+}
+
+const c = t.clients
+const all: Column<Client>[] = [
+	{ id: 'client_id', head: c.client },
+	{ id: 'username', head: c.username, from: 'm' },
+	{ id: 'state', head: c.state, text: (r) => (r.connected ? c.on(since(r.since)) : c.off(since(r.since))), from: 'm' },
+	{ id: 'address', head: c.address, text: (r) => r.address ?? '–', from: 'l' },
+	{ id: 'node', head: c.node, from: 'l' },
+	{ id: 'queue', head: c.queue, about: c.about.queue, figure: true },
+	{ id: 'trend', head: c.trend, text: trend, from: 'm' },
+	{ id: 'age', head: c.age, about: c.about.age, text: (r) => span(r.age), figure: true, from: 'm' },
+	{ id: 'dropped', head: c.dropped, about: c.about.dropped, text: (r) => count(r.dropped), figure: true },
+	{ id: 'ack_time', head: c.ack_time, about: c.about.ack_time, text: (r) => millis(r.ack_time), figure: true, from: 'l' },
+	{ id: 'in', head: c.in, about: c.about.in, text: (r) => rate(r.in), figure: true, from: 'm' },
+	{ id: 'out', head: c.out, about: c.about.out, text: (r) => rate(r.out), figure: true, from: 'm' },
+	{ id: 'reconnects', head: c.reconnects, about: c.about.reconnects, text: (r) => count(r.reconnects), figure: true, from: 'l' },
+]
+const figures = ['queue', 'age', 'dropped', 'ack_time', 'in', 'out', 'reconnects']
+
+/** The columns of these names, in this order; those that are figures sort. */
+export const columns = (...names: string[]) => names.map((name) => ({ ...all.find(({ id }) => id === name)!, sorts: figures.includes(name) }))

@@ -1,0 +1,20 @@
+<script setup lang="ts">
+// A text of a client: an identifier, a topic, a user. It stays text, and characters that cannot be seen are named.
+import { computed } from 'vue'
+import { pieces, plain } from '../format'
+import { t } from '../texts'
+
+const props = defineProps<{ text?: string; whole?: boolean }>()
+const most = 200 // characters, unless the whole is asked for
+const long = computed(() => !props.whole && (props.text?.length ?? 0) > most)
+const parts = computed(() => pieces(long.value ? props.text!.slice(0, most) : (props.text ?? '')))
+</script>
+
+<template>
+	<span v-if="text === undefined" class="faint">–</span>
+	<span v-else-if="!text" class="faint">{{ t.common.empty }}</span>
+	<bdi v-else class="name" :class="{ whole }" :title="whole ? undefined : plain(text.slice(0, 2000))"
+		><template v-for="part in parts"><span v-if="part.code" class="code">{{ part.text }}</span><template v-else>{{ part.text }}</template></template
+		><template v-if="long">…</template></bdi
+	>
+</template>

@@ -1,0 +1,21 @@
+<script setup lang="ts">
+// The state of everything in a word, on each page.
+import { computed } from 'vue'
+import { to } from '../route'
+import { t } from '../texts'
+import { watchTroubles } from '../troubles'
+
+const { data, error } = watchTroubles()
+const worst = computed(() => data.value?.items[0]?.severity)
+const number = computed(() => data.value?.items.length ?? 0)
+</script>
+
+<template>
+	<a class="state" :class="error ? 'critical' : worst" :href="to('now')">
+		<template v-if="error">■ {{ t.now.no_answer }}</template>
+		<template v-else-if="!data">Lacewing</template>
+		<template v-else-if="worst === 'notice'">· {{ t.now.notices(number) }}</template>
+		<template v-else-if="number">{{ worst === 'critical' ? '■' : '▲' }} {{ t.now.troubles(number) }}</template>
+		<template v-else>✓ {{ t.now.well }}</template>
+	</a>
+</template>

@@ -1,0 +1,41 @@
+import { onUnmounted, ref, shallowRef, watch, type WatchSource } from 'vue'
+
+/**
+ * Asks again and again, `seconds` after the last answer, while the page is looked at; at once when one of `when` changes.
+ * After a failure the last answer stays, and `error` says why it is old.
+ */
+export function poll<T>(question: (signal: AbortSignal) => Promise<T>, seconds = 5, when: WatchSource[] = []) {
+	const data = shallowRef<T>()
+	const error = ref('')
+	let asked: AbortController | undefined
+	let timer: ReturnType<typeof setTimeout> | undefined
+
+	async function again() {
+		stop()
+		if (document.hidden) return
+		const mine = (asked = new AbortController())
+		try {
+			const answer = await question(mine.signal)
+			if (mine.signal.aborted) return
+			data.value = answer
+			error.value = ''
+		} catch (fault) {
+			if (mine.signal.aborted) return
+			error.value = (fault as Error).message
+		}
+		timer = setTimeout(again, seconds * 1000)
+	}
+	function stop() {
+		clearTimeout(timer)
+		asked?.abort()
+	}
+
+	document.addEventListener('visibilitychange', again)
+	onUnmounted(() => {
+		document.removeEventListener('visibilitychange', again)
+		stop()
+	})
+	if (when.length) watch(when, again)
+	again()
+	return { data, error, again }
+}

@@ -1,0 +1,41 @@
+// A trouble in the words of the page: what it is about, what it says, and where its next step is.
+import type { Schemas } from './api'
+import { to } from './route'
+import { t } from './texts'
+
+export type Trouble = Schemas['Trouble']
+
+/** The names that it is about: one, or a client with its topic. The node where it is no client. */
+export function subjects({ kind, client_id, username, topic, name, node }: Trouble): string[] {
+	if (kind === 'busy_topic') return [topic ?? '']
+	if (kind === 'refused_logins') return [username || client_id || name].filter((subject) => subject !== undefined)
+	if (client_id !== undefined) return topic === undefined ? [client_id] : [client_id, topic]
+	return (kind === 'alarm' ? [node] : [name, node]).filter((subject) => subject !== undefined)
+}
+
+export const sentence = (trouble: Trouble) => t.now.sentences[trouble.kind]?.(trouble.figures) ?? trouble.message
+
+/** The view where a trouble is dealt with. */
+export function next({ kind, client_id, username, topic }: Trouble): { href: string; text: string } {
+	const step = t.now.next
+	switch (kind) {
+		case 'busy_topic':
+			return { href: to('topics', topic), text: step.topic }
+		case 'refused_logins':
+			return username ? { href: to('events', '', { username }), text: step.user } : { href: to('events', '', { kind: 'refused_login' }), text: step.events }
+		case 'refused_topics':
+			return client_id ? { href: to('why', '', { publisher: client_id, topic }), text: step.why } : { href: to('events', '', { kind: 'refused_publish' }), text: step.events }
+		case 'certificate_ends':
+			return { href: to('listeners'), text: step.listeners }
+		case 'plugin_unhealthy':
+			return { href: to('plugins'), text: step.plugins }
+		case 'default_password':
+			return { href: to('access'), text: step.password }
+	}
+	if (client_id) return { href: to('client', client_id), text: step.client }
+	// Many clients with the same trouble are one.
+	if (kind === 'slow_consumer') return { href: to('clients', '', { state: 'online', sort: 'queue' }), text: step.clients }
+	if (kind === 'queue_full') return { href: to('clients', '', { state: 'offline', sort: 'queue' }), text: step.clients }
+	if (kind === 'reconnects') return { href: to('clients', '', { sort: 'reconnects' }), text: step.clients }
+	return { href: to('cluster'), text: step.cluster }
+}

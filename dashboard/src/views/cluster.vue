@@ -1,0 +1,117 @@
+<script setup lang="ts">
+// The nodes: how each is, its load and its disk, the links between them; and how to empty one, or take it out.
+import { computed } from 'vue'
+import { ask, lacewing, type Schemas } from '../api'
+import { bytes, count, millis, plain, rate, share, span } from '../format'
+import Name from '../parts/Name.vue'
+import Table, { type Column } from '../parts/Table.vue'
+import { poll } from '../poll'
+import { to } from '../route'
+import { attempt, sure } from '../sure'
+import { t } from '../texts'
+
+type Node = Schemas['NodeState']
+const c = t.cluster
+const { data, error, again } = poll((signal) => ask(lacewing.GET('/nodes', { signal })), 5)
+const nodes = computed(() => data.value?.items)
+const linked = computed(() => nodes.value?.filter((n) => n.links?.length) ?? [])
+const link = (from: Node, name: string) => from.links?.find((l) => l.node === name)
+
+const slow = 100 // milliseconds for a sync that clients feel
+const full = (n: Node) => n.disk_free !== undefined && n.disk_free < 1e9
+const path = (n: Node) => ({ params: { path: { node: n.node } } })
+async function act(title: string, text: string, action: string, work: () => Promise<unknown>, done: string) {
+	if ((await sure({ title, text, action })) === undefined) return
+	await attempt(async () => {
+		await work()
+		return done
+	})
+	again()
+}
+const drain = (n: Node) => act(c.drain_title(plain(n.node)), c.drain_means(count(n.clients)), c.drain, () => ask(lacewing.POST('/nodes/{node}/drain', path(n))), c.draining_begun)
+const back = (n: Node) => act(c.back_title(plain(n.node)), c.back_means, c.back, () => ask(lacewing.DELETE('/nodes/{node}/drain', path(n))), c.taken_back)
+const remove = (n: Node) =>
+	n.running
+		? act(c.leave_title(plain(n.node)), c.leave_means, c.leave, () => ask(lacewing.POST('/nodes/{node}/leave', path(n))), c.left)
+		: act(c.dismiss_title(plain(n.node)), c.dismiss_means, c.dismiss, () => ask(lacewing.POST('/nodes/{node}/leave', path(n))), c.left)
+
+const columns: Column<Node>[] = [
+	{ id: 'node', head: t.clients.node },
+	{ id: 'state', head: t.clients.state, wraps: true },
+	{ id: 'clients', head: t.menu.clients, text: (n) => count(n.clients), figure: true },
+	{ id: 'sessions', head: c.sessions, text: (n) => count(n.sessions), figure: true, from: 'l' },
+	{ id: 'in', head: t.clients.in, text: (n) => rate(n.in), figure: true, from: 'm' },
+	{ id: 'out', head: t.clients.out, text: (n) => rate(n.out), figure: true, from: 'm' },
+	{ id: 'processor', head: c.processor, text: (n) => share(n.processor), figure: true, from: 'm' },
+	{ id: 'memory', head: c.memory, about: c.about.memory, figure: true, from: 'm' },
+	{ id: 'sync_time', head: c.sync, about: c.about.sync, figure: true, from: 'm' },
+	{ id: 'disk', head: c.disk, about: c.about.disk, figure: true, from: 'l' },
+	{ id: 'release', head: c.release, text: (n) => n.release ?? '–', from: 'l' },
+	{ id: 'uptime', head: c.uptime, text: (n) => span(n.uptime), figure: true, from: 'l' },
+	{ id: 'do', head: '', figure: true },
+]
+</script>
+
+<template>
+	<h1 class="unseen">{{ t.menu.cluster }}</h1>
+	<p v-if="error" class="warning" role="alert">▲ {{ data ? t.common.old(error) : error }}</p>
+	<p v-if="data && !data.majority" class="critical" role="alert">■ {{ c.no_majority }}</p>
+	<Table :label="t.menu.cluster" :columns="columns" :rows="nodes" :by="(n) => n.node">
+		<template #node="{ row }"><Name :text="row.node" /></template>
+		<template #state="{ row }">
+			<span v-if="!row.running" class="critical">■ {{ c.away }}</span>
+			<span v-else-if="row.disk_fault" class="critical">■ {{ row.disk_fault }}</span>
+			<span v-else-if="row.draining" class="warning">▲ {{ c.draining }}</span>
+			<span v-else>✓ {{ row.leader ? c.leader : c.running }}</span>
+			<span v-if="row.self" class="quiet"> · {{ c.self }}</span>
+			<span v-if="row.note" class="quiet"> · {{ row.note }}</span>
+		</template>
+		<template #memory="{ row }">
+			<span :class="{ warning: row.memory && row.memory_limit && row.memory > 0.9 * row.memory_limit }" :title="row.memory_limit ? t.client.of(bytes(row.memory), bytes(row.memory_limit)) : undefined">{{ bytes(row.memory) }}</span>
+		</template>
+		<template #sync_time="{ row }">
+			<span v-if="row.durability && row.durability !== 'fsync'" class="quiet">{{ c.durabilities[row.durability] }}</span>
+			<span v-else :class="{ warning: (row.sync_time ?? 0) >= slow }">{{ (row.sync_time ?? 0) >= slow ? '▲ ' : '' }}{{ millis(row.sync_time) }}</span>
+		</template>
+		<template #disk="{ row }">
+			<span :class="{ warning: full(row) }">{{ full(row) ? '▲ ' : '' }}{{ bytes(row.disk_used) }}{{ row.disk_free === undefined ? '' : ` / ${bytes(row.disk_free)}` }}</span>
+		</template>
+		<template #do="{ row }">
+			<template v-if="(nodes?.length ?? 0) > 1">
+				<button v-if="row.running && !row.draining" type="button" class="plain" @click="drain(row)">{{ c.drain }} …</button>
+				<button v-if="row.draining" type="button" class="plain" @click="back(row)">{{ c.back }} …</button>
+				<button type="button" class="plain" @click="remove(row)">{{ row.running ? c.leave : c.dismiss }} …</button>
+			</template>
+		</template>
+	</Table>
+	<section v-if="linked.length">
+		<h2>{{ c.links }}</h2>
+		<div class="rows" tabindex="0" role="region" :aria-label="c.links">
+			<table class="links">
+				<thead>
+					<tr>
+						<th scope="col">{{ c.from_to }}</th>
+						<th v-for="n in nodes" :key="n.node" scope="col"><Name :text="n.node" /></th>
+					</tr>
+				</thead>
+				<tbody>
+					<tr v-for="from in linked" :key="from.node">
+						<th scope="row"><Name :text="from.node" /></th>
+						<td v-for="n in nodes" :key="n.node">
+							<span v-if="from.node === n.node || !link(from, n.node)" class="quiet">·</span>
+							<span v-else-if="!link(from, n.node)!.up" class="critical">■ {{ c.down }}</span>
+							<span v-else>✓ {{ c.up }}</span>
+							<template v-if="link(from, n.node)?.queue"> · {{ c.waiting(count(link(from, n.node)!.queue)) }}</template>
+						</td>
+					</tr>
+				</tbody>
+			</table>
+		</div>
+	</section>
+	<p class="foot"><a :href="to('history')">{{ t.menu.history }}</a></p>
+</template>
+
+<style>
+.links { width: auto; }
+.links th, .links td { padding-inline-end: 24px; }
+</style>

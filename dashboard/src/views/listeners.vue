@@ -1,0 +1,81 @@
+<script setup lang="ts">
+// The listeners of all nodes. Those of the node that answers can be closed, and opened again.
+import { computed } from 'vue'
+import { ask, node, v3 } from '../api'
+import { count, plain } from '../format'
+import { login } from '../login'
+import Name from '../parts/Name.vue'
+import Table, { type Column } from '../parts/Table.vue'
+import { poll } from '../poll'
+import { attempt, sure } from '../sure'
+import { t } from '../texts'
+
+const l = t.listeners
+interface Row {
+	node: string
+	protocol: string
+	address: string
+	/** The name by which the node that answers opens and closes it. */
+	name?: string
+	open: boolean
+	clients?: number
+	most?: number
+	ended?: string
+}
+
+const { data, error, again } = poll(async (signal) => {
+	const [all, status, settings] = await Promise.all([ask(v3.GET('/listeners', { signal })), ask(node.GET('/status', { signal })), ask(node.GET('/configs', { signal }))])
+	const rows = all.flatMap(({ node: name, listeners }) =>
+		listeners.map((row): Row => {
+			const mine = name === status.node && row.protocol.startsWith('mqtt') ? status.listeners.find(({ name, address }) => name.startsWith(row.protocol) && address === row.listen_on) : undefined
+			const ended = Object.entries(Object.assign({}, ...[row.shutdown_count].flat()) as Record<string, number>)
+			return { node: name, protocol: row.protocol, address: row.listen_on, name: mine?.name, open: true, clients: row.current_conns, most: row.max_conns, ended: ended.map(([why, n]) => `${why} ${count(n)}`).join(' · ') }
+		}),
+	)
+	// One that was closed is in no list but that of the settings.
+	for (const { key, value } of settings) {
+		const [, type, name] = /^listener\.(\w+)\.(\w+)$/.exec(key) ?? []
+		const full = `mqtt:${type} ${name}`
+		if (type && value && value !== 'off' && !status.listeners.some((open) => open.name === full)) rows.push({ node: status.node, protocol: `mqtt:${type}`, address: value, name: full, open: false })
+	}
+	return rows
+}, 5)
+const rows = computed(() => data.value?.toSorted((a, b) => Number(a.open) - Number(b.open)))
+
+async function turn({ name, address, open }: Row) {
+	if (open && (await sure({ title: l.close_title(plain(name!), plain(address)), text: l.close_means, action: l.close })) === undefined) return
+	await attempt(async () => {
+		const params = { params: { path: { name: name! } } }
+		await ask(open ? node.POST('/listeners/{name}/stop', params) : node.POST('/listeners/{name}/restart', params))
+		return (open ? l.closed : l.opened)(plain(name!))
+	})
+	again()
+}
+
+const full = (r: Row) => !!r.most && r.clients! >= 0.9 * r.most
+const columns: Column<Row>[] = [
+	{ id: 'address', head: t.clients.address },
+	{ id: 'protocol', head: t.client.protocol, text: (r) => r.protocol },
+	{ id: 'state', head: t.clients.state, from: 'm' },
+	{ id: 'clients', head: l.connections, figure: true },
+	{ id: 'most', head: l.most, text: (r) => count(r.most), figure: true, from: 'm' },
+	{ id: 'ended', head: l.ended, text: (r) => r.ended ?? '', wraps: true, from: 'l' },
+	{ id: 'node', head: t.clients.node, from: 'm' },
+	{ id: 'do', head: '', figure: true },
+]
+</script>
+
+<template>
+	<h1 class="unseen">{{ t.menu.listeners }}</h1>
+	<p v-if="error" class="warning" role="alert">▲ {{ data ? t.common.old(error) : error }}</p>
+	<Table :label="t.menu.listeners" :columns="columns" :rows="rows" :by="(r) => r.node + r.protocol + r.address">
+		<template #address="{ row }"><Name :text="row.address" /></template>
+		<template #state="{ row }"><span :class="{ critical: !row.open }">{{ row.open ? '✓ ' + l.open : '■ ' + l.shut }}</span></template>
+		<template #clients="{ row }"><span :class="{ critical: full(row) }">{{ full(row) ? '■ ' : '' }}{{ count(row.clients) }}</span></template>
+		<template #node="{ row }"><Name :text="row.node" /></template>
+		<template #do="{ row }">
+			<button v-if="row.name" type="button" class="plain" @click="turn(row)">{{ row.open ? l.close + ' …' : l.reopen }}</button>
+		</template>
+	</Table>
+	<p v-if="login?.node && rows?.some((r) => r.node !== login!.node)" class="quiet foot">{{ l.own(login.node) }}</p>
+</template>

@@ -1,0 +1,36 @@
+import { readdirSync, readFileSync } from 'node:fs'
+import vue from '@vitejs/plugin-vue'
+import { defineConfig, type Plugin } from 'vite'
+
+// Where `npm run dev` finds a node: its dashboard listener.
+const node = process.env.NODE_URL ?? 'http://127.0.0.1:18083'
+
+// The licences of all packages whose code is in the built files.
+const licences: Plugin = {
+	name: 'licences',
+	generateBundle() {
+		const folders = [...this.getModuleIds()].map((id) => /^\0?(.*\/node_modules\/(?:@[^/]+\/)?[^/]+)\//.exec(id)?.[1])
+		const texts = [...new Set(folders)].filter((folder) => folder !== undefined).map((folder) => {
+			const { name, version } = JSON.parse(readFileSync(`${folder}/package.json`, 'utf8'))
+			const file = readdirSync(folder).find((f) => /^licen[cs]e/i.test(f))
+			if (!file) throw new Error(`${name} has no licence`)
+			return `${name} ${version}\n\n${readFileSync(`${folder}/${file}`, 'utf8').trim()}\n`
+		})
+		this.emitFile({ type: 'asset', fileName: 'licences.txt', source: texts.sort().join(`\n${'='.repeat(64)}\n`) })
+	},
+}
+
+export default defineConfig({
+	base: './', // the console works below any path
+	plugins: [vue(), licences],
+	build: {
+		target: 'es2022',
+		assetsInlineLimit: 0, // data: addresses are against the policy of the page
+		cssCodeSplit: false,
+		modulePreload: { polyfill: false },
+		reportCompressedSize: false,
+	},
+	server: {
+		proxy: { '/api': node, '/mqtt': { target: node, ws: true } },
+	},
+})

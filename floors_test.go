@@ -25,6 +25,7 @@ var floors = []struct {
 	{"node", 4},
 	{"impl", 3}, {"dashboard", 3},
 	{"impl/admin", 2},
+	{"impl/diagnosis", 2},
 	{"impl/websocket", 2},
 	{"plugins", 1}, {"cluster", 1},
 	{"engine", 0}, {"raftstore", 0}, {"config", 0}, {"gen", 0}, {"openapi", 0},
@@ -34,7 +35,12 @@ var floors = []struct {
 // siblings are imports along a floor, downwards within one house. "x/..." stands for
 // the packages below x.
 var siblings = map[string][]string{
-	"impl":                 {"impl/v2", "impl/v3"},
+	"ctl":                  {"ctl/ask"},
+	"ctl/legacy":           {"ctl", "ctl/ask"},
+	"impl":                 {"impl/v2", "impl/v3", "impl/lacewing"},
+	"impl/lacewing":        {"openapi"},
+	"impl/diagnosis":       {"impl/admin", "impl/diagnosis/history"},
+	"impl/control":         {"impl/peer"},
 	"impl/v2":              {"openapi"},
 	"impl/v3":              {"openapi"},
 	"plugins/...":          {"plugins", "plugins/internal/..."},
@@ -89,10 +95,21 @@ var forbidden = []struct{ from, to, why string }{
 	{"impl/v3", module + "/engine", "adapters translate, nothing else"},
 	{"impl/v2", module + "/raftstore", "adapters translate, nothing else"},
 	{"impl/v3", module + "/raftstore", "adapters translate, nothing else"},
+	{"impl/lacewing", module + "/engine", "adapters translate, nothing else"},
+	{"impl/lacewing", module + "/raftstore", "adapters translate, nothing else"},
 	{"impl/peer", module + "/engine", "adapters translate, nothing else"},
 	{"impl/peer", module + "/raftstore", "adapters translate, nothing else"},
 	{"engine", "net/http", "the engine speaks no HTTP"},
 	{"engine", "github.com/", "the engine imports the standard library and itself"},
+}
+
+// kept are modules that stay with the packages named here, so that their next major
+// version is one step.
+var kept = []struct {
+	module string
+	by     []string
+}{
+	{"github.com/labstack/echo", []string{"impl", "gen"}},
 }
 
 // TestImportsGoDown reads the imports of all packages, tests left out.
@@ -129,6 +146,11 @@ func TestImportsGoDown(t *testing.T) {
 			to, ours := strings.CutPrefix(name, module+"/")
 			if ours && !allowed(from, to) {
 				t.Errorf("%s imports %s: imports go down only", path, to)
+			}
+			for _, k := range kept {
+				if strings.HasPrefix(name, k.module+"/") && !slices.Contains(k.by, strings.SplitN(from, "/", 2)[0]) {
+					t.Errorf("%s imports %s, which %s keep to themselves", path, name, strings.Join(k.by, " and "))
+				}
 			}
 			for _, rule := range forbidden {
 				in := from == rule.from || strings.HasPrefix(from, rule.from+"/")

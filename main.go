@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"runtime"
 	"strings"
 	"syscall"
@@ -19,6 +20,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/ctl"
+	"github.com/lacewing-mqtt/lacewing/ctl/legacy"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
@@ -27,7 +29,12 @@ var versionFile string
 
 func version() string { return strings.TrimSpace(versionFile) }
 
-func main() { os.Exit(run(os.Args[1:], os.Stdout, os.Stderr)) }
+func main() {
+	if legacy.Is(os.Args[0]) { // a link that is called emqx_ctl
+		os.Exit(legacy.Run(os.Args, os.Stdout, os.Stderr))
+	}
+	os.Exit(run(os.Args[1:], os.Stdout, os.Stderr))
+}
 
 // usageError is a wrong command line.
 type usageError struct{ error }
@@ -74,7 +81,7 @@ opened, 5 data directory not usable, 6 forced to stop.`,
 	start := &cobra.Command{Use: "start", Short: "Run a node in the foreground (the default)", Args: noArgs, RunE: s.run}
 	s.flags(root)
 	s.flags(start)
-	root.AddCommand(start, versionCommand(stdout), configCommand(stdout), ctl.Command())
+	root.AddCommand(start, versionCommand(stdout), configCommand(stdout), manualCommand(root, stdout), ctl.Command())
 	return root
 }
 
@@ -116,6 +123,10 @@ func configCommand(stdout io.Writer) *cobra.Command {
 	return c
 }
 
+// broughtVariable names main files of EMQ that are read where they are, without --config.
+// The image sets it, so that what people mount into those of EMQ holds in it.
+const broughtVariable = "LACEWING_EMQ_FILES"
+
 // starter runs a node with the flags of a command.
 type starter struct {
 	stdout  io.Writer
@@ -138,7 +149,9 @@ func (s *starter) run(*cobra.Command, []string) error {
 		set = append(set[:len(set):len(set)], "node.data_dir="+s.dataDir)
 	}
 	load := func() (*config.Config, error) {
-		return config.Load(node.Table(), config.LoadOptions{File: s.file, Environ: os.Environ(), Set: set})
+		return config.Load(node.Table(), config.LoadOptions{
+			File: s.file, Brought: filepath.SplitList(os.Getenv(broughtVariable)), Environ: os.Environ(), Set: set,
+		})
 	}
 	cfg, err := load()
 	if err != nil {
@@ -165,24 +178,10 @@ func supervise(ctx context.Context, o node.Options) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	hup := make(chan struct{}, 1)
-	go func() {
-		stopping := false
-		for sig := range signals {
-			switch {
-			case sig == syscall.SIGHUP:
-				select {
-				case hup <- struct{}{}:
-				default: // it will be read again
-				}
-			case stopping:
-				fmt.Fprintln(os.Stderr, "lacewing: stopped at once by a second signal")
-				os.Exit(node.ExitForced)
-			default:
-				stopping = true
-				stop()
-			}
-		}
-	}()
+	go attend(signals, stop, hup, func() {
+		fmt.Fprintln(os.Stderr, "lacewing: stopped at once by a second signal")
+		os.Exit(node.ExitForced)
+	})
 	n, err := node.Start(ctx, o)
 	if err != nil {
 		return err

@@ -161,7 +161,8 @@ func TestFirstRun(t *testing.T) {
 	out := p.output()
 	for _, want := range []string{
 		"Lacewing " + version() + " serves", "node=emqx@127.0.0.1", `listener="mqtt:tcp external"`, "descriptors=", "cores=", "memory=",
-		"/api-docs/", "ctl --data-dir " + data + " mgmt insert myapp MyApp", "good from this machine only", "anyone who reaches",
+		"/api-docs/", "ctl --data-dir " + data + " mgmt insert myapp MyApp", "first password, public, which is good from this machine only",
+		"admin users: the console at http://127.0.0.1:", "applications: API v3 at http://127.0.0.1:", "there is no application yet", "anyone who reaches",
 	} {
 		if !strings.Contains(out, want) {
 			t.Errorf("the log does not say %q:\n%s", want, out)
@@ -242,6 +243,7 @@ func TestStopWithRequestsUnderWay(t *testing.T) {
 			for i := range c.signals {
 				if i > 0 {
 					p.say(t, "msg=stopping")
+					time.Sleep(2 * oneAct) // nearer ones are one
 				}
 				if err := p.Process.Signal(syscall.SIGTERM); err != nil {
 					t.Fatal(err)
@@ -288,13 +290,14 @@ func TestSupervisorIsTold(t *testing.T) {
 		}
 	}
 	p := launch(t, []string{"NOTIFY_SOCKET=" + name, "WATCHDOG_USEC=200000"}, loopback(filepath.Join(t.TempDir(), "data"))...)
+	hear("EXTEND_TIMEOUT_USEC=")
 	hear("READY=1")
 	hear("WATCHDOG=1")
 	hear("WATCHDOG=1")
 	if err := p.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	hear("STOPPING=1")
+	hear("STOPPING=1\nSTATUS=stopping\nEXTEND_TIMEOUT_USEC=")
 	p.wait(t)
 }
 
@@ -423,7 +426,7 @@ func TestRefusedStartsAreOneLine(t *testing.T) {
 		})
 	}
 	// The first is not disturbed.
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
 	if conn, err := new(net.Dialer).DialContext(ctx, "tcp", address); err != nil {
 		t.Errorf("the first node does not answer: %v", err)

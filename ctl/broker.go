@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -13,13 +14,14 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lacewing-mqtt/lacewing/ctl/ask"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/gen/v3"
 )
 
 func (s *session) statusCommand() *cobra.Command {
 	return leaf("status", "Say whether the node runs", func(cmd *cobra.Command, _ []string) error {
-		st, err := fetch[nodeapi.NodeStatus](s.node.NodeStatus(cmd.Context()))
+		st, err := ask.Fetch[nodeapi.NodeStatus](s.Control.NodeStatus(cmd.Context()))
 		if err != nil {
 			return err
 		}
@@ -44,15 +46,15 @@ func (s *session) brokerCommand() *cobra.Command {
 		if len(args) == 0 {
 			return s.brokers(cmd)
 		}
-		name, err := s.nodeName(cmd.Context())
+		name, err := s.Name(cmd.Context())
 		if err != nil {
 			return err
 		}
 		switch args[0] {
 		case "stats":
-			return s.figures(cmd)(s.v3.LookupNodeStats(cmd.Context(), name))
+			return s.figures(cmd)(s.V3.LookupNodeStats(cmd.Context(), name))
 		case "metrics":
-			return s.figures(cmd)(s.v3.ListNodeMetrics(cmd.Context(), name))
+			return s.figures(cmd)(s.V3.ListNodeMetrics(cmd.Context(), name))
 		}
 		return fmt.Errorf("%q is neither stats nor metrics", args[0])
 	})
@@ -61,7 +63,7 @@ func (s *session) brokerCommand() *cobra.Command {
 }
 
 func (s *session) brokers(cmd *cobra.Command) error {
-	rows, err := fetch[[]map[string]any](s.v3.ListBrokers(cmd.Context()))
+	rows, err := ask.Fetch[[]map[string]any](s.V3.ListBrokers(cmd.Context()))
 	if err != nil {
 		return err
 	}
@@ -80,7 +82,7 @@ func (s *session) brokers(cmd *cobra.Command) error {
 // figures prints an object of numbers, sorted by name.
 func (s *session) figures(cmd *cobra.Command) func(*http.Response, error) error {
 	return func(resp *http.Response, err error) error {
-		m, err := fetch[map[string]json.Number](resp, err)
+		m, err := ask.Fetch[map[string]json.Number](resp, err)
 		if err != nil {
 			return err
 		}
@@ -120,23 +122,29 @@ func text(v any) string {
 // pageSize is how many rows are asked for at a time.
 const pageSize = 1000
 
+// errPassed is the answer of a show that has not printed its row.
+var errPassed = errors.New("not shown")
+
 // paged prints the rows of a list, as many as limit says (0: all). get asks for one
 // page.
 func paged[Row any](s *session, p *printer, limit int, get func(page, size int) (rows []Row, total int, err error), show func(Row) error) error {
-	for page, shown := 1, 0; ; page++ {
+	for page, seen, shown := 1, 0, 0; ; page++ {
 		rows, total, err := get(page, pageSize)
 		if err != nil {
 			return err
 		}
 		for _, r := range rows {
-			if err := show(r); err != nil {
+			seen++
+			if err := show(r); err == errPassed {
+				continue
+			} else if err != nil {
 				return err
 			}
 			if shown++; shown == limit {
 				return p.end()
 			}
 		}
-		if len(rows) == 0 || shown >= total {
+		if len(rows) == 0 || seen >= total {
 			return p.end()
 		}
 	}
@@ -149,8 +157,8 @@ func limitFlag(c *cobra.Command, limit *int) *cobra.Command {
 }
 
 func (s *session) listenersCommand() *cobra.Command {
-	return leaf("listeners", "List the open listeners", func(cmd *cobra.Command, _ []string) error {
-		all, err := fetch[[]v3.NodeListeners](s.v3.ListListeners(cmd.Context()))
+	c := leaf("listeners", "List the open listeners", func(cmd *cobra.Command, _ []string) error {
+		all, err := ask.Fetch[[]v3.NodeListeners](s.V3.ListListeners(cmd.Context()))
 		if err != nil {
 			return err
 		}
@@ -168,11 +176,25 @@ func (s *session) listenersCommand() *cobra.Command {
 		}
 		return p.end()
 	})
+	c.AddCommand(
+		leaf("stop <protocol> <address>", "Close an MQTT listener of this node, mqtt:tcp 1883; who is connected stays", func(cmd *cobra.Command, args []string) error {
+			if err := ask.Do(s.Control.StopListener(cmd.Context(), args[0]+" "+args[1])); err != nil {
+				return err
+			}
+			return s.say(cmd, "nobody can connect to %s %s any more, until: lacewing ctl listeners restart %s %s", args[0], args[1], args[0], args[1])
+		}),
+		leaf("restart <protocol> <address>", "Open an MQTT listener of this node anew, as it is configured", func(cmd *cobra.Command, args []string) error {
+			if err := ask.Do(s.Control.RestartListener(cmd.Context(), args[0]+" "+args[1])); err != nil {
+				return err
+			}
+			return s.say(cmd, "%s %s is open", args[0], args[1])
+		}))
+	return c
 }
 
 func (s *session) alarmsCommand() *cobra.Command {
 	return leaf("alarms", "List the alarms that are raised", func(cmd *cobra.Command, _ []string) error {
-		all, err := fetch[[]v3.NodeAlarms](s.v3.ListAllAlarms(cmd.Context()))
+		all, err := ask.Fetch[[]v3.NodeAlarms](s.V3.ListAllAlarms(cmd.Context()))
 		if err != nil {
 			return err
 		}
@@ -197,7 +219,7 @@ func (s *session) publishCommand() *cobra.Command {
 		if len(args) > 1 {
 			payload = args[1]
 		}
-		if err := do(s.v3.MqttPublish(cmd.Context(), v3.PublishBody{Topic: &args[0], Payload: &payload, Qos: &qos, Retain: &retain, ClientId: &from})); err != nil {
+		if err := ask.Do(s.V3.MqttPublish(cmd.Context(), v3.PublishBody{Topic: &args[0], Payload: &payload, Qos: &qos, Retain: &retain, ClientId: &from})); err != nil {
 			return err
 		}
 		return s.say(cmd, "published to %s", args[0])
@@ -210,7 +232,7 @@ func (s *session) publishCommand() *cobra.Command {
 
 // onNode calls f with the name of the node that answers.
 func (s *session) onNode(ctx context.Context, f func(name string) error) error {
-	name, err := s.nodeName(ctx)
+	name, err := s.Name(ctx)
 	if err != nil {
 		return err
 	}

@@ -8,13 +8,14 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lacewing-mqtt/lacewing/ctl/ask"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 )
 
 func (s *session) clusterCommand() *cobra.Command {
 	var force, forceRecover, now, stop bool
 	join := leaf("join <node>", "Join the cluster of a node, name@host[:port], and take over its metadata", func(cmd *cobra.Command, args []string) error {
-		a, err := fetch[nodeapi.ClusterStatus](s.node.ClusterJoin(cmd.Context(), nodeapi.ClusterJoin{Node: args[0], Force: &force}))
+		a, err := ask.Fetch[nodeapi.ClusterStatus](s.Control.ClusterJoin(cmd.Context(), nodeapi.ClusterJoin{Node: args[0], Force: &force}))
 		if err != nil {
 			return err
 		}
@@ -22,7 +23,7 @@ func (s *session) clusterCommand() *cobra.Command {
 	})
 	join.Flags().BoolVar(&force, "force", false, "give up the users, applications, bans and configuration of this node")
 	recoverAlone := leaf("recover", "Make a cluster of this node alone, after the majority is lost for good", func(cmd *cobra.Command, _ []string) error {
-		a, err := fetch[nodeapi.ClusterStatus](s.node.ClusterRecover(cmd.Context(), nodeapi.ClusterRecover{Force: forceRecover}))
+		a, err := ask.Fetch[nodeapi.ClusterStatus](s.Control.ClusterRecover(cmd.Context(), nodeapi.ClusterRecover{Force: forceRecover}))
 		if err != nil {
 			return err
 		}
@@ -35,7 +36,7 @@ func (s *session) clusterCommand() *cobra.Command {
 				return err
 			}
 		}
-		a, err := fetch[nodeapi.ClusterStatus](s.node.ClusterLeave(cmd.Context(), nodeapi.ClusterLeave{Now: &now}))
+		a, err := ask.Fetch[nodeapi.ClusterStatus](s.Control.ClusterLeave(cmd.Context(), nodeapi.ClusterLeave{Now: &now}))
 		if err != nil {
 			return err
 		}
@@ -44,7 +45,7 @@ func (s *session) clusterCommand() *cobra.Command {
 	leave.Flags().BoolVar(&now, "now", false, "the cluster gives up the sessions and messages that are here")
 	drain := leaf("drain", "Give the sessions to the other nodes and take no clients, until --stop or the end of the process", func(cmd *cobra.Command, _ []string) error {
 		if stop {
-			a, err := fetch[nodeapi.ClusterStatus](s.node.ClusterDrainStop(cmd.Context()))
+			a, err := ask.Fetch[nodeapi.ClusterStatus](s.Control.ClusterDrainStop(cmd.Context()))
 			if err != nil {
 				return err
 			}
@@ -62,7 +63,7 @@ func (s *session) clusterCommand() *cobra.Command {
 		drain,
 		leave,
 		leaf("force-leave <node>", "Take a dead node out of the cluster", func(cmd *cobra.Command, args []string) error {
-			if err := do(s.node.ClusterForceLeave(cmd.Context(), args[0])); err != nil {
+			if err := ask.Do(s.Control.ClusterForceLeave(cmd.Context(), args[0])); err != nil {
 				return err
 			}
 			return s.say(cmd, "%s is no member any more", args[0])
@@ -78,18 +79,18 @@ const drainPatience = 60 * time.Second
 // takes clients again.
 func (s *session) drain(cmd *cobra.Command) (err error) {
 	ctx := cmd.Context()
-	if _, err := fetch[nodeapi.ClusterStatus](s.node.ClusterDrain(ctx)); err != nil {
+	if _, err := ask.Fetch[nodeapi.ClusterStatus](s.Control.ClusterDrain(ctx)); err != nil {
 		return err
 	}
 	defer func() {
 		if err != nil {
-			_, failed := fetch[nodeapi.ClusterStatus](s.node.ClusterDrainStop(context.WithoutCancel(ctx)))
+			_, failed := ask.Fetch[nodeapi.ClusterStatus](s.Control.ClusterDrainStop(context.WithoutCancel(ctx)))
 			err = errors.Join(err, failed)
 		}
 	}()
 	said, least, moved := "", -1, time.Now()
 	for {
-		a, err := fetch[nodeapi.ClusterStatus](s.node.ClusterStatus(ctx))
+		a, err := ask.Fetch[nodeapi.ClusterStatus](s.Control.ClusterStatus(ctx))
 		d := a.Value.Drain
 		switch {
 		case err != nil:
@@ -126,7 +127,7 @@ func (s *session) drain(cmd *cobra.Command) (err error) {
 }
 
 func (s *session) clusterStatus(cmd *cobra.Command, _ []string) error {
-	a, err := fetch[nodeapi.ClusterStatus](s.node.ClusterStatus(cmd.Context()))
+	a, err := ask.Fetch[nodeapi.ClusterStatus](s.Control.ClusterStatus(cmd.Context()))
 	if err != nil {
 		return err
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/ctl/ask"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/gen/v3"
 	"github.com/lacewing-mqtt/lacewing/node"
@@ -25,7 +26,7 @@ import (
 func tableLookup(key string) (config.Key, string, bool) { return node.Table().Lookup(key) }
 
 func (s *session) reload(cmd *cobra.Command, what ...nodeapi.ReloadParamsWhat) error {
-	a, err := fetch[nodeapi.Reloaded](s.node.Reload(cmd.Context(), &nodeapi.ReloadParams{What: &what}))
+	a, err := ask.Fetch[nodeapi.Reloaded](s.Control.Reload(cmd.Context(), &nodeapi.ReloadParams{What: &what}))
 	if err != nil {
 		return err
 	}
@@ -38,7 +39,7 @@ func (s *session) aclCommand() *cobra.Command {
 			return s.reload(cmd, nodeapi.Acl)
 		}),
 		leaf("clean <clientid> <topic>", "Forget the remembered decision on a topic of a client", func(cmd *cobra.Command, args []string) error {
-			if err := do(s.v3.CleanAclCache(cmd.Context(), args[0], args[1])); err != nil {
+			if err := ask.Do(s.V3.CleanAclCache(cmd.Context(), args[0], args[1])); err != nil {
 				return err
 			}
 			return s.say(cmd, "decision on %s for %s is forgotten", args[1], args[0])
@@ -51,45 +52,53 @@ func (s *session) reloadCommand() *cobra.Command {
 		if len(args) == 0 {
 			return s.reload(cmd, nodeapi.Acl, nodeapi.Certificates)
 		}
-		return s.reload(cmd, nodeapi.ReloadParamsWhat(args[0]))
+		what := nodeapi.ReloadParamsWhat(args[0])
+		if !what.Valid() {
+			return fmt.Errorf("%q is none of acl, certificates, configuration; code is not loaded into a running node", args[0])
+		}
+		return s.reload(cmd, what)
 	})
 }
 
 func (s *session) logCommand() *cobra.Command {
-	return group("log", "Logging",
-		leaf("level [level]", "Show or set the level below which nothing is logged: "+strings.Join(config.LogLevels, ", "), func(cmd *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				a, err := fetch[[]nodeapi.EffectiveConfig](s.node.EffectiveConfigs(cmd.Context()))
-				if err != nil {
+	level := leaf("level [level]", "Show or set the level below which nothing is logged: "+strings.Join(config.LogLevels, ", "), func(cmd *cobra.Command, args []string) error {
+		if len(args) == 0 {
+			a, err := ask.Fetch[[]nodeapi.EffectiveConfig](s.Control.EffectiveConfigs(cmd.Context()))
+			if err != nil {
+				return err
+			}
+			for _, r := range a.Value {
+				if r.Key == "log.level" {
+					_, err := fmt.Fprintln(cmd.OutOrStdout(), r.Value)
 					return err
 				}
-				for _, r := range a.Value {
-					if r.Key == "log.level" {
-						_, err := fmt.Fprintln(cmd.OutOrStdout(), r.Value)
-						return err
-					}
-				}
-				return errors.New("the node has no key log.level")
 			}
-			return s.onNode(cmd.Context(), func(name string) error {
-				if err := do(s.v3.UpdateNodeConfig(cmd.Context(), name, "emqx", v3.ConfigChange{Key: "log.level", Value: args[0]})); err != nil {
-					return fmt.Errorf("level %s: %w", args[0], err)
-				}
-				return s.say(cmd, "log level is %s", args[0])
-			})
-		}),
-	)
+			return errors.New("the node has no key log.level")
+		}
+		return s.onNode(cmd.Context(), func(name string) error {
+			if err := ask.Do(s.V3.UpdateNodeConfig(cmd.Context(), name, "emqx", v3.ConfigChange{Key: "log.level", Value: args[0]})); err != nil {
+				return fmt.Errorf("level %s: %w", args[0], err)
+			}
+			return s.say(cmd, "log level is %s", args[0])
+		})
+	})
+	level.Aliases = []string{"set-level", "primary-level"}
+	return group("log", "Logging", level)
 }
 
 func (s *session) traceCommand() *cobra.Command {
 	var seconds int
+	var into string
 	run := func(params func(arg string) *nodeapi.TraceParams) func(cmd *cobra.Command, args []string) error {
 		return func(cmd *cobra.Command, args []string) error {
 			ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt)
 			defer stop()
 			p := params(args[0])
 			p.Seconds = &seconds
-			lines, err := stream(s.node.Trace(ctx, p))
+			if into != "" {
+				return s.traceInto(ctx, cmd.OutOrStdout(), p, into)
+			}
+			lines, err := ask.Stream(s.Control.Trace(ctx, p))
 			if err != nil {
 				return err
 			}
@@ -101,11 +110,16 @@ func (s *session) traceCommand() *cobra.Command {
 			return err
 		}
 	}
-	c := group("trace", "Watch packets as they pass, until interrupted",
+	c := group("trace", "Watch packets as they pass, until interrupted, or write them to files",
+		s.traceStart(), s.traceList(), s.traceStop(),
 		leaf("client <clientid>", "Packets of a client", run(func(a string) *nodeapi.TraceParams { return &nodeapi.TraceParams{ClientId: &a} })),
 		leaf("topic <filter>", "Publications to topics", run(func(a string) *nodeapi.TraceParams { return &nodeapi.TraceParams{Topic: &a} })),
 	)
 	c.PersistentFlags().IntVar(&seconds, "seconds", 600, "longest time")
+	c.PersistentFlags().StringVar(&into, "into", "", "")
+	if err := c.PersistentFlags().MarkHidden("into"); err != nil { // it is for the process that trace start leaves behind
+		panic(err)
+	}
 	return c
 }
 
@@ -169,7 +183,7 @@ func (s *session) vmCommand() *cobra.Command {
 	var seconds, debug int
 	var file string
 	profile := leaf("profile <cpu|heap|allocs|goroutine|block|mutex|threadcreate>", "Take a profile", func(cmd *cobra.Command, args []string) error {
-		body, err := stream(s.node.VmProfile(cmd.Context(), nodeapi.VmProfileParamsName(args[0]), &nodeapi.VmProfileParams{Seconds: &seconds, Debug: &debug}))
+		body, err := ask.Stream(s.Control.VmProfile(cmd.Context(), nodeapi.VmProfileParamsName(args[0]), &nodeapi.VmProfileParams{Seconds: &seconds, Debug: &debug}))
 		if err != nil {
 			return err
 		}
@@ -190,8 +204,11 @@ func (s *session) vmCommand() *cobra.Command {
 	profile.Flags().IntVar(&seconds, "seconds", 10, "length of a processor profile")
 	profile.Flags().IntVar(&debug, "debug", 0, "0 for go tool pprof, 1 or 2 for text")
 	profile.Flags().StringVarP(&file, "output", "o", "", "`FILE` to write, - for standard output")
-	c := leaf("vm", "Memory, goroutines and scheduler of the node", func(cmd *cobra.Command, _ []string) error {
-		a, err := fetch[nodeapi.VM](s.node.Vm(cmd.Context()))
+	c := leaf("vm [all|load|memory|process|io|ports]", "Memory, goroutines and scheduler of the node, or the parts that emqx_ctl has", func(cmd *cobra.Command, args []string) error {
+		if len(args) > 0 {
+			return s.vmParts(cmd, args[0])
+		}
+		a, err := ask.Fetch[nodeapi.VM](s.Control.Vm(cmd.Context()))
 		if err != nil {
 			return err
 		}
@@ -217,7 +234,7 @@ func (s *session) vmCommand() *cobra.Command {
 		return p.end()
 	})
 	c.AddCommand(profile, leaf("gc", "Collect garbage now", func(cmd *cobra.Command, _ []string) error {
-		a, err := fetch[nodeapi.Collected](s.node.VmCollect(cmd.Context()))
+		a, err := ask.Fetch[nodeapi.Collected](s.Control.VmCollect(cmd.Context()))
 		if err != nil {
 			return err
 		}
@@ -231,7 +248,7 @@ func seconds64(s float64) time.Duration { return time.Duration(s * float64(time.
 func (s *session) retainerCommand() *cobra.Command {
 	var limit int
 	get := func(ctx context.Context, offset, size int) (nodeapi.RetainedPage, error) {
-		a, err := fetch[nodeapi.RetainedPage](s.node.ListRetained(ctx, &nodeapi.ListRetainedParams{Offset: &offset, Limit: &size}))
+		a, err := ask.Fetch[nodeapi.RetainedPage](s.Control.ListRetained(ctx, &nodeapi.ListRetainedParams{Offset: &offset, Limit: &size}))
 		return a.Value, err
 	}
 	return group("retainer", "Retained messages",
@@ -261,7 +278,7 @@ func (s *session) retainerCommand() *cobra.Command {
 			if len(args) > 0 {
 				filter = args[0]
 			}
-			a, err := fetch[nodeapi.Counted](s.node.CleanRetained(cmd.Context(), &nodeapi.CleanRetainedParams{Filter: filter}))
+			a, err := ask.Fetch[nodeapi.Counted](s.Control.CleanRetained(cmd.Context(), &nodeapi.CleanRetainedParams{Filter: filter}))
 			if err != nil {
 				return err
 			}
@@ -272,7 +289,7 @@ func (s *session) retainerCommand() *cobra.Command {
 
 func (s *session) backupCommand() *cobra.Command {
 	return leaf("backup <file>", "Write all metadata (users, applications, bans, configuration, credentials) to a file", func(cmd *cobra.Command, args []string) error {
-		body, err := stream(s.node.Backup(cmd.Context()))
+		body, err := ask.Stream(s.Control.Backup(cmd.Context()))
 		if err != nil {
 			return err
 		}
@@ -291,7 +308,7 @@ func (s *session) restoreCommand() *cobra.Command {
 			return fmt.Errorf("backup: %w", err)
 		}
 		defer f.Close() // it is only read
-		if err := do(s.node.RestoreWithBody(cmd.Context(), "application/octet-stream", f)); err != nil {
+		if err := ask.Do(s.Control.RestoreWithBody(cmd.Context(), "application/octet-stream", f)); err != nil {
 			return err
 		}
 		return s.say(cmd, "metadata is that of %s", args[0])

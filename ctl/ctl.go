@@ -4,20 +4,13 @@
 package ctl
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"net"
-	"net/http"
-	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
 
-	"github.com/lacewing-mqtt/lacewing/config"
-	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
-	"github.com/lacewing-mqtt/lacewing/gen/v3"
-	"github.com/lacewing-mqtt/lacewing/node"
+	"github.com/lacewing-mqtt/lacewing/ctl/ask"
 )
 
 // onlyHelps marks commands that print their help and need no node.
@@ -28,15 +21,11 @@ const offline = "offline"
 
 // session is one run of the command.
 type session struct {
-	dataDir string
-	file    string
-	url     string
-	user    string
-	json    bool
+	where    ask.Where
+	json     bool
+	terminal bool // whether people read the output, and no program
 
-	v3   *v3.APIClient
-	node *nodeapi.APIClient
-	name string // of the node; see nodeName
+	*ask.Node
 }
 
 // Command returns the command ctl with everything below it.
@@ -48,10 +37,12 @@ func Command() *cobra.Command {
 		Long: `Ask and control a running node.
 
 The node is found by the control socket in its data directory, which only its own account (or
-root) may open; nothing else is needed then. Over HTTP give the address of the dashboard
+root) may open: that of the environment, else ./data, else /var/lib/lacewing, where the packages
+keep it. Over HTTP give the address of the dashboard
 listener and an admin user: --url http://10.0.0.1:18083 --user admin:password. A password that
 is not in --user is taken from the variable LACEWING_PASSWORD.`,
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
+			s.terminal = isTerminal(cmd.OutOrStdout())
 			if cmd.Annotations[onlyHelps] != "" || cmd.Annotations[offline] != "" {
 				return nil
 			}
@@ -60,99 +51,33 @@ is not in --user is taken from the variable LACEWING_PASSWORD.`,
 		Annotations: map[string]string{onlyHelps: "yes"},
 		Args:        onlyCommands,
 		RunE:        func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+
+		SuggestionsMinimumDistance: 2,
 	}
 	f := c.PersistentFlags()
-	f.StringVarP(&s.dataDir, "data-dir", "d", "", "data directory of the node (`DIR`)")
-	f.StringVarP(&s.file, "config", "c", "", "configuration file that names the data directory (`FILE`)")
-	f.StringVar(&s.url, "url", "", "dashboard listener of the node (`URL`)")
-	f.StringVar(&s.user, "user", "", "admin user for --url (`NAME[:PASSWORD]`)")
+	f.StringVarP(&s.where.DataDir, "data-dir", "d", "", "data directory of the node (`DIR`)")
+	f.StringVarP(&s.where.File, "config", "c", "", "configuration file that names the data directory (`FILE`)")
+	f.StringVar(&s.where.URL, "url", "", "dashboard listener of the node (`URL`)")
+	f.StringVar(&s.where.User, "user", "", "admin user for --url (`NAME[:PASSWORD]`)")
 	f.BoolVar(&s.json, "json", false, "print JSON")
 	c.AddCommand(
-		s.statusCommand(), s.clusterCommand(), s.brokerCommand(), s.clientsCommand(), s.sessionsCommand(), s.subscriptionsCommand(),
-		s.routesCommand("routes"), s.routesCommand("topics"), s.publishCommand(),
+		s.statusCommand(), s.clusterCommand(), s.brokerCommand(), s.clientsCommand(), s.eventsCommand(), s.sessionsCommand(), s.subscriptionsCommand(),
+		s.routesCommand("routes"), s.topicsCommand(), s.publishCommand(),
 		s.pluginsCommand(), s.listenersCommand(), s.configsCommand(), s.adminsCommand(), s.mgmtCommand(),
-		s.usersCommand(), s.clientidCommand(), s.bannedCommand(), s.aclCommand(), s.alarmsCommand(),
+		s.usersCommand(), s.clientidCommand(), s.bannedCommand(), s.authCommand(), s.aclCommand(), s.alarmsCommand(),
 		s.logCommand(), s.traceCommand(), s.vmCommand(), s.retainerCommand(), s.storeCommand(), s.backupCommand(), s.restoreCommand(), s.reloadCommand(),
-		s.devCommand(),
+		s.historyCommand(), s.explainCommand(), s.devCommand(), s.troublesCommand(), s.topCommand(),
 	)
+	help := helpCommand(c)
+	c.SetHelpCommand(help)
+	c.AddCommand(help)
 	return c
 }
 
-// connect makes the clients. Nothing is dialed yet.
-func (s *session) connect() error {
-	transport := &http.Transport{}
-	client := &http.Client{Transport: transport}
-	base, edit := "http://node", func(context.Context, *http.Request) error { return nil }
-	if s.url != "" {
-		base = strings.TrimRight(s.url, "/")
-		if !strings.HasPrefix(base, "http://") && !strings.HasPrefix(base, "https://") {
-			return fmt.Errorf("--url %s does not begin with http:// or https://", s.url)
-		}
-		name, password, given := strings.Cut(s.user, ":")
-		if !given {
-			password = os.Getenv("LACEWING_PASSWORD")
-		}
-		if name == "" || password == "" {
-			return errors.New("--url needs --user NAME:PASSWORD, or the password in LACEWING_PASSWORD")
-		}
-		edit = func(_ context.Context, r *http.Request) error { r.SetBasicAuth(name, password); return nil }
-	} else {
-		path, err := s.socket()
-		if err != nil {
-			return err
-		}
-		transport.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) {
-			name, done, err := node.ShortSocket(path)
-			if err != nil {
-				return nil, err
-			}
-			defer done()
-			return new(net.Dialer).DialContext(ctx, "unix", name)
-		}
-	}
-	var err1, err2 error
-	s.v3, err1 = v3.NewClient(base+"/api/v3", v3.WithHTTPClient(client), v3.WithRequestEditorFn(edit))
-	s.node, err2 = nodeapi.NewClient(base+node.ControlPath, nodeapi.WithHTTPClient(client), nodeapi.WithRequestEditorFn(edit))
-	return errors.Join(err1, err2)
-}
-
-// dir is the data directory: by flag, by configuration, by default.
-func (s *session) dir() (string, error) {
-	if s.dataDir != "" {
-		return s.dataDir, nil
-	}
-	cfg, err := config.Load(node.Table(), config.LoadOptions{File: s.file, Environ: os.Environ()})
-	if err != nil {
-		return "", err
-	}
-	return cfg.String("node.data_dir"), nil
-}
-
-// socket is the path of the control socket.
-func (s *session) socket() (string, error) {
-	dir, err := s.dir()
-	if err != nil {
-		return "", err
-	}
-	path := dir + string(os.PathSeparator) + node.ControlSocket
-	if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) {
-		return "", fmt.Errorf("no node runs on the data directory %s (no %s in it); name another with --data-dir, or use --url", dir, node.ControlSocket)
-	} else if err != nil {
-		return "", fmt.Errorf("control socket: %w", err)
-	}
-	return path, nil
-}
-
-// nodeName asks the node that answers for its name.
-func (s *session) nodeName(ctx context.Context) (string, error) {
-	if s.name == "" {
-		st, err := fetch[nodeapi.NodeStatus](s.node.NodeStatus(ctx))
-		if err != nil {
-			return "", err
-		}
-		s.name = st.Value.Node
-	}
-	return s.name, nil
+// connect finds the node.
+func (s *session) connect() (err error) {
+	s.Node, err = s.where.Connect()
+	return err
 }
 
 // group is a command that only has commands below it.
@@ -162,17 +87,25 @@ func group(use, short string, sub ...*cobra.Command) *cobra.Command {
 		Annotations: map[string]string{onlyHelps: "yes"},
 		Args:        onlyCommands,
 		RunE:        func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+
+		SuggestionsMinimumDistance: 2,
 	}
 	c.AddCommand(sub...)
 	return c
 }
 
-// onlyCommands refuses what is no command below cmd.
+// onlyCommands refuses what is no command below cmd, and says what may be meant.
 func onlyCommands(cmd *cobra.Command, args []string) error {
-	if len(args) > 0 {
-		return fmt.Errorf("unknown command %q; %s --help lists them", args[0], cmd.CommandPath())
+	if len(args) == 0 {
+		return nil
 	}
-	return nil
+	if instead := habits[cmd.Name()+" "+args[0]]; instead != "" {
+		return errors.New(instead)
+	}
+	if near := cmd.SuggestionsFor(args[0]); len(near) > 0 {
+		return fmt.Errorf("unknown command %q; did you mean %s %s?", args[0], cmd.CommandPath(), near[0])
+	}
+	return fmt.Errorf("unknown command %q; %s --help lists them", args[0], cmd.CommandPath())
 }
 
 // leaf is a command that takes exactly the arguments that its use names.

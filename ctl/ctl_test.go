@@ -5,18 +5,32 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	mqtt "github.com/eclipse/paho.mqtt.golang"
-
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
+
+// TestMain lets the test binary be the command that a trace into a file leaves behind.
+func TestMain(m *testing.M) {
+	if len(os.Args) > 1 && os.Args[1] == "ctl" {
+		if err := run(context.Background(), os.Stdout, os.Args[2:]); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
+		os.Exit(0)
+	}
+	os.Exit(m.Run())
+}
 
 func start(t *testing.T, settings ...string) *node.Node {
 	t.Helper()
@@ -56,18 +70,20 @@ func ctl(ctx context.Context, n *node.Node, args ...string) (string, error) {
 func run(ctx context.Context, out io.Writer, args []string) error {
 	c := Command()
 	c.SetArgs(args)
+	c.SetIn(strings.NewReader("secret2\n")) // for commands that ask for a password
 	c.SetOut(out)
 	c.SilenceErrors, c.SilenceUsage = true, true
 	return c.ExecuteContext(ctx)
 }
 
-func dial(t *testing.T, n *node.Node, id string) mqtt.Client {
+// dial connects a client whose session stays.
+func dial(t *testing.T, n *node.Node, id string) *testclient.Client {
 	t.Helper()
-	c := mqtt.NewClient(mqtt.NewClientOptions().AddBroker("tcp://" + n.Addr("mqtt:tcp external")).SetClientID(id).SetAutoReconnect(false).SetCleanSession(false))
-	if token := c.Connect(); !token.WaitTimeout(5*time.Second) || token.Error() != nil {
-		t.Fatalf("connect %s: %v", id, token.Error())
+	c, err := testclient.Dial(n.Addr("mqtt:tcp external"), packet.Connect{Version: packet.V311, ClientID: id, KeepAlive: 30})
+	if err != nil {
+		t.Fatalf("connect %s: %v", id, err)
 	}
-	t.Cleanup(func() { c.Disconnect(10) })
+	t.Cleanup(c.Leave)
 	return c
 }
 
@@ -109,7 +125,7 @@ func TestCommands(t *testing.T) {
 				{args: "cluster drain --stop", want: "takes clients"},
 				{args: "cluster join 127.0.0.1:1", fail: "connection refused"},
 				{args: "cluster force-leave nosuch", fail: "no node of that name is a member"},
-				{args: "cluster recover", fail: "force has to be true"},
+				{args: "cluster recover", fail: "it needs --force"},
 				{args: "cluster recover --force", fail: "the cluster has a leader"},
 				{args: "broker stats", want: "connections/count           1"},
 				{args: "broker metrics", want: "packets/connect "},
@@ -119,6 +135,9 @@ func TestCommands(t *testing.T) {
 				{args: "clients show nosuch", fail: "no client nosuch is connected"},
 				{args: "sessions list", want: "dev/1   false"},
 				{args: "sessions show dev/1", want: "max_inflight        32"},
+				{args: "sessions list persistent", want: "dev/1   false"},
+				{args: "sessions list transient", want: ""},
+				{args: "sessions list some", fail: `"some" is neither persistent nor transient`},
 				{args: "subscriptions add dev/1 a/+/# 1", want: "dev/1 is subscribed to a/+/#"},
 				{args: "subscriptions add dev/1 a 3", fail: "none of 0, 1, 2"},
 				{args: "subscriptions add nosuch a", fail: "code 112"},
@@ -133,17 +152,26 @@ func TestCommands(t *testing.T) {
 				{args: "retainer clean r/#", want: "1 messages forgotten"},
 				{args: "retainer clean a#", fail: "no topic filter"},
 				{args: "plugins list", want: "emqx_retainer         true    EMQ X Retainer"},
+				{args: "users list", fail: "the plugin auth_username is not loaded; type: lacewing ctl plugins load auth_username"},
+				{args: "clientid add a b", fail: "the plugin auth_clientid is not loaded"},
 				{args: "plugins load auth_username", want: "plugin auth_username is loaded"},
-				{args: "plugins load auth_username", fail: "plugin auth_username: already_started"},
+				{args: "plugins load auth_username", fail: "plugin auth_username: it is loaded already"},
 				{args: "plugins reload auth_username", want: "plugin auth_username is reloaded"},
 				{args: "users add bob secret", want: "user bob is added"},
 				{args: "users update bob secret2", want: "the password of bob is set"},
+				{args: "auth test --user bob --client c1 --topic a", want: "login      allow   auth_username"},
+				{args: "auth test --user bob --client c1 --topic a", want: "the client is let in, may publish, may subscribe"},
+				{args: "auth test --user ann --client c1", want: "ignore  auth_username"},
+				{args: "auth test --client c1", want: "the client is refused"},
+				{args: "auth test --user bob --client c1 --json", want: `"allowed"`},
 				{args: "users list", want: "bob"},
 				{args: "users del bob", want: "user bob is deleted"},
+				{args: "users update bob secret2", fail: "there is none of that name"},
 				{args: "plugins unload auth_username", want: "plugin auth_username is unloaded"},
-				{args: "plugins unload auth_username", fail: "plugin auth_username: not_started"},
+				{args: "plugins unload auth_username", fail: "plugin auth_username: it is not loaded"},
 				{args: "plugins reload auth_username", fail: "not started"},
-				{args: "plugins load coap", fail: "plugin coap: not_found"},
+				{args: "plugins load coap", fail: "plugin coap is not built into this node"},
+				{args: "plugins load nosuch", fail: "plugin nosuch is not built into this node"},
 				{args: "plugins config retainer retainer.max_payload_size=2KB", want: "plugin retainer is configured"},
 				{args: "plugins config retainer", want: "retainer.max_payload_size       2KB"},
 				{args: "plugins config retainer retainer.max_payload_size=big", fail: "is not a size"},
@@ -153,6 +181,12 @@ func TestCommands(t *testing.T) {
 				{args: "clientid list", want: "c1"},
 				{args: "clientid del c1", want: "is deleted"},
 				{args: "listeners", want: "http:dashboard"},
+				{args: "listeners stop mqtt:tcp 1", fail: "no such MQTT listener is open"},
+				{args: "listeners stop http:dashboard 18083", fail: "it belongs to a plugin"},
+				{args: "listeners stop mqtt:tcp external", want: "nobody can connect to mqtt:tcp external any more"},
+				{args: "listeners restart mqtt:tcp external", want: "mqtt:tcp external is open"},
+				{args: "listeners restart mqtt:tcp nosuch", fail: "no such MQTT listener is configured"},
+				{args: "listeners", want: "mqtt:tcp"},
 				{args: "configs set mqtt.allow_anonymous false", want: "mqtt.allow_anonymous is false"},
 				{args: "configs list mqtt.allow", want: "mqtt.allow_anonymous  false  cluster override  true"},
 				{args: "configs set node.name a@b", fail: "takes effect at the next start"},
@@ -163,7 +197,7 @@ func TestCommands(t *testing.T) {
 				{args: "admins list", want: "eve    viewer"},
 				{args: "admins del admin", fail: "annot delete admin"},
 				{args: "mgmt insert app My~App --secret s3 --expired 2030-01-02", want: "AppSecret: s3"},
-				{args: "mgmt insert app Again", fail: "alread_existed"},
+				{args: "mgmt insert app Again", fail: "there is one of that name already"},
 				{args: "mgmt lookup app", want: "secret   s3"},
 				{args: "mgmt lookup nosuch", fail: "no application nosuch"},
 				{args: "mgmt update app false", want: "status false"},
@@ -171,8 +205,10 @@ func TestCommands(t *testing.T) {
 				{args: "mgmt insert app2 X --expired soon", fail: `"soon" is no time`},
 				{args: "banned add ip_address 10.0.0.1 --reason why", want: "ip_address 10.0.0.1 is banned"},
 				{args: "banned add ip_address nowhere", fail: "address"},
+				{args: "banned add client_id late --until 2018-09-05", fail: "--until 2018-09-05 is over: nobody would be banned"},
 				{args: "banned list", want: "ip_address  10.0.0.1  never  ctl  why"},
-				{args: "banned del ip_address 10.0.0.1", want: "is not banned"},
+				{args: "banned del ip_address 10.0.0.1", want: "the ban is lifted: ip_address 10.0.0.1 is not banned any more"},
+				{args: "banned del ip_address 10.0.0.1", want: "there was no ban of ip_address 10.0.0.1"},
 				{args: "acl reload", want: "read again: acl"},
 				{args: "acl clean dev/1 a/b", want: "decision on a/b for dev/1 is forgotten"},
 				{args: "reload", want: "read again: acl, certificates"},
@@ -181,7 +217,18 @@ func TestCommands(t *testing.T) {
 				{args: "log level debug", want: "log level is debug"},
 				{args: "log level", want: "debug\n"},
 				{args: "log level loud", fail: "level loud: "},
+				{args: "log set-level info", want: "log level is info"},
+				{args: "log handlers list", fail: "type: lacewing ctl log level LEVEL"},
 				{args: "vm", want: "goroutines"},
+				{args: "vm all", want: "process/count"},
+				{args: "vm load", want: "cpu/load15"},
+				{args: "vm disks", fail: "the parts are all, load, memory, process, io and ports"},
+				{args: "mnesia", fail: "type: lacewing ctl store status"},
+				{args: "bridges list", fail: "makes no bridges"},
+				{args: "reload emqx_auth", fail: "none of acl, certificates, configuration"},
+				{args: "help clients", want: "Usage: ctl clients"},
+				{args: "client list", fail: `unknown command "client"; did you mean ctl clients?`},
+				{args: "clients lits", fail: `did you mean ctl clients list?`},
 				{args: "vm gc", want: "bytes freed"},
 				{args: "vm profile goroutine --debug 1 -o -", want: "goroutine profile:"},
 				{args: "backup " + backup, want: "metadata written to"},
@@ -192,7 +239,7 @@ func TestCommands(t *testing.T) {
 				{args: "plugins list --json", want: `{"active":false,"description":"EMQ X Authentication with Username/Password","name":"emqx_auth_username"}`},
 				{args: "restore " + backup + "x", fail: "no such file"},
 				{args: "clients kick dev/1", want: "client dev/1 is disconnected"},
-				{args: "clients kick dev/1", fail: "client dev/1: not_found"},
+				{args: "clients kick dev/1", fail: "client dev/1: there is none of that name"},
 				{args: "sessions drop dev/1", want: "session dev/1 is gone"},
 				{args: "sessions drop dev/1", fail: "no session of that client"},
 				{args: "nosuch", fail: `unknown command "nosuch"`},
@@ -291,11 +338,13 @@ func TestTrace(t *testing.T) {
 			t.Fatalf("the trace shows\n%s", out.String())
 		}
 		c := dial(t, n, "traced") // again and again: the trace may not have begun
-		c.Publish("t/1", 1, false, "12345").WaitTimeout(time.Second)
-		c.Disconnect(10)
+		if err := c.Publish("t/1", 1, false, "12345"); err != nil {
+			t.Fatal(err)
+		}
+		c.Leave()
 		time.Sleep(20 * time.Millisecond)
 	}
-	dial(t, n, "traced").Disconnect(10)
+	dial(t, n, "traced").Leave()
 	for !strings.Contains(out.String(), "-> CONNECT") && time.Now().Before(deadline) {
 		time.Sleep(10 * time.Millisecond)
 	}
@@ -314,7 +363,8 @@ func TestTrace(t *testing.T) {
 }
 
 func TestHelpNeedsNoNode(t *testing.T) {
-	t.Chdir(t.TempDir())
+	dir := t.TempDir()
+	t.Chdir(dir)
 	for _, args := range [][]string{{}, {"clients"}, {"mgmt", "insert", "--help"}} {
 		var out bytes.Buffer
 		if err := run(t.Context(), &out, args); err != nil || !strings.Contains(out.String(), "Usage:") {
@@ -322,8 +372,82 @@ func TestHelpNeedsNoNode(t *testing.T) {
 		}
 	}
 	var out bytes.Buffer
-	if err := run(t.Context(), &out, []string{"status"}); err == nil || !strings.Contains(err.Error(), "no node runs on the data directory data") {
+	if err := run(t.Context(), &out, []string{"--data-dir", "data", "status"}); err == nil || !strings.Contains(err.Error(), "no node runs on the data directory "+filepath.Join(dir, "data")+";") {
 		t.Errorf("got %v", err)
+	}
+}
+
+// A node that has stopped in order leaves no socket behind.
+func TestNoSocketIsLeft(t *testing.T) {
+	var n *node.Node
+	t.Run("a node", func(t *testing.T) { // it is closed at the end
+		n = start(t)
+		if _, err := os.Stat(filepath.Join(dataDir(n), node.ControlSocket)); err != nil {
+			t.Error(err)
+		}
+	})
+	if _, err := os.Lstat(filepath.Join(dataDir(n), node.ControlSocket)); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("the socket of a stopped node: %v, want that it does not exist", err)
+	}
+}
+
+func TestTraceIntoFile(t *testing.T) {
+	n := start(t)
+	file := filepath.Join(t.TempDir(), "trace.log")
+	if out, err := ctl(t.Context(), n, "trace", "start", "topic", "t/#", file); err != nil || !strings.Contains(out, "trace stop topic 't/#'") {
+		t.Fatalf("start: %v %q", err, out)
+	}
+	if out, err := ctl(t.Context(), n, "trace", "list"); err != nil || !strings.Contains(single(out), "topic t/# "+file) {
+		t.Errorf("list: %v %q", err, out)
+	}
+	if err := dial(t, n, "traced").Publish("t/1", 1, false, "12345"); err != nil {
+		t.Fatal(err)
+	}
+	var text []byte
+	for end := time.Now().Add(10 * time.Second); !strings.Contains(string(text), "traced -> PUBLISH t/1"); time.Sleep(10 * time.Millisecond) {
+		if text, _ = os.ReadFile(file); time.Now().After(end) {
+			t.Fatalf("the file has %q", text)
+		}
+	}
+	if _, err := ctl(t.Context(), n, "trace", "stop", "topic", "t/#"); err != nil {
+		t.Errorf("stop: %v", err)
+	}
+	if _, err := ctl(t.Context(), n, "trace", "stop", "topic", "t/#"); err == nil || !strings.Contains(err.Error(), "no such trace") {
+		t.Errorf("stop again: %v", err)
+	}
+	if _, err := ctl(t.Context(), n, "trace", "start", "client", "c", filepath.Join(file, "x")); err == nil || !strings.Contains(err.Error(), "not a directory") {
+		t.Errorf("a file that cannot be written: %v", err)
+	}
+}
+
+// People get cells that fit on their terminal, and see what would turn or hide the text beside it.
+func TestTableOnTerminal(t *testing.T) {
+	long := strings.Repeat("x", 1000)
+	for _, c := range []struct {
+		terminal bool
+		cell     string
+		want     string
+	}{
+		{true, long, long[:59] + "…"},
+		{false, long, long},
+		{true, "a\u202eb\u2028\u200b\ufeffc", "a<U+202E>b<U+2028><U+200B><U+FEFF>c"},
+		{false, "a\u202eb", "a\u202eb"},
+		{true, "ärger 日本", "ärger 日本"},
+	} {
+		var out bytes.Buffer
+		p := &printer{out: &out, terminal: c.terminal, head: []string{"CLIENT"}}
+		if err := errors.Join(p.row(nil, c.cell), p.end()); err != nil {
+			t.Fatal(err)
+		}
+		if _, got, _ := strings.Cut(strings.TrimSpace(out.String()), "\n"); got != c.want {
+			t.Errorf("terminal %t, %q: got %q, want %q", c.terminal, c.cell, got, c.want)
+		}
+	}
+	for terminal, want := range map[bool]string{true: "there are none\n", false: ""} {
+		var out bytes.Buffer
+		if err := (&printer{out: &out, terminal: terminal}).end(); err != nil || out.String() != want {
+			t.Errorf("an empty list, terminal %t: %v %q, want %q", terminal, err, out.String(), want)
+		}
 	}
 }
 

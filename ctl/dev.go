@@ -23,6 +23,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/ctl/ask"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 )
 
@@ -114,6 +115,7 @@ of the environment are left out.`, devHost, devPorts[devMQTT].first, devPorts[de
 
 // runDev starts the nodes, says how to use them, and waits.
 func runDev(cmd *cobra.Command, d *devCluster, size int, free bool, set []string) (err error) {
+	defer ownTerminal()()
 	// A Ctrl-C goes to the nodes too; the end of their input is the same to them.
 	ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
@@ -349,7 +351,7 @@ func (d *devCluster) form(ctx context.Context) error {
 	defer tick.Stop()
 	late := time.After(devPatience)
 	for _, n := range d.nodes {
-		s := &session{dataDir: n.dir}
+		s := &session{where: ask.Where{DataDir: n.dir}}
 		for why := "it does not answer"; why != ""; {
 			select {
 			case <-ctx.Done():
@@ -360,7 +362,7 @@ func (d *devCluster) form(ctx context.Context) error {
 				return fmt.Errorf("no cluster after %v: %s: %s", devPatience, n.short, why)
 			case <-tick.C:
 			}
-			if s.node == nil && s.connect() != nil {
+			if s.Node == nil && s.connect() != nil {
 				continue
 			}
 			why = d.stands(ctx, s)
@@ -373,7 +375,7 @@ func (d *devCluster) form(ctx context.Context) error {
 func (d *devCluster) stands(ctx context.Context, s *session) (why string) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	a, err := fetch[nodeapi.ClusterStatus](s.node.ClusterStatus(ctx))
+	a, err := ask.Fetch[nodeapi.ClusterStatus](s.Control.ClusterStatus(ctx))
 	if err != nil {
 		return err.Error()
 	}

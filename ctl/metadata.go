@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"context"
 	"fmt"
 	"strconv"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"github.com/oapi-codegen/nullable"
 	"github.com/spf13/cobra"
 
+	"github.com/lacewing-mqtt/lacewing/ctl/ask"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/gen/v3"
 )
@@ -16,7 +18,7 @@ import (
 func (s *session) adminsCommand() *cobra.Command {
 	return group("admins", "Admin users of the dashboard listener and of API v2",
 		leaf("list", "List the admin users", func(cmd *cobra.Command, _ []string) error {
-			a, err := fetch[[]v3.UserRow](s.v3.ListUsers(cmd.Context()))
+			a, err := ask.Fetch[[]v3.UserRow](s.V3.ListUsers(cmd.Context()))
 			if err != nil {
 				return err
 			}
@@ -33,19 +35,19 @@ func (s *session) adminsCommand() *cobra.Command {
 			if len(args) > 2 {
 				u.Tags = &args[2]
 			}
-			if err := do(s.v3.CreateUser(cmd.Context(), u)); err != nil {
+			if err := ask.Do(s.V3.CreateUser(cmd.Context(), u)); err != nil {
 				return err
 			}
 			return s.say(cmd, "admin user %s is made", args[0])
 		}),
 		leaf("passwd <username> <password>", "Set the password of an admin user", func(cmd *cobra.Command, args []string) error {
-			if err := do(s.node.SetPassword(cmd.Context(), args[0], nodeapi.NewPassword{Password: args[1]})); err != nil {
+			if err := ask.Do(s.Control.SetPassword(cmd.Context(), args[0], nodeapi.NewPassword{Password: args[1]})); err != nil {
 				return err
 			}
 			return s.say(cmd, "the password of %s is set", args[0])
 		}),
 		leaf("del <username>", "Delete an admin user", func(cmd *cobra.Command, args []string) error {
-			if err := do(s.v3.DeleteUser(cmd.Context(), args[0])); err != nil {
+			if err := ask.Do(s.V3.DeleteUser(cmd.Context(), args[0])); err != nil {
 				return err
 			}
 			return s.say(cmd, "admin user %s is deleted", args[0])
@@ -68,7 +70,7 @@ func (s *session) mgmtCommand() *cobra.Command {
 			}
 			app.Expired = nullable.NewNullableWithValue(at)
 		}
-		a, err := fetch[v3.AppSecret](s.v3.AddApp(cmd.Context(), app))
+		a, err := ask.Fetch[v3.AppSecret](s.V3.AddApp(cmd.Context(), app))
 		if err != nil {
 			return err
 		}
@@ -83,7 +85,7 @@ func (s *session) mgmtCommand() *cobra.Command {
 	insert.Flags().StringVar(&expired, "expired", "", "when it ends: Unix seconds, a date, or a time from now such as 720h")
 	return group("mgmt", "Applications that may use the API listener",
 		leaf("list", "List the applications", func(cmd *cobra.Command, _ []string) error {
-			a, err := fetch[[]v3.AppRow](s.v3.ListApps(cmd.Context()))
+			a, err := ask.Fetch[[]v3.AppRow](s.V3.ListApps(cmd.Context()))
 			if err != nil {
 				return err
 			}
@@ -97,7 +99,7 @@ func (s *session) mgmtCommand() *cobra.Command {
 		}),
 		insert,
 		leaf("lookup <appid>", "Show an application with its secret", func(cmd *cobra.Command, args []string) error {
-			a, err := fetch[any](s.v3.LookupApp(cmd.Context(), args[0]))
+			a, err := ask.Fetch[any](s.V3.LookupApp(cmd.Context(), args[0]))
 			if err != nil {
 				return err
 			}
@@ -115,7 +117,7 @@ func (s *session) mgmtCommand() *cobra.Command {
 			if err != nil {
 				return fmt.Errorf("%q is neither true nor false", args[1])
 			}
-			a, err := fetch[any](s.v3.LookupApp(cmd.Context(), args[0]))
+			a, err := ask.Fetch[any](s.V3.LookupApp(cmd.Context(), args[0]))
 			if err != nil {
 				return err
 			}
@@ -128,13 +130,13 @@ func (s *session) mgmtCommand() *cobra.Command {
 			if at, ok := app["expired"].(float64); ok {
 				change.Expired = nullable.NewNullableWithValue(int64(at))
 			}
-			if err := do(s.v3.UpdateApp(cmd.Context(), args[0], change)); err != nil {
+			if err := ask.Do(s.V3.UpdateApp(cmd.Context(), args[0], change)); err != nil {
 				return err
 			}
 			return s.say(cmd, "application %s: status %t", args[0], status)
 		}),
 		leaf("delete <appid>", "Delete an application", func(cmd *cobra.Command, args []string) error {
-			if err := do(s.v3.DelApp(cmd.Context(), args[0])); err != nil {
+			if err := ask.Do(s.V3.DelApp(cmd.Context(), args[0])); err != nil {
 				return err
 			}
 			return s.say(cmd, "application %s is deleted", args[0])
@@ -145,24 +147,24 @@ func (s *session) mgmtCommand() *cobra.Command {
 func (s *session) usersCommand() *cobra.Command {
 	return group("users", "MQTT user names and passwords of the plugin auth_username (admin users: see admins)",
 		leaf("list", "List the user names", func(cmd *cobra.Command, _ []string) error {
-			a, err := fetch[[]string](s.v3.ListUsername(cmd.Context()))
-			return s.names(cmd, "USER", a.Value, err)
+			a, err := ask.Fetch[[]string](s.V3.ListUsername(cmd.Context()))
+			return s.names(cmd, "USER", a.Value, needs("auth_username", err))
 		}),
 		leaf("add <username> <password>", "Add a user", func(cmd *cobra.Command, args []string) error {
-			if err := do(s.v3.AddUsername(cmd.Context(), v3.UsernameCredentials{Username: args[0], Password: args[1]})); err != nil {
-				return err
+			if err := ask.Do(s.V3.AddUsername(cmd.Context(), v3.UsernameCredentials{Username: args[0], Password: args[1]})); err != nil {
+				return needs("auth_username", err)
 			}
 			return s.say(cmd, "user %s is added", args[0])
 		}),
 		leaf("update <username> <password>", "Set the password of a user", func(cmd *cobra.Command, args []string) error {
-			if err := do(s.v3.UpdateUsername(cmd.Context(), args[0], v3.PasswordChange{Password: args[1]})); err != nil {
-				return err
+			if err := ask.Do(s.V3.UpdateUsername(cmd.Context(), args[0], v3.PasswordChange{Password: args[1]})); err != nil {
+				return needs("auth_username", err)
 			}
 			return s.say(cmd, "the password of %s is set", args[0])
 		}),
 		leaf("del <username>", "Delete a user", func(cmd *cobra.Command, args []string) error {
-			if err := do(s.v3.DeleteUsername(cmd.Context(), args[0])); err != nil {
-				return err
+			if err := ask.Do(s.V3.DeleteUsername(cmd.Context(), args[0])); err != nil {
+				return needs("auth_username", err)
 			}
 			return s.say(cmd, "user %s is deleted", args[0])
 		}),
@@ -172,24 +174,24 @@ func (s *session) usersCommand() *cobra.Command {
 func (s *session) clientidCommand() *cobra.Command {
 	return group("clientid", "MQTT client ids and passwords of the plugin auth_clientid",
 		leaf("list", "List the client ids", func(cmd *cobra.Command, _ []string) error {
-			a, err := fetch[[]string](s.v3.ListClientid(cmd.Context()))
-			return s.names(cmd, "CLIENT", a.Value, err)
+			a, err := ask.Fetch[[]string](s.V3.ListClientid(cmd.Context()))
+			return s.names(cmd, "CLIENT", a.Value, needs("auth_clientid", err))
 		}),
 		leaf("add <clientid> <password>", "Add a client id", func(cmd *cobra.Command, args []string) error {
-			if err := do(s.v3.AddClientid(cmd.Context(), v3.ClientidCredentials{Clientid: args[0], Password: args[1]})); err != nil {
-				return err
+			if err := ask.Do(s.V3.AddClientid(cmd.Context(), v3.ClientidCredentials{Clientid: args[0], Password: args[1]})); err != nil {
+				return needs("auth_clientid", err)
 			}
 			return s.say(cmd, "client id %s is added", args[0])
 		}),
 		leaf("update <clientid> <password>", "Set the password of a client id", func(cmd *cobra.Command, args []string) error {
-			if err := do(s.v3.UpdateClientid(cmd.Context(), args[0], v3.PasswordChange{Password: args[1]})); err != nil {
-				return err
+			if err := ask.Do(s.V3.UpdateClientid(cmd.Context(), args[0], v3.PasswordChange{Password: args[1]})); err != nil {
+				return needs("auth_clientid", err)
 			}
 			return s.say(cmd, "the password of %s is set", args[0])
 		}),
 		leaf("del <clientid>", "Delete a client id", func(cmd *cobra.Command, args []string) error {
-			if err := do(s.v3.DeleteClientid(cmd.Context(), args[0])); err != nil {
-				return err
+			if err := ask.Do(s.V3.DeleteClientid(cmd.Context(), args[0])); err != nil {
+				return needs("auth_clientid", err)
 			}
 			return s.say(cmd, "client id %s is deleted", args[0])
 		}),
@@ -218,9 +220,12 @@ func (s *session) bannedCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if at > 0 && at <= time.Now().Unix() {
+				return fmt.Errorf("--until %s is over: nobody would be banned", until)
+			}
 			ban.Until = nullable.NewNullableWithValue(at)
 		}
-		if err := do(s.v3.CreateBanned(cmd.Context(), ban)); err != nil {
+		if err := ask.Do(s.V3.CreateBanned(cmd.Context(), ban)); err != nil {
 			return err
 		}
 		return s.say(cmd, "%s %s is banned", args[0], args[1])
@@ -234,7 +239,7 @@ func (s *session) bannedCommand() *cobra.Command {
 		limitFlag(leaf("list", "List the bans", func(cmd *cobra.Command, _ []string) error {
 			p := s.printer(cmd, "AS", "WHO", "UNTIL", "BY", "REASON", "DESCRIPTION")
 			return paged(s, p, limit, func(page, size int) ([]v3.BannedRow, int, error) {
-				a, err := fetch[v3.BannedPage](s.v3.ListBanned(cmd.Context(), &v3.ListBannedParams{Page: &page, Limit: &size}))
+				a, err := ask.Fetch[v3.BannedPage](s.V3.ListBanned(cmd.Context(), &v3.ListBannedParams{Page: &page, Limit: &size}))
 				return a.Value.Items, a.Value.Meta.Count, err
 			}, func(r v3.BannedRow) error {
 				return p.row(r, r.As, r.Who, when(r.Until), text(r.By), text(r.Reason), text(r.Desc))
@@ -243,12 +248,37 @@ func (s *session) bannedCommand() *cobra.Command {
 		add,
 		leaf("del <client_id|username|ip_address> <who>", "Lift a ban", func(cmd *cobra.Command, args []string) error {
 			as := v3.BanKind(args[0])
-			if err := do(s.v3.DeleteBanned(cmd.Context(), args[1], &v3.DeleteBannedParams{As: &as}, v3.BanKindBody{})); err != nil {
+			was, err := s.isBanned(cmd.Context(), as, args[1])
+			if err != nil {
 				return err
 			}
-			return s.say(cmd, "%s %s is not banned", args[0], args[1])
+			if err := ask.Do(s.V3.DeleteBanned(cmd.Context(), args[1], &v3.DeleteBannedParams{As: &as}, v3.BanKindBody{})); err != nil {
+				return err
+			}
+			if !was {
+				return s.say(cmd, "there was no ban of %s %s", args[0], args[1])
+			}
+			return s.say(cmd, "the ban is lifted: %s %s is not banned any more", args[0], args[1])
 		}),
 	)
+}
+
+// isBanned looks for a ban.
+func (s *session) isBanned(ctx context.Context, as v3.BanKind, who string) (bool, error) {
+	for page, size, seen := 1, pageSize, 0; ; page++ {
+		a, err := ask.Fetch[v3.BannedPage](s.V3.ListBanned(ctx, &v3.ListBannedParams{Page: &page, Limit: &size}))
+		if err != nil {
+			return false, err
+		}
+		for _, r := range a.Value.Items {
+			if r.Who == who && string(r.As) == string(as) {
+				return true, nil
+			}
+		}
+		if seen += len(a.Value.Items); len(a.Value.Items) == 0 || seen >= a.Value.Meta.Count {
+			return false, nil
+		}
+	}
 }
 
 // deadline reads a time: Unix seconds, a date, a date with a time, or a duration from
@@ -282,37 +312,46 @@ func (s *session) pluginsCommand() *cobra.Command {
 		return leaf(use, short, func(cmd *cobra.Command, args []string) error {
 			err := s.onNode(cmd.Context(), func(node string) error { return call(cmd, node, args[0]) })
 			if err != nil {
-				return fmt.Errorf("plugin %s: %w", args[0], err)
+				return s.pluginError(cmd.Context(), args[0], err)
 			}
 			return s.say(cmd, "plugin %s %s", args[0], done)
 		})
 	}
 	return group("plugins", "Plugins of the node",
 		leaf("list", "List the plugins", func(cmd *cobra.Command, _ []string) error {
-			st, err := fetch[nodeapi.PluginList](s.node.ListPlugins(cmd.Context()))
+			st, err := ask.Fetch[nodeapi.PluginList](s.Control.ListPlugins(cmd.Context()))
 			if err != nil {
 				return err
 			}
-			p := s.printer(cmd, "PLUGIN", "ACTIVE", "DESCRIPTION")
+			p := s.printer(cmd, "PLUGIN", "ACTIVE", "DESCRIPTION", "AUTH ORDER", "AWAY")
 			for _, r := range st.Value {
-				if err := p.row(r, r.Name, r.Active, r.Description); err != nil {
+				order, away := "", ""
+				if r.AuthOrder != nil {
+					order = strconv.Itoa(*r.AuthOrder)
+				}
+				if r.Away != nil {
+					for _, a := range *r.Away {
+						away += fmt.Sprintf("; %s since %s: %s", a.What, a.Since.Local().Format(time.DateTime), a.Why)
+					}
+				}
+				if err := p.row(r, r.Name, r.Active, r.Description, order, strings.TrimPrefix(away, "; ")); err != nil {
 					return err
 				}
 			}
 			return p.end()
 		}),
 		act("load <plugin>", "Start a plugin", "is loaded", func(cmd *cobra.Command, node, name string) error {
-			return do(s.v3.LoadPlugin(cmd.Context(), node, name))
+			return ask.Do(s.V3.LoadPlugin(cmd.Context(), node, name))
 		}),
 		act("unload <plugin>", "Stop a plugin", "is unloaded", func(cmd *cobra.Command, node, name string) error {
-			return do(s.v3.UnloadPlugin(cmd.Context(), node, name))
+			return ask.Do(s.V3.UnloadPlugin(cmd.Context(), node, name))
 		}),
 		act("reload <plugin>", "Stop a plugin and start it again", "is reloaded", func(cmd *cobra.Command, _, name string) error {
-			return do(s.node.ReloadPlugin(cmd.Context(), name))
+			return ask.Do(s.Control.ReloadPlugin(cmd.Context(), name))
 		}),
 		leaf("config <plugin> [key=value,...]", "Show the configuration of a plugin, or change keys of it", func(cmd *cobra.Command, args []string) error {
 			return s.onNode(cmd.Context(), func(node string) error {
-				a, err := fetch[[]v3.PluginConfigEntry](s.v3.GetPluginConfigs(cmd.Context(), node, args[0]))
+				a, err := ask.Fetch[[]v3.PluginConfigEntry](s.V3.GetPluginConfigs(cmd.Context(), node, args[0]))
 				if err != nil {
 					return fmt.Errorf("plugin %s: %w", args[0], err)
 				}
@@ -338,7 +377,7 @@ func (s *session) pluginsCommand() *cobra.Command {
 					}
 					set[strings.TrimSpace(key)] = strings.TrimSpace(value)
 				}
-				if err := do(s.v3.UpdatePluginConfigs(cmd.Context(), node, args[0], set)); err != nil {
+				if err := ask.Do(s.V3.UpdatePluginConfigs(cmd.Context(), node, args[0], set)); err != nil {
 					return fmt.Errorf("plugin %s: %w", args[0], err)
 				}
 				return s.say(cmd, "plugin %s is configured", args[0])
@@ -350,7 +389,7 @@ func (s *session) pluginsCommand() *cobra.Command {
 func (s *session) configsCommand() *cobra.Command {
 	var all bool
 	list := leaf("list [prefix]", "List keys with the values in effect and where they come from", func(cmd *cobra.Command, args []string) error {
-		a, err := fetch[[]nodeapi.EffectiveConfig](s.node.EffectiveConfigs(cmd.Context()))
+		a, err := ask.Fetch[[]nodeapi.EffectiveConfig](s.Control.EffectiveConfigs(cmd.Context()))
 		if err != nil {
 			return err
 		}
@@ -376,7 +415,7 @@ func (s *session) configsCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := do(s.v3.UpdateConfig(cmd.Context(), app, v3.ConfigChange{Key: args[0], Value: args[1]})); err != nil {
+			if err := ask.Do(s.V3.UpdateConfig(cmd.Context(), app, v3.ConfigChange{Key: args[0], Value: args[1]})); err != nil {
 				return fmt.Errorf("%s: %w", args[0], err)
 			}
 			return s.say(cmd, "%s is %s", args[0], args[1])

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/lacewing-mqtt/lacewing/ctl/ask"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/node"
@@ -30,7 +31,7 @@ func (s *session) storeCommand() *cobra.Command {
 }
 
 func (s *session) storeStatus(cmd *cobra.Command, _ []string) error {
-	a, err := fetch[nodeapi.StoreStatus](s.node.StoreStatus(cmd.Context()))
+	a, err := ask.Fetch[nodeapi.StoreStatus](s.Control.StoreStatus(cmd.Context()))
 	if err != nil {
 		return err
 	}
@@ -77,10 +78,10 @@ var errDamaged = errors.New("the store is damaged")
 
 // offlineStore runs a check or a repair and prints its report.
 func (s *session) offlineStore(cmd *cobra.Command, run func(dir string) (*store.Report, error)) error {
-	if s.url != "" {
+	if s.where.URL != "" {
 		return errors.New("the files of a store are worked on where they are: leave --url out and name the directory with --data-dir")
 	}
-	dir, err := s.dir()
+	dir, err := s.where.Dir()
 	if err != nil {
 		return err
 	}

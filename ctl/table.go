@@ -5,23 +5,27 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"os"
 	"strings"
 	"text/tabwriter"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 )
 
 // printer writes rows, or with --json the answers.
 type printer struct {
-	out   io.Writer
-	json  bool
-	first bool // no row of a JSON list yet
-	head  []string
-	tab   *tabwriter.Writer
+	out      io.Writer
+	json     bool
+	terminal bool
+	first    bool // no row of a JSON list yet
+	head     []string
+	tab      *tabwriter.Writer
 }
 
 func (s *session) printer(cmd *cobra.Command, head ...string) *printer {
-	return &printer{out: cmd.OutOrStdout(), json: s.json, head: head, first: true}
+	return &printer{out: cmd.OutOrStdout(), json: s.json, terminal: s.terminal, head: head, first: true}
 }
 
 // row adds a row; value is what --json shows of it.
@@ -47,7 +51,7 @@ func (p *printer) row(value any, cells ...any) error {
 	}
 	text := make([]string, len(cells))
 	for i, c := range cells {
-		text[i] = clean(fmt.Sprint(c))
+		text[i] = p.cell(fmt.Sprint(c))
 	}
 	_, err := fmt.Fprintln(p.tab, strings.Join(text, "\t"))
 	return err
@@ -64,8 +68,45 @@ func (p *printer) end() error {
 		return err
 	case p.tab != nil:
 		return p.tab.Flush()
+	case p.terminal:
+		_, err := fmt.Fprintln(p.out, "there are none")
+		return err
 	}
 	return nil
+}
+
+// maxCell is how wide a column of a table gets on a terminal, in characters.
+const maxCell = 60
+
+// cell is the text of a cell. Programs get it whole; people get it short where there are others beside it.
+func (p *printer) cell(text string) string {
+	if !p.terminal {
+		return clean(text)
+	}
+	text = visible(text)
+	if len(p.head) > 0 && utf8.RuneCountInString(text) > maxCell {
+		text = string([]rune(text)[:maxCell-1]) + "…"
+	}
+	return text
+}
+
+// said is nil for a flag that has no text.
+func said[T ~string](flag string) *T {
+	if flag == "" {
+		return nil
+	}
+	v := T(flag)
+	return &v
+}
+
+// or gives what is there, or a dash.
+func or[T any](p *T) string {
+	if p != nil {
+		if text := fmt.Sprint(*p); text != "" {
+			return text
+		}
+	}
+	return "-"
 }
 
 // clean keeps text of strangers from writing to the terminal as it likes.
@@ -76,6 +117,29 @@ func clean(s string) string {
 		}
 		return r
 	}, s)
+}
+
+// visible is clean for people: what turns or hides text stands there as its code.
+func visible(s string) string {
+	var b strings.Builder
+	for _, r := range clean(s) {
+		if unicode.In(r, unicode.Cf, unicode.Zl, unicode.Zp, unicode.Variation_Selector, unicode.Other_Default_Ignorable_Code_Point) || r == '\u2800' {
+			fmt.Fprintf(&b, "<U+%04X>", r)
+			continue
+		}
+		b.WriteRune(r)
+	}
+	return b.String()
+}
+
+// isTerminal says whether people read what is written.
+func isTerminal(w io.Writer) bool {
+	f, ok := w.(*os.File)
+	if !ok {
+		return false
+	}
+	info, err := f.Stat()
+	return err == nil && info.Mode()&os.ModeCharDevice != 0
 }
 
 // printJSON writes an answer indented.
@@ -94,6 +158,10 @@ func (s *session) say(cmd *cobra.Command, format string, args ...any) error {
 		_, err := fmt.Fprintln(cmd.OutOrStdout(), `"ok"`)
 		return err
 	}
-	_, err := fmt.Fprintln(cmd.OutOrStdout(), clean(fmt.Sprintf(format, args...)))
+	text := fmt.Sprintf(format, args...)
+	if s.terminal {
+		text = visible(text)
+	}
+	_, err := fmt.Fprintln(cmd.OutOrStdout(), clean(text))
 	return err
 }

@@ -9,21 +9,13 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
 )
 
 // defaultACLFile is the name that mqtt.acl_file has by default. It need not exist.
 const defaultACLFile = "etc/acl.conf"
-
-// builtinACL holds while the file of the default name does not exist: the rules
-// that EMQ ships.
-const builtinACL = `
-{allow, {user, "dashboard"}, subscribe, ["$SYS/#"]}.
-{allow, {ipaddr, "127.0.0.1"}, pubsub, ["$SYS/#", "#"]}.
-{deny, all, subscribe, ["$SYS/#", {eq, "#"}]}.
-{allow, all}.
-`
 
 // aclFile is the authorizer of the ACL file. It is asked after the plugins' ones.
 type aclFile struct {
@@ -39,15 +31,18 @@ func (a *aclFile) load(name string) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	stamp := stampFiles(name)
-	text, err := os.ReadFile(name)
-	from := name
-	if errors.Is(err, fs.ErrNotExist) && name == defaultACLFile {
-		text, from, err = []byte(builtinACL), "built-in rules", nil
+	file, err := os.ReadFile(name)
+	text, from := acl.DefaultText, "built-in rules" // of the default name, while there is no such file
+	if err == nil {
+		from = name
+		text, err = config.Text(file)
+	} else if errors.Is(err, fs.ErrNotExist) && name == defaultACLFile {
+		err = nil
 	}
 	if err != nil {
 		return &StartError{What: "ACL file " + name + " cannot be read", Err: reason(err), Code: ExitConfig}
 	}
-	rules, err := acl.Parse(from, strings.NewReader(string(text)))
+	rules, err := acl.Parse(from, strings.NewReader(text))
 	if err != nil {
 		return &StartError{What: "ACL file", Err: err, Code: ExitConfig}
 	}
@@ -72,9 +67,14 @@ func (a *aclFile) Authorize(c *engine.ClientInfo, action engine.Action, topic st
 	return a.rules.Load().Authorize(c, action, topic)
 }
 
+// RuleFor implements engine.RuleNamer.
+func (a *aclFile) RuleFor(c *engine.ClientInfo, action engine.Action, topic string) string {
+	return a.rules.Load().RuleFor(c, action, topic)
+}
+
 // ReloadACL reads the ACL file again. What a connection remembers holds until its
 // time is over (acl_cache_ttl) or it is cleaned through the API. A file that cannot
 // be read or parsed changes nothing.
 func (n *Node) ReloadACL(context.Context) error {
-	return n.acl.load(n.cfg.Load().String("mqtt.acl_file"))
+	return n.acl.load(n.cfg.Load().Path("mqtt.acl_file"))
 }

@@ -1,7 +1,6 @@
 package node_test
 
 import (
-	"context"
 	"crypto/hmac"
 	"crypto/pbkdf2"
 	"crypto/sha256"
@@ -12,10 +11,9 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/eclipse/paho.golang/paho"
-
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
@@ -99,7 +97,6 @@ type scramClient struct {
 	user, password string
 	first, nonce   string
 	signature      []byte // of the server, as it has to be
-	verified       bool
 }
 
 func (c *scramClient) begin() []byte {
@@ -108,9 +105,8 @@ func (c *scramClient) begin() []byte {
 	return []byte("n,," + c.first)
 }
 
-// Authenticate answers the challenge of the server.
-func (c *scramClient) Authenticate(a *paho.Auth) *paho.Auth {
-	server := string(a.Properties.AuthData)
+// answer is that to the challenge of the server.
+func (c *scramClient) answer(server string) []byte {
 	var salt []byte
 	var nonce string
 	var rounds int
@@ -142,56 +138,75 @@ func (c *scramClient) Authenticate(a *paho.Auth) *paho.Auth {
 		proof[i] ^= clientKey[i]
 	}
 	c.signature = sum(sum(salted, "Server Key"), message)
-	return &paho.Auth{
-		ReasonCode: 0x18,
-		Properties: &paho.AuthProperties{AuthMethod: "SCRAM-SHA-256", AuthData: []byte(final + ",p=" + base64.StdEncoding.EncodeToString(proof))},
-	}
+	return []byte(final + ",p=" + base64.StdEncoding.EncodeToString(proof))
 }
-
-// Authenticated is called on success.
-func (c *scramClient) Authenticated() { c.verified = true }
 
 func TestScram(t *testing.T) {
 	n := start(t, map[string]string{
 		"mqtt.allow_anonymous": "false", "auth.user.1.username": "a=b,c", "auth.user.1.password": "pencil",
+		"auth.user.2.username": "ren\u00e9", "auth.user.2.password": "n\u00ba\u00a05", "auth.user.3.username": "\u2168", "auth.user.3.password": "pencil",
 	})
 	plugin(t, n, "emqx_auth_username", "load")
-	try := func(t *testing.T, user, password string) (*paho.Connack, *scramClient, error) {
+	connectAs := ""
+	// try gives the CONNACK, and the exchange before it.
+	try := func(t *testing.T, user, password string) (*packet.Connack, *scramClient) {
 		t.Helper()
 		conn, err := net.Dial("tcp", n.Addr("mqtt:tcp external"))
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { conn.Close() })
+		const method = "SCRAM-SHA-256"
 		auth := &scramClient{user: user, password: password}
-		c := paho.NewClient(paho.ClientConfig{Conn: conn, AuthHandler: auth})
-		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-		defer cancel()
-		ack, err := c.Connect(ctx, &paho.Connect{
-			ClientID: "scram", CleanStart: true, KeepAlive: 30,
-			Properties: &paho.ConnectProperties{AuthMethod: "SCRAM-SHA-256", AuthData: auth.begin()},
-		})
-		if err == nil {
-			t.Cleanup(func() { _ = c.Disconnect(&paho.Disconnect{}) })
+		c := testclient.New(conn, packet.V5)
+		var next packet.Packet = &packet.Connect{
+			Version: packet.V5, ClientID: "scram", CleanStart: true, KeepAlive: 30, Username: connectAs, HasUsername: connectAs != "",
+			AuthMethod: method, AuthData: auth.begin(),
 		}
-		return ack, auth, err
+		for {
+			if err := c.Send(next); err != nil {
+				t.Fatal(err)
+			}
+			switch p, err := c.Next(testclient.Patience); p := p.(type) {
+			case *packet.Connack:
+				return p, auth
+			case *packet.Auth:
+				next = &packet.Auth{Code: packet.ContinueAuthentication, Method: method, Data: auth.answer(string(p.Data))}
+			default:
+				t.Fatalf("got %T, %v", p, err)
+			}
+		}
 	}
 	t.Run("right", func(t *testing.T) {
-		ack, auth, err := try(t, "a=b,c", "pencil")
-		if err != nil {
-			t.Fatalf("refused: %v", err)
+		ack, auth := try(t, "a=b,c", "pencil")
+		if ack.Code != packet.Success {
+			t.Fatalf("refused: %v", ack.Code)
 		}
-		if want := "v=" + base64.StdEncoding.EncodeToString(auth.signature); string(ack.Properties.AuthData) != want {
-			t.Errorf("signature of the server: got %q, want %q", ack.Properties.AuthData, want)
+		if want := "v=" + base64.StdEncoding.EncodeToString(auth.signature); string(ack.AuthData) != want {
+			t.Errorf("signature of the server: got %q, want %q", ack.AuthData, want)
 		}
 		rows := expect(t, n, 200, "GET", "/api/v3/connections/scram", nil)
 		if !strings.Contains(fmt.Sprint(rows), "username:a=b,c") {
 			t.Errorf("got %v, want the user name of the exchange", rows)
 		}
 	})
+	// RFC 5802, section 5.1: both ends prepare names and passwords.
+	for _, c := range []struct{ name, connect, user, password string }{
+		{"prepared", "", "ren\u00e9", "no 5"},
+		{"name in pieces", "", "rene\u0301", "no 5"},
+		{"name of CONNECT as it is kept", "\u2168", "IX", "pencil"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			connectAs = c.connect
+			defer func() { connectAs = "" }()
+			if ack, _ := try(t, c.user, c.password); ack.Code != packet.Success {
+				t.Errorf("refused: %v", ack.Code)
+			}
+		})
+	}
 	for _, c := range []struct{ name, user, password string }{{"wrong password", "a=b,c", "pen"}, {"unknown user", "nobody", "pencil"}} {
 		t.Run(c.name, func(t *testing.T) {
-			if _, _, err := try(t, c.user, c.password); err == nil {
+			if ack, _ := try(t, c.user, c.password); ack.Code == packet.Success {
 				t.Error("let in")
 			}
 		})

@@ -86,16 +86,16 @@ func (n *Node) apply(ctx context.Context, next *config.Config) error {
 			return fmt.Errorf("apply configuration: zone %s: %w", name, err)
 		}
 	}
-	aclChanged := old.String("mqtt.acl_file") != next.String("mqtt.acl_file")
+	aclChanged := old.Path("mqtt.acl_file") != next.Path("mqtt.acl_file")
 	if aclChanged {
-		if err := n.acl.load(next.String("mqtt.acl_file")); err != nil {
+		if err := n.acl.load(next.Path("mqtt.acl_file")); err != nil {
 			return fmt.Errorf("apply configuration: %w", err)
 		}
 	}
 	if err := n.plugins.Refresh(ctx, next); err != nil {
 		err = fmt.Errorf("apply configuration: %w", err)
 		if aclChanged {
-			err = errors.Join(err, n.acl.load(old.String("mqtt.acl_file")))
+			err = errors.Join(err, n.acl.load(old.Path("mqtt.acl_file")))
 		}
 		return errors.Join(err, n.plugins.Refresh(ctx, old))
 	}
@@ -110,6 +110,9 @@ func (n *Node) apply(ctx context.Context, next *config.Config) error {
 	n.cfg.Store(next)
 	n.logging.configure(next)
 	n.monitor.configure(next)
+	if n.diagnosis != nil { // else it reads the configuration when it is made
+		n.diagnosis.Configure()
+	}
 	if aclChanged {
 		n.engine.CleanACLAll()
 	}
@@ -131,6 +134,9 @@ func (n *Node) ReloadConfig(ctx context.Context) error {
 	base, err := n.load()
 	if err != nil {
 		return fmt.Errorf("read configuration again: %w", err)
+	}
+	if n.documented {
+		base = base.WithoutGuess()
 	}
 	next, err := base.With(n.overrides())
 	n.warnOverrides(err)

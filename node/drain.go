@@ -14,7 +14,6 @@ import (
 
 const (
 	drainPage  = 256                    // sessions that one node is asked to take at a time
-	drainWidth = 32                     // of them taken side by side
 	drainCall  = 60 * time.Second       // for a page
 	drainPause = 200 * time.Millisecond // between two rounds
 )
@@ -195,57 +194,4 @@ func (n *Node) drainRound(ctx context.Context) error {
 		}
 	}
 	return ctx.Err()
-}
-
-// PeerMoveAdopt implements peer_move_adopt.
-func (c *control) PeerMoveAdopt(ctx context.Context, request api.PeerMoveAdoptRequestObject) (api.PeerMoveAdoptResponseObject, error) {
-	from, _ := cluster.PeerOf(ctx)
-	if _, err := c.homes(); err != nil {
-		return api.PeerMoveAdopt503JSONResponse{UnavailableJSONResponse: notYet(err)}, nil
-	}
-	clients := request.Body.Clients
-	failed := make([]bool, len(clients))
-	var all sync.WaitGroup
-	for k := range min(drainWidth, len(clients)) {
-		all.Go(func() {
-			for i := k; i < len(clients) && ctx.Err() == nil; i += drainWidth {
-				if err := c.engine.Adopt(ctx, clients[i], from.ID); err != nil {
-					c.log.Debug("session is not taken", "clientid", clients[i], "err", err)
-					failed[i] = true
-				}
-			}
-		})
-	}
-	all.Wait()
-	left := []string{}
-	for i, id := range clients {
-		if failed[i] {
-			left = append(left, id)
-		}
-	}
-	return api.PeerMoveAdopt200JSONResponse{Left: left}, nil
-}
-
-// ClusterDrain implements cluster_drain.
-func (c *control) ClusterDrain(context.Context, api.ClusterDrainRequestObject) (api.ClusterDrainResponseObject, error) {
-	s, err := api.ClusterStatus{}, errNoCluster
-	if c.cluster != nil {
-		if err = c.node().beginDrain(); err == nil {
-			s, err = c.status()
-		}
-	}
-	if err != nil {
-		return api.ClusterDrain409JSONResponse{RefusedJSONResponse: refusedBy(err)}, nil
-	}
-	return api.ClusterDrain200JSONResponse(s), nil
-}
-
-// ClusterDrainStop implements cluster_drain_stop.
-func (c *control) ClusterDrainStop(context.Context, api.ClusterDrainStopRequestObject) (api.ClusterDrainStopResponseObject, error) {
-	c.node().stopDrain()
-	s, err := c.status()
-	if err != nil {
-		return api.ClusterDrainStop409JSONResponse{RefusedJSONResponse: refusedBy(err)}, nil
-	}
-	return api.ClusterDrainStop200JSONResponse(s), nil
 }

@@ -2,6 +2,7 @@ package node
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"net"
 	"os"
@@ -59,6 +60,16 @@ func reason(err error) error {
 		return e.Err
 	}
 	return err
+}
+
+// refused is the error of a data directory that cannot be used. Who lacks a right wants to
+// know which user that is: in a container it is seldom the one who made the folder.
+func (d dataDir) refused(err error) error {
+	what := "data directory " + d.path + " cannot be used"
+	if errors.Is(err, fs.ErrPermission) && os.Getuid() >= 0 {
+		what += fmt.Sprintf(" by user %d", os.Getuid())
+	}
+	return &StartError{What: what, Err: reason(err), Code: ExitData}
 }
 
 // listenError says why an address could not be opened.

@@ -6,8 +6,6 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/cluster"
-	"github.com/lacewing-mqtt/lacewing/engine"
-	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/impl"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -121,84 +119,11 @@ func (n *Node) homesFigures() []impl.Figure {
 var errNoHomes = errors.New("the node does not serve clients yet")
 
 // homes is the registry, once everything listens.
-func (c *control) homes() (*cluster.Registry, error) {
+func (n *Node) homes() (*cluster.Registry, error) {
 	select {
-	case <-c.opened:
-		return c.registry, nil
+	case <-n.opened:
+		return n.registry, nil
 	default:
 		return nil, errNoHomes
 	}
-}
-
-func notYet(err error) api.UnavailableJSONResponse {
-	return api.UnavailableJSONResponse{Message: err.Error()}
-}
-
-// PeerHomesClaim implements peer_homes_claim.
-func (c *control) PeerHomesClaim(ctx context.Context, request api.PeerHomesClaimRequestObject) (api.PeerHomesClaimResponseObject, error) {
-	from, _ := cluster.PeerOf(ctx)
-	r, err := c.homes()
-	if err != nil {
-		return api.PeerHomesClaim503JSONResponse{UnavailableJSONResponse: notYet(err)}, nil
-	}
-	out, err := r.AnswerClaims(from.ID, *request.Body)
-	if err != nil {
-		return api.PeerHomesClaim503JSONResponse{UnavailableJSONResponse: notYet(err)}, nil
-	}
-	return api.PeerHomesClaim200JSONResponse(out), nil
-}
-
-// PeerHomesReport implements peer_homes_report.
-func (c *control) PeerHomesReport(ctx context.Context, request api.PeerHomesReportRequestObject) (api.PeerHomesReportResponseObject, error) {
-	from, _ := cluster.PeerOf(ctx)
-	r, err := c.homes()
-	if err == nil {
-		err = r.AnswerReports(from.ID, *request.Body)
-	}
-	if err != nil {
-		return api.PeerHomesReport503JSONResponse{UnavailableJSONResponse: notYet(err)}, nil
-	}
-	return api.PeerHomesReport204Response{}, nil
-}
-
-// PeerHomesPull implements peer_homes_pull.
-func (c *control) PeerHomesPull(ctx context.Context, request api.PeerHomesPullRequestObject) (api.PeerHomesPullResponseObject, error) {
-	from, _ := cluster.PeerOf(ctx)
-	r, err := c.homes()
-	if err != nil {
-		return api.PeerHomesPull503JSONResponse{UnavailableJSONResponse: notYet(err)}, nil
-	}
-	out, err := r.AnswerPull(from.ID, *request.Body)
-	if err != nil {
-		return api.PeerHomesPull503JSONResponse{UnavailableJSONResponse: notYet(err)}, nil
-	}
-	return api.PeerHomesPull200JSONResponse(out), nil
-}
-
-// PeerMoveBegin implements peer_move_begin.
-func (c *control) PeerMoveBegin(ctx context.Context, request api.PeerMoveBeginRequestObject) (api.PeerMoveBeginResponseObject, error) {
-	from, _ := cluster.PeerOf(ctx)
-	_, err := c.homes()
-	var s engine.MoveState
-	if err == nil {
-		s, err = c.engine.BeginMove(ctx, cluster.MoveRequestIn(from.ID, *request.Body))
-	}
-	if err != nil {
-		return api.PeerMoveBegin503JSONResponse{UnavailableJSONResponse: notYet(err)}, nil
-	}
-	return api.PeerMoveBegin200JSONResponse(cluster.MoveStateOut(s)), nil
-}
-
-// PeerMoveCommit implements peer_move_commit.
-func (c *control) PeerMoveCommit(ctx context.Context, request api.PeerMoveCommitRequestObject) (api.PeerMoveCommitResponseObject, error) {
-	from, _ := cluster.PeerOf(ctx)
-	_, err := c.homes()
-	var s engine.MoveResult
-	if err == nil {
-		s, err = c.engine.CommitMove(ctx, cluster.MoveCommitIn(from.ID, *request.Body))
-	}
-	if err != nil {
-		return api.PeerMoveCommit503JSONResponse{UnavailableJSONResponse: notYet(err)}, nil
-	}
-	return api.PeerMoveCommit200JSONResponse(cluster.MoveResultOut(s)), nil
 }

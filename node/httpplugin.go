@@ -45,14 +45,14 @@ func (p *httpPlugin) spec(cfg *config.Config, scheme string) (s httpSpec, ok boo
 	key := p.name + ".listener." + scheme
 	s = httpSpec{
 		plugin: p.name, scheme: scheme, address: cfg.String(key),
-		acceptors: cfg.Int(key + ".acceptors"), max: cfg.Int(key + ".max_clients"),
+		acceptors: cfg.Int(key + ".acceptors"), max: cfg.Int(key + ".max_clients"), access: access(cfg.Access(key)),
 		handler: p.handler(),
 	}
 	if s.address == "off" || s.address == "" {
 		return s, false, nil
 	}
 	if scheme == "https" {
-		files, err := p.node.tlsFiles(cfg.TLS(key))
+		files, err := p.node.tlsFiles(key, cfg.TLS(key))
 		if err != nil {
 			return s, false, err
 		}

@@ -6,12 +6,21 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/authclientid"
+	"github.com/lacewing-mqtt/lacewing/plugins/authhttp"
+	"github.com/lacewing-mqtt/lacewing/plugins/authjwt"
+	"github.com/lacewing-mqtt/lacewing/plugins/authldap"
+	"github.com/lacewing-mqtt/lacewing/plugins/authmongo"
+	"github.com/lacewing-mqtt/lacewing/plugins/authmysql"
+	"github.com/lacewing-mqtt/lacewing/plugins/authpgsql"
+	"github.com/lacewing-mqtt/lacewing/plugins/authredis"
 	"github.com/lacewing-mqtt/lacewing/plugins/authusername"
 	"github.com/lacewing-mqtt/lacewing/plugins/delayedpublish"
 	"github.com/lacewing-mqtt/lacewing/plugins/modules"
+	"github.com/lacewing-mqtt/lacewing/plugins/plugintemplate"
 	"github.com/lacewing-mqtt/lacewing/plugins/recon"
 	"github.com/lacewing-mqtt/lacewing/plugins/reloader"
 	"github.com/lacewing-mqtt/lacewing/plugins/retainer"
+	"github.com/lacewing-mqtt/lacewing/plugins/statsd"
 )
 
 // ownKeys are the keys of the node that the core table does not have.
@@ -33,15 +42,27 @@ var ownKeys = []config.Key{
 // builtin describes the plugins that need nothing of the node.
 func builtin() []plugins.Descriptor {
 	return []plugins.Descriptor{
-		authclientid.Descriptor(), authusername.Descriptor(), retainer.Descriptor(), modules.Descriptor(),
-		delayedpublish.Descriptor(), recon.Descriptor(),
+		authclientid.Descriptor(),
+		authusername.Descriptor(),
+		authhttp.Descriptor(),
+		authjwt.Descriptor(),
+		authldap.Descriptor(),
+		authmongo.Descriptor(),
+		authmysql.Descriptor(),
+		authpgsql.Descriptor(),
+		authredis.Descriptor(),
+		retainer.Descriptor(),
+		modules.Descriptor(),
+		delayedpublish.Descriptor(),
+		recon.Descriptor(),
+		plugintemplate.Descriptor(),
 	}
 }
 
 // Table returns the table of all keys of a node, those of its plugins included.
-func Table() *config.Table {
-	groups := [][]config.Key{config.Core(), ownKeys, reloader.Descriptor(nil, "").Keys}
-	for _, d := range builtin() {
+func Table(further ...plugins.Descriptor) *config.Table {
+	groups := [][]config.Key{config.Core(), ownKeys, reloader.Descriptor(nil, "").Keys, statsd.Descriptor(nil).Keys}
+	for _, d := range append(builtin(), further...) {
 		groups = append(groups, d.Keys)
 	}
 	t, err := config.NewTable(groups...)

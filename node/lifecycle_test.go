@@ -4,13 +4,14 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
@@ -29,7 +30,7 @@ func TestStartAndStop(t *testing.T) {
 	}
 	c := connect(t, n, "c")
 	stop(t, n)
-	eventually(t, "the client is disconnected", func() bool { return !c.IsConnectionOpen() })
+	<-c.Over()
 	stop(t, n) // once more does no harm
 }
 
@@ -223,13 +224,12 @@ func TestBansEnd(t *testing.T) {
 // stopped reading; it may not keep the node from stopping.
 func TestCloseWithClientThatDoesNotRead(t *testing.T) {
 	n := start(t, nil)
-	conn, err := net.Dial("tcp", n.Addr("mqtt:tcp external"))
+	deaf, err := testclient.Open(n.Addr("mqtt:tcp external"), packet.Connect{ClientID: "deaf", CleanStart: true})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer conn.Close()
-	// CONNECT of client "deaf", SUBSCRIBE to "flood" with QoS 0.
-	if _, err := conn.Write([]byte("\x10\x10\x00\x04MQTT\x04\x02\x00\x00\x00\x04deaf\x82\x0a\x00\x01\x00\x05flood\x00")); err != nil {
+	defer deaf.Close()
+	if err := deaf.Send(&packet.Subscribe{PacketID: 1, Filters: []packet.Subscription{{Filter: "flood"}}}); err != nil {
 		t.Fatal(err)
 	}
 	eventually(t, "the subscription is there", func() bool { return len(n.Engine().SubscriptionsOf("deaf")) == 1 })

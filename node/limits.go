@@ -82,43 +82,47 @@ func cgroupCores() float64 {
 	return least
 }
 
-// cgroupMemory is the smallest memory limit of the groups, 0 without one.
-func cgroupMemory() uint64 {
-	var least uint64
-	for _, root := range cgroupRoots("memory") {
-		for _, name := range []string{"memory.max", "memory.limit_in_bytes"} {
-			m, err := strconv.ParseUint(firstLine(filepath.Join(root, name)), 10, 64)
-			if err == nil && m > 0 && m < 1<<60 && (least == 0 || m < least) { // version 1 writes a huge number for none
-				least = m
-			}
-		}
-	}
-	return least
+// memoryFiles are those of a group that limit its memory, with what it uses. Above
+// memory.high a group is not ended but slowed down until nothing works any more.
+var memoryFiles = []struct{ limit, used string }{
+	{"memory.max", "memory.current"}, {"memory.high", "memory.current"}, {"memory.limit_in_bytes", "memory.usage_in_bytes"},
 }
 
-// cgroupMemoryUsed is what the group with a limit uses now, 0 where unknown.
-func cgroupMemoryUsed() uint64 {
-	for _, root := range cgroupRoots("memory") {
-		for _, pair := range [][2]string{{"memory.max", "memory.current"}, {"memory.limit_in_bytes", "memory.usage_in_bytes"}} {
-			limit, err := strconv.ParseUint(firstLine(filepath.Join(root, pair[0])), 10, 64)
-			if err != nil || limit == 0 || limit >= 1<<60 {
-				continue
+// memoryLimit is the smallest memory limit of groups, 0 without one, and the file that
+// says what its group uses.
+func memoryLimit(roots []string) (least uint64, used string) {
+	for _, root := range roots {
+		for _, f := range memoryFiles {
+			m, err := strconv.ParseUint(firstLine(filepath.Join(root, f.limit)), 10, 64)
+			if err == nil && m > 0 && m < 1<<60 && (least == 0 || m < least) { // version 1 writes a huge number for none
+				least, used = m, filepath.Join(root, f.used)
 			}
-			used, err := strconv.ParseUint(firstLine(filepath.Join(root, pair[1])), 10, 64)
-			if err != nil {
-				continue
-			}
-			// Pages of files that nobody needs are given up before anything is refused.
-			stat, _ := os.ReadFile(filepath.Join(root, "memory.stat"))
-			for line := range strings.Lines(string(stat)) {
-				if text, ok := strings.CutPrefix(line, "inactive_file "); ok {
-					if n, err := strconv.ParseUint(strings.TrimSpace(text), 10, 64); err == nil && n < used {
-						used -= n
-					}
-				}
-			}
-			return used
 		}
 	}
-	return 0
+	return least, used
+}
+
+// memoryUsed is what a group uses, by its file; 0 where unknown.
+func memoryUsed(file string) uint64 {
+	used, err := strconv.ParseUint(firstLine(file), 10, 64)
+	if err != nil {
+		return 0
+	}
+	// Pages of files that nobody needs are given up before anything is refused.
+	stat, _ := os.ReadFile(filepath.Join(filepath.Dir(file), "memory.stat"))
+	for line := range strings.Lines(string(stat)) {
+		if text, ok := strings.CutPrefix(line, "inactive_file "); ok {
+			if n, err := strconv.ParseUint(strings.TrimSpace(text), 10, 64); err == nil && n < used {
+				used -= n
+			}
+		}
+	}
+	return used
+}
+
+// cgroupMemory is the smallest memory limit of the groups of this process, 0 without
+// one.
+func cgroupMemory() uint64 {
+	least, _ := memoryLimit(cgroupRoots("memory"))
+	return least
 }

@@ -7,12 +7,11 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
-	mqtt "github.com/eclipse/paho.mqtt.golang"
-
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
@@ -118,7 +117,7 @@ func TestLinks(t *testing.T) {
 	}
 	t.Run("every QoS from everywhere", func(t *testing.T) {
 		for i := range pubs {
-			for qos := range byte(3) {
+			for qos := range packet.QoS(3) {
 				topic, text := fmt.Sprintf("all/%d/x", i), fmt.Sprint("qos ", qos)
 				pubs[i].publish(t, topic, qos, false, text)
 				for _, s := range subs {
@@ -137,8 +136,8 @@ func TestLinks(t *testing.T) {
 	t.Run("SUBACK is the promise", func(t *testing.T) {
 		for i := range 200 {
 			topic := fmt.Sprint("promise/", i)
-			subs[0].subscribe(t, topic, byte(i%2))
-			pubs[1+i%2].publish(t, topic, byte(i%2), false, "there")
+			subs[0].subscribe(t, topic, packet.QoS(i%2))
+			pubs[1+i%2].publish(t, topic, packet.QoS(i%2), false, "there")
 			subs[0].want(t, topic, "there")
 		}
 	})
@@ -154,14 +153,14 @@ func TestLinks(t *testing.T) {
 				p.publish(t, fmt.Sprint("work/", i), 1, false, fmt.Sprint(k))
 			}
 		}
-		seen := map[message]int{}
+		seen := map[testclient.Message]int{}
 		for range 3 * each {
 			select {
-			case m := <-members[0].got:
+			case m := <-members[0].Messages():
 				seen[m]++
-			case m := <-members[1].got:
+			case m := <-members[1].Messages():
 				seen[m]++
-			case m := <-members[2].got:
+			case m := <-members[2].Messages():
 				seen[m]++
 			case <-time.After(10 * time.Second):
 				t.Fatalf("%d messages came, want %d", len(seen), 3*each)
@@ -180,30 +179,23 @@ func TestLinks(t *testing.T) {
 		payload := strings.Repeat("x", 4000)
 		var flows sync.WaitGroup
 		for i := range 2 {
-			in := connect(t, c.nodes[1-i], fmt.Sprint("in", i))
-			var got atomic.Int32
-			done := make(chan struct{})
-			token := in.Subscribe(fmt.Sprint("flood/", i), 1, func(mqtt.Client, mqtt.Message) {
-				if got.Add(1) == each {
-					close(done)
+			in, out := connect(t, c.nodes[1-i], fmt.Sprint("in", i)), connect(t, c.nodes[i], fmt.Sprint("out", i))
+			in.subscribe(t, fmt.Sprint("flood/", i), 1)
+			flows.Go(func() {
+				var taken func() error
+				for range each {
+					taken = out.Begin(fmt.Sprint("flood/", i), 1, false, payload)
+				}
+				if err := taken(); err != nil {
+					t.Error(err)
 				}
 			})
-			if !token.WaitTimeout(5*time.Second) || token.Error() != nil {
-				t.Fatal(token.Error())
-			}
-			out := connect(t, c.nodes[i], fmt.Sprint("out", i))
 			flows.Go(func() {
-				var last mqtt.Token
-				for range each {
-					last = out.Publish(fmt.Sprint("flood/", i), 1, false, payload)
-				}
-				if !last.WaitTimeout(30*time.Second) || last.Error() != nil {
-					t.Errorf("publish: %v", last.Error())
-				}
-				select {
-				case <-done:
-				case <-time.After(30 * time.Second):
-					t.Errorf("%d messages came, want %d", got.Load(), each)
+				for n := range each {
+					if _, err := in.Message(); err != nil {
+						t.Errorf("%d messages came, want %d: %v", n, each, err)
+						return
+					}
 				}
 			})
 		}
@@ -221,7 +213,6 @@ func TestLinks(t *testing.T) {
 // What a node misses while it is away waits for it, and it is not told of what nobody there wants.
 func TestLinkToNodeThatIsAway(t *testing.T) {
 	c := newMesh(t)
-	durable := func(o *mqtt.ClientOptions) { o.SetCleanSession(false) }
 	s := c.letIn(2, "s", durable)
 	s.subscribe(t, "d/#", 2)
 	p := connect(t, c.nodes[0], "p")
@@ -234,7 +225,7 @@ func TestLinkToNodeThatIsAway(t *testing.T) {
 	stop(t, c.nodes[2])
 	const n = 50
 	for i := range n {
-		p.publish(t, "d/1", byte(1+i%2), false, fmt.Sprint(i))
+		p.publish(t, "d/1", packet.QoS(1+i%2), false, fmt.Sprint(i))
 	}
 	var err error
 	if c.nodes[2], err = tryStart(t, c.settings[2]); err != nil {
@@ -245,8 +236,8 @@ func TestLinkToNodeThatIsAway(t *testing.T) {
 	seen := map[string]int{}
 	for range n {
 		select {
-		case m := <-s.got:
-			seen[m.payload]++
+		case m := <-s.Messages():
+			seen[m.Payload]++
 		case <-time.After(10 * time.Second):
 			t.Fatalf("%d messages came, want %d", len(seen), n)
 		}

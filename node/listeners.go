@@ -1,6 +1,7 @@
 package node
 
 import (
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -13,24 +14,55 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/websocket"
 )
 
-// mqttListener is one open MQTT address: the socket of the transport and the
+// clientListener is one open address for clients: the socket of the transport and the
 // engine's side of it.
-type mqttListener struct {
-	name   string // as in Addr: "mqtt:tcp external"
-	socket *transport.Listener
+type clientListener struct {
+	name   string // as in Addr: "mqtt:tcp external"; of a plugin its protocol: "stomp"
+	bound  net.Addr
+	socket *transport.Listener // nil for datagrams
 	side   *engine.Listener
-	web    *websocket.Upgrader // nil without WebSocket
+	proven bool // only clients with a certificate get in
 }
 
-func (l *mqttListener) addr() net.Addr { return l.socket.Addr() }
-func (l *mqttListener) serve() error   { return l.socket.Serve(l.side) }
-func (l *mqttListener) reload() error  { return l.socket.Reload() }
+func (l *clientListener) addr() net.Addr { return l.bound }
+
+// reload reads certificates again.
+func (l *clientListener) reload() error {
+	if l.socket == nil {
+		return nil
+	}
+	return l.socket.Reload()
+}
 
 // close stops listening; connections stay until the engine ends them.
-func (l *mqttListener) close() error {
+func (l *clientListener) close() error {
 	l.side.Remove()
+	if l.socket == nil {
+		return nil
+	}
 	return l.socket.Close()
 }
+
+// clientListeners returns the open addresses for clients: those of MQTT, then those of plugins.
+func (n *Node) clientListeners() []*clientListener {
+	var out []*clientListener
+	for _, l := range n.mqttListeners() {
+		out = append(out, &l.clientListener)
+	}
+	for _, a := range n.sockets.list() {
+		out = append(out, &a.clientListener)
+	}
+	return out
+}
+
+// mqttListener is an address for MQTT.
+type mqttListener struct {
+	clientListener
+	ws  websocket.Options   // without what is common to all
+	web *websocket.Upgrader // nil without WebSocket
+}
+
+func (l *mqttListener) serve() error { return l.socket.Serve(l.side) }
 
 // openMQTT opens every MQTT listener of the configuration. On an error those that were
 // opened are closed again.
@@ -51,8 +83,8 @@ func (n *Node) openMQTT() error {
 	return nil
 }
 
-// mqttListeners returns the open MQTT listeners, none before the node serves. The
-// list never changes: their addresses take effect at the start.
+// mqttListeners returns the open MQTT listeners, none before the node serves. A list
+// never changes: there is a new one when an operator closes or opens one of them.
 func (n *Node) mqttListeners() []*mqttListener {
 	if open := n.mqtt.Load(); open != nil {
 		return *open
@@ -62,13 +94,15 @@ func (n *Node) mqttListeners() []*mqttListener {
 
 func (n *Node) openListener(l config.Listener) (*mqttListener, error) {
 	name := "mqtt:" + l.Type + " " + l.Name
-	opts, err := n.listenOptions(l)
+	opts, err := n.listenOptions(name, listenerKey(l), l)
 	if err != nil {
 		return nil, err
 	}
 	var web *websocket.Upgrader
-	if l.Type == "ws" || l.Type == "wss" {
-		if web, err = websocket.NewUpgrader(webSocketOptions(n.cfg.Load())); err != nil {
+	var ws websocket.Options
+	if l.WebSocket != nil {
+		ws = websocket.Options{Path: l.WebSocket.Path, Forwarding: n.forwarding(l)}
+		if web, err = websocket.NewUpgrader(webSocketOptions(n.cfg.Load(), ws)); err != nil {
 			return nil, fmt.Errorf("listener %s: %w", name, err)
 		}
 		opts.Upgrader = web
@@ -81,11 +115,14 @@ func (n *Node) openListener(l config.Listener) (*mqttListener, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("listener %s: %w", name, err), socket.Close())
 	}
-	return &mqttListener{name: name, socket: socket, side: side, web: web}, nil
+	proven := opts.TLS != nil && opts.TLS.RequireCert
+	return &mqttListener{clientListener{name: name, bound: socket.Addr(), socket: socket, side: side, proven: proven}, ws, web}, nil
 }
 
-func webSocketOptions(cfg *config.Config) websocket.Options {
-	return websocket.Options{AnyProtocol: !cfg.Bool("mqtt.websocket_protocol_header")}
+// webSocketOptions adds what all WebSocket listeners have in common to the options of one.
+func webSocketOptions(cfg *config.Config, o websocket.Options) websocket.Options {
+	o.AnyProtocol = !cfg.Bool("mqtt.websocket_protocol_header")
+	return o
 }
 
 // configureWebSocket brings the WebSocket listeners to a configuration.
@@ -94,28 +131,28 @@ func (n *Node) configureWebSocket(cfg *config.Config) {
 		if l.web == nil {
 			continue
 		}
-		if err := l.web.Configure(webSocketOptions(cfg)); err != nil {
+		if err := l.web.Configure(webSocketOptions(cfg, l.ws)); err != nil {
 			n.log.Error("listener not configured", "listener", l.name, "err", err)
 		}
 	}
 }
 
-// listenOptions cuts a listener into the transport's form.
-func (n *Node) listenOptions(l config.Listener) (transport.ListenOptions, error) {
+// listenOptions cuts a listener into the transport's form. key is what its keys begin with.
+func (n *Node) listenOptions(name, key string, l config.Listener) (transport.ListenOptions, error) {
 	o := transport.ListenOptions{
-		Name:          "mqtt:" + l.Type + " " + l.Name,
+		Name:          name,
 		Address:       l.Address,
 		ProxyProtocol: l.ProxyProtocol,
 		ProxyTimeout:  l.ProxyProtocolTimeout,
-	}
-	for _, r := range l.Access {
-		o.Access = append(o.Access, transport.AccessRule{Allow: r.Allow, Prefix: r.Net})
-	}
-	if len(l.Access) > 0 { // an address without a rule is let in
-		o.Access = append(o.Access, transport.AccessRule{Allow: true})
+		Access:        access(l.Access),
+		Refused:       n.fullLine(name, key, l),
+		KeepAlive:     transport.KeepAlive{Off: l.KeepAlive.Probes == 0, Idle: l.KeepAlive.Idle, Interval: l.KeepAlive.Interval, Probes: l.KeepAlive.Probes},
+		Backlog:       l.Backlog,
+		ReceiveBuffer: int(l.ReceiveBuffer),
+		SendBuffer:    int(l.SendBuffer),
 	}
 	if l.TLS != nil {
-		t, err := n.tlsFiles(*l.TLS)
+		t, err := n.tlsFiles(key, *l.TLS)
 		if err != nil {
 			return o, err
 		}
@@ -124,21 +161,70 @@ func (n *Node) listenOptions(l config.Listener) (transport.ListenOptions, error)
 	return o, nil
 }
 
-// tlsFiles names the files and rules of a TLS listener; without configured files
-// those are the node's own, made when they are missing.
-func (n *Node) tlsFiles(c config.TLS) (transport.TLS, error) {
+// access cuts the rules on addresses into the transport's form.
+func access(rules []config.AccessRule) transport.Access {
+	out := accessRules(rules)
+	if len(rules) > 0 { // an address without a rule is let in
+		out = append(out, transport.AccessRule{Allow: true})
+	}
+	return out
+}
+
+// knownCiphers leaves out the cipher suites that Go has not, which the files of EMQ
+// name, as long as one is left.
+func (n *Node) knownCiphers(names []string) ([]string, error) {
+	var known, unknown []string
+	for _, name := range names {
+		if _, ok := transport.CipherSuite(name); ok {
+			known = append(known, name)
+		} else {
+			unknown = append(unknown, name)
+		}
+	}
+	if len(unknown) == 0 {
+		return known, nil
+	}
+	if len(known) == 0 {
+		return nil, &StartError{What: "none of the cipher suites is known: " + strings.Join(unknown, ", "), Code: ExitConfig}
+	}
+	n.logging.say.Warn("cipher suites that do not exist here are left out", "node", n.name, "left_out", strings.Join(unknown, ","))
+	return known, nil
+}
+
+func accessRules(rules []config.AccessRule) (a transport.Access) {
+	for _, r := range rules {
+		a = append(a, transport.AccessRule{Allow: r.Allow, Prefix: r.Net})
+	}
+	return a
+}
+
+// tlsFiles names the files and rules of the TLS listener with a configuration key; without
+// configured files those are the node's own, made when they are missing.
+func (n *Node) tlsFiles(key string, c config.TLS) (transport.TLS, error) {
 	t := transport.TLS{
 		CertFile: c.CertFile, KeyFile: c.KeyFile, CAFile: c.CAFile,
 		Verify: c.VerifyPeer, RequireCert: c.VerifyPeer && c.FailIfNoPeerCert,
-		Ciphers: c.Ciphers,
+	}
+	var err error
+	if t.Ciphers, err = n.knownCiphers(c.Ciphers); err != nil {
+		return t, err
 	}
 	t.MinVersion, t.MaxVersion = tlsVersions(c.Versions)
+	if t.MinVersion != 0 && t.MinVersion < tls.VersionTLS12 {
+		n.logging.say.Warn(key + ".tls_versions allows " + tls.VersionName(t.MinVersion) + ", which is not safe any more: keep it for devices that know nothing newer")
+	}
 	switch {
 	case t.CertFile == "" && t.KeyFile == "":
 		dir := n.data.file("certs")
 		t.CertFile, t.KeyFile = filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
-		if err := ensureSelfSigned(t.CertFile, t.KeyFile, n.host()); err != nil {
+		old := transport.KeyPair{CertFile: filepath.Join(dir, "cert-rsa.pem"), KeyFile: filepath.Join(dir, "key-rsa.pem")}
+		if err := ensureSelfSigned(t.CertFile, t.KeyFile, n.host(), newECDSA); err != nil {
 			return t, err
+		}
+		if err := ensureSelfSigned(old.CertFile, old.KeyFile, n.host(), newRSA); err != nil {
+			n.log.Warn("no certificate with RSA for older devices", "err", err) // the folder may be the operator's, and not to be written
+		} else {
+			t.Others = []transport.KeyPair{old}
 		}
 	case t.CertFile == "" || t.KeyFile == "":
 		return t, &StartError{What: "TLS needs certfile and keyfile together; only one of them is configured", Code: ExitConfig}
@@ -151,7 +237,8 @@ func (n *Node) tlsFiles(c config.TLS) (transport.TLS, error) {
 			return t, &StartError{What: "TLS " + f.what + " " + f.name + " cannot be read", Err: reason(err), Code: ExitConfig}
 		}
 	}
-	return t, nil
+	n.warnExpired(t.CertFile)
+	return t, n.authorities(key, t)
 }
 
 // openError says for an operator why a listener was not opened.

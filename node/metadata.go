@@ -46,37 +46,31 @@ func (n *Node) firstUsers(ctx context.Context) error {
 // not.
 const sweepEvery = time.Minute
 
-// followMetadata puts into effect what changes in the store, whoever wrote it, and
-// sweeps ended bans while this node leads.
+// followMetadata sweeps ended bans while this node leads, puts into effect what changes in
+// the store, whoever wrote it, and tries plugins again that did not start.
 func (n *Node) followMetadata(ctx context.Context) {
 	tick := time.NewTicker(sweepEvery)
 	defer tick.Stop()
 	for {
-		cfg, plugins := n.store.Watch(raftstore.Config), n.store.Watch(raftstore.PluginConfigs)
-		states := n.store.Watch(raftstore.PluginStates)
+		seen, _, _ := n.effect.get()
 		select {
 		case <-ctx.Done():
 			return
-		case <-cfg:
-			n.follow(ctx)
-		case <-plugins:
-			n.follow(ctx)
-		case <-states:
-			if err := n.plugins.Sync(ctx); err != nil && ctx.Err() == nil {
-				n.log.Error("stored plugin states not in effect", "err", err)
-			}
+		case <-seen.config:
+			n.follow(ctx, seen)
+		case <-seen.plugins:
+			n.follow(ctx, seen)
+		case <-seen.states:
+			n.follow(ctx, seen)
 		case now := <-tick.C:
+			if err := errors.Join(n.protect(ctx), n.plugins.Sync(ctx)); err != nil { // the set has told of a plugin that does not start
+				n.log.Debug("plugins tried again", "err", err)
+			}
 			if n.store.Leads() {
 				if err := n.store.SweepBans(ctx, now); err != nil && ctx.Err() == nil {
 					n.log.Warn("ended bans not deleted", "err", err)
 				}
 			}
 		}
-	}
-}
-
-func (n *Node) follow(ctx context.Context) {
-	if err := n.Reconfigure(ctx); err != nil && ctx.Err() == nil {
-		n.log.Error("stored configuration not in effect", "err", err)
 	}
 }

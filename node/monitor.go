@@ -177,8 +177,8 @@ func machineGauges(l Limits, connections func() int, usable func() int) gauges {
 		},
 		memory: func() (float64, bool) {
 			used := machineMemoryUsed()
-			if m := cgroupMemory(); m > 0 && m == l.Memory {
-				used = cgroupMemoryUsed()
+			if m, file := memoryLimit(cgroupRoots("memory")); m > 0 && m == l.Memory {
+				used = memoryUsed(file)
 			}
 			return float64(used) / float64(max(l.Memory, 1)), l.Memory > 0 && used > 0
 		},

@@ -25,8 +25,10 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
 	"github.com/lacewing-mqtt/lacewing/impl"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/diagnosis"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/reloader"
+	"github.com/lacewing-mqtt/lacewing/plugins/statsd"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -49,6 +51,9 @@ type Options struct {
 	Output io.Writer // nil: standard output
 	// Release is the version of Lacewing that is shown.
 	Release string
+	// Plugins are those of the program around the node. They start before those that serve HTTP. A Config has to have
+	// their keys: Table(Plugins...).
+	Plugins []plugins.Descriptor
 	// StoreOptions changes how the store of sessions and messages is opened: a test seam; nil leaves it.
 	StoreOptions func(*store.Options)
 }
@@ -67,27 +72,39 @@ type Node struct {
 	cfg      atomic.Pointer[config.Config] // in effect
 	applying sync.Mutex                    // held while cfg changes
 
-	logging  *logging
-	log      *slog.Logger
-	data     dataDir
-	store    *raftstore.Store
-	disk     *store.Disk       // of sessions and messages
-	cluster  *cluster.Cluster  // nil with cluster.listen = off
-	registry *cluster.Registry // nil without cluster
-	drain    drain
-	control  http.Handler // the node API, without the question who asks
-	engine   *engine.Engine
-	driver   *transport.Driver
-	acl      aclFile
-	stamps   stamps
-	monitor  *monitor
-	plugins  *plugins.Set
-	local    *admin.Local // what other nodes ask, when the node serves
-	service  *admin.Service
-	web      *web
-	http     *impl.Server
+	logging *logging
+	log     *slog.Logger
+	data    dataDir
+	// documented says that the release of EMQ's files does not decide how the node answers.
+	documented bool
+	store      *raftstore.Store
+	disk       *store.Disk       // of sessions and messages
+	cluster    *cluster.Cluster  // nil with cluster.listen = off
+	registry   *cluster.Registry // nil without cluster
 
-	mqtt atomic.Pointer[[]*mqttListener] // set once, when all of them are open
+	clusterTLS *clusterCertificate // nil without
+	supervisor *notifier           // of the start
+
+	drain     drain
+	control   http.Handler // the node API, without the question who asks
+	engine    *engine.Engine
+	driver    *transport.Driver
+	acl       aclFile
+	stamps    stamps
+	monitor   *monitor
+	effect    effect
+	plugins   *plugins.Set
+	further   []plugins.Descriptor // Options.Plugins
+	sockets   sockets              // of plugins
+	refuses   refusals
+	local     *admin.Local // what other nodes ask, when the node serves
+	service   *admin.Service
+	diagnosis *diagnosis.Monitor
+	web       *web
+	http      *impl.Server
+
+	mqtt      atomic.Pointer[[]*mqttListener] // set when all of them are open; see reopen.go
+	switching sync.Mutex                      // held while one of them is closed or opened
 
 	background sync.WaitGroup // goroutines that end with stop
 	stop       context.CancelFunc
@@ -111,12 +128,12 @@ func (d dataDir) file(name ...string) string {
 // Close. Errors for operators are *StartError.
 func Start(ctx context.Context, o Options) (*Node, error) {
 	n := &Node{
-		release: cmp.Or(o.Release, "dev"), started: time.Now(), load: o.Load, file: o.ConfigFile,
+		release: cmp.Or(o.Release, "dev"), started: time.Now(), load: o.Load, file: o.ConfigFile, further: o.Plugins,
 		failed: make(chan error, 1), closing: make(chan struct{}), serving: make(chan struct{}), opened: make(chan struct{}),
 	}
 	if o.Config == nil {
 		var err error
-		if o.Config, err = loadSettings(o.Settings); err != nil {
+		if o.Config, err = loadSettings(o.Settings, o.Plugins...); err != nil {
 			return nil, &StartError{What: "configuration", Err: err, Code: ExitConfig}
 		}
 	}
@@ -137,6 +154,10 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	n.log = n.logging.log.With("node", n.name)
 	n.limits = readLimits()
 
+	n.supervisor = newNotifier()
+	defer n.supervisor.close()
+	defer n.supervisor.starting(processTime)()
+
 	var background context.Context
 	background, n.stop = context.WithCancel(context.WithoutCancel(ctx))
 	if err := n.start(ctx, background, o.StoreOptions); err != nil {
@@ -145,12 +166,12 @@ func Start(ctx context.Context, o Options) (*Node, error) {
 	return n, nil
 }
 
-func loadSettings(settings map[string]string) (*config.Config, error) {
+func loadSettings(settings map[string]string, further ...plugins.Descriptor) (*config.Config, error) {
 	var set []string
 	for _, key := range sortedKeys(settings) {
 		set = append(set, key+"="+settings[key])
 	}
-	return config.Load(Table(), config.LoadOptions{Set: set})
+	return config.Load(Table(further...), config.LoadOptions{Set: set})
 }
 
 // start builds the parts from the ground up.
@@ -160,15 +181,20 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	if n.control, err = n.controlHandler(); err != nil {
 		return err
 	}
+	old := n.data.isOld()
 	if err := n.openStore(ctx); err != nil {
 		return err
 	}
+	if err := n.settleWays(old); err != nil {
+		return err
+	}
+	n.effect.reached(n.watchStored(), nil)
 	cfg, err := n.withOverrides(n.overrides())
 	n.warnOverrides(err)
 	n.cfg.Store(cfg)
 	n.logging.configure(cfg)
-	for _, notice := range cfg.Notices() {
-		n.log.Warn(notice)
+	for _, notice := range cfg.Notices() { // whatever the level: what was meant does not hold
+		n.logging.say.Warn(notice, "node", n.name)
 	}
 	if err := n.startUsers(ctx, background); err != nil {
 		return err
@@ -182,6 +208,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	if err := n.startAdmin(); err != nil {
 		return err
 	}
+	n.startProtected(ctx, background)
 	if err := n.plugins.Start(ctx); err != nil {
 		return startError(err)
 	}
@@ -203,11 +230,15 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 			return fmt.Errorf("listener %s: %w", l.name, err)
 		}
 	}
+	if err := n.sockets.serve(); err != nil {
+		return err
+	}
 	for _, f := range n.watched() {
 		f.Changed() // what is on disk now is what was read
 	}
 	close(n.serving)
 	n.background.Go(func() { n.monitor.run(background) })
+	n.background.Go(func() { n.diagnosis.Run(background) })
 	n.background.Go(func() { n.followMetadata(background) })
 	if n.cluster != nil {
 		n.background.Go(func() { n.runLinks(background) })
@@ -232,6 +263,8 @@ func (n *Node) openStore(ctx context.Context) error {
 		return e
 	}
 	switch {
+	case err == nil && n.store.IsEmpty():
+		return errors.Join(n.arrive(true), n.joinCluster(ctx))
 	case err == nil:
 		return n.joinCluster(ctx)
 	case errors.Is(err, raftstore.ErrInUse):
@@ -239,21 +272,23 @@ func (n *Node) openStore(ctx context.Context) error {
 	case errors.Is(err, raftstore.ErrNewer):
 		return &StartError{What: "data directory " + n.data.path + " was written by a newer version: start that, or restore a backup into an empty directory", Code: ExitData}
 	}
-	return &StartError{What: "data directory " + n.data.path + " cannot be used", Err: reason(err), Code: ExitData}
+	return n.data.refused(err)
 }
 
 // startEngine makes the engine with its access rules, ban check and monitor.
 func (n *Node) startEngine() error {
 	cfg := n.cfg.Load()
 	s := settings(cfg)
-	if err := n.acl.load(cfg.String("mqtt.acl_file")); err != nil {
+	if err := n.acl.load(cfg.Path("mqtt.acl_file")); err != nil {
 		return err
 	}
 	var err error
+	relax := collectOften()
 	n.engine, err = engine.New(engine.Options{
-		ID: n.store.NodeID(), Node: n.name, Version: n.release, SysDescr: "Lacewing " + n.release,
+		ID: n.store.NodeID(), Node: n.name, Version: spokenRelease(cfg), SysDescr: "Lacewing " + n.release,
 		Logger: n.log, Settings: &s, Zones: zones(cfg), Store: n.disk, HoldWills: n.cluster != nil,
 	})
+	relax()
 	switch {
 	case errors.Is(err, engine.ErrStore):
 		return loadError(err)
@@ -266,9 +301,7 @@ func (n *Node) startEngine() error {
 	if n.cluster != nil {
 		n.cluster.SetAlarms(n.engine.Alarms())
 	}
-	// Registered first, so that the rules of plugins, which come later, are asked
-	// before it.
-	n.engine.AddAuthorizer("internal", 0, &n.acl)
+	n.engine.AddAuthorizer("internal", -1, &n.acl) // after the rules of plugins
 	n.engine.SetBanCheck(n.banned)
 	n.driver, err = transport.New(n.engine, transport.Options{Logger: n.log, Loops: cfg.Int("node.event_loops"), ReserveFiles: n.reserved()})
 	if err != nil {
@@ -276,7 +309,8 @@ func (n *Node) startEngine() error {
 	}
 	n.monitor = newMonitor(n.engine.Alarms(), machineGauges(n.limits, n.connections, n.usable), cfg)
 	n.plugins = plugins.NewSet(plugins.Options{
-		Node: n.name, Engine: n.engine, Store: n.store, Logger: n.log, States: (*pluginStates)(n),
+		Node: n.name, Engine: n.engine, Store: n.store, Logger: n.log, Say: n.logging.say.With("node", n.name), States: (*pluginStates)(n), Lacking: n.lackPlugins,
+		Sockets: n.socketsOf,
 	}, n.descriptors()...)
 	return nil
 }
@@ -284,7 +318,9 @@ func (n *Node) startEngine() error {
 // descriptors are the plugins of this build in the order of their start: what
 // decides about clients first, the HTTP listeners last.
 func (n *Node) descriptors() []plugins.Descriptor {
-	return append(builtin(), reloader.Descriptor(n.watched, n.data.path), n.managementPlugin(), n.dashboardPlugin())
+	return slices.Concat(builtin(), n.further, []plugins.Descriptor{
+		reloader.Descriptor(n.watched, n.data.path), statsd.Descriptor(n.pushed), n.managementPlugin(), n.dashboardPlugin(),
+	})
 }
 
 // reserved is how many descriptors connections leave free.
@@ -331,7 +367,7 @@ type Listening struct {
 // Listening returns the open addresses, MQTT first.
 func (n *Node) Listening() []Listening {
 	var out []Listening
-	for _, l := range n.mqttListeners() {
+	for _, l := range n.clientListeners() {
 		out = append(out, Listening{l.name, l.addr().String()})
 	}
 	return append(out, n.web.listening()...)
@@ -419,9 +455,13 @@ func (n *Node) close(ctx context.Context) error {
 			errs = append(errs, fmt.Errorf("stop %s: %w", what, err))
 		}
 	}
-	for _, l := range n.mqttListeners() {
+	n.switching.Lock()
+	listeners := n.mqttListeners() // none is opened from here on
+	n.switching.Unlock()
+	for _, l := range listeners {
 		try("listener "+l.name, l.close())
 	}
+	try("listeners of plugins", n.sockets.stop())
 	n.stopDrain()
 	if n.engine != nil {
 		// Wills and last messages still pass the plugins. A client that does not read

@@ -15,9 +15,10 @@ import (
 	"testing"
 	"time"
 
-	mqtt "github.com/eclipse/paho.mqtt.golang"
 	"go.uber.org/goleak"
 
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
@@ -77,41 +78,30 @@ func (l testLog) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// message is what a client has received.
-type message struct{ topic, payload string }
+// client is a connected MQTT 3.1.1 client.
+type client struct{ *testclient.Client }
 
-// client is a connected MQTT 3.1.1 client with what it has received.
-type client struct {
-	mqtt.Client
-	got chan message
-}
-
-type clientOption func(*mqtt.ClientOptions)
+type clientOption func(*packet.Connect)
 
 func credentials(user, password string) clientOption {
-	return func(o *mqtt.ClientOptions) { o.SetUsername(user).SetPassword(password) }
+	return func(p *packet.Connect) {
+		p.HasUsername, p.Username, p.HasPassword, p.Password = true, user, true, []byte(password)
+	}
 }
 
 // dial connects a client or returns why the broker refused it.
 func dial(t *testing.T, n *node.Node, id string, opts ...clientOption) (*client, error) {
 	t.Helper()
-	c := &client{got: make(chan message, 100)}
-	o := mqtt.NewClientOptions().AddBroker("tcp://" + n.Addr("mqtt:tcp external")).SetClientID(id).
-		SetProtocolVersion(4).SetAutoReconnect(false).SetConnectTimeout(5 * time.Second).SetOrderMatters(true)
-	o.SetDefaultPublishHandler(func(_ mqtt.Client, m mqtt.Message) { c.got <- message{m.Topic(), string(m.Payload())} })
+	p := packet.Connect{Version: packet.V311, ClientID: id, CleanStart: true, KeepAlive: 30}
 	for _, opt := range opts {
-		opt(o)
+		opt(&p)
 	}
-	c.Client = mqtt.NewClient(o)
-	token := c.Connect()
-	if !token.WaitTimeout(5 * time.Second) {
-		return nil, fmt.Errorf("client %s: no CONNACK", id)
-	}
-	if err := token.Error(); err != nil {
+	c, err := testclient.Dial(n.Addr("mqtt:tcp external"), p)
+	if err != nil {
 		return nil, err
 	}
-	t.Cleanup(func() { c.Disconnect(50) })
-	return c, nil
+	t.Cleanup(c.Leave)
+	return &client{c}, nil
 }
 
 func connect(t *testing.T, n *node.Node, id string, opts ...clientOption) *client {
@@ -123,32 +113,35 @@ func connect(t *testing.T, n *node.Node, id string, opts ...clientOption) *clien
 	return c
 }
 
-func (c *client) subscribe(t *testing.T, filter string, qos byte) {
+func (c *client) subscribe(t *testing.T, filter string, qos packet.QoS) {
 	t.Helper()
-	token := c.Subscribe(filter, qos, nil)
-	if !token.WaitTimeout(5*time.Second) || token.Error() != nil {
-		t.Fatalf("subscribe %s: %v", filter, token.Error())
+	if err := c.Subscribe(filter, qos); err != nil {
+		t.Fatal(err)
 	}
 }
 
-func (c *client) publish(t *testing.T, topic string, qos byte, retain bool, payload string) {
+func (c *client) publish(t *testing.T, topic string, qos packet.QoS, retain bool, payload string) {
 	t.Helper()
-	token := c.Publish(topic, qos, retain, payload)
-	if !token.WaitTimeout(5*time.Second) || token.Error() != nil {
-		t.Fatalf("publish %s: %v", topic, token.Error())
+	if err := c.Publish(topic, qos, retain, payload); err != nil {
+		t.Fatal(err)
 	}
+}
+
+// message waits for a message.
+func (c *client) message(t *testing.T) testclient.Message {
+	t.Helper()
+	m, err := c.Message()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return m
 }
 
 // want waits for a message and compares it.
 func (c *client) want(t *testing.T, topic, payload string) {
 	t.Helper()
-	select {
-	case m := <-c.got:
-		if m.topic != topic || m.payload != payload {
-			t.Fatalf("received %q on %q, want %q on %q", m.payload, m.topic, payload, topic)
-		}
-	case <-time.After(5 * time.Second):
-		t.Fatalf("received nothing, want %q on %q", payload, topic)
+	if m := c.message(t); m.Topic != topic || m.Payload != payload {
+		t.Fatalf("received %q on %q, want %q on %q", m.Payload, m.Topic, payload, topic)
 	}
 }
 
@@ -159,13 +152,8 @@ func (c *client) wantNothing(t *testing.T, what string) {
 	fence := fmt.Sprintf("fence/%s/%p", t.Name(), c)
 	c.subscribe(t, fence, 1)
 	c.publish(t, fence, 1, false, "fence")
-	select {
-	case m := <-c.got:
-		if m.topic != fence {
-			t.Fatalf("%s: received %q on %q, want nothing", what, m.payload, m.topic)
-		}
-	case <-time.After(5 * time.Second):
-		t.Fatal("the fence did not come back")
+	if m := c.message(t); m.Topic != fence {
+		t.Fatalf("%s: received %q on %q, want nothing", what, m.Payload, m.Topic)
 	}
 }
 
@@ -188,6 +176,9 @@ func callOn(t *testing.T, base, method, path string, body any) (int, any) {
 	req, err := http.NewRequestWithContext(t.Context(), method, base+path, in)
 	if err != nil {
 		t.Fatal(err)
+	}
+	if body != nil {
+		req.Header.Set("Content-Type", "application/json")
 	}
 	req.SetBasicAuth("admin", "public")
 	req.Close = true // no idle connection outlives the test

@@ -88,17 +88,12 @@ func TestPresence(t *testing.T) {
 	watch := connect(t, n, "watch")
 	watch.subscribe(t, "$SYS/brokers/+/clients/c1/#", 1)
 	c := connect(t, n, "c1", credentials("u", "p"))
-	var m message
-	select {
-	case m = <-watch.got:
-	case <-time.After(5 * time.Second):
-		t.Fatal("no message about the new client")
-	}
-	if want := "$SYS/brokers/" + n.Name() + "/clients/c1/connected"; m.topic != want {
-		t.Errorf("got topic %q, want %q", m.topic, want)
+	m := watch.message(t)
+	if want := "$SYS/brokers/" + n.Name() + "/clients/c1/connected"; m.Topic != want {
+		t.Errorf("got topic %q, want %q", m.Topic, want)
 	}
 	var body map[string]any
-	if err := json.Unmarshal([]byte(m.payload), &body); err != nil {
+	if err := json.Unmarshal([]byte(m.Payload), &body); err != nil {
 		t.Fatal(err)
 	}
 	for key, want := range map[string]any{
@@ -112,13 +107,9 @@ func TestPresence(t *testing.T) {
 	if ts, _ := body["ts"].(float64); time.Since(time.Unix(int64(ts), 0)).Abs() > time.Minute {
 		t.Errorf("ts: got %v, want now", body["ts"])
 	}
-	c.Disconnect(50)
-	select {
-	case m = <-watch.got:
-	case <-time.After(5 * time.Second):
-		t.Fatal("no message about the client that left")
-	}
-	if !strings.HasSuffix(m.topic, "/c1/disconnected") || !strings.Contains(m.payload, `"reason":"normal"`) {
+	c.Leave()
+	m = watch.message(t)
+	if !strings.HasSuffix(m.Topic, "/c1/disconnected") || !strings.Contains(m.Payload, `"reason":"normal"`) {
 		t.Errorf("got %v, want disconnected with reason normal", m)
 	}
 	plugin(t, n, "emqx_modules", "unload")
@@ -179,8 +170,9 @@ func TestDelayedPublish(t *testing.T) {
 	}
 	pub.publish(t, "$delayed/x/d/bad", 1, false, "no number")
 	for i := range 5 {
-		pub.publish(t, "$delayed/3600/d/many", 1, false, fmt.Sprint(i)) // three of them are refused
+		pub.publish(t, "$delayed/3600/d/many", 0, false, fmt.Sprint(i)) // three of them are dropped; at QoS 1 they would end the connection
 	}
+	pub.publish(t, "other", 1, false, "all before it are taken in")
 	sub.wantNothing(t, "delayed by an hour")
 	plugin(t, n, "emqx_delayed_publish", "unload")
 	if waiting, _ := n.Engine().Delayed(); waiting != 2 {

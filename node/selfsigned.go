@@ -1,9 +1,11 @@
 package node
 
 import (
+	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/rsa"
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
@@ -17,10 +19,9 @@ import (
 )
 
 // tlsVersions turns the names of TLS versions into the lowest and the highest;
-// 0 is left to the library. What is older than 1.2 stands in old configuration files
-// and is not spoken.
+// 0 is left to the library.
 func tlsVersions(names []string) (low, high uint16) {
-	known := map[string]uint16{"tlsv1.2": tls.VersionTLS12, "tlsv1.3": tls.VersionTLS13}
+	known := map[string]uint16{"tlsv1": tls.VersionTLS10, "tlsv1.1": tls.VersionTLS11, "tlsv1.2": tls.VersionTLS12, "tlsv1.3": tls.VersionTLS13}
 	for _, name := range names {
 		v := known[name]
 		if v == 0 {
@@ -42,17 +43,21 @@ func readable(name string) error {
 	return f.Close()
 }
 
+// Small and quick for those who know it, and what older devices have alone.
+func newECDSA() (crypto.Signer, error) { return ecdsa.GenerateKey(elliptic.P256(), rand.Reader) }
+func newRSA() (crypto.Signer, error)   { return rsa.GenerateKey(rand.Reader, 2048) }
+
 // ensureSelfSigned makes a private key and a certificate for this machine where
 // there is none yet. It is good for encryption and for trying things out; clients
 // that check the server need a certificate of the operator's.
-func ensureSelfSigned(certFile, keyFile, host string) error {
+func ensureSelfSigned(certFile, keyFile, host string, newKey func() (crypto.Signer, error)) error {
 	if readable(certFile) == nil && readable(keyFile) == nil {
 		return nil
 	}
 	if err := os.MkdirAll(filepath.Dir(certFile), 0o700); err != nil {
 		return fmt.Errorf("self-signed certificate: %w", err)
 	}
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	key, err := newKey()
 	if err != nil {
 		return fmt.Errorf("self-signed certificate: %w", err)
 	}
@@ -66,7 +71,7 @@ func ensureSelfSigned(certFile, keyFile, host string) error {
 		Subject:      pkix.Name{CommonName: "Lacewing self-signed", Organization: []string{"Lacewing"}},
 		NotBefore:    time.Now().Add(-time.Hour),
 		NotAfter:     time.Now().AddDate(10, 0, 0),
-		KeyUsage:     x509.KeyUsageDigitalSignature,
+		KeyUsage:     x509.KeyUsageDigitalSignature | x509.KeyUsageKeyEncipherment, // the latter for keys exchanged by RSA
 		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 		DNSNames:     []string{"localhost"},
 		IPAddresses:  []net.IP{net.IPv4(127, 0, 0, 1), net.IPv6loopback},
@@ -78,7 +83,7 @@ func ensureSelfSigned(certFile, keyFile, host string) error {
 			t.DNSNames = append(t.DNSNames, h)
 		}
 	}
-	cert, err := x509.CreateCertificate(rand.Reader, t, t, &key.PublicKey, key)
+	cert, err := x509.CreateCertificate(rand.Reader, t, t, key.Public(), key)
 	if err != nil {
 		return fmt.Errorf("self-signed certificate: %w", err)
 	}

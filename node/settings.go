@@ -2,6 +2,7 @@ package node
 
 import (
 	"math"
+	"strings"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
@@ -23,12 +24,28 @@ func settings(cfg *config.Config) engine.Settings {
 		Size:    cfg.Int("acl_cache_max_size"),
 		TTL:     cfg.Duration("acl_cache_ttl"),
 	}
+	s.AuthLimits = engine.AuthLimits{
+		Concurrent: cfg.Int("auth.max_concurrent"), Queue: cfg.Int("auth.max_queue_len"),
+		QueueTimeout: cfg.Duration("auth.queue_timeout"), Timeout: cfg.Duration("auth.timeout"),
+	}
 	s.SysInterval = cfg.Duration("broker.sys_interval")
 	s.SysHeartbeat = cfg.Duration("broker.sys_heartbeat")
+	if cfg.String("compat.release") == string(config.Release2) {
+		s.SysNames = engine.SysNames23
+	}
 	s.SharedStrategy = engine.SharedStrategy(cfg.String("broker.shared_subscription_strategy"))
 	s.QueueLowMark = cfg.Float("mqtt.mqueue.low_watermark")
 	s.QueueHighMark = cfg.Float("mqtt.mqueue.high_watermark")
 	return s
+}
+
+// spokenRelease is the release that $SYS names as the version of the broker, as the APIs do.
+func spokenRelease(cfg *config.Config) string {
+	of2, of3, _ := strings.Cut(Compatible, ", ")
+	if cfg.String("compat.release") == string(config.Release2) {
+		return of2
+	}
+	return of3
 }
 
 // zones cuts the zones of a configuration into the engine's form.
@@ -59,6 +76,12 @@ func zone(c config.Zone) engine.Zone {
 		z.ACLDenyAction = engine.DenyDisconnect
 	}
 	z.UseUsernameAsID = c.UsernameAsClientID
+	switch c.Release {
+	case config.Release2:
+		z.Lenient, z.RefusedLogin = true, packet.BadUserNameOrPassword
+	case config.Release3:
+		z.Lenient, z.RefusedLogin = true, packet.NotAuthorized
+	}
 	z.Mountpoint = c.Mountpoint
 	z.IgnoreLoopDeliver = c.IgnoreLoopDeliver
 	z.WildcardSubscription = c.WildcardSubscription
@@ -86,7 +109,7 @@ func zone(c config.Zone) engine.Zone {
 		z.DefaultPriority = 255
 	}
 	z.StoreQoS0 = c.MqueueStoreQoS0
-	z.PublishLimit = engine.RateLimit{Rate: float64(c.PublishRate), Burst: float64(c.PublishBurst)}
+	z.PublishLimit = engine.RateLimit{Rate: c.PublishRate, Burst: float64(c.PublishBurst)}
 	return z
 }
 
@@ -102,7 +125,7 @@ func listenerOptions(l config.Listener, address string) engine.ListenerOptions {
 		MaxConnRate:        l.MaxConnRate,
 		Zone:               l.Zone,
 		Mountpoint:         l.Mountpoint,
-		ByteLimit:          engine.RateLimit{Rate: float64(l.ByteRate), Burst: float64(l.ByteBurst)},
+		ByteLimit:          engine.RateLimit{Rate: l.ByteRate, Burst: float64(l.ByteBurst)},
 		PeerCertAsUsername: engine.PeerCertUse(l.PeerCertAsUsername),
 	}
 	return o

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 )
 
 // Members of a share group get the same part of what any node takes, wherever they are, and when a node goes the others get its part.
@@ -27,12 +29,12 @@ func TestShareGroupOfThreeNodes(t *testing.T) {
 	// collect gives what each of these members got of n messages, each of which has to come once.
 	collect := func(n int, members ...*client) []int {
 		t.Helper()
-		got, seen := make([]int, len(members)), map[message]bool{}
+		got, seen := make([]int, len(members)), map[testclient.Message]bool{}
 		for end := time.Now().Add(20 * time.Second); len(seen) < n; {
 			moved := false
 			for i, m := range members {
 				select {
-				case x := <-m.got:
+				case x := <-m.Messages():
 					if seen[x] {
 						t.Fatalf("%v came twice", x)
 					}

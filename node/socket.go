@@ -37,7 +37,7 @@ func (n *Node) openControl() error {
 	if err := os.Chmod(path, 0o600); err != nil {
 		return errors.Join(&StartError{What: "control socket " + path, Err: reason(err), Code: ExitData}, socket.Close())
 	}
-	l := &httpListener{name: "control socket", scheme: "unix", socket: socket, bound: socket.Addr(), gate: impl.NewGate(0), done: make(chan struct{})}
+	l := &httpListener{name: "control socket", scheme: "unix", socket: socket, bound: socket.Addr(), gate: impl.NewGate(0), done: make(chan struct{}), path: path}
 	n.web.serve(l, socket, n.socketHandler())
 	return nil
 }

@@ -3,8 +3,13 @@ package node
 import (
 	"context"
 	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -26,10 +31,44 @@ func (s *pluginStates) SetActive(ctx context.Context, name string, active bool) 
 	return s.store.SetPluginState(ctx, s.store.NodeID(), name, active)
 }
 
-// Stored implements plugins.States.
-func (s *pluginStates) Stored(name string) (map[string]string, bool) {
-	pairs, known := s.store.View().PluginConfig(s.store.NodeID(), name)
-	return pairMap(pairs), known
+// Loads implements plugins.States.
+func (s *pluginStates) Loads() []string { return s.store.View().PluginLoads() }
+
+// PutFirst implements plugins.States.
+func (s *pluginStates) PutFirst(ctx context.Context, name string, unswitched bool) error {
+	if (*Node)(s).runsElsewhere(ctx, name, unswitched) {
+		return nil
+	}
+	return s.store.PutPluginLoad(ctx, name)
+}
+
+// elsewhereWait is how long another node is waited for that is asked about a plugin.
+const elsewhereWait = 2 * time.Second
+
+// runsElsewhere asks the other nodes whether a plugin is active. One that does not answer
+// is judged by the store, and where nobody has switched the plugin there, by unswitched.
+func (n *Node) runsElsewhere(ctx context.Context, name string, unswitched bool) bool {
+	ctx, cancel := context.WithTimeout(ctx, elsewhereWait)
+	defer cancel()
+	view := n.store.View()
+	var runs atomic.Bool
+	var asked sync.WaitGroup
+	for _, peer := range n.peers() {
+		asked.Go(func() {
+			active, known := view.PluginStates(peer.ID())[name]
+			if !known {
+				active = unswitched
+			}
+			if rows, err := peer.Plugins(ctx); err == nil {
+				active = slices.ContainsFunc(rows, func(p admin.Plugin) bool { return p.Name == name && p.Active })
+			}
+			if active {
+				runs.Store(true)
+			}
+		})
+	}
+	asked.Wait()
+	return runs.Load()
 }
 
 // Store implements plugins.States. The caller has brought the plugin to the new
@@ -99,14 +138,6 @@ func (n *Node) overCluster(name string, set map[string]string) map[string]string
 		}
 	}
 	return out
-}
-
-func pairMap(pairs []raftstore.Pair) map[string]string {
-	set := make(map[string]string, len(pairs))
-	for _, p := range pairs {
-		set[p.Key] = p.Value
-	}
-	return set
 }
 
 func mapPairs(set map[string]string) []raftstore.Pair {

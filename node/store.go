@@ -2,6 +2,7 @@ package node
 
 import (
 	"errors"
+	"runtime/debug"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
@@ -34,6 +35,19 @@ func (n *Node) openDisk(cfg *config.Config, change func(*store.Options)) error {
 		n.log.Warn("store.durability = off: a loss of power can lose any message that was acknowledged")
 	}
 	return nil
+}
+
+// loadGC is how much the heap grows between two collections while the store is loaded, percent. Then much is garbage that was no garbage a
+// moment ago, and with the usual 100 percent a node would need more memory to start than to run.
+const loadGC = 40
+
+// collectOften has the collector run so often until relax is called.
+func collectOften() (relax func()) {
+	before := debug.SetGCPercent(loadGC)
+	if before < loadGC { // so often already, or as the memory limit has it
+		debug.SetGCPercent(before)
+	}
+	return func() { debug.SetGCPercent(before) }
 }
 
 // loadError makes a refusal to start of an error that came from reading the store.

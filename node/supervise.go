@@ -4,10 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"runtime"
+	"slices"
 	"strings"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/config"
 )
 
 // Supervise tells the operator and the service supervisor that the node runs, reads
@@ -45,7 +49,7 @@ func (n *Node) Supervise(ctx context.Context, reload <-chan struct{}) error {
 		}
 	}()
 	fault := n.wait(ctx)
-	supervisor.stopping()
+	supervisor.stopping(n.ShutdownTimeout())
 	n.logging.say.Info("stopping")
 	err := errors.Join(fault, n.shutdown(ctx))
 	close(done)
@@ -63,46 +67,87 @@ func (n *Node) Supervise(ctx context.Context, reload <-chan struct{}) error {
 func (n *Node) announce() {
 	say, cfg := n.logging.say, n.cfg.Load()
 	say.Info("Lacewing "+n.release+" serves", "node", n.name, "data", n.data.path)
+	if release := cfg.String("compat.release"); release != "documented" {
+		_, source := cfg.Origin("compat.release")
+		say.Info("answers as EMQ "+release+" did, not as its documents say; compat.release = documented changes that", "from", source)
+	}
 	for _, l := range n.Listening() {
 		say.Info("listening", "listener", l.Name, "address", l.Address)
 	}
 	say.Info("limits", "descriptors", n.limits.Descriptors, "for connections", n.usable(),
 		"cores", fmt.Sprintf("%.3g", n.limits.Cores), "GOMAXPROCS", runtime.GOMAXPROCS(0), "memory", megabytes(n.limits.Memory))
-	if a := n.httpAddr("dashboard"); a != "" {
-		say.Info("pages and documents of the API: " + a + "/api-docs/")
+	n.announceAPI(cfg)
+	n.announceOpen(cfg)
+}
+
+// announceOpen says where anybody gets in.
+func (n *Node) announceOpen(cfg *config.Config) {
+	if n.lacksGuards() || n.plugins.Strict() {
+		return
 	}
+	open := map[string][]string{} // addresses by the key that opens them
+	for _, l := range n.openToAll() {
+		key := "mqtt.allow_anonymous"
+		switch zone := l.side.Info().Zone; {
+		case !cfg.Zone(zone).AllowAnonymous:
+			continue
+		case !cfg.Bool(key):
+			key = "zone." + zone + ".allow_anonymous"
+		}
+		open[key] = append(open[key], l.addr().String())
+	}
+	also := ""
+	if names := n.engine.AuthOrder(); len(names) > 0 {
+		also = ", also for clients that are not known to " + strings.Join(names, ", ")
+	}
+	for _, key := range slices.Sorted(maps.Keys(open)) {
+		n.logging.say.Warn("anyone who reaches " + strings.Join(open[key], ", ") + " may connect: " + key + " is true" + also)
+	}
+}
+
+// announceAPI says who gets in where, and how the first one does.
+func (n *Node) announceAPI(cfg *config.Config) {
+	say := n.logging.say
+	if a := n.httpAddr("dashboard"); a != "" {
+		say.Info("admin users: the console at " + a + "/, and pages to try all APIs at " + a + "/api-docs/")
+	}
+	if login := cfg.String("dashboard.default_user.login"); n.defaultPassword(login) {
+		say.Info("admin user " + login + " has its first password, " + firstPassword + ", which is good from this machine only until it is changed")
+	}
+	a := n.httpAddr("management")
+	if a == "" {
+		return
+	}
+	line := "applications: API v3 at " + a + ", where admin users get v2 alone"
 	if _, apps := n.store.View().Applications(0, 0); apps == 0 {
 		command := "lacewing ctl mgmt insert myapp MyApp"
 		if n.data.path != "data" {
 			command = "lacewing ctl --data-dir " + n.data.path + " mgmt insert myapp MyApp"
 		}
-		say.Info("no application may use the API listener yet; make the first one with: " + command)
+		line += "; there is no application yet, make the first one with: " + command
 	}
-	if login := cfg.String("dashboard.default_user.login"); n.defaultPassword(login) {
-		say.Info("admin user " + login + " has its first password, which is good from this machine only until it is changed")
-	}
-	if open := n.openToAll(); cfg.Bool("mqtt.allow_anonymous") && len(open) > 0 {
-		say.Warn("anyone who reaches " + strings.Join(open, ", ") + " may connect: mqtt.allow_anonymous is true")
-	}
+	say.Info(line)
 }
 
-// openToAll are the MQTT listeners on all addresses.
-func (n *Node) openToAll() []string {
-	var open []string
-	for _, l := range n.mqttListeners() {
+// openToAll are the listeners for clients on all addresses that ask for no certificate.
+func (n *Node) openToAll() []*clientListener {
+	var open []*clientListener
+	for _, l := range n.clientListeners() {
 		host, _, err := net.SplitHostPort(l.addr().String())
-		if ip := net.ParseIP(host); err == nil && ip != nil && ip.IsUnspecified() {
-			open = append(open, l.addr().String())
+		if ip := net.ParseIP(host); err == nil && ip != nil && ip.IsUnspecified() && !l.proven {
+			open = append(open, l)
 		}
 	}
 	return open
 }
 
-// defaultPassword reports whether the default admin user still has the built-in
-// password.
+// firstPassword is that of the default admin user where none is configured.
+const firstPassword = "public"
+
+// defaultPassword reports whether the default admin user still has the first password.
 func (n *Node) defaultPassword(login string) bool {
 	u, ok := n.store.View().User(login)
-	return ok && u.Check("public")
+	return ok && u.Check(firstPassword)
 }
 
 // httpAddr is the URL of an HTTP listener of a plugin, "" without one.

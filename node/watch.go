@@ -18,7 +18,10 @@ func (n *Node) watched() []reloader.File {
 			},
 		})
 	}
-	for _, l := range n.mqttListeners() {
+	for _, l := range n.clientListeners() {
+		if l.socket == nil {
+			continue
+		}
 		if t := l.socket.Options().TLS; t != nil {
 			files = append(files, n.certificateFile(l.name, func() error { return l.reload() }, t.CertFile, t.KeyFile, t.CAFile))
 		}
@@ -28,6 +31,9 @@ func (n *Node) watched() []reloader.File {
 			f := l.cert.files
 			files = append(files, n.certificateFile(l.name, l.cert.reload, f.CertFile, f.KeyFile, f.CAFile))
 		}
+	}
+	if t := n.clusterTLS; t != nil {
+		files = append(files, n.certificateFile("the cluster port", t.reload, t.cert, t.key, t.ca))
 	}
 	return files
 }

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"os"
 	"reflect"
 	"slices"
 	"strings"
@@ -15,13 +16,14 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
 	"github.com/lacewing-mqtt/lacewing/impl"
+	"github.com/lacewing-mqtt/lacewing/impl/control"
 )
 
 // Limits of HTTP connections. A request that streams sets its own deadline.
 const (
 	headerTimeout = 10 * time.Second
 	bodyTimeout   = 30 * time.Second
-	writeTimeout  = 90 * time.Second // a processor profile takes up to a minute
+	writeTimeout  = control.Timeout // the longest calls are those of the node API
 	idleTimeout   = 60 * time.Second
 	maxHeader     = 64 << 10
 	stopTimeout   = 3 * time.Second // for requests under way when a listener closes
@@ -52,6 +54,7 @@ type httpListener struct {
 	server    *http.Server
 	gate      *impl.Gate
 	done      chan struct{}
+	path      string // of the control socket, "" for all others
 }
 
 // httpSpec says what to open.
@@ -61,6 +64,7 @@ type httpSpec struct {
 	address   string
 	acceptors int
 	max       int
+	access    transport.Access
 	tls       *transport.TLS
 	handler   http.Handler
 }
@@ -86,6 +90,7 @@ func (w *web) listen(s httpSpec) (*httpListener, error) {
 		return nil, listenError(l.name, s.address, err)
 	}
 	l.bound, l.address = socket.Addr(), shownAddress(s.address, socket.Addr())
+	socket = &guarded{Listener: socket, access: s.access, log: w.log.With("listener", l.name)}
 	l.gate = impl.NewGate(s.max)
 	socket = l.gate.Listener(socket)
 	l.socket = socket
@@ -132,6 +137,9 @@ func (w *web) stop(l *httpListener) error {
 	w.mu.Unlock()
 	err := l.socket.Close()
 	<-l.done
+	if l.path != "" {
+		err = errors.Join(err, os.Remove(l.path))
+	}
 	w.drains.Go(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
 		defer cancel()

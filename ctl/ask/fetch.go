@@ -1,4 +1,4 @@
-package ctl
+package ask
 
 import (
 	"bytes"
@@ -12,8 +12,8 @@ import (
 	"strings"
 )
 
-// answer is what a call came to: the decoded value, and the JSON that it was.
-type answer[T any] struct {
+// Answer is what a call came to: the decoded value, and the JSON that it was.
+type Answer[T any] struct {
 	Value T
 	Raw   json.RawMessage
 }
@@ -21,10 +21,10 @@ type answer[T any] struct {
 // maxAnswer bounds what is read of an answer.
 const maxAnswer = 1 << 30
 
-// fetch takes the response of a generated client and returns its value, or an error
+// Fetch takes the response of a generated client and returns its value, or an error
 // in one line.
-func fetch[T any](resp *http.Response, err error) (answer[T], error) {
-	var out answer[T]
+func Fetch[T any](resp *http.Response, err error) (Answer[T], error) {
+	var out Answer[T]
 	body, err := read(resp, err)
 	if err != nil {
 		return out, err
@@ -41,8 +41,8 @@ func fetch[T any](resp *http.Response, err error) (answer[T], error) {
 	return out, nil
 }
 
-// do takes the response of a call that has no value.
-func do(resp *http.Response, err error) error {
+// Do takes the response of a call that has no value.
+func Do(resp *http.Response, err error) error {
 	body, err := read(resp, err)
 	if err == nil && len(body) > 0 {
 		_, err = unwrap(body)
@@ -50,8 +50,8 @@ func do(resp *http.Response, err error) error {
 	return err
 }
 
-// stream takes the response of a call whose answer is read as it comes.
-func stream(resp *http.Response, err error) (io.ReadCloser, error) {
+// Stream takes the response of a call whose answer is read as it comes.
+func Stream(resp *http.Response, err error) (io.ReadCloser, error) {
 	if err != nil {
 		return nil, connection(err)
 	}
@@ -83,11 +83,43 @@ func read(resp *http.Response, err error) ([]byte, error) {
 	}
 	switch {
 	case resp.StatusCode == http.StatusUnauthorized:
-		return nil, fmt.Errorf("user or password refused: %s", text)
+		text = "user or password refused: " + text
 	case text == "":
-		return nil, errors.New(resp.Status)
+		text = resp.Status
 	}
-	return nil, errors.New(strings.TrimSuffix(text, "."))
+	return nil, &Refusal{Status: resp.StatusCode, Message: strings.TrimSuffix(text, ".")}
+}
+
+// Refusal is the error of a call that the node has answered and not carried out.
+type Refusal struct {
+	Status  int // of HTTP; 200 where the answer has a code in its body
+	Code    int // of that body
+	Message string
+}
+
+func (r *Refusal) Error() string {
+	if text := plain[r.Message]; text != "" {
+		return text
+	}
+	if r.Code != 0 {
+		return fmt.Sprintf("%s (code %d)", r.Message, r.Code)
+	}
+	return r.Message
+}
+
+// plain is what the words of the documented API mean to who reads a terminal.
+var plain = map[string]string{
+	"alread_existed":  "there is one of that name already",
+	"already_started": "it is loaded already",
+	"no_leader":       "the cluster has no leader",
+	"not_found":       "there is none of that name",
+	"not_started":     "it is not loaded",
+}
+
+// Refused returns the refusal that err is, nil when it is none: the node has not been reached then.
+func Refused(err error) *Refusal {
+	r, _ := errors.AsType[*Refusal](err)
+	return r
 }
 
 // connection strips what an operator does not need off an error of the client.
@@ -109,6 +141,7 @@ func unwrap(body []byte) (json.RawMessage, error) {
 		Message string          `json:"message"`
 		Data    json.RawMessage `json:"data"`
 		Meta    json.RawMessage `json:"meta"`
+		Result  json.RawMessage `json:"result"` // of v2
 	}
 	if !bytes.HasPrefix(bytes.TrimSpace(body), []byte("{")) || json.Unmarshal(body, &c) != nil || c.Code == nil {
 		return body, nil
@@ -118,9 +151,12 @@ func unwrap(body []byte) (json.RawMessage, error) {
 		if known := codes[*c.Code]; c.Message == "" {
 			c.Message = known
 		}
-		return nil, fmt.Errorf("%s (code %d)", c.Message, *c.Code)
+		return nil, &Refusal{Status: http.StatusOK, Code: *c.Code, Message: c.Message}
 	case c.Meta != nil && c.Data != nil:
 		return json.Marshal(map[string]json.RawMessage{"items": c.Data, "meta": c.Meta})
+	}
+	if c.Data == nil {
+		return c.Result, nil
 	}
 	return c.Data, nil
 }

@@ -1,0 +1,132 @@
+package ctl
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/oapi-codegen/nullable"
+	"github.com/spf13/cobra"
+
+	"github.com/lacewing-mqtt/lacewing/ctl/ask"
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+)
+
+// chartPoints is how wide a chart is, in characters.
+const chartPoints = 48
+
+func (s *session) historyCommand() *cobra.Command {
+	var last time.Duration
+	var node string
+	c := leaf("history [figures]", "Show figures of the last seven days, all or those that are named with commas between, and what was changed", func(cmd *cobra.Command, args []string) error {
+		if last <= 0 {
+			return errors.New("--last is no time")
+		}
+		points := chartPoints
+		from := time.Now().Add(-last)
+		p := api.GetHistoryParams{From: &from, Points: &points, Node: said[string](node)}
+		if len(args) > 0 {
+			names := strings.Split(args[0], ",")
+			p.Figures = &names
+		}
+		a, err := ask.Fetch[api.History](s.Own.GetHistory(cmd.Context(), &p))
+		if err != nil {
+			return err
+		}
+		if s.json {
+			return printJSON(cmd.OutOrStdout(), a.Raw)
+		}
+		return s.showHistory(cmd, a.Value)
+	})
+	c.Flags().DurationVar(&last, "last", time.Hour, "how far back (`TIME`): 10m, 24h, 168h")
+	c.Flags().StringVar(&node, "node", "", "of one node (`NAME`)")
+	return c
+}
+
+func (s *session) showHistory(cmd *cobra.Command, h api.History) error {
+	units := map[string]api.FigureUnit{}
+	for _, f := range h.Figures {
+		units[f.Name] = f.Unit
+	}
+	p := s.printer(cmd, "FIGURE", "NODE", "LOWEST", "HIGHEST", "LATEST", "FROM "+h.From.Local().Format("2006-01-02 15:04"))
+	for _, r := range h.Series {
+		low, high, latest, chart := sparkline(r.Values)
+		show := func(v *float64) string { return amount(v, units[r.Figure]) }
+		if err := p.row(nil, r.Figure, r.Node, show(low), show(high), show(latest), chart); err != nil {
+			return err
+		}
+	}
+	if err := p.end(); err != nil || len(h.Marks) == 0 {
+		return err
+	}
+	if _, err := fmt.Fprintln(cmd.OutOrStdout()); err != nil {
+		return err
+	}
+	p = s.printer(cmd)
+	for _, m := range h.Marks {
+		if err := p.row(nil, m.At.Local().Format("2006-01-02 15:04:05"), orAll(m.Node), m.Text); err != nil {
+			return err
+		}
+	}
+	return p.end()
+}
+
+func orAll(node *string) string {
+	if node == nil {
+		return "all nodes"
+	}
+	return *node
+}
+
+// sparkline draws values from 0, or from the lowest one below it, to the highest, with a blank where there is none.
+func sparkline(values []nullable.Nullable[float64]) (low, high, latest *float64, chart string) {
+	for _, v := range values {
+		if x, err := v.Get(); err == nil {
+			if latest = &x; low == nil {
+				low, high = latest, latest
+			}
+			if x < *low {
+				low = latest
+			}
+			if x > *high {
+				high = latest
+			}
+		}
+	}
+	var b strings.Builder
+	bars := []rune("▁▂▃▄▅▆▇█")
+	for _, v := range values {
+		x, err := v.Get()
+		if err != nil {
+			b.WriteByte(' ')
+			continue
+		}
+		bar := 0
+		if floor := min(*low, 0); *high > floor {
+			bar = int((x - floor) / (*high - floor) * float64(len(bars)-1))
+		}
+		b.WriteRune(bars[bar])
+	}
+	return low, high, latest, b.String()
+}
+
+// amount shows a value with its unit, "-" for none.
+func amount(v *float64, unit api.FigureUnit) string {
+	if v == nil {
+		return "-"
+	}
+	switch x := *v; unit {
+	case api.FigureUnitBytes:
+		return strconv.FormatFloat(x/1e6, 'f', 1, 64) + " MB"
+	case api.FigureUnitShare:
+		return strconv.FormatFloat(100*x, 'f', 0, 64) + " %"
+	case api.FigureUnitMilliseconds:
+		return strconv.FormatFloat(x, 'f', 1, 64) + " ms"
+	case api.FigureUnitPerSecond:
+		return strconv.FormatFloat(x, 'f', 1, 64) + "/s"
+	default:
+		return strconv.FormatFloat(x, 'f', 0, 64)
+	}
+}

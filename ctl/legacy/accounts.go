@@ -1,0 +1,308 @@
+package legacy
+
+import (
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/ctl/ask"
+	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/gen/v3"
+)
+
+// ok prints the word for done.
+func (c *call) ok() error {
+	c.printf("ok\n")
+	return nil
+}
+
+// done prints ok, or the answer for a refusal, which has its words in place of a %s.
+func (c *call) done(err error, refused string) error {
+	if err == nil {
+		return c.ok()
+	}
+	why, other := refusal(err)
+	if other == nil {
+		c.printf("%s\n", strings.ReplaceAll(refused, "%s", bare(why)))
+	}
+	return other
+}
+
+// plugin is a row of either API.
+type plugin struct {
+	Name, Version, Description string
+	Active                     bool
+}
+
+func (c *call) pluginRows() ([]plugin, error) {
+	if c.release == old {
+		a, err := ask.Fetch[[]plugin](c.V2.ListNodePlugins(c, c.self))
+		for i := range a.Value { // the document of the API has 2.3
+			_, a.Value[i].Version, _ = c.product()
+		}
+		return a.Value, err
+	}
+	a, err := ask.Fetch[[]plugin](c.V3.ListNodePlugins(c, c.self))
+	return a.Value, err
+}
+
+func (c *call) plugins([]string) error {
+	rows, err := c.pluginRows()
+	slices.SortFunc(rows, func(a, b plugin) int { return strings.Compare(a.Name, b.Name) })
+	for _, r := range rows {
+		c.printf("Plugin(%s, version=%s, description=%s, active=%t)\n", r.Name, r.Version, r.Description, r.Active)
+	}
+	return err
+}
+
+// pluginFault prints why a plugin was not switched; unknown is the word for one that is not there.
+func (c *call) pluginFault(doing string, err error, unknown string) error {
+	why, other := refusal(err)
+	if other != nil {
+		return other
+	}
+	if why == "Not found" || why == "not_found" {
+		why = unknown
+	}
+	c.printf("%s plugin error: %s\n", doing, bare(why))
+	return nil
+}
+
+func (c *call) load(args []string) error {
+	if err := ask.Do(c.V3.LoadPlugin(c, c.self, args[0])); err != nil {
+		return c.pluginFault("load", err, "not_found")
+	}
+	c.printf("Start apps: [%s]\nPlugin %s loaded successfully.\n", quoted(args[0]), args[0])
+	return nil
+}
+
+func (c *call) unload(args []string) error {
+	if err := ask.Do(c.V3.UnloadPlugin(c, c.self, args[0])); err != nil {
+		return c.pluginFault("unload", err, "not_started")
+	}
+	c.printf("Plugin %s unloaded successfully.\n", args[0])
+	return nil
+}
+
+func (c *call) reload(args []string) error {
+	if err := ask.Do(c.Control.ReloadPlugin(c, args[0])); err != nil {
+		return c.pluginFault("reload", err, "not_started")
+	}
+	c.printf("Plugin %s reloaded successfully.\n", args[0])
+	return nil
+}
+
+func (c *call) names(resp *http.Response, err error) error {
+	a, err := ask.Fetch[[]string](resp, err)
+	for _, n := range a.Value {
+		c.printf("%s\n", bare(n))
+	}
+	return err
+}
+
+func (c *call) users([]string) error { return c.names(c.V3.ListUsername(c)) }
+
+func (c *call) addUser(args []string) error {
+	return c.done(ask.Do(c.V3.AddUsername(c, v3.UsernameCredentials{Username: args[0], Password: args[1]})), "{error,%s}")
+}
+
+func (c *call) delUser(args []string) error {
+	return c.done(ask.Do(c.V3.DeleteUsername(c, args[0])), "ok")
+}
+
+func (c *call) clientids([]string) error { return c.names(c.V3.ListClientid(c)) }
+
+// addClientid replaces the password where the client id has one.
+func (c *call) addClientid(args []string) error {
+	err := ask.Do(c.V3.AddClientid(c, v3.ClientidCredentials{Clientid: args[0], Password: args[1]}))
+	if why, _ := refusal(err); strings.Contains(why, "existed") {
+		err = ask.Do(c.V3.UpdateClientid(c, args[0], v3.PasswordChange{Password: args[1]}))
+	}
+	why, other := refusal(err)
+	switch {
+	case other != nil:
+		return other
+	case why != "":
+		c.printf("{aborted,%s}\n", quoted(why))
+	default:
+		c.printf("{atomic,ok}\n")
+	}
+	return nil
+}
+
+func (c *call) delClientid(args []string) error {
+	return c.done(ask.Do(c.V3.DeleteClientid(c, args[0])), "ok")
+}
+
+func (c *call) addAdmin(args []string) error {
+	u := v3.NewUser{Username: args[0], Password: args[1]}
+	if len(args) > 2 {
+		u.Tags = &args[2]
+	}
+	return c.done(ask.Do(c.V3.CreateUser(c, u)), `Error: "%s"`)
+}
+
+func (c *call) passwd(args []string) error {
+	return c.admin(ask.Do(c.Control.SetPassword(c, args[0], nodeapi.NewPassword{Password: args[1]})))
+}
+
+func (c *call) delAdmin(args []string) error { return c.admin(ask.Do(c.V3.DeleteUser(c, args[0]))) }
+
+// admin prints what became of an admin user; one that is not there has its own words.
+func (c *call) admin(err error) error {
+	why, _ := refusal(err)
+	if low := strings.ToLower(why); strings.Contains(low, "not found") || strings.Contains(low, "no admin user") {
+		return c.done(err, `{error,"Username Not Found"}`)
+	}
+	return c.done(err, `{error,"%s"}`)
+}
+
+// lookup returns an application, nil where there is none.
+func (c *call) lookup(id string) (*v3.AppDetail, error) {
+	a, err := ask.Fetch[any](c.V3.LookupApp(c, id))
+	if _, err := refusal(err); err != nil {
+		return nil, err
+	}
+	if m, ok := a.Value.(map[string]any); !ok || m["app_id"] == nil {
+		return nil, nil
+	}
+	d, err := ask.Fetch[v3.AppDetail](c.V3.LookupApp(c, id))
+	return &d.Value, err
+}
+
+func appFields(d *v3.AppDetail) []string {
+	expired := "undefined"
+	if text, err := d.Expired.MarshalJSON(); err == nil {
+		expired = strings.Trim(string(text), `"`)
+	}
+	return []string{
+		"app_id: " + bare(d.AppId), "secret: " + bare(d.Secret), "name: " + bare(d.Name), "desc: " + bare(d.Desc),
+		"status: " + strconv.FormatBool(d.Status), "expired: " + expired,
+	}
+}
+
+func (c *call) apps([]string) error {
+	a, err := ask.Fetch[[]v3.AppRow](c.V3.ListApps(c))
+	if err != nil {
+		return err
+	}
+	for _, r := range a.Value {
+		switch d, err := c.lookup(r.AppId); {
+		case err != nil:
+			return err
+		case d != nil: // it may be gone since
+			c.printf("%s\n", strings.Join(appFields(d), ", "))
+		}
+	}
+	return nil
+}
+
+func (c *call) app(args []string) error {
+	d, err := c.lookup(args[0])
+	switch {
+	case err != nil:
+		return err
+	case d == nil:
+		return c.notFound()
+	}
+	c.printf("%s\n", strings.Join(appFields(d), "\n"))
+	return nil
+}
+
+func (c *call) addApp(args []string) error {
+	on, desc := true, "Application user"
+	a, err := ask.Fetch[v3.AppSecret](c.V3.AddApp(c, v3.NewApp{AppId: args[0], Name: &args[1], Desc: &desc, Status: &on}))
+	if err != nil {
+		return c.done(err, "Error: %s")
+	}
+	c.printf("AppSecret: %s\n", a.Value.Secret)
+	return nil
+}
+
+func (c *call) updateApp(args []string) error {
+	if _, err := strconv.ParseBool(args[1]); err != nil {
+		return errUsage
+	}
+	d, err := c.lookup(args[0])
+	switch {
+	case err != nil:
+		return err
+	case d == nil:
+		c.printf("Error: ont_found\n") // as it is written there
+		return nil
+	}
+	if err := c.ctl("mgmt", "update", "--", args[0], args[1]); err != nil {
+		return err
+	}
+	c.printf("update successfully.\n")
+	return nil
+}
+
+func (c *call) delApp(args []string) error { return c.done(ask.Do(c.V3.DelApp(c, args[0])), "ok") }
+
+// eachRetained asks for the retained messages; limit 1 is for their number.
+func (c *call) eachRetained(size int, show func(nodeapi.RetainedMessage)) (total int, err error) {
+	for offset := 0; ; offset += size {
+		a, err := ask.Fetch[nodeapi.RetainedPage](c.Control.ListRetained(c, &nodeapi.ListRetainedParams{Offset: &offset, Limit: &size}))
+		if err != nil || show == nil {
+			return a.Value.Total, err
+		}
+		for _, m := range a.Value.Items {
+			show(m)
+		}
+		if len(a.Value.Items) < size {
+			return a.Value.Total, nil
+		}
+	}
+}
+
+func (c *call) retained([]string) error {
+	total, err := c.eachRetained(1, nil)
+	if err == nil {
+		c.printf("retained/total: %d\n", total)
+	}
+	return err
+}
+
+func (c *call) retainedTopics([]string) error {
+	_, err := c.eachRetained(pageSize, func(m nodeapi.RetainedMessage) { c.printf("%s\n", bare(m.Topic)) })
+	return err
+}
+
+func (c *call) cleanRetained([]string) error {
+	a, err := ask.Fetch[nodeapi.Counted](c.Control.CleanRetained(c, &nodeapi.CleanRetainedParams{Filter: "#"}))
+	if err == nil {
+		c.printf("Cleaned %d retained messages\n", a.Value.Count)
+	}
+	return err
+}
+
+// set changes a key. The option names an application, which its key says too.
+func (c *call) set(args []string) error {
+	key, value, ok := strings.Cut(args[0], "=")
+	if !ok {
+		return errUsage
+	}
+	if err := c.ctl("configs", "set", "--", key, value); err != nil {
+		c.printf("Error: %s\n", bare(err.Error()))
+		return nil
+	}
+	c.printf("%q set to %q successfully\n\n", key, value)
+	return nil
+}
+
+func (c *call) show(args []string) error {
+	m, err := c.values()
+	if err != nil {
+		return err
+	}
+	value, ok := m[args[0]]
+	if !ok {
+		c.printf("Error: there is no key %s\n", bare(args[0]))
+		return nil
+	}
+	line := "+" + strings.Repeat("-", len(args[0])+2) + "+" + strings.Repeat("-", len(value)+2) + "+"
+	c.printf("%s\n| %s | %s |\n%s\n", line, args[0], value, line)
+	return nil
+}

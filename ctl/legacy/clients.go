@@ -1,0 +1,239 @@
+package legacy
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/ctl/ask"
+	"github.com/lacewing-mqtt/lacewing/gen/v3"
+)
+
+// pageSize is how many rows are asked for at a time.
+const pageSize = 1000
+
+// each shows the rows of a list, of which get asks for one page.
+func each[Row any](get func(page, size *int) (*http.Response, error), show func(Row)) error {
+	for page, size, seen := 1, pageSize, 0; ; page++ {
+		a, err := ask.Fetch[struct {
+			Items []Row
+			Meta  struct{ Count int }
+		}](get(&page, &size))
+		if err != nil {
+			return err
+		}
+		for _, r := range a.Value.Items {
+			show(r)
+		}
+		if seen += len(a.Value.Items); len(a.Value.Items) == 0 || seen >= a.Value.Meta.Count {
+			return nil
+		}
+	}
+}
+
+// seconds is a local time of the API as Unix seconds.
+func seconds(local string) int64 {
+	t, err := time.ParseInLocation("2006-01-02 15:04:05", local, time.Local)
+	if err != nil {
+		return 0
+	}
+	return t.Unix()
+}
+
+func (c *call) notFound() error {
+	c.printf("Not Found.\n")
+	return nil
+}
+
+func (c *call) printClient(r v3.ConnectionRow) {
+	user := "undefined"
+	if text, err := json.Marshal(r.Username); err == nil {
+		_ = json.Unmarshal(text, &user) // an absent one is that word already
+	}
+	format := "Connection(%s, clean_start=%t, username=%s, peername=%s:%d, connected_at=%d)\n"
+	if c.release == old {
+		format = "Client(%s, clean_sess=%t, username=%s, peername=%s:%d, connected_at=%d)\n"
+	}
+	c.printf(format, bare(r.ClientId), r.CleanStart, bare(user), r.Ipaddress, r.Port, seconds(r.ConnectedAt))
+}
+
+func (c *call) clients([]string) error {
+	return each(func(page, size *int) (*http.Response, error) {
+		return c.V3.ListNodeConnections(c, c.self, &v3.ListNodeConnectionsParams{Page: page, Limit: size})
+	}, c.printClient)
+}
+
+func (c *call) client(args []string) error {
+	a, err := ask.Fetch[[]v3.ConnectionRow](c.V3.LookupNodeConnections(c, c.self, args[0]))
+	if err != nil || len(a.Value) == 0 {
+		return c.absent(err)
+	}
+	c.printClient(a.Value[0])
+	return nil
+}
+
+// absent says that there is none, unless the node was not asked at all.
+func (c *call) absent(err error) error {
+	if _, err := refusal(err); err != nil {
+		return err
+	}
+	return c.notFound()
+}
+
+func (c *call) kick(args []string) error {
+	if err := ask.Do(c.V3.KickoutConnection(c, args[0])); err != nil {
+		return c.absent(err)
+	}
+	return nil
+}
+
+func (c *call) printSession(r v3.SessionRow) {
+	if c.release == old {
+		c.printf("Session(%s, clean_sess=%t, subscriptions=%d,", bare(r.ClientId), r.CleanStart, r.SubscriptionsCount)
+	} else {
+		c.printf("Session(%s, clean_start=%t, expiry_interval=%d, subscriptions_count=%d,", bare(r.ClientId), r.CleanStart, r.ExpiryInterval, r.SubscriptionsCount)
+	}
+	c.printf(" max_inflight=%d, inflight=%d, mqueue_len=%d, mqueue_dropped=%d, awaiting_rel=%d, deliver_msg=%d, enqueue_msg=%d, created_at=%d)\n",
+		r.MaxInflight, r.InflightLen, r.MqueueLen, r.MqueueDropped, r.AwaitingRelLen, r.DeliverMsg, r.EnqueueMsg, seconds(r.CreatedAt))
+}
+
+func (c *call) eachSession(show func(v3.SessionRow)) error {
+	return each(func(page, size *int) (*http.Response, error) {
+		return c.V3.ListNodeSessions(c, c.self, &v3.ListNodeSessionsParams{Page: page, Limit: size})
+	}, show)
+}
+
+func (c *call) sessions([]string) error { return c.eachSession(c.printSession) }
+
+func (c *call) sessionsOf(clean bool) error {
+	return c.eachSession(func(r v3.SessionRow) {
+		if r.CleanStart == clean {
+			c.printSession(r)
+		}
+	})
+}
+
+func (c *call) session(args []string) error {
+	a, err := ask.Fetch[[]v3.SessionRow](c.V3.LookupNodeSession(c, c.self, args[0]))
+	if err != nil || len(a.Value) == 0 {
+		return c.absent(err)
+	}
+	c.printSession(a.Value[0])
+	return nil
+}
+
+func (c *call) eachRoute(show func(v3.RouteRow)) error {
+	return each(func(page, size *int) (*http.Response, error) {
+		return c.V3.ListRoutes(c, &v3.ListRoutesParams{Page: page, Limit: size})
+	}, show)
+}
+
+func (c *call) printRoute(r v3.RouteRow) { c.printf("%s -> %s\n", bare(r.Topic), r.Node) }
+
+func (c *call) routes([]string) error { return c.eachRoute(c.printRoute) }
+
+func (c *call) routesOf(filter string) ([]v3.RouteRow, error) {
+	a, err := ask.Fetch[[]v3.RouteRow](c.V3.LookupRoutes(c, filter))
+	_, err = refusal(err)
+	return a.Value, err
+}
+
+func (c *call) route(args []string) error {
+	rows, err := c.routesOf(args[0])
+	for _, r := range rows {
+		c.printRoute(r)
+	}
+	return err
+}
+
+func (c *call) topics([]string) error {
+	seen := map[string]bool{}
+	return c.eachRoute(func(r v3.RouteRow) {
+		if !seen[r.Topic] {
+			seen[r.Topic] = true
+			c.printf("%s\n", bare(r.Topic))
+		}
+	})
+}
+
+func (c *call) topic(args []string) error {
+	rows, err := c.routesOf(args[0])
+	var nodes []string
+	for _, r := range rows {
+		nodes = append(nodes, r.Node)
+	}
+	if len(nodes) > 0 {
+		c.printf("%s -> %s\n", bare(args[0]), strings.Join(slices.Compact(nodes), ","))
+	}
+	return err
+}
+
+// printSubscription prints a row. Release 2.3 names a process of Erlang; here the number of the row stands in its place.
+func (c *call) printSubscription(r v3.SubscriptionRow, number int) {
+	process := ""
+	if c.release == old {
+		process = fmt.Sprintf("<0.%d.0>", number)
+	}
+	c.printf("%s%s -> %s\n", bare(r.ClientId), process, bare(r.Topic))
+}
+
+func (c *call) subscriptions([]string) error {
+	n := 0
+	err := each(func(page, size *int) (*http.Response, error) {
+		return c.V3.ListNodeSubscriptions(c, c.self, &v3.ListNodeSubscriptionsParams{Page: page, Limit: size})
+	}, func(r v3.SubscriptionRow) {
+		n++
+		c.printSubscription(r, n)
+	})
+	return err
+}
+
+func (c *call) subscriptionsOf(args []string) error {
+	a, err := ask.Fetch[[]v3.SubscriptionRow](c.V3.LookupClientSubscriptionsWithNode(c, c.self, args[0]))
+	if err != nil || len(a.Value) == 0 {
+		return c.absent(err)
+	}
+	for i, r := range a.Value {
+		c.printSubscription(r, i+1)
+		if c.release == old {
+			c.printf("  %-8.8s: %d\n", "qos", r.Qos)
+		}
+	}
+	return nil
+}
+
+func (c *call) subscribe(args []string) error {
+	qos, err := strconv.Atoi(args[2])
+	if err != nil || qos < 0 || qos > 2 {
+		c.printf("QoS should be 0, 1, 2\n")
+		return nil
+	}
+	return c.changed(ask.Do(c.V3.MqttSubscribe(c, v3.SubscribeBody{ClientId: args[0], Topic: &args[1], Qos: &qos})))
+}
+
+func (c *call) unsubscribe(args []string) error {
+	return c.changed(ask.Do(c.V3.MqttUnsubscribe(c, v3.UnsubscribeBody{ClientId: args[0], Topic: args[1]})))
+}
+
+// noSession is the code of a session that does not exist.
+const noSession = 112
+
+// changed prints what became of a change of a session.
+func (c *call) changed(err error) error {
+	r := ask.Refused(err)
+	switch {
+	case err == nil:
+		c.printf("ok\n")
+	case r == nil:
+		return err
+	case r.Code == noSession:
+		c.printf("Error: Session not found!") // no end of line
+	default:
+		c.printf("Error: %s\n", bare(r.Message))
+	}
+	return nil
+}

@@ -1,0 +1,41 @@
+package ctl
+
+import (
+	"strings"
+	"testing"
+)
+
+// TestSearchAndAct finds clients and acts on them as an operator does.
+func TestSearchAndAct(t *testing.T) {
+	n := start(t)
+	for _, id := range []string{"pump/1", "pump/2", "valve"} {
+		dial(t, n, id)
+	}
+	for _, tt := range []struct {
+		args []string
+		want string // part of the output, or of the error
+		fail bool
+	}{
+		{args: []string{"clients", "search", "PUMP"}, want: "pump/2"},
+		{args: []string{"clients", "search", "-n", "1", "--json"}, want: `"client_id":"pump/1"`},
+		{args: []string{"clients", "about", "pump/1"}, want: "session_since"},
+		{args: []string{"clients", "queue", "pump/1"}},
+		{args: []string{"clients", "queue", "nobody"}, want: "there is no such client", fail: true},
+		{args: []string{"clients", "kick"}, want: "usage: ctl clients kick <clientid>", fail: true},
+		{args: []string{"clients", "kick", "--matching", "pump"}, want: "2 clients match, and nothing was done; to go on add --expect 2", fail: true},
+		{args: []string{"clients", "kick", "--matching", "pump", "--expect", "3"}, want: "2 clients are found, not 3", fail: true},
+		{args: []string{"clients", "kick", "--matching", "pump", "--expect", "2"}, want: "2 clients are disconnected"},
+		{args: []string{"events", "pump/1"}, want: "kicked"},
+		{args: []string{"clients", "ban", "valve", "--for", "1m"}, want: "1 client is banned"},
+		{args: []string{"banned", "list", "--json"}, want: `"by":"ctl"`},
+		{args: []string{"subscriptions", "search", "--topic", "a/b"}},
+	} {
+		out, err := ctl(t.Context(), n, tt.args...)
+		if err != nil {
+			out += err.Error()
+		}
+		if !strings.Contains(out, tt.want) || (err != nil) != tt.fail {
+			t.Errorf("%s: %s, want %q", strings.Join(tt.args, " "), out, tt.want)
+		}
+	}
+}

@@ -1,0 +1,380 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/node"
+)
+
+// page is a page of Markdown: what it links to, and the text that stands as code.
+type page struct {
+	file   string
+	titles map[string]bool // of its headings, as links name them
+	links  []string
+	lines  []string // of blocks of code
+	spans  []string // of code within a line
+}
+
+var (
+	linkMark  = regexp.MustCompile(`\]\(([^()\s]+)\)`)
+	spanMark  = regexp.MustCompile("`([^`]+)`")
+	noTitle   = regexp.MustCompile(`[^\p{L}\p{N} _-]`)
+	codeLine  = regexp.MustCompile(`^(    |\t)`)
+	dottedKey = regexp.MustCompile(`^[a-z][a-z0-9_]*(\.[A-Za-z0-9_$*]+)+$`)
+	setKey    = regexp.MustCompile(`^([a-z][a-z0-9_]*(?:\.[A-Za-z0-9_$]+)*) *= *\S`)
+	variable  = regexp.MustCompile(`LACEWING_[A-Z0-9]+(?:__[A-Z0-9_]+)`)
+	metric    = regexp.MustCompile(`\b(?:emqx|lacewing)_[a-z][a-z_]*[a-z]\b`)
+	named     = regexp.MustCompile(`lacewing ctl ([a-z][a-z-]*(?: [a-z][a-z-]*)?)`)
+	target    = regexp.MustCompile(`\bmake ([a-z-]+)`)
+)
+
+func readPage(t *testing.T, file string) page {
+	t.Helper()
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p := page{file: file, titles: map[string]bool{}}
+	fenced := false
+	for line := range strings.Lines(string(text)) {
+		line = strings.TrimRight(line, "\r\n")
+		switch {
+		case strings.HasPrefix(line, "```"):
+			fenced = !fenced
+		case fenced || codeLine.MatchString(line):
+			p.lines = append(p.lines, strings.TrimSpace(line))
+		default:
+			if title := strings.TrimLeft(line, "#"); title != line {
+				p.titles[strings.ReplaceAll(noTitle.ReplaceAllString(strings.ToLower(strings.TrimSpace(title)), ""), " ", "-")] = true
+			}
+			for _, m := range spanMark.FindAllStringSubmatch(line, -1) {
+				p.spans = append(p.spans, m[1])
+			}
+			for _, m := range linkMark.FindAllStringSubmatch(spanMark.ReplaceAllString(line, "x"), -1) {
+				p.links = append(p.links, m[1])
+			}
+		}
+	}
+	return p
+}
+
+// manualPages are those that users read. The reference of the keys is printed from their table, and checked elsewhere.
+func manualPages(t *testing.T) []page {
+	t.Helper()
+	files, err := filepath.Glob("docs/*.md")
+	if err != nil || len(files) < 2 {
+		t.Fatalf("docs: %d pages, %v", len(files), err)
+	}
+	var pages []page
+	for _, file := range append(files, "README.md", "SECURITY.md") {
+		if filepath.ToSlash(file) != "docs/config.md" {
+			pages = append(pages, readPage(t, file))
+		}
+	}
+	return pages
+}
+
+// walk calls f with the files of the tree that have an extension.
+func walk(t *testing.T, ext string, f func(file string)) {
+	t.Helper()
+	err := filepath.WalkDir(".", func(name string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case d.IsDir() && (d.Name() == "node_modules" || d.Name() == "testdata" || d.Name() != "." && strings.HasPrefix(d.Name(), ".")):
+			return filepath.SkipDir
+		case !d.IsDir() && filepath.Ext(name) == ext:
+			f(name)
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestLinks follows the links of all pages of the tree to files and to headings.
+func TestLinks(t *testing.T) {
+	pages := map[string]page{}
+	walk(t, ".md", func(file string) { pages[file] = readPage(t, file) })
+	for _, p := range pages {
+		for _, link := range p.links {
+			if strings.Contains(link, ":") {
+				continue // elsewhere
+			}
+			file, title, _ := strings.Cut(link, "#")
+			to := p.file
+			if file != "" {
+				to = filepath.Join(filepath.Dir(p.file), file)
+			}
+			if _, err := os.Stat(to); err != nil {
+				t.Errorf("%s: the link to %s leads nowhere", p.file, link)
+			} else if title != "" && !pages[to].titles[title] {
+				t.Errorf("%s: %s has no heading #%s", p.file, to, title)
+			}
+		}
+	}
+	index := readPage(t, "docs/README.md")
+	for _, p := range manualPages(t) {
+		if name, of := strings.CutPrefix(filepath.ToSlash(p.file), "docs/"); of && name != "README.md" && !slices.Contains(index.links, name) {
+			t.Errorf("docs/README.md does not name %s", name)
+		}
+	}
+}
+
+// words are those of the first command of a line of shell, and the rest of the line. A word that is not complete, such as "...", ends them.
+func words(line string) (out []string, rest string) {
+	var word strings.Builder
+	in, quote := false, rune(0)
+	end := func() {
+		if in {
+			out = append(out, word.String())
+		}
+		word.Reset()
+		in = false
+	}
+	for i, r := range line {
+		switch {
+		case quote != 0:
+			if r == quote {
+				quote = 0
+			} else {
+				word.WriteRune(r)
+			}
+		case r == '\'' || r == '"':
+			in, quote = true, r
+		case r == ' ':
+			end()
+		case strings.ContainsRune("|&;()<>", r), r == '#' && !in, strings.HasPrefix(line[i:], "..."):
+			end()
+			return out, line[i+1:]
+		default:
+			in = true
+			word.WriteRune(r)
+		}
+	}
+	end()
+	return out, ""
+}
+
+// commands are the command lines of Lacewing in a page, without its name.
+func (p page) commands() (out [][]string) {
+	for _, line := range slices.Concat(p.lines, p.spans) {
+		line = strings.TrimPrefix(line, "$ ")
+		if strings.HasPrefix(line, "ctl ") {
+			line = "lacewing " + line
+		}
+		for line != "" {
+			if strings.HasPrefix(line, "#") {
+				break
+			}
+			var one []string
+			one, line = words(line)
+			for len(one) > 0 && strings.Contains(one[0], "=") { // variables
+				one = one[1:]
+			}
+			switch {
+			case len(one) > 1 && filepath.Base(one[0]) == "lacewing":
+				out = append(out, one[1:])
+			case len(one) > 3 && slices.Equal(one[:3], []string{"go", "run", "."}):
+				out = append(out, one[3:])
+			}
+		}
+	}
+	return out
+}
+
+// understood reports why a command line is refused before anything is done.
+func understood(args []string) error {
+	root := rootCommand(io.Discard)
+	root.InitDefaultHelpCmd()
+	root.InitDefaultCompletionCmd(args...)
+	cmd, rest, err := root.Find(args)
+	if err != nil {
+		return err
+	}
+	if err := cmd.ParseFlags(rest); err != nil {
+		return err
+	}
+	if given := cmd.Flags().Args(); len(given) > 0 || !cmd.HasSubCommands() {
+		return cmd.ValidateArgs(given)
+	}
+	return nil
+}
+
+// TestManualCommands parses every command line of the manual, and looks for the targets of make.
+func TestManualCommands(t *testing.T) {
+	makefile, err := os.ReadFile("Makefile")
+	if err != nil {
+		t.Fatal(err)
+	}
+	seen := 0
+	for _, p := range manualPages(t) {
+		for _, args := range p.commands() {
+			seen++
+			if err := understood(args); err != nil {
+				t.Errorf("%s: lacewing %s: %v", p.file, strings.Join(args, " "), err)
+			}
+		}
+		for _, text := range slices.Concat(p.lines, p.spans) {
+			for _, m := range target.FindAllStringSubmatch(text, -1) {
+				if !regexp.MustCompile(`(?m)^` + m[1] + `:`).Match(makefile) {
+					t.Errorf("%s: there is no make %s", p.file, m[1])
+				}
+			}
+		}
+	}
+	if seen < 50 {
+		t.Errorf("%d commands were found, which is too few to be all", seen)
+	}
+	for _, wrong := range []string{"ctl nosuch", "ctl clients kick", "ctl status --nosuch", "ctl banned add username", "strat"} {
+		if understood(strings.Fields(wrong)) == nil {
+			t.Errorf("lacewing %s is taken for good", wrong)
+		}
+	}
+}
+
+// TestNamedCommands looks for the commands that messages of the program tell people to type.
+func TestNamedCommands(t *testing.T) {
+	ctl, _, err := rootCommand(io.Discard).Find([]string{"ctl"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	seen := 0
+	walk(t, ".go", func(file string) {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for line := range strings.Lines(string(text)) {
+			if strings.HasSuffix(file, "_test.go") || strings.HasPrefix(strings.TrimSpace(line), "//") {
+				continue
+			}
+			for _, m := range named.FindAllStringSubmatch(line, -1) {
+				seen++
+				if c, rest, err := ctl.Find(strings.Fields(m[1])); err != nil || c == ctl || c.HasSubCommands() && len(rest) > 0 && c.ValidateArgs(rest) != nil {
+					t.Errorf("%s: there is no lacewing ctl %s", file, m[1])
+				}
+			}
+		}
+	})
+	if seen < 10 {
+		t.Errorf("%d commands were found, which is too few to be all", seen)
+	}
+}
+
+// TestManualKeys looks for every key of the configuration that the manual names.
+func TestManualKeys(t *testing.T) {
+	table := node.Table()
+	first := map[string]bool{}
+	for _, k := range table.Keys() {
+		head, _, _ := strings.Cut(k.Name, ".")
+		first[head] = true
+	}
+	known := func(name string) bool {
+		if head, all := strings.CutSuffix(name, "*"); all {
+			return slices.ContainsFunc(table.Keys(), func(k config.Key) bool { return strings.HasPrefix(k.Name, head) })
+		}
+		_, _, ok := table.Lookup(name)
+		return ok
+	}
+	seen := 0
+	check := func(p page, name string) {
+		head, _, dotted := strings.Cut(name, ".")
+		if ext := filepath.Ext(name); !dotted || !first[head] || ext == ".go" || ext == ".md" || ext == ".com" {
+			return
+		}
+		seen++
+		if !known(name) {
+			t.Errorf("%s: there is no key %s", p.file, name)
+		}
+	}
+	for _, p := range manualPages(t) {
+		for _, text := range slices.Concat(p.lines, p.spans) {
+			if m := setKey.FindStringSubmatch(text); m != nil {
+				check(p, m[1])
+			}
+			for _, v := range variable.FindAllString(text, -1) {
+				check(p, strings.ReplaceAll(strings.ToLower(strings.TrimPrefix(v, "LACEWING_")), "__", "."))
+			}
+		}
+		for _, text := range p.spans {
+			if dottedKey.MatchString(text) {
+				check(p, text)
+			}
+		}
+		for _, args := range p.commands() {
+			for _, arg := range args {
+				name, _, _ := strings.Cut(arg, "=")
+				if dottedKey.MatchString(name) {
+					check(p, name)
+				}
+			}
+		}
+	}
+	if seen < 50 {
+		t.Errorf("%d keys were found, which is too few to be all", seen)
+	}
+	if known("mqtt.allow_anonymos") || known("mqqt.*") {
+		t.Error("a key that does not exist is taken for good")
+	}
+}
+
+// TestManualNames looks for the files that the manual names in the tree, and for the metrics at a node.
+func TestManualNames(t *testing.T) {
+	p := launch(t, nil, loopback(filepath.Join(t.TempDir(), "data"))...)
+	base := "http://" + p.say(t, dashboardAddress)
+	var shown strings.Builder
+	for _, path := range []string{"/api/v3/nodes/emqx@127.0.0.1/plugins", "/metrics"} { // plugins have names like those of metrics
+		status, body, err := request(t, "GET", base+path, "")
+		if err != nil || status != 200 {
+			t.Fatalf("%s: %d %v", path, status, err)
+		}
+		fmt.Fprintln(&shown, body)
+	}
+	for _, p := range manualPages(t) {
+		if filepath.Base(p.file) == "emq.md" { // it names those of EMQ
+			continue
+		}
+		for _, text := range p.spans {
+			for _, name := range metric.FindAllString(text, -1) {
+				if name != "emqx_ctl" && !strings.Contains(shown.String(), name) {
+					t.Errorf("%s: a node shows no %s", p.file, name)
+				}
+			}
+			dir, _, in := strings.Cut(text, "/")
+			if _, err := os.Stat(dir); dir == "" || dir == "." || !in || err != nil || strings.Contains(text, " ") {
+				continue
+			}
+			if files, err := filepath.Glob(text); err != nil || len(files) == 0 {
+				t.Errorf("%s: there is no %s", p.file, text)
+			}
+		}
+	}
+}
+
+// TestManualPlugin: the plugin that the manual has people type is the one in examples, which has a test.
+func TestManualPlugin(t *testing.T) {
+	text, err := os.ReadFile("docs/plugins.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, code, _ := strings.Cut(string(text), "```go\n")
+	code, _, _ = strings.Cut(code, "```\n")
+	program, err := os.ReadFile("examples/plugin/main.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if code != string(program) {
+		t.Error("the code of docs/plugins.md is not examples/plugin/main.go")
+	}
+}

@@ -1,0 +1,65 @@
+package node
+
+import (
+	"log/slog"
+	"net/http/httptest"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/raftstore"
+)
+
+// TestReadsFollowTheStore changes the stored configuration behind the back of a node whose watcher is held back, as
+// after a pause: what shows the configuration or the plugins waits for it, or says that it may be old.
+func TestReadsFollowTheStore(t *testing.T) {
+	settings := map[string]string{
+		"node.data_dir": filepath.Join(t.TempDir(), "data"), "cluster.listen": "off", "listener.tcp.external": "127.0.0.1:0",
+		"management.listener.http": "127.0.0.1:0", "dashboard.listener.http": "127.0.0.1:0",
+	}
+	for _, name := range []string{"tcp.internal", "ssl.external", "ws.external", "wss.external"} {
+		settings["listener."+name] = "off"
+	}
+	n, err := Start(t.Context(), Options{Settings: settings, Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer n.Close(t.Context())
+	get := func(path string) (body string, stale bool) {
+		w := httptest.NewRecorder()
+		n.socketHandler().ServeHTTP(w, httptest.NewRequest("GET", path, nil))
+		if w.Code != 200 {
+			t.Fatalf("%s: %d %s", path, w.Code, w.Body)
+		}
+		return w.Body.String(), w.Header().Get("X-Cluster-Stale") == "true"
+	}
+	paths := []string{
+		"/api/v2/configs", "/api/v2/nodes/" + n.name + "/plugin_configs/emq_retainer", "/api/v2/nodes/" + n.name + "/plugins",
+		"/api/v3/configs", "/api/v3/nodes/" + n.name + "/configs", "/api/v3/nodes/" + n.name + "/plugin_configs/emqx_retainer", "/api/v3/plugins",
+		ControlPath + "/configs", ControlPath + "/plugins",
+	}
+	const value = "7654321"
+	n.applying.Lock()
+	for _, key := range []string{"acl_cache_max_size", "retainer.max_retained_messages"} {
+		if err := n.store.SetConfig(t.Context(), raftstore.Cluster, key, value); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, path := range paths {
+		if _, stale := get(path); !stale {
+			t.Errorf("%s: an old answer is not marked", path)
+		}
+	}
+	n.applying.Unlock()
+	for _, path := range paths {
+		deadline := time.Now().Add(30 * time.Second)
+		body, stale := get(path)
+		for stale && time.Now().Before(deadline) {
+			body, stale = get(path)
+		}
+		if stale || !strings.HasSuffix(path, "plugins") && !strings.Contains(body, value) {
+			t.Errorf("%s: marked %t, without the value: %s", path, stale, body)
+		}
+	}
+}

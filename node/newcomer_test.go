@@ -1,0 +1,76 @@
+package node_test
+
+import (
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/node"
+)
+
+// TestNewcomer brings nodes into a cluster that asks for passwords: by hand, by discovery, and one with a list of plugins
+// of its own. What somebody switches at one of them later is theirs.
+func TestNewcomer(t *testing.T) {
+	first := freePort(t)
+	settings := func(name, listen string, more map[string]string) map[string]string {
+		s := map[string]string{
+			"node.name": name + "@127.0.0.1", "node.cookie": "a cookie of this test", "cluster.listen": listen, "cluster.heartbeat": "500ms",
+		}
+		maps.Copy(s, more)
+		return s
+	}
+	found := map[string]string{"cluster.discovery": "static", "cluster.static.seeds": "a@" + first}
+	active := func(n *node.Node) string {
+		var names []string
+		for _, p := range n.Plugins().List() {
+			if p.Active && strings.HasPrefix(p.Name, "auth_") {
+				names = append(names, p.Name)
+			}
+		}
+		return strings.Join(names, " ")
+	}
+	want := func(n *node.Node, plugins string) {
+		t.Helper()
+		if got := active(n); got != plugins {
+			t.Errorf("%s has %q, want %q", n.Name(), got, plugins)
+		}
+		_, anybody := dial(t, n, "x")
+		_, wrong := dial(t, n, "x", credentials("ann", "wrong"))
+		_, right := dial(t, n, "x", credentials("ann", "secret"))
+		if open := plugins == ""; (anybody == nil) != open || (wrong == nil) != open || right != nil {
+			t.Errorf("%s with %q: without a name %v, with a wrong password %v, with the right one %v", n.Name(), plugins, anybody, wrong, right)
+		}
+	}
+
+	a := start(t, settings("a", first, map[string]string{"auth.user.1.username": "ann", "auth.user.1.password": "secret"}))
+	plugin(t, a, "emqx_auth_username", "load")
+
+	b := start(t, settings("b", freePort(t), nil))
+	want(b, "")
+	expect(t, b, 200, "POST", "/api/node/cluster/join", map[string]any{"node": first, "force": true})
+	want(b, "auth_username")
+
+	dir := filepath.Join(t.TempDir(), "data")
+	c := settings("c", freePort(t), found)
+	c["node.data_dir"] = dir
+	n := start(t, c)
+	want(n, "auth_username") // from its first client on
+
+	listed := maps.Clone(found)
+	listed["plugins.loaded"] = "emqx_dashboard,emqx_recon"
+	d := start(t, settings("d", freePort(t), listed))
+	want(d, "")
+
+	plugin(t, n, "emqx_auth_username", "unload")
+	for _, other := range []*node.Node{a, b, d} {
+		plugin(t, other, "emqx_auth_clientid", "load")
+	}
+	stop(t, n)
+	n = start(t, c)
+	want(n, "")
+	if names := []string{active(a), active(b), active(d)}; !slices.Equal(names, []string{"auth_clientid auth_username", "auth_clientid auth_username", "auth_clientid"}) {
+		t.Errorf("the others have %q", names)
+	}
+}

@@ -1,0 +1,59 @@
+package node_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+)
+
+// TestNodesOfACluster: each node shows them all, and has another one drained and taken out.
+func TestNodesOfACluster(t *testing.T) {
+	nodes := threeNodes(t)
+	a, b := nodes[0], nodes[2]
+	list := func() (all []map[string]any) {
+		t.Helper()
+		for _, item := range expect(t, a, 200, "GET", "/api/lacewing/v1/nodes", nil).(map[string]any)["items"].([]any) {
+			all = append(all, item.(map[string]any))
+		}
+		return all
+	}
+	if all := list(); len(all) != 3 || all[2]["node"] != b.Name() || all[2]["running"] != true || all[0]["self"] != true || all[2]["self"] != false || all[2]["draining"] != nil {
+		t.Fatalf("the nodes are %v", all)
+	}
+	path := "/api/lacewing/v1/nodes/"
+	if status, body := call(t, a, "POST", path+"nobody@nowhere/drain", nil); status != 404 {
+		t.Errorf("drain of a stranger: %d %v", status, body)
+	}
+	path += b.Name()
+	eventually(t, "a client is let in", func() bool { // the registry of clients may still be on its way
+		_, err := dial(t, b, "stays", func(p *packet.Connect) { p.CleanStart = false })
+		return err == nil
+	})
+	if status, body := call(t, a, "POST", path+"/leave", nil); status != 409 || !strings.Contains(fmt.Sprint(body), "drain") {
+		t.Errorf("a node with a session leaves: %d %v", status, body)
+	}
+	expect(t, a, 204, "POST", path+"/drain", nil)
+	drained := func() bool { return list()[2]["drained"] == true }
+	eventually(t, "the node has given its session away", drained)
+	expect(t, a, 204, "DELETE", path+"/drain", nil)
+	if n := list()[2]; n["draining"] != nil {
+		t.Errorf("after the drain was stopped: %v", n)
+	}
+	expect(t, a, 204, "POST", path+"/drain", nil)
+	eventually(t, "nothing is left there", drained)
+	expect(t, a, 204, "POST", path+"/leave", nil)
+	eventually(t, "two nodes are left", func() bool { return len(list()) == 2 })
+}
+
+// TestRetainedOf: the value of a topic is shown as it was published.
+func TestRetainedOf(t *testing.T) {
+	n := start(t, nil)
+	expect(t, n, 200, "POST", "/api/v3/mqtt/publish", map[string]any{"topic": "a/b c", "payload": "21 °C", "qos": 1, "retain": true, "client_id": "meter"})
+	m := expect(t, n, 200, "GET", "/api/lacewing/v1/retained?topic=a/b%20c", nil).(map[string]any)
+	if m["payload"] != "MjEgwrBD" || m["size"] != 6.0 || m["from"] != "meter" {
+		t.Errorf("retained is %v", m)
+	}
+	expect(t, n, 404, "GET", "/api/lacewing/v1/retained?topic=a/b", nil)
+}

@@ -1,0 +1,51 @@
+package node_test
+
+import (
+	"context"
+	"maps"
+	"net/http/httptest"
+	"regexp"
+	"testing"
+)
+
+// TestOpen: the start says where anybody gets in, and nothing where somebody is refused.
+func TestOpen(t *testing.T) {
+	web := httptest.NewServer(nil) // it knows nobody
+	defer web.Close()
+	for name, tt := range map[string]struct {
+		settings map[string]string
+		want     string // behind the address; "" is no line
+	}{
+		"default": {nil, "mqtt.allow_anonymous is true"},
+		"unknown users are left to it": {
+			map[string]string{"plugins.loaded": "emqx_auth_username"}, "mqtt.allow_anonymous is true, also for clients that are not known to auth_username",
+		},
+		"unknown users are refused": {map[string]string{"plugins.loaded": "emqx_auth_http", "auth.http.auth_req": web.URL}, ""},
+		"nobody is asked": {
+			map[string]string{"plugins.loaded": "emqx_auth_http", "auth.http.pool_size": "2"}, "mqtt.allow_anonymous is true",
+		},
+		"no such plugin": {map[string]string{"plugins.loaded": "emqx_auth_nosuch"}, ""},
+		"closed zone":    {map[string]string{"zone.external.allow_anonymous": "false"}, ""},
+		"open zone": {
+			map[string]string{"mqtt.allow_anonymous": "false", "zone.external.allow_anonymous": "true"}, "zone.external.allow_anonymous is true",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			settings := map[string]string{"listener.tcp.external": "0.0.0.0:0"}
+			maps.Copy(settings, tt.settings)
+			n, log := startLogged(t, settings)
+			ctx, cancel := context.WithCancel(t.Context())
+			cancel() // it tells what there is to tell, and ends
+			if err := n.Supervise(ctx, nil); err != nil {
+				t.Fatal(err)
+			}
+			got := ""
+			if line := regexp.MustCompile(`anyone who reaches \S+ may connect: ([^"]*)"`).FindStringSubmatch(log.String()); line != nil {
+				got = line[1]
+			}
+			if got != tt.want {
+				t.Errorf("got %q, want %q in:\n%s", got, tt.want, log)
+			}
+		})
+	}
+}

@@ -1,0 +1,139 @@
+package main
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/x509"
+	"encoding/pem"
+	"io"
+	"math/big"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"gopkg.in/yaml.v3"
+
+	"github.com/lacewing-mqtt/lacewing/node"
+)
+
+// An image of nothing but the binary has no authorities to check the certificates of clients by.
+func TestVerifyPeerNeedsAuthorities(t *testing.T) {
+	none := filepath.Join(t.TempDir(), "none")
+	p := launch(t, []string{"SSL_CERT_FILE=" + none, "SSL_CERT_DIR=" + none},
+		loopback(filepath.Join(t.TempDir(), "data"), "listener.ssl.external=127.0.0.1:0", "listener.ssl.external.verify=verify_peer")...)
+	if code := p.wait(t); code != node.ExitConfig || !strings.Contains(p.stderr.String(), "set listener.ssl.external.cacertfile to the file") {
+		t.Errorf("got %d\n%s%s", code, p.output(), p.stderr.String())
+	}
+}
+
+// TestComposeFileOfEMQ runs what the manual says about a compose file of EMQ's, with the paths of the image.
+func TestComposeFileOfEMQ(t *testing.T) {
+	text, err := os.ReadFile("docs/emq.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, block, _ := strings.Cut(string(text), "```yaml\n")
+	block, _, _ = strings.Cut(block, "```")
+	var compose struct {
+		Services map[string]struct{ Environment map[string]string }
+	}
+	if err := yaml.Unmarshal([]byte(block), &compose); err != nil || len(compose.Services["emqx"].Environment) == 0 {
+		t.Fatalf("no compose file in the manual: %v\n%s", err, block)
+	}
+	image, err := os.ReadFile("Dockerfile")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, files, _ := strings.Cut(string(image), " "+broughtVariable+"=")
+	files, _, _ = strings.Cut(files, "\n")
+	root := t.TempDir()
+	var env, mounted []string
+	for _, f := range strings.Split(files, ":") {
+		mounted = append(mounted, root+f)
+	}
+	env = append(env, broughtVariable+"="+strings.Join(mounted, string(os.PathListSeparator)))
+	for k, v := range compose.Services["emqx"].Environment {
+		env = append(env, k+"="+v)
+	}
+	rules := filepath.Join(root, "opt", "emqx", "etc", "acl.conf")
+	if err := os.MkdirAll(filepath.Dir(rules), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(rules, []byte("{deny, {user, \"pump\"}, subscribe, [\"secret\"]}.\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	p := launch(t, env, loopback(filepath.Join(root, "data"))...)
+	address := p.say(t, `listener="mqtt:tcp external" address=(\S+)`)
+	p.say(t, "answers as EMQ 3.0 did")
+	for _, c := range []struct{ name, send, want string }{
+		{"nobody", "\x10\x0d\x00\x04MQTT\x04\x02\x00\x3c\x00\x01c", "\x20\x02\x00\x05"},
+		{"pump, who may not see the secret", "\x10\x1f\x00\x04MQTT\x04\xc2\x00\x3c\x00\x01c\x00\x04pump\x00\x0aa-password" + "\x82\x0b\x00\x01\x00\x06secret\x00", "\x20\x02\x00\x00\x90\x03\x00\x01\x80"},
+	} {
+		conn, err := net.Dial("tcp", address)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		got := make([]byte, len(c.want))
+		if err := conn.SetDeadline(time.Now().Add(20 * time.Second)); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := io.WriteString(conn, c.send); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := io.ReadFull(conn, got); err != nil || string(got) != c.want {
+			t.Errorf("%s: got %x (%v), want %x", c.name, got, err, c.want)
+		}
+	}
+}
+
+// The certificates that EMQ ships ended in 2019.
+func TestExpiredCertificate(t *testing.T) {
+	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	template := &x509.Certificate{SerialNumber: big.NewInt(1), NotAfter: time.Date(2019, 11, 2, 0, 0, 0, 0, time.UTC)}
+	cert, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	secret, err := x509.MarshalPKCS8PrivateKey(key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	for name, block := range map[string]pem.Block{"cert.pem": {Type: "CERTIFICATE", Bytes: cert}, "key.pem": {Type: "PRIVATE KEY", Bytes: secret}} {
+		if err := os.WriteFile(filepath.Join(dir, name), pem.EncodeToMemory(&block), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	p := launch(t, nil, loopback(filepath.Join(dir, "data"), "log.level=error", "listener.ssl.external=127.0.0.1:0",
+		"listener.ssl.external.certfile="+filepath.Join(dir, "cert.pem"), "listener.ssl.external.keyfile="+filepath.Join(dir, "key.pem"))...)
+	p.say(t, `cert\.pem ended on 2019-11-02`)
+}
+
+// TestOpenToAnyone warns of a listener on all addresses, and not of one where only clients with a certificate get in.
+func TestOpenToAnyone(t *testing.T) {
+	data := filepath.Join(t.TempDir(), "data")
+	warned := func(more ...string) bool {
+		p := launch(t, nil, loopback(data, append(more, "listener.ssl.external=0.0.0.0:0")...)...)
+		p.say(t, "first password")
+		if err := p.Process.Signal(syscall.SIGTERM); err != nil {
+			t.Fatal(err)
+		}
+		p.wait(t)
+		return strings.Contains(p.output(), "anyone who reaches")
+	}
+	if !warned() {
+		t.Error("there is no warning of a listener that is open to all")
+	}
+	if warned("listener.ssl.external.cacertfile="+filepath.Join(data, "certs", "cert.pem"), "listener.ssl.external.verify=verify_peer", "listener.ssl.external.fail_if_no_peer_cert=on") {
+		t.Error("a listener that wants certificates is called open to all")
+	}
+}

@@ -5,15 +5,21 @@ COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
 RUN CGO_ENABLED=0 go build -trimpath -ldflags '-s -w' -o /out/lacewing . && mkdir -p /out/data
+# What compose files name in EMQ's images: their data folder is the volume, and health checks call their command.
+RUN for home in emqx emqttd; do mkdir -p /out/root/opt/$home/etc /out/root/opt/$home/bin && ln -s /data /out/root/opt/$home/data || exit; done && \
+    ln -s /lacewing /out/root/opt/emqx/bin/emqx_ctl && ln -s /lacewing /out/root/opt/emqttd/bin/emqttd_ctl && mkdir -p /out/root/usr/local/bin && \
+    ln -s /lacewing /out/root/usr/local/bin/emqx_ctl && ln -s /lacewing /out/root/usr/local/bin/emqttd_ctl
 
 FROM scratch
 COPY --from=build /out/lacewing /lacewing
+COPY --from=build /out/root/ /
 COPY --from=build --chown=65532:65532 /out/data /data
 COPY LICENSE NOTICE /
-USER 65532:65532
+# The group is that of EMQ's images, so that volumes of theirs can be written.
+USER 65532:1000
 VOLUME /data
 # MQTT, MQTT over TLS, WebSocket, secure WebSocket, API, dashboard, cluster
 EXPOSE 1883 8883 8083 8084 8080 18083 5370
-ENV LACEWING_NODE__DATA_DIR=/data
+ENV LACEWING_NODE__DATA_DIR=/data LACEWING_EMQ_FILES=/opt/emqx/etc/emqx.conf:/opt/emqttd/etc/emq.conf
 ENTRYPOINT ["/lacewing"]
 CMD ["start"]

@@ -1,7 +1,7 @@
 # Each target is one line deep; what a line does stands in the script or tool that it calls.
 TOOL = go tool -modfile=tools/gen/go.mod
 
-.PHONY: build test race check check-rest setup lint fuzz conformance soak dist licences gen gen-check lint-openapi sdk
+.PHONY: build test race check check-rest setup lint vuln fuzz conformance soak dist licences gen gen-check lint-openapi sdk
 
 # build makes the static binary, and proves that other systems still compile, which is quicker without optimisation.
 build:
@@ -10,9 +10,9 @@ build:
 	CGO_ENABLED=0 GOOS=windows GOARCH=amd64 go build -gcflags='all=-N -l' -o /dev/null .
 	CGO_ENABLED=0 GOOS=linux GOARCH=arm GOARM=7 go build -gcflags='all=-N -l' -o /dev/null .
 
-# test gets what the tests need and runs them all.
+# test gets what the tests need and runs them all. The limit of time is for a machine that has much else to do.
 test: setup
-	go test -shuffle=on ./...
+	go test -shuffle=on -timeout 30m ./...
 
 # setup gets what the tests need beyond Go, where it may, and names what it could not get.
 setup:
@@ -22,17 +22,21 @@ setup:
 # computes, and is not watched: that takes more than half of the start of a node. Vet is a matter of lint.
 UNWATCHED = -gcflags=golang.org/x/crypto/blowfish=-race=false -gcflags=github.com/oasdiff/yaml3=-race=false
 race:
-	GORACE=atexit_sleep_ms=0 go test -race $(UNWATCHED) -vet=off -shuffle=on -short ./cluster ./config ./ctl ./engine/... ./impl/... ./node ./plugins/... ./raftstore ./conformance/mqtt
+	GORACE=atexit_sleep_ms=0 go test -race $(UNWATCHED) -vet=off -shuffle=on -short -timeout 20m ./cluster ./config ./ctl ./engine/... ./impl/... ./node ./plugins/... ./raftstore ./conformance/mqtt
 
 # check is what has to hold before a change lands; check-rest is check without the tests, for CI, which runs them first.
 check: test check-rest
-check-rest: gen-check lint build race sdk
+check-rest: gen-check console-check lint vuln build race sdk
 
 # lint is gofmt, go vet, staticcheck and the rules of the OpenAPI documents.
 lint: lint-openapi
 	test -z "$$(gofmt -l $$(git ls-files '*.go' ':!gen/*'))"
 	go vet ./...
 	$(TOOL) staticcheck ./...
+
+# vuln names the modules with known vulnerabilities, where the database of them can be had.
+vuln:
+	tools/vuln.sh
 
 # fuzz runs every fuzz target for FUZZTIME.
 FUZZTIME ?= 10s
@@ -65,6 +69,7 @@ gen:
 	go run ./tools/dialect
 	$(TOOL) oapi-codegen -config openapi/codegen-v2.yaml openapi/v2.yaml
 	$(TOOL) oapi-codegen -config openapi/codegen-v3.yaml openapi/v3.yaml
+	$(TOOL) oapi-codegen -config openapi/codegen-lacewing.yaml openapi/lacewing.yaml
 	$(TOOL) oapi-codegen -config openapi/codegen-node.yaml openapi/node.yaml
 
 # gen-check regenerates and fails when what is derived differs from what is committed.
@@ -81,6 +86,19 @@ tools/sdk/node_modules/.setup-stamp: tools/sdk/package-lock.json
 # sdk generates a TypeScript client of each document and runs it, and the Go example, against a node built from this tree.
 sdk: tools/sdk/node_modules/.setup-stamp
 	npm --prefix tools/sdk run sdk
+
+.PHONY: console console-check
+
+# console builds the pages of the dashboard listener into dashboard/dist, which is committed.
+console: dashboard/node_modules/.setup-stamp
+	npm --prefix dashboard run build
+
+dashboard/node_modules/.setup-stamp: dashboard/package-lock.json
+	npm ci --prefix dashboard && cp $< $@
+
+# console-check builds them again and fails when they differ from what is committed.
+console-check: console
+	test -z "$$(git status --porcelain dashboard/dist | tee /dev/stderr)"
 
 .PHONY: bench bench-peers
 

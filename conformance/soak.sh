@@ -1,8 +1,16 @@
 #!/usr/bin/env bash
 # The long runs of the suites that try the broker by force, and the proof that they find faults. Every number may be set by the environment;
-# an argument chooses one of them: durability or cluster.
+# an argument chooses one of them: durability or cluster. Busy loops run beside them, LACEWING_SOAK_BUSY of them, as other programs do where a broker runs: promises
+# that hold only on a quiet machine are found so.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+
+busy=()
+trap '[ ${#busy[@]} -eq 0 ] || kill "${busy[@]}"' EXIT
+for ((i = 0; i < ${LACEWING_SOAK_BUSY:-$((2 * $(nproc)))}; i++)); do
+	while kill -0 $$; do for ((n = 0; n < 100000; n++)); do :; done; done 2>/dev/null &
+	busy+=($!)
+done
 
 # Many kills, many losses of power, a million queued messages.
 durability() {

@@ -54,6 +54,7 @@ type object struct {
 		Selector                       any
 		Ports                          []port
 		Template                       struct{ Spec pod }
+		Retention                      struct{ WhenScaled, WhenDeleted string } `json:"persistentVolumeClaimRetentionPolicy"`
 		VolumeClaimTemplates           []struct{ Metadata struct{ Name string } }
 	}
 }
@@ -87,6 +88,8 @@ type variable struct {
 type project struct {
 	Services map[string]struct {
 		Image           string
+		Build           any
+		PullPolicy      string `json:"pull_policy"`
 		Environment     map[string]string
 		StopGracePeriod string `json:"stop_grace_period"`
 		Ports           []struct {
@@ -242,6 +245,9 @@ func TestKubernetes(t *testing.T) {
 	if cfg.Int("cluster.dns.expect") != set.Spec.Replicas {
 		t.Errorf("%d replicas, and cluster.dns.expect %d", set.Spec.Replicas, cfg.Int("cluster.dns.expect"))
 	}
+	if set.Spec.Retention.WhenScaled != "Retain" || set.Spec.Retention.WhenDeleted != "Retain" {
+		t.Errorf("volumes are deleted: %+v", set.Spec.Retention)
+	}
 	if p.TerminationGracePeriodSeconds <= int(cfg.Duration("node.shutdown_timeout").Seconds()) {
 		t.Errorf("%d s to end, and the node takes up to %v", p.TerminationGracePeriodSeconds, cfg.Duration("node.shutdown_timeout"))
 	}
@@ -275,7 +281,14 @@ func TestCompose(t *testing.T) {
 	}
 	img := readImage(t)
 	var names []string
+	builds := 0
 	for name, s := range p.Services {
+		if s.Build != nil {
+			builds++
+		}
+		if s.PullPolicy != "never" {
+			t.Errorf("%s: the image may come from a registry, where it is somebody else's", name)
+		}
 		cfg := load(t, s.Environment)
 		names = append(names, cfg.String("node.name"))
 		if cfg.String("node.name") != "lacewing@"+name || s.Image != img.tag || s.StopGracePeriod != "1m0s" {
@@ -293,8 +306,8 @@ func TestCompose(t *testing.T) {
 			t.Errorf("%s: seeds %v", name, seeds)
 		}
 	}
-	if len(names) != 3 {
-		t.Errorf("nodes %v, want 3", names)
+	if len(names) != 3 || builds != 1 {
+		t.Errorf("nodes %v, %d of which build the image, want 3 and 1", names, builds)
 	}
 }
 

@@ -19,19 +19,49 @@ contents:
     dst: /etc/lacewing/lacewing.conf
     expand: true
     type: config|noreplace
-    file_info: {mode: 0644}
+    file_info: {mode: 0640, group: lacewing} # it holds the cookie and passwords
   - src: packaging/lacewing.service
     dst: /usr/lib/systemd/system/lacewing.service
     file_info: {mode: 0644}
-  - src: README.md
-    dst: /usr/share/doc/lacewing/README.md
-  - src: LICENSE
-    dst: /usr/share/doc/lacewing/LICENSE
+  - src: ${STAGE}/doc
+    dst: /usr/share/doc/lacewing
+    expand: true
+    type: tree
+  - src: packaging/copyright
+    dst: /usr/share/doc/lacewing/copyright
+    file_info: {mode: 0644}
+  - src: ${STAGE}/changelog.gz
+    dst: /usr/share/doc/lacewing/changelog.gz
+    expand: true
+    file_info: {mode: 0644}
+  - src: ${STAGE}/lacewing.1.gz
+    dst: /usr/share/man/man1/lacewing.1.gz
+    expand: true
+    file_info: {mode: 0644}
+  - src: ${STAGE}/completion.bash
+    dst: /usr/share/bash-completion/completions/lacewing
+    expand: true
+    file_info: {mode: 0644}
+  - src: ${STAGE}/completion.zsh
+    dst: /usr/share/zsh/vendor-completions/_lacewing
+    expand: true
+    file_info: {mode: 0644}
+    packager: deb
+  - src: ${STAGE}/completion.zsh
+    dst: /usr/share/zsh/site-functions/_lacewing
+    expand: true
+    file_info: {mode: 0644}
+    packager: rpm
+  - src: ${STAGE}/completion.fish
+    dst: /usr/share/fish/vendor_completions.d/lacewing.fish
+    expand: true
+    file_info: {mode: 0644}
   - src: NOTICE
     dst: /usr/share/doc/lacewing/NOTICE
   - src: ${STAGE}/THIRD-PARTY-LICENCES
     dst: /usr/share/doc/lacewing/THIRD-PARTY-LICENCES
     expand: true
 scripts:
+  preinstall: packaging/preinstall.sh
   postinstall: packaging/postinstall.sh
   preremove: packaging/preremove.sh

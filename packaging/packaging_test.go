@@ -164,6 +164,23 @@ func awaitAPI(t *testing.T, logs io.Reader) string {
 	}
 }
 
+// install copies a program with its libraries into a root directory.
+func install(t *testing.T, root, program string) {
+	t.Helper()
+	need(t, program)
+	path, err := exec.LookPath(program)
+	if err != nil {
+		t.Fatal(err)
+	}
+	run(t, "cp", "-L", path, filepath.Join(root, "bin", program))
+	for _, lib := range regexp.MustCompile(`/\S+`).FindAllString(run(t, "ldd", path), -1) {
+		if err := os.MkdirAll(filepath.Join(root, filepath.Dir(lib)), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		run(t, "cp", "-L", lib, filepath.Join(root, lib))
+	}
+}
+
 func TestPackages(t *testing.T) {
 	need(t, "rpm")
 	need(t, "dpkg")
@@ -188,6 +205,22 @@ func TestPackages(t *testing.T) {
 	want := []string{
 		"/usr/bin/lacewing", "/etc/lacewing/lacewing.conf", "/usr/lib/systemd/system/lacewing.service",
 		"/usr/share/doc/lacewing/LICENSE", "/usr/share/doc/lacewing/NOTICE", "/usr/share/doc/lacewing/THIRD-PARTY-LICENCES",
+		"/usr/share/doc/lacewing/copyright", "/usr/share/doc/lacewing/changelog.gz", "/usr/share/doc/lacewing/README.md",
+		"/usr/share/man/man1/lacewing.1.gz", "/usr/share/bash-completion/completions/lacewing", "/usr/share/fish/vendor_completions.d/lacewing.fish",
+	}
+	readme, err := os.ReadFile("../README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, link := range regexp.MustCompile(`\]\(([^):#]+)(#[^)]*)?\)`).FindAllSubmatch(readme, -1) {
+		want = append(want, "/usr/share/doc/lacewing/"+string(link[1]))
+	}
+	pages, err := filepath.Glob("../docs/*.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, page := range pages {
+		want = append(want, "/usr/share/doc/lacewing/docs/"+filepath.Base(page))
 	}
 	listed := strings.Fields(run(t, "rpm", "-qpl", one("*.rpm")))
 	for _, path := range want {
@@ -196,15 +229,21 @@ func TestPackages(t *testing.T) {
 		}
 	}
 
-	// dpkg runs the maintainer scripts inside the root, so it needs a shell there.
+	if list := run(t, "rpm", "-qplv", one("*.rpm")); !regexp.MustCompile(`-rw-r-----\s+\d+\s+root\s+lacewing\s.* /etc/lacewing/lacewing.conf`).MatchString(list) {
+		t.Errorf("the configuration holds secrets, and others than the node may read it:\n%s", list)
+	}
+
+	// dpkg runs the maintainer scripts inside the root, so it needs a shell there, and what they call.
 	root := t.TempDir()
-	for _, dir := range []string{"bin", "var/lib/dpkg/info", "var/lib/dpkg/updates", "var/lib/dpkg/triggers", "var/log", "tmp"} {
+	for _, dir := range []string{"bin", "dev", "etc", "var/lib/dpkg/info", "var/lib/dpkg/updates", "var/lib/dpkg/triggers", "var/log", "tmp"} {
 		if err := os.MkdirAll(filepath.Join(root, dir), 0o755); err != nil {
 			t.Fatal(err)
 		}
 	}
-	for _, file := range []string{"var/lib/dpkg/status", "var/lib/dpkg/available"} {
-		if err := os.WriteFile(filepath.Join(root, file), nil, 0o644); err != nil {
+	for file, text := range map[string]string{
+		"var/lib/dpkg/status": "", "var/lib/dpkg/available": "", "dev/null": "", "etc/passwd": "root:x:0:0::/:/bin/sh\n", "etc/group": "root:x:0:\n", "etc/login.defs": "",
+	} {
+		if err := os.WriteFile(filepath.Join(root, file), []byte(text), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -213,7 +252,43 @@ func TestPackages(t *testing.T) {
 		t.Fatal(err)
 	}
 	run(t, "cp", "-L", busybox, filepath.Join(root, "bin/sh"))
+	for _, program := range []string{"useradd", "groupadd", "getent", "stat", "chgrp", "chmod", "ln", "rm", "readlink"} {
+		install(t, root, program)
+	}
+	// The command of EMQ's package stays what it is.
+	theirs := filepath.Join(root, "usr/bin/emqttd_ctl")
+	if err := errors.Join(os.MkdirAll(filepath.Dir(theirs), 0o755), os.WriteFile(theirs, []byte("#!/bin/sh\n"), 0o755)); err != nil {
+		t.Fatal(err)
+	}
 	run(t, "dpkg", "--root="+root, "-i", one("*.deb"))
+	if to, err := os.Readlink(filepath.Join(root, "usr/bin/emqx_ctl")); err != nil || to != "lacewing" {
+		t.Errorf("emqx_ctl is a link to %q (%v), want lacewing", to, err)
+	}
+	if _, err := os.Readlink(theirs); err == nil {
+		t.Error("the emqttd_ctl of another package was replaced")
+	}
+	conf := filepath.Join(root, "etc/lacewing/lacewing.conf")
+	nodesAlone := func(when string) {
+		t.Helper()
+		groups, err := os.ReadFile(filepath.Join(root, "etc/group"))
+		group := regexp.MustCompile(`(?m)^lacewing:[^:]*:(\d+):`).FindSubmatch(groups)
+		if err != nil || group == nil {
+			t.Fatalf("%s: there is no group for the node: %v\n%s", when, err, groups)
+		}
+		if got, want := run(t, "stat", "-c", "%a %u %g", conf), "640 0 "+string(group[1])+"\n"; got != want {
+			t.Errorf("%s: the configuration has mode, owner and group %s, want %s", when, got, want)
+		}
+	}
+	nodesAlone("new")
+	// An upgrade from a release that had everybody read it.
+	if err := errors.Join(os.WriteFile(conf, []byte("node.cookie = kept\n"), 0o644), os.Chmod(conf, 0o644), os.Chown(conf, 0, 0)); err != nil {
+		t.Fatal(err)
+	}
+	run(t, "dpkg", "--root="+root, "--force-confold", "-i", one("*.deb"))
+	nodesAlone("after an upgrade")
+	if text, err := os.ReadFile(conf); err != nil || string(text) != "node.cookie = kept\n" {
+		t.Errorf("the configuration after an upgrade: %q, %v", text, err)
+	}
 	for _, path := range want {
 		if _, err := os.Stat(filepath.Join(root, path)); err != nil {
 			t.Errorf("after dpkg -i: %v", err)
@@ -230,6 +305,12 @@ func TestPackages(t *testing.T) {
 		t.Errorf("lacewing version in the root: %v, got %q, want it to name %s", err, out, number)
 	}
 	run(t, "dpkg", "--root="+root, "-r", "lacewing")
+	if _, err := os.Lstat(filepath.Join(root, "usr/bin/emqx_ctl")); err == nil {
+		t.Error("emqx_ctl is left when the package is gone")
+	}
+	if _, err := os.Lstat(theirs); err != nil {
+		t.Errorf("the emqttd_ctl of another package: %v", err)
+	}
 
 	sums, err := os.ReadFile(filepath.Join(dist, "SHA256SUMS"))
 	if err != nil {

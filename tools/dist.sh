@@ -10,7 +10,25 @@ rm -rf "$out"
 mkdir -p "$out/stage"
 out=$(cd "$out" && pwd)
 tools/licences.sh >"$out/stage/THIRD-PARTY-LICENCES"
-go run . config example >"$out/stage/lacewing.conf"
+# It prints what is made from the commands and keys themselves; built as the packages are, so that nothing is compiled twice.
+CGO_ENABLED=0 go build -trimpath -o "$out/stage/host" .
+"$out/stage/host" config example >"$out/stage/lacewing.conf"
+"$out/stage/host" manual | gzip -9n >"$out/stage/lacewing.1.gz"
+for shell in bash zsh fish; do
+	"$out/stage/host" completion "$shell" >"$out/stage/completion.$shell"
+done
+gzip -9nc CHANGELOG.md >"$out/stage/changelog.gz"
+# README.md, the manual, and the files that they link to, where their links look for them.
+mkdir "$out/stage/doc"
+for page in README.md docs/*.md; do
+	echo "$page"
+	sed -n 's/](\([^)]*\))/\n](\1\n/gp' "$page" | sed -n 's/^](\([^#:]*\).*/\1/p' | while read -r link; do
+		[ -z "$link" ] || realpath --relative-to=. "$(dirname "$page")/$link"
+	done
+done | sort -u | while read -r file; do
+	[ ! -e "$file" ] || cp -r --parents "$file" "$out/stage/doc/"
+done
+chmod 640 "$out/stage/lacewing.conf" # it is to hold secrets
 go build -C tools/gen -o "$out/stage/nfpm" github.com/goreleaser/nfpm/v2/cmd/nfpm
 for target in $targets; do
 	os=${target%/*} arch=${target#*/} label=$arch
@@ -19,7 +37,10 @@ for target in $targets; do
 	echo "dist: $name"
 	mkdir -p "$out/stage/$name"
 	CGO_ENABLED=0 GOOS=$os GOARCH=$arch GOARM=7 go build -trimpath -ldflags '-s -w' -o "$out/stage/$name/lacewing" .
-	cp LICENSE NOTICE README.md CHANGELOG.md packaging/lacewing.service "$out/stage/lacewing.conf" "$out/stage/THIRD-PARTY-LICENCES" "$out/stage/$name/"
+	cp -r "$out/stage/doc/." LICENSE NOTICE packaging/lacewing.service "$out/stage/lacewing.conf" "$out/stage/THIRD-PARTY-LICENCES" "$out/stage/lacewing.1.gz" "$out/stage/$name/"
+	for link in emqx_ctl emqttd_ctl emq_ctl; do
+		ln -s lacewing "$out/stage/$name/$link"
+	done
 	tar -C "$out/stage" --owner=0 --group=0 --numeric-owner --sort=name -czf "$out/$name.tar.gz" "$name"
 	if [ "$os" = linux ]; then
 		pkgarch=$arch

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Prints the licences of every module that is linked into the binary.
+# Prints the licences of every module that is linked into the binary, and of what is in the console.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 go list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}} {{.Version}} {{.Dir}}{{end}}{{end}}' . | sort -u | while read -r path version dir; do
@@ -13,3 +13,5 @@ go list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}} {{.Version}} {{.Dir}
 done
 printf '================================================================\nGo standard library and runtime\n\n'
 cat "$(go env GOROOT)/LICENSE"
+printf '================================================================\nThe console\n\n'
+cat dashboard/dist/licences.txt

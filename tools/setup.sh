@@ -6,21 +6,33 @@ cd "$(dirname "$0")/.."
 missing=()
 
 # command -> Debian package that brings it
-debian=(mosquitto_pub:mosquitto-clients rpm:rpm dpkg-deb:dpkg systemd-analyze:systemd busybox:busybox-static ip:iproute2 nft:nftables)
+debian=(mosquitto_pub:mosquitto-clients rpm:rpm dpkg-deb:dpkg systemd-analyze:systemd busybox:busybox-static ip:iproute2 nft:nftables
+	postgres:postgresql mariadbd:mariadb-server-core redis-server:redis-server slapd:slapd ldapadd:ldap-utils openssl:openssl chromium:chromium)
+PATH=$PATH:/usr/sbin:$(echo /usr/lib/postgresql/*/bin) # where Debian has servers
 want=()
 for pair in "${debian[@]}"; do
 	command -v "${pair%%:*}" >/dev/null 2>&1 || want+=("${pair##*:}")
 done
 if [ ${#want[@]} -gt 0 ] && [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null 2>&1; then
 	echo "setup: installing ${want[*]}"
+	# The tests start servers of their own, so none is to run because it was installed (see invoke-rc.d(8)).
+	policy=/usr/sbin/policy-rc.d
+	if [ ! -e "$policy" ]; then
+		printf '#!/bin/sh\nexit 101\n' >"$policy" && chmod +x "$policy"
+		trap 'rm -f "$policy"' EXIT
+	fi
 	{ apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${want[@]}"; } >/dev/null 2>&1 || true
 fi
 for pair in "${debian[@]}"; do
 	command -v "${pair%%:*}" >/dev/null 2>&1 || missing+=("${pair%%:*} (Debian: ${pair##*:})")
 done
 
+# A server of the MongoDB protocol. What it consists of takes minutes to compile the first time, and the test that starts it has a limit.
+echo "setup: the server for the tests of auth_mongo"
+(cd plugins/authmongo/testdata/ferret && go build -o /dev/null .) || missing+=("the modules of plugins/authmongo/testdata/ferret")
+
 if command -v npm >/dev/null 2>&1; then
-	for dir in tools/sdk conformance/clients; do
+	for dir in tools/sdk conformance/clients dashboard; do
 		[ -f "$dir/package-lock.json" ] || continue
 		# npm ci wipes the folder, so run it only when the lock file changed since the last time.
 		stamp="$dir/node_modules/.setup-stamp"

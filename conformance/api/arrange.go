@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/openapi"
 )
 
@@ -127,7 +128,7 @@ func (w *scene) action(ctx context.Context) error {
 		if err := w.client(ctx, mqttSpec{ID: w.request("client_id")}); err != nil || op == "mqtt_subscribe" {
 			return err
 		}
-		return w.clients[w.request("client_id")].subscribe(w.request("topic"), 0)
+		return w.clients[w.request("client_id")].Subscribe(w.request("topic"), 0)
 	case "lookup_user", "update_user", "delete_user", "change_pwd", "auth_user", "create_user":
 		return w.user(ctx)
 	case "list_apps", "lookup_app", "update_app", "del_app", "add_app":
@@ -189,7 +190,7 @@ func (w *scene) row(ctx context.Context, row map[string]any) error {
 		if err := w.client(ctx, mqttSpec{ID: id}); err != nil {
 			return err
 		}
-		return w.clients[id].subscribe(topic, byte(qos))
+		return w.clients[id].Subscribe(topic, packet.QoS(qos))
 	case id != "": // connection or session
 		s := mqttSpec{ID: id, Username: text("username"), KeepAlive: 60, Version: 4, Clean: true}
 		if s.Username == "undefined" {
@@ -212,7 +213,7 @@ func (w *scene) row(ctx context.Context, row map[string]any) error {
 		if err := w.client(ctx, mqttSpec{ID: id}); err != nil {
 			return err
 		}
-		return w.clients[id].subscribe(topic, 0)
+		return w.clients[id].Subscribe(topic, 0)
 	case text("load1") != "" && hasName: // figures of a node
 		for _, key := range []string{"clients", "connections"} {
 			n, _ := number(key)
@@ -405,10 +406,10 @@ func (w *scene) alarms(ctx context.Context) error {
 		return err
 	}
 	const topic = "alarm"
-	if err := w.clients[id].subscribe(topic, 1); err != nil {
+	if err := w.clients[id].Subscribe(topic, 1); err != nil {
 		return err
 	}
-	w.clients[id].Disconnect(0)
+	w.clients[id].Leave()
 	if err := w.gone(ctx, id); err != nil {
 		return err
 	}
@@ -416,7 +417,7 @@ func (w *scene) alarms(ctx context.Context) error {
 		return err
 	}
 	for range length {
-		if err := w.clients["sender"].publish(topic, 1, []byte("x")); err != nil {
+		if err := w.clients["sender"].Publish(topic, 1, false, "x"); err != nil {
 			return err
 		}
 	}

@@ -202,6 +202,15 @@ func (a answer) isText(status int, body string) answer {
 	return a
 }
 
+// begins fails unless the status is this one and the body begins so.
+func (a answer) begins(status int, body string) answer {
+	a.t.Helper()
+	if a.status != status || !strings.HasPrefix(a.text, body) {
+		a.t.Errorf("%s: got %d %q, want %d and a body that begins with %q", a.what, a.status, a.text, status, body)
+	}
+	return a
+}
+
 // at returns what is under these keys and indexes; nil where nothing is.
 func (a answer) at(path ...any) any { return at(a.json, path...) }
 

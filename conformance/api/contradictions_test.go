@@ -556,8 +556,8 @@ func TestDecided(t *testing.T) {
 		d := w.connect(unique("query"))
 		d.subscribe("query/t", 1)
 		w.v3.call(request{op: "mqtt_publish", query: url.Values{"topic": {"query/t"}, "payload": {"q"}, "qos": {"1"}}, body: map[string]any{"topic": "other"}}).done()
-		if m := d.message(); string(m.Payload()) != "q" || m.Qos() != 1 {
-			t.Errorf("got %q qos %d", m.Payload(), m.Qos())
+		if m := d.message(); m.Payload != "q" || m.QoS != 1 {
+			t.Errorf("got %q qos %d", m.Payload, m.QoS)
 		}
 		illTyped(w.v3, w.v3.call(request{op: "mqtt_publish", query: url.Values{"topic": {"t"}, "qos": {"x"}}}))
 	})

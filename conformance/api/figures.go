@@ -32,7 +32,7 @@ func (w *scene) keep(name string) {
 	w.clients = make(map[string]*mqttClient)
 	w.t.done[name] = func() {
 		for _, c := range clients {
-			c.Disconnect(0)
+			c.Leave()
 		}
 	}
 }
@@ -83,12 +83,12 @@ func (w *scene) traffic(ctx context.Context) error {
 	}
 	perTopic := deliveries / publishes
 	for i := range subscribes {
-		if err := clients[i%connects].subscribe(fmt.Sprint(topic, i/perTopic), 0); err != nil {
+		if err := clients[i%connects].Subscribe(fmt.Sprint(topic, i/perTopic), 0); err != nil {
 			return err
 		}
 	}
 	for i := range publishes {
-		if err := clients[0].publish(fmt.Sprint(topic, i), 0, payload); err != nil {
+		if err := clients[0].Publish(fmt.Sprint(topic, i), 0, false, string(payload)); err != nil {
 			return err
 		}
 	}
@@ -125,7 +125,7 @@ func (w *scene) highs(ctx context.Context) error {
 			return err
 		}
 		if i < subscriptions {
-			if err := w.clients[id].subscribe("/test", 0); err != nil {
+			if err := w.clients[id].Subscribe("/test", 0); err != nil {
 				return err
 			}
 		}
@@ -136,7 +136,7 @@ func (w *scene) highs(ctx context.Context) error {
 		}
 	}
 	for id, c := range w.clients { // one after the other, that the marks stay
-		c.Disconnect(0)
+		c.Leave()
 		if err := w.gone(ctx, id); err != nil {
 			return err
 		}
@@ -208,7 +208,7 @@ func (w *scene) endedConnections(ctx context.Context, byReason map[string]any) e
 			var err error
 			switch reason {
 			case "closed":
-				err = c.hangUp()
+				err = c.Close()
 			case "kicked":
 				err = w.do(ctx, call{method: http.MethodDelete, path: w.path("connections/%s", id)})
 			default:
@@ -220,7 +220,7 @@ func (w *scene) endedConnections(ctx context.Context, byReason map[string]any) e
 			if err := w.gone(ctx, id); err != nil {
 				return err
 			}
-			c.Disconnect(0)
+			c.Leave()
 		}
 	}
 	return nil

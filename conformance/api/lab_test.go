@@ -29,8 +29,7 @@ var nodeSettings = map[string]string{
 
 // shownSettings are what the examples of a document show of the configuration.
 func shownSettings(doc openapi.Document) map[string]string {
-	switch doc {
-	case openapi.V2:
+	if doc == openapi.V2 {
 		return map[string]string{
 			"listener.tcp.external.acceptors":       "16",
 			"listener.tcp.external.max_connections": "102400",
@@ -44,10 +43,16 @@ func shownSettings(doc openapi.Document) map[string]string {
 			"management.listener.http.max_clients":  "64",
 			"dashboard.listener.http.acceptors":     "2",
 		}
-	case openapi.V3Code:
-		return map[string]string{"management.v3_dialect": "code"}
 	}
-	return map[string]string{"management.v3_dialect": "items"}
+	dialect := "items"
+	if doc == openapi.V3Code {
+		dialect = "code"
+	}
+	return map[string]string{
+		"management.v3_dialect":                 dialect,
+		"listener.tcp.internal.max_connections": "10240000",
+		"listener.wss.external.max_connections": "16",
+	}
 }
 
 // startNode starts a node for a document and closes it with the test.

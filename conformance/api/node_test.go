@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	paho "github.com/eclipse/paho.mqtt.golang"
-
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	"github.com/lacewing-mqtt/lacewing/node"
 	"github.com/lacewing-mqtt/lacewing/openapi"
 )
@@ -85,15 +85,13 @@ func unique(prefix string) string { return fmt.Sprintf("%s-%d", prefix, serial.A
 
 // device is a connected MQTT client.
 type device struct {
-	paho.Client
-	t    testing.TB
-	id   string
-	got  chan paho.Message
-	lost chan error
+	*testclient.Client
+	t  testing.TB
+	id string
 }
 
 // connect connects a client; options may change anything before.
-func (w *world) connect(id string, options ...func(*paho.ClientOptions)) *device {
+func (w *world) connect(id string, options ...func(*packet.Connect)) *device {
 	w.t.Helper()
 	d, err := w.dial(id, options...)
 	if err != nil {
@@ -103,75 +101,61 @@ func (w *world) connect(id string, options ...func(*paho.ClientOptions)) *device
 }
 
 // dial is connect for connections that may be refused.
-func (w *world) dial(id string, options ...func(*paho.ClientOptions)) (*device, error) {
+func (w *world) dial(id string, options ...func(*packet.Connect)) (*device, error) {
 	w.t.Helper()
-	d := &device{t: w.t, id: id, got: make(chan paho.Message, 1024), lost: make(chan error, 1)}
-	o := paho.NewClientOptions().AddBroker("tcp://" + w.node.Addr("mqtt:tcp external")).SetClientID(id).
-		SetAutoReconnect(false).SetProtocolVersion(4).SetConnectTimeout(5 * time.Second)
-	o.SetDefaultPublishHandler(func(_ paho.Client, m paho.Message) { d.got <- m })
-	o.SetConnectionLostHandler(func(_ paho.Client, err error) { d.lost <- err })
+	p := packet.Connect{Version: packet.V311, ClientID: id, CleanStart: true, KeepAlive: 30}
 	for _, f := range options {
-		f(o)
+		f(&p)
 	}
-	d.Client = paho.NewClient(o)
-	token := d.Connect()
-	if !token.WaitTimeout(10 * time.Second) {
-		return nil, fmt.Errorf("no CONNACK for %s", id)
-	}
-	if err := token.Error(); err != nil {
+	c, err := testclient.Dial(w.node.Addr("mqtt:tcp external"), p)
+	if err != nil {
 		return nil, err
 	}
-	w.t.Cleanup(func() { d.Disconnect(50) })
-	return d, nil
+	w.t.Cleanup(c.Leave)
+	return &device{c, w.t, id}, nil
 }
 
-func persistent(o *paho.ClientOptions) { o.SetCleanSession(false) }
+func persistent(p *packet.Connect) { p.CleanStart = false }
 
-func login(name, password string) func(*paho.ClientOptions) {
-	return func(o *paho.ClientOptions) { o.SetUsername(name).SetPassword(password) }
+func login(name, password string) func(*packet.Connect) {
+	return func(p *packet.Connect) {
+		p.HasUsername, p.Username, p.HasPassword, p.Password = true, name, true, []byte(password)
+	}
 }
 
 // subscribe subscribes and waits for the SUBACK.
-func (d *device) subscribe(filter string, qos byte) {
+func (d *device) subscribe(filter string, qos packet.QoS) {
 	d.t.Helper()
-	wait(d.t, d.Subscribe(filter, qos, nil), "subscribe "+filter)
+	if err := d.Subscribe(filter, qos); err != nil {
+		d.t.Fatal(err)
+	}
 }
 
 // publish publishes and waits for the acknowledgement.
-func (d *device) publish(topic string, qos byte, retain bool, payload string) {
+func (d *device) publish(topic string, qos packet.QoS, retain bool, payload string) {
 	d.t.Helper()
-	wait(d.t, d.Publish(topic, qos, retain, payload), "publish "+topic)
+	if err := d.Publish(topic, qos, retain, payload); err != nil {
+		d.t.Fatal(err)
+	}
 }
 
 // message waits for a message.
-func (d *device) message() paho.Message {
+func (d *device) message() testclient.Message {
 	d.t.Helper()
-	select {
-	case m := <-d.got:
-		return m
-	case <-time.After(10 * time.Second):
-		d.t.Fatalf("%s: no message", d.id)
-		return nil
+	m, err := d.Message()
+	if err != nil {
+		d.t.Fatalf("%s: %v", d.id, err)
 	}
+	return m
 }
 
 // closed waits until the connection is closed by the broker.
 func (d *device) closed() {
 	d.t.Helper()
 	select {
-	case <-d.lost:
-	case <-time.After(10 * time.Second):
+	case <-d.Over():
+	case <-time.After(testclient.Patience):
 		d.t.Fatalf("%s: still connected", d.id)
-	}
-}
-
-func wait(t testing.TB, token paho.Token, what string) {
-	t.Helper()
-	if !token.WaitTimeout(10 * time.Second) {
-		t.Fatalf("%s: no acknowledgement", what)
-	}
-	if err := token.Error(); err != nil {
-		t.Fatalf("%s: %v", what, err)
 	}
 }
 

@@ -9,10 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
-	paho "github.com/eclipse/paho.mqtt.golang"
-
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/openapi"
 )
 
@@ -192,8 +190,8 @@ func clientsPaged(t *testing.T, w *world, c client, op string) {
 
 func clientFound(t *testing.T, w *world, c client, op string) {
 	id := unique("found")
-	d := w.connect(id, login("somebody", "x"), func(o *paho.ClientOptions) {
-		o.SetKeepAlive(42*time.Second).SetWill("will/topic", "gone", 1, false)
+	d := w.connect(id, login("somebody", "x"), func(p *packet.Connect) {
+		p.KeepAlive, p.Will = 42, &packet.Will{Topic: "will/topic", Payload: []byte("gone"), QoS: 1}
 	})
 	rows := c.call(request{op: op, path: nodePath(c, op, map[string]string{"clientid": id})}).rows()
 	if len(rows) != 1 {
@@ -217,7 +215,7 @@ func clientFound(t *testing.T, w *world, c client, op string) {
 	if len(find(rows, map[string]any{"username": "undefined"})) != 1 {
 		t.Errorf("got %v, want the user name undefined", rows)
 	}
-	d.Disconnect(100)
+	d.Leave()
 	eventually(t, "the row of a client that left is gone", func() bool {
 		return len(c.call(request{op: op, path: nodePath(c, op, map[string]string{"clientid": id})}).rows()) == 0
 	})
@@ -227,7 +225,9 @@ func clientKicked(t *testing.T, w *world, c client, op string) {
 	id := unique("kick")
 	watcher := w.connect(unique("watcher"))
 	watcher.subscribe("will/"+id, 1)
-	d := w.connect(id, persistent, func(o *paho.ClientOptions) { o.SetWill("will/"+id, "kicked", 1, false) })
+	d := w.connect(id, persistent, func(p *packet.Connect) {
+		p.Will = &packet.Will{Topic: "will/" + id, Payload: []byte("kicked"), QoS: 1}
+	})
 	d.subscribe("kept/"+id, 1)
 	path := map[string]string{"clientid": id}
 	c.call(request{op: op, path: path}).done()
@@ -239,8 +239,8 @@ func clientKicked(t *testing.T, w *world, c client, op string) {
 		t.Errorf("the row is still there after success: %v", rows)
 	}
 	d.closed()
-	if m := watcher.message(); string(m.Payload()) != "kicked" {
-		t.Errorf("got %q, want the will", m.Payload())
+	if m := watcher.message(); m.Payload != "kicked" {
+		t.Errorf("got %q, want the will", m.Payload)
 	}
 	if rows := c.call(request{op: session, path: path}).rows(); len(rows) != 1 {
 		t.Errorf("the persistent session has gone: %v", rows)
@@ -290,7 +290,7 @@ func sessionFound(t *testing.T, w *world, c client, op string) {
 	id := unique("session")
 	d := w.connect(id, persistent)
 	d.subscribe("sessions/"+id, 1)
-	d.Disconnect(100)
+	d.Leave()
 	path := nodePath(c, op, map[string]string{"clientid": id})
 	var rows []map[string]any
 	count, queue := "subscriptions_count", "mqueue_len"
@@ -380,19 +380,19 @@ func published(t *testing.T, w *world, c client, op string) {
 	topic := "published/" + d.id
 	d.subscribe(topic, 1)
 	c.call(request{op: op, body: map[string]any{"topic": topic, "payload": "hello", "qos": 2, "client_id": "label"}}).done()
-	if m := d.message(); string(m.Payload()) != "hello" || m.Qos() != 1 || m.Retained() {
-		t.Errorf("got %q qos %d retained %v, want hello qos 1", m.Payload(), m.Qos(), m.Retained())
+	if m := d.message(); m.Payload != "hello" || m.QoS != 1 || m.Retain {
+		t.Errorf("got %q qos %d retained %v, want hello qos 1", m.Payload, m.QoS, m.Retain)
 	}
 	c.call(request{op: op, body: map[string]any{"topic": topic}}).done()
-	if m := d.message(); len(m.Payload()) != 0 || m.Qos() != 0 {
-		t.Errorf("got %q qos %d, want an empty payload and qos 0", m.Payload(), m.Qos())
+	if m := d.message(); len(m.Payload) != 0 || m.QoS != 0 {
+		t.Errorf("got %q qos %d, want an empty payload and qos 0", m.Payload, m.QoS)
 	}
 	c.call(request{op: op, body: map[string]any{"topic": topic, "payload": "kept", "retain": true}}).done()
 	d.message()
 	late := w.connect(unique("late"))
 	late.subscribe(topic, 1)
-	if m := late.message(); string(m.Payload()) != "kept" || !m.Retained() {
-		t.Errorf("got %q retained %v, want the retained message", m.Payload(), m.Retained())
+	if m := late.message(); m.Payload != "kept" || !m.Retain {
+		t.Errorf("got %q retained %v, want the retained message", m.Payload, m.Retain)
 	}
 	c.call(request{op: op, body: map[string]any{"topic": topic, "retain": true}}).done()
 	d.message()
@@ -409,8 +409,8 @@ func published(t *testing.T, w *world, c client, op string) {
 	notJSON(c, c.call(request{op: op, text: "topic=test"}))
 	if !c.v2() {
 		c.call(request{op: op, body: map[string]any{"topics": "a/#," + topic + ",b/+", "payload": "several"}}).done()
-		if m := d.message(); string(m.Payload()) != "several" {
-			t.Errorf("got %q, want the one valid topic of the list", m.Payload())
+		if m := d.message(); m.Payload != "several" {
+			t.Errorf("got %q, want the one valid topic of the list", m.Payload)
 		}
 	}
 }
@@ -437,7 +437,7 @@ func missing(c client, a answer, only ...openapi.Document) {
 	}
 	switch c.doc {
 	case openapi.V2:
-		a.is(200, `{"code":107,"message":"params error"}`)
+		a.begins(200, `{"code":107,"message":"params error: `)
 	case openapi.V3Items:
 		a.has(107, "errorCode")
 		if a.status != 422 {
@@ -452,7 +452,7 @@ func illTyped(c client, a answer) {
 	c.t.Helper()
 	switch c.doc {
 	case openapi.V2:
-		a.is(200, `{"code":108,"message":"params type error"}`)
+		a.begins(200, `{"code":108,"message":"params type error: `)
 	case openapi.V3Items:
 		a.has(108, "errorCode")
 		if a.status != 422 {
@@ -466,9 +466,9 @@ func illTyped(c client, a answer) {
 func notJSON(c client, a answer) {
 	c.t.Helper()
 	if c.v2() {
-		a.is(200, `{"code":109,"message":"Body not json"}`)
+		a.begins(200, `{"code":109,"message":"Body not json: `)
 	} else {
-		a.isText(400, "Bad Request")
+		a.begins(400, "Bad Request: ")
 	}
 }
 
@@ -489,15 +489,15 @@ func subscribed(t *testing.T, w *world, c client, op string) {
 	retained := "retained/" + d.id
 	w.connect(unique("pub")).publish(retained, 1, true, "before")
 	c.call(request{op: op, body: map[string]any{"client_id": d.id, "topic": retained, "qos": 1}}).done()
-	if m := d.message(); string(m.Payload()) != "before" {
-		t.Errorf("got %q, want the retained message", m.Payload())
+	if m := d.message(); m.Payload != "before" {
+		t.Errorf("got %q, want the retained message", m.Payload)
 	}
 	wild := "wild/" + d.id + "/#"
 	c.call(request{op: op, body: map[string]any{"client_id": d.id, "topic": wild}}).done()
 	c.call(request{op: op, body: map[string]any{"client_id": d.id, "topic": wild, "qos": 2}}).done()
 	w.connect(unique("pub")).publish("wild/"+d.id+"/x", 2, false, "deep")
-	if m := d.message(); m.Qos() != 2 || string(m.Payload()) != "deep" {
-		t.Errorf("got %q qos %d, want deep with the second qos", m.Payload(), m.Qos())
+	if m := d.message(); m.QoS != 2 || m.Payload != "deep" {
+		t.Errorf("got %q qos %d, want deep with the second qos", m.Payload, m.QoS)
 	}
 	subs := map[bool]string{true: "lookup_subscriptions", false: "lookup_client_subscriptions"}[c.v2()]
 	rows := c.call(request{op: subs, path: map[string]string{"clientid": d.id}}).rows()
@@ -507,7 +507,7 @@ func subscribed(t *testing.T, w *world, c client, op string) {
 	if rows := c.call(request{op: "lookup_routes", path: map[string]string{"topic": wild}}).rows(); len(rows) != 1 {
 		t.Errorf("no route of %s", wild)
 	}
-	d.Disconnect(100)
+	d.Leave()
 	c.call(request{op: op, body: map[string]any{"client_id": d.id, "topic": "offline/" + d.id, "qos": 1}}).done()
 	rows = c.call(request{op: subs, path: map[string]string{"clientid": d.id}}).rows()
 	if len(find(rows, map[string]any{"topic": "offline/" + d.id})) != 1 {
@@ -531,8 +531,8 @@ func unsubscribed(t *testing.T, w *world, c client, op string) {
 	pub := w.connect(unique("pub"))
 	pub.publish(topic, 1, false, "no")
 	pub.publish("stays/"+d.id, 1, false, "yes")
-	if m := d.message(); string(m.Payload()) != "yes" {
-		t.Errorf("got %q on %s after unsubscribe", m.Payload(), m.Topic())
+	if m := d.message(); m.Payload != "yes" {
+		t.Errorf("got %q on %s after unsubscribe", m.Payload, m.Topic)
 	}
 	c.call(request{op: op, body: map[string]any{"client_id": d.id, "topic": "never/had"}}).done()
 	noSession(c, c.call(request{op: op, body: map[string]any{"client_id": "nobody", "topic": "t"}}), "nobody")

@@ -127,8 +127,8 @@ func pluginConfigured(t *testing.T, w *world, c client, op string) {
 	pub.publish(topic+"/short", 1, true, "short")
 	sub := w.connect(unique("sub"))
 	sub.subscribe(topic+"/#", 1)
-	if m := sub.message(); string(m.Payload()) != "short" {
-		t.Errorf("got %q, want only what the limit lets in", m.Payload())
+	if m := sub.message(); m.Payload != "short" {
+		t.Errorf("got %q, want only what the limit lets in", m.Payload)
 	}
 	c.call(request{op: "update_plugin_configs", path: path, body: before}).done()
 	bad := c.call(request{op: "update_plugin_configs", path: path, body: map[string]any{"retainer.max_payload_size": "many"}})
@@ -338,8 +338,8 @@ func configSet(t *testing.T, w *world, c client, op string) {
 	if d, err := w.dial(unique("anonymous")); err == nil {
 		t.Errorf("anonymous client %s was let in", d.id)
 	}
-	if !stays.IsConnectionOpen() {
-		t.Error("a client that was connected has been cut off")
+	if err := stays.Subscribe("still/here", 0); err != nil {
+		t.Errorf("a client that was connected has been cut off: %v", err)
 	}
 	if rows := configRows(c, "get_node_configs"); len(find(rows, map[string]any{"key": "mqtt.allow_anonymous", "value": "false"})) != 1 {
 		t.Error("the list does not show the new value")
@@ -434,7 +434,7 @@ func banLife(t *testing.T, w *world, c client, op string) {
 		}
 	}
 	words(c.call(request{op: "create_banned", body: map[string]any{"who": "x"}}), 107, "missing mandatory params: ['who', 'as']")
-	words(c.call(request{op: "create_banned", body: map[string]any{"who": "x", "as": "nick"}}), 108, "value of 'as' must be one of: ['client_id', 'username', 'ip_address']")
+	words(c.call(request{op: "create_banned", body: map[string]any{"who": "x", "as": "nick"}}), 108, "value of 'as' must be one of: ['client_id', 'username', 'ip_address'], and is the string \"nick\"")
 	illTyped(c, c.call(request{op: "create_banned", body: map[string]any{"who": "not an address", "as": "ip_address"}}))
 	// A ban ends at its time, and its row with it.
 	short := unique("short")

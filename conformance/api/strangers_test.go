@@ -142,7 +142,7 @@ func TestOpenPages(t *testing.T) {
 		t.Errorf("HEAD /: got %d %q", a.status, a.text)
 	}
 	open.base = w.v3d.base
-	if a := open.send("GET", "/", nil); a.status != 200 || !strings.Contains(a.text, `href="/api-docs/"`) {
+	if a := open.send("GET", "/", nil); a.status != 200 || !strings.Contains(a.text, "<title>Lacewing</title>") {
 		t.Errorf("/ of the dashboard listener: got %d %s", a.status, a.text)
 	}
 	// HEAD works nowhere else, other methods are unknown paths.

@@ -149,7 +149,10 @@ func TestTableNamesTheService(t *testing.T) {
 			t.Errorf("the service has no method %s", r.service)
 		}
 	}
-	for _, m := range []string{"CheckUser", "KnownUser", "CheckApp", "KnownApp", "NodeName", "Raft", "MaxRows", "Storage"} {
+	for _, m := range []string{
+		"CheckUser", "KnownUser", "CheckApp", "KnownApp", "NodeName", "Raft", "MaxRows", "Storage",
+		"NewToken", "CheckToken", "Prolong", "EndToken", "Answers", "DefaultPassword", "Members", // for the Lacewing API
+	} {
 		named[m] = true
 	}
 	for i := range service.NumMethod() {

@@ -95,20 +95,25 @@ lists:
   - {at: '', in: [v3/v3.list_apps], key: app_id, more: true, elsewhere: true, reason: the application of the replay was given to it}
   - {at: /data, in: [v3-code/v3.list_apps], key: app_id, more: true, elsewhere: true, reason: the application of the replay was given to it}
 
+  - {at: /result, in: [v2x.plugin_configs], key: key, more: true, reason: 'settings that the release had not follow the documented ones'}
   - at: /result
     in: [v2.node_plugins]
     key: name
-    lack: [emq_auth_http, emq_auth_jwt, emq_auth_ldap, emq_auth_mongo, emq_auth_mysql, emq_auth_pgsql, emq_auth_redis, emq_coap, emq_lua_hook, emq_lwm2m, emq_plugin_template, emq_sn, emq_stomp, emq_web_hook]
+    lack: [emq_coap, emq_lua_hook, emq_lwm2m, emq_sn, emq_stomp, emq_web_hook]
     reason: plugins that the server does not have are not listed
   - at: ''
     in: [v3/v3.list_node_plugins]
     key: name
-    lack: &v3 [emqx_auth_http, emqx_auth_jwt, emqx_auth_ldap, emqx_auth_mongo, emqx_auth_mysql, emqx_auth_pgsql, emqx_auth_redis, emqx_coap, emqx_lwm2m, emqx_plugin_template, emqx_sn, emqx_statsd, emqx_stomp, emqx_web_hook]
+    lack: &v3 [emqx_coap, emqx_lwm2m, emqx_sn, emqx_stomp, emqx_web_hook]
     reason: plugins that the server does not have are not listed
   - {at: /data, in: [v3-code/v3.list_node_plugins], key: name, lack: *v3, reason: plugins that the server does not have are not listed}
   - {at: '**/plugins', in: [v3.list_all_plugins], key: name, lack: *v3, reason: plugins that the server does not have are not listed}
 
 members:
+  - at: '**/*'
+    in: [v3.*connections*]
+    may: {recv_oct: integer, recv_cnt: integer, recv_pkt: integer, recv_msg: integer, send_oct: integer, send_cnt: integer, send_pkt: integer, send_msg: integer, send_pend: integer, mailbox_len: integer, heap_size: integer, reductions: integer}
+    reason: the releases show the traffic of a connection in its row
   - at: '**/objects/*'
     in: [v2.node_session*, v2.session]
     may: {subscriptions: integer, inflight_len: integer, mqueue_len: integer, mqueue_dropped: integer, awaiting_rel_len: integer, deliver_msg: integer, enqueue_msg: integer}
@@ -129,4 +134,4 @@ overruled:
 
 # Examples about plugins that a server may not have: without the plugin it has to refuse like this.
 absent:
-  - {plugin: emq_auth_http, in: [v2x.plugin_configs, v2x.plugin_configs_update], status: 200, answer: {code: 102, message: unknown}, reason: HTTP authentication is not built}
+  - {plugin: emq_auth_http, in: [v2x.plugin_configs, v2x.plugin_configs_update], status: 200, answer: {code: 102, message: unknown}, elsewhere: true, reason: a server of others may be without HTTP authentication}

@@ -29,6 +29,7 @@ var carriers = []struct{ scheme, listener, path string }{
 	{"mqtts", "mqtt:ssl external", ""},
 	{"ws", "mqtt:ws external", "/mqtt"},
 	{"wss", "mqtt:wss external", "/mqtt"},
+	{"ws", "http dashboard", "/mqtt"}, // as pages of the console do
 }
 
 // broker starts a node with all four kinds of MQTT listener on free ports.
@@ -75,8 +76,9 @@ func TestClients(t *testing.T) {
 	n := broker(t)
 	for _, c := range carriers {
 		address := n.Addr(c.listener)
-		t.Run(c.scheme+"/mqttjs", func(t *testing.T) { mqttjs(t, c.scheme+"://"+address+c.path) })
-		t.Run(c.scheme+"/paho3", func(t *testing.T) { pahoV3(t, c.scheme+"://"+address+c.path) })
+		name := c.scheme + "/" + strings.Fields(c.listener)[1] // part of topics, too
+		t.Run(name+"/mqttjs", func(t *testing.T) { mqttjs(t, c.scheme+"://"+address+c.path) })
+		t.Run(name+"/paho3", func(t *testing.T) { pahoV3(t, c.scheme+"://"+address+c.path) })
 	}
 	for _, c := range carriers[:2] {
 		t.Run(c.scheme+"/paho5", func(t *testing.T) { pahoV5(t, c.scheme == "mqtts", n.Addr(c.listener)) })

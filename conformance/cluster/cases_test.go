@@ -5,17 +5,21 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"math"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 )
 
 // TestSubscribed has packets between nodes take their time, and publishes through one node as soon as another has answered a SUBSCRIBE.
 func TestSubscribed(t *testing.T) {
 	w := build(t, 3, command(t), 20*time.Millisecond, map[string]string{
-		"cluster.link.suback_wait": "20s", // a busy machine is not what is tried
+		// A busy machine is not what is tried: no SUBACK may go out because a node was late, or was taken for one that is down.
+		"cluster.link.suback_wait": "20s", "cluster.heartbeat": "2s",
 	})
 	w.must(t, w.slowDown(10*time.Millisecond, 30*time.Millisecond))
 	w.must(t, w.open())
@@ -62,7 +66,7 @@ func (w *world) subscriptions(times int) error {
 		if err := subs[i].Subscribe(topic, 1); err != nil {
 			return err
 		}
-		if err := pubs[k].Publish(topic, []byte("at once"), false); err != nil {
+		if err := pubs[k].Publish(topic, "at once", false); err != nil {
 			return err
 		}
 		short, cancel := context.WithTimeout(ctx, agreeWithin/3)
@@ -72,7 +76,7 @@ func (w *world) subscriptions(times int) error {
 			w.ledger.Broken("G1: %s had answered SUBSCRIBE to %s, and what %s acknowledged after that has not come: %v", w.nodes[i].name, topic, w.nodes[k].name, err)
 			return nil
 		}
-		if p.Type != load.TypePublish || p.Topic != topic {
+		if p.Type != wire.TypePublish || p.Topic != topic {
 			return fmt.Errorf("%s: packet of type %d on %s", w.nodes[i].name, p.Type, p.Topic)
 		}
 		if err := subs[i].Acknowledge(p); err != nil {
@@ -136,10 +140,15 @@ func (w *world) wiped() error {
 func (w *world) shun(n *node) error {
 	w.shunned.Store(n)
 	for _, s := range w.roamers {
-		if s.At() == n.mqtt() {
-			s.Move()
-		}
-		if err := w.poll(s.ID+" has left "+n.name, load.Patience, func() (bool, string) { return s.At() != n.mqtt(), "" }); err != nil {
+		// One that is nowhere may have chosen that node a moment ago. Who is elsewhere chooses anew.
+		err := w.poll(s.ID+" has left "+n.name, 2*load.Patience, func() (bool, string) {
+			at := s.Where()
+			if at == n.mqtt() {
+				s.Move()
+			}
+			return at != "" && at != n.mqtt(), at
+		})
+		if err != nil {
 			return err
 		}
 	}
@@ -170,27 +179,18 @@ func (w *world) retire(c *crew) error {
 			rest = append(rest, a)
 			continue
 		}
-		// Others go on, so what was sent a moment ago may be on its way: what is missing twice is lost.
 		if a.Shared {
 			continue
 		}
-		missing := map[string]bool{}
-		texts, _ := w.ledger.Missing(a, 1000)
-		for _, x := range texts {
-			missing[x] = true
-		}
-		if err := w.mark(); err != nil {
-			return err
-		}
-		texts, _ = w.ledger.Missing(a, 1000)
-		var lost []string
-		for _, x := range texts {
-			if missing[x] {
-				lost = append(lost, x)
+		// Others go on, so what was sent a moment ago may be on its way. All that is missing now has to come.
+		missing, _ := w.ledger.Missing(a, math.MaxInt)
+		for limit := time.Now().Add(load.Patience); len(missing) > 0; time.Sleep(20 * time.Millisecond) {
+			still, _ := w.ledger.Missing(a, math.MaxInt)
+			missing = slices.DeleteFunc(missing, func(x string) bool { return !slices.Contains(still, x) })
+			if len(missing) > 0 && time.Now().After(limit) {
+				w.ledger.Broken("%s: %d messages that were acknowledged are lost: %s", a.Name, len(missing), strings.Join(missing, ", "))
+				break
 			}
-		}
-		if len(lost) > 0 {
-			w.ledger.Broken("%s: %d messages that were acknowledged are lost: %s", a.Name, len(lost), strings.Join(lost, ", "))
 		}
 	}
 	w.audiences = rest

@@ -9,7 +9,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
 )
 
-// Room for what may come and go in a process that does not grow (G8).
+// Room for what may come and go in a process that does not grow.
 const (
 	roomGoroutines  = 24
 	roomDescriptors = 24
@@ -33,7 +33,7 @@ func (w *world) baseline() error {
 	return nil
 }
 
-// growth measures the nodes after everything, with the same clients: what they have more is what faults have left (G8).
+// growth measures the nodes after everything, with the same clients: what they have more is what faults have left.
 func (w *world) growth() {
 	for _, n := range w.nodes {
 		b := w.base[n]
@@ -46,12 +46,12 @@ func (w *world) growth() {
 				f.Heap <= b.Heap+roomHeap && f.Resident <= b.Resident+roomResident, fmt.Sprintf("%+v, was %+v", f, b)
 		})
 		if err != nil {
-			w.ledger.Broken("G8: %v", err)
+			w.ledger.Broken("something grows (G8): %v", err)
 		}
 	}
 }
 
-// retained holds the retained messages that a new subscriber gets through each node to what was acknowledged by any (G5).
+// retained holds the retained messages that a new subscriber gets through each node to what was acknowledged by any.
 func (w *world) retained() {
 	for _, n := range w.nodes {
 		if err := load.Observe(w.ledger, n.mqtt(), "r/", nil); err != nil {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/cluster"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 )
 
 // fault is something that happens to a cluster of three or five nodes under load, and is over when it returns.
@@ -342,7 +343,7 @@ func (w *world) mortals(n *node, staying, passing int) (owed func(), err error) 
 		name := fmt.Sprint("mortal-", w.deaths)
 		s := w.ledger.Stream(name, "w/"+name, 2, load.Will)
 		number, payload := w.ledger.Send(s, 10, time.Time{})
-		will := load.Publication{Topic: s.Topic, Payload: payload, QoS: 2}
+		will := wire.Publish{Topic: s.Topic, Payload: payload, QoS: 2}
 		c, err := w.admit(n, load.Hello{ID: name, Clean: i >= staying, Will: &will})
 		if err != nil {
 			return nil, err
@@ -531,8 +532,14 @@ func (w *world) rested() error {
 		return nil
 	}
 	w.still.Store(true)
+	chosen := map[*load.Subscriber]bool{} // where it stays: it has been seen there
 	since := 0
-	return w.poll("no session moves", load.Patience, func() (bool, string) {
+	return w.poll("no session moves", 2*load.Patience, func() (bool, string) {
+		for _, s := range w.roamers {
+			if chosen[s] = chosen[s] || s.Where() != ""; !chosen[s] {
+				return false, s.ID + " is nowhere"
+			}
+		}
 		for _, n := range w.nodes {
 			m, err := n.metrics()
 			if err != nil {
@@ -546,7 +553,7 @@ func (w *world) rested() error {
 			}
 		}
 		since++
-		return since >= 5, "" // who was about to connect has done so
+		return since >= 5, "" // what one node has not begun yet another has ended
 	})
 }
 

@@ -19,7 +19,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
 )
 
-// metadata are clients that write and read bans through all nodes (G4): some bans are registers, whose history has to be that of one
+// metadata are clients that write and read bans through all nodes: some bans are registers, whose history has to be that of one
 // copy, others are made once and have to be there from then on. Reads that are marked stale promise nothing. There are other registers
 // every few seconds, so that each history is short enough to be decided.
 type metadata struct {

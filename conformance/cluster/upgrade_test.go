@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 )
 
 // before is the release that clusters are upgraded from. Until there is a tag it is the last commit of feature level 1: its nodes know neither
@@ -211,7 +212,7 @@ func (w *world) moves() error {
 			first = c
 			if p, _, err := load.Connect(w.nodes[w.random.IntN(len(w.nodes))].mqtt(), 5, load.Hello{ID: "caller", Clean: true}); err != nil {
 				return false, err.Error()
-			} else if err := errors.Join(p.Publish("wander/x", []byte(n.name), false), p.Bye()); err != nil {
+			} else if err := errors.Join(p.Publish("wander/x", n.name, false), p.Bye()); err != nil {
 				return false, err.Error()
 			}
 		}
@@ -227,7 +228,7 @@ func (w *world) awaits(c *load.Conn, topic string) error {
 	if err != nil {
 		return err
 	}
-	if p.Type != load.TypePublish || p.Topic != topic {
+	if p.Type != wire.TypePublish || p.Topic != topic {
 		return fmt.Errorf("packet of type %d on %s", p.Type, p.Topic)
 	}
 	return c.Acknowledge(p)

@@ -17,6 +17,7 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 )
 
 // world is a cluster, the clients that load it, and the ledger of what it owes them.
@@ -54,7 +55,7 @@ type crew struct {
 	late        *load.Subscriber // connects at the end only
 }
 
-// agreeWithin is how long after a fault all nodes have to agree (G7): 10 s, and three times that where the test is not alone on the machine.
+// agreeWithin is how long after a fault all nodes have to agree: 10 s, and three times that where the test is not alone on the machine.
 var agreeWithin = 30 * time.Second
 
 // newWorld makes nodes and clients. Nothing runs before open.
@@ -68,26 +69,26 @@ func newWorld(net *network, nodes []*node, seed uint64, pause time.Duration) *wo
 	for i, n := range nodes {
 		c := &crew{node: n}
 		w.groups = append(w.groups, c)
-		for k, v := range []byte{4, 5} {
+		for k, v := range []wire.Version{4, 5} {
 			c.publisher(w, fmt.Sprintf("p%d%c", i+1, 'a'+k), v, []int{6, 16}[k], pause)
 		}
 		id := func(what string) string { return fmt.Sprint(what, "-", i+1) }
 		// Every message of every node, in both versions and both qualities of service; one narrow window, one that drops its connections.
-		c.subscriber(w, id("all"), byte(4+i%2), 2, "t/")
-		c.subscriber(w, id("once"), byte(5-i%2), 1, "t/")
+		c.subscriber(w, id("all"), wire.Version(4+i%2), 2, "t/")
+		c.subscriber(w, id("once"), wire.Version(5-i%2), 1, "t/")
 		c.subscriber(w, id("kept"), 5, 2, "r/")
 		narrow := c.subscriber(w, id("narrow"), 5, 2, fmt.Sprintf("t/p%da/", 1+(i+1)%len(nodes)))
 		narrow.Window = 2
 		unsteady := c.subscriber(w, id("unsteady"), 4, 2, fmt.Sprintf("t/p%db/", 1+(i+1)%len(nodes)))
 		unsteady.Patience = 97
 		c.subscriber(w, id("heir"), 5, 2, "w/")
-		c.late = c.subscriber(w, id("late"), byte(4+i%2), 2, fmt.Sprintf("t/p%da/", 1+(i+2)%len(nodes)))
+		c.late = c.subscriber(w, id("late"), wire.Version(4+i%2), 2, fmt.Sprintf("t/p%da/", 1+(i+2)%len(nodes)))
 		c.member(w, id("member"), "g", shared)
 	}
 	// Clients that go from node to node, with their sessions and without a word to the node before.
 	roaming := &crew{}
 	for k := range 3 {
-		s := roaming.subscriber(w, fmt.Sprint("roamer-", k+1), byte(4+k%2), 2, fmt.Sprintf("t/p%d%c/", 1+k%len(nodes), 'a'+k%2))
+		s := roaming.subscriber(w, fmt.Sprint("roamer-", k+1), wire.Version(4+k%2), 2, fmt.Sprintf("t/p%d%c/", 1+k%len(nodes), 'a'+k%2))
 		s.Patience, s.Roam = 60, w.somewhere(s, rand.New(rand.NewPCG(seed, uint64(10+k))))
 	}
 	w.roamers = roaming.subscribers
@@ -101,7 +102,7 @@ func newWorld(net *network, nodes []*node, seed uint64, pause time.Duration) *wo
 	return w
 }
 
-func (c *crew) publisher(w *world, id string, v byte, window int, pause time.Duration) {
+func (c *crew) publisher(w *world, id string, v wire.Version, window int, pause time.Duration) {
 	p := &load.Publisher{ID: id, Version: v, Window: window, Pause: pause, Ledger: w.ledger, Place: c.node.place,
 		Random: rand.New(rand.NewPCG(w.seed, uint64(100+len(w.groups)*10+len(c.publishers))))}
 	add := func(topic string, qos byte, k load.Kind, weight int) {
@@ -119,7 +120,7 @@ func (c *crew) publisher(w *world, id string, v byte, window int, pause time.Dur
 }
 
 // subscriber makes a subscriber to everything that begins with prefix, and to the markers. "" is for members of a group.
-func (c *crew) subscriber(w *world, id string, v, qos byte, prefix string) *load.Subscriber {
+func (c *crew) subscriber(w *world, id string, v wire.Version, qos byte, prefix string) *load.Subscriber {
 	s := &load.Subscriber{ID: id, Version: v, Audience: load.NewAudience(id, false), Ledger: w.ledger}
 	if c.node != nil {
 		s.Place = c.node.place
@@ -355,7 +356,7 @@ func (w *world) crosses(topic string, ends []*load.Conn) error {
 		defer c.Close()
 		sending.Go(func() {
 			for sent := 0; ctx.Err() == nil; sent++ {
-				if err := c.Publish(topic, []byte(n.name), false); err != nil {
+				if err := c.Publish(topic, n.name, false); err != nil {
 					said[i] = fmt.Sprintf("%s has acknowledged %d messages and then: %v", n.name, sent, err)
 					return
 				}
@@ -376,8 +377,8 @@ func (w *world) crosses(topic string, ends []*load.Conn) error {
 					missing[i] = fmt.Sprintf("a subscriber has got only what came through %v: %v", slices.Sorted(maps.Keys(got)), err)
 					return
 				}
-				if p.Type == load.TypePublish && p.Topic == topic {
-					got[string(p.Payload)] = true
+				if p.Type == wire.TypePublish && p.Topic == topic {
+					got[p.Payload] = true
 					if p.QoS == 1 {
 						_ = c.Acknowledge(p) // reading tells
 					}
@@ -459,14 +460,14 @@ func (w *world) rest(d time.Duration) { time.Sleep(d) }
 func (w *world) healed(what string, newcomers *newcomers) error {
 	begun := time.Now()
 	if err := w.poll("the nodes are one cluster after "+what, agreeWithin, func() (bool, string) { return together(w.nodes) }); err != nil {
-		w.ledger.Broken("G7: %v", err)
+		w.ledger.Broken("the nodes do not agree (G7): %v", err)
 		return nil
 	}
 	if err := newcomers.reached(w); err != nil {
-		w.ledger.Broken("G7: routes after %s: %v", what, err)
+		w.ledger.Broken("the nodes do not agree (G7): routes after %s: %v", what, err)
 	}
 	if err := w.sameMetadata(); err != nil {
-		w.ledger.Broken("G7: %v after %s", err, what)
+		w.ledger.Broken("the nodes do not agree (G7): %v after %s", err, what)
 	}
 	if took := time.Since(begun); took > w.slowest {
 		w.slowest, w.slowestWhat = took, what
@@ -525,7 +526,7 @@ func (w *world) settle() {
 	}
 	for _, a := range w.audiences {
 		// What was sent through a node before its marker has come now, unless its quality of service is another, or it is shared.
-		for limit := time.Now().Add(10 * time.Second); ; {
+		for limit := time.Now().Add(load.Patience); ; {
 			texts, count := w.ledger.Missing(a, 5)
 			if count == 0 {
 				break
@@ -553,7 +554,7 @@ func (w *world) mark() error {
 		}
 		marker := fmt.Sprintf("%d-%d", w.probes, i)
 		markers = append(markers, marker)
-		err = c.Publish("m/"+marker, nil, false)
+		err = c.Publish("m/"+marker, "", false)
 		if err = errors.Join(err, c.Bye()); err != nil {
 			return err
 		}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 )
 
 // command gives the program that is released, or the one that the environment names.
@@ -86,11 +87,11 @@ func (h *hoard) count(address string) (messages, retained int, err error) {
 		return 0, 0, err
 	}
 	for next := 0; ; {
-		k, err := s.Want(load.TypePublish)
+		k, err := s.Want(wire.TypePublish)
 		if err != nil {
 			return 0, 0, err
 		}
-		if err := s.Write(load.AckBytes(load.TypePuback, k.ID)); err != nil {
+		if err := s.Write(load.AckBytes(wire.TypePuback, k.ID)); err != nil {
 			return 0, 0, err
 		}
 		name, n, ok := load.Parse(k.Payload)
@@ -114,7 +115,7 @@ func (h *hoard) count(address string) (messages, retained int, err error) {
 		if err != nil {
 			return 0, 0, err
 		}
-		if k.Type != load.TypePublish {
+		if k.Type != wire.TypePublish {
 			continue
 		}
 		name, _, ok := load.Parse(k.Payload)

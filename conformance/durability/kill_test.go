@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/lacewing-mqtt/lacewing/conformance/durability/lossyfs"
 )
 
 var (
@@ -27,6 +29,9 @@ func number(name string, otherwise int) int {
 
 func TestMain(m *testing.M) {
 	flag.Parse()
+	if code, done := lossyfs.Apart(); done {
+		os.Exit(code)
+	}
 	code := m.Run()
 	if err := cleanUp(); err != nil {
 		fmt.Fprintln(os.Stderr, err)

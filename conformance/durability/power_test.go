@@ -3,15 +3,18 @@ package durability
 import (
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/durability/lossyfs"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 )
 
 // platter is a disk that can lose its power, mounted.
@@ -162,12 +165,22 @@ func TestDiskFaults(t *testing.T) {
 // refusing holds the broker to what it promises while its disk fails.
 func (w *world) refusing(t *testing.T) {
 	t.Helper()
-	closes := func() int { _, n := w.publishers[0].Answers(); return n }
-	before := closes()
-	eventually(t, "MQTT 3.1.1 is disconnected", func() bool { return closes() > before })
 	eventually(t, "an alarm stands", func() bool { return w.alarmed(t) })
-	acked, _ := w.ledger.Counts()
+	since := time.Now() // what was sent before may have been kept, and its acknowledgement be on its way
 
+	for qos := byte(1); qos <= 2; qos++ {
+		old, _, err := load.Connect(w.address(), 4, load.Hello{ID: "old", Clean: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer old.Close()
+		if err := old.Write(wire.Publish{Topic: "m/refused", QoS: qos, ID: 1}.Bytes(4)); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := old.Want(wire.TypePuback); !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) {
+			t.Errorf("QoS %d of MQTT 3.1.1: got %v, want the end of the connection", qos, err)
+		}
+	}
 	c, _, err := load.Connect(w.address(), 5, load.Hello{ID: "refused", Clean: true})
 	if err != nil {
 		t.Fatal(err)
@@ -175,10 +188,10 @@ func (w *world) refusing(t *testing.T) {
 	defer c.Close()
 	for i := range uint16(6) {
 		qos := byte(1 + i%2)
-		if err := c.Write(load.PublishBytes(5, load.Publication{Topic: "m/refused", QoS: qos, Retain: i > 3, ID: 1 + i})); err != nil {
+		if err := c.Write(wire.Publish{Topic: "m/refused", QoS: qos, Retain: i > 3, ID: 1 + i}.Bytes(5)); err != nil {
 			t.Fatal(err)
 		}
-		p, err := c.Want(map[byte]byte{1: load.TypePuback, 2: load.TypePubrec}[qos])
+		p, err := c.Want(map[byte]byte{1: wire.TypePuback, 2: wire.TypePubrec}[qos])
 		if err != nil {
 			t.Fatalf("QoS %d: %v", qos, err)
 		}
@@ -190,18 +203,18 @@ func (w *world) refusing(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 100 {
-		if err := c.Write(load.PublishBytes(5, load.Publication{Topic: "passing"})); err != nil {
+		if err := c.Write(wire.Publish{Topic: "passing"}.Bytes(5)); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := c.Want(load.TypePublish); err != nil {
+		if _, err := c.Want(wire.TypePublish); err != nil {
 			t.Fatalf("QoS 0: %v", err)
 		}
 	}
 	if _, err := w.rows("connections/"); err != nil {
 		t.Errorf("API: %v", err)
 	}
-	if now, _ := w.ledger.Counts(); now > acked {
-		t.Errorf("%d messages were acknowledged while the disk failed", now-acked)
+	if n := w.ledger.AckedSince(since); n > 0 {
+		t.Errorf("%d messages were acknowledged while the disk failed", n)
 	}
 }
 

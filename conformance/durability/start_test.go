@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 )
 
 // startLimit is how long a start may take where it is held to a limit: LACEWING_DURABILITY_START_LIMIT is set, the machine is idle.
@@ -107,14 +108,14 @@ func collect(address string, i int) error {
 		return fmt.Errorf("session %d is gone", i)
 	}
 	for n := range perSession {
-		p, err := c.Want(load.TypePublish)
+		p, err := c.Want(wire.TypePublish)
 		if err != nil {
 			return fmt.Errorf("session %d waits for message %d: %w", i, n, err)
 		}
 		if _, got, ok := load.Parse(p.Payload); !ok || got != n {
 			return fmt.Errorf("session %d: got message %d (whole: %t), want %d", i, got, ok, n)
 		}
-		if err := c.Write(load.AckBytes(load.TypePuback, p.ID)); err != nil {
+		if err := c.Write(load.AckBytes(wire.TypePuback, p.ID)); err != nil {
 			return err
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 )
 
 // world is a broker, the clients that load it, and the ledger of what it owes them.
@@ -51,7 +52,7 @@ func newWorld(b *broker, seed uint64, how pace) *world {
 		random: rand.New(rand.NewPCG(seed, 1))}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	for i, c := range []struct {
-		v      byte
+		v      wire.Version
 		window int
 	}{{4, 8}, {5, 24}, {5, 2}} {
 		p := &load.Publisher{ID: fmt.Sprintf("p%d", i+1), Version: c.v, Window: c.window, Pause: how.pause, Ledger: w.ledger, Place: w.place,
@@ -99,7 +100,7 @@ func newWorld(b *broker, seed uint64, how pace) *world {
 }
 
 // subscriber makes a subscriber to everything that begins with prefix, and to the markers. "" is for members of a group.
-func (w *world) subscriber(id string, v, qos byte, prefix string) *load.Subscriber {
+func (w *world) subscriber(id string, v wire.Version, qos byte, prefix string) *load.Subscriber {
 	s := &load.Subscriber{ID: id, Version: v, Audience: load.NewAudience(id, false), Ledger: w.ledger, Place: w.place}
 	s.Filters = []*load.Filter{{Name: "m/#", Interest: &load.Interest{Prefix: "m/", QoS: qos}}}
 	if prefix != "" {
@@ -217,7 +218,7 @@ func (w *world) episode() error {
 	w.wills++
 	topic := fmt.Sprintf("x/%d", w.wills)
 	for _, payload := range []string{"kept", ""} {
-		if err := c.Publish(topic, []byte(payload), true); err != nil {
+		if err := c.Publish(topic, payload, true); err != nil {
 			return err
 		}
 	}
@@ -228,7 +229,7 @@ func (w *world) episode() error {
 	topic = "w/" + id
 	s := w.ledger.Stream(id, topic, 2, load.Will)
 	n, payload := w.ledger.Send(s, 20, time.Now().Add(willDelay))
-	d, _, err := load.Connect(address, 5, load.Hello{ID: id, Will: &load.Publication{Topic: topic, Payload: payload, QoS: 2}, WillDelay: uint32(willDelay / time.Second)})
+	d, _, err := load.Connect(address, 5, load.Hello{ID: id, Will: &wire.Publish{Topic: topic, Payload: payload, QoS: 2}, WillDelay: uint32(willDelay / time.Second)})
 	if err != nil {
 		return err
 	}
@@ -251,7 +252,7 @@ func (w *world) episode() error {
 	} else {
 		context.AfterFunc(w.ctx, func() { d.Close() })
 	}
-	if err := c.Publish("m/after", nil, false); err != nil { // durable sessions want it
+	if err := c.Publish("m/after", "", false); err != nil { // durable sessions want it
 		return err
 	}
 	w.ledger.Ack(s, n, false)
@@ -300,12 +301,12 @@ func (w *world) settle() {
 		limit := time.Now()
 		switch {
 		case a.Shared:
-			limit = limit.Add(5 * time.Second)
+			limit = limit.Add(load.Patience)
 		case a.Filters[0].Prefix == "d/" || a.Filters[0].Prefix == "w/":
 			if limit = begun.Add(willDelay); limit.Before(w.ledger.LastDue()) {
 				limit = w.ledger.LastDue()
 			}
-			limit = limit.Add(5 * time.Second)
+			limit = limit.Add(load.Patience)
 		}
 		for {
 			texts, count := w.ledger.Missing(a, 5)
@@ -336,7 +337,7 @@ func (w *world) mark() error {
 	defer c.Close()
 	w.markers++
 	marker := fmt.Sprint(w.markers)
-	if err := c.Publish("m/"+marker, nil, false); err != nil {
+	if err := c.Publish("m/"+marker, "", false); err != nil {
 		return err
 	}
 	var errs []error

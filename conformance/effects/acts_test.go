@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 )
 
 // TestActs does through the APIs what they are for and looks at what the clients see of it.
@@ -47,15 +49,15 @@ func actPublish(w *world) {
 			two.subscribe(topic, 2)
 			one.subscribe(topic, 1)
 			w.api("POST", version+"/mqtt/publish", body{"topic": topic, "payload": "text", "qos": qos, "retain": true, "client_id": "x"}).done()
-			if m := two.receive(topic, "text"); m.qos != qos || m.retain {
+			if m := two.receive(topic, "text"); m.QoS != qos || m.Retain {
 				w.t.Errorf("%s: got %s, want qos %d, not as retained", version, m, qos)
 			}
-			if m := one.receive(topic, "text"); m.qos != min(qos, 1) {
+			if m := one.receive(topic, "text"); m.QoS != min(qos, 1) {
 				w.t.Errorf("%s: got %s, want qos %d", version, m, min(qos, 1))
 			}
 			late := w.connect(hello{})
 			late.subscribe(topic, 2)
-			if m := late.receive(topic, "text"); m.qos != qos || !m.retain {
+			if m := late.receive(topic, "text"); m.QoS != qos || !m.Retain {
 				w.t.Errorf("%s: got %s, want qos %d as retained", version, m, qos)
 			}
 			w.api("POST", version+"/mqtt/publish", body{"topic": topic, "payload": "", "retain": true, "client_id": "x"}).done()
@@ -74,7 +76,7 @@ func actSubscribeOnline(w *world) {
 		p.publish(message{topic: topic, payload: "kept", qos: 1, retain: true})
 		d := w.connect(hello{id: unique("online")})
 		w.api("POST", version+"/mqtt/subscribe", body{"client_id": d.id, "topic": topic, "qos": 1}).done()
-		if m := d.receive(topic, "kept"); !m.retain { // and no SUBACK before it
+		if m := d.receive(topic, "kept"); !m.Retain { // and no SUBACK before it
 			w.t.Errorf("got %s, want it as retained", m)
 		}
 		if rows := w.api("GET", "v3/subscriptions/"+d.id, nil).rows(); len(rows) != 1 || rows[0]["topic"] != topic || rows[0]["qos"] != 1.0 {
@@ -86,7 +88,7 @@ func actSubscribeOnline(w *world) {
 		w.api("POST", version+"/mqtt/subscribe", body{"client_id": d.id, "topic": topic, "qos": 2}).done()
 		d.receive(topic, "kept")
 		p.send(topic, "now", 2)
-		if m := d.receive(topic, "now"); m.qos != 2 {
+		if m := d.receive(topic, "now"); m.QoS != 2 {
 			w.t.Errorf("got %s, want qos 2", m)
 		}
 		w.api("POST", version+"/mqtt/unsubscribe", body{"client_id": d.id, "topic": topic}).done()
@@ -134,7 +136,7 @@ func actKick(w *world) {
 			w.t.Errorf("connections: got %v", rows)
 		}
 		if c.v == 5 {
-			if p := d.want(tDisconnect); p.code != 0x98 {
+			if p := d.want(wire.TypeDisconnect); p.Code != 0x98 {
 				w.t.Errorf("got %s, want DISCONNECT 0x98", p)
 			}
 		}
@@ -311,7 +313,7 @@ func actQueueAlarm(w *world) {
 		w.t.Error("raised at the watermark, not above it")
 	}
 	p.send("t/long", "6", 1)
-	if m := watcher.want(tPublish); m.topic != "$SYS/brokers/"+nodeName+"/alarms/"+alarm+"/alert" || !strings.Contains(m.payload, `"severity":"warning"`) {
+	if m := watcher.want(wire.TypePublish); m.Topic != "$SYS/brokers/"+nodeName+"/alarms/"+alarm+"/alert" || !strings.Contains(m.Payload, `"severity":"warning"`) {
 		w.t.Errorf("got %s", m)
 	}
 	if !w.hasAlarm(alarm) {
@@ -321,7 +323,7 @@ func actQueueAlarm(w *world) {
 	for i := range 7 {
 		d.receive("t/long", fmt.Sprint(i))
 	}
-	if m := watcher.want(tPublish); m.topic != "$SYS/brokers/"+nodeName+"/alarms/"+alarm+"/clear" {
+	if m := watcher.want(wire.TypePublish); m.Topic != "$SYS/brokers/"+nodeName+"/alarms/"+alarm+"/clear" {
 		w.t.Errorf("got %s", m)
 	}
 	if w.hasAlarm(alarm) {
@@ -377,12 +379,12 @@ func actPresence(w *world) {
 	id := unique("present")
 	w.connect(hello{id: id}).bye()
 	for _, what := range []string{"connected", "disconnected"} {
-		m := watcher.want(tPublish)
-		if want := "$SYS/brokers/" + nodeName + "/clients/" + id + "/" + what; m.topic != want || !strings.Contains(m.payload, id) {
+		m := watcher.want(wire.TypePublish)
+		if want := "$SYS/brokers/" + nodeName + "/clients/" + id + "/" + what; m.Topic != want || !strings.Contains(m.Payload, id) {
 			w.t.Errorf("got %s, want it on %s", m, want)
 		}
-		if m.qos == 1 {
-			watcher.ack(tPuback, m.id)
+		if m.QoS == 1 {
+			watcher.ack(wire.TypePuback, m.ID)
 		}
 	}
 	switchTo(false)

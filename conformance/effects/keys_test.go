@@ -10,6 +10,8 @@ import (
 	"runtime"
 	"strings"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 )
 
 // The alarms of the machine are provoked by a watermark of nothing, which everything is above.
@@ -27,7 +29,7 @@ func hotKeys(second string) []hotKey {
 	}
 	interval := func(key, mark string, alarms ...string) hotKey {
 		return hotKey{key: key, value: "1s", shown: "1000", reset: "1h", bad: "1ms", was: "waits", now: "looked", first: true,
-			prepare: []setting{{mark, noShare}, {key, "1h"}},
+			prepare: []setting{{key, "1h"}, {mark, noShare}}, // it may be time to look in between
 			observe: func(w *world) string {
 				for _, alarm := range alarms {
 					if w.alarmed(alarm) != "alarm" {
@@ -55,6 +57,8 @@ func hotKeys(second string) []hotKey {
 			v2: []v2Key{{key: "log.console.level"}}, observe: logged},
 		{key: "mqtt.allow_anonymous", value: "false", shown: "false", reset: "true", bad: "maybe", was: "code 0", now: "code 5",
 			v2: []v2Key{{key: "mqtt.allow_anonymous"}}, alone: true, observe: func(w *world) string { return code(w.refused(hello{})) }},
+		{key: "auth.order", value: "emqx_auth_username", shown: "emqx_auth_username", bad: "auth username", was: "auth_clientid", now: "auth_username",
+			alone: true, observe: decides},
 		{key: "mqtt.acl_nomatch", value: "deny", shown: "deny", reset: "allow", bad: "ask", was: "code 16", now: "code 135",
 			v2: []v2Key{{key: "mqtt.acl_nomatch"}}, alone: true, observe: func(w *world) string { return w.publishes("nomatch") }},
 		{key: "mqtt.acl_file", value: second, shown: second, reset: strings.Replace(second, "second", "acl", 1), bad: second + ".none",
@@ -77,6 +81,9 @@ func hotKeys(second string) []hotKey {
 			observe: func(w *world) string { return w.queueAlarm(8, 4) }},
 		{key: "broker.shared_subscription_strategy", value: "sticky", shown: "sticky", reset: "random", bad: "fair", was: "both", now: "one",
 			observe: shared},
+
+		{key: "events.size", value: "0", shown: "0", reset: "20000", bad: "-1", was: "kept", now: "forgotten", observe: events},
+		{key: "history.enabled", value: "off", shown: "false", reset: "on", bad: "maybe", was: "on", now: "off", observe: history},
 
 		interval("os_mon.cpu_check_interval", "os_mon.cpu_high_watermark", "cpu_high_watermark"),
 		interval("os_mon.mem_check_interval", "os_mon.sysmem_high_watermark", "system_memory_high_watermark"),
@@ -140,7 +147,7 @@ func zoneKeys() []hotKey {
 		both("max_topic_alias", "mqtt.max_topic_alias", hotKey{value: "3", shown: "3", reset: "32", bad: "65536", was: "alive", now: "closed",
 			observe: func(w *world) string {
 				d := w.connect(hello{v: 5})
-				d.write(d.publishBytes(message{topic: "t/alias", props: prop(pTopicAlias, u16(4))}))
+				d.write(d.publishBytes(message{topic: "t/alias", props: wire.Props{wire.Num(wire.PropTopicAlias, 4)}}))
 				return d.alive()
 			}}),
 		both("retain_available", "mqtt.retain_available", hotKey{value: "false", shown: "false", reset: "true", bad: "maybe", was: "alive", now: "closed",
@@ -164,15 +171,17 @@ func zoneKeys() []hotKey {
 			}},
 		{key: "zone.$.publish_limit", value: "10", shown: "10", reset: "0", bad: "much", was: "at once", now: "held", alone: true,
 			v2: []v2Key{{key: "mqtt.client.max_publish_rate"}}, observe: func(w *world) string {
-				d := w.connect(hello{})
-				begin := time.Now()
-				for range 30 { // ten at once, and near two seconds for the others
-					d.send("t/rate", "x", 1)
+				for range 2 { // a busy machine may hold them up once
+					d := w.connect(hello{})
+					begin := time.Now()
+					for range 30 { // ten at once, and two seconds for the others
+						d.send("t/rate", "x", 1)
+					}
+					if time.Since(begin) < 1900*time.Millisecond {
+						return "at once"
+					}
 				}
-				if time.Since(begin) > 1200*time.Millisecond {
-					return "held"
-				}
-				return "at once"
+				return "held"
 			}},
 		{key: "zone.$.enable_ban", value: "off", shown: "false", reset: "on", bad: "maybe", was: "code 5", now: "code 0", observe: func(w *world) string {
 			id := unique("banned")
@@ -192,7 +201,7 @@ func zoneKeys() []hotKey {
 			}},
 		{key: "zone.$.server_keepalive", value: "7", shown: "7", reset: "0", bad: "65536", was: "0", now: "7", alone: true, observe: func(w *world) string {
 			d := w.connect(hello{v: 5, keepAlive: 60})
-			n, _ := d.number(pServerKeepAlive)
+			n, _ := d.number(wire.PropServerKeepAlive)
 			return fmt.Sprint(n)
 		}},
 		{key: "zone.$.keepalive_backoff", value: "3", shown: "3.0000", reset: "0.75", bad: "0.1", was: "closed", now: "alive",
@@ -214,7 +223,7 @@ func zoneKeys() []hotKey {
 				d := w.connect(hello{})
 				d.subscribe("t/up", 1)
 				w.connect(hello{}).send("t/up", "x", 0)
-				return fmt.Sprintf("qos %d", d.receive("t/up", "x").qos)
+				return fmt.Sprintf("qos %d", d.receive("t/up", "x").QoS)
 			}},
 		{key: "zone.$.max_inflight", prepare: []setting{{"zone.$.max_inflight", "32"}}, value: "1", shown: "1", reset: "32", bad: "65536", was: "2", now: "1", alone: true,
 			v2: []v2Key{{key: "mqtt.session.max_inflight"}}, observe: func(w *world) string {
@@ -229,32 +238,25 @@ func zoneKeys() []hotKey {
 				s := w.connect(hello{})
 				s.subscribe("t/retry", 1)
 				w.connect(hello{}).send("t/retry", "x", 1)
-				s.want(tPublish)
-				if p, err := s.tryRead(time.Second); err == nil && p.typ == tPublish && p.dup {
+				s.want(wire.TypePublish)
+				if p, err := s.tryRead(time.Second); err == nil && p.Type == wire.TypePublish && p.Dup {
 					return "again"
 				}
 				return "once"
 			}},
-		{key: "zone.$.max_awaiting_rel", value: "1", shown: "1", reset: "100", bad: "65536", was: "taken", now: "refused", alone: true,
+		{key: "zone.$.max_awaiting_rel", value: "1", shown: "1", reset: "100", bad: "65536", was: "100", now: "1", alone: true,
 			v2: []v2Key{{key: "mqtt.session.max_awaiting_rel"}}, observe: func(w *world) string {
-				d := w.connect(hello{})
-				d.write(d.publishBytes(message{topic: "t/rel", qos: 2, id: 1}))
-				d.want(tPubrec)
-				d.write(d.publishBytes(message{topic: "t/rel", qos: 2, id: 2}))
-				d.write(frame(tPingreq, 0))
-				if d.read().typ == tPingresp {
-					return "refused"
-				}
-				return "taken"
+				n, _ := w.connect(hello{v: 5}).number(wire.PropReceiveMaximum)
+				return fmt.Sprint(n)
 			}},
 		{key: "zone.$.await_rel_timeout", value: "50ms", shown: "50", reset: "300s", bad: "soon", was: "kept", now: "given up", alone: true,
 			v2: []v2Key{{key: "mqtt.session.await_rel_timeout", value: "50", reset: "300000"}}, observe: func(w *world) string {
 				d := w.connect(hello{v: 5})
 				d.write(d.publishBytes(message{topic: "t/rel", qos: 2, id: 1}))
-				d.want(tPubrec)
+				d.want(wire.TypePubrec)
 				time.Sleep(500 * time.Millisecond) // what is tested is that this time has passed
-				d.ack(tPubrel, 1)
-				if d.want(tPubcomp).code == 0x92 {
+				d.ack(wire.TypePubrel, 1)
+				if d.want(wire.TypePubcomp).Code == 0x92 {
 					return "given up"
 				}
 				return "kept"
@@ -299,10 +301,10 @@ func zoneKeys() []hotKey {
 				w.api("POST", "v3/mqtt/publish", body{"topic": topic, "payload": topic, "client_id": "api"}).done()
 			}
 			got := s.waiting()
-			if len(got) != 1 || got[0].topic != "t/x" {
+			if len(got) != 1 || got[0].Topic != "t/x" {
 				return fmt.Sprint(got)
 			}
-			return got[0].payload
+			return got[0].Payload
 		}},
 		{key: "zone.$.use_username_as_clientid", value: "on", shown: "true", reset: "off", bad: "maybe", was: "0 rows", now: "1 rows", observe: func(w *world) string {
 			user := unique("user")
@@ -319,7 +321,7 @@ func code(n byte) string { return fmt.Sprintf("code %d", n) }
 func logged(w *world) string {
 	before := len(w.log.String())
 	d := w.connect(hello{})
-	d.write(frame(tConnack, 0, []byte{0, 0}))
+	d.write(wire.Frame(wire.TypeConnack, 0, []byte{0, 0}))
 	d.closed()
 	for deadline := time.Now().Add(300 * time.Millisecond); time.Now().Before(deadline); time.Sleep(5 * time.Millisecond) {
 		if s := w.log.String(); strings.Contains(s[min(before, len(s)):], "level=DEBUG") {
@@ -380,6 +382,30 @@ func upgrade(w *world) string {
 	return fmt.Sprint(resp.StatusCode)
 }
 
+// events says whether the node remembers that a client came.
+func events(w *world) string {
+	w.t.Helper()
+	d := w.connect(hello{})
+	a := w.api("GET", "lacewing/v1/events?client_id="+d.id, nil)
+	if a.status != http.StatusOK {
+		return a.text
+	}
+	if list, _ := a.json.(map[string]any)["items"].([]any); len(list) == 0 {
+		return "forgotten"
+	}
+	return "kept"
+}
+
+// history says whether the node keeps figures.
+func history(w *world) string {
+	w.t.Helper()
+	a := w.api("GET", "lacewing/v1/history?figures=sessions", nil)
+	if a.status == http.StatusConflict {
+		return "off"
+	}
+	return "on"
+}
+
 // hasAlarm says whether both versions list an alarm.
 func (w *world) hasAlarm(id string) bool {
 	w.t.Helper()
@@ -429,7 +455,7 @@ func (w *world) queueAlarm(messages, taken int) string {
 		for i := range taken {
 			s.receive("t/queue", fmt.Sprint(i))
 		}
-		s.want(tPublish) // the next one, not acknowledged
+		s.want(wire.TypePublish) // the next one, not acknowledged
 	}
 	state := "quiet"
 	for deadline := time.Now().Add(200 * time.Millisecond); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
@@ -446,7 +472,7 @@ func (w *world) queueAlarm(messages, taken int) string {
 func (w *world) sys(topic string) string {
 	d := w.connect(hello{})
 	d.subscribe("$SYS/brokers/+/"+topic, 0)
-	if p, err := d.tryRead(1500 * time.Millisecond); err == nil && p.typ == tPublish {
+	if p, err := d.tryRead(1500 * time.Millisecond); err == nil && p.Type == wire.TypePublish {
 		return "published"
 	}
 	return "silent"
@@ -482,18 +508,18 @@ func (w *world) retains(payload string, pause time.Duration) string {
 	time.Sleep(pause)
 	s := w.connect(hello{})
 	for _, topic := range topics {
-		s.write(frame(tSubscribe, 2, u16(s.packetID()), text(topic), []byte{0}))
+		s.write(wire.Frame(wire.TypeSubscribe, 2, wire.U16(s.packetID()), wire.Str(topic), []byte{0}))
 	}
 	n := 0
 	for acks := 0; acks < len(topics); {
-		if s.read().typ == tSuback {
+		if s.read().Type == wire.TypeSuback {
 			acks++
 		} else {
 			n++
 		}
 	}
 	for _, p := range s.waiting() {
-		if p.typ == tPublish {
+		if p.Type == wire.TypePublish {
 			n++
 		}
 	}
@@ -528,25 +554,25 @@ func (w *world) survives(do func(d *device)) string {
 
 // alive says whether the broker still answers.
 func (d *device) alive() string {
-	d.write(frame(tPingreq, 0))
+	d.write(wire.Frame(wire.TypePingreq, 0))
 	for {
 		p, err := d.tryRead(patience)
 		switch {
 		case err != nil:
 			return "closed"
-		case p.typ == tPingresp:
+		case p.Type == wire.TypePingresp:
 			return "alive"
 		}
 	}
 }
 
 // waiting returns what is on its way to the client; nothing is acknowledged.
-func (d *device) waiting() (got []*packet) {
+func (d *device) waiting() (got []*wire.Packet) {
 	d.t.Helper()
-	d.write(frame(tPingreq, 0))
+	d.write(wire.Frame(wire.TypePingreq, 0))
 	for {
 		p := d.read()
-		if p.typ == tPingresp {
+		if p.Type == wire.TypePingresp {
 			return got
 		}
 		got = append(got, p)
@@ -574,8 +600,33 @@ func (w *world) queued(qos byte, topics ...string) string {
 	s := w.connect(hello{id: id, persist: true})
 	var got []string
 	for _, m := range s.waiting() {
-		got = append(got, m.payload)
+		got = append(got, m.Payload)
 	}
 	w.connect(hello{id: id}).bye()
 	return strings.Join(got, " ")
+}
+
+// decides loads two plugins that know a client, with different passwords, and says which of them is asked first: by
+// default the one that was loaded last.
+func decides(w *world) string {
+	name := unique("both")
+	for _, field := range []string{"username", "clientid"} {
+		w.plugin("auth_"+field, "load")
+		w.api("POST", "v3/auth_"+field, body{field: name, "password": "of " + field}).done()
+	}
+	defer func() {
+		for _, field := range []string{"username", "clientid"} {
+			w.api("DELETE", "v3/auth_"+field+"/"+name, nil).done()
+			w.plugin("auth_"+field, "unload")
+		}
+	}()
+	byUser := w.refused(hello{id: name, user: name, pass: "of username"}) == 0
+	byID := w.refused(hello{id: name, user: name, pass: "of clientid"}) == 0
+	switch {
+	case byUser && !byID:
+		return "auth_username"
+	case byID && !byUser:
+		return "auth_clientid"
+	}
+	return fmt.Sprintf("let in by user name %v, by client id %v", byUser, byID)
 }

@@ -15,6 +15,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 )
 
 // TestBadPackets throws malformed and oversized packets of every type at the program, before and after CONNECT, in every
@@ -34,38 +36,41 @@ func TestBadPackets(t *testing.T) {
 				return
 			case err != nil:
 				return
-			case m.typ != tConnack && m.typ != tDisconnect:
+			case m.Type != wire.TypeConnack && m.Type != wire.TypeDisconnect:
 				t.Errorf("got %s", m)
 			}
 		}
 	}
 	bad := map[string][]byte{
 		"length of five octets": {0x30, 0xff, 0xff, 0xff, 0xff, 0x01},
-		"QoS 3":                 frame(tPublish, 6, text("a"), u16(1)),
-		"identifier 0":          frame(tPublish, 2, text("a"), u16(0)),
-		"topic with wildcard":   frame(tPublish, 0, text("a/+")),
-		"topic with NUL":        frame(tPublish, 0, text("a\x00b")),
-		"topic no UTF-8":        frame(tPublish, 0, text("a\xff")),
+		"QoS 3":                 wire.Frame(wire.TypePublish, 6, wire.Str("a"), wire.U16(1)),
+		"identifier 0":          wire.Frame(wire.TypePublish, 2, wire.Str("a"), wire.U16(0)),
+		"topic with wildcard":   wire.Frame(wire.TypePublish, 0, wire.Str("a/+")),
+		"topic with NUL":        wire.Frame(wire.TypePublish, 0, wire.Str("a\x00b")),
+		"topic no UTF-8":        wire.Frame(wire.TypePublish, 0, wire.Str("a\xff")),
 		"topic too long":        {0x30, 3, 0xff, 0xff, 'a'},
-		"no filter":             frame(tSubscribe, 2, u16(1)),
-		"subscribe flags":       frame(tSubscribe, 0, u16(1), text("a"), []byte{0}),
-		"QoS 3 in a filter":     frame(tSubscribe, 2, u16(1), text("a"), []byte{3}),
-		"no filter to leave":    frame(tUnsubscribe, 2, u16(1)),
-		"pubrel flags":          frame(tPubrel, 0, u16(1)),
-		"short puback":          frame(tPuback, 0, []byte{0}),
-		"ping with a body":      frame(tPingreq, 0, []byte{0}),
+		"no filter":             wire.Frame(wire.TypeSubscribe, 2, wire.U16(1)),
+		"subscribe flags":       wire.Frame(wire.TypeSubscribe, 0, wire.U16(1), wire.Str("a"), []byte{0}),
+		"QoS 3 in a filter":     wire.Frame(wire.TypeSubscribe, 2, wire.U16(1), wire.Str("a"), []byte{3}),
+		"no filter to leave":    wire.Frame(wire.TypeUnsubscribe, 2, wire.U16(1)),
+		"pubrel flags":          wire.Frame(wire.TypePubrel, 0, wire.U16(1)),
+		"short puback":          wire.Frame(wire.TypePuback, 0, []byte{0}),
+		"ping with a body":      wire.Frame(wire.TypePingreq, 0, []byte{0}),
 		"second connect":        (&device{v: 4}).connectBytes(hello{id: "x"}),
 		"type 0":                {0, 0},
 	}
-	for _, typ := range []byte{tConnect, tConnack, tPublish, tPuback, tPubrec, tPubrel, tPubcomp, tSubscribe, tSuback, tUnsubscribe, tUnsuback, tDisconnect, tAuth} {
-		flags := map[byte]byte{tPubrel: 2, tSubscribe: 2, tUnsubscribe: 2}[typ]
-		bad[typeNames[typ]+" of 256 MB"] = []byte{typ<<4 | flags, 0xff, 0xff, 0xff, 0x7f}
-		bad[typeNames[typ]+" of junk"] = frame(typ, flags, []byte{0xff, 0xff, 0xff})
+	for _, typ := range []byte{wire.TypeConnect, wire.TypeConnack, wire.TypePublish, wire.TypePuback, wire.TypePubrec, wire.TypePubrel, wire.TypePubcomp, wire.TypeSubscribe, wire.TypeSuback, wire.TypeUnsubscribe, wire.TypeUnsuback, wire.TypeDisconnect, wire.TypeAuth} {
+		flags := map[byte]byte{wire.TypePubrel: 2, wire.TypeSubscribe: 2, wire.TypeUnsubscribe: 2}[typ]
+		bad[wire.TypeNames[typ]+" of 256 MB"] = []byte{typ<<4 | flags, 0xff, 0xff, 0xff, 0x7f}
+		bad[wire.TypeNames[typ]+" of junk"] = wire.Frame(typ, flags, []byte{0xff, 0xff, 0xff})
 	}
 	for name, octets := range bad {
 		t.Run(strings.ReplaceAll(name, " ", "_"), func(t *testing.T) {
 			for _, v := range []byte{3, 4, 5} {
-				if typ := octets[0] >> 4; v == 4 && typ == tDisconnect && len(octets) < 8 { // either way the connection ends
+				if v == 3 && strings.HasSuffix(name, " flags") { // they mean nothing there
+					continue
+				}
+				if typ := octets[0] >> 4; v == 4 && typ == wire.TypeDisconnect && len(octets) < 8 { // either way the connection ends
 					continue
 				}
 				d := dial(t, mqtt, v)
@@ -75,7 +80,7 @@ func TestBadPackets(t *testing.T) {
 				d.write(octets)
 				closes(t, d)
 			}
-			if octets[0]>>4 != tConnect || octets[1] == 0xff || len(octets) == 5 { // a good CONNECT is in the table too
+			if octets[0]>>4 != wire.TypeConnect || octets[1] == 0xff || len(octets) == 5 { // a good CONNECT is in the table too
 				d := dial(t, mqtt, 4)
 				d.write(octets)
 				closes(t, d)
@@ -197,7 +202,7 @@ func TestConnectStorm(t *testing.T) {
 				d.write(d.connectBytes(hello{id: fmt.Sprintf("storm-%d-%d", worker, i)}))
 				ack, err := d.tryRead(patience)
 				mu.Lock()
-				if err == nil && ack.typ == tConnack && ack.code == 0 {
+				if err == nil && ack.Type == wire.TypeConnack && ack.Code == 0 {
 					in = append(in, d)
 				} else {
 					refused++

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 )
 
 // The metrics that the documents list. The counting rules are those of the wire: a packet from a client, a packet to a
@@ -152,8 +154,8 @@ var scenarios = []scenario{
 	}, clients(1, moves{"packets/received": 2, "packets/unsubscribe": 2, "packets/sent": 2, "packets/unsuback": 2}).subscriptions(2)},
 	{"several filters in one packet", func(w *world) {
 		d := w.connect(hello{})
-		d.write(frame(tSubscribe, 2, u16(9), text("m/1"), []byte{0}, text("m/2"), []byte{1}))
-		d.want(tSuback)
+		d.write(wire.Frame(wire.TypeSubscribe, 2, wire.U16(9), wire.Str("m/1"), []byte{0}, wire.Str("m/2"), []byte{1}))
+		d.want(wire.TypeSuback)
 		d.bye()
 	}, clients(1, nil).subscriptions(1)},
 	{"qos 0", func(w *world) { w.exchange(0, 0) }, clients(2, nil).subscriptions(1).received(1, 0).sent(1, 0)},
@@ -171,38 +173,39 @@ var scenarios = []scenario{
 	{"repeated qos 2", func(w *world) {
 		d := w.connect(hello{})
 		d.write(d.publishBytes(message{topic: "nobody", qos: 2, id: 7}))
-		d.want(tPubrec)
+		d.want(wire.TypePubrec)
 		d.write(d.publishBytes(message{topic: "nobody", qos: 2, id: 7, dup: true}))
-		d.want(tPubrec)
-		d.ack(tPubrel, 7)
-		d.want(tPubcomp)
+		d.want(wire.TypePubrec)
+		d.ack(wire.TypePubrel, 7)
+		d.want(wire.TypePubcomp)
 		d.bye()
 	}, clients(1, moves{"messages/dropped": 1, "packets/received": 1, "packets/publish/received": 1, "messages/received": 1,
 		"messages/qos2/received": 1, "packets/sent": 1, "packets/pubrec/sent": 1}).received(1, 2)},
-	{"puback missed", func(w *world) { d := w.connect(hello{}); d.ack(tPuback, 77); d.bye() },
+	{"puback missed", func(w *world) { d := w.connect(hello{}); d.ack(wire.TypePuback, 77); d.bye() },
 		clients(1, moves{"packets/received": 1, "packets/puback/received": 1, "packets/puback/missed": 1})},
-	{"pubrec missed", func(w *world) { d := w.connect(hello{}); d.ack(tPubrec, 77); d.want(tPubrel); d.bye() },
+	{"pubrec missed", func(w *world) { d := w.connect(hello{}); d.ack(wire.TypePubrec, 77); d.want(wire.TypePubrel); d.bye() },
 		clients(1, moves{"packets/received": 1, "packets/pubrec/received": 1, "packets/pubrec/missed": 1, "packets/sent": 1, "packets/pubrel/sent": 1})},
-	{"pubrel missed", func(w *world) { d := w.connect(hello{}); d.ack(tPubrel, 77); d.want(tPubcomp); d.bye() },
+	{"pubrel missed", func(w *world) { d := w.connect(hello{}); d.ack(wire.TypePubrel, 77); d.want(wire.TypePubcomp); d.bye() },
 		clients(1, moves{"packets/received": 1, "packets/pubrel/received": 1, "packets/pubrel/missed": 1, "packets/sent": 1, "packets/pubcomp/sent": 1})},
-	{"pubcomp missed", func(w *world) { d := w.connect(hello{}); d.ack(tPubcomp, 77); d.bye() },
+	{"pubcomp missed", func(w *world) { d := w.connect(hello{}); d.ack(wire.TypePubcomp, 77); d.bye() },
 		clients(1, moves{"packets/received": 1, "packets/pubcomp/received": 1, "packets/pubcomp/missed": 1})},
 	{"qos 2 beyond max_awaiting_rel", func(w *world) {
 		w.set("zone.external.max_awaiting_rel", "1")
-		d := w.connect(hello{})
+		d := w.connect(hello{v: 5})
 		d.write(d.publishBytes(message{topic: "nobody", qos: 2, id: 1}))
-		d.want(tPubrec)
+		d.want(wire.TypePubrec)
 		d.write(d.publishBytes(message{topic: "nobody", qos: 2, id: 2}))
-		d.ping() // refused without an answer: the client keeps it
-		d.bye()
+		d.want(wire.TypeDisconnect)
+		d.closed()
 		w.set("zone.external.max_awaiting_rel", "100")
-	}, clients(1, moves{"packets/received": 2, "packets/publish/received": 2, "messages/received": 2, "messages/qos2/received": 2,
-		"packets/sent": 1, "packets/pubrec/sent": 1, "messages/dropped": 1, "messages/qos2/dropped": 1}).pings(1)},
+	}, clients(1, moves{"packets/received": 1, "packets/publish/received": 2, "messages/received": 2, "messages/qos2/received": 2,
+		"packets/sent": 2, "packets/pubrec/sent": 1, "packets/disconnect/sent": 1, "packets/disconnect/received": -1,
+		"messages/dropped": 1, "messages/qos2/dropped": 1})},
 	{"qos 2 without pubrel", func(w *world) {
 		w.set("zone.external.await_rel_timeout", "50ms")
 		d := w.connect(hello{})
 		d.write(d.publishBytes(message{topic: "nobody", qos: 2, id: 1}))
-		d.want(tPubrec)
+		d.want(wire.TypePubrec)
 		w.moved("messages/qos2/expired")
 		d.bye()
 		w.set("zone.external.await_rel_timeout", "300s")
@@ -214,7 +217,7 @@ var scenarios = []scenario{
 		s.subscribe("late", 1)
 		s.bye()
 		p := w.connect(hello{v: 5})
-		p.publish(message{topic: "late", payload: "x", qos: 1, props: prop(pMessageExpiry, u32(1))})
+		p.publish(message{topic: "late", payload: "x", qos: 1, props: wire.Props{wire.Num(wire.PropMessageExpiry, 1)}})
 		p.bye()
 		time.Sleep(1100 * time.Millisecond) // what is tested is that this time has passed
 		s = w.connect(hello{v: 5, id: id, persist: true})
@@ -247,10 +250,10 @@ var scenarios = []scenario{
 		s.subscribe("again", 1)
 		p := w.connect(hello{})
 		p.send("again", "x", 1)
-		s.want(tPublish)
+		s.want(wire.TypePublish)
 		s.bye()
 		s = w.connect(hello{id: id, persist: true})
-		if m := s.receive("again", "x"); !m.dup {
+		if m := s.receive("again", "x"); !m.Dup {
 			w.t.Errorf("got %s, want DUP", m)
 		}
 		s.bye()
@@ -320,14 +323,14 @@ var scenarios = []scenario{
 	{"kicked with 5.0", func(w *world) {
 		d := w.connect(hello{v: 5, id: unique("kick")})
 		w.api("DELETE", "v3/connections/"+d.id, nil).done()
-		d.want(tDisconnect)
+		d.want(wire.TypeDisconnect)
 		d.closed()
 	}, clients(1, moves{"packets/received": -1, "packets/disconnect/received": -1, "packets/sent": 1, "packets/disconnect/sent": 1})},
 	{"taken over", func(w *world) {
 		id := unique("twin")
 		old := w.connect(hello{v: 5, id: id})
 		d := w.connect(hello{v: 5, id: id})
-		old.want(tDisconnect)
+		old.want(wire.TypeDisconnect)
 		old.closed()
 		d.bye()
 	}, clients(2, moves{"packets/received": -1, "packets/disconnect/received": -1, "packets/sent": 1, "packets/disconnect/sent": 1})},
@@ -337,7 +340,7 @@ var scenarios = []scenario{
 		d := w.dial(5)
 		d.id = unique("scram")
 		scramFirst(d, "scram")
-		if p := scramFinal(d, "scram", "secret"); p.typ != tConnack || p.code != 0 {
+		if p := scramFinal(d, "scram", "secret"); p.Type != wire.TypeConnack || p.Code != 0 {
 			w.t.Errorf("got %s, want CONNACK 0", p)
 		}
 		d.bye()
@@ -370,7 +373,7 @@ var scenarios = []scenario{
 	}, clients(1, moves{"packets/unsubscribe/error": 1, "packets/received": 1, "packets/unsubscribe": 1, "packets/sent": 1, "packets/unsuback": 1})},
 	{"malformed publish", func(w *world) {
 		d := w.connect(hello{})
-		d.write(frame(tPublish, 2, text("a/#"), u16(1)))
+		d.write(wire.Frame(wire.TypePublish, 2, wire.Str("a/#"), wire.U16(1)))
 		d.closed()
 	}, clients(1, moves{"packets/disconnect/received": -1, "packets/publish/received": 1})},
 	{"no packet at all", func(w *world) {
@@ -394,7 +397,7 @@ func (w *world) exchange(qos, subscribed byte) {
 	s, p := w.connect(hello{}), w.connect(hello{})
 	s.subscribe("exchange", subscribed)
 	p.send("exchange", "x", qos)
-	if m := s.receive("exchange", "x"); m.qos != min(qos, subscribed) {
+	if m := s.receive("exchange", "x"); m.QoS != min(qos, subscribed) {
 		w.t.Errorf("got %s, want qos %d", m, min(qos, subscribed))
 	}
 	s.bye()
@@ -517,7 +520,7 @@ func (w *world) measure(views []view, s scenario, moved map[string]bool) {
 	for i, v := range views {
 		var after map[string]int64
 		var faults []string
-		for deadline := time.Now().Add(time.Second); ; time.Sleep(2 * time.Millisecond) {
+		for deadline := time.Now().Add(patience); ; time.Sleep(2 * time.Millisecond) {
 			after = w.read(v)
 			if faults = v.wrong(before[i], after, want); len(faults) == 0 || time.Now().After(deadline) {
 				break

@@ -15,6 +15,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 )
 
 // program is the program itself, run as its users run it.
@@ -216,14 +218,14 @@ func (p *program) watch() *bystander {
 func (b *bystander) exchange(s, d *device) error {
 	d.write(d.publishBytes(message{topic: "bystander", payload: "x", qos: 1, id: 1}))
 	ack, err := d.tryRead(patience)
-	if err != nil || ack.typ != tPuback {
+	if err != nil || ack.Type != wire.TypePuback {
 		return fmt.Errorf("publisher: got %v, %v, want PUBACK", ack, err)
 	}
 	m, err := s.tryRead(patience)
-	if err != nil || m.typ != tPublish {
+	if err != nil || m.Type != wire.TypePublish {
 		return fmt.Errorf("subscriber: got %v, %v, want PUBLISH", m, err)
 	}
-	s.ack(tPuback, m.id)
+	s.ack(wire.TypePuback, m.ID)
 	return nil
 }
 

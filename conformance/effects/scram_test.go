@@ -5,32 +5,37 @@ import (
 	"crypto/pbkdf2"
 	"crypto/sha256"
 	"encoding/base64"
-	"encoding/binary"
 	"strconv"
 	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 )
 
 // The client's side of SCRAM-SHA-256 (RFC 5802, RFC 7677) over CONNECT and AUTH.
 const (
-	pAuthData   = 0x16
 	scramMethod = "SCRAM-SHA-256"
 	scramNonce  = "fyko-d2lbbFgONRv9qkxdawL"
 )
 
+func scramProps(data string) wire.Props {
+	return wire.Props{wire.Text(wire.PropAuthMethod, scramMethod), wire.Text(wire.PropAuthData, data)}
+}
+
 // scramFirst sends the CONNECT with the first message of a user.
 func scramFirst(d *device, user string) {
 	first := "n,,n=" + user + ",r=" + scramNonce
-	d.write(d.connectBytes(hello{v: 5, id: d.id, props: append(prop(pAuthMethod, text(scramMethod)), prop(pAuthData, text(first))...)}))
+	d.write(d.connectBytes(hello{v: 5, id: d.id, props: scramProps(first)}))
 }
 
 // scramFinal answers the AUTH of the broker and returns what comes back.
-func scramFinal(d *device, user, password string) *packet {
+func scramFinal(d *device, user, password string) *wire.Packet {
 	d.t.Helper()
-	auth := d.want(tAuth)
-	if auth.code != 0x18 {
+	auth := d.want(wire.TypeAuth)
+	if auth.Code != 0x18 {
 		d.t.Fatalf("got %s, want AUTH 0x18", auth)
 	}
-	challenge := authData(d, auth.body[1:])
+	data, _ := auth.Props.Find(wire.PropAuthData)
+	challenge := data.S
 	field := map[string]string{}
 	for _, f := range strings.Split(challenge, ",") {
 		k, v, _ := strings.Cut(f, "=")
@@ -58,21 +63,6 @@ func scramFinal(d *device, user, password string) *packet {
 		proof[i] ^= clientKey[i]
 	}
 	final := bare + ",p=" + base64.StdEncoding.EncodeToString(proof)
-	d.write(frame(tAuth, 0, []byte{0x18}, d.props(prop(pAuthMethod, text(scramMethod)), prop(pAuthData, text(final)))))
+	d.write(wire.AuthBytes(0x18, scramProps(final)))
 	return d.read()
-}
-
-// authData finds the authentication data among the properties of an AUTH.
-func authData(d *device, b []byte) string {
-	d.t.Helper()
-	_, k := binary.Uvarint(b)
-	for b = b[k:]; len(b) > 3; {
-		n := int(binary.BigEndian.Uint16(b[1:]))
-		if b[0] == pAuthData {
-			return string(b[3 : 3+n])
-		}
-		b = b[3+n:]
-	}
-	d.t.Fatal("AUTH without data")
-	return ""
 }

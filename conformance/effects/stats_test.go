@@ -137,7 +137,7 @@ func (w *world) levels(t *testing.T, setting, step string, count, highest level)
 		}
 		var got map[string]int64
 		read := func() map[string]int64 { return numbers(t, w.api("GET", v.one, nil).done().at(v.result...)) }
-		for deadline := time.Now().Add(time.Second); ; time.Sleep(2 * time.Millisecond) {
+		for deadline := time.Now().Add(patience); ; time.Sleep(2 * time.Millisecond) {
 			if got = read(); maps.Equal(got, want) || time.Now().After(deadline) {
 				break
 			}

@@ -2,17 +2,19 @@ package mqtt
 
 import (
 	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 )
 
 // TestUnsupportedMethod: a method that the broker does not know.
 func TestUnsupportedMethod(t *testing.T) {
 	only5(t, "MQTT-4.12.0-1", "MQTT-3.2.2-6", "MQTT-3.2.2-7", "MQTT-4.13.2-1")
-	for _, p := range []props{
-		{text(propAuthMethod, "no such method")},
-		{text(propAuthMethod, "no such method"), text(propAuthData, "\x00data")},
-		{text(propAuthMethod, "")},
+	for _, p := range []wire.Props{
+		{wire.Text(wire.PropAuthMethod, "no such method")},
+		{wire.Text(wire.PropAuthMethod, "no such method"), wire.Text(wire.PropAuthData, "\x00data")},
+		{wire.Text(wire.PropAuthMethod, "")},
 	} {
-		shared(t).open(t, session{v: v5, props: p}).closed(0x8c, 0x87)
+		shared(t).open(t, wire.Session{V: wire.V5, Props: p}).closed(0x8c, 0x87)
 	}
 }
 
@@ -20,16 +22,16 @@ func TestUnsupportedMethod(t *testing.T) {
 func TestNoMethod(t *testing.T) {
 	only5(t, "MQTT-4.12.0-6", "MQTT-4.12.0-7", "MQTT-4.13.1-1")
 	for _, code := range []byte{0x18, 0x19, 0x00} {
-		c := shared(t).connect(t, session{v: v5})
-		if c.connack.props.has(propAuthMethod) || c.connack.props.has(propAuthData) {
-			t.Errorf("CONNACK has %v", c.connack.props)
+		c := shared(t).connect(t, wire.Session{V: wire.V5})
+		if c.connack.Props.Has(wire.PropAuthMethod) || c.connack.Props.Has(wire.PropAuthData) {
+			t.Errorf("CONNACK has %v", c.connack.Props)
 		}
 		c.ping()
-		c.write(authBytes(code, props{text(propAuthMethod, scramMethod)}))
+		c.write(wire.AuthBytes(code, wire.Props{wire.Text(wire.PropAuthMethod, scramMethod)}))
 		c.closed(0x82)
 	}
-	c := shared(t).connect(t, session{v: v5})
-	c.write(frame(typeAuth, 0)) // the short form
+	c := shared(t).connect(t, wire.Session{V: wire.V5})
+	c.write(wire.Frame(wire.TypeAuth, 0)) // the short form
 	c.closed(0x82)
 }
 
@@ -37,24 +39,24 @@ func TestNoMethod(t *testing.T) {
 // credentials is refused.
 func TestBadCredentials(t *testing.T) {
 	both(t, in311("MQTT-3.1.4-5", "MQTT-3.2.2-4", "MQTT-3.2.2-5"), in5("MQTT-3.1.4-2", "MQTT-3.2.2-6", "MQTT-3.2.2-7", "MQTT-3.2.2-8", "MQTT-3.1.4-6"),
-		func(t *testing.T, v version) {
+		func(t *testing.T, v wire.Version) {
 			b := authBroker(t)
-			good := b.connect(t, session{v: v, hasUser: true, user: testUser, hasPass: true, pass: testPass})
+			good := b.connect(t, wire.Session{V: v, HasUser: true, User: testUser, HasPass: true, Pass: testPass})
 			topic := unique()
 			good.subscribe(topic, 1)
-			for name, s := range map[string]session{
+			for name, s := range map[string]wire.Session{
 				"no user name":   {},
-				"no password":    {hasUser: true, user: testUser},
-				"wrong password": {hasUser: true, user: testUser, hasPass: true, pass: testPass + "x"},
-				"empty password": {hasUser: true, user: testUser, hasPass: true},
-				"wrong user":     {hasUser: true, user: testUser + "x", hasPass: true, pass: testPass},
+				"no password":    {HasUser: true, User: testUser},
+				"wrong password": {HasUser: true, User: testUser, HasPass: true, Pass: testPass + "x"},
+				"empty password": {HasUser: true, User: testUser, HasPass: true},
+				"wrong user":     {HasUser: true, User: testUser + "x", HasPass: true, Pass: testPass},
 			} {
-				s.v = v
+				s.V = v
 				c := b.open(t, s)
-				c.write(publish{topic: topic, payload: name}.bytes(v))
+				c.write(wire.Publish{Topic: topic, Payload: name}.Bytes(v))
 				p := c.read()
-				want := map[version][]byte{v311: {4, 5}, v5: {0x86, 0x87}}[v]
-				if p.typ != typeConnack || p.code != want[0] && p.code != want[1] {
+				want := map[wire.Version][]byte{wire.V311: {4, 5}, wire.V5: {0x86, 0x87}}[v]
+				if p.Type != wire.TypeConnack || p.Code != want[0] && p.Code != want[1] {
 					t.Errorf("%s: got %s, want CONNACK with one of % x", name, p, want)
 				}
 				c.closed()
@@ -65,35 +67,35 @@ func TestBadCredentials(t *testing.T) {
 
 // authenticate goes through the exchange of SCRAM-SHA-256 up to the packet that
 // ends it. In the first exchange that is CONNACK, in a later one AUTH.
-func authenticate(c *conn, s *scram, code byte) *packet {
+func authenticate(c *conn, s *scram, code byte) *wire.Packet {
 	c.t.Helper()
 	if code == 0x19 {
-		c.write(authBytes(0x19, props{text(propAuthMethod, scramMethod), text(propAuthData, s.first())}))
+		c.write(wire.AuthBytes(0x19, wire.Props{wire.Text(wire.PropAuthMethod, scramMethod), wire.Text(wire.PropAuthData, s.first())}))
 	}
 	challenge := c.read()
-	if challenge.typ != typeAuth || challenge.code != 0x18 {
+	if challenge.Type != wire.TypeAuth || challenge.Code != 0x18 {
 		c.t.Fatalf("got %s, want AUTH 0x18", challenge)
 	}
 	checkMethod(c, challenge)
-	data, _ := challenge.props.find(propAuthData)
-	answer, err := s.final(data.s)
+	data, _ := challenge.Props.Find(wire.PropAuthData)
+	answer, err := s.final(data.S)
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	c.write(authBytes(0x18, props{text(propAuthMethod, scramMethod), text(propAuthData, answer)}))
+	c.write(wire.AuthBytes(0x18, wire.Props{wire.Text(wire.PropAuthMethod, scramMethod), wire.Text(wire.PropAuthData, answer)}))
 	return c.read()
 }
 
-func checkMethod(c *conn, p *packet) {
+func checkMethod(c *conn, p *wire.Packet) {
 	c.t.Helper()
-	if m, _ := p.props.find(propAuthMethod); m.s != scramMethod {
-		c.t.Errorf("%s names method %q, want %q", p, m.s, scramMethod)
+	if m, _ := p.Props.Find(wire.PropAuthMethod); m.S != scramMethod {
+		c.t.Errorf("%s names method %q, want %q", p, m.S, scramMethod)
 	}
 }
 
 // scramSession is a CONNECT that begins an exchange.
-func scramSession(s *scram, more ...prop) session {
-	return session{v: v5, props: append(props{text(propAuthMethod, scramMethod), text(propAuthData, s.first())}, more...)}
+func scramSession(s *scram, more ...wire.Prop) wire.Session {
+	return wire.Session{V: wire.V5, Props: append(wire.Props{wire.Text(wire.PropAuthMethod, scramMethod), wire.Text(wire.PropAuthData, s.first())}, more...)}
 }
 
 func TestEnhancedAuthentication(t *testing.T) {
@@ -102,12 +104,12 @@ func TestEnhancedAuthentication(t *testing.T) {
 	s := &scram{user: testUser, pass: testPass}
 	c := b.open(t, scramSession(s))
 	end := authenticate(c, s, 0)
-	if end.typ != typeConnack || end.code != 0 {
+	if end.Type != wire.TypeConnack || end.Code != 0 {
 		t.Fatalf("got %s, want CONNACK 0x00", end)
 	}
 	checkMethod(c, end)
-	data, _ := end.props.find(propAuthData)
-	if err := s.verify(data.s); err != nil {
+	data, _ := end.Props.Find(wire.PropAuthData)
+	if err := s.verify(data.S); err != nil {
 		t.Error(err)
 	}
 	topic := unique()
@@ -118,12 +120,12 @@ func TestEnhancedAuthentication(t *testing.T) {
 	for range 2 {
 		s := &scram{user: testUser, pass: testPass}
 		end := authenticate(c, s, 0x19)
-		if end.typ != typeAuth || end.code != 0 {
+		if end.Type != wire.TypeAuth || end.Code != 0 {
 			t.Fatalf("got %s, want AUTH 0x00", end)
 		}
 		checkMethod(c, end)
-		data, _ := end.props.find(propAuthData)
-		if err := s.verify(data.s); err != nil {
+		data, _ := end.Props.Find(wire.PropAuthData)
+		if err := s.verify(data.S); err != nil {
 			t.Error(err)
 		}
 		c.send(topic, "again", 1)
@@ -140,23 +142,23 @@ func TestEnhancedAuthenticationRefused(t *testing.T) {
 	} {
 		c := b.open(t, scramSession(s))
 		p := c.read()
-		if p.typ == typeAuth {
-			data, _ := p.props.find(propAuthData)
-			answer, err := s.final(data.s)
+		if p.Type == wire.TypeAuth {
+			data, _ := p.Props.Find(wire.PropAuthData)
+			answer, err := s.final(data.S)
 			if err != nil {
 				t.Fatal(err)
 			}
-			c.write(authBytes(0x18, props{text(propAuthMethod, scramMethod), text(propAuthData, answer)}))
+			c.write(wire.AuthBytes(0x18, wire.Props{wire.Text(wire.PropAuthMethod, scramMethod), wire.Text(wire.PropAuthData, answer)}))
 			p = c.read()
 		}
-		if p.typ != typeConnack || p.code != 0x86 && p.code != 0x87 {
+		if p.Type != wire.TypeConnack || p.Code != 0x86 && p.Code != 0x87 {
 			t.Errorf("%s: got %s, want CONNACK 0x86 or 0x87", name, p)
 		}
 		c.closed()
 	}
 	for name, data := range map[string]string{"garbage": "garbage", "empty": "", "no nonce": "n,,n=" + testUser} {
-		p, err := b.open(t, session{v: v5, props: props{text(propAuthMethod, scramMethod), text(propAuthData, data)}}).tryRead()
-		if err == nil && (p.typ != typeConnack || p.code < 0x80) {
+		p, err := b.open(t, wire.Session{V: wire.V5, Props: wire.Props{wire.Text(wire.PropAuthMethod, scramMethod), wire.Text(wire.PropAuthData, data)}}).tryRead()
+		if err == nil && (p.Type != wire.TypeConnack || p.Code < 0x80) {
 			t.Errorf("%s: got %s, want a refusal", name, p)
 		}
 	}
@@ -171,20 +173,20 @@ func TestOnlyAuthBeforeConnack(t *testing.T) {
 		bytes []byte
 		codes []byte
 	}{
-		"PINGREQ":                {pingBytes(), []byte{0x82}},
-		"PUBLISH":                {publish{topic: "t"}.bytes(v5), []byte{0x82}},
-		"SUBSCRIBE":              {subscribeBytes(v5, 1, nil, filter{"t", 0}), []byte{0x82}},
-		"AUTH of another method": {authBytes(0x18, props{text(propAuthMethod, "other"), text(propAuthData, "x")}), []byte{0x82, 0x8c}},
-		"AUTH with no method":    {authBytes(0x18, nil), []byte{0x82, 0x81}},
-		"AUTH 0x19":              {authBytes(0x19, props{text(propAuthMethod, scramMethod)}), []byte{0x82}},
-		"AUTH 0x00":              {authBytes(0x00, props{text(propAuthMethod, scramMethod)}), []byte{0x82}},
-		"DISCONNECT":             {disconnectBytes(v5, 0, nil), nil},
+		"PINGREQ":                {wire.PingBytes(), []byte{0x82}},
+		"PUBLISH":                {wire.Publish{Topic: "t"}.Bytes(wire.V5), []byte{0x82}},
+		"SUBSCRIBE":              {wire.SubscribeBytes(wire.V5, 1, nil, wire.Filter{Name: "t", Opts: 0}), []byte{0x82}},
+		"AUTH of another method": {wire.AuthBytes(0x18, wire.Props{wire.Text(wire.PropAuthMethod, "other"), wire.Text(wire.PropAuthData, "x")}), []byte{0x82, 0x8c}},
+		"AUTH with no method":    {wire.AuthBytes(0x18, nil), []byte{0x82, 0x81}},
+		"AUTH 0x19":              {wire.AuthBytes(0x19, wire.Props{wire.Text(wire.PropAuthMethod, scramMethod)}), []byte{0x82}},
+		"AUTH 0x00":              {wire.AuthBytes(0x00, wire.Props{wire.Text(wire.PropAuthMethod, scramMethod)}), []byte{0x82}},
+		"DISCONNECT":             {wire.DisconnectBytes(wire.V5, 0, nil), nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := &scram{user: testUser, pass: testPass}
 			c := b.open(t, scramSession(s))
-			if p := c.read(); p.typ != typeAuth || p.code != 0x18 {
+			if p := c.read(); p.Type != wire.TypeAuth || p.Code != 0x18 {
 				t.Fatalf("got %s, want AUTH 0x18", p)
 			}
 			c.write(tc.bytes)
@@ -200,30 +202,30 @@ func TestReauthenticationRefused(t *testing.T) {
 	in := func() *conn {
 		s := &scram{user: testUser, pass: testPass}
 		c := b.open(t, scramSession(s))
-		if end := authenticate(c, s, 0); end.typ != typeConnack || end.code != 0 {
+		if end := authenticate(c, s, 0); end.Type != wire.TypeConnack || end.Code != 0 {
 			t.Fatalf("got %s, want CONNACK 0x00", end)
 		}
 		return c
 	}
 	c := in()
-	c.write(authBytes(0x19, props{text(propAuthMethod, "other"), text(propAuthData, "x")}))
+	c.write(wire.AuthBytes(0x19, wire.Props{wire.Text(wire.PropAuthMethod, "other"), wire.Text(wire.PropAuthData, "x")}))
 	c.closed(0x82)
 	c = in()
-	c.write(authBytes(0x18, props{text(propAuthMethod, scramMethod), text(propAuthData, "x")})) // nothing to continue
+	c.write(wire.AuthBytes(0x18, wire.Props{wire.Text(wire.PropAuthMethod, scramMethod), wire.Text(wire.PropAuthData, "x")})) // nothing to continue
 	c.closed(0x82)
 	c = in()
 	wrong := &scram{user: testUser, pass: testPass + "x"}
-	c.write(authBytes(0x19, props{text(propAuthMethod, scramMethod), text(propAuthData, wrong.first())}))
+	c.write(wire.AuthBytes(0x19, wire.Props{wire.Text(wire.PropAuthMethod, scramMethod), wire.Text(wire.PropAuthData, wrong.first())}))
 	p := c.read()
-	if p.typ != typeAuth || p.code != 0x18 {
+	if p.Type != wire.TypeAuth || p.Code != 0x18 {
 		t.Fatalf("got %s, want AUTH 0x18", p)
 	}
-	data, _ := p.props.find(propAuthData)
-	answer, err := wrong.final(data.s)
+	data, _ := p.Props.Find(wire.PropAuthData)
+	answer, err := wrong.final(data.S)
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.write(authBytes(0x18, props{text(propAuthMethod, scramMethod), text(propAuthData, answer)}))
+	c.write(wire.AuthBytes(0x18, wire.Props{wire.Text(wire.PropAuthMethod, scramMethod), wire.Text(wire.PropAuthData, answer)}))
 	c.closed(0x86, 0x87)
 }
 
@@ -235,19 +237,19 @@ func TestAuthReasonStringsFit(t *testing.T) {
 	exchanges := 0
 	for size := uint32(20); size < 260; size += 20 {
 		s := &scram{user: testUser, pass: testPass}
-		c := b.open(t, scramSession(s, num(propMaximumPacketSize, size)))
+		c := b.open(t, scramSession(s, wire.Num(wire.PropMaximumPacketSize, size)))
 		p, err := c.tryRead()
-		if err != nil || p.typ != typeAuth {
+		if err != nil || p.Type != wire.TypeAuth {
 			continue // the challenge does not fit at all
 		}
 		exchanges++
-		data, _ := p.props.find(propAuthData)
-		answer, err := s.final(data.s)
+		data, _ := p.Props.Find(wire.PropAuthData)
+		answer, err := s.final(data.S)
 		if err != nil {
 			t.Fatal(err)
 		}
-		c.write(authBytes(0x18, props{text(propAuthMethod, scramMethod), text(propAuthData, answer)}))
-		if p, err := c.tryRead(); err == nil && p.code == 0 {
+		c.write(wire.AuthBytes(0x18, wire.Props{wire.Text(wire.PropAuthMethod, scramMethod), wire.Text(wire.PropAuthData, answer)}))
+		if p, err := c.tryRead(); err == nil && p.Code == 0 {
 			c.ping()
 		}
 	}

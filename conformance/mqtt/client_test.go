@@ -13,11 +13,13 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 )
 
 // patience is how long the suite waits for something that must come. It bounds
 // failures only: no passing test waits for it.
-const patience = 10 * time.Second
+const patience = 30 * time.Second
 
 var (
 	runID   = strconv.FormatUint(uint64(rand.Uint32())|1<<31, 36)
@@ -34,13 +36,13 @@ func unique() string { return "t" + runID + strconv.FormatUint(counter.Add(1), 3
 type conn struct {
 	t       *testing.T
 	b       *broker
-	v       version
+	v       wire.Version
 	id      string
 	nc      net.Conn
 	r       *bufio.Reader
-	connack *packet
-	next    uint16    // last packet identifier used
-	pending []*packet // read, not yet asked for
+	connack *wire.Packet
+	next    uint16         // last packet identifier used
+	pending []*wire.Packet // read, not yet asked for
 
 	maxPacket  uint32            // Maximum Packet Size of our CONNECT, 0 if none
 	maxAlias   uint32            // Topic Alias Maximum of our CONNECT
@@ -56,7 +58,7 @@ type conn struct {
 var overWebSocket = os.Getenv("LACEWING_CONFORMANCE_TRANSPORT") == "ws"
 
 // dial opens a connection and sends nothing.
-func (b *broker) dial(t *testing.T, v version) *conn {
+func (b *broker) dial(t *testing.T, v wire.Version) *conn {
 	t.Helper()
 	if overWebSocket {
 		c, _, _ := b.dialWS(t, v, "mqtt")
@@ -69,44 +71,44 @@ func (b *broker) dial(t *testing.T, v version) *conn {
 	return newConn(t, b, v, nc)
 }
 
-func newConn(t *testing.T, b *broker, v version, nc net.Conn) *conn {
+func newConn(t *testing.T, b *broker, v wire.Version, nc net.Conn) *conn {
 	t.Cleanup(func() { nc.Close() })
 	return &conn{t: t, b: b, v: v, nc: nc, r: bufio.NewReader(nc), window: 65535,
 		aliases: map[uint32]string{}, unacked: map[uint16]byte{}}
 }
 
 // open sends a CONNECT and returns without waiting for the answer.
-func (b *broker) open(t *testing.T, s session) *conn {
+func (b *broker) open(t *testing.T, s wire.Session) *conn {
 	t.Helper()
-	c := b.dial(t, s.v)
+	c := b.dial(t, s.V)
 	c.start(s)
 	return c
 }
 
 // start sends the CONNECT of s on an open connection.
-func (c *conn) start(s session) {
+func (c *conn) start(s wire.Session) {
 	c.t.Helper()
-	if s.id == "" && !s.anonymous {
-		s.id = unique()
+	if s.ID == "" && !s.Anonymous {
+		s.ID = unique()
 	}
-	if s.persist {
-		s.resume = true
-		if s.v == v5 && !s.props.has(propSessionExpiry) {
-			s.props = s.props.with(num(propSessionExpiry, 300))
+	if s.Persist {
+		s.Resume = true
+		if s.V == wire.V5 && !s.Props.Has(wire.PropSessionExpiry) {
+			s.Props = s.Props.With(wire.Num(wire.PropSessionExpiry, 300))
 		}
 	}
-	c.id = s.id
-	c.maxPacket = s.props.num(propMaximumPacketSize, 0)
-	c.maxAlias = s.props.num(propTopicAliasMaximum, 0)
-	c.window = int(s.props.num(propReceiveMaximum, 65535))
-	if m, ok := s.props.find(propAuthMethod); ok {
-		c.methodUsed = m.s
+	c.id = s.ID
+	c.maxPacket = s.Props.Num(wire.PropMaximumPacketSize, 0)
+	c.maxAlias = s.Props.Num(wire.PropTopicAliasMaximum, 0)
+	c.window = int(s.Props.Num(wire.PropReceiveMaximum, 65535))
+	if m, ok := s.Props.Find(wire.PropAuthMethod); ok {
+		c.methodUsed = m.S
 	}
-	c.write(s.bytes())
+	c.write(s.Bytes())
 }
 
 // connect opens a connection that the broker must accept.
-func (b *broker) connect(t *testing.T, s session) *conn {
+func (b *broker) connect(t *testing.T, s wire.Session) *conn {
 	t.Helper()
 	c := b.open(t, s)
 	c.accepted()
@@ -114,10 +116,10 @@ func (b *broker) connect(t *testing.T, s session) *conn {
 }
 
 // accepted reads a CONNACK with code 0.
-func (c *conn) accepted() *packet {
+func (c *conn) accepted() *wire.Packet {
 	c.t.Helper()
 	p := c.read()
-	if p.typ != typeConnack || p.code != 0 {
+	if p.Type != wire.TypeConnack || p.Code != 0 {
 		c.t.Fatalf("got %s, want CONNACK with code 0", p)
 	}
 	return p
@@ -134,7 +136,7 @@ func (c *conn) write(b []byte) {
 }
 
 // read returns the next packet; a close, a silence or a malformed packet fails.
-func (c *conn) read() *packet {
+func (c *conn) read() *wire.Packet {
 	c.t.Helper()
 	p, err := c.tryRead()
 	if err != nil {
@@ -145,7 +147,7 @@ func (c *conn) read() *packet {
 
 // tryRead is read for tests that expect the connection to end: the error of a
 // closed connection is closedError, every other error is a fault.
-func (c *conn) tryRead() (*packet, error) {
+func (c *conn) tryRead() (*wire.Packet, error) {
 	c.t.Helper()
 	if len(c.pending) > 0 {
 		p := c.pending[0]
@@ -153,14 +155,14 @@ func (c *conn) tryRead() (*packet, error) {
 		return p, nil
 	}
 	c.nc.SetReadDeadline(time.Now().Add(patience))
-	raw, head, err := readRaw(c.r)
+	raw, head, err := wire.ReadRaw(c.r)
 	if err != nil {
 		if errors.Is(err, os.ErrDeadlineExceeded) {
 			return nil, fmt.Errorf("nothing came for %v: %w", patience, err)
 		}
 		return nil, closedError{err}
 	}
-	p, err := decode(c.v, raw, head)
+	p, err := wire.Decode(c.v, raw, head)
 	if err != nil {
 		c.t.Fatalf("client %s: %v", c.id, err)
 	}
@@ -175,56 +177,56 @@ func (e closedError) Error() string { return "connection closed: " + e.err.Error
 func (e closedError) Unwrap() error { return e.err }
 
 // check holds a packet to the rules that bind a server in every situation.
-func (c *conn) check(p *packet) {
+func (c *conn) check(p *wire.Packet) {
 	c.t.Helper()
 	switch {
 	case c.ended:
 		c.t.Fatalf("client %s: %s after DISCONNECT [MQTT-3.14.4-1]", c.id, p)
-	case c.maxPacket > 0 && uint32(p.size) > c.maxPacket:
-		c.t.Fatalf("client %s: packet of %d bytes, client's maximum is %d [MQTT-3.1.2-24]: %s", c.id, p.size, c.maxPacket, p)
-	case c.connack == nil && p.typ != typeConnack && p.typ != typeAuth:
+	case c.maxPacket > 0 && uint32(p.Size) > c.maxPacket:
+		c.t.Fatalf("client %s: packet of %d bytes, client's maximum is %d [MQTT-3.1.2-24]: %s", c.id, p.Size, c.maxPacket, p)
+	case c.connack == nil && p.Type != wire.TypeConnack && p.Type != wire.TypeAuth:
 		c.t.Fatalf("client %s: %s before CONNACK [MQTT-3.2.0-1]", c.id, p)
-	case c.connack != nil && p.typ == typeConnack:
+	case c.connack != nil && p.Type == wire.TypeConnack:
 		c.t.Fatalf("client %s: second CONNACK [MQTT-3.2.0-2]", c.id)
 	}
-	switch p.typ {
-	case typeConnack:
+	switch p.Type {
+	case wire.TypeConnack:
 		c.connack = p
-	case typeDisconnect:
+	case wire.TypeDisconnect:
 		c.ended = true
-	case typeAuth:
+	case wire.TypeAuth:
 		if c.methodUsed == "" {
 			c.t.Fatalf("client %s: AUTH to a client that named no method [MQTT-4.12.0-6]", c.id)
 		}
-	case typePublish:
+	case wire.TypePublish:
 		c.checkPublish(p)
-	case typePubrel:
-		if c.unacked[p.id] == 0 {
-			c.unacked[p.id] = 2
+	case wire.TypePubrel:
+		if c.unacked[p.ID] == 0 {
+			c.unacked[p.ID] = 2
 		}
 	}
 }
 
-func (c *conn) checkPublish(p *packet) {
+func (c *conn) checkPublish(p *wire.Packet) {
 	c.t.Helper()
-	if a, ok := p.props.find(propTopicAlias); ok {
-		if a.n > c.maxAlias {
-			c.t.Fatalf("client %s: topic alias %d, client's maximum is %d [MQTT-3.1.2-26]", c.id, a.n, c.maxAlias)
+	if a, ok := p.Props.Find(wire.PropTopicAlias); ok {
+		if a.N > c.maxAlias {
+			c.t.Fatalf("client %s: topic alias %d, client's maximum is %d [MQTT-3.1.2-26]", c.id, a.N, c.maxAlias)
 		}
-		if p.topic != "" {
-			c.aliases[a.n] = p.topic
+		if p.Topic != "" {
+			c.aliases[a.N] = p.Topic
 		}
-		if p.topic = c.aliases[a.n]; p.topic == "" {
-			c.t.Fatalf("client %s: topic alias %d has no topic on this connection [MQTT-3.3.2-7]", c.id, a.n)
+		if p.Topic = c.aliases[a.N]; p.Topic == "" {
+			c.t.Fatalf("client %s: topic alias %d has no topic on this connection [MQTT-3.3.2-7]", c.id, a.N)
 		}
 	}
-	if p.qos == 0 {
+	if p.QoS == 0 {
 		return
 	}
-	if c.unacked[p.id] != 0 && !p.dup {
-		c.t.Fatalf("client %s: new PUBLISH with packet identifier %d, which is in use [MQTT-2.2.1-4]", c.id, p.id)
+	if c.unacked[p.ID] != 0 && !p.Dup {
+		c.t.Fatalf("client %s: new PUBLISH with packet identifier %d, which is in use [MQTT-2.2.1-4]", c.id, p.ID)
 	}
-	c.unacked[p.id] = p.qos
+	c.unacked[p.ID] = p.QoS
 	if len(c.unacked) > c.window {
 		c.t.Fatalf("client %s: %d PUBLISH unacknowledged, Receive Maximum is %d [MQTT-3.3.4-9]", c.id, len(c.unacked), c.window)
 	}
@@ -232,22 +234,22 @@ func (c *conn) checkPublish(p *packet) {
 
 // expect returns the next packet of one type and keeps the others that come
 // before it for later.
-func (c *conn) expect(typ byte) *packet {
+func (c *conn) expect(typ byte) *wire.Packet {
 	c.t.Helper()
 	for i, p := range c.pending {
-		if p.typ == typ {
+		if p.Type == typ {
 			c.pending = slices.Delete(c.pending, i, i+1)
 			return p
 		}
 	}
-	var kept []*packet
+	var kept []*wire.Packet
 	kept, c.pending = c.pending, nil
 	for {
 		p, err := c.tryRead()
 		if err != nil {
-			c.t.Fatalf("client %s waits for %s: %v (came before: %v)", c.id, typeNames[typ], err, kept)
+			c.t.Fatalf("client %s waits for %s: %v (came before: %v)", c.id, wire.TypeNames[typ], err, kept)
 		}
-		if p.typ == typ {
+		if p.Type == typ {
 			c.pending = append(kept, c.pending...)
 			return p
 		}
@@ -265,8 +267,8 @@ func (c *conn) packetID() uint16 {
 // the next packet must be PINGRESP.
 func (c *conn) ping() {
 	c.t.Helper()
-	c.write(pingBytes())
-	if p := c.read(); p.typ != typePingresp {
+	c.write(wire.PingBytes())
+	if p := c.read(); p.Type != wire.TypePingresp {
 		c.t.Fatalf("client %s: got %s, want PINGRESP", c.id, p)
 	}
 }
@@ -282,7 +284,7 @@ func (c *conn) closed(codes ...byte) {
 		var end closedError
 		switch {
 		case errors.As(err, &end):
-			if !announced && len(codes) > 0 && c.v == v5 && c.connack != nil && c.connack.code == 0 && !foreign() {
+			if !announced && len(codes) > 0 && c.v == wire.V5 && c.connack != nil && c.connack.Code == 0 && !foreign() {
 				c.t.Fatalf("client %s: closed with no DISCONNECT, want one with a code of % x", c.id, codes)
 			}
 			return
@@ -290,19 +292,19 @@ func (c *conn) closed(codes ...byte) {
 			c.t.Fatalf("client %s: want the connection closed: %v", c.id, err)
 		case announced:
 			c.t.Fatalf("client %s: got %s, want the connection closed", c.id, p)
-		case p.typ != typeDisconnect && p.typ != typeConnack:
+		case p.Type != wire.TypeDisconnect && p.Type != wire.TypeConnack:
 			c.t.Fatalf("client %s: got %s, want the connection closed", c.id, p)
-		case !slices.Contains(codes, p.code):
+		case !slices.Contains(codes, p.Code):
 			c.t.Fatalf("client %s: got %s, want the connection closed with a code of % x", c.id, p, codes)
 		}
 	}
 }
 
 // refused waits for a CONNACK with one of the codes and the close after it.
-func (c *conn) refused(codes ...byte) *packet {
+func (c *conn) refused(codes ...byte) *wire.Packet {
 	c.t.Helper()
 	p := c.read()
-	if p.typ != typeConnack || !slices.Contains(codes, p.code) {
+	if p.Type != wire.TypeConnack || !slices.Contains(codes, p.Code) {
 		c.t.Fatalf("got %s, want CONNACK with a code of % x", p, codes)
 	}
 	c.closed()
@@ -330,9 +332,9 @@ func (c *conn) disconnect() {
 }
 
 // bye is disconnect with a reason code and properties (5.0).
-func (c *conn) bye(code byte, p props) {
+func (c *conn) bye(code byte, p wire.Props) {
 	c.t.Helper()
-	c.write(disconnectBytes(c.v, code, p))
+	c.write(wire.DisconnectBytes(c.v, code, p))
 	c.nc.SetReadDeadline(time.Now().Add(patience))
 	if _, err := io.Copy(io.Discard, c.r); errors.Is(err, os.ErrDeadlineExceeded) {
 		c.t.Fatalf("client %s: the broker does not close after DISCONNECT", c.id)
@@ -341,41 +343,41 @@ func (c *conn) bye(code byte, p props) {
 }
 
 // subscribe subscribes to one filter and fails unless it is granted.
-func (c *conn) subscribe(name string, opts byte, p ...prop) *packet {
+func (c *conn) subscribe(name string, opts byte, p ...wire.Prop) *wire.Packet {
 	c.t.Helper()
-	ack := c.trySubscribe(p, filter{name, opts})
-	if ack.codes[0] > 2 {
-		c.t.Fatalf("client %s: SUBSCRIBE %q refused with 0x%02x", c.id, name, ack.codes[0])
+	ack := c.trySubscribe(p, wire.Filter{Name: name, Opts: opts})
+	if ack.Codes[0] > 2 {
+		c.t.Fatalf("client %s: SUBSCRIBE %q refused with 0x%02x", c.id, name, ack.Codes[0])
 	}
 	return ack
 }
 
 // trySubscribe sends one SUBSCRIBE and returns its SUBACK.
-func (c *conn) trySubscribe(p props, filters ...filter) *packet {
+func (c *conn) trySubscribe(p wire.Props, filters ...wire.Filter) *wire.Packet {
 	c.t.Helper()
 	id := c.packetID()
-	c.write(subscribeBytes(c.v, id, p, filters...))
-	ack := c.expect(typeSuback)
-	if ack.id != id {
-		c.t.Fatalf("client %s: SUBACK for packet %d, want %d", c.id, ack.id, id)
+	c.write(wire.SubscribeBytes(c.v, id, p, filters...))
+	ack := c.expect(wire.TypeSuback)
+	if ack.ID != id {
+		c.t.Fatalf("client %s: SUBACK for packet %d, want %d", c.id, ack.ID, id)
 	}
-	if len(ack.codes) != len(filters) {
-		c.t.Fatalf("client %s: SUBACK has %d codes, want %d", c.id, len(ack.codes), len(filters))
+	if len(ack.Codes) != len(filters) {
+		c.t.Fatalf("client %s: SUBACK has %d codes, want %d", c.id, len(ack.Codes), len(filters))
 	}
 	return ack
 }
 
 // unsubscribe sends one UNSUBSCRIBE and returns its UNSUBACK.
-func (c *conn) unsubscribe(filters ...string) *packet {
+func (c *conn) unsubscribe(filters ...string) *wire.Packet {
 	c.t.Helper()
 	id := c.packetID()
-	c.write(unsubscribeBytes(c.v, id, nil, filters...))
-	ack := c.expect(typeUnsuback)
-	if ack.id != id {
-		c.t.Fatalf("client %s: UNSUBACK for packet %d, want %d", c.id, ack.id, id)
+	c.write(wire.UnsubscribeBytes(c.v, id, nil, filters...))
+	ack := c.expect(wire.TypeUnsuback)
+	if ack.ID != id {
+		c.t.Fatalf("client %s: UNSUBACK for packet %d, want %d", c.id, ack.ID, id)
 	}
-	if c.v == v5 && len(ack.codes) != len(filters) {
-		c.t.Fatalf("client %s: UNSUBACK has %d codes, want %d", c.id, len(ack.codes), len(filters))
+	if c.v == wire.V5 && len(ack.Codes) != len(filters) {
+		c.t.Fatalf("client %s: UNSUBACK has %d codes, want %d", c.id, len(ack.Codes), len(filters))
 	}
 	return ack
 }
@@ -383,41 +385,41 @@ func (c *conn) unsubscribe(filters ...string) *packet {
 // publish publishes and goes through the whole exchange of the QoS. It returns
 // the first acknowledgement (nil for QoS 0, which is followed by a ping, so
 // that the broker has read it when publish returns).
-func (c *conn) publish(m publish) *packet {
+func (c *conn) publish(m wire.Publish) *wire.Packet {
 	c.t.Helper()
-	if m.qos > 0 && m.id == 0 {
-		m.id = c.packetID()
+	if m.QoS > 0 && m.ID == 0 {
+		m.ID = c.packetID()
 	}
-	c.write(m.bytes(c.v))
-	switch m.qos {
+	c.write(m.Bytes(c.v))
+	switch m.QoS {
 	case 0:
-		c.write(pingBytes())
-		c.expect(typePingresp)
+		c.write(wire.PingBytes())
+		c.expect(wire.TypePingresp)
 		return nil
 	case 1:
-		ack := c.expect(typePuback)
-		if ack.id != m.id {
-			c.t.Fatalf("client %s: PUBACK for packet %d, want %d", c.id, ack.id, m.id)
+		ack := c.expect(wire.TypePuback)
+		if ack.ID != m.ID {
+			c.t.Fatalf("client %s: PUBACK for packet %d, want %d", c.id, ack.ID, m.ID)
 		}
 		return ack
 	}
-	rec := c.expect(typePubrec)
-	if rec.id != m.id {
-		c.t.Fatalf("client %s: PUBREC for packet %d, want %d", c.id, rec.id, m.id)
+	rec := c.expect(wire.TypePubrec)
+	if rec.ID != m.ID {
+		c.t.Fatalf("client %s: PUBREC for packet %d, want %d", c.id, rec.ID, m.ID)
 	}
-	if rec.code < 0x80 {
-		c.release(m.id)
+	if rec.Code < 0x80 {
+		c.release(m.ID)
 	}
 	return rec
 }
 
 // release sends PUBREL and waits for its PUBCOMP.
-func (c *conn) release(id uint16) *packet {
+func (c *conn) release(id uint16) *wire.Packet {
 	c.t.Helper()
-	c.write(ackBytes(c.v, typePubrel, id, 0, nil))
-	comp := c.expect(typePubcomp)
-	if comp.id != id {
-		c.t.Fatalf("client %s: PUBCOMP for packet %d, want %d", c.id, comp.id, id)
+	c.write(wire.AckBytes(c.v, wire.TypePubrel, id, 0, nil))
+	comp := c.expect(wire.TypePubcomp)
+	if comp.ID != id {
+		c.t.Fatalf("client %s: PUBCOMP for packet %d, want %d", c.id, comp.ID, id)
 	}
 	return comp
 }
@@ -425,61 +427,61 @@ func (c *conn) release(id uint16) *packet {
 // send publishes a payload at a QoS.
 func (c *conn) send(topic, payload string, qos byte) {
 	c.t.Helper()
-	c.publish(publish{topic: topic, payload: payload, qos: qos})
+	c.publish(wire.Publish{Topic: topic, Payload: payload, QoS: qos})
 }
 
 // retain publishes a retained payload at QoS 1.
 func (c *conn) retain(topic, payload string) {
 	c.t.Helper()
-	c.publish(publish{topic: topic, payload: payload, qos: 1, retain: true})
+	c.publish(wire.Publish{Topic: topic, Payload: payload, QoS: 1, Retain: true})
 }
 
 // ack answers a QoS 1 or 2 PUBLISH to its end.
-func (c *conn) ack(p *packet) {
+func (c *conn) ack(p *wire.Packet) {
 	c.t.Helper()
-	switch p.qos {
+	switch p.QoS {
 	case 1:
-		c.puback(p.id, 0)
+		c.puback(p.ID, 0)
 	case 2:
-		c.pubrec(p.id, 0)
-		rel := c.expect(typePubrel)
-		if rel.id != p.id {
-			c.t.Fatalf("client %s: PUBREL for packet %d, want %d", c.id, rel.id, p.id)
+		c.pubrec(p.ID, 0)
+		rel := c.expect(wire.TypePubrel)
+		if rel.ID != p.ID {
+			c.t.Fatalf("client %s: PUBREL for packet %d, want %d", c.id, rel.ID, p.ID)
 		}
-		c.pubcomp(p.id)
+		c.pubcomp(p.ID)
 	}
 }
 
 func (c *conn) puback(id uint16, code byte) {
 	delete(c.unacked, id)
-	c.write(ackBytes(c.v, typePuback, id, code, nil))
+	c.write(wire.AckBytes(c.v, wire.TypePuback, id, code, nil))
 }
 
 func (c *conn) pubrec(id uint16, code byte) {
 	if code >= 0x80 {
 		delete(c.unacked, id)
 	}
-	c.write(ackBytes(c.v, typePubrec, id, code, nil))
+	c.write(wire.AckBytes(c.v, wire.TypePubrec, id, code, nil))
 }
 
 func (c *conn) pubcomp(id uint16) {
 	delete(c.unacked, id)
-	c.write(ackBytes(c.v, typePubcomp, id, 0, nil))
+	c.write(wire.AckBytes(c.v, wire.TypePubcomp, id, 0, nil))
 }
 
 // message returns the next PUBLISH, which must have this topic and payload; it
 // is not acknowledged.
-func (c *conn) message(topic, payload string) *packet {
+func (c *conn) message(topic, payload string) *wire.Packet {
 	c.t.Helper()
-	p := c.expect(typePublish)
-	if p.topic != topic || p.payload != payload {
-		c.t.Fatalf("client %s: got message %q on %q, want %q on %q", c.id, p.payload, p.topic, payload, topic)
+	p := c.expect(wire.TypePublish)
+	if p.Topic != topic || p.Payload != payload {
+		c.t.Fatalf("client %s: got message %q on %q, want %q on %q", c.id, p.Payload, p.Topic, payload, topic)
 	}
 	return p
 }
 
 // receive is message, acknowledged.
-func (c *conn) receive(topic, payload string) *packet {
+func (c *conn) receive(topic, payload string) *wire.Packet {
 	c.t.Helper()
 	p := c.message(topic, payload)
 	c.ack(p)
@@ -495,11 +497,11 @@ func (c *conn) silent(pub *conn) {
 	marker := "marker/" + unique()
 	c.subscribe(marker, 1)
 	pub.send(marker, "marker", 1)
-	if p := c.expect(typePublish); p.topic != marker {
-		c.t.Fatalf("client %s: got %q on %q, want no message", c.id, p.payload, p.topic)
+	if p := c.expect(wire.TypePublish); p.Topic != marker {
+		c.t.Fatalf("client %s: got %q on %q, want no message", c.id, p.Payload, p.Topic)
 	} else {
 		c.ack(p)
 	}
-	c.write(pingBytes()) // the acknowledgement has arrived when the answer is there
-	c.expect(typePingresp)
+	c.write(wire.PingBytes()) // the acknowledgement has arrived when the answer is there
+	c.expect(wire.TypePingresp)
 }

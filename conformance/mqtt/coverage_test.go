@@ -14,6 +14,8 @@ import (
 	"testing"
 
 	"go.uber.org/goleak"
+
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 )
 
 //go:embed statements.tsv
@@ -74,7 +76,7 @@ var coverage = struct {
 
 // covers declares that the running test checks the named statements of one
 // version. They count when this test, with its subtests, has run and passed.
-func covers(t *testing.T, v version, ids ...string) {
+func covers(t *testing.T, v wire.Version, ids ...string) {
 	t.Helper()
 	for _, id := range ids {
 		key := v.String() + " " + id
@@ -104,15 +106,15 @@ func covers(t *testing.T, v version, ids ...string) {
 
 // statements names the statements of one version that a test covers.
 type statements struct {
-	v   version
+	v   wire.Version
 	ids []string
 }
 
-func in311(ids ...string) statements { return statements{v311, ids} }
-func in5(ids ...string) statements   { return statements{v5, ids} }
+func in311(ids ...string) statements { return statements{wire.V311, ids} }
+func in5(ids ...string) statements   { return statements{wire.V5, ids} }
 
 // both runs a test body for 3.1.1 and for 5.0, in parallel.
-func both(t *testing.T, a, b statements, body func(t *testing.T, v version)) {
+func both(t *testing.T, a, b statements, body func(t *testing.T, v wire.Version)) {
 	t.Helper()
 	t.Parallel()
 	for _, s := range []statements{a, b} {
@@ -128,14 +130,14 @@ func both(t *testing.T, a, b statements, body func(t *testing.T, v version)) {
 func only5(t *testing.T, ids ...string) {
 	t.Helper()
 	t.Parallel()
-	covers(t, v5, ids...)
+	covers(t, wire.V5, ids...)
 }
 
 // only311 marks a parallel test of 3.1.1.
 func only311(t *testing.T, ids ...string) {
 	t.Helper()
 	t.Parallel()
-	covers(t, v311, ids...)
+	covers(t, wire.V311, ids...)
 }
 
 // report prints the count of each version and every statement that lacks both a

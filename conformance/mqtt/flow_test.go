@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 )
 
 // TestReceiveMaximumOfClient: the broker keeps within it, and goes on with
@@ -12,13 +14,13 @@ import (
 func TestReceiveMaximumOfClient(t *testing.T) {
 	only5(t, "MQTT-3.3.4-9", "MQTT-3.3.4-10", "MQTT-4.9.0-1", "MQTT-4.9.0-2", "MQTT-4.9.0-3")
 	topic := unique()
-	c := shared(t).connect(t, session{v: v5, id: unique(), persist: true, props: props{num(propReceiveMaximum, 3)}})
-	pub := shared(t).connect(t, session{v: v5})
+	c := shared(t).connect(t, wire.Session{V: wire.V5, ID: unique(), Persist: true, Props: wire.Props{wire.Num(wire.PropReceiveMaximum, 3)}})
+	pub := shared(t).connect(t, wire.Session{V: wire.V5})
 	c.subscribe(topic, 2)
 	for i := range 8 {
 		pub.send(topic, fmt.Sprint(i), 1+byte(i%2))
 	}
-	var first []*packet
+	var first []*wire.Packet
 	for i := range 3 {
 		first = append(first, c.message(topic, fmt.Sprint(i)))
 	}
@@ -31,24 +33,24 @@ func TestReceiveMaximumOfClient(t *testing.T) {
 	c.send("nobody/"+other, "x", 1)
 	c.send("nobody/"+other, "x", 2)
 	// A PUBREC frees nothing; the PUBREL for it comes at quota 0.
-	c.pubrec(first[1].id, 0)
-	if rel := c.read(); rel.typ != typePubrel {
+	c.pubrec(first[1].ID, 0)
+	if rel := c.read(); rel.Type != wire.TypePubrel {
 		t.Fatalf("got %s, want PUBREL", rel)
 	}
 	c.ping()
 	// PUBACK and PUBCOMP free one place each.
-	c.puback(first[0].id, 0)
+	c.puback(first[0].ID, 0)
 	c.message(topic, "3")
 	c.ping()
-	c.pubcomp(first[1].id)
+	c.pubcomp(first[1].ID)
 	p := c.message(topic, "4")
-	c.puback(first[2].id, 0)
+	c.puback(first[2].ID, 0)
 	five := c.message(topic, "5")
 	c.ping()
 	// A PUBREC of 0x80 and above frees one, too.
-	c.pubrec(five.id, 0x80)
+	c.pubrec(five.ID, 0x80)
 	c.message(topic, "6")
-	c.puback(p.id, 0)
+	c.puback(p.ID, 0)
 	c.message(topic, "7")
 	c.ping()
 }
@@ -57,8 +59,8 @@ func TestReceiveMaximumOfClient(t *testing.T) {
 func TestReceiveMaximumAfterReconnect(t *testing.T) {
 	only5(t, "MQTT-3.3.4-9", "MQTT-4.9.0-1")
 	topic := unique()
-	s := session{v: v5, id: unique(), persist: true, props: props{num(propReceiveMaximum, 6)}}
-	c, pub := shared(t).connect(t, s), shared(t).connect(t, session{v: v5})
+	s := wire.Session{V: wire.V5, ID: unique(), Persist: true, Props: wire.Props{wire.Num(wire.PropReceiveMaximum, 6)}}
+	c, pub := shared(t).connect(t, s), shared(t).connect(t, wire.Session{V: wire.V5})
 	c.subscribe(topic, 1)
 	for i := range 8 {
 		pub.send(topic, fmt.Sprint(i), 1)
@@ -67,7 +69,7 @@ func TestReceiveMaximumAfterReconnect(t *testing.T) {
 		c.message(topic, fmt.Sprint(i))
 	}
 	c.drop()
-	s.props = props{num(propReceiveMaximum, 2), num(propSessionExpiry, 300)}
+	s.Props = wire.Props{wire.Num(wire.PropReceiveMaximum, 2), wire.Num(wire.PropSessionExpiry, 300)}
 	c = shared(t).connect(t, s)
 	for i := range 8 {
 		p := c.message(topic, fmt.Sprint(i)) // conn.check counts those in flight
@@ -81,10 +83,10 @@ func TestReceiveMaximumAfterReconnect(t *testing.T) {
 }
 
 // continueAfter acknowledges message i once a second one is in flight.
-func continueAfter(c *conn, p *packet, i int) {
+func continueAfter(c *conn, p *wire.Packet, i int) {
 	if i > 0 {
 		for id := range c.unacked {
-			if id != p.id {
+			if id != p.ID {
 				c.puback(id, 0)
 				return
 			}
@@ -96,21 +98,21 @@ func continueAfter(c *conn, p *packet, i int) {
 func TestReceiveMaximumOfBroker(t *testing.T) {
 	only5(t, "MQTT-3.3.4-7", "MQTT-4.13.1-1")
 	b := startBroker(t, map[string]string{"zone.external.max_awaiting_rel": "16"})
-	c := b.connect(t, session{v: v5})
-	limit := c.connack.props.num(propReceiveMaximum, 65535)
+	c := b.connect(t, wire.Session{V: wire.V5})
+	limit := c.connack.Props.Num(wire.PropReceiveMaximum, 65535)
 	if limit == 65535 {
 		t.Fatal("CONNACK announces no Receive Maximum below 65535")
 	}
 	for id := range limit {
-		c.write(publish{topic: "t/" + c.id, qos: 2, id: uint16(id + 1)}.bytes(v5))
+		c.write(wire.Publish{Topic: "t/" + c.id, QoS: 2, ID: uint16(id + 1)}.Bytes(wire.V5))
 	}
 	for range limit {
-		if rec := c.expect(typePubrec); rec.code >= 0x80 {
+		if rec := c.expect(wire.TypePubrec); rec.Code >= 0x80 {
 			t.Fatalf("within the limit of %d: got %s", limit, rec)
 		}
 	}
 	c.ping()
-	c.write(publish{topic: "t/" + c.id, qos: 2, id: uint16(limit + 1)}.bytes(v5))
+	c.write(wire.Publish{Topic: "t/" + c.id, QoS: 2, ID: uint16(limit + 1)}.Bytes(wire.V5))
 	c.closed(0x93)
 }
 
@@ -119,8 +121,8 @@ func TestReceiveMaximumOfBroker(t *testing.T) {
 func TestMaximumPacketSizeOfClient(t *testing.T) {
 	only5(t, "MQTT-3.1.2-24", "MQTT-3.1.2-25")
 	topic := unique()
-	s := session{v: v5, id: unique(), persist: true, props: props{num(propMaximumPacketSize, 128), num(propReceiveMaximum, 2)}}
-	c, all, pub := shared(t).connect(t, s), shared(t).connect(t, session{v: v5}), shared(t).connect(t, session{v: v5})
+	s := wire.Session{V: wire.V5, ID: unique(), Persist: true, Props: wire.Props{wire.Num(wire.PropMaximumPacketSize, 128), wire.Num(wire.PropReceiveMaximum, 2)}}
+	c, all, pub := shared(t).connect(t, s), shared(t).connect(t, wire.Session{V: wire.V5}), shared(t).connect(t, wire.Session{V: wire.V5})
 	c.subscribe(topic, 2)
 	all.subscribe(topic, 2)
 	large, fits := strings.Repeat("x", 128), "fits"
@@ -129,7 +131,7 @@ func TestMaximumPacketSizeOfClient(t *testing.T) {
 			pub.send(topic, large, qos)
 			all.receive(topic, large)
 		}
-		pub.publish(publish{topic: topic, payload: fits, qos: qos, props: props{userProp("k", strings.Repeat("v", 128))}})
+		pub.publish(wire.Publish{Topic: topic, Payload: fits, QoS: qos, Props: wire.Props{wire.UserProp("k", strings.Repeat("v", 128))}})
 		all.receive(topic, fits)
 		pub.send(topic, fits, qos)
 		all.receive(topic, fits)
@@ -138,22 +140,22 @@ func TestMaximumPacketSizeOfClient(t *testing.T) {
 	// A packet of exactly the maximum fits: 2 header, 2+n topic, 2 id, 1 properties.
 	exact := strings.Repeat("y", 128-2-2-len(topic)-2-1)
 	pub.send(topic, exact, 1)
-	if p := c.receive(topic, exact); p.size != 128 {
-		t.Errorf("packet of %d bytes, want 128", p.size)
+	if p := c.receive(topic, exact); p.Size != 128 {
+		t.Errorf("packet of %d bytes, want 128", p.Size)
 	}
 	pub.send(topic, exact+"y", 1)
 	c.silent(pub)
 	// Dropped is dropped: with a larger maximum on the next connection it does not come.
 	c.disconnect()
 	pub.send(topic, large, 1)
-	s.props = props{num(propSessionExpiry, 300)}
+	s.Props = wire.Props{wire.Num(wire.PropSessionExpiry, 300)}
 	c = shared(t).connect(t, s)
 	c.receive(topic, large) // this one waited for a connection that can take it
 	c.silent(pub)
 	// Retained messages that are too large are left out, too.
 	pub.retain(topic, large)
 	c.receive(topic, large)
-	small := shared(t).connect(t, session{v: v5, props: props{num(propMaximumPacketSize, 64)}})
+	small := shared(t).connect(t, wire.Session{V: wire.V5, Props: wire.Props{wire.Num(wire.PropMaximumPacketSize, 64)}})
 	small.subscribe(topic, 1)
 	small.silent(pub)
 }
@@ -166,14 +168,14 @@ func TestReasonStringsFit(t *testing.T) {
 	b := aclBroker(t)
 	exchanges := 0
 	for size := uint32(5); size < 80; size++ {
-		limit := props{num(propMaximumPacketSize, size), num(propRequestProblem, 1)}
+		limit := wire.Props{wire.Num(wire.PropMaximumPacketSize, size), wire.Num(wire.PropRequestProblem, 1)}
 		// A refused CONNECT.
-		c := b.open(t, session{v: v5, props: limit.with(text(propAuthMethod, "no such method"))})
+		c := b.open(t, wire.Session{V: wire.V5, Props: limit.With(wire.Text(wire.PropAuthMethod, "no such method"))})
 		c.closed(0x8c, 0x87)
 		// An accepted one, unless its CONNACK cannot be made small enough.
-		c = b.open(t, session{v: v5, props: limit})
+		c = b.open(t, wire.Session{V: wire.V5, Props: limit})
 		p, err := c.tryRead()
-		if err != nil || p.code != 0 {
+		if err != nil || p.Code != 0 {
 			var end closedError
 			if err != nil && !errors.As(err, &end) {
 				t.Fatal(err)
@@ -181,15 +183,15 @@ func TestReasonStringsFit(t *testing.T) {
 			continue
 		}
 		exchanges++
-		c.trySubscribe(nil, filter{"denied/x", 1})
+		c.trySubscribe(nil, wire.Filter{Name: "denied/x", Opts: 1})
 		c.unsubscribe("not/subscribed")
-		c.publish(publish{topic: "denied/x", qos: 1})
-		c.publish(publish{topic: "denied/x", qos: 2})
+		c.publish(wire.Publish{Topic: "denied/x", QoS: 1})
+		c.publish(wire.Publish{Topic: "denied/x", QoS: 2})
 		c.release(4711)
 		c.pubrec(4712, 0)
-		c.expect(typePubrel)
+		c.expect(wire.TypePubrel)
 		c.pubcomp(4712)
-		c.write(subscribeBytes(v5, 9, nil)) // a protocol error: DISCONNECT
+		c.write(wire.SubscribeBytes(wire.V5, 9, nil)) // a protocol error: DISCONNECT
 		c.closed(0x82)
 	}
 	if exchanges == 0 {
@@ -201,14 +203,14 @@ func TestReasonStringsFit(t *testing.T) {
 // nothing that can be left out; the broker sends none that is too large.
 func TestLongAnswersFit(t *testing.T) {
 	only5(t, "MQTT-3.1.2-24")
-	var subscribe []filter
+	var subscribe []wire.Filter
 	var unsubscribe []string
 	for i := range 100 {
 		name := fmt.Sprint("t/", unique(), i)
-		subscribe, unsubscribe = append(subscribe, filter{name, 0}), append(unsubscribe, name)
+		subscribe, unsubscribe = append(subscribe, wire.Filter{Name: name, Opts: 0}), append(unsubscribe, name)
 	}
-	for _, b := range [][]byte{subscribeBytes(v5, 1, nil, subscribe...), unsubscribeBytes(v5, 1, nil, unsubscribe...)} {
-		c := shared(t).connect(t, session{v: v5, props: props{num(propMaximumPacketSize, 64)}})
+	for _, b := range [][]byte{wire.SubscribeBytes(wire.V5, 1, nil, subscribe...), wire.UnsubscribeBytes(wire.V5, 1, nil, unsubscribe...)} {
+		c := shared(t).connect(t, wire.Session{V: wire.V5, Props: wire.Props{wire.Num(wire.PropMaximumPacketSize, 64)}})
 		c.write(b)
 		c.closed(0x95, 0x97, 0x80, 0x83)
 	}
@@ -219,8 +221,8 @@ func TestMaximumPacketSizeOfBroker(t *testing.T) {
 	only5(t, "MQTT-3.2.2-15", "MQTT-4.13.1-1")
 	const limit = 1024
 	b := startBroker(t, map[string]string{"zone.external.max_packet_size": fmt.Sprint(limit)})
-	c := b.connect(t, session{v: v5})
-	if got := c.connack.props.num(propMaximumPacketSize, 0); got != limit {
+	c := b.connect(t, wire.Session{V: wire.V5})
+	if got := c.connack.Props.Num(wire.PropMaximumPacketSize, 0); got != limit {
 		t.Fatalf("CONNACK announces a Maximum Packet Size of %d, want %d", got, limit)
 	}
 	topic := unique()
@@ -228,13 +230,13 @@ func TestMaximumPacketSizeOfBroker(t *testing.T) {
 	exact := strings.Repeat("x", limit-3-2-len(topic)-2-1)
 	c.send(topic, exact, 1)
 	c.receive(topic, exact)
-	c.write(publish{topic: topic, payload: exact + "x", qos: 1, id: 9}.bytes(v5))
+	c.write(wire.Publish{Topic: topic, Payload: exact + "x", QoS: 1, ID: 9}.Bytes(wire.V5))
 	c.closed(0x95)
 	// The header alone is enough to refuse it: nothing like the announced length is sent.
-	c = b.connect(t, session{v: v5})
-	c.write([]byte{typePublish << 4, 0xff, 0xff, 0xff, 0x7f})
+	c = b.connect(t, wire.Session{V: wire.V5})
+	c.write([]byte{wire.TypePublish << 4, 0xff, 0xff, 0xff, 0x7f})
 	c.closed(0x95)
-	c = b.open(t, session{v: v5, props: props{userProp("k", strings.Repeat("v", limit))}})
+	c = b.open(t, wire.Session{V: wire.V5, Props: wire.Props{wire.UserProp("k", strings.Repeat("v", limit))}})
 	c.closed(0x95)
 }
 
@@ -243,13 +245,13 @@ func TestMaximumPacketSizeOfBroker(t *testing.T) {
 func TestPacketThatTheBrokerCannotHold(t *testing.T) {
 	only311(t, "MQTT-4.8.0-2")
 	b := startBroker(t, map[string]string{"zone.external.max_packet_size": "1024"})
-	c := b.connect(t, session{v: v311})
-	other := b.connect(t, session{v: v311})
+	c := b.connect(t, wire.Session{V: wire.V311})
+	other := b.connect(t, wire.Session{V: wire.V311})
 	topic := unique()
 	other.subscribe(topic, 1)
-	c.write(publish{topic: topic, payload: strings.Repeat("x", 1024), qos: 1, id: 1}.bytes(v311))
+	c.write(wire.Publish{Topic: topic, Payload: strings.Repeat("x", 1024), QoS: 1, ID: 1}.Bytes(wire.V311))
 	c.closed()
-	other.silent(b.connect(t, session{v: v311}))
+	other.silent(b.connect(t, wire.Session{V: wire.V311}))
 }
 
 // TestTopicAliasOfBroker: no alias above the client's maximum, none at all
@@ -257,9 +259,9 @@ func TestPacketThatTheBrokerCannotHold(t *testing.T) {
 func TestTopicAliasOfBroker(t *testing.T) {
 	only5(t, "MQTT-3.1.2-26", "MQTT-3.1.2-27", "MQTT-3.3.2-7", "MQTT-3.3.2-8", "MQTT-3.3.2-11")
 	base := unique()
-	pub := shared(t).connect(t, session{v: v5})
-	for _, p := range []props{nil, {num(propTopicAliasMaximum, 0)}, {num(propTopicAliasMaximum, 1)}, {num(propTopicAliasMaximum, 3)}, {num(propTopicAliasMaximum, 65535)}} {
-		s := session{v: v5, id: unique(), persist: true, props: p}
+	pub := shared(t).connect(t, wire.Session{V: wire.V5})
+	for _, p := range []wire.Props{nil, {wire.Num(wire.PropTopicAliasMaximum, 0)}, {wire.Num(wire.PropTopicAliasMaximum, 1)}, {wire.Num(wire.PropTopicAliasMaximum, 3)}, {wire.Num(wire.PropTopicAliasMaximum, 65535)}} {
+		s := wire.Session{V: wire.V5, ID: unique(), Persist: true, Props: p}
 		for range 2 { // the second connection begins with no aliases
 			c := shared(t).connect(t, s)
 			c.subscribe(base+"/#", 2)
@@ -277,7 +279,7 @@ func TestTopicAliasOfBroker(t *testing.T) {
 func aliasBroker(t *testing.T) (*broker, uint32) {
 	t.Helper()
 	b := startBroker(t, map[string]string{"zone.external.max_topic_alias": "5"})
-	limit := b.connect(t, session{v: v5}).connack.props.num(propTopicAliasMaximum, 0)
+	limit := b.connect(t, wire.Session{V: wire.V5}).connack.Props.Num(wire.PropTopicAliasMaximum, 0)
 	if limit == 0 || limit > 1000 {
 		t.Fatalf("Topic Alias Maximum %d in CONNACK, want 5", limit)
 	}
@@ -288,15 +290,15 @@ func TestTopicAliasOfClient(t *testing.T) {
 	only5(t, "MQTT-3.3.2-12", "MQTT-3.3.2-7", "MQTT-3.3.2-1")
 	b, limit := aliasBroker(t)
 	base := unique()
-	sub := b.connect(t, session{v: v5})
+	sub := b.connect(t, wire.Session{V: wire.V5})
 	sub.subscribe(base+"/#", 2)
-	old := b.connect(t, session{v: v311})
+	old := b.connect(t, wire.Session{V: wire.V311})
 	old.subscribe(base+"/#", 2)
-	s := session{v: v5, id: unique(), persist: true}
+	s := wire.Session{V: wire.V5, ID: unique(), Persist: true}
 	c := b.connect(t, s)
 	send := func(topic string, alias uint32, qos byte, want string) {
 		t.Helper()
-		c.publish(publish{topic: topic, payload: want, qos: qos, props: props{num(propTopicAlias, alias)}})
+		c.publish(wire.Publish{Topic: topic, Payload: want, QoS: qos, Props: wire.Props{wire.Num(wire.PropTopicAlias, alias)}})
 		sub.receive(want, want)
 		old.receive(want, want)
 	}
@@ -314,22 +316,22 @@ func TestTopicAliasOfClient(t *testing.T) {
 	// They end with the connection, and belong to it alone.
 	c.drop()
 	c = b.connect(t, s)
-	c.write(publish{topic: "", payload: "x", props: props{num(propTopicAlias, 1)}}.bytes(v5))
+	c.write(wire.Publish{Topic: "", Payload: "x", Props: wire.Props{wire.Num(wire.PropTopicAlias, 1)}}.Bytes(wire.V5))
 	c.closed(0x82)
-	sub.silent(b.connect(t, session{v: v5}))
+	sub.silent(b.connect(t, wire.Session{V: wire.V5}))
 }
 
 func TestTopicAliasTooLarge(t *testing.T) {
 	only5(t, "MQTT-3.2.2-17", "MQTT-3.3.2-9", "MQTT-3.3.2-8", "MQTT-4.13.1-1")
 	b, limit := aliasBroker(t)
 	for _, alias := range []uint32{0, limit + 1, 65535} {
-		c := b.connect(t, session{v: v5})
-		c.write(publish{topic: "a/" + unique(), payload: "x", props: props{num(propTopicAlias, alias)}}.bytes(v5))
+		c := b.connect(t, wire.Session{V: wire.V5})
+		c.write(wire.Publish{Topic: "a/" + unique(), Payload: "x", Props: wire.Props{wire.Num(wire.PropTopicAlias, alias)}}.Bytes(wire.V5))
 		c.closed(0x94)
 	}
 	// An alias that was never given a topic.
-	c := b.connect(t, session{v: v5})
-	c.write(publish{topic: "", payload: "x", props: props{num(propTopicAlias, 1)}}.bytes(v5))
+	c := b.connect(t, wire.Session{V: wire.V5})
+	c.write(wire.Publish{Topic: "", Payload: "x", Props: wire.Props{wire.Num(wire.PropTopicAlias, 1)}}.Bytes(wire.V5))
 	c.closed(0x82)
 }
 
@@ -337,11 +339,11 @@ func TestTopicAliasTooLarge(t *testing.T) {
 func TestNoTopicAliases(t *testing.T) {
 	only5(t, "MQTT-3.2.2-18")
 	b := startBroker(t, map[string]string{"zone.external.max_topic_alias": "0"})
-	c := b.connect(t, session{v: v5})
-	if got := c.connack.props.num(propTopicAliasMaximum, 0); got != 0 {
+	c := b.connect(t, wire.Session{V: wire.V5})
+	if got := c.connack.Props.Num(wire.PropTopicAliasMaximum, 0); got != 0 {
 		t.Fatalf("CONNACK announces a Topic Alias Maximum of %d, want none", got)
 	}
-	c.write(publish{topic: "a/" + unique(), payload: "x", props: props{num(propTopicAlias, 1)}}.bytes(v5))
+	c.write(wire.Publish{Topic: "a/" + unique(), Payload: "x", Props: wire.Props{wire.Num(wire.PropTopicAlias, 1)}}.Bytes(wire.V5))
 	c.closed(0x94)
 }
 
@@ -351,25 +353,25 @@ func TestMaximumQoS(t *testing.T) {
 	only5(t, "MQTT-3.2.2-9", "MQTT-3.2.2-10", "MQTT-3.2.2-11", "MQTT-3.2.2-12")
 	for limit := range byte(2) {
 		b := startBroker(t, map[string]string{"zone.external.max_qos_allowed": fmt.Sprint(limit)})
-		c, topic := b.connect(t, session{v: v5}), unique()
-		if got := c.connack.props.num(propMaximumQoS, 2); got != uint32(limit) {
+		c, topic := b.connect(t, wire.Session{V: wire.V5}), unique()
+		if got := c.connack.Props.Num(wire.PropMaximumQoS, 2); got != uint32(limit) {
 			t.Fatalf("CONNACK announces a Maximum QoS of %d, want %d", got, limit)
 		}
 		for qos := range byte(3) {
-			if ack := c.subscribe(topic, qos); ack.codes[0] > min(qos, limit) {
-				t.Errorf("maximum %d: SUBSCRIBE QoS %d granted %d", limit, qos, ack.codes[0])
+			if ack := c.subscribe(topic, qos); ack.Codes[0] > min(qos, limit) {
+				t.Errorf("maximum %d: SUBSCRIBE QoS %d granted %d", limit, qos, ack.Codes[0])
 			}
 		}
 		c.send(topic, "x", limit)
 		c.receive(topic, "x")
 		for qos := limit + 1; qos < 3; qos++ {
-			c := b.connect(t, session{v: v5})
-			c.write(publish{topic: topic, qos: qos, id: 1}.bytes(v5))
+			c := b.connect(t, wire.Session{V: wire.V5})
+			c.write(wire.Publish{Topic: topic, QoS: qos, ID: 1}.Bytes(wire.V5))
 			c.closed(0x9b)
-			c = b.open(t, session{v: v5, will: &will{topic: topic, qos: qos}})
+			c = b.open(t, wire.Session{V: wire.V5, Will: &wire.Will{Topic: topic, QoS: qos}})
 			c.closed(0x9b)
 		}
-		b.connect(t, session{v: v5, will: &will{topic: topic, qos: limit}}).disconnect()
+		b.connect(t, wire.Session{V: wire.V5, Will: &wire.Will{Topic: topic, QoS: limit}}).disconnect()
 	}
 }
 
@@ -377,31 +379,31 @@ func TestMaximumQoS(t *testing.T) {
 func TestRetainNotAvailable(t *testing.T) {
 	only5(t, "MQTT-3.2.2-13", "MQTT-3.2.2-14")
 	b := startBroker(t, map[string]string{"zone.external.retain_available": "false"})
-	c := b.connect(t, session{v: v5})
-	if got := c.connack.props.num(propRetainAvailable, 1); got != 0 {
+	c := b.connect(t, wire.Session{V: wire.V5})
+	if got := c.connack.Props.Num(wire.PropRetainAvailable, 1); got != 0 {
 		t.Fatalf("CONNACK announces Retain Available %d, want 0", got)
 	}
-	c.write(publish{topic: unique(), payload: "x", retain: true}.bytes(v5))
+	c.write(wire.Publish{Topic: unique(), Payload: "x", Retain: true}.Bytes(wire.V5))
 	c.closed(0x9a)
-	b.open(t, session{v: v5, will: &will{topic: unique(), retain: true}}).closed(0x9a)
-	b.connect(t, session{v: v5, will: &will{topic: unique()}}).disconnect()
+	b.open(t, wire.Session{V: wire.V5, Will: &wire.Will{Topic: unique(), Retain: true}}).closed(0x9a)
+	b.connect(t, wire.Session{V: wire.V5, Will: &wire.Will{Topic: unique()}}).disconnect()
 }
 
 // TestWildcardsNotAvailable refuses wildcards and serves other filters.
 func TestWildcardsNotAvailable(t *testing.T) {
-	both(t, in311("MQTT-3.8.3-2"), in5("MQTT-3.9.3-2"), func(t *testing.T, v version) {
+	both(t, in311("MQTT-3.8.3-2"), in5("MQTT-3.9.3-2"), func(t *testing.T, v wire.Version) {
 		b := startBroker(t, map[string]string{"zone.external.wildcard_subscription": "false"})
-		c, base := b.connect(t, session{v: v}), unique()
+		c, base := b.connect(t, wire.Session{V: v}), unique()
 		refused := byte(0x80)
-		if v == v5 {
+		if v == wire.V5 {
 			refused = 0xa2
-			if got := c.connack.props.num(propWildcardAvailable, 1); got != 0 {
+			if got := c.connack.Props.Num(wire.PropWildcardAvailable, 1); got != 0 {
 				t.Errorf("CONNACK announces wildcards %d, want 0", got)
 			}
 		}
-		ack := c.trySubscribe(nil, filter{base + "/#", 1}, filter{base + "/x", 1}, filter{"+/" + base, 1})
-		if ack.codes[0] != refused || ack.codes[1] != 1 || ack.codes[2] != refused {
-			t.Errorf("codes % x, want %02x 01 %02x", ack.codes, refused, refused)
+		ack := c.trySubscribe(nil, wire.Filter{Name: base + "/#", Opts: 1}, wire.Filter{Name: base + "/x", Opts: 1}, wire.Filter{Name: "+/" + base, Opts: 1})
+		if ack.Codes[0] != refused || ack.Codes[1] != 1 || ack.Codes[2] != refused {
+			t.Errorf("codes % x, want %02x 01 %02x", ack.Codes, refused, refused)
 		}
 		c.send(base+"/y", "x", 1)
 		c.silent(c)

@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 )
 
 // inbox is the receiver's side of a persistent client, as section 4.3 describes
@@ -19,45 +21,45 @@ type inbox struct {
 
 // take handles one packet of the broker, and acknowledges unless it is told
 // that the connection is about to break.
-func (in *inbox) take(c *conn, p *packet, silent bool) {
+func (in *inbox) take(c *conn, p *wire.Packet, silent bool) {
 	in.t.Helper()
-	switch p.typ {
-	case typePubrel:
-		delete(in.waiting, p.id)
+	switch p.Type {
+	case wire.TypePubrel:
+		delete(in.waiting, p.ID)
 		if !silent {
-			c.pubcomp(p.id)
+			c.pubcomp(p.ID)
 		}
 		return
-	case typePublish:
+	case wire.TypePublish:
 	default:
 		in.t.Fatalf("got %s", p)
 	}
 	from, number := "", 0
-	if _, err := fmt.Sscan(p.payload, &from, &number); err != nil {
-		in.t.Fatalf("payload %q: %v", p.payload, err)
+	if _, err := fmt.Sscan(p.Payload, &from, &number); err != nil {
+		in.t.Fatalf("payload %q: %v", p.Payload, err)
 	}
-	key := fmt.Sprint(from, " QoS ", p.qos)
+	key := fmt.Sprint(from, " QoS ", p.QoS)
 	switch last := in.taken[key]; {
-	case p.qos == 2 && in.waiting[p.id]: // a repeat of what was taken
-		if !p.dup {
+	case p.QoS == 2 && in.waiting[p.ID]: // a repeat of what was taken
+		if !p.Dup {
 			in.t.Errorf("%s: message %d again without DUP", key, number)
 		}
 	case number == last+1:
 		in.taken[key] = number
 		in.messages++
-	case p.qos == 1 && p.dup && number <= last: // QoS 1 may repeat
+	case p.QoS == 1 && p.Dup && number <= last: // QoS 1 may repeat
 	default:
-		in.t.Fatalf("%s: got message %d (DUP %v), want %d", key, number, p.dup, last+1)
+		in.t.Fatalf("%s: got message %d (DUP %v), want %d", key, number, p.Dup, last+1)
 	}
-	if p.qos == 2 {
-		in.waiting[p.id] = true
+	if p.QoS == 2 {
+		in.waiting[p.ID] = true
 	}
 	switch {
 	case silent:
-	case p.qos == 1:
-		c.puback(p.id, 0)
-	case p.qos == 2:
-		c.pubrec(p.id, 0)
+	case p.QoS == 1:
+		c.puback(p.ID, 0)
+	case p.QoS == 2:
+		c.pubrec(p.ID, 0)
 	}
 }
 
@@ -67,21 +69,21 @@ func (in *inbox) take(c *conn, p *packet, silent bool) {
 func TestInterruptedDelivery(t *testing.T) {
 	both(t, in311("MQTT-4.6.0-1", "MQTT-4.6.0-6", "MQTT-4.4.0-1", "MQTT-4.3.2-1", "MQTT-4.3.3-1", "MQTT-4.1.0-1"),
 		in5("MQTT-4.6.0-5", "MQTT-4.6.0-6", "MQTT-4.4.0-1", "MQTT-4.3.2-3", "MQTT-4.3.3-3", "MQTT-4.3.3-5", "MQTT-4.3.3-6", "MQTT-4.1.0-1"),
-		func(t *testing.T, v version) {
+		func(t *testing.T, v wire.Version) {
 			seed := rand.Uint64()
 			t.Logf("seed %d", seed)
 			random := rand.New(rand.NewPCG(seed, 0))
 			base := unique()
-			s := session{v: v, id: unique(), persist: true}
-			if v == v5 {
-				s.props = props{num(propReceiveMaximum, 17), num(propSessionExpiry, 300), num(propTopicAliasMaximum, 2)}
+			s := wire.Session{V: v, ID: unique(), Persist: true}
+			if v == wire.V5 {
+				s.Props = wire.Props{wire.Num(wire.PropReceiveMaximum, 17), wire.Num(wire.PropSessionExpiry, 300), wire.Num(wire.PropTopicAliasMaximum, 2)}
 			}
 			c := shared(t).connect(t, s)
 			c.subscribe(base+"/+", 2)
 			const publishers, each = 3, 200
 			var pubs []*conn
 			for range publishers {
-				pubs = append(pubs, shared(t).connect(t, session{v: v}))
+				pubs = append(pubs, shared(t).connect(t, wire.Session{V: v}))
 			}
 			in := &inbox{t: t, taken: map[string]int{}, waiting: map[uint16]bool{}}
 			sent := 0
@@ -91,12 +93,12 @@ func TestInterruptedDelivery(t *testing.T) {
 					for i, pub := range pubs {
 						topic, payload := fmt.Sprint(base, "/", i), fmt.Sprint("p", i, " ", sent)
 						id := pub.packetID()
-						pub.write(cat(publish{topic: topic, payload: payload, qos: 1, id: id}.bytes(v),
-							publish{topic: topic, payload: payload, qos: 2, id: id + 1000}.bytes(v),
-							ackBytes(v, typePubrel, id+1000, 0, nil)))
-						pub.expect(typePuback)
-						pub.expect(typePubrec)
-						pub.expect(typePubcomp)
+						pub.write(wire.Cat(wire.Publish{Topic: topic, Payload: payload, QoS: 1, ID: id}.Bytes(v),
+							wire.Publish{Topic: topic, Payload: payload, QoS: 2, ID: id + 1000}.Bytes(v),
+							wire.AckBytes(v, wire.TypePubrel, id+1000, 0, nil)))
+						pub.expect(wire.TypePuback)
+						pub.expect(wire.TypePubrec)
+						pub.expect(wire.TypePubcomp)
 					}
 				}
 				for steps := random.IntN(40); steps > 0 && in.messages < 2*publishers*each; steps-- {
@@ -120,7 +122,7 @@ func TestInterruptedDelivery(t *testing.T) {
 					c.nc.Close()
 				} // else the next connection takes over
 				c = shared(t).connect(t, s)
-				if !c.connack.present {
+				if !c.connack.Present {
 					t.Fatal("no session present")
 				}
 			}
@@ -132,11 +134,11 @@ func TestInterruptedDelivery(t *testing.T) {
 			c.subscribe(marker, 1)
 			pubs[0].send(marker, "marker", 1)
 			for {
-				p := c.expect(typePublish)
-				if p.topic == marker {
+				p := c.expect(wire.TypePublish)
+				if p.Topic == marker {
 					break
 				}
-				if !strings.HasPrefix(p.topic, base) || p.qos != 1 {
+				if !strings.HasPrefix(p.Topic, base) || p.QoS != 1 {
 					t.Fatalf("got %s after the last message", p)
 				}
 				in.take(c, p, false)
@@ -146,15 +148,15 @@ func TestInterruptedDelivery(t *testing.T) {
 
 // TestShutdown: a broker that stops tells the clients of 5.0 and closes.
 func TestShutdown(t *testing.T) {
-	both(t, in311("MQTT-4.1.0-2"), in5("MQTT-3.14.2-1", "MQTT-3.14.4-2"), func(t *testing.T, v version) {
+	both(t, in311("MQTT-4.1.0-2"), in5("MQTT-3.14.2-1", "MQTT-3.14.4-2"), func(t *testing.T, v wire.Version) {
 		b := ownBroker(t)
-		c, silent := b.connect(t, session{v: v}), b.dial(t, v)
+		c, silent := b.connect(t, wire.Session{V: v}), b.dial(t, v)
 		c.ping()
 		if err := b.stop(); err != nil {
 			t.Errorf("stop: %v", err)
 		}
-		if v == v5 {
-			if p := c.read(); p.typ != typeDisconnect || p.code != 0x8b {
+		if v == wire.V5 {
+			if p := c.read(); p.Type != wire.TypeDisconnect || p.Code != 0x8b {
 				t.Errorf("got %s, want DISCONNECT 0x8B", p)
 			}
 		}

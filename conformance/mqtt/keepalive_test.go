@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 )
 
 // timedOut waits for the broker to close a silent connection and checks when it
@@ -24,7 +26,7 @@ func timedOut(t *testing.T, c *conn, since time.Time, keepAlive time.Duration) (
 // TestKeepAlive: silence ends the connection as a broken network would, with
 // the will; any packet counts as a sign of life.
 func TestKeepAlive(t *testing.T) {
-	both(t, in311("MQTT-3.1.2-24"), in5("MQTT-3.1.2-22", "MQTT-3.2.2-22"), func(t *testing.T, v version) {
+	both(t, in311("MQTT-3.1.2-24"), in5("MQTT-3.1.2-22", "MQTT-3.2.2-22"), func(t *testing.T, v wire.Version) {
 		t.Run("silent", func(t *testing.T) {
 			t.Parallel()
 			topic, watcher := watched(t, v)
@@ -32,8 +34,8 @@ func TestKeepAlive(t *testing.T) {
 			late := time.Hour
 			for tries := 0; tries < 4 && late > punctual; tries++ { // the machine may be busy once, or twice
 				start := time.Now()
-				c := shared(t).connect(t, session{v: v, keepAlive: 2, will: &will{topic: topic, payload: "silent", qos: 1}})
-				if c.connack.props.has(propServerKeepAlive) {
+				c := shared(t).connect(t, wire.Session{V: v, KeepAlive: 2, Will: &wire.Will{Topic: topic, Payload: "silent", QoS: 1}})
+				if c.connack.Props.Has(wire.PropServerKeepAlive) {
 					t.Fatalf("CONNACK has a Server Keep Alive")
 				}
 				late = min(late, timedOut(t, c, start, 2*time.Second))
@@ -45,7 +47,7 @@ func TestKeepAlive(t *testing.T) {
 		})
 		t.Run("silent after a packet", func(t *testing.T) {
 			t.Parallel()
-			c := shared(t).connect(t, session{v: v, keepAlive: 1})
+			c := shared(t).connect(t, wire.Session{V: v, KeepAlive: 1})
 			time.Sleep(700 * time.Millisecond) // part of the keep alive, which is the subject
 			start := time.Now()
 			c.ping()
@@ -55,10 +57,10 @@ func TestKeepAlive(t *testing.T) {
 			t.Parallel()
 			b := shared(t)
 			start := time.Now()
-			c := b.connect(t, session{v: v, keepAlive: 1})
+			c := b.connect(t, wire.Session{V: v, KeepAlive: 1})
 			go func() { // one byte at a time, never to the end; ends with the connection
-				m := publish{topic: "t/" + c.id, payload: strings.Repeat("x", 100)}
-				for _, part := range m.bytes(v)[:80] {
+				m := wire.Publish{Topic: "t/" + c.id, Payload: strings.Repeat("x", 100)}
+				for _, part := range m.Bytes(v)[:80] {
 					if _, err := c.nc.Write([]byte{part}); err != nil {
 						return
 					}
@@ -69,16 +71,16 @@ func TestKeepAlive(t *testing.T) {
 			c.nc.Close()
 		})
 		for name, b := range map[string][]byte{
-			"kept by PINGREQ": pingBytes(),
-			"kept by PUBLISH": publish{topic: "t/" + unique(), payload: "x"}.bytes(v),
+			"kept by PINGREQ": wire.PingBytes(),
+			"kept by PUBLISH": wire.Publish{Topic: "t/" + unique(), Payload: "x"}.Bytes(v),
 		} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
-				c := shared(t).connect(t, session{v: v, keepAlive: 1})
+				c := shared(t).connect(t, wire.Session{V: v, KeepAlive: 1})
 				for start := time.Now(); time.Since(start) < 3*time.Second; {
 					c.write(b)
-					if b[0]>>4 == typePingreq {
-						c.expect(typePingresp)
+					if b[0]>>4 == wire.TypePingreq {
+						c.expect(wire.TypePingresp)
 					}
 					time.Sleep(300 * time.Millisecond) // within the keep alive, which is the subject
 				}
@@ -87,7 +89,7 @@ func TestKeepAlive(t *testing.T) {
 		}
 		t.Run("none", func(t *testing.T) {
 			t.Parallel()
-			c := shared(t).connect(t, session{v: v})
+			c := shared(t).connect(t, wire.Session{V: v})
 			time.Sleep(3 * time.Second) // longer than the keep alive of the others; 0 means no limit
 			c.ping()
 		})
@@ -100,8 +102,8 @@ func TestServerKeepAlive(t *testing.T) {
 	b := startBroker(t, map[string]string{"zone.external.server_keepalive": "1"})
 	for _, asked := range []uint16{0, 60} {
 		start := time.Now()
-		c := b.connect(t, session{v: v5, keepAlive: asked})
-		if got := c.connack.props.num(propServerKeepAlive, 0); got != 1 {
+		c := b.connect(t, wire.Session{V: wire.V5, KeepAlive: asked})
+		if got := c.connack.Props.Num(wire.PropServerKeepAlive, 0); got != 1 {
 			t.Fatalf("CONNACK announces a Server Keep Alive of %d, want 1", got)
 		}
 		timedOut(t, c, start, time.Second)

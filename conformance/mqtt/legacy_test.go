@@ -3,6 +3,8 @@ package mqtt
 import (
 	"fmt"
 	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 )
 
 // MQTT 3.1 (MQIsdp) numbers no statements; these tests show that its clients
@@ -10,14 +12,14 @@ import (
 
 func TestLegacyMessages(t *testing.T) {
 	t.Parallel()
-	c, modern := shared(t).connect(t, session{v: v31}), shared(t).connect(t, session{v: v5})
-	if c.connack.raw[2] != 0 {
-		t.Errorf("CONNACK % x: the first byte is reserved in 3.1", c.connack.raw)
+	c, modern := shared(t).connect(t, wire.Session{V: wire.V31}), shared(t).connect(t, wire.Session{V: wire.V5})
+	if c.connack.Raw[2] != 0 {
+		t.Errorf("CONNACK % x: the first byte is reserved in 3.1", c.connack.Raw)
 	}
 	topic := unique()
 	for granted := range byte(3) {
-		if ack := c.subscribe(topic, granted); ack.codes[0] != granted {
-			t.Errorf("granted %d, want %d", ack.codes[0], granted)
+		if ack := c.subscribe(topic, granted); ack.Codes[0] != granted {
+			t.Errorf("granted %d, want %d", ack.Codes[0], granted)
 		}
 		modern.subscribe(topic, granted)
 		for qos := range byte(3) {
@@ -25,8 +27,8 @@ func TestLegacyMessages(t *testing.T) {
 				payload := fmt.Sprint(granted, qos, pub.v)
 				pub.send(topic, payload, qos)
 				for _, sub := range []*conn{c, modern} {
-					if p := sub.receive(topic, payload); p.qos != min(granted, qos) {
-						t.Errorf("QoS %d, granted %d: delivered to %v at %d", qos, granted, sub.v, p.qos)
+					if p := sub.receive(topic, payload); p.QoS != min(granted, qos) {
+						t.Errorf("QoS %d, granted %d: delivered to %v at %d", qos, granted, sub.v, p.QoS)
 					}
 				}
 			}
@@ -40,23 +42,23 @@ func TestLegacyMessages(t *testing.T) {
 
 func TestLegacySession(t *testing.T) {
 	t.Parallel()
-	s := session{v: v31, id: unique(), persist: true}
+	s := wire.Session{V: wire.V31, ID: unique(), Persist: true}
 	topic := unique()
-	c, pub := shared(t).connect(t, s), shared(t).connect(t, session{v: v31})
+	c, pub := shared(t).connect(t, s), shared(t).connect(t, wire.Session{V: wire.V31})
 	c.subscribe(topic, 2)
 	pub.send(topic, "in flight", 2)
 	first := c.message(topic, "in flight")
 	c.drop()
 	pub.send(topic, "queued", 1)
 	c = shared(t).connect(t, s)
-	if again := c.message(topic, "in flight"); again.id != first.id || !again.dup {
-		t.Errorf("got %s, want packet %d with DUP 1", again, first.id)
+	if again := c.message(topic, "in flight"); again.ID != first.ID || !again.Dup {
+		t.Errorf("got %s, want packet %d with DUP 1", again, first.ID)
 	} else {
 		c.ack(again)
 	}
 	c.receive(topic, "queued")
 	c.disconnect()
-	c = shared(t).connect(t, session{v: v31, id: s.id})
+	c = shared(t).connect(t, wire.Session{V: wire.V31, ID: s.ID})
 	pub.send(topic, "lost", 1)
 	c.silent(pub)
 }
@@ -64,13 +66,13 @@ func TestLegacySession(t *testing.T) {
 func TestLegacyRetainAndWill(t *testing.T) {
 	t.Parallel()
 	topic := unique()
-	c := shared(t).connect(t, session{v: v31, will: &will{topic: topic, payload: "gone", qos: 1, retain: true}})
+	c := shared(t).connect(t, wire.Session{V: wire.V31, Will: &wire.Will{Topic: topic, Payload: "gone", QoS: 1, Retain: true}})
 	c.drop()
 	for { // the will may take a moment to be stored
-		late := shared(t).connect(t, session{v: v31})
+		late := shared(t).connect(t, wire.Session{V: wire.V31})
 		late.subscribe(topic, 1)
 		p := late.receive(topic, "gone")
-		if p.retain {
+		if p.Retain {
 			return
 		}
 	}
@@ -80,22 +82,52 @@ func TestLegacyRetainAndWill(t *testing.T) {
 func TestLegacyConnect(t *testing.T) {
 	t.Parallel()
 	for name, b := range map[string][]byte{
-		"empty client identifier":      session{v: v31}.bytes(),
-		"level 4 with the old name":    frame(typeConnect, 0, str("MQIsdp"), []byte{4, flagClean}, u16(0), str(unique())),
-		"level 3 with the new name":    frame(typeConnect, 0, str("MQTT"), []byte{3, flagClean}, u16(0), str(unique())),
-		"level 5 with the old name":    frame(typeConnect, 0, str("MQIsdp"), []byte{5, flagClean}, u16(0), []byte{0}, str(unique())),
-		"will flag and no will":        frame(typeConnect, 0, connectHead(v31, flagClean|flagWill, 0, nil), str(unique())),
-		"ill-formed client identifier": session{v: v31, id: illFormed}.bytes(),
+		"empty client identifier":      wire.Session{V: wire.V31}.Bytes(),
+		"level 4 with the old name":    wire.Frame(wire.TypeConnect, 0, wire.Str("MQIsdp"), []byte{4, wire.FlagClean}, wire.U16(0), wire.Str(unique())),
+		"level 3 with the new name":    wire.Frame(wire.TypeConnect, 0, wire.Str("MQTT"), []byte{3, wire.FlagClean}, wire.U16(0), wire.Str(unique())),
+		"level 5 with the old name":    wire.Frame(wire.TypeConnect, 0, wire.Str("MQIsdp"), []byte{5, wire.FlagClean}, wire.U16(0), []byte{0}, wire.Str(unique())),
+		"will flag and no will":        wire.Frame(wire.TypeConnect, 0, wire.ConnectHead(wire.V31, wire.FlagClean|wire.FlagWill, 0, nil), wire.Str(unique())),
+		"ill-formed client identifier": wire.Session{V: wire.V31, ID: illFormed}.Bytes(),
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := shared(t).dial(t, v31)
+			c := shared(t).dial(t, wire.V31)
 			c.write(b)
 			c.closed(1, 2)
 		})
 	}
 	// 3.1.1 introduced the bits that 3.1 leaves unused; a user name without a
 	// password and the like is served as ever.
-	c := shared(t).connect(t, session{v: v31, hasUser: true, user: "u"})
+	c := shared(t).connect(t, wire.Session{V: wire.V31, HasUser: true, User: "u"})
 	c.ping()
+}
+
+// TestLegacyFlags: 3.1 has flags in the fixed header of PUBLISH only. Elsewhere DUP stands for a packet that is sent again, and the rest is not used.
+func TestLegacyFlags(t *testing.T) {
+	t.Parallel()
+	const dup, all = 8, 15
+	topic := unique()
+	for _, flags := range []byte{2 | dup, dup, 0, all} {
+		c := shared(t).dial(t, wire.V31)
+		c.write(wire.Frame(wire.TypeConnect, flags, wire.ConnectHead(wire.V31, wire.FlagClean|0x18, 60, nil), wire.Str(unique()))) // with a will QoS, but no will
+		c.expect(wire.TypeConnack)
+		for range 2 {
+			c.write(wire.Frame(wire.TypeSubscribe, flags, wire.U16(1), wire.Str(topic), []byte{1}))
+			c.expect(wire.TypeSuback)
+		}
+		c.write(wire.Publish{Topic: topic, Payload: "x", QoS: 2, ID: 7}.Bytes(wire.V31))
+		c.expect(wire.TypePubrec)
+		for range 2 {
+			c.write(wire.Frame(wire.TypePubrel, flags, wire.U16(7)))
+			c.expect(wire.TypePubcomp)
+		}
+		p := c.expect(wire.TypePublish)
+		c.write(wire.Frame(wire.TypePuback, flags, wire.U16(p.ID)))
+		c.write(wire.Frame(wire.TypeUnsubscribe, flags, wire.U16(2), wire.Str(topic)))
+		c.expect(wire.TypeUnsuback)
+		c.write(wire.Frame(wire.TypePingreq, flags))
+		c.expect(wire.TypePingresp)
+		c.write(wire.Frame(wire.TypeDisconnect, flags))
+		c.closed()
+	}
 }

@@ -5,19 +5,21 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 )
 
 // TestAcksEchoPacketID goes through every exchange with unusual identifiers.
 func TestAcksEchoPacketID(t *testing.T) {
 	both(t, in311("MQTT-2.3.1-6", "MQTT-3.3.4-1", "MQTT-4.3.2-2", "MQTT-4.3.3-2"),
 		in5("MQTT-2.2.1-5", "MQTT-3.3.4-1", "MQTT-4.3.2-4", "MQTT-4.3.3-8", "MQTT-4.3.3-11", "MQTT-3.4.2-1", "MQTT-3.5.2-1", "MQTT-3.7.2-1", "MQTT-2.2.2-1"),
-		func(t *testing.T, v version) {
-			c, topic := shared(t).connect(t, session{v: v}), unique()
+		func(t *testing.T, v wire.Version) {
+			c, topic := shared(t).connect(t, wire.Session{V: v}), unique()
 			c.subscribe(topic, 0)
 			for _, id := range []uint16{1, 2, 255, 256, 32768, 65535} {
 				for qos := byte(0); qos < 3; qos++ {
 					// publish compares the identifiers of PUBACK, PUBREC and PUBCOMP.
-					if ack := c.publish(publish{topic: topic, payload: "x", qos: qos, id: id}); ack != nil && ack.code != 0 {
+					if ack := c.publish(wire.Publish{Topic: topic, Payload: "x", QoS: qos, ID: id}); ack != nil && ack.Code != 0 {
 						t.Errorf("QoS %d: got %s, want code 0", qos, ack)
 					}
 					c.receive(topic, "x")
@@ -30,9 +32,9 @@ func TestAcksEchoPacketID(t *testing.T) {
 // TestNoMatchingSubscribers: 5.0 may tell the publisher that nobody listens.
 func TestNoMatchingSubscribers(t *testing.T) {
 	only5(t, "MQTT-3.4.2-1", "MQTT-3.5.2-1")
-	c := shared(t).connect(t, session{v: v5})
+	c := shared(t).connect(t, wire.Session{V: wire.V5})
 	for qos := byte(1); qos < 3; qos++ {
-		if ack := c.publish(publish{topic: unique(), payload: "x", qos: qos}); ack.code != 0 && ack.code != 0x10 {
+		if ack := c.publish(wire.Publish{Topic: unique(), Payload: "x", QoS: qos}); ack.Code != 0 && ack.Code != 0x10 {
 			t.Errorf("QoS %d: got %s, want code 0x00 or 0x10", qos, ack)
 		}
 	}
@@ -40,12 +42,12 @@ func TestNoMatchingSubscribers(t *testing.T) {
 
 // TestIncomingDupIsNotPassedOn publishes with DUP 1.
 func TestIncomingDupIsNotPassedOn(t *testing.T) {
-	both(t, in311("MQTT-3.3.1-3"), in5("MQTT-3.3.1-3"), func(t *testing.T, v version) {
-		c, topic := shared(t).connect(t, session{v: v}), unique()
+	both(t, in311("MQTT-3.3.1-3"), in5("MQTT-3.3.1-3"), func(t *testing.T, v wire.Version) {
+		c, topic := shared(t).connect(t, wire.Session{V: v}), unique()
 		c.subscribe(topic, 2)
 		for qos := byte(1); qos < 3; qos++ {
-			c.publish(publish{topic: topic, payload: "dup", qos: qos, dup: true})
-			if p := c.receive(topic, "dup"); p.dup {
+			c.publish(wire.Publish{Topic: topic, Payload: "dup", QoS: qos, Dup: true})
+			if p := c.receive(topic, "dup"); p.Dup {
 				t.Errorf("QoS %d: DUP was passed on", qos)
 			}
 		}
@@ -54,11 +56,11 @@ func TestIncomingDupIsNotPassedOn(t *testing.T) {
 
 // TestQoS1ReceiverTakesRepeatAsNew repeats a PUBLISH after its PUBACK.
 func TestQoS1ReceiverTakesRepeatAsNew(t *testing.T) {
-	both(t, in311("MQTT-4.3.2-2"), in5("MQTT-4.3.2-5"), func(t *testing.T, v version) {
-		c, topic := shared(t).connect(t, session{v: v}), unique()
+	both(t, in311("MQTT-4.3.2-2"), in5("MQTT-4.3.2-5"), func(t *testing.T, v wire.Version) {
+		c, topic := shared(t).connect(t, wire.Session{V: v}), unique()
 		c.subscribe(topic, 1)
 		for i, dup := range []bool{false, true, false, true} {
-			c.publish(publish{topic: topic, payload: fmt.Sprint(i), qos: 1, id: 5, dup: dup})
+			c.publish(wire.Publish{Topic: topic, Payload: fmt.Sprint(i), QoS: 1, ID: 5, Dup: dup})
 			c.receive(topic, fmt.Sprint(i))
 		}
 		c.silent(c)
@@ -69,39 +71,39 @@ func TestQoS1ReceiverTakesRepeatAsNew(t *testing.T) {
 // and after a reconnect.
 func TestQoS2ReceiverDeliversOnce(t *testing.T) {
 	both(t, in311("MQTT-4.3.3-2", "MQTT-2.3.1-3"), in5("MQTT-4.3.3-8", "MQTT-4.3.3-10", "MQTT-4.3.3-11", "MQTT-4.3.3-12", "MQTT-3.7.2-1"),
-		func(t *testing.T, v version) {
+		func(t *testing.T, v wire.Version) {
 			topic := unique()
-			sub := shared(t).connect(t, session{v: v})
+			sub := shared(t).connect(t, wire.Session{V: v})
 			sub.subscribe(topic, 2)
-			s := session{v: v, id: unique(), persist: true}
+			s := wire.Session{V: v, ID: unique(), Persist: true}
 			c := shared(t).connect(t, s)
-			again := publish{topic: topic, payload: "once", qos: 2, id: 5}
+			again := wire.Publish{Topic: topic, Payload: "once", QoS: 2, ID: 5}
 			want := func(typ byte, codes ...byte) {
 				t.Helper()
-				if p := c.read(); p.typ != typ || p.id != 5 || !slices.Contains(append(codes, 0), p.code) {
-					t.Fatalf("got %s, want %s for packet 5", p, typeNames[typ])
+				if p := c.read(); p.Type != typ || p.ID != 5 || !slices.Contains(append(codes, 0), p.Code) {
+					t.Fatalf("got %s, want %s for packet 5", p, wire.TypeNames[typ])
 				}
 			}
-			c.write(again.bytes(v))
-			want(typePubrec, 0x10)
-			again.dup = true
-			c.write(again.bytes(v))
-			want(typePubrec, 0x10)
+			c.write(again.Bytes(v))
+			want(wire.TypePubrec, 0x10)
+			again.Dup = true
+			c.write(again.Bytes(v))
+			want(wire.TypePubrec, 0x10)
 			c.drop()
 			c = shared(t).connect(t, s)
-			if !c.connack.present {
+			if !c.connack.Present {
 				t.Fatal("no session present")
 			}
-			c.write(again.bytes(v))
-			want(typePubrec, 0x10)
-			c.write(ackBytes(v, typePubrel, 5, 0, nil))
-			want(typePubcomp)
-			c.write(ackBytes(v, typePubrel, 5, 0, nil)) // a repeat, as after a lost PUBCOMP
-			want(typePubcomp, 0x92)
+			c.write(again.Bytes(v))
+			want(wire.TypePubrec, 0x10)
+			c.write(wire.AckBytes(v, wire.TypePubrel, 5, 0, nil))
+			want(wire.TypePubcomp)
+			c.write(wire.AckBytes(v, wire.TypePubrel, 5, 0, nil)) // a repeat, as after a lost PUBCOMP
+			want(wire.TypePubcomp, 0x92)
 			sub.receive(topic, "once")
 			sub.silent(c)
-			again.payload = "new"
-			again.dup = false
+			again.Payload = "new"
+			again.Dup = false
 			c.publish(again)
 			sub.receive(topic, "new")
 		})
@@ -109,9 +111,9 @@ func TestQoS2ReceiverDeliversOnce(t *testing.T) {
 
 // TestReleaseOfUnknownID is answered with PUBCOMP 0x92 in 5.0.
 func TestReleaseOfUnknownID(t *testing.T) {
-	both(t, in311("MQTT-4.3.3-2"), in5("MQTT-3.7.2-1", "MQTT-4.3.3-11"), func(t *testing.T, v version) {
-		c := shared(t).connect(t, session{v: v})
-		if comp := c.release(4711); v == v5 && comp.code != 0x92 {
+	both(t, in311("MQTT-4.3.3-2"), in5("MQTT-3.7.2-1", "MQTT-4.3.3-11"), func(t *testing.T, v wire.Version) {
+		c := shared(t).connect(t, wire.Session{V: v})
+		if comp := c.release(4711); v == wire.V5 && comp.Code != 0x92 {
 			t.Errorf("got %s, want code 0x92", comp)
 		}
 	})
@@ -119,14 +121,14 @@ func TestReleaseOfUnknownID(t *testing.T) {
 
 // TestAcksOfUnknownIDsDoNoHarm sends acknowledgements of what was never sent.
 func TestAcksOfUnknownIDsDoNoHarm(t *testing.T) {
-	both(t, in311("MQTT-7.0.0-2"), in5("MQTT-3.6.2-1"), func(t *testing.T, v version) {
-		c, topic := shared(t).connect(t, session{v: v}), unique()
-		c.write(ackBytes(v, typePuback, 4711, 0, nil))
-		c.write(ackBytes(v, typePubcomp, 4711, 0, nil))
+	both(t, in311("MQTT-7.0.0-2"), in5("MQTT-3.6.2-1"), func(t *testing.T, v wire.Version) {
+		c, topic := shared(t).connect(t, wire.Session{V: v}), unique()
+		c.write(wire.AckBytes(v, wire.TypePuback, 4711, 0, nil))
+		c.write(wire.AckBytes(v, wire.TypePubcomp, 4711, 0, nil))
 		c.ping()
-		if v == v5 {
-			c.write(ackBytes(v, typePubrec, 4711, 0, nil))
-			if rel := c.expect(typePubrel); rel.id != 4711 || rel.code != 0x92 {
+		if v == wire.V5 {
+			c.write(wire.AckBytes(v, wire.TypePubrec, 4711, 0, nil))
+			if rel := c.expect(wire.TypePubrel); rel.ID != 4711 || rel.Code != 0x92 {
 				t.Errorf("PUBREC of an unknown packet: got %s, want PUBREL 0x92", rel)
 			}
 			c.pubcomp(4711)
@@ -141,25 +143,25 @@ func TestAcksOfUnknownIDsDoNoHarm(t *testing.T) {
 // the next connection with its packet id and DUP 1; acknowledged, never again.
 func TestQoS1SenderHoldsUntilPuback(t *testing.T) {
 	both(t, in311("MQTT-4.3.2-1", "MQTT-4.4.0-1", "MQTT-3.3.1-1", "MQTT-2.3.1-4", "MQTT-4.1.0-1"),
-		in5("MQTT-4.3.2-1", "MQTT-4.3.2-2", "MQTT-4.3.2-3", "MQTT-4.4.0-1", "MQTT-3.3.1-1", "MQTT-2.2.1-4"), func(t *testing.T, v version) {
+		in5("MQTT-4.3.2-1", "MQTT-4.3.2-2", "MQTT-4.3.2-3", "MQTT-4.4.0-1", "MQTT-3.3.1-1", "MQTT-2.2.1-4"), func(t *testing.T, v wire.Version) {
 			topic := unique()
-			s := session{v: v, id: unique(), persist: true}
-			c, pub := shared(t).connect(t, s), shared(t).connect(t, session{v: v})
+			s := wire.Session{V: v, ID: unique(), Persist: true}
+			c, pub := shared(t).connect(t, s), shared(t).connect(t, wire.Session{V: v})
 			c.subscribe(topic, 1)
 			pub.send(topic, "x", 1)
 			first := c.message(topic, "x")
-			if first.qos != 1 || first.dup {
+			if first.QoS != 1 || first.Dup {
 				t.Fatalf("first delivery: %s, want QoS 1, DUP 0", first)
 			}
 			for range 2 {
 				c.drop()
 				c = shared(t).connect(t, s)
 				again := c.message(topic, "x")
-				if again.id != first.id || !again.dup || again.qos != 1 {
-					t.Fatalf("re-delivery: %s, want packet id %d, DUP 1, QoS 1", again, first.id)
+				if again.ID != first.ID || !again.Dup || again.QoS != 1 {
+					t.Fatalf("re-delivery: %s, want packet id %d, DUP 1, QoS 1", again, first.ID)
 				}
 			}
-			c.puback(first.id, 0)
+			c.puback(first.ID, 0)
 			c.ping()
 			c.drop()
 			c = shared(t).connect(t, s)
@@ -171,34 +173,34 @@ func TestQoS1SenderHoldsUntilPuback(t *testing.T) {
 func TestQoS2SenderSteps(t *testing.T) {
 	both(t, in311("MQTT-4.3.3-1", "MQTT-4.4.0-1", "MQTT-3.3.1-1", "MQTT-2.3.1-6", "MQTT-2.3.1-4"),
 		in5("MQTT-4.3.3-1", "MQTT-4.3.3-2", "MQTT-4.3.3-3", "MQTT-4.3.3-4", "MQTT-4.3.3-5", "MQTT-4.3.3-6", "MQTT-4.4.0-1", "MQTT-3.3.1-1", "MQTT-3.6.2-1", "MQTT-2.2.1-5"),
-		func(t *testing.T, v version) {
+		func(t *testing.T, v wire.Version) {
 			topic := unique()
-			s := session{v: v, id: unique(), persist: true}
-			c, pub := shared(t).connect(t, s), shared(t).connect(t, session{v: v})
+			s := wire.Session{V: v, ID: unique(), Persist: true}
+			c, pub := shared(t).connect(t, s), shared(t).connect(t, wire.Session{V: v})
 			c.subscribe(topic, 2)
 			pub.send(topic, "x", 2)
 			first := c.message(topic, "x")
-			if first.qos != 2 || first.dup {
+			if first.QoS != 2 || first.Dup {
 				t.Fatalf("first delivery: %s, want QoS 2, DUP 0", first)
 			}
 			c.drop()
 			c = shared(t).connect(t, s)
-			if again := c.message(topic, "x"); again.id != first.id || !again.dup || again.qos != 2 {
-				t.Fatalf("re-delivery: %s, want packet id %d, DUP 1, QoS 2", again, first.id)
+			if again := c.message(topic, "x"); again.ID != first.ID || !again.Dup || again.QoS != 2 {
+				t.Fatalf("re-delivery: %s, want packet id %d, DUP 1, QoS 2", again, first.ID)
 			}
-			c.pubrec(first.id, 0)
-			if rel := c.expect(typePubrel); rel.id != first.id || rel.code != 0 {
-				t.Fatalf("got %s, want PUBREL for packet %d", rel, first.id)
+			c.pubrec(first.ID, 0)
+			if rel := c.expect(wire.TypePubrel); rel.ID != first.ID || rel.Code != 0 {
+				t.Fatalf("got %s, want PUBREL for packet %d", rel, first.ID)
 			}
 			for range 2 {
 				c.drop()
 				c = shared(t).connect(t, s)
 				// No PUBLISH again: the PUBREL only.
-				if rel := c.read(); rel.typ != typePubrel || rel.id != first.id {
-					t.Fatalf("after PUBREC and reconnect: got %s, want PUBREL for packet %d", rel, first.id)
+				if rel := c.read(); rel.Type != wire.TypePubrel || rel.ID != first.ID {
+					t.Fatalf("after PUBREC and reconnect: got %s, want PUBREL for packet %d", rel, first.ID)
 				}
 			}
-			c.pubcomp(first.id)
+			c.pubcomp(first.ID)
 			c.ping()
 			c.drop()
 			c = shared(t).connect(t, s)
@@ -209,18 +211,18 @@ func TestQoS2SenderSteps(t *testing.T) {
 
 // TestPubrecRepeated: the PUBREL comes for each PUBREC.
 func TestPubrecRepeated(t *testing.T) {
-	both(t, in311("MQTT-4.3.3-1"), in5("MQTT-4.3.3-4", "MQTT-3.6.2-1"), func(t *testing.T, v version) {
-		c, topic := shared(t).connect(t, session{v: v}), unique()
+	both(t, in311("MQTT-4.3.3-1"), in5("MQTT-4.3.3-4", "MQTT-3.6.2-1"), func(t *testing.T, v wire.Version) {
+		c, topic := shared(t).connect(t, wire.Session{V: v}), unique()
 		c.subscribe(topic, 2)
 		c.send(topic, "x", 2)
 		p := c.message(topic, "x")
 		for range 2 {
-			c.pubrec(p.id, 0)
-			if rel := c.expect(typePubrel); rel.id != p.id {
-				t.Errorf("got %s, want PUBREL for packet %d", rel, p.id)
+			c.pubrec(p.ID, 0)
+			if rel := c.expect(wire.TypePubrel); rel.ID != p.ID {
+				t.Errorf("got %s, want PUBREL for packet %d", rel, p.ID)
 			}
 		}
-		c.pubcomp(p.id)
+		c.pubcomp(p.ID)
 		c.silent(c)
 	})
 }
@@ -229,17 +231,17 @@ func TestPubrecRepeated(t *testing.T) {
 func TestNegativeAckEndsDelivery(t *testing.T) {
 	only5(t, "MQTT-4.4.0-2")
 	topic := unique()
-	s := session{v: v5, id: unique(), persist: true, props: props{num(propReceiveMaximum, 2)}}
-	c, pub := shared(t).connect(t, s), shared(t).connect(t, session{v: v5})
+	s := wire.Session{V: wire.V5, ID: unique(), Persist: true, Props: wire.Props{wire.Num(wire.PropReceiveMaximum, 2)}}
+	c, pub := shared(t).connect(t, s), shared(t).connect(t, wire.Session{V: wire.V5})
 	c.subscribe(topic, 2)
 	pub.send(topic, "one", 1)
 	pub.send(topic, "two", 2)
 	pub.send(topic, "three", 1)
 	one, two := c.message(topic, "one"), c.message(topic, "two")
-	c.puback(one.id, 0x97)
-	c.pubrec(two.id, 0x83)
+	c.puback(one.ID, 0x97)
+	c.pubrec(two.ID, 0x83)
 	three := c.message(topic, "three") // the negative acks gave quota back, and no PUBREL came
-	c.puback(three.id, 0)
+	c.puback(three.ID, 0)
 	c.ping()
 	c.drop()
 	c = shared(t).connect(t, s)
@@ -250,97 +252,97 @@ func TestNegativeAckEndsDelivery(t *testing.T) {
 // TestNoResendOnLiveConnection sets a short retry interval and shows that 5.0
 // never uses it, and that older versions repeat with the same id and DUP 1.
 func TestNoResendOnLiveConnection(t *testing.T) {
-	both(t, in311("MQTT-3.3.1-1", "MQTT-2.3.1-4", "MQTT-4.3.2-1"), in5("MQTT-4.4.0-1"), func(t *testing.T, v version) {
+	both(t, in311("MQTT-3.3.1-1", "MQTT-2.3.1-4", "MQTT-4.3.2-1"), in5("MQTT-4.4.0-1"), func(t *testing.T, v wire.Version) {
 		b := startBroker(t, map[string]string{"zone.external.retry_interval": "1s"})
 		topic := unique()
-		c, pub := b.connect(t, session{v: v}), b.connect(t, session{v: v})
+		c, pub := b.connect(t, wire.Session{V: v}), b.connect(t, wire.Session{V: v})
 		c.subscribe(topic, 2)
 		pub.send(topic, "x", 1)
 		first := c.message(topic, "x")
 		for start := time.Now(); time.Since(start) < 2500*time.Millisecond; {
-			c.write(pingBytes())
-			for p := c.read(); p.typ != typePingresp; p = c.read() {
-				if v == v5 {
+			c.write(wire.PingBytes())
+			for p := c.read(); p.Type != wire.TypePingresp; p = c.read() {
+				if v == wire.V5 {
 					t.Fatalf("got %s on a live connection", p)
 				}
-				if p.typ != typePublish || p.id != first.id || !p.dup || p.payload != "x" {
-					t.Fatalf("got %s, want the PUBLISH of packet %d with DUP 1", p, first.id)
+				if p.Type != wire.TypePublish || p.ID != first.ID || !p.Dup || p.Payload != "x" {
+					t.Fatalf("got %s, want the PUBLISH of packet %d with DUP 1", p, first.ID)
 				}
 			}
 			time.Sleep(50 * time.Millisecond) // the interval is the subject of this test
 		}
-		c.puback(first.id, 0)
+		c.puback(first.ID, 0)
 	})
 }
 
 // TestBrokerPacketIDs lets the broker go once round its identifiers while one
 // message stays unacknowledged: its identifier is never used for another.
 func TestBrokerPacketIDs(t *testing.T) {
-	both(t, in311("MQTT-2.3.1-4", "MQTT-2.3.1-1"), in5("MQTT-2.2.1-4", "MQTT-4.3.2-1", "MQTT-4.3.3-1"), func(t *testing.T, v version) {
+	both(t, in311("MQTT-2.3.1-4", "MQTT-2.3.1-1"), in5("MQTT-2.2.1-4", "MQTT-4.3.2-1", "MQTT-4.3.3-1"), func(t *testing.T, v wire.Version) {
 		topic := unique()
-		c, pub := shared(t).connect(t, session{v: v}), shared(t).connect(t, session{v: v})
+		c, pub := shared(t).connect(t, wire.Session{V: v}), shared(t).connect(t, wire.Session{V: v})
 		c.subscribe(topic, 2)
 		pub.send(topic, "held", 1)
 		held := c.message(topic, "held")
-		msg := publish{topic: topic, payload: "x", qos: 1}
+		msg := wire.Publish{Topic: topic, Payload: "x", QoS: 1}
 		const batch, rounds = 16, 65600 / 16
 		for range rounds {
 			var out []byte
 			for range batch {
-				if msg.id++; msg.id == 0 {
-					msg.id = 1
+				if msg.ID++; msg.ID == 0 {
+					msg.ID = 1
 				}
-				out = append(out, msg.bytes(v)...)
+				out = append(out, msg.Bytes(v)...)
 			}
 			pub.write(out)
 			out = out[:0]
 			for range batch {
-				p := c.expect(typePublish) // conn.check compares with what is in flight
-				for v == v311 && p.id == held.id && p.dup {
-					p = c.expect(typePublish) // re-sent on a live connection, as 3.1.1 allows
+				p := c.expect(wire.TypePublish) // conn.check compares with what is in flight
+				for v == wire.V311 && p.ID == held.ID && p.Dup {
+					p = c.expect(wire.TypePublish) // re-sent on a live connection, as 3.1.1 allows
 				}
-				if p.topic != topic || p.payload != "x" {
-					t.Fatalf("got %q on %q, want %q on %q", p.payload, p.topic, "x", topic)
+				if p.Topic != topic || p.Payload != "x" {
+					t.Fatalf("got %q on %q, want %q on %q", p.Payload, p.Topic, "x", topic)
 				}
-				delete(c.unacked, p.id)
-				out = append(out, ackBytes(v, typePuback, p.id, 0, nil)...)
+				delete(c.unacked, p.ID)
+				out = append(out, wire.AckBytes(v, wire.TypePuback, p.ID, 0, nil)...)
 			}
 			c.write(out)
 			for range batch {
-				pub.expect(typePuback)
+				pub.expect(wire.TypePuback)
 			}
 		}
-		c.puback(held.id, 0)
+		c.puback(held.ID, 0)
 		c.silent(pub)
 	})
 }
 
 // TestOrder publishes a long run at each QoS to several kinds of subscriber.
 func TestOrder(t *testing.T) {
-	both(t, in311("MQTT-4.6.0-5", "MQTT-4.6.0-6"), in5("MQTT-4.6.0-5", "MQTT-4.6.0-6"), func(t *testing.T, v version) {
+	both(t, in311("MQTT-4.6.0-5", "MQTT-4.6.0-6"), in5("MQTT-4.6.0-5", "MQTT-4.6.0-6"), func(t *testing.T, v wire.Version) {
 		for qos := range byte(3) {
 			t.Run(fmt.Sprint("QoS ", qos), func(t *testing.T) {
 				t.Parallel()
 				base := unique()
 				topic := base + "/x"
-				pub := shared(t).connect(t, session{v: v})
+				pub := shared(t).connect(t, wire.Session{V: v})
 				var subs []*conn
 				for _, f := range []string{topic, base + "/+", base + "/#"} {
-					c := shared(t).connect(t, session{v: v})
+					c := shared(t).connect(t, wire.Session{V: v})
 					c.subscribe(f, 2)
 					subs = append(subs, c)
 				}
 				const n, chunk = 200, 10
 				for i := 0; i < n; i += chunk {
 					for j := i; j < i+chunk; j++ {
-						pub.write(publish{topic: topic, payload: fmt.Sprint(j), qos: qos, id: uint16(j + 1)}.bytes(v))
+						pub.write(wire.Publish{Topic: topic, Payload: fmt.Sprint(j), QoS: qos, ID: uint16(j + 1)}.Bytes(v))
 					}
 					for j := i; j < i+chunk; j++ {
 						switch qos {
 						case 1:
-							pub.expect(typePuback)
+							pub.expect(wire.TypePuback)
 						case 2:
-							pub.release(pub.expect(typePubrec).id)
+							pub.release(pub.expect(wire.TypePubrec).ID)
 						}
 					}
 				}
@@ -357,33 +359,33 @@ func TestOrder(t *testing.T) {
 // TestResendOrder: unacknowledged messages come again in their first order,
 // and what was queued behind them after that.
 func TestResendOrder(t *testing.T) {
-	both(t, in311("MQTT-4.6.0-1", "MQTT-4.6.0-6", "MQTT-4.4.0-1"), in5("MQTT-4.6.0-5", "MQTT-4.4.0-1"), func(t *testing.T, v version) {
+	both(t, in311("MQTT-4.6.0-1", "MQTT-4.6.0-6", "MQTT-4.4.0-1"), in5("MQTT-4.6.0-5", "MQTT-4.4.0-1"), func(t *testing.T, v wire.Version) {
 		for qos := byte(1); qos < 3; qos++ {
 			topic := unique()
-			s := session{v: v, id: unique(), persist: true}
-			c, pub := shared(t).connect(t, s), shared(t).connect(t, session{v: v})
+			s := wire.Session{V: v, ID: unique(), Persist: true}
+			c, pub := shared(t).connect(t, s), shared(t).connect(t, wire.Session{V: v})
 			c.subscribe(topic, qos)
 			ids := map[int]uint16{}
 			for i := range 8 {
 				pub.send(topic, fmt.Sprint(i), qos)
-				ids[i] = c.message(topic, fmt.Sprint(i)).id
+				ids[i] = c.message(topic, fmt.Sprint(i)).ID
 			}
 			c.disconnect() // the broker has ended the connection before it closes: what follows is queued
 			for i := 8; i < 16; i++ {
 				pub.send(topic, fmt.Sprint(i), qos)
 			}
 			c = shared(t).connect(t, s)
-			var got []*packet
+			var got []*wire.Packet
 			for i := range 8 {
 				p := c.message(topic, fmt.Sprint(i))
-				if p.id != ids[i] || !p.dup {
-					t.Errorf("QoS %d: message %d came again with packet id %d, DUP %v, want %d, DUP 1", qos, i, p.id, p.dup, ids[i])
+				if p.ID != ids[i] || !p.Dup {
+					t.Errorf("QoS %d: message %d came again with packet id %d, DUP %v, want %d, DUP 1", qos, i, p.ID, p.Dup, ids[i])
 				}
 				got = append(got, p)
 			}
 			for i := 8; i < 16; i++ {
 				p := c.message(topic, fmt.Sprint(i))
-				if p.dup {
+				if p.Dup {
 					t.Errorf("QoS %d: first delivery of message %d has DUP 1", qos, i)
 				}
 				got = append(got, p)
@@ -398,22 +400,22 @@ func TestResendOrder(t *testing.T) {
 
 // TestPubrelOrder: PUBRELs go in the order of the PUBRECs.
 func TestPubrelOrder(t *testing.T) {
-	both(t, in311("MQTT-4.6.0-4", "MQTT-4.6.0-6"), in5("MQTT-4.3.3-4"), func(t *testing.T, v version) {
+	both(t, in311("MQTT-4.6.0-4", "MQTT-4.6.0-6"), in5("MQTT-4.3.3-4"), func(t *testing.T, v wire.Version) {
 		topic := unique()
-		c, pub := shared(t).connect(t, session{v: v}), shared(t).connect(t, session{v: v})
+		c, pub := shared(t).connect(t, wire.Session{V: v}), shared(t).connect(t, wire.Session{V: v})
 		c.subscribe(topic, 2)
 		var ids []uint16
 		for i := range 6 {
 			pub.send(topic, fmt.Sprint(i), 2)
-			ids = append(ids, c.message(topic, fmt.Sprint(i)).id)
+			ids = append(ids, c.message(topic, fmt.Sprint(i)).ID)
 		}
 		var out []byte
 		for _, id := range ids {
-			out = append(out, ackBytes(v, typePubrec, id, 0, nil)...)
+			out = append(out, wire.AckBytes(v, wire.TypePubrec, id, 0, nil)...)
 		}
 		c.write(out)
 		for _, id := range ids {
-			if rel := c.read(); rel.typ != typePubrel || rel.id != id {
+			if rel := c.read(); rel.Type != wire.TypePubrel || rel.ID != id {
 				t.Fatalf("got %s, want PUBREL for packet %d", rel, id)
 			}
 		}
@@ -427,10 +429,10 @@ func TestPubrelOrder(t *testing.T) {
 // TestOrderBehindQueue: messages of QoS 0 that wait behind others in the queue
 // of a session are not overtaken by later ones of their topic.
 func TestOrderBehindQueue(t *testing.T) {
-	both(t, in311("MQTT-4.6.0-5", "MQTT-4.6.0-6"), in5("MQTT-4.6.0-5", "MQTT-4.6.0-6"), func(t *testing.T, v version) {
+	both(t, in311("MQTT-4.6.0-5", "MQTT-4.6.0-6"), in5("MQTT-4.6.0-5", "MQTT-4.6.0-6"), func(t *testing.T, v wire.Version) {
 		topic := unique()
-		s := session{v: v, id: unique(), persist: true}
-		c, pub := shared(t).connect(t, s), shared(t).connect(t, session{v: v})
+		s := wire.Session{V: v, ID: unique(), Persist: true}
+		c, pub := shared(t).connect(t, s), shared(t).connect(t, wire.Session{V: v})
 		c.subscribe(topic, 2)
 		c.disconnect()
 		const n = 60 // more than the broker delivers unacknowledged
@@ -443,17 +445,17 @@ func TestOrderBehindQueue(t *testing.T) {
 		pub.send(topic, "third", 0)
 		next, rest := 0, []string{"first", "second", "third"}
 		for next < n || len(rest) > 0 {
-			p := c.expect(typePublish)
+			p := c.expect(wire.TypePublish)
 			c.ack(p)
 			switch {
-			case p.qos == 1 && p.payload == fmt.Sprint(next):
+			case p.QoS == 1 && p.Payload == fmt.Sprint(next):
 				next++
-			case p.qos == 0 && len(rest) == 3 && p.payload == "second":
+			case p.QoS == 0 && len(rest) == 3 && p.Payload == "second":
 				rest = rest[2:] // a broker need not keep QoS 0 for an offline client
-			case p.qos == 0 && len(rest) > 0 && p.payload == rest[0]:
+			case p.QoS == 0 && len(rest) > 0 && p.Payload == rest[0]:
 				rest = rest[1:]
 			default:
-				t.Fatalf("got %q at QoS %d, want %d at QoS 1 or one of %q at QoS 0", p.payload, p.qos, next, rest)
+				t.Fatalf("got %q at QoS %d, want %d at QoS 1 or one of %q at QoS 0", p.Payload, p.QoS, next, rest)
 			}
 		}
 		c.silent(pub)

@@ -3,6 +3,8 @@ package mqtt
 import (
 	"fmt"
 	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 )
 
 func TestInvalidSharedFilters(t *testing.T) {
@@ -23,15 +25,15 @@ func TestInvalidSharedFilters(t *testing.T) {
 	} {
 		t.Run(tc.filter, func(t *testing.T) {
 			only5(t, tc.id)
-			notGranted(t, shared(t), v5, tc.filter, 0)
+			notGranted(t, shared(t), wire.V5, tc.filter, 0)
 		})
 	}
 }
 
 func TestNoLocalOnSharedSubscription(t *testing.T) {
 	only5(t, "MQTT-3.8.3-4", "MQTT-4.13.1-1")
-	c := shared(t).connect(t, session{v: v5})
-	c.write(subscribeBytes(v5, 1, nil, filter{"$share/g/" + unique(), 1 | optNoLocal}))
+	c := shared(t).connect(t, wire.Session{V: wire.V5})
+	c.write(wire.SubscribeBytes(wire.V5, 1, nil, wire.Filter{Name: "$share/g/" + unique(), Opts: 1 | wire.OptNoLocal}))
 	c.closed(0x82)
 }
 
@@ -40,14 +42,14 @@ func TestNoLocalOnSharedSubscription(t *testing.T) {
 func TestSharedDelivery(t *testing.T) {
 	only5(t, "MQTT-4.8.2-1", "MQTT-4.8.2-3", "MQTT-3.9.3-2")
 	base := unique()
-	pub, outside := shared(t).connect(t, session{v: v5}), shared(t).connect(t, session{v: v5})
+	pub, outside := shared(t).connect(t, wire.Session{V: wire.V5}), shared(t).connect(t, wire.Session{V: wire.V5})
 	outside.subscribe(base+"/+", 2)
 	groups := map[string][]*conn{}
 	for _, g := range []string{"one", "two"} {
 		for qos := range byte(3) {
-			c := shared(t).connect(t, session{v: v5})
-			if ack := c.subscribe(fmt.Sprintf("$share/%s%s/%s/+", g, base, base), qos); ack.codes[0] != qos {
-				t.Errorf("granted 0x%02x, want %d", ack.codes[0], qos)
+			c := shared(t).connect(t, wire.Session{V: wire.V5})
+			if ack := c.subscribe(fmt.Sprintf("$share/%s%s/%s/+", g, base, base), qos); ack.Codes[0] != qos {
+				t.Errorf("granted 0x%02x, want %d", ack.Codes[0], qos)
 			}
 			groups[g] = append(groups[g], c)
 		}
@@ -64,14 +66,14 @@ func TestSharedDelivery(t *testing.T) {
 			c.subscribe(end, 1)
 			pub.send(end, "end", 1)
 			for {
-				p := c.expect(typePublish)
+				p := c.expect(wire.TypePublish)
 				c.ack(p)
-				if p.topic == end {
+				if p.Topic == end {
 					break
 				}
-				seen[p.payload]++
-				if p.qos != byte(granted) {
-					t.Errorf("group %s: delivered at QoS %d to a member granted %d", g, p.qos, granted)
+				seen[p.Payload]++
+				if p.QoS != byte(granted) {
+					t.Errorf("group %s: delivered at QoS %d to a member granted %d", g, p.QoS, granted)
 				}
 			}
 		}
@@ -90,24 +92,24 @@ func TestSharedDelivery(t *testing.T) {
 
 // cutOff has a shared QoS 2 delivery to a lone member cut off, either before
 // or after its PUBREC, and lets another member join.
-func cutOff(t *testing.T, released bool) (s session, topic string, id uint16, other, pub *conn) {
+func cutOff(t *testing.T, released bool) (s wire.Session, topic string, id uint16, other, pub *conn) {
 	t.Helper()
 	topic = unique()
-	s = session{v: v5, id: unique(), persist: true}
+	s = wire.Session{V: wire.V5, ID: unique(), Persist: true}
 	group := "$share/g" + topic + "/" + topic
-	pub = shared(t).connect(t, session{v: v5})
+	pub = shared(t).connect(t, wire.Session{V: wire.V5})
 	c := shared(t).connect(t, s)
 	c.subscribe(group, 2)
 	pub.send(topic, "cut off", 2)
 	p := c.message(topic, "cut off")
 	if released {
-		c.pubrec(p.id, 0)
-		c.expect(typePubrel)
+		c.pubrec(p.ID, 0)
+		c.expect(wire.TypePubrel)
 	}
-	other = shared(t).connect(t, session{v: v5})
+	other = shared(t).connect(t, wire.Session{V: wire.V5})
 	other.subscribe(group, 2)
 	c.drop()
-	return s, topic, p.id, other, pub
+	return s, topic, p.ID, other, pub
 }
 
 func TestSharedQoS2IsFinishedWithTheSameClient(t *testing.T) {
@@ -117,13 +119,13 @@ func TestSharedQoS2IsFinishedWithTheSameClient(t *testing.T) {
 		other.silent(pub)
 		c := shared(t).connect(t, s)
 		if released {
-			if rel := c.expect(typePubrel); rel.id != id {
+			if rel := c.expect(wire.TypePubrel); rel.ID != id {
 				t.Errorf("got %s, want PUBREL of packet %d", rel, id)
 			}
 			c.pubcomp(id)
 		} else {
 			p := c.message(topic, "cut off")
-			if p.id != id || !p.dup {
+			if p.ID != id || !p.Dup {
 				t.Errorf("got %s, want packet %d with DUP 1", p, id)
 			}
 			c.ack(p)
@@ -137,7 +139,7 @@ func TestSharedQoS2OfEndedSession(t *testing.T) {
 	only5(t, "MQTT-4.8.2-5")
 	for _, released := range []bool{false, true} {
 		s, _, _, other, pub := cutOff(t, released)
-		shared(t).connect(t, session{v: v5, id: s.id}).ping() // a clean start ends the session
+		shared(t).connect(t, wire.Session{V: wire.V5, ID: s.ID}).ping() // a clean start ends the session
 		other.silent(pub)
 	}
 }
@@ -146,15 +148,15 @@ func TestSharedNegativeAck(t *testing.T) {
 	only5(t, "MQTT-4.8.2-6")
 	topic := unique()
 	group := "$share/g" + topic + "/" + topic
-	pub, c := shared(t).connect(t, session{v: v5}), shared(t).connect(t, session{v: v5})
+	pub, c := shared(t).connect(t, wire.Session{V: wire.V5}), shared(t).connect(t, wire.Session{V: wire.V5})
 	c.subscribe(group, 2)
 	pub.send(topic, "one", 1)
 	pub.send(topic, "two", 2)
 	one, two := c.message(topic, "one"), c.message(topic, "two")
-	other := shared(t).connect(t, session{v: v5})
+	other := shared(t).connect(t, wire.Session{V: wire.V5})
 	other.subscribe(group, 2)
-	c.puback(one.id, 0x97)
-	c.pubrec(two.id, 0x80)
+	c.puback(one.ID, 0x97)
+	c.pubrec(two.ID, 0x80)
 	c.ping()
 	c.disconnect()
 	other.silent(pub)
@@ -163,12 +165,12 @@ func TestSharedNegativeAck(t *testing.T) {
 func TestSharedSubscriptionsNotAvailable(t *testing.T) {
 	only5(t, "MQTT-3.9.3-2")
 	b := startBroker(t, map[string]string{"zone.external.shared_subscription": "false"})
-	c, topic := b.connect(t, session{v: v5}), unique()
-	if got := c.connack.props.num(propSharedAvailable, 1); got != 0 {
+	c, topic := b.connect(t, wire.Session{V: wire.V5}), unique()
+	if got := c.connack.Props.Num(wire.PropSharedAvailable, 1); got != 0 {
 		t.Errorf("CONNACK announces shared subscriptions %d, want 0", got)
 	}
-	ack := c.trySubscribe(nil, filter{"$share/g/" + topic, 1}, filter{topic, 1})
-	if ack.codes[0] != 0x9e || ack.codes[1] != 1 {
-		t.Errorf("codes % x, want 9e 01", ack.codes)
+	ack := c.trySubscribe(nil, wire.Filter{Name: "$share/g/" + topic, Opts: 1}, wire.Filter{Name: topic, Opts: 1})
+	if ack.Codes[0] != 0x9e || ack.Codes[1] != 1 {
+		t.Errorf("codes % x, want 9e 01", ack.Codes)
 	}
 }

@@ -4,26 +4,28 @@ import (
 	"bytes"
 	"fmt"
 	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 )
 
 // TestSubackCodes asks for several filters at once.
 func TestSubackCodes(t *testing.T) {
 	both(t, in311("MQTT-3.8.4-1", "MQTT-3.8.4-2", "MQTT-3.8.4-4", "MQTT-3.8.4-5", "MQTT-3.9.3-1", "MQTT-3.9.3-2", "MQTT-2.3.1-7"),
 		in5("MQTT-3.8.4-1", "MQTT-3.8.4-2", "MQTT-3.8.4-5", "MQTT-3.8.4-6", "MQTT-3.8.4-7", "MQTT-3.9.3-1", "MQTT-3.9.3-2", "MQTT-2.2.1-6", "MQTT-2.2.2-1"),
-		func(t *testing.T, v version) {
+		func(t *testing.T, v wire.Version) {
 			base := unique()
-			c := shared(t).connect(t, session{v: v})
+			c := shared(t).connect(t, wire.Session{V: v})
 			for _, id := range []uint16{1, 0x00ff, 0x1234, 65535} {
-				c.write(subscribeBytes(v, id, nil, filter{base + "/2", 2}, filter{base + "/0", 0}, filter{base + "/1", 1}, filter{base + "/2b", 2}))
-				ack := c.expect(typeSuback)
-				if ack.id != id || !bytes.Equal(ack.codes, []byte{2, 0, 1, 2}) {
+				c.write(wire.SubscribeBytes(v, id, nil, wire.Filter{Name: base + "/2", Opts: 2}, wire.Filter{Name: base + "/0", Opts: 0}, wire.Filter{Name: base + "/1", Opts: 1}, wire.Filter{Name: base + "/2b", Opts: 2}))
+				ack := c.expect(wire.TypeSuback)
+				if ack.ID != id || !bytes.Equal(ack.Codes, []byte{2, 0, 1, 2}) {
 					t.Errorf("got %s, want packet id %d and codes 02 00 01 02", ack, id)
 				}
 			}
 			for topic, qos := range map[string]byte{"/0": 0, "/1": 1, "/2": 2, "/2b": 2} {
 				c.send(base+topic, topic, 2)
-				if p := c.receive(base+topic, topic); p.qos != qos {
-					t.Errorf("%s: delivered at QoS %d, want %d", topic, p.qos, qos)
+				if p := c.receive(base+topic, topic); p.QoS != qos {
+					t.Errorf("%s: delivered at QoS %d, want %d", topic, p.QoS, qos)
 				}
 			}
 			c.ping()
@@ -32,15 +34,15 @@ func TestSubackCodes(t *testing.T) {
 
 // TestSameFilterTwiceInOneSubscribe acts like two requests in sequence.
 func TestSameFilterTwiceInOneSubscribe(t *testing.T) {
-	both(t, in311("MQTT-3.8.4-4", "MQTT-3.8.4-3"), in5("MQTT-3.8.4-5", "MQTT-3.8.4-3"), func(t *testing.T, v version) {
+	both(t, in311("MQTT-3.8.4-4", "MQTT-3.8.4-3"), in5("MQTT-3.8.4-5", "MQTT-3.8.4-3"), func(t *testing.T, v wire.Version) {
 		topic := unique()
-		c := shared(t).connect(t, session{v: v})
-		if ack := c.trySubscribe(nil, filter{topic, 2}, filter{topic, 1}); !bytes.Equal(ack.codes, []byte{2, 1}) {
-			t.Errorf("codes % x, want 02 01", ack.codes)
+		c := shared(t).connect(t, wire.Session{V: v})
+		if ack := c.trySubscribe(nil, wire.Filter{Name: topic, Opts: 2}, wire.Filter{Name: topic, Opts: 1}); !bytes.Equal(ack.Codes, []byte{2, 1}) {
+			t.Errorf("codes % x, want 02 01", ack.Codes)
 		}
 		c.send(topic, "x", 2)
-		if p := c.receive(topic, "x"); p.qos != 1 {
-			t.Errorf("delivered at QoS %d, want 1", p.qos)
+		if p := c.receive(topic, "x"); p.QoS != 1 {
+			t.Errorf("delivered at QoS %d, want 1", p.QoS)
 		}
 		c.silent(c)
 	})
@@ -48,15 +50,15 @@ func TestSameFilterTwiceInOneSubscribe(t *testing.T) {
 
 // TestRefusedFilterAmongOthers has one filter that the ACL refuses.
 func TestRefusedFilterAmongOthers(t *testing.T) {
-	both(t, in311("MQTT-3.8.4-5", "MQTT-3.9.3-1", "MQTT-3.9.3-2"), in5("MQTT-3.8.4-7", "MQTT-3.9.3-1", "MQTT-3.9.3-2"), func(t *testing.T, v version) {
-		c, base := aclBroker(t).connect(t, session{v: v}), unique()
+	both(t, in311("MQTT-3.8.4-5", "MQTT-3.9.3-1", "MQTT-3.9.3-2"), in5("MQTT-3.8.4-7", "MQTT-3.9.3-1", "MQTT-3.9.3-2"), func(t *testing.T, v wire.Version) {
+		c, base := aclBroker(t).connect(t, wire.Session{V: v}), unique()
 		refused := byte(0x80)
-		if v == v5 {
+		if v == wire.V5 {
 			refused = 0x87
 		}
-		ack := c.trySubscribe(nil, filter{base + "/a", 1}, filter{"denied/" + base, 1}, filter{base + "/b", 2})
-		if !bytes.Equal(ack.codes, []byte{1, refused, 2}) {
-			t.Errorf("codes % x, want 01 %02x 02", ack.codes, refused)
+		ack := c.trySubscribe(nil, wire.Filter{Name: base + "/a", Opts: 1}, wire.Filter{Name: "denied/" + base, Opts: 1}, wire.Filter{Name: base + "/b", Opts: 2})
+		if !bytes.Equal(ack.Codes, []byte{1, refused, 2}) {
+			t.Errorf("codes % x, want 01 %02x 02", ack.Codes, refused)
 		}
 		c.send(base+"/b", "x", 1)
 		c.receive(base+"/b", "x")
@@ -66,16 +68,16 @@ func TestRefusedFilterAmongOthers(t *testing.T) {
 // TestResubscribe replaces a subscription while messages flow: the QoS
 // changes, retained messages come again, nothing is lost or doubled.
 func TestResubscribe(t *testing.T) {
-	both(t, in311("MQTT-3.8.4-3"), in5("MQTT-3.8.4-3", "MQTT-3.8.4-4"), func(t *testing.T, v version) {
+	both(t, in311("MQTT-3.8.4-3"), in5("MQTT-3.8.4-3", "MQTT-3.8.4-4"), func(t *testing.T, v wire.Version) {
 		topic := unique()
-		c, pub := shared(t).connect(t, session{v: v}), shared(t).connect(t, session{v: v})
+		c, pub := shared(t).connect(t, wire.Session{V: v}), shared(t).connect(t, wire.Session{V: v})
 		pub.retain(topic, "kept")
 		for qos := range byte(3) {
 			c.subscribe(topic, qos)
 			c.receive(topic, "kept")
 			pub.send(topic, "live", 2)
-			if p := c.receive(topic, "live"); p.qos != qos {
-				t.Errorf("subscribed again with QoS %d: delivered at %d", qos, p.qos)
+			if p := c.receive(topic, "live"); p.QoS != qos {
+				t.Errorf("subscribed again with QoS %d: delivered at %d", qos, p.QoS)
 			}
 			c.silent(pub)
 		}
@@ -84,12 +86,12 @@ func TestResubscribe(t *testing.T) {
 		const n, replacements = 60, 6
 		for i := range n {
 			if i%10 == 5 {
-				c.write(subscribeBytes(v, c.packetID(), nil, filter{topic, byte(i/10) % 3}))
+				c.write(wire.SubscribeBytes(v, c.packetID(), nil, wire.Filter{Name: topic, Opts: byte(i/10) % 3}))
 			}
-			pub.write(publish{topic: topic, payload: fmt.Sprint(i), qos: 1, id: pub.packetID()}.bytes(v))
+			pub.write(wire.Publish{Topic: topic, Payload: fmt.Sprint(i), QoS: 1, ID: pub.packetID()}.Bytes(v))
 		}
 		for range n {
-			pub.expect(typePuback)
+			pub.expect(wire.TypePuback)
 		}
 		next, subacks, retained, last := 0, 0, 0, false
 		for next < n || !last {
@@ -97,26 +99,26 @@ func TestResubscribe(t *testing.T) {
 			switch {
 			case err != nil:
 				t.Fatalf("after %d of %d messages, %d of %d SUBACKs and %d times the retained message: %v", next, n, subacks, replacements, retained, err)
-			case p.typ == typeSuback:
+			case p.Type == wire.TypeSuback:
 				subacks++
-			case p.typ == typePubrel:
-				c.pubcomp(p.id)
-			case p.typ != typePublish:
+			case p.Type == wire.TypePubrel:
+				c.pubcomp(p.ID)
+			case p.Type != wire.TypePublish:
 				t.Fatalf("got %s", p)
-			case p.retain && p.payload == "kept":
+			case p.Retain && p.Payload == "kept":
 				retained++
 				last = subacks == replacements
-			case !p.retain && p.payload == fmt.Sprint(next):
+			case !p.Retain && p.Payload == fmt.Sprint(next):
 				next++
 			default:
-				t.Fatalf("got %q (RETAIN %v), want message %d", p.payload, p.retain, next)
+				t.Fatalf("got %q (RETAIN %v), want message %d", p.Payload, p.Retain, next)
 			}
 			switch {
-			case p.typ != typePublish:
-			case p.qos == 1:
-				c.puback(p.id, 0)
-			case p.qos == 2:
-				c.pubrec(p.id, 0)
+			case p.Type != wire.TypePublish:
+			case p.QoS == 1:
+				c.puback(p.ID, 0)
+			case p.QoS == 2:
+				c.pubrec(p.ID, 0)
 			}
 		}
 		if retained > replacements {
@@ -128,37 +130,37 @@ func TestResubscribe(t *testing.T) {
 // TestUnsubscribe deletes one of several subscriptions, by its exact text.
 func TestUnsubscribe(t *testing.T) {
 	both(t, in311("MQTT-3.10.4-1", "MQTT-3.10.4-2", "MQTT-3.10.4-4", "MQTT-3.10.4-5", "MQTT-2.3.1-7"),
-		in5("MQTT-3.10.4-1", "MQTT-3.10.4-2", "MQTT-3.10.4-4", "MQTT-3.10.4-5", "MQTT-3.11.3-2", "MQTT-2.2.1-6"), func(t *testing.T, v version) {
+		in5("MQTT-3.10.4-1", "MQTT-3.10.4-2", "MQTT-3.10.4-4", "MQTT-3.10.4-5", "MQTT-3.11.3-2", "MQTT-2.2.1-6"), func(t *testing.T, v wire.Version) {
 			base := unique()
-			c := shared(t).connect(t, session{v: v})
+			c := shared(t).connect(t, wire.Session{V: v})
 			c.subscribe(base+"/+", 1)
 			// Each of these matches the topic or looks like the filter, and none is it.
 			for _, other := range []string{base + "/a", base + "/#", base + "/+/", "+/+", base + "/b", "#"} {
-				if ack := c.unsubscribe(other); v == v5 && ack.codes[0] != 0x11 {
-					t.Errorf("UNSUBSCRIBE %q: code 0x%02x, want 0x11", other, ack.codes[0])
+				if ack := c.unsubscribe(other); v == wire.V5 && ack.Codes[0] != 0x11 {
+					t.Errorf("UNSUBSCRIBE %q: code 0x%02x, want 0x11", other, ack.Codes[0])
 				}
 			}
 			c.send(base+"/a", "still", 1)
 			c.receive(base+"/a", "still")
-			if ack := c.unsubscribe(base + "/+"); v == v5 && ack.codes[0] != 0 {
-				t.Errorf("code 0x%02x, want 0", ack.codes[0])
+			if ack := c.unsubscribe(base + "/+"); v == wire.V5 && ack.Codes[0] != 0 {
+				t.Errorf("code 0x%02x, want 0", ack.Codes[0])
 			}
 			c.send(base+"/a", "gone", 1)
 			c.silent(c)
-			if ack := c.unsubscribe(base + "/+"); v == v5 && ack.codes[0] != 0x11 {
-				t.Errorf("code 0x%02x for what is gone, want 0x11", ack.codes[0])
+			if ack := c.unsubscribe(base + "/+"); v == wire.V5 && ack.Codes[0] != 0x11 {
+				t.Errorf("code 0x%02x for what is gone, want 0x11", ack.Codes[0])
 			}
 		})
 }
 
 func TestUnsubscribeSeveral(t *testing.T) {
-	both(t, in311("MQTT-3.10.4-6", "MQTT-3.10.4-4"), in5("MQTT-3.10.4-6", "MQTT-3.11.3-1", "MQTT-3.11.3-2"), func(t *testing.T, v version) {
+	both(t, in311("MQTT-3.10.4-6", "MQTT-3.10.4-4"), in5("MQTT-3.10.4-6", "MQTT-3.11.3-1", "MQTT-3.11.3-2"), func(t *testing.T, v wire.Version) {
 		base := unique()
-		c := shared(t).connect(t, session{v: v})
-		c.trySubscribe(nil, filter{base + "/a", 1}, filter{base + "/b", 1}, filter{base + "/c", 1})
+		c := shared(t).connect(t, wire.Session{V: v})
+		c.trySubscribe(nil, wire.Filter{Name: base + "/a", Opts: 1}, wire.Filter{Name: base + "/b", Opts: 1}, wire.Filter{Name: base + "/c", Opts: 1})
 		ack := c.unsubscribe(base+"/a", base+"/x", base+"/b", base+"/a")
-		if v == v5 && !bytes.Equal(ack.codes, []byte{0, 0x11, 0, 0x11}) {
-			t.Errorf("codes % x, want 00 11 00 11", ack.codes)
+		if v == wire.V5 && !bytes.Equal(ack.Codes, []byte{0, 0x11, 0, 0x11}) {
+			t.Errorf("codes % x, want 00 11 00 11", ack.Codes)
 		}
 		for _, topic := range []string{"/a", "/b", "/c"} {
 			c.send(base+topic, topic, 1)
@@ -170,45 +172,45 @@ func TestUnsubscribeSeveral(t *testing.T) {
 
 // TestUnsubscribeFinishesDeliveries: what is in flight goes on to its end.
 func TestUnsubscribeFinishesDeliveries(t *testing.T) {
-	both(t, in311("MQTT-3.10.4-3"), in5("MQTT-3.10.4-3"), func(t *testing.T, v version) {
+	both(t, in311("MQTT-3.10.4-3"), in5("MQTT-3.10.4-3"), func(t *testing.T, v wire.Version) {
 		topic := unique()
-		s := session{v: v, id: unique(), persist: true}
-		c, pub := shared(t).connect(t, s), shared(t).connect(t, session{v: v})
+		s := wire.Session{V: v, ID: unique(), Persist: true}
+		c, pub := shared(t).connect(t, s), shared(t).connect(t, wire.Session{V: v})
 		c.subscribe(topic, 2)
 		pub.send(topic, "one", 1)
 		pub.send(topic, "two", 2)
 		first, second := c.message(topic, "one"), c.message(topic, "two")
 		c.unsubscribe(topic)
 		// On this connection ...
-		c.pubrec(second.id, 0)
-		if rel := c.expect(typePubrel); rel.id != second.id {
-			t.Errorf("PUBREL for packet %d, want %d", rel.id, second.id)
+		c.pubrec(second.ID, 0)
+		if rel := c.expect(wire.TypePubrel); rel.ID != second.ID {
+			t.Errorf("PUBREL for packet %d, want %d", rel.ID, second.ID)
 		}
 		c.drop()
 		// ... and on the next, for what was not acknowledged.
 		back := shared(t).connect(t, s)
 		again := back.message(topic, "one")
-		if again.id != first.id || !again.dup {
-			t.Errorf("re-sent with packet id %d, DUP %v, want %d, DUP 1", again.id, again.dup, first.id)
+		if again.ID != first.ID || !again.Dup {
+			t.Errorf("re-sent with packet id %d, DUP %v, want %d, DUP 1", again.ID, again.Dup, first.ID)
 		}
 		back.ack(again)
-		if rel := back.expect(typePubrel); rel.id != second.id {
-			t.Errorf("PUBREL for packet %d, want %d", rel.id, second.id)
+		if rel := back.expect(wire.TypePubrel); rel.ID != second.ID {
+			t.Errorf("PUBREL for packet %d, want %d", rel.ID, second.ID)
 		}
-		back.pubcomp(second.id)
+		back.pubcomp(second.ID)
 		back.silent(pub)
 	})
 }
 
 func TestPing(t *testing.T) {
-	both(t, in311("MQTT-3.12.4-1"), in5("MQTT-3.12.4-1"), func(t *testing.T, v version) {
-		c := shared(t).connect(t, session{v: v})
+	both(t, in311("MQTT-3.12.4-1"), in5("MQTT-3.12.4-1"), func(t *testing.T, v wire.Version) {
+		c := shared(t).connect(t, wire.Session{V: v})
 		for range 3 {
 			c.ping()
 		}
-		c.write(bytes.Repeat(pingBytes(), 100))
+		c.write(bytes.Repeat(wire.PingBytes(), 100))
 		for range 100 {
-			if p := c.read(); p.typ != typePingresp {
+			if p := c.read(); p.Type != wire.TypePingresp {
 				t.Fatalf("got %s, want PINGRESP", p)
 			}
 		}
@@ -218,9 +220,9 @@ func TestPing(t *testing.T) {
 func TestNoLocal(t *testing.T) {
 	only5(t, "MQTT-3.8.3-3")
 	base := unique()
-	s := session{v: v5, id: unique(), persist: true}
-	c, other := shared(t).connect(t, s), shared(t).connect(t, session{v: v5})
-	c.subscribe(base+"/quiet", 1|optNoLocal)
+	s := wire.Session{V: wire.V5, ID: unique(), Persist: true}
+	c, other := shared(t).connect(t, s), shared(t).connect(t, wire.Session{V: wire.V5})
+	c.subscribe(base+"/quiet", 1|wire.OptNoLocal)
 	c.subscribe(base+"/loud", 1)
 	c.send(base+"/quiet", "own", 1)
 	c.send(base+"/loud", "own", 1)
@@ -236,7 +238,7 @@ func TestNoLocal(t *testing.T) {
 	// A retained message of another client comes at SUBSCRIBE as ever.
 	other.retain(base+"/quiet", "kept")
 	c.receive(base+"/quiet", "kept")
-	c.subscribe(base+"/quiet", 1|optNoLocal)
+	c.subscribe(base+"/quiet", 1|wire.OptNoLocal)
 	c.receive(base+"/quiet", "kept")
 }
 
@@ -245,14 +247,14 @@ func TestNoLocal(t *testing.T) {
 func TestSubscriptionIdentifiers(t *testing.T) {
 	only5(t, "MQTT-3.3.4-3", "MQTT-3.3.4-4", "MQTT-3.3.4-5")
 	base := unique()
-	c := shared(t).connect(t, session{v: v5, id: unique(), persist: true})
-	if c.connack.props.num(propSubIDAvailable, 1) == 0 {
+	c := shared(t).connect(t, wire.Session{V: wire.V5, ID: unique(), Persist: true})
+	if c.connack.Props.Num(wire.PropSubIDAvailable, 1) == 0 {
 		t.Fatal("the broker offers no subscription identifiers")
 	}
-	c.subscribe(base+"/a", 1, num(propSubscriptionID, 1))
-	c.subscribe(base+"/+", 1, num(propSubscriptionID, 268435455))
+	c.subscribe(base+"/a", 1, wire.Num(wire.PropSubscriptionID, 1))
+	c.subscribe(base+"/+", 1, wire.Num(wire.PropSubscriptionID, 268435455))
 	c.subscribe(base+"/#", 1)
-	c.subscribe(base+"/b", 1, num(propSubscriptionID, 128))
+	c.subscribe(base+"/b", 1, wire.Num(wire.PropSubscriptionID, 128))
 	collect := func(c *conn, topic string) (copies int, ids map[uint32]int) {
 		t.Helper()
 		end := unique()
@@ -261,14 +263,14 @@ func TestSubscriptionIdentifiers(t *testing.T) {
 		c.send(end, "end", 1)
 		ids = map[uint32]int{}
 		for {
-			p := c.expect(typePublish)
+			p := c.expect(wire.TypePublish)
 			c.ack(p)
-			if p.topic == end {
+			if p.Topic == end {
 				return copies, ids
 			}
 			copies++
-			for _, id := range p.props.all(propSubscriptionID) {
-				ids[id.n]++
+			for _, id := range p.Props.All(wire.PropSubscriptionID) {
+				ids[id.N]++
 			}
 		}
 	}
@@ -292,18 +294,18 @@ func TestSubscriptionIdentifiers(t *testing.T) {
 	check(base+"/c/d", 1)
 	// The identifier is part of the session and of the latest SUBSCRIBE.
 	c.drop()
-	c = shared(t).connect(t, session{v: v5, id: c.id, persist: true})
+	c = shared(t).connect(t, wire.Session{V: wire.V5, ID: c.id, Persist: true})
 	check(base+"/a", 3, 1, 268435455)
-	c.subscribe(base+"/a", 1, num(propSubscriptionID, 7))
+	c.subscribe(base+"/a", 1, wire.Num(wire.PropSubscriptionID, 7))
 	check(base+"/a", 3, 7, 268435455)
 	c.subscribe(base+"/+", 1)
 	check(base+"/a", 3, 7)
 	// A retained message sent for a subscription carries its identifier.
 	c.retain(base+"/kept", "kept")
 	c.receive(base+"/kept", "kept")
-	other := shared(t).connect(t, session{v: v5})
-	other.subscribe(base+"/kept", 1, num(propSubscriptionID, 9))
-	if p := other.receive(base+"/kept", "kept"); len(p.props.all(propSubscriptionID)) != 1 || p.props.num(propSubscriptionID, 0) != 9 {
-		t.Errorf("retained message with identifiers %v, want 9", p.props.all(propSubscriptionID))
+	other := shared(t).connect(t, wire.Session{V: wire.V5})
+	other.subscribe(base+"/kept", 1, wire.Num(wire.PropSubscriptionID, 9))
+	if p := other.receive(base+"/kept", "kept"); len(p.Props.All(wire.PropSubscriptionID)) != 1 || p.Props.Num(wire.PropSubscriptionID, 0) != 9 {
+		t.Errorf("retained message with identifiers %v, want 9", p.Props.All(wire.PropSubscriptionID))
 	}
 }

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 )
 
 // WebSocket opcodes (RFC 6455, section 5.2).
@@ -34,7 +36,7 @@ type wsConn struct {
 }
 
 // dialWS opens a WebSocket connection that offers the subprotocol.
-func (b *broker) dialWS(t *testing.T, v version, subprotocol string) (*conn, *wsConn, *http.Response) {
+func (b *broker) dialWS(t *testing.T, v wire.Version, subprotocol string) (*conn, *wsConn, *http.Response) {
 	t.Helper()
 	if b.wsAddr == "" {
 		t.Skip("the broker under test has no WebSocket listener (LACEWING_CONFORMANCE_WS_ADDR)")
@@ -152,9 +154,9 @@ func (w *wsConn) Read(b []byte) (int, error) {
 }
 
 // connectWS opens an MQTT connection over WebSocket.
-func (b *broker) connectWS(t *testing.T, s session) (*conn, *wsConn) {
+func (b *broker) connectWS(t *testing.T, s wire.Session) (*conn, *wsConn) {
 	t.Helper()
-	c, ws, resp := b.dialWS(t, s.v, "mqtt")
+	c, ws, resp := b.dialWS(t, s.V, "mqtt")
 	if resp.StatusCode != http.StatusSwitchingProtocols {
 		t.Fatalf("WebSocket handshake: %s", resp.Status)
 	}
@@ -164,7 +166,7 @@ func (b *broker) connectWS(t *testing.T, s session) (*conn, *wsConn) {
 }
 
 func TestWebSocketSubprotocol(t *testing.T) {
-	both(t, in311("MQTT-6.0.0-4"), in5("MQTT-6.0.0-4"), func(t *testing.T, v version) {
+	both(t, in311("MQTT-6.0.0-4"), in5("MQTT-6.0.0-4"), func(t *testing.T, v wire.Version) {
 		for _, offer := range []string{"mqtt", "other, mqtt", "mqtt, mqttv3.1"} {
 			_, _, resp := shared(t).dialWS(t, v, offer)
 			if got := resp.Header.Get("Sec-WebSocket-Protocol"); resp.StatusCode != http.StatusSwitchingProtocols || got != "mqtt" {
@@ -176,27 +178,27 @@ func TestWebSocketSubprotocol(t *testing.T) {
 
 // TestWebSocketFrames: packets across frames and several in one.
 func TestWebSocketFrames(t *testing.T) {
-	both(t, in311("MQTT-6.0.0-2", "MQTT-6.0.0-1"), in5("MQTT-6.0.0-2", "MQTT-6.0.0-1"), func(t *testing.T, v version) {
-		c, ws := shared(t).connectWS(t, session{v: v})
+	both(t, in311("MQTT-6.0.0-2", "MQTT-6.0.0-1"), in5("MQTT-6.0.0-2", "MQTT-6.0.0-1"), func(t *testing.T, v wire.Version) {
+		c, ws := shared(t).connectWS(t, wire.Session{V: v})
 		topic := unique()
-		for _, b := range cat(subscribeBytes(v, 1, nil, filter{topic, 1}), pingBytes()) {
+		for _, b := range wire.Cat(wire.SubscribeBytes(v, 1, nil, wire.Filter{Name: topic, Opts: 1}), wire.PingBytes()) {
 			c.write([]byte{b})
 		}
-		c.expect(typeSuback)
-		c.expect(typePingresp)
-		first, second := publish{topic: topic, payload: "one", qos: 1, id: 2}.bytes(v), publish{topic: topic, payload: "two", qos: 1, id: 3}.bytes(v)
-		c.write(cat(pingBytes(), first, second, pingBytes(), publish{topic: topic, payload: "three"}.bytes(v)[:3]))
+		c.expect(wire.TypeSuback)
+		c.expect(wire.TypePingresp)
+		first, second := wire.Publish{Topic: topic, Payload: "one", QoS: 1, ID: 2}.Bytes(v), wire.Publish{Topic: topic, Payload: "two", QoS: 1, ID: 3}.Bytes(v)
+		c.write(wire.Cat(wire.PingBytes(), first, second, wire.PingBytes(), wire.Publish{Topic: topic, Payload: "three"}.Bytes(v)[:3]))
 		one, two := c.message(topic, "one"), c.message(topic, "two")
 		for range 2 {
-			c.expect(typePingresp)
-			c.expect(typePuback)
+			c.expect(wire.TypePingresp)
+			c.expect(wire.TypePuback)
 		}
-		c.write(publish{topic: topic, payload: "three"}.bytes(v)[3:])
+		c.write(wire.Publish{Topic: topic, Payload: "three"}.Bytes(v)[3:])
 		c.receive(topic, "three")
 		c.ack(one)
 		c.ack(two)
 		// A message in several WebSocket fragments, an empty frame and a ping between.
-		large := publish{topic: topic, payload: strings.Repeat("x", 70000)}.bytes(v)
+		large := wire.Publish{Topic: topic, Payload: strings.Repeat("x", 70000)}.Bytes(v)
 		for i, part := range [][]byte{large[:1], nil, large[1:5], large[5:66000], large[66000:]} {
 			op := wsContinuation
 			if i == 0 {
@@ -211,10 +213,10 @@ func TestWebSocketFrames(t *testing.T) {
 				}
 			}
 		}
-		if p := c.expect(typePublish); len(p.payload) != 70000 {
-			t.Errorf("payload of %d bytes, want 70000", len(p.payload))
+		if p := c.expect(wire.TypePublish); len(p.Payload) != 70000 {
+			t.Errorf("payload of %d bytes, want 70000", len(p.Payload))
 		}
-		tcp := shared(t).connect(t, session{v: v})
+		tcp := shared(t).connect(t, wire.Session{V: v})
 		tcp.send(topic, "from tcp", 1)
 		c.receive(topic, "from tcp")
 		c.bye(0, nil)
@@ -222,13 +224,13 @@ func TestWebSocketFrames(t *testing.T) {
 }
 
 func TestWebSocketTextFrame(t *testing.T) {
-	both(t, in311("MQTT-6.0.0-1"), in5("MQTT-6.0.0-1"), func(t *testing.T, v version) {
+	both(t, in311("MQTT-6.0.0-1"), in5("MQTT-6.0.0-1"), func(t *testing.T, v wire.Version) {
 		topic, watcher := watched(t, v)
-		c, ws := shared(t).connectWS(t, session{v: v, will: &will{topic: topic, payload: "gone", qos: 1}})
-		if err := ws.frame(wsText, true, pingBytes()); err != nil {
+		c, ws := shared(t).connectWS(t, wire.Session{V: v, Will: &wire.Will{Topic: topic, Payload: "gone", QoS: 1}})
+		if err := ws.frame(wsText, true, wire.PingBytes()); err != nil {
 			t.Fatal(err)
 		}
-		if p, err := c.tryRead(); err == nil && p.typ != typeDisconnect { // a close frame says why, too
+		if p, err := c.tryRead(); err == nil && p.Type != wire.TypeDisconnect { // a close frame says why, too
 			t.Fatalf("got %s, want the connection closed", p)
 		} else if err == nil {
 			c.closed()
@@ -236,7 +238,7 @@ func TestWebSocketTextFrame(t *testing.T) {
 		watcher.receive(topic, "gone")
 		// And before the CONNECT.
 		c, ws, _ = shared(t).dialWS(t, v, "mqtt")
-		if err := ws.frame(wsText, true, session{v: v, id: unique()}.bytes()); err != nil {
+		if err := ws.frame(wsText, true, wire.Session{V: v, ID: unique()}.Bytes()); err != nil {
 			t.Fatal(err)
 		}
 		c.closed()

@@ -6,8 +6,8 @@
 name: lacewing
 
 x-node: &node
-  build: ../..
   image: lacewing:0.1.0
+  pull_policy: never # n1 builds it, once for all
   restart: unless-stopped
   stop_grace_period: 60s # longer than node.shutdown_timeout
   read_only: true
@@ -24,6 +24,7 @@ x-environment: &environment
 services:
   n1:
     <<: *node
+    build: ../..
     environment:
       <<: *environment
       LACEWING_NODE__NAME: lacewing@n1

@@ -6,7 +6,13 @@
 #
 # cookie is what the nodes prove to each other, password that of the first admin user. Nodes find each other by the name of the headless
 # service; who they are is on their disk, so pods may get other addresses and start in any order. More nodes: raise replicas, they
-# join by themselves. Fewer: have the node with the highest number leave first (kubectl exec lacewing-3 -- /lacewing ctl cluster leave).
+# join by themselves. Fewer: have the node with the highest number leave, which gives its sessions to the others, and take it away then:
+#
+#   kubectl exec lacewing-3 -- /lacewing ctl cluster leave
+#   kubectl scale statefulset lacewing --replicas=3
+#
+# One that was taken away without it stays a member that is down, and counts for the majority. No volume is deleted by scaling: with
+# --replicas=0 the cluster sleeps, and a node that has left and comes back is let in again.
 apiVersion: v1
 kind: Service
 metadata:
@@ -52,7 +58,8 @@ metadata:
 spec:
   serviceName: lacewing-nodes
   replicas: 3
-  podManagementPolicy: Parallel # none is ready before there is a majority
+  podManagementPolicy: Parallel # none is ready before they have formed the cluster
+  persistentVolumeClaimRetentionPolicy: {whenScaled: Retain, whenDeleted: Retain}
   selector:
     matchLabels: {app.kubernetes.io/name: lacewing}
   template:
@@ -105,7 +112,7 @@ spec:
             httpGet: {path: /livez, port: api}
             periodSeconds: 10
             timeoutSeconds: 5
-          readinessProbe:
+          readinessProbe: # for clients, who are served without a majority too; /readyz/changes says whether metadata can be changed
             httpGet: {path: /readyz, port: api}
             periodSeconds: 5
           resources:

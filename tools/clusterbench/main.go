@@ -6,7 +6,7 @@
 //
 //	go run ./tools/clusterbench [-rounds 3] [-seconds 1.5] [-routes 1000000] [-parts faults,forward,join,inside]
 //
-// One line for each figure. What the figures were on one machine, and how they grow, is in cluster/DESIGN.md.
+// One line for each figure. What the figures were on one machine, and how they grow, is in docs/performance.md.
 package main
 
 import (

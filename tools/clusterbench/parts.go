@@ -400,7 +400,7 @@ func (b *bench) inside() error {
 			"Gate/QoS2 ns/msg-alone":   "a publication of QoS 2 in process, without it: %.0f ns",
 			"Gate/QoS2 ns/msg-cluster": "a publication of QoS 2 in process, with it: %.0f ns",
 		}},
-		{"./engine/store", "^BenchmarkLink(Routes)?$", "2s", map[string]string{
+		{"./engine", "^BenchmarkLink(Routes)?$", "2s", map[string]string{
 			"Link/QoS0 ns/msg":    "a message from one node to another in process, store in memory, QoS 0: %.0f ns",
 			"Link/QoS1 ns/msg":    "a message from one node to another in process, store in memory, QoS 1: %.0f ns",
 			"LinkRoutes ns/route": "a route told to a node that comes, both ends: %.0f ns",

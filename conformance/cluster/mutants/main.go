@@ -22,14 +22,14 @@ var mutations = []mutants.Mutation{
 	},
 	{
 		Name: "SUBACK does not wait for other nodes",
-		File: "engine/subscribe.go",
+		File: "engine/session_subscribe.go",
 		Old:  "w.know = b.e.routeVersion()",
 		New:  "w.know = 0",
 		Test: "TestSubscribed",
 	},
 	{
 		Name: "a repeated QoS 2 message of a node is new",
-		File: "engine/forward.go",
+		File: "engine/link_forward.go",
 		Old:  "		if known {\n",
 		New:  "		if false && known {\n",
 		Test: "TestFaults",
@@ -49,7 +49,7 @@ var mutations = []mutants.Mutation{
 	},
 	{
 		Name: "clients are registered at their own node only",
-		File: "engine/claims.go",
+		File: "engine/home_claims.go",
 		Old:  "	h := e.home()\n	if h == nil {\n		return Fence{}, packet.Success\n",
 		New:  "	h := e.home()\n	if h == nil || len(id) > 0 {\n		return Fence{}, packet.Success\n",
 		Test: "TestFaults",

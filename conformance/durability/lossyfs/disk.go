@@ -168,8 +168,14 @@ func (p *page) tear(r *rand.Rand) {
 		p.saved = make([]byte, pageSize)
 	}
 	for i := 0; i < pageSize; i += sectorSize {
-		if kind == 1 || r.IntN(2) == 0 {
-			copy(p.saved[i:i+sectorSize], p.seen[i:])
+		if kind != 1 && r.IntN(2) != 0 {
+			continue
+		}
+		sector := p.saved[i : i+sectorSize]
+		if p.seen == nil { // the file was cut
+			clear(sector)
+		} else {
+			copy(sector, p.seen[i:])
 		}
 	}
 }

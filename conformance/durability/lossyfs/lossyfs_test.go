@@ -7,10 +7,18 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"syscall"
 	"testing"
 	"time"
 )
+
+func TestMain(m *testing.M) {
+	if code, done := Apart(); done {
+		os.Exit(code)
+	}
+	os.Exit(m.Run())
+}
 
 // mounted is a disk and where it is.
 type mounted struct {
@@ -99,6 +107,18 @@ func (m *mounted) has(name, want string) {
 	}
 	if got != want {
 		m.t.Errorf("%s: got %.60q, want %.60q", name, got, want)
+	}
+}
+
+// TestApart looks for a disk where services and containers that begin would copy it from.
+func TestApart(t *testing.T) {
+	m := mount(t)
+	for where, want := range map[string]bool{"self": true, strconv.Itoa(os.Getppid()): false} {
+		b, err := os.ReadFile("/proc/" + where + "/mountinfo")
+		m.must(err)
+		if got := bytes.Contains(b, []byte(m.dir)); got != want {
+			t.Errorf("mounts of %s: the disk is there: %t, want %t", where, got, want)
+		}
 	}
 }
 
@@ -265,5 +285,30 @@ func TestSlow(t *testing.T) {
 	}
 	if s := m.Stats(); s.Syncs != 1 || s.Bytes != 3 {
 		t.Errorf("stats: %+v", s)
+	}
+}
+
+// TestCrashBehindCut loses power while the cut of a file is not saved: each sector is as it was, or zeros.
+func TestCrashBehindCut(t *testing.T) {
+	for seed := range uint64(50) {
+		d := New()
+		d.mu.Lock()
+		n := d.make(false, 0o600)
+		n.put(bytes.Repeat([]byte{1}, 2*pageSize), 0)
+		n.size = 2 * pageSize
+		d.mu.Unlock()
+		if errno := d.sync(n); errno != 0 {
+			t.Fatal(errno)
+		}
+		if errno := d.truncate(n, 10); errno != 0 {
+			t.Fatal(errno)
+		}
+		n.crash(Crash{Random: rand.New(rand.NewPCG(seed, 0))}, map[*inode]bool{})
+		got := make([]byte, 2*pageSize)
+		for i, b := range got[:d.read(n, got, 0)] {
+			if b > 1 || i < 10 && b != 1 {
+				t.Fatalf("seed %d: byte %d is %d", seed, i, b)
+			}
+		}
 	}
 }

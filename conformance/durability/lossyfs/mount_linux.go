@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
+	"runtime"
 	"syscall"
 	"time"
 
@@ -22,6 +24,32 @@ func Available() error {
 		return err
 	}
 	return f.Close()
+}
+
+// apartVar marks the run of a program that has its mounts for itself.
+const apartVar = "LACEWING_LOSSYFS_APART"
+
+// Apart runs the program once more where others do not see its mounts, unless it is there already or may not mount, and gives the exit code. What begins
+// elsewhere on the machine with mounts of its own, as services and containers do, would otherwise take a copy of a disk that is mounted at that
+// moment, and unmounting would wait for its end.
+func Apart() (code int, done bool) {
+	if os.Getenv(apartVar) != "" || Available() != nil {
+		return 0, false
+	}
+	runtime.LockOSThread() // the program is ended with this thread
+	defer runtime.UnlockOSThread()
+	again := exec.Command(os.Args[0], os.Args[1:]...)
+	again.Stdin, again.Stdout, again.Stderr = os.Stdin, os.Stdout, os.Stderr
+	again.Env = append(os.Environ(), apartVar+"=1")
+	again.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS, Pdeathsig: syscall.SIGKILL}
+	if again.Start() != nil {
+		return 0, false // Mount will tell what is not allowed
+	}
+	if err := again.Wait(); err != nil && again.ProcessState.ExitCode() <= 0 {
+		fmt.Fprintln(os.Stderr, err)
+		return 1, true
+	}
+	return again.ProcessState.ExitCode(), true
 }
 
 // Mount shows the disk at a directory until the returned function unmounts it, which fails while files there are open.

@@ -9,5 +9,8 @@ var errLinux = errors.New("only Linux mounts lossyfs")
 // Available says why the file system cannot be mounted here.
 func Available() error { return errLinux }
 
+// Apart does nothing.
+func Apart() (code int, done bool) { return 0, false }
+
 // Mount fails.
 func (d *Disk) Mount(string) (unmount func() error, err error) { return nil, errLinux }

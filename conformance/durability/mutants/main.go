@@ -22,14 +22,14 @@ var mutations = []mutants.Mutation{
 	},
 	{
 		Name: "acknowledged before the commit",
-		File: "engine/pending.go",
+		File: "engine/conn_answers.go",
 		Old:  "if (w.at == 0 || w.at <= b.e.durable.store.Committed()) && (",
 		New:  "if (",
 		Test: "TestPowerLoss",
 	},
 	{
 		Name: "acknowledged before the commit, kill -9",
-		File: "engine/pending.go",
+		File: "engine/conn_answers.go",
 		Old:  "if (w.at == 0 || w.at <= b.e.durable.store.Committed()) && (",
 		New:  "if (",
 		Test: "TestFailPoints",

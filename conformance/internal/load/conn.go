@@ -8,6 +8,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 )
 
 // Patience is how long anything that must come may take. It bounds failures only.
@@ -63,7 +65,7 @@ func (p *Place) Wait(ctx context.Context) (string, error) {
 type Conn struct {
 	nc net.Conn
 	r  *bufio.Reader
-	v  byte
+	v  wire.Version
 	mu sync.Mutex // one writer at a time
 }
 
@@ -71,18 +73,18 @@ type Conn struct {
 var errRefused = errors.New("connection refused")
 
 // Connect opens a connection and says hello. session tells whether the broker knew one.
-func Connect(address string, v byte, h Hello) (l *Conn, session bool, err error) {
+func Connect(address string, v wire.Version, h Hello) (l *Conn, session bool, err error) {
 	nc, err := net.DialTimeout("tcp", address, Patience)
 	if err != nil {
 		return nil, false, err
 	}
 	l = &Conn{nc: nc, r: bufio.NewReader(nc), v: v}
-	if err = l.Write(connectBytes(v, h)); err == nil {
-		var p *Packet
-		if p, err = l.Want(TypeConnack); err == nil && p.Code != 0 {
+	if err = l.Write(h.bytes(v)); err == nil {
+		var p *wire.Packet
+		if p, err = l.Want(wire.TypeConnack); err == nil && p.Code != 0 {
 			err = fmt.Errorf("%w: code 0x%02x", errRefused, p.Code)
 		} else if err == nil {
-			return l, p.Session, nil
+			return l, p.Present, nil
 		}
 	}
 	nc.Close()
@@ -100,10 +102,16 @@ func (l *Conn) Write(b []byte) error {
 }
 
 // Read waits for the next packet as long as the connection lives.
-func (l *Conn) Read() (*Packet, error) { return readPacket(l.r, l.v) }
+func (l *Conn) Read() (*wire.Packet, error) {
+	raw, head, err := wire.ReadRaw(l.r)
+	if err != nil {
+		return nil, err
+	}
+	return wire.Decode(l.v, raw, head)
+}
 
 // Want reads the next packet, which must be of this type and come in time.
-func (l *Conn) Want(typ byte) (*Packet, error) {
+func (l *Conn) Want(typ byte) (*wire.Packet, error) {
 	if err := l.nc.SetReadDeadline(time.Now().Add(Patience)); err != nil {
 		return nil, err
 	}
@@ -122,7 +130,7 @@ func (l *Conn) Subscribe(filter string, qos byte) error {
 	if err := l.Write(SubscribeBytes(l.v, 1, filter, qos)); err != nil {
 		return err
 	}
-	p, err := l.Want(TypeSuback)
+	p, err := l.Want(wire.TypeSuback)
 	if err != nil {
 		return err
 	}
@@ -138,11 +146,11 @@ type codeError byte
 func (c codeError) Error() string { return fmt.Sprintf("refused with 0x%02x", byte(c)) }
 
 // Publish sends a message of QoS 1 on a connection on which nothing else is on its way. A PUBACK that refuses is a codeError.
-func (l *Conn) Publish(topic string, payload []byte, retain bool) error {
-	if err := l.Write(PublishBytes(l.v, Publication{Topic: topic, Payload: payload, QoS: 1, Retain: retain, ID: 1})); err != nil {
+func (l *Conn) Publish(topic string, payload string, retain bool) error {
+	if err := l.Write(wire.Publish{Topic: topic, Payload: payload, QoS: 1, Retain: retain, ID: 1}.Bytes(l.v)); err != nil {
 		return fmt.Errorf("publish to %s: %w", topic, err)
 	}
-	p, err := l.Want(TypePuback)
+	p, err := l.Want(wire.TypePuback)
 	if err == nil && p.Code >= 0x80 {
 		err = codeError(p.Code)
 	}
@@ -155,7 +163,7 @@ func (l *Conn) Publish(topic string, payload []byte, retain bool) error {
 // Bye disconnects in order and waits until the broker has closed.
 func (l *Conn) Bye() error {
 	defer l.nc.Close()
-	if err := l.Write(frame(TypeDisconnect<<4, nil)); err != nil {
+	if err := l.Write(wire.DisconnectBytes(l.v, 0, nil)); err != nil {
 		return err
 	}
 	return l.drained()
@@ -191,10 +199,10 @@ func (l *Conn) drained() error {
 func (l *Conn) Close() error { return l.nc.Close() }
 
 // Await is Read until ctx ends.
-func (l *Conn) Await(ctx context.Context) (*Packet, error) {
+func (l *Conn) Await(ctx context.Context) (*wire.Packet, error) {
 	defer context.AfterFunc(ctx, func() { _ = l.nc.SetReadDeadline(time.Now()) })()
 	return l.Read()
 }
 
 // Acknowledge answers a PUBLISH of QoS 1.
-func (l *Conn) Acknowledge(p *Packet) error { return l.Write(AckBytes(TypePuback, p.ID)) }
+func (l *Conn) Acknowledge(p *wire.Packet) error { return l.Write(AckBytes(wire.TypePuback, p.ID)) }

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 )
 
 // Ledger is what was promised and what has arrived. Publishers write down what they send and what is acknowledged, audiences what
@@ -122,6 +124,20 @@ func (l *Ledger) Progress() (int, <-chan struct{}) {
 	return l.acked, l.grown
 }
 
+// AckedSince gives the messages that were sent for the first time after t and are acknowledged.
+func (l *Ledger) AckedSince(t time.Time) (n int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, s := range l.streams {
+		for i := len(s.sent) - 1; i >= 0 && s.sent[i].time.After(t); i-- {
+			if s.sent[i].acked {
+				n++
+			}
+		}
+	}
+	return n
+}
+
 // Stream opens a stream.
 func (l *Ledger) Stream(name, topic string, qos byte, k Kind) *Stream {
 	l.mu.Lock()
@@ -133,7 +149,7 @@ func (l *Ledger) Stream(name, topic string, qos byte, k Kind) *Stream {
 
 // Send writes down that the next message of s is about to be sent, and gives its payload with so many bytes of filling. due is
 // when a delayed message or will is to be published at the earliest.
-func (l *Ledger) Send(s *Stream, filling int, due time.Time) (int, []byte) {
+func (l *Ledger) Send(s *Stream, filling int, due time.Time) (int, string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.clock++
@@ -179,7 +195,7 @@ func (l *Ledger) unsubscribed(x *Interest) {
 }
 
 // arrive writes down that a message has reached the application of an audience.
-func (l *Ledger) arrive(a *Audience, p *Packet) {
+func (l *Ledger) arrive(a *Audience, p *wire.Packet) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	name, n, ok := Parse(p.Payload)
@@ -294,7 +310,7 @@ func (l *Ledger) marks(prefix string) map[string]int {
 var checksums = crc32.MakeTable(crc32.Castagnoli)
 
 // Compose is the payload of a message: stream, number, filling that follows from both, and a checksum of it all.
-func Compose(name string, n, filling int) []byte {
+func Compose(name string, n, filling int) string {
 	b := append([]byte(name), ' ')
 	b = append(strconv.AppendInt(b, int64(n), 10), ' ')
 	x := uint32(n)*2654435761 + uint32(len(name))
@@ -304,19 +320,19 @@ func Compose(name string, n, filling int) []byte {
 		x ^= x << 5
 		b = append(b, 'a'+byte(x>>8)%26)
 	}
-	return fmt.Appendf(b, " %08x", crc32.Checksum(b, checksums))
+	return fmt.Sprintf("%s %08x", b, crc32.Checksum(b, checksums))
 }
 
 // Parse is the way back.
-func Parse(b []byte) (name string, n int, ok bool) {
+func Parse(b string) (name string, n int, ok bool) {
 	if len(b) < 9 {
 		return "", 0, false
 	}
 	text, sum := b[:len(b)-9], b[len(b)-8:]
-	if fmt.Sprintf("%08x", crc32.Checksum(text, checksums)) != string(sum) {
+	if fmt.Sprintf("%08x", crc32.Checksum([]byte(text), checksums)) != sum {
 		return "", 0, false
 	}
-	name, rest, ok := strings.Cut(string(text), " ")
+	name, rest, ok := strings.Cut(text, " ")
 	number, _, ok2 := strings.Cut(rest, " ")
 	n, err := strconv.Atoi(number)
 	return name, n, ok && ok2 && err == nil && n >= 0

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 )
 
 // Publisher is a client with a persistent session that sends as fast as its window lets it. What it knows of its publications
@@ -13,7 +15,7 @@ import (
 // acknowledged, and goes on with the second half of QoS 2 where it was [MQTT-4.4.0-1], [MQTT-4.6.0-1].
 type Publisher struct {
 	ID      string
-	Version byte
+	Version wire.Version
 	Window  int
 	Pause   time.Duration // between messages; 0: none
 	Sources []Source
@@ -29,8 +31,6 @@ type Publisher struct {
 	draining bool       // nothing new
 	acked    int        // publications that were acknowledged
 	connects int
-	refusals int   // answers with CodeQuota
-	closes   int   // connections that the broker has ended while something was not acknowledged
 	link     *Conn // alive; nil: none
 }
 
@@ -47,7 +47,7 @@ type flying struct {
 	id     uint16
 	source *Source
 	n      int
-	m      Publication
+	m      wire.Publish
 }
 
 // Run sends until Drain was called and everything is acknowledged, or ctx ends.
@@ -88,14 +88,6 @@ func (p *Publisher) Drain() {
 	}
 }
 
-// Answers gives how many publications were refused with CodeQuota, and how many connections were ended by the broker while it owed an
-// acknowledgement.
-func (p *Publisher) Answers() (refusals, closes int) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.refusals, p.closes
-}
-
 // Acknowledged gives how many publications were acknowledged, and how often it has connected.
 func (p *Publisher) Acknowledged() (acked, connects int) {
 	p.mu.Lock()
@@ -123,7 +115,7 @@ func (p *Publisher) session(ctx context.Context, address string) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		p.listen(ctx, l)
+		p.listen(l)
 		l.nc.Close()
 		p.mu.Lock()
 		p.link = nil
@@ -158,12 +150,12 @@ func (p *Publisher) resume(ctx context.Context, l *Conn, present bool) bool {
 	}
 	for _, f := range p.flight {
 		f.m.Dup = present
-		if l.Write(PublishBytes(p.Version, f.m)) != nil {
+		if l.Write(f.m.Bytes(p.Version)) != nil {
 			return false
 		}
 	}
 	for _, f := range p.released {
-		if l.Write(AckBytes(TypePubrel, f.id)) != nil {
+		if l.Write(AckBytes(wire.TypePubrel, f.id)) != nil {
 			return false
 		}
 	}
@@ -183,7 +175,7 @@ func (p *Publisher) send(l *Conn) {
 		}
 		f := p.next()
 		p.mu.Unlock()
-		if l.Write(PublishBytes(p.Version, f.m)) != nil {
+		if l.Write(f.m.Bytes(p.Version)) != nil {
 			return
 		}
 		if p.Pause > 0 {
@@ -214,7 +206,7 @@ func (p *Publisher) next() *flying {
 		due = time.Now().Add(s.Delay)
 	}
 	f := &flying{id: p.free(), source: s}
-	f.m = Publication{Topic: s.Topic, QoS: s.qos, Retain: s.kind == Kept, ID: f.id}
+	f.m = wire.Publish{Topic: s.Topic, QoS: s.qos, Retain: s.kind == Kept, ID: f.id}
 	if f.m.Topic == "" {
 		f.m.Topic = s.Stream.Topic
 	}
@@ -235,23 +227,18 @@ func (p *Publisher) free() uint16 {
 }
 
 // listen takes the acknowledgements until the connection ends.
-func (p *Publisher) listen(ctx context.Context, l *Conn) {
+func (p *Publisher) listen(l *Conn) {
 	for {
 		k, err := l.Read()
 		if err != nil {
-			p.mu.Lock()
-			if ctx.Err() == nil && len(p.flight) > 0 {
-				p.closes++
-			}
-			p.mu.Unlock()
 			return
 		}
 		var answer []byte
 		p.mu.Lock()
 		switch k.Type {
-		case TypePuback, TypePubrec:
+		case wire.TypePuback, wire.TypePubrec:
 			answer = p.acknowledged(k)
-		case TypePubcomp:
+		case wire.TypePubcomp:
 			p.released = slices.DeleteFunc(p.released, func(f *flying) bool { return f.id == k.ID })
 			p.more.Broadcast()
 		}
@@ -263,17 +250,17 @@ func (p *Publisher) listen(ctx context.Context, l *Conn) {
 }
 
 // acknowledged takes a PUBACK or PUBREC and gives what to answer. p.mu is held.
-func (p *Publisher) acknowledged(k *Packet) []byte {
+func (p *Publisher) acknowledged(k *wire.Packet) []byte {
 	i := slices.IndexFunc(p.flight, func(f *flying) bool { return f.id == k.ID })
 	if i < 0 {
-		if k.Type == TypePubrec && k.Code < 0x80 && slices.ContainsFunc(p.released, func(f *flying) bool { return f.id == k.ID }) {
-			return AckBytes(TypePubrel, k.ID)
+		if k.Type == wire.TypePubrec && k.Code < 0x80 && slices.ContainsFunc(p.released, func(f *flying) bool { return f.id == k.ID }) {
+			return AckBytes(wire.TypePubrel, k.ID)
 		}
 		p.Ledger.Broken("%s: acknowledgement of type %d for the identifier %d, which waits for none", p.ID, k.Type, k.ID)
 		return nil
 	}
 	f := p.flight[i]
-	if want := map[byte]byte{1: TypePuback, 2: TypePubrec}[f.source.qos]; k.Type != want {
+	if want := map[byte]byte{1: wire.TypePuback, 2: wire.TypePubrec}[f.source.qos]; k.Type != want {
 		p.Ledger.Broken("%s: acknowledgement of type %d for QoS %d", p.ID, k.Type, f.source.qos)
 		return nil
 	}
@@ -281,18 +268,16 @@ func (p *Publisher) acknowledged(k *Packet) []byte {
 	p.more.Broadcast()
 	if k.Code >= 0x80 {
 		p.Ledger.Ack(f.source.Stream, f.n, true)
-		if k.Code == CodeQuota {
-			p.refusals++
-		} else {
+		if k.Code != CodeQuota {
 			p.Ledger.Broken("%s: message %s %d refused with 0x%02x", p.ID, f.source.name, f.n, k.Code)
 		}
 		return nil
 	}
 	p.acked++
 	p.Ledger.Ack(f.source.Stream, f.n, false)
-	if k.Type == TypePubrec {
+	if k.Type == wire.TypePubrec {
 		p.released = append(p.released, f)
-		return AckBytes(TypePubrel, k.ID)
+		return AckBytes(wire.TypePubrel, k.ID)
 	}
 	return nil
 }

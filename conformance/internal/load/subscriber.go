@@ -8,13 +8,15 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 )
 
 // Subscriber is a client with a persistent session that hands what it gets to an audience, and keeps what QoS 2 makes it remember
 // across its connections.
 type Subscriber struct {
 	ID       string
-	Version  byte
+	Version  wire.Version
 	Window   uint16 // receive maximum
 	Batch    int    // acknowledgements are sent when so many are owed; 0: at once
 	Patience int    // messages after which it drops its connection; 0: it does not
@@ -73,7 +75,7 @@ func (s *Subscriber) turn(online bool) {
 	s.online = online
 	s.tell()
 	if !online && s.link != nil {
-		_ = s.link.Write(frame(TypeDisconnect<<4, nil)) // a connection that is gone is no longer needed
+		_ = s.link.Write(wire.DisconnectBytes(s.Version, 0, nil)) // a connection that is gone is no longer needed
 		s.link.nc.Close()
 	}
 }
@@ -85,7 +87,7 @@ func (s *Subscriber) Abandon(f *Filter) {
 	f.leave = true
 	s.tell()
 	if s.link != nil {
-		_ = s.link.Write(unsubscribeBytes(s.Version, 2, f.Name)) // else the next connection does
+		_ = s.link.Write(wire.UnsubscribeBytes(s.Version, 2, nil, f.Name)) // else the next connection does
 	}
 }
 
@@ -151,6 +153,16 @@ func (s *Subscriber) Connected() bool {
 	return s.link != nil
 }
 
+// Where is where it is connected; "" is nowhere.
+func (s *Subscriber) Where() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.link == nil {
+		return ""
+	}
+	return s.at
+}
+
 // At is where it has been taken in last.
 func (s *Subscriber) At() string {
 	s.mu.Lock()
@@ -166,7 +178,7 @@ func (s *Subscriber) Visits() string {
 }
 
 // number names the message of p, which may be nil.
-func (p *Packet) number() string {
+func number(p *wire.Packet) string {
 	if p == nil {
 		return "nothing"
 	}
@@ -273,7 +285,7 @@ func (s *Subscriber) session(ctx context.Context, address string) {
 			ask = append(ask, SubscribeBytes(s.Version, uint16(100+i), f.Name, f.Interest.QoS))
 		}
 		if f.leave && !f.left {
-			ask = append(ask, unsubscribeBytes(s.Version, 2, f.Name))
+			ask = append(ask, wire.UnsubscribeBytes(s.Version, 2, nil, f.Name))
 		}
 	}
 	s.mu.Unlock()
@@ -283,10 +295,10 @@ func (s *Subscriber) session(ctx context.Context, address string) {
 		}
 	}
 	begun := time.Now()
-	var first, last *Packet // of the messages
+	var first, last *wire.Packet // of the messages
 	for n := 0; ; n++ {
 		p, err := l.Read()
-		if err == nil && p.Type == TypePublish {
+		if err == nil && p.Type == wire.TypePublish {
 			if last = p; first == nil {
 				first = p
 			}
@@ -305,33 +317,33 @@ func (s *Subscriber) session(ctx context.Context, address string) {
 	}
 	if s.Roam != nil {
 		s.visits = append(s.visits[max(0, len(s.visits)-19):], fmt.Sprintf("%s (session present: %t) from %s to %s: %s to %s",
-			address, present, begun.UTC().Format(clockTime), time.Now().UTC().Format(clockTime), first.number(), last.number()))
+			address, present, begun.UTC().Format(clockTime), time.Now().UTC().Format(clockTime), number(first), number(last)))
 	}
 	s.tell()
 	s.mu.Unlock()
 }
 
 // take handles a packet.
-func (s *Subscriber) take(l *Conn, p *Packet) error {
+func (s *Subscriber) take(l *Conn, p *wire.Packet) error {
 	switch p.Type {
-	case TypePublish:
+	case wire.TypePublish:
 		switch p.QoS {
 		case 0:
 			s.hand(p)
 		case 1:
 			s.hand(p)
-			return s.owe(l, AckBytes(TypePuback, p.ID))
+			return s.owe(l, AckBytes(wire.TypePuback, p.ID))
 		case 2:
 			if !s.holding[p.ID] {
 				s.holding[p.ID] = true
 				s.hand(p)
 			}
-			return s.owe(l, AckBytes(TypePubrec, p.ID))
+			return s.owe(l, AckBytes(wire.TypePubrec, p.ID))
 		}
-	case TypePubrel:
+	case wire.TypePubrel:
 		delete(s.holding, p.ID)
-		return s.owe(l, AckBytes(TypePubcomp, p.ID))
-	case TypeSuback:
+		return s.owe(l, AckBytes(wire.TypePubcomp, p.ID))
+	case wire.TypeSuback:
 		f := s.Filters[p.ID-100]
 		if len(p.Codes) != 1 || p.Codes[0] != f.Interest.QoS {
 			s.Ledger.Broken("%s: SUBSCRIBE %s answered with % x", s.ID, f.Name, p.Codes)
@@ -342,7 +354,7 @@ func (s *Subscriber) take(l *Conn, p *Packet) error {
 		f.asked, s.promised = true, true
 		s.tell()
 		s.mu.Unlock()
-	case TypeUnsuback:
+	case wire.TypeUnsuback:
 		s.mu.Lock()
 		for _, f := range s.Filters {
 			if f.leave && !f.left {
@@ -357,7 +369,7 @@ func (s *Subscriber) take(l *Conn, p *Packet) error {
 }
 
 // hand gives a message to the application.
-func (s *Subscriber) hand(p *Packet) {
+func (s *Subscriber) hand(p *wire.Packet) {
 	if marker, ok := strings.CutPrefix(p.Topic, "m/"); ok {
 		s.mu.Lock()
 		s.markers[marker] = true
@@ -391,7 +403,7 @@ func Observe(l *Ledger, address, prefix string, gone map[string]bool) error {
 	if err := c.Subscribe(prefix+"#", 0); err != nil {
 		return err
 	}
-	if err := c.nc.SetReadDeadline(time.Now().Add(5 * time.Second)); err != nil {
+	if err := c.nc.SetReadDeadline(time.Now().Add(Patience)); err != nil {
 		return err
 	}
 	for len(marks) > 0 {
@@ -402,7 +414,7 @@ func Observe(l *Ledger, address, prefix string, gone map[string]bool) error {
 			}
 			return nil // said
 		}
-		if p.Type != TypePublish || !p.Retain {
+		if p.Type != wire.TypePublish || !p.Retain {
 			continue
 		}
 		if gone[p.Topic] {

@@ -47,5 +47,6 @@ export async function check(): Promise<void> {
   const apps = (await v3.listApps({ client: admin, throwOnError: true })).data;
   assert.ok(apps.some((a) => world.app.startsWith(`${a.app_id}:`)), 'our application is listed');
   const elsewhere = await v3.listApps({ client });
-  assert.equal(elsewhere.response?.status, 404, 'applications are not managed on the API listener');
+  const absent: v3.ListAppsErrors[404] = 'Not found.'; // texts are typed by their words, as ok is
+  assert.equal(elsewhere.error, absent, 'applications are not managed on the API listener');
 }

@@ -1,5 +1,5 @@
 // Command bare is the engine on its drivers and nothing else: no management, no
-// stored metadata, no plugins. It is what the measurements of engine/DESIGN.md
+// stored metadata, no plugins. It is what the measurements of engine/transport/DESIGN.md
 // that concern engine and transport alone are made with.
 //
 //	go run ./tools/mqload/testdata/bare -tcp 127.0.0.1:1883

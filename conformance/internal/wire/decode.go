@@ -1,4 +1,4 @@
-package mqtt
+package wire
 
 import (
 	"bufio"
@@ -11,29 +11,29 @@ import (
 	"unicode/utf8"
 )
 
-// packet is a control packet from the broker, decoded.
-type packet struct {
-	typ     byte
+// Packet is a control packet from the broker, decoded.
+type Packet struct {
+	Type    byte
 	flags   byte
-	size    int // whole packet in bytes
-	id      uint16
-	topic   string // after topic alias resolution by conn
-	payload string
-	qos     byte
-	dup     bool
-	retain  bool
-	present bool   // CONNACK Session Present
-	code    byte   // reason or return code
-	codes   []byte // of SUBACK and UNSUBACK
-	props   props
-	raw     []byte
+	Size    int // whole packet in bytes
+	ID      uint16
+	Topic   string // after topic alias resolution by conn
+	Payload string
+	QoS     byte
+	Dup     bool
+	Retain  bool
+	Present bool   // CONNACK Session Present
+	Code    byte   // reason or return code
+	Codes   []byte // of SUBACK and UNSUBACK
+	Props   Props
+	Raw     []byte
 }
 
-func (p *packet) String() string {
+func (p *Packet) String() string {
 	if p == nil {
 		return "nothing"
 	}
-	s := fmt.Sprintf("%s % x", typeNames[p.typ], p.raw)
+	s := fmt.Sprintf("%s % x", TypeNames[p.Type], p.Raw)
 	if len(s) > 160 {
 		s = s[:160] + "..."
 	}
@@ -44,36 +44,36 @@ func (p *packet) String() string {
 // its table (sections 3.2.2.2, 3.4.2.1, 3.5.2.1, 3.6.2.1, 3.7.2.1, 3.9.3,
 // 3.11.3, 3.14.2.1, 3.15.2.1); codes that only a client sends are left out.
 var reasonCodes = map[byte][]byte{
-	typeConnack: {0x00, 0x80, 0x81, 0x82, 0x83, 0x84, 0x85, 0x86, 0x87, 0x88, 0x89, 0x8a, 0x8c,
+	TypeConnack: {0x00, 0x80, 0x81, 0x82, 0x83, 0x84, 0x85, 0x86, 0x87, 0x88, 0x89, 0x8a, 0x8c,
 		0x90, 0x95, 0x97, 0x99, 0x9a, 0x9b, 0x9c, 0x9d, 0x9f},
-	typePuback:   {0x00, 0x10, 0x80, 0x83, 0x87, 0x90, 0x91, 0x97, 0x99},
-	typePubrec:   {0x00, 0x10, 0x80, 0x83, 0x87, 0x90, 0x91, 0x97, 0x99},
-	typePubrel:   {0x00, 0x92},
-	typePubcomp:  {0x00, 0x92},
-	typeSuback:   {0x00, 0x01, 0x02, 0x80, 0x83, 0x87, 0x8f, 0x91, 0x97, 0x9e, 0xa1, 0xa2},
-	typeUnsuback: {0x00, 0x11, 0x80, 0x83, 0x87, 0x8f, 0x91},
-	typeDisconnect: {0x00, 0x80, 0x81, 0x82, 0x83, 0x87, 0x89, 0x8b, 0x8d, 0x8e, 0x8f, 0x90, 0x93, 0x94,
+	TypePuback:   {0x00, 0x10, 0x80, 0x83, 0x87, 0x90, 0x91, 0x97, 0x99},
+	TypePubrec:   {0x00, 0x10, 0x80, 0x83, 0x87, 0x90, 0x91, 0x97, 0x99},
+	TypePubrel:   {0x00, 0x92},
+	TypePubcomp:  {0x00, 0x92},
+	TypeSuback:   {0x00, 0x01, 0x02, 0x80, 0x83, 0x87, 0x8f, 0x91, 0x97, 0x9e, 0xa1, 0xa2},
+	TypeUnsuback: {0x00, 0x11, 0x80, 0x83, 0x87, 0x8f, 0x91},
+	TypeDisconnect: {0x00, 0x80, 0x81, 0x82, 0x83, 0x87, 0x89, 0x8b, 0x8d, 0x8e, 0x8f, 0x90, 0x93, 0x94,
 		0x95, 0x96, 0x97, 0x98, 0x99, 0x9a, 0x9b, 0x9c, 0x9d, 0x9e, 0x9f, 0xa0, 0xa1, 0xa2},
-	typeAuth: {0x00, 0x18},
+	TypeAuth: {0x00, 0x18},
 }
 
 // allowedProps lists the properties of each packet that a server sends.
 var allowedProps = map[byte][]byte{
-	typeConnack: {propSessionExpiry, propReceiveMaximum, propMaximumQoS, propRetainAvailable, propMaximumPacketSize,
-		propAssignedClientID, propTopicAliasMaximum, propReasonString, propUserProperty, propWildcardAvailable,
-		propSubIDAvailable, propSharedAvailable, propServerKeepAlive, propResponseInfo, propServerReference,
-		propAuthMethod, propAuthData},
-	typePublish: {propPayloadFormat, propMessageExpiry, propTopicAlias, propResponseTopic, propCorrelationData,
-		propUserProperty, propSubscriptionID, propContentType},
-	typePuback:   {propReasonString, propUserProperty},
-	typePubrec:   {propReasonString, propUserProperty},
-	typePubrel:   {propReasonString, propUserProperty},
-	typePubcomp:  {propReasonString, propUserProperty},
-	typeSuback:   {propReasonString, propUserProperty},
-	typeUnsuback: {propReasonString, propUserProperty},
+	TypeConnack: {PropSessionExpiry, PropReceiveMaximum, PropMaximumQoS, PropRetainAvailable, PropMaximumPacketSize,
+		PropAssignedClientID, PropTopicAliasMaximum, PropReasonString, PropUserProperty, PropWildcardAvailable,
+		PropSubIDAvailable, PropSharedAvailable, PropServerKeepAlive, PropResponseInfo, PropServerReference,
+		PropAuthMethod, PropAuthData},
+	TypePublish: {PropPayloadFormat, PropMessageExpiry, PropTopicAlias, PropResponseTopic, PropCorrelationData,
+		PropUserProperty, PropSubscriptionID, PropContentType},
+	TypePuback:   {PropReasonString, PropUserProperty},
+	TypePubrec:   {PropReasonString, PropUserProperty},
+	TypePubrel:   {PropReasonString, PropUserProperty},
+	TypePubcomp:  {PropReasonString, PropUserProperty},
+	TypeSuback:   {PropReasonString, PropUserProperty},
+	TypeUnsuback: {PropReasonString, PropUserProperty},
 	// Session Expiry Interval is a client's alone [MQTT-3.14.2-2].
-	typeDisconnect: {propReasonString, propUserProperty, propServerReference},
-	typeAuth:       {propAuthMethod, propAuthData, propReasonString, propUserProperty},
+	TypeDisconnect: {PropReasonString, PropUserProperty, PropServerReference},
+	TypeAuth:       {PropAuthMethod, PropAuthData, PropReasonString, PropUserProperty},
 }
 
 var errShort = errors.New("field runs past the end of the packet")
@@ -133,34 +133,34 @@ func (c *cursor) varint() uint32 {
 	return 0
 }
 
-func (c *cursor) props(typ byte) props {
+func (c *cursor) props(typ byte) Props {
 	body := cursor{b: c.take(int(c.varint()))}
-	var out props
+	var out Props
 	for len(body.b) > 0 && body.err == nil && c.err == nil {
-		p := prop{id: body.byte()}
-		switch propKinds[p.id] {
+		p := Prop{ID: body.byte()}
+		switch propKinds[p.ID] {
 		case kindByte:
-			p.n = uint32(body.byte())
+			p.N = uint32(body.byte())
 		case kindU16:
-			p.n = uint32(body.u16())
+			p.N = uint32(body.u16())
 		case kindU32:
-			p.n = binary.BigEndian.Uint32(body.take(4))
+			p.N = binary.BigEndian.Uint32(body.take(4))
 		case kindVarint:
-			p.n = body.varint()
+			p.N = body.varint()
 		case kindString:
-			p.s = body.text()
+			p.S = body.text()
 		case kindBinary:
-			p.s = body.binary()
+			p.S = body.binary()
 		case kindPair:
-			p.s, p.v = body.text(), body.text()
+			p.S, p.V = body.text(), body.text()
 		default:
-			body.fail(fmt.Errorf("unknown property 0x%02x", p.id))
+			body.fail(fmt.Errorf("unknown property 0x%02x", p.ID))
 		}
-		if !slices.Contains(allowedProps[typ], p.id) {
-			body.fail(fmt.Errorf("property 0x%02x does not belong in a server's %s", p.id, typeNames[typ]))
+		if !slices.Contains(allowedProps[typ], p.ID) {
+			body.fail(fmt.Errorf("property 0x%02x does not belong in a server's %s", p.ID, TypeNames[typ]))
 		}
-		if out.has(p.id) && p.id != propUserProperty && !(typ == typePublish && p.id == propSubscriptionID) {
-			body.fail(fmt.Errorf("property 0x%02x twice", p.id))
+		if out.Has(p.ID) && p.ID != PropUserProperty && !(typ == TypePublish && p.ID == PropSubscriptionID) {
+			body.fail(fmt.Errorf("property 0x%02x twice", p.ID))
 		}
 		out = append(out, p)
 	}
@@ -170,8 +170,8 @@ func (c *cursor) props(typ byte) props {
 	return out
 }
 
-// readRaw reads the bytes of one packet.
-func readRaw(r *bufio.Reader) ([]byte, int, error) {
+// ReadRaw reads the bytes of one packet.
+func ReadRaw(r *bufio.Reader) ([]byte, int, error) {
 	head, err := r.ReadByte()
 	if err != nil {
 		return nil, 0, err
@@ -199,15 +199,15 @@ func readRaw(r *bufio.Reader) ([]byte, int, error) {
 	return nil, 0, fmt.Errorf("remaining length % x is longer than four bytes", raw[1:])
 }
 
-// decode reads one packet that a server sent, with every rule of form that the
+// Decode reads one packet that a server sent, with every rule of form that the
 // standard lays on it. It returns an error for whatever breaks one.
-func decode(v version, raw []byte, head int) (*packet, error) {
-	p := &packet{typ: raw[0] >> 4, flags: raw[0] & 0x0f, size: len(raw), raw: raw}
+func Decode(v Version, raw []byte, head int) (*Packet, error) {
+	p := &Packet{Type: raw[0] >> 4, flags: raw[0] & 0x0f, Size: len(raw), Raw: raw}
 	c := &cursor{b: raw[head:]}
-	switch p.typ {
-	case typePublish:
+	switch p.Type {
+	case TypePublish:
 		decodePublish(v, p, c)
-	case typePubrel:
+	case TypePubrel:
 		if p.flags != 2 {
 			c.fail(fmt.Errorf("flags %04b, want 0010 [MQTT-3.6.1-1]", p.flags))
 		}
@@ -216,80 +216,80 @@ func decode(v version, raw []byte, head int) (*packet, error) {
 			c.fail(fmt.Errorf("flags %04b, want 0000 [MQTT-2.2.2-1]", p.flags))
 		}
 	}
-	switch p.typ {
-	case typePublish:
-	case typeConnack:
+	switch p.Type {
+	case TypePublish:
+	case TypeConnack:
 		flags := c.byte()
 		if flags > 1 {
 			c.fail(fmt.Errorf("acknowledge flags 0x%02x: bits 7 to 1 are reserved [MQTT-3.2.2-1]", flags))
 		}
-		p.present, p.code = flags == 1, c.byte()
-		if v == v5 {
-			p.props = c.props(p.typ)
-		} else if p.code > 5 {
-			c.fail(fmt.Errorf("return code %d is not defined", p.code))
+		p.Present, p.Code = flags == 1, c.byte()
+		if v == V5 {
+			p.Props = c.props(p.Type)
+		} else if p.Code > 5 {
+			c.fail(fmt.Errorf("return code %d is not defined", p.Code))
 		}
-		if p.present && p.code != 0 {
+		if p.Present && p.Code != 0 {
 			c.fail(errors.New("session present in a refusal"))
 		}
-	case typePuback, typePubrec, typePubrel, typePubcomp:
-		p.id = c.u16()
-		if v == v5 && len(c.b) > 0 {
-			p.code = c.byte()
+	case TypePuback, TypePubrec, TypePubrel, TypePubcomp:
+		p.ID = c.u16()
+		if v == V5 && len(c.b) > 0 {
+			p.Code = c.byte()
 			if len(c.b) > 0 {
-				p.props = c.props(p.typ)
+				p.Props = c.props(p.Type)
 			}
 		}
-	case typeSuback, typeUnsuback:
-		p.id = c.u16()
-		if v == v5 {
-			p.props = c.props(p.typ)
+	case TypeSuback, TypeUnsuback:
+		p.ID = c.u16()
+		if v == V5 {
+			p.Props = c.props(p.Type)
 		}
-		if v == v5 || p.typ == typeSuback {
-			p.codes = c.take(len(c.b))
-			if len(p.codes) == 0 {
+		if v == V5 || p.Type == TypeSuback {
+			p.Codes = c.take(len(c.b))
+			if len(p.Codes) == 0 {
 				c.fail(errors.New("no reason code"))
 			}
 		}
-		for _, code := range p.codes {
-			if v != v5 && code > 2 && code != 0x80 {
+		for _, code := range p.Codes {
+			if v != V5 && code > 2 && code != 0x80 {
 				c.fail(fmt.Errorf("SUBACK code 0x%02x is not defined [MQTT-3.9.3-2]", code))
 			}
 		}
-	case typePingresp:
-	case typeDisconnect:
-		if v != v5 {
+	case TypePingresp:
+	case TypeDisconnect:
+		if v != V5 {
 			c.fail(errors.New("a server sends no DISCONNECT before 5.0"))
 			break
 		}
 		if len(c.b) > 0 {
-			p.code = c.byte()
+			p.Code = c.byte()
 			if len(c.b) > 0 {
-				p.props = c.props(p.typ)
+				p.Props = c.props(p.Type)
 			}
 		}
-	case typeAuth:
-		if v != v5 {
+	case TypeAuth:
+		if v != V5 {
 			c.fail(errors.New("AUTH before 5.0"))
 			break
 		}
 		if len(c.b) > 0 {
-			p.code = c.byte()
-			p.props = c.props(p.typ)
+			p.Code = c.byte()
+			p.Props = c.props(p.Type)
 		}
 	default:
 		c.fail(errors.New("a server does not send this packet"))
 	}
-	if v == v5 {
-		if list, ok := reasonCodes[p.typ]; ok {
-			for _, code := range append([]byte{p.code}, p.codes...) {
+	if v == V5 {
+		if list, ok := reasonCodes[p.Type]; ok {
+			for _, code := range append([]byte{p.Code}, p.Codes...) {
 				if !slices.Contains(list, code) {
-					c.fail(fmt.Errorf("reason code 0x%02x is not one of a server's %s", code, typeNames[p.typ]))
+					c.fail(fmt.Errorf("reason code 0x%02x is not one of a server's %s", code, TypeNames[p.Type]))
 				}
 			}
 		}
 	}
-	if p.id == 0 && p.typ >= typePuback && p.typ <= typeUnsuback {
+	if p.ID == 0 && p.Type >= TypePuback && p.Type <= TypeUnsuback {
 		c.fail(errors.New("packet identifier 0"))
 	}
 	if c.err == nil && len(c.b) > 0 {
@@ -301,32 +301,32 @@ func decode(v version, raw []byte, head int) (*packet, error) {
 	return p, nil
 }
 
-func decodePublish(v version, p *packet, c *cursor) {
-	p.dup, p.qos, p.retain = p.flags&8 != 0, p.flags>>1&3, p.flags&1 != 0
-	if p.qos == 3 {
+func decodePublish(v Version, p *Packet, c *cursor) {
+	p.Dup, p.QoS, p.Retain = p.flags&8 != 0, p.flags>>1&3, p.flags&1 != 0
+	if p.QoS == 3 {
 		c.fail(errors.New("QoS 3 [MQTT-3.3.1-4]"))
 	}
-	if p.qos == 0 && p.dup {
+	if p.QoS == 0 && p.Dup {
 		c.fail(errors.New("QoS 0 with DUP 1 [MQTT-3.3.1-2]"))
 	}
-	p.topic = c.text()
-	if strings.ContainsAny(p.topic, "+#") {
-		c.fail(fmt.Errorf("wildcard in topic name %q [MQTT-3.3.2-2]", p.topic))
+	p.Topic = c.text()
+	if strings.ContainsAny(p.Topic, "+#") {
+		c.fail(fmt.Errorf("wildcard in topic name %q [MQTT-3.3.2-2]", p.Topic))
 	}
-	if p.qos > 0 {
-		if p.id = c.u16(); p.id == 0 {
+	if p.QoS > 0 {
+		if p.ID = c.u16(); p.ID == 0 {
 			c.fail(errors.New("packet identifier 0 [MQTT-2.2.1-4]"))
 		}
 	}
-	if v == v5 {
-		p.props = c.props(typePublish)
-		if a, ok := p.props.find(propTopicAlias); ok && a.n == 0 {
+	if v == V5 {
+		p.Props = c.props(TypePublish)
+		if a, ok := p.Props.Find(PropTopicAlias); ok && a.N == 0 {
 			c.fail(errors.New("topic alias 0 [MQTT-3.3.2-8]"))
 		}
 	}
-	if p.topic == "" && !p.props.has(propTopicAlias) {
+	if p.Topic == "" && !p.Props.Has(PropTopicAlias) {
 		c.fail(errors.New("empty topic name with no alias [MQTT-4.7.3-1]"))
 	}
-	p.payload = string(c.b)
+	p.Payload = string(c.b)
 	c.b = nil
 }

@@ -1,0 +1,222 @@
+package console
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"os/exec"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	paho "github.com/eclipse/paho.mqtt.golang"
+
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
+	"github.com/lacewing-mqtt/lacewing/node"
+)
+
+// patience is how long a step of the start may take on a busy machine.
+const patience = time.Minute
+
+// program finds a program that tools/setup.sh installs; without it the test is skipped, in CI it fails.
+func program(t *testing.T, name string) string {
+	t.Helper()
+	path, err := exec.LookPath(name)
+	if err == nil {
+		_, err = os.Stat("../../dashboard/node_modules/playwright-core")
+	}
+	if err != nil && os.Getenv("CI") != "" {
+		t.Fatalf("%v (see tools/setup.sh)", err)
+	} else if err != nil {
+		t.Skipf("%v (see tools/setup.sh)", err)
+	}
+	return path
+}
+
+// freeAddress finds a port below those that the system hands out, so that nobody gets it before the node does.
+func freeAddress(t *testing.T) string {
+	t.Helper()
+	for range 1000 {
+		address := fmt.Sprint("127.0.0.1:", 15000+rand.IntN(15000))
+		if l, err := net.Listen("tcp", address); err == nil {
+			l.Close()
+			return address
+		}
+	}
+	t.Fatal("no free port")
+	return ""
+}
+
+func cluster(t *testing.T) []*node.Node {
+	t.Helper()
+	nodes, errs := make([]*node.Node, 3), make([]error, 3)
+	var seeds, listen []string
+	for i := range nodes {
+		listen = append(listen, freeAddress(t))
+		seeds = append(seeds, fmt.Sprintf("n%d@%s", i+1, listen[i]))
+	}
+	var wg sync.WaitGroup
+	for i := range nodes {
+		settings := map[string]string{
+			"node.name": fmt.Sprintf("n%d@127.0.0.1", i+1), "node.data_dir": t.TempDir(), "node.cookie": "a cookie of this test",
+			"cluster.listen": listen[i], "cluster.discovery": "static", "cluster.static.seeds": strings.Join(seeds, ","),
+			"listener.tcp.external": "127.0.0.1:0", "listener.tcp.internal": "off", "listener.ssl.external": "off",
+			"listener.ws.external": "off", "listener.wss.external": "off",
+			"management.listener.http": "127.0.0.1:0", "dashboard.listener.http": "127.0.0.1:0",
+			"zone.external.max_mqueue_len": "100", // so that a queue is soon full
+		}
+		wg.Go(func() {
+			nodes[i], errs[i] = node.Start(t.Context(), node.Options{Settings: settings, Output: t.Output()})
+		})
+	}
+	wg.Wait()
+	for i, n := range nodes {
+		if errs[i] != nil {
+			t.Fatal(errs[i])
+		}
+		t.Cleanup(func() {
+			ctx, cancel := context.WithTimeout(context.Background(), patience)
+			defer cancel()
+			if err := n.Close(ctx); err != nil {
+				t.Errorf("close node: %v", err)
+			}
+		})
+	}
+	for _, n := range nodes {
+		for end := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
+			all, err := n.Service().Nodes(t.Context())
+			running := 0
+			for _, i := range all {
+				if i.Running {
+					running++
+				}
+			}
+			if err == nil && running == len(nodes) {
+				break
+			}
+			if time.Now().After(end) {
+				t.Fatalf("%s sees %d of %d nodes, %v", n.Name(), running, len(nodes), err)
+			}
+		}
+	}
+	return nodes
+}
+
+// connect has a client come that reads nothing but what it needs for its subscriptions.
+func connect(t *testing.T, n *node.Node, h load.Hello, filters ...string) *load.Conn {
+	t.Helper()
+	c, _, err := load.Connect(n.Addr("mqtt:tcp external"), 4, h)
+	if err != nil {
+		t.Fatalf("%s: %v", h.ID, err)
+	}
+	t.Cleanup(func() { c.Close() })
+	for _, f := range filters {
+		if err := c.Subscribe(f, 1); err != nil {
+			t.Fatalf("%s: %v", h.ID, err)
+		}
+	}
+	return c
+}
+
+// people are the clients that browser.mjs looks for.
+func people(t *testing.T, nodes []*node.Node) {
+	t.Helper()
+	connect(t, nodes[0], load.Hello{ID: "reader", Will: &wire.Publish{Topic: "state/reader", Payload: "gone"}}, "plant/#")
+	if err := connect(t, nodes[1], load.Hello{ID: "meter-away"}, "plant/#").Bye(); err != nil {
+		t.Fatal(err)
+	}
+	for i := 1; i <= 3; i++ {
+		c := connect(t, nodes[0], load.Hello{ID: fmt.Sprint("meter-", i), Clean: true}, "news")
+		go func() {
+			ping := time.NewTicker(200 * time.Millisecond)
+			defer ping.Stop()
+			for range ping.C {
+				if c.Write([]byte{0xc0, 0}) != nil {
+					return // kicked, banned, or the end of the test
+				}
+			}
+		}()
+		connect(t, nodes[1], load.Hello{ID: fmt.Sprint("many-", i), Clean: true})
+		connect(t, nodes[2], load.Hello{ID: fmt.Sprint("chosen-", i), Clean: true}, "$share/workers/jobs/#")
+	}
+	connect(t, nodes[2], load.Hello{ID: "<img src=x onerror=alert(1)>\u202e", Clean: true})
+	plant := connect(t, nodes[2], load.Hello{ID: "plant", Clean: true})
+	for i := range 300 {
+		if err := plant.Publish("plant/7/speed", `{"speed": 12}`, i == 0); err != nil {
+			t.Fatal(err)
+		}
+	}
+	// Somebody who comes again and again.
+	over := make(chan struct{})
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for i := 0; ; i++ {
+			o := paho.NewClientOptions().AddBroker("tcp://" + nodes[2].Addr("mqtt:tcp external")).SetClientID(fmt.Sprint("intruder-", i)).
+				SetUsername("intruder").SetPassword("x").SetAutoReconnect(false)
+			c := paho.NewClient(o)
+			if token := c.Connect(); token.WaitTimeout(patience) && token.Error() == nil {
+				c.Disconnect(0)
+			}
+			select {
+			case <-over:
+				return
+			case <-time.After(300 * time.Millisecond):
+			}
+		}
+	})
+	t.Cleanup(func() { close(over); wg.Wait() })
+}
+
+func TestConsole(t *testing.T) {
+	browser, script := program(t, "chromium"), program(t, "node")
+	nodes := cluster(t)
+	people(t, nodes)
+
+	// As many have it: below a path, behind a proxy.
+	target, err := url.Parse("http://" + nodes[0].Addr("http dashboard"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	proxy := httptest.NewServer(http.StripPrefix("/plant/broker", &httputil.ReverseProxy{
+		Rewrite:       func(r *httputil.ProxyRequest) { r.SetURL(target) },
+		FlushInterval: -1,
+	}))
+	t.Cleanup(proxy.Close)
+
+	ctx, cancel := context.WithTimeout(t.Context(), 25*patience)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, script, "browser.mjs", browser, proxy.URL+"/plant/broker/")
+	cmd.Stderr = t.Output()
+	out, err := cmd.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	steps := 0
+	for lines := bufio.NewScanner(out); lines.Scan(); steps++ {
+		var step struct{ Name, Error string }
+		if err := json.Unmarshal(lines.Bytes(), &step); err != nil {
+			t.Fatalf("browser.mjs printed %q", lines.Text())
+		}
+		t.Run(step.Name, func(t *testing.T) {
+			if step.Error != "" {
+				t.Error(step.Error)
+			}
+		})
+	}
+	if err := cmd.Wait(); err != nil && !t.Failed() || steps < 40 {
+		t.Errorf("browser.mjs: %v after %d steps", err, steps)
+	}
+}

@@ -42,7 +42,7 @@ func (n *Node) beginDrain() error {
 	switch {
 	case len(n.cluster.Peers()) == 0:
 		return fmt.Errorf("%w: the node is alone", cluster.ErrRefused)
-	case !n.cluster.MarksHold() || len(n.takers()) == 0:
+	case len(n.takers()) == 0:
 		return fmt.Errorf("%w: no other node can take sessions now", cluster.ErrRefused)
 	}
 	d := &n.drain
@@ -157,6 +157,9 @@ func (n *Node) undrained() (s api.ClusterDrain) {
 
 // drainRound ends the connections that there are, and has the sessions taken once.
 func (n *Node) drainRound(ctx context.Context) error {
+	if !n.cluster.MarksHold() { // in the first moments of a cluster; no session can move before
+		return errors.New("the cluster has not said yet which nodes are up")
+	}
 	var failed error
 	for from := ""; ctx.Err() == nil; {
 		stay, next, err := n.engine.Expel(ctx, from)

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/lacewing-mqtt/lacewing/ctl/ask"
+	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/gen/v3"
 )
@@ -176,20 +177,50 @@ func (s *session) listenersCommand() *cobra.Command {
 		}
 		return p.end()
 	})
-	c.AddCommand(
-		leaf("stop <protocol> <address>", "Close an MQTT listener of this node, mqtt:tcp 1883; who is connected stays", func(cmd *cobra.Command, args []string) error {
-			if err := ask.Do(s.Control.StopListener(cmd.Context(), args[0]+" "+args[1])); err != nil {
-				return err
-			}
-			return s.say(cmd, "nobody can connect to %s %s any more, until: lacewing ctl listeners restart %s %s", args[0], args[1], args[0], args[1])
-		}),
-		leaf("restart <protocol> <address>", "Open an MQTT listener of this node anew, as it is configured", func(cmd *cobra.Command, args []string) error {
-			if err := ask.Do(s.Control.RestartListener(cmd.Context(), args[0]+" "+args[1])); err != nil {
-				return err
-			}
-			return s.say(cmd, "%s %s is open", args[0], args[1])
-		}))
+	var node string
+	stop := leaf("stop <protocol> <address>", "Close an MQTT listener, mqtt:tcp 1883; who is connected stays", func(cmd *cobra.Command, args []string) (err error) {
+		name, flag := args[0]+" "+args[1], ""
+		if node == "" {
+			err = ask.Do(s.Control.StopListener(cmd.Context(), name))
+		} else {
+			err, flag = ask.Do(s.Own.StopListener(cmd.Context(), node, name)), " --node "+node
+		}
+		if err != nil {
+			return err
+		}
+		return s.say(cmd, "nobody can connect to %s any more, until: lacewing ctl listeners restart %s", name, name+flag)
+	})
+	restart := leaf("restart <protocol> <address>", "Open an MQTT listener anew, as it is configured", func(cmd *cobra.Command, args []string) (err error) {
+		name := args[0] + " " + args[1]
+		if node == "" {
+			err = ask.Do(s.Control.RestartListener(cmd.Context(), name))
+		} else {
+			err = ask.Do(s.Own.RestartListener(cmd.Context(), node, name))
+		}
+		if err != nil {
+			return err
+		}
+		return s.say(cmd, "%s is open", name)
+	})
+	for _, sub := range []*cobra.Command{stop, restart} {
+		sub.Flags().StringVar(&node, "node", "", "another node than the one that is asked (`NAME`)")
+	}
+	c.AddCommand(stop, restart, leaf("configured", "List the MQTT listeners, the closed ones too", s.configuredListeners))
 	return c
+}
+
+func (s *session) configuredListeners(cmd *cobra.Command, _ []string) error {
+	all, err := ask.Fetch[lacewing.Listeners](s.Own.ListListeners(cmd.Context()))
+	if err != nil {
+		return err
+	}
+	p := s.printer(cmd, "NODE", "NAME", "ADDRESS", "OPEN")
+	for _, l := range all.Value.Items {
+		if err := p.row(l, l.Node, l.Name, l.Address, l.Open); err != nil {
+			return err
+		}
+	}
+	return p.end()
 }
 
 func (s *session) alarmsCommand() *cobra.Command {

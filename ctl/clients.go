@@ -30,7 +30,7 @@ func (s *session) clientsCommand() *cobra.Command {
 			a, err := ask.Fetch[[]v3.ConnectionRow](s.V3.LookupConnections(cmd.Context(), args[0]))
 			return s.one(cmd, a.Raw, len(a.Value), err, "no client "+args[0]+" is connected")
 		}),
-		s.clientsKick(), s.clientsSearch(), s.clientsAbout(), s.clientsQueue(), s.clientsBan(),
+		s.clientsKick(), s.clientsSearch(), s.clientsAbout(), s.clientsQueue(), s.clientsWatch(), s.clientsBan(),
 	)
 }
 

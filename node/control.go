@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/cluster"
+	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/impl/control"
 )
@@ -55,6 +56,18 @@ func (n controlled) Effective(ctx context.Context) bool { return n.effective(ctx
 // Refresh implements control.Node.
 func (n controlled) Refresh(ctx context.Context) error {
 	return errors.Join(n.Reconfigure(ctx), n.plugins.Sync(ctx))
+}
+
+// ConfiguredListeners implements diagnosis.Listeners.
+func (n controlled) ConfiguredListeners() (all []lacewing.Listener) {
+	for _, l := range n.cfg.Load().Listeners() {
+		row := lacewing.Listener{Node: n.name, Name: "mqtt:" + l.Type + " " + l.Name, Address: l.Address}
+		if open := n.openAs(row.Name); open != nil {
+			row.Open, row.Address = true, shownAddress(l.Address, open.addr())
+		}
+		all = append(all, row)
+	}
+	return all
 }
 
 // StopListener implements control.Node.

@@ -57,3 +57,28 @@ func TestRetainedOf(t *testing.T) {
 	}
 	expect(t, n, 404, "GET", "/api/lacewing/v1/retained?topic=a/b", nil)
 }
+
+// TestWatchAndListenersOfOthers: one node shows the packets of a client of another one, and closes a listener there.
+func TestWatchAndListenersOfOthers(t *testing.T) {
+	nodes := threeNodes(t)
+	a, b := nodes[0], nodes[1]
+	watch := func() string { return fmt.Sprint(expect(t, a, 200, "POST", "/api/lacewing/v1/clients/far/watch", nil)) }
+	eventually(t, "the packets of the client are seen", func() bool {
+		watch()
+		_, err := dial(t, b, "far")
+		seen := watch()
+		return err == nil && strings.Contains(seen, "type:CONNACK") && strings.Contains(seen, "node:"+b.Name())
+	})
+
+	path := "/api/lacewing/v1/nodes/" + b.Name() + "/listeners/mqtt:tcp%20external"
+	expect(t, a, 204, "POST", path+"/stop", nil)
+	expect(t, a, 409, "POST", path+"/stop", nil)
+	all := fmt.Sprint(expect(t, a, 200, "GET", "/api/lacewing/v1/listeners", nil))
+	if strings.Count(all, "open:false") != 1 || b.Addr("mqtt:tcp external") != "" {
+		t.Errorf("after one was closed: %s", all)
+	}
+	expect(t, a, 204, "POST", path+"/restart", nil)
+	if b.Addr("mqtt:tcp external") == "" {
+		t.Error("it is not open again")
+	}
+}

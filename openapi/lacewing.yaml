@@ -216,6 +216,23 @@ paths:
         '401': {$ref: '#/components/responses/Unauthorized'}
         '404': {$ref: '#/components/responses/NotFound'}
 
+  /clients/{client_id}/watch:
+    post:
+      operationId: watch_client
+      tags: [Clients]
+      summary: Watch the packets of a client
+      description: >-
+        All nodes note the packets of the client, without payloads, from the first call until 30 s after the last one. It
+        need not be connected yet. Each node keeps the latest 200. At most 32 clients are watched at a time.
+      parameters:
+        - {$ref: '#/components/parameters/client_id'}
+      responses:
+        '200':
+          description: 'What has passed so far, the oldest first.'
+          content: {application/json: {schema: {$ref: '#/components/schemas/Packets'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '409': {$ref: '#/components/responses/Refused'}
+
   /subscriptions:
     get:
       operationId: search_subscriptions
@@ -362,6 +379,48 @@ paths:
         '404': {$ref: '#/components/responses/NotFound'}
         '409': {$ref: '#/components/responses/Refused'}
 
+  /listeners:
+    get:
+      operationId: list_listeners
+      tags: [Cluster]
+      summary: Name the MQTT listeners
+      description: Those that the nodes have in their configuration, be they open or closed.
+      responses:
+        '200':
+          description: The listeners by node.
+          content: {application/json: {schema: {$ref: '#/components/schemas/Listeners'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+
+  /nodes/{node}/listeners/{name}/stop:
+    post:
+      operationId: stop_listener
+      tags: [Cluster]
+      summary: Close a listener
+      description: Who is connected stays. The next start of the node opens it again.
+      parameters:
+        - {$ref: '#/components/parameters/of_node'}
+        - {$ref: '#/components/parameters/of_listener'}
+      responses:
+        '204': {description: It is closed.}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '409': {$ref: '#/components/responses/Refused'}
+
+  /nodes/{node}/listeners/{name}/restart:
+    post:
+      operationId: restart_listener
+      tags: [Cluster]
+      summary: Open a listener anew
+      description: As it is configured now. One that is open is closed first.
+      parameters:
+        - {$ref: '#/components/parameters/of_node'}
+        - {$ref: '#/components/parameters/of_listener'}
+      responses:
+        '204': {description: It is open.}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '409': {$ref: '#/components/responses/Refused'}
+
   /login:
     post:
       operationId: log_in
@@ -411,6 +470,7 @@ components:
   parameters:
     node: {name: node, in: query, description: The one node that is asked; without it all., schema: {type: string}}
     of_node: {name: node, in: path, required: true, description: Name of the node., schema: {type: string}}
+    of_listener: {name: name, in: path, required: true, description: 'As in the list, or with its port: `mqtt:tcp 1883`.', schema: {type: string}}
     client_id: {name: client_id, in: path, required: true, schema: {type: string}}
     top: {name: limit, in: query, description: The most rows., schema: {type: integer, minimum: 1, maximum: 1000, default: 20}}
     limit: {name: limit, in: query, description: The most rows of the page., schema: {type: integer, minimum: 1, maximum: 1000, default: 50}}
@@ -599,6 +659,28 @@ components:
       properties:
         items: {type: array, items: {$ref: '#/components/schemas/StoredMessage'}}
         total: {type: integer}
+
+    Packet:
+      type: object
+      required: [node, number, at, sent, type]
+      properties:
+        node: {type: string}
+        number: {type: integer, format: int64, description: 'Counts the packets that the node has noted, from 1.'}
+        at: {type: string, format: date-time}
+        sent: {type: boolean, description: It went from the broker to the client.}
+        type: {type: string, example: PUBLISH}
+        packet_id: {type: integer}
+        topic: {type: string, description: 'Or the filters, with blanks between them; cut after 1024 bytes.'}
+        qos: {type: integer}
+        size: {type: integer, description: Bytes of the payload.}
+        code: {type: integer, description: Reason code; absent for success.}
+
+    Packets:
+      type: object
+      required: [items, total]
+      properties:
+        items: {type: array, items: {$ref: '#/components/schemas/Packet'}}
+        total: {type: integer, format: int64, description: With those that are not kept any more.}
 
     Subscription:
       type: object
@@ -812,6 +894,21 @@ components:
       properties:
         items: {type: array, items: {$ref: '#/components/schemas/NodeState'}}
         majority: {type: boolean, description: Settings can be changed.}
+
+    Listener:
+      type: object
+      required: [node, name, address, open]
+      properties:
+        node: {type: string}
+        name: {type: string, example: 'mqtt:tcp external'}
+        address: {type: string, description: As `listen_on` of the REST API v3.}
+        open: {type: boolean}
+
+    Listeners:
+      type: object
+      required: [items]
+      properties:
+        items: {type: array, items: {$ref: '#/components/schemas/Listener'}}
 
     Credentials:
       type: object

@@ -107,7 +107,7 @@ await step('a client shows its queue, window, subscriptions, will and past', asy
 	await page.getByRole('region', { name: 'What happened' }).getByText('connected').first().waitFor()
 })
 
-await step('its packets can be watched', async () => {
+await step('its packets can be watched, though it is on another node', async () => {
 	await go('#/client/meter-1')
 	await button('Watch').click()
 	await page.getByRole('region', { name: 'Packets' }).getByText('PINGREQ').first().waitFor()

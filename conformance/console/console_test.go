@@ -136,7 +136,7 @@ func people(t *testing.T, nodes []*node.Node) {
 		t.Fatal(err)
 	}
 	for i := 1; i <= 3; i++ {
-		c := connect(t, nodes[0], load.Hello{ID: fmt.Sprint("meter-", i), Clean: true}, "news")
+		c := connect(t, nodes[i%3], load.Hello{ID: fmt.Sprint("meter-", i), Clean: true}, "news")
 		go func() {
 			ping := time.NewTicker(200 * time.Millisecond)
 			defer ping.Stop()

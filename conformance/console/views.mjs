@@ -187,12 +187,12 @@ export default async function ({ page, step, same, go, button, link, row, text, 
 		await row('emqx_auth_username').getByRole('button', { name: 'Load' }).waitFor()
 	})
 
-	await step('Listeners: one is closed and opened again', async () => {
+	await step('Listeners: one of another node is closed and opened again', async () => {
 		await link('Listeners').click()
-		const mine = row('Close').filter({ hasText: 'mqtt:tcp' })
+		const mine = row('Close').filter({ hasText: 'mqtt:tcp' }).filter({ hasText: 'n2@' })
 		await mine.getByRole('button').click()
 		await answer('Close')
-		await row('closed').getByRole('button', { name: 'Open' }).click()
+		await row('■ closed').filter({ hasText: 'n2@' }).getByRole('button', { name: 'Open' }).click()
 		await mine.first().waitFor() // the port is another one, and the old row is still there until the next answer
 	})
 

@@ -809,6 +809,22 @@ type Link struct {
 	Up    bool `json:"up"`
 }
 
+// Listener defines model for Listener.
+type Listener struct {
+	// Address As `listen_on` of the REST API v3.
+	Address string `json:"address"`
+
+	// Name Example: mqtt:tcp external
+	Name string `json:"name"`
+	Node string `json:"node"`
+	Open bool   `json:"open"`
+}
+
+// Listeners defines model for Listeners.
+type Listeners struct {
+	Items []Listener `json:"items"`
+}
+
 // Login defines model for Login.
 type Login struct {
 	// DefaultPassword The password is the one that every installation has, and ought to be changed.
@@ -896,6 +912,40 @@ type Nodes struct {
 
 	// Majority Settings can be changed.
 	Majority bool `json:"majority"`
+}
+
+// Packet defines model for Packet.
+type Packet struct {
+	At time.Time `json:"at"`
+
+	// Code Reason code; absent for success.
+	Code *int   `json:"code,omitempty"`
+	Node string `json:"node"`
+
+	// Number Counts the packets that the node has noted, from 1.
+	Number   int64 `json:"number"`
+	PacketId *int  `json:"packet_id,omitempty"`
+	Qos      *int  `json:"qos,omitempty"`
+
+	// Sent It went from the broker to the client.
+	Sent bool `json:"sent"`
+
+	// Size Bytes of the payload.
+	Size *int `json:"size,omitempty"`
+
+	// Topic Or the filters, with blanks between them; cut after 1024 bytes.
+	Topic *string `json:"topic,omitempty"`
+
+	// Type Example: PUBLISH
+	Type string `json:"type"`
+}
+
+// Packets defines model for Packets.
+type Packets struct {
+	Items []Packet `json:"items"`
+
+	// Total With those that are not kept any more.
+	Total int64 `json:"total"`
 }
 
 // Question defines model for Question.
@@ -1083,6 +1133,9 @@ type Limit = int
 
 // Node defines model for node.
 type Node = string
+
+// OfListener defines model for of_listener.
+type OfListener = string
 
 // OfNode defines model for of_node.
 type OfNode = string
@@ -1358,6 +1411,13 @@ type ClientInterface interface {
 	// Corresponds with GET /clients/{client_id}/queue (the `GetClientQueue` operationId).
 	GetClientQueue(ctx context.Context, clientId ClientId, params *GetClientQueueParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
+	// WatchClient Watch the packets of a client
+	//
+	// All nodes note the packets of the client, without payloads, from the first call until 30 s after the last one. It need not be connected yet. Each node keeps the latest 200. At most 32 clients are watched at a time.
+	//
+	// Corresponds with POST /clients/{client_id}/watch (the `WatchClient` operationId).
+	WatchClient(ctx context.Context, clientId ClientId, reqEditors ...RequestEditorFn) (*http.Response, error)
+
 	// ListEvents Show what happened to clients
 	//
 	// The newest first: who came, who left and why, what was refused, what was dropped. Each node keeps its latest events in memory (`events.size`); the same event of the same client in a row is one with a count.
@@ -1396,6 +1456,13 @@ type ClientInterface interface {
 	//
 	// Corresponds with GET /history (the `GetHistory` operationId).
 	GetHistory(ctx context.Context, params *GetHistoryParams, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// ListListeners Name the MQTT listeners
+	//
+	// Those that the nodes have in their configuration, be they open or closed.
+	//
+	// Corresponds with GET /listeners (the `ListListeners` operationId).
+	ListListeners(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// LogOut Log out
 	//
@@ -1456,6 +1523,20 @@ type ClientInterface interface {
 	//
 	// Corresponds with POST /nodes/{node}/leave (the `RemoveNode` operationId).
 	RemoveNode(ctx context.Context, node OfNode, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// RestartListener Open a listener anew
+	//
+	// As it is configured now. One that is open is closed first.
+	//
+	// Corresponds with POST /nodes/{node}/listeners/{name}/restart (the `RestartListener` operationId).
+	RestartListener(ctx context.Context, node OfNode, name OfListener, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// StopListener Close a listener
+	//
+	// Who is connected stays. The next start of the node opens it again.
+	//
+	// Corresponds with POST /nodes/{node}/listeners/{name}/stop (the `StopListener` operationId).
+	StopListener(ctx context.Context, node OfNode, name OfListener, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// GetRetained Show the retained message of a topic
 	//
@@ -1589,6 +1670,23 @@ func (c *APIClient) GetClientQueue(ctx context.Context, clientId ClientId, param
 	return c.Client.Do(req)
 }
 
+// WatchClient Watch the packets of a client
+//
+// All nodes note the packets of the client, without payloads, from the first call until 30 s after the last one. It need not be connected yet. Each node keeps the latest 200. At most 32 clients are watched at a time.
+//
+// Corresponds with POST /clients/{client_id}/watch (the `WatchClient` operationId).
+func (c *APIClient) WatchClient(ctx context.Context, clientId ClientId, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewWatchClientRequest(c.Server, clientId)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
 // ListEvents Show what happened to clients
 //
 // The newest first: who came, who left and why, what was refused, what was dropped. Each node keeps its latest events in memory (`events.size`); the same event of the same client in a row is one with a count.
@@ -1668,6 +1766,23 @@ func (c *APIClient) ListGroups(ctx context.Context, params *ListGroupsParams, re
 // Corresponds with GET /history (the `GetHistory` operationId).
 func (c *APIClient) GetHistory(ctx context.Context, params *GetHistoryParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
 	req, err := NewGetHistoryRequest(c.Server, params)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// ListListeners Name the MQTT listeners
+//
+// Those that the nodes have in their configuration, be they open or closed.
+//
+// Corresponds with GET /listeners (the `ListListeners` operationId).
+func (c *APIClient) ListListeners(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewListListenersRequest(c.Server)
 	if err != nil {
 		return nil, err
 	}
@@ -1808,6 +1923,40 @@ func (c *APIClient) DrainNode(ctx context.Context, node OfNode, reqEditors ...Re
 // Corresponds with POST /nodes/{node}/leave (the `RemoveNode` operationId).
 func (c *APIClient) RemoveNode(ctx context.Context, node OfNode, reqEditors ...RequestEditorFn) (*http.Response, error) {
 	req, err := NewRemoveNodeRequest(c.Server, node)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// RestartListener Open a listener anew
+//
+// As it is configured now. One that is open is closed first.
+//
+// Corresponds with POST /nodes/{node}/listeners/{name}/restart (the `RestartListener` operationId).
+func (c *APIClient) RestartListener(ctx context.Context, node OfNode, name OfListener, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewRestartListenerRequest(c.Server, node, name)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// StopListener Close a listener
+//
+// Who is connected stays. The next start of the node opens it again.
+//
+// Corresponds with POST /nodes/{node}/listeners/{name}/stop (the `StopListener` operationId).
+func (c *APIClient) StopListener(ctx context.Context, node OfNode, name OfListener, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewStopListenerRequest(c.Server, node, name)
 	if err != nil {
 		return nil, err
 	}
@@ -2169,6 +2318,40 @@ func NewGetClientQueueRequest(server string, clientId ClientId, params *GetClien
 	return req, nil
 }
 
+// NewWatchClientRequest constructs an http.Request for the WatchClient method
+func NewWatchClientRequest(server string, clientId ClientId) (*http.Request, error) {
+	var err error
+
+	var pathParam0 string
+
+	pathParam0, err = runtime.StyleParamWithOptions("simple", false, "client_id", clientId, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationPath, Type: "string", Format: ""})
+	if err != nil {
+		return nil, err
+	}
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/clients/%s/watch", pathParam0)
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodPost, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
 // NewListEventsRequest constructs an http.Request for the ListEvents method
 func NewListEventsRequest(server string, params *ListEventsParams) (*http.Request, error) {
 	var err error
@@ -2467,6 +2650,33 @@ func NewGetHistoryRequest(server string, params *GetHistoryParams) (*http.Reques
 	return req, nil
 }
 
+// NewListListenersRequest constructs an http.Request for the ListListeners method
+func NewListListenersRequest(server string) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/listeners")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodGet, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
 // NewLogOutRequest constructs an http.Request for the LogOut method
 func NewLogOutRequest(server string) (*http.Request, error) {
 	var err error
@@ -2673,6 +2883,88 @@ func NewRemoveNodeRequest(server string, node OfNode) (*http.Request, error) {
 	}
 
 	operationPath := fmt.Sprintf("/nodes/%s/leave", pathParam0)
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodPost, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewRestartListenerRequest constructs an http.Request for the RestartListener method
+func NewRestartListenerRequest(server string, node OfNode, name OfListener) (*http.Request, error) {
+	var err error
+
+	var pathParam0 string
+
+	pathParam0, err = runtime.StyleParamWithOptions("simple", false, "node", node, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationPath, Type: "string", Format: ""})
+	if err != nil {
+		return nil, err
+	}
+
+	var pathParam1 string
+
+	pathParam1, err = runtime.StyleParamWithOptions("simple", false, "name", name, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationPath, Type: "string", Format: ""})
+	if err != nil {
+		return nil, err
+	}
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/nodes/%s/listeners/%s/restart", pathParam0, pathParam1)
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodPost, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewStopListenerRequest constructs an http.Request for the StopListener method
+func NewStopListenerRequest(server string, node OfNode, name OfListener) (*http.Request, error) {
+	var err error
+
+	var pathParam0 string
+
+	pathParam0, err = runtime.StyleParamWithOptions("simple", false, "node", node, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationPath, Type: "string", Format: ""})
+	if err != nil {
+		return nil, err
+	}
+
+	var pathParam1 string
+
+	pathParam1, err = runtime.StyleParamWithOptions("simple", false, "name", name, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationPath, Type: "string", Format: ""})
+	if err != nil {
+		return nil, err
+	}
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/nodes/%s/listeners/%s/stop", pathParam0, pathParam1)
 	if operationPath[0] == '/' {
 		operationPath = "." + operationPath
 	}
@@ -3204,6 +3496,15 @@ type ClientWithResponsesInterface interface {
 	// Corresponds with GET /clients/{client_id}/queue (the `GetClientQueue` operationId).
 	GetClientQueueWithResponse(ctx context.Context, clientId ClientId, params *GetClientQueueParams, reqEditors ...RequestEditorFn) (*GetClientQueueResponse, error)
 
+	// WatchClientWithResponse Watch the packets of a client
+	//
+	// All nodes note the packets of the client, without payloads, from the first call until 30 s after the last one. It need not be connected yet. Each node keeps the latest 200. At most 32 clients are watched at a time.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /clients/{client_id}/watch (the `WatchClient` operationId).
+	WatchClientWithResponse(ctx context.Context, clientId ClientId, reqEditors ...RequestEditorFn) (*WatchClientResponse, error)
+
 	// ListEventsWithResponse Show what happened to clients
 	//
 	// The newest first: who came, who left and why, what was refused, what was dropped. Each node keeps its latest events in memory (`events.size`); the same event of the same client in a row is one with a count.
@@ -3248,6 +3549,15 @@ type ClientWithResponsesInterface interface {
 	//
 	// Corresponds with GET /history (the `GetHistory` operationId).
 	GetHistoryWithResponse(ctx context.Context, params *GetHistoryParams, reqEditors ...RequestEditorFn) (*GetHistoryResponse, error)
+
+	// ListListenersWithResponse Name the MQTT listeners
+	//
+	// Those that the nodes have in their configuration, be they open or closed.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with GET /listeners (the `ListListeners` operationId).
+	ListListenersWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*ListListenersResponse, error)
 
 	// LogOutWithResponse Log out
 	//
@@ -3320,6 +3630,24 @@ type ClientWithResponsesInterface interface {
 	//
 	// Corresponds with POST /nodes/{node}/leave (the `RemoveNode` operationId).
 	RemoveNodeWithResponse(ctx context.Context, node OfNode, reqEditors ...RequestEditorFn) (*RemoveNodeResponse, error)
+
+	// RestartListenerWithResponse Open a listener anew
+	//
+	// As it is configured now. One that is open is closed first.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /nodes/{node}/listeners/{name}/restart (the `RestartListener` operationId).
+	RestartListenerWithResponse(ctx context.Context, node OfNode, name OfListener, reqEditors ...RequestEditorFn) (*RestartListenerResponse, error)
+
+	// StopListenerWithResponse Close a listener
+	//
+	// Who is connected stays. The next start of the node opens it again.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /nodes/{node}/listeners/{name}/stop (the `StopListener` operationId).
+	StopListenerWithResponse(ctx context.Context, node OfNode, name OfListener, reqEditors ...RequestEditorFn) (*StopListenerResponse, error)
 
 	// GetRetainedWithResponse Show the retained message of a topic
 	//
@@ -3596,6 +3924,54 @@ func (r GetClientQueueResponse) ContentType() string {
 	return ""
 }
 
+type WatchClientResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *Packets
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *Refused
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r WatchClientResponse) GetJSON200() *Packets {
+	return r.JSON200
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r WatchClientResponse) GetJSON409() *Refused {
+	return r.JSON409
+}
+
+// GetBody returns the raw response body bytes
+func (r WatchClientResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r WatchClientResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r WatchClientResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r WatchClientResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
 type ListEventsResponse struct {
 	Body         []byte
 	HTTPResponse *http.Response
@@ -3789,6 +4165,47 @@ func (r GetHistoryResponse) StatusCode() int {
 
 // ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
 func (r GetHistoryResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type ListListenersResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *Listeners
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r ListListenersResponse) GetJSON200() *Listeners {
+	return r.JSON200
+}
+
+// GetBody returns the raw response body bytes
+func (r ListListenersResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r ListListenersResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r ListListenersResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r ListListenersResponse) ContentType() string {
 	if r.HTTPResponse != nil {
 		return r.HTTPResponse.Header.Get("Content-Type")
 	}
@@ -4097,6 +4514,102 @@ func (r RemoveNodeResponse) StatusCode() int {
 
 // ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
 func (r RemoveNodeResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type RestartListenerResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON404 the response for an HTTP 404 `application/json` response
+	JSON404 *NotFound
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *Refused
+}
+
+// GetJSON404 returns the response for an HTTP 404 `application/json` response
+func (r RestartListenerResponse) GetJSON404() *NotFound {
+	return r.JSON404
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r RestartListenerResponse) GetJSON409() *Refused {
+	return r.JSON409
+}
+
+// GetBody returns the raw response body bytes
+func (r RestartListenerResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r RestartListenerResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r RestartListenerResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r RestartListenerResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type StopListenerResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON404 the response for an HTTP 404 `application/json` response
+	JSON404 *NotFound
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *Refused
+}
+
+// GetJSON404 returns the response for an HTTP 404 `application/json` response
+func (r StopListenerResponse) GetJSON404() *NotFound {
+	return r.JSON404
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r StopListenerResponse) GetJSON409() *Refused {
+	return r.JSON409
+}
+
+// GetBody returns the raw response body bytes
+func (r StopListenerResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r StopListenerResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r StopListenerResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r StopListenerResponse) ContentType() string {
 	if r.HTTPResponse != nil {
 		return r.HTTPResponse.Header.Get("Content-Type")
 	}
@@ -4480,6 +4993,21 @@ func (c *ClientWithResponses) GetClientQueueWithResponse(ctx context.Context, cl
 	return ParseGetClientQueueResponse(rsp)
 }
 
+// WatchClientWithResponse Watch the packets of a client
+//
+// All nodes note the packets of the client, without payloads, from the first call until 30 s after the last one. It need not be connected yet. Each node keeps the latest 200. At most 32 clients are watched at a time.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /clients/{client_id}/watch (the `WatchClient` operationId).
+func (c *ClientWithResponses) WatchClientWithResponse(ctx context.Context, clientId ClientId, reqEditors ...RequestEditorFn) (*WatchClientResponse, error) {
+	rsp, err := c.WatchClient(ctx, clientId, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseWatchClientResponse(rsp)
+}
+
 // ListEventsWithResponse Show what happened to clients
 //
 // The newest first: who came, who left and why, what was refused, what was dropped. Each node keeps its latest events in memory (`events.size`); the same event of the same client in a row is one with a count.
@@ -4553,6 +5081,21 @@ func (c *ClientWithResponses) GetHistoryWithResponse(ctx context.Context, params
 		return nil, err
 	}
 	return ParseGetHistoryResponse(rsp)
+}
+
+// ListListenersWithResponse Name the MQTT listeners
+//
+// Those that the nodes have in their configuration, be they open or closed.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with GET /listeners (the `ListListeners` operationId).
+func (c *ClientWithResponses) ListListenersWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*ListListenersResponse, error) {
+	rsp, err := c.ListListeners(ctx, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseListListenersResponse(rsp)
 }
 
 // LogOutWithResponse Log out
@@ -4673,6 +5216,36 @@ func (c *ClientWithResponses) RemoveNodeWithResponse(ctx context.Context, node O
 		return nil, err
 	}
 	return ParseRemoveNodeResponse(rsp)
+}
+
+// RestartListenerWithResponse Open a listener anew
+//
+// As it is configured now. One that is open is closed first.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /nodes/{node}/listeners/{name}/restart (the `RestartListener` operationId).
+func (c *ClientWithResponses) RestartListenerWithResponse(ctx context.Context, node OfNode, name OfListener, reqEditors ...RequestEditorFn) (*RestartListenerResponse, error) {
+	rsp, err := c.RestartListener(ctx, node, name, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseRestartListenerResponse(rsp)
+}
+
+// StopListenerWithResponse Close a listener
+//
+// Who is connected stays. The next start of the node opens it again.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /nodes/{node}/listeners/{name}/stop (the `StopListener` operationId).
+func (c *ClientWithResponses) StopListenerWithResponse(ctx context.Context, node OfNode, name OfListener, reqEditors ...RequestEditorFn) (*StopListenerResponse, error) {
+	rsp, err := c.StopListener(ctx, node, name, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseStopListenerResponse(rsp)
 }
 
 // GetRetainedWithResponse Show the retained message of a topic
@@ -4925,6 +5498,39 @@ func ParseGetClientQueueResponse(rsp *http.Response) (*GetClientQueueResponse, e
 	return response, nil
 }
 
+// ParseWatchClientResponse parses an HTTP response from a WatchClientWithResponse call
+func ParseWatchClientResponse(rsp *http.Response) (*WatchClientResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &WatchClientResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest Packets
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Refused
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
+
+	}
+
+	return response, nil
+}
+
 // ParseListEventsResponse parses an HTTP response from a ListEventsWithResponse call
 func ParseListEventsResponse(rsp *http.Response) (*ListEventsResponse, error) {
 	bodyBytes, err := io.ReadAll(rsp.Body)
@@ -5058,6 +5664,32 @@ func ParseGetHistoryResponse(rsp *http.Response) (*GetHistoryResponse, error) {
 			return nil, err
 		}
 		response.JSON404 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseListListenersResponse parses an HTTP response from a ListListenersWithResponse call
+func ParseListListenersResponse(rsp *http.Response) (*ListListenersResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &ListListenersResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest Listeners
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
 
 	}
 
@@ -5246,6 +5878,78 @@ func ParseRemoveNodeResponse(rsp *http.Response) (*RemoveNodeResponse, error) {
 	}
 
 	response := &RemoveNodeResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case rsp.StatusCode == 204:
+		break // No content-type
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest NotFound
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON404 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Refused
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseRestartListenerResponse parses an HTTP response from a RestartListenerWithResponse call
+func ParseRestartListenerResponse(rsp *http.Response) (*RestartListenerResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &RestartListenerResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case rsp.StatusCode == 204:
+		break // No content-type
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest NotFound
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON404 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Refused
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseStopListenerResponse parses an HTTP response from a StopListenerWithResponse call
+func ParseStopListenerResponse(rsp *http.Response) (*StopListenerResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &StopListenerResponse{
 		Body:         bodyBytes,
 		HTTPResponse: rsp,
 	}
@@ -5499,6 +6203,9 @@ type ServerInterface interface {
 	// GetClientQueue Look into the queue of a client
 	// (GET /clients/{client_id}/queue)
 	GetClientQueue(ctx echo.Context, clientId ClientId, params GetClientQueueParams) error
+	// WatchClient Watch the packets of a client
+	// (POST /clients/{client_id}/watch)
+	WatchClient(ctx echo.Context, clientId ClientId) error
 	// ListEvents Show what happened to clients
 	// (GET /events)
 	ListEvents(ctx echo.Context, params ListEventsParams) error
@@ -5511,6 +6218,9 @@ type ServerInterface interface {
 	// GetHistory Show figures over time
 	// (GET /history)
 	GetHistory(ctx echo.Context, params GetHistoryParams) error
+	// ListListeners Name the MQTT listeners
+	// (GET /listeners)
+	ListListeners(ctx echo.Context) error
 	// LogOut Log out
 	// (DELETE /login)
 	LogOut(ctx echo.Context) error
@@ -5532,6 +6242,12 @@ type ServerInterface interface {
 	// RemoveNode Take a node out of the cluster
 	// (POST /nodes/{node}/leave)
 	RemoveNode(ctx echo.Context, node OfNode) error
+	// RestartListener Open a listener anew
+	// (POST /nodes/{node}/listeners/{name}/restart)
+	RestartListener(ctx echo.Context, node OfNode, name OfListener) error
+	// StopListener Close a listener
+	// (POST /nodes/{node}/listeners/{name}/stop)
+	StopListener(ctx echo.Context, node OfNode, name OfListener) error
 	// GetRetained Show the retained message of a topic
 	// (GET /retained)
 	GetRetained(ctx echo.Context, params GetRetainedParams) error
@@ -5660,6 +6376,22 @@ func (w *ServerInterfaceWrapper) GetClientQueue(ctx echo.Context) error {
 	return err
 }
 
+// WatchClient converts echo context to params.
+func (w *ServerInterfaceWrapper) WatchClient(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "client_id" -------------
+	var clientId ClientId
+
+	err = runtime.BindStyledParameterWithOptions("simple", "client_id", ctx.Param("client_id"), &clientId, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter client_id: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.WatchClient(ctx, clientId)
+	return err
+}
+
 // ListEvents converts echo context to params.
 func (w *ServerInterfaceWrapper) ListEvents(ctx echo.Context) error {
 	var err error
@@ -5779,6 +6511,15 @@ func (w *ServerInterfaceWrapper) GetHistory(ctx echo.Context) error {
 	return err
 }
 
+// ListListeners converts echo context to params.
+func (w *ServerInterfaceWrapper) ListListeners(ctx echo.Context) error {
+	var err error
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.ListListeners(ctx)
+	return err
+}
+
 // LogOut converts echo context to params.
 func (w *ServerInterfaceWrapper) LogOut(ctx echo.Context) error {
 	var err error
@@ -5860,6 +6601,54 @@ func (w *ServerInterfaceWrapper) RemoveNode(ctx echo.Context) error {
 
 	// Invoke the callback with all the unmarshaled arguments
 	err = w.Handler.RemoveNode(ctx, node)
+	return err
+}
+
+// RestartListener converts echo context to params.
+func (w *ServerInterfaceWrapper) RestartListener(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "node" -------------
+	var node OfNode
+
+	err = runtime.BindStyledParameterWithOptions("simple", "node", ctx.Param("node"), &node, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter node: %s", err))
+	}
+
+	// ------------- Path parameter "name" -------------
+	var name OfListener
+
+	err = runtime.BindStyledParameterWithOptions("simple", "name", ctx.Param("name"), &name, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter name: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.RestartListener(ctx, node, name)
+	return err
+}
+
+// StopListener converts echo context to params.
+func (w *ServerInterfaceWrapper) StopListener(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "node" -------------
+	var node OfNode
+
+	err = runtime.BindStyledParameterWithOptions("simple", "node", ctx.Param("node"), &node, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter node: %s", err))
+	}
+
+	// ------------- Path parameter "name" -------------
+	var name OfListener
+
+	err = runtime.BindStyledParameterWithOptions("simple", "name", ctx.Param("name"), &name, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter name: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.StopListener(ctx, node, name)
 	return err
 }
 
@@ -6096,6 +6885,7 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 	router.POST(options.BaseURL+"/clients/actions", wrapper.ActOnClients, options.OperationMiddlewares["act_on_clients"]...)
 	router.GET(options.BaseURL+"/clients/:client_id", wrapper.GetClient, options.OperationMiddlewares["get_client"]...)
 	router.GET(options.BaseURL+"/clients/:client_id/queue", wrapper.GetClientQueue, options.OperationMiddlewares["get_client_queue"]...)
+	router.POST(options.BaseURL+"/clients/:client_id/watch", wrapper.WatchClient, options.OperationMiddlewares["watch_client"]...)
 	router.GET(options.BaseURL+"/subscriptions", wrapper.SearchSubscriptions, options.OperationMiddlewares["search_subscriptions"]...)
 	router.GET(options.BaseURL+"/events", wrapper.ListEvents, options.OperationMiddlewares["list_events"]...)
 	router.GET(options.BaseURL+"/history", wrapper.GetHistory, options.OperationMiddlewares["get_history"]...)
@@ -6104,6 +6894,9 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 	router.DELETE(options.BaseURL+"/nodes/:node/drain", wrapper.StopDrainingNode, options.OperationMiddlewares["stop_draining_node"]...)
 	router.POST(options.BaseURL+"/nodes/:node/drain", wrapper.DrainNode, options.OperationMiddlewares["drain_node"]...)
 	router.POST(options.BaseURL+"/nodes/:node/leave", wrapper.RemoveNode, options.OperationMiddlewares["remove_node"]...)
+	router.GET(options.BaseURL+"/listeners", wrapper.ListListeners, options.OperationMiddlewares["list_listeners"]...)
+	router.POST(options.BaseURL+"/nodes/:node/listeners/:name/stop", wrapper.StopListener, options.OperationMiddlewares["stop_listener"]...)
+	router.POST(options.BaseURL+"/nodes/:node/listeners/:name/restart", wrapper.RestartListener, options.OperationMiddlewares["restart_listener"]...)
 	router.DELETE(options.BaseURL+"/login", wrapper.LogOut, options.OperationMiddlewares["log_out"]...)
 	router.GET(options.BaseURL+"/login", wrapper.GetLogin, options.OperationMiddlewares["get_login"]...)
 	router.POST(options.BaseURL+"/login", wrapper.LogIn, options.OperationMiddlewares["log_in"]...)
@@ -6365,6 +7158,53 @@ func (response GetClientQueue404JSONResponse) VisitGetClientQueueResponse(w http
 	return err
 }
 
+type WatchClientRequestObject struct {
+	ClientId ClientId `json:"client_id"`
+}
+
+type WatchClientResponseObject interface {
+	VisitWatchClientResponse(w http.ResponseWriter) error
+}
+
+type WatchClient200JSONResponse Packets
+
+func (response WatchClient200JSONResponse) VisitWatchClientResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type WatchClient401TextResponse UnauthorizedTextResponse
+
+func (response WatchClient401TextResponse) VisitWatchClientResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type WatchClient409JSONResponse struct{ RefusedJSONResponse }
+
+func (response WatchClient409JSONResponse) VisitWatchClientResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type ListEventsRequestObject struct {
 	Params ListEventsParams
 }
@@ -6564,6 +7404,38 @@ func (response GetHistory404JSONResponse) VisitGetHistoryResponse(w http.Respons
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(404)
 	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListListenersRequestObject struct {
+}
+
+type ListListenersResponseObject interface {
+	VisitListListenersResponse(w http.ResponseWriter) error
+}
+
+type ListListeners200JSONResponse Listeners
+
+func (response ListListeners200JSONResponse) VisitListListenersResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListListeners401TextResponse UnauthorizedTextResponse
+
+func (response ListListeners401TextResponse) VisitListListenersResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
 	return err
 }
 
@@ -6869,6 +7741,118 @@ func (response RemoveNode404JSONResponse) VisitRemoveNodeResponse(w http.Respons
 type RemoveNode409JSONResponse struct{ RefusedJSONResponse }
 
 func (response RemoveNode409JSONResponse) VisitRemoveNodeResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type RestartListenerRequestObject struct {
+	Node OfNode     `json:"node"`
+	Name OfListener `json:"name"`
+}
+
+type RestartListenerResponseObject interface {
+	VisitRestartListenerResponse(w http.ResponseWriter) error
+}
+
+type RestartListener204Response struct {
+}
+
+func (response RestartListener204Response) VisitRestartListenerResponse(w http.ResponseWriter) error {
+	w.WriteHeader(204)
+	return nil
+}
+
+type RestartListener401TextResponse UnauthorizedTextResponse
+
+func (response RestartListener401TextResponse) VisitRestartListenerResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type RestartListener404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response RestartListener404JSONResponse) VisitRestartListenerResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type RestartListener409JSONResponse struct{ RefusedJSONResponse }
+
+func (response RestartListener409JSONResponse) VisitRestartListenerResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type StopListenerRequestObject struct {
+	Node OfNode     `json:"node"`
+	Name OfListener `json:"name"`
+}
+
+type StopListenerResponseObject interface {
+	VisitStopListenerResponse(w http.ResponseWriter) error
+}
+
+type StopListener204Response struct {
+}
+
+func (response StopListener204Response) VisitStopListenerResponse(w http.ResponseWriter) error {
+	w.WriteHeader(204)
+	return nil
+}
+
+type StopListener401TextResponse UnauthorizedTextResponse
+
+func (response StopListener401TextResponse) VisitStopListenerResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type StopListener404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response StopListener404JSONResponse) VisitStopListenerResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type StopListener409JSONResponse struct{ RefusedJSONResponse }
+
+func (response StopListener409JSONResponse) VisitStopListenerResponse(w http.ResponseWriter) error {
 
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response); err != nil {
@@ -7203,6 +8187,9 @@ type StrictServerInterface interface {
 	// GetClientQueue Look into the queue of a client
 	// (GET /clients/{client_id}/queue)
 	GetClientQueue(ctx context.Context, request GetClientQueueRequestObject) (GetClientQueueResponseObject, error)
+	// WatchClient Watch the packets of a client
+	// (POST /clients/{client_id}/watch)
+	WatchClient(ctx context.Context, request WatchClientRequestObject) (WatchClientResponseObject, error)
 	// ListEvents Show what happened to clients
 	// (GET /events)
 	ListEvents(ctx context.Context, request ListEventsRequestObject) (ListEventsResponseObject, error)
@@ -7215,6 +8202,9 @@ type StrictServerInterface interface {
 	// GetHistory Show figures over time
 	// (GET /history)
 	GetHistory(ctx context.Context, request GetHistoryRequestObject) (GetHistoryResponseObject, error)
+	// ListListeners Name the MQTT listeners
+	// (GET /listeners)
+	ListListeners(ctx context.Context, request ListListenersRequestObject) (ListListenersResponseObject, error)
 	// LogOut Log out
 	// (DELETE /login)
 	LogOut(ctx context.Context, request LogOutRequestObject) (LogOutResponseObject, error)
@@ -7236,6 +8226,12 @@ type StrictServerInterface interface {
 	// RemoveNode Take a node out of the cluster
 	// (POST /nodes/{node}/leave)
 	RemoveNode(ctx context.Context, request RemoveNodeRequestObject) (RemoveNodeResponseObject, error)
+	// RestartListener Open a listener anew
+	// (POST /nodes/{node}/listeners/{name}/restart)
+	RestartListener(ctx context.Context, request RestartListenerRequestObject) (RestartListenerResponseObject, error)
+	// StopListener Close a listener
+	// (POST /nodes/{node}/listeners/{name}/stop)
+	StopListener(ctx context.Context, request StopListenerRequestObject) (StopListenerResponseObject, error)
 	// GetRetained Show the retained message of a topic
 	// (GET /retained)
 	GetRetained(ctx context.Context, request GetRetainedRequestObject) (GetRetainedResponseObject, error)
@@ -7390,6 +8386,31 @@ func (sh *strictHandler) GetClientQueue(ctx echo.Context, clientId ClientId, par
 	return nil
 }
 
+// WatchClient operation middleware
+func (sh *strictHandler) WatchClient(ctx echo.Context, clientId ClientId) error {
+	var request WatchClientRequestObject
+
+	request.ClientId = clientId
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.WatchClient(ctx.Request().Context(), request.(WatchClientRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "WatchClient")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(WatchClientResponseObject); ok {
+		return validResponse.VisitWatchClientResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
 // ListEvents operation middleware
 func (sh *strictHandler) ListEvents(ctx echo.Context, params ListEventsParams) error {
 	var request ListEventsRequestObject
@@ -7505,6 +8526,29 @@ func (sh *strictHandler) GetHistory(ctx echo.Context, params GetHistoryParams) e
 		return err
 	} else if validResponse, ok := response.(GetHistoryResponseObject); ok {
 		return validResponse.VisitGetHistoryResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// ListListeners operation middleware
+func (sh *strictHandler) ListListeners(ctx echo.Context) error {
+	var request ListListenersRequestObject
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.ListListeners(ctx.Request().Context(), request.(ListListenersRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "ListListeners")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(ListListenersResponseObject); ok {
+		return validResponse.VisitListListenersResponse(ctx.Response())
 	} else if response != nil {
 		return fmt.Errorf("unexpected response type: %T", response)
 	}
@@ -7701,6 +8745,58 @@ func (sh *strictHandler) RemoveNode(ctx echo.Context, node OfNode) error {
 	return nil
 }
 
+// RestartListener operation middleware
+func (sh *strictHandler) RestartListener(ctx echo.Context, node OfNode, name OfListener) error {
+	var request RestartListenerRequestObject
+
+	request.Node = node
+	request.Name = name
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.RestartListener(ctx.Request().Context(), request.(RestartListenerRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "RestartListener")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(RestartListenerResponseObject); ok {
+		return validResponse.VisitRestartListenerResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// StopListener operation middleware
+func (sh *strictHandler) StopListener(ctx echo.Context, node OfNode, name OfListener) error {
+	var request StopListenerRequestObject
+
+	request.Node = node
+	request.Name = name
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.StopListener(ctx.Request().Context(), request.(StopListenerRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "StopListener")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(StopListenerResponseObject); ok {
+		return validResponse.VisitStopListenerResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
 // GetRetained operation middleware
 func (sh *strictHandler) GetRetained(ctx echo.Context, params GetRetainedParams) error {
 	var request GetRetainedRequestObject
@@ -7854,131 +8950,141 @@ func (sh *strictHandler) ListTroubles(ctx echo.Context) error {
 // const string: with thousands of chunks the chained `+` fold is several
 // times slower for the Go compiler than parsing a slice literal.
 var swaggerSpec = []string{
-	"1D1rj9s2tn+F8N0P9y5UZ/K8W8+naZtug02TtskiF2iCMS0d29yRSYekxuMG898veA5JURZla5pHWyyw",
-	"zdgyH+f91odJqTZbJUFaM5l9mGy55huwoPGvshYg7aWo3B9CTmaTLbfrSTGRfAOTWfJ9MdHwvhEaqsnM",
-	"6gaKiSnXsOHuh3a/dQ8bq4VcTW5vi0nZaKO0+64CU2qxtUK51V+vgc0l3Ng5U0tm18C2fAVsAUulYTop",
-	"6AzvG9D75BC0WLrjht88B7my68nswZMH9x89KjKHqMVG2PwZNspYptXOpMcY2p/WSbevYMmb2k5mj88K",
-	"dxaxaTaT2f2zM/enkP7PeCYhLaxA46GkqiB/JiWBuW+ZXXPLhGHcXEF1znbCrlVjmbCM1/XQIXHd40hR",
-	"y8v87i/4BgIg3BNxjy4x+C3uQgfvM1eFG4t3Yru1KNe4KZEZE1WBfzYGNJN4KI0f8KrSYAxbwEpIc87m",
-	"f58zY7msDFsqzbjcMws39pzNRTWbF2zuVpjNGZcVm/sfz+aezBwga6Wu3MoaGK+VhCl7DtaCZiU3wErV",
-	"SEtLS2XXQq6GoP5+iCqfPH788HGOKI3lFiK3HSxHX6ZL/k3DcjKb/Ne9lovv0bfm3rcItVf4G7e0VdsT",
-	"1P47KPzBHSn81hGI2SppACXMC2W/V41EAVMqaUEiS/LtthYld4e89x/jTvph5K2/56JuNNBWvbs69Bom",
-	"FTMN0hbi7raY/ALLxsAXOcUzy0oupbJsAaxSEs4DFbE1N6xcc7mCCk/1WqkfudwfnMqR8r1tzcXBeQ6J",
-	"qX9/pdjGMcNOK7litXLcwpZabRwkTGCjczb/Bazef3WxtKDnzPC9Ybs1SGYVK9UGGF9xIfGE/5a8sWul",
-	"xW894P3uY75QrNRQgbSC16ZwTE4HVhIM7vrG/fmFKIa9b8C4PxOsNbICbaxSDk23gS+Qnr9pzP612ooS",
-	"lalWW9BWEKkv9pb+cUAPknFmoFSycvy3VHrD7WQ2qVSzqB23e4DJZrNwLFRMNmAMX32atbbNohZmDRll",
-	"/G2Quk7279YKrkGz8LwhqaGWTNjppCfJiolZc53RJW9QqG+59r8t2Jkjq/sjj2sDaPuSs9U7v/rHEkgV",
-	"Hvrv4ppq8R8orVszosz0cSYsbLr/OEZJLfJv4z5ca77vHZCWy52GoN4/CS+vLq3YZED6o6hrQUj33MyZ",
-	"v7gDrbCG8fJKql0N1Qo2IG3Bam6h3iNvGSFLsi6EYTsuLFROtZ0zvjAO/8T5KDp33MlOCSOR5eVJ/8QX",
-	"Xl87/btV2hZO19eoeYVhpZISSgtIwnDDN9varXv/6wfTs+mD6f/OHt9/8PBRjub4KgOeVx4yaDY5a0HV",
-	"FRgbQeSELl175LU6RnHvDPH0ybcLpWrg0n1dabXd0pcHWPSk6s07yypROcXAVmALjySHSgPGOGm0gBWX",
-	"nRMLaZ8kYIk6l3T6yf1azhZ3liJCLmuxWtsj2yAtOYS7OyX0WE2zR97wm8v3DTQZhP6gdqTGNnyPmGtJ",
-	"1ZvCnKHFkl852Lg9zKnGjgDTCuzvgdBWK6tKVWcl4inS//Hn16/Z4+lZjuYHgNQ9t4MS2qtDQMFVLrW3",
-	"PbtLfbNn6wjysGy4PnIU/pqtnAl5zhZQqx07i7Aya6Ut6JFw0uBhYPKIV0sL0q0dQUXWCOJeoKBiNTeW",
-	"ucc2QjYWTP7KyFIZcYGchkLvACcoLfmO77tX4Ra+QsGcU4LNIq5tEqJLjuFcETKze1KSiBo9mOACITZX",
-	"/BqiHD6uCFMH3ftnrYA6PF8gpoSfW4GFUoSYpIOlYR12UdJF+posfN6973zB5Zzx2igGJLAhAN8d75zN",
-	"QVaXXv6lD+4CiZNP1nqMyEXSuSK/Tq5EeeXMAC7xw7hQcoFEiAewmazHZMIG5tztJtn8vXcm0UObk4fY",
-	"cxCDCdHbbsNvntGX5EF1TQcnCbZRpQzIQn8evLwBrss1WwpZIe1Hh+zsTvIw45xfoOhr98DVT3m1jly4",
-	"yWH8zXp/zq5g6x1+zhak0pIl7589eJRjLFLqHVf0iQNdHzy1cx1waRQMJqszowv78P7jh0/OTvqxiaN+",
-	"Fxc8ZU3PBgl2T7HSd0pCn50q/2n/iEsu6hzRfBtphTs52tSklBfANPBy7SXdmlds1RUyydo1LO3wyo7y",
-	"d2v0K1u7kTkpOSP25HXtZKtVbtcNr7xPGfh3k9v0AH5473jJU7BLHPwu+JYh+pCxQUjZnXY3woOFX234",
-	"MN+B5QKNAF7XL5eT2a9jCGhyW/SEqJN3Qq4uNdTAzTELQC3Zz+oVe0C+gfBKhGtArPvfV2wPA7YBek6X",
-	"ZEOOMDbpcW9MjXi+dJdaOtc9p40bBCD5ioYlz2adztKZ2ZfGcm0HzG+oxTVoIoQRh4ObrdD7EU5FMMvd",
-	"8iYxRFsFFq1UR+POlx5pvF8BbLlbdvAU5+zM65pBbhXGgiQnvzUrN++tndlyOzub4v9m9//xj4c5sDpj",
-	"PDXxM6ziFN5WCWmzqmQL2uARBuLtAXqqsQTAru5PLpXg0v/oMhpyY22yLWhndeUpZCfq+jKGGQ4DaFtR",
-	"Blp0D/Y8j7xRVkx+6wrpQWutJd8O0A4vmxLyAXqKvmjoi6N3USB9L1ZNiNN4PRqtwGA6hb9JxLUGYQxJ",
-	"nLYNW0jQti91FUJOYdfUVA07p599hlO8slHohFPwuk72p7+UrAXqGrVc4r+GV/zoEFIU+D0jUMJNTuNi",
-	"8itmZ+DGYq4qEqZKXKIh4rTK8vqIbekTIRrcak5zux3MCBVNNw4bZLViG+jtQ27Ljdkp3ZXV8cMxZmLq",
-	"XPWe3ggZPzjlR8WFivYAufs8vc4H79pIWD9olcHqy2UPa+OE22Kfs7LRT4IqI1W7jOb8I62uQDtvEexO",
-	"aecyuYtwq/RxT2kgGNYQOI7b0kuhzTAU8FsHhsK55RoSejROj/J6PHyuBBl7x1gQcfgv9+Ax7+iIT1M4",
-	"J8mRiOmGcZwm/wpVOZrCzgBW1wjsgdUvy4FsMEeLyIeFshp/QIO9IVfZME32MFr6XpZmZUPKQcdZhNs2",
-	"xoBgLjrim0hhkGf+5RETCTKJUlTCpH9afgXy0kPOufVA5Qd4oUvMaiV/+7Bm8okPeiy6aiQoWOSULKnj",
-	"OT9awJOEyMj3gXjU6zZiDdcxBCQMM1bUNXrPRZqcp++XSmPwDXlnLHuMzlE8vdnWXPKB8I7WzoTL0R44",
-	"zsWTaijB2S8+nGoptib3C1XtPZdLn5Jw1FelsmqP+RypJsWk5hapoJHGWTHvspxEO5kRwZMd+sIrsINx",
-	"UmNhOx7XryxsT6aCaMkiwi09cg74IV3ZA/yd3dXs6tEePIgypJDLiMMBGeFQQ0U2LWM30lu3lxTFicm5",
-	"kDR0qrlNaWWwenAfr5hxp24EKHfDf2rVbDNkuzrwIQZD1EtR24730F52FdYeLqDBR87Z/G9oz859xEMZ",
-	"OOlDbMCdYCCM7G3U/HenExsrFVKFfpffkeK4ayYi7lVgBBfTy2lA2oFrz0oHu8V+TNri5BkP6IawFRHa",
-	"Qjgx+elSg3T00eqAqDGjDqJR/tE29g/CWEVBjIPQF/L6+LN62ZA57FKrTUZ1iZbsyYi75nVzB2t2w/XV",
-	"+OP9yPVVVrGCFne45St6PLeQE+eDoaAF2B2AZHan6J5jPCQEnF+5iAiJZw4gyKH1uZBXfZwO1A8qDMdO",
-	"P18CkcTeYTjlUFCTdYhMN8xYz9GCy2gg9NEvU6+wbyqFbzG67Ksm8QZOvOyZkMbyukbTha25KTBto5rV",
-	"2vpgdKy/yoWcwOccxpHvcC1na6hxaXagzYBffgUZD+MF7LAUiilZ7z/SaE/82h58c7hBHuvrTjseKFcH",
-	"hj5Gu7wFbq17qJhs64aMeBLIWbsuD9yLWLPSeocIbcMM31Oklm8GwiA+wDLCzfH+Df4iB6YXqoIYXOrC",
-	"qmzjRCOCv5UwV5c+NpXxNGPloIQdK7l0BOyEPVRJ+Y4vLyi5zF6bttAAdzlSyKUcVgpYyjc45V5xy0eG",
-	"uCvNhcwt+Mxiec5KXFMN0obxuiae3fA9q4FfQ55TcUlBVYK9NVcYY8aEQkiFKZIWzkExAys2mi9ELew+",
-	"Jd+l2csSQ48W9DWvKUpIpOuUbo50D1IpwxZVDbwailPnE3CvyIul0qrNYe2KgyW5jVYhEEbipxbyDnoY",
-	"FVNGfXqIDFBNzKRstSrBGHfYkcejhS8H6vmT5YVFslnz0TcfDP9IZWEgvCKSYgSqXl3vfS1JqB4Zqj0a",
-	"V0jkwJPrnni1xhgtsV98LgPaxoC5Y+Flkmbsu9iNDKyWy9LUy7srwX6aZ6zEdPw4qlASy2rc08FEdYIt",
-	"VEaOhEqzze/kbcJRRJa3kQJMPQCHlMxH+x+tpspxLP+P0l7gHV4QdbUJSueI1TTgr8S1c1f72ddcZ3IC",
-	"I+uVkdzDs3m7V3XLR9JGhgenimZCiGbEKaIFatYxvOQ+99J5mg//Wh6KNv3xlrw2kOUP8RscXmRALVMn",
-	"075WvJqmRS8Pnvzj0cPHjx4/PnXtGFXuF/0czaYcK3N7eYCsEOUniSmV7VZFjin8HiCpBj6WW16hbeVd",
-	"o8/rtb+KXmvOaR/QSQPKitzRDOglUDUCL9fM+aDnTDZ13aZZSEaHSmTdyE4dW19Aul9z90/f+9Wv3z8W",
-	"CfWiz98wHjsLHe+KH6bZrkU5pJatYpVifEG9cgPlI8eSWUl8NbP8mm+3IE1ITsnKqf3pMbcwZwSUKsci",
-	"c+d3zmep2KDAuVRs2WjrRVywSZ0Hh8EDdFdjdNwbLdkgeVMPeKruGxJfFZSigrynaqwHTDhCyMJ4rr50",
-	"y1Boe6cF9rChtUYfoawrJlo13SiwF7Lxx6Fis60F8FUQ+9MxYjphC+PiaBS8y+cf5e/mQ2N31FVeaGeM",
-	"W27gyaNztwqnSkf/KC6K/ZDOjChYs3UM8OQR+5f4pmOWLPYWjqjHu6jEoLOO6ahBvbRbq7qjnY5on3HN",
-	"PwFofnu6UkJvPO+7v0pC0EPu++9s/mgzB72y2qTNdaeVBcyJYVUsGe6wFDeEZeSOqhMpHxAzl7UqO9oo",
-	"Ocpw1e/d8H663jxG1wn8LYhOAf+jbdsOJo9U1AwXxHy0FseKsedwDfWRfsARjkYFsM1RDi7tnJm6Vru8",
-	"/1SH3fvCHetL8Hvf5pxPO43oNiwYp+4e6v5wxOss+A0f31ZFfAkDcV1kagxgcBaezJjQyb3DU5d4pP6q",
-	"vxysYg6vMJABDtUDuYxyh3ydwIUbXtp6T/21xAl3qte4qGtCkPESPGu5HJAlYbyIgtATTwLi46T60YyX",
-	"UP14thtdffBaEw0dl819EkpbaHw4xhmDWaJPUmO8qoRbhdc/HRSOj+DaXsyjoeyqV3oGpAVZQsEWeyx0",
-	"SA7TXvgwZO4E6yXfcezQV5fRk+6Ei/0fxtF++KLBckZec70JRlT40D13WSppmg2SyqIx+8tAQEkx5UGh",
-	"TfqBpR7aTkX3pTdBKaJ/2cg18Nqu9zFAerkWq/Xx7MMICxwlBJEFExJd7qdy5QyqCOK8jsx6pK/UBiis",
-	"DrWBHsHMGJcMgVgwzuhmBfYcUpH1dHwu6I1zFtJO28TvZRuOIyfUMo7+yNvecA36ICpdamFFidHoHdc+",
-	"kCSVdd5RDrADtUdvfBfcjvtKImYApKPVbrWRhbo2XjSNs4qHCqyjpFfai8tx/DocXngdBoaMWOdABPks",
-	"TwRwkTR6hDrsICiOCCpzNAl04BfErkZJ+nxMd+/dZLOXntkAPSnCy9P9wiFv4t2W31EtEjcbXZ0S9rz7",
-	"Xr02zLsGZYOhF/DWhdXBZQ7365MGNbA1jqheObQERbMR8t8m6yBIht8iJZ+Hou6Km/VCcV11RA8iGm0h",
-	"blB6+83X1mKhSTIoI79R+z2aQ9R0XmqwceOLn57dacs6ZPRz3H4FMrivKyFHXw64Tktnaatb6kVXQ5kZ",
-	"Q5NEijBgSG2KEKqZxUEfScKkUmWzcQqkYhsuOU1PcNc3rFLUyY6piyl7yst1HMrk1ftbSU5tWTfGUmBT",
-	"lGusc0LZKQw2wkE1Za+pMtu4x7GRtOYl7JwKKm09d2h34vWtfCufUfEn6GtwpqoRFUXqfnn66jUi5vrh",
-	"zHFLgkaTw1uBD0WiMsNwdwd6K50xew2aKjT9s6WSVquaGVVege2MiGJPsd5iScWK7sjzD28Dn7ydzNh0",
-	"Or2d08XXmOZk8//76luC1Fc/cW0Fr+dMLd9Kp20RymghmbiHx1OITvpnHPS4BrYRxjj4CafBpuxHiIYX",
-	"caHBVOACh0dhupxpOgZFz7Ay+62kyrw4kkEBRaSvnHR22PiFW+c4aAj5JO8NuV93e9FD3klpZtT0rcQQ",
-	"WAmScmp+0NLFlpdr+OrB9Azls7BYN/480MLFT88mxeQatCGivj89oyfVFiTfisls8nB6Nn2IwQ+7Rqly",
-	"L9E1K7AnukHdTZKGd44N/liciP8fcnFtPRA2a7I3vnRxbpS2c1+4p7Bwrx3eNY29BELJZxVmkbgu199G",
-	"oZoOnxtojGwfufce2yJPPGR8buvkg2iguecOBCIjDU+Tx5yxCsaSMXTucDmPTsd8aHqWg8kdh3ZRe9Tt",
-	"iGP74XcjnqT0+O27gwFcD87OPtkkpYDJzCSll9LP8vNCwlMljnN6REfIrRyPeo9mPuHT908/3ZlLhT96",
-	"dPpHcRYZKuhms+F6H6mUtbrf8pUj0Njy9c49H/jsHvV1k9GnzEDDIzZA42Ct9WERurCMOsLNlL2JiZi0",
-	"p59xiYUq3puMRUDC4DwxYttHZ18fbBDbZvqMeFHal7LlQ2f6gLHfqGr/iWnDz4S47RpYVjdw+9npMmmi",
-	"zxBo7IypMBD2pyRL94OvPwtUQnv8wAy0I9Q3PeCW7xQz0X92JkZdJ8MpnIrprHaSnT5EAXs7rMJ6I1pi",
-	"2Vs7MKkdEEKOapcD/gn229ADdzc11EadvoBs9fMDBtAUpp78IVLSyRklwyHugtd7sQQ5i93XbdbTk9Ca",
-	"X0MyqowMLSVXYGxBPbDU9+Ssyz0zlu/blPY+LwEj/n/2qcXfTQSnNbFV289LK3SHASKhQE4A6F9BAT9X",
-	"6ooJ6Ws0adgUeownSA2ujxq+GI+FXbTnZs7IxX6TAv9Vw9IG77AIQ4aSzsn4SeifJCcQXbsrgC1VmNbO",
-	"Q/C9exi7oLgn++85fTQ14jeY/895rE32bX4hQuw+CSa0dF6K2mHjqIQwNAc7qvoU/VwY61sWe9R8CAhn",
-	"2+OGwiSjk7LDlpME350m2x7f1LmgQ1smNeqfcMcrQeGj3I4h8DeK2ZJ24f6eL2vnUmK1vl1zSVtbsRkc",
-	"Jk0ziDubj2vd/DPY/57cBgSPp/cvInD6qmnXFulAlYQTh6XHTRxem7fjv8ekq0mmbfpRut1UUzJX0cY6",
-	"80xNoLAzCoEVjJdYpot1LwWjmhms4qASmSJXA2AKkowFC0UxU/aidQzCKbxTLxXtRQPuGmmd+MI2RZ5W",
-	"4vG2UVdptlB23ZczTz2cPo/bECtBv7DLkLY4DxnFFrZ/CDmjOZOWnKmWBkM8kzJJhjlbGLp2tp91S1S+",
-	"il2MWR35pj9ab9NG0rBuEFfAXX1+m70Muik+Kg96cbwC05Tj6Ost31t5VyvssxtW/lwDBEGwLFJz1Fsr",
-	"vg3/i5OKg2VWWLDFPh2bSEP9NkNEsm47SLNU4hBOHYttOSmaQUQVFD8jiuD6ynjy5PSMbwBjPn6KdeVo",
-	"ViU15T1bPfS0nrBsXmDAWC39IUz7toTQTBRj/W1oxAl+zNb6kuucmk46NSPhjJnv+Ogs11a6xzCv0/OZ",
-	"COQ3gGmR9DUPkq1Vo8P7Chy5wbAxE1pM72xPdI/xVHbfNeHzk7kdrfoE+8UXE1AVsK99QyIb2hfnj5n8",
-	"ewoennXq+0e8imNkxPhziptA5YNRGYLGXyCE6iwwzzM+N+LJwIubcFOSN0m+sIZcn9XTMB+W0od+kOXG",
-	"T96LIyan7CJ5WQh+ha1RoUd47eeZY6WWzEia52r10o8T66D40bFkpjBsp7Rdx7gsDk7GF9h8CpGuVoyy",
-	"zAF21C/97rYYdnPbPF8cy5m+YyEG5Z1AXADWEVuVFbzP43idz0TztMEAxSNhOKwmeBcGgUv+1ZrX7ipa",
-	"NStMx2rY1ryEyuk7jl2ybXT3U1hhym1Sq9UKKoZw6SNlOAlAl0heVGO7qBKSzS/8/gjKGfsG0974diRq",
-	"aEeUDaZuC9ZIK2rMKcjKFO60OOCoCK/OibxA2tZkeeDZ57Lu0/FvX9jAP0pnBP4Es19MyD74+vSPwmth",
-	"0jqSyezXd4diIkuQTr7K0DmYFRg/qB2ZcGS+txk7zM0zYabs5bJ1YX1ba2dKYL1HQSsxlub+5dtHKTvv",
-	"BCPkDX/qafyMaKcNBtBOzokvxSxYkvx316JbKjX9ZDGJWMnQCUIgmFNM3fvg/nN7D3vaT6pFNOvn+Cy+",
-	"z2uOam4Bq0ZO2ZtQ2YKmd9tbj3cz1r/pJ1QhZjL2Vm2/8631L6i+/24uWnjJWMZuenSsTZhfgTlIGn/B",
-	"fNvxH7TJsxTDr/lVTHPTdOsslo8piOTqsq1/C+YEMlM7yiDWZnRnGbCYbtZgGy2xzF3JEs7Z3KkJRIeZ",
-	"J7nihiqZalhmosqI/C+AeT/5gcj2L4HvH/g1pKUN5LEgCql+sUXKOHbH6RbD4ceLpABXN9LQNAyDuPV1",
-	"rn6uBkVkOsLafSnMRhgD1YxEBs6HoFKqNcdxoWiok1m94OUVyfVoRVfCXPXp4xfYqGv4MgTiy6RJS32s",
-	"kf0HCAdPHTjzraNjB+kj7ZHJ6u6LOoTY1oEcMYOE7zB8Zr2I52ZIvv8TbOiL6eMv7+uHFoGhtz7esVX8",
-	"szrUB/3beSsgdhX9YZ4yTcjstieROAngzobpemXOA/6gT4OVg4V/oYqi6NTvdWK8bzoTllpCwYXQpigw",
-	"vEZkqNgyV3RBlVWvDl5C82fNVVIpOtgk4RPOgWgZDocRzj7BEagK0zdG0NtOQ8TDnQJurH91BzJ428bv",
-	"vuk8P//7/JO9s3R8aeVfqZaxS5UjKho73PcXqms8fAdUVrRYtT1ZSPw6TjHt1Mpi/DZ0MaXJAArDR85a",
-	"h7datS+V7EqL12o7WCqcK3NxO537HTyO8JXOXc2INeWD2fj9HQt3w4jMsVVAf4Yo85Gq3baozBRsp3Qo",
-	"lfkrkDdms3GyAJ77VLrfUbiNbwHNEvjT0NEc3rJpcLJ7IK5QUjULepp4oQbjiz+4I8bGcFnZtf/RJnQh",
-	"+HaFLNW/Do2VI+yxA4ptX2yRvAo1dAkeeTvqHaT7n4aOk/e4DpAy4bdgi8YI+EvScjh57LUdktbH6Bgj",
-	"6dRU7ofF17XaBaqNvcizVnYeGqMGR84flJ/gJNWldyaNO+oes4TsgvRkGL3HlrCjfkzJ5qjJ595UIe/Y",
-	"n2fm3GYlfSWvDe/u5mwu4cbO+5zyjZPuMMQsfRDM8brzwL4LzWW57uQ428HFCK7BAjVZoc/2aa2mP5U1",
-	"lA4HGGELEXX9AQUPL7fg5CzhMpyGhLHVAIMMk3TqDlY4aLVryxtCt3nXce8qSXYhGWy2do/5GLYBHnoL",
-	"/evvdkA5yrAY326BaxPeZcr9C0yJtVYKTHgvqWElb4wP4KJvT/5Yp5GkFwEofFjIl95ESk96mGgr/4GZ",
-	"h2GSIXXbaygZqKZ+LoyN3c+fkyzDHkMC338//aR1V6GNNKWmcJB3twdZmQ/dhttf3zmGTlp96QOf8f71",
-	"neNibO4cFFuxLZMKCKkRFP2/0K3q8NHoejKb3ONbcS+0kt67vo9Cwp85W+olASqDDRwLVe0PbL4o8Fqw",
-	"F8MN7PTyUyqqDpRSMB/e8H/1ijLDux/9RtE0LYb6eZO6RktDzvHFwwr8WwUoCUzaK72BtxN6634fihSS",
-	"NzAZuAbJKr43yQqxNqP4MJhJovZJEJphG2LnYhTWy1QML9Ou3AIlDr5vi8q/F6jkdLKUT2S+u/3/AAAA",
-	"//8=",
+	"1H17j9s29uhXIXx/f9y7UJ3Jq7fr+Svppttg06bbZJELNMGYlo5t7sikQ1LjuMF89wueQ1KURdlyXk2w",
+	"wDZjy3yc91vvJ6XabJUEac1k9n6y5ZpvwILGv8pagLRXonJ/CDmZTbbcrifFRPINTGbJ98VEw9tGaKgm",
+	"M6sbKCamXMOGux/a/dY9bKwWcjW5vS0mZaON0u67CkypxdYK5VZ/uQY2l/DOzplaMrsGtuUrYAtYKg3T",
+	"SUFneNuA3ieHoMXSHTf83TOQK7uezO59f+/ugwdF5hC12AibP8NGGcu02pn0GEP70zrp9hUseVPbyezh",
+	"ReHOIjbNZjK7e3Hh/hTS/xnPJKSFFWg8lFQV5M+kJDD3LbNrbpkwjJtrqC7ZTti1aiwTlvG6Hjokrnsc",
+	"KWp5VQtjQUIGM48MExJB4Z4pmNK4MRPWsK3Sdsbmm7fWzmy5ZXd/+OH+PB6kSzH4n/OIRS2v8lD5lW8g",
+	"IMg9MbQlXf2cLd9mUADvLF15txblGjcl8meiKvDPxoBmEg+l8QNeVRqMYQtYCWku2fxvc2Ysl5VhS6UZ",
+	"l3tm4Z29ZHNRzeYFm7sVZnPGZcXm/sezuSd/h+BaqWu3sgbGayVhyp6BtaBZyQ2wUjXS0tJS2bWQqyFq",
+	"eDvELd8/fHj/YY5ZjOUWohQ4WI6+TJf8Hw3LyWzyv+600uUOfWvu/IhQe4G/cUtbtT3BhR/AeffO5Lxb",
+	"RyBmq6QBlHy/KvuTaiQKvlJJCxJFBd9ua1Fyd8g7/zXupO9H3vonLupGA23Vu6tDr2FSMdMgbSHubovJ",
+	"77BsDHyRUzy1rORSKssWwCol4TJQEVtzw8o1lyuo8FQvlfqFy/3BqRwp39nWXByc55CY+vdXim0cM+y0",
+	"kitWK8ctbKnVxkHCBDa6ZPPfwer9d4+WFvScGb43bLcGyaxipdoA4ysuJJ7wP5I3dq20+LMHvA8+5q+K",
+	"lRoqkFbw2pAIxAMrCQZ3feX+/EIUw942YNyfCdYaWYE2VimHptvAF0jPjxuzf6m2okQlr9UWtBVE6ou9",
+	"pX8c0INknBkolawc/y2V3nA7mU0q1Sxqx+0eYLLZLBwLFZMNGMNXn2atbbOohVnnVNGPQeo62b9bK7gB",
+	"zcLzhqSGWjJhp5OeJCsmZs11Rpe8QqG+5dr/tmAXjqzujjyuDaDtS85W7/zhH0sgVXjov4lrqsV/obRu",
+	"zYgy08eZsLDp/uMYJbXIv437cK35vndAWi53GoJ6/yS8vL6yYpMB6S+irgUh3XMzZ/7iDrTOcuDltVS7",
+	"GqoVbEDagtXcQr1H3jJClmT1CMN2XFionGq7ZHxhHP6J81F07riTnRJGIsvLk4yR4/W107/OqCmcrq9R",
+	"8wrDSiUllBaQhOEd32xrt+7dv9+bXkzvTf/v7OHde/cf5GiOrzLgeeEhg+acsxZUXYGxEURO6NK1R16r",
+	"Y6z3zhBPn3y7UKoGLt3XlVbbLX15gEVPqt7stKwSlVMMbAW28EhyqDRgjJNGC1hx2TmxkPb7BCxR55JO",
+	"P7lfy9nibCki5LIWq7U9sg3SkkO4u1NCj9U0e+QNf3f1toEmg9Cf1Y7U2IbvEXMtqXoTnTO0WPIrBxu3",
+	"hznV2BFgWoH9EAhttbKqVHVWIp4i/V/+/fIlezi9yNH8AJC653ZQQnt1CCi4ypX2tmd3qcd7to4gD8uG",
+	"6yNH4a/ZypmQl2wBtdqxiwgrs1bagh4JJw0eBiaPeLW0IN3aEVRkjSDug+fEjWXusY2QjQWTvzKyVEZc",
+	"IKeh0DvACUpLvuP77lW4he9QMOeUYLOIa5uE6JJjOFeEzOyelCSiRg8muECIzRW/gSiHjyvCNHDg/bNW",
+	"QB2eLxBTws+twEIpQkzSwdKwDntU0kX6mix83r3vfMHlnPHaKAYksCEA3x3vks1BVlde/qUP7gKJk0/W",
+	"eozIRdK5In9MrkV57cwALvHDuFBygUSIB7CZrMdkwgbm0u0m2fytdybRQ5uTh9hzEIMJ0dtuw989pS/J",
+	"g+qaDk4SbKNKGZCF/jx4eQNcl2u2FLJC2o8O2cVZ8vDtsegE7YGrn/JqHblwk8P4q/X+kl3D1jv8nC1I",
+	"pSVL3r249yDHWKTUO67o9w50ffDUznXApVEwmKzOjC7s/bsP739/cdKPTRz1c1zwlDU9GyTYPcVK/1AS",
+	"+uxU+U/7R1xyUeeI5sdIK9zJ0aYmpbwApoGXay/p1rxiq66QSdauYWmHV3aUv1ujX9najcxJyRmxJ69r",
+	"J1utcrtueOV9ysC/m9ymB/DDe8dLnoJd4uB3wbcM0YeMDULK7rS7ER4s/GrDh/kHWC7QCOB1/Xw5mf0x",
+	"hoAmt0VPiDp5J+TqSkMN3ByzANSS/Vu9YPfINxBeiXANiHX/+4rtYcA2QM/pimzIEcYmPe6NqRHPl+5S",
+	"S+e657RxgwAkX9Gw5Nms01k6M/vKWK7tgPkNtbgBTYQw4nDwbiv0foRTEcxyt7xJDNFWgUUr1dG486VH",
+	"Gu/XAFvulh08xSW78LpmkFuTeHNrVoZA8uxiiv+b3f3hh/s5sDpjPDXxM6ziFN5WCWmzqmQL2uARBvIA",
+	"AXqqsQTAru5PLpXg0v/oKhpyY22yLWhndeUpZCfq+iqGGQ4DaFtRBlp0D/Y8j7xRVkz+7ArpQWutJd8O",
+	"0A4vmxLyAXqKvmjoi6M3USD9JFZNiNN4PRqtwGA6hb9JxLUGYQxJnLYNW0jQts91FUJOYdfUVA07p599",
+	"hlO8sFHohFPwuk72p7+UrAXqGrVc4r+GV/zoEFIU+D0jUMK7nMbFpFzMzsA7izm0SJgqcYmGiNMqy+sj",
+	"tqVPhGhwqznN7XYwI1Q03ThskNWKbaC3D7ktN2andFdWxw/HmImpc9V7eiNk/OCUHxUXKtoD5O7z5CYf",
+	"vGsjYf2gVQarz5c9rI0Tbot9zspGPwmqjFTtMprzj7S6Bu28RbA7pZ3L5C7CrdLHPaWBYFhD4DhuSy+F",
+	"NsNQwG8dGArnlmtI6NE4Pcrr8fC5FmTsHWNBxOG/3IPHvKMjPk3hnCRHIqYbxnGa/DtU5WgKOwNY3SCw",
+	"B1a/Kgey1BwtIh8Wymr8AQ32ilxlwzTZw2jpe1malQ0pBx1nEW7bGAOCueiIbyKFQZ75l0dMJMgkSlEJ",
+	"k/5p+TXIKw8559YDlUXgha4wq5X87cOaySc+6LHoqpGgYJFTsqSO5/xoAU8SIiPfB+JRL9uINdzEEJAw",
+	"zFhR1+g9F2lynr5fKo3BN+SdsewxOkfx5N225pIPhHe0diZcjvbAcS6eVEMJzn7x4VQqdOByv1DV3nO5",
+	"9CkJR31VKqv2mM+RalJMam6RChppnBXzJstJtJMZETzZoS+8AjsYJzUWtuNx/cLC9mQqiJYsItzSI+eA",
+	"H9KVPcCf7a5mV4/24EGUIYVcRhwOyAiHGir+aRm7kd66vaIoTkzOhaShU81tSiuD1YP7eMWMO3UjQLkb",
+	"/lOrZpsh29WBDzEYol6K2na8h/ayq7D2cAENPnLJ5v+D9uzcRzyUgZM+xAbcCQbCyN5GzX93OrGxUiFV",
+	"6Hf5gBTHuZmIuFeBEVxML6cBaQeuPSsd7Bb7MWmLk2c8oBvCVkRoC+HE5KdLDdLRR6sDosaMOohG+Ufb",
+	"2D8LYxUFMQ5CX8jr48/qZUPmsEutNhnVJVqyJyPuhtfNGdbshuvr8cf7hevrrGIFLc645Qt6PLeQE+eD",
+	"oaAF2B2AZHan6J5jPCQEnF+5iAiJZw4gyKH1mZDXfZwO1DUqDMdOP18CkcTeYTjlUFCTdYhMN8xYz5Jg",
+	"1aAb1ctLzCnGdaVkrGn9/cmLl+zRb0/Zzf3szYPO6kfEGLyzzu6tsz8bTCBvQY6Hgtda4U7+58cA8tHC",
+	"JkL2w8tTnqF5nTEPMIBylbrsfTs2fIuhf19qi+TlZP+eCWksr2u0K9mamwJzaqpZra3PFMTiuFw8EHxC",
+	"aJxsGS4Abq1oLs0OtBkImlxDxv37FXZYp8aUrPcf6VElQYcefHO4QQHYZxo7HijXB14YhiK9e2Ste6iY",
+	"bOuGPCzSllmjOw/cR7GgqHXdEdqGGb6nMDrfDMSofPRrhA/qnU/8RQ5Mv6oKYuSvC6uyDeKNiMxXwlxf",
+	"+cBhJgwQyzol7FjJpSNgp4mhSmqrfO1HyWX22rSFBjjnSCHRdVjGYSkZ5Cyvils+Mv9QaS5kbsGnFmun",
+	"VuKGCsQ2jNc18eyG71kN/AbynIpLCirh7K25wgQAZntCnlKRtHDeoxlYsdF8IWph9yn5Ls1elhgXtqBv",
+	"UJqr5ZJI11lEOdI9yHMNm7s18GooiZDPjr6gEAPVvW0OC4scLMmntwqBMBI/tZDX56gAmTWSPEQGqCam",
+	"ubZalWCMO+zI49HCVwNNIMnywiLZrPnomw8qYqksDMS+RFIpQqXF670v9AmlPUOFYeOqvBx4ci03L9YY",
+	"QCf2i89lQNsYMGdWxSY54H78o5GB1XIptHp5vhLs5+DGSkzHj6OqWLHmyT0dbDkn2ELZ6kioNNv8Tt5g",
+	"H0VkedMtwNQDcEjJfLS91mqqHMfy/yrtBd7hBVFXm6B0jlhNA85kXDt3td94eQ324wyNfGD7d4x6M/dl",
+	"J1tumtKxxpn1nJ4S+ikzat+hdjN3lYQJkezXWK6CFX9YMnF3pDyi1bq5kDRYoQZiNyabF39q2Q4BQP0Z",
+	"wCg1E7RhW+GW4UrxJxwxAOjm+1rx6qzkwXPtXfnaUtRG2DVb1FxeJ97vGjaXrGws40sLmt29uPeAYXgv",
+	"b9bhB6kL9tt/Hj97+uLnk9Hp4EURkgsy/QwlsfCXw6T70XzpOeBY1OZA9ThIUZSvU3yDtW9YV+v7Ls8V",
+	"SKejP//27SuZ9OrI1g8kl/BsPoSgupV4aU/YvVP1hyHaPeIU0V806xipd597W2qaz6RZHurf/fGWvDZw",
+	"nG/ai4zjofa63//w4P7DBw8fnrp25LF+/eTRxPSxiuHnB8gKCVOybxzBdQrMx/TQDJBUAx/LQy/QE/JR",
+	"ps8bAH0RA4C5+OeABTmgVCiylwG9BCrs4uWaGQvbSyabum4z1qRaQlOHbmSnJLhvzrhfc/dP30bbb4U6",
+	"FsDx0tHfMB47Cx0f1TwMtd2IcsiItopVivEFtUMPVOIdqwtIUlWZ5dd8uwVpQp5fVs5In54XimtsqXIs",
+	"MgdZmfksFRuUg5SKLRttvYgLHuSWG4NxWAwuxUSjdzGy+camHogruW9IfFVQimpAIxrrAROOEBLanquv",
+	"3DKUJdxpge3A6FvRRyjriolWTTeh5oVs/HEofm/LqnxB2f50uo1O2MK4OJpQ7PL5RxmN+SzDmbrKC+2M",
+	"ecQNfP/g0q3CqWjcP0rGF6wEGv0Fa7aOAb5/wP4lHnd0tjNzjqjHc1Ri0FkfZNvt1qoea+GN66MMQPPb",
+	"05USeuP5SNuLJJs3FGz7wD66NgnbywQkEwN2WlnA8oIdWWDOzYaleEdYRu6oOknHATFzVauyo42Soww3",
+	"UJyH99OtOzFRSeBvQXQK+B9t8XYweaQ4cbi28KO1OBbfPoMbqI+0Vo8IC1QA2xzl4NKGLVVdq13er6rD",
+	"7n3hjqV6+L2fGJHP4I9o3C4Yp0ZJaqRzxOss+A0f36FKfAkDWRhkanRyOQtPZkzo5N7hqSs8Us5v765i",
+	"Dq8wUEwTCrFyxTkd8nUCF97x0tZ7GlVAnHCW9/qorglBxkvwrOVyQJaE8SIKQk88CYiPk+pHM15C9ePZ",
+	"bnQ276UmGjoum/sklHYj+uCpMwazRJ9UGfCqEm4VXv920IMzgmt7EcqGClW80nOuP8gSCrbYY81Ycpj2",
+	"wocJLidYr/iO47ATdRXjXp3kjv/DONoPXzRYGc5rrjfBiAofuueuSiVNs0FSWTRmfxUIKKlLP6hZTD+w",
+	"NI6g0xxz5U1Qyr9dNXINvLbrfUxnXK3Fan08VzjCAkcJQWTBhESX+4lcOYMqgvhoMv2Ai9UGKAkGdQh+",
+	"JAQzY1wyBGLBOKObFdi+TYnq6fjM7SvnLKRDCxK/l204Tu9RyzjdKW97ww3ogxxSqYUVJeaOdlz7sK9U",
+	"1nlHOcAOlHG+8g3FO+6LMpkBkI5Wu4WbFuraeNE0zioe6lWJkl5pLy7H8etweOFlmL00Yp0DEeRzshHA",
+	"RdIzF1pagqA4IqjM0ZTtYZg3NIhL0udjBiWcJ5u99Mym00gRXp0evRCynN5t+YDCu7jZ6EK/sOf5e/U6",
+	"2j80Yhnw1oXVwWUO9+uTBvUCN46oXji0BEWzEfI/JusgSIbfIiVfhv6Yipv1QnFddUQPIhptIW5QevvN",
+	"19ZizV4ycyi/Ufs9mkM0v6PUYOPGj357etaWdai/yXH7Ncjgvq6EHH054DrtQqCtbmmshxrKoxoaylSE",
+	"WW1qU4RQzSzOTEoyK5Uqm41TIBXbcMlpEI27vmGVoqEgmGicsie8XMe5e169v5bk1JZ1YywFNkW5xpJR",
+	"lJ3CYE8xVFP2kppcjHsce/JrXsLOqaDS1nOHdideX8vX8inV0YO+AWeqGlHBYd3YzHFLgkaTw1uBD0Wi",
+	"MsNwdwd6LZ0xewOait39s6WSVquaGVVeg+1M22NPsDpqSXXf7sjz968Dn7yezNh0Or2d08XXWJTA5v/v",
+	"ux8JUt/9xrUVvJ4ztXwtnbZFKKOFZOIeHk8hOumfcdDjGthGGOPgJ5wGm7JfIBpexIUGE/cLnMOHxS1M",
+	"0zEoeoZNLq9lkv4QllUKKCJ97aSzw8bv3DrHQUPI/npvyP26O9YjZImVZkZNX0sMgZUgKQPuZ9Y92vJy",
+	"Dd/dm16gfBYWs0vPAi08+u3ppJjcgDZE1HenF/Sk2oLkWzGZTe5PL6b3Mfhh1yhV7iS6ZgX2RGO9u0ky",
+	"O4TjrBSs88b/D5nztrQS+97ZK18FPjdK27mvgVZYA93OQZzGtiyh5NMKc75cl+sfo1BN54sO9Ji3j9x5",
+	"ix3mJx4yPhN98kE00NxzBwKRkYanIY7OWAVjyRi6dLicR6djPjSI0MHkzPmH1Gl6O+LYfr7piCepmOX2",
+	"zcEsw3sXF59sKF3AZGYo3XPpx7V6IeGpEifjPaAj5FaOR71D4/Pw6bunn+6M+MMfPTj9ozjWERV0s9lw",
+	"vY9Uylrdb/nKEWjsnn3jng98dodGZJDRp8xA7zjOksAZhevDfh5hGQ3XMFP2KiZi0vEojEssK/PeZCzZ",
+	"EwZHMxLbPrj4+8EGsQOxz4iPSvtctnzoTB8w9rGq9p+YNvx4nduugWV1A7efnS6TeSQZAo1NhhUGwr5K",
+	"snQ/+PtngUqYNDIwTvII9U0PuOUfipnoPzsTo66TOT9OxXRWO8lO76OAvR1WYb1pV7FItZ09185aIke1",
+	"ywH/BPtjaCc+Tw21UacvIFv9KJYBNIXymr9ESjo5o2Q4xDl4vRO7ObLYfdlmPT0JrfkNJFMfydBScgXG",
+	"FjROgFpInXW5Z8byfZvS3uclYMT/v31q8YOJ4LQmtmr7eWmF7jBAJBTICQD9FhTwM6WumZC+hozm9qHH",
+	"+AGktuO2XA/r5kd1KO6XykKn3K5juBSx8dFnGU3R1rwRhFHFN9KKmt2/YMaXlnUmJLCnlkmAOMmqHQ+4",
+	"B+t9SvQUrwG2xv/WOgP03sXFlD2yNM/2/r0oYTkOrrLlGipMZ2DPfp/aX7lHvm55F6rehlT1mhty1Spm",
+	"FFtyXaRzUn0L+YdT699P/6jVmSmxImgPCeckqcLNUR8NUwewizebOX8Mu0wL/FcNSxsCGUUYLZjMS4if",
+	"hKkJPdpyutHTFp3FOc4Uomf/e04fTY34E+b/5zI2vfjm/pDMcJ8Eb086h1rtcFyEhDAqD/uo++T4TBjr",
+	"BxX0qPEQEM4NxQ2FScpJs69+SHLRZ82zP75pYygUldsyaX76hDteC4p05nYMMepRPJUMCenv+byuQFMb",
+	"mF1zSVsH8ZHbmt480Nl83MCGr8FV9eQ2oCM9vX8R3di3onZtPRlUSeR7WHq8iyPr82rtJ6wPMMmM7ais",
+	"0qxoMk3ZxgamTPmqsDOK1haMY5E7lomZglF5FxYcUTVXkStXMQUp8YKF+q0p+7X1YcMpfPxJKtqLxto2",
+	"0jrxhcMJeFo0ytvxHEqzhbLrvpx54uH0eTzcWLT8hb3bdLDJkP9mYfuXkDNa3ml1pGppMITeKelpmHPb",
+	"oOsS+gn3ROWrOLsgqyNf9QfqbtqgL5a44gq4qy/FYM+DboqPyoMmT6/ANKXj+nrLT1Q414r67D6AP9cA",
+	"QRAsi9Rz8oZ1ajl9SVJxsMwKC7bYp8OSaZTvZohI1u3ciCyVOITTnIK28hnNIKIKCvUSRXB9bTx5cnrG",
+	"dxYzH+rHhiU0q5JmpZ5bGSZZnLBsfsXchlr6Q5j23U2hSzWmpdoonhP8WFjguwNyajqZzxAJZ8xU5wcX",
+	"uWESe8xIOD2fCZY/BszgpS+dkmytGh3eUuTIDYaNmTBY4mx7onuMJ7L75iufSs/taNUn2C++jogK1n2Z",
+	"JhLZ0L44ddTk3050/6LTijLixWAjkxufU9wEKh8MIBI0voFov7PAPM/4NJ4nAy9uwk1J3tTpmIsB3y2m",
+	"ENvMJUawSJQJ7fx+3BEBX7CFD1SpLUgna8pamZxwcSKzHbPxGZHbbjKA3ggFrGPDSqVPoBLQyHMww5mB",
+	"dXLT1gzGfHHARVtmUEOumfpJmNBPVQd+lPjGzz6OQ76n7FHyurb2TXZhEMjav1EGCzxlDjFq9dwPdO1g",
+	"5MGxGghh2E5pu47pnLbF7lOoV7ViVJwSYEdDUd7cFsMhh7Y8IA5GT99yFUNiTjktANsPrMoqwWdxwOHn",
+	"IlHcYIg83ZcOqwnehUHgkq+75rW7ilbNCqs4NGxrXkLlyJnjKIw2KfQpLGLlNqnVagUVQ7j0kTKcO6RL",
+	"JK8KtF1UCcnmj/z+CMoZe4zVMjhjiKbWIMoGKz4KH7cUFg3ywp0WR0wW4eWFkRfI8jFZHnj6uTytdADv",
+	"F3a2jtIZgT/B7BdTePdGxCvDi/nS8rPJ7I83h2IiS5BOvsowHiArMH5WOzKnyZVq4+UoopkwU/Z82YYT",
+	"/OyKzpzmeo+CVmJc0/3Lz4igoh4Myee1IA0u+Ixopw0G0E4q3VdwF4ct03RLpaafLD4UzYhBTYjf3nnv",
+	"/nN7BwfXnFSL6GLN8Vl8o+oc1dwCVo2csle9UQM0QAfvZqx/12IoXs4U+li1/Yefn/MrtQWd5y6H17xm",
+	"bNgHx2aB8GswB7UmXzBN/yH5g5f8Gtp0zop3uLHF8jEFkVxdtmWzwZxAZmrnFcWSru7AIharVDTYRkvs",
+	"jlGyhEsaWofoMPOkxKShAsgalpkIPyL/C2Dej3cisv0m8P2z8wSSiijyHhGFVPbcImUcu+MIqyMZzqRu",
+	"XzfS0Mgrg7j15fF+eBZFxzrC2n0pzEYYA9WMRAYOgaIM5prjwHZ0msisXvDymuR6tKIrYa779PE7bNQN",
+	"fBkC8d0VpKU+1sj+C4SDpw6cutvRsSPpI/hRd947fXXrNg3vnhkgGdO+VY48Y2pP6NAHOquYk3POajvD",
+	"+xDPuFec6fjByC7GPBrfIHMObbiLfBvU8NyBnKd12rD7QBow/j3beQJ4RQ5LW56AKp90BJbbIFI7A90V",
+	"hvuFDa9dzlkEXzMVhJjLt0AHP7qzJoQwSANpi23Whm/LX9ZBLWFWPxSrkKnHzZCd90+woa22j9R8/DV0",
+	"GA69f//MSTOfNch5MP4l7w3EpuS/LHpJ7yrodjeTWRHAnU2d9LqkjoQz1fKgqDPtGwhFmEWn/L+Td3vV",
+	"GafaEgouhL5FgSkPIkPFlrmaTSrMfnHwOtCvtX6EOtnAJkn4cA5Ey3CKgnD2CY5ATRy+rxKHg8TIpzsF",
+	"vLP+JYrI4O0UIPdN5/n53wa7Hd6ef9SxnRnfUitElypHNER0uO8baos4fBtvVrRYtT3Zh/Qyvk+i02qD",
+	"ObXQBJ0maCk1GjlrHd4v3L7evystXqrtYKdRrkrW7XTpd/A40mp3qBmxJW2wQmp/Zt9PeFnB2CLiryHz",
+	"d6Tpp61JNwXbKX1QmPlVk3dMPtG5T5VgOQr3AxCGCPxJGIhCxVfcEdC2jsQVKrJnQU8TL9RgfEEed8TY",
+	"GC4ru/Y/2oQmRt/tmKX6l2Euwwh77IBi21cMxikw7Zix5CMaZfPmQ6T7V0PHjxuz96AaIGXCb8EWjRHw",
+	"TdJyOHkc1TEkrY/RMWbUaCaNf21XXatdoNo4ymTWys5DY9Tgy78OSgLxtQlLH1Qy7qh7ijI8Ij0Z5myz",
+	"JexonINkc9Tkc2+qUJTMn2fGVoop6RuBKMsgDONs7jzWeZ9THjvpDkPM0gfBHK8b39ux0FyW607dSdsL",
+	"gOAaLBqWFfpsn9Zq+qqsoXS20AhbiKjrLyhC8xEVwmU4DQljqwEGGSYZ9DFYdabVri05C8NqugG8rpJk",
+	"jySDzdbu0bFnG+BhNIF/EfkOqFYhLMa3W+CaTHQswN8I2VhfZ7lSgEkaSW8p4I3xiRz07ckf6/Sh9iIA",
+	"hY8C+nLISOlJCzRt5T8w8zA5PpTT9PpRB5qxnglj4/CUz0mWYY8hge+/n37SWtgwhSKlpnCQN7cH2dn3",
+	"3Xkdf7xxDJ1MCqEPfOXLH28cF+NsiEGxFaOFVNRNcyTQ/wvDLhw+Gl1PZpM7fCvuhEkUd27uopDwZ86W",
+	"30qAymD/50JV+wObLwq8FuzF8PwbfDW4b3QJlFIwH97wf/UK5cNb+P1G0TQthsaBJLXmll435Yjc8UoR",
+	"kRW0V3oDbyf01v0pFI4l78I1cAOSVXxvkhVivVzxfjCjTNMXQGiGUww6F6OwXqaLY5kO9ShQ4uCbj6kl",
+	"Z4FKTidL+YKGN7f/PwAA//8=",
 }
 
 // decodeSpec returns the embedded OpenAPI spec as raw JSON bytes,

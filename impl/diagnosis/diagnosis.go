@@ -17,7 +17,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/diagnosis/history"
 )
 
-// Options are the parts of a [Monitor]. All but Now, Machine and Members are needed.
+// Options are the parts of a [Monitor]. Node, Engine, Config and Logger are needed.
 type Options struct {
 	Node   string // name of this node
 	Dir    string // where it keeps what outlives the process; "" for nowhere
@@ -31,6 +31,8 @@ type Options struct {
 	Certificates func() map[string]time.Time
 	// Members is the node's place in its cluster.
 	Members Members
+	// Listeners closes and opens its MQTT listeners.
+	Listeners Listeners
 }
 
 // Monitor watches one node, and asks the others. Its methods may be called from any goroutine.
@@ -42,6 +44,7 @@ type Monitor struct {
 	history atomic.Pointer[history.File]           // nil while none is kept
 	figures atomic.Pointer[[history.Width]float32] // the latest, by place in figures; nil before the first
 	events  *eventLog
+	watches watches
 }
 
 // New makes a Monitor and adds what this node answers to the questions of the management.
@@ -62,7 +65,9 @@ func New(o Options, q admin.Questions) (*Monitor, error) {
 	admin.Answer(q, askSubscriptions, m.subscriptions)
 	admin.Answer(q, askMatching, m.matching)
 	admin.Answer(q, askAct, m.act)
+	admin.Answer(q, askPackets, m.packets)
 	m.answerExplain(q)
+	m.answerListeners(q)
 	return m, nil
 }
 

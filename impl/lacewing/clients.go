@@ -36,3 +36,8 @@ func (h *handlers) SearchSubscriptions(ctx context.Context, r api.SearchSubscrip
 	found, err := h.o.Monitor.Subscriptions(ctx, r.Params)
 	return api.SearchSubscriptions200JSONResponse(found), err
 }
+
+func (h *handlers) WatchClient(ctx context.Context, r api.WatchClientRequestObject) (api.WatchClientResponseObject, error) {
+	seen, err := h.o.Monitor.Packets(ctx, r.ClientId)
+	return api.WatchClient200JSONResponse(seen), err
+}

@@ -32,3 +32,19 @@ func (h *handlers) GetRetained(_ context.Context, r api.GetRetainedRequestObject
 	m, err := h.o.Monitor.Retained(r.Params.Topic)
 	return api.GetRetained200JSONResponse(m), err
 }
+
+// ListListeners implements list_listeners.
+func (h *handlers) ListListeners(ctx context.Context, _ api.ListListenersRequestObject) (api.ListListenersResponseObject, error) {
+	all, err := h.o.Monitor.Listeners(ctx)
+	return api.ListListeners200JSONResponse(all), err
+}
+
+// StopListener implements stop_listener.
+func (h *handlers) StopListener(ctx context.Context, r api.StopListenerRequestObject) (api.StopListenerResponseObject, error) {
+	return api.StopListener204Response{}, h.o.Monitor.SwitchListener(ctx, r.Node, r.Name, false)
+}
+
+// RestartListener implements restart_listener.
+func (h *handlers) RestartListener(ctx context.Context, r api.RestartListenerRequestObject) (api.RestartListenerResponseObject, error) {
+	return api.RestartListener204Response{}, h.o.Monitor.SwitchListener(ctx, r.Node, r.Name, true)
+}

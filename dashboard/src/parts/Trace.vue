@@ -1,51 +1,28 @@
 <script setup lang="ts">
-// The packets of a client as they pass. The node that the client is on has to be the one that answers.
-import { onUnmounted, ref, shallowRef } from 'vue'
-import { node } from '../api'
+// The packets of a client as they pass, on whichever node it is.
+import { computed, ref, shallowRef } from 'vue'
+import { ask, lacewing, type Schemas } from '../api'
 import { bytes, clock, count } from '../format'
-import type { components } from '../gen/node'
+import { poll } from '../poll'
 import { t } from '../texts'
 import Name from './Name.vue'
 import Table, { type Column } from './Table.vue'
 
-type Packet = components['schemas']['TracedPacket'] & { number: number }
+type Packet = Schemas['Packet']
 const props = defineProps<{ client: string }>()
 
-const most = 200 // packets that are kept
-const packets = shallowRef<Packet[]>([])
-const missed = ref(0)
-const error = ref('')
-const running = ref<AbortController>()
-let number = 0
-
-async function start() {
-	const mine = (running.value = new AbortController())
-	error.value = ''
-	try {
-		const { data, response } = await node.GET('/trace', { params: { query: { client_id: props.client } }, parseAs: 'stream', signal: mine.signal })
-		if (!response.ok || !data) throw new Error(`HTTP ${response.status}`)
-		const reader = (data as ReadableStream<Uint8Array<ArrayBuffer>>).pipeThrough(new TextDecoderStream()).getReader()
-		for (let rest = '', part = await reader.read(); !part.done; part = await reader.read()) {
-			const lines = (rest + part.value).split('\n')
-			rest = lines.pop()!
-			const fresh = lines.filter(Boolean).map((line) => ({ ...(JSON.parse(line) as Packet), number: number++ }))
-			for (const packet of fresh) missed.value += packet.missed ?? 0
-			packets.value = [...fresh.reverse(), ...packets.value].slice(0, most)
-		}
-	} catch (fault) {
-		if (!mine.signal.aborted) error.value = (fault as Error).message
-	}
-	if (running.value === mine) running.value = undefined
+const running = ref(false)
+const seen = shallowRef<Schemas['Packets']>({ items: [], total: 0 })
+async function look(signal: AbortSignal) {
+	if (running.value) seen.value = await ask(lacewing.POST('/clients/{client_id}/watch', { params: { path: { client_id: props.client } }, signal }))
 }
-function stop() {
-	running.value?.abort()
-	running.value = undefined
-}
-onUnmounted(stop)
+const { error } = poll(look, 1, [running])
+const packets = computed(() => seen.value.items.toReversed())
+const missed = computed(() => seen.value.total - seen.value.items.length)
 
 const columns: Column<Packet>[] = [
 	{ id: 'at', head: t.events.at, text: (p) => clock(p.at) },
-	{ id: 'direction', head: t.trace.direction, text: (p) => t.trace[p.direction] },
+	{ id: 'direction', head: t.trace.direction, text: (p) => (p.sent ? t.trace.out : t.trace.in) },
 	{ id: 'type', head: t.trace.type, text: (p) => p.type },
 	{ id: 'topic', head: t.trace.topic },
 	{ id: 'qos', head: 'QoS', text: (p) => (p.type === 'PUBLISH' ? count(p.qos ?? 0) : ''), figure: true, from: 'm' },
@@ -57,12 +34,11 @@ const columns: Column<Packet>[] = [
 
 <template>
 	<p class="bar">
-		<button v-if="!running" type="button" @click="start">{{ t.trace.start }}</button>
-		<button v-else type="button" @click="stop">{{ t.trace.stop }}</button>
+		<button type="button" @click="running = !running">{{ running ? t.trace.stop : t.trace.start }}</button>
 		<span class="quiet" role="status">{{ running ? t.trace.running : t.trace.about }} {{ missed ? t.trace.missed(count(missed)) : '' }}</span>
 		<span v-if="error" class="critical" role="alert">■ {{ error }}</span>
 	</p>
-	<Table v-if="packets.length" :label="t.trace.title" :columns="columns" :rows="packets" :by="(p) => String(p.number)">
+	<Table v-if="packets.length" :label="t.trace.title" :columns="columns" :rows="packets" :by="(p) => `${p.node} ${p.number}`">
 		<template #topic="{ row }"><Name v-if="row.topic" :text="row.topic" /></template>
 	</Table>
 </template>

@@ -198,8 +198,7 @@ const en = {
 		stop: 'Stop',
 		about: 'Shows each packet as it passes, without payloads.',
 		running: 'Watching …',
-		missed: (n: string) => `${n} came too quickly and are missing.`,
-		elsewhere: (node: string) => `The client is on ${node}: its packets can be watched in the console of that node.`,
+		missed: (n: string) => `${n} older ones are not shown.`,
 		direction: 'Way',
 		in: '→ from it',
 		out: '← to it',
@@ -474,7 +473,6 @@ const en = {
 		close_means: 'Nobody can connect to it any more. Who is connected stays.',
 		closed: (name: string) => `${name} is closed.`,
 		opened: (name: string) => `${name} is open.`,
-		own: (node: string) => `Listeners of ${node} can be closed here, those of another node in its own console.`,
 	},
 	settings: {
 		search: 'Name, value or what it does',

@@ -213,8 +213,7 @@ const zh: Texts = {
 		stop: '停止',
 		about: '实时显示每个报文，不含内容。',
 		running: '正在观察…',
-		missed: (n) => `${n} 个报文来得太快，未能显示。`,
-		elsewhere: (node) => `该客户端在 ${node} 上：请在该节点的控制台中观察其报文。`,
+		missed: (n) => `更早的 ${n} 个报文未显示。`,
 		direction: '方向',
 		in: '→ 发来',
 		out: '← 发往',
@@ -489,7 +488,6 @@ const zh: Texts = {
 		close_means: '将无法建立新连接，已有连接保留。',
 		closed: (name) => `${name} 已关闭。`,
 		opened: (name) => `${name} 已打开。`,
-		own: (node) => `此处可以关闭 ${node} 的监听器；其他节点的监听器请在该节点的控制台中操作。`,
 	},
 	settings: {
 		search: '名称、值或作用',

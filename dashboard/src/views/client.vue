@@ -5,7 +5,6 @@ import { act, type Action } from '../actions'
 import { ask, lacewing, Refusal, v3, type Schemas } from '../api'
 import { full, trend } from '../columns'
 import { bytes, count, millis, moment, payload, rate, since, span } from '../format'
-import { login } from '../login'
 import Events from '../parts/Events.vue'
 import Facts, { type Fact } from '../parts/Facts.vue'
 import Name from '../parts/Name.vue'
@@ -130,8 +129,7 @@ const filters: Column<Schemas['Subscription']>[] = [
 		</section>
 		<section>
 			<h2>{{ t.trace.title }}</h2>
-			<p v-if="login?.node && login.node !== data.node" class="quiet">{{ t.trace.elsewhere(data.node) }}</p>
-			<Trace v-else :client="id" />
+			<Trace :client="id" />
 		</section>
 	</template>
 </template>

@@ -1,9 +1,8 @@
 <script setup lang="ts">
-// The listeners of all nodes. Those of the node that answers can be closed, and opened again.
+// The listeners of all nodes. Those of MQTT can be closed, and opened again.
 import { computed } from 'vue'
-import { ask, node, v3 } from '../api'
+import { ask, lacewing, v3 } from '../api'
 import { count, plain } from '../format'
-import { login } from '../login'
 import Name from '../parts/Name.vue'
 import Table, { type Column } from '../parts/Table.vue'
 import { poll } from '../poll'
@@ -15,7 +14,7 @@ interface Row {
 	node: string
 	protocol: string
 	address: string
-	/** The name by which the node that answers opens and closes it. */
+	/** The name by which it is opened and closed. */
 	name?: string
 	open: boolean
 	clients?: number
@@ -24,29 +23,23 @@ interface Row {
 }
 
 const { data, error, again } = poll(async (signal) => {
-	const [all, status, settings] = await Promise.all([ask(v3.GET('/listeners', { signal })), ask(node.GET('/status', { signal })), ask(node.GET('/configs', { signal }))])
+	const [all, { items }] = await Promise.all([ask(v3.GET('/listeners', { signal })), ask(lacewing.GET('/listeners', { signal }))])
 	const rows = all.flatMap(({ node: name, listeners }) =>
 		listeners.map((row): Row => {
-			const mine = name === status.node && row.protocol.startsWith('mqtt') ? status.listeners.find(({ name, address }) => name.startsWith(row.protocol) && address === row.listen_on) : undefined
+			const named = items.find((item) => item.open && item.node === name && item.name.startsWith(row.protocol + ' ') && item.address === row.listen_on)
 			const ended = Object.entries(Object.assign({}, ...[row.shutdown_count].flat()) as Record<string, number>)
-			return { node: name, protocol: row.protocol, address: row.listen_on, name: mine?.name, open: true, clients: row.current_conns, most: row.max_conns, ended: ended.map(([why, n]) => `${why} ${count(n)}`).join(' · ') }
+			return { node: name, protocol: row.protocol, address: row.listen_on, name: named?.name, open: true, clients: row.current_conns, most: row.max_conns, ended: ended.map(([why, n]) => `${why} ${count(n)}`).join(' · ') }
 		}),
 	)
-	// One that was closed is in no list but that of the settings.
-	for (const { key, value } of settings) {
-		const [, type, name] = /^listener\.(\w+)\.(\w+)$/.exec(key) ?? []
-		const full = `mqtt:${type} ${name}`
-		if (type && value && value !== 'off' && !status.listeners.some((open) => open.name === full)) rows.push({ node: status.node, protocol: `mqtt:${type}`, address: value, name: full, open: false })
-	}
-	return rows
+	return rows.concat(items.filter((item) => !item.open).map((item) => ({ ...item, protocol: item.name.split(' ')[0]! })))
 }, 5)
 const rows = computed(() => data.value?.toSorted((a, b) => Number(a.open) - Number(b.open)))
 
-async function turn({ name, address, open }: Row) {
-	if (open && (await sure({ title: l.close_title(plain(name!), plain(address)), text: l.close_means, action: l.close })) === undefined) return
+async function turn({ node, name, address, open }: Row) {
+	if (open && (await sure({ title: l.close_title(plain(name!), plain(`${address}, ${node}`)), text: l.close_means, action: l.close })) === undefined) return
 	await attempt(async () => {
-		const params = { params: { path: { name: name! } } }
-		await ask(open ? node.POST('/listeners/{name}/stop', params) : node.POST('/listeners/{name}/restart', params))
+		const params = { params: { path: { node, name: name! } } }
+		await ask(open ? lacewing.POST('/nodes/{node}/listeners/{name}/stop', params) : lacewing.POST('/nodes/{node}/listeners/{name}/restart', params))
 		return (open ? l.closed : l.opened)(plain(name!))
 	})
 	again()
@@ -77,5 +70,4 @@ const columns: Column<Row>[] = [
 			<button v-if="row.name" type="button" class="plain" @click="turn(row)">{{ row.open ? l.close + ' …' : l.reopen }}</button>
 		</template>
 	</Table>
-	<p v-if="login?.node && rows?.some((r) => r.node !== login!.node)" class="quiet foot">{{ l.own(login.node) }}</p>
 </template>

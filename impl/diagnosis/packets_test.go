@@ -1,0 +1,37 @@
+package diagnosis
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+)
+
+// TestWatchesEnd: only so many clients are watched, and only while somebody asks.
+func TestWatchesEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e, err := engine.New(engine.Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer e.Close(t.Context())
+		var all watches
+		for i := range maxWatches {
+			if _, err := all.renew(e, fmt.Sprint(i)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if _, err := all.renew(e, "one more"); admin.KindOf(err) != admin.ConfigRefused {
+			t.Errorf("beyond the limit: %v", err)
+		}
+		time.Sleep(watchTime - time.Second)
+		asked, _ := all.renew(e, "0")
+		time.Sleep(watchTime - time.Second)
+		if again, _ := all.renew(e, "0"); again != asked || len(all.of) != 1 {
+			t.Errorf("%d clients are watched, want the one that was asked for", len(all.of))
+		}
+	})
+}

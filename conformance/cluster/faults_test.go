@@ -40,6 +40,9 @@ var programDir string
 func TestMain(m *testing.M) {
 	flag.Parse()
 	if os.Getenv(enteredVar) == "" {
+		if err := fetchModules(); err != nil {
+			fmt.Fprintln(os.Stderr, err) // the test that needs them fails
+		}
 		code, err := enter()
 		if err != nil {
 			code = without(err)

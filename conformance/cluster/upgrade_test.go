@@ -24,23 +24,46 @@ const before = "d2a4df263886d61fe60ec280cf245b24fe097b17"
 // beforeVersion is what its nodes say of themselves here.
 const beforeVersion = "0.0.9"
 
-// buildBefore builds that release from the history of the repository.
+// unpackBefore puts the files of that release into a folder, from the history of the repository.
+func unpackBefore(dir string) error {
+	archive := filepath.Join(dir, "before.tar")
+	if out, err := exec.Command("git", "-C", "../..", "archive", "--output", archive, before).CombinedOutput(); err != nil {
+		return fmt.Errorf("commit %.12s is not in the history here, which the test needs (git fetch --unshallow): %w %s", before, err, out)
+	}
+	if out, err := exec.Command("tar", "-C", dir, "-xf", archive).CombinedOutput(); err != nil {
+		return fmt.Errorf("tar: %w\n%s", err, out)
+	}
+	return nil
+}
+
+// fetchModules downloads what both releases are built of. It is called before the tests enter their own network, from
+// which nothing can be reached.
+func fetchModules() error {
+	dir, err := os.MkdirTemp("", "lacewing-before-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	trees := []string{"../.."}
+	if unpackBefore(dir) == nil { // else TestUpgrade says why
+		trees = append(trees, dir)
+	}
+	for _, tree := range trees {
+		if out, err := exec.Command("go", "list", "-C", tree, "-deps", "-f", "{{if false}}{{end}}", ".").CombinedOutput(); err != nil {
+			return fmt.Errorf("download modules: %w\n%s", err, out)
+		}
+	}
+	return nil
+}
+
+// buildBefore builds that release.
 func buildBefore(t *testing.T) string {
 	t.Helper()
-	dir := filepath.Join(programDir, "before")
-	if err := os.Mkdir(dir, 0o700); err != nil {
+	dir := t.TempDir()
+	if err := unpackBefore(dir); err != nil && os.Getenv("CI") == "" {
+		t.Skip(err)
+	} else if err != nil {
 		t.Fatal(err)
-	}
-	tree := exec.Command("git", "-C", "../..", "archive", "--output", filepath.Join(programDir, "before.tar"), before)
-	if out, err := tree.CombinedOutput(); err != nil {
-		text := fmt.Sprintf("commit %.12s is not in the history here, which the test needs (git fetch --unshallow): %v %s", before, err, out)
-		if os.Getenv("CI") == "" {
-			t.Skip(text)
-		}
-		t.Fatal(text)
-	}
-	if out, err := exec.Command("tar", "-C", dir, "-xf", filepath.Join(programDir, "before.tar")).CombinedOutput(); err != nil {
-		t.Fatalf("tar: %v\n%s", err, out)
 	}
 	if err := os.WriteFile(filepath.Join(dir, "VERSION"), []byte(beforeVersion+"\n"), 0o600); err != nil {
 		t.Fatal(err)

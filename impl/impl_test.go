@@ -408,3 +408,15 @@ func TestPagesOfManyClients(t *testing.T) {
 		t.Errorf("%d rows on all pages, want %d", seen, n)
 	}
 }
+
+// TestSlowChecksEarnNothing: the limit holds also where a check takes longer than a new try does.
+func TestSlowChecksEarnNothing(t *testing.T) {
+	f, src, now := newFailures(3, time.Second, 10), netip.MustParseAddr("192.0.2.1"), time.Now()
+	for tries := 0; f.wait(src, now) == 0; tries++ {
+		if tries == 3 {
+			t.Fatal("a fourth try is let through")
+		}
+		now = now.Add(2 * time.Second)
+		f.failed(src, now)
+	}
+}

@@ -66,7 +66,8 @@ func (f *failures) wait(src netip.Addr, now time.Time) time.Duration {
 	return time.Duration((1 - b.tokens) * float64(f.every))
 }
 
-// failed takes a token of src.
+// failed takes a token of src. The time since wait, which the check has taken, earns
+// none: on a busy node each guess would pay for the next.
 func (f *failures) failed(src netip.Addr, now time.Time) {
 	p := source(src)
 	f.mu.Lock()
@@ -83,8 +84,7 @@ func (f *failures) failed(src netip.Addr, now time.Time) {
 	}
 	f.order.MoveToFront(el)
 	b := el.Value.(*bucket)
-	f.refill(b, now)
-	b.tokens = max(b.tokens-1, 0)
+	b.tokens, b.at = max(b.tokens-1, 0), now
 }
 
 // forget gives every source all of its tries back.

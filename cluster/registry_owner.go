@@ -153,11 +153,12 @@ func newHomeWill(p engine.Presence, f engine.Fence, home unique.Handle[homeLife]
 	return &homeWill{w: *p.Will, at: p.WillAt, fence: f, home: home}
 }
 
-// nextFence gives fences in order, after a restart too.
-func (r *Registry) nextFence(epoch uint64) engine.Fence {
+// nextFence gives fences in order, after a restart too. The counts alone number the connections of a client in
+// microseconds, so each is that much above held, which the clock of another owner may have given.
+func (r *Registry) nextFence(epoch uint64, held engine.Fence) engine.Fence {
 	for {
 		was := r.fences.Load()
-		next := max(was+1, uint64(max(r.now().UnixNano(), 0)))
+		next := max(max(was, held.Count)+uint64(time.Microsecond), uint64(max(r.now().UnixNano(), 0)))
 		if r.fences.CompareAndSwap(was, next) {
 			return engine.Fence{Epoch: epoch, Count: next}
 		}
@@ -210,7 +211,7 @@ func (r *Registry) grant(v *homeView, from string, c HomeClaim) HomeGrant {
 		r.stats.busy.Add(1)
 		return HomeGrant{State: Busy}
 	}
-	g := HomeGrant{State: Granted, Fence: r.nextFence(v.epoch)}
+	g := HomeGrant{State: Granted, Fence: r.nextFence(v.epoch, e.fence)}
 	switch {
 	case known && e.home.Value().node == from:
 		g.Held = e.fence

@@ -33,6 +33,7 @@ type Conn struct {
 	announced   uint16 // receive maximum that CONNACK stated
 	maxPacket   uint32 // bytes of a packet to the client; 0: no limit
 	connectedAt int64
+	number      int64 // see ClientInfo.Connection
 	username    string
 	hasUsername bool
 	mounted     int // levels that the mountpoint adds
@@ -188,7 +189,7 @@ func (c *Conn) Feed(b *Batch, p []byte) Next {
 		b.e.wheel.Set(&c.timer, c.limits.until.Load())
 		return Hold
 	}
-	if c.overfull(b) {
+	if c.l.outbox == nil && c.overfull(b) {
 		return Hold
 	}
 	return ReadOn

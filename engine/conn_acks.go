@@ -109,7 +109,7 @@ func (s *Session) acknowledge(b *Batch, state uint8, id uint16) bool {
 }
 
 func (s *Session) noteAcked(b *Batch, m *refMessage, given granted) {
-	if len(b.e.hooks.Load().acked) > 0 && s.link == nil {
+	if len(b.e.hooks.Load().acked) > 0 && s.ofClient() {
 		b.events = append(b.events, event{kind: evAcked, s: s, m: m.ref(), granted: given})
 	}
 }

@@ -298,6 +298,9 @@ func (b *Batch) dropped(s *Session, m *refMessage, reason string) {
 		b.oweRetained(s, &m.Message)
 		return
 	}
+	if s.outbox != nil {
+		return
+	}
 	hooks := b.e.hooks.Load()
 	for _, h := range hooks.lost {
 		h(s.clientID, m.Topic, reason)

@@ -70,7 +70,7 @@ func (c *Conn) handleConnect(b *Batch, flags byte, body []byte) Next {
 	}
 	c.hs = hs
 	hs.fill(c)
-	if c.link != nil {
+	if !c.ofClient() {
 		return c.admit(b, hs, Decision{})
 	}
 	c.traceIn(b, packet.TypeConnect, 0, packet.Success)
@@ -309,7 +309,7 @@ func (c *Conn) refuse(b *Batch, code packet.ReasonCode) Next {
 		r := &hs.req
 		c.happened(ClientEvent{Kind: LoginRefused, Client: ClientName{r.ClientID, r.Username, r.HasUsername}, Code: code, Text: hs.why})
 	}
-	if hooks := b.e.hooks.Load().clientRefused; len(hooks) > 0 && hs != nil {
+	if hooks := b.e.hooks.Load().clientRefused; len(hooks) > 0 && hs != nil && c.ofClient() {
 		info := c.describeRefused(hs)
 		for _, h := range hooks {
 			h(info, code)
@@ -372,7 +372,7 @@ func (c *Conn) admit(b *Batch, hs *handshake, d Decision) Next {
 		}
 	}
 
-	if c.link == nil && e.homes.registry.Load() != nil {
+	if c.ofClient() && e.homes.registry.Load() != nil {
 		return c.claimHome(b, hs)
 	}
 	return c.enter(b, hs)
@@ -413,7 +413,7 @@ func (c *Conn) enter(b *Batch, hs *handshake) Next {
 			t.KeepAlive()
 		}
 	}
-	if c.link == nil {
+	if c.ofClient() {
 		e.tellSession(s, o.present)
 		c.tellConnected()
 	}

@@ -122,6 +122,7 @@ func (c *Conn) pass(b *Batch, p *packet.Publish, z *Zone, en *topicEntry, first 
 // returned; nil says that one of them has decided, and next what the driver does then.
 func (c *Conn) askGates(b *Batch, p *packet.Publish, en *topicEntry, gates []func(*Message) (bool, packet.ReasonCode), first int) (_ *topicEntry, next Next) {
 	m := &b.msg
+	m.Inside = c.l.outbox != nil
 	handled, code, n := gate(gates[first:], m)
 	switch {
 	case code.Failed():
@@ -144,6 +145,7 @@ func (c *Conn) askGates(b *Batch, p *packet.Publish, en *topicEntry, gates []fun
 		b.name = append(b.name[:0], m.Topic...)
 		en = b.lookup(b.name)
 	}
+	b.stage(m.staged)
 	return en, ReadOn
 }
 

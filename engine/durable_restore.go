@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
@@ -121,7 +122,9 @@ func (r *restoring) session(x *StoredSession, queue iter.Seq[*StoredDelivery]) {
 		e: e, clientID: x.ClientID, createdAt: x.CreatedAt, username: x.Username, hasUsername: x.HasUsername, cleanStart: x.CleanStart,
 		expiry: x.Expiry, expireAt: x.ExpireAt, fence: x.Fence,
 	}
-	if isLinkID(x.ClientID) {
+	if strings.HasPrefix(x.ClientID, outboxPrefix) {
+		zone = s.makeOutbox()
+	} else if isLinkID(x.ClientID) {
 		s.link, zone, r.links = &linkSession{}, e.links.zone, true
 	}
 	s.zone.Store(zone)
@@ -189,7 +192,7 @@ func (r *restoring) enlist(s *Session, connected bool) {
 		}
 	}
 	e.sessions.mu.Lock()
-	if !s.cleanStart && s.link == nil {
+	if !s.cleanStart && s.ofClient() {
 		e.sessions.persistent++
 	}
 	e.weigh(s)

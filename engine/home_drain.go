@@ -15,6 +15,9 @@ import (
 // Drain has all clients refused from now on (0x9C, before 5.0 server unavailable), or lets them in again.
 func (e *Engine) Drain(on bool) { e.draining.Store(on) }
 
+// Draining reports what Drain was told last.
+func (e *Engine) Draining() bool { return e.draining.Load() }
+
 // Expel ends the connections of some clients from a client id on, in order, so that they connect elsewhere (0x9C). It
 // gives the ids of those whose sessions stay, and where to go on: "" at the end. Their wills are published as after any
 // other loss of the connection.
@@ -27,7 +30,7 @@ func (e *Engine) Expel(ctx context.Context, from string) (stay []string, next st
 	var ended []*Session
 	for _, s := range some {
 		next = s.clientID + "\x00"
-		if s.link != nil {
+		if !s.ofClient() {
 			continue
 		}
 		if c := s.conn.Load(); c != nil {

@@ -47,6 +47,9 @@ type Hooks struct {
 	// call only. handled says that the hook has taken the message over: nobody else sees it, and the publisher gets
 	// code.
 	Publish func(m *Message) (handled bool, code packet.ReasonCode)
+	// Accepted is called for each message that all Publish hooks have let pass, as they have left it, before anybody
+	// gets it; in a cluster on the node of its publisher.
+	Accepted func(m *Message)
 	// Foresee says what Publish would do with m, for people who ask why a message did not arrive: it may change m.Topic
 	// and says why, and does nothing else. Whoever calls it asks the access rules for a new topic. nil: nobody can say.
 	Foresee func(m *Message) (handled bool, code packet.ReasonCode, why string)
@@ -214,6 +217,12 @@ func (t *hookTable) rebuild() {
 		collect(&s.dropped, h.DroppedFor, h.DroppedFor != nil)
 		collect(&s.happened, h.Happened, h.Happened != nil)
 		collect(&s.lost, h.Lost, h.Lost != nil)
+	}
+	for _, h := range t.list { // as the last gates: without them a message costs nothing more
+		collect(&s.publish, func(m *Message) (bool, packet.ReasonCode) {
+			h.Accepted(m)
+			return false, packet.Success
+		}, h.Accepted != nil)
 	}
 	t.Store(s)
 }

@@ -29,6 +29,8 @@ type ClientInfo struct {
 	Attributes  *Attributes // that its login has said; nil: none
 	WillTopic   string      // "" without a will
 	Counters    ClientCounters
+	// Connection is greater than that of the client's connections before, on whichever node, and below 2^53.
+	Connection int64
 }
 
 // ClientCounters is the traffic of one connection.

@@ -16,7 +16,7 @@ func (c *Conn) describeTo(info *ClientInfo) {
 		Peer: c.info.Peer, Local: c.info.Local, CleanStart: c.cleanStart, ProtoName: o.protoName(c.version), ProtoVer: c.version,
 		Zone: c.zone.name, Listener: o.Name, Protocol: o.Protocol,
 		Mountpoint: c.mountpoint, Superuser: c.superuser, Bridge: c.bridge, PeerCert: c.info.PeerCert,
-		Attributes: c.attributes(),
+		Attributes: c.attributes(), Connection: c.number,
 	}
 	info.Counters.BytesReceived = c.received.bytes.Load()
 	info.Counters.PacketsReceived = c.received.packets.Load()

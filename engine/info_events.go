@@ -35,7 +35,7 @@ const (
 // happened tells the hooks. No lock is held.
 func (c *Conn) happened(ev ClientEvent) {
 	hooks := c.l.e.hooks.Load().happened
-	if len(hooks) == 0 || c.link != nil {
+	if len(hooks) == 0 || !c.ofClient() {
 		return
 	}
 	ev.Peer = c.info.Peer

@@ -216,6 +216,9 @@ func (e *Engine) SetLinkPatience(d time.Duration) { e.links.patience.Store(int64
 // Links describes the links in the order of the identities.
 func (e *Engine) Links() (all []LinkInfo) {
 	for _, s := range e.sessionsFrom(LinkPrefix) {
+		if s.outbox != nil {
+			continue
+		}
 		if s.link == nil {
 			break
 		}

@@ -169,7 +169,9 @@ func (c *Conn) handleForward(b *Batch, flags byte, body []byte) Next {
 			return ReadOn
 		}
 	}
-	if linkproto.IsControl(b.share) {
+	if kind, name := linkproto.ParseControl(b.share); kind == linkproto.ToOutbox {
+		return c.handleOutbox(b, p, m, name)
+	} else if kind != linkproto.NoControl {
 		return c.handleControlMessage(b, p, m)
 	}
 	en := b.lookupCrossed(p.Topic)
@@ -243,5 +245,5 @@ func (c *Conn) feedLink(b *Batch, p []byte) Next {
 	return next
 }
 
-// isLinkID reports whether a client id is that of the session of a node.
+// isLinkID reports whether a client id is that of the session of a node, or of an outbox.
 func isLinkID(id string) bool { return strings.HasPrefix(id, LinkPrefix) }

@@ -63,6 +63,7 @@ type ListenerInfo struct {
 // Listener is the engine's side of one listening address: limits and counters.
 type Listener struct {
 	e        *Engine
+	outbox   *Outbox // whose client connects here; nil mostly
 	opts     atomic.Pointer[listenerState]
 	current  atomic.Int64
 	accepted atomic.Int64

@@ -18,7 +18,7 @@ type Message struct {
 	Sys     bool // the broker's own: not counted, and delivered below $SYS without counting
 	Dup     bool // as received; never passed on [MQTT-3.3.1-3]
 
-	Inside      bool // by Engine.Publish and by no client: From is a label then
+	Inside      bool // by Engine.Publish or an outbox, and by no client: From is a label then
 	HasUsername bool // there is a Username
 	HasExpiry   bool
 	left        bool      // as for Batch.inject
@@ -29,7 +29,7 @@ type Message struct {
 	Properties  []byte    // further properties of 5.0 to forward, encoded: no topic alias, message expiry, identifiers
 
 	stamp  Stamp    // of a retained message that other nodes hear of
-	staged Position // what a hook that has taken the message over has staged for it, or cannotKeep
+	staged Position // what hooks have staged for it, or cannotKeep
 }
 
 // cannotKeep stands in Message.staged where a hook had to refuse the message because there is no room for it, or the

@@ -186,6 +186,7 @@ func (b *Batch) inject(m *Message, left bool) (matched int, err error) {
 		if !topic.ValidName(own.Topic) {
 			return 0, ErrBadTopic
 		}
+		b.stage(own.staged)
 	}
 	b.name = append(b.name[:0], own.Topic...)
 	en := b.lookup(b.name)

@@ -20,6 +20,7 @@ type Session struct {
 	timer       timer
 	conn        atomic.Pointer[Conn]   // changed with sessions.mu and mu held
 	link        *linkSession           // of another node; nil for clients
+	outbox      *Outbox                // nil for clients
 	moving      atomic.Pointer[moving] // it is on its way from a node to another; nil mostly
 	kept        atomic.Pointer[kept]   // what the store has; nil if it ends with its connection; changed with mu held
 	username    string                 // these three as of the last connection; guarded by sessions.mu

@@ -31,6 +31,9 @@ func (s *Session) deliver(b *Batch, k *fanout, d *delivery, group *shareGroup, f
 		return true // it comes, or goes, by way of another node
 	}
 	qos := d.grade(z, m)
+	if s.outbox != nil {
+		return s.outbox.take(b, k, qos)
+	}
 	retain := m.Retain && d.rap // [MQTT-3.3.1-9] [MQTT-3.3.1-12] [MQTT-3.3.1-13]
 	if qos == 0 && s.queued0.Load() == 0 {
 		if c := s.conn.Load(); c != nil {
@@ -102,7 +105,7 @@ func (s *Session) accept(b *Batch, k *fanout, sl *slot, z *Zone) bool {
 		case dropped:
 			return true
 		case full:
-			if sl.qos == 0 {
+			if sl.qos == 0 && s.outbox == nil && (sl.group == nil || sl.group.control == "") { // those of outboxes wait
 				b.counts[OutputDropped]++
 				s.missed.Add(1)
 				b.dropped(s, sl.m, DropOutputFull)
@@ -206,7 +209,7 @@ func (s *Session) openMax(c *Conn, z *Zone) int {
 // noteDelivered counts a message that has gone out for the first time, and notes it for the hooks. c.mu is held.
 func (s *Session) noteDelivered(b *Batch, c *Conn, k *fanout, given granted) {
 	c.sent.delivered++
-	if len(b.e.hooks.Load().delivered) > 0 && s.link == nil {
+	if len(b.e.hooks.Load().delivered) > 0 && s.ofClient() {
 		b.events = append(b.events, event{kind: evDelivered, s: s, m: k.refMessage().ref(), granted: given})
 	}
 }

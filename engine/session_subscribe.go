@@ -281,7 +281,7 @@ func (e *Engine) addSub(b *Batch, s *Session, x Subscription) (existed bool, cod
 		s.subMu.Unlock()
 		return false, packet.QuotaExceeded
 	}
-	if !existed && s.link == nil {
+	if !existed && s.ofClient() {
 		z := s.policy()
 		limit := e.settings.Load().MaxSubscriptions
 		if z.MaxSubscriptions > 0 && int(s.subs.len.Load()) >= z.MaxSubscriptions ||
@@ -315,7 +315,7 @@ func (e *Engine) addSub(b *Batch, s *Session, x Subscription) (existed bool, cod
 		e.gaugeRoutes()
 	}
 	s.subMu.Unlock()
-	if s.link != nil {
+	if !s.ofClient() {
 		return existed, packet.Success
 	}
 
@@ -354,6 +354,9 @@ func (e *Engine) gaugeSub(u *sub, d int64) {
 		k.routes.Change(u.name, d > 0)
 		return
 	}
+	if u.s.outbox != nil {
+		return
+	}
 	e.gauges.subscriptions.add(d)
 	if u.Share != "" {
 		e.gauges.shared.add(d)
@@ -381,7 +384,7 @@ func (e *Engine) cutSub(b *Batch, s *Session, name string) bool {
 		u.feed = nil
 	}
 	s.mu.Unlock()
-	if s.link != nil {
+	if !s.ofClient() {
 		return true
 	}
 	for _, h := range e.hooks.Load().unsubscribed {

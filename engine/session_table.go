@@ -12,7 +12,18 @@ import (
 type sessionTable struct {
 	mu         sync.RWMutex
 	tree       ordered.Tree[string, *Session]
-	persistent int // sessions of clients that connected without clean start
+	persistent int   // sessions of clients that connected without clean start
+	numbered   int64 // the greatest number of a connection
+}
+
+// number gives a connection its number: that of its claim, or without one the time, both in microseconds. mu is held.
+func (r *sessionTable) number(claim Fence, now int64) int64 {
+	n := int64(claim.Count) / int64(time.Microsecond)
+	if n == 0 {
+		n = max(r.numbered+1, now/int64(time.Microsecond))
+	}
+	r.numbered = max(r.numbered, n)
+	return n
 }
 
 // The weights of a session in their table.
@@ -29,7 +40,7 @@ func (e *Engine) weigh(s *Session) {
 }
 
 func (s *Session) weights() (w ordered.Weights) {
-	if s.link != nil { // it is in no list
+	if !s.ofClient() { // it is in no list
 		return w
 	}
 	w[dimSession] = 1
@@ -53,7 +64,7 @@ func (e *Engine) unregister(s *Session) {
 	e.durable.end(s)
 	e.held.drop(s)
 	e.sessions.tree.Delete(s.clientID)
-	if !s.cleanStart && s.link == nil {
+	if !s.cleanStart && s.ofClient() {
 		e.sessions.persistent--
 	}
 	e.gaugeSessions()
@@ -79,10 +90,10 @@ func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o opened, code packet.R
 	if c.ended.Load() || e.closing.Load() {
 		return o, packet.ServerShuttingDown
 	}
-	if c.link == nil && e.draining.Load() { // since its CONNECT
+	if c.ofClient() && e.draining.Load() { // since its CONNECT
 		return o, packet.UseAnotherServer
 	}
-	if isLinkID(id) != (c.link != nil) {
+	if !c.mayBe(id, hs.connect.CleanStart) {
 		return o, packet.ClientIdentifierNotValid
 	}
 	s, _ := r.tree.Get(id)
@@ -103,7 +114,7 @@ func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o opened, code packet.R
 		o.orphan = s
 		s = e.replace(b, s, c, id)
 	}
-	if c.link == nil {
+	if c.ofClient() {
 		if o.present && !s.cleanStart || o.orphan != nil && !o.orphan.cleanStart {
 			r.persistent--
 		}
@@ -111,6 +122,7 @@ func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o opened, code packet.R
 			r.persistent++
 		}
 	}
+	c.number = r.number(hs.claim, b.now)
 	c.session = s // before the connection can be found
 	s.mu.Lock()
 	s.zone.Store(c.zone)
@@ -308,6 +320,9 @@ func (e *Engine) terminate(b *Batch, s *Session, reason string) {
 		if s.link.full.Swap(false) {
 			e.links.full.Add(-1)
 		}
+		return
+	}
+	if s.outbox != nil {
 		return
 	}
 	b.forgetMove(s)

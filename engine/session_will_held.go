@@ -133,7 +133,7 @@ func (e *Engine) ClaimsFrom(from string, yield func(clientID string, f Fence, p 
 		rows := make([]row, 0, len(some))
 		e.sessions.mu.RLock()
 		for _, s := range some {
-			if s.link != nil {
+			if !s.ofClient() {
 				continue
 			}
 			s.mu.Lock()

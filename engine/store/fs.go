@@ -50,7 +50,9 @@ type File interface {
 	Close() error
 }
 
-// systemFS is the file system of the operating system.
+// SystemFS gives the file system of the operating system, for those who wrap it.
+func SystemFS() FS { return systemFS{} }
+
 type systemFS struct{}
 
 func (systemFS) MkdirAll(dir string) error            { return os.MkdirAll(dir, 0o700) }

@@ -21,23 +21,24 @@ const NoTopic = "$node"
 // Control is a kind of control message.
 type Control byte
 
-// The control messages. All but Delayed belong to a session that moves, and name the move by its token.
+// The control messages. The first three belong to a session that moves, and name the move by its token.
 const (
 	NoControl Control = iota // a message for subscribers
 	ToSession                // a Transfer
 	Marker                   // the marker of a cut
 	Ended                    // the session that has moved has ended
 	Delayed                  // a message that is published later
+	ToOutbox                 // a message for the outbox of that name; of any QoS
 )
 
-var prefixes = [...]string{ToSession: "$to/", Marker: "$cut/", Ended: "$end/", Delayed: "$due/"}
+var prefixes = [...]string{ToSession: "$to/", Marker: "$cut/", Ended: "$end/", Delayed: "$due/", ToOutbox: "$out/"}
 
 // Name gives the name of a control message with what it says.
 func (k Control) Name(text string) string { return prefixes[k] + text }
 
 // ParseControl tells a control message from the name of a share group. text is what it says.
 func ParseControl(name string) (k Control, text string) {
-	for k := ToSession; k <= Delayed; k++ {
+	for k := ToSession; k <= ToOutbox; k++ {
 		if text, ok := strings.CutPrefix(name, prefixes[k]); ok {
 			return k, text
 		}

@@ -59,12 +59,12 @@ var foreign = patterns(`
 	dashboard.listener.*.inet6 dashboard.listener.*.ipv6_v6only
 	listener.api.mgmt.* emqx_stats.enable
 	auth.http.request.retry_times auth.http.request.retry_interval auth.http.request.retry_backoff
-	auth.http.acl_nomatch prometheus.collector.* template.**`)
+	auth.http.acl_nomatch prometheus.collector.* template.** web.hook.**`)
 
 // unbuilt are the keys of plugins that this build has not. Keys of the table are found
 // before these, so a plugin that is built needs no change here but the end of its line.
 var unbuilt = patterns(`
-	coap.** lwm2m.** mqtt.sn.** stomp.** web.hook.** psk.** lua_hook.**`)
+	coap.** lwm2m.** mqtt.sn.** stomp.** psk.** lua_hook.**`)
 
 // besides are keys that mean something else here than in EMQ: they have no effect where
 // a file or variable of EMQ sets them. Its procmem_high_watermark is about one process of

@@ -37,7 +37,7 @@ type Key struct {
 	// Name is the canonical name. One level may be a pattern: $name stands for
 	// any name, $N for a number from 1 (zone.$name.max_inflight,
 	// auth.client.$N.clientid). A further level may be $N in a key that has no
-	// aliases and no default (listener.tcp.$name.access.$N).
+	// default (listener.tcp.$name.access.$N).
 	Name string
 	// Aliases are further names that mean this key in every layer. An alias of
 	// a pattern key either has the same pattern level, or stands for the

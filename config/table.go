@@ -137,8 +137,9 @@ func (t *Table) find(name string) (target, bool) {
 		p := &t.patterns[i]
 		if inst, ok := p.match(levels); ok {
 			canonical := instanceName(p.key.Name, inst)
-			if strings.Contains(canonical, "$") {
-				canonical = name // a second pattern level: such keys have no aliases
+			if strings.Contains(canonical, "$") { // a second pattern level
+				second := p.wild + 1 + slices.Index(p.levels[p.wild+1:], "$N")
+				canonical = instanceName(canonical, levels[second])
 			}
 			return target{key: p.key, name: canonical, instance: inst}, true
 		}

@@ -60,6 +60,18 @@ func TLSKeys(plugin, prefix string) []config.Key {
 	}
 }
 
+// VerifiedTLSKeys are TLSKeys for which the server's certificate is checked unless somebody says otherwise, or brings the
+// files of EMQ, which checked none.
+func VerifiedTLSKeys(plugin, prefix string) []config.Key {
+	keys := TLSKeys(plugin, prefix)
+	for i := range keys {
+		if k := &keys[i]; k.Name == prefix+".verify" {
+			k.Default, k.Compat = "verify_peer", map[config.Release]string{config.Release2: "", config.Release3: ""}
+		}
+	}
+	return keys
+}
+
 // TLS gives what those keys say. The server's name is for the dialer to fill in where it is
 // empty.
 func TLS(cfg *config.Config, prefix string) (*tls.Config, error) {

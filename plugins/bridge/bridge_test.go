@@ -1,0 +1,94 @@
+package bridge
+
+import (
+	"bufio"
+	"bytes"
+	"maps"
+	"testing"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+)
+
+// Bridges at work are tried in conformance/connectors.
+
+func TestLaterNames(t *testing.T) {
+	table, err := config.NewTable(config.Core(), keys())
+	if err != nil {
+		t.Fatal(err)
+	}
+	cfg, err := config.Load(table, config.LoadOptions{Environ: []string{
+		"EMQX_BRIDGE__MQTT__AWS__CLIENTID=site", "EMQX_BRIDGE__MQTT__AWS__FORWARD_MOUNTPOINT=${node}/",
+		"EMQX_BRIDGE__MQTT__AWS__SUBSCRIPTION__2__TOPIC=a/#", "EMQX_BRIDGE__MQTT__AWS__SUBSCRIPTION__2__QOS=0",
+		"EMQX_BRIDGE__AWS__SUBSCRIPTION__7__TOPIC=b", "EMQX_BRIDGE__AWS__RECONNECT_TIME=5s", "EMQX_NODE__NAME=n@host",
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := readSettings(cfg, "aws")
+	if s.clientID != "site" || s.outPrefix != "n@host/" || s.reconnect != 5*time.Second || !s.clean ||
+		!maps.Equal(s.subscriptions, map[string]int{"a/#": 0, "b": 1}) {
+		t.Errorf("got %+v", s)
+	}
+}
+
+func TestEchoesAreForgotten(t *testing.T) {
+	var e echoes
+	p := &packet.Publish{Topic: []byte("ab"), Payload: []byte("c")}
+	e.expect(p)
+	e.expect(p)
+	e.pass(echoTime)
+	if e.take(&packet.Publish{Topic: []byte("a"), Payload: []byte("bc")}) || !e.take(p) {
+		t.Error("an echo is not known by its topic and payload")
+	}
+	if e.pass(echoTime); e.take(p) {
+		t.Error("one that never came is still expected")
+	}
+}
+
+// TestRepeats: only a far end that counts its identifiers up is not believed that a message is new.
+func TestRepeats(t *testing.T) {
+	for name, c := range map[string]struct {
+		cycle                int // identifiers that the far end uses
+		payload              string
+		released, dup, again bool
+	}{
+		"repeated":         {65535, "on", true, true, true},
+		"another payload":  {65535, "off", true, true, false},
+		"without DUP":      {65535, "on", true, false, false},
+		"not released":     {65535, "on", false, true, false},
+		"uses few of them": {10, "on", true, true, false},
+	} {
+		var x repeats
+		p := packet.Publish{Topic: []byte("t"), Payload: []byte("on"), QoS: 2}
+		for i := range 70_000 {
+			if p.PacketID = uint16(i%c.cycle + 1); x.again(&p) {
+				t.Fatalf("%s: message %d is taken for a repetition", name, i)
+			}
+			if c.released {
+				x.release(p.PacketID)
+			}
+		}
+		p.PacketID, p.Payload, p.Dup = p.PacketID-3, []byte(c.payload), c.dup
+		if got := x.again(&p); got != c.again {
+			t.Errorf("%s: got %t, want %t", name, got, c.again)
+		}
+	}
+}
+
+func FuzzDecoder(f *testing.F) {
+	for _, size := range []int{1, 200} {
+		p := packet.Publish{Topic: []byte("t"), Payload: make([]byte, size), QoS: 2, PacketID: 1}
+		f.Add(p.Append([]byte{0x20, 2, 0, 1}, packet.V5), byte(2))
+	}
+	f.Fuzz(func(t *testing.T, stream []byte, v byte) {
+		d := decoder{bufio.NewReader(bytes.NewReader(stream)), packet.V31 + packet.Version(v%3), 100}
+		for p, err := d.next(); err == nil; p, err = d.next() {
+			if m, ok := p.(*packet.Publish); ok && len(m.Payload) > d.most {
+				t.Errorf("%d bytes were read", len(m.Payload))
+			}
+			d.ready()
+		}
+	})
+}

@@ -1,0 +1,218 @@
+package bridge
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"math"
+	"sync"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/plugins"
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
+)
+
+const (
+	answerTime = 30 * time.Second // to connect, and for the answer to CONNECT or SUBSCRIBE
+	firstPause = time.Second
+	releaseRun = 512 // PUBRELs before the far end is waited for
+)
+
+// session is what is known of the bridge's session at the far end, from one connection to the next.
+type session struct {
+	subscribed map[string]int // as it has confirmed: the QoS that was asked for, or unsubscribed
+	echoes     echoes
+	repeats    repeats
+	withheld   map[uint16]bool // its messages of QoS 2 that were not published here, until their PUBREL
+	unreleased bool            // it may wait for PUBRELs that this node's outbox knows nothing of
+}
+
+// client connects a bridge to its far end, again and again.
+type client struct {
+	*bridge
+	settings *settings
+	stop     func()
+	planned  chan struct{} // holds one: the subscriptions of the plan have changed
+
+	mu      sync.Mutex // guards what follows
+	up      bool
+	why     error // it is not
+	refused error // a subscription on this connection
+}
+
+func startClient(b *bridge) *client {
+	c := &client{bridge: b, settings: b.settings, planned: make(chan struct{}, 1)}
+	c.stop = outbox.Go(c.run)
+	return c
+}
+
+func (c *client) replan() {
+	select {
+	case c.planned <- struct{}{}:
+	default: // it is told already
+	}
+}
+
+func (c *client) note(up bool, why, refused error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.up, c.why, c.refused = up, why, refused
+}
+
+func (c *client) state() string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch {
+	case c.up:
+		return plugins.StateRunning
+	case c.why != nil:
+		return plugins.StateAway
+	}
+	return plugins.StateConnecting
+}
+
+func (c *client) health() []plugins.Away {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch {
+	case c.why != nil:
+		return []plugins.Away{{What: "far end of bridge " + c.name, Why: c.why}}
+	case c.refused != nil:
+		return []plugins.Away{{What: "a subscription of bridge " + c.name, Missing: true, Why: c.refused}}
+	}
+	return nil
+}
+
+func (c *client) run(ctx context.Context) {
+	for pause := time.Duration(0); ctx.Err() == nil; {
+		began := time.Now()
+		err := c.connect(ctx)
+		if err == nil || ctx.Err() != nil {
+			continue
+		}
+		if c.state() == plugins.StateRunning && time.Since(began) > pause+firstPause {
+			pause = 0
+		}
+		c.queue.Failed(err)
+		c.note(false, err, nil)
+		pause = min(max(2*pause, firstPause), c.settings.reconnect)
+		outbox.Pause(ctx, pause)
+	}
+}
+
+// connect is one connection from its beginning to its end. nil asks for the next one at once.
+func (c *client) connect(ctx context.Context) error {
+	s := c.settings
+	dialing, cancel := context.WithTimeout(ctx, answerTime)
+	defer cancel()
+	conn, err := s.dial(dialing)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	keep := context.AfterFunc(ctx, func() { conn.Close() })
+	defer keep()
+	l, seen, err := c.confirm(ctx)
+	if err != nil {
+		return err
+	}
+	w := newWire(conn, s.version, s.maxIn)
+	ack, err := c.greet(w)
+	if err != nil {
+		return err
+	}
+	resumed := ack.SessionPresent || s.version == packet.V31 && !s.clean // 3.1 does not say
+	if !resumed {
+		c.session = session{}
+	} else if !ack.SessionPresent || s.resendRetained {
+		c.session.subscribed = nil
+	}
+	if !resumed || l.Inherited {
+		c.queue.ForgetReleases()
+	}
+	r := newRelay(c, w, ack, resumed)
+	release := resumed && (l.Inherited || c.session.unreleased) && r.limits.qos == 2 && len(c.plan.Load().Forwards) > 0
+	if release {
+		if err := releaseAll(w); err != nil {
+			return fmt.Errorf("end open handshakes of QoS 2 (%s.max_qos = 1 is for a far end without it): %w", s.key, err)
+		}
+	}
+	if c.session.unreleased = false; l.Inherited {
+		l.Inherited = false
+		if err := c.replace(ctx, seen, l); err != nil {
+			return err
+		}
+	}
+	if release || !keep() { // what has come meanwhile comes again on the next connection
+		return nil
+	}
+	return r.run(ctx)
+}
+
+// identity is a name that all nodes of this cluster have for a purpose, and no others.
+func (c *client) identity(purpose string) string {
+	return hex.EncodeToString(c.env.Store.View().Derive("bridge " + purpose)[:8])
+}
+
+// greet sends CONNECT and reads the answer.
+func (c *client) greet(w *wire) (*packet.Connack, error) {
+	s := c.settings
+	hello := packet.Connect{
+		Version: s.version, CleanStart: s.clean, KeepAlive: uint16(s.keepAlive / time.Second),
+		ClientID: cmp.Or(s.clientID, "bridge"+c.identity("client "+c.name)),
+		Username: s.username, HasUsername: s.username != "" || s.password != "" && s.version != packet.V5,
+		Password: []byte(s.password.Reveal()), HasPassword: s.password != "", ReceiveMaximum: uint16(s.limits.inflight),
+	}
+	if !s.clean {
+		hello.SessionExpiry = packet.SessionNeverExpires
+	}
+	frame := hello.Append(nil, s.version)
+	if s.bridgeMode && s.version != packet.V5 {
+		_, at, _ := packet.ParseHeader(0, frame) // it is ours
+		frame[at+2+int(frame[at+1])] |= 0x80     // the level, behind the name of the protocol
+	}
+	if err := errors.Join(w.SetDeadline(time.Now().Add(answerTime)), w.write(frame)); err != nil {
+		return nil, err
+	}
+	p, err := w.next()
+	if err != nil {
+		return nil, fmt.Errorf("no answer to CONNECT (see proto_ver, bridge_mode, ssl): %w", err)
+	}
+	switch ack, ok := p.(*packet.Connack); {
+	case !ok:
+		return nil, fmt.Errorf("the far end answers CONNECT with %v", p.Type())
+	case ack.Code == packet.UnsupportedProtocolVersion:
+		return nil, fmt.Errorf("the far end refuses the bridge (see proto_ver, bridge_mode): %w", ack.Code)
+	case ack.Code != packet.Success:
+		return nil, fmt.Errorf("the far end refuses the bridge: %w", ack.Code)
+	default:
+		return ack, w.SetDeadline(time.Time{})
+	}
+}
+
+// releaseAll sends PUBREL for every packet identifier. The far end would take a new message under one that is still
+// open for a repetition, and drop it [MQTT-4.3.3-10].
+func releaseAll(w *wire) error {
+	var run []byte
+	for id := 1; id <= math.MaxUint16; id++ {
+		run = packet.AppendAck(run, w.version, packet.TypePubrel, uint16(id), packet.Success)
+		if id%releaseRun != 0 && id != math.MaxUint16 {
+			continue
+		}
+		run = new(packet.Pingreq).Append(run, w.version)
+		if err := errors.Join(w.SetDeadline(time.Now().Add(answerTime)), w.write(run)); err != nil {
+			return err
+		}
+		for run = run[:0]; ; {
+			if p, err := w.next(); err != nil {
+				return err
+			} else if p.Type() == packet.TypePingresp {
+				break
+			}
+		}
+	}
+	return w.write(new(packet.Disconnect).Append(nil, w.version))
+}

@@ -1,0 +1,136 @@
+package bridge
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/gorilla/websocket"
+
+	"github.com/lacewing-mqtt/lacewing/engine/transport"
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
+)
+
+// schemes are those of addresses.
+var schemes = map[string]struct {
+	port        string
+	secure, web bool
+}{
+	"mqtt": {"1883", false, false}, "tcp": {"1883", false, false},
+	"mqtts": {"8883", true, false}, "ssl": {"8883", true, false}, "tls": {"8883", true, false},
+	"ws": {"80", false, true}, "wss": {"443", true, true},
+}
+
+// tlsNames are the versions from tls.VersionTLS10 on.
+var tlsNames = []string{"tlsv1", "tlsv1.1", "tlsv1.2", "tlsv1.3"}
+
+// shownAddress is an address without what may be secret in it.
+func shownAddress(address string) string {
+	address, _, _ = strings.Cut(address, "?")
+	return address[strings.LastIndexByte(address, '@')+1:]
+}
+
+// dial opens the carrier to the far end. A bad address or certificate is an error here and not at the start of the
+// node: EMQ's files have bridges that were never meant to connect.
+func (s *settings) dial(ctx context.Context) (net.Conn, error) {
+	address, secure := s.address, false
+	if !strings.Contains(address, "://") {
+		address, secure = "mqtt://"+address, s.config.Bool(s.key+".ssl")
+	}
+	u, err := url.Parse(address)
+	if err != nil || u.Hostname() == "" || u.User != nil || schemes[u.Scheme].port == "" {
+		return nil, fmt.Errorf("%s.address is not HOST:PORT, nor a URL with mqtt, mqtts, ws or wss and without a user", s.key)
+	}
+	scheme := schemes[u.Scheme]
+	var secured *tls.Config
+	if secure || scheme.secure {
+		if secured, err = s.tls(); err != nil {
+			return nil, err
+		}
+	}
+	host := net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), scheme.port))
+	switch {
+	case scheme.web:
+		u.Path = cmp.Or(u.Path, "/mqtt")
+		return dialWebSocket(ctx, u, secured)
+	case secured != nil:
+		return (&tls.Dialer{Config: secured}).DialContext(ctx, "tcp", host)
+	}
+	return new(net.Dialer).DialContext(ctx, "tcp", host)
+}
+
+func (s *settings) tls() (*tls.Config, error) {
+	c, err := backend.TLS(s.config, s.key)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range s.config.List(s.key + ".tls_versions") {
+		v := tls.VersionTLS10 + uint16(slices.Index(tlsNames, name))
+		c.MinVersion, c.MaxVersion = min(cmp.Or(c.MinVersion, v), v), max(c.MaxVersion, v)
+	}
+	names := s.config.List(s.key + ".ciphers")
+	for _, name := range names {
+		if id, known := transport.CipherSuite(name); known {
+			c.CipherSuites = append(c.CipherSuites, id)
+		}
+	}
+	if len(names) > 0 && len(c.CipherSuites) == 0 {
+		return nil, fmt.Errorf("%s.ciphers names no suite that is known here", s.key)
+	}
+	return c, nil
+}
+
+func dialWebSocket(ctx context.Context, u *url.URL, secured *tls.Config) (net.Conn, error) {
+	keep := func() bool { return true }
+	defer func() { keep() }()
+	d := websocket.Dialer{
+		Subprotocols: []string{"mqtt"}, TLSClientConfig: secured, Proxy: http.ProxyFromEnvironment, WriteBufferSize: chunk,
+		// The handshake heeds the deadline of a context, but not that it is cancelled.
+		NetDialContext: func(_ context.Context, network, address string) (net.Conn, error) {
+			c, err := new(net.Dialer).DialContext(ctx, network, address)
+			if err == nil {
+				keep = context.AfterFunc(ctx, func() { c.Close() })
+			}
+			return c, err
+		},
+	}
+	ws, answer, err := d.DialContext(ctx, u.String(), nil)
+	if err != nil && answer != nil {
+		return nil, fmt.Errorf("no WebSocket at %s: HTTP %d", u.Path, answer.StatusCode)
+	} else if err != nil {
+		return nil, err
+	}
+	return &webSocket{Conn: ws.NetConn(), ws: ws}, nil
+}
+
+// webSocket is a stream of bytes in binary messages [MQTT-6.0.0-1] [MQTT-6.0.0-2].
+type webSocket struct {
+	net.Conn
+	ws      *websocket.Conn
+	message io.Reader // nil between two
+}
+
+func (w *webSocket) Read(p []byte) (n int, err error) {
+	for n == 0 && err == nil {
+		if w.message == nil {
+			_, w.message, err = w.ws.NextReader()
+		} else if n, err = w.message.Read(p); err == io.EOF {
+			w.message, err = nil, nil
+		}
+	}
+	return n, err
+}
+
+func (w *webSocket) Write(p []byte) (int, error) {
+	if err := w.ws.WriteMessage(websocket.BinaryMessage, p); err != nil {
+		return 0, err
+	}
+	return len(p), nil
+}

@@ -1,0 +1,201 @@
+// Package bridge is the plugin that carries messages to other MQTT brokers and from them. DESIGN.md says how it loses
+// none, and how a cluster runs each bridge once.
+package bridge
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/plugins"
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
+)
+
+const name = "bridge_mqtt"
+
+// These begin the names of a bridge's outbox and records.
+const (
+	outboxPrefix   = "bridge/"
+	leasePrefix    = "bridge/lease/"
+	overridePrefix = "bridge/overrides/"
+)
+
+const (
+	stepEvery = 100 * time.Millisecond
+	idleEvery = time.Second // while there is no bridge
+)
+
+// Descriptor describes the plugin. Neither document lists it: bridges are part of the broker in EMQ X 3.0.
+func Descriptor() plugins.Descriptor {
+	return plugins.Descriptor{Name: name, Default: true, Keys: keys(), New: func() plugins.Plugin { return &plugin{} }}
+}
+
+type plugin struct {
+	env    plugins.Env
+	stop   func()
+	config atomic.Pointer[config.Config]
+	list   atomic.Pointer[[]*bridge] // by name, for those who must not wait for mu
+
+	mu      sync.Mutex // held for a step; guards what follows, and the bridges
+	bridges map[string]*bridge
+	synced  bool // the records have once been those of the cluster
+	over    bool
+}
+
+// Start implements plugins.Plugin. Bridges collect when it returns.
+func (p *plugin) Start(ctx context.Context, env plugins.Env) error {
+	p.env, p.bridges = env, map[string]*bridge{}
+	p.list.Store(new([]*bridge))
+	for _, o := range env.Engine.Outboxes() {
+		if name, ours := strings.CutPrefix(o.Name(), outboxPrefix); ours {
+			p.bridge(name).restored = true
+		}
+	}
+	if err := p.Configure(ctx, env.Config); err != nil {
+		return err
+	}
+	p.stop = outbox.Go(p.run)
+	return nil
+}
+
+// Configure implements plugins.Configurer: bridges whose keys are the same stay connected.
+func (p *plugin) Configure(ctx context.Context, cfg *config.Config) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	names := cfg.Instances("bridge.$name.address")
+	if before := p.config.Swap(cfg); before != nil {
+		changes := config.Diff(before, cfg)
+		for _, b := range p.bridges {
+			own := func(c config.Change) bool { return strings.HasPrefix(c.Key, "bridge."+b.name+".") }
+			if slices.ContainsFunc(changes, own) || b.settings != nil && !slices.Contains(names, b.name) {
+				b.disconnect()
+				b.settings = nil
+			}
+		}
+	}
+	for _, name := range names {
+		if b := p.bridge(name); b.settings == nil {
+			b.settings = readSettings(cfg, name)
+		}
+	}
+	p.step(ctx)
+	return nil
+}
+
+// Stop implements plugins.Plugin. The queues go on collecting over a restart, but not when the plugin is unloaded.
+func (p *plugin) Stop(ctx context.Context) error {
+	p.stop()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.over = true
+	active, switched := p.env.Store.View().PluginStates(p.env.Store.NodeID())[name]
+	for _, b := range p.bridges {
+		b.disconnect()
+		if switched && !active {
+			b.elect(ctx, outbox.Read(p.env.Store), plan{})
+			b.collect(nil)
+		}
+		b.queue.PassOn("")
+		b.queue.Close()
+	}
+	return nil
+}
+
+// bridge gives that of a name, and makes it if need be. mu is held.
+func (p *plugin) bridge(name string) *bridge {
+	if p.bridges[name] == nil {
+		p.bridges[name] = newBridge(p.env, name)
+		p.list.Store(new(slices.SortedFunc(maps.Values(p.bridges), func(a, b *bridge) int {
+			return strings.Compare(a.name, b.name)
+		})))
+	}
+	return p.bridges[name]
+}
+
+func (p *plugin) run(ctx context.Context) {
+	for ctx.Err() == nil {
+		changed, wait := p.env.Store.Watch(raftstore.Config), stepEvery
+		p.mu.Lock()
+		if p.step(ctx); len(p.bridges) == 0 {
+			wait = idleEvery
+		}
+		p.mu.Unlock()
+		select {
+		case <-ctx.Done():
+		case <-changed:
+		case <-time.After(wait):
+		}
+	}
+}
+
+// step brings all bridges to what configuration and records say, also those that only other nodes have. mu is held.
+func (p *plugin) step(ctx context.Context) {
+	for key := range outbox.Read(p.env.Store) {
+		if name, ours := strings.CutPrefix(key, leasePrefix); ours {
+			p.bridge(name)
+		}
+	}
+	p.synced = p.synced || len(p.bridges) > 0 && p.env.Store.Sync(ctx)
+	for _, b := range p.bridges {
+		b.step(ctx, p.synced)
+	}
+}
+
+// Health implements plugins.Health.
+func (p *plugin) Health() (all []plugins.Away) {
+	for _, b := range *p.list.Load() {
+		if c := b.client.Load(); c != nil {
+			all = append(all, c.health()...)
+		}
+	}
+	return all
+}
+
+// Connectors implements plugins.Connecting.
+func (p *plugin) Connectors() (all []plugins.Connector) {
+	for _, b := range *p.list.Load() {
+		if c := b.describe(p.config.Load()); c.State != plugins.StateRemoved || c.Queue > 0 {
+			all = append(all, c)
+		}
+	}
+	return all
+}
+
+// Steer implements plugins.Connecting.
+func (p *plugin) Steer(ctx context.Context, name string, a plugins.Action) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	b := p.bridges[name]
+	if b == nil || p.over {
+		return plugins.ErrNoConnector
+	}
+	defer p.step(ctx)
+	if a.Verb == plugins.Purge {
+		b.disconnect()
+		b.log.Warn("an operator has dropped the messages that waited", "messages", b.queue.Purge())
+		b.session.unreleased = true
+		return nil
+	}
+	p.env.Store.Sync(ctx) // without a leader the write fails
+	var o overrides
+	outbox.Read(p.env.Store).Get(overridePrefix+name, &o)
+	if err := o.add(a); err != nil {
+		return err
+	}
+	if c := b.client.Load(); c != nil && a.Verb == plugins.Start && c.state() == plugins.StateAway {
+		b.disconnect() // so that it tries at once
+	}
+	return outbox.Write(ctx, p.env.Store, overridePrefix+name, o)
+}
+
+var (
+	_ plugins.Configurer = (*plugin)(nil)
+	_ plugins.Health     = (*plugin)(nil)
+	_ plugins.Connecting = (*plugin)(nil)
+)

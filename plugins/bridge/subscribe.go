@@ -1,0 +1,105 @@
+package bridge
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/topic"
+)
+
+// filtersAtOnce is how many filters a packet has: hosted brokers take few.
+const filtersAtOnce = 8
+
+// subscribing is how far a connection is with its subscriptions. One packet is open at a time.
+type subscribing struct {
+	asked    []string       // its filters; nil: none is open
+	wanted   map[string]int // when it was sent
+	askedID  uint16
+	askedAt  time.Time
+	refusals map[string]packet.ReasonCode // these are asked for again on the next connection
+}
+
+// subscribe asks for the next of the changes that bring the far end to the plan. Without any the bridge is up.
+func (r *relay) subscribe() {
+	if r.asked != nil {
+		return
+	}
+	r.wanted = map[string]int{}
+	for f := range r.session.subscribed {
+		r.wanted[f] = unsubscribed
+	}
+	maps.Copy(r.wanted, r.plan.Load().subscriptions)
+	var add, remove []string
+	var refused error
+	for _, f := range slices.Sorted(maps.Keys(r.wanted)) {
+		switch has, known := r.session.subscribed[f]; {
+		case known && has == r.wanted[f]:
+		case r.wanted[f] == unsubscribed:
+			remove = append(remove, f)
+		case r.refusals[f].Failed():
+			refused = fmt.Errorf("the far end refuses the subscription %q: %w", f, r.refusals[f])
+			r.queue.Failed(refused)
+		default:
+			add = append(add, f)
+		}
+	}
+	if len(add)+len(remove) == 0 {
+		r.note(true, nil, refused)
+		return
+	}
+	r.askedID, r.askedAt = r.queue.SpareID(), time.Now()
+	if len(add) == 0 {
+		r.asked = remove[:min(len(remove), filtersAtOnce)]
+		r.send(&packet.Unsubscribe{PacketID: r.askedID, Filters: r.asked})
+		return
+	}
+	r.asked = add[:min(len(add), filtersAtOnce)]
+	p := &packet.Subscribe{PacketID: r.askedID}
+	for _, f := range r.asked {
+		p.Filters = append(p.Filters, r.subscription(f))
+	}
+	r.send(p)
+}
+
+func (r *relay) subscription(filter string) packet.Subscription {
+	s := packet.Subscription{Filter: filter, QoS: min(packet.QoS(r.wanted[filter]), r.limits.qos)}
+	if r.far.version == packet.V5 {
+		_, _, shared, _ := topic.ParseShare(filter)
+		s.NoLocal, s.RetainAsPublished = !shared, true // [MQTT-3.8.3-4]
+		if !r.settings.resendRetained {
+			s.RetainHandling = packet.RetainSendIfNew
+		}
+	}
+	return s
+}
+
+// confirmed takes the answer to the open packet.
+func (r *relay) confirmed(id uint16, codes []packet.ReasonCode) error {
+	if r.asked == nil || id != r.askedID || len(codes) != len(r.asked) {
+		return errors.New("the far end confirms other subscriptions than were asked for")
+	}
+	for i, f := range r.asked {
+		if codes[i].Failed() {
+			r.refusals = with(r.refusals, f, codes[i])
+		} else {
+			r.session.subscribed = with(r.session.subscribed, f, r.wanted[f])
+		}
+	}
+	r.asked, r.replays.until = nil, time.Now().Add(replayTime)
+	r.subscribe()
+	return nil
+}
+
+// matches reports whether one of the subscriptions gets a topic.
+func matches(subscriptions map[string]int, name []byte) bool {
+	for f, qos := range subscriptions {
+		if _, filter, _, _ := topic.ParseShare(f); qos != unsubscribed && topic.Match(filter, name) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,145 @@
+package webhook
+
+import (
+	"bytes"
+	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
+)
+
+const (
+	firstPause = 100 * time.Millisecond
+	// maxStrikes is how often a request may get 500 while the receiver takes others: then it is to blame, and no outage.
+	maxStrikes = 12
+	maxAnswer  = 64 << 10 // bytes that are read of an answer, so that its connection can be used again
+)
+
+// refusal is an answer other than 2xx.
+type refusal struct {
+	status int
+	wait   time.Duration // Retry-After
+}
+
+func (r refusal) Error() string {
+	return fmt.Sprintf("the receiver answers %d %s", r.status, http.StatusText(r.status))
+}
+
+func (r refusal) final() bool { return r.status < 500 && r.status != http.StatusTooManyRequests }
+
+// deliver posts events until they are taken or given up, and reports false if ctx ends before. retrying is called
+// before each pause.
+func (s *sender) deliver(ctx context.Context, batch []event, retrying func()) bool {
+	blamed, err := s.insist(ctx, batch, retrying)
+	switch {
+	case err == nil:
+		s.queue.Sent.Add(int64(len(batch)))
+	case ctx.Err() != nil:
+		return false
+	case blamed && len(batch) > 1: // one bad event does not take the others with it
+		half := len(batch) / 2
+		return s.deliver(ctx, batch[:half], retrying) && s.deliver(ctx, batch[half:], retrying)
+	default:
+		s.queue.Drop(len(batch), fmt.Errorf("event %s is given up: %w", batch[0].id, err))
+	}
+	return true
+}
+
+// insist tries one request as often as it may. blamed says that it fails for what is in it.
+func (s *sender) insist(ctx context.Context, batch []event, retrying func()) (blamed bool, err error) {
+	end, pause := time.Now().Add(s.maxTime), min(firstPause, s.maxPause)
+	for tries, strikes := 1, 0; ; tries++ {
+		if err = s.post(ctx, batch); err == nil {
+			s.setAway(nil)
+			return false, nil
+		}
+		r, answered := errors.AsType[refusal](err)
+		if ctx.Err() != nil || answered && r.final() {
+			return true, err
+		}
+		s.queue.Failed(err)
+		if tries == 1 {
+			s.setAway(err)
+		} else if r.status == http.StatusInternalServerError && s.away() == nil {
+			strikes++
+		}
+		if strikes >= maxStrikes || tries >= s.maxTries || !time.Now().Before(end) {
+			return strikes > 0, err
+		}
+		retrying()
+		if !outbox.Pause(ctx, min(max(pause, r.wait), time.Until(end))) {
+			return false, ctx.Err()
+		}
+		pause = min(2*pause, s.maxPause)
+	}
+}
+
+// post is one try.
+func (s *sender) post(ctx context.Context, batch []event) error {
+	select {
+	case s.turns <- struct{}{}:
+		defer func() { <-s.turns }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	q, err := s.request(ctx, batch)
+	if err != nil {
+		return err
+	}
+	a, err := s.http.Do(q)
+	if u, ok := errors.AsType[*url.Error](err); ok { // its text has the whole address
+		err = u.Err
+	}
+	if err != nil {
+		return err
+	}
+	defer a.Body.Close()
+	_, _ = io.Copy(io.Discard, io.LimitReader(a.Body, maxAnswer)) // the status is the answer
+	if a.StatusCode/100 == 2 {
+		return nil
+	}
+	return refusal{a.StatusCode, retryAfter(a.Header.Get("Retry-After"))}
+}
+
+func (s *sender) request(ctx context.Context, batch []event) (*http.Request, error) {
+	header, text := s.header.Clone(), batch[0].body
+	if s.batch == 1 {
+		header.Set("X-Lacewing-Event", batch[0].id)
+	} else {
+		text = []byte{'['}
+		for _, e := range batch {
+			text = fmt.Appendf(text, `{"id":%q,%s,`, e.id, e.body[1:])
+		}
+		text[len(text)-1] = ']'
+	}
+	if len(s.secret) > 0 {
+		now, mac := time.Now().Unix(), hmac.New(sha256.New, s.secret)
+		fmt.Fprintf(mac, "%d.%s", now, text)
+		header.Set("X-Lacewing-Signature", fmt.Sprintf("t=%d,sha256=%x", now, mac.Sum(nil)))
+	}
+	q, err := http.NewRequestWithContext(ctx, http.MethodPost, s.url.String(), bytes.NewReader(text))
+	if err != nil {
+		return nil, err
+	}
+	q.Header, q.Host = header, header.Get("Host")
+	return q, nil
+}
+
+// retryAfter reads seconds or a date (RFC 9110, 10.2.3); 0 for anything else.
+func retryAfter(text string) time.Duration {
+	if seconds, err := strconv.ParseUint(text, 10, 31); err == nil {
+		return time.Duration(seconds) * time.Second
+	}
+	if at, err := http.ParseTime(text); err == nil {
+		return time.Until(at)
+	}
+	return 0
+}

@@ -63,6 +63,7 @@ is not in --user is taken from the variable LACEWING_PASSWORD.`,
 	c.AddCommand(
 		s.statusCommand(), s.clusterCommand(), s.brokerCommand(), s.clientsCommand(), s.eventsCommand(), s.sessionsCommand(), s.subscriptionsCommand(),
 		s.routesCommand("routes"), s.topicsCommand(), s.publishCommand(),
+		s.bridgesCommand(), s.webhookCommand(),
 		s.pluginsCommand(), s.listenersCommand(), s.configsCommand(), s.adminsCommand(), s.mgmtCommand(),
 		s.usersCommand(), s.clientidCommand(), s.bannedCommand(), s.authCommand(), s.aclCommand(), s.alarmsCommand(),
 		s.logCommand(), s.traceCommand(), s.vmCommand(), s.retainerCommand(), s.storeCommand(), s.backupCommand(), s.restoreCommand(), s.reloadCommand(),

@@ -16,7 +16,6 @@ import (
 // name, below the command that they are typed after, and what to type instead.
 var habits = map[string]string{
 	"ctl mnesia":   "there is no Mnesia here; to see how the data are, type: lacewing ctl store status, or: lacewing ctl cluster status",
-	"ctl bridges":  "this node makes no bridges: nodes of a cluster need none (lacewing ctl cluster join), and another broker can bridge to this one",
 	"ctl recon":    "there is no Erlang here; type: lacewing ctl vm, lacewing ctl vm gc, or: lacewing ctl vm profile heap",
 	"ctl set":      "type: lacewing ctl configs set KEY VALUE",
 	"ctl show":     "type: lacewing ctl configs list KEY",

@@ -141,13 +141,20 @@ func (n *Node) undrained() (s api.ClusterDrain) {
 	for _, l := range n.engine.Links() {
 		s.Messages += l.Queue
 	}
+	outbound := 0
+	for _, o := range n.engine.Outboxes() {
+		outbound += o.Info().Len
+	}
+	if s.Messages += outbound; outbound > 0 {
+		s.Note = new("messages wait for a web hook or a bridge: lacewing ctl webhook list, lacewing ctl bridges list")
+	}
 	var down []string
 	for _, p := range n.cluster.Peers() {
 		if p.Down {
 			down = append(down, p.Name)
 		}
 	}
-	if s.Messages > 0 && len(down) > 0 {
+	if s.Messages > outbound && len(down) > 0 {
 		note := "messages wait for nodes that are down: " + strings.Join(down, ", ")
 		s.Note = &note
 	}

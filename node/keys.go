@@ -14,6 +14,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins/authpgsql"
 	"github.com/lacewing-mqtt/lacewing/plugins/authredis"
 	"github.com/lacewing-mqtt/lacewing/plugins/authusername"
+	"github.com/lacewing-mqtt/lacewing/plugins/bridge"
 	"github.com/lacewing-mqtt/lacewing/plugins/delayedpublish"
 	"github.com/lacewing-mqtt/lacewing/plugins/modules"
 	"github.com/lacewing-mqtt/lacewing/plugins/plugintemplate"
@@ -21,6 +22,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins/reloader"
 	"github.com/lacewing-mqtt/lacewing/plugins/retainer"
 	"github.com/lacewing-mqtt/lacewing/plugins/statsd"
+	"github.com/lacewing-mqtt/lacewing/plugins/webhook"
 )
 
 // ownKeys are the keys of the node that the core table does not have.
@@ -54,6 +56,8 @@ func builtin() []plugins.Descriptor {
 		retainer.Descriptor(),
 		modules.Descriptor(),
 		delayedpublish.Descriptor(),
+		webhook.Descriptor(),
+		bridge.Descriptor(),
 		recon.Descriptor(),
 		plugintemplate.Descriptor(),
 	}

@@ -22,7 +22,7 @@ func (n *Node) startAdmin() error {
 	var err error
 	n.diagnosis, err = diagnosis.New(diagnosis.Options{
 		Node: n.name, Dir: n.data.path, Engine: n.engine, Config: n.Config, Logger: n.log, Machine: n.machine(),
-		Certificates: n.certificateEnds, Members: (*members)(n), Listeners: controlled{n},
+		Certificates: n.certificateEnds, Members: (*members)(n), Listeners: controlled{n}, Connectors: n.plugins,
 	}, questions)
 	if err != nil {
 		return err
@@ -50,7 +50,7 @@ func (n *Node) startAdmin() error {
 		Console: dashboard.Files(), MQTT: newConsoleMQTT(n),
 		Sync: n.store.Sync, Processor: processor,
 		Figures: func() []impl.Figure {
-			return slices.Concat(n.homesFigures(), n.listenerFigures(), n.authFigures(), n.pluginFigures())
+			return slices.Concat(n.homesFigures(), n.listenerFigures(), n.authFigures(), n.pluginFigures(), n.connectorFigures())
 		},
 	})
 	if err != nil {

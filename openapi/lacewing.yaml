@@ -24,6 +24,7 @@ tags:
   - {name: Topics, description: 'What is published, to whom it goes, what is retained.'}
   - {name: History, description: Figures of the last seven days.}
   - {name: Cluster, description: 'The nodes and their state.'}
+  - {name: Connectors, description: 'Web hooks and bridges: what carries events and messages to other systems.'}
   - {name: Login, description: 'Of admin users, for pages in a browser.'}
 
 security: [{application: []}, {adminUser: []}, {login: []}]
@@ -417,6 +418,38 @@ paths:
         - {$ref: '#/components/parameters/of_listener'}
       responses:
         '204': {description: It is open.}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '409': {$ref: '#/components/responses/Refused'}
+
+  /connectors:
+    get:
+      operationId: list_connectors
+      tags: [Connectors]
+      summary: Show web hooks and bridges
+      description: A row for each node that has one. Counts are since its plugin was started there.
+      responses:
+        '200':
+          description: 'By kind, name and node.'
+          content: {application/json: {schema: {$ref: '#/components/schemas/Connectors'}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+
+  /connectors/{kind}/{name}/actions:
+    post:
+      operationId: act_on_connector
+      tags: [Connectors]
+      summary: Start, stop or change one
+      description: >-
+        It holds on all nodes and after restarts. The call does not wait for a connection. What is so already is no failure.
+      parameters:
+        - {name: kind, in: path, required: true, schema: {$ref: '#/components/schemas/ConnectorKind'}}
+        - {name: name, in: path, required: true, description: That of the web hook is `web_hook`., schema: {type: string}}
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/ConnectorAction'}}}
+      responses:
+        '204': {description: It is done.}
+        '400': {$ref: '#/components/responses/Wrong'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '404': {$ref: '#/components/responses/NotFound'}
         '409': {$ref: '#/components/responses/Refused'}
@@ -909,6 +942,71 @@ components:
       required: [items]
       properties:
         items: {type: array, items: {$ref: '#/components/schemas/Listener'}}
+
+    ConnectorKind:
+      type: string
+      enum: [bridge, web_hook]
+      x-enum-varnames: [KindBridge, KindWebHook]
+
+    ConnectorState:
+      type: string
+      description: >-
+        `away`: the other system is tried again and again. `standby`: another node runs the bridge, and gets the messages of
+        this one. `removed`: it is not configured any more, and messages of it are left.
+      enum: [running, connecting, away, stopped, standby, removed]
+      x-enum-varnames: [ConnectorRunning, ConnectorConnecting, ConnectorAway, ConnectorStopped, ConnectorStandby, ConnectorRemoved]
+
+    Connector:
+      type: object
+      required: [kind, name, node, state, queue, queue_bytes, sent, received, dropped, late, out, in, forwards, subscriptions]
+      properties:
+        kind: {$ref: '#/components/schemas/ConnectorKind'}
+        name: {type: string}
+        node: {type: string}
+        state: {$ref: '#/components/schemas/ConnectorState'}
+        address: {type: string, description: Absent where the configuration of this node does not have it.}
+        queue: {type: integer, description: 'Messages or events that wait, or are not acknowledged yet.'}
+        queue_bytes: {type: integer, format: int64, description: Of those that have not gone out.}
+        oldest: {type: string, format: date-time, description: Since when the first of them waits.}
+        sent: {type: integer, format: int64}
+        received: {type: integer, format: int64}
+        dropped: {type: integer, format: int64, description: 'Given up: refused, or at the bound of the queue.'}
+        late: {type: integer, format: int64, description: Messages from before the bridge moved that went out behind newer ones.}
+        out: {type: number, format: double, description: Sent in a second.}
+        in: {type: number, format: double, description: Received in a second.}
+        error: {type: string, description: The last one; it may be over.}
+        error_at: {type: string, format: date-time}
+        forwards: {type: array, items: {type: string}, description: Filters whose messages go out over a bridge.}
+        subscriptions: {type: array, items: {$ref: '#/components/schemas/BridgeSubscription'}}
+
+    BridgeSubscription:
+      type: object
+      required: [topic, qos]
+      properties:
+        topic: {type: string, description: A filter at the far end.}
+        qos: {type: integer}
+
+    Connectors:
+      type: object
+      required: [items]
+      properties:
+        items: {type: array, items: {$ref: '#/components/schemas/Connector'}}
+
+    ConnectorVerb:
+      type: string
+      description: >-
+        After `stop` nothing is sent, and the queue goes on taking. `purge` drops what waits. `reset` takes back all actions
+        before, so that the configuration holds. The last four are for bridges.
+      enum: [start, stop, purge, reset, add_forward, del_forward, add_subscription, del_subscription]
+      x-enum-varnames: [ActionStart, ActionStop, ActionPurge, ActionReset, ActionAddForward, ActionDelForward, ActionAddSubscription, ActionDelSubscription]
+
+    ConnectorAction:
+      type: object
+      required: [action]
+      properties:
+        action: {$ref: '#/components/schemas/ConnectorVerb'}
+        topic: {type: string, maxLength: 16384, description: The filter that is added or deleted.}
+        qos: {type: integer, minimum: 0, maximum: 2, description: Of a subscription; 1 without it.}
 
     Credentials:
       type: object

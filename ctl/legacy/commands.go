@@ -31,17 +31,17 @@ func commands() []command {
 		{"plugins load <Plugin>", "Start a plugin", 0, (*call).load},
 		{"plugins unload <Plugin>", "Stop a plugin", 0, (*call).unload},
 		{"plugins reload <Plugin>", "Stop a plugin and start it again", new, (*call).reload},
-		{"bridges list", "Bridges; there are none here", 0, func(*call, []string) error { return nil }},
-		{"bridges start <Name>", "Not here", new, noBridges},
-		{"bridges stop <Name>", "Not here", new, noBridges},
-		{"bridges forwards <Name>", "Not here", new, noBridges},
-		{"bridges subscriptions <Name>", "Not here", new, noBridges},
-		{"bridges add-forward <Name> <Topic>", "Not here", new, noBridges},
-		{"bridges del-forward <Name> <Topic>", "Not here", new, noBridges},
-		{"bridges add-subscription <Name> <Topic> <Qos>", "Not here", new, noBridges},
-		{"bridges del-subscription <Name> <Topic>", "Not here", new, noBridges},
-		{"bridges start <Node> <Topic>", "Not here", old, noBridges},
-		{"bridges stop <Node> <Topic>", "Not here", old, noBridges},
+		{"bridges list", "List the bridges", 0, (*call).bridges},
+		{"bridges start <Name>", "Start a bridge", new, (*call).startBridge},
+		{"bridges stop <Name>", "Stop a bridge", new, (*call).stopBridge},
+		{"bridges forwards <Name>", "List what goes out", new, (*call).forwards},
+		{"bridges subscriptions <Name>", "List what comes in", new, (*call).bridgeSubscriptions},
+		{"bridges add-forward <Name> <Topic>", "Have a filter go out", new, changeBridge("add_forward", "Add-forward topic")},
+		{"bridges del-forward <Name> <Topic>", "Have it go out no more", new, changeBridge("del_forward", "Del-forward topic")},
+		{"bridges add-subscription <Name> <Topic> <Qos>", "Have a filter come in", new, changeBridge("add_subscription", "Add-subscription topic")},
+		{"bridges del-subscription <Name> <Topic>", "Have it come in no more", new, changeBridge("del_subscription", "Del-subscription topic")},
+		{"bridges start <Node> <Topic>", "Not here", old, nodeBridges},
+		{"bridges stop <Node> <Topic>", "Not here", old, nodeBridges},
 		{"vm", "Everything below", 0, (*call).vm},
 		{"vm all", "Everything below", 0, (*call).vm},
 		{"vm load", "Load of the machine", 0, (*call).vm},
@@ -90,8 +90,4 @@ func commands() []command {
 		{"recon [<Word>] [<N>]", "Not here: lacewing ctl vm", 0, say("there is no Erlang here; type: lacewing ctl vm, or: lacewing ctl vm profile heap")},
 		{"reload <Module>", "Not here", 0, say("code is not loaded into a running node here")},
 	}
-}
-
-func noBridges(c *call, _ []string) error {
-	return say("this broker makes no bridges: nodes of a cluster need none, and another broker can bridge to it")(c, nil)
 }

@@ -34,14 +34,19 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-func start(t *testing.T) *node.Node {
+func start(t *testing.T, more ...string) *node.Node {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "data")
-	n, err := node.Start(t.Context(), node.Options{Logger: slog.New(slog.DiscardHandler), Release: "1.2.3", Settings: map[string]string{
+	settings := map[string]string{
 		"node.data_dir":         dir,
 		"listener.tcp.external": "127.0.0.1:0", "listener.tcp.internal": "off", "listener.ssl.external": "off", "listener.ws.external": "off", "listener.wss.external": "off",
 		"cluster.listen": "127.0.0.1:0", "management.listener.http": "127.0.0.1:0", "dashboard.listener.http": "127.0.0.1:0", "broker.sys_interval": "1h",
-	}})
+	}
+	for _, s := range more {
+		key, value, _ := strings.Cut(s, "=")
+		settings[key] = value
+	}
+	n, err := node.Start(t.Context(), node.Options{Logger: slog.New(slog.DiscardHandler), Release: "1.2.3", Settings: settings})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -144,6 +149,30 @@ func TestLines(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestBridges(t *testing.T) {
+	start(t, "bridge.aws.address="+start(t).Addr("mqtt:tcp external"), "bridge.aws.start_type=manual", "bridge.aws.forwards=a/#",
+		"bridge.lost.start_type=manual")
+	for _, step := range [][2]string{
+		{"stop aws", "bridge not started."},
+		{"start aws", "start bridge successfully."},
+		{"start aws", "bridge already started."},
+		{"start lost", "connect to remote failed."},
+		{"list", "name: aws     status: Running\nname: lost     status: Stopped"},
+		{"add-forward aws up/#", "Add-forward topic successfully."},
+		{"del-forward aws a/#", "Del-forward topic successfully."},
+		{"forwards aws", "topic:   up/#"},
+		{"add-subscription aws down/# 2", "Add-subscription topic successfully."},
+		{"del-subscription aws other", "Del-subscription topic successfully."},
+		{"subscriptions aws", "topic: down/#, qos: 2"},
+		{"stop aws", "stop bridge successfully."},
+	} {
+		var out bytes.Buffer
+		if code := Run(strings.Fields("emqx_ctl bridges "+step[0]), &out, &out); code != 0 || out.String() != step[1]+"\n" {
+			t.Fatalf("%s: got %q and %d, want %q", step[0], &out, code, step[1])
+		}
 	}
 }
 

@@ -2,7 +2,7 @@
 import { shallowRef, type Component } from 'vue'
 
 /** The views in the order of the navigation. A view is views/NAME.vue. */
-export const menu = ['now', 'clients', 'queues', 'topics', 'subscriptions', 'why', 'cluster', 'access', 'plugins', 'listeners', 'settings', 'history'] as const
+export const menu = ['now', 'clients', 'queues', 'topics', 'subscriptions', 'why', 'cluster', 'access', 'plugins', 'connectors', 'listeners', 'settings', 'history'] as const
 
 // All at once: they are small, and after an update there is no file to miss.
 const files = import.meta.glob<Component>('./views/*.vue', { eager: true, import: 'default' })

@@ -16,8 +16,9 @@ export function subjects({ kind, client_id, username, topic, name, node }: Troub
 export const sentence = (trouble: Trouble) => t.now.sentences[trouble.kind]?.(trouble.figures) ?? trouble.message
 
 /** The view where a trouble is dealt with. */
-export function next({ kind, client_id, username, topic }: Trouble): { href: string; text: string } {
+export function next({ kind, client_id, username, topic, name }: Trouble): { href: string; text: string } {
 	const step = t.now.next
+	if ((kind === 'plugin_unhealthy' || kind === 'alarm') && /^(web_hook$|bridge_mqtt$|outbox_drops\.|queue_high_watermark\.)/.test(name ?? '')) return { href: to('connectors'), text: t.connectors.see }
 	switch (kind) {
 		case 'busy_topic':
 			return { href: to('topics', topic), text: step.topic }

@@ -134,6 +134,90 @@ func (e ClientState) Valid() bool {
 	}
 }
 
+// Defines values for ConnectorKind.
+const (
+	KindBridge  ConnectorKind = "bridge"
+	KindWebHook ConnectorKind = "web_hook"
+)
+
+// Valid indicates whether the value is a known member of the ConnectorKind enum.
+func (e ConnectorKind) Valid() bool {
+	switch e {
+	case KindBridge:
+		return true
+	case KindWebHook:
+		return true
+	default:
+		return false
+	}
+}
+
+// Defines values for ConnectorState.
+const (
+	ConnectorAway       ConnectorState = "away"
+	ConnectorConnecting ConnectorState = "connecting"
+	ConnectorRemoved    ConnectorState = "removed"
+	ConnectorRunning    ConnectorState = "running"
+	ConnectorStandby    ConnectorState = "standby"
+	ConnectorStopped    ConnectorState = "stopped"
+)
+
+// Valid indicates whether the value is a known member of the ConnectorState enum.
+func (e ConnectorState) Valid() bool {
+	switch e {
+	case ConnectorAway:
+		return true
+	case ConnectorConnecting:
+		return true
+	case ConnectorRemoved:
+		return true
+	case ConnectorRunning:
+		return true
+	case ConnectorStandby:
+		return true
+	case ConnectorStopped:
+		return true
+	default:
+		return false
+	}
+}
+
+// Defines values for ConnectorVerb.
+const (
+	ActionAddForward      ConnectorVerb = "add_forward"
+	ActionAddSubscription ConnectorVerb = "add_subscription"
+	ActionDelForward      ConnectorVerb = "del_forward"
+	ActionDelSubscription ConnectorVerb = "del_subscription"
+	ActionPurge           ConnectorVerb = "purge"
+	ActionReset           ConnectorVerb = "reset"
+	ActionStart           ConnectorVerb = "start"
+	ActionStop            ConnectorVerb = "stop"
+)
+
+// Valid indicates whether the value is a known member of the ConnectorVerb enum.
+func (e ConnectorVerb) Valid() bool {
+	switch e {
+	case ActionAddForward:
+		return true
+	case ActionAddSubscription:
+		return true
+	case ActionDelForward:
+		return true
+	case ActionDelSubscription:
+		return true
+	case ActionPurge:
+		return true
+	case ActionReset:
+		return true
+	case ActionStart:
+		return true
+	case ActionStop:
+		return true
+	default:
+		return false
+	}
+}
+
 // Defines values for EventBy.
 const (
 	EventByBroker   EventBy = "broker"
@@ -464,6 +548,14 @@ func (e TopTopicsParamsBy) Valid() bool {
 	}
 }
 
+// BridgeSubscription defines model for BridgeSubscription.
+type BridgeSubscription struct {
+	Qos int `json:"qos"`
+
+	// Topic A filter at the far end.
+	Topic string `json:"topic"`
+}
+
 // BusyTopic defines model for BusyTopic.
 type BusyTopic struct {
 	// Bytes In a second.
@@ -682,6 +774,75 @@ type Clients struct {
 
 	// Total How many there are on all pages.
 	Total int `json:"total"`
+}
+
+// Connector defines model for Connector.
+type Connector struct {
+	// Address Absent where the configuration of this node does not have it.
+	Address *string `json:"address,omitempty"`
+
+	// Dropped Given up: refused, or at the bound of the queue.
+	Dropped int64 `json:"dropped"`
+
+	// Error The last one; it may be over.
+	Error   *string    `json:"error,omitempty"`
+	ErrorAt *time.Time `json:"error_at,omitempty"`
+
+	// Forwards Filters whose messages go out over a bridge.
+	Forwards []string `json:"forwards"`
+
+	// In Received in a second.
+	In   float64       `json:"in"`
+	Kind ConnectorKind `json:"kind"`
+
+	// Late Messages from before the bridge moved that went out behind newer ones.
+	Late int64  `json:"late"`
+	Name string `json:"name"`
+	Node string `json:"node"`
+
+	// Oldest Since when the first of them waits.
+	Oldest *time.Time `json:"oldest,omitempty"`
+
+	// Out Sent in a second.
+	Out float64 `json:"out"`
+
+	// Queue Messages or events that wait, or are not acknowledged yet.
+	Queue int `json:"queue"`
+
+	// QueueBytes Of those that have not gone out.
+	QueueBytes int64 `json:"queue_bytes"`
+	Received   int64 `json:"received"`
+	Sent       int64 `json:"sent"`
+
+	// State `away`: the other system is tried again and again. `standby`: another node runs the bridge, and gets the messages of this one. `removed`: it is not configured any more, and messages of it are left.
+	State         ConnectorState       `json:"state"`
+	Subscriptions []BridgeSubscription `json:"subscriptions"`
+}
+
+// ConnectorAction defines model for ConnectorAction.
+type ConnectorAction struct {
+	// Action After `stop` nothing is sent, and the queue goes on taking. `purge` drops what waits. `reset` takes back all actions before, so that the configuration holds. The last four are for bridges.
+	Action ConnectorVerb `json:"action"`
+
+	// Qos Of a subscription; 1 without it.
+	Qos *int `json:"qos,omitempty"`
+
+	// Topic The filter that is added or deleted.
+	Topic *string `json:"topic,omitempty"`
+}
+
+// ConnectorKind defines model for ConnectorKind.
+type ConnectorKind string
+
+// ConnectorState `away`: the other system is tried again and again. `standby`: another node runs the bridge, and gets the messages of this one. `removed`: it is not configured any more, and messages of it are left.
+type ConnectorState string
+
+// ConnectorVerb After `stop` nothing is sent, and the queue goes on taking. `purge` drops what waits. `reset` takes back all actions before, so that the configuration holds. The last four are for bridges.
+type ConnectorVerb string
+
+// Connectors defines model for Connectors.
+type Connectors struct {
+	Items []Connector `json:"items"`
 }
 
 // Credentials defines model for Credentials.
@@ -1292,6 +1453,9 @@ type BrowseTopicsParams struct {
 // ActOnClientsJSONRequestBody defines body for ActOnClients for application/json ContentType.
 type ActOnClientsJSONRequestBody = ClientAction
 
+// ActOnConnectorJSONRequestBody defines body for ActOnConnector for application/json ContentType.
+type ActOnConnectorJSONRequestBody = ConnectorAction
+
 // ExplainJSONRequestBody defines body for Explain for application/json ContentType.
 type ExplainJSONRequestBody = Question
 
@@ -1417,6 +1581,31 @@ type ClientInterface interface {
 	//
 	// Corresponds with POST /clients/{client_id}/watch (the `WatchClient` operationId).
 	WatchClient(ctx context.Context, clientId ClientId, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// ListConnectors Show web hooks and bridges
+	//
+	// A row for each node that has one. Counts are since its plugin was started there.
+	//
+	// Corresponds with GET /connectors (the `ListConnectors` operationId).
+	ListConnectors(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// ActOnConnectorWithBody Start, stop or change one
+	//
+	// It holds on all nodes and after restarts. The call does not wait for a connection. What is so already is no failure.
+	//
+	// Takes any type of body and a specified content type.
+	//
+	// Corresponds with POST /connectors/{kind}/{name}/actions (the `ActOnConnector` operationId).
+	ActOnConnectorWithBody(ctx context.Context, kind ConnectorKind, name string, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// ActOnConnector Start, stop or change one
+	//
+	// It holds on all nodes and after restarts. The call does not wait for a connection. What is so already is no failure.
+	//
+	// Takes a body of the `application/json` content type.
+	//
+	// Corresponds with POST /connectors/{kind}/{name}/actions (the `ActOnConnector` operationId).
+	ActOnConnector(ctx context.Context, kind ConnectorKind, name string, body ActOnConnectorJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// ListEvents Show what happened to clients
 	//
@@ -1677,6 +1866,61 @@ func (c *APIClient) GetClientQueue(ctx context.Context, clientId ClientId, param
 // Corresponds with POST /clients/{client_id}/watch (the `WatchClient` operationId).
 func (c *APIClient) WatchClient(ctx context.Context, clientId ClientId, reqEditors ...RequestEditorFn) (*http.Response, error) {
 	req, err := NewWatchClientRequest(c.Server, clientId)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// ListConnectors Show web hooks and bridges
+//
+// A row for each node that has one. Counts are since its plugin was started there.
+//
+// Corresponds with GET /connectors (the `ListConnectors` operationId).
+func (c *APIClient) ListConnectors(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewListConnectorsRequest(c.Server)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// ActOnConnectorWithBody Start, stop or change one
+//
+// It holds on all nodes and after restarts. The call does not wait for a connection. What is so already is no failure.
+//
+// Takes any type of body and a specified content type.
+//
+// Corresponds with POST /connectors/{kind}/{name}/actions (the `ActOnConnector` operationId).
+func (c *APIClient) ActOnConnectorWithBody(ctx context.Context, kind ConnectorKind, name string, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewActOnConnectorRequestWithBody(c.Server, kind, name, contentType, body)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// ActOnConnector Start, stop or change one
+//
+// It holds on all nodes and after restarts. The call does not wait for a connection. What is so already is no failure.
+//
+// Takes a body of the `application/json` content type.
+//
+// Corresponds with POST /connectors/{kind}/{name}/actions (the `ActOnConnector` operationId).
+func (c *APIClient) ActOnConnector(ctx context.Context, kind ConnectorKind, name string, body ActOnConnectorJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewActOnConnectorRequest(c.Server, kind, name, body)
 	if err != nil {
 		return nil, err
 	}
@@ -2348,6 +2592,87 @@ func NewWatchClientRequest(server string, clientId ClientId) (*http.Request, err
 	if err != nil {
 		return nil, err
 	}
+
+	return req, nil
+}
+
+// NewListConnectorsRequest constructs an http.Request for the ListConnectors method
+func NewListConnectorsRequest(server string) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/connectors")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodGet, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewActOnConnectorRequest calls the generic ActOnConnector builder with application/json body
+func NewActOnConnectorRequest(server string, kind ConnectorKind, name string, body ActOnConnectorJSONRequestBody) (*http.Request, error) {
+	var bodyReader io.Reader
+	buf, err := json.Marshal(body)
+	if err != nil {
+		return nil, err
+	}
+	bodyReader = bytes.NewReader(buf)
+	return NewActOnConnectorRequestWithBody(server, kind, name, "application/json", bodyReader)
+}
+
+// NewActOnConnectorRequestWithBody constructs an http.Request for the ActOnConnector method, with any body, and a specified content type
+func NewActOnConnectorRequestWithBody(server string, kind ConnectorKind, name string, contentType string, body io.Reader) (*http.Request, error) {
+	var err error
+
+	var pathParam0 string
+
+	pathParam0, err = runtime.StyleParamWithOptions("simple", false, "kind", kind, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationPath, Type: "string", Format: ""})
+	if err != nil {
+		return nil, err
+	}
+
+	var pathParam1 string
+
+	pathParam1, err = runtime.StyleParamWithOptions("simple", false, "name", name, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationPath, Type: "string", Format: ""})
+	if err != nil {
+		return nil, err
+	}
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/connectors/%s/%s/actions", pathParam0, pathParam1)
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodPost, queryURL.String(), body)
+	if err != nil {
+		return nil, err
+	}
+
+	req.Header.Add("Content-Type", contentType)
 
 	return req, nil
 }
@@ -3505,6 +3830,33 @@ type ClientWithResponsesInterface interface {
 	// Corresponds with POST /clients/{client_id}/watch (the `WatchClient` operationId).
 	WatchClientWithResponse(ctx context.Context, clientId ClientId, reqEditors ...RequestEditorFn) (*WatchClientResponse, error)
 
+	// ListConnectorsWithResponse Show web hooks and bridges
+	//
+	// A row for each node that has one. Counts are since its plugin was started there.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with GET /connectors (the `ListConnectors` operationId).
+	ListConnectorsWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*ListConnectorsResponse, error)
+
+	// ActOnConnectorWithBodyWithResponse Start, stop or change one
+	//
+	// It holds on all nodes and after restarts. The call does not wait for a connection. What is so already is no failure.
+	//
+	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /connectors/{kind}/{name}/actions (the `ActOnConnector` operationId).
+	ActOnConnectorWithBodyWithResponse(ctx context.Context, kind ConnectorKind, name string, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*ActOnConnectorResponse, error)
+
+	// ActOnConnectorWithResponse Start, stop or change one
+	//
+	// It holds on all nodes and after restarts. The call does not wait for a connection. What is so already is no failure.
+	//
+	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /connectors/{kind}/{name}/actions (the `ActOnConnector` operationId).
+	ActOnConnectorWithResponse(ctx context.Context, kind ConnectorKind, name string, body ActOnConnectorJSONRequestBody, reqEditors ...RequestEditorFn) (*ActOnConnectorResponse, error)
+
 	// ListEventsWithResponse Show what happened to clients
 	//
 	// The newest first: who came, who left and why, what was refused, what was dropped. Each node keeps its latest events in memory (`events.size`); the same event of the same client in a row is one with a count.
@@ -3966,6 +4318,102 @@ func (r WatchClientResponse) StatusCode() int {
 
 // ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
 func (r WatchClientResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type ListConnectorsResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *Connectors
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r ListConnectorsResponse) GetJSON200() *Connectors {
+	return r.JSON200
+}
+
+// GetBody returns the raw response body bytes
+func (r ListConnectorsResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r ListConnectorsResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r ListConnectorsResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r ListConnectorsResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type ActOnConnectorResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON400 the response for an HTTP 400 `application/json` response
+	JSON400 *Wrong
+	// JSON404 the response for an HTTP 404 `application/json` response
+	JSON404 *NotFound
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *Refused
+}
+
+// GetJSON400 returns the response for an HTTP 400 `application/json` response
+func (r ActOnConnectorResponse) GetJSON400() *Wrong {
+	return r.JSON400
+}
+
+// GetJSON404 returns the response for an HTTP 404 `application/json` response
+func (r ActOnConnectorResponse) GetJSON404() *NotFound {
+	return r.JSON404
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r ActOnConnectorResponse) GetJSON409() *Refused {
+	return r.JSON409
+}
+
+// GetBody returns the raw response body bytes
+func (r ActOnConnectorResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r ActOnConnectorResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r ActOnConnectorResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r ActOnConnectorResponse) ContentType() string {
 	if r.HTTPResponse != nil {
 		return r.HTTPResponse.Header.Get("Content-Type")
 	}
@@ -5008,6 +5456,51 @@ func (c *ClientWithResponses) WatchClientWithResponse(ctx context.Context, clien
 	return ParseWatchClientResponse(rsp)
 }
 
+// ListConnectorsWithResponse Show web hooks and bridges
+//
+// A row for each node that has one. Counts are since its plugin was started there.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with GET /connectors (the `ListConnectors` operationId).
+func (c *ClientWithResponses) ListConnectorsWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*ListConnectorsResponse, error) {
+	rsp, err := c.ListConnectors(ctx, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseListConnectorsResponse(rsp)
+}
+
+// ActOnConnectorWithBodyWithResponse Start, stop or change one
+//
+// It holds on all nodes and after restarts. The call does not wait for a connection. What is so already is no failure.
+//
+// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /connectors/{kind}/{name}/actions (the `ActOnConnector` operationId).
+func (c *ClientWithResponses) ActOnConnectorWithBodyWithResponse(ctx context.Context, kind ConnectorKind, name string, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*ActOnConnectorResponse, error) {
+	rsp, err := c.ActOnConnectorWithBody(ctx, kind, name, contentType, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseActOnConnectorResponse(rsp)
+}
+
+// ActOnConnectorWithResponse Start, stop or change one
+//
+// It holds on all nodes and after restarts. The call does not wait for a connection. What is so already is no failure.
+//
+// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /connectors/{kind}/{name}/actions (the `ActOnConnector` operationId).
+func (c *ClientWithResponses) ActOnConnectorWithResponse(ctx context.Context, kind ConnectorKind, name string, body ActOnConnectorJSONRequestBody, reqEditors ...RequestEditorFn) (*ActOnConnectorResponse, error) {
+	rsp, err := c.ActOnConnector(ctx, kind, name, body, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseActOnConnectorResponse(rsp)
+}
+
 // ListEventsWithResponse Show what happened to clients
 //
 // The newest first: who came, who left and why, what was refused, what was dropped. Each node keeps its latest events in memory (`events.size`); the same event of the same client in a row is one with a count.
@@ -5518,6 +6011,75 @@ func ParseWatchClientResponse(rsp *http.Response) (*WatchClientResponse, error) 
 			return nil, err
 		}
 		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Refused
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseListConnectorsResponse parses an HTTP response from a ListConnectorsWithResponse call
+func ParseListConnectorsResponse(rsp *http.Response) (*ListConnectorsResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &ListConnectorsResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest Connectors
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseActOnConnectorResponse parses an HTTP response from a ActOnConnectorWithResponse call
+func ParseActOnConnectorResponse(rsp *http.Response) (*ActOnConnectorResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &ActOnConnectorResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case rsp.StatusCode == 204:
+		break // No content-type
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 400:
+		var dest Wrong
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON400 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest NotFound
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON404 = &dest
 
 	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
 		var dest Refused
@@ -6206,6 +6768,12 @@ type ServerInterface interface {
 	// WatchClient Watch the packets of a client
 	// (POST /clients/{client_id}/watch)
 	WatchClient(ctx echo.Context, clientId ClientId) error
+	// ListConnectors Show web hooks and bridges
+	// (GET /connectors)
+	ListConnectors(ctx echo.Context) error
+	// ActOnConnector Start, stop or change one
+	// (POST /connectors/{kind}/{name}/actions)
+	ActOnConnector(ctx echo.Context, kind ConnectorKind, name string) error
 	// ListEvents Show what happened to clients
 	// (GET /events)
 	ListEvents(ctx echo.Context, params ListEventsParams) error
@@ -6389,6 +6957,39 @@ func (w *ServerInterfaceWrapper) WatchClient(ctx echo.Context) error {
 
 	// Invoke the callback with all the unmarshaled arguments
 	err = w.Handler.WatchClient(ctx, clientId)
+	return err
+}
+
+// ListConnectors converts echo context to params.
+func (w *ServerInterfaceWrapper) ListConnectors(ctx echo.Context) error {
+	var err error
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.ListConnectors(ctx)
+	return err
+}
+
+// ActOnConnector converts echo context to params.
+func (w *ServerInterfaceWrapper) ActOnConnector(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "kind" -------------
+	var kind ConnectorKind
+
+	err = runtime.BindStyledParameterWithOptions("simple", "kind", ctx.Param("kind"), &kind, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter kind: %s", err))
+	}
+
+	// ------------- Path parameter "name" -------------
+	var name string
+
+	err = runtime.BindStyledParameterWithOptions("simple", "name", ctx.Param("name"), &name, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter name: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.ActOnConnector(ctx, kind, name)
 	return err
 }
 
@@ -6897,6 +7498,8 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 	router.GET(options.BaseURL+"/listeners", wrapper.ListListeners, options.OperationMiddlewares["list_listeners"]...)
 	router.POST(options.BaseURL+"/nodes/:node/listeners/:name/stop", wrapper.StopListener, options.OperationMiddlewares["stop_listener"]...)
 	router.POST(options.BaseURL+"/nodes/:node/listeners/:name/restart", wrapper.RestartListener, options.OperationMiddlewares["restart_listener"]...)
+	router.GET(options.BaseURL+"/connectors", wrapper.ListConnectors, options.OperationMiddlewares["list_connectors"]...)
+	router.POST(options.BaseURL+"/connectors/:kind/:name/actions", wrapper.ActOnConnector, options.OperationMiddlewares["act_on_connector"]...)
 	router.DELETE(options.BaseURL+"/login", wrapper.LogOut, options.OperationMiddlewares["log_out"]...)
 	router.GET(options.BaseURL+"/login", wrapper.GetLogin, options.OperationMiddlewares["get_login"]...)
 	router.POST(options.BaseURL+"/login", wrapper.LogIn, options.OperationMiddlewares["log_in"]...)
@@ -7194,6 +7797,109 @@ func (response WatchClient401TextResponse) VisitWatchClientResponse(w http.Respo
 type WatchClient409JSONResponse struct{ RefusedJSONResponse }
 
 func (response WatchClient409JSONResponse) VisitWatchClientResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListConnectorsRequestObject struct {
+}
+
+type ListConnectorsResponseObject interface {
+	VisitListConnectorsResponse(w http.ResponseWriter) error
+}
+
+type ListConnectors200JSONResponse Connectors
+
+func (response ListConnectors200JSONResponse) VisitListConnectorsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListConnectors401TextResponse UnauthorizedTextResponse
+
+func (response ListConnectors401TextResponse) VisitListConnectorsResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type ActOnConnectorRequestObject struct {
+	Kind ConnectorKind `json:"kind"`
+	Name string        `json:"name"`
+	Body *ActOnConnectorJSONRequestBody
+}
+
+type ActOnConnectorResponseObject interface {
+	VisitActOnConnectorResponse(w http.ResponseWriter) error
+}
+
+type ActOnConnector204Response struct {
+}
+
+func (response ActOnConnector204Response) VisitActOnConnectorResponse(w http.ResponseWriter) error {
+	w.WriteHeader(204)
+	return nil
+}
+
+type ActOnConnector400JSONResponse struct{ WrongJSONResponse }
+
+func (response ActOnConnector400JSONResponse) VisitActOnConnectorResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(400)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ActOnConnector401TextResponse UnauthorizedTextResponse
+
+func (response ActOnConnector401TextResponse) VisitActOnConnectorResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type ActOnConnector404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response ActOnConnector404JSONResponse) VisitActOnConnectorResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ActOnConnector409JSONResponse struct{ RefusedJSONResponse }
+
+func (response ActOnConnector409JSONResponse) VisitActOnConnectorResponse(w http.ResponseWriter) error {
 
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response); err != nil {
@@ -8190,6 +8896,12 @@ type StrictServerInterface interface {
 	// WatchClient Watch the packets of a client
 	// (POST /clients/{client_id}/watch)
 	WatchClient(ctx context.Context, request WatchClientRequestObject) (WatchClientResponseObject, error)
+	// ListConnectors Show web hooks and bridges
+	// (GET /connectors)
+	ListConnectors(ctx context.Context, request ListConnectorsRequestObject) (ListConnectorsResponseObject, error)
+	// ActOnConnector Start, stop or change one
+	// (POST /connectors/{kind}/{name}/actions)
+	ActOnConnector(ctx context.Context, request ActOnConnectorRequestObject) (ActOnConnectorResponseObject, error)
 	// ListEvents Show what happened to clients
 	// (GET /events)
 	ListEvents(ctx context.Context, request ListEventsRequestObject) (ListEventsResponseObject, error)
@@ -8405,6 +9117,78 @@ func (sh *strictHandler) WatchClient(ctx echo.Context, clientId ClientId) error 
 		return err
 	} else if validResponse, ok := response.(WatchClientResponseObject); ok {
 		return validResponse.VisitWatchClientResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// ListConnectors operation middleware
+func (sh *strictHandler) ListConnectors(ctx echo.Context) error {
+	var request ListConnectorsRequestObject
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.ListConnectors(ctx.Request().Context(), request.(ListConnectorsRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "ListConnectors")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(ListConnectorsResponseObject); ok {
+		return validResponse.VisitListConnectorsResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// ActOnConnector operation middleware
+func (sh *strictHandler) ActOnConnector(ctx echo.Context, kind ConnectorKind, name string) error {
+	var request ActOnConnectorRequestObject
+
+	request.Kind = kind
+	request.Name = name
+
+	var body ActOnConnectorJSONRequestBody
+	var err error
+	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
+		// A request validator built on kin-openapi's openapi3filter with
+		// KeepValidatedValue leaves the value it validated on the body. Bind
+		// that value, matching member names exactly, so the handler receives
+		// what was validated instead of a second, case-insensitive decode.
+		// Otherwise bind only the request body, so that path and query
+		// parameters are not also bound into the body struct.
+		if vb, ok := ctx.Request().Body.(interface{ ValidatedValue() any }); !ok || runtime.BindJSONValue(vb.ValidatedValue(), &body) != nil {
+			err = binder.BindBody(ctx, &body)
+		}
+	} else {
+		// A custom binder is installed on the Echo instance; defer to it
+		// entirely, since echo.Binder does not expose body-only binding and
+		// the binder may do more than decode (for example call ctx.Validate).
+		err = ctx.Bind(&body)
+	}
+	if err != nil {
+		return err
+	}
+	request.Body = &body
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.ActOnConnector(ctx.Request().Context(), request.(ActOnConnectorRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "ActOnConnector")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(ActOnConnectorResponseObject); ok {
+		return validResponse.VisitActOnConnectorResponse(ctx.Response())
 	} else if response != nil {
 		return fmt.Errorf("unexpected response type: %T", response)
 	}
@@ -8950,141 +9734,157 @@ func (sh *strictHandler) ListTroubles(ctx echo.Context) error {
 // const string: with thousands of chunks the chained `+` fold is several
 // times slower for the Go compiler than parsing a slice literal.
 var swaggerSpec = []string{
-	"1H17j9s29uhXIXx/f9y7UJ3Jq7fr+Svppttg06bbZJELNMGYlo5t7sikQ1LjuMF89wueQ1KURdlyXk2w",
-	"wDZjy3yc91vvJ6XabJUEac1k9n6y5ZpvwILGv8pagLRXonJ/CDmZTbbcrifFRPINTGbJ98VEw9tGaKgm",
-	"M6sbKCamXMOGux/a/dY9bKwWcjW5vS0mZaON0u67CkypxdYK5VZ/uQY2l/DOzplaMrsGtuUrYAtYKg3T",
-	"SUFneNuA3ieHoMXSHTf83TOQK7uezO59f+/ugwdF5hC12AibP8NGGcu02pn0GEP70zrp9hUseVPbyezh",
-	"ReHOIjbNZjK7e3Hh/hTS/xnPJKSFFWg8lFQV5M+kJDD3LbNrbpkwjJtrqC7ZTti1aiwTlvG6Hjokrnsc",
-	"KWp5VQtjQUIGM48MExJB4Z4pmNK4MRPWsK3Sdsbmm7fWzmy5ZXd/+OH+PB6kSzH4n/OIRS2v8lD5lW8g",
-	"IMg9MbQlXf2cLd9mUADvLF15txblGjcl8meiKvDPxoBmEg+l8QNeVRqMYQtYCWku2fxvc2Ysl5VhS6UZ",
-	"l3tm4Z29ZHNRzeYFm7sVZnPGZcXm/sezuSd/h+BaqWu3sgbGayVhyp6BtaBZyQ2wUjXS0tJS2bWQqyFq",
-	"eDvELd8/fHj/YY5ZjOUWohQ4WI6+TJf8Hw3LyWzyv+600uUOfWvu/IhQe4G/cUtbtT3BhR/AeffO5Lxb",
-	"RyBmq6QBlHy/KvuTaiQKvlJJCxJFBd9ua1Fyd8g7/zXupO9H3vonLupGA23Vu6tDr2FSMdMgbSHubovJ",
-	"77BsDHyRUzy1rORSKssWwCol4TJQEVtzw8o1lyuo8FQvlfqFy/3BqRwp39nWXByc55CY+vdXim0cM+y0",
-	"kitWK8ctbKnVxkHCBDa6ZPPfwer9d4+WFvScGb43bLcGyaxipdoA4ysuJJ7wP5I3dq20+LMHvA8+5q+K",
-	"lRoqkFbw2pAIxAMrCQZ3feX+/EIUw942YNyfCdYaWYE2VimHptvAF0jPjxuzf6m2okQlr9UWtBVE6ou9",
-	"pX8c0INknBkolawc/y2V3nA7mU0q1Sxqx+0eYLLZLBwLFZMNGMNXn2atbbOohVnnVNGPQeo62b9bK7gB",
-	"zcLzhqSGWjJhp5OeJCsmZs11Rpe8QqG+5dr/tmAXjqzujjyuDaDtS85W7/zhH0sgVXjov4lrqsV/obRu",
-	"zYgy08eZsLDp/uMYJbXIv437cK35vndAWi53GoJ6/yS8vL6yYpMB6S+irgUh3XMzZ/7iDrTOcuDltVS7",
-	"GqoVbEDagtXcQr1H3jJClmT1CMN2XFionGq7ZHxhHP6J81F07riTnRJGIsvLk4yR4/W107/OqCmcrq9R",
-	"8wrDSiUllBaQhOEd32xrt+7dv9+bXkzvTf/v7OHde/cf5GiOrzLgeeEhg+acsxZUXYGxEURO6NK1R16r",
-	"Y6z3zhBPn3y7UKoGLt3XlVbbLX15gEVPqt7stKwSlVMMbAW28EhyqDRgjJNGC1hx2TmxkPb7BCxR55JO",
-	"P7lfy9nibCki5LIWq7U9sg3SkkO4u1NCj9U0e+QNf3f1toEmg9Cf1Y7U2IbvEXMtqXoTnTO0WPIrBxu3",
-	"hznV2BFgWoH9EAhttbKqVHVWIp4i/V/+/fIlezi9yNH8AJC653ZQQnt1CCi4ypX2tmd3qcd7to4gD8uG",
-	"6yNH4a/ZypmQl2wBtdqxiwgrs1bagh4JJw0eBiaPeLW0IN3aEVRkjSDug+fEjWXusY2QjQWTvzKyVEZc",
-	"IKeh0DvACUpLvuP77lW4he9QMOeUYLOIa5uE6JJjOFeEzOyelCSiRg8muECIzRW/gSiHjyvCNHDg/bNW",
-	"QB2eLxBTws+twEIpQkzSwdKwDntU0kX6mix83r3vfMHlnPHaKAYksCEA3x3vks1BVlde/qUP7gKJk0/W",
-	"eozIRdK5In9MrkV57cwALvHDuFBygUSIB7CZrMdkwgbm0u0m2fytdybRQ5uTh9hzEIMJ0dtuw989pS/J",
-	"g+qaDk4SbKNKGZCF/jx4eQNcl2u2FLJC2o8O2cVZ8vDtsegE7YGrn/JqHblwk8P4q/X+kl3D1jv8nC1I",
-	"pSVL3r249yDHWKTUO67o9w50ffDUznXApVEwmKzOjC7s/bsP739/cdKPTRz1c1zwlDU9GyTYPcVK/1AS",
-	"+uxU+U/7R1xyUeeI5sdIK9zJ0aYmpbwApoGXay/p1rxiq66QSdauYWmHV3aUv1ujX9najcxJyRmxJ69r",
-	"J1utcrtueOV9ysC/m9ymB/DDe8dLnoJd4uB3wbcM0YeMDULK7rS7ER4s/GrDh/kHWC7QCOB1/Xw5mf0x",
-	"hoAmt0VPiDp5J+TqSkMN3ByzANSS/Vu9YPfINxBeiXANiHX/+4rtYcA2QM/pimzIEcYmPe6NqRHPl+5S",
-	"S+e657RxgwAkX9Gw5Nms01k6M/vKWK7tgPkNtbgBTYQw4nDwbiv0foRTEcxyt7xJDNFWgUUr1dG486VH",
-	"Gu/XAFvulh08xSW78LpmkFuTeHNrVoZA8uxiiv+b3f3hh/s5sDpjPDXxM6ziFN5WCWmzqmQL2uARBvIA",
-	"AXqqsQTAru5PLpXg0v/oKhpyY22yLWhndeUpZCfq+iqGGQ4DaFtRBlp0D/Y8j7xRVkz+7ArpQWutJd8O",
-	"0A4vmxLyAXqKvmjoi6M3USD9JFZNiNN4PRqtwGA6hb9JxLUGYQxJnLYNW0jQts91FUJOYdfUVA07p599",
-	"hlO8sFHohFPwuk72p7+UrAXqGrVc4r+GV/zoEFIU+D0jUMK7nMbFpFzMzsA7izm0SJgqcYmGiNMqy+sj",
-	"tqVPhGhwqznN7XYwI1Q03ThskNWKbaC3D7ktN2andFdWxw/HmImpc9V7eiNk/OCUHxUXKtoD5O7z5CYf",
-	"vGsjYf2gVQarz5c9rI0Tbot9zspGPwmqjFTtMprzj7S6Bu28RbA7pZ3L5C7CrdLHPaWBYFhD4DhuSy+F",
-	"NsNQwG8dGArnlmtI6NE4Pcrr8fC5FmTsHWNBxOG/3IPHvKMjPk3hnCRHIqYbxnGa/DtU5WgKOwNY3SCw",
-	"B1a/Kgey1BwtIh8Wymr8AQ32ilxlwzTZw2jpe1malQ0pBx1nEW7bGAOCueiIbyKFQZ75l0dMJMgkSlEJ",
-	"k/5p+TXIKw8559YDlUXgha4wq5X87cOaySc+6LHoqpGgYJFTsqSO5/xoAU8SIiPfB+JRL9uINdzEEJAw",
-	"zFhR1+g9F2lynr5fKo3BN+SdsewxOkfx5N225pIPhHe0diZcjvbAcS6eVEMJzn7x4VQqdOByv1DV3nO5",
-	"9CkJR31VKqv2mM+RalJMam6RChppnBXzJstJtJMZETzZoS+8AjsYJzUWtuNx/cLC9mQqiJYsItzSI+eA",
-	"H9KVPcCf7a5mV4/24EGUIYVcRhwOyAiHGir+aRm7kd66vaIoTkzOhaShU81tSiuD1YP7eMWMO3UjQLkb",
-	"/lOrZpsh29WBDzEYol6K2na8h/ayq7D2cAENPnLJ5v+D9uzcRzyUgZM+xAbcCQbCyN5GzX93OrGxUiFV",
-	"6Hf5gBTHuZmIuFeBEVxML6cBaQeuPSsd7Bb7MWmLk2c8oBvCVkRoC+HE5KdLDdLRR6sDosaMOohG+Ufb",
-	"2D8LYxUFMQ5CX8jr48/qZUPmsEutNhnVJVqyJyPuhtfNGdbshuvr8cf7hevrrGIFLc645Qt6PLeQE+eD",
-	"oaAF2B2AZHan6J5jPCQEnF+5iAiJZw4gyKH1mZDXfZwO1DUqDMdOP18CkcTeYTjlUFCTdYhMN8xYz5Jg",
-	"1aAb1ctLzCnGdaVkrGn9/cmLl+zRb0/Zzf3szYPO6kfEGLyzzu6tsz8bTCBvQY6Hgtda4U7+58cA8tHC",
-	"JkL2w8tTnqF5nTEPMIBylbrsfTs2fIuhf19qi+TlZP+eCWksr2u0K9mamwJzaqpZra3PFMTiuFw8EHxC",
-	"aJxsGS4Abq1oLs0OtBkImlxDxv37FXZYp8aUrPcf6VElQYcefHO4QQHYZxo7HijXB14YhiK9e2Ste6iY",
-	"bOuGPCzSllmjOw/cR7GgqHXdEdqGGb6nMDrfDMSofPRrhA/qnU/8RQ5Mv6oKYuSvC6uyDeKNiMxXwlxf",
-	"+cBhJgwQyzol7FjJpSNgp4mhSmqrfO1HyWX22rSFBjjnSCHRdVjGYSkZ5Cyvils+Mv9QaS5kbsGnFmun",
-	"VuKGCsQ2jNc18eyG71kN/AbynIpLCirh7K25wgQAZntCnlKRtHDeoxlYsdF8IWph9yn5Ls1elhgXtqBv",
-	"UJqr5ZJI11lEOdI9yHMNm7s18GooiZDPjr6gEAPVvW0OC4scLMmntwqBMBI/tZDX56gAmTWSPEQGqCam",
-	"ubZalWCMO+zI49HCVwNNIMnywiLZrPnomw8qYqksDMS+RFIpQqXF670v9AmlPUOFYeOqvBx4ci03L9YY",
-	"QCf2i89lQNsYMGdWxSY54H78o5GB1XIptHp5vhLs5+DGSkzHj6OqWLHmyT0dbDkn2ELZ6kioNNv8Tt5g",
-	"H0VkedMtwNQDcEjJfLS91mqqHMfy/yrtBd7hBVFXm6B0jlhNA85kXDt3td94eQ324wyNfGD7d4x6M/dl",
-	"J1tumtKxxpn1nJ4S+ikzat+hdjN3lYQJkezXWK6CFX9YMnF3pDyi1bq5kDRYoQZiNyabF39q2Q4BQP0Z",
-	"wCg1E7RhW+GW4UrxJxwxAOjm+1rx6qzkwXPtXfnaUtRG2DVb1FxeJ97vGjaXrGws40sLmt29uPeAYXgv",
-	"b9bhB6kL9tt/Hj97+uLnk9Hp4EURkgsy/QwlsfCXw6T70XzpOeBY1OZA9ThIUZSvU3yDtW9YV+v7Ls8V",
-	"SKejP//27SuZ9OrI1g8kl/BsPoSgupV4aU/YvVP1hyHaPeIU0V806xipd597W2qaz6RZHurf/fGWvDZw",
-	"nG/ai4zjofa63//w4P7DBw8fnrp25LF+/eTRxPSxiuHnB8gKCVOybxzBdQrMx/TQDJBUAx/LQy/QE/JR",
-	"ps8bAH0RA4C5+OeABTmgVCiylwG9BCrs4uWaGQvbSyabum4z1qRaQlOHbmSnJLhvzrhfc/dP30bbb4U6",
-	"FsDx0tHfMB47Cx0f1TwMtd2IcsiItopVivEFtUMPVOIdqwtIUlWZ5dd8uwVpQp5fVs5In54XimtsqXIs",
-	"MgdZmfksFRuUg5SKLRttvYgLHuSWG4NxWAwuxUSjdzGy+camHogruW9IfFVQimpAIxrrAROOEBLanquv",
-	"3DKUJdxpge3A6FvRRyjriolWTTeh5oVs/HEofm/LqnxB2f50uo1O2MK4OJpQ7PL5RxmN+SzDmbrKC+2M",
-	"ecQNfP/g0q3CqWjcP0rGF6wEGv0Fa7aOAb5/wP4lHnd0tjNzjqjHc1Ri0FkfZNvt1qoea+GN66MMQPPb",
-	"05USeuP5SNuLJJs3FGz7wD66NgnbywQkEwN2WlnA8oIdWWDOzYaleEdYRu6oOknHATFzVauyo42Soww3",
-	"UJyH99OtOzFRSeBvQXQK+B9t8XYweaQ4cbi28KO1OBbfPoMbqI+0Vo8IC1QA2xzl4NKGLVVdq13er6rD",
-	"7n3hjqV6+L2fGJHP4I9o3C4Yp0ZJaqRzxOss+A0f36FKfAkDWRhkanRyOQtPZkzo5N7hqSs8Us5v765i",
-	"Dq8wUEwTCrFyxTkd8nUCF97x0tZ7GlVAnHCW9/qorglBxkvwrOVyQJaE8SIKQk88CYiPk+pHM15C9ePZ",
-	"bnQ276UmGjoum/sklHYj+uCpMwazRJ9UGfCqEm4VXv920IMzgmt7EcqGClW80nOuP8gSCrbYY81Ycpj2",
-	"wocJLidYr/iO47ATdRXjXp3kjv/DONoPXzRYGc5rrjfBiAofuueuSiVNs0FSWTRmfxUIKKlLP6hZTD+w",
-	"NI6g0xxz5U1Qyr9dNXINvLbrfUxnXK3Fan08VzjCAkcJQWTBhESX+4lcOYMqgvhoMv2Ai9UGKAkGdQh+",
-	"JAQzY1wyBGLBOKObFdi+TYnq6fjM7SvnLKRDCxK/l204Tu9RyzjdKW97ww3ogxxSqYUVJeaOdlz7sK9U",
-	"1nlHOcAOlHG+8g3FO+6LMpkBkI5Wu4WbFuraeNE0zioe6lWJkl5pLy7H8etweOFlmL00Yp0DEeRzshHA",
-	"RdIzF1pagqA4IqjM0ZTtYZg3NIhL0udjBiWcJ5u99Mym00gRXp0evRCynN5t+YDCu7jZ6EK/sOf5e/U6",
-	"2j80Yhnw1oXVwWUO9+uTBvUCN46oXji0BEWzEfI/JusgSIbfIiVfhv6Yipv1QnFddUQPIhptIW5QevvN",
-	"19ZizV4ycyi/Ufs9mkM0v6PUYOPGj357etaWdai/yXH7Ncjgvq6EHH054DrtQqCtbmmshxrKoxoaylSE",
-	"WW1qU4RQzSzOTEoyK5Uqm41TIBXbcMlpEI27vmGVoqEgmGicsie8XMe5e169v5bk1JZ1YywFNkW5xpJR",
-	"lJ3CYE8xVFP2kppcjHsce/JrXsLOqaDS1nOHdideX8vX8inV0YO+AWeqGlHBYd3YzHFLgkaTw1uBD0Wi",
-	"MsNwdwd6LZ0xewOait39s6WSVquaGVVeg+1M22NPsDpqSXXf7sjz968Dn7yezNh0Or2d08XXWJTA5v/v",
-	"ux8JUt/9xrUVvJ4ztXwtnbZFKKOFZOIeHk8hOumfcdDjGthGGOPgJ5wGm7JfIBpexIUGE/cLnMOHxS1M",
-	"0zEoeoZNLq9lkv4QllUKKCJ97aSzw8bv3DrHQUPI/npvyP26O9YjZImVZkZNX0sMgZUgKQPuZ9Y92vJy",
-	"Dd/dm16gfBYWs0vPAi08+u3ppJjcgDZE1HenF/Sk2oLkWzGZTe5PL6b3Mfhh1yhV7iS6ZgX2RGO9u0ky",
-	"O4TjrBSs88b/D5nztrQS+97ZK18FPjdK27mvgVZYA93OQZzGtiyh5NMKc75cl+sfo1BN54sO9Ji3j9x5",
-	"ix3mJx4yPhN98kE00NxzBwKRkYanIY7OWAVjyRi6dLicR6djPjSI0MHkzPmH1Gl6O+LYfr7piCepmOX2",
-	"zcEsw3sXF59sKF3AZGYo3XPpx7V6IeGpEifjPaAj5FaOR71D4/Pw6bunn+6M+MMfPTj9ozjWERV0s9lw",
-	"vY9Uylrdb/nKEWjsnn3jng98dodGZJDRp8xA7zjOksAZhevDfh5hGQ3XMFP2KiZi0vEojEssK/PeZCzZ",
-	"EwZHMxLbPrj4+8EGsQOxz4iPSvtctnzoTB8w9rGq9p+YNvx4nduugWV1A7efnS6TeSQZAo1NhhUGwr5K",
-	"snQ/+PtngUqYNDIwTvII9U0PuOUfipnoPzsTo66TOT9OxXRWO8lO76OAvR1WYb1pV7FItZ09185aIke1",
-	"ywH/BPtjaCc+Tw21UacvIFv9KJYBNIXymr9ESjo5o2Q4xDl4vRO7ObLYfdlmPT0JrfkNJFMfydBScgXG",
-	"FjROgFpInXW5Z8byfZvS3uclYMT/v31q8YOJ4LQmtmr7eWmF7jBAJBTICQD9FhTwM6WumZC+hozm9qHH",
-	"+AGktuO2XA/r5kd1KO6XykKn3K5juBSx8dFnGU3R1rwRhFHFN9KKmt2/YMaXlnUmJLCnlkmAOMmqHQ+4",
-	"B+t9SvQUrwG2xv/WOgP03sXFlD2yNM/2/r0oYTkOrrLlGipMZ2DPfp/aX7lHvm55F6rehlT1mhty1Spm",
-	"FFtyXaRzUn0L+YdT699P/6jVmSmxImgPCeckqcLNUR8NUwewizebOX8Mu0wL/FcNSxsCGUUYLZjMS4if",
-	"hKkJPdpyutHTFp3FOc4Uomf/e04fTY34E+b/5zI2vfjm/pDMcJ8Eb086h1rtcFyEhDAqD/uo++T4TBjr",
-	"BxX0qPEQEM4NxQ2FScpJs69+SHLRZ82zP75pYygUldsyaX76hDteC4p05nYMMepRPJUMCenv+byuQFMb",
-	"mF1zSVsH8ZHbmt480Nl83MCGr8FV9eQ2oCM9vX8R3di3onZtPRlUSeR7WHq8iyPr82rtJ6wPMMmM7ais",
-	"0qxoMk3ZxgamTPmqsDOK1haMY5E7lomZglF5FxYcUTVXkStXMQUp8YKF+q0p+7X1YcMpfPxJKtqLxto2",
-	"0jrxhcMJeFo0ytvxHEqzhbLrvpx54uH0eTzcWLT8hb3bdLDJkP9mYfuXkDNa3ml1pGppMITeKelpmHPb",
-	"oOsS+gn3ROWrOLsgqyNf9QfqbtqgL5a44gq4qy/FYM+DboqPyoMmT6/ANKXj+nrLT1Q414r67D6AP9cA",
-	"QRAsi9Rz8oZ1ajl9SVJxsMwKC7bYp8OSaZTvZohI1u3ciCyVOITTnIK28hnNIKIKCvUSRXB9bTx5cnrG",
-	"dxYzH+rHhiU0q5JmpZ5bGSZZnLBsfsXchlr6Q5j23U2hSzWmpdoonhP8WFjguwNyajqZzxAJZ8xU5wcX",
-	"uWESe8xIOD2fCZY/BszgpS+dkmytGh3eUuTIDYaNmTBY4mx7onuMJ7L75iufSs/taNUn2C++jogK1n2Z",
-	"JhLZ0L44ddTk3050/6LTijLixWAjkxufU9wEKh8MIBI0voFov7PAPM/4NJ4nAy9uwk1J3tTpmIsB3y2m",
-	"ENvMJUawSJQJ7fx+3BEBX7CFD1SpLUgna8pamZxwcSKzHbPxGZHbbjKA3ggFrGPDSqVPoBLQyHMww5mB",
-	"dXLT1gzGfHHARVtmUEOumfpJmNBPVQd+lPjGzz6OQ76n7FHyurb2TXZhEMjav1EGCzxlDjFq9dwPdO1g",
-	"5MGxGghh2E5pu47pnLbF7lOoV7ViVJwSYEdDUd7cFsMhh7Y8IA5GT99yFUNiTjktANsPrMoqwWdxwOHn",
-	"IlHcYIg83ZcOqwnehUHgkq+75rW7ilbNCqs4NGxrXkLlyJnjKIw2KfQpLGLlNqnVagUVQ7j0kTKcO6RL",
-	"JK8KtF1UCcnmj/z+CMoZe4zVMjhjiKbWIMoGKz4KH7cUFg3ywp0WR0wW4eWFkRfI8jFZHnj6uTytdADv",
-	"F3a2jtIZgT/B7BdTePdGxCvDi/nS8rPJ7I83h2IiS5BOvsowHiArMH5WOzKnyZVq4+UoopkwU/Z82YYT",
-	"/OyKzpzmeo+CVmJc0/3Lz4igoh4Myee1IA0u+Ixopw0G0E4q3VdwF4ct03RLpaafLD4UzYhBTYjf3nnv",
-	"/nN7BwfXnFSL6GLN8Vl8o+oc1dwCVo2csle9UQM0QAfvZqx/12IoXs4U+li1/Yefn/MrtQWd5y6H17xm",
-	"bNgHx2aB8GswB7UmXzBN/yH5g5f8Gtp0zop3uLHF8jEFkVxdtmWzwZxAZmrnFcWSru7AIharVDTYRkvs",
-	"jlGyhEsaWofoMPOkxKShAsgalpkIPyL/C2Dej3cisv0m8P2z8wSSiijyHhGFVPbcImUcu+MIqyMZzqRu",
-	"XzfS0Mgrg7j15fF+eBZFxzrC2n0pzEYYA9WMRAYOgaIM5prjwHZ0msisXvDymuR6tKIrYa779PE7bNQN",
-	"fBkC8d0VpKU+1sj+C4SDpw6cutvRsSPpI/hRd947fXXrNg3vnhkgGdO+VY48Y2pP6NAHOquYk3POajvD",
-	"+xDPuFec6fjByC7GPBrfIHMObbiLfBvU8NyBnKd12rD7QBow/j3beQJ4RQ5LW56AKp90BJbbIFI7A90V",
-	"hvuFDa9dzlkEXzMVhJjLt0AHP7qzJoQwSANpi23Whm/LX9ZBLWFWPxSrkKnHzZCd90+woa22j9R8/DV0",
-	"GA69f//MSTOfNch5MP4l7w3EpuS/LHpJ7yrodjeTWRHAnU2d9LqkjoQz1fKgqDPtGwhFmEWn/L+Td3vV",
-	"GafaEgouhL5FgSkPIkPFlrmaTSrMfnHwOtCvtX6EOtnAJkn4cA5Ey3CKgnD2CY5ATRy+rxKHg8TIpzsF",
-	"vLP+JYrI4O0UIPdN5/n53wa7Hd6ef9SxnRnfUitElypHNER0uO8baos4fBtvVrRYtT3Zh/Qyvk+i02qD",
-	"ObXQBJ0maCk1GjlrHd4v3L7evystXqrtYKdRrkrW7XTpd/A40mp3qBmxJW2wQmp/Zt9PeFnB2CLiryHz",
-	"d6Tpp61JNwXbKX1QmPlVk3dMPtG5T5VgOQr3AxCGCPxJGIhCxVfcEdC2jsQVKrJnQU8TL9RgfEEed8TY",
-	"GC4ru/Y/2oQmRt/tmKX6l2Euwwh77IBi21cMxikw7Zix5CMaZfPmQ6T7V0PHjxuz96AaIGXCb8EWjRHw",
-	"TdJyOHkc1TEkrY/RMWbUaCaNf21XXatdoNo4ymTWys5DY9Tgy78OSgLxtQlLH1Qy7qh7ijI8Ij0Z5myz",
-	"JexonINkc9Tkc2+qUJTMn2fGVoop6RuBKMsgDONs7jzWeZ9THjvpDkPM0gfBHK8b39ux0FyW607dSdsL",
-	"gOAaLBqWFfpsn9Zq+qqsoXS20AhbiKjrLyhC8xEVwmU4DQljqwEGGSYZ9DFYdabVri05C8NqugG8rpJk",
-	"jySDzdbu0bFnG+BhNIF/EfkOqFYhLMa3W+CaTHQswN8I2VhfZ7lSgEkaSW8p4I3xiRz07ckf6/Sh9iIA",
-	"hY8C+nLISOlJCzRt5T8w8zA5PpTT9PpRB5qxnglj4/CUz0mWYY8hge+/n37SWtgwhSKlpnCQN7cH2dn3",
-	"3Xkdf7xxDJ1MCqEPfOXLH28cF+NsiEGxFaOFVNRNcyTQ/wvDLhw+Gl1PZpM7fCvuhEkUd27uopDwZ86W",
-	"30qAymD/50JV+wObLwq8FuzF8PwbfDW4b3QJlFIwH97wf/UK5cNb+P1G0TQthsaBJLXmll435Yjc8UoR",
-	"kRW0V3oDbyf01v0pFI4l78I1cAOSVXxvkhVivVzxfjCjTNMXQGiGUww6F6OwXqaLY5kO9ShQ4uCbj6kl",
-	"Z4FKTidL+YKGN7f/PwAA//8=",
+	"1H1tk9s20uBfQemeD3dPMePx62VnPo2zzsa1TpzNeM9XFbskiGyJXFGADIAja13z359CNwCCIihRHo/X",
+	"rlTFI4nES3ej37vxaZLL9UYKEEZPLj5NNlzxNRhQ+CmvKxBmWhX2QyUmF5MNN+Ukmwi+hslF9Hs2UfCh",
+	"qRQUkwujGsgmOi9hze2LZrexD2ujKrGc3N5mk7xRWir7WwE6V9XGVNKO/qYENhPw0cyYXDBTAtvwJbA5",
+	"LKSCs0lGa/jQgNpFi6DB4hnX/OMrEEtTTi4ePXv08MmTLLGIulpXJr2GtdSGKbnV8TKG5qdx4ukLWPCm",
+	"NpOLp+eZXUu1btaTi4fn5/ZjJdzHsKZKGFiCwkUJWUB6TVIAs78yU3LDKs24XkFxybaVKWVjWGUYr+uh",
+	"ReK4h5EiF9O60gYEJDBzpVklEBT2mYxJhROzymi2kcpcsNn6gzEXJt+whz/++HgWFtKlGPznNGKRi2ka",
+	"Kr/xNXgE2SeGpqStnzLlhwQK4KOhLW/LKi9xUiJ/VhUZfmw0KCZwUQq/4EWhQGs2h2Ul9CWb/feMacNF",
+	"odlCKsbFjhn4aC7ZrCouZhmb2REuZoyLgs3cyxczR/4WwbWUKzuyAsZrKeCMvQJjQLGca2C5bIShoYU0",
+	"ZSWWQ9TwYei0PHv69PHT1GHRhhsIXGBvOPoxHvK/FCwmF5P/9aDlLg/oV/3gJ4TaNb5jhzZyc+QUfsbJ",
+	"e3Tiybu1BKI3UmhAzvebND/LRiDjy6UwIJBV8M2mrnJuF/ngX9qu9NPIXf/Mq7pRQFP19mrRq5mQTDdI",
+	"W4i722zyBywaDV9lFS8Ny7kQ0rA5sEIKuPRUxEquWV5ysYQCV/VGyl+52O2typLyg03Nq7317BNTf/9S",
+	"srU9DFslxZLV0p4WtlBybSGh/TG6ZLM/wKjdD1cLA2rGNN9pti1BMCNZLtfA+JJXAlf4T8EbU0pV/bsH",
+	"vM9e5m+S5QoKEKbitSYWiAuWAjTO+tZ+/EoUwz40oO3HCGuNKEBpI6VF060/F0jPz1VVLOG6mUfDfJps",
+	"lNyAMhXR/AepI0CEs4EntMoTMoEtqtpyH26Q3S24YiAKe1r7DKRlv3+68TKc8H14WM7/Bbmx8z1v9O6N",
+	"n7O7xvnO0B97xCsYZxpySdMvpFpzM7mYFLKZ19AuSDTrOe1pDVrz5ZcZa9PM60qXKbn5kxcRVlBtSwk3",
+	"oJh/XhOLkwtWmQTUsokuuUoIvrcogTZcuXczdm7PwMORyw3oHIelAKnMQf8gynQfZ5WBdfePQ2TfIv82",
+	"zMOV4rveAmm41GoI6v2V8Hw1NdU6AdJfq7quCOmO9XDmNm5Ba9Ucnq+E3NZQLGENwmSs5gbqHTICXYmc",
+	"VLRKsy2vDBRWDl8yPtcW/8SmkM9vuWX0AkYiyzG/xOlzyoVVFqwGllnFpEY1odIsl0JAbgBJGD7y9aa2",
+	"4z78y6Oz87NHZ//34unDR4+fpGiOLxPguXaQQd3TnnVZF6BNAJGVELTtkdvqWBa9NYTVR7/OpayBC/tz",
+	"oeRmQz/uYdGRqtORDSuqwkoxtgSTOSRZVGrQ2rLOOSy56Ky4EuZZBJaICZK8ODJfe7Krk7lIJRZ1tSzN",
+	"gWmQlizC7Z4ieox5brTkNf84/dBAk0DoL3JLMnfNd4i5llSdPcEZqlfpkb1C3sOcbMwIMC3BfA6ENkoa",
+	"mcs6yRGPkf6v/3jzhj09O0/R/ACQuuu2UELleggoOMpUOUW5O9TzHSsDyP2wfvt4ovBttrT67iWbQy23",
+	"7DzASpdSGVAj4aTAwUCnES8XBoQdO4CKVCfEvTfzuDbMPrauRGNAp7eMRyrBLvCkIdPbwwlyS77lu+5W",
+	"uIEfkDGnhGCktAwoKNZuIpugxyWJqNHc8vYaYnPJbyDw4cOCMPZyOGOyZVD76/PEFJ3nlmEhF6FD0sHS",
+	"sAy7ytO6Gg/fd/c7m3MxY7zW0qpimsxUmsYu75LNQBRTx//iB7eexMmAbM1bPEXC2k1/TlZVvrJqABf4",
+	"ZRgo2kDExD3YdNK8034CfWlnE2z2wVm+aE7OyJztWbNehehNt+YfX9KPZO51VQfLCTZBpAzwQrce3LwG",
+	"rvKSLSpRIO0H6/H8JH744ZArhebA0Y+Z4JZcuE5h/G25u2Qr2DjvBGdzEmnRkA/PHz1JHSwS6h27+ZkF",
+	"XR88tbVzcGhkDDopM4O9/fjh08fPzo8a3ZFX4RR/QXw03TGIsHvsKP1VCugfp8J921/igld1imh+CrTC",
+	"LR9tahLKc2AKeF46Tlfygi27TCYau4aFGR7ZUv62RCO41RuZ5ZIXdDx5XVveaqSddc0LZwD787tOTboH",
+	"P9x32OQx2EXeiC74Ft5VktBBSNgdNzf8g5kbbXgxfwXDK1QCeF2/Xkwu/hxDQJPbrMdELb+rxHKqoAau",
+	"D2kAcsH+Ia/ZI7INKidEuALEunu/YDsY0A3QcpqSDjlC2aTHnTI14vncbmpR5Und47pBAJKtqFn0bNLo",
+	"zK2aPdWGKzOgfkNd3YAiQhixOPi4qdRuhFHh1XI7vI4U0VaABS3V0ri1pUcq7yuADbfDDq7ikp07WTN4",
+	"WiPneKtWeq/3xfkZ/nfx8McfH6fAapXxWMVPHBUr8DayEiYpSjagNC5hIGjhoScbQwDsyv5oUxEu3UvT",
+	"oMiN1ck2oKzWlaaQbVXX0wGvEdr2nhbtgz3LI62UZZN/d5n0oLbWkm8HaPubjQl5Dz1ZnzX02dH7wJB+",
+	"rpaN99M4ORq0QK86+c/E4lqFMLgkjuuGLSRo2teq8C4nP2usqvqZ4+/uYRXXJjAdvwpe19H89EmKukJZ",
+	"IxcL/Gt4xDu7kALD7ymBAj6mJC5GEEMoCT4aDPgFwpSRSTREnEYaXh/QLV3URoEdzUpuO4MeIaJpx36C",
+	"pFQkJFFAdU/CDXqPgl9KgWcUC0vG6KkmUGBEogBWSNAo5kprMw24Kgd9Mn+rbkCwZnPBFKkPZAISx59b",
+	"Ue8Bj8Q5kqGDUkMBZI+mSyum13xntSPpREVv2TjOlJvxrG8h1ZarlFHzM3rDrSklNbRW/lIy5Go3YG3Q",
+	"OTriD5sy+1Sbcj39ATlUN1B8hhtlVZGydvAIeZr6u33YSr+kahH0I1SLXKASEYvbZGtpl0juEzxJjVWR",
+	"y0oUTMAWlIudjEK5N/B74Bp2RqGT8qB7AuMWlSIvvFWayQYe751IOryu0ed/MmKOuaFI5wlWh10pHSan",
+	"hsYewWFVlNxUA4GU1xYKlnxxhpKcJAZtGIu8kahSjjhHKoja6TRjHh1lMXridUZjwoc0LhTRD5odi0ng",
+	"2cp8moPPunDxcS99Ywy43Ucwi+VyTS+SOEbJHNjP/qYOSobjbqRR8Px/oOZIQjJNOpzFa7pkD6PslLPY",
+	"Q/DomENlSHnE44pBx5AGUxRQ2FNQQA3O6xv7Pp49/vHJMQ+fA8NBEP7dcU2v1hCHm2STLcynpZSrvkaT",
+	"TT7+YB//4Yaje1Lb9+w4z/279sNbmP+Cr8ezRVpVx73Ht3w3I/tfWpWC6Z02sEY/gKqCI5cL99cZutNE",
+	"MbdvcUHvoFRXjdARq87wHXQ22y/XkeGLmgBmm8wUIEefXTi/ruUNXnOwk4sdW0vlBovHqMhYrmHRcSiq",
+	"RgiClDdU8IPdJZ4bfw7cHvCY4ApGAjvA848wUfjqp3jG9qTQ1BEi/Bpi3LjFtMP7VcU4xNPS17wWlnpn",
+	"dm+zkGFRUWyH4BZFA6zmZbVPvqrE8ozNNo1awoxZBhG7bBEzGszMPgmazXm+QiWTCFs7yZwxLVtru6vx",
+	"lbIu9BkLCtRCNiRYrFFMJKJjzHkDy+7D2ll2YYgeDWg/FcXUsSoytKJP9reYT7gHOl+NQy+xtWu3FP8J",
+	"F0QffnfL8v4rWhx9uiqKn8OanHMQ6v2vroriurvW8Gjn+w7m727BBJX+DkHwNlmlv5wN13orVVdChy/H",
+	"eI/jmEvv6XUlwhfHmG8YKGsXkNrPi5t0TL81cfqxbDOg4XSNuXGa3nyXcr5j+ASKhLOla39PsslcyRUo",
+	"qxaA2Uq1soJ9A4pbNB8MoAzEyBsCx2EXOyq3g1Bwqq+ArDUFnZmq4QYUr8fDZ4xZgTj0JsWg3n4g1JFZ",
+	"tdqSiO5Gd1cAmx/Qw4cecstQrcE1GQykTPOBTFuOpoCLFk9O0E3eEjvWHTvXqXJJ2zM+QUf0E9Mqk07D",
+	"jL06RAqDZ2Zfc4mDl0Wl449WfIipg9yqyldAqd24oSlm5kWfXbZD9I3j4fOud8n73fCkJEkd13lnrkkc",
+	"ImFAD4Sp37SJLGhXBZ1Sm6quMaiWxQnG9PtCKlST8OyMPR6jufaLj5uaCz6gritV3aTMtrcloGZnV+oM",
+	"CeWyLJyJKHZzWezcKRcuU8lSXxHzqh1aJEI608NSQSN0o9LuOj+THhFT3WKIbAlmMH1CG9iMx/W1gc1R",
+	"4UhDZgFu8ZJTwPcplz3AnxzFSo4e3MR7wUfoJGX2/RtDjo9GUAFDe7Ab4ZzeU3I8hJw9n0toRXOb6ZbA",
+	"6t5+nGDGmbqB4dQO/6Zks0mQ7XIvtDDoASHbLrnZpR97uAgAH7lks/9C7XnmAqFSw9HQwhrsCgayS5zr",
+	"Ov3b8XynpfQZhG6We/AM7ScohbkytBIw6zTWry24diy3sJvvxmQzHV3jHt0QtgJCWwhHkQDa1CAd3Vkc",
+	"EDUmxEHw1d/Z9f5LpY2k2OZeRBzP+vi1Ot6QWOxCyXVCdFUt2ZMSd8Pr5gRtds3VavzyfuVqlRSsoKoT",
+	"dnlNj6cGsux8MEI8B7MFEMxsJe1zTOAEAedGzgJCwpo9CFJofVWJVR+nA7VZErM0zu4vr5DY3n6UdZ9R",
+	"k3aIh274YL2KYthjI0WazSj0PZUi1OX98eL6Dbv6/SW7eZzcuZdZ/UA5g4/G6r118rVBV/4GxHgoOKnl",
+	"9+RePwSQOzObANnPN9hfoXqdUA8wrjqNTfa+Hut/RU+gKxdE8rK8f8cqoQ2va+fr4Zo8TbJZlsYlEIUC",
+	"n1SaALg8sXG8ZbiIsdWiudBbUHoglrqChPn3G2wxXsSkqHd3tKgip0MPvincIAPsH5oT4oarPSsMHWjO",
+	"PDLOC7mpG7KwSFomle40cDvxXGe6I7Q103xH2TV8PRC6dkHxETaoMz7xjRSYfpMFBNd1F1Z5G9sfEecp",
+	"Kr2aunyChBsgOE4FbFnOhSVgK4mhiEouXEp4zkU6Yo1TKIBTluTz3/azu413c2tWcMNHxskKxSuRGvCl",
+	"wZKKJcbOMSzJ69p51fmO1cBvIH1ScciKytB6Yy4xLwiTwHz6omxjCXpgxEbxeVVXZheT70LvRI5BKQPq",
+	"Brm5XCyIdK1GlCLdvfS3YXW3Bl4M5RalkyavycWgu4EHX29gYUk2vZEIhJH4qSuxOkUEiKSS5CAyQDXB",
+	"H79RMget7WJHLo8Gng4UskfDu0SIko/e+aAgFtLAgO+rihLIqTyy3Lk4kc/4Hwqfjyv+sOBJZX1cl5hX",
+	"Q8cvPJcAbaNBn1gsF6WG9v0fLqiUpFMN9eJ0IdhPzRvLMe15HFXchqUQ9mmvy1nG5qvZRkKl2aRncgr7",
+	"KCJLq25tRBABOCRk7qyvtZIqdWL5v6RyDG9/gyirtRc6B7SmAWMyjJ3a2u88X4G5m6KRdmz/gV5vZn/s",
+	"JNHqJrdH48QyL0cJ/Uw6akFALTPsVqJDiGRfYhY7FgJhytDDkfyIRuvGQmJnxVDpsk6my7506UiuxhwY",
+	"hWa8NGwLXxKnsvo3HFAAaOe7WvLipODBa+VMeUwhy6iWY15zsYqs3xLWlyxvDOMYQ354/ugJQ/deWq3D",
+	"L2IT7Pd/Pn/18vqXo95pb0URkjNS/VyaCr45TLp3PpfuBBzy2uyJHgupKGfJJ0NhSYxPSPgchnTc+/MP",
+	"V4KfCK+OrAhHcvHPpl0Islugc35KFo33do9YRbAXdRk89VEiyFk6kma4z010y1vwWsPhc9NuZNwZarf7",
+	"7Mcnj58+efp0dPJQv6zqYGD6UCHh6z1k+YBpJw+mrTsdU1o/QFIN3PUMXaMl5LxM9+sAvQ4OwJT/87R0",
+	"TfLsJUAvKAsFeF4ybWBzyURT11HyMqUpu1pv1YhOem1fnbFvc/unawXU75BwyIHjuKPbYVh2EjrOq7nv",
+	"arup8iEl2khWSMbnbdLciXkBUagqMXzJNxugxC8FaCxty7RmfqjEO5epIzIDUWiXnOYbA2AMUki2aJRx",
+	"LM5bkBuuNfph0bkUAo3OxEjGG5t6wK9kfyH2VUBeFQMSURsHGL8EH9B2p3pqh6Eo4VZVmHmJthV9hbwu",
+	"myjZdANqjsmGl31NbJvv6epMdsfDbbTCFsbZwYBi95zfSWlMRxlOlFWOaSfUI67h2ZNLOwqnWlL3KClf",
+	"sKxQ6c9Ys7EH4NkT9vfqeUdmWzXngHg8RSR6mfVZut22lPVYDW9cexUPNDc9bSmiN572tB1u5XOn9hpt",
+	"ELYXCYi6nm2VNIDpBVvSwKyZDYvqI2EZT0fRCToOsJlpLfOONIqWMlxXfRrej1f0h0Algb8F0THg31nj",
+	"PZxf3tYsDZcc3VmKY03eK7iB+kDHpRFugQJgk6IcHFqzhaxruU3bVbWffaCgB393Xe/SEfwR/Zwyxql/",
+	"CvXXsMRrNfg1H9+4hs4lDERh8FCjkcuZfzKhQkf79k9NcUkpu707it7fwkAyjU/ESiXndMjXMlz4yHNT",
+	"7yjTm07CSdbrVV0TgrTj4EnNZY8sCeNZYISOeCIQHybVOx+8iOrHH7vR0bw3imjoMG/uk1DcpMQ5T+eu",
+	"8qYvtdssA14UlR2F17/vleaPOLU9D2VDiSpO6FnTH0QOGZvvMGcsWky74f0Al2WsU5fJL+Q0+L06wR33",
+	"QVva9z80WDDKa67WoVjGfWmfm+ZS6GaNpDJv9G7qCSgqV93LWYy/MNSlrFMzP3UqKMXfpo0ogdem3IVw",
+	"xrSsluXhWOEIDRw5BJEFqwSa3C/E0ipUAcQHg+l7p1iugYJgUHvnR0QwF4wLhkDMGGe0swy7OlGg+mx8",
+	"5PatNRbiXmaR3cvWHDuQykXoUJvWveEG1F4MKVeVqXKMHW25cm5fIY21jlKAHUjjfOv6DG25S8pkGkBY",
+	"Wu0mbhqoa+1Y0zit+EAVEnF6qbrlSEfO67B74Y3vHztinHTJWQBwFrXS8JXunlEcYFT6YMh2383r+0YJ",
+	"kudj+qedxpsd90yG00gQTo93ZPNRTme2fEbiXZhsdKKfn/P0uXpFip/rsfR468JqbzPH6wepRVBjiera",
+	"osULmnUl/qmTBoJg+CtS8qUvmy+4LueSq6LDehDRqAtxjdzbTV4agzl7Ud/U9ETt76gOUVu/XIEJE1/9",
+	"/vKkKWuff5M67SsQ3nxdVmL05oCruAqBprqlbn9yKI6qqbFs5vtNy3XmXTUXoe9rFFkpZN6srQAp2JoL",
+	"Tv0p7fY1KyRVBmOg8Yy94HkZeoc78f5OkFGb14025Nis8hJTRpF3VhpbDUFB1WFW+trHsVVXzXPYWhGU",
+	"m3pm0W7Z6zvxTrykPHpQN2BVVV0VsJ83dmFPS4RGncJbhg8FotLDcLcLeiesMnsDipLd3bO5FEbJmmmZ",
+	"r8B0OoazF5gdtaC8b7vk2ad3/py8m1yws7Oz2xltvMSkBDb7/z/8RJD64XeuTMXrGZOLd8JKW4Qyakg6",
+	"zOHw5L2T7hks0FTA1pXWWABoJdgZ+xWC4kWnUPsOBljmeolmBS6DvGdY5PJOROGPyrT9GlaWO1ts/MGN",
+	"NRxcNV9rDWFPgk63Px8lloppefZOoAssB0ERcNd3+2rD8xJ+eHR2jvy5MhhdeuVp4er3l5NscgNKE1E/",
+	"PDunJ+UGBN9Uk4vJ47Pzs8fo/DAlcpUHkaxZgjnSb8vuJGopSEWTmOeN//eR8za1EtthsbcuC3ympTIz",
+	"lwMtMQe67eV+FsqyKileFhjz5SovfwpMNb4jYaD1VPvIgw/YeOrIQ9pFoo8+iAqafa7fitlKeGpEb5VV",
+	"0IaUoUuLy1kwOmZDzdQtTE7s4U4NaG5HLNvd0TDiSUpmuX2/14/90fn5F2us7TGZaKz9WrgrJxyTcFSJ",
+	"3b2f0BJSI4elPqAW4Pj0w+NPd9qU40tPjr8UWtOjgG7Wa652gUpZK/sNX1INtPvmvX3en7MHrjIYlT6p",
+	"B1pKYYs57LNe7tfzVIZRzz19xt6GQEzcNbEtN0cNJ651LrDi0B7bJ+d/2ZsgVCD2D+JVbl6L9hxa1Qe0",
+	"eS6L3RemDdcu4barYBnVwO2902XUpjBBoKHIsEBH2DdJlvaFv9wLVHwDwoGW+Aeo72zvtPxVMh3sZ6ti",
+	"1HXU/tOKmM5oR4/Tp8Bgb4dFWK8JbkhSbVtSty1YyVDtnoC/gfnJlxOfJoZar9NX4K2uQ+MAmnx6zX+E",
+	"S1o+I4VfxCl4fRCqOZLYfRN3zWi757TN4EnRkmIJ2mTUZYxKSK12uWPa8F0b0t6lOWDA/z9caPGzieC4",
+	"JDZyc7+0QnsYIBJy5HiAfg8C+JWUK1YJl0NGDTzQYvwMUttyk5fDsvmq9sn9QhropNt1FJcsFD66KKPO",
+	"2pw3gjCK+EaYqmaPz5l2qWWdDgnspWECIDS4bbuG78A4mxItxRXARrt3jVVAH52fn7ErQ9dcPH4UOCzH",
+	"frYmL6HAcAbW7Pep/a195Nvmdz7rbUhUl1yTqVYwLdmCqyy+PsGVkH8+tf7l+EutzIyJFUG7TzjHSbXT",
+	"4CTJBq+Ykts2Xaf1vlpIIDW5HFHsMRFuZCD/NGo2rjCGFME+UbyqtIkardynLGtnSaD3+Y6tKmtE441f",
+	"dClDAZ+LzL6Q2sKclVKuqKTBdeCJMdOubh85Dz7Zld0++GSXdntc1X9pqP2Pb01JrAVdFMgNFCBOXHsg",
+	"5BjBxxBM7LhNrzUJXCcFq1op4MXOhQucq2VIuQ99b3rnPXGzm/N8D9/sdkKHw75N7VuBYNqHQwZ6iHzD",
+	"ry92x937e7Jl9rq/jTJnniTJo/o+DI7P4YTYPSpj2siNVcspoZ9RX/TBswY3B51VGEOFbWDxF2xbSiy3",
+	"z/CvGhbGe3Qz38crahwTvvHtY3pC1vJMJ2RdS8hKMIpVsv89o6/OdPVvmP2fy1D957qc+Kiu/ca7vQTj",
+	"yLip05u/SgAbSqRZsOvY0jum+4CQGkIPuTavPnmPZ5SUc9LlhIcnbTT55FNTRlWgX3BGy5aGZvTBulEH",
+	"OOqW1J/zdV24/qlWvgqa2utRqampB1xn8nGda74Fn50jtwFjwdH7V+FOCUndJtZatUUe9cHBx3D/YFog",
+	"/4yJUjq6gyxo7XF6SHTblAmVnIk8/spcUNgqYxyrfTBfVmeM8lwx85LSWrNU3p7OyJrJmE9kPWO/tc48",
+	"vwrniBeS5qJrfxphLPvCLi08zp7nbZ8iqdhcmrLPZ144ON2PeAzVG1/ZzRd3eBpyZBnY/EfIGV0QcZq4",
+	"bGnQxyAp+0OzLd8x6PrG3A2AROXL0MQlKSPf9i8cWrfRLzQecASc1eWksddeNoVHxV61uxNgivIS+nLL",
+	"tZY51Zy8d2eIW9cAQRAss9iF5DwMsQn5NUnFwjLJLNh8F18mRVcdrYeIpGwb6CSpxCKcGrbs2ZREFRTz",
+	"IorgaqUdeXJ6xluSLuaJlZuoVkVVmz3/mm/pc0Sz+Q2DvHLhFqHbi7h9uX6Iz7fhDMv4McPKlUmlxHTU",
+	"qCYQzphbr56cp7rq7DA0a+V8Imr4HDCVIb5BXLBSNiru5A7DyozvsHOyPtFdxgvRvcbc5RSlZjTyC8wX",
+	"7pamyh2Xr45ENjQv3sqi01dNPz7v1OSNuOV9ZJT3PtmNp/LBSApB4zsIe1oNzJ0Zl8/gyMCxG79T4jd1",
+	"3O9nwHYLuRRtCgfdfIGsrFLdzskZmzuPvdyAQBOyljrFXCzLbPsN3SNy20kG0BuggAm9X8pthUqehRk2",
+	"T62jnbZqMCbOeFy0+VY1pLpKvPA3GFL6lbtqbe3uhgqXoJ2xq+juffwJXYq+I1LpbtzFTHeRQoxcvnYX",
+	"3hzzhbTJYJVmW6lMGeLaba3xlxCvcskoS8/DjrpDvb/Nhl0ObZ5UuDguvrI8xAascJoD1mEZmRSCr0Kn",
+	"1/siUZxgiDztjxarEd4rjcAlW7fktd2Kks0S09kUbGqeQ2HJmWNPoNZZ9SU0YmknqeVyifetJJEynERB",
+	"m8AO9q2qG6GqEmx25eZHUF6w55g2iM3WqH0Xomww9S1zAZzKoEKe2dVir10MNJu4OxhpPjp5Bl7el6UV",
+	"dyL/ysbWQToj8EeY/WoC79EId+UbKX/lYtfJw51c/Pl+n00kCdLyV+H7pCQZxi9yS+o0mVJt4BBZNKv0",
+	"GXu9aN0JrolP5x6reoeMVqBf0/7lmuVQ6ABjk2kpSB1c7hHtNMEA2kmku1KWbL93BO1Syi8XyQlqxKAk",
+	"xF8ffLL/3D7ADl5HxSKaWDN8dmrfm6GYm8Oy8dGXTs8V6iSGe9OG73RcxZHIeDRy81fXSOw3qo88zVyW",
+	"i+mQDvvkUFMkvL2im3T3jYcP3vAVtHHtJe+cxhbLhwREtHXR1g94dYLuZQmN20Jua7dzWxuZU2AaJbBM",
+	"UIocLql7J6JDz6Jcu4Yywf2NLF0CQOR/Bcy7PndEtt8Fvn+xlkCUGkrWI6KQ6j9apIw77tjL70CqRxRC",
+	"xyt78HmNuHV1Qq6LIHnHOsza/ljpdaU1FBfEMrAbXuGu88ObK9BoIrUa741Bvh606KLSqz590H03X4dA",
+	"XJkZSam7Ktn/AebgqAPbj3dk7Ej68HaUD+e7aPwBktHtrfv+ZiYht136QGMVY3LWWG0vM9jHM84Vmtt+",
+	"NrKzMY+GG3ZPoQ27ke+DGl5bkPO4YAW2n0kDeOvSIAG8JYOlzdNCkU8yAvMOEamdmy0kuvsr424NS2oE",
+	"3zIVeJ/L90AHP9m1RoQwSANxr4F0slVI1im9WMKovs/aI1WP6yE9729gfH+BgYSbnv/Vl1oP5bac2HLr",
+	"Xp2ce32w0tZA6M7wH/Ne0qUt3TYPpFZ4cCdDJ71y0QPuTLnYy26PC6h8NnrWqYPqxN3edvpKt4SCA6Ft",
+	"kWHIg8hQskUqeZ0qVLq9U77d/BEq6QUTBeH9OhAtwyEKwtkXWAJVs7kCc+ySFDyfdhXwke72KemAt+3Q",
+	"7C+d52f/PVj29eH0pY4tUfueasK6VDmiMqxz+r6j+jC9d/ySrMXIzdGCzDfhYp1OzSHG1Hw3iDhAS6HR",
+	"/auFhevb3OcWb+RmsOQyVS5gZ7p0MzgcKbndl4xYmzuYIbU7sQDS39oytpriW4j8Hah+bItzdMa2Uu1l",
+	"qH/T5B2CT7TuYylYlsJdJ5ghAn/hO0NR8hW3BLSpA3H50pQLL6fpLNSgXUIet8TYaC4KU4bbxV01tyv7",
+	"TlL9G9+gZoQ+tkexISbdtsNq+y1GX1FPr/efw92/GTp+3uidA9UAKRN+MzZvdAXfJS37lYeeRUPc+hAd",
+	"Y0SNmnO5+wvrWm491YaeThct79xXRjXegriXEoj3xyycU0nbpe7Iy3BFctJfOMAWeNE/HokZSvKZU1XI",
+	"S+bWc8GWkknhKiIpylBpxtnMWqyz/kl5brk7DB2WPghmuN1wgdFccZGXnbyTtigKwTWYNCwKtNm+rNb0",
+	"TWlDcZO1EboQUdd/IAnNeVQIl341xIyNAhg8MFHHo8Gss04Zk+/a1XXgdYUkuxIM1huzQ8OerYH7Hi3W",
+	"Mqo02wLlKvjB+GYDXJGKjgn460o0xt/ELgGDNIKua+GNdoEctO3JHusU5Pc8AJnzArp0yEDpUS8Imsp9",
+	"oWf+Cg2fTtMrzB+oSn1VaRO6SN0nWfo5hhi++/3si+bC+nY8MTX5hby/3YvOfuo2LvrzvT3QUcsk+sJl",
+	"vvz53p5ibJIzyLaCt5CSuqmhDtp/vuuPxUej6snF5AHfVA98S54HNw+RSbg1J9NvBUChsRB+Lovdns4X",
+	"GF4L9my4EZjEBg9U6OIpJWPOveE+9RLlsS1LO1FQTbOhvkhRrrmhe/cskduzkgVkeekV78DpCb1xf/aJ",
+	"Y9Gl4BpuQLCC73Q0QsiXyz4NRpTd3f2VYtjOpbMxcuslNpaq8nOhmpwrTHx1BT7dm40kiU+md9rAOl5q",
+	"XLaYJdrYR92UMuRwGxyxIk5qhaqKRnMJFO9v/ycAAP//",
 }
 
 // decodeSpec returns the embedded OpenAPI spec as raw JSON bytes,

@@ -33,6 +33,8 @@ type Options struct {
 	Members Members
 	// Listeners closes and opens its MQTT listeners.
 	Listeners Listeners
+	// Connectors are its web hooks and bridges.
+	Connectors Connectors
 }
 
 // Monitor watches one node, and asks the others. Its methods may be called from any goroutine.
@@ -68,6 +70,7 @@ func New(o Options, q admin.Questions) (*Monitor, error) {
 	admin.Answer(q, askPackets, m.packets)
 	m.answerExplain(q)
 	m.answerListeners(q)
+	m.answerConnectors(q)
 	return m, nil
 }
 

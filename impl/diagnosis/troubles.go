@@ -139,6 +139,7 @@ func (m *Monitor) alarms(beside []api.Trouble) (found []api.Trouble) {
 		t.Message = sentence(a.Title, a.Summary)
 		name, of := a.ID, func(prefix string) bool { return strings.HasPrefix(a.ID, prefix) }
 		switch {
+		case of("queue_high_watermark.$node/outbox/"): // it is no client
 		case of("queue_high_watermark."), a.ID == "store_failed": // see slowClients and disk
 			continue
 		case of("node_down."):

@@ -1,0 +1,75 @@
+<script setup lang="ts">
+// Web hooks and bridges, a row for each node. What is done to one is done on all nodes.
+import { computed } from 'vue'
+import { ask, lacewing, type Schemas } from '../api'
+import { count, moment, plain, rate, since } from '../format'
+import Name from '../parts/Name.vue'
+import Table, { type Column } from '../parts/Table.vue'
+import { poll } from '../poll'
+import { attempt, sure } from '../sure'
+import { t } from '../texts'
+
+type Row = Schemas['Connector']
+const c = t.connectors
+const { data, error, again } = poll((signal) => ask(lacewing.GET('/connectors', { signal })), 2)
+const id = (r: Row) => `${r.kind} ${r.name} ${r.node}`
+
+// A node that only hands its messages over has nothing to say, unless they wait there or nobody else has a row.
+const rows = computed(() => {
+	const all = data.value?.items
+	const told = (r: Row) => all!.some((other) => other.kind === r.kind && other.name === r.name && other.state !== 'standby')
+	return all?.filter((r) => r.state !== 'standby' || r.queue || r.dropped || r.late || !told(r))
+})
+const failed = computed(() => rows.value?.filter((r) => r.error) ?? [])
+
+async function act({ kind, name }: Row, action: 'start' | 'stop' | 'purge') {
+	if (action !== 'start' && (await sure({ title: c.sure[action](name), text: c.means[action], action: c[action] })) === undefined) return
+	await attempt(async () => {
+		await ask(lacewing.POST('/connectors/{kind}/{name}/actions', { params: { path: { kind, name } }, body: { action } }))
+		return c.done[action](name)
+	})
+	again()
+}
+
+const signs: Partial<Record<Row['state'], [string, string?]>> = { running: ['✓'], away: ['■', 'critical'], removed: ['▲', 'warning'] }
+const columns: Column<Row>[] = [
+	{ id: 'name', head: c.name, text: (r) => r.name },
+	{ id: 'state', head: t.clients.state },
+	{ id: 'address', head: t.clients.address, from: 'l' },
+	{ id: 'queue', head: c.queue, text: (r) => count(r.queue), figure: true },
+	{ id: 'oldest', head: c.oldest, text: (r) => since(r.oldest), figure: true, from: 'm' },
+	{ id: 'out', head: c.out, text: (r) => rate(r.out), figure: true, from: 'm' },
+	{ id: 'in', head: c.in, text: (r) => (r.kind === 'bridge' ? rate(r.in) : ''), figure: true, from: 'm' },
+	{ id: 'dropped', head: c.dropped, text: (r) => count(r.dropped), figure: true, from: 'm' },
+	{ id: 'late', head: c.late, about: c.late_about, text: (r) => (r.kind === 'bridge' ? count(r.late) : ''), figure: true, from: 'l' },
+	{ id: 'node', head: t.clients.node, text: (r) => r.node, from: 'm' },
+	{ id: 'do', head: '', figure: true, wraps: true },
+]
+const errors: Column<Row>[] = [
+	{ id: 'name', head: c.name, text: (r) => r.name },
+	{ id: 'error', head: c.error, wraps: true },
+	{ id: 'at', head: t.events.at, text: (r) => moment(r.error_at), from: 'm' },
+	{ id: 'node', head: t.clients.node, text: (r) => r.node, from: 'm' },
+]
+</script>
+
+<template>
+	<h1 class="unseen">{{ t.menu.connectors }}</h1>
+	<p v-if="error" class="warning" role="alert">▲ {{ data ? t.common.old(error) : error }}</p>
+	<Table :label="t.menu.connectors" :columns="columns" :rows="rows" :by="id" :none="c.none">
+		<template #state="{ row }"><span :class="signs[row.state]?.[1]">{{ signs[row.state]?.[0] ?? '·' }} {{ c.states[row.state] }}</span></template>
+		<template #address="{ row }"><Name v-if="row.address" :text="row.address" /></template>
+		<template #do="{ row }">
+			<button v-if="row.queue" type="button" class="plain" @click="act(row, 'purge')">{{ c.purge }} …</button>
+			{{ ' ' }}
+			<button v-if="row.state === 'stopped'" type="button" class="plain" @click="act(row, 'start')">{{ c.start }}</button>
+			<button v-else-if="row.state !== 'removed'" type="button" class="plain" @click="act(row, 'stop')">{{ c.stop }} …</button>
+		</template>
+	</Table>
+	<section v-if="failed.length">
+		<h2>{{ c.errors }}</h2>
+		<Table :label="c.errors" :columns="errors" :rows="failed" :by="id">
+			<template #error="{ row }">{{ plain(row.error!) }}</template>
+		</Table>
+	</section>
+</template>

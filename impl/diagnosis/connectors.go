@@ -1,0 +1,87 @@
+package diagnosis
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/plugins"
+)
+
+const (
+	askConnectors = "connectors"
+	askSteer      = "connector.steer"
+)
+
+// Connectors are the web hooks and bridges of a node.
+type Connectors interface {
+	Connectors() []plugins.Connector
+	Steer(ctx context.Context, kind, name string, a plugins.Action) error
+}
+
+// steering is what the nodes are told to do with one.
+type steering struct {
+	Kind, Name string
+	Action     plugins.Action
+}
+
+// Connectors shows web hooks and bridges, by kind, name and node.
+func (m *Monitor) Connectors(ctx context.Context) (api.Connectors, error) {
+	all, err := admin.Ask[[]api.Connector](ctx, m.admin, "", askConnectors, struct{}{})
+	out := api.Connectors{Items: []api.Connector{}}
+	for _, of := range all {
+		out.Items = append(out.Items, of.Value...)
+	}
+	slices.SortStableFunc(out.Items, func(a, b api.Connector) int {
+		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name))
+	})
+	return out, err
+}
+
+// Steer does something with one on all nodes. SessionNotFound where none has it, ConfigRefused.
+func (m *Monitor) Steer(ctx context.Context, kind, name string, a api.ConnectorAction) error {
+	action := plugins.Action{Verb: string(a.Action), Topic: deref(a.Topic), QoS: *cmp.Or(a.Qos, new(1))}
+	all, err := admin.Ask[bool](ctx, m.admin, "", askSteer, steering{kind, name, action})
+	if err == nil && !slices.ContainsFunc(all, func(of admin.Of[bool]) bool { return of.Value }) {
+		return &admin.Error{Kind: admin.SessionNotFound, Subject: name, Message: "there is no such " + kind}
+	}
+	return err
+}
+
+func (m *Monitor) answerConnectors(q admin.Questions) {
+	own := m.o.Connectors
+	if own == nil {
+		return
+	}
+	admin.Answer(q, askConnectors, func(context.Context, struct{}) (rows []api.Connector, _ error) {
+		for _, c := range own.Connectors() {
+			rows = append(rows, m.connector(c))
+		}
+		return rows, nil
+	})
+	admin.Answer(q, askSteer, func(ctx context.Context, s steering) (bool, error) {
+		err := own.Steer(ctx, s.Kind, s.Name, s.Action)
+		if err != nil && !errors.Is(err, plugins.ErrNoConnector) {
+			return false, &admin.Error{Kind: admin.ConfigRefused, Message: err.Error()}
+		}
+		return err == nil, nil
+	})
+}
+
+func (m *Monitor) connector(c plugins.Connector) api.Connector {
+	row := api.Connector{
+		Node: m.o.Node, Kind: api.ConnectorKind(c.Kind), Name: c.Name, State: api.ConnectorState(c.State), Address: some(c.Address),
+		Queue: c.Queue, QueueBytes: int64(c.QueueBytes), Oldest: some(c.Oldest.UTC()),
+		Sent: c.Sent, Received: c.Received, Dropped: c.Dropped, Late: c.Late, Out: c.Out, In: c.In,
+		Error: some(c.Error), ErrorAt: some(c.ErrorAt.UTC()),
+		Forwards: append([]string{}, c.Forwards...), Subscriptions: []api.BridgeSubscription{},
+	}
+	for _, filter := range slices.Sorted(maps.Keys(c.Subscriptions)) {
+		row.Subscriptions = append(row.Subscriptions, api.BridgeSubscription{Topic: filter, Qos: c.Subscriptions[filter]})
+	}
+	return row
+}

@@ -22,7 +22,7 @@ setup:
 # computes, and is not watched: that takes more than half of the start of a node. Vet is a matter of lint.
 UNWATCHED = -gcflags=golang.org/x/crypto/blowfish=-race=false -gcflags=github.com/oasdiff/yaml3=-race=false
 race:
-	GORACE=atexit_sleep_ms=0 go test -race $(UNWATCHED) -vet=off -shuffle=on -short -timeout 20m ./cluster ./config ./ctl ./engine/... ./impl/... ./node ./plugins/... ./raftstore ./conformance/mqtt
+	GORACE=atexit_sleep_ms=0 go test -race $(UNWATCHED) -vet=off -shuffle=on -short -timeout 20m ./cluster ./config ./ctl ./engine/... ./impl/... ./node ./plugins/... ./raftstore ./conformance/mqtt ./conformance/connectors
 
 # check is what has to hold before a change lands; check-rest is check without the tests, for CI, which runs them first.
 check: test check-rest

@@ -6,7 +6,7 @@ cd "$(dirname "$0")/.."
 missing=()
 
 # command -> Debian package that brings it
-debian=(mosquitto_pub:mosquitto-clients rpm:rpm dpkg-deb:dpkg systemd-analyze:systemd busybox:busybox-static ip:iproute2 nft:nftables
+debian=(mosquitto:mosquitto mosquitto_pub:mosquitto-clients rpm:rpm dpkg-deb:dpkg systemd-analyze:systemd busybox:busybox-static ip:iproute2 nft:nftables
 	postgres:postgresql mariadbd:mariadb-server-core redis-server:redis-server slapd:slapd ldapadd:ldap-utils openssl:openssl chromium:chromium)
 PATH=$PATH:/usr/sbin:$(echo /usr/lib/postgresql/*/bin) # where Debian has servers
 want=()

@@ -99,12 +99,12 @@ lists:
   - at: /result
     in: [v2.node_plugins]
     key: name
-    lack: [emq_coap, emq_lua_hook, emq_lwm2m, emq_sn, emq_stomp, emq_web_hook]
+    lack: [emq_coap, emq_lua_hook, emq_lwm2m, emq_sn, emq_stomp]
     reason: plugins that the server does not have are not listed
   - at: ''
     in: [v3/v3.list_node_plugins]
     key: name
-    lack: &v3 [emqx_coap, emqx_lwm2m, emqx_sn, emqx_stomp, emqx_web_hook]
+    lack: &v3 [emqx_coap, emqx_lwm2m, emqx_sn, emqx_stomp]
     reason: plugins that the server does not have are not listed
   - {at: /data, in: [v3-code/v3.list_node_plugins], key: name, lack: *v3, reason: plugins that the server does not have are not listed}
   - {at: '**/plugins', in: [v3.list_all_plugins], key: name, lack: *v3, reason: plugins that the server does not have are not listed}

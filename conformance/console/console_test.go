@@ -73,6 +73,7 @@ func cluster(t *testing.T) []*node.Node {
 			"listener.tcp.external": "127.0.0.1:0", "listener.tcp.internal": "off", "listener.ssl.external": "off",
 			"listener.ws.external": "off", "listener.wss.external": "off",
 			"management.listener.http": "127.0.0.1:0", "dashboard.listener.http": "127.0.0.1:0",
+			"bridge.cloud.address": "http://cloud.example", "bridge.cloud.forwards": "plant/#", // an address that it refuses to dial
 			"zone.external.max_mqueue_len": "100", // so that a queue is soon full
 		}
 		wg.Go(func() {
@@ -178,6 +179,7 @@ func people(t *testing.T, nodes []*node.Node) {
 }
 
 func TestConsole(t *testing.T) {
+	t.Parallel()
 	browser, script := program(t, "chromium"), program(t, "node")
 	nodes := cluster(t)
 	people(t, nodes)

@@ -2,7 +2,7 @@
 // browser.mjs calls it with its page and its helpers.
 
 /** Names of the views, for the tests that look at each. */
-export const views = ['topics', 'topics/plant%2F7%2Fspeed', 'subscriptions', 'why', 'cluster', 'access', 'access/apps', 'access/devices', 'access/bans', 'access/rules', 'plugins', 'plugins/emqx_auth_http', 'listeners', 'settings', 'history']
+export const views = ['topics', 'topics/plant%2F7%2Fspeed', 'subscriptions', 'why', 'cluster', 'access', 'access/apps', 'access/devices', 'access/bans', 'access/rules', 'plugins', 'plugins/emqx_auth_http', 'connectors', 'listeners', 'settings', 'history']
 
 export default async function ({ page, step, same, go, button, link, row, text, answer }) {
 	const region = (name) => page.getByRole('region', { name, exact: true })
@@ -185,6 +185,20 @@ export default async function ({ page, step, same, go, button, link, row, text, 
 		await row('emqx_auth_username').getByRole('button', { name: 'Unload' }).click()
 		await answer('Unload')
 		await row('emqx_auth_username').getByRole('button', { name: 'Load' }).waitFor()
+	})
+
+	await step('Hooks & bridges: a bridge says why it does not connect, is stopped, emptied and started', async () => {
+		await link('Hooks & bridges').click()
+		const bridge = (state) => region('Hooks & bridges').getByRole('row').filter({ hasText: 'cloud' }).filter({ hasText: state }).first()
+		await region('Last errors').getByText('bridge.cloud.address is not').first().waitFor()
+		await bridge('not reached').getByRole('button', { name: 'Stop' }).click()
+		await answer('Stop')
+		await text('cloud is stopped.').waitFor()
+		await button('Empty').first().click()
+		await answer('Empty')
+		await button('Empty').first().waitFor({ state: 'detached' })
+		await bridge('stopped').getByRole('button', { name: 'Start' }).click()
+		await bridge('not reached').waitFor()
 	})
 
 	await step('Listeners: one of another node is closed and opened again', async () => {

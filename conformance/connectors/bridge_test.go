@@ -1,0 +1,231 @@
+package connectors
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/testclient"
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+)
+
+// bridge gives the settings of one; keys are without "bridge.far.".
+func bridge(address string, keys ...string) (settings []string) {
+	for _, k := range append([]string{"address=" + address, "reconnect_interval=50ms", "keepalive=0", "retry_interval=0"}, keys...) {
+		settings = append(settings, "bridge.far."+k)
+	}
+	return settings
+}
+
+// ways are those in which a bridge keeps its messages from coming back.
+var ways = map[string]string{"no-local": "proto_ver=mqttv5", "bit": "bridge_mode=on", "echo": "proto_ver=mqttv4", "echo31": "proto_ver=mqttv3"}
+
+// TestSharedTopic: one topic in both directions. Each side gets each message once, with its QoS, equal ones too.
+func TestSharedTopic(t *testing.T) {
+	for name, way := range ways {
+		t.Run(name, func(t *testing.T) {
+			far := startMosquitto(t)
+			b := start(t, bridge(far.address, way, "forwards=t/#,t/+", "subscription.1.topic=t/#", "subscription.1.qos=2")...)
+			b.await(api.ConnectorRunning)
+			here, there := connect(t, b.address(), "here", "t/#"), connect(t, far.address, "there", "t/#")
+			for qos := range packet.QoS(3) {
+				for _, from := range []client{here, there, there, here} {
+					from.publish("t/x", qos, "on")
+					here.want("t/x", qos, "on")
+					there.want("t/x", qos, "on")
+				}
+			}
+			for _, from := range []client{there, here} {
+				from.publish("t/end", 2, "end")
+				here.want("t/end", 2, "end")
+				there.want("t/end", 2, "end")
+			}
+		})
+	}
+}
+
+// TestRetained: values and their clearing cross, and a new connection brings only what has changed.
+func TestRetained(t *testing.T) {
+	for name, way := range ways {
+		t.Run(name, func(t *testing.T) {
+			far := startMosquitto(t)
+			net := newLine(t, far.address)
+			there := connect(t, far.address, "there")
+			for _, topic := range []string{"r/same", "r/theirs", "r/ours"} {
+				there.retain(topic, "1")
+			}
+			b := start(t, bridge(net.address, way, "clean_start=true", "forwards=r/#", "subscription.1.topic=r/#")...)
+			kept := func(topic string) bool { return b.Engine().RetainedOf(topic) != nil }
+			eventually(t, "the values have come", func() bool { return kept("r/same") && kept("r/theirs") && kept("r/ours") })
+
+			net.set(false)
+			b.await(api.ConnectorAway)
+			here := connect(t, b.address(), "here")
+			here.retain("r/ours", "2")
+			there.retain("r/theirs", "2")
+			must(t, here.Subscribe("r/#", 1))
+			must(t, there.Subscribe("r/ours", 1))
+			for range 3 {
+				_, err := here.Message()
+				must(t, err)
+			}
+			net.set(true)
+			there.want("r/ours", 1, "1", "2")
+			there.retain("r/same", "")
+			here.want("r/theirs", 1, "2")
+			here.want("r/same", 1, "")
+			if kept("r/same") {
+				t.Error("what was cleared there is retained here")
+			}
+			here.retain("r/ours", "")
+			there.want("r/ours", 1, "")
+			late := connect(t, far.address, "late", "r/ours")
+			there.publish("r/ours", 1, "first")
+			late.want("r/ours", 1, "first")
+		})
+	}
+}
+
+func TestResendRetained(t *testing.T) {
+	far := newPuppet(t)
+	b := start(t, bridge(far.address, "start_type=manual", "forwards=r/#", "resend_retained=on")...)
+	connect(t, b.address(), "here").retain("r/x", "kept")
+	b.act(api.ActionStart, "")
+	for range 2 {
+		far.accept(packet.V311, packet.Connack{SessionPresent: true})
+		far.ack(packet.TypePuback, far.want("kept").PacketID)
+		b.awaitEmpty()
+		far.Close()
+	}
+}
+
+// TestCarriers: prefixes both ways, and large messages at once in both, over each kind of connection.
+func TestCarriers(t *testing.T) {
+	far := start(t, "listener.ssl.external=127.0.0.1:0", "listener.ws.external=127.0.0.1:0", "listener.wss.external=127.0.0.1:0")
+	large := slices.Repeat([]string{strings.Repeat("x", 500_000)}, 10)
+	for scheme, kind := range map[string]string{"mqtt": "tcp", "mqtts": "ssl", "ws": "ws", "wss": "wss"} {
+		t.Run(scheme, func(t *testing.T) {
+			b := start(t, bridge(scheme+"://"+far.Addr("mqtt:"+kind+" external"), "forwards=up", "mountpoint=${node}/",
+				"subscription.1.topic="+scheme, "receive_mountpoint=in/")...)
+			if scheme == "mqtts" {
+				b.awaitError("certificate")
+			}
+			b.restart("bridge.far.verify=verify_none")
+			b.await(api.ConnectorRunning)
+			b.act(api.ActionStop, "")
+			here, there := connect(t, b.address(), "here", "in/#"), connect(t, far.address(), "there", "+/up")
+			here.publish("up", 1, large...)
+			there.publish(scheme, 1, large...)
+			b.act(api.ActionStart, "")
+			there.want(b.Name()+"/up", 1, large...)
+			here.want("in/"+scheme, 1, large...)
+		})
+	}
+}
+
+// TestRing: of three brokers each forwards all to the next.
+func TestRing(t *testing.T) {
+	at := []string{freeAddress(t), freeAddress(t), freeAddress(t)}
+	for i := range at {
+		start(t, append(bridge(at[(i+1)%3], "proto_ver=mqttv5", "forwards=t"), "listener.tcp.external="+at[i])...)
+	}
+	first, second := connect(t, at[0], "first", "t"), connect(t, at[1], "second", "t")
+	for _, payload := range numbers(0, 3) {
+		first.publish("t", 1, payload)
+		first.want("t", 1, payload, payload) // it comes round once, by a client like any other
+		second.want("t", 1, payload)
+	}
+}
+
+// TestQueue: messages wait from the start of the bridge on, over restarts, up to the bound.
+func TestQueue(t *testing.T) {
+	far := startMosquitto(t)
+	net := newLine(t, far.address)
+	net.set(false)
+	b := start(t, bridge(net.address, "start_type=manual", "forwards=t", "queue.max_len=50")...)
+	here, there := connect(t, b.address(), "here"), connect(t, far.address, "there", "#")
+	here.publish("t", 1, "before the start")
+	if c := b.row(); c.State != api.ConnectorStopped || c.Queue != 0 {
+		t.Errorf("not started: %+v", c)
+	}
+	b.act(api.ActionStart, "")
+	here.publish("t", 1, "purged")
+	b.act(api.ActionPurge, "")
+	here.publish("t", 2, numbers(0, 60)...)
+	b.awaitAlarm("outbox_drops.bridge/far")
+	b.awaitAlarm("far end of bridge far")
+	if _, sessions := b.Engine().Sessions(0, 0); b.row().Dropped != 10 || sessions != 1 {
+		t.Errorf("%d sessions, %+v", sessions, b.row())
+	}
+	b.act(api.ActionAddForward, "more")
+	b.act(api.ActionDelForward, "t")
+	b.restart()
+	net.set(true)
+	there.want("t", 2, numbers(10, 60)...)
+	here = connect(t, b.address(), "here")
+	here.publish("t", 1, "deleted")
+	here.publish("more", 1, "added")
+	there.want("more", 1, "added")
+}
+
+// TestMoves: one node runs the bridge for all, also for one that does not have it in its configuration.
+func TestMoves(t *testing.T) {
+	t.Parallel()
+	far := startMosquitto(t)
+	net := newLine(t, far.address)
+	settings := bridge(net.address, "client_id=site", "forwards=up/#", "subscription.1.topic=down", "subscription.1.qos=2")
+	nodes := cluster(t, settings, settings, nil)
+	runner, heir, bare := nodes[0], nodes[1], nodes[2]
+	eventually(t, "one runs it", func() bool {
+		runner, heir = heir, runner
+		return runner.row().State == api.ConnectorRunning
+	})
+	heir.await(api.ConnectorStandby)
+	bare.await(api.ConnectorStandby)
+	there := connect(t, far.address, "there", "up/#")
+	var clients []client
+	for i, b := range []*broker{runner, heir, bare} {
+		clients = append(clients, connect(t, b.address(), fmt.Sprint("c", i), "down"))
+		for qos := range packet.QoS(3) {
+			clients[i].publish("up/x", qos, "a", "b")
+			there.want("up/x", qos, "a", "b")
+		}
+	}
+	runner.awaitEmpty()
+
+	net.set(false)
+	clients[0].publish("up/late", 2, numbers(0, 20)...)
+	runner.stop()
+	leaveOpen(t, far.address, "site")
+	there.publish("down", 2, "meanwhile")
+	eventually(t, "the link is down", func() bool { return !slices.ContainsFunc(bare.Engine().Links(), linkTo(runner)) })
+	clients[2].publish("up/x", 2, numbers(0, 20)...)
+	net.set(true)
+	there.want("up/open", 2, "half sent")
+	there.want("up/x", 2, numbers(0, 20)...)
+	clients[1].want("down", 2, "meanwhile")
+	clients[2].want("down", 2, "meanwhile")
+
+	must(t, runner.start())
+	there.want("up/late", 2, numbers(0, 20)...)
+	eventually(t, "it says that they were late", func() bool { return runner.row().Late == 20 })
+	clients[2].publish("up/end", 2, "nothing twice")
+	there.want("up/end", 2, "nothing twice")
+}
+
+func linkTo(b *broker) func(engine.LinkInfo) bool {
+	return func(l engine.LinkInfo) bool { return l.Peer == b.Store().NodeID() && l.Connected }
+}
+
+// leaveOpen does what a node does that dies in a handshake: the far end waits for the PUBREL of the identifier 1.
+func leaveOpen(t *testing.T, address, id string) {
+	c, err := testclient.Open(address, packet.Connect{Version: packet.V311, ClientID: id})
+	must(t, err)
+	defer c.Close()
+	p := &puppet{Conn: c, t: t}
+	p.send(&packet.Publish{Topic: []byte("up/open"), Payload: []byte("half sent"), QoS: 2, PacketID: 1})
+	p.wantAck(packet.TypePubrec, 1)
+}

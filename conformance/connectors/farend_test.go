@@ -1,0 +1,212 @@
+package connectors
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"os/user"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/testclient"
+)
+
+// mosquitto is a process of that broker.
+type mosquitto struct {
+	t                     testing.TB
+	program, dir, address string
+	cmd                   *exec.Cmd
+}
+
+// startMosquitto takes further lines of its configuration. Without the program the test is skipped; in CI it fails.
+func startMosquitto(t testing.TB, lines ...string) *mosquitto {
+	t.Helper()
+	program, err := exec.LookPath("mosquitto")
+	if err != nil {
+		program, err = exec.LookPath("/usr/sbin/mosquitto")
+	}
+	if err != nil && os.Getenv("CI") == "" {
+		t.Skipf("%v (see tools/setup.sh)", err)
+	}
+	must(t, err)
+	me, err := user.Current()
+	must(t, err)
+	m := &mosquitto{t: t, program: program, dir: t.TempDir(), address: freeAddress(t)}
+	_, port, _ := net.SplitHostPort(m.address)
+	must(t, os.WriteFile(filepath.Join(m.dir, "conf"), fmt.Appendf(nil,
+		"user %s\nlistener %s 127.0.0.1\nallow_anonymous true\npersistence true\nmax_queued_messages 1000000\nset_tcp_nodelay true\nlog_type error\n%s\n",
+		me.Username, port, strings.Join(lines, "\n")), 0o600))
+	m.start()
+	t.Cleanup(func() { m.end(syscall.SIGKILL) })
+	return m
+}
+
+func (m *mosquitto) start() {
+	m.t.Helper()
+	m.cmd = exec.Command(m.program, "-c", "conf")
+	m.cmd.Dir, m.cmd.Stderr = m.dir, m.t.Output()
+	must(m.t, m.cmd.Start())
+	eventually(m.t, "mosquitto answers", func() bool {
+		c, err := testclient.Open(m.address, packet.Connect{CleanStart: true})
+		return err == nil && c.Close() == nil
+	})
+}
+
+func (m *mosquitto) end(s syscall.Signal) {
+	_ = m.cmd.Process.Signal(s) // it may have ended
+	_ = m.cmd.Wait()            // by the signal
+}
+
+// save has it write what it has. It acknowledges from memory: a kill without this loses and repeats by itself.
+func (m *mosquitto) save() {
+	m.t.Helper()
+	file := filepath.Join(m.dir, "mosquitto.db")
+	must(m.t, os.RemoveAll(file))
+	must(m.t, m.cmd.Process.Signal(syscall.SIGUSR1))
+	eventually(m.t, "mosquitto has saved", func() bool { _, err := os.Stat(file); return err == nil })
+}
+
+// line is the network to a far end.
+type line struct {
+	address string
+	slow    atomic.Int64 // so many pieces are delayed
+
+	mu    sync.Mutex
+	down  bool
+	conns []net.Conn
+}
+
+func newLine(t testing.TB, to string) *line {
+	t.Helper()
+	socket, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	l := &line{address: socket.Addr().String()}
+	t.Cleanup(func() { socket.Close(); l.set(false) })
+	go func() {
+		for {
+			near, err := socket.Accept()
+			if err != nil {
+				return
+			}
+			l.join(near, to)
+		}
+	}()
+	return l
+}
+
+func (l *line) join(near net.Conn, to string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.down {
+		if far, err := net.Dial("tcp", to); err == nil {
+			l.conns = append(l.conns, near, far)
+			go l.carry(near, far)
+			go l.carry(far, near)
+			return
+		}
+	}
+	near.Close()
+}
+
+func (l *line) carry(from, to net.Conn) {
+	defer to.Close()
+	for buf := make([]byte, 4000); ; { // so that a cut falls into packets
+		n, err := from.Read(buf)
+		if l.slow.Add(-1) >= 0 {
+			time.Sleep(50 * time.Millisecond)
+		}
+		if _, werr := to.Write(buf[:n]); err != nil || werr != nil {
+			return
+		}
+	}
+}
+
+// set cuts all connections, and says whether new ones get through.
+func (l *line) set(up bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, c := range l.conns {
+		c.Close()
+	}
+	l.down, l.conns = !up, nil
+}
+
+// puppet is a far end that does what the test says.
+type puppet struct {
+	*testclient.Conn
+	t       testing.TB
+	socket  *net.TCPListener
+	address string
+}
+
+func newPuppet(t testing.TB) *puppet {
+	t.Helper()
+	socket, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	must(t, err)
+	t.Cleanup(func() { socket.Close() })
+	return &puppet{t: t, socket: socket, address: socket.Addr().String()}
+}
+
+// accept answers the next CONNECT.
+func (p *puppet) accept(v packet.Version, ack packet.Connack) *packet.Connect {
+	p.t.Helper()
+	must(p.t, p.socket.SetDeadline(time.Now().Add(patience)))
+	for {
+		c, err := p.socket.Accept()
+		must(p.t, err)
+		p.t.Cleanup(func() { c.Close() })
+		p.Conn = testclient.New(c, v)
+		if hello, err := p.Next(patience); err == nil { // else the bridge has given that one up
+			p.send(&ack)
+			return hello.(*packet.Connect)
+		}
+	}
+}
+
+func (p *puppet) send(list ...packet.Packet) {
+	p.t.Helper()
+	must(p.t, p.Send(list...))
+}
+
+func (p *puppet) grant(code packet.ReasonCode) {
+	p.t.Helper()
+	p.send(&packet.Suback{PacketID: next[*packet.Subscribe](p).PacketID, Codes: []packet.ReasonCode{code}})
+}
+
+func (p *puppet) ack(kind packet.Type, id uint16) {
+	p.t.Helper()
+	p.send(&packet.Ack{Kind: kind, PacketID: id})
+}
+
+func (p *puppet) wantAck(kind packet.Type, id uint16) {
+	p.t.Helper()
+	if a := next[*packet.Ack](p); a.Kind != kind || a.PacketID != id {
+		p.t.Fatalf("got %+v, want %v of %d", a, kind, id)
+	}
+}
+
+func (p *puppet) want(payload string) *packet.Publish {
+	p.t.Helper()
+	m := next[*packet.Publish](p)
+	if string(m.Payload) != payload {
+		p.t.Fatalf("got %.100q, want %q", m.Payload, payload)
+	}
+	return m
+}
+
+func next[T packet.Packet](p *puppet) T {
+	p.t.Helper()
+	got, err := p.Next(patience)
+	wanted, ok := got.(T)
+	if !ok {
+		p.t.Fatalf("got %T %+v, %v; want %T", got, got, err, wanted)
+	}
+	return wanted
+}

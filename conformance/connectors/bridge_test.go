@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lacewing-mqtt/lacewing/ctl/ask"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
@@ -214,6 +215,14 @@ func TestMoves(t *testing.T) {
 	eventually(t, "it says that they were late", func() bool { return runner.row().Late == 20 })
 	clients[2].publish("up/end", 2, "nothing twice")
 	there.want("up/end", 2, "nothing twice")
+
+	heir.awaitEmpty()
+	heir.act(api.ActionStop, "")
+	clients[1].publish("up/x", 2, numbers(0, 20)...)
+	must(t, ask.Do(heir.api.Own.DrainNode(t.Context(), heir.Name())))
+	heir.awaitEmpty() // a node that is drained hands the bridge over, with its queue
+	runner.act(api.ActionStart, "")
+	there.want("up/x", 2, numbers(0, 20)...)
 }
 
 func linkTo(b *broker) func(engine.LinkInfo) bool {

@@ -28,6 +28,7 @@ type bridge struct {
 	// Guarded by plugin.mu.
 	settings   *settings // nil: this node's configuration does not have it
 	restored   bool      // the outbox collects what it did before the start
+	ranHere    bool      // or may have, before the start: what waits here may be overtaken
 	collecting []string
 	vacant     time.Time // since when its lease is to be had; zero: it is not
 	toldLate   time.Time
@@ -129,6 +130,7 @@ func (b *bridge) step(ctx context.Context, synced bool) {
 		l = b.elect(ctx, records, p)
 	}
 	here := l.Node == b.env.Store.NodeID()
+	b.ranHere = b.ranHere || here || b.restored
 	if !here && !l.Since.IsZero() {
 		p.intake, p.known, p.started, p.elsewhere = l.intake, true, true, true
 	}
@@ -174,7 +176,7 @@ func (b *bridge) collect(filters []string) {
 func (b *bridge) passOn(l lease) {
 	oldest := b.queue.Info().Oldest
 	n := b.queue.PassOn(l.Node)
-	if n == 0 || oldest.IsZero() || oldest.After(l.Since) {
+	if n == 0 || !b.ranHere || oldest.IsZero() || oldest.After(l.Since) {
 		return
 	}
 	b.queue.Late.Add(int64(n))

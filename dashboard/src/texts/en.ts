@@ -464,7 +464,7 @@ const en = {
 	},
 	connectors: {
 		see: 'See hooks and bridges',
-		none: 'There are none. Under Plugins, emqx_web_hook posts events to a web service, and emqx_bridge_mqtt has the bridges.',
+		none: 'There are none. The plugin emqx_web_hook posts events to a web service; a bridge begins with bridge.NAME.address in the configuration.',
 		name: 'Name',
 		queue: 'Queue',
 		oldest: 'Oldest',

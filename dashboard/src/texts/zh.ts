@@ -479,7 +479,7 @@ const zh: Texts = {
 	},
 	connectors: {
 		see: '查看钩子与桥接',
-		none: '暂无。在“插件”中，emqx_web_hook 将事件发送到 Web 服务，emqx_bridge_mqtt 提供桥接。',
+		none: '暂无。插件 emqx_web_hook 将事件发送到 Web 服务；桥接通过配置中的 bridge.NAME.address 建立。',
 		name: '名称',
 		queue: '队列',
 		oldest: '最早',

@@ -1,0 +1,18 @@
+//go:build linux || darwin || freebsd
+
+package sandbox
+
+import (
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// threadTime is how long this thread has had a processor.
+func threadTime() time.Duration {
+	var t unix.Timespec
+	if unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &t) != nil {
+		return time.Since(epoch)
+	}
+	return time.Duration(t.Nano())
+}

@@ -1,0 +1,158 @@
+package luahook
+
+import (
+	"strings"
+
+	lua "github.com/yuin/gopher-lua"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/topic"
+	"github.com/lacewing-mqtt/lacewing/plugins"
+)
+
+type event int
+
+const (
+	onConnected event = iota
+	onDisconnected
+	onSubscribe
+	onUnsubscribe
+	onSubscribed
+	onUnsubscribed
+	onPublish
+	onDelivered
+	onAcked
+	events // how many there are
+)
+
+var functions = [events]string{
+	onConnected: "on_client_connected", onDisconnected: "on_client_disconnected",
+	onSubscribe: "on_client_subscribe", onUnsubscribe: "on_client_unsubscribe",
+	onSubscribed: "on_session_subscribed", onUnsubscribed: "on_session_unsubscribed",
+	onPublish: "on_message_publish", onDelivered: "on_message_delivered", onAcked: "on_message_acked",
+}
+
+// hooks are those of the engine that make up one event.
+func (p *Scripts) hooks(e event) (h engine.Hooks) {
+	askFilter := func(c *engine.ClientInfo, s *engine.Subscription) packet.ReasonCode { return p.filter(e, c, s) }
+	tellFilter := func(c engine.ClientName, s engine.Subscription) {
+		if filter, _ := topic.CutLocal(s.Filter); !hidden(filter) {
+			p.tell(e, c, lua.LString(filter))
+		}
+	}
+	tellMessage := func(c engine.ClientName, m *engine.Message) {
+		if !hidden(m.Topic) {
+			p.tell(e, c, messageOf(m).args()...)
+		}
+	}
+	switch e {
+	case onConnected:
+		h.ClientConnected = func(c engine.ClientInfo) { p.tell(e, names(&c), returnCode(packet.Success)) }
+		h.ClientRefused = func(c engine.ClientInfo, code packet.ReasonCode) { p.tell(e, names(&c), returnCode(code)) }
+	case onDisconnected:
+		h.ClientDisconnected = func(c engine.ClientInfo, reason string) { p.tell(e, names(&c), lua.LString(reason)) }
+	case onSubscribe:
+		h.Subscribe = askFilter
+	case onUnsubscribe:
+		h.Unsubscribing = askFilter
+	case onSubscribed:
+		h.Subscribed = func(c engine.ClientName, s engine.Subscription, _ bool) { tellFilter(c, s) }
+	case onUnsubscribed:
+		h.Unsubscribed = tellFilter
+	case onPublish:
+		h.Publish = p.publish // without Foresee: that has no payload, by which most scripts decide
+	case onDelivered:
+		h.DeliveredTo = tellMessage
+	case onAcked:
+		h.AckedBy = tellMessage
+	}
+	return h
+}
+
+// tell calls the scripts of an event whose results do not count.
+func (p *Scripts) tell(e event, c engine.ClientName, args ...lua.LValue) {
+	var room [4]lua.LValue
+	for _, s := range *p.bound[e].Load() {
+		s.call(e, c, room[:0], args...)
+	}
+}
+
+// publish hands a message from script to script. m changes only at the end: where the access rules have to be fetched,
+// the engine calls once more with it. BenchmarkPublish has the cost: four allocations for a script that does nothing.
+func (p *Scripts) publish(m *engine.Message) (handled bool, code packet.ReasonCode) {
+	if hidden(m.Topic) {
+		return false, packet.Success
+	}
+	c := engine.ClientName{ClientID: m.From, Username: m.Username, HasUsername: m.HasUsername}
+	var room [4]lua.LValue
+	came := messageOf(m)
+	now := came
+	for _, s := range *p.bound[onPublish].Load() {
+		results, ok := s.call(onPublish, c, room[:0], now.args()...)
+		if !ok {
+			continue
+		} else if cancels(results) {
+			return true, packet.NoMatchingSubscribers
+		}
+		if next, err := readMessage(results); err != nil {
+			s.refuse(onPublish, c, err)
+		} else if now = next; hidden(now.topic) {
+			break
+		}
+	}
+	if now.topic != came.topic {
+		to := strings.Clone(now.topic) // a piece of the payload would keep all of it in memory
+		if !plugins.MayPublish(p.engine, m, to) {
+			return false, packet.NotAuthorized
+		}
+		m.Topic = to
+	}
+	if now.payload != came.payload {
+		m.Payload = []byte(now.payload)
+	}
+	m.QoS, m.Retain = now.qos, now.retain
+	return false, packet.Success
+}
+
+// filter does the same for a filter that is subscribed or taken back. Scripts see it without $share/group/, $queue/ or
+// $local/, so that no client gets past them by a prefix.
+func (p *Scripts) filter(e event, c *engine.ClientInfo, sub *engine.Subscription) packet.ReasonCode {
+	now := *sub
+	for _, s := range *p.bound[e].Load() {
+		bare, _ := topic.CutLocal(now.Filter)
+		if hidden(bare) {
+			break
+		}
+		results, ok := s.call(e, names(c), nil, lua.LString(bare))
+		if !ok {
+			continue
+		} else if cancels(results) {
+			return packet.ImplementationSpecificError
+		}
+		if err := readFilter(results, &now); err != nil {
+			s.refuse(e, names(c), err)
+		}
+	}
+	if e == onSubscribe && now.Filter != sub.Filter && !p.engine.Authorized(c, engine.ActionSubscribe, now.Name()) {
+		return packet.NotAuthorized
+	}
+	*sub = now
+	return packet.Success
+}
+
+// hidden topics reach no script.
+func hidden(name string) bool { return strings.HasPrefix(name, "$") }
+
+func names(c *engine.ClientInfo) engine.ClientName {
+	return engine.ClientName{ClientID: c.ClientID, Username: c.Username, HasUsername: c.HasUsername}
+}
+
+// returnCode is that of MQTT 3.1.1, and "not authorized" for refusals that have none.
+func returnCode(code packet.ReasonCode) lua.LValue {
+	n, ok := code.ReturnCode()
+	if !ok {
+		n, _ = packet.NotAuthorized.ReturnCode()
+	}
+	return lua.LNumber(n)
+}

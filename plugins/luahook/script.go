@@ -1,0 +1,128 @@
+package luahook
+
+import (
+	"fmt"
+	"log/slog"
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	lua "github.com/yuin/gopher-lua"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/plugins/luahook/internal/sandbox"
+)
+
+const register = "register_hook"
+
+// script is a file that is loaded.
+type script struct {
+	file, path string
+	program    *sandbox.Program
+	wants      [events]bool
+
+	log             *slog.Logger
+	errors, printed ration
+	withheld        sync.Map // names of the environment that the log has told of
+
+	calls, failures atomic.Int64
+	lastError       atomic.Value // string
+}
+
+// open runs a file and asks it for its hooks.
+func (p *Scripts) open(file, path string) (*script, error) {
+	chunk, err := compile(file, path)
+	if err != nil {
+		return nil, err
+	}
+	log := p.log.With("script", file)
+	s := &script{
+		file: file, path: path, log: log,
+		errors:  ration{log: log, level: slog.LevelError, lines: 10, each: time.Minute},
+		printed: ration{log: log, level: slog.LevelInfo, lines: 100, each: time.Second},
+	}
+	var names []lua.LValue
+	s.program, names, err = sandbox.Load(chunk, register, sandbox.Options{
+		Limits: p.limits,
+		Print:  func(text string) { s.printed.say("script prints", "text", text) },
+		Getenv: func(name string) (string, bool) { return s.getenv(name, p.env) },
+		Module: (&modules{folders: p.folders, known: map[string]module{}}).get,
+	})
+	if err != nil {
+		return nil, err
+	}
+	return s, s.want(names)
+}
+
+// want takes what register_hook has returned. As in EMQ, a wrong name among right ones is only logged.
+func (s *script) want(names []lua.LValue) error {
+	where, _ := s.program.Defined(register)
+	var wrong []error
+	for _, name := range names {
+		if e := slices.Index(functions[:], name.String()); e < 0 {
+			wrong = append(wrong, fmt.Errorf("%s: %s returns %s, which is no hook", where, register, describe(name)))
+		} else if _, s.wants[e] = s.program.Defined(functions[e]); !s.wants[e] {
+			wrong = append(wrong, fmt.Errorf("%s: there is no global function %s", where, functions[e]))
+		}
+	}
+	if len(names) == 0 {
+		return fmt.Errorf("%s: %s returns nothing", where, register)
+	} else if len(wrong) == len(names) {
+		return wrong[0]
+	}
+	for _, err := range wrong {
+		s.lastError.Store(err.Error())
+		s.errors.say("hook is left out", "err", err)
+	}
+	return nil
+}
+
+func (s *script) hooks() (names []string) {
+	for e, wanted := range s.wants {
+		if wanted {
+			names = append(names, functions[e])
+		}
+	}
+	return names
+}
+
+// getenv shows only what is allowed: the environment has the cookie and the passwords of the node.
+func (s *script) getenv(name string, allowed []string) (string, bool) {
+	value, set := os.LookupEnv(name)
+	if !set || slices.Contains(allowed, name) {
+		return value, set
+	}
+	if _, told := s.withheld.LoadOrStore(name, true); !told {
+		s.errors.say("os.getenv gives nil for a variable that lua_hook.env does not name", "variable", name)
+	}
+	return "", false
+}
+
+// call calls the function of an event with the names of a client and more. The results are appended to room.
+func (s *script) call(e event, c engine.ClientName, room []lua.LValue, more ...lua.LValue) (_ []lua.LValue, ok bool) {
+	var user lua.LValue = lua.LString("undefined")
+	if c.HasUsername {
+		user = lua.LString(c.Username)
+	}
+	args := append(make([]lua.LValue, 0, 6), lua.LString(c.ClientID), user)
+	s.calls.Add(1)
+	results, err := s.program.Call(functions[e], append(args, more...), room)
+	if err != nil {
+		s.fail(e, c, err)
+	}
+	return results, err == nil
+}
+
+// refuse is the failure of a function that has returned what it may not.
+func (s *script) refuse(e event, c engine.ClientName, err error) {
+	where, _ := s.program.Defined(functions[e])
+	s.fail(e, c, fmt.Errorf("%s: %s %w", where, functions[e], err))
+}
+
+func (s *script) fail(e event, c engine.ClientName, err error) {
+	s.failures.Add(1)
+	s.lastError.Store(err.Error())
+	s.errors.say("script failed", "hook", functions[e], "clientid", c.ClientID, "err", err)
+}

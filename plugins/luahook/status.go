@@ -1,0 +1,63 @@
+package luahook
+
+import (
+	"maps"
+	"slices"
+	"strings"
+)
+
+// State says whether a script runs, or why not.
+type State string
+
+// The states of a script.
+const (
+	Loaded   State = "loaded"
+	Unloaded State = "unloaded"
+	Disabled State = "disabled"
+	Broken   State = "broken"
+)
+
+// Status is one row of the list of scripts.
+type Status struct {
+	Name, Path      string
+	State           State
+	Hooks           []string
+	Calls, Failures int64  // since it was loaded
+	Error           string // the latest
+}
+
+// List gives the scripts that run and those that are in the folders, in the order in which they are called.
+func (p *Scripts) List() ([]Status, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	on, err := p.folders.list(extension)
+	if err != nil {
+		return nil, err
+	}
+	off, err := p.folders.list(extension + disabled)
+	if err != nil {
+		return nil, err
+	}
+	rows := map[string]Status{}
+	for file, path := range off {
+		rows[strings.TrimSuffix(file, disabled)] = Status{Path: path, State: Disabled}
+	}
+	for file, path := range on {
+		rows[file] = Status{Path: path, State: Unloaded}
+	}
+	for file, err := range p.broken {
+		rows[file] = Status{Path: on[file], State: Broken, Error: err.Error()}
+	}
+	for file, s := range p.loaded {
+		row := Status{Path: s.path, State: Loaded, Hooks: s.hooks(), Calls: s.calls.Load(), Failures: s.failures.Load()}
+		row.Error, _ = s.lastError.Load().(string)
+		rows[file] = row
+	}
+	var list []Status
+	for _, file := range slices.Sorted(maps.Keys(rows)) {
+		row := rows[file]
+		row.Name = strings.TrimSuffix(file, extension)
+		list = append(list, row)
+	}
+	return list, nil
+}

@@ -183,6 +183,45 @@ paths:
         '401': {$ref: '#/components/responses/Unauthorized'}
         '409': {$ref: '#/components/responses/Refused'}
 
+  /luahook:
+    get:
+      operationId: list_scripts
+      tags: [Node]
+      summary: List the Lua scripts
+      description: Those of this node, in the order in which they are called. Needs the plugin `lua_hook`.
+      responses:
+        '200':
+          description: The scripts.
+          content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/Script'}}}}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '409': {$ref: '#/components/responses/Refused'}
+
+  /luahook/{action}:
+    post:
+      operationId: switch_script
+      tags: [Node]
+      summary: Load or unload a Lua script
+      description: |
+        `load` and `reload` read the file; if it is broken, what runs under its name goes on. `unload` holds until the
+        plugin starts again. `disable` also renames `name.lua` to `name.lua.x`; `enable` renames it back and loads it.
+        Each may be repeated. Needs the plugin `lua_hook`.
+      parameters:
+        - name: action
+          in: path
+          required: true
+          description: What to do.
+          schema: {$ref: '#/components/schemas/ScriptAction'}
+        - name: script
+          in: query
+          required: true
+          description: Name of the file, with or without `.lua`, and without a folder.
+          schema: {type: string, minLength: 1}
+      responses:
+        '204': {description: It is in effect.}
+        '401': {$ref: '#/components/responses/Unauthorized'}
+        '404': {$ref: '#/components/responses/NotFound'}
+        '409': {$ref: '#/components/responses/Refused'}
+
   /auth/test:
     post:
       operationId: test_login
@@ -1077,6 +1116,26 @@ components:
       required: [message]
       properties:
         message: {type: string}
+
+    ScriptAction:
+      type: string
+      enum: [load, unload, reload, enable, disable]
+      x-enum-varnames: [LoadScript, UnloadScript, ReloadScript, EnableScript, DisableScript]
+
+    Script:
+      type: object
+      required: [name, file, state, hooks, calls, failures]
+      properties:
+        name: {type: string, description: Without `.lua`.}
+        file: {type: string, description: Its path on the node.}
+        state:
+          type: string
+          enum: [loaded, unloaded, disabled, broken]
+          x-enum-varnames: [ScriptLoaded, ScriptUnloaded, ScriptDisabled, ScriptBroken]
+        hooks: {type: array, items: {type: string}, description: The functions that are called.}
+        calls: {type: integer, format: int64, description: Since it was loaded.}
+        failures: {type: integer, format: int64, description: 'Calls that failed, in the log or not.'}
+        error: {type: string, description: 'The latest, with file and line.'}
 
     NewPassword:
       type: object

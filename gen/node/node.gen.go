@@ -221,6 +221,57 @@ func (e PeerHomeReportKind) Valid() bool {
 	}
 }
 
+// Defines values for ScriptState.
+const (
+	ScriptBroken   ScriptState = "broken"
+	ScriptDisabled ScriptState = "disabled"
+	ScriptLoaded   ScriptState = "loaded"
+	ScriptUnloaded ScriptState = "unloaded"
+)
+
+// Valid indicates whether the value is a known member of the ScriptState enum.
+func (e ScriptState) Valid() bool {
+	switch e {
+	case ScriptBroken:
+		return true
+	case ScriptDisabled:
+		return true
+	case ScriptLoaded:
+		return true
+	case ScriptUnloaded:
+		return true
+	default:
+		return false
+	}
+}
+
+// Defines values for ScriptAction.
+const (
+	DisableScript ScriptAction = "disable"
+	EnableScript  ScriptAction = "enable"
+	LoadScript    ScriptAction = "load"
+	ReloadScript  ScriptAction = "reload"
+	UnloadScript  ScriptAction = "unload"
+)
+
+// Valid indicates whether the value is a known member of the ScriptAction enum.
+func (e ScriptAction) Valid() bool {
+	switch e {
+	case DisableScript:
+		return true
+	case EnableScript:
+		return true
+	case LoadScript:
+		return true
+	case ReloadScript:
+		return true
+	case UnloadScript:
+		return true
+	default:
+		return false
+	}
+}
+
 // Defines values for StoreStatusDurability.
 const (
 	Fsync    StoreStatusDurability = "fsync"
@@ -1176,6 +1227,34 @@ type RunningTrace struct {
 	Topic string    `json:"topic,omitempty"`
 }
 
+// Script defines model for Script.
+type Script struct {
+	// Calls Since it was loaded.
+	Calls int64 `json:"calls"`
+
+	// Error The latest, with file and line.
+	Error *string `json:"error,omitempty"`
+
+	// Failures Calls that failed, in the log or not.
+	Failures int64 `json:"failures"`
+
+	// File Its path on the node.
+	File string `json:"file"`
+
+	// Hooks The functions that are called.
+	Hooks []string `json:"hooks"`
+
+	// Name Without `.lua`.
+	Name  string      `json:"name"`
+	State ScriptState `json:"state"`
+}
+
+// ScriptState defines model for Script.State.
+type ScriptState string
+
+// ScriptAction defines model for ScriptAction.
+type ScriptAction string
+
 // StoreStatus defines model for StoreStatus.
 type StoreStatus struct {
 	// Bytes Size of its files.
@@ -1339,6 +1418,12 @@ type Refused = Failure
 
 // Unavailable defines model for Unavailable.
 type Unavailable = Failure
+
+// SwitchScriptParams defines parameters for SwitchScript.
+type SwitchScriptParams struct {
+	// Script Name of the file, with or without `.lua`, and without a folder.
+	Script string `form:"script" json:"script"`
+}
 
 // PeerClientParams defines parameters for PeerClient.
 type PeerClientParams struct {
@@ -1733,6 +1818,22 @@ type ClientInterface interface {
 	//
 	// Corresponds with POST /listeners/{name}/stop (the `StopListener` operationId).
 	StopListener(ctx context.Context, name ListenerName, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// ListScripts List the Lua scripts
+	//
+	// Those of this node, in the order in which they are called. Needs the plugin `lua_hook`.
+	//
+	// Corresponds with GET /luahook (the `ListScripts` operationId).
+	ListScripts(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
+
+	// SwitchScript Load or unload a Lua script
+	//
+	// `load` and `reload` read the file; if it is broken, what runs under its name goes on. `unload` holds until the
+	// plugin starts again. `disable` also renames `name.lua` to `name.lua.x`; `enable` renames it back and loads it.
+	// Each may be repeated. Needs the plugin `lua_hook`.
+	//
+	// Corresponds with POST /luahook/{action} (the `SwitchScript` operationId).
+	SwitchScript(ctx context.Context, action ScriptAction, params *SwitchScriptParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// PeerAlarms List what is raised
 	//
@@ -2573,6 +2674,42 @@ func (c *APIClient) RestartListener(ctx context.Context, name ListenerName, reqE
 // Corresponds with POST /listeners/{name}/stop (the `StopListener` operationId).
 func (c *APIClient) StopListener(ctx context.Context, name ListenerName, reqEditors ...RequestEditorFn) (*http.Response, error) {
 	req, err := NewStopListenerRequest(c.Server, name)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// ListScripts List the Lua scripts
+//
+// Those of this node, in the order in which they are called. Needs the plugin `lua_hook`.
+//
+// Corresponds with GET /luahook (the `ListScripts` operationId).
+func (c *APIClient) ListScripts(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewListScriptsRequest(c.Server)
+	if err != nil {
+		return nil, err
+	}
+	req = req.WithContext(ctx)
+	if err := c.applyEditors(ctx, req, reqEditors); err != nil {
+		return nil, err
+	}
+	return c.Client.Do(req)
+}
+
+// SwitchScript Load or unload a Lua script
+//
+// `load` and `reload` read the file; if it is broken, what runs under its name goes on. `unload` holds until the
+// plugin starts again. `disable` also renames `name.lua` to `name.lua.x`; `enable` renames it back and loads it.
+// Each may be repeated. Needs the plugin `lua_hook`.
+//
+// Corresponds with POST /luahook/{action} (the `SwitchScript` operationId).
+func (c *APIClient) SwitchScript(ctx context.Context, action ScriptAction, params *SwitchScriptParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
+	req, err := NewSwitchScriptRequest(c.Server, action, params)
 	if err != nil {
 		return nil, err
 	}
@@ -4230,6 +4367,90 @@ func NewStopListenerRequest(server string, name ListenerName) (*http.Request, er
 	queryURL, err := serverURL.Parse(operationPath)
 	if err != nil {
 		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodPost, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewListScriptsRequest constructs an http.Request for the ListScripts method
+func NewListScriptsRequest(server string) (*http.Request, error) {
+	var err error
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/luahook")
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	req, err := http.NewRequest(http.MethodGet, queryURL.String(), nil)
+	if err != nil {
+		return nil, err
+	}
+
+	return req, nil
+}
+
+// NewSwitchScriptRequest constructs an http.Request for the SwitchScript method
+func NewSwitchScriptRequest(server string, action ScriptAction, params *SwitchScriptParams) (*http.Request, error) {
+	var err error
+
+	var pathParam0 string
+
+	pathParam0, err = runtime.StyleParamWithOptions("simple", false, "action", action, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationPath, Type: "string", Format: ""})
+	if err != nil {
+		return nil, err
+	}
+
+	serverURL, err := url.Parse(server)
+	if err != nil {
+		return nil, err
+	}
+
+	operationPath := fmt.Sprintf("/luahook/%s", pathParam0)
+	if operationPath[0] == '/' {
+		operationPath = "." + operationPath
+	}
+
+	queryURL, err := serverURL.Parse(operationPath)
+	if err != nil {
+		return nil, err
+	}
+
+	if params != nil {
+		// queryValues collects non-styled parameters (passthrough, JSON)
+		// that are safe to round-trip through url.Values.Encode().
+		queryValues := queryURL.Query()
+		// rawQueryFragments collects pre-encoded query fragments from
+		// styled parameters, preserving literal commas as delimiters
+		// per the OpenAPI spec (e.g. "color=blue,black,brown").
+		var rawQueryFragments []string
+
+		if queryFrag, err := runtime.StyleParamWithOptions("form", true, "script", params.Script, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: ""}); err != nil {
+			return nil, err
+		} else {
+			for _, qp := range strings.Split(queryFrag, "&") {
+				rawQueryFragments = append(rawQueryFragments, qp)
+			}
+		}
+
+		if encoded := queryValues.Encode(); encoded != "" {
+			rawQueryFragments = append(rawQueryFragments, encoded)
+		}
+		queryURL.RawQuery = strings.Join(rawQueryFragments, "&")
 	}
 
 	req, err := http.NewRequest(http.MethodPost, queryURL.String(), nil)
@@ -6634,6 +6855,26 @@ type ClientWithResponsesInterface interface {
 	// Corresponds with POST /listeners/{name}/stop (the `StopListener` operationId).
 	StopListenerWithResponse(ctx context.Context, name ListenerName, reqEditors ...RequestEditorFn) (*StopListenerResponse, error)
 
+	// ListScriptsWithResponse List the Lua scripts
+	//
+	// Those of this node, in the order in which they are called. Needs the plugin `lua_hook`.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with GET /luahook (the `ListScripts` operationId).
+	ListScriptsWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*ListScriptsResponse, error)
+
+	// SwitchScriptWithResponse Load or unload a Lua script
+	//
+	// `load` and `reload` read the file; if it is broken, what runs under its name goes on. `unload` holds until the
+	// plugin starts again. `disable` also renames `name.lua` to `name.lua.x`; `enable` renames it back and loads it.
+	// Each may be repeated. Needs the plugin `lua_hook`.
+	//
+	// Returns a wrapper object for the known response body format(s).
+	//
+	// Corresponds with POST /luahook/{action} (the `SwitchScript` operationId).
+	SwitchScriptWithResponse(ctx context.Context, action ScriptAction, params *SwitchScriptParams, reqEditors ...RequestEditorFn) (*SwitchScriptResponse, error)
+
 	// PeerAlarmsWithResponse List what is raised
 	//
 	// Alarms of this node, by identifier.
@@ -7814,6 +8055,102 @@ func (r StopListenerResponse) StatusCode() int {
 
 // ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
 func (r StopListenerResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type ListScriptsResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON200 the response for an HTTP 200 `application/json` response
+	JSON200 *[]Script
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *Refused
+}
+
+// GetJSON200 returns the response for an HTTP 200 `application/json` response
+func (r ListScriptsResponse) GetJSON200() *[]Script {
+	return r.JSON200
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r ListScriptsResponse) GetJSON409() *Refused {
+	return r.JSON409
+}
+
+// GetBody returns the raw response body bytes
+func (r ListScriptsResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r ListScriptsResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r ListScriptsResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r ListScriptsResponse) ContentType() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Header.Get("Content-Type")
+	}
+	return ""
+}
+
+type SwitchScriptResponse struct {
+	Body         []byte
+	HTTPResponse *http.Response
+	// JSON404 the response for an HTTP 404 `application/json` response
+	JSON404 *NotFound
+	// JSON409 the response for an HTTP 409 `application/json` response
+	JSON409 *Refused
+}
+
+// GetJSON404 returns the response for an HTTP 404 `application/json` response
+func (r SwitchScriptResponse) GetJSON404() *NotFound {
+	return r.JSON404
+}
+
+// GetJSON409 returns the response for an HTTP 409 `application/json` response
+func (r SwitchScriptResponse) GetJSON409() *Refused {
+	return r.JSON409
+}
+
+// GetBody returns the raw response body bytes
+func (r SwitchScriptResponse) GetBody() []byte {
+	return r.Body
+}
+
+// Status returns HTTPResponse.Status
+func (r SwitchScriptResponse) Status() string {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.Status
+	}
+	return http.StatusText(0)
+}
+
+// StatusCode returns HTTPResponse.StatusCode
+func (r SwitchScriptResponse) StatusCode() int {
+	if r.HTTPResponse != nil {
+		return r.HTTPResponse.StatusCode
+	}
+	return 0
+}
+
+// ContentType is a convenience method to retrieve the Content-Type value from the HTTP response headers
+func (r SwitchScriptResponse) ContentType() string {
 	if r.HTTPResponse != nil {
 		return r.HTTPResponse.Header.Get("Content-Type")
 	}
@@ -10694,6 +11031,38 @@ func (c *ClientWithResponses) StopListenerWithResponse(ctx context.Context, name
 	return ParseStopListenerResponse(rsp)
 }
 
+// ListScriptsWithResponse List the Lua scripts
+//
+// Those of this node, in the order in which they are called. Needs the plugin `lua_hook`.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with GET /luahook (the `ListScripts` operationId).
+func (c *ClientWithResponses) ListScriptsWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*ListScriptsResponse, error) {
+	rsp, err := c.ListScripts(ctx, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseListScriptsResponse(rsp)
+}
+
+// SwitchScriptWithResponse Load or unload a Lua script
+//
+// `load` and `reload` read the file; if it is broken, what runs under its name goes on. `unload` holds until the
+// plugin starts again. `disable` also renames `name.lua` to `name.lua.x`; `enable` renames it back and loads it.
+// Each may be repeated. Needs the plugin `lua_hook`.
+//
+// Returns a wrapper object for the known response body format(s).
+//
+// Corresponds with POST /luahook/{action} (the `SwitchScript` operationId).
+func (c *ClientWithResponses) SwitchScriptWithResponse(ctx context.Context, action ScriptAction, params *SwitchScriptParams, reqEditors ...RequestEditorFn) (*SwitchScriptResponse, error) {
+	rsp, err := c.SwitchScript(ctx, action, params, reqEditors...)
+	if err != nil {
+		return nil, err
+	}
+	return ParseSwitchScriptResponse(rsp)
+}
+
 // PeerAlarmsWithResponse List what is raised
 //
 // Alarms of this node, by identifier.
@@ -12101,6 +12470,75 @@ func ParseStopListenerResponse(rsp *http.Response) (*StopListenerResponse, error
 	}
 
 	response := &StopListenerResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case rsp.StatusCode == 204:
+		break // No content-type
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 404:
+		var dest NotFound
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON404 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Refused
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseListScriptsResponse parses an HTTP response from a ListScriptsWithResponse call
+func ParseListScriptsResponse(rsp *http.Response) (*ListScriptsResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &ListScriptsResponse{
+		Body:         bodyBytes,
+		HTTPResponse: rsp,
+	}
+
+	switch {
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 200:
+		var dest []Script
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON200 = &dest
+
+	case strings.Contains(rsp.Header.Get("Content-Type"), "json") && rsp.StatusCode == 409:
+		var dest Refused
+		if err := json.Unmarshal(bodyBytes, &dest); err != nil {
+			return nil, err
+		}
+		response.JSON409 = &dest
+
+	}
+
+	return response, nil
+}
+
+// ParseSwitchScriptResponse parses an HTTP response from a SwitchScriptWithResponse call
+func ParseSwitchScriptResponse(rsp *http.Response) (*SwitchScriptResponse, error) {
+	bodyBytes, err := io.ReadAll(rsp.Body)
+	defer func() { _ = rsp.Body.Close() }()
+	if err != nil {
+		return nil, err
+	}
+
+	response := &SwitchScriptResponse{
 		Body:         bodyBytes,
 		HTTPResponse: rsp,
 	}
@@ -14038,6 +14476,12 @@ type ServerInterface interface {
 	// StopListener Close an MQTT listener
 	// (POST /listeners/{name}/stop)
 	StopListener(ctx echo.Context, name ListenerName) error
+	// ListScripts List the Lua scripts
+	// (GET /luahook)
+	ListScripts(ctx echo.Context) error
+	// SwitchScript Load or unload a Lua script
+	// (POST /luahook/{action})
+	SwitchScript(ctx echo.Context, action ScriptAction, params SwitchScriptParams) error
 	// PeerAlarms List what is raised
 	// (GET /peer/alarms)
 	PeerAlarms(ctx echo.Context) error
@@ -14333,6 +14777,40 @@ func (w *ServerInterfaceWrapper) StopListener(ctx echo.Context) error {
 
 	// Invoke the callback with all the unmarshaled arguments
 	err = w.Handler.StopListener(ctx, name)
+	return err
+}
+
+// ListScripts converts echo context to params.
+func (w *ServerInterfaceWrapper) ListScripts(ctx echo.Context) error {
+	var err error
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.ListScripts(ctx)
+	return err
+}
+
+// SwitchScript converts echo context to params.
+func (w *ServerInterfaceWrapper) SwitchScript(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "action" -------------
+	var action ScriptAction
+
+	err = runtime.BindStyledParameterWithOptions("simple", "action", ctx.Param("action"), &action, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter action: %s", err))
+	}
+
+	// Parameter object where we will unmarshal all parameters from the context
+	var params SwitchScriptParams
+	// ------------- Required query parameter "script" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, true, "script", ctx.QueryParams(), &params.Script, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter script: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.SwitchScript(ctx, action, params)
 	return err
 }
 
@@ -15135,6 +15613,8 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 	router.PUT(options.BaseURL+"/users/:name/password", wrapper.SetPassword, options.OperationMiddlewares["set_password"]...)
 	router.GET(options.BaseURL+"/plugins", wrapper.ListPlugins, options.OperationMiddlewares["list_plugins"]...)
 	router.POST(options.BaseURL+"/plugins/:name/reload", wrapper.ReloadPlugin, options.OperationMiddlewares["reload_plugin"]...)
+	router.GET(options.BaseURL+"/luahook", wrapper.ListScripts, options.OperationMiddlewares["list_scripts"]...)
+	router.POST(options.BaseURL+"/luahook/:action", wrapper.SwitchScript, options.OperationMiddlewares["switch_script"]...)
 	router.POST(options.BaseURL+"/auth/test", wrapper.TestLogin, options.OperationMiddlewares["test_login"]...)
 	router.GET(options.BaseURL+"/trace", wrapper.Trace, options.OperationMiddlewares["trace"]...)
 	router.DELETE(options.BaseURL+"/traces", wrapper.StopTraces, options.OperationMiddlewares["stop_traces"]...)
@@ -15754,6 +16234,108 @@ func (response StopListener404JSONResponse) VisitStopListenerResponse(w http.Res
 type StopListener409JSONResponse struct{ RefusedJSONResponse }
 
 func (response StopListener409JSONResponse) VisitStopListenerResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListScriptsRequestObject struct {
+}
+
+type ListScriptsResponseObject interface {
+	VisitListScriptsResponse(w http.ResponseWriter) error
+}
+
+type ListScripts200JSONResponse []Script
+
+func (response ListScripts200JSONResponse) VisitListScriptsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type ListScripts401TextResponse UnauthorizedTextResponse
+
+func (response ListScripts401TextResponse) VisitListScriptsResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type ListScripts409JSONResponse struct{ RefusedJSONResponse }
+
+func (response ListScripts409JSONResponse) VisitListScriptsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(409)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type SwitchScriptRequestObject struct {
+	Action ScriptAction `json:"action"`
+	Params SwitchScriptParams
+}
+
+type SwitchScriptResponseObject interface {
+	VisitSwitchScriptResponse(w http.ResponseWriter) error
+}
+
+type SwitchScript204Response struct {
+}
+
+func (response SwitchScript204Response) VisitSwitchScriptResponse(w http.ResponseWriter) error {
+	w.WriteHeader(204)
+	return nil
+}
+
+type SwitchScript401TextResponse UnauthorizedTextResponse
+
+func (response SwitchScript401TextResponse) VisitSwitchScriptResponse(w http.ResponseWriter) error {
+
+	w.Header().Set("Content-Type", "text/plain")
+	w.WriteHeader(401)
+
+	_, err := w.Write([]byte(fmt.Sprint(response)))
+	return err
+}
+
+type SwitchScript404JSONResponse struct{ NotFoundJSONResponse }
+
+func (response SwitchScript404JSONResponse) VisitSwitchScriptResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(404)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type SwitchScript409JSONResponse struct{ RefusedJSONResponse }
+
+func (response SwitchScript409JSONResponse) VisitSwitchScriptResponse(w http.ResponseWriter) error {
 
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response); err != nil {
@@ -18205,6 +18787,12 @@ type StrictServerInterface interface {
 	// StopListener Close an MQTT listener
 	// (POST /listeners/{name}/stop)
 	StopListener(ctx context.Context, request StopListenerRequestObject) (StopListenerResponseObject, error)
+	// ListScripts List the Lua scripts
+	// (GET /luahook)
+	ListScripts(ctx context.Context, request ListScriptsRequestObject) (ListScriptsResponseObject, error)
+	// SwitchScript Load or unload a Lua script
+	// (POST /luahook/{action})
+	SwitchScript(ctx context.Context, request SwitchScriptRequestObject) (SwitchScriptResponseObject, error)
 	// PeerAlarms List what is raised
 	// (GET /peer/alarms)
 	PeerAlarms(ctx context.Context, request PeerAlarmsRequestObject) (PeerAlarmsResponseObject, error)
@@ -18752,6 +19340,55 @@ func (sh *strictHandler) StopListener(ctx echo.Context, name ListenerName) error
 		return err
 	} else if validResponse, ok := response.(StopListenerResponseObject); ok {
 		return validResponse.VisitStopListenerResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// ListScripts operation middleware
+func (sh *strictHandler) ListScripts(ctx echo.Context) error {
+	var request ListScriptsRequestObject
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.ListScripts(ctx.Request().Context(), request.(ListScriptsRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "ListScripts")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(ListScriptsResponseObject); ok {
+		return validResponse.VisitListScriptsResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// SwitchScript operation middleware
+func (sh *strictHandler) SwitchScript(ctx echo.Context, action ScriptAction, params SwitchScriptParams) error {
+	var request SwitchScriptRequestObject
+
+	request.Action = action
+	request.Params = params
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.SwitchScript(ctx.Request().Context(), request.(SwitchScriptRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "SwitchScript")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(SwitchScriptResponseObject); ok {
+		return validResponse.VisitSwitchScriptResponse(ctx.Response())
 	} else if response != nil {
 		return fmt.Errorf("unexpected response type: %T", response)
 	}
@@ -20422,220 +21059,229 @@ func (sh *strictHandler) VmProfile(ctx echo.Context, name VmProfileParamsName, p
 // const string: with thousands of chunks the chained `+` fold is several
 // times slower for the Go compiler than parsing a slice literal.
 var swaggerSpec = []string{
-	"7H1rc9w2luhfQfXuh90qRg87k03kL6t4koxnHVtrOUndmqRkNInuxogEGABUqyfl/34L5wAg2A2w2XpE",
-	"cWrvVt2J1SQBnHNw3o/fZqVsWimYMHp29tuspYo2zDAF/3rNtWGCqTe0YfbfFdOl4q3hUszOZu83LSNU",
-	"VETQhhGqiVkxog01nSZ6Jdfwh6YgH5pfjTkzZUvYrWFK0PpDQaQixr9Pq0oxre3fWqlM/Mbpl18+/3A0",
-	"K2bcrthSs5oVMwHbwf8pZor92nHFqtmZUR0rZrpcsYba7TZcvGZiaVazs9NiZpebnc20UVwsZx8/FrML",
-	"xtT5xasfmdJwop0Drhi5wR+JXMDxzi9eFeSZ3enzsKtfO6Y2/bZoy8d3RW950zWzs+eF3SH+97OwPy4M",
-	"WzIVNviy5kyYV39Nb6+EXwmvmDB8wZnK7QofvOLV6N7SMPqW14ap3Q2cEyNbXpIF/J5bGX+9w7KvecPN",
-	"7qrvLGU5dLR0yXLr1vD6JEycnsD/i/BxksXH28VCs9y2jCQttZR8k4eHxA/sIdx927iouyUXF/a67u4F",
-	"f4R7WZA1NytLsPZ/ZWdIq9iC3+Z218KrB2Hro31Yt1JoBlzjjTTfyk5U9r9LKQwTAC7atjUvqd3i8T81",
-	"3rf+o/+u2GJ2Nvu3454fHeOv+vhbyutOMVxq5w4oRrgmQhLdlStiVlwsj2YOSu/YotPs4XYCtyG/m1eG",
-	"lFQIacickUoK9oKsV9TY/a2VFEv7H1yQtVSVZY7UABELWTH8F9XXmlwLudZwgofe/WE7FxJgSVZUk3JF",
-	"xZJVZN4ZPJHdd8O0pksGZIYb/kHQzqyk4v/a2bVht+a4rSnf2m+CmIY7eyNJqRjwN1prEBwISyn6VW8o",
-	"r+m8Zk8CKiLk+gWhFl5MATZRvK24tpskNTVMFfYlUknCzRFcYreS3ch5WTKtz4VeI5dtlWyZMhyvEw1/",
-	"Z8LyhH/MaF3L9czuS9iby5dCKjb7ZUfEFbP5Zpc5/LSSgFP8LqvOCCV46wsUcS9fW47O8F+qqxmwW0qM",
-	"vGbCHY0RzYyx5AGEu5J1pcl6xQQRci6rDalYySuLoMSuGl7XXLNSikpHNCC6Zm45XDFbrzZpsdAzpX/Y",
-	"sxUeOFvf7EEh5/9kpbHf/LrjtUHGmIBxafgNi9acS1kzKuyLlqSvpKpSEvCipiUjtJEACEbwOw6c7opT",
-	"ZZWja1YROrf8lzqhfUZOLT/AnxZcaXNELrZftGSGT6zojf2nAHkXBMTproAoZnRNk3h397Z10oGxSoP+",
-	"ZalBSFMgB6WacKNJRQ2dU82OyPdca4tpQC+ta2BnrK5BhBjW6L1cExZ8w1hld+f2S5Wim9n27fptl1qE",
-	"Uz7HqcEpg/HHCo/WFDm8rDttmPqrchxpCKu/yTVZUEUoMmfuMLLkNwyho5m2aiFIfLj3+gWhc211sfWK",
-	"14xwQyrJAK4WTkNyq1hNN8gih+t+jyy1128QVe75q7ab11yvcDNryg1Z4G3kihjeMGKl4RE5j1gRWTKD",
-	"ijig2n2BuT8BSs2KbYDYqg4Elt0+JQ2zt9EeHS6/YjWj2skpfzKQVbhXpK2N1f83BWr1ioXlKjLfIEOE",
-	"PdHa8kUpSoCTJb+aLUzEKyJithx2F1BvnHDi+CoevH8/ur5OSukRYPfgBG3CwrQHoMbT9AgHfmcv49Ie",
-	"Yr2SOohCTbThdU1K2TB74jXdWOhsbS46nJCGZW7qiouKKQ3yIsFD/X52374c7NRiATeV34XmooRtLKRq",
-	"qJmdzSpq2GeWombFnnuH7zo0RduKAF8Eeh+5iH+XKb68kKp0AFrQrjazswWtNdsWyd9Zptu1QdnSRirL",
-	"MrNEYRGbsmeAOt3dK3FjBeg3/72S2gTZFwzWBTAD96QzXu2TZ/Y/7dLsljat1UtmrPn19r9PT47s/50i",
-	"Cx81TgfMzW53BHivGUXpNYSekOv9sAvkYqm8GVwJSztwI7wksnfECiupzmIQOb4IHKVrUxD/mN/798Bn",
-	"EiIZYbyLpbe7QB9C2gP57C/P/+skdXcquRZXgei37x5yRCSFtWVNVFvGQFVF5MKuNOWWFDOeYO+vQI01",
-	"G09iqCs21LJEA6cCPcAyUZW+9v+UXKDgmLaLmt2wOglDu/6CUdMpj25uvO2RYhI1F9dJcAGnDIRTKqk1",
-	"mTOzZkzYT1qy2rJyQGfThRU15cppH6h7KCt3pbKgYPXiiLymBqQvjV8v7S5rVgGdSkl0Ldf1Bt6j5PKH",
-	"r89f/o8Vy0E+Igf1ynPXzoqZVclnSAhJvdnrHPnru/OKknWSpSyk1daZgnOi2WSoVa7QdSbJjTQs3mDN",
-	"aAUqrf1BAb3hF5I7VZ0Q9j+TqutNzrP1zklzuSCvacnWYDPv40LgO3J6lr+d/Rqe1hwk+p2N8K13rJQ3",
-	"qcsf8f2BWkZB4ZozYlTHMowm3jJ+Z2QHl+Cu3N2A4y4JxYM22xJil8+XdZLtcA3H3cS2XENFR+3j2lDD",
-	"S0uUQicxXXlVdUzVHqi1cP9pte8Y/dWyT28rsqb3sAiWNueAgwPYJpkDQ8afsAjS0vl9iokkNzSiVUWc",
-	"HditVAXhC6+tpzUtQ9OfQ84XvghsymnNoDIHBSKsFR4GMrYcHBwEa25WBbGsHRwG6OOwpE6vmSDWZpQL",
-	"4qAf6AahV8zsx+1OUTbgfynWyJuBvpW50p7MHcxjGvUH7/GbvEayrllpUCRt3WHFWHU135hwpVFecWG+",
-	"+HyWdGwOrm70enrlTiTXLe0PET/MLYDPpT79zWLBwHJ8KcWCLxO6iTXkMxSWJaVidvvZUn5m//iZvubt",
-	"ZxLeo/VnrbR7VOhptfZ726bJP/Jnkc6aB06EWrJ6983le3J+8YrcPHfuOms7RJfZXmMp6g2h4N4hJRX3",
-	"2eRKmvyloG4LQMKaMACo1XGszZdWya/ZJmn+S8Wdy8aTvtdni5k9B9yJG66kaJiAP9bUnqMn7eDS3lKj",
-	"oysuO5VRBhUj7JaWpt707hEHQCu/7cWuuWAvCGtag0qI21+am9zQumPJg4JXOE9UDd2QOSscIs2KadTL",
-	"4bWBK2bnywP+OhXDW7fFosfvPiAlQA7JIXWXvCN15w45jXG/Z8c/mPr6a7nk4j3TZo/94Ayg2emz/woa",
-	"3JZqfhFbdSaE1ryWin5QRAI68pLo7cNsKUS0VGuLrwSWXXCGm2htZ1cJDCrZFwfmR/haYh8QmMtG7EDC",
-	"UBe3s6JId3P7mFWsZNFHJig4pt3Zt/yYyeN3mimRDBbvOaB9ab8G2kN3lBhSUgF85imXWyzH3a4slksp",
-	"BCtNmlfV0rGkSfrOwL2fUHeck2zfZ95bzLnjWZ7lUXbwey1TFk95UAgZY94593tLao/O7SEdL+VBlkLb",
-	"G7a+iO7FEG3xjUkR/iFelPBacheyYlljQDYtNXyeMvCcJaWdI/D84hXeFN3KayaGpsGzo+dHp6cFeZ6z",
-	"IUupUo7KCyUtNqS1mecb8msnDe3lAGrnTj3svQKym9eRS6APrljb86riKsmh/MJSJfYBAXnQRVsmQAai",
-	"10jL8poZXZATq0t3wtrnYrCbnM5XzJZyd53vpHc3F0RvtHG+a6rKFTesNB269XrALuXp0bMvjr60ori7",
-	"PaZNFa8WeUNcPst0W+Vty4TPgknd3YY1UiWCLV9bvdWCCh8AvEFCQgJvL+4CN28jbXsoIgG3y51bwxt2",
-	"FUXeJix0qA+h39DJ0enRyWySbzN2I0S3DchjZ98RCQ8J1l+ggJYY46lLP8DumAYRHwr+7+z0yy+fzyZ5",
-	"jnayn/aDZOhjSe0cUpeqhmuPm+zWRzlkMStXrLze7yV+aw0HTTeWfEFGWEqWXV2BMwbsVC7SwhJ1oT3b",
-	"CH7KBKU7iO75QkSnD+HGygNdtkkFo2YLk7LapA+alQAulzeAIBNyfYDmvn0QWHF0n0naQCVH57zTC87U",
-	"lg7shVuIgVkB5/xwcI6Fkk0ilWX8bA29fYU/nkLu1ehZ/aazx62pahL3wEx3lWd0ds1umOImbZzqrmmo",
-	"Sv9muKnZRHIMi/jX+k8X9hDZY7dtzVPUyEXFbnMGLWBWNg3IbkNFBVlJ9q+1XE6UP7IzpUwp+ieQE1OQ",
-	"U8JuubZawTMg+oXsRFWQ5+Cyb6jYHO33AeEp+sWyYICso3SqS82otTEoWfO6LoIXLjZtdgP0c8WrZSof",
-	"ZLp/pLTPX0Ek557fGbMonZnCqqtDSP2asfaK1sOUF4+E6VurI9F5VzdSLUtap/mD7ISBx+/z/ZaxtKbb",
-	"KmlkKet7fdx94yqTo7Jlbd2ZBmKzeoLgi67pv1z2xN1OmDW/HVw9+rYhMVTnIgrNXWBMct5lY9l7uPeC",
-	"3fluZC7a6JXZQ60RGW65Y5zHCTJzZCbka1+9KpkyB5LxHuqzEkrRxQLdRPuSXt+7R+9FjJYDXwXP1M67",
-	"aVpNysuwh0CIMTVEUIkpMULhFnG4tYceC0d74yTrKyNSKlaaZx/k0uoXunC+0i0x77WraXl4/U1LmLJG",
-	"GlqPp9uvV7JmxLL9CcIbv+c1wOzpIIyjvNXCkQ9dbEeD96kjyW//lVugz7uMHmxX1inTnbRy7ZXgtRxo",
-	"sdO3EuCqu+Yu8S+3PXw/B72sd/2aiyoTS1hDOEhJsSysVuS8yomobs4/D75H2EU2WMF11km8HVewGy1G",
-	"nfxwUJbM1nmrIEcOTRXKG4ir0nRVTCZKuIOXseKLYsZaWa4Ofm/r0PiRYiQEac/8N9mwl/ZUhzEYe5Ov",
-	"mUjH/CNYvcA0btowTANFtCnWMmpYdYgz3q+49yDJRAv/98ksrIfLwIp89pcvdi9fQFcy/6mh6lpDomYI",
-	"o8q1YBh9L63NO80dl0Mvnm0MLN8pmtJ7Fp7c9xajwIMfi9mK1dVhL8g6mRmSylHzSa+uxA/dAERLsqDq",
-	"PjHkWmqTjnTj7ixBVs4nemflOeRv+Pjx0sIcAhTzTm8gXQLrbPamS+Cn9uIzQebL8PeDyBzJY58jyH18",
-	"bF/fQz7IgXzkcCo08hCCionJEhckrRAjD+M9uEtYewwCaQWq8XAZ7vll2u8Fad+4S7qmG0yZpRufYA2/",
-	"hgx+4RLz7YM+E/kg5CPO7hq/L2aC3ZoxF5D9HSooyZwtuegTvxxqmKjuc7mVXB9O8O/kei+5w4dHUd3V",
-	"9S6q85J7V8ovlGzGQJeBGlbx3ANmekWTSSDnZO6SWRktV/4mnZ48+5zgKwMxNd+Y/Yn7Xki5Jcfg+Y5Z",
-	"4zRhnctUDtDbBbF8/QxyY1oMXd4HJg/No1ZJt2W/6yy72hVGB58lrZaXsuFieRanIHgF2rnZa2YIF1iJ",
-	"4hyaUE3jfJpKNj6Xm0D4gjwnUrwAjrT9WUvDL6B25SyuZAIGzETFqhdQUXPWK4qktDqikb4i9IWDVPRd",
-	"yHfcgZTb2doVHF6zFowDpzeQb+2PVKDKdUYqrkuqqrOBWOCasFozDJpCyv4LX1RUkErJ9iwUfQCkoPLG",
-	"W6uWKScETUXmbCEVg6qmkGrvtQNExqyYWeBBBBI8AxBscRoLpklSSEDwyRvFzO4mnV2WrjQIFIfKZ80X",
-	"DAtKpqic00nOQmHK/fjJPuedNNSMVEYAXC2KO1YQQYV0gVnED4oOy1xekJM+hziiwOB6eciDps3KXT1h",
-	"P59LaG90mawSdM+TtSXO/k7APViFVHVX4CkV1E6GkiFUMODL91JvDxFrqj/gYVIZBcBW0O7Z53sEtRcx",
-	"ftlR2GOt0uOqp95I2rU3Yu6AoaIdJgHMF1O5XexT1hVyH+Q7ur++d8bmPW7rI92k6VfolY85ZkKRh5rR",
-	"+GJutZG8jbJkIYMpUR3d50bkwmm+sDLh5qe3V3sfGvfJM3XDU/KAtpxIRSqqV3NJVVVEKcXf/+/79+ni",
-	"hFVnrKi9r/902/yRmlUkOiiZb4hiVMuYWXmEbFvJ7oQDN3yfadGjZxecQwyMod7VPG3XVY+Xkk/OEemD",
-	"BvEnc/v5vneVbpdApMyIc1LTOau9mqKt1qXSoR+6qSUdJj+mlfti9qvUg542z/Z5MhUzTqolIkOZIM2O",
-	"i7+FkiW/T9xF+LSzo7JgkzfspWxck5/H5fxQdJP1TXDX4qKufXWO1xqliFuzQKU6F9faOSmmJu5McMk2",
-	"8obd1e9hP+2POAZsl7G3N00mzyYG+Mjy7Wo8aQW38muXTNsfRzwTe+Q3x74ERpKlJPJ+mtWhVHZnwYkA",
-	"0ZB9t8PShkHRO+iHt5bdDlS+BysQyZ7m0vtct5H7QDkxCmIUD6z4WFi1XLErnrypvZ3TCcNra8kySJ2K",
-	"Nfq+NYbVCL1v6Cw0yxAPa9zBhjcPC4SF792V6KWR9pbmPbyuu4d37BJaK0arzb3cii7h/iAjJuZ+d3eo",
-	"avbrw4La1XC0QZc86ECX0dv3ONVoPsed7JFp92fLlfCwF+NB857wRoxx7wEqdtXA0D9xB75LfpPSC165",
-	"NibgwQJjEx7EjlygXLGoWYe7dqCNaTJnKw49F7irJna5ndDCyj3LFXZtixlUprqbVw9L80Jebef8HS4A",
-	"7qjsXlF9FVoS3WsD7nsrKqramSITN3NYMOABidi34bSwy9HyG1dVks0YT/QFkbQ6HabXZUuP4Nm/HPDw",
-	"1GetHQn1SBP1WKwPuQopT9Nf8Q0Zp5To5Jiq68szLR9R9Ur7rt5mrZI0Wu5Q65OuQvHrJ8pwBHQhHMBy",
-	"CCe/wxhBRSAnTzse1YE+ctR5l+5949WofS/UXV/Bsylyz7si7AvPD3ohU/OT71jXQyDXlqAN8El4naBb",
-	"46ibKGcWZNw8oaw+fHt81+lUyX7PuxhKd63dU+SJ3xvfyiXuOO1AyqT/pos8+qWT/Xcyxf6jtfWwh+iB",
-	"3FHeyc6wqWmhExwUT5H96ZqPJa60a2tyRbE6LdnkEp+wF23PIypXW7Y/h3xa9UXm5bSZOsruK1bzG6Ym",
-	"C5lKybad/DQTv3asm/54MC+3e8aBCJhYKsTFoubLlcl71Pcjyj61/ztwuPzPO+bW7mMjX5jw9ogpNeIc",
-	"ipLZh1nsPXkFVAyIantPqVNG4N+Coj9sDLqenrZuTwJPxfCSbt/ImJQjwtvDCR4qzd0zlj8Qp8uIHNfs",
-	"Z5cRUEPxjweIo7sJHL8Sdh7KniDt0xsLp9G+PDHdX9f5hyBr4+ASxHT6Ue9Sd7lH+ca8RDN10xe5bli6",
-	"AAfCcEkb3TVOhk60ckGo2IS2lFKQiuvrdEk0dJO8anQaMLUUS0KXMtUcPm7cHZn4cffruOWT8BB2bYgP",
-	"dfHHBdp0UrowPpdtKDmp4hvSsneX+qaVfe4bpm7vLDPNkJsnT2Jce/6ocxtfYMssl7WRTkUeM/WUrOuM",
-	"crteyaYvo4dmcNHK0GZqRfXKd5by2MTHYagDtlpPWy/ZSGcx28hub3c9S2tbDe1CtUDU9nBPK5ipHSND",
-	"Mzu8ag5sPf/APecZk1RJsTG991wxcy3Tpj4NYcsrq8RNEkeDSqTw/mGrmclqW3j+6hAIVJ2ic17nSt1d",
-	"d4jcL1NXWSrZtVea/+tugLMaxUGnsmrLIc+3SjY8425RbK0sXMVBX9Rs2eTdZ9rQ5WTE6o0or6KMuwNe",
-	"u5MLKCKJHjKFu1cxbAeIiY4czhcTcU/+/bXbJVq/7cSpdzERiHBIYFsXNctA4lZah4SjD3ZDT8yrGJZW",
-	"YY7FmNt2PPww6QxPstcH0/bHImFPpvK/9wA8rHbvjlDP7qIv8k7UatIoyQtVcaoUZ9UReQOJMHJBTo5O",
-	"SSVRX6abRK8MewOvFCsZv5nMyfAlzYQ56AXf7Haqyx4DZIduLrx3wP5aCj3QDl3KvzZ5pZ0hOAPgJ/aR",
-	"AsMA/lub2D7+NuhzdPYTTxXd0NCZZd8ddj1cPrppEfdyOt0lgSI5G4Tg7wReuqF1QfRBri+fAHjnBiMH",
-	"JAC26ZzP5OOPHmk9LK3wEM/ZnpzDJHmC0/8112ayVImnRSUESjTRaIfkD5qmUszWK3QP9w3jvt9c/u9r",
-	"9E0oEoZZPH9+8kX6/U3amqupYdoQppRURYijaFYqhr2J+xUrTmsC4zbj1c5i2eBrZPfFX+A4RRgLY3eX",
-	"Qsk7ZpGXAp+Kfkl1L6CaKEarvnLijt3Twjrp7WGORTaz9xCXfjoL+OV2j4Iw88klKKRTgrPqmtV476XI",
-	"xcqb+5zbezab04PpIfS4bZCPqXH3Vs/e4WyK94qWhyn9B6TR8VS72LfCea/KFRf9IAla1xl8H8hNMri+",
-	"e84IC5c5BcdLI1W2bW4wkrfkOP8X8w41SAmYKEsjD83WTfLd7gG2zdTPoWXY/uUkTpIYfvlb39cQx/K4",
-	"nvZQ7AhmJjEScz/hWwVpWMWpKLAJCTSRiXrITEhj8Xv66qtk4sa+FxMn+M5uE9R4PxPAGc5RsV4ogTzU",
-	"FZXqqaFZKMgMzx767Xu4rXwV50JvRAnBL1TcZsVMLhbJ8kwQkClpsyGCrbdGYkGNP2bkuSFjVDEvHHcn",
-	"p2z86Kzk3e4dZ1tLK258a+WNKN3SC8rrybBEL0j7l5PR6+LI+P6E65b76qupuV0DN15CzLuOCrKudEGY",
-	"Nryh0wlp4PPLtLC21/UEaqvEduvsSc7BlC0t4tlUIT+T6E7dQJ97cNpn5vklfIu7RGHvLeg9MD5GMUaw",
-	"TcohbDR2R25xO/+VMS9lps01revAYfq+MFNdmlkG/J43jOgWFKUEd88TWHB57n4vqu6puL4GjRJGsBlJ",
-	"rhlzUwTtXx1G7tIC6A/kOT3Aa2r5RXyZk1IyKaZSykE8eGBsHkNi5C4Od3qgCQvZ+QR+meTmrWpYXYBn",
-	"5H7q/74Uoio5VYBqKYj9MTMVlSs0zGKhB9l4sjPp8WFdmynq4Fqn7jaePa7qr63K6sqicWYqc4Mh9Wp6",
-	"53r0Nl2lS8lGGrZmLZ8xj4O3ijJsC3u5gCMhDee8x8LnZvRW9MUPX79+dfm3vSYyGMiJXqo9Tt0XUnT5",
-	"4/epUTojQwhSre9gZpdPY5qAshWj7cRHa6rNVRlPBZt2SwS7De8l0iIYbYnFJaHG9ctYUjW30hUUTbcc",
-	"tDSa2sAaQDo5LEg7zfJy6ryuCTyiiZFL6JA/UVC5JJUUC9DgG8Bje1rFp+80acMlcidu+ndQWzKn5bWV",
-	"gWASwNSNqSLc0PJ6cnfMdCgmDOdTncBJ1lT3beUP2k6XPONbRLebc8hvGIxAcuyrJyCXA3SouPdYdKu7",
-	"GxNAEwG/CN4JT4BbtF8M7uc25aVYgpWCVVenWiEspZKd4YLlijeoYaLcjFvBISep/5qfBGykRVgxakyO",
-	"WAF+9YPt3TZMxMm4vFaK0UpP8BVFEOpfGyyQhlJ697/sS5oPg0l6pCXf0azsFDebS6vh+ES7hosfdHaa",
-	"JzSRdiOOMBuNwCuk08iNQFsC+Ug1ePrcsitj2tnHj5ipm2jg91IKo2TthlBClpDrumRJjRqpNBHMmsLC",
-	"cmAO80F8TdpakkqWnVVqrUlEBV0y+w+clLSi+oi878cR/Cw+1G6WDClN/QFzkPomU9wc/Sx+Fq48jilf",
-	"VhrO6fvu9W00iO9Sj92zwAZbdHVNFF+uTHi+dIfEWUY+GRHm9KJclmpD5OJn0c9tRjkE+WFuooDscJsh",
-	"ca+kAoYlHZFvbpjagA3f4eCfD7/97CNtP8/OyNHR0ccPRz9DVhQvmUArE0Mis/OWliv22bOjk2iwxMxP",
-	"3cGlzi9eRblVZ7PToxN83K5PWz47mz0/Ojl6DizFrICkjmlnVsfGF+Inu3F+Q8sVsc8xYXhpsQ1IgaZG",
-	"XGBanKo8eO1j2KMOJwMCIUajFgqCXrNBb4WKlbxi+oi8gYQ2H3Zwk/dFP+o/1O4dERe9tgiawxQiRShx",
-	"nUeiDWokVEpg/phLnqP62pnhSMBcileVtQ6ZNjBEzpVfMG2+ltUGdSZhXIg2GsJ5/E+NGjgaIvvMlH5a",
-	"4cchXwhFhbqVwtU2Pzs5efiFWYVLJ4QvIC1OLz2yxPP5yWnu42G3xz8IDPPyf8H3o7Eos3NrYK+kA3zN",
-	"TNSd2fWzM9K333UBCEOX2vJKP5l+9ov95rHVT9CGWTKT6qpSynbjfRHOOednbZ8hcyjiCaq6IHNq//8S",
-	"yqk6JISCYAURgV6v6IQrFYMoDa31EXll3EA8F0k7Q6cBN4RqmBC6S1df484PQrAsDTOfaaMYbYaI7iO7",
-	"XOCAmG1zYwfBlsMi+O6KVPvSV/tfeueihEMieGkRE48+j5D8vf8TIjmau53E8nv4Cswj3prCTVx34p0R",
-	"0ZgcDM6jAmgRplw7abCSvlmh02HWK3T4DDE4nBb+iDd1uFAGlSEB9wlwebmS6xjsESrd3oeYPA5jyytW",
-	"M8NG27c49Vy6KZQVcy13ccqUNnTjBueFDgJchfR9KCKwVJ5FH0xFvzSyfXIMIpHCbGS3/SdB5nt6zYat",
-	"CJPoLDKqwbcgdAdtP40buAQTZkOcpG1dB0RrRjAFTBRjJn0nRDD2hFwTy4OhsYpTy0ILsrijyH+c3H71",
-	"srBcnVCB9IIJE/9ZhD7lMRlZWMftTnWY3gzZRlE3BWQMGnaw7kMRgxnuDZxgKbHNc2gHA+evQaLZQxc9",
-	"P3I9W2GEamiKC6d8QT7ADfkQUuyBcIimG01WfZkM10fkHfTmB10IW7lS1dRMo1CC3v2AZDdiUsgIAtZM",
-	"0+MX40kvhSummbOlNSel8sB9kmvxHb9hcc9YHTTWnqL28r1/Sleqnu1xP7g4qK/6RpLbdRehqijRk9ja",
-	"CJVTpYCjyBs3ztiLW3yNGv+ZM1/MAg4Q7CzStVantlxWNgy0cIsPp0bZvzklXDhB+mEhVck++D6nmm6I",
-	"lkfkfLi3uJoGTS8Aofavwb2w1Bw6Zyfp8+/y0XTyeIXfWSufLimiSpwnuRAWOtt06Nmum986fhkAzwff",
-	"hhWMJgRyXjve73Q3rp1OIDuzdUfwJnjeTHVEgM6BAXSIRVX+hgAHtfqFtl8sYDlm1624LiWa7lzYlVPM",
-	"3l71XR7sGx+HdsCemxQJmSNVn2hghUzEaeyalsuTD0KuP6BgCBFMfzQcpG6vJunaMwIiZf+9es2wx/Uj",
-	"Xixc4qO7Wn+Im1RDwP8JrhHA4iDl2Zk6x79ZJv9xTIve1sWgs5bvQ4dqMXnrHS5WGYiI9SzQs2PI842V",
-	"EKxeZCnnW8v9Pfm0VNGG4RSvf+z4Ju2W/Hh/KxLB/eTrAs/6NjMx2y0ixI+PeP9lh6w+H+Ev0B7Sy1Yq",
-	"NqSR6l608Pn+l95I8y00EHsAXZ2SitEKz7LL+vaSk2LAzPKMGKnIM5Uw9aeW2ri8xX9K5ap9rQ5xIy3W",
-	"gWMtpazQl5vg5IEd14EBDxQU1OpfBH7pOBx1fdVJ02lDBHDkQM/hM1wR5OE/eZ6rnMh0xcg85sxZkn7n",
-	"gPOo7NAv8odWNQBJbtRE9TSW6fdI7QO9Fy5vxXB/eVoHb57OepDQEX/Nht0qA0lCUwSrt7LFgpXmiFyi",
-	"mw9oURuqElbUN/Aov2Ev3dr3xOSknJetRRNpL0kkw/n0g/h2X3NtCANwItTQowa3z+DQEJc+HjAVe1od",
-	"vsKEfifkjl27/TyTgu7k2mWk4MvYhNUSr2yZ8yvb/9LOL8v94AlYHuMHcjCLArW/Xdy+w92EbvM70i4F",
-	"vv6RY/8idL+aLq36g+GRPg0Z9bZlglAB7er7I1DB1hERQI/BDO61kW0e8T48RIXHGyZgB0n+wjt0t9Hq",
-	"lHPZhgRKugCfcRjuAALNquERV9ilhksj26ckhRIa838axADXdIca0oTQMqaOaU1Vk2fcMOJfD0RBAZrq",
-	"YMrnEF9QWIif/T14clhuCjf2KS+grBxNBja0fvMAL2Z/OXk+iQxuKK/pvGaD7ILZ2T9+2eHoPn1fUe57",
-	"OPpQDRgjA5Tp6+PfQFniUnzM39yQ3hNi1ucXr7DLiFw4GYIItaqH/+Bg4Bk4Tqky+ohYxQxYPEZ4QDT/",
-	"/fLtm8LHgMIHnCu4eUH+cvIcW6iYSNOBSg6XmuNC0b410LWQ62SQGHCsr3dvf8K28fsYtW+SFs0UBfSe",
-	"IcL7aJ8PHp1ETP4xbsG5vvamNM5gQ1t4/CZg5zZa1mNeLunJDItG0A51oRFL+H20I013L+0i52X9SDZK",
-	"37RgEoF8nuuhVPUOlidG5bdSLRkmmLioDyCU7uQaJDHKHUST4uitYETJNbjufAlJCmPc19gfoir0r776",
-	"a0pVeCTZlRsO/2kILymvh/0sIOdiL4bzGsfXm91J4lblMGzNNTsi56T25UQnKMxcfJDU4LDyrsY8Yeg7",
-	"UcbbxUIzi6ZJT0PJ0/2JaBrtQCVwhse3dMn+QHrOdng5Viz30A0mK+rxgIZzPmEPMwhD4Gs+OSUKzuLs",
-	"zVJWPpDnU1eiFn6W3Pxw9vApHnUDdLoPlqoa3rAjUHoauiFz1r/qDB+3vPeQWdLtRJWhVVxt9gkoJofT",
-	"7bnrMZfLtYkgjU8eHW4XPbSC0rb1JiYomc+u2iHelWyYPu7H7qcJ+Bzcts4Wxpn4YXIETgy2ppfXkkw/",
-	"QF+zKCEHLteQcGGg7OFkW9g/zGEpT7qwqzTB/s2e8aVd6hE1JbvISwTjE5BtNGx+NKNzMMHXzwLhCnN2",
-	"jx6cNF/icttSU0+hydaP7R6hyPkmpkgFuZdIm44qg3ot2Bq9Qy5XvfcfW26LxNwUbpL3xgmnLDHBSPHH",
-	"pSVY4okoaZLYfiQR7LhFQOEUUokG2aap5dLS3yBWT6+ZeOH4SSKFKo96N/z2cZHvRw/fz/AS0jj59KC4",
-	"es/qGi8R5mj5Idv9II8RhF1z7OCfudVeDHhNh2uYTZ7Gx/9waDT+WIhAFRbds38SA9g5YSNFdxxbwSOf",
-	"NYr+9v79RfDmasJFWXcVy2iOr8Pnfi8TNnjn/wQeWNmyPehy+SET7pcTnKjvF33RxTDXGnJiiRQjuaZp",
-	"h2hlbczHu5n2+66h/x0v5kgu3RNq8i6pAzcmnB6/m82Rx/zxb7wazQu6KwEk0fxXri0e9qX8pOZBZrJ/",
-	"ePUkuT9HdwqGPRrqR1N5ksg3ipd5Hn05LMcdj2niBGv84GP7iGQngGY+DWbc17r4fY9jRd4wfUwr2Zqp",
-	"qa6+zz7MK3aZq5DJOSxVWNPNEcHwQa92RQ2prMZEWK0ZZl80jArMP+1LZjJ4lzfsHDb8mLxbusbMT+Dc",
-	"sWuPFD36PBUjjx7ngnscTqGcOVuOlQwMXDI9Ca0gveXM9aELvm8m+ho3d1ApNNdoabnk5TxRfM0erwx2",
-	"ewb4E9BFP6M6Y/Q6vGEZU8yZXKznoYkF4G3ZgCUFqGTWeq+yjmRT9iP0sxwnGo/uAvFbPMi32hB3UP6i",
-	"Of6PSzBukSeiFzeh/SlYCRQkBaLYG9cSrqdUUjf4lpYGq98wF07v1w7eYETkUSEMa4wkpj48UC/pxnsG",
-	"MckKIIGKsF7J9TiMsUr8qgyjOLPlytdsozEHEfudulr4lasFaNIwH0z6vEuQED9wYf/4O0aQh/M1P00b",
-	"PFL7onRVTBYKQ093SaOYtV2GBHC4hGbmBTaJNPY+uz4DkKIEtUzc9BlKJcXB6H0zhhSRXDKzRSePxX4H",
-	"y/xZnGPvWFtTZygdhustNpC3xH5yrpx5x2sD6Yq+FCZ35X8/V1muvf2n4yiDlmgItQPC9+6NYz9ZYbpn",
-	"OpQFgPxUrJQq6/p0QwdwRMHjXss/lcf6EjwWB92+4078Hrj8QdT/h82DsSnbqcjE5k6HYREL1AtIvPpf",
-	"eUlOAZvPMmh0KzyileKHF/xJ0OcgBh5zbGbtDMVJjFYxWl1xUbHbaZlSPumJm5XVk+DNMFdULnt/BySM",
-	"Y0MC45s1D1pvhya1qEkVLuuJG+z0rDvfwZb7/h6u1C1FNu8YrV7BKR7ZBsJFMkYQQONxrCDfZmRQkknV",
-	"XuyGeqqRxH+otU+gy3WW2EJUDgH9Sp/mLTLOGQ9nHqqaEPZBSbQH3rJzjeFzyaoLXpuHy1B9h+v9aRJU",
-	"4TyfWH4qYjT0e4gzmLQfWon111No50ou8mWxt7Q00MmS60BIUevFhppyldOPkFTeLu5ELN/CYg/oo9g3",
-	"B+oTSmZHROx1+Hlv8f1qFS6Dz/mTKFbIjvj/lBA81aUb4khPUatw2Qex/iSywJ3oE5MGISA83deh0RM7",
-	"UlWrCSWua7DXtc8vXoEHXGcLIC/9Z+9CEecXr350bYp/T27xKbukAwmsoKPPUH+cpD1CO9sRKrhmlavD",
-	"xV7mZL5x/8YEIcybwYjyfBM3aaktJ1vEjWMyNAM7eOyLPRrUtT8+ngnV62faULEvkdluZsRv3Pe2WfHl",
-	"6rM1tXpAQ9W1zkP3//J3MoGcJe2WbC8+pHJjLJMYeQXhO4iY5jCAH3h0CsdlPjEUgO0LSf5xA1bf824P",
-	"agbz+TPJMYQvonoCsqIV9p7qR99S4RsGhERL+2gGm2HNx/MW9mv8ady9/kRTU1h0NLn/UOUW0lUe1udx",
-	"OdjOn0fdjY71qem8MUYOUXzj98YcH8FvNoEi7ujheArjONr2p67z7pCAHyExTgGdmCI3vIsldFT1Fnno",
-	"BAOJOhxmO5TZHLgfosX+rznHQRnwMXqJXCymiI49WRfY488l2HieMe94XbmpPdjb180lcslf3BSkE5Xr",
-	"nd0qtuC35ANrfr29+hAyNwo/xFUTzB1xjZGhnBZos5+UY88TJ+DWtExp75bOHyj1Y5R+MB+Ba5Pl/riJ",
-	"h+sNGKVnZNp+ufh96Pw3HsbvN0lgTpfPeY6sYSrY2qoA7rHQI10an3Y11gn0HWzgwgerR4tc8KmYKKQK",
-	"qiZSzxN3vPWg6oQb7vA0A0PiDACcrQAZHtzsTJyIKGMfKbwD/EPaKm1YhROQ8YNnfhpXNHQKtH2mrOZY",
-	"0mj2Z6hjLBJJYPabR+Qnh1K7jt75tB96Nfg69CG7fPXd3364ADHiplWVVFg6hK4GtAJygUxQnJ0WOhFG",
-	"TcQdtHz+KFn7Hrmuiz5VbjZKjpT3ETGKfYkbcjRSzNhtW0MKMRImkPCvHYN+HY6GLU+bFSnNxA+jpdCm",
-	"KgYLjDYcNAAt9sZqHlMzRhCNVIesqQbIPMm9sRQek/WeNqqWeuRYJN4lO+rUeCzs5YETonCOYGewaWof",
-	"nLZcdYH9lT1P9W/4wd8uXJhuoioV+6M0kPk8N1fKd6P2c4iQSTzh5Kw4Q3X/8CwchOynn2b7xC+ZQUbm",
-	"n+9HD6yxRZ1VM13INwpDvyAf/u1Drxe7n/HZOavlmnz498v/d3n8IdVim1Hxzm9vD1M6x49GZlmKA+Gv",
-	"DypHH7DfNjhKk5zlb3JNGir8JKs1U08zjMC1xtuhgYi8AsJ++VjkA8vQQcVdlV2K2taP0aeNVHNELnD2",
-	"tg6TeMMg8V0deSr5vINpbxJmocLwkBwFSXTVxBRTsQXtajM7Oyks9fDGyrKT1Pjf5KphoviS5RYF31R6",
-	"zdMTuyq9xVVPT05O4l2cJnbxuNIRwT3RX/QA5sJEUrSczjuRj38Lc9RHq+CjluFRjaQceIzRf4xFflIw",
-	"DHUtHLuM6nFR2R86Jeyjv3asS7gV/6pkm82sSFgH8WD4RzcRorrA5T2nohxUSz9A/jeiStr8W/M/cTBa",
-	"1uZ/A4aYi2QXpGthjDg006sqxbQeVroVTv9vOGo6MG/cbq4Ik+GCcbCLVGupPP4wyGiVfZVx972AWAwn",
-	"fQ5u2igLGma+1OWasVaTqlN0XrNo4hGyfbgiuuhvugX19jCkMwimarpgWCwV0nrBV8N1ERwqbtyZG9XM",
-	"9fWw4BlNr+8jrc5KGJiLlOzsrn4HlMbLZHAagowPgdaDw28Ruo2iJRvNKfv75ds3BKeW9726W1peM1O4",
-	"xt0izJqruWWqYXIn5PsyhS3td1kzeuHgDnMnxsEU99wa+x5aNXEuzcpVU0pUSrN6BTn3q+IYJHQiSEl0",
-	"Ldf1hjQc2ASeQL8AQgRdDetFPsDvVRjVKNitgWMlRkkD7PZoKu8j4TNoYp9SHGK5kG8eXtxNmfbtkA/4",
-	"MCTuS2v3ubaNmU/3A/MTKs8XA5Xnyy8+36vyFLtsh0UJ5Ew5FoR6GOARpxIBNVtEAluvvB8XoohuYAg6",
-	"VUoqYHynYxMZ24MNDtTQWy+OPz/56oviQU2P289EdRiXAeqrLuD4ed0NgIMd9+MX7J2Fu4uU/QSmyU/B",
-	"8HSbjIM+OOl9z6xwQLYe0wi/8RNmHTngGzCNIM6ExjULNxiE7SZJp2eEvMf1/wD3H0j/QTjAn8Nevrua",
-	"Co5sRybgFwPnXJoGi3w7APeFvnkPOrApOtfQ48vrmqhOoI4q68ry2MwkR2s5BWp7/Njyu04ILpYo3iaO",
-	"nMITP2xYaSIeLC+Ayf8+xNRSrddSYWShy0zAs4ow2gNqKY2BYsMzjwviPxHiSpA7uZApVsDMhV9wiu33",
-	"EJGhh488v2HrcIr7+FdjwGlmPo0pRpfMxTH95mH0LaFVwwWxpJV3x940+SYsw9Yr30l73bH59ecnX0XD",
-	"Y0O4s0QrvQ9k7lLbj81jWi4/fv9IBsv90AMqOmuk2hRkKZXsDBdRWM7uvurq3Nypm+Z4WY5MmpN1zUqj",
-	"yZKqOV0ymE/fN2nrBETpcHmcSekyC/VGG9bcD5lu8Ucdy45LjDdIWyjGniYE5rbnoZ9FYaskyIBoTG46",
-	"y524J4O7GqWZH8h/RD6Ubfchmi7tJ6njjHRnyhRxCFZ7C7uRDRNmOspBj3Wt7N36UoUNck3mDApm0+Hd",
-	"H5sLfPJh5IoP2pZtNytmK0bbWTGjdS2hJ2S4V7NiNq8l9GBuOgMF0WZlrehSMWpYIqCbsRsxERO7rGyf",
-	"/U6G5GlsR35xsBF5EnJEF1I1qJx9WEpipKxJazf2Ab0FBTm1iHuGz7PbrIlYsXm3zMcW/Faf7Ykz/PK0",
-	"Y7kCSp7g9rv0sDbQ+fblH6aW/TYDmfyDFcln//jFQk4zdZO3vMJcRcA2PFuhZecTw85IRfVqLqmqyH+c",
-	"fnny5fP/9I4piwAla6KlNVAtEXSqnp3NjmnLsf+a3YDb8W9pyEIWiXc2N7RcOU+SoyDsiLZDqj/CANd4",
-	"+LFUfMlF7PvUUUIHdmyouL6Ovj3MINhd5DL2EuIq3pnSfyTo2Ylo2HYoJ3othHISy26lJcD0fmieFb0f",
-	"tKyUL0g6V13USjc+tmuum3oz6osY/A04fJjqa+fMtMz6iFwiqcjBKqSVymBqeeHC6PFwIbD0WiVvmAip",
-	"phscMojkJK/58JCY7/jxl4//PwAA//8=",
+	"7H15c+O2kvhXQWn3j90qxsdMkk08/6wzuebtHF57ktSvXlI2REISYgrgAKBlvdR891+hGwBBCaAoH3Em",
+	"tfuqNmObJIDuRt/HH5NSLhspmDB6cvLHpKGKLplhCn56zbVhgqm3dMnszxXTpeKN4VJMTibv1w0jVFRE",
+	"0CUjVBOzYEQbalpN9EKu4BfLglwtPxhzYsqGsFvDlKD1VUGkIsa/T6tKMa3t7xqpTPzG8VdfPb86mBQT",
+	"bldsqFlMiomA7eB/ioliH1quWDU5MaplxUSXC7akdrtLLl4zMTeLyclxMbHLTU4m2igu5pOPH4vJGWPq",
+	"9OzVz0xpONHWAReM3OAfiZzB8U7PXhXkmd3p87CrDy1T625btOHDu6K3fNkuJyfPC7tD/PezsD8uDJsz",
+	"FTb4suZMmFffprdXwl8Jr5gwfMaZyu0KH7zk1eDe0jD6nteGqe0NnBIjG16SGfw9tzL+9Q7LvuZLbrZX",
+	"PbeU5dDR0DnLrVvD66MwcXwE/xfh4yiLj3ezmWa5bRlJGmop+SYPD4kf2EG4u7ZxVrdzLs7sdd3eC/4R",
+	"7mVBVtwsLMHa/8rWkEaxGb/N7a6BV/fC1kf7sG6k0Ay4xltpvpetqOy/SykMEwAu2jQ1L6nd4uHvGu9b",
+	"99F/V2w2OZn822HHjw7xr/rwe8rrVjFcausOKEa4JkIS3ZYLYhZczA8mDkrnbNZq9nA7gduQ380rQ0oq",
+	"hDRkykglBXtBVgtq7P5WSoq5/QcXZCVVZZkjNUDEQlYMf6L6WpNrIVcaTvDQu99v50ICLMmCalIuqJiz",
+	"ikxbgyey+14yremcAZnhhn8StDULqfi/tnZt2K05bGrKN/abIKb+zt5KUioG/I3WGgQHwlKKbtUbyms6",
+	"rdmTgIoIuXpBqIUXU4BNFG8Lru0mSU0NU4V9iVSScHMAl9itZDdyWpZM61OhV8hlGyUbpgzH60TD75mw",
+	"POGfE1rXcjWx+xL25vK5kIpNftsSccVkut5mDr8sJOAUv8uqE0IJ3voCRdzL15ajM/xJtTUDdkuJkddM",
+	"uKMxopkxljyAcBeyrjRZLZggQk5ltSYVK3llEZTY1ZLXNdeslKLSEQ2Idjm1HK6YrBbrtFjomNI/7dkK",
+	"D5yNb3agkNPfWWnsN79peW2QMSZgXBp+w6I1p1LWjAr7oiXpS6mqlAQ8q2nJCF1KAAQj+B0HTnfFqbLK",
+	"0TWrCJ1a/kud0D4hx5Yf4J9mXGlzQM42X7Rkhk8s6I39UYC8CwLieFtAFBO6okm8u3vbOOnAWKVB/7LU",
+	"IKQpkINSTbjRpKKGTqlmB+QN19piGtBL6xrYGatrECGGLfVOrgkLvmWssrtz+6VK0fVk83b9sU0twimf",
+	"w9TglMH4Y4VHa4ocXtatNkx9qxxH6sPqR7kiM6oIRebMHUbm/IYhdDTTVi0EiQ/3Xr8gdKqtLrZa8JoR",
+	"bkglGcDVwqlPbhWr6RpZZH/dN8hSO/0GUeWev2zaac31AjezotyQGd5GrojhS0asNDwgpxErInNmUBEH",
+	"VLsvMPcrQKlZsDUQW9WCwLLbp2TJ7G20R4fLr1jNqHZyyp8MZBXuFWlrbfX/dYFavWJhuYpM18gQYU+0",
+	"tnxRihLgZMmvZjMT8YqImC2H3QbUWyecOL6KB+/ej66vk1J6ANgdOEGbsDDtAKjxNB3Cgd/Zyzi3h1gt",
+	"pA6iUBNteF2TUi6ZPfGKri10NjYXHU5IwzI3dcFFxZQGeZHgoX4/229f9HZqsYCbyu9Cc1HCNmZSLamZ",
+	"nEwqathnlqImxY57h+86NEXbigBfBHofuIj/kCm+PJOqdACa0bY2k5MZrTXbFMk/WKbbNkHZ0kYqyzKz",
+	"RGERm7JngDrd3StxYwXoN/+9kNoE2RcM1hkwA/ekM17tkyf2n3ZpdkuXjdVLJmz54fa/j48O7P+OkYUP",
+	"Gqc95ma3OwC814yi9OpDT8jVbtgFcrFUvuxdCUs7cCO8JLJ3xAorqU5iEDm+CBylbVIQ/5jf+xvgMwmR",
+	"jDDextK7baD3Ie2BfPLF8/86St2dSq7EZSD6zbuHHBFJYWVZE9WWMVBVETmzK425JcWEJ9j7K1BjzdqT",
+	"GOqKS2pZooFTgR5gmahKX/vfJRcoOMbtomY3rE7C0K4/Y9S0yqObG297pJhEzcV1ElzAKQPhlEpqTabM",
+	"rBgT9pOWrDasHNDZdGFFTblw2gfqHsrKXaksKFg9OyCvqQHpS+PXS7vLmlVAp1ISXctVvYb3KLn46ZvT",
+	"l/9jxXKQj8hBvfLcNpNiYlXyCRJCUm/2Okf++m69omSdZCkzabV1puCcaDYZapUrdJ1JciMNizdYM1qB",
+	"Smv/oIDe8AvJnapWCPvPpOp6k/NsnTtpLmfkNS3ZCmzmXVwIfEdOz/K3s1vD05qDRLezAb51zkp5k7r8",
+	"Ed/vqWUUFK4pI0a1LMNo4i3jdwZ2cAHuyu0NOO6SUDzoclNCbPP5sk6yHa7huOvYlltS0VL7uDbU8NIS",
+	"pdBJTFdeVR1StXtqLdx/Wu06Rne17NObiqzpPCyCpc054OAAtlHmQJ/xJyyCtHR+n2IiyQ0NaFURZwd2",
+	"K1VB+Mxr62lNy9D055DzhS8Cm3JaM6jMQYEIa4WHgYwtBwcHwYqbRUEsaweHAfo4LKnTayaItRnljDjo",
+	"B7pB6BUT+3G7U5QN+C/FlvKmp29lrrQncwfzmEb9wTv8Jq+RrGtWGhRJG3dYMVZdTtcmXGmUV1yYLz+f",
+	"JB2bvasbvZ5euRXJdUv7h4gf5hbA51Kf/m42Y2A5vpRixucJ3cQa8hkKy5JSMbn9bC4/s7/8TF/z5jMJ",
+	"79H6s0baPSr0tFr7vWnS5B/5s0hrzQMnQi1ZnX938Z6cnr0iN8+du87aDtFlttdYinpNKLh3SEnFfTa5",
+	"kCZ/KajbApCwJgwAanUca/OlVfJrtk6a/1Jx57LxpO/12WJizwF34oYrKZZMwC9ras/RkXZwaW+o0dEV",
+	"l63KKIOKEXZLS1OvO/eIA6CV3/Zi11ywF4QtG4NKiNtfmpvc0LplyYOCVzhPVEu6JlNWOESaBdOol8Nr",
+	"PVfM1pd7/HUshjdui0WP331ASoAckkPqLnlH6tYdchrjbs+OfzD19ddyzsV7ps0O+8EZQJPjZ/8VNLgN",
+	"1fwstupMCK15LRX9oIgEdOQl0duF2VKIaKjWFl8JLLvgDDfR2s6uEhhUsi/2zI/wtcQ+IDCXjdiBhKEu",
+	"bmdFkW6n9jGrWMmii0xQcEy7s2/4MZPHbzVTIhks3nFA+9JuDbSD7iAxpKQC+MxTLrdYjrtdWSyXUghW",
+	"mjSvqqVjSaP0nZ57P6HuOCfZrs+8t5hzx7M8y6Ns7/capiye8qAQMsa8c+53ltQOndtDOl7KgyyFtrds",
+	"dRbdiz7a4huTIvx9vCjhteQuZMWyxoBcNtTwacrAc5aUdo7A07NXeFN0I6+Z6JsGzw6eHxwfF+R5zoYs",
+	"pUo5Ks+UtNiQ1maersmHVhrayQHUzp162HkFZDutI5dAF1yxtudlxVWSQ/mFpUrsAwLyoIs2TIAMRK+R",
+	"luU1M7ogR1aXboW1z0VvNzmdr5jM5fY6P0jvbi6IXmvjfNdUlQtuWGladOt1gJ3L44NnXx58ZUVxe3tI",
+	"l1W8WuQNcfks422Vdw0TPgsmdXeXbClVItjyjdVbLajwAcAbJCQk8PbiLnDzNtKmhyIScNvcuTF8yS6j",
+	"yNuIhfb1IXQbOjo4PjiajPJtxm6E6LYBeWztOyLhPsH6CxTQEmM8del72B3SIOJDwf9Ojr/66vlklOdo",
+	"K/tpN0j6PpbUziF1qVpy7XGT3foghywm5YKV17u9xO+s4aDp2pIvyAhLybKtK3DGgJ3KRVpYoi60YxvB",
+	"T5mgdAfRHV+I6PQh3Fh5oMsmqWDUbGZSVpv0QbMSwOXyBhBkQq720Nw3DwIrDu4zSRuo5Oicd3rGmdrQ",
+	"gb1wCzEwK+CcHw7OMVNymUhlGT7bkt6+wj8eQ+7V4Fn9prPHralaJu6BGe8qz+jsmt0wxU3aONXtcklV",
+	"+m+Gm5qNJMewiH+t+3RhD5E9dtPUPEWNXFTsNmfQAmblcgmy21BRQVaS/W0t5yPlj2xNKVOK/hHkxBTk",
+	"mLBbrq1W8AyIfiZbURXkObjsl1SsD3b7gPAU3WJZMEDWUTrVpWbU2hiUrHhdF8ELF5s22wH6qeLVPJUP",
+	"Mt4/UtrnLyGSc8/vDFmUzkxh1eU+pH7NWHNJ637Ki0fC+K3Vkei8qxupliWt0/xBtsLA4/f5fsNYWtNt",
+	"lDSylPW9Pu6+cZnJUdmwtu5MA7FZPULwRdf0Xy574m4nzJrfDq4efZuQ6KtzEYXmLjAmOW+zsew93HnB",
+	"7nw3Mhdt8MrsoNaIDDfcMc7jBJk5MhPyta9elkyZPcl4B/VZCaXobIZuol1Jr+/do/ciRsuBL4Nnauvd",
+	"NK0m5WXYQyDEmBoiqMSUGKFwgzjc2n2PhaO9YZL1lREpFSvNs/dyaXULnTlf6YaY99rVuDy87qYlTFkj",
+	"Da2H0+1XC1kzYtn+COGN3/MaYPZ0EMZR3mrhyIfONqPBu9SR5Le/5Rbo0zajB9uVdcp0J41ceSV4JXta",
+	"7PitBLjqdnmX+JfbHr6fg17Wu37NRZWJJawgHKSkmBdWK3Je5URUN+efB98j7CIbrOA66yTejCvYjRaD",
+	"Tn44KEtm67xTkCOHpgrlS4ir0nRVTCZKuIWXoeKLYsIaWS72fm/j0PiRYiAEac/8o1yyl/ZU+zEYe5Ov",
+	"mUjH/CNYvcA0brpkmAaKaFOsYdSwah9nvF9x50GSiRb+96NZWAeXnhX57Isvty9fQFcy/2lJ1bWGRM0Q",
+	"RpUrwTD6Xlqbd5w7LodePNsQWH5QNKX3zDy57yxGgQc/FpMFq6v9XpB1MjMklaPmk15diR+6AYiWZEbV",
+	"fWLItdQmHenG3VmCrJxP9M7Kc8jf8PHjuYU5BCimrV5DugTW2exMl8BP7cRngszn4fd7kTmSxy5HkPv4",
+	"0L7eQD7Innxkfyo0ch+CionJEhckrRAj9+M9uEtYewgCaQVq6eHS3/PLtN8L0r5xl3RF15gyS9c+wRr+",
+	"GjL4hUvMtw/6TOS9kI84u2v8vpgIdmuGXED271BBSaZszkWX+OVQw0R1n8ut5Gp/gj+Xq53kDh8eRHVb",
+	"19uozkvubSk/U3I5BLoM1LCK5x4w0wuaTAI5JVOXzMpoufA36fjo2ecEX+mJqena7E7c90LKLTkEz3Nm",
+	"jdOEdS5TOUDvZsTy9RPIjWkwdHkfmDw0j1ok3ZbdrrPsalsY7X2WtFpeyiUX85M4BcEr0M7NXjNDuMBK",
+	"FOfQhGoa59NUculzuQmEL8hzIsUL4Eibn7U0/AJqV07iSiZgwExUrHoBFTUnnaJISqsjGukrQl84SEXf",
+	"hXzHLUi5na1cweE1a8A4cHoD+d7+kQpUuU5IxXVJVXXSEwtcE1ZrhkFTSNl/4YuKClIp2ZyEog+AFFTe",
+	"eGvVMuWEoKnIlM2kYlDVFFLtvXaAyJgUEws8iECCZwCCLU5jwTRJCgkIPnmjmNjdpLPL0pUGgeJQ+az5",
+	"jGFByRiVczzJWSiMuR+/2Oe8k4aagcoIgKtFccsKIqiQLjCL+EHRYZnLC3LU5RBHFBhcLw950LRZua0n",
+	"7OZzCe2NzpNVgu55srLE2d0JuAeLkKruCjylgtrJUDKECgZ8+V7q7T5iTXUH3E8qowDYCNo9+3yHoPYi",
+	"xi87CHusVXpc9dQbSdv2RswdMFS0xSSA+WIqt4t9yrpC7oN8R3fX987YvMdtfaSbNP4KvfIxx0wocl8z",
+	"Gl/MrTaQt1GWLGQwJaqju9yIXDjNF1Ym3Pz09nLnQ8M+eaZueEoe0IYTqUhF9WIqqaqKKKX4zf++f58u",
+	"Tli0xora+/pPN80fqVlFooOS6ZooRrWMmZVHyKaV7E7Yc8N3mRYderbB2cfAEOpdzdNmXfVwKfnoHJEu",
+	"aBB/MrefN52rdLMEImVGnJKaTlnt1RRttS6VDv3QdS1pP/kxrdwXkw9S93raPNvlyVTMOKmWiAxlgjRb",
+	"Lv4GSpb8PnEX4dPOjsqCTd6wl3Lpmvw8LueHopusb4K7Fhd17atzvNYoRdyaBSrVubjWzkkxNnFnhEt2",
+	"KW/YXf0e9tP+iEPAdhl7O9Nk8myih48s366Gk1ZwKx/aZNr+MOKZ2CG/OfYlMJLMJZH306z2pbI7C04E",
+	"iIbsuy2W1g+K3kE/vLXstqfyPViBSPY0F97nuoncB8qJURCjeGDFx8Kq4Ypd8uRN7eycVhheW0uWQepU",
+	"rNF3rTGsRuh9QyehWYZ4WOMONrx+WCDMfO+uRC+NtLc07+F13T28Y5fQWjFare/lVnQJ93sZMTH3u7tD",
+	"VbMPDwtqV8PRBF1yrwNdRG/f41SD+Rx3skfG3Z8NV8LDXowHzXvCGzHEvXuo2FYDQ//ELfjO+U1KL3jl",
+	"2piABwuMTXgQO3KBcsWiZh3u2oE2psmULTj0XOCumtjldkILK/csV9i1LWZQmepuXj0szQt5uZnzt78A",
+	"uKOye0n1ZWhJdK8NuO8tqKhqZ4qM3Mx+wYAHJGLfhtPCLkfLb11VSTZjPNEXRNLquJ9ely09gme/2OPh",
+	"sc9aOxLqkUbqsVgfchlSnsa/4hsyjinRyTFV15dnXD6i6pT2bb3NWiVptNyh1iddheLXT5ThCOhC2INl",
+	"H05+hzGCikBOnnY8qgN95KjzLt37hqtRu16o276CZ2PknndF2Bee7/VCpuYn37Gug0CuLUET4JPwOkG3",
+	"xkE3Uc4syLh5Qll9+PbwrtOpkt2etzGU7lq7o8gTvze8lQvccdqBlEn/TRd5dEsn++9kiv0Ha+thD9ED",
+	"uaOcy9awsWmhIxwUT5H96ZqPJa60a2tySbE6LdnkEp+wF23HIypXW7Y7h3xc9UXm5bSZOsjuK1bzG6ZG",
+	"C5lKyaYZ/TQTH1rWjn88mJebPeNABIwsFeJiVvP5wuQ96rsRZZ/a/R04XP7PW+bW9mMDXxjx9oApNeAc",
+	"ipLZ+1nsHXkFVPSIanNPqVNG4N+Aoj9sDLqOnjZuTwJPRf+Sbt7ImJQjwtvBCR4qzd0zlr8Qp8uIHNfs",
+	"Z5sRUEPxl3uIo7sJHL8Sdh7KniDt0xsKp9GuPDHdX9f5hyBrY+8SxHT6UedSd7lH+ca8RDN10xW5rlm6",
+	"AAfCcEkb3TVOhk60ckaoWIe2lFKQiuvrdEk0dJO8XOo0YGop5oTOZao5fNy4OzLx4+7Xccsn4SHs2hDv",
+	"6+KPC7TpqHRhfC7bUHJUxTekZW8v9V0ju9w3TN3eWmacITdNnsS49vxR5zY+w5ZZLmsjnYo8ZOopWdcZ",
+	"5Xa1kMuujB6awUUrQ5upBdUL31nKYxMfh6EO2Go9bb1kI53FZC3bnd31LK1tNLQL1QJR28MdrWDGdowM",
+	"zezwqjmwdfwD95xnTFIlxcb43nPFxLVMG/s0hC0vrRI3Shz1KpHC+/utZkarbeH5y30gULWKTnmdK3V3",
+	"3SFyfxm7ylzJtrnU/F93A5zVKPY6lVVb9nm+UXLJM+4WxVbKwlXs9UXN5su8+0wbOh+NWL0W5WWUcbfH",
+	"a3dyAUUk0UGmcPcqhm0PMdGRw/liIu7Iv7t220Trt5049TYmAhH2CWzjomYZSNxKa59w9N5u6JF5Ff3S",
+	"KsyxGHLbDocfRp3hSfb6YNr+UCTsyVT+9x6A+9Xu3RHq2V10Rd6JWk0aJXmhKk6V4qw6IG8hEUbOyNHB",
+	"Makk6st0neiVYW/gpWIl4zejORm+pJkwe73gm92OddljgGzfzYX39thfQ6EH2r5L+ddGr7Q1BKcH/MQ+",
+	"UmDowX9jE5vH3wR9js5+4amiGxo6s+y6w66Hy0c3LeJeTqe7JFAkZ4MQ/DuBl25oXRC9l+vLJwDeucHI",
+	"HgmATTrnM/n4o0da90sr3MdztiPnMEme4PR/zbUZLVXiaVEJgRJNNNoi+b2mqRST1QLdw13DuDfri/99",
+	"jb4JRcIwi+fPj75Mv79OW3M1NUwbwpSSqghxFM1KxbA3cbdixWlNYNxmvNpJLBt8jeyu+AscpwhjYezu",
+	"Uig5ZxZ5KfCp6C+p7gVUE8Vo1VVO3LF7WlgnvT3Mschm9u7j0k9nAb/c7FEQZj65BIV0SnBWXbMa770U",
+	"uVh5c59ze89mc3owPYQetwnyITXu3urZOc6meK9ouZ/Sv0caHU+1i30nnPeqXHDRDZKgdZ3B957cJIPr",
+	"u+eMsHCZU3C8gKMlIEjrOjWairuRXzBXB67fSEEKXGyIz7k5p6Exe80z+UwzbJmS2N1Lu2n0f9mHWFVE",
+	"Pmki1R5O1DTyXxlNGmoWrjYc/G3JPS6kTDlA7WlnrXAVGWFEE1BPtV8++nBaxNVB3dKr4WkYYVwNctFi",
+	"0orwz4prOq1R0VQbrUEiirSf+OyGguDX9ltITq/9Z/DHn7rv4i++7b6Ov/jGrZHJqfBU7MZZIHALR6MR",
+	"QeQJ/LT0lnV86nBmzJLBfzBBMUfJwWDkye2Z3WUqJnji8CPKyvDjd7BC+NFBw/38m92zkSrbyzp4rjZv",
+	"5r+Y93JDns5IQo/cphuXyY+gAFJfjv0cumuaL47izKX+l7/3zUZxVpYbNAEVyOD7IUZiQjZ8qyBLVnEq",
+	"CuwMBJ2dosZOI3LL/J6+/jqZTbXrxcQJfrDbBNvaD+pw3qyogjbUJe/rH041utEsVEmHZ/f99j18yf7S",
+	"zPRalBCRRmtqUkzkbJasmc7w+18WayLYamNOHTTewDRZN/nPskWnsW6PM1r7eXYZ+eC92RtLK258v/O1",
+	"KHuCYmyvc3BNNl8cDV4XR8b3J1y33Ndfj0247PnWE7q3a3Mi60oXhGnDl3Q8IfUc8Zm+8va6HkHBo9js",
+	"Zz/KY59ycIl4YFxImia6VTcwfALUhsyQzYTDf5so7L0FYwRmOinGCPYu2oeNxjGCDW7nvzIUOsj0nqd1",
+	"HThM16xpbJwhy4Df8yUjugHrJcHd8wQW4hDb34tK7iqur0FBhLmIRpJrxtxoT/tbh5G79OX6C4Uz9ghl",
+	"WH4RX+aklEyKqZRCE08DGRqSkpiDjRPXHmjsSXZoiF8muXlrr1Vn4K68n02+K6+vSo76oFoKUva19ljq",
+	"ccW2NEVIkZWtSc/0a5tMpRXXOnW38exxqw1r6PheBTjImLlprXoxfpwEuoAv0/WdA12Us+6IITegd1Vk",
+	"2BY2WALvXhrOeTeiT5jqXFtnP33z+tXFjzv9VuC1SjQ47nDqvpCiy5/fpOZbDUwGSfWjhEF6PrdwBMoW",
+	"jDYjH62pNpdlPKpv3C0R7Da8l8hVYrQhFpeEGtfEZk7V1EpXUDTdctBnbGxXeQDp6Fg9bTXLy6nTuibw",
+	"iCZGzmFsxUhB5TLHUixAg8MOj+1pFZ++0/gbV12RuOk/QMHXlJbXVgaCSQCjcMaKcEPL69Eta9Px0TAx",
+	"U7UCx8tT3c162Gs7bfKM7xDdbvgov2Ewl8yxr46AXGLevuLeY9Gt7m5MAE0E/CK4DD0BbtB+0bufm5SX",
+	"YglWClZtnepPMpdKtoYLlquoooaJcj1sBYdEwe5rfjy3kRZhxaAxOWAF+NX3tnebMKYq44deKEYrPcKB",
+	"G0Goe623QBpK6d3/tquSJUwL6pCWfEezslXcrC+shuOzX5dc/KSzI3ahs7ubO4YpogReIa1GbgTaEshH",
+	"qsH97pZdGNNMPn7E9PlEV82XUhglazcZFlyJrhWaJTVqpNJEMGsKC8uBOQzt8YWiK0kqWbZWqbUmERV0",
+	"zuwPOL5sQfUBed/NCPlVXNVuwBMpTX2FiYFd5zduDn4VvwpXs8qUr/UO5/TNMLveNsSPjsCWdui6beua",
+	"KD5fmPB86Q6JA8a8NxaGZ6NclmpN5OxX0Q1TRzkESZtuzIdscZshm7akAiaYHZDvbphaE+cAtLu/+uNX",
+	"H/7+dXJCDg4OPl4d/AqpirxkAq1M9J1OThtaLthnzw6OomkvEz8KC5c6PXsVJTyeTI4PjvBxuz5t+ORk",
+	"8vzg6OA5sBSzAJI6pK1ZHBrfHSPZIvc7Wi6IfY4Jw0uLbUAKdBrjAnNVVeXBax/DxpE4rhMIMZp/UhD0",
+	"mvUanlSs5BXTB+QtZJn6WKAu3NxyzHrmOsSrqgPiUkosgqYwGkwRSlw7oGiDGgmVEhgK6DJaqb52ZjgS",
+	"MJfiVWWtQ6YNTHZ0NVFMm29ktUadSRiXNxFNxj38XaMGjobILjOlGyH6sc8XQqWvbqRwDQeeHR09/MKs",
+	"wqUTwheQFud8H1ji+fzoOPfxsNvDnwTmXvB/wfejWUWTU2tgL6QDfM1M1DLdNZk00vfEdlFBQ+foone9",
+	"cNHbfmj1E7Rh5sykWh2Vsll7X4RzzvkB+CfIHIp4rLEuyJTa/19CjWOLhFAQLOsj4MNHJ1ypGIROaa0P",
+	"yCvjplS68PYJOg24IVTD2N5tuvoGd74XgmVpmPlMG8Xoso/oLt2CC5zatGlubCHYclgE312Ral/6evdL",
+	"5y503yeClxYxEIt06IiQ/Mb/CpEcDcNPYvk9fAWGhG+MxieuZfjW3HbM2AfnUQG0CKPnnTRYSN9B1Okw",
+	"qwU6fPoY7I/wf8Sb2l8og8qQFf8EuLxYyFUM9giVbu99TB5WKjS0rJlhgz2VnHou3WjYirk+2Dj6TRu6",
+	"dtMsQ1sPrkJNDVT2WCrPou9bu5ULI5snxyASKQwsd9t/EmS+p9es3x80ic4ioxp8D0K314vXuCloMPY5",
+	"xEmaxrUltWYEU8BEMWbStScFY0/IFbE8GLodObUs9AWM2/z8x9Ht1y8Ly9UJFUgvmMX0n0UYHhCTkYV1",
+	"3INYh5HqkAIYtThBxqBhB6suFIHdON1ItyWcYC6x93ro0QTnr0Gi2UMXHT9yjZRhrnHoVA2nfEGu4IZc",
+	"hboXIByi6VqTRVe7xvUBOYeBGaALYX9lqpY10yiUYKAGINnNfRUygoA10/TwxXjSS+Eq3KZsbs1JqTxw",
+	"n+Ra/MBvWNzIWQeNtaOonXzvd+n6R2QHT/QuDuqrvrvrZjFUKPVLNAq3NkLlVCngKPLGzRj34hZfo8Z/",
+	"5sRXmIEDBNv9tI3VqS2XlUsGWrjFh1Oj7O+cEi6cIL2aSVWyK998WNM10fKAnPb3Fpe4oekFINT+NbgX",
+	"lppDO/skff5DPppOHq/wJ2vl4yVFVB73JBfCQmeTDj3bdUOVhy8D4Hnv27CAeaFAzivH+53uxrXTCWRr",
+	"Nu4I3gTPm6mOCNA5MIAOsdLR3xDgoFa/0PaLBSzH7LoV16VE050Lu3KK2durvs2DfTfy0KPbc5MiIXOk",
+	"6hINrJCJOI1d03J5ciXk6goFQ4hg+qPNOTbqZ0vSNicERMrue/WaYeP5R7xYuMRHd7X+EjephoD/E1wj",
+	"gMVeyrMzdQ7/sEz+45AWvamLQbs73xwS1WLyzjtcrDIQEetJoGfHkKdrKyFYPctSzveW+3vyaaiiS4aj",
+	"9f655Zu0W7Lbh6xB+5uGmoUv1j3pej/FbLeIED84jPvjb1tk9fkAf4GerV62UrEmS6nuRQuf737prTTf",
+	"Q1e/B9DVKakYrfAs26xvJzkpBswsz4iRijxTCaO4aqmNSyb+XSpXgm91iBtpsQ4cay5lhb7cBCcP7LgO",
+	"DLinoKBW/yLwyyjlFNZettoQARw50HP4DFcEefgvnucqJzJdhwAec+YsSZ874DwqO/SL/KVVDUCSm/9S",
+	"PY1l+gapvaf3wuWtGO4vT+vgzdNZDxI64q9Zv4VsIEnoVGL1VjabsdIckAt08wEtakNVwor6Dh7lN+yl",
+	"W/uemByV87KxaCLtJYlkOJ9+EN/ua64NYQBOhBp61OD2GZzk42o6AqZiT6vDlw/PeCF36GZg5JkUjAzQ",
+	"LiMFX8bOyJZ4ZcOcX9n+Szu/LPfTYGB5jB/I3oAY1P62cXuOuwkjILakXQp83SOH/kVoSTdeWnUHwyN9",
+	"GjLqXcMEoQJmSHRHoIKtIiKAxp8Z3GsjmzzifXiICo83TMAOkvyFd+huotUp57IJCZR0Bj7jMHEFBJpV",
+	"wyOusE0NF0Y2T0kKJUzL+DSIAa7pFjVkCKGlCymvB9z+9luxFNjoNcxFN1h1HZeqkLeMOV+iC+xc1S29",
+	"tKtdbePXogjLG/4cJu5KKUbybvz5aQQyMHsLxdct9RsZxOXhHxT8th/z9/mqlrS6AmZ9hVUtV1hwiSUX",
+	"NXvR8XUs7kHLHO2XVqBuhx6w4DAkV1gpc+XCdCFU8KvoInsqzMMiV6565orQWkuiGBTKkCswWeqWXlke",
+	"E346uL16Qa6w8uYqPMwNaqSgM0laaUxUgND5kq7JlHXDjgcJEuL/GyxnxU25CDU4g7YWZlFJUsmMsUV9",
+	"fmHe3NpNrq5E6ePHIpmH4hioxZ+rlIt6q2K5V5eKYX9HyQzS2MOeP7QM4ppu09qf/VFtxNCTyyl+nwSP",
+	"fS1pZcGLJE9odDvTl7NhTB3SmqplXkM+hT9vcNvpemPGeZ9Koa0CfvbP4JthuTGs0+cWglV4MBri0PjW",
+	"Q72YfHH0fBQt3FBeQzVenMY1Ofnnb1vc1NdJKcp9B2sfEwevTw9l+vrwD7BKh1lqyKMMyUGnZ6+wx5qc",
+	"OWUdEWptPP/B3rhXiFBZDnlArAUMVxVD6SBX/3Hx7m3hg+3hAy7mtnxBvjh6jg3kTGRSQsmcy4F0OT++",
+	"MeK1kKtkNg7gWF9v87wEX/P7GGQSSbYwxtK/Zy7Gfcz8B08DQUz+NW7Bqb72PkucQItOx+GbgH1raVkP",
+	"hROkJzOszkOHn4tBW8LvwsppuntpFzkt60dyBnUtm0YRSFZaVZ0n+4lR+b1Uc4aZfC68PkXRvpnUlcQo",
+	"dxBNiqN3ghElVwWJavVSGOO+w9A+Nln36qtvUzbZI8kut9tPVHhJed3v5gXJbTsxnNc4vlmHpMCgY1iV",
+	"w7AV1+yAnJLa120eoTBziRikBq3Px3TyhKHvRBnvZjPNLJpGPQ21pfcnonG0A31QMjy+oXP2F9JzNvN4",
+	"YsVyB91gVrgejhw7Lz92cIV4L77mswCjLBicPF7KymdM+BzBqIGxJTdvrYVP8agXstN9sCeA4Ut2AErP",
+	"hqHnPUxueR+KsKTbiipDq7ja5BNQTPan21PXYTeX1BhBGp882N84emgFpWnqdUxQMp/GukW8C7lk+hDG",
+	"2g8Q8CnEx5zNDOPpu7lZekFVBfNwvZZkOi+XZlHmI1yuPuHCOP39ybawv5jCUp50YVdpgv3RnvGlXeoR",
+	"NSW7yEsE4xOQrV39B0WtCBlMnUeAQ9TDSO+d5Ar9kwcPTpovcblNqanH0GTT1vUuipyuY4pUkOSOtOmo",
+	"MqjXgq3QDe+KgrpAneW2SMzLAoSS/SoKpywxnbV1/ci0BEs8ESWNEtuPJIIdtwgoHEMq0Rj/NLVcWPrr",
+	"JUXRayZeOH6SyFXNo96N/n9c5J+7A93P8BLSOPn0oLh6z+oaLxEmw0Kug5yRbozZAMKuOc4vytxqLwa8",
+	"psM1mWeV5v/hMGblsRCBKizGwf4mBrCLdkWK7jC2QugzaxT9+P79WQibacJFWbcVy2iOr8Pn/iwTNoRB",
+	"/wYeWNmwHehyiXgj7pcTnKjvF111W7+oBYoPIFx1vhejPK2sjfl4N9N+340zuuPFHEhafkJN3mXP4caE",
+	"0+O30+bymD/8g1eDCZh3JYAkmr/l2uJhV7wvNQ07E/nj1ZMkWR7cKSL2aKgfzJlMIt8oXuZ59EW/78Fw",
+	"8ghMcHYffGwfkWwF0MynwYy7okK/72GsyBumD2klGzO2psBPGTKSzKUrEYCU+X5N2IquD0hINvEac9f5",
+	"z2pMhNWaYZrbklGBif5dbWIG7/KGncKGH5N3SzeW4gmcO3btgepynxBo5MHjXHCPwzGUM2Xzodqsnkum",
+	"I6EF5BGeuIafwffNRFdM7A4qheYaLS1XJZInim/Y4/Ub8Guc47efgi5gYj10w83lNCHesF405kwu1vPQ",
+	"xALwtmzAkgK0jNB6p7KOZINt74Y5jvscKD8mNVXP9zQSd1D+LDBf4iYel2DcIk9EL+dMt7V5ElYClZ+B",
+	"KHbGtYRr3pfUDb6npcEyY0w61ru1g7cYEXlUCMMaAxUADw/UC7r2nkHMZgVIoCKsF3I1DGNMkrsswyDy",
+	"bF+Ia7bWmOyNjaVd05GFK7papmHem3N+lyAhfuDM/vJPjCD3p4t/mjZ4pPZFdQGYLBRGvm+TRjFp2gwJ",
+	"4GgtzcwL7MZr7H12aZaQogRFo9x0GUolres4TJImkgtmNujksdhvb5m/i3PsnDU1dYbSfrjeYAN5S+wX",
+	"58qZtrw2kK7oaw5zV/7Pc5Xlhvt8Oo6yLlt5n/C9e+PQz5Ua75kOabggPxUrpcq6Pt3IJT8c4TGv5d/K",
+	"Y30BHou9bt+hG0LxyLj8qRt18X/YHI1N2YxFJnbR2w+L2AmkgMSr/5UX5Biw+SyDRrfCI1opfnTT3wR9",
+	"DmLgMcepAc5QHMVoFaPVJRcVux2XKeWTnrhZWD0J3gxT1eW883dAwjh2fjG+K35vxkHoBo6aVOGynrjB",
+	"lvq69a3CuW+k5GqKU2Rzzmj1Ck7xyDYQLpIxggAaj2MF+X5Ovdp3qnZiNxSuDiT+Q1OTBLpcC58NROUQ",
+	"0K30ad4i45zxcOa+qglhH5REO+AtWzeBI5esOuO1ebgM1XNc72+ToArn+cTyUxGjobFOnMGk/chubHQx",
+	"hnYu5Szff+CWlgZaBnMdCCnqcbukplzk9CMklXezOxHL97DYA/oodk3B/ISS2REROx1+3lt8v1qFi+Bz",
+	"/iSKFfx2P2kEj3XphjjSU9QqXHRBrL+JLHAn+sSkQQgIj/d1aPTEDlTVakKJa8/ude3Ts1fgAdfZAsgL",
+	"/9m7UMTp2aufXT/4P5NbfMou6UACC2id1tcfR2mPYWpphgquWeXqcHFoBJmu3c+YIIR5MxhRnq7jbli1",
+	"5WSzuENXhmbc9NHHvdiDQV37x8czoTr9TBsqdiUy280M+I27JmILPl98tqJWD1hSda3z0P2//J1MIGdO",
+	"2znbiQ+p3BDvJEZeQfgOIqY5DOAHHp3CcZlPDAVg+0KSf9zp2jcX3YEab+oMJccQPovqCciCVtjkrxv8",
+	"T4VvGBASLe2jGWyGNR/PW9it8bdx9/oTjU1hcahtzB2UW0hXeVifx0VvO38fdTc61qem88YY2Ufxjd8b",
+	"cnwEv9kIirijh+MpjONo25+6zrtFAn5WzzAFtGKM3PAultC62lvkoRMMJOpwGKJTZnPgfooW+7/mHHtl",
+	"wMfoJXI2GyM6dmRdYDNVl2Djeca05XXlxqNhE3U3AM4lf3FTuOZtONKSzfgtuWLLD7eXVyFzo/DTsjXB",
+	"3JFeuz9Lm91IMnueOAG3pmVKe7d0/kCpH4P0g/kIXJss98dNPFwT1ig9I9P2y8XvQ4vV4TB+t0nox6d9",
+	"znNkDVPBVlYFcI+FYRTS+LSroZbL57CBMx+sHixywadiooj6ySH1PHFrcQ+qVviugk8ymSnOAMAhNpDh",
+	"wc3WaJ+IMnaRwjngH9JW6ZJVOGoeP3jixx5G0/1A22fKao4ljYYshzrGIpEEZr95QH5xKMWWipuf9tMF",
+	"e1+HPmQXr3748aczECNuLGBJhaVD6GqA/fEwExSHVIaWr9G0Bgctnz9KVr4ZuRtXQpUbQpUj5bGdGWFD",
+	"jkaKCbttakghRsJMNT+0PG1SpDQTP/WbQpuqGCwwQ7bXabnYGat5TM0YQTRQHbKiGiDzJPfGUnhM1jv6",
+	"VVvqkUOReJfsqFNzCLGXB47iw4GtrcHu1F1w2nLVGTay9zzVv+Fm/vtwYbpbtVTsr9JA5vPcAD/f9t8P",
+	"fEMm8YQjCuMM1d1TCnHivB8znR3IMWcGGZl/vpvxssIWdVbNdCHfKAz9glz921WnF7s/47NTVssVufr3",
+	"i/93cXiVmmXAqDj329vBlE7xo5FZluJA+NcHlaMPONgAHKVJzvKjXJElFX5k4Iqpp5n64lrjbdFARF4B",
+	"Yb99LPKBZeig4q7KNkVt6sfo00aqOSBndI2Nif3Ic71wk+O3deSx5HMOYzUlDJ2GKU05CpLoqokppmIz",
+	"2tZmcnJUWOrhSyvLjlJz1pOr+nH4rpdMalHwTaXXPD6yq9JbXPX46Ogo3sVxYhePKx0R3CP9RQ9gLowk",
+	"RcvpvBP58A/0BFzuqIKPZjNENZKy5zFG/zEW+UnBMNQ1c+wyqsdFZb/vlLCPfmhZm3Arfqtkk82sSFgH",
+	"4UB/hokQ1QXO7zl+aq9a+h7yvxNV0ubfGLSMEyizNv9bMMRcJLsgbWO4mz5Pq0oxrfuVboXT/5ccNZ0F",
+	"dS3wijCCMxgH20i1lsrjT92NVtlVGXffC4jFcNLn4KaNsqBh5ktdrhlrNKlaRac1i0bLIduHK6KL7qZb",
+	"UG9OnTuBYKqmM4bFUiGtF3w1XBfBoeLmSrqZ+Fxf9wue0fR6E2l1VsLAALrkCA31J6A0XiaD0xBkfAi0",
+	"7h1+i9BtFC3ZYE7ZPy7evSVy+jsrTderu6HlNTOFa9wtwlDPmlumGuYe4CQMhbNDtlkzeuHgDnMnxsEU",
+	"99wa+x5aNXEqzcJVU0pUSrN6BTn1q+K8OXQiSEl0LVf1miw5sAk8gX4BhAi6GtaLXMHfqzATV7BbA8dK",
+	"zOwH2O3QVN5HwqfXxD6lOMRyId88vLibMu3bIe/xYUjcl9buc20bc2MSIJ1Ep1WeL3sqz1dffr5T5Sm2",
+	"2Q6LEsiZciwI9TDAI45/A2q2iAS2Xnk/LkQR3WQmdKqUVMCcZMcmMrYH6x1oSW+9OP786Osviwc1PW4/",
+	"E9V+XAaorzqD4+d1NwAOdtyPX7B3Fu4uUvYTmCa/BMPTbTIO+hDINNrs372hKwCy9ZBG+J0f5e3IAd+A",
+	"aQRxJjSuWbgJTGw7STo9jOk9rv8XuP9A+g/CAf4e9vLd1VRwZDsyAb8YOOfSNFjk2wG4L3TNe9CBTdG5",
+	"hh5fXtdEtQJ1VFlXlsdmRuZayylQ2+PHls9bIbiYo3gbOR8KT/ywYaWReLC8oNXRJLeGar2SCiMLbWbU",
+	"qFWE0R5Qc2kMFBueeFwQ/4kQV4LcyZlMsQJmzvyCY2y/h4gMPXzk+S1bhVPcx78aA06zT2SU0QVzcUy/",
+	"eZgxTmi15IJY0sq7Y2+W+SYs/dYrP0h73bH59edHX0dTukO4s0QrvQtkblPbz8vHtFx+fvNIBsv90AMq",
+	"OltKtS7IXCrZGi6isJzdfdXWuQF/N8vDeTkw0lPWNSuNJnOqpnRuTYlV1KStFRClw+Vx1JrLLNRrbdjy",
+	"fsh0i08eVezCEsMN0maKsacJgbnteehnUdgoCTIgmkeeznIn7sngrkZpZn8NqT3kqmzaq2iM/43LBrH4",
+	"Fi4z3sWKnbWgvYW9lEsmzHiUgx7rWtm79aUKG+SaTBkUzKbDuz8vz/DJh5ErPmhbNu2kmCwYbSbFhNa1",
+	"hJ6Q4V5Nism0ltCDedkaKIg2C2tFl4pRwxIB3YzdiImY2GVl8+x3MiSPYzvyy72NyKOQIzqTaonK2dVc",
+	"EiNlTRq7MRwBqQtybBH3DJ9nt1kTsWLTdp6PLfitPtsRZ/jtacdyBZQ8we136WFNoPPNy99PLftjAjL5",
+	"JyuST/75m4WcZuomb3mFAbaAbXi2QsvOJ4adkIrqxVRSVZH/OP7q6Kvn/+kdUxYBStZES2ugWiJoVT05",
+	"mRzShmP/NbsBt+M/0pCFLBLvbF7ScuE8SY6CsCPaFqn+DJOy4ynzUvE5F7HvU0cJHdixoeL6Ovp2P4Ng",
+	"e5GL2EuIq3hnSveRoGcnomGboZzotRDKSSy7kZZANaHYPCt6P2hZKV+QdK66qJVufGzXXDf1ZtQXMfgb",
+	"cMo71dfOmWmZ9QG5QFKRvVVII5XB1PLChdHj4UJg6TVK3jARUk3XOGQQyUle8/4hMd/x428f/38AAAD/",
+	"/w==",
 }
 
 // decodeSpec returns the embedded OpenAPI spec as raw JSON bytes,

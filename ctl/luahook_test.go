@@ -1,0 +1,50 @@
+package ctl
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/ctl/ask"
+	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
+)
+
+func TestLuahook(t *testing.T) {
+	dir := t.TempDir()
+	source := "function on_message_publish() error('no') end function register_hook() return 'on_message_publish' end"
+	if err := os.WriteFile(filepath.Join(dir, "a.lua"), []byte(source), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	n := start(t, "lua_hook.dir="+dir, "plugins.loaded=management,lua_hook")
+	for _, c := range [][2]string{
+		{"publish t p", ""},
+		{"luahook list", "a loaded 1 1 on_message_publish a.lua:1: no"},
+		{"luahook reload a.lua", "script a.lua is reloaded"},
+		{"luahook list", "a loaded 0 0 on_message_publish -"},
+		{"luahook unload a", "script a is unloaded"},
+		{"luahook list", "a unloaded 0 0 - -"},
+		{"luahook load a", "script a is loaded"},
+		{"luahook disable a", "script a is disabled"},
+		{"luahook list --json", `a.lua.x"`},
+		{"luahook enable a", "script a is enabled"},
+		{"luahook list", "a loaded"},
+		{"luahook unload b", "no file b.lua"},
+		{"luahook load ../a", "is no name of a script"},
+	} {
+		out, err := ctl(t.Context(), n, strings.Fields(c[0])...)
+		if got := strings.Join(strings.Fields(fmt.Sprint(out, err)), " "); !strings.Contains(got, c[1]) {
+			t.Errorf("%s: got %q, want %q", c[0], got, c[1])
+		}
+	}
+	api, err := ask.Where{DataDir: dataDir(n)}.Connect()
+	if err != nil {
+		t.Fatal(err)
+	}
+	err = ask.Do(api.Control.SwitchScript(t.Context(), "erase", &nodeapi.SwitchScriptParams{Script: "a"}))
+	if r := ask.Refused(err); r == nil || r.Status != http.StatusBadRequest {
+		t.Errorf("an action that there is not: got %v, want status 400", err)
+	}
+}

@@ -44,6 +44,7 @@ var siblings = map[string][]string{
 	"impl/v2":              {"openapi"},
 	"impl/v3":              {"openapi"},
 	"plugins/...":          {"plugins", "plugins/internal/..."},
+	"plugins/luahook":      {"plugins/luahook/internal/..."},
 	"engine":               {"engine/packet", "engine/topic", "engine/internal/..."},
 	"engine/...":           {"engine", "engine/packet", "engine/topic", "engine/internal/..."},
 	"engine/transport/...": {"engine/transport"},

@@ -64,7 +64,7 @@ var foreign = patterns(`
 // unbuilt are the keys of plugins that this build has not. Keys of the table are found
 // before these, so a plugin that is built needs no change here but the end of its line.
 var unbuilt = patterns(`
-	coap.** lwm2m.** mqtt.sn.** stomp.** psk.** lua_hook.**`)
+	coap.** lwm2m.** mqtt.sn.** stomp.** psk.**`)
 
 // besides are keys that mean something else here than in EMQ: they have no effect where
 // a file or variable of EMQ sets them. Its procmem_high_watermark is about one process of

@@ -67,7 +67,7 @@ is not in --user is taken from the variable LACEWING_PASSWORD.`,
 		s.pluginsCommand(), s.listenersCommand(), s.configsCommand(), s.adminsCommand(), s.mgmtCommand(),
 		s.usersCommand(), s.clientidCommand(), s.bannedCommand(), s.authCommand(), s.aclCommand(), s.alarmsCommand(),
 		s.logCommand(), s.traceCommand(), s.vmCommand(), s.retainerCommand(), s.storeCommand(), s.backupCommand(), s.restoreCommand(), s.reloadCommand(),
-		s.historyCommand(), s.explainCommand(), s.devCommand(), s.troublesCommand(), s.topCommand(),
+		s.historyCommand(), s.explainCommand(), s.devCommand(), s.troublesCommand(), s.topCommand(), s.luahookCommand(),
 	)
 	help := helpCommand(c)
 	c.SetHelpCommand(help)

@@ -174,7 +174,7 @@ func (c *Conn) Feed(b *Batch, p []byte) Next {
 			return next
 		}
 	}
-	if c.link != nil {
+	if !c.ofClient() {
 		return c.feedLink(b, p)
 	}
 	next, messages := c.read(b, p)
@@ -189,7 +189,7 @@ func (c *Conn) Feed(b *Batch, p []byte) Next {
 		b.e.wheel.Set(&c.timer, c.limits.until.Load())
 		return Hold
 	}
-	if c.l.outbox == nil && c.overfull(b) {
+	if c.overfull(b) {
 		return Hold
 	}
 	return ReadOn

@@ -29,7 +29,7 @@ func (c *Conn) queueMany(b *Batch, p []byte, n int) {
 	}
 	c.out.write(p)
 	c.sent.packets += int64(n)
-	if c.link == nil {
+	if c.ofClient() {
 		b.counts[PacketsSent] += int64(n)
 	}
 	c.touch(b)
@@ -51,7 +51,7 @@ func (c *Conn) flush(b *Batch) {
 		n, err := c.t.Write(vec)
 		clear(vec)
 		b.vec = vec[:0]
-		if c.link == nil {
+		if c.ofClient() {
 			b.counts[BytesSent] += int64(n)
 		}
 		c.mu.Lock()

@@ -112,10 +112,25 @@ func (c *Conn) pass(b *Batch, p *packet.Publish, z *Zone, en *topicEntry, first 
 		}
 	}
 	if p.QoS == 0 {
-		b.publish(m, en, nil, 0)
+		if m.QoS > 0 {
+			b.publishRaised(m, en)
+		} else {
+			b.publish(m, en, nil, 0)
+		}
 		return ReadOn
 	}
 	return c.publishAnswered(b, p, en)
+}
+
+// publishRaised publishes a message of QoS 0 that a hook has given a higher one. Its publisher cannot be refused, so
+// where it cannot be kept it goes as it came.
+func (b *Batch) publishRaised(m *Message, en *topicEntry) {
+	if b.unkept(m, en, nil) || b.linkFull(m, en) {
+		m.QoS = 0
+	}
+	if _, back := b.publish(m, en, nil, 0); back != nil {
+		back.unref()
+	}
 }
 
 // askGates asks the Publish hooks from the first-th on. They may give the message another topic, whose entry is

@@ -225,9 +225,9 @@ func farGroup(share string) *shareGroup {
 	return &shareGroup{node: &filterNode{filter: filter}, name: name}
 }
 
-// feedLink is Feed for a node. Its packets do not count. It is read whatever waits for it: two nodes that do not read
-// because the other does not would wait for ever. What waits is bounded all the same, deliveries as for clients, and
-// answers by the window of the other.
+// feedLink is Feed for a node or an outbox. Its packets do not count. It is read whatever waits for it: two that do not
+// read because the other does not would wait for ever. What waits is bounded all the same, deliveries as for clients,
+// and answers by the window of the other.
 func (c *Conn) feedLink(b *Batch, p []byte) Next {
 	var before [MessagesReceived]int64
 	copy(before[:], b.counts[:])

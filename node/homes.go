@@ -45,6 +45,7 @@ func (n *Node) followHomes(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
+		case <-n.store.Watch(raftstore.MarksTable): // the first marks: a client that comes before is in no registry
 		}
 	}
 }

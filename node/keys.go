@@ -16,6 +16,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins/authusername"
 	"github.com/lacewing-mqtt/lacewing/plugins/bridge"
 	"github.com/lacewing-mqtt/lacewing/plugins/delayedpublish"
+	"github.com/lacewing-mqtt/lacewing/plugins/luahook"
 	"github.com/lacewing-mqtt/lacewing/plugins/modules"
 	"github.com/lacewing-mqtt/lacewing/plugins/plugintemplate"
 	"github.com/lacewing-mqtt/lacewing/plugins/recon"
@@ -58,6 +59,7 @@ func builtin() []plugins.Descriptor {
 		delayedpublish.Descriptor(),
 		webhook.Descriptor(),
 		bridge.Descriptor(),
+		luahook.Descriptor(),
 		recon.Descriptor(),
 		plugintemplate.Descriptor(),
 	}

@@ -22,7 +22,7 @@ func (n *Node) startAdmin() error {
 	var err error
 	n.diagnosis, err = diagnosis.New(diagnosis.Options{
 		Node: n.name, Dir: n.data.path, Engine: n.engine, Config: n.Config, Logger: n.log, Machine: n.machine(),
-		Certificates: n.certificateEnds, Members: (*members)(n), Listeners: controlled{n}, Connectors: n.plugins,
+		Certificates: n.certificateEnds, Members: (*members)(n), Listeners: controlled{n}, Plugins: n.plugins,
 	}, questions)
 	if err != nil {
 		return err

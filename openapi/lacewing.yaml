@@ -911,6 +911,7 @@ components:
         draining: {type: boolean, description: It gives its clients to the others.}
         drained: {type: boolean, description: 'It has given them all, and may leave.'}
         left: {type: integer, format: int64, description: 'Sessions and messages that it has still to give.'}
+        plugins: {type: array, items: {type: string, example: emqx_retainer}, description: 'Those that are active, also the ones that v3 does not list.'}
         links: {type: array, items: {$ref: '#/components/schemas/Link'}}
 
     Link:

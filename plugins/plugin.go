@@ -83,8 +83,8 @@ type Env struct {
 	Sockets Sockets
 }
 
-// Listing is how one of the two documented products shows a plugin. The zero
-// Listing means that its document does not list it.
+// Listing is how one of the two documented products shows a plugin. One without
+// Version means that its document does not list it.
 type Listing struct {
 	Version     string
 	Description string

@@ -99,7 +99,7 @@ lists:
   - at: /result
     in: [v2.node_plugins]
     key: name
-    lack: [emq_coap, emq_lua_hook, emq_lwm2m, emq_sn, emq_stomp]
+    lack: [emq_coap, emq_lwm2m, emq_sn, emq_stomp]
     reason: plugins that the server does not have are not listed
   - at: ''
     in: [v3/v3.list_node_plugins]

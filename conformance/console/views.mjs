@@ -143,6 +143,7 @@ export default async function ({ page, step, same, go, button, link, row, text, 
 
 	await step('Plugins: one is loaded on every node, with settings that the broker checks', async () => {
 		await link('Plugins').click()
+		await row('emqx_bridge_mqtt').filter({ hasText: '✓ active' }).waitFor() // which v3 does not list
 		await link('emqx_auth_http').click()
 		await field('auth.http.auth_req').fill('nonsense')
 		await button('Save on every node').click()

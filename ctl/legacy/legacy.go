@@ -55,6 +55,7 @@ var errUsage = errors.New("usage")
 // plugins are the first words that exist while a plugin runs.
 var plugins = map[string]string{
 	"users": "auth_username", "clientid": "auth_clientid", "admins": "dashboard", "retainer": "retainer", "recon": "recon", "reload": "reloader",
+	"luahook": "lua_hook",
 }
 
 // Run runs the command; args begin with the path that it was called by. It returns the exit code.

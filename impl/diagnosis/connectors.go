@@ -17,12 +17,6 @@ const (
 	askSteer      = "connector.steer"
 )
 
-// Connectors are the web hooks and bridges of a node.
-type Connectors interface {
-	Connectors() []plugins.Connector
-	Steer(ctx context.Context, kind, name string, a plugins.Action) error
-}
-
 // steering is what the nodes are told to do with one.
 type steering struct {
 	Kind, Name string
@@ -53,7 +47,7 @@ func (m *Monitor) Steer(ctx context.Context, kind, name string, a api.ConnectorA
 }
 
 func (m *Monitor) answerConnectors(q admin.Questions) {
-	own := m.o.Connectors
+	own := m.o.Plugins
 	if own == nil {
 		return
 	}

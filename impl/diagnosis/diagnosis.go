@@ -15,6 +15,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/diagnosis/history"
+	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
 // Options are the parts of a [Monitor]. Node, Engine, Config and Logger are needed.
@@ -33,8 +34,8 @@ type Options struct {
 	Members Members
 	// Listeners closes and opens its MQTT listeners.
 	Listeners Listeners
-	// Connectors are its web hooks and bridges.
-	Connectors Connectors
+	// Plugins has its web hooks and bridges too.
+	Plugins *plugins.Set
 }
 
 // Monitor watches one node, and asks the others. Its methods may be called from any goroutine.

@@ -112,6 +112,14 @@ func (m *Monitor) state(ctx context.Context, _ struct{}) (api.NodeState, error) 
 			s.Memory = new(int64(*b))
 		}
 	}
+	if m.o.Plugins != nil {
+		s.Plugins = &[]string{}
+		for _, p := range m.o.Plugins.List() {
+			if p.Active {
+				*s.Plugins = append(*s.Plugins, "emqx_"+p.Name)
+			}
+		}
+	}
 	if m.o.Members == nil {
 		return s, nil
 	}

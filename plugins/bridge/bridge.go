@@ -135,7 +135,9 @@ func (b *bridge) step(ctx context.Context, synced bool) {
 		p.intake, p.known, p.started, p.elsewhere = l.intake, true, true, true
 	}
 	before := b.plan.Swap(&p)
-	b.queue.Limit(p.MaxLen, p.MaxBytes)
+	if p.known {
+		b.queue.Limit(p.MaxLen, p.MaxBytes)
+	}
 	switch {
 	case !synced && b.restored:
 	case p.started:

@@ -33,7 +33,10 @@ const (
 
 // Descriptor describes the plugin. Neither document lists it: bridges are part of the broker in EMQ X 3.0.
 func Descriptor() plugins.Descriptor {
-	return plugins.Descriptor{Name: name, Default: true, Keys: keys(), New: func() plugins.Plugin { return &plugin{} }}
+	return plugins.Descriptor{
+		Name: name, V3: plugins.Listing{Description: "Bridges to other MQTT brokers"}, Default: true, Keys: keys(),
+		New: func() plugins.Plugin { return &plugin{} },
+	}
 }
 
 type plugin struct {

@@ -1,7 +1,7 @@
 <script setup lang="ts">
 // The plugins of all nodes: whether they run, what they lack, and their settings.
 import { computed } from 'vue'
-import { ask, node, v3 } from '../api'
+import { ask, lacewing, node, v3 } from '../api'
 import { count, plain, since } from '../format'
 import type { components } from '../gen/node'
 import Name from '../parts/Name.vue'
@@ -16,9 +16,9 @@ const p = t.plugins
 type Row = components['schemas']['BuiltPlugin'] & { on: string[]; off: string[] }
 
 const { data, error, again } = poll(async (signal) => {
-	const [built, nodes] = await Promise.all([ask(node.GET('/plugins', { signal })), ask(v3.GET('/plugins', { signal }))])
+	const [built, nodes] = await Promise.all([ask(node.GET('/plugins', { signal })), ask(lacewing.GET('/nodes', { signal }))])
 	return built.map((plugin): Row => {
-		const where = (active: boolean) => nodes.filter(({ plugins }) => plugins.some((other) => other.name === plugin.name && other.active === active)).map((of) => of.node)
+		const where = (active: boolean) => nodes.items.filter(({ plugins }) => plugins?.includes(plugin.name) === active).map((of) => of.node)
 		return { ...plugin, on: where(true), off: where(false) }
 	})
 }, 10)

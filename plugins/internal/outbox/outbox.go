@@ -24,15 +24,21 @@ const (
 	alarmTime = time.Minute     // that the alarm stays after the last loss
 )
 
+// The default bounds of a queue.
+const (
+	defaultLen = 1_000_000
+	defaultMB  = 256
+)
+
 // Keys are the bounds of a queue, below prefix: "web.hook.queue".
 func Keys(plugin, prefix string) []config.Key {
 	return []config.Key{
 		{
-			Name: prefix + ".max_len", Type: config.Integer, Default: "1000000", Min: 1, Plugin: plugin,
+			Name: prefix + ".max_len", Type: config.Integer, Default: fmt.Sprint(defaultLen), Min: 1, Plugin: plugin,
 			Doc: "The most entries that wait on one node. They are on disk, and in memory too. At the bound the oldest is dropped, counted, and told in an alarm and the log.",
 		},
 		{
-			Name: prefix + ".max_total_size", Type: config.Bytesize, Default: "256MB", Min: 1024, Plugin: plugin,
+			Name: prefix + ".max_total_size", Type: config.Bytesize, Default: fmt.Sprint(defaultMB, "MB"), Min: 1024, Plugin: plugin,
 			Doc: "The most bytes that wait on one node; as max_len otherwise.",
 		},
 	}
@@ -63,12 +69,15 @@ type Queue struct {
 	out, in        float64
 }
 
-// Open gives the queue of that name, with what it had when the node stopped.
+// Open gives the queue of that name, with what it had when the node stopped. Until Limit is called it may grow by the
+// default bounds.
 func Open(env plugins.Env, name string) *Queue {
 	o := env.Engine.Outbox(name)
+	had := o.Info()
+	o.Limit(had.Len+defaultLen, had.Bytes+defaultMB<<20)
 	return &Queue{
 		Outbox: o, alarms: env.Engine.Alarms(), seldom: backend.NewSeldom(env.Logger.With("outbox", name), env.Config),
-		evicted: o.Info().Dropped, rated: time.Now(),
+		evicted: had.Dropped, rated: time.Now(),
 	}
 }
 

@@ -41,7 +41,25 @@ func (l *Local) Ask(ctx context.Context, question string, args any) (any, error)
 // Ask asks the node of that name, or every node for "", and returns what they said in the order of their names. One of several that does not answer is
 // left out, as in lists. UnknownNode, NodeDown, and what the question fails with.
 func Ask[R any](ctx context.Context, s *Service, node, question string, args any) ([]Of[R], error) {
-	ask := func(ctx context.Context, n Node) (r R, err error) {
+	ask := asking[R](question, args)
+	if node == "" {
+		return each(ctx, s, ask)
+	}
+	r, err := askOne(ctx, s, node, ask)
+	if err != nil {
+		return nil, err
+	}
+	return []Of[R]{{Node: node, Value: r}}, nil
+}
+
+// TellAll is [Ask] of every node for a question that changes something, which may take longer.
+func TellAll[R any](ctx context.Context, s *Service, question string, args any) ([]R, error) {
+	all, err := gather(ctx, s, s.nodes(), actWait, asking[R](question, args))
+	return convert(all, func(a answered[R]) R { return a.Value }), err
+}
+
+func asking[R any](question string, args any) func(context.Context, Node) (R, error) {
+	return func(ctx context.Context, n Node) (r R, err error) {
 		said, err := n.Ask(ctx, question, args)
 		if err != nil {
 			return r, err
@@ -58,12 +76,4 @@ func Ask[R any](ctx context.Context, s *Service, node, question string, args any
 		}
 		return r, nil
 	}
-	if node == "" {
-		return each(ctx, s, ask)
-	}
-	r, err := askOne(ctx, s, node, ask)
-	if err != nil {
-		return nil, err
-	}
-	return []Of[R]{{Node: node, Value: r}}, nil
 }

@@ -39,8 +39,8 @@ func (m *Monitor) Connectors(ctx context.Context) (api.Connectors, error) {
 // Steer does something with one on all nodes. SessionNotFound where none has it, ConfigRefused.
 func (m *Monitor) Steer(ctx context.Context, kind, name string, a api.ConnectorAction) error {
 	action := plugins.Action{Verb: string(a.Action), Topic: deref(a.Topic), QoS: *cmp.Or(a.Qos, new(1))}
-	all, err := admin.Ask[bool](ctx, m.admin, "", askSteer, steering{kind, name, action})
-	if err == nil && !slices.ContainsFunc(all, func(of admin.Of[bool]) bool { return of.Value }) {
+	all, err := admin.TellAll[bool](ctx, m.admin, askSteer, steering{kind, name, action})
+	if err == nil && !slices.Contains(all, true) {
 		return &admin.Error{Kind: admin.SessionNotFound, Subject: name, Message: "there is no such " + kind}
 	}
 	return err

@@ -186,6 +186,18 @@ func (f *fleet) kill(b *box) { f.signal(b, syscall.SIGKILL) }
 // stop ends a node in order.
 func (f *fleet) stop(b *box) { f.signal(b, syscall.SIGTERM) }
 
+// pause returns when the node stands still. On a busy machine it serves on for a while after the signal.
+func (f *fleet) pause(b *box) {
+	f.t.Helper()
+	err := b.cmd.Process.Signal(syscall.SIGSTOP)
+	for status := syscall.WaitStatus(0); err == syscall.EINTR || err == nil && !status.Stopped(); {
+		_, err = syscall.Wait4(b.cmd.Process.Pid, &status, syscall.WUNTRACED, nil)
+	}
+	if err != nil {
+		f.t.Fatal(err)
+	}
+}
+
 func (f *fleet) signal(b *box, s syscall.Signal) {
 	if b.cmd == nil {
 		return

@@ -341,9 +341,7 @@ func TestPausedNode(t *testing.T) {
 		before = append(before, f.visitSoon(paused, fmt.Sprint("c", i), persistent))
 	}
 	f.poll("others know", 30*time.Second, func() bool { return paused.figure("lacewing_registry_outbox") == "0" })
-	if err := paused.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
-		t.Fatal(err)
-	}
+	f.pause(paused)
 	for i := range 20 { // first refused, until the node is marked down
 		g := f.visitSoon(f.boxes[i%2], fmt.Sprint("c", i), persistent)
 		if g.Ack.SessionPresent {

@@ -75,13 +75,7 @@ func TestListsWithoutANode(t *testing.T) {
 	}
 	whole()
 
-	victim.cmd.Process.Signal(syscall.SIGSTOP)
-	var stopped syscall.WaitStatus // the signal is on its way for a while yet
-	for !stopped.Stopped() {
-		if _, err := syscall.Wait4(victim.cmd.Process.Pid, &stopped, syscall.WUNTRACED, nil); err != nil && err != syscall.EINTR {
-			t.Fatal(err)
-		}
-	}
+	f.pause(victim)
 	paused := without()
 	down()
 	noticed := without()

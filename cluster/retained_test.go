@@ -87,7 +87,7 @@ func TestRetainedAgree(t *testing.T) {
 	all("one is back", f.boxes...)
 	// It stands still, and the others take it for dead; then it goes on, with what a client has told it.
 	p[2] = f.enter(away, "p2", nil)
-	f.boxes[2].cmd.Process.Signal(syscall.SIGSTOP)
+	f.pause(away)
 	set(p[0], "r/0/1", "while it stood still")
 	set(p[1], "r/2/11", "")
 	f.poll("the others take it for dead", 20*time.Second, func() bool {

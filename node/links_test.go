@@ -64,6 +64,9 @@ func newMesh(t *testing.T) *mesh {
 	if t.Failed() {
 		t.FailNow()
 	}
+	for _, n := range c.nodes {
+		eventually(t, "all are marked up", func() bool { return len(n.Store().View().Marks().Up) == 3 })
+	}
 	c.linked(0, 1, 2)
 	return c
 }

@@ -102,7 +102,8 @@ func cluster(t *testing.T) []*node.Node {
 					running++
 				}
 			}
-			if err == nil && running == len(nodes) {
+			// Until all are marked up a client is refused whose session one of the others may have.
+			if err == nil && running == len(nodes) && len(n.Store().View().Marks().Up) == len(nodes) {
 				break
 			}
 			if time.Now().After(end) {

@@ -17,7 +17,7 @@ func TestImportsGoDown(t *testing.T) {
 		"peer": {"gen/node", "impl/admin"},
 		"control": {
 			"gen/node", "impl/admin", "impl/peer", "openapi", // and the parts that no documented API shows:
-			"cluster", "config", "engine", "engine/packet", "engine/topic", "plugins", "plugins/recon", "raftstore",
+			"cluster", "config", "engine", "engine/packet", "engine/topic", "plugins", "plugins/luahook", "plugins/recon", "raftstore",
 		},
 		"lacewing":  {"gen/lacewing", "impl/admin", "impl/diagnosis", "openapi"},
 		"diagnosis": {"gen/lacewing", "gen/node", "impl/admin", "impl/diagnosis/history", "config", "engine", "engine/packet", "engine/topic", "cluster", "plugins", "raftstore"},

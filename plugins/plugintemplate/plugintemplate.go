@@ -94,6 +94,11 @@ func (t *template) hooks() engine.Hooks {
 			return false, packet.Success
 		},
 
+		Accepted: func(m *engine.Message) { // as all gates have left it
+			if !m.Sys {
+				log.Info("message accepted", "clientid", m.From, "topic", m.Topic)
+			}
+		},
 		SessionCreated: func(s engine.SessionInfo) { log.Info("session created", "clientid", s.ClientID) },
 		SessionResumed: func(s engine.SessionInfo) { log.Info("session resumed", "clientid", s.ClientID) },
 		Subscribed: func(c engine.ClientName, s engine.Subscription, again bool) {

@@ -2,6 +2,7 @@ package durability
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -179,12 +180,15 @@ func turn(from, to int) func(*rand.Rand, []byte) []byte {
 	}
 }
 
-// usedBytes is the length without the zeros that were reserved.
+// usedBytes is where the last group of a file ends (engine/store/DESIGN.md). The zeros that were reserved do not tell:
+// a record may end with some.
 func usedBytes(b []byte) int {
-	for len(b) > 0 && b[len(b)-1] == 0 {
-		b = b[:len(b)-1]
+	const fileHeader, groupHeader, groupMagic, lengthAt = 64, 56, 0x9C4757E1, 12
+	at := fileHeader
+	for at+groupHeader <= len(b) && binary.LittleEndian.Uint32(b[at:]) == groupMagic {
+		at += groupHeader + int(binary.LittleEndian.Uint32(b[at+lengthAt:]))
 	}
-	return len(b)
+	return at
 }
 
 // TestDamage damages files of the store of a node that was killed. Either it refuses to start, with one line that names the file and

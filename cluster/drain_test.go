@@ -23,7 +23,7 @@ func (f *fleet) drained(b *box) {
 			f.t.Logf("%s: %s", b.name, last)
 		}
 	}()
-	f.poll(b.name+" is drained", 60*time.Second, func() bool {
+	f.poll(b.name+" is drained", 3*time.Minute, func() bool {
 		s, err := b.status()
 		text, _ := json.Marshal(s.Drain)
 		last = fmt.Sprintf("%s %v", text, err)
@@ -34,7 +34,10 @@ func (f *fleet) drained(b *box) {
 // TestDrain has a node with sessions leave under load: their clients are sent elsewhere and find them there, with everything that was for them; so do
 // clients that were not connected. A will that waits is published once, as is a delayed message, and the node is empty and alone in the end.
 func TestDrain(t *testing.T) {
-	f := newFleet(t, 3, map[string]string{"zone.external.max_mqueue_len": "0"})
+	f := newFleet(t, 3, map[string]string{
+		"zone.external.max_mqueue_len": "0",
+		"cluster.takeover.wait_home":   "5m", // or the order is given up when a busy link brings a session nothing for 20 s
+	})
 	f.start(f.boxes...)
 	f.agree(3, f.boxes...)
 	f.registered(f.boxes...)

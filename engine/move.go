@@ -342,7 +342,7 @@ func (e *Engine) tickMoves(now int64) {
 	e.links.mu.Unlock()
 	b := e.borrow()
 	defer b.giveBack()
-	unsure := false
+	unsure, freed := false, 0
 	away := max(homeAway, e.homes.wait.Load())
 	for _, s := range list {
 		mv := s.moving.Load()
@@ -361,12 +361,16 @@ func (e *Engine) tickMoves(now int64) {
 			mv.in.heard = now
 		} else if mv.in.lost != 0 && now-mv.in.lost >= away || now-mv.in.heard >= away+homeSilent {
 			mv.in.free = true
+			freed++
 			s.putSession(b)
 			s.unblock(b)
 			s.tell(b)
 		}
 		s.mu.Unlock()
 		e.sessions.mu.RUnlock()
+	}
+	if freed > 0 {
+		e.log.Warn("sessions wait no longer for their old home: what still comes from there is out of order", "sessions", freed)
 	}
 	e.askCuts(b)
 	if unsure && e.home() != nil && now-m.looked >= int64(time.Second) && m.looking.CompareAndSwap(false, true) {

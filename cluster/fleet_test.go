@@ -100,7 +100,7 @@ var given sync.Map
 func freePort(t *testing.T, host string) int {
 	t.Helper()
 	for range 1000 {
-		port := 15000 + rand.IntN(15000)
+		port := 30000 + rand.IntN(2700) // no other package takes these
 		if _, taken := given.LoadOrStore(port, true); taken {
 			continue
 		}

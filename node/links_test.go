@@ -2,8 +2,6 @@ package node_test
 
 import (
 	"fmt"
-	"math/rand/v2"
-	"net"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -22,26 +20,12 @@ type mesh struct {
 	nodes    [3]*node.Node
 }
 
-// clusterPort finds a port below those that the system hands out.
-func clusterPort(t *testing.T) int {
-	t.Helper()
-	for range 1000 {
-		port := 15000 + rand.IntN(15000)
-		if l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", port)); err == nil {
-			l.Close()
-			return port
-		}
-	}
-	t.Fatal("no free port")
-	return 0
-}
-
 func newMesh(t *testing.T) *mesh {
 	t.Helper()
 	c := &mesh{t: t}
 	var seeds []string
 	for i := range c.settings {
-		listen := fmt.Sprint("127.0.0.1:", clusterPort(t))
+		listen := freePort(t)
 		seeds = append(seeds, fmt.Sprintf("n%d@%s", i+1, listen))
 		c.settings[i] = map[string]string{
 			"node.name": fmt.Sprintf("n%d@127.0.0.1", i+1), "node.data_dir": filepath.Join(t.TempDir(), "data"),

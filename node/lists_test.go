@@ -19,12 +19,19 @@ import (
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
+// given are the addresses that tests have: a node that is down does not hold its own.
+var given sync.Map
+
 // freePort finds a port below those that the system hands out, so that nobody
 // gets it by accident before the node does.
 func freePort(t *testing.T) string {
 	t.Helper()
 	for range 1000 {
-		address := fmt.Sprint("127.0.0.1:", 15000+rand.IntN(15000))
+		address := fmt.Sprint("127.0.0.1:", 10000+rand.IntN(1500)) // no other package takes these
+		if _, taken := given.LoadOrStore(address, true); taken {
+			continue
+		}
+		t.Cleanup(func() { given.Delete(address) })
 		l, err := net.Listen("tcp", address)
 		if err == nil {
 			l.Close()

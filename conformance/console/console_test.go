@@ -44,10 +44,11 @@ func program(t *testing.T, name string) string {
 }
 
 // freeAddress finds a port below those that the system hands out, so that nobody gets it before the node does.
-func freeAddress(t *testing.T) string {
+// Each node has a hundred of its own, which no other package takes.
+func freeAddress(t *testing.T, node int) string {
 	t.Helper()
 	for range 1000 {
-		address := fmt.Sprint("127.0.0.1:", 15000+rand.IntN(15000))
+		address := fmt.Sprint("127.0.0.1:", 11500+100*node+rand.IntN(100))
 		if l, err := net.Listen("tcp", address); err == nil {
 			l.Close()
 			return address
@@ -62,7 +63,7 @@ func cluster(t *testing.T) []*node.Node {
 	nodes, errs := make([]*node.Node, 3), make([]error, 3)
 	var seeds, listen []string
 	for i := range nodes {
-		listen = append(listen, freeAddress(t))
+		listen = append(listen, freeAddress(t, i))
 		seeds = append(seeds, fmt.Sprintf("n%d@%s", i+1, listen[i]))
 	}
 	var wg sync.WaitGroup

@@ -271,7 +271,10 @@ func (e *Engine) PublishWill(clientID string, w StoredWill) {
 func (e *Engine) homeElsewhere(ctx context.Context, h Homes, a *asking, cl Claim) packet.ReasonCode {
 	id := a.clientID
 	if code := e.resolveArrival(ctx, id); code != packet.Success {
-		return code
+		// The old home may have left for good. Its word is not needed where a later claim has the session at a node that is up.
+		if cl.Holder == "" || cl.Lost || !e.Discard(id, cl.Held) {
+			return code
+		}
 	}
 	maybe := cl.Lost && cl.Held == (Fence{}) // nobody knows whether the holder has a session
 	if cl.Holder == "" || maybe {

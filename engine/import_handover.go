@@ -37,6 +37,9 @@ type handovers struct {
 // SetPredecessor has it asked about the clients that connect from now on. nil: there is none.
 func (e *Engine) SetPredecessor(p *Predecessor) { e.handovers.from.Store(p) }
 
+// HasPredecessor reports whether there is one.
+func (e *Engine) HasPredecessor() bool { return e.handovers.from.Load() != nil }
+
 // Handovers counts what was taken from the predecessor.
 func (e *Engine) Handovers() HandoverCounts {
 	h := &e.handovers

@@ -1491,3 +1491,33 @@ func TestMoveWhileNodesDisagree(t *testing.T) {
 		t.Errorf("let in %t, with its session %t", s.code == packet.Success, s.present)
 	}
 }
+
+// An arrival whose old home can never be asked again does not keep out a client whose session a later claim has taken.
+func TestUnsureArrivalIsOvertaken(t *testing.T) {
+	m := newFabric(t, 3)
+	s, p := m.roamer("s"), m.roamer("p")
+	s.enter(0)
+	p.enter(2)
+	s.subscribe("from/p", 2)
+	m.quiesce()
+	m.commits = func(string, func() (engine.MoveResult, error)) (engine.MoveResult, error) {
+		return engine.MoveResult{}, context.DeadlineExceeded
+	}
+	if s.enter(1) {
+		t.Fatal("the client was let in without its session")
+	}
+	m.commits = nil
+	if !s.enter(2) {
+		t.Fatal("the client was not let in")
+	}
+	m.quiesce()
+	m.crash(0, 0)
+	p.publish()
+	if !s.enter(1) || !s.present {
+		t.Fatalf("code %v, session present %v", s.code, s.present)
+	}
+	p.publish()
+	m.back(0)
+	m.finish([]*roamer{s, p}, map[*roamer]int{s: 1, p: 2}, s, []*roamer{p})
+	s.all(p)
+}

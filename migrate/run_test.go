@@ -301,3 +301,12 @@ func BenchmarkRun(b *testing.B) {
 	bring(b, at(n), inv)
 	b.StopTimer()
 }
+
+func TestQueuesComeWhereAdoptIsOff(t *testing.T) {
+	t.Parallel()
+	n := start(t, keys{"adopt.from": "off"})
+	says(t, textOf(bring(t, at(n), &inventory.Inventory{Sessions: []inventory.Session{session("d")}})), "queued 2 2 0 0 0")
+	n = start(t, keys{"adopt.from": "mqtt://" + n.Addr(external)})
+	must(t, n.Plugins().Unload(t.Context(), "adopt"))
+	says(t, textOf(bring(t, at(n), &inventory.Inventory{Sessions: []inventory.Session{session("d")}})), "queued 2 2 0 0 0")
+}

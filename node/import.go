@@ -60,7 +60,7 @@ func (im *importer) ownStatus(context.Context, struct{}) (api.ImportNode, error)
 	n, cfg := im.n, im.n.Config()
 	awaited, adopted := n.engine.Awaited(), n.engine.Handovers()
 	s := api.ImportNode{
-		Node: n.name, Adopts: cfg.Raw("adopt.from") != "", Bridges: []string{},
+		Node: n.name, Adopts: n.engine.HasPredecessor(), Bridges: []string{},
 		Awaited: len(awaited), Names: append([]string{}, awaited[:min(len(awaited), awaitedNames)]...),
 		AdoptedSessions: adopted.Sessions, AdoptedMessages: adopted.Messages, AdoptFailures: adopted.Failed,
 	}

@@ -81,37 +81,30 @@ func (e *Engine) ImportSession(ctx context.Context, x ImportedSession) (done Imp
 }
 
 func (x *ImportedSession) validate() error {
-	if x.ClientID == "" || isLinkID(x.ClientID) || !isText(x.ClientID) || len(x.Username) > packet.MaxString {
+	if x.ClientID == "" || isLinkID(x.ClientID) || !packet.ValidText(x.ClientID) || len(x.Username) > packet.MaxString {
 		return packet.ClientIdentifierNotValid
 	}
 	for _, u := range x.Subscriptions {
 		_, filter, _, ok := topic.ParseShare(u.Name())
 		bare, _ := topic.CutLocal(filter)
-		if !ok || !isText(u.Name()) || !topic.ValidFilter(bare) || !u.QoS.Valid() || u.ID > packet.MaxSubscriptionID {
+		if !ok || !packet.ValidText(u.Name()) || !topic.ValidFilter(bare) || !u.QoS.Valid() || u.ID > packet.MaxSubscriptionID {
 			return fmt.Errorf("subscription %.80q: %w", u.Name(), ErrBadTopic)
 		}
 	}
 	return validateQueue(x.Queue)
 }
 
-func isText(s string) bool { return len(s) <= packet.MaxString && packet.ValidString([]byte(s)) }
-
 // validateQueue takes only what a client could have published.
 func validateQueue(queue []*Message) error {
 	for _, m := range queue {
-		if !topic.ValidName(m.Topic) || !isText(m.Topic) || !m.QoS.Valid() {
+		if !topic.ValidName(m.Topic) || !packet.ValidText(m.Topic) || !m.QoS.Valid() {
 			return fmt.Errorf("message on %.80q: %w", m.Topic, ErrBadTopic)
 		}
 		const framing = 32
 		if m.queued()+framing > packet.MaxRemaining {
 			return fmt.Errorf("message on %.80q: %w", m.Topic, packet.PacketTooLarge)
 		}
-		if len(m.Properties) == 0 {
-			continue
-		}
-		frame := (&packet.Publish{Topic: []byte("t"), Properties: m.Properties}).Append(nil, packet.V5)
-		h, n, _ := packet.ParseHeader(packet.V5, frame) // it was just written
-		if p := new(packet.Publish); p.Decode(packet.V5, h.Flags, frame[n:]) != nil || len(p.Properties) != len(m.Properties) {
+		if !packet.Properties(m.Properties).Valid() {
 			return fmt.Errorf("properties of a message on %.80q: %w", m.Topic, packet.MalformedPacket)
 		}
 	}

@@ -66,7 +66,7 @@ func (g *shareGroup) subscription() string {
 
 // text gives s if it can be sent.
 func text(s string) string {
-	if len(s) > packet.MaxString || !packet.ValidString([]byte(s)) {
+	if !packet.ValidText(s) {
 		return ""
 	}
 	return s

@@ -2,8 +2,6 @@ package node
 
 import (
 	"context"
-	"encoding/hex"
-	"strings"
 	"sync"
 
 	"github.com/lacewing-mqtt/lacewing/config"
@@ -11,6 +9,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/control"
 	"github.com/lacewing-mqtt/lacewing/impl/intake"
+	"github.com/lacewing-mqtt/lacewing/plugins/bridge"
 )
 
 // What every node is asked about an import.
@@ -65,11 +64,7 @@ func (im *importer) ownStatus(context.Context, struct{}) (api.ImportNode, error)
 		AdoptedSessions: adopted.Sessions, AdoptedMessages: adopted.Messages, AdoptFailures: adopted.Failed,
 	}
 	for _, name := range n.ownConfig().bridges {
-		id := strings.ReplaceAll(cfg.String("bridge."+name+".client_id"), "${node}", n.name)
-		if id == "" { // as the plugin makes it
-			id = "bridge" + hex.EncodeToString(n.store.View().Derive("bridge client " + name)[:8])
-		}
-		s.Bridges = append(s.Bridges, id)
+		s.Bridges = append(s.Bridges, bridge.ClientID(cfg, n.store, name))
 	}
 	return s, nil
 }

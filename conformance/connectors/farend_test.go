@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/testnode"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 )
@@ -28,14 +29,7 @@ type mosquitto struct {
 // startMosquitto takes further lines of its configuration. Without the program the test is skipped; in CI it fails.
 func startMosquitto(t testing.TB, lines ...string) *mosquitto {
 	t.Helper()
-	program, err := exec.LookPath("mosquitto")
-	if err != nil {
-		program, err = exec.LookPath("/usr/sbin/mosquitto")
-	}
-	if err != nil && os.Getenv("CI") == "" {
-		t.Skipf("%v (see tools/setup.sh)", err)
-	}
-	must(t, err)
+	program := testnode.Program(t, "mosquitto")
 	me, err := user.Current()
 	must(t, err)
 	m := &mosquitto{t: t, program: program, dir: t.TempDir(), address: freeAddress(t)}

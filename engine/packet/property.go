@@ -336,3 +336,14 @@ func appendUsers(dst []byte, users []UserProperty) []byte {
 	}
 	return dst
 }
+
+// Valid reports whether Decode could have given p: for properties that come from elsewhere.
+func (p Properties) Valid() bool {
+	if len(p) == 0 {
+		return true
+	}
+	frame := (&Publish{Topic: []byte("t"), Properties: p}).Append(nil, V5)
+	h, n, err := ParseHeader(V5, frame)
+	var read Publish
+	return err == nil && read.Decode(V5, h.Flags, frame[n:]) == nil && string(read.Properties) == string(p)
+}

@@ -98,6 +98,9 @@ func ValidString(s []byte) bool {
 	return true
 }
 
+// ValidText is ValidString for a text that no packet has brought, and so may be too long for one.
+func ValidText(s string) bool { return len(s) <= MaxString && ValidString([]byte(s)) }
+
 func validTail(s []byte) bool {
 	return utf8.Valid(s) && !slices.Contains(s, 0)
 }

@@ -1,7 +1,6 @@
 package intake
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -33,13 +32,8 @@ func message(in api.ImportMessage) (*engine.Message, error) {
 		!m.QoS.Valid() || max(len(m.From), len(m.Username)) > packet.MaxString {
 		return nil, errors.New("topic, QoS or publisher of a message is not valid")
 	}
-	if len(m.Properties) > 0 {
-		frame := (&packet.Publish{Topic: []byte("t"), Properties: m.Properties}).Append(nil, packet.V5)
-		h, n, err := packet.ParseHeader(packet.V5, frame)
-		var p packet.Publish
-		if err != nil || p.Decode(packet.V5, h.Flags, frame[n:]) != nil || !bytes.Equal(p.Properties, m.Properties) {
-			return nil, errors.New("the properties of a message are not valid")
-		}
+	if !packet.Properties(m.Properties).Valid() {
+		return nil, errors.New("the properties of a message are not valid")
 	}
 	return m, nil
 }

@@ -112,13 +112,7 @@ type Application struct {
 }
 
 // Session is one that outlives its connection.
-type Session struct {
-	ClientID      string
-	Username      string
-	Ends          time.Time // without its client; zero: never, or not known
-	Subscriptions []engine.Subscription
-	Queue         []*engine.Message // the oldest first, each with the QoS and the retain flag of its delivery
-}
+type Session = engine.ImportedSession
 
 // DelayedMessage waits for its time, under the topic that it is published on then.
 type DelayedMessage struct {

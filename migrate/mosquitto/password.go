@@ -52,7 +52,7 @@ func (r *reader) addUser(name string, p inventory.Password, usable bool) (why st
 
 // validName reports whether MQTT and acl.conf can both carry s.
 func validName(s string) bool {
-	return s != "" && len(s) <= packet.MaxString && packet.ValidString([]byte(s)) && !strings.Contains(s, "\r")
+	return s != "" && packet.ValidText(s) && !strings.Contains(s, "\r")
 }
 
 func foreign(p inventory.Password) raftstore.Foreign {

@@ -10,9 +10,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
 const (
@@ -153,8 +155,17 @@ func (c *client) connect(ctx context.Context) error {
 }
 
 // identity is a name that all nodes of this cluster have for a purpose, and no others.
-func (c *client) identity(purpose string) string {
-	return hex.EncodeToString(c.env.Store.View().Derive("bridge " + purpose)[:8])
+func identity(store *raftstore.Store, purpose string) string {
+	return hex.EncodeToString(store.View().Derive("bridge " + purpose)[:8])
+}
+
+// ClientID is the one that a bridge has at its far end.
+func ClientID(cfg *config.Config, store *raftstore.Store, name string) string {
+	return readSettings(cfg, name).id(store, name)
+}
+
+func (s *settings) id(store *raftstore.Store, name string) string {
+	return cmp.Or(s.clientID, "bridge"+identity(store, "client "+name))
 }
 
 // greet sends CONNECT and reads the answer.
@@ -162,7 +173,7 @@ func (c *client) greet(w *wire) (*packet.Connack, error) {
 	s := c.settings
 	hello := packet.Connect{
 		Version: s.version, CleanStart: s.clean, KeepAlive: uint16(s.keepAlive / time.Second),
-		ClientID: cmp.Or(s.clientID, "bridge"+c.identity("client "+c.name)),
+		ClientID: s.id(c.env.Store, c.name),
 		Username: s.username, HasUsername: s.username != "" || s.password != "" && s.version != packet.V5,
 		Password: []byte(s.password.Reveal()), HasPassword: s.password != "", ReceiveMaximum: uint16(s.limits.inflight),
 	}

@@ -47,7 +47,7 @@ type relay struct {
 func newRelay(c *client, w *wire, ack *packet.Connack, resumed bool) *relay {
 	now := time.Now()
 	r := &relay{
-		client: c, far: w, limits: c.settings.limits, keepAlive: c.settings.keepAlive, origin: c.identity("origin"),
+		client: c, far: w, limits: c.settings.limits, keepAlive: c.settings.keepAlive, origin: identity(c.env.Store, "origin"),
 		resumed: resumed, open: map[uint16]flight{}, now: now, heard: now, pinged: now, wrote: now,
 	}
 	if w.version != packet.V5 {

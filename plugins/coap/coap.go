@@ -88,7 +88,7 @@ func (g *gateway) handle(r *coapnet.Request) {
 		r.Answer(codes.MethodNotAllowed)
 	case hello.ClientID == "":
 		r.Refuse(codes.BadRequest, "no c=CLIENTID")
-	case !isText(hello.ClientID) || !isText(hello.Username) || !isText(name):
+	case !packet.ValidText(hello.ClientID) || !packet.ValidText(hello.Username) || !packet.ValidText(name):
 		r.Refuse(codes.BadRequest, "not UTF-8")
 	default:
 		d := g.device(r.Peer.Identity(), hello)
@@ -100,8 +100,6 @@ func (g *gateway) handle(r *coapnet.Request) {
 		})
 	}
 }
-
-func isText(s string) bool { return packet.ValidString([]byte(s)) }
 
 // credentials reads the parameters c, u and p.
 func credentials(r *coapnet.Request) (hello packet.Connect) {

@@ -12,6 +12,7 @@ import (
 	"github.com/plgd-dev/go-coap/v3/message/codes"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/coapnet"
 )
@@ -121,7 +122,7 @@ func parseTopicLink(body []byte) (name string, format message.MediaType, ok bool
 	}
 	name, _ = url.PathUnescape(links[0].Target) // "" after an error
 	number, err := strconv.ParseUint(links[0].Attribute("ct"), 10, 16)
-	return name, message.MediaType(number), err == nil && name != "" && isText(name)
+	return name, message.MediaType(number), err == nil && name != "" && packet.ValidText(name)
 }
 
 func (d *device) write(r *coapnet.Request, name string) {

@@ -22,7 +22,7 @@ func (d dialogue) over() bool { return !time.Now().Before(d.until) }
 func (g *gateway) connect(from netip.AddrPort, m message) {
 	m.dup = false
 	switch d := g.devices[from]; {
-	case m.protocol != v12.protocol || !validText(m.data):
+	case m.protocol != v12.protocol || !packet.ValidText(m.data):
 		g.refuse(from, notSupported)
 	case d != nil && d.state == connecting && d.hello == m:
 		g.sock.Drop(dropDuplicate)

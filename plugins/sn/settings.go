@@ -89,7 +89,7 @@ func readSettings(cfg *config.Config) (s *settings, err error) {
 		maxTopics: cfg.Int("mqtt.sn.max_topics"), maxTopicBytes: int(cfg.Bytes("mqtt.sn.max_topic_bytes")),
 		maxQueueBytes: int(cfg.Bytes("mqtt.sn.max_queue_bytes")),
 	}
-	if !validText(s.username) || len(s.password) > packet.MaxString {
+	if !packet.ValidText(s.username) || len(s.password) > packet.MaxString {
 		return nil, errors.New("mqtt.sn.username or mqtt.sn.password is none that MQTT allows")
 	}
 	if s.advertiseEvery, err = parseInterval(cfg.String("mqtt.sn.advertise_duration")); err != nil {

@@ -90,9 +90,6 @@ func (t *topics) find(name string) (topicType, uint16, standing) {
 	return normalTopic, 0, unknown
 }
 
-// validText reports whether MQTT can carry s.
-func validText(s string) bool { return len(s) <= packet.MaxString && packet.ValidString([]byte(s)) }
+func validName(s string) bool { return packet.ValidText(s) && topic.ValidName(s) }
 
-func validName(s string) bool { return validText(s) && topic.ValidName(s) }
-
-func validFilter(s string) bool { return validText(s) && topic.ValidFilter(s) }
+func validFilter(s string) bool { return packet.ValidText(s) && topic.ValidFilter(s) }

@@ -86,7 +86,6 @@ type Cluster struct {
 	left     atomic.Bool // it has left its cluster, and was not started again since
 	back     atomic.Bool // it was started again after that and is not in a cluster yet
 	followed atomic.Bool // this process has had a leader
-	started  time.Time
 
 	mu      sync.Mutex
 	raft    *layer               // guarded by mu: of the present run of raft
@@ -95,6 +94,7 @@ type Cluster struct {
 	note    string               // guarded by mu: what discovery waits for
 	roll    string               // guarded by mu: see PeerState.Roll
 	outcast time.Time            // guarded by mu: since when members say that this node is none; zero when it is one
+	started time.Time            // guarded by mu: when the node became ready; until then, when it began to start
 	lease   lease                // guarded by mu: see marks.go
 	orphans map[string]time.Time // of the leader's round: rows of the book without a member
 	led     time.Time            // of the leader's round: since when it leads; zero when it does not
@@ -124,7 +124,6 @@ func Listen(o Options) (*Cluster, error) {
 		return nil, err
 	}
 	c := &Cluster{o: o, log: o.Logger, hints: map[string]string{}, peers: map[string]*peer{}, orphans: map[string]time.Time{}, boot: rand.Text(), started: time.Now()}
-	c.lease.until = c.started
 	c.ctx, c.stop = context.WithCancel(context.Background())
 	c.address = advertised(socket.Addr(), o.Node)
 	alias := ""

@@ -45,11 +45,14 @@ const formTime = 10 * time.Second
 
 // Alone reports whether the node has been without a majority for longer than a change of the leader takes, or the start of a cluster.
 func (c *Cluster) Alone() bool {
+	if s := c.store.Load(); s != nil && s.Leads() { // raft has it step down without a majority; keepMarks may wait for the disk
+		return false
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	patience := downAfter * c.o.Beat
-	if c.lease.until.Equal(c.started) { // no leader has given its word to this process
-		patience = max(patience, formTime)
+	if !c.lease.until.After(c.started) { // no leader has given its word since, and none does for a node that is not ready
+		return time.Since(c.started) > max(patience, formTime)
 	}
 	return time.Since(c.lease.until) > patience
 }
@@ -61,7 +64,13 @@ func (c *Cluster) MarksHold() bool {
 }
 
 // Ready says whether the node takes part in what goes on between members that are up: the registry of clients.
-func (c *Cluster) Ready(is bool) { c.ready.Store(is) }
+func (c *Cluster) Ready(is bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if was := c.ready.Swap(is); is && !was {
+		c.started = time.Now()
+	}
+}
 
 // Boot names this process.
 func (c *Cluster) Boot() string { return c.boot }

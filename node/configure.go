@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
 // Config returns the configuration in effect.
@@ -48,34 +49,24 @@ func (n *Node) warnOverrides(err error) {
 // Reconfigure puts the stored configuration into effect and returns when it is. When
 // a part of the node refuses its new values, all parts keep the old ones.
 func (n *Node) Reconfigure(ctx context.Context) error {
-	n.applying.Lock()
-	defer n.applying.Unlock()
-	for {
-		stored := n.overrides()
-		next, err := n.withOverrides(stored)
+	return n.plugins.Reconfigure(ctx, func(refresh plugins.Refresh) error {
+		next, err := n.withOverrides(n.overrides())
 		n.warnOverrides(err)
-		if err := n.apply(ctx, next); err != nil {
-			return err
-		}
-		// What was written meanwhile (the configuration of a plugin does not wait for
-		// this lock) would be lost from cfg.
-		if reflect.DeepEqual(stored, n.overrides()) || ctx.Err() != nil {
-			return ctx.Err()
-		}
-	}
+		return n.apply(ctx, next, refresh)
+	})
 }
 
 // apply brings the node from the configuration in effect to another. The plugins
 // come first, as only they can refuse; what the engine takes is checked before.
-// Called with applying held.
-func (n *Node) apply(ctx context.Context, next *config.Config) error {
-	old := n.cfg.Load()
-	changes := config.Diff(old, next)
+// Called with the plugins' turn.
+func (n *Node) apply(ctx context.Context, next *config.Config, refresh plugins.Refresh) error {
+	old, shown := n.applied, n.cfg.Load()
+	changes := config.Diff(shown, next)
 	newSettings, newZones := settings(next), zones(next)
 	// That a value was set can mean something even where it is that of the default:
 	// mqueue_type.
-	if len(changes) == 0 && reflect.DeepEqual(zones(old), newZones) {
-		n.cfg.Store(next)
+	if len(changes) == 0 && old == shown && reflect.DeepEqual(zones(old), newZones) {
+		n.inEffect(next)
 		return nil
 	}
 	if err := newSettings.Validate(); err != nil {
@@ -92,12 +83,12 @@ func (n *Node) apply(ctx context.Context, next *config.Config) error {
 			return fmt.Errorf("apply configuration: %w", err)
 		}
 	}
-	if err := n.plugins.Refresh(ctx, next); err != nil {
+	if err := refresh(ctx, next); err != nil {
 		err = fmt.Errorf("apply configuration: %w", err)
 		if aclChanged {
 			err = errors.Join(err, n.acl.load(old.Path("mqtt.acl_file")))
 		}
-		return errors.Join(err, n.plugins.Refresh(ctx, old))
+		return errors.Join(err, refresh(ctx, shown))
 	}
 	if err := n.engine.Configure(newSettings); err != nil {
 		return fmt.Errorf("apply configuration: %w", err)
@@ -107,7 +98,7 @@ func (n *Node) apply(ctx context.Context, next *config.Config) error {
 			return fmt.Errorf("apply configuration: zone %s: %w", name, err)
 		}
 	}
-	n.cfg.Store(next)
+	n.inEffect(next)
 	n.logging.configure(next)
 	n.monitor.configure(next)
 	if n.diagnosis != nil { // else it reads the configuration when it is made
@@ -123,14 +114,22 @@ func (n *Node) apply(ctx context.Context, next *config.Config) error {
 	return nil
 }
 
+// inEffect notes the configuration that all parts of the node have.
+func (n *Node) inEffect(cfg *config.Config) {
+	n.applied = cfg
+	n.cfg.Store(cfg)
+}
+
 // ReloadConfig reads the configuration file again. A change of keys that take effect
 // at the next start only, or a file that is not good, refuses all of it.
 func (n *Node) ReloadConfig(ctx context.Context) error {
 	if n.load == nil {
 		return errors.New("the node was started without a configuration file")
 	}
-	n.applying.Lock()
-	defer n.applying.Unlock()
+	return n.plugins.Reconfigure(ctx, func(refresh plugins.Refresh) error { return n.reloadConfig(ctx, refresh) })
+}
+
+func (n *Node) reloadConfig(ctx context.Context, refresh plugins.Refresh) error {
 	base, err := n.load()
 	if err != nil {
 		return fmt.Errorf("read configuration again: %w", err)
@@ -149,7 +148,7 @@ func (n *Node) ReloadConfig(ctx context.Context) error {
 	if len(cold) > 0 {
 		return fmt.Errorf("a restart is needed for %s; nothing was changed", strings.Join(cold, ", "))
 	}
-	if err := n.apply(ctx, next); err != nil {
+	if err := n.apply(ctx, next, refresh); err != nil {
 		return err
 	}
 	n.base.Store(base)

@@ -1,6 +1,8 @@
 package node
 
 import (
+	"context"
+	"errors"
 	"log/slog"
 	"net/http/httptest"
 	"path/filepath"
@@ -8,12 +10,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// TestReadsFollowTheStore changes the stored configuration behind the back of a node whose watcher is held back, as
-// after a pause: what shows the configuration or the plugins waits for it, or says that it may be old.
-func TestReadsFollowTheStore(t *testing.T) {
+// heldNode starts a node that puts nothing into effect until release is called.
+func heldNode(t *testing.T) (n *Node, release func()) {
+	t.Helper()
 	settings := map[string]string{
 		"node.data_dir": filepath.Join(t.TempDir(), "data"), "cluster.listen": "off", "listener.tcp.external": "127.0.0.1:0",
 		"management.listener.http": "127.0.0.1:0", "dashboard.listener.http": "127.0.0.1:0",
@@ -25,7 +28,39 @@ func TestReadsFollowTheStore(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer n.Close(t.Context())
+	t.Cleanup(func() { n.Close(context.Background()) })
+	held := make(chan struct{})
+	hold, release := context.WithCancel(t.Context())
+	go n.plugins.Reconfigure(hold, func(plugins.Refresh) error {
+		close(held)
+		<-hold.Done()
+		return nil
+	})
+	<-held
+	return n, release
+}
+
+// A plugin is configured between the storing of another setting and its effect.
+func TestSettingBesideThatOfAPlugin(t *testing.T) {
+	n, release := heldNode(t)
+	ctx := t.Context()
+	err := errors.Join(
+		n.store.SetConfig(ctx, raftstore.Cluster, "allow_anonymous", "false"),
+		(*pluginStates)(n).Store(ctx, "retainer", map[string]string{"retainer.max_retained_messages": "7"}),
+	)
+	release()
+	if err := errors.Join(err, n.Reconfigure(ctx)); err != nil {
+		t.Fatal(err)
+	}
+	if z, _ := n.engine.Zone("external"); *z.AllowAnonymous {
+		t.Error("anonymous clients are still let in")
+	}
+}
+
+// TestReadsFollowTheStore changes the stored configuration behind the back of a node whose watcher is held back, as
+// after a pause: what shows the configuration or the plugins waits for it, or says that it may be old.
+func TestReadsFollowTheStore(t *testing.T) {
+	n, release := heldNode(t)
 	get := func(path string) (body string, stale bool) {
 		w := httptest.NewRecorder()
 		n.socketHandler().ServeHTTP(w, httptest.NewRequest("GET", path, nil))
@@ -40,7 +75,6 @@ func TestReadsFollowTheStore(t *testing.T) {
 		ControlPath + "/configs", ControlPath + "/plugins",
 	}
 	const value = "7654321"
-	n.applying.Lock()
 	for _, key := range []string{"acl_cache_max_size", "retainer.max_retained_messages"} {
 		if err := n.store.SetConfig(t.Context(), raftstore.Cluster, key, value); err != nil {
 			t.Fatal(err)
@@ -51,7 +85,7 @@ func TestReadsFollowTheStore(t *testing.T) {
 			t.Errorf("%s: an old answer is not marked", path)
 		}
 	}
-	n.applying.Unlock()
+	release()
 	for _, path := range paths {
 		deadline := time.Now().Add(30 * time.Second)
 		body, stale := get(path)

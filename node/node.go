@@ -69,9 +69,9 @@ type Node struct {
 	load    func() (*config.Config, error)
 	file    string // of the configuration, "" for none
 
-	base     atomic.Pointer[config.Config] // without the replicated layers
-	cfg      atomic.Pointer[config.Config] // in effect
-	applying sync.Mutex                    // held while cfg changes
+	base    atomic.Pointer[config.Config] // without the replicated layers
+	cfg     atomic.Pointer[config.Config] // in effect
+	applied *config.Config                // with the plugins' turn: what the engine has; cfg is ahead after a plugin was configured
 
 	logging *logging
 	log     *slog.Logger
@@ -193,7 +193,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	n.effect.reached(n.watchStored(), nil)
 	cfg, err := n.withOverrides(n.overrides())
 	n.warnOverrides(err)
-	n.cfg.Store(cfg)
+	n.inEffect(cfg)
 	n.logging.configure(cfg)
 	for _, notice := range cfg.Notices() { // whatever the level: what was meant does not hold
 		n.logging.say.Warn(notice, "node", n.name)

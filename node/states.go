@@ -89,8 +89,7 @@ func (s *pluginStates) Store(ctx context.Context, name string, set map[string]st
 	if err := n.store.SetPluginConfig(ctx, n.store.NodeID(), name, mapPairs(set), keys); err != nil {
 		return err
 	}
-	// Not under applying: a reconfiguration waits for the plugins, whose lock the
-	// caller holds. It looks again when something was written meanwhile.
+	// What else has been stored meanwhile is in it too; Reconfigure gives that to the other parts.
 	next, err := n.withOverrides(n.overrides())
 	n.warnOverrides(err)
 	n.cfg.Store(next)

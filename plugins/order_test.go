@@ -81,7 +81,7 @@ func TestOrder(t *testing.T) {
 		t.Helper()
 		cfg, err := states.now.With(config.Overrides{Cluster: map[string]string{orderKey: order}})
 		wantError(t, err, nil)
-		wantError(t, s.Refresh(ctx, cfg), nil)
+		wantError(t, s.refresh(ctx, cfg), nil)
 	}
 	log.take()
 	set("emqx-auth-clientid, HTTP")

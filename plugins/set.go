@@ -385,11 +385,19 @@ func (s *Set) setConfig(ctx context.Context, e *entry, set map[string]string) er
 // Refresh brings the active plugins to a configuration: those that run with other
 // values of their keys. Every plugin is tried; one that refuses goes on with its
 // old values.
-func (s *Set) Refresh(ctx context.Context, to *config.Config) error {
+type Refresh func(ctx context.Context, to *config.Config) error
+
+// Reconfigure calls change while no plugin is loaded, unloaded or configured, so that
+// none misses what change makes of [States.Config]. Its Refresh is valid until it returns.
+func (s *Set) Reconfigure(ctx context.Context, change func(Refresh) error) error {
 	if err := s.begin(ctx); err != nil {
 		return err
 	}
 	defer s.end()
+	return change(s.refresh)
+}
+
+func (s *Set) refresh(ctx context.Context, to *config.Config) error {
 	s.arrange(to)
 	var errs []error
 	seen := make(map[*config.Config]map[string]bool) // plugins run with few different ones

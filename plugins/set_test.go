@@ -289,9 +289,9 @@ func TestRefreshAndSync(t *testing.T) {
 	wantError(t, err, nil)
 	f.states.now = next
 	f.log = nil
-	wantError(t, f.Refresh(ctx, next), nil)
+	wantError(t, f.refresh(ctx, next), nil)
 	f.want(t, "retainer configure 9") // recon has nothing new
-	wantError(t, f.Refresh(ctx, next), nil)
+	wantError(t, f.refresh(ctx, next), nil)
 	f.want(t)
 	f.states.active = map[string]bool{"retainer": false} // recon has its default: off
 	wantError(t, f.Sync(ctx), nil)

@@ -224,14 +224,9 @@ func (l *Local) PluginConfig(ctx context.Context, name string) ([]PluginSetting,
 	return convert(rows, func(r config.PluginRow) PluginSetting { return PluginSetting(r) }), nil
 }
 
-// SetPluginConfig implements [Node]. The plugin has its values when SetConfig
-// returns, but a reconfiguration that was under way may bring back the old ones
-// until it looks again; the one asked for here comes after it.
+// SetPluginConfig implements [Node].
 func (l *Local) SetPluginConfig(ctx context.Context, name string, settings map[string]string) error {
-	if err := l.o.Plugins.SetConfig(ctx, name, settings); err != nil {
-		return pluginError(err, name)
-	}
-	return pluginError(l.o.Reconfigure(ctx), name)
+	return pluginError(l.o.Plugins.SetConfig(ctx, name, settings), name)
 }
 
 // Listeners implements [Node].

@@ -187,13 +187,14 @@ func (d *devCluster) prepare(size int, free bool, set []string) error {
 		return err
 	}
 	var seeds []string
+	given := map[int]bool{}
 	for i := range size {
 		n := &devNode{short: fmt.Sprint("n", i+1)}
 		n.conf, n.dir = filepath.Join(d.dir, n.short+".conf"), filepath.Join(d.dir, n.short)
 		for of, p := range devPorts {
 			port, err := p.first+i, error(nil)
 			if free {
-				port, err = d.freePort()
+				port, err = freePort(given)
 			} else {
 				err = tryPort(port)
 			}
@@ -264,11 +265,15 @@ func tryPort(port int) error {
 }
 
 // freePort finds a port below those that systems hand out, so that nobody gets it
-// by accident before the node does.
-func (d *devCluster) freePort() (port int, err error) {
+// by accident before the node does, and adds it to given: nobody listens on those yet.
+func freePort(given map[int]bool) (port int, err error) {
 	for range 1000 {
 		port = 15000 + mathrand.IntN(15000)
+		if given[port] {
+			continue
+		}
 		if err = tryPort(port); err == nil {
+			given[port] = true
 			return port, nil
 		}
 	}

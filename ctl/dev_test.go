@@ -27,3 +27,20 @@ func TestDevPortTaken(t *testing.T) {
 		t.Errorf("with free ports: %v", err)
 	}
 }
+
+// Among so many ports that are chosen by chance, some would be the same.
+func TestDevPortsDiffer(t *testing.T) {
+	d := &devCluster{dir: t.TempDir()}
+	if err := d.prepare(120, true, nil); err != nil {
+		t.Fatal(err)
+	}
+	owners := map[int]string{}
+	for _, n := range d.nodes {
+		for _, port := range n.ports {
+			if other, taken := owners[port]; taken {
+				t.Fatalf("%s and %s have port %d", other, n.short, port)
+			}
+			owners[port] = n.short
+		}
+	}
+}

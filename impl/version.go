@@ -10,14 +10,16 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/getkin/kin-openapi/openapi3"
 	"github.com/labstack/echo/v4"
+
 	gen2 "github.com/lacewing-mqtt/lacewing/gen/v2"
 	gen3 "github.com/lacewing-mqtt/lacewing/gen/v3"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
-	"github.com/lacewing-mqtt/lacewing/impl/v2"
-	"github.com/lacewing-mqtt/lacewing/impl/v3"
+	v2 "github.com/lacewing-mqtt/lacewing/impl/v2"
+	v3 "github.com/lacewing-mqtt/lacewing/impl/v3"
 	"github.com/lacewing-mqtt/lacewing/openapi"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
@@ -36,9 +38,15 @@ type version struct {
 	merge bool
 }
 
+// The nodes of a process share the documents, and only read them: parsing is most of a start.
+var (
+	specV2 = sync.OnceValues(openapi.V2.Load)
+	specV3 = sync.OnceValues(openapi.V3Items.Load)
+)
+
 // newV2 assembles the API of EMQ 2.x.
 func (s *Server) newV2() (*version, error) {
-	doc, err := openapi.V2.Load()
+	doc, err := specV2()
 	if err != nil {
 		return nil, err
 	}
@@ -61,7 +69,7 @@ func (s *Server) newV2() (*version, error) {
 
 // newV3 assembles the API of EMQ X 3.0, in the dialect of the configuration.
 func (s *Server) newV3() (*version, error) {
-	doc, err := openapi.V3Items.Load()
+	doc, err := specV3()
 	if err != nil {
 		return nil, err
 	}

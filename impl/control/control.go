@@ -12,6 +12,7 @@ import (
 	"log/slog"
 	"net/http"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/cluster"
@@ -94,10 +95,13 @@ type handlers struct {
 
 var _ api.StrictServerInterface = (*handlers)(nil)
 
+// spec is shared by the nodes of a process, and only read.
+var spec = sync.OnceValues(api.GetSpec)
+
 // New serves the API below [Path]. Who may call it is decided before it: it checks no
 // credentials.
 func New(o Options) (http.Handler, error) {
-	doc, err := api.GetSpec()
+	doc, err := spec()
 	if err != nil {
 		return nil, fmt.Errorf("document of the node API: %w", err)
 	}

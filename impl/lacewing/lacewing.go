@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"sync"
 
 	"github.com/labstack/echo/v4"
 
@@ -34,9 +35,12 @@ type handlers struct {
 
 var _ api.StrictServerInterface = (*handlers)(nil)
 
+// spec is shared by the nodes of a process, and only read.
+var spec = sync.OnceValues(api.GetSpec)
+
 // New serves the API below [Path]. Who may call it is decided before it: it checks no credentials.
 func New(o Options) (http.Handler, error) {
-	doc, err := api.GetSpec()
+	doc, err := spec()
 	if err != nil {
 		return nil, fmt.Errorf("document of the Lacewing API: %w", err)
 	}

@@ -1,18 +1,26 @@
 # Each target is one line deep; what a line does stands in the script or tool that it calls.
 TOOL = go tool -modfile=tools/gen/go.mod
 
+# Everything is compiled as a release is, so that tests, the programs that they build and all clones share one cache.
+# Compiler and linker collect their garbage less often, which is faster.
+export CGO_ENABLED := 0
+export GOFLAGS := $(shell go env GOFLAGS) -trimpath '-toolexec=env GOGC=400'
+export PATH := $(PATH):$(CURDIR)/bin/.conda
+
 .PHONY: build test race check check-rest setup lint vuln fuzz conformance soak dist licences gen gen-check lint-openapi sdk
 
 # build makes the static binary as dist does, and proves that other systems still compile, which is quicker without optimisation.
 build:
-	CGO_ENABLED=0 go build -trimpath -o bin/lacewing .
-	CGO_ENABLED=0 GOOS=darwin GOARCH=arm64 go build -gcflags='all=-N -l' -o /dev/null .
-	CGO_ENABLED=0 GOOS=windows GOARCH=amd64 go build -gcflags='all=-N -l' -o /dev/null .
-	CGO_ENABLED=0 GOOS=linux GOARCH=arm GOARM=7 go build -gcflags='all=-N -l' -o /dev/null .
+	go build -o bin/lacewing .
+	GOOS=darwin GOARCH=arm64 go build -gcflags='all=-N -l' -o /dev/null .
+	GOOS=windows GOARCH=amd64 go build -gcflags='all=-N -l' -o /dev/null .
+	GOOS=linux GOARCH=arm GOARM=7 go build -gcflags='all=-N -l' -o /dev/null .
 
-# test gets what the tests need and runs them all. The limit of time is for a machine that has much else to do. Vet is a matter of lint.
+# test gets what the tests need and runs them all, the long ones first. Many of them mostly wait, so four packages run at once.
+# No result is cached: Go does not see what the programs depend on that tests build. Vet is a matter of lint.
+TEST = go test -vet=off -shuffle=on -count=1 -p 4 -timeout 30m
 test: setup
-	go test -vet=off -shuffle=on -timeout 30m ./...
+	$(TEST) ./conformance/cluster ./cluster ./conformance/... ./packaging ./node ./...
 
 # setup gets what the tests need beyond Go, where it may, and names what it could not get.
 setup:
@@ -22,7 +30,7 @@ setup:
 # computes, and is not watched: that takes more than half of the start of a node. The long ones come first.
 UNWATCHED = -gcflags=golang.org/x/crypto/blowfish=-race=false -gcflags=github.com/oasdiff/yaml3=-race=false
 race:
-	GORACE=atexit_sleep_ms=0 go test -race $(UNWATCHED) -vet=off -shuffle=on -short -timeout 20m ./cluster ./node ./conformance/connectors ./raftstore ./config ./ctl ./engine/... ./impl/... ./conformance/mqtt ./plugins/...
+	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(TEST) -race $(UNWATCHED) -short ./cluster ./node ./conformance/connectors ./raftstore ./config ./ctl ./engine/... ./impl/... ./conformance/mqtt ./plugins/...
 
 # check is what has to hold before a change lands; check-rest is check without the tests, for CI, which runs them first.
 check: test check-rest

@@ -29,6 +29,7 @@ var floors = []struct {
 	{"impl/websocket", 2},
 	{"plugins", 1}, {"cluster", 1},
 	{"engine", 0}, {"raftstore", 0}, {"config", 0}, {"gen", 0}, {"openapi", 0},
+	{"internal", -1},
 	{"conformance", 6}, {"examples", 6}, {"tools", 6},
 }
 

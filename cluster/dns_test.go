@@ -15,6 +15,7 @@ import (
 	"golang.org/x/net/dns/dnsmessage"
 
 	"github.com/lacewing-mqtt/lacewing/cluster"
+	"github.com/lacewing-mqtt/lacewing/internal/testport"
 )
 
 // dnsVar is the address of the name server that a child asks.
@@ -98,26 +99,6 @@ func TestDNS(t *testing.T) {
 	}
 }
 
-// samePort is one that is free at several hosts.
-func samePort(t *testing.T, hosts ...string) string {
-	t.Helper()
-	for range 100 {
-		port := strconv.Itoa(freePort(t, hosts[0]))
-		free := true
-		for _, h := range hosts[1:] {
-			l, err := net.Listen("tcp", net.JoinHostPort(h, port))
-			if free = free && err == nil; err == nil {
-				l.Close()
-			}
-		}
-		if free {
-			return port
-		}
-	}
-	t.Fatal("no port is free at all of them")
-	return ""
-}
-
 // relay makes a node answer at a second address too.
 func relay(t *testing.T, at, to string) {
 	t.Helper()
@@ -150,7 +131,7 @@ func relay(t *testing.T, at, to string) {
 // third node nobody answers. A new certificate is used once it has been read.
 func TestDNSAddresses(t *testing.T) {
 	f := newFleet(t, 3, map[string]string{"cluster.discovery": "dns", "cluster.dns.name": "all.cluster.test", "cluster.static.seeds": ""})
-	port := samePort(t, "127.0.0.1", "127.0.0.2", "127.0.0.3", "127.0.1.1", "127.0.1.2", "127.0.1.3")
+	port := strconv.Itoa(testport.Reserve(t))
 	ca := cluster.NewAuthority(t)
 	var certs []string
 	for i, b := range f.boxes {

@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"math/rand/v2"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -22,6 +20,7 @@ import (
 	"time"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/internal/testport"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
@@ -92,29 +91,6 @@ type fleet struct {
 	dns   string // name server that the nodes ask; "" for that of the system
 }
 
-// given are the ports that fleets have: a node that is down does not hold its own.
-var given sync.Map
-
-// freePort finds a port below those that the system hands out, so that nobody
-// gets it by accident before the node does.
-func freePort(t *testing.T, host string) int {
-	t.Helper()
-	for range 1000 {
-		port := 30000 + rand.IntN(2700) // no other package takes these
-		if _, taken := given.LoadOrStore(port, true); taken {
-			continue
-		}
-		l, err := net.Listen("tcp", net.JoinHostPort(host, fmt.Sprint(port)))
-		if err != nil {
-			continue
-		}
-		l.Close()
-		return port
-	}
-	t.Fatal("no free port")
-	return 0
-}
-
 // newFleet makes nodes that are not started, with the settings given over those
 // of a small node; static seeds are all of them. Tests with fleets run beside each
 // other: most of their time they wait for elections and for what counts as down.
@@ -126,8 +102,8 @@ func newFleet(t *testing.T, size int, settings map[string]string) *fleet {
 	for i := range size {
 		host := fmt.Sprint("127.0.0.", i+1)
 		b := &box{name: fmt.Sprintf("n%d@%s", i+1, host), host: host, dir: filepath.Join(t.TempDir(), "data")}
-		listen := fmt.Sprint(host, ":", freePort(t, host))
-		b.mqtt, b.http = fmt.Sprint(host, ":", freePort(t, host)), fmt.Sprint(host, ":", freePort(t, host))
+		listen := fmt.Sprint(host, ":", testport.Reserve(t))
+		b.mqtt, b.http = fmt.Sprint(host, ":", testport.Reserve(t)), fmt.Sprint(host, ":", testport.Reserve(t))
 		seeds = append(seeds, fmt.Sprintf("n%d@%s", i+1, listen))
 		b.settings = map[string]string{
 			"node.name": b.name, "node.data_dir": b.dir, "node.cookie": "a cookie of this test", "log.level": "info",

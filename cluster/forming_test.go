@@ -11,6 +11,7 @@ import (
 	"time"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/internal/testport"
 )
 
 // orders are the ways to start three nodes one after the other.
@@ -167,7 +168,7 @@ func TestMoved(t *testing.T) {
 		}
 		for _, b := range boxes {
 			old := b.settings["cluster.listen"]
-			at := net.JoinHostPort(b.host, fmt.Sprint(freePort(t, b.host)))
+			at := net.JoinHostPort(b.host, fmt.Sprint(testport.Reserve(t)))
 			b.settings["cluster.listen"] = at
 			for _, o := range f.boxes { // where discovery looks, for those that start after it
 				o.settings["cluster.static.seeds"] = strings.ReplaceAll(o.settings["cluster.static.seeds"], old, at)

@@ -22,6 +22,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/ctl/ask"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/internal/testport"
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 	"github.com/lacewing-mqtt/lacewing/node"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -242,12 +243,9 @@ func TestBesideTheOldBroker(t *testing.T) {
 func TestCluster(t *testing.T) {
 	t.Parallel()
 	var addresses, seeds []string
-	for port := 14700 + os.Getpid()%90*3; len(addresses) < 3 && port < 15000; port++ {
-		if l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", port)); err == nil {
-			seeds = append(seeds, fmt.Sprintf("n%d@%s", len(addresses), l.Addr()))
-			addresses = append(addresses, l.Addr().String())
-			l.Close()
-		}
+	for i := range 3 {
+		addresses = append(addresses, testport.Address(t))
+		seeds = append(seeds, fmt.Sprintf("n%d@%s", i, addresses[i]))
 	}
 	common := keys{"node.cookie": "a cookie of this test", "cluster.discovery": "static", "cluster.static.seeds": strings.Join(seeds, ",")}
 	nodes, errs := make([]*node.Node, 3), make([]error, 3)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
+	"github.com/lacewing-mqtt/lacewing/internal/testport"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
@@ -25,7 +26,7 @@ func newMesh(t *testing.T) *mesh {
 	c := &mesh{t: t}
 	var seeds []string
 	for i := range c.settings {
-		listen := freePort(t)
+		listen := testport.Address(t)
 		seeds = append(seeds, fmt.Sprintf("n%d@%s", i+1, listen))
 		c.settings[i] = map[string]string{
 			"node.name": fmt.Sprintf("n%d@127.0.0.1", i+1), "node.data_dir": filepath.Join(t.TempDir(), "data"),

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"math/rand/v2"
-	"net"
 	"net/http"
 	"slices"
 	"strings"
@@ -16,31 +14,9 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/testport"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
-
-// given are the addresses that tests have: a node that is down does not hold its own.
-var given sync.Map
-
-// freePort finds a port below those that the system hands out, so that nobody
-// gets it by accident before the node does.
-func freePort(t *testing.T) string {
-	t.Helper()
-	for range 1000 {
-		address := fmt.Sprint("127.0.0.1:", 10000+rand.IntN(1500)) // no other package takes these
-		if _, taken := given.LoadOrStore(address, true); taken {
-			continue
-		}
-		t.Cleanup(func() { given.Delete(address) })
-		l, err := net.Listen("tcp", address)
-		if err == nil {
-			l.Close()
-			return address
-		}
-	}
-	t.Fatal("no free port")
-	return ""
-}
 
 // threeNodes starts one cluster of three nodes in this process. The third speaks the
 // other dialect of v3.
@@ -49,7 +25,7 @@ func threeNodes(t *testing.T) []*node.Node {
 	nodes, errs := make([]*node.Node, 3), make([]error, 3)
 	var seeds, listen []string
 	for i := range nodes {
-		listen = append(listen, freePort(t))
+		listen = append(listen, testport.Address(t))
 		seeds = append(seeds, fmt.Sprintf("n%d@%s", i+1, listen[i]))
 	}
 	var wg sync.WaitGroup

@@ -7,13 +7,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lacewing-mqtt/lacewing/internal/testport"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
 // TestPluginsOfACluster starts the first of two nodes alone, with users that it cannot
 // write down yet, and then loads plugins on one and the other: both ask them in one order.
 func TestPluginsOfACluster(t *testing.T) {
-	listen := []string{freePort(t), freePort(t)}
+	listen := []string{testport.Address(t), testport.Address(t)}
 	settings := func(i int, more map[string]string) map[string]string {
 		s := map[string]string{
 			"node.name": fmt.Sprintf("n%d@127.0.0.1", i+1), "node.cookie": "a cookie of this test", "cluster.listen": listen[i],

@@ -23,7 +23,7 @@ const (
 // helm finds the program, or skips the test.
 func helm(t *testing.T) string {
 	t.Helper()
-	for _, name := range []string{"helm", "../bin/.helm/bin/helm"} {
+	for _, name := range []string{"helm", "../bin/.conda/helm"} {
 		if path, err := exec.LookPath(name); err == nil {
 			return path
 		}

@@ -36,20 +36,17 @@ for pair in "${debian[@]}"; do
 	have "${pair%%:*}" || missing+=("${pair%%:*} (Debian: ${pair##*:})")
 done
 
-# A server of the MongoDB protocol. What it consists of takes minutes to compile the first time, and the test that starts it has a limit.
-echo "setup: the server for the tests of auth_mongo"
-(cd plugins/authmongo/testdata/ferret && go build -o /dev/null .) || missing+=("the modules of plugins/authmongo/testdata/ferret")
-
-# Debian has no helm, and it takes minutes to compile. Only where micromamba is there does it count as missing.
-if ! have helm && ! have bin/.helm/bin/helm; then
-	if have micromamba; then
-		echo "setup: helm"
-		rm -rf bin/.helm
-		micromamba create -y -q -p "$PWD/bin/.helm" --override-channels -c conda-forge kubernetes-helm || missing+=("helm (conda-forge: kubernetes-helm)")
-	else
-		echo "setup: no helm, and no micromamba to get it with; the chart is not rendered by the tests" >&2
+# What Debian has not comes from conda-forge, into bin/.conda, which make puts on the PATH.
+for pair in helm:kubernetes-helm mongod:mongodb; do
+	program=${pair%%:*} package=${pair##*:}
+	if have "$program" || have "bin/.conda/$program"; then
+		continue
 	fi
-fi
+	echo "setup: $package"
+	rm -rf "bin/.conda/$package"
+	have micromamba && micromamba create -y -q -p "$PWD/bin/.conda/$package" --override-channels -c conda-forge "$package" &&
+		ln -sf "$package/bin/$program" bin/.conda/ || missing+=("$program (by micromamba from conda-forge: $package)")
+done
 
 if command -v npm >/dev/null 2>&1; then
 	for dir in tools/sdk conformance/clients dashboard; do

@@ -11,6 +11,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
+	"github.com/lacewing-mqtt/lacewing/internal/testport"
 )
 
 func durable(id string, v packet.Version) packet.Connect {
@@ -223,7 +224,7 @@ func TestAdoptWhileTheOldIsAway(t *testing.T) {
 // The name of the old broker may lead here one day. That must neither go round for ever nor end a session.
 func TestAdoptFromItself(t *testing.T) {
 	t.Parallel()
-	address := freeAddress(t)
+	address := testport.Address(t)
 	b := start(t, adopting(address, "listener.tcp.external="+address)...)
 	b.expect("d", "kept")
 	device(t, address, durable("d", packet.V5), true).Want("d", 1, "kept")

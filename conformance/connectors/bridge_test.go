@@ -11,6 +11,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/internal/testport"
 )
 
 // bridge gives the settings of one; keys are without "bridge.far.".
@@ -129,7 +130,7 @@ func TestCarriers(t *testing.T) {
 
 // TestRing: of three brokers each forwards all to the next.
 func TestRing(t *testing.T) {
-	at := []string{freeAddress(t), freeAddress(t), freeAddress(t)}
+	at := []string{testport.Address(t), testport.Address(t), testport.Address(t)}
 	for i := range at {
 		start(t, append(bridge(at[(i+1)%3], "proto_ver=mqttv5", "forwards=t"), "listener.tcp.external="+at[i])...)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/testnode"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
+	"github.com/lacewing-mqtt/lacewing/internal/testport"
 )
 
 // mosquitto is a process of that broker.
@@ -32,7 +33,7 @@ func startMosquitto(t testing.TB, lines ...string) *mosquitto {
 	program := testnode.Program(t, "mosquitto")
 	me, err := user.Current()
 	must(t, err)
-	m := &mosquitto{t: t, program: program, dir: t.TempDir(), address: freeAddress(t)}
+	m := &mosquitto{t: t, program: program, dir: t.TempDir(), address: testport.Address(t)}
 	_, port, _ := net.SplitHostPort(m.address)
 	must(t, os.WriteFile(filepath.Join(m.dir, "conf"), fmt.Appendf(nil,
 		"user %s\nlistener %s 127.0.0.1\nallow_anonymous true\npersistence true\nmax_queued_messages 1000000\nset_tcp_nodelay true\nlog_type error\n%s\n",

@@ -15,10 +15,9 @@ const patience = testnode.Patience
 type client = testnode.Client
 
 var (
-	must        = testnode.Must
-	eventually  = testnode.Eventually
-	connect     = testnode.Connect
-	freeAddress = testnode.Connectors.FreeAddress
+	must       = testnode.Must
+	eventually = testnode.Eventually
+	connect    = testnode.Connect
 )
 
 // broker is a node with a connector.
@@ -34,7 +33,7 @@ func start(t testing.TB, settings ...string) *broker {
 
 func cluster(t testing.TB, each ...[]string) (nodes []*broker) {
 	t.Helper()
-	for _, b := range testnode.Connectors.Cluster(t, each...) {
+	for _, b := range testnode.Cluster(t, each...) {
 		nodes = append(nodes, &broker{b, t})
 	}
 	return nodes

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"math/rand/v2"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -22,6 +21,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
+	"github.com/lacewing-mqtt/lacewing/internal/testport"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
@@ -43,27 +43,12 @@ func program(t *testing.T, name string) string {
 	return path
 }
 
-// freeAddress finds a port below those that the system hands out, so that nobody gets it before the node does.
-// Each node has a hundred of its own, which no other package takes.
-func freeAddress(t *testing.T, node int) string {
-	t.Helper()
-	for range 1000 {
-		address := fmt.Sprint("127.0.0.1:", 11500+100*node+rand.IntN(100))
-		if l, err := net.Listen("tcp", address); err == nil {
-			l.Close()
-			return address
-		}
-	}
-	t.Fatal("no free port")
-	return ""
-}
-
 func cluster(t *testing.T) []*node.Node {
 	t.Helper()
 	nodes, errs := make([]*node.Node, 3), make([]error, 3)
 	var seeds, listen []string
 	for i := range nodes {
-		listen = append(listen, freeAddress(t, i))
+		listen = append(listen, testport.Address(t))
 		seeds = append(seeds, fmt.Sprintf("n%d@%s", i+1, listen[i]))
 	}
 	var wg sync.WaitGroup

@@ -17,6 +17,7 @@ import (
 	"github.com/pion/dtls/v3"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/testnode"
+	"github.com/lacewing-mqtt/lacewing/internal/testport"
 )
 
 // loaded starts a node with the gateway coap or lwm2m on ports of its choice, and pre-shared keys for "one" and "two".
@@ -91,7 +92,7 @@ func TestNodeCoap(t *testing.T) {
 }
 
 func TestSamePortIsNamed(t *testing.T) {
-	address := testnode.Gateways.FreeAddress(t)
+	address := testport.Address(t)
 	b := testnode.Start(t, "plugins.loaded=coap", "coap.port="+address, "lwm2m.port="+address)
 	if err := b.Node.Plugins().Load(t.Context(), "lwm2m"); err == nil || !strings.Contains(err.Error(), "lwm2m.port") || !strings.Contains(err.Error(), "coap:udp") {
 		t.Errorf("got %v, want the key and the other listener", err)
@@ -100,7 +101,7 @@ func TestSamePortIsNamed(t *testing.T) {
 
 // Configurations that EMQ X 3.0 ran with, since it never opened the port for DTLS.
 func TestDTLSThatNobodyAskedFor(t *testing.T) {
-	first := netip.MustParseAddrPort(testnode.Gateways.FreeAddress(t))
+	first := netip.MustParseAddrPort(testport.Address(t))
 	b := testnode.Start(t, "plugins.loaded=coap,lwm2m", "coap.port="+first.String(), fmt.Sprint("lwm2m.port=127.0.0.1:", first.Port()+1),
 		"lwm2m.certfile=gone.pem", "lwm2m.keyfile=gone.pem")
 	if b.Addr("coap:udp") == "" || b.Addr("lwm2m:udp") == "" || b.Addr("coap:dtls")+b.Addr("lwm2m:dtls") != "" {

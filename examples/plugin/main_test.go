@@ -2,24 +2,17 @@ package main
 
 import (
 	"context"
-	"net"
 	"path/filepath"
 	"testing"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
+	"github.com/lacewing-mqtt/lacewing/internal/testport"
 )
 
 func TestRun(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0") // run does not tell the port that it got
-	if err != nil {
-		t.Fatal(err)
-	}
-	address := l.Addr().String()
-	if err := l.Close(); err != nil {
-		t.Fatal(err)
-	}
+	address := testport.Address(t) // run does not tell the port that it got
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	data, ended := filepath.Join(t.TempDir(), "data"), make(chan error, 1)
@@ -37,6 +30,7 @@ func TestRun(t *testing.T) {
 			t.Fatalf("the node ended: %v", err)
 		default:
 		}
+		var err error
 		if c, err = testclient.Dial(address, packet.Connect{ClientID: "pump", CleanStart: true}); err != nil && time.Now().After(deadline) {
 			t.Fatal(err)
 		}

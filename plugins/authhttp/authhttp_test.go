@@ -23,6 +23,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testport"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/placeholder"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
@@ -158,7 +159,7 @@ func TestLogin(t *testing.T) {
 // TestManual has the service of the manual, and what comes of asking it.
 func TestManual(t *testing.T) {
 	samples := plugintest.Manual(t, "A web service")
-	port := fmt.Sprint(plugintest.FreePort(t))
+	port := fmt.Sprint(testport.Reserve(t))
 	file := filepath.Join(t.TempDir(), "service.js")
 	if err := os.WriteFile(file, []byte(strings.ReplaceAll(samples.Typed[0], "8080", port)), 0o600); err != nil {
 		t.Fatal(err)

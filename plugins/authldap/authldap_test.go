@@ -13,6 +13,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testport"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 )
 
@@ -34,7 +35,7 @@ func start(t testing.TB) *directory {
 		t.Fatal(err)
 	}
 	d := &directory{
-		clear: fmt.Sprint("127.0.0.1:", plugintest.FreePort(t)), secure: fmt.Sprint("127.0.0.1:", plugintest.FreePort(t)),
+		clear: testport.Address(t), secure: testport.Address(t),
 		certificates: plugintest.Certificates(t),
 	}
 	text := strings.NewReplacer("DIR", dir, "TESTDATA", testdata, "CERTS", d.certificates).Replace(`
@@ -306,7 +307,7 @@ func TestAway(t *testing.T) {
 	plugintest.Eventually(t, logsIn(b, "ann", "public"))
 
 	d.Stop()
-	late := broker(t, d, fmt.Sprintf("auth.ldap.servers=127.0.0.1:%d,%s", plugintest.FreePort(t), d.clear))
+	late := broker(t, d, fmt.Sprintf("auth.ldap.servers=127.0.0.1:%d,%s", testport.Reserve(t), d.clear))
 	if got := login(late, "ann", "public"); got != packet.ServerUnavailable {
 		t.Errorf("away at the start: got %v", got)
 	}

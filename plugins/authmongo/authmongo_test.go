@@ -4,8 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -17,40 +15,23 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testport"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/servertest"
 )
 
-// server builds and starts a server of the protocol. It is a module of its own, as its dependencies are many.
+// server starts a MongoDB.
 func server(t testing.TB) (addr string, db *mongo.Database) {
 	t.Helper()
-	dir := t.TempDir()
-	program := filepath.Join(dir, "ferret")
-	build := exec.Command("go", "build", "-o", program, ".")
-	build.Dir = "testdata/ferret"
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	addr = "127.0.0.1:" + strconv.Itoa(plugintest.FreePort(t))
-	c := exec.Command(program, addr, dir)
-	c.Dir = dir
-	if err := c.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = c.Process.Kill()
-		_ = c.Wait() // it was killed
-	})
-	client, err := mongo.Connect(options.Client().SetHosts([]string{addr}).SetDirect(true).SetServerSelectionTimeout(time.Second))
+	port := strconv.Itoa(testport.Reserve(t))
+	addr = "127.0.0.1:" + port
+	plugintest.Run(t, plugintest.Dialed("tcp", addr), plugintest.Program(t, "mongod"),
+		"--bind_ip=127.0.0.1", "--port="+port, "--nounixsocket", "--dbpath="+t.TempDir(), "--wiredTigerCacheSizeGB=0.25")
+	client, err := mongo.Connect(options.Client().SetHosts([]string{addr}).SetDirect(true).SetServerSelectionTimeout(time.Minute))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = client.Disconnect(context.Background()) })
-	for end := time.Now().Add(time.Minute); client.Ping(t.Context(), nil) != nil; {
-		if time.Now().After(end) {
-			t.Fatal("the server does not answer")
-		}
-	}
 	return addr, client.Database("mqtt")
 }
 

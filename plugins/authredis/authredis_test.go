@@ -15,6 +15,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testport"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 )
 
@@ -218,8 +219,8 @@ func TestDeadConnections(t *testing.T) {
 	own := clientTLS(t, dir)
 	args := []string{"--tls-cert-file", filepath.Join(dir, "cert.pem"), "--tls-key-file", filepath.Join(dir, "key.pem"), "--tls-ca-cert-file", filepath.Join(dir, "ca.pem")}
 	for kind, s := range map[string]*server{
-		"TCP": start(t, redis.Options{Password: "hidden"}, plugintest.FreePort(t), "--requirepass", "hidden"),
-		"TLS": start(t, redis.Options{Password: "hidden", TLSConfig: own}, plugintest.FreePort(t), append(args, "--requirepass", "hidden")...),
+		"TCP": start(t, redis.Options{Password: "hidden"}, testport.Reserve(t), "--requirepass", "hidden"),
+		"TLS": start(t, redis.Options{Password: "hidden", TLSConfig: own}, testport.Reserve(t), append(args, "--requirepass", "hidden")...),
 	} {
 		settings := []string{shippedLogin, "auth.redis.password=hidden"}
 		if kind == "TLS" {
@@ -263,16 +264,16 @@ func clientTLS(t *testing.T, dir string) *tls.Config {
 
 // Sentinels and servers have passwords of their own. When the server changes, logins follow.
 func TestSentinel(t *testing.T) {
-	master := start(t, redis.Options{Password: "one"}, plugintest.FreePort(t), "--requirepass", "one", "--masterauth", "one", "--repl-diskless-sync-delay", "0")
+	master := start(t, redis.Options{Password: "one"}, testport.Reserve(t), "--requirepass", "one", "--masterauth", "one", "--repl-diskless-sync-delay", "0")
 	_, port, _ := strings.Cut(master.address, ":")
-	replica := start(t, redis.Options{Password: "one"}, plugintest.FreePort(t), "--requirepass", "one", "--masterauth", "one", "--replicaof", "127.0.0.1 "+port)
+	replica := start(t, redis.Options{Password: "one"}, testport.Reserve(t), "--requirepass", "one", "--masterauth", "one", "--replicaof", "127.0.0.1 "+port)
 	file := filepath.Join(t.TempDir(), "sentinel.conf")
 	text := "sentinel monitor pumps 127.0.0.1 " + port + " 1\nsentinel auth-pass pumps one\nsentinel down-after-milliseconds pumps 2000\n" +
 		"sentinel failover-timeout pumps 5000\nrequirepass two\n"
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	at := plugintest.FreePort(t)
+	at := testport.Reserve(t)
 	address := fmt.Sprint("127.0.0.1:", at)
 	sentinel := redis.NewSentinelClient(&redis.Options{Addr: address, Password: "two"})
 	t.Cleanup(func() { sentinel.Close() })
@@ -301,8 +302,8 @@ func TestSentinel(t *testing.T) {
 func TestCluster(t *testing.T) {
 	var nodes []*server
 	for _, half := range [][]int{{0, 8191}, {8192, 16383}} {
-		port := plugintest.FreePort(t)
-		n := start(t, redis.Options{}, port, "--cluster-enabled", "yes", "--cluster-port", fmt.Sprint(plugintest.FreePort(t)))
+		port := testport.Reserve(t)
+		n := start(t, redis.Options{}, port, "--cluster-enabled", "yes", "--cluster-port", fmt.Sprint(testport.Reserve(t)))
 		if err := n.ClusterAddSlotsRange(t.Context(), half[0], half[1]).Err(); err != nil {
 			t.Fatal(err)
 		}

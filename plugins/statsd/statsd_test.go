@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/testport"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 )
@@ -191,14 +192,7 @@ func TestAwayIsSaidOnce(t *testing.T) {
 
 // TestAlarm: a gateway that is away is one alarm, with its one line in the log, however many pushes fail.
 func TestAlarm(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	address := l.Addr().String()
-	if err := l.Close(); err != nil {
-		t.Fatal(err)
-	}
+	address := testport.Address(t)
 	b := plugintest.Start(t, Descriptor(figure), serverKey+"=http://"+address, "statsd.interval=100ms")
 	for deadline := time.Now().Add(20 * time.Second); len(b.Engine.Alarms().List()) == 0 && time.Now().Before(deadline); {
 		time.Sleep(10 * time.Millisecond)

@@ -4,18 +4,16 @@ package testnode
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
-	"net"
 	"os"
 	"os/exec"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/ctl/ask"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
+	"github.com/lacewing-mqtt/lacewing/internal/testport"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
@@ -39,32 +37,6 @@ func Eventually(t testing.TB, what string, ok func() bool) {
 		}
 	}
 }
-
-// Ports are a thousand ports of one suite, below those that the system hands out: suites run at the same time.
-type Ports int
-
-// The ports of the suites.
-const (
-	Connectors Ports = 12000
-	Gateways   Ports = 13000
-)
-
-// FreeAddress finds a port that nobody has.
-func (p Ports) FreeAddress(t testing.TB) string {
-	t.Helper()
-	for range 1000 {
-		if l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", int(p)+rand.IntN(1000))); err == nil {
-			defer l.Close()
-			if _, given := addresses.LoadOrStore(l.Addr().String(), true); !given {
-				return l.Addr().String()
-			}
-		}
-	}
-	t.Fatal("no free port")
-	return ""
-}
-
-var addresses sync.Map
 
 // Broker is a node that can be stopped and started.
 type Broker struct {
@@ -129,11 +101,11 @@ func (b *Broker) Restart(settings ...string) {
 }
 
 // Cluster starts a node for each list of settings, and returns when all are marked up and linked.
-func (p Ports) Cluster(t testing.TB, each ...[]string) (nodes []*Broker) {
+func Cluster(t testing.TB, each ...[]string) (nodes []*Broker) {
 	t.Helper()
 	var seeds []string
 	for i, settings := range each {
-		b, address := Prepare(t, settings...), p.FreeAddress(t)
+		b, address := Prepare(t, settings...), testport.Address(t)
 		b.Set(fmt.Sprintf("node.name=n%d@127.0.0.1", i+1), "node.cookie=a cookie of this test", "cluster.listen="+address)
 		nodes, seeds = append(nodes, b), append(seeds, fmt.Sprintf("n%d@%s", i+1, address))
 	}

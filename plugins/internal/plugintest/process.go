@@ -132,18 +132,6 @@ func (p *Process) signal(s syscall.Signal) {
 	}
 }
 
-// FreePort gives a port of 127.0.0.1 that nobody listens on, for programs that choose none
-// themselves.
-func FreePort(t testing.TB) int {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().(*net.TCPAddr).Port
-}
-
 // Dialed is a ready for Run: somebody listens there.
 func Dialed(network, address string) func() error {
 	return func() error {

@@ -21,6 +21,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/stdlib"
 
+	"github.com/lacewing-mqtt/lacewing/internal/testport"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 )
 
@@ -97,7 +98,7 @@ func (s *Server) Exec(statements ...string) {
 // PostgreSQL starts a server with database mqtt, which root may use without a password.
 func PostgreSQL(t testing.TB, settings ...string) *Server {
 	t.Helper()
-	dir, port := folder(t), plugintest.FreePort(t)
+	dir, port := folder(t), testport.Reserve(t)
 	data := filepath.Join(dir, "data")
 	run(t, dir, plugintest.Program(t, "initdb"), "-D", data, "-U", "root", "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync")
 	s := &Server{t: t, Addr: "127.0.0.1:" + strconv.Itoa(port)}
@@ -124,7 +125,7 @@ func PostgreSQL(t testing.TB, settings ...string) *Server {
 // MariaDB starts a server with database mqtt, for user mqtt with password public.
 func MariaDB(t testing.TB, options ...string) *Server {
 	t.Helper()
-	dir, port := folder(t), plugintest.FreePort(t)
+	dir, port := folder(t), testport.Reserve(t)
 	data, socket := filepath.Join(dir, "data"), filepath.Join(dir, "sock")
 	run(t, dir, plugintest.Program(t, "mariadb-install-db"), "--no-defaults", "--datadir="+data, "--auth-root-authentication-method=normal", "--skip-test-db")
 	s := &Server{t: t, Addr: "127.0.0.1:" + strconv.Itoa(port)}

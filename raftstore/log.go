@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"slices"
+	"syscall"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
@@ -21,6 +22,9 @@ func raftLogger(to *slog.Logger, alone bool) hclog.Logger {
 	l.RegisterSink(sink{to, alone})
 	return l
 }
+
+// connectionEnds are the errors of a connection that one side has closed.
+var connectionEnds = []error{net.ErrClosed, raft.ErrTransportShutdown, syscall.ECONNRESET, syscall.EPIPE}
 
 type sink struct {
 	to    *slog.Logger
@@ -37,7 +41,7 @@ func (s sink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 		case "error":
 			args[i] = "err"
 			err, is := args[i+1].(error)
-			closed = is && (errors.Is(err, net.ErrClosed) || errors.Is(err, raft.ErrTransportShutdown))
+			closed = is && slices.ContainsFunc(connectionEnds, func(end error) bool { return errors.Is(err, end) })
 		case "time", "level", "msg": // the line has these of its own
 			args[i] = "raft_" + args[i].(string)
 		case "peer", "target", "server-id":
@@ -46,7 +50,7 @@ func (s sink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 	}
 	switch {
 	case aboutPeer: // it is down, and that is told elsewhere, once
-	case closed: // by this node, which stops
+	case closed: // by this node or the other, which stops
 	case level >= hclog.Error:
 		to = slog.LevelError
 	case level == hclog.Warn && !s.alone:

@@ -6,17 +6,20 @@ import (
 	"log/slog"
 	"net"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/hashicorp/raft"
 )
 
-// A node that stops ends connections of its own: raft calls that errors, operators should not read of them.
+// A node that stops ends its connections: raft calls that errors on both sides, operators should not read of them.
 func TestRaftLines(t *testing.T) {
 	for err, want := range map[error]string{
 		raft.ErrTransportShutdown: "DEBUG",
 		net.ErrClosed:             "DEBUG",
-		errors.New("a full disk"): "ERROR",
+		&net.OpError{Op: "read", Err: syscall.ECONNRESET}: "DEBUG",
+		&net.OpError{Op: "write", Err: syscall.EPIPE}:     "DEBUG",
+		errors.New("a full disk"):                         "ERROR",
 	} {
 		var out bytes.Buffer
 		raftLogger(slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug})), false).

@@ -20,7 +20,7 @@ const (
 // unusedFor is how long nodes keep connections to each other that nobody uses: with five of them there are more than there is room for.
 const unusedFor = time.Minute
 
-// baseline measures the nodes before the load.
+// baseline measures the nodes for growth to compare with.
 func (w *world) baseline() error {
 	w.base = map[*node]figures{}
 	for _, n := range w.nodes {

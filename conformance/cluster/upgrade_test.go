@@ -118,6 +118,7 @@ func TestUpgrade(t *testing.T) {
 		t.Errorf("marks were written %d times while a member did not know them", marked)
 	}
 	replace(order[2], command(t), now)
+	w.must(t, w.baseline()) // the release before is smaller
 	w.must(t, w.moves())
 	w.finish(t, "an upgrade", 1000)
 }

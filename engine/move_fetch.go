@@ -338,6 +338,8 @@ func (e *Engine) resolve(ctx context.Context, s *Session) bool {
 	in := mv.in
 	res, err := h.CommitMove(ctx, in.from, MoveCommit{ClientID: s.clientID, Fence: in.fence, To: h.Self(), Token: in.token, Nodes: in.nodes})
 	switch {
+	case err != nil && e.linkSessionOf(in.from) == nil: // it is no member any more, and will never say
+		e.abandon(s)
 	case err != nil:
 		return false
 	case res.Done:

@@ -1521,3 +1521,30 @@ func TestUnsureArrivalIsOvertaken(t *testing.T) {
 	m.finish([]*roamer{s, p}, map[*roamer]int{s: 1, p: 2}, s, []*roamer{p})
 	s.all(p)
 }
+
+// The old home dies before it answers, and is taken out of the cluster: the arrival ends, and the client comes in.
+func TestUnsureArrivalFromRemovedNode(t *testing.T) {
+	m := newFabric(t, 3)
+	s := m.roamer("s")
+	s.enter(0)
+	m.quiesce()
+	m.commits = func(string, func() (engine.MoveResult, error)) (engine.MoveResult, error) {
+		return engine.MoveResult{}, context.DeadlineExceeded
+	}
+	if s.enter(1) {
+		t.Fatal("the client was let in without its session")
+	}
+	m.crash(0, 0)
+	m.books.mu.Lock()
+	m.books.lost["n0"] = true
+	m.books.mu.Unlock()
+	if s.enter(1) {
+		t.Fatal("the client was let in while its home may come back")
+	}
+	for _, w := range m.nodes[1:] {
+		w.e.DropLink("n0")
+	}
+	if !s.enter(1) || s.present {
+		t.Fatalf("code %v, session present %v", s.code, s.present)
+	}
+}

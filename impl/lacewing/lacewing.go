@@ -57,7 +57,6 @@ func New(o Options) (http.Handler, error) {
 		Fail(c.Response(), status, message)
 	}
 	api.RegisterHandlersWithBaseURL(e, api.NewStrictHandler(&handlers{o: o}, nil), Path)
-	doc.Servers[0].URL = Path
 	return openapi.Check(doc, true, e, Fail)
 }
 

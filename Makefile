@@ -9,12 +9,11 @@ export PATH := $(PATH):$(CURDIR)/bin/.conda
 
 .PHONY: build test race check check-rest setup lint vuln fuzz conformance soak dist licences gen gen-check lint-openapi sdk
 
-# build makes the static binary as dist does, and proves that other systems still compile, which is quicker without optimisation.
+# build makes the static binary as dist does, and type-checks it for other systems.
 build:
 	go build -o bin/lacewing .
-	GOOS=darwin GOARCH=arm64 go build -gcflags='all=-N -l' -o /dev/null .
-	GOOS=windows GOARCH=amd64 go build -gcflags='all=-N -l' -o /dev/null .
-	GOOS=linux GOARCH=arm GOARM=7 go build -gcflags='all=-N -l' -o /dev/null .
+	go build -C tools/gen -o ../../bin/crosscheck ./crosscheck
+	bin/crosscheck darwin/arm64 windows/amd64 linux/arm
 
 # test gets what the tests need and runs them all, the long ones first. Many of them mostly wait, so four packages run at once.
 # No result is cached: Go does not see what the programs depend on that tests build. Vet is a matter of lint.
@@ -40,6 +39,7 @@ check-rest: gen-check console-check lint vuln build race sdk
 lint: lint-openapi
 	test -z "$$(gofmt -l $$(git ls-files '*.go' ':!gen/*'))"
 	go vet ./...
+	go vet -C tools/gen ./...
 	$(TOOL) staticcheck ./...
 
 # vuln names the modules with known vulnerabilities, where the database of them can be had.

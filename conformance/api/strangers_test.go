@@ -325,7 +325,7 @@ func TestSlowClients(t *testing.T) {
 		c.Close()
 	}
 	for _, c := range headers {
-		ends(c, 25*time.Second) // before the time-out of a body
+		ends(c, 15*time.Second)
 	}
 	ends(body, 45*time.Second)
 }

@@ -22,6 +22,9 @@ const childVar = "LACEWING_RAFTSTORE_CHILD"
 
 const childWriters = 8
 
+// leastAcks is how many writes a child acknowledges before it is killed: more than lie between two snapshots.
+const leastAcks = 20
+
 // oftenSnapshots makes a store snapshot every few entries.
 func oftenSnapshots(c *raft.Config) {
 	c.SnapshotInterval = 20 * time.Millisecond
@@ -116,22 +119,24 @@ func TestKill(t *testing.T) {
 		if !ready && !early {
 			t.Fatalf("cycle %d: the node ended at its start", cycle)
 		}
-		if !early {
-			time.AfterFunc(time.Duration(rng.IntN(150))*time.Millisecond, kill)
-		}
+		// Writes are counted, not timed: a slow machine does as many as a fast one.
+		due, delay := total+leastAcks+rng.IntN(100), time.Duration(rng.IntN(20_000))*time.Microsecond
 		for lines.Scan() {
 			var w, n int
 			if _, err := fmt.Sscanf(lines.Text(), "ack %d %d", &w, &n); err != nil {
-				continue // the last line may be cut
+				t.Logf("cycle %d: %s", cycle, lines.Text()) // why it failed, or a last line that is cut
+				continue
 			}
 			acked[w] = n
-			total++
+			if total++; total == due {
+				time.AfterFunc(delay, kill)
+			}
 		}
 		io.Copy(io.Discard, out)
 		cmd.Wait() // killed
-	}
-	if total < 100 {
-		t.Errorf("only %d writes were acknowledged: the test says nothing", total)
+		if !early && total < due {
+			t.Fatalf("cycle %d: the node ended before it was killed", cycle)
+		}
 	}
 	t.Logf("%d writes acknowledged in %d runs", total, cycles+1)
 }

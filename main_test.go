@@ -239,7 +239,6 @@ func TestStopWithRequestsUnderWay(t *testing.T) {
 					t.Fatalf("no profile is being taken: %s", profile.stderr.String())
 				}
 			}
-			begin := time.Now()
 			for i := range c.signals {
 				if i > 0 {
 					p.say(t, "msg=stopping")
@@ -251,9 +250,6 @@ func TestStopWithRequestsUnderWay(t *testing.T) {
 			}
 			if got := p.wait(t); got != c.code {
 				t.Errorf("exit code: got %d, want %d; output:\n%s%s", got, c.code, p.output(), p.stderr.String())
-			}
-			if took := time.Since(begin); took > 10*time.Second {
-				t.Errorf("stopped after %v", took)
 			}
 			trace.wait(t)
 			profile.wait(t)

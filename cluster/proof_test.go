@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"bytes"
-	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -317,9 +316,7 @@ func TestMutualTLS(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			b, _ := port(t, hello("b"), tc.cookie, tc.tls)
-			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
-			defer cancel()
-			conn, _, err := b.dial(ctx, a.socket.Addr().String(), Raft)
+			conn, _, err := b.dial(within(t), a.socket.Addr().String(), Raft)
 			if (err == nil) != tc.good {
 				t.Errorf("got %v, want success: %v", err, tc.good)
 			}

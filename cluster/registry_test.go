@@ -1109,9 +1109,9 @@ func testComing(t *testing.T, down bool) {
 			}
 		}
 	}
-	within, cancel := context.WithTimeout(ctx, 5*time.Second)
-	n[0].reg.Flush(within)
-	cancel()
+	if n[0].reg.Flush(ctx); ctx.Err() != nil {
+		t.Fatal("the others were not told")
+	}
 	h.kill(n[0])
 	published := func() bool {
 		for id, count := range want {

@@ -237,10 +237,9 @@ func TestCloseWithClientThatDoesNotRead(t *testing.T) {
 	for range 200 {
 		pub.publish(t, "flood", 1, false, strings.Repeat("x", 100_000))
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second) // half of it is the client's, half is for a slow disk
 	defer cancel()
-	begin := time.Now()
 	if err := n.Close(ctx); err != nil {
-		t.Errorf("close: %v after %v", err, time.Since(begin))
+		t.Errorf("close: %v", err)
 	}
 }

@@ -26,7 +26,7 @@ type hotKey struct {
 	observe func(w *world) string
 	prepare []setting // what has to be set before
 	first   bool      // it is seen once: the first look of a monitor
-	cycle   bool      // it is seen now and then: a busy machine may need more than one look
+	timed   bool      // it is seen within a span of time: a busy machine may need more than one look
 	alone   bool      // not to be set together with others: it disturbs what they observe
 	zones   map[string]swap
 }
@@ -156,11 +156,11 @@ func (w *world) refusesValue(version, app, key, bad, shown string) {
 }
 
 // sees fails unless the observation is want. What the API has set holds at once: there is no second look, but for what
-// comes once in a while.
+// takes time to be seen.
 func (w *world) sees(k hotKey, when, want string) {
 	w.t.Helper()
 	got := k.observe(w)
-	for deadline := time.Now().Add(patience); k.cycle && want == k.now && got != want && time.Now().Before(deadline); {
+	for deadline := time.Now().Add(patience); k.timed && got != want && time.Now().Before(deadline); {
 		got = k.observe(w)
 	}
 	if got != want {

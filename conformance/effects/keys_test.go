@@ -23,12 +23,12 @@ const (
 // hotKeys are the keys of the hot configuration. second is another file of access rules.
 func hotKeys(second string) []hotKey {
 	high := func(key, alarm, interval string, more ...setting) hotKey {
-		return hotKey{key: key, value: noShare, shown: "0.0000", reset: allShare, bad: "101%", was: "quiet", now: "alarm",
+		return hotKey{key: key, value: noShare, shown: "0.0000", reset: allShare, bad: "101%", was: "quiet", now: "alarm", timed: true,
 			prepare: append([]setting{{interval, "1s"}, {key, allShare}}, more...),
 			observe: func(w *world) string { w.connect(hello{}); return w.alarmed(alarm) }}
 	}
 	interval := func(key, mark string, alarms ...string) hotKey {
-		return hotKey{key: key, value: "1s", shown: "1000", reset: "1h", bad: "1ms", was: "waits", now: "looked", first: true,
+		return hotKey{key: key, value: "1s", shown: "1000", reset: "1h", bad: "1ms", was: "waits", now: "looked", first: true, timed: true,
 			prepare: []setting{{key, "1h"}, {mark, noShare}}, // it may be time to look in between
 			observe: func(w *world) string {
 				for _, alarm := range alarms {
@@ -40,7 +40,7 @@ func hotKeys(second string) []hotKey {
 			}}
 	}
 	low := func(key, alarm, mark, interval string) hotKey {
-		return hotKey{key: key, value: allShare, shown: "1.0000", reset: noShare, bad: "-1%", was: "alarm", now: "quiet",
+		return hotKey{key: key, value: allShare, shown: "1.0000", reset: noShare, bad: "-1%", was: "alarm", now: "quiet", timed: true,
 			prepare: []setting{{interval, "1s"}, {key, noShare}},
 			observe: func(w *world) string {
 				w.connect(hello{})
@@ -54,7 +54,7 @@ func hotKeys(second string) []hotKey {
 	}
 	keys := []hotKey{
 		{key: "log.level", value: "debug", shown: "debug", reset: "none", bad: "loud", was: "silent", now: "logged",
-			v2: []v2Key{{key: "log.console.level"}}, observe: logged},
+			v2: []v2Key{{key: "log.console.level"}}, timed: true, observe: logged},
 		{key: "mqtt.allow_anonymous", value: "false", shown: "false", reset: "true", bad: "maybe", was: "code 0", now: "code 5",
 			v2: []v2Key{{key: "mqtt.allow_anonymous"}}, alone: true, observe: func(w *world) string { return code(w.refused(hello{})) }},
 		{key: "auth.order", value: "emqx_auth_username", shown: "emqx_auth_username", bad: "auth username", was: "auth_clientid", now: "auth_username",
@@ -73,11 +73,11 @@ func hotKeys(second string) []hotKey {
 			v2: []v2Key{{key: "mqtt.websocket_protocol_header"}}, observe: upgrade},
 		{key: "mqtt.mqueue.high_watermark", value: "30%", shown: "0.3000", reset: "60%", bad: "200%", was: "quiet", now: "alarm",
 			v2:      []v2Key{{key: "mqtt.mqueue.high_watermark", value: "0.3", reset: "0.6"}},
-			prepare: []setting{{"zone.external.max_mqueue_len", "10"}}, alone: true,
+			prepare: []setting{{"zone.external.max_mqueue_len", "10"}}, alone: true, timed: true,
 			observe: func(w *world) string { return w.queueAlarm(5, 0) }},
 		{key: "mqtt.mqueue.low_watermark", value: "50%", shown: "0.5000", reset: "20%", bad: "90%", was: "alarm", now: "quiet",
 			v2:      []v2Key{{key: "mqtt.mqueue.low_watermark"}},
-			prepare: []setting{{"zone.external.max_mqueue_len", "10"}, {"zone.external.max_inflight", "1"}}, alone: true,
+			prepare: []setting{{"zone.external.max_mqueue_len", "10"}, {"zone.external.max_inflight", "1"}}, alone: true, timed: true,
 			observe: func(w *world) string { return w.queueAlarm(8, 4) }},
 		{key: "broker.shared_subscription_strategy", value: "sticky", shown: "sticky", reset: "random", bad: "fair", was: "both", now: "one",
 			observe: shared},
@@ -100,13 +100,13 @@ func hotKeys(second string) []hotKey {
 		{key: "retainer.max_payload_size", app: "retainer", value: "4", shown: "4", reset: "1MB", bad: "big", was: "2", now: "0",
 			v2: []v2Key{{key: "retainer.max_payload_size"}}, observe: func(w *world) string { return w.retains("12345", 0) }},
 		{key: "retainer.expiry_interval", app: "retainer", value: "50ms", shown: "50", reset: "0", bad: "never", was: "2", now: "0",
-			v2: []v2Key{{key: "retainer.expiry_interval"}}, alone: true, observe: func(w *world) string { return w.retains("x", 1500*time.Millisecond) }},
-		{key: "recon.gc_interval", app: "recon", alone: true, cycle: true, value: "1s", shown: "1000", reset: "5m", bad: "never", was: "left", now: "collected",
+			v2: []v2Key{{key: "retainer.expiry_interval"}}, alone: true, timed: true, observe: func(w *world) string { return w.retains("x", 1500*time.Millisecond) }},
+		{key: "recon.gc_interval", app: "recon", alone: true, timed: true, value: "1s", shown: "1000", reset: "5m", bad: "never", was: "left", now: "collected",
 			v2: []v2Key{{key: "recon.gc_interval", value: "1", shown: "1", reset: "300"}}, observe: collected},
 		// These leave retained messages below $SYS, which the retainer counts.
-		{key: "broker.sys_interval", cycle: true, value: "1s", shown: "1000", reset: "0", bad: "often", was: "silent", now: "published",
+		{key: "broker.sys_interval", timed: true, value: "1s", shown: "1000", reset: "0", bad: "often", was: "silent", now: "published",
 			v2: []v2Key{{key: "mqtt.broker.sys_interval", value: "1", shown: "1", reset: "0"}}, observe: func(w *world) string { return w.sys("metrics/packets/received") }},
-		{key: "broker.sys_heartbeat", cycle: true, value: "1s", shown: "1000", reset: "0", bad: "often", was: "silent", now: "published",
+		{key: "broker.sys_heartbeat", timed: true, value: "1s", shown: "1000", reset: "0", bad: "often", was: "silent", now: "published",
 			observe: func(w *world) string { return w.sys("uptime") }},
 	}
 	return append(keys, zoneKeys()...)
@@ -162,24 +162,22 @@ func zoneKeys() []hotKey {
 		keys = append(keys, pair...)
 	}
 	return append(keys, []hotKey{
-		{key: "zone.$.idle_timeout", value: "100ms", shown: "100", reset: "15s", bad: "0", was: "waits", now: "closed", alone: true,
+		{key: "zone.$.idle_timeout", value: "100ms", shown: "100", reset: "15s", bad: "0", was: "waits", now: "closed", alone: true, timed: true,
 			v2: []v2Key{{key: "mqtt.client.idle_timeout", value: "100", reset: "15000"}}, observe: func(w *world) string {
 				if _, err := w.dial(4).tryRead(time.Second); err == nil || strings.Contains(err.Error(), "timeout") {
 					return "waits"
 				}
 				return "closed"
 			}},
-		{key: "zone.$.publish_limit", value: "10", shown: "10", reset: "0", bad: "much", was: "at once", now: "held", alone: true,
+		{key: "zone.$.publish_limit", value: "10", shown: "10", reset: "0", bad: "much", was: "at once", now: "held", alone: true, timed: true,
 			v2: []v2Key{{key: "mqtt.client.max_publish_rate"}}, observe: func(w *world) string {
-				for range 2 { // a busy machine may hold them up once
-					d := w.connect(hello{})
-					begin := time.Now()
-					for range 30 { // ten at once, and two seconds for the others
-						d.send("t/rate", "x", 1)
-					}
-					if time.Since(begin) < 1900*time.Millisecond {
-						return "at once"
-					}
+				d := w.connect(hello{})
+				begin := time.Now()
+				for range 30 { // ten at once, and two seconds for the others
+					d.send("t/rate", "x", 1)
+				}
+				if time.Since(begin) < 1900*time.Millisecond {
+					return "at once"
 				}
 				return "held"
 			}},
@@ -204,7 +202,7 @@ func zoneKeys() []hotKey {
 			n, _ := d.number(wire.PropServerKeepAlive)
 			return fmt.Sprint(n)
 		}},
-		{key: "zone.$.keepalive_backoff", value: "3", shown: "3.0000", reset: "0.75", bad: "0.1", was: "closed", now: "alive",
+		{key: "zone.$.keepalive_backoff", value: "3", shown: "3.0000", reset: "0.75", bad: "0.1", was: "closed", now: "alive", timed: true,
 			v2: []v2Key{{key: "mqtt.keepalive_backoff"}}, observe: func(w *world) string {
 				d := w.connect(hello{keepAlive: 1})
 				if _, err := d.tryRead(4 * time.Second); err == nil || strings.Contains(err.Error(), "timeout") {
@@ -233,7 +231,7 @@ func zoneKeys() []hotKey {
 				p.send("t/flight", "2", 1)
 				return fmt.Sprint(len(s.waiting()))
 			}},
-		{key: "zone.$.retry_interval", value: "200ms", shown: "200", reset: "20s", bad: "soon", was: "once", now: "again", alone: true,
+		{key: "zone.$.retry_interval", value: "200ms", shown: "200", reset: "20s", bad: "soon", was: "once", now: "again", alone: true, timed: true,
 			v2: []v2Key{{key: "mqtt.session.retry_interval", value: "200", reset: "20000"}}, observe: func(w *world) string {
 				s := w.connect(hello{})
 				s.subscribe("t/retry", 1)
@@ -249,7 +247,7 @@ func zoneKeys() []hotKey {
 				n, _ := w.connect(hello{v: 5}).number(wire.PropReceiveMaximum)
 				return fmt.Sprint(n)
 			}},
-		{key: "zone.$.await_rel_timeout", value: "50ms", shown: "50", reset: "300s", bad: "soon", was: "kept", now: "given up", alone: true,
+		{key: "zone.$.await_rel_timeout", value: "50ms", shown: "50", reset: "300s", bad: "soon", was: "kept", now: "given up", alone: true, timed: true,
 			v2: []v2Key{{key: "mqtt.session.await_rel_timeout", value: "50", reset: "300000"}}, observe: func(w *world) string {
 				d := w.connect(hello{v: 5})
 				d.write(d.publishBytes(message{topic: "t/rel", qos: 2, id: 1}))
@@ -271,7 +269,7 @@ func zoneKeys() []hotKey {
 				}
 				return "does not"
 			}},
-		{key: "zone.$.session_expiry_interval", value: "1s", shown: "1000", reset: "2h", bad: "soon", was: "kept", now: "gone", alone: true,
+		{key: "zone.$.session_expiry_interval", value: "1s", shown: "1000", reset: "2h", bad: "soon", was: "kept", now: "gone", alone: true, timed: true,
 			v2: []v2Key{{key: "mqtt.session.expiry_interval", value: "1000", reset: "7200000"}}, observe: func(w *world) string {
 				id := w.away("t/x", 0)
 				for deadline := time.Now().Add(2500 * time.Millisecond); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {

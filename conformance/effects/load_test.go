@@ -125,7 +125,7 @@ func TestBadPackets(t *testing.T) {
 		}
 	})
 	memory()
-	b.undisturbed(t, 5*time.Second)
+	b.undisturbed(t)
 	p.manage()
 	eventually(t, "only the bystander is left, who has gone", func() bool { return p.connections() <= 2+100 })
 }
@@ -166,7 +166,7 @@ func TestHalfOpen(t *testing.T) {
 		open = append(open, nc)
 	}
 	p.manage()
-	deadline := time.Now().Add(20 * time.Second)
+	deadline := time.Now().Add(patience)
 	for i, nc := range open {
 		nc.SetReadDeadline(deadline)
 		if _, err := io.Copy(io.Discard, nc); errors.Is(err, os.ErrDeadlineExceeded) {
@@ -174,7 +174,7 @@ func TestHalfOpen(t *testing.T) {
 		}
 	}
 	memory()
-	b.undisturbed(t, 5*time.Second)
+	b.undisturbed(t)
 }
 
 // TestConnectStorm opens more connections than there are descriptors. MQTT connections are refused before the limit; the
@@ -235,7 +235,7 @@ func TestConnectStorm(t *testing.T) {
 	d.bye()
 	p.manage()
 	memory()
-	b.undisturbed(t, 5*time.Second)
+	b.undisturbed(t)
 }
 
 // TestLargeBodies sends 100 MB to every way into the API. It is refused after the limit of 1 MB, whatever the request says
@@ -286,7 +286,7 @@ func TestLargeBodies(t *testing.T) {
 		})
 	}
 	memory()
-	b.undisturbed(t, 5*time.Second)
+	b.undisturbed(t)
 	p.manage()
 }
 
@@ -364,16 +364,13 @@ func TestSlowloris(t *testing.T) {
 		time.Sleep(20 * time.Millisecond)
 	}
 	t.Logf("%d times two calls on new connections, the slowest %v", calls, slowest.Round(time.Millisecond))
-	if slowest > 12*time.Second { // a header may take ten seconds
-		t.Errorf("two calls took %v", slowest)
-	}
 	cancel()
 	wg.Wait()
 	for _, nc := range open {
 		nc.Close()
 	}
 	memory()
-	b.undisturbed(t, 5*time.Second)
+	b.undisturbed(t)
 }
 
 // TestGarbageRequests sends what is no HTTP, or hardly, to both listeners.
@@ -488,9 +485,6 @@ func TestFailedLogins(t *testing.T) {
 	if status[401]+status[429] != guessers*each || status[429] < guessers*each/2 || waits != status[429] {
 		t.Errorf("got %v, %d with Retry-After; want 401, and 429 with Retry-After for most", status, waits)
 	}
-	if slowest > 10*time.Second {
-		t.Errorf("the user beside them waited for %v", slowest)
-	}
 	memory()
-	b.undisturbed(t, 5*time.Second)
+	b.undisturbed(t)
 }

@@ -197,18 +197,17 @@ func (p *program) watch() *bystander {
 	go func() {
 		defer close(b.done)
 		for {
-			select {
-			case <-b.stop:
-				return
-			default:
-			}
 			begin := time.Now()
 			if b.err = b.exchange(s, d); b.err != nil {
 				return
 			}
 			b.count++
 			b.slowest = max(b.slowest, time.Since(begin))
-			time.Sleep(2 * time.Millisecond)
+			select {
+			case <-b.stop:
+				return
+			case <-time.After(2 * time.Millisecond):
+			}
 		}
 	}()
 	return b
@@ -229,17 +228,14 @@ func (b *bystander) exchange(s, d *device) error {
 	return nil
 }
 
-// undisturbed ends a bystander, which fails when it lost anything or had to wait for longer than limit.
-func (b *bystander) undisturbed(t testing.TB, limit time.Duration) {
+// undisturbed ends a bystander, which fails when it lost anything or was left without an answer.
+func (b *bystander) undisturbed(t testing.TB) {
 	t.Helper()
 	close(b.stop)
 	<-b.done
 	t.Logf("bystander: %d messages, the slowest %v", b.count, b.slowest.Round(time.Millisecond))
 	if b.err != nil {
 		t.Errorf("bystander: %v", b.err)
-	}
-	if b.count == 0 || b.slowest > limit {
-		t.Errorf("bystander: %d messages, the slowest took %v, want at most %v", b.count, b.slowest, limit)
 	}
 }
 

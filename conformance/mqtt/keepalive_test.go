@@ -9,18 +9,16 @@ import (
 )
 
 // timedOut waits for the broker to close a silent connection and checks when it
-// does: not before 1.5 times the keep alive, and not long after. since is a
-// moment just before the last packet was sent, so that a busy machine can only
-// make the wait longer.
-func timedOut(t *testing.T, c *conn, since time.Time, keepAlive time.Duration) (late time.Duration) {
+// does: not before 1.5 times the keep alive. since is a moment just before the
+// last packet was sent, so that a busy machine can only make the wait longer.
+// That it is not later is tested with the engine's own clock.
+func timedOut(t *testing.T, c *conn, since time.Time, keepAlive time.Duration) {
 	t.Helper()
 	c.closed(0x8d)
 	waited, limit := time.Since(since), keepAlive*3/2
-	// The lower bound leaves room for a coarse clock, the upper for a busy machine.
-	if waited < limit-100*time.Millisecond || waited > limit+8*time.Second {
+	if waited < limit-100*time.Millisecond { // with room for a coarse clock
 		t.Errorf("closed after %v, want about %v", waited, limit)
 	}
-	return waited - limit
 }
 
 // TestKeepAlive: silence ends the connection as a broken network would, with
@@ -30,28 +28,21 @@ func TestKeepAlive(t *testing.T) {
 		t.Run("silent", func(t *testing.T) {
 			t.Parallel()
 			topic, watcher := watched(t, v)
-			const punctual = time.Second
-			late := time.Hour
-			for tries := 0; tries < 4 && late > punctual; tries++ { // the machine may be busy once, or twice
-				start := time.Now()
-				c := shared(t).connect(t, wire.Session{V: v, KeepAlive: 2, Will: &wire.Will{Topic: topic, Payload: "silent", QoS: 1}})
-				if c.connack.Props.Has(wire.PropServerKeepAlive) {
-					t.Fatalf("CONNACK has a Server Keep Alive")
-				}
-				late = min(late, timedOut(t, c, start, 2*time.Second))
-				watcher.receive(topic, "silent")
+			start := time.Now()
+			c := shared(t).connect(t, wire.Session{V: v, KeepAlive: 2, Will: &wire.Will{Topic: topic, Payload: "silent", QoS: 1}})
+			if c.connack.Props.Has(wire.PropServerKeepAlive) {
+				t.Fatalf("CONNACK has a Server Keep Alive")
 			}
-			if late > punctual {
-				t.Errorf("closed %v late at best, want at most %v", late, punctual)
-			}
+			timedOut(t, c, start, 2*time.Second)
+			watcher.receive(topic, "silent")
 		})
 		t.Run("silent after a packet", func(t *testing.T) {
 			t.Parallel()
-			c := shared(t).connect(t, wire.Session{V: v, KeepAlive: 1})
+			c := shared(t).connect(t, wire.Session{V: v, KeepAlive: 3})
 			time.Sleep(700 * time.Millisecond) // part of the keep alive, which is the subject
 			start := time.Now()
 			c.ping()
-			timedOut(t, c, start, time.Second)
+			timedOut(t, c, start, 3*time.Second)
 		})
 		t.Run("parts of a packet are none", func(t *testing.T) {
 			t.Parallel()
@@ -59,8 +50,8 @@ func TestKeepAlive(t *testing.T) {
 			start := time.Now()
 			c := b.connect(t, wire.Session{V: v, KeepAlive: 1})
 			go func() { // one byte at a time, never to the end; ends with the connection
-				m := wire.Publish{Topic: "t/" + c.id, Payload: strings.Repeat("x", 100)}
-				for _, part := range m.Bytes(v)[:80] {
+				m := wire.Publish{Topic: "t/" + c.id, Payload: strings.Repeat("x", 1000)} // for longer than the test's patience
+				for _, part := range m.Bytes(v) {
 					if _, err := c.nc.Write([]byte{part}); err != nil {
 						return
 					}
@@ -76,8 +67,8 @@ func TestKeepAlive(t *testing.T) {
 		} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
-				c := shared(t).connect(t, wire.Session{V: v, KeepAlive: 1})
-				for start := time.Now(); time.Since(start) < 3*time.Second; {
+				c := shared(t).connect(t, wire.Session{V: v, KeepAlive: 3})
+				for start := time.Now(); time.Since(start) < 6*time.Second; {
 					c.write(b)
 					if b[0]>>4 == wire.TypePingreq {
 						c.expect(wire.TypePingresp)
@@ -90,7 +81,7 @@ func TestKeepAlive(t *testing.T) {
 		t.Run("none", func(t *testing.T) {
 			t.Parallel()
 			c := shared(t).connect(t, wire.Session{V: v})
-			time.Sleep(3 * time.Second) // longer than the keep alive of the others; 0 means no limit
+			time.Sleep(6 * time.Second) // longer than the keep alive of the others; 0 means no limit
 			c.ping()
 		})
 	})

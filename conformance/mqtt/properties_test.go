@@ -79,10 +79,17 @@ func TestMessageExpiry(t *testing.T) {
 		t.Helper()
 		pub.publish(wire.Publish{Topic: base + topic, Payload: payload, QoS: qos, Retain: retain, Props: wire.Props{wire.Num(wire.PropMessageExpiry, seconds)}})
 	}
-	send("/now", "now", 1, false, 100)
-	if got := c.receive(base+"/now", "now").Props.Num(wire.PropMessageExpiry, 0); got != 100 && got != 99 {
-		t.Errorf("expiry %d without waiting, want 100", got)
+	// left fails unless 100 s are shortened by so many at least, and by no more than have passed.
+	begun := time.Now()
+	left := func(p *wire.Packet, waited uint32) {
+		t.Helper()
+		passed := time.Since(begun)
+		if got := p.Props.Num(wire.PropMessageExpiry, 0); got > 100-waited || float64(got) < 99-passed.Seconds() {
+			t.Errorf("%s: expiry %d of 100 after %d s at least and %v at most", p.Topic, got, waited, passed)
+		}
 	}
+	send("/now", "now", 1, false, 100)
+	left(c.receive(base+"/now", "now"), 0)
 	c.disconnect()
 	send("/short", "short 1", 1, false, 1)
 	send("/short", "short 2", 2, false, 1)
@@ -91,18 +98,12 @@ func TestMessageExpiry(t *testing.T) {
 	send("/long", "long", 1, false, 100)
 	time.Sleep(2200 * time.Millisecond) // past the expiry, which is the subject
 	c = shared(t).connect(t, s)
-	check := func(p *wire.Packet) {
-		t.Helper()
-		if got := p.Props.Num(wire.PropMessageExpiry, 0); got < 92 || got > 98 {
-			t.Errorf("%s: expiry %d after 2.2 s of 100, want 97 or 98", p.Topic, got)
-		}
-	}
-	check(c.receive(base+"/kept/long", "long"))
-	check(c.receive(base+"/long", "long"))
+	left(c.receive(base+"/kept/long", "long"), 2)
+	left(c.receive(base+"/long", "long"), 2)
 	c.silent(pub)
 	late := shared(t).connect(t, wire.Session{V: wire.V5})
 	late.subscribe(base+"/kept/#", 1)
-	check(late.receive(base+"/kept/long", "long"))
+	left(late.receive(base+"/kept/long", "long"), 2)
 	late.silent(pub)
 }
 

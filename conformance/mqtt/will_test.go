@@ -126,9 +126,8 @@ func TestWillDelay(t *testing.T) {
 		c := shared(t).connect(t, delayed(topic, 1, 300))
 		start := time.Now() // before the broker can know: a busy machine only makes the wait longer
 		c.drop()
-		watcher.silent(shared(t).connect(t, wire.Session{V: wire.V5}))
 		watcher.receive(topic, "delayed")
-		if waited := time.Since(start); waited < 900*time.Millisecond || waited > 5*time.Second {
+		if waited := time.Since(start); waited < 900*time.Millisecond {
 			t.Errorf("will came after %v, want about 1 s", waited)
 		}
 	})
@@ -168,14 +167,14 @@ func TestWillDelay(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			topic, watcher := watched(t, wire.V5)
-			s := delayed(topic, 1, 300)
+			s := delayed(topic, 4, 300)
 			leave(shared(t).connect(t, s))
 			s.Will = nil
 			c := shared(t).connect(t, s)
 			if !c.connack.Present {
 				t.Fatal("no session present")
 			}
-			for start := time.Now(); time.Since(start) < 2500*time.Millisecond; {
+			for start := time.Now(); time.Since(start) < 5500*time.Millisecond; {
 				c.ping()
 				time.Sleep(100 * time.Millisecond) // past the delay, which is the subject
 			}

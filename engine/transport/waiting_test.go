@@ -12,8 +12,16 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
 )
 
+// neverLate has all the time for an answer, so that only a client that leaves ends a question.
+type neverLate struct{}
+
+func (neverLate) AuthLimits() engine.AuthLimits { return engine.AuthLimits{Timeout: time.Hour} }
+
 // silent is an authenticator that answers nobody, and says whose context has ended.
-type silent struct{ asked, left chan string }
+type silent struct {
+	neverLate
+	asked, left chan string
+}
 
 func (silent) Blocking() bool { return true }
 func (s silent) Authenticate(ctx context.Context, r *engine.ConnectRequest) engine.Decision {
@@ -58,7 +66,7 @@ func TestLeavesWhileWaiting(t *testing.T) {
 	for _, v := range all {
 		t.Run(v.name, func(t *testing.T) {
 			b := startBroker(t, nil, v.o, v.lo)
-			s := silent{make(chan string, 1), make(chan string, 1)}
+			s := silent{asked: make(chan string, 1), left: make(chan string, 1)}
 			b.e.AddAuthenticator("silent", 0, s)
 			nc := v.dial(t, b, k)
 			if _, err := nc.Write(connectPacket("c", 60)); err != nil {
@@ -70,7 +78,7 @@ func TestLeavesWhileWaiting(t *testing.T) {
 			}
 			select {
 			case <-s.left:
-			case <-time.After(5 * time.Second): // before the answer is late
+			case <-time.After(patience):
 				t.Error("the client has left, and the authenticator did not hear of it")
 			}
 		})
@@ -79,6 +87,7 @@ func TestLeavesWhileWaiting(t *testing.T) {
 
 // rights is a source of access rules that answers about the topic slow when it is told to.
 type rights struct {
+	neverLate
 	asked  chan context.Context
 	answer chan engine.Verdict
 }
@@ -105,7 +114,7 @@ func TestRightsWait(t *testing.T) {
 		t.Run(v.name, func(t *testing.T) {
 			v.o.Loops = 1
 			b := startBroker(t, nil, v.o, v.lo)
-			r := rights{make(chan context.Context, 1), make(chan engine.Verdict)}
+			r := rights{asked: make(chan context.Context, 1), answer: make(chan engine.Verdict)}
 			b.e.AddTopicSource("http", 0, r)
 			p, q := connectOn(t, v.dial(t, b, k), "p", 60), connectOn(t, v.dial(t, b, k), "q", 60)
 			q.subscribe(t, "#", 0)
@@ -143,7 +152,7 @@ func TestRightsWait(t *testing.T) {
 			}
 			select {
 			case <-ctx.Done():
-			case <-time.After(5 * time.Second): // before the answer is late
+			case <-time.After(patience):
 				t.Error("the client has left, and the source did not hear of it")
 			}
 		})

@@ -17,8 +17,10 @@ build:
 
 # test gets what the tests need and runs them all, the long ones first. Many of them mostly wait, so four packages run at once.
 # No result is cached: Go does not see what the programs depend on that tests build. Vet is a matter of lint.
+# The program is built first: tests that build it would else compile every package a second time, beside go test.
 TEST = go test -vet=off -shuffle=on -count=1 -p 4 -timeout 30m
 test: setup
+	go build -o bin/lacewing .
 	$(TEST) ./conformance/cluster ./cluster ./conformance/... ./packaging ./node ./...
 
 # setup gets what the tests need beyond Go, where it may, and names what it could not get.

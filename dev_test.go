@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/internal/testprogram"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
@@ -31,14 +32,8 @@ func clusterSection(t *testing.T) (commands []string) {
 
 // TestDevCluster does what the README says about a cluster, word by word but for the ports.
 func TestDevCluster(t *testing.T) {
-	for _, program := range []string{"mosquitto_sub", "mosquitto_pub"} {
-		if _, err := exec.LookPath(program); err != nil {
-			if os.Getenv("CI") != "" {
-				t.Fatalf("%s is not installed (see tools/setup.sh)", program)
-			}
-			t.Skipf("%s is not installed (see tools/setup.sh)", program)
-		}
-	}
+	testprogram.Find(t, "mosquitto_sub")
+	testprogram.Find(t, "mosquitto_pub")
 	commands := clusterSection(t)
 	var subscribe, publish string
 	for _, c := range commands {

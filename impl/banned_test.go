@@ -3,12 +3,12 @@ package impl
 import (
 	"encoding/json"
 	"fmt"
-	"os"
 	"os/exec"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/internal/testprogram"
 	"github.com/lacewing-mqtt/lacewing/openapi"
 )
 
@@ -31,12 +31,7 @@ func TestEndedBan(t *testing.T) {
 
 // What the pages offer to try bans somebody for an hour.
 func TestPagesOfferABanThatHolds(t *testing.T) {
-	if _, err := exec.LookPath("node"); err != nil {
-		if os.Getenv("CI") != "" {
-			t.Fatal("node is not installed (see tools/setup.sh)")
-		}
-		t.Skip("node is not installed (see tools/setup.sh)")
-	}
+	testprogram.Find(t, "node")
 	dialect := openapi.V3Items
 	_, script := fetch(t, newDocs(t, &dialect).URL+"/api-docs/documents.js")
 	sample := map[string]string{}

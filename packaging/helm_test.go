@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"gopkg.in/yaml.v3"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testprogram"
 )
 
 const (
@@ -20,21 +22,9 @@ const (
 	kubeVersion = "1.27.0" // the oldest that the chart allows
 )
 
-// helm finds the program, or skips the test.
-func helm(t *testing.T) string {
-	t.Helper()
-	for _, name := range []string{"helm", "../bin/.conda/helm"} {
-		if path, err := exec.LookPath(name); err == nil {
-			return path
-		}
-	}
-	t.Skip("helm is not installed; make setup gets it where micromamba is")
-	return ""
-}
-
 func template(t *testing.T, release, values string) *exec.Cmd {
 	t.Helper()
-	cmd := exec.Command(helm(t), "template", release, chartDir, "--kube-version", kubeVersion, "--values", "-")
+	cmd := exec.Command(testprogram.Find(t, "helm"), "template", release, chartDir, "--kube-version", kubeVersion, "--values", "-")
 	cmd.Stdin = strings.NewReader(values)
 	return cmd
 }

@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testprogram"
 )
 
 // container is a node as a container runs it: with nothing else in its root directory, no privileges, and a network of its own.
@@ -45,7 +47,7 @@ func (c *container) in(name string, args ...string) *exec.Cmd {
 // them: they form a cluster, and a message crosses it.
 func TestManifestsRun(t *testing.T) {
 	for _, program := range []string{"ip", "nsenter", "mosquitto_sub", "mosquitto_pub"} {
-		need(t, program)
+		testprogram.Find(t, program)
 	}
 	if os.Getuid() != 0 {
 		t.Skip("networks of their own need root")

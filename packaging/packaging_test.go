@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testprogram"
 )
 
 // binary builds the static binary.
@@ -28,17 +30,6 @@ func binary(t *testing.T) string {
 	return bin
 }
 
-// need finds a program that the set-up of the tests installs; without it the test is skipped, in CI it fails.
-func need(t *testing.T, program string) {
-	t.Helper()
-	if _, err := exec.LookPath(program); err != nil {
-		if os.Getenv("CI") != "" {
-			t.Fatalf("%s is not installed (see tools/setup.sh)", program)
-		}
-		t.Skipf("%s is not installed (see tools/setup.sh)", program)
-	}
-}
-
 func run(t *testing.T, name string, args ...string) string {
 	t.Helper()
 	out, err := exec.Command(name, args...).CombinedOutput()
@@ -49,7 +40,7 @@ func run(t *testing.T, name string, args ...string) string {
 }
 
 func TestUnitVerifies(t *testing.T) {
-	need(t, "systemd-analyze")
+	testprogram.Find(t, "systemd-analyze")
 	unit, err := os.ReadFile("lacewing.service")
 	if err != nil {
 		t.Fatal(err)
@@ -167,11 +158,7 @@ func awaitAPI(t *testing.T, logs io.Reader) string {
 // install copies a program with its libraries into a root directory.
 func install(t *testing.T, root, program string) {
 	t.Helper()
-	need(t, program)
-	path, err := exec.LookPath(program)
-	if err != nil {
-		t.Fatal(err)
-	}
+	path := testprogram.Find(t, program)
 	run(t, "cp", "-L", path, filepath.Join(root, "bin", program))
 	for _, lib := range regexp.MustCompile(`/\S+`).FindAllString(run(t, "ldd", path), -1) {
 		if err := os.MkdirAll(filepath.Join(root, filepath.Dir(lib)), 0o755); err != nil {
@@ -182,9 +169,9 @@ func install(t *testing.T, root, program string) {
 }
 
 func TestPackages(t *testing.T) {
-	need(t, "rpm")
-	need(t, "dpkg")
-	need(t, "busybox")
+	testprogram.Find(t, "rpm")
+	testprogram.Find(t, "dpkg")
+	testprogram.Find(t, "busybox")
 	if os.Getuid() != 0 {
 		t.Skip("dpkg --root needs root")
 	}
@@ -252,10 +239,7 @@ func TestPackages(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	busybox, err := exec.LookPath("busybox")
-	if err != nil {
-		t.Fatal(err)
-	}
+	busybox := testprogram.Find(t, "busybox")
 	run(t, "cp", "-L", busybox, filepath.Join(root, "bin/sh"))
 	for _, program := range []string{"useradd", "groupadd", "getent", "stat", "chgrp", "chmod", "ln", "rm", "readlink"} {
 		install(t, root, program)

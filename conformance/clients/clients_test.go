@@ -18,6 +18,7 @@ import (
 	paho5 "github.com/eclipse/paho.golang/paho"
 	paho3 "github.com/eclipse/paho.mqtt.golang"
 
+	"github.com/lacewing-mqtt/lacewing/internal/testprogram"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
@@ -62,16 +63,6 @@ func broker(t *testing.T) *node.Node {
 	return n
 }
 
-func need(t *testing.T, program string) {
-	t.Helper()
-	if _, err := exec.LookPath(program); err != nil {
-		if os.Getenv("CI") != "" {
-			t.Fatalf("%s is not installed (see tools/setup.sh)", program)
-		}
-		t.Skipf("%s is not installed (see tools/setup.sh)", program)
-	}
-}
-
 func TestClients(t *testing.T) {
 	n := broker(t)
 	for _, c := range carriers {
@@ -90,12 +81,9 @@ func TestClients(t *testing.T) {
 }
 
 func mqttjs(t *testing.T, url string) {
-	need(t, "node")
+	testprogram.Find(t, "node")
 	if _, err := os.Stat("node_modules/mqtt"); err != nil {
-		if os.Getenv("CI") != "" {
-			t.Fatal("npm packages are missing (see tools/setup.sh)")
-		}
-		t.Skip("npm packages are missing (see tools/setup.sh)")
+		testprogram.Missing(t, "MQTT.js")
 	}
 	for _, version := range []string{"3", "4", "5"} {
 		t.Run("v"+version, func(t *testing.T) {
@@ -231,8 +219,8 @@ func pahoV5(t *testing.T, secure bool, address string) {
 }
 
 func mosquitto(t *testing.T, secure bool, address, certificate string) {
-	need(t, "mosquitto_sub")
-	need(t, "mosquitto_pub")
+	testprogram.Find(t, "mosquitto_sub")
+	testprogram.Find(t, "mosquitto_pub")
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
 		t.Fatal(err)

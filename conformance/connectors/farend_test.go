@@ -14,10 +14,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/conformance/internal/testnode"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	"github.com/lacewing-mqtt/lacewing/internal/testport"
+	"github.com/lacewing-mqtt/lacewing/internal/testprogram"
 )
 
 // mosquitto is a process of that broker.
@@ -30,7 +30,7 @@ type mosquitto struct {
 // startMosquitto takes further lines of its configuration. Without the program the test is skipped; in CI it fails.
 func startMosquitto(t testing.TB, lines ...string) *mosquitto {
 	t.Helper()
-	program := testnode.Program(t, "mosquitto")
+	program := testprogram.Find(t, "mosquitto")
 	me, err := user.Current()
 	must(t, err)
 	m := &mosquitto{t: t, program: program, dir: t.TempDir(), address: testport.Address(t)}

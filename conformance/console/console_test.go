@@ -22,25 +22,20 @@ import (
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 	"github.com/lacewing-mqtt/lacewing/internal/testport"
+	"github.com/lacewing-mqtt/lacewing/internal/testprogram"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
 // patience is how long a step of the start may take on a busy machine.
 const patience = time.Minute
 
-// program finds a program that tools/setup.sh installs; without it the test is skipped, in CI it fails.
-func program(t *testing.T, name string) string {
+// programs finds the browser, and Node.js, which drives it.
+func programs(t *testing.T) (browser, script string) {
 	t.Helper()
-	path, err := exec.LookPath(name)
-	if err == nil {
-		_, err = os.Stat("../../dashboard/node_modules/playwright-core")
+	if _, err := os.Stat("../../dashboard/node_modules/playwright-core"); err != nil {
+		testprogram.Missing(t, "playwright-core")
 	}
-	if err != nil && os.Getenv("CI") != "" {
-		t.Fatalf("%v (see tools/setup.sh)", err)
-	} else if err != nil {
-		t.Skipf("%v (see tools/setup.sh)", err)
-	}
-	return path
+	return testprogram.Find(t, "chromium"), testprogram.Find(t, "node")
 }
 
 func cluster(t *testing.T) []*node.Node {
@@ -184,7 +179,7 @@ func valve(t *testing.T, n *node.Node) {
 
 func TestConsole(t *testing.T) {
 	t.Parallel()
-	browser, script := program(t, "chromium"), program(t, "node")
+	browser, script := programs(t)
 	nodes := cluster(t)
 	people(t, nodes)
 	valve(t, nodes[2])

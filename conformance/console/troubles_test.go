@@ -44,7 +44,7 @@ func (f slowFile) Sync() error {
 // took is logged; the test of that name in impl/diagnosis holds the minute, on a clock of its own.
 func TestFiveTroubles(t *testing.T) {
 	t.Parallel()
-	browser, script := program(t, "chromium"), program(t, "node")
+	browser, script := programs(t)
 	must := func(err error) {
 		t.Helper()
 		if err != nil {

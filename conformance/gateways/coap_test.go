@@ -18,6 +18,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/testnode"
 	"github.com/lacewing-mqtt/lacewing/internal/testport"
+	"github.com/lacewing-mqtt/lacewing/internal/testprogram"
 )
 
 // loaded starts a node with the gateway coap or lwm2m on ports of its choice, and pre-shared keys for "one" and "two".
@@ -35,7 +36,7 @@ func psk(identity string) []string { return []string{"-u", identity, "-k", "secr
 // libcoap runs its client, built with a library for DTLS, and wants a text in what it prints.
 func libcoap(t *testing.T, library, want string, args ...string) string {
 	t.Helper()
-	out, _ := exec.CommandContext(t.Context(), testnode.Program(t, "coap-client-"+library), append([]string{"-v", "6"}, args...)...).CombinedOutput()
+	out, _ := exec.CommandContext(t.Context(), testprogram.Find(t, "coap-client-"+library), append([]string{"-v", "6"}, args...)...).CombinedOutput()
 	if !strings.Contains(string(out), want) {
 		t.Fatalf("%.200q: got %s, want %.80q", args, out, want)
 	}
@@ -61,7 +62,7 @@ func TestLibcoap(t *testing.T) {
 		libcoap(t, way.library, "c:2.01", append(way.args, "-m", "put", "-b", "256", "-e", long, way.at+"/ps/up/"+id+"?c="+id)...)
 		c.Want("up/"+id, 0, long)
 
-		observer := exec.CommandContext(t.Context(), testnode.Program(t, "coap-client-"+way.library),
+		observer := exec.CommandContext(t.Context(), testprogram.Find(t, "coap-client-"+way.library),
 			append(way.args, "-w", "-s", "80", way.at+"/mqtt/"+id+"/%23?c="+id)...)
 		out, err := observer.StdoutPipe()
 		testnode.Must(t, err)
@@ -80,7 +81,7 @@ func TestLibcoap(t *testing.T) {
 // script runs one of testdata, which has its own checks.
 func script(t *testing.T, name string, args ...string) {
 	t.Helper()
-	out, err := exec.CommandContext(t.Context(), testnode.Program(t, "node"), append([]string{"testdata/" + name}, args...)...).CombinedOutput()
+	out, err := exec.CommandContext(t.Context(), testprogram.Find(t, "node"), append([]string{"testdata/" + name}, args...)...).CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
@@ -113,7 +114,7 @@ func TestDTLSCertificates(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, who := range [][]string{{"ca"}, {"stranger"}, {"127.0.0.1", "-CA", "ca.pem", "-CAkey", "ca.key"}, {"meter", "-CA", "ca.pem", "-CAkey", "ca.key"}} {
 		args := strings.Fields(fmt.Sprintf("req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=%s -out %[1]s.pem -keyout %[1]s.key", who[0]))
-		testnode.Must(t, exec.Command(testnode.Program(t, "openssl"), append(args, who[1:]...)...).Run())
+		testnode.Must(t, exec.Command(testprogram.Find(t, "openssl"), append(args, who[1:]...)...).Run())
 	}
 	b := loaded(t, "coap", "coap.certfile=127.0.0.1.pem", "coap.keyfile=127.0.0.1.key", "coap.dtls.cacertfile=ca.pem",
 		"coap.dtls.verify=verify_peer", "coap.dtls.fail_if_no_peer_cert=on", "coap.dtls.peer_cert_as_username=cn")

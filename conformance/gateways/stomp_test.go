@@ -9,6 +9,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/testnode"
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/testprogram"
 )
 
 // stompNode starts a node that lets in the default user alone, with a retained message of MQTT.
@@ -30,7 +31,7 @@ func stompScript(t *testing.T, b *testnode.Broker, times int, program string, ar
 	watcher := testnode.Connect(t, b.Address(), "watcher", "done")
 	ctx, cancel := context.WithTimeout(t.Context(), testnode.Patience)
 	defer cancel()
-	if out, err := exec.CommandContext(ctx, testnode.Program(t, program), args...).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(ctx, testprogram.Find(t, program), args...).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	watcher.Want("done", 1, slices.Repeat([]string{"from STOMP"}, times)...)
@@ -41,8 +42,8 @@ func stompCertificate(b *testnode.Broker) string {
 }
 
 func TestStompJS(t *testing.T) {
-	if _, err := os.Stat("../clients/node_modules/@stomp"); err != nil && os.Getenv("CI") == "" {
-		t.Skip("npm packages are missing (see tools/setup.sh)")
+	if _, err := os.Stat("../clients/node_modules/@stomp"); err != nil {
+		testprogram.Missing(t, "stompjs")
 	}
 	b := stompNode(t)
 	b.Engine().AddHooks("test", engine.Hooks{ClientConnected: func(c engine.ClientInfo) {
@@ -55,7 +56,7 @@ func TestStompJS(t *testing.T) {
 }
 
 func TestStompPython(t *testing.T) {
-	testnode.Program(t, "stomp") // comes with the library
+	testprogram.Find(t, "stomp") // comes with the library
 	t.Run("tcp", func(t *testing.T) {
 		b := stompNode(t)
 		stompScript(t, b, 3, "/usr/bin/python3", "testdata/stomp_client.py", b.Addr("stomp"))

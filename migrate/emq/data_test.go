@@ -7,18 +7,16 @@ import (
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testprogram"
 	"github.com/lacewing-mqtt/lacewing/migrate/emq/internal/term"
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 )
 
 // erlangWrites returns a directory with the databases of testdata/write.escript.
 func erlangWrites(t *testing.T) string {
-	if _, err := exec.LookPath("escript"); err != nil && os.Getenv("CI") == "" {
-		t.Skip("Erlang is not installed")
-	}
 	script, err := filepath.Abs("testdata/write.escript")
 	must(t, err)
-	cmd := exec.CommandContext(t.Context(), "escript", script)
+	cmd := exec.CommandContext(t.Context(), testprogram.Find(t, "escript"), script)
 	cmd.Dir, cmd.Env = t.TempDir(), append(os.Environ(), "ERL_FLAGS=+S 1 +sbwt none +sbwtdcpu none +sbwtdio none")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)

@@ -15,17 +15,10 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testprogram"
 )
 
 const patience = time.Minute
-
-func missing(t *testing.T, what string) {
-	t.Helper()
-	if os.Getenv("CI") != "" {
-		t.Fatalf("%s is not installed", what)
-	}
-	t.Skipf("%s is not installed", what)
-}
 
 // broker is a real mosquitto: the installed one, or that of $MOSQUITTO.
 type broker struct {
@@ -38,12 +31,7 @@ type broker struct {
 // start runs mosquitto in dir, with conf as its mosquitto.conf.
 func start(t *testing.T, dir, conf string) *broker {
 	t.Helper()
-	program, err := exec.LookPath(cmp.Or(os.Getenv("MOSQUITTO"), "mosquitto"))
-	if err != nil {
-		if program, err = exec.LookPath("/usr/sbin/mosquitto"); err != nil {
-			missing(t, "mosquitto")
-		}
-	}
+	program := testprogram.Find(t, cmp.Or(os.Getenv("MOSQUITTO"), "mosquitto"))
 	must(t, os.WriteFile(filepath.Join(dir, "mosquitto.conf"), []byte("user root\nlistener 0 s\n"+conf), 0o600))
 	var log bytes.Buffer
 	cmd := exec.Command(program, "-c", "mosquitto.conf")

@@ -24,6 +24,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/testport"
+	"github.com/lacewing-mqtt/lacewing/internal/testprogram"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/placeholder"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
@@ -164,7 +165,7 @@ func TestManual(t *testing.T) {
 	if err := os.WriteFile(file, []byte(strings.ReplaceAll(samples.Typed[0], "8080", port)), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	plugintest.Run(t, plugintest.Dialed("tcp", "127.0.0.1:"+port), plugintest.Program(t, "node"), file)
+	plugintest.Run(t, plugintest.Dialed("tcp", "127.0.0.1:"+port), testprogram.Find(t, "node"), file)
 	settings := []string{"mqtt.allow_anonymous=false"}
 	for _, one := range samples.Settings {
 		settings = append(settings, strings.ReplaceAll(one, ":8080", ":"+port))

@@ -21,6 +21,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testprogram"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 )
@@ -48,7 +49,7 @@ func hs(t *testing.T, c claims) string { return sign(t, "HS256", []byte("secret"
 // openssl runs the command in dir, and gives what it prints.
 func openssl(t *testing.T, dir, input string, args ...string) []byte {
 	t.Helper()
-	c := exec.CommandContext(t.Context(), plugintest.Program(t, "openssl"), args...)
+	c := exec.CommandContext(t.Context(), testprogram.Find(t, "openssl"), args...)
 	c.Dir, c.Stdin = dir, strings.NewReader(input)
 	var complaint strings.Builder
 	c.Stderr = &complaint
@@ -61,7 +62,7 @@ func openssl(t *testing.T, dir, input string, args ...string) []byte {
 
 // TestManual makes a token as the manual does, and logs in with it.
 func TestManual(t *testing.T) {
-	plugintest.Program(t, "openssl")
+	testprogram.Find(t, "openssl")
 	samples := plugintest.Manual(t, "Tokens (JWT)")
 	samples.Try(t, plugintest.Start(t, Descriptor(), append(samples.Settings, "mqtt.allow_anonymous=false")...), samples.Typed[0])
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/testport"
+	"github.com/lacewing-mqtt/lacewing/internal/testprogram"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 )
 
@@ -29,7 +30,7 @@ const admin = "cn=root,dc=emqx,dc=io"
 // start starts one with what testdata has. Its entries are typed by ldapadd, and outlive Stop.
 func start(t testing.TB) *directory {
 	t.Helper()
-	program, dir := plugintest.Program(t, "slapd"), t.TempDir()
+	program, dir := testprogram.Find(t, "slapd"), t.TempDir()
 	testdata, err := filepath.Abs("testdata")
 	if err != nil {
 		t.Fatal(err)
@@ -72,7 +73,7 @@ directory DIR
 // What the manual has people type, and what comes of it.
 func TestManual(t *testing.T) {
 	d, typed := start(t), plugintest.Manual(t, "LDAP")
-	plugintest.Program(t, "slappasswd")
+	testprogram.Find(t, "slappasswd")
 	if out := plugintest.Shell(t, typed.Typed[0], "LDAPURI=ldap://"+d.clear); !strings.Contains(out, "adding new entry") {
 		t.Fatalf("got %s", out)
 	}
@@ -82,7 +83,7 @@ func TestManual(t *testing.T) {
 // add gives ldapadd what somebody would.
 func (d *directory) add(t testing.TB, ldif string) {
 	t.Helper()
-	c := exec.Command(plugintest.Program(t, "ldapadd"), "-x", "-H", "ldap://"+d.clear, "-D", admin, "-w", "public")
+	c := exec.Command(testprogram.Find(t, "ldapadd"), "-x", "-H", "ldap://"+d.clear, "-D", admin, "-w", "public")
 	c.Stdin = strings.NewReader(ldif)
 	if out, err := c.CombinedOutput(); err != nil {
 		t.Fatalf("ldapadd: %v\n%s", err, out)

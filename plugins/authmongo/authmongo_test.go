@@ -16,6 +16,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/testport"
+	"github.com/lacewing-mqtt/lacewing/internal/testprogram"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/servertest"
 )
@@ -25,7 +26,7 @@ func server(t testing.TB) (addr string, db *mongo.Database) {
 	t.Helper()
 	port := strconv.Itoa(testport.Reserve(t))
 	addr = "127.0.0.1:" + port
-	plugintest.Run(t, plugintest.Dialed("tcp", addr), plugintest.Program(t, "mongod"),
+	plugintest.Run(t, plugintest.Dialed("tcp", addr), testprogram.Find(t, "mongod"),
 		"--bind_ip=127.0.0.1", "--port="+port, "--nounixsocket", "--dbpath="+t.TempDir(), "--wiredTigerCacheSizeGB=0.25")
 	client, err := mongo.Connect(options.Client().SetHosts([]string{addr}).SetDirect(true).SetServerSelectionTimeout(time.Minute))
 	if err != nil {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/testport"
+	"github.com/lacewing-mqtt/lacewing/internal/testprogram"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 )
 
@@ -277,7 +278,7 @@ func TestSentinel(t *testing.T) {
 	address := fmt.Sprint("127.0.0.1:", at)
 	sentinel := redis.NewSentinelClient(&redis.Options{Addr: address, Password: "two"})
 	t.Cleanup(func() { sentinel.Close() })
-	plugintest.Run(t, func() error { return sentinel.Ping(t.Context()).Err() }, plugintest.Program(t, "redis-server"), file, "--sentinel", "--port", fmt.Sprint(at), "--bind", "127.0.0.1")
+	plugintest.Run(t, func() error { return sentinel.Ping(t.Context()).Err() }, testprogram.Find(t, "redis-server"), file, "--sentinel", "--port", fmt.Sprint(at), "--bind", "127.0.0.1")
 
 	master.hash(t, "mqtt_user:ann", "password", "p")
 	b := broker(t, address, shippedLogin, "auth.redis.sentinel=pumps", "auth.redis.password=one", "auth.redis.sentinel_password=two")

@@ -4,8 +4,6 @@ package testnode
 import (
 	"context"
 	"fmt"
-	"os"
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -181,19 +179,4 @@ func (c Client) Want(topic string, qos packet.QoS, payloads ...string) {
 			c.t.Fatalf("got %.200v, %v; want %.200q on %s with QoS %d", m, err, p, topic, qos)
 		}
 	}
-}
-
-// Program finds a program of others. Without it the test is skipped, and fails in CI.
-func Program(t testing.TB, name string) string {
-	t.Helper()
-	for _, dir := range []string{"", "/usr/sbin/"} {
-		if path, err := exec.LookPath(dir + name); err == nil {
-			return path
-		}
-	}
-	if os.Getenv("CI") != "" {
-		t.Fatalf("%s is not installed (see tools/setup.sh)", name)
-	}
-	t.Skipf("%s is not installed (see tools/setup.sh)", name)
-	return ""
 }

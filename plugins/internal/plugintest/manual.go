@@ -14,6 +14,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
+	"github.com/lacewing-mqtt/lacewing/internal/testprogram"
 )
 
 // Samples is what a section of docs/databases.md has people type.
@@ -73,7 +74,7 @@ func Manual(t testing.TB, heading string) *Samples {
 // mosquitto clients of that shell connect to b, which has the access rules of a fresh node meanwhile.
 func (s *Samples) Try(t testing.TB, b *Broker, first string) {
 	t.Helper()
-	if Program(t, "mosquitto_pub"); len(s.session) == 0 {
+	if testprogram.Find(t, "mosquitto_pub"); len(s.session) == 0 {
 		t.Fatal("the section has no commands with what they print")
 	}
 	_, port, err := net.SplitHostPort(b.Listen())
@@ -108,7 +109,7 @@ func (s *Samples) Try(t testing.TB, b *Broker, first string) {
 // Shell runs what somebody types into a shell, and gives what it prints.
 func Shell(t testing.TB, script string, env ...string) string {
 	t.Helper()
-	c := exec.CommandContext(t.Context(), Program(t, "bash"), "-c", script)
+	c := exec.CommandContext(t.Context(), testprogram.Find(t, "bash"), "-c", script)
 	c.Env = append(append(os.Environ(), "PATH="+os.Getenv("PATH")+":/usr/sbin"), env...)
 	out, err := c.CombinedOutput()
 	if err != nil {

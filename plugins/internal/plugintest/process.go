@@ -26,26 +26,6 @@ type Process struct {
 	over  chan struct{}
 }
 
-// Program finds a program that Debian may have put outside PATH. Without it the test is skipped,
-// in CI it fails.
-func Program(t testing.TB, name string) string {
-	t.Helper()
-	dirs := append(filepath.SplitList(os.Getenv("PATH")), "/usr/sbin", "/usr/local/sbin")
-	releases, _ := filepath.Glob("/usr/lib/postgresql/*/bin")
-	for _, dir := range append(dirs, releases...) {
-		if path := filepath.Join(dir, name); dir != "" {
-			if info, err := os.Stat(path); err == nil && info.Mode()&0o111 != 0 && !info.IsDir() {
-				return path
-			}
-		}
-	}
-	if os.Getenv("CI") != "" {
-		t.Fatalf("%s is not installed: run tools/setup.sh", name)
-	}
-	t.Skipf("%s is not installed: run tools/setup.sh", name)
-	return ""
-}
-
 // Run starts a program and waits until ready says nil.
 func Run(t testing.TB, ready func() error, program string, args ...string) *Process {
 	t.Helper()

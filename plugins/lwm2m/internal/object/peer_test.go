@@ -8,14 +8,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
+	"github.com/lacewing-mqtt/lacewing/internal/testprogram"
 )
 
 // TestPeer exchanges TLV with npm's lwm2m-codec. Floats are left out: it reads none of 8 bytes.
 func TestPeer(t *testing.T) {
-	node := plugintest.Program(t, "node")
-	if _, err := os.Stat("../../../../conformance/clients/node_modules/lwm2m-codec"); err != nil && os.Getenv("CI") == "" {
-		t.Skip("lwm2m-codec is not installed: run tools/setup.sh")
+	node := testprogram.Find(t, "node")
+	if _, err := os.Stat("../../../../conformance/clients/node_modules/lwm2m-codec"); err != nil {
+		testprogram.Missing(t, "lwm2m-codec")
 	}
 	type exchange struct {
 		Path  string          `json:"path"`

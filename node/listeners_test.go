@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -128,6 +129,23 @@ func TestFullListener(t *testing.T) {
 	}
 	if want := `lacewing_listener_refused_total{listener="mqtt:tcp external",reason="max_connections"} 2`; !strings.Contains(metrics(t, n), want) {
 		t.Errorf("/metrics has no line %s", want)
+	}
+}
+
+// No listener for devices has a small limit that nobody has asked for, whatever the files of EMQ have.
+func TestRoomForAFleet(t *testing.T) {
+	seen := 0
+	for _, k := range node.Table().Keys() {
+		if !strings.HasSuffix(k.Name, ".max_connections") {
+			continue
+		}
+		seen++
+		if n, err := strconv.Atoi(k.Default); err != nil || n < 102_400 {
+			t.Errorf("%s is %q by default, want 102400 or more", k.Name, k.Default)
+		}
+	}
+	if seen == 0 {
+		t.Error("no key limits connections")
 	}
 }
 

@@ -332,25 +332,18 @@ func TestTrace(t *testing.T) {
 	var out output
 	done := make(chan error, 1)
 	go func() { done <- run(ctx, &out, []string{"--data-dir", dataDir(n), "trace", "client", "traced"}) }()
-	deadline := time.Now().Add(10 * time.Second)
-	for !strings.Contains(out.String(), "-> PUBLISH t/1") {
-		if time.Now().After(deadline) {
-			t.Fatalf("the trace shows\n%s", out.String())
-		}
-		c := dial(t, n, "traced") // again and again: the trace may not have begun
-		if err := c.Publish("t/1", 1, false, "12345"); err != nil {
-			t.Fatal(err)
-		}
-		c.Leave()
-		time.Sleep(20 * time.Millisecond)
-	}
-	dial(t, n, "traced").Leave()
-	for !strings.Contains(out.String(), "-> CONNECT") && time.Now().Before(deadline) {
-		time.Sleep(10 * time.Millisecond)
-	}
-	for _, want := range []string{"traced -> CONNECT", "traced <- CONNACK", "qos=1", "5 bytes", "traced <- PUBACK"} {
-		if !strings.Contains(out.String(), want) {
-			t.Errorf("the trace does not show %q:\n%s", want, out.String())
+	// The client comes again and again: the trace may begin in the midst of a visit, and its lines come one by one.
+	deadline := time.Now().Add(testclient.Patience)
+	for _, want := range []string{"traced -> CONNECT", "traced <- CONNACK", "traced -> PUBLISH t/1", "qos=1", "5 bytes", "traced <- PUBACK"} {
+		for ; !strings.Contains(out.String(), want); time.Sleep(20 * time.Millisecond) {
+			if time.Now().After(deadline) {
+				t.Fatalf("the trace does not show %q:\n%s", want, out.String())
+			}
+			c := dial(t, n, "traced")
+			if err := c.Publish("t/1", 1, false, "12345"); err != nil {
+				t.Fatal(err)
+			}
+			c.Leave()
 		}
 	}
 	cancel()

@@ -113,16 +113,19 @@ type homeShard struct {
 	mu      sync.Mutex
 	turned  uint64 // epoch that it is made ready for
 	entries map[string]homeEntry
-	claims  map[string]*homeClaim      // not settled
-	wills   map[string]*homeWill       // that this node publishes
-	coming  map[string]*homeWill       // of clients that are about to be let in
-	waits   map[string]bool            // nodes that have not told what they know
-	fresh   bool                       // the shard is new here: nothing is granted while it waits
-	until   time.Time                  // for how long
-	unsure  map[string]bool            // members that have not told what they have since the shard came here, down or not
-	due     atomic.Int64               // when to look at wills, ns since the epoch; 0: never
-	touched map[string]map[string]bool // by node that is asked for its clients: who has been reported meanwhile
+	claims  map[string]*homeClaim  // not settled
+	wills   map[string]*homeWill   // that this node publishes
+	coming  map[string]*homeWill   // of clients that are about to be let in
+	waits   map[string]bool        // nodes that have not told what they know
+	fresh   bool                   // the shard is new here: nothing is granted while it waits
+	until   time.Time              // for how long
+	unsure  map[string]bool        // members that have not told what they have since the shard came here, down or not
+	due     atomic.Int64           // when to look at wills, ns since the epoch; 0: never
+	touched map[string]homeTouched // by node that is asked for its clients
 }
+
+// homeTouched are the clients that a node has reported while a page of it was on its way, with the greatest fence of each.
+type homeTouched map[string]engine.Fence
 
 // homeEntry is the place of a client.
 type homeEntry struct {
@@ -251,8 +254,8 @@ func (r *Registry) note(from string, p HomeReport) {
 		r.noteComing(sh, life, p)
 		return
 	}
-	if t := sh.touched[from]; t != nil && p.Kind != Left {
-		t[p.ClientID] = true
+	if t := sh.touched[from]; t != nil && p.Kind != Left && !p.Fence.Before(t[p.ClientID]) {
+		t[p.ClientID] = p.Fence
 	}
 	if w := sh.coming[p.ClientID]; w != nil && !p.Fence.Before(w.fence) {
 		delete(sh.coming, p.ClientID)
@@ -281,8 +284,9 @@ func (r *Registry) note(from string, p HomeReport) {
 			}
 			return
 		}
-		// The claimer has moved the session of a holder that it was told of, unless that was down.
-		if told := claim != nil && claim.grant.Holder == holder && !claim.grant.Lost; known && holder != from && !told && v.up[holder].Since > 0 {
+		// The claimer has moved the session that it was told of, unless its holder was down; not one that the holder has made since.
+		told := claim != nil && claim.grant.Holder == holder && claim.grant.Held == e.fence && !claim.grant.Lost
+		if known && holder != from && !told && v.up[holder].Since > 0 {
 			r.order(holder, Discard, p.ClientID, p.Fence)
 		}
 		sh.put(p.ClientID, homeEntry{p.Fence, life, newHomeWill(p.Presence, p.Fence, life)})

@@ -51,7 +51,7 @@ func (r *Registry) pullAgain(node string) {
 
 func (r *Registry) pull(node string, p *homePull) {
 	for {
-		v := r.view.Load()
+		v := r.turnedView()
 		_, up := v.up[node]
 		want, any := r.wanted(node)
 		if !up || !any {
@@ -84,6 +84,13 @@ func (r *Registry) pull(node string, p *homePull) {
 			return
 		}
 	}
+}
+
+// turnedView gives a view that all shards are ready for. A shard that is not yet may still forget what it is told.
+func (r *Registry) turnedView() *homeView {
+	r.turning.Lock()
+	defer r.turning.Unlock()
+	return r.view.Load()
 }
 
 // wanted are the shards that wait for a node.
@@ -146,9 +153,9 @@ func (r *Registry) touch(node string, want *ShardSet, begin bool) {
 		sh.mu.Lock()
 		if begin {
 			if sh.touched == nil {
-				sh.touched = map[string]map[string]bool{}
+				sh.touched = map[string]homeTouched{}
 			}
-			sh.touched[node] = map[string]bool{}
+			sh.touched[node] = homeTouched{}
 		} else if delete(sh.touched, node); len(sh.touched) == 0 {
 			sh.touched = nil
 		}
@@ -189,7 +196,10 @@ func (r *Registry) merge(v *homeView, node string, row HomeRow) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	decides := v.keeper(n, node) == r.o.Self
-	if !decides && v.owner(n) != r.o.Self || r.view.Load() != v || sh.touched[node][row.ClientID] {
+	if !decides && v.owner(n) != r.o.Self || r.view.Load() != v {
+		return
+	}
+	if f, told := sh.touched[node][row.ClientID]; told && !f.Before(row.Fence) { // else the report was late, of an earlier session
 		return
 	}
 	life := v.lives[node]
@@ -235,7 +245,7 @@ func (r *Registry) mergeMoved(v *homeView, node string, m HomeMoved) {
 	sh := &r.shards[n]
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	if v.owner(n) != r.o.Self || r.view.Load() != v || sh.touched[node][m.ClientID] || m.To == node {
+	if _, told := sh.touched[node][m.ClientID]; told || v.owner(n) != r.o.Self || r.view.Load() != v || m.To == node {
 		return
 	}
 	if e, known := sh.entries[m.ClientID]; known {

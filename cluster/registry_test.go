@@ -32,6 +32,9 @@ type hall struct {
 	gone    map[string]bool // guarded by mu: nodes that have left
 	silent  chan string     // nil: every node answers; else who is asked for a claim says so there, and never answers
 	members map[string]bool // guarded by mu: those that were ever opened
+
+	pulled  atomic.Pointer[func(by, of string, epoch uint64)] // is called when a page is asked for, before the answer arrives
+	turning atomic.Pointer[func(node string)]                 // is called between a new view and its shards
 }
 
 // willBook counts wills by text.
@@ -120,6 +123,9 @@ func (h *hall) open(id string, before *room) *room {
 		},
 		Alone: m.alone.Load,
 		Members: func() (all []string) {
+			if f := h.turning.Load(); f != nil {
+				(*f)(id)
+			}
 			h.mu.Lock()
 			defer h.mu.Unlock()
 			for node := range h.members {
@@ -223,6 +229,9 @@ func (w wires) Report(_ context.Context, node string, epoch uint64, again bool, 
 }
 
 func (w wires) Pull(_ context.Context, node string, epoch uint64, shards ShardSet, from string) (HomePage, error) {
+	if f := w.h.pulled.Load(); f != nil {
+		defer (*f)(w.from, node, epoch)
+	}
 	r, err := w.to(node)
 	if err != nil {
 		return HomePage{}, err

@@ -1,0 +1,107 @@
+package cluster
+
+import (
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+)
+
+// The tests here hold one step up while others go on, as a busy machine does.
+
+// take gives the node a session under a fence, and says so.
+func (m *room) take(id string, f engine.Fence) {
+	m.mu.Lock()
+	m.sessions[id] = &fakeSession{f: f}
+	m.mu.Unlock()
+	m.reg.Settle(id, f, true, engine.Presence{})
+}
+
+// A holder makes a session by a claim that an earlier owner has granted, after the next claimer has taken the one before.
+func TestLateSessionOfHolder(t *testing.T) {
+	h, n := three(t)
+	holder, claimer, ctx := n[0], n[1], within(t)
+	id := ownedBy(holder.reg, "c", "")
+	first, err := holder.connect(ctx, id, true, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	h.settled(n...)
+	last, err := claimer.reg.Claim(ctx, id, true)
+	if err != nil {
+		t.Fatal(err)
+	}
+	holder.Discard(id, last.Fence)
+	holder.take(id, engine.Fence{Epoch: first.Fence.Epoch, Count: first.Fence.Count + 1})
+	holder.reg.Flush(ctx)
+	claimer.take(id, last.Fence)
+	h.poll("the late session is discarded", func() bool { return !holder.has(id) })
+}
+
+// The end of an earlier session is reported while a new owner asks for the clients of that node.
+func TestLateReportBesidePull(t *testing.T) {
+	h, n := three(t)
+	home, next, ctx := n[0], n[2], within(t)
+	id := ownedBy(home.reg, "b", "c")
+	had, err := home.connect(ctx, id, true, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	h.settled(n...)
+	late := HomeReport{Kind: Gone, ClientID: id, Fence: engine.Fence{Epoch: had.Fence.Epoch, Count: had.Fence.Count - 1}}
+	h.pulled.Store(new(func(by, of string, _ uint64) {
+		if by == next.id && of == home.id {
+			next.reg.note(home.id, late)
+		}
+	}))
+	h.kill(n[1])
+	h.mark(home, next)
+	h.settled(home, next)
+	if c, err := next.reg.Claim(ctx, id, true); err != nil || c.Holder != home.id || c.Held != had.Fence {
+		t.Errorf("got %+v, %v, want the session %v at %s", c, err, had.Fence, home.id)
+	}
+}
+
+// A node that goes on asking for clients does not ask under new marks before its shards have them: one that has missed
+// marks forgets its entries then, and would take the answer for complete.
+func TestPullWaitsForShards(t *testing.T) {
+	h, n := three(t)
+	slow, other := n[0], n[1]
+	h.mu.Lock()
+	h.cut[[2]string{slow.id, other.id}] = true // it asks again and again
+	h.mu.Unlock()
+	h.kill(n[2])
+	asked := make(chan uint64, 1000)
+	h.pulled.Store(new(func(by, of string, epoch uint64) {
+		if by == slow.id && of == other.id {
+			select {
+			case asked <- epoch:
+			default: // nobody listens any more
+			}
+		}
+	}))
+	h.mark(slow, other)
+	before := <-asked
+
+	held, goOn := make(chan struct{}), make(chan struct{})
+	defer close(goOn)
+	hold := sync.OnceFunc(func() { close(held); <-goOn })
+	h.turning.Store(new(func(node string) {
+		if node == slow.id {
+			hold()
+		}
+	}))
+	h.mark(slow, other)
+	<-held
+	for enough := time.After(5 * homePause); ; {
+		select {
+		case epoch := <-asked:
+			if epoch != before {
+				t.Fatalf("it asks under epoch %d, which its shards do not have", epoch)
+			}
+		case <-enough:
+			return
+		}
+	}
+}

@@ -18,6 +18,22 @@ func (m *room) take(id string, f engine.Fence) {
 	m.reg.Settle(id, f, true, engine.Presence{})
 }
 
+// markAndHold marks these nodes up, and holds the first between its new view and its shards: until goOn, or the end of the test.
+func (h *hall) markAndHold(up ...*room) (goOn func()) {
+	held, free := make(chan struct{}), make(chan struct{})
+	hold := sync.OnceFunc(func() { close(held); <-free })
+	h.turning.Store(new(func(node string) {
+		if node == up[0].id {
+			hold()
+		}
+	}))
+	goOn = sync.OnceFunc(func() { close(free) })
+	h.t.Cleanup(goOn)
+	h.mark(up...)
+	<-held
+	return goOn
+}
+
 // A holder makes a session by a claim that an earlier owner has granted, after the next claimer has taken the one before.
 func TestLateSessionOfHolder(t *testing.T) {
 	h, n := three(t)
@@ -84,16 +100,7 @@ func TestPullWaitsForShards(t *testing.T) {
 	h.mark(slow, other)
 	before := <-asked
 
-	held, goOn := make(chan struct{}), make(chan struct{})
-	defer close(goOn)
-	hold := sync.OnceFunc(func() { close(held); <-goOn })
-	h.turning.Store(new(func(node string) {
-		if node == slow.id {
-			hold()
-		}
-	}))
-	h.mark(slow, other)
-	<-held
+	h.markAndHold(slow, other)
 	for enough := time.After(5 * homePause); ; {
 		select {
 		case epoch := <-asked:
@@ -103,5 +110,24 @@ func TestPullWaitsForShards(t *testing.T) {
 		case <-enough:
 			return
 		}
+	}
+}
+
+// The report of a session still waits for an owner that has died, when the next one hears of its end.
+func TestEndedSessionStaysEnded(t *testing.T) {
+	h, n := three(t)
+	home, next := n[0], n[2]
+	id := ownedBy(home.reg, "b", "c")
+	h.kill(n[1])
+	home.take(id, engine.Fence{Epoch: 1, Count: 1})
+	goOn := h.markAndHold(home, next)
+	home.end(id)
+	h.poll("the end is reported", func() bool { return home.reg.box(next.id).waiting() == 0 })
+	h.settled(next)
+	goOn()
+	home.reg.turnedView()
+	h.settled(home, next)
+	if got := next.reg.Stats().Entries; got != 0 {
+		t.Errorf("the owner knows %d clients, want none", got)
 	}
 }

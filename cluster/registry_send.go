@@ -134,7 +134,11 @@ func (b *homeBox) take(v *homeView) (out []HomeReport) {
 	for k, p := range b.reports {
 		switch p.Kind {
 		case Coming: // who waits for it says it again
-		case Have, Gone, Left, Lost:
+		case Have: // another keeper asks for it; said again, it could come after the end of the session
+			if v.up[b.r.o.Self].Boot == b.r.o.Boot && v.keeper(shardOf(p.ClientID), b.r.o.Self) == b.node {
+				continue
+			}
+		case Gone, Left, Lost:
 			out = append(out, p)
 		default:
 			if up {

@@ -491,7 +491,15 @@ func runTraffic(tg target, p plan, o options) (r result, err error) {
 	}
 	watch := watchRSS(tg.pid)
 	t.start(o.messages)
-	if _, err = t.lp.until(time.Now().Add(o.warmup), func() bool { return false }); err != nil {
+	// A busy machine may deliver nothing in a short time: warm-up and measurement last until a message has come.
+	awaitMore := func(than uint64) error {
+		_, err := t.lp.until(time.Now().Add(drainLimit), func() bool { return t.received > than })
+		return err
+	}
+	if _, err = t.lp.until(time.Now().Add(o.warmup), func() bool { return false }); err == nil {
+		err = awaitMore(0)
+	}
+	if err != nil {
 		watch.end()
 		return r, err
 	}
@@ -511,6 +519,9 @@ func runTraffic(tg target, p plan, o options) (r result, err error) {
 	}
 	if err == nil {
 		_, err = t.lp.until(start.Add(o.duration), func() bool { return o.messages > 0 && t.received >= o.messages*uint64(p.copies) })
+	}
+	if err == nil && o.messages == 0 {
+		err = awaitMore(c0.received)
 	}
 	took, c1, g1, b1 := time.Since(start), t.counters, selfCPU(), machineBusy()
 	lat := t.lat

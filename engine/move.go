@@ -62,9 +62,10 @@ const publishLocks = 8
 type moves struct {
 	on      atomic.Bool // publications of QoS 1 and 2 hold a publish lock
 	locks   [publishLocks]publishLock
-	asking  atomic.Bool // nodes may have to be asked for cuts
-	looking atomic.Bool // resolveAll is in progress
-	looked  int64       // used by Advance only: when it began last
+	asking  atomic.Bool  // nodes may have to be asked for cuts
+	looking atomic.Bool  // resolveAll is in progress
+	looked  int64        // used by Advance only: when it began last
+	refused refusedMoves // guarded by all of locks
 
 	mu       sync.Mutex            // a leaf
 	arriving map[string]*Session   // by the token of the move

@@ -150,43 +150,28 @@ func (a *arrival) cutBy(node string) bool {
 }
 
 // CommitMove gives a session up to the node that has begun to take it. From then on what comes for it here is passed
-// on. It may be repeated. After an error it is not known whether it was done.
+// on. It may be repeated, also while it is in progress, and has one answer for a token. After an error it is not known
+// whether it was done.
 func (e *Engine) CommitMove(ctx context.Context, r MoveCommit) (res MoveResult, err error) {
 	h, du := e.home(), &e.durable
 	if h == nil || du.store == nil {
 		return res, errMove
 	}
-	e.moves.mu.Lock()
-	s := e.moves.stubs[r.Token]
-	e.moves.mu.Unlock()
-	if s != nil { // it was done before
-		if mv := s.moving.Load(); mv != nil && mv.out != nil {
-			s.mu.Lock()
-			res = MoveResult{Done: true, Except: mv.in.uncut(r.Nodes)}
-			s.mu.Unlock()
-		}
-		return res, e.await(ctx, du.store.Staged())
-	}
-	s = e.sessionOf(r.ClientID)
-	if s == nil {
-		return res, nil
-	}
-	link := e.linkSessionOf(r.To)
 	nodes := e.moveNodes(h.Self())
-	if link == nil || len(nodes) > 64 || !slices.Equal(nodes, r.Nodes) || du.store.Err() != nil {
-		return res, nil
-	}
 	b := e.borrow()
 	e.moves.lockPublications()
-	res, at := s.depart(b, r, link, h.Self())
+	s, res, at := e.decideMove(b, r, h.Self(), nodes)
 	e.moves.unlockPublications()
-	if res.Done {
+	if s != nil {
 		e.wheel.Stop(&s.timer)
 		e.stayBehind(b, s)
 	}
 	b.giveBack()
-	if !res.Done {
+	switch {
+	case !res.Done:
 		return res, nil
+	case s == nil: // it was done before
+		return res, e.await(ctx, du.store.Staged())
 	}
 	e.log.Debug("session has moved", "clientid", r.ClientID, "id", r.To)
 	// Not ctx: if who asked dies meanwhile, others have to know all the more.
@@ -195,6 +180,49 @@ func (e *Engine) CommitMove(ctx context.Context, r MoveCommit) (res MoveResult, 
 	}
 	h.Moved(r.ClientID, r.Fence, r.To)
 	return res, nil
+}
+
+// decideMove answers a commit as before, if it was asked before: the new home ends its session at a refusal, so that
+// a departure beside one would lose it. left is the session, if it has left by this call, and at is where that is
+// kept. All publish locks are held.
+func (e *Engine) decideMove(b *Batch, r MoveCommit, self string, nodes []string) (left *Session, res MoveResult, at Position) {
+	m := &e.moves
+	m.mu.Lock()
+	s := m.stubs[r.Token]
+	m.mu.Unlock()
+	if s != nil {
+		if mv := s.moving.Load(); mv != nil && mv.out != nil {
+			s.mu.Lock()
+			res = MoveResult{Done: true, Except: mv.in.uncut(r.Nodes)}
+			s.mu.Unlock()
+		}
+		return nil, res, 0
+	}
+	s, link := e.sessionOf(r.ClientID), e.linkSessionOf(r.To)
+	if s != nil && link != nil && len(nodes) <= 64 && slices.Equal(nodes, r.Nodes) && e.durable.store.Err() == nil &&
+		!m.refused.has(r.Token) {
+		if res, at = s.depart(b, r, link, self); res.Done {
+			return s, res, at
+		}
+	}
+	m.refused.add(r.Token, b.now)
+	return nil, res, 0
+}
+
+// refusedMoves are the tokens of commits that were refused, each for lendTime at least: longer than a call is on its
+// way. Only nodes of the cluster make them.
+type refusedMoves struct {
+	young, old map[string]bool
+	since      int64 // when young was begun
+}
+
+func (r *refusedMoves) has(token string) bool { return r.young[token] || r.old[token] }
+
+func (r *refusedMoves) add(token string, now int64) {
+	if r.young == nil || now-r.since >= int64(lendTime) {
+		r.young, r.old, r.since = map[string]bool{}, r.young, now
+	}
+	r.young[token] = true
 }
 
 // uncut gives those of nodes that have still to make their cut for a.

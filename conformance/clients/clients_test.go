@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/eclipse/paho.golang/packets"
 	paho5 "github.com/eclipse/paho.golang/paho"
 	paho3 "github.com/eclipse/paho.mqtt.golang"
 
@@ -170,7 +171,7 @@ func pahoV5(t *testing.T, secure bool, address string) {
 	}
 	messages := make(chan *paho5.Publish, 16)
 	client := paho5.NewClient(paho5.ClientConfig{
-		Conn: conn,
+		Conn: packets.NewThreadSafeConn(conn), // over TLS it writes a packet in parts, and its first ping at once
 		OnPublishReceived: []func(paho5.PublishReceived) (bool, error){func(r paho5.PublishReceived) (bool, error) {
 			messages <- r.Packet
 			return true, nil

@@ -252,8 +252,15 @@ func TestForceLeaveAndRecover(t *testing.T) {
 	f.addUser(a, "after")
 	// The node that was taken out is told so when it comes back, and can join anew.
 	f.start(c)
+	last := ""
+	defer func() {
+		if t.Failed() {
+			t.Logf("%s: %s", c.name, last)
+		}
+	}()
 	f.poll("it knows that it is out", 30*time.Second, func() bool {
 		s, err := c.status()
+		last = fmt.Sprintf("%+v %v", s, err)
 		return err == nil && s.State == "removed"
 	})
 	f.must(c, "POST", "/api/node/cluster/join", map[string]any{"node": a.settings["cluster.listen"]})

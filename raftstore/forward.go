@@ -121,13 +121,15 @@ func (s *Store) propose(ctx context.Context, entry []byte) (Applied, error) {
 
 // applyHere has raft apply a command on this node, which leads.
 func (s *Store) applyHere(ctx context.Context, r *run, entry []byte) (Applied, error) {
-	future := r.raft.Apply(entry, enqueueWait)
-	applied := make(chan error, 1)
-	go func() { applied <- future.Error() }()
+	var future raft.ApplyFuture
+	applied := r.ask(func() raft.Future {
+		future = r.raft.Apply(entry, enqueueWait)
+		return future
+	})
 	var err error
 	select {
 	case err = <-applied:
-	case <-r.over: // raft may have taken the command in and stopped before it looked at it
+	case <-r.over: // raft was given up: see closeWait
 		err = raft.ErrRaftShutdown
 	case <-ctx.Done():
 		return Applied{}, ctx.Err()

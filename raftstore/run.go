@@ -31,8 +31,25 @@ type run struct {
 	settled atomic.Uint64
 	marked  uint64 // what the mark on disk says; of keepMark and Close
 
-	asking  sync.RWMutex // held for reading while raft is asked whether it leads: it answers nobody who asks while it stops
+	asking  sync.RWMutex // held for reading while raft is asked something: it answers nobody who asks while it stops
 	stopped bool         // guarded by asking
+}
+
+// ask hands raft something by put, and gives where the answer comes. Raft is not stopped before it has answered.
+func (r *run) ask(put func() raft.Future) <-chan error {
+	answer := make(chan error, 1)
+	r.asking.RLock()
+	if r.stopped {
+		r.asking.RUnlock()
+		answer <- raft.ErrRaftShutdown
+		return answer
+	}
+	future := put()
+	go func() {
+		defer r.asking.RUnlock()
+		answer <- future.Error()
+	}()
+	return answer
 }
 
 // closeWait is how long raft may take to stop: it does not while the disk

@@ -192,11 +192,11 @@ func (s *Store) AwaitLeader(ctx context.Context, most time.Duration) error {
 // majority, or behind a long log, it would last.
 func (r *run) settles(ctx context.Context) bool {
 	done := make(chan error, 1)
-	go func() { done <- r.raft.Barrier(turnWait).Error() }() // it ends with the lead at the latest, or with raft
+	go func() { done <- <-r.ask(func() raft.Future { return r.raft.Barrier(turnWait) }) }() // it ends with the lead at the latest
 	select {
 	case err := <-done:
 		return err == nil
-	case <-r.over: // raft may have taken it in and stopped before it looked at it
+	case <-r.over: // raft was given up: see closeWait
 	case <-ctx.Done():
 	}
 	return false

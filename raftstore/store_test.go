@@ -653,3 +653,29 @@ func TestCloseWhileAsked(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// TestCloseWhileWritten closes a store in the midst of writes: nothing waits for an answer of raft afterwards.
+func TestCloseWhileWritten(t *testing.T) {
+	for range 10 {
+		s := open(t, Options{})
+		var writing, answered sync.WaitGroup
+		for w := range 16 {
+			answered.Add(1)
+			writing.Go(func() {
+				err := s.SetConfig(t.Context(), Cluster, "k", fmt.Sprint(w))
+				answered.Done()
+				for err == nil {
+					err = s.SetConfig(t.Context(), Cluster, "k", fmt.Sprint(w))
+				}
+			})
+		}
+		answered.Wait() // all are writing by now
+		if err := s.Close(); err != nil {
+			t.Error(err)
+		}
+		writing.Wait()
+	}
+	if err := goleak.Find(); err != nil {
+		t.Error(err)
+	}
+}

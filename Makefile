@@ -31,7 +31,7 @@ setup:
 # computes, and is not watched: that takes more than half of the start of a node. The long ones come first.
 UNWATCHED = -gcflags=golang.org/x/crypto/blowfish=-race=false -gcflags=github.com/oasdiff/yaml3=-race=false
 race:
-	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(TEST) -race $(UNWATCHED) -short ./cluster ./node ./conformance/connectors ./raftstore ./config ./ctl ./engine/... ./impl/... ./conformance/mqtt ./plugins/...
+	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(TEST) -race $(UNWATCHED) -short ./cluster ./node ./conformance/connectors ./raftstore ./config ./ctl ./engine/... ./impl/... ./conformance/mqtt ./plugins/... ./internal/testbubble
 
 # check is what has to hold before a change lands; check-rest is check without the tests, for CI, which runs them first.
 check: test check-rest

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testbubble"
 )
 
 func TestSecondSignal(t *testing.T) {
@@ -22,7 +24,7 @@ func TestSecondSignal(t *testing.T) {
 		{"and was before", []time.Duration{time.Millisecond, time.Second}, []string{"stop", "force"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			testbubble.Run(t, func(t *testing.T) {
 				var got []string
 				signals := make(chan os.Signal, 4)
 				go attend(signals, func() { got = append(got, "stop") }, nil, func() { got = append(got, "force") })

@@ -3,16 +3,16 @@ package diagnosis
 import (
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/internal/testbubble"
 )
 
 // TestWatchesEnd: only so many clients are watched, and only while somebody asks.
 func TestWatchesEnd(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbubble.Run(t, func(t *testing.T) {
 		e, err := engine.New(engine.Options{})
 		if err != nil {
 			t.Fatal(err)

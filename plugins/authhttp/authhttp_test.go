@@ -17,12 +17,12 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testbubble"
 	"github.com/lacewing-mqtt/lacewing/internal/testport"
 	"github.com/lacewing-mqtt/lacewing/internal/testprogram"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
@@ -358,7 +358,7 @@ func TestRequest(t *testing.T) {
 
 // TestFuse: after some failures only one a second waits for who does not answer.
 func TestFuse(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbubble.Run(t, func(t *testing.T) {
 		server := backend.Watch("x", func(context.Context) error { return nil })
 		defer server.Stop()
 		f := fuse{most: 3, server: server}
@@ -399,7 +399,7 @@ func TestCache(t *testing.T) {
 		t.Errorf("asked %q", w.asked)
 	}
 	w.mu.Unlock()
-	synctest.Test(t, func(t *testing.T) {
+	testbubble.Run(t, func(t *testing.T) {
 		c := newCache(time.Minute, 100)
 		for i := range 1000 {
 			c.put(answerID{byte(i), byte(i >> 8)}, answer{status: i})

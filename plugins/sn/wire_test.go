@@ -8,6 +8,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testbubble"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 	"github.com/lacewing-mqtt/lacewing/plugins/sn"
 )
@@ -93,7 +94,7 @@ func start(t testing.TB, settings ...string) *world {
 }
 
 func run(t *testing.T, test func(*testing.T, *world), settings ...string) {
-	synctest.Test(t, func(t *testing.T) { test(t, start(t, settings...)) })
+	testbubble.Run(t, func(t *testing.T) { test(t, start(t, settings...)) })
 }
 
 // say publishes from the side of MQTT.

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/testbubble"
 	"github.com/lacewing-mqtt/lacewing/internal/testport"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
@@ -156,7 +157,7 @@ func TestCertificate(t *testing.T) {
 
 // TestAwayIsSaidOnce lets a gateway be away for many pushes, and hang at one.
 func TestAwayIsSaidOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbubble.Run(t, func(t *testing.T) {
 		var pushes atomic.Int32
 		var hangs atomic.Bool
 		refused := errors.New("connection refused")

@@ -7,10 +7,12 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testbubble"
 )
 
 func TestServer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbubble.Run(t, func(t *testing.T) {
 		var away atomic.Bool
 		var asked atomic.Int32
 		away.Store(true)

@@ -6,10 +6,10 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/testbubble"
 )
 
 func TestAddress(t *testing.T) {
@@ -32,7 +32,7 @@ func TestSeldom(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	synctest.Test(t, func(t *testing.T) {
+	testbubble.Run(t, func(t *testing.T) {
 		var text bytes.Buffer
 		s := NewSeldom(slog.New(slog.NewTextHandler(&text, nil)), cfg)
 		for range 3 {

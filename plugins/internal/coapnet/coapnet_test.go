@@ -4,8 +4,9 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testbubble"
 )
 
 // The message layer is tested through the gateways, and DTLS in conformance/gateways.
@@ -64,7 +65,7 @@ func FuzzKeys(f *testing.F) {
 }
 
 func TestRecent(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	testbubble.Run(t, func(t *testing.T) {
 		r := recent[int, int]{budget: 10 * entryCost}
 		for i := range 1000 {
 			r.put(i, i, 0)

@@ -141,10 +141,16 @@ func (c *Conn) settle(b *Batch, hs *handshake, taken bool) {
 // settle ends a claim by which this node has got s.
 func (s *Session) settle(h Homes, f Fence) {
 	h.Settle(s.clientID, f, true, s.presence())
+	s.retractIfDead(h, f)
+}
+
+// retractIfDead follows each report that s is here. No lock is held over such a report, so that of its end may have
+// come first.
+func (s *Session) retractIfDead(h Homes, f Fence) {
 	s.mu.Lock()
 	dead := s.dead
 	s.mu.Unlock()
-	if dead { // it has ended before the registry knew of it
+	if dead {
 		h.Forget(s.clientID, f)
 	}
 }
@@ -214,6 +220,7 @@ func (e *Engine) tellHome(s *Session) {
 	e.sessions.mu.RUnlock()
 	if !dead && f != (Fence{}) {
 		h.Renew(s.clientID, f, p)
+		s.retractIfDead(h, f)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -26,6 +27,14 @@ type books struct {
 	unsure string
 	fail   error
 	zero   bool
+	// overtake, unless nil, happens once while a node is about to say that it has a session.
+	overtake atomic.Pointer[func()]
+}
+
+func (d *books) overtaken() {
+	if f := d.overtake.Swap(nil); f != nil {
+		(*f)()
+	}
 }
 
 // claimed is a claim; done is closed at its end.
@@ -83,6 +92,9 @@ func (d desk) Claim(ctx context.Context, id string, durable bool) (engine.Claim,
 }
 
 func (d desk) Settle(id string, f engine.Fence, taken bool, p engine.Presence) {
+	if taken {
+		d.overtaken()
+	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if taken && !f.Before(d.rows[id].f) {
@@ -104,11 +116,11 @@ func (d desk) Announce(_ context.Context, id string, f engine.Fence, p engine.Pr
 }
 
 func (d desk) Renew(id string, f engine.Fence, p engine.Presence) {
+	d.overtaken()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if r := d.rows[id]; r.f == f {
-		r.p = p
-		d.rows[id] = r
+	if !f.Before(d.rows[id].f) {
+		d.rows[id] = entry{d.node, f, p}
 	}
 }
 
@@ -371,6 +383,23 @@ func TestPresence(t *testing.T) {
 	if r, ok := d.row("c"); !ok || r.p.Will != nil {
 		t.Errorf("presence %+v, want none: the client has taken its will back", r.p)
 	}
+}
+
+// A session ends while the registry is told of its will. What stayed there would be published when the node dies.
+func TestEndOvertakesPresence(t *testing.T) {
+	w, d := newWorld(t), newBooks()
+	w.e.SetHomes(desk{d, "a"})
+	f, _ := w.claimant(t, func(m *packet.Connect) { m.Will = &packet.Will{Topic: "will", Payload: []byte("w"), Delay: 60} })
+	until(t, "entry", func() bool { _, ok := d.row("c"); return ok })
+	d.overtake.Store(new(func() {
+		if err := w.e.DropSession("c"); err != nil {
+			t.Error(err)
+		}
+	}))
+	b := w.e.NewBatch()
+	f.c.Closed(b, nil)
+	b.Flush()
+	until(t, "end of the entry", func() bool { _, ok := d.row("c"); return !ok })
 }
 
 // A session that lives elsewhere since is ended without a will, and one that is newer is not.

@@ -1,10 +1,12 @@
 package engine_test
 
 import (
+	"context"
 	"math"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 )
@@ -57,4 +59,33 @@ func TestRefusedCommitStaysRefused(t *testing.T) {
 		}
 	}()
 	m.until("answer", over.Load)
+}
+
+// The answer to a commit is lost, and the session ends just when its new home has found out that it is there.
+func TestEndOvertakesArrival(t *testing.T) {
+	m := newFabric(t, 2)
+	s := m.roamer("s")
+	s.enter(0)
+	m.quiesce()
+	var answers atomic.Bool
+	m.commits = func(_ string, call func() (engine.MoveResult, error)) (engine.MoveResult, error) {
+		if res, err := call(); answers.Load() {
+			return res, err
+		}
+		return engine.MoveResult{}, context.DeadlineExceeded
+	}
+	if s.enter(1) {
+		t.Fatal("the client was let in without its session")
+	}
+	var dropped atomic.Bool
+	m.books.overtake.Store(new(func() {
+		if err := m.nodes[1].e.DropSession("s"); err != nil {
+			t.Error(err)
+		}
+		dropped.Store(true)
+	}))
+	answers.Store(true)
+	m.nodes[1].pass(time.Second)
+	m.until("end of the session", dropped.Load)
+	m.until("end of its entry", func() bool { _, ok := m.books.row("s"); return !ok })
 }

@@ -344,7 +344,7 @@ func (e *Engine) resolve(ctx context.Context, s *Session) bool {
 		return false
 	case res.Done:
 		e.resolved(s, res.Except)
-		h.Settle(s.clientID, in.fence, true, s.presence())
+		s.settle(h, in.fence)
 	default:
 		e.abandon(s)
 	}

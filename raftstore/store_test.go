@@ -628,52 +628,40 @@ func BenchmarkBanned(b *testing.B) {
 	}
 }
 
-// TestCloseWhileAsked closes a store that is being asked how far its log is acknowledged: whoever asks is answered, and nothing goes on.
+// TestCloseWhileAsked closes a store that is being asked how far its log is acknowledged.
 func TestCloseWhileAsked(t *testing.T) {
-	for range 10 {
-		s := open(t, Options{})
-		var asking, answered sync.WaitGroup
-		for range 4 {
-			answered.Add(1)
-			asking.Go(func() {
-				_, err := s.ReadIndex(t.Context())
-				answered.Done()
-				for err == nil {
-					_, err = s.ReadIndex(t.Context())
-				}
-			})
-		}
-		answered.Wait() // all are asking by now
-		if err := s.Close(); err != nil {
-			t.Error(err)
-		}
-		asking.Wait()
-	}
-	if err := goleak.Find(); err != nil {
-		t.Error(err)
-	}
+	closeDuring(t, 4, func(s *Store, _ int) error {
+		_, err := s.ReadIndex(t.Context())
+		return err
+	})
 }
 
-// TestCloseWhileWritten closes a store in the midst of writes: nothing waits for an answer of raft afterwards.
+// TestCloseWhileWritten closes a store in the midst of writes.
 func TestCloseWhileWritten(t *testing.T) {
+	closeDuring(t, 16, func(s *Store, caller int) error { return s.SetConfig(t.Context(), Cluster, "k", fmt.Sprint(caller)) })
+}
+
+// closeDuring closes stores while callers repeat a call: each is answered, and nothing waits for raft afterwards.
+func closeDuring(t *testing.T, callers int, call func(s *Store, caller int) error) {
+	t.Helper()
 	for range 10 {
 		s := open(t, Options{})
-		var writing, answered sync.WaitGroup
-		for w := range 16 {
+		var calling, answered sync.WaitGroup
+		for c := range callers {
 			answered.Add(1)
-			writing.Go(func() {
-				err := s.SetConfig(t.Context(), Cluster, "k", fmt.Sprint(w))
+			calling.Go(func() {
+				err := call(s, c)
 				answered.Done()
 				for err == nil {
-					err = s.SetConfig(t.Context(), Cluster, "k", fmt.Sprint(w))
+					err = call(s, c)
 				}
 			})
 		}
-		answered.Wait() // all are writing by now
+		answered.Wait() // all are calling by now
 		if err := s.Close(); err != nil {
 			t.Error(err)
 		}
-		writing.Wait()
+		calling.Wait()
 	}
 	if err := goleak.Find(); err != nil {
 		t.Error(err)

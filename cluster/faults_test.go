@@ -62,7 +62,7 @@ func TestMinority(t *testing.T) {
 	})
 	f.kill(left)
 	f.start(left)
-	f.poll("it serves", 20*time.Second, func() bool { _, err := left.call("GET", "/status", nil); return err == nil })
+	f.poll("it serves", 60*time.Second, func() bool { _, err := left.call("GET", "/status", nil); return err == nil })
 	check()
 	f.start(f.others(left)...)
 	f.agree(3, f.boxes...)

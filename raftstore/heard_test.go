@@ -2,78 +2,61 @@ package raftstore
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"io"
 	"sync"
 	"testing"
-	"time"
+	"testing/synctest"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testbubble"
 )
 
 // TestOldAnswersDoNotConfirm reads at a leader that gets answers to what it asked
 // before the read, as one does that was stopped for a while: somebody else may
 // lead since. It may answer only when it has been told after.
 func TestOldAnswersDoNotConfirm(t *testing.T) {
-	w := newWires()
-	g := &gate{}
-	w.wrap = func(t Transport) Transport { return gated{t, g} }
-	w.tune = func(c *raft.Config) { // nobody stands for election meanwhile
-		c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = time.Second, time.Second, time.Second
-	}
-	w.three(t)
-	poll(t, "raft takes old answers for new", func() bool { return oldAnswers(t, w.leader(t, nil), g) })
-	poll(t, "it reads when it is answered", func() bool { return w.leader(t, nil).Sync(t.Context()) })
-}
+	testbubble.Run(t, func(t *testing.T) {
+		w := newWires()
+		g := &gate{}
+		w.wrap = func(t Transport) Transport { return gated{t, g} }
+		w.three(t)
+		l := w.leader(t, nil)
+		// The leader writes that by itself. Close would wait for such a write at a lock, which holds up this clock.
+		poll(t, "it reads the key of the cluster", func() bool { return l.Sync(t.Context()) && l.fsm.view().key.ID != "" })
 
-// oldAnswers reads at a leader that hears old answers only. It reports false when
-// raft does not believe them, as where the machine was busy for so long that the
-// leader has given up: then nothing was tried.
-func oldAnswers(t *testing.T, l *Store, g *gate) bool {
-	if !l.Sync(t.Context()) {
-		return false
-	}
-	answers, questions := make(chan struct{}), make(chan struct{})
-	defer close(questions)
-	tell := sync.OnceFunc(func() { close(answers) })
-	defer tell()
-	defer g.set(nil, nil)
-	g.set(answers, nil)
-	poll(t, "both have been asked by both loops", func() bool {
-		g.mu.Lock()
-		defer g.mu.Unlock()
-		return len(g.held) == 4 || !l.Leads()
+		answers, questions := make(chan struct{}), make(chan struct{})
+		tell, ask := sync.OnceFunc(func() { close(answers) }), sync.OnceFunc(func() { close(questions) })
+		defer ask()
+		defer tell()
+		g.set(answers, nil)
+		poll(t, "both have been asked by both loops", func() bool {
+			g.mu.Lock()
+			defer g.mu.Unlock()
+			return len(g.held) == 4
+		})
+		g.set(nil, questions)
+
+		read := make(chan error, 1)
+		go func() {
+			_, err := l.askOnce(t.Context())
+			read <- err
+		}()
+		believes := l.run.Load().raft.VerifyLeader()
+		synctest.Wait() // raft counts only answers that come after it has taken the question up
+		tell()
+		if err := believes.Error(); err != nil {
+			t.Fatalf("raft does not take old answers for new, so nothing was tried: %v", err)
+		}
+		if synctest.Wait(); len(read) > 0 {
+			t.Fatalf("a read is answered by what was heard before it: %v", <-read)
+		}
+		ask()
+		if err := <-read; err != nil {
+			t.Errorf("a read that was confirmed: %v", err)
+		}
 	})
-	g.set(nil, questions)
-
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	read := make(chan error, 1)
-	go func() {
-		_, err := l.askOnce(ctx)
-		read <- err
-	}()
-	believes := l.run.Load().raft.VerifyLeader()
-	tell()
-	if believes.Error() != nil {
-		cancel()
-		<-read
-		return false
-	}
-	select {
-	case err := <-read:
-		if err != nil {
-			return false // it does not lead any more
-		}
-		t.Error("a read is answered by what was heard before it")
-	case <-time.After(100 * time.Millisecond):
-		cancel()
-		if err := <-read; err == nil {
-			t.Error("a read is answered that nobody has confirmed")
-		}
-	}
-	return true
 }
 
 // TestSnapshotAfterStart restores snapshots as raft does: the one on disk is older

@@ -52,10 +52,11 @@ func folder(t testing.TB) string {
 	return dir
 }
 
-// command is a program in such a folder.
+// command is a program in such a folder, with its temporary files: a MariaDB that starts removes those of any other
+// that it finds.
 func command(dir, name string, args ...string) *exec.Cmd {
 	c := exec.Command(name, args...)
-	c.Dir, c.SysProcAttr, c.Env = dir, unprivileged(), append(os.Environ(), "HOME="+dir)
+	c.Dir, c.SysProcAttr, c.Env = dir, unprivileged(), append(os.Environ(), "HOME="+dir, "TMPDIR="+dir)
 	return c
 }
 

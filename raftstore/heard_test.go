@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"io"
 	"sync"
@@ -38,11 +39,17 @@ func TestOldAnswersDoNotConfirm(t *testing.T) {
 		})
 		g.set(nil, questions)
 
-		read := make(chan error, 1)
-		go func() {
-			_, err := l.askOnce(t.Context())
-			read <- err
-		}()
+		begin := func(ctx context.Context) <-chan error {
+			read := make(chan error, 1)
+			go func() {
+				_, err := l.askOnce(ctx)
+				read <- err
+			}()
+			return read
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		read, givenUp := begin(t.Context()), begin(ctx)
 		believes := l.run.Load().raft.VerifyLeader()
 		synctest.Wait() // raft counts only answers that come after it has taken the question up
 		tell()
@@ -52,10 +59,15 @@ func TestOldAnswersDoNotConfirm(t *testing.T) {
 		if synctest.Wait(); len(read) > 0 {
 			t.Fatalf("a read is answered by what was heard before it: %v", <-read)
 		}
+		cancel()
+		if err := <-givenUp; err == nil {
+			t.Error("a read is answered that nobody has confirmed")
+		}
 		ask()
 		if err := <-read; err != nil {
 			t.Errorf("a read that was confirmed: %v", err)
 		}
+		poll(t, "it reads when it is answered", func() bool { return l.Sync(t.Context()) })
 	})
 }
 

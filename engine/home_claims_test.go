@@ -29,11 +29,19 @@ type books struct {
 	zero   bool
 	// overtake, unless nil, happens once while a node is about to say that it has a session.
 	overtake atomic.Pointer[func()]
+	late     atomic.Bool // the report that it has overtaken is written
 }
 
-func (d *books) overtaken() {
+// have writes a report that a node has a session.
+func (d *books) have(id string, e entry) {
 	if f := d.overtake.Swap(nil); f != nil {
 		(*f)()
+		defer d.late.Store(true)
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !e.f.Before(d.rows[id].f) {
+		d.rows[id] = e
 	}
 }
 
@@ -93,13 +101,10 @@ func (d desk) Claim(ctx context.Context, id string, durable bool) (engine.Claim,
 
 func (d desk) Settle(id string, f engine.Fence, taken bool, p engine.Presence) {
 	if taken {
-		d.overtaken()
+		d.have(id, entry{d.node, f, p})
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if taken && !f.Before(d.rows[id].f) {
-		d.rows[id] = entry{d.node, f, p}
-	}
 	if c := d.held[id]; c.f == f && c.done != nil {
 		close(c.done)
 		delete(d.held, id)
@@ -116,12 +121,7 @@ func (d desk) Announce(_ context.Context, id string, f engine.Fence, p engine.Pr
 }
 
 func (d desk) Renew(id string, f engine.Fence, p engine.Presence) {
-	d.overtaken()
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if !f.Before(d.rows[id].f) {
-		d.rows[id] = entry{d.node, f, p}
-	}
+	d.have(id, entry{d.node, f, p})
 }
 
 func (d desk) Moved(id string, f engine.Fence, to string) {
@@ -399,6 +399,7 @@ func TestEndOvertakesPresence(t *testing.T) {
 	b := w.e.NewBatch()
 	f.c.Closed(b, nil)
 	b.Flush()
+	until(t, "late report", d.late.Load)
 	until(t, "end of the entry", func() bool { _, ok := d.row("c"); return !ok })
 }
 

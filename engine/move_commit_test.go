@@ -77,15 +77,13 @@ func TestEndOvertakesArrival(t *testing.T) {
 	if s.enter(1) {
 		t.Fatal("the client was let in without its session")
 	}
-	var dropped atomic.Bool
 	m.books.overtake.Store(new(func() {
 		if err := m.nodes[1].e.DropSession("s"); err != nil {
 			t.Error(err)
 		}
-		dropped.Store(true)
 	}))
 	answers.Store(true)
 	m.nodes[1].pass(time.Second)
-	m.until("end of the session", dropped.Load)
+	m.until("late report", m.books.late.Load)
 	m.until("end of its entry", func() bool { _, ok := m.books.row("s"); return !ok })
 }

@@ -17,7 +17,7 @@ func TestCommitsAtOnceAgree(t *testing.T) {
 	m := newFabric(t, 2)
 	s := m.roamer("s")
 	s.enter(0)
-	m.commits = func(_ string, call func() (engine.MoveResult, error)) (engine.MoveResult, error) {
+	m.intercept(func(_ string, call func() (engine.MoveResult, error)) (engine.MoveResult, error) {
 		var calls sync.WaitGroup
 		for range 8 {
 			calls.Go(func() {
@@ -28,7 +28,7 @@ func TestCommitsAtOnceAgree(t *testing.T) {
 		}
 		calls.Wait()
 		return call()
-	}
+	})
 	for i := 1; i <= 200 && !t.Failed(); i++ {
 		m.quiesce()
 		if !s.enter(i%2) || !s.present {
@@ -68,12 +68,12 @@ func TestEndOvertakesArrival(t *testing.T) {
 	s.enter(0)
 	m.quiesce()
 	var answers atomic.Bool
-	m.commits = func(_ string, call func() (engine.MoveResult, error)) (engine.MoveResult, error) {
+	m.intercept(func(_ string, call func() (engine.MoveResult, error)) (engine.MoveResult, error) {
 		if res, err := call(); answers.Load() {
 			return res, err
 		}
 		return engine.MoveResult{}, context.DeadlineExceeded
-	}
+	})
 	if s.enter(1) {
 		t.Fatal("the client was let in without its session")
 	}

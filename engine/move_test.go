@@ -63,12 +63,22 @@ type fabric struct {
 	marks  map[[2]int]bool    // links that the marker of a cut has gone over
 	epochs int
 	guests []*roamer
-	// commits, unless nil, stands between a node that takes a session and the one that has it.
-	commits func(node string, call func() (engine.MoveResult, error)) (engine.MoveResult, error)
 
 	mu      sync.Mutex
 	engines []*engine.Engine // of the nodes that run
 	lives   []life           // of theirs
+	commits interceptor
+}
+
+// interceptor stands between a node that takes a session and the one that has it. Nodes call it from goroutines of
+// their own, also after their client has got its answer.
+type interceptor func(node string, call func() (engine.MoveResult, error)) (engine.MoveResult, error)
+
+// intercept has the commits of moves go through f from now on; nil lets them pass.
+func (m *fabric) intercept(f interceptor) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.commits = f
 }
 
 // life is that of the process of a node: what it asks others ends with it.
@@ -169,8 +179,11 @@ func (s seat) CommitMove(ctx context.Context, node string, r engine.MoveCommit) 
 		}
 		return res, err
 	}
-	if s.m.commits != nil {
-		return s.m.commits(s.node, call)
+	s.m.mu.Lock()
+	through := s.m.commits
+	s.m.mu.Unlock()
+	if through != nil {
+		return through(s.node, call)
 	}
 	return call()
 }
@@ -912,7 +925,7 @@ func TestSessionGoesToNodeBefore(t *testing.T) {
 	var asked atomic.Int32
 	second, given := make(chan struct{}), make(chan struct{})
 	give := sync.OnceFunc(func() { close(given) })
-	m.commits = func(node string, call func() (engine.MoveResult, error)) (engine.MoveResult, error) {
+	m.intercept(func(node string, call func() (engine.MoveResult, error)) (engine.MoveResult, error) {
 		if node == "n2" {
 			if asked.CompareAndSwap(1, 2) { // the client's second node is first to ask, and last to be answered
 				close(second)
@@ -926,7 +939,7 @@ func TestSessionGoesToNodeBefore(t *testing.T) {
 		<-second
 		defer give()
 		return call()
-	}
+	})
 	if s.enter(1) {
 		t.Fatal("the client was let in by a node that does not know whether it has its session")
 	}
@@ -1023,11 +1036,11 @@ func TestWillInMove(t *testing.T) {
 	s.giveUp()
 	asked, late, done := make(chan struct{}), make(chan struct{}), make(chan error, 1)
 	var once sync.Once
-	m.commits = func(_ string, call func() (engine.MoveResult, error)) (engine.MoveResult, error) {
+	m.intercept(func(_ string, call func() (engine.MoveResult, error)) (engine.MoveResult, error) {
 		once.Do(func() { close(asked) })
 		<-late
 		return call()
-	}
+	})
 	go func() { done <- m.nodes[1].e.Adopt(context.Background(), "s", "n0") }()
 	closed := func(c chan struct{}) func() bool {
 		return func() bool {
@@ -1480,13 +1493,13 @@ func TestMoveWhileNodesDisagree(t *testing.T) {
 	s.enter(0)
 	s.subscribe("x", 1)
 	m.quiesce()
-	tries := 0
-	m.commits = func(_ string, call func() (engine.MoveResult, error)) (engine.MoveResult, error) {
-		if tries++; tries <= 5 {
+	var tries atomic.Int32
+	m.intercept(func(_ string, call func() (engine.MoveResult, error)) (engine.MoveResult, error) {
+		if tries.Add(1) <= 5 {
 			return engine.MoveResult{}, nil
 		}
 		return call()
-	}
+	})
 	if !s.enter(1) || !s.present {
 		t.Errorf("let in %t, with its session %t", s.code == packet.Success, s.present)
 	}
@@ -1500,13 +1513,13 @@ func TestUnsureArrivalIsOvertaken(t *testing.T) {
 	p.enter(2)
 	s.subscribe("from/p", 2)
 	m.quiesce()
-	m.commits = func(string, func() (engine.MoveResult, error)) (engine.MoveResult, error) {
+	m.intercept(func(string, func() (engine.MoveResult, error)) (engine.MoveResult, error) {
 		return engine.MoveResult{}, context.DeadlineExceeded
-	}
+	})
 	if s.enter(1) {
 		t.Fatal("the client was let in without its session")
 	}
-	m.commits = nil
+	m.intercept(nil)
 	if !s.enter(2) {
 		t.Fatal("the client was not let in")
 	}
@@ -1528,9 +1541,9 @@ func TestUnsureArrivalFromRemovedNode(t *testing.T) {
 	s := m.roamer("s")
 	s.enter(0)
 	m.quiesce()
-	m.commits = func(string, func() (engine.MoveResult, error)) (engine.MoveResult, error) {
+	m.intercept(func(string, func() (engine.MoveResult, error)) (engine.MoveResult, error) {
 		return engine.MoveResult{}, context.DeadlineExceeded
-	}
+	})
 	if s.enter(1) {
 		t.Fatal("the client was let in without its session")
 	}

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -117,10 +118,9 @@ var kept = []struct {
 	{"github.com/labstack/echo", []string{"impl", "gen"}},
 }
 
-// TestImportsGoDown reads the imports of all packages, tests left out.
-func TestImportsGoDown(t *testing.T) {
-	files := 0
-	err := filepath.WalkDir(".", func(path string, d fs.DirEntry, err error) error {
+// sources calls visit for each Go file of the module.
+func sources(visit func(path string) error) error {
+	return filepath.WalkDir(".", func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
@@ -131,7 +131,34 @@ func TestImportsGoDown(t *testing.T) {
 			}
 			return nil
 		}
-		if !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
+		if !strings.HasSuffix(path, ".go") {
+			return nil
+		}
+		return visit(path)
+	})
+}
+
+// A test that makes its own bubble passes, until the race detector crashes on it one day.
+func TestBubblesGoThroughTestbubble(t *testing.T) {
+	call := regexp.MustCompile(`synctest\.Test\(`)
+	var callers []string
+	err := sources(func(path string) error {
+		text, err := os.ReadFile(path)
+		if call.Match(text) {
+			callers = append(callers, filepath.ToSlash(path))
+		}
+		return err
+	})
+	if want := []string{"internal/testbubble/testbubble.go"}; err != nil || !slices.Equal(callers, want) {
+		t.Errorf("synctest.Test is called in %q (%v), want %q alone: call testbubble.Run", callers, err, want)
+	}
+}
+
+// TestImportsGoDown reads the imports of all packages, tests left out.
+func TestImportsGoDown(t *testing.T) {
+	files := 0
+	err := sources(func(path string) error {
+		if strings.HasSuffix(path, "_test.go") {
 			return nil
 		}
 		f, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.ImportsOnly)

@@ -228,7 +228,8 @@ func (s *Store) RemoveMember(ctx context.Context, id string) error {
 }
 
 func (s *Store) change(f func(*raft.Raft) raft.Future) error {
-	if err := f(s.run.Load().raft).Error(); err != nil {
+	r := s.run.Load()
+	if err := <-r.ask(func() raft.Future { return f(r.raft) }); err != nil {
 		return translate(err)
 	}
 	return nil

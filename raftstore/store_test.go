@@ -641,6 +641,17 @@ func TestCloseWhileWritten(t *testing.T) {
 	closeDuring(t, 16, func(s *Store, caller int) error { return s.SetConfig(t.Context(), Cluster, "k", fmt.Sprint(caller)) })
 }
 
+// TestCloseWhileHandingOver closes a store that is asked to let another node lead.
+func TestCloseWhileHandingOver(t *testing.T) {
+	closeDuring(t, 4, func(s *Store, _ int) error {
+		_ = s.HandOver() // there is nobody to take it
+		if s.isClosed() && !s.Leads() {
+			return ErrClosed
+		}
+		return nil
+	})
+}
+
 // closeDuring closes stores while callers repeat a call: each is answered, and nothing waits for raft afterwards.
 func closeDuring(t *testing.T, callers int, call func(s *Store, caller int) error) {
 	t.Helper()

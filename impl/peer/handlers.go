@@ -32,6 +32,10 @@ const staleHeader = "X-Cluster-Stale"
 // answer that says so is worth more to it than none.
 const syncWait = 400 * time.Millisecond
 
+// syncTries is how often Sync is called for a change: it has the patience of a read,
+// a second, and the node that asks for a change waits up to ten.
+const syncTries = 10
+
 // Latest has the metadata here get what was stored before the call, or notes that
 // the answer may be without.
 func (h *Handlers) Latest(ctx context.Context) {
@@ -257,8 +261,10 @@ func (h *Handlers) PeerSettings(ctx context.Context, r api.PeerSettingsRequestOb
 // PeerReconfigure implements peer_reconfigure. What the node that asks has stored
 // may be still on the way to this one.
 func (h *Handlers) PeerReconfigure(ctx context.Context, _ api.PeerReconfigureRequestObject) (api.PeerReconfigureResponseObject, error) {
-	if !h.Sync(ctx) {
-		return nil, &admin.Error{Kind: admin.NodeDown, Message: "what was stored is not known here yet"}
+	for try := 1; !h.Sync(ctx); try++ {
+		if try == syncTries || ctx.Err() != nil {
+			return nil, &admin.Error{Kind: admin.NodeDown, Message: "what was stored is not known here yet"}
+		}
 	}
 	return api.PeerReconfigure204Response{}, h.do(func(n admin.Node) error { return n.Reconfigure(ctx) })
 }

@@ -37,7 +37,8 @@ type parts struct {
 	local  *admin.Local
 	engine *engine.Engine
 	synced int   // calls of Sync
-	behind bool  // what Sync says
+	behind bool  // Sync fails
+	slow   int   // so many calls of Sync fail first
 	refuse error // of Reconfigure
 }
 
@@ -140,7 +141,7 @@ func (p *parts) serve(t testing.TB) *api.APIClient {
 	t.Helper()
 	h := &peer.Handlers{
 		Node: func() (admin.Node, error) { return p.local, nil },
-		Sync: func(context.Context) bool { p.synced++; return !p.behind },
+		Sync: func(context.Context) bool { p.synced++; return !p.behind && p.synced > p.slow },
 	}
 	failed := func(w http.ResponseWriter, status int, message string) { http.Error(w, message, status) }
 	return client(t, peer.NewRouter(struct {
@@ -495,5 +496,18 @@ func TestStale(t *testing.T) {
 				t.Errorf("%s of a node that is behind %t: marked %t, %v", what, behind, without.Stale(), err)
 			}
 		}
+	}
+}
+
+// A node that needs longer to catch up than a read waits puts a change into effect all the same.
+func TestReconfigureWaits(t *testing.T) {
+	p := newParts(t)
+	p.slow = 3
+	if err := p.remote(t).Reconfigure(t.Context()); err != nil {
+		t.Errorf("a node that is slow: %v", err)
+	}
+	p.behind = true
+	if err := p.remote(t).Reconfigure(t.Context()); admin.KindOf(err) != admin.NodeDown {
+		t.Errorf("a node that does not catch up: got %v, want it down", err)
 	}
 }

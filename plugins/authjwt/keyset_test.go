@@ -137,13 +137,14 @@ func TestKeySet(t *testing.T) {
 
 	i.hangs.Store(true)
 	b.Pass(betweenWant)
+	asked = i.asked.Load()
 	waits := make(chan packet.ReasonCode)
 	go func() {
 		three, _ := newKey(t, "3")
 		_, code := b.Login(plugintest.User("w", "ann", by(t, "3", three)))
 		waits <- code
 	}()
-	for before := i.asked.Load(); i.asked.Load() == before; {
+	for i.asked.Load() == asked {
 		select {
 		case code := <-waits:
 			t.Fatalf("nobody was asked, and the answer is %v", code)

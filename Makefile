@@ -7,7 +7,7 @@ export CGO_ENABLED := 0
 export GOFLAGS := $(shell go env GOFLAGS) -trimpath '-toolexec=env GOGC=400'
 export PATH := $(PATH):$(CURDIR)/bin/.conda
 
-.PHONY: build test race check check-rest setup lint vuln fuzz conformance soak dist licences gen gen-check lint-openapi sdk
+.PHONY: build test race repeat check check-rest setup lint vuln fuzz conformance soak dist licences gen gen-check lint-openapi sdk
 
 # build makes the static binary as dist does, and type-checks it for other systems.
 build:
@@ -30,8 +30,14 @@ setup:
 # race runs the tests of everything that shares memory under the race detector. What hashes passwords and reads YAML only
 # computes, and is not watched: that takes more than half of the start of a node. The long ones come first.
 UNWATCHED = -gcflags=golang.org/x/crypto/blowfish=-race=false -gcflags=github.com/oasdiff/yaml3=-race=false
+RACED = ./cluster ./node ./conformance/connectors ./raftstore ./config ./ctl ./engine/... ./impl/... ./conformance/mqtt ./plugins/... ./internal/testbubble
 race:
-	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(TEST) -race $(UNWATCHED) -short ./cluster ./node ./conformance/connectors ./raftstore ./config ./ctl ./engine/... ./impl/... ./conformance/mqtt ./plugins/... ./internal/testbubble
+	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(TEST) -race $(UNWATCHED) -short $(RACED)
+
+# repeat looks for rare failures: it repeats each of those tests for REPEAT seconds. RACED and RUN choose packages and tests.
+REPEAT ?= 3
+repeat:
+	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 BUILD='$(UNWATCHED)' tools/repeat.sh $(REPEAT) $(RACED)
 
 # check is what has to hold before a change lands; check-rest is check without the tests, for CI, which runs them first.
 check: test check-rest

@@ -1,0 +1,40 @@
+#!/usr/bin/env bash
+# Repeats each test of the given packages on its own under the race detector, for about $1 seconds a test and once at least.
+# A fault that shows in one run of a hundred passes ten runs of the whole suite; most tests take milliseconds and show it here.
+# RUN chooses tests by a pattern. What failed is printed whole, and the script goes on.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+budget=$(($1 * 1000000)) # µs
+shift
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+now() { echo "${EPOCHREALTIME/[.,]/}"; }
+
+# repeat runs a test in series that grow, on one processor and on several.
+repeat() {
+	local begun took count=1 runs=0 cpus=(2 4 1) series=0
+	begun=$(now)
+	while :; do
+		if ! "$work/test" -test.short -test.run="^$1\$" -test.count=$count -test.cpu="${cpus[series++ % 3]}" -test.failfast -test.timeout=10m >"$work/out" 2>&1; then
+			cat "$work/out"
+			echo "FAIL $package $1 within $((runs + count)) runs"
+			return 1
+		fi
+		runs=$((runs + count)) took=$(($(now) - begun))
+		count=$(((budget - took) * runs / took))
+		if ((count < 1)); then break; fi
+		count=$((count < 8 * runs ? count : 8 * runs))
+	done
+	echo "ok   $package $1 $runs runs"
+}
+
+failed=0
+while read -r package dir; do
+	go test -vet=off -race ${BUILD:-} -c -o "$work/test" "$package"
+	pushd "$dir" >/dev/null
+	for name in $("$work/test" -test.list="${RUN:-.}" | grep '^Test'); do
+		repeat "$name" </dev/null || failed=1
+	done
+	popd >/dev/null
+done < <(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}} {{.Dir}}{{end}}' "$@")
+exit $failed

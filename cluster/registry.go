@@ -237,6 +237,7 @@ func (r *Registry) Self() string { return r.o.Self }
 // Claim implements [engine.Homes].
 func (r *Registry) Claim(ctx context.Context, clientID string, durable bool) (engine.Claim, error) {
 	token := r.o.Boot + "." + strconv.FormatUint(r.tokens.Add(1), 36)
+	var why error // of the last try
 	for pause := 5 * time.Millisecond; ; pause = min(2*pause, 100*time.Millisecond) {
 		v := r.view.Load()
 		if v.epoch == 0 {
@@ -260,10 +261,13 @@ func (r *Registry) Claim(ctx context.Context, clientID string, durable bool) (en
 				err = errNotOwner
 			}
 		}
+		if why == nil || !errors.Is(err, ctx.Err()) { // one that the caller's end has cut short says nothing
+			why = err
+		}
 		select {
 		case <-ctx.Done():
 			r.stats.refused.Add(1)
-			return engine.Claim{}, fmt.Errorf("%w: %w", ctx.Err(), err)
+			return engine.Claim{}, fmt.Errorf("%w: %w", ctx.Err(), why)
 		case <-r.ctx.Done():
 			return engine.Claim{}, r.ctx.Err()
 		case <-time.After(pause):

@@ -35,6 +35,7 @@ type hall struct {
 
 	pulled  atomic.Pointer[func(by, of string, epoch uint64)] // is called when a page is asked for, before the answer arrives
 	turning atomic.Pointer[func(node string)]                 // is called between a new view and its shards
+	asked   atomic.Pointer[func()]                            // is called when claims go to another node, before they arrive
 }
 
 // willBook counts wills by text.
@@ -208,6 +209,9 @@ func (w wires) to(node string) (*Registry, error) {
 }
 
 func (w wires) Claim(_ context.Context, node string, epoch uint64, claims []HomeClaim) ([]HomeGrant, error) {
+	if f := w.h.asked.Load(); f != nil {
+		(*f)()
+	}
 	r, err := w.to(node)
 	if err != nil {
 		return nil, err
@@ -539,9 +543,20 @@ func TestLapse(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	short, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
-	defer cancel()
-	if c, err := n[1].reg.Claim(short, id, true); !errors.Is(err, errBusy) {
+	// The caller gives up while its second question is on the way: the error names what the first was answered.
+	short, giveUp := context.WithCancel(ctx)
+	defer giveUp()
+	var questions atomic.Int32
+	returned := make(chan struct{})
+	h.asked.Store(new(func() {
+		if questions.Add(1) == 2 {
+			giveUp()
+			<-returned
+		}
+	}))
+	c, err := n[1].reg.Claim(short, id, true)
+	close(returned)
+	if !errors.Is(err, errBusy) {
 		t.Fatalf("a claim while another is not settled: got %+v, %v", c, err)
 	}
 	h.skew.Store(int64(claimLapse))

@@ -379,10 +379,8 @@ func TestPresence(t *testing.T) {
 		t.Errorf("presence %+v, want none: the will is published", r.p)
 	}
 	f, _ = w.claimant(t, will)
-	f.say(&packet.Disconnect{})
-	if r, ok := d.row("c"); !ok || r.p.Will != nil {
-		t.Errorf("presence %+v, want none: the client has taken its will back", r.p)
-	}
+	f.say(&packet.Disconnect{}) // the goroutine that has let the client in may be the one that reads it
+	until(t, "entry without the will that was taken back", func() bool { r, ok := d.row("c"); return ok && r.p.Will == nil })
 }
 
 // A session ends while the registry is told of its will. What stayed there would be published when the node dies.

@@ -3,6 +3,7 @@ package mqtt
 import (
 	"bytes"
 	"fmt"
+	"strconv"
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
@@ -93,12 +94,14 @@ func TestResubscribe(t *testing.T) {
 		for range n {
 			pub.expect(wire.TypePuback)
 		}
-		next, subacks, retained, last := 0, 0, 0, false
-		for next < n || !last {
+		// The order holds for each QoS: those of QoS 0 do not wait for a full window.
+		came, latest := map[int]bool{}, [3]int{-1, -1, -1}
+		subacks, retained, last := 0, 0, false
+		for len(came) < n || !last {
 			p, err := c.tryRead()
 			switch {
 			case err != nil:
-				t.Fatalf("after %d of %d messages, %d of %d SUBACKs and %d times the retained message: %v", next, n, subacks, replacements, retained, err)
+				t.Fatalf("after %d of %d messages, %d of %d SUBACKs and %d times the retained message: %v", len(came), n, subacks, replacements, retained, err)
 			case p.Type == wire.TypeSuback:
 				subacks++
 			case p.Type == wire.TypePubrel:
@@ -108,10 +111,12 @@ func TestResubscribe(t *testing.T) {
 			case p.Retain && p.Payload == "kept":
 				retained++
 				last = subacks == replacements
-			case !p.Retain && p.Payload == fmt.Sprint(next):
-				next++
 			default:
-				t.Fatalf("got %q (RETAIN %v), want message %d", p.Payload, p.Retain, next)
+				i, err := strconv.Atoi(p.Payload)
+				if err != nil || p.Retain || i >= n || came[i] || i <= latest[p.QoS] {
+					t.Fatalf("got %q (RETAIN %v) with QoS %d, want a new message after %d", p.Payload, p.Retain, p.QoS, latest[p.QoS])
+				}
+				came[i], latest[p.QoS] = true, i
 			}
 			switch {
 			case p.Type != wire.TypePublish:

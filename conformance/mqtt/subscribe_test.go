@@ -94,10 +94,10 @@ func TestResubscribe(t *testing.T) {
 		for range n {
 			pub.expect(wire.TypePuback)
 		}
-		// The order holds for each QoS: those of QoS 0 do not wait for a full window.
-		came, latest := map[int]bool{}, [3]int{-1, -1, -1}
-		subacks, retained, last := 0, 0, false
-		for len(came) < n || !last {
+		// Messages of QoS 0 do not wait for a full window: they alone may overtake, and not each other.
+		came, latest0 := map[int]bool{}, -1
+		next, subacks, retained, last := 0, 0, 0, false
+		for next < n || !last {
 			p, err := c.tryRead()
 			switch {
 			case err != nil:
@@ -113,10 +113,16 @@ func TestResubscribe(t *testing.T) {
 				last = subacks == replacements
 			default:
 				i, err := strconv.Atoi(p.Payload)
-				if err != nil || p.Retain || i >= n || came[i] || i <= latest[p.QoS] {
-					t.Fatalf("got %q (RETAIN %v) with QoS %d, want a new message after %d", p.Payload, p.Retain, p.QoS, latest[p.QoS])
+				if err != nil || p.Retain || i >= n || came[i] || p.QoS == 0 && i <= latest0 || p.QoS > 0 && i != next {
+					t.Fatalf("got %q (RETAIN %v) with QoS %d, want message %d, or one after %d with QoS 0", p.Payload, p.Retain, p.QoS, next, latest0)
 				}
-				came[i], latest[p.QoS] = true, i
+				if p.QoS == 0 {
+					latest0 = i
+				}
+				came[i] = true
+				for came[next] {
+					next++
+				}
 			}
 			switch {
 			case p.Type != wire.TypePublish:

@@ -28,13 +28,18 @@ repeat() {
 	echo "ok   $package $1 $runs runs"
 }
 
-failed=0
+failed=0 tests=0
 while read -r package dir; do
 	go test -vet=off -race ${BUILD:-} -c -o "$work/test" "$package"
 	pushd "$dir" >/dev/null
 	for name in $("$work/test" -test.list="${RUN:-.}" | grep '^Test'); do
+		tests=$((tests + 1))
 		repeat "$name" </dev/null || failed=1
 	done
 	popd >/dev/null
 done < <(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}} {{.Dir}}{{end}}' "$@")
+if ((tests == 0)); then
+	echo "repeat: no test of $* matches ${RUN:-.}" >&2
+	exit 1
+fi
 exit $failed

@@ -1,0 +1,21 @@
+package testkit
+
+import (
+	"runtime"
+	"testing"
+	"testing/synctest"
+)
+
+// Bubble is [synctest.Test], limited to one CPU when the race detector is on. A test that calls it must not be parallel.
+//
+// The runtime has one race context for all timers of a bubble, and fires a timer that is already due in the goroutine
+// that asks for it. Two CPUs that do so at once corrupt the context, and the process ends with "ThreadSanitizer: CHECK
+// failed" (go.dev/issue/78156). Races are still found on one CPU, because the detector looks at what orders two
+// accesses, not at whether they overlap.
+func Bubble(t *testing.T, test func(*testing.T)) {
+	t.Helper()
+	if Race {
+		defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	}
+	synctest.Test(t, test)
+}

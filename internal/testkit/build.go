@@ -1,0 +1,90 @@
+package testkit
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"sync"
+	"testing"
+)
+
+// Root returns the directory of the module. It is found from the directory in which the process started, so a test
+// may change its working directory.
+func Root() string { return root }
+
+var root = func() string {
+	start, _ := os.Getwd() // on failure, paths below the root are not found and say so
+	for dir := start; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
+		if _, err := os.Stat(filepath.Join(dir, "go.mod")); err == nil {
+			return dir
+		}
+	}
+	return start
+}()
+
+// Target describes a program to build.
+type Target struct {
+	Name    string   // file name of the program; different targets need different names
+	Package string   // relative to Dir
+	Dir     string   // the module to build in; empty for this one
+	Flags   []string // further flags of go build
+
+	// Static builds as a release does. Without it the build uses the same settings, and so the same cache entries,
+	// as the tests and "go run .".
+	Static bool
+}
+
+// GoBuild builds a target and writes the program to path.
+func GoBuild(target Target, path string) error {
+	args, env := []string{"build", "-ldflags=-s -w", "-o", path}, os.Environ()
+	if target.Static {
+		args, env = append(args, "-trimpath"), append(env, "CGO_ENABLED=0")
+	}
+	cmd := exec.Command("go", slices.Concat(args, target.Flags, []string{target.Package})...)
+	cmd.Dir, cmd.Env = Root(), env
+	if target.Dir != "" {
+		cmd.Dir = target.Dir
+	}
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("go build %s: %w\n%s", target.Package, err, out)
+	}
+	return nil
+}
+
+// builds maps the name of a target to a func() (string, error) that builds it once in this process.
+var builds sync.Map
+
+// Build returns the path of an up-to-date program in bin/test. The tests of all packages share it: the first to ask
+// links it, and for the others the go command only finds that nothing has changed.
+func Build(t testing.TB, target Target) string {
+	t.Helper()
+	once, _ := builds.LoadOrStore(target.Name, sync.OnceValues(func() (string, error) { return buildShared(target) }))
+	path, err := once.(func() (string, error))()
+	Must(t, err)
+	return path
+}
+
+func buildShared(target Target) (path string, err error) {
+	path = filepath.Join(Root(), "bin", "test", target.Name)
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+		return "", err
+	}
+	f, err := os.OpenFile(path+".lock", os.O_CREATE|os.O_RDONLY, 0o644)
+	if err != nil {
+		return "", err
+	}
+	defer func() { err = errors.Join(err, f.Close()) }()
+	if err := lock(f); err != nil {
+		return "", fmt.Errorf("lock %s: %w", f.Name(), err)
+	}
+	return path, GoBuild(target, path)
+}
+
+// Lacewing returns the path of the broker, built from this tree.
+func Lacewing(t testing.TB) string {
+	t.Helper()
+	return Build(t, Target{Name: "lacewing", Package: "."})
+}

@@ -1,0 +1,41 @@
+package testkit
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+)
+
+// Program returns the path of another project's program. It looks on the PATH, in bin/.conda, and where Debian keeps
+// servers. Only integration tests may call it, because "make test" needs nothing but Go.
+func Program(t testing.TB, name string) string {
+	t.Helper()
+	if !Integration {
+		t.Fatalf("this test needs %s, so its file must begin with //go:build integration", name)
+	}
+	postgres, _ := filepath.Glob("/usr/lib/postgresql/*/bin") // the pattern is valid
+	for _, dir := range append([]string{"", filepath.Join(Root(), "bin", ".conda"), "/usr/sbin", "/usr/local/sbin"}, postgres...) {
+		if path, err := exec.LookPath(filepath.Join(dir, name)); err == nil {
+			return path
+		}
+	}
+	Missing(t, name)
+	return ""
+}
+
+// Missing fails a test because something that "make setup" installs is not there.
+func Missing(t testing.TB, what string) {
+	t.Helper()
+	t.Fatalf("%s is not installed: run make setup", what)
+}
+
+// Unavailable ends an integration test that needs what no installation can provide, such as root privileges or FUSE.
+// It skips the test, except in CI, where every test must run.
+func Unavailable(t testing.TB, why string) {
+	t.Helper()
+	if !Integration || os.Getenv("CI") != "" {
+		t.Fatal(why)
+	}
+	t.Skip(why)
+}

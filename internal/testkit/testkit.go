@@ -1,0 +1,31 @@
+// Package testkit holds what the tests of all packages share: polling, child processes, built programs, certificates,
+// reserved ports and a simulated clock. It imports only the standard library, so any package may use it.
+//
+// Functions that take a [testing.TB] end the test on failure and clean up when the test ends. [Poll], [Launch] and
+// [GoBuild] return errors instead, for fault injectors and benchmarks that run outside a test's goroutine.
+package testkit
+
+import (
+	"os"
+	"testing"
+	"time"
+)
+
+// Timeout bounds every wait. It is long enough for a starved machine, and a passing test never waits for it.
+const Timeout = 2 * time.Minute
+
+// Must ends the test if err is not nil.
+func Must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// WriteFile writes a file that other users can read, because servers under test may drop their privileges. It returns
+// the path.
+func WriteFile(t testing.TB, path string, data []byte) string {
+	t.Helper()
+	Must(t, os.WriteFile(path, data, 0o644))
+	return path
+}

@@ -5,14 +5,14 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"sync/atomic"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/certfile"
 )
 
-// TLS says how a listener encrypts. The files are in PEM format.
+// TLS says how a listener encrypts. The files are in PEM or DER format.
 type TLS struct {
 	CertFile string // the server's certificate, followed by intermediate ones
 	KeyFile  string
@@ -20,7 +20,8 @@ type TLS struct {
 	// first: one with an RSA key beside one with ECDSA.
 	Others []KeyPair
 	// CAFile has the certificates that client certificates are checked
-	// against. Empty with Verify means those of the system.
+	// against. Empty with Verify means those of the system. Intermediate
+	// certificates that CertFile lacks are also taken from it.
 	CAFile string
 	// Verify asks clients for a certificate and checks what they send;
 	// RequireCert refuses those that send none. RequireCert implies Verify.
@@ -51,7 +52,7 @@ func loadCertificates(o TLS) (*certificates, error) {
 
 // replace reads everything anew, and changes nothing if there is an error.
 func (c *certificates) replace(o TLS) error {
-	cfg, err := o.Config()
+	cfg, err := o.Renew(c.now.Load())
 	if err != nil {
 		return err
 	}
@@ -64,6 +65,19 @@ func (c *certificates) replace(o TLS) error {
 // certificate again.
 func (c *certificates) config() *tls.Config { return c.now.Load() }
 
+// Renew is Config for a server that is using current, which may be nil. It also rejects a
+// certificate chain that is the current one with its end cut off.
+func (o TLS) Renew(current *tls.Config) (*tls.Config, error) {
+	cfg, err := o.Config()
+	if err != nil || current == nil || len(current.Certificates) == 0 || len(cfg.Certificates) == 0 {
+		return cfg, err
+	}
+	if err := certfile.CheckReplacement(current.Certificates[0], cfg.Certificates[0]); err != nil {
+		return nil, fmt.Errorf("certificate file %s: %w", o.CertFile, err)
+	}
+	return cfg, nil
+}
+
 // Config reads the files and makes the configuration of a server.
 func (o TLS) Config() (*tls.Config, error) {
 	if o.CertFile == "" || o.KeyFile == "" {
@@ -71,9 +85,9 @@ func (o TLS) Config() (*tls.Config, error) {
 	}
 	var certs []tls.Certificate
 	for _, p := range append([]KeyPair{{o.CertFile, o.KeyFile}}, o.Others...) {
-		cert, err := tls.LoadX509KeyPair(p.CertFile, p.KeyFile)
+		cert, err := certfile.LoadPair(p.CertFile, p.KeyFile, o.CAFile)
 		if err != nil {
-			return nil, fmt.Errorf("read certificate %s and key %s: %w", p.CertFile, p.KeyFile, err)
+			return nil, err
 		}
 		certs = append(certs, cert)
 	}
@@ -99,13 +113,9 @@ func (o TLS) Config() (*tls.Config, error) {
 			cfg.ClientAuth = tls.RequireAndVerifyClientCert
 		}
 		if o.CAFile != "" {
-			pem, err := os.ReadFile(o.CAFile)
-			if err != nil {
-				return nil, fmt.Errorf("read CA certificates: %w", err)
-			}
-			cfg.ClientCAs = x509.NewCertPool()
-			if !cfg.ClientCAs.AppendCertsFromPEM(pem) {
-				return nil, fmt.Errorf("read CA certificates: no certificate in %s", o.CAFile)
+			var err error
+			if cfg.ClientCAs, err = certfile.LoadPool(o.CAFile); err != nil {
+				return nil, err
 			}
 		}
 	}

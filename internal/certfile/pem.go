@@ -1,0 +1,86 @@
+package certfile
+
+import (
+	"encoding/base64"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/internal/textfile"
+)
+
+const beginMarker = "-----BEGIN "
+
+var (
+	marker      = regexp.MustCompile(`-----(BEGIN|END) ([A-Z0-9 #]+)-----`)
+	commentLine = regexp.MustCompile(`(?m)^[ \t]*#.*$`)
+)
+
+// Blocks returns the PEM blocks of a file. It returns no blocks and no error for data that
+// contains no PEM.
+//
+// Unlike [pem.Decode], it reports a damaged block instead of skipping it. It accepts a byte
+// order mark, UTF-16, any line ends, indentation, and blocks that share a line. Lines that
+// begin with # are comments.
+func Blocks(data []byte) ([]*pem.Block, error) {
+	text := strings.ReplaceAll(textfile.Decode(data), `\n`, " ") // as copied from JSON
+	text = commentLine.ReplaceAllString(text, "")
+	if !strings.Contains(text, "-----BEGIN") && !strings.Contains(text, "-----END") {
+		return nil, nil
+	}
+	if strings.Contains(text, "\x00\x00") { // a single one ends the files of some embedded tools
+		return nil, errors.New("contains zero bytes: the file is damaged or was not written completely")
+	}
+	fail := func(offset int, format string, args ...any) error {
+		return fmt.Errorf("line %d: %s", 1+strings.Count(text[:offset], "\n"), fmt.Sprintf(format, args...))
+	}
+	var blocks []*pem.Block
+	done := 0 // where the previous block ends
+	for markers := marker.FindAllStringSubmatchIndex(text, -1); len(markers) > 0; markers = markers[2:] {
+		begin := markers[0]
+		kind, before := text[begin[4]:begin[5]], text[done:begin[0]]
+		if text[begin[2]:begin[3]] == "END" {
+			return nil, fail(begin[0], "END %s has no matching BEGIN line", kind)
+		}
+		if at := strings.Index(before, "-----BEGIN"); at >= 0 {
+			return nil, fail(done+at, "the BEGIN line is damaged")
+		}
+		// The text may be an attempt to disable the block, so the block must not be used.
+		if strings.Trim(before[strings.LastIndexByte(before, '\n')+1:], " \t\"'\x00\ufeff") != "" {
+			return nil, fail(begin[0], "unexpected text before BEGIN %s", kind)
+		}
+		if len(markers) < 2 || text[markers[1][0]:markers[1][1]] != "-----END "+kind+"-----" {
+			return nil, fail(begin[0], "the %s block has no END line: the file is truncated", kind)
+		}
+		block, ok := decodeBlock(kind, text[begin[1]:markers[1][0]])
+		if !ok {
+			return nil, fail(begin[0], "the %s block is not valid base64: it is damaged or truncated", kind)
+		}
+		blocks, done = append(blocks, block), markers[1][1]
+	}
+	rest := strings.TrimSpace(text[done:])
+	if strings.Contains(rest, "-----BEGIN") || rest != "" && strings.HasPrefix(beginMarker, rest) {
+		return nil, fail(done+strings.Index(text[done:], "-"), "the BEGIN line is incomplete: the file is truncated")
+	}
+	return blocks, nil
+}
+
+// decodeBlock decodes the text between the BEGIN and END markers.
+func decodeBlock(kind, body string) (*pem.Block, bool) {
+	block := &pem.Block{Type: kind, Headers: map[string]string{}}
+	var encoded strings.Builder
+	for line := range strings.Lines(body) {
+		if name, value, ok := strings.Cut(line, ":"); ok {
+			block.Headers[strings.TrimSpace(name)] = strings.TrimSpace(value)
+			continue
+		}
+		for word := range strings.FieldsSeq(line) {
+			encoded.WriteString(word)
+		}
+	}
+	var err error
+	block.Bytes, err = base64.StdEncoding.DecodeString(encoded.String())
+	return block, err == nil
+}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
 )
 
 // Table is the set of all keys of a node. It is immutable.
@@ -28,6 +29,11 @@ type pattern struct {
 	wild   int
 	key    *Key
 }
+
+// claimLevel is the pattern level that stands for a name from outside the
+// configuration, the name of a JWT claim. It must be the last level, and it
+// matches the whole rest of a key, including dots, colons and slashes.
+const claimLevel = "$claim"
 
 // NewTable assembles the table of a node. It refuses names that are given
 // twice, as name or alias, and keys that do not hold together (a default that
@@ -137,9 +143,8 @@ func (t *Table) find(name string) (target, bool) {
 		p := &t.patterns[i]
 		if inst, ok := p.match(levels); ok {
 			canonical := instanceName(p.key.Name, inst)
-			if strings.Contains(canonical, "$") { // a second pattern level
-				second := p.wild + 1 + slices.Index(p.levels[p.wild+1:], "$N")
-				canonical = instanceName(canonical, levels[second])
+			if second := slices.Index(p.levels[p.wild+1:], "$N"); second >= 0 {
+				canonical = instanceName(canonical, levels[p.wild+1+second])
 			}
 			return target{key: p.key, name: canonical, instance: inst}, true
 		}
@@ -148,6 +153,13 @@ func (t *Table) find(name string) (target, bool) {
 }
 
 func (p *pattern) match(levels []string) (string, bool) {
+	if p.levels[p.wild] == claimLevel {
+		if len(levels) <= p.wild || !slices.Equal(levels[:p.wild], p.levels[:p.wild]) {
+			return "", false
+		}
+		claim := strings.Join(levels[p.wild:], ".")
+		return claim, claim != "" && claim != claimLevel && !strings.ContainsFunc(claim, unicode.IsControl)
+	}
 	if len(levels) != len(p.levels) {
 		return "", false
 	}
@@ -177,6 +189,31 @@ func validInstance(s string) bool {
 	return s != ""
 }
 
+// instanceOf returns what the pattern level holds in a concrete name of k.
+func (k *Key) instanceOf(name string) string {
+	levels := strings.Split(name, ".")
+	if k.levels[k.wild] == claimLevel {
+		return strings.Join(levels[k.wild:], ".")
+	}
+	return levels[k.wild]
+}
+
+// variableKey returns the key that an environment variable names, given the
+// variable's name without its prefix. Keys are lower case, except that a claim
+// name keeps its spelling unless it is written in capitals only.
+func (t *Table) variableKey(variable string) string {
+	written := strings.ReplaceAll(variable, "__", ".")
+	key := strings.ToLower(written)
+	tg, ok := t.find(key)
+	if !ok || !strings.HasSuffix(tg.key.Name, "."+claimLevel) {
+		return key
+	}
+	if claim := tg.key.instanceOf(written); claim != strings.ToUpper(claim) {
+		return instanceName(tg.key.Name, claim)
+	}
+	return key
+}
+
 // wildLevel is the index of the pattern level of a name, -1 without one.
 func wildLevel(name string) int {
 	return slices.IndexFunc(strings.Split(name, "."), func(l string) bool { return strings.HasPrefix(l, "$") })
@@ -202,9 +239,18 @@ func (t *Table) nearest(name string) string {
 	levels := strings.Split(name, ".")
 	for i := range t.patterns {
 		p := &t.patterns[i]
-		if p.wild < len(levels) {
-			try(instanceName(strings.Join(p.levels, "."), levels[p.wild]))
+		if p.wild >= len(levels) {
+			continue
 		}
+		instance := levels[p.wild]
+		if p.levels[p.wild] == claimLevel {
+			instance = p.key.instanceOf(name)
+		}
+		candidate := instanceName(strings.Join(p.levels, "."), instance)
+		if candidate == name { // only the instance is invalid
+			return p.key.Name
+		}
+		try(candidate)
 	}
 	// A name whose last level is right needs no more likeness than that.
 	if best == "" && len(levels) > 1 {

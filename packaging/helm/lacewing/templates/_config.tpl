@@ -50,6 +50,19 @@ cluster.tls.cacertfile: {value: /etc/lacewing/cluster-tls/ca.crt}
 {{- range $key, $ref := .Values.secretConfig }}
   {{- if hasKey $keys $key }}{{ fail (printf "secretConfig: %s is set by the chart or in config" $key) }}{{ end }}
   {{- $_ := set $keys $key (dict "valueFrom" (dict "secretKeyRef" $ref)) }}
+{{- end }}
+{{- /* A variable name cannot hold every claim name, so such a claim becomes a numbered pair of keys. */}}
+{{- $number := 1000 }}
+{{- range $key := keys $keys | sortAlpha }}
+  {{- $claim := trimPrefix "auth.jwt.verify_claims." $key }}
+  {{- if and (ne $claim $key) (not (regexMatch "^[a-z0-9]+([_-][a-z0-9]+)*$" $claim)) }}
+    {{- $number = add1 $number }}
+    {{- $pair := printf "auth.jwt.claim.%d" $number }}
+    {{- if hasKey $keys (print $pair ".name") }}{{ fail (printf "config: %s.name is set by the chart" $pair) }}{{ end }}
+    {{- $_ := set $keys (print $pair ".name") (dict "value" (replace "$" "$$" $claim)) }}
+    {{- $_ := set $keys (print $pair ".value") (get $keys $key) }}
+    {{- $_ := unset $keys $key }}
+  {{- end }}
 {{- end -}}
 - name: POD_NAME
   valueFrom: {fieldRef: {fieldPath: metadata.name}}

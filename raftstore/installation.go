@@ -1,0 +1,41 @@
+package raftstore
+
+import "context"
+
+// upgradedName is the name of no plugin. Its state in the scope of the cluster records whether
+// the installation was upgraded. Earlier releases replicate that row and never read it, and
+// [Store.HasOwn] does not count it.
+const upgradedName = "$upgraded"
+
+// Upgraded reports whether the installation was created by a release that did not record its
+// origin. Such an installation keeps defaults that a new one no longer has. The answer is part
+// of the metadata, so all nodes of a cluster agree, and a backup carries it.
+func (v View) Upgraded() bool {
+	if upgraded, recorded := v.s.states.get(pairKey(Cluster, upgradedName)); recorded {
+		return upgraded
+	}
+	// The origin is recorded before anything else, so other rows come from an earlier release.
+	return v.s.users.len()+v.s.apps.len() > 0
+}
+
+// RecordOrigin records the answer of [View.Upgraded] unless it is recorded already. Call it
+// before the first user or application is created. oldDir says that an earlier release created
+// this node's data directory. Error: [ErrNoLeader].
+func (s *Store) RecordOrigin(ctx context.Context, oldDir bool) error {
+	recorded := func() bool {
+		_, ok := s.fsm.view().states.get(pairKey(Cluster, upgradedName))
+		return ok
+	}
+	if recorded() {
+		return nil
+	}
+	// A node that has just joined must not take its empty view for a new installation.
+	if err := s.AwaitLeader(ctx, s.o.WriteWait); err != nil {
+		return err
+	}
+	upgraded := oldDir || s.View().Upgraded()
+	if recorded() {
+		return nil
+	}
+	return s.do(ctx, cmdPluginState, pluginState{Cluster, upgradedName, upgraded, s.limits.Plugins + 1})
+}

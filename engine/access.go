@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"errors"
 	"net/netip"
 	"time"
 
@@ -73,6 +74,10 @@ type Decision struct {
 	IDOnly   bool
 	ClientID string // with Allow: replaces the client id unless empty
 	Username string // with Allow: replaces the user name unless empty
+	// ExactUsername and ExactClientID say with Allow that the authenticator compared the name byte for byte, or did not
+	// look at it. Otherwise it may have accepted another spelling, as many databases do, and deny rules and bans apply
+	// to all spellings of the name (see package fold).
+	ExactUsername, ExactClientID bool
 	// Rules come with Allow from who has decided, as the claims of a token do: they are asked before all others. nil:
 	// none.
 	Rules Authorizer
@@ -104,24 +109,44 @@ type Authorizer interface {
 	Authorize(c *ClientInfo, action Action, topic string) Verdict
 }
 
-// A RuleSource gets the access rules of a client from somewhere else, such as a database. What it gave decides about
-// all topics of the connection until Settings.ACLCache.TTL is over, and is fetched anew when the client needs it next.
+// ErrUnreachable marks the error of a RuleSource or TopicSource whose server could not be reached or did not answer.
+// Every other error means that the server answered with an error, or with something unusable.
+var ErrUnreachable = errors.New("server unreachable")
+
+// Unreachable returns an error with the text of err that matches both err and ErrUnreachable. It returns nil for nil.
+func Unreachable(err error) error {
+	if err == nil {
+		return nil
+	}
+	return unreachableError{err}
+}
+
+type unreachableError struct{ error }
+
+func (u unreachableError) Unwrap() []error { return []error{u.error, ErrUnreachable} }
+
+// A RuleSource fetches the access rules of a client from elsewhere, such as a database. The rules decide about all
+// topics of the connection until Settings.ACLCache.TTL expires, and are fetched again when the client next needs them.
 // The client waits meanwhile.
+//
+// An error leaves the authorization unknown, which is neither Allow nor Deny. The engine asks again until
+// AuthLimits.Timeout has passed, and then fails the packet without acknowledging it as a success.
 type RuleSource interface {
-	// FetchRules gives the rules of c, or nil if there are none: then the next link decides, as where rules say Ignore.
-	// It may block until ctx ends. An error says that nobody knows: the rules that it gave before hold on, and
-	// OnFailure where there were none.
+	// FetchRules returns the rules of c, or nil if there are none: then the next link decides, as where rules say
+	// Ignore. It may block until ctx ends. While it returns ErrUnreachable, the rules that it returned earlier for the
+	// connection stay in force.
 	FetchRules(ctx context.Context, c *ClientInfo) (Authorizer, error)
-	// OnFailure is Ignore or Deny.
+	// OnFailure returns Deny to fail closed, or Ignore to let the next link decide while the server is unreachable.
+	// Ignore applies only to ErrUnreachable and to a call that outlasts AuthLimits.Timeout.
 	OnFailure() Verdict
 }
 
-// A TopicSource has to ask somebody about each topic, such as a web service. The client waits meanwhile; the cache of
-// decisions (Settings.ACLCache) keeps what came of it.
+// A TopicSource asks about each topic elsewhere, such as at a web service. The client waits meanwhile, and the decision
+// is cached (Settings.ACLCache). Errors are handled like those of a RuleSource.
 type TopicSource interface {
-	// AskTopic may block until ctx ends. An error says that nobody knows: OnFailure stands for the answer.
+	// AskTopic may block until ctx ends. With an error, the verdict is not used.
 	AskTopic(ctx context.Context, c *ClientInfo, action Action, topic string) (Verdict, error)
-	// OnFailure is Ignore or Deny.
+	// OnFailure is as for a RuleSource.
 	OnFailure() Verdict
 }
 

@@ -5,30 +5,34 @@
 //	{deny, all, subscribe, ["$SYS/#", {eq, "#"}]}.
 //	{allow, all}.
 //
-// The first rule that matches decides. A rule names who it is about (all, a user name, a client id, an address or
-// network, or several of these with 'and' and 'or'), what they do (subscribe, publish or pubsub) and the topics:
-// filters, or {eq, Topic}, which is compared. A level that is %u or %c stands for the user name or client id, which is
-// never a wildcard (topic.Fill). A rule that denies may have {overlap, Filter}: all that could bring one of its topics.
+// The first rule that matches decides. A rule names its clients (all, a username, a client ID, an address or network,
+// or several of these with 'and' and 'or'), an action (subscribe, publish or pubsub) and topics: filters, or
+// {eq, Topic}, which is compared. A deny rule may have {overlap, Filter}: every filter that could bring one of its
+// topics. A level that is %u or %c stands for the username or client ID; [Rule] lists the placeholders in ${...}, which
+// also count within a level.
 //
-// A rule that allows errs to the side of no, one that denies too:
+// In doubt, an allow rule does not match and a deny rule does:
 //
 //   - What a client subscribes to is allowed by a filter that covers all of it: a/+ does not allow a/#. It is denied
 //     by a filter that matches it level by level, so a/+ denies a/#, and a/secret does not.
 //   - A wildcard at the beginning denies all topics that begin with $ as well, as in EMQ, and allows them but for
 //     $SYS/.
+//   - The value of a placeholder is never a wildcard. If it is missing or contains +, # or /, the allow rule does not
+//     match. In a deny rule, a missing value or a wildcard in it stands for any text in its level.
+//   - A deny rule also applies to other spellings of a name if the client's login accepts them (see package fold).
 //
 // Rules are immutable and may be used from several goroutines.
 package acl
 
 import (
+	"bytes"
 	_ "embed"
 	"fmt"
 	"io"
-	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
-	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
 // MaxSize is the largest file that Parse reads, bytes.
@@ -58,14 +62,34 @@ func Default() *Rules {
 	return r
 }
 
-// Rules are the rules of one file.
+// Rules is an ordered list of rules. The zero value is an empty list.
 type Rules struct {
-	rules []rule
-	said  []string // of a file: where each rule stands, and its text
+	rules    []rule
+	index    *index   // nil while there are few rules
+	said     []string // of a file: the place and text of each rule
+	warnings []string
 }
 
 // Len is the number of rules.
 func (r *Rules) Len() int { return len(r.rules) }
+
+// Warnings describes the rules of a file that are valid but probably do not do what their author meant. Each entry
+// begins with the file name and line.
+func (r *Rules) Warnings() []string { return slices.Clone(r.warnings) }
+
+func (r *Rules) add(u rule) {
+	r.rules = append(r.rules, u)
+	if len(r.rules) <= fewRules {
+		return
+	}
+	from := len(r.rules) - 1
+	if r.index == nil {
+		r.index, from = &index{}, 0
+	}
+	for i := from; i < len(r.rules); i++ {
+		r.index.add(int32(i), r.rules[i].who)
+	}
+}
 
 type rule struct {
 	verdict engine.Verdict
@@ -75,114 +99,16 @@ type rule struct {
 	topics  []pattern // nil: every topic
 }
 
-// who decides whether a rule is about a client.
-type who interface {
-	is(c *engine.ClientInfo) bool
-}
-
-type (
-	everybody struct{}
-	user      string
-	client    string
-	network   netip.Prefix
-	both      []who
-	either    []who
-)
-
-func (everybody) is(*engine.ClientInfo) bool   { return true }
-func (u user) is(c *engine.ClientInfo) bool    { return c.HasUsername && c.Username == string(u) }
-func (id client) is(c *engine.ClientInfo) bool { return c.ClientID == string(id) }
-func (n network) is(c *engine.ClientInfo) bool {
-	return netip.Prefix(n).Contains(c.Peer.Addr().Unmap().WithZone(""))
-}
-
-func (l both) is(c *engine.ClientInfo) bool {
-	for _, w := range l {
-		if !w.is(c) {
-			return false
-		}
+func (u *rule) matches(c *engine.ClientInfo, action engine.Action, name string) bool {
+	if action == engine.ActionPublish && !u.publish || action == engine.ActionSubscribe && !u.subscr || !u.who.is(c) {
+		return false
 	}
-	return true
-}
-
-func (l either) is(c *engine.ClientInfo) bool {
-	for _, w := range l {
-		if w.is(c) {
+	for i := range u.topics {
+		if u.topics[i].matches(c, name) {
 			return true
 		}
 	}
-	return false
-}
-
-// pattern is one entry of a list of topics.
-type pattern struct {
-	text    string
-	deny    bool
-	equal   bool   // compared, not matched
-	overlap bool   // fits every filter that has a topic in common with it
-	fill    bool   // has %u or %c
-	head    string // of one to fill, the text before wildcards and names: most topics differ from it already
-	// open says that the first level is a wildcard or a name, so that $SYS is not meant by it; of a pattern that
-	// allows.
-	open bool
-	// dollar says the same of all topics that begin with $.
-	dollar bool
-	use    topic.Use
-}
-
-// prepare sets what follows from the text.
-func (p *pattern) prepare() {
-	p.fill = topic.HasPlaceholder(p.text, p.use)
-	p.head = p.text[:max(0, strings.IndexAny(p.text, "%+#"))]
-	p.open = !p.deny && p.first()
-}
-
-// first reports whether the first level is a wildcard or a name.
-func (p *pattern) first() bool {
-	first, _, _ := strings.Cut(p.text, "/")
-	return first == "#" || first == "+" || first == "%c" || first == "%u"
-}
-
-// useOf is what names may be in the rules of files.
-func useOf(deny bool) topic.Use {
-	if deny {
-		return topic.Denying
-	}
-	return topic.Allowing
-}
-
-// matches decides about a topic, or a filter that a client subscribes to.
-func (p *pattern) matches(c *engine.ClientInfo, wanted string) bool {
-	if p.open && topic.IsSys(wanted) || p.dollar && strings.HasPrefix(wanted, "$") {
-		return false
-	}
-	if !p.fill {
-		return matches(p, p.text, wanted)
-	}
-	if !strings.HasPrefix(wanted, p.head) && !p.overlap {
-		return false
-	}
-	o := topic.Owner{ClientID: c.ClientID}
-	if c.HasUsername {
-		o.Username = c.Username
-	}
-	var room [128]byte
-	filter, ok := topic.Fill(room[:0], p.text, o, p.use)
-	return ok && matches(p, filter, wanted)
-}
-
-// matches is pattern.matches for the text of p with the names in it.
-func matches[F string | []byte](p *pattern, filter F, wanted string) bool {
-	if p.overlap {
-		return overlaps(string(filter), wanted)
-	}
-	switch {
-	case p.equal:
-		return string(filter) == wanted
-	case p.deny:
-		return topic.MatchDollar(filter, wanted)
-	}
-	return topic.Covers(filter, wanted)
+	return u.topics == nil
 }
 
 // Authorize gives the verdict of the first rule that matches, Ignore if none does, and where r is nil.
@@ -206,18 +132,12 @@ func (r *Rules) first(c *engine.ClientInfo, action engine.Action, name string) i
 	if r == nil { // a source that has none for a client may say so in this way
 		return -1
 	}
+	if r.index != nil {
+		return r.index.first(r.rules, c, action, name)
+	}
 	for i := range r.rules {
-		u := &r.rules[i]
-		if action == engine.ActionPublish && !u.publish || action == engine.ActionSubscribe && !u.subscr || !u.who.is(c) {
-			continue
-		}
-		if u.topics == nil {
+		if r.rules[i].matches(c, action, name) {
 			return i
-		}
-		for j := range u.topics {
-			if u.topics[j].matches(c, name) {
-				return i
-			}
 		}
 	}
 	return -1
@@ -232,7 +152,10 @@ func Parse(name string, r io.Reader) (*Rules, error) {
 	if len(text) > MaxSize {
 		return nil, &Error{name, 1, fmt.Sprintf("file is larger than %d bytes", MaxSize)}
 	}
-	s := &scanner{name: name, text: text, line: 1}
+	if bytes.HasPrefix(text, []byte("\xff\xfe")) || bytes.HasPrefix(text, []byte("\xfe\xff")) || bytes.IndexByte(text[:min(2, len(text))], 0) >= 0 {
+		return nil, &Error{name, 1, "file is encoded as UTF-16 or UTF-32; save it as UTF-8"}
+	}
+	s := &scanner{name: name, text: bytes.TrimPrefix(text, []byte("\ufeff")), line: 1}
 	rules := &Rules{}
 	for {
 		t, err := s.statement()
@@ -242,11 +165,15 @@ func Parse(name string, r io.Reader) (*Rules, error) {
 		if t == nil {
 			return rules, nil
 		}
-		u, bad := compile(t)
+		var c compiler
+		u, bad := c.compile(t)
 		if bad != nil {
 			return nil, &Error{name, bad.line, bad.reason}
 		}
-		rules.rules = append(rules.rules, u)
+		for _, w := range c.warnings {
+			rules.warnings = append(rules.warnings, (&Error{name, w.line, w.reason}).Error())
+		}
+		rules.add(u)
 		rules.said = append(rules.said, fmt.Sprintf("%s:%d: %s", name, t.line, clip(t)))
 	}
 }
@@ -255,24 +182,3 @@ var (
 	_ engine.Authorizer = (*Rules)(nil)
 	_ engine.RuleNamer  = (*Rules)(nil)
 )
-
-// overlaps reports whether wanted matches a topic that denied does. As in all denials, a wildcard at the beginning of denied
-// stands for $ too.
-func overlaps(denied, wanted string) bool {
-	if strings.HasPrefix(denied, "$") && !strings.HasPrefix(wanted, "$") {
-		return false
-	}
-	for {
-		d, restD, moreD := strings.Cut(denied, "/")
-		w, restW, moreW := strings.Cut(wanted, "/")
-		switch {
-		case d == "#" || w == "#":
-			return true
-		case d != w && d != "+" && w != "+":
-			return false
-		case !moreD || !moreW:
-			return moreD == moreW || restD == "#" || restW == "#"
-		}
-		denied, wanted = restD, restW
-	}
-}

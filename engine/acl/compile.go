@@ -19,8 +19,10 @@ func (t *term) fault(format string, args ...any) *fault {
 	return &fault{t.line, fmt.Sprintf(format, args...)}
 }
 
-// compile makes a rule of a term.
-func compile(t *term) (u rule, err *fault) {
+// compiler makes rules of terms.
+type compiler struct{ warnings []*fault }
+
+func (c *compiler) compile(t *term) (u rule, err *fault) {
 	if t.kind != tuple || len(t.elems) != 2 && len(t.elems) != 4 {
 		return u, t.fault("a rule is {allow, all}, {deny, all} or {allow or deny, Who, subscribe or publish or pubsub, Topics}, not %s", clip(t))
 	}
@@ -39,7 +41,7 @@ func compile(t *term) (u rule, err *fault) {
 		u.who, u.publish, u.subscr = everybody{}, true, true
 		return u, nil
 	}
-	if u.who, err = compileWho(t.elems[1]); err != nil {
+	if u.who, err = compileWho(t.elems[1], spellingOf(u.verdict == engine.Deny, false)); err != nil {
 		return u, err
 	}
 	switch a := t.elems[2]; {
@@ -61,7 +63,7 @@ func compile(t *term) (u rule, err *fault) {
 		return u, topics.fault("a list of topics expected, not %s", clip(topics))
 	}
 	for _, e := range topics.elems {
-		p, err := compileTopic(e, u.verdict == engine.Deny)
+		p, err := c.compileTopic(e, u.verdict == engine.Deny)
 		if err != nil {
 			return u, err
 		}
@@ -70,29 +72,40 @@ func compile(t *term) (u rule, err *fault) {
 	return u, nil
 }
 
-func compileTopic(t *term, deny bool) (p pattern, err *fault) {
-	p.deny, p.use = deny, useOf(deny)
+func (c *compiler) compileTopic(t *term, deny bool) (pattern, *fault) {
+	p := pattern{deny: deny, slashes: deny, spelling: spellingOf(deny, false)}
 	if t.kind == tuple && len(t.elems) == 2 && t.elems[0].isAtom("overlap") && t.elems[1].kind == text {
 		if !deny {
 			return p, t.fault("%s is for rules that deny", clip(t))
 		}
 		p.overlap, t = true, t.elems[1]
 	}
-	if t.kind == tuple && len(t.elems) == 2 && t.elems[0].isAtom("eq") && t.elems[1].kind == text {
-		p.text, p.equal = t.elems[1].word, true
-	} else if t.kind == text {
-		p.text = t.word
-		if !topic.ValidFilter(p.text) {
-			return p, t.fault("%s is not a valid topic filter", clip(t))
-		}
-	} else {
+	switch {
+	case t.kind == tuple && len(t.elems) == 2 && t.elems[0].isAtom("eq") && t.elems[1].kind == text:
+		p.equal, t = true, t.elems[1]
+	case t.kind != text:
 		return p, t.fault("a topic is a text or {eq, Text}, not %s", clip(t))
+	case !topic.ValidFilter(t.word):
+		return p, t.fault("%s is not a valid topic filter", clip(t))
 	}
-	p.prepare()
+	word := t.word
+	if p.equal && strings.Contains(word, "${") {
+		c.warnings = append(c.warnings, t.fault("${...} in {eq, %s} is literal text; remove eq to have it filled in", clip(t)))
+		word = strings.ReplaceAll(word, "${", "${$}{")
+	}
+	parts, stray, err := parseTopic(word, inFile)
+	if err != nil {
+		return p, t.fault("%v", err)
+	}
+	if stray != "" {
+		c.warnings = append(c.warnings, t.fault("%s in %s is literal text because it is not a whole level; "+
+			"write ${username} or ${clientid} within a level, or ${%%} for a literal %%", stray, clip(t)))
+	}
+	p.setParts(parts)
 	return p, nil
 }
 
-func compileWho(t *term) (who, *fault) {
+func compileWho(t *term, s spelling) (who, *fault) {
 	if t.isAtom("all") {
 		return everybody{}, nil
 	}
@@ -106,14 +119,14 @@ func compileWho(t *term) (who, *fault) {
 			return everybody{}, nil
 		}
 		if arg.kind == text {
-			return user(arg.word), nil
+			return named{name: arg.word, spelling: s}, nil
 		}
 	case "client":
 		if arg.isAtom("all") {
 			return everybody{}, nil
 		}
 		if arg.kind == text {
-			return client(arg.word), nil
+			return named{name: arg.word, clientID: true, spelling: s}, nil
 		}
 	case "ipaddr":
 		if arg.kind == text {
@@ -122,7 +135,7 @@ func compileWho(t *term) (who, *fault) {
 				return network(netip.PrefixFrom(a, a.BitLen())), nil
 			}
 			if n, err := netip.ParsePrefix(arg.word); err == nil {
-				return network(n.Masked()), nil
+				return networkOf(n), nil
 			}
 			return nil, arg.fault("%s is no address and no network", clip(arg))
 		}
@@ -132,7 +145,7 @@ func compileWho(t *term) (who, *fault) {
 		}
 		var all []who
 		for _, e := range arg.elems {
-			w, err := compileWho(e)
+			w, err := compileWho(e, s)
 			if err != nil {
 				return nil, err
 			}

@@ -3,52 +3,56 @@ package acl
 import (
 	"fmt"
 	"net/netip"
-	"strings"
 	"unicode/utf8"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
-// Rule is one that no file has: a row of a database, a claim of a token.
+// Rule is a rule that does not come from a file, such as a database row or a token claim.
 type Rule struct {
 	Deny bool
-	// Username, ClientID and Network say whom it is about: who fits all that are set.
+	// Username, ClientID and Network limit the rule to the clients that match all that are set.
 	Username string
 	ClientID string
 	Network  netip.Prefix
-	// Fold has Username mean all spellings that a database takes for one: in any letter
-	// case, with blanks behind.
+	// Fold makes a deny rule apply to all spellings of a name (see package fold), whatever
+	// authenticated the client. It has no effect on an allow rule.
 	Fold      bool
 	Publish   bool
 	Subscribe bool
-	// Topic is a filter with %c and %u; "" is every topic.
+	// Topic is a topic filter, or "" for every topic. It may contain the placeholders %u, %c,
+	// ${username}, ${clientid}, ${client_attrs.NAME}, ${cert_common_name} and ${zone}, also
+	// within a level. ${%} and ${$} stand for % and $.
 	Topic string
-	// Equal says that Topic is compared as it stands.
+	// Equal says that Topic is compared as literal text. A deny rule also applies to that text
+	// with its placeholders filled.
 	Equal bool
-	// Anywhere says that %c and %u stand anywhere in Topic and not only for a whole level,
-	// that a name with slashes is several levels, and that a wildcard in front means no
-	// topic that begins with $.
+	// NoDollar says that an allow rule whose first level is a wildcard or a placeholder matches
+	// no topic that begins with $. Without it, only $SYS is excluded.
+	NoDollar bool
+	// Anywhere is NoDollar, and also lets a value with slashes fill several levels, so that the
+	// client "a/b" gets a part of the topics of the client "a". Prefer NoDollar.
 	Anywhere bool
 }
 
-// Add puts a rule behind the others. An error says what is wrong with it; nothing has changed then.
+// Add appends a rule. If the rule is invalid, the error says why and nothing changes. Add must not
+// be called while the rules are in use.
 func (r *Rules) Add(u Rule) error {
 	n := rule{verdict: engine.Allow, publish: u.Publish, subscr: u.Subscribe}
 	if u.Deny {
 		n.verdict = engine.Deny
 	}
+	spelling := spellingOf(u.Deny, u.Fold)
 	var all both
-	if u.Username != "" && u.Fold {
-		all = append(all, folded(strings.TrimRight(u.Username, " ")))
-	} else if u.Username != "" {
-		all = append(all, user(u.Username))
+	if u.Username != "" {
+		all = append(all, named{name: u.Username, spelling: spelling})
 	}
 	if u.ClientID != "" {
-		all = append(all, client(u.ClientID))
+		all = append(all, named{name: u.ClientID, clientID: true, spelling: spelling})
 	}
 	if u.Network.IsValid() {
-		all = append(all, network(u.Network.Masked()))
+		all = append(all, networkOf(u.Network))
 	}
 	switch len(all) {
 	case 0:
@@ -59,31 +63,34 @@ func (r *Rules) Add(u Rule) error {
 		n.who = all
 	}
 	if u.Topic != "" {
-		if !u.Equal && !topic.ValidFilter(u.Topic) || !utf8.ValidString(u.Topic) {
-			return fmt.Errorf("%.100q is not a valid topic filter", u.Topic)
+		var err error
+		if n.topics, err = patternsOf(u); err != nil {
+			return err
 		}
-		n.topics = []pattern{newPattern(u)}
 	}
-	r.rules = append(r.rules, n)
+	r.add(n)
 	return nil
 }
 
-func newPattern(u Rule) pattern {
-	p := pattern{text: u.Topic, deny: u.Deny, equal: u.Equal, use: useOf(u.Deny)}
-	if u.Equal {
-		return p
+// patternsOf returns the patterns for the topic of u.
+func patternsOf(u Rule) ([]pattern, error) {
+	if !u.Equal && !topic.ValidFilter(u.Topic) || !utf8.ValidString(u.Topic) {
+		return nil, fmt.Errorf("%.100q is not a valid topic filter", u.Topic)
 	}
+	s := strict
 	if u.Anywhere {
-		p.use = topic.Searching
+		s = anywhere
 	}
-	p.prepare()
-	p.dollar = u.Anywhere && p.first()
-	return p
-}
-
-// folded is a user name as a database compares it.
-type folded string
-
-func (f folded) is(c *engine.ClientInfo) bool {
-	return c.HasUsername && strings.EqualFold(strings.TrimRight(c.Username, " "), string(f))
+	p := pattern{deny: u.Deny, equal: u.Equal, slashes: u.Deny || u.Anywhere, spelling: spellingOf(u.Deny, u.Fold)}
+	parts, _, err := parseTopic(u.Topic, s)
+	open := p.setParts(parts)
+	if u.Equal {
+		patterns := []pattern{{text: u.Topic, deny: u.Deny, equal: true}}
+		if u.Deny && err == nil && p.parts != nil {
+			patterns = append(patterns, p)
+		}
+		return patterns, nil
+	}
+	p.noDollar = open && (u.Anywhere || u.NoDollar && !u.Deny)
+	return []pattern{p}, err
 }

@@ -65,7 +65,7 @@ func (s *scanner) blank() {
 		case c == '\n':
 			s.line++
 		case c == '%':
-			for s.at+1 < len(s.text) && s.text[s.at+1] != '\n' {
+			for s.at+1 < len(s.text) && s.text[s.at+1] != '\n' && s.text[s.at+1] != '\r' {
 				s.at++
 			}
 		case c != ' ' && c != '\t' && c != '\r' && c != '\f':

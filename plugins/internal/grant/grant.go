@@ -62,7 +62,7 @@ func Rules(v any) (engine.Authorizer, error) {
 		}{{"pub", true, false}, {"sub", false, true}, {"all", true, true}} {
 			list, ok := c[part.name].([]any)
 			if !ok && c[part.name] != nil {
-				return nil, fmt.Errorf("%s is no list", part.name)
+				return nil, fmt.Errorf("field %q is not a list", part.name)
 			}
 			for _, t := range list {
 				if err := add(out, acl.Rule{Publish: part.pub, Subscribe: part.sub}, t); err != nil {
@@ -79,7 +79,7 @@ func Rules(v any) (engine.Authorizer, error) {
 		}
 		return out, nil
 	}
-	return nil, errors.New("they are neither a list nor an object")
+	return nil, errors.New("the rules are neither a list nor an object")
 }
 
 // addRule adds a rule of the second form. One that says more than is understood here would allow
@@ -88,28 +88,23 @@ func addRule(out *acl.Rules, one any) error {
 	m, _ := one.(map[string]any)
 	u := acl.Rule{Deny: m["permission"] == "deny", Publish: m["action"] != "subscribe", Subscribe: m["action"] != "publish"}
 	if !u.Deny && m["permission"] != "allow" {
-		return errors.New("one has neither the permission allow nor deny")
+		return errors.New(`the permission of a rule is neither "allow" nor "deny"`)
 	}
 	if action, there := m["action"]; there && !slices.Contains([]any{"publish", "subscribe", "all"}, action) {
-		return errors.New("one has an unknown action")
+		return errors.New(`the action of a rule is not "publish", "subscribe" or "all"`)
 	}
 	for member := range m {
 		if !slices.Contains([]string{"permission", "action", "topic"}, member) {
-			return fmt.Errorf("one has the member %.20q, which is not understood", member)
+			return fmt.Errorf("a rule has the unsupported field %.20q", member)
 		}
 	}
 	return add(out, u, m["topic"])
 }
 
-var names = strings.NewReplacer("${clientid}", "%c", "${username}", "%u")
-
 func add(out *acl.Rules, u acl.Rule, topic any) error {
-	text, ok := topic.(string)
-	if !ok || text == "" {
-		return errors.New("one has no topic")
-	}
-	if u.Topic, u.Equal = strings.CutPrefix(text, "eq "); !u.Equal {
-		u.Topic = names.Replace(text)
+	text, _ := topic.(string)
+	if u.Topic, u.Equal = strings.CutPrefix(text, "eq "); u.Topic == "" { // which would mean every topic
+		return errors.New("a rule has no topic")
 	}
 	return out.Add(u)
 }

@@ -40,8 +40,8 @@ func (k crypt) check(text string, given []byte) (bool, error) {
 		rounds, text = max(n, 1000), rest
 	}
 	salt, want, ok := strings.Cut(text, "$")
-	if !ok {
-		return false, errors.New("the stored password has no hash")
+	if !ok || len(want) != k.textLength() {
+		return false, errCryptLength
 	}
 	if len(given) > maxCrypt {
 		return false, nil
@@ -49,9 +49,39 @@ func (k crypt) check(text string, given []byte) (bool, error) {
 	return same(want, k.text(k.sum(given, []byte(salt[:min(len(salt), 16)]), rounds))), nil
 }
 
+var errCryptLength = errors.New("the stored password does not end with a complete hash; the column may be too narrow")
+
+func (k crypt) textLength() int { return (len(k.order)*8 + 5) / 6 }
+
+// md5Crypt is the format of crypt(3) for MD5 ($1$).
+var md5Crypt = crypt{"md5", []int{12, 6, 0, 13, 7, 1, 14, 8, 2, 15, 9, 3, 5, 10, 4, 11}}
+
+// checkMD5Crypt checks a password against what follows $1$: SALT$HASH.
+func checkMD5Crypt(text string, given []byte) (bool, error) {
+	saltText, want, ok := strings.Cut(text, "$")
+	if !ok || len(want) != md5Crypt.textLength() {
+		return false, errCryptLength
+	}
+	if len(given) > maxCrypt {
+		return false, nil
+	}
+	salt := []byte(saltText[:min(len(saltText), 8)])
+	parts := [][]byte{given, []byte("$1$"), salt, fill(md5Crypt.hash(given, salt, given), len(given))}
+	for n := len(given); n > 0; n >>= 1 {
+		if n&1 != 0 {
+			parts = append(parts, []byte{0})
+		} else {
+			parts = append(parts, given[:1])
+		}
+	}
+	return same(want, md5Crypt.text(md5Crypt.stretch(md5Crypt.hash(parts...), given, salt, 1000))), nil
+}
+
+func (k crypt) hash(parts ...[]byte) []byte { return sumOf(digests[k.digest](), parts) }
+
 // sum is the digest as the description of SHA-crypt has it.
 func (k crypt) sum(given, salt []byte, rounds int) []byte {
-	of := func(parts ...[]byte) []byte { return sumOf(digests[k.digest](), parts) }
+	of := k.hash
 	b := of(given, salt, given)
 	parts := [][]byte{given, salt, fill(b, len(given))}
 	for n := len(given); n > 0; n >>= 1 {
@@ -64,6 +94,12 @@ func (k crypt) sum(given, salt []byte, rounds int) []byte {
 	c := of(parts...)
 	p := fill(of(slices.Repeat(given, len(given))), len(given))
 	s := fill(of(slices.Repeat(salt, 16+int(c[0]))), len(salt))
+	return k.stretch(c, p, s, rounds)
+}
+
+// stretch runs the rounds that MD5-crypt and SHA-crypt share, on the digest c with the password p and the salt s.
+func (k crypt) stretch(c, p, s []byte, rounds int) []byte {
+	var parts [][]byte
 	for i := range rounds {
 		parts = parts[:0]
 		if i&1 != 0 {
@@ -82,7 +118,7 @@ func (k crypt) sum(given, salt []byte, rounds int) []byte {
 		} else {
 			parts = append(parts, p)
 		}
-		c = of(parts...)
+		c = k.hash(parts...)
 	}
 	return c
 }

@@ -1,5 +1,5 @@
-// Package password compares passwords with what databases keep of them, in the forms that
-// the key password_hash of the plugins names, and those that say themselves what they are.
+// Package password checks passwords against the hashes that databases store: in the forms that the plugins' key
+// password_hash names, and in self-describing formats such as bcrypt.
 package password
 
 import (
@@ -28,9 +28,9 @@ import (
 // Errors of Form.Check.
 var (
 	// ErrNoSalt says that the form wants a salt and the database gave none.
-	ErrNoSalt = errors.New("password_hash wants a salt, which the query does not give")
+	ErrNoSalt = errors.New("password_hash needs a salt, but the record has none")
 	// ErrSalt says that the database gave a salt that the form does not use.
-	ErrSalt = errors.New("the query gives a salt, which password_hash does not use")
+	ErrSalt = errors.New("the record has a salt, but password_hash uses none")
 )
 
 var digests = map[string]func() hash.Hash{
@@ -99,21 +99,32 @@ func ParseForm(text string) (Form, error) {
 // Salted reports whether the database has to give a salt.
 func (f Form) Salted() bool { return f.salt != saltNone && f.name != "bcrypt" }
 
-// Check reports whether given is the password that stored and salt are kept for. salt is nil
-// where the database has no column for it. What says itself how it was made ($2y$..., $argon2id$...,
-// $scrypt$..., $pbkdf2-sha256$...) is taken with every form but plain. The dear ones wait for
-// their turn until ctx ends.
+// Check reports whether given is the password whose hash is stored. salt is nil if the database has none. A
+// self-describing hash, such as $2y$... or $argon2id$..., is accepted with every form but plain, and carries its own
+// salt. An error means that stored cannot be checked against any password. Expensive hashes wait for their turn until
+// ctx ends.
 func (f Form) Check(ctx context.Context, stored string, salt *string, given []byte) (bool, error) {
 	if f.name == "" {
 		return same(stored, string(given)), nil
 	}
-	if f.name == "bcrypt" || strings.HasPrefix(stored, "$") {
-		return checkTagged(ctx, stored, salt, given)
+	stored = strings.Trim(stored, " \t\r\n\x00") // fixed-width columns pad, and no hash has such characters
+	if isLocked(stored) {
+		return false, nil
 	}
+	if f.name == "bcrypt" || isTagged(stored) {
+		return checkTagged(ctx, stored, given)
+	}
+	size := f.length
+	if f.name != "pbkdf2" {
+		size = f.digest().Size()
+	}
+	want, err := hex.DecodeString(stored)
 	switch {
+	case err != nil || len(want) != size:
+		return false, fmt.Errorf("the stored password (%d characters) is not the %d hexadecimal digits that password_hash produces", len(stored), 2*size)
 	case f.Salted() && salt == nil:
 		return false, ErrNoSalt
-	case !f.Salted() && salt != nil:
+	case !f.Salted() && salt != nil && *salt != "":
 		return false, ErrSalt
 	}
 	var sum []byte
@@ -137,8 +148,11 @@ func (f Form) Check(ctx context.Context, stored string, salt *string, given []by
 		}
 		sum = h.Sum(nil)
 	}
-	return same(strings.ToLower(stored), hex.EncodeToString(sum)), nil
+	return same(string(want), string(sum)), nil
 }
+
+// isLocked reports whether stored is one of the conventional marks of an account without a usable password.
+func isLocked(stored string) bool { return stored == "" || stored == "*" || stored[0] == '!' }
 
 func same(a, b string) bool { return subtle.ConstantTimeCompare([]byte(a), []byte(b)) == 1 }
 
@@ -154,19 +168,13 @@ func turn(ctx context.Context) (done func(), err error) {
 	}
 }
 
-// saltOfBcrypt is how long version, cost and salt of a bcrypt text are.
-const saltOfBcrypt = 29
-
-func checkBcrypt(stored string, salt *string, given []byte) (bool, error) {
-	if salt != nil && (len(*salt) < saltOfBcrypt || len(stored) < saltOfBcrypt || !same((*salt)[:saltOfBcrypt], stored[:saltOfBcrypt])) {
-		return false, nil
-	}
+func checkBcrypt(stored string, given []byte) (bool, error) {
 	err := bcrypt.CompareHashAndPassword([]byte(stored), given)
 	if errors.Is(err, bcrypt.ErrMismatchedHashAndPassword) {
 		return false, nil
 	}
 	if err != nil {
-		return false, fmt.Errorf("the stored password is no bcrypt text: %w", err)
+		return false, errors.New("the stored password is not a valid bcrypt hash") // err may quote a part of it
 	}
 	return true, nil
 }

@@ -44,6 +44,27 @@ func TestCheck(t *testing.T) {
 		{"sha256", "$6$0123456789abcdef$8CGkKDSyVpVlVNcs5PssRw/Tb8EgfecuA6D/zsRQFumJaU.s8KgTWWc2HfgkB7h2n1qIKiJFeSyUFrwvhILXy.", nil, "secret"},
 		{"sha256", "$6$0123456789abcdef$hdKQR3U1ofzUBt70lpJrj9gRNuOHUPP5vMHbJtWeAVw9d3x7kUXPRZHmXi8rquaE8P8IDbMUrlAn6yB.w0e9w1", nil, strings.Repeat("x", 100)},
 		{"sha256", "$6$rounds=2000$ab$/6RHX/lhn/5ZxQuiVnxkY5tDcTr.Hm.7hTYwRhjxnUGRCRvOEw.6gxKAJXGWxuo7xz9.4d9wRfOvRvYm7A6vt.", nil, "secret"},
+		// A self-describing hash ignores the salt column, so a table can migrate row by row.
+		{"salt,sha256", bcryptText, nil, "secret"},
+		{"salt,sha256", bcryptText, salt(""), "secret"},
+		{"salt,sha256", bcryptText, salt("an old salt"), "secret"},
+		{"sha256", sha256Text, salt(""), "secret"},
+		// Fixed-width columns pad.
+		{"sha256", sha256Text + "      ", nil, "secret"},
+		{"sha256", bcryptText + "\x00\x00", nil, "secret"},
+		// slappasswd, mosquitto_passwd, openssl passwd and Python's hashlib.
+		{"sha256", "$argon2i$v=19$m=4096,t=3,p=1$SC2pC7EMJphHKqgiShf1uA$zHJkRiF6pvpdqBIayX1YWz23VXjIMhBS7yKsbSAsJgk", nil, "secret"},
+		{"sha256", "$7$101$kdbKuYUbLYI7q8iE$7nz8mqxZuY+omfn+A5RCcCSxgYj4JGOb+8n8v0wWoSuRrKLPMwlztQNyzdhBkYANOvv646XYIeKa/o8XMwDhow==", nil, "secret"},
+		{"sha256", "$6$DqMhRzxN5Uwu99T7$AuVkje3wsxAGaSQkVMrwtG8awZ4YM9XgME645ACSquy9KhoCHve4zp6BSoFBj75gz0XWpQKi/GUVjSSsMDaUTw==", nil, "secret"},
+		{"sha256", "$1$abcdefgh$cHJi5PXp/ki/ktXzqlk6I1", nil, "secret"},
+		{"sha256", "$1$ab$s5cdzXI1VZ8fHADCvf1uE1", nil, strings.Repeat("x", 100)},
+		{"sha256", "pbkdf2_sha256$1000$NaClNaCl$a1i23k18B1jm1JWJeHm42l/CvJwqTRPjxJ2kiPtfXi0=", nil, "secret"},
+		{"sha256", "pbkdf2_sha1$1000$NaClNaCl$oJtnFuuoZTGcZj74j6yNqDNT8Xg=", nil, "secret"},
+		{"sha256", "PBKDF2$sha256$901$NaClNaCl$1u/YafYhuzf3u18z6sFDnk5Kt359MVJz", nil, "secret"},
+		{"sha256", "PBKDF2$sha512$901$NaClNaCl$0MeaZ0ivEckg0j9yZT1BJeUJuZ3kpa1b", nil, "secret"},
+		{"sha256", "{bcrypt}" + bcryptText, nil, "secret"},
+		{"bcrypt", "bcrypt$" + bcryptText, nil, "secret"},
+		{"sha256", "argon2$argon2id$v=19$m=1024,t=2,p=1$c29tZXNhbHQ$L+Zv6RUcZHNM8MRv8NxKmDbA+W2z7wbsR1KkBvCYVuU", nil, "secret"},
 	} {
 		f, err := ParseForm(tt.form)
 		if err != nil {
@@ -71,8 +92,17 @@ func TestRefused(t *testing.T) {
 		salt         *string
 		want         error // nil: any
 	}{
-		{"salt,md5", "x", nil, ErrNoSalt},
-		{"md5", "x", &some, ErrSalt},
+		{"salt,md5", "5ebe2294ecd0e0f08eab7690d2a6ee69", nil, ErrNoSalt},
+		{"md5", "5ebe2294ecd0e0f08eab7690d2a6ee69", &some, ErrSalt},
+		{"sha256", "5ebe2294ecd0e0f08eab7690d2a6ee69", nil, nil},
+		{"sha256", "secret", nil, nil},
+		{"md5", "{noop}secret", nil, nil},
+		{"md5", "$1$abcdefgh$cHJi5PXp", nil, nil},
+		{"md5", "$6$DqMhRzxN5Uwu99T7$AuVkje3wsxAGaSQkVMrwtG8awZ4YM9XgME645", nil, nil},
+		{"md5", "$7$101$kdbKuYUbLYI7q8iE$", nil, nil},
+		{"md5", "pbkdf2_sha256$99999999999$NaCl$a1i23k18B1jm1JWJeHm42l/CvJwqTRPjxJ2kiPtfXi0=", nil, nil},
+		{"md5", "PBKDF2$sha3$901$NaClNaCl$1u/YafYhuzf3u18z6sFDnk5Kt359MVJz", nil, nil},
+		{"md5", "$argon2i$m=4096,t=3,p=1$SC2pC7EMJphHKqgiShf1uA$zHJkRiF6pvpdqBIayX1YWz23VXjIMhBS7yKsbSAsJgk", nil, nil},
 		{"bcrypt", "secret", nil, nil},
 		{"md5", "$argon2id$v=19$m=99999999,t=2,p=1$c29tc2FsdA$CTFhFdXPJO1aFaMaO6Mm5c8y7cJHAph8ArZWb2GRPPc", nil, nil},
 		{"md5", "$scrypt$ln=24,r=64,p=1$c29tc2FsdA$CTFhFdXPJO1aFaMaO6Mm5c8y7cJHAph8ArZWb2GRPPc", nil, nil},
@@ -87,6 +117,17 @@ func TestRefused(t *testing.T) {
 		}
 		if ok, err := f.Check(t.Context(), tt.stored, tt.salt, []byte("secret")); ok || err == nil || tt.want != nil && !errors.Is(err, tt.want) {
 			t.Errorf("%s, %s: got %t, %v, want %v", tt.form, tt.stored, ok, err, tt.want)
+		}
+	}
+}
+
+func TestLockedAccountIsAWrongPassword(t *testing.T) {
+	f, _ := ParseForm("sha256")
+	for _, stored := range []string{"", " ", "*", "!", "!$1$abcdefgh$cHJi5PXp/ki/ktXzqlk6I1"} {
+		for _, given := range []string{"secret", stored} {
+			if ok, err := f.Check(t.Context(), stored, nil, []byte(given)); ok || err != nil {
+				t.Errorf("%q with %q: got %t, %v, want false without an error", stored, given, ok, err)
+			}
 		}
 	}
 }
@@ -112,6 +153,9 @@ func TestTurn(t *testing.T) {
 func FuzzCheck(f *testing.F) {
 	f.Add("sha256", "$scrypt$ln=1,r=1,p=1$c29tc2FsdA$CTFhFdXPJO1aFaMaO6Mm5c8y7cJHAph8ArZWb2GRPPc", "salt", "secret")
 	f.Add("pbkdf2,sha,1,16", "$2b$04$", "", "")
+	f.Add("md5", "$1$ab$s5cdzXI1VZ8fHADCvf1uE1", "", "")
+	f.Add("md5", "PBKDF2$sha256$9$NaClNaCl$1u/YafYhuzf3u18z6sFDnk5Kt359MVJz", "", "x")
+	f.Add("md5", "$7$1$kdbKuYUbLYI7q8iE$7nz8mqxZuY+omfn+A5RCcCSxgYj4", "", "x")
 	f.Fuzz(func(t *testing.T, form, stored, salt, given string) {
 		if p, err := ParseForm(form); err == nil && p.rounds < 1000 && len(stored) < 200 && !strings.Contains(stored, "$2") {
 			if ok, err := p.Check(t.Context(), stored, &salt, []byte(given)); ok && err != nil {

@@ -1,120 +1,67 @@
-// Package placeholder puts what a client says of itself into the queries, commands and
-// requests of a configuration: %u its user name, %c its client id, and so on. A text is
-// taken apart once, before any name is known, so a name never changes what is asked.
+// Package placeholder fills a client's values into the queries, commands and requests of a configuration: %u or
+// ${username} for its username, %c or ${clientid} for its client ID, and so on. A template is parsed once, before any
+// value is known, so a value cannot change its structure. Anything that looks like a placeholder and cannot be filled
+// in is an error and never stays literal text.
 package placeholder
 
 import (
+	"errors"
+	"fmt"
 	"slices"
 	"strings"
-
-	"github.com/lacewing-mqtt/lacewing/engine"
 )
 
-// Values gives what stands for a placeholder, such as "%u"; ok is false where the client
-// has none.
-type Values func(name string) (value string, ok bool)
-
-// The placeholders of clients, longer ones first where one begins another. EMQ 3.1 wrote
-// %cn and %dn, 3.2 %C and %d.
-var client = []string{"%cn", "%dn", "%u", "%c", "%a", "%C", "%d"}
-
-// Login are those of a client that connects: %P is its password.
-var Login = append(slices.Clone(client), "%P")
-
-// Access are those of a client that has connected. %{site} is what its login has said of it
-// under that name, as a token does.
-var Access = append(slices.Clone(client), attribute)
-
-const attribute = "%{"
-
-// OfLogin gives the values of a client that connects.
-func OfLogin(r *engine.ConnectRequest) Values {
-	return func(name string) (string, bool) {
-		if name == "%P" {
-			return string(r.Password), r.Password != nil
-		}
-		return of(name, r.Username, r.HasUsername, r.ClientID, r.Peer.Addr().Unmap().WithZone("").String(), r.PeerCert)
-	}
-}
-
-// OfClient gives those of a client that has connected.
-func OfClient(c *engine.ClientInfo) Values {
-	return func(name string) (string, bool) {
-		if inner, ok := strings.CutPrefix(name, attribute); ok {
-			return c.Attributes.Get(strings.TrimSuffix(inner, "}"))
-		}
-		return of(name, c.Username, c.HasUsername, c.ClientID, c.Peer.Addr().Unmap().WithZone("").String(), c.PeerCert)
-	}
-}
-
-func of(name, user string, named bool, id, address string, cert *engine.PeerCert) (string, bool) {
-	switch name {
-	case "%u":
-		return user, named
-	case "%c":
-		return id, true
-	case "%a":
-		return address, true
-	case "%C", "%cn":
-		if cert != nil {
-			return cert.CommonName, true
-		}
-	case "%d", "%dn":
-		if cert != nil {
-			return cert.Subject, true
-		}
-	}
-	return "", false
-}
-
-// Text is a text with placeholders anywhere in it.
+// Text is a template with placeholders anywhere in it.
 type Text struct{ parts []part }
 
 type part struct {
 	text string
-	name bool // text is a placeholder
+	name bool // text is the canonical name of a placeholder
 }
 
-// Parse takes a text apart. known are the placeholders that count; all else is text.
-func Parse(text string, known []string) Text {
+// Literal returns a Text without placeholders.
+func Literal(text string) Text {
 	var t Text
-	done := 0
-	for i := 0; i < len(text); {
-		name := at(text[i:], known)
-		if name == "" {
-			i++
-			continue
-		}
-		if i > done {
-			t.parts = append(t.parts, part{text: text[done:i]})
-		}
-		t.parts = append(t.parts, part{name, true})
-		i += len(name)
-		done = i
-	}
-	if done < len(text) {
-		t.parts = append(t.parts, part{text: text[done:]})
-	}
+	t.add(part{text: text})
 	return t
 }
 
-func at(text string, known []string) string {
-	for _, name := range known {
-		if !strings.HasPrefix(text, name) {
+// Compile parses a template. known lists the canonical names of the placeholders that are available. An error quotes
+// only the placeholder, because the template may be a secret.
+func Compile(text string, known []string) (Text, error) {
+	var t Text
+	done := 0
+	for i := 0; i < len(text); {
+		p, n, err := scan(text[i:], known)
+		if err != nil {
+			return Text{}, err
+		}
+		if n == 0 {
+			i++
 			continue
 		}
-		if name != attribute {
-			return name
-		}
-		if end := strings.IndexByte(text, '}'); end > len(attribute) {
-			return text[:end+1]
-		}
+		t.add(part{text: text[done:i]})
+		t.add(p)
+		i += n
+		done = i
 	}
-	return ""
+	t.add(part{text: text[done:]})
+	return t, nil
 }
 
-// Fill gives the text for one client. escape, unless nil, makes a value a harmless part of
-// what the text is. ok is false where the client lacks one of the values.
+// add appends a part, and joins adjacent literal text.
+func (t *Text) add(p part) {
+	switch last := len(t.parts) - 1; {
+	case p.text == "":
+	case !p.name && last >= 0 && !t.parts[last].name:
+		t.parts[last].text += p.text
+	default:
+		t.parts = append(t.parts, p)
+	}
+}
+
+// Fill returns the text for one client. escape, unless nil, is applied to each value. ok is false if the client lacks
+// one of the values.
 func (t Text) Fill(v Values, escape func(string) string) (filled string, ok bool) {
 	var b strings.Builder
 	for _, p := range t.parts {
@@ -132,42 +79,102 @@ func (t Text) Fill(v Values, escape func(string) string) (filled string, ok bool
 	return b.String(), true
 }
 
-// Query is an SQL query whose values travel apart from it.
-type Query struct {
-	Text  string   // with a parameter for each quoted placeholder
-	names []string // of the parameters, in order
-}
-
-// SQL makes a Query. Only a placeholder with quotes around it is one: '%u'. param gives the
-// n-th parameter, from 1, as the database writes it.
-func SQL(text string, known []string, param func(n int) string) Query {
-	var q Query
-	var b strings.Builder
-	done := 0
-	for i := 0; i < len(text); i++ {
-		if text[i] != '\'' {
-			continue
-		}
-		name := at(text[i+1:], known)
-		if end := i + 1 + len(name); name != "" && end < len(text) && text[end] == '\'' {
-			q.names = append(q.names, name)
-			b.WriteString(text[done:i])
-			b.WriteString(param(len(q.names)))
-			i, done = end, end+1
-		}
-	}
-	b.WriteString(text[done:])
-	q.Text = b.String()
-	return q
-}
-
-// Args gives the values of the parameters: NULL where the client has none.
-func (q Query) Args(v Values) []any {
-	args := make([]any, len(q.names))
-	for i, name := range q.names {
+// FillMissing is Fill with missing in place of each value that the client lacks.
+func (t Text) FillMissing(v Values, escape func(string) string, missing string) string {
+	filled, _ := t.Fill(func(name string) (string, bool) {
 		if value, ok := v(name); ok {
-			args[i] = value
+			return value, true
+		}
+		return missing, true
+	}, escape)
+	return filled
+}
+
+// Uses reports whether the template has the placeholder with that canonical name, in any spelling.
+func (t Text) Uses(name string) bool { return slices.Contains(t.parts, part{name, true}) }
+
+// IsLiteral reports whether the template has no placeholder.
+func (t Text) IsLiteral() bool {
+	return !slices.ContainsFunc(t.parts, func(p part) bool { return p.name })
+}
+
+// escapeAdvice ends the errors about a percent sign.
+const escapeAdvice = "write ${%} for a literal percent sign"
+
+// scan reads the placeholder or escape at the start of text, and returns its length: 0 if there is none.
+func scan(text string, known []string) (p part, n int, err error) {
+	switch {
+	case strings.HasPrefix(text, "${"), strings.HasPrefix(text, attribute):
+		return scanBraces(text, known)
+	case len(text) > 1 && text[0] == '%' && isLetter(text[1]):
+		return scanShort(text, known)
+	}
+	return part{}, 0, nil
+}
+
+// scanBraces reads ${name}, %{attribute} or an escape.
+func scanBraces(text string, known []string) (p part, n int, err error) {
+	inner, _, closed := strings.Cut(text[2:], "}")
+	if !closed {
+		return p, 0, fmt.Errorf("placeholder %s is not closed by }; write ${%c} for a literal %[2]c", text[:2], text[0])
+	}
+	written := text[:len(inner)+3]
+	name, found := longNames[inner]
+	kind := name
+	switch attr, isAttr := strings.CutPrefix(inner, "client_attrs."); {
+	case written == "${%}" || written == "${$}":
+		return part{text: inner}, len(written), nil
+	case text[0] == '%':
+		name, kind, found = written, attribute, inner != ""
+	case isAttr:
+		name, kind, found = attribute+attr+"}", attribute, attr != ""
+	}
+	switch {
+	case !found:
+		return p, 0, fmt.Errorf("unknown placeholder %.40s; use one such as ${username} or ${clientid}, or write ${%c} for a literal %[2]c", written, text[0])
+	case !slices.Contains(known, kind):
+		return p, 0, fmt.Errorf("placeholder %.40s is not available in this setting", written)
+	}
+	return part{name, true}, len(written), nil
+}
+
+// errAmbiguous marks a short placeholder that may as well be the start of literal text.
+var errAmbiguous = errors.New("is ambiguous")
+
+// scanShort reads a percent sign and the letters after it.
+func scanShort(text string, known []string) (p part, n int, err error) {
+	n = 2
+	if strings.HasPrefix(text, "%cn") || strings.HasPrefix(text, "%dn") {
+		n = 3
+	}
+	name, found := shortNames[text[1:n]]
+	available := found && slices.Contains(known, name)
+	encoded := len(text) > 2 && isHex(text[1]) && isHex(text[2])
+	switch {
+	case encoded && !available:
+		return p, 0, nil
+	case !found:
+		return p, 0, fmt.Errorf("unknown placeholder %s; %s", text[:n], escapeAdvice)
+	case !available:
+		return p, 0, fmt.Errorf("placeholder %s is not available in this setting; %s", text[:n], escapeAdvice)
+	case encoded || len(text) > n && isLetter(text[n]):
+		return p, 0, fmt.Errorf("%s %w: write %s for the placeholder, or ${%%} for a literal percent sign", text[:n+1], errAmbiguous, longSpelling(name))
+	}
+	return part{name, true}, n, nil
+}
+
+// longSpelling returns a spelling of a placeholder that other text can follow.
+func longSpelling(name string) string {
+	for long, canonical := range longNames {
+		if canonical == name {
+			return "${" + long + "}"
 		}
 	}
-	return args
+	return "${proto_name}" // %r alone has no long name
 }
+
+func isLetter(c byte) bool { return 'a' <= c|0x20 && c|0x20 <= 'z' }
+
+func isDigit(c byte) bool { return '0' <= c && c <= '9' }
+
+func isHex(c byte) bool { return isDigit(c) || 'a' <= c|0x20 && c|0x20 <= 'f' }

@@ -1,0 +1,123 @@
+package placeholder
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+)
+
+// Values returns the value of a placeholder by its canonical name, such as "%u". ok is false if the client has no
+// such value.
+type Values func(name string) (value string, ok bool)
+
+// Undefined is the text that EMQ X sends for a value that the client lacks.
+const Undefined = "undefined"
+
+// attribute begins the canonical name of a client attribute, "%{site}". In a list of names it stands for all of them.
+const attribute = "%{"
+
+var client = []string{"%cn", "%dn", "%u", "%c", "%a", "%C", "%d", "%r", "%p", "${peerport}", "${zone}", "${listener}", "${proto_name}", "${proto_ver}"}
+
+// The canonical names of the placeholders that are available for each kind of request.
+var (
+	// Login is for a client that is connecting. It has a password and no attributes yet.
+	Login = slices.Concat(client, []string{"%P"})
+	// Access is for a client that is connected.
+	Access = slices.Concat(client, []string{attribute})
+	// Topic is for a request about one topic.
+	Topic = slices.Concat(Access, []string{"%A", "%t", "%m", "${action}"})
+)
+
+// longNames maps the names that appear in ${...} to canonical names.
+var longNames = map[string]string{
+	"username": "%u", "clientid": "%c", "peerhost": "%a", "cert_common_name": "%C", "cert_subject": "%d", "password": "%P",
+	"sockport": "%p", "access": "%A", "topic": "%t", "mountpoint": "%m", "action": "${action}", "peerport": "${peerport}",
+	"zone": "${zone}", "listener": "${listener}", "proto_name": "${proto_name}", "proto_ver": "${proto_ver}",
+}
+
+// shortNames maps the letters after % to canonical names. EMQ X 3.1 wrote %cn and %dn, and 3.2 wrote %l.
+var shortNames = map[string]string{
+	"u": "%u", "c": "%c", "a": "%a", "C": "%C", "cn": "%C", "d": "%d", "dn": "%d", "P": "%P", "r": "%r", "p": "%p", "l": "%p",
+	"A": "%A", "t": "%t", "m": "%m",
+}
+
+// OfLogin returns the values of a client that is connecting.
+func OfLogin(r *engine.ConnectRequest) Values {
+	c := &engine.ClientInfo{
+		ClientID: r.ClientID, Username: r.Username, HasUsername: r.HasUsername, Peer: r.Peer, Local: r.Local,
+		ProtoName: r.ProtoName, ProtoVer: r.ProtoVer, PeerCert: r.PeerCert, Listener: r.Listener, Zone: r.Zone,
+	}
+	return func(name string) (string, bool) {
+		if name == "%P" {
+			return string(r.Password), r.Password != nil
+		}
+		return clientValue(c, name)
+	}
+}
+
+// OfClient returns the values of a connected client.
+func OfClient(c *engine.ClientInfo) Values {
+	return func(name string) (string, bool) { return clientValue(c, name) }
+}
+
+// OfTopic returns the values of a connected client that wants to publish or subscribe to a topic.
+func OfTopic(c *engine.ClientInfo, action engine.Action, topic string) Values {
+	return func(name string) (string, bool) {
+		switch name {
+		case "%A":
+			if action == engine.ActionSubscribe {
+				return "1", true
+			}
+			return "2", true
+		case "${action}":
+			return action.String(), true
+		case "%t":
+			return topic, true
+		case "%m":
+			return c.Mountpoint, true
+		}
+		return clientValue(c, name)
+	}
+}
+
+func clientValue(c *engine.ClientInfo, name string) (string, bool) {
+	switch name {
+	case "%u":
+		return c.Username, c.HasUsername
+	case "%c":
+		return c.ClientID, true
+	case "%a":
+		return c.Peer.Addr().Unmap().WithZone("").String(), true
+	case "%C", "%cn":
+		if c.PeerCert != nil {
+			return c.PeerCert.CommonName, true
+		}
+	case "%d", "%dn":
+		if c.PeerCert != nil {
+			return c.PeerCert.Subject, true
+		}
+	case "%r":
+		if c.ProtoName == "MQIsdp" { // the name of MQTT 3.1 on the wire
+			return "mqtt", true
+		}
+		return strings.ToLower(c.ProtoName), true
+	case "%p":
+		return strconv.Itoa(int(c.Local.Port())), true
+	case "${peerport}":
+		return strconv.Itoa(int(c.Peer.Port())), true
+	case "${zone}":
+		return c.Zone, true
+	case "${listener}":
+		return c.Listener, true
+	case "${proto_name}":
+		return c.ProtoName, true
+	case "${proto_ver}":
+		return strconv.Itoa(int(c.ProtoVer)), true
+	}
+	if inner, ok := strings.CutPrefix(name, attribute); ok {
+		return c.Attributes.Get(strings.TrimSuffix(inner, "}"))
+	}
+	return "", false
+}

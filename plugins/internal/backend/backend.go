@@ -1,5 +1,6 @@
-// Package backend knows whether the server that a plugin asks is there, and keeps asking
-// until it is: nothing that starts waits for a server.
+// Package backend has what the plugins that query an external server share: the health check of that server
+// ([Server]), the handling of failed requests and unreadable access rules ([Policy]), and common configuration keys.
+// A plugin starts without waiting for its server.
 package backend
 
 import (
@@ -28,13 +29,15 @@ type Server struct {
 	mu       sync.Mutex
 	why      error     // guarded by mu: nil while it is there
 	answered time.Time // guarded by mu: when it last was, as Heard knows
+	// checked is closed when the next health check to start has ended. It is guarded by mu.
+	checked chan struct{}
 }
 
 // Watch looks after a server until Stop is called. name is for people: "MySQL server
 // 10.0.0.1:3306". ping asks it something that costs nothing.
 func Watch(name string, ping func(context.Context) error) *Server {
 	ctx, cancel := context.WithCancel(context.Background())
-	s := &Server{name: name, ping: ping, doubt: make(chan struct{}, 1), cancel: cancel, ended: make(chan struct{})}
+	s := &Server{name: name, ping: ping, doubt: make(chan struct{}, 1), cancel: cancel, ended: make(chan struct{}), checked: make(chan struct{})}
 	go s.run(ctx)
 	return s
 }
@@ -43,6 +46,10 @@ func (s *Server) run(ctx context.Context) {
 	defer close(s.ended)
 	for {
 		begin := time.Now()
+		s.mu.Lock()
+		checked := s.checked
+		s.checked = make(chan struct{})
+		s.mu.Unlock()
 		once, cancel := context.WithTimeout(ctx, patience)
 		err := s.ping(once)
 		cancel()
@@ -55,6 +62,7 @@ func (s *Server) run(ctx context.Context) {
 		}
 		s.why = err
 		s.mu.Unlock()
+		close(checked)
 		wait := whileWell
 		if err != nil {
 			wait = whileAway
@@ -74,6 +82,20 @@ func (s *Server) Doubt() {
 	case s.doubt <- struct{}{}:
 	default:
 	}
+}
+
+// checkNow runs a health check and returns its result, or nil if ctx ends first.
+func (s *Server) checkNow(ctx context.Context) error {
+	s.mu.Lock()
+	checked := s.checked
+	s.mu.Unlock()
+	s.Doubt()
+	select {
+	case <-checked:
+	case <-ctx.Done():
+	case <-s.ended:
+	}
+	return s.Away()
 }
 
 // Heard says how a question to the server has gone: one that answers is there.

@@ -6,11 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"strconv"
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/certfile"
 )
 
 // Address reads where a server is: HOST, HOST:PORT, a port alone, which is on this machine,
@@ -39,7 +39,7 @@ func TLSKeys(plugin, prefix string) []config.Key {
 	return []config.Key{
 		{
 			Name: prefix + ".cacertfile", Type: config.String, Plugin: plugin,
-			Doc: "Certificates of the authorities that the server's certificate must come from, PEM. Without a value verify_peer takes those of the system.",
+			Doc: "CA certificates that the server's certificate must chain to, in PEM format. If unset, verify_peer uses the system's. Intermediate certificates in this file also complete the chain of certfile.",
 		},
 		{
 			Name: prefix + ".certfile", Type: config.String, Plugin: plugin,
@@ -79,13 +79,11 @@ func TLS(cfg *config.Config, prefix string) (*tls.Config, error) {
 		ServerName:         cfg.String(prefix + ".server_name_indication"),
 		InsecureSkipVerify: cfg.String(prefix+".verify") != "verify_peer",
 	}
-	if ca := cfg.Path(prefix + ".cacertfile"); ca != "" {
-		text, err := os.ReadFile(ca)
-		if err != nil {
+	ca := cfg.Path(prefix + ".cacertfile")
+	if ca != "" {
+		var err error
+		if c.RootCAs, err = certfile.LoadPool(ca); err != nil {
 			return nil, fmt.Errorf("%s.cacertfile: %w", prefix, err)
-		}
-		if c.RootCAs = x509.NewCertPool(); !c.RootCAs.AppendCertsFromPEM(text) {
-			return nil, fmt.Errorf("%s.cacertfile: %s has no certificate", prefix, ca)
 		}
 	}
 	if c.RootCAs != nil && cfg.String(prefix+".verify") == "" {
@@ -96,14 +94,14 @@ func TLS(cfg *config.Config, prefix string) (*tls.Config, error) {
 		return c, nil
 	}
 	load := func() (*tls.Certificate, error) {
-		pair, err := tls.LoadX509KeyPair(cert, key)
+		pair, err := certfile.LoadPair(cert, key, ca)
 		if err != nil {
 			return nil, fmt.Errorf("certificate of %s: %w", prefix, err)
 		}
 		return &pair, nil
 	}
 	if cert == "" || key == "" {
-		return nil, errors.New(prefix + " has a certfile and a keyfile only together")
+		return nil, errors.New(prefix + ".certfile and " + prefix + ".keyfile must be set together")
 	}
 	if _, err := load(); err != nil {
 		return nil, err

@@ -1,0 +1,70 @@
+package backend
+
+import (
+	"fmt"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/acl"
+)
+
+// MaxRules is the maximum number of access rules that a server may return for one client.
+const MaxRules = 10_000
+
+// RuleList collects the access rules of one client. An unreadable entry that can only grant access is skipped. One
+// that may deny access fails the whole list, because the remaining rules could allow what it denies.
+type RuleList struct {
+	policy   *Policy
+	clientID string
+	rules    acl.Rules
+	entries  int // including the skipped ones
+	err      error
+}
+
+// NewRules returns an empty list for a client.
+func (p *Policy) NewRules(c *engine.ClientInfo) *RuleList {
+	return &RuleList{policy: p, clientID: c.ClientID}
+}
+
+// Add appends a rule. The first rule that matches decides.
+func (l *RuleList) Add(rule acl.Rule) {
+	if l.err != nil {
+		return
+	}
+	switch err := l.rules.Add(rule); {
+	case err == nil:
+		l.countEntry()
+	case rule.Deny:
+		l.Unreadable(err)
+	default:
+		l.SkipAllow(err)
+	}
+}
+
+// SkipAllow records an unreadable entry that could only have granted access.
+func (l *RuleList) SkipAllow(err error) {
+	l.countEntry()
+	l.policy.log.Error("invalid allow rule skipped", err, "clientid", l.clientID)
+	l.policy.count(rulesFailure, fmt.Errorf("invalid allow rule skipped: %w", err))
+}
+
+// Unreadable records an unreadable entry that may be a deny rule.
+func (l *RuleList) Unreadable(err error) {
+	if l.err == nil {
+		l.err = fmt.Errorf("an access rule that may deny cannot be read: %v", err) // not wrapped: it is never an outage
+	}
+}
+
+func (l *RuleList) countEntry() {
+	if l.entries++; l.entries > MaxRules && l.err == nil {
+		l.err = fmt.Errorf("the client has more than %d access rules", MaxRules)
+	}
+}
+
+// Finish returns the result of FetchRules. known reports whether the server has a record of the client; a list with
+// any entry, even a skipped one, counts as known.
+func (l *RuleList) Finish(nomatch Nomatch, known bool) (engine.Authorizer, error) {
+	if l.err != nil {
+		return nil, l.err
+	}
+	return nomatch.Close(&l.rules, known || l.entries > 0), nil
+}

@@ -1,0 +1,106 @@
+package backend
+
+import (
+	"context"
+	"errors"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+)
+
+// RuleFetcher is an [engine.RuleSource] that leaves the handling of its failures to a [Policy].
+type RuleFetcher interface {
+	FetchRules(ctx context.Context, c *engine.ClientInfo) (engine.Authorizer, error)
+}
+
+// TopicAsker is an [engine.TopicSource] that leaves the handling of its failures to a [Policy].
+type TopicAsker interface {
+	AskTopic(ctx context.Context, c *engine.ClientInfo, action engine.Action, topic string) (engine.Verdict, error)
+}
+
+// AddRuleSource adds f to the engine's chain of access rules. f may be [engine.Limited] and [engine.Selective].
+// server, which may be nil, is the server that f queries.
+func (p *Policy) AddRuleSource(server *Server, f RuleFetcher) (remove func()) {
+	return p.env.Engine.AddRuleSource(p.plugin, 0, ruleSource{source{p, server, f}, f})
+}
+
+// AddTopicSource is AddRuleSource for a plugin that asks about each topic.
+func (p *Policy) AddTopicSource(server *Server, a TopicAsker) (remove func()) {
+	return p.env.Engine.AddTopicSource(p.plugin, 0, topicSource{source{p, server, a}, a})
+}
+
+type source struct {
+	policy *Policy
+	server *Server
+	plugin any
+}
+
+// OnFailure implements [engine.RuleSource]. The engine applies Ignore only to an outage.
+func (s source) OnFailure() engine.Verdict {
+	if s.policy.failOpen {
+		return engine.Ignore
+	}
+	return engine.Deny
+}
+
+// Concerns implements [engine.Selective].
+func (s source) Concerns(c *engine.ClientInfo) bool {
+	selective, ok := s.plugin.(engine.Selective)
+	return !ok || selective.Concerns(c)
+}
+
+// AuthLimits implements [engine.Limited].
+func (s source) AuthLimits() engine.AuthLimits {
+	if limited, ok := s.plugin.(engine.Limited); ok {
+		return limited.AuthLimits()
+	}
+	return engine.AuthLimits{}
+}
+
+// classify returns the error for the engine, which logs and counts it: without secrets, and marked if it is an outage.
+func (s source) classify(ctx context.Context, err error) error {
+	shown := errors.New(s.policy.env.Config.Hide(err.Error()))
+	switch {
+	case abandoned(ctx):
+	case s.server.isOutage(ctx, err):
+		if s.server != nil && s.server.Away() == nil {
+			s.server.Doubt()
+		}
+		return Unreachable(shown)
+	default:
+		s.policy.count(rulesFailure, err)
+	}
+	return shown
+}
+
+type ruleSource struct {
+	source
+	fetcher RuleFetcher
+}
+
+// FetchRules implements [engine.RuleSource].
+func (s ruleSource) FetchRules(ctx context.Context, c *engine.ClientInfo) (engine.Authorizer, error) {
+	rules, err := s.fetcher.FetchRules(ctx, c)
+	if err != nil {
+		return nil, s.classify(ctx, err)
+	}
+	return rules, nil
+}
+
+type topicSource struct {
+	source
+	asker TopicAsker
+}
+
+// AskTopic implements [engine.TopicSource].
+func (s topicSource) AskTopic(ctx context.Context, c *engine.ClientInfo, action engine.Action, topic string) (engine.Verdict, error) {
+	verdict, err := s.asker.AskTopic(ctx, c, action, topic)
+	if err != nil {
+		return engine.Deny, s.classify(ctx, err)
+	}
+	return verdict, nil
+}
+
+var (
+	_ engine.Limited   = source{}
+	_ engine.Selective = source{}
+)

@@ -50,7 +50,7 @@ func terminal(t *testing.T) (keys, screen *os.File) {
 	t.Helper()
 	keys, err := os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0)
 	if err != nil {
-		t.Skip(err) // no terminals here
+		t.Fatal(err)
 	}
 	t.Cleanup(func() { keys.Close() })
 	number, err := unix.IoctlGetInt(int(keys.Fd()), unix.TIOCGPTN)

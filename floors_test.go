@@ -139,7 +139,7 @@ func sources(visit func(path string) error) error {
 }
 
 // A test that makes its own bubble passes, until the race detector crashes on it one day.
-func TestBubblesGoThroughTestbubble(t *testing.T) {
+func TestBubblesGoThroughTestkit(t *testing.T) {
 	call := regexp.MustCompile(`synctest\.Test\(`)
 	var callers []string
 	err := sources(func(path string) error {
@@ -149,7 +149,7 @@ func TestBubblesGoThroughTestbubble(t *testing.T) {
 		}
 		return err
 	})
-	if want := []string{"internal/testbubble/testbubble.go"}; err != nil || !slices.Equal(callers, want) {
+	if want := []string{"internal/testbubble/testbubble.go", "internal/testkit/bubble.go"}; err != nil || !slices.Equal(callers, want) {
 		t.Errorf("synctest.Test is called in %q (%v), want %q alone: call testbubble.Run", callers, err, want)
 	}
 }

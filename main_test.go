@@ -12,11 +12,11 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
@@ -32,27 +32,9 @@ func TestMain(m *testing.M) {
 }
 
 // process is a running command.
-type process struct {
-	*exec.Cmd
-	mu     sync.Mutex
-	out    bytes.Buffer
-	stderr bytes.Buffer
-	done   chan struct{}
-	err    error
-}
+type process struct{ *testkit.Process }
 
-// Write collects standard output.
-func (p *process) Write(b []byte) (int, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.out.Write(b)
-}
-
-func (p *process) output() string {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.out.String()
-}
+func (p *process) output() string { return p.Stdout.String() }
 
 // launch runs the command with arguments and variables of the environment.
 func launch(t *testing.T, env []string, args ...string) *process {
@@ -63,73 +45,31 @@ func launch(t *testing.T, env []string, args ...string) *process {
 // launchWith is launch with a standard input.
 func launchWith(t *testing.T, stdin io.Reader, env []string, args ...string) *process {
 	t.Helper()
-	p := &process{Cmd: exec.Command(os.Args[0], args...), done: make(chan struct{})}
-	p.Env = append(append(os.Environ(), asCommand+"=1"), env...)
-	p.Stdin, p.Stdout, p.Stderr = stdin, p, &p.stderr
-	if err := p.Start(); err != nil {
-		t.Fatal(err)
-	}
-	go func() {
-		p.err = p.Cmd.Wait()
-		close(p.done)
-	}()
-	t.Cleanup(func() {
-		select {
-		case <-p.done:
-		default:
-			if err := p.Process.Kill(); err != nil {
-				t.Errorf("kill: %v", err)
-			}
-			<-p.done
-		}
-	})
-	return p
+	cmd := exec.Command(os.Args[0], args...)
+	cmd.Env, cmd.Stdin = append(append(os.Environ(), asCommand+"=1"), env...), stdin
+	return &process{testkit.Start(t, cmd)}
 }
 
-// wait waits for the end and returns the exit code.
+// wait waits for the process to exit and returns its exit code.
 func (p *process) wait(t *testing.T) int {
 	t.Helper()
-	select {
-	case <-p.done:
-		return p.ProcessState.ExitCode()
-	case <-time.After(20 * time.Second):
-		t.Fatalf("still running after 20 s; output:\n%s", p.output())
-		return -1
-	}
+	code, err := p.Wait()
+	testkit.Must(t, err)
+	return code
 }
 
-// say waits until the output matches and returns the first group.
+// say waits until standard output matches, and returns the last group of the match.
 func (p *process) say(t *testing.T, expr string) string {
 	t.Helper()
-	return p.sayWithin(t, 20*time.Second, expr)
-}
-
-func (p *process) sayWithin(t *testing.T, d time.Duration, expr string) string {
-	t.Helper()
-	re := regexp.MustCompile(expr)
-	deadline := time.Now().Add(d)
-	for {
-		if m := re.FindStringSubmatch(p.output()); m != nil {
-			return m[len(m)-1]
-		}
-		select {
-		case <-p.done:
-			t.Fatalf("ended with %d before it said %s; output:\n%s%s", p.ProcessState.ExitCode(), expr, p.output(), p.stderr.String())
-		case <-time.After(10 * time.Millisecond):
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("did not say %s; output:\n%s", expr, p.output())
-		}
-	}
+	found, err := p.Match(&p.Stdout, expr)
+	testkit.Must(t, err)
+	return found
 }
 
 // loopback are flags of a node on free ports.
 func loopback(data string, more ...string) []string {
-	args := []string{"--data-dir", data}
-	for _, set := range append([]string{
-		"listener.tcp.external=127.0.0.1:0", "listener.tcp.internal=off", "listener.ssl.external=off", "listener.ws.external=off",
-		"listener.wss.external=off", "cluster.listen=127.0.0.1:0", "management.listener.http=127.0.0.1:0", "dashboard.listener.http=127.0.0.1:0",
-	}, more...) {
+	args := append([]string{"--data-dir", data}, testkit.SetFlags(testkit.NodeSettings())...)
+	for _, set := range more {
 		args = append(args, "--set", set)
 	}
 	return args
@@ -171,9 +111,9 @@ func TestFirstRun(t *testing.T) {
 	// What it says works as it is written.
 	c := launch(t, nil, "ctl", "--data-dir", data, "mgmt", "insert", "myapp", "MyApp")
 	if code := c.wait(t); code != 0 || !strings.HasPrefix(c.output(), "AppSecret: ") {
-		t.Errorf("ctl mgmt insert: got %d %s%s", code, c.output(), c.stderr.String())
+		t.Errorf("ctl mgmt insert: got %d %s%s", code, c.output(), c.Stderr.String())
 	}
-	if err := p.Process.Signal(syscall.SIGTERM); err != nil {
+	if err := p.Cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
 	if code := p.wait(t); code != node.ExitOK {
@@ -201,7 +141,7 @@ func TestSignals(t *testing.T) {
 	p.say(t, `"listener":"http dashboard"`)
 	p.say(t, "first password")
 	signal := func(s syscall.Signal) {
-		if err := p.Process.Signal(s); err != nil {
+		if err := p.Cmd.Process.Signal(s); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -229,27 +169,25 @@ func TestStopWithRequestsUnderWay(t *testing.T) {
 			p.say(t, "first password")
 			trace := launch(t, nil, "ctl", "--data-dir", data, "trace", "topic", "#")
 			profile := launch(t, nil, "ctl", "--data-dir", data, "vm", "profile", "cpu", "--seconds", "60", "--output", filepath.Join(data, "cpu"))
-			for limit := time.Now().Add(20 * time.Second); ; {
+			testkit.Retry(t, func() error {
 				look := launch(t, nil, "ctl", "--data-dir", data, "vm", "profile", "goroutine", "--debug", "1", "--output", "-")
 				look.wait(t)
-				if strings.Contains(look.output(), "pprof.profileWriter") { // it has begun
-					break
+				if !strings.Contains(look.output(), "pprof.profileWriter") {
+					return fmt.Errorf("no profile is being taken: %s", &profile.Stderr)
 				}
-				if time.Now().After(limit) {
-					t.Fatalf("no profile is being taken: %s", profile.stderr.String())
-				}
-			}
+				return nil
+			})
 			for i := range c.signals {
 				if i > 0 {
 					p.say(t, "msg=stopping")
 					time.Sleep(2 * oneAct) // nearer ones are one
 				}
-				if err := p.Process.Signal(syscall.SIGTERM); err != nil {
+				if err := p.Cmd.Process.Signal(syscall.SIGTERM); err != nil {
 					t.Fatal(err)
 				}
 			}
 			if got := p.wait(t); got != c.code {
-				t.Errorf("exit code: got %d, want %d; output:\n%s%s", got, c.code, p.output(), p.stderr.String())
+				t.Errorf("exit code: got %d, want %d; output:\n%s%s", got, c.code, p.output(), p.Stderr.String())
 			}
 			trace.wait(t)
 			profile.wait(t)
@@ -290,7 +228,7 @@ func TestSupervisorIsTold(t *testing.T) {
 	hear("READY=1")
 	hear("WATCHDOG=1")
 	hear("WATCHDOG=1")
-	if err := p.Process.Signal(syscall.SIGTERM); err != nil {
+	if err := p.Cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
 	hear("STOPPING=1\nSTATUS=stopping\nEXTEND_TIMEOUT_USEC=")
@@ -323,7 +261,7 @@ func TestKilled(t *testing.T) {
 		before := answered
 		for {
 			if answered-before == least { // some more come until it happens
-				time.AfterFunc(time.Duration(20+17*round)*time.Millisecond, func() { _ = p.Process.Kill() })
+				time.AfterFunc(time.Duration(20+17*round)*time.Millisecond, func() { _ = p.Cmd.Process.Kill() })
 			}
 			status, _, err := request(t, "POST", base+"/api/v3/apps/", fmt.Sprintf(`{"app_id":"app%d","name":"n"}`, answered))
 			if err != nil {
@@ -416,7 +354,7 @@ func TestRefusedStartsAreOneLine(t *testing.T) {
 			if got := p.wait(t); got != c.code {
 				t.Errorf("exit code: got %d, want %d", got, c.code)
 			}
-			if got := strings.TrimSpace(p.stderr.String()); !strings.Contains(got, c.want) || strings.Contains(got, "\n") {
+			if got := strings.TrimSpace(p.Stderr.String()); !strings.Contains(got, c.want) || strings.Contains(got, "\n") {
 				t.Errorf("got %q, want one line with %q", got, c.want)
 			}
 		})

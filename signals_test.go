@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/internal/testbubble"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 func TestSecondSignal(t *testing.T) {
@@ -24,7 +24,7 @@ func TestSecondSignal(t *testing.T) {
 		{"and was before", []time.Duration{time.Millisecond, time.Second}, []string{"stop", "force"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			testbubble.Run(t, func(t *testing.T) {
+			testkit.Bubble(t, func(t *testing.T) {
 				var got []string
 				signals := make(chan os.Signal, 4)
 				go attend(signals, func() { got = append(got, "stop") }, nil, func() { got = append(got, "force") })

@@ -1,13 +1,8 @@
 package main
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/x509"
-	"encoding/pem"
 	"io"
-	"math/big"
 	"net"
 	"os"
 	"path/filepath"
@@ -18,6 +13,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
@@ -26,8 +22,8 @@ func TestVerifyPeerNeedsAuthorities(t *testing.T) {
 	none := filepath.Join(t.TempDir(), "none")
 	p := launch(t, []string{"SSL_CERT_FILE=" + none, "SSL_CERT_DIR=" + none},
 		loopback(filepath.Join(t.TempDir(), "data"), "listener.ssl.external=127.0.0.1:0", "listener.ssl.external.verify=verify_peer")...)
-	if code := p.wait(t); code != node.ExitConfig || !strings.Contains(p.stderr.String(), "set listener.ssl.external.cacertfile to the file") {
-		t.Errorf("got %d\n%s%s", code, p.output(), p.stderr.String())
+	if code := p.wait(t); code != node.ExitConfig || !strings.Contains(p.Stderr.String(), "set listener.ssl.external.cacertfile to the file") {
+		t.Errorf("got %d\n%s%s", code, p.output(), p.Stderr.String())
 	}
 }
 
@@ -94,25 +90,8 @@ func TestComposeFileOfEMQ(t *testing.T) {
 
 // The certificates that EMQ ships ended in 2019.
 func TestExpiredCertificate(t *testing.T) {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	template := &x509.Certificate{SerialNumber: big.NewInt(1), NotAfter: time.Date(2019, 11, 2, 0, 0, 0, 0, time.UTC)}
-	cert, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	secret, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		t.Fatal(err)
-	}
 	dir := t.TempDir()
-	for name, block := range map[string]pem.Block{"cert.pem": {Type: "CERTIFICATE", Bytes: cert}, "key.pem": {Type: "PRIVATE KEY", Bytes: secret}} {
-		if err := os.WriteFile(filepath.Join(dir, name), pem.EncodeToMemory(&block), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
+	testkit.SelfSigned(t, x509.Certificate{NotAfter: time.Date(2019, 11, 2, 0, 0, 0, 0, time.UTC)}).Write(t, dir)
 	p := launch(t, nil, loopback(filepath.Join(dir, "data"), "log.level=error", "listener.ssl.external=127.0.0.1:0",
 		"listener.ssl.external.certfile="+filepath.Join(dir, "cert.pem"), "listener.ssl.external.keyfile="+filepath.Join(dir, "key.pem"))...)
 	p.say(t, `cert\.pem ended on 2019-11-02`)
@@ -124,7 +103,7 @@ func TestOpenToAnyone(t *testing.T) {
 	warned := func(more ...string) bool {
 		p := launch(t, nil, loopback(data, append(more, "listener.ssl.external=0.0.0.0:0")...)...)
 		p.say(t, "first password")
-		if err := p.Process.Signal(syscall.SIGTERM); err != nil {
+		if err := p.Cmd.Process.Signal(syscall.SIGTERM); err != nil {
 			t.Fatal(err)
 		}
 		p.wait(t)

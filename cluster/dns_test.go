@@ -15,7 +15,7 @@ import (
 	"golang.org/x/net/dns/dnsmessage"
 
 	"github.com/lacewing-mqtt/lacewing/cluster"
-	"github.com/lacewing-mqtt/lacewing/internal/testport"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // dnsVar is the address of the name server that a child asks.
@@ -131,7 +131,7 @@ func relay(t *testing.T, at, to string) {
 // third node nobody answers. A new certificate is used once it has been read.
 func TestDNSAddresses(t *testing.T) {
 	f := newFleet(t, 3, map[string]string{"cluster.discovery": "dns", "cluster.dns.name": "all.cluster.test", "cluster.static.seeds": ""})
-	port := strconv.Itoa(testport.Reserve(t))
+	port := strconv.Itoa(testkit.Port(t))
 	ca := cluster.NewAuthority(t)
 	var certs []string
 	for i, b := range f.boxes {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // drained waits until a node has given everything away.
@@ -23,7 +24,7 @@ func (f *fleet) drained(b *box) {
 			f.t.Logf("%s: %s", b.name, last)
 		}
 	}()
-	f.poll(b.name+" is drained", 3*time.Minute, func() bool {
+	testkit.Within(f.t, 3*time.Minute, b.name+" is drained", func() bool {
 		s, err := b.status()
 		text, _ := json.Marshal(s.Drain)
 		last = fmt.Sprintf("%s %v", text, err)
@@ -45,7 +46,7 @@ func TestDrain(t *testing.T) {
 	var all []*wanderer
 	for i := range away + here {
 		w := &wanderer{id: fmt.Sprint("w", i), held: map[uint16]bool{}}
-		f.poll("a client is let in", 40*time.Second, func() bool { return w.enter(old) == nil })
+		testkit.Within(f.t, 40*time.Second, "a client is let in", func() bool { return w.enter(old) == nil })
 		if err := w.subscribe("way/#"); err != nil {
 			t.Fatal(err)
 		}
@@ -175,7 +176,7 @@ func TestDrain(t *testing.T) {
 			t.Fatalf("%s got %v, %v were acknowledged", w.id, next, counts)
 		}
 	}
-	f.poll("the will that waited, and the delayed message", (later+30)*time.Second, func() bool { return len(heirs.misses([]string{"gone", "later"})) == 0 })
+	testkit.Eventually(t, "the delayed will and the delayed message arrive", func() bool { return len(heirs.misses([]string{"gone", "later"})) == 0 })
 	heirs.mu.Lock()
 	if heirs.m["gone"] != 1 || heirs.m["later"] != 1 {
 		t.Errorf("the will and the delayed message came like this: %v, want each once", heirs.m)
@@ -193,7 +194,7 @@ func TestDrainStops(t *testing.T) {
 	f.must(f.boxes[0], "POST", "/api/node/cluster/drain", nil)
 	f.drained(f.boxes[0])
 	f.must(f.boxes[0], "DELETE", "/api/node/cluster/drain", nil)
-	f.poll("a client is let in", 30*time.Second, func() bool {
+	testkit.Within(f.t, 30*time.Second, "a client is let in", func() bool {
 		g, err := f.boxes[0].knock("c")
 		if err == nil {
 			g.Close()
@@ -210,13 +211,13 @@ func TestDrainStops(t *testing.T) {
 	if err := p.Publish("way/x", 1, false, "kept"); err != nil {
 		t.Fatal(err)
 	}
-	f.poll("the node is down", 20*time.Second, func() bool {
+	testkit.Within(f.t, 20*time.Second, "the node is down", func() bool {
 		s, err := f.boxes[0].status()
 		return err == nil && strings.Contains(fmt.Sprint(s.Members), "false")
 	})
 	p.Leave()
 	f.must(f.boxes[0], "POST", "/api/node/cluster/drain", nil)
-	f.poll("it says what hinders it", 30*time.Second, func() bool {
+	testkit.Within(f.t, 30*time.Second, "it says what hinders it", func() bool {
 		s, err := f.boxes[0].status()
 		return err == nil && s.Drain != nil && !s.Drain.Done && s.Drain.Messages > 0 && s.Drain.Note != nil && strings.Contains(*s.Drain.Note, f.boxes[2].name)
 	})

@@ -3,6 +3,8 @@ package cluster_test
 import (
 	"testing"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // mqttAnswers reports whether a node takes an MQTT client in.
@@ -29,7 +31,7 @@ func TestMinority(t *testing.T) {
 	killed := time.Now()
 	check := func() {
 		t.Helper()
-		f.poll("it knows that it is alone", 20*time.Second, func() bool {
+		testkit.Within(f.t, 20*time.Second, "it knows that it is alone", func() bool {
 			a, err := left.call("GET", "/api/v3/users", nil)
 			return err == nil && a.status == 200 && a.header.Get("X-Cluster-Stale") == "true"
 		})
@@ -40,10 +42,10 @@ func TestMinority(t *testing.T) {
 		if err != nil || a.status != 503 || a.header.Get("Retry-After") == "" {
 			t.Errorf("write: %v %d %s, want 503 with Retry-After", err, a.status, a.body)
 		}
-		f.poll("it takes MQTT clients in", 30*time.Second, func() bool { return mqttAnswers(left) })
+		testkit.Within(f.t, 30*time.Second, "it takes MQTT clients in", func() bool { return mqttAnswers(left) })
 	}
 	check()
-	f.poll("the lists show who is down", 20*time.Second, func() bool {
+	testkit.Within(f.t, 20*time.Second, "the lists show who is down", func() bool {
 		v3, err := left.call("GET", "/api/v3/brokers/", nil)
 		if err != nil {
 			return false
@@ -52,21 +54,21 @@ func TestMinority(t *testing.T) {
 		return err == nil && count(v3.body, "Stopped") == 2 && count(v2.body, "Stopped") == 2
 	})
 	t.Logf("the lists said Stopped at the latest %v after the nodes were killed", time.Since(killed).Round(10*time.Millisecond))
-	f.poll("alarms are raised", 20*time.Second, func() bool {
+	testkit.Within(f.t, 20*time.Second, "alarms are raised", func() bool {
 		a, err := left.call("GET", "/api/v3/alarms/", nil)
 		return err == nil && count(a.body, "cluster_no_leader") > 0 && count(a.body, "node_down.") >= 2
 	})
-	f.poll("they are troubles", 20*time.Second, func() bool {
+	testkit.Within(f.t, 20*time.Second, "they are troubles", func() bool {
 		a, err := left.call("GET", "/api/lacewing/v1/troubles", nil)
 		return err == nil && count(a.body, `"no_majority"`) == 1 && count(a.body, `"node_away"`) == 2
 	})
 	f.kill(left)
 	f.start(left)
-	f.poll("it serves", 60*time.Second, func() bool { _, err := left.call("GET", "/status", nil); return err == nil })
+	testkit.Within(f.t, 60*time.Second, "it serves", func() bool { _, err := left.call("GET", "/status", nil); return err == nil })
 	check()
 	f.start(f.others(left)...)
 	f.agree(3, f.boxes...)
-	f.poll("the alarms are cleared", 20*time.Second, func() bool {
+	testkit.Within(f.t, 20*time.Second, "the alarms are cleared", func() bool {
 		a, err := left.call("GET", "/api/v3/alarms/", nil)
 		return err == nil && count(a.body, "cluster_no_leader")+count(a.body, "node_down.") == 0
 	})
@@ -104,7 +106,7 @@ func TestStranger(t *testing.T) {
 		}
 		f.agree(1, stranger)
 	}
-	f.poll("the alarm is raised", 30*time.Second, func() bool {
+	testkit.Within(f.t, 30*time.Second, "the alarm is raised", func() bool {
 		r, err := a.call("GET", "/api/v3/alarms/", nil)
 		return err == nil && count(r.body, "cluster_refused") > 0
 	})

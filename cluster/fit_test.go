@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // fit waits until a node says that it is a place for clients, or is none for a reason, and whether it takes changes.
@@ -15,7 +17,7 @@ func (f *fleet) fit(b *box, clients, changes string) {
 			f.t.Logf("%s: %s", b.name, last)
 		}
 	}()
-	f.poll(b.name+" is fit or not", 40*time.Second, func() bool {
+	testkit.Within(f.t, 40*time.Second, b.name+" is fit or not", func() bool {
 		last = ""
 		for path, want := range map[string]string{"/readyz": clients, "/readyz/changes": changes} {
 			a, err := b.call("GET", path, nil)
@@ -54,11 +56,9 @@ func TestFit(t *testing.T) {
 	f.stop(b)
 	f.stop(c)
 	f.start(b, c)
-	f.poll("they say that they find no member", 20*time.Second, func() bool {
+	testkit.Within(f.t, 20*time.Second, "they say that they find no member", func() bool {
 		for _, o := range []*box{b, c} {
-			o.mu.Lock()
 			text := o.log.String()
-			o.mu.Unlock()
 			if !strings.Contains(text, "has left its cluster, and finds no member of it: no answer from "+a.settings["cluster.listen"]) {
 				return false
 			}
@@ -75,9 +75,7 @@ func TestFit(t *testing.T) {
 	f.kill(b)
 	f.kill(c)
 	f.fit(a, "ok", "no leader")
-	f.poll("it says who does not answer", 40*time.Second, func() bool {
-		a.mu.Lock()
-		defer a.mu.Unlock()
+	testkit.Within(f.t, 40*time.Second, "it says who does not answer", func() bool {
 		return strings.Count(a.log.String(), "level=ERROR msg=\"the cluster does not work: there is no leader, and no answer from "+b.name+" (connection refused), "+c.name+" (connection refused)") == 1
 	})
 	f.kill(a)
@@ -92,7 +90,7 @@ func TestKeepsOwn(t *testing.T) {
 	f.start(a, b)
 	f.agree(2, a, b)
 	f.must(b, "POST", "/api/node/cluster/leave", map[string]any{"now": true})
-	f.poll("it takes users of its own", 20*time.Second, func() bool {
+	testkit.Within(f.t, 20*time.Second, "it takes users of its own", func() bool {
 		r, err := b.call("POST", "/api/v3/users", map[string]string{"username": "own", "password": "password1", "tags": "t"})
 		return err == nil && r.status == 200
 	})

@@ -14,13 +14,12 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
-	"github.com/lacewing-mqtt/lacewing/internal/testport"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
@@ -71,18 +70,9 @@ type box struct {
 	settings   map[string]string
 	mqtt, http string // addresses
 
-	mu  sync.Mutex
-	cmd *exec.Cmd
-	in  io.Closer
-	end chan struct{} // closed when the process has ended
-	log bytes.Buffer  // guarded by mu
-}
-
-// Write takes the log of the process.
-func (b *box) Write(p []byte) (int, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.log.Write(p)
+	process *testkit.Process // nil while the node does not run
+	in      io.Closer
+	log     testkit.Log // of all its processes
 }
 
 type fleet struct {
@@ -102,17 +92,16 @@ func newFleet(t *testing.T, size int, settings map[string]string) *fleet {
 	for i := range size {
 		host := fmt.Sprint("127.0.0.", i+1)
 		b := &box{name: fmt.Sprintf("n%d@%s", i+1, host), host: host, dir: filepath.Join(t.TempDir(), "data")}
-		listen := fmt.Sprint(host, ":", testport.Reserve(t))
-		b.mqtt, b.http = fmt.Sprint(host, ":", testport.Reserve(t)), fmt.Sprint(host, ":", testport.Reserve(t))
+		listen := fmt.Sprint(host, ":", testkit.Port(t))
+		b.mqtt, b.http = fmt.Sprint(host, ":", testkit.Port(t)), fmt.Sprint(host, ":", testkit.Port(t))
 		seeds = append(seeds, fmt.Sprintf("n%d@%s", i+1, listen))
-		b.settings = map[string]string{
+		b.settings = testkit.NodeSettings(map[string]string{
 			"node.name": b.name, "node.data_dir": b.dir, "node.cookie": "a cookie of this test", "log.level": "info",
 			"cluster.listen": listen, "cluster.heartbeat": beat.String(), "cluster.start_wait": "1s",
-			"listener.tcp.external": b.mqtt, "listener.tcp.internal": "off",
-			"listener.ssl.external": "off", "listener.ws.external": "off", "listener.wss.external": "off",
+			"listener.tcp.external":    b.mqtt,
 			"management.listener.http": "off", "dashboard.listener.http": b.http,
 			"cluster.link.suback_wait": "20s", // a busy machine must not break the promise
-		}
+		})
 		f.boxes = append(f.boxes, b)
 	}
 	for _, b := range f.boxes {
@@ -139,20 +128,12 @@ func (f *fleet) start(boxes ...*box) {
 		}
 		cmd := exec.Command(os.Args[0])
 		cmd.Env = append(os.Environ(), childVar+"="+string(text), dnsVar+"="+f.dns)
-		cmd.Stderr = b
+		cmd.Stderr = &b.log
 		in, err := cmd.StdinPipe()
 		if err != nil {
 			f.t.Fatal(err)
 		}
-		if err := cmd.Start(); err != nil {
-			f.t.Fatal(err)
-		}
-		end := make(chan struct{})
-		b.cmd, b.in, b.end = cmd, in, end
-		go func() {
-			cmd.Wait() // how it ended is in its log
-			close(end)
-		}()
+		b.process, b.in = testkit.Start(f.t, cmd), in
 	}
 }
 
@@ -162,32 +143,22 @@ func (f *fleet) kill(b *box) { f.signal(b, syscall.SIGKILL) }
 // stop ends a node in order.
 func (f *fleet) stop(b *box) { f.signal(b, syscall.SIGTERM) }
 
-// pause returns when the node stands still. On a busy machine it serves on for a while after the signal.
+// pause returns when the node is suspended.
 func (f *fleet) pause(b *box) {
 	f.t.Helper()
-	err := b.cmd.Process.Signal(syscall.SIGSTOP)
-	for status := syscall.WaitStatus(0); err == syscall.EINTR || err == nil && !status.Stopped(); {
-		_, err = syscall.Wait4(b.cmd.Process.Pid, &status, syscall.WUNTRACED, nil)
-	}
-	if err != nil {
-		f.t.Fatal(err)
-	}
+	testkit.Must(f.t, b.process.Pause())
 }
 
 func (f *fleet) signal(b *box, s syscall.Signal) {
-	if b.cmd == nil {
+	if b.process == nil {
 		return
 	}
-	b.cmd.Process.Signal(s) // it may have ended
-	select {
-	case <-b.end:
-	case <-time.After(20 * time.Second):
-		f.t.Errorf("%s does not end", b.name)
-		b.cmd.Process.Kill()
-		<-b.end
+	b.process.Cmd.Process.Signal(s) // it may have exited
+	if _, err := b.process.Wait(); err != nil {
+		f.t.Errorf("%s: %v", b.name, err)
 	}
 	b.in.Close()
-	b.cmd = nil
+	b.process = nil
 }
 
 var client = &http.Client{Timeout: 15 * time.Second}
@@ -233,15 +204,6 @@ func (f *fleet) must(b *box, method, path string, body any) answered {
 	return a
 }
 
-func (f *fleet) poll(what string, within time.Duration, ok func() bool) {
-	f.t.Helper()
-	for end := time.Now().Add(within); !ok(); time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(end) {
-			f.t.Fatalf("not within %v: %s", within, what)
-		}
-	}
-}
-
 func (b *box) status() (api.ClusterStatus, error) {
 	var s api.ClusterStatus
 	a, err := b.call("GET", "/api/node/cluster", nil)
@@ -271,7 +233,7 @@ func (f *fleet) agree(voters int, boxes ...*box) {
 				f.t.Logf("%s: %s", b.name, last)
 			}
 		}()
-		f.poll(b.name+" is in the cluster", 40*time.Second, func() bool {
+		testkit.Within(f.t, 40*time.Second, b.name+" is in the cluster", func() bool {
 			s, err := b.status()
 			last = fmt.Sprintf("%+v %v", s, err)
 			if err != nil || s.Leader == nil {
@@ -304,13 +266,13 @@ func (f *fleet) agree(voters int, boxes ...*box) {
 func (f *fleet) leader(of *box) *box {
 	f.t.Helper()
 	var found *box
-	f.poll("there is a leader", 20*time.Second, func() bool {
+	testkit.Within(f.t, 20*time.Second, "there is a leader", func() bool {
 		s, err := of.status()
 		if err != nil || s.Leader == nil {
 			return false
 		}
 		for _, b := range f.boxes {
-			if b.name == *s.Leader && b.cmd != nil {
+			if b.name == *s.Leader && b.process != nil {
 				found = b
 			}
 		}

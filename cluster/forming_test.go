@@ -11,7 +11,7 @@ import (
 	"time"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
-	"github.com/lacewing-mqtt/lacewing/internal/testport"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // orders are the ways to start three nodes one after the other.
@@ -33,7 +33,7 @@ func TestForm(t *testing.T) {
 					f.start(f.boxes[i])
 					// The next one comes when this one serves, be it alone: it lets nobody in who is
 					// not in the metadata yet.
-					f.poll("it serves", 60*time.Second, func() bool { _, err := f.boxes[i].call("GET", "/status", nil); return err == nil })
+					testkit.Within(f.t, 60*time.Second, "it serves", func() bool { _, err := f.boxes[i].call("GET", "/status", nil); return err == nil })
 				}
 			}
 			begin()
@@ -121,7 +121,7 @@ func TestSixth(t *testing.T) {
 		}
 		return all
 	}
-	f.poll("the node without a vote is taken out", 30*time.Second, func() bool { return len(names()) == 5 })
+	testkit.Within(f.t, 30*time.Second, "the node without a vote is taken out", func() bool { return len(names()) == 5 })
 	if all := names(); !slices.Contains(all, voter.name) || slices.Contains(all, leaving.name) {
 		t.Errorf("members %v, want all but %s", all, leaving.name)
 	}
@@ -168,7 +168,7 @@ func TestMoved(t *testing.T) {
 		}
 		for _, b := range boxes {
 			old := b.settings["cluster.listen"]
-			at := net.JoinHostPort(b.host, fmt.Sprint(testport.Reserve(t)))
+			at := net.JoinHostPort(b.host, fmt.Sprint(testkit.Port(t)))
 			b.settings["cluster.listen"] = at
 			for _, o := range f.boxes { // where discovery looks, for those that start after it
 				o.settings["cluster.static.seeds"] = strings.ReplaceAll(o.settings["cluster.static.seeds"], old, at)
@@ -180,7 +180,7 @@ func TestMoved(t *testing.T) {
 			if !b.hasUser("kept") {
 				t.Errorf("%s has lost the user", b.name)
 			}
-			f.poll("the address book has "+b.name+" where it is", 30*time.Second, func() bool {
+			testkit.Within(f.t, 30*time.Second, "the address book has "+b.name+" where it is", func() bool {
 				s, err := f.boxes[0].status()
 				if err != nil {
 					return false
@@ -223,7 +223,7 @@ func TestForceLeaveAndRecover(t *testing.T) {
 	begin := time.Now()
 	f.addUser(a, "kept")
 	// Alone, it will know its users by what its disk says is committed, which follows once a second.
-	f.poll("its disk knows the users", 20*time.Second, func() bool {
+	testkit.Within(f.t, 20*time.Second, "its disk knows the users", func() bool {
 		mark, err := os.Stat(filepath.Join(c.dir, "raft", "committed"))
 		return err == nil && mark.ModTime().After(begin)
 	})
@@ -234,13 +234,13 @@ func TestForceLeaveAndRecover(t *testing.T) {
 		t.Errorf("recover with a leader: %v %d %s", err, r.status, r.body)
 	}
 	f.kill(c)
-	f.poll("it is down", 20*time.Second, func() bool {
+	testkit.Within(f.t, 20*time.Second, "it is down", func() bool {
 		r, err := a.call("DELETE", "/api/node/cluster/members/"+c.name, nil)
 		return err == nil && r.status == 204
 	})
 	f.agree(2, a, b)
 	f.kill(b)
-	f.poll("there is no leader", 20*time.Second, func() bool { s, err := a.status(); return err == nil && s.Leader == nil })
+	testkit.Within(f.t, 20*time.Second, "there is no leader", func() bool { s, err := a.status(); return err == nil && s.Leader == nil })
 	if r, err := a.call("POST", "/api/node/cluster/recover", map[string]any{"force": false}); err != nil || r.status != 409 {
 		t.Errorf("recover without force: %v %d %s", err, r.status, r.body)
 	}
@@ -258,7 +258,7 @@ func TestForceLeaveAndRecover(t *testing.T) {
 			t.Logf("%s: %s", c.name, last)
 		}
 	}()
-	f.poll("it knows that it is out", 30*time.Second, func() bool {
+	testkit.Within(f.t, 30*time.Second, "it knows that it is out", func() bool {
 		s, err := c.status()
 		last = fmt.Sprintf("%+v %v", s, err)
 		return err == nil && s.State == "removed"

@@ -7,12 +7,12 @@ import (
 	"fmt"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // visitSoon is visit for a node that may not be ready yet.
@@ -25,7 +25,7 @@ func (f *fleet) visitSoon(b *box, id string, change ...func(*packet.Connect)) *t
 			f.t.Logf("%s at %s: %v", id, b.name, last)
 		}
 	}()
-	f.poll(id+" is let in", 40*time.Second, func() bool {
+	testkit.Within(f.t, 40*time.Second, id+" is let in", func() bool {
 		g, last = b.visit(id, change...)
 		return last == nil
 	})
@@ -50,7 +50,7 @@ func (b *box) figure(name string) string {
 // registered waits until the registry of these nodes holds, with all of them up, and each knows what the others have.
 func (f *fleet) registered(boxes ...*box) {
 	f.t.Helper()
-	f.poll("the registry holds", 40*time.Second, func() bool {
+	testkit.Within(f.t, 40*time.Second, "the registry holds", func() bool {
 		epoch := boxes[0].figure("lacewing_registry_epoch")
 		for i, b := range boxes {
 			if epoch == "0" || b.figure("lacewing_registry_epoch") != epoch || b.figure("lacewing_registry_unready_shards") != "0" {
@@ -80,7 +80,7 @@ func TestOneConnection(t *testing.T) {
 		id := fmt.Sprint("mover", i)
 		first := f.visitSoon(f.boxes[i%3], id)
 		second := f.visitSoon(f.boxes[(i+1)%3], id)
-		f.poll("the first is told", 30*time.Second, func() bool { _, over := over(first); return over })
+		testkit.Within(f.t, 30*time.Second, "the first is told", func() bool { _, over := over(first); return over })
 		if code, _ := over(first); code != packet.SessionTakenOver {
 			t.Errorf("%s: the first connection ended with %v, want 0x8E", id, code)
 		}
@@ -113,7 +113,7 @@ func TestOneConnection(t *testing.T) {
 			}
 			return n
 		}
-		f.poll("one stays", 30*time.Second, func() bool { return left() <= 1 })
+		testkit.Within(f.t, 30*time.Second, "one stays", func() bool { return left() <= 1 })
 		if n := left(); n != 1 {
 			t.Errorf("%s: of %d that were let in %d are left, want 1", id, len(in), n)
 		}
@@ -154,17 +154,17 @@ func TestWillsOfDeadNode(t *testing.T) {
 		m.Will.Delay = 3600
 		m.SessionExpiry = 7200
 	})
-	f.poll("others know", 30*time.Second, func() bool { return dead.figure("lacewing_registry_outbox") == "0" })
+	testkit.Within(f.t, 30*time.Second, "others know", func() bool { return dead.figure("lacewing_registry_outbox") == "0" })
 	f.kill(dead)
 	killed := time.Now()
-	f.poll("all wills", 30*time.Second, func() bool { return len(got.misses(want)) == 0 })
+	testkit.Within(f.t, 30*time.Second, "all wills", func() bool { return len(got.misses(want)) == 0 })
 	t.Logf("%d wills %v after the death of their node", len(want), time.Since(killed).Round(time.Millisecond))
 	f.start(dead)
 	f.agree(3, f.boxes...)
 	f.registered(f.boxes...)
 	last := f.visitSoon(dead, "marker", func(m *packet.Connect) { m.Will = &packet.Will{Topic: "wills/x", Payload: []byte("marker"), QoS: 1} })
 	last.Close() // its will follows those that the node had still to publish
-	f.poll("the marker", 20*time.Second, func() bool { return len(got.misses([]string{"marker"})) == 0 })
+	testkit.Within(f.t, 20*time.Second, "the marker", func() bool { return len(got.misses([]string{"marker"})) == 0 })
 	got.mu.Lock()
 	defer got.mu.Unlock()
 	for _, text := range want {
@@ -198,13 +198,13 @@ func TestWillsOfStop(t *testing.T) {
 		})
 	}
 	f.stop(f.boxes[0])
-	f.poll("the others mark it down", 30*time.Second, func() bool {
+	testkit.Within(f.t, 30*time.Second, "the others mark it down", func() bool {
 		return strings.Contains(f.boxes[1].text()+f.boxes[2].text(), "node is marked down")
 	})
 	f.start(f.boxes[0])
 	f.agree(3, f.boxes...)
 	f.registered(f.boxes...)
-	f.poll("all wills, with what the node had not sent when it stopped", 20*time.Second, func() bool { return len(got.misses(want)) == 0 })
+	testkit.Within(f.t, 20*time.Second, "all wills, with what the node had not sent when it stopped", func() bool { return len(got.misses(want)) == 0 })
 	got.mu.Lock()
 	defer got.mu.Unlock()
 	for _, text := range want {
@@ -216,8 +216,6 @@ func TestWillsOfStop(t *testing.T) {
 
 // text is the log so far.
 func (b *box) text() string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
 	return b.log.String()
 }
 
@@ -233,7 +231,7 @@ func TestMinorityClients(t *testing.T) {
 	f.kill(f.boxes[2])
 	f.visitSoon(f.boxes[0], "clean")
 	// While the word of the leader still holds, the node may answer for the clients of its own shards: it cannot be marked down yet.
-	f.poll("the node knows that it is alone", 30*time.Second, func() bool {
+	testkit.Within(f.t, 30*time.Second, "the node knows that it is alone", func() bool {
 		_, err := f.boxes[0].visit("early", func(m *packet.Connect) { m.SessionExpiry = 3600 })
 		return errors.Is(err, packet.ServerUnavailable)
 	})
@@ -285,7 +283,7 @@ func TestSessionFollows(t *testing.T) {
 			}
 		}
 		c = f.enter(f.boxes[i%3], "wanderer", got)
-		f.poll("everything that was published", 20*time.Second, func() bool { return len(got.misses(sent)) == 0 })
+		testkit.Within(f.t, 20*time.Second, "everything that was published", func() bool { return len(got.misses(sent)) == 0 })
 	}
 }
 
@@ -310,15 +308,15 @@ func TestWillsOfQuickRestart(t *testing.T) {
 			m.SessionExpiry = uint32(i%2) * 3600
 		})
 	}
-	f.poll("others know", 30*time.Second, func() bool { return f.boxes[0].figure("lacewing_registry_outbox") == "0" })
+	testkit.Within(f.t, 30*time.Second, "others know", func() bool { return f.boxes[0].figure("lacewing_registry_outbox") == "0" })
 	f.kill(f.boxes[0])
 	f.start(f.boxes[0])
 	f.agree(3, f.boxes...)
 	f.registered(f.boxes...)
-	f.poll("all wills", 20*time.Second, func() bool { return len(got.misses(want)) == 0 })
+	testkit.Within(f.t, 20*time.Second, "all wills", func() bool { return len(got.misses(want)) == 0 })
 	last := f.visitSoon(f.boxes[0], "marker", func(m *packet.Connect) { m.Will = &packet.Will{Topic: "wills/x", Payload: []byte("marker"), QoS: 1} })
 	last.Close() // its will follows those that the node had still to publish
-	f.poll("the marker", 20*time.Second, func() bool { return len(got.misses([]string{"marker"})) == 0 })
+	testkit.Within(f.t, 20*time.Second, "the marker", func() bool { return len(got.misses([]string{"marker"})) == 0 })
 	got.mu.Lock()
 	defer got.mu.Unlock()
 	for _, text := range want {
@@ -340,7 +338,7 @@ func TestPausedNode(t *testing.T) {
 	for i := range 20 {
 		before = append(before, f.visitSoon(paused, fmt.Sprint("c", i), persistent))
 	}
-	f.poll("others know", 30*time.Second, func() bool { return paused.figure("lacewing_registry_outbox") == "0" })
+	testkit.Within(f.t, 30*time.Second, "others know", func() bool { return paused.figure("lacewing_registry_outbox") == "0" })
 	f.pause(paused)
 	for i := range 20 { // first refused, until the node is marked down
 		g := f.visitSoon(f.boxes[i%2], fmt.Sprint("c", i), persistent)
@@ -349,10 +347,10 @@ func TestPausedNode(t *testing.T) {
 		}
 		after = append(after, g)
 	}
-	if err := paused.cmd.Process.Signal(syscall.SIGCONT); err != nil {
+	if err := paused.process.Resume(); err != nil {
 		t.Fatal(err)
 	}
-	f.poll("the old connections end", 20*time.Second, func() bool {
+	testkit.Within(f.t, 20*time.Second, "the old connections end", func() bool {
 		for _, g := range before {
 			if _, over := over(g); !over {
 				return false
@@ -366,7 +364,7 @@ func TestPausedNode(t *testing.T) {
 		}
 	}
 	f.agree(3, f.boxes...)
-	f.poll("the node has given up the sessions", 20*time.Second, func() bool {
+	testkit.Within(f.t, 20*time.Second, "the node has given up the sessions", func() bool {
 		a, err := paused.call("GET", "/api/v3/nodes/"+paused.name+"/sessions", nil)
 		return err == nil && a.status == 200 && !strings.Contains(a.body, `"c1"`)
 	})

@@ -8,6 +8,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // seen is what a client has got, however often.
@@ -53,7 +54,7 @@ func (s *seen) misses(want []string) (list []string) {
 func (f *fleet) enter(b *box, id string, got *seen) *testclient.Client {
 	f.t.Helper()
 	var c *testclient.Client
-	f.poll(id+" is let in", 20*time.Second, func() bool {
+	testkit.Within(f.t, 20*time.Second, id+" is let in", func() bool {
 		var err error
 		c, err = testclient.Dial(b.mqtt, packet.Connect{Version: packet.V311, ClientID: id, KeepAlive: 30})
 		return err == nil
@@ -77,7 +78,7 @@ func TestLinkSurvivesKills(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := f.enter(from, "p", nil)
-	f.poll("messages cross", 20*time.Second, func() bool {
+	testkit.Within(f.t, 20*time.Second, "messages cross", func() bool {
 		return p.Publish("k/1", 1, false, "first") == nil && got.misses([]string{"first"}) == nil
 	})
 	var acked []string
@@ -102,9 +103,9 @@ func TestLinkSurvivesKills(t *testing.T) {
 	f.kill(from) // with what still waits for the other
 	f.enter(to, "s", got)
 	f.start(from)
-	f.poll("everything that was acknowledged has come", 40*time.Second, func() bool { return got.misses(acked) == nil })
+	testkit.Within(f.t, 40*time.Second, "everything that was acknowledged has come", func() bool { return got.misses(acked) == nil })
 	p = f.enter(from, "p", nil)
-	f.poll("messages cross again", 20*time.Second, func() bool {
+	testkit.Within(f.t, 20*time.Second, "messages cross again", func() bool {
 		return p.Publish("k/1", 1, false, "last") == nil && got.misses([]string{"last"}) == nil
 	})
 	t.Logf("%d acknowledged messages have come", len(acked))

@@ -3,9 +3,10 @@ package cluster_test
 import (
 	"fmt"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // TestListsWithoutANode pauses and kills a node: lists go on without it, at once and
@@ -67,7 +68,7 @@ func TestListsWithoutANode(t *testing.T) {
 	down := func() {
 		t.Helper()
 		for _, b := range f.others(victim) {
-			f.poll(b.name+" has noticed", 20*time.Second, func() bool {
+			testkit.Within(f.t, 20*time.Second, b.name+" has noticed", func() bool {
 				a, err := b.call("GET", "/api/v3/brokers", nil)
 				return err == nil && count(a.body, "Stopped") == 1
 			})
@@ -79,9 +80,9 @@ func TestListsWithoutANode(t *testing.T) {
 	paused := without()
 	down()
 	noticed := without()
-	victim.cmd.Process.Signal(syscall.SIGCONT)
+	victim.process.Resume()
 	f.agree(3, f.boxes...)
-	f.poll("lists have the node again", 20*time.Second, func() bool {
+	testkit.Within(f.t, 20*time.Second, "lists have the node again", func() bool {
 		a, err := f.others(victim)[0].call("GET", "/api/v3/connections", nil)
 		return err == nil && a.header.Get("X-Cluster-Partial") == ""
 	})

@@ -11,6 +11,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // wanderer is a client of MQTT 5.0 that takes messages of QoS 2, at any node, with the memory that the protocol asks of it.
@@ -83,7 +84,7 @@ func TestPingPong(t *testing.T) {
 	f.agree(3, f.boxes...)
 	f.registered(f.boxes...)
 	w := &wanderer{id: "wanderer", held: map[uint16]bool{}}
-	f.poll("the client is let in", 40*time.Second, func() bool { return w.enter(f.boxes[0]) == nil })
+	testkit.Within(f.t, 40*time.Second, "the client is let in", func() bool { return w.enter(f.boxes[0]) == nil })
 	if err := w.subscribe("way/#"); err != nil {
 		t.Fatal(err)
 	}
@@ -135,7 +136,7 @@ func TestPingPong(t *testing.T) {
 			t.Fatalf("after %d moves and %d messages: %v", moves, len(w.got), err)
 		}
 	}
-	f.poll("all are acknowledged", 60*time.Second, done.Load)
+	testkit.Eventually(t, "all messages are acknowledged", done.Load)
 	next := map[string]int{}
 	for _, text := range w.got {
 		from, _, _ := strings.Cut(text, ":")
@@ -157,7 +158,7 @@ func TestPingPong(t *testing.T) {
 		t.Errorf("got %q, %v; want the end", w.got[len(w.got)-1], err)
 	}
 	for _, b := range f.boxes {
-		f.poll("moves are over at "+b.name, 30*time.Second, func() bool {
+		testkit.Within(f.t, 30*time.Second, "moves are over at "+b.name, func() bool {
 			return b.figure("lacewing_registry_sessions_arriving") == "0" && b.figure("lacewing_registry_sessions_leaving") == "0"
 		})
 	}

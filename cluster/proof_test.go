@@ -2,22 +2,17 @@ package cluster
 
 import (
 	"bytes"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
-	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
 	"errors"
 	"io"
-	"math/big"
 	"net"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // port is a cluster port for a test, with what it refused.
@@ -225,74 +220,45 @@ func TestHalfOpen(t *testing.T) {
 	conn.Close()
 }
 
-// authority makes certificates.
+// authority issues the certificates of nodes.
 type authority struct {
-	t    *testing.T
-	key  *ecdsa.PrivateKey
-	cert *x509.Certificate
+	t  *testing.T
+	ca *testkit.Cert
 }
 
 func newAuthority(t *testing.T) *authority {
 	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	tmpl := &x509.Certificate{SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "ca"}, NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
-		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}
-	der, err := x509.CreateCertificate(rand.Reader, tmpl, tmpl, &key.PublicKey, key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	cert, err := x509.ParseCertificate(der)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return &authority{t, key, cert}
+	return &authority{t, testkit.NewCA(t)}
 }
 
-// node is the TLS of a node whose certificate this authority has signed, for 127.0.0.1 or for names.
+// issue makes a certificate for the host names, or without names for 127.0.0.1.
+func (a *authority) issue(names []string) *testkit.Cert {
+	a.t.Helper()
+	template := testkit.LeafTemplate("")
+	if names != nil {
+		template.IPAddresses, template.DNSNames = nil, names
+	}
+	return a.ca.Issue(a.t, template)
+}
+
+// node is the TLS configuration of a node whose certificate this authority has issued.
 func (a *authority) node(trusts *authority, names ...string) *tls.Config {
 	a.t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		a.t.Fatal(err)
-	}
-	tmpl := &x509.Certificate{SerialNumber: big.NewInt(time.Now().UnixNano()), NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
-		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}, DNSNames: names}
-	if names == nil {
-		tmpl.IPAddresses = []net.IP{net.IPv4(127, 0, 0, 1)}
-	}
-	der, err := x509.CreateCertificate(rand.Reader, tmpl, a.cert, &key.PublicKey, a.key)
-	if err != nil {
-		a.t.Fatal(err)
-	}
-	pool := x509.NewCertPool()
-	pool.AddCert(trusts.cert)
-	return &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}, RootCAs: pool, ClientCAs: pool,
+	pool := trusts.ca.Pool()
+	return &tls.Config{Certificates: a.issue(names).TLS(), RootCAs: pool, ClientCAs: pool,
 		ClientAuth: tls.RequireAndVerifyClientCert, MinVersion: tls.VersionTLS13}
 }
 
 // NewAuthority is for the tests of whole nodes.
 func NewAuthority(t *testing.T) *authority { t.Helper(); return newAuthority(t) }
 
-// Write writes a new certificate for names, and what goes with it, where the settings say that it returns.
+// Write writes a new certificate for the host names into dir, and returns the settings that use it.
 func (a *authority) Write(dir string, names ...string) map[string]string {
 	a.t.Helper()
-	pair := a.node(a, names...).Certificates[0]
-	key, err := x509.MarshalPKCS8PrivateKey(pair.PrivateKey)
-	if err != nil {
-		a.t.Fatal(err)
-	}
+	cert := a.issue(names)
 	settings := map[string]string{}
-	for name, block := range map[string]pem.Block{
-		"keyfile": {Type: "PRIVATE KEY", Bytes: key}, "certfile": {Type: "CERTIFICATE", Bytes: pair.Certificate[0]}, "cacertfile": {Type: "CERTIFICATE", Bytes: a.cert.Raw},
-	} {
-		path := filepath.Join(dir, name+".pem")
-		if err := os.WriteFile(path, pem.EncodeToMemory(&block), 0o600); err != nil {
-			a.t.Fatal(err)
-		}
-		settings["cluster.tls."+name] = path
+	for name, text := range map[string][]byte{"keyfile": cert.KeyPEM(), "certfile": cert.PEM(), "cacertfile": a.ca.PEM()} {
+		settings["cluster.tls."+name] = testkit.WriteFile(a.t, filepath.Join(dir, name+".pem"), text)
 	}
 	return settings
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -369,28 +370,27 @@ func will(text string, delay uint32) *engine.StoredWill {
 	return &engine.StoredWill{Message: engine.Message{Topic: "w", Payload: []byte(text)}, Delay: delay}
 }
 
+// poll is testkit.Eventually with a dump of all registries on failure.
 func (h *hall) poll(what string, ok func() bool) {
 	h.t.Helper()
-	for end := time.Now().Add(20 * time.Second); !ok(); time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(end) {
-			for id, m := range h.rooms {
-				h.t.Logf("%s: %+v", id, m.reg.Stats())
-				m.mu.Lock()
-				for c, s := range m.sessions {
-					h.t.Logf("%s has %s %v", id, c, s.f)
-				}
-				m.mu.Unlock()
-				for n := range m.reg.shards {
-					sh := &m.reg.shards[n]
-					sh.mu.Lock()
-					for c, e := range sh.entries {
-						h.t.Logf("%s knows %s at %v with %v", id, c, e.home.Value(), e.fence)
-					}
-					sh.mu.Unlock()
-				}
+	if testkit.Poll(context.Background(), testkit.Timeout, testkit.Check(ok)) != nil {
+		for id, m := range h.rooms {
+			h.t.Logf("%s: %+v", id, m.reg.Stats())
+			m.mu.Lock()
+			for c, s := range m.sessions {
+				h.t.Logf("%s has %s %v", id, c, s.f)
 			}
-			h.t.Fatalf("not in time: %s", what)
+			m.mu.Unlock()
+			for n := range m.reg.shards {
+				sh := &m.reg.shards[n]
+				sh.mu.Lock()
+				for c, e := range sh.entries {
+					h.t.Logf("%s knows %s at %v with %v", id, c, e.home.Value(), e.fence)
+				}
+				sh.mu.Unlock()
+			}
 		}
+		h.t.Fatalf("not in time: %s", what)
 	}
 }
 

@@ -6,13 +6,13 @@ import (
 	"maps"
 	"os"
 	"slices"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // keeps gives what a new subscriber on a node gets of retained messages: everything that comes before a message of its own does.
@@ -51,7 +51,7 @@ func TestRetainedAgree(t *testing.T) {
 			var got map[string]string
 			var err error
 			begin := time.Now()
-			f.poll(fmt.Sprintf("%s: %s has what was set", what, b.name), 40*time.Second, func() bool {
+			testkit.Within(f.t, 40*time.Second, fmt.Sprintf("%s: %s has what was set", what, b.name), func() bool {
 				readers++
 				got, err = f.keeps(b, readers)
 				return err == nil && maps.Equal(got, want)
@@ -90,11 +90,11 @@ func TestRetainedAgree(t *testing.T) {
 	f.pause(away)
 	set(p[0], "r/0/1", "while it stood still")
 	set(p[1], "r/2/11", "")
-	f.poll("the others take it for dead", 20*time.Second, func() bool {
+	testkit.Within(f.t, 20*time.Second, "the others take it for dead", func() bool {
 		s, err := f.boxes[0].status()
 		return err == nil && slices.ContainsFunc(s.Members, func(m api.ClusterMember) bool { return m.Name == away.name && !m.Running })
 	})
-	f.boxes[2].cmd.Process.Signal(syscall.SIGCONT)
+	f.boxes[2].process.Resume()
 	set(p[2], "r/2/12", "of the one that stood still")
 	all("it goes on", f.boxes...)
 	f.kill(away)

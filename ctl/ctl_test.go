@@ -11,12 +11,12 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
@@ -34,12 +34,9 @@ func TestMain(m *testing.M) {
 
 func start(t *testing.T, settings ...string) *node.Node {
 	t.Helper()
-	all := map[string]string{
-		"node.data_dir":         filepath.Join(t.TempDir(), "data"),
-		"listener.tcp.external": "127.0.0.1:0", "listener.tcp.internal": "off",
-		"listener.ssl.external": "off", "listener.ws.external": "off", "listener.wss.external": "off", "cluster.listen": "127.0.0.1:0",
-		"management.listener.http": "127.0.0.1:0", "dashboard.listener.http": "127.0.0.1:0",
-	}
+	all := testkit.NodeSettings(map[string]string{
+		"node.data_dir": filepath.Join(t.TempDir(), "data"),
+	})
 	for _, s := range settings {
 		key, value, _ := strings.Cut(s, "=")
 		all[key] = value
@@ -90,15 +87,13 @@ func dial(t *testing.T, n *node.Node, id string) *testclient.Client {
 // led waits until a node that is alone leads itself.
 func led(t *testing.T, n *node.Node) {
 	t.Helper()
-	for end := time.Now().Add(10 * time.Second); ; time.Sleep(10 * time.Millisecond) {
+	testkit.Retry(t, func() error {
 		out, err := ctl(t.Context(), n, "cluster", "status")
-		if err == nil && strings.Contains(out, "leader emqx@127.0.0.1") {
-			return
+		if err == nil && !strings.Contains(out, "leader emqx@127.0.0.1") {
+			return fmt.Errorf("no leader:\n%s", out)
 		}
-		if time.Now().After(end) {
-			t.Fatalf("no leader in 10 s: %v\n%s", err, out)
-		}
-	}
+		return err
+	})
 }
 
 // step is one command with what its output or its error has in it.
@@ -308,28 +303,10 @@ func TestOverHTTP(t *testing.T) {
 	}
 }
 
-// output is written by a command while the test reads it.
-type output struct {
-	mu  sync.Mutex
-	buf bytes.Buffer
-}
-
-func (o *output) Write(p []byte) (int, error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.buf.Write(p)
-}
-
-func (o *output) String() string {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.buf.String()
-}
-
 func TestTrace(t *testing.T) {
 	n := start(t)
 	ctx, cancel := context.WithCancel(t.Context())
-	var out output
+	var out testkit.Log
 	done := make(chan error, 1)
 	go func() { done <- run(ctx, &out, []string{"--data-dir", dataDir(n), "trace", "client", "traced"}) }()
 	// The client comes again and again: the trace may begin in the midst of a visit, and its lines come one by one.
@@ -396,12 +373,13 @@ func TestTraceIntoFile(t *testing.T) {
 	if err := dial(t, n, "traced").Publish("t/1", 1, false, "12345"); err != nil {
 		t.Fatal(err)
 	}
-	var text []byte
-	for end := time.Now().Add(10 * time.Second); !strings.Contains(string(text), "traced -> PUBLISH t/1"); time.Sleep(10 * time.Millisecond) {
-		if text, _ = os.ReadFile(file); time.Now().After(end) {
-			t.Fatalf("the file has %q", text)
+	testkit.Retry(t, func() error {
+		text, err := os.ReadFile(file)
+		if err == nil && !strings.Contains(string(text), "traced -> PUBLISH t/1") {
+			return fmt.Errorf("the file has %q", text)
 		}
-	}
+		return err
+	})
 	if _, err := ctl(t.Context(), n, "trace", "stop", "topic", "t/#"); err != nil {
 		t.Errorf("stop: %v", err)
 	}

@@ -1,9 +1,17 @@
 package ctl
 
 import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // TestDiagnosis asks a node how it is, as an operator does.
@@ -20,9 +28,21 @@ func TestDiagnosis(t *testing.T) {
 		}
 	}
 	worker.Leave()
+	testkit.Retry(t, func() error {
+		out, err := ctl(t.Context(), n, "troubles", "--json")
+		testkit.Must(t, err)
+		var got lacewing.Troubles
+		testkit.Must(t, json.Unmarshal([]byte(out), &got))
+		// The disk of the machine that runs the test may really be slow or nearly full.
+		others := slices.DeleteFunc(got.Items, func(x lacewing.Trouble) bool {
+			return x.Kind == lacewing.TroubleKindDiskSlow || x.Kind == lacewing.TroubleKindDiskFull
+		})
+		if others == nil || len(others) > 0 || got.Clients != 1 {
+			return fmt.Errorf("got %s, want one client and an empty list", out)
+		}
+		return nil
+	})
 	for _, tt := range []step{
-		{args: "troubles", want: "all is well; clients: 1"},
-		{args: "troubles --json", want: `"items": []`},
 		{args: "top --by reconnects", want: "flaps"},
 		{args: "top --by weight", fail: `"weight" is none of queue`},
 		{args: "top", want: "worker - false"},
@@ -35,18 +55,26 @@ func TestDiagnosis(t *testing.T) {
 		{args: "history nosuch", fail: "nosuch"},
 		{args: "history --last 0s", fail: "--last is no time"},
 	} {
-		for end := time.Now().Add(25 * time.Second); ; time.Sleep(50 * time.Millisecond) { // it looks at itself now and then
-			if err := c.Publish("jobs/1", 1, false, "x"); err != nil {
-				t.Fatal(err)
-			}
+		testkit.Retry(t, func() error { // the node samples itself at intervals
+			testkit.Must(t, c.Publish("jobs/1", 1, false, "x"))
 			out, err := ctl(t.Context(), n, strings.Fields(tt.args)...)
 			if tt.fail == "" && err == nil && strings.Contains(single(out), tt.want) || tt.fail != "" && err != nil && strings.Contains(err.Error(), tt.fail) {
-				break
+				return nil
 			}
-			if time.Now().After(end) {
-				t.Errorf("%s: got %v\n%swant %q%q", tt.args, err, out, tt.want, tt.fail)
-				break
-			}
-		}
+			return fmt.Errorf("%s: got %v\n%swant %q%q", tt.args, err, out, tt.want, tt.fail)
+		})
+	}
+}
+
+func TestTroublesOfHealthyNode(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		io.WriteString(w, `{"items": [], "clients": 1}`)
+	}))
+	defer server.Close()
+	var out strings.Builder
+	err := run(t.Context(), &out, []string{"--url", server.URL, "--user", "admin:public", "troubles"})
+	if err != nil || !strings.HasPrefix(out.String(), "all is well; clients: 1") {
+		t.Errorf("got %q, %v", &out, err)
 	}
 }

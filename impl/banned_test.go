@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/internal/testprogram"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/openapi"
 )
 
@@ -31,7 +31,7 @@ func TestEndedBan(t *testing.T) {
 
 // What the pages offer to try bans somebody for an hour.
 func TestPagesOfferABanThatHolds(t *testing.T) {
-	testprogram.Find(t, "node")
+	testkit.Program(t, "node")
 	dialect := openapi.V3Items
 	_, script := fetch(t, newDocs(t, &dialect).URL+"/api-docs/documents.js")
 	sample := map[string]string{}

@@ -8,6 +8,8 @@ import (
 	"net/http"
 	"testing"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 func TestGate(t *testing.T) {
@@ -33,11 +35,7 @@ func TestGate(t *testing.T) {
 		if err := <-ended; !errors.Is(err, http.ErrServerClosed) {
 			t.Errorf("serve ended with %v", err)
 		}
-		for end := time.Now().Add(30 * time.Second); g.Open() != 0; time.Sleep(time.Millisecond) {
-			if time.Now().After(end) {
-				t.Fatalf("%d connections are left", g.Open())
-			}
-		}
+		testkit.Eventually(t, "all connections are closed", func() bool { return g.Open() == 0 })
 	}()
 	dial := func(text string) net.Conn {
 		t.Helper()

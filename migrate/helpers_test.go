@@ -6,12 +6,12 @@ import (
 	"maps"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/lacewing-mqtt/lacewing/ctl/ask"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
@@ -28,11 +28,10 @@ func must(t testing.TB, err error) {
 }
 
 func tryStart(t testing.TB, settings keys) (*node.Node, error) {
-	all := keys{
-		"node.data_dir": t.TempDir(), "listener.tcp.external": "127.0.0.1:0", "listener.tcp.internal": "off",
-		"listener.ssl.external": "off", "listener.ws.external": "off", "listener.wss.external": "off", "cluster.listen": "off",
-		"management.listener.http": "127.0.0.1:0", "dashboard.listener.http": "127.0.0.1:0",
-	}
+	all := testkit.NodeSettings(keys{
+		"node.data_dir":  t.TempDir(),
+		"cluster.listen": "off",
+	})
 	maps.Copy(all, settings)
 	n, err := node.Start(t.Context(), node.Options{Settings: all, Output: io.Discard})
 	if err == nil {
@@ -99,15 +98,6 @@ func says(t *testing.T, text string, all ...string) {
 	for _, want := range all {
 		if !strings.Contains(strings.Join(strings.Fields(text), " "), want) {
 			t.Errorf("%q is not in\n%s", want, text)
-		}
-	}
-}
-
-func eventually(t *testing.T, what string, is func() bool) {
-	t.Helper()
-	for end := time.Now().Add(time.Minute); !is(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("never: " + what)
 		}
 	}
 }

@@ -2,12 +2,9 @@ package migrate
 
 import (
 	"context"
-	"crypto/ed25519"
 	"crypto/pbkdf2"
-	"crypto/rand"
 	"crypto/sha512"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"maps"
@@ -22,7 +19,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/ctl/ask"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
-	"github.com/lacewing-mqtt/lacewing/internal/testport"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 	"github.com/lacewing-mqtt/lacewing/node"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -31,17 +28,14 @@ import (
 var due = time.Now().Add(time.Hour)
 
 // fleet has something of every kind.
-func fleet() *inventory.Inventory {
+func fleet(t testing.TB) *inventory.Inventory {
 	sum, _ := pbkdf2.Key(sha512.New, "secret", []byte("salt"), 101, 64)
-	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
-	template := &x509.Certificate{NotAfter: due}
-	cert, _ := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
-	der, _ := x509.MarshalPKCS8PrivateKey(key)
+	cert := testkit.SelfSigned(t, x509.Certificate{NotAfter: due})
 	return &inventory.Inventory{
 		Settings: keys{"mqtt.allow_anonymous": "false", "listener.tcp.external": "off", "listener.ssl.old": "127.0.0.1:0"},
 		Files: map[string][]byte{
-			"listener.ssl.old.certfile": pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}),
-			"listener.ssl.old.keyfile":  pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}),
+			"listener.ssl.old.certfile": cert.PEM(),
+			"listener.ssl.old.keyfile":  cert.KeyPEM(),
 		},
 		Plugins: []string{"auth_username"}, FirstRules: `{deny, all, subscribe, ["closed"]}.`,
 		Users: []inventory.User{
@@ -89,7 +83,7 @@ func getsItsQueue(t *testing.T, n *node.Node, id string) {
 
 func TestRunHoldsAtOnceAndAfterARestart(t *testing.T) {
 	t.Parallel()
-	n, inv := start(t, nil), fleet()
+	n, inv := start(t, nil), fleet(t)
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
 	defer taken.Close()
@@ -100,7 +94,7 @@ func TestRunHoldsAtOnceAndAfterARestart(t *testing.T) {
 	guarded(t, n)
 	for _, who := range []string{"admin:public", "app:s"} {
 		overHTTP.where.User = who
-		if _, err := tryBring(t, overHTTP, fleet()); ask.Refused(err) == nil {
+		if _, err := tryBring(t, overHTTP, fleet(t)); ask.Refused(err) == nil {
 			t.Errorf("as %s: %v", who, err)
 		}
 	}
@@ -131,10 +125,10 @@ func TestRepeatUndoesNothing(t *testing.T) {
 	t.Parallel()
 	n, ctx := start(t, nil), t.Context()
 	must(t, n.Store().SetUserPassword(ctx, "admin", "mine"))
-	bring(t, at(n), fleet())
+	bring(t, at(n), fleet(t))
 	guarded(t, n)
 	s := n.Store()
-	eventually(t, "the hash is made anew", func() bool { c, _ := s.View().Credential("auth_username", "ann"); return c.Scram != nil })
+	testkit.Eventually(t, "the hash is made anew", func() bool { c, _ := s.View().Credential("auth_username", "ann"); return c.Scram != nil })
 	bob, err := raftstore.NewCredential("auth_username", "bob", "sha256", "newer")
 	must(t, errors.Join(err, s.PutCredential(ctx, bob, raftstore.Always), s.DeleteCredential(ctx, "auth_username", "cy"),
 		s.DeleteBan(ctx, raftstore.BanClientID, "rogue"), s.DeleteApplication(ctx, "app"),
@@ -143,7 +137,7 @@ func TestRepeatUndoesNothing(t *testing.T) {
 	getsItsQueue(t, n, "d1")
 
 	n = restart(t, n)
-	inv := fleet()
+	inv := fleet(t)
 	inv.Users[0].Password, inv.Retained[2] = plain("changed there"), message("r/3", "changed there")
 	says(t, textOf(bring(t, at(n), inv)), "settings 3 1 2 0 0", "users 3 1 2 0 0", "admins 2 1 1 0 0", "applications 1 0 1 0 0",
 		"bans 1 0 1 0 0", "retained 3 1 2 0 0", "sessions 2 1 1 0 0", "queued 4 2 2 0 0")
@@ -182,12 +176,12 @@ func TestInterruptedRuns(t *testing.T) {
 	must(t, err)
 	for lines := range 7 {
 		ctx, cancel := context.WithCancel(t.Context())
-		r, err := at(n).bring(ctx, client, state, fleet(), &interrupter{lines + 1, cancel})
+		r, err := at(n).bring(ctx, client, state, fleet(t), &interrupter{lines + 1, cancel})
 		if cancel(); r == nil || r.Complete != (err == nil) {
 			t.Fatal(err, textOf(r))
 		}
 	}
-	says(t, textOf(bring(t, at(n), fleet())), "users 3 3 0 0 0", "retained 3 3 0 0 0")
+	says(t, textOf(bring(t, at(n), fleet(t))), "users 3 3 0 0 0", "retained 3 3 0 0 0")
 	getsItsQueue(t, n, "d1")
 	if waiting, _ := n.Engine().Delayed(); waiting != 2 {
 		t.Errorf("got %d delayed messages, want 2", waiting)
@@ -205,7 +199,7 @@ func TestWhatIsRefused(t *testing.T) {
 		"private key": func(inv *inventory.Inventory) { inv.Files["listener.ssl.old.keyfile"] = []byte("none") },
 		"half a pair": func(inv *inventory.Inventory) { delete(inv.Files, "listener.ssl.old.keyfile") },
 	} {
-		inv := fleet()
+		inv := fleet(t)
 		spoil(inv)
 		_, err := tryBring(t, at(n), inv)
 		if begun, _ := n.Store().View().Receipts(); err == nil || len(begun) > 0 {
@@ -227,7 +221,7 @@ func TestBesideTheOldBroker(t *testing.T) {
 		must(t, n.Plugins().Load(t.Context(), "bridge_mqtt"))
 	}
 	var there []engine.SessionInfo
-	eventually(t, "the bridge connects", func() bool { there, _ = old.Engine().Sessions(0, 1); return len(there) > 0 })
+	testkit.Eventually(t, "the bridge connects", func() bool { there, _ = old.Engine().Sessions(0, 1); return len(there) > 0 })
 	inv := func() *inventory.Inventory {
 		return &inventory.Inventory{
 			Settings: keys{"bridge.old.client_id": "other", "node.name": "other@host"},
@@ -244,7 +238,7 @@ func TestCluster(t *testing.T) {
 	t.Parallel()
 	var addresses, seeds []string
 	for i := range 3 {
-		addresses = append(addresses, testport.Address(t))
+		addresses = append(addresses, testkit.Address(t))
 		seeds = append(seeds, fmt.Sprintf("n%d@%s", i, addresses[i]))
 	}
 	common := keys{"node.cookie": "a cookie of this test", "cluster.discovery": "static", "cluster.static.seeds": strings.Join(seeds, ",")}
@@ -258,14 +252,14 @@ func TestCluster(t *testing.T) {
 	wg.Wait()
 	must(t, errors.Join(errs...))
 	for _, n := range nodes {
-		eventually(t, "the cluster is whole", func() bool {
+		testkit.Eventually(t, "the cluster is whole", func() bool {
 			_, err := device(t, n, "at "+n.Name(), "", "")
 			return err == nil && len(n.Store().View().Marks().Up) == 3
 		})
 	}
 	run := func(n *node.Node) { // on a busy machine a node may be silent for a moment
-		eventually(t, "a run is complete", func() bool {
-			r, err := tryBring(t, at(n), fleet())
+		testkit.Eventually(t, "a run is complete", func() bool {
+			r, err := tryBring(t, at(n), fleet(t))
 			if err != nil {
 				t.Log(err, textOf(r))
 			}
@@ -275,14 +269,14 @@ func TestCluster(t *testing.T) {
 	run(nodes[1])
 	for _, n := range nodes {
 		guarded(t, n)
-		eventually(t, "retained messages are everywhere", func() bool { return n.Engine().RetainedOf("r/3") != nil })
+		testkit.Eventually(t, "retained messages are everywhere", func() bool { return n.Engine().RetainedOf("r/3") != nil })
 	}
 	run(nodes[2])
 	if waiting, _ := nodes[2].Engine().Delayed(); waiting > 0 {
 		t.Errorf("a run at another node has brought %d delayed messages again", waiting)
 	}
 	getsItsQueue(t, nodes[0], "d1")
-	eventually(t, "one device is awaited", func() bool {
+	testkit.Eventually(t, "one device is awaited", func() bool {
 		out, _ := command("status", "--json", "-d", dirOf(nodes[2]))
 		return strings.Contains(out, `"awaited": 1,`)
 	})

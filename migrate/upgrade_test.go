@@ -16,7 +16,7 @@ func TestIntoAnOlderDataDirectory(t *testing.T) {
 	dir := t.TempDir()
 	must(t, os.CopyFS(dir, old))
 	n := start(t, keys{"node.data_dir": dir})
-	bring(t, at(n), fleet())
+	bring(t, at(n), fleet(t))
 	n = restart(t, n)
 	guarded(t, n)
 	c, err := device(t, n, "earlier", "before", "its-password")

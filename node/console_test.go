@@ -7,10 +7,10 @@ import (
 	"net/url"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
@@ -79,13 +79,12 @@ func TestEvents(t *testing.T) {
 		"kicked": "connected\nkicked by operator: kicked",
 		"full":   "connected\ndisconnected by client: DISCONNECT of the client\ndropped: its queue is full (f) ×7",
 	} {
-		got := ""
-		for deadline := time.Now().Add(10 * time.Second); got != want; time.Sleep(10 * time.Millisecond) {
-			if got = history(t, n, id); time.Now().After(deadline) {
-				t.Errorf("the events of %s are\n%s\nwant\n%s", id, got, want)
-				break
+		testkit.Retry(t, func() error {
+			if got := history(t, n, id); got != want {
+				return fmt.Errorf("the events of %s are\n%s\nwant\n%s", id, got, want)
 			}
-		}
+			return nil
+		})
 	}
 }
 
@@ -95,7 +94,7 @@ func TestClientsOfACluster(t *testing.T) {
 	odd := []string{"a/b", "a%2Fb", "what?", "#1", "a b", "ü\"'", "x/queue", "actions", "+&=;", "100%"}
 	for i, id := range odd {
 		var c *client
-		eventually(t, "the nodes agree on who has "+id, func() (ok bool) { // a cluster that has just begun may refuse
+		testkit.Eventually(t, "the nodes agree on who has "+id, func() (ok bool) { // a cluster that has just begun may refuse
 			var err error
 			c, err = dial(t, nodes[i%3], id, durable)
 			return err == nil
@@ -115,7 +114,7 @@ func TestClientsOfACluster(t *testing.T) {
 			t.Errorf("client %q is %+v", id, c)
 		}
 		var q api.Queue
-		eventually(t, "both messages wait for "+id, func() bool {
+		testkit.Eventually(t, "both messages wait for "+id, func() bool {
 			q = asks[api.Queue](t, n, http.StatusOK, "GET", path+"/queue?limit=100", nil)
 			return q.Total == 2
 		})

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -17,13 +18,7 @@ import (
 // heldNode starts a node that puts nothing into effect until release is called.
 func heldNode(t *testing.T) (n *Node, release func()) {
 	t.Helper()
-	settings := map[string]string{
-		"node.data_dir": filepath.Join(t.TempDir(), "data"), "cluster.listen": "off", "listener.tcp.external": "127.0.0.1:0",
-		"management.listener.http": "127.0.0.1:0", "dashboard.listener.http": "127.0.0.1:0",
-	}
-	for _, name := range []string{"tcp.internal", "ssl.external", "ws.external", "wss.external"} {
-		settings["listener."+name] = "off"
-	}
+	settings := testkit.NodeSettings(map[string]string{"node.data_dir": filepath.Join(t.TempDir(), "data"), "cluster.listen": "off"})
 	n, err := Start(t.Context(), Options{Settings: settings, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)

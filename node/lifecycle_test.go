@@ -12,6 +12,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
@@ -214,7 +215,7 @@ func TestBansEnd(t *testing.T) {
 			t.Fatal("a banned address was let in")
 		}
 	}
-	eventually(t, "the ban has ended", func() bool { _, err := dial(t, n, "c"); return err == nil })
+	testkit.Eventually(t, "the ban has ended", func() bool { _, err := dial(t, n, "c"); return err == nil })
 	if time.Now().Unix() < until {
 		t.Error("the ban has ended early")
 	}
@@ -232,7 +233,7 @@ func TestCloseWithClientThatDoesNotRead(t *testing.T) {
 	if err := deaf.Send(&packet.Subscribe{PacketID: 1, Filters: []packet.Subscription{{Filter: "flood"}}}); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the subscription is there", func() bool { return len(n.Engine().SubscriptionsOf("deaf")) == 1 })
+	testkit.Eventually(t, "the subscription is there", func() bool { return len(n.Engine().SubscriptionsOf("deaf")) == 1 })
 	pub := connect(t, n, "pub")
 	for range 200 {
 		pub.publish(t, "flood", 1, false, strings.Repeat("x", 100_000))

@@ -10,7 +10,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
-	"github.com/lacewing-mqtt/lacewing/internal/testport"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
@@ -26,7 +26,7 @@ func newMesh(t *testing.T) *mesh {
 	c := &mesh{t: t}
 	var seeds []string
 	for i := range c.settings {
-		listen := testport.Address(t)
+		listen := testkit.Address(t)
 		seeds = append(seeds, fmt.Sprintf("n%d@%s", i+1, listen))
 		c.settings[i] = map[string]string{
 			"node.name": fmt.Sprintf("n%d@127.0.0.1", i+1), "node.data_dir": filepath.Join(t.TempDir(), "data"),
@@ -50,7 +50,7 @@ func newMesh(t *testing.T) *mesh {
 		t.FailNow()
 	}
 	for _, n := range c.nodes {
-		eventually(t, "all are marked up", func() bool { return len(n.Store().View().Marks().Up) == 3 })
+		testkit.Eventually(t, "all are marked up", func() bool { return len(n.Store().View().Marks().Up) == 3 })
 	}
 	c.linked(0, 1, 2)
 	return c
@@ -59,7 +59,7 @@ func newMesh(t *testing.T) *mesh {
 // letIn connects a client that wants a session that stays: a node that has heard of no majority for a while, as on a busy machine, refuses those.
 func (c *mesh) letIn(i int, id string, opts ...clientOption) (in *client) {
 	c.t.Helper()
-	within(c.t, 30*time.Second, fmt.Sprintf("node %d lets %s in", i+1, id), func() bool {
+	testkit.Within(c.t, 30*time.Second, fmt.Sprintf("node %d lets %s in", i+1, id), func() bool {
 		var err error
 		in, err = dial(c.t, c.nodes[i], id, opts...)
 		return err == nil
@@ -72,7 +72,7 @@ func (c *mesh) linked(which ...int) {
 	c.t.Helper()
 	for _, i := range which {
 		up := 0
-		within(c.t, 20*time.Second, fmt.Sprintf("node %d has its links", i+1), func() bool {
+		testkit.Within(c.t, 20*time.Second, fmt.Sprintf("node %d has its links", i+1), func() bool {
 			up = 0
 			for _, l := range c.nodes[i].Engine().Links() {
 				if l.Up && !l.Late {
@@ -81,16 +81,6 @@ func (c *mesh) linked(which ...int) {
 			}
 			return up == len(which)-1
 		})
-	}
-}
-
-// within polls for as long as it takes on a busy machine.
-func within(t *testing.T, patience time.Duration, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(patience); !ok(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("not within %v: %s", patience, what)
-		}
 	}
 }
 
@@ -206,7 +196,7 @@ func TestLinkToNodeThatIsAway(t *testing.T) {
 	p := connect(t, c.nodes[0], "p")
 	p.publish(t, "d/1", 2, false, "before")
 	s.want(t, "d/1", "before")
-	within(t, 10*time.Second, "the client's answer is there: without it the message comes again", func() bool {
+	testkit.Within(t, 10*time.Second, "the client's answer is there: without it the message comes again", func() bool {
 		session, _ := c.nodes[2].Engine().Session("s")
 		return session.Inflight == 0
 	})

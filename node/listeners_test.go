@@ -12,7 +12,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/gorilla/websocket"
@@ -20,35 +19,19 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
-// lines keeps what a node writes to its log.
-type lines struct {
-	mu  sync.Mutex
-	out bytes.Buffer
-}
-
-func (l *lines) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.out.Write(p)
-}
-
-func (l *lines) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.out.String()
-}
+type lines = testkit.Log
 
 // startLogged runs a node whose log is kept, at the level that it has by default.
 func startLogged(t *testing.T, settings map[string]string) (*node.Node, *lines) {
 	t.Helper()
-	all := map[string]string{
+	all := testkit.NodeSettings(map[string]string{
 		"node.data_dir": filepath.Join(t.TempDir(), "data"), "cluster.listen": "off",
-		"listener.tcp.external": "127.0.0.1:0", "listener.tcp.internal": "off", "listener.ssl.external": "off", "listener.ws.external": "off",
-		"listener.wss.external": "off", "management.listener.http": "off", "dashboard.listener.http": "off",
-	}
+		"management.listener.http": "off", "dashboard.listener.http": "off",
+	})
 	for k, v := range settings {
 		all[k] = v
 	}

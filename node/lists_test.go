@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
-	"github.com/lacewing-mqtt/lacewing/internal/testport"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
@@ -25,7 +25,7 @@ func threeNodes(t *testing.T) []*node.Node {
 	nodes, errs := make([]*node.Node, 3), make([]error, 3)
 	var seeds, listen []string
 	for i := range nodes {
-		listen = append(listen, testport.Address(t))
+		listen = append(listen, testkit.Address(t))
 		seeds = append(seeds, fmt.Sprintf("n%d@%s", i+1, listen[i]))
 	}
 	var wg sync.WaitGroup
@@ -44,7 +44,7 @@ func threeNodes(t *testing.T) []*node.Node {
 		}
 	}
 	for _, n := range nodes {
-		eventually(t, n.Name()+" is one of three", func() bool {
+		testkit.Eventually(t, n.Name()+" is one of three", func() bool {
 			all, err := n.Service().Nodes(t.Context())
 			running := 0
 			for _, i := range all {
@@ -414,7 +414,7 @@ func TestListsOfACluster(t *testing.T) {
 		}
 		check(t) // nobody has noticed yet
 		for _, n := range []*node.Node{nodes[0], nodes[2]} {
-			eventually(t, "it is down for "+n.Name(), func() bool {
+			testkit.Eventually(t, "it is down for "+n.Name(), func() bool {
 				i := slices.IndexFunc(n.Engine().Alarms().List(), func(a engine.Alarm) bool { return strings.Contains(a.Title, gone.Name()+" is down") })
 				return i >= 0
 			})

@@ -7,14 +7,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lacewing-mqtt/lacewing/internal/testport"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
 // TestNewcomer brings nodes into a cluster that asks for passwords: by hand, by discovery, and one with a list of plugins
 // of its own. What somebody switches at one of them later is theirs.
 func TestNewcomer(t *testing.T) {
-	first := testport.Address(t)
+	first := testkit.Address(t)
 	settings := func(name, listen string, more map[string]string) map[string]string {
 		s := map[string]string{
 			"node.name": name + "@127.0.0.1", "node.cookie": "a cookie of this test", "cluster.listen": listen, "cluster.heartbeat": "500ms",
@@ -48,20 +48,20 @@ func TestNewcomer(t *testing.T) {
 	a := start(t, settings("a", first, map[string]string{"auth.user.1.username": "ann", "auth.user.1.password": "secret"}))
 	plugin(t, a, "emqx_auth_username", "load")
 
-	b := start(t, settings("b", testport.Address(t), nil))
+	b := start(t, settings("b", testkit.Address(t), nil))
 	want(b, "")
 	expect(t, b, 200, "POST", "/api/node/cluster/join", map[string]any{"node": first, "force": true})
 	want(b, "auth_username")
 
 	dir := filepath.Join(t.TempDir(), "data")
-	c := settings("c", testport.Address(t), found)
+	c := settings("c", testkit.Address(t), found)
 	c["node.data_dir"] = dir
 	n := start(t, c)
 	want(n, "auth_username") // from its first client on
 
 	listed := maps.Clone(found)
 	listed["plugins.loaded"] = "emqx_dashboard,emqx_recon"
-	d := start(t, settings("d", testport.Address(t), listed))
+	d := start(t, settings("d", testkit.Address(t), listed))
 	want(d, "")
 
 	plugin(t, n, "emqx_auth_username", "unload")

@@ -19,6 +19,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
@@ -38,12 +39,9 @@ func start(t *testing.T, settings map[string]string) *node.Node {
 
 func tryStart(t *testing.T, settings map[string]string) (*node.Node, error) {
 	t.Helper()
-	all := map[string]string{
-		"node.data_dir":         filepath.Join(t.TempDir(), "data"),
-		"listener.tcp.external": "127.0.0.1:0", "listener.tcp.internal": "off",
-		"listener.ssl.external": "off", "listener.ws.external": "off", "listener.wss.external": "off", "cluster.listen": "127.0.0.1:0",
-		"management.listener.http": "127.0.0.1:0", "dashboard.listener.http": "127.0.0.1:0",
-	}
+	all := testkit.NodeSettings(map[string]string{
+		"node.data_dir": filepath.Join(t.TempDir(), "data"),
+	})
 	maps.Copy(all, settings)
 	return run(t, node.Options{Settings: all})
 }
@@ -212,18 +210,6 @@ func expect(t *testing.T, n *node.Node, status int, method, path string, body an
 func plugin(t *testing.T, n *node.Node, name, verb string) {
 	t.Helper()
 	expect(t, n, 200, "PUT", "/api/v3/nodes/"+n.Name()+"/plugins/"+name+"/"+verb, nil)
-}
-
-// eventually waits until ok holds.
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.Now().Add(time.Minute) // for a busy machine: a test that passes does not wait for it
-	for !ok() {
-		if time.Now().After(deadline) {
-			t.Fatalf("%s: not within a minute", what)
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
 }
 
 func writeFile(t *testing.T, name, text string) {

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // TestNodesOfACluster: each node shows them all, and has another one drained and taken out.
@@ -27,7 +28,7 @@ func TestNodesOfACluster(t *testing.T) {
 		t.Errorf("drain of a stranger: %d %v", status, body)
 	}
 	path += b.Name()
-	eventually(t, "a client is let in", func() bool { // the registry of clients may still be on its way
+	testkit.Eventually(t, "a client is let in", func() bool { // the registry of clients may still be on its way
 		_, err := dial(t, b, "stays", func(p *packet.Connect) { p.CleanStart = false })
 		return err == nil
 	})
@@ -36,15 +37,15 @@ func TestNodesOfACluster(t *testing.T) {
 	}
 	expect(t, a, 204, "POST", path+"/drain", nil)
 	drained := func() bool { return list()[2]["drained"] == true }
-	eventually(t, "the node has given its session away", drained)
+	testkit.Eventually(t, "the node has given its session away", drained)
 	expect(t, a, 204, "DELETE", path+"/drain", nil)
 	if n := list()[2]; n["draining"] != nil {
 		t.Errorf("after the drain was stopped: %v", n)
 	}
 	expect(t, a, 204, "POST", path+"/drain", nil)
-	eventually(t, "nothing is left there", drained)
+	testkit.Eventually(t, "nothing is left there", drained)
 	expect(t, a, 204, "POST", path+"/leave", nil)
-	eventually(t, "two nodes are left", func() bool { return len(list()) == 2 })
+	testkit.Eventually(t, "two nodes are left", func() bool { return len(list()) == 2 })
 }
 
 // TestRetainedOf: the value of a topic is shown as it was published.
@@ -63,7 +64,7 @@ func TestWatchAndListenersOfOthers(t *testing.T) {
 	nodes := threeNodes(t)
 	a, b := nodes[0], nodes[1]
 	watch := func() string { return fmt.Sprint(expect(t, a, 200, "POST", "/api/lacewing/v1/clients/far/watch", nil)) }
-	eventually(t, "the packets of the client are seen", func() bool {
+	testkit.Eventually(t, "the packets of the client are seen", func() bool {
 		watch()
 		_, err := dial(t, b, "far")
 		seen := watch()

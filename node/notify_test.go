@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/internal/testbubble"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // heard is a supervisor that counts how often it is asked to wait.
@@ -30,7 +30,7 @@ func TestStartIsWaitedFor(t *testing.T) {
 		want  int
 	}{{"works", 2, 1 + int(time.Hour/extendEvery)}, {"hangs", 1000, 1}} {
 		t.Run(tc.name, func(t *testing.T) {
-			testbubble.Run(t, func(t *testing.T) {
+			testkit.Bubble(t, func(t *testing.T) {
 				h, begin := &heard{}, time.Now()
 				end := (&notifier{h}).starting(func() time.Duration { return time.Since(begin) / tc.share })
 				time.Sleep(time.Hour + time.Second)

@@ -7,14 +7,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lacewing-mqtt/lacewing/internal/testport"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
 // TestPluginsOfACluster starts the first of two nodes alone, with users that it cannot
 // write down yet, and then loads plugins on one and the other: both ask them in one order.
 func TestPluginsOfACluster(t *testing.T) {
-	listen := []string{testport.Address(t), testport.Address(t)}
+	listen := []string{testkit.Address(t), testkit.Address(t)}
 	settings := func(i int, more map[string]string) map[string]string {
 		s := map[string]string{
 			"node.name": fmt.Sprintf("n%d@127.0.0.1", i+1), "node.cookie": "a cookie of this test", "cluster.listen": listen[i],
@@ -36,17 +36,17 @@ func TestPluginsOfACluster(t *testing.T) {
 	a := start(t, settings(0, map[string]string{
 		"plugins.loaded": "emqx_dashboard,emqx_auth_username", "auth.user.1.username": "ann", "auth.user.1.password": "secret",
 	}))
-	eventually(t, "the list says that there is no leader", func() bool { return away(a) == 1 })
+	testkit.Eventually(t, "the list says that there is no leader", func() bool { return away(a) == 1 })
 	if _, err := dial(t, a, "c", credentials("ann", "secret")); err == nil {
 		t.Error("a user was let in whom nobody could write down yet")
 	}
 	b := start(t, settings(1, nil))
-	eventually(t, "the configured user is let in", func() bool {
+	testkit.Eventually(t, "the configured user is let in", func() bool {
 		_, err := dial(t, a, "c", credentials("ann", "secret"))
 		return err == nil
 	})
-	eventually(t, "the list says that all is well", func() bool { return away(a) == 0 })
-	eventually(t, "both know the admin user", func() bool {
+	testkit.Eventually(t, "the list says that all is well", func() bool { return away(a) == 0 })
+	testkit.Eventually(t, "both know the admin user", func() bool {
 		_, onA := a.Store().View().User("admin")
 		_, onB := b.Store().View().User("admin")
 		return onA && onB
@@ -55,12 +55,12 @@ func TestPluginsOfACluster(t *testing.T) {
 	want := func(when string, names ...string) {
 		t.Helper()
 		for _, n := range []*node.Node{a, b} {
-			eventually(t, fmt.Sprintf("%s: %s asks %s", when, n.Name(), strings.Join(names, ", ")), func() bool {
+			testkit.Eventually(t, fmt.Sprintf("%s: %s asks %s", when, n.Name(), strings.Join(names, ", ")), func() bool {
 				return slices.Equal(n.Engine().AuthOrder(), names)
 			})
 		}
 	}
-	eventually(t, "the new node has the plugin of the other", func() bool {
+	testkit.Eventually(t, "the new node has the plugin of the other", func() bool {
 		_, runs := b.Plugins().Running("auth_username")
 		return runs
 	})

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
@@ -208,12 +209,9 @@ func TestReloader(t *testing.T) {
 	writeFile(t, acl, "{allow, all}.\n")
 	writeFile(t, file, "mqtt.allow_anonymous = true\n")
 	load := func() (*config.Config, error) {
-		return config.Load(node.Table(), config.LoadOptions{File: file, Set: []string{
-			"node.data_dir=" + filepath.Join(dir, "data"), "listener.tcp.external=127.0.0.1:0", "listener.tcp.internal=off",
-			"listener.ssl.external=off", "listener.ws.external=off", "listener.wss.external=off", "cluster.listen=127.0.0.1:0",
-			"management.listener.http=127.0.0.1:0", "dashboard.listener.http=127.0.0.1:0",
-			"mqtt.acl_file=" + acl, "reloader.interval=100ms",
-		}})
+		return config.Load(node.Table(), config.LoadOptions{File: file, Set: testkit.Pairs(testkit.NodeSettings(map[string]string{
+			"node.data_dir": filepath.Join(dir, "data"), "mqtt.acl_file": acl, "reloader.interval": "100ms",
+		}))})
 	}
 	cfg, err := load()
 	if err != nil {
@@ -232,7 +230,7 @@ func TestReloader(t *testing.T) {
 	replaceFile(t, acl, "{deny, all, publish, [\"a/#\"]}.\n{allow, all}.\n")
 	noted := func(what string) {
 		t.Helper()
-		eventually(t, what, func() bool {
+		testkit.Eventually(t, what, func() bool {
 			text, err := os.ReadFile(filepath.Join(dir, "data", "reloader.log"))
 			return err == nil && strings.Contains(string(text), what)
 		})
@@ -245,7 +243,7 @@ func TestReloader(t *testing.T) {
 	pub.publish(t, "a/3", 1, false, "denied")
 	sub.wantNothing(t, "denied by the last good rules")
 	replaceFile(t, file, "# changed\nmqtt.allow_anonymous = false\n")
-	eventually(t, "the new configuration is in effect", func() bool { return !n.Config().Bool("mqtt.allow_anonymous") })
+	testkit.Eventually(t, "the new configuration is in effect", func() bool { return !n.Config().Bool("mqtt.allow_anonymous") })
 	if _, err := dial(t, n, "anonymous"); err == nil {
 		t.Error("an anonymous client was let in")
 	}
@@ -255,7 +253,7 @@ func TestReloader(t *testing.T) {
 		t.Error("a file that needs a restart was taken in part")
 	}
 	replaceFile(t, file, "mqtt.allow_anonymous = true\n#\n")
-	eventually(t, "the file that is good again is in effect", func() bool { return n.Config().Bool("mqtt.allow_anonymous") })
+	testkit.Eventually(t, "the file that is good again is in effect", func() bool { return n.Config().Bool("mqtt.allow_anonymous") })
 }
 
 func TestListenersMayNotBeCutOff(t *testing.T) {

@@ -23,6 +23,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
@@ -115,11 +116,10 @@ func (g *gramGateway) Stop(context.Context) error { return nil }
 // startGateways runs a node with both gateways, loaded or not.
 func startGateways(t *testing.T, load bool, settings map[string]string) (*node.Node, *lines) {
 	t.Helper()
-	all := map[string]string{
-		"node.data_dir": filepath.Join(t.TempDir(), "data"), "cluster.listen": "off", "listener.tcp.external": "127.0.0.1:0",
-		"listener.tcp.internal": "off", "listener.ssl.external": "off", "listener.ws.external": "off", "listener.wss.external": "off",
-		"management.listener.http": "off", "dashboard.listener.http": "127.0.0.1:0", "stomp.listener": "127.0.0.1:0", "mqtt.sn.port": "127.0.0.1:0",
-	}
+	all := testkit.NodeSettings(map[string]string{
+		"node.data_dir": filepath.Join(t.TempDir(), "data"), "cluster.listen": "off",
+		"management.listener.http": "off", "stomp.listener": "127.0.0.1:0", "mqtt.sn.port": "127.0.0.1:0",
+	})
 	for k, v := range settings {
 		all[k] = v
 	}
@@ -348,11 +348,11 @@ func TestPluginFlood(t *testing.T) {
 	hold := make(chan struct{})
 	g := gateways(true)
 	g[1].New = func() plugins.Plugin { return &gramGateway{hold: hold} }
-	settings := map[string]string{
-		"node.data_dir": filepath.Join(t.TempDir(), "data"), "cluster.listen": "off", "listener.tcp.external": "off", "listener.tcp.internal": "off",
-		"listener.ssl.external": "off", "listener.ws.external": "off", "listener.wss.external": "off", "management.listener.http": "off",
-		"dashboard.listener.http": "127.0.0.1:0", "mqtt.sn.port": "127.0.0.1:0", "mqtt.sn.recbuf": "4KB", "mqtt.sn.access.1": "deny 127.0.0.1",
-	}
+	settings := testkit.NodeSettings(map[string]string{
+		"node.data_dir": filepath.Join(t.TempDir(), "data"), "cluster.listen": "off", "listener.tcp.external": "off",
+		"management.listener.http": "off",
+		"mqtt.sn.port":             "127.0.0.1:0", "mqtt.sn.recbuf": "4KB", "mqtt.sn.access.1": "deny 127.0.0.1",
+	})
 	n, err := run(t, node.Options{Settings: settings, Plugins: g})
 	if err != nil {
 		t.Fatal(err)
@@ -416,7 +416,7 @@ func TestPluginAddressInUse(t *testing.T) {
 		t.Fatal(err)
 	}
 	// A change before that is just being applied may be in effect for a moment longer.
-	eventually(t, "the plugin starts with an address that is off", func() bool { return n.Plugins().Load(t.Context(), "stomp") == nil })
+	testkit.Eventually(t, "the plugin starts with an address that is off", func() bool { return n.Plugins().Load(t.Context(), "stomp") == nil })
 	if a := n.Addr("stomp"); a != "" {
 		t.Errorf("an address that is off: got %q", a)
 	}

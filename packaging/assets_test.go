@@ -8,7 +8,7 @@ import (
 
 	"github.com/getkin/kin-openapi/openapi3"
 
-	"github.com/lacewing-mqtt/lacewing/internal/testprogram"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/openapi"
 )
 
@@ -34,8 +34,8 @@ func TestAssets(t *testing.T) {
 	run(t, "tar", "-tzf", prefix+"_grafana.tar.gz", "grafana/lacewing.json", "grafana/emq.json", "grafana/emq-rules.yaml")
 	t.Run("chart", func(t *testing.T) {
 		chart := filepath.Join(dir, "lacewing-"+version+".tgz")
-		run(t, testprogram.Find(t, "helm"), "lint", "--strict", "--kube-version", kubeVersion, chart)
-		if got := run(t, testprogram.Find(t, "helm"), "show", "chart", chart); !strings.Contains(got, "\nversion: "+version+"\n") {
+		run(t, testkit.Program(t, "helm"), "lint", "--strict", "--kube-version", kubeVersion, chart)
+		if got := run(t, testkit.Program(t, "helm"), "show", "chart", chart); !strings.Contains(got, "\nversion: "+version+"\n") {
 			t.Errorf("got\n%swant version %s", got, version)
 		}
 	})

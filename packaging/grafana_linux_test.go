@@ -2,6 +2,7 @@ package packaging
 
 import (
 	"encoding/json"
+	"fmt"
 	"io"
 	"net/http"
 	"os/exec"
@@ -9,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 var (
@@ -26,34 +29,22 @@ var queryWords = strings.Fields("by count histogram_quantile label_values max ra
 // scrape starts a node and returns its /metrics.
 func scrape(t *testing.T) string {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), binary(t), "start", "--data-dir", t.TempDir())
-	for _, key := range []string{"management.listener.http", "listener.tcp.external", "cluster.listen"} {
-		cmd.Args = append(cmd.Args, "--set", key+"=127.0.0.1:0")
-	}
-	for _, key := range []string{"dashboard.listener.http", "listener.tcp.internal", "listener.ssl.external", "listener.ws.external", "listener.wss.external"} {
-		cmd.Args = append(cmd.Args, "--set", key+"=off")
-	}
-	logs, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	cmd.Stderr = cmd.Stdout
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { cmd.Wait() }) // its context has killed it
-	api := awaitAPI(t, logs)
-	go io.Copy(io.Discard, logs)
+	cmd := exec.Command(testkit.Lacewing(t), "start", "--data-dir", t.TempDir())
+	cmd.Args = append(cmd.Args, testkit.SetFlags(testkit.NodeSettings())...)
+	api := awaitAPI(t, testkit.Start(t, cmd))
 	var body []byte
 	for _, path := range []string{"/readyz", "/metrics"} {
-		poll(t, nil, path, func() (string, bool) {
+		testkit.Retry(t, func() error {
 			resp, err := http.Get(api + path)
 			if err != nil {
-				return err.Error(), false
+				return err
 			}
 			defer resp.Body.Close()
+			if resp.StatusCode != http.StatusOK {
+				return fmt.Errorf("GET %s: %s", path, resp.Status)
+			}
 			body, err = io.ReadAll(resp.Body)
-			return resp.Status, err == nil && resp.StatusCode == http.StatusOK
+			return err
 		})
 	}
 	return string(body)

@@ -14,7 +14,7 @@ import (
 
 	"gopkg.in/yaml.v3"
 
-	"github.com/lacewing-mqtt/lacewing/internal/testprogram"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 const (
@@ -24,7 +24,7 @@ const (
 
 func template(t *testing.T, release, values string) *exec.Cmd {
 	t.Helper()
-	cmd := exec.Command(testprogram.Find(t, "helm"), "template", release, chartDir, "--kube-version", kubeVersion, "--values", "-")
+	cmd := exec.Command(testkit.Program(t, "helm"), "template", release, chartDir, "--kube-version", kubeVersion, "--values", "-")
 	cmd.Stdin = strings.NewReader(values)
 	return cmd
 }

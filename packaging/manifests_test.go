@@ -17,6 +17,7 @@ import (
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
@@ -32,8 +33,8 @@ func strict(t *testing.T, format, path string, into any) error {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command("go", "run", "-C", "strict", ".", format, at)
-	cmd.Env = append(os.Environ(), "GOWORK=off", "LACEWING_COOKIE=0123456789abcdef", "LACEWING_PASSWORD=not-public")
+	cmd := exec.Command(testkit.Build(t, testkit.Target{Name: "strict", Dir: "strict", Package: "."}), format, at)
+	cmd.Env = append(os.Environ(), "LACEWING_COOKIE=0123456789abcdef", "LACEWING_PASSWORD=not-public")
 	var out, errs bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &errs
 	if err := cmd.Run(); err != nil {

@@ -13,34 +13,23 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
-	"github.com/lacewing-mqtt/lacewing/internal/testprogram"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
-// binary builds the static binary.
+// binary returns the static binary, as a release has it.
 func binary(t *testing.T) string {
 	t.Helper()
-	bin := filepath.Join(t.TempDir(), "lacewing")
-	build := exec.Command("go", "build", "-o", bin, "..")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("go build: %v\n%s", err, out)
-	}
-	return bin
+	return testkit.Build(t, testkit.Target{Name: "lacewing-static", Package: ".", Static: true})
 }
 
 func run(t *testing.T, name string, args ...string) string {
 	t.Helper()
-	out, err := exec.Command(name, args...).CombinedOutput()
-	if err != nil {
-		t.Fatalf("%s %s: %v\n%s", name, strings.Join(args, " "), err, out)
-	}
-	return string(out)
+	return testkit.Run(t, exec.Command(name, args...))
 }
 
 func TestUnitVerifies(t *testing.T) {
-	testprogram.Find(t, "systemd-analyze")
+	testkit.Program(t, "systemd-analyze")
 	unit, err := os.ReadFile("lacewing.service")
 	if err != nil {
 		t.Fatal(err)
@@ -59,7 +48,7 @@ func TestUnitVerifies(t *testing.T) {
 // privileges.
 func TestEmptyRoot(t *testing.T) {
 	if os.Getuid() != 0 {
-		t.Skip("chroot needs root")
+		testkit.Unavailable(t, "chroot needs root")
 	}
 	root := t.TempDir()
 	for dir := root; dir != "/" && dir != os.TempDir(); dir = filepath.Dir(dir) {
@@ -82,83 +71,35 @@ func TestEmptyRoot(t *testing.T) {
 	if err := os.Chown(data, uid, uid); err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command("/lacewing", "start", "--data-dir", "/data",
-		"--set", "management.listener.http=127.0.0.1:0", "--set", "dashboard.listener.http=off",
-		"--set", "listener.tcp.external=127.0.0.1:0", "--set", "listener.tcp.internal=off",
-		"--set", "listener.ssl.external=127.0.0.1:0", "--set", "listener.ws.external=off", "--set", "listener.wss.external=off", "--set", "cluster.listen=127.0.0.1:0")
+	flags := testkit.SetFlags(testkit.NodeSettings(map[string]string{"listener.ssl.external": "127.0.0.1:0"}))
+	cmd := exec.Command("/lacewing", append([]string{"start", "--data-dir", "/data"}, flags...)...)
 	cmd.Dir = "/"
 	cmd.SysProcAttr = &syscall.SysProcAttr{Chroot: root, Credential: &syscall.Credential{Uid: uid, Gid: uid}}
-	logs, err := cmd.StdoutPipe()
+	p := testkit.Start(t, cmd)
+	resp, err := http.Get(awaitAPI(t, p) + "/status")
 	if err != nil {
-		t.Fatal(err)
-	}
-	cmd.Stderr = cmd.Stdout
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	defer cmd.Process.Kill()
-
-	var seen bytes.Buffer
-	api := awaitAPI(t, io.TeeReader(logs, &seen))
-	go io.Copy(io.Discard, logs)
-	resp, err := http.Get(api + "/status")
-	if err != nil {
-		t.Fatalf("status: %v\n%s", err, seen.String())
+		t.Fatalf("status: %v\n%s", err, &p.Output)
 	}
 	body, _ := io.ReadAll(resp.Body)
 	resp.Body.Close()
 	if !strings.Contains(string(body), "running") {
 		t.Errorf("status: got %q, want the word running", body)
 	}
-	if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Wait(); err != nil {
-		t.Errorf("exit after SIGTERM: %v", err)
-	}
+	testkit.Must(t, p.Stop())
 }
 
-// awaitAPI reads the log until it says where the API listens.
-func awaitAPI(t *testing.T, logs io.Reader) string {
+// awaitAPI waits until the node logs where its API listens, and returns the URL.
+func awaitAPI(t *testing.T, p *testkit.Process) string {
 	t.Helper()
-	type result struct {
-		url string
-		err error
-	}
-	found := make(chan result, 1)
-	go func() {
-		address := regexp.MustCompile(`listener="http management" address=(\S+)`)
-		var text []byte
-		buf := make([]byte, 4096)
-		for {
-			n, err := logs.Read(buf)
-			text = append(text, buf[:n]...)
-			if m := address.FindSubmatch(text); m != nil {
-				found <- result{url: "http://" + string(m[1])}
-				return
-			}
-			if err != nil {
-				found <- result{err: errors.New("the log ended without the address of the API:\n" + string(text))}
-				return
-			}
-		}
-	}()
-	select {
-	case r := <-found:
-		if r.err != nil {
-			t.Fatal(r.err)
-		}
-		return r.url
-	case <-time.After(30 * time.Second):
-		t.Fatal("the log did not name the address of the API within 30 s")
-		return ""
-	}
+	address, err := p.Address("http management")
+	testkit.Must(t, err)
+	return "http://" + address
 }
 
 // install copies a program with its libraries into a root directory.
 func install(t *testing.T, root, program string) {
 	t.Helper()
-	path := testprogram.Find(t, program)
+	path := testkit.Program(t, program)
 	run(t, "cp", "-L", path, filepath.Join(root, "bin", program))
 	for _, lib := range regexp.MustCompile(`/\S+`).FindAllString(run(t, "ldd", path), -1) {
 		if err := os.MkdirAll(filepath.Join(root, filepath.Dir(lib)), 0o755); err != nil {
@@ -169,11 +110,11 @@ func install(t *testing.T, root, program string) {
 }
 
 func TestPackages(t *testing.T) {
-	testprogram.Find(t, "rpm")
-	testprogram.Find(t, "dpkg")
-	testprogram.Find(t, "busybox")
+	testkit.Program(t, "rpm")
+	testkit.Program(t, "dpkg")
+	testkit.Program(t, "busybox")
 	if os.Getuid() != 0 {
-		t.Skip("dpkg --root needs root")
+		testkit.Unavailable(t, "dpkg --root needs root")
 	}
 	dist := t.TempDir()
 	cmd := exec.Command("../tools/dist.sh")
@@ -239,7 +180,7 @@ func TestPackages(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	busybox := testprogram.Find(t, "busybox")
+	busybox := testkit.Program(t, "busybox")
 	run(t, "cp", "-L", busybox, filepath.Join(root, "bin/sh"))
 	for _, program := range []string{"useradd", "groupadd", "getent", "stat", "chgrp", "chmod", "ln", "rm", "readlink"} {
 		install(t, root, program)

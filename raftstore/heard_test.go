@@ -11,28 +11,28 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/lacewing-mqtt/lacewing/internal/testbubble"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // TestOldAnswersDoNotConfirm reads at a leader that gets answers to what it asked
 // before the read, as one does that was stopped for a while: somebody else may
 // lead since. It may answer only when it has been told after.
 func TestOldAnswersDoNotConfirm(t *testing.T) {
-	testbubble.Run(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		w := newWires()
 		g := &gate{}
 		w.wrap = func(t Transport) Transport { return gated{t, g} }
 		w.three(t)
 		l := w.leader(t, nil)
 		// The leader writes that by itself. Close would wait for such a write at a lock, which holds up this clock.
-		poll(t, "it reads the key of the cluster", func() bool { return l.Sync(t.Context()) && l.fsm.view().key.ID != "" })
+		testkit.Eventually(t, "it reads the key of the cluster", func() bool { return l.Sync(t.Context()) && l.fsm.view().key.ID != "" })
 
 		answers, questions := make(chan struct{}), make(chan struct{})
 		tell, ask := sync.OnceFunc(func() { close(answers) }), sync.OnceFunc(func() { close(questions) })
 		defer ask()
 		defer tell()
 		g.set(answers, nil)
-		poll(t, "both have been asked by both loops", func() bool {
+		testkit.Eventually(t, "both have been asked by both loops", func() bool {
 			g.mu.Lock()
 			defer g.mu.Unlock()
 			return len(g.held) == 4
@@ -67,7 +67,7 @@ func TestOldAnswersDoNotConfirm(t *testing.T) {
 		if err := <-read; err != nil {
 			t.Errorf("a read that was confirmed: %v", err)
 		}
-		poll(t, "it reads when it is answered", func() bool { return l.Sync(t.Context()) })
+		testkit.Eventually(t, "it reads when it is answered", func() bool { return l.Sync(t.Context()) })
 	})
 }
 

@@ -13,6 +13,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // wires joins stores of one process.
@@ -169,7 +171,7 @@ func (w *wires) three(t *testing.T) []*Store {
 		s := stores[i]
 		m := Member{ID: s.NodeID(), Name: fmt.Sprint("n", i), Address: "a:1"}
 		w.lead(t, nil, func(l *Store) error { return l.AddMember(t.Context(), m, "") })
-		poll(t, "it follows", func() bool { return s.Sync(t.Context()) })
+		testkit.Eventually(t, "it follows", func() bool { return s.Sync(t.Context()) })
 		w.lead(t, nil, func(l *Store) error { return l.Promote(s.NodeID()) })
 	}
 	return stores
@@ -179,7 +181,7 @@ func (w *wires) three(t *testing.T) []*Store {
 func (w *wires) leader(t *testing.T, except *Store) *Store {
 	t.Helper()
 	var found *Store
-	poll(t, "a node leads", func() bool {
+	testkit.Eventually(t, "a node leads", func() bool {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		for _, s := range w.stores {
@@ -240,7 +242,7 @@ func TestPeers(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i, s := range stores {
-		poll(t, "the secret can be read", func() bool { return s.Sync(ctx) && s.View().CheckApplication("a", secret, time.Now()) })
+		testkit.Eventually(t, "the secret can be read", func() bool { return s.Sync(ctx) && s.View().CheckApplication("a", secret, time.Now()) })
 		if err := s.CreateUser(ctx, "u", "p", ""); i > 0 && !errors.Is(err, ErrExists) {
 			t.Errorf("refusal through node %d: got %v, want %v", i, err, ErrExists)
 		}
@@ -354,7 +356,7 @@ func TestMinority(t *testing.T) {
 	if err := last.SetConfig(ctx, Cluster, "k", "x"); !errors.Is(err, ErrNoLeader) {
 		t.Errorf("write: got %v, want %v", err, ErrNoLeader)
 	}
-	poll(t, "it knows that there is no leader", func() bool { return !last.HasLeader() })
+	testkit.Eventually(t, "it knows that there is no leader", func() bool { return !last.HasLeader() })
 	if last.Sync(ctx) {
 		t.Error("what it shows counts as new")
 	}
@@ -372,7 +374,7 @@ func TestMinority(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.setCut(last.NodeID(), false)
-	poll(t, "it is back", func() bool { return again.Sync(ctx) && again.View().Config(Cluster)["k"] == "w" })
+	testkit.Eventually(t, "it is back", func() bool { return again.Sync(ctx) && again.View().Config(Cluster)["k"] == "w" })
 }
 
 // TestLeaveAndRecover takes nodes out, and makes a cluster of what is left when
@@ -433,7 +435,7 @@ func TestReplace(t *testing.T) {
 		return fmt.Errorf("a name that is taken: got %w, want %w", err, ErrExists)
 	})
 	w.lead(t, nil, func(l *Store) error { return l.AddMember(ctx, m, old) })
-	poll(t, "it is in", func() bool { return fresh.Sync(ctx) })
+	testkit.Eventually(t, "it is in", func() bool { return fresh.Sync(ctx) })
 	if got := fresh.View().Config(fresh.NodeID())["k"]; got != "own" {
 		t.Errorf("configuration of the node: got %q, want own", got)
 	}
@@ -484,7 +486,7 @@ func TestFarBehind(t *testing.T) {
 		}
 	}()
 	again := w.open(t, Options{Dir: behind.dir.path, Wait: true})
-	poll(t, "it has what it missed", func() bool { return again.Sync(ctx) && again.View().Config(Cluster)["k299"] == "v" })
+	testkit.Eventually(t, "it has what it missed", func() bool { return again.Sync(ctx) && again.View().Config(Cluster)["k299"] == "v" })
 	close(stop)
 	n := <-stopped
 	if !again.Sync(ctx) {
@@ -545,9 +547,9 @@ func TestLateSnapshot(t *testing.T) {
 		write(fmt.Sprint("k", i))
 	}
 	w.setCut(behind.NodeID(), false)
-	poll(t, "it has what it missed", func() bool { return behind.Sync(ctx) && behind.View().Config(Cluster)["k299"] == "v" })
+	testkit.Eventually(t, "it has what it missed", func() bool { return behind.Sync(ctx) && behind.View().Config(Cluster)["k299"] == "v" })
 	write("later")
-	poll(t, "it goes on", func() bool { return behind.Sync(ctx) && behind.View().Config(Cluster)["later"] == "v" })
+	testkit.Eventually(t, "it goes on", func() bool { return behind.Sync(ctx) && behind.View().Config(Cluster)["later"] == "v" })
 	mu.Lock()
 	again := late
 	mu.Unlock()
@@ -561,5 +563,5 @@ func TestLateSnapshot(t *testing.T) {
 		t.Error("the node has gone back")
 	}
 	write("last")
-	poll(t, "it still follows", func() bool { return behind.Sync(ctx) && behind.View().Config(Cluster)["last"] == "v" })
+	testkit.Eventually(t, "it still follows", func() bool { return behind.Sync(ctx) && behind.View().Config(Cluster)["last"] == "v" })
 }

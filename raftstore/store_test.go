@@ -580,15 +580,6 @@ func (r *refusing) SetUint64(_ []byte, v uint64) error {
 	return nil
 }
 
-func poll(t *testing.T, what string, f func() bool) {
-	t.Helper()
-	for end := time.Now().Add(10 * time.Second); !f(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("not within 10 s: %s", what)
-		}
-	}
-}
-
 func BenchmarkWrite(b *testing.B) {
 	write := func(b *testing.B, s *Store) {
 		if err := s.SetConfig(context.Background(), Cluster, "k", "v"); err != nil {

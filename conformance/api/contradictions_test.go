@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/openapi"
 )
 
@@ -428,7 +429,7 @@ func c24(t *testing.T, slash, dot *world) {
 	d := dot.connect(unique("c24"))
 	before := counters(dot.v3, "list_node_metrics", "")
 	d.publish("c24", 1, false, "x")
-	eventually(t, "the packets are counted under the names of 3.2", func() bool {
+	testkit.Eventually(t, "the packets are counted under the names of 3.2", func() bool {
 		after := counters(dot.v3, "list_node_metrics", "")
 		return after["packets.publish.received"] > before["packets.publish.received"] &&
 			after["packets.puback.sent"] > before["packets.puback.sent"] &&

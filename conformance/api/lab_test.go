@@ -9,13 +9,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
 	"github.com/lacewing-mqtt/lacewing/openapi"
 )
 
 // nodeSettings let a node run beside others: every port is the system's choice,
 // the addresses have the form that the documents show.
-var nodeSettings = map[string]string{
+var nodeSettings = testkit.NodeSettings(map[string]string{
 	"listener.tcp.external":    "0.0.0.0:0",
 	"listener.tcp.internal":    "127.0.0.1:0",
 	"listener.ssl.external":    "0",
@@ -23,9 +24,8 @@ var nodeSettings = map[string]string{
 	"listener.wss.external":    "0",
 	"management.listener.http": "0",
 	"dashboard.listener.http":  "0",
-	"cluster.listen":           "127.0.0.1:0",
 	"node.cookie":              "conformance",
-}
+})
 
 // shownSettings are what the examples of a document show of the configuration.
 func shownSettings(doc openapi.Document) map[string]string {

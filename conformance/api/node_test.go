@@ -10,6 +10,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
 	"github.com/lacewing-mqtt/lacewing/openapi"
 )
@@ -33,21 +34,13 @@ type world struct {
 // start runs a node with these settings on top of those of a quiet one.
 func start(t testing.TB, settings map[string]string) *world {
 	t.Helper()
-	all := map[string]string{
+	all := testkit.NodeSettings(map[string]string{
 		"node.name":                       nodeName,
 		"node.data_dir":                   t.TempDir(),
-		"listener.tcp.external":           "127.0.0.1:0",
-		"listener.tcp.internal":           "off",
-		"listener.ssl.external":           "off",
-		"listener.ws.external":            "off",
-		"listener.wss.external":           "off",
-		"cluster.listen":                  "127.0.0.1:0",
-		"management.listener.http":        "127.0.0.1:0",
-		"dashboard.listener.http":         "127.0.0.1:0",
 		"management.bootstrap_app.id":     appID,
 		"management.bootstrap_app.secret": appSecret,
 		"log.level":                       "error",
-	}
+	})
 	maps.Copy(all, settings)
 	n, err := node.Start(context.Background(), node.Options{Settings: all, Output: t.Output()})
 	if err != nil {
@@ -156,17 +149,5 @@ func (d *device) closed() {
 	case <-d.Over():
 	case <-time.After(testclient.Patience):
 		d.t.Fatalf("%s: still connected", d.id)
-	}
-}
-
-// eventually polls until f reports true.
-func eventually(t testing.TB, what string, f func() bool) {
-	t.Helper()
-	deadline := time.Now().Add(10 * time.Second)
-	for !f() {
-		if time.Now().After(deadline) {
-			t.Fatalf("not within 10 s: %s", what)
-		}
-		time.Sleep(5 * time.Millisecond)
 	}
 }

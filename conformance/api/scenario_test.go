@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/openapi"
 )
 
@@ -216,7 +217,7 @@ func clientFound(t *testing.T, w *world, c client, op string) {
 		t.Errorf("got %v, want the user name undefined", rows)
 	}
 	d.Leave()
-	eventually(t, "the row of a client that left is gone", func() bool {
+	testkit.Eventually(t, "the row of a client that left is gone", func() bool {
 		return len(c.call(request{op: op, path: nodePath(c, op, map[string]string{"clientid": id})}).rows()) == 0
 	})
 }
@@ -297,7 +298,7 @@ func sessionFound(t *testing.T, w *world, c client, op string) {
 	if c.v2() {
 		count = "subscriptions"
 	}
-	eventually(t, "the session of a client that left stays", func() bool {
+	testkit.Eventually(t, "the session of a client that left stays", func() bool {
 		rows = c.call(request{op: op, path: path}).rows()
 		return len(rows) == 1 && len(c.call(request{op: map[bool]string{true: "lookup_client", false: "lookup_connections"}[c.v2()], path: map[string]string{"clientid": id}}).rows()) == 0
 	})
@@ -305,7 +306,7 @@ func sessionFound(t *testing.T, w *world, c client, op string) {
 		t.Errorf("got %v, want one subscription and an empty queue", rows[0])
 	}
 	w.connect(unique("publisher")).publish("sessions/"+id, 1, false, "kept")
-	eventually(t, "the message is in the queue", func() bool {
+	testkit.Eventually(t, "the message is in the queue", func() bool {
 		rows = c.call(request{op: op, path: path}).rows()
 		return rows[0][queue] == 1.0
 	})

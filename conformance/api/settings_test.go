@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/openapi"
 )
 
@@ -214,7 +215,7 @@ func metricsCounted(t *testing.T, w *world, c client, op string) {
 		t.Errorf("got %d metrics, want %d", len(before), want)
 	}
 	d.publish("counted/"+d.id, 1, false, "x") // nobody listens: dropped
-	eventually(t, "the packet is counted", func() bool {
+	testkit.Eventually(t, "the packet is counted", func() bool {
 		after := counters(c, op, "metrics")
 		return after["packets/publish/received"] >= before["packets/publish/received"]+1 &&
 			after["messages/qos1/received"] >= before["messages/qos1/received"]+1 &&
@@ -232,7 +233,7 @@ func statsCounted(t *testing.T, w *world, c client, op string) {
 	}
 	d := w.connect(unique("counted"))
 	d.subscribe("stat/"+d.id, 0)
-	eventually(t, "the client is counted", func() bool {
+	testkit.Eventually(t, "the client is counted", func() bool {
 		after := counters(c, op, "")
 		return after[name] >= 1 && after[strings.Replace(name, "count", "max", 1)] >= after[name] &&
 			after["subscriptions/count"] >= 1 && after["routes/count"] >= 1 && after["topics/count"] >= 1
@@ -435,7 +436,7 @@ func banLife(t *testing.T, w *world, c client, op string) {
 	// A ban ends at its time, and its row with it.
 	short := unique("short")
 	c.call(request{op: "create_banned", body: map[string]any{"who": short, "as": "client_id", "until": time.Now().Unix() + 1}})
-	eventually(t, "the ban has ended", func() bool {
+	testkit.Eventually(t, "the ban has ended", func() bool {
 		return len(find(c.call(request{op: "list_banned", query: paging(c, 1, 1000)}).rows(), map[string]any{"who": short})) == 0
 	})
 	w.connect(short)

@@ -19,7 +19,7 @@ import (
 	paho5 "github.com/eclipse/paho.golang/paho"
 	paho3 "github.com/eclipse/paho.mqtt.golang"
 
-	"github.com/lacewing-mqtt/lacewing/internal/testprogram"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
@@ -38,17 +38,12 @@ var carriers = []struct{ scheme, listener, path string }{
 func broker(t *testing.T) *node.Node {
 	t.Helper()
 	n, err := node.Start(t.Context(), node.Options{
-		Settings: map[string]string{
-			"node.data_dir":            t.TempDir(),
-			"listener.tcp.external":    "127.0.0.1:0",
-			"listener.tcp.internal":    "off",
-			"listener.ssl.external":    "127.0.0.1:0",
-			"listener.ws.external":     "127.0.0.1:0",
-			"listener.wss.external":    "127.0.0.1:0",
-			"cluster.listen":           "127.0.0.1:0",
-			"management.listener.http": "127.0.0.1:0",
-			"dashboard.listener.http":  "127.0.0.1:0",
-		},
+		Settings: testkit.NodeSettings(map[string]string{
+			"node.data_dir":         t.TempDir(),
+			"listener.ssl.external": "127.0.0.1:0",
+			"listener.ws.external":  "127.0.0.1:0",
+			"listener.wss.external": "127.0.0.1:0",
+		}),
 		Output: t.Output(),
 	})
 	if err != nil {
@@ -82,9 +77,9 @@ func TestClients(t *testing.T) {
 }
 
 func mqttjs(t *testing.T, url string) {
-	testprogram.Find(t, "node")
+	testkit.Program(t, "node")
 	if _, err := os.Stat("node_modules/mqtt"); err != nil {
-		testprogram.Missing(t, "MQTT.js")
+		testkit.Missing(t, "MQTT.js")
 	}
 	for _, version := range []string{"3", "4", "5"} {
 		t.Run("v"+version, func(t *testing.T) {
@@ -220,8 +215,8 @@ func pahoV5(t *testing.T, secure bool, address string) {
 }
 
 func mosquitto(t *testing.T, secure bool, address, certificate string) {
-	testprogram.Find(t, "mosquitto_sub")
-	testprogram.Find(t, "mosquitto_pub")
+	testkit.Program(t, "mosquitto_sub")
+	testkit.Program(t, "mosquitto_pub")
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
 		t.Fatal(err)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // TestSubscribed has packets between nodes take their time, and publishes through one node as soon as another has answered a SUBSCRIBE.
@@ -184,13 +185,12 @@ func (w *world) retire(c *crew) error {
 		}
 		// Others go on, so what was sent a moment ago may be on its way. All that is missing now has to come.
 		missing, _ := w.ledger.Missing(a, math.MaxInt)
-		for limit := time.Now().Add(load.Patience); len(missing) > 0; time.Sleep(20 * time.Millisecond) {
+		if testkit.Poll(context.Background(), load.Patience, testkit.Check(func() bool {
 			still, _ := w.ledger.Missing(a, math.MaxInt)
 			missing = slices.DeleteFunc(missing, func(x string) bool { return !slices.Contains(still, x) })
-			if len(missing) > 0 && time.Now().After(limit) {
-				w.ledger.Broken("%s: %d messages that were acknowledged are lost: %s", a.Name, len(missing), strings.Join(missing, ", "))
-				break
-			}
+			return len(missing) == 0
+		})) != nil {
+			w.ledger.Broken("%s: %d messages that were acknowledged are lost: %s", a.Name, len(missing), strings.Join(missing, ", "))
 		}
 	}
 	w.audiences = rest

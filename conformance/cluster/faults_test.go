@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strconv"
@@ -17,6 +16,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 var (
@@ -97,16 +98,7 @@ func command(t *testing.T) string {
 	if path := os.Getenv("LACEWING_CLUSTER_COMMAND"); path != "" {
 		return path
 	}
-	path := filepath.Join(programDir, "lacewing")
-	if _, err := os.Stat(path); err == nil {
-		return path
-	}
-	build := exec.Command("go", "build", "-o", path, "github.com/lacewing-mqtt/lacewing")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("go build: %v\n%s", err, out)
-	}
-	return path
+	return testkit.Lacewing(t)
 }
 
 // beat is the heartbeat of the short set; the long one has the default.
@@ -189,7 +181,7 @@ func (w *world) logs() (text string) {
 		text += fmt.Sprintf("--- %s\n%s\n", s.ID, s.Visits())
 	}
 	for _, n := range w.nodes {
-		text += fmt.Sprintf("--- %s\n%s", n.name, n.tail(6000))
+		text += fmt.Sprintf("--- %s\n%s", n.name, n.log.Tail(6000))
 	}
 	return text
 }

@@ -13,7 +13,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -21,6 +20,7 @@ import (
 	"time"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
 )
@@ -28,15 +28,11 @@ import (
 const password = "a password of this suite"
 
 // settings are those of nodes that lose nothing by a limit and do nothing by themselves.
-var settings = map[string]string{
+var settings = testkit.NodeSettings(map[string]string{
 	"node.cookie":                     "a cookie of this suite",
 	"cluster.discovery":               "static",
 	"cluster.start_wait":              "1s",
 	"cluster.takeover.wait_home":      "10m",
-	"listener.tcp.internal":           "off",
-	"listener.ssl.external":           "off",
-	"listener.ws.external":            "off",
-	"listener.wss.external":           "off",
 	"management.listener.http":        "off",
 	"dashboard.default_user.password": password,
 	"log.level":                       "info",
@@ -45,8 +41,7 @@ var settings = map[string]string{
 	"zone.external.max_mqueue_len":    "0",
 	"zone.external.retry_interval":    "0",
 	"zone.external.max_awaiting_rel":  "0",
-	"os_mon.cpu_check_interval":       "1h",
-}
+})
 
 // Node is one node: its host, its process, and what stays when that ends.
 type node struct {
@@ -60,44 +55,17 @@ type node struct {
 	place    *load.Place // where clients find it
 	client   *http.Client
 
+	log   testkit.Log // of all its processes
+	whole io.Writer   // also gets the log, if not nil
+
 	mu      sync.Mutex
-	log     bytes.Buffer // its end
-	whole   io.Writer    // gets all of it; nil: nothing does
 	starts  int
-	command *exec.Cmd     // of the process that runs; nil: none
-	ended   chan struct{} // closed when it has ended
+	process *testkit.Process // nil while the node does not run
 	paused  bool
 }
 
-// Write takes the log of the process.
-func (n *node) Write(p []byte) (int, error) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.log.Len() > 8<<20 {
-		n.log.Reset()
-	}
-	if n.whole != nil {
-		if _, err := n.whole.Write(p); err != nil {
-			return 0, err
-		}
-	}
-	return n.log.Write(p)
-}
-
-// tail is the end of the log.
-func (n *node) tail(most int) string {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	b := n.log.Bytes()
-	return string(b[max(0, len(b)-most):])
-}
-
-// logged counts lines of all processes of the node that have a text.
-func (n *node) logged(text string) int {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return bytes.Count(n.log.Bytes(), []byte(text))
-}
+// logged counts how often a text appears in the log.
+func (n *node) logged(text string) int { return strings.Count(n.log.String(), text) }
 
 // newNodes makes the nodes of a cluster, which are not started.
 func newNodes(net *network, dir, program string, more map[string]string) (nodes []*node) {
@@ -111,6 +79,7 @@ func newNodes(net *network, dir, program string, more map[string]string) (nodes 
 		n.client = &http.Client{Timeout: 15 * time.Second, Transport: &http.Transport{MaxIdleConnsPerHost: 8, IdleConnTimeout: 5 * time.Second}}
 		n.settings = maps.Clone(settings)
 		n.settings["cluster.static.seeds"] = strings.Join(seeds, ",")
+		delete(n.settings, "cluster.listen") // each node has a host of its own, so the default applies
 		n.settings["node.name"], n.settings["node.data_dir"] = n.name, n.dir
 		n.settings["listener.tcp.external"], n.settings["dashboard.listener.http"] = n.mqtt(), n.http()
 		maps.Copy(n.settings, more)
@@ -126,51 +95,48 @@ func (n *node) http() string { return n.ip + ":18083" }
 func (n *node) answers() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.command != nil && !n.paused
+	return n.process != nil && !n.paused
 }
 
 // begin starts a process and returns at once. Clients try from now on.
 func (n *node) begin() error {
-	var args []string
-	for _, k := range slices.Sorted(maps.Keys(n.settings)) {
-		args = append(args, "--set", k+"="+n.settings[k])
-	}
-	c := exec.Command(n.program, args...)
+	c := exec.Command(n.program, testkit.SetFlags(n.settings)...)
 	c.Env = append(os.Environ(), n.env...)
-	c.Stdout, c.Stderr = n, n
+	c.Stdout = &n.log
+	if n.whole != nil {
+		c.Stdout = io.MultiWriter(&n.log, n.whole)
+	}
+	c.Stderr = c.Stdout
 	c.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} // with the thread of the host
-	if err := n.host.in(c.Start); err != nil {
+	var p *testkit.Process
+	if err := n.host.in(func() (err error) { p, err = testkit.Launch(c); return err }); err != nil {
 		return err
 	}
-	ended := make(chan struct{})
 	n.mu.Lock()
-	n.command, n.ended = c, ended
+	defer n.mu.Unlock()
+	n.process = p
 	n.starts++
-	n.mu.Unlock()
-	go func() {
-		_ = c.Wait() // the exit code and the log tell
-		close(ended)
-	}()
 	return nil
 }
 
-// listens waits until MQTT clients are taken and lets them come.
+// running returns the current process, or nil.
+func (n *node) running() *testkit.Process {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.process
+}
+
+// listens waits until the node accepts MQTT clients, and then directs its clients to it.
 func (n *node) listens() error {
-	for deadline := time.Now().Add(2 * load.Patience); ; time.Sleep(20 * time.Millisecond) {
-		c, _, err := load.Connect(n.mqtt(), 5, load.Hello{ID: "knock-" + n.ip, Clean: true})
-		if err == nil {
-			n.place.Set(n.mqtt())
-			return c.Bye()
-		}
-		select {
-		case <-n.ended:
-			return fmt.Errorf("%s has ended: %s\n%s", n.name, n.command.ProcessState, n.tail(4000))
-		default:
-		}
-		if time.Now().After(deadline) {
-			return fmt.Errorf("%s takes no clients: %w\n%s", n.name, err, n.tail(4000))
-		}
+	var c *load.Conn
+	if err := n.running().Await(func() (err error) {
+		c, _, err = load.Connect(n.mqtt(), 5, load.Hello{ID: "knock-" + n.ip, Clean: true})
+		return err
+	}); err != nil {
+		return fmt.Errorf("%s accepts no clients: %w", n.name, err)
 	}
+	n.place.Set(n.mqtt())
+	return c.Bye()
 }
 
 // start starts a process and waits until clients are taken.
@@ -185,36 +151,22 @@ func (n *node) start() error {
 func (n *node) kill() {
 	n.place.Set("")
 	n.mu.Lock()
-	c, ended := n.command, n.ended
-	n.command, n.paused = nil, false
+	p := n.process
+	n.process, n.paused = nil, false
 	n.mu.Unlock()
-	if c == nil {
+	if p == nil {
 		return
 	}
-	_ = c.Process.Kill() // it may have ended
-	<-ended
+	p.Kill()
 	n.client.CloseIdleConnections()
 }
 
-// stop ends the process in order.
+// stop shuts the process down gracefully.
 func (n *node) stop() error {
 	n.place.Set("")
-	n.mu.Lock()
-	c, ended := n.command, n.ended
-	n.mu.Unlock()
-	if err := c.Process.Signal(syscall.SIGTERM); err != nil {
-		return fmt.Errorf("%s: %w\n%s", n.name, err, n.tail(4000))
-	}
-	select {
-	case <-ended:
-	case <-time.After(2 * load.Patience):
-		n.kill()
-		return fmt.Errorf("%s does not stop:\n%s", n.name, n.tail(4000))
-	}
-	code := c.ProcessState.ExitCode()
-	n.kill()
-	if code != 0 {
-		return fmt.Errorf("%s stopped with exit code %d:\n%s", n.name, code, n.tail(4000))
+	defer n.kill()
+	if err := n.running().Stop(); err != nil {
+		return fmt.Errorf("stop %s: %w", n.name, err)
 	}
 	return nil
 }
@@ -227,7 +179,7 @@ func (n *node) hold(paused bool, s syscall.Signal) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.paused = paused
-	return n.command.Process.Signal(s)
+	return n.process.Cmd.Process.Signal(s)
 }
 
 // wipe takes the disk of a node away that does not run.
@@ -315,7 +267,7 @@ func (n *node) measure() (f figures, err error) {
 		return f, err
 	}
 	n.mu.Lock()
-	process := filepath.Join("/proc", strconv.Itoa(n.command.Process.Pid))
+	process := filepath.Join("/proc", strconv.Itoa(n.process.Cmd.Process.Pid))
 	n.mu.Unlock()
 	files, err := os.ReadDir(filepath.Join(process, "fd"))
 	if err != nil {

@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // The test build is the command of this tree with two changes that an overlay makes while it is compiled: the wall clock of the process is shifted
@@ -99,12 +101,7 @@ func buildTest(dir string) (program string, err error) {
 		return "", err
 	}
 	program = filepath.Join(dir, "test-build")
-	build := exec.Command("go", "build", "-overlay", overlay, "-o", program, "github.com/lacewing-mqtt/lacewing")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("go build: %w\n%s", err, out)
-	}
-	return program, nil
+	return program, testkit.GoBuild(testkit.Target{Package: ".", Flags: []string{"-overlay", overlay}}, program)
 }
 
 // giveClock gives a node of the test build a clock.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // before is the release that clusters are upgraded from. Until there is a tag it is the last commit of feature level 1: its nodes know neither
@@ -69,11 +70,7 @@ func buildBefore(t *testing.T) string {
 		t.Fatal(err)
 	}
 	program := filepath.Join(programDir, "lacewing-before")
-	build := exec.Command("go", "build", "-C", dir, "-trimpath", "-o", program, ".")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("go build: %v\n%s", err, out)
-	}
+	testkit.Must(t, testkit.GoBuild(testkit.Target{Dir: dir, Package: ".", Static: true}, program))
 	return program
 }
 
@@ -134,11 +131,11 @@ func (w *world) back(n *node, old string) error {
 		return err
 	}
 	if err := w.poll("the release before says that it cannot read this", load.Patience, func() (bool, string) {
-		return n.logged("a newer release has written it") > 0, n.tail(1000)
+		return n.logged("a newer release has written it") > 0, n.log.Tail(1000)
 	}); err != nil {
 		return err
 	}
-	<-n.ended
+	<-n.running().Done()
 	n.kill()
 	n.program = is
 	return n.start()

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
@@ -245,17 +246,14 @@ func (w *world) close() {
 	w.net.close()
 }
 
-// poll waits for something that has to come.
+// poll waits for a state that must be reached in time. ready also describes the current state, for the error.
 func (w *world) poll(what string, within time.Duration, ready func() (bool, string)) error {
-	for end := time.Now().Add(within); ; time.Sleep(50 * time.Millisecond) {
-		ok, last := ready()
-		if ok {
-			return nil
+	return testkit.Poll(context.Background(), within, func() error {
+		if ok, state := ready(); !ok {
+			return fmt.Errorf("%s: %s", what, state)
 		}
-		if time.Now().After(end) {
-			return fmt.Errorf("not within %v: %s: %s", within, what, last)
-		}
-	}
+		return nil
+	})
 }
 
 // formed waits until these nodes all see each other, all of them running, and read metadata that are not stale.

@@ -11,7 +11,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
-	"github.com/lacewing-mqtt/lacewing/internal/testport"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 func durable(id string, v packet.Version) packet.Connect {
@@ -145,7 +145,7 @@ func TestAdoptDropsCopies(t *testing.T) {
 func (b *broker) awaitLink(address string) {
 	there, here := connect(b.t, address, "probe"), connect(b.t, b.Address(), "probe", "probe")
 	defer here.Leave()
-	eventually(b.t, "the bridge has subscribed", func() bool {
+	testkit.Eventually(b.t, "the bridge has subscribed", func() bool {
 		there.Say("probe", 1, "")
 		return len(here.Messages()) > 0
 	})
@@ -224,7 +224,7 @@ func TestAdoptWhileTheOldIsAway(t *testing.T) {
 // The name of the old broker may lead here one day. That must neither go round for ever nor end a session.
 func TestAdoptFromItself(t *testing.T) {
 	t.Parallel()
-	address := testport.Address(t)
+	address := testkit.Address(t)
 	b := start(t, adopting(address, "listener.tcp.external="+address)...)
 	b.expect("d", "kept")
 	device(t, address, durable("d", packet.V5), true).Want("d", 1, "kept")
@@ -244,7 +244,7 @@ func TestAdoptOverTLS(t *testing.T) {
 	}
 	hello.Password = []byte("secret")
 	device(t, b.Address(), hello, false).Leave()
-	eventually(t, "an alarm names the certificate", func() bool { return strings.Contains(fmt.Sprint(b.Engine().Alarms().List()), "x509") })
+	testkit.Eventually(t, "an alarm names the certificate", func() bool { return strings.Contains(fmt.Sprint(b.Engine().Alarms().List()), "x509") })
 	b.Restart("adopt.ssl.cacertfile=" + filepath.Join(old.Settings["node.data_dir"], "certs", "cert.pem"))
 	device(t, b.Address(), hello, true).Want("d", 1, "for ann")
 }

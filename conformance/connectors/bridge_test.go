@@ -11,7 +11,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
-	"github.com/lacewing-mqtt/lacewing/internal/testport"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // bridge gives the settings of one; keys are without "bridge.far.".
@@ -61,7 +61,7 @@ func TestRetained(t *testing.T) {
 			}
 			b := start(t, bridge(net.address, way, "clean_start=true", "forwards=r/#", "subscription.1.topic=r/#")...)
 			kept := func(topic string) bool { return b.Engine().RetainedOf(topic) != nil }
-			eventually(t, "the values have come", func() bool { return kept("r/same") && kept("r/theirs") && kept("r/ours") })
+			testkit.Eventually(t, "the values have come", func() bool { return kept("r/same") && kept("r/theirs") && kept("r/ours") })
 
 			net.set(false)
 			b.await(api.ConnectorAway)
@@ -130,7 +130,7 @@ func TestCarriers(t *testing.T) {
 
 // TestRing: of three brokers each forwards all to the next.
 func TestRing(t *testing.T) {
-	at := []string{testport.Address(t), testport.Address(t), testport.Address(t)}
+	at := []string{testkit.Address(t), testkit.Address(t), testkit.Address(t)}
 	for i := range at {
 		start(t, append(bridge(at[(i+1)%3], "proto_ver=mqttv5", "forwards=t"), "listener.tcp.external="+at[i])...)
 	}
@@ -181,7 +181,7 @@ func TestMoves(t *testing.T) {
 	settings := bridge(net.address, "client_id=site", "forwards=up/#", "subscription.1.topic=down", "subscription.1.qos=2")
 	nodes := cluster(t, settings, settings, nil)
 	runner, heir, bare := nodes[0], nodes[1], nodes[2]
-	eventually(t, "one runs it", func() bool {
+	testkit.Eventually(t, "one runs it", func() bool {
 		runner, heir = heir, runner
 		return runner.row().State == api.ConnectorRunning
 	})
@@ -203,7 +203,7 @@ func TestMoves(t *testing.T) {
 	runner.Stop()
 	leaveOpen(t, far.address, "site")
 	there.Say("down", 2, "meanwhile")
-	eventually(t, "the link is down", func() bool { return !slices.ContainsFunc(bare.Engine().Links(), linkTo(runner)) })
+	testkit.Eventually(t, "the link is down", func() bool { return !slices.ContainsFunc(bare.Engine().Links(), linkTo(runner)) })
 	clients[2].Say("up/x", 2, numbers(0, 20)...)
 	net.set(true)
 	there.Want("up/open", 2, "half sent")
@@ -213,7 +213,7 @@ func TestMoves(t *testing.T) {
 
 	must(t, runner.Start())
 	there.Want("up/late", 2, numbers(0, 20)...)
-	eventually(t, "it says that they were late", func() bool { return runner.row().Late == 20 })
+	testkit.Eventually(t, "it says that they were late", func() bool { return runner.row().Late == 20 })
 	clients[2].Say("up/end", 2, "nothing twice")
 	there.Want("up/end", 2, "nothing twice")
 

@@ -16,47 +16,48 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
-	"github.com/lacewing-mqtt/lacewing/internal/testport"
-	"github.com/lacewing-mqtt/lacewing/internal/testprogram"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // mosquitto is a process of that broker.
 type mosquitto struct {
 	t                     testing.TB
 	program, dir, address string
-	cmd                   *exec.Cmd
+	process               *testkit.Process
 }
 
-// startMosquitto takes further lines of its configuration. Without the program the test is skipped; in CI it fails.
+// startMosquitto takes further lines of its configuration.
 func startMosquitto(t testing.TB, lines ...string) *mosquitto {
 	t.Helper()
-	program := testprogram.Find(t, "mosquitto")
+	program := testkit.Program(t, "mosquitto")
 	me, err := user.Current()
 	must(t, err)
-	m := &mosquitto{t: t, program: program, dir: t.TempDir(), address: testport.Address(t)}
+	m := &mosquitto{t: t, program: program, dir: t.TempDir(), address: testkit.Address(t)}
 	_, port, _ := net.SplitHostPort(m.address)
 	must(t, os.WriteFile(filepath.Join(m.dir, "conf"), fmt.Appendf(nil,
 		"user %s\nlistener %s 127.0.0.1\nallow_anonymous true\npersistence true\nmax_queued_messages 1000000\nset_tcp_nodelay true\nlog_type error\n%s\n",
 		me.Username, port, strings.Join(lines, "\n")), 0o600))
 	m.start()
-	t.Cleanup(func() { m.end(syscall.SIGKILL) })
 	return m
 }
 
 func (m *mosquitto) start() {
 	m.t.Helper()
-	m.cmd = exec.Command(m.program, "-c", "conf")
-	m.cmd.Dir, m.cmd.Stderr = m.dir, m.t.Output()
-	must(m.t, m.cmd.Start())
-	eventually(m.t, "mosquitto answers", func() bool {
+	cmd := exec.Command(m.program, "-c", "conf")
+	cmd.Dir, cmd.Stderr = m.dir, m.t.Output()
+	m.process = testkit.Serve(m.t, cmd, func() error {
 		c, err := testclient.Open(m.address, packet.Connect{CleanStart: true})
-		return err == nil && c.Close() == nil
+		if err != nil {
+			return err
+		}
+		return c.Close()
 	})
 }
 
 func (m *mosquitto) end(s syscall.Signal) {
-	_ = m.cmd.Process.Signal(s) // it may have ended
-	_ = m.cmd.Wait()            // by the signal
+	_ = m.process.Cmd.Process.Signal(s) // it may have exited
+	_, err := m.process.Wait()
+	must(m.t, err)
 }
 
 // save has it write what it has. It acknowledges from memory: a kill without this loses and repeats by itself.
@@ -64,8 +65,8 @@ func (m *mosquitto) save() {
 	m.t.Helper()
 	file := filepath.Join(m.dir, "mosquitto.db")
 	must(m.t, os.RemoveAll(file))
-	must(m.t, m.cmd.Process.Signal(syscall.SIGUSR1))
-	eventually(m.t, "mosquitto has saved", func() bool { _, err := os.Stat(file); return err == nil })
+	must(m.t, m.process.Cmd.Process.Signal(syscall.SIGUSR1))
+	testkit.Eventually(m.t, "mosquitto has saved", func() bool { _, err := os.Stat(file); return err == nil })
 }
 
 // line is the network to a far end.

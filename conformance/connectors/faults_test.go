@@ -8,6 +8,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // stream is numbered messages from one client to another.
@@ -67,7 +68,7 @@ func TestNoneLostNoneDoubled(t *testing.T) {
 	fromB, toB := side("mqttv5", "west", "east")
 	east, west := flow(t, fromA, toB, "east", 2, messages), flow(t, fromB, toA, "west", 2, messages)
 	for i := range faults {
-		eventually(t, "messages arrive", func() bool {
+		testkit.Eventually(t, "messages arrive", func() bool {
 			return int(east.arrived.Load()+west.arrived.Load()) > 2*messages*(i+1)/(faults+2) || len(east.over)+len(west.over) > 0
 		})
 		if len(east.over)+len(west.over) > 0 {

@@ -17,7 +17,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/testnode"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
-	"github.com/lacewing-mqtt/lacewing/internal/testprogram"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/migrate"
 )
 
@@ -62,7 +62,7 @@ func newFleet(t *testing.T, n int) *fleet {
 		lines = fmt.Appendf(lines, "user%d:password%[1]d\n", i)
 	}
 	must(t, os.WriteFile(passwords, lines, 0o600))
-	must(t, exec.Command(testprogram.Find(t, "mosquitto_passwd"), "-U", passwords).Run())
+	must(t, exec.Command(testkit.Program(t, "mosquitto_passwd"), "-U", passwords).Run())
 	f.old = startMosquitto(t, "password_file "+passwords)
 	f.each(func(i int) error {
 		return f.visit(i, f.old.address, false, func(c *testclient.Client) error { return c.Subscribe(fmt.Sprint("to/", i), 1) })

@@ -8,6 +8,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/testnode"
 	"github.com/lacewing-mqtt/lacewing/ctl/ask"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 const patience = testnode.Patience
@@ -15,9 +16,8 @@ const patience = testnode.Patience
 type client = testnode.Client
 
 var (
-	must       = testnode.Must
-	eventually = testnode.Eventually
-	connect    = testnode.Connect
+	must    = testkit.Must
+	connect = testnode.Connect
 )
 
 // broker is a node with a connector.
@@ -54,12 +54,12 @@ func (b *broker) row() api.Connector {
 
 func (b *broker) await(state api.ConnectorState) {
 	b.t.Helper()
-	eventually(b.t, "the state "+string(state), func() bool { return b.row().State == state })
+	testkit.Eventually(b.t, "the state "+string(state), func() bool { return b.row().State == state })
 }
 
 func (b *broker) awaitError(words string) {
 	b.t.Helper()
-	eventually(b.t, "the error "+words, func() bool {
+	testkit.Eventually(b.t, "the error "+words, func() bool {
 		c := b.row()
 		return c.Error != nil && strings.Contains(*c.Error, words)
 	})
@@ -67,12 +67,12 @@ func (b *broker) awaitError(words string) {
 
 func (b *broker) awaitEmpty() {
 	b.t.Helper()
-	eventually(b.t, "the queue is empty", func() bool { return b.row().Queue == 0 })
+	testkit.Eventually(b.t, "the queue is empty", func() bool { return b.row().Queue == 0 })
 }
 
 func (b *broker) awaitAlarm(prefix string) {
 	b.t.Helper()
-	eventually(b.t, "the alarm "+prefix, func() bool { return strings.Contains(fmt.Sprint(b.Engine().Alarms().List()), prefix) })
+	testkit.Eventually(b.t, "the alarm "+prefix, func() bool { return strings.Contains(fmt.Sprint(b.Engine().Alarms().List()), prefix) })
 }
 
 func (b *broker) act(verb api.ConnectorVerb, topic string) {

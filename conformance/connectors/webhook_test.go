@@ -21,6 +21,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // receiver is a web service.
@@ -157,7 +158,7 @@ func TestOutage(t *testing.T) {
 	disk := t.TempDir()
 	must(t, os.CopyFS(filepath.Join(disk, "store"), os.DirFS(filepath.Join(b.Settings["node.data_dir"], "store"))))
 	b.awaitAlarm("receiver 127.0.0.1")
-	eventually(t, "it tries again and again", func() bool { return tries.Load() > 200 })
+	testkit.Eventually(t, "it tries again and again", func() bool { return tries.Load() > 200 })
 	if c := b.row(); c.Queue != 150 || c.Dropped != 0 || c.State != api.ConnectorAway {
 		t.Errorf("got %+v", c)
 	}
@@ -261,7 +262,7 @@ func TestOnceInACluster(t *testing.T) {
 	var c *testclient.Client
 	last := int64(0)
 	for i := range 6 {
-		eventually(t, "the client is let in", func() (ok bool) {
+		testkit.Eventually(t, "the client is let in", func() (ok bool) {
 			var err error
 			c, err = testclient.Dial(nodes[i%3].Address(), packet.Connect{Version: packet.V311, ClientID: "rover"})
 			return err == nil

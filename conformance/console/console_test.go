@@ -21,8 +21,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
-	"github.com/lacewing-mqtt/lacewing/internal/testport"
-	"github.com/lacewing-mqtt/lacewing/internal/testprogram"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
@@ -33,9 +32,9 @@ const patience = time.Minute
 func programs(t *testing.T) (browser, script string) {
 	t.Helper()
 	if _, err := os.Stat("../../dashboard/node_modules/playwright-core"); err != nil {
-		testprogram.Missing(t, "playwright-core")
+		testkit.Missing(t, "playwright-core")
 	}
-	return testprogram.Find(t, "chromium"), testprogram.Find(t, "node")
+	return testkit.Program(t, "chromium"), testkit.Program(t, "node")
 }
 
 func cluster(t *testing.T) []*node.Node {
@@ -43,21 +42,18 @@ func cluster(t *testing.T) []*node.Node {
 	nodes, errs := make([]*node.Node, 3), make([]error, 3)
 	var seeds, listen []string
 	for i := range nodes {
-		listen = append(listen, testport.Address(t))
+		listen = append(listen, testkit.Address(t))
 		seeds = append(seeds, fmt.Sprintf("n%d@%s", i+1, listen[i]))
 	}
 	var wg sync.WaitGroup
 	for i := range nodes {
-		settings := map[string]string{
+		settings := testkit.NodeSettings(map[string]string{
 			"node.name": fmt.Sprintf("n%d@127.0.0.1", i+1), "node.data_dir": t.TempDir(), "node.cookie": "a cookie of this test",
 			"cluster.listen": listen[i], "cluster.discovery": "static", "cluster.static.seeds": strings.Join(seeds, ","),
-			"listener.tcp.external": "127.0.0.1:0", "listener.tcp.internal": "off", "listener.ssl.external": "off",
-			"listener.ws.external": "off", "listener.wss.external": "off",
-			"management.listener.http": "127.0.0.1:0", "dashboard.listener.http": "127.0.0.1:0",
 			"bridge.cloud.address": "http://cloud.example", "bridge.cloud.forwards": "plant/#", // an address that it refuses to dial
 			"coap.port": "127.0.0.1:0", "coap.keepalive": "1h",
 			"zone.external.max_mqueue_len": "100", // so that a queue is soon full
-		}
+		})
 		wg.Go(func() {
 			nodes[i], errs[i] = node.Start(t.Context(), node.Options{Settings: settings, Output: t.Output()})
 		})
@@ -76,7 +72,7 @@ func cluster(t *testing.T) []*node.Node {
 		})
 	}
 	for _, n := range nodes {
-		for end := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
+		testkit.Retry(t, func() error {
 			all, err := n.Service().Nodes(t.Context())
 			running := 0
 			for _, i := range all {
@@ -84,14 +80,12 @@ func cluster(t *testing.T) []*node.Node {
 					running++
 				}
 			}
-			// Until all are marked up a client is refused whose session one of the others may have.
-			if err == nil && running == len(nodes) && len(n.Store().View().Marks().Up) == len(nodes) {
-				break
+			// Until all nodes are marked up, a client whose session another node may have is refused.
+			if err == nil && (running != len(nodes) || len(n.Store().View().Marks().Up) != len(nodes)) {
+				return fmt.Errorf("%s sees %d of %d nodes", n.Name(), running, len(nodes))
 			}
-			if time.Now().After(end) {
-				t.Fatalf("%s sees %d of %d nodes, %v", n.Name(), running, len(nodes), err)
-			}
-		}
+			return err
+		})
 	}
 	return nodes
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
@@ -54,12 +55,10 @@ func TestFiveTroubles(t *testing.T) {
 	disk := &slowDisk{FS: store.SystemFS()}
 	n, err := node.Start(t.Context(), node.Options{
 		Output: t.Output(), StoreOptions: func(o *store.Options) { o.FS = disk },
-		Settings: map[string]string{
-			"node.data_dir": t.TempDir(), "cluster.listen": "off", "listener.tcp.external": "127.0.0.1:0",
-			"listener.tcp.internal": "off", "listener.ssl.external": "off", "listener.ws.external": "off", "listener.wss.external": "off",
-			"management.listener.http": "127.0.0.1:0", "dashboard.listener.http": "127.0.0.1:0",
+		Settings: testkit.NodeSettings(map[string]string{
+			"node.data_dir": t.TempDir(), "cluster.listen": "off",
 			"auth.user.1.username": "mallory", "auth.user.1.password": "right",
-		},
+		}),
 	})
 	must(err)
 	t.Cleanup(func() { must(n.Close(context.Background())) })

@@ -16,6 +16,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // command gives the program that is released, or the one that the environment names.
@@ -24,11 +25,7 @@ func command(t *testing.T) string {
 	if path := os.Getenv("LACEWING_DURABILITY_COMMAND"); path != "" {
 		return path
 	}
-	path, err := build("lacewing", "../..")
-	if err != nil {
-		t.Fatal(err)
-	}
-	return path
+	return testkit.Lacewing(t)
 }
 
 // hoard is what the node of the damage tests owes: numbered messages to one session, and retained ones.
@@ -243,7 +240,7 @@ func TestDamage(t *testing.T) {
 			address, err := b.start()
 			defer func() { b.kill() }()
 			switch {
-			case errors.Is(err, errEnded):
+			case errors.Is(err, testkit.ErrExited):
 				refused++
 				if c.tail {
 					t.Fatalf("what was never acknowledged keeps it from starting: %v", err)
@@ -260,10 +257,10 @@ func TestDamage(t *testing.T) {
 			messages, retained, err := h.count(address)
 			if lost := messages != h.messages || retained != h.retained; err != nil || lost {
 				t.Errorf("BROKEN PROMISES\nit started, with %d of %d messages and %d of %d retained ones (%v)\n%s",
-					messages, h.messages, retained, h.retained, err, b.process.log)
+					messages, h.messages, retained, h.retained, err, &b.process.Output)
 			}
-			if c.tail && !strings.Contains(b.process.log.String(), name) {
-				t.Errorf("the log says nothing of the end that was cut:\n%s", b.process.log)
+			if c.tail && !strings.Contains(b.process.Output.String(), name) {
+				t.Errorf("the log says nothing of the end that was cut:\n%s", &b.process.Output)
 			}
 		})
 	}
@@ -276,11 +273,11 @@ func TestDamage(t *testing.T) {
 // refusal holds the last words of a process to what an operator needs.
 func (b *broker) refusal(t *testing.T, file string) {
 	t.Helper()
-	if code := b.process.command.ProcessState.ExitCode(); code != exitData {
+	if code := b.process.Cmd.ProcessState.ExitCode(); code != exitData {
 		t.Errorf("exit code %d, want %d", code, exitData)
 	}
 	var lines []string
-	for line := range strings.Lines(b.process.log.String()) {
+	for line := range strings.Lines(b.process.Output.String()) {
 		if strings.Contains(line, "lacewing: ") {
 			lines = append(lines, strings.TrimSpace(line))
 		}

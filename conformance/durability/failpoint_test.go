@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // points are where the store can be made to end the process, and up to which passage of a process chance may choose.
@@ -75,26 +76,26 @@ func TestFailPoints(t *testing.T) {
 // dieAt starts a process that ends itself at a point, and waits until it has.
 func (w *world) dieAt(point string) error {
 	_, err := w.again("LACEWING_DURABILITY_FAIL=" + point)
-	if err != nil && !errors.Is(err, errEnded) {
+	if err != nil && !errors.Is(err, testkit.ErrExited) {
 		return err
 	}
 	if err == nil && point == "close:1" {
 		if err := w.acked(50); err != nil {
 			return err
 		}
-		if err := w.process.command.Process.Signal(syscall.SIGTERM); err != nil {
+		if err := w.process.Cmd.Process.Signal(syscall.SIGTERM); err != nil {
 			return err
 		}
 	}
 	select {
-	case <-w.process.ended:
+	case <-w.process.Done():
 	case <-time.After(load.Patience):
-		return fmt.Errorf("the point was not reached\n%s", w.process.log)
+		return fmt.Errorf("the point was not reached\n%s", &w.process.Output)
 	}
 	w.place.Set("")
-	state, _ := w.process.command.ProcessState.Sys().(syscall.WaitStatus)
+	state, _ := w.process.Cmd.ProcessState.Sys().(syscall.WaitStatus)
 	if state.Signal() != syscall.SIGKILL {
-		return fmt.Errorf("%s instead of %s\n%s", w.process.command.ProcessState, os.Kill, w.process.log)
+		return fmt.Errorf("%s instead of %s\n%s", w.process.Cmd.ProcessState, os.Kill, &w.process.Output)
 	}
 	return nil
 }

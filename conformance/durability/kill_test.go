@@ -13,6 +13,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/durability/lossyfs"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 var (
@@ -33,10 +34,6 @@ func TestMain(m *testing.M) {
 		os.Exit(code)
 	}
 	code := m.Run()
-	if err := cleanUp(); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		code = 1
-	}
 	if code == 0 {
 		if err := goleak.Find(); err != nil {
 			fmt.Fprintln(os.Stderr, err)
@@ -62,11 +59,7 @@ func child(t *testing.T) string {
 	if path := os.Getenv("LACEWING_DURABILITY_CHILD"); path != "" {
 		return path
 	}
-	path, err := build("child", "./child")
-	if err != nil {
-		t.Fatal(err)
-	}
-	return path
+	return testkit.Build(t, testkit.Target{Name: "durability-child", Package: "./conformance/durability/child"})
 }
 
 // must ends a test that cannot go on, and says what was broken until then.
@@ -89,7 +82,7 @@ func enough(t *testing.T, w *world, what string, least int) {
 		t.Errorf("%d messages were acknowledged and %d arrived, the run proves nothing with less than %d", acked, arrived, least)
 	}
 	if broken := w.ledger.Verdict(); broken != "" {
-		t.Errorf("BROKEN PROMISES\n%s\nlog of the last process:\n%s", broken, w.process.log)
+		t.Errorf("BROKEN PROMISES\n%s\nlog of the last process:\n%s", broken, &w.process.Output)
 	}
 }
 

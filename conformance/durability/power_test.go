@@ -15,6 +15,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/conformance/durability/lossyfs"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // platter is a disk that can lose its power, mounted.
@@ -32,7 +33,7 @@ func newPlatter(t *testing.T) *platter {
 		if os.Getenv("CI") == "true" {
 			t.Fatalf("FUSE is needed: %v", err)
 		}
-		t.Skipf("no FUSE here: %v", err)
+		testkit.Unavailable(t, "FUSE is not available: "+err.Error())
 	}
 	p := &platter{Disk: lossyfs.New(), t: t, dir: filepath.Join(t.TempDir(), "disk")}
 	if err := os.Mkdir(p.dir, 0o700); err != nil {
@@ -138,7 +139,7 @@ func TestDiskFaults(t *testing.T) {
 			f := c.faults
 			f.Match = lossyfs.Under("data/store")
 			disk.Fail(f)
-			eventually(t, "the disk fails", func() bool { return disk.Stats().Failed > 0 })
+			testkit.Eventually(t, "the disk fails", func() bool { return disk.Stats().Failed > 0 })
 			if f.Syncs <= 0 { // one fault alone may pass without anybody having to be refused
 				w.refusing(t)
 			}
@@ -146,7 +147,7 @@ func TestDiskFaults(t *testing.T) {
 			if err := w.acked(300); err != nil {
 				t.Fatalf("the disk works again: %v", err)
 			}
-			eventually(t, "the alarm is cleared", func() bool { return !w.alarmed(t) })
+			testkit.Eventually(t, "the alarm is cleared", func() bool { return !w.alarmed(t) })
 			if err := w.episode(); err != nil {
 				t.Fatal(err)
 			}
@@ -165,7 +166,7 @@ func TestDiskFaults(t *testing.T) {
 // refusing holds the broker to what it promises while its disk fails.
 func (w *world) refusing(t *testing.T) {
 	t.Helper()
-	eventually(t, "an alarm stands", func() bool { return w.alarmed(t) })
+	testkit.Eventually(t, "an alarm stands", func() bool { return w.alarmed(t) })
 	since := time.Now() // what was sent before may have been kept, and its acknowledgement be on its way
 
 	for qos := byte(1); qos <= 2; qos++ {
@@ -231,14 +232,4 @@ func (w *world) alarmed(t *testing.T) bool {
 		}
 	}
 	return false
-}
-
-// eventually polls until f reports true.
-func eventually(t *testing.T, what string, f func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(load.Patience); !f(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("not within %v: %s", load.Patience, what)
-		}
-	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // world is a broker, the clients that load it, and the ledger of what it owes them.
@@ -162,7 +163,7 @@ func (w *world) crash() {
 func (w *world) again(env ...string) (time.Duration, error) {
 	address, err := w.start(env...)
 	if err != nil {
-		if errors.Is(err, errEnded) && w.process.command.ProcessState.ExitCode() == exitData {
+		if errors.Is(err, testkit.ErrExited) && w.process.Cmd.ProcessState.ExitCode() == exitData {
 			w.ledger.Broken("the broker does not start any more")
 		}
 		return 0, err
@@ -186,10 +187,10 @@ func (w *world) acked(more int) error {
 		}
 		select {
 		case <-grown:
-		case <-w.process.ended:
-			return fmt.Errorf("%w: %s\n%s", errEnded, w.process.command.ProcessState, w.process.log)
+		case <-w.process.Done():
+			return fmt.Errorf("%w: %s\n%s", testkit.ErrExited, w.process.Cmd.ProcessState, &w.process.Output)
 		case <-time.After(load.Patience):
-			return fmt.Errorf("nothing was acknowledged for %v, %d of %d were\n%s", load.Patience, now-first, more, w.process.log)
+			return fmt.Errorf("nothing was acknowledged for %v, %d of %d were\n%s", load.Patience, now-first, more, &w.process.Output)
 		}
 	}
 }
@@ -237,17 +238,18 @@ func (w *world) episode() error {
 		if err := d.Drop(); err != nil {
 			return err
 		}
-		for deadline := time.Now().Add(load.Patience); ; time.Sleep(time.Millisecond) {
+		err = testkit.Poll(context.Background(), load.Patience, func() error {
 			rows, err := w.rows("connections/" + id)
 			if err != nil {
-				return err
+				return testkit.Final(err)
 			}
-			if len(rows) == 0 {
-				break
-			}
-			if time.Now().After(deadline) {
+			if len(rows) > 0 {
 				return fmt.Errorf("the client %s is still connected", id)
 			}
+			return nil
+		})
+		if err != nil {
+			return err
 		}
 	} else {
 		context.AfterFunc(w.ctx, func() { d.Close() })

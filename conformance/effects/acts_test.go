@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // TestActs does through the APIs what they are for and looks at what the clients see of it.
@@ -224,7 +225,7 @@ func actBan(w *world) {
 		if got := c.try(4); got != 5 && time.Now().Unix() < until {
 			w.t.Errorf("%s for a while: got code %d, want 5", c.as, got)
 		}
-		eventually(w.t, "the ban of "+c.as+" ends", func() bool { return c.try(4) == 0 })
+		testkit.Eventually(w.t, "the ban of "+c.as+" ends", func() bool { return c.try(4) == 0 })
 		if now := time.Now().Unix(); now < until {
 			w.t.Errorf("%s: the ban ended at %d, before %d", c.as, now, until)
 		}

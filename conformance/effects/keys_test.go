@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // The alarms of the machine are provoked by a watermark of nothing, which everything is above.
@@ -417,7 +418,7 @@ func (w *world) hasAlarm(id string) bool {
 	}
 	v3 := lists("v3/alarms/" + nodeName)
 	if v2 := lists("v2/nodes/" + nodeName + "/alarms"); v2 != v3 { // it may have changed in between
-		eventually(w.t, "both versions list the alarm "+id+" or do not", func() bool {
+		testkit.Eventually(w.t, "both versions list the alarm "+id+" or do not", func() bool {
 			v3 = lists("v3/alarms/" + nodeName)
 			return lists("v2/nodes/"+nodeName+"/alarms") == v3
 		})
@@ -448,7 +449,7 @@ func (w *world) queueAlarm(messages, taken int) string {
 	}
 	alarm := "queue_high_watermark." + id
 	if taken > 0 {
-		eventually(w.t, alarm, func() bool { return w.hasAlarm(alarm) })
+		testkit.Eventually(w.t, alarm, func() bool { return w.hasAlarm(alarm) })
 		s = w.connect(hello{id: id, persist: true})
 		for i := range taken {
 			s.receive("t/queue", fmt.Sprint(i))

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // TestBadPackets throws malformed and oversized packets of every type at the program, before and after CONNECT, in every
@@ -127,7 +128,7 @@ func TestBadPackets(t *testing.T) {
 	memory()
 	b.undisturbed(t)
 	p.manage()
-	eventually(t, "only the bystander is left, who has gone", func() bool { return p.connections() <= 2+100 })
+	testkit.Eventually(t, "only the bystander is left, who has gone", func() bool { return p.connections() <= 2+100 })
 }
 
 // TestHalfOpen opens connections that never become clients: silent, with half a CONNECT, with half a request on the
@@ -135,8 +136,8 @@ func TestBadPackets(t *testing.T) {
 func TestHalfOpen(t *testing.T) {
 	p := launch(t, 0, map[string]string{"zone.external.idle_timeout": "1s", "listener.ssl.external": "127.0.0.1:0",
 		"listener.ssl.external.handshake_timeout": "1s", "listener.ws.external": "127.0.0.1:0"})
-	eventually(t, "all five listen", func() bool {
-		for _, m := range regexp.MustCompile(`listener="([^"]+)" address=(\S+)`).FindAllStringSubmatch(p.log.String(), -1) {
+	testkit.Eventually(t, "all five listen", func() bool {
+		for _, m := range regexp.MustCompile(`listener="([^"]+)" address=(\S+)`).FindAllStringSubmatch(p.Output.String(), -1) {
 			p.address[m[1]] = m[2]
 		}
 		return len(p.address) >= 5
@@ -227,7 +228,7 @@ func TestConnectStorm(t *testing.T) {
 	for _, d := range in {
 		d.nc.Close()
 	}
-	eventually(t, "the storm is over", func() bool { return p.connections() == 2 })
+	testkit.Eventually(t, "the storm is over", func() bool { return p.connections() == 2 })
 	d := dial(t, mqtt, 4)
 	if code := d.hello(hello{id: "after"}); code != 0 {
 		t.Errorf("after the storm: got code %d, want 0", code)

@@ -1,6 +1,7 @@
 package effects
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"os"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // The metrics that the documents list. The counting rules are those of the wire: a packet from a client, a packet to a
@@ -451,7 +453,7 @@ func (w *world) read(v view) map[string]int64 {
 // moved waits until a metric has moved since the scenario began.
 func (w *world) moved(name string) {
 	w.t.Helper()
-	eventually(w.t, name+" moves", func() bool {
+	testkit.Eventually(w.t, name+" moves", func() bool {
 		now := w.read(viewV3)
 		if n, slash := now[name]; slash {
 			return n != w.baseline[name]
@@ -520,12 +522,11 @@ func (w *world) measure(views []view, s scenario, moved map[string]bool) {
 	for i, v := range views {
 		var after map[string]int64
 		var faults []string
-		for deadline := time.Now().Add(patience); ; time.Sleep(2 * time.Millisecond) {
+		_ = testkit.Poll(context.Background(), patience, testkit.Check(func() bool { // faults tells what is wrong
 			after = w.read(v)
-			if faults = v.wrong(before[i], after, want); len(faults) == 0 || time.Now().After(deadline) {
-				break
-			}
-		}
+			faults = v.wrong(before[i], after, want)
+			return len(faults) == 0
+		}))
 		for _, f := range faults {
 			t.Errorf("%s: %s", v.one, f)
 		}

@@ -12,11 +12,11 @@ import (
 	"net/url"
 	"reflect"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
@@ -33,7 +33,7 @@ type world struct {
 	t        testing.TB
 	node     *running // shared by the worlds of subtests
 	settings map[string]string
-	log      *record
+	log      *testkit.Log
 	devices  *[]*device
 	listener string           // whom devices dial; "" is external
 	baseline map[string]int64 // metrics before a scenario
@@ -43,27 +43,19 @@ type world struct {
 type running struct{ *node.Node }
 
 // quiet are the settings of a node that does nothing by itself.
-var quiet = map[string]string{
+var quiet = testkit.NodeSettings(map[string]string{
 	"node.name":                       nodeName,
-	"listener.tcp.external":           "127.0.0.1:0",
-	"listener.tcp.internal":           "off",
-	"listener.ssl.external":           "off",
-	"listener.ws.external":            "off",
-	"listener.wss.external":           "off",
-	"cluster.listen":                  "127.0.0.1:0",
-	"management.listener.http":        "127.0.0.1:0",
-	"dashboard.listener.http":         "127.0.0.1:0",
 	"management.bootstrap_app.id":     appID,
 	"management.bootstrap_app.secret": appSecret,
 	"broker.sys_interval":             "0",
 	"broker.sys_heartbeat":            "0",
 	"log.level":                       "none",
-}
+})
 
 // start runs a node with these settings on top of the quiet ones.
 func start(t testing.TB, settings map[string]string) *world {
 	t.Helper()
-	w := &world{t: t, settings: maps.Clone(quiet), log: &record{}, devices: new([]*device), node: &running{}}
+	w := &world{t: t, settings: maps.Clone(quiet), log: &testkit.Log{}, devices: new([]*device), node: &running{}}
 	maps.Copy(w.settings, settings)
 	if w.settings["node.data_dir"] == "" {
 		w.settings["node.data_dir"] = t.TempDir()
@@ -103,27 +95,6 @@ func (w *world) in(t testing.TB) *world {
 	c := *w
 	c.t, c.devices = t, new([]*device)
 	return &c
-}
-
-// record keeps the log of a node.
-type record struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (r *record) Write(p []byte) (int, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.b.Len() > 4<<20 {
-		r.b.Reset()
-	}
-	return r.b.Write(p)
-}
-
-func (r *record) String() string {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.b.String()
 }
 
 var serial atomic.Int64
@@ -333,16 +304,6 @@ func numbers(t testing.TB, v any) map[string]int64 {
 		out[k] = int64(f)
 	}
 	return out
-}
-
-// eventually polls until f reports true.
-func eventually(t testing.TB, what string, f func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(patience); !f(); time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("not within %v: %s", patience, what)
-		}
-	}
 }
 
 // segment escapes a name for a path.

@@ -5,135 +5,58 @@ import (
 	"maps"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
-	"runtime"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // program is the program itself, run as its users run it.
 type program struct {
+	*testkit.Process
 	t       testing.TB
-	command *exec.Cmd
-	log     *record
 	address map[string]string // of listeners: "mqtt:tcp external", "http management"
-	ended   chan struct{}
-}
-
-var (
-	buildOnce sync.Once
-	built     string
-	buildErr  error
-)
-
-// TestMain removes the program that the tests have built.
-func TestMain(m *testing.M) {
-	code := m.Run()
-	if built != "" {
-		os.RemoveAll(filepath.Dir(built))
-	}
-	os.Exit(code)
 }
 
 // launch runs the program with these settings on top of the quiet ones, and with so many file descriptors; 0 leaves those
 // of the test.
 func launch(t *testing.T, descriptors int, settings map[string]string, flags ...string) *program {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("runs the program under load")
-	}
-	if runtime.GOOS != "linux" {
-		t.Skip("reads /proc")
-	}
-	buildOnce.Do(func() {
-		dir, err := os.MkdirTemp("", "lacewing-effects-")
-		if err != nil {
-			buildErr = err
-			return
-		}
-		built = filepath.Join(dir, "lacewing")
-		build := exec.Command("go", "build", "-o", built, "../..")
-		build.Env = append(os.Environ(), "CGO_ENABLED=0")
-		if out, err := build.CombinedOutput(); err != nil {
-			buildErr = fmt.Errorf("go build: %w\n%s", err, out)
-		}
-	})
-	if buildErr != nil {
-		t.Fatal(buildErr)
-	}
 	all := maps.Clone(quiet)
 	maps.Copy(all, settings)
 	all["node.data_dir"] = t.TempDir()
-	args := []string{"-c", `[ "$0" = 0 ] || ulimit -n "$0"; exec "$@"`, strconv.Itoa(descriptors), built}
-	args = append(args, flags...)
-	for _, k := range slices.Sorted(maps.Keys(all)) {
-		args = append(args, "--set", k+"="+all[k])
-	}
-	p := &program{t: t, command: exec.Command("/bin/sh", args...), log: &record{}, address: map[string]string{}, ended: make(chan struct{})}
-	p.command.Stdout, p.command.Stderr = p.log, p.log
-	if err := p.command.Start(); err != nil {
-		t.Fatal(err)
-	}
-	go func() {
-		defer close(p.ended)
-		_ = p.command.Wait() // the log tells
-	}()
+	args := []string{"-c", `[ "$0" = 0 ] || ulimit -n "$0"; exec "$@"`, strconv.Itoa(descriptors), testkit.Lacewing(t)}
+	args = slices.Concat(args, flags, testkit.SetFlags(all))
+	p := &program{Process: testkit.Start(t, exec.Command("/bin/sh", args...)), t: t, address: map[string]string{}}
 	t.Cleanup(p.stop)
-	listening := regexp.MustCompile(`listener="([^"]+)" address=(\S+)`)
-	deadline := time.Now().Add(30 * time.Second)
-	for len(p.address) < 3 {
-		if time.Now().After(deadline) || p.dead() {
-			t.Fatalf("the program does not listen:\n%s", p.log)
-		}
-		time.Sleep(10 * time.Millisecond)
-		for _, m := range listening.FindAllStringSubmatch(p.log.String(), -1) {
+	listening := regexp.MustCompile(`listener="([^"]+)" address=(\S+)\s`)
+	testkit.Must(t, p.Await(testkit.Check(func() bool {
+		for _, m := range listening.FindAllStringSubmatch(p.Output.String(), -1) {
 			p.address[m[1]] = m[2]
 		}
-	}
+		return len(p.address) >= 3
+	})))
 	return p
-}
-
-func (p *program) dead() bool {
-	select {
-	case <-p.ended:
-		return true
-	default:
-		return false
-	}
 }
 
 // stop ends the program; it must end in order and must not have panicked.
 func (p *program) stop() {
-	if p.dead() {
-		p.t.Errorf("the program has ended:\n%s", p.log)
-		return
+	if err := p.Stop(); err != nil {
+		p.t.Error(err)
 	}
-	_ = p.command.Process.Signal(syscall.SIGTERM) // it runs
-	select {
-	case <-p.ended:
-	case <-time.After(40 * time.Second):
-		_ = p.command.Process.Kill() // it runs
-		p.t.Errorf("the program does not stop")
-	}
-	if code := p.command.ProcessState.ExitCode(); code != 0 {
-		p.t.Errorf("exit code %d, want 0:\n%s", code, p.log)
-	}
-	if s := p.log.String(); strings.Contains(s, "panic") {
+	if s := p.Output.String(); strings.Contains(s, "panic") {
 		p.t.Errorf("the log tells of a panic:\n%s", s)
 	}
 }
 
 // rss is the memory of the program in bytes; 0 once it is gone.
 func (p *program) rss() int64 {
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.command.Process.Pid))
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.Cmd.Process.Pid))
 	if err != nil {
 		return 0 // stop tells
 	}
@@ -151,7 +74,7 @@ func (p *program) rss() int64 {
 func (p *program) grownAtMost(limit int64) (check func()) {
 	before, highest := p.rss(), int64(0)
 	if before == 0 {
-		p.t.Fatalf("no memory of the program is known:\n%s", p.log)
+		p.t.Fatalf("no memory of the program is known:\n%s", &p.Output)
 	}
 	stop, done := make(chan struct{}), make(chan struct{})
 	go func() {

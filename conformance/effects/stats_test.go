@@ -1,11 +1,13 @@
 package effects
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"strings"
 	"testing"
-	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // The stats that the documents list, each with /count and /max.
@@ -137,11 +139,10 @@ func (w *world) levels(t *testing.T, setting, step string, count, highest level)
 		}
 		var got map[string]int64
 		read := func() map[string]int64 { return numbers(t, w.api("GET", v.one, nil).done().at(v.result...)) }
-		for deadline := time.Now().Add(patience); ; time.Sleep(2 * time.Millisecond) {
-			if got = read(); maps.Equal(got, want) || time.Now().After(deadline) {
-				break
-			}
-		}
+		_ = testkit.Poll(context.Background(), patience, testkit.Check(func() bool { // the differences are reported below
+			got = read()
+			return maps.Equal(got, want)
+		}))
 		for _, k := range slices.Sorted(maps.Keys(want)) {
 			if n, there := got[k]; !there || n != want[k] {
 				t.Errorf("%s, %s: %s is %d, want %d", step, v.one, k, n, want[k])

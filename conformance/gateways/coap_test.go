@@ -17,17 +17,16 @@ import (
 	"github.com/pion/dtls/v3"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/testnode"
-	"github.com/lacewing-mqtt/lacewing/internal/testport"
-	"github.com/lacewing-mqtt/lacewing/internal/testprogram"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // loaded starts a node with the gateway coap or lwm2m on ports of its choice, and pre-shared keys for "one" and "two".
 func loaded(t *testing.T, plugin string, settings ...string) *testnode.Broker {
 	t.Helper()
 	keys := filepath.Join(t.TempDir(), "psk.txt")
-	testnode.Must(t, os.WriteFile(keys, []byte("one:secret\ntwo:0x736563726574\n"), 0o600))
+	testkit.Must(t, os.WriteFile(keys, []byte("one:secret\ntwo:0x736563726574\n"), 0o600))
 	b := testnode.Start(t, append(settings, plugin+".port=127.0.0.1:0", plugin+".dtls.psk_file="+keys)...)
-	testnode.Must(t, b.Node.Plugins().Load(t.Context(), plugin))
+	testkit.Must(t, b.Node.Plugins().Load(t.Context(), plugin))
 	return b
 }
 
@@ -36,7 +35,7 @@ func psk(identity string) []string { return []string{"-u", identity, "-k", "secr
 // libcoap runs its client, built with a library for DTLS, and wants a text in what it prints.
 func libcoap(t *testing.T, library, want string, args ...string) string {
 	t.Helper()
-	out, _ := exec.CommandContext(t.Context(), testprogram.Find(t, "coap-client-"+library), append([]string{"-v", "6"}, args...)...).CombinedOutput()
+	out, _ := exec.CommandContext(t.Context(), testkit.Program(t, "coap-client-"+library), append([]string{"-v", "6"}, args...)...).CombinedOutput()
 	if !strings.Contains(string(out), want) {
 		t.Fatalf("%.200q: got %s, want %.80q", args, out, want)
 	}
@@ -62,13 +61,13 @@ func TestLibcoap(t *testing.T) {
 		libcoap(t, way.library, "c:2.01", append(way.args, "-m", "put", "-b", "256", "-e", long, way.at+"/ps/up/"+id+"?c="+id)...)
 		c.Want("up/"+id, 0, long)
 
-		observer := exec.CommandContext(t.Context(), testprogram.Find(t, "coap-client-"+way.library),
+		observer := exec.CommandContext(t.Context(), testkit.Program(t, "coap-client-"+way.library),
 			append(way.args, "-w", "-s", "80", way.at+"/mqtt/"+id+"/%23?c="+id)...)
 		out, err := observer.StdoutPipe()
-		testnode.Must(t, err)
-		testnode.Must(t, observer.Start())
+		testkit.Must(t, err)
+		testkit.Must(t, observer.Start())
 		t.Cleanup(func() { _ = observer.Wait() }) // it is killed
-		testnode.Eventually(t, "it observes", func() bool { return len(b.Engine().SubscriptionsOf(id)) == 1 })
+		testkit.Eventually(t, "it observes", func() bool { return len(b.Engine().SubscriptionsOf(id)) == 1 })
 		c.Say(id+"/x", 2, "first", long, "last")
 		for got, lines := "", bufio.NewScanner(out); got != "first"+long+"last"; got += lines.Text() {
 			if strings.HasSuffix(got, "last") || !lines.Scan() {
@@ -81,7 +80,7 @@ func TestLibcoap(t *testing.T) {
 // script runs one of testdata, which has its own checks.
 func script(t *testing.T, name string, args ...string) {
 	t.Helper()
-	out, err := exec.CommandContext(t.Context(), testprogram.Find(t, "node"), append([]string{"testdata/" + name}, args...)...).CombinedOutput()
+	out, err := exec.CommandContext(t.Context(), testkit.Program(t, "node"), append([]string{"testdata/" + name}, args...)...).CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
@@ -93,7 +92,7 @@ func TestNodeCoap(t *testing.T) {
 }
 
 func TestSamePortIsNamed(t *testing.T) {
-	address := testport.Address(t)
+	address := testkit.Address(t)
 	b := testnode.Start(t, "plugins.loaded=coap", "coap.port="+address, "lwm2m.port="+address)
 	if err := b.Node.Plugins().Load(t.Context(), "lwm2m"); err == nil || !strings.Contains(err.Error(), "lwm2m.port") || !strings.Contains(err.Error(), "coap:udp") {
 		t.Errorf("got %v, want the key and the other listener", err)
@@ -102,7 +101,7 @@ func TestSamePortIsNamed(t *testing.T) {
 
 // Configurations that EMQ X 3.0 ran with, since it never opened the port for DTLS.
 func TestDTLSThatNobodyAskedFor(t *testing.T) {
-	first := netip.MustParseAddrPort(testport.Address(t))
+	first := netip.MustParseAddrPort(testkit.Address(t))
 	b := testnode.Start(t, "plugins.loaded=coap,lwm2m", "coap.port="+first.String(), fmt.Sprint("lwm2m.port=127.0.0.1:", first.Port()+1),
 		"lwm2m.certfile=gone.pem", "lwm2m.keyfile=gone.pem")
 	if b.Addr("coap:udp") == "" || b.Addr("lwm2m:udp") == "" || b.Addr("coap:dtls")+b.Addr("lwm2m:dtls") != "" {
@@ -114,7 +113,7 @@ func TestDTLSCertificates(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for _, who := range [][]string{{"ca"}, {"stranger"}, {"127.0.0.1", "-CA", "ca.pem", "-CAkey", "ca.key"}, {"meter", "-CA", "ca.pem", "-CAkey", "ca.key"}} {
 		args := strings.Fields(fmt.Sprintf("req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=%s -out %[1]s.pem -keyout %[1]s.key", who[0]))
-		testnode.Must(t, exec.Command(testprogram.Find(t, "openssl"), append(args, who[1:]...)...).Run())
+		testkit.Must(t, exec.Command(testkit.Program(t, "openssl"), append(args, who[1:]...)...).Run())
 	}
 	b := loaded(t, "coap", "coap.certfile=127.0.0.1.pem", "coap.keyfile=127.0.0.1.key", "coap.dtls.cacertfile=ca.pem",
 		"coap.dtls.verify=verify_peer", "coap.dtls.fail_if_no_peer_cert=on", "coap.dtls.peer_cert_as_username=cn")
@@ -131,7 +130,7 @@ func TestDTLSCertificates(t *testing.T) {
 	try("key", "one", psk("one")...)
 	try("wrong-key", "", "-u", "one", "-k", "guess", "-B", "1")
 	try("unknown", "", psk("three")...)
-	testnode.Must(t, os.WriteFile(b.Settings["coap.dtls.psk_file"], []byte("three:secret"), 0o600))
+	testkit.Must(t, os.WriteFile(b.Settings["coap.dtls.psk_file"], []byte("three:secret"), 0o600))
 	try("added", "three", psk("three")...)
 }
 
@@ -144,7 +143,7 @@ type nat struct {
 
 func socket(t *testing.T) *net.UDPConn {
 	c, err := net.ListenUDP("udp", &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1)})
-	testnode.Must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { c.Close() })
 	return c
 }
@@ -167,15 +166,15 @@ func (n *nat) WriteTo(b []byte, to net.Addr) (int, error) { return n.outer.Load(
 func TestDTLSConnectionID(t *testing.T) {
 	b := loaded(t, "coap")
 	server, err := net.ResolveUDPAddr("udp", b.Addr("coap:dtls"))
-	testnode.Must(t, err)
+	testkit.Must(t, err)
 	n := &nat{PacketConn: socket(t), t: t}
 	n.rebind()
 	c, err := dtls.ClientWithOptions(n, server, dtls.WithCipherSuites(dtls.TLS_PSK_WITH_AES_128_CCM_8),
 		dtls.WithPSK(func([]byte) ([]byte, error) { return []byte("secret"), nil }), dtls.WithPSKIdentityHint([]byte("one")),
 		dtls.WithConnectionIDGenerator(dtls.OnlySendCIDGenerator()))
-	testnode.Must(t, err)
+	testkit.Must(t, err)
 	defer c.Close()
-	testnode.Must(t, c.SetDeadline(time.Now().Add(testnode.Patience)))
+	testkit.Must(t, c.SetDeadline(time.Now().Add(testnode.Patience)))
 	exchange := func(request, want string) {
 		t.Helper()
 		_, err := io.WriteString(c, request)
@@ -183,7 +182,7 @@ func TestDTLSConnectionID(t *testing.T) {
 		for size := 0; err == nil && !strings.Contains(string(buf[:size]), want); {
 			size, err = c.Read(buf)
 		}
-		testnode.Must(t, err)
+		testkit.Must(t, err)
 	}
 	exchange("\x44\x01\x00\x01tokn\x60\x54mqtt\x01t\x43c=d", "tokn") // observe
 	n.rebind()

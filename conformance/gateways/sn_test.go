@@ -11,13 +11,14 @@ import (
 	"github.com/lacewing-mqtt/lacewing/ctl/ask"
 	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	v3 "github.com/lacewing-mqtt/lacewing/gen/v3"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 func snStart(t *testing.T) *testnode.Broker {
 	t.Helper()
 	b := testnode.Prepare(t, "mqtt.sn.port=127.0.0.1:0", "mqtt.sn.retry_interval=1h")
-	testnode.Must(t, b.Start())
-	testnode.Must(t, b.Node.Plugins().Load(t.Context(), "sn"))
+	testkit.Must(t, b.Start())
+	testkit.Must(t, b.Node.Plugins().Load(t.Context(), "sn"))
 	return b
 }
 
@@ -31,7 +32,7 @@ type snDevice struct {
 func snConnect(t *testing.T, b *testnode.Broker, id string) snDevice {
 	t.Helper()
 	c, err := net.Dial("udp", b.Addr("mqtt:sn"))
-	testnode.Must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { c.Close() })
 	d := snDevice{c, t}
 	d.send("\x04\x00\x01\x0e\x10" + id)
@@ -42,13 +43,13 @@ func snConnect(t *testing.T, b *testnode.Broker, id string) snDevice {
 func (d snDevice) send(m string) {
 	d.t.Helper()
 	_, err := d.Write(append([]byte{byte(1 + len(m))}, m...))
-	testnode.Must(d.t, err)
+	testkit.Must(d.t, err)
 }
 
 // want reads the next message, and gives the message id that stands for ?? in m.
 func (d snDevice) want(what, m string) (id string) {
 	d.t.Helper()
-	testnode.Must(d.t, d.SetReadDeadline(time.Now().Add(testnode.Patience)))
+	testkit.Must(d.t, d.SetReadDeadline(time.Now().Add(testnode.Patience)))
 	buf := make([]byte, 256)
 	n, err := d.Read(buf)
 	if at := strings.Index(m, "??"); at >= 0 {
@@ -68,19 +69,19 @@ func TestSNIsListedAndKicked(t *testing.T) {
 	c.Want("up", 1, "hello")
 
 	clients, err := ask.Fetch[lacewing.Clients](b.API.Own.SearchClients(t.Context(), &lacewing.SearchClientsParams{}))
-	testnode.Must(t, err)
+	testkit.Must(t, err)
 	if !slices.ContainsFunc(clients.Value.Items, func(c lacewing.Client) bool {
 		return c.ClientId == "sensor" && c.Protocol != nil && *c.Protocol == "MQTT-SN"
 	}) {
 		t.Errorf("got %+v, want sensor with MQTT-SN", clients.Value)
 	}
 	listeners, err := ask.Fetch[[]v3.NodeListeners](b.API.V3.ListListeners(t.Context()))
-	testnode.Must(t, err)
+	testkit.Must(t, err)
 	if !slices.ContainsFunc(listeners.Value[0].Listeners, func(l v3.ListenerRow) bool { return l.Protocol == "mqtt:sn" && l.CurrentConns == 1 }) {
 		t.Errorf("got %+v, want mqtt:sn with one connection", listeners.Value)
 	}
 
-	testnode.Must(t, ask.Do(b.API.V3.KickoutConnection(t.Context(), "sensor")))
+	testkit.Must(t, ask.Do(b.API.V3.KickoutConnection(t.Context(), "sensor")))
 	d.want("DISCONNECT", "\x18")
 }
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/testnode"
 	"github.com/lacewing-mqtt/lacewing/engine"
-	"github.com/lacewing-mqtt/lacewing/internal/testprogram"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // stompNode starts a node that lets in the default user alone, with a retained message of MQTT.
@@ -19,8 +19,8 @@ func stompNode(t *testing.T, settings ...string) *testnode.Broker {
 	for _, key := range []string{"stomp.listener", "stomp.listener.ws", "stomp.listener.wss"} {
 		b.Set(key+"=127.0.0.1:0", key+".zone=web")
 	}
-	testnode.Must(t, b.Start())
-	testnode.Must(t, b.Node.Plugins().Load(t.Context(), "stomp"))
+	testkit.Must(t, b.Start())
+	testkit.Must(t, b.Node.Plugins().Load(t.Context(), "stomp"))
 	testnode.Connect(t, b.Address(), "greeter").Retain("greeting", "from MQTT")
 	return b
 }
@@ -31,7 +31,7 @@ func stompScript(t *testing.T, b *testnode.Broker, times int, program string, ar
 	watcher := testnode.Connect(t, b.Address(), "watcher", "done")
 	ctx, cancel := context.WithTimeout(t.Context(), testnode.Patience)
 	defer cancel()
-	if out, err := exec.CommandContext(ctx, testprogram.Find(t, program), args...).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(ctx, testkit.Program(t, program), args...).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	watcher.Want("done", 1, slices.Repeat([]string{"from STOMP"}, times)...)
@@ -43,7 +43,7 @@ func stompCertificate(b *testnode.Broker) string {
 
 func TestStompJS(t *testing.T) {
 	if _, err := os.Stat("../clients/node_modules/@stomp"); err != nil {
-		testprogram.Missing(t, "stompjs")
+		testkit.Missing(t, "stompjs")
 	}
 	b := stompNode(t)
 	b.Engine().AddHooks("test", engine.Hooks{ClientConnected: func(c engine.ClientInfo) {
@@ -56,7 +56,7 @@ func TestStompJS(t *testing.T) {
 }
 
 func TestStompPython(t *testing.T) {
-	testprogram.Find(t, "stomp") // comes with the library
+	testkit.Program(t, "stomp") // comes with the library
 	t.Run("tcp", func(t *testing.T) {
 		b := stompNode(t)
 		stompScript(t, b, 3, "/usr/bin/python3", "testdata/stomp_client.py", b.Addr("stomp"))

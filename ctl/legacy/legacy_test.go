@@ -16,6 +16,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/ctl"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
@@ -37,11 +38,10 @@ func TestMain(m *testing.M) {
 func start(t *testing.T, more ...string) *node.Node {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), "data")
-	settings := map[string]string{
-		"node.data_dir":         dir,
-		"listener.tcp.external": "127.0.0.1:0", "listener.tcp.internal": "off", "listener.ssl.external": "off", "listener.ws.external": "off", "listener.wss.external": "off",
-		"cluster.listen": "127.0.0.1:0", "management.listener.http": "127.0.0.1:0", "dashboard.listener.http": "127.0.0.1:0", "broker.sys_interval": "1h",
-	}
+	settings := testkit.NodeSettings(map[string]string{
+		"node.data_dir":       dir,
+		"broker.sys_interval": "1h",
+	})
 	for _, s := range more {
 		key, value, _ := strings.Cut(s, "=")
 		settings[key] = value
@@ -58,11 +58,7 @@ func start(t *testing.T, more ...string) *node.Node {
 		}
 	})
 	t.Setenv("LACEWING_NODE__DATA_DIR", dir)
-	for end := time.Now().Add(20 * time.Second); !n.Store().HasLeader(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatal("the node does not lead itself")
-		}
-	}
+	testkit.Eventually(t, "the node is its own leader", n.Store().HasLeader)
 	return n
 }
 

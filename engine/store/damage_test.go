@@ -13,6 +13,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/store/storetest"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 const testDir = "/data/store"
@@ -222,7 +223,7 @@ func TestDamageInTheLastGroup(t *testing.T) {
 	c.Commit(t, d)
 	name := d.join(segmentName(0))
 	seed := headerOf(t, f.contents()[name]).seed()
-	waitFor(t, func() bool {
+	testkit.Eventually(t, "the committer catches up", func() bool {
 		var c claims
 		c.gather(whole(f.contents()[name]), segmentHeaderSize, seed)
 		return c.durable == d.Staged()
@@ -392,20 +393,5 @@ func TestNewerFormat(t *testing.T) {
 	h.put(m[name])
 	if _, _, err := load(t, m.fs()); !errors.Is(err, ErrNewer) || !strings.Contains(err.Error(), name) {
 		t.Fatalf("got %v", err)
-	}
-}
-
-// waitFor waits for what the committer does in its own time.
-func waitFor(t testing.TB, done func() bool) {
-	t.Helper()
-	timer, ticker := time.NewTimer(20*time.Second), time.NewTicker(time.Millisecond)
-	defer timer.Stop()
-	defer ticker.Stop()
-	for !done() {
-		select {
-		case <-ticker.C:
-		case <-timer.C:
-			t.Fatal("not within 20 s")
-		}
 	}
 }

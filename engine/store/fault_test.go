@@ -13,6 +13,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/store/storetest"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // running is a started store with a client.
@@ -52,7 +53,7 @@ func TestFailedSync(t *testing.T) {
 					return d.synced >= p
 				}
 			}
-			waitFor(t, synced(d.Staged()))
+			testkit.Eventually(t, "the committer catches up", synced(d.Staged()))
 			old := d.join(segmentName(0))
 			var failed, touched atomic.Bool
 			f.setFail(func(op, path string) error {
@@ -71,16 +72,16 @@ func TestFailedSync(t *testing.T) {
 			d.PutRelease(1, 3, 1)
 			p := d.Staged()
 			d.Want(p)
-			waitFor(t, func() bool { return d.Stats().Faults > 0 })
+			testkit.Eventually(t, "the committer catches up", func() bool { return d.Stats().Faults > 0 })
 			if durability == Fsync && d.Refused() < p && d.Committed() < p {
 				t.Fatalf("refused up to %d, want %d", d.Refused(), p)
 			}
-			waitFor(t, func() bool { return d.Err() == nil && d.Committed() >= p })
+			testkit.Eventually(t, "the committer catches up", func() bool { return d.Err() == nil && d.Committed() >= p })
 			releases(t, d, c, 4, 6)
 			if touched.Load() {
 				t.Error("the file was used again after its sync had failed")
 			}
-			waitFor(t, synced(p))
+			testkit.Eventually(t, "the committer catches up", synced(p))
 			s, _, err := load(t, f.powerLoss(func(int) int { return 0 }))
 			if err != nil || len(s.Sessions) != 1 || len(s.Sessions[0].Releases) < 4 {
 				t.Fatalf("got %v, %v", s, err)
@@ -143,7 +144,7 @@ func TestNoSpace(t *testing.T) {
 			}
 			refused := d.Refused()
 			d.PutRelease(1, 5000, 1)
-			waitFor(t, func() bool { return d.Refused() > refused }) // every attempt that fails refuses what came since
+			testkit.Eventually(t, "the committer catches up", func() bool { return d.Refused() > refused }) // every attempt that fails refuses what came since
 			f.setFail(nil)
 			c.Commit(t, d)
 			c.Await(t, "recovery", func() bool { return d.Err() == nil })
@@ -311,7 +312,7 @@ func TestFailPoints(t *testing.T) {
 					}
 					h.Commit(t, d)
 				}
-				waitFor(t, func() bool { return d.Stats().Rewrites > 0 })
+				testkit.Eventually(t, "the committer catches up", func() bool { return d.Stats().Rewrites > 0 })
 				h.stop()
 				if err := d.Close(); err != nil {
 					t.Fatal(err)

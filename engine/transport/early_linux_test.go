@@ -1,30 +1,18 @@
 package transport
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"math/big"
 	"slices"
 	"testing"
-	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // serverConfig has a certificate that nobody signed but itself.
 func serverConfig(tb testing.TB) *tls.Config {
 	tb.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		tb.Fatal(err)
-	}
-	cert := &x509.Certificate{SerialNumber: big.NewInt(1), NotAfter: time.Now().Add(time.Hour)}
-	der, err := x509.CreateCertificate(rand.Reader, cert, cert, key.Public(), key)
-	if err != nil {
-		tb.Fatal(err)
-	}
-	return &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}}
+	return &tls.Config{Certificates: testkit.SelfSigned(tb, x509.Certificate{}).TLS()}
 }
 
 // shakingClient is the other side of a handshake, in steps too.

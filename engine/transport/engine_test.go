@@ -17,7 +17,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
-	"github.com/lacewing-mqtt/lacewing/engine/transport/transporttest"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // broker is an engine on a driver with one listener.
@@ -217,7 +217,7 @@ func TestSilence(t *testing.T) {
 		t.Errorf("read %d bytes, %v; want the end by keep-alive", n, err)
 	}
 	good.roundTrip(t, "a", []byte("undisturbed"))
-	transporttest.Eventually(t, "only one is left", func() bool { return b.el.Info().CurrentConnections == 1 })
+	testkit.Eventually(t, "only one is left", func() bool { return b.el.Info().CurrentConnections == 1 })
 }
 
 // TestSlowConsumer: a subscriber that does not read costs itself messages and
@@ -290,6 +290,6 @@ func TestStorm(t *testing.T) {
 			good.roundTrip(t, "a", []byte("undisturbed"))
 		}
 	}
-	transporttest.Eventually(t, "only one is left", func() bool { return b.el.Info().CurrentConnections == 1 })
+	testkit.Eventually(t, "only one is left", func() bool { return b.el.Info().CurrentConnections == 1 })
 	good.roundTrip(t, "a", []byte("undisturbed"))
 }

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
-	"github.com/lacewing-mqtt/lacewing/engine/transport/transporttest"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // TestMain runs the server of a limited test when it is asked to.
@@ -187,7 +187,7 @@ func TestDescriptorLimit(t *testing.T) {
 			_ = conns[1].Close()
 			conns = conns[2:]
 			p.ask("close")
-			transporttest.Eventually(t, "there is room again", func() bool {
+			testkit.Eventually(t, "there is room again", func() bool {
 				c, ok := p.try()
 				if ok {
 					conns = append(conns, c)
@@ -225,7 +225,7 @@ func TestNoDescriptors(t *testing.T) {
 			}
 			echoes(t, first, "", "undisturbed")
 			p.ask("close")
-			transporttest.Eventually(t, "connections are let in again", func() bool {
+			testkit.Eventually(t, "connections are let in again", func() bool {
 				c, ok := p.try()
 				if ok {
 					_ = c.Close()

@@ -14,7 +14,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
-	"github.com/lacewing-mqtt/lacewing/engine/transport/transporttest"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // mirror echoes what it is fed.
@@ -207,7 +207,7 @@ func TestProxyProtocol(t *testing.T) {
 			t.Fatal(err)
 		}
 		refused(t, c) // says half of it
-		transporttest.Eventually(t, "three are counted", func() bool { return l.Refused().Proxy == 3 })
+		testkit.Eventually(t, "three are counted", func() bool { return l.Refused().Proxy == 3 })
 		if len(infos) != 0 {
 			t.Errorf("the core saw %+v", <-infos)
 		}
@@ -338,7 +338,7 @@ func TestClientCertificates(t *testing.T) {
 					if err == nil {
 						t.Fatal("let in")
 					}
-					transporttest.Eventually(t, "it is counted", func() bool { return l.Refused().Handshake == 1 })
+					testkit.Eventually(t, "it is counted", func() bool { return l.Refused().Handshake == 1 })
 					return
 				}
 				if err != nil {
@@ -443,7 +443,7 @@ func TestHandshakeFaults(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		transporttest.Eventually(t, "three are counted", func() bool { return l.Refused().Handshake == 3 })
+		testkit.Eventually(t, "three are counted", func() bool { return l.Refused().Handshake == 3 })
 		echoes(t, good, "", "undisturbed")
 		if len(infos) != 0 {
 			t.Errorf("the core saw %+v", <-infos)
@@ -463,7 +463,7 @@ func TestHandshakeFlood(t *testing.T) {
 		_, _ = dial(t, l).Write([]byte{22, 3, 1, 2, 0, 1, 0, 1}) // some are closed before
 	}
 	echoes(t, tls.Client(dial(t, l), k.client), "", "hello")
-	transporttest.Eventually(t, "the oldest are closed", func() bool { return l.Refused().Handshake >= 180 })
+	testkit.Eventually(t, "the oldest are closed", func() bool { return l.Refused().Handshake >= 180 })
 }
 
 // pieces is a connection that sends no more than n bytes at a time.

@@ -2,16 +2,15 @@ package transport
 
 import (
 	"bytes"
-	"crypto/ed25519"
-	"crypto/rand"
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/binary"
-	"math/big"
 	"net/netip"
 	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // proxyV2 makes a version 2 header.
@@ -101,12 +100,7 @@ func ssl(verify byte, more ...[]byte) []byte {
 }
 
 func TestProxyCertificate(t *testing.T) {
-	cert := &x509.Certificate{SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "device-7", Organization: []string{"Plant"}}}
-	public, private, _ := ed25519.GenerateKey(rand.Reader)
-	der, err := x509.CreateCertificate(rand.Reader, cert, cert, public, private)
-	if err != nil {
-		t.Fatal(err)
-	}
+	der := testkit.SelfSigned(t, x509.Certificate{Subject: pkix.Name{CommonName: "device-7", Organization: []string{"Plant"}}}).Raw
 	name, other := tlv(proxySSLName, []byte("device-7")...), tlv(0x21, []byte("TLSv1.3")...)
 	for _, c := range []struct {
 		name, subject string // "" for none

@@ -4,37 +4,32 @@ import (
 	"context"
 	"path/filepath"
 	"testing"
-	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
-	"github.com/lacewing-mqtt/lacewing/internal/testport"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 func TestRun(t *testing.T) {
-	address := testport.Address(t) // run does not tell the port that it got
+	address := testkit.Address(t) // run does not tell the port that it got
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	data, ended := filepath.Join(t.TempDir(), "data"), make(chan error, 1)
 	go func() {
-		ended <- run(ctx, []string{
-			"node.data_dir=" + data, "listener.tcp.external=" + address, "listener.tcp.internal=off",
-			"listener.ssl.external=off", "listener.ws.external=off", "listener.wss.external=off", "cluster.listen=off",
-			"management.listener.http=127.0.0.1:0", "dashboard.listener.http=127.0.0.1:0",
-		})
+		ended <- run(ctx, testkit.Pairs(testkit.NodeSettings(map[string]string{
+			"node.data_dir": data, "listener.tcp.external": address, "cluster.listen": "off",
+		})))
 	}()
 	var c *testclient.Client
-	for deadline := time.Now().Add(time.Minute); c == nil; time.Sleep(10 * time.Millisecond) {
+	testkit.Retry(t, func() (err error) {
 		select {
 		case err := <-ended:
 			t.Fatalf("the node ended: %v", err)
 		default:
 		}
-		var err error
-		if c, err = testclient.Dial(address, packet.Connect{ClientID: "pump", CleanStart: true}); err != nil && time.Now().After(deadline) {
-			t.Fatal(err)
-		}
-	}
+		c, err = testclient.Dial(address, packet.Connect{ClientID: "pump", CleanStart: true})
+		return err
+	})
 	for _, tt := range []struct {
 		topic, payload string
 		taken          bool

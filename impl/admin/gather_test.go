@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/internal/testbubble"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -182,7 +182,7 @@ func TestListsDoNotWait(t *testing.T) {
 	c := newCluster(t, "a@x", "b@x", "c@x")
 	c.connect(t, "a@x", "a-1")
 	c.connect(t, "c@x", "c-1")
-	testbubble.Run(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		c.fail("b@x", &faulty{hangs: true})
 		start := time.Now()
 		ctx, absent := WithAbsent(context.Background())

@@ -7,12 +7,12 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
-	"github.com/lacewing-mqtt/lacewing/internal/testbubble"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // TestWatchesEnd: only so many clients are watched, and only while somebody asks.
 func TestWatchesEnd(t *testing.T) {
-	testbubble.Run(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		e, err := engine.New(engine.Options{})
 		if err != nil {
 			t.Fatal(err)

@@ -20,6 +20,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // slowDisk is a store that says how long its disk takes.
@@ -127,15 +128,14 @@ func (w *watched) take(c *inproc.Client) {
 // takeAll is take until nothing is left: what the store has still to keep comes with a later step of the engine.
 func (w *watched) takeAll(c *inproc.Client, id string) {
 	w.Helper()
-	for end := time.Now().Add(20 * time.Second); ; time.Sleep(time.Millisecond) {
+	testkit.Retry(w, func() error {
 		w.Pass(w.e, time.Millisecond)
 		w.take(c)
-		if s, _ := w.e.Session(id); s.QueueLen+s.Inflight == 0 {
-			return
-		} else if time.Now().After(end) {
-			w.Fatalf("%s has %d messages waiting and %d open", id, s.QueueLen, s.Inflight)
+		if s, _ := w.e.Session(id); s.QueueLen+s.Inflight > 0 {
+			return fmt.Errorf("%s has %d queued and %d in-flight messages", id, s.QueueLen, s.Inflight)
 		}
-	}
+		return nil
+	})
 }
 
 // round lets ten seconds go by and looks.

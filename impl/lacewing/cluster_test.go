@@ -20,7 +20,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/diagnosis"
 	"github.com/lacewing-mqtt/lacewing/impl/lacewing"
-	"github.com/lacewing-mqtt/lacewing/internal/testbubble"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // node is one of a cluster without a network, and with a clock of its own.
@@ -114,7 +114,7 @@ func get[T any](t *testing.T, n *node, path string) (answer T) {
 
 // TestOneAnswerOfAllNodes: what three nodes have of the same thing is one row, whichever is asked.
 func TestOneAnswerOfAllNodes(t *testing.T) {
-	testbubble.Run(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		nodes := cluster(t, "a", "b", "c")
 		from := map[string]*inproc.Client{}
 		for name, n := range nodes {

@@ -13,8 +13,8 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
-	"github.com/lacewing-mqtt/lacewing/engine/transport/transporttest"
 	"github.com/lacewing-mqtt/lacewing/impl/websocket"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 const (
@@ -135,7 +135,7 @@ func TestHandshakeFaults(t *testing.T) {
 			if got, err := io.ReadAll(slow); err != nil || len(got) > 0 {
 				t.Errorf("slow: got %q, %v, want the end", got, err)
 			}
-			transporttest.Eventually(t, "three are counted", func() bool { return l.Refused().Handshake == 3 })
+			testkit.Eventually(t, "three are counted", func() bool { return l.Refused().Handshake == 3 })
 		})
 	}
 }
@@ -157,7 +157,7 @@ func TestHandshakeFlood(t *testing.T) {
 				t.Fatal(err)
 			}
 			_ = c.Close()
-			transporttest.Eventually(t, "the oldest are closed", func() bool { return l.Refused().Handshake >= 180 })
+			testkit.Eventually(t, "the oldest are closed", func() bool { return l.Refused().Handshake >= 180 })
 		})
 	}
 }
@@ -186,7 +186,7 @@ func TestProxyProtocol(t *testing.T) {
 					t.Errorf("got %+v", i)
 				}
 				_, _ = io.WriteString(dialTCP(t, l), goodHead) // no header; what is counted matters
-				transporttest.Eventually(t, "it is counted", func() bool { return l.Refused().Proxy == 1 })
+				testkit.Eventually(t, "it is counted", func() bool { return l.Refused().Proxy == 1 })
 			})
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
-	"github.com/lacewing-mqtt/lacewing/internal/testprogram"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/migrate/emq/internal/term"
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 )
@@ -16,7 +16,7 @@ import (
 func erlangWrites(t *testing.T) string {
 	script, err := filepath.Abs("testdata/write.escript")
 	must(t, err)
-	cmd := exec.CommandContext(t.Context(), testprogram.Find(t, "escript"), script)
+	cmd := exec.CommandContext(t.Context(), testkit.Program(t, "escript"), script)
 	cmd.Dir, cmd.Env = t.TempDir(), append(os.Environ(), "ERL_FLAGS=+S 1 +sbwt none +sbwtdcpu none +sbwtdio none")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)

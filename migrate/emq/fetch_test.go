@@ -17,6 +17,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 	"github.com/lacewing-mqtt/lacewing/node"
 	"github.com/lacewing-mqtt/lacewing/openapi"
@@ -97,12 +98,11 @@ func TestDocumentedExamples(t *testing.T) {
 func TestOwnNode(t *testing.T) {
 	for dialect, paths := range map[string][]string{"items": {"", "/api/v2"}, "code": {""}} {
 		t.Run(dialect, func(t *testing.T) {
-			n, err := node.Start(t.Context(), node.Options{Output: t.Output(), Settings: tree{
-				"node.data_dir": t.TempDir(), "listener.tcp.external": "127.0.0.1:0", "listener.tcp.internal": "off", "cluster.listen": "off",
-				"listener.ssl.external": "off", "listener.ws.external": "off", "listener.wss.external": "off",
-				"management.listener.http": "127.0.0.1:0", "dashboard.listener.http": "127.0.0.1:0", "management.v3_dialect": dialect,
+			n, err := node.Start(t.Context(), node.Options{Output: t.Output(), Settings: testkit.NodeSettings(tree{
+				"node.data_dir": t.TempDir(), "cluster.listen": "off",
+				"management.v3_dialect":           dialect,
 				"dashboard.default_user.password": "hush", "retainer.expiry_interval": "90m",
-			}})
+			})})
 			must(t, err)
 			defer func() { must(t, n.Close(context.Background())) }()
 			_, err = n.Store().CreateApplication(t.Context(), raftstore.Application{ID: "a b", Status: true}, "hush-app")

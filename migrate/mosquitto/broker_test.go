@@ -2,7 +2,6 @@ package mosquitto
 
 import (
 	"bufio"
-	"bytes"
 	"cmp"
 	"encoding/binary"
 	"io"
@@ -15,7 +14,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
-	"github.com/lacewing-mqtt/lacewing/internal/testprogram"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 const patience = time.Minute
@@ -31,15 +30,14 @@ type broker struct {
 // start runs mosquitto in dir, with conf as its mosquitto.conf.
 func start(t *testing.T, dir, conf string) *broker {
 	t.Helper()
-	program := testprogram.Find(t, cmp.Or(os.Getenv("MOSQUITTO"), "mosquitto"))
+	program := testkit.Program(t, cmp.Or(os.Getenv("MOSQUITTO"), "mosquitto"))
 	must(t, os.WriteFile(filepath.Join(dir, "mosquitto.conf"), []byte("user root\nlistener 0 s\n"+conf), 0o600))
-	var log bytes.Buffer
 	cmd := exec.Command(program, "-c", "mosquitto.conf")
-	cmd.Dir, cmd.Stderr = dir, &log
-	must(t, cmd.Start())
+	cmd.Dir = dir
+	p := testkit.Serve(t, cmd, testkit.Listening("unix", filepath.Join(dir, "s")))
 	stop := sync.OnceFunc(func() {
-		if err := cmp.Or(cmd.Process.Signal(os.Interrupt), cmd.Wait()); err != nil {
-			t.Errorf("mosquitto: %v\n%s", err, &log)
+		if err := p.Stop(); err != nil {
+			t.Error(err)
 		}
 	})
 	t.Cleanup(stop)
@@ -59,9 +57,6 @@ type client struct {
 func (b *broker) connect(id, user string) *client {
 	b.t.Helper()
 	conn, err := net.Dial(b.network, b.address)
-	for end := time.Now().Add(patience); err != nil && time.Now().Before(end); conn, err = net.Dial(b.network, b.address) {
-		time.Sleep(5 * time.Millisecond)
-	}
 	must(b.t, err)
 	b.t.Cleanup(func() { conn.Close() })
 	must(b.t, conn.SetDeadline(time.Now().Add(patience)))

@@ -16,7 +16,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
-	"github.com/lacewing-mqtt/lacewing/internal/testprogram"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 )
 
@@ -86,7 +86,7 @@ func TestDynsecLikeMosquitto(t *testing.T) {
 	must(t, err)
 	library := cmp.Or(os.Getenv("MOSQUITTO_DYNSEC"), cmp.Or(installed...))
 	if library == "" {
-		testprogram.Missing(t, "mosquitto's plugin for dynamic security")
+		testkit.Missing(t, "mosquitto's plugin for dynamic security")
 	}
 	code, err := os.ReadFile(library)
 	must(t, err)

@@ -13,7 +13,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
-	"github.com/lacewing-mqtt/lacewing/internal/testbubble"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // Real brokers are tried in conformance/connectors.
@@ -102,7 +102,7 @@ func TestEndOfAQueue(t *testing.T) {
 		"a stream":                 {old: oldBroker{backlog: 100, window: 20, every: ms}, filters: []string{"t"}},
 		"a stream that is unknown": {old: oldBroker{backlog: 100, window: 20, every: ms}, want: errEndless},
 	} {
-		testbubble.Run(t, func(t *testing.T) {
+		testkit.Bubble(t, func(t *testing.T) {
 			near, far := net.Pipe()
 			defer near.Close()
 			go c.old.serve(far)
@@ -123,7 +123,7 @@ func over(conn net.Conn, in io.Reader, to session) *queue {
 func FuzzOldBroker(f *testing.F) {
 	f.Add([]byte("\x3c\x06\x00\x01t\x00\x01x\xb0\x02\x00\x01\x62\x02\x00\x01\xb0\x02\x00\x01"))
 	f.Fuzz(func(t *testing.T, stream []byte) {
-		testbubble.Run(t, func(t *testing.T) {
+		testkit.Bubble(t, func(t *testing.T) {
 			near, far := net.Pipe()
 			defer near.Close()
 			go io.Copy(io.Discard, far)

@@ -15,7 +15,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
-	"github.com/lacewing-mqtt/lacewing/internal/testbubble"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/coapnet"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/coapnet/coaptest"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
@@ -36,7 +36,7 @@ type world struct {
 }
 
 func run(t *testing.T, test func(w *world, d *coaptest.Device), settings ...string) {
-	testbubble.Run(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		w := &world{Gateway: plugintest.StartGateway(t, Descriptor(), settings...), t: t}
 		w.d, w.mqtt = w.device("192.0.2.1:1"), w.Connect(plugintest.Anonymous("mqtt"))
 		w.mqtt.Subscribe("up/#")

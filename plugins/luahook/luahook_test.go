@@ -15,6 +15,7 @@ import (
 	"unicode/utf16"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 )
@@ -58,7 +59,7 @@ func (r *rig) Write(line []byte) (int, error) {
 
 func (r *rig) wantLog(times int, text string) {
 	r.t.Helper()
-	plugintest.Eventually(r.t, func() error {
+	testkit.Retry(r.t, func() error {
 		r.logMu.Lock()
 		defer r.logMu.Unlock()
 		if got := strings.Count(r.lines.String(), text); got != times {

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
-	"github.com/lacewing-mqtt/lacewing/internal/testbubble"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
@@ -27,7 +27,7 @@ func TestHalfWritten(t *testing.T) {
 		rest     time.Duration
 	}{{"60s", time.Second}, {"100ms", 100 * time.Millisecond}} {
 		t.Run(c.interval, func(t *testing.T) {
-			testbubble.Run(t, func(t *testing.T) {
+			testkit.Bubble(t, func(t *testing.T) {
 				var mu sync.Mutex // over the next three
 				var disk, used string
 				var read []string

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/internal/testbubble"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
@@ -33,7 +33,7 @@ func TestAdvertise(t *testing.T) {
 	for bound, want := range map[string][]string{
 		"127.0.0.1:1884": nil, "[::1]:1884": nil, "[::ffff:192.0.2.1]:1884": {first, first}, "[::]:1884": {first, second, first, second},
 	} {
-		testbubble.Run(t, func(t *testing.T) {
+		testkit.Bubble(t, func(t *testing.T) {
 			r, stop := &recorder{}, make(chan struct{})
 			g := &gateway{settings: &settings{gatewayID: 7, advertiseEvery: 900}, sock: r, local: netip.MustParseAddrPort(bound)}
 			time.AfterFunc(1799*time.Second, func() { close(stop) })

@@ -8,7 +8,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
-	"github.com/lacewing-mqtt/lacewing/internal/testbubble"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 	"github.com/lacewing-mqtt/lacewing/plugins/sn"
 )
@@ -94,7 +94,7 @@ func start(t testing.TB, settings ...string) *world {
 }
 
 func run(t *testing.T, test func(*testing.T, *world), settings ...string) {
-	testbubble.Run(t, func(t *testing.T) { test(t, start(t, settings...)) })
+	testkit.Bubble(t, func(t *testing.T) { test(t, start(t, settings...)) })
 }
 
 // say publishes from the side of MQTT.

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -17,8 +18,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
-	"github.com/lacewing-mqtt/lacewing/internal/testbubble"
-	"github.com/lacewing-mqtt/lacewing/internal/testport"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 )
@@ -30,14 +30,13 @@ func figure(context.Context) ([]byte, error) { return []byte(figures), nil }
 // away waits until what the plugin lacks is said with the text why, or nothing for "".
 func away(t *testing.T, s *statsd, why string) {
 	t.Helper()
-	var got []plugins.Away
-	for deadline := time.Now().Add(20 * time.Second); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
-		got = s.Health()
+	testkit.Retry(t, func() error {
+		got := s.Health()
 		if why == "" && got == nil || why != "" && len(got) == 1 && strings.Contains(got[0].Why.Error(), why) {
-			return
+			return nil
 		}
-	}
-	t.Errorf("got %v, want %q", got, why)
+		return fmt.Errorf("got %v, want %q", got, why)
+	})
 }
 
 // start starts the plugin alone, for a gateway at address.
@@ -79,18 +78,15 @@ func TestPush(t *testing.T) {
 	}
 	arrived := func(want string) {
 		t.Helper()
-		for deadline := time.Now().Add(20 * time.Second); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
+		testkit.Retry(t, func() error {
 			mu.Lock()
-			for _, one := range got {
-				if one == want {
-					got = nil
-					mu.Unlock()
-					return
-				}
+			defer mu.Unlock()
+			if !slices.Contains(got, want) {
+				return fmt.Errorf("got %q, want %q", got, want)
 			}
-			mu.Unlock()
-		}
-		t.Errorf("got %q, want %q", got, want)
+			got = nil
+			return nil
+		})
 	}
 	first := "POST /behind/metrics/job/emqx/instance/emqx~127.0.0.1 text/plain ann:secret\n" + figures
 	arrived(first)
@@ -157,7 +153,7 @@ func TestCertificate(t *testing.T) {
 
 // TestAwayIsSaidOnce lets a gateway be away for many pushes, and hang at one.
 func TestAwayIsSaidOnce(t *testing.T) {
-	testbubble.Run(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		var pushes atomic.Int32
 		var hangs atomic.Bool
 		refused := errors.New("connection refused")
@@ -193,11 +189,9 @@ func TestAwayIsSaidOnce(t *testing.T) {
 
 // TestAlarm: a gateway that is away is one alarm, with its one line in the log, however many pushes fail.
 func TestAlarm(t *testing.T) {
-	address := testport.Address(t)
+	address := testkit.Address(t)
 	b := plugintest.Start(t, Descriptor(figure), serverKey+"=http://"+address, "statsd.interval=100ms")
-	for deadline := time.Now().Add(20 * time.Second); len(b.Engine.Alarms().List()) == 0 && time.Now().Before(deadline); {
-		time.Sleep(10 * time.Millisecond)
-	}
+	testkit.Eventually(t, "an alarm is raised", func() bool { return len(b.Engine.Alarms().List()) > 0 })
 	if got := fmt.Sprint(b.Engine.Alarms().List()); strings.Count(got, "is away") != 1 || !strings.Contains(got, "push gateway "+address) {
 		t.Errorf("got %s, want one alarm", got)
 	}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
-	"github.com/lacewing-mqtt/lacewing/internal/testbubble"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 )
 
@@ -24,7 +24,7 @@ type broker struct {
 // bubble runs a test with settings, which spaces separate.
 func bubble(t *testing.T, settings string, test func(*testing.T, broker)) {
 	t.Helper()
-	testbubble.Run(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		test(t, broker{plugintest.StartGateway(t, Descriptor(), strings.Fields(settings)...), t})
 	})
 }

@@ -15,7 +15,6 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"os/signal"
 	"path/filepath"
 	"runtime"
@@ -23,6 +22,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // bench is one run.
@@ -75,10 +76,8 @@ func (b *bench) run(dir string, parts []string) (err error) {
 	defer func() { err = errors.Join(err, os.RemoveAll(b.work)) }()
 	b.program, b.mqload = filepath.Join(b.work, "lacewing"), filepath.Join(b.work, "mqload")
 	for path, pkg := range map[string]string{b.program: ".", b.mqload: "./tools/mqload"} {
-		build := exec.CommandContext(b.ctx, "go", "build", "-o", path, pkg)
-		build.Stderr = os.Stderr
-		if err := build.Run(); err != nil {
-			return fmt.Errorf("go build %s (from the top of the tree): %w", pkg, err)
+		if err := testkit.GoBuild(testkit.Target{Package: pkg, Static: true}, path); err != nil {
+			return err
 		}
 	}
 	fmt.Printf("%d processors, %s, nodes and clients on loopback, medians (least to most) of %d rounds\n", runtime.NumCPU(), runtime.Version(), b.rounds)

@@ -17,12 +17,12 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/tools/internal/proc"
 )
 
@@ -31,31 +31,9 @@ type node struct {
 	name             string
 	mqtt, http, link string // addresses
 	dir              string
-	seeds            string // empty: it is alone
-	cmd              *exec.Cmd
-	end              chan struct{} // closed when the process has ended
-	said             said
-}
-
-// said is the last of what a process has written.
-type said struct {
-	mu  sync.Mutex
-	buf bytes.Buffer
-}
-
-func (s *said) Write(p []byte) (int, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.buf.Len() > 1<<20 {
-		s.buf.Reset()
-	}
-	return s.buf.Write(p)
-}
-
-func (s *said) String() string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.buf.String()
+	seeds            string           // empty: it is alone
+	process          *testkit.Process // nil while the node does not run
+	said             testkit.Log      // of all its processes
 }
 
 // freeAddress finds a port below those that the system hands out.
@@ -110,18 +88,13 @@ func (b *bench) start(nodes ...*node) error {
 		for _, s := range set {
 			args = append(args, "--set", s)
 		}
-		n.cmd = exec.CommandContext(b.ctx, b.program, args...)
-		n.cmd.Stdout, n.cmd.Stderr = &n.said, &n.said
-		n.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-		if err := n.cmd.Start(); err != nil {
+		cmd := exec.CommandContext(b.ctx, b.program, args...)
+		cmd.Stdout, cmd.Stderr = &n.said, &n.said
+		cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+		var err error
+		if n.process, err = testkit.Launch(cmd); err != nil {
 			return err
 		}
-		end, cmd := make(chan struct{}), n.cmd
-		n.end = end
-		go func() {
-			cmd.Wait() // how it ended is in what it said
-			close(end)
-		}()
 	}
 	return nil
 }
@@ -129,10 +102,9 @@ func (b *bench) start(nodes ...*node) error {
 // kill ends processes without notice.
 func kill(nodes ...*node) {
 	for _, n := range nodes {
-		if n.cmd != nil && n.cmd.Process != nil {
-			n.cmd.Process.Kill() // it may have ended
-			<-n.end
-			n.cmd = nil
+		if n.process != nil {
+			n.process.Kill()
+			n.process = nil
 		}
 	}
 }
@@ -227,7 +199,7 @@ func (b *bench) together(nodes ...*node) error {
 // used is resident memory of nodes, in bytes, and their processor time, in seconds.
 func used(nodes []*node) (memory, cpu []float64, err error) {
 	for _, n := range nodes {
-		u, err := proc.Read(n.cmd.Process.Pid)
+		u, err := proc.Read(n.process.Cmd.Process.Pid)
 		if err != nil {
 			return nil, nil, err
 		}

@@ -74,7 +74,7 @@ func (b *bench) faults() error {
 			begin := time.Now()
 			if kind != "paused" {
 				kill(dead)
-			} else if err := dead.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
+			} else if err := dead.process.Cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 				return err
 			}
 			// A write waits for a leader by itself; what waits longer than that is asked again.
@@ -132,7 +132,7 @@ func (b *bench) faults() error {
 			if kind != "paused" {
 				err = b.start(dead)
 			} else {
-				err = dead.cmd.Process.Signal(syscall.SIGCONT)
+				err = dead.process.Cmd.Process.Signal(syscall.SIGCONT)
 			}
 			if err != nil {
 				return err
@@ -187,9 +187,9 @@ type sample struct {
 
 // load runs mqload once: publishers on one node, subscribers on another or on the same.
 func (b *bench) load(from, to *node, qos int) (s sample, err error) {
-	args := []string{"-json", "-d", b.seconds.String(), "-warmup", "500ms", "-addr", from.mqtt, "-pid", strconv.Itoa(from.cmd.Process.Pid)}
+	args := []string{"-json", "-d", b.seconds.String(), "-warmup", "500ms", "-addr", from.mqtt, "-pid", strconv.Itoa(from.process.Cmd.Process.Pid)}
 	if to != from {
-		args = append(args, "-to", to.mqtt, "-to-pid", strconv.Itoa(to.cmd.Process.Pid))
+		args = append(args, "-to", to.mqtt, "-to-pid", strconv.Itoa(to.process.Cmd.Process.Pid))
 	}
 	out, err := exec.CommandContext(b.ctx, b.mqload, append(args, fmt.Sprint("p2p:window=32,qos=", qos))...).Output()
 	if err2 := json.Unmarshal(bytes.TrimSpace(out), &s); err2 != nil {

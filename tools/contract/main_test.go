@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
@@ -26,19 +27,11 @@ func startNode(t *testing.T) *node.Node {
 	t.Helper()
 	n, err := node.Start(t.Context(), node.Options{
 		Logger: slog.New(slog.DiscardHandler),
-		Settings: map[string]string{
-			"node.name":                "broker@127.0.0.1",
-			"node.data_dir":            t.TempDir(),
-			"node.cookie":              "contract",
-			"listener.tcp.external":    "127.0.0.1:0",
-			"listener.tcp.internal":    "off",
-			"listener.ssl.external":    "off",
-			"listener.ws.external":     "off",
-			"listener.wss.external":    "off",
-			"cluster.listen":           "127.0.0.1:0",
-			"management.listener.http": "127.0.0.1:0",
-			"dashboard.listener.http":  "127.0.0.1:0",
-		},
+		Settings: testkit.NodeSettings(map[string]string{
+			"node.name":     "broker@127.0.0.1",
+			"node.data_dir": t.TempDir(),
+			"node.cookie":   "contract",
+		}),
 	})
 	if err != nil {
 		t.Fatal(err)

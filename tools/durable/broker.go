@@ -15,14 +15,14 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // process is a running broker.
 type process struct {
-	cmd  *exec.Cmd
+	*testkit.Process
 	addr string
 	took time.Duration // until it was ready
-	over chan error    // holds one when the process has ended
 }
 
 // launch starts the broker on a data directory.
@@ -43,23 +43,19 @@ func (b *bench) launch(data string) (*process, error) {
 	} {
 		args = append(args, "--set", set)
 	}
-	p := &process{cmd: exec.CommandContext(b.ctx, b.program, args...), addr: addr}
-	var said strings.Builder
-	p.cmd.Stdout, p.cmd.Stderr = &said, &said
-	begin := time.Now()
-	if err := p.cmd.Start(); err != nil {
+	p, begin := &process{addr: addr}, time.Now()
+	if p.Process, err = testkit.Launch(exec.CommandContext(b.ctx, b.program, args...)); err != nil {
 		return nil, err
 	}
-	p.over = make(chan error, 1)
-	go func() { p.over <- p.cmd.Wait() }()
+	// The interval is fixed and short, because the time until the broker is ready is measured.
 	for {
 		if c, err := net.Dial("tcp", addr); err == nil {
 			p.took = time.Since(begin)
 			return p, c.Close()
 		}
 		select {
-		case err := <-p.over:
-			return nil, fmt.Errorf("the broker ended: %w\n%s", err, said.String())
+		case <-p.Done():
+			return nil, fmt.Errorf("the broker exited: %s\n%s", p.Cmd.ProcessState, &p.Output)
 		case <-time.After(2 * time.Millisecond):
 		}
 	}
@@ -67,21 +63,21 @@ func (b *bench) launch(data string) (*process, error) {
 
 // kill ends the broker without notice.
 func (p *process) kill() error {
-	err := p.cmd.Process.Kill()
-	<-p.over
+	err := p.Cmd.Process.Kill()
+	<-p.Done()
 	return err
 }
 
 // used is the processor time and what the process has caused to be written.
 func (p *process) used() (cpu time.Duration, written float64, err error) {
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.cmd.Process.Pid))
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.Cmd.Process.Pid))
 	if err != nil {
 		return 0, 0, err
 	}
 	f := strings.Fields(string(stat[strings.LastIndexByte(string(stat), ')')+1:]))
 	user, err1 := strconv.Atoi(f[11])
 	system, err2 := strconv.Atoi(f[12])
-	io, err3 := os.ReadFile(fmt.Sprintf("/proc/%d/io", p.cmd.Process.Pid))
+	io, err3 := os.ReadFile(fmt.Sprintf("/proc/%d/io", p.Cmd.Process.Pid))
 	for _, line := range strings.Split(string(io), "\n") {
 		if n, ok := strings.CutPrefix(line, "write_bytes: "); ok {
 			written, _ = strconv.ParseFloat(n, 64)

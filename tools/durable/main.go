@@ -13,7 +13,6 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"os/signal"
 	"path/filepath"
 	"slices"
@@ -21,6 +20,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 func main() {
@@ -72,10 +73,8 @@ func (b *bench) run(dir string, counts []int, queued, sessions int) (err error) 
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(b.work)) }()
 	b.program = filepath.Join(b.work, "lacewing")
-	build := exec.CommandContext(b.ctx, "go", "build", "-o", b.program, "github.com/lacewing-mqtt/lacewing")
-	build.Stderr = os.Stderr
-	if err := build.Run(); err != nil {
-		return fmt.Errorf("build the broker: %w", err)
+	if err := testkit.GoBuild(testkit.Target{Package: ".", Static: true}, b.program); err != nil {
+		return err
 	}
 	fmt.Printf("%d bytes of payload, QoS 1, one message in flight for each publisher, %d rounds of %v, medians\n\n", b.payload, b.rounds, b.round)
 	fmt.Println("| publishers | contestant | messages/s | of the bare loop | PUBACK p50 | PUBACK p99 | CPU us/message | bytes written/message |")

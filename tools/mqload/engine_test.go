@@ -3,7 +3,6 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // TestMain is a relay in place of the tests when TestRelay starts it so.
@@ -30,23 +30,10 @@ func TestMain(m *testing.M) {
 func TestRelay(t *testing.T) {
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), "MQLOAD_RELAY=127.0.0.1:0")
-	cmd.Stderr = os.Stderr
-	out, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		cmd.Process.Kill()
-		cmd.Wait()
-	})
-	line, err := bufio.NewReader(out).ReadString('\n')
-	if err != nil {
-		t.Fatal(err)
-	}
-	tg := target{addr: netip.MustParseAddrPort(strings.TrimSpace(strings.TrimPrefix(line, "relay "))), pid: cmd.Process.Pid}
+	p := testkit.Start(t, cmd)
+	address, err := p.Match(&p.Stdout, `relay (\S+)\n`)
+	testkit.Must(t, err)
+	tg := target{addr: netip.MustParseAddrPort(address), pid: cmd.Process.Pid}
 	for _, version := range []byte{4, 5} {
 		tg.version = version
 		for _, sc := range []string{"p2p-q0", "p2p-q1", "p2p-q2", "fanout100-q1", "fanin", "shared", "wildcard:total=1000", "latency:stuck=1"} {

@@ -4,15 +4,13 @@ package main
 
 import (
 	"bytes"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	crand "crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"io"
-	"math/big"
 	"testing"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 func TestFrames(t *testing.T) {
@@ -48,16 +46,7 @@ func TestFrames(t *testing.T) {
 }
 
 func TestTLSRun(t *testing.T) {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), crand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c := &x509.Certificate{SerialNumber: big.NewInt(1), NotAfter: time.Now().Add(time.Hour)}
-	der, err := x509.CreateCertificate(crand.Reader, c, c, key.Public(), key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	tg := startToyTLS(t, &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}})
+	tg := startToyTLS(t, &tls.Config{Certificates: testkit.SelfSigned(t, x509.Certificate{}).TLS()})
 	sp, err := parseSpec("p2p:n=3")
 	if err != nil {
 		t.Fatal(err)

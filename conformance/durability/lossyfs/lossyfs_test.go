@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 func TestMain(m *testing.M) {
@@ -34,7 +36,7 @@ func mount(t *testing.T) *mounted {
 		if os.Getenv("CI") == "true" {
 			t.Fatalf("FUSE is needed: %v", err)
 		}
-		t.Skipf("no FUSE here: %v", err)
+		testkit.Unavailable(t, "FUSE is not available: "+err.Error())
 	}
 	m := &mounted{Disk: New(), t: t, dir: t.TempDir()}
 	m.up()

@@ -14,6 +14,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // Sign is what a test prints when it has found that something promised is broken. A test that fails without it has failed for another
@@ -46,11 +48,7 @@ func (s Suite) Main() {
 }
 
 func (s Suite) run(times int) error {
-	out, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}").Output()
-	if err != nil {
-		return fmt.Errorf("find the module: %w", err)
-	}
-	root := strings.TrimSpace(string(out))
+	root := testkit.Root()
 	dir, err := os.MkdirTemp("", "lacewing-mutants-")
 	if err != nil {
 		return err
@@ -102,7 +100,7 @@ func (s Suite) tests() []string {
 
 // attempt runs one test of the suite.
 func (s Suite) attempt(root, name string, env []string) ([]byte, error) {
-	test := exec.Command("go", "test", "-count=1", "-timeout=10m", "-run", "^"+name+"$", s.Package)
+	test := exec.Command("go", "test", "-tags=integration", "-count=1", "-timeout=10m", "-run", "^"+name+"$", s.Package)
 	test.Dir, test.Env = root, append(os.Environ(), env...)
 	return test.CombinedOutput()
 }
@@ -143,10 +141,8 @@ func (s Suite) build(m Mutation, root, dir string) ([]string, error) {
 	var env []string
 	for name, pkg := range s.Programs {
 		program := filepath.Join(dir, strings.ToLower(name))
-		build := exec.Command("go", "build", "-overlay", overlay, "-o", program, pkg)
-		build.Dir, build.Env = root, append(os.Environ(), "CGO_ENABLED=0")
-		if out, err := build.CombinedOutput(); err != nil {
-			return nil, fmt.Errorf("go build %s: %w\n%s", pkg, err, out)
+		if err := testkit.GoBuild(testkit.Target{Package: pkg, Flags: []string{"-overlay", overlay}}, program); err != nil {
+			return nil, err
 		}
 		env = append(env, name+"="+program)
 	}

@@ -11,30 +11,12 @@ import (
 	"github.com/lacewing-mqtt/lacewing/ctl/ask"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
-	"github.com/lacewing-mqtt/lacewing/internal/testport"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
 // Patience is how long anything may take on a busy machine. No test that passes waits for it.
 const Patience = time.Minute
-
-// Must ends the test at an error.
-func Must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-// Eventually waits until ok says so.
-func Eventually(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(Patience); !ok(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("%s: not within %v", what, Patience)
-		}
-	}
-}
 
 // Broker is a node that can be stopped and started.
 type Broker struct {
@@ -46,12 +28,12 @@ type Broker struct {
 
 // Prepare makes a broker of settings, key=value, and does not start it.
 func Prepare(t testing.TB, settings ...string) *Broker {
-	b := &Broker{t: t, Settings: map[string]string{
-		"node.data_dir": t.TempDir(), "listener.tcp.external": "127.0.0.1:0", "listener.tcp.internal": "off",
-		"listener.ssl.external": "off", "listener.ws.external": "off", "listener.wss.external": "off", "cluster.listen": "off",
-		"management.listener.http": "127.0.0.1:0", "dashboard.listener.http": "127.0.0.1:0", "history.enabled": "false",
+	b := &Broker{t: t, Settings: testkit.NodeSettings(map[string]string{
+		"node.data_dir":                t.TempDir(),
+		"cluster.listen":               "off",
+		"history.enabled":              "false",
 		"zone.external.max_mqueue_len": "0", "zone.external.max_inflight": "1000",
-	}}
+	})}
 	b.Set(settings...)
 	t.Cleanup(b.Stop)
 	return b
@@ -69,7 +51,7 @@ func (b *Broker) Set(settings ...string) {
 func Start(t testing.TB, settings ...string) *Broker {
 	t.Helper()
 	b := Prepare(t, settings...)
-	Must(t, b.Start())
+	testkit.Must(t, b.Start())
 	return b
 }
 
@@ -86,7 +68,7 @@ func (b *Broker) Stop() {
 	ctx, cancel := context.WithTimeout(context.Background(), Patience)
 	defer cancel()
 	if b.Node != nil {
-		Must(b.t, b.Close(ctx))
+		testkit.Must(b.t, b.Close(ctx))
 	}
 }
 
@@ -95,7 +77,7 @@ func (b *Broker) Restart(settings ...string) {
 	b.t.Helper()
 	b.Stop()
 	b.Set(settings...)
-	Must(b.t, b.Start())
+	testkit.Must(b.t, b.Start())
 }
 
 // Cluster starts a node for each list of settings, and returns when all are marked up and linked.
@@ -103,7 +85,7 @@ func Cluster(t testing.TB, each ...[]string) (nodes []*Broker) {
 	t.Helper()
 	var seeds []string
 	for i, settings := range each {
-		b, address := Prepare(t, settings...), testport.Address(t)
+		b, address := Prepare(t, settings...), testkit.Address(t)
 		b.Set(fmt.Sprintf("node.name=n%d@127.0.0.1", i+1), "node.cookie=a cookie of this test", "cluster.listen="+address)
 		nodes, seeds = append(nodes, b), append(seeds, fmt.Sprintf("n%d@%s", i+1, address))
 	}
@@ -113,10 +95,10 @@ func Cluster(t testing.TB, each ...[]string) (nodes []*Broker) {
 		go func() { errs <- b.Start() }()
 	}
 	for range nodes {
-		Must(t, <-errs)
+		testkit.Must(t, <-errs)
 	}
 	for _, b := range nodes {
-		Eventually(t, "the cluster is formed", func() bool {
+		testkit.Eventually(t, "the cluster is formed", func() bool {
 			up := 1
 			for _, l := range b.Engine().Links() {
 				if l.Up {
@@ -143,7 +125,7 @@ func Connect(t testing.TB, address, id string, filters ...string) Client {
 	t.Helper()
 	c := Dial(t, address, packet.Connect{Version: packet.V311, ClientID: id, CleanStart: true})
 	for _, f := range filters {
-		Must(t, c.Subscribe(f, 2))
+		testkit.Must(t, c.Subscribe(f, 2))
 	}
 	return c
 }
@@ -152,7 +134,7 @@ func Connect(t testing.TB, address, id string, filters ...string) Client {
 func Dial(t testing.TB, address string, hello packet.Connect) Client {
 	t.Helper()
 	c, err := testclient.Dial(address, hello)
-	Must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(c.Leave)
 	return Client{c, t}
 }
@@ -161,14 +143,14 @@ func Dial(t testing.TB, address string, hello packet.Connect) Client {
 func (c Client) Say(topic string, qos packet.QoS, payloads ...string) {
 	c.t.Helper()
 	for _, p := range payloads {
-		Must(c.t, c.Publish(topic, qos, false, p))
+		testkit.Must(c.t, c.Publish(topic, qos, false, p))
 	}
 }
 
 // Retain publishes a retained message.
 func (c Client) Retain(topic, payload string) {
 	c.t.Helper()
-	Must(c.t, c.Publish(topic, 1, true, payload))
+	testkit.Must(c.t, c.Publish(topic, 1, true, payload))
 }
 
 // Want takes the next messages, which have to be these.

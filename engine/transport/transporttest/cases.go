@@ -13,6 +13,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // random is a reproducible text of n bytes.
@@ -141,7 +142,7 @@ func holdResume(t *testing.T, w *world) {
 		t.Fatalf("%d bytes were fed after Hold", length()-n)
 	}
 	e.t.Resume()
-	Eventually(t, "all is fed after Resume", func() bool { return length() == len(text) })
+	testkit.Eventually(t, "all is fed after Resume", func() bool { return length() == len(text) })
 	if !bytes.Equal(got, text) {
 		t.Fatal("what was fed is not what was sent")
 	}
@@ -165,7 +166,7 @@ func earlyResume(t *testing.T, w *world) {
 	if _, err := c.Write(text); err != nil {
 		t.Fatal(err)
 	}
-	Eventually(t, "all is fed", func() bool { return n.Load() == int64(len(text)) })
+	testkit.Eventually(t, "all is fed", func() bool { return n.Load() == int64(len(text)) })
 }
 
 func closeAfterOutput(t *testing.T, w *world) {
@@ -452,7 +453,7 @@ func thousand(t *testing.T, w *world) {
 	for _, c := range conns {
 		_ = c.Close()
 	}
-	Eventually(t, "all have ended", func() bool {
+	testkit.Eventually(t, "all have ended", func() bool {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		for _, e := range w.ends {

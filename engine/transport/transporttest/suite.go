@@ -13,6 +13,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // A Carrier is one way to carry MQTT: an open listener and its client's side.
@@ -71,19 +72,8 @@ func Run(t *testing.T, open func(t *testing.T) Carrier) {
 					t.Errorf("connection %d: two calls at a time", i)
 				}
 			}
-			Eventually(t, "goroutines are gone", func() bool { return runtime.NumGoroutine() <= before })
+			testkit.Eventually(t, "goroutines are gone", func() bool { return runtime.NumGoroutine() <= before })
 		})
-	}
-}
-
-// Eventually polls until ok or patience is out.
-func Eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(patience); !ok(); time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			buf := make([]byte, 64<<10)
-			t.Fatalf("not in %v: %s\n%s", patience, what, buf[:runtime.Stack(buf, true)])
-		}
 	}
 }
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/internal/testbubble"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // The message layer is tested through the gateways, and DTLS in conformance/gateways.
@@ -65,7 +65,7 @@ func FuzzKeys(f *testing.F) {
 }
 
 func TestRecent(t *testing.T) {
-	testbubble.Run(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		r := recent[int, int]{budget: 10 * entryCost}
 		for i := range 1000 {
 			r.put(i, i, 0)

@@ -2,8 +2,6 @@ package plugintest
 
 import (
 	"context"
-	"errors"
-	"io/fs"
 	"net"
 	"os"
 	"os/exec"
@@ -14,10 +12,10 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
-	"github.com/lacewing-mqtt/lacewing/internal/testprogram"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
-// Samples is what a section of docs/databases.md has people type.
+// Samples is what a section of the manual tells its readers to type.
 type Samples struct {
 	Typed    []string // each block of code as it stands, but for settings and sessions
 	Settings []string // "key=value", as Start takes them
@@ -29,20 +27,22 @@ type command struct{ typed, prints string }
 
 var setting = regexp.MustCompile(`^([a-z_]+\.[a-zA-Z0-9_.]+) = (.*)\n$`)
 
-// Manual reads the samples below a heading.
+// Manual reads the samples below a heading of docs/databases.md.
 func Manual(t testing.TB, heading string) *Samples {
 	t.Helper()
-	name := "docs/databases.md"
-	page, err := os.ReadFile(name)
-	for up := 0; errors.Is(err, fs.ErrNotExist) && up < 5; up++ {
-		name = "../" + name
-		page, err = os.ReadFile(name)
+	return ManualPage(t, "databases.md", heading)
+}
+
+// ManualPage reads the samples below a heading of a page in docs. An empty heading selects the whole page.
+func ManualPage(t testing.TB, name, heading string) *Samples {
+	t.Helper()
+	page, err := os.ReadFile(filepath.Join(testkit.Root(), "docs", name))
+	testkit.Must(t, err)
+	section := string(page)
+	if heading != "" {
+		_, section, _ = strings.Cut(section, "\n## "+heading+"\n")
+		section, _, _ = strings.Cut(section, "\n## ")
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, section, _ := strings.Cut(string(page), "\n## "+heading+"\n")
-	section, _, _ = strings.Cut(section, "\n## ")
 	s := &Samples{}
 	within, below := false, false // within a block that is typed, below a command
 	for line := range strings.Lines(section) {
@@ -74,7 +74,7 @@ func Manual(t testing.TB, heading string) *Samples {
 // mosquitto clients of that shell connect to b, which has the access rules of a fresh node meanwhile.
 func (s *Samples) Try(t testing.TB, b *Broker, first string) {
 	t.Helper()
-	if testprogram.Find(t, "mosquitto_pub"); len(s.session) == 0 {
+	if testkit.Program(t, "mosquitto_pub"); len(s.session) == 0 {
 		t.Fatal("the section has no commands with what they print")
 	}
 	_, port, err := net.SplitHostPort(b.Listen())
@@ -109,7 +109,7 @@ func (s *Samples) Try(t testing.TB, b *Broker, first string) {
 // Shell runs what somebody types into a shell, and gives what it prints.
 func Shell(t testing.TB, script string, env ...string) string {
 	t.Helper()
-	c := exec.CommandContext(t.Context(), testprogram.Find(t, "bash"), "-c", script)
+	c := exec.CommandContext(t.Context(), testkit.Program(t, "bash"), "-c", script)
 	c.Env = append(append(os.Environ(), "PATH="+os.Getenv("PATH")+":/usr/sbin"), env...)
 	out, err := c.CombinedOutput()
 	if err != nil {

@@ -21,8 +21,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/stdlib"
 
-	"github.com/lacewing-mqtt/lacewing/internal/testport"
-	"github.com/lacewing-mqtt/lacewing/internal/testprogram"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 )
 
@@ -100,9 +99,9 @@ func (s *Server) Exec(statements ...string) {
 // PostgreSQL starts a server with database mqtt, which root may use without a password.
 func PostgreSQL(t testing.TB, settings ...string) *Server {
 	t.Helper()
-	dir, port := folder(t), testport.Reserve(t)
+	dir, port := folder(t), testkit.Port(t)
 	data := filepath.Join(dir, "data")
-	run(t, dir, testprogram.Find(t, "initdb"), "-D", data, "-U", "root", "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync")
+	run(t, dir, testkit.Program(t, "initdb"), "-D", data, "-U", "root", "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync")
 	s := &Server{t: t, Addr: "127.0.0.1:" + strconv.Itoa(port)}
 	args := []string{"-D", data, "-k", dir, "-h", "127.0.0.1", "-p", strconv.Itoa(port), "-F"}
 	for _, set := range settings {
@@ -116,7 +115,7 @@ func PostgreSQL(t testing.TB, settings ...string) *Server {
 		return stdlib.OpenDB(*c)
 	}
 	s.DB = open("postgres")
-	s.start(command(dir, testprogram.Find(t, "postgres"), args...))
+	s.start(command(dir, testkit.Program(t, "postgres"), args...))
 	s.Exec("create database mqtt")
 	_ = s.DB.Close()
 	s.DB = open("mqtt")
@@ -127,9 +126,9 @@ func PostgreSQL(t testing.TB, settings ...string) *Server {
 // MariaDB starts a server with database mqtt, for user mqtt with password public.
 func MariaDB(t testing.TB, options ...string) *Server {
 	t.Helper()
-	dir, port := folder(t), testport.Reserve(t)
+	dir, port := folder(t), testkit.Port(t)
 	data, socket := filepath.Join(dir, "data"), filepath.Join(dir, "sock")
-	run(t, dir, testprogram.Find(t, "mariadb-install-db"), "--no-defaults", "--datadir="+data, "--auth-root-authentication-method=normal", "--skip-test-db")
+	run(t, dir, testkit.Program(t, "mariadb-install-db"), "--no-defaults", "--datadir="+data, "--auth-root-authentication-method=normal", "--skip-test-db")
 	s := &Server{t: t, Addr: "127.0.0.1:" + strconv.Itoa(port)}
 	args := append([]string{
 		"--no-defaults", "--datadir=" + data, "--socket=" + socket, "--bind-address=127.0.0.1",
@@ -144,7 +143,7 @@ func MariaDB(t testing.TB, options ...string) *Server {
 	s.DB = sql.OpenDB(to)
 	s.DB.SetMaxOpenConns(1) // so that "use" holds
 	t.Cleanup(func() { _ = s.DB.Close() })
-	s.start(command(dir, testprogram.Find(t, "mariadbd"), args...))
+	s.start(command(dir, testkit.Program(t, "mariadbd"), args...))
 	s.Exec("create database mqtt character set utf8mb4", "create user mqtt@'%' identified by 'public'", "grant all on mqtt.* to mqtt@'%'", "use mqtt")
 	return s
 }

@@ -8,14 +8,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/lacewing-mqtt/lacewing/internal/testprogram"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // TestPeer exchanges TLV with npm's lwm2m-codec. Floats are left out: it reads none of 8 bytes.
 func TestPeer(t *testing.T) {
-	node := testprogram.Find(t, "node")
+	node := testkit.Program(t, "node")
 	if _, err := os.Stat("../../../../conformance/clients/node_modules/lwm2m-codec"); err != nil {
-		testprogram.Missing(t, "lwm2m-codec")
+		testkit.Missing(t, "lwm2m-codec")
 	}
 	type exchange struct {
 		Path  string          `json:"path"`

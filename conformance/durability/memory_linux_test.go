@@ -24,7 +24,7 @@ func TestStartMemory(t *testing.T) {
 	}
 	defer func() { b.kill() }()
 	if _, err := peak(b); err != nil {
-		t.Skip(err)
+		t.Fatal(err)
 	}
 	errs := make([]error, workers)
 	var tasks sync.WaitGroup
@@ -76,7 +76,7 @@ var highWater = regexp.MustCompile(`VmHWM:\s*(\d+) kB`)
 
 // peak is the most memory that the process of b has had, kB.
 func peak(b *broker) (int, error) {
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", b.process.command.Process.Pid))
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", b.process.Cmd.Process.Pid))
 	if err != nil {
 		return 0, fmt.Errorf("the system does not tell the memory of a process: %w", err)
 	}

@@ -1,0 +1,118 @@
+//go:build integration
+
+package main
+
+import (
+	"os"
+	"os/exec"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/node"
+)
+
+// clusterSection are the commands of the README's section about clusters.
+func clusterSection(t *testing.T) (commands []string) {
+	t.Helper()
+	text, err := os.ReadFile("README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, section, _ := strings.Cut(string(text), "\n## A cluster\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	for line := range strings.Lines(section) {
+		if command, is := strings.CutPrefix(line, "    "); is {
+			commands = append(commands, strings.TrimSpace(command))
+		}
+	}
+	return commands
+}
+
+// TestDevCluster does what the README says about a cluster, word by word but for the ports.
+func TestDevCluster(t *testing.T) {
+	testkit.Program(t, "mosquitto_sub")
+	testkit.Program(t, "mosquitto_pub")
+	commands := clusterSection(t)
+	var subscribe, publish string
+	for _, c := range commands {
+		switch {
+		case strings.HasPrefix(c, "mosquitto_sub "):
+			subscribe = c
+		case strings.HasPrefix(c, "mosquitto_pub "):
+			publish = c
+		}
+	}
+	if commands[0] != "make cluster" || !strings.Contains(subscribe, " -p 1884 ") || !strings.Contains(publish, " -p 1885 ") {
+		t.Fatalf("the README says %q", commands)
+	}
+	if makefile, err := os.ReadFile("Makefile"); err != nil || !strings.Contains(string(makefile), "\ncluster:\n\tgo run . ctl dev cluster ") {
+		t.Errorf("make cluster does not run the command: %v", err)
+	}
+
+	dir := t.TempDir()
+	// A variable that is meant for a node is none of these.
+	p := launch(t, []string{"LACEWING_NODE__NAME=other@127.0.0.1"}, "ctl", "dev", "cluster", "--free-ports", "--dir", dir)
+	port := func(row string) string {
+		return p.say(t, `(?m)^n`+row+`@127\.0\.0\.1 +127\.0\.0\.1:(\d+) `)
+	}
+	second, third := port("2"), port("3")
+	p.say(t, "Ctrl-C ends all")
+
+	sub := exec.Command("sh", "-c", "exec "+strings.Replace(subscribe, "1884", second, 1)+" -C 1 -W 60")
+	got := make(chan string, 1)
+	go func() {
+		out, err := sub.CombinedOutput()
+		if err != nil {
+			out = append(out, err.Error()...)
+		}
+		got <- string(out)
+	}()
+	send := strings.Replace(publish, "1885", third, 1)
+	for arrived := ""; arrived == ""; {
+		if out, err := exec.Command("sh", "-c", send).CombinedOutput(); err != nil {
+			t.Fatalf("%s: %v\n%s", send, err, out)
+		}
+		select {
+		case arrived = <-got: // the first may have been before the subscription
+		case <-time.After(time.Second):
+			continue
+		}
+		if arrived != "hello/world from the third\n" {
+			t.Errorf("%s: got %q", subscribe, arrived)
+		}
+	}
+
+	// The status command of the summary is right, and so is what it says about a node that has ended.
+	c := launch(t, nil, strings.Fields(p.say(t, `(?m)^  \S+ (ctl .*cluster status)$`))...)
+	if code := c.wait(t); code != 0 || strings.Count(c.output(), " running ") != 3 || strings.Count(c.output(), " up") != 2 {
+		t.Errorf("cluster status: %d\n%s%s", code, c.output(), c.Stderr.String())
+	}
+	kill := p.say(t, `(?m)^  (kill -9 \d+) `)
+	if out, err := exec.Command("sh", "-c", kill).CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v\n%s", kill, err, out)
+	}
+	again := p.say(t, `n3 has ended \(signal: killed\); start it again in another terminal with: \S+ (.*)`)
+	n3 := launch(t, nil, strings.Fields(again)...)
+	n3.say(t, "serves")
+	n3.say(t, dashboardAddress)
+	if err := n3.Cmd.Process.Signal(syscall.SIGTERM); err != nil {
+		t.Fatal(err)
+	}
+	n3.wait(t)
+
+	if err := p.Cmd.Process.Signal(os.Interrupt); err != nil {
+		t.Fatal(err)
+	}
+	if code := p.wait(t); code != node.ExitOK {
+		t.Errorf("Ctrl-C: got exit code %d\n%s", code, p.Stderr.String())
+	}
+	if n := strings.Count(p.output(), "msg=stopped"); n != 2 {
+		t.Errorf("%d nodes say that they have stopped, want 2:\n%s", n, p.output())
+	}
+	if strings.Contains(p.output(), "ERROR") {
+		t.Errorf("errors were logged:\n%s", p.output())
+	}
+}

@@ -197,10 +197,7 @@ func (c *Config) Text(name string) string { return c.must(name).shown() }
 // Raw returns any value as it was written in its layer; secrets as stars.
 func (c *Config) Raw(name string) string {
 	e := c.must(name)
-	if e.key.Type == SecretT && e.value.raw != "" {
-		return Stars
-	}
-	return e.value.raw
+	return e.masked(e.value.raw)
 }
 
 // Origin returns the layer that the value came from, and where exactly
@@ -236,7 +233,7 @@ func (c *Config) Instances(pattern string) []string {
 	}
 	for name, e := range c.set {
 		if same(e.key) {
-			found[strings.Split(name, ".")[wild]] = true
+			found[e.key.instanceOf(name)] = true
 		}
 	}
 	out := sortedKeys(found)
@@ -322,11 +319,14 @@ func Diff(from, to *Config) []Change {
 	return out
 }
 
-func (e entry) shown() string {
+func (e entry) shown() string { return e.masked(e.value.text()) }
+
+// masked returns text, which is a form of the entry's value, with stars in place of secrets.
+func (e entry) masked(text string) string {
 	if e.key.Type == SecretT && e.value.raw != "" {
 		return Stars
 	}
-	return e.value.text()
+	return maskURL(text)
 }
 
 func sortedKeys[V any](m map[string]V) []string {

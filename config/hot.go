@@ -135,6 +135,13 @@ func (c *Config) keep(tg target, key, text string) (string, error) {
 	if tg.key.Type == SecretT && text == Stars { // as it was shown: nobody has changed it
 		text = c.resolve(tg).value.raw
 	}
+	if strings.Contains(text, Stars) && strings.Contains(text, "://") && tg.key.Type != SecretT {
+		current := c.resolve(tg).value.raw
+		if text != maskURL(current) { // the stored password must not be sent to another server
+			return "", &Fault{Source: "update", Key: key, Reason: "the URL has changed, so enter its password again in place of " + Stars}
+		}
+		text = current
+	}
 	l := loader{table: c.table, hot: true}
 	unit := l.bareUnit(tg)
 	if text == "" && tg.key.Type.mayBeEmpty() {
@@ -181,9 +188,7 @@ func (c *Config) PluginRows(plugin string) []PluginRow {
 		for _, name := range names {
 			raw := ""
 			if e, ok := c.lookup(name); ok {
-				if raw = e.value.raw; raw != "" && k.Type == SecretT {
-					raw = Stars
-				}
+				raw = e.masked(e.value.raw)
 			}
 			if raw != "" {
 				with = append(with, PluginRow{Key: name, Value: raw, Required: true})

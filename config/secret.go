@@ -71,3 +71,27 @@ func (c *Config) Hide(text string) string {
 	}
 	return text
 }
+
+// Parts of a URL, for maskURL. The last two apply to the text after "://".
+var (
+	urlScheme = regexp.MustCompile(`^["']?[a-zA-Z][a-zA-Z0-9+.-]*://`)
+	// secretOptions include the passwords of a key file and of a proxy in a MongoDB connection string.
+	secretOptions = regexp.MustCompile(`(?i)([?&;](?:\w*password|authMechanismProperties)=)[^&;\s]+`)
+	urlPassword   = regexp.MustCompile(`^([^\s/:\[]*:).+@`)
+	hostAndPort   = regexp.MustCompile(`^[^\s/:]*:\d+[/?,]`)
+)
+
+// maskURL returns a value that is a URL, or a list of URLs, with stars in place of the passwords. The rest stays
+// readable, because operators need to see which server is in use. Other values are returned unchanged.
+func maskURL(text string) string {
+	if !urlScheme.MatchString(text) {
+		return text
+	}
+	parts := strings.SplitAfter(secretOptions.ReplaceAllString(text, "${1}"+Stars), "://")
+	for i, part := range parts[1:] {
+		if !hostAndPort.MatchString(part) {
+			parts[i+1] = urlPassword.ReplaceAllString(part, "${1}"+Stars+"@")
+		}
+	}
+	return strings.Join(parts, "")
+}

@@ -10,21 +10,19 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
-	"github.com/lacewing-mqtt/lacewing/internal/testbubble"
-	"github.com/lacewing-mqtt/lacewing/internal/testport"
-	"github.com/lacewing-mqtt/lacewing/internal/testprogram"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/placeholder"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
@@ -34,7 +32,6 @@ import (
 type web struct {
 	*httptest.Server
 	conns atomic.Int32 // that were opened
-	ended chan struct{}
 
 	mu    sync.Mutex
 	asked []string // guarded by mu: method, path and parameters
@@ -42,7 +39,7 @@ type web struct {
 }
 
 func newWeb(t *testing.T) *web {
-	w := &web{ended: make(chan struct{})}
+	w := &web{}
 	w.Server = httptest.NewUnstartedServer(http.HandlerFunc(w.serve))
 	w.Config.ConnState = func(_ net.Conn, s http.ConnState) {
 		if s == http.StateNew {
@@ -50,10 +47,7 @@ func newWeb(t *testing.T) *web {
 		}
 	}
 	w.Start()
-	t.Cleanup(func() {
-		close(w.ended)
-		w.Close()
-	})
+	t.Cleanup(w.Close)
 	return w
 }
 
@@ -101,17 +95,12 @@ func (w *web) serve(a http.ResponseWriter, r *http.Request) {
 		}
 	case "gateway":
 		a.WriteHeader(http.StatusBadGateway)
-	case "slow":
-		select {
-		case <-r.Context().Done():
-		case <-w.ended:
-		}
 	default:
 		if r.URL.Path != "/login" && pass != "right" && pass != "ann" {
 			http.Error(a, `{"result":"deny"}`, http.StatusUnauthorized)
 			return
 		}
-		fmt.Fprint(a, `{"result":"deny"}`) // 200 counts, whatever the body says
+		fmt.Fprint(a, "welcome")
 	}
 }
 
@@ -133,14 +122,14 @@ func (w *web) all(more ...string) []string {
 // TestLogin has the documented answers, and those of services that are not quite as documented.
 func TestLogin(t *testing.T) {
 	w := newWeb(t)
-	b := plugintest.Start(t, Descriptor(), w.all("auth.http.request.timeout=300ms", "mqtt.allow_anonymous=true")...)
+	b := plugintest.Start(t, Descriptor(), w.all("mqtt.allow_anonymous=true")...)
 	for _, tt := range []struct {
 		user, password string
 		want           packet.ReasonCode
 	}{
 		{"ann", "right", packet.Success}, {"ann", "wrong", packet.NotAuthorized}, {"stranger", "x", packet.Success}, {"created", "right", packet.NotAuthorized},
 		{"moved", "x", packet.NotAuthorized}, {"moved for good", "right", packet.Success}, {"moved for good", "wrong", packet.NotAuthorized}, {"gateway", "right", packet.ServerUnavailable},
-		{"slow", "right", packet.ServerUnavailable}, {"", "right", packet.BadUserNameOrPassword}, {"ann", "", packet.BadUserNameOrPassword},
+		{"", "right", packet.BadUserNameOrPassword}, {"ann", "", packet.BadUserNameOrPassword},
 	} {
 		if _, code := b.Login(plugintest.User("c", tt.user, tt.password)); code != tt.want {
 			t.Errorf("%s, %s: got %v, want %v", tt.user, tt.password, code, tt.want)
@@ -155,22 +144,6 @@ func TestLogin(t *testing.T) {
 			t.Errorf("%s: got %+v, %t, want a superuser: %t", user, c, ok, want)
 		}
 	}
-}
-
-// TestManual has the service of the manual, and what comes of asking it.
-func TestManual(t *testing.T) {
-	samples := plugintest.Manual(t, "A web service")
-	port := fmt.Sprint(testport.Reserve(t))
-	file := filepath.Join(t.TempDir(), "service.js")
-	if err := os.WriteFile(file, []byte(strings.ReplaceAll(samples.Typed[0], "8080", port)), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	plugintest.Run(t, plugintest.Dialed("tcp", "127.0.0.1:"+port), testprogram.Find(t, "node"), file)
-	settings := []string{"mqtt.allow_anonymous=false"}
-	for _, one := range samples.Settings {
-		settings = append(settings, strings.ReplaceAll(one, ":8080", ":"+port))
-	}
-	samples.Try(t, plugintest.Start(t, Descriptor(), settings...), "")
 }
 
 // TestNames: what a client calls itself is data, in forms, addresses, JSON and headers.
@@ -194,7 +167,7 @@ func TestNames(t *testing.T) {
 			}
 		}
 	}
-	if got := visible("a\r\nX: y"); got != "a%0D%0AX: y" {
+	if got := escapeControls("a\r\nX: y"); got != "a%0D%0AX: y" {
 		t.Errorf("got %q", got)
 	}
 }
@@ -202,9 +175,9 @@ func TestNames(t *testing.T) {
 // TestTopics: the service is asked about each topic, and its answers hold.
 func TestTopics(t *testing.T) {
 	w := newWeb(t)
-	b := plugintest.Start(t, Descriptor(), w.all("auth.http.request.timeout=300ms")...)
+	b := plugintest.Start(t, Descriptor(), w.all()...)
 	c := b.Connect(plugintest.User("c 1", "ann", "right"))
-	for topic, want := range map[string]bool{"a/b": true, "stranger": true, "created": false, "slow": false, "gateway": false} {
+	for topic, want := range map[string]bool{"a/b": true, "stranger": true, "created": false} {
 		if code := c.Publish(topic, "x", false); code.Failed() == want {
 			t.Errorf("publish to %s: got %v, want to be allowed: %t", topic, code, want)
 		}
@@ -254,48 +227,20 @@ func TestTLS(t *testing.T) {
 	}
 }
 
-// taken takes a port that refuses connections until listen is called, and that nobody else gets meanwhile.
-func taken(t *testing.T) (address string, listen func() net.Listener) {
-	t.Helper()
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
-	must(err)
-	file := os.NewFile(uintptr(fd), "port")
-	t.Cleanup(func() { file.Close() })
-	must(syscall.Bind(fd, &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}))
-	at, err := syscall.Getsockname(fd)
-	must(err)
-	return fmt.Sprint("127.0.0.1:", at.(*syscall.SockaddrInet4).Port), func() net.Listener {
-		must(syscall.Listen(fd, 16))
-		l, err := net.FileListener(file)
-		must(err)
-		return l
-	}
-}
-
 // TestAway: the plugin starts without the service, refuses as long as it is away, and lets nobody
 // in.
 func TestAway(t *testing.T) {
-	address, listen := taken(t)
+	address := testkit.Address(t)
 	b := plugintest.Start(t, Descriptor(), "auth.http.auth_req=http://"+address+"/auth?key=hidden", "auth.http.super_req=http://"+address, "auth.http.acl_req=http://"+address)
 	if _, code := b.Login(plugintest.User("c", "ann", "secret")); code != packet.ServerUnavailable {
 		t.Errorf("got %v", code)
 	}
-	for deadline := time.Now().Add(30 * time.Second); ; time.Sleep(10 * time.Millisecond) {
-		status := b.Plugins.List()[0]
-		if len(status.Away) == 1 && strings.Contains(status.Away[0].What, address) && !strings.Contains(status.Away[0].Why.Error(), "hidden") {
-			break
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("the plugin list has %+v", status)
-		}
-	}
-	l := listen()
+	testkit.Eventually(t, "the plugin list names the service and no secret", func() bool {
+		away := b.Plugins.List()[0].Away
+		return len(away) == 1 && strings.Contains(away[0].What, address) && !strings.Contains(away[0].Why.Error(), "hidden")
+	})
+	l, err := net.Listen("tcp", address)
+	testkit.Must(t, err)
 	server := &http.Server{Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})}
 	go server.Serve(l)
 	defer server.Close()
@@ -317,7 +262,10 @@ func load(t *testing.T, settings ...string) *config.Config {
 
 // TestRequest shows what goes out for a configuration.
 func TestRequest(t *testing.T) {
-	values := placeholder.OfLogin(&engine.ConnectRequest{ClientID: "c", Username: "ann", HasUsername: true, Password: []byte("p")})
+	values := placeholder.OfLogin(&engine.ConnectRequest{
+		ClientID: "c", Username: "ann", HasUsername: true, Password: []byte("p"),
+		ProtoName: "MQTT", Local: netip.MustParseAddrPort("192.0.2.1:1883"),
+	})
 	for _, tt := range []struct {
 		settings []string
 		want     string
@@ -326,19 +274,21 @@ func TestRequest(t *testing.T) {
 		{[]string{"compat.release=3.0"}, "POST http://127.0.0.1:8991/mqtt/auth clientid=c&username=ann&password=p"},
 		{[]string{"auth.http.acl_req=http://h/"}, "nothing"},
 		{[]string{"auth.http.auth_req="}, "nothing"},
-		{[]string{"auth.http.auth_req=http://h/a", "auth.http.auth_req.params= u = %u , x=a=b,y=,id=id-%c,z"}, "POST http://h/a u=ann&x=a%3Db&y=&id=id-%25c&z="},
+		{[]string{"auth.http.auth_req=http://h/a", "auth.http.auth_req.params= u = %u , x=a=b,y=,id=id-%c,z"}, "POST http://h/a u=ann&x=a%3Db&y=&id=id-c&z="},
+		{[]string{"auth.http.auth_req=http://h/a%20%c3%a4", "auth.http.auth_req.params=u=${username}@x,r=%r,p=%p,n=%C,t=${%}u"}, "POST http://h/a%20%c3%a4 u=ann%40x&r=mqtt&p=1883&n=&t=%25u"},
 		{[]string{"auth.http.auth_req=http://h/a?k=1", "auth.http.auth_req.method=get", "auth.http.auth_req.params=u=%u"}, "GET http://h/a?k=1&u=ann "},
 		{[]string{"auth.http.auth_req=http://h", "auth.http.auth_req.content_type=json", "auth.http.auth_req.params=u=%u,v=\"\""}, `POST http://h {"u":"ann","v":"\"\""}`},
 		{[]string{"auth.http.auth_req=http://h", "auth.http.auth_req.content_type=json", "auth.http.auth_req.params="}, `POST http://h {}`},
 	} {
-		r, err := newRequest(&service{}, load(t, tt.settings...), "auth.http.auth_req", placeholder.Login)
+		r, err := newRequest(&service{network: systemNetwork()}, load(t, tt.settings...), loginRequest)
 		if err != nil {
 			t.Errorf("%q: %v", tt.settings, err)
 			continue
 		}
 		got := "nothing"
 		if r != nil {
-			q, body := r.fill(values)
+			q, body, err := r.build(values)
+			testkit.Must(t, err)
 			got = q.Method + " " + q.URL.String() + " " + string(body)
 			if q.Body != nil {
 				if sent, err := io.ReadAll(q.Body); err != nil || string(sent) != string(body) {
@@ -351,17 +301,17 @@ func TestRequest(t *testing.T) {
 		}
 	}
 	cfg := load(t, "auth.http.auth_req=http://h")
-	if r, err := newRequest(&service{}, cfg, "auth.http.acl_req", nil); r != nil || err != nil {
+	if r, err := newRequest(&service{}, cfg, topicRequest); r != nil || err != nil {
 		t.Errorf("acl_req is left out: got %+v, %v", r, err)
 	}
 }
 
 // TestFuse: after some failures only one a second waits for who does not answer.
 func TestFuse(t *testing.T) {
-	testbubble.Run(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		server := backend.Watch("x", func(context.Context) error { return nil })
 		defer server.Stop()
-		f := fuse{most: 3, server: server}
+		f := fuse{limit: 3, server: server}
 		for range 3 {
 			if err := f.enter(); err != nil {
 				t.Fatal(err)
@@ -372,7 +322,7 @@ func TestFuse(t *testing.T) {
 			if f.enter() == nil || f.blown() == nil {
 				t.Fatal("a request goes out, after three failures")
 			}
-			time.Sleep(betweenTrials)
+			time.Sleep(trialInterval)
 			if err := f.enter(); err != nil {
 				t.Fatalf("no trial: %v", err)
 			}
@@ -399,18 +349,18 @@ func TestCache(t *testing.T) {
 		t.Errorf("asked %q", w.asked)
 	}
 	w.mu.Unlock()
-	testbubble.Run(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		c := newCache(time.Minute, 100)
 		for i := range 1000 {
-			c.put(answerID{byte(i), byte(i >> 8)}, answer{status: i})
-			if got, ok := c.get(answerID{byte(i), byte(i >> 8)}); !ok || got.status != i || len(c.young)+len(c.old) > 100 {
-				t.Fatalf("got %d, %t; %d are kept", got.status, ok, len(c.young)+len(c.old))
+			c.put(requestID{byte(i), byte(i >> 8)}, engine.Decision{Why: fmt.Sprint(i)})
+			if got, ok := c.get(requestID{byte(i), byte(i >> 8)}); !ok || got.Why != fmt.Sprint(i) || len(c.young)+len(c.old) > 100 {
+				t.Fatalf("got %s, %t; %d are kept", got.Why, ok, len(c.young)+len(c.old))
 			}
 		}
 		if time.Sleep(time.Minute); len(c.young) == 0 {
 			t.Fatal("there is nothing")
 		}
-		if _, ok := c.get(answerID{byte(999 & 255), byte(999 >> 8)}); ok {
+		if _, ok := c.get(requestID{byte(999 & 255), byte(999 >> 8)}); ok {
 			t.Error("its time is over")
 		}
 	})

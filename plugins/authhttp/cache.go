@@ -5,38 +5,42 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"net/http"
-	"strconv"
 	"sync"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
 )
 
-// cache keeps answers for some time. It is two maps: when the young one is half of what may be
-// kept it becomes the old one, whose answers go.
+// maxCachedBody is the largest response, in bytes, whose rules or attributes are cached.
+const maxCachedBody = 4 << 10
+
+// cache holds decisions for a limited time. It has two generations: when the young one reaches
+// half of the size, it replaces the old one.
 type cache struct {
 	ttl  time.Duration
 	half int
-	salt [32]byte // what is kept of a password is of no use elsewhere
+	salt [32]byte // makes the digest of a password useless elsewhere
 
 	mu         sync.Mutex
-	young, old map[answerID]cached // guarded by mu
+	young, old map[requestID]cached // guarded by mu
 }
 
-// answerID stands for all of a request.
-type answerID [sha256.Size]byte
+// requestID is the digest of a whole request.
+type requestID [sha256.Size]byte
 
 type cached struct {
-	answer
-	until time.Time
+	decision engine.Decision
+	expires  time.Time
 }
 
 func newCache(ttl time.Duration, size int) *cache {
-	c := &cache{ttl: ttl, half: size / 2, young: map[answerID]cached{}}
+	c := &cache{ttl: ttl, half: size / 2, young: map[requestID]cached{}}
 	rand.Read(c.salt[:]) // never fails: crypto/rand ends the program instead
 	return c
 }
 
-// id is that of a request, whose answer may have more in it if it grants.
-func (c *cache) id(q *http.Request, body []byte, grants bool) (id answerID) {
+// id includes the kind of the request, because the same response means something else for each.
+func (c *cache) id(kind requestKind, q *http.Request, body []byte) (id requestID) {
 	h := sha256.New()
 	add := func(b []byte) {
 		var n [8]byte
@@ -45,36 +49,30 @@ func (c *cache) id(q *http.Request, body []byte, grants bool) (id answerID) {
 		h.Write(b)
 	}
 	add(c.salt[:])
-	add(strconv.AppendBool(nil, grants))
+	add([]byte{byte(kind)})
 	add([]byte(q.Method))
 	add([]byte(q.URL.String()))
 	add(body)
-	_ = q.Header.WriteSubset(h, nil) // sorted; a hash has no error
+	_ = q.Header.WriteSubset(h, nil) // sorted; writing to a hash never fails
 	h.Sum(id[:0])
 	return id
 }
 
-func (c *cache) get(id answerID) (answer, bool) {
+func (c *cache) get(id requestID) (engine.Decision, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	a, ok := c.young[id]
+	entry, ok := c.young[id]
 	if !ok {
-		a, ok = c.old[id]
+		entry, ok = c.old[id]
 	}
-	return a.answer, ok && time.Now().Before(a.until)
+	return entry.decision, ok && time.Now().Before(entry.expires)
 }
 
-// maxKept is the longest body that is kept, bytes: all that are may be as long.
-const maxKept = 4 << 10
-
-func (c *cache) put(id answerID, a answer) {
-	if len(a.body) > maxKept {
-		return
-	}
+func (c *cache) put(id requestID, d engine.Decision) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.young) >= c.half {
-		c.old, c.young = c.young, map[answerID]cached{}
+		c.old, c.young = c.young, map[requestID]cached{}
 	}
-	c.young[id] = cached{a, time.Now().Add(c.ttl)}
+	c.young[id] = cached{d, time.Now().Add(c.ttl)}
 }

@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 )
@@ -33,12 +32,12 @@ func TestGranted(t *testing.T) {
 		want   packet.ReasonCode
 		may    string // of a/c, b/c and dev/ann/x
 	}{
-		{plugintest.Manual(t, "A web service").Typed[1], packet.Success, "dev/ann/x"},
+		{plugintest.ManualPage(t, "auth-http.md", "Rights in the login response").Typed[0], packet.Success, "dev/ann/x"},
 		{`{"result":"allow"}`, packet.Success, ""},
 		{`{"result":"allow","is_superuser":true}`, packet.Success, "a/c b/c dev/ann/x"},
 		{`{"result":"allow","acl":[{"permission":"allow","action":"publish","topic":"a/${clientid}"}]}`, packet.Success, "a/c"},
 		{`{"result":"allow","acl":{"all":["b/#"]},"expire_at":4000000000,"client_attrs":{"site":"north"}}`, packet.Success, "b/c"},
-		{`{"result":"allow","acl":[],"pad":"` + strings.Repeat("x", maxKept) + `"}`, packet.Success, ""},
+		{`{"result":"allow","acl":[],"pad":"` + strings.Repeat("x", maxCachedBody) + `"}`, packet.Success, ""},
 		{`{"result":"allow","expire_at":1000000000}`, packet.NotAuthorized, ""},
 		{`{"result":"deny","is_superuser":true}`, packet.NotAuthorized, ""},
 		{`{"result":"ignore"}`, packet.NotAuthorized, ""}, // there is nobody else
@@ -49,7 +48,14 @@ func TestGranted(t *testing.T) {
 		{`{"result":"allow","is_superuser":"false"}`, packet.ServerUnavailable, ""},
 		{`{"result":"allow","acl":[{"permission":"deny","topic":"a/#","qos":[1]}]}`, packet.ServerUnavailable, ""},
 		{`{"result":"allow","acl":"all"}`, packet.ServerUnavailable, ""},
+		{`{"result":"allow","acl":[{"permission":"deny","topic":"${nonsense}/#"},{"permission":"allow","topic":"#"}]}`, packet.ServerUnavailable, ""},
+		{
+			`{"result":"allow","client_attrs":{"site":"b"},"acl":[{"permission":"deny","topic":"${client_attrs.site}/#"},` +
+				`{"permission":"deny","topic":"dev/${username}/#"},{"permission":"allow","topic":"#"}]}`,
+			packet.Success, "a/c",
+		},
 	} {
+		asked.Store(0)
 		for range 2 { // the second time from the cache
 			c, code := b.Login(plugintest.User("c", "ann", tt.answer))
 			if code != tt.want {
@@ -68,18 +74,12 @@ func TestGranted(t *testing.T) {
 				t.Errorf("%.80s: may publish to %q, want %q", tt.answer, got, tt.may)
 			}
 		}
+		if cached, want := asked.Load() == 1, tt.want != packet.ServerUnavailable && len(tt.answer) <= maxCachedBody; cached != want {
+			t.Errorf("%.80s: cached is %t, want %t", tt.answer, cached, want)
+		}
 	}
-	if n := asked.Load(); n != 17 {
-		t.Errorf("asked %d times: a long answer is not kept, all others are", n)
-	}
-	if d, err := granted(answer{status: http.StatusNoContent}); d.Result != engine.Allow || err != nil {
-		t.Errorf("204: got %v, %v", d.Result, err)
-	}
-	d, err := granted(answer{status: http.StatusOK, body: []byte(`{"result":"allow","expire_at":4000000000,"client_attrs":{"site":"north"}}`)})
+	d, err := readGrants(`{"result":"allow","expire_at":4000000000,"client_attrs":{"site":"north"}}`)
 	if site, _ := d.Attributes.Get("site"); err != nil || !d.Until.Equal(time.Unix(4e9, 0)) || site != "north" {
 		t.Errorf("got %+v, %v", d, err)
-	}
-	if _, code := plugintest.Start(t, Descriptor(), settings[0]).Login(plugintest.User("c", "ann", `{"result":"deny"}`)); code != packet.Success {
-		t.Errorf("the status decides unless something else is set: got %v", code)
 	}
 }

@@ -8,191 +8,279 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
+	"unicode/utf8"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/placeholder"
 )
 
-// request is one of the questions of the configuration.
+type requestKind uint8
+
+const (
+	loginRequest requestKind = iota
+	superuserRequest
+	topicRequest
+)
+
+var requestKeys = [...]string{loginRequest: "auth.http.auth_req", superuserRequest: "auth.http.super_req", topicRequest: "auth.http.acl_req"}
+
+// request is one of the three configured requests.
 type request struct {
-	s       *service
-	method  string
-	url     *url.URL
-	shown   string // url without what may be secret
-	json    bool   // the body is JSON, and not a form
-	params  []param
-	headers []header
-	example bool // its address is the one of EMQ's file: nobody may be there, and that is no trouble
-	grants  bool // the answer is an object that says more than yes or no
-	fuse    fuse
+	service    *service
+	kind       requestKind
+	key        string
+	method     string
+	url        *url.URL
+	proxy      *url.URL // nil: direct
+	shown      string   // url without the parts that may be secret
+	jsonBody   bool
+	jsonAnswer bool
+	params     []field
+	headers    []field
+	fuse       fuse
+
+	isExample   bool        // see isExample
+	hasAnswered atomic.Bool // since the plugin started
 }
 
-type param struct {
-	name, value string
-	filled      bool // value is a placeholder
-}
-
-type header struct {
+// field is a parameter or a header.
+type field struct {
 	name  string
 	value placeholder.Text
 }
 
-// newRequest reads the keys that begin with key; known are the placeholders. It gives nil where
-// nobody is to be asked.
-func newRequest(s *service, cfg *config.Config, key string, known []string) (*request, error) {
+// newRequest reads the keys of one request. It returns nil if the request is turned off.
+func newRequest(s *service, cfg *config.Config, kind requestKind) (*request, error) {
+	key := requestKeys[kind]
 	if cfg.String(key) == "" {
 		return nil, nil
 	}
-	u, err := parseAddress(cfg.String(key))
+	u, err := parseURL(cfg.String(key))
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", key, err)
+		return nil, fmt.Errorf("%s %w", key, err)
 	}
-	bare := *u
-	bare.RawQuery = ""
+	method := strings.ToUpper(cmp.Or(cfg.String(key+".method"), "post"))
 	r := &request{
-		s: s, url: u, shown: bare.Redacted(), json: cfg.String(key+".content_type") == "json",
-		method: strings.ToUpper(cmp.Or(cfg.String(key+".method"), "post")), fuse: fuse{most: s.maxFailures}, example: example(cfg, key),
+		service: s, kind: kind, key: key, method: method, url: u, shown: backend.PublicURL(u),
+		jsonBody:   method != http.MethodGet && cfg.String(key+".content_type") == "json",
+		jsonAnswer: cmp.Or(cfg.String(key+".answer"), cfg.String("auth.http.auth_req.answer")) == "json",
+		fuse:       fuse{limit: s.maxFailures}, isExample: isExample(cfg, key, u),
 	}
-	for pair := range strings.SplitSeq(cfg.String(key+".params"), ",") {
-		name, value, _ := strings.Cut(pair, "=")
-		if name, value = strings.TrimSpace(name), strings.TrimSpace(value); name != "" {
-			r.params = append(r.params, param{name, value, isPlaceholder(value, known)})
-		}
+	if r.proxy, err = s.network.proxy(&http.Request{URL: u}); err != nil {
+		return nil, fmt.Errorf("proxy for %s: %w", key, err)
 	}
-	for _, name := range cfg.Instances("auth.http.header.$name") {
-		if text := cfg.Secret("auth.http.header." + name).Reveal(); text != "" {
-			r.headers = append(r.headers, header{name, placeholder.Parse(text, known)})
-		}
+	known := placeholder.Login
+	if kind == topicRequest {
+		known = placeholder.Topic
+	}
+	if r.params, err = parseParams(cfg.String(key+".params"), known); err != nil {
+		return nil, fmt.Errorf("%s.params: %w", key, err)
+	}
+	if r.headers, err = readHeaders(cfg); err != nil {
+		return nil, err
 	}
 	s.requests = append(s.requests, r)
 	return r, nil
 }
 
-// example reports whether somebody has set the address for logins and left that of key as EMQ's file has it. Variables of
-// its images do so.
-func example(cfg *config.Config, key string) bool {
-	login, _ := cfg.Origin("auth.http.auth_req")
-	this, _ := cfg.Origin(key)
-	return login != config.OriginDefault && this == config.OriginDefault
+// isExample reports whether a request still has the sample URL of EMQ's file while logins go to
+// another server. The environment variables of EMQ's images leave it so, and usually nothing
+// listens there.
+func isExample(cfg *config.Config, key string, u *url.URL) bool {
+	if origin, _ := cfg.Origin(key); origin != config.OriginDefault {
+		return false
+	}
+	login, err := parseURL(cfg.String(requestKeys[loginRequest]))
+	if err != nil {
+		return true // logins are turned off
+	}
+	isLocal := login.Hostname() == "localhost" || net.ParseIP(login.Hostname()).IsLoopback()
+	return !isLocal || login.Port() != u.Port()
 }
 
-// isPlaceholder reports whether all of a value is one: 100%c is a text.
-func isPlaceholder(value string, known []string) bool {
-	return slices.Contains(known, value) || slices.Contains(known, "%{") && strings.HasPrefix(value, "%{") && strings.IndexByte(value, '}') == len(value)-1
+func parseParams(text string, known []string) (params []field, err error) {
+	for pair := range strings.SplitSeq(text, ",") {
+		name, value, _ := strings.Cut(pair, "=")
+		name, value = strings.TrimSpace(name), strings.TrimSpace(value)
+		if name == "" && value == "" {
+			continue
+		}
+		if name == "" || placeholderStart.MatchString(name) {
+			return nil, errors.New("every parameter needs a name without placeholders, as in username=%u")
+		}
+		compiled, err := placeholder.Compile(value, known)
+		if err != nil {
+			return nil, fmt.Errorf("parameter %s: %w", name, err)
+		}
+		params = append(params, field{name, compiled})
+	}
+	return params, nil
 }
 
-func parseAddress(text string) (*url.URL, error) {
+// readHeaders reads the headers, which all requests share. They may use the placeholders of any
+// request.
+func readHeaders(cfg *config.Config) (headers []field, err error) {
+	for _, name := range cfg.Instances("auth.http.header.$name") {
+		key := "auth.http.header." + name
+		text := cfg.Secret(key).Reveal()
+		// The transport decompresses a response only if it has set Accept-Encoding itself.
+		if text == "" || strings.EqualFold(name, "Accept-Encoding") {
+			continue
+		}
+		value, err := placeholder.Compile(text, slices.Concat(placeholder.Login, placeholder.Topic))
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", key, err)
+		}
+		headers = append(headers, field{name, value})
+	}
+	return headers, nil
+}
+
+// placeholderStart matches the start of a placeholder, and no percent-encoded byte.
+var placeholderStart = regexp.MustCompile(`[$%]\{|%[g-zG-Z]|%[a-fA-F]([^0-9a-fA-F]|$)`)
+
+// parseURL returns errors that do not quote the URL, because it may hold a password.
+func parseURL(text string) (*url.URL, error) {
+	if placeholderStart.MatchString(text) {
+		return nil, errors.New("has a placeholder, which a URL cannot have: move it to the params key, or percent-encode a literal $ or %")
+	}
 	u, err := url.Parse(text)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" {
-		return nil, errors.New("that is no address of a web service") // the error of url has the address, which may have a password
+		return nil, errors.New("is not an HTTP URL such as http://127.0.0.1:8991/mqtt/auth")
 	}
 	u.Fragment = ""
 	return u, nil
 }
 
-// answer is what a service says.
-type answer struct {
-	status int    // of HTTP, or ignores
-	body   []byte // for a request that grants; nil for the others
+// uses reports whether the request sends the value of a placeholder.
+func (r *request) uses(name string) bool {
+	has := func(f field) bool { return f.value.Uses(name) }
+	return slices.ContainsFunc(r.params, has) || slices.ContainsFunc(r.headers, has)
 }
 
-// ignores stands for the answer 200 that leaves the decision to others.
-const ignores = -1
-
-// maxAnswer is the most that is read of an answer, bytes, so that its connection can be used again.
-const maxAnswer = 64 << 10
-
-// ask gives the answer for one client. An error says that there is none.
-func (r *request) ask(ctx context.Context, values placeholder.Values) (a answer, err error) {
-	q, body := r.fill(values)
-	var id answerID
-	if r.s.cache != nil {
-		id = r.s.cache.id(q, body, r.grants)
-		if a, ok := r.s.cache.get(id); ok {
-			return a, nil
+// ask returns the service's decision about one client. An error means that there is none.
+func (r *request) ask(ctx context.Context, values placeholder.Values) (engine.Decision, error) {
+	q, body, err := r.build(values)
+	if err != nil {
+		r.service.log.Error("client denied: its data cannot be sent to the HTTP service", err, "key", r.key)
+		return backend.Refused(err.Error()), nil
+	}
+	cache := r.service.cache
+	var id requestID
+	if cache != nil {
+		id = cache.id(r.kind, q, body)
+		if d, ok := cache.get(id); ok {
+			return d, nil
 		}
 	}
+	a, err := r.send(ctx, q)
+	if err != nil {
+		if r.isExample && !r.hasAnswered.Load() && backend.IsUnreachable(err) {
+			return engine.Decision{}, nil
+		}
+		return engine.Decision{}, err
+	}
+	d, err := r.interpret(a)
+	if err == nil && cache != nil && (len(a.body) <= maxCachedBody || d.Rules == nil && d.Attributes == nil) {
+		cache.put(id, d)
+	}
+	return d, err
+}
+
+// send returns the response to q. A status that says nothing about the client is an error.
+func (r *request) send(ctx context.Context, q *http.Request) (response, error) {
 	if err := r.fuse.enter(); err != nil {
-		return a, err
+		return response{}, err
 	}
-	a, err = r.s.send(ctx, q)
-	if !r.grants {
-		a.body = nil
-	}
-	if err == nil || !left(ctx) {
+	a, err := r.service.send(ctx, q)
+	switch {
+	case a.status >= http.StatusBadGateway && a.status <= http.StatusGatewayTimeout:
+		r.fuse.leave(err)
+	case a.status != 0: // one client's 500 must not hold back the requests of the others
+		r.fuse.leave(nil)
+	case !errors.Is(context.Cause(ctx), context.Canceled):
 		r.fuse.leave(err)
 	}
-	if err == nil && r.s.cache != nil {
-		r.s.cache.put(id, a)
+	if a.status != 0 && r.isExample {
+		r.hasAnswered.Store(true)
 	}
 	return a, err
 }
 
-// fill makes the request for one client. Names are values in it, whatever is in them.
-func (r *request) fill(values placeholder.Values) (*http.Request, []byte) {
-	var text bytes.Buffer
-	for i, p := range r.params {
-		value := p.value
-		if p.filled {
-			value, _ = values(p.value)
-		}
-		switch {
-		case r.json && r.method != http.MethodGet:
-			text.WriteString(map[bool]string{true: "{", false: ","}[i == 0])
-			text.Write(quote(p.name))
-			text.WriteByte(':')
-			text.Write(quote(value))
-		default:
-			if i > 0 {
-				text.WriteByte('&')
-			}
-			text.WriteString(url.QueryEscape(p.name) + "=" + url.QueryEscape(value))
-		}
+// build makes the HTTP request for one client, and returns its body too.
+func (r *request) build(values placeholder.Values) (*http.Request, []byte, error) {
+	body, err := r.encodeParams(values)
+	if err != nil {
+		return nil, nil, err
 	}
 	u := *r.url
 	q := &http.Request{
 		Method: r.method, URL: &u, Host: u.Host,
-		// An empty one has a request repeated whose connection turns out to be closed already, and is not sent.
+		// This header is not sent. It lets the transport repeat the request if an idle connection turns out to be closed.
 		Header: http.Header{"Idempotency-Key": nil},
 	}
 	if r.method == http.MethodGet {
-		if u.RawQuery != "" && text.Len() > 0 {
+		if u.RawQuery != "" && len(body) > 0 {
 			u.RawQuery += "&"
 		}
-		u.RawQuery += text.String()
-		text.Reset()
+		u.RawQuery += string(body)
+		body = nil
 	} else {
 		q.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-		if r.json {
+		if r.jsonBody {
 			q.Header.Set("Content-Type", "application/json")
-			text.WriteString(map[bool]string{true: "{}", false: "}"}[len(r.params) == 0])
 		}
-		q.ContentLength = int64(text.Len())
-		q.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(text.Bytes())), nil }
-		q.Body, _ = q.GetBody() // it has no error
+		q.ContentLength = int64(len(body))
+		q.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(body)), nil }
+		q.Body, _ = q.GetBody() // never fails
 	}
 	for _, h := range r.headers {
-		if value, ok := h.value.Fill(values, visible); ok {
+		if value, ok := h.value.Fill(values, escapeControls); ok {
 			q.Header.Set(h.name, value)
 			if http.CanonicalHeaderKey(h.name) == "Host" {
 				q.Host = value
 			}
 		}
 	}
-	return q, text.Bytes()
+	return q, body, nil
 }
 
-func quote(s string) []byte {
-	b, _ := json.Marshal(s) // a string has no error
-	return b
+// encodeParams returns the parameters as a form or a JSON object. A value that the client lacks is
+// empty.
+func (r *request) encodeParams(values placeholder.Values) ([]byte, error) {
+	pairs := make([]string, len(r.params))
+	for i, p := range r.params {
+		switch value := p.value.FillMissing(values, nil, ""); {
+		case !r.jsonBody:
+			pairs[i] = url.QueryEscape(p.name) + "=" + url.QueryEscape(value)
+		case utf8.ValidString(value):
+			pairs[i] = quote(p.name) + ":" + quote(value)
+		default: // JSON would turn different passwords into the same text
+			return nil, fmt.Errorf("parameter %s is not valid UTF-8, which JSON requires: content_type = x-www-form-urlencoded can carry any bytes", p.name)
+		}
+	}
+	if r.jsonBody {
+		return []byte("{" + strings.Join(pairs, ",") + "}"), nil
+	}
+	return []byte(strings.Join(pairs, "&")), nil
 }
 
-// visible writes what no header may have as %0A: a name never ends a header.
-func visible(s string) string {
+func quote(s string) string {
+	b, _ := json.Marshal(s) // never fails for a string
+	return string(b)
+}
+
+// escapeControls percent-encodes control characters, so that a value cannot end its header.
+func escapeControls(s string) string {
 	var b strings.Builder
 	for i := range len(s) {
 		if s[i] < ' ' || s[i] == 0x7F {
@@ -202,9 +290,4 @@ func visible(s string) string {
 		}
 	}
 	return b.String()
-}
-
-// left reports whether nobody wants an answer any more: the client has gone.
-func left(ctx context.Context) bool {
-	return ctx.Err() != nil && context.Cause(ctx) == context.Canceled
 }

@@ -1,16 +1,17 @@
 package authhttp
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/url"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
@@ -18,105 +19,145 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
 )
 
-// service is what all requests have in common.
+// network is how the plugin reaches servers. Tests replace it.
+type network struct {
+	dial  func(ctx context.Context, network, address string) (net.Conn, error)
+	proxy func(*http.Request) (*url.URL, error)
+}
+
+func systemNetwork() network { return network{new(net.Dialer).DialContext, http.ProxyFromEnvironment} }
+
+// service is what all requests share.
 type service struct {
+	network     network
+	log         *backend.Seldom
+	transport   *http.Transport
 	client      *http.Client
-	timeout     time.Duration // 0: as long as its context
+	timeout     time.Duration // 0: the context's deadline applies
 	maxFailures int
 	cache       *cache // nil: none
 
 	requests []*request
-	servers  map[string]*backend.Server // by host and port
+	servers  map[string]*backend.Server // by name
 }
 
-func newService(cfg *config.Config) (*service, error) {
+func newService(cfg *config.Config, log *slog.Logger, n network) (*service, error) {
 	tls, err := backend.TLS(cfg, "auth.http.ssl")
 	if err != nil {
 		return nil, err
 	}
-	idle := 3 * cfg.Int("auth.http.pool_size") // a login has two requests, and topics have a pool of their own
+	dial := n.dial
+	if timeout := cfg.Duration("auth.http.request.connect_timeout"); timeout > 0 {
+		dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+			ctx, cancel := context.WithTimeout(ctx, timeout)
+			defer cancel()
+			return n.dial(ctx, network, address)
+		}
+	}
+	idle := 3 * cfg.Int("auth.http.pool_size") // a login has two requests, and topics have their own pool
 	s := &service{
-		timeout: cfg.Duration("auth.http.request.timeout"), maxFailures: cfg.Int("auth.http.max_failures"),
-		client: &http.Client{
-			CheckRedirect: backend.Follow,
-			Transport: &http.Transport{
-				DialContext: (&net.Dialer{Timeout: cfg.Duration("auth.http.request.connect_timeout")}).DialContext, TLSClientConfig: tls,
-				ForceAttemptHTTP2: true, MaxIdleConns: idle, MaxIdleConnsPerHost: idle, IdleConnTimeout: time.Minute,
-			},
+		network: n, log: backend.NewSeldom(log, cfg), timeout: cfg.Duration("auth.http.request.timeout"), maxFailures: cfg.Int("auth.http.max_failures"),
+		transport: &http.Transport{
+			DialContext: dial, Proxy: n.proxy, TLSClientConfig: tls,
+			ForceAttemptHTTP2: true, MaxIdleConns: idle, MaxIdleConnsPerHost: idle, IdleConnTimeout: time.Minute,
 		},
 	}
+	s.client = &http.Client{CheckRedirect: backend.Follow, Transport: s.transport}
 	if ttl := cfg.Duration("auth.http.cache.ttl"); ttl > 0 {
 		s.cache = newCache(ttl, cfg.Int("auth.http.cache.size"))
 	}
 	return s, nil
 }
 
-// unchecked reports whether TLS protects from listeners only.
-func (s *service) unchecked() bool {
-	t := s.client.Transport.(*http.Transport).TLSClientConfig
+// isUnverified reports whether a request uses HTTPS and accepts any certificate.
+func (s *service) isUnverified() bool {
+	t := s.transport.TLSClientConfig
 	return t.InsecureSkipVerify && t.VerifyConnection == nil && slices.ContainsFunc(s.requests, func(r *request) bool { return r.url.Scheme == "https" })
 }
 
-// send gives the answer to q. A gateway that has nobody to ask is no answer.
-func (s *service) send(ctx context.Context, q *http.Request) (answer, error) {
+// response is what the service sent.
+type response struct {
+	status     int    // 0: no response
+	body       []byte // only with status 200
+	redirected bool
+}
+
+// maxBody is the largest response body in bytes.
+const maxBody = 1 << 20
+
+// send returns the response to q. The status is set even if there is an error about the response.
+func (s *service) send(ctx context.Context, q *http.Request) (response, error) {
 	if s.timeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, s.timeout)
 		defer cancel()
 	}
-	var none answer
-	a, err := s.client.Do(q.WithContext(ctx))
-	if err != nil {
-		if u, ok := errors.AsType[*url.Error](err); ok { // its text has the address, and that the password
-			err = u.Err
-		}
-		return none, err
+	got, err := s.client.Do(q.WithContext(ctx))
+	if u, ok := errors.AsType[*url.Error](err); ok { // its text has the URL, which may have the password
+		err = u.Err
 	}
-	defer a.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(a.Body, maxAnswer))
-	switch {
+	if got == nil {
+		return response{}, err
+	}
+	defer got.Body.Close()
+	a := response{status: got.StatusCode, redirected: got.Request.Response != nil}
+	if err != nil { // a redirect that must not be followed
+		return a, err
+	}
+	body, err := io.ReadAll(io.LimitReader(got.Body, maxBody+1)) // with any status, so that the connection can be reused
+	switch encoding := got.Header.Get("Content-Encoding"); {
+	case isFailure(a.status):
+		return a, statusError(a.status)
+	case a.status != http.StatusOK:
+		return a, nil
 	case err != nil:
-		return none, fmt.Errorf("read the answer: %w", err)
-	case a.StatusCode == http.StatusBadGateway || a.StatusCode == http.StatusServiceUnavailable || a.StatusCode == http.StatusGatewayTimeout:
-		return none, fmt.Errorf("the answer is %d %s", a.StatusCode, http.StatusText(a.StatusCode))
-	case a.StatusCode == http.StatusOK && strings.TrimSpace(string(body)) == "ignore":
-		return answer{status: ignores}, nil
+		return a, fmt.Errorf("read the response: %v", err) // not wrapped: the service has answered, so this is no outage
+	case len(body) > maxBody:
+		return a, fmt.Errorf("%w: the body is larger than the limit of %d bytes", errMalformed, maxBody)
+	case len(body) > 0 && slices.Contains(compressions, strings.ToLower(encoding)):
+		return a, fmt.Errorf("%w: Content-Encoding %s is not supported", errMalformed, encoding)
 	}
-	return answer{a.StatusCode, body}, nil
+	a.body = body
+	return a, nil
 }
 
-// watch looks after the servers of all requests until stop is called: whether they take
-// connections.
+// compressions are content codings that would hide a denial in the body. The transport removes gzip.
+var compressions = []string{"br", "compress", "deflate", "x-gzip", "zstd"}
+
+// isFailure reports whether a status says that the service or a proxy could not handle the request.
+func isFailure(status int) bool {
+	return status >= http.StatusInternalServerError || status == http.StatusProxyAuthRequired || status == http.StatusRequestTimeout || status == http.StatusTooManyRequests
+}
+
+func statusError(status int) error {
+	return errors.New(strings.TrimSpace(fmt.Sprintf("the HTTP service answered %d %s", status, http.StatusText(status))))
+}
+
+// watch checks until stop is called whether the servers of the requests accept connections. If a
+// request goes through a proxy, the proxy is checked instead.
 func (s *service) watch() {
 	s.servers = map[string]*backend.Server{}
 	for _, r := range s.requests {
-		address := r.watched()
-		if address == "" {
+		if r.isExample {
 			continue
 		}
-		if s.servers[address] == nil {
-			s.servers[address] = backend.Watch("web service "+address, func(ctx context.Context) error {
-				c, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+		first := cmp.Or(r.proxy, r.url)
+		address := net.JoinHostPort(first.Hostname(), backend.Port(first))
+		name := "web service " + address
+		if r.proxy != nil {
+			name = "HTTP proxy " + address
+		}
+		if s.servers[name] == nil {
+			s.servers[name] = backend.Watch(name, func(ctx context.Context) error {
+				c, err := s.network.dial(ctx, "tcp", address)
 				if err == nil {
 					err = c.Close()
 				}
 				return err
 			})
 		}
-		r.fuse.server = s.servers[address]
+		r.fuse.server = s.servers[name]
 	}
-}
-
-// watched gives host and port of the server to look after; "" for an example.
-func (r *request) watched() string {
-	if r.example {
-		return ""
-	}
-	port := r.url.Port()
-	if port == "" {
-		port = map[string]string{"http": "80", "https": "443"}[r.url.Scheme]
-	}
-	return net.JoinHostPort(r.url.Hostname(), port)
 }
 
 func (s *service) stop() {
@@ -126,71 +167,16 @@ func (s *service) stop() {
 	s.client.CloseIdleConnections()
 }
 
-// health tells of servers that are away, and of questions that nobody answers though the server
-// is there.
+// health reports unreachable servers, and URLs that do not respond although their server is reachable.
 func (s *service) health() (away []plugins.Away) {
 	for _, server := range s.servers {
 		away = append(away, server.Health()...)
 	}
 	for _, r := range s.requests {
-		if why := r.fuse.blown(); why != nil && !r.example && len(r.fuse.server.Health()) == 0 {
+		why := r.fuse.blown()
+		if why != nil && (r.hasAnswered.Load() || !r.isExample && r.fuse.server.Away() == nil) {
 			away = append(away, plugins.Away{What: "answer of " + r.shown, Why: why})
 		}
 	}
 	return away
-}
-
-// betweenTrials is the time between two requests to an address that does not answer.
-const betweenTrials = time.Second
-
-// fuse holds requests back that would only wait for somebody who does not answer.
-type fuse struct {
-	most   int             // failures in a row; 0: any number
-	server *backend.Server // nil: nobody looks after it
-
-	mu       sync.Mutex
-	failures int       // in a row; guarded by mu, as the next two
-	why      error     // the latest of them
-	next     time.Time // when one may try again
-}
-
-// enter gives an error where a request would be in vain.
-func (f *fuse) enter() error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.most == 0 || f.failures < f.most {
-		return nil
-	}
-	now := time.Now()
-	if now.Before(f.next) {
-		return fmt.Errorf("not asked, after %d failures: %w", f.failures, f.why)
-	}
-	f.next = now.Add(betweenTrials)
-	return nil
-}
-
-// leave takes the outcome of a request.
-func (f *fuse) leave(err error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.why = err; err == nil {
-		f.failures = 0
-		return
-	}
-	if f.failures++; f.failures == f.most {
-		f.next = time.Now().Add(betweenTrials)
-	}
-	if f.server != nil {
-		f.server.Doubt()
-	}
-}
-
-// blown gives the reason why requests are held back, or nil.
-func (f *fuse) blown() error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.most == 0 || f.failures < f.most {
-		return nil
-	}
-	return f.why
 }

@@ -57,3 +57,10 @@ func Port(u *url.URL) string {
 	}
 	return cmp.Or(u.Port(), "80")
 }
+
+// PublicURL returns a URL without its credentials and query, for logs and alerts.
+func PublicURL(u *url.URL) string {
+	bare := *u
+	bare.User, bare.RawQuery = nil, ""
+	return bare.String()
+}

@@ -1,0 +1,146 @@
+package authhttp
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/textfile"
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/grant"
+)
+
+// errMalformed marks a response of the service that cannot be interpreted.
+var errMalformed = errors.New("malformed response")
+
+// interpret returns the decision that a response stands for. A response that is neither a clear
+// yes nor a clear no is an error.
+func (r *request) interpret(a response) (engine.Decision, error) {
+	if a.status != http.StatusOK {
+		if r.isUnexpected(a.status) {
+			r.service.log.Error("unexpected HTTP status treated as a denial", statusError(a.status), "key", r.key, "url", r.shown)
+		}
+		return denied(fmt.Sprintf("the HTTP service answered %d", a.status)), nil
+	}
+	b := parseBody(a.body)
+	results := b.values("result")
+	switch said := append(slices.Clip(results), normalize(b.text)); {
+	case slices.Contains(said, "deny"), slices.Contains(said, "false"):
+		return denied("the HTTP service answered deny"), nil
+	case slices.Contains(said, "ignore"):
+		return engine.Decision{Why: "the HTTP service answered ignore"}, nil
+	case r.kind == superuserRequest && slices.Contains(b.values("is_superuser"), "false"):
+		return denied("the HTTP service answered that the client is not a superuser"), nil
+	case a.redirected && strings.HasPrefix(http.DetectContentType([]byte(b.text)), "text/html"):
+		return engine.Decision{}, fmt.Errorf("%w: a redirect led to an HTML page, such as a sign-in page", errMalformed)
+	case !r.jsonAnswer:
+		if r.kind == loginRequest && b.fields["acl"] != nil {
+			r.service.log.Error("access rules in the HTTP response are not applied", errors.New("set auth.http.auth_req.answer = json to apply them"))
+		}
+		return engine.Decision{Result: engine.Allow}, nil
+	case b.fields == nil:
+		return engine.Decision{}, fmt.Errorf("%w: the body is not a JSON object, which answer = json requires", errMalformed)
+	case len(results) == 0 || slices.ContainsFunc(results, func(s string) bool { return s != "allow" }):
+		return engine.Decision{}, fmt.Errorf(`%w: the field "result" is not allow, deny or ignore`, errMalformed)
+	case r.kind == loginRequest:
+		return readGrants(b.text)
+	}
+	return engine.Decision{Result: engine.Allow}, nil
+}
+
+// isUnexpected reports whether a status more likely comes from a wrong URL or a proxy than from a
+// deliberate denial. Most clients are not superusers, and services say so with any 4xx status.
+func (r *request) isUnexpected(status int) bool {
+	return status < http.StatusBadRequest || r.kind != superuserRequest && (status == http.StatusNotFound || status == http.StatusMethodNotAllowed)
+}
+
+func denied(why string) engine.Decision { return engine.Decision{Result: engine.Deny, Why: why} }
+
+// readGrants reads the optional fields of a response that allows a login, as EMQX 5 defines them.
+// A field that cannot be read is an error, because skipping it could allow too much.
+func readGrants(text string) (engine.Decision, error) {
+	var fields struct {
+		IsSuperuser bool     `json:"is_superuser"`
+		ACL         any      `json:"acl"`
+		ExpireAt    *float64 `json:"expire_at"`
+		ClientAttrs any      `json:"client_attrs"`
+	}
+	if err := json.Unmarshal([]byte(text), &fields); err != nil {
+		return engine.Decision{}, fmt.Errorf("%w: %w", errMalformed, err)
+	}
+	rules, err := grant.Rules(fields.ACL)
+	if err != nil {
+		return engine.Decision{}, fmt.Errorf(`%w: field "acl": %w`, errMalformed, err)
+	}
+	d := engine.Decision{Result: engine.Allow, Superuser: fields.IsSuperuser, Rules: rules, Attributes: grant.Attributes(fields.ClientAttrs)}
+	if fields.ExpireAt != nil {
+		d.Until = grant.Moment(*fields.ExpireAt)
+	}
+	return d, nil
+}
+
+// body is the body of a response. It is read leniently, because without answer = json a denial
+// that goes unnoticed counts as a yes.
+type body struct {
+	text string // decoded, without surrounding blanks
+	// fields has the top-level fields by normalized name, with every value of a repeated name. It is
+	// nil unless text is a JSON object.
+	fields map[string][]json.RawMessage
+}
+
+func parseBody(raw []byte) body {
+	// Zero bytes are the terminators of C strings, or what remains of UTF-32.
+	b := body{text: trimBlanks(strings.ReplaceAll(textfile.Decode(raw), "\x00", ""))}
+	if !strings.HasPrefix(b.text, "{") || !json.Valid([]byte(b.text)) {
+		return b
+	}
+	b.fields = map[string][]json.RawMessage{}
+	d := json.NewDecoder(strings.NewReader(b.text))
+	_, _ = d.Token() // valid JSON decodes without errors, here and below
+	for d.More() {
+		token, _ := d.Token()
+		var value json.RawMessage
+		_ = d.Decode(&value)
+		name := normalize(token.(string))
+		b.fields[name] = append(b.fields[name], value)
+	}
+	return b
+}
+
+// assignment matches the fields of interest in what is not a JSON object: a form, a dictionary as
+// Python prints it, or JSON that is truncated or follows a warning.
+var assignment = regexp.MustCompile(`(?i)\b(result|is_superuser)[\\"']*\s*[:=][\s\\"']*(\w+)`)
+
+// values returns the normalized values of a field.
+func (b body) values(name string) (values []string) {
+	for _, raw := range b.fields[name] {
+		text := string(raw)
+		_ = json.Unmarshal(raw, &text) // any value but a string stays as it was written
+		values = append(values, normalize(text))
+	}
+	if b.fields == nil {
+		for _, m := range assignment.FindAllStringSubmatch(b.text, -1) {
+			if strings.EqualFold(m[1], name) {
+				values = append(values, normalize(m[2]))
+			}
+		}
+	}
+	return values
+}
+
+// normalize returns a word in lower case, without surrounding blanks and quotes.
+func normalize(word string) string {
+	return strings.ToLower(trimBlanks(strings.Trim(trimBlanks(word), `"'`)))
+}
+
+// trimBlanks also removes byte order marks, other invisible characters and invalid bytes.
+func trimBlanks(text string) string {
+	return strings.TrimFunc(text, func(r rune) bool {
+		return unicode.IsSpace(r) || !unicode.IsGraphic(r) || r == unicode.ReplacementChar
+	})
+}

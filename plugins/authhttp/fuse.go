@@ -1,0 +1,64 @@
+package authhttp
+
+import (
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
+)
+
+// trialInterval is the time between two requests to a URL that does not respond.
+const trialInterval = time.Second
+
+// fuse is a circuit breaker: it fails requests immediately that would only wait for their timeout.
+type fuse struct {
+	limit  int             // consecutive failures; 0: no limit
+	server *backend.Server // nil: no health check
+
+	mu       sync.Mutex
+	failures int       // consecutive; guarded by mu, as are the next two
+	why      error     // the latest failure
+	next     time.Time // of the next trial request
+}
+
+// enter returns an error if the request must not be sent.
+func (f *fuse) enter() error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.limit == 0 || f.failures < f.limit {
+		return nil
+	}
+	now := time.Now()
+	if now.Before(f.next) {
+		return fmt.Errorf("request not sent after %d consecutive failures: %w", f.failures, f.why)
+	}
+	f.next = now.Add(trialInterval)
+	return nil
+}
+
+// leave records the outcome of a request.
+func (f *fuse) leave(err error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.why = err; err == nil {
+		f.failures = 0
+		return
+	}
+	if f.failures++; f.failures == f.limit {
+		f.next = time.Now().Add(trialInterval)
+	}
+	if f.server != nil {
+		f.server.Doubt()
+	}
+}
+
+// blown returns the reason why requests are held back, or nil.
+func (f *fuse) blown() error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.limit == 0 || f.failures < f.limit {
+		return nil
+	}
+	return f.why
+}

@@ -1,0 +1,86 @@
+package authhttp
+
+import (
+	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
+)
+
+// keys returns the plugin's keys. Those that the APIs document come first, in the documented order.
+func keys() []config.Key {
+	const (
+		client = "%u username, %c client ID, %a IP address, %p listener port, %r protocol, %C and %d common name and subject of the client certificate"
+		same   = " Empty uses auth.http.auth_req.answer."
+	)
+	var documented, more []config.Key
+	for _, q := range []struct{ key, path, method, params, question, placeholders, answer, answerDoc string }{
+		{
+			"auth_req", "auth", "post", "clientid=%c,username=%u,password=%P", "whether a client may connect", client + ", %P password", "status",
+			" With json, the response may also have is_superuser, acl, expire_at and client_attrs, as for EMQX 5.",
+		},
+		{"super_req", "superuser", "post", "clientid=%c,username=%u", "whether a client is a superuser, to which no access rule applies", "the same as in auth.http.auth_req.params", "", same},
+		{
+			"acl_req", "acl", "get", "access=%A,username=%u,clientid=%c,ipaddr=%a,topic=%t", "whether a client may publish or subscribe to a topic",
+			client + ", %A access (1 subscribe, 2 publish), %t topic, %m mountpoint, %{x} client attribute x", "", same,
+		},
+	} {
+		key := "auth.http." + q.key
+		documented = append(documented, config.Key{
+			Name: key, Type: config.String, Plugin: name, Sole: true, Check: checkURL,
+			Default: "http://127.0.0.1:8080/mqtt/" + q.path, Compat: map[config.Release]string{config.Release3: "http://127.0.0.1:8991/mqtt/" + q.path},
+			Doc: "URL of the request that asks " + q.question + ". Empty turns the request off.",
+		}, config.Key{
+			Name: key + ".method", Type: config.Enum, Enum: []string{"post", "get", "put"}, Default: q.method, Sole: true, Plugin: name,
+			Doc: "HTTP method of the request. It is post if other auth.http keys are set and this one is not. get sends the parameters in the URL.",
+		}, config.Key{
+			Name: key + ".params", Type: config.String, Default: q.params, Plugin: name,
+			Doc: "Parameters of the request, as name=value pairs separated by commas. Placeholders in values: " + q.placeholders + ". Long forms such as ${username} work too.",
+		})
+		more = append(more, config.Key{
+			Name: key + ".content_type", Type: config.Enum, Enum: []string{"x-www-form-urlencoded", "json"}, Default: "x-www-form-urlencoded", Plugin: name,
+			Doc: "Format of the request body. json sends an object with one field for each parameter.",
+		}, config.Key{
+			Name: key + ".answer", Type: config.Enum, Enum: []string{"status", "json"}, Default: q.answer, Plugin: name,
+			Doc: "How the response is read. With status, a 200 grants access unless its body says deny, false or ignore. With json, only a 200 whose field result is allow grants access." + q.answerDoc,
+		})
+	}
+	more = append(more,
+		backend.AnonymousKey(name, "auth.http.anonymous"),
+		backend.FailOpenKey(name, "auth.http"),
+		config.Key{
+			Name: "auth.http.header.$name", Type: config.SecretT, Plugin: name,
+			Doc: "A header of all requests, such as Authorization. It may contain the placeholders of the parameters. The header is left out of a request that has no value for one of them.",
+		},
+		config.Key{
+			Name: "auth.http.request.timeout", Type: config.Duration, Default: "5s", Plugin: name,
+			Doc: "Timeout of a request. 0 uses auth.timeout.",
+		},
+		config.Key{
+			Name: "auth.http.request.connect_timeout", Aliases: []string{"auth.http.request.connect_timout"}, Type: config.Duration, Default: "0", Plugin: name,
+			Doc: "Timeout for opening a connection. 0 uses the timeout of the request.",
+		},
+		config.Key{
+			Name: "auth.http.pool_size", Type: config.Integer, Default: "64", Min: 1, Max: 10000, Plugin: name,
+			Doc: "Maximum number of logins that are checked at a time. The same limit applies separately to topics. Connections are reused.",
+		},
+		config.Key{
+			Name: "auth.http.max_failures", Type: config.Integer, Default: "10", Min: 0, Max: 1000000, Plugin: name,
+			Doc: "Number of consecutive requests without a response, or with status 502 to 504, after which only one request per second is sent to the URL until it responds. The others fail immediately. 0 sends all requests.",
+		},
+		config.Key{
+			Name: "auth.http.cache.ttl", Type: config.Duration, Default: "0", Plugin: name,
+			Doc: "How long a response is reused for an identical request. A client that the service has blocked can still connect for this long. Failures are not cached. 0 turns the cache off.",
+		},
+		config.Key{
+			Name: "auth.http.cache.size", Type: config.Integer, Default: "10000", Min: 2, Max: 10000000, Plugin: name,
+			Doc: "Maximum number of cached responses. The oldest are removed first.",
+		},
+	)
+	return append(append(documented, more...), backend.TLSKeys(name, "auth.http.ssl")...)
+}
+
+func checkURL(text string) (err error) {
+	if text != "" {
+		_, err = parseURL(text)
+	}
+	return err
+}

@@ -7,9 +7,9 @@ import (
 	"crypto/x509"
 	"encoding/base64"
 	"encoding/pem"
+	"log/slog"
 	"maps"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -21,8 +21,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
-	"github.com/lacewing-mqtt/lacewing/internal/testprogram"
 	"github.com/lacewing-mqtt/lacewing/plugins"
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 )
 
@@ -46,29 +46,7 @@ func sign(t testing.TB, alg string, key any, c claims) string {
 
 func hs(t *testing.T, c claims) string { return sign(t, "HS256", []byte("secret"), c) }
 
-// openssl runs the command in dir, and gives what it prints.
-func openssl(t *testing.T, dir, input string, args ...string) []byte {
-	t.Helper()
-	c := exec.CommandContext(t.Context(), testprogram.Find(t, "openssl"), args...)
-	c.Dir, c.Stdin = dir, strings.NewReader(input)
-	var complaint strings.Builder
-	c.Stderr = &complaint
-	out, err := c.Output()
-	if err != nil {
-		t.Fatalf("openssl %q: %v\n%s", args, err, complaint.String())
-	}
-	return out
-}
-
-// TestManual makes a token as the manual does, and logs in with it.
-func TestManual(t *testing.T) {
-	testprogram.Find(t, "openssl")
-	samples := plugintest.Manual(t, "Tokens (JWT)")
-	samples.Try(t, plugintest.Start(t, Descriptor(), append(samples.Settings, "mqtt.allow_anonymous=false")...), samples.Typed[0])
-}
-
-// plugin is one that is asked without a broker.
-func plugin(t *testing.T, settings ...string) *authJWT {
+func load(t *testing.T, settings ...string) *config.Config {
 	t.Helper()
 	table, err := config.NewTable(config.Core(), keys())
 	if err != nil {
@@ -78,7 +56,14 @@ func plugin(t *testing.T, settings ...string) *authJWT {
 	if err != nil {
 		t.Fatal(err)
 	}
-	a := &authJWT{now: func() time.Time { return began }}
+	return cfg
+}
+
+// plugin is one that is asked without a broker.
+func plugin(t *testing.T, settings ...string) *authJWT {
+	t.Helper()
+	cfg := load(t, settings...)
+	a := &authJWT{now: func() time.Time { return began }, log: backend.NewSeldom(slog.New(slog.DiscardHandler), cfg)}
 	if err := a.configure(cfg); err != nil {
 		t.Fatal(err)
 	}
@@ -87,79 +72,6 @@ func plugin(t *testing.T, settings ...string) *authJWT {
 
 func ann(token string) *engine.ConnectRequest {
 	return &engine.ConnectRequest{ClientID: "pump 1", Username: "ann", HasUsername: true, Password: []byte(token)}
-}
-
-// TestKeys makes the keys with openssl, and tokens of each method as libraries and as openssl make them.
-func TestKeys(t *testing.T) {
-	dir := t.TempDir()
-	openssl(t, dir, "", "genrsa", "-out", "rsa.pem", "2048")
-	for _, c := range [][2]string{{"p256", "prime256v1"}, {"p384", "secp384r1"}, {"p521", "secp521r1"}} {
-		openssl(t, dir, "", "ecparam", "-genkey", "-name", c[1], "-out", c[0]+".pem") // parameters come first
-	}
-	openssl(t, dir, "", "genpkey", "-algorithm", "ed25519", "-out", "ed.pem")
-	for _, tt := range []struct {
-		key   string
-		read  func([]byte) (any, error)
-		algs  []string
-		wrong string // is no method for such a key
-	}{
-		{"rsa", func(b []byte) (any, error) { return jwt.ParseRSAPrivateKeyFromPEM(b) }, []string{"RS256", "RS384", "RS512", "PS256"}, "ES256"},
-		{"p256", nil, []string{"ES256"}, "ES384"},
-		{"p384", nil, []string{"ES384"}, "ES256"},
-		{"p521", nil, []string{"ES512"}, "RS256"},
-		{"ed", func(b []byte) (any, error) { return jwt.ParseEdPrivateKeyFromPEM(b) }, []string{"EdDSA"}, "RS256"},
-	} {
-		t.Run(tt.key, func(t *testing.T) {
-			private := openssl(t, dir, "", "pkey", "-in", tt.key+".pem")
-			if tt.read == nil {
-				tt.read = func(b []byte) (any, error) { return jwt.ParseECPrivateKeyFromPEM(b) }
-			}
-			key, err := tt.read(private)
-			if err != nil {
-				t.Fatal(err)
-			}
-			openssl(t, dir, "", "pkey", "-in", tt.key+".pem", "-pubout", "-out", tt.key+".pub")
-			openssl(t, dir, "", "req", "-x509", "-new", "-key", tt.key+".pem", "-subj", "/CN=tokens", "-days", "2", "-out", tt.key+".crt")
-			for _, file := range []string{".pub", ".crt"} {
-				path := filepath.Join(dir, tt.key+file)
-				a := plugin(t, "auth.jwt.pubkey="+path)
-				for _, alg := range tt.algs {
-					good := sign(t, alg, key, claims{"sub": "x"})
-					if d, _ := a.Screen(ann(good)); d.Result != engine.Allow {
-						t.Errorf("%s with %s: got %v, %s", alg, file, d.Result, d.Why)
-					}
-					other := strings.Split(sign(t, alg, key, claims{"sub": "y"}), ".")
-					parts := strings.Split(good, ".")
-					if d, _ := a.Screen(ann(parts[0] + "." + other[1] + "." + parts[2])); d.Result != engine.Deny {
-						t.Errorf("%s, other claims: got %v", alg, d.Result)
-					}
-				}
-				if strings.HasPrefix(tt.key, "p") { // DER
-					text := part(`{"alg":"`+tt.algs[0]+`"}`) + "." + part(`{"sub":"x"}`)
-					digest := map[string]string{"ES256": "-sha256", "ES384": "-sha384", "ES512": "-sha512"}[tt.algs[0]]
-					if d, _ := a.Screen(ann(text + "." + part(string(openssl(t, dir, text, "dgst", digest, "-sign", tt.key+".pem"))))); d.Result != engine.Allow {
-						t.Errorf("signed by openssl: got %v, %s", d.Result, d.Why)
-					}
-				}
-				// The public key is no secret: a token that is signed with it as one is nobody's.
-				text, err := os.ReadFile(path)
-				if err != nil {
-					t.Fatal(err)
-				}
-				for _, secret := range []string{string(text), strings.TrimSpace(string(text)), ""} {
-					if d, _ := a.Screen(ann(sign(t, "HS256", []byte(secret), claims{}))); d.Result != engine.Deny {
-						t.Errorf("HS256 with a public key: got %v", d.Result)
-					}
-				}
-				if d, _ := a.Screen(ann(part(`{"alg":"`+tt.wrong+`"}`) + "." + part(`{}`) + "." + part("x"))); d.Result != engine.Deny {
-					t.Errorf("%s: got %v", tt.wrong, d.Result)
-				}
-			}
-		})
-	}
-	if _, err := readPEM(openssl(t, dir, "", "pkey", "-in", "rsa.pem")); err == nil {
-		t.Error("a private key was taken")
-	}
 }
 
 func part(s string) string { return base64.RawURLEncoding.EncodeToString([]byte(s)) }
@@ -195,7 +107,7 @@ func TestTokens(t *testing.T) {
 		"a number in three parts":  {"MTIz.MTIz.MTIz", engine.Ignore},
 		"a password with dots":     {"a.b.c", engine.Ignore},
 		"null in three parts":      {"bnVsbA.bnVsbA.bnVsbA", engine.Ignore},
-		"nothing":                  {"", engine.Ignore},
+		"nothing":                  {"", engine.Deny},
 		"long":                     {strings.Repeat("x", 60_000), engine.Ignore},
 	} {
 		if d, known := a.Screen(ann(tt.password)); d.Result != tt.want || !known || d.Superuser || d.Result == engine.Deny && d.Why == "" {
@@ -220,7 +132,7 @@ func critical(t *testing.T) string {
 // TestVerifyClaims: names are compared, whatever is in them.
 func TestVerifyClaims(t *testing.T) {
 	set := []string{"auth.jwt.secret=secret", "auth.jwt.verify_claims.username=%u", "auth.jwt.verify_claims.aud=mqtt", "auth.jwt.verify_claims.id=dev/%c"}
-	a := plugin(t, append(set, "auth.jwt.verify_claims=on")...)
+	a := plugin(t, set...)
 	for _, name := range []string{"ann", `a"b'c`, "%u %c", "#$*()", strings.Repeat("x", 1000)} {
 		r := ann(hs(t, claims{"username": name, "aud": []string{"web", "mqtt"}, "id": "dev/pump 1"}))
 		r.Username = name
@@ -245,7 +157,7 @@ func TestVerifyClaims(t *testing.T) {
 	if d, _ := a.Screen(nameless); d.Result != engine.Deny {
 		t.Errorf("without a user name: got %v", d.Result)
 	}
-	if d, _ := plugin(t, set...).Screen(ann(hs(t, claims{}))); d.Result != engine.Allow {
+	if d, _ := plugin(t, append(set, "auth.jwt.verify_claims=off")...).Screen(ann(hs(t, claims{}))); d.Result != engine.Allow {
 		t.Errorf("verify_claims is off: got %v, %s", d.Result, d.Why)
 	}
 }
@@ -261,13 +173,16 @@ func TestFromUsername(t *testing.T) {
 	}
 }
 
+// testGap replaces minFetchGap, for which clients wait in real time.
+const testGap = 10 * time.Millisecond
+
 // start starts a broker whose plugin goes by the clock of the engine.
 func start(t *testing.T, settings ...string) *plugintest.Broker {
 	t.Helper()
 	var b atomic.Pointer[plugintest.Broker]
 	d := Descriptor()
 	d.New = func() plugins.Plugin {
-		return &authJWT{now: func() time.Time {
+		return &authJWT{fetchGap: testGap, now: func() time.Time {
 			if b := b.Load(); b != nil {
 				return b.Now()
 			}

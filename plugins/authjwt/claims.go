@@ -3,35 +3,39 @@ package authjwt
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/grant"
-	"github.com/lacewing-mqtt/lacewing/plugins/internal/placeholder"
 )
 
-// leeway is how far the clock of who makes tokens may be ahead.
+// leeway is how far the issuer's clock may be ahead.
 const leeway = 30 * time.Second
 
-// admit decides by the claims of a token whose signature is good.
+// admit decides by the claims of a token whose signature is valid.
 func (a *authJWT) admit(t token, r *engine.ConnectRequest) engine.Decision {
-	until, err := a.period(t.claims)
+	until, err := a.checkPeriod(t.claims)
 	if err == nil {
-		err = a.check(t.claims, r)
+		err = a.checkAudience(t.claims, r)
 	}
-	d := engine.Decision{Result: engine.Allow, Until: until, Superuser: t.claims["is_superuser"] == true}
-	if err == nil && a.aclClaim != "" {
-		if d.Rules, err = grant.Rules(t.claims[a.aclClaim]); err != nil {
-			err = fmt.Errorf("access rules of the token: %w", err)
-		}
+	if err == nil {
+		err = a.checkClaims(t.claims, r)
 	}
 	if err != nil {
 		return refused(err)
 	}
+	// Claims are compared byte for byte, so no other spelling of a name gets in with its token.
+	d := engine.Decision{Result: engine.Allow, Until: until, Superuser: t.claims["is_superuser"] == true, ExactUsername: true, ExactClientID: true}
+	if a.aclClaim != "" {
+		rules, _ := findClaim(t.claims, a.aclClaim)
+		if d.Rules, err = grant.Rules(rules); err != nil {
+			a.log.Error("token rejected: its access rules are invalid", err, "clientid", r.ClientID)
+			return refused(fmt.Errorf("access rules of the token: %w", err))
+		}
+	}
 	d.Attributes = grant.Attributes(t.claims["client_attrs"])
-	if a.fromUsername && strings.HasPrefix(r.Username, t.signed) { // lists and logs show user names
+	if a.fromUsername && strings.HasPrefix(r.Username, t.signed) { // lists and logs show usernames
 		d.Username = r.ClientID
 		for _, claim := range []string{"sub", "username"} {
 			if s, ok := t.claims[claim].(string); ok && s != "" {
@@ -42,8 +46,8 @@ func (a *authJWT) admit(t token, r *engine.ConnectRequest) engine.Decision {
 	return d
 }
 
-// period checks when a token holds, and gives its end; zero is none.
-func (a *authJWT) period(claims map[string]any) (end time.Time, err error) {
+// checkPeriod checks that a token is valid now, and returns when it expires; zero is never.
+func (a *authJWT) checkPeriod(claims map[string]any) (end time.Time, err error) {
 	now := a.now()
 	for _, claim := range []string{"exp", "nbf", "iat"} {
 		v, there := claims[claim]
@@ -52,7 +56,7 @@ func (a *authJWT) period(claims map[string]any) (end time.Time, err error) {
 		}
 		seconds, ok := v.(float64)
 		if !ok {
-			return end, fmt.Errorf("%s of the token is no number", claim)
+			return end, fmt.Errorf("claim %s of the token is not a number", claim)
 		}
 		at := grant.Moment(seconds)
 		switch {
@@ -61,26 +65,24 @@ func (a *authJWT) period(claims map[string]any) (end time.Time, err error) {
 		case claim == "exp":
 			end = at
 		case at.After(now.Add(leeway)):
-			return end, fmt.Errorf("the token holds from %s on: see %s, and the clocks", at.UTC().Format(time.RFC3339), claim)
+			return end, fmt.Errorf("the token is not valid before %s: check its claim %s and the clocks", at.UTC().Format(time.RFC3339), claim)
 		}
 	}
 	return end, nil
 }
 
-// check holds claims against those that are expected.
-func (a *authJWT) check(claims map[string]any, r *engine.ConnectRequest) error {
-	for claim, text := range a.expected {
-		want, ok := text.Fill(placeholder.OfLogin(r), nil)
-		if !ok {
-			return fmt.Errorf("the client has no user name, which the claim %s has to be", claim)
-		}
-		given, isList := claims[claim].([]any)
-		if !isList {
-			given = []any{claims[claim]}
-		}
-		if !slices.ContainsFunc(given, func(v any) bool { s, ok := grant.Text(v); return ok && s == want }) {
-			return fmt.Errorf("the claim %s of the token is not as expected", claim)
+// findClaim returns the claim with that name. If there is none, dots in the name separate the
+// names of nested objects, which may contain dots themselves.
+func findClaim(claims map[string]any, name string) (any, bool) {
+	if v, ok := claims[name]; ok {
+		return v, true
+	}
+	for i := strings.LastIndexByte(name, '.'); i >= 0; i = strings.LastIndexByte(name[:i], '.') {
+		if inner, ok := claims[name[:i]].(map[string]any); ok {
+			if v, ok := findClaim(inner, name[i+1:]); ok {
+				return v, true
+			}
 		}
 	}
-	return nil
+	return nil, false
 }

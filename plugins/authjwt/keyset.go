@@ -19,32 +19,35 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/textfile"
+	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
 )
 
-// Limits of a key set, and of how often strangers can have it read by tokens with keys that
-// nobody knows.
 const (
 	maxSetBytes = 1 << 20
 	maxSetKeys  = 200
-	betweenWant = 5 * time.Second
+	// minFetchGap limits how often unauthenticated clients can cause a fetch by tokens with unknown keys.
+	minFetchGap = 5 * time.Second
 )
 
-// keySet is the public keys of an address (RFC 7517). One goroutine reads it; nobody waits for it
-// but those whose key may be new.
+// keySet holds the public keys that a URL publishes (RFC 7517). One goroutine fetches them, and
+// only clients whose key may be new wait for it.
 type keySet struct {
 	address string
+	shown   string // address without the parts that may be secret
 	client  *http.Client
 	every   time.Duration
+	gap     time.Duration // see minFetchGap
 	now     func() time.Time
 	server  *backend.Server
 
 	mu     sync.Mutex
-	keys   []publicKey
-	read   time.Time     // when keys were read
+	keys   []publicKey   // guarded by mu, as are the fields below
+	read   time.Time     // when keys were fetched
 	tried  time.Time     // when the last attempt ended
-	err    error         // of that
-	wanted bool          // somebody waits for keys that are newer
+	err    error         // of that attempt
+	wanted bool          // a client waits for newer keys
 	done   chan struct{} // closed when the next attempt has ended
 }
 
@@ -53,29 +56,24 @@ type publicKey struct {
 	public  crypto.PublicKey
 }
 
-// watchKeys reads the set at address until stop is called.
-func watchKeys(cfg *config.Config, address string, now func() time.Time) (*keySet, error) {
+// watchKeys fetches the set at address until stop is called.
+func watchKeys(cfg *config.Config, address string, now func() time.Time, gap time.Duration) (*keySet, error) {
 	u, err := url.Parse(address)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
-		return nil, errors.New("auth.jwt.jwks is no address such as https://login.example.com/certs")
+		return nil, errors.New("auth.jwt.jwks is not an HTTP URL such as https://login.example.com/certs")
 	}
 	t, err := backend.TLS(cfg, "auth.jwt.jwks.ssl")
 	if err != nil {
 		return nil, err
 	}
 	k := &keySet{
-		address: address, every: cfg.Duration("auth.jwt.jwks.refresh_interval"), now: now, done: make(chan struct{}),
+		address: address, shown: backend.PublicURL(u), gap: gap, every: cfg.Duration("auth.jwt.jwks.refresh_interval"), now: now, done: make(chan struct{}),
 		client: &http.Client{
-			Transport: &http.Transport{TLSClientConfig: t, Proxy: http.ProxyFromEnvironment, ForceAttemptHTTP2: true, IdleConnTimeout: time.Minute},
-			CheckRedirect: func(r *http.Request, via []*http.Request) error {
-				if len(via) > 5 || via[0].URL.Scheme == "https" && r.URL.Scheme != "https" {
-					return errors.New("redirected too often, or to an address without TLS")
-				}
-				return nil
-			},
+			Transport:     &http.Transport{TLSClientConfig: t, Proxy: http.ProxyFromEnvironment, ForceAttemptHTTP2: true, IdleConnTimeout: time.Minute},
+			CheckRedirect: backend.FollowPublic,
 		},
 	}
-	k.server = backend.Watch("key set "+u.Redacted(), k.refresh)
+	k.server = backend.Watch("key set "+k.shown, k.refresh)
 	return k, nil
 }
 
@@ -84,7 +82,21 @@ func (k *keySet) stop() {
 	k.client.CloseIdleConnections()
 }
 
-// refresh reads the set if it is time to.
+// health reports a set that cannot be fetched or has no usable key.
+func (k *keySet) health() []plugins.Away {
+	away := k.server.Health()
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if !k.read.IsZero() && len(k.keys) == 0 {
+		away = append(away, plugins.Away{
+			What: "a signing key in key set " + k.shown, Missing: true,
+			Why: errors.New("the set has no valid RSA, ECDSA or Ed25519 key for signatures, so its tokens are rejected"),
+		})
+	}
+	return away
+}
+
+// refresh fetches the set if that is due.
 func (k *keySet) refresh(ctx context.Context) error {
 	k.mu.Lock()
 	due := k.wanted || k.err != nil || k.read.IsZero() || k.now().Sub(k.read) >= k.every
@@ -104,35 +116,36 @@ func (k *keySet) refresh(ctx context.Context) error {
 	return err
 }
 
-// mayRenew reports whether it makes sense to wait for keys that are newer.
-func (k *keySet) mayRenew() bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.err != nil || k.tried.IsZero() || k.now().Sub(k.tried) >= betweenWant
-}
-
-// renew waits until the set is read, unless that has just failed.
+// renew waits for the next fetch of the set, unless one has just failed. Soon after a successful
+// fetch it first waits for the rest of the gap.
 func (k *keySet) renew(ctx context.Context) error {
 	k.mu.Lock()
-	if !k.tried.IsZero() && k.now().Sub(k.tried) < betweenWant {
-		defer k.mu.Unlock()
-		return k.err
-	}
-	k.wanted = true
-	done := k.done
+	done, err := k.done, k.err
+	pause := min(k.tried.Add(k.gap).Sub(k.now()), k.gap)
 	k.mu.Unlock()
-	k.server.Doubt()
-	select {
-	case <-done:
-		k.mu.Lock()
-		defer k.mu.Unlock()
-		return k.err
-	case <-ctx.Done():
-		return ctx.Err()
+	if pause > 0 && err != nil {
+		return err
+	}
+	timer := time.NewTimer(pause)
+	defer timer.Stop()
+	for {
+		select {
+		case <-timer.C:
+			k.mu.Lock()
+			k.wanted = k.wanted || k.done == done // unless the fetch has just ended
+			k.mu.Unlock()
+			k.server.Doubt()
+		case <-done:
+			k.mu.Lock()
+			defer k.mu.Unlock()
+			return k.err
+		case <-ctx.Done():
+			return ctx.Err()
+		}
 	}
 }
 
-// find gives the keys that a token may be signed with. named says that id is that of a key.
+// find returns the keys that may have signed a token with that key ID. named reports whether a key has the ID.
 func (k *keySet) find(id string) (keys []publicKey, named bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -159,56 +172,64 @@ func (k *keySet) fetch(ctx context.Context) ([]publicKey, error) {
 	}
 	defer a.Body.Close()
 	if a.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("the answer is %s", a.Status)
+		return nil, fmt.Errorf("the server answered %s", a.Status)
 	}
 	text, err := io.ReadAll(io.LimitReader(a.Body, maxSetBytes+1))
 	if err != nil {
 		return nil, err
 	}
 	if len(text) > maxSetBytes {
-		return nil, fmt.Errorf("the key set has more than %d bytes", maxSetBytes)
+		return nil, fmt.Errorf("the key set is larger than the limit of %d bytes", maxSetBytes)
 	}
 	return readSet(text)
 }
 
-// readSet reads the keys of a set that can check signatures, and passes over all others.
+// readSet returns the keys of a set that can verify signatures, and skips all others (RFC 7517, 5).
+// A set without such keys is valid: it withdraws the previous ones.
 func readSet(text []byte) (keys []publicKey, err error) {
-	var set struct {
-		Keys []struct {
-			Kty, Use, Kid, Alg, Crv string
-			N, E, X, Y              string
-			Ops                     []string `json:"key_ops"`
+	var set struct{ Keys []json.RawMessage }
+	if err := json.Unmarshal([]byte(textfile.Decode(text)), &set); err != nil {
+		return nil, fmt.Errorf("the response is not a key set: %w", err)
+	}
+	if set.Keys == nil {
+		return nil, errors.New(`the response has no field "keys": if it is an OpenID configuration, use the URL in its field "jwks_uri"`)
+	}
+	for _, raw := range set.Keys {
+		if key := readKey(raw); key.public != nil {
+			keys = append(keys, key)
 		}
 	}
-	if err := json.Unmarshal(text, &set); err != nil {
-		return nil, fmt.Errorf("that is no key set: %w", err)
-	}
-	for _, j := range set.Keys {
-		if j.Use != "" && j.Use != "sig" || j.Ops != nil && !slices.Contains(j.Ops, "verify") {
-			continue
-		}
-		var public crypto.PublicKey
-		switch j.Kty {
-		case "RSA":
-			public = rsaKey(j.N, j.E)
-		case "EC":
-			public = ecKey(j.Crv, j.X, j.Y)
-		case "OKP":
-			if x, err := decode(j.X); err == nil && j.Crv == "Ed25519" && len(x) == ed25519.PublicKeySize {
-				public = ed25519.PublicKey(x)
-			}
-		}
-		if public != nil {
-			keys = append(keys, publicKey{j.Kid, j.Alg, public})
-		}
-	}
-	if len(keys) == 0 || len(keys) > maxSetKeys {
-		return nil, fmt.Errorf("the key set has %d keys that check signatures, and should have 1 to %d", len(keys), maxSetKeys)
+	if len(keys) > maxSetKeys {
+		return nil, fmt.Errorf("the key set has %d signing keys, and the limit is %d", len(keys), maxSetKeys)
 	}
 	return keys, nil
 }
 
-// rsaKey gives nil for what is no key.
+// readKey returns the zero value for anything but a valid key for signatures.
+func readKey(raw []byte) publicKey {
+	var j struct {
+		Kty, Use, Kid, Alg, Crv string
+		N, E, X, Y              string
+		Ops                     []string `json:"key_ops"`
+	}
+	if json.Unmarshal(raw, &j) != nil || j.Use != "" && j.Use != "sig" || j.Ops != nil && !slices.Contains(j.Ops, "verify") {
+		return publicKey{}
+	}
+	key := publicKey{id: j.Kid, alg: canonicalAlgorithm(j.Alg)}
+	switch j.Kty {
+	case "RSA":
+		key.public = rsaKey(j.N, j.E)
+	case "EC":
+		key.public = ecKey(j.Crv, j.X, j.Y)
+	case "OKP":
+		if x, err := decode(j.X); err == nil && j.Crv == "Ed25519" && len(x) == ed25519.PublicKeySize {
+			key.public = ed25519.PublicKey(x)
+		}
+	}
+	return key
+}
+
+// rsaKey returns nil for an invalid key.
 func rsaKey(modulus, exponent string) crypto.PublicKey {
 	n, err1 := decode(modulus)
 	e, err2 := decode(exponent)

@@ -1,13 +1,16 @@
 package authjwt
 
 import (
+	"context"
 	"crypto/ecdsa"
+	"crypto/ed25519"
 	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/rsa"
 	"encoding/base64"
 	"encoding/json"
 	"encoding/pem"
+	"errors"
 	"io"
 	"log"
 	"math/big"
@@ -22,23 +25,28 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 )
 
 // issuer makes tokens, and has an address with its keys.
 type issuer struct {
 	*httptest.Server
-	t     *testing.T
-	set   atomic.Value // of bytes
-	asked atomic.Int32
-	hangs atomic.Bool
-	ended chan struct{}
+	t      *testing.T
+	set    atomic.Value // of bytes
+	asked  atomic.Int32
+	hangs  atomic.Bool
+	resets atomic.Bool // closes connections without a response
+	ended  chan struct{}
 }
 
 func newIssuer(t *testing.T) *issuer {
 	i := &issuer{t: t, ended: make(chan struct{})}
 	i.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		i.asked.Add(1)
+		if i.resets.Load() {
+			panic(http.ErrAbortHandler)
+		}
 		if i.hangs.Load() {
 			select {
 			case <-r.Context().Done():
@@ -113,30 +121,25 @@ func TestKeySet(t *testing.T) {
 	login("a secret needs none", hs(t, claims{}), packet.Success)
 
 	i.publish(row1)
-	for deadline := time.Now().Add(30 * time.Second); ; { // it is asked again about once a second
-		b.Pass(betweenWant)
-		if _, code := b.Login(plugintest.User("c", "ann", by(t, "1", one))); code == packet.Success {
-			break
-		} else if time.Now().After(deadline) {
-			t.Fatalf("the issuer is there: got %v", code)
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
+	testkit.Eventually(t, "the keys are fetched", func() bool {
+		b.Pass(testGap)
+		_, code := b.Login(plugintest.User("c", "ann", by(t, "1", one)))
+		return code == packet.Success
+	})
 	login("without the name of the key", by(t, "", one), packet.Success)
-	asked := i.asked.Load()
 	login("a key that is not known", by(t, "2", two), packet.NotAuthorized)
+	asked := i.asked.Load()
 	login("the name of another key", by(t, "1", two), packet.NotAuthorized)
 	if n := i.asked.Load(); n != asked {
-		t.Errorf("asked %d times more: the set was read a moment ago", n-asked)
+		t.Errorf("asked %d times more: the key is known", n-asked)
 	}
 
 	i.publish(row2)
-	b.Pass(betweenWant)
-	login("new keys", by(t, "2", two), packet.Success)
+	login("a new key right after a fetch", by(t, "2", two), packet.Success)
 	login("the key that is gone", by(t, "1", one), packet.NotAuthorized)
 
 	i.hangs.Store(true)
-	b.Pass(betweenWant)
+	b.Pass(testGap)
 	asked = i.asked.Load()
 	waits := make(chan packet.ReasonCode)
 	go func() {
@@ -144,13 +147,7 @@ func TestKeySet(t *testing.T) {
 		_, code := b.Login(plugintest.User("w", "ann", by(t, "3", three)))
 		waits <- code
 	}()
-	for i.asked.Load() == asked {
-		select {
-		case code := <-waits:
-			t.Fatalf("nobody was asked, and the answer is %v", code)
-		case <-time.After(time.Millisecond):
-		}
-	}
+	testkit.Eventually(t, "the issuer is asked", func() bool { return i.asked.Load() > asked })
 	login("while another waits", by(t, "2", two), packet.Success)
 	i.set.Store([]byte(nil)) // for the request that follows when this connection breaks
 	i.hangs.Store(false)
@@ -194,20 +191,95 @@ func TestReadSet(t *testing.T) {
 	good := jwk{"kty": "RSA", "n": number(r.N), "e": "AQAB", "alg": "RS256", "kid": "r"}
 	_, ec := newKey(t, "e")
 	off := jwk{"kty": "EC", "crv": "P-256", "x": ec["x"], "y": ec["x"]}
-	text, err := json.Marshal(map[string]any{"more": 1, "keys": []jwk{
-		good, ec, off, {"kty": "RSA", "n": number(r.N), "e": "AQAB", "use": "enc"}, {"kty": "RSA", "n": "AQAB", "e": "AQAB"},
-		{"kty": "oct", "k": "c2VjcmV0"}, {"kty": "EC", "crv": "secp256k1", "x": ec["x"], "y": ec["y"]}, {},
+	text, err := json.Marshal(map[string]any{"more": 1, "keys": []any{
+		map[string]any{"kty": "RSA", "n": 5, "e": "AQAB"}, map[string]any{"kty": "RSA", "n": number(r.N), "e": "AQAB", "kid": 7}, "text", nil,
+		good, ec, off, jwk{"kty": "RSA", "n": number(r.N), "e": "AQAB", "use": "enc"}, jwk{"kty": "RSA", "n": "AQAB", "e": "AQAB"},
+		jwk{"kty": "oct", "k": "c2VjcmV0"}, jwk{"kty": "EC", "crv": "secp256k1", "x": ec["x"], "y": ec["y"]}, jwk{},
 	}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	keys, err := readSet(text)
+	keys, err := readSet(append([]byte("\ufeff"), text...))
 	if err != nil || len(keys) != 2 || keys[0].id != "r" || keys[0].alg != "RS256" || keys[1].id != "e" || !r.PublicKey.Equal(keys[0].public) {
 		t.Errorf("got %+v, %v", keys, err)
 	}
-	for _, text := range []string{"", "[]", "{}", `{"keys":[{"kty":"oct","k":"c2VjcmV0"}]}`, `{"keys":[{"kty":1}]}`} {
+	for _, text := range []string{"", "[]", "{}", `{"keys":null}`, `{"keys":{}}`, "<html>"} {
 		if keys, err := readSet([]byte(text)); err == nil {
 			t.Errorf("%s: got %v", text, keys)
 		}
 	}
+}
+
+func TestEmptyKeySetWithdrawsAllKeys(t *testing.T) {
+	i := newIssuer(t)
+	key, row := newKey(t, "1")
+	other, _ := newKey(t, "2")
+	i.publish(row)
+	b := start(t, "auth.jwt.jwks="+i.URL+"?key=hidden")
+	b.Connect(plugintest.User("c", "ann", by(t, "1", key)))
+	i.set.Store([]byte(`{"keys":[]}`))
+	for _, token := range []string{by(t, "2", other), by(t, "1", key)} { // the first causes a fetch
+		if _, code := b.Login(plugintest.User("c", "ann", token)); code != packet.NotAuthorized {
+			t.Errorf("got %v, want %v", code, packet.NotAuthorized)
+		}
+	}
+	b.Misses("a signing key in key set " + i.URL)
+}
+
+func TestUnknownKeysCauseFewFetches(t *testing.T) {
+	i := newIssuer(t)
+	_, row := newKey(t, "1")
+	i.publish(row)
+	set, err := watchKeys(load(t), i.URL, time.Now, time.Hour)
+	testkit.Must(t, err)
+	defer set.stop()
+	testkit.Eventually(t, "the set is fetched", func() bool { _, named := set.find("1"); return named })
+	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+	defer cancel()
+	if err := set.renew(ctx); !errors.Is(err, context.DeadlineExceeded) || i.asked.Load() != 1 {
+		t.Errorf("got %v after %d fetches, want the client to wait and no second fetch", err, i.asked.Load())
+	}
+}
+
+func TestKeySetRedirectKeepsSecrets(t *testing.T) {
+	key, row := newKey(t, "1")
+	target := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Referer() != "" || r.Header.Get("Authorization") != "" {
+			t.Errorf("the other server got the headers %v", r.Header)
+		}
+		json.NewEncoder(w).Encode(map[string]any{"keys": []jwk{row}})
+	}))
+	defer target.Close()
+	first := httptest.NewServer(http.RedirectHandler(target.URL, http.StatusFound))
+	defer first.Close()
+	start(t, "auth.jwt.jwks=http://ann:hidden@"+first.Listener.Addr().String()+"/?key=hidden").Connect(plugintest.User("c", "ann", by(t, "1", key)))
+}
+
+func TestBothNamesOfEd25519(t *testing.T) {
+	public, private, err := ed25519.GenerateKey(nil)
+	testkit.Must(t, err)
+	names := []string{"EdDSA", "Ed25519"}
+	for _, inSet := range names {
+		i := newIssuer(t)
+		i.publish(jwk{"kty": "OKP", "crv": "Ed25519", "alg": inSet, "x": part(string(public))})
+		b := start(t, "auth.jwt.jwks="+i.URL)
+		for _, inToken := range names {
+			signed := part(`{"alg":"`+inToken+`"}`) + "." + part(`{}`)
+			if _, code := b.Login(plugintest.User("c", "ann", signed+"."+part(string(ed25519.Sign(private, []byte(signed)))))); code != packet.Success {
+				t.Errorf("key for %s, token with %s: got %v", inSet, inToken, code)
+			}
+		}
+	}
+}
+
+func FuzzReadSet(f *testing.F) {
+	f.Add([]byte(`{"keys":[{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"},{"kty":"EC","crv":"P-256","x":"AQ","y":1}]}`))
+	f.Fuzz(func(t *testing.T, text []byte) {
+		keys, _ := readSet(text)
+		for _, k := range keys {
+			if k.public == nil {
+				t.Fatalf("%q: got a key without a value", text)
+			}
+		}
+	})
 }

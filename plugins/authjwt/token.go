@@ -1,7 +1,6 @@
 package authjwt
 
 import (
-	"bytes"
 	"crypto"
 	"crypto/ecdsa"
 	"crypto/ed25519"
@@ -10,26 +9,27 @@ import (
 	"encoding/asn1"
 	"encoding/base64"
 	"encoding/json"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"math/big"
 	"strings"
 
 	"github.com/golang-jwt/jwt/v5"
+
+	"github.com/lacewing-mqtt/lacewing/internal/certfile"
 )
 
-// token is one that nobody has checked yet.
+// token is a parsed token that has not been verified.
 type token struct {
 	alg, kid  string
-	signed    string // what the signature is over
+	signed    string // the part that the signature covers
 	signature []byte
 	claims    map[string]any // numbers are float64
-	err       error          // why it is none that could be good
+	err       error          // why the token is malformed
 }
 
-// parse takes a token apart. What has not three parts with a JSON object in the first is none,
-// but maybe a password that somebody else knows.
+// parse splits a token. ok is false unless the text has three parts and a JSON object in the first:
+// anything else may be a password for another plugin.
 func parse(text string) (t token, ok bool) {
 	parts := strings.Split(text, ".")
 	if len(parts) != 3 {
@@ -39,7 +39,8 @@ func parse(text string) (t token, ok bool) {
 	if raw, err := decode(parts[0]); err != nil || json.Unmarshal(raw, &header) != nil || header == nil {
 		return t, false
 	}
-	t.alg, _ = header["alg"].(string)
+	alg, _ := header["alg"].(string)
+	t.alg = canonicalAlgorithm(alg)
 	t.kid, _ = header["kid"].(string)
 	t.signed = parts[0] + "." + parts[1]
 	claims, err := decode(parts[1])
@@ -51,19 +52,28 @@ func parse(text string) (t token, ok bool) {
 	}
 	switch {
 	case err != nil || t.claims == nil:
-		t.err = errors.New("the token is damaged")
+		t.err = errors.New("the token is malformed")
 	case header["crit"] != nil: // RFC 7515, 4.1.11
-		t.err = errors.New("the token wants what nobody here understands")
+		t.err = errors.New("the token has a critical header extension, which is not supported")
 	}
 	return t, true
 }
 
-// decode takes base64url as it should be, and with padding.
+// canonicalAlgorithm maps Ed25519, the fully specified name of RFC 9864, to EdDSA. Ed25519 is the
+// only curve of EdDSA that is supported.
+func canonicalAlgorithm(alg string) string {
+	if alg == "Ed25519" {
+		return "EdDSA"
+	}
+	return alg
+}
+
+// decode reads base64url with or without padding.
 func decode(s string) ([]byte, error) {
 	return base64.RawURLEncoding.DecodeString(strings.TrimRight(s, "="))
 }
 
-// errUnknownKey says that the key set may have the key of a token, and has to be read for it.
+// errUnknownKey says that the key set must be fetched, because it may have a new key for the token.
 var errUnknownKey = errors.New("unknown key")
 
 // verify checks the signature of t with the keys that are for its method: a token chooses the
@@ -73,11 +83,11 @@ func (a *authJWT) verify(t token) error {
 		return t.err
 	}
 	m := jwt.GetSigningMethod(t.alg)
-	var bad = errors.New("the signature of the token is wrong")
+	var bad = errors.New("the signature of the token is invalid")
 	switch m := m.(type) {
 	case *jwt.SigningMethodHMAC:
 		if a.secret == nil {
-			return fmt.Errorf("the token has %s, and there is no auth.jwt.secret", t.alg)
+			return fmt.Errorf("the token uses %s, and auth.jwt.secret is not set", t.alg)
 		}
 		if m.Verify(t.signed, t.signature, a.secret) != nil {
 			return bad
@@ -85,10 +95,10 @@ func (a *authJWT) verify(t token) error {
 		return nil
 	case *jwt.SigningMethodRSA, *jwt.SigningMethodRSAPSS, *jwt.SigningMethodECDSA, *jwt.SigningMethodEd25519:
 	default: // none, too
-		return fmt.Errorf("tokens with the method %.20q are not taken", t.alg)
+		return fmt.Errorf("the signature algorithm %.20q is not supported", t.alg)
 	}
 	if a.local == nil && a.set == nil {
-		return fmt.Errorf("the token has %s, and there is neither auth.jwt.pubkey nor auth.jwt.jwks", t.alg)
+		return fmt.Errorf("the token uses %s, and neither auth.jwt.pubkey nor auth.jwt.jwks is set", t.alg)
 	}
 	if a.local != nil && fits(m, a.local) && signs(m, a.local, t) {
 		return nil
@@ -102,7 +112,7 @@ func (a *authJWT) verify(t token) error {
 			return nil
 		}
 	}
-	if named || !a.set.mayRenew() {
+	if named {
 		return bad
 	}
 	return errUnknownKey
@@ -151,13 +161,12 @@ func signs(m jwt.SigningMethod, key crypto.PublicKey, t token) bool {
 
 // readPEM reads a public key, or that of a certificate.
 func readPEM(text []byte) (crypto.PublicKey, error) {
-	for {
-		var block *pem.Block
-		if block, text = pem.Decode(bytes.TrimSpace(text)); block == nil {
-			return nil, errors.New("there is no public key or certificate in PEM")
-		}
+	blocks, err := certfile.Blocks(text)
+	if err != nil {
+		return nil, err
+	}
+	for _, block := range blocks {
 		var key crypto.PublicKey
-		var err error
 		switch block.Type {
 		case "PUBLIC KEY":
 			key, err = x509.ParsePKIXPublicKey(block.Bytes)
@@ -168,8 +177,8 @@ func readPEM(text []byte) (crypto.PublicKey, error) {
 			if c, err = x509.ParseCertificate(block.Bytes); err == nil {
 				key = c.PublicKey
 			}
-		case "PRIVATE KEY", "RSA PRIVATE KEY", "EC PRIVATE KEY":
-			return nil, errors.New("that is a private key: tokens are checked with the public one, and nobody else should have this")
+		case "PRIVATE KEY", "RSA PRIVATE KEY", "EC PRIVATE KEY", "ENCRYPTED PRIVATE KEY":
+			return nil, errors.New("the file holds a private key: configure the public key instead")
 		default: // EC PARAMETERS, which openssl puts in front
 			continue
 		}
@@ -181,6 +190,7 @@ func readPEM(text []byte) (crypto.PublicKey, error) {
 				return key, nil
 			}
 		}
-		return nil, errors.New("no token is signed with such a key")
+		return nil, errors.New("the key is not an RSA, ECDSA or Ed25519 key")
 	}
+	return nil, errors.New("the file has no public key or certificate in PEM format")
 }

@@ -1,0 +1,77 @@
+package node_test
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/golang-jwt/jwt/v5"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/node"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
+)
+
+// oldDirectory returns a data directory as an earlier release left it, with these admin users.
+func oldDirectory(t *testing.T, users ...string) string {
+	dir := t.TempDir()
+	s, err := raftstore.Open(raftstore.Options{Dir: dir})
+	testkit.Must(t, err)
+	for _, name := range users {
+		testkit.Must(t, s.CreateUser(t.Context(), name, "public", ""))
+	}
+	testkit.Must(t, s.Close())
+	return dir
+}
+
+// TestNewAndUpgradedInstallations tells them apart by a token whose audience is not configured.
+func TestNewAndUpgradedInstallations(t *testing.T) {
+	issuer := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Write([]byte(`{"keys":[]}`)) }))
+	defer issuer.Close()
+	token, err := jwt.NewWithClaims(jwt.SigningMethodHS256, jwt.MapClaims{"aud": "other"}).SignedString([]byte("secret"))
+	testkit.Must(t, err)
+	startIn := func(name, dir, listen string) *node.Node {
+		return start(t, map[string]string{
+			"node.name": name + "@127.0.0.1", "node.data_dir": dir, "node.cookie": "a cookie of this test", "cluster.listen": listen, "cluster.heartbeat": "500ms",
+			"plugins.loaded": "emqx_management,emqx_dashboard,emqx_auth_jwt", "auth.jwt.jwks": issuer.URL, "auth.jwt.secret": "secret",
+		})
+	}
+	want := func(what string, n *node.Node, upgraded bool) {
+		t.Helper()
+		if got := n.Store().View().Upgraded(); got != upgraded {
+			t.Fatalf("%s: upgraded is %t, want %t", what, got, upgraded)
+		}
+		if !upgraded {
+			if _, err := dial(t, n, "c", credentials("ann", token)); err == nil {
+				t.Errorf("%s: the token is accepted", what)
+			}
+			return
+		}
+		testkit.Retry(t, func() error { // the client registry of a cluster may still be on its way
+			_, err := dial(t, n, "c", credentials("ann", token))
+			return err
+		})
+	}
+
+	dir := filepath.Join(t.TempDir(), "data")
+	fresh := startIn("fresh", dir, "off")
+	want("first start", fresh, false)
+	stop(t, fresh)
+	testkit.Must(t, os.Remove(filepath.Join(dir, "created")))
+	fresh = startIn("fresh", dir, testkit.Address(t))
+	want("restart, by the metadata alone", fresh, false)
+
+	want("old directory without users", startIn("bare", oldDirectory(t), "off"), true)
+
+	address := testkit.Address(t)
+	want("old directory", startIn("old", oldDirectory(t, "admin"), address), true)
+	expect(t, fresh, 200, "POST", "/api/node/cluster/join", map[string]any{"node": address})
+	want("new node in an upgraded cluster", fresh, true)
+	testkit.Eventually(t, "the node raises an alert", func() bool {
+		return slices.ContainsFunc(fresh.Engine().Alarms().List(), func(a engine.Alarm) bool { return a.Title == "auth.jwt.audience is missing" })
+	})
+}

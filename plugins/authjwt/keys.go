@@ -1,0 +1,63 @@
+package authjwt
+
+import (
+	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
+)
+
+func keys() []config.Key {
+	forSet := backend.TLSKeys(name, "auth.jwt.jwks.ssl")
+	for i := range forSet {
+		if k := &forSet[i]; k.Name == "auth.jwt.jwks.ssl.verify" {
+			k.Default = "verify_peer"
+			k.Doc = "verify_peer checks the server's certificate and host name. verify_none accepts any certificate, so an attacker on the network can replace the keys and issue tokens."
+		}
+	}
+	return append([]config.Key{
+		{
+			Name: "auth.jwt.secret", Type: config.SecretT, Default: "emqxsecret", Compat: map[config.Release]string{config.Release2: "emqsecret"}, Sole: true, Plugin: name,
+			Doc: "Secret of tokens signed with HS256, HS384 or HS512. The default is the publicly known secret of EMQ's file, and applies only while no auth.jwt key is set.",
+		},
+		{
+			Name: "auth.jwt.pubkey", Type: config.String, Plugin: name,
+			Doc: "PEM file with the public key or certificate for tokens signed with RSA (RS and PS), ECDSA (ES) or Ed25519.",
+		},
+		{
+			Name: "auth.jwt.jwks", Type: config.String, Plugin: name,
+			Doc: "URL of a JSON Web Key Set (JWKS) with public keys, such as https://login.example.com/certs. Set auth.jwt.audience with it.",
+		},
+		{
+			Name: "auth.jwt.jwks.refresh_interval", Type: config.Duration, Default: "5m", Min: 1000, Plugin: name,
+			Doc: "How often the key set is fetched. A token with an unknown key causes an extra fetch, at most once in 5 seconds.",
+		},
+		{
+			Name: "auth.jwt.from", Type: config.Enum, Enum: []string{"password", "username"}, Default: "password", Plugin: name,
+			Doc: "The CONNECT field that holds the token. With username, the client's username becomes the claim username, the claim sub or the client ID, whichever exists first.",
+		},
+		{
+			Name: "auth.jwt.verify_claims", Type: config.Flag, Default: "on", Plugin: name,
+			Doc: "Whether the configured claims are checked. Turning it off while a claim is configured raises an alert.",
+		},
+		{
+			Name: "auth.jwt.verify_claims.$claim", Type: config.String, Plugin: name,
+			Doc: "Value that this claim must have, or must contain if it is a list. %u is the client's username and %c its client ID. The claim name may be any text, such as cognito:username or a URL; dots also select nested claims.",
+		},
+		{
+			Name: "auth.jwt.claim.$N.name", Type: config.String, Plugin: name,
+			Doc: "Name of a claim to check. This is an alternative to auth.jwt.verify_claims.$claim for names that an environment variable's name cannot hold.",
+		},
+		{
+			Name: "auth.jwt.claim.$N.value", Type: config.String, Plugin: name,
+			Doc: "Value that the claim with the same number must have, as for auth.jwt.verify_claims.$claim.",
+		},
+		{
+			Name: audienceKey, Type: config.List, Plugin: name,
+			Doc: "Accepted audiences: the claim aud must name one of them. * accepts any audience. If auth.jwt.jwks is set and neither this key nor a check of the claim aud is, a new installation rejects tokens that have an aud, and an upgraded one accepts them and raises an alert.",
+		},
+		{
+			Name: "auth.jwt.acl_claim_name", Type: config.String, Default: "acl", Plugin: name,
+			Doc: "Name of the claim that holds access rules.",
+		},
+		backend.AnonymousKey(name, "auth.jwt.anonymous"),
+	}, forSet...)
+}

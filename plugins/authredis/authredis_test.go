@@ -1,361 +1,68 @@
 package authredis
 
 import (
-	"crypto/tls"
-	"crypto/x509"
-	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
-	"time"
 
-	"github.com/redis/go-redis/v9"
-
-	"github.com/lacewing-mqtt/lacewing/engine/packet"
-	"github.com/lacewing-mqtt/lacewing/internal/testport"
-	"github.com/lacewing-mqtt/lacewing/internal/testprogram"
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/placeholder"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 )
-
-// What the manual has people type, and what comes of it.
-func TestManual(t *testing.T) {
-	s, typed := start(t, redis.Options{}, 0), plugintest.Manual(t, "Redis")
-	s.types(t, typed.Typed[0])
-	typed.Try(t, plugintest.Start(t, Descriptor(), append(typed.Settings, "auth.redis.server="+s.address, "mqtt.allow_anonymous=false")...), "")
-}
-
-// The commands of EMQ's files, and more data for them.
-func TestShipped(t *testing.T) {
-	s := start(t, redis.Options{}, 0)
-	s.types(t, `
-HMSET mqtt_user:ann password "public" salt "x"
-HSET mqtt_user:root password public
-HSET mqtt_user:root is_superuser 1
-HSET mqtt_acl:ann topic1 1
-HSET mqtt_acl:ann topic2 2
-HSET mqtt_acl:ann topic3 3
-HSET mqtt_acl:ann dev/%c/+/%u 3
-HSET mqtt_acl:ann bad/#/filter 3
-HSET mqtt_acl:ann bad yes
-HSET mqtt_acl:root topic1 1
-HSET mqtt_user:bob password public
-`)
-	b := plugintest.Start(t, Descriptor(), "auth.redis.server="+s.address, "mqtt.allow_anonymous=false",
-		"auth.redis.auth_cmd=HMGET mqtt_user:%u password", "auth.redis.password_hash=plain",
-		"auth.redis.super_cmd=HGET mqtt_user:%u is_superuser", "auth.redis.acl_cmd=HGETALL mqtt_acl:%u")
-	for _, tt := range []struct {
-		name, password string
-		want           packet.ReasonCode
-	}{
-		{"ann", "public", packet.Success},
-		{"ann", "Public", packet.BadUserNameOrPassword},
-		{"ann", "", packet.BadUserNameOrPassword},
-		{"", "public", packet.BadUserNameOrPassword},
-		{"eve", "public", packet.NotAuthorized}, // left to others, and there are none
-	} {
-		if got := login(b, tt.name, tt.password); got != tt.want {
-			t.Errorf("%q, %q: got %v, want %v", tt.name, tt.password, got, tt.want)
-		}
-	}
-	ann := b.Connect(plugintest.User("c1", "ann", "public"))
-	for topic, want := range map[string]int{"topic1": 1, "topic2": 2, "topic3": 3, "topic4": 0, "dev/c1/x/ann": 3, "dev/c2/x/ann": 0, "bad": 0} {
-		if got := rights(ann, topic); got != want {
-			t.Errorf("ann and %s: got %d, want %d", topic, got, want)
-		}
-	}
-	if got := rights(b.Connect(plugintest.User("c2", "root", "public")), "any"); got != 3 {
-		t.Errorf("a superuser: got %d, want 3", got)
-	}
-	if got := rights(b.Connect(plugintest.User("c3", "bob", "public")), "any"); got != 3 {
-		t.Errorf("a user without topics is left to acl_nomatch: got %d, want 3", got)
-	}
-	s.hash(t, "mqtt_acl:ann", "topic4", 3)
-	b.Pass(2 * time.Minute)
-	if got := rights(ann, "topic4"); got != 3 {
-		t.Errorf("a topic that came later: got %d, want 3", got)
-	}
-}
-
-// rights tells what a client may do with a topic: 1 to subscribe, 2 to publish, 3 for both.
-func rights(c *plugintest.Client, topic string) (n int) {
-	if c.Subscribe(topic) < 0x80 {
-		n++
-	}
-	if c.Publish(topic, "", false) < 0x80 {
-		n += 2
-	}
-	return n
-}
-
-func TestForms(t *testing.T) {
-	s := start(t, redis.Options{}, 0)
-	const (
-		bcrypt = "$2b$04$7RYHFLF17W/g54.NAAP3.O2Vmu6G8skVeCDx2Uoy8tsXEmiiY82zm"
-		sha256 = "2bb80d537b1da3e38bd30361aa855686bde0eacd7162fef6a25fe97bf527a25b"
-	)
-	s.hash(t, "mqtt_user:plain", "password", "secret", "is_superuser", "yes")
-	s.hash(t, "mqtt_user:sha", "password", sha256)
-	s.hash(t, "mqtt_user:ret", "password", sha256, "salt", "sec")
-	s.hash(t, "mqtt_user:bcrypt", "password", bcrypt)
-	s.hash(t, "mqtt_user:empty", "password", "")
-	if err := s.Set(t.Context(), "text", "secret", 0).Err(); err != nil {
-		t.Fatal(err)
-	}
-	wrong := packet.BadUserNameOrPassword
-	for _, tt := range []struct {
-		command, form, name, password string
-		want                          packet.ReasonCode
-	}{
-		{"HGET mqtt_user:%u password", "plain", "plain", "secret", packet.Success},
-		{"HGET mqtt_user:%u password", "plain", "nobody", "secret", wrong}, // a single nothing
-		{"HMGET mqtt_user:%u password", "plain", "nobody", "secret", packet.NotAuthorized},
-		{"HMGET mqtt_user:%u password", "plain", "empty", "", wrong},
-		{"GET text", "plain", "x", "secret", packet.Success},
-		{"GET none", "plain", "x", "secret", wrong},
-		{"HGETALL mqtt_user:%u", "plain", "nobody", "secret", wrong},
-		{"HMGET mqtt_user:%u password", "sha256", "sha", "secret", packet.Success},
-		{"HMGET mqtt_user:%u password salt", "salt,sha256", "ret", "ret", packet.Success},
-		{"HMGET mqtt_user:%u password salt", "salt,sha256", "sha", "secret", wrong},
-		{"HMGET mqtt_user:%u password salt", "sha256", "sha", "secret", packet.Success},
-		{"HMGET mqtt_user:%u password", "bcrypt", "bcrypt", "secret", packet.Success},
-		{"HMGET mqtt_user:%u password", "bcrypt", "bcrypt", "Secret", wrong},
-		// The configuration is wrong, and no password:
-		{"HMGET mqtt_user:%u password", "salt,sha256", "ret", "ret", packet.ServerUnavailable},
-		{"HMGETT mqtt_user:%u password", "plain", "plain", "secret", packet.ServerUnavailable},
-		{"HMGET text password", "plain", "plain", "secret", packet.ServerUnavailable},
-		{"", "plain", "plain", "secret", packet.NotAuthorized}, // off: nobody is asked
-		// Known by a certificate that it has not:
-		{"HMGET mqtt_user:%C password", "plain", "plain", "secret", wrong},
-	} {
-		b := broker(t, s.address, "auth.redis.auth_cmd="+tt.command, "auth.redis.password_hash="+tt.form)
-		if got := login(b, tt.name, tt.password); got != tt.want {
-			t.Errorf("%s, %s, %s: got %v, want %v", tt.command, tt.form, tt.name, got, tt.want)
-		}
-	}
-}
-
-// A name is data, whatever it is.
-func TestNames(t *testing.T) {
-	s := start(t, redis.Options{}, 0)
-	b := broker(t, s.address, shippedLogin, "auth.redis.acl_cmd=HGETALL mqtt_acl:%u", "auth.redis.super_cmd=HGET mqtt_user:%u is_superuser")
-	names := []string{
-		"ann bob", `a"b'c`, "%u", "%c", "#", "+", "$1", "*", "(a)(b)", `a\&b`, "a password is_superuser", "ann/bob", "日本", strings.Repeat("x", 1000),
-	}
-	for i, name := range names {
-		s.hash(t, "mqtt_user:"+name, "password", fmt.Sprint("p", i))
-		s.hash(t, "mqtt_acl:"+name, "u/%u", 3)
-	}
-	for i, name := range names {
-		c, code := b.Login(plugintest.User(fmt.Sprint("c", i), name, fmt.Sprint("p", i)))
-		if code != packet.Success {
-			t.Errorf("%.30q: got %v", name, code)
-			continue
-		}
-		want := 0
-		if strings.HasPrefix(name, "$") {
-			want = 3 // such names have no topics here
-		}
-		if got := rights(c, "u/other"); got != want {
-			t.Errorf("%.30q and another's topic: got %d, want %d", name, got, want)
-		}
-		if !strings.ContainsAny(name, "#+") {
-			if got := rights(c, "u/"+name); got != 3 {
-				t.Errorf("%.30q and its topic: got %d, want 3", name, got)
-			}
-		}
-		if got := login(b, name, fmt.Sprint("p", i+1)); got != packet.BadUserNameOrPassword {
-			t.Errorf("%.30q with another's password: got %v", name, got)
-		}
-	}
-}
-
-func TestNoMatch(t *testing.T) {
-	s := start(t, redis.Options{}, 0)
-	s.hash(t, "mqtt_user:ann", "password", "p")
-	s.hash(t, "mqtt_acl:ann", "a", 1)
-	b := broker(t, s.address, shippedLogin, "auth.redis.acl_cmd=HGETALL mqtt_acl:%u", "auth.redis.acl_nomatch=ignore")
-	if got := rights(b.Connect(plugintest.User("c", "ann", "p")), "b"); got != 3 {
-		t.Errorf("got %d, want 3: it is left to others", got)
-	}
-}
-
-// The server is away at the start, comes, hangs, and is restarted.
-func TestAway(t *testing.T) {
-	s := start(t, redis.Options{}, 0)
-	s.Stop()
-	b := broker(t, s.address, shippedLogin, "auth.redis.query_timeout=300ms")
-	if got := login(b, "ann", "p"); got != packet.ServerUnavailable {
-		t.Errorf("away at the start: got %v, want %v", got, packet.ServerUnavailable)
-	}
-	plugintest.Eventually(t, func() error { return away(b, true) })
-	s.Start()
-	s.hash(t, "mqtt_user:ann", "password", "p")
-	plugintest.Eventually(t, logsIn(b, "ann", "p"))
-	plugintest.Eventually(t, func() error { return away(b, false) })
-
-	s.Pause()
-	if got := login(b, "ann", "p"); got != packet.ServerUnavailable {
-		t.Errorf("it hangs: got %v, want %v", got, packet.ServerUnavailable)
-	}
-	s.Resume()
-	plugintest.Eventually(t, logsIn(b, "ann", "p"))
-}
-
-// away checks what the list of plugins says.
-func away(b *plugintest.Broker, want bool) error {
-	for _, p := range b.Plugins.List() {
-		if len(p.Away) > 0 == want {
-			return nil
-		}
-	}
-	return fmt.Errorf("the list does not say that the server is away: %t", want)
-}
-
-// After a restart all idle connections are dead. No login is lost to that.
-func TestDeadConnections(t *testing.T) {
-	dir := plugintest.Certificates(t)
-	own := clientTLS(t, dir)
-	args := []string{"--tls-cert-file", filepath.Join(dir, "cert.pem"), "--tls-key-file", filepath.Join(dir, "key.pem"), "--tls-ca-cert-file", filepath.Join(dir, "ca.pem")}
-	for kind, s := range map[string]*server{
-		"TCP": start(t, redis.Options{Password: "hidden"}, testport.Reserve(t), "--requirepass", "hidden"),
-		"TLS": start(t, redis.Options{Password: "hidden", TLSConfig: own}, testport.Reserve(t), append(args, "--requirepass", "hidden")...),
-	} {
-		settings := []string{shippedLogin, "auth.redis.password=hidden"}
-		if kind == "TLS" {
-			settings = append(settings, "auth.redis.ssl=on", "auth.redis.ssl.cacertfile="+filepath.Join(dir, "ca.pem"),
-				"auth.redis.ssl.certfile="+filepath.Join(dir, "cert.pem"), "auth.redis.ssl.keyfile="+filepath.Join(dir, "key.pem"))
-		}
-		b := broker(t, s.address, settings...)
-		s.hash(t, "mqtt_user:ann", "password", "p")
-		all := func(when string) {
-			var wait sync.WaitGroup
-			for i := range 30 {
-				wait.Go(func() {
-					if _, code := b.Login(plugintest.User(fmt.Sprint("c", i), "ann", "p")); code != packet.Success {
-						t.Errorf("%s, %s: got %v", kind, when, code)
-					}
-				})
-			}
-			wait.Wait()
-		}
-		all("first")
-		s.Stop()
-		s.Start()
-		s.hash(t, "mqtt_user:ann", "password", "p")
-		running, _ := b.Plugins.Running(name)
-		plugintest.Eventually(t, running.(*authRedis).server.Away) // it may have been looked after just then
-		all("after a restart")
-	}
-}
-
-func clientTLS(t *testing.T, dir string) *tls.Config {
-	t.Helper()
-	ca, err := os.ReadFile(filepath.Join(dir, "ca.pem"))
-	pair, err2 := tls.LoadX509KeyPair(filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem"))
-	if err := errors.Join(err, err2); err != nil {
-		t.Fatal(err)
-	}
-	c := &tls.Config{RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{pair}}
-	c.RootCAs.AppendCertsFromPEM(ca)
-	return c
-}
-
-// Sentinels and servers have passwords of their own. When the server changes, logins follow.
-func TestSentinel(t *testing.T) {
-	master := start(t, redis.Options{Password: "one"}, testport.Reserve(t), "--requirepass", "one", "--masterauth", "one", "--repl-diskless-sync-delay", "0")
-	_, port, _ := strings.Cut(master.address, ":")
-	replica := start(t, redis.Options{Password: "one"}, testport.Reserve(t), "--requirepass", "one", "--masterauth", "one", "--replicaof", "127.0.0.1 "+port)
-	file := filepath.Join(t.TempDir(), "sentinel.conf")
-	text := "sentinel monitor pumps 127.0.0.1 " + port + " 1\nsentinel auth-pass pumps one\nsentinel down-after-milliseconds pumps 2000\n" +
-		"sentinel failover-timeout pumps 5000\nrequirepass two\n"
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	at := testport.Reserve(t)
-	address := fmt.Sprint("127.0.0.1:", at)
-	sentinel := redis.NewSentinelClient(&redis.Options{Addr: address, Password: "two"})
-	t.Cleanup(func() { sentinel.Close() })
-	plugintest.Run(t, func() error { return sentinel.Ping(t.Context()).Err() }, testprogram.Find(t, "redis-server"), file, "--sentinel", "--port", fmt.Sprint(at), "--bind", "127.0.0.1")
-
-	master.hash(t, "mqtt_user:ann", "password", "p")
-	b := broker(t, address, shippedLogin, "auth.redis.sentinel=pumps", "auth.redis.password=one", "auth.redis.sentinel_password=two")
-	plugintest.Eventually(t, logsIn(b, "ann", "p"))
-	plugintest.Eventually(t, func() error {
-		if n, err := replica.HLen(t.Context(), "mqtt_user:ann").Result(); n == 0 {
-			return fmt.Errorf("the replica has not followed: %w", err)
-		}
-		return nil
-	})
-	plugintest.Eventually(t, func() error { return sentinel.Failover(t.Context(), "pumps").Err() }) // it has to have found the replica
-	plugintest.Eventually(t, func() error {
-		if now, err := sentinel.GetMasterAddrByName(t.Context(), "pumps").Result(); err != nil || strings.Join(now, ":") == master.address {
-			return fmt.Errorf("the server has not changed: %v, %w", now, err)
-		}
-		return nil
-	})
-	master.Stop()
-	plugintest.Eventually(t, logsIn(b, "ann", "p"))
-}
-
-func TestCluster(t *testing.T) {
-	var nodes []*server
-	for _, half := range [][]int{{0, 8191}, {8192, 16383}} {
-		port := testport.Reserve(t)
-		n := start(t, redis.Options{}, port, "--cluster-enabled", "yes", "--cluster-port", fmt.Sprint(testport.Reserve(t)))
-		if err := n.ClusterAddSlotsRange(t.Context(), half[0], half[1]).Err(); err != nil {
-			t.Fatal(err)
-		}
-		nodes = append(nodes, n)
-	}
-	host, port, _ := strings.Cut(nodes[1].address, ":")
-	bus := nodes[1].ConfigGet(t.Context(), "cluster-port").Val()["cluster-port"]
-	if err := nodes[0].Do(t.Context(), "CLUSTER", "MEET", host, port, bus).Err(); err != nil {
-		t.Fatal(err)
-	}
-	for _, n := range nodes {
-		plugintest.Eventually(t, func() error {
-			if info := n.ClusterInfo(t.Context()).Val(); !strings.Contains(info, "cluster_state:ok") || !strings.Contains(info, "cluster_known_nodes:2") {
-				return fmt.Errorf("the cluster is not formed: %s", info)
-			}
-			return nil
-		})
-	}
-	all := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{nodes[0].address}})
-	t.Cleanup(func() { all.Close() })
-	b := broker(t, nodes[0].address, shippedLogin, "auth.redis.type=cluster", "auth.redis.super_cmd=HGET super:%c yes")
-	for i := range 10 { // their keys are on both
-		name := fmt.Sprint("user", i)
-		if err := errors.Join(all.HSet(t.Context(), "mqtt_user:"+name, "password", "p").Err(), all.HSet(t.Context(), "super:c-"+name, "yes", 1).Err()); err != nil {
-			t.Fatal(err)
-		}
-		if err := logsIn(b, name, "p")(); err != nil {
-			t.Error(err)
-		}
-	}
-}
-
-func BenchmarkLogin(b *testing.B) {
-	s := start(b, redis.Options{}, 0)
-	s.hash(b, "mqtt_user:ann", "password", "p")
-	k := broker(b, s.address, shippedLogin, "auth.redis.super_cmd=HGET mqtt_user:%u is_superuser", "auth.redis.pool=64")
-	plugintest.Logins(b, k, "ann", "p")
-}
 
 func TestIdle(t *testing.T) {
 	plugintest.Idle(t, Descriptor(), "auth.redis.server", "auth.redis.auth_cmd")
 }
 
-// Whether an unknown client is left to others depends on the command; the plugin says so beforehand.
-func TestStrict(t *testing.T) {
-	s := start(t, redis.Options{}, 0)
-	for command, want := range map[string]packet.ReasonCode{"HMGET mqtt_user:%u password": packet.Success, "hget mqtt_user:%u password": packet.BadUserNameOrPassword} {
-		b := broker(t, s.address, "auth.redis.auth_cmd="+command, "mqtt.allow_anonymous=true")
-		p, _ := b.Plugins.Running(name)
-		if got := login(b, "nobody", "p"); got != want || p.(*authRedis).Strict() != (want != packet.Success) {
-			t.Errorf("%s: got %v, and strict is %t", command, got, p.(*authRedis).Strict())
+func TestLoginCommandIsSplitBeforeItIsFilled(t *testing.T) {
+	for text, want := range map[string]string{
+		"HMGET  mqtt_user:%u\tpassword":        `["HMGET" "mqtt_user:a b" "password"]`,
+		`hget "users ${username}" 'password'`:  `["hget" "users a b" "password"]`,
+		"GET 100${%}u:%c":                      `["GET" "100%u:a b"]`,
+		"EVAL return(redis.call('GET','k')) 0": `["EVAL" "return(redis.call('GET','k'))" "0"]`,
+	} {
+		c, err := parseLoginCommand(text)
+		if err != nil {
+			t.Errorf("%s: %v", text, err)
+			continue
+		}
+		r, _ := c.fill(func(string) (string, bool) { return "a b", true })
+		if got := fmt.Sprintf("%q", r.args); got != want {
+			t.Errorf("%s: got %s, want %s", text, got, want)
 		}
 	}
+}
+
+func TestUnsafeLoginCommandIsRejected(t *testing.T) {
+	for text, want := range map[string]string{
+		"HMGET mqtt_user:'%u' password":    "remove the quotes",
+		`HMGET "mqtt_user:%u password`:     "must also end",
+		`HMGET "mqtt_user":%u password`:    "must also end",
+		"HMGET mqtt_user:%username x":      "%u",
+		"GET user:%u:%P":                   "%P",
+		"GET user:${client_attrs.site}":    "client_attrs",
+		"%u key":                           "choose the command",
+		`EVAL "return ${username}" 0`:      "change it",
+		"hgetall mqtt_user:%u":             "use HMGET",
+		"HMGET mqtt_user:%u salt password": "first field",
+	} {
+		if _, err := parseLoginCommand(text); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got %v, want an error with %q", text, err, want)
+		}
+	}
+}
+
+func FuzzCommand(f *testing.F) {
+	f.Add("HMGET mqtt_user:%u password", "a b")
+	f.Add(`EVAL "return 'x'" 1 '${clientid}'`, `" "`)
+	f.Fuzz(func(t *testing.T, text, value string) {
+		c, _ := parseCommand(text, placeholder.Access)
+		if c == nil {
+			return
+		}
+		plain, _ := c.fill(func(string) (string, bool) { return "x", true })
+		filled, ok := c.fill(func(string) (string, bool) { return value, true })
+		if !ok || len(filled.args) != len(plain.args) || filled.args[0] != plain.args[0] {
+			t.Errorf("the value changes the command: got %q, want the shape of %q", filled.args, plain.args)
+		}
+	})
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/redis/go-redis/v9"
@@ -17,7 +18,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
 )
 
-// port is where Redis listens, sentinelPort where its sentinels do.
+// The default ports of Redis and of its sentinels.
 const (
 	port         = 6379
 	sentinelPort = 26379
@@ -34,12 +35,14 @@ func addresses(text string, port int) (out []string, err error) {
 	return out, nil
 }
 
-// client is a pool of connections to a server, to the one that sentinels name, or to a
-// cluster.
+// client is a connection pool for a single server, for the master that sentinels name, or for a cluster.
 type client struct {
 	redis.UniversalClient
-	name string // for people
+	name string // for logs and alerts
 	pool int
+
+	cluster     *redis.ClusterClient             // nil unless it is a cluster
+	downMasters atomic.Pointer[map[string]error] // by address, as of the latest health check
 }
 
 func newClient(cfg *config.Config) (*client, error) {
@@ -55,15 +58,15 @@ func newClient(cfg *config.Config) (*client, error) {
 	if err != nil {
 		return nil, err
 	}
-	pool, patience := cfg.Int("auth.redis.pool"), cfg.Duration("auth.redis.query_timeout")
+	pool, timeout := cfg.Int("auth.redis.pool"), cfg.Duration("auth.redis.query_timeout")
 	o := redis.UniversalOptions{
 		Addrs: servers, DB: cfg.Int("auth.redis.database"), Username: cfg.String("auth.redis.username"), Password: cfg.Secret("auth.redis.password").Reveal(),
 		SentinelUsername: cfg.String("auth.redis.sentinel_username"), SentinelPassword: cfg.Secret("auth.redis.sentinel_password").Reveal(),
 		Protocol: 2, // a hash is a list then, and servers before Redis 6 speak it too
 		PoolSize: pool, PipelinePoolSize: -1,
-		// Who asks has a deadline of its own, and says what is asked again.
+		// Callers have their own deadlines, and retry decides what is sent again.
 		ContextTimeoutEnabled: true, MaxRetries: -1, DialerRetries: 1,
-		DialTimeout: patience, ReadTimeout: patience, WriteTimeout: patience, PoolTimeout: patience,
+		DialTimeout: timeout, ReadTimeout: timeout, WriteTimeout: timeout, PoolTimeout: timeout,
 		ReadBufferSize: 4096, WriteBufferSize: 4096,
 		DisableIdentity: true, MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
 	}
@@ -77,94 +80,93 @@ func newClient(cfg *config.Config) (*client, error) {
 	switch kind {
 	case "sentinel":
 		o.MasterName = master
-		return &client{redis.NewFailoverClient(o.Failover()), "Redis server " + master + " of " + list, pool}, nil
+		return &client{UniversalClient: redis.NewFailoverClient(o.Failover()), name: "Redis server " + master + " of " + list, pool: pool}, nil
 	case "cluster":
-		return &client{redis.NewClusterClient(o.Cluster()), "Redis Cluster " + list, pool}, nil
+		cluster := redis.NewClusterClient(o.Cluster())
+		return &client{UniversalClient: cluster, cluster: cluster, name: "Redis Cluster " + list, pool: pool}, nil
 	}
 	if len(servers) > 1 {
 		return nil, errors.New("auth.redis.server has several addresses, which needs auth.redis.type")
 	}
-	return &client{redis.NewClient(o.Simple()), "Redis server " + list, pool}, nil
+	return &client{UniversalClient: redis.NewClient(o.Simple()), name: "Redis server " + list, pool: pool}, nil
 }
 
-// ping asks all servers whether they are there.
+// ping is the health check.
 func (c *client) ping(ctx context.Context) error {
-	one := func(ctx context.Context, s redis.Cmdable) error {
-		return c.alive(func() error { return s.Ping(ctx).Err() })
+	if c.cluster != nil {
+		return c.pingCluster(ctx)
 	}
-	var err error
-	if cluster, is := c.UniversalClient.(*redis.ClusterClient); is {
-		err = cluster.ForEachMaster(ctx, func(ctx context.Context, s *redis.Client) error { return one(ctx, s) })
-	} else {
-		err = one(ctx, c)
-	}
-	if err != nil {
+	return c.pingServer(ctx, c)
+}
+
+// pingServer accepts the replies of a working server that does not offer PING, as to a user with only read commands.
+func (c *client) pingServer(ctx context.Context, server redis.Cmdable) error {
+	err := c.retry(func() error { return server.Ping(ctx).Err() })
+	if err != nil && !redis.HasErrorPrefix(err, "NOPERM") && !redis.HasErrorPrefix(err, "unknown command") {
 		return fmt.Errorf("ping: %w", err)
 	}
 	return nil
 }
 
-// alive does something until a connection for it is not dead. The server may have closed all of
-// them while they were idle, which is to cost nobody a login.
-func (c *client) alive(do func() error) (err error) {
+// retry repeats an operation while it finds closed connections. The server may have closed the whole pool while it was
+// idle, which must not cost a login.
+func (c *client) retry(do func() error) (err error) {
 	for range c.pool + 1 {
-		if err = do(); !dead(err) {
+		if err = do(); !isClosed(err) {
 			break
 		}
 	}
 	return err
 }
 
-// reply is the answer to one command: nil, a string, an int64, or a list of them.
+// reply is the result of one request.
 type reply struct {
-	value any
-	err   error // that the server gave for it
+	value any // nil, a string, an int64, or a list of them
+	err   error
 }
 
-// ask sends commands together and waits for all answers. An error means that the server did
-// not answer.
-func (c *client) ask(ctx context.Context, commands ...[]any) (out []reply, err error) {
-	err = c.alive(func() error {
-		out, err = c.once(ctx, commands)
-		return err
-	})
-	return out, err
-}
-
-func (c *client) once(ctx context.Context, commands [][]any) ([]reply, error) {
-	sent, _ := c.Pipelined(ctx, func(p redis.Pipeliner) error { // each command has its own error
-		for _, words := range commands {
-			p.Do(ctx, words...)
+// send sends requests in one pipeline and returns a reply for each. In a cluster some may fail while others succeed.
+func (c *client) send(ctx context.Context, requests []request) []reply {
+	replies := make([]reply, len(requests))
+	_ = c.retry(func() (failure error) { // the errors are in the replies
+		pipeline, sent := c.Pipeline(), make([]*redis.Cmd, len(requests))
+		for i, r := range requests {
+			if replies[i].err = c.masterError(ctx, r.key); replies[i].err == nil {
+				sent[i] = pipeline.Do(ctx, r.args...)
+			}
 		}
-		return nil
+		_, whole := pipeline.Exec(ctx)
+		for i, cmd := range sent {
+			if cmd == nil {
+				continue
+			}
+			value, err := cmd.Result()
+			switch {
+			case errors.Is(err, redis.Nil):
+				err = nil
+			case err == nil && value == nil: // it was never sent, which must not look like a missing key
+				err = cmp.Or(whole, errors.New("no reply"))
+			}
+			replies[i], failure = reply{value, err}, errors.Join(failure, err)
+		}
+		return failure
 	})
-	out := make([]reply, len(sent))
-	for i, s := range sent {
-		value, err := s.(*redis.Cmd).Result()
-		var said redis.Error
-		switch {
-		case errors.Is(err, redis.Nil):
-		case errors.As(err, &said) && !unable(err):
-			out[i].err = err
-		case err != nil:
-			return nil, fmt.Errorf("ask Redis: %w", err)
-		default:
-			out[i].value = value
+	return replies
+}
+
+// isCommandError reports whether a working server rejected one command, as opposed to a server that can serve none.
+func isCommandError(err error) bool {
+	if _, answered := errors.AsType[redis.Error](err); !answered {
+		return false
+	}
+	for _, prefix := range []string{"LOADING", "CLUSTERDOWN", "MASTERDOWN", "TRYAGAIN", "NOAUTH", "WRONGPASS", "max number of clients"} {
+		if redis.HasErrorPrefix(err, prefix) {
+			return false
 		}
 	}
-	return out, nil
+	return true
 }
 
-// unable reports whether a server that answers has said that it cannot.
-func unable(err error) bool {
-	for _, beginning := range []string{"LOADING", "CLUSTERDOWN", "MASTERDOWN", "TRYAGAIN", "NOAUTH", "WRONGPASS", "max number of clients"} {
-		if redis.HasErrorPrefix(err, beginning) {
-			return true
-		}
-	}
-	return false
-}
-
-func dead(err error) bool {
+func isClosed(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 }

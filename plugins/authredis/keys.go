@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	names   = " %u is the user name, %c the client id, %a the client's address, %C and %d are common name and subject of its certificate, anywhere in a word."
-	without = " Without it, where other keys of the plugin are set, it is not asked."
+	placeholdersDoc = " Placeholders such as %u (username), %c (client ID), %a (address), %C and %d (common name and subject of the certificate) can appear anywhere in an argument."
+	omittedDoc      = " If other keys of the plugin are set and this one is not, the command is not sent."
 )
 
 func keys() []config.Key {
@@ -22,7 +22,7 @@ func keys() []config.Key {
 	all := []config.Key{
 		hot(config.Key{
 			Name: "auth.redis.server", Type: config.List, Default: "127.0.0.1:6379", Check: checkServers,
-			Doc: "Address of the Redis server: host:port, a host, a port, or the path of a unix socket. With sentinel or cluster some or all of them, with commas between.",
+			Doc: "Address of the Redis server: host:port, a host, a port, or the path of a Unix socket. For sentinels or a cluster, a comma-separated list.",
 		}, "string"),
 		{
 			Name: "auth.redis.type", Type: config.Enum, Enum: []string{"single", "sentinel", "cluster"},
@@ -30,38 +30,39 @@ func keys() []config.Key {
 		},
 		{
 			Name: "auth.redis.sentinel", Type: config.String,
-			Doc: "Name under which the sentinels know the server; mymaster with auth.redis.type = sentinel alone.",
+			Doc: "Master name at the sentinels. It is mymaster if only auth.redis.type = sentinel is set.",
 		},
 		hot(config.Key{
 			Name: "auth.redis.pool", Type: config.Integer, Default: "8", Min: 1, Max: 10_000,
-			Doc: "Most connections to each server, and most clients that it is asked about at a time.",
+			Doc: "Connection pool size for each server, and the maximum number of concurrent lookups.",
 		}, "integer"),
 		hot(config.Key{Name: "auth.redis.database", Type: config.Integer, Default: "0", Doc: "Number of the database. A cluster has only 0."}, "integer"),
-		{Name: "auth.redis.username", Type: config.String, Doc: "User name of the broker, where the server has users (Redis 6)."},
+		{Name: "auth.redis.username", Type: config.String, Doc: "Username of the broker, for a server with ACL users (Redis 6 or later)."},
 		hot(config.Key{Name: "auth.redis.password", Type: config.SecretT, Doc: "Password of the broker at the server."}, "string"),
-		{Name: "auth.redis.sentinel_username", Type: config.String, Doc: "User name of the broker at the sentinels."},
-		{Name: "auth.redis.sentinel_password", Type: config.SecretT, Doc: "Password of the broker at the sentinels, where they want one."},
+		{Name: "auth.redis.sentinel_username", Type: config.String, Doc: "Username of the broker at the sentinels."},
+		{Name: "auth.redis.sentinel_password", Type: config.SecretT, Doc: "Password of the broker at the sentinels, if they require one."},
 		{
 			Name: "auth.redis.query_timeout", Type: config.Duration, Default: "5s", Min: 1,
-			Doc: "Longest wait for an answer. A client that waits for longer is refused as if the server were away.",
+			Doc: "Timeout for a reply. A login that exceeds it is rejected with the code for server unavailable.",
 		},
 		{
 			Name: "auth.redis.auth_cmd", Type: config.String, Default: "HMGET mqtt_user:%u password", Sole: true,
-			Doc: "Command for the password of a client, and its salt behind it where password_hash wants one. A list that begins with nothing leaves the client to the next plugin; a single answer of nothing, as HGET gives, refuses it." + names + without,
+			Doc: "Command that returns the password of a client, followed by the salt if password_hash uses one. A list of nil values (HMGET) passes the client to the next plugin. A single nil (HGET, GET) rejects it." + placeholdersDoc + omittedDoc,
 		},
 		hot(config.Key{
 			Name: "auth.redis.password_hash", Type: config.String, Default: "plain", Check: checkHash,
-			Doc: "How passwords are kept: plain, md5, sha, sha256, sha512, bcrypt; salt,sha256 and sha256,salt with the salt on that side; pbkdf2,sha256,1000,20 with digest, iterations and bytes. Texts that say themselves what they are ($2y$, $argon2id$, $scrypt$, $pbkdf2-sha256$) are taken with each but plain.",
+			Doc: "Format of the stored passwords, as for auth.mysql.password_hash.",
 		}, "string"),
 		{
 			Name: "auth.redis.super_cmd", Type: config.String, Default: "HGET mqtt_user:%u is_superuser", Sole: true,
-			Doc: "Command for whether no access rule is to hold for a client: 1 as the only answer. It goes out together with auth_cmd." + names + without,
+			Doc: "Command that returns 1 for a superuser, to whom no access rule applies. It is sent together with auth_cmd." + placeholdersDoc + omittedDoc,
 		},
 		{
 			Name: "auth.redis.acl_cmd", Type: config.String, Default: "HGETALL mqtt_acl:%u", Sole: true,
-			Doc: "Command for the topics of a client: filters, each with 1 behind it to subscribe, 2 to publish, 3 for both. %u and %c may stand anywhere in a filter. They are asked for anew when acl_cache_ttl is over." + names + without,
+			Doc: "Command that returns the topic filters of a client, each followed by 1 (subscribe), 2 (publish) or 3 (both). They are fetched again after acl_cache_ttl." + placeholdersDoc + omittedDoc,
 		},
 		backend.NomatchKey(name, "auth.redis.acl_nomatch", "deny"),
+		backend.FailOpenKey(name, "auth.redis"),
 		backend.AnonymousKey(name, "auth.redis.anonymous"),
 		{Name: "auth.redis.ssl", Type: config.Flag, Default: "off", Doc: "Whether connections to servers and sentinels are encrypted."},
 	}

@@ -2,6 +2,7 @@ package authredis
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -14,69 +15,74 @@ func (a *authRedis) Screen(r *engine.ConnectRequest) (d engine.Decision, known b
 	return a.server.Screen(r, a.anonymous)
 }
 
-// Authenticate implements [engine.Authenticator]. Both questions go out together: neither
-// needs the answer of the other.
+// Authenticate implements [engine.Authenticator]. The password and superuser commands share one round trip.
 func (a *authRedis) Authenticate(ctx context.Context, r *engine.ConnectRequest) engine.Decision {
-	of := placeholder.OfLogin(r)
-	login, ok := a.login.words(of)
-	if !ok { // it has no certificate, and is known by that
-		return backend.Refused("auth_cmd asks by a certificate, and there is none")
+	values := placeholder.OfLogin(r)
+	login, ok := a.login.fill(values)
+	if !ok {
+		return backend.Refused("auth.redis.auth_cmd uses a client certificate, and the client has none")
 	}
-	questions := [][]any{login}
-	if super, ok := a.super.words(of); ok {
-		questions = append(questions, super)
+	requests := []request{login}
+	if super, ok := a.super.fill(values); ok {
+		requests = append(requests, super)
 	}
-	replies, err := a.ask(ctx, questions...)
-	if err == nil {
-		err = replies[0].err
-	}
+	replies := a.query(ctx, requests...)
+	d, err := a.checkPassword(ctx, replies[0], r.Password)
 	if err != nil {
-		a.say.Error("a login could not be checked", err, "clientid", r.ClientID)
-		return backend.Unavailable("Redis gives no answer to auth_cmd")
-	}
-	d, err := a.judge(ctx, replies[0].value, r.Password)
-	if err != nil {
-		a.say.Error("a password could not be checked", err, "clientid", r.ClientID)
-		return backend.Unavailable(err.Error())
+		return a.policy.LoginFailed(ctx, r, fmt.Errorf("auth.redis.auth_cmd: %w", err))
 	}
 	if d.Result == engine.Allow && len(replies) > 1 {
-		if err := replies[1].err; err != nil {
-			a.say.Error("nobody is a superuser: auth.redis.super_cmd fails", err)
+		if d.Superuser, err = isSuperuser(replies[1]); err != nil {
+			a.policy.SuperuserFailed(ctx, fmt.Errorf("auth.redis.super_cmd: %w", err))
 		}
-		d.Superuser = replies[1].value == "1" || replies[1].value == int64(1)
 	}
 	return d
 }
 
-// judge compares a password with the answer to auth_cmd: one text, or a list of the password
-// and its salt.
-func (a *authRedis) judge(ctx context.Context, answer any, given []byte) (engine.Decision, error) {
-	list, is := answer.([]any)
-	if !is {
-		list = []any{answer}
+// checkPassword compares a password with the reply to auth_cmd: a string, or a list of the password and its salt.
+func (a *authRedis) checkPassword(ctx context.Context, r reply, given []byte) (engine.Decision, error) {
+	if r.err != nil {
+		return engine.Decision{}, r.err
 	}
-	if is && len(list) > 0 && list[0] == nil {
-		return engine.Decision{Result: engine.Ignore, Why: "Redis does not know the client"}, nil
-	}
-	if len(list) == 0 || list[0] == nil {
-		return backend.Refused("Redis has no password of the client"), nil
+	fields, isList := r.value.([]any)
+	if !isList {
+		fields = []any{r.value}
 	}
 	var salt *string
-	if len(list) > 1 {
-		if list[1] == nil && a.form.Salted() {
-			return backend.Refused("Redis has no salt of the client"), nil
-		}
-		if list[1] != nil {
-			text := fmt.Sprint(list[1])
-			salt = &text
-		}
+	if len(fields) > 1 && fields[1] != nil {
+		text := fmt.Sprint(fields[1])
+		salt = &text
 	}
-	ok, err := a.form.Check(ctx, fmt.Sprint(list[0]), salt, given)
-	if err != nil {
-		return engine.Decision{}, fmt.Errorf("answer to auth.redis.auth_cmd: %w", err)
+	if isList && len(fields) > 0 && fields[0] == nil && salt == nil {
+		return engine.Decision{Result: engine.Ignore, Why: "Redis has no entry for the client"}, nil
 	}
+	if len(fields) == 0 || fields[0] == nil {
+		return backend.Refused("Redis has no password for the client"), nil
+	}
+	stored, ok := fields[0].(string)
 	if !ok {
-		return backend.Refused("the password is not right"), nil
+		return engine.Decision{}, errors.New("the password in the reply is not a string")
 	}
-	return engine.Decision{Result: engine.Allow}, nil
+	right, err := a.form.Check(ctx, stored, salt, given)
+	if err != nil {
+		return engine.Decision{}, err
+	}
+	if !right {
+		return backend.Refused("the password is wrong"), nil
+	}
+	exact := !a.login.isScript() // Redis compares keys byte for byte, but a script may change the case first
+	return engine.Decision{Result: engine.Allow, ExactUsername: exact, ExactClientID: exact}, nil
+}
+
+func isSuperuser(r reply) (bool, error) {
+	if r.err != nil {
+		return false, r.err
+	}
+	switch r.value {
+	case "1", int64(1):
+		return true, nil
+	case nil, "", "0", "false", int64(0):
+		return false, nil
+	}
+	return false, errors.New("the reply is neither 1 nor 0")
 }

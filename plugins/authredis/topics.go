@@ -4,62 +4,41 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
-	"github.com/lacewing-mqtt/lacewing/engine/acl"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/placeholder"
 )
 
-// Concerns implements [engine.Selective]: a client that lacks what acl_cmd asks by has no
-// topics here, nor have users that begin with $.
+// Concerns implements [engine.Selective]: a client that lacks a value of acl_cmd has no rules in Redis.
 func (a *authRedis) Concerns(c *engine.ClientInfo) bool {
-	_, ok := a.topics.words(placeholder.OfClient(c))
-	return (ok || a.nomatch.All()) && !strings.HasPrefix(c.Username, "$")
+	_, ok := a.topics.fill(placeholder.OfClient(c))
+	return ok || a.nomatch.All()
 }
 
-// OnFailure implements [engine.RuleSource].
-func (a *authRedis) OnFailure() engine.Verdict { return engine.Ignore }
-
-// FetchRules implements [engine.RuleSource].
+// FetchRules implements [backend.RuleFetcher].
 func (a *authRedis) FetchRules(ctx context.Context, c *engine.ClientInfo) (engine.Authorizer, error) {
-	words, ok := a.topics.words(placeholder.OfClient(c))
+	rules := a.policy.NewRules(c)
+	request, ok := a.topics.fill(placeholder.OfClient(c))
 	if !ok {
-		return a.nomatch.Close(new(acl.Rules), false), nil
+		return rules.Finish(a.nomatch, false)
 	}
-	replies, err := a.ask(ctx, words)
-	if err != nil {
-		return nil, err
+	r := a.query(ctx, request)[0]
+	if r.err != nil {
+		return nil, fmt.Errorf("auth.redis.acl_cmd: %w", r.err)
 	}
-	if err := replies[0].err; err != nil {
-		return nil, fmt.Errorf("auth.redis.acl_cmd: %w", err)
+	pairs, isList := r.value.([]any)
+	if r.value != nil && (!isList || len(pairs)%2 != 0) {
+		return nil, errors.New("auth.redis.acl_cmd: the reply is not a list of topic filters, each followed by 1, 2 or 3")
 	}
-	list, _ := replies[0].value.([]any)
-	if replies[0].value != nil && (list == nil || len(list)%2 != 0) {
-		return nil, errors.New("auth.redis.acl_cmd: the answer is no list of filters with 1, 2 or 3 behind each")
+	for i := 0; i < len(pairs); i += 2 {
+		filter, _ := pairs[i].(string)
+		switch access := fmt.Sprint(pairs[i+1]); access {
+		case "0":
+		case "1", "2", "3":
+			rules.Allow(filter, access != "1", access != "2")
+		default:
+			rules.SkipAllow(fmt.Errorf("the access to %.100q is %.20q: want 1 (subscribe), 2 (publish) or 3 (both)", filter, access))
+		}
 	}
-	// A client is known also where none of its filters is good: somebody has given it topics, and not others.
-	return a.nomatch.Close(a.rules(list), len(list) > 0), nil
+	return rules.Finish(a.nomatch, len(pairs) > 0)
 }
-
-// rules makes rules of filters and what is allowed with each.
-func (a *authRedis) rules(list []any) *acl.Rules {
-	rules := new(acl.Rules)
-	for i := 0; i+1 < len(list); i += 2 {
-		filter, access := fmt.Sprint(list[i]), fmt.Sprint(list[i+1])
-		n := strings.Index("0123", access)
-		if access == "0" {
-			continue
-		}
-		err := errors.New("access is 1 to subscribe, 2 to publish, 3 for both")
-		if n > 0 && len(access) == 1 {
-			err = rules.Add(acl.Rule{Topic: filter, Subscribe: n&1 != 0, Publish: n&2 != 0, Anywhere: true})
-		}
-		if err != nil {
-			a.say.Error("a topic in Redis is passed over", err, "topic", filter, "access", access)
-		}
-	}
-	return rules
-}
-
-var _ engine.RuleSource = (*authRedis)(nil)

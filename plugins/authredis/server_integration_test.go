@@ -1,3 +1,5 @@
+//go:build integration
+
 package authredis
 
 import (
@@ -11,7 +13,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
-	"github.com/lacewing-mqtt/lacewing/internal/testprogram"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 )
 
@@ -25,7 +27,7 @@ type server struct {
 // start starts one on a socket, and with a port also there. o says how to reach it.
 func start(t testing.TB, o redis.Options, port int, args ...string) *server {
 	t.Helper()
-	program, dir := testprogram.Find(t, "redis-server"), t.TempDir()
+	program, dir := testkit.Program(t, "redis-server"), t.TempDir()
 	s := &server{address: filepath.Join(dir, "s")}
 	if port != 0 {
 		s.address = "127.0.0.1:" + strconv.Itoa(port)
@@ -54,7 +56,7 @@ func (s *server) hash(t testing.TB, key string, fields ...any) {
 // types gives redis-cli what somebody would type.
 func (s *server) types(t testing.TB, text string) {
 	t.Helper()
-	c := exec.Command(testprogram.Find(t, "redis-cli"), "-e", "-s", s.address)
+	c := exec.Command(testkit.Program(t, "redis-cli"), "-e", "-s", s.address)
 	c.Stdin = strings.NewReader(text)
 	if out, err := c.CombinedOutput(); err != nil || strings.Contains(string(out), "ERR") {
 		t.Fatalf("redis-cli: %v\n%s", err, out)
@@ -75,7 +77,7 @@ func login(b *plugintest.Broker, name, password string) packet.ReasonCode {
 	return code
 }
 
-// logsIn is for plugintest.Eventually.
+// logsIn is for testkit.Retry.
 func logsIn(b *plugintest.Broker, name, password string) func() error {
 	return func() error {
 		if code := login(b, name, password); code != packet.Success {

@@ -9,14 +9,13 @@ import (
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/mongo"
-	"go.mongodb.org/mongo-driver/v2/mongo/options"
-	"go.mongodb.org/mongo-driver/v2/mongo/readpref"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/password"
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/placeholder"
 )
 
 // Descriptor describes the plugin.
@@ -31,7 +30,8 @@ func Descriptor() plugins.Descriptor {
 }
 
 type authMongo struct {
-	seldom  *backend.Seldom
+	log     *backend.Seldom
+	policy  *backend.Policy
 	client  *mongo.Client
 	db      *mongo.Database
 	server  *backend.Server
@@ -39,7 +39,7 @@ type authMongo struct {
 	pool    int
 	removes []func()
 
-	users, supers, rules        string // collections; "" where nobody is asked
+	users, supers, rules        string // collections; "" turns the query off
 	passwordField, saltField    string
 	superField                  string
 	form                        password.Form
@@ -49,33 +49,33 @@ type authMongo struct {
 	anonymous                   backend.Anonymous
 }
 
-// Start begins to be asked. It does not wait for the database.
+// Start implements [plugins.Plugin]. It does not wait for the database.
 func (a *authMongo) Start(_ context.Context, env plugins.Env) (err error) {
 	cfg := env.Config
-	a.seldom = backend.NewSeldom(env.Logger, cfg)
-	if err := a.queries(cfg); err != nil {
+	a.log, a.policy = backend.NewSeldom(env.Logger, cfg), backend.NewPolicy(env, plugin, "auth.mongo")
+	if err := a.readQueries(cfg); err != nil {
 		return err
 	}
-	o, err := a.options(cfg)
+	o, err := a.clientOptions(cfg)
 	if err != nil {
 		return err
 	}
-	if a.client, err = mongo.Connect(o); err != nil { // it connects when it is asked
+	if a.client, err = mongo.Connect(o); err != nil { // it does not wait for a connection
 		return fmt.Errorf("settings of the MongoDB driver: %w", err)
 	}
 	a.db = a.client.Database(cfg.String(prefix + "database"))
-	a.server = backend.Watch("MongoDB server "+name(cfg.String(prefix+"server")), func(ctx context.Context) error { return a.client.Ping(ctx, readpref.Nearest()) })
+	a.server = backend.Watch("MongoDB server "+displayName(cfg.String(prefix+"server")), a.ping)
 	if a.users != "" {
 		a.removes = append(a.removes, env.Engine.AddAuthenticator(plugin, 0, a))
 	}
 	if a.rules != "" {
-		a.removes = append(a.removes, env.Engine.AddRuleSource(plugin, 0, a))
+		a.removes = append(a.removes, a.policy.AddRuleSource(a.server, a))
 	}
-	env.Logger.Info("the database is asked", "logins", a.users != "", "superusers", a.supers != "", "access_rules", a.rules != "")
+	env.Logger.Info("using MongoDB for authentication", "logins", a.users != "", "superusers", a.supers != "", "access_rules", a.rules != "")
 	return nil
 }
 
-// Stop ends the asking.
+// Stop implements [plugins.Plugin].
 func (a *authMongo) Stop(ctx context.Context) error {
 	for _, remove := range a.removes {
 		remove()
@@ -86,7 +86,7 @@ func (a *authMongo) Stop(ctx context.Context) error {
 
 // Health implements [plugins.Health].
 func (a *authMongo) Health() []plugins.Away {
-	away := a.server.Health()
+	away := append(a.server.Health(), a.policy.Health()...)
 	if a.users == "" && a.rules == "" {
 		away = append(away, backend.Idle(prefix+"auth_query.collection"))
 	}
@@ -101,38 +101,45 @@ func (a *authMongo) AuthLimits() engine.AuthLimits {
 	return engine.AuthLimits{Concurrent: a.pool, Timeout: a.timeout, TimeoutKey: prefix + "query_timeout"}
 }
 
-// queries reads what is to be asked.
-func (a *authMongo) queries(cfg *config.Config) (err error) {
+// readQueries reads the keys of the three queries.
+func (a *authMongo) readQueries(cfg *config.Config) (err error) {
 	get := func(name string) string { return strings.TrimSpace(cfg.String(prefix + name)) }
 	if a.form, err = password.ParseForm(get("auth_query.password_hash")); err != nil {
 		return fmt.Errorf("%sauth_query.password_hash: %w", prefix, err)
 	}
-	a.users, a.anonymous = get("auth_query.collection"), backend.Anonymous(get("anonymous"))
+	collection := func(query string) string { // one that is named after a placeholder would know no client
+		name, e := placeholder.Unescape(get(query + ".collection"))
+		if e != nil {
+			err = errors.Join(err, fmt.Errorf("%s%s.collection: %w", prefix, query, e))
+		}
+		return name
+	}
+	a.users, a.anonymous = collection("auth_query"), backend.Anonymous(get("anonymous"))
 	a.passwordField, a.saltField, _ = strings.Cut(get("auth_query.password_field"), ",")
 	a.passwordField, a.saltField = strings.TrimSpace(a.passwordField), strings.TrimSpace(a.saltField)
 	if a.saltField == "" && a.form.Salted() {
-		return fmt.Errorf("%sauth_query.password_hash wants a salt: name its field in password_field, as in password,salt", prefix)
+		return fmt.Errorf("%sauth_query.password_hash needs a salt: name its field in password_field, as in password,salt", prefix)
 	}
 	if cfg.Bool(prefix + "super_query") {
-		a.supers, a.superField = get("super_query.collection"), get("super_query.super_field")
+		a.supers, a.superField = collection("super_query"), get("super_query.super_field")
 	}
-	read := func(name string, to *selector) {
+	read := func(name string, known []string, to *selector) {
 		text := get(name)
 		if text == "" {
 			text = "username=%u"
 		}
-		s, e := parseSelector(text)
+		s, e := parseSelector(text, known)
 		if e != nil {
 			err = errors.Join(err, fmt.Errorf("%s%s: %w", prefix, name, e))
 		}
 		*to = s
 	}
-	read("auth_query.selector", &a.userSelector)
-	read("super_query.selector", &a.superSelector)
+	read("auth_query.selector", placeholder.Lookup, &a.userSelector)
+	read("super_query.selector", placeholder.Lookup, &a.superSelector)
 	if !cfg.Bool(prefix + "acl_query") {
 		return err
 	}
-	a.rules, a.nomatch = get("acl_query.collection"), backend.Nomatch(get("acl_nomatch"))
+	a.rules, a.nomatch = collection("acl_query"), backend.Nomatch(get("acl_nomatch"))
 	names := []string{}
 	for _, n := range cfg.Instances(prefix + "acl_query.selector.$N") {
 		names = append(names, "acl_query.selector."+n)
@@ -142,65 +149,9 @@ func (a *authMongo) queries(cfg *config.Config) (err error) {
 	}
 	a.ruleSelectors = make([]selector, len(names))
 	for i, name := range names {
-		read(name, &a.ruleSelectors[i])
+		read(name, placeholder.Access, &a.ruleSelectors[i])
 	}
 	return err
-}
-
-// options says how to get to the database.
-func (a *authMongo) options(cfg *config.Config) (*options.ClientOptions, error) {
-	get := func(name string) string { return strings.TrimSpace(cfg.String(prefix + name)) }
-	a.timeout, a.pool = cfg.Duration(prefix+"query_timeout"), cfg.Int(prefix+"pool")
-	o := options.Client()
-	if server := get("server"); strings.Contains(server, "://") {
-		o.ApplyURI(server)
-	} else {
-		var hosts []string
-		for text := range strings.FieldsFuncSeq(server, func(r rune) bool { return r == ',' || r == ' ' }) {
-			addr, err := backend.Address(text, 27017)
-			if err != nil {
-				return nil, fmt.Errorf("%sserver: %w", prefix, err)
-			}
-			hosts = append(hosts, addr)
-		}
-		o.SetHosts(hosts)
-		switch get("type") {
-		case "single":
-			o.SetDirect(len(hosts) == 1)
-		case "rs":
-			if set := get("rs_set_name"); set != "" {
-				o.SetReplicaSet(set)
-			}
-		}
-	}
-	if login := get("login"); login != "" {
-		o.SetAuth(options.Credential{Username: login, Password: cfg.Secret(prefix + "password").Reveal(), AuthSource: get("auth_source")})
-	}
-	if cfg.Bool(prefix + "ssl") {
-		t, err := backend.TLS(cfg, prefix+"ssl_opts")
-		if err != nil {
-			return nil, fmt.Errorf("TLS to the MongoDB server: %w", err)
-		}
-		o.SetTLSConfig(t)
-	}
-	if get("r_mode") == "slave_ok" {
-		o.SetReadPreference(readpref.SecondaryPreferred())
-	}
-	o.SetAppName("lacewing").SetMaxPoolSize(uint64(a.pool) + 1).SetServerSelectionTimeout(a.timeout).SetConnectTimeout(a.timeout)
-	return o, o.Validate()
-}
-
-// name takes what is secret out of the address of a server.
-func name(server string) string {
-	scheme, rest, ok := strings.Cut(server, "://")
-	if !ok {
-		return server
-	}
-	if i := strings.LastIndexByte(rest, '@'); i >= 0 {
-		rest = rest[i+1:]
-	}
-	host, _, _ := strings.Cut(rest, "/")
-	return scheme + "://" + host
 }
 
 var (
@@ -210,6 +161,6 @@ var (
 	_ engine.Blocking      = (*authMongo)(nil)
 	_ engine.Limited       = (*authMongo)(nil)
 	_ engine.Screener      = (*authMongo)(nil)
-	_ engine.RuleSource    = (*authMongo)(nil)
+	_ backend.RuleFetcher  = (*authMongo)(nil)
 	_ engine.Selective     = (*authMongo)(nil)
 )

@@ -1,5 +1,4 @@
-// Package authldap is the plugin that asks a directory who may connect, and which topics are
-// theirs:
+// Package authldap is the plugin that reads passwords and access rules from an LDAP directory:
 //
 //	dn: uid=ann,ou=device,dc=emqx,dc=io
 //	objectClass: mqttUser
@@ -9,16 +8,14 @@
 //	userPassword: {SSHA}...
 //	mqttPublishTopic: sensors/ann/#
 //
-// Names are escaped where they become part of a distinguished name or a filter, so that they
-// never lead to another entry.
+// Values are escaped when they become part of a distinguished name or a filter, so they cannot select another entry.
 package authldap
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
-	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/go-ldap/ldap/v3"
@@ -44,148 +41,146 @@ func Descriptor() plugins.Descriptor {
 }
 
 type authLDAP struct {
-	place     place
-	old       bool          // entries are those of EMQ 2.3
-	secret    string        // attribute that has the password
-	form      password.Form // of it, in entries of EMQ 2.3
-	readers   *pool         // connections of the broker
-	users     *pool         // on which clients log in; nil: the broker compares passwords
-	server    *backend.Server
-	anonymous backend.Anonymous
-	say       *backend.Seldom
-	patience  time.Duration
-	remove    []func()
+	search            search
+	legacy            bool // entries have the layout of EMQ 2.3
+	passwordAttribute string
+	form              password.Form // of legacy entries
+	nomatch           backend.Nomatch
+	anonymous         backend.Anonymous
+	timeout           time.Duration
+
+	readers *pool // bound as the broker
+	binders *pool // for binding as clients; nil if the broker compares passwords itself
+	server  *backend.Server
+	policy  *backend.Policy
+	log     *backend.Seldom
+	remove  []func()
+
+	containerErr atomic.Pointer[error] // set while the container of the entries is missing
 }
 
-// Start begins to be asked. It does not wait for the server.
+// Start implements [plugins.Plugin]. It does not wait for the server.
 func (a *authLDAP) Start(_ context.Context, env plugins.Env) (err error) {
 	cfg := env.Config
-	if a.place, err = placeOf(cfg); err != nil {
+	if a.search, err = newSearch(cfg); err != nil {
 		return err
 	}
-	a.old, a.secret = cfg.String("auth.ldap.auth_dn") != "", cfg.String("auth.ldap.password.attributetype")
-	if a.old {
-		a.secret = "password"
+	a.legacy, a.passwordAttribute = cfg.String("auth.ldap.auth_dn") != "", cfg.String("auth.ldap.password.attributetype")
+	if a.legacy {
+		a.passwordAttribute = "password"
 	}
 	if a.form, err = password.ParseForm(cfg.String("auth.ldap.password_hash")); err != nil {
 		return fmt.Errorf("auth.ldap.password_hash: %w", err)
 	}
-	if err := a.connections(cfg); err != nil {
+	a.nomatch = backend.Nomatch(cfg.String("auth.ldap.acl_nomatch"))
+	if a.legacy && a.nomatch != "ignore" {
+		return errors.New("auth.ldap.acl_nomatch has no effect with auth.ldap.auth_dn, whose entries have no topics: use the ACL file")
+	}
+	a.anonymous, a.timeout = backend.Anonymous(cfg.String("auth.ldap.anonymous")), cfg.Duration("auth.ldap.timeout")
+	a.log, a.policy = backend.NewSeldom(env.Logger, cfg), backend.NewPolicy(env, name, "auth.ldap")
+	if err := a.makePools(cfg); err != nil {
 		return err
 	}
-	a.anonymous = backend.Anonymous(cfg.String("auth.ldap.anonymous"))
-	a.patience, a.say = cfg.Duration("auth.ldap.timeout"), backend.NewSeldom(env.Logger, cfg)
-	a.server = backend.Watch("LDAP server "+strings.Join(a.readers.servers, ","), a.ping)
+	servers := a.readers.dialer.String()
+	a.server = backend.Watch("LDAP server "+servers, a.ping)
 	a.remove = append(a.remove, env.Engine.AddAuthenticator(name, 0, a))
-	if !a.old {
-		a.remove = append(a.remove, env.Engine.AddRuleSource(name, 0, a))
+	if !a.legacy {
+		a.remove = append(a.remove, a.policy.AddRuleSource(a.server, a))
 	}
-	env.Logger.Info("the directory is asked", "servers", a.readers.servers, "passwords", true, "topics", !a.old)
+	env.Logger.Info("using LDAP for authentication", "servers", servers, "passwords", true, "topics", !a.legacy)
 	return nil
 }
 
-func (a *authLDAP) connections(cfg *config.Config) (err error) {
-	like := pool{starttls: cfg.Bool("auth.ldap.ssl.starttls")}
-	for _, s := range cfg.List("auth.ldap.servers") {
-		address, err := backend.Address(s, cfg.Int("auth.ldap.port"))
-		if err != nil {
-			return fmt.Errorf("auth.ldap.servers: %w", err)
-		}
-		like.servers = append(like.servers, address)
+func (a *authLDAP) makePools(cfg *config.Config) error {
+	d, err := newDialer(cfg, a.log)
+	if err != nil {
+		return err
 	}
-	if len(like.servers) == 0 {
-		return errors.New("auth.ldap.servers is empty")
+	dn, err := literal(cfg, "auth.ldap.bind_dn")
+	if err != nil {
+		return err
 	}
-	var secure *tls.Config
-	if cfg.Bool("auth.ldap.ssl") {
-		if secure, err = backend.TLS(cfg, "auth.ldap.ssl"); err != nil {
-			return err
-		}
-	}
-	like.tls = secure
-	size := cfg.Int("auth.ldap.pool")
-	if cfg.String("auth.ldap.method") == "bind" {
-		a.users = newPool(size, like)
-	}
-	if dn, word := cfg.String("auth.ldap.bind_dn"), cfg.Secret("auth.ldap.bind_password").Reveal(); dn != "" {
-		like.login = func(c *ldap.Conn) error {
-			if err := c.Bind(dn, word); err != nil {
-				return fmt.Errorf("log in as auth.ldap.bind_dn: %w", err)
+	var login func(*ldap.Conn) error
+	if secret := cfg.Secret("auth.ldap.bind_password"); dn != "" {
+		login = func(c *ldap.Conn) error {
+			if err := c.Bind(dn, secret.Reveal()); err != nil {
+				return fmt.Errorf("bind as auth.ldap.bind_dn: %w", err)
 			}
 			return nil
 		}
 	}
-	a.readers = newPool(size, like)
+	size := cfg.Int("auth.ldap.pool")
+	a.readers = newPool(size, d, login)
+	if cfg.String("auth.ldap.method") == "bind" {
+		a.binders = newPool(size, d, nil)
+	}
 	return nil
 }
 
-// Stop ends the asking.
+// Stop implements [plugins.Plugin].
 func (a *authLDAP) Stop(context.Context) error {
 	for _, remove := range a.remove {
 		remove()
 	}
 	a.server.Stop()
 	a.readers.close()
-	if a.users != nil {
-		a.users.close()
+	if a.binders != nil {
+		a.binders.close()
 	}
 	return nil
 }
 
-// ping looks whether a server is there, and whether it has the folder.
+// ping is the health check. A missing container is reported but is no outage: the broker may be allowed to read the
+// entries of clients and not their parent.
 func (a *authLDAP) ping(ctx context.Context) error {
-	err := a.readers.do(ctx, func(c *ldap.Conn) error {
-		_, err := c.Search(ldap.NewSearchRequest(a.place.folder, ldap.ScopeBaseObject, ldap.NeverDerefAliases, 1, 0, false, "(objectClass=*)", []string{"1.1"}, nil))
+	switch err := a.readers.do(ctx, a.search.checkContainer); {
+	case errors.Is(err, errNoContainer):
+		a.containerErr.Store(&err)
+	case isAnswer(err):
+		a.containerErr.Store(nil)
+	default:
 		return err
-	})
-	if a.place.folder != "" && ldap.IsErrorWithCode(err, ldap.LDAPResultNoSuchObject) {
-		a.say.Error("the directory knows nobody: auth.ldap.device_dn is not there", err, "dn", a.place.folder)
-		return nil
 	}
-	if answered(err) {
-		return nil
-	}
-	return err
-}
-
-// answered reports whether err is the answer of a server that works.
-func answered(err error) bool {
-	var said *ldap.Error
-	return err == nil || errors.As(err, &said) && said.ResultCode < ldap.ErrorNetwork &&
-		!ldap.IsErrorAnyOf(err, ldap.LDAPResultBusy, ldap.LDAPResultUnavailable, ldap.LDAPResultInvalidCredentials)
+	return nil
 }
 
 // Health implements [plugins.Health].
-func (a *authLDAP) Health() []plugins.Away { return a.server.Health() }
+func (a *authLDAP) Health() []plugins.Away {
+	away := append(a.server.Health(), a.policy.Health()...)
+	if err := a.containerErr.Load(); err != nil {
+		away = append(away, plugins.Away{What: a.search.containerKey, Missing: true, Why: *err})
+	}
+	return away
+}
 
 // Blocking implements [engine.Blocking].
 func (a *authLDAP) Blocking() bool { return true }
 
 // AuthLimits implements [engine.Limited].
 func (a *authLDAP) AuthLimits() engine.AuthLimits {
-	return engine.AuthLimits{Concurrent: cap(a.readers.turns), Timeout: a.patience, TimeoutKey: "auth.ldap.timeout"}
+	return engine.AuthLimits{Concurrent: cap(a.readers.inUse), Timeout: a.timeout, TimeoutKey: "auth.ldap.timeout"}
 }
 
-// ask is pool.do within the time for it. A server that is known to be away is not waited for.
-func (a *authLDAP) ask(ctx context.Context, p *pool, question func(*ldap.Conn) error) error {
+// query runs a request within the timeout. It does not wait for a server that is known to be down.
+func (a *authLDAP) query(ctx context.Context, p *pool, request func(*ldap.Conn) error) error {
 	if err := a.server.Away(); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, a.patience)
+	ctx, cancel := context.WithTimeout(ctx, a.timeout)
 	defer cancel()
-	err := p.do(ctx, question)
-	if ldap.IsErrorWithCode(err, ldap.ErrorNetwork) || errors.Is(err, context.DeadlineExceeded) {
+	err := p.do(ctx, request)
+	if !isAnswer(err) && !errors.Is(err, errWrongClass) && !errors.Is(ctx.Err(), context.Canceled) {
 		a.server.Doubt()
 	}
 	return err
 }
 
 var (
-	_ plugins.Plugin    = (*authLDAP)(nil)
-	_ plugins.Health    = (*authLDAP)(nil)
-	_ engine.Screener   = (*authLDAP)(nil)
-	_ engine.Limited    = (*authLDAP)(nil)
-	_ engine.Blocking   = (*authLDAP)(nil)
-	_ engine.RuleSource = (*authLDAP)(nil)
-	_ engine.Selective  = (*authLDAP)(nil)
+	_ plugins.Plugin      = (*authLDAP)(nil)
+	_ plugins.Health      = (*authLDAP)(nil)
+	_ engine.Screener     = (*authLDAP)(nil)
+	_ engine.Limited      = (*authLDAP)(nil)
+	_ engine.Blocking     = (*authLDAP)(nil)
+	_ engine.Selective    = (*authLDAP)(nil)
+	_ backend.RuleFetcher = (*authLDAP)(nil)
 )

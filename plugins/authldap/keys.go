@@ -22,48 +22,50 @@ func keys() []config.Key {
 	all := []config.Key{
 		hot(config.Key{
 			Name: "auth.ldap.servers", Type: config.List, Default: "127.0.0.1", Check: checkServers,
-			Doc: "Addresses of the directory's servers, host or host:port, with commas between. The first that answers is asked.",
+			Doc: "Comma-separated server addresses, each host or host:port. The first that answers is used. A server that fails is tried last for a minute.",
 		}, "string"),
-		hot(config.Key{Name: "auth.ldap.port", Type: config.Integer, Default: "389", Min: 1, Max: 65535, Doc: "Port of the servers that have none in their address. TLS from the first byte usually has 636."}, "integer"),
-		{Name: "auth.ldap.pool", Type: config.Integer, Default: "8", Min: 1, Max: 10_000, Doc: "Most connections to the directory, and most clients that it is asked about at a time. With auth.ldap.method = bind there are as many again."},
-		hot(config.Key{Name: "auth.ldap.bind_dn", Type: config.String, Default: "cn=root,dc=emqx,dc=io", Doc: "Distinguished name as which the broker reads the directory. Empty reads without a login."}, "string"),
+		hot(config.Key{Name: "auth.ldap.port", Type: config.Integer, Default: "389", Min: 1, Max: 65535, Doc: "Port for addresses that have none. LDAPS usually uses 636."}, "integer"),
+		{Name: "auth.ldap.pool", Type: config.Integer, Default: "8", Min: 1, Max: 10_000, Doc: "Connection pool size, and the maximum number of concurrent lookups. auth.ldap.method = bind adds a second pool of the same size."},
+		hot(config.Key{Name: "auth.ldap.bind_dn", Type: config.String, Default: "cn=root,dc=emqx,dc=io", Doc: "Distinguished name that the broker binds as to read the directory. If it is empty, the broker reads anonymously."}, "string"),
 		hot(config.Key{Name: "auth.ldap.bind_password", Type: config.SecretT, Default: "public", Doc: "Its password."}, "string"),
-		hot(config.Key{Name: "auth.ldap.timeout", Type: config.Duration, Default: "30s", Min: 1, Doc: "Longest wait for an answer; a number without a unit is seconds. A client that waits for longer is refused as if the server were away."}, "integer"),
+		hot(config.Key{Name: "auth.ldap.timeout", Type: config.Duration, Default: "30s", Min: 1, Doc: "Timeout for a request. A number without a unit is seconds. A login that exceeds it is rejected with the code for server unavailable."}, "integer"),
 		{
 			Name: "auth.ldap.device_dn", Type: config.String, Default: "ou=device,dc=emqx,dc=io",
-			Doc: "Distinguished name of the folder that has the entries of clients.",
+			Doc: "Distinguished name of the container that holds the entries of clients. If it does not exist, clients without an entry are rejected.",
 		},
 		{
 			Name: "auth.ldap.username.attributetype", Type: config.String, Default: "uid",
-			Doc: "Attribute that names an entry in that folder: the entry of ann is uid=ann,ou=device,dc=emqx,dc=io.",
+			Doc: "Attribute that names an entry in that container: the entry of ann is uid=ann,ou=device,dc=emqx,dc=io.",
 		},
 		{
 			Name: "auth.ldap.filter", Type: config.String, Check: checkFilter,
-			Doc: "Filter that finds a client's entry anywhere in the folder, for entries that are not named after the user: (sAMAccountName=%u) for Active Directory. %u is the user name, %c the client id, %a the client's address, %C and %d are common name and subject of its certificate.",
+			Doc: "Filter that finds a client's entry anywhere below device_dn, for entries that are not named after the user: (sAMAccountName=%u) for Active Directory. It can contain placeholders such as %u (username), %c (client ID), %a (address), %C and %d (common name and subject of the certificate).",
 		},
 		{
 			Name: "auth.ldap.match_objectclass", Type: config.String, Default: "mqttUser",
-			Doc: "Object class that an entry must have; who has an entry without it is refused. Active Directory has user.",
+			Doc: "Object class that an entry must have, such as user for Active Directory. A client whose entry lacks it is rejected, or with auth.ldap.filter counts as unknown.",
 		},
 		{
 			Name: "auth.ldap.password.attributetype", Type: config.String, Default: "userPassword",
-			Doc: "Attribute with the password: {SSHA}, {SHA}, {MD5}, {SMD5}, {SHA256}, {SSHA256} and so on to 512, {CRYPT}, {ARGON2}, {PBKDF2-SHA256}. Of several values one has to fit.",
+			Doc: "Attribute with the password: {SSHA}, {SHA}, {MD5}, {SMD5}, {SHA256}, {SSHA256} and so on to 512, {CRYPT}, {ARGON2}, {PBKDF2-SHA256}. If there are several values, one must match.",
 		},
 		{
 			Name: "auth.ldap.method", Type: config.Enum, Enum: []string{"compare", "bind"}, Default: "compare",
-			Doc: "Who checks passwords: compare has the broker read the stored one and compare; bind has the server do it, which works with Active Directory, with clear text, and where nobody may read passwords.",
+			Doc: "How passwords are checked. With compare, the broker reads the stored hash. With bind, the server checks the password, which also works with Active Directory, with clear-text passwords, and when the broker may not read passwords.",
 		},
 		hot(config.Key{
 			Name: "auth.ldap.auth_dn", Aliases: []string{"auth.ldap.user_dn"}, Type: config.String,
-			Doc: "Distinguished name of a client's entry as EMQ 2.3 has it: cn=%u,ou=auth,dc=emqtt,dc=com, with %u for the user name or %c for the client id. The entry has the name in the attribute username and the password in password. Where it is set, device_dn and what belongs to it are not used, and the directory says nothing about topics.",
+			Doc: "Distinguished name of a client's entry in the layout of EMQ 2.3, such as cn=%u,ou=auth,dc=emqtt,dc=com, with %u for the username or %c for the client ID. The entry has the attributes username and password. If this key is set, device_dn and its related keys are not used, and the directory provides no access rules.",
 		}, "string"),
 		hot(config.Key{
 			Name: "auth.ldap.password_hash", Type: config.String, Default: "sha256", Check: checkHash,
-			Doc: "How passwords are kept in entries of auth_dn: plain, md5, sha, sha256, sha512, bcrypt.",
+			Doc: "Format of the passwords in entries of auth_dn: plain, md5, sha, sha256, sha512, bcrypt.",
 		}, "string"),
+		backend.NomatchKey(name, "auth.ldap.acl_nomatch", "ignore"),
+		backend.FailOpenKey(name, "auth.ldap"),
 		backend.AnonymousKey(name, "auth.ldap.anonymous"),
-		{Name: "auth.ldap.ssl", Type: config.Flag, Default: "false", Doc: "Whether connections are encrypted."},
-		{Name: "auth.ldap.ssl.starttls", Type: config.Flag, Default: "false", Doc: "Whether an encrypted connection begins in the clear, on the usual port (StartTLS)."},
+		{Name: "auth.ldap.ssl", Type: config.Flag, Default: "false", Doc: "Whether connections use TLS."},
+		{Name: "auth.ldap.ssl.starttls", Type: config.Flag, Default: "false", Doc: "Whether to connect to the plain port and switch to TLS with StartTLS. It implies auth.ldap.ssl."},
 		{Name: "auth.ldap.ssl.fail_if_no_peer_cert", Type: config.Flag, Default: "true", Doc: "Has no effect: a server always shows a certificate."},
 	}
 	all = append(all, backend.TLSKeys(name, "auth.ldap.ssl")...)
@@ -83,7 +85,7 @@ func checkServers(text string) error {
 }
 
 func checkFilter(text string) error {
-	_, err := compile(text)
+	_, err := compileFilter(text)
 	return err
 }
 

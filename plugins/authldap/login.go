@@ -4,19 +4,21 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/go-ldap/ldap/v3"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
-	"github.com/lacewing-mqtt/lacewing/engine/acl"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/placeholder"
 )
 
-// disabled is one that may not connect, whatever its password is.
-func disabled(why string) engine.Decision {
+const enabledAttribute = "isEnabled"
+
+// notAuthorized is the decision about a client that may not connect, whatever its password is.
+func notAuthorized(why string) engine.Decision {
 	return engine.Decision{Result: engine.Deny, Code: packet.NotAuthorized, Why: why}
 }
 
@@ -27,94 +29,75 @@ func (a *authLDAP) Screen(r *engine.ConnectRequest) (d engine.Decision, known bo
 
 // Authenticate implements [engine.Authenticator].
 func (a *authLDAP) Authenticate(ctx context.Context, r *engine.ConnectRequest) engine.Decision {
-	entry, err := a.find(ctx, placeholder.OfLogin(r), a.secret, "isEnabled")
-	right := false
+	attributes := append([]string{a.passwordAttribute, enabledAttribute}, a.search.usernameAttributes...)
+	entry, err := a.find(ctx, placeholder.OfLogin(r), attributes...)
 	switch {
-	case errors.Is(err, errKind):
-		return disabled(err.Error())
-	case err == nil && entry == nil:
-		return engine.Decision{Result: engine.Ignore, Why: "the directory has no entry of the client"}
-	case err == nil && strings.EqualFold(entry.GetEqualFoldAttributeValue("isEnabled"), "false"):
-		return disabled("isEnabled of its entry is FALSE")
-	case err == nil && a.users != nil:
-		right, err = a.bind(ctx, entry.DN, r.Password)
-	case err == nil:
-		right, err = a.compare(ctx, entry, r)
-	}
-	switch {
+	case errors.Is(err, errWrongClass):
+		return notAuthorized(err.Error())
+	case errors.Is(err, errNoCertificate):
+		return backend.Refused(err.Error())
 	case err != nil:
-		a.say.Error("a login could not be checked", err, "clientid", r.ClientID)
-		return backend.Unavailable("the directory gives no answer about the client")
-	case !right:
-		return backend.Refused("no password of its entry fits")
+		return a.policy.LoginFailed(ctx, r, err)
+	case entry == nil:
+		return engine.Decision{Result: engine.Ignore, Why: "the directory has no entry for the client"}
+	case slices.ContainsFunc(entry.GetEqualFoldAttributeValues(enabledAttribute), func(v string) bool { return !strings.EqualFold(v, "TRUE") }):
+		return notAuthorized("isEnabled in the client's entry is not TRUE")
 	}
-	return engine.Decision{Result: engine.Allow}
+	check := a.compare
+	if a.binders != nil {
+		check = a.bind
+	}
+	switch right, err := check(ctx, entry, r.Password); {
+	case err != nil:
+		return a.policy.LoginFailed(ctx, r, err)
+	case !right:
+		return backend.Refused("the password is wrong")
+	}
+	// The username is still folded for deny rules and bans, which may have been written with the spelling that clients use.
+	return engine.Decision{
+		Result: engine.Allow, Username: a.search.storedUsername(entry, r.Username),
+		ExactUsername: !a.search.uses("%u"), ExactClientID: !a.search.uses("%c"),
+	}
 }
 
-// compare looks for a value that fits the password. One that is of no use counts as wrong.
-func (a *authLDAP) compare(ctx context.Context, entry *ldap.Entry, r *engine.ConnectRequest) (right bool, err error) {
-	values := entry.GetEqualFoldAttributeValues(a.secret)
+// compare checks a password against each stored value. It fails if none of the values is usable.
+func (a *authLDAP) compare(ctx context.Context, entry *ldap.Entry, given []byte) (right bool, err error) {
+	values := entry.GetEqualFoldAttributeValues(a.passwordAttribute)
 	if len(values) == 0 {
-		a.say.Error("a client is refused: its entry has no password that the broker may read", errors.New("no "+a.secret), "dn", entry.DN)
+		a.log.Error("login rejected: the entry has no password that the broker may read", errors.New("no "+a.passwordAttribute), "dn", entry.DN)
+		return false, nil
 	}
+	var unusable []error
 	for _, stored := range values {
-		if a.old {
-			right, err = a.form.Check(ctx, stored, nil, r.Password)
+		if a.legacy {
+			right, err = a.form.Check(ctx, stored, nil, given)
 		} else {
-			right, err = matches(ctx, stored, r.Password)
-		}
-		if ctx.Err() != nil {
-			return false, err
-		}
-		if right {
-			return true, nil
+			right, err = checkUserPassword(ctx, stored, given)
 		}
 		if err != nil {
-			a.say.Error("a password in the directory is of no use", err, "dn", entry.DN)
+			unusable = append(unusable, fmt.Errorf("%s of %s: %w", a.passwordAttribute, entry.DN, err))
+		} else if right {
+			return true, nil
 		}
+	}
+	if err = errors.Join(unusable...); len(unusable) == len(values) || ctx.Err() != nil {
+		return false, err
+	}
+	if err != nil {
+		a.log.Error("unusable password value skipped", err)
 	}
 	return false, nil
 }
 
 // bind has the server check the password.
-func (a *authLDAP) bind(ctx context.Context, dn string, word []byte) (right bool, err error) {
-	err = a.ask(ctx, a.users, func(c *ldap.Conn) error { return c.Bind(dn, string(word)) })
+func (a *authLDAP) bind(ctx context.Context, entry *ldap.Entry, given []byte) (right bool, err error) {
+	err = a.query(ctx, a.binders, func(c *ldap.Conn) error { return c.Bind(entry.DN, string(given)) })
 	switch {
 	case err == nil:
 		return true, nil
 	case ldap.IsErrorAnyOf(err, ldap.LDAPResultInvalidCredentials, ldap.LDAPResultInappropriateAuthentication, ldap.LDAPResultInsufficientAccessRights,
-		ldap.LDAPResultUnwillingToPerform, ldap.LDAPResultConstraintViolation): // wrong, without a password, locked: servers differ
+		ldap.LDAPResultUnwillingToPerform, ldap.LDAPResultConstraintViolation): // servers differ for wrong, missing and locked passwords
 		return false, nil
 	}
-	return false, fmt.Errorf("log in as the client: %w", err)
-}
-
-// Concerns implements [engine.Selective]: a client without a user name has no topics here, nor
-// have users that begin with $.
-func (a *authLDAP) Concerns(c *engine.ClientInfo) bool {
-	return c.Username != "" && !strings.HasPrefix(c.Username, "$")
-}
-
-// OnFailure implements [engine.RuleSource].
-func (a *authLDAP) OnFailure() engine.Verdict { return engine.Deny }
-
-// FetchRules implements [engine.RuleSource]. What no topic of the entry has is left to others.
-func (a *authLDAP) FetchRules(ctx context.Context, c *engine.ClientInfo) (engine.Authorizer, error) {
-	const publish, subscribe, both = "mqttPublishTopic", "mqttSubscriptionTopic", "mqttPubSubTopic"
-	entry, err := a.find(ctx, placeholder.OfClient(c), publish, subscribe, both)
-	if errors.Is(err, errKind) || err == nil && entry == nil {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, err
-	}
-	rules := new(acl.Rules)
-	for _, attribute := range []string{publish, subscribe, both} {
-		for _, filter := range entry.GetEqualFoldAttributeValues(attribute) {
-			if err := rules.Add(acl.Rule{Topic: filter, Publish: attribute != subscribe, Subscribe: attribute != publish, Anywhere: true}); err != nil {
-				a.say.Error("a topic in the directory is passed over", err, "dn", entry.DN)
-			}
-		}
-	}
-	return rules, nil
+	return false, fmt.Errorf("bind as the client: %w", err)
 }

@@ -2,38 +2,33 @@ package authldap
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
-	"net"
-	"strings"
 	"time"
 
 	"github.com/go-ldap/ldap/v3"
+
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
 )
 
-// pool is connections to a directory.
+// pool is a connection pool for the servers of a directory.
 type pool struct {
-	servers  []string
-	tls      *tls.Config // nil: none
-	starttls bool
-	// login is done on each new connection.
-	login func(*ldap.Conn) error
-	idle  chan *ldap.Conn
-	turns chan struct{} // one for each connection in use
+	dialer *dialer
+	login  func(*ldap.Conn) error // run on each new connection; may be nil
+	idle   chan *conn
+	inUse  chan struct{} // one element for each connection in use
 }
 
-func newPool(size int, like pool) *pool {
-	like.idle, like.turns = make(chan *ldap.Conn, size), make(chan struct{}, size)
-	return &like
+func newPool(size int, d *dialer, login func(*ldap.Conn) error) *pool {
+	return &pool{dialer: d, login: login, idle: make(chan *conn, size), inUse: make(chan struct{}, size)}
 }
 
-// do asks something on a connection. ctx has a deadline. What turns out to be dead costs
-// nobody an answer: the server may have closed all of them while they were idle.
-func (p *pool) do(ctx context.Context, ask func(*ldap.Conn) error) error {
+// do runs a request on a connection. ctx must have a deadline. If an idle connection turns out to be broken, the
+// request is sent again on another one.
+func (p *pool) do(ctx context.Context, request func(*ldap.Conn) error) error {
 	select {
-	case p.turns <- struct{}{}:
-		defer func() { <-p.turns }()
+	case p.inUse <- struct{}{}:
+		defer func() { <-p.inUse }()
 	case <-ctx.Done():
 		return fmt.Errorf("wait for a connection to the directory: %w", ctx.Err())
 	}
@@ -42,97 +37,42 @@ func (p *pool) do(ctx context.Context, ask func(*ldap.Conn) error) error {
 		if err != nil {
 			return err
 		}
-		deadline, _ := ctx.Deadline()
+		deadline := attemptDeadline(ctx, !fresh && len(p.dialer.servers) > 1)
 		c.SetTimeout(max(time.Until(deadline), time.Millisecond))
-		err = ask(c)
+		err = request(c.Conn)
 		if !ldap.IsErrorWithCode(err, ldap.ErrorNetwork) && !c.IsClosing() {
-			p.idle <- c // has room for all turns
+			p.idle <- c // it has room for every connection
 			return err
 		}
 		_ = c.Close() // it is broken
+		if err == nil {
+			return nil
+		}
+		if err = networkError(err, deadline); backend.IsUnreachable(err) {
+			p.dialer.markFailed(c.server, err)
+		}
 		if fresh || ctx.Err() != nil {
 			return err
 		}
 	}
 }
 
-func (p *pool) take(ctx context.Context) (c *ldap.Conn, fresh bool, err error) {
+func (p *pool) take(ctx context.Context) (c *conn, fresh bool, err error) {
 	for {
 		select {
 		case c := <-p.idle:
-			if !c.IsClosing() {
+			if !c.IsClosing() && !c.server.failedSince(c.opened) {
 				return c, false, nil
 			}
+			_ = c.Close() // it may be closed already
 		default:
-			c, err := p.dial(ctx)
+			c, err := p.dialer.dial(ctx, p.login)
 			return c, true, err
 		}
 	}
 }
 
-// dial connects to the first server that answers.
-func (p *pool) dial(ctx context.Context) (*ldap.Conn, error) {
-	var faults []error
-	for i, s := range p.servers {
-		some, cancel := ctx, context.CancelFunc(func() {})
-		if deadline, _ := ctx.Deadline(); i < len(p.servers)-1 { // one that hangs leaves time for the others
-			some, cancel = context.WithTimeout(ctx, time.Until(deadline)/2)
-		}
-		c, err := p.connect(some, s)
-		cancel()
-		if err == nil {
-			return c, nil
-		}
-		faults = append(faults, fmt.Errorf("directory server %s: %w", s, err))
-	}
-	return nil, errors.Join(faults...)
-}
-
-func (p *pool) connect(ctx context.Context, server string) (*ldap.Conn, error) {
-	network := "tcp"
-	if strings.HasPrefix(server, "/") {
-		network = "unix"
-	}
-	wire, err := new(net.Dialer).DialContext(ctx, network, server)
-	if err != nil {
-		return nil, fmt.Errorf("dial: %w", err)
-	}
-	deadline, _ := ctx.Deadline()
-	_ = wire.SetDeadline(deadline) // until it is ready; a broken one shows below
-	secure := p.tls
-	if secure != nil && secure.ServerName == "" {
-		secure = secure.Clone()
-		secure.ServerName, _, _ = net.SplitHostPort(server)
-	}
-	stream := wire
-	if secure != nil && !p.starttls {
-		t := tls.Client(wire, secure)
-		if err := t.HandshakeContext(ctx); err != nil {
-			_ = wire.Close() // it was of no use
-			return nil, fmt.Errorf("TLS: %w", err)
-		}
-		stream = t
-	}
-	c := ldap.NewConn(stream, stream != wire)
-	c.SetTimeout(time.Until(deadline))
-	c.Start()
-	if secure != nil && p.starttls {
-		err = c.StartTLS(secure)
-	}
-	if err == nil && p.login != nil {
-		err = p.login(c)
-	}
-	if err == nil {
-		err = wire.SetDeadline(time.Time{})
-	}
-	if err != nil {
-		_ = c.Close() // it was of no use
-		return nil, err
-	}
-	return c, nil
-}
-
-// close ends all connections. None is in use any more.
+// close closes all connections. None may be in use.
 func (p *pool) close() {
 	for {
 		select {
@@ -142,4 +82,27 @@ func (p *pool) close() {
 			return
 		}
 	}
+}
+
+// attemptDeadline returns the deadline of ctx, or half of the time until then if another server may have to be tried.
+func attemptDeadline(ctx context.Context, leaveTime bool) time.Time {
+	deadline, _ := ctx.Deadline()
+	if leaveTime {
+		return deadline.Add(-time.Until(deadline) / 2)
+	}
+	return deadline
+}
+
+// networkError tells a timeout from a lost connection. The library reports both with one code and without the cause.
+func networkError(err error, deadline time.Time) error {
+	if !time.Now().Before(deadline) {
+		return backend.Unreachable(errors.New(err.Error()))
+	}
+	return fmt.Errorf("%w: %v", backend.ErrConnectionLost, err)
+}
+
+// isAnswer reports whether err is nil or the result of a server that works.
+func isAnswer(err error) bool {
+	result, ok := errors.AsType[*ldap.Error](err)
+	return err == nil || ok && result.ResultCode < ldap.ErrorNetwork && !ldap.IsErrorAnyOf(err, ldap.LDAPResultBusy, ldap.LDAPResultUnavailable)
 }

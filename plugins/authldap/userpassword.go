@@ -16,8 +16,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/password"
 )
 
-// schemes are those with a digest of the password, and a salt behind both where the name says
-// so.
+// schemes are the schemes that store a digest of the password and the salt, followed by the salt.
 var schemes = map[string]struct {
 	digest func() hash.Hash
 	salted bool
@@ -27,23 +26,23 @@ var schemes = map[string]struct {
 	"SHA512": {sha512.New, false}, "SSHA512": {sha512.New, true},
 }
 
-// tagged are the schemes whose values say how they were made, with what is put in front.
+// tagged maps a scheme to the prefix that turns its value into a self-describing hash.
 var tagged = map[string]string{"CRYPT": "", "ARGON2": "", "PBKDF2": "$pbkdf2-sha$", "PBKDF2-SHA1": "$pbkdf2-sha$", "PBKDF2-SHA256": "$pbkdf2-sha256$", "PBKDF2-SHA512": "$pbkdf2-sha512$"}
 
-var selfTold, _ = password.ParseForm("bcrypt") // which takes the others too
+var selfDescribing, _ = password.ParseForm("bcrypt") // accepts every self-describing hash
 
-// matches compares a password with a value of userPassword: {SCHEME} and what that makes of it.
-func matches(ctx context.Context, stored string, given []byte) (bool, error) {
+// checkUserPassword compares a password with a value of userPassword, which has the form {SCHEME}hash.
+func checkUserPassword(ctx context.Context, stored string, given []byte) (bool, error) {
 	scheme, value, ok := strings.Cut(strings.TrimPrefix(stored, "{"), "}")
 	if !ok || !strings.HasPrefix(stored, "{") {
-		return false, errors.New("it is in clear text, which auth.ldap.method = bind alone takes")
+		return false, errors.New("a clear-text password needs auth.ldap.method = bind")
 	}
 	scheme = strings.ToUpper(scheme)
 	if begin, ok := tagged[scheme]; ok {
 		if begin+value == "" || (begin + value)[0] != '$' {
-			return false, fmt.Errorf("{%s} has a form that is not taken", scheme)
+			return false, fmt.Errorf("this kind of {%s} hash is not supported: use auth.ldap.method = bind", scheme)
 		}
-		right, err := selfTold.Check(ctx, begin+value, nil, given)
+		right, err := selfDescribing.Check(ctx, begin+value, nil, given)
 		if err != nil {
 			return false, fmt.Errorf("{%s}: %w", scheme, err)
 		}
@@ -51,12 +50,12 @@ func matches(ctx context.Context, stored string, given []byte) (bool, error) {
 	}
 	s, ok := schemes[scheme]
 	if !ok {
-		return false, fmt.Errorf("{%.20s} is not taken", scheme)
+		return false, fmt.Errorf("the scheme {%.20s} is not supported: use auth.ldap.method = bind", scheme)
 	}
 	sum, err := base64.StdEncoding.DecodeString(value)
 	h := s.digest()
 	if err != nil || len(sum) < h.Size() || !s.salted && len(sum) > h.Size() {
-		return false, fmt.Errorf("{%s} has no such digest behind it", scheme)
+		return false, fmt.Errorf("{%s} is not followed by a digest of that kind in Base64", scheme)
 	}
 	h.Write(given) // a hash never fails
 	h.Write(sum[h.Size():])

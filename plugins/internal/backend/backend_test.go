@@ -8,11 +8,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/internal/testbubble"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 func TestServer(t *testing.T) {
-	testbubble.Run(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		var away atomic.Bool
 		var asked atomic.Int32
 		away.Store(true)

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
-	"github.com/lacewing-mqtt/lacewing/internal/testbubble"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 func TestAddress(t *testing.T) {
@@ -32,7 +32,7 @@ func TestSeldom(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	testbubble.Run(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		var text bytes.Buffer
 		s := NewSeldom(slog.New(slog.NewTextHandler(&text, nil)), cfg)
 		for range 3 {

@@ -3,14 +3,18 @@
 package authmysql
 
 import (
+	"context"
+	"database/sql"
 	"database/sql/driver"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/lacewing-mqtt/lacewing/plugins"
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/placeholder"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/sqlauth"
 )
 
@@ -19,16 +23,50 @@ var database = sqlauth.Database{
 	Superuser:   "the integer 1",
 	IsSuperuser: func(value any) bool { return value == int64(1) },
 	Folds:       true,
-	Param:       func(int) string { return "?" },
-	Answered: func(err error) bool {
-		_, is := errors.AsType[*mysql.MySQLError](err)
-		return is
+	Dialect:     placeholder.MySQL,
+	Prepares:    true,
+	Verify:      verify,
+	Answered:    func(err error) bool { return errorNumber(err) != 0 },
+	ConnectionLost: func(err error) bool {
+		return errors.Is(err, mysql.ErrInvalidConn) || errors.Is(err, driver.ErrBadConn) ||
+			slices.Contains([]uint16{serverShutdown, connectionKilled, idleTimeout}, errorNumber(err))
 	},
-	NoTable: func(err error) bool {
-		e, is := errors.AsType[*mysql.MySQLError](err)
-		return is && e.Number == 1146 // ER_NO_SUCH_TABLE
-	},
+	NoTable:   func(err error) bool { return errorNumber(err) == noSuchTable },
+	BadValue:  func(error) bool { return false }, // MySQL converts any text to the type of a column
 	Connector: connector,
+}
+
+// Error numbers of the server.
+const (
+	serverShutdown   = 1053
+	noSuchTable      = 1146
+	connectionKilled = 1927 // MariaDB
+	idleTimeout      = 4031 // MySQL
+)
+
+// errorNumber returns 0 for an error that is not from the server.
+func errorNumber(err error) uint16 {
+	if e, ok := errors.AsType[*mysql.MySQLError](err); ok {
+		return e.Number
+	}
+	return 0
+}
+
+func verify(ctx context.Context, conn *sql.Conn, q placeholder.Query) error {
+	if q.NeedsBackslashEscapes {
+		var mode string
+		if err := conn.QueryRowContext(ctx, "select @@sql_mode").Scan(&mode); err != nil {
+			return err
+		}
+		if strings.Contains(mode, "NO_BACKSLASH_ESCAPES") {
+			return errors.New("the server's sql_mode has NO_BACKSLASH_ESCAPES: give each LIKE with a placeholder a clause such as ESCAPE '!', and use no backslash in a string with a placeholder")
+		}
+	}
+	s, err := conn.PrepareContext(ctx, q.Text)
+	if err != nil {
+		return err
+	}
+	return s.Close()
 }
 
 // Descriptor describes the plugin.
@@ -49,8 +87,11 @@ func connector(c sqlauth.Connection) (driver.Connector, error) {
 		m.Net = "unix"
 	}
 	m.User, m.Passwd, m.DBName, m.TLS, m.Timeout = c.User, c.Password, c.Database, c.TLS, c.Timeout
-	m.InterpolateParams = true    // the driver quotes the values: one round trip, and no statement that stays
-	m.Logger = &mysql.NopLogger{} // what fails comes back as an error
+	m.Logger = &mysql.NopLogger{} // failures come back as errors
+	// A server may ignore the character set of the handshake, so it is set again on each connection.
+	if err := m.Apply(mysql.Charset("utf8mb4", "utf8mb4_general_ci")); err != nil {
+		return nil, fmt.Errorf("settings of the MySQL driver: %w", err)
+	}
 	to, err := mysql.NewConnector(m)
 	if err != nil {
 		return nil, fmt.Errorf("settings of the MySQL driver: %w", err)

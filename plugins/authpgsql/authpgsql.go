@@ -3,13 +3,21 @@
 package authpgsql
 
 import (
+	"context"
+	"database/sql"
 	"database/sql/driver"
 	"errors"
 	"fmt"
+	"io"
 	"net"
+	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
+	"syscall"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -17,6 +25,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/plugins"
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/placeholder"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/sqlauth"
 )
 
@@ -24,16 +33,53 @@ var database = sqlauth.Database{
 	Plugin: "auth_pgsql", Prefix: "auth.pgsql", Name: "PostgreSQL", Port: 5432, User: "root",
 	Superuser:   "the boolean true",
 	IsSuperuser: func(value any) bool { return value == true },
-	Param:       func(n int) string { return "$" + strconv.Itoa(n) },
-	Answered: func(err error) bool {
-		_, is := errors.AsType[*pgconn.PgError](err)
-		return is
+	Dialect:     placeholder.PostgreSQL,
+	Verify:      verify,
+	Answered:    func(err error) bool { return sqlState(err) != "" },
+	ConnectionLost: func(err error) bool {
+		return errors.Is(err, driver.ErrBadConn) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) ||
+			slices.Contains([]string{adminShutdown, crashShutdown, cannotConnectNow, idleSessionTimeout}, sqlState(err))
 	},
-	NoTable: func(err error) bool {
-		e, is := errors.AsType[*pgconn.PgError](err)
-		return is && e.Code == "42P01" // undefined_table
-	},
+	NoTable:   func(err error) bool { return sqlState(err) == undefinedTable },
+	BadValue:  isBadParameter,
 	Connector: connector,
+}
+
+// SQLSTATE codes.
+const (
+	undefinedTable     = "42P01"
+	adminShutdown      = "57P01"
+	crashShutdown      = "57P02"
+	cannotConnectNow   = "57P03"
+	idleSessionTimeout = "57P05"
+	dataException      = "22" // a class of codes
+)
+
+// sqlState returns "" for an error that is not from the server.
+func sqlState(err error) string {
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
+		return e.Code
+	}
+	return ""
+}
+
+// inParameter matches the context of an error that arose while a parameter was read, in any language of the server:
+// "unnamed portal parameter $1 = '...'". An error inside a function has further lines.
+var inParameter = regexp.MustCompile(`^[^\n$"]*\$\d+[^\n]*$`)
+
+// isBadParameter tells a value that is not valid for its parameter from the same error about stored data.
+func isBadParameter(err error) bool {
+	e, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && strings.HasPrefix(e.Code, dataException) && inParameter.MatchString(e.Where)
+}
+
+// verify uses the unnamed statement. A named one would stay behind on a server connection of a transaction pooler,
+// such as PgBouncer, and collide with the next attempt.
+func verify(ctx context.Context, conn *sql.Conn, q placeholder.Query) error {
+	return conn.Raw(func(driverConn any) error {
+		_, err := driverConn.(*stdlib.Conn).Conn().PgConn().Prepare(ctx, "", q.Text, nil)
+		return err
+	})
 }
 
 // Descriptor describes the plugin.
@@ -44,15 +90,31 @@ func Descriptor() plugins.Descriptor {
 		V3:   plugins.Listing{Version: "3.0", Description: "EMQ X Authentication/ACL with PostgreSQL"},
 		Keys: append(database.Keys(), config.Key{
 			Name: "auth.pgsql.encoding", Type: config.String, Default: "utf8", Plugin: database.Plugin,
-			Doc: "Taken and not used, as in EMQ: names and passwords are UTF-8.",
+			Doc: "Accepted and ignored, as in EMQ: names and passwords are UTF-8.",
 		}),
 		New: func() plugins.Plugin { return &sqlauth.Plugin{Database: database} },
 	}
 }
 
+// environment serializes baseConfig.
+var environment sync.Mutex
+
+// baseConfig returns settings in which libpq's variables and files choose no server, account or certificate. The
+// driver has no way to override PGSERVICE, so that variable is hidden while the driver reads the environment.
+func baseConfig() (*pgx.ConnConfig, error) {
+	environment.Lock()
+	defer environment.Unlock()
+	if service, ok := os.LookupEnv("PGSERVICE"); ok {
+		_ = os.Unsetenv("PGSERVICE") // both calls fail only for an invalid name
+		defer os.Setenv("PGSERVICE", service)
+	}
+	return pgx.ParseConfig("host=localhost port=5432 user=x password=x dbname=x connect_timeout=5 passfile=/dev/null target_session_attrs=any " +
+		"client_encoding=UTF8 " + // the default is the database's encoding, in which a name would find no row
+		"sslmode=disable sslnegotiation=postgres sslcertmode=allow sslrootcert='' sslcert='' sslkey=''")
+}
+
 func connector(c sqlauth.Connection) (driver.Connector, error) {
-	// Every parameter that libpq's variables and files could set is named: nothing but the configuration counts.
-	p, err := pgx.ParseConfig("host=localhost port=5432 user=x password=x dbname=x sslmode=disable connect_timeout=5 passfile=/dev/null servicefile=/dev/null target_session_attrs=any")
+	p, err := baseConfig()
 	if err != nil {
 		return nil, fmt.Errorf("settings of the PostgreSQL driver: %w", err)
 	}

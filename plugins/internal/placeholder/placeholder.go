@@ -5,7 +5,6 @@
 package placeholder
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -28,11 +27,16 @@ func Literal(text string) Text {
 
 // Compile parses a template. known lists the canonical names of the placeholders that are available. An error quotes
 // only the placeholder, because the template may be a secret.
-func Compile(text string, known []string) (Text, error) {
+func Compile(text string, known []string) (Text, error) { return compile(text, known, scanShort) }
+
+// shortScanner reads a percent sign at the start of text. Its meaning depends on where the text stands.
+type shortScanner func(text string, known []string) (p part, n int, err error)
+
+func compile(text string, known []string, percent shortScanner) (Text, error) {
 	var t Text
 	done := 0
 	for i := 0; i < len(text); {
-		p, n, err := scan(text[i:], known)
+		p, n, err := scan(text[i:], known, percent)
 		if err != nil {
 			return Text{}, err
 		}
@@ -102,12 +106,12 @@ func (t Text) IsLiteral() bool {
 const escapeAdvice = "write ${%} for a literal percent sign"
 
 // scan reads the placeholder or escape at the start of text, and returns its length: 0 if there is none.
-func scan(text string, known []string) (p part, n int, err error) {
+func scan(text string, known []string, percent shortScanner) (p part, n int, err error) {
 	switch {
-	case strings.HasPrefix(text, "${"), strings.HasPrefix(text, attribute):
+	case strings.HasPrefix(text, "${"):
 		return scanBraces(text, known)
-	case len(text) > 1 && text[0] == '%' && isLetter(text[1]):
-		return scanShort(text, known)
+	case len(text) > 1 && text[0] == '%':
+		return percent(text, known)
 	}
 	return part{}, 0, nil
 }
@@ -138,16 +142,25 @@ func scanBraces(text string, known []string) (p part, n int, err error) {
 	return part{name, true}, len(written), nil
 }
 
-// errAmbiguous marks a short placeholder that may as well be the start of literal text.
-var errAmbiguous = errors.New("is ambiguous")
-
-// scanShort reads a percent sign and the letters after it.
-func scanShort(text string, known []string) (p part, n int, err error) {
+// shortName returns the canonical name and the length of the short placeholder that text may start with.
+func shortName(text string) (name string, n int, found bool) {
 	n = 2
 	if strings.HasPrefix(text, "%cn") || strings.HasPrefix(text, "%dn") {
 		n = 3
 	}
-	name, found := shortNames[text[1:n]]
+	name, found = shortNames[text[1:n]]
+	return name, n, found
+}
+
+// scanShort is the shortScanner for ordinary text.
+func scanShort(text string, known []string) (p part, n int, err error) {
+	if text[1] == '{' {
+		return scanBraces(text, known)
+	}
+	if !isLetter(text[1]) {
+		return p, 0, nil
+	}
+	name, n, found := shortName(text)
 	available := found && slices.Contains(known, name)
 	encoded := len(text) > 2 && isHex(text[1]) && isHex(text[2])
 	switch {
@@ -158,7 +171,7 @@ func scanShort(text string, known []string) (p part, n int, err error) {
 	case !available:
 		return p, 0, fmt.Errorf("placeholder %s is not available in this setting; %s", text[:n], escapeAdvice)
 	case encoded || len(text) > n && isLetter(text[n]):
-		return p, 0, fmt.Errorf("%s %w: write %s for the placeholder, or ${%%} for a literal percent sign", text[:n+1], errAmbiguous, longSpelling(name))
+		return p, 0, fmt.Errorf("%s is ambiguous: write %s for the placeholder, or ${%%} for a literal percent sign", text[:n+1], longSpelling(name))
 	}
 	return part{name, true}, n, nil
 }
@@ -169,6 +182,9 @@ func longSpelling(name string) string {
 		if canonical == name {
 			return "${" + long + "}"
 		}
+	}
+	if inner, ok := strings.CutPrefix(name, attribute); ok {
+		return "${client_attrs." + inner
 	}
 	return "${proto_name}" // %r alone has no long name
 }

@@ -18,7 +18,7 @@ const Undefined = "undefined"
 // attribute begins the canonical name of a client attribute, "%{site}". In a list of names it stands for all of them.
 const attribute = "%{"
 
-var client = []string{"%cn", "%dn", "%u", "%c", "%a", "%C", "%d", "%r", "%p", "${peerport}", "${zone}", "${listener}", "${proto_name}", "${proto_ver}"}
+var client = []string{"%u", "%c", "%a", "%C", "%d", "%r", "%p", "${peerport}", "${zone}", "${listener}", "${proto_name}", "${proto_ver}"}
 
 // The canonical names of the placeholders that are available for each kind of request.
 var (
@@ -90,11 +90,11 @@ func clientValue(c *engine.ClientInfo, name string) (string, bool) {
 		return c.ClientID, true
 	case "%a":
 		return c.Peer.Addr().Unmap().WithZone("").String(), true
-	case "%C", "%cn":
+	case "%C":
 		if c.PeerCert != nil {
 			return c.PeerCert.CommonName, true
 		}
-	case "%d", "%dn":
+	case "%d":
 		if c.PeerCert != nil {
 			return c.PeerCert.Subject, true
 		}

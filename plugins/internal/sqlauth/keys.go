@@ -16,24 +16,24 @@ func (d Database) Keys() []config.Key {
 		return config.Key{Name: d.Prefix + "." + name, Type: kind, Default: value, Plugin: d.Plugin, Doc: doc}
 	}
 	query := func(name, value, doc string) config.Key {
-		k := key(name, config.String, value, doc+" Without it, where other keys of the plugin are set, it is not asked.")
+		k := key(name, config.String, value, doc+" If other keys of the plugin are set and this one is not, the query is off.")
 		k.Sole = true
 		return k
 	}
-	const names = " '%u' is the user name, '%c' the client id, '%a' the client's address, '%C' and '%d' are common name and subject of its certificate, each with its quotes."
 	return append([]config.Key{
-		key("server", config.String, "127.0.0.1:"+strconv.Itoa(d.Port), "Address of the "+d.Name+" server: host:port, a host, a port, or the path of a unix socket."),
-		bounded(key("pool", config.Integer, "8", "Most connections to the database, and most clients that it is asked about at a time. One more looks whether it is there."), 1, 10_000),
-		key("username", config.String, d.User, "User name of the broker at the database."),
-		key("password", config.SecretT, "", "Its password."),
+		key("server", config.String, "127.0.0.1:"+strconv.Itoa(d.Port), "Address of the "+d.Name+" server: host:port, a host, a port, or the path of a Unix socket."),
+		bounded(key("pool", config.Integer, "8", "Connection pool size. One extra connection is used for health checks."), 1, 10_000),
+		key("username", config.String, d.User, "Username of the broker's database account."),
+		key("password", config.SecretT, "", "Password of the broker's database account."),
 		key("database", config.String, "mqtt", "Name of the database."),
-		key("query_timeout", config.Duration, "5s", "Longest wait for an answer. A client that waits for longer is refused as if the server were away."),
+		key("query_timeout", config.Duration, "5s", "Timeout of a query. A login that exceeds it is rejected as server unavailable."),
 		query("auth_query", "select password from mqtt_user where username = '%u' limit 1",
-			"Query for the password of a client, and its salt in a second column where password_hash wants one. No row leaves the client to the next plugin."+names),
-		key("password_hash", config.String, "sha256", "How passwords are kept: plain, md5, sha, sha256, sha512, bcrypt; salt,sha256 and sha256,salt with the salt on that side; pbkdf2,sha256,1000,20 with digest, iterations and bytes. Texts that say themselves what they are ($2y$, $argon2id$, $scrypt$, $pbkdf2-sha256$) are taken with each but plain."),
-		query("super_query", "select is_superuser from mqtt_user where username = '%u' limit 1", "Query for whether no access rule is to hold for a client: "+d.Superuser+" in its only column."),
+			"Query for a client's password hash, with the salt in a second column if password_hash needs one. A further column named username replaces the username that the client sent. If there is no row, the next plugin is tried. Placeholders such as '%u' and ${clientid} are sent as bound parameters; docs/databases.md lists them."),
+		key("password_hash", config.String, "sha256", "How passwords are stored: plain, md5, sha, sha256, sha512 or bcrypt; salt,sha256 or sha256,salt with the salt on that side; or pbkdf2,sha256,1000,20 with the digest, the iterations and the length in bytes. Self-describing hashes, such as $2y$ and $argon2id$, are accepted with every value but plain."),
+		query("super_query", "select is_superuser from mqtt_user where username = '%u' limit 1", "Query for whether a client is exempt from access rules: its only column is "+d.Superuser+" for a superuser."),
 		query("acl_query", shippedRules,
-			"Query for the access rules of a client, in these six columns: allow is 0 or 1, access 1 to subscribe, 2 to publish, 3 for both. The last row that fits decides. Where this is the default and there is no table mqtt_acl, nobody has rules. Rules are asked for anew when acl_cache_ttl is over."),
+			"Query for a client's access rules, with the six columns of the default. allow is 0 or 1; access is 1 to subscribe, 2 to publish, 3 for both. The last matching row decides. If the query is the default and the table mqtt_acl does not exist, no client has rules. Rules are fetched again after acl_cache_ttl."),
+		backend.FailOpenKey(d.Plugin, d.Prefix),
 		backend.NomatchKey(d.Plugin, d.Prefix+".acl_nomatch", "ignore"),
 		backend.AnonymousKey(d.Plugin, d.Prefix+".anonymous"),
 		key("ssl", config.Flag, "false", "Whether connections to the database are encrypted."),

@@ -2,8 +2,8 @@ package sqlauth
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
@@ -15,124 +15,95 @@ func (p *Plugin) Screen(r *engine.ConnectRequest) (d engine.Decision, known bool
 	return p.server.Screen(r, p.anonymous)
 }
 
-// Authenticate implements [engine.Authenticator]. Both questions go out together: neither needs the answer of the other.
+// Strict implements [plugins.Strict].
+func (p *Plugin) Strict() bool { return p.login.Uses("%P") && p.anonymous.Refuses() }
+
+// Authenticate implements [engine.Authenticator]. The two queries run concurrently.
 func (p *Plugin) Authenticate(ctx context.Context, r *engine.ConnectRequest) engine.Decision {
-	of := placeholder.OfLogin(r)
-	super := make(chan bool, 1)
+	values := placeholder.OfLogin(r)
+	var superuser bool
+	var superErr error
+	done := make(chan struct{})
 	if p.super.Text == "" {
-		super <- false
+		close(done)
 	} else {
-		args := p.super.Args(of)
-		go func() { super <- p.isSuperuser(ctx, args) }()
+		go func() {
+			defer close(done)
+			superuser, superErr = p.isSuperuser(ctx, values)
+		}()
 	}
-	right, found, err := p.check(ctx, of, r.Password)
-	superuser := <-super // also where it does not matter: to leave a question alone ends its connection
-	if err != nil && ctx.Err() == nil {
-		p.seldom.Error("a login could not be checked", err, "clientid", r.ClientID)
+	d, err := p.checkLogin(ctx, values, r.Password)
+	<-done // also after a refusal, because abandoning a query closes its connection
+	switch {
+	case err != nil:
+		return p.policy.LoginFailed(ctx, r, err)
+	case d.Result != engine.Allow:
+	case superErr == nil:
+		d.Superuser = superuser
+	case backend.IsUnreachable(superErr) || p.Database.ConnectionLost(superErr): // the next attempt may get the answer
+		return p.policy.LoginFailed(ctx, r, superErr)
+	default:
+		p.policy.SuperuserFailed(ctx, superErr)
 	}
-	return backend.Decide(right, found, superuser, err)
+	return d
 }
 
-func (p *Plugin) check(ctx context.Context, of placeholder.Values, given []byte) (right, found bool, err error) {
-	rows, err := p.ask(ctx, p.login.Text, p.login.Args(of), 2)
-	if err != nil || len(rows) == 0 {
-		return false, false, err
+func (p *Plugin) checkLogin(ctx context.Context, values placeholder.Values, given []byte) (d engine.Decision, err error) {
+	r, err := p.run(ctx, p.login, values, 2)
+	switch {
+	case p.Database.BadValue(err) && !p.login.IsSingleLookup():
+		// Another condition might have selected a row, so the client must not pass as unknown.
+		return backend.Refused("a value of the client does not fit the type of its column: " + err.Error()), nil
+	case err != nil && !p.Database.BadValue(err):
+		return d, err
+	case len(r.rows) == 0 && p.login.Uses("%P"):
+		return backend.Refused("the database has no row for the client and its password"), nil
+	case len(r.rows) == 0:
+		return engine.Decision{Result: engine.Ignore, Why: "the database has no row for the client"}, nil
+	case len(r.rows) > 1:
+		return d, fmt.Errorf("%s returns more than one row", p.login.key)
 	}
-	if len(rows) > 1 {
-		return false, true, errors.New("auth_query gives more than one row")
-	}
-	row := rows[0]
-	stored, ok := text(row[0])
+	stored, ok := text(r.rows[0][0])
 	if !ok {
-		return false, true, nil // NULL is nobody's password
+		return backend.Refused("the stored password is NULL"), nil
 	}
-	var salt *string
-	if len(row) > 1 {
-		s, ok := text(row[1])
-		if !ok {
-			return false, true, nil
-		}
-		salt = &s
+	salt, username := p.saltAndUsername(r)
+	if right, err := p.form.Check(ctx, stored, salt, given); err != nil {
+		return d, fmt.Errorf("%s: %w", p.login.key, err)
+	} else if !right {
+		return backend.Refused("the password is wrong"), nil
 	}
-	right, err = p.form.Check(ctx, stored, salt, given)
-	return right, true, err
+	// Whether the query compares names exactly depends on collations and column types, so only a name that the
+	// database returns counts as exact.
+	return engine.Decision{
+		Result: engine.Allow, Username: username, ExactClientID: !p.login.Uses("%c"),
+		ExactUsername: !p.login.Uses("%u") || username != "" && !p.Database.Folds,
+	}, nil
 }
 
-// isSuperuser asks super_query. A client is none where the answer does not come.
-func (p *Plugin) isSuperuser(ctx context.Context, args []any) bool {
-	rows, err := p.ask(ctx, p.super.Text, args, 2)
-	if err == nil && len(rows) > 0 && len(rows[0]) > 1 {
-		err = errors.New("it gives more than one column")
-	}
-	if err != nil {
-		if ctx.Err() == nil {
-			p.seldom.Error("super_query failed, so nobody is a superuser", err)
+// saltAndUsername reads the optional columns of a login: the salt is the second one, and the one named username has
+// the database's spelling of the name. Some schemas use the username as the salt.
+func (p *Plugin) saltAndUsername(r result) (salt *string, username string) {
+	for i, column := range r.columns[1:] {
+		value, ok := text(r.rows[0][i+1])
+		isName := strings.EqualFold(column, "username")
+		if isName {
+			username = value
 		}
-		return false
-	}
-	return len(rows) > 0 && p.Database.IsSuperuser(rows[0][0])
-}
-
-// tries is how often a question is asked: idle connections that somebody has cut are found out by asking.
-const tries = 3
-
-// retry does something with the database again while it is not the database that refuses it.
-func (p *Plugin) retry(ctx context.Context, do func() error) (err error) {
-	for range tries {
-		if err = do(); err == nil || ctx.Err() != nil || p.Database.Answered(err) {
-			return err
+		if i == 0 && ok && (!isName || p.form.Salted()) {
+			salt = &value
 		}
 	}
-	return err
+	return salt, username
 }
 
-// ask gives at most limit rows, each as the driver has its values.
-func (p *Plugin) ask(ctx context.Context, query string, args []any, limit int) (all [][]any, err error) {
-	ctx, cancel := context.WithTimeout(ctx, p.timeout)
-	defer cancel()
-	err = p.retry(ctx, func() (err error) {
-		all, err = p.askOnce(ctx, query, args, limit)
-		return err
-	})
-	p.server.Heard(err)
-	return all, err
-}
-
-func (p *Plugin) askOnce(ctx context.Context, query string, args []any, limit int) (all [][]any, err error) {
-	rows, err := p.db.QueryContext(ctx, query, args...)
-	if err != nil {
-		return nil, fmt.Errorf("asking the database: %w", err)
+func (p *Plugin) isSuperuser(ctx context.Context, values placeholder.Values) (bool, error) {
+	r, err := p.run(ctx, p.super, values, 1)
+	switch {
+	case err != nil || len(r.rows) == 0:
+		return false, err
+	case len(r.columns) > 1:
+		return false, fmt.Errorf("%s returns more than one column", p.super.key)
 	}
-	defer rows.Close() // errors of reading are in rows.Err
-	columns, err := rows.Columns()
-	if err != nil || len(columns) == 0 {
-		return nil, fmt.Errorf("the query gives no columns: %w", err)
-	}
-	for len(all) < limit && rows.Next() {
-		row, at := make([]any, len(columns)), make([]any, len(columns))
-		for i := range row {
-			at[i] = &row[i]
-		}
-		if err := rows.Scan(at...); err != nil {
-			return nil, fmt.Errorf("reading the answer of the database: %w", err)
-		}
-		all = append(all, row)
-	}
-	if err := rows.Err(); err != nil {
-		return nil, fmt.Errorf("reading the answer of the database: %w", err)
-	}
-	return all, nil
-}
-
-// text gives a value as text; ok is false for NULL.
-func text(v any) (s string, ok bool) {
-	switch v := v.(type) {
-	case nil:
-		return "", false
-	case string:
-		return v, true
-	case []byte:
-		return string(v), true
-	}
-	return fmt.Sprint(v), true
+	return p.Database.IsSuperuser(r.rows[0][0]), nil
 }

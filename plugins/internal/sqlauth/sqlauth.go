@@ -1,6 +1,5 @@
-// Package sqlauth is what the plugins for SQL databases have in common: passwords and access
-// rules of clients are read from tables by queries of the configuration. What differs stands in
-// a [Database].
+// Package sqlauth implements the plugins for SQL databases, which read passwords and access rules
+// with queries from the configuration. A [Database] describes what differs between them.
 package sqlauth
 
 import (
@@ -8,7 +7,6 @@ import (
 	"crypto/tls"
 	"database/sql"
 	"database/sql/driver"
-	"errors"
 	"fmt"
 	"net"
 	"strings"
@@ -23,25 +21,32 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/placeholder"
 )
 
-// Database is one kind of database.
+// Database describes one kind of database. Its functions that take an error also accept nil.
 type Database struct {
 	Plugin    string // "auth_mysql"
 	Prefix    string // of its keys: "auth.mysql"
-	Name      string // for people: "MySQL"
-	Port      int    // the usual one
-	User      string // as whom the shipped file asks it
-	Superuser string // what the column of super_query says of one, for the reference
-	// IsSuperuser reports whether a value, as the driver gives it, says so.
+	Name      string // for messages: "MySQL"
+	Port      int    // the default
+	User      string // the default, from EMQ's configuration file
+	Superuser string // the value of super_query that marks a superuser, for the reference
+	Dialect   placeholder.Dialect
+	// IsSuperuser reports whether a value of super_query marks a superuser.
 	IsSuperuser func(value any) bool
-	// Folds says that the database takes names for one that differ in letter case or blanks at the end.
+	// Folds says that the default collations ignore case and accents.
 	Folds bool
-	// Param gives the n-th parameter of a query, from 1.
-	Param func(n int) string
-	// Answered reports whether an error is an answer of the database, and no fault of the connection.
+	// Prepares says that the driver needs a prepared statement to bind parameters in one round trip.
+	Prepares bool
+	// Verify has the server check a query without running it, because a query may count logins.
+	Verify func(context.Context, *sql.Conn, placeholder.Query) error
+	// Answered reports whether an error came from the server.
 	Answered func(error) bool
-	// NoTable reports whether an error says that there is no such table.
+	// ConnectionLost reports whether an error only says that the connection has ended, even if the server sent it.
+	ConnectionLost func(error) bool
+	// NoTable reports whether an error says that a table does not exist.
 	NoTable func(error) bool
-	// Connector makes connections.
+	// BadValue reports whether an error says that a parameter is not a valid value of its type.
+	BadValue func(error) bool
+	// Connector returns the driver's connector.
 	Connector func(Connection) (driver.Connector, error)
 }
 
@@ -55,34 +60,32 @@ type Connection struct {
 	Timeout  time.Duration
 }
 
-// Plugin asks one Database.
+// Plugin authenticates and authorizes clients with one Database.
 type Plugin struct {
 	Database Database
 
 	db        *sql.DB
-	look      *sql.DB // has the connection that looks whether the server is there
+	probe     *sql.DB // the connection of the health check
 	server    *backend.Server
+	policy    *backend.Policy
 	timeout   time.Duration
 	pool      int
 	form      password.Form
-	login     placeholder.Query
-	super     placeholder.Query
-	acl       placeholder.Query
+	login     *query
+	super     *query
+	acl       *query
 	nomatch   backend.Nomatch
 	anonymous backend.Anonymous
 	removes   []func()
-	tried     map[string]bool       // the queries that are good, or done without; the goroutine of server alone uses it
-	shipped   bool                  // acl_query is that of EMQ's files
-	tableless atomic.Pointer[error] // why it has had no table since the start; nil: it has
-	seldom    *backend.Seldom
+	shipped   bool                  // acl_query is the one in EMQ's files
+	tableless atomic.Pointer[error] // the error while its table has been missing since the start, or nil
 }
 
-// Start begins to be asked. It does not wait for the database.
-func (p *Plugin) Start(_ context.Context, env plugins.Env) (err error) {
+// Start implements [plugins.Plugin]. It does not wait for the database.
+func (p *Plugin) Start(_ context.Context, env plugins.Env) error {
 	d, cfg := p.Database, env.Config
-	p.seldom = backend.NewSeldom(env.Logger, cfg)
-	if p.form, err = password.ParseForm(cfg.String(d.Prefix + ".password_hash")); err != nil {
-		return fmt.Errorf("%s.password_hash: %w", d.Prefix, err)
+	if err := p.configure(cfg); err != nil {
+		return err
 	}
 	c, err := d.connection(cfg)
 	if err != nil {
@@ -92,78 +95,105 @@ func (p *Plugin) Start(_ context.Context, env plugins.Env) (err error) {
 	if err != nil {
 		return fmt.Errorf("%s: %w", d.Prefix, err)
 	}
-	p.timeout, p.pool = c.Timeout, cfg.Int(d.Prefix+".pool")
-	p.nomatch = backend.Nomatch(cfg.String(d.Prefix + ".acl_nomatch"))
-	p.anonymous = backend.Anonymous(cfg.String(d.Prefix + ".anonymous"))
-	for name, q := range map[string]*placeholder.Query{"auth_query": &p.login, "super_query": &p.super, "acl_query": &p.acl} {
-		*q = placeholder.SQL(strings.TrimRight(cfg.String(d.Prefix+"."+name), "; \t"), placeholder.Access, d.Param)
-	}
-	p.tried, p.shipped = map[string]bool{}, strings.Join(strings.Fields(strings.TrimRight(cfg.String(d.Prefix+".acl_query"), "; \t")), " ") == shippedRules
-	p.db, p.look = sql.OpenDB(connector), sql.OpenDB(connector)
+	p.timeout, p.policy = c.Timeout, backend.NewPolicy(env, d.Plugin, d.Prefix)
+	p.db, p.probe = sql.OpenDB(connector), sql.OpenDB(connector)
 	p.db.SetMaxOpenConns(p.pool)
 	p.db.SetMaxIdleConns(p.pool)
-	p.look.SetMaxOpenConns(1)
-	p.server = backend.Watch(d.Name+" server "+cfg.String(d.Prefix+".server"), p.ping)
+	p.probe.SetMaxOpenConns(1)
+	p.server = backend.Watch(d.Name+" server "+cfg.String(d.Prefix+".server"), p.checkHealth)
 	if p.login.Text != "" {
 		p.removes = append(p.removes, env.Engine.AddAuthenticator(d.Plugin, 0, p))
 	}
 	if p.acl.Text != "" {
-		p.removes = append(p.removes, env.Engine.AddRuleSource(d.Plugin, 0, p))
+		p.removes = append(p.removes, p.policy.AddRuleSource(p.server, p))
 	}
-	env.Logger.Info("the database is asked", "logins", p.login.Text != "", "superusers", p.super.Text != "", "access_rules", p.acl.Text != "")
+	env.Logger.Info("database queries enabled", "logins", p.login.Text != "", "superusers", p.super.Text != "", "access_rules", p.acl.Text != "")
 	return nil
 }
 
-// Stop ends the asking.
+// configure reads the keys that are not about the connection.
+func (p *Plugin) configure(cfg *config.Config) (err error) {
+	d := p.Database
+	if p.form, err = password.ParseForm(cfg.String(d.Prefix + ".password_hash")); err != nil {
+		return fmt.Errorf("%s.password_hash: %w", d.Prefix, err)
+	}
+	if p.login, err = d.newQuery(cfg, "auth_query", placeholder.Login); err != nil {
+		return err
+	}
+	if p.super, err = d.newQuery(cfg, "super_query", placeholder.Login); err != nil {
+		return err
+	}
+	if p.acl, err = d.newQuery(cfg, "acl_query", placeholder.Access); err != nil {
+		return err
+	}
+	p.shipped = strings.Join(strings.Fields(strings.TrimRight(cfg.String(p.acl.key), "; \t")), " ") == shippedRules
+	p.pool = cfg.Int(d.Prefix + ".pool")
+	p.nomatch = backend.Nomatch(cfg.String(d.Prefix + ".acl_nomatch"))
+	p.anonymous = backend.Anonymous(cfg.String(d.Prefix + ".anonymous"))
+	return nil
+}
+
+// Stop implements [plugins.Plugin].
 func (p *Plugin) Stop(context.Context) error {
 	for _, remove := range p.removes {
 		remove()
 	}
 	p.server.Stop()
-	return errors.Join(p.look.Close(), p.db.Close())
+	// Closing reports an error for a connection that the server has already ended, and closes the others anyway.
+	_, _ = p.probe.Close(), p.db.Close()
+	return nil
 }
 
 // Health implements [plugins.Health].
 func (p *Plugin) Health() []plugins.Away {
-	away := p.server.Health()
+	away := append(p.server.Health(), p.policy.Health()...)
 	if p.login.Text == "" && p.acl.Text == "" {
 		away = append(away, backend.Idle(p.Database.Prefix+".auth_query"))
 	}
 	if why := p.tableless.Load(); why != nil {
-		away = append(away, plugins.Away{What: "table of " + p.Database.Prefix + ".acl_query", Missing: true, Why: fmt.Errorf("nobody has access rules from there (an empty acl_query asks for none): %w", *why)})
+		away = append(away, plugins.Away{What: "table of " + p.Database.Prefix + ".acl_query", Missing: true, Why: fmt.Errorf("no client gets access rules from the database; create the table, or set acl_query to an empty value: %w", *why)})
 	}
 	return away
 }
 
-// ping looks whether the server is there, and once whether it understands the queries. Without
-// super_query nobody is a superuser, and the clients of fleets that have no such column come in. So do
-// those of fleets that have the acl_query of EMQ's files and never made its table; a query that somebody
-// has written himself is meant.
-func (p *Plugin) ping(ctx context.Context) error {
-	if err := p.retry(ctx, func() error { return p.look.PingContext(ctx) }); err != nil {
-		return err
-	}
-	for name, q := range map[string]placeholder.Query{"auth_query": p.login, "super_query": p.super, "acl_query": p.acl} {
-		if q.Text == "" || p.tried[name] {
-			continue
-		}
-		s, err := p.look.PrepareContext(ctx, q.Text) // which does not run it: a query may count logins
-		if err != nil && name == "super_query" && p.Database.Answered(err) {
-			p.seldom.Error("super_query does not work, so nobody is a superuser", err)
-			p.tried[name] = true
-			continue
-		}
-		if err != nil && name == "acl_query" && p.shipped && p.Database.NoTable(err) {
-			p.tableless.Store(&err)
-			continue
-		}
+// checkHealth pings the server, and has it verify each query once.
+func (p *Plugin) checkHealth(ctx context.Context) error {
+	return p.retry(ctx, func() error {
+		conn, err := p.probe.Conn(ctx)
 		if err != nil {
-			return fmt.Errorf("%s.%s: %w", p.Database.Prefix, name, err)
+			return err
 		}
-		_ = s.Close() // the connection may be a pool's, which has forgotten it
-		if p.tried[name] = true; name == "acl_query" {
+		defer conn.Close() // it returns to the pool
+		if err := conn.PingContext(ctx); err != nil {
+			return err
+		}
+		for _, q := range []*query{p.login, p.super, p.acl} {
+			if err := p.verify(ctx, conn, q); err != nil {
+				return fmt.Errorf("%s: %w", q.key, err)
+			}
+		}
+		return nil
+	})
+}
+
+// verify tolerates two errors, because EMQ's files have all three queries and many databases only a table of
+// passwords: any error of super_query, and a missing table of the unchanged acl_query.
+func (p *Plugin) verify(ctx context.Context, conn *sql.Conn, q *query) error {
+	if q.Text == "" || q.verified {
+		return nil
+	}
+	switch err := p.Database.Verify(ctx, conn, q.Query); {
+	case err == nil:
+		if q.verified = true; q == p.acl {
 			p.tableless.Store(nil)
 		}
+	case q == p.super && p.Database.Answered(err) && !p.Database.ConnectionLost(err):
+		p.policy.SuperuserFailed(ctx, fmt.Errorf("%s: %w", q.key, err))
+		q.verified = true
+	case q == p.acl && p.shipped && p.Database.NoTable(err):
+		p.tableless.Store(&err)
+	default:
+		return err
 	}
 	return nil
 }
@@ -204,6 +234,5 @@ var (
 	_ engine.Blocking      = (*Plugin)(nil)
 	_ engine.Limited       = (*Plugin)(nil)
 	_ engine.Screener      = (*Plugin)(nil)
-	_ engine.RuleSource    = (*Plugin)(nil)
-	_ engine.Selective     = (*Plugin)(nil)
+	_ plugins.Strict       = (*Plugin)(nil)
 )

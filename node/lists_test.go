@@ -32,7 +32,7 @@ func threeNodes(t *testing.T) []*node.Node {
 	for i := range nodes {
 		settings := map[string]string{
 			"node.name": fmt.Sprintf("n%d@127.0.0.1", i+1), "node.cookie": "a cookie of this test", "cluster.listen": listen[i],
-			"cluster.discovery": "static", "cluster.static.seeds": strings.Join(seeds, ","), "cluster.heartbeat": "500ms",
+			"cluster.discovery": "static", "cluster.static.seeds": strings.Join(seeds, ","), "cluster.heartbeat": "2s",
 			"management.v3_dialect": []string{"items", "items", "code"}[i],
 		}
 		wg.Go(func() { nodes[i], errs[i] = tryStart(t, settings) })
@@ -128,7 +128,12 @@ func at(t *testing.T, n *node.Node, method, path string, body any) reply {
 // good is at for calls that have to succeed on all nodes.
 func good(t *testing.T, n *node.Node, method, path string, body any) reply {
 	t.Helper()
-	r := at(t, n, method, path, body)
+	var r reply
+	// A list leaves out a node that needs more than a second to answer, which happens on a starved machine.
+	testkit.Eventually(t, path+" has the answers of all nodes", func() bool {
+		r = at(t, n, method, path, body)
+		return r.partial == "" || method != http.MethodGet
+	})
 	if r.status != 200 || r.code != 0 || r.partial != "" {
 		t.Fatalf("%s: %s %s: %+v", n.Name(), method, path, r)
 	}

@@ -73,18 +73,27 @@ func (s *Service) restore(ctx context.Context, before raftstore.View, scope stri
 	return err
 }
 
-// appRuns refuses the keys of a plugin that is active nowhere in scope: nothing
-// would change. For one node it asks that node, which has to be there.
+// appRuns rejects the keys of a plugin that is not active on any node in scope, because nothing would change.
+// A change for one node needs that node's answer.
 func (s *Service) appRuns(ctx context.Context, node, app string) error {
-	all, err := askAll(ctx, s, node, func(ctx context.Context, n Node) ([]Plugin, error) { return n.Plugins(ctx) })
-	if err != nil {
+	list := func(ctx context.Context, n Node) ([]Plugin, error) { return n.Plugins(ctx) }
+	inactive := func(all []Plugin) bool {
+		return slices.ContainsFunc(all, func(p Plugin) bool { return p.Name == plugins.BareName(app) && !p.Active })
+	}
+	first, err := askOne(ctx, s, node, list)
+	if err != nil || !inactive(first) {
 		return err
 	}
-	is := func(p Plugin) bool { return p.Name == plugins.BareName(app) }
-	if slices.ContainsFunc(all, is) && !slices.ContainsFunc(all, func(p Plugin) bool { return is(p) && p.Active }) {
-		return failOn(ConfigRefused, app, "the plugin is not active")
+	if node == "" {
+		// A node that is too slow for this question may still apply the change, so it is not reported as left out.
+		unreported, _ := WithAbsent(ctx)
+		others, err := gather(unreported, s, s.peers(), nodeWait, list)
+		active := func(p Plugin) bool { return p.Name == plugins.BareName(app) && p.Active }
+		if err != nil || slices.ContainsFunc(others, func(o answered[[]Plugin]) bool { return slices.ContainsFunc(o.Value, active) }) {
+			return err
+		}
 	}
-	return nil
+	return failOn(ConfigRefused, app, "the plugin is not active")
 }
 
 // reconfigure puts what is stored into effect on one node, or on all for node "".

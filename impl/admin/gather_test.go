@@ -262,6 +262,23 @@ func TestConfigOfNodes(t *testing.T) {
 	}
 }
 
+// A node that applies a change is not reported as left out, even if it was too slow to list its plugins.
+func TestChangeIsNotPartialForASlowList(t *testing.T) {
+	c := newCluster(t, "a@x", "b@x")
+	b := c.fail("b@x", &faulty{})
+	b.Node = slowToList{b.Node}
+	ctx, absent := WithAbsent(t.Context())
+	if err := c.SetConfig(ctx, "", "emqx", "mqtt.max_topic_levels", "7"); err != nil || len(absent.Names()) > 0 {
+		t.Errorf("got %v, without %q", err, absent.Names())
+	}
+}
+
+type slowToList struct{ Node }
+
+func (n slowToList) Plugins(context.Context) ([]Plugin, error) {
+	return nil, Away(n.Name(), context.DeadlineExceeded)
+}
+
 type refuses struct{ Node }
 
 func (refuses) Reconfigure(context.Context) error { return fail(ConfigRefused, "the port is taken") }

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/impl/v3"
+	v3 "github.com/lacewing-mqtt/lacewing/impl/v3"
 )
 
 // page answers what is outside both versions.
@@ -22,7 +22,7 @@ func (s *Server) page(k Kind, w http.ResponseWriter, r *http.Request) {
 		switch r.URL.Path {
 		case "/": // what v2 documents; dashboard listeners have the console
 			w.Header().Set("Content-Type", "application/json")
-			_, _ = w.Write(s.root) // a client that is gone cannot be told
+			_, _ = w.Write(indexV2()) // a client that is gone cannot be told
 			return
 		case "/status":
 			// Clients look for the word running; the one before it came with
@@ -74,11 +74,11 @@ func (s *Server) maySeeMetrics(k Kind, w http.ResponseWriter, r *http.Request) b
 }
 
 // rootPaths is the answer to GET / that v2 documents.
-func rootPaths(v *version) ([]byte, error) {
+func rootPaths(ops *operations) ([]byte, error) {
 	var paths []string
-	for path := range v.ops.paths() {
+	for path := range ops.paths() {
 		// This list alone has another word for the node.
-		paths = append(paths, v.ops.prefix[1:]+strings.Replace(path, "{node}", "{node_name}", 1))
+		paths = append(paths, ops.prefix[1:]+strings.Replace(path, "{node}", "{node_name}", 1))
 	}
 	return json.Marshal(map[string][]string{"paths": paths})
 }

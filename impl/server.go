@@ -23,7 +23,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/lacewing"
-	"github.com/lacewing-mqtt/lacewing/impl/v3"
+	v3 "github.com/lacewing-mqtt/lacewing/impl/v3"
 	"github.com/lacewing-mqtt/lacewing/openapi"
 )
 
@@ -106,7 +106,6 @@ type Server struct {
 	console  console
 	metrics  http.Handler
 	broker   *brokerCollector
-	root     []byte // what GET / answers on API listeners
 	failed   *failures
 	timeout  time.Duration // requestTimeout; less in tests
 	counts   counts
@@ -131,19 +130,9 @@ func New(o Options) (*Server, error) {
 		o.OneListener = func() bool { return false }
 	}
 	s := &Server{o: o, log: o.Logger, failed: newFailures(failBurst, failEvery, failSources), counts: newCounts(), timeout: requestTimeout}
-	v2, err := s.newV2()
-	if err != nil {
-		return nil, fmt.Errorf("API v2: %w", err)
-	}
-	v3, err := s.newV3()
-	if err != nil {
-		return nil, fmt.Errorf("API v3: %w", err)
-	}
-	s.versions = []*version{v2, v3}
-	if s.root, err = rootPaths(v2); err != nil {
-		return nil, err
-	}
+	s.versions = []*version{s.newV2(), s.newV3()}
 	s.docs = NewDocs(s.document)
+	var err error
 	if s.console, err = newConsole(o.Console); err != nil {
 		return nil, err
 	}
@@ -265,7 +254,7 @@ func (s *Server) document() openapi.Document {
 func (s *Server) versionOf(r *http.Request) *version {
 	path := r.URL.EscapedPath()
 	for _, v := range s.versions {
-		if rest, ok := strings.CutPrefix(path, v.ops.prefix); ok && (rest == "" || rest[0] == '/') {
+		if rest, ok := strings.CutPrefix(path, v.prefix); ok && (rest == "" || rest[0] == '/') {
 			return v
 		}
 	}

@@ -45,7 +45,7 @@ func matched(ctx context.Context) match {
 func (v *version) validated(m match, r *http.Request, body []byte) (*http.Request, error) {
 	ctx := context.WithValue(r.Context(), matchKey{}, m)
 	r = r.Clone(ctx)
-	r.URL.Path, r.URL.RawPath = v.ops.rewritten(m)
+	r.URL.Path, r.URL.RawPath = v.ops().rewritten(m)
 	query := r.URL.Query()
 	var err error
 	if m.op.body != nil {

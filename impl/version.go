@@ -28,7 +28,8 @@ import (
 type version struct {
 	s      *Server
 	number int
-	ops    *operations
+	prefix string // "/api/v2"
+	ops    func() *operations
 	router *echo.Echo
 	// refuse writes the answer to a failure.
 	refuse func(w http.ResponseWriter, err error)
@@ -38,20 +39,30 @@ type version struct {
 	merge bool
 }
 
-// The nodes of a process share the documents, and only read them: parsing is most of a start.
+// A document is parsed at the first request that needs it, because parsing would be most of a node's start time.
+// The nodes of a process share the results and only read them.
 var (
-	specV2 = sync.OnceValues(openapi.V2.Load)
-	specV3 = sync.OnceValues(openapi.V3Items.Load)
+	specV3       = sync.OnceValue(func() *openapi3.T { return embedded(openapi.V3Items.Load()) })
+	operationsV2 = sync.OnceValue(func() *operations { return newOperations(embedded(openapi.V2.Load()), prefixV2, false) })
+	operationsV3 = sync.OnceValue(func() *operations { return newOperations(specV3(), prefixV3, true) })
+	indexV2      = sync.OnceValue(func() []byte { return embedded(rootPaths(operationsV2())) })
+	indexV3      = sync.OnceValue(func() []gen3.ApiRow { return embedded(apiIndex(specV3())) })
 )
 
-// newV2 assembles the API of EMQ 2.x.
-func (s *Server) newV2() (*version, error) {
-	doc, err := specV2()
+const prefixV2, prefixV3 = "/api/v2", "/api/v3"
+
+// embedded returns a value derived from a document in the binary. The tests load every document, so an error is a bug.
+func embedded[T any](value T, err error) T {
 	if err != nil {
-		return nil, err
+		panic(err)
 	}
+	return value
+}
+
+// newV2 assembles the API of EMQ 2.x.
+func (s *Server) newV2() *version {
 	v := &version{
-		s: s, number: 2, ops: newOperations(doc, "/api/v2", false), realm: "emqx control center",
+		s: s, number: 2, prefix: prefixV2, ops: operationsV2, realm: "emqx control center",
 		refuse: func(w http.ResponseWriter, err error) {
 			status, body := v2.Refusal(err)
 			if body == nil {
@@ -63,18 +74,14 @@ func (s *Server) newV2() (*version, error) {
 	}
 	h := v2.New(s.o.Admin, func() bool { return s.o.Config().String("management.v2_aggregates") == "array" })
 	v.router = newRouter(v)
-	gen2.RegisterHandlersWithBaseURL(v.router, gen2.NewStrictHandler(h, nil), v.ops.prefix)
-	return v, nil
+	gen2.RegisterHandlersWithBaseURL(v.router, gen2.NewStrictHandler(h, nil), v.prefix)
+	return v
 }
 
 // newV3 assembles the API of EMQ X 3.0, in the dialect of the configuration.
-func (s *Server) newV3() (*version, error) {
-	doc, err := specV3()
-	if err != nil {
-		return nil, err
-	}
+func (s *Server) newV3() *version {
 	v := &version{
-		s: s, number: 3, ops: newOperations(doc, "/api/v3", true), merge: true,
+		s: s, number: 3, prefix: prefixV3, ops: operationsV3, merge: true,
 		unauthorized: "UNAUTHORIZED", realm: "minirest-server",
 		refuse: func(w http.ResponseWriter, err error) {
 			status, body := v3.Refusal(s.dialect(), err)
@@ -85,18 +92,14 @@ func (s *Server) newV3() (*version, error) {
 			writeJSON(w, status, body)
 		},
 	}
-	index, err := apiIndex(doc)
-	if err != nil {
-		return nil, err
-	}
 	h := v3.New(s.o.Admin, v3.Options{
 		Dots:  func() bool { return s.o.Config().String("management.metric_names") == "dot" },
-		Index: index,
+		Index: indexV3,
 	})
 	v.router = newRouter(v)
 	strict := gen3.NewStrictHandler(h, []gen3.StrictMiddlewareFunc{s.coded})
-	gen3.RegisterHandlersWithBaseURL(v.router, strict, v.ops.prefix)
-	return v, nil
+	gen3.RegisterHandlersWithBaseURL(v.router, strict, v.prefix)
+	return v
 }
 
 func newRouter(v *version) *echo.Echo {
@@ -139,7 +142,7 @@ func (s *Server) coded(f gen3.StrictHandlerFunc, _ string) gen3.StrictHandlerFun
 
 // serve answers one request to the API.
 func (v *version) serve(k Kind, w http.ResponseWriter, r *http.Request) {
-	m, found := v.ops.find(r.Method, r.URL.EscapedPath())
+	m, found := v.ops().find(r.Method, r.URL.EscapedPath())
 	here := found && v.offered(k, m.op)
 	if !(here && m.op.open) && k != Control {
 		user := v.number == 2 || k == Dashboard || here && m.op.dashboard
@@ -152,7 +155,7 @@ func (v *version) serve(k Kind, w http.ResponseWriter, r *http.Request) {
 	}
 	switch {
 	case here:
-	case v.number == 3 && strings.Trim(strings.TrimPrefix(r.URL.Path, v.ops.prefix), "/") == "" && r.Method != http.MethodHead:
+	case v.number == 3 && strings.Trim(strings.TrimPrefix(r.URL.Path, v.prefix), "/") == "" && r.Method != http.MethodHead:
 		writeText(w, http.StatusBadRequest, v3.BadRequest) // another method on the index
 		return
 	default:

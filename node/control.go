@@ -17,7 +17,7 @@ import (
 const ControlPath = control.Path
 
 // controlHandler serves the node API below ControlPath.
-func (n *Node) controlHandler() (http.Handler, error) {
+func (n *Node) controlHandler() http.Handler {
 	return control.New(control.Options{
 		Node: controlled{n}, Members: (*members)(n), Importer: &n.importer, Logger: n.log,
 		Engine: n.Engine, Store: n.Store, Plugins: n.Plugins, Service: n.Service,

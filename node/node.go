@@ -179,10 +179,7 @@ func loadSettings(settings map[string]string, further ...plugins.Descriptor) (*c
 // start builds the parts from the ground up.
 func (n *Node) start(ctx, background context.Context, storeOptions func(*store.Options)) error {
 	n.fitRuntime()
-	var err error
-	if n.control, err = n.controlHandler(); err != nil {
-		return err
-	}
+	n.control = n.controlHandler()
 	old := n.data.isOld()
 	if err := n.openStore(ctx); err != nil {
 		return err

@@ -38,10 +38,7 @@ func (n *Node) startAdmin() error {
 	n.service.Answers(questions)
 	n.importer.start(n, questions)
 	n.diagnosis.Join(n.service)
-	own, err := lacewing.New(lacewing.Options{Admin: n.service, Monitor: n.diagnosis, Logger: n.log})
-	if err != nil {
-		return err
-	}
+	own := lacewing.New(lacewing.Options{Admin: n.service, Monitor: n.diagnosis, Logger: n.log})
 	processor := machineGauges(n.limits, nil, nil).processor // its own: each call is about the time since the last
 	processor()
 	n.http, err = impl.New(impl.Options{

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"sync"
 
 	"github.com/getkin/kin-openapi/openapi3"
 	"github.com/getkin/kin-openapi/openapi3filter"
@@ -11,15 +12,25 @@ import (
 	"github.com/getkin/kin-openapi/routers/legacy"
 )
 
-// Check passes on the requests that fit a document of ours (Node, Lacewing), with defaults filled in, and has fail answer the others. Bodies are
-// checked where bodies says so: those that are files are not. Credentials are none of its business. The documented REST APIs have rules of their own.
-func Check(doc *openapi3.T, bodies bool, next http.Handler, fail func(w http.ResponseWriter, status int, message string)) (http.Handler, error) {
-	router, err := legacy.NewRouter(doc)
-	if err != nil {
-		return nil, fmt.Errorf("route by %s: %w", doc.Info.Title, err)
-	}
+// Check passes on the requests that are valid by one of Lacewing's own documents (Node, Lacewing), with defaults filled
+// in, and calls fail for the others. It validates bodies only if bodies is true, and does not check credentials.
+//
+// The document is loaded at the first request, which keeps the work out of a node's start.
+func Check(load func() (*openapi3.T, error), bodies bool, next http.Handler, fail func(w http.ResponseWriter, status int, message string)) http.Handler {
+	loadRouter := sync.OnceValues(func() (routers.Router, error) {
+		doc, err := load()
+		if err != nil {
+			return nil, err
+		}
+		return legacy.NewRouter(doc)
+	})
 	options := &openapi3filter.Options{AuthenticationFunc: openapi3filter.NoopAuthenticationFunc, ExcludeRequestBody: !bodies}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		router, err := loadRouter()
+		if err != nil {
+			fail(w, http.StatusInternalServerError, "load the OpenAPI document: "+err.Error())
+			return
+		}
 		route, params, err := router.FindRoute(r)
 		if err != nil {
 			status := http.StatusNotFound
@@ -38,7 +49,7 @@ func Check(doc *openapi3.T, bodies bool, next http.Handler, fail func(w http.Res
 			return
 		}
 		next.ServeHTTP(w, r)
-	}), nil
+	})
 }
 
 // reason says in a few words what is wrong with a request.

@@ -8,7 +8,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net/http"
 	"strings"
@@ -100,17 +99,10 @@ var spec = sync.OnceValues(api.GetSpec)
 
 // New serves the API below [Path]. Who may call it is decided before it: it checks no
 // credentials.
-func New(o Options) (http.Handler, error) {
-	doc, err := spec()
-	if err != nil {
-		return nil, fmt.Errorf("document of the node API: %w", err)
-	}
+func New(o Options) http.Handler {
 	h := &handlers{o: o, Handlers: &peer.Handlers{Node: o.Asked, Sync: func(ctx context.Context) bool { return o.Store().Sync(ctx) }}}
 	operations := peer.NewRouter(h, Path, writeFailure, h.Failures)
-	checked, err := openapi.Check(doc, false, operations, writeFailure) // the one large body there is is a file
-	if err != nil {
-		return nil, err
-	}
+	checked := openapi.Check(spec, false, operations, writeFailure) // the only large body is a file
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		// A request is over when its connection cannot be read any more: the deadline for
 		// bodies would end a profile or a trace in the middle.
@@ -127,12 +119,17 @@ func New(o Options) (http.Handler, error) {
 			r.Body = http.MaxBytesReader(w, r.Body, MaxImport)
 		}
 		if r.URL.Path == Path+"/openapi.json" && r.Method == http.MethodGet {
+			doc, err := spec()
+			if err != nil {
+				writeFailure(w, http.StatusInternalServerError, "load the OpenAPI document: "+err.Error())
+				return
+			}
 			w.Header().Set("Content-Type", "application/json")
 			_ = json.NewEncoder(w).Encode(doc) // a caller that is gone cannot be told
 			return
 		}
 		checked.ServeHTTP(w, r)
-	}), nil
+	})
 }
 
 // writeFailure answers in the form of the document.

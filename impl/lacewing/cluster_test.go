@@ -66,9 +66,7 @@ func cluster(t *testing.T, names ...string) map[string]*node {
 			return others
 		}})
 		m.Join(service)
-		if n.http, err = lacewing.New(lacewing.Options{Admin: service, Monitor: m, Logger: log}); err != nil {
-			t.Fatal(err)
-		}
+		n.http = lacewing.New(lacewing.Options{Admin: service, Monitor: m, Logger: log})
 		nodes[name] = n
 		go m.Run(t.Context())
 	}

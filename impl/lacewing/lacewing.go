@@ -39,11 +39,7 @@ var _ api.StrictServerInterface = (*handlers)(nil)
 var spec = sync.OnceValues(api.GetSpec)
 
 // New serves the API below [Path]. Who may call it is decided before it: it checks no credentials.
-func New(o Options) (http.Handler, error) {
-	doc, err := spec()
-	if err != nil {
-		return nil, fmt.Errorf("document of the Lacewing API: %w", err)
-	}
+func New(o Options) http.Handler {
 	e := echo.New()
 	e.HTTPErrorHandler = func(err error, c echo.Context) {
 		if he, ok := errors.AsType[*echo.HTTPError](err); ok {
@@ -57,7 +53,7 @@ func New(o Options) (http.Handler, error) {
 		Fail(c.Response(), status, message)
 	}
 	api.RegisterHandlersWithBaseURL(e, api.NewStrictHandler(&handlers{o: o}, nil), Path)
-	return openapi.Check(doc, true, e, Fail)
+	return openapi.Check(spec, true, e, Fail)
 }
 
 // Fail answers in the form of the document.

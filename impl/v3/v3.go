@@ -28,7 +28,7 @@ type Options struct {
 	// Dots says whether metrics and stats have the names of release 3.2.
 	Dots func() bool
 	// Index lists the calls, as GET / shows them.
-	Index []gen.ApiRow
+	Index func() []gen.ApiRow
 }
 
 // Handlers implement the generated server.
@@ -44,7 +44,7 @@ var _ gen.StrictServerInterface = (*Handlers)(nil)
 
 // ListAllApi answers GET /.
 func (h *Handlers) ListAllApi(context.Context, gen.ListAllApiRequestObject) (gen.ListAllApiResponseObject, error) {
-	return gen.ListAllApi200JSONResponse(h.o.Index), nil
+	return gen.ListAllApi200JSONResponse(h.o.Index()), nil
 }
 
 // window is the page that is asked for; without a limit it is as large as the

@@ -23,7 +23,7 @@ export async function act(action: Action, on: Found, expected: number, done: () 
 		} catch (fault) {
 			const { status, body } = fault as Refusal
 			if (status !== 409) throw fault
-			throw new Error(t.actions.other(count((body as Schemas['ClientActionRefused']).found)))
+			throw new Error(t.actions.other(count((body as Schemas['ClientActionRefused']).found)), { cause: fault })
 		}
 	})
 	done()

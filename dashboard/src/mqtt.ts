@@ -77,7 +77,7 @@ class Reader {
 			const id = properties.byte()
 			if (id === 0x1f) reason = properties.text()
 			else if (id === 0x0b) properties.varint()
-			else if (id === 0x26) (properties.text(), properties.text())
+			else if (id === 0x26) for (let i = 0; i < 2; i++) properties.text() // a user property: name and value
 			else if ([0x03, 0x08, 0x09, 0x12, 0x15, 0x16, 0x1a, 0x1c].includes(id)) properties.bytes(properties.number(2))
 			else properties.bytes([0x02, 0x11, 0x18, 0x27].includes(id) ? 4 : [0x13, 0x21, 0x22, 0x23].includes(id) ? 2 : 1)
 		}

@@ -23,7 +23,9 @@ function read(): Route {
 	let plain = id
 	try {
 		plain = decodeURIComponent(id)
-	} catch {} // somebody typed it
+	} catch {
+		// An address that was typed by hand may not be percent-encoded.
+	}
 	return { view: name || 'now', id: plain, query: Object.fromEntries(new URLSearchParams(query)) }
 }
 

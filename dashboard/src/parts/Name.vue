@@ -14,7 +14,7 @@ const parts = computed(() => pieces(long.value ? props.text!.slice(0, most) : (p
 	<span v-if="text === undefined" class="faint">–</span>
 	<span v-else-if="!text" class="faint">{{ t.common.empty }}</span>
 	<bdi v-else class="name" :class="{ whole }" :title="whole ? undefined : plain(text.slice(0, 2000))"
-		><template v-for="part in parts"><span v-if="part.code" class="code">{{ part.text }}</span><template v-else>{{ part.text }}</template></template
+		><template v-for="(part, i) in parts" :key="i"><span v-if="part.code" class="code">{{ part.text }}</span><template v-else>{{ part.text }}</template></template
 		><template v-if="long">…</template></bdi
 	>
 </template>

@@ -72,7 +72,9 @@ function text(m: Message): string | undefined {
 	if (all.length < m.size) return
 	try {
 		return new TextDecoder('utf-8', { fatal: true }).decode(all)
-	} catch {} // bytes
+	} catch {
+		return // the payload is not UTF-8
+	}
 }
 
 /** How many retained messages are at and below a topic, and the topics of the first of them. */

@@ -1,54 +1,95 @@
-# Each target is one line deep; what a line does stands in the script or tool that it calls.
+# Each target is a few lines at most; the work is in the script or tool that it calls.
 TOOL = go tool -modfile=tools/gen/go.mod
 
-# Everything is compiled as a release is, so that tests, the programs that they build and all clones share one cache.
-# Compiler and linker collect their garbage less often, which is faster.
-export CGO_ENABLED := 0
-export GOFLAGS := $(shell go env GOFLAGS) -trimpath '-toolexec=env GOGC=400'
+# No flag here changes the compiler's output, so make shares its build cache with "go run ." and "go test".
+# The compiler and the linker are faster when they collect garbage less often.
+export GOFLAGS := $(shell go env GOFLAGS) '-toolexec=env GOGC=400'
 export PATH := $(PATH):$(CURDIR)/bin/.conda
 
-.PHONY: build test race repeat check check-rest setup lint vuln fuzz conformance soak dist licences gen gen-check lint-openapi sdk
+# Settings that are meant for a broker on this machine must not reach the nodes that tests start.
+unexport LACEWING_CONFIG LACEWING_PASSWORD NOTIFY_SOCKET WATCHDOG_USEC $(filter EMQ_% EMQX_%,$(.VARIABLES))
+unexport $(foreach name,$(filter LACEWING_%,$(.VARIABLES)),$(if $(findstring __,$(name)),$(name)))
 
-# build makes the static binary as dist does, and type-checks it for other systems.
-build:
-	go build -o bin/lacewing .
-	go build -C tools/gen -o ../../bin/crosscheck ./crosscheck
-	bin/crosscheck darwin/arm64 windows/amd64 linux/arm
+.PHONY: test test-all integration test-binary setup race race-compile repeat check build lint lint-go lint-scripts lint-console
+.PHONY: lint-openapi api-compat api-baseline vuln fuzz conformance soak dist licences gen gen-check sdk
 
-# test gets what the tests need and runs them all, the long ones first. Many of them mostly wait, so four packages run at once.
-# No result is cached: Go does not see what the programs depend on that tests build. Vet is a matter of lint.
-# The program is built first: tests that build it would else compile every package a second time, beside go test.
-TEST = go test -vet=off -shuffle=on -count=1 -p 4 -timeout 30m
-test: setup
-	go build -o bin/lacewing .
-	$(TEST) ./conformance/cluster ./cluster ./conformance/... ./packaging ./node ./...
+# Tests spend much of their time waiting, so more of them run at once than there are CPUs. Results are not cached,
+# because Go does not see the sources of the programs that tests build. Vet belongs to lint.
+TEST = go test -vet=off -shuffle=on -count=1 -p 4 -parallel 4 -timeout 30m
 
-# setup gets what the tests need beyond Go, where it may, and names what it could not get.
+# test runs the core tests, which need only Go. The slow packages are named first so that they start first.
+test: test-binary
+	$(TEST) ./cluster ./conformance/... ./node ./...
+
+# test-all installs the programs that the integration tests need, and runs all tests.
+test-all: setup
+	$(MAKE) test
+	$(MAKE) integration
+
+# integration runs only the tests in files that have the integration build tag.
+integration: test-binary
+	tools/integration.sh $(TEST)
+
+# test-binary builds the broker that tests share (see testkit.Build). Left to the tests, it would compile each package
+# a second time beside go test.
+test-binary:
+	go build -ldflags='-s -w' -o bin/test/lacewing .
+
+# setup installs what test-all and check need besides Go. SETUP_FLAGS=--dry-run only lists it.
 setup:
-	tools/setup.sh
+	tools/setup.sh $(SETUP_FLAGS)
 
-# race runs the tests of everything that shares memory under the race detector. What hashes passwords and reads YAML only
-# computes, and is not watched: that takes more than half of the start of a node. The long ones come first.
-UNWATCHED = -gcflags=golang.org/x/crypto/blowfish=-race=false -gcflags=github.com/oasdiff/yaml3=-race=false
-RACED = ./cluster ./node ./conformance/connectors ./raftstore ./config ./ctl ./engine/... ./impl/... ./conformance/mqtt ./plugins/... ./internal/testbubble
+# race runs the core tests of the concurrent packages under the race detector. Password hashing and YAML parsing share
+# no memory and are slow when instrumented, so they are left out.
+RACE = -race -gcflags=golang.org/x/crypto/blowfish=-race=false -gcflags=github.com/oasdiff/yaml3=-race=false
+RACED = ./cluster ./node ./conformance/connectors ./raftstore ./engine/... ./impl/... ./conformance/mqtt ./plugins/... ./internal/testkit
+race race-compile repeat: export CGO_ENABLED = 1
+race repeat: export GORACE = atexit_sleep_ms=0
 race:
-	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(TEST) -race $(UNWATCHED) -short $(RACED)
+	$(TEST) $(RACE) -short $(RACED)
+race-compile:
+	go build $(RACE) $(RACED)
 
-# repeat looks for rare failures: it repeats each of those tests for REPEAT seconds. RACED and RUN choose packages and tests.
+# repeat looks for rare failures by repeating each of those tests for REPEAT seconds. RACED and RUN select packages and tests.
 REPEAT ?= 3
 repeat:
-	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 BUILD='$(UNWATCHED)' tools/repeat.sh $(REPEAT) $(RACED)
+	BUILD='$(RACE)' tools/repeat.sh $(REPEAT) $(RACED)
 
-# check is what has to hold before a change lands; check-rest is check without the tests, for CI, which runs them first.
-check: test check-rest
-check-rest: gen-check console-check lint vuln build race sdk
+# check runs everything that must pass before a change is merged, as CI does.
+check:
+	.ci/run
 
-# lint is gofmt, go vet, staticcheck and the rules of the OpenAPI documents.
-lint: lint-openapi
-	test -z "$$(gofmt -l $$(git ls-files '*.go' ':!gen/*'))"
-	go vet ./...
+# build makes the static binary as a release has it, and type-checks it for other systems.
+build:
+	CGO_ENABLED=0 go build -trimpath -o bin/lacewing .
+	go build -C tools/gen -o ../../bin/crosscheck ./crosscheck
+	CGO_ENABLED=0 bin/crosscheck darwin/arm64 windows/amd64 linux/arm
+
+# lint runs all linters and type checkers. All but lint-go and api-compat need "make setup".
+lint: lint-go lint-scripts lint-console lint-openapi api-compat
+
+lint-go:
+	test -z "$$(gofmt -l $$(find . -name node_modules -prune -o -path ./gen -prune -o -path ./bin -prune -o -path ./tools/sdk/build -prune -o -name '*.go' -print) | tee /dev/stderr)"
+	go vet -tags integration ./...
 	go vet -C tools/gen ./...
-	$(TOOL) staticcheck ./...
+	go vet -C tools/apicompat ./...
+	$(TOOL) staticcheck -tags integration ./...
+
+lint-scripts:
+	shellcheck .ci/run $$(find conformance packaging tools -name node_modules -prune -o -name '*.sh' -print)
+	actionlint .github/workflows/*.yml
+	mypy --strict --cache-dir bin/.mypy tools/sdk/python/lacewing_sdk
+
+lint-console: dashboard/node_modules/.setup-stamp
+	npm --prefix dashboard run lint
+
+# api-compat fails when an OpenAPI document changes incompatibly from the released one.
+api-compat:
+	go test -C tools/apicompat -vet=off -count=1 .
+
+# api-baseline records the current OpenAPI documents as the released ones.
+api-baseline:
+	for name in v2 v3 v3-code lacewing node; do gzip -9nc openapi/$$name.yaml >tools/apicompat/released/$$name.yaml.gz || exit; done
 
 # vuln names the modules with known vulnerabilities, where the database of them can be had.
 vuln:
@@ -61,7 +102,7 @@ fuzz:
 
 # conformance prints what the suites cover: statements of MQTT, documented examples, clients of others.
 conformance: setup
-	go test -v -count=1 ./conformance/... | grep -v -e '^=== ' -e '^ *--- PASS' -e '^time='
+	go test -tags integration -v -count=1 -timeout 30m ./conformance/... | grep -v -e '^=== ' -e '^ *--- PASS' -e '^time='
 
 # cluster starts three nodes on this machine to try things out. CLUSTER_FLAGS are those of lacewing ctl dev cluster.
 .PHONY: cluster
@@ -89,8 +130,8 @@ gen:
 	$(TOOL) oapi-codegen -config openapi/codegen-node.yaml openapi/node.yaml
 
 # gen-check regenerates and fails when what is derived differs from what is committed.
-gen-check: gen
-	git diff --exit-code -- openapi/v3-code.yaml gen
+gen-check:
+	tools/unchanged.sh '$(MAKE) gen' openapi gen
 
 # lint-openapi checks the OpenAPI documents against the rules of openapi/redocly.yaml.
 lint-openapi: tools/sdk/node_modules/.setup-stamp
@@ -133,8 +174,8 @@ dashboard/node_modules/.setup-stamp: dashboard/package-lock.json
 	npm ci --prefix dashboard && cp $< $@
 
 # console-check builds them again and fails when they differ from what is committed.
-console-check: console
-	test -z "$$(git status --porcelain dashboard/dist | tee /dev/stderr)"
+console-check:
+	tools/unchanged.sh '$(MAKE) console' dashboard/dist
 
 .PHONY: bench bench-peers
 

@@ -1,7 +1,8 @@
+//go:build integration
+
 package cluster_test
 
 import (
-	"context"
 	"crypto/tls"
 	"fmt"
 	"io"
@@ -17,16 +18,6 @@ import (
 	"github.com/lacewing-mqtt/lacewing/cluster"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
-
-// dnsVar is the address of the name server that a child asks.
-const dnsVar = "LACEWING_CLUSTER_DNS"
-
-// useNameServer makes this process ask one name server and no other.
-func useNameServer(at string) {
-	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "udp", at)
-	}}
-}
 
 // nameServer answers for services at ports, whose hosts are 127.0.0.1 and on, h1 and so on. Each host has a second address, 127.0.1.1 and on, as it
 // has in a network of two protocols; the name all leads to both of every one.

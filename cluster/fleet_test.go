@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -49,7 +50,7 @@ func child(text string) int {
 		io.Copy(io.Discard, os.Stdin) // until the parent has gone
 		stop()
 	}()
-	n, err := node.Start(ctx, node.Options{Settings: settings, Output: os.Stderr, Release: "1.2.3"})
+	n, err := node.Start(ctx, node.Options{Settings: settings, Output: os.Stderr})
 	if err == nil {
 		err = n.Run(ctx)
 	}
@@ -119,16 +120,25 @@ func newFleet(t *testing.T, size int, settings map[string]string) *fleet {
 	return f
 }
 
+// command runs the real binary. The test binary stands in for it where the node must run under the race detector or
+// ask the test's name server.
+func (f *fleet) command(b *box) *exec.Cmd {
+	f.t.Helper()
+	if !testkit.Race && f.dns == "" {
+		return exec.Command(testkit.Lacewing(f.t), append(testkit.SetFlags(b.settings), "--stop-on-eof")...)
+	}
+	text, err := json.Marshal(b.settings)
+	testkit.Must(f.t, err)
+	cmd := exec.Command(os.Args[0])
+	cmd.Env = append(os.Environ(), childVar+"="+string(text), dnsVar+"="+f.dns)
+	return cmd
+}
+
 func (f *fleet) start(boxes ...*box) {
 	f.t.Helper()
 	for _, b := range boxes {
-		text, err := json.Marshal(b.settings)
-		if err != nil {
-			f.t.Fatal(err)
-		}
-		cmd := exec.Command(os.Args[0])
-		cmd.Env = append(os.Environ(), childVar+"="+string(text), dnsVar+"="+f.dns)
-		cmd.Stderr = &b.log
+		cmd := f.command(b)
+		cmd.Stdout, cmd.Stderr = &b.log, &b.log
 		in, err := cmd.StdinPipe()
 		if err != nil {
 			f.t.Fatal(err)
@@ -299,4 +309,14 @@ func (f *fleet) others(b *box) []*box {
 		}
 	}
 	return out
+}
+
+// dnsVar is the address of the name server that a child asks.
+const dnsVar = "LACEWING_CLUSTER_DNS"
+
+// useNameServer makes this process ask one name server and no other.
+func useNameServer(at string) {
+	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "udp", at)
+	}}
 }

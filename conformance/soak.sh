@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # The long runs of the suites that try the broker by force, and the proof that they find faults. Every number may be set by the environment;
-# an argument chooses one of them: durability or cluster. Busy loops run beside them, LACEWING_SOAK_BUSY of them, as other programs do where a broker runs: promises
+# an argument chooses one of them: durability, cluster or bridge. Busy loops run beside them, LACEWING_SOAK_BUSY of them, as other programs do where a broker runs: promises
 # that hold only on a quiet machine are found so.
 set -euo pipefail
 cd "$(dirname "$0")/.."
@@ -17,15 +17,20 @@ durability() {
 	LACEWING_DURABILITY_CYCLES=${LACEWING_DURABILITY_CYCLES:-200} \
 	LACEWING_DURABILITY_ROUNDS=${LACEWING_DURABILITY_ROUNDS:-20} \
 	LACEWING_DURABILITY_SESSIONS=${LACEWING_DURABILITY_SESSIONS:-100000} \
-		go test -v -count=1 -timeout=3h ./conformance/durability/... | grep -v '^=== '
+		go test -tags integration -v -count=1 -timeout=3h ./conformance/durability/... | grep -v '^=== '
 	env -u LACEWING_DURABILITY_CYCLES -u LACEWING_DURABILITY_ROUNDS -u LACEWING_DURABILITY_SESSIONS go run ./conformance/durability/mutants
 }
 
 # Every fault some times over, five nodes, all orders of a start, clocks, snapshots.
 cluster() {
-	LACEWING_CLUSTER_ROUNDS=${LACEWING_CLUSTER_ROUNDS:-3} go test -v -count=1 -timeout=3h ./conformance/cluster/... | grep -v '^=== '
+	LACEWING_CLUSTER_ROUNDS=${LACEWING_CLUSTER_ROUNDS:-3} go test -tags integration -v -count=1 -timeout=3h ./conformance/cluster/... | grep -v '^=== '
 	env -u LACEWING_CLUSTER_ROUNDS go run ./conformance/cluster/mutants
 }
 
-[ $# -gt 0 ] || set -- durability cluster
+# 100,000 messages each way through a bridge, with 24 faults on the way.
+bridge() {
+	LACEWING_SOAK=1 go test -tags integration -v -count=1 -timeout=1h -run '^TestNoneLostNoneDoubled$' ./conformance/connectors | grep -v '^=== '
+}
+
+[ $# -gt 0 ] || set -- durability cluster bridge
 for suite in "$@"; do "$suite"; done

@@ -6,6 +6,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 budget=$(($1 * 1000000)) # µs
 shift
+read -ra build <<<"${BUILD:--race}"
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 now() { echo "${EPOCHREALTIME/[.,]/}"; }
@@ -30,7 +31,7 @@ repeat() {
 
 failed=0 tests=0
 while read -r package dir; do
-	go test -vet=off -race ${BUILD:-} -c -o "$work/test" "$package"
+	go test -vet=off "${build[@]}" -c -o "$work/test" "$package"
 	pushd "$dir" >/dev/null
 	for name in $("$work/test" -test.list="${RUN:-.}" | grep '^Test'); do
 		tests=$((tests + 1))

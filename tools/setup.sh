@@ -1,11 +1,21 @@
 #!/usr/bin/env bash
-# Gets what the tests need beyond Go: npm packages into the tree, Debian packages through apt where
-# that is allowed. Names in one line what it could not get; in CI that is a failure.
-set -uo pipefail
+# Installs what "make test-all" and "make check" need besides Go. It lists everything before it installs anything.
+# With --dry-run it only prints that list, and fails if the list is not empty.
+set -euo pipefail
 cd "$(dirname "$0")/.."
-missing=()
+PATH=$PATH:$PWD/bin/.conda:/usr/sbin$(printf ':%s' /usr/lib/postgresql/*/bin) # Debian keeps servers off the PATH
 
-# have says whether a command is there, or with erl/NAME an application of Erlang.
+# Each entry is a program and the package that provides it. erl/NAME is an Erlang application.
+debian_programs=(
+	busybox:busybox-static chromium:chromium coap-client-openssl:libcoap3-bin dpkg-deb:dpkg
+	erl:erlang-base erl/crypto:erlang-crypto erl/mnesia:erlang-mnesia flit:flit gcc:gcc git:git ip:iproute2
+	ldapadd:ldap-utils mariadbd:mariadb-server mosquitto:mosquitto mosquitto_pub:mosquitto-clients mypy:mypy
+	nft:nftables nginx:nginx-light openssl:openssl pgbouncer:pgbouncer pip3:python3-pip postgres:postgresql
+	redis-server:redis-server rpm:rpm shellcheck:shellcheck slapd:slapd stomp:python3-stomp systemd-analyze:systemd
+)
+conda_programs=(actionlint:actionlint helm:kubernetes-helm mongod:mongodb)
+npm_projects=(conformance/clients dashboard tools/sdk)
+
 have() {
 	case $1 in
 	erl/*) erl -noshell -eval "halt(case code:which(${1#erl/}) of non_existing -> 1; _ -> 0 end)." ;;
@@ -13,56 +23,75 @@ have() {
 	esac >/dev/null 2>&1
 }
 
-# what is needed -> Debian package that brings it
-debian=(mosquitto:mosquitto mosquitto_pub:mosquitto-clients rpm:rpm dpkg-deb:dpkg systemd-analyze:systemd busybox:busybox-static ip:iproute2 nft:nftables
-	postgres:postgresql mariadbd:mariadb-server my_print_defaults:mariadb-server redis-server:redis-server slapd:slapd ldapadd:ldap-utils openssl:openssl chromium:chromium
-	coap-client-openssl:libcoap3-bin stomp:python3-stomp erl:erlang-base erl/mnesia:erlang-mnesia erl/crypto:erlang-crypto flit:flit pip3:python3-pip)
-PATH=$PATH:/usr/sbin:$(echo /usr/lib/postgresql/*/bin) # where Debian has servers
-want=()
-for pair in "${debian[@]}"; do
-	have "${pair%%:*}" || want+=("${pair##*:}")
-done
-if [ ${#want[@]} -gt 0 ] && [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null 2>&1; then
-	echo "setup: installing ${want[*]}"
-	# The tests start servers of their own, so none is to run because it was installed (see invoke-rc.d(8)).
+fail() {
+	echo "setup: $*" >&2
+	exit 1
+}
+
+# plan finds what is missing.
+plan() {
+	debian=() conda=() npm=()
+	for entry in "${debian_programs[@]}"; do
+		have "${entry%:*}" || debian+=("${entry#*:}")
+	done
+	for entry in "${conda_programs[@]}"; do
+		have "${entry%:*}" || conda+=("$entry")
+	done
+	for dir in "${npm_projects[@]}"; do
+		cmp -s "$dir/package-lock.json" "$dir/node_modules/.setup-stamp" || npm+=("$dir")
+	done
+	missing=$((${#debian[@]} + ${#conda[@]} + ${#npm[@]}))
+}
+
+print_plan() {
+	((${#debian[@]} == 0)) || echo "  Debian packages, system-wide with apt-get: ${debian[*]}"
+	((${#conda[@]} == 0)) || echo "  conda-forge packages, into bin/.conda with micromamba: ${conda[*]#*:}"
+	((${#npm[@]} == 0)) || echo "  npm packages, into node_modules of: ${npm[*]}"
+}
+
+# install_debian runs in a subshell, so that its trap fires when it returns.
+install_debian() (
+	sudo=()
+	[ "$(id -u)" = 0 ] || sudo=(sudo)
+	# The tests start their own servers, so installing a package must not start one. See invoke-rc.d(8).
 	policy=/usr/sbin/policy-rc.d
 	if [ ! -e "$policy" ]; then
-		printf '#!/bin/sh\nexit 101\n' >"$policy" && chmod +x "$policy"
-		trap 'rm -f "$policy"' EXIT
+		trap '"${sudo[@]}" rm -f "$policy"' EXIT
+		printf '#!/bin/sh\nexit 101\n' | "${sudo[@]}" tee "$policy" >/dev/null
+		"${sudo[@]}" chmod +x "$policy"
 	fi
-	{ apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${want[@]}"; } >/dev/null 2>&1 || true
-fi
-for pair in "${debian[@]}"; do
-	have "${pair%%:*}" || missing+=("${pair%%:*} (Debian: ${pair##*:})")
-done
+	"${sudo[@]}" apt-get update -qq
+	"${sudo[@]}" env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${debian[@]}"
+)
 
-# What Debian has not comes from conda-forge, into bin/.conda, which make puts on the PATH.
-for pair in helm:kubernetes-helm mongod:mongodb; do
-	program=${pair%%:*} package=${pair##*:}
-	if have "$program" || have "bin/.conda/$program"; then
-		continue
-	fi
-	echo "setup: $package"
+plan
+((missing > 0)) || exit 0
+echo "setup: the following is missing and will be installed:"
+print_plan
+[ "${1:-}" != --dry-run ] || fail "nothing was installed, because this is a dry run"
+
+# Check all installers first, so that a run that cannot finish changes nothing.
+if ((${#debian[@]} > 0)); then
+	have apt-get || fail "apt-get was not found. Install the equivalent packages of your system and run this again."
+	[ "$(id -u)" = 0 ] || have sudo || fail "installing Debian packages needs root or sudo"
+fi
+((${#conda[@]} == 0)) || have micromamba || fail "micromamba was not found. Install it, or put these programs on the PATH: ${conda[*]%:*}"
+((${#npm[@]} == 0)) || have npm || fail "npm was not found. Install Node.js 20.19 or later."
+
+((${#debian[@]} == 0)) || install_debian
+for entry in "${conda[@]}"; do
+	program=${entry%:*} package=${entry#*:}
 	rm -rf "bin/.conda/$package"
-	have micromamba && micromamba create -y -q -p "$PWD/bin/.conda/$package" --override-channels -c conda-forge "$package" &&
-		ln -sf "$package/bin/$program" bin/.conda/ || missing+=("$program (by micromamba from conda-forge: $package)")
+	micromamba create -y -q -p "$PWD/bin/.conda/$package" --override-channels -c conda-forge "$package"
+	ln -sf "$package/bin/$program" bin/.conda/
+done
+for dir in "${npm[@]}"; do
+	npm ci --prefix "$dir" --no-audit --no-fund --loglevel=error
+	cp "$dir/package-lock.json" "$dir/node_modules/.setup-stamp"
 done
 
-if command -v npm >/dev/null 2>&1; then
-	for dir in tools/sdk conformance/clients dashboard; do
-		[ -f "$dir/package-lock.json" ] || continue
-		# npm ci wipes the folder, so run it only when the lock file changed since the last time.
-		stamp="$dir/node_modules/.setup-stamp"
-		if ! cmp -s "$dir/package-lock.json" "$stamp"; then
-			echo "setup: npm packages of $dir"
-			(cd "$dir" && npm ci --no-audit --no-fund --loglevel=error) && cp "$dir/package-lock.json" "$stamp" || missing+=("npm packages of $dir")
-		fi
-	done
-else
-	missing+=("npm (Node.js 20 or later)")
-fi
-
-if [ ${#missing[@]} -gt 0 ]; then
-	(IFS=';'; echo "setup: could not get: ${missing[*]}; the tests that need them are skipped" >&2)
-	[ -z "${CI:-}" ] || exit 1
+plan
+if ((missing > 0)); then
+	print_plan >&2
+	fail "the packages above are still missing after the installation"
 fi

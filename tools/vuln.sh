@@ -2,7 +2,7 @@
 # Names the modules with known vulnerabilities, and fails when the code calls what is vulnerable. Where the
 # database does not answer it says so in one line and passes. VULNDB is the address of a copy of the database.
 set -uo pipefail
-cd "$(dirname "$0")/.."
+cd "$(dirname "$0")/.." || exit
 check=(go tool -modfile=tools/gen/go.mod govulncheck ${VULNDB:+-db "$VULNDB"})
 errors=$(mktemp)
 trap 'rm -f "$errors"' EXIT

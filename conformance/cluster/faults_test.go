@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && integration
 
 package cluster
 
@@ -76,7 +76,7 @@ func TestMain(m *testing.M) {
 // without says that there are no tests here, which in CI is a failure.
 func without(err error) (code int) {
 	fmt.Fprintf(os.Stderr, "conformance/cluster: %v; the suite needs root or user namespaces, ip and nft\n", err)
-	if os.Getenv("CI") == "true" {
+	if os.Getenv("CI") != "" {
 		return 1
 	}
 	return 0

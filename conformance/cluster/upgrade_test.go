@@ -1,4 +1,4 @@
-//go:build linux
+//go:build linux && integration
 
 package cluster
 
@@ -61,10 +61,11 @@ func fetchModules() error {
 func buildBefore(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
-	if err := unpackBefore(dir); err != nil && os.Getenv("CI") == "" {
-		t.Skip(err)
-	} else if err != nil {
-		t.Fatal(err)
+	if _, err := os.Stat(filepath.Join(testkit.Root(), ".git")); errors.Is(err, os.ErrNotExist) {
+		t.Skip("a source archive does not contain the earlier release")
+	}
+	if err := unpackBefore(dir); err != nil {
+		testkit.Unavailable(t, err.Error())
 	}
 	if err := os.WriteFile(filepath.Join(dir, "VERSION"), []byte(beforeVersion+"\n"), 0o600); err != nil {
 		t.Fatal(err)

@@ -1,3 +1,5 @@
+//go:build integration
+
 package durability
 
 import (
@@ -98,4 +100,13 @@ func (w *world) dieAt(point string) error {
 		return fmt.Errorf("%s instead of %s\n%s", w.process.Cmd.ProcessState, os.Kill, &w.process.Output)
 	}
 	return nil
+}
+
+// child gives the program that the tests kill: the suite's own with its seams, or the one that the environment names.
+func child(t *testing.T) string {
+	t.Helper()
+	if path := os.Getenv("LACEWING_DURABILITY_CHILD"); path != "" {
+		return path
+	}
+	return testkit.Build(t, testkit.Target{Name: "durability-child", Package: "./conformance/durability/child"})
 }

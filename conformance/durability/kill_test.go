@@ -13,7 +13,6 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/durability/lossyfs"
-	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 var (
@@ -53,15 +52,6 @@ func chance(t *testing.T) uint64 {
 	return s
 }
 
-// child gives the program that the tests kill: the suite's own with its seams, or the one that the environment names.
-func child(t *testing.T) string {
-	t.Helper()
-	if path := os.Getenv("LACEWING_DURABILITY_CHILD"); path != "" {
-		return path
-	}
-	return testkit.Build(t, testkit.Target{Name: "durability-child", Package: "./conformance/durability/child"})
-}
-
 // must ends a test that cannot go on, and says what was broken until then.
 func (w *world) must(t *testing.T, err error) {
 	t.Helper()
@@ -89,7 +79,7 @@ func enough(t *testing.T, w *world, what string, least int) {
 // TestKill ends the broker with kill -9 at instants of chance under load of QoS 1 and 2, over and over.
 func TestKill(t *testing.T) {
 	seed := chance(t)
-	w := newWorld(&broker{program: child(t), data: filepath.Join(t.TempDir(), "data")}, seed, pace{})
+	w := newWorld(&broker{program: command(t), data: filepath.Join(t.TempDir(), "data")}, seed, pace{})
 	defer w.close()
 	defer func() { w.kill() }()
 	w.must(t, w.run(*cycles, w.crash))

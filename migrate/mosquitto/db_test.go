@@ -16,26 +16,6 @@ import (
 
 var someProperties = packet.Properties(nil).AddContentType("text/plain").AddUser("k", "v")
 
-// fill leaves a message in each state. The databases in testdata are what those releases wrote after it; the stray
-// memory in that of 1.6 is zeroed.
-func fill(b *broker) {
-	away, slow, pub := b.connect("away", "ann"), b.connect("slow", ""), b.connect("pub", "")
-	away.subscribe(7, packet.Subscription{Filter: "a/#", QoS: 1, NoLocal: true, RetainAsPublished: true})
-	away.subscribe(0, packet.Subscription{Filter: "/b/+"})
-	away.subscribe(0, packet.Subscription{Filter: "$SYS/none"})
-	away.leave()
-	slow.subscribe(0, packet.Subscription{Filter: "a/+", QoS: 2})
-	pub.publish("a/1", "one", packet.Publish{QoS: 1, Properties: someProperties})
-	for _, payload := range []string{"two", "three"} {
-		pub.publish("a/2", payload, packet.Publish{QoS: 2})
-		pub.ask(&packet.Ack{Kind: packet.TypePubrel, PacketID: pub.id})
-	}
-	slow.ask(&packet.Ack{Kind: packet.TypePubrec, PacketID: slow.received()[1].PacketID})
-	pub.publish("r", "kept", packet.Publish{QoS: 1, Retain: true})
-	pub.publish("a/3", "unreleased", packet.Publish{QoS: 2, Retain: true})
-	b.stop()
-}
-
 func session(t *testing.T, inv *inventory.Inventory, id string) inventory.Session {
 	t.Helper()
 	i := slices.IndexFunc(inv.Sessions, func(s inventory.Session) bool { return s.ClientID == id })
@@ -55,51 +35,31 @@ func brief(messages []*engine.Message) string {
 }
 
 func TestDatabase(t *testing.T) {
-	for _, release := range []string{"1.4", "1.5", "1.6", "2.1", "installed"} {
-		t.Run(release, func(t *testing.T) {
-			path := filepath.Join("testdata", release+".db")
-			if release == "installed" {
-				path = t.TempDir()
-				fill(start(t, path, "allow_anonymous true\npersistence true\n"))
-			}
-			inv := read(t, path)
-			away, slow := session(t, inv, "away"), session(t, inv, "slow")
-			equal(t, "queued", brief(away.Queue), "a/1:one:1 a/2:two:1 a/2:three:1 a/3:unreleased:1")
-			equal(t, "in flight", brief(slow.Queue), "a/1:one:1 a/2:three:2 a/3:unreleased:2")
-			equal(t, "retained", brief(inv.Retained), "r:kept:1 a/3:unreleased:2")
-			equal(t, "received", counted(inv, inventory.Queued, inventory.Left, "PUBREC"), 1)
-			equal(t, "may repeat", counted(inv, inventory.Queued, inventory.Changed, "not acknowledged"), 2)
-			equal(t, "$SYS", counted(inv, inventory.Subscriptions, inventory.Left, "$SYS"), 1)
-			equal(t, "damage", counted(inv, inventory.Other, inventory.Left, ""), 0)
-			equal(t, "shared payload", &away.Queue[2].Payload[0] == &slow.Queue[1].Payload[0], true)
-			equal(t, "end", away.Ends, time.Time{})
-			want := engine.Subscription{Filter: "a/#", QoS: 1}
-			if release >= "1.6" {
-				want.ID, want.NoLocal, want.RetainAsPublished = 7, true, true
-				equal(t, "properties", away.Queue[0].Properties, someProperties)
-				equal(t, "users", []string{away.Username, slow.Username, session(t, inv, "pub").Username}, []string{"ann", "", ""})
-			}
-			equal(t, "subscriptions", away.Subscriptions, []engine.Subscription{{Filter: "/b/+"}, want})
-		})
+	for _, release := range []string{"1.4", "1.5", "1.6", "2.1"} {
+		t.Run(release, func(t *testing.T) { checkDatabase(t, filepath.Join("testdata", release+".db"), release >= "1.6") })
 	}
 }
 
-func TestExpiry(t *testing.T) {
-	dir := t.TempDir()
-	b := start(t, dir, "allow_anonymous true\npersistence true\npersistent_client_expiration 2h\n")
-	c := b.connect("c", "")
-	c.publish("r", "x", packet.Publish{QoS: 1, Retain: true, HasExpiry: true, Expiry: 3600})
-	c.leave()
-	b.stop()
-	inv := read(t, dir)
-	equal(t, "session", time.Until(inv.Sessions[0].Ends).Round(10*time.Minute), 2*time.Hour)
-	equal(t, "message", (time.Duration(inv.Retained[0].Expiry) * time.Second).Round(10*time.Minute), time.Hour)
-
-	r := newReader(dir, table)
-	r.now = r.now.Add(3 * time.Hour)
-	must(t, r.database(filepath.Join(dir, "mosquitto.db")))
-	equal(t, "sessions", counted(r.inv, inventory.Sessions, inventory.Left, "expired"), 1)
-	equal(t, "retained", counted(r.inv, inventory.Retained, inventory.Left, "expired"), 1)
+// checkDatabase checks a database that mosquitto wrote after fill. mqtt5 says that its release stores MQTT 5 fields.
+func checkDatabase(t *testing.T, path string, mqtt5 bool) {
+	inv := read(t, path)
+	away, slow := session(t, inv, "away"), session(t, inv, "slow")
+	equal(t, "queued", brief(away.Queue), "a/1:one:1 a/2:two:1 a/2:three:1 a/3:unreleased:1")
+	equal(t, "in flight", brief(slow.Queue), "a/1:one:1 a/2:three:2 a/3:unreleased:2")
+	equal(t, "retained", brief(inv.Retained), "r:kept:1 a/3:unreleased:2")
+	equal(t, "received", counted(inv, inventory.Queued, inventory.Left, "PUBREC"), 1)
+	equal(t, "may repeat", counted(inv, inventory.Queued, inventory.Changed, "not acknowledged"), 2)
+	equal(t, "$SYS", counted(inv, inventory.Subscriptions, inventory.Left, "$SYS"), 1)
+	equal(t, "damage", counted(inv, inventory.Other, inventory.Left, ""), 0)
+	equal(t, "shared payload", &away.Queue[2].Payload[0] == &slow.Queue[1].Payload[0], true)
+	equal(t, "end", away.Ends, time.Time{})
+	want := engine.Subscription{Filter: "a/#", QoS: 1}
+	if mqtt5 {
+		want.ID, want.NoLocal, want.RetainAsPublished = 7, true, true
+		equal(t, "properties", away.Queue[0].Properties, someProperties)
+		equal(t, "users", []string{away.Username, slow.Username, session(t, inv, "pub").Username}, []string{"ann", "", ""})
+	}
+	equal(t, "subscriptions", away.Subscriptions, []engine.Subscription{{Filter: "/b/+"}, want})
 }
 
 func TestRulesHoldForWhatIsStored(t *testing.T) {
@@ -110,20 +70,6 @@ func TestRulesHoldForWhatIsStored(t *testing.T) {
 	equal(t, "queue", brief(away.Queue), "a/2:two:1 a/2:three:1")
 	equal(t, "retained", counted(inv, inventory.Retained, inventory.Left, "withheld"), 2)
 	equal(t, "bridge", counted(inv, inventory.Queued, inventory.Left, "bridge"), 3)
-}
-
-func TestAnonymousSessionInheritsNoRights(t *testing.T) {
-	dir := tree(t, files{"acl": "topic a/public\nuser ann\ntopic a/#\n"})
-	b := start(t, dir, "allow_anonymous true\npersistence true\nacl_file acl\n")
-	users := []string{"ann", "", "", "ann"}
-	for i, user := range users {
-		b.connect(fmt.Sprint(i), user).subscribe(0, packet.Subscription{Filter: "#"})
-	}
-	b.stop()
-	inv := read(t, dir)
-	for i, want := range []string{"a/#", "a/public", "a/public", "a/#"} {
-		equal(t, "subscriptions", session(t, inv, fmt.Sprint(i)).Subscriptions, []engine.Subscription{{Filter: want}})
-	}
 }
 
 // restored gives nil for a file without a header.

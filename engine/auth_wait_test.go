@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
-	"github.com/lacewing-mqtt/lacewing/internal/testbubble"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // backEnd is an authenticator that answers when the test says so, and knows nothing when its context ends.
@@ -106,7 +106,7 @@ func (p *client) answered(code packet.ReasonCode) {
 
 // bubble runs a test in which synctest.Wait says when everything has happened.
 func bubble(t *testing.T, test func(t *testing.T, w *world, log *bytes.Buffer)) {
-	testbubble.Run(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		log := &bytes.Buffer{}
 		w := newWorld(t, func(o *Options) { o.Logger = slog.New(slog.NewTextHandler(log, nil)) })
 		test(t, w, log)

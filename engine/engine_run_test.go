@@ -7,13 +7,13 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
-	"github.com/lacewing-mqtt/lacewing/internal/testbubble"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // A process that did not run for a while, or whose clock was set, does not blame its clients for silence: they get
 // their keep alive anew.
 func TestStallIsNoSilence(t *testing.T) {
-	testbubble.Run(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		var slept atomic.Int64
 		w := newWorld(t, func(o *Options) { o.Now = func() time.Time { return time.Now().Add(time.Duration(slept.Load())) } })
 		ctx, cancel := context.WithCancel(t.Context())

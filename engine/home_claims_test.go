@@ -12,6 +12,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // books is a registry in memory for one node or more.
@@ -219,7 +220,7 @@ func (w *world) claimant(t *testing.T, change ...func(*packet.Connect)) (*far, p
 	}
 	f.say(m)
 	var ack packet.Connack
-	until(t, "CONNACK", func() bool {
+	testkit.Eventually(t, "CONNACK", func() bool {
 		w.commit()
 		f.mu.Lock()
 		defer f.mu.Unlock()
@@ -234,15 +235,6 @@ func (w *world) claimant(t *testing.T, change ...func(*packet.Connect)) (*far, p
 		return true
 	})
 	return f, ack
-}
-
-func until(t *testing.T, what string, done func() bool) {
-	t.Helper()
-	for end := time.Now().Add(30 * time.Second); !done(); time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("no %s in 30 s", what)
-		}
-	}
 }
 
 func (w *world) claims() (all []entry) {
@@ -327,7 +319,7 @@ func TestClaimRefused(t *testing.T) {
 	if ack.Code != packet.ServerUnavailable {
 		t.Errorf("CONNACK %v, want 0x88", ack.Code)
 	}
-	until(t, "end of the connection", f.closed)
+	testkit.Eventually(t, "end of the connection", f.closed)
 	d.fail, d.zero = nil, true
 	if _, ack = w.claimant(t); ack.Code != packet.Success {
 		t.Errorf("CONNACK %v without the registry, want success", ack.Code)
@@ -347,7 +339,7 @@ func TestClaimIsSettled(t *testing.T) {
 	f.c, _ = w.l.Accept(engine.ConnInfo{}, f)
 	f.c.Feed(b, (&packet.Connect{Version: packet.V5, ClientID: "c", SessionExpiry: 60}).Append(nil, packet.V5))
 	b.Flush()
-	until(t, "end of the connection", f.closed)
+	testkit.Eventually(t, "end of the connection", f.closed)
 	if r, _ := d.row("c"); r.node != "" {
 		t.Errorf("entry %+v, want none", r)
 	}
@@ -380,7 +372,7 @@ func TestPresence(t *testing.T) {
 	}
 	f, _ = w.claimant(t, will)
 	f.say(&packet.Disconnect{}) // the goroutine that has let the client in may be the one that reads it
-	until(t, "entry without the will that was taken back", func() bool { r, ok := d.row("c"); return ok && r.p.Will == nil })
+	testkit.Eventually(t, "entry without the will that was taken back", func() bool { r, ok := d.row("c"); return ok && r.p.Will == nil })
 }
 
 // A session ends while the registry is told of its will. What stayed there would be published when the node dies.
@@ -388,7 +380,7 @@ func TestEndOvertakesPresence(t *testing.T) {
 	w, d := newWorld(t), newBooks()
 	w.e.SetHomes(desk{d, "a"})
 	f, _ := w.claimant(t, func(m *packet.Connect) { m.Will = &packet.Will{Topic: "will", Payload: []byte("w"), Delay: 60} })
-	until(t, "entry", func() bool { _, ok := d.row("c"); return ok })
+	testkit.Eventually(t, "entry", func() bool { _, ok := d.row("c"); return ok })
 	d.overtake.Store(new(func() {
 		if err := w.e.DropSession("c"); err != nil {
 			t.Error(err)
@@ -397,8 +389,8 @@ func TestEndOvertakesPresence(t *testing.T) {
 	b := w.e.NewBatch()
 	f.c.Closed(b, nil)
 	b.Flush()
-	until(t, "late report", d.late.Load)
-	until(t, "end of the entry", func() bool { _, ok := d.row("c"); return !ok })
+	testkit.Eventually(t, "late report", d.late.Load)
+	testkit.Eventually(t, "end of the entry", func() bool { _, ok := d.row("c"); return !ok })
 }
 
 // A session that lives elsewhere since is ended without a will, and one that is newer is not.
@@ -416,7 +408,7 @@ func TestDiscard(t *testing.T) {
 	if !w.e.Discard("c", engine.Fence{Epoch: r.f.Epoch, Count: r.f.Count + 1}) {
 		t.Fatal("nothing was discarded")
 	}
-	until(t, "end of the connection", f.closed)
+	testkit.Eventually(t, "end of the connection", f.closed)
 	var p packet.Disconnect
 	h, n, err := packet.ParseHeader(packet.V5, f.in)
 	if err != nil || h.Type != packet.TypeDisconnect || p.Decode(packet.V5, h.Flags, f.in[n:n+h.Remaining]) != nil || p.Code != packet.SessionTakenOver {
@@ -522,7 +514,7 @@ func TestClaimsAtOnce(t *testing.T) {
 		f.say(&packet.Connect{Version: packet.V5, ClientID: "c", SessionExpiry: 60})
 		all = append(all, f)
 	}
-	until(t, "single connection", func() bool {
+	testkit.Eventually(t, "single connection", func() bool {
 		w.commit()
 		n := 0
 		for _, f := range all {

@@ -15,6 +15,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"pgregory.net/rapid"
 )
 
@@ -647,7 +648,7 @@ func TestSessionMoves(t *testing.T) {
 	if !s.enter(1) || !s.present {
 		t.Fatalf("code %v, session present %v at the other node", s.code, s.present)
 	}
-	until(t, "end of the old connection", old.closed)
+	testkit.Eventually(t, "end of the old connection", old.closed)
 	for range 20 {
 		p.publish()
 		m.work()
@@ -706,15 +707,15 @@ func TestMoveKeepsOrder(t *testing.T) {
 		p.publish()
 	}
 	s.ask(1)
-	until(t, "CONNACK", func() bool { work(); return s.connacked })
+	testkit.Eventually(t, "CONNACK", func() bool { work(); return s.connacked })
 	if s.code != packet.Success || !s.present {
 		t.Fatalf("code %v, session present %v at the other node", s.code, s.present)
 	}
-	until(t, "cut", func() bool { work(); return cut })
+	testkit.Eventually(t, "cut", func() bool { work(); return cut })
 	for range 3 {
 		p.publish()
 	}
-	until(t, "messages at the new home", func() bool { return !work() && m.nodes[2].e.Links()[1].Queue == 0 })
+	testkit.Eventually(t, "messages at the new home", func() bool { return !work() && m.nodes[2].e.Links()[1].Queue == 0 })
 	if len(s.got) != 0 {
 		t.Fatalf("%q came, and what was sent before has not", s.got)
 	}
@@ -790,7 +791,7 @@ func TestUnsureArrival(t *testing.T) {
 			row, _ := m.books.row("s")
 			s.ask(1)
 			// all work but that what the old home has to keep is kept
-			until(t, "end of the session at its old home", func() bool {
+			testkit.Eventually(t, "end of the session at its old home", func() bool {
 				for i, w := range m.nodes {
 					if _, left := m.nodes[0].e.Moves(); left > 0 {
 						return true
@@ -807,7 +808,7 @@ func TestUnsureArrival(t *testing.T) {
 				more = 1 << 20
 			}
 			m.crash(0, more)
-			until(t, "CONNACK", func() bool { m.nodes[1].commit(); s.work(); return s.connacked || s.f.closed() })
+			testkit.Eventually(t, "CONNACK", func() bool { m.nodes[1].commit(); s.work(); return s.connacked || s.f.closed() })
 			if s.connacked && s.code == packet.Success {
 				t.Fatal("the client was let in without its session")
 			}
@@ -1205,7 +1206,7 @@ func TestMoveOpensOnce(t *testing.T) {
 		return moved
 	}
 	s.ask(1)
-	until(t, "CONNACK", func() bool { work(); s.work(); return s.connacked })
+	testkit.Eventually(t, "CONNACK", func() bool { work(); s.work(); return s.connacked })
 	p.publish() // some by way of the old home, some straight
 	for p.next < 5 {
 		p.publish()

@@ -13,7 +13,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
-	"github.com/lacewing-mqtt/lacewing/internal/testbubble"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // needy is a plugin whose servers are away when the test says so.
@@ -88,7 +88,7 @@ func newBroker(t *testing.T, settings []string, d ...Descriptor) (*Set, *memory,
 
 // TestHealth has a database go and come back, and looks at each place that shows it.
 func TestHealth(t *testing.T) {
-	testbubble.Run(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		p := &needy{}
 		s, _, log := newBroker(t, []string{"auth.mysql.password=pa ss"}, Descriptor{Name: "auth_mysql", Default: true, New: func() Plugin { return p }})
 		seen := func(when string, away, alarms, logged int) string {
@@ -155,7 +155,7 @@ func (p slow) Start(ctx context.Context, env Env) error {
 // TestSlowStart asks for lists while a plugin does not come to an end with its start, and
 // another does not say how it is.
 func TestSlowStart(t *testing.T) {
-	testbubble.Run(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		start := make(chan error)
 		deaf := &needy{hang: make(chan struct{})}
 		s, _, _ := newBroker(t, nil,

@@ -9,7 +9,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/inproc"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
-	"github.com/lacewing-mqtt/lacewing/internal/testbubble"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // TestStandIn connects clients while a plugin that would decide about them does not run.
@@ -88,7 +88,7 @@ func (r *ruler) Authorize(*engine.ClientInfo, engine.Action, string) engine.Verd
 // TestStandInForRules publishes while the plugin with the access rules is restarted, and
 // after it did not come back. Without it nobody would say no.
 func TestStandInForRules(t *testing.T) {
-	testbubble.Run(t, func(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
 		ctx, fail, meanwhile := t.Context(), error(nil), func() {}
 		s, _, _ := newBroker(t, nil, Descriptor{Name: "auth_mysql", New: func() Plugin {
 			return &ruler{guard: guard{name: "auth_mysql", start: func() error { meanwhile(); return fail }}}

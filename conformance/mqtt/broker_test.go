@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,7 +12,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // broker is a broker under test, started or found.
@@ -101,7 +101,7 @@ func startBroker(t *testing.T, settings map[string]string) *broker {
 		case externalAddr != "":
 			lazy.b = &broker{addr: externalAddr, wsAddr: externalWSAddr, stop: func() error { return nil }}
 		case mosquittoPath != "":
-			lazy.b, lazy.err = startMosquitto(mosquittoPath, all)
+			lazy.b, lazy.err = startMosquitto(t, mosquittoPath, all)
 		default:
 			lazy.b, lazy.err = startNode(all)
 		}
@@ -164,19 +164,12 @@ var mosquittoKeys = map[string]string{
 }
 
 // startMosquitto runs a mosquitto on a free loopback port.
-func startMosquitto(path string, settings map[string]string) (*broker, error) {
+func startMosquitto(t *testing.T, path string, settings map[string]string) (*broker, error) {
 	dir, err := scratchDir("mosquitto-")
 	if err != nil {
 		return nil, err
 	}
-	port, err := freePort()
-	if err != nil {
-		return nil, err
-	}
-	wsPort, err := freePort()
-	if err != nil {
-		return nil, err
-	}
+	port, wsPort := strconv.Itoa(testkit.Port(t)), strconv.Itoa(testkit.Port(t))
 	conf := []string{"per_listener_settings false", "set_tcp_nodelay true",
 		"listener " + port + " 127.0.0.1", "LISTENER OPTIONS",
 		"listener " + wsPort + " 127.0.0.1", "protocol websockets"}
@@ -198,40 +191,19 @@ func startMosquitto(path string, settings map[string]string) (*broker, error) {
 	if err := os.WriteFile(file, []byte(text+"\n"), 0o600); err != nil {
 		return nil, err
 	}
-	log, err := os.Create(filepath.Join(dir, "log"))
+	p, err := testkit.Launch(exec.Command(path, "-c", file))
 	if err != nil {
-		return nil, err
-	}
-	cmd := exec.Command(path, "-c", file)
-	cmd.Stdout, cmd.Stderr = log, log
-	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
 	b := &broker{addr: "127.0.0.1:" + port, wsAddr: "127.0.0.1:" + wsPort, stop: func() error {
-		cmd.Process.Kill()
-		cmd.Wait() // killed: the error says only that
-		return log.Close()
+		p.Kill()
+		return nil
 	}}
-	for deadline := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
-		nc, err := net.Dial("tcp", b.addr)
-		if err == nil {
-			nc.Close()
-			return b, nil
-		}
-		if time.Now().After(deadline) {
-			b.stop()
-			return nil, fmt.Errorf("mosquitto does not listen: %w", err)
-		}
+	if err := p.Await(testkit.Listening("tcp", b.addr)); err != nil {
+		p.Kill()
+		return nil, fmt.Errorf("mosquitto does not listen: %w", err)
 	}
-}
-
-func freePort() (string, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return "", err
-	}
-	defer l.Close()
-	return strconv.Itoa(l.Addr().(*net.TCPAddr).Port), nil
+	return b, nil
 }
 
 // authBroker is a broker without anonymous access that knows testUser, by user

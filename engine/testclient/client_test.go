@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"testing"
-	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // broker gives the address of a broker that refuses the client id "no".
@@ -70,14 +70,10 @@ func TestClient(t *testing.T) {
 					t.Errorf("got %v, %v, want %v", m, err, want)
 				}
 			}
-			for end := time.Now().Add(testclient.Patience); ; time.Sleep(time.Millisecond) {
-				if s, ok := e.Session("c"); ok && s.Inflight == 0 {
-					break // all was acknowledged
-				}
-				if time.Now().After(end) {
-					t.Fatal("deliveries are left open")
-				}
-			}
+			testkit.Eventually(t, "the acknowledgement of all deliveries", func() bool {
+				s, ok := e.Session("c")
+				return ok && s.Inflight == 0
+			})
 			c.Leave()
 			if err := c.Publish("a/b", 1, false, "x"); err == nil {
 				t.Error("a client that has left publishes")

@@ -147,6 +147,9 @@ func (r *Registry) AnswerPull(from string, b api.PeerHomePull) (api.PeerHomePage
 // BeginMove implements HomeCalls.
 func (h homeCalls) BeginMove(ctx context.Context, node string, m engine.MoveRequest) (engine.MoveState, error) {
 	body := api.PeerMoveRequest{ClientId: m.ClientID, Fence: fenceOut(m.Fence), End: m.End}
+	if who := m.Claimant; who != nil {
+		body.Username, body.SameUserOnly = textOut(who.Username, true), who.SameUserOnly
+	}
 	var a api.PeerMoveState
 	err := h.c.call(node, &a, func(cl *api.APIClient) (*http.Response, error) { return cl.PeerMoveBegin(ctx, body) })
 	return moveStateIn(a), err
@@ -154,7 +157,7 @@ func (h homeCalls) BeginMove(ctx context.Context, node string, m engine.MoveRequ
 
 func moveStateIn(a api.PeerMoveState) engine.MoveState {
 	s := engine.MoveState{
-		Found: a.Found, Moved: a.Moved, CleanStart: a.CleanStart, CreatedAt: a.CreatedAt, Expiry: uint32(a.Expiry), Seq: uint64(a.Seq),
+		Found: a.Found, Rejected: a.Rejected, Moved: a.Moved, CleanStart: a.CleanStart, CreatedAt: a.CreatedAt, Expiry: uint32(a.Expiry), Seq: uint64(a.Seq),
 		Zone: a.Zone, ExpireIn: a.ExpireIn, Will: willIn(a.Will), WillIn: a.WillIn,
 	}
 	s.Username, s.HasUsername = textIn(a.Username)
@@ -174,13 +177,17 @@ func moveStateIn(a api.PeerMoveState) engine.MoveState {
 
 // MoveRequestIn is the request of a node of the node API.
 func MoveRequestIn(from string, b api.PeerMoveRequest) engine.MoveRequest {
-	return engine.MoveRequest{ClientID: b.ClientId, Fence: fenceIn(b.Fence), To: from, End: b.End}
+	r := engine.MoveRequest{ClientID: b.ClientId, Fence: fenceIn(b.Fence), To: from, End: b.End}
+	if name, ok := textIn(b.Username); ok {
+		r.Claimant = &engine.Claimant{Username: name, SameUserOnly: b.SameUserOnly}
+	}
+	return r
 }
 
 // MoveStateOut is the answer to it.
 func MoveStateOut(s engine.MoveState) api.PeerMoveState {
 	a := api.PeerMoveState{
-		Found: s.Found, Moved: s.Moved, Username: textOut(s.Username, s.HasUsername), CleanStart: s.CleanStart, CreatedAt: s.CreatedAt,
+		Found: s.Found, Rejected: s.Rejected, Moved: s.Moved, Username: textOut(s.Username, s.HasUsername), CleanStart: s.CleanStart, CreatedAt: s.CreatedAt,
 		Expiry: int64(s.Expiry), Seq: int64(s.Seq), Zone: s.Zone, ExpireIn: s.ExpireIn, Will: willOut(s.Will), WillIn: s.WillIn,
 	}
 	for _, x := range s.Subscriptions {

@@ -119,7 +119,7 @@ func listenerKeys() []Key {
 		if k.proto == "ssl" || k.proto == "wss" {
 			keys = append(keys, tlsKeys(p, "listener")...)
 		}
-		keys = append(keys, peerCertKey(p))
+		keys = append(keys, peerCertKeys(p)...)
 	}
 	for i := range keys {
 		keys[i].For = "external"
@@ -161,9 +161,12 @@ func streamKeys(p, what string) []Key {
 	}
 }
 
-func peerCertKey(p string) Key {
-	return Key{Name: p + ".peer_cert_as_username", Type: Enum, Enum: []string{"off", "cn", "dn", "crt"}, Default: "off",
-		Doc: "Take the user name from the client's certificate: its common name, its distinguished name, or the certificate itself (DER, which is no text). Behind a balancer that ends TLS it is that of the PROXY protocol header, version 2. A client without one is let in only if an authentication plugin accepts its password."}
+func peerCertKeys(p string) []Key {
+	return []Key{{Name: p + ".peer_cert_as_username", Type: Enum, Enum: []string{"off", "cn", "dn", "crt"}, Default: "off",
+		Doc: "Take the user name from the client's certificate: its common name, its distinguished name, or the certificate itself (DER, which is no text). Behind a balancer that ends TLS it is that of the PROXY protocol header, version 2. A client without one is let in only if an authentication plugin accepts its password."},
+		{Name: p + ".peer_cert_login", Type: Flag, Default: "off",
+			Doc: "Whether a verified client certificate is a complete login: the client needs no password, the authentication plugins are not asked, and allow_anonymous does not apply. The username is the certificate's common name unless peer_cert_as_username says otherwise. Needs verify = verify_peer with a private CA in cacertfile, or proxy_protocol on a port that only the load balancer can reach."},
+	}
 }
 
 func tlsKeys(p, what string) []Key {
@@ -383,6 +386,8 @@ func zoneKeys() []Key {
 			Doc: "Text put before every topic of the zone's clients; the listener's mountpoint comes first. %c is the client identifier, %u the user name; a client whose name has + or # is refused then."}),
 		z(Key{Name: "use_username_as_clientid", Type: Flag, Default: "off",
 			Doc: "Whether the user name is taken as client identifier."}),
+		z(Key{Name: "session_user_mismatch", Type: Enum, Enum: []string{"recheck", "reject"}, Default: "recheck",
+			Doc: "What happens when a client connects with a client ID whose session belongs to another username. recheck removes the subscriptions and queued messages that the new user's access rules do not allow. reject refuses the client, also with clean start, and leaves the session and its connection untouched."}),
 	}
 }
 

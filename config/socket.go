@@ -78,11 +78,11 @@ func (s Socket) Keys() []Key {
 		if s.Secure {
 			keys = append(keys, tlsKeys(p, "listener")...)
 		}
-		keys = append(keys, peerCertKey(p))
+		keys = append(keys, peerCertKeys(p)...)
 	case !s.Packets:
 		keys = append(keys, Key{Name: p + ".ssl", Type: Flag, Default: "off", Doc: "Whether the listener speaks TLS."})
 		keys = append(keys, tlsKeys(p, "listener")...)
-		keys = append(keys, peerCertKey(p))
+		keys = append(keys, peerCertKeys(p)...)
 	}
 	if s.DTLSOf != "" {
 		keys = append(keys, s.dtlsKeys()...)
@@ -130,7 +130,7 @@ func (s Socket) dtlsKeys() (keys []Key) {
 		}
 		keys = append(keys, k)
 	}
-	return append(keys, peerCertKey(p))
+	return append(keys, peerCertKeys(p)...)
 }
 
 // portAbove is the address one port above another, or instead where that has no port. Any port stays any.
@@ -164,6 +164,7 @@ func (c *Config) Socket(s Socket) (l Listener, on bool) {
 	if s.DTLSOf != "" {
 		t := c.certificates(p)
 		l.TLS, l.PeerCertAsUsername = &t, c.certName(p)
+		l.PeerCertLogin, l.datagrams = c.Bool(p+".peer_cert_login"), true
 		if l.Address == "" {
 			l.Address = portAbove(c.String(s.DTLSOf), s.Address)
 		}
@@ -191,7 +192,7 @@ func (c *Config) stream(p string, l *Listener) {
 	l.Acceptors, l.Backlog = c.Int(p+".acceptors"), c.Int(p+".backlog")
 	l.ProxyProtocol, l.ProxyProtocolTimeout = c.Bool(p+".proxy_protocol"), c.Duration(p+".proxy_protocol_timeout")
 	l.KeepAlive, _ = parseKeepAlive(c.String(p + ".tcp_keepalive")) // checked when it was set
-	l.PeerCertAsUsername = c.certName(p)
+	l.PeerCertAsUsername, l.PeerCertLogin = c.certName(p), c.Bool(p+".peer_cert_login")
 }
 
 // webSocket reads the keys of webSocketKeys.

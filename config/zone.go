@@ -46,6 +46,7 @@ type Zone struct {
 	MqueueStoreQoS0      bool
 	Mountpoint           string
 	UsernameAsClientID   bool
+	RejectOtherUser      bool    // session_user_mismatch = reject
 	Release              Release // of EMQ, whose ways with devices hold; Own: those of the standard
 }
 
@@ -89,6 +90,7 @@ func (c *Config) Zone(name string) Zone {
 		MqueueStoreQoS0:      c.Bool(p + "mqueue_store_qos0"),
 		Mountpoint:           c.String(p + "mountpoint"),
 		UsernameAsClientID:   c.Bool(p + "use_username_as_clientid"),
+		RejectOtherUser:      c.String(p+"session_user_mismatch") == "reject",
 	}
 	z.PublishRate, z.PublishBurst = c.Rate(p + "publish_limit")
 	typ := c.must(p+"mqueue_type", Enum)
@@ -115,12 +117,28 @@ type Listener struct {
 	ProxyProtocol        bool
 	ProxyProtocolTimeout time.Duration
 	PeerCertAsUsername   string // "", cn, dn, crt
-	TLS                  *TLS   // nil for tcp and ws
+	PeerCertLogin        bool
+	datagrams            bool // TLS is DTLS, where a pre-shared key can stand for a certificate
+	TLS                  *TLS // nil for tcp and ws
 	KeepAlive            KeepAlive
 	Backlog              int
 	ReceiveBuffer        int64      // bytes; 0 leaves it to the system
 	SendBuffer           int64      // as above
 	WebSocket            *WebSocket // nil for tcp and ssl
+}
+
+// CheckCertLogin returns an error if peer_cert_login is on but would let in nobody, or anybody with a certificate from
+// a public CA.
+func (l Listener) CheckCertLogin() error {
+	verifies := l.TLS != nil && (l.TLS.VerifyPeer || l.TLS.FailIfNoPeerCert)
+	switch {
+	case !l.PeerCertLogin:
+	case verifies && l.TLS.CAFile == "":
+		return errors.New("peer_cert_login needs cacertfile: without it, any certificate from a public CA would log in")
+	case !verifies && !l.ProxyProtocol && !l.datagrams:
+		return errors.New("peer_cert_login needs verified client certificates: set verify = verify_peer and cacertfile, or proxy_protocol")
+	}
+	return nil
 }
 
 // KeepAlive is the resolved tcp_keepalive of a listener; the zero value is off.

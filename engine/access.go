@@ -91,6 +91,11 @@ type Decision struct {
 	Why string
 }
 
+// Folds returns ClientInfo.FoldUsername and FoldClientID of a client that is let in with d.
+func (d Decision) Folds() (username, clientID bool) {
+	return d.Result == Allow && !d.ExactUsername, d.Result == Allow && !d.ExactClientID
+}
+
 // An Authenticator decides whether a client may connect. It is called without locks, from several goroutines.
 type Authenticator interface {
 	Authenticate(ctx context.Context, r *ConnectRequest) Decision

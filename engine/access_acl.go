@@ -115,7 +115,7 @@ type accessLink struct {
 }
 
 // allowed asks whether the client may do that: superuser, zone, cache, chain, ACLNoMatch. Where a source has to be
-// asked first it says no, and b.unknown is the question.
+// asked first, or has failed, it says no, and b.unknown is the question.
 func (c *Conn) allowed(b *Batch, action Action, topic string) bool {
 	e := b.e
 	if c.superuser || !c.zone.load().EnableACL {
@@ -236,14 +236,16 @@ func (e *Engine) Authorized(c *ClientInfo, action Action, topic string) bool {
 	}
 	b := e.borrow()
 	defer b.giveBack()
-	if w := e.parting.of(c.ClientID); w != nil {
+	conn := e.connOf(c.ClientID)
+	// After a takeover by another user, the will of one and the packets of the other have the same client ID.
+	if w := e.parting.of(c.ClientID); w != nil && (conn == nil || conn.username != c.Username || conn.username == w.info.Username) {
 		allow, q := e.permitted(w.info, &w.acl, action, topic, b.now)
 		if q != nil {
 			q.wish(&w.acl)
 		}
 		return allow
 	}
-	if conn := e.connOf(c.ClientID); conn != nil {
+	if conn != nil {
 		allow := conn.allowed(b, action, topic)
 		if q := b.unknown; q != nil {
 			b.unknown = nil

@@ -21,8 +21,8 @@ import (
 // nothing. Sources are asked one after the other, as mostly the first one decides.
 //
 // The packet in hand is handled again with the answer, which holds for that packet whatever the time is by then: so it
-// comes to an end also where nothing is cached. What lies behind it waits, and order stays. Without an answer what the
-// source has said before holds on, so that a database that restarts takes no deny rule away.
+// comes to an end also where nothing is cached. What lies behind it waits, and order stays. access_failure.go has what
+// happens without an answer.
 type source struct {
 	rules     RuleSource  // one of the two
 	topics    TopicSource // or nil
@@ -30,6 +30,7 @@ type source struct {
 	desk      *desk
 	gone      atomic.Bool
 	failures  sieve.Sieve
+	unknowns  sieve.Sieve
 }
 
 // AddRuleSource adds a link to the chain of access rules, in the order of AddAuthorizer, and empties the caches of
@@ -69,17 +70,6 @@ func (e *Engine) AccessWaits() []AuthWait {
 	return e.waits(desks)
 }
 
-func (s *source) onFailure() Verdict {
-	if s.rules != nil {
-		return s.rules.OnFailure()
-	}
-	return s.topics.OnFailure()
-}
-
-// failureHold is how long it is taken for granted that a source does not answer about a client or topic, after it has
-// not. Without it a client whose source hangs would wait for the whole time again at each message.
-const failureHold = 5 * time.Second
-
 // heard is what sources have said about one client. The mu of its cache guards it.
 type heard struct {
 	rights     Authorizer // that came with the login, as the next two; nil: none
@@ -87,6 +77,7 @@ type heard struct {
 	lease      *lease // nil: the login holds for good
 	rules      []fetched
 	answers    []answer // about topics of the packet in hand: the cache of decisions has what came of older ones
+	outages    []outage // at most one for each source
 	cleaned    uint64   // times that CleanACL was called
 	wished     *question
 }
@@ -95,7 +86,7 @@ type heard struct {
 type fetched struct {
 	source  *source
 	rules   Authorizer // nil: it has none for the client
-	known   bool       // it has answered at least once
+	known   bool       // it has answered; otherwise it is skipped because it fails open
 	version uint64     // see heard.version
 	until   int64      // ns since the epoch
 	inHand  bool       // the packet in hand has waited for them and goes by them, whatever the time is
@@ -154,10 +145,7 @@ func (s *source) known(p *atomic.Pointer[aclCache], c *ClientInfo, key aclKey, n
 			continue
 		}
 		a.mu.Unlock()
-		switch {
-		case !r.known:
-			v = s.onFailure()
-		case r.rules != nil:
+		if r.rules != nil {
 			v = r.rules.Authorize(c, key.action, key.topic)
 		}
 		return v, r.until, nil
@@ -168,8 +156,10 @@ func (s *source) known(p *atomic.Pointer[aclCache], c *ClientInfo, key aclKey, n
 			return r.verdict, r.until, nil
 		}
 	}
+	q = &question{source: s, client: *c, key: key, version: version, since: now}
+	h.recall(q, now)
 	a.mu.Unlock()
-	return Ignore, 0, &question{source: s, client: *c, key: key, version: version}
+	return Ignore, 0, q
 }
 
 // question is what a source has to be asked about a client.
@@ -178,6 +168,12 @@ type question struct {
 	client  ClientInfo
 	key     aclKey
 	version uint64 // of heard, when it was asked
+
+	since    int64         // when the wait began, ns since the epoch
+	pause    time.Duration // before the next attempt; 0 before the first
+	once     bool          // a failed attempt is not repeated
+	timedOut bool          // the last attempt outlasted AuthLimits.Timeout
+	failed   bool          // it is not to be asked: the authorization is unknown
 }
 
 type reply struct {
@@ -187,7 +183,12 @@ type reply struct {
 }
 
 // noReply stands for an answer that did not come.
-var noReply = reply{err: errNoAnswer}
+func (q *question) noReply() reply {
+	if q.timedOut {
+		return reply{err: errTimedOut}
+	}
+	return reply{err: errNotAsked}
+}
 
 // ask may block until ctx ends.
 func (q *question) ask(ctx context.Context) (r reply) {
@@ -199,48 +200,46 @@ func (q *question) ask(ctx context.Context) (r reply) {
 	return r
 }
 
-// note keeps a reply in p.
-func (q *question) note(p *atomic.Pointer[aclCache], r reply) {
-	s := q.source
-	e := s.desk.e
+// note keeps a reply in p. It reports whether the source is to be asked again.
+func (q *question) note(b *Batch, p *atomic.Pointer[aclCache], r reply) (again bool) {
+	if q.timedOut = false; r.err != nil {
+		return q.noteFailure(b, p, r.err)
+	}
+	s, e := q.source, b.e
 	now := e.time()
 	until := now
 	if cfg := &e.settings.Load().ACLCache; cfg.Enabled {
 		until = cfg.end(now)
 	}
-	if r.err != nil {
-		until = now + int64(failureHold)
-		r.verdict = s.onFailure()
-		if r.err != errNoAnswer { // of which the desk has told
-			if dropped, ok := s.failures.Pass(now); ok {
-				e.log.Error("access rules are not known: their source has failed",
-					"source", s.desk.name, "clientid", q.client.ClientID,
-					"peer", q.client.Peer, "err", r.err, "dropped", dropped)
-			}
-		}
-	}
 	a := cacheOf(p)
 	h := a.hear()
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if s.topics != nil {
-		if q.version != h.version(e) { // somebody wants it asked anew
-			until = now
-		}
-		h.answers = append(h.answers, answer{s, q.key, r.verdict, until})
-		return
+	h.endOutage(s)
+	if s.rules != nil {
+		h.keep(fetched{source: s, rules: r.rules, known: true, version: q.version, until: until, inHand: true})
+		return false
 	}
-	next := fetched{source: s, rules: r.rules, known: r.err == nil, version: q.version, until: until, inHand: true}
-	h.rules = slices.DeleteFunc(h.rules, func(old fetched) bool {
-		if old.source == s && r.err != nil {
-			next.rules, next.known = old.rules, old.known
-		}
-		return old.source == s || old.source.gone.Load()
-	})
-	if r.err != nil {
-		next.version = h.version(e)
+	if q.version != h.version(e) { // somebody wants it asked anew
+		until = now
 	}
-	h.rules = append(h.rules, next)
+	h.answers = append(h.answers, answer{s, q.key, r.verdict, until})
+	return false
+}
+
+// keep replaces the rules of a source. The mu of the cache is held.
+func (h *heard) keep(r fetched) {
+	h.rules = slices.DeleteFunc(h.rules, func(old fetched) bool { return old.source == r.source || old.source.gone.Load() })
+	h.rules = append(h.rules, r)
+}
+
+// forgetAnswers drops the answers about single topics, which are searched one by one.
+func forgetAnswers(p *atomic.Pointer[aclCache]) {
+	if a, h := heardOf(p); h != nil {
+		a.mu.Lock()
+		h.answers = nil
+		a.mu.Unlock()
+	}
 }
 
 // handled ends what holds for the packet in hand alone.
@@ -254,6 +253,9 @@ func handled(p *atomic.Pointer[aclCache]) {
 	h.answers = nil
 	for i := range h.rules {
 		h.rules[i].inHand = false
+	}
+	for i := range h.outages {
+		h.outages[i].inHand = false
 	}
 }
 
@@ -301,7 +303,10 @@ func (c *Conn) inquire(b *Batch, then func(*Batch) Next) Next {
 			if r.err != nil && b.e.closing.Load() { // its source is not to blame, and the client can come again
 				return c.refuseWork(b)
 			}
-			q.note(&c.acl, r)
+			if q.note(b, &c.acl, r) {
+				b.unknown = q
+				return c.inquire(b, then)
+			}
 			b.staged = 0
 			next := then(b)
 			c.sendAnswers(b)
@@ -314,9 +319,9 @@ func (c *Conn) inquire(b *Batch, then func(*Batch) Next) Next {
 	if hs == nil {
 		c.hs = &handshake{}
 	}
-	c.hs.desk = q.source.desk
+	c.hs.desk, c.hs.question = q.source.desk, q
 	c.hs.work = func(ctx context.Context) func(*Batch) Next { return goOn(q.ask(ctx)) }
-	c.hs.unasked = goOn(noReply)
+	c.hs.unasked = func(b *Batch) Next { return goOn(q.noReply())(b) }
 	return Hold
 }
 
@@ -331,6 +336,9 @@ func (c *Conn) postpone(b *Batch, p *packet.Publish, name string, next int) Next
 			s.rel.Remove(p.PacketID)
 		}
 		s.mu.Unlock()
+	}
+	if b.unknown.failed {
+		return c.failPublish(b, p)
 	}
 	in, m, hooks := *p, b.msg.Clone(), b.e.hooks.Load()
 	in.Topic, in.Payload, in.Properties = nil, nil, nil // they lie in the read buffer
@@ -364,7 +372,7 @@ func (c *Conn) postponeSubscribe(b *Batch, p packet.Subscribe, x subscribing) Ne
 	})
 }
 
-// parting is the wills that are being published, by client id, while there are sources: hooks ask about clients that
+// parting is the wills that are being published, by client id, while there are rules: hooks ask about clients that
 // have gone.
 type parting struct {
 	n  atomic.Int32
@@ -400,44 +408,64 @@ func (p *parting) add(id string, w *will) (done func()) {
 	}
 }
 
-// askWill has w wait for the answer to q. What the store has of it stays until it is published.
-func (e *Engine) askWill(b *Batch, s *Session, w *will, q *question) {
-	goOn := func(r reply) func(*Batch) Next {
-		return func(b *Batch) Next {
-			q.note(&w.acl, r)
-			if e.publishWill(b, s, w) {
-				e.renew(b, s)
-			}
-			return Stop
-		}
+// askWill has w wait for the answer to q, or drops it if q has failed. It reports whether w is done with. What the store
+// has of it stays until then.
+func (e *Engine) askWill(b *Batch, s *Session, w *will, q *question) (done bool) {
+	if q.failed {
+		b.countUnknown(q, "will dropped")
+		b.dropUnknown(&w.m)
+		return true
 	}
-	q.inquire(b, goOn)
+	q.inquire(b, &w.acl, func(b *Batch) {
+		if e.publishWill(b, s, w) {
+			e.renew(b, s)
+		}
+	})
+	return false
 }
 
-// inquire has q answered, without a connection that waits for it, and does what goOn gives for the answer.
-func (q *question) inquire(b *Batch, goOn func(reply) func(*Batch) Next) {
+// inquire has q answered without a connection that waits for it, notes the outcome in p, and calls then.
+func (q *question) inquire(b *Batch, p *atomic.Pointer[aclCache], then func(*Batch)) {
+	goOn := func(b *Batch, r reply) Next {
+		if q.note(b, p, r) {
+			q.inquire(b, p, then)
+		} else {
+			then(b)
+		}
+		return Stop
+	}
+	unasked := func(b *Batch) Next { return goOn(b, q.noReply()) }
 	if b.e.closing.Load() { // nobody is asked any more
-		goOn(noReply)(b)
+		unasked(b)
 		return
 	}
-	h := &halt{unasked: goOn(noReply)}
+	h := &halt{unasked: unasked, question: q}
 	h.timer.Owner = h
-	q.source.desk.enter(b, h, func(ctx context.Context) func(*Batch) Next { return goOn(q.ask(ctx)) })
+	q.source.desk.enter(b, h, func(ctx context.Context) func(*Batch) Next {
+		r := q.ask(ctx)
+		return func(b *Batch) Next { return goOn(b, r) }
+	})
 }
 
 // WhenAuthorized is Authorized for who can wait: then is called once with the answer, before it returns if that is
-// known, and otherwise on another goroutine when the sources have been asked.
+// known, and otherwise on another goroutine when the sources have been asked. An unknown authorization is not allowed.
 func (e *Engine) WhenAuthorized(c *ClientInfo, action Action, topic string, then func(allowed bool)) {
+	e.CheckAccess(c, action, topic, func(code packet.ReasonCode) { then(code == packet.Success) })
+}
+
+// CheckAccess is WhenAuthorized with the code that an MQTT 5 client would get: Success, NotAuthorized, or QuotaExceeded
+// if the authorization is unknown and the client should try again later.
+func (e *Engine) CheckAccess(c *ClientInfo, action Action, topic string, then func(packet.ReasonCode)) {
 	who := *c
 	if action == ActionSubscribe {
 		topic = bareFilter(topic)
 	}
-	e.whenAuthorized(&who, new(atomic.Pointer[aclCache]), action, topic, then)
+	e.checkAccess(&who, new(atomic.Pointer[aclCache]), action, topic, then)
 }
 
-// whenAuthorized is WhenAuthorized. own has what sources have said about a client that is not connected.
-func (e *Engine) whenAuthorized(
-	c *ClientInfo, own *atomic.Pointer[aclCache], action Action, topic string, then func(allowed bool)) {
+// checkAccess is CheckAccess. own has what sources have said about a client that is not connected.
+func (e *Engine) checkAccess(
+	c *ClientInfo, own *atomic.Pointer[aclCache], action Action, topic string, then func(packet.ReasonCode)) {
 	b := e.borrow()
 	defer b.giveBack()
 	var allowed bool
@@ -449,18 +477,20 @@ func (e *Engine) whenAuthorized(
 	} else {
 		allowed, q = e.permitted(c, own, action, topic, b.now)
 	}
-	if q == nil {
-		handled(own)
-		then(allowed)
+	code := packet.NotAuthorized
+	switch {
+	case allowed:
+		code = packet.Success
+	case q == nil:
+	case q.failed:
+		b.countUnknown(q, "request refused")
+		code = unknownCode
+	default:
+		q.inquire(b, own, func(*Batch) { e.checkAccess(c, own, action, topic, then) })
 		return
 	}
-	q.inquire(b, func(r reply) func(*Batch) Next {
-		return func(*Batch) Next {
-			q.note(own, r)
-			e.whenAuthorized(c, own, action, topic, then)
-			return Stop
-		}
-	})
+	handled(own)
+	then(code)
 }
 
 // AccessStep is what one link of the chain of access rules has said.
@@ -468,7 +498,7 @@ type AccessStep struct {
 	Name    string // of the link; "" for the rules that came with the login, and at the end for ACLNoMatch
 	Verdict Verdict
 	Took    time.Duration
-	Err     error  // of a source; Verdict is its OnFailure then
+	Err     error  // of a source; Verdict is Ignore if it fails open, and otherwise Deny
 	Rule    string // that decides, where the link can say so
 }
 
@@ -496,7 +526,7 @@ func (e *Engine) ExplainAccess(ctx context.Context, c *ClientInfo, action Action
 		steps = append(steps, AccessStep{Name: name, Verdict: v, Took: e.now().Sub(began), Err: err})
 		return v != Ignore
 	}
-	if conn := e.connOf(c.ClientID); conn != nil {
+	if conn := e.connOf(c.ClientID); conn != nil && conn.username == c.Username {
 		if a, h := heardOf(&conn.acl); h != nil {
 			if v := a.granted(c, key); v != Ignore {
 				say("", v, e.now(), nil)
@@ -532,8 +562,10 @@ func (s *source) judge(ctx context.Context, c *ClientInfo, key aclKey) (Verdict,
 	q := question{source: s, client: *c, key: key}
 	r := q.ask(ctx)
 	switch {
+	case r.err != nil && (s.failsOpen(r.err) || ctx.Err() == context.DeadlineExceeded && s.failsOpen(errTimedOut)):
+		return Ignore, r.err
 	case r.err != nil:
-		return s.onFailure(), r.err
+		return Deny, r.err
 	case r.rules != nil:
 		return r.rules.Authorize(c, key.action, key.topic), nil
 	}

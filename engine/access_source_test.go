@@ -224,76 +224,6 @@ func TestTopicSource(t *testing.T) {
 	})
 }
 
-// TestSourceFails: nobody waits for ever, what a source has said before holds on, and else what stands for no answer.
-func TestSourceFails(t *testing.T) {
-	for _, failure := range []Verdict{Ignore, Deny} {
-		t.Run(failure.String(), func(t *testing.T) {
-			bubble(t, func(t *testing.T, w *world, log *bytes.Buffer) {
-				code := map[Verdict]packet.ReasonCode{
-					Ignore: packet.NoMatchingSubscribers, Deny: packet.NotAuthorized}[failure]
-				o := &oracle{failure: failure, limits: AuthLimits{Concurrent: 1, Queue: 1, Timeout: 20 * time.Second,
-					QueueTimeout: 15 * time.Second, TimeoutKey: "auth.mysql.timeout"}}
-				w.e.AddRuleSource("mysql", 0, ruleOracle{o})
-				// is not blamed for the time that it waits
-				a := w.connect(packet.V5, "a", func(c *packet.Connect) { c.KeepAlive = 5 })
-				b, c := w.connect(packet.V5, "b"), w.connect(packet.V5, "c")
-				for _, p := range []*client{a, b, c} {
-					p.say(pub("t", "", 1, 1), pub("u", "", 1, 2))
-					synctest.Wait()
-				}
-				c.acked(packet.TypePuback, 1, code) // no room in the queue
-				c.acked(packet.TypePuback, 2, code)
-				if got := fmt.Sprint(w.e.AccessWaits()); got != "[{mysql 1 1}]" {
-					t.Errorf("waits: got %s", got)
-				}
-				w.pass(16 * time.Second)
-				b.acked(packet.TypePuback, 1, code)
-				b.acked(packet.TypePuback, 2, code)
-				a.silent()
-				w.pass(5 * time.Second)
-				a.acked(packet.TypePuback, 1, code)
-				a.acked(packet.TypePuback, 2, code)
-				if m := w.e.Metrics(); m[AccessQueueFull] != 1 || m[AccessTimeout] != 2 ||
-					m[AuthQueueFull]+m[AuthTimeout] != 0 {
-					t.Errorf("counted: got %d and %d, want 1 and 2", m[AccessQueueFull], m[AccessTimeout])
-				}
-				for _, line := range []string{
-					"source=mysql key=auth.max_queue_len clientid=c",
-					"source=mysql key=auth.queue_timeout clientid=b",
-					"source=mysql key=auth.mysql.timeout clientid=a",
-				} {
-					if strings.Count(log.String(), line) != 1 {
-						t.Errorf("log lacks %q: %s", line, log)
-					}
-				}
-				a.c.SetKeepAlive(0)
-				w.pass(failureHold)
-				o.questions()
-				a.say(pub("t", "", 1, 3)) // it is there again
-				o.expect(t, "a", except("t"))
-				a.acked(packet.TypePuback, 3, packet.NotAuthorized)
-				w.pass(2 * time.Minute)
-				a.say(pub("t", "", 1, 4)) // and away
-				o.expect(t, "a", reply{err: errors.New("connection refused")})
-				a.acked(packet.TypePuback, 4, packet.NotAuthorized)
-				a.say(pub("u", "", 1, 5))
-				a.acked(packet.TypePuback, 5, packet.NoMatchingSubscribers)
-				w.pass(2 * time.Minute)
-				b.say(pub("t", "", 1, 6))
-				o.expect(t, "b", reply{}) // it has none
-				b.acked(packet.TypePuback, 6, packet.NoMatchingSubscribers)
-				w.pass(2 * time.Minute)
-				b.say(pub("t", "", 1, 7))
-				o.expect(t, "b", reply{err: errors.New("connection refused")})
-				b.acked(packet.TypePuback, 7, packet.NoMatchingSubscribers)
-				if !strings.Contains(log.String(), "connection refused") {
-					t.Errorf("log: got %s", log)
-				}
-			})
-		})
-	}
-}
-
 // TestSourceLeft: the question about a client that has gone ends. What it published and nobody has taken is taken when
 // it comes again.
 func TestSourceLeft(t *testing.T) {
@@ -559,12 +489,13 @@ func TestExplainAccess(t *testing.T) {
 			}
 			return <-done
 		}
-		away := reply{err: errors.New("away")}
+		away := reply{err: Unreachable(errors.New("away"))}
 		for got, want := range map[string]string{
-			ask("a", "t", except("t")):      "false, mysql deny -",
-			ask("a", "t", reply{}, away):    "true, mysql ignore -, http ignore away, file ignore -,  allow -",
-			ask("a", "shut", away, reply{}): "false, mysql ignore away, http ignore -, file deny -",
-			ask("x", "shut"):                "false, mysql ignore -, http ignore -, file deny -",
+			ask("a", "t", except("t")):                         "false, mysql deny -",
+			ask("a", "t", reply{}, away):                       "true, mysql ignore -, http ignore away, file ignore -,  allow -",
+			ask("a", "shut", away, reply{}):                    "false, mysql ignore away, http ignore -, file deny -",
+			ask("a", "t", reply{err: errors.New("bad query")}): "false, mysql deny bad query",
+			ask("x", "shut"):                                   "false, mysql ignore -, http ignore -, file deny -",
 		} {
 			if got != want {
 				t.Errorf("got %s, want %s", got, want)

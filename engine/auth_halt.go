@@ -27,15 +27,16 @@ type halt struct {
 	held bool   // the driver was told to read nothing more
 
 	// Of those that wait at a desk.
-	desk    *desk
-	work    func(context.Context) func(*Batch) Next
-	unasked func(*Batch) Next // what follows without an answer; nil: the client is refused
-	state   turn
-	due     int64 // when the client is refused, ns since the epoch
-	timer   timer
-	ctx     context.Context
-	cancel  context.CancelCauseFunc
-	place   list.Node[*halt] // in the queue of the desk
+	desk     *desk
+	work     func(context.Context) func(*Batch) Next
+	unasked  func(*Batch) Next // what follows without an answer; nil: the client is refused
+	question *question         // nil unless the desk is that of a source
+	state    turn
+	due      int64 // when the client is refused, ns since the epoch
+	timer    timer
+	ctx      context.Context
+	cancel   context.CancelCauseFunc
+	place    list.Node[*halt] // in the queue of the desk
 }
 
 // haltLook is the time between two looks at a connection that waits.
@@ -48,6 +49,7 @@ const (
 	turnOver  turn = iota // or there was none: whoever has set it goes on with the connection
 	turnWaits             // in the queue
 	turnAsks
+	turnPauses // between two attempts of a question
 )
 
 // halt notes that c waits from now on. reading says that the driver reads on.
@@ -106,10 +108,19 @@ func (q *halt) fire(b *Batch) {
 		p.mu.Unlock()
 		return
 	}
+	if q.state == turnPauses {
+		q.endTurn()
+		p.mu.Unlock()
+		q.desk.queueUp(b, q, q.work)
+		return
+	}
 	why := queueSlow
 	if q.state == turnAsks {
 		why = noAnswer
 		q.cancel(errNoAnswer)
+		if q.question != nil {
+			q.question.timedOut = true
+		}
 	}
 	q.endTurn()
 	p.mu.Unlock()

@@ -163,6 +163,18 @@ var errNoAnswer = errors.New("no answer within the time")
 // enter has q wait for its turn, and work done then, with a context that ends with the connection, or when the time is
 // over.
 func (d *desk) enter(b *Batch, q *halt, work func(context.Context) func(*Batch) Next) Next {
+	if q.question == nil || q.question.pause == 0 {
+		return d.queueUp(b, q, work)
+	}
+	d.e.halts.mu.Lock()
+	defer d.e.halts.mu.Unlock()
+	q.desk, q.work, q.state, q.due = d, work, turnPauses, b.now+int64(q.question.pause)
+	d.e.wheel.Set(&q.timer, q.due)
+	return Hold
+}
+
+// queueUp is enter without the pause that precedes a repeated question.
+func (d *desk) queueUp(b *Batch, q *halt, work func(context.Context) func(*Batch) Next) Next {
 	l, p := d.limits(), &d.e.halts
 	p.mu.Lock()
 	free := d.busy < l.Concurrent

@@ -18,28 +18,30 @@ type Conn struct {
 	zone *zoneRef
 
 	// Known from CONNECT on. They are written before the session can be found and not changed afterwards.
-	session     *Session // guarded by sessions.mu until then
-	version     packet.Version
-	cleanStart  bool
-	bridge      bool
-	link        *linkConn // of another node; nil for clients
-	superuser   bool
-	problemInfo bool   // reason strings and user properties are welcome everywhere [MQTT-3.1.2-29]
-	shaped      bool   // frames for this client are encoded for it alone: mountpoint or aliases
-	keepAlive   uint16 // seconds; SetKeepAlive changes it with mu held
-	receiveMax  uint16 // QoS>0 deliveries that may be open
-	aliasMaxOut uint16
-	aliasMaxIn  uint16
-	announced   uint16 // receive maximum that CONNACK stated
-	maxPacket   uint32 // bytes of a packet to the client; 0: no limit
-	connectedAt int64
-	number      int64 // see ClientInfo.Connection
-	username    string
-	hasUsername bool
-	mounted     int // levels that the mountpoint adds
-	mountpoint  string
-	method      string // of enhanced authentication
-	will        *will  // guarded by mu
+	session      *Session // guarded by sessions.mu until then
+	version      packet.Version
+	cleanStart   bool
+	bridge       bool
+	link         *linkConn // of another node; nil for clients
+	superuser    bool
+	problemInfo  bool   // reason strings and user properties are welcome everywhere [MQTT-3.1.2-29]
+	shaped       bool   // frames for this client are encoded for it alone: mountpoint or aliases
+	keepAlive    uint16 // seconds; SetKeepAlive changes it with mu held
+	receiveMax   uint16 // QoS>0 deliveries that may be open
+	aliasMaxOut  uint16
+	aliasMaxIn   uint16
+	announced    uint16 // receive maximum that CONNACK stated
+	maxPacket    uint32 // bytes of a packet to the client; 0: no limit
+	connectedAt  int64
+	number       int64 // see ClientInfo.Connection
+	username     string
+	hasUsername  bool
+	foldUsername bool // see ClientInfo.FoldUsername
+	foldClientID bool
+	mounted      int // levels that the mountpoint adds
+	mountpoint   string
+	method       string // of enhanced authentication
+	will         *will  // guarded by mu
 
 	ended      atomic.Bool  // end was called
 	publishing atomic.Bool  // a publication of QoS 2 is in progress

@@ -273,7 +273,7 @@ func (b *Batch) tellEvents() {
 		case evQueueAlarm:
 			b.e.queueAlarm(ev.s, ev.alarm, ev.reason)
 		case evRedispatch:
-			b.redispatch(ev.s, ev.slot)
+			b.redispatch(ev.s, ev.slot, DropSessionEnded)
 		}
 		if ev.m != nil {
 			ev.m.unref()
@@ -287,7 +287,7 @@ func (b *Batch) dropped(s *Session, m *refMessage, reason string) {
 	switch reason {
 	case DropExpired:
 		b.counts[MessagesExpired]++
-	case DropQueueFull, DropOutputFull:
+	case DropQueueFull, DropOutputFull, DropDenied:
 		b.counts[MessagesDropped]++
 	case DropOffline:
 		if s.link != nil {

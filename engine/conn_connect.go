@@ -18,15 +18,18 @@ type handshake struct {
 	req      ConnectRequest
 	assigned bool // the broker made the client id up
 	nameless bool // the user name should be that of a certificate, but there is none
+	certName bool // the user name is that of a verified certificate
 	exchange AuthExchange
 	data     []byte // authentication data of a CONNACK
 	why      string // it is refused, for operators
 	// work is what handOver was given, until it is started, and desk where it waits for its turn; nil: it does not.
-	work    func(context.Context) func(*Batch) Next
-	unasked func(*Batch) Next // what follows if nobody can be asked; nil: the client is refused
-	desk    *desk
-	waited  bool  // for a desk, maybe long
-	claim   Fence // that the registry has to be told about; zero: none
+	work     func(context.Context) func(*Batch) Next
+	unasked  func(*Batch) Next // what follows if nobody can be asked; nil: the client is refused
+	desk     *desk
+	question *question // that work asks, if desk is that of a source
+	recheck  *recheck  // of the session of another user; nil mostly
+	waited   bool      // for a desk, maybe long
+	claim    Fence     // that the registry has to be told about; zero: none
 	// Of a Handover: the subscriptions here are not all that the client had, and what it is owed a PUBREL for.
 	resubscribe bool
 	releases    []uint16
@@ -92,12 +95,31 @@ func (c *Conn) handleConnect(b *Batch, flags byte, body []byte) Next {
 	if p.AuthMethod != "" {
 		return c.beginAuth(b, hs)
 	}
+	if hs.certName && c.l.options().PeerCertLogin {
+		return c.admit(b, hs, Decision{Result: Allow, ExactUsername: true, ExactClientID: true})
+	}
 	return c.authenticate(b, hs, b.e.authenticators.get())
 }
 
 func (c *Conn) banned(hs *handshake) bool {
 	check := c.l.e.banCheck.Load()
 	return check != nil && c.zone.load().EnableBan && (*check)(hs.req.ClientID, hs.req.Username, c.info.Peer.Addr().Unmap())
+}
+
+// bannedFolded reports whether another spelling of a name is banned that the login of the client accepts.
+func (c *Conn) bannedFolded(hs *handshake) bool {
+	check := c.l.e.foldedBanCheck.Load()
+	if check == nil || !c.zone.load().EnableBan {
+		return false
+	}
+	var clientID, username string
+	if c.foldClientID {
+		clientID = hs.req.ClientID
+	}
+	if c.foldUsername {
+		username = hs.req.Username
+	}
+	return (clientID != "" || username != "") && (*check)(clientID, username)
 }
 
 // cutBridge clears the upper bit of the protocol level, by which bridges of mosquitto say what they are. body is copied
@@ -124,12 +146,15 @@ func (hs *handshake) fill(c *Conn) {
 	if p.HasPassword {
 		hs.req.Password = append([]byte{}, p.Password...)
 	}
-	if use := c.l.options().PeerCertAsUsername; use != PeerCertNone {
-		if name := use.name(c.info.PeerCert); name != "" {
-			hs.req.Username, hs.req.HasUsername = name, true
-		} else {
-			hs.nameless = true
-		}
+	o := c.l.options()
+	use := o.PeerCertAsUsername
+	if use == PeerCertNone && o.PeerCertLogin { // or any certificate would log in as any user
+		use = PeerCertCommonName
+	}
+	if name := use.name(c.info.PeerCert); name != "" {
+		hs.req.Username, hs.req.HasUsername, hs.certName = name, true, true
+	} else {
+		hs.nameless = o.PeerCertAsUsername != PeerCertNone
 	}
 }
 
@@ -228,8 +253,8 @@ func (c *Conn) launch(b *Batch) Next {
 	e, work, d := b.e, c.hs.work, c.hs.desk
 	reading := d != nil && len(c.tail) == 0
 	q, again := e.halts.halt(c, reading)
-	q.unasked = c.hs.unasked
-	c.hs.work, c.hs.desk, c.hs.unasked = nil, nil, nil
+	q.unasked, q.question = c.hs.unasked, c.hs.question
+	c.hs.work, c.hs.desk, c.hs.unasked, c.hs.question = nil, nil, nil, nil
 	next := Hold
 	if d != nil {
 		c.hs.waited = true
@@ -342,6 +367,16 @@ func (c *Conn) admit(b *Batch, hs *handshake, d Decision) Next {
 	}
 	if d.Username != "" {
 		r.Username, r.HasUsername = d.Username, true
+		if z.UseUsernameAsID && d.ClientID == "" {
+			if r.ClientID = d.Username; !packet.ValidString([]byte(r.ClientID)) {
+				return c.refuse(b, packet.ClientIdentifierNotValid)
+			}
+		}
+	}
+	c.foldUsername, c.foldClientID = d.Folds()
+	c.foldClientID = c.foldClientID || c.foldUsername && z.UseUsernameAsID
+	if (d.ClientID != "" || d.Username != "") && c.banned(hs) || c.bannedFolded(hs) {
+		return c.refuse(b, packet.Banned)
 	}
 	c.cleanStart, c.superuser, c.method = p.CleanStart, d.Superuser, p.AuthMethod
 	c.username, c.hasUsername = r.Username, r.HasUsername
@@ -362,11 +397,13 @@ func (c *Conn) admit(b *Batch, hs *handshake, d Decision) Next {
 	}
 	c.shaped = c.mountpoint != "" || c.aliasMaxOut > 0 || c.link != nil
 	c.expiry = c.sessionExpiry(p, z)
-	c.mu.Lock()
-	c.connectedAt = b.now
+	var w *will
 	if p.Will != nil {
-		c.will = newWill(p.Will, c.mountpoint, r)
+		w = newWill(p.Will, c.mountpoint, r)
+		w.local = c.loginDenies(w, func() ClientInfo { return c.describeAdmitted(hs) })
 	}
+	c.mu.Lock()
+	c.connectedAt, c.will = b.now, w
 	c.limits = newLimits(c.l.options(), z, b.now)
 	c.mu.Unlock()
 	if c.maxPacket > 0 { // it may leave no room for the answer [MQTT-3.1.2-24]
@@ -376,6 +413,9 @@ func (c *Conn) admit(b *Batch, hs *handshake, d Decision) Next {
 	}
 
 	if from := e.handovers.from.Load(); from != nil && c.ofClient() {
+		if e.rejects(r.ClientID, c.claimant()) {
+			return c.refuseOtherUser(b, hs)
+		}
 		return c.askPredecessor(b, hs, from)
 	}
 	return c.findSession(b, hs)
@@ -393,10 +433,21 @@ func (c *Conn) findSession(b *Batch, hs *handshake) Next {
 func (c *Conn) enter(b *Batch, hs *handshake) Next {
 	e, z := b.e, c.zone.load()
 	o, code := e.open(b, c, hs)
+	if o.foreign != nil {
+		if hs.recheck == nil { // it may take long, and the client may leave meanwhile: the claim is made again afterwards
+			c.settle(b, hs, false)
+			hs.claim = Fence{}
+			return c.recheckSession(b, hs, o.foreign)
+		}
+		o, code = c.openRechecked(b, hs, o.foreign)
+	}
 	c.settle(b, hs, code == packet.Success)
 	if code != packet.Success {
 		if c.ended.Load() {
 			return Stop
+		}
+		if o.rejected {
+			return c.refuseOtherUser(b, hs)
 		}
 		return c.refuse(b, code)
 	}

@@ -139,7 +139,7 @@ func (r *restoring) session(x *StoredSession, queue iter.Seq[*StoredDelivery]) {
 	s.moving.Store(restoredMove(x, queue))
 	du.live.Add(sizeSession)
 	if w := x.Will; w != nil {
-		s.will, s.willAt = &will{m: w.Message, delay: w.Delay, info: w.Author}, x.WillAt
+		s.will, s.willAt = restoredWill(w), x.WillAt
 	}
 	for i := range x.Subscriptions {
 		r.subscription(s, d, &x.Subscriptions[i])

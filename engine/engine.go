@@ -73,6 +73,8 @@ type Engine struct {
 	parting              parting
 	aclEpoch             atomic.Uint64
 	methods              authMethods
+	foldedBanCheck       atomic.Pointer[func(clientID, username string) bool]
+	otherUsers, rechecks sieve.Sieve // of log lines about sessions of other users
 	banCheck             atomic.Pointer[func(clientID, username string, ip netip.Addr) bool]
 	router               router
 	sessions             sessionTable
@@ -184,6 +186,17 @@ func (s *Settings) maxOutput() int {
 		return 1 << 20
 	}
 	return s.MaxOutput
+}
+
+// SetFoldedBanCheck sets the function that says whether any spelling of a client ID or username is banned (see package
+// fold); nil: none is. It is called after a login that may accept other spellings, with "" for a name that is not to be
+// looked up. It must not block.
+func (e *Engine) SetFoldedBanCheck(check func(clientID, username string) bool) {
+	if check == nil {
+		e.foldedBanCheck.Store(nil)
+		return
+	}
+	e.foldedBanCheck.Store(&check)
 }
 
 // SetBanCheck sets the function that says who is banned; nil: nobody. It must not block.

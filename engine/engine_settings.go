@@ -130,6 +130,7 @@ type Zone struct {
 	EnableBan            bool
 	ACLDenyAction        DenyAction        // empty: Settings.ACLDenyAction
 	UseUsernameAsID      bool              // the user name takes the place of the client id
+	RejectOtherUser      bool              // refuse a client whose client ID has a session of another username, even with clean start
 	Mountpoint           string            // prefix of all topics and filters; %c and %u: client id and user name
 	StrictMode           bool              // refuse what the standards forbid clients and brokers mostly forgive
 	Lenient              bool              // take what broken devices of 3.x send; see packet.Connect

@@ -64,15 +64,17 @@ type Homes interface {
 // MoveRequest asks the home of a client for its session.
 type MoveRequest struct {
 	ClientID string
-	Fence    Fence  // of the claim
-	To       string // identity of the node that asks
-	End      bool   // the session is not to go on: it ends
+	Fence    Fence     // of the claim
+	To       string    // identity of the node that asks
+	End      bool      // the session is not to go on: it ends
+	Claimant *Claimant // the client that asks; nil if none does
 }
 
 // MoveState is a session that is to move, without its deliveries, which follow once the move is committed.
 type MoveState struct {
 	Found    bool   // there is one that goes on; its connection has ended
 	Moved    string // identity of the node that the session has moved to already; "" if it has not
+	Rejected bool   // the session is of another user and stays as it is; see Zone.RejectOtherUser
 	Username string
 	// HasUsername, CleanStart, CreatedAt, Expiry and Seq are those of StoredSession.
 	HasUsername, CleanStart bool

@@ -48,13 +48,16 @@ func (e *Engine) home() Homes {
 // claimHome makes this node the home of the client that connects, off this goroutine, and goes on with it.
 func (c *Conn) claimHome(b *Batch, hs *handshake) Next {
 	e, id := b.e, hs.req.ClientID
-	a := asking{clientID: id, clean: hs.connect.CleanStart, durable: c.expiry > 0 || !hs.connect.CleanStart, zone: c.zone}
+	a := asking{clientID: id, clean: hs.connect.CleanStart, durable: c.expiry > 0 || !hs.connect.CleanStart, zone: c.zone, who: c.claimant()}
 	return c.handOver(nil, func(ctx context.Context) func(*Batch) Next {
 		claim, code := e.claim(ctx, &a)
 		if code == packet.Success {
 			c.announceWill(ctx, hs, claim)
 		}
 		return func(b *Batch) Next {
+			if code == packet.NotAuthorized {
+				return c.refuseOtherUser(b, hs)
+			}
 			if code != packet.Success {
 				return c.refuse(b, code)
 			}
@@ -74,13 +77,13 @@ func (c *Conn) announceWill(ctx context.Context, hs *handshake, f Fence) {
 	c.mu.Lock()
 	w := c.will
 	c.mu.Unlock()
-	if h == nil || w == nil || f == (Fence{}) {
+	if h == nil || w == nil || w.local || f == (Fence{}) {
 		return
 	}
 	stored := StoredWill{Message: w.m, Delay: w.delay}
 	if c.l.e.asksRules() {
-		info := c.describeRefused(hs)
-		info.Mountpoint, info.Superuser, info.Bridge, info.WillTopic = c.mountpoint, c.superuser, c.bridge, w.m.Topic
+		info := c.describeAdmitted(hs)
+		info.WillTopic = w.m.Topic
 		stored.Author = &info
 	}
 	ctx, cancel := context.WithTimeout(ctx, announceTime)
@@ -88,7 +91,8 @@ func (c *Conn) announceWill(ctx context.Context, hs *handshake, f Fence) {
 	h.Announce(ctx, hs.req.ClientID, f, Presence{Will: &stored})
 }
 
-// claim asks the registry for a client. A fence that is not zero has to be settled.
+// claim asks the registry for a client. A fence that is not zero has to be settled. NotAuthorized says that another
+// node has a session of another user, which rejects the client.
 func (e *Engine) claim(ctx context.Context, a *asking) (Fence, packet.ReasonCode) {
 	id := a.clientID
 	h := e.home()
@@ -117,8 +121,9 @@ func (e *Engine) claim(ctx context.Context, a *asking) (Fence, packet.ReasonCode
 type asking struct {
 	clientID       string
 	clean, durable bool
-	zone           *zoneRef // of its connection
-	adopt          bool     // it does not itself: see Engine.Adopt
+	zone           *zoneRef  // of its connection
+	who            *Claimant // nil for an import or an adoption
+	adopt          bool      // it does not itself: see Engine.Adopt
 }
 
 // settle ends the claim of c, which has got its session or not.
@@ -196,7 +201,7 @@ func (s *Session) willOf() (*will, *ClientInfo) {
 		w = c.will
 		c.mu.Unlock()
 	}
-	if w == nil {
+	if w == nil || w.local {
 		return nil, nil
 	}
 	author := w.info
@@ -270,7 +275,8 @@ func (e *Engine) Discard(clientID string, f Fence) bool {
 func (e *Engine) PublishWill(clientID string, w StoredWill) {
 	b := e.borrow()
 	defer b.giveBack()
-	e.publishWill(b, &Session{e: e, clientID: clientID}, &will{m: *w.Message.Clone(), delay: w.Delay, info: w.Author})
+	w.Message = *w.Message.Clone()
+	e.publishWill(b, &Session{e: e, clientID: clientID}, restoredWill(&w))
 }
 
 // homeElsewhere says whether a client may come in although the registry names another node, if it does. What this node

@@ -83,26 +83,27 @@ type ClientName struct {
 
 // The reasons of ClientDisconnected, which are also the keys of ListenerInfo.ShutdownCount.
 const (
-	ReasonNormal       = "normal"            // the client said DISCONNECT
-	ReasonClosed       = "closed"            // the carrier ended without one
-	ReasonKicked       = "kicked"            // Engine.Kick
-	ReasonTakenOver    = "discard"           // the client id connected again
-	ReasonKeepAlive    = "keepalive_timeout" // no packet within the keep alive
-	ReasonIdle         = "idle_timeout"      // no CONNECT within the idle timeout
-	ReasonProtocol     = "protocol_error"    // a packet that the standards forbid
-	ReasonTooLarge     = "packet_too_large"
-	ReasonNotAllowed   = "not_authorized" // refused, or an ACL denial with deny action disconnect
-	ReasonBadUser      = "bad_username_or_password"
-	ReasonRefusedBan   = "banned"
-	ReasonBusy         = "server_busy"
-	ReasonShutdown     = "shutdown" // the broker stops
-	ReasonAuth         = "auth_failure"
-	ReasonLoginExpired = "login_expired"   // Decision.Until is over
-	ReasonDrained      = "drained"         // Engine.Expel: the client is to connect to another node
-	ReasonSessionEnded = "session_ended"   // Engine.DropSession
-	ReasonListenerFull = "max_connections" // of ShutdownCount only, as the next: refused by MaxConnections
-	ReasonAcceptRate   = "max_conn_rate"
-	ReasonExpired      = "expired" // of SessionTerminated only: the session expiry interval is over
+	ReasonNormal        = "normal"            // the client said DISCONNECT
+	ReasonClosed        = "closed"            // the carrier ended without one
+	ReasonKicked        = "kicked"            // Engine.Kick
+	ReasonTakenOver     = "discard"           // the client id connected again
+	ReasonKeepAlive     = "keepalive_timeout" // no packet within the keep alive
+	ReasonIdle          = "idle_timeout"      // no CONNECT within the idle timeout
+	ReasonProtocol      = "protocol_error"    // a packet that the standards forbid
+	ReasonTooLarge      = "packet_too_large"
+	ReasonNotAllowed    = "not_authorized" // refused, or an ACL denial with deny action disconnect
+	ReasonBadUser       = "bad_username_or_password"
+	ReasonRefusedBan    = "banned"
+	ReasonBusy          = "server_busy"
+	ReasonShutdown      = "shutdown" // the broker stops
+	ReasonAuth          = "auth_failure"
+	ReasonLoginExpired  = "login_expired"   // Decision.Until is over
+	ReasonAccessUnknown = "access_unknown"  // the access rules could not be fetched for a packet of MQTT 3.x
+	ReasonDrained       = "drained"         // Engine.Expel: the client is to connect to another node
+	ReasonSessionEnded  = "session_ended"   // Engine.DropSession
+	ReasonListenerFull  = "max_connections" // of ShutdownCount only, as the next: refused by MaxConnections
+	ReasonAcceptRate    = "max_conn_rate"
+	ReasonExpired       = "expired" // of SessionTerminated only: the session expiry interval is over
 )
 
 // The reasons of Dropped.
@@ -115,6 +116,7 @@ const (
 	DropSessionEnded  = "session_ended"
 	DropOffline       = "offline" // QoS 0 for a session without connection that does not store it
 	DropDenied        = "denied"
+	DropAccessUnknown = "access_unknown" // QoS 0 or a will whose access rules could not be fetched
 )
 
 // hookSet is all registered hooks by event, so that an event without hooks costs a look at a length.

@@ -75,7 +75,7 @@ func (c *Conn) askPredecessor(b *Batch, hs *handshake, from *Predecessor) Next {
 		return c.refuse(b, packet.ServerUnavailable)
 	}
 	s := e.sessionOf(id)
-	if o.ProtoName != "" || hs.assigned || p.AuthMethod != "" || o.PeerCertAsUsername != PeerCertNone && !hs.nameless || isLinkID(id) ||
+	if o.ProtoName != "" || hs.assigned || p.AuthMethod != "" || hs.certName || isLinkID(id) ||
 		p.CleanStart && c.expiry == 0 && (s == nil || !s.isAwaited()) {
 		return c.findSession(b, hs)
 	}
@@ -84,7 +84,7 @@ func (c *Conn) askPredecessor(b *Batch, hs *handshake, from *Predecessor) Next {
 			Version: p.Version, ClientID: p.ClientID, CleanStart: p.CleanStart, SessionExpiry: p.SessionExpiry,
 			Username: p.Username, HasUsername: p.HasUsername, Password: hs.req.Password, HasPassword: p.HasPassword,
 		},
-		e: e, asking: asking{clientID: id, durable: true, zone: c.zone}, username: c.username, mountpoint: c.mountpoint,
+		e: e, asking: asking{clientID: id, durable: true, zone: c.zone, who: c.claimant()}, username: c.username, mountpoint: c.mountpoint,
 		link: outboxPrefix + from.Link,
 	}
 	return c.handOver(nil, func(ctx context.Context) func(*Batch) Next {

@@ -16,7 +16,7 @@ func (c *Conn) describeTo(info *ClientInfo) {
 		Peer: c.info.Peer, Local: c.info.Local, CleanStart: c.cleanStart, ProtoName: o.protoName(c.version), ProtoVer: c.version,
 		Zone: c.zone.name, Listener: o.Name, Protocol: o.Protocol,
 		Mountpoint: c.mountpoint, Superuser: c.superuser, Bridge: c.bridge, PeerCert: c.info.PeerCert,
-		Attributes: c.attributes(), Connection: c.number,
+		Attributes: c.attributes(), Connection: c.number, FoldUsername: c.foldUsername, FoldClientID: c.foldClientID,
 	}
 	info.Counters.BytesReceived = c.received.bytes.Load()
 	info.Counters.PacketsReceived = c.received.packets.Load()
@@ -42,6 +42,14 @@ func (c *Conn) describeRefused(hs *handshake) ClientInfo {
 		CleanStart: r.CleanStart, ProtoName: r.ProtoName, ProtoVer: r.ProtoVer, KeepAlive: r.KeepAlive,
 		Zone: r.Zone, Listener: o.Name, Protocol: o.Protocol, PeerCert: r.PeerCert,
 	}
+}
+
+// describeAdmitted describes a client that has logged in but has no session yet.
+func (c *Conn) describeAdmitted(hs *handshake) ClientInfo {
+	info := c.describeRefused(hs)
+	info.Mountpoint, info.Superuser, info.Bridge, info.Attributes = c.mountpoint, c.superuser, c.bridge, c.attributes()
+	info.FoldUsername, info.FoldClientID = c.foldUsername, c.foldClientID
+	return info
 }
 
 // describe gives what management and hooks see of the session.

@@ -77,6 +77,11 @@ const (
 	AuthTimeout       // clients refused because an authenticator did not get to them, or did not answer, in time
 	AccessQueueFull   // times access rules were not known because too many waited for their source
 	AccessTimeout     // times they were not because the source did not get to it, or did not answer, in time
+	AccessError       // attempts to fetch access rules that ended with an error
+	AccessUnknown     // messages, subscriptions, wills and logins that failed because their authorization was unknown
+	AccessFailOpen    // times an unreachable source of access rules was skipped
+	SessionsRechecked // sessions that a client resumed under another username
+	SessionsOtherUser // CONNECTs refused because of Zone.RejectOtherUser
 	NumMetrics
 )
 
@@ -103,6 +108,7 @@ var metricNames = [NumMetrics]string{
 	"limits/rate_held", "limits/output_held", "messages/shared/redelivered",
 	"retained/repaired", "retained/ahead", "retained/forgotten",
 	"auth/queue_full", "auth/timeout", "access/queue_full", "access/timeout",
+	"access/error", "access/unknown", "access/fail_open", "sessions/rechecked", "sessions/other_user_refused",
 }
 
 // Name gives the name of the metric as 3.0 spells it: "packets/publish/received". Metrics that 3.0 does not have are

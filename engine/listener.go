@@ -49,6 +49,9 @@ type ListenerOptions struct {
 	// PeerCertAsUsername has the user name come from the client's certificate. A client without one is let in only if
 	// an authenticator allows it.
 	PeerCertAsUsername PeerCertUse
+	// PeerCertLogin lets in a client whose verified certificate gives its username, without asking the authenticators.
+	// The username is the common name unless PeerCertAsUsername says otherwise.
+	PeerCertLogin bool
 }
 
 // ListenerInfo describes a listener and what it has.

@@ -53,6 +53,8 @@ func (e *Engine) tryFetch(ctx context.Context, h Homes, a *asking, cl Claim) (co
 	switch {
 	case err != nil:
 		return refused(err), errors.Is(err, errMove)
+	case st.Rejected:
+		return packet.NotAuthorized, false
 	case st.Moved == self:
 		return packet.Success, false // and the registry has not heard of it
 	}
@@ -100,7 +102,7 @@ var errHops = errors.New(errMove.Error())
 func (e *Engine) askHome(ctx context.Context, h Homes, a *asking, cl Claim) (node string, st MoveState, code packet.ReasonCode, err error) {
 	self := h.Self()
 	node = cl.Holder
-	r := MoveRequest{ClientID: a.clientID, Fence: cl.Fence, To: self, End: a.clean}
+	r := MoveRequest{ClientID: a.clientID, Fence: cl.Fence, To: self, End: a.clean, Claimant: a.who}
 	if node != self {
 		st, err = h.BeginMove(ctx, node, r)
 	}
@@ -119,7 +121,7 @@ func (e *Engine) askHome(ctx context.Context, h Homes, a *asking, cl Claim) (nod
 		st, err = h.BeginMove(ctx, node, r)
 		asked = append(asked, node)
 	}
-	if err == nil && !st.Found && st.Moved == "" && !a.clean && !a.adopt {
+	if err == nil && !st.Found && !st.Rejected && st.Moved == "" && !a.clean && !a.adopt {
 		var silent string
 		if node, silent, st = e.searchHome(ctx, h, r, asked); silent != "" {
 			code = e.homeLost(a.clientID, Claim{Holder: silent}, true)
@@ -139,7 +141,7 @@ func (e *Engine) searchHome(ctx context.Context, h Homes, r MoveRequest, asked [
 		st, err := h.BeginMove(ctx, node, r)
 		if err != nil {
 			silent = node
-		} else if st.Found {
+		} else if st.Found || st.Rejected {
 			e.log.Info("the session of a client was found on a node that the registry does not name", "clientid", r.ClientID, "id", node)
 			return node, "", st
 		}
@@ -222,7 +224,7 @@ func (e *Engine) sessionFrom(b *Batch, a *asking, st *MoveState) *Session {
 		}
 	}
 	if w := st.Will; w != nil {
-		s.will, s.willAt = &will{m: w.Message, delay: w.Delay, info: w.Author}, b.now+st.WillIn
+		s.will, s.willAt = restoredWill(w), b.now+st.WillIn
 	}
 	return s
 }

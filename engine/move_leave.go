@@ -38,6 +38,9 @@ func (e *Engine) BeginMove(ctx context.Context, r MoveRequest) (st MoveState, er
 	if !older {
 		return st, fmt.Errorf("%w: a later claim has it", errMove)
 	}
+	if e.rejects(r.ClientID, r.Claimant) {
+		return MoveState{Rejected: true}, nil
+	}
 	if err := e.disconnectFor(ctx, s, r.End); err != nil || r.End {
 		return st, err
 	}
@@ -61,7 +64,7 @@ func (e *Engine) BeginMove(ctx context.Context, r MoveRequest) (st MoveState, er
 		if h, held := e.held.of(s); held {
 			w, at = h.w, h.at
 		}
-		if w != nil {
+		if w != nil && !w.local {
 			st.Will, st.WillIn = &StoredWill{Message: w.m, Delay: w.delay, Author: w.info}, max(1, at-now)
 			d.lentTill = now + int64(lendTime)
 		}

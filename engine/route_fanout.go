@@ -6,19 +6,20 @@ import (
 
 // fanout is a publication on its way to its receivers: its frames, each encoded once.
 type fanout struct {
-	m       *Message
-	ref     *refMessage // m for those who keep it; nil until one does
-	spares  *spares     // of the Batch
-	now     int64
-	frames  [fanoutFrames]frame
-	made    uint16      // of frames, by bit
-	count   bool        // it counts in the metrics: not below $SYS
-	open    bool        // EndPublication will follow
-	stored  bool        // the store has it
-	crossed bool        // it came from another node
-	several bool        // it has more than one receiver
-	group   *shareGroup // that it is delivered for, where that is told; nil mostly
-	final   bool        // a QoS 2 delivery has gone to a session that is not durable: it cannot be taken back
+	m          *Message
+	ref        *refMessage // m for those who keep it; nil until one does
+	spares     *spares     // of the Batch
+	now        int64
+	generation uint64 // of the router when the receivers were matched; set by those who call Session.deliver
+	frames     [fanoutFrames]frame
+	made       uint16      // of frames, by bit
+	count      bool        // it counts in the metrics: not below $SYS
+	open       bool        // EndPublication will follow
+	stored     bool        // the store has it
+	crossed    bool        // it came from another node
+	several    bool        // it has more than one receiver
+	group      *shareGroup // that it is delivered for, where that is told; nil mostly
+	final      bool        // a QoS 2 delivery has gone to a session that is not durable: it cannot be taken back
 }
 
 // frame is an encoded PUBLISH without its payload.

@@ -53,7 +53,7 @@ func (b *Batch) fanOut(m *Message, en *topicEntry, publisher *Session, id uint16
 	}
 	k := &b.fanout
 	k.begin(b, m, !en.sys)
-	k.crossed = en.crossed
+	k.crossed, k.generation = en.crossed, en.generation
 	if len(deliveries)+len(en.links)+len(groups) == 0 {
 		if publisher != nil {
 			k.closePublication(b, publisher, id)
@@ -128,20 +128,21 @@ func (b *Batch) deliverShared(k *fanout, g *shareGroup, not *Session) bool {
 	return false
 }
 
-// redispatch gives a message of a share group that a session did not acknowledge before it ended to another member.
-func (b *Batch) redispatch(s *Session, sl slot) {
+// redispatch gives a message of a share group that a session did not acknowledge to another member. Without one it
+// is dropped for that reason.
+func (b *Batch) redispatch(s *Session, sl slot, reason string) {
 	if sl.m.expired(b.now) {
 		b.dropped(s, sl.m, DropExpired)
 		return
 	}
 	k := &b.fanout
 	k.begin(b, &sl.m.Message, !sl.m.uncounted())
-	k.ref = sl.m.ref()
+	k.ref, k.generation = sl.m.ref(), b.e.router.generation.Load()
 	k.stored = sl.seq != 0 // the session that gives it up still holds it there
 	if b.deliverShared(k, sl.group, s) {
 		b.counts[SharedRedelivered]++
 	} else {
-		b.dropped(s, sl.m, DropSessionEnded)
+		b.dropped(s, sl.m, reason)
 	}
 	k.end()
 }

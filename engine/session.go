@@ -22,6 +22,7 @@ type Session struct {
 	link        *linkSession           // of another node; nil for clients
 	outbox      *Outbox                // nil for clients
 	moving      atomic.Pointer[moving] // it is on its way from a node to another; nil mostly
+	screen      atomic.Pointer[screen] // a recheck has removed subscriptions; nil mostly
 	kept        atomic.Pointer[kept]   // what the store has; nil if it ends with its connection; changed with mu held
 	username    string                 // these three as of the last connection; guarded by sessions.mu
 	hasUsername bool

@@ -37,6 +37,9 @@ func (s *Session) deliver(b *Batch, k *fanout, d *delivery, group *shareGroup, f
 	retain := m.Retain && d.rap // [MQTT-3.3.1-9] [MQTT-3.3.1-12] [MQTT-3.3.1-13]
 	if qos == 0 && s.queued0.Load() == 0 {
 		if c := s.conn.Load(); c != nil {
+			if s.screens(k) { // after the load, since a screen is set before the connection that it is for
+				return false
+			}
 			c.mu.Lock()
 			k.group = group
 			out := c.write(b, k, d.ids, 0, retain, 0, false)
@@ -63,7 +66,7 @@ func (s *Session) deliver(b *Batch, k *fanout, d *delivery, group *shareGroup, f
 		sl.flags |= slotRetain
 	}
 	s.mu.Lock()
-	taken = s.accept(b, k, &sl, z)
+	taken = !s.screens(k) && s.accept(b, k, &sl, z)
 	s.mu.Unlock()
 	return taken
 }

@@ -128,18 +128,29 @@ func (c *Conn) subscribeRest(b *Batch, p *packet.Subscribe, x subscribing) Next 
 	s, ack := c.session, &x.ack
 	for _, f := range p.Filters[len(ack.Codes):] { // [MQTT-3.8.4-5] [MQTT-3.8.4-6]
 		var code packet.ReasonCode
+		var text string
 		if c.link != nil {
 			code = c.subscribeLink(b, f, p.SubscriptionID)
 		} else {
 			code = c.subscribe(b, f, p.SubscriptionID, &x.at)
-			if b.unknown != nil {
-				return c.postponeSubscribe(b, *p, x)
+			if q := b.unknown; q != nil {
+				if !q.failed {
+					return c.postponeSubscribe(b, *p, x)
+				}
+				b.unknown = nil
+				if c.version != packet.V5 { // it would take its only failure code for a denial, and not ask again
+					b.counts[SubscribeError]++
+					b.e.weighSubs(s)
+					return c.endUnknown(b, q)
+				}
+				b.countUnknown(q, "subscription rejected")
+				code, text = unknownCode, unknownText
 			}
 			x.at = gated{}
 		}
 		if code.Failed() {
 			x.failed = true
-			c.happened(ClientEvent{Kind: SubscribeRefused, Code: code, Topic: f.Filter})
+			c.happened(ClientEvent{Kind: SubscribeRefused, Code: code, Topic: f.Filter, Text: text})
 		}
 		x.denied = x.denied || code == packet.NotAuthorized
 		if c.version == packet.V31 && code.Failed() { // 3.1 has no way to say it
@@ -236,7 +247,7 @@ func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *gated) 
 			return packet.TopicFilterInvalid
 		}
 	}
-	if _, code := b.e.addSub(b, c.session, x); code.Failed() {
+	if _, code := b.e.addSubOf(b, c.session, c, x); code.Failed() {
 		return code
 	}
 	return packet.ReasonCode(x.QoS) // [MQTT-3.8.4-7]
@@ -265,9 +276,14 @@ func unsubackCode(code packet.ReasonCode) packet.ReasonCode {
 // addSub makes x a subscription of s, or puts it in the place of one with the same name [MQTT-3.8.4-3], and prepares
 // the delivery of retained messages. The caller calls weighSubs and feed afterwards.
 func (e *Engine) addSub(b *Batch, s *Session, x Subscription) (existed bool, code packet.ReasonCode) {
+	return e.addSubOf(b, s, nil, x)
+}
+
+// addSubOf is addSub for what the connection c asks for; nil is none. It fails if another user has taken s over.
+func (e *Engine) addSubOf(b *Batch, s *Session, c *Conn, x Subscription) (existed bool, code packet.ReasonCode) {
 	name := x.Name()
 	s.subMu.Lock()
-	if s.closed {
+	if s.closed || c != nil && s.conn.Load() != c && s.names().Username != c.username {
 		s.subMu.Unlock()
 		return false, packet.UnspecifiedError
 	}
@@ -373,17 +389,7 @@ func (e *Engine) cutSub(b *Batch, s *Session, name string) bool {
 	}
 	e.dropSub(s, u)
 	s.subMu.Unlock()
-	s.mu.Lock()
-	if d := s.kept.Load(); d != nil && !s.dead {
-		d.last = b.stage(e.durable.store.EndSubscription(d.number, name))
-		d.subs -= u.stored()
-		e.durable.live.Add(-u.stored())
-	}
-	if f := u.feed; f != nil {
-		s.feeds.Remove(&f.place)
-		u.feed = nil
-	}
-	s.mu.Unlock()
+	s.endSub(b, u)
 	if !s.ofClient() {
 		return true
 	}
@@ -391,6 +397,21 @@ func (e *Engine) cutSub(b *Batch, s *Session, name string) bool {
 		h(s.names(), u.Subscription)
 	}
 	return true
+}
+
+// endSub ends what the store and the retained feeds have of a subscription that was dropped.
+func (s *Session) endSub(b *Batch, u *sub) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if d := s.kept.Load(); d != nil && !s.dead {
+		d.last = b.stage(b.e.durable.store.EndSubscription(d.number, u.name))
+		d.subs -= u.stored()
+		b.e.durable.live.Add(-u.stored())
+	}
+	if f := u.feed; f != nil {
+		s.feeds.Remove(&f.place)
+		u.feed = nil
+	}
 }
 
 // handleUnsubscribe handles UNSUBSCRIBE. Deliveries that were begun go on [MQTT-3.10.4-3].

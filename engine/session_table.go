@@ -72,13 +72,15 @@ func (e *Engine) unregister(s *Session) {
 
 // opened is what open found.
 type opened struct {
-	present bool     // the session was there and goes on
-	awaited bool     // it has come from another broker, and this is its first connection
-	old     *Conn    // its connection so far
-	orphan  *Session // the session that the new one takes the place of
-	reason  string   // why the orphan ends
-	anew    bool     // it is that of another node, and new
-	will    *will    // what waited for its delay
+	present  bool     // the session was there and goes on
+	awaited  bool     // it has come from another broker, and this is its first connection
+	old      *Conn    // its connection so far
+	orphan   *Session // the session that the new one takes the place of
+	reason   string   // why the orphan ends
+	anew     bool     // it is that of another node, and new
+	will     *will    // what waited for its delay
+	foreign  *Session // of another user: it has to be rechecked first, and nothing was done
+	rejected bool     // the client ID has a session of another user: see Zone.RejectOtherUser
 }
 
 // open gives c its session: the stored one, or a new one [MQTT-3.1.2-4] [MQTT-3.1.2-5] [MQTT-3.1.2-6]. From then on the
@@ -101,6 +103,14 @@ func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o opened, code packet.R
 	if s != nil {
 		o.old, o.present, o.reason = s.goesOn(b, hs.connect.CleanStart)
 		o.awaited = s.isAwaited()
+		if c.ofClient() && !sameUser(s.username, hs.req.Username) {
+			if s.rejects(c.claimant(), b.now) {
+				return opened{rejected: true}, packet.NotAuthorized
+			}
+			if o.present && (hs.recheck == nil || hs.recheck.cleared != s) {
+				return opened{foreign: s}, packet.Success
+			}
+		}
 	} else if limit := e.settings.Load().MaxSessions; limit > 0 && int(r.tree.Total(dimSession)) >= limit && c.link == nil {
 		b.counts[SessionsRefused]++
 		return o, packet.QuotaExceeded
@@ -298,7 +308,7 @@ func (e *Engine) terminate(b *Batch, s *Session, reason string) {
 
 	for _, sl := range rest {
 		if sl.group != nil && sl.qos > 0 && sl.group.control == "" {
-			b.redispatch(s, sl)
+			b.redispatch(s, sl, DropSessionEnded)
 		} else {
 			b.dropped(s, sl.m, DropSessionEnded)
 		}

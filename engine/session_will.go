@@ -15,6 +15,31 @@ type will struct {
 	delay uint32                   // seconds
 	info  *ClientInfo              // who left it, for the access rules; nil where there are none
 	acl   atomic.Pointer[aclCache] // what sources have said about that client
+	// local says that the rules of its login deny it. Those rules are not stored, so the will goes neither to the store
+	// nor to other nodes.
+	local bool
+}
+
+// restoredWill returns the will that the store or another node has kept. They do not record how its author logged in,
+// so deny rules apply to all spellings of its names.
+func restoredWill(w *StoredWill) *will {
+	out := &will{m: w.Message, delay: w.Delay}
+	if w.Author != nil {
+		author := *w.Author
+		author.FoldUsername, author.FoldClientID = true, true
+		out.info = &author
+	}
+	return out
+}
+
+// loginDenies reports whether the rules that came with the login of the client deny its will.
+func (c *Conn) loginDenies(w *will, describe func() ClientInfo) bool {
+	a, h := heardOf(&c.acl)
+	if h == nil || c.superuser || !c.zone.load().EnableACL {
+		return false
+	}
+	info := describe()
+	return a.granted(&info, newACLKey(w.m.Topic, ActionPublish)) == Deny
 }
 
 // newWill copies the will of a CONNECT.
@@ -52,14 +77,19 @@ func (c *Conn) SetWill(w *packet.Will) error {
 	}
 	e := c.l.e
 	c.mu.Lock()
-	if !c.ready {
+	ready := c.ready
+	c.mu.Unlock()
+	var next *will
+	if ready && w != nil {
+		next = newWill(w, c.mountpoint, &ConnectRequest{ClientID: c.session.clientID, Username: c.username, HasUsername: c.hasUsername})
+		next.local = c.loginDenies(next, c.describe)
+	}
+	c.mu.Lock()
+	if !ready || !c.ready {
 		c.mu.Unlock()
 		return packet.ProtocolError
 	}
-	c.will = nil
-	if w != nil {
-		c.will = newWill(w, c.mountpoint, &ConnectRequest{ClientID: c.session.clientID, Username: c.username, HasUsername: c.hasUsername})
-	}
+	c.will = next
 	c.mu.Unlock()
 	c.Do(func(b *Batch) { e.renew(b, c.session) })
 	e.tellHome(c.session)
@@ -77,6 +107,9 @@ func (c *Conn) signWill(e *Engine) {
 	a, h := heardOf(&c.acl)
 	if h != nil {
 		w.acl.Store(a)
+		a.mu.Lock()
+		h.outages = nil // the will gets a wait of its own
+		a.mu.Unlock()
 	}
 	if h != nil || e.asksRules() {
 		info := c.describe()
@@ -100,8 +133,7 @@ func (e *Engine) publishWill(b *Batch, s *Session, w *will) (done bool) {
 	if w.info != nil {
 		allow, q := e.permitted(w.info, &w.acl, ActionPublish, m.Topic, b.now)
 		if q != nil {
-			e.askWill(b, s, w, q)
-			return false
+			return e.askWill(b, s, w, q)
 		}
 		if !allow {
 			e.log.Debug("will denied", "clientid", s.clientID, "topic", m.Topic)
@@ -109,13 +141,12 @@ func (e *Engine) publishWill(b *Batch, s *Session, w *will) (done bool) {
 			return true
 		}
 	}
-	if _, h := heardOf(&w.acl); h != nil {
+	if w.info != nil && len(e.hooks.Load().publish) > 0 {
 		defer e.parting.add(s.clientID, w)()
 	}
 	if _, err := b.inject(m, true); err != nil {
 		if q := wished(&w.acl); q != nil && err == packet.NotAuthorized {
-			e.askWill(b, s, w, q)
-			return false
+			return e.askWill(b, s, w, q)
 		}
 		e.log.Debug("will refused", "clientid", s.clientID, "topic", m.Topic, "err", err)
 	}

@@ -16,6 +16,12 @@ func (n *Node) banned(clientID, username string, ip netip.Addr) bool {
 	return banned
 }
 
+// bannedFolded is the engine's question whether another spelling of a client's name is banned.
+func (n *Node) bannedFolded(clientID, username string) bool {
+	_, banned := n.store.View().BannedFolded(clientID, username, time.Now())
+	return banned
+}
+
 // firstUsers makes the default admin user and the configured application where they
 // do not exist yet.
 func (n *Node) firstUsers(ctx context.Context) error {

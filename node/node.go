@@ -302,6 +302,7 @@ func (n *Node) startEngine() error {
 	}
 	n.engine.AddAuthorizer("internal", -1, &n.acl) // after the rules of plugins
 	n.engine.SetBanCheck(n.banned)
+	n.engine.SetFoldedBanCheck(n.bannedFolded)
 	n.driver, err = transport.New(n.engine, transport.Options{Logger: n.log, Loops: cfg.Int("node.event_loops"), ReserveFiles: n.reserved()})
 	if err != nil {
 		return fmt.Errorf("start transport: %w", err)

@@ -76,6 +76,7 @@ func zone(c config.Zone) engine.Zone {
 		z.ACLDenyAction = engine.DenyDisconnect
 	}
 	z.UseUsernameAsID = c.UsernameAsClientID
+	z.RejectOtherUser = c.RejectOtherUser
 	switch c.Release {
 	case config.Release2:
 		z.Lenient, z.RefusedLogin = true, packet.BadUserNameOrPassword
@@ -127,6 +128,7 @@ func listenerOptions(l config.Listener, address string) engine.ListenerOptions {
 		Mountpoint:         l.Mountpoint,
 		ByteLimit:          engine.RateLimit{Rate: l.ByteRate, Burst: float64(l.ByteBurst)},
 		PeerCertAsUsername: engine.PeerCertUse(l.PeerCertAsUsername),
+		PeerCertLogin:      l.PeerCertLogin && l.CheckCertLogin() == nil,
 	}
 	return o
 }

@@ -1823,12 +1823,15 @@ components:
         client_id: {type: string}
         fence: {$ref: '#/components/schemas/PeerFence'}
         end: {type: boolean, description: The session is not to go on., x-go-type-skip-optional-pointer: true}
+        username: {type: string, description: 'Username of the client that asks, empty if it has none. Absent if no client asks.'}
+        same_user_only: {type: boolean, description: The zone of that client rejects it if the session belongs to another user., x-go-type-skip-optional-pointer: true}
 
     PeerMoveState:
       type: object
       required: [found]
       properties:
         found: {type: boolean}
+        rejected: {type: boolean, description: The session belongs to another user and is unchanged., x-go-type-skip-optional-pointer: true}
         moved: {type: string, description: Identity of the node that it has moved to already., x-go-type-skip-optional-pointer: true}
         username: {type: string}
         clean_start: {type: boolean, x-go-type-skip-optional-pointer: true}

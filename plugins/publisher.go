@@ -10,7 +10,7 @@ func MayPublish(e *engine.Engine, m *engine.Message, to string) bool {
 		return true
 	}
 	c, connected := e.Client(m.From)
-	if !connected {
+	if !connected || c.Username != m.Username { // or another user has taken its client ID over
 		c = engine.ClientInfo{ClientID: m.From, Username: m.Username, HasUsername: m.HasUsername}
 	}
 	return e.Authorized(&c, engine.ActionPublish, to)

@@ -62,7 +62,7 @@ func apply(s *state, entry []byte) (*state, outcome, changes) {
 	case *putCredential:
 		out, ch = n.putCredential(b)
 	case *deleteCredential:
-		out, ch = dropFrom(&n.creds, pairKey(b.Kind, b.ID), Credentials)
+		out, ch = n.deleteCredential(b.Kind, b.ID)
 	case *putMember:
 		out, ch = n.putMember(b)
 	case *dropMember:
@@ -158,6 +158,9 @@ func (s *state) putBan(c *putBan) (outcome, changes) {
 	}
 	s.deleteBan(key)
 	s.bans = s.bans.put(key, c.Ban)
+	if c.Ban.As != BanIPAddress {
+		s.banSpellings = s.banSpellings.put(c.Ban.spellingKey(), key)
+	}
 	if c.Ban.Until != 0 {
 		s.banEnds = s.banEnds.put(endKey(c.Ban.Until, key), struct{}{})
 	}
@@ -170,6 +173,7 @@ func (s *state) deleteBan(key string) (outcome, changes) {
 		return notFound, 0
 	}
 	s.bans = s.bans.drop(key)
+	s.banSpellings = s.banSpellings.drop(b.spellingKey())
 	s.banEnds = s.banEnds.drop(endKey(b.Until, key))
 	return done, changed(Bans)
 }
@@ -284,7 +288,7 @@ func (s *state) putCredential(c *putCredential) (outcome, changes) {
 	case !there && s.creds.len() >= c.Max:
 		return tooMany, 0
 	}
-	s.creds = s.creds.put(key, c.Cred)
+	s.storeCredential(c.Cred)
 	return done, changed(Credentials)
 }
 

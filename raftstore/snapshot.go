@@ -222,7 +222,7 @@ func (s *state) read(t record, j []byte) error {
 	case recPluginConfig:
 		return readInto(j, func(p pluginRecord) { s.plugins = s.plugins.put(pairKey(p.Node, p.Plugin), p.Pairs) })
 	case recCredential:
-		return readInto(j, func(c Credential) { s.creds = s.creds.put(pairKey(c.Kind, c.ID), c) })
+		return readInto(j, s.storeCredential)
 	case recMember:
 		return readInto(j, func(m Member) { s.members = s.members.put(m.ID, m) })
 	case recClusterKey:

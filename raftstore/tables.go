@@ -90,20 +90,22 @@ type Pair struct {
 // state is all metadata at one index of the log. It is immutable: a command
 // makes a new one that shares what it did not change.
 type state struct {
-	users     tree[User]
-	apps      tree[Application]
-	bans      tree[Ban]      // by as, 0, who
-	banEnds   tree[struct{}] // by end and key, of those bans that end
-	config    tree[string]   // by node ("" is the cluster), 0, key
-	states    tree[bool]     // by node, 0, plugin
-	plugins   tree[[]Pair]   // by node, 0, plugin
-	creds     tree[Credential]
-	members   tree[Member] // by identity
-	key       clusterKey
-	marks     Marks
-	recent    tree[request] // by request id: what was answered, for a repeated request
-	recentAge tree[string]  // by age: request id
-	clock     uint64        // counts requests; the age of the next one
+	users         tree[User]
+	apps          tree[Application]
+	bans          tree[Ban]      // by as, 0, who
+	banEnds       tree[struct{}] // by end and key, of those bans that end
+	banSpellings  tree[string]   // by as, folded name and name: the key in bans
+	config        tree[string]   // by node ("" is the cluster), 0, key
+	states        tree[bool]     // by node, 0, plugin
+	plugins       tree[[]Pair]   // by node, 0, plugin
+	creds         tree[Credential]
+	credSpellings tree[string] // by kind, prepared name and name, where the two differ: the name
+	members       tree[Member] // by identity
+	key           clusterKey
+	marks         Marks
+	recent        tree[request] // by request id: what was answered, for a repeated request
+	recentAge     tree[string]  // by age: request id
+	clock         uint64        // counts requests; the age of the next one
 }
 
 // request is the outcome of a command that may be asked for again.

@@ -305,6 +305,11 @@ func zoneKeys() []hotKey {
 			}
 			return got[0].Payload
 		}},
+		{key: "zone.$.session_user_mismatch", value: "reject", shown: "reject", reset: "recheck", bad: "maybe", was: "code 0", now: "code 5", observe: func(w *world) string {
+			id := unique("client")
+			w.connect(hello{id: id, user: "ann", pass: "x", persist: true}).bye()
+			return code(w.refused(hello{id: id, user: "bob", pass: "x"}))
+		}},
 		{key: "zone.$.use_username_as_clientid", value: "on", shown: "true", reset: "off", bad: "maybe", was: "0 rows", now: "1 rows", observe: func(w *world) string {
 			user := unique("user")
 			d := w.connect(hello{user: user, pass: "x"})

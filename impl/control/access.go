@@ -44,6 +44,7 @@ func (h *handlers) TestLogin(ctx context.Context, request api.TestLoginRequestOb
 		client.Username, client.HasUsername = d.Username, true
 	}
 	client.Superuser, client.Attributes = d.Superuser, d.Attributes
+	client.FoldUsername, client.FoldClientID = d.Folds()
 	out.Publish = h.testTopic(ctx, &client, d.Rules, engine.ActionPublish, *in.Topic)
 	out.Subscribe = h.testTopic(ctx, &client, d.Rules, engine.ActionSubscribe, *in.Topic)
 	return out, nil

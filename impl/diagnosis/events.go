@@ -1,6 +1,7 @@
 package diagnosis
 
 import (
+	"cmp"
 	"context"
 	"hash/maphash"
 	"slices"
@@ -100,23 +101,24 @@ var ends = map[string]struct {
 	by  api.EventBy
 	why string
 }{
-	engine.ReasonNormal:       {api.EventByClient, "DISCONNECT of the client"},
-	engine.ReasonClosed:       {api.EventByNetwork, "closed without DISCONNECT"},
-	engine.ReasonKicked:       {api.EventByOperator, "kicked"},
-	engine.ReasonTakenOver:    {api.EventByClient, "the client id connected again"},
-	engine.ReasonKeepAlive:    {api.EventByBroker, "nothing came within the keep-alive time"},
-	engine.ReasonProtocol:     {api.EventByBroker, "a packet against the protocol"},
-	engine.ReasonTooLarge:     {api.EventByBroker, "a packet that is too large"},
-	engine.ReasonNotAllowed:   {api.EventByBroker, "the access rules do not allow what it did"},
-	engine.ReasonBadUser:      {api.EventByBroker, "wrong user name or password"},
-	engine.ReasonRefusedBan:   {api.EventByOperator, "banned"},
-	engine.ReasonBusy:         {api.EventByBroker, "the broker is at a limit"},
-	engine.ReasonShutdown:     {api.EventByBroker, "the node stops"},
-	engine.ReasonAuth:         {api.EventByBroker, "the authentication failed"},
-	engine.ReasonLoginExpired: {api.EventByBroker, "the time of its login is over"},
-	engine.ReasonDrained:      {api.EventByOperator, "sent to another node"},
-	engine.ReasonSessionEnded: {api.EventByOperator, "its session was ended"},
-	engine.ReasonExpired:      {api.EventByBroker, "it was away for longer than its session expiry"},
+	engine.ReasonNormal:        {api.EventByClient, "DISCONNECT of the client"},
+	engine.ReasonClosed:        {api.EventByNetwork, "closed without DISCONNECT"},
+	engine.ReasonKicked:        {api.EventByOperator, "kicked"},
+	engine.ReasonTakenOver:     {api.EventByClient, "the client id connected again"},
+	engine.ReasonKeepAlive:     {api.EventByBroker, "nothing came within the keep-alive time"},
+	engine.ReasonProtocol:      {api.EventByBroker, "a packet against the protocol"},
+	engine.ReasonTooLarge:      {api.EventByBroker, "a packet that is too large"},
+	engine.ReasonNotAllowed:    {api.EventByBroker, "the access rules do not allow what it did"},
+	engine.ReasonBadUser:       {api.EventByBroker, "wrong user name or password"},
+	engine.ReasonRefusedBan:    {api.EventByOperator, "banned"},
+	engine.ReasonBusy:          {api.EventByBroker, "the broker is at a limit"},
+	engine.ReasonAccessUnknown: {api.EventByBroker, "its access rules could not be fetched"},
+	engine.ReasonShutdown:      {api.EventByBroker, "the node stops"},
+	engine.ReasonAuth:          {api.EventByBroker, "the authentication failed"},
+	engine.ReasonLoginExpired:  {api.EventByBroker, "the time of its login is over"},
+	engine.ReasonDrained:       {api.EventByOperator, "sent to another node"},
+	engine.ReasonSessionEnded:  {api.EventByOperator, "its session was ended"},
+	engine.ReasonExpired:       {api.EventByBroker, "it was away for longer than its session expiry"},
 }
 
 // drops are the words for lost messages, by the reason of the engine.
@@ -126,6 +128,7 @@ var drops = map[string]string{
 	engine.DropExpired:      "the message expired",
 	engine.DropTooLarge:     "larger than the client takes",
 	engine.DropSessionEnded: "its session ended",
+	engine.DropDenied:       "another user resumed its session and may not read the topic",
 	engine.DropOffline:      "QoS 0 while it was away",
 }
 
@@ -139,7 +142,7 @@ func (l *eventLog) happened(ev engine.ClientEvent) {
 	}
 	switch ev.Kind {
 	case engine.PublishRefused, engine.SubscribeRefused:
-		e.kind, e.reason = api.EventKindRefusedPublish, ev.Code.String()
+		e.kind, e.reason = api.EventKindRefusedPublish, cmp.Or(ev.Text, ev.Code.String())
 		if ev.Kind == engine.SubscribeRefused {
 			e.kind = api.EventKindRefusedSubscribe
 		}

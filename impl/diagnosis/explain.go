@@ -355,6 +355,9 @@ func (m *Monitor) mayPublish(ctx context.Context, w *way, c *engine.ClientInfo, 
 	}
 	s := w.step(m, stage, api.StepOutcomeEnds, c.ClientID, "may not publish to %s%s", name, failureOf(m, steps))
 	s.Rule, s.Advice = ruleOf(steps), words("change the rule; a remembered decision of the client holds for a while (acl_cache_ttl)")
+	if failureOf(m, steps) != "" {
+		s.Advice = words("check the server that has the access rules; lacewing ctl plugins list shows its state")
+	}
 }
 
 // ruleOf names what decides: the link of the chain, and its rule where it can say that.

@@ -93,13 +93,15 @@ func (e *exchange) first(text string) engine.AuthStep {
 
 // find looks the user up. Names are kept as they were given, for logins by password, and
 // SCRAM prepares them: that of CONNECT goes first, which the client need not have
-// prepared, then the name as it was sent, then the prepared one.
+// prepared, then the name as it was sent, then the prepared one, then the stored
+// names that become the prepared one.
 func (e *exchange) find(sent string) {
 	names := []string{sent, raftstore.Prepared(sent)}
 	if e.hasConnect {
 		names = append([]string{e.connect}, names...)
 	}
 	view := e.store.View()
+	names = append(names, view.Unprepared(Kind, raftstore.Prepared(sent))...)
 	for _, name := range names {
 		if c, ok := view.Credential(Kind, name); ok && c.Scram != nil {
 			e.user, e.credential, e.known = name, c, true
@@ -135,7 +137,7 @@ func (e *exchange) final(text string) engine.AuthStep {
 	return engine.AuthStep{
 		Code:     packet.Success,
 		Data:     []byte("v=" + base64.StdEncoding.EncodeToString(mac(e.credential.Scram.ServerKey, message))),
-		Decision: engine.Decision{Result: engine.Allow, Username: e.user},
+		Decision: engine.Decision{Result: engine.Allow, Username: e.user, ExactUsername: true, ExactClientID: true},
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 	"github.com/lacewing-mqtt/lacewing/plugins"
+	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
 )
 
 // Descriptor describes the plugin. EMQ X 3.0 has the three modules in the broker
@@ -74,6 +75,7 @@ type modules struct {
 	node   string
 	engine *engine.Engine
 	log    *slog.Logger
+	seldom *backend.Seldom
 	// remove takes the hooks back.
 	remove func()
 
@@ -86,6 +88,7 @@ type modules struct {
 func (m *modules) Start(_ context.Context, env plugins.Env) error {
 	cfg := env.Config
 	m.node, m.engine, m.log = env.Node, env.Engine, env.Logger
+	m.seldom = backend.NewSeldom(env.Logger, env.Config)
 	var hooks []engine.Hooks
 	if cfg.Bool("module.presence") {
 		m.presence = presence{engine: env.Engine, node: env.Node, qos: packet.QoS(cfg.Int("module.presence.qos"))}
@@ -165,7 +168,7 @@ func (m *modules) subscribe(c engine.ClientInfo) {
 
 func (m *modules) add(clientID string, s engine.Subscription) {
 	if err := m.engine.Subscribe(clientID, s); err != nil {
-		m.log.Warn("automatic subscription failed", "clientid", clientID, "topic", s.Filter, "err", err)
+		m.seldom.Error("automatic subscription failed", err, "clientid", clientID, "topic", s.Filter)
 	}
 }
 

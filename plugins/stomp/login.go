@@ -58,7 +58,7 @@ func (l *logins) guard(e *engine.Engine) (remove func()) {
 func (l *logins) before(r *engine.ConnectRequest) engine.Decision {
 	switch {
 	case l.secret && l.isDefault(r):
-		return engine.Decision{Result: engine.Allow}
+		return engine.Decision{Result: engine.Allow, ExactUsername: true, ExactClientID: true}
 	case !r.HasUsername && !l.anonymous:
 		return engine.Decision{Result: engine.Deny, Why: anonymousKey + " is false"}
 	}

@@ -63,14 +63,11 @@ func (c *conn) mayPublish(p *packet.Publish) error {
 	if !ok {
 		return inproc.ErrClosed
 	}
-	answer := make(chan bool, 1)
-	c.engine.WhenAuthorized(&info, engine.ActionPublish, info.Mountpoint+string(p.Topic), func(allowed bool) { answer <- allowed })
+	answer := make(chan packet.ReasonCode, 1)
+	c.engine.CheckAccess(&info, engine.ActionPublish, info.Mountpoint+string(p.Topic), func(code packet.ReasonCode) { answer <- code })
 	select {
-	case allowed := <-answer:
-		if !allowed {
-			return refusal(packet.NotAuthorized)
-		}
-		return nil
+	case code := <-answer:
+		return refusal(code)
 	case <-c.ended:
 		return inproc.ErrClosed
 	}

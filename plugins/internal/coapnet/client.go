@@ -126,12 +126,8 @@ func (c *Client) unsubscribed(filter string) {
 func (c *Client) May(action engine.Action, topic string, then func(codes.Code)) {
 	c.add(step{then: then, begin: func() bool {
 		info, _ := c.conn.Info()
-		c.e.engine.WhenAuthorized(&info, action, info.Mountpoint+topic, func(allowed bool) {
-			code := codes.Forbidden
-			if allowed {
-				code = codes.Empty
-			}
-			c.e.post(func() { c.pump(func() { c.finish(code) }) })
+		c.e.engine.CheckAccess(&info, action, info.Mountpoint+topic, func(code packet.ReasonCode) {
+			c.e.post(func() { c.pump(func() { c.finish(refusal(code)) }) })
 		})
 		return true
 	}})

@@ -59,7 +59,7 @@ func (p *Plugin) byPassword(r *engine.ConnectRequest, mayBlock bool) (d engine.D
 		default:
 		}
 	}
-	return engine.Decision{Result: engine.Allow, IDOnly: p.Table.IDOnly}, true
+	return engine.Decision{Result: engine.Allow, IDOnly: p.Table.IDOnly, ExactUsername: true, ExactClientID: true}, true
 }
 
 // renewal is an imported credential with the password that has just opened it.

@@ -9,7 +9,7 @@ import (
 
 // TestRules has access rules in both forms, and some that nobody can hold a client against.
 func TestRules(t *testing.T) {
-	c := &engine.ClientInfo{ClientID: "c", Username: "ann", HasUsername: true}
+	c := &engine.ClientInfo{ClientID: "c", Username: "ann", HasUsername: true, Attributes: Attributes(map[string]any{"site": "b", "rest": "YS"})}
 	for text, want := range map[string]string{ // what comes of publishing to a/c, subscribing to b/x and subscribing to $SYS/x
 		`null`:                                   "none",
 		`{"pub": ["a/%c"], "sub": ["b/#"]}`:      "allow allow deny",
@@ -26,6 +26,11 @@ func TestRules(t *testing.T) {
 		`[{"permission":"maybe","topic":"a/c"}]`:                                                                     "error",
 		`[{"permission":"allow","action":"pub","topic":"a/c"}]`:                                                      "error",
 		`[{"permission":"allow"}]`:                                                                                   "error",
+		`[{"permission":"deny","topic":"${client_attrs.site}/#"},{"permission":"allow","topic":"a/+"}]`:              "allow deny ignore",
+		`[{"permission":"deny","topic":"${client_attrs.floor}/x"},{"permission":"allow","topic":"a/+"}]`:             "allow deny deny",
+		`[{"permission":"deny","topic":"$S${client_attrs.rest}/#"}]`:                                                 "ignore ignore deny",
+		`[{"permission":"deny","topic":"${peerhost}/#"}]`:                                                            "error",
+		`[{"permission":"allow","topic":"eq "}]`:                                                                     "error",
 		`["a/c"]`:                                                                                                    "error",
 	} {
 		var claim any

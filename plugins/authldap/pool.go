@@ -45,8 +45,8 @@ func (p *pool) do(ctx context.Context, request func(*ldap.Conn) error) error {
 			return err
 		}
 		_ = c.Close() // it is broken
-		if err == nil {
-			return nil
+		if isAnswer(err) { // some servers close the connection after a failed bind
+			return err
 		}
 		if err = networkError(err, deadline); backend.IsUnreachable(err) {
 			p.dialer.markFailed(c.server, err)

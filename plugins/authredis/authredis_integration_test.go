@@ -313,6 +313,8 @@ func TestCluster(t *testing.T) {
 		if err := n.ClusterAddSlotsRange(t.Context(), slots[0], slots[1]).Err(); err != nil {
 			t.Fatal(err)
 		}
+		// The permissions that the manual names.
+		testkit.Must(t, n.Do(t.Context(), "ACL", "SETUSER", "reader", "on", ">hunter2", "~*", "+@read", "+cluster|shards", "+cluster|slots").Err())
 		nodes = append(nodes, n)
 	}
 	for i, n := range nodes {
@@ -331,7 +333,8 @@ func TestCluster(t *testing.T) {
 	}
 	all := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{nodes[0].address}})
 	t.Cleanup(func() { all.Close() })
-	b := broker(t, nodes[0].address, shippedLogin, "auth.redis.type=cluster", "auth.redis.super_cmd=HGET super:%c yes")
+	b := broker(t, nodes[0].address, shippedLogin, "auth.redis.type=cluster", "auth.redis.super_cmd=HGET super:%c yes",
+		"auth.redis.username=reader", "auth.redis.password=hunter2")
 	for i := range 10 { // their keys are on all masters
 		name := fmt.Sprint("user", i)
 		if err := errors.Join(all.HSet(t.Context(), "mqtt_user:"+name, "password", "p").Err(), all.HSet(t.Context(), "super:c-"+name, "yes", 1).Err()); err != nil {

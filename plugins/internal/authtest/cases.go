@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
+	"github.com/lacewing-mqtt/lacewing/engine/fold"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
@@ -179,7 +180,9 @@ func checkOtherSpellings(s *scenario) {
 	}
 }
 
+// ban gives the engine the two checks that a node makes of its list of bans.
 func (s *scenario) ban(banned string) {
+	s.broker.Engine.SetFoldedBanCheck(func(_, username string) bool { return fold.Equal(username, banned) })
 	s.broker.Engine.SetBanCheck(func(_, username string, _ netip.Addr) bool { return username == banned })
 }
 

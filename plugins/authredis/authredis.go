@@ -84,8 +84,9 @@ func (a *authRedis) Stop(context.Context) error {
 	for _, remove := range a.remove {
 		remove()
 	}
+	err := a.client.Close() // first, because only that interrupts a health check of a server that hangs
 	a.server.Stop()
-	if err := a.client.Close(); err != nil {
+	if err != nil {
 		return fmt.Errorf("close connections to Redis: %w", err)
 	}
 	return nil

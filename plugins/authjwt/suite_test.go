@@ -2,6 +2,7 @@ package authjwt
 
 import (
 	"maps"
+	"slices"
 	"testing"
 	"time"
 
@@ -37,6 +38,9 @@ func TestSuite(t *testing.T) {
 				Stop:     func() { i.resets.Store(true) },
 				Password: func(u authtest.User) string {
 					c := claims{"sub": u.Name, "aud": "mqtt", "is_superuser": u.Superuser, "acl": claims{"all": u.Topics}}
+					if slices.Equal(u.Topics, authtest.Ann.Topics) { // a token's allow rule would take precedence over the suite's ACL file
+						c["acl"] = []claims{{"permission": "deny", "topic": "foreign/#"}}
+					}
 					maps.Copy(c, override)
 					token, signer := jwt.NewWithClaims(jwt.SigningMethodES256, c), key
 					if token.Header["kid"] = "1"; u.Password == "wrong" {

@@ -98,7 +98,7 @@ func (p *Policy) count(kind failureKind, err error) {
 
 // Health returns the alerts about recent failures, for [plugins.Health].
 func (p *Policy) Health() (alerts []plugins.Away) {
-	names := [numFailureKinds]string{"a valid answer to some logins", "a valid answer to some ACL requests"}
+	names := [numFailureKinds]string{"login data of some clients", "ACL data of some clients"}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for kind, f := range p.failures {

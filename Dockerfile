@@ -1,4 +1,4 @@
-# Build: a static binary, no cgo. Run: nothing but the binary, an unprivileged user and its data directory.
+# Build: a static binary, no cgo. Run: the binary, a CA bundle, an unprivileged user and its data directory.
 FROM golang:1.26 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
@@ -13,6 +13,8 @@ RUN for home in emqx emqttd; do mkdir -p /out/root/opt/$home/etc /out/root/opt/$
 FROM scratch
 COPY --from=build /out/lacewing /lacewing
 COPY --from=build /out/root/ /
+# Key sets, web hooks, bridges and databases are verified against the system's CAs unless a cacertfile is set.
+COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt
 COPY --from=build --chown=65532:65532 /out/data /data
 COPY LICENSE NOTICE /
 # The group is that of EMQ's images, so that volumes of theirs can be written.

@@ -78,9 +78,9 @@ func clusterKeys() []Key {
 
 func logKeys() []Key {
 	return []Key{
-		{Name: "log.level", Aliases: []string{"log.console.level"}, Type: Enum, Enum: LogLevels, Default: "error", Hot: true, App: "emqx",
+		{Name: "log.level", Aliases: []string{"log.console.level"}, Type: Enum, Enum: LogLevels, Default: "warning", Hot: true, App: "emqx",
 			V2:  []V2{{App: "emqttd", Key: "log.console.level", Datatype: enumWord}},
-			Doc: "Least important lines that are logged. The lines about start and stop are written whatever the level."},
+			Doc: "Lowest level that is logged. warning shows alarms, changes of cluster membership and failed handshakes. Lines about start, stop and reloads are written at every level."},
 		{Name: "log.format", Type: Enum, Enum: []string{"text", "json"}, Default: "text",
 			Doc: "Form of a log line on standard output."},
 	}
@@ -172,11 +172,11 @@ func peerCertKeys(p string) []Key {
 func tlsKeys(p, what string) []Key {
 	return []Key{
 		{Name: p + ".keyfile", Type: String, Hot: false,
-			Doc: "Private key of the " + what + ", PEM. Without key and certificate self-signed ones are made in the data directory, with ECDSA and for older devices with RSA."},
+			Doc: "Private key of the " + what + ", PEM or DER, without a passphrase. Without key and certificate self-signed ones are made in the data directory, with ECDSA and for older devices with RSA."},
 		{Name: p + ".certfile", Type: String,
-			Doc: "Certificate of the " + what + " and its chain, PEM. SIGHUP and lacewing ctl reload certificates read it again."},
+			Doc: "Certificate of the " + what + " and its chain, PEM or DER, in any order. SIGHUP and lacewing ctl reload certificates reload it."},
 		{Name: p + ".cacertfile", Type: String,
-			Doc: "Certificates of the authorities that may sign clients' certificates, PEM."},
+			Doc: "CA certificates, PEM or DER. With verify_peer, client certificates are verified against them. Intermediate certificates that certfile lacks are also taken from this file."},
 		{Name: p + ".verify", Type: Enum, Enum: []string{"verify_none", "verify_peer"}, Default: "verify_none",
 			Doc: "verify_peer asks clients for a certificate and refuses one that no authority of cacertfile has signed."},
 		{Name: p + ".fail_if_no_peer_cert", Type: Flag, Default: "off",
@@ -261,7 +261,7 @@ func mqttKeys() []Key {
 			Doc: "What happens to a publish or subscribe on which no rule has decided."},
 		{Name: "mqtt.acl_file", Aliases: []string{"acl_file"}, Type: String, Default: "etc/acl.conf", Hot: true, App: "emqx",
 			V2:  []V2{{App: "emqttd", Key: "mqtt.acl_file", Datatype: "string"}},
-			Doc: "File of access rules, which docs/access.md describes. While the file of the default name does not exist, the built-in rules hold."},
+			Doc: "File of access rules (ACL) on this node; see docs/access.md. The default is looked for as acl.conf beside the configuration file, then as etc/acl.conf in the working directory and the data directory. If there is none at the start, the built-in rules apply."},
 		{Name: "mqtt.cache_acl", Aliases: []string{"enable_acl_cache"}, Type: Flag, Default: "true", Hot: true, App: "emqx", Datatype: enumWord,
 			V2:  []V2{{App: "emqttd", Key: "mqtt.cache_acl", Datatype: enumWord}},
 			Doc: "Whether a connection remembers what it may publish and subscribe."},

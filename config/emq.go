@@ -282,8 +282,8 @@ var imageNames = map[string]string{
 	"HTTPS_PORT": "listener.wss.external", "DASHBOARD_HTTP_PORT": "dashboard.listener.http",
 }
 
-// emqEnviron reads the variables that EMQ's images take. What means nothing there is no
-// fault here: the images pass it over, and others use such names.
+// emqEnviron reads the variables that EMQ's images take. An unknown one is no fault, because
+// the images ignore it and other programs use such names. A near miss gets a notice.
 func (l *loader) emqEnviron(vars []string) {
 	defer func() { l.release = Own }()
 	for _, p := range slices.Backward(emqPrefixes) {
@@ -291,7 +291,7 @@ func (l *loader) emqEnviron(vars []string) {
 		given := map[string]string{}
 		for _, v := range vars {
 			name, text, _ := strings.Cut(v, "=")
-			if rest, ok := strings.CutPrefix(name, p.prefix); ok {
+			if rest, ok := strings.CutPrefix(name, p.prefix); ok && !isServiceVariable(rest, text) {
 				given[rest] = text
 			}
 		}
@@ -301,13 +301,14 @@ func (l *loader) emqEnviron(vars []string) {
 		for _, rest := range sortedKeys(given) {
 			key, ok := imageNames[rest]
 			if !ok {
-				key = strings.ToLower(strings.ReplaceAll(rest, "__", "."))
+				key = l.table.variableKey(rest)
 			}
-			switch _, known := l.find(key); {
-			case known:
+			if _, known := l.find(key); known {
 				l.put(OriginEnvironment, p.prefix+rest, key, given[rest])
 				l.brought, l.by = p.release, p.prefix+"..."
-			case strings.Contains(rest, "__"):
+			} else if near := l.table.nearMiss(rest, sortedKeys(imageNames)...); near != "" && near != key {
+				l.noteNearMiss(p.prefix+rest, variableName(p.prefix, near))
+			} else if strings.Contains(rest, "__") {
 				l.without = append(l.without, p.prefix+rest)
 			}
 		}

@@ -197,6 +197,10 @@ func (c *Config) LoadedPlugins() (names []string, given bool) {
 	return pluginWords(e.value.raw), ok
 }
 
+// File returns the configuration file that was loaded; "" for none. With [LoadOptions.Brought]
+// it may be a main file that does not exist, whose folder was read.
+func (c *Config) File() string { return c.file }
+
 // Path returns the file that a String names, where it is found: beside the configuration
 // file, in its folder's parent (EMQ's files say etc/acl.conf), in the working directory,
 // in the data directory. A name that is nowhere stays as it was written.

@@ -46,7 +46,7 @@ func every(string) bool { return true }
 // TestHotV2 compares the whole list of the broker's own keys.
 func TestHotV2(t *testing.T) {
 	want := []config.Row{
-		{"log.console.level", "error", "enum", "emqttd"},
+		{"log.console.level", "warning", "enum", "emqttd"},
 		{"mqtt.acl_file", "etc/acl.conf", "string", "emqttd"},
 		{"mqtt.acl_nomatch", "allow", "enum", "emqttd"},
 		{"mqtt.allow_anonymous", "true", "enum", "emqttd"},

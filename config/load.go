@@ -130,6 +130,9 @@ func (l *loader) put(origin Origin, source, name, text string) {
 		l.fault(source, name, "%v", err)
 		return
 	}
+	if stray := describeStrayText(tg.key, text); stray != "" {
+		l.notices = append(l.notices, source+": "+name+": "+stray)
+	}
 	l.set[tg.name] = entry{key: tg.key, value: v, origin: origin, source: source}
 }
 
@@ -154,12 +157,18 @@ func (l *loader) environ(vars []string) {
 		name, text, _ := strings.Cut(v, "=")
 		rest, ok := strings.CutPrefix(name, EnvPrefix)
 		if !ok {
+			l.noteMistypedPrefix(name)
 			continue
 		}
-		key := strings.ToLower(strings.ReplaceAll(rest, "__", "."))
-		// Orchestrators set LACEWING_PORT, LACEWING_SERVICE_HOST and the like
-		// for a service of that name: without __ only a known key counts.
+		if isServiceVariable(rest, text) {
+			continue
+		}
+		key := l.table.variableKey(rest)
+		// Other programs use the prefix too, so without __ only a key or a near miss of one counts.
 		if _, known := l.table.find(key); !known && !strings.Contains(rest, "__") {
+			if near := l.table.nearMiss(rest); near != "" {
+				l.fault(name, "", "unknown variable; did you mean %s?", variableName(EnvPrefix, near))
+			}
 			continue
 		}
 		l.put(OriginEnvironment, name, key, text)

@@ -109,6 +109,8 @@ func webSocketKeys(p, pathKey, path string) []Key {
 	return []Key{
 		{Name: p + pathKey, Type: String, Default: path, Check: checkPath,
 			Doc: "Path of the requests that open a connection. A slash at the end and a query do not matter."},
+		{Name: p + ".max_header_size", Type: Bytesize, Default: "8KB", Min: 1 << 10, Max: 64 << 10,
+			Doc: "Largest HTTP request that opens a connection, with all of its headers. A larger one is answered with 431. Raise it for browsers that send large cookies."},
 		{Name: p + ".proxy_address_header", Type: String, Check: checkHeader,
 			Doc: "Header in which an HTTP proxy names the address of the client, such as X-Forwarded-For, or Forwarded as in RFC 7239. That address then counts in access rules, bans and lists. Of several the last one counts that is not itself one of trusted_proxies. Without this key all clients of a proxy have its address, and where that is 127.0.0.1 the rights of this machine."},
 		{Name: p + ".proxy_port_header", Type: String, Check: checkHeader,
@@ -198,6 +200,7 @@ func (c *Config) stream(p string, l *Listener) {
 // webSocket reads the keys of webSocketKeys.
 func (c *Config) webSocket(p, pathKey string) *WebSocket {
 	w := &WebSocket{Path: c.String(p + pathKey), AddressHeader: c.String(p + ".proxy_address_header"), PortHeader: c.String(p + ".proxy_port_header")}
+	w.MaxHeaderSize = int(c.Bytes(p + ".max_header_size"))
 	for _, who := range c.List(p + ".trusted_proxies") {
 		r, _ := parseAccess("allow " + who) // checked when it was set
 		w.TrustedProxies = append(w.TrustedProxies, r)

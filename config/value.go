@@ -127,19 +127,22 @@ func parse(k *Key, text string, unit time.Duration) (value, error) {
 	default:
 		err = fmt.Errorf("has the unknown type %q", k.Type)
 	}
+	if err == nil {
+		err = rejectStrayText(k, text)
+	}
 	if err == nil && k.Check != nil {
 		if err = k.Check(text); err == nil && unquoted(text) != text {
-			err = errors.New("has quotes around it, which would belong to the value")
+			err = errQuotes
 		}
 	}
 	if err != nil {
+		if err != errComment && hashComment.MatchString(text) {
+			err = fmt.Errorf("%w (a comment needs its own line)", err)
+		}
 		if k.Type == SecretT {
 			text = Stars
 		}
-		if strings.Contains(text, " #") {
-			err = fmt.Errorf("%w (a comment needs its own line)", err)
-		}
-		return value{}, fmt.Errorf("%q %w", text, err)
+		return value{}, fmt.Errorf("%q %w", maskURL(text), err)
 	}
 	return v, nil
 }

@@ -152,6 +152,7 @@ type WebSocket struct {
 	Path                      string
 	AddressHeader, PortHeader string // "": none is believed
 	TrustedProxies            []AccessRule
+	MaxHeaderSize             int // bytes
 }
 
 // TLS is the resolved settings of a TLS listener.

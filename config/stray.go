@@ -1,0 +1,72 @@
+package config
+
+import (
+	"errors"
+	"regexp"
+	"strings"
+)
+
+// Values have no comment or quoting syntax, because topic filters and passwords may contain any
+// character. This file catches values that were written as if they had: it rejects them where
+// the characters cannot be meant, and reports them where they can.
+
+var (
+	// hashComment matches a # comment, but not the topic filters "#" and "a/#".
+	hashComment = regexp.MustCompile(`\s#|^#\s`)
+	// anyComment also matches the comments of INI files, C and Erlang.
+	anyComment = regexp.MustCompile(`\s(#|;|//|%[%\s])`)
+	urlStart   = regexp.MustCompile(`^[` + quotes + `]?[a-zA-Z][a-zA-Z0-9+.-]*://`)
+)
+
+// quotes include those that word processors substitute.
+const quotes = "\"'`“”‘’"
+
+var (
+	errComment = errors.New("has a trailing comment, which would become part of the value (a comment needs its own line)")
+	errQuotes  = errors.New("has quotes around it, which would belong to the value")
+)
+
+// rejectStrayText rejects a comment or quotes in a list or a URL.
+func rejectStrayText(k *Key, text string) error {
+	switch {
+	case k.Type == List:
+		for _, item := range splitList(text) {
+			if anyComment.MatchString(item) || len(item) > 1 && item[0] == '#' {
+				return errComment
+			}
+			if item = strings.Trim(item, "[]"); strings.Trim(item, quotes) != item {
+				return errors.New("has quotes around an item, which would belong to the item")
+			}
+		}
+	case k.Name == "plugins.loaded": // a String, because EMQ's images allow any separator
+		if strings.Contains(text, "#") || strings.Contains(text, "//") || strings.Contains(text, "%") {
+			return errComment
+		}
+	case k.Type == String || k.Type == SecretT:
+		if !urlStart.MatchString(text) {
+			return nil
+		}
+		if anyComment.MatchString(text) {
+			return errComment
+		}
+		if strings.TrimLeft(text, quotes) != text {
+			return errQuotes
+		}
+	}
+	return nil
+}
+
+// describeStrayText says what looks like a comment or quotes in a text value; "" if nothing does.
+// It never quotes the value, which may be a secret.
+func describeStrayText(k *Key, text string) string {
+	if k.Type != String && k.Type != SecretT || k.Name == "plugins.loaded" {
+		return ""
+	}
+	switch text = strings.TrimSpace(text); {
+	case hashComment.MatchString(text):
+		return "the # and the text after it are part of the value; a comment needs its own line"
+	case len(text) > 1 && strings.TrimLeft(text, quotes) != text && strings.TrimRight(text, quotes) != text:
+		return "the quotes are part of the value; remove them unless they are meant to be"
+	}
+	return ""
+}

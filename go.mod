@@ -5,6 +5,9 @@ go 1.26.0
 // Some npm packages contain Go files.
 ignore node_modules
 
+// Some device CAs issue negative serial numbers. RFC 5280, 4.1.2.2 asks verifiers to tolerate them.
+godebug x509negativeserial=1
+
 require (
 	github.com/anishathalye/porcupine v1.3.1
 	github.com/eclipse/paho.golang v0.23.0

@@ -147,7 +147,7 @@ func TestSignals(t *testing.T) {
 	}
 	rules("{deny, all}.")
 	signal(syscall.SIGHUP)
-	p.say(t, "read again: acl, certificates")
+	p.say(t, `"msg":"reloaded","what":"acl, certificates"`)
 	rules("{deny, al")
 	signal(syscall.SIGHUP)
 	p.say(t, "acl.conf:1: ")

@@ -30,12 +30,22 @@ func (s *session) reload(cmd *cobra.Command, what ...nodeapi.ReloadParamsWhat) e
 	if err != nil {
 		return err
 	}
-	return s.say(cmd, "read again: %s", strings.Join(a.Value.Reloaded, ", "))
+	var done []string
+	for _, name := range a.Value.Reloaded {
+		if acl := a.Value.Acl; acl != nil && name == string(nodeapi.Acl) {
+			name = fmt.Sprintf("ACL file %s: %d rule", acl.File, acl.Rules)
+			if acl.Rules != 1 {
+				name += "s"
+			}
+		}
+		done = append(done, "reloaded "+name)
+	}
+	return s.say(cmd, "%s", strings.Join(done, "; "))
 }
 
 func (s *session) aclCommand() *cobra.Command {
 	return group("acl", "Access rules",
-		leaf("reload", "Read the ACL file again", func(cmd *cobra.Command, _ []string) error {
+		leaf("reload", "Reload the ACL file of this node", func(cmd *cobra.Command, _ []string) error {
 			return s.reload(cmd, nodeapi.Acl)
 		}),
 		leaf("clean <clientid> <topic>", "Forget the remembered decision on a topic of a client", func(cmd *cobra.Command, args []string) error {
@@ -48,7 +58,7 @@ func (s *session) aclCommand() *cobra.Command {
 }
 
 func (s *session) reloadCommand() *cobra.Command {
-	return leaf("reload [acl|certificates|configuration]", "Read files again: access rules and certificates, or what is named", func(cmd *cobra.Command, args []string) error {
+	return leaf("reload [acl|certificates|configuration]", "Reload the ACL file and the certificates, or what is named", func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 {
 			return s.reload(cmd, nodeapi.Acl, nodeapi.Certificates)
 		}

@@ -36,6 +36,7 @@ func start(t *testing.T, settings ...string) *node.Node {
 	t.Helper()
 	all := testkit.NodeSettings(map[string]string{
 		"node.data_dir": filepath.Join(t.TempDir(), "data"),
+		"mqtt.acl_file": testkit.WriteFile(t, filepath.Join(t.TempDir(), "acl.conf"), []byte("{allow, all}.")),
 	})
 	for _, s := range settings {
 		key, value, _ := strings.Cut(s, "=")
@@ -203,9 +204,9 @@ func TestCommands(t *testing.T) {
 				{args: "banned list", want: "ip_address  10.0.0.1  never  ctl  why"},
 				{args: "banned del ip_address 10.0.0.1", want: "the ban is lifted: ip_address 10.0.0.1 is not banned any more"},
 				{args: "banned del ip_address 10.0.0.1", want: "there was no ban of ip_address 10.0.0.1"},
-				{args: "acl reload", want: "read again: acl"},
+				{args: "acl reload", want: "acl.conf: 1 rule\n"},
 				{args: "acl clean dev/1 a/b", want: "decision on a/b for dev/1 is forgotten"},
-				{args: "reload", want: "read again: acl, certificates"},
+				{args: "reload", want: "acl.conf: 1 rule; reloaded certificates"},
 				{args: "reload configuration", fail: "without a configuration file"},
 				{args: "alarms", want: ""},
 				{args: "log level debug", want: "log level is debug"},

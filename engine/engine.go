@@ -107,6 +107,7 @@ type Engine struct {
 	draining             atomic.Bool     // see Drain
 	refusal              atomic.Uint32   // see RefuseClients
 	misnamed             sieve.Sieve     // clients whose names have no place in their mountpoint
+	homesLost, undelayed sieve.Sieve     // sessions lost with their home node; delayed messages that were not published
 	ctx                  context.Context // of blocking authenticators
 	cancel               context.CancelFunc
 }

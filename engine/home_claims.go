@@ -337,7 +337,9 @@ func (e *Engine) homeLost(id string, cl Claim, maybe bool) packet.ReasonCode {
 		return packet.Success
 	}
 	hm.lostN.Add(1)
-	e.log.Warn("the home of a client is away: it gets a new session", "clientid", id, "id", cl.Holder)
+	if suppressed, ok := e.homesLost.Pass(e.clock.Load()); ok {
+		e.log.Warn("the home of a client is away: it gets a new session", "clientid", id, "id", cl.Holder, "suppressed", suppressed)
+	}
 	return packet.Success
 }
 

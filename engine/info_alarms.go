@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/internal/sieve"
 )
 
 // Alarm is a condition that an operator should know of.
@@ -25,6 +27,8 @@ type Alarm struct {
 // maxAlarms bounds the raised alarms: sessions make them, and strangers make sessions. Further ones are counted only.
 const maxAlarms = 10000
 
+const queueAlarmPrefix = "queue_high_watermark."
+
 // Alarms is the table of alarms. Raising and clearing is published below $SYS/brokers/{node}/alarms/.
 type Alarms struct {
 	e       *Engine
@@ -32,6 +36,7 @@ type Alarms struct {
 	raised  map[string]Alarm
 	history []Alarm // cleared ones, the latest last
 	lost    int64
+	queues  sieve.Sieve // warnings about queues, of which clients can cause any number
 }
 
 // Alarms gives the table of alarms.
@@ -58,9 +63,23 @@ func (a *Alarms) Raise(al Alarm) {
 	a.raised[al.ID] = al
 	a.mu.Unlock()
 	if !al.Logged {
-		a.e.log.Warn("alarm raised", "id", al.ID, "severity", al.Severity, "title", al.Title)
+		a.logRaised(al)
 	}
 	a.publish(al, "alert")
+}
+
+// logRaised logs an alarm as a warning. Queue alarms beyond the rate limit are logged at info level.
+func (a *Alarms) logRaised(al Alarm) {
+	attrs := []any{"id", al.ID, "severity", al.Severity, "title", al.Title}
+	if strings.HasPrefix(al.ID, queueAlarmPrefix) {
+		suppressed, ok := a.queues.Pass(time.Now().UnixNano())
+		if !ok {
+			a.e.log.Info("alarm raised", attrs...)
+			return
+		}
+		attrs = append(attrs, "suppressed", suppressed)
+	}
+	a.e.log.Warn("alarm raised", attrs...)
 }
 
 // Clear clears an alarm; it reports whether it was raised.
@@ -76,8 +95,12 @@ func (a *Alarms) Clear(id string) bool {
 		}
 	}
 	a.mu.Unlock()
-	if there && !al.Logged {
+	switch {
+	case !there || al.Logged:
+	case strings.HasPrefix(id, queueAlarmPrefix):
 		a.e.log.Info("alarm cleared", "id", id)
+	default:
+		a.e.log.Warn("alarm cleared", "id", id)
 	}
 	if there {
 		a.publish(al, "clear")
@@ -120,7 +143,7 @@ func (a *Alarms) publish(al Alarm, what string) {
 // queueAlarm raises or clears the alarm of a session whose queue passed a watermark.
 // Its words are those that 2.3 has for it.
 func (e *Engine) queueAlarm(s *Session, raise bool, summary string) {
-	id := "queue_high_watermark." + s.clientID
+	id := queueAlarmPrefix + s.clientID
 	if !raise {
 		e.alarms.Clear(id)
 		return

@@ -133,7 +133,9 @@ func (e *Engine) runDelayed(now int64) {
 				break
 			}
 			if _, err := b.inject(&x.m.Message, true); err != nil {
-				e.log.Warn("delayed message not published", "topic", x.m.Topic, "err", err)
+				if suppressed, ok := e.undelayed.Pass(e.clock.Load()); ok {
+					e.log.Warn("delayed message not published", "topic", x.m.Topic, "err", err, "suppressed", suppressed)
+				}
 			}
 			e.endDelayed(x)
 		}

@@ -21,6 +21,18 @@ func remote(r *http.Request) netip.Addr {
 	return ap.Addr().Unmap()
 }
 
+// origin is the address that decides whether a request has the rights of this machine. A request
+// that a reverse proxy has marked as forwarded has none, whatever address it names, so these
+// headers can only take rights away.
+func origin(r *http.Request) netip.Addr {
+	for _, name := range []string{"X-Forwarded-For", "Forwarded", "X-Real-Ip"} {
+		if _, forwarded := r.Header[name]; forwarded {
+			return netip.Addr{}
+		}
+	}
+	return remote(r)
+}
+
 // admitUser lets an admin user in, or answers the request.
 func (s *Server) admitUser(w http.ResponseWriter, r *http.Request, v *version) bool {
 	if token, ok := bearer(r); ok {
@@ -48,7 +60,9 @@ func (s *Server) admitUser(w http.ResponseWriter, r *http.Request, v *version) b
 		s.loginFailed(r)
 		s.denied(w, v)
 	case admin.LoginLocal:
-		s.log.Warn("the default password was refused: it works from this machine only", "peer", r.RemoteAddr)
+		if suppressed, ok := s.defaultRefused.Allow(time.Minute); ok {
+			s.log.Warn("the default password was refused: it works from this machine only", "peer", r.RemoteAddr, "suppressed", suppressed)
+		}
 		e, _ := errors.AsType[*admin.Error](err)
 		s.unauthorized(w, v, e.Message)
 	default:

@@ -152,7 +152,8 @@ func (d *Docs) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.Set("Cache-Control", "no-cache") // ask again, the ETag makes it cheap
 	switch r.URL.Path {
 	case strings.TrimSuffix(docsBase, "/"):
-		http.Redirect(w, r, docsBase, http.StatusMovedPermanently)
+		h.Set("Location", docsBase[1:]) // relative, for a proxy that serves the node below a path
+		w.WriteHeader(http.StatusMovedPermanently)
 		return
 	case docsBase + "documents.js":
 		h.Set("Content-Type", "text/javascript; charset=utf-8")
@@ -194,8 +195,18 @@ func (d *Docs) script() []byte {
 	if err != nil {
 		panic(err) // strings only
 	}
-	return fmt.Appendf(nil, `window.ui = SwaggerUIBundle({
-  urls: %s,
+	return fmt.Appendf(nil, `// A reverse proxy may serve the node below a path.
+const prefix = new URL("..", location.href).pathname.slice(0, -1);
+window.ui = SwaggerUIBundle({
+  urls: %s.map((entry) => ({ ...entry, url: prefix + entry.url })),
+  requestInterceptor: (request) => {
+    const url = new URL(request.url, location.href);
+    if (!request.loadSpec && url.origin === location.origin) {
+      url.pathname = prefix + url.pathname;
+      request.url = url.href;
+    }
+    return request;
+  },
   dom_id: "#swagger-ui",
   presets: [SwaggerUIBundle.presets.apis, SwaggerUIStandalonePreset],
   layout: "StandaloneLayout",

@@ -64,7 +64,7 @@ func writeReady(w http.ResponseWriter, err error) {
 // maySeeMetrics lets in who is on this machine, admin users and, on API
 // listeners, applications; or answers the request.
 func (s *Server) maySeeMetrics(k Kind, w http.ResponseWriter, r *http.Request) bool {
-	if k == Control || remote(r).IsLoopback() {
+	if k == Control || origin(r).IsLoopback() {
 		return true
 	}
 	if id, secret, ok := r.BasicAuth(); ok && s.failed.wait(remote(r), time.Now()) == 0 && s.o.Admin.CheckApp(id, secret) {

@@ -24,6 +24,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/lacewing"
 	v3 "github.com/lacewing-mqtt/lacewing/impl/v3"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 	"github.com/lacewing-mqtt/lacewing/openapi"
 )
 
@@ -110,6 +111,8 @@ type Server struct {
 	timeout  time.Duration // requestTimeout; less in tests
 	counts   counts
 	caughtUp atomic.Bool // since the start the metadata here once had everything
+
+	defaultRefused loglimit.Limiter // warnings about the default password
 }
 
 // New makes a Server; nothing listens yet.
@@ -167,7 +170,7 @@ func (s *Server) Handler(k Kind) http.Handler {
 
 // serve finds out what is asked for: a version of the API, or a page.
 func (s *Server) serve(k Kind, v *version, w http.ResponseWriter, r *http.Request) {
-	ctx := admin.WithOrigin(r.Context(), remote(r))
+	ctx := admin.WithOrigin(r.Context(), origin(r))
 	r = r.WithContext(ctx)
 	if s.docs.Serves(r) {
 		s.docs.ServeHTTP(w, r)

@@ -20,6 +20,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	v2 "github.com/lacewing-mqtt/lacewing/impl/v2"
 	v3 "github.com/lacewing-mqtt/lacewing/impl/v3"
+	"github.com/lacewing-mqtt/lacewing/internal/textfile"
 	"github.com/lacewing-mqtt/lacewing/openapi"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
@@ -218,7 +219,7 @@ func readBody(w http.ResponseWriter, r *http.Request, op *operation) ([]byte, er
 	if err == nil {
 		_ = http.NewResponseController(w).SetReadDeadline(noDeadline) // a writer without deadlines is a test's
 	}
-	return body, err
+	return textfile.TrimBOM(body), err
 }
 
 // refuse writes the answer to a failure in the words of a version; outside

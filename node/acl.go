@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"strings"
@@ -14,40 +15,45 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
 )
 
-// defaultACLFile is the name that mqtt.acl_file has by default. It need not exist.
+// defaultACLFile is the default of mqtt.acl_file. A file of that name need not exist.
 const defaultACLFile = "etc/acl.conf"
 
-// aclFile is the authorizer of the ACL file. It is asked after the plugins' ones.
-type aclFile struct {
-	rules atomic.Pointer[acl.Rules]
+// builtInRules is what the default rules are called in messages.
+const builtInRules = "built-in rules"
 
-	mu    sync.Mutex // held over reading
-	name  string
+// ruleSet is one version of the ACL file.
+type ruleSet struct {
+	*acl.Rules
+	file  string // absolute path; "" for the built-in rules
 	stamp string
 }
 
-// load reads a file of rules. After an error the old rules stay.
-func (a *aclFile) load(name string) error {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	stamp := stampFiles(name)
+// aclFile is the authorizer of the ACL file. It is checked after those of the plugins.
+type aclFile struct {
+	current atomic.Pointer[ruleSet]
+	mu      sync.Mutex // held from reading a file until its rules are in use
+}
+
+// parseACLFile reads a file of rules. A missing file of the default name gives the built-in rules.
+func parseACLFile(name string) (*ruleSet, error) {
+	set := &ruleSet{stamp: stampFiles(name)}
 	text, from, err := readRules(name)
 	if err != nil {
-		return &StartError{What: "ACL file " + name + " cannot be read", Err: reason(err), Code: ExitConfig}
+		return nil, &StartError{What: "ACL file " + name + " cannot be read", Err: reason(err), Code: ExitConfig}
 	}
-	rules, err := acl.Parse(from, strings.NewReader(text))
-	if err != nil {
-		return &StartError{What: "ACL file", Err: err, Code: ExitConfig}
+	if set.Rules, err = acl.Parse(from, strings.NewReader(text)); err != nil {
+		return nil, &StartError{What: "ACL file", Err: err, Code: ExitConfig}
 	}
-	a.rules.Store(rules)
-	a.name, a.stamp = name, stamp
-	return nil
+	if from != builtInRules {
+		set.file = absolute(name)
+	}
+	return set, nil
 }
 
 // readRules returns the text of a file of rules, and what it is called in messages.
 func readRules(name string) (text, from string, err error) {
 	file, err := os.ReadFile(name)
-	text, from = acl.DefaultText, "built-in rules" // of the default name, while there is no such file
+	text, from = acl.DefaultText, builtInRules
 	if err == nil {
 		from = name
 		text, err = config.Text(file)
@@ -57,12 +63,42 @@ func readRules(name string) (text, from string, err error) {
 	return text, from, err
 }
 
-// changed returns the stamp of the file on disk when that is another one than the
-// file in use, and "" otherwise.
-func (a *aclFile) changed() string {
+// load puts a file into use that the configuration names, and returns the previous rules.
+// After an error they stay in use.
+func (a *aclFile) load(name string) (previous *ruleSet, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if now := stampFiles(a.name); now != a.stamp {
+	next, err := parseACLFile(name)
+	if err != nil {
+		return nil, err
+	}
+	return a.current.Swap(next), nil
+}
+
+// reload is load for a file that is already configured. It rejects a file that is missing or
+// has lost all of its rules, which is more often a failed copy than a wish to allow everything.
+func (a *aclFile) reload(name string) error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	current := a.current.Load()
+	next, err := parseACLFile(name)
+	switch {
+	case err != nil:
+		return err
+	case next.file == "" && current.file == "":
+		return fmt.Errorf("there is no ACL file to reload, so the built-in rules stay in use; create %s or set %s", absolute(name), aclKey)
+	case next.file == "":
+		return fmt.Errorf("ACL file %s no longer exists; the previous rules stay in use", current.file)
+	case next.Len() == 0 && current.Len() > 0:
+		return fmt.Errorf("ACL file %s contains no rules; the previous rules stay in use (to allow everything, write {allow, all}.)", next.file)
+	}
+	a.current.Store(next)
+	return nil
+}
+
+// changed returns the stamp of the named file if it differs from the version in use, and "" otherwise.
+func (a *aclFile) changed(name string) string {
+	if now := stampFiles(name); now != a.current.Load().stamp {
 		return now
 	}
 	return ""
@@ -70,17 +106,37 @@ func (a *aclFile) changed() string {
 
 // Authorize implements engine.Authorizer.
 func (a *aclFile) Authorize(c *engine.ClientInfo, action engine.Action, topic string) engine.Verdict {
-	return a.rules.Load().Authorize(c, action, topic)
+	return a.current.Load().Authorize(c, action, topic)
 }
 
 // RuleFor implements engine.RuleNamer.
 func (a *aclFile) RuleFor(c *engine.ClientInfo, action engine.Action, topic string) string {
-	return a.rules.Load().RuleFor(c, action, topic)
+	return a.current.Load().RuleFor(c, action, topic)
 }
 
-// ReloadACL reads the ACL file again. What a connection remembers holds until its
-// time is over (acl_cache_ttl) or it is cleaned through the API. A file that cannot
-// be read or parsed changes nothing.
+// ReloadACL reloads the ACL file. A file that is missing, cannot be parsed or has lost all of
+// its rules is an error and changes nothing. Decisions that a connection has cached apply until
+// they expire (acl_cache_ttl) or are cleaned through the API.
 func (n *Node) ReloadACL(context.Context) error {
-	return n.acl.load(n.cfg.Load().Path("mqtt.acl_file"))
+	if err := n.acl.reload(n.cfg.Load().Path(aclKey)); err != nil {
+		return err
+	}
+	n.logACL()
+	return nil
+}
+
+// logACL logs which rules are in use, whatever the log level.
+func (n *Node) logACL() {
+	say, set := n.logging.say, n.acl.current.Load()
+	switch {
+	case set.file == "":
+		say.Info("no ACL file: using the built-in access rules", "key", aclKey, "looked_for", absolute(defaultACLFile))
+	case set.Len() == 0:
+		say.Warn("ACL file contains no rules: acl_nomatch decides whatever no plugin decides", "file", set.file, "acl_nomatch", n.cfg.Load().String("mqtt.acl_nomatch"))
+	default:
+		say.Info("ACL file loaded", "file", set.file, "rules", set.Len())
+	}
+	for _, warning := range set.Warnings() {
+		say.Warn("questionable rule in the ACL file", "detail", warning)
+	}
 }

@@ -26,9 +26,9 @@ func (c *certificate) config() *tls.Config {
 
 // reload reads the files again; after an error the old ones stay.
 func (c *certificate) reload() error {
-	cfg, err := c.files.Config()
+	cfg, err := c.files.Renew(c.now.Load())
 	if err != nil {
-		return &StartError{What: "TLS with certificate " + c.files.CertFile + " and key " + c.files.KeyFile + " cannot be used", Err: err, Code: ExitConfig}
+		return &StartError{What: "TLS files cannot be used", Err: err, Code: ExitConfig}
 	}
 	cfg.NextProtos = []string{"http/1.1"}
 	c.now.Store(cfg)

@@ -2,11 +2,10 @@ package node
 
 import (
 	"crypto/tls"
-	"crypto/x509"
-	"os"
 	"sync/atomic"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/engine/transport"
 )
 
 // clusterCertificate is the TLS of the cluster port, for both directions, replaced as a whole. Connections that there are go on with the old one.
@@ -37,21 +36,12 @@ func (c *clusterCertificate) config() func() *tls.Config {
 
 // reload reads the files again; after an error the old ones stay.
 func (c *clusterCertificate) reload() error {
-	pair, err := tls.LoadX509KeyPair(c.cert, c.key)
+	files := transport.TLS{CertFile: c.cert, KeyFile: c.key, CAFile: c.ca, RequireCert: true, MinVersion: tls.VersionTLS13}
+	cfg, err := files.Renew(c.now.Load())
 	if err != nil {
-		return &StartError{What: "TLS certificate " + c.cert + " with key " + c.key + " cannot be used", Err: reason(err), Code: ExitConfig}
+		return &StartError{What: "cluster.tls files cannot be used", Err: err, Code: ExitConfig}
 	}
-	text, err := os.ReadFile(c.ca)
-	if err != nil {
-		return &StartError{What: "TLS CA file " + c.ca + " cannot be read", Err: reason(err), Code: ExitConfig}
-	}
-	pool := x509.NewCertPool()
-	if !pool.AppendCertsFromPEM(text) {
-		return &StartError{What: "TLS CA file " + c.ca + " holds no certificate", Code: ExitConfig}
-	}
-	c.now.Store(&tls.Config{
-		Certificates: []tls.Certificate{pair}, RootCAs: pool, ClientCAs: pool,
-		ClientAuth: tls.RequireAndVerifyClientCert, MinVersion: tls.VersionTLS13,
-	})
+	cfg.RootCAs = cfg.ClientCAs
+	c.now.Store(cfg)
 	return nil
 }

@@ -77,16 +77,18 @@ func (n *Node) apply(ctx context.Context, next *config.Config, refresh plugins.R
 			return fmt.Errorf("apply configuration: zone %s: %w", name, err)
 		}
 	}
-	aclChanged := old.Path("mqtt.acl_file") != next.Path("mqtt.acl_file")
+	aclChanged := old.Path(aclKey) != next.Path(aclKey)
+	var oldRules *ruleSet
 	if aclChanged {
-		if err := n.acl.load(next.Path("mqtt.acl_file")); err != nil {
+		var err error
+		if oldRules, err = n.acl.load(next.Path(aclKey)); err != nil {
 			return fmt.Errorf("apply configuration: %w", err)
 		}
 	}
 	if err := refresh(ctx, next); err != nil {
 		err = fmt.Errorf("apply configuration: %w", err)
 		if aclChanged {
-			err = errors.Join(err, n.acl.load(old.Path("mqtt.acl_file")))
+			n.acl.current.Store(oldRules)
 		}
 		return errors.Join(err, refresh(ctx, shown))
 	}
@@ -106,6 +108,7 @@ func (n *Node) apply(ctx context.Context, next *config.Config, refresh plugins.R
 	}
 	if aclChanged {
 		n.engine.CleanACLAll()
+		n.logACL()
 	}
 	n.configureWebSocket(next)
 	for _, c := range changes {
@@ -151,7 +154,12 @@ func (n *Node) reloadConfig(ctx context.Context, refresh plugins.Refresh) error 
 	if err := n.apply(ctx, next, refresh); err != nil {
 		return err
 	}
-	n.base.Store(base)
+	previous := n.base.Swap(base).Notices()
+	for _, notice := range base.Notices() {
+		if !slices.Contains(previous, notice) {
+			n.logging.say.Warn(notice, "node", n.name)
+		}
+	}
 	return nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/netip"
 	"strings"
 	"sync"
 	"time"
@@ -16,6 +17,12 @@ import (
 
 // maxConsoleClients bounds the MQTT clients in pages of the console.
 const maxConsoleClients = 1024
+
+// localProxy gives the clients of a reverse proxy on this machine their own addresses. Otherwise
+// they would have the rights of 127.0.0.1, which the built-in access rules allow everything.
+var localProxy = websocket.Forwarding{Address: "X-Forwarded-For", Trusted: transport.Access{
+	{Allow: true, Prefix: netip.MustParsePrefix("127.0.0.0/8")}, {Allow: true, Prefix: netip.MustParsePrefix("::1/128")},
+}}
 
 // consoleMQTT has the console's own listener speak MQTT over WebSocket: ports for MQTT are often closed to browsers. Its clients are those of a listener
 // like any other, which is there from the first one on.
@@ -39,7 +46,10 @@ func (c *consoleMQTT) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "MQTT over WebSocket is spoken here", http.StatusUpgradeRequired)
 		return
 	}
-	up, err := websocket.NewUpgrader(webSocketOptions(c.n.cfg.Load(), websocket.Options{Path: r.URL.Path}))
+	up, err := websocket.NewUpgrader(webSocketOptions(c.n.cfg.Load(), websocket.Options{
+		Path: r.URL.Path, Forwarding: localProxy,
+		MaxRequest: 2 * maxHeader, // the HTTP server has applied its own limit
+	}))
 	if err == nil {
 		err = c.n.serves()
 	}

@@ -47,6 +47,12 @@ func (n controlled) Status() api.NodeStatus {
 	return s
 }
 
+// ACLFile implements control.Node.
+func (n controlled) ACLFile() api.AclFile {
+	set := n.acl.current.Load()
+	return api.AclFile{File: set.file, Rules: set.Len()}
+}
+
 // Memory implements control.Node.
 func (n controlled) Memory() uint64 { return processMemory() }
 

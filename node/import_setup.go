@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"maps"
@@ -17,6 +16,7 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/control"
+	"github.com/lacewing-mqtt/lacewing/internal/certfile"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -177,7 +177,8 @@ func (im *importer) try(s raftstore.Setup, withFiles bool) error {
 	}
 	cfg, _ := own.over(values) // what faults are left are not the setup's
 	all := settings(cfg)
-	err = errors.Join(all.Validate(), new(aclFile).load(bare.Path(aclKey)))
+	_, err = parseACLFile(bare.Path(aclKey))
+	err = errors.Join(all.Validate(), err)
 	for _, z := range zones(cfg) {
 		err = errors.Join(err, z.Validate())
 	}
@@ -190,7 +191,7 @@ func (im *importer) try(s raftstore.Setup, withFiles bool) error {
 func (im *importer) tryListeners(cfg *config.Config, s raftstore.Setup) error {
 	for key, cert := range s.Files { // another node may have open what is off here
 		if of, ok := strings.CutSuffix(key, ".certfile"); ok && s.Files[of+".keyfile"] != nil {
-			if _, err := tls.X509KeyPair(cert, s.Files[of+".keyfile"]); err != nil {
+			if _, err := certfile.ParsePair(cert, s.Files[of+".keyfile"]); err != nil {
 				return fmt.Errorf("%s: %w", of, err)
 			}
 		}

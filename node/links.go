@@ -48,9 +48,11 @@ func (n *Node) runLinks(ctx context.Context) {
 	missing := map[string]time.Time{} // since when a node that has a session is no member
 	tick := time.NewTicker(linkLook)
 	defer tick.Stop()
+	changes := memberLog{log: n.log}
 	for {
-		members := map[string]bool{}
-		for _, m := range n.store.Members() {
+		members, all := map[string]bool{}, n.store.Members()
+		changes.update(self, all)
+		for _, m := range all {
 			members[m.ID] = true
 			if m.ID > self && dialed[m.ID] == nil {
 				part, stop := context.WithCancel(ctx)

@@ -111,6 +111,9 @@ func (n *Node) mqttListeners() []*mqttListener {
 
 func (n *Node) openListener(l config.Listener) (*mqttListener, error) {
 	name := "mqtt:" + l.Type + " " + l.Name
+	if err := l.CheckCertLogin(); err != nil {
+		return nil, &StartError{What: "listener " + name, Err: err, Code: ExitConfig}
+	}
 	opts, err := n.listenOptions(name, listenerKey(l), l)
 	if err != nil {
 		return nil, err
@@ -118,7 +121,7 @@ func (n *Node) openListener(l config.Listener) (*mqttListener, error) {
 	var web *websocket.Upgrader
 	var ws websocket.Options
 	if l.WebSocket != nil {
-		ws = websocket.Options{Path: l.WebSocket.Path, Forwarding: n.forwarding(name, listenerKey(l), l.WebSocket)}
+		ws = websocket.Options{Path: l.WebSocket.Path, MaxRequest: l.WebSocket.MaxHeaderSize, Forwarding: n.forwarding(name, listenerKey(l), l.WebSocket)}
 		if web, err = websocket.NewUpgrader(webSocketOptions(n.cfg.Load(), ws)); err != nil {
 			return nil, fmt.Errorf("listener %s: %w", name, err)
 		}
@@ -254,7 +257,7 @@ func (n *Node) tlsFiles(key string, c config.TLS) (transport.TLS, error) {
 			return t, &StartError{What: "TLS " + f.what + " " + f.name + " cannot be read", Err: reason(err), Code: ExitConfig}
 		}
 	}
-	n.warnExpired(t.CertFile)
+	n.warnExpired(t)
 	return t, n.authorities(key, t)
 }
 

@@ -25,6 +25,9 @@ func (n *Node) bannedFolded(clientID, username string) bool {
 // firstUsers makes the default admin user and the configured application where they
 // do not exist yet.
 func (n *Node) firstUsers(ctx context.Context) error {
+	if err := n.recordOrigin(ctx); err != nil {
+		return err
+	}
 	cfg := n.cfg.Load()
 	if login := cfg.String("dashboard.default_user.login"); login != "" {
 		if _, there := n.store.View().User(login); !there {

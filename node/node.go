@@ -181,6 +181,9 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	n.fitRuntime()
 	n.control = n.controlHandler()
 	old := n.data.isOld()
+	if err := n.markNewDirectory(); err != nil {
+		return err
+	}
 	if err := n.openStore(ctx); err != nil {
 		return err
 	}
@@ -278,7 +281,7 @@ func (n *Node) openStore(ctx context.Context) error {
 func (n *Node) startEngine() error {
 	cfg := n.cfg.Load()
 	s := settings(cfg)
-	if err := n.acl.load(cfg.Path("mqtt.acl_file")); err != nil {
+	if _, err := n.acl.load(cfg.Path(aclKey)); err != nil {
 		return err
 	}
 	var err error

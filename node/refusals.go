@@ -3,25 +3,30 @@ package node
 import (
 	"errors"
 	"net/netip"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
 	"github.com/lacewing-mqtt/lacewing/impl"
 	"github.com/lacewing-mqtt/lacewing/impl/websocket"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
+
+// refusalInterval is the time between two errors about the same misconfiguration of a listener.
+const refusalInterval = 10 * time.Minute
 
 // listenerKey is the configuration key of a listener.
 func listenerKey(l config.Listener) string { return "listener." + l.Type + "." + l.Name }
 
 // fullLine tells the operator that a listener refuses clients, and by which key.
 func (n *Node) fullLine(name, key string, l config.Listener) func(netip.AddrPort, error) {
-	var line seldom
+	var line loglimit.Limiter
 	return func(peer netip.AddrPort, err error) {
 		if !errors.Is(err, engine.ErrListenerFull) {
 			return
 		}
-		if kept, ok := line.pass(); ok {
+		if kept, ok := line.Allow(refusalInterval); ok {
 			n.log.Error("client refused: the listener has as many connections as "+key+".max_connections allows",
 				"listener", name, "peer", peer, "max_connections", l.MaxConnections, "refused_before", kept)
 		}
@@ -30,7 +35,7 @@ func (n *Node) fullLine(name, key string, l config.Listener) func(netip.AddrPort
 
 // forwarding says whose word counts for the address of the clients of a WebSocket listener.
 func (n *Node) forwarding(name, key string, w *config.WebSocket) websocket.Forwarding {
-	var line seldom
+	var line loglimit.Limiter
 	return websocket.Forwarding{
 		Address: w.AddressHeader, Port: w.PortHeader, Trusted: accessRules(w.TrustedProxies),
 		// A stranger may write what he likes into such a header. From this machine or its own
@@ -40,7 +45,7 @@ func (n *Node) forwarding(name, key string, w *config.WebSocket) websocket.Forwa
 			if from.IsValid() && !from.IsLoopback() && !from.IsPrivate() && !from.IsLinkLocalUnicast() {
 				return
 			}
-			kept, ok := line.pass()
+			kept, ok := line.Allow(refusalInterval)
 			if !ok {
 				return
 			}

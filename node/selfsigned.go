@@ -16,6 +16,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/certfile"
 )
 
 // tlsVersions turns the names of TLS versions into the lowest and the highest;
@@ -47,11 +49,24 @@ func readable(name string) error {
 func newECDSA() (crypto.Signer, error) { return ecdsa.GenerateKey(elliptic.P256(), rand.Reader) }
 func newRSA() (crypto.Signer, error)   { return rsa.GenerateKey(rand.Reader, 2048) }
 
+const selfSignedName = "Lacewing self-signed"
+
+// releaseYear is the earliest plausible year. A board without a clock battery starts in 1970,
+// and its certificate must still be valid after the clock has been set.
+const releaseYear = 2026
+
+// isExpiredSelfSigned reports whether a file has an expired certificate that the node made.
+// An operator's certificate in the same place is never replaced.
+func isExpiredSelfSigned(certFile string) bool {
+	certs, err := certfile.LoadAuthorities(certFile)
+	return err == nil && certs[0].Issuer.CommonName == selfSignedName && time.Now().After(certs[0].NotAfter)
+}
+
 // ensureSelfSigned makes a private key and a certificate for this machine where
-// there is none yet. It is good for encryption and for trying things out; clients
+// there is none yet, or its own has expired. It is good for encryption and for trying things out; clients
 // that check the server need a certificate of the operator's.
 func ensureSelfSigned(certFile, keyFile, host string, newKey func() (crypto.Signer, error)) error {
-	if readable(certFile) == nil && readable(keyFile) == nil {
+	if readable(certFile) == nil && readable(keyFile) == nil && !isExpiredSelfSigned(certFile) {
 		return nil
 	}
 	if err := os.MkdirAll(filepath.Dir(certFile), 0o700); err != nil {
@@ -68,9 +83,9 @@ func ensureSelfSigned(certFile, keyFile, host string, newKey func() (crypto.Sign
 	name, _ := os.Hostname() // without one the loopback names do
 	t := &x509.Certificate{
 		SerialNumber: serial,
-		Subject:      pkix.Name{CommonName: "Lacewing self-signed", Organization: []string{"Lacewing"}},
+		Subject:      pkix.Name{CommonName: selfSignedName, Organization: []string{"Lacewing"}},
 		NotBefore:    time.Now().Add(-time.Hour),
-		NotAfter:     time.Now().AddDate(10, 0, 0),
+		NotAfter:     time.Date(max(time.Now().Year(), releaseYear)+10, time.December, 31, 0, 0, 0, 0, time.UTC),
 		KeyUsage:     x509.KeyUsageDigitalSignature | x509.KeyUsageKeyEncipherment, // the latter for keys exchanged by RSA
 		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 		DNSNames:     []string{"localhost"},

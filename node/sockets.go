@@ -92,7 +92,7 @@ func (p *pluginSockets) Listen(cfg *config.Config, s config.Socket, serve func(*
 	}
 	if w := l.WebSocket; w != nil {
 		o.Upgrader, err = websocket.NewUpgrader(websocket.Options{
-			Path: w.Path, Forwarding: p.node.forwarding(s.Protocol, s.Prefix(), w),
+			Path: w.Path, MaxRequest: w.MaxHeaderSize, Forwarding: p.node.forwarding(s.Protocol, s.Prefix(), w),
 			Protocols: s.Subprotocols, AnyProtocol: true, Messages: true,
 		})
 		if err != nil {
@@ -151,6 +151,9 @@ func (p *pluginSockets) socket(s config.Socket, l config.Listener) *pluginSocket
 
 // side makes the engine's part of a bound address.
 func (n *Node) side(cfg *config.Config, s config.Socket, l config.Listener, bound net.Addr) (*engine.Listener, error) {
+	if err := l.CheckCertLogin(); err != nil {
+		return nil, fmt.Errorf("listener %s: %w", s.Protocol, err)
+	}
 	if _, known := zones(cfg)[l.Zone]; !known { // it has no key of its own
 		if err := n.engine.SetZone(l.Zone, zone(cfg.Zone(l.Zone))); err != nil {
 			return nil, fmt.Errorf("%s.zone: %w", s.Prefix(), err)

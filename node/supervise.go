@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"net"
 	"runtime"
@@ -40,10 +41,12 @@ func (n *Node) Supervise(ctx context.Context, reload <-chan struct{}) error {
 			case <-alive:
 				supervisor.alive()
 			case <-reload:
-				if read, err := n.Reload(ctx); err != nil {
-					n.log.Error("reload", "read", strings.Join(read, ", "), "err", err)
-				} else {
-					n.logging.say.Info("read again: " + strings.Join(read, ", "))
+				read, err := n.Reload(ctx)
+				if len(read) > 0 {
+					n.logging.say.Info("reloaded", "what", strings.Join(read, ", "))
+				}
+				if err != nil {
+					n.log.Error("reload failed", "err", err)
 				}
 			}
 		}
@@ -67,6 +70,11 @@ func (n *Node) Supervise(ctx context.Context, reload <-chan struct{}) error {
 func (n *Node) announce() {
 	say, cfg := n.logging.say, n.cfg.Load()
 	say.Info("Lacewing "+n.release+" serves", "node", n.name, "data", n.data.path)
+	n.announceFiles()
+	if level := cfg.String("log.level"); levels[level] > slog.LevelWarn { // as in EMQ's shipped files
+		_, source := cfg.Origin("log.level")
+		say.Info("log.level hides warnings and alarms", "log.level", level, "from", source)
+	}
 	if release := cfg.String("compat.release"); release != "documented" {
 		_, source := cfg.Origin("compat.release")
 		say.Info("answers as EMQ "+release+" did, not as its documents say; compat.release = documented changes that", "from", source)

@@ -8,7 +8,11 @@ import (
 
 // watched are the files that the plugin reloader looks at.
 func (n *Node) watched() []reloader.File {
-	files := []reloader.File{{Name: "ACL file " + n.cfg.Load().String("mqtt.acl_file"), Changed: n.acl.changed, Reload: n.ReloadACL}}
+	files := []reloader.File{{
+		Name:    "ACL file " + n.cfg.Load().String(aclKey),
+		Changed: func() string { return n.acl.changed(n.cfg.Load().Path(aclKey)) },
+		Reload:  n.ReloadACL,
+	}}
 	if n.file != "" && n.load != nil {
 		files = append(files, reloader.File{
 			Name:    "configuration file " + n.file,
@@ -19,6 +23,10 @@ func (n *Node) watched() []reloader.File {
 		})
 	}
 	for _, l := range n.clientListeners() {
+		if l.dtls != nil {
+			f := l.dtls.files
+			files = append(files, n.certificateFile(l.name, l.dtls.reload, f.CertFile, f.KeyFile, f.CAFile))
+		}
 		if l.socket == nil {
 			continue
 		}

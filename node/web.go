@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"log"
 	"log/slog"
 	"net"
 	"net/http"
@@ -114,7 +115,7 @@ func (w *web) serve(l *httpListener, socket net.Listener, handler http.Handler) 
 		MaxHeaderBytes:    maxHeader,
 		// The handler answers OPTIONS * as every other unknown path.
 		DisableGeneralOptionsHandler: true,
-		ErrorLog:                     slog.NewLogLogger(w.log.Handler(), slog.LevelDebug),
+		ErrorLog:                     log.New(&httpErrorLog{log: w.log.With("listener", l.name)}, "", 0),
 		ConnState:                    l.gate.ConnState,
 	}
 	w.mu.Lock()

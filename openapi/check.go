@@ -3,6 +3,7 @@ package openapi
 import (
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"sync"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/getkin/kin-openapi/openapi3filter"
 	"github.com/getkin/kin-openapi/routers"
 	"github.com/getkin/kin-openapi/routers/legacy"
+	"github.com/lacewing-mqtt/lacewing/internal/textfile"
 )
 
 // Check passes on the requests that are valid by one of Lacewing's own documents (Node, Lacewing), with defaults filled
@@ -39,6 +41,14 @@ func Check(load func() (*openapi3.T, error), bodies bool, next http.Handler, fai
 			}
 			fail(w, status, "no such call")
 			return
+		}
+		if body := route.Operation.RequestBody; body != nil && body.Value.Content["application/json"] != nil && r.ContentLength != 0 {
+			text, err := textfile.SkipBOM(r.Body)
+			if err != nil {
+				fail(w, http.StatusBadRequest, "bad body: "+err.Error())
+				return
+			}
+			r.Body = io.NopCloser(text) // the server closes the original
 		}
 		if bodies && route.Operation.RequestBody != nil {
 			r.Header.Set("Content-Type", "application/json") // curl -d says that it is a form

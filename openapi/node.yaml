@@ -97,15 +97,16 @@ paths:
     post:
       operationId: reload
       tags: [Configuration]
-      summary: Read files again
+      summary: Reload files
       description: >-
-        Reads the named files again: the access rules, the certificates of the listeners, the configuration file. Without names
-        the access rules and the certificates, as SIGHUP does. What cannot be read or would need a restart is refused and stays
-        as it was; the others are taken.
+        Reloads the named files on this node: the ACL file, the certificates of the listeners, or the configuration file. Without
+        names it reloads the ACL file and the certificates, as SIGHUP does. A file that is invalid or would need a restart is
+        rejected, and so is an ACL file that is missing or has lost all of its rules. The previous version of a rejected file
+        stays in use, and the other files are still reloaded.
       parameters:
         - name: what
           in: query
-          description: What to read again.
+          description: What to reload.
           explode: true
           schema: {type: array, items: {type: string, enum: [acl, certificates, configuration]}}
       responses:
@@ -1353,7 +1354,16 @@ components:
       type: object
       required: [reloaded]
       properties:
-        reloaded: {type: array, items: {type: string}, description: What was read again.}
+        reloaded: {type: array, items: {type: string}, description: What was reloaded.}
+        acl: {$ref: '#/components/schemas/AclFile'}
+
+    AclFile:
+      type: object
+      description: The ACL file that was reloaded.
+      required: [file, rules]
+      properties:
+        file: {type: string, description: Absolute path on the node.}
+        rules: {type: integer, description: Number of rules in the file.}
 
     EffectiveConfig:
       type: object

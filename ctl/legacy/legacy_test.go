@@ -41,6 +41,7 @@ func start(t *testing.T, more ...string) *node.Node {
 	settings := testkit.NodeSettings(map[string]string{
 		"node.data_dir":       dir,
 		"broker.sys_interval": "1h",
+		"mqtt.acl_file":       testkit.WriteFile(t, filepath.Join(t.TempDir(), "acl.conf"), []byte("{allow, all}.")),
 	})
 	for _, s := range more {
 		key, value, _ := strings.Cut(s, "=")

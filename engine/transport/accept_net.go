@@ -140,11 +140,16 @@ func (c *carrier) conn() net.Conn {
 func (c *carrier) close() { _ = c.conn().Close() } // the engine has refused it; there is nobody to tell
 
 // handshake reads the PROXY header, then does TLS, then the upgrade.
-func (l *Listener) handshake(nc net.Conn, o *ListenOptions, info *engine.ConnInfo) (*carrier, error) {
+func (l *Listener) handshake(nc net.Conn, o *ListenOptions, info *engine.ConnInfo) (_ *carrier, err error) {
 	if err := nc.SetDeadline(time.Now().Add(o.handshakeTimeout())); err != nil {
 		return nil, fmt.Errorf("%w: %w", errHandshake, err) // closed already, to make room
 	}
 	c := &carrier{wire: &wire{Conn: nc}}
+	defer func() {
+		if err != nil && !c.wire.heard {
+			err = fmt.Errorf("%w: %w", errSilent, err)
+		}
+	}()
 	if o.ProxyProtocol {
 		if err := c.wire.readProxy(o.proxyTimeout(), info); err != nil {
 			return nil, err
@@ -161,7 +166,6 @@ func (l *Listener) handshake(nc net.Conn, o *ListenOptions, info *engine.ConnInf
 		noteCert(info, c.tls.ConnectionState())
 	}
 	if o.Upgrader != nil {
-		var err error
 		c.rest, err = collect(c.conn(), func(got []byte) (used int, err error) {
 			var answer []byte
 			c.codec, used, answer, err = upgrade(o.Upgrader, info, got)
@@ -185,6 +189,7 @@ func (w *wire) readProxy(timeout time.Duration, info *engine.ConnInfo) (err erro
 	}
 	w.in, err = collect(w.Conn, func(got []byte) (int, error) {
 		h, used, err := parseProxy(got)
+		w.heard = len(got) > used
 		if used > 0 {
 			h.tell(info)
 		}

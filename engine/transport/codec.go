@@ -89,6 +89,7 @@ type wire struct {
 	net.Conn               // nil once an event loop has taken over
 	in       []byte        // of the reader: read before Conn is
 	borrowed bool          // of the reader: in is the loop's buffer
+	heard    bool          // of the reader: Conn has given input other than a complete PROXY header
 	tokens   chan struct{} // of the reader: one of these is held, but not while waiting for input
 	starve   func() bool   // of the reader, in a handshake on a loop: waits for input; false: none will come
 
@@ -173,7 +174,9 @@ func (w *wire) Read(p []byte) (int, error) {
 		<-w.tokens
 		defer func() { w.tokens <- struct{}{} }()
 	}
-	return w.Conn.Read(p)
+	n, err := w.Conn.Read(p)
+	w.heard = w.heard || n > 0
+	return n, err
 }
 
 // computing calls f, which reads from the wire and computes in between, and

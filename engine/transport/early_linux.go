@@ -18,6 +18,7 @@ type early struct {
 	o       *ListenOptions
 	info    engine.ConnInfo
 	got     []byte        // input that is not understood yet
+	heard   bool          // there was input other than a complete PROXY header
 	due     time.Time     // when TLS and the upgrade have to be done
 	shaking *list.Element // nil without either
 	tls     *handshake    // nil without TLS
@@ -72,7 +73,7 @@ func (s *sock) proceed() bool {
 // herald reads the PROXY header, and returns what lies behind it.
 func (s *sock) herald(p []byte) []byte {
 	e := s.early
-	e.got = append(e.got, p...)
+	e.got, e.heard = append(e.got, p...), true
 	h, used, err := parseProxy(e.got)
 	if err != nil {
 		s.end(err)
@@ -83,7 +84,7 @@ func (s *sock) herald(p []byte) []byte {
 	}
 	h.tell(&e.info)
 	rest := e.got[used:]
-	e.got = nil
+	e.got, e.heard = nil, false
 	if !s.proceed() {
 		return nil
 	}
@@ -94,7 +95,7 @@ func (s *sock) herald(p []byte) []byte {
 // false while there is none, or when it was not a good one.
 func (s *sock) upgrade(p []byte) (rest []byte, ok bool) {
 	e := s.early
-	e.got = append(e.got, p...)
+	e.got, e.heard = append(e.got, p...), e.heard || len(p) > 0
 	codec, used, answer, err := upgrade(e.o.Upgrader, &e.info, e.got)
 	if used == 0 && err == nil {
 		return nil, false
@@ -128,6 +129,9 @@ func (s *sock) endEarly(err error) {
 		err = fmt.Errorf("%w: %w", errHandshake, err)
 	} else if err != ErrProxyHeader {
 		err = fmt.Errorf("%w: %w", ErrProxyHeader, err)
+	}
+	if !e.heard {
+		err = fmt.Errorf("%w: %w", errSilent, err)
 	}
 	e.ln.refused(e.info.Peer, err)
 }
@@ -183,7 +187,7 @@ func (h *handshake) leave() {
 func (s *sock) shake(p []byte) {
 	e := s.early
 	h := e.tls
-	e.got = append(e.got, p...)
+	e.got, e.heard = append(e.got, p...), e.heard || len(p) > 0
 	if h.waits() {
 		if len(e.got) > shakeMost {
 			s.hold()

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -245,6 +246,14 @@ func (l *Listener) options() *ListenOptions { return l.set.Load() }
 // Options gives the options that hold.
 func (l *Listener) Options() ListenOptions { return *l.set.Load() }
 
+// TLSConfig returns the TLS configuration in use, which must not be modified; nil for a plain listener.
+func (l *Listener) TLSConfig() *tls.Config {
+	if l.tls == nil {
+		return nil
+	}
+	return l.tls.config()
+}
+
 // Configure changes the options for connections to come. It refuses a change
 // of the address, of plain to TLS or back, and what Open refuses; then
 // everything stays as it was. New certificates are read.
@@ -292,6 +301,8 @@ func (l *Listener) Reload() error {
 var (
 	errHandshake = errors.New("handshake failed")
 	errOther     = errors.New("not accepted")
+	// errSilent marks a peer that sent nothing, as the health check of a load balancer does.
+	errSilent = errors.New("no data received")
 )
 
 // refused counts a connection that is not let in, and logs some of them.
@@ -308,7 +319,14 @@ func (l *Listener) refused(peer netip.AddrPort, err error) {
 		kind, n = errHandshake, &l.byTLS
 	}
 	n.Add(1)
+	if errors.Is(err, errSilent) {
+		l.d.log.Debug("connection refused", "listener", l.options().Name, "peer", peer, "err", err)
+		return
+	}
 	if dropped, ok := l.sieves[kind].Pass(time.Now().UnixNano()); ok {
+		if kind == ErrProxyHeader {
+			err = fmt.Errorf("%w (with proxy_protocol on, every connection must begin with one)", err)
+		}
 		l.d.log.Warn("connection refused", "listener", l.options().Name, "peer", peer, "err", err, "dropped", dropped)
 	}
 }

@@ -64,6 +64,8 @@ type Node interface {
 	Effective(ctx context.Context) bool
 	// Reload reads files again, those of all parts when none is named, and says which.
 	Reload(ctx context.Context, what ...string) ([]string, error)
+	// ACLFile describes the ACL file in use.
+	ACLFile() api.AclFile
 	// Refresh puts into effect what a restore has brought.
 	Refresh(ctx context.Context) error
 	// StopListener and RestartListener fail with ErrNoListener for one that there is not.

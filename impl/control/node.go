@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
@@ -47,9 +49,16 @@ func (h *handlers) Reload(ctx context.Context, request api.ReloadRequestObject) 
 	}
 	read, err := h.o.Node.Reload(ctx, what...)
 	if err != nil {
+		if len(read) > 0 {
+			err = fmt.Errorf("%w; reloaded: %s", err, strings.Join(read, ", "))
+		}
 		return api.Reload409JSONResponse{RefusedJSONResponse: refused(err)}, nil
 	}
-	return api.Reload200JSONResponse{Reloaded: read}, nil
+	out := api.Reload200JSONResponse{Reloaded: read}
+	if slices.Contains(read, string(api.Acl)) {
+		out.Acl = new(h.o.Node.ACLFile())
+	}
+	return out, nil
 }
 
 // EffectiveConfigs implements effective_configs.

@@ -12,6 +12,7 @@ package websocket
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -45,13 +46,15 @@ type Options struct {
 	// MaxFrame is the most bytes that a client may put into one frame; 0 means the
 	// largest MQTT packet, 256 MiB. No frame is ever buffered.
 	MaxFrame int64
+	// MaxRequest is the largest HTTP request in bytes, with all of its headers; 0 means 8 KiB.
+	MaxRequest int
 }
 
 const (
-	defaultPath  = "/mqtt"
-	defaultFrame = 5 + 268_435_455
-	maxRequest   = 8 << 10 // bytes of the HTTP request
-	headerEnd    = "\r\n\r\n"
+	defaultPath    = "/mqtt"
+	defaultFrame   = 5 + 268_435_455
+	defaultRequest = 8 << 10
+	headerEnd      = "\r\n\r\n"
 )
 
 // The subprotocols of MQTT: [MQTT-6.0.0-4] answers the one that the client
@@ -64,6 +67,8 @@ const (
 // ErrRequest means that the HTTP request was not one that opens a WebSocket
 // connection for MQTT. The client has been answered.
 var ErrRequest = errors.New("websocket handshake refused")
+
+var errPath = ws.RejectConnectionError(ws.RejectionStatus(http.StatusNotFound), ws.RejectionReason("no such path"))
 
 // An Upgrader opens WebSocket connections. It is a transport.Upgrader.
 type Upgrader struct{ set atomic.Pointer[Options] }
@@ -93,6 +98,12 @@ func (u *Upgrader) Configure(o Options) error {
 	if o.MaxFrame == 0 {
 		o.MaxFrame = defaultFrame
 	}
+	if o.MaxRequest < 0 {
+		return fmt.Errorf("websocket request limit %d: must not be negative", o.MaxRequest)
+	}
+	if o.MaxRequest == 0 {
+		o.MaxRequest = defaultRequest
+	}
 	u.set.Store(&o)
 	return nil
 }
@@ -109,22 +120,21 @@ func (u *Upgrader) Upgrade(p []byte) (c transport.Codec, used int, answer []byte
 // transport.PeerUpgrader.
 func (u *Upgrader) UpgradeConn(info *engine.ConnInfo, p []byte) (c transport.Codec, used int, answer []byte, err error) {
 	o := u.set.Load()
-	request, _, whole := bytes.Cut(p[:min(len(p), maxRequest)], []byte(headerEnd))
+	request, _, whole := bytes.Cut(p[:min(len(p), o.MaxRequest)], []byte(headerEnd))
 	switch used = len(request) + len(headerEnd); {
-	case !whole && len(p) >= maxRequest:
-		// Nobody's browser sends as much; the answer is a courtesy.
+	case !whole && len(p) >= o.MaxRequest:
 		return nil, 0, []byte("HTTP/1.1 431 Request Header Fields Too Large\r\nConnection: close\r\nContent-Length: 0\r\n\r\n"),
-			fmt.Errorf("%w: header larger than %d bytes", ErrRequest, maxRequest)
+			fmt.Errorf("%w: header larger than %d bytes (max_header_size)", ErrRequest, o.MaxRequest)
 	case !whole:
 		return nil, 0, nil, nil
 	}
 	chosen, from := false, forwarded{o: &o.Forwarding}
 	up := ws.Upgrader{
-		ReadBufferSize: maxRequest,
+		ReadBufferSize: defaultRequest,
 		OnRequest: func(uri []byte) error {
 			// A proxy may write the whole address [RFC 9112, 3.2.2].
 			if u, err := url.ParseRequestURI(string(uri)); err != nil || bare(u.Path) != o.Path {
-				return ws.RejectConnectionError(ws.RejectionStatus(http.StatusNotFound), ws.RejectionReason("no such path"))
+				return errPath
 			}
 			return nil
 		},
@@ -155,12 +165,29 @@ func (u *Upgrader) UpgradeConn(info *engine.ConnInfo, p []byte) (c transport.Cod
 		io.Writer
 	}
 	if _, err := up.Upgrade(stream{bytes.NewReader(p[:used]), &out}); err != nil {
-		return nil, 0, out.Bytes(), fmt.Errorf("%w: %w", ErrRequest, err)
+		return nil, 0, out.Bytes(), fmt.Errorf("%w: %w%s", ErrRequest, err, advice(err, request, o))
 	}
 	if o.Messages {
 		return &messageCodec{codec: codec{maxFrame: o.MaxFrame, text: true}}, used, out.Bytes(), nil
 	}
 	return &codec{maxFrame: o.MaxFrame}, used, out.Bytes(), nil
+}
+
+// advice returns what the log adds to the error of a rejected request.
+func advice(err error, request []byte, o *Options) string {
+	switch err {
+	case errPath:
+		_, path, _ := bytes.Cut(request, []byte(" "))
+		if end := bytes.IndexAny(path, " ?\r"); end >= 0 { // the query may carry a token
+			path = path[:end]
+		}
+		return fmt.Sprintf(" (requested %.100q, the listener serves %q)", path, cmp.Or(o.Path, "/"))
+	case ws.ErrHandshakeBadProtocol:
+		return " (WebSocket needs HTTP/1.1; in nginx, set proxy_http_version 1.1)"
+	case ws.ErrHandshakeBadUpgrade, ws.ErrHandshakeBadConnection:
+		return " (a proxy must pass on the Upgrade and Connection headers)"
+	}
+	return ""
 }
 
 var _ transport.PeerUpgrader = (*Upgrader)(nil)

@@ -2,8 +2,6 @@ package emq
 
 import (
 	"cmp"
-	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -14,6 +12,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/certfile"
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 )
 
@@ -147,19 +146,19 @@ func (r *reader) namedFile(key, name string) {
 	}
 	r.Files[key] = b
 	f := whole
-	if block, _ := pem.Decode(b); block != nil {
-		if c, err := x509.ParseCertificate(block.Bytes); err == nil && c.NotAfter.Before(r.now) {
-			f.why, f.todo = "it ended on "+c.NotAfter.Format(time.DateOnly), "get a new certificate"
-		}
+	if certs, err := certfile.ParseCertificates(b); err == nil && certs[0].NotAfter.Before(r.now) {
+		f.why, f.todo = "it ended on "+certs[0].NotAfter.Format(time.DateOnly), "get a new certificate"
 	}
 	r.list(inventory.Certificates, filepath.Base(path), f)
 }
 
 func checkPEM(b []byte) error {
-	switch block, _ := pem.Decode(b); {
-	case block == nil:
+	switch blocks, err := certfile.Blocks(b); {
+	case err != nil:
+		return err
+	case len(blocks) == 0:
 		return errors.New("is not PEM")
-	case strings.Contains(block.Type+block.Headers["Proc-Type"], "ENCRYPTED"):
+	case strings.Contains(blocks[0].Type+blocks[0].Headers["Proc-Type"], "ENCRYPTED"):
 		return errors.New("has a password, which openssl pkey takes off")
 	}
 	return nil

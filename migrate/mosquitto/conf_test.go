@@ -22,6 +22,8 @@ func TestSettings(t *testing.T) {
 		{"certificates", tls + "capath cas;require_certificate true;use_identity_as_username true;tls_version tlsv1.2", `listener.ssl.external=8883
 			listener.ssl.external.fail_if_no_peer_cert=on listener.ssl.external.peer_cert_as_username=cn zone.mosquitto1.allow_anonymous=true
 			mqtt.allow_anonymous=false listener.ssl.external.tls_versions=tlsv1.3,tlsv1.2`, ""},
+		{"large cookies", "websockets_headers_size 16384;listener 1;protocol websockets", "listener.ws.external.max_header_size=16384", ""},
+		{"no WebSocket listener", "websockets_headers_size 16384;listener 1", "", "websockets_headers_size"},
 		{"no authority", tls + "cafile gone;require_certificate true", "listener.ssl.external=off", "is missing"},
 		{"revoked", tls + "crlfile pem", "listener.ssl.external=off", "crlfile"},
 		{"interface", "listener 1;bind_interface lo", "listener.tcp.external=off", "bind_interface"},

@@ -135,6 +135,9 @@ func (r *reader) listener(l *listener, key string) {
 	} else {
 		r.whole(inventory.Settings, l.label(), 1, "as "+key)
 	}
+	if strings.HasPrefix(l.kind(), "ws") {
+		r.headerSize(key)
+	}
 	r.set("mount_point", key+".mountpoint", l.take("mount_point"))
 	if n := l.word("max_connections"); strings.HasPrefix(n, "-") {
 		r.setNear("max_connections", key+".max_connections", "1024000", "there is always a limit")
@@ -143,6 +146,15 @@ func (r *reader) listener(l *listener, key string) {
 	}
 	if l.word("enable_proxy_protocol") != "" {
 		r.set("enable_proxy_protocol", key+".proxy_protocol", "on")
+	}
+}
+
+// headerSize carries over the size of the request that opens a WebSocket connection. It never
+// lowers the default, because the whole request counts here.
+func (r *reader) headerSize(key string) {
+	const option, defaultSize, largest = "websockets_headers_size", 8 << 10, 64 << 10
+	if size := r.limit(option, 0); size > 0 {
+		r.set(option, key+".max_header_size", strconv.Itoa(min(max(size, defaultSize), largest)))
 	}
 }
 

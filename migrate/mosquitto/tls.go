@@ -1,14 +1,14 @@
 package mosquitto
 
 import (
-	"bytes"
-	"encoding/pem"
 	"errors"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/lacewing-mqtt/lacewing/internal/certfile"
+	"github.com/lacewing-mqtt/lacewing/internal/textfile"
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 )
 
@@ -71,14 +71,15 @@ func readPEM(path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	data = bytes.TrimPrefix(data, []byte("\ufeff"))
-	switch block, _ := pem.Decode(data); {
-	case block == nil:
+	switch blocks, err := certfile.Blocks(data); {
+	case err != nil:
+		return nil, err
+	case len(blocks) == 0:
 		return nil, errors.New("not in PEM form")
-	case strings.Contains(block.Type+block.Headers["Proc-Type"], "ENCRYPTED"):
+	case strings.Contains(blocks[0].Type+blocks[0].Headers["Proc-Type"], "ENCRYPTED"):
 		return nil, errors.New("locked with a passphrase")
 	}
-	return append(bytes.TrimSpace(data), '\n'), nil
+	return []byte(strings.TrimSpace(textfile.Decode(data)) + "\n"), nil
 }
 
 // readAuthorities joins the certificates that OpenSSL trusts in a folder: those that are named by their hash.

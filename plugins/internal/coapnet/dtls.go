@@ -17,6 +17,7 @@ import (
 	"github.com/pion/logging"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
@@ -54,6 +55,7 @@ type secureSocket struct {
 	patience time.Duration
 	most     int // sessions; 0: any number
 	serving  sync.WaitGroup
+	failures loglimit.Limiter // warnings about failed handshakes
 
 	mu          sync.Mutex // guards all below; a leaf
 	closed      bool

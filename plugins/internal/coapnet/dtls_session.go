@@ -86,7 +86,11 @@ func (n *session) serve(ctx context.Context) {
 	}
 	if err != nil {
 		n.socket.Drop("handshake")
-		e.log.Debug("DTLS handshake failed", "peer", n.from, "err", err)
+		if suppressed, ok := n.socket.failures.Allow(time.Minute); ok && ctx.Err() == nil {
+			e.log.Warn("DTLS handshake failed", "peer", n.from, "err", err, "suppressed", suppressed)
+		} else {
+			e.log.Debug("DTLS handshake failed", "peer", n.from, "err", err)
+		}
 		return
 	}
 	n.socket.establish(n)

@@ -1,0 +1,41 @@
+package node
+
+import (
+	"log/slog"
+
+	"github.com/lacewing-mqtt/lacewing/raftstore"
+)
+
+// memberLog logs changes of the cluster's membership as this node sees them. They are warnings
+// so that the default log level shows them. A member that is down is an alarm instead.
+type memberLog struct {
+	log   *slog.Logger
+	known map[string]raftstore.Member // by ID; nil before the first update
+}
+
+// update logs how members differ from those of the previous call.
+func (l *memberLog) update(self string, members []raftstore.Member) {
+	next := make(map[string]raftstore.Member, len(members))
+	for _, m := range members {
+		was, known := l.known[m.ID]
+		if m.Name == "" { // its row is replicated separately
+			if known {
+				next[m.ID] = was
+			}
+			continue
+		}
+		next[m.ID] = m
+		switch {
+		case !known && l.known != nil && m.ID != self:
+			l.log.Warn("cluster member added", "peer_node", m.Name, "address", m.Address, "voter", m.Voter)
+		case known && was.Voter != m.Voter:
+			l.log.Warn("cluster member changed its role", "peer_node", m.Name, "voter", m.Voter)
+		}
+	}
+	for _, id := range sortedKeys(l.known) {
+		if _, stays := next[id]; !stays {
+			l.log.Warn("cluster member removed", "peer_node", l.known[id].Name)
+		}
+	}
+	l.known = next
+}

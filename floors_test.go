@@ -54,6 +54,7 @@ var siblings = map[string][]string{
 	"engine/...":           {"engine", "engine/packet", "engine/topic", "engine/internal/..."},
 	"engine/transport/...": {"engine/transport"},
 	"engine/store/...":     {"engine/store"},
+	"internal/certfile":    {"internal/textfile"},
 	"gen/...":              {"openapi"},
 	"conformance/...":      {"conformance/...", "conformance"},
 	"conformance":          {"conformance/..."},

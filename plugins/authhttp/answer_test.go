@@ -84,6 +84,7 @@ const (
 )
 
 func TestResponsesMeanTheSameForAllRequests(t *testing.T) {
+	t.Parallel()
 	s := newScript(t)
 	other := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("a request reached another host") }))
 	defer other.Close()
@@ -207,6 +208,7 @@ func TestLoginResponseAtTheSuperuserURLMakesNoSuperuser(t *testing.T) {
 }
 
 func TestCausesAreLogged(t *testing.T) {
+	t.Parallel()
 	s := newScript(t)
 	for want, handler := range map[string]http.HandlerFunc{
 		"404 Not Found": reply(404, ""), "302 Found": redirect(302, "/sign-in"), "429 Too Many": reply(429, ""), "500 Internal": reply(500, ""),

@@ -230,6 +230,7 @@ func TestTLS(t *testing.T) {
 // TestAway: the plugin starts without the service, refuses as long as it is away, and lets nobody
 // in.
 func TestAway(t *testing.T) {
+	t.Parallel()
 	address := testkit.Address(t)
 	b := plugintest.Start(t, Descriptor(), "auth.http.auth_req=http://"+address+"/auth?key=hidden", "auth.http.super_req=http://"+address, "auth.http.acl_req=http://"+address)
 	if _, code := b.Login(plugintest.User("c", "ann", "secret")); code != packet.ServerUnavailable {

@@ -70,6 +70,7 @@ func TestSampleURLIsSkippedUntilItAnswers(t *testing.T) {
 }
 
 func TestIdle(t *testing.T) {
+	t.Parallel()
 	plugintest.Start(t, Descriptor(), "auth.http.pool_size=2").Misses("auth.http.auth_req")
 }
 

@@ -42,6 +42,7 @@ func (d *directory) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func TestSuite(t *testing.T) {
+	t.Parallel()
 	var d *directory
 	fault := func(c authtest.Case, name, path string, h http.HandlerFunc) authtest.Fault {
 		return authtest.Fault{Case: c, Name: name, Apply: func(*testing.T) { d.broken.Store(&route{path, h}) }}

@@ -107,6 +107,7 @@ func by(t *testing.T, id string, key *ecdsa.PrivateKey) string {
 
 // TestKeySet has an issuer that is away at first, changes its keys, and hangs.
 func TestKeySet(t *testing.T) {
+	t.Parallel()
 	i := newIssuer(t)
 	b := start(t, "auth.jwt.secret=secret", "auth.jwt.jwks="+i.URL, "auth.jwt.jwks.refresh_interval=1h")
 	login := func(what, token string, want packet.ReasonCode) {
@@ -159,6 +160,7 @@ func TestKeySet(t *testing.T) {
 
 // TestKeySetTLS: keys come from whose certificate is good, and from nobody else.
 func TestKeySetTLS(t *testing.T) {
+	t.Parallel()
 	key, row := newKey(t, "1")
 	text, err := json.Marshal(map[string]any{"keys": []jwk{row}})
 	if err != nil {
@@ -211,6 +213,7 @@ func TestReadSet(t *testing.T) {
 }
 
 func TestEmptyKeySetWithdrawsAllKeys(t *testing.T) {
+	t.Parallel()
 	i := newIssuer(t)
 	key, row := newKey(t, "1")
 	other, _ := newKey(t, "2")
@@ -256,6 +259,7 @@ func TestKeySetRedirectKeepsSecrets(t *testing.T) {
 }
 
 func TestBothNamesOfEd25519(t *testing.T) {
+	t.Parallel()
 	public, private, err := ed25519.GenerateKey(nil)
 	testkit.Must(t, err)
 	names := []string{"EdDSA", "Ed25519"}

@@ -14,6 +14,7 @@ import (
 )
 
 func TestSuite(t *testing.T) {
+	t.Parallel()
 	key, row := newKey(t, "1")
 	wrongKey, _ := newKey(t, "1")
 	var i *issuer

@@ -61,7 +61,7 @@ func TestCredentials(t *testing.T) {
 		c.call(request{op: "create_user", body: map[string]any{"username": "colon", "password": "a:b::", "tags": ""}}).done()
 		c.as("colon", "a:b::").call(request{op: "list_users"}).rows()
 	})
-	t.Run("forwarded headers say nothing", func(t *testing.T) {
+	t.Run("the default password does not work through a proxy", func(t *testing.T) {
 		req, err := http.NewRequest("GET", w.v2.base+"/api/v2/users", nil)
 		if err != nil {
 			t.Fatal(err)
@@ -74,8 +74,8 @@ func TestCredentials(t *testing.T) {
 			t.Fatal(err)
 		}
 		resp.Body.Close()
-		if resp.StatusCode != 200 {
-			t.Errorf("got %d, want 200: the connection comes from loopback", resp.StatusCode)
+		if resp.StatusCode != 401 {
+			t.Errorf("got %d, want 401: a forwarded request is not local", resp.StatusCode)
 		}
 	})
 }

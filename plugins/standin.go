@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
@@ -41,6 +43,16 @@ func (s *standIn) AskTopic(ctx context.Context, _ *engine.ClientInfo, _ engine.A
 // OnFailure implements engine.TopicSource.
 func (*standIn) OnFailure() engine.Verdict { return engine.Deny }
 
+// hasRules reports whether a plugin is a source of access rules. If it does not run, that is
+// unknown, and any plugin that can be one counts: clients that log in by certificate or at
+// another plugin must not escape its rules.
+func (s *Set) hasRules(e *entry) bool {
+	if e.running() == nil {
+		return slices.ContainsFunc(e.Keys, func(k config.Key) bool { return strings.HasSuffix(k.Name, ".acl_fail_open") })
+	}
+	return slices.ContainsFunc(s.opt.Engine.AccessWaits(), func(w engine.AuthWait) bool { return w.Name == e.Name })
+}
+
 // hold keeps the place of a plugin that decides about clients, until found.
 func (s *Set) hold(e *entry) {
 	if s.opt.Engine == nil || e.standIn != nil || !Protects(e.Name) {
@@ -48,7 +60,7 @@ func (s *Set) hold(e *entry) {
 	}
 	in := &standIn{lost: make(chan struct{})}
 	in.remove = append(in.remove, s.opt.Engine.AddAuthenticator(e.Name, 0, in))
-	if slices.ContainsFunc(s.opt.Engine.AccessWaits(), func(w engine.AuthWait) bool { return w.Name == e.Name }) {
+	if s.hasRules(e) {
 		in.remove = append(in.remove, s.opt.Engine.AddTopicSource(e.Name, 0, in))
 	}
 	e.standIn = in

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"testing"
 	"testing/synctest"
+	"time"
 
+	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/inproc"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
@@ -126,7 +128,27 @@ func TestStandInForRules(t *testing.T) {
 		meanwhile, fail = func() {}, errors.New("broken")
 		wantError(t, s.Reload(ctx, "auth_mysql"), fail)
 		publish()
-		denied("it did not come back")
+		time.Sleep(engine.DefaultAuthLimits().Timeout + time.Second) // in the bubble
+		s.opt.Engine.Advance(time.Now())
+		synctest.Wait()
+		if ack, ok := c.Next().(*packet.Ack); !ok || ack.Code != packet.QuotaExceeded {
+			t.Errorf("it did not come back: got %+v, want the code for unknown authorization", ack)
+		}
 		wantError(t, s.Close(ctx), nil)
 	})
+}
+
+// A client that logs in by certificate meets no authenticator, so the stand-in has to hold
+// the place of the rules of a plugin that has never run.
+func TestStandInForRulesOfPluginThatNeverRan(t *testing.T) {
+	broken := errors.New("broken")
+	s, states, _ := newBroker(t, nil, Descriptor{
+		Name: "auth_mysql", Keys: []config.Key{{Name: "auth.mysql.acl_fail_open"}},
+		New: func() Plugin { return &ruler{guard: guard{name: "auth_mysql", start: func() error { return broken }}} },
+	})
+	states.active["auth_mysql"] = true
+	wantError(t, s.Sync(t.Context()), broken)
+	if allowed, steps := s.opt.Engine.ExplainAccess(t.Context(), &engine.ClientInfo{ClientID: "c"}, engine.ActionPublish, "a"); allowed {
+		t.Errorf("allowed by %+v", steps)
+	}
 }

@@ -161,12 +161,13 @@ func (w *ruleWriter) end(who string) { w.list(who, "pubsub", []entry{{filter: "#
 func (w *ruleWriter) list(who, action string, list []entry) {
 	var topics []string
 	for i, e := range list {
+		filter := quote(strings.ReplaceAll(e.filter, "${", "${$}{")) // literal text in mosquitto, a placeholder in acl.conf
 		if e.literal {
 			topics = append(topics, "{eq, "+quote(e.filter)+"}")
 		} else if e.overlap {
-			topics = append(topics, "{overlap, "+quote(e.filter)+"}")
+			topics = append(topics, "{overlap, "+filter+"}")
 		} else {
-			topics = append(topics, quote(e.filter))
+			topics = append(topics, filter)
 		}
 		if i+1 < len(list) && list[i+1].allow == e.allow {
 			continue

@@ -117,7 +117,7 @@ func (n *Node) authFigures() (out []impl.Figure) {
 			impl.Figure{Name: "lacewing_access_asked", Help: "Clients whose rights a source of access rules is asked about.", Labels: labels, Value: float64(w.Asked)},
 			impl.Figure{Name: "lacewing_access_queued", Help: "Clients that wait for their turn at a source of access rules.", Labels: labels, Value: float64(w.Queued)})
 	}
-	return out
+	return append(out, n.accessFigures()...)
 }
 
 // pluginFigures say in /metrics whether plugins have what they need.

@@ -305,7 +305,7 @@ func zoneKeys() []hotKey {
 			}
 			return got[0].Payload
 		}},
-		{key: "zone.$.session_user_mismatch", value: "reject", shown: "reject", reset: "recheck", bad: "maybe", was: "code 0", now: "code 5", observe: func(w *world) string {
+		{key: "zone.$.session_user_mismatch", value: "reject", shown: "reject", reset: "recheck", bad: "maybe", was: "code 0", now: "code 5", alone: true, observe: func(w *world) string {
 			id := unique("client")
 			w.connect(hello{id: id, user: "ann", pass: "x", persist: true}).bye()
 			return code(w.refused(hello{id: id, user: "bob", pass: "x"}))

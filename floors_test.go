@@ -150,8 +150,8 @@ func TestBubblesGoThroughTestkit(t *testing.T) {
 		}
 		return err
 	})
-	if want := []string{"internal/testbubble/testbubble.go", "internal/testkit/bubble.go"}; err != nil || !slices.Equal(callers, want) {
-		t.Errorf("synctest.Test is called in %q (%v), want %q alone: call testbubble.Run", callers, err, want)
+	if want := []string{"internal/testkit/bubble.go"}; err != nil || !slices.Equal(callers, want) {
+		t.Errorf("synctest.Test is called in %q (%v), want %q alone: call testkit.Bubble", callers, err, want)
 	}
 }
 

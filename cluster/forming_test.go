@@ -222,13 +222,14 @@ func TestForceLeaveAndRecover(t *testing.T) {
 	f.start(f.boxes...)
 	f.agree(3, f.boxes...)
 	a, b, c := f.boxes[0], f.boxes[1], f.boxes[2]
-	begin := time.Now()
-	f.addUser(a, "kept")
-	// Alone, it will know its users by what its disk says is committed, which follows once a second.
-	testkit.Within(f.t, 20*time.Second, "its disk knows the users", func() bool {
-		mark, err := os.Stat(filepath.Join(c.dir, "raft", "committed"))
-		return err == nil && mark.ModTime().After(begin)
-	})
+	// Without a leader, a node knows its users and its peers' addresses only up to the commit mark on its disk, which
+	// follows the log once a second. One new mark may have been read before this point, so wait for two.
+	for _, user := range []string{"kept", "also_kept"} {
+		mark := func() string { text, _ := os.ReadFile(filepath.Join(c.dir, "raft", "committed")); return string(text) }
+		before := mark()
+		f.addUser(a, user)
+		testkit.Eventually(t, "the commit mark advances", func() bool { return mark() != before })
+	}
 	if r, err := a.call("DELETE", "/api/node/cluster/members/"+c.name, nil); err != nil || r.status != 409 {
 		t.Errorf("force-leave of a node that runs: %v %d %s", err, r.status, r.body)
 	}
@@ -254,16 +255,12 @@ func TestForceLeaveAndRecover(t *testing.T) {
 	f.addUser(a, "after")
 	// The node that was taken out is told so when it comes back, and can join anew.
 	f.start(c)
-	last := ""
-	defer func() {
-		if t.Failed() {
-			t.Logf("%s: %s", c.name, last)
-		}
-	}()
-	testkit.Within(f.t, 30*time.Second, "it knows that it is out", func() bool {
+	testkit.Retry(t, func() error {
 		s, err := c.status()
-		last = fmt.Sprintf("%+v %v", s, err)
-		return err == nil && s.State == "removed"
+		if err == nil && s.State != api.Removed {
+			return fmt.Errorf("%s does not know that it was removed: %+v", c.name, s)
+		}
+		return err
 	})
 	f.must(c, "POST", "/api/node/cluster/join", map[string]any{"node": a.settings["cluster.listen"]})
 	f.agree(2, a, c)

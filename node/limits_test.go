@@ -40,7 +40,7 @@ func TestMemoryLimit(t *testing.T) {
 func TestProcessorLoad(t *testing.T) {
 	processor := machineGauges(readLimits(), nil, nil).processor
 	if busy, _ := processorTimes(); busy == 0 {
-		t.Skip("the load of the processors is unknown here")
+		t.Fatal("the load of the processors is unknown here")
 	}
 	processor()
 	for deadline := time.Now().Add(20 * time.Second); ; {

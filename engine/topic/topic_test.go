@@ -152,7 +152,14 @@ func naiveMatch(filter, name string) bool {
 	if strings.HasPrefix(name, "$") && (filter[0] == '+' || filter[0] == '#') {
 		return false
 	}
-	f, n := strings.Split(filter, "/"), strings.Split(name, "/")
+	// The model tests call this millions of times, so the levels stay on the stack.
+	f, n := make([]string, 0, 16), make([]string, 0, 16)
+	for level := range strings.SplitSeq(filter, "/") {
+		f = append(f, level)
+	}
+	for level := range strings.SplitSeq(name, "/") {
+		n = append(n, level)
+	}
 	for i := range f {
 		if f[i] == "#" {
 			return true

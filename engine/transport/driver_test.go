@@ -76,10 +76,8 @@ func TestDrivers(t *testing.T) {
 	t.Run("unix", func(t *testing.T) {
 		transporttest.Run(t, func(t *testing.T) transporttest.Carrier {
 			d := newDriver(t, transport.Options{Loops: 1})
-			c := carrier(d, open(t, d, transport.ListenOptions{Address: "unix:" + t.TempDir() + "/s"}), t)
-			c.Reset = nil
-			return c
-		})
+			return carrier(d, open(t, d, transport.ListenOptions{Address: "unix:" + t.TempDir() + "/s"}), t)
+		}, transporttest.CaseReset)
 	})
 	keys := newKeys(t)
 	for _, v := range []struct {

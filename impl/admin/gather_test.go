@@ -264,7 +264,7 @@ func TestConfigOfNodes(t *testing.T) {
 
 // A node that applies a change is not reported as left out, even if it was too slow to list its plugins.
 func TestChangeIsNotPartialForASlowList(t *testing.T) {
-	c := newCluster(t, "a@x", "b@x")
+	c := newCluster(t, "b@x", "c@x")
 	b := c.fail("b@x", &faulty{})
 	b.Node = slowToList{b.Node}
 	ctx, absent := WithAbsent(t.Context())

@@ -6,6 +6,7 @@ package transporttest
 import (
 	"net"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -22,7 +23,7 @@ type Carrier struct {
 	// Dial connects. What is written to the net.Conn arrives at the core, and
 	// the other way round.
 	Dial func() (net.Conn, error)
-	// Reset ends a connection with a TCP reset; nil if the carrier has none.
+	// Reset ends a connection with a TCP reset; a carrier without one leaves out [CaseReset].
 	Reset func(net.Conn)
 	// Close closes the driver and waits for it.
 	Close func()
@@ -31,8 +32,11 @@ type Carrier struct {
 // patience bounds every wait of the suite.
 const patience = 20 * time.Second
 
-// Run runs the suite. open is called anew for each test.
-func Run(t *testing.T, open func(t *testing.T) Carrier) {
+// CaseReset names the case that needs [Carrier.Reset].
+const CaseReset = "reset by the peer"
+
+// Run runs the suite, except the named cases that do not apply to the carrier. open is called anew for each case.
+func Run(t *testing.T, open func(t *testing.T) Carrier, except ...string) {
 	for _, c := range []struct {
 		name string
 		run  func(t *testing.T, w *world)
@@ -48,12 +52,15 @@ func Run(t *testing.T, open func(t *testing.T) Carrier) {
 		{"stop then close", stopThenClose},
 		{"orderly end of the peer", peerEnds},
 		{"last words and end of the peer together", peerEndsSpeaking},
-		{"reset by the peer", peerResets},
+		{CaseReset, peerResets},
 		{"refused by the core", refusedByCore},
 		{"closing the listener leaves connections", listenerCloses},
 		{"closing the driver ends connections", driverCloses},
 		{"a thousand connections", thousand},
 	} {
+		if slices.Contains(except, c.name) {
+			continue
+		}
 		t.Run(c.name, func(t *testing.T) {
 			before := runtime.NumGoroutine()
 			w := &world{T: t, Carrier: open(t)}

@@ -1,12 +1,8 @@
 package plugintest
 
 import (
-	"errors"
-	"fmt"
-	"net"
 	"os/exec"
 	"testing"
-	"time"
 
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
@@ -52,27 +48,4 @@ func (p *Process) Pause() {
 func (p *Process) Resume() {
 	p.t.Helper()
 	testkit.Must(p.t, p.current.Resume())
-}
-
-// Dialed is a ready for Run: somebody listens there.
-func Dialed(network, address string) func() error {
-	return func() error {
-		c, err := net.DialTimeout(network, address, time.Second)
-		if err != nil {
-			return fmt.Errorf("dial: %w", err)
-		}
-		return c.Close()
-	}
-}
-
-// Eventually waits until ask says nil.
-func Eventually(t testing.TB, ask func() error) {
-	t.Helper()
-	err := errors.New("not asked")
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
-		if err = ask(); err == nil {
-			return
-		}
-	}
-	t.Fatal(err)
 }

@@ -1,5 +1,0 @@
-//go:build !race
-
-package testbubble
-
-const raceEnabled = false

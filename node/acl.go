@@ -21,6 +21,8 @@ const defaultACLFile = "etc/acl.conf"
 // builtInRules is what the default rules are called in messages.
 const builtInRules = "built-in rules"
 
+var errNoACLFile = errors.New("there is no ACL file to reload")
+
 // ruleSet is one version of the ACL file.
 type ruleSet struct {
 	*acl.Rules
@@ -86,7 +88,7 @@ func (a *aclFile) reload(name string) error {
 	case err != nil:
 		return err
 	case next.file == "" && current.file == "":
-		return fmt.Errorf("there is no ACL file to reload, so the built-in rules stay in use; create %s or set %s", absolute(name), aclKey)
+		return fmt.Errorf("%w, so the built-in rules stay in use; create %s or set %s", errNoACLFile, absolute(name), aclKey)
 	case next.file == "":
 		return fmt.Errorf("ACL file %s no longer exists; the previous rules stay in use", current.file)
 	case next.Len() == 0 && current.Len() > 0:

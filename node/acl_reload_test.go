@@ -40,7 +40,12 @@ func TestACLReloadNeverOpensEverything(t *testing.T) {
 			}
 		}
 	}
-	rejected("there is no ACL file")
+	if body := fmt.Sprint(expect(t, n, 409, "POST", "/api/node/reload?what=acl", nil)); !strings.Contains(body, "there is no ACL file") || !strings.Contains(body, file) {
+		t.Errorf("without a file: got %s, want the cause and the path", body)
+	}
+	if got, want := fmt.Sprint(expect(t, n, 200, "POST", "/api/node/reload", nil)), "map[reloaded:[certificates]]"; got != want {
+		t.Errorf("a general reload without a file: got %s, want %s", got, want)
+	}
 
 	testkit.Must(t, os.Mkdir("etc", 0o700))
 	writeFile(t, file, twoRules)
@@ -63,10 +68,7 @@ func TestACLReloadNeverOpensEverything(t *testing.T) {
 // superviseLogged runs a node as the command does, and returns its log and the channel that SIGHUP writes to.
 func superviseLogged(t *testing.T, configFile string) (*lines, chan<- struct{}) {
 	t.Helper()
-	var set []string
-	for key, value := range testkit.NodeSettings(map[string]string{"node.data_dir": t.TempDir()}) {
-		set = append(set, key+"="+value)
-	}
+	set := testkit.Pairs(testkit.NodeSettings(map[string]string{"node.data_dir": t.TempDir()}))
 	cfg, err := config.Load(node.Table(), config.LoadOptions{File: configFile, Set: set})
 	testkit.Must(t, err)
 	log, hangup, done := &lines{}, make(chan struct{}), make(chan error)
@@ -89,7 +91,7 @@ func TestStartLogNamesTheFiles(t *testing.T) {
 			t.Errorf("a default start warns:\n%s", log)
 		}
 		hangup <- struct{}{}
-		wantLines(t, log, "msg=reloaded what=certificates", "there is no ACL file to reload")
+		wantLines(t, log, "msg=reloaded what=certificates")
 	})
 	writeFile(t, "lacewing.conf", "")
 	writeFile(t, "acl.conf", twoRules)

@@ -163,9 +163,11 @@ func (n *Node) reloadConfig(ctx context.Context, refresh plugins.Refresh) error 
 	return nil
 }
 
-// Reload reads again what is named: "acl", "certificates", "configuration"; without
-// names the first two. It returns what was read; the rest stays as it was and is in
-// the error.
+// Reload reloads the named parts: "acl", "certificates" and "configuration", or without names the first two. It returns
+// the parts that it reloaded. The others are unchanged, and the error says why.
+//
+// On a node that has no ACL file, asking for "acl" alone is an error. Beside other parts it is only left out of the
+// result, so that a certificate renewal hook succeeds on such a node.
 func (n *Node) Reload(ctx context.Context, what ...string) ([]string, error) {
 	if len(what) == 0 {
 		what = []string{"acl", "certificates"}
@@ -176,7 +178,9 @@ func (n *Node) Reload(ctx context.Context, what ...string) ([]string, error) {
 		var err error
 		switch w {
 		case "acl":
-			err = n.ReloadACL(ctx)
+			if err = n.ReloadACL(ctx); errors.Is(err, errNoACLFile) && len(what) > 1 {
+				continue
+			}
 		case "certificates":
 			err = n.ReloadCertificates()
 		case "configuration":

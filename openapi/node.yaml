@@ -102,7 +102,8 @@ paths:
         Reloads the named files on this node: the ACL file, the certificates of the listeners, or the configuration file. Without
         names it reloads the ACL file and the certificates, as SIGHUP does. A file that is invalid or would need a restart is
         rejected, and so is an ACL file that is missing or has lost all of its rules. The previous version of a rejected file
-        stays in use, and the other files are still reloaded.
+        stays in use, and the other files are still reloaded. A node that never had an ACL file rejects `acl` alone, and leaves it
+        out of the answer when other files are named too.
       parameters:
         - name: what
           in: query

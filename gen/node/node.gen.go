@@ -2575,7 +2575,7 @@ type ClientInterface interface {
 
 	// Reload Reload files
 	//
-	// Reloads the named files on this node: the ACL file, the certificates of the listeners, or the configuration file. Without names it reloads the ACL file and the certificates, as SIGHUP does. A file that is invalid or would need a restart is rejected, and so is an ACL file that is missing or has lost all of its rules. The previous version of a rejected file stays in use, and the other files are still reloaded.
+	// Reloads the named files on this node: the ACL file, the certificates of the listeners, or the configuration file. Without names it reloads the ACL file and the certificates, as SIGHUP does. A file that is invalid or would need a restart is rejected, and so is an ACL file that is missing or has lost all of its rules. The previous version of a rejected file stays in use, and the other files are still reloaded. A node that never had an ACL file rejects `acl` alone, and leaves it out of the answer when other files are named too.
 	//
 	// Corresponds with POST /reload (the `Reload` operationId).
 	Reload(ctx context.Context, params *ReloadParams, reqEditors ...RequestEditorFn) (*http.Response, error)
@@ -4103,7 +4103,7 @@ func (c *APIClient) ReloadPlugin(ctx context.Context, name string, reqEditors ..
 
 // Reload Reload files
 //
-// Reloads the named files on this node: the ACL file, the certificates of the listeners, or the configuration file. Without names it reloads the ACL file and the certificates, as SIGHUP does. A file that is invalid or would need a restart is rejected, and so is an ACL file that is missing or has lost all of its rules. The previous version of a rejected file stays in use, and the other files are still reloaded.
+// Reloads the named files on this node: the ACL file, the certificates of the listeners, or the configuration file. Without names it reloads the ACL file and the certificates, as SIGHUP does. A file that is invalid or would need a restart is rejected, and so is an ACL file that is missing or has lost all of its rules. The previous version of a rejected file stays in use, and the other files are still reloaded. A node that never had an ACL file rejects `acl` alone, and leaves it out of the answer when other files are named too.
 //
 // Corresponds with POST /reload (the `Reload` operationId).
 func (c *APIClient) Reload(ctx context.Context, params *ReloadParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -7906,7 +7906,7 @@ type ClientWithResponsesInterface interface {
 
 	// ReloadWithResponse Reload files
 	//
-	// Reloads the named files on this node: the ACL file, the certificates of the listeners, or the configuration file. Without names it reloads the ACL file and the certificates, as SIGHUP does. A file that is invalid or would need a restart is rejected, and so is an ACL file that is missing or has lost all of its rules. The previous version of a rejected file stays in use, and the other files are still reloaded.
+	// Reloads the named files on this node: the ACL file, the certificates of the listeners, or the configuration file. Without names it reloads the ACL file and the certificates, as SIGHUP does. A file that is invalid or would need a restart is rejected, and so is an ACL file that is missing or has lost all of its rules. The previous version of a rejected file stays in use, and the other files are still reloaded. A node that never had an ACL file rejects `acl` alone, and leaves it out of the answer when other files are named too.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -12643,7 +12643,7 @@ func (c *ClientWithResponses) ReloadPluginWithResponse(ctx context.Context, name
 
 // ReloadWithResponse Reload files
 //
-// Reloads the named files on this node: the ACL file, the certificates of the listeners, or the configuration file. Without names it reloads the ACL file and the certificates, as SIGHUP does. A file that is invalid or would need a restart is rejected, and so is an ACL file that is missing or has lost all of its rules. The previous version of a rejected file stays in use, and the other files are still reloaded.
+// Reloads the named files on this node: the ACL file, the certificates of the listeners, or the configuration file. Without names it reloads the ACL file and the certificates, as SIGHUP does. A file that is invalid or would need a restart is rejected, and so is an ACL file that is missing or has lost all of its rules. The previous version of a rejected file stays in use, and the other files are still reloaded. A node that never had an ACL file rejects `acl` alone, and leaves it out of the answer when other files are named too.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -22436,36 +22436,36 @@ var swaggerSpec = []string{
 	"YqKI+skh9TzyvA4Pqlb4roKP0gI9zgDAyXCQ4cHN1ry8iDJ2kQJiys2rpEtWYZ9fnEXsFIRTdGa9fO2a",
 	"/oHKz5RVH0uYTOpDy75I0WV7byaD2bePyC8OtaG1ooq24BfxE3x760BbsotXP/708zlIFUufM5yz4Wd8",
 	"3dCaQ8c8zA3FWdChCSyQ7L+gcaybrScxN7Bb138KyuTE3H4qjB2hde0bqEH7Y+zX3ih2w2WrY+cfDevg",
-	"V7EjPA6GDtOJnUMI4Y0zHXhdO3Dkb9XYJpH4HfsVdtvUkMmM9yPVg9Gy1kmRUpCYaJeWpih0y4rRAfPh",
-	"e1MUip0ho4dU0N87wGXVshXVwO8e5fri7hDbO+ZQWHKVQ8kALt9Sp+YLYzsRHLGL/blbgw2yu/j41sUR",
-	"0r+Bvd21j1imG2ZLxf4sPWy+zA3m9eN8/CBXZFGPOHo4TpLdPX1YMUO5YNWOQVtzZpBx+ue72W0r7JJn",
-	"NV0XdY4i4c/J1f+76lRz92d8dspquSJX/3Hx/108uUrNKGJUvPfb28GMzvCjkWWY4j7413sV5fc4sAh8",
-	"tUmu8pNckSUVfhTwiqnHmY7iuvNt0UBEXgFhv30s8rFtaOLirso2RW2q6OhWR6o5Iud0jXIcmsZIA5Ev",
-	"kVbTx5LPexiXLUlDNU5fzFGQRG9RTDEVm9G2NpPT48JSD19aOXYcaIcLw+Yw/qpIruqg4NvZpBYF91h6",
-	"zZNjuyq9xVVPjo+P412cJHbxsJIRwT3SZXUPFstIUrSczvuxn/yBzojLHYX40XiIqExT9pzW6MLGOkMp",
-	"nMo1c+wyKglGe6PvF7GP/t6yNuHZ/E7JJpvckTBQwoE+hZUSlSbODxwruVc5fw/534sq6XYImQ8O5zhm",
-	"Kud2eAu2oNOnC9I2hi/RJKBVpZjW/WK7wlkfS46ajlXYoQtfEUZrB9NkG6nWWHr48VrRKruK8w69gFiP",
-	"J30acNouDBpmvtrmmrFGk6pVdFqzaGQssn24IrrobroF9eY02VOI52o6Y1ivFTKLwV3EdRF8Om5eNEqY",
-	"iuvrfs01mntvIq3OShgYLJuc4qE+AUrjZTI4DXHO+0Dr3hHACN1G0ZINprX97eLdWyKn1mrt2oU3tLxm",
-	"pnC9w0UY1l1zy1TD6AUcxqFwfMk2a0ZfANxh7sQ4eAE8t8bWi1ZNnEqzcAWdEpXSrF5BzvyqOEcW/FhG",
-	"SqJruarXYMAz7U6gnwMhgq6GJStX8PcqzLoX7NbAsbbJ6QPAboem8iESPr0++inFIZYL+f7lxd2Uad+R",
-	"eY8PQ+2AtHaf6xyZm9QAGS06rfJ83VN5vvn6y50qT7HNdliUw86UY0GohwEe0eUC1Awz9Cxbr7wrGQKZ",
-	"bjgUznYvqbDXpXFsImN7sN6BlvTWi+Mvj7/9urhX0+P2C1Htx2WA+qpzOH5edwPgYNP/+AV7Z+HuImU/",
-	"gmnySzA83SbjuBPOiNtsIb6hKwCy9ZBG+L2oonFhFZIHDkSIk7H9VE4cAsW287TT86A+4Pp/gvsPpH8v",
-	"HOCvYS/fXU0FX7ojE/CLbbrlIhos8h0J3Be6/kHoQaedC9u5dFuBOqqsK8tjM6PwreUUqO3hw9vvWyG4",
-	"mKN4GzmiCk98v5GtkXiwvABma/ooV0O1XkmFwY02M0LcKsJoD6i5NAbqHU89Loj/RAhtQfrmTKZYATPn",
-	"fsExtt99BKfuP/j9lq3CKQ7xr8aA0+wzmaZ0wVwo1W8eZ5LSaomRGZV3x94s831g+t1ffpT2umP/7S+P",
-	"vyUrPwm+i7iWaKV3sdRtavvH8iEtl3+8eSCD5TD0gIrOllKtCzKXSraGCzdkFOyecsGqts7NGLxZPpmX",
-	"A1NFZV2z0mgyp2pK59aUWEV94lphd+SWx2lvLrlRr7Vhy8OQ6RafPKjYhSWGe7TNFGOPE/5y2/PQz6Kw",
-	"URJkgGPy+UR74p4M7mqUZvbXkF1ErsqmvQodq3GaLeQw8xsmXHK+LrpALDYrwvCMXDJhxqMc9FjXTd+t",
-	"L1XYINdkyqBm124kRR7n+OT9yBUfsC2bdlJMFow2k2JC61pCW8pwrybFZFpLaAO9bA3UZJuFtaJLxahh",
-	"iWBuxm7EXFBs9LJ59jsZkiexHfn13kbkcUhTnUnlRq9fzSUxUtaksRvDKZS6ICcWcU/xeXabNRErNm3n",
-	"+diC3+rTHXGG3x53MlhAyWPNk6Z+C4nL389u+2MCMvlnK5JP//mbhZxm6iZveYUZuoBteLZCy87npp2S",
-	"iurFVFJVkf88+eb4m2f/FSWpGCVroqU1UC0RtKqenE6e0IZjCzi7AbfjP9KQhZnY3tm8pOXCeZIcBWFT",
-	"ti1S/QetW+b6NPhpEnzORez7xJQFN9UYmkZUXF9H3+5nEGwvchF7CXEV70zpPhL07EQ0bDOUE70WQjmJ",
-	"ZTfSEqgmFPt3Re8HLSvlC7L3tvZjDpd8rqhhV2Rqadz1WfQ8F4bHqui7bgJ56qvSOQCjHsExMF3X4Mx+",
-	"fMQheDHgaWs2OBep3c4RuUAClL1ViN0S5swXLjgfT00C+7FR8oaJkEO7xumJSKTymvdBh4mcH3/7+P8H",
-	"AAD//w==",
+	"V7EjPA6GDtOJnUMI4Y0zHXhdO3Cwqj/BDCeOgDEW7RZX0eSKlvUV6uOFH5eB1S9xSZQz2rBr98baiHsj",
+	"Ze4yj+1Nidu3X2G3TQ0J1HgtU60fLUefFCm9jIl2aUmZQpOumApgLH1veEOxM1L1kHbBe4evrDa4ohrY",
+	"7KNwDdwdInrH+At7S+RQDoJL89SpscbYxQQn+2Jb8NZgX+4uLL91X4X0b2BLee0Dpek+3VKxP0vrnC9z",
+	"84D9FCE/PxZv3iNOPI5zc3cPPVbMUC5YtWO+15wZ5Nf++W5k3Aqb81kF2wW7owD8c3L1/646i8D9GZ+d",
+	"slquyNV/XPx/F0+uUqORGBXv/fZ2MKMz/GhkkKa4D/71XjWIe5yTBC7iJFf5Sa7Ikgo/gXjF1OMMZXFN",
+	"AbdoICKvgLDfPhb5kDr0jnFXZZuiNi0D9OYj1RyRc7pG9QGkmDQQcBNp62As+byHKd2SNFTj0MccBUl0",
+	"UsUUU7EZbWszOT0uLPXwpZVjx4F2uDBsDlO3iuSqDgq+i05qUfDKpdc8Obar0ltc9eT4+DjexUliFw8r",
+	"GRHcIz1l92AojSRFy+m8+/zJH+gDudxR/x9NpYiqQ2XPV46ecyxvDKrYzLHLqBIZzZy+O8Y++nvL2oRD",
+	"9Tslm2xOScIuCgf6FMZRVBE5P3Ca5V5dBHrI/15USW9HSLhwOMfpVjlvx1swQZ0aX5C2MXyJlgitKsW0",
+	"7tf4Fc7oWXLUdKydAM3/ijDRO1hE20i1NtrDT/WKVtlVE3joBcQyQOmzj9PmaNAw80U+14w1mlStotOa",
+	"RZNqke3DFdFFd9MtqDeH2J5CGFnTGcMysZDQDF4qrovgSnJjqlHCVFxf90u90cp8E2l1VsLAPNvk8BD1",
+	"CVAaL5PBaQiv3gda9w48Rug2ipZsMJvubxfv3hI5tWZs16W8oeU1M4VrWS7CjPCaW6YaJj7gDBCFU1O2",
+	"WTO6IOAOcyfGwfnguTV2fLRq4lSahasjlaiUZvUKcuZXxfG14D4zUhJdy1W9Br8B0+4E+jkQIuhqWClz",
+	"BX+vwoh9wW4NHGubnD4A7HZoKh8i4dNr359SHGK5kG+bXtxNmfaNoPf4MJQsSGv3uYaVuQERkEij0yrP",
+	"1z2V55uvv9yp8hTbbIdFqfNMORaEehjgET09QM0wus+y9cp7sCF+6mZS4Uj5kgp7XRrHJjK2B+sdaElv",
+	"vTj+8vjbr4t7NT1uvxDVflwGqK86h+PndTcADs4aiF+wdxbuLlL2I5gmvwTD020yDnfhaLrNzuUbugIg",
+	"Ww9phN+LKppSViF54ByGOAfcDwPF2VNsOz08PYbqA67/J7j/QPr3wgH+Gvby3dVUcOE7MgG/2KZbLqLB",
+	"It8IwX2ha1uEzlvaec6dJ7kVqKPKurI8NjOB31pOgdoePqr+vhWCizmKt5GTsfDE9xtQG4kHywtgpKcP",
+	"rjVU65VUGFNpM5PLrSKM9oCaS2OgzPLU44L4T4SIGmSNzmSKFTBz7hccY/vdR0zs/mPub9kqnOIQ/2oM",
+	"OM0+kyFOF8xFcP3mcRQqrZYYEFJ5d+zNMt9+pt905kdprzu2/f7y+Fuy8gPou0BviVZ6F8LdprZ/LB/S",
+	"cvnHmwcyWA5DD6jobCnVuiBzqWRruHCzTcHuKResauvcaMOb5ZN5OTDMVNY1hOjmVE3p3JoSq6g9XSvs",
+	"jtzyOGTO5VTqtTZseRgy3eKTBxW7sMRwa7iZYuxxwl9uex76WRQ2SoIMcEw+n99P3JPBXY3SzP4akprI",
+	"Vdm0V6FRNg7RhdRpfsOEqwnQRRf/xR5JGJ6RSybMeJSDHuua+Lv1pQob5JpMGZQK242kyOMcn7wfueID",
+	"tmXTTorJgtFmUkxoXUvohhnu1aSYTGsJ3aeXrYFScLOwVnSpGDUsEczN2I2Ygor9ZTbPfidD8iS2I7/e",
+	"24g8DtmxM6ncxPeruSRGypo0dmM4/FIX5MQi7ik+z26zJmLFpu08H1vwW326I87w2+MOJAsoeawx1tRv",
+	"IXH5+0l1f0xAJv9sRfLpP3+zkNNM3eQtrzC6F7ANz1Zo2fmUuFNSUb2YSqoq8p8n3xx/8+y/otwYo2RN",
+	"tLQGqiWCVtWT08kT2nDsPGc34Hb8RxqyMIrbO5uXtFw4T5KjIOwFt0Wq/6B1y1x7CD/Egs+5iH2fmLLg",
+	"hilDr4qK6+vo2/0Mgu1FLmIvIa7inSndR4KenYiGbYZyotdCKCex7EZaAtWEYtuw6P2gZaV8Qfbe1n66",
+	"4pLPFTXsikwtjbv2jp7nwsxaFX3XDT5PfVU6B2DUmjgGpmtWnNmPjzgELwY8bc0G5yK12zkiF0iAsrcK",
+	"sVvyqUEYnI+HNYH92Ch5w0RI3V3j0EYkUnnN+6DD/NGPv338/wMAAP//",
 }
 
 // decodeSpec returns the embedded OpenAPI spec as raw JSON bytes,

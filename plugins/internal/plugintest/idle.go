@@ -5,6 +5,7 @@ import (
 	"net"
 	"testing"
 
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
@@ -24,7 +25,7 @@ func Idle(t *testing.T, d plugins.Descriptor, server, missing string, more ...st
 // Misses waits until the list of plugins says that something is missing.
 func (b *Broker) Misses(what string) {
 	b.t.Helper()
-	Eventually(b.t, func() error {
+	testkit.Retry(b.t, func() error {
 		away := b.Plugins.List()[0].Away
 		for _, a := range away {
 			if a.What == what && a.Missing {

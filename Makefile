@@ -16,10 +16,11 @@ unexport $(foreach name,$(filter LACEWING_%,$(.VARIABLES)),$(if $(findstring __,
 # Tests spend much of their time waiting, so more of them run at once than there are CPUs. Results are not cached,
 # because Go does not see the sources of the programs that tests build. Vet belongs to lint.
 TEST = go test -vet=off -shuffle=on -count=1 -p 4 -parallel 4 -timeout 30m
+CHEAP_HASHES = -ldflags=-X=github.com/lacewing-mqtt/lacewing/raftstore.cheapHashes=true
 
 # test runs the core tests, which need only Go. The slow packages are named first so that they start first.
 test: test-binary
-	$(TEST) ./cluster ./conformance/... ./node ./...
+	$(TEST) $(CHEAP_HASHES) ./node ./engine ./cluster ./conformance/... ./raftstore ./engine/... ./...
 
 # test-all installs the programs that the integration tests need, and runs all tests.
 test-all: setup
@@ -46,7 +47,7 @@ RACED = ./cluster ./node ./conformance/connectors ./raftstore ./engine/... ./imp
 race race-compile repeat: export CGO_ENABLED = 1
 race repeat: export GORACE = atexit_sleep_ms=0
 race:
-	$(TEST) $(RACE) -short $(RACED)
+	$(TEST) $(RACE) $(CHEAP_HASHES) -short $(RACED)
 race-compile:
 	go build $(RACE) $(RACED)
 

@@ -15,14 +15,23 @@ import (
 	"golang.org/x/crypto/bcrypt"
 )
 
-// passwordCost makes a check take some 50 ms.
-const passwordCost = 10
+// cheapHashes is empty in every build of the broker. "make test" sets it with the linker's -X flag in test binaries,
+// whose hundreds of nodes would otherwise spend half of their CPU time in bcrypt.
+var cheapHashes string
+
+// passwordCost returns the bcrypt cost of new hashes. A check then takes about 50 ms.
+func passwordCost() int {
+	if cheapHashes != "" {
+		return bcrypt.MinCost
+	}
+	return 10
+}
 
 // HashPassword returns the salted hash that is kept of an admin user's
 // password. Passwords of any length count whole: bcrypt itself reads 72 bytes,
 // so it is given a digest.
 func HashPassword(password string) (Hash, error) {
-	h, err := bcrypt.GenerateFromPassword(digest(password), passwordCost)
+	h, err := bcrypt.GenerateFromPassword(digest(password), passwordCost())
 	if err != nil {
 		return "", fmt.Errorf("hash password: %w", err)
 	}

@@ -3290,7 +3290,7 @@ components:
         code: 0
         result:
           emq@127.0.0.1:
-            - {key: log.console.level, value: error, datatpye: enum, app: emqttd}
+            - {key: log.console.level, value: warning, datatpye: enum, app: emqttd}
             - {key: mqtt.acl_file, value: etc/acl.conf, datatpye: string, app: emqttd}
             - {key: mqtt.acl_nomatch, value: allow, datatpye: enum, app: emqttd}
             - {key: mqtt.allow_anonymous, value: 'true', datatpye: enum, app: emqttd}
@@ -3301,7 +3301,7 @@ components:
       value:
         code: 0
         result:
-          - {key: log.console.level, value: error, datatpye: enum, app: emqttd}
+          - {key: log.console.level, value: warning, datatpye: enum, app: emqttd}
           - {key: mqtt.acl_file, value: etc/acl.conf, datatpye: string, app: emqttd}
           - {key: mqtt.acl_nomatch, value: allow, datatpye: enum, app: emqttd}
           - {key: mqtt.allow_anonymous, value: 'true', datatpye: enum, app: emqttd}

@@ -31,7 +31,6 @@ var nodeSettings = testkit.NodeSettings(map[string]string{
 func shownSettings(doc openapi.Document) map[string]string {
 	if doc == openapi.V2 {
 		return map[string]string{
-			"log.level":                             "error",
 			"listener.tcp.external.acceptors":       "16",
 			"listener.tcp.external.max_connections": "102400",
 			"listener.tcp.internal.acceptors":       "16",

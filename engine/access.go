@@ -76,7 +76,7 @@ type Decision struct {
 	Username string // with Allow: replaces the user name unless empty
 	// ExactUsername and ExactClientID say with Allow that the authenticator compared the name byte for byte, or did not
 	// look at it. Otherwise it may have accepted another spelling, as many databases do, and deny rules and bans apply
-	// to all spellings of the name (see package fold).
+	// to all spellings of the name (ignoring case, accents, blanks and width).
 	ExactUsername, ExactClientID bool
 	// Rules come with Allow from who has decided, as the claims of a token do: they are asked before all others. nil:
 	// none.

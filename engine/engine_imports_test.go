@@ -35,6 +35,8 @@ func TestNoIO(t *testing.T) {
 		for _, imp := range p.Imports {
 			rest, ours := strings.CutPrefix(imp, module)
 			switch {
+			case rest == "internal/fold": // shared with the metadata store, which indexes bans by it
+				visit("../"+rest, imp)
 			case ours:
 				sub, below := strings.CutPrefix(rest, "engine/")
 				if !below && rest != "engine" {

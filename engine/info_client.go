@@ -32,7 +32,7 @@ type ClientInfo struct {
 	// Connection is greater than that of the client's connections before, on whichever node, and below 2^53.
 	Connection int64
 	// FoldUsername and FoldClientID say that the client's login may accept other spellings of the name, so deny rules
-	// and bans compare it by its folded key (see package fold).
+	// and bans compare it by its folded key (ignoring case, accents, blanks and width).
 	FoldUsername, FoldClientID bool
 }
 

@@ -3,7 +3,7 @@ package raftstore
 import (
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/engine/fold"
+	"github.com/lacewing-mqtt/lacewing/internal/fold"
 )
 
 // Indexes that find bans and credentials under another spelling of their name. They are derived from the tables, so

@@ -19,7 +19,7 @@
 //     $SYS/.
 //   - The value of a placeholder is never a wildcard. If it is missing or contains +, # or /, the allow rule does not
 //     match. In a deny rule, a missing value or a wildcard in it stands for any text in its level.
-//   - A deny rule also applies to other spellings of a name if the client's login accepts them (see package fold).
+//   - A deny rule also applies to other spellings of a name if the client's login accepts them (ignoring case, accents, blanks and width).
 //
 // Rules are immutable and may be used from several goroutines.
 package acl

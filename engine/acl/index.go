@@ -2,7 +2,7 @@ package acl
 
 import (
 	"github.com/lacewing-mqtt/lacewing/engine"
-	"github.com/lacewing-mqtt/lacewing/engine/fold"
+	"github.com/lacewing-mqtt/lacewing/internal/fold"
 )
 
 // fewRules is the longest list that is searched without an index. Most lists of plugins are shorter, and each

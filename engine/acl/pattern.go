@@ -4,8 +4,8 @@ import (
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
-	"github.com/lacewing-mqtt/lacewing/engine/fold"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
+	"github.com/lacewing-mqtt/lacewing/internal/fold"
 )
 
 // pattern is one entry in the topic list of a rule.

@@ -16,7 +16,7 @@ type Rule struct {
 	Username string
 	ClientID string
 	Network  netip.Prefix
-	// Fold makes a deny rule apply to all spellings of a name (see package fold), whatever
+	// Fold makes a deny rule apply to all spellings of a name (ignoring case, accents, blanks and width), whatever
 	// authenticated the client. It has no effect on an allow rule.
 	Fold      bool
 	Publish   bool

@@ -4,7 +4,7 @@ import (
 	"net/netip"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
-	"github.com/lacewing-mqtt/lacewing/engine/fold"
+	"github.com/lacewing-mqtt/lacewing/internal/fold"
 )
 
 // who decides whether a rule applies to a client.

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
-	"github.com/lacewing-mqtt/lacewing/engine/fold"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/fold"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 )

@@ -19,7 +19,7 @@ npm_projects=(conformance/clients dashboard tools/sdk)
 have() {
 	case $1 in
 	erl/*) erl -noshell -eval "halt(case code:which(${1#erl/}) of non_existing -> 1; _ -> 0 end)." ;;
-	*) command -v "$1" ;;
+	*) type -P "$1" ;;
 	esac >/dev/null 2>&1
 }
 
@@ -81,9 +81,9 @@ fi
 ((${#debian[@]} == 0)) || install_debian
 for entry in "${conda[@]}"; do
 	program=${entry%:*} package=${entry#*:}
-	rm -rf "bin/.conda/$package"
-	micromamba create -y -q -p "$PWD/bin/.conda/$package" --override-channels -c conda-forge "$package"
-	ln -sf "$package/bin/$program" bin/.conda/
+	rm -rf "bin/.conda/envs/$package"
+	micromamba create -y -q -p "$PWD/bin/.conda/envs/$package" --override-channels -c conda-forge "$package"
+	ln -sf "envs/$package/bin/$program" bin/.conda/
 done
 for dir in "${npm[@]}"; do
 	npm ci --prefix "$dir" --no-audit --no-fund --loglevel=error

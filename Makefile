@@ -10,17 +10,17 @@ export PATH := $(PATH):$(CURDIR)/bin/.conda
 unexport LACEWING_CONFIG LACEWING_PASSWORD NOTIFY_SOCKET WATCHDOG_USEC $(filter EMQ_% EMQX_%,$(.VARIABLES))
 unexport $(foreach name,$(filter LACEWING_%,$(.VARIABLES)),$(if $(findstring __,$(name)),$(name)))
 
-.PHONY: test test-all integration test-binary setup race race-compile repeat check build lint lint-go lint-scripts lint-console
+.PHONY: test test-all integration test-binary setup race race-all race-compile repeat check build lint lint-go lint-scripts lint-console
 .PHONY: lint-openapi api-compat api-baseline vuln fuzz conformance soak dist licences gen gen-check sdk
 
 # Tests spend much of their time waiting, so more of them run at once than there are CPUs. Results are not cached,
-# because Go does not see the sources of the programs that tests build. Vet belongs to lint.
-TEST = go test -vet=off -shuffle=on -count=1 -p 4 -parallel 4 -timeout 30m
-CHEAP_HASHES = -ldflags=-X=github.com/lacewing-mqtt/lacewing/raftstore.cheapHashes=true
+# because Go does not see the sources of the programs that tests build. Vet belongs to lint. The linker flag makes
+# bcrypt cheap in the test binaries.
+TEST = go test -vet=off -shuffle=on -count=1 -p 4 -parallel 4 -timeout 30m -ldflags=-X=github.com/lacewing-mqtt/lacewing/raftstore.cheapHashes=true
 
 # test runs the core tests, which need only Go. The slow packages are named first so that they start first.
 test: test-binary
-	$(TEST) $(CHEAP_HASHES) ./node ./engine ./cluster ./conformance/... ./raftstore ./engine/... ./...
+	$(TEST) ./node ./engine ./cluster ./conformance/... ./raftstore ./engine/... ./...
 
 # test-all installs the programs that the integration tests need, and runs all tests.
 test-all: setup
@@ -40,14 +40,17 @@ test-binary:
 setup:
 	tools/setup.sh $(SETUP_FLAGS)
 
-# race runs the core tests of the concurrent packages under the race detector. Password hashing and YAML parsing share
-# no memory and are slow when instrumented, so they are left out.
+# race runs the race detector on the packages whose own goroutines share memory. race-all adds whole nodes and the
+# integration tier, which takes several times as long. YAML parsing and bcrypt are slow when instrumented and share nothing.
 RACE = -race -gcflags=golang.org/x/crypto/blowfish=-race=false -gcflags=github.com/oasdiff/yaml3=-race=false
-RACED = ./cluster ./node ./conformance/connectors ./raftstore ./engine/... ./impl/... ./conformance/mqtt ./plugins/... ./internal/testkit
-race race-compile repeat: export CGO_ENABLED = 1
-race repeat: export GORACE = atexit_sleep_ms=0
+RACED = ./engine/... ./raftstore ./cluster ./impl/admin ./impl/diagnosis ./impl/peer ./impl/websocket ./internal/testkit \
+	$(addprefix ./plugins/,authhttp authjwt coap luahook lwm2m sn stomp internal/backend)
+race race-all race-compile repeat: export CGO_ENABLED = 1
+race race-all repeat: export GORACE = atexit_sleep_ms=0
 race:
-	$(TEST) $(RACE) $(CHEAP_HASHES) -short $(RACED)
+	$(TEST) $(RACE) -short $(RACED)
+race-all: setup
+	$(TEST) $(RACE) -short -tags integration ./cluster ./node ./conformance/connectors ./conformance/mqtt ./raftstore ./config ./ctl ./engine/... ./impl/... ./plugins/...
 race-compile:
 	go build $(RACE) $(RACED)
 
@@ -70,7 +73,7 @@ build:
 lint: lint-go lint-scripts lint-console lint-openapi api-compat
 
 lint-go:
-	test -z "$$(gofmt -l $$(find . -name node_modules -prune -o -path ./gen -prune -o -path ./bin -prune -o -path ./tools/sdk/build -prune -o -name '*.go' -print) | tee /dev/stderr)"
+	! find . \( -name node_modules -o -path ./gen -o -path ./bin -o -path ./tools/sdk/build \) -prune -o -name '*.go' -exec gofmt -l {} + | grep .
 	go vet -tags integration ./...
 	go vet -C tools/gen ./...
 	go vet -C tools/apicompat ./...

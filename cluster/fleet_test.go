@@ -1,17 +1,16 @@
+//go:build integration || !race
+
 package cluster_test
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"fmt"
 	"io"
 	"maps"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
-	"os/signal"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -21,44 +20,10 @@ import (
 
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
-	"github.com/lacewing-mqtt/lacewing/node"
 )
 
 // childVar makes the test binary a node with the settings that it holds.
 const childVar = "LACEWING_CLUSTER_NODE"
-
-func TestMain(m *testing.M) {
-	if text := os.Getenv(childVar); text != "" {
-		os.Exit(child(text))
-	}
-	os.Exit(m.Run())
-}
-
-// child runs a node until a signal ends it, or the test is gone.
-func child(text string) int {
-	var settings map[string]string
-	if err := json.Unmarshal([]byte(text), &settings); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	if at := os.Getenv(dnsVar); at != "" {
-		useNameServer(at)
-	}
-	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
-	defer stop()
-	go func() {
-		io.Copy(io.Discard, os.Stdin) // until the parent has gone
-		stop()
-	}()
-	n, err := node.Start(ctx, node.Options{Settings: settings, Output: os.Stderr})
-	if err == nil {
-		err = n.Run(ctx)
-	}
-	if err != nil && ctx.Err() == nil {
-		fmt.Fprintln(os.Stderr, err)
-	}
-	return node.ExitCode(err)
-}
 
 // beat is the heartbeat of the clusters here: short, and long enough for a machine
 // that does other things too.
@@ -121,7 +86,7 @@ func newFleet(t *testing.T, size int, settings map[string]string) *fleet {
 }
 
 // command runs the real binary. The test binary stands in for it where the node must run under the race detector or
-// ask the test's name server.
+// ask the test's name server; both happen only in the integration tier.
 func (f *fleet) command(b *box) *exec.Cmd {
 	f.t.Helper()
 	if !testkit.Race && f.dns == "" {
@@ -313,10 +278,3 @@ func (f *fleet) others(b *box) []*box {
 
 // dnsVar is the address of the name server that a child asks.
 const dnsVar = "LACEWING_CLUSTER_DNS"
-
-// useNameServer makes this process ask one name server and no other.
-func useNameServer(at string) {
-	net.DefaultResolver = &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "udp", at)
-	}}
-}

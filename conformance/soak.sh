@@ -27,9 +27,9 @@ cluster() {
 	env -u LACEWING_CLUSTER_ROUNDS go run ./conformance/cluster/mutants
 }
 
-# 100,000 messages each way through a bridge, with 24 faults on the way.
+# 100,000 messages each way through a bridge, with 24 faults on the way, and a migration of 10,000 sessions.
 bridge() {
-	LACEWING_SOAK=1 go test -tags integration -v -count=1 -timeout=1h -run '^TestNoneLostNoneDoubled$' ./conformance/connectors | grep -v '^=== '
+	LACEWING_SOAK=1 go test -tags integration -v -count=1 -timeout=1h -run '^Test(NoneLostNoneDoubled|MoveUnderTraffic)$' ./conformance/connectors | grep -v '^=== '
 }
 
 [ $# -gt 0 ] || set -- durability cluster bridge

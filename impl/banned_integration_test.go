@@ -28,7 +28,7 @@ func TestPagesOfferABanThatHolds(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := exec.Command("node", "-")
-	c.Stdin = strings.NewReader(`const window = {}; let options;
+	c.Stdin = strings.NewReader(`const window = {}, location = new URL("http://host/api-docs/"); let options;
 const SwaggerUIBundle = Object.assign((o) => { options = o }, {presets: {}}), SwaggerUIStandalonePreset = 0;
 ` + script + `
 const out = {};

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/crypto/bcrypt"
 )
 
-// cheapHashes is empty in every build of the broker. "make test" sets it with the linker's -X flag in test binaries,
+// cheapHashes is empty in every build of the broker. The Makefile sets it with the linker's -X flag in test binaries,
 // whose hundreds of nodes would otherwise spend half of their CPU time in bcrypt.
 var cheapHashes string
 

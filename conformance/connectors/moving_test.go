@@ -189,8 +189,10 @@ func (f *fleet) settle(b *broker) {
 
 // TestMoveUnderTraffic is the move of docs/migration.md, with a publisher at each broker all the while.
 func TestMoveUnderTraffic(t *testing.T) {
-	n := 10000
-	if testing.Short() {
+	n := 1000
+	if os.Getenv("LACEWING_SOAK") != "" {
+		n = 10000
+	} else if testing.Short() {
 		n = 100
 	}
 	f := newFleet(t, n)

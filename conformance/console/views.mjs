@@ -155,7 +155,7 @@ export default async function ({ page, step, same, go, button, link, row, text, 
 		await link('emqx_auth_http').click()
 		await field('auth.http.auth_req').fill('nonsense')
 		await button('Save on every node').click()
-		await page.getByRole('status').filter({ hasText: 'is no address' }).waitFor()
+		await page.getByRole('status').filter({ hasText: 'is not an HTTP URL' }).waitFor()
 		await link('Plugins').first().click()
 		await row('emqx_auth_username').getByRole('button', { name: 'Load' }).click()
 		await answer('Load')

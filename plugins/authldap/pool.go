@@ -44,7 +44,7 @@ func (p *pool) do(ctx context.Context, request func(*ldap.Conn) error) error {
 			p.idle <- c // it has room for every connection
 			return err
 		}
-		_ = c.Close() // it is broken
+		_ = c.Close()      // it is broken
 		if isAnswer(err) { // some servers close the connection after a failed bind
 			return err
 		}

@@ -41,14 +41,16 @@ setup:
 	tools/setup.sh $(SETUP_FLAGS)
 
 # race runs the race detector on the packages whose own goroutines share memory. race-all adds whole nodes and the
-# integration tier, which takes several times as long. YAML parsing and bcrypt are slow when instrumented and share nothing.
+# integration tier, which takes several times as long. YAML parsing and bcrypt are slow when instrumented and share nothing,
+# and the same goes for the model tests of the topic indexes.
 RACE = -race -gcflags=golang.org/x/crypto/blowfish=-race=false -gcflags=github.com/oasdiff/yaml3=-race=false
-RACED = ./engine/... ./raftstore ./cluster ./impl/admin ./impl/diagnosis ./impl/peer ./impl/websocket ./internal/testkit \
+RACED = ./engine ./engine/transport ./engine/store ./engine/inproc ./engine/topic ./raftstore ./cluster \
+	$(addprefix ./impl/,admin diagnosis peer websocket) ./internal/testkit \
 	$(addprefix ./plugins/,authhttp authjwt coap luahook lwm2m sn stomp internal/backend)
 race race-all race-compile repeat: export CGO_ENABLED = 1
 race race-all repeat: export GORACE = atexit_sleep_ms=0
 race:
-	$(TEST) $(RACE) -short $(RACED)
+	$(TEST) $(RACE) -short -skip '^Test(TrieEqualsNaive|NamesEqualNaive|TrieMemory)$$' $(RACED)
 race-all: setup
 	$(TEST) $(RACE) -short -tags integration ./cluster ./node ./conformance/connectors ./conformance/mqtt ./raftstore ./config ./ctl ./engine/... ./impl/... ./plugins/...
 race-compile:

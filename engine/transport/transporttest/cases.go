@@ -326,6 +326,9 @@ func peerEndsSpeaking(t *testing.T, w *world) {
 }
 
 func peerResets(t *testing.T, w *world) {
+	if w.Reset == nil {
+		t.Skip("this carrier has no reset")
+	}
 	var e *end
 	accepted := newSignal()
 	w.serve(func(n *end) { e = n; accepted.set() })

@@ -23,7 +23,7 @@ type Carrier struct {
 	// Dial connects. What is written to the net.Conn arrives at the core, and
 	// the other way round.
 	Dial func() (net.Conn, error)
-	// Reset ends a connection with a TCP reset; a carrier without one leaves out [CaseReset].
+	// Reset ends a connection with a TCP reset; nil if the carrier has none, which skips [CaseReset].
 	Reset func(net.Conn)
 	// Close closes the driver and waits for it.
 	Close func()
@@ -35,8 +35,17 @@ const patience = 20 * time.Second
 // CaseReset names the case that needs [Carrier.Reset].
 const CaseReset = "reset by the peer"
 
-// Run runs the suite, except the named cases that do not apply to the carrier. open is called anew for each case.
-func Run(t *testing.T, open func(t *testing.T) Carrier, except ...string) {
+// Eventually polls until ok returns true, and fails the test if that takes too long.
+func Eventually(t *testing.T, what string, ok func() bool) {
+	t.Helper()
+	testkit.Eventually(t, what, ok)
+}
+
+// Run runs the suite. open is called anew for each case.
+func Run(t *testing.T, open func(t *testing.T) Carrier) { RunExcept(t, open) }
+
+// RunExcept is [Run] without the named cases, which do not apply to the carrier.
+func RunExcept(t *testing.T, open func(t *testing.T) Carrier, except ...string) {
 	for _, c := range []struct {
 		name string
 		run  func(t *testing.T, w *world)

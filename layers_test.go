@@ -15,13 +15,13 @@ import (
 
 const module = "github.com/lacewing-mqtt/lacewing"
 
-// floors says how high a package lives; the longest prefix counts. Imports go down
-// only: to a lower floor or, where siblings says so, along the floor.
-var floors = []struct {
+// layers assigns each package to a layer; the longest matching prefix applies. A package may
+// import packages of lower layers, and whatever exceptions allows.
+var layers = []struct {
 	path  string
-	floor int
+	layer int
 }{
-	{"", 6}, // main and what drives it from outside
+	{"", 6}, // main, and any package that is not listed
 	{"ctl", 5}, {"migrate", 5},
 	{"node", 4},
 	{"impl", 3}, {"dashboard", 3},
@@ -34,31 +34,35 @@ var floors = []struct {
 	{"conformance", 6}, {"examples", 6}, {"tools", 6},
 }
 
-// siblings are imports along a floor, downwards within one house. "x/..." stands for
+// exceptions lists the allowed imports that do not go to a lower layer. "x/..." matches
 // the packages below x.
-var siblings = map[string][]string{
-	"ctl":                  {"ctl/ask"},
-	"ctl/legacy":           {"ctl", "ctl/ask"},
-	"migrate":              {"migrate/...", "ctl", "ctl/ask"},
-	"migrate/...":          {"migrate/..."},
-	"impl":                 {"impl/v2", "impl/v3", "impl/lacewing"},
-	"impl/lacewing":        {"openapi"},
-	"impl/diagnosis":       {"impl/admin", "impl/diagnosis/history"},
-	"impl/control":         {"impl/peer"},
-	"impl/v2":              {"openapi"},
-	"impl/v3":              {"openapi"},
-	"plugins/...":          {"plugins", "plugins/internal/..."},
-	"plugins/luahook":      {"plugins/luahook/internal/..."},
-	"plugins/lwm2m":        {"plugins/lwm2m/internal/..."},
-	"engine":               {"engine/packet", "engine/topic", "engine/internal/..."},
-	"engine/...":           {"engine", "engine/packet", "engine/topic", "engine/internal/..."},
-	"engine/transport/...": {"engine/transport"},
-	"engine/store/...":     {"engine/store"},
-	"internal/certfile":    {"internal/textfile"},
-	"gen/...":              {"openapi"},
-	"conformance/...":      {"conformance/...", "conformance"},
-	"conformance":          {"conformance/..."},
-	"tools/...":            {"tools/...", "conformance/..."},
+var exceptions = map[string][]string{
+	"ctl":                     {"ctl/ask"},
+	"ctl/legacy":              {"ctl", "ctl/ask"},
+	"migrate":                 {"migrate/...", "ctl", "ctl/ask"},
+	"migrate/...":             {"migrate/..."},
+	"impl":                    {"impl/v2", "impl/v3", "impl/lacewing"},
+	"impl/lacewing":           {"openapi"},
+	"impl/diagnosis":          {"impl/admin", "impl/diagnosis/history"},
+	"impl/control":            {"impl/peer"},
+	"impl/v2":                 {"openapi"},
+	"impl/v3":                 {"openapi"},
+	"plugins/...":             {"plugins", "plugins/internal/..."},
+	"plugins/luahook":         {"plugins/luahook/internal/..."},
+	"plugins/lwm2m":           {"plugins/lwm2m/internal/..."},
+	"engine":                  {"engine/packet", "engine/topic", "engine/internal/..."},
+	"engine/...":              {"engine", "engine/packet", "engine/topic", "engine/internal/..."},
+	"engine/transport/...":    {"engine/transport"},
+	"engine/store/...":        {"engine/store"},
+	"internal/mqttclient":     {"engine/packet"},
+	"internal/mqttclient/...": {"engine/packet", "internal/mqttclient"},
+	"node":                    {"node/internal/..."},
+	"node/internal/...":       {"node/internal/..."},
+	"internal/certfile":       {"internal/textfile"},
+	"gen/...":                 {"openapi"},
+	"conformance/...":         {"conformance/...", "conformance"},
+	"conformance":             {"conformance/..."},
+	"tools/...":               {"tools/...", "conformance/..."},
 }
 
 func isIn(path, pattern string) bool {
@@ -68,51 +72,51 @@ func isIn(path, pattern string) bool {
 	return path == pattern
 }
 
-func floorOf(path string) int {
-	best, floor := -1, 0
-	for _, f := range floors {
+func layerOf(path string) int {
+	best, layer := -1, 0
+	for _, f := range layers {
 		if (f.path == "" || path == f.path || strings.HasPrefix(path, f.path+"/")) && len(f.path) > best {
-			best, floor = len(f.path), f.floor
+			best, layer = len(f.path), f.layer
 		}
 	}
-	return floor
+	return layer
 }
 
 func allowed(from, to string) bool {
-	if floorOf(to) < floorOf(from) {
+	if layerOf(to) < layerOf(from) {
 		return true
 	}
-	for house, targets := range siblings {
-		if isIn(from, house) && slices.ContainsFunc(targets, func(t string) bool { return isIn(to, t) }) {
+	for importer, targets := range exceptions {
+		if isIn(from, importer) && slices.ContainsFunc(targets, func(t string) bool { return isIn(to, t) }) {
 			return true
 		}
 	}
 	return false
 }
 
-// forbidden are imports that the floors alone would let pass.
+// forbidden lists further imports that are rejected, each with its reason.
 var forbidden = []struct{ from, to, why string }{
 	{"engine", module + "/config", "the engine is used as a library"},
 	{"engine", module + "/raftstore", "the engine is used as a library"},
 	{"raftstore", module + "/config", "the store takes plain options"},
-	{"raftstore", module + "/engine", "strangers on one floor"},
-	{"config", module + "/engine", "strangers on one floor"},
-	{"gen", module + "/impl", "generated code imports no package of ours"},
-	{"impl/v2", module + "/engine", "adapters translate, nothing else"},
-	{"impl/v3", module + "/engine", "adapters translate, nothing else"},
-	{"impl/v2", module + "/raftstore", "adapters translate, nothing else"},
-	{"impl/v3", module + "/raftstore", "adapters translate, nothing else"},
-	{"impl/lacewing", module + "/engine", "adapters translate, nothing else"},
-	{"impl/lacewing", module + "/raftstore", "adapters translate, nothing else"},
-	{"impl/peer", module + "/engine", "adapters translate, nothing else"},
-	{"impl/peer", module + "/raftstore", "adapters translate, nothing else"},
-	{"engine", "net/http", "the engine speaks no HTTP"},
-	{"engine", "github.com/", "the engine imports the standard library and itself"},
+	{"raftstore", module + "/engine", "the packages of the lowest layer are independent"},
+	{"config", module + "/engine", "the packages of the lowest layer are independent"},
+	{"gen", module + "/impl", "generated code does not import hand-written packages"},
+	{"impl/v2", module + "/engine", "adapters only translate between an API and the service layer"},
+	{"impl/v3", module + "/engine", "adapters only translate between an API and the service layer"},
+	{"impl/v2", module + "/raftstore", "adapters only translate between an API and the service layer"},
+	{"impl/v3", module + "/raftstore", "adapters only translate between an API and the service layer"},
+	{"impl/lacewing", module + "/engine", "adapters only translate between an API and the service layer"},
+	{"impl/lacewing", module + "/raftstore", "adapters only translate between an API and the service layer"},
+	{"impl/peer", module + "/engine", "adapters only translate between an API and the service layer"},
+	{"impl/peer", module + "/raftstore", "adapters only translate between an API and the service layer"},
+	{"engine", "net/http", "the engine does not depend on HTTP"},
+	{"engine", "github.com/", "the engine has no third-party dependencies"},
 }
 
-// kept are modules that stay with the packages named here, so that their next major
-// version is one step.
-var kept = []struct {
+// confined lists modules that only the named packages may import, so that an upgrade to
+// the next major version stays local.
+var confined = []struct {
 	module string
 	by     []string
 }{
@@ -126,7 +130,7 @@ func sources(visit func(path string) error) error {
 			return err
 		}
 		if d.IsDir() {
-			// Modules of their own, and what is no package, are not ours to judge.
+			// Skip nested modules and directories that are not packages.
 			if _, err := os.Stat(filepath.Join(path, "go.mod")); path != "." && err == nil || d.Name() == "testdata" || d.Name() == "node_modules" || strings.HasPrefix(d.Name(), ".") && path != "." {
 				return filepath.SkipDir
 			}
@@ -139,7 +143,7 @@ func sources(visit func(path string) error) error {
 	})
 }
 
-// A test that makes its own bubble passes, until the race detector crashes on it one day.
+// Calling synctest.Test directly can crash the race detector. See testkit.Bubble.
 func TestBubblesGoThroughTestkit(t *testing.T) {
 	call := regexp.MustCompile(`synctest\.Test\(`)
 	var callers []string
@@ -155,7 +159,7 @@ func TestBubblesGoThroughTestkit(t *testing.T) {
 	}
 }
 
-// TestImportsGoDown reads the imports of all packages, tests left out.
+// TestImportsGoDown checks the imports of all non-test files.
 func TestImportsGoDown(t *testing.T) {
 	files := 0
 	err := sources(func(path string) error {
@@ -178,11 +182,11 @@ func TestImportsGoDown(t *testing.T) {
 			}
 			to, ours := strings.CutPrefix(name, module+"/")
 			if ours && !allowed(from, to) {
-				t.Errorf("%s imports %s: imports go down only", path, to)
+				t.Errorf("%s imports %s: a package may only import lower layers", path, to)
 			}
-			for _, k := range kept {
+			for _, k := range confined {
 				if strings.HasPrefix(name, k.module+"/") && !slices.Contains(k.by, strings.SplitN(from, "/", 2)[0]) {
-					t.Errorf("%s imports %s, which %s keep to themselves", path, name, strings.Join(k.by, " and "))
+					t.Errorf("%s imports %s, which only %s may import", path, name, strings.Join(k.by, " and "))
 				}
 			}
 			for _, rule := range forbidden {
@@ -202,11 +206,11 @@ func TestImportsGoDown(t *testing.T) {
 		t.Fatal(err)
 	}
 	if files < 50 {
-		t.Errorf("only %d files were looked at", files)
+		t.Errorf("only %d files were checked", files)
 	}
 }
 
-func TestFloorRules(t *testing.T) {
+func TestLayerRules(t *testing.T) {
 	for _, c := range []struct {
 		from, to string
 		want     bool
@@ -214,6 +218,7 @@ func TestFloorRules(t *testing.T) {
 		{"", "node", true}, {"node", "impl", true}, {"impl", "impl/admin", true}, {"impl/v3", "impl/admin", true}, {"impl/admin", "plugins", true},
 		{"plugins/retainer", "plugins", true}, {"plugins/retainer", "engine", true}, {"engine/transport", "engine", true}, {"engine/acl", "engine/topic", true},
 		{"engine", "plugins", false}, {"plugins", "impl/admin", false}, {"impl/admin", "impl", false}, {"impl", "node", false},
+		{"internal/mqttclient", "engine/packet", true}, {"internal/mqttclient", "engine", false},
 		{"plugins/retainer", "plugins/modules", false}, {"raftstore", "config", false}, {"node", "ctl", false}, {"impl/v2", "impl/v3", false},
 	} {
 		if got := allowed(c.from, c.to); got != c.want {

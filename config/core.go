@@ -8,14 +8,13 @@ import (
 	"time"
 )
 
-// enumWord is the datatype of flags that the documents call an enum.
+// enumWord is the datatype that the EMQ API documentation gives some Flag keys.
 const enumWord = "enum"
 
-// LogLevels are the values of log.level, most talkative first.
+// LogLevels are the values of log.level, most verbose first.
 var LogLevels = []string{"debug", "info", "notice", "warning", "error", "critical", "alert", "emergency", "none"}
 
-// Core returns the keys of the broker itself: node, log, listeners, HTTP,
-// MQTT, zones, broker, monitors.
+// Core returns the keys of the broker itself, as opposed to those that plugins define.
 func Core() []Key {
 	return slices.Concat(nodeKeys(), clusterKeys(), storeKeys(), logKeys(), listenerKeys(), httpKeys(), mqttKeys(), authKeys(), zoneKeys(), brokerKeys(), monitorKeys(), historyKeys())
 }
@@ -23,56 +22,56 @@ func Core() []Key {
 func nodeKeys() []Key {
 	return []Key{
 		{Name: "node.name", Type: String, Default: "emqx@127.0.0.1", Check: checkNodeName,
-			Doc: "Name of the node in all answers, name@host. It is a label: the identity of a node is kept in its data directory."},
+			Doc: "Node name, in the form name@host, as shown in API responses and logs. It is only a label: the node's identity is stored in its data directory."},
 		{Name: "node.data_dir", Type: String, Default: "data", Aliases: []string{"node.data"},
-			Doc: "Directory of everything the node keeps: metadata, certificates it has made, the control socket. One node at a time can use it."},
+			Doc: "Directory for everything the node persists, including metadata, sessions and generated certificates, and for the control socket. Only one node can use it at a time."},
 		{Name: "node.shutdown_timeout", Type: Duration, Default: "30s", Min: 1,
-			Doc: "Longest time that an orderly stop may take; what is still open then is closed hard."},
+			Doc: "Maximum duration of a graceful shutdown. Anything still open after this time is closed forcibly."},
 		{Name: "plugins.loaded", Aliases: []string{"loaded_plugins"}, Type: String,
-			Doc: "Plugins that are loaded at the first start, separated by commas, instead of the usual ones; what is loaded or unloaded later holds from then on. Unset is the list in data/loaded_plugins of EMQ's folder, where a file of EMQ is given. The REST API, and the modules where only names of 3.x are listed, are loaded in any case."},
+			Doc: "Comma-separated plugins to load at the first start instead of the default set. Plugins that are loaded or unloaded later keep that state across restarts. If this key is not set and the node uses an EMQ configuration file, the list comes from EMQ's data/loaded_plugins. The REST API is always loaded, and so are the modules if the list contains only EMQ X 3.x names."},
 		{Name: "compat.release", Type: Enum, Enum: []string{"documented", string(Release2), string(Release3)}, Default: "documented",
-			Doc: "Release of EMQ whose ways hold where it did something else than its documents say: defaults of management.v3_dialect and management.v2_aggregates, codes of refused logins, devices that break a rule and were let in. Unset is the release of EMQ's files or variables, where the node is given such."},
+			Doc: "The EMQ release to emulate where its behavior differed from its documentation. This affects the defaults of management.v3_dialect and management.v2_aggregates, the return codes of refused logins, and which protocol violations by devices are tolerated. If this key is not set and the node uses EMQ configuration files or environment variables, their release applies."},
 	}
 }
 
 func clusterKeys() []Key {
 	return []Key{
 		{Name: "node.cookie", Type: SecretT,
-			Doc: "Secret that all nodes of a cluster share: who does not know it is refused. Without a value one is made in the data directory, which is good for a node alone; a cluster port off loopback needs one."},
+			Doc: "Secret shared by all nodes of a cluster. A node that does not know it is refused. If it is not set, a random secret is generated in the data directory, which is sufficient for a single node. It must be set if the cluster port listens on an address other than loopback."},
 		{Name: "cluster.name", Type: String, Default: "emqxcl", Check: checkWord,
-			Doc: "Name of the cluster. Nodes of another name are refused."},
+			Doc: "Cluster name. Nodes with a different cluster name are refused."},
 		{Name: "cluster.listen", Type: Address,
-			Doc: "Cluster port: the address on which the other nodes reach this one. Unset is the host of node.name and port 5370; off makes a node that has no others."},
+			Doc: "Address of the cluster port, on which the other nodes reach this node. The default is the host part of node.name with port 5370. off disables clustering."},
 		{Name: "cluster.discovery", Type: Enum, Enum: []string{"manual", "static", "dns"}, Default: "manual",
-			Doc: "How the node finds others: manual is alone until it is told to join (lacewing ctl cluster join), static knows the nodes of the first cluster by cluster.static.seeds, dns by a name that resolves to all of them."},
+			Doc: "How the node discovers other nodes. With manual, it runs alone until you run lacewing ctl cluster join. With static, it uses the list in cluster.static.seeds. With dns, it resolves cluster.dns.name."},
 		{Name: "cluster.static.seeds", Type: List,
-			Doc: "Nodes of the first cluster, this one too, the same on each: n1@10.0.0.1,n2@10.0.0.2,n3@10.0.0.3. A port other than 5370 follows the host. When all of them are there and have no data they form the cluster; a further node joins it."},
+			Doc: "The nodes that form the initial cluster, including this one, for example n1@10.0.0.1,n2@10.0.0.2,n3@10.0.0.3. Use the same list on every node. Append :port to a host whose cluster port is not 5370. The cluster forms when all listed nodes are running and have no data. Any other node joins the existing cluster."},
 		{Name: "cluster.dns.name", Type: String,
-			Doc: "Name that resolves to the nodes, such as that of a headless service."},
+			Doc: "DNS name that resolves to all nodes, such as the name of a Kubernetes headless service."},
 		{Name: "cluster.dns.type", Type: Enum, Enum: []string{"a", "srv"}, Default: "a",
-			Doc: "Records that are asked for: addresses, whose port is that of this node, or services with their ports."},
+			Doc: "DNS record type to query. With a, every node is assumed to use the same cluster port as this node. With srv, the records supply the ports."},
 		{Name: "cluster.dns.expect", Type: Integer, Default: "3", Min: 1, Max: 64,
-			Doc: "How many nodes form the first cluster; further ones join it."},
+			Doc: "Number of nodes that form the initial cluster. Additional nodes join it."},
 		{Name: "cluster.heartbeat", Type: Duration, Default: "1s", Min: 100, Max: 10000,
-			Doc: "How often the nodes ask each other how they are, and after how long a silent leader is replaced; the same on all of them. A node that is silent for three of these is down."},
+			Doc: "Interval between heartbeats, and the time after which an unresponsive leader is replaced. A node that misses three heartbeats is considered down. Use the same value on every node."},
 		{Name: "cluster.start_wait", Type: Duration, Default: "10s", Min: 0,
-			Doc: "How long a start waits for the cluster before clients are let in without it."},
+			Doc: "How long a starting node waits for the cluster before it accepts clients without it."},
 		{Name: "cluster.link.max_queue_bytes", Type: Bytesize, Default: "256MB", Min: 0,
-			Doc: "Most bytes of messages of QoS 1 and 2 that wait for another node, in memory and on disk, for each of them. At it publications that the node should get are refused with 0x97, and an alarm stands. 0 is no limit."},
+			Doc: "Maximum size of the QoS 1 and 2 messages queued for each other node, in memory and on disk. At the limit, an alarm is raised and messages destined for that node are rejected with reason code 0x97. 0 means no limit."},
 		{Name: "cluster.link.suback_wait", Type: Duration, Default: "100ms", Min: 0,
-			Doc: "How long the SUBACK of a client waits for a connected node to acknowledge the subscription. A node that takes longer is not waited for until it keeps up again, and messages from there may be missed meanwhile."},
+			Doc: "How long a SUBACK is delayed until every connected node has acknowledged the subscription. A node that takes longer is not waited for again until it catches up. Until then, a new subscriber may miss messages published on that node."},
 		{Name: "cluster.minority.connect", Type: Enum, Enum: []string{"refuse_persistent", "refuse_all", "allow"}, Default: "refuse_persistent",
-			Doc: "What becomes of clients that connect to a node which has no majority of the cluster, so that nobody can say where else they are: refuse_persistent lets in those that want no session beyond their connection, allow lets all in. After the partition the session of the later claim stays, and one without a claim goes."},
+			Doc: "Which clients a node accepts while it has no quorum and so cannot tell whether they have a session on another node. refuse_persistent accepts only clients that do not ask for a persistent session, refuse_all accepts none, and allow accepts all. If a client has two sessions after the partition heals, the session with the later claim is kept, and a session without a claim is discarded."},
 		{Name: "cluster.takeover.wait_home", Type: Duration, Default: "0s", Min: 0,
-			Doc: "How long a client is refused (0x88) whose session is on a node that is down, or may be there as far as anybody knows, before it gets a new one. Clients that want a new session anyway are refused only where it is known to be there. As long, and 10 s at least, the messages that have come since wait for those that such a node still has of a session that has just moved; after that their order is given up."},
+			Doc: "How long a client is refused with reason code 0x88 while the node that has its session, or might have it, is down. After this time the client gets a new session. A client that asks for a clean start is refused only if its session is known to be on that node. The same time, but at least 10 seconds, limits how long new messages for a session that has just moved wait for older messages still on such a node; after that they are delivered out of order."},
 		{Name: "cluster.autoclean", Type: Duration, Default: "0s", Min: 0,
-			Doc: "How long a node without a vote may be down before it is taken out of the cluster, as force-leave does; its sessions are lost to the others then. 0 is never. Nodes with a vote are never taken out by themselves: silence must not shrink the majority."},
+			Doc: "How long a non-voting node may be down before it is removed from the cluster, as with force-leave. Its sessions are then lost. 0 means never. Voting nodes are never removed automatically, because that would shrink the quorum."},
 		{Name: "cluster.tls.keyfile", Type: String,
-			Doc: "Private key of the cluster port, PEM. With key, certificate and cacertfile the nodes speak TLS and check each other's certificates."},
+			Doc: "Private key for the cluster port, in PEM format. When keyfile, certfile and cacertfile are all set, the nodes use TLS and verify each other's certificates."},
 		{Name: "cluster.tls.certfile", Type: String,
-			Doc: "Certificate of the cluster port and its chain, PEM, good for server and client, and for the host of node.name or for cluster.dns.name. They are read again as those of listeners are."},
+			Doc: "Certificate chain for the cluster port, in PEM format. It must be valid for both server and client authentication, and for the host part of node.name or for cluster.dns.name. It is reloaded together with the listeners' certificates."},
 		{Name: "cluster.tls.cacertfile", Type: String,
-			Doc: "Certificates of the authorities that sign those of the nodes, PEM."},
+			Doc: "Certificates of the certificate authorities (CAs) that sign the node certificates, in PEM format."},
 	}
 }
 
@@ -80,13 +79,20 @@ func logKeys() []Key {
 	return []Key{
 		{Name: "log.level", Aliases: []string{"log.console.level"}, Type: Enum, Enum: LogLevels, Default: "warning", Hot: true, App: "emqx",
 			V2:  []V2{{App: "emqttd", Key: "log.console.level", Datatype: enumWord}},
-			Doc: "Lowest level that is logged. warning shows alarms, changes of cluster membership and failed handshakes. Lines about start, stop and reloads are written at every level."},
+			Doc: "Minimum level to log. warning includes alarms, cluster membership changes and failed handshakes. Startup, shutdown and reload messages are logged at every level."},
 		{Name: "log.format", Type: Enum, Enum: []string{"text", "json"}, Default: "text",
-			Doc: "Form of a log line on standard output."},
+			Doc: "Format of the log, which is written to standard output."},
 	}
 }
 
-const accessDoc = "Rules on the address that connects, behind a proxy that of the proxy, in the order of their numbers; the first that matches decides, without a match the peer is let in. Example: allow 10.0.0.0/8"
+// Descriptions that several keys share.
+const (
+	addressDoc        = "Listen address for %s. A port alone listens on all interfaces. With port 0, the system chooses a port, which is logged. off disables the listener."
+	acceptorsDoc      = "Number of connections that the listener can accept concurrently."
+	maxHTTPClientsDoc = "Maximum number of concurrent connections. At the limit, a new connection replaces the one that has been idle longest."
+	mountpointDoc     = "%c stands for the client ID and %u for the username. A client is refused if the substituted value contains + or #."
+	accessDoc         = "Rule that allows or denies connections by source address, for example allow 10.0.0.0/8. Rules are checked in numerical order, and the first match decides. If no rule matches, the connection is allowed. Behind a proxy, the rules see the proxy's address."
+)
 
 func listenerKeys() []Key {
 	type kind struct {
@@ -127,66 +133,66 @@ func listenerKeys() []Key {
 	return keys
 }
 
-// streamKeys are those of a listening address for connections beneath p.
+// streamKeys returns the keys of a TCP-based listener, with the prefix p. what names its protocol.
 func streamKeys(p, what string) []Key {
 	return []Key{
 		{Name: p, Type: Address,
-			Doc: what + ": the address to listen on. A port alone is every address, port 0 lets the system choose one and logs it, off does not listen."},
+			Doc: fmt.Sprintf(addressDoc, what)},
 		{Name: p + ".acceptors", Type: Integer, Default: "4", Min: 1, Max: 1024,
-			Doc: "How many connections the listener takes in at the same time."},
+			Doc: acceptorsDoc},
 		{Name: p + ".max_connections", Aliases: []string{p + ".max_clients"}, Type: Integer, Default: "102400", Min: 1,
-			Doc: "Most connections that the listener has at a time; more are closed at once."},
+			Doc: "Maximum number of concurrent connections. Additional connections are closed immediately."},
 		{Name: p + ".max_conn_rate", Type: Integer, Default: "0", Min: 0,
-			Doc: "Most connections that the listener takes in a second; further ones wait. 0 is no limit."},
+			Doc: "Maximum number of connections accepted per second. Additional connections wait. 0 means no limit."},
 		{Name: p + ".zone", Type: String, Default: "external", Check: checkWord,
-			Doc: "Zone whose settings apply to the connections of the listener."},
+			Doc: "Zone whose settings apply to this listener's clients."},
 		{Name: p + ".mountpoint", Type: String, Check: checkMountpoint,
-			Doc: "Text put before every topic of the listener's clients, and taken off what they receive. %c is the client identifier, %u the user name; a client whose name has + or # is refused then."},
+			Doc: "Prefix that is added to every topic that this listener's clients use, and removed from the messages they receive. " + mountpointDoc},
 		{Name: p + ".rate_limit", Type: Rate, Default: "0",
-			Doc: "Bytes a second that are read from one connection, and the burst after a comma; beyond it reading waits. 0 is no limit."},
+			Doc: "Maximum bytes per second read from one connection, optionally followed by a comma and a burst size. Reading pauses at the limit. 0 means no limit."},
 		{Name: p + ".access.$N", Type: Access,
 			Doc: accessDoc},
 		{Name: p + ".proxy_protocol", Type: Flag, Default: "off",
-			Doc: "Whether connections begin with a PROXY protocol header, version 1 or 2, that names the real peer."},
+			Doc: "Whether connections must begin with a PROXY protocol header (version 1 or 2), in which a load balancer passes on the client's address."},
 		{Name: p + ".proxy_protocol_timeout", Type: Duration, Default: "3s", Min: 1,
-			Doc: "Longest wait for the PROXY protocol header."},
+			Doc: "Timeout for receiving the PROXY protocol header."},
 		{Name: p + ".tcp_keepalive", Type: String, Default: "600,60,10", Check: checkKeepAlive,
-			Doc: "How TCP finds out that a client without a keep-alive of MQTT is gone: seconds of silence before the first probe, seconds between probes, and how many of them without an answer end the connection. Clients with a keep-alive are not asked. off asks nobody."},
+			Doc: "TCP keepalive for clients that have no MQTT keep-alive, as three numbers: idle seconds before the first probe, seconds between probes, and unanswered probes after which the connection is closed. Clients with an MQTT keep-alive are not probed. off disables probes."},
 		{Name: p + ".backlog", Type: Integer, Default: "4096", Min: 1, Max: 1 << 20,
-			Doc: "Connections that may wait to be taken in; the system cuts it to its own limit (net.core.somaxconn)."},
+			Doc: "Maximum number of connections waiting to be accepted. The operating system caps it at net.core.somaxconn."},
 		{Name: p + ".recbuf", Type: Bytesize, Default: "0", Min: 0, Max: 1 << 30,
-			Doc: "Buffer of the system for what comes from one connection. 0 lets the system size it by need."},
+			Doc: "Socket receive buffer size for each connection. 0 lets the operating system size it automatically."},
 		{Name: p + ".sndbuf", Type: Bytesize, Default: "0", Min: 0, Max: 1 << 30,
-			Doc: "Buffer of the system for what goes to one connection. 0 lets the system size it by need."},
+			Doc: "Socket send buffer size for each connection. 0 lets the operating system size it automatically."},
 	}
 }
 
 func peerCertKeys(p string) []Key {
 	return []Key{{Name: p + ".peer_cert_as_username", Type: Enum, Enum: []string{"off", "cn", "dn", "crt"}, Default: "off",
-		Doc: "Take the user name from the client's certificate: its common name, its distinguished name, or the certificate itself (DER, which is no text). Behind a balancer that ends TLS it is that of the PROXY protocol header, version 2. A client without one is let in only if an authentication plugin accepts its password."},
+		Doc: "Take the username from the client certificate: its common name (cn), its distinguished name (dn), or the whole certificate in binary DER form (crt). Behind a load balancer that terminates TLS, the name comes from the PROXY protocol version 2 header. A client without a certificate is accepted only if an authentication plugin accepts its password."},
 		{Name: p + ".peer_cert_login", Type: Flag, Default: "off",
-			Doc: "Whether a verified client certificate is a complete login: the client needs no password, the authentication plugins are not asked, and allow_anonymous does not apply. The username is the certificate's common name unless peer_cert_as_username says otherwise. Needs verify = verify_peer with a private CA in cacertfile, or proxy_protocol on a port that only the load balancer can reach."},
+			Doc: "Whether a verified client certificate is a complete login. If so, the client needs no password, authentication plugins are skipped, and allow_anonymous does not apply. The username is the certificate's common name unless peer_cert_as_username selects something else. Requires verify = verify_peer with a private CA in cacertfile, or proxy_protocol on a port that only the load balancer can reach."},
 	}
 }
 
 func tlsKeys(p, what string) []Key {
 	return []Key{
 		{Name: p + ".keyfile", Type: String, Hot: false,
-			Doc: "Private key of the " + what + ", PEM or DER, without a passphrase. Without key and certificate self-signed ones are made in the data directory, with ECDSA and for older devices with RSA."},
+			Doc: "Private key of the " + what + ", in PEM or DER format, without a passphrase. If neither keyfile nor certfile is set, self-signed certificates are generated in the data directory: one with ECDSA, and one with RSA for older devices."},
 		{Name: p + ".certfile", Type: String,
-			Doc: "Certificate of the " + what + " and its chain, PEM or DER, in any order. SIGHUP and lacewing ctl reload certificates reload it."},
+			Doc: "Certificate of the " + what + " and its chain, in PEM or DER format, in any order. SIGHUP and lacewing ctl reload certificates reload it."},
 		{Name: p + ".cacertfile", Type: String,
-			Doc: "CA certificates, PEM or DER. With verify_peer, client certificates are verified against them. Intermediate certificates that certfile lacks are also taken from this file."},
+			Doc: "Certificate authority (CA) certificates, in PEM or DER format. With verify_peer, client certificates are verified against them. Intermediate certificates that are missing from certfile are also taken from this file."},
 		{Name: p + ".verify", Type: Enum, Enum: []string{"verify_none", "verify_peer"}, Default: "verify_none",
-			Doc: "verify_peer asks clients for a certificate and refuses one that no authority of cacertfile has signed."},
+			Doc: "With verify_peer, the listener requests a client certificate and refuses any certificate that is not signed by a CA in cacertfile."},
 		{Name: p + ".fail_if_no_peer_cert", Type: Flag, Default: "off",
-			Doc: "With verify_peer: whether a client without a certificate is refused."},
+			Doc: "Whether a client that presents no certificate is refused when verify is verify_peer."},
 		{Name: p + ".tls_versions", Type: List, Enum: []string{"tlsv1.3", "tlsv1.2", "tlsv1.1", "tlsv1"}, Default: "tlsv1.3,tlsv1.2",
-			Doc: "Versions of TLS that are spoken; all between the lowest and the highest one named. tlsv1 and tlsv1.1 are not safe any more and only for devices that know nothing newer; a line at the start says so."},
+			Doc: "TLS versions to accept. Every version between the lowest and the highest listed is enabled. tlsv1 and tlsv1.1 are insecure and are logged at startup; enable them only for devices that support nothing newer."},
 		{Name: p + ".ciphers", Type: List,
-			Doc: "Cipher suites of TLS 1.2 and below, by their IANA or OpenSSL names; those that are unknown here are left out. Empty is a safe choice, and with tlsv1 or tlsv1.1 all that such devices may need."},
+			Doc: "Cipher suites for TLS 1.2 and earlier, by IANA or OpenSSL name. Unsupported names are ignored. The default is a secure set, extended with the suites that old devices need if tlsv1 or tlsv1.1 is enabled."},
 		{Name: p + ".handshake_timeout", Type: Duration, Default: "15s", Min: 1,
-			Doc: "Longest time for the TLS handshake."},
+			Doc: "Timeout for the TLS handshake."},
 	}
 }
 
@@ -201,49 +207,49 @@ func httpKeys() []Key {
 		}
 		keys := []Key{
 			{Name: http, Aliases: aliases, Type: Address, Default: port,
-				Doc: what + ": the address to listen on. A port alone is every address, port 0 lets the system choose one and logs it, off does not listen."},
+				Doc: fmt.Sprintf(addressDoc, what)},
 			{Name: http + ".acceptors", Aliases: with(".acceptors"), Type: Integer, Default: acceptors, Min: 1, Max: 1024,
-				Doc: "How many connections the listener takes in at the same time."},
+				Doc: acceptorsDoc},
 			{Name: http + ".max_clients", Aliases: with(".max_clients"), Type: Integer, Default: "512", Min: 1,
-				Doc: "Most connections that the listener has at a time; a further one takes the place of the one that has been without a request for the longest."},
+				Doc: maxHTTPClientsDoc},
 			{Name: http + ".access.$N", Aliases: with(".access.$N"), Type: Access,
 				Doc: accessDoc},
 			{Name: https + ".access.$N", Type: Access,
 				Doc: accessDoc},
 			{Name: https, Type: Address, Default: "off",
-				Doc: what + " over TLS: the address to listen on, or off."},
+				Doc: "HTTPS listen address for " + what + ". off disables the listener."},
 			{Name: https + ".acceptors", Type: Integer, Default: tlsAcceptors, Min: 1, Max: 1024,
-				Doc: "How many connections the listener takes in at the same time."},
+				Doc: acceptorsDoc},
 			{Name: https + ".max_clients", Type: Integer, Default: "512", Min: 1,
-				Doc: "Most connections that the listener has at a time; a further one takes the place of the one that has been without a request for the longest."},
+				Doc: maxHTTPClientsDoc},
 		}
 		return append(keys, tlsKeys(https, "listener")...)
 	}
-	keys := listener("management", "REST API for applications", "8080", "2", "2", "listener.api.mgmt")
+	keys := listener("management", "the REST API (used with API keys)", "8080", "2", "2", "listener.api.mgmt")
 	keys = append(keys,
 		Key{Name: "management.max_row_limit", Type: Integer, Default: "10000", Min: 1, Max: 1000000,
-			Doc: "Rows of a page of the v3 API when the request does not say, and the most that one page holds."},
+			Doc: "Default and maximum number of rows in one page of a v3 API response."},
 		Key{Name: "management.v3_dialect", Type: Enum, Enum: []string{"items", "code"}, Default: "items", Compat: map[Release]string{Release3: "code"},
-			Doc: "Form of the answers of the v3 API: items is the documented one, code the one of the releases 3.0 to 3.2."},
+			Doc: "Response format of the v3 API: items is the documented format, and code is the format that EMQ X 3.0 to 3.2 actually used."},
 		Key{Name: "management.v2_aggregates", Type: Enum, Enum: []string{"object", "array"}, Default: "object", Compat: map[Release]string{Release2: "array"},
-			Doc: "Form of the v2 answers for listeners, metrics and stats of all nodes: an object by node name, or an array that holds it."},
+			Doc: "Format of the v2 API responses that list the listeners, metrics and stats of all nodes: an object keyed by node name, or an array that contains that object."},
 		Key{Name: "management.metric_names", Type: Enum, Enum: []string{"slash", "dot"}, Default: "slash",
-			Doc: "Names of metrics and stats in the v3 API: packets/received, or packets.received as from release 3.2."},
+			Doc: "Style of metric and stat names in the v3 API: slash gives packets/received, and dot gives packets.received, as in EMQ X 3.2 and later."},
 		Key{Name: "management.bootstrap_app.id", Type: String,
-			Doc: "Identifier of an application that is made at start when it does not exist."},
+			Doc: "ID of an API key (EMQ calls it an application) that is created at startup if it does not exist."},
 		Key{Name: "management.bootstrap_app.secret", Type: SecretT,
-			Doc: "Secret of that application. Without a value one is made."},
+			Doc: "Secret of the API key named by management.bootstrap_app.id. If it is not set, a random secret is generated."},
 	)
 	for i := range keys {
 		keys[i].Plugin = "management"
 	}
-	dashboard := append(listener("dashboard", "Dashboard, and both REST APIs for admin users", "18083", "4", "2"),
+	dashboard := append(listener("dashboard", "the console and the REST APIs (used by admin users)", "18083", "4", "2"),
 		Key{Name: "dashboard.default_user.login", Type: String, Default: "admin",
-			Doc: "Name of the admin user that is made at start when it does not exist."},
+			Doc: "Name of the admin user that is created at startup if it does not exist."},
 		Key{Name: "dashboard.default_user.password", Type: SecretT, Default: "public",
-			Doc: "First password of that user. While it is the built-in one, it is good from loopback only."},
+			Doc: "Initial password of the default admin user. The built-in default password is accepted only from loopback addresses."},
 		Key{Name: "dashboard.login_timeout", Type: Duration, Default: "12h", Min: 60_000, Max: 30 * 86_400_000, Hot: true,
-			Doc: "How long a login to the console lasts while its pages are not looked at."},
+			Doc: "Period of inactivity after which a console login expires."},
 	)
 	for i := range dashboard {
 		dashboard[i].Plugin = "dashboard"
@@ -255,67 +261,67 @@ func mqttKeys() []Key {
 	return []Key{
 		{Name: "mqtt.allow_anonymous", Aliases: []string{"allow_anonymous"}, Type: Flag, Default: "true", Hot: true, App: "emqx", Datatype: enumWord,
 			V2:  []V2{{App: "emqttd", Key: "mqtt.allow_anonymous", Datatype: enumWord}},
-			Doc: "Whether a client is let in when no authentication plugin has decided. Clients that are connected stay."},
+			Doc: "Whether a client is accepted when no authentication plugin decides its login. Changing this key does not disconnect clients."},
 		{Name: "mqtt.acl_nomatch", Aliases: []string{"acl_nomatch"}, Type: Enum, Enum: []string{"allow", "deny"}, Default: "allow", Hot: true, App: "emqx",
 			V2:  []V2{{App: "emqttd", Key: "mqtt.acl_nomatch", Datatype: enumWord}},
-			Doc: "What happens to a publish or subscribe on which no rule has decided."},
+			Doc: "Whether a publish or subscribe is allowed when no access rule (ACL) matches it."},
 		{Name: "mqtt.acl_file", Aliases: []string{"acl_file"}, Type: String, Default: "etc/acl.conf", Hot: true, App: "emqx",
 			V2:  []V2{{App: "emqttd", Key: "mqtt.acl_file", Datatype: "string"}},
-			Doc: "File of access rules (ACL) on this node; see docs/access.md. The default is looked for as acl.conf beside the configuration file, then as etc/acl.conf in the working directory and the data directory. If there is none at the start, the built-in rules apply."},
+			Doc: "File with this node's access rules (ACL); see docs/access.md. By default, the node looks for acl.conf beside the configuration file, then for etc/acl.conf in the working directory and in the data directory. If none of these exists at startup, the built-in rules apply."},
 		{Name: "mqtt.cache_acl", Aliases: []string{"enable_acl_cache"}, Type: Flag, Default: "true", Hot: true, App: "emqx", Datatype: enumWord,
 			V2:  []V2{{App: "emqttd", Key: "mqtt.cache_acl", Datatype: enumWord}},
-			Doc: "Whether a connection remembers what it may publish and subscribe."},
+			Doc: "Whether each connection caches its ACL decisions."},
 		{Name: "acl_cache_max_size", Type: Integer, Default: "32", Min: 1, Max: 65536, Hot: true, App: "emqx",
-			Doc: "Decisions that a connection remembers; the oldest is forgotten for a new one."},
+			Doc: "Maximum number of ACL decisions cached for each connection. A new decision evicts the oldest."},
 		{Name: "acl_cache_ttl", Type: Duration, Default: "1m", Min: 1, Hot: true, App: "emqx",
-			Doc: "Time after which a remembered decision is made anew."},
+			Doc: "Time after which a cached ACL decision expires."},
 		{Name: "acl_deny_action", Type: Enum, Enum: []string{"ignore", "disconnect"}, Default: "ignore", Hot: true, App: "emqx",
-			Doc: "What else happens to a client whose publish was denied: nothing, or the connection is closed."},
+			Doc: "What happens to a client after a denied publish: ignore leaves it connected, and disconnect closes its connection."},
 		{Name: "mqtt.max_packet_size", Type: Bytesize, Default: "1MB", Min: 16, Max: 256<<20 + 4, Hot: true, App: "emqx",
 			V2:  []V2{{App: "emqttd", Key: "mqtt.max_packet_size", Datatype: "bytesize"}},
-			Doc: "Largest packet that is taken from a client; a larger one closes the connection."},
+			Doc: "Maximum size of a packet from a client. A larger packet closes the connection."},
 		{Name: "mqtt.max_clientid_len", Type: Integer, Default: "1024", Min: 23, Max: 65535, Hot: true, App: "emqx",
 			V2:  []V2{{App: "emqttd", Key: "mqtt.max_clientid_len", Datatype: "integer"}},
-			Doc: "Longest client identifier in bytes; a longer one is refused."},
+			Doc: "Maximum length of a client ID, in bytes. A client with a longer ID is refused."},
 		{Name: "mqtt.max_topic_levels", Type: Integer, Default: "0", Min: 0, Max: 4096, Hot: true, App: "emqx",
-			Doc: "Most levels of a topic or filter. 0 is no limit but the length."},
+			Doc: "Maximum number of levels in a topic name or filter. 0 means that only the length is limited."},
 		{Name: "mqtt.max_qos_allowed", Type: Integer, Default: "2", Min: 0, Max: 2, Hot: true, App: "emqx",
-			Doc: "Highest QoS: subscriptions are granted at most this, a publish above it is refused."},
+			Doc: "Maximum QoS. Subscriptions are granted at most this QoS, and a publish with a higher QoS is refused."},
 		{Name: "mqtt.max_topic_alias", Type: Integer, Default: "32", Min: 0, Max: 65535, Hot: true, App: "emqx",
-			Doc: "Topic aliases that an MQTT 5 client may use towards the broker. 0 is none."},
+			Doc: "Maximum number of topic aliases that an MQTT 5 client may use when publishing. 0 disables them."},
 		{Name: "mqtt.retain_available", Type: Flag, Default: "true", Hot: true, App: "emqx",
 			Doc: "Whether clients may publish retained messages."},
 		{Name: "mqtt.wildcard_subscription", Type: Flag, Default: "true", Hot: true, App: "emqx",
 			Doc: "Whether clients may subscribe with wildcards."},
 		{Name: "mqtt.shared_subscription", Type: Flag, Default: "true", Hot: true, App: "emqx",
-			Doc: "Whether clients may share subscriptions."},
+			Doc: "Whether clients may use shared subscriptions."},
 		{Name: "mqtt.websocket_protocol_header", Aliases: []string{"listener.ws.external.verify_protocol_header", "listener.wss.external.verify_protocol_header"},
 			Type: Flag, Default: "on", Hot: true, App: "emqx",
 			V2:  []V2{{App: "emqttd", Key: "mqtt.websocket_protocol_header", Datatype: "flag"}},
-			Doc: "Whether a WebSocket client has to offer the subprotocol mqtt (or mqttv3.1)."},
+			Doc: "Whether a WebSocket client must offer the subprotocol mqtt or mqttv3.1."},
 		{Name: "mqtt.mqueue.low_watermark", Type: Percent, Default: "20%", Hot: true, App: "emqx",
 			V2:  []V2{{App: "emqttd", Key: "mqtt.mqueue.low_watermark", Datatype: "percent"}},
-			Doc: "Share of max_mqueue_len below which the alarm of a session's queue is cleared."},
+			Doc: "Queue length, as a percentage of max_mqueue_len, below which a session's queue alarm is cleared."},
 		{Name: "mqtt.mqueue.high_watermark", Type: Percent, Default: "60%", Hot: true, App: "emqx",
 			V2:  []V2{{App: "emqttd", Key: "mqtt.mqueue.high_watermark", Datatype: "percent"}},
-			Doc: "Share of max_mqueue_len above which the alarm queue_high_watermark.CLIENTID is raised."},
+			Doc: "Queue length, as a percentage of max_mqueue_len, above which the alarm queue_high_watermark.CLIENTID is raised."},
 	}
 }
 
-// authKeys are about authenticators. Those about such that ask somebody else (databases, HTTP services)
-// take effect when the file is read again, and are in no list of the APIs: no plugin of this build asks anybody.
+// authKeys returns the keys that order the authentication plugins and limit their calls to external backends. The
+// limits have no App, so the EMQ APIs do not list them, and they take effect when the configuration is reloaded.
 func authKeys() []Key {
 	return []Key{
 		{Name: "auth.order", Type: List, Hot: true, App: "emqx", Check: pluginNames,
-			Doc: "Plugins for authentication, separated by commas, in the order in which they are asked about a client and its rights: the first that knows the client decides. emqx_auth_mysql, auth_mysql and mysql are one. Those that are not named come after them. Unset, the plugin that was loaded last is asked first."},
+			Doc: "Comma-separated authentication plugins, in the order in which they are consulted for logins and access rules. The first plugin that knows the client decides. The names emqx_auth_mysql, auth_mysql and mysql are equivalent. Plugins that are not listed come last. By default, the most recently loaded plugin comes first."},
 		{Name: "auth.max_concurrent", Type: Integer, Default: "64", Min: 1, Max: 100000, Hot: true,
-			Doc: "Clients that one authenticator which asks a database or a service is asked about at the same time, unless it has a number of its own, such as the size of its pool. This limit and the next three also hold, counted apart, for access rules that are asked for: a client about which nobody can be asked in time goes by what was answered before, or by what its plugin says for no answer."},
+			Doc: "Maximum number of concurrent logins for each authentication backend (a database or service), unless the plugin has its own limit, such as a pool size. This limit, auth.max_queue_len, auth.queue_timeout and auth.timeout also apply, separately, to ACL lookups. When an ACL lookup cannot complete in time, the previous result applies, or else the plugin's setting for a failed lookup."},
 		{Name: "auth.max_queue_len", Type: Integer, Default: "100000", Min: 1, Max: 10000000, Hot: true,
-			Doc: "Further clients that wait for such an authenticator, for each one. One more is refused as if the server was not available, and never let in unasked."},
+			Doc: "Maximum number of logins waiting for each authentication backend. Additional clients are refused with Server unavailable. They are never accepted unchecked."},
 		{Name: "auth.queue_timeout", Type: Duration, Default: "1m", Min: 1, Hot: true,
-			Doc: "Longest time that a client waits there for its turn; then it is refused in the same way."},
+			Doc: "Maximum time that a login waits in the queue of an authentication backend. After it, the client is refused with Server unavailable."},
 		{Name: "auth.timeout", Type: Duration, Default: "10s", Min: 1, Hot: true,
-			Doc: "Longest time for the answer about a client, from its turn on, unless the authenticator has a time of its own; then the client is refused in the same way."},
+			Doc: "Timeout for an authentication backend's response, not counting time in the queue, unless the plugin has its own timeout. After it, the client is refused with Server unavailable."},
 	}
 }
 
@@ -327,22 +333,22 @@ func zoneKeys() []Key {
 	v2 := func(key, datatype string) []V2 { return []V2{{App: "emqttd", Key: key, Datatype: datatype}} }
 	inherit := func(name, parent string, t Type, k Key) Key {
 		k.Name, k.Type, k.Inherit = name, t, parent
-		k.Doc = "The zone's own " + parent + "; unset is that key's value."
+		k.Doc = "Overrides " + parent + " for this zone."
 		return z(k)
 	}
 	return []Key{
 		z(Key{Name: "idle_timeout", Type: Duration, Default: "15s", Min: 1, V2: v2("mqtt.client.idle_timeout", "duration"),
-			Doc: "Longest wait for CONNECT after a connection was made."}),
+			Doc: "Timeout for receiving CONNECT on a new connection."}),
 		z(Key{Name: "publish_limit", Type: Rate, Default: "0", V2: v2("mqtt.client.max_publish_rate", "integer"),
-			Doc: "Messages a second that a client may publish, and the burst after a comma; beyond it reading from the client waits. 0 is no limit."}),
+			Doc: "Maximum publish rate of a client: messages per second with an optional burst size (100,500), or messages per period (10,1m). Reading from the client pauses at the limit. 0 means no limit."}),
 		inherit("allow_anonymous", "mqtt.allow_anonymous", Flag, Key{Named: map[string]string{"internal": "true"}}),
 		z(Key{Name: "enable_acl", Type: Flag, Default: "on", Named: map[string]string{"internal": "off"},
-			Doc: "Whether access rules are asked at all."}),
+			Doc: "Whether access rules (ACL) are checked for this zone's clients."}),
 		z(Key{Name: "enable_ban", Type: Flag, Default: "on",
 			Doc: "Whether banned clients are refused."}),
 		z(Key{Name: "enable_stats", Type: Flag, Default: "on", V2: []V2{
 			{App: "emqttd", Key: "mqtt.client.enable_stats", Datatype: "flag"}, {App: "emqttd", Key: "mqtt.session.enable_stats", Datatype: "flag"}},
-			Doc: "Whether the figures of sessions (queue, inflight, messages delivered) are shown in lists; off shows 0."}),
+			Doc: "Whether session lists show each session's metrics (queued, in-flight and delivered messages). With off, they are shown as 0."}),
 		inherit("acl_deny_action", "acl_deny_action", Enum, Key{Enum: []string{"ignore", "disconnect"}}),
 		inherit("max_packet_size", "mqtt.max_packet_size", Bytesize, Key{Min: 16, Max: 256<<20 + 4}),
 		inherit("max_clientid_len", "mqtt.max_clientid_len", Integer, Key{Min: 23, Max: 65535}),
@@ -353,39 +359,39 @@ func zoneKeys() []Key {
 		inherit("wildcard_subscription", "mqtt.wildcard_subscription", Flag, Key{}),
 		inherit("shared_subscription", "mqtt.shared_subscription", Flag, Key{}),
 		z(Key{Name: "server_keepalive", Type: Integer, Default: "0", Min: 0, Max: 65535,
-			Doc: "Keep-alive in seconds that MQTT 5 clients are told to use instead of their own. 0 leaves theirs."}),
+			Doc: "Keep-alive, in seconds, that MQTT 5 clients are told to use instead of their own. 0 leaves the client's value unchanged."}),
 		z(Key{Name: "keepalive_backoff", Type: Float, Default: "0.75", Min: 0.5, Max: 10, V2: v2("mqtt.keepalive_backoff", "float"),
-			Doc: "A client that is silent for twice this times its keep-alive is disconnected: 0.75 is the one and a half of the specification."}),
+			Doc: "A client is disconnected after it has been silent for its keep-alive multiplied by twice this value. 0.75 gives the factor of 1.5 that MQTT specifies."}),
 		z(Key{Name: "max_subscriptions", Type: Integer, Default: "0", Min: 0, V2: v2("mqtt.session.max_subscriptions", "integer"),
-			Doc: "Most subscriptions of a session. 0 is no limit."}),
+			Doc: "Maximum number of subscriptions for each session. 0 means no limit."}),
 		z(Key{Name: "upgrade_qos", Type: Flag, Default: "off", V2: v2("mqtt.session.upgrade_qos", "flag"),
-			Doc: "Whether messages are delivered at the QoS of the subscription even when they were published at a lower one."}),
+			Doc: "Whether messages are delivered at the subscription's QoS even if they were published at a lower QoS."}),
 		z(Key{Name: "max_inflight", Type: Integer, Default: "32", Min: 0, Max: 65535, V2: v2("mqtt.session.max_inflight", "integer"),
-			Doc: "Messages of QoS 1 and 2 that a session has unacknowledged at a time. 0 is as many as the client takes; 32767 at most."}),
+			Doc: "Maximum number of unacknowledged QoS 1 and 2 messages in flight to one client. 0 means as many as the client accepts. No more than 32767 are ever in flight."}),
 		z(Key{Name: "retry_interval", Type: Duration, Default: "20s", Min: 0, V2: v2("mqtt.session.retry_interval", "duration"),
-			Doc: "Time after which an unacknowledged message is sent again to clients of MQTT 3.1 and 3.1.1; MQTT 5 forbids it on a live connection. 0 is never."}),
+			Doc: "Time after which an unacknowledged message is resent to an MQTT 3.1 or 3.1.1 client. MQTT 5 forbids resending on an open connection. 0 means never."}),
 		z(Key{Name: "max_awaiting_rel", Type: Integer, Default: "100", Min: 0, Max: 65535, V2: v2("mqtt.session.max_awaiting_rel", "integer"),
-			Doc: "Messages that an MQTT 5 client is told it may have open at a time; one more of QoS 2 closes the connection. Clients of 3.1 and 3.1.1 cannot be told: for them there is no limit but the packet identifiers, as there is with 0."}),
+			Doc: "Receive Maximum announced to MQTT 5 clients. A client that exceeds it with QoS 2 messages is disconnected. MQTT 3.1 and 3.1.1 cannot announce a limit, so those clients are limited only by the number of packet identifiers. 0 means no limit."}),
 		z(Key{Name: "await_rel_timeout", Type: Duration, Default: "300s", Min: 0, V2: v2("mqtt.session.await_rel_timeout", "duration"),
-			Doc: "Time after which the broker stops waiting for a PUBREL. 0 is never."}),
+			Doc: "Time after which the broker stops waiting for a PUBREL. 0 means never."}),
 		z(Key{Name: "ignore_loop_deliver", Aliases: []string{"mqtt.ignore_loop_deliver"}, Type: Flag, Default: "false", Datatype: enumWord, V2: v2("mqtt.session.ignore_loop_deliver", enumWord),
-			Doc: "Whether a client does not receive its own messages, as MQTT 5 clients can ask with no-local."}),
+			Doc: "Whether messages are withheld from the client that published them, as with the No Local option of MQTT 5."}),
 		z(Key{Name: "session_expiry_interval", Type: Duration, Default: "2h", Min: 0, V2: v2("mqtt.session.expiry_interval", "duration"),
-			Doc: "Time that a persistent session of a 3.1 or 3.1.1 client is kept after the client has left, and the most an MQTT 5 client can have. 0 is for ever."}),
+			Doc: "How long the persistent session of an MQTT 3.1 or 3.1.1 client is kept after the client disconnects, and the maximum session expiry for MQTT 5 clients. 0 means that sessions never expire."}),
 		z(Key{Name: "max_mqueue_len", Type: Integer, Default: "1000", Min: 0, V2: v2("mqtt.mqueue.max_length", "integer"),
-			Doc: "Messages that wait in the queue of a session; beyond it the oldest is dropped and counted. 0 is no limit."}),
+			Doc: "Maximum number of queued messages for each session. When the queue is full, the oldest message is dropped and counted. 0 means no limit."}),
 		z(Key{Name: "mqueue_type", Type: Enum, Enum: []string{"simple", "priority"}, Default: "simple", Datatype: "atom", V2: v2("mqtt.mqueue.type", "atom"),
-			Doc: "Order of a session's queue: simple as published, priority by mqueue_priorities. Priorities given without this key set mean priority."}),
+			Doc: "Order of a session's queue: simple is publish order, and priority follows mqueue_priorities. If mqueue_priorities is set and this key is not, priority applies."}),
 		z(Key{Name: "mqueue_priorities", Type: String, Check: checkPriorities, V2: v2("mqtt.mqueue.priority", "string"),
-			Doc: "Priorities of topics, 1 to 255, highest first out: topic/1=10,topic/2=8. none is none."}),
+			Doc: "Topic priorities from 1 to 255, for example topic/1=10,topic/2=8. Higher priorities are delivered first. none disables priorities."}),
 		z(Key{Name: "mqueue_default_priority", Type: Enum, Enum: []string{"highest", "lowest"}, Default: "highest",
-			Doc: "Priority of topics that mqueue_priorities does not name."}),
+			Doc: "Priority of topics that are not listed in mqueue_priorities."}),
 		z(Key{Name: "mqueue_store_qos0", Type: Flag, Default: "true", Datatype: enumWord, V2: v2("mqtt.mqueue.store_qos0", enumWord),
-			Doc: "Whether messages of QoS 0 wait in the queue of a session whose client is away."}),
+			Doc: "Whether QoS 0 messages are queued for offline clients."}),
 		z(Key{Name: "mountpoint", Type: String, Check: checkMountpoint,
-			Doc: "Text put before every topic of the zone's clients; the listener's mountpoint comes first. %c is the client identifier, %u the user name; a client whose name has + or # is refused then."}),
+			Doc: "Prefix that is added to every topic that this zone's clients use. The listener's mountpoint comes first. " + mountpointDoc}),
 		z(Key{Name: "use_username_as_clientid", Type: Flag, Default: "off",
-			Doc: "Whether the user name is taken as client identifier."}),
+			Doc: "Whether the username replaces the client ID."}),
 		z(Key{Name: "session_user_mismatch", Type: Enum, Enum: []string{"recheck", "reject"}, Default: "recheck",
 			Doc: "What happens when a client connects with a client ID whose session belongs to another username. recheck removes the subscriptions and queued messages that the new user's access rules do not allow. reject refuses the client, also with clean start, and leaves the session and its connection untouched."}),
 	}
@@ -395,17 +401,17 @@ func brokerKeys() []Key {
 	return []Key{
 		{Name: "broker.sys_interval", Type: Duration, Default: "1m", Min: 0, Hot: true, App: "emqx",
 			V2:  []V2{{App: "emqttd", Key: "mqtt.broker.sys_interval", Datatype: "integer", Unit: time.Second}},
-			Doc: "Time between two rounds of the $SYS topics with metrics and stats. 0 is never."},
+			Doc: "Interval at which metrics and stats are published under $SYS. 0 disables them."},
 		{Name: "broker.sys_heartbeat", Type: Duration, Default: "30s", Min: 0, Hot: true, App: "emqx",
-			Doc: "Time between two messages on the $SYS topics uptime and datetime. 0 is never."},
+			Doc: "Interval at which the uptime and datetime topics are published under $SYS. 0 disables them."},
 		{Name: "broker.shared_subscription_strategy", Type: Enum, Enum: []string{"random", "round_robin", "sticky", "hash"}, Default: "random", Hot: true, App: "emqx",
-			Doc: "How the member of a share group is chosen: at random, in turn, the same as long as it is there, or by the publisher's identifier."},
+			Doc: "How the recipient of a message is chosen in a shared subscription group: random, round_robin, sticky (the same member for as long as it is available), or hash (by the publisher's client ID)."},
 	}
 }
 
 func historyKeys() []Key {
 	return []Key{{Name: "history.enabled", Type: Flag, Default: "on", Hot: true, App: "emqx",
-		Doc: "Keep figures of the last seven days, one record each 10 s, in the file history of the data directory, which takes 7.4 MB."}}
+		Doc: "Whether the node records its metrics every 10 seconds and keeps them for seven days. They are stored in the file history in the data directory, which takes 7.4 MB."}}
 }
 
 func monitorKeys() []Key {
@@ -417,37 +423,37 @@ func monitorKeys() []Key {
 		return key
 	}
 	return []Key{
-		k("os_mon.cpu_check_interval", Duration, "60s", "Time between two looks at the load of the processors."),
-		k("os_mon.cpu_high_watermark", Percent, "80%", "Load above which the alarm cpu_high_watermark is raised."),
-		k("os_mon.cpu_low_watermark", Percent, "60%", "Load below which it is cleared."),
-		k("os_mon.mem_check_interval", Duration, "60s", "Time between two looks at the memory."),
-		k("os_mon.sysmem_high_watermark", Percent, "70%", "Share of the machine's memory in use above which the alarm system_memory_high_watermark is raised."),
-		k("vm_mon.check_interval", Duration, "30s", "Time between two looks at the number of connections."),
-		k("vm_mon.process_high_watermark", Percent, "80%", "Share of the connections that the descriptor limit allows above which the alarm too_many_processes is raised."),
-		k("vm_mon.process_low_watermark", Percent, "60%", "Share below which it is cleared."),
+		k("os_mon.cpu_check_interval", Duration, "60s", "Interval between CPU usage checks."),
+		k("os_mon.cpu_high_watermark", Percent, "80%", "CPU usage above which the alarm cpu_high_watermark is raised."),
+		k("os_mon.cpu_low_watermark", Percent, "60%", "CPU usage below which the alarm cpu_high_watermark is cleared."),
+		k("os_mon.mem_check_interval", Duration, "60s", "Interval between memory usage checks."),
+		k("os_mon.sysmem_high_watermark", Percent, "70%", "System memory usage above which the alarm system_memory_high_watermark is raised."),
+		k("vm_mon.check_interval", Duration, "30s", "Interval between checks of the number of connections."),
+		k("vm_mon.process_high_watermark", Percent, "80%", "Number of connections, as a percentage of what the file descriptor limit allows, above which the alarm too_many_processes is raised."),
+		k("vm_mon.process_low_watermark", Percent, "60%", "Number of connections, as a percentage of what the file descriptor limit allows, below which the alarm too_many_processes is cleared."),
 		{Name: "events.size", Type: Integer, Default: "20000", Max: 1000000, Hot: true, App: "emqx",
-			Doc: "How many of the latest events of its clients a node keeps in memory: who came, left and why, what was refused and dropped. A thousand of them take about 400 KB. 0 keeps none."},
+			Doc: "Number of recent client events (connects, disconnects, refusals and dropped messages) that each node keeps in memory. 1,000 events take about 400 KB. 0 disables the event log."},
 	}
 }
 
 func checkNodeName(s string) error {
 	name, host, ok := strings.Cut(s, "@")
 	if !ok || name == "" || host == "" || strings.ContainsAny(s, " \t/?#%") || strings.Contains(host, "@") || len(s) > 255 {
-		return errors.New("is not name@host")
+		return errors.New("is not of the form name@host")
 	}
 	return nil
 }
 
 func checkWord(s string) error {
 	if !validInstance(s) {
-		return errors.New("holds something other than letters, digits, _ and -")
+		return errors.New("may contain only letters, digits, _ and -")
 	}
 	return nil
 }
 
 func checkMountpoint(s string) error {
 	if strings.ContainsAny(s, "+#") {
-		return errors.New("has a wildcard")
+		return errors.New("must not contain the wildcards + and #")
 	}
 	return nil
 }
@@ -466,7 +472,7 @@ func checkPath(s string) error {
 
 func checkHeader(s string) error {
 	if strings.ContainsFunc(s, func(r rune) bool { return r <= ' ' || r > '~' || strings.ContainsRune(`:,;"/()<>@[]={}?\`, r) }) {
-		return errors.New("is not the name of a header")
+		return errors.New("is not a valid HTTP header name")
 	}
 	return nil
 }
@@ -474,7 +480,7 @@ func checkHeader(s string) error {
 func checkProxies(s string) error {
 	for _, who := range splitList(s) {
 		if _, err := parseAccess("allow " + who); err != nil {
-			return fmt.Errorf("holds %q, which is not all, an address or a CIDR range", who)
+			return fmt.Errorf("contains %q, which is not an IP address, a CIDR range or the word all", who)
 		}
 	}
 	return nil
@@ -485,7 +491,7 @@ func checkPriorities(s string) error {
 	return err
 }
 
-// ParsePriorities reads mqueue_priorities: topic to priority, 1 to 255.
+// ParsePriorities parses a value of mqueue_priorities into a map from topic to priority (1 to 255).
 func ParsePriorities(s string) (map[string]int, error) {
 	out := map[string]int{}
 	if s == "" || s == "none" {
@@ -500,7 +506,7 @@ func ParsePriorities(s string) (map[string]int, error) {
 			}
 		}
 		if n < 1 || n > 255 {
-			return nil, fmt.Errorf("holds %q, which is not topic=priority with a priority of 1 to 255", w)
+			return nil, fmt.Errorf("contains %q, which is not of the form topic=priority with a priority from 1 to 255", w)
 		}
 		out[w[:i]] = n
 	}

@@ -6,40 +6,40 @@ import (
 	"strings"
 )
 
-// Socket is a listening address of a plugin. Its keys mean what those of MQTT listeners do, and have the names of the
-// plugin's manual. The zero values of Address and Most leave the address off, and 102400 clients.
+// Socket describes a listener that a plugin opens. Its keys have the same meaning as those of MQTT listeners, but
+// carry the names that EMQ's plugin used. By default the listener is off and accepts up to 102400 clients.
 type Socket struct {
-	Plugin string // without prefix: "stomp"
-	Key    string // of the address: "stomp.listener", "mqtt.sn.port"
-	Under  string // what its other keys begin with: "mqtt.sn"; "": Key
-	// Protocol is its name in the lists of listeners: "stomp". No other address has it.
+	Plugin string // plugin name without the EMQ prefix: "stomp"
+	Key    string // key of the listen address: "stomp.listener", "mqtt.sn.port"
+	Under  string // prefix of the listener's other keys: "mqtt.sn"; defaults to Key
+	// Protocol is the listener's unique name in listener lists: "stomp".
 	Protocol string
-	Title    string // what its clients speak, in the lists of clients and the reference: "STOMP"
-	Address  string // without a configured one
-	Most     int    // clients at a time, without a configured number
-	Packets  bool   // over UDP: no TLS, no PROXY protocol
-	// DTLSOf is the Key of the address whose protocol this one speaks within DTLS. Without a configured address it is one
-	// port above that, or Address where that is off.
+	Title    string // protocol name for client lists and the reference: "STOMP"
+	Address  string // default listen address
+	Most     int    // default maximum number of clients
+	Packets  bool   // the listener uses UDP, so it has no TLS and no PROXY protocol
+	// DTLSOf makes this the DTLS variant of the listener with that Key. It defaults to the port above that listener's
+	// port, or to Address if that listener is off.
 	DTLSOf string
-	// Path makes it an address for WebSocket, and is that of its requests without a configured one. Each Write to a
-	// connection is one message: text if it is UTF-8, else binary.
+	// Path makes this a WebSocket listener, and is its default request path. Each Write to a connection sends one
+	// message: a text message if the data is UTF-8, and a binary message otherwise.
 	Path         string
-	Subprotocols []string // of WebSocket; a client need not offer any
-	Secure       bool     // WebSocket within TLS; other connections have the key ssl for that
+	Subprotocols []string // WebSocket subprotocols; a client need not offer any
+	Secure       bool     // WebSocket over TLS; plain TCP listeners have the key ssl instead
 }
 
-// streamsOnly are keys of connections that datagrams have no use for.
+// streamsOnly lists the keys that do not apply to UDP listeners.
 var streamsOnly = []string{"acceptors", "proxy_protocol", "proxy_protocol_timeout", "tcp_keepalive", "backlog"}
 
-// packetDocs say what keys mean where there are no connections.
+// packetDocs replaces the descriptions of keys whose meaning differs for UDP listeners.
 var packetDocs = map[string]string{
-	"max_connections": "Most clients at a time; more are refused.",
-	"max_conn_rate":   "Most clients that are let in in a second; more are refused. 0 is no limit.",
-	"recbuf":          "Buffer of the system for what waits to be read. What does not fit is dropped and counted. 0 leaves the size to the system, which also has a largest one (net.core.rmem_max).",
-	"sndbuf":          "Buffer of the system for what waits to be sent. 0 leaves the size to the system.",
+	"max_connections": "Maximum number of concurrent clients. Additional clients are refused.",
+	"max_conn_rate":   "Maximum number of new clients per second. Additional clients are refused. 0 means no limit.",
+	"recbuf":          "Socket receive buffer size. Datagrams that do not fit are dropped and counted. The operating system caps the size at net.core.rmem_max. 0 uses the system default.",
+	"sndbuf":          "Socket send buffer size. 0 uses the system default.",
 }
 
-// Prefix is what the keys of its limits begin with.
+// Prefix returns the prefix of the listener's keys other than its address.
 func (s Socket) Prefix() string {
 	if s.Under != "" {
 		return s.Under
@@ -47,11 +47,11 @@ func (s Socket) Prefix() string {
 	return s.Key
 }
 
-// Keys are the rows of the table for the address.
+// Keys returns the definitions of all the listener's keys.
 func (s Socket) Keys() []Key {
 	p := s.Prefix()
 	var keys []Key
-	for _, k := range streamKeys(p, s.Title+s.carrier()) {
+	for _, k := range streamKeys(p, s.Title+s.transportSuffix()) {
 		name := strings.TrimPrefix(strings.TrimPrefix(k.Name, p), ".")
 		switch {
 		case s.Packets && slices.Contains(streamsOnly, name):
@@ -62,7 +62,7 @@ func (s Socket) Keys() []Key {
 				k.Default = "off"
 			}
 			if s.DTLSOf != "" {
-				k.Default, k.Doc = "", "Address for "+s.Title+" within DTLS, or off. Without one it is one port above "+s.DTLSOf+"."
+				k.Default, k.Doc = "", "Listen address for "+s.Title+" over DTLS, or off. The default is the port above "+s.DTLSOf+"."
 			}
 		case name == "max_connections" && s.Most > 0:
 			k.Default = strconv.Itoa(s.Most)
@@ -80,7 +80,7 @@ func (s Socket) Keys() []Key {
 		}
 		keys = append(keys, peerCertKeys(p)...)
 	case !s.Packets:
-		keys = append(keys, Key{Name: p + ".ssl", Type: Flag, Default: "off", Doc: "Whether the listener speaks TLS."})
+		keys = append(keys, Key{Name: p + ".ssl", Type: Flag, Default: "off", Doc: "Whether the listener uses TLS."})
 		keys = append(keys, tlsKeys(p, "listener")...)
 		keys = append(keys, peerCertKeys(p)...)
 	}
@@ -93,8 +93,8 @@ func (s Socket) Keys() []Key {
 	return keys
 }
 
-// carrier tells the addresses of one protocol apart in the reference.
-func (s Socket) carrier() string {
+// transportSuffix distinguishes the listeners of one protocol in the reference.
+func (s Socket) transportSuffix() string {
 	switch {
 	case s.Secure:
 		return " over secure WebSocket"
@@ -104,23 +104,24 @@ func (s Socket) carrier() string {
 	return ""
 }
 
-// webSocketKeys are the keys beneath p for the HTTP request that opens a connection.
+// webSocketKeys returns the keys, with the prefix p, that control the WebSocket handshake.
 func webSocketKeys(p, pathKey, path string) []Key {
 	return []Key{
 		{Name: p + pathKey, Type: String, Default: path, Check: checkPath,
-			Doc: "Path of the requests that open a connection. A slash at the end and a query do not matter."},
+			Doc: "URL path on which WebSocket connections are accepted. A trailing slash and a query string are ignored."},
 		{Name: p + ".max_header_size", Type: Bytesize, Default: "8KB", Min: 1 << 10, Max: 64 << 10,
-			Doc: "Largest HTTP request that opens a connection, with all of its headers. A larger one is answered with 431. Raise it for browsers that send large cookies."},
+			Doc: "Maximum size of the WebSocket handshake request, including all headers. A larger request is rejected with status 431. Raise it for browsers that send large cookies."},
 		{Name: p + ".proxy_address_header", Type: String, Check: checkHeader,
-			Doc: "Header in which an HTTP proxy names the address of the client, such as X-Forwarded-For, or Forwarded as in RFC 7239. That address then counts in access rules, bans and lists. Of several the last one counts that is not itself one of trusted_proxies. Without this key all clients of a proxy have its address, and where that is 127.0.0.1 the rights of this machine."},
+			Doc: "Header in which an HTTP proxy passes on the client's address, such as X-Forwarded-For or Forwarded (RFC 7239). That address is then used for access rules, bans and client lists. If the header has several addresses, the last one that is not in trusted_proxies is used. Without this key, all clients behind a proxy have the proxy's address; if that is 127.0.0.1, they get the permissions of local clients."},
 		{Name: p + ".proxy_port_header", Type: String, Check: checkHeader,
-			Doc: "Header in which the proxy names the port of the client. Some proxies write their own port into X-Forwarded-Port."},
+			Doc: "Header in which the proxy passes on the client's port. Note that some proxies put their own port in X-Forwarded-Port."},
 		{Name: p + ".trusted_proxies", Type: List, Default: "127.0.0.0/8,::1", Check: checkProxies,
-			Doc: "Addresses and ranges of the proxies whose headers are believed; all believes everybody, who can then take any address. The proxy has to set the header or to add to it, not to pass on what the client sent."},
+			Doc: "Addresses and CIDR ranges of the proxies whose headers are trusted. all trusts every peer, which lets any client claim any address. The proxy must set or append to the header, not just forward the client's value."},
 	}
 }
 
-// dtlsKeys are those of TLS without a choice of versions and suites. EMQ has the files right beneath the plugin.
+// dtlsKeys returns the TLS keys without those for versions and cipher suites. EMQ put keyfile and certfile directly
+// under the plugin's name, so those names are aliases.
 func (s Socket) dtlsKeys() (keys []Key) {
 	p := s.Prefix()
 	for _, k := range tlsKeys(p, "listener") {
@@ -135,12 +136,12 @@ func (s Socket) dtlsKeys() (keys []Key) {
 	return append(keys, peerCertKeys(p)...)
 }
 
-// portAbove is the address one port above another, or instead where that has no port. Any port stays any.
-func portAbove(address, instead string) string {
+// portAbove returns address with its port increased by one, or fallback if address has no port. Port 0 stays 0.
+func portAbove(address, fallback string) string {
 	at := strings.LastIndexByte(address, ':') + 1
 	switch port, err := strconv.Atoi(address[at:]); {
 	case err != nil:
-		return instead
+		return fallback
 	case port == 0:
 		return address
 	default:
@@ -148,7 +149,7 @@ func portAbove(address, instead string) string {
 	}
 }
 
-// Socket is what the configuration says of a plugin's address; on is false where that is off. Type and Name are empty.
+// Socket returns the resolved settings of a plugin's listener, and whether it is enabled. Type and Name are empty.
 func (c *Config) Socket(s Socket) (l Listener, on bool) {
 	p := s.Prefix()
 	l = c.limits(p)
@@ -174,7 +175,7 @@ func (c *Config) Socket(s Socket) (l Listener, on bool) {
 	return l, l.Address != "" && l.Address != "off"
 }
 
-// limits reads what the keys beneath p say of the clients of a listener, whatever carries them.
+// limits reads the settings under p that all listeners have, whatever their transport.
 func (c *Config) limits(p string) Listener {
 	l := Listener{
 		MaxConnections: c.Int(p + ".max_connections"),
@@ -189,26 +190,26 @@ func (c *Config) limits(p string) Listener {
 	return l
 }
 
-// stream reads what the keys beneath p say of connections.
+// stream reads the settings under p that only TCP-based listeners have.
 func (c *Config) stream(p string, l *Listener) {
 	l.Acceptors, l.Backlog = c.Int(p+".acceptors"), c.Int(p+".backlog")
 	l.ProxyProtocol, l.ProxyProtocolTimeout = c.Bool(p+".proxy_protocol"), c.Duration(p+".proxy_protocol_timeout")
-	l.KeepAlive, _ = parseKeepAlive(c.String(p + ".tcp_keepalive")) // checked when it was set
+	l.KeepAlive, _ = parseKeepAlive(c.String(p + ".tcp_keepalive")) // validated by parse
 	l.PeerCertAsUsername, l.PeerCertLogin = c.certName(p), c.Bool(p+".peer_cert_login")
 }
 
-// webSocket reads the keys of webSocketKeys.
+// webSocket reads the settings that webSocketKeys defines.
 func (c *Config) webSocket(p, pathKey string) *WebSocket {
 	w := &WebSocket{Path: c.String(p + pathKey), AddressHeader: c.String(p + ".proxy_address_header"), PortHeader: c.String(p + ".proxy_port_header")}
 	w.MaxHeaderSize = int(c.Bytes(p + ".max_header_size"))
 	for _, who := range c.List(p + ".trusted_proxies") {
-		r, _ := parseAccess("allow " + who) // checked when it was set
+		r, _ := parseAccess("allow " + who) // validated by parse
 		w.TrustedProxies = append(w.TrustedProxies, r)
 	}
 	return w
 }
 
-// certName says what part of a client's certificate is its user name; "" for none.
+// certName returns which part of a client certificate becomes the username, or "" for none.
 func (c *Config) certName(p string) string {
 	if as := c.String(p + ".peer_cert_as_username"); as != "off" {
 		return as

@@ -11,7 +11,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
-	"github.com/lacewing-mqtt/lacewing/impl/websocket"
+	"github.com/lacewing-mqtt/lacewing/node/websocket"
 )
 
 // clientListener is one open address for clients: the socket of the transport and the

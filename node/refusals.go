@@ -9,8 +9,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
 	"github.com/lacewing-mqtt/lacewing/impl"
-	"github.com/lacewing-mqtt/lacewing/impl/websocket"
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
+	"github.com/lacewing-mqtt/lacewing/node/websocket"
 )
 
 // refusalInterval is the time between two errors about the same misconfiguration of a listener.

@@ -14,7 +14,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
-	"github.com/lacewing-mqtt/lacewing/impl/websocket"
+	"github.com/lacewing-mqtt/lacewing/node/websocket"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
-	"github.com/lacewing-mqtt/lacewing/impl/websocket"
+	"github.com/lacewing-mqtt/lacewing/node/websocket"
 )
 
 func trusted(t *testing.T, who ...string) (a transport.Access) {

@@ -18,7 +18,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
 	"github.com/lacewing-mqtt/lacewing/engine/transport/transporttest"
-	"github.com/lacewing-mqtt/lacewing/impl/websocket"
+	"github.com/lacewing-mqtt/lacewing/node/websocket"
 )
 
 func listen(t *testing.T, o transport.Options, w websocket.Options) (*transport.Driver, *transport.Listener) {

@@ -120,7 +120,7 @@ func (a *aclFile) RuleFor(c *engine.ClientInfo, action engine.Action, topic stri
 // its rules is an error and changes nothing. Decisions that a connection has cached apply until
 // they expire (acl_cache_ttl) or are cleaned through the API.
 func (n *Node) ReloadACL(context.Context) error {
-	if err := n.acl.reload(n.cfg.Load().Path(aclKey)); err != nil {
+	if err := n.acl.reload(n.Config().Path(aclKey)); err != nil {
 		return err
 	}
 	n.logACL()
@@ -129,12 +129,12 @@ func (n *Node) ReloadACL(context.Context) error {
 
 // logACL logs which rules are in use, whatever the log level.
 func (n *Node) logACL() {
-	say, set := n.logging.say, n.acl.current.Load()
+	say, set := n.logging.always, n.acl.current.Load()
 	switch {
 	case set.file == "":
 		say.Info("no ACL file: using the built-in access rules", "key", aclKey, "looked_for", absolute(defaultACLFile))
 	case set.Len() == 0:
-		say.Warn("ACL file contains no rules: acl_nomatch decides whatever no plugin decides", "file", set.file, "acl_nomatch", n.cfg.Load().String("mqtt.acl_nomatch"))
+		say.Warn("ACL file contains no rules: acl_nomatch decides whatever no plugin decides", "file", set.file, "acl_nomatch", n.Config().String("mqtt.acl_nomatch"))
 	default:
 		say.Info("ACL file loaded", "file", set.file, "rules", set.Len())
 	}

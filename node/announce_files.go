@@ -8,7 +8,7 @@ import (
 // announceFiles logs the configuration file and the ACL file in use, and warns about files in
 // the working directory that an operator may wrongly believe to be in use.
 func (n *Node) announceFiles() {
-	say, file := n.logging.say, n.base.Load().File()
+	say, file := n.logging.always, n.base.Load().File()
 	switch _, err := os.Stat(file); {
 	case file == "":
 		say.Info("no configuration file: using defaults, environment variables and flags")

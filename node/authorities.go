@@ -25,7 +25,7 @@ func (n *Node) authorities(key string, t transport.TLS) error {
 		return &StartError{Code: ExitConfig, What: key + ".verify = verify_peer has nothing to check the certificates of clients by: this system has no authorities; set " +
 			key + ".cacertfile to the file with those that sign for your clients"}
 	}
-	n.logging.say.Warn(key + ".verify = verify_peer without " + key + ".cacertfile takes the certificates of every authority that this system trusts, which sign for anybody")
+	n.logging.always.Warn(key + ".verify = verify_peer without " + key + ".cacertfile takes the certificates of every authority that this system trusts, which sign for anybody")
 	return nil
 }
 
@@ -35,7 +35,7 @@ func (n *Node) warnPublicCA(key, file string, system *x509.CertPool) {
 	certs, _ := certfile.LoadAuthorities(file) // the listener reports the error
 	for _, c := range certs {
 		if _, err := c.Verify(x509.VerifyOptions{Roots: system, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageAny}}); err == nil {
-			n.logging.say.Warn("the CA for client certificates is in the system's trust store: if it is a public CA, anyone can get a certificate that is accepted",
+			n.logging.always.Warn("the CA for client certificates is in the system's trust store: if it is a public CA, anyone can get a certificate that is accepted",
 				"key", key+".cacertfile", "ca", c.Subject.String())
 			return
 		}
@@ -47,6 +47,6 @@ func (n *Node) warnPublicCA(key, file string, system *x509.CertPool) {
 func (n *Node) warnExpired(t transport.TLS) {
 	pair, err := certfile.LoadPair(t.CertFile, t.KeyFile, "") // the listener reports the error
 	if err == nil && time.Now().After(pair.Leaf.NotAfter) {
-		n.logging.say.Warn("the certificate " + t.CertFile + " ended on " + pair.Leaf.NotAfter.Format(time.DateOnly) + ": clients that check it do not connect")
+		n.logging.always.Warn("the certificate " + t.CertFile + " ended on " + pair.Leaf.NotAfter.Format(time.DateOnly) + ": clients that check it do not connect")
 	}
 }

@@ -17,7 +17,7 @@ import (
 // storeOptions are those of the metadata, and of the cluster port, which is opened
 // once the data directory is this node's.
 func (n *Node) storeOptions() raftstore.Options {
-	cfg := n.cfg.Load()
+	cfg := n.Config()
 	o := raftstore.Options{Dir: n.data.path, Logger: n.log, Heartbeat: cfg.Duration("cluster.heartbeat")}
 	if cfg.String("cluster.listen") == "off" {
 		return o
@@ -84,10 +84,10 @@ func (n *Node) joinCluster(ctx context.Context) error {
 		return nil
 	}
 	n.cluster.ServeAPI(n.control)
-	n.cluster.Start(n.store)
-	most := n.cfg.Load().Duration("cluster.start_wait")
+	n.cluster.Start(n.meta)
+	most := n.Config().Duration("cluster.start_wait")
 	n.supervisor.extend(most + extendBy)
-	err := n.store.AwaitLeader(ctx, most)
+	err := n.meta.AwaitLeader(ctx, most)
 	if err != nil && ctx.Err() == nil {
 		n.log.Warn("the cluster has no leader yet: metadata are as this node knows them and cannot be written")
 		return nil
@@ -97,14 +97,14 @@ func (n *Node) joinCluster(ctx context.Context) error {
 
 // startUsers makes the first users, now or when there is a leader.
 func (n *Node) startUsers(ctx, background context.Context) error {
-	if n.cluster == nil || n.store.HasLeader() {
+	if n.cluster == nil || n.meta.HasLeader() {
 		if err := n.firstUsers(ctx); err == nil || !errors.Is(err, raftstore.ErrNoLeader) {
 			return err
 		}
 	}
 	n.background.Go(func() {
 		for {
-			if n.store.Sync(background) {
+			if n.meta.Sync(background) {
 				err := n.firstUsers(background)
 				if err == nil {
 					return

@@ -33,7 +33,7 @@ func (n *Node) settleWays(old bool) error {
 	}
 	n.documented = says == waysDocumented
 	if guess, guessed := n.base.Load().GuessedRelease(); guessed && n.documented {
-		n.logging.say.Info("answers as documented, as before, though it is given the configuration of EMQ "+string(guess)+"; compat.release = "+string(guess)+" changes that", "node", n.name)
+		n.logging.always.Info("answers as documented, as before, though it is given the configuration of EMQ "+string(guess)+"; compat.release = "+string(guess)+" changes that", "node", n.name)
 	}
 	if n.documented {
 		n.base.Store(n.base.Load().WithoutGuess())

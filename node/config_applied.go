@@ -14,7 +14,7 @@ type stored struct{ config, plugins, states <-chan struct{} }
 
 // watchStored is called before the tables are read, so that no change falls between.
 func (n *Node) watchStored() stored {
-	return stored{n.store.Watch(raftstore.Config), n.store.Watch(raftstore.PluginConfigs), n.store.Watch(raftstore.PluginStates)}
+	return stored{n.meta.Watch(raftstore.Config), n.meta.Watch(raftstore.PluginConfigs), n.meta.Watch(raftstore.PluginStates)}
 }
 
 func (s stored) changed() bool {

@@ -40,7 +40,7 @@ func TestSettingBesideThatOfAPlugin(t *testing.T) {
 	n, release := heldNode(t)
 	ctx := t.Context()
 	err := errors.Join(
-		n.store.SetConfig(ctx, raftstore.Cluster, "allow_anonymous", "false"),
+		n.meta.SetConfig(ctx, raftstore.Cluster, "allow_anonymous", "false"),
 		(*pluginStates)(n).Store(ctx, "retainer", map[string]string{"retainer.max_retained_messages": "7"}),
 	)
 	release()
@@ -71,7 +71,7 @@ func TestReadsFollowTheStore(t *testing.T) {
 	}
 	const value = "7654321"
 	for _, key := range []string{"acl_cache_max_size", "retainer.max_retained_messages"} {
-		if err := n.store.SetConfig(t.Context(), raftstore.Cluster, key, value); err != nil {
+		if err := n.meta.SetConfig(t.Context(), raftstore.Cluster, key, value); err != nil {
 			t.Fatal(err)
 		}
 	}

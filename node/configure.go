@@ -17,13 +17,13 @@ func (n *Node) Config() *config.Config { return n.cfg.Load() }
 
 // overrides reads the replicated layers of the configuration.
 func (n *Node) overrides() config.Overrides {
-	v := n.store.View()
+	v := n.meta.View()
 	o := config.Overrides{
 		Cluster: v.Config(""),
 		Plugin:  make(map[string]string),
-		Node:    v.Config(n.store.NodeID()),
+		Node:    v.Config(n.meta.NodeID()),
 	}
-	for name, pairs := range v.PluginConfigs(n.store.NodeID()) {
+	for name, pairs := range v.PluginConfigs(n.meta.NodeID()) {
 		o.Replaced = append(o.Replaced, name)
 		for _, p := range pairs {
 			o.Plugin[p.Key] = p.Value
@@ -60,7 +60,7 @@ func (n *Node) Reconfigure(ctx context.Context) error {
 // come first, as only they can refuse; what the engine takes is checked before.
 // Called with the plugins' turn.
 func (n *Node) apply(ctx context.Context, next *config.Config, refresh plugins.Refresh) error {
-	old, shown := n.applied, n.cfg.Load()
+	old, shown := n.applied, n.Config()
 	changes := config.Diff(shown, next)
 	newSettings, newZones := settings(next), zones(next)
 	// That a value was set can mean something even where it is that of the default:
@@ -143,7 +143,7 @@ func (n *Node) reloadConfig(ctx context.Context, refresh plugins.Refresh) error 
 	next, err := n.layered(base, n.overrides())
 	n.warnOverrides(err)
 	var cold []string
-	for _, c := range config.Diff(n.cfg.Load(), next) {
+	for _, c := range config.Diff(n.Config(), next) {
 		if k, _, ok := n.table.Lookup(c.Key); ok && !c.Hot && k.Plugin == "" {
 			cold = append(cold, c.Key)
 		}
@@ -157,7 +157,7 @@ func (n *Node) reloadConfig(ctx context.Context, refresh plugins.Refresh) error 
 	previous := n.base.Swap(base).Notices()
 	for _, notice := range base.Notices() {
 		if !slices.Contains(previous, notice) {
-			n.logging.say.Warn(notice, "node", n.name)
+			n.logging.always.Warn(notice, "node", n.name)
 		}
 	}
 	return nil

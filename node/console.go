@@ -46,7 +46,7 @@ func (c *consoleMQTT) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "MQTT over WebSocket is spoken here", http.StatusUpgradeRequired)
 		return
 	}
-	up, err := websocket.NewUpgrader(webSocketOptions(c.n.cfg.Load(), websocket.Options{
+	up, err := websocket.NewUpgrader(webSocketOptions(c.n.Config(), websocket.Options{
 		Path: r.URL.Path, Forwarding: localProxy,
 		MaxRequest: 2 * maxHeader, // the HTTP server has applied its own limit
 	}))

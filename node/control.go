@@ -66,7 +66,7 @@ func (n controlled) Refresh(ctx context.Context) error {
 
 // ConfiguredListeners implements diagnosis.Listeners.
 func (n controlled) ConfiguredListeners() (all []lacewing.Listener) {
-	for _, l := range n.cfg.Load().Listeners() {
+	for _, l := range n.Config().Listeners() {
 		row := lacewing.Listener{Node: n.name, Name: "mqtt:" + l.Type + " " + l.Name, Address: l.Address}
 		if open := n.openAs(row.Name); open != nil {
 			row.Open, row.Address = true, shownAddress(l.Address, open.addr())

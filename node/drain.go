@@ -127,7 +127,7 @@ const delayedLevel = 4
 
 // heir is the node that gets the delayed messages, "" for none.
 func (n *Node) heir() string {
-	if takers := n.takers(); len(takers) > 0 && n.store.FeatureLevel() >= delayedLevel {
+	if takers := n.takers(); len(takers) > 0 && n.meta.FeatureLevel() >= delayedLevel {
 		return takers[0]
 	}
 	return ""
@@ -158,7 +158,7 @@ func (n *Node) undrained() (s api.ClusterDrain) {
 		note := "messages wait for nodes that are down: " + strings.Join(down, ", ")
 		s.Note = &note
 	}
-	s.Done = s.Sessions+s.Messages == 0 && (s.Delayed == 0 || n.store.FeatureLevel() < delayedLevel)
+	s.Done = s.Sessions+s.Messages == 0 && (s.Delayed == 0 || n.meta.FeatureLevel() < delayedLevel)
 	return s
 }
 

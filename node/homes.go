@@ -17,18 +17,18 @@ const (
 
 // startHomes makes the node's part in the registry of clients. It holds from the first connection on, where it held before a restart.
 func (n *Node) startHomes() {
-	cfg := n.cfg.Load()
+	cfg := n.Config()
 	n.engine.SetWaitHome(cfg.Duration("cluster.takeover.wait_home"))
 	if n.cluster == nil {
 		return
 	}
 	n.registry = cluster.NewRegistry(cluster.RegistryOptions{
-		Self: n.store.NodeID(), Boot: n.cluster.Boot(), Sessions: n.engine, Calls: n.cluster.HomeCalls(),
-		Marks:   func() raftstore.Marks { return n.store.View().Marks() },
-		Changed: func() <-chan struct{} { return n.store.Watch(raftstore.MarksTable) },
+		Self: n.meta.NodeID(), Boot: n.cluster.Boot(), Sessions: n.engine, Calls: n.cluster.HomeCalls(),
+		Marks:   func() raftstore.Marks { return n.meta.View().Marks() },
+		Changed: func() <-chan struct{} { return n.meta.Watch(raftstore.MarksTable) },
 		Leased:  n.cluster.Leased, Alone: n.cluster.Alone,
 		Members:  n.memberIDs,
-		Level:    func() int { return n.store.FeatureLevel() },
+		Level:    func() int { return n.meta.FeatureLevel() },
 		Minority: cfg.String("cluster.minority.connect"), Logger: n.log,
 	})
 	if n.cluster.MarksHold() {
@@ -45,7 +45,7 @@ func (n *Node) followHomes(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-		case <-n.store.Watch(raftstore.MarksTable): // the first marks: a client that comes before is in no registry
+		case <-n.meta.Watch(raftstore.MarksTable): // the first marks: a client that comes before is in no registry
 		}
 	}
 }
@@ -59,7 +59,7 @@ func (n *Node) setHomes(ctx context.Context, held bool) bool {
 	case !holds && held:
 		n.engine.SetHomes(nil)
 	}
-	if !holds && n.engine.HoldsWills() && n.store.IsMember() && (len(n.store.Members()) == 1 || n.store.Sync(ctx) && !n.cluster.MarksHold()) {
+	if !holds && n.engine.HoldsWills() && n.meta.IsMember() && (len(n.meta.Members()) == 1 || n.meta.Sync(ctx) && !n.cluster.MarksHold()) {
 		n.engine.ReleaseWills(true)
 	}
 	return holds

@@ -34,7 +34,7 @@ var _ control.Importer = (*importer)(nil)
 
 // start is called before anybody can ask.
 func (im *importer) start(n *Node, q admin.Questions) {
-	im.n, im.intake, im.started = n, intake.New(n.engine, n.store), n.Config()
+	im.n, im.intake, im.started = n, intake.New(n.engine, n.meta), n.Config()
 	admin.Answer(q, askImportStatus, im.ownStatus)
 	admin.Answer(q, askImportCheck, im.check)
 	admin.Answer(q, askImportSettle, im.settle)
@@ -64,7 +64,7 @@ func (im *importer) ownStatus(context.Context, struct{}) (api.ImportNode, error)
 		AdoptedSessions: adopted.Sessions, AdoptedMessages: adopted.Messages, AdoptFailures: adopted.Failed,
 	}
 	for _, name := range n.ownConfig().bridges {
-		s.Bridges = append(s.Bridges, bridge.ClientID(cfg, n.store, name))
+		s.Bridges = append(s.Bridges, bridge.ClientID(cfg, n.meta, name))
 	}
 	return s, nil
 }

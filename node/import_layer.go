@@ -84,7 +84,7 @@ func (c ownConfig) over(values map[string]string) (*config.Config, error) {
 
 // layered puts the replicated layers over base, and the imported setup beneath it.
 func (n *Node) layered(base *config.Config, o config.Overrides) (*config.Config, error) {
-	setup, err1 := n.store.Setup()
+	setup, err1 := n.meta.Setup()
 	if isEmpty(setup) {
 		return base.With(o)
 	}

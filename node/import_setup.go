@@ -38,9 +38,9 @@ func (im *importer) Setup(ctx context.Context, in *api.ImportSetup) (api.ImportN
 	defer im.setting.Unlock()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), control.Timeout) // never left half done
 	defer cancel()
-	n.store.Sync(ctx) // without a leader the node is not changeable
-	before, err := n.store.Setup()
-	if err := errors.Join(err, n.changeable(), n.store.MayImport()); err != nil {
+	n.meta.Sync(ctx) // without a leader the node is not changeable
+	before, err := n.meta.Setup()
+	if err := errors.Join(err, n.changeable(), n.meta.MayImport()); err != nil {
 		return nil, err
 	}
 	next, ask, notes, err := im.add(before, in)
@@ -57,12 +57,12 @@ func (im *importer) Setup(ctx context.Context, in *api.ImportSetup) (api.ImportN
 		return notes, nil
 	}
 	if changes {
-		if err := n.store.PutSetup(ctx, next); err != nil {
+		if err := n.meta.PutSetup(ctx, next); err != nil {
 			return nil, err
 		}
 	}
 	if _, err := im.tellAll(ctx, askImportSettle, settling{}); err != nil {
-		return nil, errors.Join(err, n.store.PutSetup(ctx, before), n.Reconfigure(ctx))
+		return nil, errors.Join(err, n.meta.PutSetup(ctx, before), n.Reconfigure(ctx))
 	}
 	for _, name := range ask.Plugins { // here first: that settles their order for all
 		im.load(ctx, name) // what fails is tried again below, and told then
@@ -210,14 +210,14 @@ func (im *importer) tryListeners(cfg *config.Config, s raftstore.Setup) error {
 
 func (im *importer) settle(ctx context.Context, ask settling) (out settled, err error) {
 	n := im.n
-	for !n.store.Sync(ctx) {
+	for !n.meta.Sync(ctx) {
 		select {
 		case <-ctx.Done():
 			return out, admin.Away(n.name, raftstore.ErrNoLeader)
 		case <-time.After(100 * time.Millisecond):
 		}
 	}
-	setup, err1 := n.store.Setup()
+	setup, err1 := n.meta.Setup()
 	own := n.ownConfig()
 	values, err2 := own.unpack(setup, n.data.file(importedDir))
 	if err := errors.Join(err1, err2, n.Reconfigure(ctx)); err != nil {

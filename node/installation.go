@@ -30,7 +30,7 @@ func (n *Node) markNewDirectory() error {
 // [raftstore.View.Upgraded].
 func (n *Node) recordOrigin(ctx context.Context) error {
 	_, err := os.Stat(n.data.file(createdFile))
-	if err := n.store.RecordOrigin(ctx, os.IsNotExist(err)); err != nil {
+	if err := n.meta.RecordOrigin(ctx, os.IsNotExist(err)); err != nil {
 		return fmt.Errorf("record whether the installation is new: %w", err)
 	}
 	return nil

@@ -65,10 +65,10 @@ func (n *Node) startProtected(ctx, background context.Context) {
 // what they may do: without them it would be the way into the cluster for everybody. A node that nobody can tell stays a
 // newcomer; one with a list of its own has that.
 func (n *Node) protect(ctx context.Context) error {
-	if n.cluster == nil || !n.isNewcomer() || len(n.cluster.Peers()) == 0 || !n.store.Sync(ctx) {
+	if n.cluster == nil || !n.isNewcomer() || len(n.cluster.Peers()) == 0 || !n.meta.Sync(ctx) {
 		return nil
 	}
-	if _, listed := n.cfg.Load().LoadedPlugins(); listed {
+	if _, listed := n.Config().LoadedPlugins(); listed {
 		return n.arrive(false)
 	}
 	active, told := n.protectors(ctx)
@@ -76,18 +76,18 @@ func (n *Node) protect(ctx context.Context) error {
 		return nil
 	}
 	var taken []string
-	own := n.store.View().PluginStates(n.store.NodeID())
+	own := n.meta.View().PluginStates(n.meta.NodeID())
 	for _, name := range active {
 		if _, switched := own[name]; switched {
 			continue
 		}
-		if err := n.store.SetPluginState(ctx, n.store.NodeID(), name, true); err != nil {
+		if err := n.meta.SetPluginState(ctx, n.meta.NodeID(), name, true); err != nil {
 			return fmt.Errorf("record that plugin %s is active: %w", name, err)
 		}
 		taken = append(taken, name)
 	}
 	if len(taken) > 0 {
-		n.logging.say.Warn("plugins are loaded that all other nodes of the cluster have: they decide who may come in", "node", n.name, "plugins", strings.Join(taken, ","))
+		n.logging.always.Warn("plugins are loaded that all other nodes of the cluster have: they decide who may come in", "node", n.name, "plugins", strings.Join(taken, ","))
 	}
 	return n.arrive(false)
 }
@@ -107,7 +107,7 @@ func (n *Node) protectors(ctx context.Context) (active []string, told bool) {
 	for i, peer := range peers {
 		asked.Go(func() {
 			has := map[string]bool{}
-			maps.Copy(has, n.store.View().PluginStates(peer.ID())) // one that has failed is not active, and guards all the same
+			maps.Copy(has, n.meta.View().PluginStates(peer.ID())) // one that has failed is not active, and guards all the same
 			rows, err := peer.Plugins(ctx)
 			for _, p := range rows {
 				has[p.Name] = has[p.Name] || p.Active

@@ -25,7 +25,7 @@ func (n *Node) openDisk(cfg *config.Config, change func(*store.Options)) error {
 		change(&o)
 	}
 	var err error
-	if n.disk, err = store.Open(o); err != nil {
+	if n.journal, err = store.Open(o); err != nil {
 		return &StartError{What: "the store of sessions and messages cannot be used", Err: err, Code: ExitData}
 	}
 	switch o.Durability {

@@ -50,7 +50,7 @@ func (n *Node) runLinks(ctx context.Context) {
 	defer tick.Stop()
 	changes := memberLog{log: n.log}
 	for {
-		members, all := map[string]bool{}, n.store.Members()
+		members, all := map[string]bool{}, n.meta.Members()
 		changes.update(self, all)
 		for _, m := range all {
 			members[m.ID] = true
@@ -185,7 +185,7 @@ func (n *Node) isMember(id string) bool {
 }
 
 func (n *Node) memberIDs() (all []string) {
-	for _, m := range n.store.Members() {
+	for _, m := range n.meta.Members() {
 		all = append(all, m.ID)
 	}
 	return all

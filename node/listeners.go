@@ -74,7 +74,7 @@ func (n *Node) openMQTT() error {
 	var open []*mqttListener
 	var imported []config.Listener
 	own := n.ownConfig()
-	for _, l := range n.cfg.Load().Listeners() {
+	for _, l := range n.Config().Listeners() {
 		if own.isImported(l) {
 			imported = append(imported, l)
 			continue
@@ -90,13 +90,13 @@ func (n *Node) openMQTT() error {
 	}
 	for _, l := range imported { // the old broker may have the address still, or one of the node's own
 		if one, err := n.openListener(l); err != nil {
-			n.logging.say.Warn("an imported listener stays closed", "node", n.name, "listener", listenerKey(l), "err", err)
+			n.logging.always.Warn("an imported listener stays closed", "node", n.name, "listener", listenerKey(l), "err", err)
 		} else {
 			open = append(open, one)
 		}
 	}
 	n.mqtt.Store(&open)
-	n.configureWebSocket(n.cfg.Load()) // which may have changed meanwhile
+	n.configureWebSocket(n.Config()) // which may have changed meanwhile
 	return nil
 }
 
@@ -122,7 +122,7 @@ func (n *Node) openListener(l config.Listener) (*mqttListener, error) {
 	var ws websocket.Options
 	if l.WebSocket != nil {
 		ws = websocket.Options{Path: l.WebSocket.Path, MaxRequest: l.WebSocket.MaxHeaderSize, Forwarding: n.forwarding(name, listenerKey(l), l.WebSocket)}
-		if web, err = websocket.NewUpgrader(webSocketOptions(n.cfg.Load(), ws)); err != nil {
+		if web, err = websocket.NewUpgrader(webSocketOptions(n.Config(), ws)); err != nil {
 			return nil, fmt.Errorf("listener %s: %w", name, err)
 		}
 		opts.Upgrader = web
@@ -207,7 +207,7 @@ func (n *Node) knownCiphers(names []string) ([]string, error) {
 	if len(known) == 0 {
 		return nil, &StartError{What: "none of the cipher suites is known: " + strings.Join(unknown, ", "), Code: ExitConfig}
 	}
-	n.logging.say.Warn("cipher suites that do not exist here are left out", "node", n.name, "left_out", strings.Join(unknown, ","))
+	n.logging.always.Warn("cipher suites that do not exist here are left out", "node", n.name, "left_out", strings.Join(unknown, ","))
 	return known, nil
 }
 
@@ -231,7 +231,7 @@ func (n *Node) tlsFiles(key string, c config.TLS) (transport.TLS, error) {
 	}
 	t.MinVersion, t.MaxVersion = tlsVersions(c.Versions)
 	if t.MinVersion != 0 && t.MinVersion < tls.VersionTLS12 {
-		n.logging.say.Warn(key + ".tls_versions allows " + tls.VersionName(t.MinVersion) + ", which is not safe any more: keep it for devices that know nothing newer")
+		n.logging.always.Warn(key + ".tls_versions allows " + tls.VersionName(t.MinVersion) + ", which is not safe any more: keep it for devices that know nothing newer")
 	}
 	switch {
 	case t.CertFile == "" && t.KeyFile == "":

@@ -20,9 +20,9 @@ var levels = map[string]slog.Level{
 
 // logging is where a node writes its lines.
 type logging struct {
-	level *slog.LevelVar
-	log   *slog.Logger // at and above level
-	say   *slog.Logger // the lines of start and stop, whatever the level
+	level  *slog.LevelVar
+	log    *slog.Logger // at and above level
+	always *slog.Logger // the lines of start and stop, whatever the level
 }
 
 // newLogging writes to w in the format and at the level of the configuration.
@@ -37,7 +37,7 @@ func newLogging(w io.Writer, cfg *config.Config) *logging {
 
 // wrapLogging puts the level of the configuration over a handler.
 func wrapLogging(h slog.Handler, cfg *config.Config) *logging {
-	l := &logging{level: new(slog.LevelVar), say: slog.New(h)}
+	l := &logging{level: new(slog.LevelVar), always: slog.New(h)}
 	l.log = slog.New(leveled{h, l.level})
 	l.configure(cfg)
 	return l

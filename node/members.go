@@ -94,7 +94,7 @@ func (m *members) Leave(ctx context.Context, now bool) error {
 		return err
 	}
 	n.stopDrain()
-	if n.cfg.Load().String("cluster.discovery") == cluster.Manual {
+	if n.Config().String("cluster.discovery") == cluster.Manual {
 		return m.changed(ctx, nil)
 	}
 	return m.changed(ctx, n.arrive(true)) // at its next start

@@ -12,13 +12,13 @@ import (
 
 // banned is the engine's question whether a client may not connect.
 func (n *Node) banned(clientID, username string, ip netip.Addr) bool {
-	_, banned := n.store.View().Banned(clientID, username, ip, time.Now())
+	_, banned := n.meta.View().Banned(clientID, username, ip, time.Now())
 	return banned
 }
 
 // bannedFolded is the engine's question whether another spelling of a client's name is banned.
 func (n *Node) bannedFolded(clientID, username string) bool {
-	_, banned := n.store.View().BannedFolded(clientID, username, time.Now())
+	_, banned := n.meta.View().BannedFolded(clientID, username, time.Now())
 	return banned
 }
 
@@ -28,10 +28,10 @@ func (n *Node) firstUsers(ctx context.Context) error {
 	if err := n.recordOrigin(ctx); err != nil {
 		return err
 	}
-	cfg := n.cfg.Load()
+	cfg := n.Config()
 	if login := cfg.String("dashboard.default_user.login"); login != "" {
-		if _, there := n.store.View().User(login); !there {
-			err := n.store.CreateUser(ctx, login, cfg.Secret("dashboard.default_user.password").Reveal(), "administrator")
+		if _, there := n.meta.View().User(login); !there {
+			err := n.meta.CreateUser(ctx, login, cfg.Secret("dashboard.default_user.password").Reveal(), "administrator")
 			if err != nil && !errors.Is(err, raftstore.ErrExists) {
 				return fmt.Errorf("make the first admin user: %w", err)
 			}
@@ -41,11 +41,11 @@ func (n *Node) firstUsers(ctx context.Context) error {
 	if id == "" {
 		return nil
 	}
-	if _, there := n.store.View().Application(id); there {
+	if _, there := n.meta.View().Application(id); there {
 		return nil
 	}
 	app := raftstore.Application{ID: id, Name: id, Desc: "made at start (management.bootstrap_app)", Status: true}
-	if _, err := n.store.CreateApplication(ctx, app, cfg.Secret("management.bootstrap_app.secret").Reveal()); err != nil && !errors.Is(err, raftstore.ErrExists) {
+	if _, err := n.meta.CreateApplication(ctx, app, cfg.Secret("management.bootstrap_app.secret").Reveal()); err != nil && !errors.Is(err, raftstore.ErrExists) {
 		return fmt.Errorf("make application %s: %w", id, err)
 	}
 	return nil
@@ -75,8 +75,8 @@ func (n *Node) followMetadata(ctx context.Context) {
 			if err := errors.Join(n.protect(ctx), n.plugins.Sync(ctx)); err != nil { // the set has told of a plugin that does not start
 				n.log.Debug("plugins tried again", "err", err)
 			}
-			if n.store.Leads() {
-				if err := n.store.SweepBans(ctx, now); err != nil && ctx.Err() == nil {
+			if n.meta.Leads() {
+				if err := n.meta.SweepBans(ctx, now); err != nil && ctx.Err() == nil {
 					n.log.Warn("ended bans not deleted", "err", err)
 				}
 			}

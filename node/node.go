@@ -78,32 +78,32 @@ type Node struct {
 	data    dataDir
 	// documented says that the release of EMQ's files does not decide how the node answers.
 	documented bool
-	store      *raftstore.Store
-	disk       *store.Disk       // of sessions and messages
+	meta       *raftstore.Store
+	journal    *store.Disk       // of sessions and messages
 	cluster    *cluster.Cluster  // nil with cluster.listen = off
 	registry   *cluster.Registry // nil without cluster
 
 	clusterTLS *clusterCertificate // nil without
 	supervisor *notifier           // of the start
 
-	drain     drain
-	importer  importer
-	control   http.Handler // the node API, without the question who asks
-	engine    *engine.Engine
-	driver    *transport.Driver
-	acl       aclFile
-	stamps    stamps
-	monitor   *monitor
-	effect    effect
-	plugins   *plugins.Set
-	further   []plugins.Descriptor // Options.Plugins
-	sockets   sockets              // of plugins
-	refuses   refusals
-	local     *admin.Local // what other nodes ask, when the node serves
-	service   *admin.Service
-	diagnosis *diagnosis.Monitor
-	web       *web
-	http      *impl.Server
+	drain        drain
+	importer     importer
+	control      http.Handler // the node API, without the question who asks
+	engine       *engine.Engine
+	driver       *transport.Driver
+	acl          aclFile
+	stamps       stamps
+	monitor      *monitor
+	effect       effect
+	plugins      *plugins.Set
+	extraPlugins []plugins.Descriptor // Options.Plugins
+	sockets      sockets              // of plugins
+	refuses      refusals
+	local        *admin.Local // what other nodes ask, when the node serves
+	service      *admin.Service
+	diagnosis    *diagnosis.Monitor
+	web          *web
+	http         *impl.Server
 
 	mqtt      atomic.Pointer[[]*mqttListener] // set when all of them are open; see reopen.go
 	switching sync.Mutex                      // held while one of them is closed or opened
@@ -130,7 +130,7 @@ func (d dataDir) file(name ...string) string {
 // Close. Errors for operators are *StartError.
 func Start(ctx context.Context, o Options) (*Node, error) {
 	n := &Node{
-		release: cmp.Or(o.Release, "dev"), started: time.Now(), load: o.Load, file: o.ConfigFile, further: o.Plugins,
+		release: cmp.Or(o.Release, "dev"), started: time.Now(), load: o.Load, file: o.ConfigFile, extraPlugins: o.Plugins,
 		failed: make(chan error, 1), closing: make(chan struct{}), serving: make(chan struct{}), opened: make(chan struct{}),
 	}
 	if o.Config == nil {
@@ -196,7 +196,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	n.inEffect(cfg)
 	n.logging.configure(cfg)
 	for _, notice := range cfg.Notices() { // whatever the level: what was meant does not hold
-		n.logging.say.Warn(notice, "node", n.name)
+		n.logging.always.Warn(notice, "node", n.name)
 	}
 	if err := n.startUsers(ctx, background); err != nil {
 		return err
@@ -260,12 +260,12 @@ func (n *Node) fitRuntime() {
 // openStore takes the data directory and finds the cluster.
 func (n *Node) openStore(ctx context.Context) error {
 	var err error
-	n.store, err = raftstore.Open(n.storeOptions())
+	n.meta, err = raftstore.Open(n.storeOptions())
 	if e, ok := errors.AsType[*StartError](err); ok {
 		return e
 	}
 	switch {
-	case err == nil && n.store.IsEmpty():
+	case err == nil && n.meta.IsEmpty():
 		return errors.Join(n.arrive(true), n.joinCluster(ctx))
 	case err == nil:
 		return n.joinCluster(ctx)
@@ -279,7 +279,7 @@ func (n *Node) openStore(ctx context.Context) error {
 
 // startEngine makes the engine with its access rules, ban check and monitor.
 func (n *Node) startEngine() error {
-	cfg := n.cfg.Load()
+	cfg := n.Config()
 	s := settings(cfg)
 	if _, err := n.acl.load(cfg.Path(aclKey)); err != nil {
 		return err
@@ -287,8 +287,8 @@ func (n *Node) startEngine() error {
 	var err error
 	relax := collectOften()
 	n.engine, err = engine.New(engine.Options{
-		ID: n.store.NodeID(), Node: n.name, Version: spokenRelease(cfg), SysDescr: "Lacewing " + n.release,
-		Logger: n.log, Settings: &s, Zones: zones(cfg), Store: n.disk, HoldWills: n.cluster != nil,
+		ID: n.meta.NodeID(), Node: n.name, Version: spokenRelease(cfg), SysDescr: "Lacewing " + n.release,
+		Logger: n.log, Settings: &s, Zones: zones(cfg), Store: n.journal, HoldWills: n.cluster != nil,
 	})
 	relax()
 	switch {
@@ -312,7 +312,7 @@ func (n *Node) startEngine() error {
 	}
 	n.monitor = newMonitor(n.engine.Alarms(), machineGauges(n.limits, n.connections, n.usable), cfg)
 	n.plugins = plugins.NewSet(plugins.Options{
-		Node: n.name, Engine: n.engine, Store: n.store, Logger: n.log, Say: n.logging.say.With("node", n.name), States: (*pluginStates)(n), Lacking: n.lackPlugins,
+		Node: n.name, Engine: n.engine, Store: n.meta, Logger: n.log, Say: n.logging.always.With("node", n.name), States: (*pluginStates)(n), Lacking: n.lackPlugins,
 		Sockets: n.socketsOf,
 	}, n.descriptors()...)
 	return nil
@@ -321,14 +321,14 @@ func (n *Node) startEngine() error {
 // descriptors are the plugins of this build in the order of their start: what
 // decides about clients first, the HTTP listeners last.
 func (n *Node) descriptors() []plugins.Descriptor {
-	return slices.Concat(builtin(n.further...), n.further, []plugins.Descriptor{
+	return slices.Concat(builtin(n.extraPlugins...), n.extraPlugins, []plugins.Descriptor{
 		reloader.Descriptor(n.watched, n.data.path), statsd.Descriptor(n.pushed), n.managementPlugin(), n.dashboardPlugin(),
 	})
 }
 
 // reserved is how many descriptors connections leave free.
 func (n *Node) reserved() int {
-	r := n.cfg.Load().Int("node.reserved_descriptors")
+	r := n.Config().Int("node.reserved_descriptors")
 	if d := int(n.limits.Descriptors); d > 0 && r > d/4 {
 		r = d / 4
 	}
@@ -359,7 +359,7 @@ func (n *Node) Service() *admin.Service { return n.service }
 func (n *Node) Engine() *engine.Engine { return n.engine }
 
 // Store returns the stored metadata of the node.
-func (n *Node) Store() *raftstore.Store { return n.store }
+func (n *Node) Store() *raftstore.Store { return n.meta }
 
 // Plugins returns the plugins of the node.
 func (n *Node) Plugins() *plugins.Set { return n.plugins }
@@ -444,7 +444,7 @@ func (n *Node) shutdown(ctx context.Context) error {
 }
 
 // ShutdownTimeout is how long an orderly stop may take.
-func (n *Node) ShutdownTimeout() time.Duration { return n.cfg.Load().Duration("node.shutdown_timeout") }
+func (n *Node) ShutdownTimeout() time.Duration { return n.Config().Duration("node.shutdown_timeout") }
 
 // Close stops the node in order: no new connections, clients told, plugins, HTTP,
 // sessions and messages, metadata. ctx bounds it; what is open then is closed hard.
@@ -499,19 +499,19 @@ func (n *Node) close(ctx context.Context) error {
 	if n.registry != nil {
 		n.registry.Close()
 	}
-	if n.disk != nil {
-		try("store", n.disk.Close())
+	if n.journal != nil {
+		try("store", n.journal.Close())
 	}
 	if n.cluster != nil {
-		if n.store != nil && n.store.Leads() {
-			if err := n.store.HandOver(); err != nil {
+		if n.meta != nil && n.meta.Leads() {
+			if err := n.meta.HandOver(); err != nil {
 				n.log.Debug("nobody takes over the lead", "err", err)
 			}
 		}
 		try("cluster", n.cluster.Close())
 	}
-	if n.store != nil {
-		try("metadata", n.store.Close())
+	if n.meta != nil {
+		try("metadata", n.meta.Close())
 	}
 	return errors.Join(errs...)
 }

@@ -22,24 +22,24 @@ var _ plugins.States = (*pluginStates)(nil)
 
 // Active implements plugins.States.
 func (s *pluginStates) Active(name string) (active, known bool) {
-	active, known = s.store.View().PluginStates(s.store.NodeID())[name]
+	active, known = s.meta.View().PluginStates(s.meta.NodeID())[name]
 	return active, known
 }
 
 // SetActive implements plugins.States.
 func (s *pluginStates) SetActive(ctx context.Context, name string, active bool) error {
-	return s.store.SetPluginState(ctx, s.store.NodeID(), name, active)
+	return s.meta.SetPluginState(ctx, s.meta.NodeID(), name, active)
 }
 
 // Loads implements plugins.States.
-func (s *pluginStates) Loads() []string { return s.store.View().PluginLoads() }
+func (s *pluginStates) Loads() []string { return s.meta.View().PluginLoads() }
 
 // PutFirst implements plugins.States.
 func (s *pluginStates) PutFirst(ctx context.Context, name string, unswitched bool) error {
 	if (*Node)(s).runsElsewhere(ctx, name, unswitched) {
 		return nil
 	}
-	return s.store.PutPluginLoad(ctx, name)
+	return s.meta.PutPluginLoad(ctx, name)
 }
 
 // elsewhereWait is how long another node is waited for that is asked about a plugin.
@@ -50,7 +50,7 @@ const elsewhereWait = 2 * time.Second
 func (n *Node) runsElsewhere(ctx context.Context, name string, unswitched bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, elsewhereWait)
 	defer cancel()
-	view := n.store.View()
+	view := n.meta.View()
 	var runs atomic.Bool
 	var asked sync.WaitGroup
 	for _, peer := range n.peers() {
@@ -86,7 +86,7 @@ func (s *pluginStates) Store(ctx context.Context, name string, set map[string]st
 	for key := range set {
 		keys = append(keys, key) // instances of patterns
 	}
-	if err := n.store.SetPluginConfig(ctx, n.store.NodeID(), name, mapPairs(set), keys); err != nil {
+	if err := n.meta.SetPluginConfig(ctx, n.meta.NodeID(), name, mapPairs(set), keys); err != nil {
 		return err
 	}
 	// What else has been stored meanwhile is in it too; Reconfigure gives that to the other parts.
@@ -130,7 +130,7 @@ func (s *pluginStates) Preview(name string, set map[string]string) (*config.Conf
 // cluster is told later holds over both.
 func (n *Node) overCluster(name string, set map[string]string) map[string]string {
 	out := maps.Clone(set)
-	for key := range n.store.View().Config(raftstore.Cluster) {
+	for key := range n.meta.View().Config(raftstore.Cluster) {
 		k, canonical, ok := n.table.Lookup(key)
 		if _, given := set[canonical]; ok && k.Plugin == name && !given && out != nil {
 			out[canonical] = k.Default

@@ -18,7 +18,7 @@ func (n *Node) lackPlugins(names []string) {
 			others = append(others, name)
 		}
 	}
-	say := n.logging.say.With("node", n.name)
+	say := n.logging.always.With("node", n.name)
 	if len(others) > 0 {
 		say.Warn("plugins that are listed as loaded do not exist here: " + strings.Join(others, ", "))
 	}

@@ -49,7 +49,7 @@ func (n *Node) restartListener(name string) error {
 	if old != nil {
 		name = old.name
 	}
-	all := n.cfg.Load().Listeners()
+	all := n.Config().Listeners()
 	i := slices.IndexFunc(all, func(l config.Listener) bool { return isCalled("mqtt:"+l.Type, l.Name, l.Address, name) })
 	if i < 0 {
 		return cmp.Or(n.pluginHas(name), errNotConfigured)
@@ -65,7 +65,7 @@ func (n *Node) restartListener(name string) error {
 	}
 	open := append(slices.Clone(n.mqttListeners()), l)
 	n.mqtt.Store(&open)
-	n.configureWebSocket(n.cfg.Load())
+	n.configureWebSocket(n.Config())
 	if err := l.serve(); err != nil {
 		return errors.Join(err, n.closeListener(l))
 	}

@@ -28,12 +28,12 @@ func (n *Node) startAdmin() error {
 		return err
 	}
 	n.local = admin.NewLocal(admin.LocalOptions{
-		Name: n.name, ID: n.store.NodeID(), Release: n.release, Engine: n.engine, Plugins: n.plugins,
+		Name: n.name, ID: n.meta.NodeID(), Release: n.release, Engine: n.engine, Plugins: n.plugins,
 		Config: n.Config, Reconfigure: n.Reconfigure, Effective: n.effective,
 		HTTPListeners: n.httpListeners, Started: n.started, Questions: questions,
 	})
 	n.service = admin.New(admin.Options{
-		Local: n.local, Peers: n.peers, Store: n.store, Config: n.Config, Logger: n.log,
+		Local: n.local, Peers: n.peers, Store: n.meta, Config: n.Config, Logger: n.log,
 	})
 	n.service.Answers(questions)
 	n.importer.start(n, questions)
@@ -46,7 +46,7 @@ func (n *Node) startAdmin() error {
 		OneListener: func() bool { return len(n.web.listeners("dashboard")) == 0 },
 		Private:     map[string]http.Handler{ControlPath + "/": n.control}, Lacewing: own,
 		Console: dashboard.Files(), MQTT: newConsoleMQTT(n),
-		Sync: n.store.Sync, Processor: processor,
+		Sync: n.meta.Sync, Processor: processor,
 		Figures: func() []impl.Figure {
 			return slices.Concat(n.homesFigures(), n.listenerFigures(), n.authFigures(), n.pluginFigures(), n.connectorFigures())
 		},
@@ -85,7 +85,7 @@ func (n *Node) ready() error {
 	if n.drainStatus() != nil {
 		return errors.New("the node gives its sessions to others and takes no clients")
 	}
-	if n.cluster != nil && n.cfg.Load().String("cluster.minority.connect") == "refuse_all" && !n.store.HasLeader() && n.cluster.Alone() {
+	if n.cluster != nil && n.Config().String("cluster.minority.connect") == "refuse_all" && !n.meta.HasLeader() && n.cluster.Alone() {
 		return errors.New("the cluster has no leader, and clients are refused then (cluster.minority.connect)")
 	}
 	return nil
@@ -96,7 +96,7 @@ func (n *Node) changeable() error {
 	if err := n.runs(); err != nil {
 		return err
 	}
-	if !n.store.HasLeader() {
+	if !n.meta.HasLeader() {
 		return errors.New("the cluster has no leader: metadata cannot be written")
 	}
 	return nil

@@ -43,7 +43,7 @@ func (n *Node) Supervise(ctx context.Context, reload <-chan struct{}) error {
 			case <-reload:
 				read, err := n.Reload(ctx)
 				if len(read) > 0 {
-					n.logging.say.Info("reloaded", "what", strings.Join(read, ", "))
+					n.logging.always.Info("reloaded", "what", strings.Join(read, ", "))
 				}
 				if err != nil {
 					n.log.Error("reload failed", "err", err)
@@ -53,7 +53,7 @@ func (n *Node) Supervise(ctx context.Context, reload <-chan struct{}) error {
 	}()
 	fault := n.wait(ctx)
 	supervisor.stopping(n.ShutdownTimeout())
-	n.logging.say.Info("stopping")
+	n.logging.always.Info("stopping")
 	err := errors.Join(fault, n.shutdown(ctx))
 	close(done)
 	<-finished
@@ -61,14 +61,14 @@ func (n *Node) Supervise(ctx context.Context, reload <-chan struct{}) error {
 		return &StartError{What: fmt.Sprintf("not stopped within node.shutdown_timeout (%s)", n.ShutdownTimeout()), Err: err, Code: ExitForced}
 	}
 	if err == nil {
-		n.logging.say.Info("stopped")
+		n.logging.always.Info("stopped")
 	}
 	return err
 }
 
 // announce writes what an operator wants to know of a node that has just started.
 func (n *Node) announce() {
-	say, cfg := n.logging.say, n.cfg.Load()
+	say, cfg := n.logging.always, n.Config()
 	say.Info("Lacewing "+n.release+" serves", "node", n.name, "data", n.data.path)
 	n.announceFiles()
 	if level := cfg.String("log.level"); levels[level] > slog.LevelWarn { // as in EMQ's shipped files
@@ -109,13 +109,13 @@ func (n *Node) announceOpen(cfg *config.Config) {
 		also = ", also for clients that are not known to " + strings.Join(names, ", ")
 	}
 	for _, key := range slices.Sorted(maps.Keys(open)) {
-		n.logging.say.Warn("anyone who reaches " + strings.Join(open[key], ", ") + " may connect: " + key + " is true" + also)
+		n.logging.always.Warn("anyone who reaches " + strings.Join(open[key], ", ") + " may connect: " + key + " is true" + also)
 	}
 }
 
 // announceAPI says who gets in where, and how the first one does.
 func (n *Node) announceAPI(cfg *config.Config) {
-	say := n.logging.say
+	say := n.logging.always
 	if a := n.httpAddr("dashboard"); a != "" {
 		say.Info("admin users: the console at " + a + "/, and pages to try all APIs at " + a + "/api-docs/")
 	}
@@ -127,7 +127,7 @@ func (n *Node) announceAPI(cfg *config.Config) {
 		return
 	}
 	line := "applications: API v3 at " + a + ", where admin users get v2 alone"
-	if _, apps := n.store.View().Applications(0, 0); apps == 0 {
+	if _, apps := n.meta.View().Applications(0, 0); apps == 0 {
 		command := "lacewing ctl mgmt insert myapp MyApp"
 		if n.data.path != "data" {
 			command = "lacewing ctl --data-dir " + n.data.path + " mgmt insert myapp MyApp"
@@ -154,7 +154,7 @@ const firstPassword = "public"
 
 // defaultPassword reports whether the default admin user still has the first password.
 func (n *Node) defaultPassword(login string) bool {
-	u, ok := n.store.View().User(login)
+	u, ok := n.meta.View().User(login)
 	return ok && u.Check(firstPassword)
 }
 

@@ -9,8 +9,8 @@ import (
 // watched are the files that the plugin reloader looks at.
 func (n *Node) watched() []reloader.File {
 	files := []reloader.File{{
-		Name:    "ACL file " + n.cfg.Load().String(aclKey),
-		Changed: func() string { return n.acl.changed(n.cfg.Load().Path(aclKey)) },
+		Name:    "ACL file " + n.Config().String(aclKey),
+		Changed: func() string { return n.acl.changed(n.Config().Path(aclKey)) },
 		Reload:  n.ReloadACL,
 	}}
 	if n.file != "" && n.load != nil {

@@ -1,27 +1,30 @@
-// Package acl reads access rules in the syntax of EMQ's acl.conf, which is Erlang terms, and decides by them:
+// Package acl parses and evaluates access rules in the syntax of EMQ's acl.conf, which consists of Erlang terms:
 //
 //	{allow, {user, "dashboard"}, subscribe, ["$SYS/#"]}.
 //	{allow, {ipaddr, "127.0.0.1"}, pubsub, ["$SYS/#", "#"]}.
 //	{deny, all, subscribe, ["$SYS/#", {eq, "#"}]}.
 //	{allow, all}.
 //
-// The first rule that matches decides. A rule names its clients (all, a username, a client ID, an address or network,
-// or several of these with 'and' and 'or'), an action (subscribe, publish or pubsub) and topics: filters, or
-// {eq, Topic}, which is compared. A deny rule may have {overlap, Filter}: every filter that could bring one of its
-// topics. A level that is %u or %c stands for the username or client ID; [Rule] lists the placeholders in ${...}, which
-// also count within a level.
+// The first matching rule decides. A rule selects clients: all, a username, a client ID, an address or network, or a
+// combination of these with 'and' and 'or'. It then names an action (subscribe, publish or pubsub) and a list of
+// topics. Each topic is a filter, or {eq, Topic} for a literal comparison. A deny rule may also use {overlap,
+// Filter}, which matches every subscription that could receive a topic matching Filter.
 //
-// In doubt, an allow rule does not match and a deny rule does:
+// A level that is exactly %u or %c is replaced by the username or client ID. [Rule] lists the ${...} placeholders,
+// which also work inside a level.
 //
-//   - What a client subscribes to is allowed by a filter that covers all of it: a/+ does not allow a/#. It is denied
-//     by a filter that matches it level by level, so a/+ denies a/#, and a/secret does not.
-//   - A wildcard at the beginning denies all topics that begin with $ as well, as in EMQ, and allows them but for
-//     $SYS/.
-//   - The value of a placeholder is never a wildcard. If it is missing or contains +, # or /, the allow rule does not
-//     match. In a deny rule, a missing value or a wildcard in it stands for any text in its level.
-//   - A deny rule also applies to other spellings of a name if the client's login accepts them (ignoring case, accents, blanks and width).
+// In ambiguous cases, an allow rule does not match and a deny rule does:
 //
-// Rules are immutable and may be used from several goroutines.
+//   - A subscription is allowed only by a filter that covers all of it, so a/+ does not allow a/#. It is denied by a
+//     filter that matches it level by level, so a/+ denies a/#, but a/secret does not.
+//   - In a deny rule, a leading wildcard also matches topics that begin with $, as in EMQ. In an allow rule it
+//     matches them too, except for $SYS/.
+//   - The value of a placeholder never acts as a wildcard. If the value is missing or contains +, # or /, an allow
+//     rule does not match. In a deny rule, a missing value or a wildcard in the value matches any text in that level.
+//   - If the client's authenticator accepts other spellings of a name (ignoring case, accents, blanks and width), a
+//     deny rule applies to those spellings too.
+//
+// Once built, Rules are safe for concurrent use.
 package acl
 
 import (
@@ -35,29 +38,29 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 )
 
-// MaxSize is the largest file that Parse reads, bytes.
+// MaxSize is the size in bytes of the largest file that Parse accepts.
 const MaxSize = 16 << 20
 
-// Error says where a file is wrong, and why.
+// Error describes a problem at one line of a rule file.
 type Error struct {
 	Name   string
-	Line   int // from 1
+	Line   int // starts at 1
 	Reason string
 }
 
-// Error gives name, line and reason.
+// Error returns the message in the form "name:line: reason".
 func (e *Error) Error() string { return fmt.Sprintf("%s:%d: %s", e.Name, e.Line, e.Reason) }
 
-// DefaultText is the shipped file.
+// DefaultText is the text of the built-in rule file.
 //
 //go:embed acl.conf
 var DefaultText string
 
-// Default gives the shipped rules.
+// Default returns the built-in rules.
 func Default() *Rules {
 	r, err := Parse("acl.conf", strings.NewReader(DefaultText))
 	if err != nil {
-		panic(err) // the embedded file is tested
+		panic(err) // a test checks that the embedded file is valid
 	}
 	return r
 }
@@ -66,11 +69,11 @@ func Default() *Rules {
 type Rules struct {
 	rules    []rule
 	index    *index   // nil while there are few rules
-	said     []string // of a file: the place and text of each rule
+	sources  []string // the location and text of each rule, if parsed from a file
 	warnings []string
 }
 
-// Len is the number of rules.
+// Len returns the number of rules.
 func (r *Rules) Len() int { return len(r.rules) }
 
 // Warnings describes the rules of a file that are valid but probably do not do what their author meant. Each entry
@@ -87,20 +90,20 @@ func (r *Rules) add(u rule) {
 		r.index, from = &index{}, 0
 	}
 	for i := from; i < len(r.rules); i++ {
-		r.index.add(int32(i), r.rules[i].who)
+		r.index.add(int32(i), r.rules[i].selector)
 	}
 }
 
 type rule struct {
-	verdict engine.Verdict
-	who     who
-	publish bool
-	subscr  bool
-	topics  []pattern // nil: every topic
+	verdict  engine.Verdict
+	selector selector
+	publish  bool
+	subscr   bool
+	topics   []pattern // nil matches every topic
 }
 
 func (u *rule) matches(c *engine.ClientInfo, action engine.Action, name string) bool {
-	if action == engine.ActionPublish && !u.publish || action == engine.ActionSubscribe && !u.subscr || !u.who.is(c) {
+	if action == engine.ActionPublish && !u.publish || action == engine.ActionSubscribe && !u.subscr || !u.selector.is(c) {
 		return false
 	}
 	for i := range u.topics {
@@ -111,7 +114,7 @@ func (u *rule) matches(c *engine.ClientInfo, action engine.Action, name string) 
 	return u.topics == nil
 }
 
-// Authorize gives the verdict of the first rule that matches, Ignore if none does, and where r is nil.
+// Authorize returns the verdict of the first matching rule. It returns Ignore if no rule matches or r is nil.
 func (r *Rules) Authorize(c *engine.ClientInfo, action engine.Action, name string) engine.Verdict {
 	if i := r.first(c, action, name); i >= 0 {
 		return r.rules[i].verdict
@@ -119,17 +122,18 @@ func (r *Rules) Authorize(c *engine.ClientInfo, action engine.Action, name strin
 	return engine.Ignore
 }
 
-// RuleFor gives the place and the text of the rule that decides, "" if none does or the rules are from no file.
+// RuleFor returns the location and text of the first matching rule. It returns "" if no rule matches or the rules did
+// not come from a file.
 func (r *Rules) RuleFor(c *engine.ClientInfo, action engine.Action, name string) string {
-	if i := r.first(c, action, name); i >= 0 && i < len(r.said) {
-		return r.said[i]
+	if i := r.first(c, action, name); i >= 0 && i < len(r.sources) {
+		return r.sources[i]
 	}
 	return ""
 }
 
-// first is the number of the rule that decides, or below 0.
+// first returns the index of the first matching rule, or -1.
 func (r *Rules) first(c *engine.ClientInfo, action engine.Action, name string) int {
-	if r == nil { // a source that has none for a client may say so in this way
+	if r == nil { // a rule source may return nil for a client that has no rules
 		return -1
 	}
 	if r.index != nil {
@@ -143,7 +147,8 @@ func (r *Rules) first(c *engine.ClientInfo, action engine.Action, name string) i
 	return -1
 }
 
-// Parse reads a file; name is for errors. The error is an *Error, or that of r.
+// Parse parses a rule file. name appears in error messages. The error is an *[Error] or wraps the error from reading
+// r.
 func Parse(name string, r io.Reader) (*Rules, error) {
 	text, err := io.ReadAll(io.LimitReader(r, MaxSize+1))
 	if err != nil {
@@ -174,7 +179,7 @@ func Parse(name string, r io.Reader) (*Rules, error) {
 			rules.warnings = append(rules.warnings, (&Error{name, w.line, w.reason}).Error())
 		}
 		rules.add(u)
-		rules.said = append(rules.said, fmt.Sprintf("%s:%d: %s", name, t.line, clip(t)))
+		rules.sources = append(rules.sources, fmt.Sprintf("%s:%d: %s", name, t.line, clip(t)))
 	}
 }
 

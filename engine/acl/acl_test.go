@@ -152,21 +152,21 @@ func TestParseErrors(t *testing.T) {
 		line int
 		want string
 	}{
-		{"{allow, all}", 1, "full stop"},
+		{"{allow, all}", 1, "expected a period"},
 		{"\n% x\n{allow}.", 3, "a rule is"},
 		{"{permit, all}.", 1, "allow or deny"},
-		{"{allow, nobody}.", 1, "about all"},
+		{"{allow, nobody}.", 1, "instead of all"},
 		{"{allow, all,\n read, []}.", 2, "subscribe, publish or pubsub"},
 		{"{allow, all, publish, topic}.", 1, "list of topics"},
 		{`{allow, all, publish, ["a/#/b"]}.`, 1, "not a valid topic filter"},
-		{`{allow, all, publish, [{like, "a"}]}.`, 1, "a topic is"},
-		{`{allow, {ipaddr, "300.1.1.1"}, publish, ["a"]}.`, 1, "no address"},
-		{`{allow, {'and', []}, publish, ["a"]}.`, 1, "cannot stand"},
-		{`{allow, {group, "g"}, publish, ["a"]}.`, 1, "unknown kind"},
+		{`{allow, all, publish, [{like, "a"}]}.`, 1, "expected a quoted topic"},
+		{`{allow, {ipaddr, "300.1.1.1"}, publish, ["a"]}.`, 1, "not an IP address"},
+		{`{allow, {'and', []}, publish, ["a"]}.`, 1, "not a valid argument"},
+		{`{allow, {group, "g"}, publish, ["a"]}.`, 1, "unknown client selector"},
 		{`{allow, {user, 7}, publish, ["a"]}.`, 1, "unexpected '7'"},
 		{`{allow, {user, "x}, publish, ["a"]}.` + "\n", 1, "comma"},
 		{"{allow, \"x\n", 1, "not closed"},
-		{"{allow, all", 1, "file ends"},
+		{"{allow, all", 1, "end of file"},
 		{strings.Repeat("{", 100), 1, "too deep"},
 		{"{allow, \xff}.", 1, "unexpected"},
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
-// fault is an Error without the name of the file.
+// fault is an Error without the file name.
 type fault struct {
 	line   int
 	reason string
@@ -19,12 +19,12 @@ func (t *term) fault(format string, args ...any) *fault {
 	return &fault{t.line, fmt.Sprintf(format, args...)}
 }
 
-// compiler makes rules of terms.
+// compiler converts terms to rules and collects warnings.
 type compiler struct{ warnings []*fault }
 
 func (c *compiler) compile(t *term) (u rule, err *fault) {
 	if t.kind != tuple || len(t.elems) != 2 && len(t.elems) != 4 {
-		return u, t.fault("a rule is {allow, all}, {deny, all} or {allow or deny, Who, subscribe or publish or pubsub, Topics}, not %s", clip(t))
+		return u, t.fault("a rule is {allow, all}, {deny, all} or {allow|deny, Clients, subscribe|publish|pubsub, Topics}; found %s", clip(t))
 	}
 	switch {
 	case t.elems[0].isAtom("allow"):
@@ -32,16 +32,16 @@ func (c *compiler) compile(t *term) (u rule, err *fault) {
 	case t.elems[0].isAtom("deny"):
 		u.verdict = engine.Deny
 	default:
-		return u, t.elems[0].fault("allow or deny expected, not %s", clip(t.elems[0]))
+		return u, t.elems[0].fault("expected allow or deny, found %s", clip(t.elems[0]))
 	}
 	if len(t.elems) == 2 {
 		if !t.elems[1].isAtom("all") {
-			return u, t.elems[1].fault("a rule of two parts is about all, not %s", clip(t.elems[1]))
+			return u, t.elems[1].fault("a two-element rule must be {allow, all} or {deny, all}; found %s instead of all", clip(t.elems[1]))
 		}
-		u.who, u.publish, u.subscr = everybody{}, true, true
+		u.selector, u.publish, u.subscr = anyClient{}, true, true
 		return u, nil
 	}
-	if u.who, err = compileWho(t.elems[1], spellingOf(u.verdict == engine.Deny, false)); err != nil {
+	if u.selector, err = compileSelector(t.elems[1], spellingOf(u.verdict == engine.Deny, false)); err != nil {
 		return u, err
 	}
 	switch a := t.elems[2]; {
@@ -52,7 +52,7 @@ func (c *compiler) compile(t *term) (u rule, err *fault) {
 	case a.isAtom("pubsub"):
 		u.subscr, u.publish = true, true
 	default:
-		return u, a.fault("subscribe, publish or pubsub expected, not %s", clip(a))
+		return u, a.fault("expected subscribe, publish or pubsub, found %s", clip(a))
 	}
 	topics := t.elems[3]
 	u.topics = []pattern{}
@@ -60,7 +60,7 @@ func (c *compiler) compile(t *term) (u rule, err *fault) {
 		topics = &term{kind: list, line: topics.line, elems: []*term{topics}}
 	}
 	if topics.kind != list {
-		return u, topics.fault("a list of topics expected, not %s", clip(topics))
+		return u, topics.fault("expected a list of topics, found %s", clip(topics))
 	}
 	for _, e := range topics.elems {
 		p, err := c.compileTopic(e, u.verdict == engine.Deny)
@@ -76,7 +76,7 @@ func (c *compiler) compileTopic(t *term, deny bool) (pattern, *fault) {
 	p := pattern{deny: deny, slashes: deny, spelling: spellingOf(deny, false)}
 	if t.kind == tuple && len(t.elems) == 2 && t.elems[0].isAtom("overlap") && t.elems[1].kind == text {
 		if !deny {
-			return p, t.fault("%s is for rules that deny", clip(t))
+			return p, t.fault("%s can be used only in deny rules", clip(t))
 		}
 		p.overlap, t = true, t.elems[1]
 	}
@@ -84,13 +84,13 @@ func (c *compiler) compileTopic(t *term, deny bool) (pattern, *fault) {
 	case t.kind == tuple && len(t.elems) == 2 && t.elems[0].isAtom("eq") && t.elems[1].kind == text:
 		p.equal, t = true, t.elems[1]
 	case t.kind != text:
-		return p, t.fault("a topic is a text or {eq, Text}, not %s", clip(t))
+		return p, t.fault("expected a quoted topic or {eq, Topic}, found %s", clip(t))
 	case !topic.ValidFilter(t.word):
 		return p, t.fault("%s is not a valid topic filter", clip(t))
 	}
 	word := t.word
 	if p.equal && strings.Contains(word, "${") {
-		c.warnings = append(c.warnings, t.fault("${...} in {eq, %s} is literal text; remove eq to have it filled in", clip(t)))
+		c.warnings = append(c.warnings, t.fault("${...} in {eq, %s} is literal text; remove eq to use it as a placeholder", clip(t)))
 		word = strings.ReplaceAll(word, "${", "${$}{")
 	}
 	parts, stray, err := parseTopic(word, inFile)
@@ -105,25 +105,25 @@ func (c *compiler) compileTopic(t *term, deny bool) (pattern, *fault) {
 	return p, nil
 }
 
-func compileWho(t *term, s spelling) (who, *fault) {
+func compileSelector(t *term, s spelling) (selector, *fault) {
 	if t.isAtom("all") {
-		return everybody{}, nil
+		return anyClient{}, nil
 	}
 	if t.kind != tuple || len(t.elems) != 2 || t.elems[0].kind != atom {
-		return nil, t.fault("who is all, {user, Name}, {client, Id}, {ipaddr, Network}, {'and', List} or {'or', List}, not %s", clip(t))
+		return nil, t.fault("expected all, {user, Name}, {client, ID}, {ipaddr, Network}, {'and', List} or {'or', List}, found %s", clip(t))
 	}
 	arg := t.elems[1]
 	switch t.elems[0].word {
 	case "user":
-		if arg.isAtom("all") { // those without a user name too
-			return everybody{}, nil
+		if arg.isAtom("all") { // includes clients without a username
+			return anyClient{}, nil
 		}
 		if arg.kind == text {
 			return named{name: arg.word, spelling: s}, nil
 		}
 	case "client":
 		if arg.isAtom("all") {
-			return everybody{}, nil
+			return anyClient{}, nil
 		}
 		if arg.kind == text {
 			return named{name: arg.word, clientID: true, spelling: s}, nil
@@ -137,31 +137,31 @@ func compileWho(t *term, s spelling) (who, *fault) {
 			if n, err := netip.ParsePrefix(arg.word); err == nil {
 				return networkOf(n), nil
 			}
-			return nil, arg.fault("%s is no address and no network", clip(arg))
+			return nil, arg.fault("%s is not an IP address or a CIDR range", clip(arg))
 		}
 	case "and", "or":
 		if arg.kind != list || len(arg.elems) == 0 {
 			break
 		}
-		var all []who
+		var all []selector
 		for _, e := range arg.elems {
-			w, err := compileWho(e, s)
+			w, err := compileSelector(e, s)
 			if err != nil {
 				return nil, err
 			}
 			all = append(all, w)
 		}
 		if t.elems[0].word == "and" {
-			return both(all), nil
+			return allOf(all), nil
 		}
-		return either(all), nil
+		return anyOf(all), nil
 	default:
-		return nil, t.fault("unknown kind of client %s", clip(t.elems[0]))
+		return nil, t.fault("unknown client selector %s; use user, client, ipaddr, 'and' or 'or'", clip(t.elems[0]))
 	}
-	return nil, arg.fault("%s cannot stand behind %s", clip(arg), t.elems[0].word)
+	return nil, arg.fault("%s is not a valid argument for %s", clip(arg), t.elems[0].word)
 }
 
-// clip gives a term as text of bounded length.
+// clip formats t for an error message, truncated to 80 bytes.
 func clip(t *term) string {
 	s := t.String()
 	if len(s) > 80 {

@@ -5,8 +5,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/fold"
 )
 
-// fewRules is the longest list that is searched without an index. Most lists of plugins are shorter, and each
-// connection has its own.
+// fewRules is the length of the longest list that is searched without an index. Plugins build a list for each
+// connection, and most of those lists are shorter.
 const fewRules = 16
 
 // index finds the rules that may apply to a client without looking at the rules of other clients
@@ -22,7 +22,7 @@ type names struct {
 	folded map[string][]int32 // rules that may apply to other spellings, by folded key
 }
 
-// bucket returns the map and the key under which the rules for n are filed.
+// bucket returns the map and the key under which the rules for n are indexed.
 func (x *index) bucket(n named) (map[string][]int32, string) {
 	t := &x.byUsername
 	if n.clientID {
@@ -37,8 +37,8 @@ func (x *index) bucket(n named) (map[string][]int32, string) {
 	return t.folded, fold.Name(n.name)
 }
 
-// add files a rule whose number is greater than all before.
-func (x *index) add(number int32, w who) {
+// add indexes a rule. Rules must be added in ascending order.
+func (x *index) add(number int32, w selector) {
 	keys, _, ok := x.keys(w)
 	if !ok {
 		x.general = append(x.general, number)
@@ -52,20 +52,20 @@ func (x *index) add(number int32, w who) {
 	}
 }
 
-// keys returns names of which every client that w applies to has at least one, and how many rules are filed under them
-// already. ok is false if there are no such names.
-func (x *index) keys(w who) (keys []named, filed int, ok bool) {
+// keys returns a set of names such that every client matching w has at least one of them. filed is the number of
+// rules already indexed under those names. ok is false if no such set exists.
+func (x *index) keys(w selector) (keys []named, filed int, ok bool) {
 	switch w := w.(type) {
 	case named:
 		m, key := x.bucket(w)
 		return []named{w}, len(m[key]), true
-	case both: // any member will do; the rarest is best where a fleet shares one username
+	case allOf: // any operand works; the rarest is best when a fleet shares one username
 		for _, member := range w {
 			if k, n, found := x.keys(member); found && (!ok || n < filed) {
 				keys, filed, ok = k, n, true
 			}
 		}
-	case either:
+	case anyOf:
 		for _, member := range w {
 			k, n, found := x.keys(member)
 			if !found {
@@ -86,7 +86,7 @@ func (t *names) find(name string) (exact, folded []int32) {
 	return t.exact[name], folded
 }
 
-// first returns the number of the first of rules that matches, or -1.
+// first returns the index of the first matching rule, or -1.
 func (x *index) first(rules []rule, c *engine.ClientInfo, action engine.Action, topic string) int {
 	lists := [5][]int32{4: x.general}
 	lists[0], lists[1] = x.byUsername.find(c.Username)

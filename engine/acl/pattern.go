@@ -12,17 +12,17 @@ import (
 type pattern struct {
 	text     string // the filter, if it has no placeholders
 	parts    []part // nil without placeholders
-	head     string // the text before the first wildcard or placeholder: most topics differ from it already
+	head     string // the prefix before the first wildcard or placeholder, which rules out most topics
 	spelling spelling
 	deny     bool
-	equal    bool // compared, not matched
-	overlap  bool // matches every filter that has a topic in common with it
-	slashes  bool // a value with slashes is several levels
-	noSys    bool // it matches no $SYS topic
-	noDollar bool // it matches no topic that begins with $
+	equal    bool // compare literally ({eq, ...})
+	overlap  bool // match every filter that has a topic in common with this one ({overlap, ...})
+	slashes  bool // a placeholder value may span several levels
+	noSys    bool // never match $SYS topics
+	noDollar bool // never match topics that begin with $
 }
 
-// setParts gives p its topic. It reports whether the first level begins with a wildcard or a placeholder.
+// setParts sets the topic of p. It reports whether the topic begins with a wildcard or a placeholder.
 func (p *pattern) setParts(parts []part) (open bool) {
 	if len(parts) > 0 && parts[0].kind == literal {
 		p.text = parts[0].text
@@ -39,7 +39,7 @@ func (p *pattern) setParts(parts []part) (open bool) {
 	return open
 }
 
-// matches reports whether p covers a topic, or a filter that the client subscribes to.
+// matches reports whether p applies to wanted, a topic that c publishes to or a filter that it subscribes to.
 func (p *pattern) matches(c *engine.ClientInfo, wanted string) bool {
 	if p.noSys && topic.IsSys(wanted) || p.noDollar && strings.HasPrefix(wanted, "$") {
 		return false
@@ -70,7 +70,7 @@ func (p *pattern) matches(c *engine.ClientInfo, wanted string) bool {
 	return p.deny && (!complete || folded) && p.matchesLoosely(c, wanted, folded)
 }
 
-// matches is pattern.matches for the filter of p with its placeholders filled.
+// matches compares wanted with filter, which is the topic of p with its placeholders replaced.
 func matches[F string | []byte](p *pattern, filter F, wanted string) bool {
 	switch {
 	case p.overlap:
@@ -83,16 +83,16 @@ func matches[F string | []byte](p *pattern, filter F, wanted string) bool {
 	return topic.Covers(filter, wanted)
 }
 
-// Marks in the filter that matchesLoosely builds. They are not UTF-8, so no topic contains them.
+// Markers in the filter that matchesLoosely builds. They are invalid UTF-8, so no topic contains them.
 const (
 	filledMark  = "\xfe" // the level has a placeholder
-	unknownMark = "\xff" // any text
+	unknownMark = "\xff" // matches any text
 )
 
 var markValue = strings.NewReplacer("+", unknownMark, "#", unknownMark, "\x00", unknownMark, "/", "/"+filledMark)
 
-// matchesLoosely is matches for a deny rule whose values are missing, contain wildcards, or have other spellings. Levels
-// with placeholders are compared here, and the others as usual.
+// matchesLoosely matches a deny rule whose placeholder values are missing, contain wildcards, or have other
+// spellings. It compares the levels with placeholders itself and leaves the other levels to matches.
 func (p *pattern) matchesLoosely(c *engine.ClientInfo, wanted string, folded bool) bool {
 	var filter strings.Builder
 	for i := range p.parts {
@@ -128,8 +128,8 @@ func levelMatches(level, wanted string, folded bool) bool {
 	return strings.HasPrefix(wanted, prefix) && strings.HasSuffix(wanted, suffix)
 }
 
-// overlaps reports whether wanted matches a topic that denied does. As in all denials, a wildcard at the beginning of denied
-// stands for $ too.
+// overlaps reports whether some topic matches both filters. As in every deny rule, a leading wildcard in denied also
+// matches topics that begin with $.
 func overlaps(denied, wanted string) bool {
 	if strings.HasPrefix(denied, "$") && !strings.HasPrefix(wanted, "$") {
 		return false

@@ -7,7 +7,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 )
 
-// kind says what a part of a topic stands for.
+// kind distinguishes literal text from each type of placeholder.
 type kind byte
 
 const (
@@ -22,14 +22,14 @@ const (
 // part is literal text or one placeholder in the topic of a rule.
 type part struct {
 	kind kind
-	text string // of a literal, or the name of an attribute
-	// optional says that the rule does not apply to a client without this value, even if it denies. acl.conf documents
-	// that for %u.
+	text string // the literal text, or the name of an attribute
+	// optional means that the rule, even a deny rule, does not apply to a client that lacks this value. That is the
+	// documented behavior of %u in acl.conf.
 	optional bool
 }
 
-// value returns what the part stands for, "" if the client has no such value, and whether the login accepts other
-// spellings of it.
+// value returns the text of the part for client c, or "" if c has no such value. folded reports whether the client's
+// authenticator accepts other spellings of it.
 func (p *part) value(c *engine.ClientInfo) (text string, folded bool) {
 	switch p.kind {
 	case username:
@@ -52,16 +52,17 @@ func (p *part) value(c *engine.ClientInfo) (text string, folded bool) {
 	return text, false
 }
 
-// syntax says how the placeholders that begin with % are read. Those in ${...} are the same in all.
+// syntax determines how %u and %c are parsed. It does not affect ${...} placeholders.
 type syntax byte
 
 const (
-	inFile   syntax = iota // %u and %c count as whole levels only, and all else is text
-	strict                 // they count within a level too; what is ambiguous or unknown is an error
-	anywhere               // they count wherever they stand; see Rule.Anywhere
+	inFile   syntax = iota // recognized only as a whole level; otherwise literal text
+	strict                 // also recognized inside a level; ambiguous or unknown placeholders are errors
+	anywhere               // recognized everywhere; see Rule.Anywhere
 )
 
-// otherPlaceholders are the letters of the placeholders that queries and requests have, but topics do not.
+// otherPlaceholders lists the placeholder letters that are valid in database queries and HTTP requests, but not in
+// topics.
 const otherPlaceholders = "aACdlmpPrt"
 
 // parseTopic splits the topic of a rule into parts. stray is a %u or %c that the syntax leaves as text, or "".
@@ -99,7 +100,7 @@ func parseTopic(text string, s syntax) (parts []part, stray string, err error) {
 	return parts, stray, nil
 }
 
-// parseBraces reads the ${...} at the start of text, and returns its length.
+// parseBraces parses the ${...} at the start of text. n is its length.
 func parseBraces(text string) (p part, n int, err error) {
 	name, _, closed := strings.Cut(text[2:], "}")
 	attr, isAttr := strings.CutPrefix(name, "client_attrs.")
@@ -125,7 +126,7 @@ func parseBraces(text string) (p part, n int, err error) {
 	return p, len(name) + 3, err
 }
 
-// parsePercent reads what the % at the start of text begins, and returns its length.
+// parsePercent parses the placeholder or literal % at the start of text. n is its length.
 func parsePercent(text string, startsLevel bool, s syntax) (p part, n int, err error) {
 	percent := part{text: "%"}
 	if len(text) < 2 {

@@ -12,12 +12,12 @@ import (
 // Rule is a rule that does not come from a file, such as a database row or a token claim.
 type Rule struct {
 	Deny bool
-	// Username, ClientID and Network limit the rule to the clients that match all that are set.
+	// Username, ClientID and Network select the clients. A client must match every field that is set.
 	Username string
 	ClientID string
 	Network  netip.Prefix
-	// Fold makes a deny rule apply to all spellings of a name (ignoring case, accents, blanks and width), whatever
-	// authenticated the client. It has no effect on an allow rule.
+	// Fold makes a deny rule apply to all spellings of a name (ignoring case, accents, blanks and width), regardless
+	// of how the client authenticated. It has no effect on an allow rule.
 	Fold      bool
 	Publish   bool
 	Subscribe bool
@@ -25,14 +25,13 @@ type Rule struct {
 	// ${username}, ${clientid}, ${client_attrs.NAME}, ${cert_common_name} and ${zone}, also
 	// within a level. ${%} and ${$} stand for % and $.
 	Topic string
-	// Equal says that Topic is compared as literal text. A deny rule also applies to that text
-	// with its placeholders filled.
+	// Equal compares Topic as literal text. A deny rule also applies to that text with its placeholders replaced.
 	Equal bool
-	// NoDollar says that an allow rule whose first level is a wildcard or a placeholder matches
-	// no topic that begins with $. Without it, only $SYS is excluded.
+	// NoDollar keeps an allow rule that begins with a wildcard or a placeholder from matching any topic that begins
+	// with $. Without it, only $SYS is excluded.
 	NoDollar bool
-	// Anywhere is NoDollar, and also lets a value with slashes fill several levels, so that the
-	// client "a/b" gets a part of the topics of the client "a". Prefer NoDollar.
+	// Anywhere implies NoDollar, and also lets a value with slashes span several levels. Client "a/b" then gets
+	// access to some topics of client "a", so prefer NoDollar.
 	Anywhere bool
 }
 
@@ -44,7 +43,7 @@ func (r *Rules) Add(u Rule) error {
 		n.verdict = engine.Deny
 	}
 	spelling := spellingOf(u.Deny, u.Fold)
-	var all both
+	var all allOf
 	if u.Username != "" {
 		all = append(all, named{name: u.Username, spelling: spelling})
 	}
@@ -56,11 +55,11 @@ func (r *Rules) Add(u Rule) error {
 	}
 	switch len(all) {
 	case 0:
-		n.who = everybody{}
+		n.selector = anyClient{}
 	case 1:
-		n.who = all[0]
+		n.selector = all[0]
 	default:
-		n.who = all
+		n.selector = all
 	}
 	if u.Topic != "" {
 		var err error

@@ -19,7 +19,7 @@ const (
 type term struct {
 	kind  int
 	line  int
-	word  string // of an atom or text
+	word  string // the value of an atom or string
 	elems []*term
 }
 
@@ -40,13 +40,13 @@ func (t *term) String() string {
 	return "[" + strings.Join(parts, ", ") + "]"
 }
 
-// isAtom reports whether t is that atom.
+// isAtom reports whether t is the atom word.
 func (t *term) isAtom(word string) bool { return t.kind == atom && t.word == word }
 
-// maxDepth bounds how deep terms may lie in each other.
+// maxDepth limits the nesting of terms.
 const maxDepth = 32
 
-// scanner reads terms.
+// scanner parses Erlang terms.
 type scanner struct {
 	name string
 	text []byte
@@ -58,7 +58,7 @@ func (s *scanner) fail(format string, args ...any) error {
 	return &Error{s.name, s.line, fmt.Sprintf(format, args...)}
 }
 
-// blank skips white space and comments.
+// blank skips whitespace and comments.
 func (s *scanner) blank() {
 	for ; s.at < len(s.text); s.at++ {
 		switch c := s.text[s.at]; {
@@ -74,7 +74,7 @@ func (s *scanner) blank() {
 	}
 }
 
-// peek gives the next byte that is not blank, 0 at the end.
+// peek skips whitespace and comments and returns the next byte, or 0 at the end of the input.
 func (s *scanner) peek() byte {
 	s.blank()
 	if s.at < len(s.text) {
@@ -83,7 +83,7 @@ func (s *scanner) peek() byte {
 	return 0
 }
 
-// statement reads a term and its full stop; nil at the end of the file.
+// statement parses a term and the period after it. It returns nil at the end of the file.
 func (s *scanner) statement() (*term, error) {
 	if s.peek(); s.at == len(s.text) {
 		return nil, nil
@@ -93,7 +93,7 @@ func (s *scanner) statement() (*term, error) {
 		return nil, err
 	}
 	if s.peek() != '.' {
-		return nil, s.fail("full stop expected after the rule that begins in line %d", t.line)
+		return nil, s.fail("expected a period after the rule that begins on line %d", t.line)
 	}
 	s.at++
 	return t, nil
@@ -101,7 +101,7 @@ func (s *scanner) statement() (*term, error) {
 
 func (s *scanner) term(depth int) (*term, error) {
 	if depth > maxDepth {
-		return nil, s.fail("nested too deep")
+		return nil, s.fail("terms are nested too deeply")
 	}
 	c := s.peek()
 	t := &term{line: s.line}
@@ -124,7 +124,7 @@ func (s *scanner) term(depth int) (*term, error) {
 			return nil, err
 		}
 		if s.at+2 > len(s.text) || string(s.text[s.at:s.at+2]) != ">>" {
-			return nil, s.fail(">> expected after a binary")
+			return nil, s.fail("expected >> at the end of a binary")
 		}
 		s.at += 2
 		return t, nil
@@ -137,7 +137,7 @@ func (s *scanner) term(depth int) (*term, error) {
 		t.word = string(s.text[from:s.at])
 		return t, nil
 	case c == 0 && s.at == len(s.text):
-		return nil, s.fail("file ends within a rule")
+		return nil, s.fail("unexpected end of file in a rule")
 	}
 	r, _ := utf8.DecodeRune(s.text[s.at:])
 	return nil, s.fail("unexpected %q", r)
@@ -164,9 +164,9 @@ func (s *scanner) elements(t *term, end byte, depth int) error {
 			return nil
 		default:
 			if s.at == len(s.text) {
-				return s.fail("file ends within a rule")
+				return s.fail("unexpected end of file in a rule")
 			}
-			return s.fail("comma or %q expected", rune(end))
+			return s.fail("expected a comma or %q", rune(end))
 		}
 	}
 }
@@ -181,14 +181,14 @@ func (s *scanner) quoted(t *term, quote byte) error {
 			s.at++
 			t.word = b.String()
 			if !utf8.ValidString(t.word) {
-				return s.fail("text is not UTF-8")
+				return s.fail("string is not valid UTF-8")
 			}
 			return nil
 		case c == '\n':
-			return s.fail("text is not closed at the end of the line")
+			return s.fail("string is not closed at the end of the line")
 		case c == '\\':
 			if s.at++; s.at == len(s.text) {
-				return s.fail("file ends within a text")
+				return s.fail("unexpected end of file in a string")
 			}
 			switch c := s.text[s.at]; c {
 			case 'n':
@@ -200,11 +200,11 @@ func (s *scanner) quoted(t *term, quote byte) error {
 			case '\\', '"', '\'':
 				b.WriteByte(c)
 			default:
-				return s.fail("unknown escape in a text")
+				return s.fail("unknown escape sequence in a string")
 			}
 		default:
 			b.WriteByte(c)
 		}
 	}
-	return s.fail("file ends within a text")
+	return s.fail("unexpected end of file in a string")
 }

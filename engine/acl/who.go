@@ -7,24 +7,24 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/fold"
 )
 
-// who decides whether a rule applies to a client.
-type who interface {
+// A selector decides whether a rule applies to a client.
+type selector interface {
 	is(c *engine.ClientInfo) bool
 }
 
 type (
-	everybody struct{}
+	anyClient struct{}
 	network   netip.Prefix
-	both      []who
-	either    []who
+	allOf     []selector
+	anyOf     []selector
 )
 
-// spelling says which spellings of a name a rule applies to.
+// spelling determines which spellings of a name a rule applies to.
 type spelling byte
 
 const (
-	exactly      spelling = iota // every rule that allows
-	asLoggedIn                   // all spellings if the client's login accepts other spellings
+	exactly      spelling = iota // only the exact name; used by all allow rules
+	asLoggedIn                   // all spellings, if the client's authenticator accepts them
 	allSpellings                 // see Rule.Fold
 )
 
@@ -38,10 +38,10 @@ func spellingOf(deny, always bool) spelling {
 	return asLoggedIn
 }
 
-// folds reports whether a name is compared by its folded key. login is FoldUsername or FoldClientID of the client.
+// folds reports whether names are compared in folded form. login is the client's FoldUsername or FoldClientID.
 func (s spelling) folds(login bool) bool { return s == allSpellings || s == asLoggedIn && login }
 
-// named is the clients with one username or one client ID.
+// named selects the clients with one username or one client ID.
 type named struct {
 	name     string
 	clientID bool // name is a client ID
@@ -58,7 +58,7 @@ func (n named) is(c *engine.ClientInfo) bool {
 	return name == n.name || n.spelling.folds(login) && fold.Equal(name, n.name)
 }
 
-func (everybody) is(*engine.ClientInfo) bool { return true }
+func (anyClient) is(*engine.ClientInfo) bool { return true }
 
 func (n network) is(c *engine.ClientInfo) bool {
 	return netip.Prefix(n).Contains(c.Peer.Addr().Unmap().WithZone(""))
@@ -72,7 +72,7 @@ func networkOf(p netip.Prefix) network {
 	return network(p.Masked())
 }
 
-func (l both) is(c *engine.ClientInfo) bool {
+func (l allOf) is(c *engine.ClientInfo) bool {
 	for _, w := range l {
 		if !w.is(c) {
 			return false
@@ -81,7 +81,7 @@ func (l both) is(c *engine.ClientInfo) bool {
 	return true
 }
 
-func (l either) is(c *engine.ClientInfo) bool {
+func (l anyOf) is(c *engine.ClientInfo) bool {
 	for _, w := range l {
 		if w.is(c) {
 			return true

@@ -1,10 +1,10 @@
 package inproc
 
-// End is Close with a reason of the gateway; see engine.Conn.End.
-func (c *Client) End(reason, words string) {
+// End is like Close, and also records the gateway's reason. See engine.Conn.End.
+func (c *Client) End(reason, detail string) {
 	c.call.Lock()
-	if !c.left {
-		c.conn.End(reason, words)
+	if !c.hungUp {
+		c.conn.End(reason, detail)
 	}
 	c.call.Unlock()
 	c.Close()

@@ -1,12 +1,14 @@
-// Package inproc has clients of the engine that are part of the program: packets go in and come out as structs instead
-// of bytes. Gateways of other protocols, bridges and tests stand on it. To everybody else such a client is one like any
-// other.
+// Package inproc provides in-process MQTT clients, which exchange packet structs with the engine instead of using a
+// socket. Protocol gateways, bridges and tests use it. The engine treats such a client like any other.
 //
-// The listener says what its clients have in common: ListenerOptions.ProtoName for the lists, zone, mountpoint, limits.
-// The rest is MQTT, and in 5.0 it says most: packet.Connect has the name, the password, the keep alive, the will and
-// how long the session lasts; the first packet of Next is the packet.Connack with the answer, and the last one, if the
-// engine ends the connection, a packet.Disconnect with the reason. Deliveries of QoS 1 and 2 are the client's to
-// acknowledge, when it likes; the Receive Maximum of its CONNECT bounds those that are open.
+// The engine.Listener holds the settings that its clients share: the protocol name shown in client lists
+// (ListenerOptions.ProtoName), the zone, the mountpoint and the limits. Everything else is ordinary MQTT, preferably
+// 5.0. After [Dial], send a packet.Connect with the credentials, keep-alive, will and session expiry. The first
+// packet from [Client.Next] is the packet.Connack. If the engine closes the connection, the last packet is a
+// packet.Disconnect with the reason.
+//
+// The client must acknowledge QoS 1 and 2 deliveries itself, and may do so at any time. The Receive Maximum in its
+// CONNECT limits the unacknowledged deliveries.
 package inproc
 
 import (
@@ -21,46 +23,46 @@ import (
 
 // The errors of a Client.
 var (
-	// ErrBusy says that the engine takes nothing from the client for now: its login is being checked, it has reached a
-	// limit, or too much waits for it to be taken.
-	ErrBusy = errors.New("the engine holds the client")
-	// ErrClosed says that the connection has ended.
+	// ErrBusy means that the engine has paused input from the client: its login is being checked, it has reached a
+	// limit, or it has too much unread output.
+	ErrBusy = errors.New("the engine has paused input from the client")
+	// ErrClosed means that the connection has ended.
 	ErrClosed = errors.New("the connection has ended")
 )
 
-// buffer is how many bytes wait in a client that does not take them, before they wait in the engine.
+// buffer is the number of unread bytes that a client holds. Further output stays in the engine.
 const buffer = 64 << 10
 
-// Client is one connection. Its methods may be called from any goroutine, and none of them waits for anything but
-// another call of the same client. Like any connection it has to be closed, whoever has ended it.
+// Client is one in-process connection. It is safe for concurrent use, and its methods block only on other calls to
+// the same client. The caller must always call Close, even if the engine ended the connection.
 type Client struct {
 	conn *engine.Conn
 	end  pipe.End
 	wake func()
 
-	call sync.Mutex // held while conn is called as a driver calls it: one call at a time
-	left bool       // under call: conn knows that the carrier has ended
+	call   sync.Mutex // serializes the calls to conn, as a driver must
+	hungUp bool       // under call: conn.Closed has been called
 
 	mu      sync.Mutex
-	version packet.Version // under mu: of the CONNECT; 0 before
-	held    bool           // under mu: the engine takes nothing
-	resumed bool           // under mu: it takes more since the last call began
-	closed  bool           // under mu: it has ended the connection
+	version packet.Version // under mu: the version from CONNECT, or 0 before it
+	held    bool           // under mu: the engine has paused input
+	resumed bool           // under mu: the engine has resumed input since the last call began
+	closed  bool           // under mu: the engine has closed the connection
 }
 
-// Dial opens a connection at l; the client has to send a packet.Connect next. info is shown and given to authenticators
-// and rules. The error is that of Listener.Accept.
+// Dial opens a connection to l. The client must then send a packet.Connect. info appears in client lists and is
+// passed to authenticators and access rules. The error wraps the error from Listener.Accept.
 //
-// wake is called when Next may have more, when Send may be tried again after ErrBusy, and when the connection has
-// ended. It runs inside the engine, on any goroutine: it notes that there is something to do and returns, without
-// calling the client. It may be nil.
+// wake, if not nil, is called when Next may have a packet, when Send may be retried after ErrBusy, and when the
+// connection has ended. It runs inside the engine on any goroutine, so it must only signal and return, without
+// calling the client.
 func Dial(l *engine.Listener, info engine.ConnInfo, wake func()) (*Client, error) {
 	if wake == nil {
 		wake = func() {}
 	}
 	c := &Client{wake: wake}
 	c.end.Limit(buffer)
-	conn, err := l.Accept(info, (*carrier)(c))
+	conn, err := l.Accept(info, (*transport)(c))
 	if err != nil {
 		return nil, fmt.Errorf("dial: %w", err)
 	}
@@ -68,9 +70,10 @@ func Dial(l *engine.Listener, info engine.ConnInfo, wake func()) (*Client, error
 	return c, nil
 }
 
-// Send gives packets to the engine, which has handled them when it returns, but for those behind a CONNECT whose login
-// takes time. It takes all of them or, with ErrBusy or ErrClosed, none. The version is that of the packet.Connect; 0
-// there stands for 5.0. Strings have to be within packet.MaxString: longer ones panic.
+// Send passes packets to the engine. The engine has processed them when Send returns, except for packets that follow
+// a CONNECT whose login is still being checked. Send accepts either all packets, or none with ErrBusy or ErrClosed.
+// The packet.Connect sets the protocol version, where 0 means 5.0. Send panics on a string longer than
+// packet.MaxString.
 func (c *Client) Send(list ...packet.Packet) error {
 	c.call.Lock()
 	defer c.call.Unlock()
@@ -102,12 +105,12 @@ func (c *Client) Send(list ...packet.Packet) error {
 	return nil
 }
 
-// begin prepares for a call of conn that needs its attention. call is held.
+// begin checks that the engine accepts input, and returns the protocol version. The caller holds c.call.
 func (c *Client) begin() (packet.Version, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
-	case c.closed || c.left:
+	case c.closed || c.hungUp:
 		return 0, ErrClosed
 	case c.held:
 		return 0, ErrBusy
@@ -116,10 +119,9 @@ func (c *Client) begin() (packet.Version, error) {
 	return c.version, nil
 }
 
-// Next takes the next packet of the engine, nil if there is none now. The packet belongs to the caller. What is not
-// taken waits, under the limits of a client with a slow connection: messages of QoS 0 are dropped beyond
-// Settings.MaxOutput, others wait in the session. A packet that the standards forbid ends the connection, as it does
-// with clients elsewhere.
+// Next returns the next packet from the engine, or nil if none is ready. The caller owns the packet. Unread output is
+// limited as for a slow network client: QoS 0 messages beyond Settings.MaxOutput are dropped, and other messages are
+// queued in the session. A packet that violates the standard closes the connection, as a network client would.
 func (c *Client) Next() packet.Packet {
 	c.mu.Lock()
 	v := c.version
@@ -134,7 +136,7 @@ func (c *Client) Next() packet.Packet {
 			return p
 		}
 		c.call.Lock()
-		if !c.left {
+		if !c.hungUp {
 			c.conn.Do(c.conn.Writable)
 		}
 		c.call.Unlock()
@@ -144,7 +146,7 @@ func (c *Client) Next() packet.Packet {
 	}
 }
 
-// Closed reports whether the connection has ended and Next has nothing more.
+// Closed reports whether the connection has ended and Next has no packets left.
 func (c *Client) Closed() bool {
 	c.mu.Lock()
 	closed := c.closed
@@ -152,8 +154,8 @@ func (c *Client) Closed() bool {
 	return closed && !c.end.Whole()
 }
 
-// SetWill changes the will, nil for none. The connection has to be let in. The error is ErrBusy, ErrClosed, or the
-// packet.ReasonCode that a CONNECT with that will would get.
+// SetWill replaces the will, or removes it if w is nil. The login must have succeeded. The error is ErrBusy,
+// ErrClosed, or the packet.ReasonCode that a CONNECT with this will would receive.
 func (c *Client) SetWill(w *packet.Will) error {
 	c.call.Lock()
 	defer c.call.Unlock()
@@ -163,8 +165,8 @@ func (c *Client) SetWill(w *packet.Will) error {
 	return c.conn.SetWill(w)
 }
 
-// SetKeepAlive changes the keep alive, seconds, which begins anew; 0 for none. The connection has to be let in. The
-// error is ErrBusy or ErrClosed.
+// SetKeepAlive changes the keep-alive interval and restarts its timer. 0 disables it. The login must have succeeded.
+// The error is ErrBusy or ErrClosed.
 func (c *Client) SetKeepAlive(seconds uint16) error {
 	c.call.Lock()
 	defer c.call.Unlock()
@@ -175,45 +177,46 @@ func (c *Client) SetKeepAlive(seconds uint16) error {
 	return nil
 }
 
-// Info describes the client as the engine has let it in, maybe under other names than its own; ok is false before that.
+// Info describes the client as the engine accepted it, possibly with a different client ID or username than it sent.
+// ok is false until the login has succeeded.
 func (c *Client) Info() (info engine.ClientInfo, ok bool) { return c.conn.Info() }
 
-// Close ends the connection as one that breaks: the will is published. Who leaves in good order sends a
-// packet.Disconnect before. Calls after the first do nothing.
+// Close drops the connection as a network failure would, so the will is published. To disconnect gracefully, send a
+// packet.Disconnect first. Further calls do nothing.
 func (c *Client) Close() { c.hangUp(nil) }
 
-// hangUp ends the carrier once; err is for the log.
+// hangUp tells the engine, once, that the connection is closed. err is for the log.
 func (c *Client) hangUp(err error) {
 	c.call.Lock()
 	defer c.call.Unlock()
-	if c.left {
+	if c.hungUp {
 		return
 	}
-	c.left = true
+	c.hungUp = true
 	c.conn.Do(func(b *engine.Batch) { c.conn.Closed(b, err) })
 }
 
-// carrier is the client as the engine sees it.
-type carrier Client
+// transport is the Client in its role as an engine.Transport.
+type transport Client
 
-func (c *carrier) Write(bufs [][]byte) (int, error) {
+func (c *transport) Write(bufs [][]byte) (int, error) {
 	n, err := c.end.Write(bufs)
 	c.wake()
 	return n, err
 }
 
-func (c *carrier) Resume() {
+func (c *transport) Resume() {
 	c.mu.Lock()
 	c.held, c.resumed = false, true
 	c.mu.Unlock()
 	c.wake()
 }
 
-func (c *carrier) Close() {
+func (c *transport) Close() {
 	c.mu.Lock()
 	c.closed = true
 	c.mu.Unlock()
 	c.wake()
 }
 
-var _ engine.Transport = (*carrier)(nil)
+var _ engine.Transport = (*transport)(nil)

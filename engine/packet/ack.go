@@ -2,9 +2,9 @@ package packet
 
 import "encoding/binary"
 
-// Ack is a PUBACK, PUBREC, PUBREL or PUBCOMP packet: all have the same shape.
+// Ack is a PUBACK, PUBREC, PUBREL or PUBCOMP packet. All four have the same layout.
 type Ack struct {
-	Kind     Type // which of the four; to be set before Decode as well
+	Kind     Type // the packet type; must also be set before Decode
 	PacketID uint16
 	Code     ReasonCode // always Success in 3.x
 
@@ -15,11 +15,11 @@ type Ack struct {
 
 const reasonAllowed = propertySet(1<<PropReasonString | 1<<PropUser)
 
-// Type is a.Kind.
+// Type returns a.Kind.
 func (a *Ack) Type() Type { return a.Kind }
 
-// Decode fills a from the flags of the fixed header and the body; a.Kind must be set. It allocates for a reason string
-// and user properties only.
+// Decode fills a from the fixed header flags and the body. a.Kind must be set. It allocates only for a reason string
+// and user properties.
 func (a *Ack) Decode(v Version, flags byte, body []byte) error {
 	*a = Ack{Kind: a.Kind}
 	if err := checkFlags(v, a.Kind, flags); err != nil {
@@ -52,7 +52,8 @@ func (a *Ack) Decode(v Version, flags byte, body []byte) error {
 	return err
 }
 
-// ackCodeAllowed knows the tables of [MQTT-3.4.2-1], [MQTT-3.5.2-1], [MQTT-3.6.2-1] and [MQTT-3.7.2-1].
+// ackCodeAllowed reports whether c is valid in a packet of the given type [MQTT-3.4.2-1] [MQTT-3.5.2-1]
+// [MQTT-3.6.2-1] [MQTT-3.7.2-1].
 func ackCodeAllowed(kind Type, c ReasonCode) bool {
 	if c == Success {
 		return true
@@ -68,7 +69,8 @@ func ackCodeAllowed(kind Type, c ReasonCode) bool {
 	return false
 }
 
-// cutReason takes a property block of reason string and user properties off the front of body.
+// cutReason decodes a property block that may contain only a reason string and user properties, and returns the rest
+// of body.
 func cutReason(body []byte) (reason string, users []UserProperty, rest []byte, err error) {
 	r, rest, err := cutProperties(body, reasonAllowed, 1<<PropUser)
 	if err != nil {
@@ -88,7 +90,7 @@ func cutReason(body []byte) (reason string, users []UserProperty, rest []byte, e
 	return reason, users, rest, nil
 }
 
-// Append appends the encoded packet to dst, in the shortest form that holds it.
+// Append appends the shortest encoding of the packet to dst.
 func (a *Ack) Append(dst []byte, v Version) []byte {
 	if v != V5 || a.Reason == "" && len(a.User) == 0 {
 		return AppendAck(dst, v, a.Kind, a.PacketID, a.Code)
@@ -124,8 +126,8 @@ func AppendAck(dst []byte, v Version, kind Type, id uint16, code ReasonCode) []b
 	return append(dst, first, 3, byte(id>>8), byte(id), byte(code))
 }
 
-// PlainAck reads the acknowledgement at the start of p if it is one of the four bytes that all versions share: PUBACK,
-// PUBREC, PUBREL or PUBCOMP with an identifier and nothing else. id is 0 otherwise.
+// PlainAck is a fast path for the four-byte PUBACK, PUBREC, PUBREL or PUBCOMP that all versions share. If p begins
+// with one, it returns the type and the packet identifier. Otherwise id is 0.
 func PlainAck(p []byte) (kind Type, id uint16) {
 	if len(p) < 4 || p[1] != 2 {
 		return 0, 0

@@ -1,9 +1,9 @@
 package packet
 
-// Auth is an AUTH packet, which only 5.0 has.
+// Auth is an AUTH packet, which exists only in MQTT 5.0.
 type Auth struct {
 	Code   ReasonCode // Success, ContinueAuthentication or ReAuthenticate
-	Method string     // "" if absent: a protocol error, unless Code is Success
+	Method string     // "" if absent, which is a protocol error unless Code is Success
 	Data   []byte     // nil if absent; aliases the body
 	Reason string     // reason string, "" for none
 	User   []UserProperty
@@ -11,10 +11,10 @@ type Auth struct {
 
 const authAllowed = reasonAllowed | 1<<PropAuthMethod | 1<<PropAuthData
 
-// Type is TypeAuth.
+// Type returns TypeAuth.
 func (a *Auth) Type() Type { return TypeAuth }
 
-// Decode fills a from the flags of the fixed header and the body.
+// Decode fills a from the fixed header flags and the body.
 func (a *Auth) Decode(v Version, flags byte, body []byte) error {
 	*a = Auth{}
 	if v < V5 {

@@ -5,11 +5,11 @@ import (
 	"fmt"
 )
 
-// ReasonCode is a reason code of MQTT 5.0. Codes from 0x80 up are failures. A ReasonCode is an error, so that the code
-// that refuses is the code that is sent.
+// ReasonCode is an MQTT 5.0 reason code. Codes from 0x80 up are failures. ReasonCode implements error, so a check can
+// return the code that the client should receive.
 type ReasonCode byte
 
-// The reason codes of MQTT 5.0. 0x00 has three names, by the packet it is in.
+// The reason codes of MQTT 5.0. The name of 0x00 depends on the packet type.
 const (
 	Success                     ReasonCode = 0x00
 	NormalDisconnection         ReasonCode = 0x00
@@ -104,7 +104,7 @@ var codeNames = [256]string{
 	WildcardSubsNotSupported:    "wildcard subscriptions not supported",
 }
 
-// String gives the name of the code in lower case, or its number if the specification has none.
+// String returns the name of the code in lower case, or its number if the specification does not define it.
 func (c ReasonCode) String() string {
 	if s := codeNames[c]; s != "" {
 		return s
@@ -112,14 +112,14 @@ func (c ReasonCode) String() string {
 	return fmt.Sprintf("reason code 0x%02X", byte(c))
 }
 
-// Error is String. A code below 0x80 must not be returned as an error.
+// Error returns the same text as String. A code below 0x80 must not be used as an error.
 func (c ReasonCode) Error() string { return c.String() }
 
 // Failed reports whether c means a failure: 0x80 and above.
 func (c ReasonCode) Failed() bool { return c >= 0x80 }
 
-// ReturnCode translates c to a return code of CONNACK in MQTT 3.1 and 3.1.1. Where none fits, ok is false and the
-// connection is closed without a CONNACK [MQTT-3.2.2-6].
+// ReturnCode converts c to a CONNACK return code of MQTT 3.1 and 3.1.1. If none corresponds, ok is false and the
+// connection must be closed without a CONNACK [MQTT-3.2.2-6].
 func (c ReasonCode) ReturnCode() (code byte, ok bool) {
 	switch c {
 	case Success:
@@ -138,8 +138,8 @@ func (c ReasonCode) ReturnCode() (code byte, ok bool) {
 	return 0, false
 }
 
-// FromReturnCode is the inverse of ReturnCode: the reason code that a return code of a 3.x CONNACK stands for.
-// Unknown codes give UnspecifiedError.
+// FromReturnCode converts a CONNACK return code of MQTT 3.x to a reason code. It returns UnspecifiedError for an
+// unknown code.
 func FromReturnCode(code byte) ReasonCode {
 	switch code {
 	case 0:
@@ -158,20 +158,20 @@ func FromReturnCode(code byte) ReasonCode {
 	return UnspecifiedError
 }
 
-// Error is what Decode and ParseHeader return: a ReasonCode and what exactly was wrong. errors.Is(err, MalformedPacket)
-// holds for an Error with that code.
+// Error is the error type of Decode and ParseHeader: a ReasonCode with a description. It unwraps to the code, so
+// errors.Is(err, MalformedPacket) works.
 type Error struct {
 	Code   ReasonCode
-	Detail string // lower case, no values from the packet
+	Detail string // lower case; never contains data from the packet
 }
 
-// Error gives the name of the code and the detail.
+// Error returns the name of the code and the detail.
 func (e *Error) Error() string { return e.Code.String() + ": " + e.Detail }
 
-// Unwrap gives the code.
+// Unwrap returns the code.
 func (e *Error) Unwrap() error { return e.Code }
 
-// CodeOf gives the reason code in err: Success for nil, UnspecifiedError where there is none.
+// CodeOf returns the reason code in err. It returns Success for nil, and UnspecifiedError if err has no code.
 func CodeOf(err error) ReasonCode {
 	switch e := err.(type) {
 	case nil:
@@ -188,33 +188,33 @@ func CodeOf(err error) ReasonCode {
 	return UnspecifiedError
 }
 
-// The faults that the codec finds. They are made once, so that a bad packet costs no allocation either.
+// The decoding errors are preallocated, so that a malformed packet causes no allocation.
 var (
 	errType           = &Error{MalformedPacket, "reserved packet type"}
-	errFlags          = &Error{MalformedPacket, "wrong fixed header flags"}
+	errFlags          = &Error{MalformedPacket, "invalid fixed header flags"}
 	errQoS3           = &Error{MalformedPacket, "QoS 3"}
 	errVarintLong     = &Error{MalformedPacket, "variable byte integer longer than four bytes"}
 	errVarintForm     = &Error{MalformedPacket, "variable byte integer not in its shortest form"}
-	errShort          = &Error{MalformedPacket, "packet ends within a field"}
-	errLeftover       = &Error{MalformedPacket, "bytes after the last field"}
-	errUTF8           = &Error{MalformedPacket, "string is not UTF-8 or has U+0000"}
+	errShort          = &Error{MalformedPacket, "packet ends in the middle of a field"}
+	errLeftover       = &Error{MalformedPacket, "extra bytes after the last field"}
+	errUTF8           = &Error{MalformedPacket, "string is not valid UTF-8 or contains U+0000"}
 	errPropUnknown    = &Error{MalformedPacket, "property not allowed here"}
-	errPropTwice      = &Error{ProtocolError, "property given twice"}
+	errPropTwice      = &Error{ProtocolError, "duplicate property"}
 	errPropValue      = &Error{ProtocolError, "property value not allowed"}
 	errAliasZero      = &Error{TopicAliasInvalid, "topic alias 0"}
-	errResponseTopic  = &Error{ProtocolError, "response topic is empty or has wildcards"}
+	errResponseTopic  = &Error{ProtocolError, "response topic is empty or contains wildcards"}
 	errPacketID       = &Error{ProtocolError, "packet identifier 0"}
 	errDup            = &Error{MalformedPacket, "DUP with QoS 0"}
 	errTopicEmpty     = &Error{MalformedPacket, "empty topic name"}
 	errTopicMissing   = &Error{ProtocolError, "neither topic name nor topic alias"}
 	errTopicWildcard  = &Error{TopicNameInvalid, "wildcard in a topic name"}
-	errPayloadFormat  = &Error{PayloadFormatInvalid, "payload is not the UTF-8 it is said to be"}
+	errPayloadFormat  = &Error{PayloadFormatInvalid, "payload is declared as UTF-8 but is not"}
 	errProtocolName   = &Error{UnsupportedProtocolVersion, "unknown protocol name"}
 	errProtocolLevel  = &Error{UnsupportedProtocolVersion, "unknown protocol level"}
 	errConnectFlags   = &Error{MalformedPacket, "reserved connect flag set"}
 	errWillFlags      = &Error{MalformedPacket, "will QoS or will retain without will flag"}
 	errWillQoS        = &Error{MalformedPacket, "will QoS 3"}
-	errPasswordAlone  = &Error{MalformedPacket, "password without user name"}
+	errPasswordAlone  = &Error{MalformedPacket, "password without username"}
 	errAuthMethod     = &Error{BadAuthenticationMethod, "empty authentication method"}
 	errAuthData       = &Error{ProtocolError, "authentication data without method"}
 	errNoMethod       = &Error{ProtocolError, "no authentication method"}
@@ -227,5 +227,5 @@ var (
 	errCode           = &Error{ProtocolError, "reason code not allowed here"}
 	errNoCodes        = &Error{ProtocolError, "no reason codes"}
 	errConnackFlags   = &Error{MalformedPacket, "reserved connack flag set"}
-	errSessionPresent = &Error{ProtocolError, "session present in a refusal"}
+	errSessionPresent = &Error{ProtocolError, "session present flag set in a failed CONNACK"}
 )

@@ -3,17 +3,16 @@ package packet
 // Connack is a CONNACK packet.
 type Connack struct {
 	SessionPresent bool
-	// Code is the reason code; for 3.x Append sends what its ReturnCode gives, and Decode what FromReturnCode makes of
-	// it.
+	// Code is the reason code. For 3.x, Append converts it with ReturnCode and Decode with FromReturnCode.
 	Code ReasonCode
 
 	// 5.0 only.
 
-	SessionExpiry         Optional[uint32] // seconds; absent: what CONNECT said
-	ReceiveMaximum        uint16           // DefaultReceiveMaximum if absent; Append leaves that out, and 0 too
-	MaximumQoS            Optional[QoS]    // 0 or 1; absent: 2
+	SessionExpiry         Optional[uint32] // seconds; if absent, the value from CONNECT applies
+	ReceiveMaximum        uint16           // DefaultReceiveMaximum if absent; Append omits that value and 0
+	MaximumQoS            Optional[QoS]    // 0 or 1; absent means 2
 	RetainUnavailable     bool
-	MaximumPacketSize     uint32 // bytes, 0 if absent: no limit
+	MaximumPacketSize     uint32 // bytes; 0 if absent, meaning no limit
 	AssignedClientID      string // "" if absent
 	TopicAliasMaximum     uint16 // absent means 0
 	Reason                string // reason string, "" for none
@@ -33,10 +32,10 @@ const connackAllowed = propertySet(1<<PropSessionExpiry | 1<<PropReceiveMaximum 
 	1<<PropWildcardAvailable | 1<<PropSubIDAvailable | 1<<PropSharedSubAvailable | 1<<PropServerKeepAlive |
 	1<<PropResponseInfo | 1<<PropServerReference | 1<<PropAuthMethod | 1<<PropAuthData)
 
-// Type is TypeConnack.
+// Type returns TypeConnack.
 func (c *Connack) Type() Type { return TypeConnack }
 
-// Decode fills c from the flags of the fixed header and the body.
+// Decode fills c from the fixed header flags and the body.
 func (c *Connack) Decode(v Version, flags byte, body []byte) error {
 	*c = Connack{ReceiveMaximum: DefaultReceiveMaximum}
 	if flags != 0 {
@@ -93,7 +92,7 @@ func (c *Connack) Decode(v Version, flags byte, body []byte) error {
 	return nil
 }
 
-// set takes one property over.
+// set stores one decoded property in c.
 func (c *Connack) set(p property) error {
 	switch p.id {
 	case PropSessionExpiry:
@@ -137,7 +136,7 @@ func (c *Connack) set(p property) error {
 	return nil
 }
 
-// connackCodeAllowed knows the table of [MQTT-3.2.2-8].
+// connackCodeAllowed reports whether c is valid in a CONNACK [MQTT-3.2.2-8].
 func connackCodeAllowed(c ReasonCode) bool {
 	switch c {
 	case Success, UnspecifiedError, MalformedPacket, ProtocolError, ImplementationSpecificError, UnsupportedProtocolVersion,
@@ -149,8 +148,8 @@ func connackCodeAllowed(c ReasonCode) bool {
 	return false
 }
 
-// Append appends the encoded packet to dst. For 3.x it appends nothing if no return code stands for c.Code
-// [MQTT-3.2.2-6]. Any version below V5 that is not V31 is encoded as 3.1.1.
+// Append appends the encoded packet to dst. For 3.x it appends nothing if c.Code has no return code [MQTT-3.2.2-6].
+// Any version other than V31 and V5 is encoded as 3.1.1.
 func (c *Connack) Append(dst []byte, v Version) []byte {
 	var present byte
 	if c.SessionPresent && c.Code == Success && v != V31 { // [MQTT-3.2.2-4] [MQTT-3.2.2-6]

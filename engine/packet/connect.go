@@ -4,12 +4,12 @@ import "bytes"
 
 // Connect is a CONNECT packet.
 type Connect struct {
-	// Version is the protocol level. After an error it is what the client asked for, if Decode came that far, and so
-	// the level with which a refusal can be encoded: V5 for reason codes, anything else for the return codes of 3.x.
+	// Version is the protocol level. After an error it holds the level that the client requested, if Decode got that
+	// far. Use it to encode the rejection: V5 takes a reason code, and any other level takes a 3.x return code.
 	Version    Version
 	CleanStart bool   // called Clean Session in 3.x
 	KeepAlive  uint16 // seconds, 0 for none
-	ClientID   string // may be empty; which ones are acceptable is the server's rule
+	ClientID   string // may be empty; the server decides which IDs it accepts
 	Will       *Will  // nil for none
 
 	HasUsername bool
@@ -17,25 +17,25 @@ type Connect struct {
 	HasPassword bool
 	Password    []byte // aliases the body
 
-	// Lenient, set before Decode, has it take from clients of 3.x what many devices send against the standard: a
-	// password without a user name, a will of QoS 3, which is taken as 2, and one with a wildcard in its topic, which
-	// is left out.
+	// Lenient, if set before Decode, accepts three protocol violations that are common in 3.x devices. A password
+	// without a username is kept, a will with QoS 3 is treated as QoS 2, and a will with a wildcard in its topic is
+	// discarded.
 	Lenient bool
 
 	// 5.0 only.
 
-	SessionExpiry     uint32 // seconds, SessionNeverExpires for ever; absent means 0
-	ReceiveMaximum    uint16 // DefaultReceiveMaximum if absent; Append leaves that out, and 0 too
-	MaximumPacketSize uint32 // bytes, 0 if absent: no limit
+	SessionExpiry     uint32 // seconds, or SessionNeverExpires; absent means 0
+	ReceiveMaximum    uint16 // DefaultReceiveMaximum if absent; Append omits that value and 0
+	MaximumPacketSize uint32 // bytes; 0 if absent, meaning no limit
 	TopicAliasMaximum uint16 // absent means 0
 	RequestResponse   bool   // the client asks for response information
-	NoProblemInfo     bool   // Request Problem Information is there and 0 [MQTT-3.1.2-29]
+	NoProblemInfo     bool   // Request Problem Information is present and 0 [MQTT-3.1.2-29]
 	User              []UserProperty
 	AuthMethod        string // "" for none
 	AuthData          []byte // nil if absent; aliases the body
 }
 
-// SessionNeverExpires is the session expiry interval that means for ever.
+// SessionNeverExpires is the session expiry interval of a session that never expires.
 const SessionNeverExpires = 0xFFFFFFFF
 
 // Will is the will message in a CONNECT.
@@ -48,9 +48,9 @@ type Will struct {
 	// 5.0 only.
 
 	Delay      uint32     // will delay interval, seconds; absent means 0
-	HasExpiry  bool       // there is a message expiry interval
+	HasExpiry  bool       // Expiry is present
 	Expiry     uint32     // message expiry interval, seconds
-	Properties Properties // passed on unaltered [MQTT-3.1.3-10]; aliases the body or is a copy
+	Properties Properties // forwarded unaltered [MQTT-3.1.3-10]; may alias the body
 }
 
 const (
@@ -70,15 +70,15 @@ const (
 	connectUsername   = 0x80
 )
 
-// connect31 is how the body of a CONNECT of 3.1 begins.
+// connect31 is the prefix of an MQTT 3.1 CONNECT body.
 var connect31 = []byte("\x00\x06MQIsdp\x03")
 
-// Type is TypeConnect.
+// Type returns TypeConnect.
 func (c *Connect) Type() Type { return TypeConnect }
 
-// Decode fills c from the flags of the fixed header and the body; the version argument is not used, the body says it.
-// Byte fields alias body. A protocol name or level that is not known gives UnsupportedProtocolVersion
-// [MQTT-3.1.2-1] [MQTT-3.1.2-2]; see Version for how to answer.
+// Decode fills c from the fixed header flags and the body. It ignores the version argument, because the body states
+// the version. Byte fields alias body. An unknown protocol name or level causes UnsupportedProtocolVersion
+// [MQTT-3.1.2-1] [MQTT-3.1.2-2]; see the Version field for how to reply.
 func (c *Connect) Decode(_ Version, flags byte, body []byte) error {
 	*c = Connect{Lenient: c.Lenient}
 	if flags != 0 && !bytes.HasPrefix(body, connect31) { // [MQTT-2.2.2-2] [MQTT-2.1.3-1]
@@ -95,7 +95,7 @@ func (c *Connect) Decode(_ Version, flags byte, body []byte) error {
 	c.Version = level
 	switch string(name) {
 	case "MQTT":
-		if level == V31 { // the level of the other name
+		if level == V31 { // level 3 requires the name MQIsdp
 			return errProtocolLevel
 		}
 	case "MQIsdp":
@@ -138,7 +138,7 @@ func (c *Connect) Decode(_ Version, flags byte, body []byte) error {
 			c.Will = nil
 		case err != nil:
 			return err
-		case c.Will.QoS > 2: // Lenient
+		case c.Will.QoS > 2: // only possible with Lenient
 			c.Will.QoS = 2
 		}
 	}
@@ -170,7 +170,7 @@ func checkConnectFlags(v Version, bits byte) error {
 	if bits&connectPassword != 0 && bits&connectUsername == 0 && v != V5 { // [MQTT-3.1.2-22]
 		return errPasswordAlone
 	}
-	if v == V31 { // bit 0, and the will bits without a will, mean nothing in 3.1
+	if v == V31 { // 3.1 ignores bit 0, and the will bits when there is no will
 		return nil
 	}
 	if bits&connectReserved != 0 { // [MQTT-3.1.2-3]
@@ -223,7 +223,8 @@ func (c *Connect) decodeProperties(body []byte) (rest []byte, err error) {
 	return rest, nil
 }
 
-// decode takes the will fields off the front of body, also where the topic has a wildcard, which it gives as an error.
+// decode decodes the will fields at the start of body and returns the rest. For a topic with a wildcard it returns
+// both the rest and errTopicWildcard, so that a lenient caller can continue.
 func (w *Will) decode(v Version, body []byte) (rest []byte, err error) {
 	if v == V5 {
 		var r properties
@@ -342,7 +343,7 @@ func (c *Connect) appendProperties(dst []byte) []byte {
 	return insertVarint(dst, at, 0)
 }
 
-// appendAuth appends the properties of enhanced authentication that are there.
+// appendAuth appends the enhanced authentication properties that are set.
 func appendAuth(dst []byte, method string, data []byte) []byte {
 	dst = appendText(dst, PropAuthMethod, method)
 	if data != nil {

@@ -1,6 +1,6 @@
 package packet
 
-// Disconnect is a DISCONNECT packet. In 3.x only clients send it, and it says nothing.
+// Disconnect is a DISCONNECT packet. In 3.x only clients send it, and it has no fields.
 type Disconnect struct {
 	// 5.0 only.
 
@@ -13,11 +13,11 @@ type Disconnect struct {
 
 const disconnectAllowed = reasonAllowed | 1<<PropSessionExpiry | 1<<PropServerReference
 
-// Type is TypeDisconnect.
+// Type returns TypeDisconnect.
 func (d *Disconnect) Type() Type { return TypeDisconnect }
 
-// Decode fills d from the flags of the fixed header and the body. Whether the sender may use the code and the session
-// expiry interval is the receiver's question.
+// Decode fills d from the fixed header flags and the body. The caller must check that the sender is allowed to use
+// the reason code and the session expiry interval.
 func (d *Disconnect) Decode(v Version, flags byte, body []byte) error {
 	*d = Disconnect{}
 	if err := checkFlags(v, TypeDisconnect, flags); err != nil { // [MQTT-3.14.1-1]
@@ -62,17 +62,17 @@ func (d *Disconnect) Decode(v Version, flags byte, body []byte) error {
 	return nil
 }
 
-// disconnectCodeAllowed knows the table of [MQTT-3.14.2-1].
+// disconnectCodeAllowed reports whether c is valid in a DISCONNECT [MQTT-3.14.2-1].
 func disconnectCodeAllowed(c ReasonCode) bool {
 	switch c {
 	case NormalDisconnection, DisconnectWithWill, UnspecifiedError, MalformedPacket, ProtocolError,
 		ImplementationSpecificError, NotAuthorized, ServerBusy, ServerShuttingDown, BadAuthenticationMethod:
-		return true // the table leaves the last one out, but section 2.4 has it for DISCONNECT
+		return true // the table omits BadAuthenticationMethod, but section 2.4 allows it in DISCONNECT
 	}
 	return c >= KeepAliveTimeout && c <= WildcardSubsNotSupported && c != PacketIdentifierInUse && c != PacketIdentifierNotFound
 }
 
-// Append appends the encoded packet to dst, in the shortest form that holds it.
+// Append appends the shortest encoding of the packet to dst.
 func (d *Disconnect) Append(dst []byte, v Version) []byte {
 	first := byte(TypeDisconnect) << 4
 	if v != V5 {

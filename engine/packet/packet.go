@@ -1,28 +1,29 @@
-// Package packet is the codec of MQTT 3.1 (protocol name MQIsdp, level 3), 3.1.1 (level 4) and 5.0 (level 5).
+// Package packet encodes and decodes MQTT 3.1 (protocol name MQIsdp, level 3), 3.1.1 (level 4) and 5.0 (level 5).
 //
-// It does no I/O, takes no locks and knows no configuration. ParseHeader frames; every packet type is one small struct
-// with Decode, which fills a struct owned by the caller from the body of a packet, and Append, which appends the whole
-// packet, fixed header included, to a buffer. Decode of PUBLISH and of acknowledgements without a reason string or user
-// properties, and every Append into a buffer that is large enough, allocate nothing. What Decode allocates otherwise is
-// bounded by the length of its input.
+// [ParseHeader] finds the packet boundaries in a byte stream. Each packet type is a small struct that the caller
+// owns. Its Decode method fills it from a packet body, and its Append method appends the whole packet, including the
+// fixed header, to a buffer. The package does no I/O, takes no locks and has no configuration.
 //
-// Errors are *Error values that are made once and hold the ReasonCode with which the connection ends; see CodeOf.
+// Append does not allocate if the buffer is large enough. Decode does not allocate for PUBLISH, or for an
+// acknowledgment without properties. Otherwise its allocations are bounded by the length of the input.
+//
+// Errors are preallocated *[Error] values that hold the [ReasonCode] with which to close the connection. See
+// [CodeOf].
 package packet
 
 import "errors"
 
-// Version is the protocol level byte of CONNECT. The zero Version stands for a connection that has not said CONNECT
-// yet.
+// Version is the protocol level byte of CONNECT. The zero Version means that no CONNECT has been received yet.
 type Version byte
 
-// The protocol levels that the codec knows.
+// The supported protocol levels.
 const (
 	V31  Version = 3 // MQTT 3.1, protocol name "MQIsdp"
 	V311 Version = 4 // MQTT 3.1.1, protocol name "MQTT"
 	V5   Version = 5 // MQTT 5.0, protocol name "MQTT"
 )
 
-// String gives the version as people write it: "3.1", "3.1.1" or "5.0"; "unknown" for any other level.
+// String returns "3.1", "3.1.1" or "5.0", and "unknown" for any other level.
 func (v Version) String() string {
 	switch v {
 	case V31:
@@ -60,7 +61,7 @@ const (
 var typeNames = [16]string{"RESERVED", "CONNECT", "CONNACK", "PUBLISH", "PUBACK", "PUBREC", "PUBREL", "PUBCOMP",
 	"SUBSCRIBE", "SUBACK", "UNSUBSCRIBE", "UNSUBACK", "PINGREQ", "PINGRESP", "DISCONNECT", "AUTH"}
 
-// String gives the name of the type in capitals, as the specification prints it.
+// String returns the name of the type in capitals, as the specification prints it.
 func (t Type) String() string { return typeNames[t&15] }
 
 // QoS is a quality of service level, 0 to 2.
@@ -72,11 +73,11 @@ func (q QoS) Valid() bool { return q <= 2 }
 // MaxRemaining is the largest remaining length that a fixed header can state, in bytes.
 const MaxRemaining = 268_435_455
 
-// MaxPacket is the length of the largest packet, in bytes: a fixed header of five, and MaxRemaining behind it.
+// MaxPacket is the length of the largest packet in bytes: a five-byte fixed header plus MaxRemaining.
 const MaxPacket = 5 + MaxRemaining
 
-// MaxString is the largest length of a string or of binary data in a packet, in bytes. Append functions panic when a
-// field is longer: its origin has to refuse it before.
+// MaxString is the maximum length in bytes of a string or binary field. The Append functions panic on a longer field,
+// so callers must validate their input first.
 const MaxString = 65_535
 
 // Header is the fixed header of a packet.
@@ -86,16 +87,15 @@ type Header struct {
 	Remaining int  // length of the body, in bytes
 }
 
-// ErrIncomplete is returned by ParseHeader when buf ends within the fixed header and is right so far. It is no
-// ReasonCode.
+// ErrIncomplete is returned by ParseHeader when buf holds a valid but incomplete fixed header. It has no ReasonCode.
 var ErrIncomplete = errors.New("packet: incomplete")
 
-// ParseHeader reads the fixed header at the start of buf. n is its length, so that buf[n:n+h.Remaining] is the body,
-// which need not be in buf yet. v is the version of the connection, 0 before CONNECT.
+// ParseHeader parses the fixed header at the start of buf. n is the header's length, so the body is
+// buf[n:n+h.Remaining], although it need not have arrived yet. v is the connection's version, or 0 before CONNECT.
 //
-// The error is ErrIncomplete when more bytes are needed, else MalformedPacket: a reserved type, flags other than those
-// of the table of the specification [MQTT-2.2.2-2] [MQTT-2.1.3-1], QoS 3 [MQTT-3.3.1-4], a remaining length of more
-// than four bytes, and in 5.0 one that is not in its shortest form [MQTT-1.5.5-1].
+// ParseHeader returns ErrIncomplete if it needs more bytes. It returns MalformedPacket for a reserved type, invalid
+// flags [MQTT-2.2.2-2] [MQTT-2.1.3-1], QoS 3 [MQTT-3.3.1-4], a remaining length of more than four bytes, and in 5.0 a
+// remaining length that is not in its shortest form [MQTT-1.5.5-1].
 func ParseHeader(v Version, buf []byte) (h Header, n int, err error) {
 	if len(buf) == 0 {
 		return h, 0, ErrIncomplete
@@ -124,9 +124,9 @@ func ParseHeader(v Version, buf []byte) (h Header, n int, err error) {
 	return h, 0, ErrIncomplete
 }
 
-// checkFlags holds the flags of a fixed header against the table of the specification. In 3.1 they have a meaning in
-// PUBLISH only: elsewhere DUP may stand for a packet that is sent again, and the others are not used. A version of 0
-// may become 3.1; Decode of CONNECT finds out.
+// checkFlags validates the flags of a fixed header. In 3.1 only the flags of PUBLISH are checked, because other
+// packets may set DUP on retransmission and their other flags are unused. Version 0 may turn out to be 3.1, so
+// Connect.Decode checks the flags of CONNECT.
 func checkFlags(v Version, t Type, flags byte) error {
 	switch t {
 	case TypePublish:
@@ -151,17 +151,17 @@ func checkFlags(v Version, t Type, flags byte) error {
 	return nil
 }
 
-// Packet is what all packets have in common. Code that handles a known type uses that type itself.
+// Packet is implemented by all packet types. Code that handles one known type uses that type directly.
 type Packet interface {
-	// Type is the control packet type.
+	// Type returns the control packet type.
 	Type() Type
-	// Decode fills the packet from the flags of the fixed header and the body.
+	// Decode fills the packet from the fixed header flags and the body.
 	Decode(v Version, flags byte, body []byte) error
 	// Append appends the encoded packet to dst.
 	Append(dst []byte, v Version) []byte
 }
 
-// New gives an empty packet of type t to decode into, or nil if t is reserved.
+// New returns an empty packet of type t to decode into, or nil if t is reserved.
 func New(t Type) Packet {
 	switch t {
 	case TypeConnect:

@@ -3,7 +3,7 @@ package packet
 // Pingreq is a PINGREQ packet.
 type Pingreq struct{}
 
-// Type is TypePingreq.
+// Type returns TypePingreq.
 func (*Pingreq) Type() Type { return TypePingreq }
 
 // Decode checks that flags are 0 and that there is no body.
@@ -17,7 +17,7 @@ func (*Pingreq) Append(dst []byte, _ Version) []byte { return append(dst, byte(T
 // Pingresp is a PINGRESP packet.
 type Pingresp struct{}
 
-// Type is TypePingresp.
+// Type returns TypePingresp.
 func (*Pingresp) Type() Type { return TypePingresp }
 
 // Decode checks that flags are 0 and that there is no body.

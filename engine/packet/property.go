@@ -44,7 +44,7 @@ const (
 // MaxSubscriptionID is the largest subscription identifier; the smallest is 1.
 const MaxSubscriptionID = MaxRemaining
 
-// DefaultReceiveMaximum is the receive maximum of a peer that states none.
+// DefaultReceiveMaximum is the Receive Maximum of a peer that does not send one.
 const DefaultReceiveMaximum = 65_535
 
 // UserProperty is one user property: a name and a value, both strings.
@@ -58,10 +58,10 @@ type Optional[T any] struct {
 	Set   bool
 }
 
-// Some gives an Optional that holds v.
+// Some returns an Optional that holds v.
 func Some[T any](v T) Optional[T] { return Optional[T]{v, true} }
 
-// Or gives the value, or def if it is absent.
+// Or returns the value, or def if it is absent.
 func (o Optional[T]) Or(def T) T {
 	if o.Set {
 		return o.Value
@@ -126,16 +126,16 @@ type property struct {
 	value []byte // the value of a user property
 }
 
-// properties walks the property block of a packet.
+// properties iterates over the property block of a packet.
 type properties struct {
 	rest    []byte
-	allowed propertySet // what the packet may have
-	repeat  propertySet // what may be there more than once
+	allowed propertySet // properties that the packet may contain
+	repeat  propertySet // properties that may appear more than once
 	seen    propertySet
 }
 
-// cutProperties takes a property block with its length off the front of body. The properties in allowed may be there,
-// those in repeat any number of times.
+// cutProperties splits a length-prefixed property block off the front of body. The block may contain the properties
+// in allowed, and those in repeat may appear more than once.
 func cutProperties(body []byte, allowed, repeat propertySet) (p properties, rest []byte, err error) {
 	n, rest, err := cutVarint(body)
 	if err != nil {
@@ -147,7 +147,7 @@ func cutProperties(body []byte, allowed, repeat propertySet) (p properties, rest
 	return properties{rest: rest[:n:n], allowed: allowed, repeat: repeat}, rest[n:], nil
 }
 
-// next decodes the next property; there must be one left.
+// next decodes the next property. p.rest must not be empty.
 func (p *properties) next() (v property, err error) {
 	b := p.rest
 	v.id = PropertyID(b[0])
@@ -216,19 +216,20 @@ func (p *properties) next() (v property, err error) {
 	return v, nil
 }
 
-// user gives a user property as a pair of strings.
+// user returns a user property as a pair of strings.
 func (v property) user() UserProperty { return UserProperty{string(v.data), string(v.value)} }
 
-// Properties are the properties of a message that a server passes on unaltered, in wire form and in the order of the
-// publisher: payload format indicator, content type, response topic, correlation data, user properties [MQTT-3.3.2-4]
-// [MQTT-3.3.2-15] [MQTT-3.3.2-16] [MQTT-3.3.2-17] [MQTT-3.3.2-18] [MQTT-3.3.2-20]. A value that did not come from
-// Decode is built with the AddX methods; each single one may be added once, and AddX panics on a field longer than
-// MaxString. The zero value is no properties.
+// Properties holds the message properties that a server forwards unaltered, in wire format and in the publisher's
+// order: payload format indicator, content type, response topic, correlation data and user properties [MQTT-3.3.2-4]
+// [MQTT-3.3.2-15] [MQTT-3.3.2-16] [MQTT-3.3.2-17] [MQTT-3.3.2-18] [MQTT-3.3.2-20].
+//
+// The zero value has no properties. Build other values with the Add methods, which panic on a field longer than
+// MaxString. Only user properties may be added more than once.
 type Properties []byte
 
 const forwarded = propertySet(1<<PropPayloadFormat | 1<<PropContentType | 1<<PropResponseTopic | 1<<PropCorrelationData | 1<<PropUser)
 
-// find gives the first property with that identifier.
+// find returns the first property with that identifier.
 func (p Properties) find(id PropertyID) (v property, ok bool) {
 	for r := (properties{rest: p, allowed: forwarded, repeat: forwarded}); len(r.rest) > 0; {
 		v, err := r.next()
@@ -248,19 +249,19 @@ func (p Properties) UTF8Payload() bool {
 	return ok && v.n == 1
 }
 
-// ContentType gives the content type, nil if there is none. It aliases p.
+// ContentType returns the content type, or nil. The result aliases p.
 func (p Properties) ContentType() []byte {
 	v, _ := p.find(PropContentType)
 	return v.data
 }
 
-// ResponseTopic gives the response topic, nil if there is none. It aliases p.
+// ResponseTopic returns the response topic, or nil. The result aliases p.
 func (p Properties) ResponseTopic() []byte {
 	v, _ := p.find(PropResponseTopic)
 	return v.data
 }
 
-// CorrelationData gives the correlation data, nil if there are none. They alias p.
+// CorrelationData returns the correlation data, or nil. The result aliases p.
 func (p Properties) CorrelationData() []byte {
 	v, _ := p.find(PropCorrelationData)
 	return v.data
@@ -278,7 +279,7 @@ func (p Properties) User() iter.Seq2[[]byte, []byte] {
 	}
 }
 
-// AddPayloadFormat appends a payload format indicator: utf8 is 1, otherwise 0.
+// AddPayloadFormat appends a payload format indicator: 1 if utf8 is true, and 0 otherwise.
 func (p Properties) AddPayloadFormat(utf8 bool) Properties {
 	return appendBool(p, PropPayloadFormat, utf8)
 }
@@ -298,7 +299,7 @@ func (p Properties) AddCorrelationData(data []byte) Properties {
 	return appendString(append(p, byte(PropCorrelationData)), data)
 }
 
-// AddUser appends a user property. There may be several, also of one name.
+// AddUser appends a user property. Names may repeat.
 func (p Properties) AddUser(name, value string) Properties {
 	return appendString(appendString(append(p, byte(PropUser)), name), value)
 }
@@ -337,7 +338,7 @@ func appendUsers(dst []byte, users []UserProperty) []byte {
 	return dst
 }
 
-// Valid reports whether Decode could have given p: for properties that come from elsewhere.
+// Valid reports whether p is well formed. Use it for properties that did not come from Decode.
 func (p Properties) Valid() bool {
 	if len(p) == 0 {
 		return true

@@ -7,52 +7,52 @@ import (
 	"unicode/utf8"
 )
 
-// Publish is a PUBLISH packet, decoded or about to be encoded. One value can be used for any number of packets.
+// Publish is a PUBLISH packet. One value can be reused to decode or encode any number of packets.
 type Publish struct {
 	Dup      bool
 	Retain   bool
 	QoS      QoS
 	PacketID uint16 // 0 with QoS 0, never 0 otherwise
 
-	// Topic is the topic name. Decode has checked it: UTF-8 without U+0000 and wildcards; and not empty, but in 5.0
-	// with a TopicAlias, where the receiver knows the name from before. It aliases the body.
+	// Topic is the topic name, and aliases the body. Decode checks that it is UTF-8 without U+0000 or wildcards. It
+	// may be empty only in 5.0, together with a TopicAlias.
 	Topic []byte
 	// Payload is the application message. It aliases the body.
 	Payload []byte
 
 	// The fields below exist in 5.0 only; for other versions Decode clears and Append ignores them.
 
-	// Properties are those that a server passes on unaltered. They alias the body, or memory of the Publish: either way
-	// they are good until the next Decode.
+	// Properties are forwarded unaltered by a server. They alias either the body or a buffer in the Publish, and are
+	// valid until the next Decode.
 	Properties Properties
-	// TopicAlias is 1 to 65535, 0 for none. Its upper limit is the receiver's to check (TopicAliasInvalid).
+	// TopicAlias is 1 to 65535, or 0 for none. The receiver must check it against its own maximum
+	// (TopicAliasInvalid).
 	TopicAlias uint16
-	// HasExpiry tells that there is a message expiry interval.
+	// HasExpiry reports whether Expiry is present.
 	HasExpiry bool
 	// Expiry is the message expiry interval in seconds.
 	Expiry uint32
-	// SubscriptionIDs are those of the matching subscriptions, each 1 to MaxSubscriptionID. A server must refuse a
-	// PUBLISH from a client that has any with ProtocolError [MQTT-3.3.4-6]; the codec accepts them, because clients and
-	// servers share it. Decode reuses the slice.
+	// SubscriptionIDs are the identifiers of the matching subscriptions, each from 1 to MaxSubscriptionID. A server
+	// must reject a client's PUBLISH that has any with ProtocolError [MQTT-3.3.4-6]. Decode accepts them because
+	// clients use this codec too. Decode reuses the slice.
 	SubscriptionIDs []uint32
 
-	// AnyID has Decode take the packet identifier 0 with QoS 1, which some devices send against the standard.
+	// AnyID makes Decode accept packet identifier 0 with QoS 1, which some devices send in violation of the standard.
 	AnyID bool
 
-	// Known is a topic name that Decode need not check, because it was checked before; empty for none.
+	// Known, if not empty, is a topic name that has already been validated. Decode skips the check for that name.
 	Known string
 
-	scratch []byte // holds Properties that do not lie together in the body
+	scratch []byte // holds Properties that are not contiguous in the body
 }
 
 const publishAllowed = forwarded | 1<<PropMessageExpiry | 1<<PropTopicAlias | 1<<PropSubscriptionID
 
-// Type is TypePublish.
+// Type returns TypePublish.
 func (p *Publish) Type() Type { return TypePublish }
 
-// Decode fills p from the flags of the fixed header and the body. The byte fields alias body. It allocates only when
-// the properties to forward do not lie together, or there are subscription identifiers, and then only until p has room
-// for them.
+// Decode fills p from the fixed header flags and the body. The byte fields alias body. Decode allocates only to grow
+// p's buffers for subscription identifiers and for forwarded properties that are not contiguous.
 func (p *Publish) Decode(v Version, flags byte, body []byte) error {
 	qos := QoS(flags >> 1 & 3)
 	p.Dup, p.QoS, p.Retain = flags&8 != 0, qos, flags&1 != 0
@@ -73,7 +73,7 @@ func (p *Publish) Decode(v Version, flags byte, body []byte) error {
 		return errShort
 	}
 	p.Topic = body[2:n:n]           // [MQTT-3.3.2-1]
-	if string(p.Topic) != p.Known { // BenchmarkForward of the engine: one topic comes many times in a row
+	if string(p.Topic) != p.Known { // publishers often repeat one topic; see BenchmarkForward in the engine
 		if err := checkTopicName(p.Topic); err != nil {
 			return err
 		}
@@ -140,15 +140,14 @@ func (p *Publish) decodeProperties(body []byte) (rest []byte, err error) {
 	return rest, nil
 }
 
-// forwardCollector gathers the encoded properties that are to be forwarded: without a copy as long as they lie
-// together.
+// forwardCollector gathers the encoded properties to forward. It copies them only if they are not contiguous.
 type forwardCollector struct {
 	result  []byte
 	scratch []byte
 	copied  bool
 }
 
-// add takes the next encoded property; all are of one block of memory and come in order.
+// add adds the next encoded property. All properties must be slices of one buffer, added in order.
 func (f *forwardCollector) add(b []byte) {
 	switch {
 	case f.result == nil:
@@ -164,8 +163,8 @@ func (f *forwardCollector) add(b []byte) {
 	}
 }
 
-// CheckPayload returns PayloadFormatInvalid if the properties say that the payload is UTF-8 and it is not. Decode does
-// not look at the payload: a server may check it, and need not.
+// CheckPayload returns PayloadFormatInvalid if the properties declare a UTF-8 payload and the payload is not UTF-8.
+// The check is optional for a server, so Decode does not do it.
 func (p *Publish) CheckPayload() error {
 	if len(p.Properties) > 0 && p.Properties.UTF8Payload() && !utf8.Valid(p.Payload) {
 		return errPayloadFormat
@@ -173,7 +172,7 @@ func (p *Publish) CheckPayload() error {
 	return nil
 }
 
-// propertiesSize is the length of the property block in 5.0 without the length field.
+// propertiesSize returns the length of the 5.0 property block, without its length prefix.
 func (p *Publish) propertiesSize() int {
 	n := len(p.Properties)
 	if p.HasExpiry {
@@ -188,7 +187,7 @@ func (p *Publish) propertiesSize() int {
 	return n
 }
 
-// remaining is the remaining length of the encoded packet and the length of its property block.
+// remaining returns the remaining length of the encoded packet and the length of its property block.
 func (p *Publish) remaining(v Version) (n, props int) {
 	n = 2 + len(p.Topic) + len(p.Payload)
 	if p.QoS > 0 {
@@ -201,22 +200,22 @@ func (p *Publish) remaining(v Version) (n, props int) {
 	return n, props
 }
 
-// Size is the length in bytes of the packet that Append makes: what counts against the maximum packet size of the
-// receiver.
+// Size returns the encoded length of the packet in bytes, which is what counts against the receiver's maximum packet
+// size.
 func (p *Publish) Size(v Version) int {
 	n, _ := p.remaining(v)
 	return 1 + varintSize(n) + n
 }
 
-// Append appends the encoded packet to dst. With TopicAlias set, Topic may be empty. It panics when the topic is longer
-// than MaxString or the packet than a fixed header can say.
+// Append appends the encoded packet to dst. Topic may be empty if TopicAlias is set. Append panics if the topic is
+// longer than MaxString or the body is longer than MaxRemaining.
 func (p *Publish) Append(dst []byte, v Version) []byte {
 	dst = slices.Grow(dst, p.Size(v))
 	return append(p.AppendHead(dst, v), p.Payload...)
 }
 
-// AppendPlain is AppendHead for 3.x and a payload of size bytes, with packet identifier 0 and without DUP. id is the
-// offset of the identifier, 0 with QoS 0. BenchmarkForward of the engine is why it stands beside AppendHead.
+// AppendPlain is a faster AppendHead for a 3.x packet with a payload of size bytes, packet identifier 0 and no DUP
+// flag (see BenchmarkForward in the engine). id is the offset of the packet identifier, or 0 for QoS 0.
 func AppendPlain(dst []byte, qos QoS, retain bool, topic string, size int) (head []byte, id int) {
 	if len(topic) > MaxString {
 		panic(fmt.Sprintf("packet: field of %d bytes", len(topic)))
@@ -238,8 +237,8 @@ func AppendPlain(dst []byte, qos QoS, retain bool, topic string, size int) (head
 	return dst, id
 }
 
-// AppendHead is Append without the payload, whose length the packet states nevertheless: the caller sends
-// the payload behind it from where it lies.
+// AppendHead is like Append but omits the payload bytes. The header still counts them, so the caller can send the
+// payload afterwards without copying it.
 func (p *Publish) AppendHead(dst []byte, v Version) []byte {
 	n, props := p.remaining(v)
 	first := byte(TypePublish)<<4 | byte(p.QoS)<<1
@@ -270,9 +269,9 @@ func (p *Publish) AppendHead(dst []byte, v Version) []byte {
 	return append(dst, p.Properties...)
 }
 
-// PacketIDOffset gives the offset of the packet identifier in frame, an encoded PUBLISH of QoS 1 or 2 (its head is
-// enough). Copies of one frame for many subscribers differ in these two bytes only. It returns 0 for QoS 0 and for
-// anything that is no PUBLISH.
+// PacketIDOffset returns the offset of the packet identifier in frame, an encoded PUBLISH whose payload may be
+// omitted. The copies of a frame for different subscribers differ only in those two bytes. It returns 0 for QoS 0 and
+// for other packet types.
 func PacketIDOffset(frame []byte) int {
 	if len(frame) < 4 || frame[0]>>4 != byte(TypePublish) || frame[0]&6 == 0 {
 		return 0
@@ -292,16 +291,16 @@ func PacketIDOffset(frame []byte) int {
 	return i
 }
 
-// SetPacketID writes a packet identifier into frame at the offset that PacketIDOffset gave for it.
+// SetPacketID writes a packet identifier into frame, at an offset from PacketIDOffset.
 func SetPacketID(frame []byte, offset int, id uint16) {
 	binary.BigEndian.PutUint16(frame[offset:], id)
 }
 
-// SetDup sets the DUP flag in frame, an encoded PUBLISH of QoS 1 or 2 that is sent again [MQTT-3.3.1-1].
+// SetDup sets the DUP flag in frame, an encoded QoS 1 or 2 PUBLISH that is being retransmitted [MQTT-3.3.1-1].
 func SetDup(frame []byte) { frame[0] |= 8 }
 
-// PublishSize gives the size of the packet that has that many bytes of payload and otherwise the head of another one,
-// which was made without a payload.
+// PublishSize returns the size that head, a PUBLISH encoded with an empty payload, would have with a payload of the
+// given length.
 func PublishSize(head []byte, payload int) int {
 	_, rest, err := cutVarint(head[1:])
 	if err != nil {

@@ -3,9 +3,9 @@ package packet
 // Suback is a SUBACK packet.
 type Suback struct {
 	PacketID uint16
-	// Codes has one reason code for each filter of the SUBSCRIBE, in its order [MQTT-3.9.3-1]: the QoS granted, or a
-	// failure. In 3.x every failure is sent as 0x80 [MQTT-3.9.3-2]; 3.1 knows no failure and has to be answered as
-	// granted. Decode reuses the slice.
+	// Codes has one reason code for each filter in the SUBSCRIBE, in order [MQTT-3.9.3-1]: the granted QoS or a
+	// failure. In 3.x every failure is sent as 0x80 [MQTT-3.9.3-2]. MQTT 3.1 defines no failure code, so the caller
+	// must report a granted QoS. Decode reuses the slice.
 	Codes []ReasonCode
 
 	// 5.0 only.
@@ -13,10 +13,10 @@ type Suback struct {
 	User   []UserProperty
 }
 
-// Type is TypeSuback.
+// Type returns TypeSuback.
 func (s *Suback) Type() Type { return TypeSuback }
 
-// Decode fills s from the flags of the fixed header and the body. Nothing in it aliases body.
+// Decode fills s from the fixed header flags and the body. No field aliases body.
 func (s *Suback) Decode(v Version, flags byte, body []byte) (err error) {
 	*s = Suback{Codes: s.Codes[:0]}
 	if flags != 0 {
@@ -42,7 +42,7 @@ func (s *Suback) Decode(v Version, flags byte, body []byte) (err error) {
 	return nil
 }
 
-// subackFailure knows the failures of [MQTT-3.9.3-2].
+// subackFailure reports whether c is a valid failure code in a SUBACK [MQTT-3.9.3-2].
 func subackFailure(c ReasonCode) bool {
 	switch c {
 	case SharedSubsNotSupported, SubscriptionIDsNotSupported, WildcardSubsNotSupported, QuotaExceeded:

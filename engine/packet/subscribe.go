@@ -10,10 +10,11 @@ type Subscribe struct {
 	Filters        []Subscription // at least one; Decode reuses the slice
 }
 
-// Subscription is one topic filter of a SUBSCRIBE with its options. The zero options are those of QoS 0 in 3.x.
+// Subscription is one topic filter in a SUBSCRIBE, with its options. The zero options mean a QoS 0 subscription as in
+// 3.x.
 type Subscription struct {
-	// Filter is not empty and valid UTF-8; whether it is a valid filter is a question for package topic, because the
-	// answer is a reason code in SUBACK.
+	// Filter is non-empty UTF-8. Decode does not check the filter syntax, because an invalid filter is answered with
+	// a reason code in SUBACK. Use package topic for that.
 	Filter            string
 	QoS               QoS
 	NoLocal           bool // 5.0 only
@@ -28,10 +29,10 @@ const (
 	RetainSendNever = 2 // [MQTT-3.3.1-11]
 )
 
-// Type is TypeSubscribe.
+// Type returns TypeSubscribe.
 func (s *Subscribe) Type() Type { return TypeSubscribe }
 
-// Decode fills s from the flags of the fixed header and the body. Nothing in it aliases body.
+// Decode fills s from the fixed header flags and the body. No field aliases body.
 func (s *Subscribe) Decode(v Version, flags byte, body []byte) error {
 	*s = Subscribe{Filters: s.Filters[:0]}
 	if err := checkFlags(v, TypeSubscribe, flags); err != nil {
@@ -82,11 +83,11 @@ func (s *Subscribe) Decode(v Version, flags byte, body []byte) error {
 	return nil
 }
 
-// decodeOptions splits the options byte behind a filter.
+// decodeOptions decodes the options byte that follows a filter.
 func decodeOptions(v Version, o byte, filter []byte) (s Subscription, err error) {
 	switch v {
 	case V31:
-		o &= 3 // the upper bits mean nothing in 3.1
+		o &= 3 // 3.1 ignores the upper bits
 	case V5:
 		if o&0xC0 != 0 { // [MQTT-3.8.3-5]
 			return s, errOptions

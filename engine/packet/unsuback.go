@@ -13,10 +13,10 @@ type Unsuback struct {
 	User   []UserProperty
 }
 
-// Type is TypeUnsuback.
+// Type returns TypeUnsuback.
 func (u *Unsuback) Type() Type { return TypeUnsuback }
 
-// Decode fills u from the flags of the fixed header and the body. Nothing in it aliases body.
+// Decode fills u from the fixed header flags and the body. No field aliases body.
 func (u *Unsuback) Decode(v Version, flags byte, body []byte) (err error) {
 	*u = Unsuback{Codes: u.Codes[:0]}
 	if flags != 0 {
@@ -46,7 +46,7 @@ func (u *Unsuback) Decode(v Version, flags byte, body []byte) (err error) {
 	return nil
 }
 
-// unsubackFailure knows the failures of [MQTT-3.11.3-2].
+// unsubackFailure reports whether c is a valid failure code in an UNSUBACK [MQTT-3.11.3-2].
 func unsubackFailure(c ReasonCode) bool {
 	switch c {
 	case UnspecifiedError, ImplementationSpecificError, NotAuthorized, TopicFilterInvalid, PacketIdentifierInUse:

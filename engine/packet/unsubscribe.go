@@ -7,10 +7,10 @@ type Unsubscribe struct {
 	Filters  []string       // at least one, none of them empty; Decode reuses the slice
 }
 
-// Type is TypeUnsubscribe.
+// Type returns TypeUnsubscribe.
 func (u *Unsubscribe) Type() Type { return TypeUnsubscribe }
 
-// Decode fills u from the flags of the fixed header and the body. Nothing in it aliases body.
+// Decode fills u from the fixed header flags and the body. No field aliases body.
 func (u *Unsubscribe) Decode(v Version, flags byte, body []byte) (err error) {
 	*u = Unsubscribe{Filters: u.Filters[:0]}
 	if err := checkFlags(v, TypeUnsubscribe, flags); err != nil {

@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 )
 
-// cutUint16 takes a two byte integer off the front of b.
+// cutUint16 splits a two byte integer off the front of b.
 func cutUint16(b []byte) (n uint16, rest []byte, err error) {
 	if len(b) < 2 {
 		return 0, nil, errShort
@@ -15,7 +15,7 @@ func cutUint16(b []byte) (n uint16, rest []byte, err error) {
 	return binary.BigEndian.Uint16(b), b[2:], nil
 }
 
-// cutBytes takes binary data with its two byte length off the front of b. The data alias b and never is nil.
+// cutBytes splits length-prefixed binary data off the front of b. On success, data aliases b and is not nil.
 func cutBytes(b []byte) (data, rest []byte, err error) {
 	if len(b) < 2 {
 		return nil, nil, errShort
@@ -27,7 +27,8 @@ func cutBytes(b []byte) (data, rest []byte, err error) {
 	return b[2:n:n], b[n:], nil
 }
 
-// cutUTF8 is cutBytes with the rules for strings [MQTT-1.5.3-1] [MQTT-1.5.3-2] [MQTT-1.5.4-1] [MQTT-1.5.4-2].
+// cutUTF8 is like cutBytes, and also validates the data as a string [MQTT-1.5.3-1] [MQTT-1.5.3-2] [MQTT-1.5.4-1]
+// [MQTT-1.5.4-2].
 func cutUTF8(b []byte) (s, rest []byte, err error) {
 	s, rest, err = cutBytes(b)
 	if err == nil && !ValidString(s) {
@@ -36,7 +37,7 @@ func cutUTF8(b []byte) (s, rest []byte, err error) {
 	return s, rest, err
 }
 
-// cutString is cutUTF8 with a copy of the string.
+// cutString is like cutUTF8, but returns a copy.
 func cutString(b []byte) (s string, rest []byte, err error) {
 	u, rest, err := cutUTF8(b)
 	if err != nil {
@@ -45,7 +46,7 @@ func cutString(b []byte) (s string, rest []byte, err error) {
 	return string(u), rest, nil
 }
 
-// cutVarint takes a variable byte integer off the front of b.
+// cutVarint splits a variable byte integer off the front of b.
 func cutVarint(b []byte) (n int, rest []byte, err error) {
 	for i, c := range b {
 		n |= int(c&0x7f) << (7 * i)
@@ -62,7 +63,7 @@ func cutVarint(b []byte) (n int, rest []byte, err error) {
 	return 0, nil, errShort
 }
 
-// cutPacketID takes a packet identifier off the front of b; 0 is an error [MQTT-2.3.1-1] [MQTT-2.2.1-3].
+// cutPacketID splits a packet identifier off the front of b; 0 is an error [MQTT-2.3.1-1] [MQTT-2.2.1-3].
 func cutPacketID(b []byte) (id uint16, rest []byte, err error) {
 	id, rest, err = cutUint16(b)
 	if err == nil && id == 0 {
@@ -71,17 +72,17 @@ func cutPacketID(b []byte) (id uint16, rest []byte, err error) {
 	return id, rest, err
 }
 
-// High and low bit of each byte of a word, for looking at eight bytes at once.
+// The high and low bits of each byte in a word, for scanning eight bytes at once.
 const (
 	highs = 0x8080808080808080
 	lows  = 0x0101010101010101
 )
 
-// zeroes has the high bit of the lowest zero byte of w set, and is 0 if there is none.
+// zeroes returns a word in which the high bit of w's lowest zero byte is set, or 0 if w has no zero byte.
 func zeroes(w uint64) uint64 { return (w - lows) &^ w & highs }
 
-// ValidString reports whether s may stand as a UTF-8 string in a packet: well-formed, no surrogates, no U+0000. U+FEFF
-// is a character like any other [MQTT-1.5.3-3] [MQTT-1.5.4-3].
+// ValidString reports whether s is a valid MQTT string: well-formed UTF-8 without surrogates or U+0000. U+FEFF is an
+// ordinary character [MQTT-1.5.3-3] [MQTT-1.5.4-3].
 func ValidString(s []byte) bool {
 	i := 0
 	for ; i+8 <= len(s); i += 8 {
@@ -98,14 +99,14 @@ func ValidString(s []byte) bool {
 	return true
 }
 
-// ValidText is ValidString for a text that no packet has brought, and so may be too long for one.
+// ValidText is like ValidString, and also checks the length. Use it for text that did not come from a packet.
 func ValidText(s string) bool { return len(s) <= MaxString && ValidString([]byte(s)) }
 
 func validTail(s []byte) bool {
 	return utf8.Valid(s) && !slices.Contains(s, 0)
 }
 
-// checkTopicName finds out in one pass whether topic is a string without wildcards. The empty topic passes.
+// checkTopicName checks in one pass that topic is a valid string without wildcards. It accepts an empty topic.
 func checkTopicName(topic []byte) error {
 	i := 0
 	for ; i+8 <= len(topic); i += 8 {
@@ -138,7 +139,7 @@ func checkTopicName(topic []byte) error {
 	return nil
 }
 
-// varintSize is the encoded length of n, in bytes.
+// varintSize returns the encoded length of n, in bytes.
 func varintSize(n int) int {
 	switch {
 	case n < 1<<7:
@@ -177,8 +178,8 @@ func appendString[S string | []byte](dst []byte, s S) []byte {
 	return append(appendUint16(dst, uint16(len(s))), s...)
 }
 
-// insertVarint puts the length of dst[at:] as a variable byte integer before dst[at:], with room bytes left free before
-// it. Packets that are not sent for each message are encoded body first, so that their size needs no second function.
+// insertVarint inserts the length of dst[at:] in front of it as a variable byte integer, preceded by room unused
+// bytes. Infrequent packets are encoded body first in this way, so that they need no separate size function.
 func insertVarint(dst []byte, at, room int) []byte {
 	n := len(dst) - at
 	shift := room + varintSize(n)
@@ -188,7 +189,7 @@ func insertVarint(dst []byte, at, room int) []byte {
 	return dst
 }
 
-// finish makes dst[at:], the body of a packet, a whole packet with the first byte given.
+// finish turns the packet body in dst[at:] into a whole packet by inserting a fixed header that begins with first.
 func finish(dst []byte, at int, first byte) []byte {
 	dst = insertVarint(dst, at, 1)
 	dst[at] = first

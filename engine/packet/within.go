@@ -1,9 +1,9 @@
 package packet
 
-// AppendWithin appends the encoded packet p to dst like p.Append, but holds it to limit, the maximum packet size of the
-// receiver in bytes (0 for none): user properties are left out if they make the packet too large, and then the reason
-// string [MQTT-3.2.2-19] [MQTT-3.2.2-20] [MQTT-3.4.2-2] [MQTT-3.4.2-3] [MQTT-3.9.2-1] [MQTT-3.9.2-2] [MQTT-3.14.2-3]
-// [MQTT-3.14.2-4]. A packet that is too large even so must not be sent [MQTT-3.1.2-24]: then dst comes back as it was.
+// AppendWithin is like p.Append, but respects limit, the receiver's maximum packet size in bytes (0 for no limit). If
+// the packet is too large, it omits the user properties and then the reason string [MQTT-3.2.2-19] [MQTT-3.2.2-20]
+// [MQTT-3.4.2-2] [MQTT-3.4.2-3] [MQTT-3.9.2-1] [MQTT-3.9.2-2] [MQTT-3.14.2-3] [MQTT-3.14.2-4]. A packet that is still
+// too large must not be sent [MQTT-3.1.2-24], so dst is returned unchanged.
 func AppendWithin(dst []byte, v Version, p Packet, limit uint32) []byte {
 	at := len(dst)
 	dst = p.Append(dst, v)
@@ -19,7 +19,7 @@ func AppendWithin(dst []byte, v Version, p Packet, limit uint32) []byte {
 	return dst[:at]
 }
 
-// trimmed gives copies of p that say less: without user properties, and without a reason string as well.
+// trimmed returns two smaller copies of p: one without user properties, and one that also lacks the reason string.
 func trimmed(p Packet) []Packet {
 	switch p := p.(type) {
 	case *Connack:

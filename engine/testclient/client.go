@@ -9,30 +9,31 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// room is how many messages wait to be taken. A client that has more reads nothing until somebody takes some.
-const room = 4096
+// maxUnread is the number of received messages that a client buffers. When the buffer is full, the client stops
+// reading.
+const maxUnread = 4096
 
-// Message is a message that a client has got.
+// Message is a message that a client has received.
 type Message struct {
 	Topic, Payload string
 	QoS            packet.QoS
 	Retain         bool
 }
 
-// Client is a client that acknowledges messages and keeps its connection alive. Its methods may be called from any
-// goroutine.
+// Client is a connection that acknowledges messages and sends keep-alive pings automatically. It is safe for
+// concurrent use.
 type Client struct {
 	*Conn
 	messages chan Message
-	over     chan struct{}       // closed when the connection has ended
-	reason   packet.ReasonCode   // of the broker's DISCONNECT; before over it is the reader's
-	held     map[uint16]struct{} // the reader's: publications of QoS 2 that came and were not released
+	done     chan struct{}       // closed when the connection has ended
+	reason   packet.ReasonCode   // from the broker's DISCONNECT; only the reader uses it until done is closed
+	held     map[uint16]struct{} // reader only: received QoS 2 messages that await PUBREL
 
-	mu      sync.Mutex
-	id      uint16
-	waiting map[uint16]chan packet.Packet // answers, by packet identifier
-	left    chan struct{}                 // closed by Close
-	leaving sync.Once
+	mu        sync.Mutex
+	id        uint16
+	waiting   map[uint16]chan packet.Packet // pending requests, by packet identifier
+	closing   chan struct{}                 // closed by Close
+	closeOnce sync.Once
 }
 
 // Dial connects over TCP. See [Open].
@@ -44,21 +45,21 @@ func Dial(address string, hello packet.Connect) (*Client, error) {
 	return Run(c, hello.KeepAlive), nil
 }
 
-// Run has c answer by itself from now on, and send something as often as a keep alive of so many seconds asks for.
+// Run turns conn into a Client. keepAlive is the keep-alive interval in seconds, or 0 to send no pings.
 func Run(conn *Conn, keepAlive uint16) *Client {
 	c := &Client{
-		Conn: conn, messages: make(chan Message, room), over: make(chan struct{}), left: make(chan struct{}),
+		Conn: conn, messages: make(chan Message, maxUnread), done: make(chan struct{}), closing: make(chan struct{}),
 		held: map[uint16]struct{}{}, waiting: map[uint16]chan packet.Packet{},
 	}
 	go c.read()
 	if keepAlive > 0 {
-		go c.keep(time.Duration(keepAlive) * time.Second / 2)
+		go c.ping(time.Duration(keepAlive) * time.Second / 2)
 	}
 	return c
 }
 
 func (c *Client) read() {
-	defer close(c.over)
+	defer close(c.done)
 	for {
 		p, err := c.Next(0)
 		if err != nil {
@@ -66,7 +67,7 @@ func (c *Client) read() {
 		}
 		switch p := p.(type) {
 		case *packet.Publish:
-			err = c.take(p)
+			err = c.receive(p)
 		case *packet.Ack:
 			switch {
 			case p.Kind == packet.TypePubrel:
@@ -90,12 +91,12 @@ func (c *Client) read() {
 	}
 }
 
-// take hands a message over, once, and acknowledges it.
-func (c *Client) take(p *packet.Publish) error {
+// receive delivers a message, unless it is a QoS 2 duplicate, and acknowledges it.
+func (c *Client) receive(p *packet.Publish) error {
 	if _, again := c.held[p.PacketID]; p.QoS < 2 || !again {
 		select {
 		case c.messages <- Message{string(p.Topic), string(p.Payload), p.QoS, p.Retain}:
-		case <-c.left:
+		case <-c.closing:
 		}
 	}
 	switch p.QoS {
@@ -113,27 +114,28 @@ func (c *Client) answer(id uint16, p packet.Packet) {
 	defer c.mu.Unlock()
 	if w := c.waiting[id]; w != nil {
 		delete(c.waiting, id)
-		w <- p // it has room for one
+		w <- p // never blocks: the capacity is 1
 	}
 }
 
-func (c *Client) keep(every time.Duration) {
+func (c *Client) ping(every time.Duration) {
 	tick := time.NewTicker(every)
 	defer tick.Stop()
 	for {
 		select {
-		case <-c.over:
+		case <-c.done:
 			return
 		case <-tick.C:
 			if c.Send(&packet.Pingreq{}) != nil {
-				return // the reader hears of it
+				return // the reader sees the failure too
 			}
 		}
 	}
 }
 
-// ask sends what with gives for a free packet identifier. The answer is had by calling what it returns.
-func (c *Client) ask(with func(id uint16) packet.Packet) func() (packet.Packet, error) {
+// request calls with to build a packet for a free packet identifier, and sends it. The returned function waits for
+// the response.
+func (c *Client) request(with func(id uint16) packet.Packet) func() (packet.Packet, error) {
 	answer := make(chan packet.Packet, 1)
 	c.mu.Lock()
 	for c.id++; c.id == 0 || c.waiting[c.id] != nil; c.id++ {
@@ -149,17 +151,17 @@ func (c *Client) ask(with func(id uint16) packet.Packet) func() (packet.Packet, 
 		select {
 		case p := <-answer:
 			return p, nil
-		case <-c.over:
+		case <-c.done:
 			return nil, errors.New("the connection has ended")
 		case <-time.After(Patience):
-			return nil, fmt.Errorf("no answer within %v", Patience)
+			return nil, fmt.Errorf("no response within %v", Patience)
 		}
 	}
 }
 
-// Subscribe subscribes to a filter. If the broker refuses it the error is a [packet.ReasonCode].
+// Subscribe subscribes to a filter. If the broker rejects it, the error wraps a [packet.ReasonCode].
 func (c *Client) Subscribe(filter string, qos packet.QoS) error {
-	p, err := c.ask(func(id uint16) packet.Packet {
+	p, err := c.request(func(id uint16) packet.Packet {
 		return &packet.Subscribe{PacketID: id, Filters: []packet.Subscription{{Filter: filter, QoS: qos}}}
 	})()
 	if err != nil {
@@ -175,20 +177,20 @@ func (c *Client) Subscribe(filter string, qos packet.QoS) error {
 	return nil
 }
 
-// Publish publishes a message and waits until the broker has it; with QoS 0 until it is sent. If the broker refuses it
-// the error is a [packet.ReasonCode].
+// Publish publishes a message and waits for the acknowledgment, or for QoS 0 until it is sent. If the broker rejects
+// it, the error wraps a [packet.ReasonCode].
 func (c *Client) Publish(topic string, qos packet.QoS, retain bool, payload string) error {
 	return c.Begin(topic, qos, retain, payload)()
 }
 
-// Begin is Publish that waits only when what it returns is called.
+// Begin is an asynchronous Publish. It sends the message and returns a function that waits for the acknowledgment.
 func (c *Client) Begin(topic string, qos packet.QoS, retain bool, payload string) (wait func() error) {
 	m := &packet.Publish{Topic: []byte(topic), QoS: qos, Retain: retain, Payload: []byte(payload)}
 	if qos == 0 {
 		err := c.Send(m)
 		return func() error { return err }
 	}
-	answer := c.ask(func(id uint16) packet.Packet {
+	answer := c.request(func(id uint16) packet.Packet {
 		m.PacketID = id
 		return m
 	})
@@ -204,10 +206,10 @@ func (c *Client) Begin(topic string, qos packet.QoS, retain bool, payload string
 	}
 }
 
-// Messages has the messages that came, in order.
+// Messages returns the channel of received messages.
 func (c *Client) Messages() <-chan Message { return c.messages }
 
-// Message takes the next message.
+// Message waits up to [Patience] for the next message.
 func (c *Client) Message() (Message, error) {
 	select {
 	case m := <-c.messages:
@@ -217,28 +219,29 @@ func (c *Client) Message() (Message, error) {
 	}
 }
 
-// Over is closed when the connection has ended.
-func (c *Client) Over() <-chan struct{} { return c.over }
+// Over returns a channel that is closed when the connection has ended.
+func (c *Client) Over() <-chan struct{} { return c.done }
 
-// Reason is that of the broker's DISCONNECT, Success without one. The connection has to be over.
+// Reason returns the reason code of the broker's DISCONNECT, or Success if there was none. Call it only after the
+// connection has ended.
 func (c *Client) Reason() packet.ReasonCode { return c.reason }
 
-// Close ends the connection as one that breaks.
+// Close drops the connection without a DISCONNECT, as a network failure would.
 func (c *Client) Close() error {
-	c.leaving.Do(func() { close(c.left) })
+	c.closeOnce.Do(func() { close(c.closing) })
 	err := c.Conn.Close()
-	<-c.over
+	<-c.done
 	return err
 }
 
-// Leave ends the connection in good order. A broker that does not close it within a second is not waited for.
+// Leave disconnects gracefully. It waits up to one second for the broker to close the connection.
 func (c *Client) Leave() {
-	c.leaving.Do(func() { close(c.left) })
+	c.closeOnce.Do(func() { close(c.closing) })
 	if c.Send(&packet.Disconnect{}) == nil {
 		select {
-		case <-c.over:
+		case <-c.done:
 		case <-time.After(time.Second):
 		}
 	}
-	_ = c.Close() // it has ended, or does now
+	_ = c.Close() // the connection may be closed already
 }

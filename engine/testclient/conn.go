@@ -1,7 +1,8 @@
-// Package testclient is the MQTT client of tests that need a socket. Its packets are the structs of package packet, as
-// those of package inproc, which has the client for tests that need none.
+// Package testclient is an MQTT client for tests that need a real socket. Tests that need none use package inproc.
+// Both use the structs of package packet.
 //
-// A [Conn] does what it is told; a [Client] also answers what it is sent. Neither connects again by itself.
+// A [Conn] sends and receives individual packets. A [Client] also acknowledges messages and sends pings. Neither
+// reconnects automatically.
 package testclient
 
 import (
@@ -14,21 +15,22 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// Patience is how long a broker may take for an answer. Nothing waits that long in a test that passes.
+// Patience is the timeout for a response from the broker. It is generous, because only a failing test waits that
+// long.
 const Patience = 30 * time.Second
 
-// Conn is a connection. One goroutine may read while others send.
+// Conn is a packet-level MQTT connection. One goroutine may read while others send.
 type Conn struct {
 	net.Conn
-	Ack packet.Connack // the answer to CONNECT
+	Ack packet.Connack // the broker's response to CONNECT
 
 	version packet.Version
 	in      pipe.End
 	buf     [4096]byte
 }
 
-// Open connects over TCP and sends hello, of which Version 0 is 5.0. If the broker refuses the client the error is a
-// [packet.ReasonCode].
+// Open connects over TCP, sends hello and waits for the CONNACK. Version 0 in hello means 5.0. If the broker rejects
+// the client, the error wraps a [packet.ReasonCode].
 func Open(address string, hello packet.Connect) (*Conn, error) {
 	conn, err := net.DialTimeout("tcp", address, Patience)
 	if err != nil {
@@ -37,10 +39,10 @@ func Open(address string, hello packet.Connect) (*Conn, error) {
 	return Over(conn, hello)
 }
 
-// New is a connection of a version on which nothing was said yet.
+// New wraps conn for protocol version v without sending anything.
 func New(conn net.Conn, v packet.Version) *Conn { return &Conn{Conn: conn, version: v} }
 
-// Over is Open on a connection that is there, which it closes after an error.
+// Over is like Open, but runs over an existing connection. It closes conn on error.
 func Over(conn net.Conn, hello packet.Connect) (*Conn, error) {
 	if hello.Version == 0 {
 		hello.Version = packet.V5
@@ -84,11 +86,11 @@ func (c *Conn) Send(list ...packet.Packet) error {
 	return nil
 }
 
-// Next reads a packet. It waits for patience at most; 0: until the connection ends.
-func (c *Conn) Next(patience time.Duration) (packet.Packet, error) {
+// Next reads a packet, waiting up to timeout. With a timeout of 0 it waits until the connection ends.
+func (c *Conn) Next(timeout time.Duration) (packet.Packet, error) {
 	var until time.Time
-	if patience > 0 {
-		until = time.Now().Add(patience)
+	if timeout > 0 {
+		until = time.Now().Add(timeout)
 	}
 	if err := c.SetReadDeadline(until); err != nil {
 		return nil, err

@@ -2,45 +2,47 @@ package topic
 
 import "strings"
 
-// Owner is the client whose names stand for placeholders.
+// Owner holds the client's values for the placeholders %c and %u.
 type Owner struct {
 	ClientID string // %c
-	Username string // %u; "" without a user name, and for an empty one
+	Username string // %u; "" if the username is missing or empty
 }
 
-// Use says what a filled text is for, and by that which names have a place in it.
+// Use is the purpose of a template. It determines which client IDs and usernames [Fill] accepts.
 type Use uint8
 
 const (
-	within  Use = 1 << iota // placeholders count within a level too, not only as a whole one
-	slashes                 // a name with slashes is several levels
-	dollar                  // a name may begin the text with $
+	within  Use = 1 << iota // placeholders are also recognized inside a level
+	slashes                 // a value may contain slashes and so span several levels
+	dollar                  // a value may put $ at the start of the result
 )
 
 const (
-	// Allowing is a filter of what a client may do. A name is one level: a/b is not the client b of a.
+	// Allowing is for the filter of an allow rule. A value must be a single level, so that client "a/b" gets no
+	// access to the topics of client "a".
 	Allowing = dollar
-	// Denying is a filter of what a client may not do. No name leads out of it.
+	// Denying is for the filter of a deny rule. It accepts slashes, so that a client cannot escape the rule by its
+	// choice of name.
 	Denying = dollar | slashes
-	// Searching is a filter of a database that keeps names as parts of texts: wherever they stand, and with their
+	// Searching is for filters from a database, in which placeholders may appear anywhere and values keep their
 	// slashes.
 	Searching = within | slashes | dollar
-	// Mounting is the text before all topics of a client. A name that begins it with $ would lead to what the broker
-	// says about itself, or give the topics a meaning that they do not have.
+	// Mounting is for a mountpoint, the prefix of all of a client's topics. A value must not start it with $, which
+	// would reach $SYS or give the topics a special meaning.
 	Mounting = within | slashes
-	// Rewriting is what stands in the place of a topic or filter of the client.
+	// Rewriting is for the replacement of a client's topic or filter.
 	Rewriting = within | slashes
-	// Making is a topic or filter that the broker makes for a client.
+	// Making is for a topic or filter that the broker generates for a client.
 	Making = slashes
-	// Grouping is the group of a shared subscription.
+	// Grouping is for the group name of a shared subscription.
 	Grouping Use = 0
 )
 
-// Fill appends text to dst with the names of o in the place of %c and %u. It reads text once: what looks like a
-// placeholder in a name is part of the name. ok is false if a name has no place there: it is missing, has a wildcard or
-// U+0000, or is none for that use. So a name never becomes a wildcard, and a text without one has none afterwards.
+// Fill appends text to dst, replacing %c and %u with the values in o. Placeholders inside a value are not expanded.
+// ok is false if a required value is empty, contains a wildcard or U+0000, or is not acceptable for use. A client can
+// therefore never introduce a wildcard through its name.
 //
-// Everything that makes a topic or filter of the name of a client goes through here.
+// All code that builds a topic or filter from a client ID or username must use Fill.
 func Fill(dst []byte, text string, o Owner, use Use) (filled []byte, ok bool) {
 	begin, done := len(dst), 0
 	for i := 0; i+1 < len(text); i++ {
@@ -71,7 +73,7 @@ func Fill(dst []byte, text string, o Owner, use Use) (filled []byte, ok bool) {
 	return append(dst, text[done:]...), true
 }
 
-// HasPlaceholder reports whether Fill puts a name into text.
+// HasPlaceholder reports whether Fill would replace anything in text.
 func HasPlaceholder(text string, use Use) bool {
 	_, plain := Fill(nil, text, Owner{}, use)
 	return !plain

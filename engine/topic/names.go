@@ -8,33 +8,32 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/ordered"
 )
 
-// Names is an index of topic names, one value for each, which knows its name. Match finds the values of all names that
-// match a filter, a chunk at a time. The zero value is an empty index. A Names must not be copied.
+// Names is an index from topic names to values. [Names.Match] finds the values whose names match a filter, in chunks.
+// The zero value is an empty index. A Names must not be copied.
 //
-// All methods may be called at any time by any goroutine. Get, Len, and Set of a name that is there take no lock that
-// waits for a Match.
+// It is safe for concurrent use. Get, Len, and Set of an existing name take no lock that Match holds.
 type Names[T any, P Keyed[T]] struct {
-	mu     sync.Mutex // excludes writers
+	mu     sync.Mutex // serializes writers
 	table  table[T]
 	length atomic.Int64
 
-	treeMu sync.RWMutex                   // guards tree; taken after mu
-	tree   ordered.Tree[string, struct{}] // the names, all of which are in the table
+	treeMu sync.RWMutex                   // guards tree; acquired after mu
+	tree   ordered.Tree[string, struct{}] // the names in order; each is also in table
 }
 
-// Get gives the value of a name, nil if it is not there.
+// Get returns the value for name, or nil.
 func (n *Names[T, P]) Get(name string) *T {
-	if place := lookup[T, P](&n.table, name); place != nil {
-		return place.Load()
+	if slot := lookup[T, P](&n.table, name); slot != nil {
+		return slot.Load()
 	}
 	return nil
 }
 
-// Len is the number of names.
+// Len returns the number of names.
 func (n *Names[T, P]) Len() int { return int(n.length.Load()) }
 
-// Set gives a valid name the value, whose Key it is, and returns the value that it had before, nil if it is new. The
-// Names keeps the string name, not a copy.
+// Set stores value under a valid name, which must equal the value's Key. It returns the previous value, or nil. The
+// index retains name without copying it.
 func (n *Names[T, P]) Set(name string, value *T) (old *T) {
 	n.Update(name, func(v *T) *T {
 		old = v
@@ -43,7 +42,7 @@ func (n *Names[T, P]) Set(name string, value *T) (old *T) {
 	return old
 }
 
-// Delete removes a name and returns the value that it had, nil if it was not there.
+// Delete removes name and returns its value, or nil if it did not exist.
 func (n *Names[T, P]) Delete(name string) (old *T) {
 	n.Update(name, func(v *T) *T {
 		old = v
@@ -52,16 +51,16 @@ func (n *Names[T, P]) Delete(name string) (old *T) {
 	return old
 }
 
-// Update replaces the value of a valid name in one step: change gets the value, nil if the name is not there, and
-// returns the new one, whose Key is name, or nil to delete the name. No other change happens between the two, so change
-// must be short and must not use the Names. Update returns what change returned.
+// Update atomically replaces the value for a valid name, and returns the new value. change receives the old value or
+// nil. It returns a value whose Key is name, or nil to delete the name. change runs under the writer lock, so it must
+// be quick and must not use the index.
 func (n *Names[T, P]) Update(name string, change func(old *T) *T) *T {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	place := lookup[T, P](&n.table, name)
+	slot := lookup[T, P](&n.table, name)
 	var old *T
-	if place != nil {
-		old = place.Load()
+	if slot != nil {
+		old = slot.Load()
 	}
 	value := change(old)
 	switch {
@@ -76,37 +75,37 @@ func (n *Names[T, P]) Update(name string, change func(old *T) *T) *T {
 		n.treeMu.Lock()
 		n.tree.Delete(name)
 		n.treeMu.Unlock()
-		n.table.remove(place, keyHash[T, P])
+		n.table.remove(slot, keyHash[T, P])
 		n.length.Add(-1)
 	default:
-		place.Store(value)
+		slot.Store(value)
 	}
 	return value
 }
 
-// Cursor is how far a Match has come. The zero Cursor is the beginning.
+// Cursor is the position from which Match continues. The zero Cursor is the start.
 type Cursor struct {
-	next string // the lowest name that has not been looked at
+	next string // the lowest name not yet examined
 	done bool
 }
 
-// Behind is the Cursor that goes on behind a name.
+// Behind returns a Cursor that continues after name.
 func Behind(name string) Cursor { return Cursor{next: name + "\x00"} }
 
-// Done reports whether everything has been seen.
+// Done reports whether the iteration is complete.
 func (c Cursor) Done() bool { return c.done }
 
-// stepsPerResult bounds the work of one Match between results that are found, so that a filter which matches little
-// does not keep writers waiting either.
+// stepsPerResult limits the names that Match examines for each requested result, so that a filter with few matches
+// does not block writers for long.
 const stepsPerResult = 4
 
-// Match appends the values of names that match a valid filter to dst, at most limit (1 or more) of them, in order of
-// the names, and returns the Cursor to go on with. The caller calls it until the Cursor is done; a call may also find
-// nothing and not be done. A filter that begins with a wildcard does not match a name that begins with $
-// [MQTT-4.7.2-1].
+// Match appends to dst the values of up to limit names that match a valid filter, in name order. limit must be at
+// least 1. Call Match again with the returned Cursor until it is done; a call may find nothing and still not be done.
+// A filter that begins with a wildcard does not match a name that begins with $ [MQTT-4.7.2-1].
 //
-// The cost is that of what matches, and of one search for each level value that a + goes over in vain. No lock is held
-// between calls: names that are set or deleted meanwhile may be seen or not, all others are seen once.
+// The cost is proportional to the matches, plus one search for each value of a + level that has no match. No lock is
+// held between calls. Names that are added or deleted during the iteration may or may not be returned, and all other
+// names are returned exactly once.
 func (n *Names[T, P]) Match(filter string, c Cursor, limit int, dst []*T) ([]*T, Cursor) {
 	if c.done {
 		return dst, c
@@ -147,7 +146,7 @@ search:
 	}
 }
 
-// All is Match for all names, also those that begin with $.
+// All is like Match for all names, including those that begin with $.
 func (n *Names[T, P]) All(c Cursor, limit int, dst []*T) ([]*T, Cursor) {
 	if c.done {
 		return dst, c
@@ -165,34 +164,34 @@ func (n *Names[T, P]) All(c Cursor, limit int, dst []*T) ([]*T, Cursor) {
 	return dst, Cursor{done: true}
 }
 
-// firstCandidate is the lowest name that filter could match: its levels up to the first wildcard.
+// firstCandidate returns the lowest name that filter could match, which is its prefix up to the first wildcard.
 func firstCandidate(filter string) string {
 	i := strings.IndexAny(filter, "+#")
 	if filter[i] == '#' && i > 0 {
-		i-- // the parent itself
+		i-- // # also matches its parent level
 	}
 	return filter[:i]
 }
 
-// verdict is what advance says about a name.
+// verdict is the result of advance for one name.
 type verdict int
 
 const (
 	matches verdict = iota // the name matches
-	skip                   // it does not, the one after it may
-	seek                   // it does not; no name below next, and above this one, does
-	over                   // no name above this one matches
+	skip                   // no match; try the following name
+	seek                   // no match; continue at next
+	over                   // no later name can match
 )
 
-// advance holds name, in which all names from here on are not lower, against filter.
+// advance matches name against filter and tells an in-order scan how to continue.
 //
-// Names with a common beginning that ends with a slash stand together. So where a level is wrong, the search can go on
-// at the right level if that is still to come, else behind everything with the same levels before it.
+// Names that share a prefix ending in a slash are adjacent. When a level does not match, the scan can therefore jump
+// to the expected level if that sorts later, and otherwise past all names with the same preceding levels.
 func advance(filter, name string) (next string, v verdict) {
 	if name[0] == '$' && (filter[0] == '+' || filter[0] == '#') { // [MQTT-4.7.2-1]
 		return "%", seek // the byte after $
 	}
-	f, i := filter, 0 // what is left of the filter; where the level in name begins
+	f, i := filter, 0 // the rest of the filter, and the start of the current level in name
 	for {
 		level, rest, more := strings.Cut(f, "/")
 		if level == "#" {
@@ -219,10 +218,10 @@ func advance(filter, name string) (next string, v verdict) {
 			return behind(name[:end+1])
 		}
 		if end == len(name) {
-			if rest == "#" { // it matches its parent too
+			if rest == "#" { // # also matches its parent level
 				return "", matches
 			}
-			if level == "+" { // others of this level may come between the name and what is below it
+			if level == "+" { // siblings may sort between this name and its children
 				return "", skip
 			}
 			return name + "/", seek
@@ -231,7 +230,7 @@ func advance(filter, name string) (next string, v verdict) {
 	}
 }
 
-// behind goes on after all names that begin with prefix, which is empty or ends with a slash.
+// behind skips all names that begin with prefix, which is empty or ends in a slash.
 func behind(prefix string) (next string, v verdict) {
 	if prefix == "" {
 		return "", over

@@ -2,8 +2,9 @@ package topic
 
 import "github.com/lacewing-mqtt/lacewing/engine/internal/ordered"
 
-// Range appends the values of the names from first on and below end, "" for no end, to dst: at most limit of them,
-// behind the first offset. It also gives how many there are. The cost is that of what it gives, and of a few searches.
+// Range appends to dst one page of the values whose names are at least first and less than end. An empty end means no
+// upper bound. It skips offset values, appends up to limit, and also returns the total number in the range. The cost
+// is proportional to the page size, plus a few searches.
 func (n *Names[T, P]) Range(first, end string, offset, limit int, dst []*T) ([]*T, int) {
 	n.treeMu.RLock()
 	defer n.treeMu.RUnlock()

@@ -6,49 +6,49 @@ import (
 	"sync/atomic"
 )
 
-// Keyed is what an index holds: pointers that say themselves under which name or filter they stand there. The answer
-// does not change.
+// Keyed is the constraint on index values: a pointer whose Key method returns the name or filter that it is stored
+// under. The key must never change.
 type Keyed[T any] interface {
 	*T
 	Key() string
 }
 
-// shardBits is how many bits of a hash choose the shard.
+// shardBits is the number of hash bits that select the shard.
 const shardBits = 8
 
-// table is a hash table of pointers; what is equal is its user's business. Readers take no lock; writers are serialised
-// by the owner of the table. It is cut into shards so that growing, which copies the places of a shard, is short work
-// also among millions.
+// table is a hash table of pointers, with equality defined by the caller. Readers take no lock, and the owner
+// serializes writers. The table is sharded so that growing copies only one shard, which is quick even with millions
+// of entries.
 type table[E any] struct {
 	shards [1 << shardBits]atomic.Pointer[shard[E]]
 }
 
-// shard is one generation of a shard: open addressing in groups of eight places, whose tags are one word. So a search
-// for what is not there reads a word for each group and nothing else, and the words of 100 000 entries fit into the
-// processor's cache (BenchmarkManyTopics of the engine). A place gets an entry once in the life of the generation; then
-// the entry may be replaced by an equal one, or buried: nil.
+// shard is an open-addressed table with groups of eight slots. The eight one-byte tags of a group share one word, so
+// a miss reads only one word per group, and the tags of 100,000 entries fit in the CPU cache (see BenchmarkManyTopics
+// in the engine). Each slot is filled only once. Its entry can then be replaced by an equal one, or deleted by
+// storing nil.
 type shard[E any] struct {
 	tags    []atomic.Uint64
 	entries []atomic.Pointer[E] // eight for each word of tags
-	used    int                 // places that have had an entry; writers only
-	live    int                 // of these, not buried; writers only
+	used    int                 // slots that have ever been filled; writers only
+	live    int                 // filled slots that are not deleted; writers only
 }
 
 const (
 	group    = 8
 	tagLows  = 0x0101010101010101
-	tagHighs = 0x8080808080808080 // set in each tag, so that 0 stands for a place that never had an entry
+	tagHighs = 0x8080808080808080 // set in every tag, so that 0 marks a slot that was never filled
 )
 
-// tagOf gives the tag of a hash in all eight bytes.
+// tagOf returns the tag of a hash, repeated in all eight bytes.
 func tagOf(h uint64) uint64 { return (h&0x7f | 0x80) * tagLows }
 
-// home is the first group of a hash.
-func (s *shard[E]) home(h uint64) int {
+// firstGroup returns the group at which probing for h starts.
+func (s *shard[E]) firstGroup(h uint64) int {
 	return int(h << shardBits >> 32 * uint64(len(s.tags)) >> 32)
 }
 
-// seed makes the hashes unpredictable: strangers choose the keys.
+// seed makes the hashes unpredictable, because clients choose the keys.
 var seed = maphash.MakeSeed()
 
 // hashOf hashes a key.
@@ -59,22 +59,22 @@ func hashOf[S text](key S) uint64 {
 	return maphash.String(seed, string(key))
 }
 
-// get gives the entry with that hash for which is says so, or nil.
+// get returns the entry with hash h for which is returns true, or nil.
 func (t *table[E]) get(h uint64, is func(*E) bool) *E {
-	if place := t.find(h, is); place != nil {
-		return place.Load()
+	if slot := t.find(h, is); slot != nil {
+		return slot.Load()
 	}
 	return nil
 }
 
-// peek gives an entry that has the tag of h where one with that hash is looked for first: most likely it, if there is
-// any. It does not look at the entry.
+// peek returns the first entry in h's first group that has a matching tag. That is probably the entry with hash h, if
+// one exists. peek does not dereference the entry.
 func (t *table[E]) peek(h uint64) *E {
 	s := t.shards[h>>(64-shardBits)].Load()
 	if s == nil {
 		return nil
 	}
-	g := s.home(h)
+	g := s.firstGroup(h)
 	x := s.tags[g].Load() ^ tagOf(h)
 	if hits := (x - tagLows) & ^x & tagHighs; hits != 0 {
 		return s.entries[g*group+bits.TrailingZeros64(hits)/8].Load()
@@ -82,21 +82,22 @@ func (t *table[E]) peek(h uint64) *E {
 	return nil
 }
 
-// find is get for the place of the entry, which loses it when it is taken out.
+// find is like get, but returns the entry's slot. The slot becomes nil when the entry is removed.
 func (t *table[E]) find(h uint64, is func(*E) bool) *atomic.Pointer[E] {
 	s := t.shards[h>>(64-shardBits)].Load()
 	if s == nil {
 		return nil
 	}
 	tag := tagOf(h)
-	for g := s.home(h); ; {
+	for g := s.firstGroup(h); ; {
 		word := s.tags[g].Load()
-		// The high bits of bytes that equal the tag; one above such a byte may be wrong, and is looked at in vain.
+		// hits marks the bytes that equal the tag. A byte above a match can be a false positive, which is filters
+		// out.
 		x := word ^ tag
 		for hits := (x - tagLows) & ^x & tagHighs; hits != 0; hits &= hits - 1 {
-			place := &s.entries[g*group+bits.TrailingZeros64(hits)/8]
-			if e := place.Load(); e != nil && is(e) {
-				return place
+			slot := &s.entries[g*group+bits.TrailingZeros64(hits)/8]
+			if e := slot.Load(); e != nil && is(e) {
+				return slot
 			}
 		}
 		if word&tagHighs != tagHighs {
@@ -108,7 +109,8 @@ func (t *table[E]) find(h uint64, is func(*E) bool) *atomic.Pointer[E] {
 	}
 }
 
-// insert adds an entry that is not in the table. hash gives the hash of any entry. The caller excludes other writers.
+// insert adds an entry that is not yet in the table. hash returns the hash of any entry. The caller serializes
+// writers.
 func (t *table[E]) insert(e *E, hash func(*E) uint64) {
 	h := hash(e)
 	at := &t.shards[h>>(64-shardBits)]
@@ -122,9 +124,9 @@ func (t *table[E]) insert(e *E, hash func(*E) uint64) {
 	s.put(e, h)
 }
 
-// put stores e in the first place that never had an entry. The tag goes last, because a reader looks at it first.
+// put stores e in the first slot that was never filled. It stores the tag last, because readers check the tag first.
 func (s *shard[E]) put(e *E, h uint64) {
-	g := s.home(h)
+	g := s.firstGroup(h)
 	for s.tags[g].Load()&tagHighs == tagHighs {
 		if g++; g == len(s.tags) {
 			g = 0
@@ -138,13 +140,13 @@ func (s *shard[E]) put(e *E, h uint64) {
 	s.live++
 }
 
-// grow gives a copy of s without the buried places and with room for half as many entries again.
+// grow returns a copy of s without deleted slots and with room for 50% more entries.
 func (s *shard[E]) grow(hash func(*E) uint64) *shard[E] {
 	live := 0
 	if s != nil {
 		live = s.live
 	}
-	groups := live*3/13 + 1 // 13 of 16 places will be used when it grows again
+	groups := live*3/13 + 1 // the copy grows again when 13/16 of its slots are used
 	c := &shard[E]{tags: make([]atomic.Uint64, groups), entries: make([]atomic.Pointer[E], groups*group)}
 	if s != nil {
 		for i := range s.entries {
@@ -156,11 +158,11 @@ func (s *shard[E]) grow(hash func(*E) uint64) *shard[E] {
 	return c
 }
 
-// remove takes out the entry in a place that find gave. The caller excludes other writers.
-func (t *table[E]) remove(place *atomic.Pointer[E], hash func(*E) uint64) {
-	at := &t.shards[hash(place.Load())>>(64-shardBits)]
+// remove deletes the entry in a slot from find. The caller serializes writers.
+func (t *table[E]) remove(slot *atomic.Pointer[E], hash func(*E) uint64) {
+	at := &t.shards[hash(slot.Load())>>(64-shardBits)]
 	s := at.Load()
-	place.Store(nil)
+	slot.Store(nil)
 	s.live--
 	switch {
 	case s.live == 0:

@@ -1,18 +1,17 @@
-// Package topic knows topic names and topic filters: what is valid, what matches, the prefixes with a meaning, and two
-// indexes: Trie, from which all filters that match a name are found, and Names, from which all names that match a
-// filter are found.
+// Package topic validates and matches MQTT topic names and filters, and parses special prefixes such as $share/. It
+// provides two indexes: [Trie] finds the filters that match a name, and [Names] finds the names that match a filter.
 //
-// Matching is on the bytes as they are: case counts, nothing is normalised [MQTT-4.7.3-4]. That text is UTF-8 is the
-// codec's business. An empty level is a level like any other.
+// Matching is bytewise, so it is case-sensitive and does no normalization [MQTT-4.7.3-4]. Package packet validates
+// UTF-8. An empty level is an ordinary level.
 package topic
 
 import "strings"
 
-// MaxLength is the largest length of a name or filter, in bytes, that the protocol allows [MQTT-4.7.3-3]. Callers with
-// a tighter limit check it themselves.
+// MaxLength is the protocol's maximum length of a name or filter in bytes [MQTT-4.7.3-3]. Callers with a lower limit
+// check it themselves.
 const MaxLength = 65_535
 
-// text is a name or filter as it comes: in a packet as bytes, elsewhere as a string.
+// text is a name or filter, either as bytes from a packet or as a string.
 type text interface{ ~string | ~[]byte }
 
 // ValidName reports whether s is a topic name: 1 to MaxLength bytes without wildcards and U+0000
@@ -29,11 +28,9 @@ func ValidName[S text](s S) bool {
 	return true
 }
 
-// ValidFilter reports whether s is a topic filter: 1 to MaxLength bytes without U+0000, where # and + fill a whole
-// level each and
-// # is the last [MQTT-4.7.1-1] [MQTT-4.7.1-2] [MQTT-4.7.1-3] [MQTT-4.7.3-1] [MQTT-4.7.3-2]. Filters with the prefix of
-// a
-// shared subscription have to go through ParseShare first.
+// ValidFilter reports whether s is a topic filter: 1 to MaxLength bytes without U+0000, in which each wildcard fills
+// a whole level and only the last level may be "#" [MQTT-4.7.1-1] [MQTT-4.7.1-2] [MQTT-4.7.1-3] [MQTT-4.7.3-1]
+// [MQTT-4.7.3-2]. Pass shared subscriptions through ParseShare first.
 func ValidFilter[S text](s S) bool {
 	if len(s) == 0 || len(s) > MaxLength {
 		return false
@@ -65,7 +62,7 @@ func HasWildcard[S text](s S) bool {
 	return false
 }
 
-// Levels is the number of levels of s: one more than it has slashes.
+// Levels returns the number of levels in s, which is the number of slashes plus one.
 func Levels[S text](s S) int {
 	n := 1
 	for i := 0; i < len(s); i++ {
@@ -85,8 +82,8 @@ func Match[F, N text](filter F, name N) bool {
 	return MatchDollar(filter, name)
 }
 
-// Covers reports whether the valid filter matches every name that the valid filter other matches: a/# covers a/+, and
-// a/+ does not cover a/#. A wildcard at its beginning covers names that begin with $ as well.
+// Covers reports whether filter matches every name that other matches. Both must be valid filters. For example, a/#
+// covers a/+, but a/+ does not cover a/#. A leading wildcard also covers names that begin with $.
 func Covers[F, N text](filter F, other N) bool {
 	if !MatchDollar(filter, other) {
 		return false
@@ -94,14 +91,14 @@ func Covers[F, N text](filter F, other N) bool {
 	if len(other) == 0 || other[len(other)-1] != '#' {
 		return true
 	}
-	// Other matches names of any length from that of its levels before # on, but of one level at least.
+	// other ends in #, so it matches names of any depth from its parent level on, and at least one level deep.
 	return filter[len(filter)-1] == '#' && Levels(filter) <= max(Levels(other), 2)
 }
 
-// MatchDollar is Match without its exception: a wildcard at the beginning matches names that begin with $ as well. The
-// wildcards of a filter in the place of name are levels like others.
+// MatchDollar is like Match, but a leading wildcard also matches names that begin with $. If name is itself a filter,
+// its wildcards are treated as ordinary levels.
 func MatchDollar[F, N text](filter F, name N) bool {
-	i, j := 0, 0 // starts of a level in filter and name
+	i, j := 0, 0 // the start of the current level in filter and in name
 	for {
 		if i < len(filter) && filter[i] == '#' {
 			return true
@@ -127,7 +124,7 @@ func MatchDollar[F, N text](filter F, name N) bool {
 			return j == len(name)
 		}
 		i++
-		if j == len(name) { // the parent of # is matched by it as well
+		if j == len(name) { // # also matches its parent level
 			return i == len(filter)-1 && filter[i] == '#'
 		}
 		j++
@@ -137,17 +134,17 @@ func MatchDollar[F, N text](filter F, name N) bool {
 // The prefixes that change the meaning of a filter or name.
 const (
 	SharePrefix = "$share/" // $share/group/filter: a shared subscription
-	QueuePrefix = "$queue/" // $queue/filter: the same, with one nameless group (EMQ)
+	QueuePrefix = "$queue/" // $queue/filter: a shared subscription without a group name (EMQ)
 	LocalPrefix = "$local/" // a message or subscription that stays on this node (EMQ)
-	SysPrefix   = "$SYS/"   // what the broker says about itself
+	SysPrefix   = "$SYS/"   // the broker's own status topics
 )
 
 // QueueGroup is the group that ParseShare gives for $queue filters. No $share group can have this name.
 const QueueGroup = "$queue/"
 
-// ParseShare takes the prefix of a shared subscription off s. shared tells whether s has one; if not, filter is s. ok
-// is false if there is a prefix with a malformed group or an invalid filter behind it: a group is at least one
-// character without slash and wildcards [MQTT-4.8.2-1] [MQTT-4.8.2-2]. For unshared s, ok is ValidFilter(s).
+// ParseShare splits a shared subscription into its group and filter. If s has no shared prefix, shared is false and
+// filter is s. ok reports whether the filter and the group are valid. A group has at least one character and contains
+// no slash or wildcard [MQTT-4.8.2-1] [MQTT-4.8.2-2].
 func ParseShare(s string) (group, filter string, shared, ok bool) {
 	switch {
 	case strings.HasPrefix(s, SharePrefix):
@@ -165,7 +162,7 @@ func ParseShare(s string) (group, filter string, shared, ok bool) {
 	return group, filter, shared, ValidFilter(filter)
 }
 
-// CutLocal takes the prefix $local/ off s; local tells whether it was there.
+// CutLocal removes the prefix $local/ from s and reports whether it was present.
 func CutLocal[S text](s S) (rest S, local bool) {
 	if len(s) >= len(LocalPrefix) && string(s[:len(LocalPrefix)]) == LocalPrefix {
 		return s[len(LocalPrefix):], true

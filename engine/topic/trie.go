@@ -6,33 +6,33 @@ import (
 	"sync/atomic"
 )
 
-// Trie is an index of topic filters, one value for each, which knows its filter. Match finds the values of all filters
-// that match a name. The zero value is an empty index. A Trie must not be copied.
+// Trie is an index from topic filters to values. [Trie.Match] finds the values whose filters match a name. The zero
+// value is an empty index. A Trie must not be copied.
 //
-// Readers (Match, Exact, Wild, Get, Len, Generation) take no lock and may run beside writers; writers exclude each
-// other. A Match beside a writer sees each filter either with or without the change; one that begins after a writer has
-// returned sees its change.
+// It is safe for concurrent use. Readers (Match, Exact, Wild, Get, Len and Generation) take no lock, and writers are
+// serialized. A Match that overlaps a write may or may not see that change. A Match that starts after the write has
+// returned sees it.
 type Trie[T any, P Keyed[T]] struct {
 	exact      table[T]       // the filters without wildcards
-	levels     table[node[T]] // of the others
+	levels     table[node[T]] // the nodes of the filters with wildcards
 	root       node[T]
 	generation atomic.Uint64
 	length     atomic.Int64
-	mu         sync.Mutex // excludes writers
+	mu         sync.Mutex // serializes writers
 }
 
-// node is one level of filters with wildcards below its parent level. 64 bytes, one cache line.
+// node is one level of a filter with wildcards. It is 64 bytes, one cache line.
 type node[T any] struct {
 	parent   *node[T]
 	key      string
 	hash     uint64
-	value    atomic.Pointer[T]       // of the filter that ends here
-	rest     atomic.Pointer[T]       // of the filter that ends with # below here
-	plus     atomic.Pointer[node[T]] // the level + below here
-	literals atomic.Int32            // levels below here that are in the table
+	value    atomic.Pointer[T]       // the value of the filter that ends at this level
+	rest     atomic.Pointer[T]       // the value of the filter that continues with #
+	plus     atomic.Pointer[node[T]] // the + child
+	literals atomic.Int32            // number of literal children, which are stored in Trie.levels
 }
 
-// hashBelow hashes a level below n.
+// hashBelow returns the hash of the child of n with the given level.
 func hashBelow[T any, S text](n *node[T], level S) uint64 {
 	h := (hashOf(level) ^ n.hash) * 0x9E3779B97F4A7C15
 	return h ^ h>>32
@@ -40,15 +40,15 @@ func hashBelow[T any, S text](n *node[T], level S) uint64 {
 
 func (n *node[T]) rehash() uint64 { return n.hash }
 
-// child gives the level below n, or nil.
+// child returns the literal child of n with the given level, or nil.
 func child[T any, S text](levels *table[node[T]], n *node[T], level S) *node[T] {
 	return levels.get(hashBelow(n, level), func(m *node[T]) bool { return m.parent == n && m.key == string(level) })
 }
 
-// keyHash gives the hash of a value in a table of names or filters.
+// keyHash returns the hash of v's key.
 func keyHash[T any, P Keyed[T]](v *T) uint64 { return hashOf(P(v).Key()) }
 
-// lookup gives the place of a name or filter in a table, or nil.
+// lookup returns the slot of a name or filter in t, or nil.
 func lookup[T any, P Keyed[T], S text](t *table[T], key S) *atomic.Pointer[T] {
 	return t.find(hashOf(key), func(v *T) bool { return P(v).Key() == string(key) })
 }
@@ -63,16 +63,15 @@ func (t *Trie[T, P]) Match(name []byte, dst []*T) []*T {
 	return t.Wild(name, dst)
 }
 
-// Hash is what Exact and Peek want to know of a name besides: a hash that nobody outside of the process can predict.
+// Hash returns the hash of name that Exact and Peek take. It cannot be predicted outside the process.
 func Hash(name []byte) uint64 { return hashOf(name) }
 
-// Exact is the part of Match that looks for the filter that equals name, whose Hash is h. It gives nil if there is
-// none.
+// Exact is the first half of Match. It returns the value of the filter that equals name, or nil. h is Hash(name).
 func (t *Trie[T, P]) Exact(name []byte, h uint64) *T {
 	return t.exact.get(h, func(v *T) bool { return P(v).Key() == string(name) })
 }
 
-// Wild is the part of Match that looks for filters with wildcards.
+// Wild is the second half of Match. It appends the values of the matching filters that have wildcards.
 func (t *Trie[T, P]) Wild(name []byte, dst []*T) []*T {
 	n, more := &t.root, true
 	if len(name) > 0 && name[0] == '$' {
@@ -88,16 +87,15 @@ func (t *Trie[T, P]) Wild(name []byte, dst []*T) []*T {
 	return t.walk(n, name, more, dst)
 }
 
-// Peek gives what is most likely the value of the filter that equals the name with that Hash, or nil. It is for callers
-// that want memory to be on its way before they Match: it does not look at the value, and waits for nothing but the
-// place in which that stands.
+// Peek returns the probable value of the filter that equals the name with hash h, or nil. It does not dereference the
+// value. Callers use it to prefetch memory before calling Match.
 func (t *Trie[T, P]) Peek(h uint64) *T { return t.exact.peek(h) }
 
-// walk appends the values of all filters in the branch of n that match what is left of a name; more is false if nothing
-// is, not even an empty level.
+// walk appends the values of the filters under n that match name, the remaining levels of a topic. more is false if
+// no level remains, not even an empty one.
 func (t *Trie[T, P]) walk(n *node[T], name []byte, more bool, dst []*T) []*T {
 	for {
-		if v := n.rest.Load(); v != nil { // # also stands for no level at all
+		if v := n.rest.Load(); v != nil { // # also matches zero levels
 			dst = append(dst, v)
 		}
 		if !more {
@@ -120,7 +118,7 @@ func (t *Trie[T, P]) walk(n *node[T], name []byte, more bool, dst []*T) []*T {
 	}
 }
 
-// cutLevel takes the first level off a name; more tells whether another follows.
+// cutLevel splits the first level off name. more reports whether another level follows.
 func cutLevel(name []byte) (level, rest []byte, more bool) {
 	for i, c := range name {
 		if c == '/' {
@@ -130,11 +128,11 @@ func cutLevel(name []byte) (level, rest []byte, more bool) {
 	return name, nil, false
 }
 
-// Get gives the value of exactly that filter, nil if it is not there.
+// Get returns the value stored under filter, or nil.
 func (t *Trie[T, P]) Get(filter string) *T {
 	if !HasWildcard(filter) {
-		if place := lookup[T, P](&t.exact, filter); place != nil {
-			return place.Load()
+		if slot := lookup[T, P](&t.exact, filter); slot != nil {
+			return slot.Load()
 		}
 		return nil
 	}
@@ -157,16 +155,15 @@ func (t *Trie[T, P]) Get(filter string) *T {
 	return n.value.Load()
 }
 
-// Len is the number of filters.
+// Len returns the number of filters.
 func (t *Trie[T, P]) Len() int { return int(t.length.Load()) }
 
-// Generation changes with each filter with wildcards that is inserted, deleted or gets another value, after the change
-// can be seen. The result of a Wild that began after Generation gave g is current as long as Generation gives g. It is
-// never 0.
+// Generation returns a nonzero counter that increases after each change to a filter with wildcards. A caller that
+// reads it before calling Wild may reuse the result while the counter stays the same.
 func (t *Trie[T, P]) Generation() uint64 { return t.generation.Load() + 1 }
 
-// GetOrInsert gives the value of a valid filter. If the filter is not there it is inserted with the value that newValue
-// returns, which must not be nil; newValue must not use the Trie.
+// GetOrInsert returns the value for a valid filter. If there is none, it inserts the result of newValue, which must
+// not return nil or use the Trie.
 func (t *Trie[T, P]) GetOrInsert(filter string, newValue func() *T) (value *T, inserted bool) {
 	value = t.Update(filter, func(old *T) *T {
 		if old != nil {
@@ -178,7 +175,7 @@ func (t *Trie[T, P]) GetOrInsert(filter string, newValue func() *T) (value *T, i
 	return value, inserted
 }
 
-// Delete removes a filter and gives the value that it had, nil if it was not there.
+// Delete removes filter and returns its value, or nil if it did not exist.
 func (t *Trie[T, P]) Delete(filter string) (old *T) {
 	t.Update(filter, func(v *T) *T {
 		old = v
@@ -187,9 +184,9 @@ func (t *Trie[T, P]) Delete(filter string) (old *T) {
 	return old
 }
 
-// Update replaces the value of a valid filter in one step: change gets the value, nil if the filter is not there, and
-// returns the new one, whose Key is filter, or nil to delete the filter. No other change happens between the two, so
-// change must be short and must not use the Trie. Update returns what change returned.
+// Update atomically replaces the value for a valid filter, and returns the new value. change receives the old value
+// or nil. It returns a value whose Key is filter, or nil to delete the filter. change runs under the writer lock, so
+// it must be quick and must not use the Trie.
 func (t *Trie[T, P]) Update(filter string, change func(old *T) *T) *T {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -216,8 +213,8 @@ func (t *Trie[T, P]) Update(filter string, change func(old *T) *T) *T {
 // store sets the value of a filter. t.mu is held.
 func (t *Trie[T, P]) store(filter string, value *T) {
 	if !HasWildcard(filter) {
-		if place := lookup[T, P](&t.exact, filter); place != nil {
-			place.Store(value)
+		if slot := lookup[T, P](&t.exact, filter); slot != nil {
+			slot.Store(value)
 		} else {
 			t.exact.insert(value, keyHash[T, P])
 		}
@@ -237,13 +234,13 @@ func (t *Trie[T, P]) store(filter string, value *T) {
 	n.value.Store(value)
 }
 
-// below gives the node of a level below n and makes it if need be. size is the length of the whole filter. t.mu is
+// below returns the child of n for level, creating it if necessary. size is the length of the whole filter. t.mu is
 // held.
 func (t *Trie[T, P]) below(n *node[T], level string, size int) *node[T] {
 	if level == "+" {
 		plus := n.plus.Load()
 		if plus == nil {
-			// The hash is that of a level of this name, which no level in the table can have.
+			// No literal level can be "+", so this hash is distinct from its siblings' hashes.
 			plus = &node[T]{parent: n, key: "+", hash: hashBelow(n, "+")}
 			n.plus.Store(plus)
 		}
@@ -251,7 +248,7 @@ func (t *Trie[T, P]) below(n *node[T], level string, size int) *node[T] {
 	}
 	m := child(&t.levels, n, level)
 	if m == nil {
-		if size > 4*len(level)+64 { // a small level must not keep a large filter alive
+		if size > 4*len(level)+64 { // do not let a short level keep a long filter in memory
 			level = strings.Clone(level)
 		}
 		m = &node[T]{parent: n, key: level, hash: hashBelow(n, level)}
@@ -261,7 +258,7 @@ func (t *Trie[T, P]) below(n *node[T], level string, size int) *node[T] {
 	return m
 }
 
-// remove takes a filter out that is there, and the levels that nothing needs without it. t.mu is held.
+// remove deletes an existing filter and the nodes that only it needed. t.mu is held.
 func (t *Trie[T, P]) remove(filter string) {
 	if !HasWildcard(filter) {
 		t.exact.remove(lookup[T, P](&t.exact, filter), keyHash[T, P])
@@ -286,15 +283,15 @@ func (t *Trie[T, P]) remove(filter string) {
 	t.prune(n)
 }
 
-// prune removes n if it has become useless, and then its parents. t.mu is held.
+// prune removes n and then its ancestors, as long as they are empty. t.mu is held.
 func (t *Trie[T, P]) prune(n *node[T]) {
 	for n != &t.root && n.value.Load() == nil && n.rest.Load() == nil && n.plus.Load() == nil && n.literals.Load() == 0 {
 		parent := n.parent
 		if n.key == "+" {
 			parent.plus.Store(nil)
 		} else {
-			place := t.levels.find(n.hash, func(m *node[T]) bool { return m == n })
-			t.levels.remove(place, (*node[T]).rehash)
+			slot := t.levels.find(n.hash, func(m *node[T]) bool { return m == n })
+			t.levels.remove(slot, (*node[T]).rehash)
 			parent.literals.Add(-1)
 		}
 		n = parent

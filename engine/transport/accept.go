@@ -7,26 +7,24 @@ import (
 	"syscall"
 )
 
-// failsMost is how many accepts may fail one after the other before the listener
-// pauses: an error of one connection may as well be that of all, as with rules that
-// leave them in the queue.
-const failsMost = 64
+// maxAcceptFailures is the number of consecutive accept errors after which the listener pauses. An error that seems
+// to concern one connection can repeat forever, for example when a security module leaves the connection in the
+// queue.
+const maxAcceptFailures = 64
 
-// broken judges an error of accept(2), counts it, and reports whether to go on at once.
-// fails counts such errors since the last connection. What the system lacks, descriptors
-// or memory, it lacks for the next connection too, which has to wait. All else is about one
-// connection, which was broken or forbidden before it was taken, and no other is to
-// suffer for that.
-func (l *Listener) broken(err error, fails *int) (more bool) {
-	if errors.Is(err, syscall.EINTR) || errors.Is(err, syscall.ECONNABORTED) { // a signal; the peer has left
+// handleAcceptError counts an error from accept(2) and reports whether to accept again at once. fails is the number
+// of errors since the last successful accept. A lack of descriptors or memory affects the next connection too, so it
+// pauses the listener. Any other error concerns one connection and must not delay the others.
+func (l *Listener) handleAcceptError(err error, fails *int) (more bool) {
+	if errors.Is(err, syscall.EINTR) || errors.Is(err, syscall.ECONNABORTED) { // a signal arrived, or the peer gave up
 		return true
 	}
 	*fails++
 	if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.ENOBUFS) || errors.Is(err, syscall.ENOMEM) {
-		*fails = failsMost
+		*fails = maxAcceptFailures
 	}
 	l.refused(netip.AddrPort{}, fmt.Errorf("accept: %w", err))
-	if *fails < failsMost {
+	if *fails < maxAcceptFailures {
 		return true
 	}
 	*fails = 0

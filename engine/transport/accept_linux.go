@@ -13,31 +13,31 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 )
 
-// An acceptor takes connections from one listening socket on an event loop.
+// An acceptor accepts connections from one listening socket on an event loop.
 type acceptor struct {
-	ln    *Listener
-	loop  *loop
-	fd    int
-	spare int                                               // a descriptor to give up when none is left; -1 without
-	turn  bool                                              // Listener.pace lets one more connection come
-	fails int                                               // accepts that have failed one after the other
-	take  func(fd int) (int, netip.AddrPort, syscall.Errno) // rawAccept
-	bound netip.AddrPort
-	file  string        // of a unix socket, removed when it is closed; "" otherwise
-	done  chan struct{} // closed when the socket is
+	ln        *Listener
+	loop      *loop
+	fd        int
+	spare     int                                               // a reserved descriptor that shed releases when the process has none left; -1 if none
+	permitted bool                                              // Listener.pace has permitted the next connection
+	fails     int                                               // consecutive accept errors
+	take      func(fd int) (int, netip.AddrPort, syscall.Errno) // rawAccept, except in tests
+	bound     netip.AddrPort
+	file      string        // the path of a Unix socket, removed on close; "" for TCP
+	done      chan struct{} // closed after the socket has been closed
 }
 
-// acceptsAtOnce bounds the connections taken in one round, so that a storm of
-// them does not stop the traffic of those that are there.
+// acceptsAtOnce limits the connections accepted in one round, so that a connection storm does not stall established
+// clients.
 const acceptsAtOnce = 64
 
-// listen binds an address of ParseAddress for an event loop; start begins to accept.
+// listen binds an address from ParseAddress and assigns it to an event loop. Call start to begin accepting.
 func (ls *loops) listen(ln *Listener, network, address string, o ListenOptions) (*acceptor, error) {
 	a := &acceptor{ln: ln, loop: ls.least(), spare: -1, take: rawAccept, done: make(chan struct{})}
 	var err error
 	if network == "unix" {
 		a.fd, err = bind(syscall.AF_UNIX, &syscall.SockaddrUnix{Name: address}, o)
-		if !strings.HasPrefix(address, "@") { // an abstract one is no file
+		if !strings.HasPrefix(address, "@") { // an abstract socket has no file
 			a.file = address
 		}
 	} else {
@@ -67,7 +67,7 @@ func bindTCP(address string, o ListenOptions) (fd int, err error) {
 	}
 	fd, err = bind(syscall.AF_INET6, &syscall.SockaddrInet6{Port: int(ap.Port()), Addr: ap.Addr().As16()}, o)
 	if err != nil && ap.Addr().IsUnspecified() && !errors.Is(err, syscall.EADDRINUSE) {
-		// "All addresses" on a machine without IPv6.
+		// On a machine without IPv6, listen on all IPv4 addresses instead.
 		return bind(syscall.AF_INET, &syscall.SockaddrInet4{Port: int(ap.Port())}, o)
 	}
 	return fd, err
@@ -83,7 +83,7 @@ func bind(family int, sa syscall.Sockaddr, o ListenOptions) (fd int, err error) 
 			err = os.NewSyscallError("setsockopt", e)
 		}
 	}
-	// What accepted sockets inherit is set once, here.
+	// Accepted sockets inherit these options, so they are set only once, here.
 	if o.ReceiveBuffer > 0 {
 		set(syscall.SOL_SOCKET, syscall.SO_RCVBUF, o.ReceiveBuffer)
 	}
@@ -91,11 +91,11 @@ func bind(family int, sa syscall.Sockaddr, o ListenOptions) (fd int, err error) 
 		set(syscall.SOL_SOCKET, syscall.SO_SNDBUF, o.SendBuffer)
 	}
 	if family != syscall.AF_UNIX {
-		set(syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1) // restart while old connections are in TIME_WAIT
+		set(syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1) // allows a restart while old connections are in TIME_WAIT
 		if !o.Delay {
 			set(syscall.IPPROTO_TCP, syscall.TCP_NODELAY, 1)
 		}
-		// For sock.KeepAlive, which only has to switch them on.
+		// Set the keep-alive timings here, so that sock.KeepAlive only has to enable the probes.
 		k := o.KeepAlive.config()
 		set(syscall.IPPROTO_TCP, syscall.TCP_KEEPIDLE, int(k.Idle/time.Second))
 		set(syscall.IPPROTO_TCP, syscall.TCP_KEEPINTVL, int(k.Interval/time.Second))
@@ -131,7 +131,7 @@ func fromSockaddr(sa syscall.Sockaddr) netip.AddrPort {
 	return netip.AddrPort{}
 }
 
-// start begins to accept.
+// start registers the listening socket with its loop.
 func (a *acceptor) start() error {
 	errc := make(chan error, 1)
 	ok := a.loop.do(func() {
@@ -150,11 +150,11 @@ func (a *acceptor) start() error {
 	return <-errc
 }
 
-// stop closes the listening socket and returns when that is done.
+// stop closes the listening socket and waits until it is closed.
 func (a *acceptor) stop() {
 	if !a.loop.do(a.close) {
-		// The loop is ending and closes what it accepts from; an acceptor
-		// that never started is not among those.
+		// The loop is stopping and closes its registered acceptors itself. An acceptor that was never started is not
+		// registered.
 		return
 	}
 	<-a.done
@@ -169,9 +169,9 @@ func (a *acceptor) close() {
 	}
 	delete(a.loop.accepts, int32(a.fd))
 	if a.file != "" {
-		_ = os.Remove(a.file) // gone already, or nobody's business
+		_ = os.Remove(a.file) // best effort: the file may be gone already
 	}
-	_ = syscall.Close(a.fd) // a listening socket holds nothing that could be lost
+	_ = syscall.Close(a.fd) // a listening socket has no data to lose
 	if a.spare >= 0 {
 		_ = syscall.Close(a.spare)
 	}
@@ -189,44 +189,44 @@ func (l *loop) forget(a *acceptor) {
 	l.paused = keep
 }
 
-// accept takes what has queued up.
+// accept accepts up to acceptsAtOnce pending connections.
 func (a *acceptor) accept() {
 	for range acceptsAtOnce {
-		if a.ln.pace != nil && !a.turn {
-			if a.ln.pace() > 0 { // the next look is soon enough
+		if a.ln.pace != nil && !a.permitted {
+			if a.ln.pace() > 0 { // the next sweep of the loop tries again
 				a.pause()
 				return
 			}
-			a.turn = true
+			a.permitted = true
 		}
 		fd, peer, errno := a.take(a.fd)
 		switch {
 		case errno == 0:
-			a.fails, a.turn = 0, false
+			a.fails, a.permitted = 0, false
 			a.admit(fd, peer)
 		case errno == syscall.EAGAIN:
 			a.fails = 0
 			return
 		case (errno == syscall.EMFILE || errno == syscall.ENFILE) && a.shed():
-		case !a.ln.broken(errno, &a.fails):
+		case !a.ln.handleAcceptError(errno, &a.fails):
 			a.pause()
 			return
 		}
 	}
 }
 
-// shed refuses one connection although no descriptor is left, by giving up the
-// spare one for it: it would stay in the queue otherwise, the loop would
-// be told of it again and again, and the peer would wait for nothing.
+// shed rejects one connection when the process has no descriptor left, by releasing the spare descriptor for a
+// moment. Otherwise the connection would stay in the queue, the loop would spin on it, and the peer would wait in
+// vain.
 func (a *acceptor) shed() bool {
 	if a.spare < 0 {
 		return false
 	}
-	_ = syscall.Close(a.spare) // only there to be closed
+	_ = syscall.Close(a.spare)
 	fd, peer, errno := a.take(a.fd)
 	if errno == 0 {
 		a.ln.refused(peer, ErrDescriptors)
-		_ = syscall.Close(fd) // refused
+		_ = syscall.Close(fd)
 	}
 	a.openSpare()
 	return errno == 0
@@ -235,7 +235,7 @@ func (a *acceptor) shed() bool {
 func (a *acceptor) openSpare() {
 	fd, err := syscall.Open("/dev/null", syscall.O_RDONLY|syscall.O_CLOEXEC, 0)
 	if err != nil {
-		fd = -1 // tried again when it is needed
+		fd = -1 // resume tries again
 	}
 	a.spare = fd
 }
@@ -255,7 +255,7 @@ func (a *acceptor) resume() {
 	}
 }
 
-// admit puts an accepted socket on a loop, or refuses it.
+// admit assigns an accepted socket to a loop, or rejects it.
 func (a *acceptor) admit(fd int, peer netip.AddrPort) {
 	if int64(fd) >= a.loop.ls.maxFD.Load() {
 		a.ln.refused(peer, ErrDescriptors)
@@ -276,7 +276,7 @@ func (a *acceptor) admit(fd int, peer netip.AddrPort) {
 	}
 	s := a.loop.ls.newSock(fd)
 	if o.KeepAlive.Off {
-		s.flags = unprobed
+		s.flags = noKeepAlive
 	}
 	info := engine.ConnInfo{Peer: peer, Local: local, Paced: a.ln.pace != nil}
 	if a.ln.tls != nil || o.ProxyProtocol || o.Upgrader != nil {
@@ -301,10 +301,10 @@ func (a *acceptor) admit(fd int, peer netip.AddrPort) {
 	}
 }
 
-// newSock makes a socket of the least busy loop; begin starts it.
+// newSock creates a socket on the loop that has the fewest. Call begin to register it.
 func (ls *loops) newSock(fd int) *sock {
 	gen := ls.gens.Add(1)
-	for gen == 0 { // 0 marks descriptors that are no sockets
+	for gen == 0 { // generation 0 marks listening sockets and the wake descriptor
 		gen = ls.gens.Add(1)
 	}
 	return &sock{loop: ls.least(), fd: int32(fd), gen: gen}

@@ -17,12 +17,12 @@ import (
 // listenNet binds an address for acceptNet.
 func listenNet(network, address string) (net.Listener, error) {
 	var lc net.ListenConfig
-	lc.KeepAlive = -1 // MQTT has its own; stream.KeepAlive is for those who do without
+	lc.KeepAlive = -1 // MQTT has its own keep-alive; stream.KeepAlive serves clients that disable it
 	return lc.Listen(context.Background(), network, address)
 }
 
-// tune sets what bind sets for event loops. Errors mean that the connection has
-// ended already, which its handshake finds out.
+// tune sets the socket options that bind sets for event loops. It ignores errors: they mean that the connection has
+// already ended, which the handshake detects.
 func (o *ListenOptions) tune(nc net.Conn) {
 	tc, ok := nc.(*net.TCPConn)
 	if !ok {
@@ -39,13 +39,12 @@ func (o *ListenOptions) tune(nc net.Conn) {
 	}
 }
 
-// acceptNet accepts connections and does their handshakes, each on a goroutine
-// that lives until the handshakes are done. It returns when the listener is
-// closed.
+// acceptNet accepts connections until the listener is closed. Each connection does its handshakes on a short-lived
+// goroutine.
 func (l *Listener) acceptNet() {
-	fails, turn := 0, false
+	fails, permitted := 0, false
 	for pause := time.Duration(0); ; {
-		if turn = turn || l.turn(); !turn {
+		if permitted = permitted || l.awaitPermit(); !permitted {
 			return
 		}
 		nc, err := l.net.Accept()
@@ -53,14 +52,14 @@ func (l *Listener) acceptNet() {
 			if errors.Is(err, net.ErrClosed) {
 				return
 			}
-			if l.broken(err, &fails) {
+			if l.handleAcceptError(err, &fails) {
 				continue
 			}
 			pause = min(max(2*pause, 5*time.Millisecond), time.Second)
 			time.Sleep(pause)
 			continue
 		}
-		pause, fails, turn = 0, 0, false
+		pause, fails, permitted = 0, 0, false
 		peer := addrPort(nc.RemoteAddr())
 		err = nil
 		if !l.options().Access.Allows(peer.Addr()) {
@@ -69,23 +68,22 @@ func (l *Listener) acceptNet() {
 			err = ErrDescriptors
 		}
 		if err == nil {
-			// Here, and not on the goroutine: the oldest is the one that was
-			// accepted first.
-			el, ok := l.d.beginShake(func() { _ = nc.Close() }) // its handshake fails and reports that
+			// Register the handshake before starting its goroutine, so that the list is in the order of acceptance.
+			el, ok := l.d.beginHandshake(func() { _ = nc.Close() }) // the handshake then fails and reports the error
 			if !ok || !l.d.start(func() { l.prepare(nc, el) }) {
 				err = ErrClosed
 			}
 		}
 		if err != nil {
 			l.refused(peer, err)
-			_ = nc.Close() // refused
+			_ = nc.Close()
 		}
 	}
 }
 
-// turn waits until the next connection may come; false when the listener was closed
-// meanwhile.
-func (l *Listener) turn() bool {
+// awaitPermit waits until the connection rate limit permits another connection. It returns false if the listener is
+// closed first.
+func (l *Listener) awaitPermit() bool {
 	for l.pace != nil {
 		wait := l.pace()
 		if wait == 0 {
@@ -102,51 +100,51 @@ func (l *Listener) turn() bool {
 	return true
 }
 
-// prepare does the handshakes of a connection and hands it to its driver.
+// prepare does the handshakes of a connection and then starts its stream.
 func (l *Listener) prepare(nc net.Conn, el *list.Element) {
 	o := l.options()
 	o.tune(nc)
 	info := engine.ConnInfo{Peer: addrPort(nc.RemoteAddr()), Local: addrPort(nc.LocalAddr()), Paced: l.pace != nil}
 	c, err := l.handshake(nc, o, &info)
-	l.d.endShake(el)
+	l.d.endHandshake(el)
 	if err != nil {
 		l.refused(info.Peer, err)
-		_ = nc.Close() // refused
+		_ = nc.Close()
 		return
 	}
-	_ = nc.SetDeadline(time.Time{}) // fails on a closed connection only, which the first read finds
+	_ = nc.SetDeadline(time.Time{}) // fails only on a closed connection, which the first read detects
 	info.WebSocket = c.codec != nil
 	if err := l.d.stream(l, c, info, o.KeepAlive); err != nil {
 		c.close()
 	}
 }
 
-// A carrier is a connection after its handshakes.
-type carrier struct {
+// A preparedConn is a connection that has completed its handshakes.
+type preparedConn struct {
 	wire  *wire     // the socket
-	tls   *tls.Conn // above wire; nil for plain
-	codec Codec     // above tls; nil for MQTT without frames
-	rest  []byte    // read behind the handshake of the codec
+	tls   *tls.Conn // on top of wire; nil without TLS
+	codec Codec     // on top of tls; nil for unframed MQTT
+	rest  []byte    // input that followed the upgrade request
 }
 
-// conn is what MQTT, or its codec, is read from and written to.
-func (c *carrier) conn() net.Conn {
+// conn returns the connection on which MQTT, or its codec, runs.
+func (c *preparedConn) conn() net.Conn {
 	if c.tls != nil {
 		return c.tls
 	}
 	return c.wire
 }
 
-func (c *carrier) close() { _ = c.conn().Close() } // the engine has refused it; there is nobody to tell
+func (c *preparedConn) close() { _ = c.conn().Close() } // the engine rejected it, so the error has no recipient
 
-// handshake reads the PROXY header, then does TLS, then the upgrade.
-func (l *Listener) handshake(nc net.Conn, o *ListenOptions, info *engine.ConnInfo) (_ *carrier, err error) {
+// handshake reads the PROXY header, does the TLS handshake and answers the upgrade request, in that order.
+func (l *Listener) handshake(nc net.Conn, o *ListenOptions, info *engine.ConnInfo) (_ *preparedConn, err error) {
 	if err := nc.SetDeadline(time.Now().Add(o.handshakeTimeout())); err != nil {
-		return nil, fmt.Errorf("%w: %w", errHandshake, err) // closed already, to make room
+		return nil, fmt.Errorf("%w: %w", errHandshake, err) // already closed to make room for a newer handshake
 	}
-	c := &carrier{wire: &wire{Conn: nc}}
+	c := &preparedConn{wire: &wire{Conn: nc}}
 	defer func() {
-		if err != nil && !c.wire.heard {
+		if err != nil && !c.wire.sawInput {
 			err = fmt.Errorf("%w: %w", errSilent, err)
 		}
 	}()
@@ -163,7 +161,7 @@ func (l *Listener) handshake(nc net.Conn, o *ListenOptions, info *engine.ConnInf
 		if err := c.wire.computing(l.d.compute, c.tls.Handshake); err != nil {
 			return nil, fmt.Errorf("%w: %w", errHandshake, err)
 		}
-		noteCert(info, c.tls.ConnectionState())
+		recordPeerCert(info, c.tls.ConnectionState())
 	}
 	if o.Upgrader != nil {
 		c.rest, err = collect(c.conn(), func(got []byte) (used int, err error) {
@@ -182,16 +180,16 @@ func (l *Listener) handshake(nc net.Conn, o *ListenOptions, info *engine.ConnInf
 	return c, nil
 }
 
-// readProxy reads a PROXY header and keeps what was read behind it.
+// readProxy reads a PROXY header and buffers any input that follows it.
 func (w *wire) readProxy(timeout time.Duration, info *engine.ConnInfo) (err error) {
 	if err := w.Conn.SetReadDeadline(time.Now().Add(timeout)); err != nil {
 		return fmt.Errorf("set deadline: %w", err)
 	}
 	w.in, err = collect(w.Conn, func(got []byte) (int, error) {
 		h, used, err := parseProxy(got)
-		w.heard = len(got) > used
+		w.sawInput = len(got) > used
 		if used > 0 {
-			h.tell(info)
+			h.applyTo(info)
 		}
 		return used, err
 	})
@@ -201,8 +199,8 @@ func (w *wire) readProxy(timeout time.Duration, info *engine.ConnInfo) (err erro
 	return err
 }
 
-// collect reads until parse has used something of all that was read so far, and
-// returns what lies behind that.
+// collect reads from r and passes all input so far to parse, until parse consumes some of it or fails. It returns the
+// unconsumed input.
 func collect(r io.Reader, parse func(got []byte) (used int, err error)) (rest []byte, err error) {
 	var got []byte
 	buf := make([]byte, 1024)

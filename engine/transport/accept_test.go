@@ -6,7 +6,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/lacewing-mqtt/lacewing/engine/internal/sieve"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
 // TestAcceptErrors: what concerns one connection does not keep the others waiting, unless
@@ -17,19 +17,19 @@ func TestAcceptErrors(t *testing.T) {
 		goes  int   // how often it goes on at once
 		other int64 // refusals counted until then
 	}{
-		{syscall.EPERM, failsMost - 1, failsMost}, // a firewall
-		{syscall.EPROTO, failsMost - 1, failsMost},
-		{syscall.ENETDOWN, failsMost - 1, failsMost},
-		{syscall.EHOSTUNREACH, failsMost - 1, failsMost},
+		{syscall.EPERM, maxAcceptFailures - 1, maxAcceptFailures}, // a firewall
+		{syscall.EPROTO, maxAcceptFailures - 1, maxAcceptFailures},
+		{syscall.ENETDOWN, maxAcceptFailures - 1, maxAcceptFailures},
+		{syscall.EHOSTUNREACH, maxAcceptFailures - 1, maxAcceptFailures},
 		{syscall.EMFILE, 0, 1},
 		{syscall.ENFILE, 0, 1},
 		{syscall.ENOBUFS, 0, 1},
 		{syscall.ENOMEM, 0, 1},
 	} {
-		l := &Listener{d: &Driver{log: slog.New(slog.DiscardHandler)}, sieves: map[error]*sieve.Sieve{errOther: {}}}
+		l := &Listener{d: &Driver{log: slog.New(slog.DiscardHandler)}, logLimits: map[error]*loglimit.Limiter{errOther: {}}}
 		l.set.Store(&ListenOptions{})
 		fails, goes := 0, 0
-		for l.broken(os.NewSyscallError("accept", c.errno), &fails) {
+		for l.handleAcceptError(os.NewSyscallError("accept", c.errno), &fails) {
 			goes++
 		}
 		if goes != c.goes || l.Refused().Other != c.other || fails != 0 {

@@ -6,22 +6,21 @@ import (
 	"strings"
 )
 
-// Access says which addresses may connect to a listener: the first rule that
-// contains the address decides, and an address that no rule contains is
-// refused. No rules at all let everybody in.
+// Access lists the addresses that may connect to a listener. The first rule that contains an address decides, and an
+// address that matches no rule is rejected. An empty list allows every address.
 type Access []AccessRule
 
-// An AccessRule lets the addresses of a prefix in, or keeps them out.
+// An AccessRule allows or denies the addresses in a prefix.
 type AccessRule struct {
 	Allow  bool
-	Prefix netip.Prefix // the zero value stands for all addresses
+	Prefix netip.Prefix // the zero value matches all addresses
 }
 
-// ParseAccessRule reads "allow all", "deny 192.168.0.0/24" or "allow ::1".
+// ParseAccessRule parses a rule such as "allow all", "deny 192.168.0.0/24" or "allow ::1".
 func ParseAccessRule(s string) (AccessRule, error) {
 	f := strings.Fields(s)
 	if len(f) != 2 || f[0] != "allow" && f[0] != "deny" {
-		return AccessRule{}, fmt.Errorf("access rule %q: want allow or deny, then all, an address or a prefix", s)
+		return AccessRule{}, fmt.Errorf("access rule %q: expected allow or deny, followed by all, an IP address or a CIDR range", s)
 	}
 	r := AccessRule{Allow: f[0] == "allow"}
 	if f[1] == "all" {
@@ -34,13 +33,13 @@ func ParseAccessRule(s string) (AccessRule, error) {
 	}
 	p, err := netip.ParsePrefix(f[1])
 	if err != nil {
-		return AccessRule{}, fmt.Errorf("access rule %q: %q is neither all nor an address nor a prefix", s, f[1])
+		return AccessRule{}, fmt.Errorf("access rule %q: %q is not all, an IP address or a CIDR range", s, f[1])
 	}
 	r.Prefix = p.Masked()
 	return r, nil
 }
 
-// String is the form that ParseAccessRule reads.
+// String returns the rule in the form that ParseAccessRule accepts.
 func (r AccessRule) String() string {
 	verb := "deny "
 	if r.Allow {
@@ -52,8 +51,8 @@ func (r AccessRule) String() string {
 	return verb + r.Prefix.String()
 }
 
-// Allows reports whether addr may connect. A peer without an IP address (a unix
-// socket) is local to the machine and always may.
+// Allows reports whether addr may connect. A peer without an IP address uses a Unix socket, so it is local and always
+// allowed.
 func (a Access) Allows(addr netip.Addr) bool {
 	if len(a) == 0 || !addr.IsValid() {
 		return true

@@ -10,26 +10,24 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 )
 
-// An Upgrader makes connections speak another protocol before MQTT begins, as
-// WebSocket does with an HTTP request.
+// An Upgrader handles a handshake that precedes MQTT, such as the HTTP request of WebSocket.
 type Upgrader interface {
-	// Upgrade looks at all that the peer has sent so far. It does no I/O. used is
-	// the length of the handshake, 0 as long as p holds only a part of it, and c
-	// the codec for what follows. answer is sent in any case: with an error,
-	// which ends the connection, it tells the peer what is wrong.
+	// Upgrade parses p, which is all input from the peer so far. It does no I/O. used is the length of the handshake,
+	// or 0 while p is incomplete. c is the codec for the rest of the connection. answer is always sent to the peer;
+	// with an error, it explains why the connection is being closed.
 	Upgrade(p []byte) (c Codec, used int, answer []byte, err error)
 }
 
-// A PeerUpgrader is an Upgrader whose handshake may tell who the peer really is, as a
-// request does that an HTTP proxy has passed on.
+// A PeerUpgrader is an Upgrader whose handshake can carry the client's real address, as a request forwarded by an
+// HTTP proxy does.
 type PeerUpgrader interface {
 	Upgrader
-	// UpgradeConn is Upgrade for a connection of which info is known so far. It
-	// changes info.Peer where it believes what the handshake says of it.
+	// UpgradeConn is like Upgrade, and also receives what is known about the connection. It overwrites info.Peer if
+	// it trusts the address in the handshake.
 	UpgradeConn(info *engine.ConnInfo, p []byte) (c Codec, used int, answer []byte, err error)
 }
 
-// upgrade is what both drivers ask of an Upgrader.
+// upgrade calls UpgradeConn if u implements it, and Upgrade otherwise.
 func upgrade(u Upgrader, info *engine.ConnInfo, p []byte) (c Codec, used int, answer []byte, err error) {
 	if u, ok := u.(PeerUpgrader); ok {
 		return u.UpgradeConn(info, p)
@@ -37,35 +35,29 @@ func upgrade(u Upgrader, info *engine.ConnInfo, p []byte) (c Codec, used int, an
 	return u.Upgrade(p)
 }
 
-// Coded is an engine.Transport of this package. Codec is what its Upgrader has
-// made, nil without one; it is asked while the connection is accepted.
+// Coded is implemented by every engine.Transport of this package. Codec returns the codec that the Upgrader created,
+// or nil without an Upgrader. Call it while the connection is being accepted.
 type Coded interface{ Codec() Codec }
 
-// A Codec packs MQTT bytes into the frames of another protocol. It does no
-// I/O and keeps no more state than a frame needs. Decode is called by one
-// goroutine at a time, and so are Encode and Bye, but the former and the latter
-// may run at the same time.
+// A Codec wraps MQTT bytes in the frames of another protocol. It does no I/O and keeps only the state of the current
+// frame. Calls of Decode are serialized, and so are calls of Encode and Bye, but Decode may run concurrently with the
+// other two.
 type Codec interface {
-	// Decode looks at the next bytes of the peer and returns the MQTT bytes
-	// among them up to some boundary: payload may lie in p, which may be
-	// changed in place, and may be empty. used is how much of p that was, at
-	// least 1. What is to be answered at once (a pong) is appended to answer.
-	// An error ends the connection after the answer was sent; io.EOF is an
-	// orderly end.
+	// Decode consumes the first used bytes of p, at least one, and returns the MQTT bytes among them. payload may be
+	// empty and may alias p, which Decode may modify in place. An immediate reply, such as a pong, is appended to
+	// answer. An error closes the connection after the reply has been sent; io.EOF means a clean close.
 	Decode(p, answer []byte) (payload []byte, used int, answered []byte, err error)
-	// Encode appends what goes before n MQTT bytes of output; nothing goes
-	// behind them.
+	// Encode appends the frame header for n bytes of MQTT output. Frames have no trailer.
 	Encode(dst []byte, n int) []byte
-	// Bye appends what says that the connection ends.
+	// Bye appends the frame that announces the end of the connection.
 	Bye(dst []byte) []byte
 }
 
-// frameMost is the number of MQTT bytes put into one frame, and so what a
-// connection buffers at most when the kernel does not take it.
-const frameMost = 64 << 10
+// maxFrame is the largest number of MQTT bytes in one frame. It is also the most that a connection buffers when the
+// socket is full.
+const maxFrame = 64 << 10
 
-// take splits the first max bytes off bufs, without copying: head is valid as
-// long as scratch and bufs are.
+// take splits the first max bytes off bufs without copying them. head aliases scratch and bufs.
 func take(scratch, bufs [][]byte, max int) (head, rest [][]byte, n int) {
 	head = scratch[:0]
 	for len(bufs) > 0 && n < max {
@@ -82,25 +74,25 @@ func take(scratch, bufs [][]byte, max int) (head, rest [][]byte, n int) {
 	return head, bufs, n
 }
 
-// A wire is the net.Conn below a TLS connection. While handshakes go on it
-// reads and writes the socket; when an event loop has taken over, input is what
-// the loop has read, and output is collected for it.
+// A wire is the net.Conn underneath a TLS connection. With the goroutine driver it reads and writes the socket. On an
+// event loop it works in memory: Read returns what the loop has read, and Write collects output for the loop to send.
+// Only the reading goroutine uses the fields above mu.
 type wire struct {
-	net.Conn               // nil once an event loop has taken over
-	in       []byte        // of the reader: read before Conn is
-	borrowed bool          // of the reader: in is the loop's buffer
-	heard    bool          // of the reader: Conn has given input other than a complete PROXY header
-	tokens   chan struct{} // of the reader: one of these is held, but not while waiting for input
-	starve   func() bool   // of the reader, in a handshake on a loop: waits for input; false: none will come
+	net.Conn                // nil on an event loop
+	in        []byte        // buffered input, returned before Conn is read
+	borrowed  bool          // in aliases the loop's read buffer
+	sawInput  bool          // Conn has delivered input other than a complete PROXY header
+	tokens    chan struct{} // the semaphore of computing; released while Read waits for input
+	waitInput func() bool   // during a handshake on a loop, waits for input; false means that none will come
 
 	mu  sync.Mutex
-	out []byte // under mu: collected without Conn
+	out []byte // under mu: output collected while Conn is nil
 }
 
 var wireBuffers = sync.Pool{New: func() any { b := make([]byte, 0, 4<<10); return &b }}
 
-// give lends p to the readers of the wire until keep is called.
-func (w *wire) give(p []byte) {
+// lend makes p available to Read without copying it. Call keep before reusing p.
+func (w *wire) lend(p []byte) {
 	switch {
 	case len(p) == 0:
 	case len(w.in) > 0:
@@ -110,7 +102,7 @@ func (w *wire) give(p []byte) {
 	}
 }
 
-// keep copies what was lent and not read.
+// keep copies the lent input that has not been read.
 func (w *wire) keep() {
 	if w.borrowed {
 		w.in, w.borrowed = bytes.Clone(w.in), false
@@ -120,15 +112,14 @@ func (w *wire) keep() {
 	}
 }
 
-// pending reports whether there is output.
+// pending reports whether output has been collected.
 func (w *wire) pending() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return len(w.out) > 0
 }
 
-// take returns the output collected and forgets it. recycle may be called with
-// it when it is not needed any more.
+// take removes and returns the collected output. The caller may pass it to recycle afterwards.
 func (w *wire) take() []byte {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -138,14 +129,14 @@ func (w *wire) take() []byte {
 }
 
 func (w *wire) recycle(out []byte) {
-	if cap(out) > 0 && cap(out) <= 2*frameMost {
+	if cap(out) > 0 && cap(out) <= 2*maxFrame {
 		out = out[:0]
 		wireBuffers.Put(&out)
 	}
 }
 
-// errAgain is what a wire answers when it has nothing to read. TLS keeps its
-// state over an error that is temporary.
+// errAgain is returned by a wire that has no input. It is a temporary error, so crypto/tls keeps its state and can
+// resume later.
 var errAgain error = againError{}
 
 type againError struct{}
@@ -155,8 +146,8 @@ func (againError) Timeout() bool   { return true }
 func (againError) Temporary() bool { return true }
 
 func (w *wire) Read(p []byte) (int, error) {
-	for len(w.in) == 0 && w.starve != nil {
-		if !w.starve() {
+	for len(w.in) == 0 && w.waitInput != nil {
+		if !w.waitInput() {
 			return 0, ErrClosed
 		}
 	}
@@ -175,12 +166,12 @@ func (w *wire) Read(p []byte) (int, error) {
 		defer func() { w.tokens <- struct{}{} }()
 	}
 	n, err := w.Conn.Read(p)
-	w.heard = w.heard || n > 0
+	w.sawInput = w.sawInput || n > 0
 	return n, err
 }
 
-// computing calls f, which reads from the wire and computes in between, and
-// bounds by tokens how many such functions compute at a time.
+// computing calls f while holding a slot of the semaphore tokens. The slot is released whenever f waits for input
+// from the wire, so only CPU work counts against the limit.
 func (w *wire) computing(tokens chan struct{}, f func() error) error {
 	tokens <- struct{}{}
 	w.tokens = tokens
@@ -210,7 +201,7 @@ func (w *wire) SetWriteDeadline(t time.Time) error {
 	return w.Conn.SetWriteDeadline(t)
 }
 
-// CloseWrite ends the output, if the socket can do that alone.
+// CloseWrite shuts down the sending side, if the socket supports that.
 func (w *wire) CloseWrite() error {
 	if c, ok := w.Conn.(interface{ CloseWrite() error }); ok {
 		return c.CloseWrite()

@@ -1,13 +1,12 @@
-// Package transport carries MQTT connections between the network and the
-// engine, which does no I/O itself. On Linux all that is accepted runs on event
-// loops (epoll): a loop reads all its ready sockets into one shared buffer, feeds
-// the engine, and lets it write every connection it touched once at the end of the
-// round; an idle connection holds no buffer and no goroutine. Elsewhere, and for a
-// net.Conn that somebody else has made, there is a goroutine for each.
+// Package transport moves bytes between the network and the engine, which does no I/O itself.
 //
-// A Driver owns the loops and all connections; a Listener is one bound address
-// with its access rules, PROXY protocol and TLS. DESIGN.md of package engine
-// has the figures that this shape was chosen by.
+// A [Driver] owns all connections. A [Listener] is one bound address, with its access rules and its PROXY protocol
+// and TLS settings.
+//
+// On Linux, accepted connections run on epoll event loops. In each round, a loop reads its ready sockets into one
+// shared buffer, feeds the input to the engine, and then writes each connection's output once. An idle connection
+// therefore needs no buffer and no goroutine. On other systems, and for a net.Conn passed to [Driver.Carry], each
+// connection has its own goroutine. DESIGN.md explains these choices.
 package transport
 
 import (
@@ -24,84 +23,77 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 )
 
-// ErrClosed is returned by what is asked of a closed Driver, Listener or
-// connection.
+// ErrClosed is returned by operations on a closed Driver, Listener or connection.
 var ErrClosed = errors.New("transport: closed")
 
-// ErrDescriptors means that a connection was refused because the descriptors
-// that are left are reserved for other parts of the program.
+// ErrDescriptors means that a connection was rejected because the remaining file descriptors are reserved for other
+// parts of the program.
 var ErrDescriptors = errors.New("transport: descriptor limit reached")
 
-// Options of a Driver. The zero value works.
+// Options configures a Driver. The zero value is valid.
 type Options struct {
-	// Logger receives refusals and failures, at most one line of a kind in ten
-	// seconds. Nil discards them.
+	// Logger receives rejections and failures, at most one line of each kind every ten seconds. Nil discards them.
 	Logger *slog.Logger
-	// Loops is the number of event loops; 0 means one less than the processors
-	// that Go may use, and one at least.
+	// Loops is the number of event loops. 0 means GOMAXPROCS minus one, and at least one.
 	Loops int
-	// Goroutines carries every connection by goroutines, as on systems without
-	// epoll.
+	// Goroutines serves every connection with its own goroutine, as on systems without epoll.
 	Goroutines bool
-	// ReadBuffer is the size of a loop's shared read buffer in bytes, the most
-	// that is read from one connection in one round; 0 means 256 KiB.
+	// ReadBuffer is the size in bytes of each loop's shared read buffer, and so the most that is read from one
+	// connection per round. 0 means 256 KiB.
 	ReadBuffer int
-	// ReserveFiles is the number of file descriptors, below the limit of the
-	// process, that connections leave free for everything else (API, stored
-	// metadata, logs). 0 means 256, or a quarter of the limit if that is less.
+	// ReserveFiles is the number of file descriptors that connections leave free for the API, storage and logs. 0
+	// means 256, or a quarter of the process limit if that is less.
 	ReserveFiles int
-	// MaxHandshakes bounds TLS handshakes and WebSocket upgrades going on at a
-	// time. One more closes the oldest, so that peers that do not get on with
-	// theirs cannot keep others out. 0 means 1024.
+	// MaxHandshakes limits concurrent TLS handshakes and WebSocket upgrades. At the limit, a new handshake closes the
+	// oldest, so that stalled peers cannot lock others out. 0 means 1024.
 	MaxHandshakes int
 }
 
 const (
-	defaultReadBuffer = 256 << 10 // a window of 32 messages of 4 KB, and its headers: DESIGN.md
+	defaultReadBuffer = 256 << 10 // holds an inflight window of 32 messages of 4 KB with their headers
 	defaultReserve    = 256
 	defaultHandshakes = 1024
 )
 
-// A Driver carries the connections of one engine. Its methods may be called
-// from any goroutine.
+// A Driver serves the connections of one engine. It is safe for concurrent use.
 type Driver struct {
 	eng   batches
 	log   *slog.Logger
 	opts  Options
-	loops *loops // nil where there are none
+	loops *loops // nil when goroutines serve all connections
 	files files
 
-	mu        sync.Mutex
-	closed    bool                   // under mu
-	listeners map[*Listener]struct{} // under mu
-	streams   map[*stream]struct{}   // under mu
-	shaking   *list.List             // under mu: functions that close the connections in handshakes, the oldest first
-	compute   chan struct{}          // a token for each handshake that may compute
+	mu         sync.Mutex
+	closed     bool                   // under mu
+	listeners  map[*Listener]struct{} // under mu
+	streams    map[*stream]struct{}   // under mu
+	handshakes *list.List             // under mu: a close function for each handshake in progress, oldest first
+	compute    chan struct{}          // semaphore that limits the CPU used by TLS handshakes
 
-	wg      sync.WaitGroup // goroutines of listeners and streams
-	batchOf sync.Pool      // *engine.Batch for goroutines that come and go
+	wg      sync.WaitGroup // tracks the goroutines of listeners and streams
+	batchOf sync.Pool      // *engine.Batch values for short-lived goroutines
 }
 
-// batches makes the scratch of a goroutine that feeds the engine.
+// batches creates the scratch state that a goroutine needs to feed the engine. *engine.Engine implements it.
 type batches interface{ NewBatch() *engine.Batch }
 
-// An Endpoint is the engine's side of a connection: *engine.Conn. Its methods
-// are called one at a time.
+// An Endpoint is the engine's side of a connection, normally an *engine.Conn. The driver never calls its methods
+// concurrently.
 type Endpoint interface {
 	Feed(b *engine.Batch, p []byte) engine.Next
 	Writable(b *engine.Batch)
 	Closed(b *engine.Batch, err error)
 }
 
-// An AcceptFunc lets a connection in or refuses it, as engine.Listener.Accept does.
+// An AcceptFunc accepts or rejects a connection, as engine.Listener.Accept does.
 type AcceptFunc func(engine.ConnInfo, engine.Transport) (Endpoint, error)
 
-// New starts a driver for e. The caller ends it with Close.
+// New starts a driver for e. The caller must call Close when done.
 func New(e *engine.Engine, o Options) (*Driver, error) { return newDriver(e, o) }
 
 func newDriver(e batches, o Options) (*Driver, error) {
 	if o.Loops < 0 || o.ReadBuffer < 0 || o.ReserveFiles < 0 || o.MaxHandshakes < 0 {
-		return nil, fmt.Errorf("transport options: negative number")
+		return nil, errors.New("transport options must not be negative")
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
@@ -113,31 +105,28 @@ func newDriver(e batches, o Options) (*Driver, error) {
 		o.MaxHandshakes = defaultHandshakes
 	}
 	d := &Driver{eng: e, log: o.Logger, opts: o,
-		listeners: map[*Listener]struct{}{}, streams: map[*stream]struct{}{}, shaking: list.New(),
-		// Half of the processors, so that a flood of handshakes leaves the rest
-		// to the traffic of those that are connected.
+		listeners: map[*Listener]struct{}{}, streams: map[*stream]struct{}{}, handshakes: list.New(),
+		// Handshakes may use half of the CPUs, so that a flood of them leaves the rest to connected clients.
 		compute: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))}
 	d.batchOf.New = func() any { return e.NewBatch() }
 	d.files.setReserve(o.ReserveFiles)
 	if !o.Goroutines {
 		var err error
 		if d.loops, err = startLoops(d); err != nil {
-			// A kernel that is only made to look like Linux may lack them.
+			// Kernels that only emulate Linux may lack epoll or eventfd.
 			d.loops = nil
-			d.log.Warn("no event loops, goroutines carry all connections", "err", err)
+			d.log.Warn("event loops unavailable: using one goroutine per connection", "err", err)
 		}
 	}
 	return d, nil
 }
 
-// MaxFiles is the limit of file descriptors that the process has, and the part
-// of it that connections may use.
+// MaxFiles returns the file descriptor limit of the process and the part of it that connections may use.
 func (d *Driver) MaxFiles() (limit, usable int) { return d.files.limits() }
 
-// Close closes all listeners and connections, tells the engine that each has
-// ended, and waits for the goroutines. The engine should have said farewell to
-// its clients before (Engine.Close). When ctx ends, Close returns its error
-// and leaves the rest to finish by itself. It may be called again.
+// Close closes all listeners and connections, reports each closed connection to the engine, and waits for the
+// driver's goroutines. Call Engine.Close first, so that clients are disconnected gracefully. If ctx ends first, Close
+// returns its error and the shutdown continues in the background. Close may be called more than once.
 func (d *Driver) Close(ctx context.Context) error {
 	d.mu.Lock()
 	d.closed = true
@@ -154,7 +143,7 @@ func (d *Driver) Close(ctx context.Context) error {
 	for s := range d.streams {
 		s.Close()
 	}
-	for el := d.shaking.Front(); el != nil; el = el.Next() {
+	for el := d.handshakes.Front(); el != nil; el = el.Next() {
 		el.Value.(func())()
 	}
 	d.mu.Unlock()
@@ -174,30 +163,29 @@ func (d *Driver) Close(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// beginShake notes that a connection, which closes when closer is called, is in
-// its handshake. The oldest has to go when there are too many. It reports false
-// after Close.
-func (d *Driver) beginShake(closer func()) (*list.Element, bool) {
+// beginHandshake registers a handshake in progress; closer closes its connection. At the limit, it closes the oldest
+// handshake. It returns false after Close.
+func (d *Driver) beginHandshake(closer func()) (*list.Element, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.closed {
 		return nil, false
 	}
-	if d.shaking.Len() >= d.opts.MaxHandshakes {
-		oldest := d.shaking.Front()
+	if d.handshakes.Len() >= d.opts.MaxHandshakes {
+		oldest := d.handshakes.Front()
 		oldest.Value.(func())()
-		d.shaking.Remove(oldest)
+		d.handshakes.Remove(oldest)
 	}
-	return d.shaking.PushBack(closer), true
+	return d.handshakes.PushBack(closer), true
 }
 
-func (d *Driver) endShake(el *list.Element) {
+func (d *Driver) endHandshake(el *list.Element) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.shaking.Remove(el) // does nothing if beginShake has removed it
+	d.handshakes.Remove(el) // a no-op if beginHandshake has evicted it
 }
 
-// start adds a goroutine to those that Close waits for; false after Close.
+// start runs f on a goroutine that Close waits for. It returns false after Close.
 func (d *Driver) start(f func()) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -208,7 +196,7 @@ func (d *Driver) start(f func()) bool {
 	return true
 }
 
-// withBatch calls f with a borrowed batch and flushes it.
+// withBatch calls f with a pooled batch and then flushes the batch.
 func (d *Driver) withBatch(f func(b *engine.Batch)) {
 	b := d.batchOf.Get().(*engine.Batch)
 	f(b)
@@ -216,7 +204,7 @@ func (d *Driver) withBatch(f func(b *engine.Batch)) {
 	d.batchOf.Put(b)
 }
 
-// files watches the limit of file descriptors.
+// files tracks how many file descriptors connections may use.
 type files struct {
 	reserve atomic.Int64
 }
@@ -233,10 +221,10 @@ func (f *files) limits() (limit, usable int) {
 	return limit, max(0, limit-int(f.reserve.Load()))
 }
 
-// SetReserveFiles changes Options.ReserveFiles for connections to come.
+// SetReserveFiles changes Options.ReserveFiles for future connections.
 func (d *Driver) SetReserveFiles(n int) error {
 	if n < 0 {
-		return fmt.Errorf("reserve of file descriptors: negative number")
+		return errors.New("the number of reserved file descriptors must not be negative")
 	}
 	d.files.setReserve(n)
 	if d.loops != nil {
@@ -245,7 +233,7 @@ func (d *Driver) SetReserveFiles(n int) error {
 	return nil
 }
 
-// isTimeout reports whether an operation ended by its deadline.
+// isTimeout reports whether err was caused by a deadline.
 func isTimeout(err error) bool {
 	var ne net.Error
 	return errors.As(err, &ne) && ne.Timeout()

@@ -11,26 +11,26 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 )
 
-// early is what a socket needs before the engine has let it in: a PROXY header, then
-// a TLS handshake, then the request of an Upgrader, as far as its listener wants them.
+// early is the state of a socket that the engine has not accepted yet. Depending on its listener, the socket goes
+// through a PROXY header, a TLS handshake and an upgrade request, in that order.
 type early struct {
-	ln      *Listener
-	o       *ListenOptions
-	info    engine.ConnInfo
-	got     []byte        // input that is not understood yet
-	heard   bool          // there was input other than a complete PROXY header
-	due     time.Time     // when TLS and the upgrade have to be done
-	shaking *list.Element // nil without either
-	tls     *handshake    // nil without TLS
+	ln       *Listener
+	o        *ListenOptions
+	info     engine.ConnInfo
+	got      []byte        // input that has not been parsed yet
+	sawInput bool          // the peer sent something other than a complete PROXY header
+	due      time.Time     // the deadline for TLS and the upgrade together
+	entry    *list.Element // the entry in Driver.handshakes; nil without TLS or an upgrade
+	tls      *handshake    // nil without TLS
 }
 
-// await starts a socket that has something to say before MQTT.
+// await starts a socket that needs a PROXY header or a handshake before MQTT.
 func (s *sock) await() {
 	e := s.early
 	s.begin()
 	if e.ln.tls != nil || e.o.Upgrader != nil {
-		// After Close, when there is none, the loop ends all its sockets.
-		e.shaking, _ = e.ln.d.beginShake(s.Close)
+		// This fails only after Close, and then the loop closes all its sockets anyway.
+		e.entry, _ = e.ln.d.beginHandshake(s.Close)
 	}
 	if e.o.ProxyProtocol {
 		s.expireAt(time.Now().Add(e.o.proxyTimeout()))
@@ -39,16 +39,16 @@ func (s *sock) await() {
 	}
 }
 
-// proceed goes on to what comes next: one more thing before MQTT, or that. It reports
-// false when the engine does not let the connection in, which has ended then.
+// proceed moves the socket to its next phase, the last of which is MQTT. It returns false if the engine rejects the
+// connection, which is then closed.
 func (s *sock) proceed() bool {
 	e := s.early
 	if e.due.IsZero() {
 		e.due = time.Now().Add(e.o.handshakeTimeout())
 	}
 	switch {
-	case e.ln.tls != nil && s.phase < encrypting:
-		s.phase = encrypting
+	case e.ln.tls != nil && s.phase < handshaking:
+		s.phase = handshaking
 		s.expireAt(e.due)
 		e.tls = newHandshake(e.ln.tls.config())
 		s.layer = &layer{tls: e.tls.tls, wire: e.tls.wire}
@@ -65,15 +65,15 @@ func (s *sock) proceed() bool {
 			s.end(nil)
 			return false
 		}
-		s.conn, s.phase = conn, carrying
+		s.conn, s.phase = conn, established
 	}
 	return true
 }
 
-// herald reads the PROXY header, and returns what lies behind it.
-func (s *sock) herald(p []byte) []byte {
+// readProxyHeader adds p to the PROXY header and, once the header is complete, returns the input that follows it.
+func (s *sock) readProxyHeader(p []byte) []byte {
 	e := s.early
-	e.got, e.heard = append(e.got, p...), true
+	e.got, e.sawInput = append(e.got, p...), true
 	h, used, err := parseProxy(e.got)
 	if err != nil {
 		s.end(err)
@@ -82,29 +82,29 @@ func (s *sock) herald(p []byte) []byte {
 	if used == 0 {
 		return nil
 	}
-	h.tell(&e.info)
+	h.applyTo(&e.info)
 	rest := e.got[used:]
-	e.got, e.heard = nil, false
+	e.got, e.sawInput = nil, false
 	if !s.proceed() {
 		return nil
 	}
 	return rest
 }
 
-// upgrade answers the request of an Upgrader. It returns what lies behind that, and
-// false while there is none, or when it was not a good one.
+// upgrade adds p to the upgrade request. Once the request is complete, upgrade answers it and returns the input that
+// follows. ok is false while the request is incomplete, and if it is rejected.
 func (s *sock) upgrade(p []byte) (rest []byte, ok bool) {
 	e := s.early
-	e.got, e.heard = append(e.got, p...), e.heard || len(p) > 0
+	e.got, e.sawInput = append(e.got, p...), e.sawInput || len(p) > 0
 	codec, used, answer, err := upgrade(e.o.Upgrader, &e.info, e.got)
 	if used == 0 && err == nil {
 		return nil, false
 	}
 	s.layer.codec = codec
-	s.say(answer)
+	s.sendControl(answer)
 	if err != nil {
 		s.endEarly(err)
-		s.farewell(nil)
+		s.closeGracefully(nil)
 		return nil, false
 	}
 	rest = e.got[used:]
@@ -112,70 +112,68 @@ func (s *sock) upgrade(p []byte) (rest []byte, ok bool) {
 	return rest, s.proceed()
 }
 
-// endEarly ends what comes before MQTT. err says why nothing comes of it.
+// endEarly releases the early state. A non-nil err is counted and logged as the reason for rejecting the connection.
 func (s *sock) endEarly(err error) {
 	e := s.early
 	s.early = nil
-	if e.shaking != nil {
-		e.ln.d.endShake(e.shaking)
+	if e.entry != nil {
+		e.ln.d.endHandshake(e.entry)
 	}
 	if e.tls != nil {
-		e.tls.leave()
+		e.tls.abandon()
 	}
 	if err == nil {
 		return
 	}
-	if s.phase >= encrypting {
+	if s.phase >= handshaking {
 		err = fmt.Errorf("%w: %w", errHandshake, err)
 	} else if err != ErrProxyHeader {
 		err = fmt.Errorf("%w: %w", ErrProxyHeader, err)
 	}
-	if !e.heard {
+	if !e.sawInput {
 		err = fmt.Errorf("%w: %w", errSilent, err)
 	}
 	e.ln.refused(e.info.Peer, err)
 }
 
-// A handshake is that of TLS, as a sequence of steps: each ends where more input is
-// needed. crypto/tls knows only calls that wait, so it runs on a coroutine. A step is
-// made on a goroutine, for it may compute for a millisecond and more, or on the loop
-// when it does not.
+// A handshake runs a TLS handshake in steps, each of which ends when more input is needed. crypto/tls has only
+// blocking calls, so the handshake runs on a coroutine. A step that does public-key operations can take a millisecond
+// or more and runs on a goroutine. Cheap steps run on the loop.
 type handshake struct {
 	tls  *tls.Conn
 	wire *wire
-	step func() (more struct{}, ok bool) // ok is false when the handshake has ended
-	stop func()                          // gives it up
-	err  error                           // why it failed; to be read when it has ended
-	// light says that what is encrypted is quickly dealt with: no certificate of the
-	// client, whose signatures are to be checked.
-	light bool
+	step func() (more struct{}, ok bool) // ok is false once the handshake has ended
+	stop func()                          // aborts the handshake
+	err  error                           // the result; valid once the handshake has ended
+	// noClientCert means that encrypted handshake records are cheap to process, because there are no client
+	// signatures to verify.
+	noClientCert bool
 
 	mu        sync.Mutex
-	computing bool // under mu: a goroutine makes a step
-	fed       bool // under mu: there was input meanwhile
-	left      bool // under mu: the socket has no use for it any more
+	computing bool // under mu: a goroutine is running a step
+	fed       bool // under mu: input arrived during that step
+	abandoned bool // under mu: the socket no longer needs the handshake
 }
 
-// shakeMost is how much input is kept for a handshake that computes before the socket
-// is read no further.
-const shakeMost = 32 << 10
+// maxHandshakeInput is how much input is buffered during a handshake step before the loop stops reading the socket.
+const maxHandshakeInput = 32 << 10
 
 func newHandshake(cfg *tls.Config) *handshake {
-	h := &handshake{wire: new(wire), light: cfg.ClientAuth == tls.NoClientCert}
+	h := &handshake{wire: new(wire), noClientCert: cfg.ClientAuth == tls.NoClientCert}
 	h.tls = tls.Server(h.wire, cfg)
 	h.step, h.stop = iter.Pull(func(yield func(struct{}) bool) {
-		h.wire.starve = func() bool { return yield(struct{}{}) }
+		h.wire.waitInput = func() bool { return yield(struct{}{}) }
 		h.err = h.tls.Handshake()
-		h.wire.starve = nil
+		h.wire.waitInput = nil
 	})
 	return h
 }
 
-// leave gives the handshake up if it has not ended. Who makes a step just now does that
-// behind it.
-func (h *handshake) leave() {
+// abandon aborts the handshake if it has not ended. If a goroutine is running a step, that goroutine aborts it
+// afterwards.
+func (h *handshake) abandon() {
 	h.mu.Lock()
-	h.left = true
+	h.abandoned = true
 	computing := h.computing
 	h.mu.Unlock()
 	if !computing {
@@ -183,13 +181,13 @@ func (h *handshake) leave() {
 	}
 }
 
-// shake gives input to the TLS handshake.
-func (s *sock) shake(p []byte) {
+// feedHandshake passes input to the TLS handshake and runs the next step once a record is complete.
+func (s *sock) feedHandshake(p []byte) {
 	e := s.early
 	h := e.tls
-	e.got, e.heard = append(e.got, p...), e.heard || len(p) > 0
-	if h.waits() {
-		if len(e.got) > shakeMost {
+	e.got, e.sawInput = append(e.got, p...), e.sawInput || len(p) > 0
+	if h.noteInput() {
+		if len(e.got) > maxHandshakeInput {
 			s.hold()
 		}
 		return
@@ -198,11 +196,11 @@ func (s *sock) shake(p []byte) {
 	if whole == 0 {
 		return
 	}
-	h.wire.give(e.got[:whole:whole])
+	h.wire.lend(e.got[:whole:whole])
 	e.got = e.got[whole:]
-	if h.light && encrypted {
+	if h.noClientCert && encrypted {
 		_, more := h.step()
-		s.shaken(h, more)
+		s.afterHandshakeStep(h, more)
 		return
 	}
 	h.mu.Lock()
@@ -214,45 +212,45 @@ func (s *sock) shake(p []byte) {
 	}
 }
 
-// waits notes that there is input, and reports whether a goroutine has to end its step
-// before.
-func (h *handshake) waits() bool {
+// noteInput records that input has arrived, and reports whether a goroutine is still running a step.
+func (h *handshake) noteInput() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.fed = h.computing
 	return h.computing
 }
 
-// compute makes a step on a goroutine of its own.
+// compute runs one handshake step. It is called on its own goroutine.
 func (s *sock) compute(h *handshake, d *Driver) {
 	d.compute <- struct{}{}
 	_, more := h.step()
 	<-d.compute
-	s.say(nil)
+	s.sendControl(nil)
 	h.mu.Lock()
-	left := h.left
-	if more && !h.fed && !left {
+	abandoned := h.abandoned
+	if more && !h.fed && !abandoned {
 		h.computing = false
 		h.mu.Unlock()
-		return // the loop goes on when there is input
+		return // the loop continues when more input arrives
 	}
 	h.mu.Unlock()
-	if left || !s.loop.do(func() { s.shaken(h, more) }) {
-		h.stop() // the socket has ended, or its loop
+	if abandoned || !s.loop.do(func() { s.afterHandshakeStep(h, more) }) {
+		h.stop() // the socket or its loop has been closed
 	}
 }
 
-// shaken goes on after a step of the TLS handshake.
-func (s *sock) shaken(h *handshake, more bool) {
+// afterHandshakeStep continues on the loop after a step of the TLS handshake. more is false if the handshake has
+// ended.
+func (s *sock) afterHandshakeStep(h *handshake, more bool) {
 	h.mu.Lock()
 	h.computing = false
-	left := h.left
+	abandoned := h.abandoned
 	h.mu.Unlock()
-	if left {
+	if abandoned {
 		h.stop()
 		return
 	}
-	s.say(nil)
+	s.sendControl(nil)
 	if s.isHeld() {
 		s.unhold()
 	}
@@ -260,14 +258,14 @@ func (s *sock) shaken(h *handshake, more bool) {
 	switch {
 	case more:
 		if len(e.got) > 0 {
-			s.shake(nil)
+			s.feedHandshake(nil)
 		}
 	case h.err != nil:
 		s.endEarly(h.err)
-		s.farewell(nil)
+		s.closeGracefully(nil)
 	default:
-		noteCert(&e.info, h.tls.ConnectionState())
-		h.wire.give(e.got)
+		recordPeerCert(&e.info, h.tls.ConnectionState())
+		h.wire.lend(e.got)
 		e.got = nil
 		if s.proceed() && s.feed(nil) != engine.ReadOn {
 			s.hold()
@@ -275,18 +273,18 @@ func (s *sock) shaken(h *handshake, more bool) {
 	}
 }
 
-// The types of TLS records: RFC 8446, 5.1.
+// The TLS record types (RFC 8446, section 5.1).
 const (
 	recordCipherChange = 20
-	recordHandshake    = 22 // in TLS 1.3 not encrypted: a ClientHello
-	recordData         = 23 // in TLS 1.3 all that is encrypted
+	recordHandshake    = 22 // in TLS 1.3, only the unencrypted ClientHello
+	recordData         = 23 // in TLS 1.3, every encrypted record
 )
 
-// records returns how many bytes of p are whole records, and whether all of them are
-// encrypted as in TLS 1.3, where keys have been agreed upon by then and nothing is left but
-// to check a hash, or a certificate. What is no TLS is whole: crypto/tls refuses it.
+// records returns the length of the complete TLS records at the start of p, and whether all of them are encrypted TLS
+// 1.3 records. By then the key exchange is done, and only a hash or a certificate remains to be checked. Input that
+// is not TLS counts as complete, so that crypto/tls rejects it.
 func records(p []byte) (whole int, encrypted bool) {
-	const header, most = 5, 16<<10 + 256
+	const header, maxBody = 5, 16<<10 + 256
 	encrypted = true
 	for rest := p; len(rest) > 0; rest = p[whole:] {
 		if rest[0] < recordCipherChange || rest[0] > recordData {
@@ -296,7 +294,7 @@ func records(p []byte) (whole int, encrypted bool) {
 			break
 		}
 		n := header + (int(rest[3])<<8 | int(rest[4]))
-		if n > header+most {
+		if n > header+maxBody {
 			return len(p), false
 		}
 		if len(rest) < n {

@@ -32,13 +32,13 @@ func BenchmarkHandshake(b *testing.B) {
 		client.step()
 		b.StartTimer()
 		server := newHandshake(cfg)
-		server.wire.give(client.wire.take())
+		server.wire.lend(client.wire.take())
 		server.step()
 		b.StopTimer()
-		client.wire.give(server.wire.take())
+		client.wire.lend(server.wire.take())
 		client.step()
 		b.StartTimer()
-		server.wire.give(client.wire.take())
+		server.wire.lend(client.wire.take())
 		if _, more := server.step(); more || server.err != nil {
 			b.Fatalf("not done, or %v", server.err)
 		}
@@ -57,9 +57,9 @@ func TestRetry(t *testing.T) {
 		p := client.wire.take()
 		_, encrypted := records(p)
 		light = append(light, encrypted)
-		server.wire.give(p)
+		server.wire.lend(p)
 		_, more = server.step()
-		client.wire.give(server.wire.take())
+		client.wire.lend(server.wire.take())
 	}
 	if want := []bool{false, false, true}; server.err != nil || !slices.Equal(light, want) {
 		t.Errorf("steps on the loop: %v, want %v; %v", light, want, server.err)

@@ -6,14 +6,14 @@ import (
 	"time"
 )
 
-// KeepAlive says how TCP finds out that a client is gone that has no keep-alive of MQTT. A
-// client that has one is not asked: it may sleep for as long as it has said. The system
-// takes whole seconds.
+// KeepAlive configures TCP keep-alive probes, which detect dead clients that have disabled the MQTT keep-alive. Other
+// clients are never probed, because they may sleep for their whole keep-alive interval. The system uses whole
+// seconds.
 type KeepAlive struct {
 	Off      bool
-	Idle     time.Duration // silence before the first probe; 0 means 10 min
+	Idle     time.Duration // idle time before the first probe; 0 means 10 min
 	Interval time.Duration // time between probes; 0 means 1 min
-	Probes   int           // how many without an answer end the connection; 0 means 10
+	Probes   int           // unanswered probes that close the connection; 0 means 10
 }
 
 func (k KeepAlive) config() net.KeepAliveConfig {
@@ -30,20 +30,20 @@ func (k KeepAlive) config() net.KeepAliveConfig {
 	return c
 }
 
-// The most that Linux takes.
+// The largest values that Linux accepts.
 const (
-	keepAliveLongest = 32767 * time.Second
-	keepAliveProbes  = 127
+	maxKeepAliveTime   = 32767 * time.Second
+	maxKeepAliveProbes = 127
 )
 
 func (k KeepAlive) check() error {
 	for _, d := range []time.Duration{k.Idle, k.Interval} {
-		if d != 0 && (d < time.Second || d > keepAliveLongest) {
-			return fmt.Errorf("keep-alive of TCP: %v is not between 1 s and %v", d, keepAliveLongest)
+		if d != 0 && (d < time.Second || d > maxKeepAliveTime) {
+			return fmt.Errorf("TCP keep-alive time must be between 1s and %v, not %v", maxKeepAliveTime, d)
 		}
 	}
-	if k.Probes < 0 || k.Probes > keepAliveProbes {
-		return fmt.Errorf("keep-alive of TCP: %d probes are not between 1 and %d", k.Probes, keepAliveProbes)
+	if k.Probes < 0 || k.Probes > maxKeepAliveProbes {
+		return fmt.Errorf("TCP keep-alive probe count must be between 1 and %d, not %d", maxKeepAliveProbes, k.Probes)
 	}
 	return nil
 }

@@ -12,40 +12,38 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 )
 
-// A layer is TLS, a codec, or a codec on TLS, between a socket on an event loop
-// and the engine. Both work in memory, so that such a connection costs no
-// goroutine and no buffer while it is idle.
+// A layer sits between a socket on an event loop and the engine. It is TLS, a codec, or a codec on top of TLS. Both
+// work in memory, so an idle connection needs no goroutine and no buffer.
 type layer struct {
 	tls   *tls.Conn // reads and writes wire; nil without TLS
 	wire  *wire
-	codec Codec  // nil without
-	plain []byte // of the loop's goroutine: behind TLS, not decoded yet because the engine holds
-	out   []byte // under sock.mu: what the kernel has not taken yet
+	codec Codec  // nil for unframed MQTT
+	plain []byte // loop goroutine only: plaintext left undecoded because the engine paused reading
+	out   []byte // under sock.mu: output that the kernel has not accepted yet
 }
 
-// layerMost bounds what answers of the codec or of TLS may add to out when the
-// peer does not read.
-const layerMost = 4 * frameMost
+// maxLayerOutput limits how far replies from the codec or TLS can grow layer.out when the peer does not read.
+const maxLayerOutput = 4 * maxFrame
 
-var gatherBuffers = sync.Pool{New: func() any { b := make([]byte, 0, frameMost+16); return &b }}
+var gatherBuffers = sync.Pool{New: func() any { b := make([]byte, 0, maxFrame+16); return &b }}
 
-// feedLayer decodes what the socket has given, and what was left from before.
+// feedLayer decrypts and decodes any leftover input and then p.
 func (s *sock) feedLayer(p []byte) engine.Next {
 	l := s.layer
 	if l.tls == nil {
-		return s.decode(l.unite(p))
+		return s.decode(l.prependPending(p))
 	}
-	l.wire.give(p)
+	l.wire.lend(p)
 	next := engine.ReadOn
 	if len(l.plain) > 0 {
-		next = s.decode(l.unite(nil))
+		next = s.decode(l.prependPending(nil))
 	}
 	for next == engine.ReadOn {
 		n, err := l.tls.Read(s.loop.scratch())
 		if n > 0 {
 			next = s.decode(s.loop.plain[:n])
 		}
-		if s.phase > carrying {
+		if s.phase > established {
 			return engine.Stop
 		}
 		if err != nil {
@@ -54,23 +52,23 @@ func (s *sock) feedLayer(p []byte) engine.Next {
 			if errors.As(err, &ne) && ne.Temporary() {
 				break
 			}
-			s.say(nil) // an alert that TLS has written
+			s.sendControl(nil) // send the alert that TLS has written
 			if err == io.EOF {
 				err = nil
 			}
-			s.farewell(err)
+			s.closeGracefully(err)
 			return engine.Stop
 		}
 	}
 	l.wire.keep()
 	if l.wire.pending() {
-		s.say(nil) // TLS has answered, to a key update for example
+		s.sendControl(nil) // TLS has written a reply, for example to a key update
 	}
 	return next
 }
 
-// unite puts what was kept before p.
-func (l *layer) unite(p []byte) []byte {
+// prependPending returns the leftover plaintext followed by p.
+func (l *layer) prependPending(p []byte) []byte {
 	if len(l.plain) == 0 {
 		return p
 	}
@@ -79,8 +77,8 @@ func (l *layer) unite(p []byte) []byte {
 	return q
 }
 
-// decode gives MQTT bytes to the engine, once the request of an Upgrader was answered.
-// What the engine does not want yet is kept.
+// decode handles the upgrade request if one is pending, and then passes the MQTT bytes in p to the engine. If the
+// engine pauses reading, the remaining input is saved.
 func (s *sock) decode(p []byte) engine.Next {
 	l := s.layer
 	if s.phase == upgrading {
@@ -96,7 +94,7 @@ func (s *sock) decode(p []byte) engine.Next {
 		payload, used, answer, err := l.codec.Decode(p, s.loop.answer[:0])
 		s.loop.answer = answer[:0]
 		if p = p[used:]; len(answer) > 0 {
-			s.say(answer)
+			s.sendControl(answer)
 		}
 		if len(payload) > 0 {
 			if next := s.conn.Feed(s.loop.batch, payload); next != engine.ReadOn {
@@ -108,22 +106,22 @@ func (s *sock) decode(p []byte) engine.Next {
 		}
 		if err == io.EOF {
 			err = nil
-			s.farewell(nil)
+			s.closeGracefully(nil)
 			return engine.Stop
 		}
 		if err != nil {
-			s.farewell(err)
+			s.closeGracefully(err)
 			return engine.Stop
 		}
-		if s.phase != carrying {
+		if s.phase != established {
 			return engine.Stop
 		}
 	}
 	return engine.ReadOn
 }
 
-// say sends what codec or TLS have to say themselves.
-func (s *sock) say(p []byte) {
+// sendControl sends p, a reply from the codec or the Upgrader, together with any output that TLS has produced.
+func (s *sock) sendControl(p []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.flags&gone != 0 {
@@ -133,20 +131,20 @@ func (s *sock) say(p []byte) {
 	if s.flags&full == 0 {
 		s.flushLayer()
 	}
-	if len(s.layer.out) > layerMost {
+	if len(s.layer.out) > maxLayerOutput {
 		s.errno = uint16(syscall.ENOBUFS)
-		shutdown(int(s.fd), syscall.SHUT_RDWR) // the loop gets EPOLLHUP
+		shutdown(int(s.fd), syscall.SHUT_RDWR) // the loop then sees EPOLLHUP
 	}
 }
 
-// encrypt puts wire bytes into out. The caller holds mu.
+// encrypt appends p to l.out, encrypted if the layer has TLS. The caller holds sock.mu.
 func (l *layer) encrypt(p []byte) {
 	if l.tls == nil {
 		l.out = append(l.out, p...)
 		return
 	}
 	if len(p) > 0 {
-		// Fails only after an error of TLS itself, which its reader reports.
+		// This fails only after a TLS error, which the read path reports.
 		_, _ = l.tls.Write(p)
 	}
 	out := l.wire.take()
@@ -162,15 +160,15 @@ func (s *sock) Codec() Codec {
 	return s.layer.codec
 }
 
-// writeLayer is Write for a socket with a layer. The caller holds mu.
+// writeLayer implements Write for a socket with a layer. The caller holds s.mu.
 func (s *sock) writeLayer(bufs [][]byte) (n int, err error) {
 	l := s.layer
 	var scratch [vectorLen][]byte
 	for len(bufs) > 0 {
 		var header [16]byte
-		head, rest, k := take(scratch[1:], bufs, frameMost)
+		head, rest, k := take(scratch[1:], bufs, maxFrame)
 		if bufs = rest; k == 0 {
-			continue // empty pieces
+			continue // only empty buffers
 		}
 		var front []byte
 		if l.codec != nil {
@@ -182,7 +180,7 @@ func (s *sock) writeLayer(bufs [][]byte) (n int, err error) {
 		case len(head) < len(scratch):
 			scratch[0] = front
 			err = s.writePlain(scratch[:1+len(head)], len(front)+k)
-		default: // more pieces than scratch has room for: take made a new slice
+		default: // scratch was too small, so take allocated a new slice
 			err = s.writePlain(append([][]byte{front}, head...), len(front)+k)
 		}
 		n += k
@@ -193,7 +191,7 @@ func (s *sock) writeLayer(bufs [][]byte) (n int, err error) {
 	return n, nil
 }
 
-// writePlain writes a frame of n bytes and keeps what the kernel does not take.
+// writePlain writes a frame of n bytes and buffers the part that the kernel does not accept.
 func (s *sock) writePlain(frame [][]byte, n int) error {
 	done, short, errno := writeVector(int(s.fd), frame)
 	if errno != 0 {
@@ -209,7 +207,7 @@ func (s *sock) writePlain(frame [][]byte, n int) error {
 		left = append(left, b[k:]...)
 	}
 	s.layer.out = left
-	s.wait()
+	s.awaitWritable()
 	return nil
 }
 
@@ -223,7 +221,7 @@ func (s *sock) writeTLS(front []byte, head [][]byte) error {
 	*b = p[:0]
 	gatherBuffers.Put(b)
 	if err != nil {
-		return s.fail(syscall.EPIPE) // TLS has ended: nothing can be written any more
+		return s.fail(syscall.EPIPE) // the TLS connection has failed or is closed
 	}
 	out := s.layer.wire.take()
 	done, errno := writeAgain(int(s.fd), out)
@@ -232,13 +230,13 @@ func (s *sock) writeTLS(front []byte, head [][]byte) error {
 	}
 	if done < len(out) {
 		s.layer.out = append(s.layer.out, out[done:]...)
-		s.wait()
+		s.awaitWritable()
 	}
 	s.layer.wire.recycle(out)
 	return nil
 }
 
-// flushLayer writes what the kernel had not taken. The caller holds mu.
+// flushLayer writes the buffered output. The caller holds s.mu.
 func (s *sock) flushLayer() {
 	l := s.layer
 	if len(l.out) == 0 {
@@ -247,24 +245,24 @@ func (s *sock) flushLayer() {
 	n, errno := writeAgain(int(s.fd), l.out)
 	switch {
 	case errno != 0:
-		_ = s.fail(errno) // noted there; the loop hears of it
+		_ = s.fail(errno) // fail records the error and wakes the loop
 	case n < len(l.out):
 		l.out = append([]byte(nil), l.out[n:]...)
-		s.wait()
+		s.awaitWritable()
 	default:
 		l.out = nil
 	}
 }
 
-// closeLayer says goodbye in the words of codec and TLS. It reports whether
-// all of it is with the kernel. The caller holds mu.
+// closeLayer sends the codec's close frame and the TLS close_notify alert. It reports whether the kernel accepted all
+// output. The caller holds s.mu.
 func (s *sock) closeLayer() bool {
 	l := s.layer
 	if l.codec != nil {
 		l.encrypt(l.codec.Bye(nil))
 	}
 	if l.tls != nil {
-		_ = l.tls.CloseWrite() // fails only after an error of TLS itself: nothing to say then
+		_ = l.tls.CloseWrite() // fails only after a TLS error, when no alert can be sent
 		l.encrypt(nil)
 	}
 	if s.flags&full == 0 {

@@ -120,7 +120,7 @@ func startLimited(t *testing.T, kind string) *limited {
 }
 
 // ask tells the child something and returns the number that it answers.
-func (p *limited) ask(what string) (n int) {
+func (p *limited) request(what string) (n int) {
 	p.t.Helper()
 	if _, err := fmt.Fprintln(p.in, what); err != nil {
 		p.t.Fatal(err)
@@ -172,11 +172,11 @@ func TestDescriptorLimit(t *testing.T) {
 			if n := len(conns); n > most || n < most-30 {
 				t.Fatalf("%d connections let in, want somewhat less than %d", n, most)
 			}
-			if n := p.ask("refused"); n != 2*childLimit-len(conns) {
+			if n := p.request("refused"); n != 2*childLimit-len(conns) {
 				t.Errorf("%d counted as refused, want %d", n, 2*childLimit-len(conns))
 			}
 			// The rest of the program has what was reserved for it.
-			if n := p.ask("open 50"); n != 50 {
+			if n := p.request("open 50"); n != 50 {
 				t.Errorf("%d files of 50 opened", n)
 			}
 			for _, c := range conns {
@@ -186,7 +186,7 @@ func TestDescriptorLimit(t *testing.T) {
 			_ = conns[0].Close()
 			_ = conns[1].Close()
 			conns = conns[2:]
-			p.ask("close")
+			p.request("close")
 			testkit.Eventually(t, "there is room again", func() bool {
 				c, ok := p.try()
 				if ok {
@@ -208,7 +208,7 @@ func TestNoDescriptors(t *testing.T) {
 				t.Fatal("refused at the start")
 			}
 			defer first.Close()
-			p.ask(fmt.Sprintf("open %d", childLimit))
+			p.request(fmt.Sprintf("open %d", childLimit))
 			waiting, err := net.Dial("tcp", p.addr)
 			if err != nil {
 				t.Fatal(err)
@@ -218,13 +218,13 @@ func TestNoDescriptors(t *testing.T) {
 				_ = waiting.SetDeadline(time.Now().Add(patience)) // reads fail then
 				refused(t, waiting)
 			}
-			before := p.ask("cpu")
+			before := p.request("cpu")
 			time.Sleep(300 * time.Millisecond) // in which nothing should happen
-			if used := p.ask("cpu") - before; used > 100 {
+			if used := p.request("cpu") - before; used > 100 {
 				t.Errorf("%d ms of CPU in 300 ms: it spins", used)
 			}
 			echoes(t, first, "", "undisturbed")
-			p.ask("close")
+			p.request("close")
 			testkit.Eventually(t, "connections are let in again", func() bool {
 				c, ok := p.try()
 				if ok {

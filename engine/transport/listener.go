@@ -11,46 +11,43 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
-	"github.com/lacewing-mqtt/lacewing/engine/internal/sieve"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
 var errAccess = errors.New("address is not allowed by the access rules")
 
-// ListenOptions describe a listening address.
+// ListenOptions configures a Listener.
 type ListenOptions struct {
 	// Name is the listener's name in log lines, such as "mqtt:tcp:external".
 	Name string
-	// Address is what ParseAddress reads. It cannot change while the listener
-	// is open; all else can, for connections to come.
+	// Address is in a form that ParseAddress accepts. It cannot change while the listener is open. Changes to other
+	// options apply to future connections.
 	Address string
-	// Access says who may connect, by the address of the socket: behind a load
-	// balancer that is the balancer's, whose PROXY header is believed only then.
+	// Access filters connections by the socket's peer address. Behind a load balancer that is the load balancer's
+	// address, and its PROXY header is trusted only if Access allows it.
 	Access Access
-	// ProxyProtocol expects a PROXY protocol header, version 1 or 2, before
-	// anything else; connections without one are refused.
+	// ProxyProtocol requires every connection to begin with a PROXY protocol header, version 1 or 2.
 	ProxyProtocol bool
-	// ProxyTimeout is the time for that header; 0 means 3 s.
+	// ProxyTimeout limits the wait for the PROXY header. 0 means 3 s.
 	ProxyTimeout time.Duration
-	// TLS encrypts; nil is plain. A listener cannot change from one to the other.
+	// TLS enables TLS if it is not nil. TLS cannot be enabled or disabled while the listener is open.
 	TLS *TLS
-	// Upgrader makes connections speak another protocol below MQTT; nil: none.
+	// Upgrader, if not nil, runs MQTT on top of another protocol, such as WebSocket.
 	Upgrader Upgrader
-	// HandshakeTimeout is the time for the TLS handshake and the upgrade together; 0 means 15 s.
+	// HandshakeTimeout limits the TLS handshake and the upgrade together. 0 means 15 s.
 	HandshakeTimeout time.Duration
 
-	// Refused is called for each connection that the engine does not let in; it must not
-	// wait. Nil: the engine's own counters tell.
+	// Refused, if not nil, is called for each connection that the engine rejects. It must not block. The engine
+	// counts these rejections in any case.
 	Refused func(peer netip.AddrPort, err error)
 
-	// KeepAlive is for clients that have none of MQTT.
+	// KeepAlive applies to clients that have disabled the MQTT keep-alive.
 	KeepAlive KeepAlive
-	// Backlog is the length of the kernel's queue of connections that are not
-	// accepted yet; 0 means 4096. The kernel cuts it to net.core.somaxconn.
+	// Backlog is the length of the kernel's accept queue. 0 means 4096. The kernel caps it at net.core.somaxconn.
 	Backlog int
 	// Delay leaves Nagle's algorithm on (TCP_NODELAY off).
 	Delay bool
-	// ReceiveBuffer and SendBuffer are SO_RCVBUF and SO_SNDBUF in bytes; 0
-	// leaves them to the kernel, which sizes them by need.
+	// ReceiveBuffer and SendBuffer are SO_RCVBUF and SO_SNDBUF in bytes. With 0 the kernel sizes them automatically.
 	ReceiveBuffer, SendBuffer int
 }
 
@@ -94,56 +91,56 @@ func (o *ListenOptions) check() error {
 	return nil
 }
 
-// A Listener is one bound address. It is made by Driver.Open, accepts from
-// Serve on, and ends with Close; connections it has accepted stay.
+// A Listener is one bound address. Create it with [Driver.Open], and call [Listener.Serve] to accept connections.
+// Closing it leaves the accepted connections open.
 type Listener struct {
 	d    *Driver
 	addr net.Addr
 	eng  AcceptFunc
-	pace func() time.Duration // says how long the next connection has to wait; nil: not at all
-	tls  *certificates        // nil: plain
+	pace func() time.Duration // returns how long the next connection must wait; nil without a rate limit
+	tls  *certificates        // nil without TLS
 
 	set atomic.Pointer[ListenOptions]
 
-	loop *acceptor    // on an event loop, or
-	net  net.Listener // with a goroutine
+	loop *acceptor    // set if an event loop accepts
+	net  net.Listener // set if a goroutine accepts
 
 	mu      sync.Mutex
 	serving bool
 	closed  bool
 
-	sieves map[error]*sieve.Sieve
+	logLimits map[error]*loglimit.Limiter
 	refusals
 }
 
-// refusals counts connections that a driver closed before the engine saw them.
+// refusals counts the connections that the driver closed before they reached the engine.
 type refusals struct {
 	byAccess, byFiles, byProxy, byTLS, other atomic.Int64
 }
 
-// RefusalCounts is a reading of a listener's refusals.
+// RefusalCounts is a snapshot of a listener's rejected connections, by cause.
 type RefusalCounts struct {
-	Access      int64 // by the access rules
-	Descriptors int64 // because the rest of the descriptors is reserved
-	Proxy       int64 // no or malformed PROXY header, or not in time
-	Handshake   int64 // TLS or WebSocket handshake failed or not in time
-	Other       int64 // the system refused
+	Access      int64 // denied by the access rules
+	Descriptors int64 // the remaining file descriptors were reserved
+	Proxy       int64 // the PROXY header was missing, malformed or late
+	Handshake   int64 // the TLS or WebSocket handshake failed or timed out
+	Other       int64 // accept(2) failed
 }
 
-// Refused reads the counters.
+// Refused returns the number of rejected connections so far.
 func (l *Listener) Refused() RefusalCounts {
 	return RefusalCounts{l.byAccess.Load(), l.byFiles.Load(), l.byProxy.Load(), l.byTLS.Load(), l.other.Load()}
 }
 
-// Open binds the address and, with TLS, reads the certificates. Connections
-// queue up in the kernel until Serve. The error names what is wrong: a bad option, the address
-// in use (syscall.EADDRINUSE), an unreadable certificate.
+// Open binds the address and loads the TLS certificates, if any. Connections wait in the kernel's queue until Serve
+// is called. Open fails if an option is invalid, the address is in use (syscall.EADDRINUSE), or a certificate cannot
+// be read.
 func (d *Driver) Open(o ListenOptions) (*Listener, error) {
 	if err := o.check(); err != nil {
 		return nil, err
 	}
 	ln := &Listener{d: d,
-		sieves: map[error]*sieve.Sieve{errAccess: {}, ErrDescriptors: {}, ErrProxyHeader: {}, errHandshake: {}, errOther: {}}}
+		logLimits: map[error]*loglimit.Limiter{errAccess: {}, ErrDescriptors: {}, ErrProxyHeader: {}, errHandshake: {}, errOther: {}}}
 	ln.set.Store(&o)
 	if o.TLS != nil {
 		c, err := loadCertificates(*o.TLS)
@@ -175,12 +172,11 @@ func (d *Driver) Open(o ListenOptions) (*Listener, error) {
 	return ln, nil
 }
 
-// Addr is the address that is really bound: the port that the system chose in
-// place of 0, and 0.0.0.0 or [::] for all addresses.
+// Addr returns the bound address. It has the port that the system chose for port 0, and 0.0.0.0 or [::] for all
+// addresses.
 func (l *Listener) Addr() net.Addr { return l.addr }
 
-// Serve begins to accept connections for the engine's listener. It returns at
-// once, and may be called once.
+// Serve starts accepting connections for the engine's listener e. It does not block, and may be called only once.
 func (l *Listener) Serve(e *engine.Listener) error {
 	return l.serve(e.Pace, func(i engine.ConnInfo, t engine.Transport) (Endpoint, error) {
 		c, err := e.Accept(i, t)
@@ -191,11 +187,11 @@ func (l *Listener) Serve(e *engine.Listener) error {
 	})
 }
 
-// ServeFunc is Serve with another core than the engine behind it: a test, or
-// something that wraps connections.
+// ServeFunc is like Serve, but passes connections to a. It is for tests and for code that wraps connections.
 func (l *Listener) ServeFunc(a AcceptFunc) error { return l.serve(nil, a) }
 
-// ServePaced is ServeFunc for connections that wait for their turn at e, whose clients they are in the end.
+// ServePaced is like ServeFunc, and also applies the connection rate limit of e. It is for wrapped connections that
+// become clients of e.
 func (l *Listener) ServePaced(e *engine.Listener, a AcceptFunc) error { return l.serve(e.Pace, a) }
 
 func (l *Listener) serve(pace func() time.Duration, a AcceptFunc) error {
@@ -205,7 +201,7 @@ func (l *Listener) serve(pace func() time.Duration, a AcceptFunc) error {
 	case l.closed:
 		return ErrClosed
 	case l.serving:
-		return errors.New("transport: listener serves already")
+		return errors.New("transport: listener is already serving")
 	}
 	l.eng, l.pace = a, pace
 	if l.loop != nil {
@@ -219,8 +215,8 @@ func (l *Listener) serve(pace func() time.Duration, a AcceptFunc) error {
 	return nil
 }
 
-// Close stops listening; connections stay. It returns when the address is free
-// again. Calls after the first do nothing.
+// Close stops listening and returns once the address is free. Accepted connections stay open. Further calls do
+// nothing.
 func (l *Listener) Close() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -243,7 +239,7 @@ func (l *Listener) Close() error {
 
 func (l *Listener) options() *ListenOptions { return l.set.Load() }
 
-// Options gives the options that hold.
+// Options returns the current options.
 func (l *Listener) Options() ListenOptions { return *l.set.Load() }
 
 // TLSConfig returns the TLS configuration in use, which must not be modified; nil for a plain listener.
@@ -254,9 +250,8 @@ func (l *Listener) TLSConfig() *tls.Config {
 	return l.tls.config()
 }
 
-// Configure changes the options for connections to come. It refuses a change
-// of the address, of plain to TLS or back, and what Open refuses; then
-// everything stays as it was. New certificates are read.
+// Configure changes the options for future connections and reloads the certificates. It rejects invalid options and
+// any change of the address, the protocol, or the use of TLS. After an error nothing has changed.
 func (l *Listener) Configure(o ListenOptions) error {
 	if err := o.check(); err != nil {
 		return err
@@ -268,11 +263,11 @@ func (l *Listener) Configure(o ListenOptions) error {
 	case l.closed:
 		return ErrClosed
 	case o.Address != old.Address:
-		return fmt.Errorf("listener %s: the address cannot change while it is open", o.Name)
+		return fmt.Errorf("listener %s: the address cannot change while the listener is open", o.Name)
 	case (o.Upgrader == nil) != (old.Upgrader == nil):
-		return fmt.Errorf("listener %s: the protocol cannot change while it is open", o.Name)
+		return fmt.Errorf("listener %s: the protocol cannot change while the listener is open", o.Name)
 	case (o.TLS == nil) != (old.TLS == nil):
-		return fmt.Errorf("listener %s: TLS cannot be switched while it is open", o.Name)
+		return fmt.Errorf("listener %s: TLS cannot be enabled or disabled while the listener is open", o.Name)
 	}
 	if o.TLS != nil {
 		if err := l.tls.replace(*o.TLS); err != nil {
@@ -283,9 +278,8 @@ func (l *Listener) Configure(o ListenOptions) error {
 	return nil
 }
 
-// Reload reads the certificate, key and CA files again; handshakes from now on
-// use them. After an error the old ones stay. A plain listener has nothing to
-// reload.
+// Reload reloads the certificate, key and CA files for future handshakes. After an error the old certificates stay in
+// use. It does nothing on a listener without TLS.
 func (l *Listener) Reload() error {
 	if l.tls == nil {
 		return nil
@@ -305,7 +299,10 @@ var (
 	errSilent = errors.New("no data received")
 )
 
-// refused counts a connection that is not let in, and logs some of them.
+// refusalLogInterval is the minimum time between two warnings about rejections with the same cause.
+const refusalLogInterval = 10 * time.Second
+
+// refused counts a rejected connection and logs it, subject to a rate limit for each cause.
 func (l *Listener) refused(peer netip.AddrPort, err error) {
 	kind, n := errOther, &l.other
 	switch {
@@ -323,20 +320,20 @@ func (l *Listener) refused(peer netip.AddrPort, err error) {
 		l.d.log.Debug("connection refused", "listener", l.options().Name, "peer", peer, "err", err)
 		return
 	}
-	if dropped, ok := l.sieves[kind].Pass(time.Now().UnixNano()); ok {
+	if suppressed, ok := l.logLimits[kind].Allow(refusalLogInterval); ok {
 		if kind == ErrProxyHeader {
-			err = fmt.Errorf("%w (with proxy_protocol on, every connection must begin with one)", err)
+			err = fmt.Errorf("%w (with proxy_protocol on, every connection must begin with a PROXY header)", err)
 		}
-		l.d.log.Warn("connection refused", "listener", l.options().Name, "peer", peer, "err", err, "dropped", dropped)
+		l.d.log.Warn("connection refused", "listener", l.options().Name, "peer", peer, "err", err, loglimit.Key, suppressed)
 	}
 }
 
-// admit asks the engine to let a connection in. The engine counts those that it refuses.
+// admit offers a connection to the engine, which counts its own rejections.
 func (l *Listener) admit(info engine.ConnInfo, t engine.Transport) (Endpoint, error) {
 	conn, err := l.eng(info, t)
 	if err != nil {
-		if told := l.options().Refused; told != nil {
-			told(info.Peer, err)
+		if notify := l.options().Refused; notify != nil {
+			notify(info.Peer, err)
 		}
 	}
 	return conn, err

@@ -12,65 +12,63 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 )
 
-// loops are the event loops of a driver and the table of their sockets.
+// loops holds the event loops of a driver and the table of their sockets.
 type loops struct {
 	d     *Driver
 	all   []*loop
 	table sockTable
 	gens  atomic.Uint32
-	maxFD atomic.Int64 // descriptors from this number on are for others
+	maxFD atomic.Int64 // descriptors from this number up are reserved
 	wg    sync.WaitGroup
 }
 
-// A loop is one goroutine that waits for its sockets and feeds the engine. All
-// fields without a note belong to that goroutine.
+// A loop is one goroutine that waits for its sockets and feeds their input to the engine. Only that goroutine uses
+// the fields that are neither atomic nor guarded by mu.
 type loop struct {
-	ls      *loops
-	epfd    int
-	outer   *os.File // an epoll set of epfd alone, watched by Go's poller
-	outerFD int
-	shut    bool // it lets no event of epfd through
-	raw     syscall.RawConn
-	wakeFD  int
-	batch   *engine.Batch
-	buf     []byte
-	events  []syscall.EpollEvent
-	count   atomic.Int64 // sockets, to spread new ones
+	ls        *loops
+	epfd      int
+	outer     *os.File // an epoll set that contains only epfd; Go's poller watches it
+	outerFD   int
+	unwatched bool // epfd is currently disabled in outer
+	raw       syscall.RawConn
+	wakeFD    int
+	batch     *engine.Batch
+	buf       []byte
+	events    []syscall.EpollEvent
+	count     atomic.Int64 // number of sockets, used to balance new ones
 
-	plain   []byte  // decrypted input; made when it is needed
-	answer  []byte  // what a codec answers
-	drained []*sock // sockets that reported room for output in this round
-	timed   []timer // sockets that have a deadline
-	paused  []*acceptor
-	swept   time.Time
-	timing  bool // the wait has a deadline
-	spent   bool // the last round had one event, whose input was read whole: epoll has nothing more
-	more    bool // the engine has more to write by itself
-	ended   bool
-	accepts map[int32]*acceptor
+	plain     []byte  // decrypted input; allocated on first use
+	answer    []byte  // scratch buffer for codec replies
+	drained   []*sock // sockets that became writable in this round
+	timed     []timer // sockets that have a deadline
+	paused    []*acceptor
+	swept     time.Time
+	timing    bool // a read deadline is set on outer
+	exhausted bool // the last round fully read its only event, so epoll has nothing more
+	more      bool // the engine has more output to produce without new input
+	ended     bool
+	accepts   map[int32]*acceptor
 
-	asleep atomic.Bool // parked, or about to be
+	asleep atomic.Bool // the goroutine is parked or about to park
 
 	mu       sync.Mutex
-	posted   []*sock  // under mu: to be looked at by the loop's goroutine
+	posted   []*sock  // under mu: sockets with pending requests
 	tasks    []func() // under mu
 	stopping bool     // under mu
 	hasWork  atomic.Bool
 }
 
-// A timer ends a socket that is still in the same phase at a time.
+// A timer closes a socket that is still in the given phase at the given time.
 type timer struct {
 	s     *sock
 	phase phase
 	at    time.Time
 }
 
-// sweepEvery is how often deadlines and paused listeners are looked at while
-// there are any.
+// sweepEvery is how often a loop checks its deadlines and paused listeners, while it has any.
 const sweepEvery = 250 * time.Millisecond
 
-// eventsAtOnce bounds a round, and with it the time until what was queued
-// while it lasted is written.
+// eventsAtOnce limits the events in a round, and so the delay before the round's output is written.
 const eventsAtOnce = 256
 
 func startLoops(d *Driver) (*loops, error) {
@@ -96,10 +94,8 @@ func startLoops(d *Driver) (*loops, error) {
 	return ls, nil
 }
 
-// defaultLoops leaves one of the processors that Go may use to the system, whose
-// part of each message runs there, to the store and to the API. Loops that have
-// to share theirs make shorter batches and hand messages from cache to cache;
-// DESIGN.md has the measurements.
+// defaultLoops leaves one CPU to the kernel's network processing, the store and the API. Loops that share a CPU form
+// smaller batches and move messages between CPU caches. See DESIGN.md.
 func defaultLoops(procs int) int { return max(1, procs-1) }
 
 func (ls *loops) open() (*loop, error) {
@@ -113,7 +109,7 @@ func (ls *loops) open() (*loop, error) {
 	}
 	outer, err := syscall.EpollCreate1(syscall.EPOLL_CLOEXEC)
 	if err == nil {
-		err = syscall.SetNonblock(outer, true) // or Go's poller does not take it
+		err = syscall.SetNonblock(outer, true) // Go's poller accepts only non-blocking descriptors
 	}
 	if err != nil {
 		return nil, errors.Join(err, syscall.Close(epfd), syscall.Close(int(wake)))
@@ -121,8 +117,7 @@ func (ls *loops) open() (*loop, error) {
 	l := &loop{ls: ls, epfd: epfd, outer: os.NewFile(uintptr(outer), "epoll"), outerFD: outer, wakeFD: int(wake), batch: ls.d.eng.NewBatch(),
 		buf: make([]byte, ls.d.opts.ReadBuffer), events: make([]syscall.EpollEvent, eventsAtOnce),
 		accepts: map[int32]*acceptor{}}
-	// A descriptor that Go's poller did not take has no deadlines, and waiting
-	// for it would not wait.
+	// Setting a deadline fails if Go's poller rejected the descriptor, in which case the loop could never park.
 	err = l.outer.SetReadDeadline(time.Time{})
 	if err == nil {
 		l.raw, err = l.outer.SyscallConn()
@@ -142,25 +137,26 @@ func (ls *loops) open() (*loop, error) {
 	return l, nil
 }
 
-// watch has Go's poller told of events, or not. It would wake a thread for each of them, also while the loop is at work
-// and will ask by itself: that was up to a tenth of the CPU. What came before it began is to be asked for.
+// watch enables or disables the loop's events in Go's poller. While the loop is busy it polls by itself, and Go's
+// poller would wake a thread for each event in vain. After enabling them, the loop must poll once more for events
+// that arrived earlier.
 func (l *loop) watch(on bool) {
 	events := uint32(0)
 	if on {
 		events = syscall.EPOLLIN
 	}
-	// It fails on descriptors that are not open only, and these are.
+	// This fails only on closed descriptors, and these are open.
 	_ = epollControl(l.outerFD, syscall.EPOLL_CTL_MOD, l.epfd, events, 0)
-	l.shut = !on
+	l.unwatched = !on
 }
 
 func (l *loop) close() {
-	_ = l.outer.Close() // nothing was written to these: closing cannot lose anything
+	_ = l.outer.Close() // these descriptors hold no data to lose
 	_ = syscall.Close(l.epfd)
 	_ = syscall.Close(l.wakeFD)
 }
 
-// stop ends the loops, after every socket was closed, and waits for them.
+// stop makes the loops close their sockets and exit, and waits for them.
 func (ls *loops) stop() {
 	for _, l := range ls.all {
 		l.mu.Lock()
@@ -177,7 +173,7 @@ func (ls *loops) limitFiles() {
 	ls.maxFD.Store(int64(usable))
 }
 
-// least is the loop with the fewest sockets.
+// least returns the loop with the fewest sockets.
 func (ls *loops) least() *loop {
 	best := ls.all[0]
 	for _, l := range ls.all[1:] {
@@ -191,8 +187,8 @@ func (ls *loops) least() *loop {
 func (l *loop) run() {
 	defer l.close()
 	for !l.ended {
-		if l.timing = l.waits(); l.timing {
-			// It fails on a closed descriptor only, and this one is open.
+		if l.timing = l.needsSweep(); l.timing {
+			// This fails only on a closed descriptor, and this one is open.
 			_ = l.outer.SetReadDeadline(time.Now().Add(sweepEvery))
 		}
 		if err := l.raw.Read(l.rounds); err != nil { // the deadline has passed
@@ -204,33 +200,33 @@ func (l *loop) run() {
 	}
 }
 
-// rounds works until there is nothing left to do, and then returns false: its caller parks the goroutine in Go's own
-// poller, which watches the loop's epoll descriptor, and calls again. A blocking epoll_wait of our own would leave the
-// processor to be taken away by the scheduler's monitor, which costs more than the messages when these come one by one.
-// It returns true when the loop has ended or needs another deadline.
+// rounds is the callback of RawConn.Read. It runs rounds until no work is left and returns false, which parks the
+// goroutine in Go's poller until the next event. It returns true when the loop has ended or its deadline must change.
+// A blocking epoll_wait would let the scheduler take the thread's P away, which at low rates costs more than the
+// messages do.
 //
-// After a round with several events it asks once more before it parks; after one message read whole it parks at once.
-// DESIGN.md has the measurements.
+// After a round with several events, rounds polls once more before parking. After a single event whose input was
+// fully read, it parks at once. See DESIGN.md.
 func (l *loop) rounds(uintptr) (done bool) {
 	l.asleep.Store(false)
 	for {
 		n := epollNow(l.epfd, l.events)
 		if n > 0 || l.more || l.hasWork.Load() {
-			if n > 1 && !l.shut {
+			if n > 1 && !l.unwatched {
 				l.watch(false)
 			}
 			l.round(n)
-			if l.ended || l.waits() != l.timing {
+			if l.ended || l.needsSweep() != l.timing {
 				return true
 			}
 			if l.more {
 				runtime.Gosched()
 			}
-			if l.more || !l.spent {
+			if l.more || !l.exhausted {
 				continue
 			}
 		}
-		if l.shut {
+		if l.unwatched {
 			l.watch(true)
 			continue
 		}
@@ -242,22 +238,22 @@ func (l *loop) rounds(uintptr) (done bool) {
 	}
 }
 
-// round handles the first n events, does what others have asked for, and writes what came of it.
+// round handles the first n events, runs the work posted by other goroutines, and writes the resulting output.
 func (l *loop) round(n int) {
-	l.spent = false
+	l.exhausted = false
 	for _, ev := range l.events[:n] {
 		l.handle(ev)
 	}
-	l.spent = l.spent && n == 1
+	l.exhausted = l.exhausted && n == 1
 	if l.hasWork.Load() {
 		l.ended = l.work()
-		l.spent = false // what is waited for may have changed, see look
+		l.exhausted = false // the event masks may have changed; see repoll
 	}
 	l.more = l.batch.FlushRound()
 	if len(l.drained) > 0 {
 		l.disarm()
 	}
-	if l.waits() {
+	if l.needsSweep() {
 		l.sweep()
 	}
 	if l.ended {
@@ -266,28 +262,27 @@ func (l *loop) round(n int) {
 	}
 }
 
-// waits reports whether something is to be looked at even without events.
-func (l *loop) waits() bool { return len(l.timed)+len(l.paused) > 0 }
+// needsSweep reports whether the loop has deadlines or paused listeners to check.
+func (l *loop) needsSweep() bool { return len(l.timed)+len(l.paused) > 0 }
 
-// wake ends the wait of a loop that is blocked. Any goroutine may call it,
-// after it has left work.
+// wake unparks the loop. Any goroutine may call it after posting work.
 func (l *loop) wake() {
 	if l.asleep.CompareAndSwap(true, false) {
-		one := [8]byte{0: 1, 7: 1} // 1 in either byte order does: any value but 0 wakes
+		one := [8]byte{0: 1, 7: 1} // nonzero in either byte order
 		rawWrite(l.wakeFD, one[:])
 	}
 }
 
-// look has the loop ask epoll before it parks. Where more is waited for than before, and it is there already, epoll
-// wakes nobody if the socket is still in the list of what was ready last: that is as long as nobody has asked again.
-func (l *loop) look() {
+// repoll makes the loop poll again before it parks. This is needed after adding an event to a socket's mask: if the
+// socket is still on epoll's ready list from the last poll, epoll does not signal the new event.
+func (l *loop) repoll() {
 	l.mu.Lock()
 	l.hasWork.Store(true)
 	l.mu.Unlock()
 	l.wake()
 }
 
-// post asks the loop's goroutine to look at s.
+// post asks the loop's goroutine to handle the pending requests of s.
 func (l *loop) post(s *sock) {
 	l.mu.Lock()
 	l.posted = append(l.posted, s)
@@ -296,8 +291,7 @@ func (l *loop) post(s *sock) {
 	l.wake()
 }
 
-// do runs f on the loop's goroutine. It reports false, and does nothing, when
-// the loop is ending.
+// do schedules f on the loop's goroutine. If the loop is stopping, it does nothing and returns false.
 func (l *loop) do(f func()) bool {
 	l.mu.Lock()
 	if l.stopping {
@@ -311,7 +305,7 @@ func (l *loop) do(f func()) bool {
 	return true
 }
 
-// work does what others have asked for.
+// work runs the tasks and socket requests that other goroutines have posted.
 func (l *loop) work() (stopping bool) {
 	l.mu.Lock()
 	posted, tasks := l.posted, l.tasks
@@ -323,12 +317,12 @@ func (l *loop) work() (stopping bool) {
 		f()
 	}
 	for _, s := range posted {
-		s.attend()
+		s.handleRequests()
 	}
 	return stopping
 }
 
-// scratch is a buffer for what one TLS record holds.
+// scratch returns a buffer that can hold the plaintext of one TLS record.
 func (l *loop) scratch() []byte {
 	if l.plain == nil {
 		l.plain = make([]byte, 16<<10)
@@ -346,8 +340,7 @@ func (l *loop) handle(ev syscall.EpollEvent) {
 		}
 		return
 	}
-	// A socket may have been closed, and its number taken by another, earlier
-	// in this very round: the generation tells.
+	// Earlier in this round the socket may have been closed and its descriptor reused. The generation detects that.
 	s := l.ls.table.get(int(ev.Fd))
 	if s == nil || s.gen != uint32(ev.Pad) || s.loop != l {
 		return
@@ -360,7 +353,7 @@ func (l *loop) handle(ev syscall.EpollEvent) {
 	}
 }
 
-// disarm stops waiting for room of the sockets that took all there was.
+// disarm removes EPOLLOUT from the sockets that have no output left.
 func (l *loop) disarm() {
 	for i, s := range l.drained {
 		s.mu.Lock()
@@ -373,8 +366,7 @@ func (l *loop) disarm() {
 	l.drained = l.drained[:0]
 }
 
-// sweep ends the sockets whose deadline has passed and lets paused listeners
-// try again.
+// sweep closes the sockets whose deadline has passed and resumes paused listeners.
 func (l *loop) sweep() {
 	now := time.Now()
 	if now.Sub(l.swept) < sweepEvery {
@@ -384,7 +376,7 @@ func (l *loop) sweep() {
 	keep := l.timed[:0]
 	for _, t := range l.timed {
 		switch {
-		case t.s.phase != t.phase: // it has come further in time
+		case t.s.phase != t.phase: // the socket left that phase in time
 		case now.After(t.at):
 			t.s.end(os.ErrDeadlineExceeded)
 		default:
@@ -400,7 +392,7 @@ func (l *loop) sweep() {
 	}
 }
 
-// closeAll closes every socket of the loop; the driver is closing.
+// closeAll closes every socket of the loop when the driver shuts down.
 func (l *loop) closeAll() {
 	for _, a := range l.accepts {
 		a.close()
@@ -412,8 +404,8 @@ func (l *loop) closeAll() {
 	})
 }
 
-// maxFiles bounds the table of sockets, and so the descriptors that
-// connections may use; a higher limit of the process is not used up.
+// maxFiles is the size of the socket table. Connections never use more descriptors, even if the process limit is
+// higher.
 const maxFiles = tableChunks * tableChunk
 
 const (
@@ -421,9 +413,9 @@ const (
 	tableChunk  = 512
 )
 
-// A sockTable finds a socket by its descriptor, from any goroutine.
+// A sockTable maps descriptors to sockets. It is safe for concurrent use.
 type sockTable struct {
-	mu     sync.Mutex // to add a chunk
+	mu     sync.Mutex // held while adding a chunk
 	chunks [tableChunks]atomic.Pointer[[tableChunk]atomic.Pointer[sock]]
 }
 

@@ -4,7 +4,7 @@ package transport
 
 import "net"
 
-// Without epoll there are no event loops: every connection is a stream.
+// loops is a placeholder on systems without epoll, where every connection is a stream.
 type loops struct{}
 
 func startLoops(*Driver) (*loops, error) { return nil, nil }
@@ -13,17 +13,17 @@ func (*loops) stop()       {}
 func (*loops) limitFiles() {}
 
 func (*loops) listen(*Listener, string, string, ListenOptions) (*acceptor, error) {
-	return nil, ErrClosed // never called: Open asks whether there are loops
+	return nil, ErrClosed // unreachable: Open checks that loops exist
 }
 
-// An acceptor belongs to event loops.
+// acceptor is a placeholder on systems without epoll.
 type acceptor struct{}
 
 func (*acceptor) start() error { return ErrClosed }
 func (*acceptor) stop()        {}
 
-// fileLimit is not asked for where connections do not count descriptors.
+// fileLimit returns a nominal limit, because descriptors are not counted on these systems.
 func fileLimit() int { return 1 << 20 }
 
-// allow lets every connection in: the system refuses by itself.
+// allow allows every connection. The system enforces its own limit.
 func (f *files) allow(net.Conn) bool { return true }

@@ -18,41 +18,39 @@ import (
 var ErrProxyHeader = errors.New("malformed PROXY protocol header")
 
 const (
-	proxyV1Max  = 107                     // bytes of a version 1 line, CR LF included
-	proxyV2Max  = proxyV2Head + 1<<16 - 1 // bytes of a version 2 header: one that carries certificates is long
+	proxyV1Max  = 107                     // longest version 1 line in bytes, including CR LF
+	proxyV2Max  = proxyV2Head + 1<<16 - 1 // longest version 2 header in bytes; certificates make it long
 	proxyV2Head = 16
 )
 
-// The TLVs of version 2 that are read.
+// The version 2 TLV types that the parser reads.
 const (
-	proxySSL     = 0x20 // one byte of flags, four that are 0 if the client's certificate was verified, and TLVs
-	proxySSLName = 0x22 // in it: the common name
-	proxySSLCert = 0x28 // in it: the certificate, DER
+	proxySSL     = 0x20 // a flags byte, four bytes that are 0 if the client certificate was verified, and sub-TLVs
+	proxySSLName = 0x22 // sub-TLV: the common name
+	proxySSLCert = 0x28 // sub-TLV: the certificate in DER format
 )
 
 var proxyV2Sign = []byte("\r\n\r\n\x00\r\nQUIT\n")
 
-// A proxyHeader is what a load balancer says about a connection that it
-// passes on.
+// A proxyHeader is a load balancer's description of a connection that it forwards.
 type proxyHeader struct {
-	// local: the proxy speaks for itself (a health check); the addresses of
-	// the socket stand. Also set for families other than TCP over IP.
+	// local means that the socket's own addresses apply. It is set for connections from the proxy itself, such as
+	// health checks, and for protocols other than TCP over IP.
 	local    bool
 	src, dst netip.AddrPort
-	cert     *engine.PeerCert // that the balancer has verified; nil without one
+	cert     *engine.PeerCert // the client certificate that the load balancer verified, or nil
 }
 
-// tell takes over into info what h says.
-func (h *proxyHeader) tell(info *engine.ConnInfo) {
+// applyTo copies the addresses and the certificate from h to info.
+func (h *proxyHeader) applyTo(info *engine.ConnInfo) {
 	if !h.local {
 		info.Peer, info.Local = h.src, h.dst
 	}
 	info.PeerCert = h.cert
 }
 
-// parseProxy reads a PROXY protocol header, version 1 or 2, at the start of p.
-// used is its length, and 0 while p holds only a part of it. No byte beyond
-// the header is looked at, and a header is never longer than proxyV2Max.
+// parseProxy parses a PROXY protocol header, version 1 or 2, at the start of p. used is its length, or 0 while the
+// header is incomplete. The parser reads nothing beyond the header, which is at most proxyV2Max bytes long.
 func parseProxy(p []byte) (h proxyHeader, used int, err error) {
 	n := min(len(p), len(proxyV2Sign))
 	switch {
@@ -81,7 +79,7 @@ func parseProxyV1(p []byte) (h proxyHeader, used int, err error) {
 	}
 	f := strings.Split(line, " ")
 	if len(f) >= 2 && f[1] == "UNKNOWN" {
-		return proxyHeader{local: true}, end + 1, nil // whatever follows is to be ignored
+		return proxyHeader{local: true}, end + 1, nil // the rest of the line must be ignored
 	}
 	if len(f) != 6 || f[1] != "TCP4" && f[1] != "TCP6" {
 		return h, 0, ErrProxyHeader
@@ -109,23 +107,23 @@ func parseProxyV2(p []byte) (h proxyHeader, used int, err error) {
 	if len(p) < used {
 		return h, 0, nil
 	}
-	if command == 0 { // LOCAL: the rest is to be skipped, whatever it is
+	if command == 0 { // LOCAL: the body must be skipped
 		return proxyHeader{local: true}, used, nil
 	}
 	body := p[proxyV2Head:used]
-	size := 0 // of the addresses; what follows them are TLVs
+	size := 0 // length of the address block, which the TLVs follow
 	switch family {
 	case 0x00: // unspecified
 	case 0x11, 0x12: // TCP and datagrams over IPv4
 		size = 12
 	case 0x21, 0x22: // over IPv6
 		size = 36
-	case 0x31, 0x32: // unix sockets
+	case 0x31, 0x32: // Unix sockets
 		size = 216
 	default:
 		return h, 0, ErrProxyHeader
 	}
-	h.local = family != 0x11 && family != 0x21 // there is no TCP address in it
+	h.local = family != 0x11 && family != 0x21 // the header has no TCP address
 	if len(body) < size {
 		if h.local {
 			return h, used, nil
@@ -144,8 +142,8 @@ func parseProxyV2(p []byte) (h proxyHeader, used int, err error) {
 	return h, used, nil
 }
 
-// proxyCert is what the TLVs of a header say of the client's certificate, if the balancer has verified it. Most tell
-// its common name alone, which then stands for the distinguished name as well, as in EMQ.
+// proxyCert returns the client certificate described in the TLVs, or nil unless the load balancer verified it. Most
+// load balancers send only the common name, which then also serves as the distinguished name, as in EMQ.
 func proxyCert(tlvs []byte) *engine.PeerCert {
 	ssl := tlvOf(tlvs, proxySSL)
 	if len(ssl) < 5 || binary.BigEndian.Uint32(ssl[1:]) != 0 {
@@ -153,7 +151,7 @@ func proxyCert(tlvs []byte) *engine.PeerCert {
 	}
 	if der := tlvOf(ssl[5:], proxySSLCert); der != nil {
 		if cert, err := x509.ParseCertificate(der); err == nil {
-			return certFacts(cert)
+			return peerCertOf(cert)
 		}
 	}
 	if name := tlvOf(ssl[5:], proxySSLName); len(name) > 0 && packet.ValidString(name) {
@@ -162,7 +160,7 @@ func proxyCert(tlvs []byte) *engine.PeerCert {
 	return nil
 }
 
-// tlvOf gives the value of the first TLV of a kind; nil without one.
+// tlvOf returns the value of the first TLV of the given type, or nil.
 func tlvOf(tlvs []byte, kind byte) []byte {
 	for len(tlvs) >= 3 {
 		end := 3 + int(binary.BigEndian.Uint16(tlvs[1:]))

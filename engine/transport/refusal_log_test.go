@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -32,6 +33,9 @@ func TestHealthChecksAreCountedButNotWarnedAbout(t *testing.T) {
 				if got := strings.Count(log.String(), "level=WARN"); got != c.warnings {
 					t.Fatalf("after %q: got %d warnings, want %d:\n%s", c.send, got, c.warnings, log)
 				}
+			}
+			if got := strings.Count(log.String(), loglimit.Key+"=0"); got != 2 {
+				t.Errorf("got %d warnings that count the suppressed lines, want 2:\n%s", got, log)
 			}
 			if got := l.Refused(); got.Proxy != 2 || got.Handshake != 2 {
 				t.Errorf("got %+v, want two refusals of each kind", got)

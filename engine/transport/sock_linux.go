@@ -11,64 +11,61 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 )
 
-// A sock is one socket on an event loop: the engine's Transport. It is kept
-// small, for there is one for each idle connection.
+// A sock is one socket on an event loop. It implements engine.Transport. Keep it small, because every idle connection
+// has one.
 type sock struct {
-	loop  *loop
-	conn  Endpoint // nil while there is early
-	early *early   // what is known and read before there is a conn; nil after
-	layer *layer   // TLS or WebSocket between socket and engine; nil for plain MQTT
-	gen   uint32   // tells this use of the descriptor from the one before
-	phase phase    // of the loop's goroutine
-	eaten uint16   // KiB thrown away while lingering
+	loop         *loop
+	conn         Endpoint // nil until the engine accepts the connection
+	early        *early   // state before the engine accepts the connection; nil afterwards
+	layer        *layer   // TLS or WebSocket between socket and engine; nil for plain MQTT
+	gen          uint32   // distinguishes this socket from earlier ones with the same descriptor
+	phase        phase    // loop goroutine only
+	discardedKiB uint16   // input discarded while lingering
 
 	mu    sync.Mutex
-	fd    int32    // under mu, until flags has gone
+	fd    int32    // under mu; valid until the gone flag is set
 	flags sockFlag // under mu
 	errno uint16   // under mu: why a write failed
 }
 
-// phase is how far a socket has come.
+// phase is the stage of a socket's life cycle.
 type phase uint8
 
 const (
-	heralded   phase = iota // waits for its PROXY header
-	encrypting              // in the TLS handshake
-	upgrading               // waits for the request of its Upgrader
-	carrying                // carries MQTT
-	lingering               // the engine has let go; the peer is to see the end
-	ended                   // closed
+	awaitingProxy phase = iota // waiting for the PROXY header
+	handshaking                // in the TLS handshake
+	upgrading                  // waiting for the upgrade request
+	established                // exchanging MQTT packets
+	lingering                  // closed for the engine; waiting for the peer to close
+	ended                      // the descriptor is closed
 )
 
 type sockFlag uint8
 
 const (
-	wantIn   sockFlag = 1 << iota // the loop waits for input
-	wantOut                       // the loop waits for room for output
-	full                          // the kernel took less than there was
-	held                          // the engine wants no input for now
-	resumed                       // the engine wants input again
-	closing                       // the engine wants it closed
-	gone                          // the descriptor is closed
-	unprobed                      // TCP does not ask whether the peer is there
+	wantIn      sockFlag = 1 << iota // EPOLLIN is armed
+	wantOut                          // EPOLLOUT is armed
+	full                             // the last write was short
+	held                             // the engine has paused reading
+	resumed                          // the engine has asked to resume reading
+	closing                          // the engine has asked to close
+	gone                             // the descriptor is closed
+	noKeepAlive                      // TCP keep-alive is disabled on this listener
 )
 
 const (
-	// lingerTime is how long a socket that we closed waits for the peer's end,
-	// so that input still on its way does not make the kernel reset the
-	// connection and destroy our last words (a CONNACK or DISCONNECT that says
-	// why) on the peer's side.
-	lingerTime = time.Second
-	lingerMost = 1024 // KiB of input thrown away meanwhile
-	lingerers  = 4096 // sockets of a loop that may have deadlines at a time
+	// lingerTime is how long a socket that the broker closes waits for the peer to close. Closing with unread input
+	// makes the kernel reset the connection, and the peer would lose the CONNACK or DISCONNECT that gives the reason.
+	lingerTime   = time.Second
+	maxLingerKiB = 1024 // input that a lingering socket discards before it closes
+	maxLingering = 4096 // with this many deadlines on a loop, further sockets close without lingering
 )
 
-// inputEvents is what is waited for to read. EPOLLRDHUP tells an end that has come with the input, and so that one
-// short read was not all.
+// inputEvents is the epoll mask for reading. EPOLLRDHUP reveals an EOF that arrived together with the input, which a
+// single short read would miss.
 const inputEvents = syscall.EPOLLIN | syscall.EPOLLRDHUP
 
-// begin puts a socket on its loop. The descriptor belongs to the sock from here
-// on.
+// begin registers the socket with its loop. From here on the sock owns the descriptor.
 func (s *sock) begin() {
 	fd := int(s.fd)
 	s.loop.count.Add(1)
@@ -85,20 +82,20 @@ func (s *sock) begin() {
 	}
 }
 
-// launch starts a socket that the engine has let in. It runs on the loop's goroutine, as
-// do the others of this file that do not say otherwise.
+// launch starts a socket that the engine has accepted. It runs on the loop's goroutine, as do the other functions in
+// this file unless they say otherwise.
 func (s *sock) launch(conn Endpoint) {
-	s.conn, s.phase = conn, carrying
+	s.conn, s.phase = conn, established
 	s.begin()
 	s.mu.Lock()
-	asked := s.flags&closing != 0
+	closeRequested := s.flags&closing != 0
 	s.mu.Unlock()
-	if asked { // before it was launched
-		s.farewell(nil)
+	if closeRequested { // Close was called before the launch
+		s.closeGracefully(nil)
 	}
 }
 
-// arm changes what the loop waits for to what f says. The caller holds mu.
+// arm sets the flags to f and updates the epoll mask to match. The caller holds s.mu.
 func (s *sock) arm(f sockFlag) {
 	more := f.events()&^s.flags.events() != 0
 	s.flags = f
@@ -106,11 +103,11 @@ func (s *sock) arm(f sockFlag) {
 		shutdown(int(s.fd), syscall.SHUT_RDWR)
 	}
 	if more {
-		s.loop.look()
+		s.loop.repoll()
 	}
 }
 
-// events are what the loop is to wait for.
+// events returns the epoll mask for f.
 func (f sockFlag) events() (events uint32) {
 	if f&wantIn != 0 {
 		events |= inputEvents
@@ -121,7 +118,7 @@ func (f sockFlag) events() (events uint32) {
 	return events
 }
 
-// Write hands output to the kernel without waiting. See engine.Transport.
+// Write implements engine.Transport. It passes output to the kernel without blocking, from any goroutine.
 func (s *sock) Write(bufs [][]byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -129,7 +126,7 @@ func (s *sock) Write(bufs [][]byte) (int, error) {
 		return 0, ErrClosed
 	}
 	if s.flags&full != 0 {
-		return 0, nil // the loop waits already, and will call Writable
+		return 0, nil // EPOLLOUT is already armed, and the loop will call Writable
 	}
 	if s.layer != nil {
 		return s.writeLayer(bufs)
@@ -139,76 +136,75 @@ func (s *sock) Write(bufs [][]byte) (int, error) {
 		return n, s.fail(errno)
 	}
 	if short {
-		s.wait()
+		s.awaitWritable()
 	}
 	return n, nil
 }
 
-// wait arms the wake-up for room. The caller holds mu.
-func (s *sock) wait() {
+// awaitWritable marks the socket as full and arms EPOLLOUT. The caller holds s.mu.
+func (s *sock) awaitWritable() {
 	s.flags |= full
 	switch {
-	case s.flags&(wantIn|held) == 0: // not on its loop yet: begin looks
+	case s.flags&(wantIn|held) == 0: // not registered yet; begin arms it
 		s.flags |= wantOut
 	case s.flags&wantOut == 0:
 		s.arm(s.flags | wantOut)
 	}
 }
 
-// fail notes that a write failed and makes the loop hear of it. The caller
-// holds mu.
+// fail records a write error and makes the loop notice it. The caller holds s.mu.
 func (s *sock) fail(errno syscall.Errno) error {
 	s.errno = uint16(errno)
-	shutdown(int(s.fd), syscall.SHUT_RDWR) // the loop gets EPOLLHUP
+	shutdown(int(s.fd), syscall.SHUT_RDWR) // the loop then sees EPOLLHUP
 	return fmt.Errorf("write: %w", errno)
 }
 
-// Resume reads on after the engine answered Hold. See engine.Transport.
-func (s *sock) Resume() { s.ask(resumed) }
+// Resume implements engine.Transport. It resumes reading after the engine has returned Hold.
+func (s *sock) Resume() { s.request(resumed) }
 
-// Close ends the connection; see engine.Transport. All that Write has taken is
-// with the kernel already, or waits in the layer and is tried once more.
-func (s *sock) Close() { s.ask(closing) }
+// Close implements engine.Transport. Output that Write accepted is either in the kernel already, or buffered in the
+// layer, where it gets one more attempt.
+func (s *sock) Close() { s.request(closing) }
 
-// KeepAlive has TCP ask the peer from time to time whether it is still there. See engine.KeepAliver.
+// KeepAlive implements engine.KeepAliver. It enables TCP keep-alive probes.
 func (s *sock) KeepAlive() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.flags&(gone|unprobed) == 0 {
-		// It fails on a descriptor that is no socket only.
+	if s.flags&(gone|noKeepAlive) == 0 {
+		// This fails only on a descriptor that is not a socket.
 		_ = syscall.SetsockoptInt(int(s.fd), syscall.SOL_SOCKET, syscall.SO_KEEPALIVE, 1)
 	}
 }
 
-func (s *sock) ask(f sockFlag) {
+func (s *sock) request(f sockFlag) {
 	s.mu.Lock()
-	told := s.flags&(f|gone) != 0
+	pending := s.flags&(f|gone) != 0
 	s.flags |= f
 	s.mu.Unlock()
-	if !told {
+	if !pending {
 		s.loop.post(s)
 	}
 }
 
-// attend does what was asked of the socket.
-func (s *sock) attend() {
+// handleRequests carries out the Resume and Close requests that were posted for the socket.
+func (s *sock) handleRequests() {
 	s.mu.Lock()
 	f := s.flags
 	s.flags &^= resumed
 	s.mu.Unlock()
 	switch {
 	case f&gone != 0 || s.phase >= lingering:
-	case s.early != nil: // another needs its place
+	case s.early != nil: // evicted by a newer handshake
 		s.end(ErrClosed)
-	case s.conn == nil: // launch will look
+	case s.conn == nil: // launch checks the flags
 	case f&closing != 0:
-		s.farewell(nil)
+		s.closeGracefully(nil)
 	case f&resumed != 0 && f&held != 0:
 		s.readOn()
 	}
 }
 
-// readOn lets the engine work off what it kept, and then reads again.
+// readOn lets the engine process the input that it buffered, and then resumes reading.
 func (s *sock) readOn() {
 	next := s.conn.Feed(s.loop.batch, nil)
 	if next == engine.ReadOn && s.layer != nil {
@@ -219,7 +215,7 @@ func (s *sock) readOn() {
 	}
 }
 
-// drain tells the engine that there is room for output.
+// drain flushes buffered output and tells the engine that the socket is writable.
 func (s *sock) drain() {
 	s.mu.Lock()
 	s.flags &^= full
@@ -232,20 +228,19 @@ func (s *sock) drain() {
 	room := s.flags&(gone|closing|full) == 0
 	s.mu.Unlock()
 	s.loop.drained = append(s.loop.drained, s)
-	if room && s.phase == carrying {
+	if room && s.phase == established {
 		s.conn.Writable(s.loop.batch)
 	}
 }
 
-// input reads once. A second read would mostly find nothing; when it does not,
-// epoll says so again in the next round, and other sockets have their turn.
+// input reads from the socket once. A second read would usually find nothing. If input remains, epoll reports it in
+// the next round, after the other sockets have been served.
 func (s *sock) input(events uint32) {
 	if s.phase == ended {
 		return
 	}
 	if events&(syscall.EPOLLIN|syscall.EPOLLERR|syscall.EPOLLHUP) > syscall.EPOLLIN && s.isHeld() {
-		// The connection is dead in both directions, and what the peer sent
-		// before that nobody may be given.
+		// The connection is dead in both directions, and its unread input must not be delivered.
 		s.end(io.ErrUnexpectedEOF)
 		return
 	}
@@ -260,19 +255,19 @@ func (s *sock) input(events uint32) {
 		s.end(nil)
 		return
 	}
-	s.loop.spent = events == syscall.EPOLLIN && n < len(s.loop.buf)
+	s.loop.exhausted = events == syscall.EPOLLIN && n < len(s.loop.buf)
 	p := s.loop.buf[:n]
-	if s.phase == heralded {
-		if p = s.herald(p); len(p) == 0 {
+	if s.phase == awaitingProxy {
+		if p = s.readProxyHeader(p); len(p) == 0 {
 			return
 		}
 	}
 	switch s.phase {
-	case encrypting:
-		s.shake(p)
+	case handshaking:
+		s.feedHandshake(p)
 		return
 	case lingering:
-		if s.eaten += uint16(n>>10 + 1); s.eaten > lingerMost {
+		if s.discardedKiB += uint16(n>>10 + 1); s.discardedKiB > maxLingerKiB {
 			s.end(nil)
 		}
 		return
@@ -295,16 +290,16 @@ func (s *sock) isHeld() bool {
 	return s.flags&held != 0
 }
 
-// hold stops reading, unless the end of the peer is all that is waited for.
+// hold stops reading, unless the socket is lingering.
 func (s *sock) hold() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.flags&gone == 0 && s.phase <= carrying {
+	if s.flags&gone == 0 && s.phase <= established {
 		s.arm(s.flags&^wantIn | held)
 	}
 }
 
-// unhold reads again.
+// unhold resumes reading.
 func (s *sock) unhold() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -313,16 +308,16 @@ func (s *sock) unhold() {
 	}
 }
 
-// farewell ends a connection from our side: the engine gets its Closed now; the
-// peer, if it is still there, a moment to see the end.
-func (s *sock) farewell(err error) {
+// closeGracefully closes the connection from the broker's side. The engine is notified at once, and the socket
+// lingers so that the peer can read the remaining output.
+func (s *sock) closeGracefully(err error) {
 	s.phase = lingering
 	if s.conn != nil {
 		s.conn.Closed(s.loop.batch, err)
 	}
 	s.mu.Lock()
 	s.flags |= closing
-	if s.errno != 0 || len(s.loop.timed) >= lingerers {
+	if s.errno != 0 || len(s.loop.timed) >= maxLingering {
 		s.mu.Unlock()
 		s.end(nil)
 		return
@@ -335,15 +330,15 @@ func (s *sock) farewell(err error) {
 	}
 	s.mu.Unlock()
 	s.expireAt(time.Now().Add(lingerTime))
-	s.input(0) // often the peer's end is there already
+	s.input(0) // the peer has often closed already
 }
 
-// expireAt gives the socket a deadline for its phase.
+// expireAt sets a deadline for the socket's current phase.
 func (s *sock) expireAt(t time.Time) {
 	s.loop.timed = append(s.loop.timed, timer{s, s.phase, t})
 }
 
-// end closes the descriptor and tells the engine, once.
+// end closes the descriptor and notifies the engine. Further calls do nothing.
 func (s *sock) end(err error) {
 	if s.phase == ended {
 		return
@@ -360,12 +355,12 @@ func (s *sock) end(err error) {
 	fd := int(s.fd)
 	s.flags |= gone
 	s.layer = nil
-	// First out of the table, then closed: the number may be taken at once.
+	// Remove the table entry first, because the descriptor can be reused as soon as it is closed.
 	s.loop.ls.table.set(fd, nil)
-	_ = syscall.Close(fd) // what was written is with the kernel; there is nobody to tell
+	_ = syscall.Close(fd) // all output is in the kernel, and the error has no recipient
 	s.mu.Unlock()
 	s.loop.count.Add(-1)
-	if was == carrying {
+	if was == established {
 		s.conn.Closed(s.loop.batch, err)
 	}
 }

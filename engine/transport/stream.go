@@ -11,51 +11,49 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 )
 
-// A stream drives one connection with a goroutine that reads. Output is queued
-// up to streamMost and written by a second goroutine, which lives only while
-// there is some: a net.Conn cannot be asked to write without waiting.
+// A stream serves one connection with a reader goroutine. A net.Conn has no non-blocking write, so output is queued,
+// up to maxStreamOutput, for a writer goroutine that exists only while there is output.
 type stream struct {
 	d     *Driver
-	nc    net.Conn // what MQTT or the codec runs on
+	nc    net.Conn // the connection on which MQTT or the codec runs
 	codec Codec
-	rest  []byte // read before the stream began
+	rest  []byte // input that was read before the stream started
 	conn  Endpoint
-	tcp   *net.TCPConn // below nc, for KeepAlive; nil where that is somebody else's
+	tcp   *net.TCPConn // the socket underneath nc, for KeepAlive; nil for connections from Carry
 	probe KeepAlive
 
-	call sync.Mutex // held while conn is called: one call at a time
+	call sync.Mutex // serializes the calls to conn
 
 	mu      sync.Mutex
-	out     []byte        // under mu: output not yet given to the writer
-	writing bool          // under mu: the writer goroutine lives
-	full    bool          // under mu: a Write was cut short
+	out     []byte        // under mu: output that the writer has not taken yet
+	writing bool          // under mu: the writer goroutine is running
+	full    bool          // under mu: a Write was short
 	closing bool          // under mu: Close was called
 	failed  error         // under mu: why a write failed
-	wakeup  chan struct{} // one token: Resume was called, or the stream ends
-	written chan struct{} // closed when the last writer after Close is done
+	wakeup  chan struct{} // signals that Resume was called or the stream is closing; capacity 1
+	written chan struct{} // closed when the final writer after Close has finished
 }
 
 const (
-	streamMost   = 256 << 10 // bytes of output queued for a stream
-	streamSmall  = 512       // bytes of the read buffer of an idle stream
-	streamLarge  = 32 << 10  // bytes of the buffer borrowed while there is much input
-	lastWordTime = 5 * time.Second
+	maxStreamOutput   = 256 << 10 // output queue limit, in bytes
+	streamSmall       = 512       // read buffer of an idle stream, in bytes
+	streamLarge       = 32 << 10  // pooled read buffer of a busy stream, in bytes
+	finalWriteTimeout = 5 * time.Second
 )
 
 var largeBuffers = sync.Pool{New: func() any { return new([streamLarge]byte) }}
 
-// outBuffers has buffers of outputs. Each burst begins with an empty output, as an idle stream has none: one that grows
-// from nothing is copied and thrown away several times, which on links between nodes was most of the garbage
-// (BenchmarkForward/goroutines).
+// outBuffers pools output buffers. An idle stream has no buffer, so each burst would otherwise grow a new one by
+// repeated copying, which was the main source of garbage on links between nodes (BenchmarkForward/goroutines).
 var outBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
 const (
-	outSmall = 2 << 10 // bytes of an output that is made to measure
-	outHead  = 16      // bytes that a codec puts in front
-	outKeep  = 2 * streamMost
+	outSmall = 2 << 10 // smaller buffers are allocated at their exact size
+	outHead  = 16      // room for a codec's frame header
+	outKeep  = 2 * maxStreamOutput
 )
 
-// outBuffer gives an empty buffer for an output of n bytes, or some more.
+// outBuffer returns an empty buffer with a capacity of at least n bytes.
 func outBuffer(n int) []byte {
 	if n <= outSmall {
 		return make([]byte, 0, n)
@@ -68,34 +66,33 @@ func outBuffer(n int) []byte {
 	return buf[:0]
 }
 
-// giveBack takes a buffer of outBuffer that nobody uses any more.
-func giveBack(buf []byte) {
+// putOutBuffer recycles a buffer from outBuffer.
+func putOutBuffer(buf []byte) {
 	if cap(buf) > outSmall && cap(buf) <= outKeep {
 		outBuffers.Put(&buf)
 	}
 }
 
-// stream lets a connection in and starts its goroutine.
-func (d *Driver) stream(l *Listener, c *carrier, info engine.ConnInfo, k KeepAlive) error {
+// stream offers a connection to the engine and starts its reader.
+func (d *Driver) stream(l *Listener, c *preparedConn, info engine.ConnInfo, k KeepAlive) error {
 	tcp, _ := c.wire.Conn.(*net.TCPConn)
 	return d.run(&stream{nc: c.conn(), codec: c.codec, rest: c.rest, tcp: tcp, probe: k}, info, l.admit)
 }
 
-// Carry drives a connection that somebody else has made, who has read nothing
-// of it that is not in first. The driver closes nc at its end; after an error
-// that is the caller's to do.
+// Carry serves a connection that the caller has established. first holds any input that the caller has already read.
+// On success the driver closes nc when the connection ends. After an error the caller must close it.
 func (d *Driver) Carry(nc net.Conn, first []byte, info engine.ConnInfo, accept AcceptFunc) error {
 	return d.CarryCoded(nc, nil, first, info, accept)
 }
 
-// CarryCoded is Carry for a connection whose bytes go through a codec.
+// CarryCoded is like Carry for a connection whose bytes pass through a codec.
 func (d *Driver) CarryCoded(nc net.Conn, c Codec, first []byte, info engine.ConnInfo, accept AcceptFunc) error {
 	return d.run(&stream{nc: nc, codec: c, rest: first}, info, accept)
 }
 
 func (d *Driver) run(s *stream, info engine.ConnInfo, accept AcceptFunc) error {
 	s.d, s.wakeup, s.written = d, make(chan struct{}, 1), make(chan struct{})
-	s.call.Lock() // who is let in may write at once, and hear of it only when conn is known
+	s.call.Lock() // accept may write at once, and Writable must wait until s.conn is set
 	conn, err := accept(info, s)
 	s.conn = conn
 	s.call.Unlock()
@@ -119,11 +116,11 @@ func (d *Driver) run(s *stream, info engine.ConnInfo, accept AcceptFunc) error {
 	return nil
 }
 
-// read is the goroutine of a stream.
+// read is the stream's reader goroutine.
 func (s *stream) read() {
 	err := s.readAll()
 	s.mu.Lock()
-	peer := s.failed == nil && (s.closing || errors.Is(err, errOurs)) // the peer is still there
+	peer := s.failed == nil && (s.closing || errors.Is(err, errLocalClose)) // the peer is still connected
 	s.mu.Unlock()
 	if peer {
 		s.Close()
@@ -135,15 +132,15 @@ func (s *stream) read() {
 	delete(s.d.streams, s)
 	s.d.mu.Unlock()
 	s.call.Lock()
-	s.d.withBatch(func(b *engine.Batch) { s.conn.Closed(b, orderly(err)) })
+	s.d.withBatch(func(b *engine.Batch) { s.conn.Closed(b, faultOf(err)) })
 	s.call.Unlock()
 	if peer {
 		s.linger()
 	}
-	_ = s.nc.Close() // the second time, mostly; it carries nothing any more
+	_ = s.nc.Close() // usually closed already, and no output is left
 }
 
-// readAll reads until the end and says what it was, io.EOF for the orderly one.
+// readAll reads until the connection ends and returns the cause, which is io.EOF for a clean close.
 func (s *stream) readAll() error {
 	var small [streamSmall]byte
 	if len(s.rest) > 0 {
@@ -159,7 +156,7 @@ func (s *stream) readAll() error {
 				return ferr
 			}
 		}
-		// A full buffer means that there is more: borrow a large one for it.
+		// A full buffer suggests more input, so switch to a large pooled buffer.
 		if n == streamSmall && err == nil {
 			err = s.readMuch()
 		}
@@ -169,7 +166,7 @@ func (s *stream) readAll() error {
 	}
 }
 
-// readMuch reads with a large buffer as long as it is of use.
+// readMuch reads with a large buffer until a read returns less than streamSmall bytes.
 func (s *stream) readMuch() error {
 	buf := largeBuffers.Get().(*[streamLarge]byte)
 	defer largeBuffers.Put(buf)
@@ -189,22 +186,22 @@ func (s *stream) readMuch() error {
 	}
 }
 
-// errOurs marks ends that are not the peer's doing: the engine has closed the
-// stream, or the codec did not like what it got.
-var errOurs = errors.New("ended by us")
+// errLocalClose means that the broker ended the connection: either the engine closed it, or the codec rejected the
+// input.
+var errLocalClose = errors.New("closed by the broker")
 
-// orderly makes nil of what is no fault.
-func orderly(err error) error {
-	if err == io.EOF || err == errOurs || errors.Is(err, net.ErrClosed) {
+// faultOf returns nil if err describes a clean close, and err otherwise.
+func faultOf(err error) error {
+	if err == io.EOF || err == errLocalClose || errors.Is(err, net.ErrClosed) {
 		return nil
 	}
 	return err
 }
 
-// feed decodes p and gives it to the engine, and waits while that holds.
+// feed decodes p and passes it to the engine. It blocks while the engine has paused reading.
 func (s *stream) feed(p []byte) error {
 	if s.codec == nil {
-		return s.give(p)
+		return s.feedEngine(p)
 	}
 	var answer []byte
 	for len(p) > 0 {
@@ -214,24 +211,24 @@ func (s *stream) feed(p []byte) error {
 		}
 		answer, p = answered, p[used:]
 		if len(payload) > 0 {
-			if err := s.give(payload); err != nil {
+			if err := s.feedEngine(payload); err != nil {
 				return err
 			}
 		}
 		if err == io.EOF {
-			return errOurs
+			return errLocalClose
 		}
 		if err != nil {
-			return fmt.Errorf("%w: %w", errOurs, err)
+			return fmt.Errorf("%w: %w", errLocalClose, err)
 		}
 	}
 	return nil
 }
 
-func (s *stream) give(p []byte) error {
+func (s *stream) feedEngine(p []byte) error {
 	for {
 		if s.isClosing() {
-			return errOurs // the peer talks on after our end
+			return errLocalClose // input that arrives after the close is ignored
 		}
 		next := engine.ReadOn
 		s.call.Lock()
@@ -241,21 +238,21 @@ func (s *stream) give(p []byte) error {
 		case engine.ReadOn:
 			return nil
 		case engine.Stop:
-			for !s.isClosing() { // the engine closes it, maybe after more output
+			for !s.isClosing() { // the engine will close the stream, possibly after more output
 				<-s.wakeup
 			}
-			return errOurs
+			return errLocalClose
 		}
 		<-s.wakeup
-		p = nil // the engine has it; it works off what it kept
+		p = nil // the engine has buffered p and now processes it
 	}
 }
 
-// linger waits until the writer has finished, and then a moment for the peer to
-// end too, so that our last words are not lost to a reset.
+// linger waits for the writer to finish and then briefly for the peer to close, so that a reset does not destroy the
+// final output.
 func (s *stream) linger() {
 	<-s.written
-	_ = s.nc.SetReadDeadline(time.Now().Add(lingerWait)) // fails only if closed already
+	_ = s.nc.SetReadDeadline(time.Now().Add(lingerWait)) // fails only on a closed connection
 	_, _ = io.Copy(io.Discard, io.LimitReader(s.nc, 1<<20))
 }
 
@@ -268,17 +265,17 @@ func (s *stream) isClosing() bool {
 // Codec implements Coded.
 func (s *stream) Codec() Codec { return s.codec }
 
-// answer queues what the codec has to say.
+// answer queues a reply from the codec.
 func (s *stream) answer(p []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.closing && s.failed == nil && len(s.out)+len(p) <= streamMost {
+	if !s.closing && s.failed == nil && len(s.out)+len(p) <= maxStreamOutput {
 		s.out = append(s.out, p...)
 		s.startWriter()
 	}
 }
 
-// Write queues output. See engine.Transport.
+// Write implements engine.Transport. It queues output for the writer goroutine.
 func (s *stream) Write(bufs [][]byte) (n int, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -292,14 +289,14 @@ func (s *stream) Write(bufs [][]byte) (n int, err error) {
 	for len(bufs) > 0 {
 		var head [][]byte
 		var k int
-		room := min(streamMost-len(s.out), frameMost)
+		room := min(maxStreamOutput-len(s.out), maxFrame)
 		if room <= 0 {
 			s.full = true
 			break
 		}
 		head, bufs, k = take(scratch[:], bufs, room)
 		if k == 0 {
-			continue // empty pieces
+			continue // only empty buffers
 		}
 		if s.out == nil {
 			s.out = outBuffer(k + outHead)
@@ -318,15 +315,15 @@ func (s *stream) Write(bufs [][]byte) (n int, err error) {
 	return n, nil
 }
 
-// startWriter starts the writer if it does not run. The caller holds mu.
+// startWriter starts the writer goroutine unless it is running. The caller holds s.mu.
 func (s *stream) startWriter() {
 	if !s.writing {
 		s.writing = true
-		s.d.wg.Go(s.write) // the reader lives still, so the group is not waited out
+		s.d.wg.Go(s.write) // safe: the reader is still in the group, so Wait has not returned
 	}
 }
 
-// write writes what is queued, until there is nothing left.
+// write writes queued output until the queue is empty.
 func (s *stream) write() {
 	for {
 		s.mu.Lock()
@@ -336,7 +333,7 @@ func (s *stream) write() {
 			s.writing = false
 			last := s.closing
 			s.mu.Unlock()
-			if last { // Close started or found this writer, and no other follows
+			if last { // after Close, this is the final writer
 				s.endOutput()
 				close(s.written)
 			}
@@ -344,19 +341,19 @@ func (s *stream) write() {
 		}
 		s.mu.Unlock()
 		_, err := s.nc.Write(out)
-		giveBack(out)
+		putOutBuffer(out)
 		s.mu.Lock()
 		if err != nil {
 			s.failed = err
 		}
-		tell := s.full && !s.closing && err == nil
+		notify := s.full && !s.closing && err == nil
 		s.full = false
 		s.mu.Unlock()
 		if err != nil {
-			_ = s.nc.Close() // the reader hears of it and tells the engine
+			_ = s.nc.Close() // the reader then fails and notifies the engine
 			s.wake()
 		}
-		if tell {
+		if notify {
 			s.call.Lock()
 			if !s.isClosing() {
 				s.d.withBatch(func(b *engine.Batch) { s.conn.Writable(b) })
@@ -366,37 +363,37 @@ func (s *stream) write() {
 	}
 }
 
-// endOutput tells the peer that nothing more comes.
+// endOutput shuts down the sending side, or closes the connection if it cannot be half-closed.
 func (s *stream) endOutput() {
 	type half interface{ CloseWrite() error }
 	if c, ok := s.nc.(half); ok && c.CloseWrite() == nil {
 		return
 	}
-	_ = s.nc.Close() // nothing is left to be written
+	_ = s.nc.Close() // no output is left
 }
 
-// lingerWait is how long a stream that we closed waits for the peer's end.
+// lingerWait is how long a stream that the broker closes waits for the peer to close.
 const lingerWait = time.Second
 
-// Resume reads on after Hold. See engine.Transport.
+// Resume implements engine.Transport. It resumes reading after the engine has returned Hold.
 func (s *stream) Resume() { s.wake() }
 
 func (s *stream) wake() {
 	select {
 	case s.wakeup <- struct{}{}:
-	default: // a token is there already
+	default: // a wakeup is already pending
 	}
 }
 
-// KeepAlive has TCP ask the peer from time to time whether it is still there. See engine.KeepAliver.
+// KeepAlive implements engine.KeepAliver. It enables TCP keep-alive probes.
 func (s *stream) KeepAlive() {
 	if s.tcp != nil && !s.probe.Off {
-		_ = s.tcp.SetKeepAliveConfig(s.probe.config()) // fails on a closed connection only
+		_ = s.tcp.SetKeepAliveConfig(s.probe.config()) // fails only on a closed connection
 	}
 }
 
-// Close ends the connection when what Write took is written, or after a few
-// seconds. See engine.Transport.
+// Close implements engine.Transport. The connection closes once the queued output is written, or after
+// finalWriteTimeout.
 func (s *stream) Close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -407,9 +404,9 @@ func (s *stream) Close() {
 	if s.codec != nil {
 		s.out = s.codec.Bye(s.out)
 	}
-	// These fail only if it is closed already.
-	_ = s.nc.SetWriteDeadline(time.Now().Add(lastWordTime))
+	// These calls fail only on a closed connection.
+	_ = s.nc.SetWriteDeadline(time.Now().Add(finalWriteTimeout))
 	_ = s.nc.SetReadDeadline(time.Now()) // wakes the reader
-	s.startWriter()                      // also if there is nothing to write: it ends the output
+	s.startWriter()                      // needed even without output, because the writer shuts down the sending side
 	s.wake()
 }

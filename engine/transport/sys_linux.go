@@ -8,10 +8,9 @@ import (
 	"unsafe"
 )
 
-// The calls of this file are made on non-blocking descriptors only and return
-// at once, so they need not tell the Go scheduler (RawSyscall): that costs
-// a little each time and, worse, invites the scheduler to hand the processor to
-// somebody else between the read of a message and its write.
+// The system calls in this file use non-blocking descriptors and return at once, so they bypass the Go scheduler
+// (RawSyscall). Notifying the scheduler has a cost, and it lets other goroutines take the CPU between reading a
+// message and writing it.
 
 func rawRead(fd int, p []byte) (int, syscall.Errno) {
 	n, _, errno := syscall.RawSyscall(syscall.SYS_READ, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(p))), uintptr(len(p)))
@@ -26,7 +25,7 @@ func rawWrite(fd int, p []byte) (int, syscall.Errno) {
 	return int(n), 0
 }
 
-// rawReceive and rawSend are read and write for sockets only, and spare the kernel what it does for files in general.
+// rawReceive and rawSend are read and write for sockets. They skip the kernel's generic file handling.
 func rawReceive(fd int, p []byte) (int, syscall.Errno) {
 	n, _, errno := syscall.RawSyscall6(syscall.SYS_RECVFROM, uintptr(fd), uintptr(unsafe.Pointer(unsafe.SliceData(p))), uintptr(len(p)), 0, 0, 0)
 	return int(n), errno
@@ -41,10 +40,9 @@ func rawSend(fd int, p []byte) (int, syscall.Errno) {
 	return int(n), 0
 }
 
-// rawAccept takes a connection from a listening socket. The peer of a unix socket has no
-// address.
+// rawAccept accepts a connection from a listening socket. peer is the zero value for a Unix socket.
 func rawAccept(ln int) (fd int, peer netip.AddrPort, errno syscall.Errno) {
-	var sa syscall.RawSockaddrInet6 // IPv4 has less in it
+	var sa syscall.RawSockaddrInet6 // large enough for IPv4 too
 	size := uint32(unsafe.Sizeof(sa))
 	n, _, errno := syscall.RawSyscall6(syscall.SYS_ACCEPT4, uintptr(ln), uintptr(unsafe.Pointer(&sa)), uintptr(unsafe.Pointer(&size)),
 		syscall.SOCK_NONBLOCK|syscall.SOCK_CLOEXEC, 0, 0)
@@ -58,14 +56,13 @@ func rawAccept(ln int) (fd int, peer netip.AddrPort, errno syscall.Errno) {
 	if sa.Family == syscall.AF_INET {
 		addr = netip.AddrFrom4((*syscall.RawSockaddrInet4)(unsafe.Pointer(&sa)).Addr)
 	}
-	port := (*[2]byte)(unsafe.Pointer(&sa.Port)) // big-endian, whatever the machine is
+	port := (*[2]byte)(unsafe.Pointer(&sa.Port)) // always big-endian
 	return int(n), netip.AddrPortFrom(addr, binary.BigEndian.Uint16(port[:])), 0
 }
 
-const vectorLen = 64 // pieces handed to the kernel with one writev
+const vectorLen = 64 // buffers per writev call
 
-// writeVector writes bufs as far as the socket takes them. full reports that
-// it took less than everything without an error.
+// writeVector writes as much of bufs as the socket accepts. full reports a short write without an error.
 func writeVector(fd int, bufs [][]byte) (n int, full bool, errno syscall.Errno) {
 	if len(bufs) == 1 {
 		n, errno = writeAgain(fd, bufs[0])
@@ -95,7 +92,7 @@ func writeVector(fd int, bufs [][]byte) (n int, full bool, errno syscall.Errno) 
 	return n, false, 0
 }
 
-// writeAgain is rawSend without EINTR, and with EAGAIN as 0 bytes.
+// writeAgain is rawSend that retries on EINTR and reports EAGAIN as 0 bytes written.
 func writeAgain(fd int, p []byte) (int, syscall.Errno) {
 	if len(p) == 0 {
 		return 0, 0
@@ -127,7 +124,7 @@ func writevAgain(fd int, iov *syscall.Iovec, k int) (int, syscall.Errno) {
 	}
 }
 
-// epollNow asks for events without waiting.
+// epollNow polls for events without blocking.
 func epollNow(epfd int, events []syscall.EpollEvent) int {
 	n, _, errno := syscall.RawSyscall6(syscall.SYS_EPOLL_PWAIT, uintptr(epfd),
 		uintptr(unsafe.Pointer(unsafe.SliceData(events))), uintptr(len(events)), 0, 0, 0)
@@ -145,7 +142,7 @@ func epollControl(epfd, op, fd int, events uint32, gen uint32) syscall.Errno {
 
 func shutdown(fd, how int) { syscall.RawSyscall(syscall.SYS_SHUTDOWN, uintptr(fd), uintptr(how), 0) }
 
-// fileLimit is the number of descriptors the process may have open.
+// fileLimit returns the number of descriptors that the process may open, capped at maxFiles.
 func fileLimit() int {
 	var r syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &r); err != nil || uint64(r.Cur) > maxFiles {
@@ -154,8 +151,8 @@ func fileLimit() int {
 	return int(r.Cur)
 }
 
-// allow reports whether a connection of package net may be kept; its
-// descriptor says how many are open, for the lowest free number is taken.
+// allow reports whether nc stays within the descriptors that connections may use. The kernel assigns the lowest free
+// number, so the descriptor itself shows how many are open.
 func (f *files) allow(nc net.Conn) bool {
 	sc, ok := nc.(syscall.Conn)
 	if !ok {
@@ -168,7 +165,7 @@ func (f *files) allow(nc net.Conn) bool {
 	_, usable := f.limits()
 	ok = true
 	if err := rc.Control(func(fd uintptr) { ok = int(fd) < usable }); err != nil {
-		return true // closed already: the handshake finds out
+		return true // already closed, which the handshake detects
 	}
 	return ok
 }

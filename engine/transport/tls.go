@@ -12,35 +12,33 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/certfile"
 )
 
-// TLS says how a listener encrypts. The files are in PEM or DER format.
+// TLS holds the TLS settings of a listener. The files are in PEM or DER format.
 type TLS struct {
-	CertFile string // the server's certificate, followed by intermediate ones
+	CertFile string // the server certificate, followed by any intermediate certificates
 	KeyFile  string
-	// Others are further certificates for the same names, for clients that cannot use the
-	// first: one with an RSA key beside one with ECDSA.
+	// Others are additional certificates for the same names, for clients that cannot use the first. An example is an
+	// RSA certificate next to an ECDSA one.
 	Others []KeyPair
-	// CAFile has the certificates that client certificates are checked
-	// against. Empty with Verify means those of the system. Intermediate
-	// certificates that CertFile lacks are also taken from it.
+	// CAFile holds the CA certificates that client certificates are verified against. If it is empty, the system's
+	// are used. It also supplies intermediate certificates that CertFile lacks.
 	CAFile string
-	// Verify asks clients for a certificate and checks what they send;
-	// RequireCert refuses those that send none. RequireCert implies Verify.
+	// Verify requests a client certificate and verifies it if one is sent. RequireCert also rejects clients that send
+	// none, and implies Verify.
 	Verify, RequireCert bool
-	// MinVersion and MaxVersion are tls.VersionTLS12 and the like; 0 means TLS
-	// 1.2 and the newest.
+	// MinVersion and MaxVersion are constants such as tls.VersionTLS12. The defaults are TLS 1.2 and the newest
+	// version.
 	MinVersion, MaxVersion uint16
-	// Ciphers are the cipher suites for TLS 1.2 and older, by their names in
-	// the IANA registry or in OpenSSL; empty means Go's choice, and with a MinVersion
-	// below TLS 1.2 also what clients of that age have. Those of TLS 1.3 are not configurable.
+	// Ciphers lists the cipher suites for TLS 1.2 and older, by IANA or OpenSSL name. The default is Go's list, plus
+	// the suites that legacy clients need if MinVersion is below TLS 1.2. TLS 1.3 suites are not configurable.
 	Ciphers []string
-	// NoTickets switches session resumption off.
+	// NoTickets disables session resumption.
 	NoTickets bool
 }
 
-// A KeyPair is a certificate, followed by intermediate ones, and its key.
+// A KeyPair names a certificate chain file and its private key file.
 type KeyPair struct{ CertFile, KeyFile string }
 
-// certificates are the TLS configuration in force, replaced as a whole.
+// certificates holds the current TLS configuration, which is replaced atomically.
 type certificates struct {
 	now atomic.Pointer[tls.Config]
 }
@@ -50,7 +48,7 @@ func loadCertificates(o TLS) (*certificates, error) {
 	return c, c.replace(o)
 }
 
-// replace reads everything anew, and changes nothing if there is an error.
+// replace loads a new configuration from o. After an error nothing has changed.
 func (c *certificates) replace(o TLS) error {
 	cfg, err := o.Renew(c.now.Load())
 	if err != nil {
@@ -60,13 +58,12 @@ func (c *certificates) replace(o TLS) error {
 	return nil
 }
 
-// config is what a handshake uses. Session tickets are bound to one such
-// value, so that after a reload with another CA every client has to show its
-// certificate again.
+// config returns the configuration for a new handshake. Session tickets are bound to one configuration, so after a
+// reload, possibly with another CA, every client must present its certificate again.
 func (c *certificates) config() *tls.Config { return c.now.Load() }
 
-// Renew is Config for a server that is using current, which may be nil. It also rejects a
-// certificate chain that is the current one with its end cut off.
+// Renew is like Config for a server whose configuration is current, which may be nil. It also rejects a certificate
+// chain that is a truncated copy of the current one.
 func (o TLS) Renew(current *tls.Config) (*tls.Config, error) {
 	cfg, err := o.Config()
 	if err != nil || current == nil || len(current.Certificates) == 0 || len(cfg.Certificates) == 0 {
@@ -78,10 +75,10 @@ func (o TLS) Renew(current *tls.Config) (*tls.Config, error) {
 	return cfg, nil
 }
 
-// Config reads the files and makes the configuration of a server.
+// Config loads the files and returns a server configuration.
 func (o TLS) Config() (*tls.Config, error) {
 	if o.CertFile == "" || o.KeyFile == "" {
-		return nil, errors.New("tls: certificate file and key file are needed")
+		return nil, errors.New("tls: a certificate file and a key file are required")
 	}
 	var certs []tls.Certificate
 	for _, p := range append([]KeyPair{{o.CertFile, o.KeyFile}}, o.Others...) {
@@ -132,8 +129,8 @@ func (o TLS) Config() (*tls.Config, error) {
 	return cfg, nil
 }
 
-// usable is the first certificate whose key the client can use; the names in them are the
-// same, and a client that asks for another one is told so by any.
+// usable returns the first certificate whose key type the client supports. It ignores the requested server name,
+// because all certificates cover the same names.
 func usable(h *tls.ClientHelloInfo, certs []tls.Certificate) *tls.Certificate {
 	nameless := *h
 	nameless.ServerName = ""
@@ -145,8 +142,8 @@ func usable(h *tls.ClientHelloInfo, certs []tls.Certificate) *tls.Certificate {
 	return &certs[0]
 }
 
-// oldSuites are all suites but those with RC4. Go leaves out by itself what the clients
-// that speak nothing newer than TLS 1.1 often have alone: keys exchanged by RSA, and 3DES.
+// oldSuites returns all cipher suites except RC4. Clients limited to TLS 1.1 often support only RSA key exchange or
+// 3DES, which Go disables by default.
 func oldSuites() (ids []uint16) {
 	for _, list := range [][]*tls.CipherSuite{tls.CipherSuites(), tls.InsecureCipherSuites()} {
 		for _, s := range list {
@@ -158,10 +155,9 @@ func oldSuites() (ids []uint16) {
 	return ids
 }
 
-// CipherSuite finds a cipher suite of TLS 1.2 or older by its IANA name
-// (TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256) or its OpenSSL name
-// (ECDHE-RSA-AES128-GCM-SHA256). Suites that Go calls insecure are known too:
-// who names them needs them.
+// CipherSuite looks up a cipher suite for TLS 1.2 or older by its IANA name (TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256)
+// or its OpenSSL name (ECDHE-RSA-AES128-GCM-SHA256). It includes the suites that Go considers insecure, because an
+// operator who names one needs it.
 func CipherSuite(name string) (id uint16, ok bool) {
 	for _, list := range [][]*tls.CipherSuite{tls.CipherSuites(), tls.InsecureCipherSuites()} {
 		for _, s := range list {
@@ -177,7 +173,7 @@ func CipherSuite(name string) (id uint16, ok bool) {
 // ECDHE-RSA-AES128-GCM-SHA256.
 func openSSLName(iana string) string {
 	s := strings.TrimPrefix(iana, "TLS_")
-	s = strings.TrimPrefix(s, "RSA_WITH_") // plain RSA key exchange is not named
+	s = strings.TrimPrefix(s, "RSA_WITH_") // OpenSSL names omit plain RSA key exchange
 	s = strings.Replace(s, "_WITH_", "_", 1)
 	s = strings.Replace(s, "3DES_EDE_CBC", "DES_CBC3", 1)
 	s = strings.NewReplacer("AES_128_CBC", "AES128", "AES_256_CBC", "AES256", "AES_128", "AES128", "AES_256", "AES256",
@@ -185,15 +181,15 @@ func openSSLName(iana string) string {
 	return strings.ReplaceAll(s, "_", "-")
 }
 
-// noteCert tells the engine of a verified client certificate. One in a PROXY header is that of the client, and this one
-// then the balancer's own.
-func noteCert(info *engine.ConnInfo, cs tls.ConnectionState) {
+// recordPeerCert stores the verified client certificate in info. A certificate from a PROXY header takes precedence,
+// because the TLS peer is then the load balancer.
+func recordPeerCert(info *engine.ConnInfo, cs tls.ConnectionState) {
 	if info.PeerCert == nil && len(cs.VerifiedChains) > 0 {
-		info.PeerCert = certFacts(cs.VerifiedChains[0][0])
+		info.PeerCert = peerCertOf(cs.VerifiedChains[0][0])
 	}
 }
 
-// certFacts is what the engine needs to know of a client certificate.
-func certFacts(c *x509.Certificate) *engine.PeerCert {
+// peerCertOf extracts the fields of a client certificate that the engine uses.
+func peerCertOf(c *x509.Certificate) *engine.PeerCert {
 	return &engine.PeerCert{CommonName: c.Subject.CommonName, Subject: c.Subject.String(), DER: string(c.Raw)}
 }

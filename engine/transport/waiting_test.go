@@ -118,7 +118,7 @@ func TestRightsWait(t *testing.T) {
 			b.e.AddTopicSource("http", 0, r)
 			p, q := connectOn(t, v.dial(t, b, k), "p", 60), connectOn(t, v.dial(t, b, k), "q", 60)
 			q.subscribe(t, "#", 0)
-			say := func(c *client, packets ...[]byte) {
+			sendControl := func(c *client, packets ...[]byte) {
 				for _, x := range packets { // each in a write of its own
 					if _, err := c.Write(x); err != nil {
 						t.Fatal(err)
@@ -126,9 +126,9 @@ func TestRightsWait(t *testing.T) {
 				}
 			}
 			ping := []byte{0xC0, 0}
-			say(p, publishPacket("slow", 1, []byte("1")), publishPacket("quick", 1, []byte("2")), ping)
+			sendControl(p, publishPacket("slow", 1, []byte("1")), publishPacket("quick", 1, []byte("2")), ping)
 			<-r.asked
-			say(q, publishPacket("own", 0, []byte("0")))
+			sendControl(q, publishPacket("own", 0, []byte("0")))
 			for _, want := range []string{"own", "slow", "quick"} {
 				if got := string(next[*packet.Publish](t, q).Topic); got != want {
 					t.Fatalf("got a message to %s, want %s", got, want)
@@ -145,7 +145,7 @@ func TestRightsWait(t *testing.T) {
 			if err := b.e.CleanACL("p", "slow"); err != nil {
 				t.Fatal(err)
 			}
-			say(p, publishPacket("slow", 1, []byte("3")))
+			sendControl(p, publishPacket("slow", 1, []byte("3")))
 			ctx := <-r.asked
 			if err := p.Close(); err != nil {
 				t.Fatal(err)

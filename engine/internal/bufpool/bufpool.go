@@ -1,5 +1,5 @@
-// Package bufpool lends large buffers, so that packets that span several reads, and messages that are kept, do not
-// leave garbage as large as themselves behind.
+// Package bufpool pools large buffers, so that packets that span several reads and messages that are queued do not
+// produce garbage of their own size.
 package bufpool
 
 import (
@@ -7,14 +7,14 @@ import (
 	"sync"
 )
 
-// There is a pool for each class of sizes, each twice the one before.
+// There is one pool for each size class, and each class is twice the size of the previous one.
 const (
 	leastBits = 11 // the smallest class: 2 KB
 	classes   = 11 // the largest: 2 MB
 )
 
-// boxed is a buffer in a pool: a pointer goes into an interface without an allocation. Empty boxes have a pool of their
-// own.
+// boxed wraps a pooled buffer, because storing a pointer in an interface does not allocate. Empty boxes have their
+// own pool.
 type boxed struct{ b []byte }
 
 var (
@@ -22,7 +22,7 @@ var (
 	boxPool = sync.Pool{New: func() any { return new(boxed) }}
 )
 
-// classOf is the class of the smallest buffers with room for n bytes; it may be beyond the last.
+// classOf returns the smallest class whose buffers hold n bytes. The result may exceed the largest class.
 func classOf(n int) int {
 	if n <= 1<<leastBits {
 		return 0
@@ -30,7 +30,7 @@ func classOf(n int) int {
 	return bits.Len(uint(n-1)) - leastBits
 }
 
-// Get gives an empty buffer with room for n bytes at least. Above the largest class it comes from the heap.
+// Get returns an empty buffer with a capacity of at least n bytes. Sizes above the largest class are not pooled.
 func Get(n int) []byte {
 	class := classOf(n)
 	if class >= classes {
@@ -46,7 +46,7 @@ func Get(n int) []byte {
 	return b[:0]
 }
 
-// Put gives a buffer of Get back. Others are left to the collector.
+// Put recycles a buffer from Get. It ignores buffers of other sizes.
 func Put(p []byte) {
 	class := classOf(cap(p))
 	if class >= classes || cap(p) != 1<<(class+leastBits) {
@@ -57,8 +57,8 @@ func Put(p []byte) {
 	pools[class].Put(box)
 }
 
-// Append appends p to dst, a buffer of Get or nil. size is what dst will come to, as far as a stranger says so: memory
-// is taken for twice what is there at most, rounded up to a class.
+// Append appends p to dst, which is nil or a buffer from Get. size is the final length that the peer announced. The
+// peer is not trusted, so Append reserves at most twice the data received so far, rounded up to a class.
 func Append(dst, p []byte, size int) []byte {
 	if n := len(dst) + len(p); cap(dst) < n {
 		bigger := append(Get(max(n, min(size, 2*n))), dst...)

@@ -1,15 +1,15 @@
-// Package digest holds hashes that are the same on every node, and sums of them by which two nodes see whether they
-// have the same.
+// Package digest provides hashes that are identical on every node, and set checksums that let two nodes check whether
+// they hold the same data.
 package digest
 
-// Mix makes sums of similar hashes differ.
+// Mix scrambles the bits of x, so that sums of similar hashes differ.
 func Mix(x uint64) uint64 {
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
 	x = (x ^ x>>27) * 0x94d049bb133111eb
 	return x ^ x>>31
 }
 
-// Text is the hash of a text.
+// Text returns the hash of s.
 func Text(s string) uint64 {
 	h := uint64(14695981039346656037) // FNV-1a
 	for i := range len(s) {
@@ -18,13 +18,13 @@ func Text(s string) uint64 {
 	return Mix(h)
 }
 
-// Set stands for a set of texts. Equal ones are taken for equal sets.
+// Set is an order-independent checksum of a set of strings. Sets with equal checksums are assumed to be equal.
 type Set struct {
 	Count int
-	Sum   uint64 // of the hashes
+	Sum   uint64 // the sum of the members' hashes
 }
 
-// Change notes that s has come into the set, or has left it.
+// Change adds s to the set if there is true, and removes it otherwise.
 func (t *Set) Change(s string, there bool) {
 	x := Text(s)
 	if there {

@@ -1,6 +1,6 @@
-// Package hashtree is what a node knows of a table so that it can be held against what another node has of it: sums
-// over parts of it, by the hash of the key, and the keys that were deleted, so that no node brings back what it did not
-// hear the end of.
+// Package hashtree lets two nodes find the differences between their copies of a table (anti-entropy). It keeps
+// checksums over ranges of the key hash. It also keeps tombstones for deleted keys, so that a node that missed a
+// deletion cannot restore the row.
 package hashtree
 
 import (
@@ -15,73 +15,73 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/hlc"
 )
 
-// Row is a row of the table: a pointer, nil for none. It does not change.
+// Row is a pointer to an immutable row of the table. Nil means no row.
 type Row interface {
 	comparable
 	Key() string
 	Changed() hlc.Timestamp
-	Size() int              // of the value, as other nodes are told
-	Expired(now int64) bool // its time is over at now, ns since the epoch
-	Place() *int32          // the tree's own
+	Size() int              // the size of the value, as reported to other nodes
+	Expired(now int64) bool // whether the row has expired at now, in Unix nanoseconds
+	Place() *int32          // a field in which the tree stores the row's position
 }
 
-// Tree has parts of two sizes: buckets, whose sums nodes compare all the time, and leaves, which are listed where they
-// differ. A change costs the hash of its key. The caller makes changes of one key one at a time.
+// Tree is a two-level hash tree. Nodes regularly compare the checksums of the buckets, and list the entries of the
+// leaves that differ. A change costs one hash of its key. The caller must serialize changes to the same key.
 type Tree[R Row] struct {
-	mu         sync.Mutex // a leaf
+	mu         sync.Mutex // no other lock is acquired while it is held
 	sums       [Buckets]uint64
 	leaves     []leaf[R]
 	tombstones map[string]*Tombstone
 	oldest     tombstoneHeap
-	bytes      int           // of tombstones
-	limit      int           // of bytes: the oldest is forgotten
-	floor      hlc.Timestamp // of those that were forgotten so, the greatest
+	bytes      int           // memory used by tombstones
+	limit      int           // when bytes exceeds it, the oldest tombstone is evicted
+	floor      hlc.Timestamp // the newest deletion that was evicted
 }
 
 const (
-	// Buckets is the number of buckets, BucketLeaves that of the leaves of each.
+	// Buckets is the number of buckets, and BucketLeaves is the number of leaves in each.
 	Buckets      = 256
 	BucketLeaves = 64
-	// Leaves is the number of all leaves, which are numbered by the upper leafBits of a hash.
+	// Leaves is the total number of leaves. The upper leafBits bits of a hash select the leaf.
 	Leaves   = Buckets * BucketLeaves
 	leafBits = 14
 
-	// TombstoneTime is how long a deletion is remembered: a node that is away for longer may bring the row back.
+	// TombstoneTime is how long a deletion is remembered. A node that is down for longer may restore the row.
 	TombstoneTime = 24 * time.Hour
-	// tombstoneBytes bounds what is remembered of them.
+	// tombstoneBytes limits the memory used by tombstones.
 	tombstoneBytes = 64 << 20
-	tombstoneSize  = 160 // of one, besides its key
+	tombstoneSize  = 160 // bytes per tombstone, excluding its key
 
-	// soon is how much longer something has to last to be worth telling: nodes whose clocks differ would bring back
-	// what has just expired.
-	soon = int64(5 * time.Second)
+	// expiryMargin is the remaining lifetime below which an entry is not reported to other nodes. Without it, a node
+	// with a slower clock would restore entries that have just expired.
+	expiryMargin = int64(5 * time.Second)
 )
 
-// leaf is one part: rows, tombstones, and the sum of both.
+// leaf holds the rows and tombstones of one hash range, and their checksum.
 type leaf[R Row] struct {
 	sum        uint64
 	rows       []R
 	tombstones []*Tombstone
 }
 
-// Tombstone is the deletion of a row.
+// Tombstone records the deletion of a row.
 type Tombstone struct {
 	Key     string
 	Deleted hlc.Timestamp
-	Stored  bool // for the caller
+	Stored  bool // set by the caller once the tombstone is persisted
 
-	slot     int    // in the leaf, from 0
-	place    int    // in the heap; -1: it was forgotten, or the key has a row again
+	slot     int    // index in the leaf's tombstones
+	place    int    // index in the heap, or -1 once removed
 	position uint64 // see StoredAt
 }
 
-// Size is about what a tombstone takes, bytes.
+// Size returns the approximate memory use of the tombstone in bytes.
 func (c *Tombstone) Size() int64 { return int64(tombstoneSize + len(c.Key)) }
 
-// due is when it is forgotten, ns since the epoch: the same on all nodes.
+// due returns when the tombstone expires, in Unix nanoseconds. It is the same on all nodes.
 func (c *Tombstone) due() int64 { return c.Deleted.At() + int64(TombstoneTime) }
 
-// tombstoneHeap has the earliest deletion on top. It implements heap.Interface.
+// tombstoneHeap is a min-heap ordered by deletion time. It implements heap.Interface.
 type tombstoneHeap []*Tombstone
 
 func (h tombstoneHeap) Len() int           { return len(h) }
@@ -104,20 +104,20 @@ func (h *tombstoneHeap) Pop() any {
 	return c
 }
 
-// New makes an empty tree.
+// New returns an empty tree.
 func New[R Row]() *Tree[R] {
 	return &Tree[R]{leaves: make([]leaf[R], Leaves), tombstones: map[string]*Tombstone{}, limit: tombstoneBytes}
 }
 
-// LeafOf gives the leaf of a hash.
+// LeafOf returns the leaf of a hash.
 func LeafOf(hash uint64) int { return int(hash >> (64 - leafBits)) }
 
-// portion is what a row, or a tombstone, adds to sums.
+// portion returns the contribution of a row or tombstone to the checksums.
 func portion(hash uint64, s hlc.Timestamp) uint64 {
 	return digest.Mix(hash ^ digest.Mix(s.Time^digest.Mix(s.Node)))
 }
 
-// Replace notes that now has taken the place of old, which has the same key; either may be nil.
+// Replace records that the row now replaces the row old, which has the same key. Either may be nil.
 func (l *Tree[R]) Replace(old, now R) {
 	var none R
 	l.mu.Lock()
@@ -148,15 +148,15 @@ func (l *Tree[R]) Replace(old, now R) {
 	*now.Place() = int32(len(leaf.rows))
 }
 
-// add adds d to the sums of the parts with that hash. mu is held.
+// add adds d to the checksums of the leaf and the bucket for hash. mu is held.
 func (l *Tree[R]) add(hash, d uint64) {
 	i := LeafOf(hash)
 	l.leaves[i].sum += d
 	l.sums[i/BucketLeaves] += d
 }
 
-// Delete notes the deletion of a key, whose row is out. It gives its tombstone, and those that are forgotten for it,
-// which it may be itself.
+// Delete records the deletion of key, whose row must already have been removed with Replace. It returns the new
+// tombstone and the tombstones evicted to make room, which may include the new one.
 func (l *Tree[R]) Delete(key string, s hlc.Timestamp) (c *Tombstone, over []*Tombstone) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -180,7 +180,7 @@ func (l *Tree[R]) Delete(key string, s hlc.Timestamp) (c *Tombstone, over []*Tom
 	return c, over
 }
 
-// forget takes c out. mu is held.
+// forget removes c. mu is held.
 func (l *Tree[R]) forget(c *Tombstone) {
 	hash := digest.Text(c.Key)
 	leaf := &l.leaves[LeafOf(hash)]
@@ -194,7 +194,7 @@ func (l *Tree[R]) forget(c *Tombstone) {
 	heap.Remove(&l.oldest, c.place)
 }
 
-// Deleted gives when a key was deleted; zero: that is not known.
+// Deleted returns when key was deleted, or the zero Timestamp if it has no tombstone.
 func (l *Tree[R]) Deleted(key string) hlc.Timestamp {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -204,7 +204,7 @@ func (l *Tree[R]) Deleted(key string) hlc.Timestamp {
 	return hlc.Timestamp{}
 }
 
-// Due gives a tombstone that may be forgotten at now, nil if there is none.
+// Due returns a tombstone that has expired at now, or nil.
 func (l *Tree[R]) Due(now int64) *Tombstone {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -214,7 +214,7 @@ func (l *Tree[R]) Due(now int64) *Tombstone {
 	return nil
 }
 
-// Forget takes c out, unless that was done.
+// Forget removes c and reports whether it was still in the tree.
 func (l *Tree[R]) Forget(c *Tombstone) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -225,14 +225,14 @@ func (l *Tree[R]) Forget(c *Tombstone) bool {
 	return true
 }
 
-// StoredAt notes the position behind what the caller has stored of c.
+// StoredAt records the journal position that follows the persisted copy of c.
 func (l *Tree[R]) StoredAt(c *Tombstone, position uint64) {
 	l.mu.Lock()
 	c.position = position
 	l.mu.Unlock()
 }
 
-// StoredBefore gives the tombstones that were stored at or before that position.
+// StoredBefore returns the tombstones that were persisted at or before position.
 func (l *Tree[R]) StoredBefore(position uint64) (list []*Tombstone) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -244,38 +244,39 @@ func (l *Tree[R]) StoredBefore(position uint64) (list []*Tombstone) {
 	return list
 }
 
-// Has reports whether r is in.
+// Has reports whether r is in the tree.
 func (l *Tree[R]) Has(r R) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return *r.Place() > 0
 }
 
-// HasTombstone reports whether c was not forgotten.
+// HasTombstone reports whether c is still in the tree.
 func (l *Tree[R]) HasTombstone(c *Tombstone) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return c.place >= 0
 }
 
-// Forgets reports whether a deletion at s is not remembered here: it is too long ago, or there is too much.
+// Forgets reports why a deletion at s would have no tombstone here. over means that it has expired, and full means
+// that it is no newer than an evicted tombstone.
 func (l *Tree[R]) Forgets(s hlc.Timestamp, now int64) (over, full bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return TooOld(s, now+soon), s.Compare(l.floor) <= 0
+	return TooOld(s, now+expiryMargin), s.Compare(l.floor) <= 0
 }
 
-// TooOld reports whether a deletion at s is not remembered at now any more.
+// TooOld reports whether the tombstone for a deletion at s has expired at now.
 func TooOld(s hlc.Timestamp, now int64) bool { return s.At()+int64(TombstoneTime) <= now }
 
-// BucketSums reads the sums of all buckets.
+// BucketSums returns the checksums of all buckets.
 func (l *Tree[R]) BucketSums() [Buckets]uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.sums
 }
 
-// LeafSums reads the sums of the leaves of a bucket.
+// LeafSums returns the checksums of the leaves in a bucket.
 func (l *Tree[R]) LeafSums(bucket int) (sums [BucketLeaves]uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -285,28 +286,28 @@ func (l *Tree[R]) LeafSums(bucket int) (sums [BucketLeaves]uint64) {
 	return sums
 }
 
-// Entry is what a node tells of one key.
+// Entry is what a node reports about one key.
 type Entry struct {
 	Hash    uint64
 	Changed hlc.Timestamp
 	Size    uint32 // of the value
 	Deleted bool
-	Key     string // is not told
+	Key     string // not sent to other nodes
 }
 
-// Entries gives what there is in a leaf, by hash.
+// Entries returns the entries of a leaf, sorted by hash. It omits those that are about to expire.
 func (l *Tree[R]) Entries(leaf int, now int64) []Entry {
 	l.mu.Lock()
 	p := &l.leaves[leaf]
 	list := make([]Entry, 0, len(p.rows)+len(p.tombstones))
 	for _, r := range p.rows {
-		if !r.Expired(now + soon) {
+		if !r.Expired(now + expiryMargin) {
 			key := r.Key()
 			list = append(list, Entry{digest.Text(key), r.Changed(), uint32(r.Size()), false, key})
 		}
 	}
 	for _, c := range p.tombstones {
-		if c.due() <= now+soon {
+		if c.due() <= now+expiryMargin {
 			continue
 		}
 		list = append(list, Entry{digest.Text(c.Key), c.Deleted, 0, true, c.Key})
@@ -316,15 +317,15 @@ func (l *Tree[R]) Entries(leaf int, now int64) []Entry {
 	return list
 }
 
-// Find gives where the entry with that hash is, and whether there is one.
+// Find returns the index of the entry with the given hash in a sorted list, and whether it exists.
 func Find(list []Entry, hash uint64) (int, bool) {
 	return slices.BinarySearchFunc(list, hash, func(x Entry, hash uint64) int { return cmp.Compare(x.Hash, hash) })
 }
 
 const entrySize = 28
 
-// AppendEntries writes entries as nodes tell them: hash, timestamp, and size with a bit for deletions, all little
-// endian.
+// AppendEntries appends entries in the wire format: the hash, the timestamp, and the size with a deletion bit, all
+// little-endian.
 func AppendEntries(p []byte, list []Entry) []byte {
 	for i := range list {
 		x := &list[i]
@@ -339,7 +340,8 @@ func AppendEntries(p []byte, list []Entry) []byte {
 	return p
 }
 
-// ReadEntries reads what AppendEntries has written: entries of a leaf, in order.
+// ReadEntries decodes the output of AppendEntries. ok is false unless the entries are valid, sorted and all in the
+// given leaf.
 func ReadEntries(p []byte, leaf int) (list []Entry, ok bool) {
 	if len(p)%entrySize != 0 {
 		return nil, false

@@ -1,4 +1,5 @@
-// Package hlc is a hybrid logical clock: its timestamps tell the time, and grow whatever the clocks of the nodes do.
+// Package hlc implements a hybrid logical clock. Its timestamps approximate wall time, and keep increasing even when
+// the nodes' clocks disagree or step back.
 package hlc
 
 import (
@@ -11,28 +12,28 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/digest"
 )
 
-// Timestamp orders changes in a cluster: of two, every node takes the greater one for the later. The zero Timestamp is
-// less than all others.
+// Timestamp orders changes in a cluster: every node treats the greater of two timestamps as the later one. The zero
+// Timestamp is less than all others.
 type Timestamp struct {
-	// Time is milliseconds since the epoch in the upper 48 bits, and below them a counter.
+	// Time holds Unix milliseconds in its upper 48 bits and a counter in the lower 16.
 	Time uint64
-	// Node stands for the node that took the change, in the upper 32 bits, and for its process.
+	// Node identifies the node that made the change in its upper 32 bits, and that node's process in the lower 32.
 	Node uint64
 }
 
 const (
-	// CounterBits are those of Timestamp.Time below the milliseconds.
+	// CounterBits is the width of the counter in Timestamp.Time.
 	CounterBits = 16
-	// MaxTime is above every Time that a node gives by its clock, or takes from another.
+	// MaxTime is greater than every Time that a node generates or accepts.
 	MaxTime = 1 << 62
 
 	lastMilli = 1 << 42 // in the year 2109
 )
 
-// MaxAhead is how far a timestamp may be ahead of this node's time and still move its clock.
+// MaxAhead is how far a remote timestamp may be ahead of this node's time and still advance its clock.
 const MaxAhead = time.Minute
 
-// Compare gives a negative number if s is less than t, 0 if they are equal.
+// Compare returns -1, 0 or +1 if s is less than, equal to or greater than t.
 func (s Timestamp) Compare(t Timestamp) int {
 	if c := cmp.Compare(s.Time, t.Time); c != 0 {
 		return c
@@ -40,17 +41,17 @@ func (s Timestamp) Compare(t Timestamp) int {
 	return cmp.Compare(s.Node, t.Node)
 }
 
-// At is the moment that s tells, ns since the epoch.
+// At returns the wall time of s in Unix nanoseconds.
 func (s Timestamp) At() int64 {
 	return int64(min(s.Time>>CounterBits, lastMilli)) * int64(time.Millisecond)
 }
 
-// Append writes s as nodes tell it: two numbers of base 36, "-" between them.
+// Append appends the wire format of s: two base-36 numbers separated by "-".
 func (s Timestamp) Append(b []byte) []byte {
 	return strconv.AppendUint(append(strconv.AppendUint(b, s.Time, 36), '-'), s.Node, 36)
 }
 
-// Parse reads what Append has written.
+// Parse decodes the output of Append.
 func Parse(text string) (s Timestamp, ok bool) {
 	first, second, ok := strings.Cut(text, "-")
 	if !ok {
@@ -62,27 +63,28 @@ func Parse(text string) (s Timestamp, ok bool) {
 	return s, err1 == nil && err2 == nil && s.Time > 0 && s.Time < MaxTime
 }
 
-// TimeOf is the Time of a moment, ns since the epoch.
+// TimeOf converts Unix nanoseconds to a Timestamp.Time.
 func TimeOf(at int64) uint64 {
 	return uint64(max(at, 0)/int64(time.Millisecond)) << CounterBits & (MaxTime - 1)
 }
 
-// NodeOf is the Node of an identity, without that of a process.
+// NodeOf returns the Timestamp.Node for a node ID, with the process bits clear.
 func NodeOf(id string) uint64 { return digest.Text(id) &^ ProcessBits }
 
-// ProcessBits are those of Timestamp.Node that stand for the process: what a crash has taken back may have been told
-// already, so another change must not have its timestamp.
+// ProcessBits masks the part of Timestamp.Node that identifies the process. A change that is lost in a crash may
+// already have reached other nodes, so the next process must not reuse its timestamp.
 const ProcessBits = 1<<32 - 1
 
-// Clock gives timestamps. Its time does not go back while the process lives, and is never more than MaxAhead before the
-// node's own unless that went back.
+// Clock generates timestamps. Its time never decreases within a process. It is at most MaxAhead ahead of the node's
+// time, unless the node's time stepped back.
 type Clock struct {
-	Node uint64 // of its timestamps; does not change
+	Node uint64 // copied into each timestamp; must not change
 	last atomic.Uint64
 }
 
-// Next gives a timestamp at now that is greater than after, and than every one before unless after is from the future:
-// such a one is followed for its subject alone.
+// Next returns a timestamp for the time now that is greater than after and than all earlier results. The exception is
+// an after that lies in the future: the result exceeds it, but the clock does not advance, so it affects only that
+// one key.
 func (c *Clock) Next(now int64, after Timestamp) Timestamp {
 	for wall := TimeOf(now); ; {
 		last := c.last.Load()
@@ -97,8 +99,8 @@ func (c *Clock) Next(now int64, after Timestamp) Timestamp {
 	}
 }
 
-// Observe takes note of a timestamp of another node. It reports whether that is too far ahead: the clock does not
-// follow it then.
+// Observe advances the clock to a timestamp from another node. If the timestamp is more than MaxAhead in the future,
+// Observe ignores it and returns true.
 func (c *Clock) Observe(now int64, s Timestamp) (ahead bool) {
 	if s.Time > TimeOf(now+int64(MaxAhead)) {
 		return true

@@ -1,6 +1,6 @@
-// Package linkproto has the names by which the nodes of a cluster tell each other on a link what MQTT has no packet
-// for: control messages, which stand where a PUBLISH has the name of a share group, and questions about all routes,
-// which stand in an UNSUBSCRIBE.
+// Package linkproto defines the extensions to MQTT that nodes use on the links between them. A control message is a
+// PUBLISH with a reserved name in place of the share group name. A route request is an UNSUBSCRIBE with a reserved
+// name in place of the filter.
 package linkproto
 
 import (
@@ -12,31 +12,33 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// Prefix begins the client ids of the sessions of nodes, and all names that are no subscription.
+// Prefix begins the client IDs of link sessions, and all reserved names that are not subscriptions.
 const Prefix = "$node/"
 
-// NoTopic is the topic of control messages that have no message.
+// NoTopic is the topic of control messages that carry no application message.
 const NoTopic = "$node"
 
 // Control is a kind of control message.
 type Control byte
 
-// The control messages. The first three belong to a session that moves, and name the move by its token.
+// The kinds of control messages. ToSession, Marker and Ended belong to a session move, which they identify by its
+// token.
 const (
-	NoControl Control = iota // a message for subscribers
+	NoControl Control = iota // an ordinary message for subscribers
 	ToSession                // a Transfer
-	Marker                   // the marker of a cut
-	Ended                    // the session that has moved has ended
-	Delayed                  // a message that is published later
-	ToOutbox                 // a message for the outbox of that name; of any QoS
+	Marker                   // marks the cut, the point at which a node switches to the session's new home node
+	Ended                    // the moved session has ended
+	Delayed                  // a message to be published later
+	ToOutbox                 // a message of any QoS for the named outbox
 )
 
 var prefixes = [...]string{ToSession: "$to/", Marker: "$cut/", Ended: "$end/", Delayed: "$due/", ToOutbox: "$out/"}
 
-// Name gives the name of a control message with what it says.
+// Name returns the name of a control message of kind k with the argument text.
 func (k Control) Name(text string) string { return prefixes[k] + text }
 
-// ParseControl tells a control message from the name of a share group. text is what it says.
+// ParseControl returns the kind and the argument of a control message name. For a share group name it returns
+// NoControl.
 func ParseControl(name string) (k Control, text string) {
 	for k := ToSession; k <= ToOutbox; k++ {
 		if text, ok := strings.CutPrefix(name, prefixes[k]); ok {
@@ -46,13 +48,13 @@ func ParseControl(name string) (k Control, text string) {
 	return NoControl, ""
 }
 
-// IsControl reports whether what stands where a share group has its name is a control message.
+// IsControl reports whether name denotes a control message rather than a share group.
 func IsControl(name string) bool {
 	k, _ := ParseControl(name)
 	return k != NoControl
 }
 
-// TokenOf gives the token of the move that a Transfer or a Marker belongs to, "" for others.
+// TokenOf returns the token of the move that a Transfer or Marker belongs to, and "" for other names.
 func TokenOf(name string) string {
 	switch k, text := ParseControl(name); k {
 	case ToSession:
@@ -64,30 +66,30 @@ func TokenOf(name string) string {
 	return ""
 }
 
-// TransferKind says what a Transfer is.
+// TransferKind is the kind of a Transfer.
 type TransferKind byte
 
 // The kinds of transfers.
 const (
-	Queued    TransferKind = 'q' // a delivery that waits
-	Sent      TransferKind = 's' // one that went out: the client may have it
-	Recorded  TransferKind = 'c' // one that PUBREC came for: PUBREL goes out
-	NodeDone  TransferKind = 'd' // nothing more comes of a node
-	NodeReady TransferKind = 'r' // a node has made the cut of the move before
+	Queued    TransferKind = 'q' // a queued delivery
+	Sent      TransferKind = 's' // an inflight delivery, which the client may have received
+	Recorded  TransferKind = 'c' // a delivery whose PUBREC has arrived, so PUBREL is next
+	NodeDone  TransferKind = 'd' // the named node has no more messages for this move
+	NodeReady TransferKind = 'r' // the named node has completed the cut of the previous move
 )
 
-// Transfer is what a message to a session that arrives says besides the message.
+// Transfer is the metadata of a message that is sent to a moving session on its new node.
 type Transfer struct {
-	Token  string // of the move
+	Token  string // identifies the move
 	Kind   TransferKind
 	Seq    uint64
 	QoS    packet.QoS
 	Retain bool
 	IDs    []uint32 // subscription identifiers
-	Name   string   // of the shared subscription; of the node, for NodeDone and NodeReady
+	Name   string   // the shared subscription, or the node for NodeDone and NodeReady
 }
 
-// String gives the name of d as a control message.
+// String encodes d as the name of a control message.
 func (d *Transfer) String() string {
 	var b strings.Builder
 	retain := 0
@@ -106,7 +108,7 @@ func (d *Transfer) String() string {
 	return b.String()
 }
 
-// ParseTransfer reads what String has written.
+// ParseTransfer decodes the output of Transfer.String.
 func ParseTransfer(name string) (d Transfer, ok bool) {
 	rest, ok := strings.CutPrefix(name, prefixes[ToSession])
 	f := strings.SplitN(rest, "/", 7)
@@ -145,12 +147,12 @@ func IsTransferOf(name, token string) bool {
 	return strings.HasPrefix(name, prefixes[ToSession]+token+"/")
 }
 
-// DelayedName gives the name of a message that is published at due, with its own QoS.
+// DelayedName returns the control message name for a message to be published at due with the given QoS.
 func DelayedName(due int64, qos packet.QoS) string {
 	return Delayed.Name(strconv.FormatInt(due, 36) + "/" + strconv.Itoa(int(qos)))
 }
 
-// ParseDelayed reads what such a name says.
+// ParseDelayed decodes the argument of a name from DelayedName.
 func ParseDelayed(text string) (due int64, qos packet.QoS, ok bool) {
 	at, level, _ := strings.Cut(text, "/")
 	due, err1 := strconv.ParseInt(at, 36, 64)
@@ -158,23 +160,24 @@ func ParseDelayed(text string) (due int64, qos packet.QoS, ok bool) {
 	return due, packet.QoS(n), err1 == nil && err2 == nil && n <= 2
 }
 
-// The names of questions about all routes: nobody can have subscribed to them.
+// The names of route requests. No client can have subscribed to them.
 const (
-	RoutesBegin = Prefix + "begin" // all routes follow
-	RoutesEnd   = Prefix + "end"   // these were all
+	RoutesBegin = Prefix + "begin" // the complete route table follows
+	RoutesEnd   = Prefix + "end"   // the route table is complete
 	routesEqual = Prefix + "equal/"
 	cutPrefix   = Prefix + "cut/"
 )
 
-// RoutesEqual asks whether routes are what the other node has.
+// RoutesEqual returns the request that asks the other node whether its copy of the routes has this checksum.
 func RoutesEqual(routes digest.Set) string {
 	return routesEqual + strconv.Itoa(routes.Count) + "/" + strconv.FormatUint(routes.Sum, 16)
 }
 
-// CutRequest asks for the cut of a move from a node.
+// CutRequest returns the request for the cut of a session move away from the node named from.
 func CutRequest(from, token string) string { return cutPrefix + from + "/" + token }
 
-// ParseCutRequest reads it. is says that it is one, ok that it is whole.
+// ParseCutRequest decodes the output of CutRequest. is reports whether name is a cut request, and ok whether it is
+// well formed.
 func ParseCutRequest(name string) (from, token string, is, ok bool) {
 	rest, is := strings.CutPrefix(name, cutPrefix)
 	from, token, ok = strings.Cut(rest, "/")

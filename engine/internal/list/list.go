@@ -1,20 +1,20 @@
-// Package list is a linked list whose links lie in what it holds: it allocates nothing, and anything may leave it at
-// once.
+// Package list implements an intrusive doubly linked list. Values embed their own nodes, so the list never allocates
+// and removal takes constant time.
 package list
 
-// List is values in the order in which they came. The zero List is empty.
+// List holds values in insertion order. The zero List is empty.
 type List[T any] struct{ first, last *Node[T] }
 
-// Node is the place of a value in a list, part of what the value stands for. It is in one list at a time.
+// Node links a value into a list, and is normally embedded in that value. It can be in only one list at a time.
 type Node[T any] struct {
 	next, prev *Node[T]
 	value      T
 }
 
-// Empty reports whether there is nothing in l.
+// Empty reports whether l has no values.
 func (l *List[T]) Empty() bool { return l.first == nil }
 
-// First gives the first value, the zero one if there is none.
+// First returns the first value, or the zero value if l is empty.
 func (l *List[T]) First() (v T) {
 	if l.first != nil {
 		v = l.first.value
@@ -22,7 +22,7 @@ func (l *List[T]) First() (v T) {
 	return v
 }
 
-// Push puts v at the end. n is its place, and in no list.
+// Push appends v, using n as its node. n must not be in a list.
 func (l *List[T]) Push(n *Node[T], v T) {
 	n.value = v
 	if n.prev = l.last; n.prev != nil {
@@ -33,7 +33,7 @@ func (l *List[T]) Push(n *Node[T], v T) {
 	l.last = n
 }
 
-// Remove takes out what is at n, if that is in l still.
+// Remove removes n from l. It does nothing if n has already been removed.
 func (l *List[T]) Remove(n *Node[T]) {
 	if n.prev == nil && l.first != n {
 		return
@@ -51,7 +51,7 @@ func (l *List[T]) Remove(n *Node[T]) {
 	*n = Node[T]{}
 }
 
-// Clear takes out all.
+// Clear removes all values.
 func (l *List[T]) Clear() {
 	for l.first != nil {
 		l.Remove(l.first)

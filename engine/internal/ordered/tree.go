@@ -1,13 +1,14 @@
-// Package ordered holds Tree, an ordered map that also counts: the page of a listing that begins at the n-th row is
-// found without walking over the rows before it.
+// Package ordered implements [Tree], a counted B-tree. It finds the page of a listing that starts at the nth row
+// without visiting the earlier rows.
 package ordered
 
 import "iter"
 
-// Dimensions is how many weights an entry has.
+// Dimensions is the number of weights per entry.
 const Dimensions = 3
 
-// Weights are the weights of one entry. What they count is up to the user: a row, a row in some state, rows below it.
+// Weights holds the weights of one entry. The caller defines what they count, such as rows, rows in some state, or
+// child rows.
 type Weights [Dimensions]uint32
 
 // Sums are sums of Weights.
@@ -31,11 +32,11 @@ func (s *Sums) subWeights(w Weights) {
 	}
 }
 
-// Any stands for a weight of 1 that every entry has, where a dimension is asked for.
+// Any is a pseudo-dimension in which every entry has weight 1.
 const Any = -1
 
-// The capacity of nodes. A leaf of strings and pointers has 768 bytes, one of strings alone 512, which are sizes that
-// the allocator has; random insertion fills two thirds of it.
+// Node capacities. They make a leaf 768 bytes with string keys and pointer values, or 512 bytes with keys only, which
+// are allocator size classes. Random insertion fills a leaf to about two thirds.
 const (
 	leafCap  = 31
 	innerCap = 32
@@ -43,17 +44,17 @@ const (
 	innerMin = innerCap / 4
 )
 
-// Tree is an ordered map with the keys in bytewise order. Each entry carries Weights, and the tree knows their sums.
-// Set, Delete, SetWeights, Get, Rank and Seek cost O(log n). The zero value is an empty tree.
+// Tree is a map whose keys are in bytewise order. Each entry has Weights, and the tree maintains their sums. Set,
+// Delete, SetWeights, Get, Rank and Seek take O(log n) time. The zero value is an empty tree.
 //
-// A Tree does no locking. It must not be changed during an iteration.
+// A Tree is not safe for concurrent use, and must not be modified during an iteration.
 type Tree[K ~string, V any] struct {
 	root   link[K, V]
 	total  Sums
 	length int
 }
 
-// link leads to a node: one of the two is set, none in the root of an empty tree.
+// link points to a node. Exactly one field is set, except in the root of an empty tree.
 type link[K ~string, V any] struct {
 	leaf  *leaf[K, V]
 	inner *inner[K, V]
@@ -62,14 +63,14 @@ type link[K ~string, V any] struct {
 type leaf[K ~string, V any] struct {
 	keys    [leafCap]K
 	values  [leafCap]V
-	weights *[leafCap]Weights // nil while all are plain, as they always are where a tree counts rows only
+	weights *[leafCap]Weights // nil while all weights equal plain, which saves memory in trees that only count rows
 	n       int
 }
 
-// plain are the weights of an entry that counts as one row and nothing else.
+// plain is the weights of an entry that counts as one row and nothing else.
 var plain = Weights{1}
 
-// weight gives the weights of entry i.
+// weight returns the weights of entry i.
 func (l *leaf[K, V]) weight(i int) Weights {
 	if l.weights == nil {
 		return plain
@@ -91,7 +92,7 @@ func (l *leaf[K, V]) weigh(i int, w Weights) {
 	l.weights[i] = w
 }
 
-// inner is an inner node. All keys in kids[i] are below keys[i+1] and not below keys[i]; keys[0] is not used.
+// inner is an inner node. Every key k under kids[i] satisfies keys[i] <= k < keys[i+1]. keys[0] is unused.
 type inner[K ~string, V any] struct {
 	keys [innerCap]K
 	sums [innerCap]Sums
@@ -99,10 +100,10 @@ type inner[K ~string, V any] struct {
 	n    int
 }
 
-// Len is the number of entries.
+// Len returns the number of entries.
 func (t *Tree[K, V]) Len() int { return t.length }
 
-// Total is the sum of one weight, 0 to Dimensions-1, over all entries; or Len for Any.
+// Total returns the sum of weight dim over all entries. dim is 0 to Dimensions-1, or Any for Len.
 func (t *Tree[K, V]) Total(dim int) int64 {
 	if dim == Any {
 		return int64(t.length)
@@ -110,7 +111,7 @@ func (t *Tree[K, V]) Total(dim int) int64 {
 	return t.total[dim]
 }
 
-// search gives the position of the first key that is not below key.
+// search returns the position of the first key that is not below key.
 func (l *leaf[K, V]) search(key K) (i int, found bool) {
 	i, j := 0, l.n
 	for i < j {
@@ -124,7 +125,7 @@ func (l *leaf[K, V]) search(key K) (i int, found bool) {
 	return i, i < l.n && l.keys[i] == key
 }
 
-// search gives the child that a key belongs to.
+// search returns the child that a key belongs to.
 func (in *inner[K, V]) search(key K) int {
 	i, j := 1, in.n
 	for i < j {
@@ -152,7 +153,7 @@ func (l link[K, V]) sum() (s Sums) {
 	return s
 }
 
-// find gives the leaf and position of a key.
+// find returns the leaf and position of a key.
 func (t *Tree[K, V]) find(key K) (l *leaf[K, V], i int, found bool) {
 	at := t.root
 	for at.inner != nil {
@@ -165,7 +166,7 @@ func (t *Tree[K, V]) find(key K) (l *leaf[K, V], i int, found bool) {
 	return at.leaf, i, found
 }
 
-// Get gives the value of a key.
+// Get returns the value of a key.
 func (t *Tree[K, V]) Get(key K) (value V, ok bool) {
 	if l, i, found := t.find(key); found {
 		return l.values[i], true
@@ -173,7 +174,7 @@ func (t *Tree[K, V]) Get(key K) (value V, ok bool) {
 	return value, false
 }
 
-// Weights gives the weights of a key, zero if it is not there.
+// Weights returns the weights of a key, or zero if it does not exist.
 func (t *Tree[K, V]) Weights(key K) (w Weights) {
 	if l, i, found := t.find(key); found {
 		return l.weight(i)
@@ -181,7 +182,7 @@ func (t *Tree[K, V]) Weights(key K) (w Weights) {
 	return w
 }
 
-// Set puts an entry into the tree, or replaces value and weights of the key if it is there.
+// Set inserts an entry, or replaces the value and weights of an existing key.
 func (t *Tree[K, V]) Set(key K, value V, w Weights) (replaced bool) {
 	if t.root == (link[K, V]{}) {
 		t.root.leaf = new(leaf[K, V])
@@ -199,9 +200,9 @@ func (t *Tree[K, V]) Set(key K, value V, w Weights) (replaced bool) {
 	return t.length == before
 }
 
-// put sets an entry below at. If that splits the node, it returns the new right half and its lowest key. last tells
-// that the node is the rightmost of its level: there a split leaves the left half full, because keys often come in
-// order.
+// put sets an entry in the subtree at. If the node splits, put returns the new right half and its lowest key. last
+// means that the node is the rightmost of its level. Such a node splits with its left half full, because keys are
+// often inserted in order.
 func (t *Tree[K, V]) put(at link[K, V], key K, value V, w Weights, last bool) (delta Sums, right link[K, V], sep K) {
 	delta.addWeights(w)
 	if l := at.leaf; l != nil {
@@ -265,7 +266,7 @@ func (l *leaf[K, V]) insert(i int, key K, value V, w Weights) {
 	l.weigh(i, w)
 }
 
-// remove takes the entries from i to j out.
+// remove deletes entries i to j-1.
 func (l *leaf[K, V]) remove(i, j int) {
 	copy(l.keys[i:], l.keys[j:l.n])
 	copy(l.values[i:], l.values[j:l.n])
@@ -286,7 +287,7 @@ func (l *leaf[K, V]) split(i int) *leaf[K, V] {
 	return r
 }
 
-// take appends entries i to j of o.
+// take appends entries i to j-1 of o.
 func (l *leaf[K, V]) take(o *leaf[K, V], i, j int) {
 	copy(l.keys[l.n:], o.keys[i:j])
 	copy(l.values[l.n:], o.values[i:j])
@@ -329,7 +330,7 @@ func (in *inner[K, V]) take(o *inner[K, V], i, j int) {
 	in.n += j - i
 }
 
-// SetWeights changes the weights of a key. It reports whether the key is there.
+// SetWeights changes the weights of key and reports whether the key exists.
 func (t *Tree[K, V]) SetWeights(key K, w Weights) bool {
 	l, i, found := t.find(key)
 	if !found {
@@ -351,7 +352,7 @@ func (t *Tree[K, V]) SetWeights(key K, w Weights) bool {
 	return true
 }
 
-// Delete takes an entry out and gives its value.
+// Delete removes key and returns its value.
 func (t *Tree[K, V]) Delete(key K) (value V, ok bool) {
 	if t.root == (link[K, V]{}) {
 		return value, false
@@ -370,7 +371,7 @@ func (t *Tree[K, V]) Delete(key K) (value V, ok bool) {
 	return value, true
 }
 
-// cut deletes a key below at.
+// cut deletes key from the subtree at.
 func (t *Tree[K, V]) cut(at link[K, V], key K) (value V, delta Sums, ok bool) {
 	if l := at.leaf; l != nil {
 		i, found := l.search(key)
@@ -392,7 +393,7 @@ func (t *Tree[K, V]) cut(at link[K, V], key K) (value V, delta Sums, ok bool) {
 	return value, delta, true
 }
 
-// refill merges child i with a neighbour, or takes entries over from it, if it has become too small.
+// refill rebalances child i if it has become too small, by merging it with a neighbor or borrowing entries from one.
 func (in *inner[K, V]) refill(i int) {
 	if k := in.kids[i]; k.leaf != nil && k.leaf.n >= leafMin || k.inner != nil && k.inner.n >= innerMin || in.n == 1 {
 		return
@@ -400,7 +401,7 @@ func (in *inner[K, V]) refill(i int) {
 	if i == in.n-1 {
 		i--
 	}
-	// Children i and i+1 become one, or are made equal.
+	// Merge children i and i+1, or even out their sizes.
 	a, b := in.kids[i], in.kids[i+1]
 	merged := false
 	if a.leaf != nil {
@@ -441,9 +442,9 @@ func (in *inner[K, V]) refill(i int) {
 	}
 }
 
-// Seek finds the entry that holds unit number offset, from 0, of weight dim, 0 to Dimensions-1, when the units of all
-// entries stand in a row in key order. remainder is the number of the unit within the entry. ok is false when offset is
-// negative or not below Total(dim).
+// Seek is the inverse of Rank. It treats each entry as a run of as many units as its weight dim (0 to Dimensions-1),
+// and returns the key that contains unit number offset, counted from 0. remainder is the unit's position within that
+// entry. ok is false unless 0 <= offset < Total(dim).
 func (t *Tree[K, V]) Seek(dim int, offset int64) (key K, remainder int64, ok bool) {
 	if offset < 0 || offset >= t.total[dim] {
 		return key, 0, false
@@ -465,7 +466,7 @@ func (t *Tree[K, V]) Seek(dim int, offset int64) (key K, remainder int64, ok boo
 	return l.keys[i], offset, true
 }
 
-// Rank is the sum of weight dim, 0 to Dimensions-1, over the entries with a key below key.
+// Rank returns the sum of weight dim (0 to Dimensions-1) over all keys less than key.
 func (t *Tree[K, V]) Rank(dim int, key K) (n int64) {
 	at := t.root
 	for at.inner != nil {
@@ -484,15 +485,15 @@ func (t *Tree[K, V]) Rank(dim int, key K) (n int64) {
 	return n
 }
 
-// Ascend iterates in order over the entries whose key is not below from and whose weight dim is not 0; Any takes all.
-// Stretches of weight 0 cost nothing.
+// Ascend iterates in order over the entries whose key is at least from and whose weight dim is not 0. Any selects all
+// entries. Subtrees with weight 0 are skipped at no cost.
 func (t *Tree[K, V]) Ascend(dim int, from K) iter.Seq2[K, V] {
 	return func(yield func(K, V) bool) {
 		t.root.ascend(dim, from, true, yield)
 	}
 }
 
-// ascend yields what is below l; bounded tells that from still has to be looked at. It returns false when yield did.
+// ascend yields the entries under l. bounded means that from may exclude some of them. It returns false if yield did.
 func (l link[K, V]) ascend(dim int, from K, bounded bool, yield func(K, V) bool) bool {
 	if l.leaf != nil {
 		i := 0

@@ -58,7 +58,7 @@ func TestAllAwaited(t *testing.T) {
 		came[id] = at
 		table = table.Put(id, at)
 	}
-	if size := len(table.table.places) * int(unsafe.Sizeof(table.table.places[0])); table.Len() != identifiers || size > 8*(identifiers+1) {
+	if size := len(table.table.slots) * int(unsafe.Sizeof(table.table.slots[0])); table.Len() != identifiers || size > 8*(identifiers+1) {
 		t.Errorf("%d identifiers take %d bytes", table.Len(), size)
 	}
 	for id, at := range table.All() {

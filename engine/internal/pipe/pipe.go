@@ -1,5 +1,5 @@
-// Package pipe is the far end of a connection that does not leave the process: bytes of the engine go in, packets come
-// out.
+// Package pipe is the client side of an in-process connection. It buffers the bytes that the engine writes and
+// decodes them into packets.
 package pipe
 
 import (
@@ -10,24 +10,25 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// End keeps what is written to it until somebody takes it. The zero value takes everything. All methods may be called
-// from any goroutine.
+// End buffers written bytes until they are read as packets. The zero value has no size limit. It is safe for
+// concurrent use.
 type End struct {
 	mu      sync.Mutex
 	bounded bool
-	limit   int // bytes that it keeps, if bounded
+	limit   int // buffer limit in bytes, if bounded
 	cut     bool
 	buf     []byte
 }
 
-// Limit has it keep n bytes at most from now on, or the first packet if that is larger; below 0: any number.
+// Limit restricts the buffer to n bytes, or to the size of the first packet if that is larger. A negative n removes
+// the limit.
 func (e *End) Limit(n int) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.bounded, e.limit = n >= 0, n
 }
 
-// Write is that of engine.Transport.
+// Write implements the Write method of engine.Transport.
 func (e *End) Write(bufs [][]byte) (n int, err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -44,11 +45,11 @@ func (e *End) Write(bufs [][]byte) (n int, err error) {
 	return n, nil
 }
 
-// puback0 acknowledges the packet identifier 0. No standard knows it, but a device that publishes with it gets it, if
-// its zone is lenient.
+// puback0 is a PUBACK for packet identifier 0. It violates the standard, but a device in a lenient zone receives it
+// after publishing with that identifier.
 const puback0 = "\x40\x02\x00\x00"
 
-// size is the length of the packet at the start of p, or 0 if p does not tell it.
+// size returns the length of the packet at the start of p, or 0 if its header is incomplete or invalid.
 func size(p []byte) int {
 	if h, n, err := packet.ParseHeader(0, p); err == nil {
 		return n + h.Remaining
@@ -56,8 +57,8 @@ func size(p []byte) int {
 	return 0
 }
 
-// Next takes the first packet, nil if there is no whole one. v is the version of the connection. After an error nothing
-// is left, since nobody can say what follows.
+// Next removes and returns the first packet, or nil if it is incomplete. v is the connection's protocol version. An
+// error discards the buffer, because the packet boundaries are then unknown.
 func (e *End) Next(v packet.Version) (packet.Packet, error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -84,8 +85,8 @@ func (e *End) Next(v packet.Version) (packet.Packet, error) {
 	return m, nil
 }
 
-// Freed reports, once, that a Write was cut short and that half of the room is free since, or that the first packet is
-// not whole.
+// Freed reports whether the writer should retry after a short Write. It returns true once, when the buffer is at most
+// half full or its first packet is incomplete.
 func (e *End) Freed() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -96,7 +97,7 @@ func (e *End) Freed() bool {
 	return true
 }
 
-// Whole reports whether Next has a packet.
+// Whole reports whether a complete packet is buffered.
 func (e *End) Whole() bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -104,7 +105,7 @@ func (e *End) Whole() bool {
 	return n > 0 && len(e.buf) >= n
 }
 
-// Bytes gives a copy of what nobody has taken.
+// Bytes returns a copy of the unread bytes.
 func (e *End) Bytes() []byte {
 	e.mu.Lock()
 	defer e.mu.Unlock()

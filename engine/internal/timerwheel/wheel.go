@@ -1,4 +1,4 @@
-// Package timerwheel keeps many timers that mostly never fire.
+// Package timerwheel implements a hierarchical timing wheel, for large numbers of timers that rarely fire.
 package timerwheel
 
 import (
@@ -6,38 +6,39 @@ import (
 	"time"
 )
 
-// Wheel is rings of slots, each ring 64 times as coarse as the one before. Setting and stopping cost the same at any
-// number of timers. They fire at their tick or up to one tick late, in no order. O is what a timer belongs to.
+// Wheel is a set of timers, stored in rings of slots, each ring 64 times coarser than the previous one. Set and Stop
+// take constant time. Timers fire up to one tick late, in unspecified order. O is the type of a timer's owner. All
+// times are in Unix nanoseconds.
 type Wheel[O any] struct {
 	mu    sync.Mutex
 	now   int64 // the tick up to which timers have fired
 	slots [levels][slots]*Timer[O]
 }
 
-// Tick is how exact a wheel is.
+// Tick is the resolution of a wheel.
 const Tick = 100 * time.Millisecond
 
 const (
 	bits   = 6
 	slots  = 1 << bits
-	levels = 5 // 100 ms * 64^5: 3.4 years; later ones go round again
+	levels = 5 // 100 ms * 64^5 is 3.4 years; later timers are rescheduled when reached
 )
 
-// Timer is an entry of a wheel, embedded in what it belongs to.
+// Timer is an entry in a wheel. It is normally embedded in its owner.
 type Timer[O any] struct {
 	next, prev *Timer[O] // guarded by Wheel.mu
 	slot       **Timer[O]
-	when       int64 // tick
-	Owner      O     // set before the timer is
+	when       int64 // in ticks
+	Owner      O     // must be set before Wheel.Set
 }
 
-// Begin sets the time of a wheel without timers, ns since the epoch.
+// Begin sets the current time of an empty wheel.
 func (w *Wheel[O]) Begin(now int64) { w.now = now / int64(Tick) }
 
-// tickOf is the first tick at or after t, ns since the epoch.
+// tickOf returns the first tick at or after t.
 func tickOf(t int64) int64 { return (t + int64(Tick) - 1) / int64(Tick) }
 
-// Set makes t fire at when, ns since the epoch, or leaves it if it fires earlier anyway.
+// Set schedules t to fire at when, unless it is already scheduled to fire earlier.
 func (w *Wheel[O]) Set(t *Timer[O], when int64) {
 	tick := tickOf(when)
 	w.mu.Lock()
@@ -51,7 +52,7 @@ func (w *Wheel[O]) Set(t *Timer[O], when int64) {
 	w.mu.Unlock()
 }
 
-// Stop takes t out.
+// Stop cancels t.
 func (w *Wheel[O]) Stop(t *Timer[O]) {
 	w.mu.Lock()
 	if t.slot != nil {
@@ -60,7 +61,7 @@ func (w *Wheel[O]) Stop(t *Timer[O]) {
 	w.mu.Unlock()
 }
 
-// link puts t where it belongs; w.mu is held.
+// link inserts t into the slot for its time. w.mu is held.
 func (w *Wheel[O]) link(t *Timer[O]) {
 	at := max(t.when, w.now+1)
 	level := 0
@@ -78,7 +79,7 @@ func (w *Wheel[O]) link(t *Timer[O]) {
 	*s = t
 }
 
-// unlink takes t out of its slot; w.mu is held.
+// unlink removes t from its slot. w.mu is held.
 func (t *Timer[O]) unlink() {
 	if t.prev != nil {
 		t.prev.next = t.next
@@ -91,14 +92,14 @@ func (t *Timer[O]) unlink() {
 	t.next, t.prev, t.slot = nil, nil, nil
 }
 
-// Next is when the wheel has something to do, ns since the epoch: a timer fires then, or it is seen that it fires
-// later. most is the latest answer.
+// Next returns the earliest time at which Advance has work to do, but no later than most. The work is either firing a
+// timer or moving it to a finer ring.
 func (w *Wheel[O]) Next(most int64) int64 {
 	tick := tickOf(most)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for l := range levels {
-		turn := w.now >> (bits * l) // of this ring
+		turn := w.now >> (bits * l) // the current position of this ring
 		for i := turn + 1; i <= turn+slots && i<<(bits*l) < tick; i++ {
 			if w.slots[l][i&(slots-1)] != nil {
 				tick = i << (bits * l)
@@ -108,12 +109,12 @@ func (w *Wheel[O]) Next(most int64) int64 {
 	return min(most, tick*int64(Tick))
 }
 
-// Advance moves the wheel to now, ns since the epoch, and appends the owners of the timers that are due to due.
+// Advance moves the wheel forward to now and appends the owners of the expired timers to due.
 func (w *Wheel[O]) Advance(now int64, due []O) []O {
 	target := now / int64(Tick)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if target-w.now > 1<<(bits*2) { // a jump: look at everything once instead of turning tick by tick
+	if target-w.now > 1<<(bits*2) { // after a long gap, scan every timer once instead of stepping through each tick
 		w.now = target
 		var later []*Timer[O]
 		for l := range w.slots {

@@ -16,7 +16,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
-// random is a reproducible text of n bytes.
+// random returns n reproducible pseudorandom bytes.
 func random(n int) []byte {
 	r := rand.New(rand.NewPCG(uint64(n), 7))
 	p := make([]byte, n)
@@ -26,7 +26,7 @@ func random(n int) []byte {
 	return p
 }
 
-// exchange writes out in pieces of at most most bytes, and reads back as much.
+// exchange writes out in chunks of up to most bytes and checks that it is echoed.
 func exchange(t *testing.T, c net.Conn, out []byte, most int) {
 	t.Helper()
 	errc := make(chan error, 1)
@@ -51,12 +51,12 @@ func exchange(t *testing.T, c net.Conn, out []byte, most int) {
 		t.Fatal("write:", err)
 	}
 	if !bytes.Equal(got, out) {
-		t.Fatal("what came back is not what was sent")
+		t.Fatal("the echoed bytes differ from those sent")
 	}
 }
 
-func echoPieces(t *testing.T, w *world) {
-	w.serve(func(*end) {})
+func echoPieces(t *testing.T, w *fixture) {
+	w.serve(func(*endpoint) {})
 	c := w.dial()
 	defer c.Close()
 	for _, most := range []int{1, 7, 300, 5000, 100_000} {
@@ -64,19 +64,19 @@ func echoPieces(t *testing.T, w *world) {
 	}
 }
 
-func megabyte(t *testing.T, w *world) {
-	w.serve(func(*end) {})
+func megabyte(t *testing.T, w *fixture) {
+	w.serve(func(*endpoint) {})
 	c := w.dial()
 	defer c.Close()
 	exchange(t, c, random(1<<20), 1<<20)
 }
 
-func slowReader(t *testing.T, w *world) {
-	const total = 24 << 20 // more than socket buffers hold
+func slowReader(t *testing.T, w *fixture) {
+	const total = 24 << 20 // more than the socket buffers hold
 	text := random(total)
 	ready := newSignal()
-	var e *end
-	w.serve(func(n *end) {
+	var e *endpoint
+	w.serve(func(n *endpoint) {
 		e = n
 		e.feed = func([]byte) engine.Next { e.send(text); ready.set(); return engine.ReadOn }
 	})
@@ -85,14 +85,14 @@ func slowReader(t *testing.T, w *world) {
 	if _, err := c.Write([]byte("go")); err != nil {
 		t.Fatal(err)
 	}
-	ready.wait(t, "the core has written")
+	ready.wait(t, "the endpoint has written")
 	if e.left() == 0 {
-		t.Fatalf("the carrier took %d bytes at once although nobody reads: no bound", total)
+		t.Fatalf("the transport accepted all %d bytes although the peer is not reading; its buffer is unbounded", total)
 	}
 	got, buf := make([]byte, 0, total), make([]byte, 100_000)
 	for len(got) < total {
-		// there is much of it, and the machine may be busy
-		if err := c.SetDeadline(time.Now().Add(patience)); err != nil {
+		// Renew the deadline: the transfer is large, and the machine may be busy.
+		if err := c.SetDeadline(time.Now().Add(timeout)); err != nil {
 			t.Fatal(err)
 		}
 		n, err := c.Read(buf)
@@ -102,20 +102,20 @@ func slowReader(t *testing.T, w *world) {
 		}
 	}
 	if !bytes.Equal(got, text) {
-		t.Fatal("what came is not what was written")
+		t.Fatal("the bytes received differ from those written")
 	}
 	if e.writable.Load() == 0 {
 		t.Fatal("Writable was never called")
 	}
 }
 
-func holdResume(t *testing.T, w *world) {
-	var e *end
+func holdResume(t *testing.T, w *fixture) {
+	var e *endpoint
 	var got []byte
 	var mu sync.Mutex
 	held := newSignal()
 	hold := true
-	w.serve(func(n *end) {
+	w.serve(func(n *endpoint) {
 		e = n
 		e.feed = func(p []byte) engine.Next {
 			mu.Lock()
@@ -132,11 +132,11 @@ func holdResume(t *testing.T, w *world) {
 	c := w.dial()
 	defer c.Close()
 	text := random(300_000)
-	go func() { _, _ = c.Write(text) }() // the reading side counts
-	held.wait(t, "the core has held")
+	go func() { _, _ = c.Write(text) }() // the reading side checks the result
+	held.wait(t, "the endpoint has paused reading")
 	length := func() int { mu.Lock(); defer mu.Unlock(); return len(got) }
 	n := length()
-	// Nothing may come now. That cannot be polled for: a moment has to do.
+	// The absence of input cannot be polled for, so wait briefly.
 	time.Sleep(50 * time.Millisecond)
 	if length() != n {
 		t.Fatalf("%d bytes were fed after Hold", length()-n)
@@ -144,13 +144,13 @@ func holdResume(t *testing.T, w *world) {
 	e.t.Resume()
 	testkit.Eventually(t, "all is fed after Resume", func() bool { return length() == len(text) })
 	if !bytes.Equal(got, text) {
-		t.Fatal("what was fed is not what was sent")
+		t.Fatal("the bytes fed differ from those sent")
 	}
 }
 
-func earlyResume(t *testing.T, w *world) {
+func earlyResume(t *testing.T, w *fixture) {
 	var n atomic.Int64
-	w.serve(func(e *end) {
+	w.serve(func(e *endpoint) {
 		e.feed = func(p []byte) engine.Next {
 			n.Add(int64(len(p)))
 			if len(p) == 0 {
@@ -169,9 +169,9 @@ func earlyResume(t *testing.T, w *world) {
 	testkit.Eventually(t, "all is fed", func() bool { return n.Load() == int64(len(text)) })
 }
 
-func closeAfterOutput(t *testing.T, w *world) {
+func closeAfterOutput(t *testing.T, w *fixture) {
 	text := random(100_000)
-	w.serve(func(e *end) {
+	w.serve(func(e *endpoint) {
 		e.feed = func([]byte) engine.Next {
 			e.send(text)
 			e.t.Close()
@@ -180,7 +180,7 @@ func closeAfterOutput(t *testing.T, w *world) {
 	})
 	c := w.dial()
 	defer c.Close()
-	// More than the core reads, so that the kernel has unread input on close.
+	// Send more than the endpoint reads, so that the kernel has unread input at the close.
 	if _, err := c.Write(random(200_000)); err != nil {
 		t.Fatal(err)
 	}
@@ -193,8 +193,8 @@ func closeAfterOutput(t *testing.T, w *world) {
 	}
 }
 
-func closeInFeed(t *testing.T, w *world) {
-	w.serve(func(e *end) {
+func closeInFeed(t *testing.T, w *fixture) {
+	w.serve(func(e *endpoint) {
 		e.feed = func([]byte) engine.Next {
 			e.t.Close()
 			e.t.Close()
@@ -210,15 +210,15 @@ func closeInFeed(t *testing.T, w *world) {
 		t.Fatal(err)
 	}
 	if n, err := io.Copy(io.Discard, c); n != 0 || err != nil {
-		t.Fatalf("got %d bytes, %v; want an orderly end", n, err)
+		t.Fatalf("got %d bytes, %v; want a clean close", n, err)
 	}
 }
 
-func closeDuringWrites(t *testing.T, w *world) {
+func closeDuringWrites(t *testing.T, w *fixture) {
 	const conns, writers = 20, 4
 	var wg sync.WaitGroup
-	wg.Add(conns) // before any is served: the count may not begin anew beside Wait
-	w.serve(func(e *end) {
+	wg.Add(conns) // before serving, because Add must not race with Wait
+	w.serve(func(e *endpoint) {
 		defer wg.Done()
 		e.feed = func([]byte) engine.Next { return engine.ReadOn }
 		for range writers {
@@ -229,22 +229,22 @@ func closeDuringWrites(t *testing.T, w *world) {
 			})
 		}
 		wg.Go(func() {
-			time.Sleep(time.Millisecond) // somewhere among the writes
+			time.Sleep(time.Millisecond) // lands among the writes
 			e.t.Close()
 		})
 	})
 	for range conns {
 		c := w.dial()
-		_, _ = io.Copy(io.Discard, c) // ends in any way
+		_, _ = io.Copy(io.Discard, c) // any kind of close is acceptable
 		_ = c.Close()
 	}
 	wg.Wait()
 }
 
-func stopThenClose(t *testing.T, w *world) {
+func stopThenClose(t *testing.T, w *fixture) {
 	stopped := newSignal()
-	var e *end
-	w.serve(func(n *end) {
+	var e *endpoint
+	w.serve(func(n *endpoint) {
 		e = n
 		e.feed = func([]byte) engine.Next { stopped.set(); return engine.Stop }
 	})
@@ -255,12 +255,12 @@ func stopThenClose(t *testing.T, w *world) {
 			t.Fatal(err)
 		}
 	}
-	stopped.wait(t, "the core has stopped")
+	stopped.wait(t, "the endpoint has stopped reading")
 	e.send([]byte("bye"))
 	e.t.Close()
 	got, err := io.ReadAll(c)
 	if err != nil || string(got) != "bye" {
-		t.Fatalf("got %q, %v; want bye and an orderly end", got, err)
+		t.Fatalf("got %q, %v; want bye and a clean close", got, err)
 	}
 	_ = c.Close()
 	e.done.wait(t, "Closed is called")
@@ -269,10 +269,10 @@ func stopThenClose(t *testing.T, w *world) {
 	}
 }
 
-func peerEnds(t *testing.T, w *world) {
-	var e *end
+func peerEnds(t *testing.T, w *fixture) {
+	var e *endpoint
 	accepted := newSignal()
-	w.serve(func(n *end) { e = n; accepted.set() })
+	w.serve(func(n *endpoint) { e = n; accepted.set() })
 	c := w.dial()
 	exchange(t, c, []byte("hello"), 5)
 	accepted.wait(t, "accepted")
@@ -285,14 +285,13 @@ func peerEnds(t *testing.T, w *world) {
 	}
 }
 
-// peerEndsSpeaking has the driver find input and the end behind it at one look:
-// the input must not be taken for all there is.
-func peerEndsSpeaking(t *testing.T, w *world) {
+// peerEndsSpeaking checks that the driver notices an EOF that arrives in the same event as the last input.
+func peerEndsSpeaking(t *testing.T, w *fixture) {
 	entered, sent := newSignal(), newSignal()
-	var e *end
+	var e *endpoint
 	var got []byte
 	accepted := newSignal()
-	w.serve(func(n *end) {
+	w.serve(func(n *endpoint) {
 		n.feed = func(p []byte) engine.Next {
 			if len(got) == 0 {
 				entered.set()
@@ -306,11 +305,11 @@ func peerEndsSpeaking(t *testing.T, w *world) {
 	})
 	c := w.dial()
 	goOn := sync.OnceFunc(sent.set)
-	defer goOn() // when the test fails before
+	defer goOn() // in case the test fails first
 	if _, err := c.Write([]byte("one ")); err != nil {
 		t.Fatal(err)
 	}
-	entered.wait(t, "the first words are fed")
+	entered.wait(t, "the first input is fed")
 	if _, err := c.Write([]byte("and last")); err != nil {
 		t.Fatal(err)
 	}
@@ -325,13 +324,13 @@ func peerEndsSpeaking(t *testing.T, w *world) {
 	}
 }
 
-func peerResets(t *testing.T, w *world) {
+func peerResets(t *testing.T, w *fixture) {
 	if w.Reset == nil {
 		t.Skip("this carrier has no reset")
 	}
-	var e *end
+	var e *endpoint
 	accepted := newSignal()
-	w.serve(func(n *end) { e = n; accepted.set() })
+	w.serve(func(n *endpoint) { e = n; accepted.set() })
 	c := w.dial()
 	exchange(t, c, []byte("hello"), 5)
 	accepted.wait(t, "accepted")
@@ -342,7 +341,7 @@ func peerResets(t *testing.T, w *world) {
 	}
 }
 
-func refusedByCore(t *testing.T, w *world) {
+func refusedByCore(t *testing.T, w *fixture) {
 	err := w.Listener.ServeFunc(func(engine.ConnInfo, engine.Transport) (transport.Endpoint, error) {
 		return nil, errors.New("full")
 	})
@@ -352,11 +351,11 @@ func refusedByCore(t *testing.T, w *world) {
 	for range 5 {
 		c, err := w.Dial()
 		if err != nil {
-			continue // refused in the handshake
+			continue // rejected during the handshake
 		}
-		_ = c.SetDeadline(time.Now().Add(patience)) // the read below has to end
+		_ = c.SetDeadline(time.Now().Add(timeout)) // bounds the read below
 		if n, err := c.Read(make([]byte, 1)); err == nil || isTimeout(err) {
-			t.Errorf("read %d bytes, %v; want an end", n, err)
+			t.Errorf("read %d bytes, %v; want the connection closed", n, err)
 		}
 		_ = c.Close()
 	}
@@ -367,8 +366,8 @@ func isTimeout(err error) bool {
 	return errors.As(err, &ne) && ne.Timeout()
 }
 
-func listenerCloses(t *testing.T, w *world) {
-	w.serve(func(*end) {})
+func listenerCloses(t *testing.T, w *fixture) {
+	w.serve(func(*endpoint) {})
 	c := w.dial()
 	defer c.Close()
 	exchange(t, c, []byte("hello"), 5)
@@ -384,8 +383,8 @@ func listenerCloses(t *testing.T, w *world) {
 	exchange(t, c, []byte("still here"), 5)
 }
 
-func driverCloses(t *testing.T, w *world) {
-	w.serve(func(*end) {})
+func driverCloses(t *testing.T, w *fixture) {
+	w.serve(func(*endpoint) {})
 	var cs []net.Conn
 	for range 10 {
 		c := w.dial()
@@ -397,7 +396,7 @@ func driverCloses(t *testing.T, w *world) {
 	for _, c := range cs {
 		wg.Go(func() {
 			if n, _ := io.Copy(io.Discard, c); n != 0 {
-				t.Errorf("%d bytes from nowhere", n)
+				t.Errorf("read %d unexpected bytes", n)
 			}
 			_ = c.Close()
 		})
@@ -406,9 +405,9 @@ func driverCloses(t *testing.T, w *world) {
 	wg.Wait()
 }
 
-func thousand(t *testing.T, w *world) {
+func thousand(t *testing.T, w *fixture) {
 	const n = 1000
-	w.serve(func(*end) {})
+	w.serve(func(*endpoint) {})
 	conns := make([]net.Conn, n)
 	var wg sync.WaitGroup
 	next := make(chan int)
@@ -427,8 +426,8 @@ func thousand(t *testing.T, w *world) {
 	for i := range n {
 		select {
 		case next <- i:
-		case <-time.After(patience):
-			t.Fatal("dialling takes too long")
+		case <-time.After(timeout):
+			t.Fatal("dialing takes too long")
 		}
 	}
 	close(next)
@@ -438,7 +437,7 @@ func thousand(t *testing.T, w *world) {
 			if c == nil {
 				t.FailNow()
 			}
-			_ = c.SetDeadline(time.Now().Add(patience)) // the read has to end
+			_ = c.SetDeadline(time.Now().Add(timeout)) // bounds the read below
 			if _, err := c.Write([]byte{byte(i), byte(round)}); err != nil {
 				t.Fatal(err)
 			}

@@ -1,6 +1,5 @@
-// Package transporttest holds the suite that every driver of package transport
-// passes, whatever lies between the socket and the engine: it checks the
-// contract of engine.Transport clause by clause with a small core of its own.
+// Package transporttest is a conformance suite for the drivers of package transport, with any combination of TLS and
+// codec. It checks each clause of the engine.Transport contract, using a small fake endpoint in place of the engine.
 package transporttest
 
 import (
@@ -17,20 +16,20 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
-// A Carrier is one way to carry MQTT: an open listener and its client's side.
+// A Carrier is a transport under test: an open listener and a way to connect to it.
 type Carrier struct {
 	Listener *transport.Listener
-	// Dial connects. What is written to the net.Conn arrives at the core, and
-	// the other way round.
+	// Dial opens a client connection. Bytes written to it reach the fake endpoint, and the endpoint's output can be
+	// read from it.
 	Dial func() (net.Conn, error)
-	// Reset ends a connection with a TCP reset; nil if the carrier has none, which skips [CaseReset].
+	// Reset closes a connection with a TCP reset. If it is nil, [CaseReset] is skipped.
 	Reset func(net.Conn)
 	// Close closes the driver and waits for it.
 	Close func()
 }
 
-// patience bounds every wait of the suite.
-const patience = 20 * time.Second
+// timeout limits every wait in the suite.
+const timeout = 20 * time.Second
 
 // CaseReset names the case that needs [Carrier.Reset].
 const CaseReset = "reset by the peer"
@@ -41,14 +40,14 @@ func Eventually(t *testing.T, what string, ok func() bool) {
 	testkit.Eventually(t, what, ok)
 }
 
-// Run runs the suite. open is called anew for each case.
+// Run runs the suite, calling open once for each case.
 func Run(t *testing.T, open func(t *testing.T) Carrier) { RunExcept(t, open) }
 
 // RunExcept is [Run] without the named cases, which do not apply to the carrier.
 func RunExcept(t *testing.T, open func(t *testing.T) Carrier, except ...string) {
 	for _, c := range []struct {
 		name string
-		run  func(t *testing.T, w *world)
+		run  func(t *testing.T, w *fixture)
 	}{
 		{"echo in pieces of all sizes", echoPieces},
 		{"a megabyte both ways", megabyte},
@@ -72,7 +71,7 @@ func RunExcept(t *testing.T, open func(t *testing.T) Carrier, except ...string) 
 		}
 		t.Run(c.name, func(t *testing.T) {
 			before := runtime.NumGoroutine()
-			w := &world{T: t, Carrier: open(t)}
+			w := &fixture{T: t, Carrier: open(t)}
 			c.run(t, w)
 			w.Carrier.Close()
 			w.mu.Lock()
@@ -85,7 +84,7 @@ func RunExcept(t *testing.T, open func(t *testing.T) Carrier, except ...string) 
 					t.Errorf("connection %d: called after Closed", i)
 				}
 				if e.overlap.Load() {
-					t.Errorf("connection %d: two calls at a time", i)
+					t.Errorf("connection %d: concurrent calls", i)
 				}
 			}
 			testkit.Eventually(t, "goroutines are gone", func() bool { return runtime.NumGoroutine() <= before })
@@ -93,19 +92,19 @@ func RunExcept(t *testing.T, open func(t *testing.T) Carrier, except ...string) 
 	}
 }
 
-// world is one test.
-type world struct {
+// fixture is the state of one test case.
+type fixture struct {
 	*testing.T
 	Carrier
 	mu   sync.Mutex
-	ends []*end // under mu
+	ends []*endpoint // under mu
 }
 
-// serve starts accepting; make sets up the core's side of each connection.
-func (w *world) serve(make func(e *end)) {
+// serve starts accepting connections. make sets up the endpoint of each one.
+func (w *fixture) serve(make func(e *endpoint)) {
 	w.Helper()
 	err := w.Listener.ServeFunc(func(_ engine.ConnInfo, t engine.Transport) (transport.Endpoint, error) {
-		e := &end{t: t, done: newSignal()}
+		e := &endpoint{t: t, done: newSignal()}
 		make(e)
 		w.mu.Lock()
 		w.ends = append(w.ends, e)
@@ -117,24 +116,24 @@ func (w *world) serve(make func(e *end)) {
 	}
 }
 
-func (w *world) dial() net.Conn {
+func (w *fixture) dial() net.Conn {
 	w.Helper()
 	c, err := w.Dial()
 	if err != nil {
 		w.Fatal("dial:", err)
 	}
-	if err := c.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := c.SetDeadline(time.Now().Add(timeout)); err != nil {
 		w.Fatal("set deadline:", err)
 	}
 	return c
 }
 
-// end is the core's side of one connection.
-type end struct {
+// endpoint is the fake engine side of one connection.
+type endpoint struct {
 	t    engine.Transport
-	feed func(p []byte) engine.Next // nil: echo
+	feed func(p []byte) engine.Next // nil echoes the input
 	done *signal
-	err  error // why it ended, once done
+	err  error // the error passed to Closed; valid after done
 
 	inCall          atomic.Int32
 	overlap, late   atomic.Bool
@@ -142,7 +141,7 @@ type end struct {
 	feeds, writable atomic.Int64
 
 	mu      sync.Mutex
-	pending []byte // under mu: output that the carrier did not take
+	pending []byte // under mu: output that the transport has not accepted yet
 	failed  error  // under mu
 }
 
@@ -156,13 +155,13 @@ func (s *signal) wait(t *testing.T, what string) {
 	t.Helper()
 	select {
 	case <-s.c:
-	case <-time.After(patience):
+	case <-time.After(timeout):
 		buf := make([]byte, 64<<10)
-		t.Fatalf("not in %v: %s\n%s", patience, what, buf[:runtime.Stack(buf, true)])
+		t.Fatalf("timed out after %v waiting until: %s\n%s", timeout, what, buf[:runtime.Stack(buf, true)])
 	}
 }
 
-func (e *end) enter() {
+func (e *endpoint) enter() {
 	if e.inCall.Add(1) != 1 {
 		e.overlap.Store(true)
 	}
@@ -171,8 +170,8 @@ func (e *end) enter() {
 	}
 }
 
-// Feed echoes, or does what the test says.
-func (e *end) Feed(_ *engine.Batch, p []byte) engine.Next {
+// Feed calls the test's feed function, or echoes p if there is none.
+func (e *endpoint) Feed(_ *engine.Batch, p []byte) engine.Next {
 	e.enter()
 	defer e.inCall.Add(-1)
 	e.feeds.Add(1)
@@ -183,16 +182,16 @@ func (e *end) Feed(_ *engine.Batch, p []byte) engine.Next {
 	return engine.ReadOn
 }
 
-// Writable sends what is left.
-func (e *end) Writable(*engine.Batch) {
+// Writable sends the pending output.
+func (e *endpoint) Writable(*engine.Batch) {
 	e.enter()
 	defer e.inCall.Add(-1)
 	e.writable.Add(1)
 	e.send(nil)
 }
 
-// Closed notes the end.
-func (e *end) Closed(_ *engine.Batch, err error) {
+// Closed records that the connection has ended.
+func (e *endpoint) Closed(_ *engine.Batch, err error) {
 	e.enter()
 	defer e.inCall.Add(-1)
 	e.err = err
@@ -201,8 +200,8 @@ func (e *end) Closed(_ *engine.Batch, err error) {
 	}
 }
 
-// send writes p after what is pending, in two pieces to try vectors.
-func (e *end) send(p []byte) {
+// send writes the pending output and then p, split in two to exercise vectored writes.
+func (e *endpoint) send(p []byte) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.failed != nil {
@@ -221,7 +220,7 @@ func (e *end) send(p []byte) {
 	e.pending = append([]byte(nil), p[n:]...)
 }
 
-func (e *end) left() int {
+func (e *endpoint) left() int {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return len(e.pending)

@@ -1,0 +1,14 @@
+package transport
+
+import "sync/atomic"
+
+// Probe gives every event loop an empty task, and returns a function that reports whether all of them have run it. A
+// loop that never does is stuck, for example in a hook that blocks. Neither call waits. A driver that is closed or has
+// no event loops answers at once.
+func (d *Driver) Probe() (answered func() bool) {
+	pending := new(atomic.Int64)
+	if d.loops != nil {
+		d.loops.probe(pending)
+	}
+	return func() bool { return pending.Load() == 0 }
+}

@@ -1,0 +1,13 @@
+package transport
+
+import "sync/atomic"
+
+// probe increments pending once per loop, and has each loop decrement it.
+func (ls *loops) probe(pending *atomic.Int64) {
+	for _, l := range ls.all {
+		pending.Add(1)
+		if !l.do(func() { pending.Add(-1) }) {
+			pending.Add(-1) // the loop is shutting down
+		}
+	}
+}

@@ -1,0 +1,7 @@
+//go:build !linux
+
+package transport
+
+import "sync/atomic"
+
+func (*loops) probe(*atomic.Int64) {}

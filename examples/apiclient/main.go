@@ -1,9 +1,9 @@
-// Apiclient is a program on the generated client of API v3: it lists the connections of a cluster page by page and
-// publishes a message.
+// Apiclient uses the generated client of REST API v3 to list a cluster's connections page by page and to publish a
+// message.
 //
 //	LACEWING_SECRET=... go run ./examples/apiclient -url http://127.0.0.1:8080 -app my_app
 //
-// The application is made with "lacewing ctl mgmt insert my_app" or on the dashboard listener.
+// First create an API key (EMQ calls it an application) with "lacewing ctl mgmt insert my_app MyApp" or in the console.
 package main
 
 import (
@@ -21,8 +21,8 @@ import (
 )
 
 func main() {
-	url := flag.String("url", "http://127.0.0.1:8080", "API listener of a node")
-	app := flag.String("app", "", "application id; its secret is read from LACEWING_SECRET")
+	url := flag.String("url", "http://127.0.0.1:8080", "URL of a node's API listener")
+	app := flag.String("app", "", "API key ID; the secret is read from LACEWING_SECRET")
 	topic := flag.String("topic", "hello/apiclient", "topic to publish to")
 	payload := flag.String("payload", "hello", "payload to publish")
 	flag.Parse()
@@ -35,7 +35,7 @@ func main() {
 }
 
 func run(ctx context.Context, out io.Writer, url, app, secret, topic, payload string) error {
-	// An API version is one path below the listener; every request carries the application as HTTP Basic.
+	// The API version is part of the base URL. Every request sends the API key with HTTP Basic authentication.
 	client, err := v3.NewClientWithResponses(strings.TrimSuffix(url, "/")+"/api/v3",
 		v3.WithRequestEditorFn(func(_ context.Context, r *http.Request) error {
 			r.SetBasicAuth(app, secret)
@@ -62,7 +62,7 @@ func listConnections(ctx context.Context, out io.Writer, client *v3.ClientWithRe
 			return err
 		}
 		if resp.JSON200 == nil {
-			return refusal(resp.HTTPResponse, resp.Body, resp.JSON500)
+			return responseError(resp.HTTPResponse, resp.Body, resp.JSON500)
 		}
 		for _, c := range resp.JSON200.Items {
 			if _, err := fmt.Fprintf(out, "%s\t%s:%d\t%s\n", c.ClientId, c.Ipaddress, c.Port, c.Node); err != nil {
@@ -85,7 +85,7 @@ func publish(ctx context.Context, client *v3.ClientWithResponses, topic, payload
 	}
 	switch {
 	case resp.JSON200 == nil:
-		return refusal(resp.HTTPResponse, resp.Body, resp.JSON500)
+		return responseError(resp.HTTPResponse, resp.Body, resp.JSON500)
 	case resp.JSON200.Code == v3.ResultBadTopic:
 		return errors.New("not a valid topic")
 	case resp.JSON200.Code != v3.ResultSuccess:
@@ -94,8 +94,8 @@ func publish(ctx context.Context, client *v3.ClientWithResponses, topic, payload
 	return nil
 }
 
-// refusal says why a call failed: the message of a refused call, or the text of everything else.
-func refusal(resp *http.Response, body []byte, refused *v3.Refusal) error {
+// responseError returns the message of a JSON error response, or else the HTTP status and the body.
+func responseError(resp *http.Response, body []byte, refused *v3.Refusal) error {
 	if refused != nil {
 		return errors.New(refused.Message)
 	}

@@ -1,5 +1,5 @@
-// Embed is a program with the engine inside: an MQTT broker on one address that prints every message it routes and
-// publishes one of its own.
+// Embed shows how to embed the MQTT engine in a program. It listens on one address, prints every published message,
+// and publishes one message itself.
 package main
 
 import (
@@ -17,7 +17,7 @@ import (
 )
 
 func main() {
-	address := flag.String("address", "127.0.0.1:1883", "where to listen")
+	address := flag.String("address", "127.0.0.1:1883", "address to listen on")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
@@ -61,10 +61,10 @@ func serve(ctx context.Context, out io.Writer, address string) error {
 	if err := broker.Run(ctx); err != nil && ctx.Err() == nil {
 		return err
 	}
-	last, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	shutdown, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
-	if err := broker.Close(last); err != nil {
+	if err := broker.Close(shutdown); err != nil {
 		return err
 	}
-	return driver.Close(last)
+	return driver.Close(shutdown)
 }

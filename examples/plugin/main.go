@@ -1,4 +1,4 @@
-// Plugin is a whole broker with a plugin of one's own, which refuses messages that are no JSON.
+// Plugin runs a complete broker with a custom plugin that rejects messages whose payload is not valid JSON.
 package main
 
 import (
@@ -18,11 +18,11 @@ import (
 
 var jsonOnly = plugins.Descriptor{
 	Name:    "json_only",
-	V3:      plugins.Listing{Version: "1.0", Description: "Refuses messages that are no JSON"},
-	Default: true, // loaded at first
+	V3:      plugins.Listing{Version: "1.0", Description: "Rejects messages that are not valid JSON"},
+	Default: true, // loaded by default
 	Keys: []config.Key{{
 		Name: "json_only.topics", Type: config.String, Default: "json/#", Plugin: "json_only",
-		Doc: "Filter of the topics whose messages have to be JSON.",
+		Doc: "Topic filter for the messages that must be valid JSON.",
 	}},
 	New: func() plugins.Plugin { return &checker{} },
 }
@@ -32,7 +32,7 @@ type checker struct{ remove func() }
 func (c *checker) Start(_ context.Context, env plugins.Env) error {
 	filter := env.Config.String("json_only.topics")
 	if !topic.ValidFilter(filter) {
-		return fmt.Errorf("json_only.topics: %q is no filter", filter)
+		return fmt.Errorf("json_only.topics: %q is not a valid topic filter", filter)
 	}
 	c.remove = env.Engine.AddHooks("json_only", engine.Hooks{
 		Publish: func(m *engine.Message) (handled bool, code packet.ReasonCode) {

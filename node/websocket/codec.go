@@ -12,8 +12,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
 )
 
-// The reasons for which a connection is ended that does not keep to the
-// protocol. The client gets the close code that RFC 6455 has for each.
+// Protocol violations that end a connection. The client receives the matching close code of RFC 6455.
 var (
 	ErrFrame    = errors.New("malformed websocket frame")
 	ErrNoBinary = errors.New("websocket frame is not binary")
@@ -34,34 +33,32 @@ const (
 	maxHeader  = 14
 )
 
-// codec is the state of one connection between two reads: the frame that is
-// being read. It is a transport.Codec.
+// codec implements transport.Codec. It holds the state of the frame that a connection is receiving.
 type codec struct {
 	maxFrame int64
 
-	header  [maxHeader]byte // the part of a header that has come
+	header  [maxHeader]byte // the part of the header received so far
 	have    uint8           // bytes in header
 	op      byte            // of the current frame
-	inFrame bool            // the header is complete; left bytes of payload are to come
-	inData  bool            // a message was begun and its last frame has not come
-	text    bool            // text frames are taken, as bytes like any other
+	inFrame bool            // the header is complete, and left bytes of payload remain
+	inData  bool            // a fragmented message has begun and its final frame has not arrived
+	text    bool            // text frames are accepted and treated like binary ones
 	left    int64
 	mask    [4]byte
-	at      int    // bytes of the payload seen, for the mask
+	at      int    // offset into the payload, for unmasking
 	control []byte // the payload of a control frame so far
 	closed  atomic.Bool
 }
 
-// Decode takes frames apart. MQTT packets and frames have nothing to do with
-// each other [MQTT-6.0.0-2].
-func (c *codec) Decode(p, answer []byte) (payload []byte, used int, answered []byte, err error) {
+// Decode extracts the payload from frames. Frame boundaries are unrelated to MQTT packet boundaries [MQTT-6.0.0-2].
+func (c *codec) Decode(p, reply []byte) (payload []byte, used int, replied []byte, err error) {
 	if !c.inFrame {
 		used = c.readHeader(p)
 		if !c.inFrame {
-			return nil, used, answer, nil
+			return nil, used, reply, nil
 		}
 		if err := c.checkHeader(); err != nil {
-			return nil, used, c.refuse(answer, err), err
+			return nil, used, c.refuse(reply, err), err
 		}
 		p = p[used:]
 	}
@@ -78,11 +75,11 @@ func (c *codec) Decode(p, answer []byte) (payload []byte, used int, answered []b
 	if c.left == 0 {
 		c.inFrame, c.have, c.at = false, 0, 0
 		if c.op >= opClose {
-			answer, err = c.answerControl(answer)
+			reply, err = c.replyToControl(reply)
 			c.control = nil
 		}
 	}
-	return payload, used, answer, err
+	return payload, used, reply, err
 }
 
 // readHeader collects a header and returns how much of p belongs to it.
@@ -120,7 +117,7 @@ func headerLen(b byte) int {
 	return n
 }
 
-// checkHeader reads the header and judges it.
+// checkHeader parses and validates the header.
 func (c *codec) checkHeader() error {
 	h := c.header[:]
 	fin, masked := h[0]&finBit != 0, h[1]&maskBit != 0
@@ -133,7 +130,7 @@ func (c *codec) checkHeader() error {
 	case 127:
 		v := binary.BigEndian.Uint64(h[2:])
 		if v>>63 != 0 {
-			return fmt.Errorf("%w: length has its first bit set", ErrFrame)
+			return fmt.Errorf("%w: the most significant bit of the length is set", ErrFrame)
 		}
 		c.left = int64(v)
 		at = 10
@@ -146,7 +143,7 @@ func (c *codec) checkHeader() error {
 	case !masked:
 		return fmt.Errorf("%w: not masked", ErrFrame)
 	case c.op >= opClose && (!fin || c.left > maxControl):
-		return fmt.Errorf("%w: control frame in parts or too long", ErrFrame)
+		return fmt.Errorf("%w: control frame is fragmented or too long", ErrFrame)
 	}
 	c.mask = [4]byte(h[at:])
 	switch c.op {
@@ -157,7 +154,7 @@ func (c *codec) checkHeader() error {
 		fallthrough
 	case opBinary, opContinuation:
 		if (c.op == opContinuation) != c.inData {
-			return fmt.Errorf("%w: continuation out of place", ErrFrame)
+			return fmt.Errorf("%w: unexpected or missing continuation frame", ErrFrame)
 		}
 		c.inData = !fin
 	case opClose, opPing, opPong:
@@ -170,25 +167,25 @@ func (c *codec) checkHeader() error {
 	return nil
 }
 
-// answerControl appends the answer to a complete control frame.
-func (c *codec) answerControl(answer []byte) ([]byte, error) {
+// replyToControl appends the reply to a complete control frame.
+func (c *codec) replyToControl(reply []byte) ([]byte, error) {
 	switch c.op {
 	case opPing:
-		return append(append(answer, finBit|opPong, byte(len(c.control))), c.control...), nil
+		return append(append(reply, finBit|opPong, byte(len(c.control))), c.control...), nil
 	case opClose:
 		code := ws.StatusNormalClosure
 		if len(c.control) > 0 {
 			if len(c.control) == 1 {
-				err := fmt.Errorf("%w: close code in one byte", ErrFrame)
-				return c.refuse(answer, err), err
+				err := fmt.Errorf("%w: truncated close code", ErrFrame)
+				return c.refuse(reply, err), err
 			}
 			if code = ws.StatusCode(binary.BigEndian.Uint16(c.control)); !sendable(code) {
 				code = ws.StatusProtocolError
 			}
 		}
-		return c.appendClose(answer, code), io.EOF
+		return c.appendClose(reply, code), io.EOF
 	}
-	return answer, nil
+	return reply, nil
 }
 
 // sendable reports whether a close frame may carry the code.
@@ -197,7 +194,7 @@ func sendable(code ws.StatusCode) bool {
 }
 
 // refuse appends the close frame for an error.
-func (c *codec) refuse(answer []byte, err error) []byte {
+func (c *codec) refuse(reply []byte, err error) []byte {
 	code := ws.StatusProtocolError
 	switch {
 	case errors.Is(err, ErrNoBinary):
@@ -205,7 +202,7 @@ func (c *codec) refuse(answer []byte, err error) []byte {
 	case errors.Is(err, ErrTooLarge):
 		code = ws.StatusMessageTooBig
 	}
-	return c.appendClose(answer, code)
+	return c.appendClose(reply, code)
 }
 
 // appendClose appends a close frame, if none was sent yet.
@@ -228,7 +225,7 @@ func (c *codec) Encode(dst []byte, n int) []byte {
 	return binary.BigEndian.AppendUint64(append(dst, 127), uint64(n))
 }
 
-// Bye appends a close frame: the broker ends the connection.
+// Bye appends the close frame that the broker sends when it ends the connection.
 func (c *codec) Bye(dst []byte) []byte { return c.appendClose(dst, ws.StatusNormalClosure) }
 
 var _ transport.Codec = (*codec)(nil)

@@ -8,33 +8,31 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
 )
 
-// Forwarding says what an HTTP proxy tells of the clients that it passes on, and which
-// proxies are believed. Anybody can send such a header; what counts is who wrote it.
+// Forwarding configures how the address of a client behind an HTTP proxy is determined. Any client can send a
+// forwarding header, so the header counts only if it comes from a trusted proxy.
 type Forwarding struct {
-	// Address is the header with the addresses of the client and of the proxies behind it
-	// (X-Forwarded-For), each written by the next one, or Forwarded as in RFC 7239. ""
-	// believes nobody.
+	// Address is the name of the header that lists the client and the proxies, such as X-Forwarded-For or Forwarded
+	// (RFC 7239). If it is "", all such headers are ignored.
 	Address string
-	// Port is the header with the client's port; "" means that it stands in Address, if anywhere.
+	// Port is the name of the header with the client's port. If it is "", a port in the Address header is used.
 	Port string
-	// Trusted are the addresses of the proxies that are believed; none: nobody is.
+	// Trusted matches the addresses of trusted proxies. If it is empty, no proxy is trusted.
 	Trusted transport.Access
-	// Ignored is called for a request that carries an address in a header which is not
-	// believed. Nil: nobody is told. It must not wait.
+	// Ignored, if not nil, is called for a request whose forwarding header is not used. It must not block.
 	Ignored func(peer netip.AddrPort, header, value string)
 }
 
-// known are the headers by which proxies usually tell the address of a client.
-var known = []string{"X-Forwarded-For", "Forwarded", "X-Real-Ip", "X-Client-Ip", "True-Client-Ip", "Cf-Connecting-Ip"}
+// commonHeaders are the headers in which proxies usually pass on the client's address.
+var commonHeaders = []string{"X-Forwarded-For", "Forwarded", "X-Real-Ip", "X-Client-Ip", "True-Client-Ip", "Cf-Connecting-Ip"}
 
-// forwarded collects the headers of one request.
+// forwarded collects the forwarding headers of one request.
 type forwarded struct {
-	o                *Forwarding
-	addresses, ports []string
-	other, otherText string // the first header that nobody has asked for
+	o                 *Forwarding
+	addresses, ports  []string
+	other, otherValue string // the first of commonHeaders that is present but not configured
 }
 
-// header looks at one line of the request.
+// header processes one request header.
 func (f *forwarded) header(key, value string) {
 	switch {
 	case f.o.Address != "" && strings.EqualFold(key, f.o.Address):
@@ -50,21 +48,19 @@ func (f *forwarded) header(key, value string) {
 	case f.o.Port != "" && strings.EqualFold(key, f.o.Port):
 		f.ports = append(f.ports, strings.Split(value, ",")...)
 	case f.other == "":
-		for _, k := range known {
+		for _, k := range commonHeaders {
 			if strings.EqualFold(key, k) {
-				f.other, f.otherText = k, value
+				f.other, f.otherValue = k, value
 			}
 		}
 	}
 }
 
-// client returns whom a request is from that came from peer. ok is false when a proxy that
-// is believed has written something else than an address: nobody knows then whose rights
-// the client has, and it is not to get those of the proxy.
+// client returns the address of the client whose request arrived from peer. ok is false if a trusted proxy sent
+// something that is not an address. The client is then unknown, and must not get the proxy's permissions.
 //
-// Each proxy appends whom it has the request from, so the last entry is as good as the
-// peer, the one before as good as the last, and so on: the first address from the right that
-// is no proxy of ours is the client. What stands to the left of it anybody can have written.
+// Each proxy appends the address that it received the request from, so an entry can be trusted only if the hop to its
+// right is trusted. The client is the rightmost entry that is not a trusted proxy. Entries further left may be forged.
 func (f *forwarded) client(peer netip.AddrPort) (client netip.AddrPort, ok bool) {
 	client = peer
 	n := len(f.addresses)
@@ -84,7 +80,7 @@ func (f *forwarded) client(peer netip.AddrPort) (client netip.AddrPort, ok bool)
 				next = netip.AddrPortFrom(next.Addr(), uint16(p))
 			}
 		}
-		if next.Port() == 0 { // that of the connection is in the log of the proxy, too
+		if next.Port() == 0 { // use the connection's port, which the proxy's log also shows
 			next = netip.AddrPortFrom(next.Addr(), peer.Port())
 		}
 		client = next
@@ -94,15 +90,14 @@ func (f *forwarded) client(peer netip.AddrPort) (client netip.AddrPort, ok bool)
 	case n > 0:
 		f.o.Ignored(peer, f.o.Address, strings.Join(f.addresses, ","))
 	case f.other != "":
-		f.o.Ignored(peer, f.other, f.otherText)
+		f.o.Ignored(peer, f.other, f.otherValue)
 	}
 	return client, true
 }
 
 func (f *forwarded) trusts(a netip.Addr) bool { return len(f.o.Trusted) > 0 && f.o.Trusted.Allows(a) }
 
-// parseEntry reads an address as proxies write it: with a port or without, IPv6 in
-// brackets or not, maybe in quotes.
+// parseEntry parses an address as proxies write it. The port, the brackets around IPv6 and quotes are optional.
 func parseEntry(s string) (netip.AddrPort, bool) {
 	s = strings.Trim(strings.TrimSpace(s), `"`)
 	if a, err := netip.ParseAddrPort(s); err == nil {
@@ -115,8 +110,8 @@ func parseEntry(s string) (netip.AddrPort, bool) {
 	return netip.AddrPortFrom(a.Unmap().WithZone(""), 0), err == nil
 }
 
-// forParameters are the values of for= in a Forwarded header, "" for an element without
-// one. No comma or semicolon can stand in an address, so those in quotes do not matter.
+// forParameters returns the for= value of each element of a Forwarded header, or "" for an element that has none.
+// An address cannot contain a comma or a semicolon, so quoting can be ignored when splitting.
 func forParameters(value string) (out []string) {
 	for element := range strings.SplitSeq(value, ",") {
 		address := ""

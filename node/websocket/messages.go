@@ -8,9 +8,9 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
 )
 
-// Messages has each Write to nc, which writes to t, arrive as one message: text if it is UTF-8, else binary. Scripts in
-// browsers count on both. After a short Write the next one has to bring the rest. Where t was not opened with
-// Options.Messages it returns nc.
+// Messages wraps nc, a connection that writes to t, so that each Write becomes one WebSocket message: a text message
+// if the data is valid UTF-8, otherwise a binary one. Browser clients rely on this. After a short Write, the next
+// Write must supply the rest. If t was not opened with Options.Messages, Messages returns nc.
 func Messages(nc net.Conn, t engine.Transport) net.Conn {
 	if t, ok := t.(transport.Coded); ok {
 		if c, ok := t.Codec().(*messageCodec); ok {
@@ -30,15 +30,15 @@ func (c messageConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// messageCodec makes fragments of the pieces into which the transport cuts a message. Its own fields belong to the
-// goroutine that writes.
+// messageCodec sends the pieces into which the transport splits a message as WebSocket fragments. Only the writing
+// goroutine uses next and unsent.
 type messageCodec struct {
 	codec
 	next   byte // opcode of the next fragment
-	unsent int  // bytes of the message
+	unsent int  // bytes of the current message that are not encoded yet
 }
 
-// begin announces a message, unless p is the rest of one.
+// begin starts a new message, unless p is the rest of the current one.
 func (c *messageCodec) begin(p []byte) {
 	if c.unsent > 0 {
 		return

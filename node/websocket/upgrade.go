@@ -1,13 +1,10 @@
-// Package websocket carries MQTT over WebSocket: it answers the HTTP request
-// that opens such a connection, and packs MQTT bytes into binary frames. A
-// listener of package engine/transport with an Upgrader of this package is a
-// WebSocket listener, with TLS a secure one. After the handshake nothing of a
-// connection is kept but the state of the frame that is being read, and the
-// event loops of that package carry it like plain TCP. Gateways carry other
-// protocols in the same way; see Messages.
+// Package websocket implements MQTT over WebSocket: the HTTP upgrade handshake and the binary framing. To create a
+// WebSocket listener, pass an [Upgrader] to a listener of package engine/transport. After the handshake a connection
+// keeps only the state of the current frame, and runs on the event loops like plain TCP. Gateways use the package for
+// other protocols too; see [Messages].
 //
-// Extensions (compression) are not offered, and the Origin header is not checked.
-// Whose address a request has that an HTTP proxy has passed on is said by Forwarding.
+// Extensions such as compression are not supported, and the Origin header is not checked. See [Forwarding] for clients
+// behind an HTTP proxy.
 package websocket
 
 import (
@@ -28,23 +25,21 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
 )
 
-// Options of an Upgrader. The zero value works.
+// Options configure an Upgrader. The zero value is valid.
 type Options struct {
-	// Path is the path of the HTTP request; "" means "/mqtt". A query is ignored, and so
-	// is a slash at the end of either.
+	// Path is the URL path to serve. The default is "/mqtt". Queries and trailing slashes are ignored.
 	Path string
-	// Forwarding says whose word counts for the address of a client.
+	// Forwarding determines the address of a client behind a proxy.
 	Forwarding Forwarding
-	// Protocols are the subprotocols that are taken; nil means those of MQTT.
+	// Protocols are the accepted subprotocols. The default is the MQTT subprotocols.
 	Protocols []string
-	// Messages is for other protocols than MQTT: text frames are taken too, and
-	// output has to go through the function Messages.
+	// Messages is for protocols other than MQTT. Text frames are then accepted, and output must go through [Messages].
 	Messages bool
-	// AnyProtocol admits clients that do not offer one of Protocols
-	// (mqtt.websocket_protocol_header = off). [MQTT-6.0.0-3] wants one.
+	// AnyProtocol accepts clients that offer none of Protocols, although [MQTT-6.0.0-3] requires one
+	// (mqtt.websocket_protocol_header = off).
 	AnyProtocol bool
-	// MaxFrame is the most bytes that a client may put into one frame; 0 means the
-	// largest MQTT packet, 256 MiB. No frame is ever buffered.
+	// MaxFrame is the maximum size of a received frame in bytes. The default is the largest MQTT packet, 256 MiB. Frames
+	// are never buffered.
 	MaxFrame int64
 	// MaxRequest is the largest HTTP request in bytes, with all of its headers; 0 means 8 KiB.
 	MaxRequest int
@@ -57,15 +52,14 @@ const (
 	headerEnd      = "\r\n\r\n"
 )
 
-// The subprotocols of MQTT: [MQTT-6.0.0-4] answers the one that the client
-// offered.
+// The MQTT subprotocols. The response names the one that the client offered [MQTT-6.0.0-4].
 const (
 	protocol   = "mqtt"
 	protocol31 = "mqttv3.1"
 )
 
-// ErrRequest means that the HTTP request was not one that opens a WebSocket
-// connection for MQTT. The client has been answered.
+// ErrRequest means that the HTTP request was not a valid WebSocket handshake for this listener. The client has been
+// sent an error response.
 var ErrRequest = errors.New("websocket handshake refused")
 
 var errPath = ws.RejectConnectionError(ws.RejectionStatus(http.StatusNotFound), ws.RejectionReason("no such path"))
@@ -73,14 +67,13 @@ var errPath = ws.RejectConnectionError(ws.RejectionStatus(http.StatusNotFound), 
 // An Upgrader opens WebSocket connections. It is a transport.Upgrader.
 type Upgrader struct{ set atomic.Pointer[Options] }
 
-// NewUpgrader makes an Upgrader.
+// NewUpgrader returns an Upgrader with the given options.
 func NewUpgrader(o Options) (*Upgrader, error) {
 	u := &Upgrader{}
 	return u, u.Configure(o)
 }
 
-// Configure changes the options for connections to come. A bad one changes
-// nothing.
+// Configure sets the options for new connections. Invalid options change nothing.
 func (u *Upgrader) Configure(o Options) error {
 	if o.Path == "" {
 		o.Path = defaultPath
@@ -88,7 +81,7 @@ func (u *Upgrader) Configure(o Options) error {
 	if !strings.HasPrefix(o.Path, "/") {
 		return fmt.Errorf("websocket path %q: must begin with /", o.Path)
 	}
-	o.Path = bare(o.Path)
+	o.Path = trimSlashes(o.Path)
 	if len(o.Protocols) == 0 {
 		o.Protocols = []string{protocol, protocol31}
 	}
@@ -108,32 +101,31 @@ func (u *Upgrader) Configure(o Options) error {
 	return nil
 }
 
-// bare is a path without slashes at its end.
-func bare(path string) string { return strings.TrimRight(path, "/") }
+func trimSlashes(path string) string { return strings.TrimRight(path, "/") }
 
-// Upgrade reads the request and answers it. See transport.Upgrader.
-func (u *Upgrader) Upgrade(p []byte) (c transport.Codec, used int, answer []byte, err error) {
+// Upgrade parses the request and returns the response. See transport.Upgrader.
+func (u *Upgrader) Upgrade(p []byte) (c transport.Codec, used int, response []byte, err error) {
 	return u.UpgradeConn(&engine.ConnInfo{}, p)
 }
 
 // UpgradeConn is Upgrade for a connection whose client may be behind an HTTP proxy. See
 // transport.PeerUpgrader.
-func (u *Upgrader) UpgradeConn(info *engine.ConnInfo, p []byte) (c transport.Codec, used int, answer []byte, err error) {
+func (u *Upgrader) UpgradeConn(info *engine.ConnInfo, p []byte) (c transport.Codec, used int, response []byte, err error) {
 	o := u.set.Load()
-	request, _, whole := bytes.Cut(p[:min(len(p), o.MaxRequest)], []byte(headerEnd))
+	request, _, complete := bytes.Cut(p[:min(len(p), o.MaxRequest)], []byte(headerEnd))
 	switch used = len(request) + len(headerEnd); {
-	case !whole && len(p) >= o.MaxRequest:
+	case !complete && len(p) >= o.MaxRequest:
 		return nil, 0, []byte("HTTP/1.1 431 Request Header Fields Too Large\r\nConnection: close\r\nContent-Length: 0\r\n\r\n"),
 			fmt.Errorf("%w: header larger than %d bytes (max_header_size)", ErrRequest, o.MaxRequest)
-	case !whole:
+	case !complete:
 		return nil, 0, nil, nil
 	}
 	chosen, from := false, forwarded{o: &o.Forwarding}
 	up := ws.Upgrader{
 		ReadBufferSize: defaultRequest,
 		OnRequest: func(uri []byte) error {
-			// A proxy may write the whole address [RFC 9112, 3.2.2].
-			if u, err := url.ParseRequestURI(string(uri)); err != nil || bare(u.Path) != o.Path {
+			// A proxy may send an absolute URL [RFC 9112, 3.2.2].
+			if u, err := url.ParseRequestURI(string(uri)); err != nil || trimSlashes(u.Path) != o.Path {
 				return errPath
 			}
 			return nil
@@ -142,18 +134,18 @@ func (u *Upgrader) UpgradeConn(info *engine.ConnInfo, p []byte) (c transport.Cod
 			from.header(string(key), string(value))
 			return nil
 		},
-		// Asked for each that the client offers, in its order, until one is taken.
+		// Called for each subprotocol that the client offers, in order, until one is accepted.
 		Protocol: func(p []byte) bool {
 			chosen = slices.Contains(o.Protocols, string(p))
 			return chosen
 		},
 		OnBeforeUpgrade: func() (ws.HandshakeHeader, error) {
 			if !chosen && !o.AnyProtocol {
-				return nil, ws.RejectConnectionError(ws.RejectionStatus(http.StatusBadRequest), ws.RejectionReason("subprotocol "+o.Protocols[0]+" is needed"))
+				return nil, ws.RejectConnectionError(ws.RejectionStatus(http.StatusBadRequest), ws.RejectionReason("subprotocol "+o.Protocols[0]+" is required"))
 			}
 			client, ok := from.client(info.Peer)
 			if !ok {
-				return nil, ws.RejectConnectionError(ws.RejectionStatus(http.StatusBadRequest), ws.RejectionReason(o.Forwarding.Address+" holds no address"))
+				return nil, ws.RejectConnectionError(ws.RejectionStatus(http.StatusBadRequest), ws.RejectionReason(o.Forwarding.Address+" does not contain an IP address"))
 			}
 			info.Peer = client
 			return nil, nil

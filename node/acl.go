@@ -13,12 +13,13 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
+	"github.com/lacewing-mqtt/lacewing/node/internal/startup"
 )
 
 // defaultACLFile is the default of mqtt.acl_file. A file of that name need not exist.
 const defaultACLFile = "etc/acl.conf"
 
-// builtInRules is what the default rules are called in messages.
+// builtInRules is the name of the default rules in messages.
 const builtInRules = "built-in rules"
 
 var errNoACLFile = errors.New("there is no ACL file to reload")
@@ -41,7 +42,7 @@ func parseACLFile(name string) (*ruleSet, error) {
 	set := &ruleSet{stamp: stampFiles(name)}
 	text, from, err := readRules(name)
 	if err != nil {
-		return nil, &StartError{What: "ACL file " + name + " cannot be read", Err: reason(err), Code: ExitConfig}
+		return nil, &StartError{What: "ACL file " + name + " cannot be read", Err: startup.Cause(err), Code: ExitConfig}
 	}
 	if set.Rules, err = acl.Parse(from, strings.NewReader(text)); err != nil {
 		return nil, &StartError{What: "ACL file", Err: err, Code: ExitConfig}
@@ -52,7 +53,7 @@ func parseACLFile(name string) (*ruleSet, error) {
 	return set, nil
 }
 
-// readRules returns the text of a file of rules, and what it is called in messages.
+// readRules returns the text of an ACL file and its name for messages.
 func readRules(name string) (text, from string, err error) {
 	file, err := os.ReadFile(name)
 	text, from = acl.DefaultText, builtInRules
@@ -65,8 +66,7 @@ func readRules(name string) (text, from string, err error) {
 	return text, from, err
 }
 
-// load puts a file into use that the configuration names, and returns the previous rules.
-// After an error they stay in use.
+// load switches to the named file and returns the previous rules. After an error the previous rules stay in use.
 func (a *aclFile) load(name string) (previous *ruleSet, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -77,8 +77,8 @@ func (a *aclFile) load(name string) (previous *ruleSet, err error) {
 	return a.current.Swap(next), nil
 }
 
-// reload is load for a file that is already configured. It rejects a file that is missing or
-// has lost all of its rules, which is more often a failed copy than a wish to allow everything.
+// reload is like load, for a file that is already configured. It rejects a file that is missing or has lost all of
+// its rules, because that is more often a failed copy than an intent to allow everything.
 func (a *aclFile) reload(name string) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -118,7 +118,7 @@ func (a *aclFile) RuleFor(c *engine.ClientInfo, action engine.Action, topic stri
 
 // ReloadACL reloads the ACL file. A file that is missing, cannot be parsed or has lost all of
 // its rules is an error and changes nothing. Decisions that a connection has cached apply until
-// they expire (acl_cache_ttl) or are cleaned through the API.
+// they expire (acl_cache_ttl) or are cleared through the API.
 func (n *Node) ReloadACL(context.Context) error {
 	if err := n.acl.reload(n.Config().Path(aclKey)); err != nil {
 		return err
@@ -127,18 +127,18 @@ func (n *Node) ReloadACL(context.Context) error {
 	return nil
 }
 
-// logACL logs which rules are in use, whatever the log level.
+// logACL logs which rules are in use, regardless of the log level.
 func (n *Node) logACL() {
-	say, set := n.logging.always, n.acl.current.Load()
+	log, set := n.logging.always, n.acl.current.Load()
 	switch {
 	case set.file == "":
-		say.Info("no ACL file: using the built-in access rules", "key", aclKey, "looked_for", absolute(defaultACLFile))
+		log.Info("no ACL file: using the built-in access rules", "key", aclKey, "looked_for", absolute(defaultACLFile))
 	case set.Len() == 0:
-		say.Warn("ACL file contains no rules: acl_nomatch decides whatever no plugin decides", "file", set.file, "acl_nomatch", n.Config().String("mqtt.acl_nomatch"))
+		log.Warn("ACL file contains no rules: acl_nomatch applies unless a plugin decides", "file", set.file, "acl_nomatch", n.Config().String("mqtt.acl_nomatch"))
 	default:
-		say.Info("ACL file loaded", "file", set.file, "rules", set.Len())
+		log.Info("ACL file loaded", "file", set.file, "rules", set.Len())
 	}
 	for _, warning := range set.Warnings() {
-		say.Warn("questionable rule in the ACL file", "detail", warning)
+		log.Warn("questionable rule in the ACL file", "detail", warning)
 	}
 }

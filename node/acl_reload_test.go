@@ -76,7 +76,7 @@ func superviseLogged(t *testing.T, configFile string) (*lines, chan<- struct{}) 
 	testkit.Must(t, err)
 	go func() { done <- n.Supervise(t.Context(), hangup) }()
 	t.Cleanup(func() { testkit.Must(t, <-done) })
-	wantLines(t, log, "first password")
+	wantLines(t, log, "default password")
 	return log, hangup
 }
 

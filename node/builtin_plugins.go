@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/impl"
+	"github.com/lacewing-mqtt/lacewing/node/internal/host"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/adopt"
 	"github.com/lacewing-mqtt/lacewing/plugins/authclientid"
@@ -32,24 +34,20 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins/webhook"
 )
 
-// ownKeys are the keys of the node that the core table does not have.
+// ownKeys are the configuration keys that only this package reads.
 var ownKeys = []config.Key{
 	{
 		Name: "node.reserved_descriptors", Type: config.Integer, Default: "256", Min: 16,
-		Doc: "File descriptors that MQTT connections leave free for the REST API, stored metadata and logs; connections beyond are refused. Of a small limit a quarter is reserved.",
+		Doc: "Number of file descriptors reserved for the REST API, the data directory and logs. MQTT connections that would use them are rejected. At most a quarter of the process's limit is reserved.",
 	},
 	{
 		Name: "node.event_loops", Type: config.Integer, Default: "0", Min: 0, Max: 1024,
-		Doc: "Event loops that carry the MQTT connections, each of which uses one processor at most. 0 is one less than there are processors, and one at least: the last is left to the system, the store and the API, and fewer loops take less CPU for a message. A machine that does nothing else, and is busy, may carry more with one for each.",
-	},
-	{
-		Name: "os_mon.procmem_high_watermark", Type: config.Percent, Default: "80%", Hot: true, App: "emqx",
-		Doc: "Share of the machine's or container's memory that this process may use before the alarm process_memory_high_watermark is raised.",
+		Doc: "Number of event loops that serve MQTT connections. Each loop uses at most one CPU. 0 means the number of CPUs minus one, but at least one: this leaves a CPU for the kernel, the store and the API, and fewer loops need less CPU time per message. A dedicated machine under heavy load may reach a higher throughput with one loop per CPU.",
 	},
 }
 
-// builtin describes the plugins that need nothing of the node, but for those whose name one of further has.
-func builtin(further ...plugins.Descriptor) []plugins.Descriptor {
+// builtin returns the built-in plugins that do not depend on a Node, except those that a plugin in extra replaces.
+func builtin(extra ...plugins.Descriptor) []plugins.Descriptor {
 	all := []plugins.Descriptor{
 		authclientid.Descriptor(),
 		authusername.Descriptor(),
@@ -75,19 +73,40 @@ func builtin(further ...plugins.Descriptor) []plugins.Descriptor {
 		plugintemplate.Descriptor(),
 	}
 	return slices.DeleteFunc(all, func(d plugins.Descriptor) bool {
-		return slices.ContainsFunc(further, func(f plugins.Descriptor) bool { return f.Name == d.Name })
+		return slices.ContainsFunc(extra, func(f plugins.Descriptor) bool { return f.Name == d.Name })
 	})
 }
 
-// Table returns the table of all keys of a node, those of its plugins included.
-func Table(further ...plugins.Descriptor) *config.Table {
-	groups := [][]config.Key{config.Core(), ownKeys, reloader.Descriptor(nil, "").Keys, statsd.Descriptor(nil).Keys}
-	for _, d := range append(builtin(further...), further...) {
+// pluginDescriptors returns all plugins in start order: authentication first, the HTTP listeners last.
+func (n *Node) pluginDescriptors() []plugins.Descriptor {
+	return slices.Concat(builtin(n.extraPlugins...), n.extraPlugins, []plugins.Descriptor{
+		reloader.Descriptor(n.watchedFiles, n.data.path),
+		statsd.Descriptor(n.pushedMetrics),
+		{
+			Name:    "management",
+			V3:      plugins.Listing{Version: "3.0", Description: "EMQ X Management API and CLI"},
+			Default: true,
+			New:     func() plugins.Plugin { return n.listeners.HTTPPlugin("management", n.httpHandler(impl.API)) },
+		},
+		{
+			Name:    "dashboard",
+			V2:      plugins.Listing{Version: "2.3", Description: "EMQ Web Dashboard"},
+			V3:      plugins.Listing{Version: "3.0", Description: "EMQ X Web Dashboard"},
+			Default: true,
+			New:     func() plugins.Plugin { return n.listeners.HTTPPlugin("dashboard", n.httpHandler(impl.Dashboard)) },
+		},
+	})
+}
+
+// Table returns all configuration keys of a node, including those of the built-in plugins and of extra.
+func Table(extra ...plugins.Descriptor) *config.Table {
+	groups := [][]config.Key{config.Core(), ownKeys, host.Keys, reloader.Descriptor(nil, "").Keys, statsd.Descriptor(nil).Keys}
+	for _, d := range append(builtin(extra...), extra...) {
 		groups = append(groups, d.Keys)
 	}
 	t, err := config.NewTable(groups...)
 	if err != nil {
-		panic(fmt.Sprintf("node: %v", err)) // the keys are part of the program
+		panic(fmt.Sprintf("node: %v", err)) // a programming error, such as a duplicate key
 	}
 	return t
 }

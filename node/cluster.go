@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"net"
 	"strings"
@@ -11,12 +12,15 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/peer"
+	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
+	"github.com/lacewing-mqtt/lacewing/node/internal/host"
+	"github.com/lacewing-mqtt/lacewing/node/internal/startup"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// storeOptions are those of the metadata, and of the cluster port, which is opened
-// once the data directory is this node's.
-func (n *Node) storeOptions() raftstore.Options {
+// metadataOptions returns the options of the metadata store. The store opens the cluster port through them, after
+// it has locked the data directory.
+func (n *Node) metadataOptions() raftstore.Options {
 	cfg := n.Config()
 	o := raftstore.Options{Dir: n.data.path, Logger: n.log, Heartbeat: cfg.Duration("cluster.heartbeat")}
 	if cfg.String("cluster.listen") == "off" {
@@ -32,11 +36,11 @@ func (n *Node) storeOptions() raftstore.Options {
 	return o
 }
 
-// clusterAddress is where the cluster port listens.
-func clusterAddress(cfg *config.Config, host string) string {
+// clusterAddress returns the listen address of the cluster port.
+func clusterAddress(cfg *config.Config, hostname string) string {
 	switch at := cfg.String("cluster.listen"); {
 	case at == "":
-		return net.JoinHostPort(strings.Trim(host, "[]"), cluster.DefaultPort)
+		return net.JoinHostPort(strings.Trim(hostname, "[]"), cluster.DefaultPort)
 	case !strings.Contains(at, ":"):
 		return ":" + at
 	default:
@@ -45,72 +49,76 @@ func clusterAddress(cfg *config.Config, host string) string {
 }
 
 func (n *Node) openCluster(cfg *config.Config) error {
-	listen := clusterAddress(cfg, n.host())
+	listen := clusterAddress(cfg, n.hostname())
 	configured := cfg.Secret("node.cookie").Reveal()
 	cookie, err := cluster.Cookie(configured, n.data.path, listen)
 	switch {
 	case errors.Is(err, cluster.ErrNoCookie):
 		return &StartError{Code: ExitConfig,
-			What: "cluster port " + listen + " can be reached by others and node.cookie is not set: set it to a secret of the cluster's nodes, or set cluster.listen = off"}
+			What: "cluster port " + listen + " is reachable from other machines and node.cookie is not set: set it to the same secret on all nodes, or set cluster.listen = off"}
 	case err != nil:
-		return &StartError{What: "cluster cookie", Err: reason(err), Code: ExitData}
+		return &StartError{What: "cannot read or create the cluster cookie", Err: startup.Cause(err), Code: ExitData}
 	}
-	if configured != "" && len(configured) < goodCookie {
-		n.log.Warn("node.cookie is short: it can be guessed by who listens to the cluster's traffic", "bytes", len(configured), "better", goodCookie)
+	if configured != "" && len(configured) < minCookieBytes {
+		n.log.Warn("node.cookie is short: anyone who can capture cluster traffic may be able to guess it", "bytes", len(configured), "recommended", minCookieBytes)
 	}
-	if n.clusterTLS, err = loadClusterCertificate(cfg); err != nil {
+	if n.clusterTLS, err = certs.LoadCluster(cfg); err != nil {
 		return err
 	}
+	var tlsConfig func() *tls.Config
+	if n.clusterTLS != nil {
+		tlsConfig = n.clusterTLS.Config
+	}
 	n.cluster, err = cluster.Listen(cluster.Options{
-		Cluster: cfg.String("cluster.name"), Node: n.name, Version: n.release, Listen: listen, Dir: n.data.path, Cookie: cookie, TLS: n.clusterTLS.config(),
+		Cluster: cfg.String("cluster.name"), Node: n.name, Version: n.release, Listen: listen, Dir: n.data.path, Cookie: cookie, TLS: tlsConfig,
 		Discovery: cfg.String("cluster.discovery"), Seeds: cfg.List("cluster.static.seeds"),
 		DNSName: cfg.String("cluster.dns.name"), DNSType: cfg.String("cluster.dns.type"), Expect: cfg.Int("cluster.dns.expect"),
 		Autoclean: cfg.Duration("cluster.autoclean"), Beat: cfg.Duration("cluster.heartbeat"), Logger: n.log,
 	})
 	if err != nil {
-		return listenError("cluster", listen, err)
+		return startup.ListenError("cluster", listen, err)
 	}
 	n.cluster.Handle(cluster.Link, n.acceptLink)
 	return nil
 }
 
-// goodCookie is a length in bytes that nobody guesses.
-const goodCookie = 16
+// minCookieBytes is the recommended minimum length of node.cookie.
+const minCookieBytes = 16
 
-// joinCluster serves the other nodes and waits until this one is up to date, or
-// for as long as is configured: a node without a leader serves its clients.
+// joinCluster starts serving the other nodes and waits until the metadata here is up to date. After
+// cluster.start_wait it returns anyway, because a node can serve clients without a leader.
 func (n *Node) joinCluster(ctx context.Context) error {
 	if n.cluster == nil {
 		return nil
 	}
-	n.cluster.ServeAPI(n.control)
+	n.cluster.ServeAPI(n.mgmt.nodeAPI)
 	n.cluster.Start(n.meta)
-	most := n.Config().Duration("cluster.start_wait")
-	n.supervisor.extend(most + extendBy)
-	err := n.meta.AwaitLeader(ctx, most)
+	timeout := n.Config().Duration("cluster.start_wait")
+	n.supervisor.Extend(timeout + host.ExtendBy)
+	err := n.meta.AwaitLeader(ctx, timeout)
 	if err != nil && ctx.Err() == nil {
-		n.log.Warn("the cluster has no leader yet: metadata are as this node knows them and cannot be written")
+		n.log.Warn("the cluster has no leader yet: starting with local metadata, which is read-only and may be stale")
 		return nil
 	}
 	return ctx.Err()
 }
 
-// startUsers makes the first users, now or when there is a leader.
-func (n *Node) startUsers(ctx, background context.Context) error {
+// ensureDefaultUsers calls createDefaultUsers now, or in the background as soon as the cluster has a leader.
+func (n *Node) ensureDefaultUsers(ctx, background context.Context) error {
 	if n.cluster == nil || n.meta.HasLeader() {
-		if err := n.firstUsers(ctx); err == nil || !errors.Is(err, raftstore.ErrNoLeader) {
+		if err := n.createDefaultUsers(ctx); err == nil || !errors.Is(err, raftstore.ErrNoLeader) {
 			return err
 		}
 	}
 	n.background.Go(func() {
 		for {
 			if n.meta.Sync(background) {
-				err := n.firstUsers(background)
+				err := n.createDefaultUsers(background)
 				if err == nil {
 					return
 				}
 				if background.Err() == nil && !errors.Is(err, raftstore.ErrNoLeader) {
-					n.log.Error("first users", "err", err)
+					n.log.Error("cannot create the default users", "err", err)
 				}
 			}
 			select {
@@ -123,7 +131,7 @@ func (n *Node) startUsers(ctx, background context.Context) error {
 	return nil
 }
 
-// peers are the other nodes for both APIs.
+// peers returns the other nodes of the cluster, for management operations.
 func (n *Node) peers() []admin.Node {
 	if n.cluster == nil {
 		return nil
@@ -132,19 +140,19 @@ func (n *Node) peers() []admin.Node {
 	for _, p := range n.cluster.Peers() {
 		client, err := n.cluster.Client(p.ID)
 		if err != nil {
-			n.log.Error("node cannot be asked", "node", p.Name, "err", err)
+			n.log.Error("cannot create an API client for a cluster member", "peer_node", p.Name, "err", err)
 		}
 		out = append(out, peer.New(peer.Options{Name: p.Name, ID: p.ID, Client: client, Down: p.Down || err != nil}))
 	}
 	return out
 }
 
-// asked is what other nodes ask: this node, once everything listens.
-func (n *Node) asked() (admin.Node, error) {
+// localForPeers returns this node's management operations for calls from other nodes, once it is serving.
+func (n *Node) localForPeers() (admin.Node, error) {
 	select {
 	case <-n.serving:
-		return n.local, nil
+		return n.mgmt.local, nil
 	default:
-		return nil, &admin.Error{Kind: admin.NodeDown, Message: "the node is starting"}
+		return nil, &admin.Error{Kind: admin.NodeDown, Message: errStarting.Error()}
 	}
 }

@@ -5,44 +5,43 @@ import (
 	"io/fs"
 	"os"
 	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 )
 
-// ways is a file of the data directory. It says whether the release of EMQ's files and
-// variables decides how the node answers. It does not where the directory is older than
-// compat.release: programs were written for its answers.
+// compatFile, in the data directory, records whether the node emulates the EMQ release that its configuration files
+// and environment variables come from. A directory that is older than compat.release keeps the documented behavior,
+// because programs already depend on it.
 const (
-	waysFile       = "ways"
-	waysGiven      = "given"
-	waysDocumented = "documented"
+	compatFile       = "ways"
+	compatDetect     = "given"
+	compatDocumented = "documented"
 )
 
-// settleWays reads the file, and makes it at the first start. old says that the directory
-// was there before.
-func (n *Node) settleWays(old bool) error {
-	text, err := os.ReadFile(n.data.file(waysFile))
-	says := strings.TrimSpace(string(text))
+// loadCompatMode reads compatFile, or creates it if it is missing. existed reports whether a node had used the data
+// directory before this start.
+func (n *Node) loadCompatMode(existed bool) error {
+	text, err := os.ReadFile(n.data.file(compatFile))
+	mode := strings.TrimSpace(string(text))
 	if errors.Is(err, fs.ErrNotExist) {
-		says = waysGiven
-		if old {
-			says = waysDocumented
+		mode = compatDetect
+		if existed {
+			mode = compatDocumented
 		}
-		err = writeFile(n.data.file(waysFile), []byte(says+"\n"), 0o600)
+		err = atomicfile.WriteFile(n.data.file(compatFile), []byte(mode+"\n"), 0o600)
 	}
 	if err != nil {
-		return n.data.refused(err)
+		return n.data.unusable(err)
 	}
-	n.documented = says == waysDocumented
-	if guess, guessed := n.base.Load().GuessedRelease(); guessed && n.documented {
-		n.logging.always.Info("answers as documented, as before, though it is given the configuration of EMQ "+string(guess)+"; compat.release = "+string(guess)+" changes that", "node", n.name)
+	if mode != compatDocumented {
+		return nil
 	}
-	if n.documented {
-		n.base.Store(n.base.Load().WithoutGuess())
+	base := n.conf.base.Load()
+	if release, detected := base.GuessedRelease(); detected {
+		n.logging.always.Info("EMQ configuration detected, but this installation keeps the documented behavior: set compat.release to emulate that release",
+			"node", n.name, "release", string(release))
 	}
+	n.conf.ignoreDetectedRelease = true
+	n.conf.base.Store(base.WithoutGuess())
 	return nil
-}
-
-// isOld reports whether the data directory has been a node's before.
-func (d dataDir) isOld() bool {
-	_, err := os.Stat(d.file("format"))
-	return err == nil
 }

@@ -2,92 +2,106 @@ package node
 
 import (
 	"context"
+	"log/slog"
 	"sync"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// stored are the tables of the store that the configuration and the plugins follow,
-// as they were at one moment: each channel is closed when its table has changed since.
-type stored struct{ config, plugins, states <-chan struct{} }
+// storeVersion identifies one state of the metadata tables that the configuration and the plugins depend on. Each
+// channel is closed when its table changes after that state.
+type storeVersion struct{ config, pluginConfigs, pluginStates <-chan struct{} }
 
-// watchStored is called before the tables are read, so that no change falls between.
-func (n *Node) watchStored() stored {
-	return stored{n.meta.Watch(raftstore.Config), n.meta.Watch(raftstore.PluginConfigs), n.meta.Watch(raftstore.PluginStates)}
+// currentVersion must be called before the tables are read, so that no change is missed in between.
+func (n *Node) currentVersion() storeVersion {
+	return storeVersion{n.meta.Watch(raftstore.Config), n.meta.Watch(raftstore.PluginConfigs), n.meta.Watch(raftstore.PluginStates)}
 }
 
-func (s stored) changed() bool {
-	return isClosed(s.config) || isClosed(s.plugins) || isClosed(s.states)
+func (v storeVersion) outdated() bool {
+	return isClosed(v.config) || isClosed(v.pluginConfigs) || isClosed(v.pluginStates)
 }
 
-func isClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
+// applyProgress records which version of the metadata the node has applied. A change that was made on another node
+// can be read from the store before it has been applied here.
+type applyProgress struct {
+	mu       sync.Mutex
+	version  storeVersion
+	rejected error         // why the configuration of that version is not in effect, or nil
+	advanced chan struct{} // closed when version changes
+}
+
+func (p *applyProgress) get() (version storeVersion, advanced <-chan struct{}, rejected error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.version, p.advanced, p.rejected
+}
+
+func (p *applyProgress) set(version storeVersion, rejected error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.advanced != nil {
+		close(p.advanced)
 	}
+	p.version, p.rejected, p.advanced = version, rejected, make(chan struct{})
 }
 
-// effect is how far what is stored has been put into effect. Changes from elsewhere
-// come later than they can be read in the store.
-type effect struct {
-	mu      sync.Mutex
-	seen    stored        // guarded by mu: what is in effect
-	refused error         // guarded by mu: why the configuration in it is not
-	next    chan struct{} // guarded by mu: closed when seen changes
-}
-
-func (e *effect) get() (seen stored, next <-chan struct{}, refused error) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return e.seen, e.next, e.refused
-}
-
-func (e *effect) reached(seen stored, refused error) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if e.next != nil {
-		close(e.next)
-	}
-	e.seen, e.refused, e.next = seen, refused, make(chan struct{})
-}
-
-// follow puts into effect what has changed since it was seen.
-func (n *Node) follow(ctx context.Context, before stored) {
-	now := n.watchStored()
-	_, _, refused := n.effect.get()
-	if isClosed(before.config) || isClosed(before.plugins) {
+// applyStored applies what has changed in the metadata since the version previous.
+func (n *Node) applyStored(ctx context.Context, previous storeVersion, rejections *rejectionLog) {
+	version := n.currentVersion()
+	_, _, rejected := n.conf.progress.get()
+	if isClosed(previous.config) || isClosed(previous.pluginConfigs) {
 		n.plugins.Arrange()
-		if refused = n.Reconfigure(ctx); refused != nil && ctx.Err() == nil {
-			n.log.Error("stored configuration not in effect", "err", refused)
-		}
+		rejected = n.Reconfigure(ctx)
+		rejections.update(rejected)
 	}
-	if isClosed(before.states) {
+	if isClosed(previous.pluginStates) {
 		if err := n.plugins.Sync(ctx); err != nil && ctx.Err() == nil {
-			n.log.Error("stored plugin states not in effect", "err", err)
+			n.log.Error("cannot load or unload plugins to match their stored states", "err", err)
 		}
 	}
-	n.effect.reached(now, refused)
+	n.conf.progress.set(version, rejected)
 }
 
-// effectWait is how long a reader waits for what is stored to be in effect.
-const effectWait = 400 * time.Millisecond
+// rollbackWait is how long a rejected value may stay in the store before it is logged. It exceeds the time that
+// admin.Service.SetConfig waits for all nodes.
+const rollbackWait = 15 * time.Second
 
-// effective waits until all that the store shows of configuration and of plugins is in
-// effect. It reports false when it is not in time, or was refused: then what is in
-// effect is older than what was acknowledged.
-func (n *Node) effective(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, effectWait)
+// rejectionLog logs a stored configuration that this node cannot apply. It waits first, because a request stores its
+// value before the nodes try it, and rolls it back if one of them rejects it. That request reports the error to its
+// caller, and there is nothing for an operator to fix.
+type rejectionLog struct {
+	log     *slog.Logger
+	pending *time.Timer
+}
+
+// update records the result of the latest attempt to apply the configuration.
+func (r *rejectionLog) update(rejected error) {
+	if r.pending != nil {
+		r.pending.Stop()
+	}
+	if rejected != nil {
+		r.pending = time.AfterFunc(rollbackWait, func() {
+			r.log.Error("cannot apply the stored configuration: the previous values stay in effect", "err", rejected)
+		})
+	}
+}
+
+// applyWait is how long a read waits for stored changes to be applied.
+const applyWait = 400 * time.Millisecond
+
+// awaitApplied waits until the stored configuration and plugin states are in effect. It returns false if that takes
+// too long or the configuration was rejected. The values in effect are then older than an acknowledged change.
+func (n *Node) awaitApplied(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, applyWait)
 	defer cancel()
 	for {
-		seen, next, refused := n.effect.get()
-		if !seen.changed() {
-			return refused == nil
+		version, advanced, rejected := n.conf.progress.get()
+		if !version.outdated() {
+			return rejected == nil
 		}
 		select {
-		case <-next:
+		case <-advanced:
 		case <-ctx.Done():
 			return false
 		}

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/impl"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -58,7 +59,7 @@ func TestReadsFollowTheStore(t *testing.T) {
 	n, release := heldNode(t)
 	get := func(path string) (body string, stale bool) {
 		w := httptest.NewRecorder()
-		n.socketHandler().ServeHTTP(w, httptest.NewRequest("GET", path, nil))
+		n.httpHandler(impl.Control).ServeHTTP(w, httptest.NewRequest("GET", path, nil))
 		if w.Code != 200 {
 			t.Fatalf("%s: %d %s", path, w.Code, w.Body)
 		}
@@ -91,4 +92,36 @@ func TestReadsFollowTheStore(t *testing.T) {
 			t.Errorf("%s: marked %t, without the value: %s", path, stale, body)
 		}
 	}
+}
+
+// A request stores a value, sees that the node rejects it, and rolls it back. The node's own watcher sees it too.
+func TestRolledBackValueIsNotLogged(t *testing.T) {
+	settings := testkit.NodeSettings(map[string]string{"node.data_dir": t.TempDir(), "cluster.listen": "off"})
+	log := &testkit.Log{}
+	n, err := Start(t.Context(), Options{Settings: settings, Output: log})
+	testkit.Must(t, err)
+	defer n.Close(context.Background())
+	testkit.Must(t, n.meta.SetConfig(t.Context(), raftstore.Cluster, aclKey, filepath.Join(t.TempDir(), "missing")))
+	testkit.Eventually(t, "the value is rejected", func() bool { _, _, rejected := n.conf.progress.get(); return rejected != nil })
+	testkit.Must(t, n.meta.DeleteConfig(t.Context(), raftstore.Cluster, aclKey))
+	testkit.Eventually(t, "the rollback is applied", func() bool { return n.awaitApplied(t.Context()) })
+	testkit.Must(t, n.Close(t.Context()))
+	if strings.Contains(log.String(), "level=ERROR") {
+		t.Errorf("an error was logged:\n%s", log)
+	}
+}
+
+func TestRejectedValueThatStaysIsLogged(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		log := &testkit.Log{}
+		r := &rejectionLog{log: slog.New(slog.NewTextHandler(log, nil))}
+		for _, err := range []error{errors.New("first"), nil, errors.New("second")} {
+			r.update(err)
+			time.Sleep(rollbackWait - time.Second)
+		}
+		time.Sleep(time.Hour)
+		if got := log.String(); strings.Count(got, "level=ERROR") != 1 || !strings.Contains(got, "err=second") {
+			t.Errorf("got %q, want one error about the second value", got)
+		}
+	})
 }

@@ -7,13 +7,48 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
+// configState holds the layers of a node's configuration.
+type configState struct {
+	load                  func() (*config.Config, error) // Options.Load
+	file                  string                         // Options.ConfigFile
+	ignoreDetectedRelease bool                           // see compatFile
+
+	base    atomic.Pointer[config.Config] // from the file, the environment and flags
+	current atomic.Pointer[config.Config] // base with the replicated layers; the configuration in effect
+	// applied is the configuration that the engine has. current is ahead of it after a plugin was configured. It is
+	// guarded by the lock that plugins.Set.Reconfigure holds.
+	applied *config.Config
+
+	progress applyProgress
+	stamps   stamps
+}
+
+// loadStoredConfig computes the configuration that the node starts with.
+func (n *Node) loadStoredConfig() *config.Config {
+	n.conf.progress.set(n.currentVersion(), nil)
+	cfg, err := n.withOverrides(n.overrides())
+	n.warnOverrides(err)
+	n.setApplied(cfg)
+	n.logging.configure(cfg)
+	for _, notice := range cfg.Notices() {
+		n.logNotice(notice)
+	}
+	return cfg
+}
+
+// logNotice reports a setting that does not have the effect its author intended, regardless of the log level.
+func (n *Node) logNotice(notice string) {
+	n.logging.always.Warn("check the configuration", "node", n.name, "detail", notice)
+}
+
 // Config returns the configuration in effect.
-func (n *Node) Config() *config.Config { return n.cfg.Load() }
+func (n *Node) Config() *config.Config { return n.conf.current.Load() }
 
 // overrides reads the replicated layers of the configuration.
 func (n *Node) overrides() config.Overrides {
@@ -33,21 +68,20 @@ func (n *Node) overrides() config.Overrides {
 	return o
 }
 
-// withOverrides puts the replicated layers over what was read at the start or at
-// the last reload.
+// withOverrides applies the replicated layers to the configuration that was loaded at the start or the last reload.
 func (n *Node) withOverrides(o config.Overrides) (*config.Config, error) {
-	return n.layered(n.base.Load(), o)
+	return n.layered(n.conf.base.Load(), o)
 }
 
-// warnOverrides tells the operator about stored values that do not hold any more.
+// warnOverrides logs stored values that are no longer valid.
 func (n *Node) warnOverrides(err error) {
 	if err != nil {
-		n.log.Warn("stored configuration values are left out", "err", strings.ReplaceAll(err.Error(), "\n", "; "))
+		n.log.Warn("ignoring invalid stored configuration values", "err", strings.ReplaceAll(err.Error(), "\n", "; "))
 	}
 }
 
-// Reconfigure puts the stored configuration into effect and returns when it is. When
-// a part of the node refuses its new values, all parts keep the old ones.
+// Reconfigure applies the stored configuration and returns when it is in effect. If a component rejects its new
+// values, all components keep the old ones.
 func (n *Node) Reconfigure(ctx context.Context) error {
 	return n.plugins.Reconfigure(ctx, func(refresh plugins.Refresh) error {
 		next, err := n.withOverrides(n.overrides())
@@ -56,17 +90,15 @@ func (n *Node) Reconfigure(ctx context.Context) error {
 	})
 }
 
-// apply brings the node from the configuration in effect to another. The plugins
-// come first, as only they can refuse; what the engine takes is checked before.
-// Called with the plugins' turn.
+// apply switches the node to the configuration next. The engine's values are validated first, and then the plugins
+// are configured, because only they can still reject it. apply must be called within plugins.Set.Reconfigure.
 func (n *Node) apply(ctx context.Context, next *config.Config, refresh plugins.Refresh) error {
-	old, shown := n.applied, n.Config()
-	changes := config.Diff(shown, next)
+	old, current := n.conf.applied, n.Config()
+	changes := config.Diff(current, next)
 	newSettings, newZones := settings(next), zones(next)
-	// That a value was set can mean something even where it is that of the default:
-	// mqueue_type.
-	if len(changes) == 0 && old == shown && reflect.DeepEqual(zones(old), newZones) {
-		n.inEffect(next)
+	// The zones are compared too, because setting a key such as mqueue_type has an effect even if its value is the default.
+	if len(changes) == 0 && old == current && reflect.DeepEqual(zones(old), newZones) {
+		n.setApplied(next)
 		return nil
 	}
 	if err := newSettings.Validate(); err != nil {
@@ -90,7 +122,7 @@ func (n *Node) apply(ctx context.Context, next *config.Config, refresh plugins.R
 		if aclChanged {
 			n.acl.current.Store(oldRules)
 		}
-		return errors.Join(err, refresh(ctx, shown))
+		return errors.Join(err, refresh(ctx, current))
 	}
 	if err := n.engine.Configure(newSettings); err != nil {
 		return fmt.Errorf("apply configuration: %w", err)
@@ -100,64 +132,64 @@ func (n *Node) apply(ctx context.Context, next *config.Config, refresh plugins.R
 			return fmt.Errorf("apply configuration: zone %s: %w", name, err)
 		}
 	}
-	n.inEffect(next)
+	n.setApplied(next)
 	n.logging.configure(next)
-	n.monitor.configure(next)
-	if n.diagnosis != nil { // else it reads the configuration when it is made
-		n.diagnosis.Configure()
+	n.monitor.Configure(next)
+	if n.mgmt.diagnosis != nil { // otherwise it reads the configuration when it is created
+		n.mgmt.diagnosis.Configure()
 	}
 	if aclChanged {
 		n.engine.CleanACLAll()
 		n.logACL()
 	}
-	n.configureWebSocket(next)
+	n.listeners.Configure(next)
 	for _, c := range changes {
 		n.log.Info("configuration changed", "key", c.Key, "old", c.Old, "new", c.New)
 	}
 	return nil
 }
 
-// inEffect notes the configuration that all parts of the node have.
-func (n *Node) inEffect(cfg *config.Config) {
-	n.applied = cfg
-	n.cfg.Store(cfg)
+// setApplied records that all components have the configuration cfg.
+func (n *Node) setApplied(cfg *config.Config) {
+	n.conf.applied = cfg
+	n.conf.current.Store(cfg)
 }
 
-// ReloadConfig reads the configuration file again. A change of keys that take effect
-// at the next start only, or a file that is not good, refuses all of it.
+// ReloadConfig reloads the configuration file. If the file is invalid, or a key has changed that needs a restart,
+// it returns an error and changes nothing.
 func (n *Node) ReloadConfig(ctx context.Context) error {
-	if n.load == nil {
+	if n.conf.load == nil {
 		return errors.New("the node was started without a configuration file")
 	}
 	return n.plugins.Reconfigure(ctx, func(refresh plugins.Refresh) error { return n.reloadConfig(ctx, refresh) })
 }
 
 func (n *Node) reloadConfig(ctx context.Context, refresh plugins.Refresh) error {
-	base, err := n.load()
+	base, err := n.conf.load()
 	if err != nil {
-		return fmt.Errorf("read configuration again: %w", err)
+		return fmt.Errorf("reload the configuration: %w", err)
 	}
-	if n.documented {
+	if n.conf.ignoreDetectedRelease {
 		base = base.WithoutGuess()
 	}
 	next, err := n.layered(base, n.overrides())
 	n.warnOverrides(err)
-	var cold []string
+	var needRestart []string
 	for _, c := range config.Diff(n.Config(), next) {
-		if k, _, ok := n.table.Lookup(c.Key); ok && !c.Hot && k.Plugin == "" {
-			cold = append(cold, c.Key)
+		if k, _, ok := n.Config().Table().Lookup(c.Key); ok && !c.Hot && k.Plugin == "" {
+			needRestart = append(needRestart, c.Key)
 		}
 	}
-	if len(cold) > 0 {
-		return fmt.Errorf("a restart is needed for %s; nothing was changed", strings.Join(cold, ", "))
+	if len(needRestart) > 0 {
+		return fmt.Errorf("a restart is needed for %s; nothing was changed", strings.Join(needRestart, ", "))
 	}
 	if err := n.apply(ctx, next, refresh); err != nil {
 		return err
 	}
-	previous := n.base.Swap(base).Notices()
+	previous := n.conf.base.Swap(base).Notices()
 	for _, notice := range base.Notices() {
 		if !slices.Contains(previous, notice) {
-			n.logging.always.Warn(notice, "node", n.name)
+			n.logNotice(notice)
 		}
 	}
 	return nil
@@ -166,13 +198,13 @@ func (n *Node) reloadConfig(ctx context.Context, refresh plugins.Refresh) error 
 // Reload reloads the named parts: "acl", "certificates" and "configuration", or without names the first two. It returns
 // the parts that it reloaded. The others are unchanged, and the error says why.
 //
-// On a node that has no ACL file, asking for "acl" alone is an error. Beside other parts it is only left out of the
+// On a node that has no ACL file, requesting only "acl" is an error. Together with other parts it is omitted from the
 // result, so that a certificate renewal hook succeeds on such a node.
 func (n *Node) Reload(ctx context.Context, what ...string) ([]string, error) {
 	if len(what) == 0 {
 		what = []string{"acl", "certificates"}
 	}
-	var read []string
+	var reloaded []string
 	var errs []error
 	for _, w := range what {
 		var err error
@@ -186,13 +218,13 @@ func (n *Node) Reload(ctx context.Context, what ...string) ([]string, error) {
 		case "configuration":
 			err = n.ReloadConfig(ctx)
 		default:
-			err = fmt.Errorf("%q is none of acl, certificates, configuration", w)
+			err = fmt.Errorf("cannot reload %q: expected acl, certificates or configuration", w)
 		}
 		if err != nil {
 			errs = append(errs, err)
 			continue
 		}
-		read = append(read, w)
+		reloaded = append(reloaded, w)
 	}
-	return read, errors.Join(errs...)
+	return reloaded, errors.Join(errs...)
 }

@@ -11,22 +11,24 @@ import (
 	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/impl/control"
+	"github.com/lacewing-mqtt/lacewing/node/internal/host"
+	"github.com/lacewing-mqtt/lacewing/node/internal/listen"
 )
 
 // ControlPath is where the node API is mounted on the listeners that serve it.
 const ControlPath = control.Path
 
-// controlHandler serves the node API below ControlPath.
-func (n *Node) controlHandler() http.Handler {
+// newNodeAPI returns the handler of the node API below ControlPath.
+func (n *Node) newNodeAPI() http.Handler {
 	return control.New(control.Options{
-		Node: controlled{n}, Members: (*members)(n), Importer: &n.importer, Logger: n.log,
+		Node: controlled{n}, Members: (*members)(n), Importer: &n.mgmt.importer, Logger: n.log,
 		Engine: n.Engine, Store: n.Store, Plugins: n.Plugins, Service: n.Service,
 		Cluster: func() *cluster.Cluster { return n.cluster },
-		Homes:   n.homes, Asked: n.asked, Closing: n.closing,
+		Homes:   n.homes, Asked: n.localForPeers, Closing: n.closing,
 	})
 }
 
-// controlled is the node for those who operate it.
+// controlled adapts a Node to the interfaces of the node API.
 type controlled struct{ *Node }
 
 var _ control.Node = controlled{}
@@ -54,10 +56,10 @@ func (n controlled) ACLFile() api.AclFile {
 }
 
 // Memory implements control.Node.
-func (n controlled) Memory() uint64 { return processMemory() }
+func (n controlled) Memory() uint64 { return host.ProcessMemory() }
 
 // Effective implements control.Node.
-func (n controlled) Effective(ctx context.Context) bool { return n.effective(ctx) }
+func (n controlled) Effective(ctx context.Context) bool { return n.awaitApplied(ctx) }
 
 // Refresh implements control.Node.
 func (n controlled) Refresh(ctx context.Context) error {
@@ -67,17 +69,15 @@ func (n controlled) Refresh(ctx context.Context) error {
 // ConfiguredListeners implements diagnosis.Listeners.
 func (n controlled) ConfiguredListeners() (all []lacewing.Listener) {
 	for _, l := range n.Config().Listeners() {
-		row := lacewing.Listener{Node: n.name, Name: "mqtt:" + l.Type + " " + l.Name, Address: l.Address}
-		if open := n.openAs(row.Name); open != nil {
-			row.Open, row.Address = true, shownAddress(l.Address, open.addr())
-		}
+		row := lacewing.Listener{Node: n.name, Name: listen.Name(l)}
+		row.Address, row.Open = n.listeners.MQTTAddress(l)
 		all = append(all, row)
 	}
 	return all
 }
 
 // StopListener implements control.Node.
-func (n controlled) StopListener(name string) error { return n.stopListener(name) }
+func (n controlled) StopListener(name string) error { return n.listeners.StopMQTT(name) }
 
 // RestartListener implements control.Node.
-func (n controlled) RestartListener(name string) error { return n.restartListener(name) }
+func (n controlled) RestartListener(name string) error { return n.listeners.RestartMQTT(name) }

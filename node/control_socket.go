@@ -8,45 +8,43 @@ import (
 	"path/filepath"
 
 	"github.com/lacewing-mqtt/lacewing/impl"
+	"github.com/lacewing-mqtt/lacewing/node/internal/startup"
 )
 
-// ControlSocket is the file, in the data directory, of the socket that lacewing ctl
-// talks to.
+// ControlSocket is the name of the Unix socket in the data directory that lacewing ctl connects to.
 const ControlSocket = "ctl.sock"
 
-// openControl opens the control socket for the account of the node alone.
-func (n *Node) openControl() error {
+// openControlSocket opens the control socket, accessible only to the user that the node runs as.
+func (n *Node) openControlSocket() error {
 	path := n.data.file(ControlSocket)
-	// The store holds the lock of the directory: what is there was left by a node that
-	// was killed.
+	// This node has locked the data directory, so an existing socket was left by a node that was killed.
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return &StartError{What: "control socket " + path, Err: reason(err), Code: ExitData}
+		return &StartError{What: "control socket " + path, Err: startup.Cause(err), Code: ExitData}
 	}
 	name, done, err := ShortSocket(path)
 	if err != nil {
-		return &StartError{What: "control socket " + path, Err: reason(err), Code: ExitData}
+		return &StartError{What: "control socket " + path, Err: startup.Cause(err), Code: ExitData}
 	}
 	defer done()
 	socket, err := net.Listen("unix", name)
 	if err != nil {
-		return listenError("control socket", path, err)
+		return startup.ListenError("control socket", path, err)
 	}
 	if u, ok := socket.(*net.UnixListener); ok {
-		u.SetUnlinkOnClose(false) // by name it would look for the short one
+		u.SetUnlinkOnClose(false) // it would use the short name, which is no longer valid by then
 	}
 	if err := os.Chmod(path, 0o600); err != nil {
-		return errors.Join(&StartError{What: "control socket " + path, Err: reason(err), Code: ExitData}, socket.Close())
+		return errors.Join(&StartError{What: "control socket " + path, Err: startup.Cause(err), Code: ExitData}, socket.Close())
 	}
-	l := &httpListener{name: "control socket", scheme: "unix", socket: socket, bound: socket.Addr(), gate: impl.NewGate(0), done: make(chan struct{}), path: path}
-	n.web.serve(l, socket, n.socketHandler())
+	n.listeners.ServeControl(socket, path, n.httpHandler(impl.Control))
 	return nil
 }
 
-// maxSocketName is what every system takes as the name of a unix socket.
+// maxSocketName is the length of a Unix socket path that every supported system accepts.
 const maxSocketName = 100
 
-// ShortSocket returns a name of the socket at path that is short enough to open or
-// dial; done releases it after that.
+// ShortSocket returns a name for the Unix socket at path that is short enough to listen on or dial. For a long path
+// the name goes through /proc/self/fd and is valid until done is called.
 func ShortSocket(path string) (name string, done func(), err error) {
 	if len(path) <= maxSocketName {
 		return path, func() {}, nil
@@ -57,7 +55,7 @@ func ShortSocket(path string) (name string, done func(), err error) {
 	}
 	short := fmt.Sprintf("/proc/self/fd/%d/%s", dir.Fd(), filepath.Base(path))
 	if _, err := os.Stat(filepath.Dir(short)); err != nil {
-		return "", nil, errors.Join(fmt.Errorf("the name is longer than %d bytes", maxSocketName), dir.Close())
+		return "", nil, errors.Join(fmt.Errorf("the path is longer than %d bytes", maxSocketName), dir.Close())
 	}
-	return short, func() { dir.Close() }, nil // only read
+	return short, func() { dir.Close() }, nil // opened read-only
 }

@@ -12,37 +12,37 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins/bridge"
 )
 
-// What every node is asked about an import.
+// The calls that the importer makes to every node. Their names are part of the protocol between nodes.
 const (
 	askImportStatus = "import.status"
 	askImportCheck  = "import.check"
 	askImportSettle = "import.settle"
 )
 
-// awaitedNames is how many client ids a status names.
-const awaitedNames = 10
+// maxListedClients limits how many client IDs an import status lists.
+const maxListedClients = 10
 
-// importer is the node for lacewing migrate.
+// importer is the server side of lacewing migrate.
 type importer struct {
 	n       *Node
 	intake  *intake.Intake
-	started *config.Config // what the node was started with
-	setting sync.Mutex     // held over Setup
+	started *config.Config // the configuration that the node started with
+	setupMu sync.Mutex     // held during Setup
 }
 
 var _ control.Importer = (*importer)(nil)
 
-// start is called before anybody can ask.
+// start registers the importer's calls. It runs before the node serves any request.
 func (im *importer) start(n *Node, q admin.Questions) {
 	im.n, im.intake, im.started = n, intake.New(n.engine, n.meta), n.Config()
 	admin.Answer(q, askImportStatus, im.ownStatus)
 	admin.Answer(q, askImportCheck, im.check)
-	admin.Answer(q, askImportSettle, im.settle)
+	admin.Answer(q, askImportSettle, im.apply)
 }
 
 // Take implements control.Importer.
 func (im *importer) Take(ctx context.Context, b *api.ImportBatch) (api.ImportTallies, error) {
-	if err := im.n.ready(); err != nil {
+	if err := im.n.checkReady(); err != nil {
 		return nil, err
 	}
 	return im.intake.Take(ctx, b)
@@ -51,7 +51,7 @@ func (im *importer) Take(ctx context.Context, b *api.ImportBatch) (api.ImportTal
 // Status implements control.Importer.
 func (im *importer) Status(ctx context.Context) (api.ImportStatus, error) {
 	ctx, absent := admin.WithAbsent(ctx)
-	nodes, err := admin.TellAll[api.ImportNode](ctx, im.n.service, askImportStatus, struct{}{})
+	nodes, err := admin.TellAll[api.ImportNode](ctx, im.n.mgmt.service, askImportStatus, struct{}{})
 	return api.ImportStatus{Nodes: nodes, Silent: append([]string{}, absent.Names()...)}, err
 }
 
@@ -60,7 +60,7 @@ func (im *importer) ownStatus(context.Context, struct{}) (api.ImportNode, error)
 	awaited, adopted := n.engine.Awaited(), n.engine.Handovers()
 	s := api.ImportNode{
 		Node: n.name, Adopts: n.engine.HasPredecessor(), Bridges: []string{},
-		Awaited: len(awaited), Names: append([]string{}, awaited[:min(len(awaited), awaitedNames)]...),
+		Awaited: len(awaited), Names: append([]string{}, awaited[:min(len(awaited), maxListedClients)]...),
 		AdoptedSessions: adopted.Sessions, AdoptedMessages: adopted.Messages, AdoptFailures: adopted.Failed,
 	}
 	for _, name := range n.ownConfig().bridges {

@@ -11,20 +11,25 @@ import (
 	"strings"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
+	"github.com/lacewing-mqtt/lacewing/node/internal/listen"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// importedDir has the files of the imported setup in the data directory. Each node writes them from the metadata.
+// importedDir is the subdirectory of the data directory for imported certificates and ACL files. Each node writes
+// them from the replicated metadata.
 const importedDir = "imported"
 
 const aclKey = "mqtt.acl_file"
 
-// neverImported begin the keys that say who the node is, where it keeps things and how its operator reaches it.
+const listenerUnchanged = "an import never moves or closes an existing listener"
+
+// neverImported lists the prefixes of keys that define the node's identity, storage and administrative access.
 var neverImported = []string{
 	"node.", "cluster.", "store.", "adopt.", "plugins.", "dashboard.", "management.listener.", "management.bootstrap_app.",
 }
 
-// ownConfig is the configuration of a node without what was imported.
+// ownConfig is a node's configuration without the imported settings.
 type ownConfig struct {
 	*config.Config
 	stored  config.Overrides
@@ -32,7 +37,7 @@ type ownConfig struct {
 }
 
 func newOwnConfig(base *config.Config, o config.Overrides) ownConfig {
-	cfg, _ := base.With(o) // faults are told where it is put into effect
+	cfg, _ := base.With(o) // errors are reported when the configuration is applied
 	own := ownConfig{Config: cfg, stored: o}
 	for _, name := range cfg.Instances("bridge.$name.address") {
 		if cfg.String("bridge."+name+".address") != "" {
@@ -42,30 +47,30 @@ func newOwnConfig(base *config.Config, o config.Overrides) ownConfig {
 	return own
 }
 
-func (n *Node) ownConfig() ownConfig { return newOwnConfig(n.base.Load(), n.overrides()) }
+func (n *Node) ownConfig() ownConfig { return newOwnConfig(n.conf.base.Load(), n.overrides()) }
 
-// keeps says why an imported value of a key does not hold; "" where it does.
-func (c ownConfig) keeps(key string) string {
+// whyIgnored returns the reason why an imported value for key does not apply, or "" if it applies.
+func (c ownConfig) whyIgnored(key string) string {
 	k, _, ok := c.Table().Lookup(key)
 	if !ok {
-		return "the node has no such key"
+		return "the node does not support this key"
 	}
 	switch origin, _ := c.Origin(key); {
 	case slices.ContainsFunc(neverImported, func(p string) bool { return strings.HasPrefix(key, p) }):
-		return "it says who the node is or how it is reached"
+		return "the node's identity, storage and administrative access are never imported"
 	case origin != config.OriginDefault:
 		return "the node has its own value (" + origin.String() + ")"
 	case slices.Contains(c.stored.Replaced, k.Plugin):
 		return "the node has its own configuration of the plugin"
 	case k.Type == config.Address && k.Plugin == "" && c.String(key) != "":
-		return "a listener of the node is neither moved nor closed"
+		return listenerUnchanged
 	case slices.Contains(c.bridges, bridgeOf(key)):
-		return "the node has its own bridge of that name"
+		return "the node has its own bridge with this name"
 	}
 	return ""
 }
 
-// bridgeOf is the name of the bridge that a key is about; "" for none.
+// bridgeOf returns the name of the bridge that a key belongs to, or "" if it is not a bridge key.
 func bridgeOf(key string) string {
 	if levels := strings.SplitN(key, ".", 3); len(levels) == 3 && levels[0] == "bridge" {
 		return levels[1]
@@ -73,16 +78,17 @@ func bridgeOf(key string) string {
 	return ""
 }
 
-// over fills in imported values where the node is told nothing else.
-func (c ownConfig) over(values map[string]string) (*config.Config, error) {
+// withImported returns the configuration with the imported values that apply.
+func (c ownConfig) withImported(values map[string]string) (*config.Config, error) {
 	o := c.stored
 	o.Cluster = maps.Clone(values)
-	maps.DeleteFunc(o.Cluster, func(key, _ string) bool { return c.keeps(key) != "" })
+	maps.DeleteFunc(o.Cluster, func(key, _ string) bool { return c.whyIgnored(key) != "" })
 	maps.Copy(o.Cluster, c.stored.Cluster)
 	return c.With(o)
 }
 
-// layered puts the replicated layers over base, and the imported setup beneath it.
+// layered combines the layers of the configuration. The replicated layers take precedence over base, and imported
+// values apply only to keys that neither sets.
 func (n *Node) layered(base *config.Config, o config.Overrides) (*config.Config, error) {
 	setup, err1 := n.meta.Setup()
 	if isEmpty(setup) {
@@ -90,7 +96,7 @@ func (n *Node) layered(base *config.Config, o config.Overrides) (*config.Config,
 	}
 	own := newOwnConfig(base, o)
 	values, err2 := own.unpack(setup, n.data.file(importedDir))
-	cfg, err3 := own.over(values)
+	cfg, err3 := own.withImported(values)
 	return cfg, errors.Join(err1, err2, err3)
 }
 
@@ -98,24 +104,26 @@ func isEmpty(s raftstore.Setup) bool {
 	return len(s.Settings)+len(s.Files)+len(s.Rules)+len(s.FirstRules) == 0
 }
 
-// unpack writes the files of a setup that dir lacks, and returns all its values. A file that could not be written is
-// named all the same: what it protects must not go on without it.
+// unpack writes the imported files that are missing from dir, and returns all imported values, with paths for the
+// files. It returns the path even if a file could not be written, so that what needs the file fails closed.
 func (c ownConfig) unpack(s raftstore.Setup, dir string) (map[string]string, error) {
 	values := map[string]string{}
 	maps.Copy(values, s.Settings)
 	dir, err := filepath.Abs(dir)
-	write := func(key string, brought []byte, text func() ([]byte, error)) {
-		// Named by what was brought: an operator's edits stay until something else is.
-		sum := sha256.Sum256(brought)
+	write := func(key string, imported []byte, text func() ([]byte, error)) {
+		// The name contains a hash of the imported content, so an operator's edits survive until other content is imported.
+		sum := sha256.Sum256(imported)
 		name := filepath.Join(dir, fmt.Sprintf("%s-%x", key[strings.LastIndexByte(key, '.')+1:], sum[:8]))
-		if values[key] = name; readable(name) == nil {
+		values[key] = name
+		if f, err := os.Open(name); err == nil {
+			f.Close() // opened read-only
 			return
 		}
-		b, fault := text()
-		if fault == nil {
-			fault = errors.Join(os.MkdirAll(dir, 0o700), writeFile(name, b, 0o600))
+		b, writeErr := text()
+		if writeErr == nil {
+			writeErr = errors.Join(os.MkdirAll(dir, 0o700), atomicfile.WriteFile(name, b, 0o600))
 		}
-		err = errors.Join(err, fault)
+		err = errors.Join(err, writeErr)
 	}
 	for key, file := range s.Files {
 		write(key, file, func() ([]byte, error) { return file, nil })
@@ -126,7 +134,7 @@ func (c ownConfig) unpack(s raftstore.Setup, dir string) (map[string]string, err
 	return values, err
 }
 
-// rules is the ACL file of a setup.
+// rules returns the ACL file for an import. FirstRules precede the imported rules, or the node's own if there are none.
 func (c ownConfig) rules(s raftstore.Setup) ([]byte, error) {
 	if s.FirstRules == "" {
 		return []byte(s.Rules), nil
@@ -138,5 +146,5 @@ func (c ownConfig) rules(s raftstore.Setup) ([]byte, error) {
 	return []byte(s.FirstRules + "\n" + s.Rules), err
 }
 
-// isImported reports whether only the imported setup has a listener.
-func (c ownConfig) isImported(l config.Listener) bool { return c.String(listenerKey(l)) == "" }
+// isImported reports whether a listener is defined only by imported settings.
+func (c ownConfig) isImported(l config.Listener) bool { return c.String(listen.Key(l)) == "" }

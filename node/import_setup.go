@@ -17,33 +17,34 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 	"github.com/lacewing-mqtt/lacewing/impl/control"
 	"github.com/lacewing-mqtt/lacewing/internal/certfile"
+	"github.com/lacewing-mqtt/lacewing/node/internal/listen"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// settling asks a node to put the stored setup into effect, and to say what has become of these.
-type settling struct{ Keys, Plugins []string }
+// applyRequest tells a node to apply the stored import and to report on the listed keys and plugins.
+type applyRequest struct{ Keys, Plugins []string }
 
-// settled is the answer.
-type settled struct {
+// applyResult is a node's response to a check or an applyRequest. Refusal is its reason for rejecting the import.
+type applyResult struct {
 	Refusal string
 	Notes   api.ImportNotes
 }
 
-// Setup implements control.Importer. Every node checks it before it is stored, and it is taken back if one of them
-// then refuses to run with it.
+// Setup implements control.Importer. Every node validates the imported settings before they are stored, and they are
+// rolled back if a node then rejects them.
 func (im *importer) Setup(ctx context.Context, in *api.ImportSetup) (api.ImportNotes, error) {
 	n := im.n
-	im.setting.Lock()
-	defer im.setting.Unlock()
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), control.Timeout) // never left half done
+	im.setupMu.Lock()
+	defer im.setupMu.Unlock()
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), control.Timeout) // a disconnecting caller must not interrupt the import
 	defer cancel()
-	n.meta.Sync(ctx) // without a leader the node is not changeable
+	n.meta.Sync(ctx) // if there is no leader, checkWritable reports it
 	before, err := n.meta.Setup()
-	if err := errors.Join(err, n.changeable(), n.meta.MayImport()); err != nil {
+	if err := errors.Join(err, n.checkWritable(), n.meta.MayImport()); err != nil {
 		return nil, err
 	}
-	next, ask, notes, err := im.add(before, in)
+	next, request, notes, err := im.add(before, in)
 	if err != nil {
 		return nil, err
 	}
@@ -61,20 +62,21 @@ func (im *importer) Setup(ctx context.Context, in *api.ImportSetup) (api.ImportN
 			return nil, err
 		}
 	}
-	if _, err := im.tellAll(ctx, askImportSettle, settling{}); err != nil {
+	if _, err := im.callAll(ctx, askImportSettle, applyRequest{}); err != nil {
 		return nil, errors.Join(err, n.meta.PutSetup(ctx, before), n.Reconfigure(ctx))
 	}
-	for _, name := range ask.Plugins { // here first: that settles their order for all
-		im.load(ctx, name) // what fails is tried again below, and told then
+	for _, name := range request.Plugins { // this node goes first, which fixes the plugin order for the cluster
+		im.load(ctx, name) // a failure is retried and reported below
 	}
-	all, err := im.tellAll(ctx, askImportSettle, ask)
+	all, err := im.callAll(ctx, askImportSettle, request)
 	return append(notes, all...), err
 }
 
-func (im *importer) tellAll(ctx context.Context, question string, args any) (notes api.ImportNotes, err error) {
+// callAll makes a call on every node and collects the notes. It fails if a node rejects the import.
+func (im *importer) callAll(ctx context.Context, call string, args any) (notes api.ImportNotes, err error) {
 	ctx, absent := admin.WithAbsent(ctx)
-	answers, err := admin.TellAll[settled](ctx, im.n.service, question, args)
-	for _, a := range answers {
+	results, err := admin.TellAll[applyResult](ctx, im.n.mgmt.service, call, args)
+	for _, a := range results {
 		if a.Refusal != "" {
 			return nil, errors.New(a.Refusal)
 		}
@@ -82,41 +84,41 @@ func (im *importer) tellAll(ctx context.Context, question string, args any) (not
 	}
 	for _, name := range absent.Names() {
 		notes = append(notes, api.ImportNote{
-			Node: name, State: api.ImportFailed, Why: "the node does not answer, and has not loaded the plugins",
-			Todo: "run this command again when it is back",
+			Node: name, State: api.ImportFailed, Why: "the node did not respond and has not loaded the plugins",
+			Todo: "run this command again when the node is up",
 		})
 	}
 	return notes, err
 }
 
-// add returns a setup with what is brought now, and notes on what is not taken as it is.
-func (im *importer) add(s raftstore.Setup, in *api.ImportSetup) (_ raftstore.Setup, ask settling, notes api.ImportNotes, err error) {
+// add merges the request in with the stored import s. It also returns notes about the settings that it skipped.
+func (im *importer) add(s raftstore.Setup, in *api.ImportSetup) (_ raftstore.Setup, request applyRequest, notes api.ImportNotes, err error) {
 	n, notes := im.n, api.ImportNotes{}
 	s.Settings, s.Files = maps.Clone(s.Settings), maps.Clone(s.Files)
 	for _, key := range slices.Concat(sortedKeys(in.Settings), sortedKeys(in.Files)) {
-		k, canonical, ok := n.table.Lookup(key)
+		k, canonical, ok := n.Config().Table().Lookup(key)
 		file, isFile := in.Files[key]
 		value := in.Settings[key]
 		_, runs := n.plugins.Running(k.Plugin)
 		switch {
 		case !ok || canonical != key || isFile && (k.Type != config.String || strings.ContainsAny(key, `/\`)):
-			return s, ask, nil, fmt.Errorf("%.100q is no key that can be brought", key)
+			return s, request, nil, fmt.Errorf("key %.100q cannot be imported", key)
 		case isFile:
 			s.Files[key] = file
 		case k.Type == config.Address && value != s.Settings[key] && (runs || s.Settings[key] != "" && k.Plugin == ""):
-			notes = append(notes, api.ImportNote{Node: n.name, Name: key, State: api.ImportKept, Why: "a listener of the node is neither moved nor closed"})
+			notes = append(notes, api.ImportNote{Node: n.name, Name: key, State: api.ImportKept, Why: listenerUnchanged})
 			continue
 		default:
-			// A number alone is milliseconds among stored values, and may be something else in a file.
+			// In stored values a bare number means milliseconds, but in a file it may have another unit.
 			if count, err := strconv.ParseInt(value, 10, 32); err == nil && k.Bare > 0 {
 				value = fmt.Sprint(count*int64(k.Bare/time.Millisecond), "ms")
 			}
 			s.Settings[key] = value
 		}
-		ask.Keys = append(ask.Keys, key)
+		request.Keys = append(request.Keys, key)
 	}
-	for _, key := range ask.Keys {
-		if name := bridgeOf(key); name != "" { // the old broker runs it still, under the same client id
+	for _, key := range request.Keys {
+		if name := bridgeOf(key); name != "" { // the old broker still runs this bridge, with the same client ID
 			s.Settings["bridge."+name+".start_type"] = "manual"
 		}
 	}
@@ -127,57 +129,58 @@ func (im *importer) add(s raftstore.Setup, in *api.ImportSetup) (_ raftstore.Set
 		s.FirstRules = in.FirstRules
 	}
 	if in.Rules != "" || in.FirstRules != "" {
-		ask.Keys = append(ask.Keys, aclKey)
+		request.Keys = append(request.Keys, aclKey)
 	}
 	for _, name := range in.Plugins {
 		if !slices.ContainsFunc(n.plugins.List(), func(p plugins.Status) bool { return p.Name == name }) {
-			return s, ask, nil, fmt.Errorf("the node has no plugin %.100q", name)
+			return s, request, nil, fmt.Errorf("plugin %.100q does not exist on this node", name)
 		}
 	}
-	ask.Plugins = in.Plugins
-	return s, ask, notes, nil
+	request.Plugins = in.Plugins
+	return s, request, notes, nil
 }
 
-// checkAll tries a setup here, and on the other nodes without its files: private keys travel sealed only.
+// checkAll validates an import on every node. The other nodes do not get its files, because private keys may only be
+// sent encrypted.
 func (im *importer) checkAll(ctx context.Context, s raftstore.Setup) error {
-	if err := im.try(s, true); err != nil {
+	if err := im.validate(s, true); err != nil {
 		return err
 	}
-	_, err := im.tellAll(ctx, askImportCheck, raftstore.Setup{Settings: s.Settings})
+	_, err := im.callAll(ctx, askImportCheck, raftstore.Setup{Settings: s.Settings})
 	return err
 }
 
-func (im *importer) check(_ context.Context, s raftstore.Setup) (settled, error) {
-	return im.refusal(im.try(s, false)), nil
+func (im *importer) check(_ context.Context, s raftstore.Setup) (applyResult, error) {
+	return im.refusal(im.validate(s, false)), nil
 }
 
-func (im *importer) refusal(err error) settled {
+func (im *importer) refusal(err error) applyResult {
 	if err == nil {
-		return settled{}
+		return applyResult{}
 	}
-	return settled{Refusal: im.n.name + ": " + im.n.Config().Hide(err.Error())}
+	return applyResult{Refusal: im.n.name + ": " + im.n.Config().Hide(err.Error())}
 }
 
-// try says why the node would not start with a setup.
-func (im *importer) try(s raftstore.Setup, withFiles bool) error {
+// validate returns an error if the node could not start with the import s.
+func (im *importer) validate(s raftstore.Setup, withFiles bool) error {
 	dir, err := os.MkdirTemp(im.n.data.path, "."+importedDir)
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(dir) // what stays is as private as the data directory
+	defer os.RemoveAll(dir) // if this fails, the files are still protected by the data directory's permissions
 	own := im.n.ownConfig()
 	values, err := own.unpack(s, dir)
 	if err != nil {
 		return err
 	}
-	// Also the values that the node's own ones hide: those may go.
-	bare, err := own.With(config.Overrides{Cluster: values})
+	// Validate also the values that the node's own settings mask, because those settings may be removed later.
+	unmasked, err := own.With(config.Overrides{Cluster: values})
 	if err != nil {
 		return err
 	}
-	cfg, _ := own.over(values) // what faults are left are not the setup's
+	cfg, _ := own.withImported(values) // any remaining errors are not caused by the import
 	all := settings(cfg)
-	_, err = parseACLFile(bare.Path(aclKey))
+	_, err = parseACLFile(unmasked.Path(aclKey))
 	err = errors.Join(all.Validate(), err)
 	for _, z := range zones(cfg) {
 		err = errors.Join(err, z.Validate())
@@ -185,11 +188,11 @@ func (im *importer) try(s raftstore.Setup, withFiles bool) error {
 	if err != nil || !withFiles {
 		return err
 	}
-	return im.tryListeners(cfg, s)
+	return im.validateListeners(cfg, s)
 }
 
-func (im *importer) tryListeners(cfg *config.Config, s raftstore.Setup) error {
-	for key, cert := range s.Files { // another node may have open what is off here
+func (im *importer) validateListeners(cfg *config.Config, s raftstore.Setup) error {
+	for key, cert := range s.Files { // a listener that is off here may be enabled on another node
 		if of, ok := strings.CutSuffix(key, ".certfile"); ok && s.Files[of+".keyfile"] != nil {
 			if _, err := certfile.ParsePair(cert, s.Files[of+".keyfile"]); err != nil {
 				return fmt.Errorf("%s: %w", of, err)
@@ -197,18 +200,15 @@ func (im *importer) tryListeners(cfg *config.Config, s raftstore.Setup) error {
 		}
 	}
 	for _, l := range cfg.Listeners() {
-		o, err := im.n.listenOptions(l.Name, listenerKey(l), l)
-		if err == nil && o.TLS != nil {
-			_, err = o.TLS.Config()
-		}
-		if err != nil {
-			return fmt.Errorf("%s: %w", listenerKey(l), err)
+		if err := im.n.listeners.CheckMQTT(l); err != nil {
+			return fmt.Errorf("%s: %w", listen.Key(l), err)
 		}
 	}
 	return nil
 }
 
-func (im *importer) settle(ctx context.Context, ask settling) (out settled, err error) {
+// apply puts the stored import into effect on this node.
+func (im *importer) apply(ctx context.Context, request applyRequest) (out applyResult, err error) {
 	n := im.n
 	for !n.meta.Sync(ctx) {
 		select {
@@ -224,40 +224,40 @@ func (im *importer) settle(ctx context.Context, ask settling) (out settled, err 
 		return im.refusal(err), nil
 	}
 	n.engine.CleanACLAll()
-	brought, _ := own.With(config.Overrides{Cluster: values}) // it was tried
-	for _, key := range ask.Keys {
-		out.Notes = append(out.Notes, im.noteOn(key, own, brought))
+	imported, _ := own.With(config.Overrides{Cluster: values}) // already validated
+	for _, key := range request.Keys {
+		out.Notes = append(out.Notes, im.describeKey(key, own, imported))
 	}
-	for _, name := range ask.Plugins {
+	for _, name := range request.Plugins {
 		out.Notes = append(out.Notes, im.load(ctx, name))
 	}
 	return out, nil
 }
 
-// noteOn says what has become of the value that a key has in brought.
-func (im *importer) noteOn(key string, own ownConfig, brought *config.Config) api.ImportNote {
+// describeKey reports whether the imported value of a key is in effect, and what the operator still has to do.
+func (im *importer) describeKey(key string, own ownConfig, imported *config.Config) api.ImportNote {
 	note := api.ImportNote{Node: im.n.name, Name: key, State: api.ImportHolds}
 	k, _, known := own.Table().Lookup(key)
-	switch why := own.keeps(key); {
+	switch why := own.whyIgnored(key); {
 	case !known:
 		note.State, note.Why = api.ImportFailed, why
-	case why != "" && k.Type != config.SecretT && own.Text(key) == brought.Text(key):
+	case why != "" && k.Type != config.SecretT && own.Text(key) == imported.Text(key):
 	case why != "" && key == aclKey:
-		note.State, note.Why = api.ImportKept, "the rules of the source do not hold: "+why
-		note.Todo = "take that key out, or copy the rules of " + brought.Path(key) + " into " + own.Path(key)
+		note.State, note.Why = api.ImportKept, "the imported access rules are not in effect: "+why
+		note.Todo = "remove that key, or copy the rules from " + imported.Path(key) + " into " + own.Path(key)
 	case why != "":
 		note.State, note.Why = api.ImportKept, why
 	case key == aclKey:
-		note.Why = "the rules are now those of " + brought.Path(key)
+		note.Why = "the ACL file is now " + imported.Path(key)
 	case key == "bridge."+bridgeOf(key)+".address":
-		note.Why = "the bridge does not start by itself: the old broker runs it too"
-		note.Todo = "when that is switched off: lacewing ctl bridges start " + bridgeOf(key)
-	case !k.Hot && k.Plugin == "" && im.started.Text(key) != brought.Text(key):
-		note.State, note.Why, note.Todo = api.ImportWaits, "it is stored, and read at the start", "restart the node"
-	case k.Type == config.Address && k.Plugin == "" && brought.String(key) != "off":
+		note.Why = "the bridge does not start automatically, because the old broker still runs it"
+		note.Todo = "after shutting down the old broker, run: lacewing ctl bridges start " + bridgeOf(key)
+	case !k.Hot && k.Plugin == "" && im.started.Text(key) != imported.Text(key):
+		note.State, note.Why, note.Todo = api.ImportWaits, "the value is stored and takes effect after a restart", "restart the node"
+	case k.Type == config.Address && k.Plugin == "" && imported.String(key) != "off":
 		name := strings.Replace(strings.Replace(key, "listener.", "mqtt:", 1), ".", " ", 1)
-		if im.n.openAs(name) == nil {
-			note.State, note.Why, note.Todo = api.ImportWaits, "the listener is not open", "restart the node when its address is free"
+		if !im.n.listeners.IsMQTTOpen(name) {
+			note.State, note.Why, note.Todo = api.ImportWaits, "the listener is not open", "restart the node when the listener's address is free"
 		}
 	}
 	return note
@@ -267,9 +267,9 @@ func (im *importer) load(ctx context.Context, name string) api.ImportNote {
 	n := im.n
 	note := api.ImportNote{Node: n.name, Name: name, State: api.ImportHolds}
 	if active, known := (*pluginStates)(n).Active(name); known && !active {
-		note.State, note.Why, note.Todo = api.ImportKept, "it was unloaded here", "if it is wanted: lacewing ctl plugins load "+name
+		note.State, note.Why, note.Todo = api.ImportKept, "the plugin was unloaded on this node", "to enable it, run: lacewing ctl plugins load "+name
 	} else if err := n.plugins.Load(ctx, name); err != nil && !errors.Is(err, plugins.ErrAlreadyStarted) {
-		note.State, note.Why, note.Todo = api.ImportFailed, n.Config().Hide(err.Error()), "mend that, and run this command again"
+		note.State, note.Why, note.Todo = api.ImportFailed, n.Config().Hide(err.Error()), "fix the error and run this command again"
 	}
 	return note
 }

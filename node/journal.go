@@ -8,11 +8,11 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 )
 
-// StoreDir is the directory of sessions and messages within the data directory.
+// StoreDir is the subdirectory of the data directory that holds persisted sessions and messages.
 const StoreDir = "store"
 
-// openDisk takes the store of sessions and messages. The engine reads it.
-func (n *Node) openDisk(cfg *config.Config, change func(*store.Options)) error {
+// openJournal opens the message store. The engine loads its content later.
+func (n *Node) openJournal(cfg *config.Config, change func(*store.Options)) error {
 	o := store.Options{
 		Dir:          n.data.file(StoreDir),
 		Durability:   store.Durability(cfg.String("store.durability")),
@@ -26,37 +26,37 @@ func (n *Node) openDisk(cfg *config.Config, change func(*store.Options)) error {
 	}
 	var err error
 	if n.journal, err = store.Open(o); err != nil {
-		return &StartError{What: "the store of sessions and messages cannot be used", Err: err, Code: ExitData}
+		return &StartError{What: "cannot open the message store", Err: err, Code: ExitData}
 	}
 	switch o.Durability {
 	case store.Interval:
-		n.log.Warn("store.durability = interval: a loss of power can lose messages that were acknowledged", "at most the last", o.SyncInterval)
+		n.log.Warn("store.durability = interval: a power failure can lose the messages acknowledged within the last sync interval", "sync_interval", o.SyncInterval)
 	case store.Off:
-		n.log.Warn("store.durability = off: a loss of power can lose any message that was acknowledged")
+		n.log.Warn("store.durability = off: a power failure can lose any acknowledged message")
 	}
 	return nil
 }
 
-// loadGC is how much the heap grows between two collections while the store is loaded, percent. Then much is garbage that was no garbage a
-// moment ago, and with the usual 100 percent a node would need more memory to start than to run.
-const loadGC = 40
+// loadGCPercent is the GOGC value while the store is loaded. Loading creates much short-lived data, so with the usual
+// value of 100 a node would need more memory to start than to run.
+const loadGCPercent = 40
 
-// collectOften has the collector run so often until relax is called.
-func collectOften() (relax func()) {
-	before := debug.SetGCPercent(loadGC)
-	if before < loadGC { // so often already, or as the memory limit has it
+// collectOften lowers GOGC to loadGCPercent until restore is called.
+func collectOften() (restore func()) {
+	before := debug.SetGCPercent(loadGCPercent)
+	if before < loadGCPercent { // already lower, or GOGC=off with a memory limit
 		debug.SetGCPercent(before)
 	}
 	return func() { debug.SetGCPercent(before) }
 }
 
-// loadError makes a refusal to start of an error that came from reading the store.
+// loadError converts an error from loading the store to a StartError.
 func loadError(err error) error {
 	if damage, ok := errors.AsType[*store.DamageError](err); ok {
 		return &StartError{What: damage.Error(), Code: ExitData}
 	}
 	if errors.Is(err, store.ErrNewer) {
-		return &StartError{What: "the store of sessions and messages was written by a newer version: start that, or move the directory away to begin without it", Err: err, Code: ExitData}
+		return &StartError{What: "the message store was written by a newer version: run that version, or move the store directory away to start without its sessions and messages", Err: err, Code: ExitData}
 	}
-	return &StartError{What: "the store of sessions and messages cannot be read", Err: err, Code: ExitData}
+	return &StartError{What: "cannot read the message store", Err: err, Code: ExitData}
 }

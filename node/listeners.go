@@ -1,286 +1,104 @@
 package node
 
 import (
-	"crypto/tls"
 	"errors"
-	"fmt"
-	"net"
-	"path/filepath"
-	"strings"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
-	"github.com/lacewing-mqtt/lacewing/engine"
-	"github.com/lacewing-mqtt/lacewing/engine/transport"
-	"github.com/lacewing-mqtt/lacewing/node/websocket"
+	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
+	"github.com/lacewing-mqtt/lacewing/node/internal/listen"
 )
 
-// clientListener is one open address for clients: the socket of the transport and the
-// engine's side of it.
-type clientListener struct {
-	name   string // as in Addr: "mqtt:tcp external"; of a plugin its protocol: "stomp"
-	bound  net.Addr
-	socket *transport.Listener // nil for datagrams
-	dtls   *certificate        // nil but for datagrams with DTLS
-	side   *engine.Listener
-	proven bool // only clients with a certificate get in
+func (n *Node) newListeners() *listen.Set {
+	return listen.New(listen.Options{
+		Engine: n.engine, Driver: n.driver, Config: n.Config, Log: n.log,
+		Certs:      certs.Source{Dir: n.data.file("certs"), Host: n.hostname(), Log: n.log, Always: n.logging.always.With("node", n.name)},
+		EnsureZone: n.ensureZone, Serving: n.checkServing, Closing: n.closing,
+	})
 }
 
-func (l *clientListener) addr() net.Addr { return l.bound }
-
-// reload reads certificates again.
-func (l *clientListener) reload() error {
-	if l.dtls != nil {
-		return l.dtls.reload()
-	}
-	if l.socket == nil {
-		return nil
-	}
-	return l.socket.Reload()
-}
-
-// close stops listening; connections stay until the engine ends them.
-func (l *clientListener) close() error {
-	l.side.Remove()
-	if l.socket == nil {
-		return nil
-	}
-	return l.socket.Close()
-}
-
-// clientListeners returns the open addresses for clients: those of MQTT, then those of plugins.
-func (n *Node) clientListeners() []*clientListener {
-	var out []*clientListener
-	for _, l := range n.mqttListeners() {
-		out = append(out, &l.clientListener)
-	}
-	for _, a := range n.sockets.list() {
-		out = append(out, &a.clientListener)
-	}
-	return out
-}
-
-// mqttListener is an address for MQTT.
-type mqttListener struct {
-	clientListener
-	ws  websocket.Options   // without what is common to all
-	web *websocket.Upgrader // nil without WebSocket
-}
-
-func (l *mqttListener) serve() error { return l.socket.Serve(l.side) }
-
-// openMQTT opens every MQTT listener of the configuration. On an error those that were
-// opened are closed again.
+// openMQTT binds the configured MQTT listeners. Those that come from a migration are bound last and may fail, because
+// the old broker or one of the node's own listeners may be using the address.
 func (n *Node) openMQTT() error {
-	var open []*mqttListener
 	var imported []config.Listener
 	own := n.ownConfig()
 	for _, l := range n.Config().Listeners() {
 		if own.isImported(l) {
 			imported = append(imported, l)
-			continue
-		}
-		one, err := n.openListener(l)
-		if err != nil {
-			for _, o := range open {
-				err = errors.Join(err, o.close())
-			}
+		} else if err := n.listeners.OpenMQTT(l); err != nil {
 			return err
 		}
-		open = append(open, one)
 	}
-	for _, l := range imported { // the old broker may have the address still, or one of the node's own
-		if one, err := n.openListener(l); err != nil {
-			n.logging.always.Warn("an imported listener stays closed", "node", n.name, "listener", listenerKey(l), "err", err)
-		} else {
-			open = append(open, one)
+	for _, l := range imported {
+		if err := n.listeners.OpenMQTT(l); err != nil {
+			n.logging.always.Warn("cannot open an imported listener", "node", n.name, "listener", listen.Key(l), "err", err)
 		}
-	}
-	n.mqtt.Store(&open)
-	n.configureWebSocket(n.Config()) // which may have changed meanwhile
-	return nil
-}
-
-// mqttListeners returns the open MQTT listeners, none before the node serves. A list
-// never changes: there is a new one when an operator closes or opens one of them.
-func (n *Node) mqttListeners() []*mqttListener {
-	if open := n.mqtt.Load(); open != nil {
-		return *open
 	}
 	return nil
 }
 
-func (n *Node) openListener(l config.Listener) (*mqttListener, error) {
-	name := "mqtt:" + l.Type + " " + l.Name
-	if err := l.CheckCertLogin(); err != nil {
-		return nil, &StartError{What: "listener " + name, Err: err, Code: ExitConfig}
+// ensureZone defines a zone that has no configuration keys and that no MQTT listener uses.
+func (n *Node) ensureZone(cfg *config.Config, name string) error {
+	if _, defined := zones(cfg)[name]; defined {
+		return nil
 	}
-	opts, err := n.listenOptions(name, listenerKey(l), l)
-	if err != nil {
-		return nil, err
-	}
-	var web *websocket.Upgrader
-	var ws websocket.Options
-	if l.WebSocket != nil {
-		ws = websocket.Options{Path: l.WebSocket.Path, MaxRequest: l.WebSocket.MaxHeaderSize, Forwarding: n.forwarding(name, listenerKey(l), l.WebSocket)}
-		if web, err = websocket.NewUpgrader(webSocketOptions(n.Config(), ws)); err != nil {
-			return nil, fmt.Errorf("listener %s: %w", name, err)
-		}
-		opts.Upgrader = web
-	}
-	socket, err := n.driver.Open(opts)
-	if err != nil {
-		return nil, openError(name, l.Address, err)
-	}
-	side, err := n.engine.AddListener(listenerOptions(l, shownAddress(l.Address, socket.Addr())))
-	if err != nil {
-		return nil, errors.Join(fmt.Errorf("listener %s: %w", name, err), socket.Close())
-	}
-	proven := opts.TLS != nil && opts.TLS.RequireCert
-	return &mqttListener{clientListener{name: name, bound: socket.Addr(), socket: socket, side: side, proven: proven}, ws, web}, nil
+	return n.engine.SetZone(name, zone(cfg.Zone(name)))
 }
 
-// webSocketOptions adds what all WebSocket listeners have in common to the options of one.
-func webSocketOptions(cfg *config.Config, o websocket.Options) websocket.Options {
-	o.AnyProtocol = !cfg.Bool("mqtt.websocket_protocol_header")
-	return o
+// Listening returns the open listeners, MQTT first.
+func (n *Node) Listening() []Listening { return n.listeners.Listening() }
+
+// Addr returns the address of a listener such as "mqtt:tcp external" or "http management", or "" if it is not open.
+// A wildcard address is replaced by the loopback address, so that the result can be dialed.
+func (n *Node) Addr(name string) string { return n.listeners.Addr(name) }
+
+// certificates returns the certificates of all listeners, including the cluster port.
+func (n *Node) certificates() []certs.InUse {
+	all := n.listeners.Certificates()
+	if n.clusterTLS != nil {
+		all = append(all, n.clusterTLS.InUse("cluster port"))
+	}
+	return all
 }
 
-// configureWebSocket brings the WebSocket listeners to a configuration.
-func (n *Node) configureWebSocket(cfg *config.Config) {
-	for _, l := range n.mqttListeners() {
-		if l.web == nil {
-			continue
-		}
-		if err := l.web.Configure(webSocketOptions(cfg, l.ws)); err != nil {
-			n.log.Error("listener not configured", "listener", l.name, "err", err)
+// certificateExpiries returns the expiry time of each listener's certificate.
+func (n *Node) certificateExpiries() map[string]time.Time {
+	expiries := map[string]time.Time{}
+	for _, c := range n.certificates() {
+		if at, ok := c.Expiry(); ok {
+			expiries[c.Listener] = at
 		}
 	}
+	return expiries
 }
 
-// listenOptions cuts a listener into the transport's form. key is what its keys begin with.
-func (n *Node) listenOptions(name, key string, l config.Listener) (transport.ListenOptions, error) {
-	o := transport.ListenOptions{
-		Name:          name,
-		Address:       l.Address,
-		ProxyProtocol: l.ProxyProtocol,
-		ProxyTimeout:  l.ProxyProtocolTimeout,
-		Access:        access(l.Access),
-		Refused:       n.fullLine(name, key, l),
-		KeepAlive:     transport.KeepAlive{Off: l.KeepAlive.Probes == 0, Idle: l.KeepAlive.Idle, Interval: l.KeepAlive.Interval, Probes: l.KeepAlive.Probes},
-		Backlog:       l.Backlog,
-		ReceiveBuffer: int(l.ReceiveBuffer),
-		SendBuffer:    int(l.SendBuffer),
+// ReloadCertificates reloads the certificates of all TLS listeners and of the cluster port. New handshakes use them.
+// A listener whose files are invalid keeps its previous certificate.
+func (n *Node) ReloadCertificates() error {
+	var errs []error
+	for _, c := range n.certificates() {
+		errs = append(errs, c.Reload())
 	}
-	if l.TLS != nil {
-		t, err := n.tlsFiles(key, *l.TLS)
-		if err != nil {
-			return o, err
-		}
-		o.TLS, o.HandshakeTimeout = &t, l.TLS.HandshakeTimeout
-	}
-	return o, nil
+	return errors.Join(errs...)
 }
 
-// access cuts the rules on addresses into the transport's form.
-func access(rules []config.AccessRule) transport.Access {
-	out := accessRules(rules)
-	if len(rules) > 0 { // an address without a rule is let in
-		out = append(out, transport.AccessRule{Allow: true})
+// reservedDescriptors returns the number of file descriptors that client connections must leave free.
+func (n *Node) reservedDescriptors() int {
+	reserved := n.Config().Int("node.reserved_descriptors")
+	if limit := int(n.limits.Descriptors); limit > 0 {
+		return min(reserved, limit/4)
 	}
-	return out
+	return reserved
 }
 
-// knownCiphers leaves out the cipher suites that Go has not, which the files of EMQ
-// name, as long as one is left.
-func (n *Node) knownCiphers(names []string) ([]string, error) {
-	var known, unknown []string
-	for _, name := range names {
-		if _, ok := transport.CipherSuite(name); ok {
-			known = append(known, name)
-		} else {
-			unknown = append(unknown, name)
-		}
-	}
-	if len(unknown) == 0 {
-		return known, nil
-	}
-	if len(known) == 0 {
-		return nil, &StartError{What: "none of the cipher suites is known: " + strings.Join(unknown, ", "), Code: ExitConfig}
-	}
-	n.logging.always.Warn("cipher suites that do not exist here are left out", "node", n.name, "left_out", strings.Join(unknown, ","))
-	return known, nil
+// maxConnections returns how many connections the file descriptor limit allows, or 0 if that is unknown.
+func (n *Node) maxConnections() int {
+	_, usable := n.driver.MaxFiles()
+	return usable
 }
 
-func accessRules(rules []config.AccessRule) (a transport.Access) {
-	for _, r := range rules {
-		a = append(a, transport.AccessRule{Allow: r.Allow, Prefix: r.Net})
-	}
-	return a
-}
-
-// tlsFiles names the files and rules of the TLS listener with a configuration key; without
-// configured files those are the node's own, made when they are missing.
-func (n *Node) tlsFiles(key string, c config.TLS) (transport.TLS, error) {
-	t := transport.TLS{
-		CertFile: c.CertFile, KeyFile: c.KeyFile, CAFile: c.CAFile,
-		Verify: c.VerifyPeer, RequireCert: c.VerifyPeer && c.FailIfNoPeerCert,
-	}
-	var err error
-	if t.Ciphers, err = n.knownCiphers(c.Ciphers); err != nil {
-		return t, err
-	}
-	t.MinVersion, t.MaxVersion = tlsVersions(c.Versions)
-	if t.MinVersion != 0 && t.MinVersion < tls.VersionTLS12 {
-		n.logging.always.Warn(key + ".tls_versions allows " + tls.VersionName(t.MinVersion) + ", which is not safe any more: keep it for devices that know nothing newer")
-	}
-	switch {
-	case t.CertFile == "" && t.KeyFile == "":
-		dir := n.data.file("certs")
-		t.CertFile, t.KeyFile = filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
-		old := transport.KeyPair{CertFile: filepath.Join(dir, "cert-rsa.pem"), KeyFile: filepath.Join(dir, "key-rsa.pem")}
-		if err := ensureSelfSigned(t.CertFile, t.KeyFile, n.host(), newECDSA); err != nil {
-			return t, err
-		}
-		if err := ensureSelfSigned(old.CertFile, old.KeyFile, n.host(), newRSA); err != nil {
-			n.log.Warn("no certificate with RSA for older devices", "err", err) // the folder may be the operator's, and not to be written
-		} else {
-			t.Others = []transport.KeyPair{old}
-		}
-	case t.CertFile == "" || t.KeyFile == "":
-		return t, &StartError{What: "TLS needs certfile and keyfile together; only one of them is configured", Code: ExitConfig}
-	}
-	for _, f := range []struct{ what, name string }{{"certificate", t.CertFile}, {"key", t.KeyFile}, {"CA file", t.CAFile}} {
-		if f.name == "" {
-			continue
-		}
-		if err := readable(f.name); err != nil {
-			return t, &StartError{What: "TLS " + f.what + " " + f.name + " cannot be read", Err: reason(err), Code: ExitConfig}
-		}
-	}
-	n.warnExpired(t)
-	return t, n.authorities(key, t)
-}
-
-// openError says for an operator why a listener was not opened.
-func openError(name, address string, err error) error {
-	if _, ok := errors.AsType[*net.OpError](err); ok || isSystem(err) {
-		return listenError(name, address, err)
-	}
-	return &StartError{What: "listener " + name + " cannot be opened", Err: err, Code: ExitConfig}
-}
-
-// shownAddress is what the lists show of a listener: a bare port stays one, with the
-// real number in place of 0.
-func shownAddress(configured string, bound net.Addr) string {
-	host, port, err := net.SplitHostPort(bound.String())
-	if err != nil {
-		return bound.String()
-	}
-	if !strings.Contains(configured, ":") {
-		return port
-	}
-	if h, _, err := net.SplitHostPort(configured); err == nil && h != "" {
-		host = h
-	}
-	return net.JoinHostPort(host, port)
+// connections counts the clients that use a file descriptor of their own.
+func (n *Node) connections() int {
+	_, total := n.engine.Clients(0, 0)
+	return max(total-n.listeners.UDPClients(), 0)
 }

@@ -89,7 +89,7 @@ func TestOldDevices(t *testing.T) {
 	if _, key, err := shake(n, old); err != nil || key != x509.RSA {
 		t.Errorf("TLS 1.0: got %v, %v, want RSA", key, err)
 	}
-	if !strings.Contains(log.String(), "listener.ssl.external.tls_versions allows TLS 1.0") {
+	if !strings.Contains(log.String(), `key=listener.ssl.external.tls_versions version="TLS 1.0"`) {
 		t.Errorf("no warning at the start:\n%s", log)
 	}
 }

@@ -1,51 +1,80 @@
 package node
 
 import (
+	"bytes"
 	"context"
 	"io"
 	"log/slog"
 	"math"
+	"os"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/logbuf"
 )
 
-// levels are the values of log.level in the order of their weight. slog has four of
-// them; the others lie between and beyond.
+// levels maps the values of log.level to slog levels. slog defines only four of them.
 var levels = map[string]slog.Level{
 	"debug": slog.LevelDebug, "info": slog.LevelInfo, "notice": slog.LevelInfo + 2, "warning": slog.LevelWarn,
 	"error": slog.LevelError, "critical": slog.LevelError + 4, "alert": slog.LevelError + 6,
 	"emergency": slog.LevelError + 8, "none": slog.Level(math.MaxInt32),
 }
 
-// logging is where a node writes its lines.
+// logging holds the loggers of a node.
 type logging struct {
 	level  *slog.LevelVar
-	log    *slog.Logger // at and above level
-	always *slog.Logger // the lines of start and stop, whatever the level
+	log    *slog.Logger   // subject to log.level
+	always *slog.Logger   // ignores log.level; for the start, the shutdown and security warnings
+	buffer *logbuf.Writer // nil if the program has supplied its own logger
 }
 
-// newLogging writes to w in the format and at the level of the configuration.
-func newLogging(w io.Writer, cfg *config.Config) *logging {
-	opts := &slog.HandlerOptions{Level: slog.LevelDebug, ReplaceAttr: plainAttr}
-	var h slog.Handler = slog.NewTextHandler(w, opts)
-	if cfg.String("log.format") == "json" {
-		h = slog.NewJSONHandler(w, opts)
+func newLogging(o Options) *logging {
+	l := &logging{level: new(slog.LevelVar), always: o.Logger}
+	if o.Logger == nil {
+		out := o.Output
+		if out == nil {
+			out = os.Stdout
+		}
+		l.buffer = logbuf.New(out, func(dropped int64) []byte {
+			var line bytes.Buffer
+			newLogger(&line, o.Config).Warn("log lines dropped: the log output was blocked, too slow or failing",
+				"node", o.Config.String("node.name"), "dropped", dropped)
+			return line.Bytes()
+		})
+		l.always = newLogger(l.buffer, o.Config)
 	}
-	return wrapLogging(h, cfg)
+	l.log = slog.New(leveled{l.always.Handler(), l.level})
+	l.configure(o.Config)
+	return l
 }
 
-// wrapLogging puts the level of the configuration over a handler.
-func wrapLogging(h slog.Handler, cfg *config.Config) *logging {
-	l := &logging{level: new(slog.LevelVar), always: slog.New(h)}
-	l.log = slog.New(leveled{h, l.level})
-	l.configure(cfg)
-	return l
+// newLogger returns a logger that writes all levels to w in the configured format.
+func newLogger(w io.Writer, cfg *config.Config) *slog.Logger {
+	opts := &slog.HandlerOptions{Level: slog.LevelDebug, ReplaceAttr: formatAttr}
+	if cfg.String("log.format") == "json" {
+		return slog.New(slog.NewJSONHandler(w, opts))
+	}
+	return slog.New(slog.NewTextHandler(w, opts))
+}
+
+// flush waits a limited time for buffered lines to be written.
+func (l *logging) flush() {
+	if l.buffer != nil {
+		l.buffer.Flush()
+	}
+}
+
+// dropped returns the number of lines that were lost.
+func (l *logging) dropped() int64 {
+	if l.buffer == nil {
+		return 0
+	}
+	return l.buffer.Dropped()
 }
 
 func (l *logging) configure(cfg *config.Config) { l.level.Set(levels[cfg.String("log.level")]) }
 
-// leveled is a handler with a level that changes.
+// leveled filters a handler by a level that can change at run time.
 type leveled struct {
 	slog.Handler
 	level *slog.LevelVar
@@ -63,16 +92,16 @@ func (h leveled) WithGroup(name string) slog.Handler {
 	return leveled{h.Handler.WithGroup(name), h.level}
 }
 
-// plainAttr writes times in UTC to the millisecond and the names of the levels that
-// slog does not have.
-func plainAttr(groups []string, a slog.Attr) slog.Attr {
+// formatAttr writes the time in UTC with millisecond precision, names the levels that slog does not define, and
+// rounds durations.
+func formatAttr(groups []string, a slog.Attr) slog.Attr {
 	if len(groups) > 0 {
 		return a
 	}
 	switch a.Key {
 	case slog.TimeKey:
 		if a.Value.Kind() != slog.KindTime {
-			return a // an attribute of that name, not the line's
+			return a // an ordinary attribute with the same key
 		}
 		return slog.String(slog.TimeKey, a.Value.Time().UTC().Format("2006-01-02T15:04:05.000Z"))
 	case slog.LevelKey:

@@ -10,12 +10,12 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/control"
 )
 
-// members is the node's place in its cluster, as operators see and change it.
+// members implements the cluster membership operations of the node API.
 type members Node
 
 var _ control.Members = (*members)(nil)
 
-var errNoCluster = errors.New("the node has no cluster port (cluster.listen = off)")
+var errNoCluster = errors.New("clustering is disabled on this node (cluster.listen = off)")
 
 // Status implements control.Members.
 func (m *members) Status() (api.ClusterStatus, error) {
@@ -36,7 +36,7 @@ func (m *members) Status() (api.ClusterStatus, error) {
 	return s, err
 }
 
-// linkStates are those of the links by the identity of the other node.
+// linkStates returns the state of the link to each other node, by node ID.
 func (n *Node) linkStates() map[string]api.ClusterMemberLink {
 	out := map[string]api.ClusterMemberLink{}
 	for _, l := range n.engine.Links() {
@@ -52,13 +52,14 @@ func (n *Node) linkStates() map[string]api.ClusterMemberLink {
 	return out
 }
 
-// changed puts into effect what a change of membership has brought.
-func (m *members) changed(ctx context.Context, err error) error {
+// afterChange applies the metadata that the node has after a membership change. If the change failed with err, it
+// only returns err.
+func (m *members) afterChange(ctx context.Context, err error) error {
 	if err != nil {
 		return err
 	}
 	n := (*Node)(m)
-	return errors.Join(n.firstUsers(ctx), n.Reconfigure(ctx), n.protect(ctx), n.plugins.Sync(ctx))
+	return errors.Join(n.createDefaultUsers(ctx), n.Reconfigure(ctx), n.inheritAuthPlugins(ctx), n.plugins.Sync(ctx))
 }
 
 // Join implements control.Members.
@@ -68,26 +69,26 @@ func (m *members) Join(ctx context.Context, address string, force bool) error {
 	}
 	n := (*Node)(m)
 	alone := len(m.cluster.Peers()) == 0
-	if err := n.arrive(true); err != nil {
+	if err := n.setJoining(true); err != nil {
 		return err
 	}
-	n.refuse(joins, true)
-	defer n.refuse(joins, false)
+	n.setLockout(joiningCluster, true)
+	defer n.setLockout(joiningCluster, false)
 	err := m.cluster.Join(ctx, address, force)
 	if err != nil && (!alone || len(m.cluster.Peers()) == 0) {
-		err = errors.Join(err, n.arrive(false)) // it is where it was
+		err = errors.Join(err, n.setJoining(false)) // the membership is unchanged
 	}
-	return m.changed(ctx, err)
+	return m.afterChange(ctx, err)
 }
 
-// Leave implements control.Members. now: with what the node has.
+// Leave implements control.Members. With now, the node leaves even if it has not been drained.
 func (m *members) Leave(ctx context.Context, now bool) error {
 	if m.cluster == nil {
 		return errNoCluster
 	}
 	n := (*Node)(m)
 	if s := n.undrained(); !now && len(n.cluster.Peers()) > 0 && !s.Done {
-		return fmt.Errorf("%w: %d sessions, %d messages for other nodes and %d delayed ones are here: drain the node first, or have the cluster give them up",
+		return fmt.Errorf("%w: the node still has %d sessions, %d messages for other nodes and %d delayed messages: drain the node first, or leave with --now and the cluster loses them",
 			cluster.ErrRefused, s.Sessions, s.Messages, s.Delayed)
 	}
 	if err := n.cluster.Leave(ctx); err != nil {
@@ -95,9 +96,9 @@ func (m *members) Leave(ctx context.Context, now bool) error {
 	}
 	n.stopDrain()
 	if n.Config().String("cluster.discovery") == cluster.Manual {
-		return m.changed(ctx, nil)
+		return m.afterChange(ctx, nil)
 	}
-	return m.changed(ctx, n.arrive(true)) // at its next start
+	return m.afterChange(ctx, n.setJoining(true)) // discovery makes it join again at its next start
 }
 
 // ForceLeave implements control.Members.
@@ -114,9 +115,9 @@ func (m *members) Recover(ctx context.Context, force bool) error {
 	case m.cluster == nil:
 		return errNoCluster
 	case !force:
-		return errors.New("it needs --force (force: true): entries that the lost nodes had not confirmed are kept, and the nodes must never come back with their data")
+		return errors.New("recovery needs --force (force: true): it keeps metadata changes that the lost nodes never confirmed, and those nodes must never return with their data")
 	}
-	return m.changed(ctx, m.cluster.Recover(ctx))
+	return m.afterChange(ctx, m.cluster.Recover(ctx))
 }
 
 // Drain implements control.Members.

@@ -18,7 +18,7 @@ func (l *memberLog) update(self string, members []raftstore.Member) {
 	next := make(map[string]raftstore.Member, len(members))
 	for _, m := range members {
 		was, known := l.known[m.ID]
-		if m.Name == "" { // its row is replicated separately
+		if m.Name == "" { // the member's record is replicated separately and has not arrived
 			if known {
 				next[m.ID] = was
 			}

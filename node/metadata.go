@@ -10,30 +10,29 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// banned is the engine's question whether a client may not connect.
+// banned reports whether a client is banned.
 func (n *Node) banned(clientID, username string, ip netip.Addr) bool {
 	_, banned := n.meta.View().Banned(clientID, username, ip, time.Now())
 	return banned
 }
 
-// bannedFolded is the engine's question whether another spelling of a client's name is banned.
+// bannedFolded reports whether a ban matches the client ID or username in another spelling, such as another case.
 func (n *Node) bannedFolded(clientID, username string) bool {
 	_, banned := n.meta.View().BannedFolded(clientID, username, time.Now())
 	return banned
 }
 
-// firstUsers makes the default admin user and the configured application where they
-// do not exist yet.
-func (n *Node) firstUsers(ctx context.Context) error {
+// createDefaultUsers creates the default admin user and the bootstrap API key unless they exist.
+func (n *Node) createDefaultUsers(ctx context.Context) error {
 	if err := n.recordOrigin(ctx); err != nil {
 		return err
 	}
 	cfg := n.Config()
 	if login := cfg.String("dashboard.default_user.login"); login != "" {
-		if _, there := n.meta.View().User(login); !there {
+		if _, exists := n.meta.View().User(login); !exists {
 			err := n.meta.CreateUser(ctx, login, cfg.Secret("dashboard.default_user.password").Reveal(), "administrator")
 			if err != nil && !errors.Is(err, raftstore.ErrExists) {
-				return fmt.Errorf("make the first admin user: %w", err)
+				return fmt.Errorf("create the default admin user: %w", err)
 			}
 		}
 	}
@@ -41,43 +40,44 @@ func (n *Node) firstUsers(ctx context.Context) error {
 	if id == "" {
 		return nil
 	}
-	if _, there := n.meta.View().Application(id); there {
+	if _, exists := n.meta.View().Application(id); exists {
 		return nil
 	}
-	app := raftstore.Application{ID: id, Name: id, Desc: "made at start (management.bootstrap_app)", Status: true}
+	app := raftstore.Application{ID: id, Name: id, Desc: "created at startup (management.bootstrap_app)", Status: true}
 	if _, err := n.meta.CreateApplication(ctx, app, cfg.Secret("management.bootstrap_app.secret").Reveal()); err != nil && !errors.Is(err, raftstore.ErrExists) {
-		return fmt.Errorf("make application %s: %w", id, err)
+		return fmt.Errorf("create API key %s: %w", id, err)
 	}
 	return nil
 }
 
-// sweepEvery is how often ended bans are deleted. They end at their time, swept or
-// not.
-const sweepEvery = time.Minute
+// sweepInterval is how often expired bans are deleted. A ban stops applying when it expires, even if it is not deleted.
+const sweepInterval = time.Minute
 
-// followMetadata sweeps ended bans while this node leads, puts into effect what changes in
-// the store, whoever wrote it, and tries plugins again that did not start.
+// followMetadata applies changes to the stored configuration and plugin states, from whichever node they come. It also
+// periodically retries plugins that failed to start and, on the leader, deletes expired bans.
 func (n *Node) followMetadata(ctx context.Context) {
-	tick := time.NewTicker(sweepEvery)
+	tick := time.NewTicker(sweepInterval)
 	defer tick.Stop()
+	rejections := &rejectionLog{log: n.log}
+	defer rejections.update(nil)
 	for {
-		seen, _, _ := n.effect.get()
+		applied, _, _ := n.conf.progress.get()
 		select {
 		case <-ctx.Done():
 			return
-		case <-seen.config:
-			n.follow(ctx, seen)
-		case <-seen.plugins:
-			n.follow(ctx, seen)
-		case <-seen.states:
-			n.follow(ctx, seen)
+		case <-applied.config:
+			n.applyStored(ctx, applied, rejections)
+		case <-applied.pluginConfigs:
+			n.applyStored(ctx, applied, rejections)
+		case <-applied.pluginStates:
+			n.applyStored(ctx, applied, rejections)
 		case now := <-tick.C:
-			if err := errors.Join(n.protect(ctx), n.plugins.Sync(ctx)); err != nil { // the set has told of a plugin that does not start
-				n.log.Debug("plugins tried again", "err", err)
+			if err := errors.Join(n.inheritAuthPlugins(ctx), n.plugins.Sync(ctx)); err != nil { // the plugin set has already logged the first failure
+				n.log.Debug("retrying plugins failed", "err", err)
 			}
 			if n.meta.Leads() {
 				if err := n.meta.SweepBans(ctx, now); err != nil && ctx.Err() == nil {
-					n.log.Warn("ended bans not deleted", "err", err)
+					n.log.Warn("cannot delete expired bans", "err", err)
 				}
 			}
 		}

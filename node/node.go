@@ -7,15 +7,11 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"net"
-	"net/http"
+	"maps"
 	"os"
-	"path/filepath"
 	"runtime/debug"
 	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/cluster"
@@ -23,198 +19,150 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
-	"github.com/lacewing-mqtt/lacewing/impl"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
-	"github.com/lacewing-mqtt/lacewing/impl/diagnosis"
+	"github.com/lacewing-mqtt/lacewing/node/internal/certs"
+	"github.com/lacewing-mqtt/lacewing/node/internal/host"
+	"github.com/lacewing-mqtt/lacewing/node/internal/listen"
 	"github.com/lacewing-mqtt/lacewing/plugins"
-	"github.com/lacewing-mqtt/lacewing/plugins/reloader"
-	"github.com/lacewing-mqtt/lacewing/plugins/statsd"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// Compatible names the releases whose APIs a node speaks.
+// Compatible lists the EMQ releases whose APIs a node implements.
 const Compatible = "2.3.11, 3.0.1"
 
-// Options say what node to start. The zero value is a node with the defaults of
-// every key.
+// Options configure [Start]. The zero value starts a node with the default for every key.
 type Options struct {
-	// Config is the loaded configuration; nil loads Settings over the defaults.
+	// Config is the loaded configuration. If it is nil, Settings are applied to the defaults.
 	Config *config.Config
-	// Settings are keys with their text, for programs that have no file.
+	// Settings maps configuration keys to values, for programs that have no configuration file.
 	Settings map[string]string
-	// Load reads the configuration again; nil for a node that cannot.
+	// Load reloads the configuration. If it is nil, the configuration cannot be reloaded.
 	Load func() (*config.Config, error)
-	// ConfigFile is watched by the plugin reloader; "" for none.
+	// ConfigFile is the file that the reloader plugin watches, or "" for none.
 	ConfigFile string
-	// Logger takes the lines; nil writes to Output in the configured format.
+	// Output receives the log in the configured format. The default is standard output. The node writes to it from a
+	// separate goroutine through a bounded buffer, so a writer that blocks or fails only loses lines.
+	Output io.Writer
+	// Logger, if set, replaces Output. Its handler is called directly, also from event loops, and must not block.
 	Logger *slog.Logger
-	Output io.Writer // nil: standard output
-	// Release is the version of Lacewing that is shown.
+	// Release is the Lacewing version that the node reports.
 	Release string
-	// Plugins are those of the program around the node. They start before those that serve HTTP. A Config has to have
-	// their keys: Table(Plugins...). One with the name of a gateway, or of another plugin that needs nothing of the node,
-	// takes its place.
+	// Plugins are additional plugins. They start after the built-in ones and before the HTTP listeners. If Config is
+	// set, it must have been loaded with Table(Plugins...). A plugin replaces the built-in plugin of the same name,
+	// except for reloader, statsd, management and dashboard.
 	Plugins []plugins.Descriptor
-	// StoreOptions changes how the store of sessions and messages is opened: a test seam; nil leaves it.
+	// StoreOptions, if set, can change the options of the message store. It is meant for tests.
 	StoreOptions func(*store.Options)
 }
 
-// Node is one running node. Its methods may be called from any goroutine.
+// Limits are the resources that the machine, the container and the supervisor allow the process.
+type Limits = host.Limits
+
+// Listening describes an open listener by its Name, such as "mqtt:tcp external", and its bound Address.
+type Listening = listen.Listening
+
+// Node is a running broker. Its methods are safe for concurrent use.
 type Node struct {
+	lifecycle
+
 	name    string // node.name
 	release string
-	started time.Time
 	limits  Limits
-	table   *config.Table
-	load    func() (*config.Config, error)
-	file    string // of the configuration, "" for none
-
-	base    atomic.Pointer[config.Config] // without the replicated layers
-	cfg     atomic.Pointer[config.Config] // in effect
-	applied *config.Config                // with the plugins' turn: what the engine has; cfg is ahead after a plugin was configured
-
+	data    dataDir
+	conf    configState
 	logging *logging
 	log     *slog.Logger
-	data    dataDir
-	// documented says that the release of EMQ's files does not decide how the node answers.
-	documented bool
-	meta       *raftstore.Store
-	journal    *store.Disk       // of sessions and messages
-	cluster    *cluster.Cluster  // nil with cluster.listen = off
-	registry   *cluster.Registry // nil without cluster
 
-	clusterTLS *clusterCertificate // nil without
-	supervisor *notifier           // of the start
+	meta    *raftstore.Store // replicated metadata
+	journal *store.Disk      // persisted sessions and messages
 
-	drain        drain
-	importer     importer
-	control      http.Handler // the node API, without the question who asks
 	engine       *engine.Engine
 	driver       *transport.Driver
+	listeners    *listen.Set
 	acl          aclFile
-	stamps       stamps
-	monitor      *monitor
-	effect       effect
+	lockout      lockout
 	plugins      *plugins.Set
 	extraPlugins []plugins.Descriptor // Options.Plugins
-	sockets      sockets              // of plugins
-	refuses      refusals
-	local        *admin.Local // what other nodes ask, when the node serves
-	service      *admin.Service
-	diagnosis    *diagnosis.Monitor
-	web          *web
-	http         *impl.Server
 
-	mqtt      atomic.Pointer[[]*mqttListener] // set when all of them are open; see reopen.go
-	switching sync.Mutex                      // held while one of them is closed or opened
+	cluster    *cluster.Cluster  // nil if cluster.listen = off
+	registry   *cluster.Registry // likewise
+	clusterTLS *certs.Bundle     // nil if cluster traffic does not use TLS
+	drain      drain
 
-	background sync.WaitGroup // goroutines that end with stop
-	stop       context.CancelFunc
-	serving    chan struct{} // closed when everything listens
-	opened     chan struct{} // closed before that, when other nodes may ask for clients
-	failed     chan error    // holds one: what ended the node from within
-	closing    chan struct{} // closed when Close begins
-	closeOnce  sync.Once
-	closeErr   error
+	mgmt     management
+	monitor  *host.Monitor
+	liveness liveness
 }
 
-// dataDir is the directory of everything that the node keeps. The store holds its
-// lock.
-type dataDir struct{ path string }
-
-func (d dataDir) file(name ...string) string {
-	return filepath.Join(append([]string{d.path}, name...)...)
-}
-
-// Start builds a node and returns when everything listens. The caller ends it with
-// Close. Errors for operators are *StartError.
+// Start starts a node and returns when all of its listeners accept connections. The caller must end it with
+// [Node.Run] or [Node.Close]. Errors that an operator can fix are of type *[StartError].
 func Start(ctx context.Context, o Options) (*Node, error) {
-	n := &Node{
-		release: cmp.Or(o.Release, "dev"), started: time.Now(), load: o.Load, file: o.ConfigFile, extraPlugins: o.Plugins,
-		failed: make(chan error, 1), closing: make(chan struct{}), serving: make(chan struct{}), opened: make(chan struct{}),
-	}
 	if o.Config == nil {
 		var err error
 		if o.Config, err = loadSettings(o.Settings, o.Plugins...); err != nil {
-			return nil, &StartError{What: "configuration", Err: err, Code: ExitConfig}
+			return nil, &StartError{What: "invalid configuration", Err: err, Code: ExitConfig}
 		}
 	}
-	n.table = o.Config.Table()
-	n.base.Store(o.Config)
-	n.cfg.Store(o.Config)
-	n.name = o.Config.String("node.name")
-	n.data.path = o.Config.String("node.data_dir")
-	if o.Logger != nil {
-		n.logging = wrapLogging(o.Logger.Handler(), o.Config)
-	} else {
-		var w io.Writer = os.Stdout
-		if o.Output != nil {
-			w = o.Output
-		}
-		n.logging = newLogging(w, o.Config)
+	n := &Node{
+		name: o.Config.String("node.name"), release: cmp.Or(o.Release, "dev"), limits: host.ReadLimits(),
+		data: dataDir{o.Config.String("node.data_dir")}, conf: configState{load: o.Load, file: o.ConfigFile},
+		logging: newLogging(o), extraPlugins: o.Plugins,
 	}
 	n.log = n.logging.log.With("node", n.name)
-	n.limits = readLimits()
+	n.conf.base.Store(o.Config)
+	n.conf.current.Store(o.Config)
+	background := n.begin(ctx)
 
-	n.supervisor = newNotifier()
-	defer n.supervisor.close()
-	defer n.supervisor.starting(processTime)()
+	n.supervisor = host.NewNotifier()
+	defer n.supervisor.Close()
+	defer n.supervisor.Starting(host.ProcessCPUTime)()
 
-	var background context.Context
-	background, n.stop = context.WithCancel(context.WithoutCancel(ctx))
 	if err := n.start(ctx, background, o.StoreOptions); err != nil {
 		return nil, errors.Join(err, n.Close(context.WithoutCancel(ctx)))
 	}
 	return n, nil
 }
 
-func loadSettings(settings map[string]string, further ...plugins.Descriptor) (*config.Config, error) {
+func loadSettings(settings map[string]string, extra ...plugins.Descriptor) (*config.Config, error) {
 	var set []string
 	for _, key := range sortedKeys(settings) {
 		set = append(set, key+"="+settings[key])
 	}
-	return config.Load(Table(further...), config.LoadOptions{Set: set})
+	return config.Load(Table(extra...), config.LoadOptions{Set: set})
 }
 
-// start builds the parts from the ground up.
+// start builds the components in dependency order. Goroutines that outlive the start use the context background.
 func (n *Node) start(ctx, background context.Context, storeOptions func(*store.Options)) error {
-	n.fitRuntime()
-	n.control = n.controlHandler()
-	old := n.data.isOld()
+	setMemoryLimit()
+	n.mgmt.nodeAPI = n.newNodeAPI()
+	existed := n.data.hasMetadata()
 	if err := n.markNewDirectory(); err != nil {
 		return err
 	}
-	if err := n.openStore(ctx); err != nil {
+	if err := n.openMetadata(ctx); err != nil {
 		return err
 	}
-	if err := n.settleWays(old); err != nil {
+	if err := n.loadCompatMode(existed); err != nil {
 		return err
 	}
-	n.effect.reached(n.watchStored(), nil)
-	cfg, err := n.withOverrides(n.overrides())
-	n.warnOverrides(err)
-	n.inEffect(cfg)
-	n.logging.configure(cfg)
-	for _, notice := range cfg.Notices() { // whatever the level: what was meant does not hold
-		n.logging.always.Warn(notice, "node", n.name)
-	}
-	if err := n.startUsers(ctx, background); err != nil {
+	cfg := n.loadStoredConfig()
+	if err := n.ensureDefaultUsers(ctx, background); err != nil {
 		return err
 	}
-	if err := n.openDisk(cfg, storeOptions); err != nil {
+	if err := n.openJournal(cfg, storeOptions); err != nil {
 		return err
 	}
 	if err := n.startEngine(); err != nil {
 		return err
 	}
-	if err := n.startAdmin(); err != nil {
+	if err := n.startManagement(); err != nil {
 		return err
 	}
-	n.startProtected(ctx, background)
+	n.startInheritingPlugins(ctx, background)
 	if err := n.plugins.Start(ctx); err != nil {
-		return startError(err)
+		return asStartError(err)
 	}
-	// Not before the retainer: the first round of the $SYS topics has retained ones.
+	// The retainer plugin must be running first, because some of the first $SYS messages are retained.
 	n.background.Go(func() {
 		if err := n.engine.Run(background); err != nil && background.Err() == nil {
 			n.fail(fmt.Errorf("engine: %w", err))
@@ -227,20 +175,16 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 		close(n.opened)
 		n.cluster.Ready(true)
 	}
-	for _, l := range n.mqttListeners() { // nobody is let in before everything is there
-		if err := l.serve(); err != nil {
-			return fmt.Errorf("listener %s: %w", l.name, err)
-		}
-	}
-	if err := n.sockets.serve(); err != nil {
+	if err := n.listeners.Serve(); err != nil {
 		return err
 	}
-	for _, f := range n.watched() {
-		f.Changed() // what is on disk now is what was read
+	for _, f := range n.watchedFiles() {
+		f.Changed() // the first call records the version that was loaded
 	}
 	close(n.serving)
-	n.background.Go(func() { n.monitor.run(background) })
-	n.background.Go(func() { n.diagnosis.Run(background) })
+	n.background.Go(func() { n.monitor.Run(background) })
+	n.background.Go(func() { n.liveness.run(background) })
+	n.background.Go(func() { n.mgmt.diagnosis.Run(background) })
 	n.background.Go(func() { n.followMetadata(background) })
 	if n.cluster != nil {
 		n.background.Go(func() { n.runLinks(background) })
@@ -249,35 +193,34 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	return nil
 }
 
-// fitRuntime tells the garbage collector what memory there is: it works harder
-// before the limit of a container is reached.
-func (n *Node) fitRuntime() {
-	if m := cgroupMemory(); m > 0 && os.Getenv("GOMEMLIMIT") == "" {
+// setMemoryLimit makes the garbage collector work harder before the process reaches the container's memory limit.
+func setMemoryLimit() {
+	if m := host.CgroupMemory(); m > 0 && os.Getenv("GOMEMLIMIT") == "" {
 		debug.SetMemoryLimit(int64(m / 10 * 9))
 	}
 }
 
-// openStore takes the data directory and finds the cluster.
-func (n *Node) openStore(ctx context.Context) error {
+// openMetadata locks the data directory, opens the metadata store and connects to the cluster.
+func (n *Node) openMetadata(ctx context.Context) error {
 	var err error
-	n.meta, err = raftstore.Open(n.storeOptions())
+	n.meta, err = raftstore.Open(n.metadataOptions())
 	if e, ok := errors.AsType[*StartError](err); ok {
 		return e
 	}
 	switch {
 	case err == nil && n.meta.IsEmpty():
-		return errors.Join(n.arrive(true), n.joinCluster(ctx))
+		return errors.Join(n.setJoining(true), n.joinCluster(ctx))
 	case err == nil:
 		return n.joinCluster(ctx)
 	case errors.Is(err, raftstore.ErrInUse):
 		return &StartError{What: "data directory " + n.data.path + " is in use by another node", Code: ExitData}
 	case errors.Is(err, raftstore.ErrNewer):
-		return &StartError{What: "data directory " + n.data.path + " was written by a newer version: start that, or restore a backup into an empty directory", Code: ExitData}
+		return &StartError{What: "data directory " + n.data.path + " was written by a newer version: run that version, or restore a backup into an empty directory", Code: ExitData}
 	}
-	return n.data.refused(err)
+	return n.data.unusable(err)
 }
 
-// startEngine makes the engine with its access rules, ban check and monitor.
+// startEngine creates the engine, which loads the persisted sessions, and the components that are built on it.
 func (n *Node) startEngine() error {
 	cfg := n.Config()
 	s := settings(cfg)
@@ -285,17 +228,17 @@ func (n *Node) startEngine() error {
 		return err
 	}
 	var err error
-	relax := collectOften()
+	restoreGC := collectOften()
 	n.engine, err = engine.New(engine.Options{
-		ID: n.meta.NodeID(), Node: n.name, Version: spokenRelease(cfg), SysDescr: "Lacewing " + n.release,
+		ID: n.meta.NodeID(), Node: n.name, Version: reportedRelease(cfg), SysDescr: "Lacewing " + n.release,
 		Logger: n.log, Settings: &s, Zones: zones(cfg), Store: n.journal, HoldWills: n.cluster != nil,
 	})
-	relax()
+	restoreGC()
 	switch {
 	case errors.Is(err, engine.ErrStore):
 		return loadError(err)
 	case err != nil:
-		return &StartError{What: "configuration", Err: err, Code: ExitConfig}
+		return &StartError{What: "invalid configuration", Err: err, Code: ExitConfig}
 	}
 	n.engine.SetLinkQueue(cfg.Bytes("cluster.link.max_queue_bytes"))
 	n.startHomes()
@@ -303,137 +246,58 @@ func (n *Node) startEngine() error {
 	if n.cluster != nil {
 		n.cluster.SetAlarms(n.engine.Alarms())
 	}
-	n.engine.AddAuthorizer("internal", -1, &n.acl) // after the rules of plugins
+	n.engine.AddAuthorizer("internal", -1, &n.acl) // checked after the authorizers of plugins
 	n.engine.SetBanCheck(n.banned)
 	n.engine.SetFoldedBanCheck(n.bannedFolded)
-	n.driver, err = transport.New(n.engine, transport.Options{Logger: n.log, Loops: cfg.Int("node.event_loops"), ReserveFiles: n.reserved()})
+	n.driver, err = transport.New(n.engine, transport.Options{Logger: n.log, Loops: cfg.Int("node.event_loops"), ReserveFiles: n.reservedDescriptors()})
 	if err != nil {
 		return fmt.Errorf("start transport: %w", err)
 	}
-	n.monitor = newMonitor(n.engine.Alarms(), machineGauges(n.limits, n.connections, n.usable), cfg)
+	n.liveness.probe, n.liveness.log = n.driver.Probe, n.log
+	n.listeners = n.newListeners()
+	n.monitor = host.NewMonitor(n.engine.Alarms(), host.MachineGauges(n.limits, n.connections, n.maxConnections), cfg)
 	n.plugins = plugins.NewSet(plugins.Options{
-		Node: n.name, Engine: n.engine, Store: n.meta, Logger: n.log, Say: n.logging.always.With("node", n.name), States: (*pluginStates)(n), Lacking: n.lackPlugins,
-		Sockets: n.socketsOf,
-	}, n.descriptors()...)
+		Node: n.name, Engine: n.engine, Store: n.meta, Logger: n.log, Say: n.logging.always.With("node", n.name),
+		States: (*pluginStates)(n), Lacking: n.handleMissingPlugins, Sockets: n.listeners.PluginSockets,
+	}, n.pluginDescriptors()...)
 	return nil
 }
 
-// descriptors are the plugins of this build in the order of their start: what
-// decides about clients first, the HTTP listeners last.
-func (n *Node) descriptors() []plugins.Descriptor {
-	return slices.Concat(builtin(n.extraPlugins...), n.extraPlugins, []plugins.Descriptor{
-		reloader.Descriptor(n.watched, n.data.path), statsd.Descriptor(n.pushed), n.managementPlugin(), n.dashboardPlugin(),
-	})
-}
+// Service returns the management operations of the node and its cluster.
+func (n *Node) Service() *admin.Service { return n.mgmt.service }
 
-// reserved is how many descriptors connections leave free.
-func (n *Node) reserved() int {
-	r := n.Config().Int("node.reserved_descriptors")
-	if d := int(n.limits.Descriptors); d > 0 && r > d/4 {
-		r = d / 4
-	}
-	return r
-}
-
-// usable is how many connections the descriptors allow; 0 where unknown.
-func (n *Node) usable() int {
-	_, usable := n.driver.MaxFiles()
-	return usable
-}
-
-// connections counts the clients that need a descriptor: devices that send datagrams share one.
-func (n *Node) connections() int {
-	_, total := n.engine.Clients(0, 0)
-	for _, a := range n.sockets.list() {
-		if a.packets != nil {
-			total -= a.side.Info().CurrentConnections
-		}
-	}
-	return max(total, 0)
-}
-
-// Service returns the management of the node.
-func (n *Node) Service() *admin.Service { return n.service }
-
-// Engine returns the broker of the node.
+// Engine returns the node's MQTT engine.
 func (n *Node) Engine() *engine.Engine { return n.engine }
 
-// Store returns the stored metadata of the node.
+// Store returns the replicated metadata store.
 func (n *Node) Store() *raftstore.Store { return n.meta }
 
-// Plugins returns the plugins of the node.
+// Plugins returns the node's plugins.
 func (n *Node) Plugins() *plugins.Set { return n.plugins }
 
-// Name returns node.name.
+// Name returns the value of node.name.
 func (n *Node) Name() string { return n.name }
 
-// Listening is one open address.
-type Listening struct {
-	Name    string // "mqtt:tcp external", "http management"
-	Address string // as bound: 127.0.0.1:41234
+// hostname returns the part of the node's name after the "@".
+func (n *Node) hostname() string {
+	_, name, _ := strings.Cut(n.name, "@")
+	return name
 }
 
-// Listening returns the open addresses, MQTT first.
-func (n *Node) Listening() []Listening {
-	var out []Listening
-	for _, l := range n.clientListeners() {
-		out = append(out, Listening{l.name, l.addr().String()})
-	}
-	return append(out, n.web.listening()...)
-}
-
-// Addr returns the address that a listener is bound to, "" when it is not open:
-// Addr("mqtt:tcp external"), Addr("http management"). A wildcard address becomes
-// loopback, so that the result can be dialed.
-func (n *Node) Addr(name string) string {
-	for _, l := range n.Listening() {
-		if l.Name != name {
-			continue
-		}
-		host, port, err := net.SplitHostPort(l.Address)
-		if err != nil {
-			return l.Address
-		}
-		if ip := net.ParseIP(host); ip != nil && ip.IsUnspecified() {
-			host = "127.0.0.1"
-		}
-		return net.JoinHostPort(host, port)
-	}
-	return ""
-}
-
-// host is the host part of the node's name.
-func (n *Node) host() string {
-	_, host, _ := strings.Cut(n.name, "@")
-	return host
-}
-
-// fail ends the node from within.
-func (n *Node) fail(err error) {
-	select {
-	case n.failed <- err:
-	default: // one reason is enough
-	}
-}
-
-// Failed returns a channel that yields the fault that the node cannot go on after.
-func (n *Node) Failed() <-chan error { return n.failed }
-
-// Run waits until ctx is done or the node fails, and closes it within the configured
-// shutdown time.
+// Run waits until ctx ends or the node fails, and then closes the node within [Node.ShutdownTimeout].
 func (n *Node) Run(ctx context.Context) error {
-	fault := n.wait(ctx)
-	return errors.Join(fault, n.shutdown(ctx))
+	failure := n.wait(ctx)
+	return errors.Join(failure, n.shutdown(ctx))
 }
 
-// wait returns when ctx is done, or with the fault that the node cannot go on after.
+// wait returns nil when ctx ends, or the error when the node fails.
 func (n *Node) wait(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
 		return nil
-	case fault := <-n.failed:
-		n.log.Error("the node cannot go on", "err", fault)
-		return fault
+	case failure := <-n.failed:
+		n.log.Error("fatal error: shutting down", "err", failure)
+		return failure
 	}
 }
 
@@ -443,20 +307,22 @@ func (n *Node) shutdown(ctx context.Context) error {
 	return n.Close(deadline)
 }
 
-// ShutdownTimeout is how long an orderly stop may take.
+// ShutdownTimeout returns how long a graceful shutdown may take.
 func (n *Node) ShutdownTimeout() time.Duration { return n.Config().Duration("node.shutdown_timeout") }
 
-// Close stops the node in order: no new connections, clients told, plugins, HTTP,
-// sessions and messages, metadata. ctx bounds it; what is open then is closed hard.
-// Calls after the first return the same error.
+// Close shuts the node down gracefully. It stops accepting connections, disconnects the clients, stops the plugins
+// and the HTTP listeners, closes the stores and flushes the log. When ctx ends, whatever is still open is closed
+// without waiting. Later calls return the result of the first.
 func (n *Node) Close(ctx context.Context) error {
 	n.closeOnce.Do(func() {
 		close(n.closing)
 		n.closeErr = n.close(ctx)
+		n.logging.flush()
 	})
 	return n.closeErr
 }
 
+// close also cleans up after a failed start, so any component may be nil.
 func (n *Node) close(ctx context.Context) error {
 	var errs []error
 	try := func(what string, err error) {
@@ -464,22 +330,18 @@ func (n *Node) close(ctx context.Context) error {
 			errs = append(errs, fmt.Errorf("stop %s: %w", what, err))
 		}
 	}
-	n.switching.Lock()
-	listeners := n.mqttListeners() // none is opened from here on
-	n.switching.Unlock()
-	for _, l := range listeners {
-		try("listener "+l.name, l.close())
+	if n.listeners != nil {
+		try("listeners", n.listeners.StopAccepting())
 	}
-	try("listeners of plugins", n.sockets.stop())
 	n.stopDrain()
 	if n.engine != nil {
-		// Wills and last messages still pass the plugins. A client that does not read
-		// may not take the time of all that comes after it.
-		part, cancel := context.WithTimeout(ctx, timeLeft(ctx)/2)
-		err := n.engine.Close(part)
+		// The plugins are still running, so they see the wills and the last messages. The engine gets only half of the
+		// time, so that a client that does not read cannot use up the time of the later steps.
+		half, cancel := context.WithTimeout(ctx, timeLeft(ctx)/2)
+		err := n.engine.Close(half)
 		cancel()
 		if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
-			n.log.Warn("some clients have not taken their last messages")
+			n.log.Warn("shutdown: some clients did not read their last messages in time")
 			err = nil
 		}
 		try("engine", err)
@@ -488,13 +350,13 @@ func (n *Node) close(ctx context.Context) error {
 	if n.plugins != nil {
 		try("plugins", n.plugins.Close(ctx))
 	}
-	if n.web != nil {
-		try("HTTP", n.web.close())
+	if n.listeners != nil {
+		try("HTTP", n.listeners.CloseHTTP())
 	}
 	if n.driver != nil {
 		try("connections", n.driver.Close(ctx))
 	}
-	n.stop()
+	n.stopBackground()
 	n.background.Wait()
 	if n.registry != nil {
 		n.registry.Close()
@@ -505,7 +367,7 @@ func (n *Node) close(ctx context.Context) error {
 	if n.cluster != nil {
 		if n.meta != nil && n.meta.Leads() {
 			if err := n.meta.HandOver(); err != nil {
-				n.log.Debug("nobody takes over the lead", "err", err)
+				n.log.Debug("leadership transfer failed", "err", err)
 			}
 		}
 		try("cluster", n.cluster.Close())
@@ -516,7 +378,7 @@ func (n *Node) close(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// timeLeft is how long ctx lasts, at most a minute.
+// timeLeft returns the time until the deadline of ctx, but at most a minute.
 func timeLeft(ctx context.Context) time.Duration {
 	if deadline, ok := ctx.Deadline(); ok {
 		return min(time.Until(deadline), time.Minute)
@@ -524,19 +386,4 @@ func timeLeft(ctx context.Context) time.Duration {
 	return time.Minute
 }
 
-// startError keeps an error that is for operators and makes one of any other.
-func startError(err error) error {
-	if _, ok := errors.AsType[*StartError](err); ok {
-		return err
-	}
-	return &StartError{What: "the node cannot start", Err: err, Code: ExitConfig}
-}
-
-func sortedKeys[V any](m map[string]V) []string {
-	keys := make([]string, 0, len(m))
-	for k := range m {
-		keys = append(keys, k)
-	}
-	slices.Sort(keys)
-	return keys
-}
+func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

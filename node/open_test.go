@@ -16,18 +16,18 @@ func TestOpen(t *testing.T) {
 		settings map[string]string
 		want     string // behind the address; "" is no line
 	}{
-		"default": {nil, "mqtt.allow_anonymous is true"},
+		"default": {nil, "mqtt.allow_anonymous"},
 		"unknown users are left to it": {
-			map[string]string{"plugins.loaded": "emqx_auth_username"}, "mqtt.allow_anonymous is true, also for clients that are not known to auth_username",
+			map[string]string{"plugins.loaded": "emqx_auth_username"}, "mqtt.allow_anonymous including_clients_unknown_to=auth_username",
 		},
 		"unknown users are refused": {map[string]string{"plugins.loaded": "emqx_auth_http", "auth.http.auth_req": web.URL}, ""},
 		"nobody is asked": {
-			map[string]string{"plugins.loaded": "emqx_auth_http", "auth.http.pool_size": "2"}, "mqtt.allow_anonymous is true",
+			map[string]string{"plugins.loaded": "emqx_auth_http", "auth.http.pool_size": "2"}, "mqtt.allow_anonymous",
 		},
 		"no such plugin": {map[string]string{"plugins.loaded": "emqx_auth_nosuch"}, ""},
 		"closed zone":    {map[string]string{"zone.external.allow_anonymous": "false"}, ""},
 		"open zone": {
-			map[string]string{"mqtt.allow_anonymous": "false", "zone.external.allow_anonymous": "true"}, "zone.external.allow_anonymous is true",
+			map[string]string{"mqtt.allow_anonymous": "false", "zone.external.allow_anonymous": "true"}, "zone.external.allow_anonymous",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -40,7 +40,7 @@ func TestOpen(t *testing.T) {
 				t.Fatal(err)
 			}
 			got := ""
-			if line := regexp.MustCompile(`anyone who reaches \S+ may connect: ([^"]*)"`).FindStringSubmatch(log.String()); line != nil {
+			if line := regexp.MustCompile(`anonymous access is enabled.* addresses=\S+ key=(.*)`).FindStringSubmatch(log.String()); line != nil {
 				got = line[1]
 			}
 			if got != tt.want {

@@ -14,8 +14,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// pluginStates keeps the states and configurations of this node's plugins in the
-// replicated store.
+// pluginStates stores the states and configurations of this node's plugins in the replicated metadata.
 type pluginStates Node
 
 var _ plugins.States = (*pluginStates)(nil)
@@ -35,29 +34,29 @@ func (s *pluginStates) SetActive(ctx context.Context, name string, active bool) 
 func (s *pluginStates) Loads() []string { return s.meta.View().PluginLoads() }
 
 // PutFirst implements plugins.States.
-func (s *pluginStates) PutFirst(ctx context.Context, name string, unswitched bool) error {
-	if (*Node)(s).runsElsewhere(ctx, name, unswitched) {
+func (s *pluginStates) PutFirst(ctx context.Context, name string, activeByDefault bool) error {
+	if (*Node)(s).runsElsewhere(ctx, name, activeByDefault) {
 		return nil
 	}
 	return s.meta.PutPluginLoad(ctx, name)
 }
 
-// elsewhereWait is how long another node is waited for that is asked about a plugin.
-const elsewhereWait = 2 * time.Second
+// peerPluginsTimeout is how long to wait for other nodes to list their plugins.
+const peerPluginsTimeout = 2 * time.Second
 
-// runsElsewhere asks the other nodes whether a plugin is active. One that does not answer
-// is judged by the store, and where nobody has switched the plugin there, by unswitched.
-func (n *Node) runsElsewhere(ctx context.Context, name string, unswitched bool) bool {
-	ctx, cancel := context.WithTimeout(ctx, elsewhereWait)
+// runsElsewhere reports whether a plugin is active on any other node. For a node that does not respond it uses the
+// stored state, or activeByDefault if there is none.
+func (n *Node) runsElsewhere(ctx context.Context, name string, activeByDefault bool) bool {
+	ctx, cancel := context.WithTimeout(ctx, peerPluginsTimeout)
 	defer cancel()
 	view := n.meta.View()
 	var runs atomic.Bool
-	var asked sync.WaitGroup
+	var calls sync.WaitGroup
 	for _, peer := range n.peers() {
-		asked.Go(func() {
+		calls.Go(func() {
 			active, known := view.PluginStates(peer.ID())[name]
 			if !known {
-				active = unswitched
+				active = activeByDefault
 			}
 			if rows, err := peer.Plugins(ctx); err == nil {
 				active = slices.ContainsFunc(rows, func(p admin.Plugin) bool { return p.Name == name && p.Active })
@@ -67,50 +66,49 @@ func (n *Node) runsElsewhere(ctx context.Context, name string, unswitched bool) 
 			}
 		})
 	}
-	asked.Wait()
+	calls.Wait()
 	return runs.Load()
 }
 
-// Store implements plugins.States. The caller has brought the plugin to the new
-// values already.
+// Store implements plugins.States. The caller has already applied the new values to the plugin.
 func (s *pluginStates) Store(ctx context.Context, name string, set map[string]string) error {
 	n := (*Node)(s)
-	set = n.overCluster(name, set)
+	set = n.resetClusterValues(name, set)
 	var keys []string
-	for _, k := range n.table.Keys() {
+	for _, k := range n.Config().Table().Keys() {
 		if k.Plugin != name {
 			continue
 		}
 		keys = append(keys, k.Name)
 	}
 	for key := range set {
-		keys = append(keys, key) // instances of patterns
+		keys = append(keys, key) // includes instances of pattern keys, such as bridge.$name.address
 	}
 	if err := n.meta.SetPluginConfig(ctx, n.meta.NodeID(), name, mapPairs(set), keys); err != nil {
 		return err
 	}
-	// What else has been stored meanwhile is in it too; Reconfigure gives that to the other parts.
+	// next may include other changes that were stored meanwhile. Reconfigure passes those on to the other components.
 	next, err := n.withOverrides(n.overrides())
 	n.warnOverrides(err)
-	n.cfg.Store(next)
+	n.conf.current.Store(next)
 	return nil
 }
 
 // Config implements plugins.States.
-func (s *pluginStates) Config() *config.Config { return s.cfg.Load() }
+func (s *pluginStates) Config() *config.Config { return (*Node)(s).Config() }
 
 // Preview implements plugins.States.
 func (s *pluginStates) Preview(name string, set map[string]string) (*config.Config, error) {
 	n := (*Node)(s)
 	o := n.overrides()
-	set = n.overCluster(name, set)
+	set = n.resetClusterValues(name, set)
 	for key := range o.Plugin {
-		if k, _, ok := n.table.Lookup(key); ok && k.Plugin == name {
+		if k, _, ok := n.Config().Table().Lookup(key); ok && k.Plugin == name {
 			delete(o.Plugin, key)
 		}
 	}
-	for key := range o.Node { // the last write holds
-		if k, _, ok := n.table.Lookup(key); ok && k.Plugin == name {
+	for key := range o.Node { // the latest write takes precedence
+		if k, _, ok := n.Config().Table().Lookup(key); ok && k.Plugin == name {
 			delete(o.Node, key)
 		}
 	}
@@ -119,19 +117,18 @@ func (s *pluginStates) Preview(name string, set map[string]string) (*config.Conf
 	}
 	o.Replaced = append(o.Replaced, name)
 	next, err := n.withOverrides(o)
-	if err != nil { // what is stored was good when it was stored: the new values are not
+	if err != nil { // the stored values were validated, so the new ones are at fault
 		return nil, err
 	}
 	return next, nil
 }
 
-// overCluster completes the configuration of a plugin by the defaults of keys that
-// have a value for the whole cluster: a key left out has its default, and what the
-// cluster is told later holds over both.
-func (n *Node) overCluster(name string, set map[string]string) map[string]string {
+// resetClusterValues adds to set the default of each plugin key that set omits and that has a cluster-wide value. An
+// omitted key thus returns to its default. A later cluster-wide change takes precedence again.
+func (n *Node) resetClusterValues(name string, set map[string]string) map[string]string {
 	out := maps.Clone(set)
 	for key := range n.meta.View().Config(raftstore.Cluster) {
-		k, canonical, ok := n.table.Lookup(key)
+		k, canonical, ok := n.Config().Table().Lookup(key)
 		if _, given := set[canonical]; ok && k.Plugin == name && !given && out != nil {
 			out[canonical] = k.Default
 		}

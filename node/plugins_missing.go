@@ -6,27 +6,24 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
-// lackPlugins is told which of the listed plugins this build has not. Where one of them
-// would decide who may come in and what they may do, nobody comes in: a broker must not
-// open up because a plugin is missing.
-func (n *Node) lackPlugins(names []string) {
-	var guards, others []string
+// handleMissingPlugins is called with the plugins that are configured to load but are not part of this build. If one
+// of them authenticates or authorizes clients, all clients are rejected: a missing plugin must not open the broker.
+func (n *Node) handleMissingPlugins(names []string) {
+	var auth, others []string
 	for _, name := range names {
 		if plugins.Protects(name) {
-			guards = append(guards, name)
+			auth = append(auth, name)
 		} else {
 			others = append(others, name)
 		}
 	}
-	say := n.logging.always.With("node", n.name)
+	log := n.logging.always.With("node", n.name)
 	if len(others) > 0 {
-		say.Warn("plugins that are listed as loaded do not exist here: " + strings.Join(others, ", "))
+		log.Warn("plugins.loaded lists plugins that do not exist in this build", "plugins", strings.Join(others, ","))
 	}
-	if len(guards) == 0 {
-		n.refuse(lacksPlugins, false)
-		return
+	n.setLockout(authPluginMissing, len(auth) > 0)
+	if len(auth) > 0 {
+		log.Error("rejecting all MQTT clients: plugins.loaded lists authentication or ACL plugins that do not exist in this build; "+
+			"remove them from the list, or run lacewing ctl plugins unload NAME for each", "plugins", strings.Join(auth, ","))
 	}
-	n.refuse(lacksPlugins, true)
-	say.Error("all MQTT clients are refused: plugins.loaded lists plugins for authentication or access that do not exist here. "+
-		"Take them off the list, or type for each: lacewing ctl plugins unload NAME", "plugins", strings.Join(guards, ","))
 }

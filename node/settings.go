@@ -10,7 +10,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// settings cuts the broker-wide part of a configuration into the engine's form.
+// settings converts the broker-wide keys to engine settings.
 func settings(cfg *config.Config) engine.Settings {
 	s := engine.DefaultSettings()
 	s.AllowAnonymous = cfg.Bool("mqtt.allow_anonymous")
@@ -39,22 +39,22 @@ func settings(cfg *config.Config) engine.Settings {
 	return s
 }
 
-// spokenRelease is the release that $SYS names as the version of the broker, as the APIs do.
-func spokenRelease(cfg *config.Config) string {
-	of2, of3, _ := strings.Cut(Compatible, ", ")
+// reportedRelease returns the EMQ release that $SYS reports as the broker's version, as the APIs do.
+func reportedRelease(cfg *config.Config) string {
+	v2, v3, _ := strings.Cut(Compatible, ", ")
 	if cfg.String("compat.release") == string(config.Release2) {
-		return of2
+		return v2
 	}
-	return of3
+	return v3
 }
 
-// zones cuts the zones of a configuration into the engine's form.
+// zones converts the configured zones to engine zones.
 func zones(cfg *config.Config) map[string]engine.Zone {
 	out := make(map[string]engine.Zone)
 	for _, name := range cfg.Zones() {
 		out[name] = zone(cfg.Zone(name))
 	}
-	for _, l := range cfg.Listeners() { // a listener may name a zone that has no key of its own
+	for _, l := range cfg.Listeners() { // a listener may use a zone that has no keys
 		if _, ok := out[l.Zone]; !ok {
 			out[l.Zone] = zone(cfg.Zone(l.Zone))
 		}
@@ -100,7 +100,7 @@ func zone(c config.Zone) engine.Zone {
 	z.MaxSubscriptions = c.MaxSubscriptions
 	z.UpgradeQoS = c.UpgradeQoS
 	z.SessionExpiry = c.SessionExpiry
-	if c.SessionExpiry == 0 { // for ever, which MQTT 5.0 writes as the largest number
+	if c.SessionExpiry == 0 { // never expires, which MQTT 5.0 encodes as the maximum value
 		z.SessionExpiry = math.MaxUint32 * time.Second
 	}
 	z.MaxQueueLen = c.MaxMqueueLen
@@ -112,23 +112,4 @@ func zone(c config.Zone) engine.Zone {
 	z.StoreQoS0 = c.MqueueStoreQoS0
 	z.PublishLimit = engine.RateLimit{Rate: c.PublishRate, Burst: float64(c.PublishBurst)}
 	return z
-}
-
-// listenerOptions cuts a listener into the engine's form. address is what it is
-// really open on.
-func listenerOptions(l config.Listener, address string) engine.ListenerOptions {
-	o := engine.ListenerOptions{
-		Name:               l.Name,
-		Protocol:           "mqtt:" + l.Type,
-		Address:            address,
-		Acceptors:          l.Acceptors,
-		MaxConnections:     l.MaxConnections,
-		MaxConnRate:        l.MaxConnRate,
-		Zone:               l.Zone,
-		Mountpoint:         l.Mountpoint,
-		ByteLimit:          engine.RateLimit{Rate: l.ByteRate, Burst: float64(l.ByteBurst)},
-		PeerCertAsUsername: engine.PeerCertUse(l.PeerCertAsUsername),
-		PeerCertLogin:      l.PeerCertLogin && l.CheckCertLogin() == nil,
-	}
-	return o
 }

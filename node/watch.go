@@ -2,54 +2,70 @@ package node
 
 import (
 	"context"
+	"fmt"
+	"os"
+	"strings"
+	"sync"
 
 	"github.com/lacewing-mqtt/lacewing/plugins/reloader"
 )
 
-// watched are the files that the plugin reloader looks at.
-func (n *Node) watched() []reloader.File {
+// watchedFiles returns the files that the reloader plugin polls for changes.
+func (n *Node) watchedFiles() []reloader.File {
 	files := []reloader.File{{
 		Name:    "ACL file " + n.Config().String(aclKey),
 		Changed: func() string { return n.acl.changed(n.Config().Path(aclKey)) },
 		Reload:  n.ReloadACL,
 	}}
-	if n.file != "" && n.load != nil {
-		files = append(files, reloader.File{
-			Name:    "configuration file " + n.file,
-			Changed: func() string { return n.stamps.changed("configuration", n.file) },
-			Reload: func(ctx context.Context) error {
-				return n.stamps.taking("configuration", n.ReloadConfig, n.file)(ctx)
-			},
-		})
+	if c := &n.conf; c.file != "" && c.load != nil {
+		files = append(files, c.stamps.watch("configuration file "+c.file, n.ReloadConfig, c.file))
 	}
-	for _, l := range n.clientListeners() {
-		if l.dtls != nil {
-			f := l.dtls.files
-			files = append(files, n.certificateFile(l.name, l.dtls.reload, f.CertFile, f.KeyFile, f.CAFile))
-		}
-		if l.socket == nil {
-			continue
-		}
-		if t := l.socket.Options().TLS; t != nil {
-			files = append(files, n.certificateFile(l.name, func() error { return l.reload() }, t.CertFile, t.KeyFile, t.CAFile))
-		}
-	}
-	for _, l := range n.web.listeners("") {
-		if l.cert != nil {
-			f := l.cert.files
-			files = append(files, n.certificateFile(l.name, l.cert.reload, f.CertFile, f.KeyFile, f.CAFile))
-		}
-	}
-	if t := n.clusterTLS; t != nil {
-		files = append(files, n.certificateFile("the cluster port", t.reload, t.cert, t.key, t.ca))
+	for _, c := range n.certificates() {
+		reload := func(context.Context) error { return c.Reload() }
+		files = append(files, n.conf.stamps.watch("certificate of "+c.Listener, reload, c.Files.CertFile, c.Files.KeyFile, c.Files.CAFile))
 	}
 	return files
 }
 
-func (n *Node) certificateFile(listener string, reload func() error, names ...string) reloader.File {
+// stampFiles returns a string that identifies the current version of some files. It changes when a file is rewritten,
+// replaced, created or removed, or when a symbolic link gets a new target. Empty names are skipped.
+func stampFiles(names ...string) string {
+	var out strings.Builder
+	for _, name := range names {
+		if name == "" {
+			continue
+		}
+		fmt.Fprintf(&out, "%q", name)
+		if info, err := os.Stat(name); err == nil {
+			fmt.Fprintf(&out, " %d %d", info.Size(), info.ModTime().UnixNano())
+		}
+		out.WriteByte('\n')
+	}
+	return out.String()
+}
+
+// stamps remembers which version of each group of files is loaded.
+type stamps struct{ loaded sync.Map } // name of the group to its stamp
+
+// watch describes a group of files to the reloader plugin. The first call of Changed for a group assumes that the
+// version on disk is the one that is loaded.
+func (s *stamps) watch(group string, reload func(context.Context) error, names ...string) reloader.File {
 	return reloader.File{
-		Name:    "certificate of " + listener,
-		Changed: func() string { return n.stamps.changed(listener, names...) },
-		Reload:  n.stamps.taking(listener, func(context.Context) error { return reload() }, names...),
+		Name: group,
+		Changed: func() string {
+			now := stampFiles(names...)
+			if loaded, _ := s.loaded.LoadOrStore(group, now); loaded != now {
+				return now
+			}
+			return ""
+		},
+		Reload: func(ctx context.Context) error {
+			before := stampFiles(names...) // so that a change during the reload is noticed
+			if err := reload(ctx); err != nil {
+				return err
+			}
+			s.loaded.Store(group, before)
+			return nil
+		},
 	}
 }

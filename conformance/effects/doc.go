@@ -1,4 +1,4 @@
-// Package effects holds a running node to what its figures and settings say: every metric and stat is moved by real
-// packets and by exactly what happened, every hot key changes something that a client can see, what the APIs do reaches
-// the clients, and bad input and load harm nobody but their sender.
+// Package effects checks that a running node does what its metrics and settings say. Real packets must change every
+// metric by exactly the right amount, every key that can be set at run time must have an effect that a client can see,
+// and API calls must reach the clients. Invalid input and heavy load may harm only the client that sends them.
 package effects

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"log/slog"
 	"maps"
 	"net/http"
 	"net/url"
@@ -67,7 +68,9 @@ func start(t testing.TB, settings map[string]string) *world {
 
 func (w *world) run() {
 	w.t.Helper()
-	n, err := node.Start(context.Background(), node.Options{Settings: w.settings, Output: w.log})
+	// Unlike Output, a Logger is not buffered, so a line is in w.log before the client sees its cause.
+	log := slog.New(slog.NewTextHandler(w.log, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	n, err := node.Start(context.Background(), node.Options{Settings: w.settings, Logger: log})
 	if err != nil {
 		w.t.Fatalf("start node: %v\n%s", err, w.log)
 	}

@@ -1,0 +1,142 @@
+package node
+
+import (
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/config"
+)
+
+// announce logs what an operator needs to know about a node that has just started, regardless of the log level.
+func (n *Node) announce() {
+	log, cfg := n.logging.always, n.Config()
+	log.Info("Lacewing started", "version", n.release, "node", n.name, "data_dir", absolute(n.data.path))
+	n.announceFiles()
+	if level := cfg.String("log.level"); levels[level] > slog.LevelWarn { // as in EMQ's shipped files
+		_, source := cfg.Origin("log.level")
+		log.Info("log.level hides warnings and alarms", "log.level", level, "from", source)
+	}
+	if release := cfg.String("compat.release"); release != "documented" {
+		_, source := cfg.Origin("compat.release")
+		log.Info("emulating an EMQ release where it differed from its documentation: set compat.release = documented to turn this off",
+			"release", release, "from", source)
+	}
+	for _, l := range n.Listening() {
+		log.Info("listening", "listener", l.Name, "address", l.Address)
+	}
+	log.Info("resource limits", "descriptors", n.limits.Descriptors, "max_connections", n.maxConnections(),
+		"cores", fmt.Sprintf("%.3g", n.limits.Cores), "GOMAXPROCS", runtime.GOMAXPROCS(0), "memory", megabytes(n.limits.Memory))
+	n.announceAPI()
+	n.warnAnonymous(cfg)
+	n.announceDefaultPassword(cfg)
+}
+
+// announceFiles logs the configuration file and the ACL file in use, and warns about files in
+// the working directory that an operator may wrongly believe to be in use.
+func (n *Node) announceFiles() {
+	log, file := n.logging.always, n.conf.base.Load().File()
+	switch _, err := os.Stat(file); {
+	case file == "":
+		log.Info("no configuration file: using defaults, environment variables and flags")
+	case err != nil: // only the files around an EMQ main file were mounted
+		log.Info("configuration files loaded", "dir", absolute(filepath.Dir(file)))
+	default:
+		log.Info("configuration file loaded", "file", absolute(file))
+	}
+	n.logACL()
+	for _, name := range []string{"lacewing.conf", "etc/lacewing.conf"} {
+		if isUnused(name, file) {
+			log.Warn("configuration file is not in use: pass it with --config", "file", absolute(name))
+		}
+	}
+	for _, name := range []string{"acl.conf", defaultACLFile} {
+		if isUnused(name, n.acl.current.Load().file) {
+			log.Warn("ACL file is not in use: name it in mqtt.acl_file", "file", absolute(name))
+		}
+	}
+}
+
+// isUnused reports whether the named file exists and is not the file in use.
+func isUnused(name, inUse string) bool {
+	found, err := os.Stat(name)
+	if err != nil {
+		return false
+	}
+	used, err := os.Stat(inUse)
+	return err != nil || !os.SameFile(found, used)
+}
+
+// absolute returns a path for messages, whose reader may not know the node's working directory.
+func absolute(name string) string {
+	if path, err := filepath.Abs(name); err == nil {
+		return path
+	}
+	return name
+}
+
+// announceAPI logs where the console and the REST API are, and how to create the first API key.
+func (n *Node) announceAPI() {
+	log := n.logging.always
+	if url := n.listeners.URL("dashboard"); url != "" {
+		log.Info("console available", "url", url+"/", "api_docs", url+"/api-docs/")
+	}
+	url := n.listeners.URL("management")
+	if url == "" {
+		return
+	}
+	log.Info("REST API available: v3 needs an API key, v2 needs an admin user", "url", url)
+	if _, keys := n.meta.View().Applications(0, 0); keys == 0 {
+		command := "lacewing ctl"
+		if n.data.path != "data" {
+			command += " --data-dir " + n.data.path
+		}
+		log.Info("no API keys yet: create one with this command", "command", command+" mgmt insert myapp MyApp")
+	}
+}
+
+// warnAnonymous warns about listeners on all interfaces that accept clients without credentials.
+func (n *Node) warnAnonymous(cfg *config.Config) {
+	if n.isLockedOut(authPluginMissing) || n.plugins.Strict() {
+		return
+	}
+	open := map[string][]string{} // addresses, by the key that allows anonymous clients there
+	exposed := n.listeners.Exposed()
+	for _, zone := range sortedKeys(exposed) {
+		key := "mqtt.allow_anonymous"
+		if !cfg.Bool(key) {
+			key = "zone." + zone + ".allow_anonymous"
+		}
+		if cfg.Zone(zone).AllowAnonymous {
+			open[key] = append(open[key], exposed[zone]...)
+		}
+	}
+	for _, key := range sortedKeys(open) {
+		attrs := []any{"addresses", strings.Join(open[key], ","), "key", key}
+		if names := n.engine.AuthOrder(); len(names) > 0 {
+			attrs = append(attrs, "including_clients_unknown_to", strings.Join(names, ","))
+		}
+		n.logging.always.Warn("anonymous access is enabled: anyone who can reach these addresses can connect", attrs...)
+	}
+}
+
+// defaultPassword is the password of the default admin user unless another is configured.
+const defaultPassword = "public"
+
+func (n *Node) announceDefaultPassword(cfg *config.Config) {
+	login := cfg.String("dashboard.default_user.login")
+	if user, ok := n.meta.View().User(login); ok && user.Check(defaultPassword) {
+		n.logging.always.Info("admin user has the default password: until it is changed, it works only from this machine",
+			"username", login, "password", defaultPassword)
+	}
+}
+
+func megabytes(n uint64) string {
+	if n == 0 {
+		return "unknown"
+	}
+	return fmt.Sprintf("%d MB", n>>20)
+}

@@ -1,0 +1,64 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
+	"github.com/lacewing-mqtt/lacewing/node/internal/startup"
+)
+
+// dataDir is the directory that holds everything a node persists. The metadata store locks it.
+type dataDir struct{ path string }
+
+func (d dataDir) file(name string) string { return filepath.Join(d.path, name) }
+
+// hasMetadata reports whether a node has used the directory before.
+func (d dataDir) hasMetadata() bool {
+	_, err := os.Stat(d.file("format"))
+	return err == nil
+}
+
+// unusable returns the error for a directory that cannot be used. A permission error names the user ID, because in a
+// container it often differs from the owner of the directory.
+func (d dataDir) unusable(err error) error {
+	what := "data directory " + d.path + " cannot be used"
+	if errors.Is(err, fs.ErrPermission) && os.Getuid() >= 0 {
+		what += fmt.Sprintf(" by user %d", os.Getuid())
+	}
+	return &StartError{What: what, Err: startup.Cause(err), Code: ExitData}
+}
+
+// createdFile marks a data directory that was created by a release that records the origin of an
+// installation. It holds the version of that release.
+const createdFile = "created"
+
+// markNewDirectory writes createdFile into a data directory that no node has used. It runs before
+// the store is opened, so that a first start that is interrupted does not look like an upgrade.
+func (n *Node) markNewDirectory() error {
+	if n.data.hasMetadata() {
+		return nil
+	}
+	err := os.MkdirAll(n.data.path, 0o700)
+	if err == nil {
+		err = atomicfile.WriteFile(n.data.file(createdFile), []byte(n.release+"\n"), 0o600)
+	}
+	if err != nil {
+		return n.data.unusable(err)
+	}
+	return nil
+}
+
+// recordOrigin records in the metadata whether the installation is new or upgraded. See
+// [raftstore.View.Upgraded].
+func (n *Node) recordOrigin(ctx context.Context) error {
+	_, err := os.Stat(n.data.file(createdFile))
+	if err := n.meta.RecordOrigin(ctx, os.IsNotExist(err)); err != nil {
+		return fmt.Errorf("record whether the installation is new: %w", err)
+	}
+	return nil
+}

@@ -1,0 +1,94 @@
+package certs
+
+import (
+	"crypto/tls"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/engine/transport"
+)
+
+// A Bundle is the TLS configuration of an HTTPS listener, a DTLS listener or the cluster port. A reload replaces it
+// atomically and affects only new handshakes. TLS listeners of package transport do this themselves.
+type Bundle struct {
+	files   transport.TLS
+	mutual  bool // also used to dial, as on the cluster port
+	current atomic.Pointer[tls.Config]
+}
+
+// Load loads the files of a listener.
+func Load(files transport.TLS) (*Bundle, error) {
+	b := &Bundle{files: files}
+	return b, b.Reload()
+}
+
+// LoadCluster loads the files of the cluster port. It returns nil if cluster traffic does not use TLS.
+func LoadCluster(cfg *config.Config) (*Bundle, error) {
+	key, cert, ca := cfg.Path("cluster.tls.keyfile"), cfg.Path("cluster.tls.certfile"), cfg.Path("cluster.tls.cacertfile")
+	switch {
+	case key == "" && cert == "" && ca == "":
+		return nil, nil
+	case key == "" || cert == "" || ca == "":
+		return nil, configError("cluster.tls needs all three of keyfile, certfile and cacertfile", nil)
+	}
+	b := &Bundle{mutual: true, files: transport.TLS{CertFile: cert, KeyFile: key, CAFile: ca, RequireCert: true, MinVersion: tls.VersionTLS13}}
+	return b, b.Reload()
+}
+
+// Config returns the current configuration.
+func (b *Bundle) Config() *tls.Config { return b.current.Load() }
+
+// ServerConfig returns a configuration for a TLS server that picks up reloads.
+func (b *Bundle) ServerConfig() *tls.Config {
+	return &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return b.Config(), nil }}
+}
+
+// Reload reloads the files. After an error the previous configuration stays in use.
+func (b *Bundle) Reload() error {
+	cfg, err := b.files.Renew(b.Config())
+	switch {
+	case err != nil && b.mutual:
+		return configError("cluster.tls files cannot be used", err)
+	case err != nil:
+		return configError("TLS files cannot be used", err)
+	case b.mutual:
+		cfg.RootCAs = cfg.ClientCAs
+	default:
+		cfg.NextProtos = []string{"http/1.1"}
+	}
+	b.current.Store(cfg)
+	return nil
+}
+
+// InUse describes the bundle as the certificate of the named listener.
+func (b *Bundle) InUse(listener string) InUse {
+	return InUse{Listener: listener, Files: b.files, Config: b.Config(), Reload: func() error {
+		if err := b.Reload(); err != nil {
+			return fmt.Errorf("listener %s: %w", listener, err)
+		}
+		return nil
+	}}
+}
+
+// InUse describes the certificate that a listener currently serves.
+type InUse struct {
+	Listener string
+	Files    transport.TLS
+	Config   *tls.Config
+	Reload   func() error // its error names the listener
+}
+
+// Expiry returns when the certificate expires. It examines the loaded certificate and not the file, because a
+// renewal that was rejected or never reloaded would otherwise hide the expiry.
+func (c InUse) Expiry() (_ time.Time, ok bool) {
+	if len(c.Config.Certificates) > 0 {
+		return c.Config.Certificates[0].Leaf.NotAfter, true
+	}
+	first, err := c.Config.GetCertificate(&tls.ClientHelloInfo{})
+	if err != nil {
+		return time.Time{}, false
+	}
+	return first.Leaf.NotAfter, true
+}

@@ -1,0 +1,119 @@
+// Package certs provides the TLS certificates of a node. A [Source] turns the TLS settings of a listener into
+// checked file names, and generates a self-signed certificate if none is configured. A [Bundle] is a loaded TLS
+// configuration that can be reloaded while it is in use.
+package certs
+
+import (
+	"crypto/tls"
+	"log/slog"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/engine/transport"
+	"github.com/lacewing-mqtt/lacewing/internal/certfile"
+	"github.com/lacewing-mqtt/lacewing/node/internal/startup"
+)
+
+// A Source resolves the TLS settings of listeners.
+type Source struct {
+	Dir    string       // where self-signed certificates are stored
+	Host   string       // an additional name for self-signed certificates
+	Log    *slog.Logger // subject to log.level
+	Always *slog.Logger // for warnings about insecure settings, which log.level does not hide
+}
+
+// Resolve returns the files and options for a TLS listener. key is the prefix of the listener's configuration keys.
+// If no certificate is configured, it returns the node's self-signed certificates and creates them if necessary.
+func (s Source) Resolve(key string, c config.TLS) (transport.TLS, error) {
+	t := transport.TLS{
+		CertFile: c.CertFile, KeyFile: c.KeyFile, CAFile: c.CAFile,
+		Verify: c.VerifyPeer, RequireCert: c.VerifyPeer && c.FailIfNoPeerCert,
+	}
+	var err error
+	if t.Ciphers, err = s.supportedCiphers(key, c.Ciphers); err != nil {
+		return t, err
+	}
+	t.MinVersion, t.MaxVersion = versionRange(c.Versions)
+	if t.MinVersion != 0 && t.MinVersion < tls.VersionTLS12 {
+		s.Always.Warn("an insecure TLS version is enabled: keep it only for devices that support nothing newer",
+			"key", key+".tls_versions", "version", tls.VersionName(t.MinVersion))
+	}
+	switch {
+	case t.CertFile == "" && t.KeyFile == "":
+		if err := s.useSelfSigned(&t); err != nil {
+			return t, err
+		}
+	case t.CertFile == "" || t.KeyFile == "":
+		return t, configError(key+": certfile and keyfile must be set together", nil)
+	}
+	for _, f := range []struct{ what, name string }{{"certificate", t.CertFile}, {"key", t.KeyFile}, {"CA file", t.CAFile}} {
+		if f.name == "" {
+			continue
+		}
+		if err := checkReadable(f.name); err != nil {
+			return t, configError("TLS "+f.what+" "+f.name+" cannot be read", startup.Cause(err))
+		}
+	}
+	s.warnExpired(t)
+	return t, s.checkClientCAs(key, t)
+}
+
+// supportedCiphers filters out the cipher suites that Go does not implement, which EMQ's configuration files list.
+// It fails if none remains.
+func (s Source) supportedCiphers(key string, names []string) ([]string, error) {
+	var supported, unsupported []string
+	for _, name := range names {
+		if _, ok := transport.CipherSuite(name); ok {
+			supported = append(supported, name)
+		} else {
+			unsupported = append(unsupported, name)
+		}
+	}
+	if len(unsupported) == 0 {
+		return supported, nil
+	}
+	if len(supported) == 0 {
+		return nil, configError(key+".ciphers: none of the cipher suites is supported: "+strings.Join(unsupported, ", "), nil)
+	}
+	s.Always.Warn("ignoring unsupported cipher suites", "key", key+".ciphers", "suites", strings.Join(unsupported, ","))
+	return supported, nil
+}
+
+// versionRange returns the lowest and the highest of the named TLS versions. 0 selects the default of crypto/tls.
+func versionRange(names []string) (low, high uint16) {
+	known := map[string]uint16{"tlsv1": tls.VersionTLS10, "tlsv1.1": tls.VersionTLS11, "tlsv1.2": tls.VersionTLS12, "tlsv1.3": tls.VersionTLS13}
+	for _, name := range names {
+		v := known[name]
+		if v == 0 {
+			continue
+		}
+		if low == 0 || v < low {
+			low = v
+		}
+		high = max(high, v)
+	}
+	return low, high
+}
+
+// warnExpired warns about an expired server certificate. The certificates that EMQ ships expired in 2019.
+func (s Source) warnExpired(t transport.TLS) {
+	pair, err := certfile.LoadPair(t.CertFile, t.KeyFile, "") // the listener reports the error
+	if err == nil && time.Now().After(pair.Leaf.NotAfter) {
+		s.Always.Warn("certificate has expired: clients that verify it cannot connect",
+			"file", t.CertFile, "expired", pair.Leaf.NotAfter.Format(time.DateOnly))
+	}
+}
+
+func checkReadable(name string) error {
+	f, err := os.Open(name)
+	if err != nil {
+		return err
+	}
+	return f.Close()
+}
+
+func configError(what string, cause error) error {
+	return &startup.Error{What: what, Err: cause, Code: startup.ExitConfig}
+}

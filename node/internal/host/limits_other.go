@@ -1,0 +1,15 @@
+//go:build !linux
+
+package host
+
+import "time"
+
+// On systems other than Linux these values are unknown. The alarms that depend on them are never raised, and no
+// file descriptors are reserved.
+
+func raiseDescriptors() uint64      { return 0 }
+func machineMemory() uint64         { return 0 }
+func machineMemoryUsed() uint64     { return 0 }
+func ProcessMemory() uint64         { return 0 }
+func cpuTimes() (busy, all uint64)  { return 0, 0 }
+func ProcessCPUTime() time.Duration { return 0 }

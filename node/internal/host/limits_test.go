@@ -1,0 +1,56 @@
+package host
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+)
+
+// TestMemoryLimit reads control groups of both versions, each within its parent.
+func TestMemoryLimit(t *testing.T) {
+	for _, tc := range []struct {
+		name        string
+		own, parent map[string]string
+		limit, used uint64
+	}{
+		{"none", map[string]string{"memory.max": "max", "memory.high": "max", "memory.current": "5"}, nil, 0, 0},
+		{"max", map[string]string{"memory.max": "1000", "memory.high": "max", "memory.current": "500"}, nil, 1000, 500},
+		{"high below max", map[string]string{"memory.max": "1000", "memory.high": "800", "memory.current": "500"}, nil, 800, 500},
+		{"high alone", map[string]string{"memory.max": "max", "memory.high": "800", "memory.current": "500", "memory.stat": "anon 1\ninactive_file 100\n"}, nil, 800, 400},
+		{"less for the parent", map[string]string{"memory.max": "1000", "memory.current": "500"}, map[string]string{"memory.high": "900", "memory.current": "700"}, 900, 700},
+		{"version 1", map[string]string{"memory.limit_in_bytes": "1000", "memory.usage_in_bytes": "300"}, map[string]string{"memory.limit_in_bytes": "9223372036854771712"}, 1000, 300},
+	} {
+		own, parent := t.TempDir(), t.TempDir()
+		for dir, files := range map[string]map[string]string{own: tc.own, parent: tc.parent} {
+			for name, text := range files {
+				if err := os.WriteFile(filepath.Join(dir, name), []byte(text+"\n"), 0o600); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		limit, file := memoryLimit([]string{own, parent})
+		if used := memoryUsed(file); limit != tc.limit || used != tc.used {
+			t.Errorf("%s: got %d, %d in use; want %d, %d", tc.name, limit, used, tc.limit, tc.used)
+		}
+	}
+}
+
+// TestProcessorLoad keeps a processor busy without a garbage collection: the load is seen all the same.
+func TestProcessorLoad(t *testing.T) {
+	processor := CPUGauge(ReadLimits())
+	if busy, _ := cpuTimes(); busy == 0 {
+		t.Fatal("the load of the processors is unknown here")
+	}
+	processor()
+	for deadline := time.Now().Add(20 * time.Second); ; {
+		for end := time.Now().Add(50 * time.Millisecond); time.Now().Before(end); {
+		}
+		if share, ok := processor(); ok && share > 0 {
+			return
+		}
+		if time.Now().After(deadline) {
+			t.Fatal("no load")
+		}
+	}
+}

@@ -1,0 +1,125 @@
+package listen
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/impl/control"
+)
+
+var (
+	errNotOpen        = fmt.Errorf("%w is open", control.ErrNoListener)
+	errNotConfigured  = fmt.Errorf("%w is configured", control.ErrNoListener)
+	errPluginListener = errors.New("it belongs to a plugin: unload or load the plugin instead")
+)
+
+// StopMQTT closes an MQTT listener. Connected clients stay. name has one of the forms that matchesName accepts.
+func (s *Set) StopMQTT(name string) error {
+	if strings.HasPrefix(name, "http") {
+		return errPluginListener
+	}
+	s.restartMu.Lock()
+	defer s.restartMu.Unlock()
+	if err := s.o.Serving(); err != nil {
+		return err
+	}
+	l := s.findMQTT(name)
+	if l == nil {
+		return cmp.Or(s.rejectGateway(name), errNotOpen)
+	}
+	return s.closeMQTT(l)
+}
+
+// RestartMQTT closes an MQTT listener if it is open, and opens it as it is configured.
+func (s *Set) RestartMQTT(name string) error {
+	if strings.HasPrefix(name, "http") {
+		return errPluginListener
+	}
+	s.restartMu.Lock()
+	defer s.restartMu.Unlock()
+	if err := s.o.Serving(); err != nil {
+		return err
+	}
+	old := s.findMQTT(name)
+	if old != nil {
+		name = old.name
+	}
+	all := s.o.Config().Listeners()
+	i := slices.IndexFunc(all, func(l config.Listener) bool { return matchesName("mqtt:"+l.Type, l.Name, l.Address, name) })
+	if i < 0 {
+		return cmp.Or(s.rejectGateway(name), errNotConfigured)
+	}
+	if old != nil {
+		if err := s.closeMQTT(old); err != nil {
+			return err
+		}
+	}
+	l, err := s.openMQTT(all[i])
+	if err != nil {
+		return err
+	}
+	if err := l.serve(); err != nil {
+		return errors.Join(err, s.closeMQTT(l))
+	}
+	s.o.Log.Info("listening", "listener", l.name, "address", l.bound.String())
+	return nil
+}
+
+// IsMQTTOpen reports whether the named MQTT listener is open.
+func (s *Set) IsMQTTOpen(name string) bool { return s.findMQTT(name) != nil }
+
+// MQTTAddress returns the address to display for a configured MQTT listener, and whether the listener is open.
+func (s *Set) MQTTAddress(cfg config.Listener) (address string, open bool) {
+	if l := s.findMQTT(Name(cfg)); l != nil {
+		return displayAddress(cfg.Address, l.bound), true
+	}
+	return cfg.Address, false
+}
+
+// findMQTT returns the named MQTT listener, or nil if it is not open.
+func (s *Set) findMQTT(name string) *mqttListener {
+	for _, l := range s.mqttListeners() {
+		kind, own, _ := strings.Cut(l.name, " ")
+		if matchesName(kind, own, l.bound.String(), name) {
+			return l
+		}
+	}
+	return nil
+}
+
+// rejectGateway returns errPluginListener if name refers to the listener of a gateway.
+func (s *Set) rejectGateway(name string) error {
+	for _, l := range s.gateways.list() {
+		if matchesName(l.name, "", l.bound.String(), name) {
+			return errPluginListener
+		}
+	}
+	return nil
+}
+
+// closeMQTT closes a listener and removes it from the set. The caller holds restartMu.
+func (s *Set) closeMQTT(l *mqttListener) error {
+	open := slices.DeleteFunc(slices.Clone(s.mqttListeners()), func(o *mqttListener) bool { return o == l })
+	s.mqtt.Store(&open)
+	s.o.Log.Info("listener closed", "listener", l.name, "address", l.bound.String())
+	return l.stopAccepting()
+}
+
+// matchesName reports whether query refers to the listener with the given kind ("mqtt:tcp"), name and address. The
+// query may be "mqtt:tcp external", "mqtt:tcp 1883" or "mqtt:tcp 0.0.0.0:1883", with or without "mqtt:".
+func matchesName(kind, name, address, query string) bool {
+	queryKind, which, _ := strings.Cut(query, " ")
+	if queryKind != kind && "mqtt:"+queryKind != kind {
+		return false
+	}
+	if which == name || which == address {
+		return true
+	}
+	_, port := splitAddress(address)
+	host, queryPort := splitAddress(which)
+	return port == queryPort && port != "0" && host == ""
+}

@@ -1,0 +1,101 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/node/internal/host"
+)
+
+var (
+	errStarting = errors.New("the node is starting")
+	errStopping = errors.New("the node is stopping")
+)
+
+// lifecycle tracks which phase a node is in, and owns its background goroutines.
+type lifecycle struct {
+	started    time.Time
+	supervisor *host.Notifier // valid only during the start
+
+	opened  chan struct{} // closed when the listeners are bound; other nodes may then query the client registry
+	serving chan struct{} // closed when the listeners accept clients
+	closing chan struct{} // closed when Close begins
+	failed  chan error    // capacity 1; the first fatal error
+
+	background     sync.WaitGroup
+	stopBackground context.CancelFunc
+
+	closeOnce sync.Once
+	closeErr  error
+}
+
+// begin initializes l and returns the context for background goroutines, which ends with stopBackground.
+func (l *lifecycle) begin(ctx context.Context) (background context.Context) {
+	l.started = time.Now()
+	l.opened, l.serving, l.closing = make(chan struct{}), make(chan struct{}), make(chan struct{})
+	l.failed = make(chan error, 1)
+	background, l.stopBackground = context.WithCancel(context.WithoutCancel(ctx))
+	return background
+}
+
+// checkServing returns an error while the node is starting or stopping.
+func (l *lifecycle) checkServing() error {
+	switch {
+	case isClosed(l.closing):
+		return errStopping
+	case !isClosed(l.serving):
+		return errStarting
+	}
+	return nil
+}
+
+// fail reports a fatal error, which makes Run shut the node down.
+func (l *lifecycle) fail(err error) {
+	select {
+	case l.failed <- err:
+	default: // an earlier error is pending
+	}
+}
+
+// Failed returns a channel that receives an error if the node fails and must be closed.
+func (n *Node) Failed() <-chan error { return n.failed }
+
+// startWait is how long an HTTP request waits for a node that is starting.
+const startWait = 10 * time.Second
+
+// holdUntilServing delays requests until the node has started. The control socket and the HTTP listeners open before
+// the MQTT listeners do, and a script that has just launched the node must not be rejected in between.
+//
+// Health probes are answered at once. If the start takes longer than startWait, requests go through, so that an
+// operator can examine the node, but /status fails instead of reporting "running".
+func (l *lifecycle) holdUntilServing(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if path := r.URL.Path; !isClosed(l.serving) && path != "/livez" && !strings.HasPrefix(path, "/readyz") {
+			select {
+			case <-l.serving:
+			case <-l.closing:
+			case <-r.Context().Done():
+				return
+			case <-time.After(startWait):
+			}
+			if err := l.checkServing(); errors.Is(err, errStopping) || err != nil && path == "/status" {
+				http.Error(w, err.Error(), http.StatusServiceUnavailable)
+				return
+			}
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+func isClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}

@@ -1,0 +1,41 @@
+package node
+
+import (
+	"sync"
+
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+)
+
+// lockoutReason is a reason to reject all connecting clients.
+type lockoutReason uint32
+
+const (
+	authPluginMissing lockoutReason = 1 << iota // see handleMissingPlugins
+	joiningCluster                              // the node has discarded its metadata and does not have the cluster's yet
+)
+
+// lockout is the set of reasons that currently apply.
+type lockout struct {
+	mu      sync.Mutex // also orders the calls to the engine
+	reasons lockoutReason
+}
+
+func (n *Node) isLockedOut(reason lockoutReason) bool {
+	n.lockout.mu.Lock()
+	defer n.lockout.mu.Unlock()
+	return n.lockout.reasons&reason != 0
+}
+
+// setLockout adds or removes a reason. Clients are rejected while there is at least one.
+func (n *Node) setLockout(reason lockoutReason, on bool) {
+	n.lockout.mu.Lock()
+	defer n.lockout.mu.Unlock()
+	if n.lockout.reasons &^= reason; on {
+		n.lockout.reasons |= reason
+	}
+	code := packet.Success
+	if n.lockout.reasons != 0 {
+		code = packet.ServerUnavailable
+	}
+	n.engine.RefuseClients(code)
+}

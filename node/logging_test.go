@@ -1,0 +1,37 @@
+package node
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+)
+
+// blockedLog is a log whose reader does nothing until resume is closed.
+type blockedLog struct {
+	testkit.Log
+	resume chan struct{}
+}
+
+func (l *blockedLog) Write(p []byte) (int, error) {
+	<-l.resume
+	return l.Log.Write(p)
+}
+
+func TestGapLineUsesTheLogFormat(t *testing.T) {
+	cfg, err := loadSettings(map[string]string{"log.format": "json", "log.level": "error"})
+	testkit.Must(t, err)
+	testkit.Bubble(t, func(t *testing.T) {
+		out := &blockedLog{resume: make(chan struct{})}
+		l := newLogging(Options{Config: cfg, Output: out})
+		for l.dropped() < 3 {
+			l.log.Error("filler", "text", strings.Repeat("x", 64<<10))
+		}
+		close(out.resume)
+		l.flush()
+		if !regexp.MustCompile(`"level":"WARNING","msg":"log lines dropped[^\n]*"dropped":[1-3]}\n`).MatchString(out.String()) {
+			t.Errorf("the log ends with %q", out.Tail(200))
+		}
+	})
+}

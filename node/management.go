@@ -1,0 +1,114 @@
+package node
+
+import (
+	"errors"
+	"math"
+	"net/http"
+
+	"github.com/lacewing-mqtt/lacewing/dashboard"
+	"github.com/lacewing-mqtt/lacewing/impl"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/diagnosis"
+	"github.com/lacewing-mqtt/lacewing/impl/lacewing"
+	"github.com/lacewing-mqtt/lacewing/node/internal/host"
+)
+
+// management holds the components behind the REST APIs, the console and the control socket.
+type management struct {
+	nodeAPI   http.Handler // does not authenticate; whatever mounts it does
+	local     *admin.Local // the operations on this node alone
+	service   *admin.Service
+	diagnosis *diagnosis.Monitor
+	importer  importer
+	server    *impl.Server
+}
+
+// startManagement creates the management components and opens the control socket. The HTTP listeners are opened
+// later, by the plugins management and dashboard.
+func (n *Node) startManagement() error {
+	m, questions := &n.mgmt, admin.Questions{}
+	var err error
+	m.diagnosis, err = diagnosis.New(diagnosis.Options{
+		Node: n.name, Dir: n.data.path, Engine: n.engine, Config: n.Config, Logger: n.log, Machine: n.machineSampler(),
+		Certificates: n.certificateExpiries, Members: (*members)(n), Listeners: controlled{n}, Plugins: n.plugins,
+	}, questions)
+	if err != nil {
+		return err
+	}
+	m.local = admin.NewLocal(admin.LocalOptions{
+		Name: n.name, ID: n.meta.NodeID(), Release: n.release, Engine: n.engine, Plugins: n.plugins,
+		Config: n.Config, Reconfigure: n.Reconfigure, Effective: n.awaitApplied,
+		HTTPListeners: n.listeners.HTTPListeners, Started: n.started, Questions: questions,
+	})
+	m.service = admin.New(admin.Options{
+		Local: m.local, Peers: n.peers, Store: n.meta, Config: n.Config, Logger: n.log,
+	})
+	m.service.Answers(questions)
+	m.importer.start(n, questions)
+	m.diagnosis.Join(m.service)
+	lacewingAPI := lacewing.New(lacewing.Options{Admin: m.service, Monitor: m.diagnosis, Logger: n.log})
+	cpu := host.CPUGauge(n.limits)
+	cpu() // starts the first measurement period
+	m.server, err = impl.New(impl.Options{
+		Admin: m.service, Config: n.Config, Logger: n.log, Ready: n.checkReady, Changes: n.checkWritable,
+		OneListener: func() bool { return n.listeners.URL("dashboard") == "" },
+		Private:     map[string]http.Handler{ControlPath + "/": m.nodeAPI}, Lacewing: lacewingAPI,
+		Console: dashboard.Files(), MQTT: n.listeners.ConsoleMQTT(),
+		Sync: n.meta.Sync, Processor: cpu, Figures: n.metrics,
+	})
+	if err != nil {
+		return err
+	}
+	return n.openControlSocket()
+}
+
+// httpHandler returns the handler for one kind of HTTP listener.
+func (n *Node) httpHandler(kind impl.Kind) http.Handler {
+	return n.holdUntilServing(n.mgmt.server.Handler(kind))
+}
+
+// machineSampler returns a function that samples CPU and memory usage for the metrics history.
+func (n *Node) machineSampler() func() diagnosis.Machine {
+	cpu := host.CPUGauge(n.limits)
+	return func() diagnosis.Machine {
+		m := diagnosis.Machine{Processor: math.NaN(), Memory: int64(host.ProcessMemory())}
+		if share, ok := cpu(); ok {
+			m.Processor = share
+		}
+		return m
+	}
+}
+
+// checkReady returns an error if a load balancer should not send clients to this node. It does not normally require
+// a leader: clients are served without one, and a cluster that loses its quorum must not lose all its addresses too.
+func (n *Node) checkReady() error {
+	if err := n.checkRunning(); err != nil {
+		return err
+	}
+	if n.drainStatus() != nil {
+		return errors.New("the node is draining and does not accept clients")
+	}
+	if n.cluster != nil && n.Config().String("cluster.minority.connect") == "refuse_all" && !n.meta.HasLeader() && n.cluster.Alone() {
+		return errors.New("the cluster has no leader, so clients are rejected (cluster.minority.connect = refuse_all)")
+	}
+	return nil
+}
+
+// checkWritable returns an error if metadata cannot be changed through this node.
+func (n *Node) checkWritable() error {
+	if err := n.checkRunning(); err != nil {
+		return err
+	}
+	if !n.meta.HasLeader() {
+		return errors.New("the cluster has no leader: metadata cannot be written")
+	}
+	return nil
+}
+
+// checkRunning returns an error if the node is starting or stopping, or is not a working member of its cluster.
+func (n *Node) checkRunning() error {
+	if err := n.checkServing(); err != nil || n.cluster == nil {
+		return err
+	}
+	return n.cluster.Fit()
+}

@@ -1,0 +1,95 @@
+package node
+
+import (
+	"context"
+	"slices"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/impl"
+	"github.com/lacewing-mqtt/lacewing/plugins"
+)
+
+// metrics returns the Prometheus metrics that the EMQ APIs have no place for.
+func (n *Node) metrics() []impl.Figure {
+	return slices.Concat(n.homesFigures(), n.listeners.Metrics(), n.authMetrics(), n.pluginMetrics(), n.connectorMetrics(), []impl.Figure{{
+		Name: "lacewing_log_dropped_total", Help: "Log lines that were dropped because the log output was blocked, too slow or failing.",
+		Counter: true, Value: float64(n.logging.dropped()),
+	}})
+}
+
+// pushedMetrics returns the metrics for a Prometheus push gateway.
+func (n *Node) pushedMetrics(ctx context.Context) ([]byte, error) { return n.mgmt.server.Pushed(ctx) }
+
+// accessCounters are the engine's counters of failed logins, failed access checks and sessions of other users.
+var accessCounters = []struct {
+	metric     engine.Metric
+	name, help string
+}{
+	{engine.AuthTimeout, "auth_timeouts", "Clients rejected because an authenticator did not respond in time."},
+	{engine.AuthQueueFull, "auth_queue_full", "Clients rejected because too many were waiting for an authenticator."},
+	{engine.AccessError, "access_errors", "Attempts to fetch access rules that ended with an error."},
+	{engine.AccessTimeout, "access_timeouts", "Attempts to fetch access rules that timed out."},
+	{engine.AccessQueueFull, "access_queue_full", "Attempts to fetch access rules that found the queue full."},
+	{engine.AccessUnknown, "access_unknown", "Messages, subscriptions, wills and logins that failed because their access rules could not be fetched."},
+	{engine.AccessFailOpen, "access_fail_open", "Times an unreachable source of access rules was skipped because of acl_fail_open."},
+	{engine.SessionsRechecked, "sessions_rechecked", "Sessions that a client resumed under a different username."},
+	{engine.SessionsOtherUser, "sessions_other_user_refused", "Clients rejected because their client ID has a session of another user."},
+}
+
+// authMetrics returns the load on each external authenticator and source of access rules, and accessCounters.
+func (n *Node) authMetrics() (out []impl.Figure) {
+	for _, w := range n.engine.AuthWaits() {
+		labels := map[string]string{"authenticator": w.Name}
+		out = append(out,
+			impl.Figure{Name: "lacewing_auth_asked", Help: "Logins that the authenticator is currently checking.", Labels: labels, Value: float64(w.Asked)},
+			impl.Figure{Name: "lacewing_auth_queued", Help: "Logins that are queued for the authenticator.", Labels: labels, Value: float64(w.Queued)})
+	}
+	for _, w := range n.engine.AccessWaits() {
+		labels := map[string]string{"source": w.Name}
+		out = append(out,
+			impl.Figure{Name: "lacewing_access_asked", Help: "Clients whose access rules are currently being fetched from the source.", Labels: labels, Value: float64(w.Asked)},
+			impl.Figure{Name: "lacewing_access_queued", Help: "Clients that are queued for the source of access rules.", Labels: labels, Value: float64(w.Queued)})
+	}
+	values := n.engine.Metrics()
+	for _, c := range accessCounters {
+		out = append(out, impl.Figure{Name: "lacewing_" + c.name + "_total", Help: c.help, Counter: true, Value: float64(values[c.metric])})
+	}
+	return out
+}
+
+// pluginMetrics reports whether plugins can reach what they depend on.
+func (n *Node) pluginMetrics() (out []impl.Figure) {
+	for _, p := range n.plugins.List() {
+		if p.Health || len(p.Away) > 0 {
+			out = append(out, impl.Figure{
+				Name: "lacewing_plugin_away", Help: "Servers and other dependencies of the plugin that are unavailable. A plugin that failed to start counts as one.",
+				Labels: map[string]string{"plugin": p.Name}, Value: float64(len(p.Away)),
+			})
+		}
+	}
+	return out
+}
+
+// connectorMetrics returns the metrics of web hooks and bridges.
+func (n *Node) connectorMetrics() (out []impl.Figure) {
+	for _, c := range n.plugins.Connectors() {
+		add := func(name, help string, counter bool, v int64) {
+			out = append(out, impl.Figure{
+				Name: "lacewing_connector_" + name, Help: help, Counter: counter, Value: float64(v),
+				Labels: map[string]string{"kind": c.Kind, "name": c.Name},
+			})
+		}
+		running := int64(0)
+		if c.State == plugins.StateRunning {
+			running = 1
+		}
+		add("running", "1 while the web hook or bridge on this node can reach the remote system, otherwise 0.", false, running)
+		add("queue", "Messages or events queued on this node.", false, int64(c.Queue))
+		add("queue_bytes", "Size of the queued messages or events that have not been sent, in bytes.", false, int64(c.QueueBytes))
+		add("sent_total", "Messages or events that the remote system has accepted.", true, c.Sent)
+		add("received_total", "Messages received over a bridge.", true, c.Received)
+		add("dropped_total", "Messages or events dropped because the remote system rejected them or the queue was full.", true, c.Dropped)
+		add("late_total", "Messages sent out of order because they were queued before the bridge moved to another node.", true, c.Late)
+	}
+	return out
+}

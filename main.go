@@ -8,19 +8,21 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log"
 	"os"
 	"os/signal"
 	"path/filepath"
 	"runtime"
 	"strings"
 	"syscall"
-	_ "time/tzdata" // local times in answers need no files of the system
+	_ "time/tzdata" // API responses use local time, and the image has no zoneinfo files
 
 	"github.com/spf13/cobra"
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/ctl"
 	"github.com/lacewing-mqtt/lacewing/ctl/legacy"
+	"github.com/lacewing-mqtt/lacewing/internal/logbuf"
 	"github.com/lacewing-mqtt/lacewing/migrate"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
@@ -31,22 +33,26 @@ var versionFile string
 func version() string { return strings.TrimSpace(versionFile) }
 
 func main() {
-	if legacy.Is(os.Args[0]) { // a link that is called emqx_ctl
+	if legacy.Is(os.Args[0]) { // invoked through a link such as emqx_ctl
 		os.Exit(legacy.Run(os.Args, os.Stdout, os.Stderr))
 	}
 	os.Exit(run(os.Args[1:], os.Stdout, os.Stderr))
 }
 
-// usageError is a wrong command line.
+// usageError is an invalid command line.
 type usageError struct{ error }
 
-// run is the command without the process around it; it returns the exit code.
+// run executes a command line and returns the exit code.
 func run(args []string, stdout, stderr io.Writer) int {
 	root := rootCommand(stdout)
 	root.SetArgs(args)
 	root.SetOut(stdout)
 	root.SetErr(stderr)
 	err := root.Execute()
+	if buffered, ok := root.ErrOrStderr().(*logbuf.Writer); ok { // see detachOutput
+		stderr = buffered
+		defer buffered.Flush()
+	}
 	if err == nil {
 		return node.ExitOK
 	}
@@ -68,9 +74,13 @@ func rootCommand(stdout io.Writer) *cobra.Command {
 		Short: "An MQTT broker with the management APIs of EMQ 2.3 and EMQ X 3.0",
 		Long: `An MQTT broker with the management APIs of EMQ 2.3 and EMQ X 3.0.
 
-Without a command a node runs in the foreground. Exit codes: 0 stopped in order, 1 failed,
-2 wrong command line, 3 configuration, access rules or certificate refused, 4 address not
-opened, 5 data directory not usable, 6 forced to stop.`,
+Without a command, lacewing runs a node in the foreground. SIGTERM or SIGINT shuts it down
+gracefully, and SIGHUP reloads the ACL file and the certificates.
+
+Exit codes: 0 graceful shutdown; 1 failure; 2 invalid command line; 3 invalid configuration,
+ACL file or certificate; 4 a listener could not be opened; 5 the data directory cannot be
+used; 6 forced shutdown.`,
+		Version:       versionDetails(),
 		Args:          noArgs,
 		SilenceErrors: true,
 		SilenceUsage:  true,
@@ -78,6 +88,8 @@ opened, 5 data directory not usable, 6 forced to stop.`,
 
 		SuggestionsMinimumDistance: 2,
 	}
+	root.SetVersionTemplate("lacewing {{.Version}}\n")
+	root.Flags().BoolP("version", "v", false, "print the version")
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return usageError{err} })
 	start := &cobra.Command{Use: "start", Short: "Run a node in the foreground (the default)", Args: noArgs, RunE: s.run}
 	s.flags(root)
@@ -97,18 +109,22 @@ func noArgs(cmd *cobra.Command, args []string) error {
 	return usageError{errors.New(message)}
 }
 
+func versionDetails() string {
+	return fmt.Sprintf("%s (APIs of EMQ %s; %s %s/%s)", version(), node.Compatible, runtime.Version(), runtime.GOOS, runtime.GOARCH)
+}
+
 func versionCommand(stdout io.Writer) *cobra.Command {
 	return &cobra.Command{
 		Use: "version", Short: "Print the version", Args: noArgs,
 		RunE: func(*cobra.Command, []string) error {
-			_, err := fmt.Fprintf(stdout, "lacewing %s (APIs of EMQ %s; %s %s/%s)\n", version(), node.Compatible, runtime.Version(), runtime.GOOS, runtime.GOARCH)
+			_, err := fmt.Fprintln(stdout, "lacewing", versionDetails())
 			return err
 		},
 	}
 }
 
 func configCommand(stdout io.Writer) *cobra.Command {
-	c := &cobra.Command{Use: "config", Short: "Print what can be configured"}
+	c := &cobra.Command{Use: "config", Short: "Print the configuration reference or an example file"}
 	for _, sub := range []struct {
 		name, short string
 		print       func(*config.Table, io.Writer) error
@@ -124,68 +140,84 @@ func configCommand(stdout io.Writer) *cobra.Command {
 	return c
 }
 
-// broughtVariable names main files of EMQ that are read where they are, without --config.
-// The image sets it, so that what people mount into those of EMQ holds in it.
-const broughtVariable = "LACEWING_EMQ_FILES"
+// emqFilesVariable lists paths of EMQ main configuration files that are loaded if they exist and --config is not given.
+// The container image sets it, so that files mounted for an EMQ image keep working.
+const emqFilesVariable = "LACEWING_EMQ_FILES"
 
-// starter runs a node with the flags of a command.
+// starter holds the flags of the commands that run a node.
 type starter struct {
-	stdout  io.Writer
-	file    string
-	dataDir string
-	set     []string
-	attend  bool
+	stdout    io.Writer
+	file      string
+	dataDir   string
+	set       []string
+	stopOnEOF bool
 }
 
 func (s *starter) flags(c *cobra.Command) {
-	c.Flags().StringVarP(&s.file, "config", "c", "", "configuration file (`FILE` of key = value lines)")
-	c.Flags().StringVarP(&s.dataDir, "data-dir", "d", "", "data directory, the same as --set node.data_dir=`DIR`")
-	c.Flags().StringArrayVarP(&s.set, "set", "s", nil, "set a key, over file and environment: `key=value`")
-	c.Flags().BoolVar(&s.attend, "stop-on-eof", false, "stop in order when standard input ends, for programs that start a node")
+	c.Flags().StringVarP(&s.file, "config", "c", "", "load the configuration from `FILE`")
+	c.Flags().StringVarP(&s.dataDir, "data-dir", "d", "", "store data in `DIR` (same as --set node.data_dir=DIR)")
+	c.Flags().StringArrayVarP(&s.set, "set", "s", nil, "set `key=value`, overriding the file and the environment")
+	c.Flags().BoolVar(&s.stopOnEOF, "stop-on-eof", false, "shut down gracefully when standard input is closed")
 }
 
-func (s *starter) run(*cobra.Command, []string) error {
+// detachOutput makes sure that the readers of standard output and standard error cannot stop a node. Other commands
+// keep the default behavior, so that "lacewing ctl ... | head" ends quietly. It returns the new standard error; the
+// node buffers standard output itself.
+func detachOutput(root *cobra.Command) *logbuf.Writer {
+	// With a handler, a write to a closed pipe fails instead of killing the process. It stays installed until the exit.
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
+	stderr := logbuf.New(root.ErrOrStderr(), func(dropped int64) []byte {
+		return fmt.Appendf(nil, "lacewing: %d lines of standard error were dropped\n", dropped)
+	})
+	root.SetErr(stderr)
+	log.SetOutput(stderr) // used by libraries such as net/http, and by slog's default logger
+	return stderr
+}
+
+func (s *starter) run(cmd *cobra.Command, _ []string) error {
+	stderr := detachOutput(cmd.Root())
 	set := s.set
 	if s.dataDir != "" {
 		set = append(set[:len(set):len(set)], "node.data_dir="+s.dataDir)
 	}
 	load := func() (*config.Config, error) {
 		return config.Load(node.Table(), config.LoadOptions{
-			File: s.file, Brought: filepath.SplitList(os.Getenv(broughtVariable)), Environ: os.Environ(), Set: set,
+			File: s.file, Brought: filepath.SplitList(os.Getenv(emqFilesVariable)), Environ: os.Environ(), Set: set,
 		})
 	}
 	cfg, err := load()
 	if err != nil {
-		return &node.StartError{What: "configuration refused", Err: err, Code: node.ExitConfig}
+		return &node.StartError{What: "invalid configuration", Err: err, Code: node.ExitConfig}
 	}
 	ctx := context.Background()
-	if s.attend {
+	if s.stopOnEOF {
 		var stop context.CancelFunc
 		ctx, stop = context.WithCancel(ctx)
 		go func() {
-			io.Copy(io.Discard, os.Stdin) // an error ends it too
+			io.Copy(io.Discard, os.Stdin) // a read error counts as the end of input
 			stop()
 		}()
 	}
-	return supervise(ctx, node.Options{Config: cfg, Load: load, ConfigFile: s.file, Output: s.stdout, Release: version()})
+	return supervise(ctx, stderr, node.Options{Config: cfg, Load: load, ConfigFile: s.file, Output: s.stdout, Release: version()})
 }
 
-// supervise runs a node until ctx, a signal or a fault ends it. SIGTERM and SIGINT stop in
-// order, the second of them at once; SIGHUP reads access rules and certificates again.
-func supervise(ctx context.Context, o node.Options) error {
+// supervise runs a node until ctx ends, a signal arrives or the node fails. SIGTERM or SIGINT starts a graceful
+// shutdown, and a second one exits at once. SIGHUP reloads the ACL file and the certificates.
+func supervise(ctx context.Context, stderr *logbuf.Writer, o node.Options) error {
 	signals := make(chan os.Signal, 4)
 	signal.Notify(signals, syscall.SIGTERM, os.Interrupt, syscall.SIGHUP)
 	defer signal.Stop(signals)
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	hup := make(chan struct{}, 1)
-	go attend(signals, stop, hup, func() {
-		fmt.Fprintln(os.Stderr, "lacewing: stopped at once by a second signal")
+	reload := make(chan struct{}, 1)
+	go handleSignals(signals, stop, reload, func() {
+		fmt.Fprintln(stderr, "lacewing: received a second signal: exiting immediately")
+		stderr.Flush()
 		os.Exit(node.ExitForced)
 	})
 	n, err := node.Start(ctx, o)
 	if err != nil {
 		return err
 	}
-	return n.Supervise(ctx, hup)
+	return n.Supervise(ctx, reload)
 }

@@ -97,12 +97,12 @@ func request(t *testing.T, method, url, body string) (int, string, error) {
 func TestFirstRun(t *testing.T) {
 	data := filepath.Join(t.TempDir(), "data")
 	p := launch(t, nil, loopback(data, "listener.tcp.second=0.0.0.0:0")...)
-	p.say(t, "may connect: mqtt.allow_anonymous")
+	p.say(t, "default password")
 	out := p.output()
 	for _, want := range []string{
-		"Lacewing " + version() + " serves", "node=emqx@127.0.0.1", `listener="mqtt:tcp external"`, "descriptors=", "cores=", "memory=",
-		"/api-docs/", "ctl --data-dir " + data + " mgmt insert myapp MyApp", "first password, public, which is good from this machine only",
-		"admin users: the console at http://127.0.0.1:", "applications: API v3 at http://127.0.0.1:", "there is no application yet", "anyone who reaches",
+		`msg="Lacewing started" version=` + version(), "node=emqx@127.0.0.1", `listener="mqtt:tcp external"`, "descriptors=", "cores=", "memory=",
+		"/api-docs/", "ctl --data-dir " + data + " mgmt insert myapp MyApp", "username=admin password=public",
+		`msg="console available" url=http://127.0.0.1:`, "REST API available", "no API keys yet", "anonymous access is enabled", "key=mqtt.allow_anonymous",
 	} {
 		if !strings.Contains(out, want) {
 			t.Errorf("the log does not say %q:\n%s", want, out)
@@ -123,9 +123,9 @@ func TestFirstRun(t *testing.T) {
 		t.Errorf("the log does not end with stopped:\n%s", p.output())
 	}
 	p = launch(t, nil, loopback(data)...)
-	p.say(t, "first password")
-	if strings.Contains(p.output(), "no application") {
-		t.Error("the second start says that there is no application")
+	p.say(t, "default password")
+	if strings.Contains(p.output(), "no API keys") {
+		t.Error("the second start says that there are no API keys")
 	}
 }
 
@@ -139,7 +139,7 @@ func TestSignals(t *testing.T) {
 	rules("{allow, all}.")
 	p := launch(t, nil, loopback(filepath.Join(t.TempDir(), "data"), "mqtt.acl_file="+acl, "log.format=json")...)
 	p.say(t, `"listener":"http dashboard"`)
-	p.say(t, "first password")
+	p.say(t, "default password")
 	signal := func(s syscall.Signal) {
 		if err := p.Cmd.Process.Signal(s); err != nil {
 			t.Fatal(err)
@@ -166,7 +166,7 @@ func TestStopWithRequestsUnderWay(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			data := filepath.Join(t.TempDir(), "data")
 			p := launch(t, nil, loopback(data)...)
-			p.say(t, "first password")
+			p.say(t, "default password")
 			trace := launch(t, nil, "ctl", "--data-dir", data, "trace", "topic", "#")
 			profile := launch(t, nil, "ctl", "--data-dir", data, "vm", "profile", "cpu", "--seconds", "60", "--output", filepath.Join(data, "cpu"))
 			testkit.Retry(t, func() error {
@@ -180,7 +180,7 @@ func TestStopWithRequestsUnderWay(t *testing.T) {
 			for i := range c.signals {
 				if i > 0 {
 					p.say(t, "msg=stopping")
-					time.Sleep(2 * oneAct) // nearer ones are one
+					time.Sleep(2 * duplicateSignalWindow) // nearer ones are one
 				}
 				if err := p.Cmd.Process.Signal(syscall.SIGTERM); err != nil {
 					t.Fatal(err)
@@ -244,7 +244,7 @@ func TestKilled(t *testing.T) {
 	for round := range rounds {
 		p := launch(t, nil, loopback(data)...)
 		base := "http://" + p.say(t, dashboardAddress)
-		p.say(t, "first password")
+		p.say(t, "default password")
 		for i := range answered {
 			if status, body, err := request(t, "GET", fmt.Sprintf("%s/api/v3/apps/app%d", base, i), ""); err != nil || status != 200 || !strings.Contains(body, `"secret"`) {
 				t.Fatalf("round %d: application app%d was answered and is gone: %d %s %v", round, i, status, body, err)
@@ -318,9 +318,11 @@ func TestCommandLine(t *testing.T) {
 		})
 	}
 	t.Run("version", func(t *testing.T) {
-		var out bytes.Buffer
-		if code := run([]string{"version"}, &out, io.Discard); code != 0 || !strings.HasPrefix(out.String(), "lacewing "+version()+" ") {
-			t.Errorf("got %d %q", code, out.String())
+		for _, arg := range []string{"version", "--version", "-v"} {
+			var out bytes.Buffer
+			if code := run([]string{arg}, &out, io.Discard); code != 0 || !strings.HasPrefix(out.String(), "lacewing "+version()+" (") {
+				t.Errorf("%s: got %d %q", arg, code, out.String())
+			}
 		}
 	})
 	t.Run("reference", func(t *testing.T) {
@@ -339,7 +341,7 @@ func TestRefusedStartsAreOneLine(t *testing.T) {
 	data := filepath.Join(t.TempDir(), "data")
 	p := launch(t, nil, loopback(data)...)
 	address := p.say(t, `listener="mqtt:tcp external" address=(\S+)`)
-	p.say(t, "first password")
+	p.say(t, "default password")
 	for _, c := range []struct {
 		name string
 		args []string

@@ -27,7 +27,7 @@ func TestSecondSignal(t *testing.T) {
 			testkit.Bubble(t, func(t *testing.T) {
 				var got []string
 				signals := make(chan os.Signal, 4)
-				go attend(signals, func() { got = append(got, "stop") }, nil, func() { got = append(got, "force") })
+				go handleSignals(signals, func() { got = append(got, "stop") }, nil, func() { got = append(got, "force") })
 				signals <- syscall.SIGTERM
 				for _, after := range c.after {
 					synctest.Wait()

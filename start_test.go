@@ -45,14 +45,14 @@ func TestComposeFileOfEMQ(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, files, _ := strings.Cut(string(image), " "+broughtVariable+"=")
+	_, files, _ := strings.Cut(string(image), " "+emqFilesVariable+"=")
 	files, _, _ = strings.Cut(files, "\n")
 	root := t.TempDir()
 	var env, mounted []string
 	for _, f := range strings.Split(files, ":") {
 		mounted = append(mounted, root+f)
 	}
-	env = append(env, broughtVariable+"="+strings.Join(mounted, string(os.PathListSeparator)))
+	env = append(env, emqFilesVariable+"="+strings.Join(mounted, string(os.PathListSeparator)))
 	for k, v := range compose.Services["emqx"].Environment {
 		env = append(env, k+"="+v)
 	}
@@ -65,7 +65,7 @@ func TestComposeFileOfEMQ(t *testing.T) {
 	}
 	p := launch(t, env, loopback(filepath.Join(root, "data"))...)
 	address := p.say(t, `listener="mqtt:tcp external" address=(\S+)`)
-	p.say(t, "answers as EMQ 3.0 did")
+	p.say(t, `emulating an EMQ release.* release=3\.0`)
 	for _, c := range []struct{ name, send, want string }{
 		{"nobody", "\x10\x0d\x00\x04MQTT\x04\x02\x00\x3c\x00\x01c", "\x20\x02\x00\x05"},
 		{"pump, who may not see the secret", "\x10\x1f\x00\x04MQTT\x04\xc2\x00\x3c\x00\x01c\x00\x04pump\x00\x0aa-password" + "\x82\x0b\x00\x01\x00\x06secret\x00", "\x20\x02\x00\x00\x90\x03\x00\x01\x80"},
@@ -94,7 +94,7 @@ func TestExpiredCertificate(t *testing.T) {
 	testkit.SelfSigned(t, x509.Certificate{NotAfter: time.Date(2019, 11, 2, 0, 0, 0, 0, time.UTC)}).Write(t, dir)
 	p := launch(t, nil, loopback(filepath.Join(dir, "data"), "log.level=error", "listener.ssl.external=127.0.0.1:0",
 		"listener.ssl.external.certfile="+filepath.Join(dir, "cert.pem"), "listener.ssl.external.keyfile="+filepath.Join(dir, "key.pem"))...)
-	p.say(t, `cert\.pem ended on 2019-11-02`)
+	p.say(t, `certificate has expired.*cert\.pem expired=2019-11-02`)
 }
 
 // TestOpenToAnyone warns of a listener on all addresses, and not of one where only clients with a certificate get in.
@@ -102,12 +102,12 @@ func TestOpenToAnyone(t *testing.T) {
 	data := filepath.Join(t.TempDir(), "data")
 	warned := func(more ...string) bool {
 		p := launch(t, nil, loopback(data, append(more, "listener.ssl.external=0.0.0.0:0")...)...)
-		p.say(t, "first password")
+		p.say(t, "default password")
 		if err := p.Cmd.Process.Signal(syscall.SIGTERM); err != nil {
 			t.Fatal(err)
 		}
 		p.wait(t)
-		return strings.Contains(p.output(), "anyone who reaches")
+		return strings.Contains(p.output(), "anonymous access is enabled")
 	}
 	if !warned() {
 		t.Error("there is no warning of a listener that is open to all")

@@ -1,112 +1,83 @@
 package migrate
 
 import (
-	"bufio"
-	"bytes"
-	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"io"
-	"net"
 	"net/url"
-	"os"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/mqttclient"
 )
 
 const (
-	// answerWait is how long a broker may take for a packet that it owes.
-	answerWait = 20 * time.Second
-	// quiet is the time without a retained message after which there are no more: MQTT marks no end.
-	quiet = 2 * time.Second
+	// responseTimeout limits the wait for each response of the broker.
+	responseTimeout = 20 * time.Second
+	// quietPeriod is how long no new retained message must arrive before the set counts as complete. MQTT does not mark
+	// the last one.
+	quietPeriod = 2 * time.Second
 )
 
-// subscriber is a connection with a clean session, which leaves nothing at the broker.
-type subscriber struct {
-	net.Conn
-	in      *bufio.Reader
-	version packet.Version
-}
-
-// subscribe returns the retained messages that a broker gives for a filter, by topic.
+// subscribe returns the retained messages that a broker sends for a filter, by topic. It tries MQTT 5 and then 3.1.1,
+// and uses a clean session so that nothing remains on the broker.
 func subscribe(ctx context.Context, u *url.URL, filter string, qos packet.QoS) (map[string]*engine.Message, error) {
-	var refusal error
+	address, secure, ok := mqttclient.Endpoint(u)
+	if !ok {
+		return nil, errors.New("the address must be mqtt://HOST:PORT or mqtts://HOST:PORT")
+	}
+	var tlsConfig *tls.Config
+	if secure {
+		tlsConfig = new(tls.Config)
+	}
+	password, hasPassword := u.User.Password()
+	hello := packet.Connect{
+		CleanStart: true, KeepAlive: 600, ClientID: "lacewingmigrate" + rand.Text()[:8],
+		Username: u.User.Username(), HasUsername: u.User != nil, Password: []byte(password), HasPassword: hasPassword,
+	}
+	var loginErr error
 	for _, v := range []packet.Version{packet.V5, packet.V311} {
-		conn, err := dial(ctx, u)
+		conn, err := mqttclient.Dial(ctx, address, tlsConfig, responseTimeout)
 		if err != nil {
 			return nil, err
 		}
-		defer conn.Close() // all was read, or there is another error
+		defer conn.Close() // an error in closing cannot affect the result
 		defer context.AfterFunc(ctx, func() { conn.Close() })()
-		s := &subscriber{conn, bufio.NewReaderSize(conn, 64<<10), v}
-		if refusal = s.login(u.User); refusal == nil {
-			return s.collect(filter, qos)
+		c := mqttclient.New(conn, mqttclient.Options{Version: v, Timeout: responseTimeout, MaxSize: packet.MaxRemaining, BufferSize: 64 << 10})
+		if _, loginErr = c.Connect(hello); loginErr == nil {
+			return collectRetained(c, filter, qos)
 		}
 	}
-	return nil, fmt.Errorf("log in: %w", refusal)
+	return nil, fmt.Errorf("login failed: %w", loginErr)
 }
 
-func dial(ctx context.Context, u *url.URL) (net.Conn, error) {
-	d := &net.Dialer{Timeout: answerWait}
-	if u.Scheme == "mqtts" {
-		return (&tls.Dialer{NetDialer: d}).DialContext(ctx, "tcp", net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "8883")))
-	}
-	return d.DialContext(ctx, "tcp", net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "1883")))
-}
-
-func (s *subscriber) login(user *url.Userinfo) error {
-	password, hasPassword := user.Password()
-	if max(len(password), len(user.Username())) > packet.MaxString {
-		return errors.New("user or password is too long")
-	}
-	hello := &packet.Connect{
-		Version: s.version, CleanStart: true, KeepAlive: 600, ClientID: "lacewingmigrate" + rand.Text()[:8],
-		Username: user.Username(), HasUsername: user != nil, Password: []byte(password), HasPassword: hasPassword,
-	}
-	if err := s.send(hello.Append(nil, s.version)); err != nil {
-		return err
-	}
-	p, err := s.next()
-	ack, ok := p.(*packet.Connack)
-	switch {
-	case err != nil:
-		return err
-	case !ok:
-		return packet.ProtocolError
-	case ack.Code.Failed():
-		return ack.Code
-	}
-	return nil
-}
-
-// collect ends when a ping is answered that was sent after a quiet time: a broker that stands still is not one that has
-// no more.
-func (s *subscriber) collect(filter string, qos packet.QoS) (map[string]*engine.Message, error) {
+// collectRetained subscribes and gathers retained messages. After a quiet period it sends a ping and waits for the
+// response, so that a stalled broker is not mistaken for one that has sent everything.
+func collectRetained(c *mqttclient.Conn, filter string, qos packet.QoS) (map[string]*engine.Message, error) {
 	found := map[string]*engine.Message{}
-	err := s.send((&packet.Subscribe{PacketID: 1, Filters: []packet.Subscription{{Filter: filter, QoS: qos}}}).Append(nil, s.version))
+	ack := func(kind packet.Type, id uint16) error { return c.Send(&packet.Ack{Kind: kind, PacketID: id}) }
+	err := c.Send(&packet.Subscribe{PacketID: 1, Filters: []packet.Subscription{{Filter: filter, QoS: qos}}})
 	last, granted, pinged := time.Now(), false, false
 	for err == nil {
-		if granted && !pinged && !s.comesBefore(last.Add(quiet)) {
-			pinged, err = true, s.send(new(packet.Pingreq).Append(nil, s.version))
+		if granted && !pinged && !c.WaitForInput(last.Add(quietPeriod)) {
+			pinged, err = true, c.Send(new(packet.Pingreq))
 			continue
 		}
 		var p packet.Packet
-		if p, err = s.next(); err != nil {
+		if p, err = c.Receive(); err != nil {
 			break
 		}
 		switch p := p.(type) {
 		case *packet.Suback:
 			if last, granted = time.Now(), true; len(p.Codes) != 1 || p.Codes[0].Failed() {
-				err = errors.New("the broker refuses it")
+				err = errors.New("refused by the broker")
 			}
 		case *packet.Publish:
 			if name := string(p.Topic); p.Retain && len(p.Payload) > 0 {
-				if found[name] == nil { // EMQ sets the flag on live messages too
+				if found[name] == nil { // EMQ also sets the retain flag on live messages, so only new topics count
 					last = time.Now()
 				}
 				found[name] = &engine.Message{
@@ -116,60 +87,19 @@ func (s *subscriber) collect(filter string, qos packet.QoS) (map[string]*engine.
 			}
 			switch p.QoS {
 			case 1:
-				err = s.ack(packet.TypePuback, p.PacketID)
+				err = ack(packet.TypePuback, p.PacketID)
 			case 2:
-				err = s.ack(packet.TypePubrec, p.PacketID)
+				err = ack(packet.TypePubrec, p.PacketID)
 			}
 		case *packet.Ack:
-			err = s.ack(packet.TypePubcomp, p.PacketID)
+			err = ack(packet.TypePubcomp, p.PacketID)
 		case *packet.Pingresp:
-			if pinged = false; time.Since(last) >= quiet {
-				return found, s.send(new(packet.Disconnect).Append(nil, s.version))
+			if pinged = false; time.Since(last) >= quietPeriod {
+				return found, c.Send(new(packet.Disconnect))
 			}
 		case *packet.Disconnect:
 			err = p.Code
 		}
 	}
 	return nil, fmt.Errorf("subscription to %s: %w", filter, err)
-}
-
-func (s *subscriber) ack(kind packet.Type, id uint16) error {
-	return s.send(packet.AppendAck(nil, s.version, kind, id, packet.Success))
-}
-
-func (s *subscriber) send(frame []byte) error {
-	s.SetWriteDeadline(time.Now().Add(answerWait)) // the write fails too
-	_, err := s.Write(frame)
-	return err
-}
-
-// comesBefore reports whether next has something to say before a time.
-func (s *subscriber) comesBefore(t time.Time) bool {
-	s.SetReadDeadline(t) // the read fails too
-	_, err := s.in.Peek(1)
-	return !errors.Is(err, os.ErrDeadlineExceeded)
-}
-
-// next reads a packet, which owns its bytes.
-func (s *subscriber) next() (packet.Packet, error) {
-	s.SetReadDeadline(time.Now().Add(answerWait)) // the read fails too
-	for head := []byte(nil); ; {
-		b, err := s.in.ReadByte()
-		if err != nil {
-			return nil, err
-		}
-		head = append(head, b)
-		h, _, err := packet.ParseHeader(s.version, head)
-		if errors.Is(err, packet.ErrIncomplete) {
-			continue
-		} else if err != nil {
-			return nil, err
-		}
-		var body bytes.Buffer // grows with what comes, not with what is announced
-		if _, err := io.CopyN(&body, s.in, int64(h.Remaining)); err != nil {
-			return nil, err
-		}
-		p := packet.New(h.Type)
-		return p, p.Decode(s.version, h.Flags, bytes.Clone(body.Bytes()))
-	}
 }

@@ -92,7 +92,7 @@ func TestSaysWhy(t *testing.T) {
 	if hello.ClientID != "site" || hello.Username != "ann" || string(hello.Password) != "hush" || hello.CleanStart {
 		t.Errorf("got %+v", hello)
 	}
-	b.awaitError("refuses the bridge")
+	b.awaitError("refused the connection")
 	far.accept(packet.V311, packet.Connack{})
 	far.grant(packet.UnspecifiedError)
 	b.awaitAlarm("a subscription of bridge far is missing")

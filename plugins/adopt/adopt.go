@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"net/url"
 	"strings"
 	"sync/atomic"
@@ -17,6 +16,8 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
+	"github.com/lacewing-mqtt/lacewing/internal/mqttclient"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
 )
@@ -63,12 +64,9 @@ func parseAddress(text string) (address string, secure bool, err error) {
 		text = "mqtt://" + text
 	}
 	u, err := url.Parse(text)
-	if err == nil && u.Hostname() != "" && u.User == nil && len(u.Path) <= 1 {
-		switch host := strings.ToLower(u.Hostname()); u.Scheme {
-		case "mqtt", "tcp":
-			return net.JoinHostPort(host, cmp.Or(u.Port(), "1883")), false, nil
-		case "mqtts", "ssl", "tls":
-			return net.JoinHostPort(host, cmp.Or(u.Port(), "8883")), true, nil
+	if err == nil && u.User == nil && len(u.Path) <= 1 {
+		if address, secure, ok := mqttclient.Endpoint(u); ok {
+			return address, secure, nil
 		}
 	}
 	return "", false, errors.New("is not mqtt://HOST:PORT or mqtts://HOST:PORT, without a user")
@@ -145,7 +143,7 @@ type source struct {
 	turns          chan struct{} // holds one for each adoption in progress
 	log            *slog.Logger
 	outage         atomic.Pointer[outage] // nil: it has answered last
-	logged         atomic.Int64           // when a failure was logged last, Unix seconds
+	logLimit       loglimit.Limiter
 }
 
 type outage struct {
@@ -168,12 +166,13 @@ func (s *source) take(ctx context.Context, h *engine.Handover) error {
 	if err == nil {
 		return nil
 	}
-	level := slog.LevelDebug
-	if now, last := time.Now().Unix(), s.logged.Load(); now-last >= 60 && s.logged.CompareAndSwap(last, now) {
-		level = slog.LevelError
+	const message = "session adoption failed: queued messages remain on the old broker"
+	if suppressed, ok := s.logLimit.Allow(time.Minute); ok {
+		s.log.Error(message, "clientid", h.Hello.ClientID, "err", err, loglimit.Key, suppressed)
+	} else {
+		s.log.Debug(message, "clientid", h.Hello.ClientID, "err", err)
 	}
-	s.log.Log(ctx, level, "a device was not adopted: what the old broker has for it stays there (one line a minute)", "clientid", h.Hello.ClientID, "err", err)
-	if errors.Is(err, errLogin) { // it may never have been there
+	if errors.Is(err, errLoginRefused) { // it may never have been there
 		return nil
 	}
 	return fmt.Errorf("adopt from %s: %w", s.address, err)

@@ -1,7 +1,6 @@
 package adopt
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"fmt"
@@ -11,8 +10,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
+	"github.com/lacewing-mqtt/lacewing/internal/mqttclient"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
@@ -114,8 +115,16 @@ func TestEndOfAQueue(t *testing.T) {
 	}
 }
 
+// scriptedConn is a connection that reads from another source.
+type scriptedConn struct {
+	net.Conn
+	in io.Reader
+}
+
+func (c scriptedConn) Read(p []byte) (int, error) { return c.in.Read(p) }
+
 func over(conn net.Conn, in io.Reader, to session) *queue {
-	c := &client{conn: conn, in: bufio.NewReader(in), version: packet.V311, timeout: 5 * time.Second, room: 16 << 20}
+	c := (&source{timeout: 5 * time.Second, maxQueue: 16 << 20}).newClient(scriptedConn{conn, in}, packet.V311)
 	return &queue{client: c, to: to, quiet: 200 * time.Millisecond, open: map[uint16]bool{}}
 }
 
@@ -141,6 +150,44 @@ func TestAddresses(t *testing.T) {
 	} {
 		if address, secure, err := parseAddress(text); fmt.Sprint(address, " ", secure) != want || (err == nil) != (address != "") {
 			t.Errorf("%s: got %q, %v, %v", text, address, secure, err)
+		}
+	}
+}
+
+// TestFallbackTo311 covers brokers without MQTT 5 that misread the CONNECT and refuse the credentials.
+func TestFallbackTo311(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	testkit.Must(t, err)
+	defer l.Close()
+	go func() {
+		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
+			var hello packet.Connect
+			var ack packet.Connack
+			if mqttclient.ReadExact(conn, 0, 1000, &hello) != nil || hello.Version == packet.V5 {
+				ack.Code = packet.BadUserNameOrPassword
+			}
+			_, _ = conn.Write(ack.Append(nil, packet.V311)) // the client reports a failure
+			_ = mqttclient.ReadExact(conn, packet.V311, 1000, new(packet.Disconnect))
+			conn.Close()
+		}
+	}()
+	s := &source{address: l.Addr().String(), timeout: testkit.Timeout, maxQueue: 1000}
+	testkit.Must(t, s.adopt(t.Context(), &engine.Handover{Hello: packet.Connect{Version: packet.V5, ClientID: "device"}}))
+}
+
+func TestQueueSizeLimit(t *testing.T) {
+	message := (&packet.Publish{Topic: []byte("t"), Payload: make([]byte, 97)}).Append(nil, packet.V311) // a body of 100 bytes
+	const cost = 100 + messageOverhead
+	for limit, want := range map[int]int{99: 0, 3*cost - 1: 2, 3 * cost: 3} {
+		conn, _ := net.Pipe()
+		s := &source{timeout: testkit.Timeout, maxQueue: limit}
+		c, got := s.newClient(scriptedConn{conn, bytes.NewReader(bytes.Repeat(message, 5))}, packet.V311), 0
+		_, err := c.next()
+		for ; err == nil; _, err = c.next() {
+			got++
+		}
+		if conn.Close(); err != errQueueTooLarge || got != want {
+			t.Errorf("limit %d: got %d messages and %v, want %d", limit, got, err, want)
 		}
 	}
 }

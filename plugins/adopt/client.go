@@ -1,9 +1,7 @@
 package adopt
 
 import (
-	"bufio"
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -12,50 +10,64 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/mqttclient"
 )
 
 var (
-	errLogin   = errors.New("the old broker refuses its login")
-	errTooMuch = errors.New("its queue is larger than adopt.max_queue")
+	errLoginRefused  = errors.New("the old broker refused the device's login")
+	errQueueTooLarge = errors.New("the device's queue is larger than adopt.max_queue")
 )
 
-// client is a connection to the old broker.
+// messageOverhead is the number of bytes that each message counts toward adopt.max_queue in addition to its size.
+const messageOverhead = 256
+
+// client is a connection to the old broker on behalf of one device.
 type client struct {
-	conn    net.Conn
-	in      *bufio.Reader
-	version packet.Version
+	*mqttclient.Conn
 	timeout time.Duration
-	room    int // bytes that may still be read
-	unwatch func() bool
+	budget  int64       // adopt.max_queue, minus the overhead of the messages read so far
+	unwatch func() bool // stops closing the connection when the context ends
 }
 
-// connect logs in, and says whether there is a session.
+func (s *source) newClient(conn net.Conn, v packet.Version) *client {
+	options := mqttclient.Options{Version: v, Timeout: s.timeout, MaxSize: s.maxQueue}
+	return &client{Conn: mqttclient.New(conn, options), timeout: s.timeout, budget: int64(s.maxQueue)}
+}
+
+// connect logs in at the old broker and reports whether the device has a session there.
 func (s *source) connect(ctx context.Context, hello *packet.Connect) (c *client, present bool, err error) {
-	dialer := &net.Dialer{Timeout: s.timeout}
-	dial := dialer.DialContext
-	if s.tls != nil {
-		dial = (&tls.Dialer{NetDialer: dialer, Config: s.tls}).DialContext
-	}
-	conn, err := dial(ctx, "tcp", s.address)
+	conn, err := mqttclient.Dial(ctx, s.address, s.tls, s.timeout)
 	if err != nil {
-		return nil, false, s.away(err)
+		return nil, false, s.recordOutage(err)
 	}
-	c = &client{conn: conn, in: bufio.NewReader(conn), version: hello.Version, timeout: s.timeout, room: s.maxQueue}
+	c = s.newClient(conn, hello.Version)
 	c.unwatch = context.AfterFunc(ctx, func() { conn.Close() })
-	if present, err = c.login(hello); os.IsTimeout(err) {
-		err = s.away(err)
+	ack, err := c.Connect(*hello)
+	if os.IsTimeout(err) {
+		err = s.recordOutage(err)
 	} else {
 		s.outage.Store(nil)
 	}
 	if err != nil {
 		c.close()
-		return nil, false, err
+		return nil, false, classifyRefusal(err)
 	}
-	return c, present, nil
+	return c, ack.SessionPresent, nil
 }
 
-// away notes an outage, and returns its error.
-func (s *source) away(err error) error {
+// classifyRefusal wraps errLoginRefused around a refusal of the device's identity, and returns other errors unchanged.
+func classifyRefusal(err error) error {
+	if refused, ok := errors.AsType[*mqttclient.RefusedError](err); ok && !refused.Legacy {
+		switch refused.Code {
+		case packet.BadUserNameOrPassword, packet.NotAuthorized, packet.Banned, packet.ClientIdentifierNotValid:
+			return fmt.Errorf("%w: %w", errLoginRefused, refused.Code)
+		}
+	}
+	return err
+}
+
+// recordOutage marks the old broker as unreachable and returns err.
+func (s *source) recordOutage(err error) error {
 	o := &outage{err: err}
 	if os.IsTimeout(err) {
 		o.until = time.Now().Add(s.timeout)
@@ -64,80 +76,26 @@ func (s *source) away(err error) error {
 	return err
 }
 
-func (c *client) login(hello *packet.Connect) (present bool, err error) {
-	if err := c.send(hello); err != nil {
-		return false, err
-	}
-	p, err := c.next()
-	if err != nil {
-		return false, err
-	}
-	ack, ok := p.(*packet.Connack)
-	if !ok {
-		return false, errors.New("the answer to CONNECT is no CONNACK")
-	}
-	switch ack.Code {
-	case packet.Success:
-		return ack.SessionPresent, nil
-	case packet.BadUserNameOrPassword, packet.NotAuthorized, packet.Banned, packet.ClientIdentifierNotValid:
-		return false, fmt.Errorf("%w: %w", errLogin, ack.Code)
-	}
-	return false, ack.Code
-}
-
-func (c *client) send(list ...packet.Packet) error {
-	var out []byte
-	for _, p := range list {
-		out = p.Append(out, c.version)
-	}
-	_ = c.conn.SetWriteDeadline(time.Now().Add(c.timeout)) // else Write fails too
-	_, err := c.conn.Write(out)
-	return err
-}
-
-// hears reports whether there is something for next before a time.
-func (c *client) hears(before time.Time) bool {
-	_ = c.conn.SetReadDeadline(before) // else next fails
-	_, err := c.in.Peek(1)
-	return !os.IsTimeout(err)
-}
-
-// next waits for a packet.
+// next reads a packet. It fails with errQueueTooLarge once the packets read exceed the budget.
 func (c *client) next() (packet.Packet, error) {
-	_ = c.conn.SetReadDeadline(time.Now().Add(c.timeout)) // else reading fails too
-	var head []byte
-	h, err := packet.Header{}, error(packet.ErrIncomplete)
-	for err == packet.ErrIncomplete {
-		var b byte
-		if b, err = c.in.ReadByte(); err == nil {
-			head = append(head, b)
-			h, _, err = packet.ParseHeader(c.version, head)
-		}
+	c.MaxSize = int(c.budget - c.Consumed())
+	p, err := c.Receive()
+	if err == nil && p.Type() == packet.TypePublish {
+		c.budget -= messageOverhead
 	}
-	if err != nil {
-		return nil, err
+	if _, tooLarge := errors.AsType[*mqttclient.TooLargeError](err); tooLarge || c.Consumed() > c.budget {
+		return nil, errQueueTooLarge
 	}
-	const overhead = 256
-	if c.room -= h.Remaining; h.Type == packet.TypePublish {
-		c.room -= overhead
-	}
-	if c.room < 0 {
-		return nil, errTooMuch
-	}
-	body := make([]byte, h.Remaining)
-	if _, err := io.ReadFull(c.in, body); err != nil {
-		return nil, err
-	}
-	p := packet.New(h.Type)
-	return p, p.Decode(c.version, h.Flags, body)
+	return p, err
 }
 
-// close leaves in good order, and gives the broker a moment to see that: the next connection is not to be a takeover.
+// close sends DISCONNECT and waits briefly for the old broker to close its end, so that the broker does not treat the
+// next connection as a takeover.
 func (c *client) close() {
-	if c.send(&packet.Disconnect{}) == nil {
-		_ = c.conn.SetReadDeadline(time.Now().Add(100 * time.Millisecond)) // else reading fails at once
-		_, _ = io.Copy(io.Discard, c.in)
+	if c.Send(&packet.Disconnect{}) == nil {
+		_ = c.SetReadDeadline(time.Now().Add(100 * time.Millisecond)) // if this fails, so does the read
+		_, _ = io.Copy(io.Discard, c)
 	}
 	c.unwatch()
-	c.conn.Close()
+	c.Close()
 }

@@ -30,7 +30,7 @@ func (s *source) adopt(ctx context.Context, h *engine.Handover) error {
 		hello.SessionExpiry = 0
 	}
 	c, present, err := s.connect(ctx, &hello)
-	if err != nil && hello.Version == packet.V5 && !os.IsTimeout(err) && !errors.Is(err, errLogin) {
+	if err != nil && hello.Version == packet.V5 && !os.IsTimeout(err) && !errors.Is(err, errLoginRefused) {
 		hello.Version = packet.V311 // older brokers refuse 5.0 each in its own way
 		c, present, err = s.connect(ctx, &hello)
 	}
@@ -118,7 +118,7 @@ func (q *queue) take(ctx context.Context) error {
 // of messages of QoS 1 and 2.
 func (q *queue) round(ctx context.Context, wait time.Duration, filters []string) (int, error) {
 	err := q.collect(wait, filters)
-	if err != nil && err != errTooMuch {
+	if err != nil && err != errQueueTooLarge {
 		return 0, err
 	}
 	n := q.held
@@ -128,7 +128,7 @@ func (q *queue) round(ctx context.Context, wait time.Duration, filters []string)
 
 func (q *queue) collect(wait time.Duration, filters []string) error {
 	// A message of QoS 2 has its place in the window until PUBCOMP.
-	for until := time.Now().Add(wait); q.recorded > 0 || wait > 0 && q.held < max(q.window, leastWindow) && q.hears(until); {
+	for until := time.Now().Add(wait); q.recorded > 0 || wait > 0 && q.held < max(q.window, leastWindow) && q.WaitForInput(until); {
 		if _, err := q.receive(); err != nil {
 			return err
 		}
@@ -136,7 +136,7 @@ func (q *queue) collect(wait time.Duration, filters []string) error {
 	if filters == nil {
 		filters = []string{"lacewing/adopt"} // that nobody has
 	}
-	err := q.send(&packet.Unsubscribe{PacketID: 1, Filters: filters})
+	err := q.Send(&packet.Unsubscribe{PacketID: 1, Filters: filters})
 	for answered := false; err == nil && !answered; {
 		answered, err = q.receive()
 	}
@@ -163,7 +163,7 @@ func (q *queue) receive() (answer bool, err error) {
 			q.held++
 		}
 		delete(q.open, p.PacketID)
-		return false, q.send(&packet.Ack{Kind: packet.TypePubcomp, PacketID: p.PacketID})
+		return false, q.Send(&packet.Ack{Kind: packet.TypePubcomp, PacketID: p.PacketID})
 	case *packet.Disconnect:
 		return false, fmt.Errorf("the old broker ends the connection: %w", p.Code)
 	}
@@ -204,5 +204,5 @@ func (q *queue) store(ctx context.Context) error {
 			acks = append(acks, &packet.Ack{Kind: packet.TypePubrec, PacketID: p.PacketID})
 		}
 	}
-	return q.send(acks...)
+	return q.Send(acks...)
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
 )
@@ -31,7 +32,7 @@ type bridge struct {
 	ranHere    bool      // or may have, before the start: what waits here may be overtaken
 	collecting []string
 	vacant     time.Time // since when its lease is to be had; zero: it is not
-	toldLate   time.Time
+	lateLog    loglimit.Limiter
 }
 
 func newBridge(env plugins.Env, name string) *bridge {
@@ -182,9 +183,9 @@ func (b *bridge) passOn(l lease) {
 		return
 	}
 	b.queue.Late.Add(int64(n))
-	if time.Since(b.toldLate) > time.Minute {
-		b.toldLate = time.Now()
-		b.log.Error("messages from before the bridge moved go out late, behind newer ones", "messages", n, "oldest", oldest)
+	if suppressed, ok := b.lateLog.Allow(time.Minute); ok {
+		b.log.Error("forwarding messages out of order: they were queued before the bridge moved to another node",
+			"messages", n, "oldest", oldest, loglimit.Key, suppressed)
 	}
 }
 

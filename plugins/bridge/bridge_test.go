@@ -1,8 +1,6 @@
 package bridge
 
 import (
-	"bufio"
-	"bytes"
 	"maps"
 	"testing"
 	"time"
@@ -75,20 +73,4 @@ func TestRepeats(t *testing.T) {
 			t.Errorf("%s: got %t, want %t", name, got, c.again)
 		}
 	}
-}
-
-func FuzzDecoder(f *testing.F) {
-	for _, size := range []int{1, 200} {
-		p := packet.Publish{Topic: []byte("t"), Payload: make([]byte, size), QoS: 2, PacketID: 1}
-		f.Add(p.Append([]byte{0x20, 2, 0, 1}, packet.V5), byte(2))
-	}
-	f.Fuzz(func(t *testing.T, stream []byte, v byte) {
-		d := decoder{bufio.NewReader(bytes.NewReader(stream)), packet.V31 + packet.Version(v%3), 100}
-		for p, err := d.next(); err == nil; p, err = d.next() {
-			if m, ok := p.(*packet.Publish); ok && len(m.Payload) > d.most {
-				t.Errorf("%d bytes were read", len(m.Payload))
-			}
-			d.ready()
-		}
-	})
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/mqttclient"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
@@ -121,7 +122,7 @@ func (c *client) connect(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	w := newWire(conn, s.version, s.maxIn)
+	w := newRemoteConn(conn, s)
 	ack, err := c.greet(w)
 	if err != nil {
 		return err
@@ -169,10 +170,10 @@ func (s *settings) id(store *raftstore.Store, name string) string {
 }
 
 // greet sends CONNECT and reads the answer.
-func (c *client) greet(w *wire) (*packet.Connack, error) {
+func (c *client) greet(w *remoteConn) (*packet.Connack, error) {
 	s := c.settings
 	hello := packet.Connect{
-		Version: s.version, CleanStart: s.clean, KeepAlive: uint16(s.keepAlive / time.Second),
+		CleanStart: s.clean, KeepAlive: uint16(s.keepAlive / time.Second),
 		ClientID: s.id(c.env.Store, c.name),
 		Username: s.username, HasUsername: s.username != "" || s.password != "" && s.version != packet.V5,
 		Password: []byte(s.password.Reveal()), HasPassword: s.password != "", ReceiveMaximum: uint16(s.limits.inflight),
@@ -180,41 +181,30 @@ func (c *client) greet(w *wire) (*packet.Connack, error) {
 	if !s.clean {
 		hello.SessionExpiry = packet.SessionNeverExpires
 	}
-	frame := hello.Append(nil, s.version)
-	if s.bridgeMode && s.version != packet.V5 {
-		_, at, _ := packet.ParseHeader(0, frame) // it is ours
-		frame[at+2+int(frame[at+1])] |= 0x80     // the level, behind the name of the protocol
-	}
-	if err := errors.Join(w.SetDeadline(time.Now().Add(answerTime)), w.write(frame)); err != nil {
-		return nil, err
-	}
-	p, err := w.next()
-	if err != nil {
-		return nil, fmt.Errorf("no answer to CONNECT (see proto_ver, bridge_mode, ssl): %w", err)
-	}
-	switch ack, ok := p.(*packet.Connack); {
+	ack, err := w.Connect(hello)
+	switch refused, ok := errors.AsType[*mqttclient.RefusedError](err); {
+	case err == nil:
+		return ack, nil
 	case !ok:
-		return nil, fmt.Errorf("the far end answers CONNECT with %v", p.Type())
-	case ack.Code == packet.UnsupportedProtocolVersion:
-		return nil, fmt.Errorf("the far end refuses the bridge (see proto_ver, bridge_mode): %w", ack.Code)
-	case ack.Code != packet.Success:
-		return nil, fmt.Errorf("the far end refuses the bridge: %w", ack.Code)
+		return nil, fmt.Errorf("no CONNACK from the remote broker (check proto_ver, bridge_mode and ssl): %w", err)
+	case refused.Code == packet.UnsupportedProtocolVersion:
+		return nil, fmt.Errorf("the remote broker refused the connection (check proto_ver and bridge_mode): %w", refused.Code)
 	default:
-		return ack, w.SetDeadline(time.Time{})
+		return nil, fmt.Errorf("the remote broker refused the connection: %w", refused.Code)
 	}
 }
 
 // releaseAll sends PUBREL for every packet identifier. The far end would take a new message under one that is still
 // open for a repetition, and drop it [MQTT-4.3.3-10].
-func releaseAll(w *wire) error {
+func releaseAll(w *remoteConn) error {
 	var run []byte
 	for id := 1; id <= math.MaxUint16; id++ {
-		run = packet.AppendAck(run, w.version, packet.TypePubrel, uint16(id), packet.Success)
+		run = packet.AppendAck(run, w.Version(), packet.TypePubrel, uint16(id), packet.Success)
 		if id%releaseRun != 0 && id != math.MaxUint16 {
 			continue
 		}
-		run = new(packet.Pingreq).Append(run, w.version)
-		if err := errors.Join(w.SetDeadline(time.Now().Add(answerTime)), w.write(run)); err != nil {
+		run = new(packet.Pingreq).Append(run, w.Version())
+		if err := errors.Join(w.SetReadDeadline(time.Now().Add(answerTime)), w.SendEncoded(run)); err != nil {
 			return err
 		}
 		for run = run[:0]; ; {
@@ -225,5 +215,5 @@ func releaseAll(w *wire) error {
 			}
 		}
 	}
-	return w.write(new(packet.Disconnect).Append(nil, w.version))
+	return w.Send(new(packet.Disconnect))
 }

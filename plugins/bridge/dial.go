@@ -15,18 +15,9 @@ import (
 	"github.com/gorilla/websocket"
 
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
+	"github.com/lacewing-mqtt/lacewing/internal/mqttclient"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
 )
-
-// schemes are those of addresses.
-var schemes = map[string]struct {
-	port        string
-	secure, web bool
-}{
-	"mqtt": {"1883", false, false}, "tcp": {"1883", false, false},
-	"mqtts": {"8883", true, false}, "ssl": {"8883", true, false}, "tls": {"8883", true, false},
-	"ws": {"80", false, true}, "wss": {"443", true, true},
-}
 
 // tlsNames are the versions from tls.VersionTLS10 on.
 var tlsNames = []string{"tlsv1", "tlsv1.1", "tlsv1.2", "tlsv1.3"}
@@ -45,25 +36,25 @@ func (s *settings) dial(ctx context.Context) (net.Conn, error) {
 		address, secure = "mqtt://"+address, s.config.Bool(s.key+".ssl")
 	}
 	u, err := url.Parse(address)
-	if err != nil || u.Hostname() == "" || u.User != nil || schemes[u.Scheme].port == "" {
-		return nil, fmt.Errorf("%s.address is not HOST:PORT, nor a URL with mqtt, mqtts, ws or wss and without a user", s.key)
+	if err != nil {
+		u = new(url.URL) // rejected below; err is not shown because it may quote a password
 	}
-	scheme := schemes[u.Scheme]
-	var secured *tls.Config
-	if secure || scheme.secure {
-		if secured, err = s.tls(); err != nil {
+	host, tlsScheme, isTCP := mqttclient.Endpoint(u)
+	isWebSocket := u.Hostname() != "" && (u.Scheme == "ws" || u.Scheme == "wss")
+	if u.User != nil || !isTCP && !isWebSocket {
+		return nil, fmt.Errorf("%s.address must be HOST:PORT, or an mqtt, mqtts, ws or wss URL without a username", s.key)
+	}
+	var tlsConfig *tls.Config
+	if secure || tlsScheme || u.Scheme == "wss" {
+		if tlsConfig, err = s.tls(); err != nil {
 			return nil, err
 		}
 	}
-	host := net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), scheme.port))
-	switch {
-	case scheme.web:
+	if isWebSocket {
 		u.Path = cmp.Or(u.Path, "/mqtt")
-		return dialWebSocket(ctx, u, secured)
-	case secured != nil:
-		return (&tls.Dialer{Config: secured}).DialContext(ctx, "tcp", host)
+		return dialWebSocket(ctx, u, tlsConfig)
 	}
-	return new(net.Dialer).DialContext(ctx, "tcp", host)
+	return mqttclient.Dial(ctx, host, tlsConfig, answerTime)
 }
 
 func (s *settings) tls() (*tls.Config, error) {
@@ -91,7 +82,7 @@ func dialWebSocket(ctx context.Context, u *url.URL, secured *tls.Config) (net.Co
 	keep := func() bool { return true }
 	defer func() { keep() }()
 	d := websocket.Dialer{
-		Subprotocols: []string{"mqtt"}, TLSClientConfig: secured, Proxy: http.ProxyFromEnvironment, WriteBufferSize: chunk,
+		Subprotocols: []string{"mqtt"}, TLSClientConfig: secured, Proxy: http.ProxyFromEnvironment, WriteBufferSize: chunkSize,
 		// The handshake heeds the deadline of a context, but not that it is cancelled.
 		NetDialContext: func(_ context.Context, network, address string) (net.Conn, error) {
 			c, err := new(net.Dialer).DialContext(ctx, network, address)

@@ -22,7 +22,7 @@ func (r *relay) signature(p *packet.Publish) string {
 }
 
 func (r *relay) sign(p *packet.Publish) {
-	if r.far.version == packet.V5 {
+	if r.far.Version() == packet.V5 {
 		p.Properties = slices.Clip(p.Properties).AddUser(originProperty, r.signature(p)) // the payload lies behind them
 	}
 }
@@ -45,7 +45,7 @@ func (r *relay) isOwn(p *packet.Publish) bool {
 }
 
 // plain reports whether the far end takes the bridge for any client of 3.x, and sends it its own messages.
-func (r *relay) plain() bool { return r.far.version != packet.V5 && !r.settings.bridgeMode }
+func (r *relay) plain() bool { return r.far.Version() != packet.V5 && !r.settings.bridgeMode }
 
 // expectEcho notes a message that will come back. A repetition may or may not, and an echo that is expected in vain
 // would cost a real message: it counts only after a start, when the first sending is forgotten.

@@ -28,7 +28,7 @@ func (r *relay) forward(p *packet.Publish) {
 	p.QoS, p.Retain = min(p.QoS, r.limits.qos), p.Retain && r.limits.retain
 	p.Dup = p.Dup && p.QoS > 0 && r.resumed
 	r.sign(p)
-	if len(p.Topic) > packet.MaxString || p.Size(r.far.version) > r.limits.size {
+	if len(p.Topic) > packet.MaxString || p.Size(r.far.Version()) > r.limits.size {
 		r.queue.Drop(1, fmt.Errorf("a message to %.200q is too large for the far end", p.Topic))
 		r.finish(f, packet.UnspecifiedError)
 		return
@@ -93,7 +93,7 @@ func (r *relay) farAck(a *packet.Ack) error {
 
 // repeat sends messages of QoS 1 again that a far end of 3.x has not acknowledged in time, in their order.
 func (r *relay) repeat() {
-	if r.far.version == packet.V5 || r.settings.retry == 0 || len(r.toFar) > 0 {
+	if r.far.Version() == packet.V5 || r.settings.retry == 0 || len(r.toFar) > 0 {
 		return
 	}
 	var due []flight

@@ -23,7 +23,7 @@ const (
 // acknowledgement is that of the other side, and the state of QoS 2 is in the two sessions alone. One goroutine has it.
 type relay struct {
 	*client
-	far       *wire
+	far       *remoteConn
 	near      *outbox.Client
 	limits    limits
 	keepAlive time.Duration
@@ -44,13 +44,13 @@ type relay struct {
 	progress                  int64 // of far, when it was heard
 }
 
-func newRelay(c *client, w *wire, ack *packet.Connack, resumed bool) *relay {
+func newRelay(c *client, w *remoteConn, ack *packet.Connack, resumed bool) *relay {
 	now := time.Now()
 	r := &relay{
 		client: c, far: w, limits: c.settings.limits, keepAlive: c.settings.keepAlive, origin: identity(c.env.Store, "origin"),
 		resumed: resumed, open: map[uint16]flight{}, now: now, heard: now, pinged: now, wrote: now,
 	}
-	if w.version != packet.V5 {
+	if w.Version() != packet.V5 {
 		return r
 	}
 	r.limits.inflight = min(r.limits.inflight, int(ack.ReceiveMaximum)) // [MQTT-3.3.4-7]
@@ -79,8 +79,8 @@ func (r *relay) run(ctx context.Context) (err error) {
 	}
 	in, out, failed := make(chan []packet.Packet), make(chan []byte), make(chan error, 2)
 	var carriers sync.WaitGroup
-	carriers.Go(func() { failed <- r.far.readAll(in) })
-	carriers.Go(func() { failed <- r.far.writeAll(out) })
+	carriers.Go(func() { failed <- r.far.readLoop(in) })
+	carriers.Go(func() { failed <- r.far.writeLoop(out) })
 
 	if err = r.loop(ctx, in, out, failed); ctx.Err() != nil {
 		r.leave(in, out, failed)
@@ -173,7 +173,7 @@ func (r *relay) exchange() error {
 	return r.flush()
 }
 
-func (r *relay) send(p packet.Packet) { r.toFar = p.Append(r.toFar, r.far.version) }
+func (r *relay) send(p packet.Packet) { r.toFar = p.Append(r.toFar, r.far.Version()) }
 
 // flush gives the outbox what has come for it.
 func (r *relay) flush() error {
@@ -193,9 +193,9 @@ func (r *relay) fromFar(p packet.Packet) error {
 	switch p := p.(type) {
 	case *packet.Publish:
 		return r.receive(p)
-	case *oversized:
+	case oversized:
 		r.queue.Drop(1, errors.New("a message of the far end is larger than mqtt.max_packet_size"))
-		r.withhold(&p.Publish)
+		r.withhold(p.Publish)
 	case *packet.Ack:
 		return r.farAck(p)
 	case *packet.Suback:
@@ -214,7 +214,7 @@ func (r *relay) fromFar(p packet.Packet) error {
 // tick does what time asks for.
 func (r *relay) tick() error {
 	r.now = time.Now()
-	if n := r.far.progress.Load(); n != r.progress {
+	if n := r.far.activity.Load(); n != r.progress {
 		r.progress, r.heard = n, r.now
 	}
 	switch {

@@ -67,7 +67,7 @@ func (r *relay) subscribe() {
 
 func (r *relay) subscription(filter string) packet.Subscription {
 	s := packet.Subscription{Filter: filter, QoS: min(packet.QoS(r.wanted[filter]), r.limits.qos)}
-	if r.far.version == packet.V5 {
+	if r.far.Version() == packet.V5 {
 		_, _, shared, _ := topic.ParseShare(filter)
 		s.NoLocal, s.RetainAsPublished = !shared, true // [MQTT-3.8.3-4]
 		if !r.settings.resendRetained {

@@ -10,6 +10,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 func TestAdopt(t *testing.T) {
@@ -34,7 +35,7 @@ func TestAdopt(t *testing.T) {
 
 	t.Log("without an import, or with one that is out of date, the device has to subscribe")
 	_, err := b.Engine().ImportSession(t.Context(), engine.ImportedSession{ClientID: "stale", Subscriptions: []engine.Subscription{{Filter: "other"}}})
-	must(t, err)
+	testkit.Must(t, err)
 	for _, id := range []string{"unknown", "stale"} {
 		asleep(t, old.address, durable(id, packet.V311), 1, "a", "b")
 		device(t, b.Address(), durable(id, packet.V311), false).Want(id, 1, "a", "b")
@@ -69,12 +70,12 @@ func TestAdoptDropsCopies(t *testing.T) {
 	b.expect("d")
 	there, here := connect(t, old.address, "there"), connect(t, b.Address(), "here", "mark")
 	c := device(t, old.address, durable("d", packet.V311), false)
-	must(t, c.Subscribe("d", 2))
+	testkit.Must(t, c.Subscribe("d", 2))
 	for _, from := range []client{there, here} {
 		from.Say("d", 1, "taken")
 		c.Want("d", 1, "taken")
 	}
-	must(t, c.Subscribe("d", 2)) // behind its acknowledgements
+	testkit.Must(t, c.Subscribe("d", 2)) // behind its acknowledgements
 	c.Leave()
 	there.Say("d", 1, "waits there")
 	there.Say("mark", 1, "")
@@ -98,15 +99,15 @@ func TestAdoptReleases(t *testing.T) {
 	asleep(t, old.address, hello, 2, "held")
 	b.expect("d")
 	c, err := testclient.Open(old.address, hello)
-	must(t, err)
+	testkit.Must(t, err)
 	p, err := c.Next(patience)
-	must(t, err)
+	testkit.Must(t, err)
 	id := p.(*packet.Publish).PacketID
-	must(t, c.Send(&packet.Ack{Kind: packet.TypePubrec, PacketID: id}))
+	testkit.Must(t, c.Send(&packet.Ack{Kind: packet.TypePubrec, PacketID: id}))
 	_, err = c.Next(patience) // which is lost
-	must(t, errors.Join(err, c.Close()))
+	testkit.Must(t, errors.Join(err, c.Close()))
 	c, err = testclient.Open(b.Address(), hello)
-	must(t, err)
+	testkit.Must(t, err)
 	defer c.Close()
 	p, err = c.Next(patience)
 	if a, ok := p.(*packet.Ack); !ok || a.Kind != packet.TypePubrel || a.PacketID != id {
@@ -129,9 +130,9 @@ func TestAdoptInParts(t *testing.T) {
 	}
 	b.Restart("adopt.max_queue=1MB")
 	raw, err := testclient.Open(b.Address(), hello)
-	must(t, err)
+	testkit.Must(t, err)
 	_, err = raw.Next(patience)
-	must(t, errors.Join(err, raw.Close()))
+	testkit.Must(t, errors.Join(err, raw.Close()))
 	b.Restart()
 	c := device(t, b.Address(), hello, true)
 	for next := 0; next < 100; { // those whose acknowledgement was cut off may come again

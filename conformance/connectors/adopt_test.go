@@ -32,7 +32,7 @@ func device(t *testing.T, address string, hello packet.Connect, present bool) cl
 func asleep(t *testing.T, address string, hello packet.Connect, qos packet.QoS, payloads ...string) {
 	t.Helper()
 	c := device(t, address, hello, false)
-	must(t, c.Subscribe(hello.ClientID, 2))
+	testkit.Must(t, c.Subscribe(hello.ClientID, 2))
 	c.Leave()
 	connect(t, address, "filler").Say(hello.ClientID, qos, payloads...)
 }
@@ -45,7 +45,7 @@ func (b *broker) expect(id string, payloads ...string) engine.Imported {
 		s.Queue = append(s.Queue, &engine.Message{Topic: id, QoS: 1, Payload: []byte(p)})
 	}
 	done, err := b.Engine().ImportSession(b.t.Context(), s)
-	must(b.t, errors.Join(err, b.Engine().Sync(b.t.Context())))
+	testkit.Must(b.t, errors.Join(err, b.Engine().Sync(b.t.Context())))
 	return done
 }
 

@@ -56,11 +56,11 @@ func TestRetained(t *testing.T) {
 			here := connect(t, b.Address(), "here")
 			here.Retain("r/ours", "2")
 			there.Retain("r/theirs", "2")
-			must(t, here.Subscribe("r/#", 1))
-			must(t, there.Subscribe("r/ours", 1))
+			testkit.Must(t, here.Subscribe("r/#", 1))
+			testkit.Must(t, there.Subscribe("r/ours", 1))
 			for range 3 {
 				_, err := here.Message()
-				must(t, err)
+				testkit.Must(t, err)
 			}
 			net.set(true)
 			there.Want("r/ours", 1, "1", "2")
@@ -95,7 +95,7 @@ func TestQueue(t *testing.T) {
 	b.act(api.ActionPurge, "")
 	here.Say("t", 2, numbers(0, 60)...)
 	b.awaitAlarm("outbox_drops.bridge/far")
-	b.awaitAlarm("far end of bridge far")
+	b.awaitAlarm("plugin_away.bridge_mqtt.far_end_of_bridge_far")
 	if _, sessions := b.Engine().Sessions(0, 0); b.row().Dropped != 10 || sessions != 1 {
 		t.Errorf("%d sessions, %+v", sessions, b.row())
 	}
@@ -148,7 +148,7 @@ func TestMoves(t *testing.T) {
 	clients[1].Want("down", 2, "meanwhile")
 	clients[2].Want("down", 2, "meanwhile")
 
-	must(t, runner.Start())
+	testkit.Must(t, runner.Start())
 	there.Want("up/late", 2, numbers(0, 20)...)
 	testkit.Eventually(t, "it says that they were late", func() bool { return runner.row().Late == 20 })
 	clients[2].Say("up/end", 2, "nothing twice")
@@ -157,7 +157,7 @@ func TestMoves(t *testing.T) {
 	heir.awaitEmpty()
 	heir.act(api.ActionStop, "")
 	clients[1].Say("up/x", 2, numbers(0, 20)...)
-	must(t, ask.Do(heir.API.Own.DrainNode(t.Context(), heir.Name())))
+	testkit.Must(t, ask.Do(heir.API.Own.DrainNode(t.Context(), heir.Name())))
 	heir.awaitEmpty() // a node that is drained hands the bridge over, with its queue
 	runner.act(api.ActionStart, "")
 	there.Want("up/x", 2, numbers(0, 20)...)

@@ -81,7 +81,7 @@ func linkTo(b *broker) func(engine.LinkInfo) bool {
 // leaveOpen does what a node does that dies in a handshake: the far end waits for the PUBREL of the identifier 1.
 func leaveOpen(t *testing.T, address, id string) {
 	c, err := testclient.Open(address, packet.Connect{Version: packet.V311, ClientID: id})
-	must(t, err)
+	testkit.Must(t, err)
 	defer c.Close()
 	p := &puppet{Conn: c, t: t}
 	p.send(&packet.Publish{Topic: []byte("up/open"), Payload: []byte("half sent"), QoS: 2, PacketID: 1})

@@ -1,3 +1,3 @@
-// Package connectors tries web hooks and bridges on whole nodes: against web servers, a real mosquitto, and far ends
-// that do what a test tells them.
+// Package connectors tests web hooks, bridges and session adoption on complete nodes. The peers are web servers, a real
+// mosquitto, and scripted remote brokers.
 package connectors

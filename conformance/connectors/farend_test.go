@@ -31,10 +31,10 @@ func startMosquitto(t testing.TB, lines ...string) *mosquitto {
 	t.Helper()
 	program := testkit.Program(t, "mosquitto")
 	me, err := user.Current()
-	must(t, err)
+	testkit.Must(t, err)
 	m := &mosquitto{t: t, program: program, dir: t.TempDir(), address: testkit.Address(t)}
 	_, port, _ := net.SplitHostPort(m.address)
-	must(t, os.WriteFile(filepath.Join(m.dir, "conf"), fmt.Appendf(nil,
+	testkit.Must(t, os.WriteFile(filepath.Join(m.dir, "conf"), fmt.Appendf(nil,
 		"user %s\nlistener %s 127.0.0.1\nallow_anonymous true\npersistence true\nmax_queued_messages 1000000\nset_tcp_nodelay true\nlog_type error\n%s\n",
 		me.Username, port, strings.Join(lines, "\n")), 0o600))
 	m.start()
@@ -57,15 +57,15 @@ func (m *mosquitto) start() {
 func (m *mosquitto) end(s syscall.Signal) {
 	_ = m.process.Cmd.Process.Signal(s) // it may have exited
 	_, err := m.process.Wait()
-	must(m.t, err)
+	testkit.Must(m.t, err)
 }
 
 // save has it write what it has. It acknowledges from memory: a kill without this loses and repeats by itself.
 func (m *mosquitto) save() {
 	m.t.Helper()
 	file := filepath.Join(m.dir, "mosquitto.db")
-	must(m.t, os.RemoveAll(file))
-	must(m.t, m.process.Cmd.Process.Signal(syscall.SIGUSR1))
+	testkit.Must(m.t, os.RemoveAll(file))
+	testkit.Must(m.t, m.process.Cmd.Process.Signal(syscall.SIGUSR1))
 	testkit.Eventually(m.t, "mosquitto has saved", func() bool { _, err := os.Stat(file); return err == nil })
 }
 
@@ -82,7 +82,7 @@ type line struct {
 func newLine(t testing.TB, to string) *line {
 	t.Helper()
 	socket, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	testkit.Must(t, err)
 	l := &line{address: socket.Addr().String()}
 	t.Cleanup(func() { socket.Close(); l.set(false) })
 	go func() {
@@ -145,7 +145,7 @@ type puppet struct {
 func newPuppet(t testing.TB) *puppet {
 	t.Helper()
 	socket, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() { socket.Close() })
 	return &puppet{t: t, socket: socket, address: socket.Addr().String()}
 }
@@ -153,10 +153,10 @@ func newPuppet(t testing.TB) *puppet {
 // accept answers the next CONNECT.
 func (p *puppet) accept(v packet.Version, ack packet.Connack) *packet.Connect {
 	p.t.Helper()
-	must(p.t, p.socket.SetDeadline(time.Now().Add(patience)))
+	testkit.Must(p.t, p.socket.SetDeadline(time.Now().Add(patience)))
 	for {
 		c, err := p.socket.Accept()
-		must(p.t, err)
+		testkit.Must(p.t, err)
 		p.t.Cleanup(func() { c.Close() })
 		p.Conn = testclient.New(c, v)
 		if hello, err := p.Next(patience); err == nil { // else the bridge has given that one up
@@ -168,7 +168,7 @@ func (p *puppet) accept(v packet.Version, ack packet.Connack) *packet.Connect {
 
 func (p *puppet) send(list ...packet.Packet) {
 	p.t.Helper()
-	must(p.t, p.Send(list...))
+	testkit.Must(p.t, p.Send(list...))
 }
 
 func (p *puppet) grant(code packet.ReasonCode) {

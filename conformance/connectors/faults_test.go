@@ -53,8 +53,8 @@ func TestNoneLostNoneDoubled(t *testing.T) {
 		}
 		net.set(true)
 	}
-	must(t, <-east.over)
-	must(t, <-west.over)
+	testkit.Must(t, <-east.over)
+	testkit.Must(t, <-west.over)
 }
 
 // BenchmarkBridge: a client publishes 64 bytes at a broker whose bridge carries them to a subscriber at a mosquitto.
@@ -75,7 +75,7 @@ func BenchmarkBridge(b *testing.B) {
 				from.Say("t", 1, "through")
 				to.Want("t", 1, "through")
 				b.ResetTimer()
-				must(b, <-flow(b, from, to, "t", qos, b.N).over)
+				testkit.Must(b, <-flow(b, from, to, "t", qos, b.N).over)
 				b.StopTimer()
 				b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "messages/s")
 			})

@@ -63,8 +63,8 @@ func newFleet(t *testing.T, n int) *fleet {
 	for i := range n / 10 {
 		lines = fmt.Appendf(lines, "user%d:password%[1]d\n", i)
 	}
-	must(t, os.WriteFile(passwords, lines, 0o600))
-	must(t, exec.Command(testkit.Program(t, "mosquitto_passwd"), "-U", passwords).Run())
+	testkit.Must(t, os.WriteFile(passwords, lines, 0o600))
+	testkit.Must(t, exec.Command(testkit.Program(t, "mosquitto_passwd"), "-U", passwords).Run())
 	f.old = startMosquitto(t, "password_file "+passwords)
 	f.each(func(i int) error {
 		return f.visit(i, f.old.address, false, func(c *testclient.Client) error { return c.Subscribe(fmt.Sprint("to/", i), 1) })
@@ -72,7 +72,7 @@ func newFleet(t *testing.T, n int) *fleet {
 	c := f.service(f.old.address, "filler")
 	for i := range n {
 		for _, wait := range []func() error{f.send(c, atOld, i), f.send(c, atOld, i), f.send(c, atOld, i)} {
-			must(t, wait())
+			testkit.Must(t, wait())
 		}
 		if i%10 == 0 {
 			c.Retain(fmt.Sprint("state/", i), fmt.Sprint(i))
@@ -231,7 +231,7 @@ func TestMoveUnderTraffic(t *testing.T) {
 	if out := f.migrate(b, "status"); b.Engine().Awaited() != nil || !strings.Contains(out, "sessions at the old broker: 0") {
 		t.Error("somebody is still there")
 	}
-	must(t, b.Plugins().Unload(t.Context(), "adopt"))
+	testkit.Must(t, b.Plugins().Unload(t.Context(), "adopt"))
 	f.settle(b)
 }
 

@@ -15,10 +15,7 @@ const patience = testnode.Patience
 
 type client = testnode.Client
 
-var (
-	must    = testkit.Must
-	connect = testnode.Connect
-)
+var connect = testnode.Connect
 
 // broker is a node with a connector.
 type broker struct {
@@ -43,7 +40,7 @@ func cluster(t testing.TB, each ...[]string) (nodes []*broker) {
 func (b *broker) row() api.Connector {
 	b.t.Helper()
 	all, err := ask.Fetch[api.Connectors](b.API.Own.ListConnectors(b.t.Context()))
-	must(b.t, err)
+	testkit.Must(b.t, err)
 	for _, c := range all.Value.Items {
 		if c.Node == b.Name() {
 			return c
@@ -78,7 +75,7 @@ func (b *broker) awaitAlarm(prefix string) {
 func (b *broker) act(verb api.ConnectorVerb, topic string) {
 	b.t.Helper()
 	c := b.row()
-	must(b.t, ask.Do(b.API.Own.ActOnConnector(b.t.Context(), c.Kind, c.Name, api.ConnectorAction{Action: verb, Topic: &topic})))
+	testkit.Must(b.t, ask.Do(b.API.Own.ActOnConnector(b.t.Context(), c.Kind, c.Name, api.ConnectorAction{Action: verb, Topic: &topic})))
 }
 
 // numbers are the texts from first up to end.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // Each test here is a kind of fault that users of other brokers' bridges have reported.
@@ -19,7 +20,7 @@ func TestLimitsOfFarEnd(t *testing.T) {
 	far := newPuppet(t)
 	b := start(t, bridge(far.address, "proto_ver=mqttv5", "forwards=t")...)
 	here := connect(t, b.Address(), "here")
-	must(t, here.Publish("t", 2, true, "first"))
+	testkit.Must(t, here.Publish("t", 2, true, "first"))
 	here.Say("t", 1, strings.Repeat("large", 100), "denied", "busy")
 	limits := packet.Connack{ReceiveMaximum: 1, MaximumQoS: packet.Some[packet.QoS](1), RetainUnavailable: true, MaximumPacketSize: 200}
 	far.accept(packet.V5, limits)
@@ -95,11 +96,11 @@ func TestSaysWhy(t *testing.T) {
 	b.awaitError("refused the connection")
 	far.accept(packet.V311, packet.Connack{})
 	far.grant(packet.UnspecifiedError)
-	b.awaitAlarm("a subscription of bridge far is missing")
+	b.awaitAlarm("plugin_away.bridge_mqtt.a_subscription_of_bridge_far")
 	connect(t, b.Address(), "here").Say("up", 2, "not for everybody")
 	far.want("not for everybody")
 	far.Close()
-	b.awaitError(`before it took "up" (QoS 2`)
+	b.awaitError(`before it accepted "up" (QoS 2`)
 }
 
 func TestSilentFarEnd(t *testing.T) {
@@ -109,7 +110,7 @@ func TestSilentFarEnd(t *testing.T) {
 	if hello := far.accept(packet.V311, packet.Connack{}); hello.KeepAlive != 1 {
 		t.Errorf("the keep alive is %d", hello.KeepAlive)
 	}
-	b.awaitError("silent")
+	b.awaitError("keep-alive timeout")
 	far.accept(packet.V311, packet.Connack{})
 }
 

@@ -87,7 +87,7 @@ func (r *receiver) events(n int) (all []event) {
 	r.t.Helper()
 	for len(all) < n {
 		var some []event
-		must(r.t, json.Unmarshal([]byte("["+strings.Trim(r.next().body, "[]")+"]"), &some))
+		testkit.Must(r.t, json.Unmarshal([]byte("["+strings.Trim(r.next().body, "[]")+"]"), &some))
 		all = append(all, some...)
 	}
 	return all
@@ -119,19 +119,19 @@ func TestBodies(t *testing.T) {
 				}
 			}
 			a, err := testclient.Dial(b.Address(), packet.Connect{ClientID: "a", CleanStart: true, Username: "ann", HasUsername: true})
-			must(t, err)
+			testkit.Must(t, err)
 			defer a.Leave()
 			want("session_created", ann)
 			want("client_connected", ann+`,"keepalive":0,"ipaddress":"127.0.0.1","proto_ver":5,"connected_at":T,"conn_ack":0,"connection":T`)
-			must(t, a.Subscribe("t/+", 1))
+			testkit.Must(t, a.Subscribe("t/+", 1))
 			want("client_subscribe", ann+`,"topic":"t/+","opts":`+c.asked)
 			want("session_subscribed", ann+`,"topic":"t/+","opts":`+c.made)
-			must(t, a.Publish("t/x", 2, true, "<\"\xff"))
+			testkit.Must(t, a.Publish("t/x", 2, true, "<\"\xff"))
 			want("message_publish", from+`,"topic":"t/x","qos":2,"retain":true,"payload":"<\"\ufffd","ts":T`)
 			for _, action := range []string{"message_delivered", "message_acked"} {
 				want(action, ann+","+from+`,"topic":"t/x","qos":1,"retain":false,"payload":"<\"\ufffd","ts":T`)
 			}
-			must(t, a.Send(&packet.Unsubscribe{PacketID: 99, Filters: []string{"$queue/none", "t/+"}}))
+			testkit.Must(t, a.Send(&packet.Unsubscribe{PacketID: 99, Filters: []string{"$queue/none", "t/+"}}))
 			want("client_unsubscribe", ann+`,"topic":"none","opts":{"share":"$queue"}`)
 			want("client_unsubscribe", ann+`,"topic":"t/+","opts":`+c.gone)
 			want("session_unsubscribed", ann+`,"topic":"t/+"`)
@@ -156,7 +156,7 @@ func TestOutage(t *testing.T) {
 		c.Say("t/x", 1, numbers(0, 50)...)
 	}
 	disk := t.TempDir()
-	must(t, os.CopyFS(filepath.Join(disk, "store"), os.DirFS(filepath.Join(b.Settings["node.data_dir"], "store"))))
+	testkit.Must(t, os.CopyFS(filepath.Join(disk, "store"), os.DirFS(filepath.Join(b.Settings["node.data_dir"], "store"))))
 	b.awaitAlarm("receiver 127.0.0.1")
 	testkit.Eventually(t, "it tries again and again", func() bool { return tries.Load() > 200 })
 	if c := b.row(); c.Queue != 150 || c.Dropped != 0 || c.State != api.ConnectorAway {
@@ -166,8 +166,8 @@ func TestOutage(t *testing.T) {
 	shaky := newReceiver(t, httptest.NewServer, func(string) int { return []int{503, 200, 200}[tries.Add(1)%3] })
 	b.Stop()
 	store := filepath.Join(b.Settings["node.data_dir"], "store")
-	must(t, os.RemoveAll(store))
-	must(t, os.Rename(filepath.Join(disk, "store"), store))
+	testkit.Must(t, os.RemoveAll(store))
+	testkit.Must(t, os.Rename(filepath.Join(disk, "store"), store))
 	b.Restart(shaky.hook()...)
 	got := map[string][]string{}
 	for _, e := range shaky.events(150) {
@@ -219,7 +219,7 @@ func TestBadEvents(t *testing.T) {
 func TestSignedBatch(t *testing.T) {
 	r := newReceiver(t, httptest.NewTLSServer, nil)
 	ca := filepath.Join(t.TempDir(), "ca.pem")
-	must(t, os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: r.Certificate().Raw}), 0o600))
+	testkit.Must(t, os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: r.Certificate().Raw}), 0o600))
 	b := start(t, r.hook(published, "ssl.cafile="+ca, "batch_size=100", "queue.max_len=3", "secret=hush",
 		"headers.authorization=Bearer token", "encode_payload=base64")...)
 	b.act(api.ActionStop, "")
@@ -234,7 +234,7 @@ func TestSignedBatch(t *testing.T) {
 		t.Errorf("the headers are %v", q.Header)
 	}
 	var got []event
-	must(t, json.Unmarshal([]byte(q.body), &got))
+	testkit.Must(t, json.Unmarshal([]byte(q.body), &got))
 	if len(got) != 3 || got[0].Payload != "Mg==" || !strings.HasSuffix(got[0].ID, "-3") || b.row().Dropped != 2 {
 		t.Errorf("got %v, %+v", got, b.row())
 	}
@@ -268,7 +268,7 @@ func TestOnceInACluster(t *testing.T) {
 			return err == nil
 		})
 		defer c.Close()
-		must(t, c.Publish("t", 1, false, "x"))
+		testkit.Must(t, c.Publish("t", 1, false, "x"))
 		if i == 0 {
 			want("session_created")
 		}
@@ -295,7 +295,7 @@ func BenchmarkWebHook(b *testing.B) {
 			n := start(b, r.hook(c[1:]...)...)
 			from, to := connect(b, n.Address(), "from"), connect(b, n.Address(), "to", "t")
 			b.ResetTimer()
-			must(b, <-flow(b, from, to, "t", 1, b.N).over)
+			testkit.Must(b, <-flow(b, from, to, "t", 1, b.N).over)
 			b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "messages/s")
 			n.awaitEmpty()
 			b.StopTimer()

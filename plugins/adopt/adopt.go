@@ -1,5 +1,6 @@
-// Package adopt takes the queue of a device from the broker that a fleet is leaving, at the moment that the device
-// connects here: it logs in there as the device, stores what waits, and ends that session. See DESIGN.md.
+// Package adopt moves a device's queued messages from the old broker during a migration. When the device connects to
+// this node, the plugin logs in to the old broker as that device, stores the queued messages here, and ends the old
+// session. DESIGN.md explains the design.
 package adopt
 
 import (
@@ -24,41 +25,41 @@ import (
 
 const name = "adopt"
 
-// Descriptor describes the plugin. No document lists it, and without adopt.from it does nothing.
+// Descriptor describes the plugin, which does nothing unless adopt.from is set. The EMQ API documents do not list it.
 func Descriptor() plugins.Descriptor {
 	keys := append([]config.Key{
 		{
 			Name: "adopt.from", Type: config.String,
 			Check: func(text string) error { _, _, err := parseAddress(cmp.Or(text, "any")); return err },
-			Doc:   "The broker that devices come from: mqtt://HOST:PORT or mqtts://HOST:PORT. The node logs in there with the name and password of each device that asks for a durable session, takes its queue, and ends that session.",
+			Doc:   "The old broker that devices are migrating from: mqtt://HOST:PORT or mqtts://HOST:PORT. When a device requests a persistent session, the node logs in to that broker with the device's credentials, moves its queued messages here, and ends the old session.",
 		},
 		{
 			Name: "adopt.on_error", Type: config.Enum, Enum: []string{"admit", "refuse"}, Default: "admit",
-			Doc: "What becomes of a device whose queue cannot be taken now. admit lets it in, and the rest comes when it connects again; refuse keeps the order, and the device out.",
+			Doc: "What to do when a device's queue cannot be moved. admit accepts the connection, and the remaining messages are moved at the next one. refuse rejects the connection, which preserves message order.",
 		},
-		{Name: "adopt.timeout", Type: config.Duration, Default: "5s", Min: 100, Doc: "Longest wait for an answer of that broker."},
+		{Name: "adopt.timeout", Type: config.Duration, Default: "5s", Min: 100, Doc: "Timeout for each response from the old broker."},
 		{
 			Name: "adopt.quiet", Type: config.Duration, Default: "200ms", Max: 10000,
-			Doc: "How long that broker has to send nothing for a queue to count as empty. Raise it for an EMQ 2 that is overloaded.",
+			Doc: "How long the old broker must send nothing before a queue counts as empty. Increase it for an overloaded EMQ 2.",
 		},
-		{Name: "adopt.max_parallel", Type: config.Integer, Default: "200", Min: 1, Max: 10000, Doc: "Devices that are adopted at a time; others wait."},
+		{Name: "adopt.max_parallel", Type: config.Integer, Default: "200", Min: 1, Max: 10000, Doc: "Maximum number of devices adopted concurrently. Further devices wait."},
 		{
 			Name: "adopt.max_queue", Type: config.Bytesize, Default: "256MB", Min: 1 << 10, Max: 1 << 30,
-			Doc: "Most that is taken for a device at one connection; a message counts 256 bytes more than it has. The rest stays there.",
+			Doc: "Maximum amount of data moved for a device per connection. Each message counts as its size plus 256 bytes. The remaining messages stay on the old broker.",
 		},
 	}, backend.TLSKeys(name, "adopt.ssl")...)
 	for i := range keys {
 		if keys[i].Plugin = name; keys[i].Name == "adopt.ssl.verify" {
-			keys[i].Default, keys[i].Doc = "verify_peer", "verify_peer checks that broker's certificate and name; verify_none gives passwords to whoever answers."
+			keys[i].Default, keys[i].Doc = "verify_peer", "verify_peer checks the old broker's certificate and host name. verify_none skips the check, so device passwords are sent to any server that answers."
 		}
 	}
 	return plugins.Descriptor{
-		Name: name, V3: plugins.Listing{Description: "Takes queues from the broker that devices come from"}, Default: true, Keys: keys,
+		Name: name, V3: plugins.Listing{Description: "Moves queued messages from the old broker during a migration"}, Default: true, Keys: keys,
 		New: func() plugins.Plugin { return new(plugin) },
 	}
 }
 
-// parseAddress gives HOST:PORT of an address, whose scheme and port may be left out.
+// parseAddress returns HOST:PORT, and whether to use TLS. The scheme and the port are optional in text.
 func parseAddress(text string) (address string, secure bool, err error) {
 	if !strings.Contains(text, "://") {
 		text = "mqtt://" + text
@@ -69,12 +70,12 @@ func parseAddress(text string) (address string, secure bool, err error) {
 			return address, secure, nil
 		}
 	}
-	return "", false, errors.New("is not mqtt://HOST:PORT or mqtts://HOST:PORT, without a user")
+	return "", false, errors.New("must be mqtt://HOST:PORT or mqtts://HOST:PORT, without a username")
 }
 
 type plugin struct {
 	env    plugins.Env
-	source atomic.Pointer[source] // nil: there is none
+	source atomic.Pointer[source] // nil if adopt.from is not set
 }
 
 func (p *plugin) Start(ctx context.Context, env plugins.Env) error {
@@ -82,7 +83,7 @@ func (p *plugin) Start(ctx context.Context, env plugins.Env) error {
 	return p.Configure(ctx, env.Config)
 }
 
-// Configure implements plugins.Configurer. Adoptions in progress end as they have begun.
+// Configure implements plugins.Configurer. Adoptions in progress finish with the old settings.
 func (p *plugin) Configure(ctx context.Context, cfg *config.Config) error {
 	from := cfg.String("adopt.from")
 	if from == "" || from == "off" {
@@ -110,7 +111,7 @@ func (p *plugin) Stop(context.Context) error {
 	return nil
 }
 
-// Health implements plugins.Health. It knows what the last device has found.
+// Health implements plugins.Health. It does not probe the old broker, but reports the result of the latest adoption.
 func (p *plugin) Health() []plugins.Away {
 	if s := p.source.Load(); s != nil {
 		if o := s.outage.Load(); o != nil {
@@ -120,7 +121,7 @@ func (p *plugin) Health() []plugins.Away {
 	return nil
 }
 
-// link names the outbox of the bridge to an address that leaves topics as they are; "" for none.
+// bridgeOutbox returns the outbox name of a bridge to address that does not rewrite topics, or "" if there is none.
 func link(cfg *config.Config, address string) string {
 	if _, _, there := cfg.Table().Lookup("bridge.any.address"); !there {
 		return ""
@@ -137,21 +138,22 @@ func link(cfg *config.Config, address string) string {
 // source is the old broker.
 type source struct {
 	address        string
-	tls            *tls.Config // nil: none
+	tls            *tls.Config // nil without TLS
 	timeout, quiet time.Duration
 	maxQueue       int
-	turns          chan struct{} // holds one for each adoption in progress
+	turns          chan struct{} // semaphore for adopt.max_parallel
 	log            *slog.Logger
-	outage         atomic.Pointer[outage] // nil: it has answered last
+	outage         atomic.Pointer[outage] // nil if the latest connection attempt got a response
 	logLimit       loglimit.Limiter
 }
 
+// outage records why the old broker is unreachable.
 type outage struct {
 	err   error
-	until time.Time // it is not tried, so that no fleet waits in line for its time-outs
+	until time.Time // until then adoptions fail at once, so that devices do not queue up behind timeouts
 }
 
-// take is engine.Predecessor.Take.
+// take implements engine.Predecessor.Take.
 func (s *source) take(ctx context.Context, h *engine.Handover) error {
 	select {
 	case s.turns <- struct{}{}:
@@ -172,7 +174,7 @@ func (s *source) take(ctx context.Context, h *engine.Handover) error {
 	} else {
 		s.log.Debug(message, "clientid", h.Hello.ClientID, "err", err)
 	}
-	if errors.Is(err, errLoginRefused) { // it may never have been there
+	if errors.Is(err, errLoginRefused) { // the device may never have used the old broker, so admit it
 		return nil
 	}
 	return fmt.Errorf("adopt from %s: %w", s.address, err)

@@ -12,26 +12,27 @@ import (
 )
 
 const (
-	// leastWindow is how many messages brokers send at least before they wait for acknowledgements.
+	// minWindow is the number of messages that brokers are assumed to send before they wait for acknowledgements.
 	leastWindow = 10
-	// unsubscribeAfter is how long a queue is taken before its subscriptions end: it may fill as fast as it is emptied.
+	// unsubscribeAfter is how long a transfer runs before the old subscriptions are removed. Otherwise the queue could
+	// refill as fast as it is emptied.
 	unsubscribeAfter = time.Second
-	// leastExpiry keeps the session there if the connection breaks, seconds.
+	// minSessionExpiry, in seconds, preserves the old session if the connection breaks during the transfer.
 	leastExpiry = 3600
 )
 
-var errEndless = errors.New("messages keep coming by subscriptions that are not known here: lacewing migrate run brings them")
+var errEndless = errors.New("messages keep arriving through subscriptions that this node does not know; import them with lacewing migrate run")
 
-// adopt takes the queue of a device, and ends its session.
+// adopt moves a device's queued messages to this node and ends its session at the old broker.
 func (s *source) adopt(ctx context.Context, h *engine.Handover) error {
 	hello := h.Hello
-	hello.Version = max(hello.Version, packet.V311) // 3.1 does not say whether there is a session
+	hello.Version = max(hello.Version, packet.V311) // MQTT 3.1 has no Session Present flag
 	if hello.KeepAlive, hello.SessionExpiry = 60, max(hello.SessionExpiry, leastExpiry); hello.CleanStart {
 		hello.SessionExpiry = 0
 	}
 	c, present, err := s.connect(ctx, &hello)
 	if err != nil && hello.Version == packet.V5 && !os.IsTimeout(err) && !errors.Is(err, errLoginRefused) {
-		hello.Version = packet.V311 // older brokers refuse 5.0 each in its own way
+		hello.Version = packet.V311 // brokers without MQTT 5 refuse it in many different ways
 		c, present, err = s.connect(ctx, &hello)
 	}
 	if err != nil {
@@ -45,13 +46,13 @@ func (s *source) adopt(ctx context.Context, h *engine.Handover) error {
 	}
 	hello.CleanStart, hello.SessionExpiry = true, 0
 	if c, _, err = s.connect(ctx, &hello); err != nil {
-		return fmt.Errorf("end its session: %w", err)
+		return fmt.Errorf("end the session at the old broker: %w", err)
 	}
 	c.close()
 	return nil
 }
 
-// session is where a queue goes: an engine.Handover.
+// session is the local session that receives the messages. engine.Handover implements it.
 type session interface {
 	Begin(context.Context) (filters []string, err error)
 	Add(context.Context, []*packet.Publish) error
@@ -59,24 +60,25 @@ type session interface {
 	Finish(context.Context) error
 }
 
-// queue is one that is being taken.
+// transfer moves one queue from the old broker to the local session.
 type queue struct {
 	*client
 	to    session
 	quiet time.Duration
 
-	batch    []*packet.Publish // not stored yet
-	open     map[uint16]bool   // of QoS 2: PUBREL has not come; true once PUBREC has gone
-	recorded int               // of these, the true ones
-	held     int               // of QoS 1 and 2 in batch
-	window   int               // the most that held has been
+	batch    []*packet.Publish // received but not yet stored
+	open     map[uint16]bool   // QoS 2 messages that await PUBREL; true once PUBREC was sent
+	recorded int               // number of true entries in unreleased
+	held     int               // QoS 1 and 2 messages received in this round
+	window   int               // the broker's inflight window, estimated as the largest round so far
 }
 
-// take returns without an error only when the broker has nothing more that had waited.
+// run transfers the queue. It returns nil only when the old broker has no backlog left.
 //
-// MQTT has no word for that. A broker sends until its window is full, and goes on when it is acknowledged. So there are
-// rounds: all is stored and acknowledged, and an UNSUBSCRIBE follows, whose answer comes behind what that has let out.
-// When a round brings nothing, one follows that waits, for brokers whose answers overtake their sessions.
+// MQTT does not mark the end of a queue. A broker sends until its inflight window is full, and continues as messages
+// are acknowledged. So the transfer works in rounds: it stores and acknowledges what it has received, and then sends an
+// UNSUBSCRIBE as a barrier. The UNSUBACK arrives after the messages that those acknowledgements released. In some
+// brokers the UNSUBACK can overtake them, so an empty round is followed by one that waits for adopt.quiet.
 func (q *queue) take(ctx context.Context) error {
 	filters, err := q.to.Begin(ctx)
 	if err != nil {
@@ -85,7 +87,7 @@ func (q *queue) take(ctx context.Context) error {
 	begin, ended := time.Now(), false
 	for progress, waits := begin, 0; time.Since(progress) < q.timeout+3*q.quiet; {
 		var end []string
-		if q.window > 0 && (waits > 0 || time.Since(begin) > unsubscribeAfter) { // the session here has them
+		if q.window > 0 && (waits > 0 || time.Since(begin) > unsubscribeAfter) { // the local session has these filters
 			if end, filters = filters, nil; end != nil {
 				progress, ended = time.Now(), true
 			}
@@ -100,22 +102,23 @@ func (q *queue) take(ctx context.Context) error {
 			}
 			continue
 		}
-		// Less than a window is news, and no backlog. Waits of two lengths make that so for a steady trickle.
+		// Less than a full window is live traffic and not a backlog. Alternating between two wait times ensures that a
+		// steady trickle eventually yields a round that is smaller than the window.
 		if n, err = q.round(ctx, q.quiet<<(waits%2), nil); err != nil {
 			return err
 		}
 		if waits++; n == 0 || n < q.window {
 			return q.to.Finish(ctx)
 		}
-		if ended { // so it is a backlog
+		if ended { // the subscriptions are gone, so this must be backlog
 			progress = time.Now()
 		}
 	}
 	return errEndless
 }
 
-// round listens for a while, unsubscribes, and stores and acknowledges what has come until the answer. It gives the number
-// of messages of QoS 1 and 2.
+// round receives for up to wait, sends UNSUBSCRIBE, and then stores and acknowledges everything that arrived before the
+// UNSUBACK. It returns the number of QoS 1 and 2 messages.
 func (q *queue) round(ctx context.Context, wait time.Duration, filters []string) (int, error) {
 	err := q.collect(wait, filters)
 	if err != nil && err != errQueueTooLarge {
@@ -127,14 +130,14 @@ func (q *queue) round(ctx context.Context, wait time.Duration, filters []string)
 }
 
 func (q *queue) collect(wait time.Duration, filters []string) error {
-	// A message of QoS 2 has its place in the window until PUBCOMP.
+	// A QoS 2 message occupies the broker's window until PUBCOMP, so open handshakes must finish first.
 	for until := time.Now().Add(wait); q.recorded > 0 || wait > 0 && q.held < max(q.window, leastWindow) && q.WaitForInput(until); {
 		if _, err := q.receive(); err != nil {
 			return err
 		}
 	}
 	if filters == nil {
-		filters = []string{"lacewing/adopt"} // that nobody has
+		filters = []string{"lacewing/adopt"} // no device has this filter, so the UNSUBSCRIBE is only a barrier
 	}
 	err := q.Send(&packet.Unsubscribe{PacketID: 1, Filters: filters})
 	for answered := false; err == nil && !answered; {
@@ -143,7 +146,7 @@ func (q *queue) collect(wait time.Duration, filters []string) error {
 	return err
 }
 
-// receive handles a packet, and reports whether it is the UNSUBACK.
+// receive handles one packet, and reports whether it was the UNSUBACK.
 func (q *queue) receive() (answer bool, err error) {
 	p, err := q.next()
 	if err != nil {
@@ -158,14 +161,14 @@ func (q *queue) receive() (answer bool, err error) {
 	case *packet.Ack:
 		if q.open[p.PacketID] {
 			q.recorded--
-		} else { // the device has the message
+		} else { // the device received the message before it moved
 			q.to.Release(p.PacketID)
 			q.held++
 		}
 		delete(q.open, p.PacketID)
 		return false, q.Send(&packet.Ack{Kind: packet.TypePubcomp, PacketID: p.PacketID})
 	case *packet.Disconnect:
-		return false, fmt.Errorf("the old broker ends the connection: %w", p.Code)
+		return false, fmt.Errorf("the old broker sent DISCONNECT: %w", p.Code)
 	}
 	return false, packet.ProtocolError
 }
@@ -175,7 +178,7 @@ func (q *queue) keep(p *packet.Publish) {
 		if _, again := q.open[p.PacketID]; again {
 			return
 		}
-		if q.open[p.PacketID] = false; p.Dup { // the device may have it
+		if q.open[p.PacketID] = false; p.Dup { // the device may already have received it
 			q.to.Release(p.PacketID)
 		}
 	}
@@ -184,7 +187,7 @@ func (q *queue) keep(p *packet.Publish) {
 	}
 }
 
-// store acknowledges the batch once the engine has it on disk.
+// store persists the batch and then acknowledges it.
 func (q *queue) store(ctx context.Context) error {
 	batch := q.batch
 	if q.batch, q.held = nil, 0; batch == nil {

@@ -15,23 +15,23 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/outbox"
 )
 
-// bridge is one bridge on this node, whether it runs here or not.
+// bridge is this node's state for one bridge. It exists even if another node runs the bridge.
 type bridge struct {
 	name   string
 	env    plugins.Env
 	log    *slog.Logger
 	queue  *outbox.Queue
-	plan   atomic.Pointer[plan]   // of the last step
-	client atomic.Pointer[client] // nil unless it runs here
+	plan   atomic.Pointer[plan]   // result of the last reconciliation
+	client atomic.Pointer[client] // nil unless the bridge runs on this node
 
-	session session // the client's while there is one
+	session session // owned by the client while one exists
 
 	// Guarded by plugin.mu.
-	settings   *settings // nil: this node's configuration does not have it
-	restored   bool      // the outbox collects what it did before the start
-	ranHere    bool      // or may have, before the start: what waits here may be overtaken
+	settings   *settings // nil if this node's configuration does not define the bridge
+	restored   bool      // the outbox still has the filters it had before the node started
+	ranHere    bool      // the bridge may have run here, so messages queued here can be overtaken
 	collecting []string
-	vacant     time.Time // since when its lease is to be had; zero: it is not
+	vacant     time.Time // when the lease became available; zero while it is held
 	lateLog    loglimit.Limiter
 }
 
@@ -41,15 +41,16 @@ func newBridge(env plugins.Env, name string) *bridge {
 	return b
 }
 
-// overrides are what operators have said about a bridge. They hold on all nodes, over the configuration.
+// overrides are the changes that operators made at run time. They apply on all nodes and take precedence over the
+// configuration.
 type overrides struct {
-	Started       bool            `json:"started,omitempty"` // ever
+	Started       bool            `json:"started,omitempty"` // started at least once
 	Stopped       bool            `json:"stopped,omitempty"`
 	Forwards      map[string]bool `json:"forwards,omitempty"`
-	Subscriptions map[string]int  `json:"subscriptions,omitempty"` // QoS, or unsubscribed
+	Subscriptions map[string]int  `json:"subscriptions,omitempty"` // the QoS, or the constant unsubscribed
 }
 
-// unsubscribed stands for the QoS of a filter that the far end is not to have.
+// unsubscribed replaces the QoS of a filter that must be removed at the remote broker.
 const unsubscribed = -1
 
 func (o *overrides) add(a plugins.Action) error {
@@ -70,12 +71,12 @@ func (o *overrides) add(a plugins.Action) error {
 		o.Subscriptions = with(o.Subscriptions, a.Topic, unsubscribed)
 		return checkFilter(a.Topic)
 	default:
-		return fmt.Errorf("a bridge cannot %q", a.Verb)
+		return fmt.Errorf("bridges do not support the action %q", a.Verb)
 	}
 	return nil
 }
 
-// with sets a key of a map that may be nil.
+// with sets a key in a map that may be nil, and returns the map.
 func with[K comparable, V any](m map[K]V, key K, v V) map[K]V {
 	if m == nil {
 		m = map[K]V{}
@@ -84,22 +85,22 @@ func with[K comparable, V any](m map[K]V, key K, v V) map[K]V {
 	return m
 }
 
-// intake is what all nodes have to know of a bridge to collect for it.
+// queueSettings are what every node needs in order to queue messages for a bridge.
 type intake struct {
 	Forwards []string `json:"forwards,omitempty"`
 	MaxLen   int      `json:"max_len,omitempty"`
 	MaxBytes int      `json:"max_bytes,omitempty"`
 }
 
-// plan is what a bridge is to do: its settings with the overrides.
+// plan is the desired state of a bridge: its settings with the overrides applied.
 type plan struct {
 	intake
 	subscriptions map[string]int
 	address       string
-	known         bool // here, or to the node that runs it
-	started       bool // it collects
-	stopped       bool // it is not to connect
-	elsewhere     bool
+	known         bool // configured on this node, or on the node that runs the bridge
+	started       bool // messages are queued for the bridge
+	stopped       bool // the bridge must not connect
+	elsewhere     bool // another node runs the bridge
 }
 
 func newPlan(s *settings, o overrides) plan {
@@ -118,8 +119,8 @@ func newPlan(s *settings, o overrides) plan {
 	return p
 }
 
-// step brings the bridge to what settings and records say. Until these are synced, records may be missing: nothing is
-// given up or connected on their word.
+// reconcile brings the bridge in line with its settings and the cluster's records. Until synced is true, records may be
+// missing, so reconcile neither connects nor removes filters.
 func (b *bridge) step(ctx context.Context, synced bool) {
 	defer b.queue.Look(time.Now())
 	records := outbox.Read(b.env.Store)
@@ -163,7 +164,7 @@ func (b *bridge) step(ctx context.Context, synced bool) {
 	}
 }
 
-// collect has the outbox take these filters. After a failure the next step tries again.
+// setForwards makes the outbox queue the messages that match filters. After a failure the next reconciliation retries.
 func (b *bridge) collect(filters []string) {
 	if !b.restored && slices.Equal(filters, b.collecting) {
 		return
@@ -175,7 +176,7 @@ func (b *bridge) collect(filters []string) {
 	b.restored, b.collecting = false, filters
 }
 
-// passOn gives what waits here to the node that runs the bridge.
+// handOver sends the messages queued on this node to the node that runs the bridge.
 func (b *bridge) passOn(l lease) {
 	oldest := b.queue.Info().Oldest
 	n := b.queue.PassOn(l.Node)

@@ -19,31 +19,31 @@ import (
 )
 
 const (
-	answerTime = 30 * time.Second // to connect, and for the answer to CONNECT or SUBSCRIBE
+	answerTime = 30 * time.Second // for dialing, and for the response to CONNECT or SUBSCRIBE
 	firstPause = time.Second
-	releaseRun = 512 // PUBRELs before the far end is waited for
+	releaseRun = 512 // PUBREL packets sent before waiting for the remote broker
 )
 
-// session is what is known of the bridge's session at the far end, from one connection to the next.
+// session is what this node knows about the bridge's session at the remote broker. It outlives a connection.
 type session struct {
-	subscribed map[string]int // as it has confirmed: the QoS that was asked for, or unsubscribed
+	subscribed map[string]int // confirmed filters, with the requested QoS or the constant unsubscribed
 	echoes     echoes
 	repeats    repeats
-	withheld   map[uint16]bool // its messages of QoS 2 that were not published here, until their PUBREL
-	unreleased bool            // it may wait for PUBRELs that this node's outbox knows nothing of
+	withheld   map[uint16]bool // incoming QoS 2 messages that were not published locally, until their PUBREL
+	unreleased bool            // the remote broker may await PUBREL packets that this node's outbox will never send
 }
 
-// client connects a bridge to its far end, again and again.
+// client keeps a bridge connected to its remote broker, and reconnects with exponential backoff.
 type client struct {
 	*bridge
 	settings *settings
 	stop     func()
-	planned  chan struct{} // holds one: the subscriptions of the plan have changed
+	planned  chan struct{} // signals that the subscriptions in the plan have changed
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	up      bool
-	why     error // it is not
-	refused error // a subscription on this connection
+	why     error // why the bridge is disconnected
+	refused error // a subscription that the remote broker refused on this connection
 }
 
 func startClient(b *bridge) *client {
@@ -55,7 +55,7 @@ func startClient(b *bridge) *client {
 func (c *client) replan() {
 	select {
 	case c.planned <- struct{}{}:
-	default: // it is told already
+	default: // a signal is already pending
 	}
 }
 
@@ -106,7 +106,7 @@ func (c *client) run(ctx context.Context) {
 	}
 }
 
-// connect is one connection from its beginning to its end. nil asks for the next one at once.
+// connect runs one connection until it ends. A nil result asks for an immediate reconnect.
 func (c *client) connect(ctx context.Context) error {
 	s := c.settings
 	dialing, cancel := context.WithTimeout(ctx, answerTime)
@@ -127,7 +127,7 @@ func (c *client) connect(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	resumed := ack.SessionPresent || s.version == packet.V31 && !s.clean // 3.1 does not say
+	resumed := ack.SessionPresent || s.version == packet.V31 && !s.clean // MQTT 3.1 has no Session Present flag
 	if !resumed {
 		c.session = session{}
 	} else if !ack.SessionPresent || s.resendRetained {
@@ -140,7 +140,7 @@ func (c *client) connect(ctx context.Context) error {
 	release := resumed && (l.Inherited || c.session.unreleased) && r.limits.qos == 2 && len(c.plan.Load().Forwards) > 0
 	if release {
 		if err := releaseAll(w); err != nil {
-			return fmt.Errorf("end open handshakes of QoS 2 (%s.max_qos = 1 is for a far end without it): %w", s.key, err)
+			return fmt.Errorf("complete open QoS 2 handshakes (set %s.max_qos = 1 if the remote broker does not support QoS 2): %w", s.key, err)
 		}
 	}
 	if c.session.unreleased = false; l.Inherited {
@@ -149,18 +149,18 @@ func (c *client) connect(ctx context.Context) error {
 			return err
 		}
 	}
-	if release || !keep() { // what has come meanwhile comes again on the next connection
+	if release || !keep() { // releaseAll discards incoming messages; the next connection receives them again
 		return nil
 	}
 	return r.run(ctx)
 }
 
-// identity is a name that all nodes of this cluster have for a purpose, and no others.
+// identity derives a name for a purpose that is the same on all nodes of this cluster and differs between clusters.
 func identity(store *raftstore.Store, purpose string) string {
 	return hex.EncodeToString(store.View().Derive("bridge " + purpose)[:8])
 }
 
-// ClientID is the one that a bridge has at its far end.
+// ClientID returns the client ID that the named bridge uses at its remote broker.
 func ClientID(cfg *config.Config, store *raftstore.Store, name string) string {
 	return readSettings(cfg, name).id(store, name)
 }
@@ -169,7 +169,7 @@ func (s *settings) id(store *raftstore.Store, name string) string {
 	return cmp.Or(s.clientID, "bridge"+identity(store, "client "+name))
 }
 
-// greet sends CONNECT and reads the answer.
+// handshake sends CONNECT and reads the CONNACK.
 func (c *client) greet(w *remoteConn) (*packet.Connack, error) {
 	s := c.settings
 	hello := packet.Connect{
@@ -194,8 +194,8 @@ func (c *client) greet(w *remoteConn) (*packet.Connack, error) {
 	}
 }
 
-// releaseAll sends PUBREL for every packet identifier. The far end would take a new message under one that is still
-// open for a repetition, and drop it [MQTT-4.3.3-10].
+// releaseAll sends PUBREL for every packet identifier. Otherwise the remote broker would treat a new message that
+// reuses an unreleased identifier as a duplicate, and drop it [MQTT-4.3.3-10].
 func releaseAll(w *remoteConn) error {
 	var run []byte
 	for id := 1; id <= math.MaxUint16; id++ {

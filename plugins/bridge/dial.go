@@ -19,17 +19,17 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
 )
 
-// tlsNames are the versions from tls.VersionTLS10 on.
+// tlsNames lists the TLS versions in order, starting with tls.VersionTLS10.
 var tlsNames = []string{"tlsv1", "tlsv1.1", "tlsv1.2", "tlsv1.3"}
 
-// shownAddress is an address without what may be secret in it.
+// redactAddress removes the credentials and the query string, which may contain secrets.
 func shownAddress(address string) string {
 	address, _, _ = strings.Cut(address, "?")
 	return address[strings.LastIndexByte(address, '@')+1:]
 }
 
-// dial opens the carrier to the far end. A bad address or certificate is an error here and not at the start of the
-// node: EMQ's files have bridges that were never meant to connect.
+// dial opens the network connection to the remote broker. An invalid address or certificate is reported here and not at
+// node startup, because EMQ's configuration files contain example bridges that never connect.
 func (s *settings) dial(ctx context.Context) (net.Conn, error) {
 	address, secure := s.address, false
 	if !strings.Contains(address, "://") {
@@ -73,7 +73,7 @@ func (s *settings) tls() (*tls.Config, error) {
 		}
 	}
 	if len(names) > 0 && len(c.CipherSuites) == 0 {
-		return nil, fmt.Errorf("%s.ciphers names no suite that is known here", s.key)
+		return nil, fmt.Errorf("%s.ciphers contains no supported cipher suite", s.key)
 	}
 	return c, nil
 }
@@ -83,7 +83,7 @@ func dialWebSocket(ctx context.Context, u *url.URL, secured *tls.Config) (net.Co
 	defer func() { keep() }()
 	d := websocket.Dialer{
 		Subprotocols: []string{"mqtt"}, TLSClientConfig: secured, Proxy: http.ProxyFromEnvironment, WriteBufferSize: chunkSize,
-		// The handshake heeds the deadline of a context, but not that it is cancelled.
+		// The WebSocket handshake honors the context's deadline, but not its cancellation.
 		NetDialContext: func(_ context.Context, network, address string) (net.Conn, error) {
 			c, err := new(net.Dialer).DialContext(ctx, network, address)
 			if err == nil {
@@ -94,18 +94,18 @@ func dialWebSocket(ctx context.Context, u *url.URL, secured *tls.Config) (net.Co
 	}
 	ws, answer, err := d.DialContext(ctx, u.String(), nil)
 	if err != nil && answer != nil {
-		return nil, fmt.Errorf("no WebSocket at %s: HTTP %d", u.Path, answer.StatusCode)
+		return nil, fmt.Errorf("WebSocket handshake at %s failed with HTTP status %d", u.Path, answer.StatusCode)
 	} else if err != nil {
 		return nil, err
 	}
 	return &webSocket{Conn: ws.NetConn(), ws: ws}, nil
 }
 
-// webSocket is a stream of bytes in binary messages [MQTT-6.0.0-1] [MQTT-6.0.0-2].
+// webSocket presents binary WebSocket messages as a byte stream [MQTT-6.0.0-1] [MQTT-6.0.0-2].
 type webSocket struct {
 	net.Conn
 	ws      *websocket.Conn
-	message io.Reader // nil between two
+	message io.Reader // nil between messages
 }
 
 func (w *webSocket) Read(p []byte) (n int, err error) {

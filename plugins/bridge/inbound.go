@@ -11,12 +11,12 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
-// receive publishes a message of the far end here.
+// receive publishes a message from the remote broker locally, unless it is a duplicate or an echo.
 func (r *relay) receive(p *packet.Publish) error {
 	if p.TopicAlias != 0 {
-		return errors.New("the far end uses a topic alias, and was allowed none")
+		return errors.New("the remote broker used a topic alias, which the bridge does not allow")
 	}
-	if p.Retain || len(p.Payload) == 0 { // what is retained here is looked at
+	if p.Retain || len(p.Payload) == 0 { // the checks below read the local retained messages, which must be current
 		if err := r.flush(); err != nil {
 			return err
 		}
@@ -26,12 +26,12 @@ func (r *relay) receive(p *packet.Publish) error {
 	case r.session.repeats.again(p), p.QoS == 2 && r.session.withheld[p.PacketID]:
 	case r.isOwn(p), r.isReplay(name, p), r.session.echoes.take(p):
 	case !matches(r.plan.Load().subscriptions, p.Topic):
-		r.queue.Failed(fmt.Errorf("%.200q is passed over: the far end has kept a subscription that the bridge has no more", p.Topic))
+		r.queue.Failed(fmt.Errorf("ignored a message on %.200q: the remote broker still has a subscription that was removed from the bridge", p.Topic))
 	case len(name) > packet.MaxString:
-		r.queue.Drop(1, fmt.Errorf("the topic %.200q is too long", name))
+		r.queue.Drop(1, fmt.Errorf("the topic %.200q is too long with receive_mountpoint added", name))
 	default:
 		if r.plain() && len(p.Payload) == 0 && r.env.Engine.RetainedOf(name) != nil {
-			p.Retain = true // such a far end takes the flag off [MQTT-3.3.1-9]
+			p.Retain = true // the remote broker cleared the retain flag [MQTT-3.3.1-9]
 		}
 		p.Topic, p.SubscriptionIDs = []byte(name), nil
 		r.toNear = append(r.toNear, p)
@@ -45,7 +45,8 @@ func (r *relay) receive(p *packet.Publish) error {
 	return nil
 }
 
-// withhold acknowledges a message that is not published here, in its turn [MQTT-4.6.0-2] [MQTT-4.6.0-3].
+// ackUnpublished acknowledges a message that is not published locally. The acknowledgement keeps its place in the order
+// [MQTT-4.6.0-2] [MQTT-4.6.0-3].
 func (r *relay) withhold(p *packet.Publish) {
 	switch p.QoS {
 	case 1:
@@ -57,27 +58,27 @@ func (r *relay) withhold(p *packet.Publish) {
 	r.answer()
 }
 
-// answer sends the acknowledgements whose turn it is.
+// sendPendingAcks sends acknowledgements in order, up to the first one that the outbox has not yet provided.
 func (r *relay) answer() {
 	for ; len(r.owed) > 0 && r.owed[0] != nil; r.owed = r.owed[1:] {
 		r.send(r.owed[0])
 	}
 }
 
-// nearAck passes an acknowledgement of the outbox on. What it acknowledges is stored.
+// handleLocalAck relays an acknowledgement from the outbox to the remote broker. The message is already persisted.
 func (r *relay) nearAck(a *packet.Ack) error {
 	code := a.Code
 	a.Code = packet.Success
 	switch {
-	case a.Kind == packet.TypePubrel && r.limits.qos < 2: // left from before max_qos was set
+	case a.Kind == packet.TypePubrel && r.limits.qos < 2: // a handshake from before max_qos was lowered
 		r.tell(packet.TypePubcomp, a.PacketID, packet.Success)
 	case a.Kind == packet.TypePubrel || a.Kind == packet.TypePubcomp:
 		r.send(a)
-	case code == packet.QuotaExceeded: // the far end keeps it
-		return fmt.Errorf("this node takes no message now: %w", code)
+	case code == packet.QuotaExceeded: // unacknowledged, so the remote broker keeps the message
+		return fmt.Errorf("this node is currently rejecting messages: %w", code)
 	default:
 		if code.Failed() {
-			r.queue.Drop(1, fmt.Errorf("a plugin refuses a message of the far end: %w", code))
+			r.queue.Drop(1, fmt.Errorf("a plugin rejected a message from the remote broker: %w", code))
 		}
 		r.owed[0] = a
 		r.answer()
@@ -85,17 +86,20 @@ func (r *relay) nearAck(a *packet.Ack) error {
 	return nil
 }
 
-// replayTime is how long after a subscription, or after the replay before, a retained message may be a replay.
+// replayWindow is how long after a subscription, or after the previous replay, a retained message can still be a
+// replay.
 const replayTime = 3 * time.Second
 
-// replays are the retained messages that a subscription brings. MQTT does not tell them from new ones.
+// replays tracks the retained messages that the remote broker sends in response to a subscription. MQTT does not
+// distinguish them from newly published retained messages.
 type replays struct {
 	until   time.Time
-	seen    map[string]bool // topics that have had theirs; no more than are retained here
-	backlog time.Time       // what was published here since then had not gone out before this connection; zero: nothing
+	seen    map[string]bool // topics already replayed; bounded by the number of local retained messages
+	backlog time.Time       // time of the oldest message queued when this connection began; zero if none
 }
 
-// isReplay reports whether a message is a replay that would tell nothing new, or undo a later change made here.
+// isReplay reports whether p is a replayed retained message that must be dropped, because it equals the local value or
+// would overwrite a newer one.
 func (r *relay) isReplay(name string, p *packet.Publish) bool {
 	x := &r.replays
 	if r.asked == nil && r.now.After(x.until) {
@@ -106,7 +110,7 @@ func (r *relay) isReplay(name string, p *packet.Publish) bool {
 		return false
 	}
 	here := r.env.Engine.RetainedOf(name)
-	if here == nil || here.At.After(r.askedAt) && !r.resumed { // else it came from the queue of the far end
+	if here == nil || here.At.After(r.askedAt) && !r.resumed { // on a resumed session, a newer value came from the remote queue
 		return false
 	}
 	newer := !r.resumed && !x.backlog.IsZero() && !here.At.Before(x.backlog) && here.From != r.queue.ClientID() &&

@@ -11,25 +11,26 @@ import (
 )
 
 const (
-	// stagger is the time between the claims of two nodes to a free lease: the store lets the last writer win.
+	// claimStagger separates the claims of different nodes to a free lease, because the store has no compare-and-set.
 	stagger = 500 * time.Millisecond
-	// abandoned is how long nodes collect for a bridge that none of them has in its configuration any more.
+	// abandonedAfter is how long nodes keep queuing for a bridge that is no longer in any node's configuration.
 	abandoned = 10 * time.Second
-	writeTime = 2 * time.Second // for a record; the next step tries again
+	writeTime = 2 * time.Second // for writing a record; the next reconciliation retries
 )
 
-// lease is the record that says which node runs a bridge. It holds while the cluster has that node marked up.
+// lease is the replicated record of which node runs a bridge. It is valid while the cluster considers that node up.
 type lease struct {
 	intake
-	Node    string    `json:"node,omitempty"` // its identity; "": it has given the bridge up
+	Node    string    `json:"node,omitempty"` // node ID; empty if the lease was released
 	Since   time.Time `json:"since,omitzero"`
-	Leaving bool      `json:"leaving,omitempty"` // it is being drained, and goes on until another one takes over
-	// Inherited says that the session at the far end may still have open handshakes of the node before.
+	Leaving bool      `json:"leaving,omitempty"` // the node is draining, and runs the bridge until another takes over
+	// Inherited means that the session at the remote broker may still have open QoS 2 handshakes from the previous
+	// node.
 	Inherited bool `json:"inherited,omitempty"`
 }
 
-// elect takes, renews or gives up the lease as the plan of this node demands, and returns it as it is then. A node that
-// is alone writes none: records would keep it from joining a cluster.
+// updateLease acquires, updates or releases the lease as this node's plan requires, and returns the resulting lease. A
+// single node writes no lease, because existing records would prevent it from joining a cluster.
 func (b *bridge) elect(ctx context.Context, records outbox.Records, p plan) (l lease) {
 	store, self := b.env.Store, b.env.Store.NodeID()
 	members := store.Members()
@@ -53,7 +54,7 @@ func (b *bridge) elect(ctx context.Context, records outbox.Records, p plan) (l l
 			return l
 		}
 		next.intake, next.Leaving = p.intake, draining
-	case p.started && running && !exists: // others have joined it
+	case p.started && running && !exists: // a single node has become a cluster
 		next = lease{intake: p.intake, Node: self, Since: time.Now()}
 	case p.started && !draining && rank >= 0 && free(time.Duration(rank+1)*stagger):
 		next = lease{intake: p.intake, Node: self, Since: time.Now(), Inherited: true}
@@ -64,16 +65,16 @@ func (b *bridge) elect(ctx context.Context, records outbox.Records, p plan) (l l
 		return l
 	}
 	if err := b.replace(ctx, records, next); err != nil {
-		b.log.Debug("the lease is not written", "err", err)
+		b.log.Debug("bridge lease write failed", "err", err)
 		return l
 	}
 	if next.Node == self && l.Node != self {
-		b.log.Info("the bridge runs on this node from now on")
+		b.log.Info("this node now runs the bridge")
 	}
 	return next
 }
 
-// upNodes are the members that are marked up, in the same order on all of them.
+// upNodes returns the IDs of the members that are up, in the same order on every node.
 func upNodes(store *raftstore.Store, members []raftstore.Member) (ids []string) {
 	marks := store.View().Marks()
 	for _, m := range members {
@@ -86,11 +87,11 @@ func upNodes(store *raftstore.Store, members []raftstore.Member) (ids []string) 
 }
 
 var (
-	errNoLeader = errors.New("the cluster has no majority that could say which node runs the bridge")
+	errNoLeader = errors.New("the cluster has no quorum, so it cannot confirm which node runs the bridge")
 	errMoved    = errors.New("another node runs the bridge")
 )
 
-// replace writes the lease, unless it has changed since it was seen.
+// writeLease writes the lease, unless it has changed since the records in seen were read.
 func (b *bridge) replace(ctx context.Context, seen outbox.Records, next lease) error {
 	ctx, cancel := context.WithTimeout(ctx, writeTime)
 	defer cancel()
@@ -104,8 +105,8 @@ func (b *bridge) replace(ctx context.Context, seen outbox.Records, next lease) e
 	return outbox.Write(ctx, b.env.Store, key, next)
 }
 
-// confirm asks the cluster whether this node still has the lease. One that is cut off must not take the connection away
-// from its successor.
+// confirmLease checks with the leader that this node still holds the lease. A partitioned node must not take the
+// connection away from its successor.
 func (b *bridge) confirm(ctx context.Context) (l lease, seen outbox.Records, err error) {
 	if !b.env.Store.Sync(ctx) {
 		return l, nil, errNoLeader

@@ -10,24 +10,25 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// The outbox never gets what its own client publishes, so nothing goes round one bridge. What is here keeps a message
-// from coming back even once, and from going round several.
+// An outbox never receives what its own client publishes, so a message cannot loop through a single bridge. This file
+// handles the remaining cases: a message that the remote broker echoes once, and a loop through several bridges.
 
-// originProperty is the user property by which a cluster knows messages that it has sent out.
+// originProperty is the user property by which a cluster recognizes messages that it forwarded earlier.
 const originProperty = "lacewing-origin"
 
-// signature has a sum of the payload: an answer that repeats the properties of its question is another message.
+// signature returns the value of originProperty for p. It includes a payload checksum, because a response may copy the
+// properties of its request and must not be mistaken for it.
 func (r *relay) signature(p *packet.Publish) string {
 	return r.origin + strconv.FormatUint(uint64(crc32.ChecksumIEEE(p.Payload)), 16)
 }
 
 func (r *relay) sign(p *packet.Publish) {
 	if r.far.Version() == packet.V5 {
-		p.Properties = slices.Clip(p.Properties).AddUser(originProperty, r.signature(p)) // the payload lies behind them
+		p.Properties = slices.Clip(p.Properties).AddUser(originProperty, r.signature(p)) // Clip: the payload follows in the same buffer
 	}
 }
 
-// isOwn reports whether this cluster has sent the message out before.
+// isOwn reports whether this cluster has already forwarded the message.
 func (r *relay) isOwn(p *packet.Publish) bool {
 	own := ""
 	for name, value := range p.Properties.User() {
@@ -44,11 +45,13 @@ func (r *relay) isOwn(p *packet.Publish) bool {
 	return false
 }
 
-// plain reports whether the far end takes the bridge for any client of 3.x, and sends it its own messages.
+// remoteEchoes reports whether the remote broker treats the bridge as an ordinary MQTT 3.x client, and therefore sends
+// the bridge's own messages back to it.
 func (r *relay) plain() bool { return r.far.Version() != packet.V5 && !r.settings.bridgeMode }
 
-// expectEcho notes a message that will come back. A repetition may or may not, and an echo that is expected in vain
-// would cost a real message: it counts only after a start, when the first sending is forgotten.
+// expectEcho records that p will come back. A retransmission may not be echoed, and expecting an echo that never comes
+// would drop a real message. So a retransmission counts only after a restart, when the record of the first transmission
+// is lost.
 func (r *relay) expectEcho(p *packet.Publish) {
 	if !r.plain() || !matches(r.session.subscribed, p.Topic) {
 		return
@@ -60,21 +63,21 @@ func (r *relay) expectEcho(p *packet.Publish) {
 }
 
 const (
-	echoTime  = time.Minute // of connection after which a generation is old
-	maxEchoes = 1 << 19     // in a generation; beyond them it is old too
+	echoTime  = time.Minute // connected time after which the generations rotate
+	maxEchoes = 1 << 19     // entries after which the generations rotate early
 )
 
-// echoes counts the messages that are expected back, by topic and payload. Those of the old generation are forgotten
-// when the next one is old: the far end may have denied them.
+// echoes counts the expected echoes by topic and payload. Entries expire after two generations, because the remote
+// broker may have denied a message and will then never echo it.
 type echoes struct {
 	old, young map[uint64]int
 	age        time.Duration
-	fresh      bool // a message has gone out for the first time
+	fresh      bool // a message has been sent without the DUP flag
 }
 
 var sumSeed = maphash.MakeSeed()
 
-// sum tells messages apart by topic and payload.
+// messageHash hashes the topic and the payload.
 func sum(p *packet.Publish) uint64 {
 	return maphash.Comparable(sumSeed, [2]uint64{maphash.Bytes(sumSeed, p.Topic), maphash.Bytes(sumSeed, p.Payload)})
 }
@@ -87,7 +90,7 @@ func (e *echoes) expect(p *packet.Publish) {
 	e.young = with(e.young, key, e.young[key]+1)
 }
 
-// take reports whether p was expected, and expects one less.
+// consume reports whether p is an expected echo, and if so removes one expectation.
 func (e *echoes) take(p *packet.Publish) bool {
 	if len(e.old)+len(e.young) == 0 {
 		return false
@@ -105,6 +108,7 @@ func (e *echoes) take(p *packet.Publish) bool {
 	return false
 }
 
+// advance adds connected time, and rotates the generations when echoLifetime has passed.
 func (e *echoes) pass(d time.Duration) {
 	if e.age += d; e.age >= echoTime {
 		e.old, e.young, e.age = e.young, nil, 0

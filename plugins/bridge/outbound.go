@@ -8,17 +8,17 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// flight is a message that the far end has not acknowledged.
+// inflightMessage is a message that the remote broker has not acknowledged yet.
 type flight struct {
-	*packet.Publish            // as it was sent
-	queued          packet.QoS // as the outbox has it
+	*packet.Publish            // as sent, with the mountpoint and any QoS downgrade
+	queued          packet.QoS // the QoS in the outbox
 	at              time.Time
 }
 
-// forward sends a message of the outbox.
+// forward sends a message from the outbox to the remote broker.
 func (r *relay) forward(p *packet.Publish) {
 	f := flight{p, p.QoS, r.now}
-	if r.isOwn(p) { // it has gone round by other bridges
+	if r.isOwn(p) { // it looped back through other bridges
 		r.finish(f, packet.UnspecifiedError)
 		return
 	}
@@ -29,7 +29,7 @@ func (r *relay) forward(p *packet.Publish) {
 	p.Dup = p.Dup && p.QoS > 0 && r.resumed
 	r.sign(p)
 	if len(p.Topic) > packet.MaxString || p.Size(r.far.Version()) > r.limits.size {
-		r.queue.Drop(1, fmt.Errorf("a message to %.200q is too large for the far end", p.Topic))
+		r.queue.Drop(1, fmt.Errorf("a message on %.200q is too large for the remote broker", p.Topic))
 		r.finish(f, packet.UnspecifiedError)
 		return
 	}
@@ -46,7 +46,7 @@ func (r *relay) forward(p *packet.Publish) {
 	}
 }
 
-// finish takes a message out of the outbox without a further handshake.
+// removeFromOutbox removes a message from the outbox without a further handshake.
 func (r *relay) finish(f flight, arrived packet.ReasonCode) {
 	switch f.queued {
 	case 1:
@@ -60,7 +60,7 @@ func (r *relay) tell(kind packet.Type, id uint16, code packet.ReasonCode) {
 	r.toNear = append(r.toNear, &packet.Ack{Kind: kind, PacketID: id, Code: code})
 }
 
-// farAck passes an acknowledgement of the far end on.
+// handleRemoteAck relays an acknowledgement from the remote broker to the outbox.
 func (r *relay) farAck(a *packet.Ack) error {
 	if a.Kind == packet.TypePubrel {
 		delete(r.session.withheld, a.PacketID)
@@ -76,10 +76,10 @@ func (r *relay) farAck(a *packet.Ack) error {
 	r.taken, r.first = true, nil
 	delete(r.open, a.PacketID)
 	switch {
-	case a.Code == packet.QuotaExceeded: // MQTT 5 repeats on a new connection only [MQTT-4.4.0-1]
-		return fmt.Errorf("the far end takes no message now: %w", a.Code)
+	case a.Code == packet.QuotaExceeded: // MQTT 5 allows a retry only on a new connection [MQTT-4.4.0-1]
+		return fmt.Errorf("the remote broker is currently rejecting messages: %w", a.Code)
 	case a.Code.Failed():
-		r.queue.Drop(1, fmt.Errorf("the far end refuses a message to %.200q: %w", f.Topic, a.Code))
+		r.queue.Drop(1, fmt.Errorf("the remote broker rejected a message on %.200q: %w", f.Topic, a.Code))
 		r.finish(f, packet.UnspecifiedError)
 	case a.Kind == packet.TypePubrec:
 		r.queue.Sent.Add(1)
@@ -91,7 +91,8 @@ func (r *relay) farAck(a *packet.Ack) error {
 	return nil
 }
 
-// repeat sends messages of QoS 1 again that a far end of 3.x has not acknowledged in time, in their order.
+// retransmit resends, in their original order, the QoS 1 messages that an MQTT 3.x broker has not acknowledged within
+// retry_interval.
 func (r *relay) repeat() {
 	if r.far.Version() == packet.V5 || r.settings.retry == 0 || len(r.toFar) > 0 {
 		return
@@ -102,7 +103,7 @@ func (r *relay) repeat() {
 			due = append(due, f)
 		}
 	}
-	slices.SortFunc(due, func(a, b flight) int { return int(int16(a.PacketID - b.PacketID)) }) // they ascend, and wrap
+	slices.SortFunc(due, func(a, b flight) int { return int(int16(a.PacketID - b.PacketID)) }) // identifiers wrap around
 	for _, f := range due {
 		f.Dup, f.at = true, r.now
 		r.open[f.PacketID] = f

@@ -1,5 +1,5 @@
-// Package bridge is the plugin that carries messages to other MQTT brokers and from them. DESIGN.md says how it loses
-// none, and how a cluster runs each bridge once.
+// Package bridge implements the plugin that forwards messages to and from other MQTT brokers. DESIGN.md explains how a
+// bridge avoids losing messages, and how a cluster runs each bridge on exactly one node.
 package bridge
 
 import (
@@ -19,7 +19,7 @@ import (
 
 const name = "bridge_mqtt"
 
-// These begin the names of a bridge's outbox and records.
+// Prefixes of a bridge's outbox name and of its keys in the replicated records.
 const (
 	outboxPrefix   = "bridge/"
 	leasePrefix    = "bridge/lease/"
@@ -28,10 +28,10 @@ const (
 
 const (
 	stepEvery = 100 * time.Millisecond
-	idleEvery = time.Second // while there is no bridge
+	idleEvery = time.Second // while no bridge exists
 )
 
-// Descriptor describes the plugin. Neither document lists it: bridges are part of the broker in EMQ X 3.0.
+// Descriptor describes the plugin. The EMQ API documents do not list it, because EMQ X 3.0 has bridges built in.
 func Descriptor() plugins.Descriptor {
 	return plugins.Descriptor{
 		Name: name, V3: plugins.Listing{Description: "Bridges to other MQTT brokers"}, Default: true, Keys: keys(),
@@ -43,15 +43,15 @@ type plugin struct {
 	env    plugins.Env
 	stop   func()
 	config atomic.Pointer[config.Config]
-	list   atomic.Pointer[[]*bridge] // by name, for those who must not wait for mu
+	list   atomic.Pointer[[]*bridge] // sorted by name, for readers that must not wait for mu
 
-	mu      sync.Mutex // held for a step; guards what follows, and the bridges
+	mu      sync.Mutex // held while reconciling; guards the fields below and the bridges
 	bridges map[string]*bridge
-	synced  bool // the records have once been those of the cluster
+	synced  bool // the local records have caught up with the cluster at least once
 	over    bool
 }
 
-// Start implements plugins.Plugin. Bridges collect when it returns.
+// Start implements plugins.Plugin. When it returns, messages are being queued for the bridges.
 func (p *plugin) Start(ctx context.Context, env plugins.Env) error {
 	p.env, p.bridges = env, map[string]*bridge{}
 	p.list.Store(new([]*bridge))
@@ -67,7 +67,7 @@ func (p *plugin) Start(ctx context.Context, env plugins.Env) error {
 	return nil
 }
 
-// Configure implements plugins.Configurer: bridges whose keys are the same stay connected.
+// Configure implements plugins.Configurer. A bridge whose settings did not change stays connected.
 func (p *plugin) Configure(ctx context.Context, cfg *config.Config) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -91,7 +91,8 @@ func (p *plugin) Configure(ctx context.Context, cfg *config.Config) error {
 	return nil
 }
 
-// Stop implements plugins.Plugin. The queues go on collecting over a restart, but not when the plugin is unloaded.
+// Stop implements plugins.Plugin. The outboxes keep their filters across a node restart, but lose them when the plugin
+// is unloaded.
 func (p *plugin) Stop(ctx context.Context) error {
 	p.stop()
 	p.mu.Lock()
@@ -110,7 +111,7 @@ func (p *plugin) Stop(ctx context.Context) error {
 	return nil
 }
 
-// bridge gives that of a name, and makes it if need be. mu is held.
+// bridge returns the named bridge, and creates it if necessary. The caller holds mu.
 func (p *plugin) bridge(name string) *bridge {
 	if p.bridges[name] == nil {
 		p.bridges[name] = newBridge(p.env, name)
@@ -137,7 +138,7 @@ func (p *plugin) run(ctx context.Context) {
 	}
 }
 
-// step brings all bridges to what configuration and records say, also those that only other nodes have. mu is held.
+// reconcile reconciles every bridge, including those that are configured only on other nodes. The caller holds mu.
 func (p *plugin) step(ctx context.Context) {
 	for key := range outbox.Read(p.env.Store) {
 		if name, ours := strings.CutPrefix(key, leasePrefix); ours {
@@ -181,18 +182,18 @@ func (p *plugin) Steer(ctx context.Context, name string, a plugins.Action) error
 	defer p.step(ctx)
 	if a.Verb == plugins.Purge {
 		b.disconnect()
-		b.log.Warn("an operator has dropped the messages that waited", "messages", b.queue.Purge())
+		b.log.Warn("bridge queue purged by an operator", "messages", b.queue.Purge())
 		b.session.unreleased = true
 		return nil
 	}
-	p.env.Store.Sync(ctx) // without a leader the write fails
+	p.env.Store.Sync(ctx) // without a leader, the write below reports the error
 	var o overrides
 	outbox.Read(p.env.Store).Get(overridePrefix+name, &o)
 	if err := o.add(a); err != nil {
 		return err
 	}
 	if c := b.client.Load(); c != nil && a.Verb == plugins.Start && c.state() == plugins.StateAway {
-		b.disconnect() // so that it tries at once
+		b.disconnect() // reconnect now instead of after the backoff
 	}
 	return outbox.Write(ctx, p.env.Store, overridePrefix+name, o)
 }

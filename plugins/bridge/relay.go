@@ -13,35 +13,36 @@ import (
 )
 
 const (
-	maxOutput = 256 << 10 // bytes for the far end from which on the outbox keeps the rest
-	maxOwed   = 1 << 16   // acknowledgements that it waits for: there are no more identifiers
+	maxOutput = 256 << 10 // bytes buffered for the remote broker; further messages stay in the outbox
+	maxOwed   = 1 << 16   // there are no more packet identifiers than this
 	tickEvery = 100 * time.Millisecond
-	leaveTime = time.Second // for the last packets
+	leaveTime = time.Second // for sending DISCONNECT
 )
 
-// relay is one connection at work. It passes packets between the outbox and the far end with their identifiers, so each
-// acknowledgement is that of the other side, and the state of QoS 2 is in the two sessions alone. One goroutine has it.
+// relay passes packets between the outbox and the remote broker for the duration of one connection. It keeps the packet
+// identifiers unchanged, so every acknowledgement is end to end and all QoS 2 state lives in the two sessions. A single
+// goroutine owns it.
 type relay struct {
 	*client
 	far       *remoteConn
 	near      *outbox.Client
 	limits    limits
 	keepAlive time.Duration
-	origin    string // of this cluster
-	resumed   bool   // the far end has kept the session
+	origin    string // identifies this cluster in originProperty
+	resumed   bool   // the remote broker resumed the session
 
 	toFar  []byte
 	toNear []packet.Packet
-	open   map[uint16]flight // messages that the far end has to acknowledge
-	taken  bool              // it has acknowledged one
-	first  *packet.Publish   // that was sent, until then
-	owed   []*packet.Ack     // answers to its messages, in their order; nil for one that the outbox gives
+	open   map[uint16]flight // sent messages that the remote broker has not acknowledged
+	taken  bool              // the remote broker has acknowledged a message on this connection
+	first  *packet.Publish   // the first message sent, until any is acknowledged
+	owed   []*packet.Ack     // acknowledgements for incoming messages, in order; nil until the outbox provides it
 
 	subscribing
 	replays replays
 
 	now, heard, pinged, wrote time.Time
-	progress                  int64 // of far, when it was heard
+	progress                  int64 // value of remote.activity at lastActivity
 }
 
 func newRelay(c *client, w *remoteConn, ack *packet.Connack, resumed bool) *relay {
@@ -65,7 +66,8 @@ func newRelay(c *client, w *remoteConn, ack *packet.Connack, resumed bool) *rela
 	return r
 }
 
-// run works until the connection or ctx ends. The far end is always read, also while it does not read itself.
+// run relays until the connection or ctx ends. It keeps reading while writes are blocked, which prevents a deadlock
+// with a remote broker that is itself blocked writing.
 func (r *relay) run(ctx context.Context) (err error) {
 	r.replays.backlog = r.queue.Info().Oldest
 	if r.near, err = r.queue.Attach(ctx, r.limits.inflight); err != nil {
@@ -91,7 +93,7 @@ func (r *relay) run(ctx context.Context) (err error) {
 	}
 	carriers.Wait()
 	if p := r.first; p != nil {
-		return fmt.Errorf("%w, before it took %.200q (QoS %d, retain %t, %d bytes; see max_qos, retain_available, max_packet_size)",
+		return fmt.Errorf("%w, before it accepted %.200q (QoS %d, retain %t, %d bytes; check max_qos, retain_available and max_packet_size)",
 			err, p.Topic, p.QoS, p.Retain, len(p.Payload))
 	}
 	return err
@@ -110,11 +112,11 @@ func (r *relay) loop(ctx context.Context, in <-chan []packet.Packet, out chan<- 
 			writer, r.wrote = nil, r.now
 		}
 		select {
-		case writer <- r.toFar: // so the writer is done with the one before
+		case writer <- r.toFar: // the writer has finished with the previous buffer, so it can be reused
 			r.toFar, spare, r.wrote = spare[:0], r.toFar, r.now
 		case batch, more := <-in:
 			if !more {
-				in = nil // failed says why
+				in = nil // the error arrives on failed
 			}
 			for i := 0; i < len(batch) && err == nil; i++ {
 				err = r.fromFar(batch[i])
@@ -133,7 +135,7 @@ func (r *relay) loop(ctx context.Context, in <-chan []packet.Packet, out chan<- 
 	return err
 }
 
-// leave says DISCONNECT and gives the far end a moment to close.
+// sendDisconnect sends DISCONNECT and waits briefly for the remote broker to close the connection.
 func (r *relay) leave(in <-chan []packet.Packet, out chan<- []byte, failed <-chan error) {
 	r.send(new(packet.Disconnect))
 	for over := time.After(leaveTime); ; {
@@ -152,8 +154,8 @@ func (r *relay) leave(in <-chan []packet.Packet, out chan<- []byte, failed <-cha
 	}
 }
 
-// exchange takes what the outbox has for the far end, as far as there is room. Nothing goes while a subscription is
-// asked for: whether a message will come back has to be known.
+// readOutbox moves packets from the outbox to the output buffer until that is full. It pauses while a subscription
+// change is pending, because the bridge must know whether a message will be echoed.
 func (r *relay) exchange() error {
 	for r.asked == nil && len(r.toFar) < maxOutput {
 		switch p := r.near.Next().(type) {
@@ -165,7 +167,7 @@ func (r *relay) exchange() error {
 			}
 		case nil:
 			if r.near.Closed() {
-				return fmt.Errorf("the queue: %w", inproc.ErrClosed)
+				return fmt.Errorf("bridge queue: %w", inproc.ErrClosed)
 			}
 			return r.flush()
 		}
@@ -175,7 +177,7 @@ func (r *relay) exchange() error {
 
 func (r *relay) send(p packet.Packet) { r.toFar = p.Append(r.toFar, r.far.Version()) }
 
-// flush gives the outbox what has come for it.
+// flush delivers the buffered packets to the outbox.
 func (r *relay) flush() error {
 	if len(r.toNear) == 0 {
 		return nil
@@ -188,13 +190,13 @@ func (r *relay) flush() error {
 
 func (r *relay) fromFar(p packet.Packet) error {
 	if len(r.owed) > maxOwed {
-		return errors.New("the far end has more messages open than there are identifiers")
+		return errors.New("the remote broker sent more unacknowledged messages than there are packet identifiers")
 	}
 	switch p := p.(type) {
 	case *packet.Publish:
 		return r.receive(p)
 	case oversized:
-		r.queue.Drop(1, errors.New("a message of the far end is larger than mqtt.max_packet_size"))
+		r.queue.Drop(1, errors.New("a message from the remote broker is larger than mqtt.max_packet_size"))
 		r.withhold(p.Publish)
 	case *packet.Ack:
 		return r.farAck(p)
@@ -204,14 +206,14 @@ func (r *relay) fromFar(p packet.Packet) error {
 		return r.confirmed(p.PacketID, make([]packet.ReasonCode, len(r.asked)))
 	case *packet.Pingresp:
 	case *packet.Disconnect:
-		return fmt.Errorf("the far end ends the connection: %w", p.Code)
+		return fmt.Errorf("the remote broker sent DISCONNECT: %w", p.Code)
 	default:
-		return fmt.Errorf("the far end sends %v", p.Type())
+		return fmt.Errorf("unexpected %v packet from the remote broker", p.Type())
 	}
 	return nil
 }
 
-// tick does what time asks for.
+// tick checks the timeouts, and sends pings and retransmissions that are due.
 func (r *relay) tick() error {
 	r.now = time.Now()
 	if n := r.far.activity.Load(); n != r.progress {
@@ -219,11 +221,11 @@ func (r *relay) tick() error {
 	}
 	switch {
 	case r.keepAlive > 0 && r.now.Sub(r.heard) > 3*r.keepAlive:
-		return fmt.Errorf("the far end has been silent for %v", 3*r.keepAlive)
+		return fmt.Errorf("keep-alive timeout: nothing received from the remote broker for %v", 3*r.keepAlive)
 	case r.asked != nil && r.now.Sub(r.askedAt) > answerTime:
-		return errors.New("the far end does not answer a change of subscriptions")
+		return errors.New("timed out waiting for SUBACK or UNSUBACK from the remote broker")
 	case r.now.Sub(r.wrote) > 10*answerTime:
-		return errors.New("the far end reads nothing")
+		return errors.New("write timeout: the remote broker is not reading")
 	case r.keepAlive > 0 && r.now.Sub(r.pinged) >= r.keepAlive-2*tickEvery: // [MQTT-3.1.2-20]
 		r.pinged = r.now
 		r.send(new(packet.Pingreq))

@@ -2,21 +2,22 @@ package bridge
 
 import "github.com/lacewing-mqtt/lacewing/engine/packet"
 
-// After a restart mosquitto 2.0.11 sends messages of QoS 2 again for which it has sent PUBREL, against [MQTT-4.3.3-6].
-// By the standard they are new ones. But a broker that counts its identifiers up gives no new message one that it has
-// just used: with DUP and the same content it is a repetition.
+// After a restart, mosquitto 2.0.11 resends QoS 2 messages for which it has already sent PUBREL, which violates
+// [MQTT-4.3.3-6]. By the standard these are new messages. However, a broker that assigns packet identifiers
+// sequentially never reuses a recent one. So a message from such a broker is a duplicate if it has the DUP flag, and
+// the identifier and content of a recently released message.
 
 const (
-	minRun   = 64      // identifiers in a row that show that the far end counts
-	maxStep  = 256     // from one to the next: it may drop messages
-	lookBack = 1 << 13 // identifiers that are remembered
+	minRun   = 64      // ascending identifiers that show that the broker assigns them sequentially
+	maxStep  = 256     // largest gap between ascending identifiers; the broker may drop messages
+	lookBack = 1 << 13 // number of identifiers remembered
 )
 
-// repeats knows the latest messages of the far end by their identifiers.
+// duplicateFilter remembers the most recent messages from the remote broker by packet identifier.
 type repeats struct {
 	last uint16
 	run  int
-	seen []seenMessage // by identifier modulo lookBack; nil until one of QoS 2 has come
+	seen []seenMessage // indexed by identifier modulo lookBack; nil until the first QoS 2 message
 }
 
 type seenMessage struct {
@@ -24,7 +25,7 @@ type seenMessage struct {
 	released bool
 }
 
-// again notes a message and reports whether it has been released before.
+// isDuplicate records a message and reports whether the same message was already released.
 func (x *repeats) again(p *packet.Publish) bool {
 	if p.QoS == 0 {
 		return false
@@ -47,7 +48,7 @@ func (x *repeats) again(p *packet.Publish) bool {
 	return false
 }
 
-// release notes a PUBREL.
+// release records a PUBREL.
 func (x *repeats) release(id uint16) {
 	if x.seen != nil {
 		x.seen[id%lookBack].released = true

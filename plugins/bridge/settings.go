@@ -19,91 +19,91 @@ import (
 func keys() []config.Key {
 	const p = "bridge.$name."
 	all := slices.Concat([]config.Key{
-		{Name: p + "address", Type: config.String, Doc: "The far end: HOST, HOST:PORT, or a URL with mqtt, mqtts, ws or wss."},
+		{Name: p + "address", Type: config.String, Doc: "Address of the remote broker: HOST, HOST:PORT, or an mqtt, mqtts, ws or wss URL."},
 		{
 			Name: p + "start_type", Type: config.Enum, Enum: []string{"auto", "manual"}, Default: "auto",
-			Doc: "manual neither connects nor collects until lacewing ctl bridges start.",
+			Doc: "With manual, the bridge does not connect or queue messages until you run lacewing ctl bridges start.",
 		},
-		{Name: p + "proto_ver", Type: config.Enum, Enum: []string{"mqttv3", "mqttv4", "mqttv5"}, Default: "mqttv4", Doc: "MQTT 3.1, 3.1.1 or 5.0."},
+		{Name: p + "proto_ver", Type: config.Enum, Enum: []string{"mqttv3", "mqttv4", "mqttv5"}, Default: "mqttv4", Doc: "Protocol version: mqttv3 is MQTT 3.1, mqttv4 is MQTT 3.1.1, and mqttv5 is MQTT 5.0."},
 		{
 			Name: p + "bridge_mode", Type: config.Flag, Default: "off",
-			Doc: "Before MQTT 5: says in the protocol level that this is a bridge. mosquitto and Lacewing then keep retain flags and send nothing back; some brokers refuse it, and EMQ 2 and 3.0 pass it over. Without it the bridge drops its own echo.",
+			Doc: "Identifies the connection as a bridge in the protocol level of CONNECT (MQTT 3.x only). mosquitto and Lacewing then preserve retain flags and do not echo messages. Some brokers refuse such a connection, and EMQ 2 and 3.0 ignore the flag. When this is off, the bridge drops the echoes itself.",
 		},
 		{
 			Name: p + "client_id", Aliases: []string{p + "clientid"}, Type: config.String, Check: checkText,
-			Doc: "Client id at the far end. Without a value one is made that is the same on all nodes of this cluster, and on no other.",
+			Doc: "Client ID at the remote broker. By default the bridge uses a generated ID that is the same on all nodes and unique to this cluster.",
 		},
-		{Name: p + "username", Type: config.String, Check: checkText, Doc: "User name at the far end."},
-		{Name: p + "password", Type: config.SecretT, Check: checkText, Doc: "Its password."},
+		{Name: p + "username", Type: config.String, Check: checkText, Doc: "Username at the remote broker."},
+		{Name: p + "password", Type: config.SecretT, Check: checkText, Doc: "Password at the remote broker."},
 		{
 			Name: p + "clean_start", Type: config.Flag, Default: "false", Compat: map[config.Release]string{config.Release3: "true"},
-			Doc: "true has the far end forget the bridge between two connections: what is published there meanwhile is lost, and a message of QoS 2 may arrive there twice.",
+			Doc: "If true, the remote broker discards the bridge's session between connections. Messages published there while the bridge is disconnected are then lost, and a QoS 2 message may arrive there twice.",
 		},
 		{
 			Name: p + "keepalive", Type: config.Duration, Default: "10s", Max: 65535000,
-			Doc: "Time between two pings, in whole seconds. A far end that is silent for three of them is away. 0 is none.",
+			Doc: "Keep-alive interval, rounded up to whole seconds. The bridge reconnects if it receives nothing for three intervals. 0 disables the keep-alive.",
 		},
 		{
 			Name: p + "reconnect_interval", Aliases: []string{p + "reconnect_time"}, Type: config.Duration, Default: "30s",
-			Doc: "Longest pause between two tries to connect. The first is one second, and each further one twice as long.",
+			Doc: "Maximum delay between connection attempts. The delay starts at one second and doubles after each failure.",
 		},
 		{
 			Name: p + "retry_interval", Type: config.Duration, Default: "20s",
-			Doc: "Before MQTT 5: a message of QoS 1 is sent again when it is not acknowledged for so long. 0 is on the next connection only.",
+			Doc: "Time after which an unacknowledged QoS 1 message is resent (MQTT 3.x only). With 0, messages are resent only after a reconnect.",
 		},
 		{
 			Name: p + "max_inflight", Aliases: []string{p + "max_inflight_batches", p + "max_inflight_size"}, Type: config.Integer, Default: "0",
-			Doc: "Messages that go out before one is acknowledged, up to 4096, and no more than a far end of MQTT 5 allows; such a one is allowed as many. 0 is 20. More are faster, if the far end is set to take them.",
+			Doc: "Maximum number of unacknowledged outgoing messages, up to 4096. 0 means 20. With MQTT 5, the remote broker's Receive Maximum also applies, and this value limits incoming messages too. A higher value increases throughput if the remote broker is configured to accept it.",
 		},
-		{Name: p + "forwards", Type: config.List, Check: checkFilters, Doc: "Filters whose messages go out, from all nodes."},
+		{Name: p + "forwards", Type: config.List, Check: checkFilters, Doc: "Topic filters for the messages to forward to the remote broker, from all nodes."},
 		{
 			Name: p + "mountpoint", Aliases: []string{p + "forward_mountpoint"}, Type: config.String, Check: checkPrefix,
-			Doc: "Stands before the topic of each message that goes out. ${node} is the name of the node that runs the bridge.",
+			Doc: "Prefix added to the topic of each outgoing message. ${node} is replaced by the name of the node that runs the bridge.",
 		},
-		{Name: p + "subscription.$N.topic", Type: config.String, Check: checkFilter, Doc: "A filter at the far end whose messages are published here."},
-		{Name: p + "subscription.$N.qos", Type: config.Integer, Max: 2, Doc: "Its QoS; 1 without a value."},
-		{Name: p + "receive_mountpoint", Type: config.String, Check: checkPrefix, Doc: "Stands before the topic of each message that comes in."},
-		{Name: p + "resend_retained", Type: config.Flag, Default: "off", Doc: "All retained messages cross at each connection, both ways."},
-		{Name: p + "max_qos", Type: config.Integer, Default: "2", Max: 2, Doc: "Highest QoS that the far end takes. One of MQTT 5 says so itself, as for the next two."},
-		{Name: p + "retain_available", Type: config.Flag, Default: "on", Doc: "off takes the retain flag off messages that go out."},
-		{Name: p + "max_packet_size", Type: config.Bytesize, Default: "0", Doc: "Larger messages do not go out, and are counted as dropped. 0 is no limit."},
-		{Name: p + "ssl", Type: config.Flag, Default: "off", Doc: "TLS to an address that is no URL."},
+		{Name: p + "subscription.$N.topic", Type: config.String, Check: checkFilter, Doc: "Topic filter to subscribe to at the remote broker. Matching messages are published locally."},
+		{Name: p + "subscription.$N.qos", Type: config.Integer, Max: 2, Doc: "QoS of the subscription. If it is not set, the QoS is 1."},
+		{Name: p + "receive_mountpoint", Type: config.String, Check: checkPrefix, Doc: "Prefix added to the topic of each incoming message."},
+		{Name: p + "resend_retained", Type: config.Flag, Default: "off", Doc: "Sends all retained messages again, in both directions, on every connection."},
+		{Name: p + "max_qos", Type: config.Integer, Default: "2", Max: 2, Doc: "Highest QoS that the remote broker accepts. An MQTT 5 broker announces this limit itself."},
+		{Name: p + "retain_available", Type: config.Flag, Default: "on", Doc: "Whether the remote broker accepts retained messages. If off, the bridge clears the retain flag on outgoing messages. An MQTT 5 broker announces this itself."},
+		{Name: p + "max_packet_size", Type: config.Bytesize, Default: "0", Doc: "Largest packet that the remote broker accepts. Larger messages are dropped and counted. 0 means no limit. An MQTT 5 broker announces this limit itself."},
+		{Name: p + "ssl", Type: config.Flag, Default: "off", Doc: "Enables TLS when the address is HOST or HOST:PORT. For a URL, the scheme decides."},
 		{
 			Name: p + "tls_versions", Type: config.List, Enum: tlsNames, Default: "tlsv1.3,tlsv1.2",
-			Doc: "Versions of TLS that are spoken; all between the lowest and the highest one named.",
+			Doc: "Allowed TLS versions. All versions between the lowest and the highest in the list are enabled.",
 		},
-		{Name: p + "ciphers", Type: config.List, Doc: "Cipher suites of TLS 1.2 and below, by their IANA or OpenSSL names; those that are unknown here are left out."},
+		{Name: p + "ciphers", Type: config.List, Doc: "Cipher suites for TLS 1.2 and earlier, by IANA or OpenSSL name. Unsupported suites are ignored."},
 	}, backend.VerifiedTLSKeys(name, "bridge.$name"), outbox.Keys(name, p+"queue"))
 	for i := range all {
 		k := &all[i]
 		k.Plugin = name
-		for _, known := range append([]string{k.Name}, k.Aliases...) { // as EMQ X 3.2 calls them
+		for _, known := range append([]string{k.Name}, k.Aliases...) { // the key names of EMQ X 3.2
 			k.Aliases = append(k.Aliases, strings.Replace(known, "bridge.", "bridge.mqtt.", 1))
 		}
 	}
 	return all
 }
 
-// longestText bounds names and prefixes, bytes.
+// maxTextSize limits names and prefixes, in bytes.
 const longestText = 16 << 10
 
 func checkText(text string) error {
 	if len(text) > longestText || !packet.ValidString([]byte(text)) {
-		return fmt.Errorf("is no text in UTF-8 of up to %d bytes", longestText)
+		return fmt.Errorf("must be valid UTF-8 of at most %d bytes", longestText)
 	}
 	return nil
 }
 
 func checkPrefix(text string) error {
 	if strings.ContainsAny(text, "+#") {
-		return errors.New("has a wildcard")
+		return errors.New("must not contain the wildcards + or #")
 	}
 	return checkText(text)
 }
 
 func checkFilter(text string) error {
 	if !topic.ValidFilter(text) || checkText(text) != nil {
-		return fmt.Errorf("%q is no topic filter", text)
+		return fmt.Errorf("%q is not a valid topic filter", text)
 	}
 	return nil
 }
@@ -117,12 +117,12 @@ func checkFilters(text string) error {
 	return nil
 }
 
-// settings are the keys of one bridge. They never change.
+// settings is the immutable configuration of one bridge.
 type settings struct {
 	intake
 	subscriptions map[string]int
-	config        *config.Config // for the files of TLS, which are read for each connection
-	key           string         // begins its keys
+	config        *config.Config // for the TLS files, which are reread for each connection
+	key           string         // prefix of the bridge's keys: bridge.NAME
 
 	address, clientID, username string
 	password                    config.Secret
@@ -132,17 +132,17 @@ type settings struct {
 	outPrefix, inPrefix         string
 	resendRetained              bool
 	limits                      limits
-	maxIn                       int // bytes of a packet that comes in
+	maxIn                       int // size limit for an incoming packet, in bytes
 }
 
-// limits are what the far end takes.
+// limits describes what the remote broker accepts.
 type limits struct {
 	inflight, size int
 	qos            packet.QoS
 	retain         bool
 }
 
-// defaultInflight is that of mosquitto. Before MQTT 5 no broker can say what it takes.
+// defaultInflight matches mosquitto's default. An MQTT 3.x broker cannot announce its own limit.
 const defaultInflight = 20
 
 var versions = map[string]packet.Version{"mqttv3": packet.V31, "mqttv4": packet.V311, "mqttv5": packet.V5}

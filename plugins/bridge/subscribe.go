@@ -11,19 +11,20 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
-// filtersAtOnce is how many filters a packet has: hosted brokers take few.
+// maxFiltersPerPacket is small because hosted brokers accept only a few filters in one SUBSCRIBE.
 const filtersAtOnce = 8
 
-// subscribing is how far a connection is with its subscriptions. One packet is open at a time.
+// subscriptionState tracks the subscription changes on one connection. At most one request is outstanding.
 type subscribing struct {
-	asked    []string       // its filters; nil: none is open
-	wanted   map[string]int // when it was sent
+	asked    []string       // filters of the outstanding request; nil if there is none
+	wanted   map[string]int // the desired subscriptions when the request was sent
 	askedID  uint16
 	askedAt  time.Time
-	refusals map[string]packet.ReasonCode // these are asked for again on the next connection
+	refusals map[string]packet.ReasonCode // refused filters, which are retried on the next connection
 }
 
-// subscribe asks for the next of the changes that bring the far end to the plan. Without any the bridge is up.
+// subscribe sends the next SUBSCRIBE or UNSUBSCRIBE that the plan requires. When none is needed, it marks the bridge as
+// running.
 func (r *relay) subscribe() {
 	if r.asked != nil {
 		return
@@ -41,7 +42,7 @@ func (r *relay) subscribe() {
 		case r.wanted[f] == unsubscribed:
 			remove = append(remove, f)
 		case r.refusals[f].Failed():
-			refused = fmt.Errorf("the far end refuses the subscription %q: %w", f, r.refusals[f])
+			refused = fmt.Errorf("the remote broker refused the subscription %q: %w", f, r.refusals[f])
 			r.queue.Failed(refused)
 		default:
 			add = append(add, f)
@@ -77,10 +78,10 @@ func (r *relay) subscription(filter string) packet.Subscription {
 	return s
 }
 
-// confirmed takes the answer to the open packet.
+// handleSuback handles the SUBACK or UNSUBACK for the outstanding request.
 func (r *relay) confirmed(id uint16, codes []packet.ReasonCode) error {
 	if r.asked == nil || id != r.askedID || len(codes) != len(r.asked) {
-		return errors.New("the far end confirms other subscriptions than were asked for")
+		return errors.New("the remote broker sent a SUBACK or UNSUBACK that does not match the request")
 	}
 	for i, f := range r.asked {
 		if codes[i].Failed() {
@@ -94,7 +95,7 @@ func (r *relay) confirmed(id uint16, codes []packet.ReasonCode) error {
 	return nil
 }
 
-// matches reports whether one of the subscriptions gets a topic.
+// matches reports whether any of the subscriptions matches the topic.
 func matches(subscriptions map[string]int, name []byte) bool {
 	for f, qos := range subscriptions {
 		if _, filter, _, _ := topic.ParseShare(f); qos != unsubscribed && topic.Match(filter, name) {

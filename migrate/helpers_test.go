@@ -20,13 +20,6 @@ type keys = map[string]string
 
 const external = "mqtt:tcp external"
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func tryStart(t testing.TB, settings keys) (*node.Node, error) {
 	all := testkit.NodeSettings(keys{
 		"node.data_dir":  t.TempDir(),
@@ -43,13 +36,13 @@ func tryStart(t testing.TB, settings keys) (*node.Node, error) {
 func start(t testing.TB, settings keys) *node.Node {
 	t.Helper()
 	n, err := tryStart(t, settings)
-	must(t, err)
+	testkit.Must(t, err)
 	return n
 }
 
 func restart(t *testing.T, n *node.Node) *node.Node {
 	t.Helper()
-	must(t, n.Close(t.Context()))
+	testkit.Must(t, n.Close(t.Context()))
 	return start(t, keys{"node.data_dir": dirOf(n)})
 }
 

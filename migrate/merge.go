@@ -14,15 +14,16 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-const countedOnce = "without those that an earlier source has"
+const countedOnce = "excluding duplicates from an earlier source"
 
-// shows reports whether a source can tell all that its broker has of a kind.
+// isCompleteFor reports whether a source lists all of its broker's items of one kind.
 func shows(inv *inventory.Inventory, kind inventory.Kind) bool {
 	return slices.ContainsFunc(inv.Rows, func(r inventory.Row) bool { return r.Kind == kind && r.Result != inventory.Left }) &&
 		!slices.ContainsFunc(inv.Rows, func(r inventory.Row) bool { return r.Kind == kind && r.Elsewhere })
 }
 
-// merge makes one inventory of several about the same broker. What two of them have is taken from, and counted for, the first.
+// merge combines several inventories of the same broker. An item that appears in more than one is taken from the first,
+// and counted there.
 func merge(read []*inventory.Inventory) *inventory.Inventory {
 	all := &inventory.Inventory{Settings: map[string]string{}, Files: map[string][]byte{}}
 	for _, inv := range read {
@@ -43,7 +44,7 @@ func merge(read []*inventory.Inventory) *inventory.Inventory {
 	return all
 }
 
-// discount takes n off the rows of a kind that count what comes.
+// discount subtracts n from the rows that count migrated items of a kind, and appends why to their explanation.
 func discount(rows []inventory.Row, kind inventory.Kind, n int, why string) {
 	for i := 0; i < len(rows) && n > 0; i++ {
 		if r := &rows[i]; r.Kind == kind && r.Result != inventory.Left && r.Count > 0 {
@@ -53,13 +54,13 @@ func discount(rows []inventory.Row, kind inventory.Kind, n int, why string) {
 	}
 }
 
-// mergeSetup adds settings, files, rules and plugins, and returns the rows of inv as they are then.
+// mergeSetup adds the settings, files, rules and plugins of inv to all. It returns rows, updated for conflicts.
 func mergeSetup(all, inv *inventory.Inventory, rows []inventory.Row) []inventory.Row {
 	differs := func(kind inventory.Kind, name string) {
 		rows = slices.DeleteFunc(rows, func(r inventory.Row) bool { return r.Kind == kind && r.Name == name })
 		rows = append(rows, inventory.Row{
 			Kind: kind, Name: name, Count: 1, Result: inventory.Left,
-			Why: "the sources differ, and the earlier one holds", Todo: "name the source first that is right",
+			Why: "the sources disagree, and the earlier source takes precedence", Todo: "list the source with the correct value first",
 		})
 	}
 	same := 0
@@ -83,13 +84,14 @@ func mergeSetup(all, inv *inventory.Inventory, rows []inventory.Row) []inventory
 	maps.DeleteFunc(all.Settings, func(key, _ string) bool { return all.Files[key] != nil })
 	all.Rules, all.FirstRules = cmp.Or(all.Rules, inv.Rules), cmp.Or(all.FirstRules, inv.FirstRules)
 	if inv.Rules != "" && inv.Rules != all.Rules || inv.FirstRules != "" && inv.FirstRules != all.FirstRules {
-		differs(inventory.Rules, "those of the later source")
+		differs(inventory.Rules, "rules of the later source")
 	}
 	discount(rows, inventory.Plugins, unite(&all.Plugins, inv.Plugins, func(name string) string { return name }), countedOnce)
 	return rows
 }
 
-// sameValue reports whether two texts mean the same for a key: a file says 1MB where an API says 1048576.
+// sameValue reports whether two texts are the same value of a key. For example, a file says 1MB where an API says
+// 1048576.
 func sameValue(key, a, b string) bool {
 	if a == b {
 		return true
@@ -99,7 +101,7 @@ func sameValue(key, a, b string) bool {
 	return errX == nil && errY == nil && len(config.Diff(x, y)) == 0
 }
 
-// mergeItems adds all else, and says of each kind how many were there already.
+// mergeItems adds the accounts, sessions and messages of inv to all, and returns the number of duplicates of each kind.
 func mergeItems(all, inv *inventory.Inventory) map[inventory.Kind]int {
 	preferHashes(all.Users, inv.Users)
 	twice := map[inventory.Kind]int{
@@ -131,7 +133,8 @@ func mergeItems(all, inv *inventory.Inventory) map[inventory.Kind]int {
 	return twice
 }
 
-// unite adds what list has not, and says how many it had. Equal items of one source stay as many as they are.
+// union appends the items of more that list does not contain, and returns how many it skipped. Equal items within one
+// source are all kept.
 func unite[T any](list *[]T, more []T, key func(T) string) (had int) {
 	there := make(map[string]int, len(*list))
 	for _, v := range *list {
@@ -158,8 +161,8 @@ func delayedKey(d inventory.DelayedMessage) string {
 
 func userKey(u inventory.User) string { return u.Plugin + " " + u.Name }
 
-// preferHashes replaces passwords in the clear by the hashes that a later source has. EMQ's files name the first password of
-// a user, and its database the present one.
+// preferHashes replaces plaintext passwords with the hashes from a later source. EMQ's configuration files contain a
+// user's initial password, whereas its database has the current one.
 func preferHashes(users, later []inventory.User) {
 	clear := map[string]int{}
 	for i, u := range users {

@@ -1,5 +1,5 @@
-// Package migrate is the command lacewing migrate: it reads what another broker has, says what of it can come over, and
-// brings that to a running node. The packages below it read the sources.
+// Package migrate implements the lacewing migrate command. It reads another broker's configuration and data, reports
+// what can be migrated, and imports that into a running node. The subpackages emq and mosquitto read the sources.
 package migrate
 
 import (
@@ -11,7 +11,41 @@ import (
 	"github.com/lacewing-mqtt/lacewing/ctl/ask"
 )
 
-// options are the flags.
+const migrateHelp = `Migrate from EMQ, EMQX or mosquitto.
+
+SOURCE is one of:
+  - a configuration file or directory
+  - a mosquitto.db, or a copy of EMQ's data directory
+  - an EMQX 4 export file
+  - the REST API of a running EMQ or EMQX: http://USER:PASSWORD@HOST:8080
+  - any MQTT broker, for its retained messages: mqtt://USER:PASSWORD@HOST:1883, or mqtts://
+
+Add more sources with --with. If sources disagree, the one listed first takes precedence.
+The run and status commands find the node in the same way as lacewing ctl.`
+
+const planHelp = `Show what would be migrated, without changing anything.
+
+The plan lists everything in the sources, says whether it can be migrated, and tells you what
+you need to do by hand. No running node is required. See lacewing migrate --help for SOURCE.
+
+Example:
+  lacewing migrate plan /etc/mosquitto/mosquitto.conf`
+
+const runHelp = `Import a broker's settings and data into a running node.
+
+It is safe to interrupt and repeat the command. A repeated run imports what is new or has
+changed at the source, and does not undo changes made on the node. The exit code is 0 if
+nothing is missing. See lacewing migrate --help for SOURCE.
+
+Example:
+  lacewing migrate run /etc/emqx --with /var/lib/emqx`
+
+const statusHelp = `Show how many devices have not moved yet.
+
+The command counts the imported sessions whose device has not connected to this cluster. With
+a SOURCE, it also counts the sessions and connections that remain on the old broker.`
+
+// options holds the command-line flags.
 type options struct {
 	where         ask.Where
 	with          []string
@@ -19,35 +53,33 @@ type options struct {
 	queues, again bool
 }
 
-// Command returns the command migrate with everything below it.
+// Command returns the migrate command with its subcommands.
 func Command() *cobra.Command {
 	o := &options{}
 	c := &cobra.Command{
 		Use:   "migrate",
-		Short: "Move in from EMQ, EMQX or mosquitto",
-		Long: `Move in from EMQ, EMQX or mosquitto.
-
-A SOURCE is the API of a running EMQ or EMQX (http://user:secret@host:8080), a configuration
-file or directory, a copy of EMQ's data directory, an export of EMQX 4, or, for its retained
-messages, any broker (mqtt://user:password@host:1883, mqtts://). Where sources differ, the one
-that is named first holds. The node is found as by lacewing ctl.`,
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+		Short: "Migrate from EMQ, EMQX or mosquitto",
+		Long:  migrateHelp,
+		Args:  cobra.NoArgs,
+		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	c.PersistentFlags().StringArrayVar(&o.with, "with", nil, "a further `SOURCE` about the same broker")
+	c.PersistentFlags().StringArrayVar(&o.with, "with", nil, "read an additional `SOURCE` for the same broker (repeatable)")
 	c.PersistentFlags().BoolVar(&o.json, "json", false, "print JSON")
-	plan := o.leaf("plan SOURCE", "Say what would come over, and what not; changes nothing", 1, o.plan)
-	run := o.leaf("run SOURCE", "Bring it to a running node; can be interrupted and repeated", 1, o.run)
-	status := o.leaf("status [SOURCE]", "Say how many devices have not come yet", 0, o.status)
+	plan := o.leaf("plan SOURCE", "Show what would be migrated, without changing anything", 1, o.plan)
+	run := o.leaf("run SOURCE", "Import a broker's settings and data into a running node", 1, o.run)
+	status := o.leaf("status [SOURCE]", "Show how many devices have not moved yet", 0, o.status)
+	plan.Long = planHelp
+	run.Long = runHelp
+	status.Long = statusHelp
 	o.where.Flags(run.Flags())
 	o.where.Flags(status.Flags())
-	run.Flags().BoolVar(&o.queues, "queues", false, "bring queued messages though the node has adopt.from: for the last run")
-	run.Flags().BoolVar(&o.again, "again", false, "also bring what came before and was removed here since")
+	run.Flags().BoolVar(&o.queues, "queues", false, "import queued messages even if adopt.from is set (for the final run)")
+	run.Flags().BoolVar(&o.again, "again", false, "import items again that were deleted here after an earlier run")
 	c.AddCommand(plan, run, status)
 	return c
 }
 
-// leaf is a command that takes one source, and needs least.
+// subcommand returns a command that takes at most one SOURCE argument, and at least minArgs.
 func (o *options) leaf(use, short string, least int, run func(cmd *cobra.Command, sources []string) error) *cobra.Command {
 	return &cobra.Command{
 		Use: use, Short: short,

@@ -11,7 +11,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// kinds are in the order of a plan.
+// kinds lists the kinds in the order in which a plan shows them.
 var kinds = []inventory.Kind{
 	inventory.Settings, inventory.Plugins, inventory.Certificates, inventory.Rules, inventory.Users, inventory.Admins,
 	inventory.Applications, inventory.Bans, inventory.Retained, inventory.Sessions, inventory.Subscriptions,
@@ -27,13 +27,14 @@ func (o *options) plan(cmd *cobra.Command, sources []string) error {
 		return printJSON(cmd.OutOrStdout(), inv.Rows)
 	}
 	var p page
-	p.line("From %s:", inv.Broker)
+	p.line("Migration plan for %s:", inv.Broker)
 	p.rows(inv.Rows)
-	p.line("Nothing was changed. A node keeps its listeners and what it was told itself: run names those keys.")
+	p.line("RESULT: whole = migrated as is, changed = migrated with changes, left = not migrated.")
+	p.line("Nothing was changed. The node keeps its own listeners and settings; migrate run lists the affected keys.")
 	return p.print(cmd.OutOrStdout())
 }
 
-// makePlan reads the sources into the one inventory that plan shows and run brings.
+// makePlan reads the sources and merges them into the inventory that plan prints and run imports.
 func makePlan(ctx context.Context, names []string) (*inventory.Inventory, error) {
 	s, err := readSources(ctx, names)
 	if err == nil {
@@ -53,8 +54,8 @@ func planOf(read []*inventory.Inventory) *inventory.Inventory {
 	inv := merge(read)
 	inv.Rows = append(inv.Rows, inventory.Row{
 		Kind: inventory.Other, Name: "devices that log in by certificate or SCRAM", Result: inventory.Left,
-		Why:  "they cannot be adopted: the node never has their key or password to show to the old broker",
-		Todo: "if there are any: let them empty their queues before they move, or bring those from a file with run --queues",
+		Why:  "their queues cannot be adopted, because the node has no key or password with which to log in to the old broker",
+		Todo: "let any such devices empty their queues before they move, or import the queues from a file with migrate run --queues",
 	})
 	for i := range inv.Rows {
 		r := &inv.Rows[i]
@@ -68,7 +69,8 @@ func sortRows(rows []inventory.Row) {
 	slices.SortStableFunc(rows, func(a, b inventory.Row) int { return slices.Index(kinds, a.Kind) - slices.Index(kinds, b.Kind) })
 }
 
-// leave reports whether a node would refuse a password, and moves it to a row that says so.
+// rejectHash reports whether a node would refuse a password hash. If so, it adds a row that lists the account as not
+// migrated.
 func leave(inv *inventory.Inventory, kind inventory.Kind, name string, p inventory.Password) bool {
 	_, err := raftstore.Foreign{Algo: p.Algo, Salt: p.Salt, Sum: p.Hash, Iterations: p.Iterations}.Hash()
 	if err == nil {
@@ -77,7 +79,7 @@ func leave(inv *inventory.Inventory, kind inventory.Kind, name string, p invento
 	discount(inv.Rows, kind, 1, "")
 	inv.Rows = append(inv.Rows, inventory.Row{
 		Kind: kind, Name: name, Count: 1, Result: inventory.Left,
-		Why: fmt.Sprintf("its hash (%s) is damaged, or costs too much to check", p.Algo), Todo: "give it a password here",
+		Why: fmt.Sprintf("the password hash (%s) is corrupt or too expensive to verify", p.Algo), Todo: "set a new password for this account",
 	})
 	return true
 }

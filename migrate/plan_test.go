@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 )
 
@@ -15,9 +16,9 @@ import (
 func promised(t *testing.T, args ...string) map[inventory.Kind]int {
 	t.Helper()
 	out, err := command(append([]string{"plan", "--json"}, args...)...)
-	must(t, err)
+	testkit.Must(t, err)
 	var rows []inventory.Row
-	must(t, json.Unmarshal([]byte(out), &rows))
+	testkit.Must(t, json.Unmarshal([]byte(out), &rows))
 	sums := map[inventory.Kind]int{}
 	for _, r := range rows {
 		if r.Result != inventory.Left {
@@ -30,9 +31,9 @@ func promised(t *testing.T, args ...string) map[inventory.Kind]int {
 func TestRunBringsWhatThePlanSays(t *testing.T) {
 	t.Parallel()
 	passwords, err := filepath.Abs("mosquitto/testdata/passwd")
-	must(t, err)
+	testkit.Must(t, err)
 	conf := filepath.Join(t.TempDir(), "mosquitto.conf")
-	must(t, os.WriteFile(conf, []byte("listener 1883\nmax_queued_messages 50\npassword_file "+passwords+"\n"), 0o600))
+	testkit.Must(t, os.WriteFile(conf, []byte("listener 1883\nmax_queued_messages 50\npassword_file "+passwords+"\n"), 0o600))
 	args := []string{conf, "--with", "mosquitto/testdata/2.1.db"}
 	plan := promised(t, args...)
 	if twice := promised(t, append(args, "--with", args[0], "--with", args[2])...); fmt.Sprint(twice) != fmt.Sprint(plan) {
@@ -65,7 +66,7 @@ func TestRunningSource(t *testing.T) {
 	out, err = command("status", source, "-d", dir)
 	says(t, fmt.Sprint(err, out), "sessions at the old broker: 1")
 
-	must(t, old.Plugins().Load(t.Context(), "auth_username"))
+	testkit.Must(t, old.Plugins().Load(t.Context(), "auth_username"))
 	out, err = command("plan", source)
 	says(t, fmt.Sprint(err, out), "--with mqtt://USER:PASSWORD@"+old.Addr(external))
 	if got := promised(t, "mqtt://u:hush@"+old.Addr(external))[inventory.Retained]; got != 30 {
@@ -82,7 +83,7 @@ func TestTextStaysText(t *testing.T) {
 	inv := planOf([]*inventory.Inventory{{Rows: []inventory.Row{{Kind: inventory.Other, Name: "a\x1b[2J\u009b\u202e", Why: "at http://u:hush@host"}}}})
 	var p page
 	p.rows(inv.Rows)
-	must(t, printJSON(&p, inv.Rows))
+	testkit.Must(t, printJSON(&p, inv.Rows))
 	if text := p.String(); strings.ContainsAny(text, "\x1b\u009b\u202e") || strings.Contains(text, "hush") {
 		t.Errorf("%q", text)
 	}

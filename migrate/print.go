@@ -13,17 +13,17 @@ import (
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 )
 
-// width is where the explanations of rows are folded.
+// width is the column at which explanations are wrapped.
 const width = 110
 
-// page is text for people. What it is given may be a stranger's.
+// page builds terminal output. It sanitizes every line, because the text comes from untrusted sources.
 type page struct{ bytes.Buffer }
 
 func (p *page) line(format string, args ...any) {
 	p.WriteString(shown(fmt.Sprintf(format, args...)) + "\n")
 }
 
-// rows adds a table with why and what to do beneath each name.
+// rows adds a table, with each row's explanation and to-do below its name.
 func (p *page) rows(rows []inventory.Row) {
 	const form = "%-13v %8v  %-7v  %v"
 	p.line("")
@@ -58,7 +58,7 @@ func (p *page) print(w io.Writer) error {
 	return err
 }
 
-// printJSON escapes all that is not ASCII, as a terminal may read it.
+// printJSON prints v with all non-ASCII characters escaped, because the output may go to a terminal.
 func printJSON(w io.Writer, v any) error {
 	text, err := json.MarshalIndent(v, "", "  ")
 	if err != nil {
@@ -76,7 +76,7 @@ func printJSON(w io.Writer, v any) error {
 	return err
 }
 
-// shown is a text in one line, without secrets and without power over a terminal.
+// sanitize returns text on one line, without URL credentials and terminal control characters.
 func shown(text string) string {
 	return ctl.Visible(withoutLogins(strings.ReplaceAll(text, "\n", "; ")))
 }
@@ -86,7 +86,8 @@ var (
 	placeholder = regexp.MustCompile(`^://(USER|ADMIN):PASSWORD@$`)
 )
 
-// withoutLogins takes user and password out of the URLs in a text, but for those of an advice.
+// stripCredentials removes the username and password from every URL in text. It keeps the placeholders that to-do texts
+// use.
 func withoutLogins(text string) string {
 	return login.ReplaceAllStringFunc(text, func(found string) string {
 		if placeholder.MatchString(found) {
@@ -96,7 +97,7 @@ func withoutLogins(text string) string {
 	})
 }
 
-// joined makes one sentence of two, of which either may be empty.
+// joinClauses joins two clauses with a semicolon. Either may be empty.
 func joined(a, b string) string {
 	if a == "" || b == "" {
 		return a + b

@@ -11,26 +11,26 @@ import (
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 )
 
-// named is how many of a kind a row names.
+// maxExamples is the number of example items that a row lists.
 const named = 5
 
-// report is the end of a run.
+// report is the result of a run.
 type report struct {
 	Complete bool            `json:"complete"`
 	Counts   []*count        `json:"counts"`
-	Rows     []inventory.Row `json:"rows"` // what a person has to know or do
+	Rows     []inventory.Row `json:"rows"` // notes and to-dos for the operator
 }
 
-// count holds the source against the node. The others add up to Source.
+// count compares the source with the node for one kind. Here, Kept, Adopt and Missing add up to Source.
 type count struct {
 	Kind    inventory.Kind `json:"kind"`
 	Source  int            `json:"source"`
 	Here    int            `json:"here"`
-	Kept    int            `json:"kept"`  // the node has something newer or of its own
-	Adopt   int            `json:"adopt"` // left to adopt
+	Kept    int            `json:"kept"`  // the node kept a newer value, or one of its own
+	Adopt   int            `json:"adopt"` // left for the adopt plugin
 	Missing int            `json:"missing"`
 
-	told api.ImportTally // kept, and why not here, as the batches have said
+	told api.ImportTally // the kept items and the errors that the node reported for the batches
 }
 
 func newReport(inv *inventory.Inventory) *report {
@@ -76,7 +76,8 @@ func (r *report) addTallies(tallies api.ImportTallies) {
 	}
 }
 
-// addNotes counts a key or plugin by the worst that a node says of it, and makes one row of equal notes.
+// addNotes counts each key or plugin by the worst state that any node reports for it, and merges equal notes into one
+// row.
 func (r *report) addNotes(inv *inventory.Inventory, notes api.ImportNotes) {
 	order := []api.ImportState{api.ImportHolds, api.ImportWaits, api.ImportKept, api.ImportFailed}
 	worst, names := map[string]int{}, map[inventory.Row][]string{}
@@ -109,7 +110,7 @@ func (r *report) addNotes(inv *inventory.Inventory, notes api.ImportNotes) {
 	}
 }
 
-// kindOf says what the name of a note is.
+// kindOf returns the kind of item that a note's name refers to.
 func kindOf(inv *inventory.Inventory, name string) inventory.Kind {
 	if _, is := inv.Settings[name]; is {
 		return inventory.Settings
@@ -123,21 +124,21 @@ func kindOf(inv *inventory.Inventory, name string) inventory.Kind {
 	return inventory.Plugins
 }
 
-// finish works out what is missing.
+// finish computes the missing counts, and adds rows for the items that the node kept or rejected.
 func (r *report) finish(ranThrough bool) {
 	some := func(all []string, between string) string { return strings.Join(all[:min(len(all), named)], between) }
 	for _, c := range r.Counts {
 		c.Missing = c.Source - c.Here - c.Kept - c.Adopt
 		r.Complete = r.Complete && ranThrough && c.Missing == 0
 		if t := c.told; t.Kept > 0 {
-			why := "the node has its own, they were changed or removed here, or their time is over"
+			why := "not imported: the node has its own version, or they were changed or deleted here, or they have expired"
 			if c.Kind == inventory.Sessions || c.Kind == inventory.Subscriptions || c.Kind == inventory.Queued {
-				why = "not brought now: the client has been here, another node has its session, or the time is over"
+				why = "not imported: the client has already connected here, or another node has its session, or the session has expired"
 			}
-			r.left(c.Kind, "such as "+some(t.KeptNames, ", "), t.Kept, why, "")
+			r.left(c.Kind, "for example "+some(t.KeptNames, ", "), t.Kept, why, "")
 		}
 		if len(c.told.Faults) > 0 {
-			r.left(c.Kind, "refused by the node", c.Missing, some(c.told.Faults, "; "), "mend that, and run this command again")
+			r.left(c.Kind, "rejected by the node", c.Missing, some(c.told.Faults, "; "), "fix the cause and run this command again")
 		}
 	}
 	sortRows(r.Rows)
@@ -146,7 +147,7 @@ func (r *report) finish(ranThrough bool) {
 func (r *report) print(w io.Writer) error {
 	const form = "%-13v %8v %8v %8v %8v %8v"
 	var p page
-	p.line("To know and to do:")
+	p.line("Notes and to-dos:")
 	p.rows(r.Rows)
 	p.line(form, "KIND", "SOURCE", "HERE", "KEPT", "ADOPT", "MISSING")
 	for _, c := range r.Counts {
@@ -154,7 +155,8 @@ func (r *report) print(w io.Writer) error {
 	}
 	if r.Complete {
 		p.line("")
-		p.line("Nothing is missing. KEPT: the node has something newer or of its own. ADOPT: comes with its device.")
+		p.line("Nothing is missing.")
+		p.line("KEPT: the node kept a newer value or its own. ADOPT: moved when the device connects.")
 	}
 	return p.print(w)
 }

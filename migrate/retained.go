@@ -10,13 +10,15 @@ import (
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 )
 
-// everything matches what # does, which the rules that EMQ ships deny to other hosts.
+// allTopics matches the same topics as "#". EMQ's default access rules deny "#" to remote clients.
 const everything = "+/#"
 
-// shortestQueue is the least that brokers hold for a subscriber by default. Beyond it they drop messages of QoS 1 and 2.
+// minBrokerQueue is the smallest default subscriber queue among the supported brokers. Beyond that length a broker may
+// drop QoS 1 and 2 messages, so retainedOf subscribes a second time with QoS 0.
 const shortestQueue = 100
 
-// retainedOf gets the retained messages of a broker that says it has so many; 0 is not known.
+// retainedOf reads a broker's retained messages by subscribing. counted is the number that the broker reports, or 0 if
+// that is unknown.
 func retainedOf(ctx context.Context, u *url.URL, counted int) (*inventory.Inventory, error) {
 	found, err := subscribe(ctx, u, everything, 2)
 	if err != nil {
@@ -29,7 +31,7 @@ func retainedOf(ctx context.Context, u *url.URL, counted int) (*inventory.Invent
 		})
 	}
 	whole := len(found)
-	row(whole, inventory.Whole, "those that the broker gives to this login; none whose topic begins with $", "")
+	row(whole, inventory.Whole, "the messages that this login may read, except topics that start with $", "")
 	if whole >= shortestQueue {
 		more, err := subscribe(ctx, u, everything, 0)
 		if err != nil {
@@ -42,7 +44,7 @@ func retainedOf(ctx context.Context, u *url.URL, counted int) (*inventory.Invent
 		}
 	}
 	if len(found) > whole {
-		row(len(found)-whole, inventory.Changed, "the broker gave them with QoS 0 only, which hides their own: they get QoS 1", "")
+		row(len(found)-whole, inventory.Changed, "the broker delivered these only at QoS 0, so their original QoS is unknown; they are imported with QoS 1", "")
 	}
 	for _, name := range slices.Sorted(maps.Keys(found)) {
 		inv.Retained = append(inv.Retained, found[name])
@@ -50,13 +52,13 @@ func retainedOf(ctx context.Context, u *url.URL, counted int) (*inventory.Invent
 	if counted <= len(found) {
 		return inv, nil
 	}
-	why := fmt.Sprintf("the broker counts %d, and has not given these", counted)
+	why := fmt.Sprintf("the broker reports %d retained messages, but did not deliver these", counted)
 	sys, err := subscribe(ctx, u, "$SYS/#", 0)
 	if err != nil || len(sys) == 0 {
-		why += "; a few for each node are its own below $SYS, which are not needed"
+		why += "; a few per node are the broker's own $SYS messages, which are not needed"
 	}
 	if lacking := counted - len(found) - len(sys); lacking > 0 {
-		row(lacking, inventory.Left, why, "add a copy of its data directory by --with, or use a login that may read all topics")
+		row(lacking, inventory.Left, why, "add a copy of the data directory with --with, or use a login that may read all topics")
 	}
 	return inv, ctx.Err()
 }

@@ -16,10 +16,10 @@ import (
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 )
 
-// callWait is how long the node may take for a call.
+// callTimeout limits each call to the node.
 const callWait = control.Timeout + 30*time.Second
 
-// maxQueue is the most bytes that a queue may have: as JSON it has to fit into one call.
+// maxQueue is the size limit for one session's queue, in bytes. The queue must fit into one call as JSON.
 const maxQueue = control.MaxImport / 8 * 5
 
 func (o *options) run(cmd *cobra.Command, sources []string) error {
@@ -43,7 +43,7 @@ func (o *options) run(cmd *cobra.Command, sources []string) error {
 	return errors.Join(err, r.print(cmd.OutOrStdout()))
 }
 
-// connect finds the node and asks how far the move has come.
+// connect locates the node and fetches the migration status.
 func (o *options) connect(ctx context.Context) (*api.APIClient, api.ImportStatus, error) {
 	n, err := o.where.Connect()
 	if err != nil {
@@ -55,7 +55,7 @@ func (o *options) connect(ctx context.Context) (*api.APIClient, api.ImportStatus
 	return n.Control, state.Value, err
 }
 
-// move is one run.
+// importer holds the state of one run.
 type move struct {
 	*options
 	node     *api.APIClient
@@ -64,7 +64,8 @@ type move struct {
 	progress io.Writer
 }
 
-// bring takes an inventory to a node. Without a report nothing has changed; without an error all has come.
+// importInventory imports an inventory into a node. A nil report means that nothing was changed, and a nil error means
+// that everything was imported.
 func (o *options) bring(
 	ctx context.Context, node *api.APIClient, state api.ImportStatus, inv *inventory.Inventory, progress io.Writer,
 ) (*report, error) {
@@ -83,13 +84,14 @@ func (o *options) bring(
 	}
 	switch m.report.finish(err == nil); {
 	case err != nil:
-		err = fmt.Errorf("%w; what has come stays, and the same command goes on", err)
+		err = fmt.Errorf("%w; the items imported so far remain, and running the same command again continues the import", err)
 	case !m.report.Complete:
-		err = errors.New("not all has come that the plan has promised")
+		err = errors.New("the import is incomplete: see the notes and the MISSING column of the report")
 	}
 	return m.report, err
 }
 
+// importSetup sends the settings, files, rules and plugins to the node. If check is true, the node only validates them.
 func (m *move) setup(ctx context.Context, check bool) error {
 	ctx, cancel := context.WithTimeout(ctx, callWait)
 	defer cancel()
@@ -107,7 +109,8 @@ func isBridge(state api.ImportStatus, clientID string) bool {
 	return slices.ContainsFunc(state.Nodes, func(n api.ImportNode) bool { return slices.Contains(n.Bridges, clientID) })
 }
 
-// holdBack takes the sessions and queues out of the inventory that are not for this run.
+// excludeSessions removes from the inventory what this run must not import: the sessions of the node's own bridges, the
+// queues that the adopt plugin will move, and queues that are too large.
 func (m *move) holdBack(state api.ImportStatus) {
 	r := m.report
 	m.inv.Sessions = slices.DeleteFunc(m.inv.Sessions, func(s inventory.Session) bool {
@@ -117,7 +120,7 @@ func (m *move) holdBack(state api.ImportStatus) {
 		r.of(inventory.Sessions).Kept++
 		r.of(inventory.Subscriptions).Kept += len(s.Subscriptions)
 		r.of(inventory.Queued).Kept += len(s.Queue)
-		r.left(inventory.Sessions, s.ClientID, 1, "it is the session of a bridge of this node", "")
+		r.left(inventory.Sessions, s.ClientID, 1, "this session belongs to one of the node's own bridges", "")
 		return true
 	})
 	adopts := !m.queues && slices.ContainsFunc(state.Nodes, func(n api.ImportNode) bool { return n.Adopts })
@@ -131,22 +134,22 @@ func (m *move) holdBack(state api.ImportStatus) {
 			queued.Adopt += len(s.Queue)
 			s.Queue = nil
 		} else if size > maxQueue {
-			r.left(inventory.Queued, s.ClientID, len(s.Queue), fmt.Sprintf("its queue has more than %d MiB", maxQueue>>20), "let its client empty it there")
+			r.left(inventory.Queued, s.ClientID, len(s.Queue), fmt.Sprintf("the queue is larger than %d MiB", maxQueue>>20), "let the client empty its queue at the old broker")
 			s.Queue = nil
 		}
 	}
 	if queued.Adopt > 0 {
-		r.left(inventory.Queued, "adopt.from", queued.Adopt, "queues are left to adopt, which takes each when its device connects here",
-			"when the old broker is switched off: run once more with --queues, for the devices that have not come")
+		r.left(inventory.Queued, "adopt.from", queued.Adopt, "queues are not imported now, because the adopt plugin moves each one when its device connects",
+			"after shutting down the old broker, run once more with --queues for the devices that have not moved")
 	}
 	for _, n := range state.Nodes {
 		if adopts && !n.Adopts {
-			r.left(inventory.Queued, n.Node, 0, "a device that connects to this node does not get its queue", "set adopt.from there too")
+			r.left(inventory.Queued, n.Node, 0, "devices that connect to this node will not receive their queued messages", "set adopt.from on this node too")
 		}
 	}
 }
 
-// send brings parts, batch by batch.
+// send imports the parts in batches and prints the progress.
 func (m *move) send(ctx context.Context, parts []part) error {
 	for _, p := range parts {
 		for i, told := 0, time.Now(); i < p.count; {
@@ -158,7 +161,7 @@ func (m *move) send(ctx context.Context, parts []part) error {
 			tallies, err := ask.Fetch[api.ImportTallies](m.node.ImportBatch(call, b))
 			cancel()
 			if err != nil {
-				return fmt.Errorf("bring %s: %w", p.kind, err)
+				return fmt.Errorf("import %s: %w", p.kind, err)
 			}
 			m.report.addTallies(tallies.Value)
 			if i == p.count || time.Since(told) >= time.Second {

@@ -60,8 +60,8 @@ func guarded(t *testing.T, n *node.Node) {
 		}
 	}
 	c, err := device(t, n, "at "+n.Name(), "ann", "secret")
-	must(t, err)
-	if must(t, c.Subscribe("open", 0)); c.Subscribe("closed", 0) == nil {
+	testkit.Must(t, err)
+	if testkit.Must(t, c.Subscribe("open", 0)); c.Subscribe("closed", 0) == nil {
 		t.Error("the rules do not hold")
 	}
 	if info, err := os.Stat(n.Config().Path("listener.ssl.old.keyfile")); err != nil || info.Mode().Perm() != 0o600 {
@@ -72,8 +72,8 @@ func guarded(t *testing.T, n *node.Node) {
 func getsItsQueue(t *testing.T, n *node.Node, id string) {
 	t.Helper()
 	c, err := device(t, n, id, "ann", "secret")
-	must(t, err)
-	must(t, c.Publish("to/"+id, 1, false, "3"))
+	testkit.Must(t, err)
+	testkit.Must(t, c.Publish("to/"+id, 1, false, "3"))
 	for _, want := range []string{"1", "2", "3"} {
 		if m, err := c.Message(); err != nil || m.Payload != want {
 			t.Fatalf("got %v, %v, want %s", m, err, want)
@@ -85,7 +85,7 @@ func TestRunHoldsAtOnceAndAfterARestart(t *testing.T) {
 	t.Parallel()
 	n, inv := start(t, nil), fleet(t)
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	testkit.Must(t, err)
 	defer taken.Close()
 	inv.Settings["listener.tcp.busy"] = taken.Addr().String()
 	overHTTP := &options{where: ask.Where{URL: "http://" + n.Addr("http dashboard"), User: "admin:public"}}
@@ -106,11 +106,11 @@ func TestRunHoldsAtOnceAndAfterARestart(t *testing.T) {
 	}
 	getsItsQueue(t, n, "d1")
 	out, err := command("status", "-d", dirOf(n))
-	must(t, err)
-	says(t, out, "their device: 1 such as d2")
+	testkit.Must(t, err)
+	says(t, out, "not connected yet: 1 for example d2")
 
 	near := admin.WithOrigin(t.Context(), netip.IPv6Loopback())
-	must(t, n.Service().Login(near, "lazy", "public"))
+	testkit.Must(t, n.Service().Login(near, "lazy", "public"))
 	if n.Service().Login(t.Context(), "lazy", "public") == nil {
 		t.Error("a brought default password is good from afar")
 	}
@@ -124,13 +124,13 @@ func TestRunHoldsAtOnceAndAfterARestart(t *testing.T) {
 func TestRepeatUndoesNothing(t *testing.T) {
 	t.Parallel()
 	n, ctx := start(t, nil), t.Context()
-	must(t, n.Store().SetUserPassword(ctx, "admin", "mine"))
+	testkit.Must(t, n.Store().SetUserPassword(ctx, "admin", "mine"))
 	bring(t, at(n), fleet(t))
 	guarded(t, n)
 	s := n.Store()
 	testkit.Eventually(t, "the hash is made anew", func() bool { c, _ := s.View().Credential("auth_username", "ann"); return c.Scram != nil })
 	bob, err := raftstore.NewCredential("auth_username", "bob", "sha256", "newer")
-	must(t, errors.Join(err, s.PutCredential(ctx, bob, raftstore.Always), s.DeleteCredential(ctx, "auth_username", "cy"),
+	testkit.Must(t, errors.Join(err, s.PutCredential(ctx, bob, raftstore.Always), s.DeleteCredential(ctx, "auth_username", "cy"),
 		s.DeleteBan(ctx, raftstore.BanClientID, "rogue"), s.DeleteApplication(ctx, "app"),
 		s.SetConfig(ctx, raftstore.Cluster, "mqtt.allow_anonymous", "true"),
 		n.Engine().Retain(message("r/1", "newer")), n.Engine().Retain(message("r/2", ""))))
@@ -143,7 +143,7 @@ func TestRepeatUndoesNothing(t *testing.T) {
 		"bans 1 0 1 0 0", "retained 3 1 2 0 0", "sessions 2 1 1 0 0", "queued 4 2 2 0 0")
 	for name, password := range (keys{"ann": "changed there", "bob": "newer"}) {
 		_, err := device(t, n, name, name, password)
-		must(t, err)
+		testkit.Must(t, err)
 	}
 	e := n.Engine()
 	waiting, _ := e.Delayed()
@@ -173,7 +173,7 @@ func TestInterruptedRuns(t *testing.T) {
 	t.Parallel()
 	n := start(t, nil)
 	client, state, err := at(n).connect(t.Context())
-	must(t, err)
+	testkit.Must(t, err)
 	for lines := range 7 {
 		ctx, cancel := context.WithCancel(t.Context())
 		r, err := at(n).bring(ctx, client, state, fleet(t), &interrupter{lines + 1, cancel})
@@ -210,7 +210,7 @@ func TestWhatIsRefused(t *testing.T) {
 		Users:    []inventory.User{user("", plain("p")), {Plugin: "$import", Name: "u", Password: plain("p")}},
 		Retained: []*engine.Message{message("a", "fits"), message("b", "too long"), message("#", "x"), {Topic: "c", Payload: []byte("x"), Properties: []byte{99}}},
 	})
-	says(t, fmt.Sprint(err, textOf(r)), "not all has come", "users 2 0 0 0 2", "retained 4 1 0 0 3", "retainer.max_payload_size")
+	says(t, fmt.Sprint(err, textOf(r)), "import is incomplete", "users 2 0 0 0 2", "retained 4 1 0 0 3", "retainer.max_payload_size")
 }
 
 func TestBesideTheOldBroker(t *testing.T) {
@@ -218,7 +218,7 @@ func TestBesideTheOldBroker(t *testing.T) {
 	old := start(t, nil)
 	n := start(t, keys{"adopt.from": "mqtt://" + old.Addr(external), "bridge.old.address": old.Addr(external), "bridge.old.forwards": "up/#"})
 	if _, runs := n.Plugins().Running("bridge_mqtt"); !runs {
-		must(t, n.Plugins().Load(t.Context(), "bridge_mqtt"))
+		testkit.Must(t, n.Plugins().Load(t.Context(), "bridge_mqtt"))
 	}
 	var there []engine.SessionInfo
 	testkit.Eventually(t, "the bridge connects", func() bool { there, _ = old.Engine().Sessions(0, 1); return len(there) > 0 })
@@ -250,7 +250,7 @@ func TestCluster(t *testing.T) {
 		wg.Go(func() { nodes[i], errs[i] = tryStart(t, own) })
 	}
 	wg.Wait()
-	must(t, errors.Join(errs...))
+	testkit.Must(t, errors.Join(errs...))
 	for _, n := range nodes {
 		testkit.Eventually(t, "the cluster is whole", func() bool {
 			_, err := device(t, n, "at "+n.Name(), "", "")
@@ -299,6 +299,6 @@ func TestQueuesComeWhereAdoptIsOff(t *testing.T) {
 	n := start(t, keys{"adopt.from": "off"})
 	says(t, textOf(bring(t, at(n), &inventory.Inventory{Sessions: []inventory.Session{session("d")}})), "queued 2 2 0 0 0")
 	n = start(t, keys{"adopt.from": "mqtt://" + n.Addr(external)})
-	must(t, n.Plugins().Unload(t.Context(), "adopt"))
+	testkit.Must(t, n.Plugins().Unload(t.Context(), "adopt"))
 	says(t, textOf(bring(t, at(n), &inventory.Inventory{Sessions: []inventory.Session{session("d")}})), "queued 2 2 0 0 0")
 }

@@ -19,14 +19,14 @@ import (
 
 var table = sync.OnceValue(func() *config.Table { return node.Table() })
 
-// sources are those about one broker.
+// sources holds the inputs that describe one broker.
 type sources struct {
-	read    []*inventory.Inventory // in the order in which they were named
-	brokers map[int]*url.URL       // by their place in read, which is empty until readRetained
-	hint    string                 // where an API says that its broker speaks MQTT
+	read    []*inventory.Inventory // in command-line order
+	brokers map[int]*url.URL       // MQTT sources by index in read; readRetained fills those entries
+	hint    string                 // HOST:PORT of the MQTT listener that a REST API source reported
 }
 
-// readSources reads files and APIs.
+// readSources reads the file and REST API sources. MQTT sources are left for readRetained.
 func readSources(ctx context.Context, names []string) (*sources, error) {
 	s := &sources{brokers: map[int]*url.URL{}}
 	for _, name := range names {
@@ -42,7 +42,7 @@ func readSources(ctx context.Context, names []string) (*sources, error) {
 func (s *sources) readOne(ctx context.Context, name string) (*inventory.Inventory, error) {
 	if !strings.Contains(name, "://") {
 		switch _, err := os.Stat(name); {
-		case err != nil: // it may be an address without its scheme
+		case err != nil: // name may be a URL without its scheme, and contain a password
 			return nil, fmt.Errorf("source %s: %w", hideLogin(name), errors.Unwrap(err))
 		case mosquitto.Is(name):
 			return mosquitto.Read(name, table())
@@ -50,8 +50,8 @@ func (s *sources) readOne(ctx context.Context, name string) (*inventory.Inventor
 		return emq.Read(name, table())
 	}
 	u, err := url.Parse(name)
-	if err != nil || u.Hostname() == "" || strings.Contains(u.Path+u.RawQuery+u.Fragment, "@") { // err quotes the password
-		return nil, fmt.Errorf("source %s is no URL; in a password write / ? # %% as %%2F %%3F %%23 %%25", hideLogin(name))
+	if err != nil || u.Hostname() == "" || strings.Contains(u.Path+u.RawQuery+u.Fragment, "@") { // err would reveal the password
+		return nil, fmt.Errorf("source %s is not a valid URL; in a password, write / ? # %% as %%2F %%3F %%23 %%25", hideLogin(name))
 	}
 	switch u.Scheme {
 	case "mqtt", "mqtts":
@@ -64,10 +64,10 @@ func (s *sources) readOne(ctx context.Context, name string) (*inventory.Inventor
 		}
 		return inv, err
 	}
-	return nil, fmt.Errorf("source %s: %s is none of http, https, mqtt, mqtts", u.Host, u.Scheme)
+	return nil, fmt.Errorf("source %s: unsupported scheme %s; use http, https, mqtt or mqtts", u.Host, u.Scheme)
 }
 
-// hideLogin takes what may be user and password off a name that could not be read.
+// hideLogin removes anything that could be a username and password from a source name that failed to parse.
 func hideLogin(name string) string {
 	if at := strings.LastIndexByte(name, '@'); at >= 0 && strings.Contains(name[:at], ":") {
 		return "..." + name[at:]
@@ -75,9 +75,10 @@ func hideLogin(name string) string {
 	return name
 }
 
-// readRetained subscribes at the brokers that were named, or else, if no source has retained messages, where the API points.
+// readRetained reads retained messages from the MQTT sources. If no source provides retained messages, it tries an
+// anonymous subscription at the listener that the REST API reported.
 func (s *sources) readRetained(ctx context.Context) error {
-	counted := &inventory.Row{} // by the broker itself
+	counted := &inventory.Row{} // the row with the broker's own count of retained messages
 	for _, inv := range s.read {
 		for i, r := range inv.Rows {
 			if r.Kind == inventory.Retained && r.Elsewhere && r.Count >= counted.Count {
@@ -94,7 +95,7 @@ func (s *sources) readRetained(ctx context.Context) error {
 			inv.Broker = u.Host
 			inv.Rows = append(inv.Rows, inventory.Row{
 				Kind: inventory.Other, Name: "settings, rules, users, sessions", Result: inventory.Left,
-				Why: "MQTT shows none of them", Todo: "add the broker's files or its API by --with",
+				Why: "these cannot be read over MQTT", Todo: "add the broker's files or its REST API with --with",
 			})
 		}
 		s.read[i] = inv
@@ -104,7 +105,7 @@ func (s *sources) readRetained(ctx context.Context) error {
 	}
 	inv, err := retainedOf(ctx, &url.URL{Scheme: "mqtt", Host: s.hint}, counted.Count)
 	if err != nil {
-		counted.Why = fmt.Sprintf("the API does not show them, and a subscription at %s without a login has failed: %v", s.hint, err)
+		counted.Why = fmt.Sprintf("the API does not list them, and an anonymous subscription at %s failed: %v", s.hint, err)
 		counted.Todo = "add --with mqtt://USER:PASSWORD@" + s.hint
 		return ctx.Err()
 	}

@@ -10,19 +10,19 @@ import (
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 )
 
-// standing is how far a move has come, in the whole cluster.
+// migrationStatus is the progress of a migration across the whole cluster.
 type standing struct {
 	Awaited  int       `json:"awaited"`
-	Names    []string  `json:"names"` // of some of them
+	Names    []string  `json:"names"` // some of the awaited client IDs
 	Adopts   bool      `json:"adopts"`
 	Sessions int64     `json:"adopted_sessions"`
 	Messages int64     `json:"adopted_messages"`
 	Failures int64     `json:"adopt_failures"`
-	Silent   []string  `json:"silent"` // nodes that are not counted
+	Silent   []string  `json:"silent"` // nodes that did not respond, and are missing from the counts
 	Source   *leftOver `json:"source,omitempty"`
 }
 
-// leftOver is what the old broker has still; nil where the source does not show it.
+// sourceStatus counts what remains on the old broker. A field is nil if the source does not report it.
 type leftOver struct {
 	Sessions    *int `json:"sessions"`
 	Connections *int `json:"connections"`
@@ -56,31 +56,31 @@ func (o *options) status(cmd *cobra.Command, names []string) error {
 		err = s.page().print(cmd.OutOrStdout())
 	}
 	if err == nil && len(s.Silent) > 0 {
-		err = fmt.Errorf("the counts are without %s: no answer", strings.Join(s.Silent, ", "))
+		err = fmt.Errorf("the counts are incomplete: no response from %s", strings.Join(s.Silent, ", "))
 	}
 	return err
 }
 
 func (s standing) page() *page {
 	p := new(page)
-	p.line("sessions that wait for their device: %d", s.Awaited)
+	p.line("imported sessions whose device has not connected yet: %d", s.Awaited)
 	if s.Awaited > 0 {
-		p.fold(" ", "such as "+strings.Join(s.Names, ", "))
+		p.fold(" ", "for example "+strings.Join(s.Names, ", "))
 	}
 	if s.Adopts || s.Sessions > 0 {
-		p.line("adopted since the start: %d sessions with %d messages; failures: %d", s.Sessions, s.Messages, s.Failures)
+		p.line("adopted since startup: %d sessions with %d messages; failures: %d", s.Sessions, s.Messages, s.Failures)
 	} else {
-		p.line("adopt is off")
+		p.line("session adoption (adopt.from) is off")
 	}
 	if s.Source != nil {
 		known := func(n *int) any {
 			if n == nil {
-				return "this source does not say"
+				return "not reported by this source"
 			}
 			return *n
 		}
 		p.line("sessions at the old broker: %v", known(s.Source.Sessions))
-		p.line("connections at the old broker, with those of bridges: %v", known(s.Source.Connections))
+		p.line("connections at the old broker, including bridges: %v", known(s.Source.Connections))
 	}
 	return p
 }

@@ -4,6 +4,8 @@ import (
 	"archive/zip"
 	"os"
 	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // testdata/level5.zip is the data directory of a node of feature level 5, the last without imports: a user, a session with
@@ -11,16 +13,16 @@ import (
 func TestIntoAnOlderDataDirectory(t *testing.T) {
 	t.Parallel()
 	old, err := zip.OpenReader("testdata/level5.zip")
-	must(t, err)
+	testkit.Must(t, err)
 	defer old.Close()
 	dir := t.TempDir()
-	must(t, os.CopyFS(dir, old))
+	testkit.Must(t, os.CopyFS(dir, old))
 	n := start(t, keys{"node.data_dir": dir})
 	bring(t, at(n), fleet(t))
 	n = restart(t, n)
 	guarded(t, n)
 	c, err := device(t, n, "earlier", "before", "its-password")
-	must(t, err)
+	testkit.Must(t, err)
 	if m, err := c.Message(); err != nil || m.Payload != "kept" || n.Engine().RetainedOf("before") == nil {
 		t.Errorf("got %v, %v; want the message, and that it is retained", m, err)
 	}

@@ -9,14 +9,14 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// A batch is full with so many items or bytes, whichever comes first. A session is never cut.
+// A batch ends at batchItems items or batchBytes bytes, whichever comes first. A session is never split.
 const (
 	batchItems = 2000
 	batchBytes = 4 << 20
-	itemBytes  = 128 // about what an item has besides its texts
+	itemBytes  = 128 // approximate size of an item without its strings
 )
 
-// part is the items of one kind.
+// part holds the items of one kind. add appends item i to a batch and returns its size.
 type part struct {
 	kind  inventory.Kind
 	count int
@@ -27,7 +27,7 @@ func partOf[T any](kind inventory.Kind, items []T, add func(*api.ImportBatch, T)
 	return part{kind, len(items), func(b *api.ImportBatch, i int) int { return itemBytes + add(b, items[i]) }}
 }
 
-// logins are what must be there before settings shut anybody out.
+// loginParts returns the parts that must be imported before the settings start to reject anonymous clients.
 func logins(inv *inventory.Inventory) []part {
 	return []part{
 		partOf(inventory.Bans, inv.Bans, func(b *api.ImportBatch, x raftstore.Ban) int {
@@ -47,8 +47,8 @@ func logins(inv *inventory.Inventory) []part {
 	}
 }
 
-// contents are what needs the limits and plugins of the settings. Admin users come last, in one batch: one of them may
-// replace the password that the command has logged in with.
+// dataParts returns the parts that depend on the imported limits and plugins. Admin users come last and in one batch,
+// because one of them may replace the password that this command uses.
 func contents(inv *inventory.Inventory) []part {
 	twins := map[string]int{}
 	return []part{
@@ -108,7 +108,7 @@ func wirePassword(p inventory.Password) api.ImportPassword {
 	return api.ImportPassword{Algo: p.Algo, Salt: p.Salt, Hash: p.Hash, Iterations: p.Iterations}
 }
 
-// wireTime is nil for no time, and for one that JSON cannot say.
+// wireTime returns nil for the zero time, and for times that JSON cannot represent.
 func wireTime(t time.Time) *time.Time {
 	if t = t.UTC(); t.Year() <= 1 || t.Year() > 9999 {
 		return nil

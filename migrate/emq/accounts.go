@@ -12,7 +12,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// What a node takes, in bytes.
+// Size limits of a node, in bytes.
 const (
 	maxName = 1024
 	maxText = 4096
@@ -21,32 +21,32 @@ const (
 const saltSize = 4
 
 var (
-	misshapen = left("records of an unknown form", "make them again")
-	refused   = left("a name or a secret is empty, too long or not UTF-8", "make them again")
-	twice     = left("another of that name comes", "")
-	noHash    = left("the password is missing, or kept in an unknown form", "give them new passwords")
+	misshapen = left("records in an unknown format", "create them again by hand")
+	refused   = left("the name or secret is empty, too long or not valid UTF-8", "create them again by hand")
+	twice     = left("duplicate name: an earlier entry is migrated instead", "")
+	noHash    = left("the password is missing or stored in an unknown format", "set new passwords for them")
 )
 
 func isName(s string, most int) bool {
 	return s != "" && len(s) <= most && packet.ValidString([]byte(s))
 }
 
-// remark makes free text fit a node.
+// cleanText truncates and repairs free text, so that a node accepts it.
 func remark(s string) string {
 	return strings.ToValidUTF8(strings.ReplaceAll(s[:min(len(s), maxText)], "\x00", ""), "?")
 }
 
 var digests = map[int]string{16: "md5", 20: "sha", 32: "sha256", 64: "sha512"}
 
-// hexPassword reads the password of a device as 3.x and 4.x keep it: a salt, which 4.1 has not, and a digest as text,
-// whose length tells the algorithm. Hash is empty for another form.
+// hexPassword parses a device password as EMQ 3.x and 4.x store it: a salt (absent in 4.1), followed by a hexadecimal
+// digest whose length identifies the algorithm. Hash is empty if the format is unknown.
 func hexPassword(stored string) inventory.Password {
 	if len(stored) > 2*saltSize && stored[:saltSize] == stored[saltSize:2*saltSize] && !isDigest(stored) {
 		return clearPassword(stored[2*saltSize:])
 	}
 	for _, n := range []int{0, saltSize} {
 		if len(stored) > n && isDigest(stored[n:]) {
-			hash, _ := hex.DecodeString(stored[n:]) // isDigest has tried
+			hash, _ := hex.DecodeString(stored[n:]) // validated by isDigest
 			return inventory.Password{Algo: digests[len(hash)], Salt: []byte(stored[:n]), Hash: hash}
 		}
 	}
@@ -58,7 +58,7 @@ func isDigest(text string) bool {
 	return err == nil && digests[len(hash)] != ""
 }
 
-// md5Password reads that of an admin, and of a device in 2.x.
+// md5Password parses an admin password, or a device password of EMQ 2.x.
 func md5Password(stored string) inventory.Password {
 	if len(stored) != saltSize+md5.Size {
 		return inventory.Password{}
@@ -66,14 +66,14 @@ func md5Password(stored string) inventory.Password {
 	return inventory.Password{Algo: "md5", Salt: []byte(stored[:saltSize]), Hash: []byte(stored[saltSize:])}
 }
 
-// first reports whether a name is new in its sort.
+// firstSeen records a name, and reports whether it is new in its category.
 func (r *reader) first(sort, name string) bool {
 	was := r.taken[[2]string{sort, name}]
 	r.taken[[2]string{sort, name}] = true
 	return !was
 }
 
-// user takes a login of devices; as is username or clientid.
+// addUser adds a device login. The parameter as is "username" or "clientid".
 func (r *reader) user(source, as, name string, p inventory.Password, f fate) {
 	switch {
 	case as != "username" && as != "clientid":
@@ -82,7 +82,7 @@ func (r *reader) user(source, as, name string, p inventory.Password, f fate) {
 		f = refused
 	case len(p.Hash) == 0:
 		f = noHash
-		r.shut(source) // or anybody could come in under that name
+		r.shut(source) // otherwise anyone could log in under that name
 	case !r.first(as, name):
 		f = twice
 	default:
@@ -93,14 +93,14 @@ func (r *reader) user(source, as, name string, p inventory.Password, f fate) {
 
 func (r *reader) loginsAre() string { return cmp.Or(r.hints["auth.mnesia.as"], "username") }
 
-// user41 takes a login of 4.1 and early 4.2, which does not say what it is.
+// addUser41 adds a login of EMQX 4.1 or early 4.2, which do not record whether it is a username or a client ID.
 func (r *reader) user41(source, login string, p inventory.Password, super bool) {
 	f := whole
 	switch {
 	case super:
-		f = changed("they are superusers no longer", "allow them their topics in acl.conf")
+		f = changed("these users lose their superuser status", "allow their topics in acl.conf")
 	case r.hints["auth.mnesia.as"] == "":
-		f = changed("logins are taken for user names", `if they are client ids, read the whole installation, or put "auth.mnesia.as": "clientid" into the export`)
+		f = changed("the logins are assumed to be usernames", `if they are client IDs, use the whole installation as the source, or add "auth.mnesia.as": "clientid" to the export`)
 	}
 	r.user(source, r.loginsAre(), login, p, f)
 }
@@ -126,7 +126,7 @@ func (r *reader) application(source string, a raftstore.Application, secret stri
 	case !isName(a.ID, maxName) || !isName(secret, maxText) || a.Expired < 0:
 		f = refused
 	case secret == "public":
-		f = left("its secret is the one that EMQX ships, which everybody knows", "make it again with another")
+		f = left("the secret is EMQX's publicly known default", "create the API key again with a new secret")
 	case !r.first("application", a.ID):
 		f = twice
 	default:
@@ -141,7 +141,7 @@ var banKinds = map[string]string{
 	"ip_address": raftstore.BanIPAddress, "ipaddr": raftstore.BanIPAddress, "peerhost": raftstore.BanIPAddress,
 }
 
-// ban takes one whose As is EMQ's word.
+// addBan adds a ban. b.As is in EMQ's spelling.
 func (r *reader) ban(source string, b raftstore.Ban) {
 	f := whole
 	if b.As = banKinds[b.As]; b.As == raftstore.BanIPAddress {
@@ -150,7 +150,7 @@ func (r *reader) ban(source string, b raftstore.Ban) {
 			b.As = ""
 		}
 		if r.major < 4 {
-			f = changed("a banned address is refused here; EMQ X 3.0 let it in", "see that no device of yours has it")
+			f = changed("Lacewing enforces bans by IP address, which EMQ X 3.0 did not", "check that none of your devices uses this address")
 		}
 	}
 	switch {
@@ -159,7 +159,7 @@ func (r *reader) ban(source string, b raftstore.Ban) {
 	case !isName(b.Who, packet.MaxString):
 		f = refused
 	case b.Until < 0 || b.Ended(r.now):
-		f = left("they have ended", "")
+		f = left("the bans have expired", "")
 	case !r.first("ban "+b.As, b.Who):
 		f = twice
 	default:

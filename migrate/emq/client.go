@@ -15,23 +15,23 @@ import (
 	"time"
 )
 
-// Bounds of what a broker is asked for.
+// Limits for requests to the old broker.
 const (
 	callTimeout  = time.Minute
 	maxAnswer    = 64 << 20 // bytes
 	maxRedirects = 5
-	maxSilences  = 3 // calls in a row without an answer, after which none is tried
+	maxSilences  = 3 // consecutive requests without a response, after which the client gives up
 	pageSize     = 5000
 	maxPages     = 2000
 	maxPasses    = 4
 )
 
 var (
-	errShape    = errors.New("the answer is not one of EMQ")
+	errShape    = errors.New("the response is not in the format of the EMQ API")
 	errRestless = errors.New("the list kept changing while it was read")
 )
 
-// status is one of HTTP other than 200.
+// status is an HTTP status other than 200.
 type status int
 
 func (s status) Error() string { return fmt.Sprintf("HTTP %d %s", int(s), http.StatusText(int(s))) }
@@ -47,11 +47,11 @@ type client struct {
 
 var apiSuffix = regexp.MustCompile(`(/api(?:/v([2-5]))?)?/*$`)
 
-// newClient has the version that the path ends in, 0 without one.
+// newClient returns a client for the API version at the end of the URL path, or with version 0 if there is none.
 func newClient(address *url.URL) *client {
 	path := address.EscapedPath()
 	end := apiSuffix.FindStringSubmatch(path)
-	version, _ := strconv.Atoi(end[2]) // a digit or nothing
+	version, _ := strconv.Atoi(end[2]) // a digit, or empty for 0
 	return &client{
 		base: address.Scheme + "://" + address.Host + strings.TrimSuffix(path, end[0]), user: address.User, version: version,
 		http: &http.Client{
@@ -66,10 +66,11 @@ func newClient(address *url.URL) *client {
 	}
 }
 
-// body returns the JSON of an answer, that of a refusal too. No error quotes it.
+// body returns the decoded JSON of a response, even for an error status. Errors never quote the body, which may contain
+// secrets.
 func (c *client) body(ctx context.Context, path string) (body any, err error) {
 	if c.silences >= maxSilences {
-		return nil, errors.New("the broker answers no longer")
+		return nil, errors.New("the broker has stopped responding")
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, fmt.Sprintf("%s/api/v%d/%s", c.base, c.version, path), nil)
 	if err != nil {
@@ -84,14 +85,14 @@ func (c *client) body(ctx context.Context, path string) (body any, err error) {
 	if err != nil {
 		return nil, cause(err)
 	}
-	defer res.Body.Close() // only read
+	defer res.Body.Close() // the body is only read, so the error does not matter
 	b, err := io.ReadAll(io.LimitReader(res.Body, maxAnswer+1))
 	if err != nil {
 		return nil, err
 	}
 	c.silences = 0
 	if len(b) > maxAnswer {
-		return nil, fmt.Errorf("the answer is larger than %d bytes", maxAnswer)
+		return nil, fmt.Errorf("the response is larger than %d bytes", maxAnswer)
 	}
 	if json.Unmarshal(b, &body) != nil {
 		err = errShape
@@ -102,11 +103,11 @@ func (c *client) body(ctx context.Context, path string) (body any, err error) {
 	return body, err
 }
 
-// answer is one without the envelope of its version and dialect.
+// response is an API response without the envelope, which differs between versions and dialects.
 type answer struct {
 	data  any
-	meta  object // of a page
-	coded bool   // it had a code
+	meta  object // paging information
+	coded bool   // the envelope had a code field
 }
 
 func (c *client) get(ctx context.Context, path string) (answer, error) {
@@ -115,7 +116,7 @@ func (c *client) get(ctx context.Context, path string) (answer, error) {
 	case err != nil:
 		return answer{}, err
 	case o.number("code") != 0:
-		return answer{}, fmt.Errorf("refused with code %d", o.number("code"))
+		return answer{}, fmt.Errorf("the API returned error code %d", o.number("code"))
 	case asObject(o["result"])["objects"] != nil:
 		return answer{asObject(o["result"])["objects"], asObject(o["result"]), true}, nil
 	case o["result"] != nil:
@@ -128,7 +129,7 @@ func (c *client) get(ctx context.Context, path string) (answer, error) {
 	return answer{data: body}, nil
 }
 
-// array is get for a call that answers with one.
+// array is like get, for a call that returns an array.
 func (c *client) array(ctx context.Context, path string) ([]object, answer, error) {
 	a, err := c.get(ctx, path)
 	if _, ok := a.data.([]any); err == nil && !ok {
@@ -137,7 +138,7 @@ func (c *client) array(ctx context.Context, path string) ([]object, answer, erro
 	return objects(a.data), a, err
 }
 
-// rowID tells the rows of a list apart.
+// rowID identifies a row of a list.
 type rowID [2]string
 
 func (o object) clientID() string { return o.text("client_id", "clientid") }
@@ -146,8 +147,9 @@ func (o object) id() rowID {
 	return rowID{o.text("client_id", "clientid", "who"), o.text("topic", "as")}
 }
 
-// pages gives each row of a list once. A row slips between two pages when one before it goes, so a list of several
-// pages is read until a pass finds nothing new that counts: take says whether a row does.
+// pages calls take once for each row of a paged list. If a row is deleted during paging, a later row moves to a page
+// that was already read and is missed. So a list with several pages is reread until a pass finds no new row for which
+// take returns true.
 func (c *client) pages(ctx context.Context, path string, take func(object) (counts bool)) error {
 	seen := map[rowID]bool{}
 	for pass := range maxPasses {
@@ -183,12 +185,12 @@ func (c *client) pass(ctx context.Context, path string, each func(object)) (page
 			each(o)
 		}
 		if slices.Equal(ids, before) {
-			return page, errors.New("the broker repeats a page")
+			return page, errors.New("the broker returned the same page twice")
 		}
 		before, got = ids, got+int64(len(rows))
 		if !a.meta.is("hasnext") && got >= a.meta.number("count", "total_num") && len(rows) != pageSize {
 			return page, nil
 		}
 	}
-	return maxPages, fmt.Errorf("the list has no end after %d pages", maxPages)
+	return maxPages, fmt.Errorf("the list did not end after %d pages", maxPages)
 }

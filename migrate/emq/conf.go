@@ -15,7 +15,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
-// line is a setting as a file has it. name is "" for a line that is none.
+// line is one setting in a configuration file. name is empty if the line is malformed.
 type line struct {
 	file       string
 	n          int
@@ -24,13 +24,14 @@ type line struct {
 
 var (
 	keyName = regexp.MustCompile(`^[a-z][a-z0-9]*[._][^\s=]{1,200}$`)
-	// ofEMQX5 finds the sections and keys of its files.
+	// emqx5Syntax matches sections and keys that occur only in EMQX 5 files.
 	ofEMQX5 = regexp.MustCompile(`(?m)^\s*((node|cluster|dashboard|authorization|mqtt)\s*[=:]?\s*\{|listeners\.(tcp|ssl|ws|wss)\.)`)
 	ofEMQX4 = regexp.MustCompile(`^(modules\.loaded_file|node\.backtrace_depth|alarm\.|auth\.mnesia\.|management\.default_application\.)|\.strict_mode$`)
 	ofEMQ2  = regexp.MustCompile(`^mqtt\.(plugins|listener|client|broker)\.`)
 )
 
-// configuration reads the main file, if there is one, and what belongs to it. data is the data directory, "" if unknown.
+// readConfiguration reads the main file, if there is one, and the plugin and ACL files that belong to it. data is the
+// data directory, or empty if that is unknown.
 func (r *reader) configuration(etc, main, data string) (err error) {
 	r.etc = etc
 	var lines []line
@@ -66,7 +67,7 @@ func (r *reader) configuration(etc, main, data string) (err error) {
 	r.ruleFile()
 	if at["plugins.loaded_file"] != "" || at["plugins.etc_dir"] != "" {
 		r.closeUnnamed()
-		// A whole file that lacks these lines opens nothing.
+		// This is a complete configuration, so EMQ's restrictive defaults apply to keys that it does not set.
 		r.suggest("mqtt.allow_anonymous", "false")
 		if r.major > 2 {
 			r.suggest("mqtt.acl_nomatch", "deny")
@@ -82,7 +83,7 @@ func (r *reader) knows(l line) bool {
 	return of4 || !errors.Is(err, config.ErrUnknownKey)
 }
 
-// majorOf tells the release by keys, or else by the names of files.
+// majorOf detects EMQ's major version from the keys, or failing that from the file names.
 func majorOf(files []string, lines []line) int {
 	has := func(keys *regexp.Regexp) bool {
 		return slices.ContainsFunc(lines, func(l line) bool { return keys.MatchString(l.name) })
@@ -99,7 +100,7 @@ func majorOf(files []string, lines []line) int {
 	return 3
 }
 
-// lines reads a file with those that it includes, each of them once.
+// readLines reads a file and the files that it includes. Each file is read only once.
 func (r *reader) lines(path string) (all []line, err error) {
 	text, err := readText(r.use(path), maxFile)
 	if err != nil {
@@ -147,21 +148,21 @@ func (r *reader) setAll(lines []line) {
 			continue
 		}
 		place := fmt.Sprintf("%s:%d", l.file, l.n)
-		r.list(inventory.Settings, place, left("not key = value in UTF-8", "mend the line, and plan again"))
+		r.list(inventory.Settings, place, left("the line is not key = value in UTF-8", "fix the line and run the plan again"))
 		if strings.Contains(strings.ToLower(l.text), "anonymous") || strings.HasPrefix(l.text, "auth.") {
 			r.shut(place)
 		}
 	}
 }
 
-// pluginFile reads the file of a plugin, unless that is known not to be loaded.
+// readPluginFile reads a plugin's configuration file, unless the plugin is known not to be loaded.
 func (r *reader) pluginFile(path string) {
 	name := plugins.BareName(strings.TrimSuffix(filepath.Base(r.use(path)), ".conf"))
 	switch {
 	case r.listed && !slices.Contains(r.loaded, name):
-		r.list(inventory.Other, name, left("files of plugins that are not loaded", ""))
+		r.list(inventory.Other, name, left("configuration of plugins that are not loaded", ""))
 	case r.ours(name) == nil:
-		r.list(inventory.Other, name, left("files of plugins that do not exist here", ""))
+		r.list(inventory.Other, name, left("configuration of plugins that Lacewing does not have", ""))
 	default:
 		lines, err := r.lines(path)
 		if err != nil {
@@ -171,7 +172,7 @@ func (r *reader) pluginFile(path string) {
 	}
 }
 
-// closeUnnamed closes the usual listeners that a whole file of EMQ does not name, as they are closed there.
+// disableUnlistedListeners turns off the default listeners that a complete EMQ configuration does not define.
 func (r *reader) closeUnnamed() {
 	usual := []string{"listener.tcp.external", "listener.tcp.internal", "listener.ssl.external", "listener.ws.external", "listener.wss.external"}
 	if !slices.ContainsFunc(sorted(r.Settings), func(key string) bool { return strings.HasPrefix(key, "listener.") }) {
@@ -179,7 +180,7 @@ func (r *reader) closeUnnamed() {
 	}
 	for _, key := range usual {
 		if _, named := r.Settings[key]; !named {
-			r.impose(key, "off", changed("closed, since EMQ has no such listener", ""))
+			r.impose(key, "off", changed("listener disabled, because EMQ's configuration does not define it", ""))
 		}
 	}
 }

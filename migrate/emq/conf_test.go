@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 func TestInstallation(t *testing.T) {
@@ -36,7 +38,7 @@ func TestConfiguration(t *testing.T) {
 		"bad lines": {tree{"emqx.conf": open + "hush==\nmqtt.max_packet_size = big\nweb.hook.url = hush\nlistener.tcp.x.zone = y\nos_mon.cpu_high_watermark = 1%"},
 			"left 1 emqx.conf:2", []string{"mqtt.allow_anonymous=true", "mqtt.max_packet_size="}},
 		"bad guards": {tree{"emqx.conf": "allow_anonymous = flase\nlistener.tcp.external.access.1 = deny 10.0.0"},
-			"since the value", []string{closed, "listener.tcp.external.access.1=deny all"}},
+			"the value is invalid", []string{closed, "listener.tcp.external.access.1=deny all"}},
 		"bridge": {tree{"emqx.conf": "bridge.mqtt.up.address = 127.0.0.1:1\nbridge.mqtt.up.start_type = auto"},
 			"still runs", []string{"bridge.up.start_type=manual"}},
 		"includes": {tree{"emqx.conf": "include etc/a.conf", "a.conf": "include etc/emqx.conf\nacl_nomatch = deny"},
@@ -44,9 +46,9 @@ func TestConfiguration(t *testing.T) {
 		"unknown login plugin": {tree{"emqx.conf": open + "zone.z.allow_anonymous = true", "data/loaded_plugins": "emqx_auth_ours."},
 			"plugins left 1 auth_ours", []string{closed, "zone.z.allow_anonymous=false"}},
 		"unknown access plugin": {tree{"emqx.conf": open, "data/loaded_plugins": "our_acl."}, "rules changed 1 {deny, all}", nil},
-		"no secret of tokens":   {tree{"loaded_plugins": "emqx_auth_jwt."}, "has not its secret", []string{closed}},
-		"no acl.conf":           {tree{"emqx.conf": "acl_file = etc/acl.conf"}, "all is denied", nil},
-		"acl.conf is off":       {tree{"emqx.conf": open, "acl.conf": "{allow, all}.", "loaded_modules": "{emqx_mod_acl_internal, false}."}, "asks no such file", nil},
+		"no secret of tokens":   {tree{"loaded_plugins": "emqx_auth_jwt."}, "does not include the JWT secret", []string{closed}},
+		"no acl.conf":           {tree{"emqx.conf": "acl_file = etc/acl.conf"}, "all topics are denied", nil},
+		"acl.conf is off":       {tree{"emqx.conf": open, "acl.conf": "{allow, all}.", "loaded_modules": "{emqx_mod_acl_internal, false}."}, "does not use an ACL file", nil},
 		"copy of a package": {tree{"emqx.conf": tls + "keyfile = /etc/emqx/certs/k.pem", "certs/k.pem": string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY"}))},
 			"certificates whole 1 k.pem", []string{"listener.ssl.external=8883", "listener.ssl.external.keyfile="}},
 		"no authority": {tree{"emqx.conf": tls + "cacertfile = etc/ca.pem"}, "certificates left 1", []string{"listener.ssl.external=off"}},
@@ -73,12 +75,12 @@ func TestBadRulesOpenNothing(t *testing.T) {
 var update = flag.Bool("update", false, "write the tables of docs/migration-keys.md")
 
 func TestKeysPage(t *testing.T) {
-	const path, heading = "../../docs/migration-keys.md", "## Keys with another name or value\n"
+	const path, heading = "../../docs/migration-keys.md", "## Renamed keys and values\n"
 	renamed, none := "", ""
 	for _, k := range keys4 {
 		theirs := strings.NewReplacer("**", "...", "*", "NAME").Replace(k.theirs)
 		if k.ours == "" {
-			none += fmt.Sprintf("| %s | %s |\n", theirs, cmp.Or(k.note, "nothing to set here"))
+			none += fmt.Sprintf("| %s | %s |\n", theirs, cmp.Or(k.note, "no equivalent setting"))
 			continue
 		}
 		renamed += fmt.Sprintf("| %s | %s | %s |\n", theirs, strings.ReplaceAll(k.ours, "*", "NAME"), k.note)
@@ -91,12 +93,12 @@ func TestKeysPage(t *testing.T) {
 		}
 	}
 	page, err := os.ReadFile(path)
-	must(t, err)
+	testkit.Must(t, err)
 	before, _, _ := strings.Cut(string(page), heading)
-	want := before + heading + "\n| EMQX 4 | Lacewing | note |\n|---|---|---|\n" + renamed +
-		"\n## Keys that are left\n\n| EMQX 4 | why |\n|---|---|\n" + none
+	want := before + heading + "\n| EMQX 4 | Lacewing | Note |\n|---|---|---|\n" + renamed +
+		"\n## Keys that are not migrated\n\n| EMQX 4 | Reason |\n|---|---|\n" + none
 	if *update {
-		must(t, os.WriteFile(path, []byte(want), 0o644))
+		testkit.Must(t, os.WriteFile(path, []byte(want), 0o644))
 	} else if string(page) != want {
 		t.Errorf("%s is out of date: run this test with -update", path)
 	}

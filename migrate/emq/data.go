@@ -13,7 +13,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 )
 
-// databases returns the directories of nodes in data, data/mnesia or data/mnesia/NODE.
+// databases returns the Mnesia directories under dir, which may be data, data/mnesia or data/mnesia/NODE.
 func databases(dir string) []string {
 	lacks := func(dir string) bool {
 		return !isDir(dir) || !slices.ContainsFunc(entries(dir), func(path string) bool { return mnesia.Holds(filepath.Base(path)) })
@@ -24,7 +24,8 @@ func databases(dir string) []string {
 	return slices.DeleteFunc(slices.Concat(entries(filepath.Join(dir, "mnesia")), entries(dir)), lacks)
 }
 
-// data reads a data directory. Of several nodes it takes the configured one, or else the one that wrote last.
+// readDataDir reads a data directory. If that holds the databases of several nodes, it reads the configured node's
+// database, or else the most recently modified one.
 func (r *reader) data(dir string) error {
 	if all := databases(dir); len(all) > 0 {
 		chosen := slices.MaxFunc(all, func(a, b string) int { return written(a).Compare(written(b)) })
@@ -33,7 +34,7 @@ func (r *reader) data(dir string) error {
 		}
 		for _, other := range all {
 			if r.use(other) != chosen {
-				r.list(inventory.Other, filepath.Base(other), left("the database of another node than "+filepath.Base(chosen), "if it counts, name it with --with"))
+				r.list(inventory.Other, filepath.Base(other), left("the database of a node other than "+filepath.Base(chosen), "if you need it, add its directory with --with"))
 			}
 		}
 		db, err := mnesia.Read(os.DirFS(chosen))
@@ -75,7 +76,7 @@ func (r *reader) database(db *mnesia.Database) error {
 		r.major = cmp.Or(r.major, 3)
 	case r.etc == "" && len(db.Damaged) > 0:
 		name := sorted(db.Damaged)[0]
-		return fmt.Errorf("no table of EMQ can be read: %s: %w", name, db.Damaged[name])
+		return fmt.Errorf("no EMQ table can be read: %s: %w", name, db.Damaged[name])
 	case r.etc == "":
 		return errNoEMQ
 	}
@@ -90,7 +91,7 @@ func (r *reader) database(db *mnesia.Database) error {
 			}
 		}
 	}
-	const again = "copy the directory again after an orderly stop"
+	const again = "copy the directory again after a graceful shutdown"
 	for _, name := range sorted(db.Damaged) {
 		r.list(inventory.Other, name, left("records may be missing or out of date: "+db.Damaged[name].Error(), again))
 		if strings.HasPrefix(name, "emqx_acl") || name == mnesia.Schema && has("emqx_acl") {
@@ -98,7 +99,7 @@ func (r *reader) database(db *mnesia.Database) error {
 		}
 	}
 	if db.Open {
-		r.count(inventory.Other, "LATEST.LOG", 0, left("the node was running or was killed: changes of its last seconds may be missing", again))
+		r.count(inventory.Other, "LATEST.LOG", 0, left("the node was running or had been killed, so the last few seconds of changes may be missing", again))
 	}
 	for _, name := range db.Others {
 		r.list(inventory.Other, name, unused)
@@ -112,7 +113,7 @@ func (r *reader) records(name string, t *mnesia.Table) {
 	case known && t.InMemory && len(records) == 0:
 		r.count(shape.kind, name, 0, elsewhere("the table is in memory only", withAPI))
 	case known:
-		if shape.kind != inventory.Rules { // acl.conf is elsewhere
+		if shape.kind != inventory.Rules { // the table lacks the rules in acl.conf
 			r.shows(shape.kind, name)
 		}
 		for _, record := range records {
@@ -126,10 +127,10 @@ func (r *reader) records(name string, t *mnesia.Table) {
 			}
 		}
 	case len(records) == 0:
-		r.list(inventory.Other, name, left("tables that have nothing on disk", ""))
+		r.list(inventory.Other, name, left("tables with no records on disk", ""))
 	case name == "emqx_rule", name == "emqx_resource":
 		r.count(inventory.Other, name, len(records), noRuleEngine)
 	default:
-		r.count(inventory.Other, name, len(records), left("a table that nothing is made of", ""))
+		r.count(inventory.Other, name, len(records), left("a table that the migration does not use", ""))
 	}
 }

@@ -17,7 +17,7 @@ import (
 // erlangWrites returns a directory with the databases of testdata/write.escript.
 func erlangWrites(t *testing.T) string {
 	script, err := filepath.Abs("testdata/write.escript")
-	must(t, err)
+	testkit.Must(t, err)
 	cmd := exec.CommandContext(t.Context(), testkit.Program(t, "escript"), script)
 	cmd.Dir, cmd.Env = t.TempDir(), append(os.Environ(), "ERL_FLAGS=+S 1 +sbwt none +sbwtdcpu none +sbwtdio none")
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -46,7 +46,7 @@ func TestDatabases(t *testing.T) {
 		equal(t, "retained", retained(inv), "[a on 1 1700000000 text]")
 		equal(t, "bans", inv.Bans, "[{ip_address 2001:db8::1 lost op  0}]")
 		equal(t, "applications", inv.Applications, "[{{fleet Fleet  true 4102444800 0 []} hush-fleet}]")
-		hasRows(t, inv, "other left 1 strange: a table", "expired", "$SYS", "unknown form", "bans changed 1", "delayed whole 1")
+		hasRows(t, inv, "other left 1 strange: a table", "expired", "$SYS", "unknown format", "bans changed 1", "delayed whole 1")
 		for _, d := range inv.Delayed {
 			equal(t, "delayed", []any{d.Due.Unix(), len(d.Message.Payload)}, "[4102444800 100000]")
 		}
@@ -66,14 +66,14 @@ func TestDatabases(t *testing.T) {
 		root := write(t, tree{
 			"etc/emqx.conf": "node.name = a@b\nauth.user.1.username = pump\nauth.user.1.password = stale", "data/loaded_plugins": "emqx_auth_username.",
 		})
-		must(t, os.CopyFS(filepath.Join(root, "data/mnesia/a@b"), os.DirFS(filepath.Join(dir, "3"))))
+		testkit.Must(t, os.CopyFS(filepath.Join(root, "data/mnesia/a@b"), os.DirFS(filepath.Join(dir, "3"))))
 		for _, path := range []string{".", "data", "data/mnesia", "data/mnesia/a@b"} {
 			inv := read(t, root, path)
 			equal(t, path, append(logins(inv), inv.Plugins...), "[admin:op clientid:valve username:pump auth_username]")
 		}
-		must(t, os.CopyFS(filepath.Join(root, "data/mnesia/c@d"), os.DirFS(filepath.Join(dir, "2"))))
-		must(t, os.Truncate(filepath.Join(root, "data/mnesia/a@b/emqx_retainer.DAT"), 2000))
-		hasRows(t, read(t, root), "c@d: the database of another node", "emqx_retainer.DAT: records may be missing", "admins whole 1")
+		testkit.Must(t, os.CopyFS(filepath.Join(root, "data/mnesia/c@d"), os.DirFS(filepath.Join(dir, "2"))))
+		testkit.Must(t, os.Truncate(filepath.Join(root, "data/mnesia/a@b/emqx_retainer.DAT"), 2000))
+		hasRows(t, read(t, root), "c@d: the database of a node other than", "emqx_retainer.DAT: records may be missing", "admins whole 1")
 	})
 }
 

@@ -1,6 +1,8 @@
-// Package emq reads what EMQ 2, EMQ X 3 and EMQX 4 have: configuration, data directory, export and REST API. It changes
-// nothing there. What cannot be read is a row of the inventory, and where that is something that kept clients out, the
-// inventory errs to the side of no.
+// Package emq reads the configuration, data directory, export file or REST API of EMQ 2, EMQ X 3 and EMQX 4 into an
+// inventory. It never modifies the source.
+//
+// Anything that cannot be read becomes a row of the inventory. If it may have restricted clients, the inventory fails
+// closed: it refuses anonymous clients, denies all topics, or leaves a listener off.
 package emq
 
 import (
@@ -18,13 +20,13 @@ import (
 )
 
 var (
-	errNoEMQ = errors.New("no configuration, data directory or export of EMQ 2, EMQ X 3 or EMQX 4")
-	errEMQX5 = errors.New("this is EMQX 5 or later: only EMQ 2, EMQ X 3 and EMQX 4 can be read")
+	errNoEMQ = errors.New("no configuration, data directory or export of EMQ 2, EMQ X 3 or EMQX 4 found")
+	errEMQX5 = errors.New("EMQX 5 and later are not supported; the source must be EMQ 2, EMQ X 3 or EMQX 4")
 )
 
-// Read reads a configuration directory or file, a file of access rules, a data directory (data, data/mnesia or
-// data/mnesia/NODE), an installation with etc and data, or an export of EMQX 4. table has the keys of a node. It fails
-// only where nothing can be read.
+// Read reads the source at path, which is one of: a configuration directory or file, an ACL file, a data directory
+// (data, data/mnesia or data/mnesia/NODE), an installation directory with etc and data, or an EMQX 4 export. table
+// lists Lacewing's configuration keys. Read fails only if nothing can be read.
 func Read(path string, table *config.Table) (*inventory.Inventory, error) {
 	r := newReader(table)
 	whole, err := filepath.Abs(path)
@@ -47,7 +49,7 @@ var looksLikeRules = regexp.MustCompile(`(?m)\A\s*%|^[ \t]*\{\s*(allow|deny)\b`)
 func (r *reader) file(path string) error {
 	switch name := filepath.Base(path); {
 	case mnesia.Holds(name):
-		return errors.New("one file of a database: name its directory")
+		return errors.New("this is a single file of a Mnesia database; specify its directory instead")
 	case strings.HasPrefix(name, "emqx-export") && strings.HasSuffix(name, ".tar.gz"):
 		return errEMQX5
 	}

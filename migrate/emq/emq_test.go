@@ -14,6 +14,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
@@ -21,13 +22,6 @@ import (
 var table = node.Table()
 
 type tree = map[string]string
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func equal(t *testing.T, what string, got any, want string) {
 	t.Helper()
@@ -39,8 +33,8 @@ func equal(t *testing.T, what string, got any, want string) {
 func write(t *testing.T, files tree) string {
 	dir := t.TempDir()
 	for name, text := range files {
-		must(t, os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o700))
-		must(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
+		testkit.Must(t, os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o700))
+		testkit.Must(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}
 	return dir
 }
@@ -48,7 +42,7 @@ func write(t *testing.T, files tree) string {
 func read(t *testing.T, path ...string) *inventory.Inventory {
 	t.Helper()
 	inv, err := Read(filepath.Join(path...), table)
-	must(t, err)
+	testkit.Must(t, err)
 	sound(t, inv)
 	discreet(t, inv.Rows)
 	return inv
@@ -90,9 +84,9 @@ func sound(t *testing.T, inv *inventory.Inventory) {
 		set = append(set, key+"="+value)
 	}
 	_, err := config.Load(table, config.LoadOptions{Set: set})
-	must(t, err)
+	testkit.Must(t, err)
 	_, err = acl.Parse("rules", strings.NewReader(inv.FirstRules+inv.Rules))
-	must(t, err)
+	testkit.Must(t, err)
 }
 
 // hasRows looks for each text in the rows, which read "kind result count name: why".
@@ -145,7 +139,7 @@ func TestNothingToRead(t *testing.T) {
 	})
 	for path, want := range (tree{
 		"five": "EMQX 5", "notes": "no configuration", "notes/a.txt": "no configuration", "other.json": "no configuration",
-		"cut.json": "at byte 29", "db": "no table of EMQ", "db/schema.DAT": "name its directory", "none": "no such file",
+		"cut.json": "at byte 29", "db": "no EMQ table", "db/schema.DAT": "specify its directory", "none": "no such file",
 	}) {
 		_, err := Read(filepath.Join(dir, path), table)
 		if discreet(t, err); err == nil || !strings.Contains(err.Error(), want) {
@@ -157,7 +151,7 @@ func TestNothingToRead(t *testing.T) {
 // fuzz gives a parser of text its sample, and wants a sound inventory of whatever comes of it.
 func fuzz(f *testing.F, sample string, parse func(*reader, string)) {
 	b, err := os.ReadFile(filepath.Join("testdata", sample))
-	must(f, err)
+	testkit.Must(f, err)
 	f.Add(b)
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if text, err := config.Text(b); err == nil {

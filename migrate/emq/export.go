@@ -14,7 +14,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
-// sections are the lists of an export that something is made of.
+// sections lists the parts of an export file that are migrated.
 var sections = map[string]struct {
 	kind inventory.Kind
 	take func(r *reader, section string, o object)
@@ -29,12 +29,12 @@ var sections = map[string]struct {
 	"blacklist":     {inventory.Bans, func(r *reader, s string, o object) { r.ban(s, o.ban()) }},
 }
 
-// export reads the file of emqx_ctl data export, of 4.1 to 4.4.
+// readExport reads a file written by emqx_ctl data export in EMQX 4.1 to 4.4.
 func (r *reader) export(text string) error {
 	var file object
 	if err := json.Unmarshal([]byte(text), &file); err != nil {
-		if at, ok := errors.AsType[*json.SyntaxError](err); ok { // its text would quote the file
-			return fmt.Errorf("no export of EMQX 4: the JSON is damaged or cut off at byte %d", at.Offset)
+		if at, ok := errors.AsType[*json.SyntaxError](err); ok { // the error text could quote secrets from the file
+			return fmt.Errorf("invalid EMQX 4 export: the JSON is corrupt or truncated at byte %d", at.Offset)
 		}
 		return errNoEMQ
 	}
@@ -51,7 +51,7 @@ func (r *reader) export(text string) error {
 		switch s, known := sections[name]; {
 		case name == "version", name == "date", name == "auth.mnesia.as":
 		case known && isList:
-			if s.kind != inventory.Rules && s.kind != inventory.Plugins { // of these it has a part
+			if s.kind != inventory.Rules && s.kind != inventory.Plugins { // an export has only some of the rules and plugins
 				r.shows(s.kind, name)
 			}
 			for _, o := range objects(list) {
@@ -67,7 +67,7 @@ func (r *reader) export(text string) error {
 		case name == "rules", name == "resources":
 			r.count(inventory.Other, name, len(list), noRuleEngine)
 		default:
-			r.count(inventory.Other, name, max(1, len(list)), left("a part of the export that nothing is made of", "see whether you need it"))
+			r.count(inventory.Other, name, max(1, len(list)), left("a section of the export that the migration does not use", "check whether you need it"))
 		}
 	}
 	return nil
@@ -81,7 +81,8 @@ func unbase64(text string) string {
 	return string(b)
 }
 
-// exportedPassword reads one in base64, or as 4.1 has it: bare, with a salt that JSON may have spoilt.
+// exportedPassword parses an exported password. It is in base64, except in 4.1, where it is raw and JSON encoding may
+// have corrupted its salt.
 func exportedPassword(o object) inventory.Password {
 	text := o.text("password")
 	p := hexPassword(unbase64(text))
@@ -119,7 +120,7 @@ func (r *reader) exportedRule(section string, o object) {
 	})
 }
 
-// modules are those of EMQX Enterprise that are a plugin with the same keys.
+// modules maps the EMQX Enterprise modules that correspond to a plugin with the same keys.
 var modules = map[string]struct{ plugin, keys string }{
 	"mnesia_authentication": {"auth_mnesia", "auth.mnesia."},
 	"retainer":              {"retainer", "retainer."},
@@ -132,19 +133,19 @@ func (r *reader) exportedModule(section string, o object) {
 	name, settings := cmp.Or(o.text("type"), section), asObject(o["config"])
 	switch m, known := modules[name]; {
 	case !o.is("enabled"):
-		r.list(inventory.Plugins, name, left("modules that are switched off", ""))
+		r.list(inventory.Plugins, name, left("disabled modules", ""))
 	case known:
 		r.loaded = append(r.loaded, m.plugin)
 		for _, key := range sorted(settings) {
 			r.set(section, m.keys+key, settings.text(key), false)
 		}
 	case name == "internal_acl":
-		r.list(inventory.Plugins, name, left("acl.conf needs no module here", ""))
+		r.list(inventory.Plugins, name, left("Lacewing needs no module for acl.conf", ""))
 		if text := asObject(settings["acl_rule_file"]).text("file"); text != "" {
 			r.accessFile(name, text)
 		}
 	default:
-		r.list(inventory.Plugins, name, left("the settings of these modules are not read", "set up their like: docs/plugins.md"))
+		r.list(inventory.Plugins, name, left("the settings of these modules are not read", "set up equivalent plugins (see docs/plugins.md)"))
 		if plugins.Protects(name) || name == "exhook" {
 			r.shut(name)
 		}

@@ -18,7 +18,7 @@ func TestExport(t *testing.T) {
 {allow, all, subscribe, ["news/#"]}.
 `)
 	hasSettings(t, inv, "mqtt.allow_anonymous=false")
-	hasRows(t, inv, "other left 1 rules", "bans left 1 blacklist: they have ended", "sessions left 0")
+	hasRows(t, inv, "other left 1 rules", "bans left 1 blacklist: the bans have expired", "sessions left 0")
 }
 
 func TestExportOf41(t *testing.T) {
@@ -29,7 +29,7 @@ func TestExportOf41(t *testing.T) {
 		sha256.Sum256([]byte("salthush-pump")), sha256.Sum256([]byte("hush-valve")))}), "x")
 	equal(t, "logins", logins(inv), "[clientid:valve username:pump]")
 	equal(t, "rules", inv.FirstRules, `{deny, {client, "v\""}, pubsub, ["#"]}.`+"\n"+`{allow, all, publish, ["a"]}.`+"\n")
-	hasRows(t, inv, "superusers no longer", "users left 1 auth_username: the password")
+	hasRows(t, inv, "lose their superuser status", "users left 1 auth_username: the password")
 }
 
 func TestExportedModules(t *testing.T) {

@@ -16,9 +16,10 @@ import (
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 )
 
-// Fetch reads a running broker at http(s)://user:secret@host:port[/prefix] by GET requests. It finds out the version of
-// the API, unless the address ends in one (/api/v2). mqtt is host:port of the external plain listener, "" if that is not
-// known. It fails only where nothing can be read, or ctx ends.
+// Fetch reads a running broker through its REST API at http(s)://user:secret@host:port[/prefix], using only GET
+// requests. It detects the API version, unless the address ends in one such as /api/v2. mqtt is the HOST:PORT of the
+// broker's external plain MQTT listener, or empty if that is unknown. Fetch fails only if nothing can be read or ctx
+// ends.
 func Fetch(ctx context.Context, address *url.URL, table *config.Table) (inv *inventory.Inventory, mqtt string, err error) {
 	f := fetcher{reader: newReader(table), api: newClient(address)}
 	defer f.api.http.CloseIdleConnections()
@@ -30,27 +31,27 @@ func Fetch(ctx context.Context, address *url.URL, table *config.Table) (inv *inv
 		mqtt = f.listener(ctx, address.Hostname())
 	}
 	if err = cmp.Or(ctx.Err(), err); err != nil {
-		return nil, "", fmt.Errorf("ask %s: %w", address.Host, err)
+		return nil, "", fmt.Errorf("query %s: %w", address.Host, err)
 	}
 	return f.finish(), mqtt, nil
 }
 
-// fetcher is a reader of the API.
+// fetcher is a reader whose source is the REST API.
 type fetcher struct {
 	*reader
 	api    *client
-	nodes  []string // that run, escaped for a path
-	items  bool     // v3 without codes
+	nodes  []string // names of the running nodes, escaped for use in a path
+	items  bool     // the v3 API uses the items dialect, which has no code field
 	shares bool     // there may be shared subscriptions
 }
 
-// greet finds the version and the nodes.
+// detectAPI detects the API version and lists the nodes.
 func (f *fetcher) greet(ctx context.Context) error {
 	versions := []int{4, 3, 2}
 	if f.api.version != 0 {
 		versions = []int{f.api.version}
 	}
-	why := errors.New("no API of EMQ 2, EMQ X 3 or EMQX 4 answers there: its port is usually 18083, 8080 or 8081")
+	why := errors.New("no API of EMQ 2, EMQ X 3 or EMQX 4 found at this address; the port is usually 18083, 8080 or 8081")
 	for _, f.api.version = range versions {
 		if f.api.version == 5 {
 			break
@@ -62,13 +63,13 @@ func (f *fetcher) greet(ctx context.Context) error {
 			f.members(nodes)
 			return nil
 		case code == http.StatusUnauthorized, code == http.StatusForbidden:
-			why = errors.New("wrong credentials: the port of the console takes an admin user, that of the API v3 or v4 an application")
+			why = errors.New("wrong credentials: use an admin user on the dashboard port, or an application ID and secret on the API v3 or v4 port")
 		case refused && code/100 == 3:
 			why = fmt.Errorf("%w: a redirect to another host is not followed", code)
 		case code == http.StatusTooManyRequests, code > http.StatusNotImplemented:
 			why = code
 		case f.api.silences > 0:
-			return fmt.Errorf("no API of EMQ answers: %w", err)
+			return fmt.Errorf("no response from the EMQ API: %w", err)
 		}
 	}
 	f.api.version = 5
@@ -80,7 +81,7 @@ func (f *fetcher) greet(ctx context.Context) error {
 	return why
 }
 
-// call chooses between the path of v2 and that of later versions.
+// pathFor returns the path for the detected API version.
 func (f *fetcher) call(v2, later string) string {
 	if f.api.version == 2 {
 		return v2
@@ -92,7 +93,7 @@ func (f *fetcher) members(nodes []object) {
 	for _, n := range nodes {
 		name := n.text("node", "name")
 		if strings.EqualFold(n.text("node_status"), "stopped") || n["error"] != nil {
-			f.list(inventory.Other, name, left("nodes that do not run", "start them, and plan again"))
+			f.list(inventory.Other, name, left("nodes that are not running", "start them and run the plan again"))
 			continue
 		}
 		f.nodes = append(f.nodes, url.PathEscape(name))
@@ -102,10 +103,10 @@ func (f *fetcher) members(nodes []object) {
 	}
 }
 
-// answered reports whether a call went well, and makes a row of it otherwise.
+// checkCall reports whether an API call succeeded, and adds a row if it did not.
 func (f *fetcher) answered(kind inventory.Kind, path string, err error) bool {
 	if err != nil {
-		f.list(kind, "GET "+path, left("not read, or not to its end: "+err.Error(), "plan again; the port of the console shows most, to an admin user"))
+		f.list(kind, "GET "+path, left("could not be read completely: "+err.Error(), "run the plan again; an admin user on the dashboard port can read the most"))
 	}
 	return err == nil
 }
@@ -116,8 +117,8 @@ func (f *fetcher) array(ctx context.Context, kind inventory.Kind, path string) (
 }
 
 func (f *fetcher) accounts(ctx context.Context) {
-	if admins, _, err := f.api.array(ctx, "users"); err == nil { // otherwise the same is said without a count
-		f.count(inventory.Admins, "GET users", len(admins), elsewhere("the API shows no passwords", withData))
+	if admins, _, err := f.api.array(ctx, "users"); err == nil { // on failure, addMissingKinds adds the row without a count
+		f.count(inventory.Admins, "GET users", len(admins), elsewhere("the API does not return passwords", withData))
 	}
 	if f.major == 2 {
 		return
@@ -127,7 +128,7 @@ func (f *fetcher) accounts(ctx context.Context) {
 	}
 	apps, _, err := f.api.array(ctx, "apps")
 	if err != nil {
-		f.count(inventory.Applications, "GET apps", 0, elsewhere(err.Error(), "ask the port of the console as an admin user, or "+withData))
+		f.count(inventory.Applications, "GET apps", 0, elsewhere(err.Error(), "use the dashboard port with an admin user, or "+withData))
 		return
 	}
 	f.shows(inventory.Applications, "GET apps")
@@ -137,14 +138,15 @@ func (f *fetcher) accounts(ctx context.Context) {
 		switch secret := asObject(a.data).text("secret"); {
 		case !f.answered(inventory.Applications, path, err):
 		case secret == "" || starred(secret):
-			f.count(inventory.Applications, "GET apps", 1, elsewhere("the secret is not shown", withData))
+			f.count(inventory.Applications, "GET apps", 1, elsewhere("the API does not return the secret", withData))
 		default:
 			f.application("GET apps", app.application(), secret)
 		}
 	}
 }
 
-// stats counts retained messages, of which each node has all, and connections.
+// stats counts the connections and the retained messages. Every node has all retained messages, so their counts are not
+// added up.
 func (f *fetcher) stats(ctx context.Context) {
 	retained, connected, all := 0, 0, len(f.nodes) > 0
 	for _, node := range f.nodes {
@@ -160,7 +162,7 @@ func (f *fetcher) stats(ctx context.Context) {
 	if all {
 		f.Connected = &connected
 	}
-	f.count(inventory.Retained, "retained/count", retained, elsewhere("the API only counts them", "they are read by a subscription at the old broker's MQTT port"))
+	f.count(inventory.Retained, "retained/count", retained, elsewhere("the API reports only their number", "read them from the old broker's MQTT port: --with mqtt://USER:PASSWORD@HOST:1883"))
 }
 
 // listener returns the address of the plain MQTT listener that devices use.

@@ -45,14 +45,14 @@ func standIn(t *testing.T, answers tree, before func(http.ResponseWriter, *http.
 
 func parseURL(t *testing.T, address string) *url.URL {
 	u, err := url.Parse(address)
-	must(t, err)
+	testkit.Must(t, err)
 	return u
 }
 
 func fetch(t *testing.T, address string) (*inventory.Inventory, string) {
 	t.Helper()
 	inv, mqtt, err := Fetch(t.Context(), parseURL(t, address), table)
-	must(t, err)
+	testkit.Must(t, err)
 	sound(t, inv)
 	discreet(t, inv.Rows)
 	return inv, mqtt
@@ -72,14 +72,14 @@ func TestDocumentedExamples(t *testing.T) {
 	for _, d := range []openapi.Document{openapi.V2, openapi.V3Items, openapi.V3Code} {
 		t.Run(string(d), func(t *testing.T) {
 			doc, err := d.Load()
-			must(t, err)
+			testkit.Must(t, err)
 			examples, err := openapi.Examples(doc)
-			must(t, err)
+			testkit.Must(t, err)
 			answers := tree{}
 			for _, e := range examples {
 				if path := "behind/" + strings.Trim(strings.ReplaceAll(e.Path, "{node_name}", "emq@127.0.0.1"), "/"); e.Method == http.MethodGet && e.Status == http.StatusOK && answers[path] == "" {
 					b, err := json.Marshal(e.Response)
-					must(t, err)
+					testkit.Must(t, err)
 					answers[path] = string(b)
 				}
 			}
@@ -89,7 +89,7 @@ func TestDocumentedExamples(t *testing.T) {
 			equal(t, "connected is known", inv.Connected != nil, "true")
 			hasRows(t, inv, "end with their connection", "GET configs", "retained/count", "plugins whole")
 			if d != openapi.V2 {
-				hasRows(t, inv, "applications whole 1", "bans left 1 GET banned: they have ended")
+				hasRows(t, inv, "applications whole 1", "bans left 1 GET banned: the bans have expired")
 			}
 		})
 	}
@@ -103,22 +103,22 @@ func TestOwnNode(t *testing.T) {
 				"management.v3_dialect":           dialect,
 				"dashboard.default_user.password": "hush", "retainer.expiry_interval": "90m",
 			})})
-			must(t, err)
-			defer func() { must(t, n.Close(context.Background())) }()
+			testkit.Must(t, err)
+			defer func() { testkit.Must(t, n.Close(context.Background())) }()
 			_, err = n.Store().CreateApplication(t.Context(), raftstore.Application{ID: "a b", Status: true}, "hush-app")
-			must(t, err)
-			must(t, n.Store().PutBan(t.Context(), raftstore.Ban{As: raftstore.BanUsername, Who: "thief"}))
+			testkit.Must(t, err)
+			testkit.Must(t, n.Store().PutBan(t.Context(), raftstore.Ban{As: raftstore.BanUsername, Who: "thief"}))
 			for _, id := range []string{"durable", "clean"} {
 				c, err := testclient.Dial(n.Addr("mqtt:tcp external"), packet.Connect{Version: packet.V311, ClientID: id, CleanStart: id == "clean"})
-				must(t, err)
+				testkit.Must(t, err)
 				defer c.Close()
-				must(t, c.Subscribe("$share/g/a/#", 1))
+				testkit.Must(t, c.Subscribe("$share/g/a/#", 1))
 			}
 			for _, path := range paths {
 				inv, mqtt := fetch(t, "http://admin:hush@"+n.Addr("http dashboard")+path)
 				equal(t, "mqtt", mqtt, n.Addr("mqtt:tcp external"))
 				equal(t, "sessions", sessions(inv), "[durable a/#:1]")
-				hasRows(t, inv, "subscriptions changed 1 GET subscriptions: the API shows no groups")
+				hasRows(t, inv, "subscriptions changed 1 GET subscriptions: the API does not report share groups")
 				equal(t, "connected", *cmp.Or(inv.Connected, new(-1)), "2")
 				hasSettings(t, inv, "retainer.expiry_interval=5400000ms", "dashboard.default_user.password=", "mqtt.allow_anonymous=true")
 				if path == "" {
@@ -159,7 +159,7 @@ func TestVersion4(t *testing.T) {
 	inv, mqtt := fetch(t, standIn(t, version4(), nil))
 	equal(t, "broker", []any{inv.Broker, mqtt, *cmp.Or(inv.Connected, new(-1))}, "[EMQX 4.4.19 127.0.0.1:2883 2]")
 	equal(t, "sessions", sessions(inv), "[five $queue/a:2 away b:1]")
-	hasRows(t, inv, "retained left 9", "queued left 5", "bans whole 1", "secret is not shown", "left 1 c: nodes", "left 2 GET rules", "HTTP 404")
+	hasRows(t, inv, "retained left 9", "queued left 5", "bans whole 1", "does not return the secret", "left 1 c: nodes", "left 2 GET rules", "HTTP 404")
 }
 
 func TestPages(t *testing.T) {
@@ -172,10 +172,10 @@ func TestPages(t *testing.T) {
 	}{
 		"a row slips": {func(call, n int) string { return page(n == 1, []int{1, 3, 2, 3, 2, 3}[call-1]) }, "sessions whole 4"},
 		"restless":    {func(call, n int) string { return page(n == 1, call) }, "kept changing"},
-		"repeated":    {func(int, int) string { return page(true, 1) }, "repeats a page"},
-		"endless":     {func(_, n int) string { return page(true, n) }, "has no end"},
+		"repeated":    {func(int, int) string { return page(true, 1) }, "same page twice"},
+		"endless":     {func(_, n int) string { return page(true, n) }, "did not end"},
 		"refused":     {func(int, int) string { return `{"code": 102, "message": "hush"}` }, "code 102"},
-		"no JSON":     {func(int, int) string { return "hush" }, "not one of EMQ"},
+		"no JSON":     {func(int, int) string { return "hush" }, "not in the format of the EMQ API"},
 		"huge":        {func(int, int) string { return strings.Repeat(" ", maxAnswer+1) }, "larger than"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -219,7 +219,7 @@ func TestSilentBroker(t *testing.T) {
 	for range maxSilences + 1 {
 		_, err = c.get(t.Context(), "nodes")
 	}
-	equal(t, "error", err, "the broker answers no longer")
+	equal(t, "error", err, "the broker has stopped responding")
 }
 
 // echo answers every request with its text.

@@ -12,14 +12,14 @@ import (
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 )
 
-// sessions reads those that outlive their connection, with their subscriptions.
+// sessions reads the persistent sessions and their subscriptions.
 func (f *fetcher) sessions(ctx context.Context) {
 	list := "sessions"
 	if f.major == 4 {
 		list = "clients"
 	}
 	protocols := f.protocols(ctx)
-	place := map[string]int{} // in Sessions
+	place := map[string]int{} // index in f.Sessions, by client ID
 	connected, all := 0, len(f.nodes) > 0
 	for _, node := range f.nodes {
 		path := "nodes/" + node + "/" + list
@@ -33,7 +33,7 @@ func (f *fetcher) sessions(ctx context.Context) {
 			f.shows(inventory.Sessions, "GET "+list)
 		}
 	}
-	if f.major == 4 && all { // its statistics count sessions as connections
+	if f.major == 4 && all { // the statistics of EMQX 4 count offline sessions as connections
 		f.Connected = &connected
 	}
 	for _, node := range f.nodes {
@@ -44,7 +44,8 @@ func (f *fetcher) sessions(ctx context.Context) {
 	}
 }
 
-// protocols returns the version of MQTT of each connected client, which the sessions of v3 lack; nil if it is not known.
+// protocols returns the MQTT version of each connected client, which the v3 session list omits. It returns nil if the
+// versions are unknown.
 func (f *fetcher) protocols(ctx context.Context) map[string]int64 {
 	if f.major != 3 {
 		return nil
@@ -60,8 +61,8 @@ func (f *fetcher) protocols(ctx context.Context) map[string]int64 {
 	return versions
 }
 
-// durable reports whether a session outlives its connection. In MQTT 5 one that started clean may, but some releases of
-// v3 show an expiry for every session.
+// isPersistent reports whether a session outlives its connection. An MQTT 5 session can do so despite Clean Start.
+// However, some 3.x releases report an expiry interval for every session, so the interval alone does not decide.
 func (f *fetcher) durable(o object, protocols map[string]int64) bool {
 	expires := o.number("expiry_interval") > 0
 	if f.major == 4 {
@@ -71,17 +72,17 @@ func (f *fetcher) durable(o object, protocols map[string]int64) bool {
 	return o.text("clean_start", "clean_sess") == "false" || expires && protocols != nil && (version == 5 || !connected)
 }
 
-// session reports whether it has added one.
+// addSession adds a persistent session, and reports whether it did.
 func (f *fetcher) session(source string, o object, durable bool, place map[string]int) bool {
 	s := inventory.Session{ClientID: o.clientID(), Username: o.optional("username")}
 	switch _, moved := place[s.ClientID]; {
-	case moved: // to another node, meanwhile
+	case moved: // it moved to another node while the lists were read
 	case !isName(s.ClientID, packet.MaxString):
 		f.count(inventory.Sessions, source, 1, misshapen)
 	case !durable:
-		f.count(inventory.Sessions, source, 1, left("they end with their connection", ""))
+		f.count(inventory.Sessions, source, 1, left("clean sessions, which end with their connection", ""))
 	default:
-		// When the client left is shown without a time zone, so the interval begins again.
+		// The API reports the disconnect time without a time zone, so the expiry interval starts again now.
 		if expiry := o.number("expiry_interval"); o.text("connected") == "false" && expiry < math.MaxUint32 {
 			s.Ends = f.now.Add(time.Duration(expiry) * time.Second)
 		}
@@ -89,31 +90,31 @@ func (f *fetcher) session(source string, o object, durable bool, place map[strin
 		f.Sessions = append(f.Sessions, s)
 		f.count(inventory.Sessions, source, 1, whole)
 		waiting := o.number("mqueue_len", "message_queue") + o.number("inflight_len", "inflight", "inflight_queue")
-		f.count(inventory.Queued, source, int(max(waiting, 0)), elsewhere("the API only counts them", "set adopt.from: a device then brings its queue when it connects"))
+		f.count(inventory.Queued, source, int(max(waiting, 0)), elsewhere("the API reports only their number", "set adopt.from, so that each device's queue is moved when it connects"))
 		return true
 	}
 	return false
 }
 
-// subscription reports whether it has added one.
+// addSubscription adds a subscription of a persistent session, and reports whether it did.
 func (f *fetcher) subscription(o object, place map[string]int) bool {
 	const source = "GET subscriptions"
 	group, filter, _, valid := topic.ParseShare(o.text("topic"))
-	if group == "$queue" { // shown as $share/$queue/...
+	if group == "$queue" { // the API reports it as $share/$queue/...
 		group = topic.QueueGroup
 	}
 	qos, err := strconv.Atoi(o.text("qos"))
 	switch i, durable := place[o.clientID()]; {
 	case !durable:
-		f.count(inventory.Subscriptions, source, 1, left("their sessions do not come", ""))
+		f.count(inventory.Subscriptions, source, 1, left("their sessions are not migrated", ""))
 	case !valid || err != nil || qos < 0 || qos > 2:
-		f.count(inventory.Subscriptions, source, 1, left("the filter or the QoS is none of MQTT", ""))
+		f.count(inventory.Subscriptions, source, 1, left("the topic filter or the QoS is invalid", ""))
 	case f.first("subscription "+o.clientID(), group+"#"+filter):
 		s := &f.Sessions[i]
 		s.Subscriptions = append(s.Subscriptions, engine.Subscription{Filter: filter, Share: group, QoS: packet.QoS(qos)})
-		comes := fate{result: inventory.Whole, why: "filter and QoS; the API shows no options of MQTT 5"}
+		comes := fate{result: inventory.Whole, why: "filter and QoS only; the API does not report MQTT 5 subscription options"}
 		if f.major < 4 && f.shares && group == "" {
-			comes = changed("the API shows no groups, so a shared subscription comes as an ordinary one", "let members of a group begin with a clean session here")
+			comes = changed("the API does not report share groups, so a shared subscription is imported as an ordinary one", "have the members of a share group connect with a clean session the first time")
 		}
 		f.count(inventory.Subscriptions, source, 1, comes)
 		return true

@@ -12,7 +12,7 @@ import (
 
 func starred(s string) bool { return strings.Contains(s, "****") }
 
-// settings reads the plugins of all nodes, and the settings that v2 and v3 show.
+// settings reads the plugins of all nodes, and the settings that the v2 and v3 APIs report.
 func (f *fetcher) settings(ctx context.Context) {
 	shown := map[shownKey]string{}
 	for _, node := range f.nodes {
@@ -54,14 +54,15 @@ const hotConfigs = "GET configs"
 
 type shownKey struct{ source, name string }
 
-// shown takes the settings of a call. before has those that other nodes have shown: the first node counts.
+// readSettings adds the settings that one API call returns. before holds the values from other nodes, of which the
+// first takes precedence.
 func (f *fetcher) shown(ctx context.Context, path, source string, before map[shownKey]string) {
 	rows, _ := f.array(ctx, inventory.Settings, path)
 	for _, o := range rows {
 		name, text := o.text("key"), o.optional("value")
 		if was, ok := before[shownKey{source, name}]; ok {
 			if was != text && !ownKey.MatchString(name) {
-				f.list(inventory.Settings, name, left("nodes have different values: that of the first comes", "see which one is right"))
+				f.list(inventory.Settings, name, left("the nodes have different values; the first node's value is migrated", "check which value is correct"))
 			}
 			continue
 		}
@@ -69,7 +70,7 @@ func (f *fetcher) shown(ctx context.Context, path, source string, before map[sho
 		switch {
 		case text == "": // not set
 		case starred(text):
-			f.list(inventory.Settings, name, left("the API shows stars for these secrets", withEtc))
+			f.list(inventory.Settings, name, left("the API masks these secrets", withEtc))
 		default:
 			f.set(source, name, text, source == hotConfigs)
 		}

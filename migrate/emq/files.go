@@ -16,11 +16,11 @@ import (
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 )
 
-// Bounds of files, in bytes.
+// File size limits, in bytes.
 const (
 	maxExport = 1 << 30
 	maxFile   = 16 << 20
-	head      = 256 << 10 // what tells the format
+	head      = 256 << 10 // prefix used to detect the format
 )
 
 func readFile(path string, most int64) ([]byte, error) {
@@ -28,9 +28,9 @@ func readFile(path string, most int64) ([]byte, error) {
 	case err != nil:
 		return nil, cause(err)
 	case !info.Mode().IsRegular():
-		return nil, errors.New("is no regular file")
+		return nil, errors.New("not a regular file")
 	case info.Size() > most:
-		return nil, fmt.Errorf("is larger than %d bytes", most)
+		return nil, fmt.Errorf("larger than %d bytes", most)
 	}
 	b, err := os.ReadFile(path)
 	return b, cause(err)
@@ -44,10 +44,11 @@ func readText(path string, most int64) (string, error) {
 	return config.Text(b)
 }
 
-// cause takes the path or URL off an error.
+// cause strips the path or URL from an error.
 func cause(err error) error { return cmp.Or(errors.Unwrap(err), err) }
 
-// exists is also true of what may not be looked at: reading it will say so.
+// exists reports whether path exists. It also returns true if permission is denied, so that the read reports that
+// error.
 func exists(path string) bool {
 	_, err := os.Stat(path)
 	return err == nil || errors.Is(err, fs.ErrPermission)
@@ -60,15 +61,15 @@ func isDir(path string) bool {
 
 // entries returns the paths in a directory.
 func entries(dir string) (paths []string) {
-	all, _ := os.ReadDir(dir) // one that cannot be listed stays unused, and rest names it
+	all, _ := os.ReadDir(dir) // an unreadable directory stays unused, so listUnusedFiles reports it
 	for _, e := range all {
 		paths = append(paths, filepath.Join(dir, e.Name()))
 	}
 	return paths
 }
 
-// locate finds what the configuration names, "" for nowhere. The directory may be a copy, so what is named as a part of
-// it is looked for there first.
+// locate resolves a path from the configuration, and returns "" if the file is not found. The configuration directory
+// may be a copy, so a path under EMQ's usual etc directories is tried there first.
 func (r *reader) locate(name string) string {
 	if name == "" {
 		return ""
@@ -90,7 +91,7 @@ func (r *reader) locate(name string) string {
 	return ""
 }
 
-// use notes that a row accounts for a file or a whole directory.
+// markUsed records that a row accounts for a file or a whole directory, and returns the path.
 func (r *reader) use(path string) string {
 	r.used[path] = true
 	for dir := filepath.Dir(path); !r.entered[dir]; dir = filepath.Dir(dir) {
@@ -99,7 +100,7 @@ func (r *reader) use(path string) string {
 	return path
 }
 
-// rest names what is in a directory and in no row yet.
+// listUnusedFiles adds rows for the files in dir that no row accounts for yet.
 func (r *reader) rest(dir string) {
 	if dir == "" || r.used[dir] {
 		return
@@ -110,27 +111,27 @@ func (r *reader) rest(dir string) {
 		case r.entered[path]:
 			r.rest(path)
 		case name == "configs":
-			r.list(inventory.Other, name, left("what EMQ made of its files, with the changes by console and API", "for such changes, "+withAPI))
+			r.list(inventory.Other, name, left("EMQ's generated configuration, which includes changes made in the dashboard or through the API", "to migrate such changes, "+withAPI))
 		default:
 			r.list(inventory.Other, name, unused)
 		}
 	}
 }
 
-var unused = left("files that nothing is made of", "")
+var unused = left("files that the migration does not use", "")
 
 func (r *reader) unread(name string, err error) {
-	r.list(inventory.Other, name, left("cannot be read: "+err.Error(), "mend that, and plan again"))
+	r.list(inventory.Other, name, left("cannot be read: "+err.Error(), "fix the problem and run the plan again"))
 }
 
 func namesFile(key string) bool {
 	return slices.Contains([]string{"certfile", "keyfile", "cacertfile", "pubkey", "psk_file"}, lastLevel(key))
 }
 
-// namedFile brings the file of a key.
+// importKeyFile imports the file that a key such as certfile refers to.
 func (r *reader) namedFile(key, name string) {
 	if r.etc == "" {
-		r.list(inventory.Certificates, key, elsewhere("only the name of the file is shown", withEtc))
+		r.list(inventory.Certificates, key, elsewhere("this source contains only the file name", withEtc))
 		r.lostChecks = append(r.lostChecks, key)
 		return
 	}
@@ -140,14 +141,14 @@ func (r *reader) namedFile(key, name string) {
 		err = checkPEM(b)
 	}
 	if err != nil {
-		r.list(inventory.Certificates, key, left("its file: "+err.Error(), "put a readable file where the key says, and plan again"))
+		r.list(inventory.Certificates, key, left("cannot use the file: "+err.Error(), "put a readable file at the configured path and run the plan again"))
 		r.lostChecks = append(r.lostChecks, key)
 		return
 	}
 	r.Files[key] = b
 	f := whole
 	if certs, err := certfile.ParseCertificates(b); err == nil && certs[0].NotAfter.Before(r.now) {
-		f.why, f.todo = "it ended on "+certs[0].NotAfter.Format(time.DateOnly), "get a new certificate"
+		f.why, f.todo = "the certificate expired on "+certs[0].NotAfter.Format(time.DateOnly), "renew the certificate"
 	}
 	r.list(inventory.Certificates, filepath.Base(path), f)
 }
@@ -157,9 +158,9 @@ func checkPEM(b []byte) error {
 	case err != nil:
 		return err
 	case len(blocks) == 0:
-		return errors.New("is not PEM")
+		return errors.New("not in PEM format")
 	case strings.Contains(blocks[0].Type+blocks[0].Headers["Proc-Type"], "ENCRYPTED"):
-		return errors.New("has a password, which openssl pkey takes off")
+		return errors.New("the key is encrypted; decrypt it with openssl pkey")
 	}
 	return nil
 }

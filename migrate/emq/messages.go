@@ -12,7 +12,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 )
 
-// retainedRecord takes topic, message, end in milliseconds; in 2.x the last is when it was stored.
+// retainedRecord parses the fields topic, message and expiry time in milliseconds. In 2.x the last field is the time of
+// storage instead.
 func (r *reader) retainedRecord(table string, t term.Tuple) {
 	f, m := whole, message(t[2])
 	if end := term.Int(t[3]); m != nil && end > 0 && table != "mqtt_retained" && !m.HasExpiry {
@@ -22,9 +23,9 @@ func (r *reader) retainedRecord(table string, t term.Tuple) {
 	case m == nil || len(m.Payload) == 0:
 		f = misshapen
 	case topic.IsSys(m.Topic):
-		f = left("$SYS is each broker's own", "")
+		f = left("$SYS topics are specific to each broker", "")
 	case m.Expired(r.now):
-		f = left("they have expired", "")
+		f = left("the messages have expired", "")
 	default:
 		m.Retain = true
 		r.Retained = append(r.Retained, m)
@@ -32,7 +33,7 @@ func (r *reader) retainedRecord(table string, t term.Tuple) {
 	r.count(inventory.Retained, table, 1, f)
 }
 
-// delayedRecord takes {due, id}, message.
+// delayedRecord parses the fields {due, id} and message.
 func (r *reader) delayedRecord(table string, t term.Tuple) {
 	m, due := message(t[2]), moment(term.At(t[1], 0))
 	if m == nil || due.IsZero() {
@@ -40,10 +41,10 @@ func (r *reader) delayedRecord(table string, t term.Tuple) {
 		return
 	}
 	r.Delayed = append(r.Delayed, inventory.DelayedMessage{Due: due, Message: m})
-	r.count(inventory.Delayed, table, 1, fate{result: inventory.Whole, why: "those of this node; the old broker publishes them too while it runs"})
+	r.count(inventory.Delayed, table, 1, fate{result: inventory.Whole, why: "only this node's delayed messages; the old broker also publishes them while it runs"})
 }
 
-// message reads one of any release; nil for what is none.
+// message parses a message record of any EMQ release. It returns nil for an invalid record.
 func message(record any) *engine.Message {
 	m := new(engine.Message)
 	var qos, payload any
@@ -72,7 +73,7 @@ func message(record any) *engine.Message {
 	return m
 }
 
-// flatten appends a payload, which plugins may have made of nested lists.
+// flatten appends a payload to a buffer. EMQ plugins may have built the payload from nested lists (an iolist).
 func flatten(to []byte, t any) (_ []byte, ok bool) {
 	switch t := t.(type) {
 	case string:
@@ -90,7 +91,7 @@ func flatten(to []byte, t any) (_ []byte, ok bool) {
 	return nil, false
 }
 
-// properties gives m those of MQTT 5, and reports whether a packet can have them.
+// properties sets the MQTT 5 properties of m, and reports whether they are valid in a packet.
 func properties(m *engine.Message, from term.Map) bool {
 	ok := true
 	text := func(s string) string {
@@ -120,7 +121,7 @@ func properties(m *engine.Message, from term.Map) bool {
 	for _, pair := range pairs {
 		p = p.AddUser(text(field(pair, 0)), text(field(pair, 1)))
 	}
-	if n := term.Int(from.Get("Message-Expiry-Interval")); n > 0 { // 0 is never in EMQ
+	if n := term.Int(from.Get("Message-Expiry-Interval")); n > 0 { // in EMQ, 0 means no expiry
 		m.HasExpiry, m.Expiry = true, seconds(n)
 	}
 	m.Properties = p
@@ -129,8 +130,8 @@ func properties(m *engine.Message, from term.Map) bool {
 
 func seconds(n int64) uint32 { return uint32(min(max(n, 0), math.MaxUint32)) }
 
-// moment reads {megaseconds, seconds, microseconds}, or Unix seconds or milliseconds, which their size tells apart. It is
-// zero for what is no time.
+// parseTime parses {megaseconds, seconds, microseconds}, or a Unix time whose magnitude shows whether it is in seconds
+// or milliseconds. It returns the zero time for anything else.
 func moment(t any) time.Time {
 	at := time.UnixMilli(term.Int(t))
 	if parts, ok := t.(term.Tuple); ok && len(parts) == 3 {

@@ -6,7 +6,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// object is one of JSON. EMQ has "undefined" for a missing value of any type, so its members fit no struct.
+// object is a JSON object. EMQ writes "undefined" for a missing value of any type, so the fields cannot be decoded into
+// a struct.
 type object map[string]any
 
 func asObject(v any) object {
@@ -14,7 +15,7 @@ func asObject(v any) object {
 	return o
 }
 
-// objects returns the elements of an array; one that is no object is empty.
+// objects returns the elements of a JSON array. An element that is not an object becomes an empty one.
 func objects(v any) []object {
 	list, _ := v.([]any)
 	all := make([]object, len(list))
@@ -24,7 +25,7 @@ func objects(v any) []object {
 	return all
 }
 
-// text returns the first of some members that is a string, a number or a boolean.
+// text returns the first of the named fields that is a string, a number or a boolean.
 func (o object) text(names ...string) string {
 	for _, name := range names {
 		switch v := o[name].(type) {
@@ -39,7 +40,7 @@ func (o object) text(names ...string) string {
 	return ""
 }
 
-// optional is text for a member that may be undefined.
+// optional is like text, but returns "" for "undefined".
 func (o object) optional(name string) string {
 	if s := o.text(name); s != "undefined" {
 		return s
@@ -64,7 +65,7 @@ func (o object) ban() raftstore.Ban {
 	b := raftstore.Ban{
 		As: o.text("as"), Who: o.text("who"), Reason: o.optional("reason"), By: o.optional("by"), Desc: o.optional("desc"), Until: o.number("until"),
 	}
-	if who := asObject(o["who"]); len(who) == 1 { // in an export
+	if who := asObject(o["who"]); len(who) == 1 { // the format of an export file
 		b.As = sorted(who)[0]
 		b.Who = who.text(b.As)
 	}

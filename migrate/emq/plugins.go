@@ -10,14 +10,15 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
-// otherPlugins are plugins and modules that have other names here, or no keys by which to know them.
+// otherPlugins maps the EMQ plugins and modules that have another name in Lacewing, or have no keys by which pluginsOf
+// could find them.
 var otherPlugins = map[string][]string{
 	"auth_mnesia": {"auth_clientid", "auth_username"}, "prometheus": {"statsd"}, "plugin_template": {"plugin_template"},
 	"mod_retainer": {"retainer"}, "mod_delayed": {"delayed_publish"}, "modules": {"modules"},
 	"mod_presence": {"modules"}, "mod_subscription": {"modules"}, "mod_rewrite": {"modules"},
 }
 
-// ours returns the plugins that do the work of one of EMQ.
+// equivalentPlugins returns the Lacewing plugins that replace an EMQ plugin.
 func (r *reader) ours(name string) []string {
 	if r.plugins[name] {
 		return []string{name}
@@ -25,7 +26,7 @@ func (r *reader) ours(name string) []string {
 	return otherPlugins[name]
 }
 
-// load notes the plugins that EMQ has loaded.
+// markLoaded records plugins that EMQ has loaded.
 func (r *reader) load(names ...string) {
 	r.listed = true
 	for _, name := range names {
@@ -33,7 +34,7 @@ func (r *reader) load(names ...string) {
 	}
 }
 
-// lists reads the files loaded_plugins and loaded_modules, where they are.
+// readPluginLists reads the files loaded_plugins and loaded_modules, if they exist.
 func (r *reader) lists(pluginList, moduleList string) {
 	if names, ok := r.names(pluginList); ok {
 		r.load(names...)
@@ -82,11 +83,11 @@ func (r *reader) finishPlugins() {
 		for _, u := range r.Users {
 			if !slices.Contains(r.Plugins, u.Plugin) {
 				r.Plugins = append(r.Plugins, u.Plugin)
-				r.list(inventory.Plugins, u.Plugin, changed("loaded, since it has users", "unload it if the old broker does not ask it"))
+				r.list(inventory.Plugins, u.Plugin, changed("loaded, because the source has users for it", "unload it if the old broker does not use it"))
 			}
 		}
 	}
-	// EMQX 4 leaves a client without a name to the next plugin.
+	// EMQX 4 passes a client that has no username on to the next plugin.
 	for plugin, key := range map[string]string{"auth_username": "auth.user.anonymous", "auth_clientid": "auth.client.anonymous"} {
 		if r.major == 4 && slices.Contains(r.Plugins, plugin) {
 			r.suggest(key, "ignore")
@@ -101,18 +102,18 @@ func (r *reader) plugin(name string, configured bool) {
 		r.strangePlugin(name)
 		return
 	case name == "auth_jwt" && r.Settings["auth.jwt.secret"]+r.Settings["auth.jwt.jwks"] == "" && r.Files["auth.jwt.pubkey"] == nil:
-		// With any of its keys set, the plugin has not the secret that everybody knows.
+		// Setting any of the plugin's keys disables its publicly known default secret.
 		r.suggest("auth.jwt.acl_claim_name", "acl")
-		f = changed("this source has not its secret", withEtc)
+		f = changed("this source does not include the JWT secret", withEtc)
 		r.shut(name)
 	case name == "lua_hook":
-		f = changed("its scripts do not come", "copy them to lua_hook.dir of each node")
+		f = changed("Lua scripts are not migrated", "copy the scripts to lua_hook.dir on each node")
 	case ours[0] == "modules" && name != "modules":
 		r.suggest("module."+strings.TrimPrefix(name, "mod_"), "on")
 	case ours[0] != name:
-		f = changed("here that is "+strings.Join(ours, " and "), "")
+		f = changed("replaced by "+strings.Join(ours, " and "), "")
 	case !configured && name != "auth_username" && name != "auth_clientid" && (plugins.Protects(name) || name == "web_hook"):
-		f = changed("this source has not its settings", withEtc)
+		f = changed("this source does not include the plugin's settings", withEtc)
 		if name != "web_hook" {
 			r.shut(name)
 		}
@@ -125,21 +126,21 @@ func (r *reader) plugin(name string, configured bool) {
 	}
 }
 
-var noRuleEngine = left("there is no rule engine", "do what its rules do by the web hook, a bridge or a Lua script")
+var noRuleEngine = left("Lacewing has no rule engine", "replace the rules with a web hook, a bridge or a Lua script")
 
 func (r *reader) strangePlugin(name string) {
-	hooks := name == "exhook" || name == "extension_hook" // another program, which may decide anything
+	hooks := name == "exhook" || name == "extension_hook" // calls an external program, which may make any decision
 	switch {
 	case name == "rule_engine":
 		r.list(inventory.Plugins, name, noRuleEngine)
 	case plugins.Protects(name) || hooks:
-		r.list(inventory.Plugins, name, left("it decides about clients, and does not exist here", "choose its like in docs/authentication.md"))
+		r.list(inventory.Plugins, name, left("Lacewing does not have this authentication or authorization plugin", "choose an equivalent from docs/authentication.md"))
 		r.shut(name)
 		if strings.Contains(name, "acl") || hooks {
 			r.bar(name)
 		}
 	default:
-		r.list(inventory.Plugins, name, left("no such plugin here", ""))
+		r.list(inventory.Plugins, name, left("Lacewing does not have this plugin", ""))
 	}
 }
 

@@ -13,33 +13,33 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
-// reader gathers the inventory of one source.
+// reader builds the inventory of one source.
 type reader struct {
 	inventory.Inventory
 	table *config.Table
 	now   time.Time
-	major int // of the release; 0 while nothing has told it
+	major int // EMQ's major version; 0 until it is known
 
-	rows   map[inventory.Row]*tally // by the row without its count
+	rows   map[inventory.Row]*tally // keyed by the row without its count
 	order  []inventory.Row
-	taken  map[[2]string]bool // users, admins and applications, by sort and name
+	taken  map[[2]string]bool // users, admins and API keys already added, by category and name
 	grants []grant
 	stored bool // the database has been read
 
-	etc           string          // the configuration directory, "" where the source has none
-	dirs          []string        // of which every file has to be in a row
-	used, entered map[string]bool // paths that have their row, and directories above them
+	etc           string          // the configuration directory; empty if the source has none
+	dirs          []string        // directories whose files must all appear in a row
+	used, entered map[string]bool // paths that appear in a row, and their parent directories
 	given         map[string]setting
-	logins        map[string]string // the keys that make users and applications
-	hints         map[string]string // keys that only say how to read the source
+	logins        map[string]string // settings that define users and API keys
+	hints         map[string]string // settings that only affect how the source is read
 
-	plugins    map[string]bool // those of a node
-	loaded     []string        // plugins, as EMQ lists them
-	listed     bool            // the source says which they are
-	noRuleFile bool            // EMQ does not ask acl.conf
-	lostLogin  []string        // what decided who comes in, and does not come
-	lostAccess []string        // the same for topics
-	lostChecks []string        // keys without which a listener stays closed
+	plugins    map[string]bool // Lacewing's plugins
+	loaded     []string        // EMQ's loaded plugins, in EMQ's order
+	listed     bool            // the source lists the loaded plugins
+	noRuleFile bool            // EMQ does not use acl.conf
+	lostLogin  []string        // authentication settings and plugins that cannot be migrated
+	lostAccess []string        // access rules and plugins that cannot be migrated
+	lostChecks []string        // keys that cannot be migrated, and without which a listener must stay off
 }
 
 func newReader(table *config.Table) *reader {
@@ -51,12 +51,12 @@ func newReader(table *config.Table) *reader {
 	}
 }
 
-// finish does what needs all of the source.
+// finish runs the steps that need the whole source, and returns the inventory.
 func (r *reader) finish() *inventory.Inventory {
 	r.finishSettings()
 	r.finishPlugins()
 	r.finishGrants()
-	r.finishUnseen() // before the logins of files, which are not all that a broker has
+	r.finishUnseen() // first, because users in configuration files are not a complete list
 	r.finishLogins()
 	r.finishGuards()
 	for _, dir := range r.dirs {
@@ -82,22 +82,22 @@ func (r *reader) release() config.Release {
 	return config.Release3
 }
 
-// shut notes that something which decided who comes in does not come.
+// noteLostAuth records that something which may have rejected clients cannot be migrated.
 func (r *reader) shut(what string) { r.lostLogin = append(r.lostLogin, what) }
 
-// bar notes that something which decided about topics does not come.
+// noteLostACL records that something which may have denied topics cannot be migrated.
 func (r *reader) bar(what string) { r.lostAccess = append(r.lostAccess, what) }
 
-// finishGuards keeps the node from being more open than EMQ was.
+// failClosed ensures that the node is not more permissive than EMQ was.
 func (r *reader) finishGuards() {
 	for _, key := range r.lostChecks {
 		owner := strings.TrimSuffix(key, "."+lastLevel(key))
 		if k, _, _ := r.table.Lookup(owner); k.Type == config.Address && cmp.Or(r.Settings[owner], k.Default) != "off" {
-			r.impose(owner, "off", changed("closed, since its "+lastLevel(key)+" does not come", "settle that, and open the listener"))
+			r.impose(owner, "off", changed("listener disabled, because its "+lastLevel(key)+" cannot be migrated", "resolve that setting, then enable the listener"))
 		}
 	}
 	if len(r.lostLogin) > 0 {
-		f := changed("false, since this may have kept clients out and does not come whole: "+enumerate(r.lostLogin), "replace it before you let anonymous clients in")
+		f := changed("set to false, because the following may have rejected clients and cannot be fully migrated: "+enumerate(r.lostLogin), "set up a replacement before you allow anonymous clients")
 		r.impose("mqtt.allow_anonymous", "false", f)
 		for _, key := range sorted(r.Settings) {
 			if lastLevel(key) == "allow_anonymous" && key != "mqtt.allow_anonymous" {
@@ -109,12 +109,12 @@ func (r *reader) finishGuards() {
 		}
 	}
 	if _, known := r.Settings["mqtt.allow_anonymous"]; !known && slices.ContainsFunc(r.Plugins, plugins.Protects) {
-		r.impose("mqtt.allow_anonymous", "false", changed("false, since logins are checked and this source does not show the key", "see that the configuration is a source too"))
+		r.impose("mqtt.allow_anonymous", "false", changed("set to false, because an authentication plugin is loaded and this source does not include the setting", "add EMQ's configuration as a source"))
 	}
 	if len(r.lostAccess) > 0 {
 		r.FirstRules = denyAll + r.FirstRules
-		r.list(inventory.Rules, "{deny, all}", changed("the first rule, since this may have denied topics and does not come whole: "+enumerate(r.lostAccess),
-			"write its rules in that place"))
+		r.list(inventory.Rules, "{deny, all}", changed("added as the first rule, because the following may have denied topics and cannot be fully migrated: "+enumerate(r.lostAccess),
+			"replace this rule with equivalent access rules"))
 	}
 }
 

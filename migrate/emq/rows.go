@@ -10,17 +10,17 @@ import (
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 )
 
-// The sources that a todo names.
+// To-do texts that ask for another source.
 const (
 	withEtc  = "add the configuration: --with /etc/emqx"
 	withData = "add a copy of the data directory: --with /var/lib/emqx"
 	withAPI  = "add the running broker: --with http://ADMIN:PASSWORD@HOST:18083"
 )
 
-// maxNames is how many names a row spells out.
+// maxNames is the maximum number of names that one row lists.
 const maxNames = 60
 
-// fate is what a row says about its things.
+// outcome is what a row reports about its items.
 type fate struct {
 	result    inventory.Result
 	why, todo string
@@ -33,13 +33,13 @@ func changed(why, todo string) fate   { return fate{inventory.Changed, why, todo
 func left(why, todo string) fate      { return fate{inventory.Left, why, todo, false} }
 func elsewhere(why, todo string) fate { return fate{inventory.Left, why, todo, true} }
 
-// tally is what a row has gathered.
+// tally accumulates the items of one row.
 type tally struct {
 	count int
 	names []string
 }
 
-// count adds n things to the row of that name and fate.
+// count adds n items to the row with the given name and outcome.
 func (r *reader) count(kind inventory.Kind, name string, n int, f fate) *tally {
 	row := inventory.Row{Kind: kind, Name: name, Result: f.result, Why: f.why, Todo: f.todo, Elsewhere: f.elsewhere}
 	if r.rows[row] == nil {
@@ -50,16 +50,16 @@ func (r *reader) count(kind inventory.Kind, name string, n int, f fate) *tally {
 	return r.rows[row]
 }
 
-// list adds one thing to the row that names all with that fate.
+// list adds one item to the row that lists all items with the given outcome by name.
 func (r *reader) list(kind inventory.Kind, name string, f fate) {
 	t := r.count(kind, "", 1, f)
 	t.names = append(t.names, name)
 }
 
-// shows notes that a table or a call has all of a kind, be it none.
+// markComplete records that a table or API call lists all items of a kind, even if there are none.
 func (r *reader) shows(kind inventory.Kind, name string) { r.count(kind, name, 0, whole) }
 
-// finishUnseen says where the kinds are of which this source knows nothing.
+// addMissingKinds adds a row for each kind that this source does not cover, and suggests a source that does.
 func (r *reader) finishUnseen() {
 	seen := map[inventory.Kind]bool{inventory.Settings: r.etc != "", inventory.Certificates: r.etc != "", inventory.Plugins: r.listed}
 	for _, row := range r.order {
@@ -68,7 +68,7 @@ func (r *reader) finishUnseen() {
 	seen[inventory.Rules] = r.Rules != ""
 	stored := withData
 	if r.major == 4 {
-		stored += ", or the file of emqx_ctl data export"
+		stored += ", or the file written by emqx_ctl data export"
 	}
 	for _, k := range []struct {
 		kind       inventory.Kind
@@ -79,9 +79,9 @@ func (r *reader) finishUnseen() {
 		{inventory.Plugins, 2, "loaded_plugins", withData},
 		{inventory.Certificates, 2, "certificates and keys", withEtc},
 		{inventory.Rules, 2, "acl.conf", withEtc},
-		{inventory.Users, 2, "stored passwords of devices", stored},
-		{inventory.Admins, 2, "users of the console", stored},
-		{inventory.Applications, 3, "applications of the API", stored},
+		{inventory.Users, 2, "stored device passwords", stored},
+		{inventory.Admins, 2, "dashboard users", stored},
+		{inventory.Applications, 3, "API keys (applications)", stored},
 		{inventory.Bans, 3, "bans", stored},
 		{inventory.Retained, 2, "retained messages", withAPI},
 		{inventory.Sessions, 2, "sessions with their subscriptions", withAPI},
@@ -125,7 +125,7 @@ func enumerate(names []string) string {
 	return strings.Join(names, ", ")
 }
 
-// printable keeps a source from writing control characters to a terminal.
+// printable replaces control characters, so that a source cannot send them to a terminal.
 func printable(s string) string {
 	return strings.Map(func(c rune) rune {
 		if !strconv.IsPrint(c) {

@@ -17,19 +17,19 @@ const (
 	noRules = "%% No rules: mqtt.acl_nomatch decides.\n"
 )
 
-// ruleFile reads the acl.conf of a configuration.
+// readRuleFile reads the acl.conf that the configuration refers to.
 func (r *reader) ruleFile() {
 	name, named := r.hints["mqtt.acl_file"]
 	path := r.locate(cmp.Or(name, "etc/acl.conf"))
 	switch {
 	case r.noRuleFile, named && name == "":
 		r.Rules = noRules
-		r.count(inventory.Rules, "acl.conf", 0, changed("empty, since the old broker asks no such file", ""))
+		r.count(inventory.Rules, "acl.conf", 0, changed("empty, because the old broker does not use an ACL file", ""))
 	case named, path != "":
 		text, err := readText(r.use(path), acl.MaxSize)
 		if err != nil {
 			r.Rules = denyAll
-			r.count(inventory.Rules, cmp.Or(name, "acl.conf"), 1, changed("all is denied, since the file cannot be read: "+err.Error(), "bring the file, and plan again"))
+			r.count(inventory.Rules, cmp.Or(name, "acl.conf"), 1, changed("all topics are denied, because the file cannot be read: "+err.Error(), "provide the file and run the plan again"))
 			return
 		}
 		r.accessFile(filepath.Base(path), text)
@@ -37,14 +37,15 @@ func (r *reader) ruleFile() {
 }
 
 var (
-	// ruleToken finds the dots that end rules, and what hides one. People also write the comments of the other files.
+	// ruleToken matches the dot that ends a rule, and the comments and strings in which a dot does not count. It
+	// accepts # comments too, because users copy that style from EMQ's other files.
 	ruleToken = regexp.MustCompile(`[%#].*|"(\\.|[^"\\\n])*"|'[^'\n]*'|\.`)
 	comments  = regexp.MustCompile(`^(\s|[%#].*)*`)
 	addresses = regexp.MustCompile(`\{\s*ipaddrs\s*,\s*\[([^\]]*)\]\s*\}`)
 	quoted    = regexp.MustCompile(`"[^"]*"`)
 )
 
-// accessFile takes the text of an acl.conf.
+// addACLFile adds the text of an acl.conf. If the file does not parse as a whole, each rule is translated separately.
 func (r *reader) accessFile(name, text string) {
 	if rules, err := acl.Parse(name, strings.NewReader(text)); err == nil {
 		r.Rules = cmp.Or(text, noRules)
@@ -69,9 +70,9 @@ func (r *reader) accessFile(name, text string) {
 	r.Rules = cmp.Or(out.String(), noRules)
 }
 
-// fileRule returns what stands for the rule in line n.
+// translateRule returns the replacement for the rule that starts on line n. An unreadable rule fails closed.
 func (r *reader) fileRule(name string, n int, rule string) string {
-	ours := addresses.ReplaceAllStringFunc(rule, func(list string) string { // of EMQX 4.3
+	ours := addresses.ReplaceAllStringFunc(rule, func(list string) string { // ipaddrs is EMQX 4.3 syntax
 		return "{'or', [{ipaddr, " + strings.Join(quoted.FindAllString(list, -1), "}, {ipaddr, ") + "}]}"
 	}) + "\n"
 	switch place := fmt.Sprintf("%s:%d", name, n); {
@@ -79,10 +80,10 @@ func (r *reader) fileRule(name string, n int, rule string) string {
 		r.count(inventory.Rules, name, 1, whole)
 		return ours
 	case strings.Contains(rule, "allow") && !strings.Contains(rule, "deny"):
-		r.list(inventory.Rules, place, left("a rule that allows cannot be read", "mend it as docs/access.md says"))
+		r.list(inventory.Rules, place, left("an allow rule cannot be parsed", "fix the rule as described in docs/access.md"))
 		return ""
 	default:
-		r.list(inventory.Rules, place, changed("it cannot be read and may deny something, so {deny, all} stands in its place", "mend it as docs/access.md says"))
+		r.list(inventory.Rules, place, changed("the rule cannot be parsed and may deny something, so it is replaced by {deny, all}", "fix the rule as described in docs/access.md"))
 		return denyAll
 	}
 }
@@ -92,7 +93,7 @@ func isRule(text string) bool {
 	return err == nil
 }
 
-// grant is an access rule of the database of EMQX 4.
+// dbRule is an access rule from the database of EMQX 4.
 type grant struct {
 	source                string
 	as, who               string // clientid, username or all
@@ -100,7 +101,7 @@ type grant struct {
 	created               int64
 }
 
-// grant41 takes a rule of 4.1 and early 4.2, whose login does not say what it is.
+// addRule41 adds a rule of EMQX 4.1 or early 4.2, which do not record whether login is a username or a client ID.
 func (r *reader) grant41(source, login, filter, action, allow string) {
 	g := grant{source: source, as: r.loginsAre(), who: login, topic: filter, action: action, access: "deny"}
 	if login == "$all" {
@@ -114,7 +115,7 @@ func (r *reader) grant41(source, login, filter, action, allow string) {
 
 var escape = replace(`\`, `\\`, `"`, `\"`, "\n", `\n`)
 
-// subject is whom a rule is about, "" where that is not known.
+// subject returns the clients that the rule applies to, in acl.conf syntax, or "" if that is unknown.
 func (g grant) subject() string {
 	switch g.as {
 	case "clientid":
@@ -129,17 +130,17 @@ func (g grant) subject() string {
 
 var actions = map[string]string{"pub": "publish", "sub": "subscribe", "pubsub": "pubsub"}
 
-// finishGrants writes the rules in the order in which EMQX asks them: those of the client id, of the user name, of all,
-// and of each the newest first.
+// finishDBRules writes the database rules in the order in which EMQX checks them: client ID rules, username rules, and
+// then rules for all clients. Within each group the newest rule comes first.
 func (r *reader) finishGrants() {
 	if r.listed && !slices.Contains(r.loaded, "auth_mnesia") {
 		for _, g := range r.grants {
-			r.count(inventory.Rules, g.source, 1, left("the plugin that asks them is not loaded", ""))
+			r.count(inventory.Rules, g.source, 1, left("the plugin that uses these rules is not loaded", ""))
 		}
 		return
 	}
-	if r.listed && !r.stored { // not Elsewhere: a source with acl.conf has not these either
-		r.count(inventory.Rules, "auth_mnesia", 0, left("the rules of its database come only from an export or the data directory", "see that one of them is a source"))
+	if r.listed && !r.stored { // not an Elsewhere row, because a source with only acl.conf would remove it
+		r.count(inventory.Rules, "auth_mnesia", 0, left("the rules in this plugin's database can be read only from an export or the data directory", "add one of them as a source"))
 	}
 	turn := map[string]int{"clientid": 1, "username": 2, "all": 3}
 	slices.SortStableFunc(r.grants, func(a, b grant) int {
@@ -152,19 +153,19 @@ func (r *reader) finishGrants() {
 	var out strings.Builder
 	for _, g := range r.grants {
 		rule := fmt.Sprintf("{%s, %s, %s, [\"%s\"]}.\n", g.access, g.subject(), actions[g.action], escape(g.topic))
-		f := changed("they stand before the rules of acl.conf", "")
+		f := changed("these rules are checked before the rules in acl.conf", "")
 		switch {
 		case out.Len()+len(rule)+len(r.Rules)+len(denyAll) > acl.MaxSize:
-			rule, f = "", left("a file of rules has no room for them", "keep the rules in a database: docs/databases.md")
+			rule, f = "", left("these rules exceed the size limit of an ACL file", "keep the rules in a database (see docs/databases.md)")
 			r.bar(g.source)
 		case (g.access == "allow" || g.access == "deny") && isRule(rule):
 		case g.access == "allow":
-			rule, f = "", left("a rule that allows cannot be read", "write it into acl.conf")
+			rule, f = "", left("an allow rule cannot be parsed", "add the rule to acl.conf by hand")
 		default:
 			if rule = "{deny, " + g.subject() + ", pubsub, [\"#\"]}.\n"; !isRule(rule) {
 				rule = denyAll
 			}
-			f = changed("a rule cannot be read, so its clients are denied all topics", "mend it in acl.conf")
+			f = changed("a rule cannot be parsed, so its clients are denied all topics", "fix the rule in acl.conf")
 		}
 		out.WriteString(rule)
 		r.count(inventory.Rules, g.source, 1, f)

@@ -10,23 +10,23 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// setting is where a key of the inventory comes from.
+// setting records where a key of the inventory came from.
 type setting struct {
-	source, name string // file or call, and the key there
+	source, name string // the file or API call, and EMQ's name for the key
 	fate         fate
 }
 
 var (
 	ownKey     = regexp.MustCompile(`^(node|cluster|log|rpc|store)\.`)
 	loginKey   = regexp.MustCompile(`^auth\.(user\.\d+\.(username|password)|client\.\d+\.(clientid|password))$|^management\.default_application\.(id|secret)$`)
-	loginKey20 = regexp.MustCompile(`^auth\.(username|client)\.([^.]+)$`) // of EMQ 2.0: the name, with the password as value
+	loginKey20 = regexp.MustCompile(`^auth\.(username|client)\.([^.]+)$`) // EMQ 2.0: the key contains the name, and the value is the password
 	loginKey41 = regexp.MustCompile(`^auth\.mnesia\.\d+\.(login|password|is_superuser)$`)
 	instance   = regexp.MustCompile(`^(listener)\.\w+\.[^.]+\.|^(zone)\.[^.]+\.`)
 
-	noMeaning = left("no meaning here: they tune Erlang, or what works in another way", "")
+	noMeaning = left("not applicable: they tune Erlang, or features that work differently in Lacewing", "")
 )
 
-// strictest is what stands for a wrong value of a key that keeps clients out, by its last level.
+// strictest holds the replacement for an invalid value of a security key, by the last segment of the key.
 var strictest = map[string]string{
 	"allow_anonymous": "false", "acl_nomatch": "deny", "enable_acl": "on", "enable_ban": "on",
 	"verify": "verify_peer", "fail_if_no_peer_cert": "true", "verify_claims": "on",
@@ -34,7 +34,7 @@ var strictest = map[string]string{
 
 func lastLevel(key string) string { return key[strings.LastIndexByte(key, '.')+1:] }
 
-// family is the name under which a row has a key together with its like.
+// family returns a pattern, such as zone.*.x, under which a row groups similar keys.
 func family(name string) string {
 	if strings.HasPrefix(name, "sysmon.") || ownKey.MatchString(name) {
 		return name[:strings.IndexByte(name, '.')] + ".*"
@@ -42,7 +42,7 @@ func family(name string) string {
 	return instance.ReplaceAllString(name, "$1$2.*.")
 }
 
-// set takes one setting of EMQ. hot is true for a value of the API's hot configuration.
+// set translates one EMQ setting. hot is true if the value comes from the API's hot configuration.
 func (r *reader) set(source, name, text string, hot bool) {
 	if name == "node.name" || strings.HasPrefix(name, "auth.mnesia.") {
 		r.hints[name] = text
@@ -51,7 +51,7 @@ func (r *reader) set(source, name, text string, hot bool) {
 		return
 	}
 	if ownKey.MatchString(name) {
-		r.list(inventory.Settings, family(name), left("a node has its own name, cookie, directory, cluster and log", ""))
+		r.list(inventory.Settings, family(name), left("each node has its own name, cookie, data directory, cluster and log settings", ""))
 		return
 	}
 	s, ours := setting{source, name, whole}, name
@@ -65,7 +65,7 @@ func (r *reader) set(source, name, text string, hot bool) {
 			text = k.value(text)
 		}
 		if ours = renamed; ours != name || text != was {
-			s.fate = changed("they have other names or values here (docs/migration-keys.md)", "")
+			s.fate = changed("these keys have different names or values in Lacewing (see docs/migration-keys.md)", "")
 		}
 	}
 	key, value, err := r.table.Translate(r.release(), ours, text, hot)
@@ -73,7 +73,7 @@ func (r *reader) set(source, name, text string, hot bool) {
 	case errors.Is(err, config.ErrNoMeaning):
 		r.list(inventory.Settings, family(name), noMeaning)
 	case errors.Is(err, config.ErrUnknownKey):
-		r.list(inventory.Settings, name, left("unknown keys", "look for their like in docs/config.md"))
+		r.list(inventory.Settings, name, left("unknown keys", "look for equivalent keys in docs/config.md"))
 	case err != nil:
 		r.wrong(s, key, err)
 	case key == "mqtt.acl_file":
@@ -81,7 +81,7 @@ func (r *reader) set(source, name, text string, hot bool) {
 	case key == "plugins.loaded":
 		r.load(config.Listed(value)...)
 	case key == "lua_hook.dir", key == "lwm2m.xml_dir":
-		r.list(inventory.Settings, name, left("directories do not come", "copy it to each node, and set the key"))
+		r.list(inventory.Settings, name, left("directories are not migrated", "copy the directory to each node and set the key"))
 	default:
 		r.Settings[key], r.given[key] = value, s
 	}
@@ -90,7 +90,7 @@ func (r *reader) set(source, name, text string, hot bool) {
 	}
 }
 
-// wrong takes a key whose value a node would refuse.
+// replaceInvalid handles a value that a node would refuse. A security key gets its strictest value instead.
 func (r *reader) wrong(s setting, key string, err error) {
 	instead := strictest[lastLevel(key)]
 	switch k, _, _ := r.table.Lookup(key); k.Type {
@@ -103,20 +103,20 @@ func (r *reader) wrong(s setting, key string, err error) {
 		r.lostChecks = append(r.lostChecks, key)
 	}
 	if instead == "" {
-		r.list(inventory.Settings, s.name, left("the value "+err.Error(), "set it as docs/config.md says"))
+		r.list(inventory.Settings, s.name, left("invalid value: "+err.Error(), "set the key as described in docs/config.md"))
 		return
 	}
-	r.impose(key, instead, changed(instead+", since the value "+err.Error(), "set what was meant"))
+	r.impose(key, instead, changed("set to "+instead+", because the value is invalid: "+err.Error(), "set the intended value"))
 }
 
-// impose sets a key to something that the source does not say.
+// forceSetting sets a key to a value that does not come from the source.
 func (r *reader) impose(key, value string, f fate) {
 	r.Settings[key], r.given[key] = value, setting{name: key, fate: f}
 }
 
-var asThere = changed("set, so that the node answers as the old broker does", "")
+var asThere = changed("set so that the node behaves like the old broker", "")
 
-// suggest imposes a value on a key that has none.
+// setDefault sets a key unless it already has a value.
 func (r *reader) suggest(key, value string) {
 	if _, set := r.Settings[key]; !set {
 		r.impose(key, value, asThere)
@@ -125,7 +125,7 @@ func (r *reader) suggest(key, value string) {
 
 func (r *reader) compat() { r.suggest("compat.release", string(r.release())) }
 
-// login keeps a key that makes a user or an application, and reports whether it is one.
+// collectLoginKey reports whether a key defines a user or an API key, and if so saves it for finishLogins.
 func (r *reader) login(name, text string) bool {
 	if m := loginKey20.FindStringSubmatch(name); m != nil && r.major == 2 {
 		if _, _, ours := r.table.Lookup(name); ours {
@@ -142,12 +142,13 @@ func (r *reader) login(name, text string) bool {
 	return true
 }
 
-// finishLogins adds the users and the application that settings name. Those of a database go first.
+// finishLogins adds the users and the API key that the configuration defines. Entries from the database take
+// precedence.
 func (r *reader) finishLogins() {
 	const source = "configuration"
 	comes := whole
 	if !r.stored {
-		comes.why = "with the passwords of the file: for those that were changed since, the data directory or export has to be named first"
+		comes.why = "with the passwords from the configuration file; to migrate passwords that were changed later, list the data directory or export as the first source"
 	}
 	all := map[string]map[string]string{}
 	for key, text := range r.logins {
@@ -173,13 +174,13 @@ func (r *reader) finishLogins() {
 	}
 }
 
-// finishSettings leaves settings that hold together, stops bridges and brings files.
+// finishSettings removes inconsistent settings, sets bridges to manual start, and imports the files that keys refer to.
 func (r *reader) finishSettings() {
 	for r.dropFaults() {
 	}
 	for _, key := range sorted(r.Settings) {
 		if levels := strings.Split(key, "."); levels[0] == "bridge" {
-			r.impose("bridge."+levels[1]+".start_type", "manual", changed("manual, since the old broker still runs the bridge", "set it to auto when the old broker is off"))
+			r.impose("bridge."+levels[1]+".start_type", "manual", changed("set to manual, because the old broker still runs the bridge", "set it to auto after shutting down the old broker"))
 		}
 		if name := r.Settings[key]; namesFile(key) && name != "" {
 			delete(r.Settings, key)
@@ -188,7 +189,8 @@ func (r *reader) finishSettings() {
 	}
 }
 
-// dropFaults takes out settings that a node refuses beside the others, and reports whether there were any.
+// dropInconsistent removes the settings that are invalid in combination with others, and reports whether it removed
+// any.
 func (r *reader) dropFaults() (dropped bool) {
 	var set []string
 	for _, key := range sorted(r.Settings) {
@@ -204,11 +206,11 @@ func (r *reader) dropFaults() (dropped bool) {
 		if !ok {
 			continue
 		}
-		// Watermarks are refused in pairs, by the name of the low one.
+		// An invalid pair of watermarks is reported under the name of the low one.
 		for _, key := range []string{f.Key, strings.Replace(f.Key, "low_watermark", "high_watermark", 1)} {
 			if _, set := r.Settings[key]; set {
 				delete(r.Settings, key)
-				r.list(inventory.Settings, r.given[key].name, left("a listener without an address, or watermarks in the wrong order", "mend that, and plan again"))
+				r.list(inventory.Settings, r.given[key].name, left("a listener without an address, or watermarks in the wrong order", "fix the problem and run the plan again"))
 				dropped = true
 			}
 		}

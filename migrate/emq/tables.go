@@ -9,10 +9,10 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// tables are those of EMQ's database that something is made of.
+// tables lists the tables of EMQ's database that are migrated.
 var tables = map[string]struct {
 	kind inventory.Kind
-	size int // of a record, with its name
+	size int // number of elements in a record, including the record name
 	take func(r *reader, table string, record term.Tuple)
 }{
 	"mqtt_auth_username":   {inventory.Users, 3, loginRecord("username", md5Password)},
@@ -37,14 +37,14 @@ func clearPassword(s string) inventory.Password {
 	return inventory.Password{Algo: "plain", Hash: []byte(s)}
 }
 
-// loginRecord takes name, password.
+// loginRecord returns a parser for records with the fields name and password.
 func loginRecord(as string, password func(string) inventory.Password) func(*reader, string, term.Tuple) {
 	return func(r *reader, table string, t term.Tuple) {
 		r.user(table, as, field(t, 1), password(field(t, 2)), whole)
 	}
 }
 
-// userRecord takes {as, name}, password, created; of 4.1: login, password, superuser.
+// userRecord parses the fields {as, name}, password and created. In 4.1 they are login, password and superuser.
 func (r *reader) userRecord(table string, t term.Tuple) {
 	p := hexPassword(field(t, 2))
 	login, old := t[1].(string)
@@ -58,16 +58,16 @@ func (r *reader) userRecord(table string, t term.Tuple) {
 	r.user41(table, login, p, field(t, 3) == "true")
 }
 
-// aclRecord takes {who, topic}, action, access, created; of 4.1: login, topic, action, allow.
+// aclRecord parses the fields {who, topic}, action, access and created. In 4.1 they are login, topic, action and allow.
 func (r *reader) aclRecord(table string, t term.Tuple) {
 	if login, old := t[1].(string); old {
 		r.grant41(table, login, field(t, 2), field(t, 3), field(t, 4))
-	} else if t[1] != term.Atom("emqx_acl2_migration_started") { // a mark, and no rule
+	} else if t[1] != term.Atom("emqx_acl2_migration_started") { // a marker record, not a rule
 		r.grantTo(term.At(t[1], 0), grant{source: table, topic: field(t[1], 1), action: field(t, 2), access: field(t, 3), created: term.Int(t[4])})
 	}
 }
 
-// acl2Record takes who, [{access, action, topic, created}].
+// acl2Record parses the fields who and [{access, action, topic, created}].
 func (r *reader) acl2Record(table string, t term.Tuple) {
 	rules, ok := t[2].(term.List)
 	if !ok {
@@ -78,25 +78,26 @@ func (r *reader) acl2Record(table string, t term.Tuple) {
 	}
 }
 
-// grantTo takes a rule for all or {as, name}.
+// addRuleFor adds a rule for who, which is the atom all or a tuple {as, name}.
 func (r *reader) grantTo(who any, g grant) {
 	g.as, g.who = cmp.Or(field(who, 0), term.Text(who)), field(who, 1)
 	r.grants = append(r.grants, g)
 }
 
-// adminRecord takes name, password, tags.
+// adminRecord parses the fields name, password and tags.
 func (r *reader) adminRecord(table string, t term.Tuple) {
 	r.admin(table, field(t, 1), field(t, 2), field(t, 3))
 }
 
-// appRecord takes id, secret, name, description, status, end.
+// appRecord parses the fields id, secret, name, description, status and expiry.
 func (r *reader) appRecord(table string, t term.Tuple) {
 	r.application(table, raftstore.Application{
 		ID: field(t, 1), Name: field(t, 3), Desc: field(t, 4), Status: t[5] == term.Atom("true"), Expired: term.Int(t[6]),
 	}, field(t, 2))
 }
 
-// banRecord takes {as, who}, reason, by, description, end; of 4.x: {as, who}, by, reason, begin, end.
+// banRecord parses the fields {as, who}, reason, by, description and expiry. In 4.x they are {as, who}, by, reason,
+// start and expiry.
 func (r *reader) banRecord(table string, t term.Tuple) {
 	b := raftstore.Ban{As: field(t[1], 0), Who: field(t[1], 1), Reason: field(t, 2), By: field(t, 3), Desc: field(t, 4), Until: term.Int(t[5])}
 	if _, of4 := t[4].(int64); of4 {

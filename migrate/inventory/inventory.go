@@ -1,5 +1,5 @@
-// Package inventory is what another broker has, in the terms of Lacewing: readers of sources make one, and the command
-// migrate plans with it and brings it to a node.
+// Package inventory describes another broker's configuration and data in Lacewing's terms. Each source reader produces
+// an [Inventory], which the migrate command prints as a plan or imports into a node.
 package inventory
 
 import (
@@ -9,61 +9,66 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// Kind is a sort of thing that a broker has.
+// Kind is a category of items, such as users or retained messages.
 type Kind string
 
-// The kinds, in the order of a plan.
+// The kinds, in the order in which a plan shows them.
 const (
 	Settings      Kind = "settings"
 	Plugins       Kind = "plugins"
 	Certificates  Kind = "certificates"
 	Rules         Kind = "rules"
-	Users         Kind = "users" // of devices, by user name or client id
+	Users         Kind = "users" // device logins, by username or client ID
 	Admins        Kind = "admins"
-	Applications  Kind = "applications"
+	Applications  Kind = "applications" // API keys
 	Bans          Kind = "bans"
 	Retained      Kind = "retained"
 	Sessions      Kind = "sessions"
 	Subscriptions Kind = "subscriptions"
 	Queued        Kind = "queued"
 	Delayed       Kind = "delayed"
-	Other         Kind = "other" // files, tables and calls that nothing is made of
+	Other         Kind = "other" // files, tables and API calls that are not used
 )
 
-// Result is what becomes of something.
+// Result says whether an item is migrated.
 type Result string
 
 // The results.
 const (
-	Whole   Result = "whole"
-	Changed Result = "changed" // it comes in another form
-	Left    Result = "left"
+	Whole   Result = "whole"   // migrated as is
+	Changed Result = "changed" // migrated with changes
+	Left    Result = "left"    // not migrated
 )
 
-// Row is a line of a plan. It has no secrets.
+// Row is one line of a plan. It must not contain secrets.
 type Row struct {
 	Kind   Kind   `json:"kind"`
-	Name   string `json:"name"` // the key, file, table or call
+	Name   string `json:"name"` // the key, file, table or API call
 	Count  int    `json:"count"`
 	Result Result `json:"result"`
 	Why    string `json:"why"`
-	Todo   string `json:"todo"` // work for a person; "" for none
-	// Elsewhere marks a row that only says that this source cannot show the kind. It goes when another source does.
+	Todo   string `json:"todo"` // what the operator must do; may be empty
+	// Elsewhere marks a row that only says that this source cannot list the kind. The row is dropped if another source
+	// lists that kind.
 	Elsewhere bool `json:"-"`
 }
 
-// Inventory is what one source shows. Everything in the source is in one of Rows. From Users to Delayed, the rows of a kind
-// that are not Left count exactly what the inventory has of it, and a kind that the source shows has such a row, also with
-// the count 0. What a node would refuse is not in the inventory, but in a row that is Left.
+// Inventory is the content of one source. Readers must maintain these invariants:
+//
+//   - Everything in the source is accounted for by a row.
+//   - For the kinds Users to Delayed, the rows that are not Left add up to the number of items.
+//   - Every kind that the source lists has a row that is not Left, even with a count of 0.
+//   - An item that a node would refuse appears only in a Left row.
 type Inventory struct {
-	Broker string // "EMQ X 3.0.1", "mosquitto"
+	Broker string // for example "EMQ X 3.0.1" or "mosquitto"
 	Rows   []Row
 
-	Settings map[string]string // by the canonical keys of Lacewing, as a file has them
-	Files    map[string][]byte // by the keys that name them, which Settings has not: certificates, keys
-	Plugins  []string          // to load, without prefix; who is asked first comes last
-	Rules    string            // a whole acl.conf; "" for none
-	// FirstRules are asked before Rules, or before the node's where that is empty: those of a database, in the same syntax.
+	Settings map[string]string // by canonical Lacewing key, with values in configuration file syntax
+	Files    map[string][]byte // certificates and private keys, by the key that refers to them; not in Settings
+	Plugins  []string          // plugins to load, without the name prefix; the last one is consulted first
+	Rules    string            // a complete acl.conf, or empty
+	// FirstRules are access rules from a database, in acl.conf syntax. They are checked before Rules, or before the
+	// node's own rules if Rules is empty.
 	FirstRules string
 
 	Users        []User
@@ -74,47 +79,47 @@ type Inventory struct {
 	Sessions     []Session
 	Delayed      []DelayedMessage
 
-	Connected *int // clients that are connected there; nil: the source does not show it
+	Connected *int // number of clients connected to the old broker; nil if the source does not report it
 }
 
-// Password is one as the other broker has kept it.
+// Password is a password in the form in which the other broker stored it.
 type Password struct {
-	// Algo says how Hash is made:
+	// Algo names the algorithm that produced Hash:
 	//
-	//	plain                     it is the password
+	//	plain                     the password itself
 	//	md5, sha, sha256, sha512  digest of Salt, then the password
 	//	sha512-suffix             digest of the password, then Salt
-	//	pbkdf2-sha512             with Salt and Iterations
-	//	argon2id, bcrypt          it is the whole text, from $argon2id$ or $2 on
+	//	pbkdf2-sha512             PBKDF2 with Salt and Iterations
+	//	argon2id, bcrypt          the complete encoded hash, starting with $argon2id$ or $2
 	Algo       string
 	Salt       []byte
-	Hash       []byte // bytes, not their hexadecimal text
+	Hash       []byte // raw bytes, not hexadecimal
 	Iterations int
 }
 
-// User is a login of devices.
+// User is a device login.
 type User struct {
 	Plugin   string // auth_username or auth_clientid
 	Name     string
 	Password Password
 }
 
-// Admin is a user of console and API.
+// Admin is a user of the console and the REST API.
 type Admin struct {
 	Name, Tags string
 	Password   Password
 }
 
-// Application is one of the API v3.
+// Application is an API key. EMQ calls it an application.
 type Application struct {
-	raftstore.Application // without Sealed
+	raftstore.Application // Sealed is not set
 	Secret                string
 }
 
-// Session is one that outlives its connection.
+// Session is a persistent session.
 type Session = engine.ImportedSession
 
-// DelayedMessage waits for its time, under the topic that it is published on then.
+// DelayedMessage is a message to be published at Due. Its topic has no $delayed prefix.
 type DelayedMessage struct {
 	Due     time.Time
 	Message *engine.Message

@@ -19,9 +19,9 @@ func (r *reader) aclFile(file, text string) {
 			owner = p.users[rest]
 		case word == "topic" && owner.addLine(rest, false), word == "pattern" && p.patterns.addLine(rest, true):
 			count++
-		default: // it may have been meant to deny, or to name another user
+		default: // the line may have been meant to deny a topic, or to start another user's rules
 			p.partial = true
-			r.left(inventory.Rules, r.one(fmt.Sprintf("%s:%d", file, n)), 1, "no valid line of an ACL file", "correct it and plan again")
+			r.left(inventory.Rules, r.one(fmt.Sprintf("%s:%d", file, n)), 1, "not a valid ACL line", "fix the line and run the plan again")
 		}
 	}
 	p.anonymous.denialsFirst()
@@ -32,7 +32,7 @@ func (r *reader) aclFile(file, text string) {
 	p.sources = append(p.sources, source{file, count})
 }
 
-// addLine reads [ACCESS] FILTER.
+// addLine parses "[ACCESS] FILTER", and reports whether it is valid.
 func (u *rights) addLine(s string, pattern bool) bool {
 	access, filter := cutWord(s)
 	if filter == "" {
@@ -55,7 +55,7 @@ func (u *rights) addLine(s string, pattern bool) bool {
 	return true
 }
 
-// denialsFirst brings the lines of a file into the order in which they are asked.
+// denialsFirst sorts the rules into the order in which mosquitto checks them: deny rules first.
 func (u *rights) denialsFirst() {
 	for _, list := range []*[]entry{&u.read, &u.write} {
 		allows, denials := split(*list, func(e entry) bool { return e.allow })

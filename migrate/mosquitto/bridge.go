@@ -22,7 +22,7 @@ func (r *reader) bridges() {
 	for _, b := range r.conf.bridges {
 		if id := b.take("local_clientid"); id != "" {
 			r.bridgeIDs[id] = true
-			r.left(inventory.Settings, "local_clientid", 1, "a bridge is no client of its own broker", "")
+			r.left(inventory.Settings, "local_clientid", 1, "a bridge does not log in to its own broker", "")
 		} else if id := b.take("remote_clientid"); id != "" {
 			r.bridgeIDs["local."+id] = true
 		}
@@ -30,12 +30,13 @@ func (r *reader) bridges() {
 	}
 }
 
-// isBridge reports whether a session is the near end of a bridge, by default local.HOST.NAME.
+// isBridge reports whether a session is the local end of one of mosquitto's bridges. Its default client ID is
+// local.HOST.NAME.
 func (r *reader) isBridge(c *dbClient) bool {
 	if !strings.HasPrefix(c.id, "local.") || r.bridgeIDs[c.id] {
 		return r.bridgeIDs[c.id]
 	}
-	if r.conf.listeners == nil { // a database alone
+	if r.conf.listeners == nil { // the database was given without a configuration
 		return c.port == 0
 	}
 	return slices.ContainsFunc(r.conf.bridges, func(b section) bool { return strings.HasSuffix(c.id, "."+b.word("connection")) })
@@ -44,7 +45,7 @@ func (r *reader) isBridge(c *dbClient) bool {
 func (r *reader) bridge(b section) {
 	label := "connection " + b.word("connection")
 	name := notInKey.ReplaceAllString(strings.ToLower(b.word("connection")), "_")
-	for name == "mqtt" || r.inv.Settings["bridge."+name+".address"] != "" { // bridge.mqtt. begins aliases
+	for name == "mqtt" || r.inv.Settings["bridge."+name+".address"] != "" { // bridge.mqtt. is the prefix of the key aliases
 		name += "_"
 	}
 	key := "bridge." + name
@@ -54,17 +55,17 @@ func (r *reader) bridge(b section) {
 		return
 	}
 	if more != "" && more[0] != '#' {
-		r.left(inventory.Settings, label, 1, "only the first of its addresses comes", "put them behind one name")
+		r.left(inventory.Settings, label, 1, "only the first of its addresses is migrated", "put the addresses behind one DNS name or load balancer")
 	}
 	if !slices.Contains(r.inv.Plugins, "bridge_mqtt") {
 		r.inv.Plugins = append(r.inv.Plugins, "bridge_mqtt")
 	}
 	b.take("start_type")
 	r.inv.Settings[key+".start_type"] = "manual"
-	r.changed(inventory.Settings, label, 1, "as "+key+", with start_type manual since mosquitto still runs it; it publishes no state, and messages go out with their own QoS",
-		"when mosquitto is off: lacewing ctl bridges start "+name)
+	r.changed(inventory.Settings, label, 1, "becomes "+key+", with start_type manual because mosquitto still runs the bridge; it does not publish its state, and messages are forwarded with their original QoS",
+		"after shutting down mosquitto, run lacewing ctl bridges start "+name)
 	if b.take("remote_clientid") == "" {
-		r.left(inventory.Settings, label, 1, "its client id was made of mosquitto's host name", "set "+key+".client_id to HOST."+b.word("connection")+" to keep its session at the far end")
+		r.left(inventory.Settings, label, 1, "its client ID was derived from mosquitto's host name", "set "+key+".client_id to HOST."+b.word("connection")+" to keep its session at the remote broker")
 	}
 	r.set("remote_clientid", key+".client_id", b.take("remote_clientid"))
 	r.set("remote_username", key+".username", b.take("remote_username"))
@@ -77,7 +78,7 @@ func (r *reader) bridge(b section) {
 	version := b.word("bridge_protocol_version")
 	r.set("bridge_protocol_version", key+".proto_ver", cmp.Or(protocols[version], version))
 	if pauses := strings.Fields(b.take("restart_timeout")); len(pauses) > 0 {
-		r.setNear("restart_timeout", key+".reconnect_interval", seconds(pauses[min(1, len(pauses)-1)]), "that is the longest pause")
+		r.setNear("restart_timeout", key+".reconnect_interval", seconds(pauses[min(1, len(pauses)-1)]), "this is the maximum delay between attempts")
 	}
 	psk := slices.ContainsFunc(b, func(o *option) bool { return o.name == "bridge_psk" })
 	if b.flag("bridge_tls_use_os_certs", false) || psk || b.take("bridge_cafile")+b.take("bridge_capath") != "" {
@@ -88,7 +89,7 @@ func (r *reader) bridge(b section) {
 	r.bridgeTopics(b, key)
 }
 
-// bridgeAddress reads HOST or HOST:PORT, where a host of IPv6 has no brackets.
+// bridgeAddress parses HOST or HOST:PORT. mosquitto writes an IPv6 host without brackets.
 func bridgeAddress(s string) string {
 	if i := strings.LastIndexByte(s, ':'); i >= 0 {
 		return net.JoinHostPort(strings.Trim(s[:i], "[]"), s[i+1:])
@@ -96,13 +97,14 @@ func bridgeAddress(s string) string {
 	return s + ":1883"
 }
 
-// lane is one direction of a bridge. It can put one text before all of its topics, and take none off.
+// bridgeDirection holds the filters for one direction of a bridge. A Lacewing bridge can add one prefix to all topics
+// in a direction, and cannot remove a prefix.
 type lane struct {
 	filters []string
 	mount   string
 }
 
-// add reports whether the lane can carry from+pattern to to+pattern.
+// add adds a mapping of from+pattern to to+pattern, and reports whether the bridge can express it.
 func (l *lane) add(pattern, from, to string) bool {
 	filter := from + pattern
 	mount, ok := strings.CutSuffix(to, from)
@@ -136,7 +138,7 @@ func (r *reader) bridgeTopics(b section, key string) {
 				r.set("topic", sub+".topic", remote+pattern)
 				r.put("topic", sub+".qos", qos)
 			default:
-				r.left(inventory.Settings, "topic at "+o.place+", "+way, 1, "a bridge takes plain filters, can put one prefix before those of a direction, and takes none off",
+				r.left(inventory.Settings, "topic at "+o.place+", "+way, 1, "a bridge supports only plain filters, can add only one prefix per direction, and cannot remove a prefix",
 					"add a second bridge, or rewrite the topics")
 			}
 		}

@@ -33,7 +33,7 @@ type broker struct {
 func start(t *testing.T, dir, conf string) *broker {
 	t.Helper()
 	program := testkit.Program(t, cmp.Or(os.Getenv("MOSQUITTO"), "mosquitto"))
-	must(t, os.WriteFile(filepath.Join(dir, "mosquitto.conf"), []byte("user root\nlistener 0 s\n"+conf), 0o600))
+	testkit.Must(t, os.WriteFile(filepath.Join(dir, "mosquitto.conf"), []byte("user root\nlistener 0 s\n"+conf), 0o600))
 	cmd := exec.Command(program, "-c", "mosquitto.conf")
 	cmd.Dir = dir
 	p := testkit.Serve(t, cmd, testkit.Listening("unix", filepath.Join(dir, "s")))
@@ -59,9 +59,9 @@ type client struct {
 func (b *broker) connect(id, user string) *client {
 	b.t.Helper()
 	conn, err := net.Dial(b.network, b.address)
-	must(b.t, err)
+	testkit.Must(b.t, err)
 	b.t.Cleanup(func() { conn.Close() })
-	must(b.t, conn.SetDeadline(time.Now().Add(patience)))
+	testkit.Must(b.t, conn.SetDeadline(time.Now().Add(patience)))
 	c := &client{broker: b, conn: conn, in: bufio.NewReader(conn)}
 	ack := c.ask(&packet.Connect{Version: b.version, ClientID: id, KeepAlive: 600, SessionExpiry: packet.SessionNeverExpires,
 		HasUsername: user != "", Username: user, HasPassword: user != "", Password: []byte("secret")}).(*packet.Connack)
@@ -75,17 +75,17 @@ func (b *broker) connect(id, user string) *client {
 func (c *client) ask(p packet.Packet) packet.Packet {
 	c.t.Helper()
 	_, err := c.conn.Write(p.Append(nil, c.version))
-	must(c.t, err)
+	testkit.Must(c.t, err)
 	for {
 		first, err := c.in.ReadByte()
-		must(c.t, err)
+		testkit.Must(c.t, err)
 		size, err := binary.ReadUvarint(c.in)
-		must(c.t, err)
+		testkit.Must(c.t, err)
 		body := make([]byte, size)
 		_, err = io.ReadFull(c.in, body)
-		must(c.t, err)
+		testkit.Must(c.t, err)
 		p := packet.New(packet.Type(first >> 4))
-		must(c.t, p.Decode(c.version, first&0xf, body))
+		testkit.Must(c.t, p.Decode(c.version, first&0xf, body))
 		m, ok := p.(*packet.Publish)
 		if !ok {
 			return p
@@ -114,7 +114,7 @@ func (c *client) received() []*packet.Publish {
 
 func (c *client) leave() {
 	_, err := c.conn.Write((&packet.Disconnect{}).Append(nil, c.version))
-	must(c.t, err)
+	testkit.Must(c.t, err)
 	_, err = io.Copy(io.Discard, c.in)
-	must(c.t, err)
+	testkit.Must(c.t, err)
 }

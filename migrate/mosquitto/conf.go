@@ -7,17 +7,17 @@ import (
 	"strings"
 )
 
-// option is a line of a configuration.
+// option is one line of a configuration file.
 type option struct {
 	name, value string
 	place       string // file:line
-	taken       bool   // something has been made of it
+	taken       bool   // the option has been handled; reportUnused lists the others
 }
 
-// section has the options of the broker, or of one listener, bridge or plugin.
+// section holds the options of the broker, or of one listener, bridge or plugin.
 type section []*option
 
-// all takes the options of a name.
+// all returns the options with the given name, and marks them as used.
 func (s section) all(name string) (found []*option) {
 	for _, o := range s {
 		if o.name == name {
@@ -28,7 +28,7 @@ func (s section) all(name string) (found []*option) {
 	return found
 }
 
-// take gives the last value of a name, "" without one.
+// value returns the last value of an option, or "" if it is not set. It marks the option as used.
 func (s section) take(name string) string {
 	if found := s.all(name); len(found) > 0 {
 		return found[len(found)-1].value
@@ -36,7 +36,7 @@ func (s section) take(name string) string {
 	return ""
 }
 
-// word is take for numbers and keywords, behind which mosquitto reads no further.
+// word is like value, but returns only the first word. mosquitto ignores the rest after a number or keyword.
 func (s section) word(name string) string {
 	word, _ := cutWord(s.take(name))
 	return word
@@ -49,29 +49,29 @@ func (s section) flag(name string, unset bool) bool {
 	return unset
 }
 
-// plugin is a library with its options.
+// plugin is a plugin library and its options.
 type plugin struct {
 	section
 	path  string
-	name  string    // by which listeners use it; "" if it is not one of plugin_load
-	owner *listener // nil: all
+	name  string    // the name for plugin_use; empty unless loaded by plugin_load
+	owner *listener // nil if the plugin applies to all listeners
 }
 
-// conf is a mosquitto.conf with its includes.
+// conf is a mosquitto.conf and its included files.
 type conf struct {
 	options   []*option
 	global    section
-	first     listener // the one without a line "listener"
+	first     listener // the default listener, which has no "listener" line
 	listeners []*listener
 	bridges   []section
 	plugins   []*plugin
 
 	perListener bool
-	partial     bool // an include cannot be read
+	partial     bool // an included file or directory could not be read
 	localOnly   bool // no listener is configured
 }
 
-// parse adds a file. include is nil in an included one, where mosquitto follows no include_dir.
+// parse adds the options of a file. include is nil for an included file, in which mosquitto ignores include_dir.
 func (c *conf) parse(file, text string, include func(dir string)) {
 	for n, line := range lines(text) {
 		name, value := cutWord(line)
@@ -83,7 +83,7 @@ func (c *conf) parse(file, text string, include func(dir string)) {
 	}
 }
 
-// add puts an option into the section that it is about.
+// add appends an option to the section that it belongs to.
 func (c *conf) add(o *option) {
 	c.options = append(c.options, o)
 	if o.value == "" {
@@ -122,7 +122,7 @@ func (c *conf) add(o *option) {
 	}
 }
 
-// finish gives the listeners their addresses, and adds the default one where mosquitto opens it.
+// finish sets the listeners' addresses, and adds the default listener if mosquitto would open it.
 func (c *conf) finish() {
 	for _, l := range c.listeners {
 		l.port, l.host = cutWord(l.take("listener"))

@@ -33,11 +33,11 @@ func TestSettings(t *testing.T) {
 		{"plugins of 2.1", "plugin_load a mosquitto_acl_file.so;plugin_opt_acl_file acl;listener 1;plugin_use a;listener 2;listener_allow_anonymous true",
 			"listener.tcp.external.zone= zone.mosquitto2.enable_acl=off zone.mosquitto2.allow_anonymous=true", ""},
 		{"foreign plugin", "allow_anonymous true;auth_plugin x.so;auth_opt_key hush", "mqtt.allow_anonymous=false", "plugin_opt_key"},
-		{"bad value", "listener 1;max_qos 7", "zone.mosquitto1.max_qos_allowed=", "does not take"},
+		{"bad value", "listener 1;max_qos 7", "zone.mosquitto1.max_qos_allowed=", "is not valid for"},
 		{"bad line", "listener 1;hush", "", "mosquitto.conf:2"},
 		{"bridge", `connection Hub.1;address ::1:8883;password hush;bridge_cafile pem;topic # out 1 "" p/;topic x out 0 a/ p/a/;topic c/# in 2 up/ ""`,
 			`bridge.hub_1.address=[::1]:8883 bridge.hub_1.start_type=manual bridge.hub_1.password=hush bridge.hub_1.ssl=on bridge.hub_1.forwards=#,a/x
-			bridge.hub_1.mountpoint=p/ bridge.hub_1.subscription.1.topic=c/# bridge.hub_1.subscription.1.qos=2 bridge.hub_1.receive_mountpoint=up/`, "client id"},
+			bridge.hub_1.mountpoint=p/ bridge.hub_1.subscription.1.topic=c/# bridge.hub_1.subscription.1.qos=2 bridge.hub_1.receive_mountpoint=up/`, "client ID"},
 		{"prefix taken off", `connection b;address h;topic # both 0 "" p/`, "bridge.b.forwards=# bridge.b.subscription.1.topic=", "mosquitto.conf:3, in"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

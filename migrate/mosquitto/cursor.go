@@ -5,7 +5,7 @@ import (
 	"math/bits"
 )
 
-// cursor reads fields. Beyond the end they are zero, and short is set.
+// cursor reads big-endian fields. A read past the end returns zero and sets short.
 type cursor struct {
 	rest  []byte
 	short bool
@@ -35,7 +35,8 @@ func (c *cursor) length() int       { return int(c.u16()) }
 func (c *cursor) text(n int) string { return string(c.bytes(n)) }
 func (c *cursor) counted() string   { return c.text(c.length()) }
 
-// time reads a Unix time in the byte order of the machine that wrote it. The wrong order gives the larger number.
+// time reads a Unix time that is in the byte order of the machine that wrote the file. The wrong byte order yields the
+// larger number.
 func (c *cursor) time() int64 {
 	n := c.u64()
 	return int64(min(n, bits.ReverseBytes64(n)))

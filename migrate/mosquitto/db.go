@@ -10,11 +10,12 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// A mosquitto.db is this, four unused bytes, the version, and chunks with a type and a length. Up to version 4
-// (mosquitto 1.5) a text follows its length; from 5 on a chunk is a C structure, and the texts follow that.
+// A mosquitto.db consists of this magic string, four unused bytes, the format version, and a sequence of chunks, each
+// with a type and a length. Up to format 4 (mosquitto 1.5), each string follows its length. From format 5, a chunk is a
+// C struct that is followed by its strings.
 const magic = "\x00\xb5\x00mosquitto db"
 
-// The types of chunks.
+// Chunk types.
 const (
 	chunkConfig = 1 + iota
 	chunkMessage
@@ -24,7 +25,7 @@ const (
 	chunkClient
 )
 
-// States of a delivery. In the others it waits to be sent.
+// Delivery states. Any other state means that the message has not been sent yet.
 const (
 	awaitsPuback  = 3
 	awaitsPubrec  = 5
@@ -33,7 +34,7 @@ const (
 	waitsInQueue  = 11
 )
 
-// db is what a mosquitto.db says, unchecked.
+// db is the unvalidated content of a mosquitto.db.
 type db struct {
 	version  uint32
 	final    bool // written when mosquitto stopped
@@ -41,47 +42,47 @@ type db struct {
 	retained []uint64
 	clients  []*dbClient
 	byID     map[string]*dbClient
-	previous dbClient // the last record of a client, as it was written
+	previous dbClient // the previous client record, exactly as it was written
 
-	skipped int // chunks that are damaged or unknown
-	unread  int // bytes at the end
+	skipped int // number of corrupt or unknown chunks
+	unread  int // number of unreadable bytes at the end
 }
 
 type dbMessage struct {
-	engine.Message        // the payload is a part of the file
-	properties     []byte // as in a PUBLISH
-	ends           int64  // Unix time; 0: never
-	port           uint16 // that it came in at; 0: not known
+	engine.Message        // the payload aliases the file's bytes
+	properties     []byte // encoded as in a PUBLISH
+	ends           int64  // expiry as a Unix time; 0 means never
+	port           uint16 // the port on which it was published; 0 if unknown
 }
 
 type dbClient struct {
 	id, user      string
-	perhaps       string // a user name that it has, unless it has none
-	listed        bool   // it has a chunk of its own
+	perhaps       string // a username that may have leaked from another record; see dropLeakedFields
+	listed        bool   // the file has a client chunk for it
 	ends          int64
 	port          uint16
 	subscriptions []engine.Subscription
 	deliveries    []delivery
 }
 
-// delivery is a message on its way to a client, or from it.
+// delivery is a message that is queued or in flight, to or from a client.
 type delivery struct {
 	message          uint64
 	qos, state       byte
 	retain, dup, out bool
 }
 
-// parseDB reads as much as can be read. It fails only on the header.
+// parseDB parses as much of the file as it can. It fails only if the header is invalid.
 func parseDB(data []byte) (*db, error) {
 	file := &cursor{rest: data}
 	head := file.text(len(magic))
 	file.u32()
 	d := &db{version: file.u32(), messages: map[uint64]*dbMessage{}, byID: map[string]*dbClient{}}
 	if head != magic || file.short {
-		return nil, errors.New("it does not begin like a mosquitto.db")
+		return nil, errors.New("not a mosquitto.db file")
 	}
 	if d.version < 2 || d.version > 6 {
-		return nil, fmt.Errorf("its format is %d, and 2 to 6 are known", d.version)
+		return nil, fmt.Errorf("unsupported format version %d; versions 2 to 6 are supported", d.version)
 	}
 	for len(file.rest) > 0 {
 		rest := len(file.rest)
@@ -204,7 +205,7 @@ func (d *db) session(c *cursor) {
 		id, user := c.length(), 0
 		if d.version == 6 {
 			s.port, user = c.u16(), c.length()
-			if len(c.rest) != id+user { // padding, but for x86 with 32 bits
+			if len(c.rest) != id+user { // padding, except on 32-bit x86
 				c.u32()
 			}
 		}
@@ -218,9 +219,9 @@ func (d *db) session(c *cursor) {
 	}
 }
 
-// disinherit undoes a fault of mosquitto 1.6 and early 2.0. A client without a user name or a listener gets those of
-// the record before, with the bytes of length and port swapped: first the name with stray memory behind it, and one
-// record later the name itself again.
+// dropLeakedFields undoes a bug in mosquitto 1.6 and early 2.0. A client without a username or listener is saved with
+// the values of the previous record, with the bytes of the length and the port swapped. The first such record gets the
+// name followed by stray memory, and the next one gets the name itself again.
 func (c *dbClient) disinherit(previous dbClient) {
 	if c.port == bits.ReverseBytes16(previous.port) {
 		c.port = 0

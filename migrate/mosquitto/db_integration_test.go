@@ -10,6 +10,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 )
 
@@ -46,7 +47,7 @@ func TestExpiry(t *testing.T) {
 
 	r := newReader(dir, table)
 	r.now = r.now.Add(3 * time.Hour)
-	must(t, r.database(filepath.Join(dir, "mosquitto.db")))
+	testkit.Must(t, r.database(filepath.Join(dir, "mosquitto.db")))
 	equal(t, "sessions", counted(r.inv, inventory.Sessions, inventory.Left, "expired"), 1)
 	equal(t, "retained", counted(r.inv, inventory.Retained, inventory.Left, "expired"), 1)
 }

@@ -91,7 +91,7 @@ func TestCutDatabase(t *testing.T) {
 		if n == next { // the format has no mark for its end
 			want, next = 0, n+8+int(binary.BigEndian.Uint32(data[n+4:]))
 		}
-		equal(t, fmt.Sprint("rows at ", n), counted(restored(t, data[:n]), inventory.Other, inventory.Left, "cut"), want)
+		equal(t, fmt.Sprint("rows at ", n), counted(restored(t, data[:n]), inventory.Other, inventory.Left, "truncated"), want)
 	}
 	equal(t, "sessions", len(restored(t, data[:len(data)-1]).Sessions), 3)
 }

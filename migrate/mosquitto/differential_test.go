@@ -85,13 +85,13 @@ func TestACLFileLikeMosquitto(t *testing.T) {
 
 func TestDynsecLikeMosquitto(t *testing.T) {
 	installed, err := filepath.Glob("/usr/lib/*/mosquitto_dynamic_security.so")
-	must(t, err)
+	testkit.Must(t, err)
 	library := cmp.Or(os.Getenv("MOSQUITTO_DYNSEC"), cmp.Or(installed...))
 	if library == "" {
 		testkit.Missing(t, "mosquitto's plugin for dynamic security")
 	}
 	code, err := os.ReadFile(library)
-	must(t, err)
+	testkit.Must(t, err)
 	for seed := range *rounds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			text := randomDynsec(t, dice{rand.New(rand.NewPCG(seed, 2))})
@@ -139,7 +139,7 @@ func randomDynsec(t *testing.T, d dice) string {
 	}
 	text, err := json.Marshal(object{"clients": clients, "groups": groups, "roles": roles, "anonymousGroup": "g1", "defaultACLAccess": object{
 		"publishClientSend": d.IntN(2) > 0, "publishClientReceive": d.IntN(2) > 0, "subscribe": d.IntN(2) > 0}})
-	must(t, err)
+	testkit.Must(t, err)
 	return string(text)
 }
 
@@ -179,7 +179,7 @@ func compare(t *testing.T, f files, conf string) {
 	dir, names, filters := tree(t, f), universe("a", "b", "z"), universe("a", "b", "z", "+", "#")
 	all := observe(start(t, dir, conf+"allow_anonymous true\npersistence true\nmax_queued_messages 100000\n"), names, filters)
 	inv := read(t, dir)
-	rules, lossless := rulesOf(t, inv), counted(inv, inventory.Rules, inventory.Changed, "gives less") == 0
+	rules, lossless := rulesOf(t, inv), counted(inv, inventory.Rules, inventory.Changed, "is stricter") == 0
 	for i, o := range all {
 		user, id := cast[i][0], cast[i][1]
 		fail := func(what, filter string) {

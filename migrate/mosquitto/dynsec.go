@@ -19,7 +19,7 @@ type dynsecFile struct {
 	}
 	Roles          []dynsecRole
 	AnonymousGroup string
-	ChangeIndex    *int64 // written from 2.1 on
+	ChangeIndex    *int64 // written by mosquitto 2.1 and later
 }
 
 type dynsecClient struct {
@@ -43,13 +43,13 @@ type dynsecACL struct {
 	Allow          bool
 }
 
-// dynsecLink gives a role to a client or group, or a client to a group.
+// dynsecLink assigns a role to a client or group, or a client to a group.
 type dynsecLink struct {
 	Rolename, Username, Groupname string
 	Priority                      *int
 }
 
-// byPriority sorts links in the order in which they are asked.
+// byPriority sorts links into the order in which mosquitto checks them.
 func byPriority(links []dynsecLink) []dynsecLink {
 	unset := -1
 	return slices.SortedStableFunc(slices.Values(links), func(a, b dynsecLink) int {
@@ -99,11 +99,11 @@ func (r *reader) dynsecUser(file string, c dynsecClient) {
 	p, ok := parsePassword(cmp.Or(c.Encoded, fmt.Sprintf("$7$%d$%s$%s", c.Iterations, c.Salt, c.Password)))
 	switch why := r.addUser(c.Username, p, ok && p.Algo != "plain" && !c.Disabled); {
 	case c.Disabled:
-		r.left(inventory.Users, file, 1, "disabled", "")
+		r.left(inventory.Users, file, 1, "the user is disabled", "")
 	case why != "":
-		r.left(inventory.Users, r.one(fmt.Sprintf("%s: %.64q", file, c.Username)), 1, why, "unless it logs in by certificate: lacewing ctl users add")
+		r.left(inventory.Users, r.one(fmt.Sprintf("%s: %.64q", file, c.Username)), 1, why, "unless the user logs in by certificate, add it with lacewing ctl users add")
 	case c.ClientID != "":
-		r.changed(inventory.Users, file, 1, "bound to a client id: with another one the user can neither publish nor subscribe, but gets in and takes over a session of that id", "")
+		r.changed(inventory.Users, file, 1, "the user is bound to a client ID; with another ID it cannot publish or subscribe, but it can connect and take over that ID's session", "")
 	default:
 		r.whole(inventory.Users, file, 1, "")
 	}

@@ -14,12 +14,12 @@ import (
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 )
 
-// The most bytes that are read of a file.
+// File size limits, in bytes.
 const (
-	maxHead = 256 << 10 // to tell its format
+	maxHead = 256 << 10 // prefix used to detect the format
 	maxPEM  = 4 << 20
 	maxText = 128 << 20
-	maxDB   = 8 << 30 // held in memory, as mosquitto held it
+	maxDB   = 8 << 30 // read into memory, as mosquitto does
 )
 
 func readFile(path string, limit int64) ([]byte, error) {
@@ -43,10 +43,10 @@ func readText(path string) (string, error) {
 	return config.Text(data)
 }
 
-// trim takes off what mosquitto takes for blanks. Those of Unicode belong to a name.
+// trim removes the characters that mosquitto treats as whitespace. Other Unicode spaces are part of a name.
 func trim(s string) string { return strings.Trim(s, " \t\n\v\f") }
 
-// lines gives those that are neither empty nor comments, with their numbers.
+// lines yields the lines that are neither empty nor comments, with their line numbers.
 func lines(text string) iter.Seq2[int, string] {
 	return func(yield func(int, string) bool) {
 		n := 0
@@ -66,7 +66,7 @@ func cutWord(s string) (word, rest string) {
 	return s, ""
 }
 
-// locate finds what the configuration names, also in a tree that was copied from another machine.
+// locate resolves a path from the configuration, even if the directory tree was copied from another machine.
 func (r *reader) locate(name string) string {
 	places := places(r.dir, strings.ReplaceAll(name, `\`, "/"))
 	for _, path := range places {
@@ -81,14 +81,14 @@ func (r *reader) locate(name string) string {
 	return places[0]
 }
 
-// places are where a name may be that stands in a configuration in dir, the likeliest first.
+// candidatePaths returns the possible locations of a path from a configuration in dir, the most likely first.
 func places(dir, name string) []string {
 	var near []string
 	parts := strings.Split(strings.Trim(name, "/"), "/")
 	for i := range parts {
 		tail := filepath.Join(parts[i:]...)
 		near = append(near, filepath.Join(dir, tail))
-		if i < len(parts)-1 { // config/ beside data/; but a bare passwd there is not mosquitto's
+		if i < len(parts)-1 { // data/ may be next to config/, but a bare file name is not looked up there
 			near = append(near, filepath.Join(dir, "..", tail))
 		}
 	}
@@ -96,7 +96,7 @@ func places(dir, name string) []string {
 		return near
 	}
 	name = filepath.Clean(name)
-	// A mosquitto that is installed here has other files under the same names as a copy.
+	// A mosquitto installed on this machine has different files at the same paths, so prefer the copy.
 	packaged := strings.HasPrefix(name, "/etc/mosquitto/") || strings.HasPrefix(name, "/var/lib/mosquitto/")
 	root, rooted := strings.CutSuffix(dir, "/etc/mosquitto")
 	switch {

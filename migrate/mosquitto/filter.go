@@ -10,21 +10,21 @@ func validFilter(s string) bool { return validName(s) && topic.ValidFilter(s) }
 func isDollar(s string) bool    { return strings.HasPrefix(s, "$") }
 func isName(level string) bool  { return level == "%c" || level == "%u" }
 
-// isOpen reports whether a filter or level begins with a wildcard.
+// startsWithWildcard reports whether a filter or a level starts with a wildcard.
 func isOpen(s string) bool { return strings.HasPrefix(s, "+") || s == "#" }
 
-// covers reports whether a matches all topics of b.
+// covers reports whether filter a matches every topic that filter b matches.
 func covers(a, b string) bool { return topic.Covers(a, b) && (!isOpen(a) || !isDollar(b)) }
 
-// intersect gives the filter of the topics that both match.
+// intersect returns a filter for the topics that both a and b match, if there are any.
 func intersect(a, b string) (string, bool) {
 	levels := meet(a, b, false)
 	both := strings.Join(levels, "/")
 	return both, both != ""
 }
 
-// meet is intersect in levels, nil if there are no such topics. With names, %c and %u may be equal to any level: that
-// of b is taken then.
+// intersectLevels returns the levels of the intersection of two filters, or nil if it is empty. If names is true, %c
+// and %u may equal any level, and the result has the level from b.
 func meet(a, b string, names bool) (both []string) {
 	if isOpen(a) && isDollar(b) || isOpen(b) && isDollar(a) {
 		return nil

@@ -23,9 +23,9 @@ const (
 	formatDynsec
 )
 
-var errForeign = errors.New("no file or folder of mosquitto")
+var errForeign = errors.New("not a mosquitto file or directory")
 
-// identify gives the file to begin with, and what it is.
+// identify returns the file to start reading from, and its format.
 func identify(path string) (string, format, error) {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -55,7 +55,8 @@ func identify(path string) (string, format, error) {
 	return "", formatUnknown, fmt.Errorf("%s: %w", path, errForeign)
 }
 
-// sniff tells a format by what most lines look like. The name decides only where they cannot.
+// sniff detects a file's format from what most of its lines look like. The file name decides only if the lines are
+// ambiguous.
 func sniff(name string, head []byte) format {
 	if bytes.HasPrefix(head, []byte(magic)) {
 		return formatDB

@@ -9,20 +9,20 @@ import (
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 )
 
-// listener is one of mosquitto.
+// listener is a mosquitto listener.
 type listener struct {
 	section
 	port, host string
 	guard
 	anonymous bool
-	apart     bool // its users or rules are not those that come
+	apart     bool // it has other users or rules than the ones that are migrated
 }
 
 func (l *listener) label() string { return trim("listener " + l.port + " " + l.host) }
 
 func (l *listener) tls() bool { return l.take("certfile") != "" || l.take("psk_hint") != "" }
 
-// identity is the part of a certificate that is the user name; "" if clients say it.
+// identity returns the certificate field that supplies the username, or "" if clients send their own.
 func (l *listener) identity() string {
 	cn, dn := l.flag("use_identity_as_username", false), l.flag("use_subject_as_username", false)
 	switch {
@@ -34,7 +34,7 @@ func (l *listener) identity() string {
 	return ""
 }
 
-// kind is the type of listener here; "" if there is none for it.
+// kind returns the matching Lacewing listener type, or "" if there is none.
 func (l *listener) kind() string {
 	switch protocol := l.word("protocol"); {
 	case l.port == "0":
@@ -63,40 +63,41 @@ func (l *listener) address() string {
 	return l.port
 }
 
-// obstacle says why the listener would let in more here than it did, or nobody.
+// reasonToDisable explains why the listener must stay off: in Lacewing it would accept more clients than before, or
+// none. It returns empty strings if the listener can be opened.
 func (l *listener) obstacle() (why, todo string) {
 	switch {
 	case l.apart:
-		return "it has users or rules of its own, and a node has one set of them", "merge the files and plan again, or move it to a node of its own"
+		return "it has users or rules of its own, but a node has only one set of them", "merge the files and run the plan again, or move the listener to a separate node"
 	case l.take("psk_hint") != "":
-		return "MQTT listeners have no pre-shared keys", "give its devices passwords or certificates"
+		return "MQTT listeners do not support pre-shared keys", "give its devices passwords or certificates"
 	case l.take("crlfile") != "":
-		return "its crlfile would not be asked", "ban the revoked devices"
+		return "its crlfile would not be checked", "ban the revoked devices"
 	case l.take("bind_interface") != "":
-		return "it has bind_interface, and listeners bind to addresses", "look up the address of the interface"
+		return "it uses bind_interface, but Lacewing listeners bind to addresses", "look up the address of the interface"
 	case l.flag("proxy_protocol_v2_require_tls", false), !l.tls() && l.flag("require_certificate", false):
-		return "it demands TLS or a certificate, and has no TLS of its own", "have the proxy demand them"
+		return "it requires TLS or a client certificate, but does not terminate TLS itself", "enforce that requirement in the proxy"
 	case l.identity() != "" && !l.flag("require_certificate", false):
-		return "it takes user names from certificates without require_certificate", "decide whether it is to demand them"
+		return "it takes usernames from certificates, but require_certificate is not set", "decide whether it should require client certificates"
 	case strings.Contains(l.take("mount_point"), "%"), strings.ContainsAny(l.take("mount_point"), "+#"):
-		return "%, + and # mean something in a mountpoint", "choose another one"
+		return "%, + and # have a special meaning in a mountpoint", "choose another mountpoint"
 	}
 	return "", ""
 }
 
-// listeners makes ours, closes those that a node has by default, and gives the zones in use.
+// listeners translates the listeners, turns off Lacewing's unused default listeners, and returns the zones in use.
 func (r *reader) listeners() (zones []string) {
 	anonymous := !slices.ContainsFunc(r.conf.listeners, func(l *listener) bool { return !l.anonymous })
 	r.set("allow_anonymous", "mqtt.allow_anonymous", strconv.FormatBool(anonymous))
 	if r.conf.localOnly {
-		r.changed(inventory.Settings, "listener", 1, "none is configured: this machine only, as from mosquitto 2.0 on",
-			"for a mosquitto 1.x, set listener.tcp.external = 1883")
+		r.changed(inventory.Settings, "listener", 1, "no listener is configured, so only local clients can connect, as in mosquitto 2.0 and later",
+			"for mosquitto 1.x, set listener.tcp.external = 1883")
 	}
 	zones = []string{"external"}
 	for i, l := range r.conf.listeners {
 		kind := l.kind()
 		if kind == "" {
-			r.left(inventory.Settings, l.label(), 1, "only MQTT over TCP, TLS and WebSocket comes", "move its clients to another listener")
+			r.left(inventory.Settings, l.label(), 1, "only MQTT over TCP, TLS and WebSocket is migrated", "move its clients to another listener")
 			continue
 		}
 		name := "mosquitto" + strconv.Itoa(i+1)
@@ -116,7 +117,7 @@ func (r *reader) listeners() (zones []string) {
 	for _, name := range []string{"tcp.external", "tcp.internal", "ssl.external", "ws.external", "wss.external"} {
 		if key := "listener." + name; r.inv.Settings[key] == "" {
 			r.inv.Settings[key] = "off"
-			r.whole(inventory.Settings, "listeners that mosquitto has not", 1, "switched off")
+			r.whole(inventory.Settings, "default listeners that mosquitto does not use", 1, "disabled")
 		}
 	}
 	return zones
@@ -125,22 +126,22 @@ func (r *reader) listeners() (zones []string) {
 func (r *reader) listener(l *listener, key string) {
 	why, todo := l.obstacle()
 	if l.tls() && !r.listenerTLS(l, key) && why == "" {
-		why, todo = "a certificate or key is missing", "provide it"
+		why, todo = "a certificate or key is missing", "provide the missing file"
 	}
 	if why != "" {
 		r.inv.Settings[key] = "off"
-		r.left(inventory.Settings, l.label(), 1, "stays off: "+why, todo+"; an address in "+key+" opens it")
+		r.left(inventory.Settings, l.label(), 1, "the listener stays off: "+why, todo+"; then set an address in "+key+" to enable it")
 	} else if strings.HasPrefix(l.kind(), "ws") {
-		r.changed(inventory.Settings, l.label(), 1, "as "+key+"; it answers at /mqtt, mosquitto at any path", "set "+key+".mqtt_path if clients use another")
+		r.changed(inventory.Settings, l.label(), 1, "becomes "+key+"; it serves only the path /mqtt, whereas mosquitto accepts any path", "set "+key+".mqtt_path if clients use another path")
 	} else {
-		r.whole(inventory.Settings, l.label(), 1, "as "+key)
+		r.whole(inventory.Settings, l.label(), 1, "becomes "+key)
 	}
 	if strings.HasPrefix(l.kind(), "ws") {
 		r.headerSize(key)
 	}
 	r.set("mount_point", key+".mountpoint", l.take("mount_point"))
 	if n := l.word("max_connections"); strings.HasPrefix(n, "-") {
-		r.setNear("max_connections", key+".max_connections", "1024000", "there is always a limit")
+		r.setNear("max_connections", key+".max_connections", "1024000", "Lacewing always has a connection limit")
 	} else {
 		r.set("max_connections", key+".max_connections", n)
 	}
@@ -149,8 +150,8 @@ func (r *reader) listener(l *listener, key string) {
 	}
 }
 
-// headerSize carries over the size of the request that opens a WebSocket connection. It never
-// lowers the default, because the whole request counts here.
+// headerSize translates the size limit for the WebSocket upgrade request. It never lowers the default, because Lacewing
+// counts the whole request.
 func (r *reader) headerSize(key string) {
 	const option, defaultSize, largest = "websockets_headers_size", 8 << 10, 64 << 10
 	if size := r.limit(option, 0); size > 0 {
@@ -158,7 +159,7 @@ func (r *reader) headerSize(key string) {
 	}
 }
 
-// zone makes one for what holds at this listener alone, and reports whether there is such a thing.
+// zone creates a zone for the settings that apply only to this listener, and reports whether there are any.
 func (r *reader) zone(l *listener, name string, anonymous bool) (made bool) {
 	set := func(option, key, value string) {
 		r.set(option, "zone."+name+"."+key, value)
@@ -167,7 +168,7 @@ func (r *reader) zone(l *listener, name string, anonymous bool) (made bool) {
 	set("max_qos", "max_qos_allowed", l.word("max_qos"))
 	set("max_topic_alias", "max_topic_alias", l.word("max_topic_alias"))
 	set("use_username_as_clientid", "use_username_as_clientid", onOff(l.section, "use_username_as_clientid"))
-	// No plugin knows a client whose certificate is its login.
+	// A client that logs in by certificate is unknown to every plugin, so it counts as anonymous.
 	certified := l.identity() != "" && l.tls() && l.flag("require_certificate", false)
 	if !anonymous && (l.anonymous || certified) {
 		set("logins at "+l.label(), "allow_anonymous", "true")

@@ -1,7 +1,8 @@
-// Package mosquitto reads the files of mosquitto 1.4 to 2.1 into an inventory: mosquitto.conf with all that it names,
-// password and ACL files, dynamic-security.json and mosquitto.db.
+// Package mosquitto reads the files of mosquitto 1.4 to 2.1 into an inventory: mosquitto.conf and the files that it
+// refers to, password and ACL files, dynamic-security.json and mosquitto.db.
 //
-// Where Lacewing cannot say what mosquitto said, or a file cannot be read, clients get less and a row says so.
+// If a rule has no exact equivalent in Lacewing, or a file cannot be read, clients get fewer permissions and a row of
+// the inventory reports it.
 package mosquitto
 
 import (
@@ -13,14 +14,14 @@ import (
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 )
 
-// Is reports whether path is a file of mosquitto, or a folder with its configuration or database.
+// Is reports whether path is a mosquitto file, or a directory that contains mosquitto's configuration or database.
 func Is(path string) bool {
 	_, _, err := identify(path)
 	return err == nil
 }
 
-// Read gives what path and the files that it names hold, with settings by the keys of table. It changes nothing, and
-// fails only if nothing at all can be read.
+// Read reads path and the files that it refers to. table lists Lacewing's configuration keys. Read never modifies the
+// source, and fails only if nothing can be read.
 func Read(path string, table *config.Table) (*inventory.Inventory, error) {
 	file, f, err := identify(path)
 	if err != nil {
@@ -36,18 +37,18 @@ func Read(path string, table *config.Table) (*inventory.Inventory, error) {
 	return r.inv, nil
 }
 
-// reader fills an inventory.
+// reader builds the inventory of one source.
 type reader struct {
 	inv   *inventory.Inventory
 	table *config.Table
-	dir   string // of the file that was given
+	dir   string // directory of the source file
 	now   time.Time
-	rows  map[inventory.Row]int // places in inv.Rows, by the row without its count
+	rows  map[inventory.Row]int // index in inv.Rows, keyed by the row without its count
 
 	conf      conf
-	names     map[string]bool // all user names in files of logins; true for those that come
-	policy    *policy         // nil: there are no access rules
-	bridgeIDs map[string]bool // of the sessions that bridges have in mosquitto itself
+	names     map[string]bool // every username in the password files; true if the user is migrated
+	policy    *policy         // nil if there are no access rules
+	bridgeIDs map[string]bool // client IDs of the local sessions of mosquitto's own bridges
 }
 
 func newReader(dir string, table *config.Table) *reader {
@@ -61,11 +62,11 @@ func newReader(dir string, table *config.Table) *reader {
 func (r *reader) read(file string, f format) error {
 	name := filepath.Base(file)
 	if f != formatConf {
-		r.elsewhere("this file is only a part of the broker", "give mosquitto.conf, which names all of its files", inventory.Settings)
+		r.elsewhere("this file is only one part of the broker's configuration and data", "use mosquitto.conf as the source, because it refers to all other files", inventory.Settings)
 	}
 	if f == formatDB {
-		r.changed(inventory.Subscriptions, name, 0, "read without mosquitto's access rules, which it applied to each delivery",
-			"if it has rules, give mosquitto.conf instead: a subscription may bring more here than they let through")
+		r.changed(inventory.Subscriptions, name, 0, "imported without mosquitto's access rules, which mosquitto applied to each delivery",
+			"if mosquitto has access rules, use mosquitto.conf as the source; otherwise a subscription may receive messages that the rules withheld")
 		return r.database(file)
 	}
 	text, err := readText(file)
@@ -79,7 +80,7 @@ func (r *reader) read(file string, f format) error {
 	return nil
 }
 
-// broker reads a configuration and all that it names.
+// readBroker reads a configuration and all files that it refers to.
 func (r *reader) broker(name, text string) {
 	r.conf.parse(name, text, r.include)
 	r.conf.finish()
@@ -90,7 +91,7 @@ func (r *reader) broker(name, text string) {
 	r.leftovers()
 }
 
-// lone reads a file without the configuration that it belongs to.
+// readStandalone reads a password, ACL or dynamic security file without its configuration.
 func (r *reader) lone(name, text string, f format) error {
 	switch f {
 	case formatPasswords:
@@ -107,7 +108,7 @@ func (r *reader) lone(name, text string, f format) error {
 	if f != formatACL {
 		r.inv.Plugins = []string{authPlugin}
 		r.inv.Settings["mqtt.allow_anonymous"] = "false"
-		r.changed(inventory.Settings, "allow_anonymous", 1, "taken as false, so that unknown user names are refused as in mosquitto", "")
+		r.changed(inventory.Settings, "allow_anonymous", 1, "assumed to be false, so that unknown usernames are rejected as in mosquitto", "")
 	}
 	if r.policy != nil {
 		r.rules(audience{})

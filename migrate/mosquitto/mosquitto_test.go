@@ -12,18 +12,12 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
 var table = node.Table()
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func equal[T any](t testing.TB, what string, got, want T) {
 	t.Helper()
@@ -38,22 +32,22 @@ func tree(t testing.TB, f files) string {
 	dir := t.TempDir()
 	for name, text := range f {
 		path := filepath.Join(dir, name)
-		must(t, os.MkdirAll(filepath.Dir(path), 0o700))
-		must(t, os.WriteFile(path, []byte(text), 0o600))
+		testkit.Must(t, os.MkdirAll(filepath.Dir(path), 0o700))
+		testkit.Must(t, os.WriteFile(path, []byte(text), 0o600))
 	}
 	return dir
 }
 
 func sample(t testing.TB, name string) string {
 	data, err := os.ReadFile(filepath.Join("testdata", name))
-	must(t, err)
+	testkit.Must(t, err)
 	return string(data)
 }
 
 func read(t testing.TB, path ...string) *inventory.Inventory {
 	t.Helper()
 	inv, err := Read(filepath.Join(path...), table)
-	must(t, err)
+	testkit.Must(t, err)
 	check(t, inv)
 	if text := fmt.Sprint(inv.Rows); strings.Contains(text, "hush") || strings.Contains(text, "$7$") {
 		t.Errorf("a secret in the rows: %s", text)
@@ -82,14 +76,14 @@ func check(t testing.TB, inv *inventory.Inventory) {
 		set = append(set, key+"=file")
 	}
 	_, err := config.Load(table, config.LoadOptions{Set: set})
-	must(t, err)
+	testkit.Must(t, err)
 	rulesOf(t, inv)
 	equal(t, "refused rules", counted(inv, inventory.Rules, inventory.Left, "a node would refuse"), 0)
 }
 
 func rulesOf(t testing.TB, inv *inventory.Inventory) *acl.Rules {
 	rules, err := acl.Parse("acl.conf", strings.NewReader(inv.Rules))
-	must(t, err)
+	testkit.Must(t, err)
 	return rules
 }
 
@@ -126,8 +120,8 @@ func TestFilesOfWindows(t *testing.T) {
 		dir := tree(t, files{name: sample(t, name)})
 		want := read(t, dir, name)
 		wide, err := binary.Append(nil, binary.LittleEndian, utf16.Encode([]rune("\ufeff"+strings.ReplaceAll(sample(t, name), "\n", "\r\n"))))
-		must(t, err)
-		must(t, os.WriteFile(filepath.Join(dir, name), wide, 0o600))
+		testkit.Must(t, err)
+		testkit.Must(t, os.WriteFile(filepath.Join(dir, name), wide, 0o600))
 		equal(t, name, read(t, dir, name), want)
 	}
 }

@@ -7,19 +7,19 @@ import (
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 )
 
-// scope is what an option is about.
+// scope is the part of the configuration that an option applies to.
 type scope int
 
 const (
 	scopeUnknown scope = iota
 	scopeBroker
 	scopeListener
-	scopeSecurity // a listener with per_listener_settings, else the broker
+	scopeSecurity // a listener if per_listener_settings is on, otherwise the broker
 	scopeBridge
 	scopePlugin
 )
 
-// family is options that are left for the same reason, if nothing has taken them.
+// family is a group of options. If one of them is not migrated, its row shows why and todo.
 type family struct {
 	scope     scope
 	names     string
@@ -42,32 +42,32 @@ var families = []family{
 		bridge_tls_use_os_certs`},
 
 	{scopeBroker, "autosave_interval autosave_on_changes store_clean_interval retain_expiry_interval",
-		"not needed: the store writes as messages come, and cleans itself", ""},
+		"not needed: the store writes messages as they arrive, and compacts itself", ""},
 	{scopeBroker, "log_dest log_facility log_type log_timestamp log_timestamp_format connection_messages websockets_log_level",
-		"Lacewing logs to standard output, by log.level and log.format", ""},
-	{scopeBroker, "pid_file user memory_limit", "a matter of the service manager", ""},
+		"Lacewing logs to standard output; see log.level and log.format", ""},
+	{scopeBroker, "pid_file user memory_limit", "configure this in the service manager", ""},
 	{scopeBroker, "set_tcp_nodelay packet_buffer_size max_inflight_bytes allow_duplicate_messages",
 		"Lacewing has no such setting", ""},
-	{scopeBroker, "websockets_headers_size", "only WebSocket listeners have such a limit, and there is none", ""},
-	{scopeBroker, "check_retain_source", "the right to publish a retained message is not checked again after the move", ""},
-	{scopeBroker, "max_keepalive", "clients may choose any keep-alive", "set zone.external.server_keepalive to give those of MQTT 5 one"},
-	{scopeBroker, "global_max_clients global_max_connections", "connections are limited for each listener", "set max_connections of the listeners"},
-	{scopeBroker, "enable_control_api", "there are no $CONTROL topics", "use ctl or the REST API"},
-	{scopeBroker, "clientid_prefixes", "any client id is let in", "give the clients passwords if the prefix was their secret"},
-	{scopeSecurity, "allow_zero_length_clientid auto_id_prefix listener_auto_id_prefix", "a client without an id gets one of Lacewing's making", ""},
-	{scopeSecurity, "auth_plugin_deny_special_chars", "not needed: a name never becomes a wildcard", ""},
-	{scopeSecurity, "psk_file", "MQTT listeners have no pre-shared keys", "give these devices passwords or certificates"},
-	{scopeListener, "accept_protocol_versions", "each listener takes MQTT 3.1, 3.1.1 and 5", ""},
-	{scopeListener, "ciphers_tls1.3 dhparamfile max_topic_alias_broker", "Lacewing chooses that itself", ""},
-	{scopeListener, "tls_engine tls_engine_kpass_sha1 tls_keyform", "keys are read from PEM files only", "give the listener such a key"},
-	{scopeListener, "disable_client_cert_date_checks", "expired certificates are refused", "renew them before the move"},
-	{scopeListener, "http_dir", "listeners serve no files", "serve them by a web server"},
-	{scopeListener, "websockets_origin", "the origin of a page is not checked", "check it in a proxy"},
-	{scopeBridge, "notifications notifications_local_only notification_topic", "a bridge publishes no state", "watch lacewing ctl bridges list, or the metrics"},
-	{scopeBridge, "local_username local_password local_cleansession", "a bridge is no client of its own broker, and passes no access rules", ""},
-	{scopeBridge, "bridge_insecure", "the name in the far end's certificate is checked", "set server_name_indication of the bridge if it is not that of the address"},
-	{scopeBridge, "bridge_identity bridge_psk bridge_alpn bridge_require_ocsp", "the TLS of bridges has no pre-shared keys, ALPN or OCSP",
-		"use a port of the far end that needs none of them"},
+	{scopeBroker, "websockets_headers_size", "the limit applies only to WebSocket listeners, and none is configured", ""},
+	{scopeBroker, "check_retain_source", "after the migration, the publisher's permissions are not checked again when a retained message is delivered", ""},
+	{scopeBroker, "max_keepalive", "clients may choose any keep-alive", "set zone.external.server_keepalive to impose a keep-alive on MQTT 5 clients"},
+	{scopeBroker, "global_max_clients global_max_connections", "connections are limited per listener", "set max_connections on each listener"},
+	{scopeBroker, "enable_control_api", "there are no $CONTROL topics", "use lacewing ctl or the REST API"},
+	{scopeBroker, "clientid_prefixes", "any client ID is accepted", "give the clients passwords if the prefix served as a secret"},
+	{scopeSecurity, "allow_zero_length_clientid auto_id_prefix listener_auto_id_prefix", "Lacewing assigns its own ID to a client that has none", ""},
+	{scopeSecurity, "auth_plugin_deny_special_chars", "not needed: a username or client ID is never treated as a wildcard", ""},
+	{scopeSecurity, "psk_file", "MQTT listeners do not support pre-shared keys", "give these devices passwords or certificates"},
+	{scopeListener, "accept_protocol_versions", "every listener accepts MQTT 3.1, 3.1.1 and 5", ""},
+	{scopeListener, "ciphers_tls1.3 dhparamfile max_topic_alias_broker", "not configurable in Lacewing", ""},
+	{scopeListener, "tls_engine tls_engine_kpass_sha1 tls_keyform", "keys are read from PEM files only", "provide the listener's key as a PEM file"},
+	{scopeListener, "disable_client_cert_date_checks", "expired certificates are always rejected", "renew expired certificates before the migration"},
+	{scopeListener, "http_dir", "listeners do not serve static files", "serve the files with a web server"},
+	{scopeListener, "websockets_origin", "the WebSocket Origin header is not checked", "check it in a proxy"},
+	{scopeBridge, "notifications notifications_local_only notification_topic", "a bridge does not publish its state", "monitor it with lacewing ctl bridges list or the metrics"},
+	{scopeBridge, "local_username local_password local_cleansession", "a bridge does not log in to its own broker, and access rules do not apply to it", ""},
+	{scopeBridge, "bridge_insecure", "the host name in the remote broker's certificate is always verified", "set the bridge's server_name_indication if that name differs from the address"},
+	{scopeBridge, "bridge_identity bridge_psk bridge_alpn bridge_require_ocsp", "bridges do not support pre-shared keys, ALPN or OCSP",
+		"use a port of the remote broker that requires none of them"},
 	{scopeBridge, `round_robin idle_timeout threshold bridge_attempt_unsubscribe bridge_bind_address bridge_ciphers_tls1.3
 		bridge_max_topic_alias bridge_receive_maximum bridge_reload_type bridge_session_expiry_interval bridge_tcp_keepalive
 		bridge_tcp_user_timeout`, "bridges have no such setting", ""},
@@ -102,17 +102,18 @@ func scopeOf(name string) scope {
 	return familyOf[name].scope
 }
 
-// leftovers gives a row to each option that nothing has taken. Values and unknown words may be secrets.
+// reportUnused adds a row for each option that was not handled. It never shows values or unknown words, which may be
+// secrets.
 func (r *reader) leftovers() {
 	for _, o := range r.conf.options {
 		switch f := familyOf[o.name]; {
 		case o.taken:
 		case scopeOf(o.name) == scopeUnknown || o.value == "":
-			r.left(inventory.Settings, o.place, 1, "no option of mosquitto 1.4 to 2.1 with its value", "look at the line")
+			r.left(inventory.Settings, o.place, 1, "not an option of mosquitto 1.4 to 2.1, or the value is missing", "check this line")
 		case scopeOf(o.name) == scopePlugin:
-			r.left(inventory.Settings, o.name, 1, "an option of a plugin of mosquitto", "")
+			r.left(inventory.Settings, o.name, 1, "an option of a mosquitto plugin", "")
 		default:
-			r.left(inventory.Settings, o.name, 1, cmp.Or(f.why, "without effect at "+o.place+", or part of something that is left"), f.todo)
+			r.left(inventory.Settings, o.name, 1, cmp.Or(f.why, "has no effect at "+o.place+", or belongs to something that is not migrated"), f.todo)
 		}
 	}
 }

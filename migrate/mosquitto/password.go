@@ -14,10 +14,10 @@ import (
 
 const (
 	authPlugin  = "auth_username"
-	maxUsername = 1024 // bytes that a node stores
+	maxUsername = 1024 // longest username that a node stores, in bytes
 )
 
-// passwords reads lines of NAME:PASSWORD.
+// passwords reads a password file with lines of the form NAME:PASSWORD.
 func (r *reader) passwords(file, text string) {
 	r.whole(inventory.Users, file, 0, "")
 	for n, line := range lines(text) {
@@ -25,32 +25,32 @@ func (r *reader) passwords(file, text string) {
 		secret, _, _ := strings.Cut(rest, ":")
 		p, ok := parsePassword(trim(secret))
 		if why := r.addUser(trim(name), p, ok); why != "" {
-			r.left(inventory.Users, r.one(fmt.Sprintf("%s:%d", file, n)), 1, why, "if the user is needed: lacewing ctl users add")
+			r.left(inventory.Users, r.one(fmt.Sprintf("%s:%d", file, n)), 1, why, "if you need the user, add it with lacewing ctl users add")
 		} else if p.Algo == "plain" {
-			r.changed(inventory.Users, file, 1, "the password is in clear text, which only a mosquitto built without TLS took", "")
+			r.changed(inventory.Users, file, 1, "the password is in plaintext, which mosquitto accepted only if it was built without TLS", "")
 		} else {
 			r.whole(inventory.Users, file, 1, "")
 		}
 	}
 }
 
-// addUser adds a login, or says why not.
+// addUser adds a login, or returns the reason why it cannot be migrated.
 func (r *reader) addUser(name string, p inventory.Password, usable bool) (why string) {
 	if !validName(name) || len(name) > maxUsername {
-		return "no valid user name"
+		return "invalid username"
 	}
 	if _, seen := r.names[name]; seen {
-		return "the name is there twice: the first holds"
+		return "duplicate username: the first entry applies"
 	}
 	_, err := raftstore.ForeignCredential(authPlugin, name, foreign(p))
 	if r.names[name] = usable && err == nil; !r.names[name] {
-		return "no password, or a hash that is damaged, unknown or too costly to check"
+		return "the password is missing, or its hash is corrupt, unsupported or too expensive to verify"
 	}
 	r.inv.Users = append(r.inv.Users, inventory.User{Plugin: authPlugin, Name: name, Password: p})
 	return ""
 }
 
-// validName reports whether MQTT and acl.conf can both carry s.
+// validName reports whether s is valid both in an MQTT packet and in acl.conf.
 func validName(s string) bool {
 	return s != "" && packet.ValidText(s) && !strings.Contains(s, "\r")
 }
@@ -59,11 +59,11 @@ func foreign(p inventory.Password) raftstore.Foreign {
 	return raftstore.Foreign{Algo: p.Algo, Salt: p.Salt, Sum: p.Hash, Iterations: p.Iterations}
 }
 
-// parsePassword reads $6$SALT$HASH, $7$ITERATIONS$SALT$HASH, argon2id or clear text.
+// parsePassword parses $6$SALT$HASH, $7$ITERATIONS$SALT$HASH, an Argon2id hash or a plaintext password.
 func parsePassword(s string) (p inventory.Password, ok bool) {
 	parts := strings.Split(s, "$")
 	switch {
-	case parts[0] != "": // a damaged hash must not become the password
+	case parts[0] != "": // a corrupt hash must not be accepted as a plaintext password
 		return inventory.Password{Algo: "plain", Hash: []byte(s)}, len(parts) < 4
 	case strings.HasPrefix(s, "$argon2id$"):
 		return inventory.Password{Algo: "argon2id", Hash: []byte(s)}, true

@@ -3,6 +3,7 @@ package mosquitto
 import (
 	"testing"
 
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -15,7 +16,7 @@ func TestPasswords(t *testing.T) {
 	for _, u := range inv.Users {
 		algos = append(algos, u.Password.Algo)
 		c, err := raftstore.ForeignCredential(u.Plugin, u.Name, foreign(u.Password))
-		must(t, err)
+		testkit.Must(t, err)
 		equal(t, u.Name+" logs in", c.Check("secret"), true)
 	}
 	equal(t, "hashes", algos, []string{"sha512-suffix", "pbkdf2-sha512", "pbkdf2-sha512", "argon2id", "plain"})

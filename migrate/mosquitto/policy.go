@@ -7,44 +7,44 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
-// entry is a rule of mosquitto. In a list the first that matches decides, and without one the answer is no.
+// entry is one mosquitto access rule. In a list, the first matching rule decides. If none matches, access is denied.
 type entry struct {
 	allow   bool
 	filter  string
-	pattern bool // %c and %u stand for names
-	literal bool // about a subscription to this very text
-	overlap bool // denies each subscription that could bring one of its topics
-	tame    bool // allows no subscription with a wildcard
+	pattern bool // %c and %u are placeholders
+	literal bool // matches only a subscription with exactly this filter
+	overlap bool // denies every subscription that overlaps the filter
+	tame    bool // does not allow subscriptions with wildcards
 }
 
-// rights are those of one user.
+// rights holds the access rules of one user.
 type rights struct {
 	write, read []entry
 
-	// Of dynamic security, whose users get no patterns of an ACL file.
+	// These fields are for dynamic security. The pattern rules of an ACL file do not apply to its users.
 	dynamic   bool
 	subscribe []entry
-	clientID  string // the only one that the user may have; "" for any
+	clientID  string // the only client ID that the user may use; empty for any
 }
 
-// source is a file with the number of its rules.
+// source is a rule file and the number of rules in it.
 type source struct {
 	name  string
 	rules int
 }
 
-// policy is all access rules of mosquitto.
+// policy holds all of mosquitto's access rules.
 type policy struct {
 	users     map[string]*rights
 	anonymous rights
-	patterns  rights // for everybody, after their own
+	patterns  rights // apply to all clients, after their own rules
 	sources   []source
-	partial   bool // some are not known, so nothing is known to be allowed
+	partial   bool // some rules are unknown, so nothing can safely be allowed
 }
 
 func newPolicy() *policy { return &policy{users: map[string]*rights{}} }
 
-// of gives all rights of a user; "" is who has no name.
+// of returns all rules that apply to a user. The empty name means an anonymous client.
 func (p *policy) of(user string) (u rights) {
 	if user == "" {
 		u = p.anonymous
@@ -57,7 +57,7 @@ func (p *policy) of(user string) (u rights) {
 	return u
 }
 
-// resolve puts the names of a client into the patterns of a list.
+// resolve substitutes a client's username and client ID into the pattern rules of a list.
 func resolve(list []entry, user, clientID string) (out []entry) {
 	for _, e := range list {
 		if e.pattern {
@@ -78,13 +78,13 @@ func resolve(list []entry, user, clientID string) (out []entry) {
 	return out
 }
 
-// allows decides about a topic by a resolved list.
+// allows reports whether a resolved list allows a topic.
 func allows(list []entry, name string) bool {
 	i := slices.IndexFunc(list, func(e entry) bool { return topic.Match(e.filter, name) })
 	return i >= 0 && list[i].allow
 }
 
-// narrow gives the parts of a filter in which a resolved list allows every topic.
+// narrow returns the subfilters of filter for which a resolved list allows every topic.
 func narrow(list []entry, filter string) (parts []string) {
 	var denials []entry
 	for _, e := range list {
@@ -101,7 +101,7 @@ func narrow(list []entry, filter string) (parts []string) {
 	return parts
 }
 
-// roots are the first levels with $ that the lists name, and $SYS.
+// roots returns $SYS and every other first level that starts with $ in the lists.
 func roots(lists ...[]entry) []string {
 	all := []string{"$SYS"}
 	for _, list := range lists {

@@ -8,7 +8,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 )
 
-// held are the unreleased messages of one topic, by their places in the order of arrival.
+// unreleasedTopic lists the unreleased messages of one topic, by their position in the order of arrival.
 type held struct {
 	topic  string
 	places []int
@@ -16,14 +16,14 @@ type held struct {
 
 func (h *held) Key() string { return h.topic }
 
-// release routes the messages of QoS 2 that mosquitto has acknowledged and would have routed at PUBREL: their
-// publishers never send them again. It gives those that are to be retained.
+// release routes the QoS 2 messages that mosquitto had acknowledged with PUBREC but not yet routed. mosquitto routes
+// them on PUBREL, and their publishers will never resend them. It returns the messages that must be retained.
 func (s *store) release() (retain []uint64) {
 	ids := s.unreleased()
 	if len(ids) == 0 {
 		return nil
 	}
-	s.changed(inventory.Other, s.file, len(ids), "messages of QoS 2 that waited for their publisher's PUBREL: they go to the sessions that come, and to no other subscriber", "")
+	s.changed(inventory.Other, s.file, len(ids), "QoS 2 messages that were waiting for the publisher's PUBREL; they are queued for the migrated sessions only", "")
 	var index topic.Names[held, *held]
 	for i, id := range ids {
 		m := s.db.messages[id]
@@ -49,7 +49,7 @@ func (s *store) unreleased() (ids []uint64) {
 			switch {
 			case d.out:
 			case d.state == waitsInQueue:
-				s.left(inventory.Queued, s.file, 1, "on its way in and not acknowledged: its publisher sends it again", "")
+				s.left(inventory.Queued, s.file, 1, "an incoming message that was not acknowledged; its publisher will resend it", "")
 			case s.lookup(inventory.Queued, d.message) != nil:
 				ids = append(ids, d.message)
 			}
@@ -58,7 +58,7 @@ func (s *store) unreleased() (ids []uint64) {
 	return ids
 }
 
-// route queues, once each, the messages that a session is subscribed to.
+// route appends to a session's queue each message that matches its subscriptions, at most once.
 func (s *store) route(to *inventory.Session, index *topic.Names[held, *held], ids []uint64) {
 	due := map[int]shape{}
 	for _, sub := range to.Subscriptions {
@@ -76,6 +76,6 @@ func (s *store) route(to *inventory.Session, index *topic.Names[held, *held], id
 	}
 	for _, i := range slices.Sorted(maps.Keys(due)) {
 		to.Queue = append(to.Queue, s.shaped(due[i]))
-		s.changed(inventory.Queued, s.file, 1, "released without its publisher's PUBREL: it may arrive twice if that still reaches mosquitto", "")
+		s.changed(inventory.Queued, s.file, 1, "released without the publisher's PUBREL; it may arrive twice if that PUBREL still reaches mosquitto", "")
 	}
 }

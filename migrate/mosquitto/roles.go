@@ -8,18 +8,18 @@ import (
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 )
 
-// roleSet has the roles of dynamic security.
+// roleSet holds the roles of a dynamic security file.
 type roleSet struct {
 	*reader
 	byName   map[string]role
 	defaults role
 	roots    []string
-	modern   bool // written by 2.1: %c and %u are names, and the # of a subscribePattern means no topic with $
+	modern   bool // written by 2.1: %c and %u are placeholders, and # in a subscribePattern excludes $ topics
 }
 
 type role struct {
 	rights
-	tame bool // no subscription with a wildcard gets past it
+	tame bool // allowwildcardsubs is false, which also affects the roles after this one
 }
 
 func (r *reader) roles(file string, f *dynsecFile) roleSet {
@@ -57,7 +57,7 @@ func (r *reader) role(file string, d dynsecRole, patterns bool) role {
 		switch kind := strings.ToLower(a.ACLType); {
 		case !validFilter(a.Topic):
 			r.policy.partial = r.policy.partial || !a.Allow
-			r.left(inventory.Rules, r.one(file+": role "+quote(d.Rolename)), 1, "no valid topic filter", "correct it and plan again")
+			r.left(inventory.Rules, r.one(file+": role "+quote(d.Rolename)), 1, "invalid topic filter", "fix the rule and run the plan again")
 		case kind == "publishclientsend":
 			o.write = append(o.write, e)
 		case kind == "publishclientreceive":
@@ -67,16 +67,16 @@ func (r *reader) role(file string, d dynsecRole, patterns bool) role {
 		case kind == "subscribeliteral":
 			literals = append(literals, entry{allow: a.Allow, filter: a.Topic, literal: true})
 		case strings.HasPrefix(kind, "unsubscribe"):
-			r.left(inventory.Rules, file, 1, "about unsubscribing, which every client may", "")
+			r.left(inventory.Rules, file, 1, "a rule for unsubscribing, which Lacewing always allows", "")
 		default:
-			r.left(inventory.Rules, file, 1, "of an acltype that mosquitto passes over too", "")
+			r.left(inventory.Rules, file, 1, "a rule with an unknown acltype, which mosquitto also ignores", "")
 		}
 	}
 	o.subscribe = append(literals, o.subscribe...)
 	return o
 }
 
-// rights joins roles in their order, and the default access.
+// rights concatenates the rules of the linked roles in order, followed by the default access.
 func (s roleSet) rights(links []dynsecLink) rights {
 	u, tame := rights{dynamic: true}, false
 	add := func(o role) {
@@ -94,7 +94,7 @@ func (s roleSet) rights(links []dynsecLink) rights {
 	for _, l := range links {
 		o, ok := s.byName[l.Rolename]
 		if !ok {
-			s.left(inventory.Rules, s.one("role "+quote(l.Rolename)), 1, "given to a client and defined nowhere: it gave nothing in mosquitto either", "")
+			s.left(inventory.Rules, s.one("role "+quote(l.Rolename)), 1, "assigned to a client but not defined, so it granted nothing in mosquitto either", "")
 		}
 		add(o)
 	}
@@ -102,7 +102,7 @@ func (s roleSet) rights(links []dynsecLink) rights {
 	return u
 }
 
-// withDollars spells out an entry whose wildcard at the beginning means topics with $ too.
+// withDollars expands a rule whose leading wildcard also matches $ topics, by adding a copy for each $ root.
 func (s roleSet) withDollars(e entry) []entry {
 	list := []entry{e}
 	if e.literal || !isOpen(e.filter) {

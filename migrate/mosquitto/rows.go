@@ -14,7 +14,7 @@ func (r *reader) left(kind inventory.Kind, name string, n int, why, todo string)
 	r.count(inventory.Row{Kind: kind, Name: name, Result: inventory.Left, Why: why, Todo: todo}, n)
 }
 
-// elsewhere says that this source does not show some kinds.
+// elsewhere records that this source does not cover the given kinds.
 func (r *reader) elsewhere(why, todo string, kinds ...inventory.Kind) {
 	for _, kind := range kinds {
 		r.count(inventory.Row{Kind: kind, Name: "mosquitto", Result: inventory.Left, Why: why, Todo: todo, Elsewhere: true}, 0)
@@ -22,10 +22,10 @@ func (r *reader) elsewhere(why, todo string, kinds ...inventory.Kind) {
 }
 
 func (r *reader) unreadable(kind inventory.Kind, name string, err error) {
-	r.left(kind, name, 1, "cannot be read: "+err.Error(), "put a good copy beside mosquitto.conf, or run as a user who may read it")
+	r.left(kind, name, 1, "cannot be read: "+err.Error(), "put an intact copy next to mosquitto.conf, or run this command as a user who can read it")
 }
 
-// count adds n to a row, which is made at first need.
+// count adds n to a row, and creates the row if necessary.
 func (r *reader) count(row inventory.Row, n int) {
 	i, ok := r.rows[row]
 	if !ok {
@@ -36,10 +36,10 @@ func (r *reader) count(row inventory.Row, n int) {
 	r.inv.Rows[i].Count += n
 }
 
-// manyRows is the length of a plan from which users and clients are counted and not named.
+// manyRows is the plan length above which users and clients are only counted, not listed by name.
 const manyRows = 150
 
-// one names a single user or client in a row.
+// rowName returns the row name for a single user or client: its own name, or "others" if the plan is already long.
 func (r *reader) one(name string) string {
 	if len(r.inv.Rows) >= manyRows {
 		return "others"

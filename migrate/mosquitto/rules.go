@@ -10,11 +10,11 @@ import (
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 )
 
-// audience is who gets in at the listeners with rules, besides users with a password.
+// audience describes which clients, apart from users with a password, can connect to the listeners that have rules.
 type audience struct {
 	anonymous bool
-	impostors bool // under any name that has no password: mosquitto refused them, a node takes them as anonymous
-	certified bool // under names that no file lists
+	impostors bool // clients with an unknown username: mosquitto rejected them, but a node treats them as anonymous
+	certified bool // clients identified by certificate, whose usernames are in no file
 }
 
 const (
@@ -22,32 +22,34 @@ const (
 	allowAll = "{allow, all, publish, [\"" + bridgeState + "\"]}.\n{deny, all, publish, [\"$SYS/#\"]}.\n{allow, all}.\n"
 )
 
-// rules writes the acl.conf.
+// rules generates the acl.conf.
 func (r *reader) rules(a audience) {
 	if r.policy == nil {
 		r.inv.Rules = allowAll
-		r.whole(inventory.Rules, "no acl_file", 1, "everybody may use all topics, as in mosquitto")
+		r.whole(inventory.Rules, "no acl_file", 1, "all clients may use all topics, as in mosquitto")
 		return
 	}
 	r.inv.Rules = denyAll
 	if r.policy.partial {
-		r.left(inventory.Rules, "all rules", 1, "not all that decided in mosquitto can be read, so acl.conf denies everything",
-			"see to the files and plugins that are left, or write acl.conf by hand")
+		r.left(inventory.Rules, "all rules", 1, "some of mosquitto's access control cannot be read, so acl.conf denies everything",
+			"resolve the files and plugins that were not migrated, or write acl.conf by hand")
 		return
 	}
 	text := r.aclConf(a)
 	if _, err := acl.Parse("acl.conf", strings.NewReader(text)); err != nil {
-		r.left(inventory.Rules, "all rules", 1, "acl.conf denies everything, for a node would refuse it: "+err.Error(), "use patterns, or keep the rules in a database")
+		r.left(inventory.Rules, "all rules", 1, "acl.conf denies everything, because a node would refuse the translated rules: "+err.Error(), "use patterns, or keep the rules in a database")
 		return
 	}
 	r.inv.Rules = text
 	for _, s := range r.policy.sources {
-		r.changed(inventory.Rules, s.name, s.rules, "as acl.conf, which is asked at SUBSCRIBE: a filter that is wider than what a client may read is refused, where mosquitto delivered a part",
-			"see that clients subscribe only to what they may read")
+		r.changed(inventory.Rules, s.name, s.rules, "becomes acl.conf, which is checked at SUBSCRIBE: a filter wider than the client's read access is refused, whereas mosquitto delivered the permitted part",
+			"make sure that clients subscribe only to topics that they may read")
 	}
 }
 
-// aclConf has three parts: users, patterns, and anonymous clients. It has no word for those, so they are who remains.
+// aclConf returns an acl.conf with three parts: rules for users, pattern rules, and rules for anonymous clients.
+// acl.conf cannot select anonymous clients, so their rules come last and apply to every client that no earlier rule
+// decided.
 func (r *reader) aclConf(a audience) string {
 	p := r.policy
 	lists := [][]entry{p.anonymous.read, p.anonymous.write, p.patterns.read, p.patterns.write, {{filter: "$delayed"}, {filter: "$CONTROL"}}}
@@ -56,15 +58,15 @@ func (r *reader) aclConf(a audience) string {
 		lists, names[name] = append(lists, u.read, u.write), true
 	}
 	w := ruleWriter{translator: translator{reader: r, roots: roots(lists...)}}
-	w.text.WriteString("%% The access rules of mosquitto. The first rule that fits decides.\n")
+	w.text.WriteString("%% Access rules migrated from mosquitto. The first matching rule applies.\n")
 
-	var sharing []string // users who go on to the patterns
+	var sharing []string // users to whom the pattern rules also apply
 	for _, name := range slices.Sorted(maps.Keys(names)) {
 		switch {
 		case !validName(name):
 			r.left(inventory.Rules, "users whose name is not UTF-8", 1, "no client can have such a name", "")
 		case a.impostors && !r.names[name]:
-			r.left(inventory.Rules, "users without a password", 1, "anybody could take their names where anonymous clients are let in", "add them and their rules if they are needed")
+			r.left(inventory.Rules, "users without a password", 1, "anyone could use these usernames on a listener that allows anonymous clients", "add the users and their rules if you need them")
 		case w.writeUser(name):
 			sharing = append(sharing, "{user, "+quote(name)+"}")
 		}
@@ -73,9 +75,9 @@ func (r *reader) aclConf(a audience) string {
 	own := len(p.anonymous.read) + len(p.anonymous.write)
 	anonymous := own > 0 && a.anonymous && !a.certified
 	if anonymous {
-		r.changed(inventory.Rules, "anonymous clients", 0, "their rules hold for everybody whom acl.conf does not name", "name users in acl.conf who are added later")
+		r.changed(inventory.Rules, "anonymous clients", 0, "their rules apply to every user that acl.conf does not list", "list any users that you add later in acl.conf")
 	} else if own > 0 && (a.anonymous || !p.anonymous.dynamic) {
-		r.left(inventory.Rules, "anonymous clients", 1, "none are known to be let in, or acl.conf cannot tell them from users of certificates", "if there are any, allow them by address or client id")
+		r.left(inventory.Rules, "anonymous clients", 1, "no listener is known to accept anonymous clients, or acl.conf cannot distinguish them from clients with certificates", "if you have anonymous clients, allow them by IP address or client ID")
 	}
 	if !anonymous && !a.impostors {
 		rest := p.patterns
@@ -98,13 +100,13 @@ func (r *reader) aclConf(a audience) string {
 		byName := func(e entry) bool { return e.allow && e.pattern && strings.Contains(e.filter, "%u") }
 		_, rest.read = split(rest.read, byName)
 		_, rest.write = split(rest.write, byName)
-		r.changed(inventory.Rules, "users who are added later", 0, "they count as anonymous, like those of certificates", "name them in acl.conf")
+		r.changed(inventory.Rules, "users who are added later", 0, "they get the rules for anonymous clients, as do clients identified by certificate", "list them in acl.conf")
 	}
 	w.write("all", rest)
 	return w.text.String() + denyAll
 }
 
-// withDenials gives u behind the denials of from.
+// withDenials returns the deny rules of from, followed by the rules of u.
 func withDenials(from, u rights) rights {
 	denies := func(e entry) bool { return !e.allow }
 	read, _ := split(from.read, denies)
@@ -117,7 +119,7 @@ type ruleWriter struct {
 	text strings.Builder
 }
 
-// writeUser writes the rules of a user, and reports whether the patterns are still to come.
+// writeUser writes a user's rules, and reports whether the shared pattern rules must still apply to that user.
 func (w *ruleWriter) writeUser(name string) (shares bool) {
 	w.user = name
 	who := "{user, " + quote(name) + "}"
@@ -154,7 +156,7 @@ func (w *ruleWriter) write(who string, u rights) {
 	w.list(who, "subscribe", subscribe)
 }
 
-// end denies all that the rules so far have not allowed.
+// denyRest denies everything that the preceding rules have not allowed.
 func (w *ruleWriter) end(who string) { w.list(who, "pubsub", []entry{{filter: "#"}}) }
 
 // list writes one rule for each run of entries with the same verdict.

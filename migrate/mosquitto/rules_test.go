@@ -49,7 +49,7 @@ func TestRules(t *testing.T) {
 
 func TestLossIsARow(t *testing.T) {
 	inv := read(t, tree(t, files{"acl": "user u\ntopic a/#\ntopic deny a/key/#\n"}), "acl")
-	equal(t, "rows", counted(inv, inventory.Rules, inventory.Changed, "rule for a/# gives less"), 1)
+	equal(t, "rows", counted(inv, inventory.Rules, inventory.Changed, "rule for a/# is stricter"), 1)
 	equal(t, "a/open/x", rulesOf(t, inv).Authorize(info("u", "c"), engine.ActionSubscribe, "a/open/x"), engine.Allow)
 }
 

@@ -9,16 +9,16 @@ import (
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 )
 
-// guard is who decides about the clients of a listener.
+// authConfig lists the files that authenticate and authorize the clients of a listener.
 type guard struct {
-	passwords, acl, dynsec string // files
-	unknown                bool   // and something that cannot be read
+	passwords, acl, dynsec string // file names
+	unknown                bool   // a plugin or file that cannot be read also takes part
 }
 
 func (g guard) hasLogins() bool { return g.passwords != "" || g.dynsec != "" || g.unknown }
 func (g guard) hasRules() bool  { return g.acl != "" || g.dynsec != "" || g.unknown }
 
-// join adds the guard of another listener, unless that has other users or rules.
+// join merges another listener's authConfig into g. It reports false if that listener has different users or rules.
 func (g *guard) join(o guard) bool {
 	plugins := g.dynsec == o.dynsec && g.unknown == o.unknown
 	if g.hasLogins() && o.hasLogins() && (!plugins || g.passwords != o.passwords) || g.hasRules() && o.hasRules() && (!plugins || g.acl != o.acl) {
@@ -28,10 +28,11 @@ func (g *guard) join(o guard) bool {
 	return true
 }
 
-// security reads users and rules. A node has one set of them: that of the first listeners that have any.
+// security reads the users and access rules. A node has only one set of them, which comes from the first listeners that
+// have any.
 func (r *reader) security() {
 	if r.conf.perListener {
-		r.changed(inventory.Settings, "per_listener_settings", 1, "as zones; a user name that has a password needs it at every listener", "")
+		r.changed(inventory.Settings, "per_listener_settings", 1, "becomes zones; a user who has a password must send it on every listener", "")
 	}
 	r.guards()
 	var g guard
@@ -64,7 +65,7 @@ func (r *reader) security() {
 		r.passwords(g.passwords, text)
 	}
 	if g.acl != "" && g.dynsec != "" {
-		r.changed(inventory.Rules, g.acl, 0, "holds only for users that dynamic security does not know", "")
+		r.changed(inventory.Rules, g.acl, 0, "applies only to users that are not defined in dynamic security", "")
 	}
 	if g.passwords != "" || g.dynsec != "" {
 		r.logins()
@@ -72,7 +73,7 @@ func (r *reader) security() {
 	r.rules(a)
 }
 
-// named reads a file of users or rules, if there is one.
+// readAuthFile reads a password or rule file, if one is configured.
 func (r *reader) named(kind inventory.Kind, name string) (string, bool) {
 	if name == "" {
 		return "", false
@@ -87,7 +88,7 @@ func (r *reader) named(kind inventory.Kind, name string) (string, bool) {
 	return text, err == nil
 }
 
-// logins has the node ask for passwords.
+// enablePasswordAuth makes the node check passwords, unless all listeners identify clients by certificate.
 func (r *reader) logins() {
 	if !slices.ContainsFunc(r.conf.listeners, func(l *listener) bool { return l.identity() == "" }) {
 		return
@@ -95,11 +96,11 @@ func (r *reader) logins() {
 	r.inv.Plugins = append(r.inv.Plugins, authPlugin)
 	if slices.ContainsFunc(r.conf.listeners, func(l *listener) bool { return l.anonymous }) {
 		r.setNear("allow_anonymous", "auth.user.anonymous", "ignore",
-			"where anonymous clients are let in, an unknown user name is too, with their rights")
+			"listeners that allow anonymous clients also accept an unknown username, with the permissions of an anonymous client")
 	}
 }
 
-// guards finds out who decides at each listener.
+// resolveAuth determines each listener's authConfig, and whether it allows anonymous clients.
 func (r *reader) guards() {
 	c := &r.conf
 	plugins := make([]guard, len(c.plugins))
@@ -120,13 +121,13 @@ func (r *reader) guards() {
 		}
 		l.anonymous = l.flag("listener_allow_anonymous", s.flag("allow_anonymous", c.localOnly && !l.hasLogins())) && !l.unknown
 		if !l.anonymous && !l.hasLogins() && l.identity() == "" {
-			r.changed(inventory.Settings, "logins at "+l.label(), 1, "it has neither passwords nor allow_anonymous true: anonymous clients are refused, as from mosquitto 2.0 on",
-				"for a mosquitto 1.x that let everybody in, add allow_anonymous true and plan again")
+			r.changed(inventory.Settings, "logins at "+l.label(), 1, "the listener has neither passwords nor allow_anonymous true, so anonymous clients are rejected, as in mosquitto 2.0 and later",
+				"if mosquitto 1.x accepted all clients, add allow_anonymous true and run the plan again")
 		}
 	}
 }
 
-// stack adds the guard of a plugin. What two files of a sort decide together is not known.
+// addPlugin adds a plugin's files to g. The combined effect of two files of the same type is unknown.
 func (g *guard) stack(p guard) {
 	one := func(a, b string) string {
 		g.unknown = g.unknown || a != "" && b != "" && a != b
@@ -136,7 +137,7 @@ func (g *guard) stack(p guard) {
 	g.unknown = g.unknown || p.unknown
 }
 
-// plugin gives a plugin its row, and says what it decides by.
+// plugin adds a row for a plugin, and returns the files by which it authenticates and authorizes clients.
 func (r *reader) plugin(p *plugin) (g guard) {
 	name := path.Base(strings.ReplaceAll(p.path, `\`, "/"))
 	switch strings.TrimSuffix(name, path.Ext(name)) {
@@ -148,17 +149,17 @@ func (r *reader) plugin(p *plugin) (g guard) {
 		g.acl = p.take("plugin_opt_acl_file")
 	case "mosquitto_persist_sqlite":
 		r.left(inventory.Other, name, 1, "sessions, queues and retained messages in SQLite are not read",
-			"take the queues by adopt.from, and the retained messages by a bridge")
+			"move the queues with adopt.from, and the retained messages with a bridge")
 		return g
 	case "mosquitto_sparkplug_aware":
-		r.left(inventory.Plugins, name, 1, "Lacewing does not republish the births of Sparkplug", "")
+		r.left(inventory.Plugins, name, 1, "Lacewing does not republish Sparkplug birth messages", "")
 		return g
 	}
 	if g == (guard{}) {
-		r.left(inventory.Plugins, name, 1, "plugins of mosquitto do not run here, and this one may decide who gets in and what they may do",
-			"set up a plugin of Lacewing in its place; if it decides nothing, plan with a copy of the configuration without it")
+		r.left(inventory.Plugins, name, 1, "mosquitto plugins do not run in Lacewing, and this one may authenticate or authorize clients",
+			"set up an equivalent Lacewing plugin; if this plugin does not control access, use a copy of the configuration without it")
 		return guard{unknown: true}
 	}
-	r.changed(inventory.Plugins, name, 1, "its file is read; users and rules are changed by ctl and acl.conf from then on", "")
+	r.changed(inventory.Plugins, name, 1, "the plugin's file is imported; afterwards, manage users with lacewing ctl and rules in acl.conf", "")
 	return g
 }

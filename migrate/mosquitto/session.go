@@ -13,11 +13,11 @@ import (
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 )
 
-// view is what a client may read.
+// readAccess describes which topics a client may read.
 type view struct {
 	all   bool
 	read  []entry
-	doubt string // why it may be more than read says
+	doubt string // if not empty, why the client may have had more access than read grants
 }
 
 func (s *store) viewOf(c *dbClient) view {
@@ -25,11 +25,11 @@ func (s *store) viewOf(c *dbClient) view {
 	case p == nil:
 		return view{all: true}
 	case p.partial:
-		return view{doubt: "the rules that mosquitto applied to its deliveries are not known"}
+		return view{doubt: "the access rules that mosquitto applied to this session are unknown"}
 	case s.db.version < 6:
-		return view{read: resolve(p.patterns.read, "", c.id), doubt: "a file of this age does not name the user, whose rules would say what it may bring"}
+		return view{read: resolve(p.patterns.read, "", c.id), doubt: "this database version does not record the session's user, so its access rules are unknown"}
 	case c.perhaps != "":
-		v := view{doubt: "the file does not tell whether the session is a user's or anonymous"}
+		v := view{doubt: "the database does not show whether the session belongs to a user or is anonymous"}
 		named := resolve(p.of(c.perhaps).read, c.perhaps, c.id)
 		for _, e := range resolve(p.of("").read, "", c.id) {
 			if e.allow {
@@ -47,27 +47,27 @@ func (s *store) viewOf(c *dbClient) view {
 func (s *store) session(c *dbClient) {
 	switch {
 	case !c.listed || !validName(c.id) || c.user != "" && !validName(c.user):
-		s.leave(c, s.file, "the record of the session is missing or damaged", freshFile)
+		s.leave(c, s.file, "the session record is missing or corrupt", freshFile)
 	case s.isBridge(c):
-		s.leave(c, s.one(c.id), "of a bridge of mosquitto itself", "let the bridge send what it has before mosquitto is switched off")
+		s.leave(c, s.one(c.id), "the session belongs to one of mosquitto's own bridges", "let the bridge empty its queue before you shut down mosquitto")
 	case c.ends != 0 && c.ends <= s.now.Unix():
 		s.leave(c, s.file, "the session has expired", "")
 	default:
 		v := s.viewOf(c)
 		out := inventory.Session{ClientID: c.id, Username: c.user, Subscriptions: s.subscriptions(c, v), Queue: s.queue(c, v)}
-		if c.ends != 0 && c.ends < math.MaxUint32 { // "never" is added to the time as a number
+		if c.ends != 0 && c.ends < math.MaxUint32 { // mosquitto stores "never" as the current time plus MaxUint32
 			out.Ends = time.Unix(c.ends, 0)
 		}
 		s.inv.Sessions = append(s.inv.Sessions, out)
 		if c.perhaps != "" {
-			s.changed(inventory.Sessions, s.file, 1, "without a user name: the one in the file may be that of another session", "")
+			s.changed(inventory.Sessions, s.file, 1, "imported without a username, because the stored one may belong to another session", "")
 		} else {
 			s.whole(inventory.Sessions, s.file, 1, "")
 		}
 	}
 }
 
-// leave counts a session that does not come, with all that it has.
+// skipSession counts a session that is not migrated, with its subscriptions and queued messages.
 func (s *store) leave(c *dbClient, name, why, todo string) {
 	s.left(inventory.Sessions, name, 1, why, todo)
 	for range c.subscriptions {
@@ -80,14 +80,15 @@ func (s *store) leave(c *dbClient, name, why, todo string) {
 	}
 }
 
-// subscriptions gives those of a client, cut down to what it may read: a node does not ask again.
+// subscriptions returns a client's subscriptions, narrowed to the topics that it may read. Unlike mosquitto, a node
+// does not check the rules again on delivery.
 func (s *store) subscriptions(c *dbClient, v view) (out []engine.Subscription) {
-	const kind, again = inventory.Subscriptions, "have the client subscribe again, to what it may read"
+	const kind, again = inventory.Subscriptions, "have the client subscribe again, to topics that it may read"
 	places := map[string]int{}
 	add := func(sub engine.Subscription) bool {
 		if i, ok := places[sub.Name()]; ok {
 			out[i].QoS = max(out[i].QoS, sub.QoS)
-			s.left(kind, s.file, 1, "the session has another one with the same filter", "")
+			s.left(kind, s.file, 1, "the session has another subscription with the same filter", "")
 			return false
 		}
 		places[sub.Name()], out = len(out), append(out, sub)
@@ -109,33 +110,33 @@ func (s *store) subscriptions(c *dbClient, v view) (out []engine.Subscription) {
 		if len(parts) == 0 && v.doubt != "" {
 			s.left(kind, s.file, 1, v.doubt, again)
 		} else if len(parts) == 0 {
-			s.left(kind, name, 1, "it would bring what mosquitto's rules withheld", again)
+			s.left(kind, name, 1, "it would receive messages that mosquitto's rules withheld", again)
 		}
 		for _, sub.Filter = range parts {
 			if add(sub) {
-				s.changed(kind, name, 1, "narrowed to filters of which the client may read all; parts with a denial in them are left", again)
+				s.changed(kind, name, 1, "narrowed to filters that the client may read in full; parts that contain a denied topic are not migrated", again)
 			}
 		}
 	}
 	return out
 }
 
-// unshare takes the group out of the filter of a subscription, or says why that does not come.
+// parseShare splits the share group off a subscription's filter, or returns why the subscription cannot be migrated.
 func unshare(sub *engine.Subscription) (why string) {
 	group, filter, shared, ok := topic.ParseShare(sub.Filter)
 	switch {
 	case !ok || !validName(sub.Filter) || sub.QoS > 2 || sub.RetainHandling > 2 || sub.ID > packet.MaxSubscriptionID:
-		return "damaged"
+		return "the record is corrupt"
 	case topic.IsSys(filter):
-		return "below $SYS, where Lacewing has other topics"
+		return "a $SYS subscription; Lacewing has different $SYS topics"
 	case group == topic.QueueGroup || strings.HasPrefix(filter, topic.LocalPrefix):
-		return "$queue/ and $local/ mean something else here"
+		return "the prefixes $queue/ and $local/ have a special meaning in Lacewing"
 	}
 	sub.Share, sub.Filter, sub.NoLocal = group, filter, sub.NoLocal && !shared
 	return ""
 }
 
-// queue gives what is on its way to a client. The file has those in flight first.
+// queue returns the messages that await delivery to a client. The file lists the inflight ones first.
 func (s *store) queue(c *dbClient, v view) (out []*engine.Message) {
 	const kind = inventory.Queued
 	for _, d := range c.deliveries {
@@ -145,16 +146,16 @@ func (s *store) queue(c *dbClient, v view) (out []*engine.Message) {
 		switch m := s.lookup(kind, d.message); {
 		case m == nil:
 		case d.qos > 2:
-			s.left(kind, s.file, 1, "damaged", "")
+			s.left(kind, s.file, 1, "the record is corrupt", "")
 		case d.state == resendPubrel || d.state == awaitsPubcomp:
-			s.left(kind, s.file, 1, "the client has it (PUBREC), and only the end of the QoS 2 exchange was open",
-				"if the client hands messages on only at PUBREL, let it connect to mosquitto once more")
-		case !v.all && v.doubt == "" && !allows(v.read, m.Topic): // in doubt, it was allowed when it was queued
-			s.left(kind, s.file, 1, "mosquitto's rules do not let the client read it any more", "")
+			s.left(kind, s.file, 1, "the client already received the message (PUBREC); only the end of the QoS 2 handshake was outstanding",
+				"if the client processes messages only on PUBREL, let it connect to mosquitto once more")
+		case !v.all && v.doubt == "" && !allows(v.read, m.Topic): // if the rules are uncertain, trust that the message was allowed when queued
+			s.left(kind, s.file, 1, "mosquitto's rules no longer allow the client to read it", "")
 		default:
 			out = append(out, s.shaped(shape{d.message, packet.QoS(d.qos), d.retain}))
 			if d.dup || d.state == awaitsPuback || d.state == awaitsPubrec {
-				s.changed(kind, s.file, 1, "sent and not acknowledged: it is sent anew and may arrive twice, also with QoS 2", "")
+				s.changed(kind, s.file, 1, "sent but not acknowledged; it will be sent again and may arrive twice, even with QoS 2", "")
 			} else {
 				s.whole(kind, s.file, 1, "")
 			}

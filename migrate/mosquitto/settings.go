@@ -10,7 +10,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 )
 
-// put sets a key for the option name, unless the value is empty. One that a node would refuse becomes a row.
+// put sets key from the mosquitto option name, and reports whether it did. It ignores an empty value, and adds a row
+// for a value that a node would refuse.
 func (r *reader) put(name, key, value string) bool {
 	if value == "" {
 		return false
@@ -20,29 +21,29 @@ func (r *reader) put(name, key, value string) bool {
 		set = append(set, strings.Join(levels[:3], ".")+"=off")
 	}
 	if _, err := config.Load(r.table, config.LoadOptions{Set: set}); err != nil {
-		// The error is not shown: it may quote a secret.
-		r.left(inventory.Settings, name, 1, key+" does not take its value", "set that key by hand")
+		// The error is not shown, because it may quote a secret.
+		r.left(inventory.Settings, name, 1, "the value is not valid for "+key, "set that key by hand")
 		return false
 	}
 	r.inv.Settings[key] = value
 	return true
 }
 
-// set is put for a key that means what the option meant.
+// set is like put, and adds a row saying that the key is an exact equivalent.
 func (r *reader) set(name, key, value string) {
 	if r.put(name, key, value) {
-		r.whole(inventory.Settings, name, 1, "as "+key)
+		r.whole(inventory.Settings, name, 1, "becomes "+key)
 	}
 }
 
-// setNear is put for a key that means nearly the same.
+// setApproximate is like put, and adds a row that explains how the key differs from the option.
 func (r *reader) setNear(name, key, value, but string) {
 	if r.put(name, key, value) {
-		r.changed(inventory.Settings, name, 1, "as "+key+"; "+but, "")
+		r.changed(inventory.Settings, name, 1, "becomes "+key+"; "+but, "")
 	}
 }
 
-// limit reads an option of the broker that is a number; 0 is no limit.
+// limit reads a numeric global option, for which 0 means no limit.
 func (r *reader) limit(name string, unset int) int {
 	word := r.conf.global.word(name)
 	n, err := strconv.Atoi(word)
@@ -50,21 +51,21 @@ func (r *reader) limit(name string, unset int) int {
 		return max(n, 0)
 	}
 	if word != "" {
-		r.left(inventory.Settings, name, 1, "its value is no number: the default is taken", "look at the line")
+		r.left(inventory.Settings, name, 1, "the value is not a number, so the default is used", "check this line")
 	}
 	return unset
 }
 
-// limits carries over what holds for all listeners, and mosquitto's defaults where ours differ.
+// limits translates the global options. It also sets mosquitto's defaults where Lacewing's differ.
 func (r *reader) limits(zones []string) {
 	g := r.conf.global
 	r.packetSize()
 	r.set("max_queued_bytes", "mqtt.session.max_queue_bytes", strconv.Itoa(r.limit("max_queued_bytes", 0)))
 	r.set("retain_available", "mqtt.retain_available", onOff(g, "retain_available"))
 	r.set("retained messages of any size", "retainer.max_payload_size", "0")
-	r.set("client ids of any length", "mqtt.max_clientid_len", "65535")
-	r.set("shared subscriptions in turn", "broker.shared_subscription_strategy", "round_robin")
-	r.setNear("sys_interval", "broker.sys_interval", seconds(g.word("sys_interval")), "the topics below $SYS are others")
+	r.set("client IDs of any length", "mqtt.max_clientid_len", "65535")
+	r.set("round-robin shared subscriptions", "broker.shared_subscription_strategy", "round_robin")
+	r.setNear("sys_interval", "broker.sys_interval", seconds(g.word("sys_interval")), "Lacewing has different $SYS topics")
 
 	inflight, queue := r.limit("max_inflight_messages", 20), r.limit("max_queued_messages", 1000)
 	if queue > 0 {
@@ -77,7 +78,7 @@ func (r *reader) limits(zones []string) {
 		key := "zone." + zone + "."
 		r.set("max_inflight_messages", key+"max_inflight", strconv.Itoa(inflight))
 		r.setNear("max_queued_messages", key+"max_mqueue_len", strconv.Itoa(queue),
-			"with room for those in flight; a full queue drops its oldest message, not the newest")
+			"increased to include inflight messages; a full queue drops its oldest message instead of the newest")
 		r.set("persistent_client_expiration", key+"session_expiry_interval", expiration(g.word("persistent_client_expiration")))
 		r.set("queue_qos0_messages", key+"mqueue_store_qos0", cmp.Or(onOff(g, "queue_qos0_messages"), "false"))
 		r.set("upgrade_outgoing_qos", key+"upgrade_qos", onOff(g, "upgrade_outgoing_qos"))
@@ -91,15 +92,15 @@ func (r *reader) packetSize() {
 	switch {
 	case payload > 0:
 		r.setNear("message_size_limit, max_packet_size", key, strconv.Itoa(min(payload+packet.MaxString, cmp.Or(size, packet.MaxPacket))),
-			"it counts the whole packet, so it has room for the topic")
+			"increased to leave room for the topic, because the limit applies to the whole packet")
 	case size > 0:
 		r.set("max_packet_size", key, strconv.Itoa(size))
 	default:
-		r.setNear("max_packet_size", key, "256MB", "no limit, as up to mosquitto 2.0 (2.1 has 2 MB)")
+		r.setNear("max_packet_size", key, "256MB", "effectively unlimited, as in mosquitto 2.0 and earlier (2.1 defaults to 2 MB)")
 	}
 }
 
-// onOff is a flag as a setting; "" if it is not given.
+// onOff returns a boolean option as "true" or "false", or "" if it is not set.
 func onOff(s section, name string) string {
 	if s.word(name) == "" {
 		return ""
@@ -114,7 +115,7 @@ func seconds(number string) string {
 	return number + "s"
 }
 
-// expiration turns weeks, months and years into days.
+// expiration converts a period in weeks, months or years to days.
 func expiration(s string) string {
 	for unit, days := range map[string]int{"w": 7, "m": 30, "y": 365} {
 		number, ok := strings.CutSuffix(s, unit)

@@ -16,21 +16,21 @@ import (
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 )
 
-const freshFile = "send mosquitto SIGUSR1 (kill -USR1 PID) just before the run: it writes the file anew"
+const freshFile = "send mosquitto SIGUSR1 (kill -USR1 PID) just before migrate run, so that it saves its database"
 
 var storedKinds = []inventory.Kind{inventory.Retained, inventory.Sessions, inventory.Subscriptions, inventory.Queued}
 
-// persistence reads the database that the configuration names.
+// persistence reads the database that the configuration refers to.
 func (r *reader) persistence() {
 	g := r.conf.global
 	if !g.flag("persistence", false) {
-		r.elsewhere("persistence is off: mosquitto writes no mosquitto.db", "set persistence true, then send mosquitto SIGHUP and SIGUSR1", storedKinds...)
+		r.elsewhere("persistence is off, so mosquitto does not write a mosquitto.db", "set persistence true, then send mosquitto SIGHUP and SIGUSR1", storedKinds...)
 		return
 	}
-	r.whole(inventory.Settings, "persistence", 1, "a node keeps sessions and messages in node.data_dir")
+	r.whole(inventory.Settings, "persistence", 1, "a node stores sessions and messages in node.data_dir")
 	name := path.Join(g.take("persistence_location"), cmp.Or(g.take("persistence_file"), "mosquitto.db"))
 	if err := r.database(r.locate(name)); err != nil {
-		r.elsewhere(name+" cannot be read: "+err.Error(), freshFile+"; a copy is found beside mosquitto.conf", storedKinds...)
+		r.elsewhere(name+" cannot be read: "+err.Error(), freshFile+"; you can also put a copy next to mosquitto.conf", storedKinds...)
 	}
 }
 
@@ -51,17 +51,17 @@ func (r *reader) database(file string) error {
 	return nil
 }
 
-// store brings a database into the inventory.
+// dbImporter adds the content of a mosquitto.db to the inventory.
 type store struct {
 	*reader
 	db     *db
 	file   string
 	saved  time.Time
-	faults map[uint64]string // why messages do not come
+	faults map[uint64]string // why a message cannot be migrated, by message ID
 	shapes map[shape]*engine.Message
 }
 
-// shape is a message as it is delivered. Queues share it.
+// variant is a message with the QoS and retain flag of a delivery. Queues share one copy of each variant.
 type shape struct {
 	message uint64
 	qos     packet.QoS
@@ -85,42 +85,42 @@ func (r *reader) restore(file string, saved time.Time, d *db) {
 	s.retained(append(d.retained, s.release()...))
 }
 
-// describe gives the rows about the file as a whole.
+// describe adds the rows about the file as a whole.
 func (s *store) describe() {
-	when := "while mosquitto ran"
+	when := "while mosquitto was running"
 	if s.db.final {
 		when = "when mosquitto stopped"
 	}
-	s.changed(inventory.Other, s.file, 1, fmt.Sprintf("%v old, written %s: what came later is not in it", s.now.Sub(s.saved).Truncate(time.Second), when), freshFile)
+	s.changed(inventory.Other, s.file, 1, fmt.Sprintf("saved %v ago, %s; later changes are not included", s.now.Sub(s.saved).Truncate(time.Second), when), freshFile)
 	if s.db.unread > 0 {
-		s.left(inventory.Other, s.file, 1, fmt.Sprintf("cut or damaged: its last %d bytes cannot be read, and more may be missing", s.db.unread), freshFile)
+		s.left(inventory.Other, s.file, 1, fmt.Sprintf("the file is truncated or corrupt: its last %d bytes cannot be read, and more data may be missing", s.db.unread), freshFile)
 	}
 	if s.db.skipped > 0 {
-		s.left(inventory.Other, s.file, s.db.skipped, "records that are damaged or of an unknown type", freshFile)
+		s.left(inventory.Other, s.file, s.db.skipped, "records that are corrupt or of an unknown type", freshFile)
 	}
 	for _, kind := range storedKinds {
 		s.whole(kind, s.file, 0, "")
 	}
 	if s.db.version >= 5 {
-		s.left(inventory.Other, "what mosquitto does not save", 0, "shared subscriptions, wills, and sessions of MQTT 5 whose last connection had Clean Start",
-			"have such clients subscribe again; adopt.from takes their queues")
+		s.left(inventory.Other, "state that mosquitto does not save", 0, "shared subscriptions, wills, and MQTT 5 sessions whose last connection used Clean Start",
+			"have these clients subscribe again; adopt.from moves their queues")
 	}
 }
 
-// complete makes a message of the engine of m, or says why it does not come.
+// convert fills in the engine's fields of m, or returns why the message cannot be migrated.
 func (s *store) complete(m *dbMessage) (why string) {
 	switch {
 	case !validName(m.Topic) || !topic.ValidName(m.Topic) || m.QoS > 2:
-		return "damaged"
+		return "the record is corrupt"
 	case topic.IsSys(m.Topic):
-		return "below $SYS, where mosquitto spoke about itself"
+		return "a $SYS message about mosquitto itself"
 	case m.ends != 0 && m.ends <= s.now.Unix():
-		return "expired"
+		return "the message has expired"
 	}
 	if len(m.properties) > 0 {
 		var p packet.Publish
 		if p.Decode(packet.V5, 0, append([]byte("\x00\x01t"), m.properties...)) != nil {
-			return "damaged"
+			return "the record is corrupt"
 		}
 		m.Properties = p.Properties
 	}
@@ -131,7 +131,7 @@ func (s *store) complete(m *dbMessage) (why string) {
 	return ""
 }
 
-// lookup gives a message that comes. For another it counts a row and gives nil.
+// lookup returns a message that can be migrated. Otherwise it counts the message in a row and returns nil.
 func (s *store) lookup(kind inventory.Kind, id uint64) *dbMessage {
 	m := s.db.messages[id]
 	if m == nil {
@@ -152,7 +152,7 @@ func (s *store) shaped(as shape) *engine.Message {
 	return s.shapes[as]
 }
 
-// retained brings the last of these messages for each topic.
+// retained imports the last of the given messages for each topic.
 func (s *store) retained(ids []uint64) {
 	last := map[string]int{}
 	for i, id := range ids {
@@ -164,9 +164,9 @@ func (s *store) retained(ids []uint64) {
 		switch m := s.lookup(inventory.Retained, id); {
 		case m == nil:
 		case last[m.Topic] != i || len(m.Payload) == 0:
-			s.left(inventory.Retained, s.file, 1, "replaced or cleared", "")
+			s.left(inventory.Retained, s.file, 1, "replaced or cleared by a later message", "")
 		case s.revoked(m):
-			s.left(inventory.Retained, s.file, 1, "mosquitto withheld it: its publisher may not publish there any more", "to bring it, plan with check_retain_source false")
+			s.left(inventory.Retained, s.file, 1, "mosquitto withheld the message, because its publisher may no longer publish to that topic", "to migrate it, set check_retain_source false and run the plan again")
 		default:
 			s.inv.Retained = append(s.inv.Retained, s.shaped(shape{id, m.QoS, true}))
 			s.whole(inventory.Retained, s.file, 1, "")
@@ -174,7 +174,7 @@ func (s *store) retained(ids []uint64) {
 	}
 }
 
-// revoked reports whether the publisher of a retained message is known to have lost the right to it.
+// revoked reports whether the publisher of a retained message is known to have lost the permission to publish it.
 func (s *store) revoked(m *dbMessage) bool {
 	p := s.policyAt(m.port)
 	if p == nil || p.partial || m.port == 0 || m.From == "" || !s.conf.global.flag("check_retain_source", true) {
@@ -183,7 +183,8 @@ func (s *store) revoked(m *dbMessage) bool {
 	return !allows(resolve(p.of(m.Username).write, m.Username, m.From), m.Topic)
 }
 
-// policyAt gives the rules that held at a port, nil for none. Where the port does not tell, they are the strictest.
+// policyAt returns the rules that applied on a port, or nil if none did. If the port does not identify one listener, it
+// returns the strictest rules.
 func (s *store) policyAt(port uint16) *policy {
 	if s.policy == nil {
 		return nil

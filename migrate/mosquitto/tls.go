@@ -12,7 +12,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 )
 
-// listenerTLS reports whether the listener has all the files that it needs.
+// listenerTLS translates a listener's TLS options, and reports whether all required files were found.
 func (r *reader) listenerTLS(l *listener, key string) bool {
 	r.tls(l.section, "", key)
 	has := func(name string) bool { return r.inv.Files[key+name] != nil }
@@ -25,7 +25,7 @@ func (r *reader) listenerTLS(l *listener, key string) bool {
 	case "cn":
 		r.set("use_identity_as_username", key+".peer_cert_as_username", "cn")
 	case "dn":
-		r.setNear("use_subject_as_username", key+".peer_cert_as_username", "dn", "the parts of a name may be in another order")
+		r.setNear("use_subject_as_username", key+".peer_cert_as_username", "dn", "the components of the subject may be in a different order")
 	}
 	if l.identity() != "" && slices.Contains(r.inv.Plugins, authPlugin) {
 		r.set("logins by certificate at "+l.label(), "auth.user.trust_certificates", "on")
@@ -33,7 +33,7 @@ func (r *reader) listenerTLS(l *listener, key string) bool {
 	return has(".certfile") && has(".keyfile") && (!required || has(".cacertfile"))
 }
 
-// tls carries over what listeners and bridges have in common. The options begin with prefix.
+// tls translates the TLS options that listeners and bridges share. prefix is the prefix of the option names.
 func (r *reader) tls(s section, prefix, key string) {
 	for _, f := range [][2]string{{"certfile", "certfile"}, {"keyfile", "keyfile"}, {"cafile", "cacertfile"}, {"capath", "cacertfile"}} {
 		name, key := s.take(prefix+f[0]), key+"."+f[1]
@@ -50,7 +50,7 @@ func (r *reader) tls(s section, prefix, key string) {
 			continue
 		}
 		r.inv.Files[key] = append(r.inv.Files[key], data...)
-		r.whole(inventory.Certificates, name, 1, "as "+key)
+		r.whole(inventory.Certificates, name, 1, "becomes "+key)
 	}
 	version := s.word(prefix + "tls_version")
 	if version != "" && version != "tlsv1.3" {
@@ -59,9 +59,9 @@ func (r *reader) tls(s section, prefix, key string) {
 	r.set(prefix+"tls_version", key+".tls_versions", version)
 	if ciphers := s.take(prefix + "ciphers"); ciphers != "" {
 		if strings.ContainsAny(ciphers, "!+@") || !strings.Contains(ciphers, "-") || strings.Contains(ciphers, ":-") {
-			r.left(inventory.Settings, prefix+"ciphers", 1, "an expression of OpenSSL: a safe choice holds instead", "name the suites in "+key+".ciphers if they matter")
+			r.left(inventory.Settings, prefix+"ciphers", 1, "OpenSSL cipher expressions are not supported, so secure defaults apply", "list the cipher suites in "+key+".ciphers if you need specific ones")
 		} else {
-			r.setNear(prefix+"ciphers", key+".ciphers", strings.ReplaceAll(ciphers, ":", ","), "suites that are unknown here are left out")
+			r.setNear(prefix+"ciphers", key+".ciphers", strings.ReplaceAll(ciphers, ":", ","), "unsupported cipher suites are ignored")
 		}
 	}
 }
@@ -75,14 +75,15 @@ func readPEM(path string) ([]byte, error) {
 	case err != nil:
 		return nil, err
 	case len(blocks) == 0:
-		return nil, errors.New("not in PEM form")
+		return nil, errors.New("not in PEM format")
 	case strings.Contains(blocks[0].Type+blocks[0].Headers["Proc-Type"], "ENCRYPTED"):
-		return nil, errors.New("locked with a passphrase")
+		return nil, errors.New("the key is encrypted with a passphrase")
 	}
 	return []byte(strings.TrimSpace(textfile.Decode(data)) + "\n"), nil
 }
 
-// readAuthorities joins the certificates that OpenSSL trusts in a folder: those that are named by their hash.
+// readCAPath concatenates the CA certificates that OpenSSL would trust in a directory, which are the files named by
+// their hash.
 func readAuthorities(dir string) (all []byte, err error) {
 	files, err := os.ReadDir(dir)
 	if err != nil {
@@ -98,7 +99,7 @@ func readAuthorities(dir string) (all []byte, err error) {
 		}
 	}
 	if all == nil {
-		return nil, errors.New("no certificate there has the name that openssl rehash gives")
+		return nil, errors.New("the directory contains no certificates with hash names; run openssl rehash on it")
 	}
 	return all, nil
 }

@@ -8,14 +8,14 @@ import (
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 )
 
-// bridgeState is all that mosquitto lets clients publish below $SYS.
+// bridgeState matches the only $SYS topics to which mosquitto lets clients publish.
 const bridgeState = "$SYS/broker/connection/+/state"
 
-// translator turns the lists of one user into lists that acl.conf reads as the same, or as less.
+// translator converts one user's rule lists into lists that grant the same or fewer permissions in acl.conf.
 type translator struct {
 	*reader
 	roots []string
-	user  string // "" where the lists are for many
+	user  string // empty if the lists apply to several users
 }
 
 func (t translator) publish(u rights) []entry {
@@ -32,7 +32,7 @@ func (t translator) publish(u rights) []entry {
 	return t.dollarsFirst(list)
 }
 
-// subscribe allows what mosquitto let the user subscribe to and delivered in full.
+// subscribe returns rules that allow the filters which mosquitto both let the user subscribe to and delivered in full.
 func (t translator) subscribe(u rights) []entry {
 	read := t.spell(u.read)
 	if !u.dynamic {
@@ -44,9 +44,9 @@ func (t translator) subscribe(u rights) []entry {
 		case !s.allow:
 			list = append(list, s)
 		case s.tame && topic.HasWildcard(s.filter):
-			t.lose(s, "allowwildcardsubs is false, and acl.conf cannot allow the topics of a filter without the filter")
+			t.lose(s, "allowwildcardsubs is false, and acl.conf cannot allow the topics under a wildcard filter without allowing the filter itself")
 		case strings.HasPrefix(s.filter, topic.SharePrefix):
-			t.lose(s, "rules see a shared subscription without $share and its group")
+			t.lose(s, "acl.conf checks a shared subscription without its $share/GROUP prefix")
 		case s.literal:
 			if delivers(read, s.filter) {
 				list = append(list, s)
@@ -58,7 +58,7 @@ func (t translator) subscribe(u rights) []entry {
 	return t.dollarsFirst(list)
 }
 
-// delivers reports whether a list allows all of a filter, whatever the names in it are.
+// delivers reports whether a list allows every topic of a filter, for any values of %c and %u.
 func delivers(read []entry, filter string) bool {
 	for _, e := range read {
 		if !e.allow && meet(filter, e.filter, true) != nil {
@@ -71,7 +71,7 @@ func delivers(read []entry, filter string) bool {
 	return false
 }
 
-// within cuts what a list allows down to a filter.
+// within restricts the allow rules of a list to the topics of a filter.
 func within(list []entry, filter string) (out []entry) {
 	for _, e := range list {
 		ok := true
@@ -85,7 +85,8 @@ func within(list []entry, filter string) (out []entry) {
 	return out
 }
 
-// readable turns rules about deliveries into rules about subscriptions. What no denial touches comes first.
+// readable converts rules for deliveries into rules for subscriptions. Allow rules that overlap no deny rule come
+// first.
 func (t translator) readable(read []entry) []entry {
 	var denials, free, fenced []entry
 	for _, e := range read {
@@ -106,26 +107,27 @@ func (t translator) readable(read []entry) []entry {
 			free = append(free, e)
 			continue
 		}
-		t.lose(e, "a denial lies within it, and a subscription that reaches into that is refused")
+		t.lose(e, "a deny rule overlaps it, and a subscription that includes denied topics is refused")
 		fenced = append(append(fenced, fences...), e)
 	}
 	return append(free, fenced...)
 }
 
-// dollarsFirst keeps wildcards at the beginning off the topics with $, which they mean in acl.conf and not in mosquitto.
+// dollarsFirst moves the rules for $ topics to the front, and denies the remaining topics under the known $ roots. A
+// leading wildcard matches $ topics in acl.conf, but not in mosquitto.
 func (t translator) dollarsFirst(list []entry) []entry {
 	dollars, others := split(list, func(e entry) bool { return isDollar(e.filter) })
 	if slices.ContainsFunc(others, func(e entry) bool { return e.allow && isOpen(e.filter) }) {
 		for _, root := range t.roots {
 			dollars = append(dollars, entry{filter: root + "/#"})
 		}
-		t.changed(inventory.Rules, "# and + at the beginning", 0, "they also allow topics with a $ in front whose first level no rule names", "")
+		t.changed(inventory.Rules, "rules that start with # or +", 0, "these rules also allow topics that start with $, if no rule mentions the topic's first level", "")
 	}
 	return append(dollars, others...)
 }
 
-// spell writes names as acl.conf has them: %c and %u are names where they are a whole level, and only there. What
-// cannot be written so is not allowed, or denied for any name.
+// translatePlaceholders rewrites filters for acl.conf, where %c and %u are placeholders exactly when they form a whole
+// level. If a filter cannot be expressed, an allow rule is dropped and a deny rule is widened.
 func (t translator) spell(list []entry) (out []entry) {
 	for _, e := range list {
 		levels, exact := strings.Split(e.filter, "/"), true
@@ -140,7 +142,7 @@ func (t translator) spell(list []entry) (out []entry) {
 			filter, exact = "#", false
 		}
 		if !exact {
-			t.lose(e, "%c and %u are names in acl.conf where they are a whole level, and only there; a %u within a level comes for known users")
+			t.lose(e, "acl.conf treats %c and %u as placeholders exactly when they form a whole topic level; a %u inside a level is migrated only for known users")
 			e.literal = false
 		}
 		if e.filter = filter; exact || !e.allow {
@@ -165,7 +167,7 @@ func (t translator) level(level string, pattern bool) (string, bool) {
 	return level, t.user != "" && !strings.ContainsAny(level, "+#") && !slices.ContainsFunc(strings.Split(level, "/"), isName)
 }
 
-// lose says that clients get less by a rule than they did.
+// reportStricter reports that a rule grants less than it did in mosquitto.
 func (t translator) lose(e entry, why string) {
-	t.changed(inventory.Rules, t.one("rule for "+e.filter), 1, "gives less: "+why, "allow what its clients need by name, at the top of acl.conf")
+	t.changed(inventory.Rules, t.one("rule for "+e.filter), 1, "is stricter than in mosquitto: "+why, "add explicit rules for the topics that these clients need at the top of acl.conf")
 }

@@ -13,26 +13,26 @@ import (
 const (
 	detsMagic   = 0xabcdef
 	detsVersion = 9
-	inUse       = "\x12\x34\x56\x78" // behind the size of a block
+	inUse       = "\x12\x34\x56\x78" // follows the size of a block that is in use
 
 	magicAt, closedAt, versionAt, countAt, partsAt = 4, 8, 16, 32, 312
 	parts, segments, slots                         = 256, 512, 256
 )
 
-// dets is a file with what has been found in it.
+// dets is a dets file and the records found in it so far.
 type dets struct {
 	file    []byte
 	records []any
-	budget  int64 // bytes that may still be looked at: damaged pointers lead to one place again and again
+	budget  int64 // bytes that may still be examined; bounds the work if corrupt pointers form a cycle
 	damaged bool
 }
 
-// readDets gives each record of a dets file that is a set.
+// readDets calls each for every record in a dets file of type set.
 func readDets(b []byte, each func(any)) error {
 	fresh := dets{file: b, budget: 2 * int64(len(b))}
 	d := fresh
 	if d.word(magicAt) != detsMagic || d.word(versionAt) != detsVersion {
-		return errors.New("it does not begin like a dets file of version 9")
+		return errors.New("not a dets file of version 9")
 	}
 	closed, want := d.word(closedAt) == 1, d.word(countAt)
 	if closed {
@@ -47,9 +47,9 @@ func readDets(b []byte, each func(any)) error {
 	}
 	switch {
 	case closed && int64(len(d.records)) != want:
-		return fmt.Errorf("%d records were found, and it says that it has %d", len(d.records), want)
+		return fmt.Errorf("found %d records, but the header says %d", len(d.records), want)
 	case d.damaged:
-		return errors.New("some records are damaged")
+		return errors.New("some records are corrupt")
 	}
 	return nil
 }
@@ -68,7 +68,7 @@ func (d *dets) spend(n int64) bool {
 	return d.budget >= 0
 }
 
-// walk follows the slots.
+// walk finds the blocks through the file's hash slots.
 func (d *dets) walk() {
 	d.pointers(partsAt, parts, 4, func(part int64) {
 		d.pointers(part, segments, 4, func(segment int64) {
@@ -88,7 +88,7 @@ func (d *dets) pointers(at, n, step int64, follow func(int64)) {
 	}
 }
 
-// scan finds the blocks without the slots, which are out of date in a file that was not closed.
+// scan finds the blocks by searching the file. The hash slots are out of date if the file was not closed.
 func (d *dets) scan() {
 	for at := int64(partsAt); at < int64(len(d.file)); {
 		i := bytes.Index(d.file[at:], []byte(inUse))
@@ -99,7 +99,7 @@ func (d *dets) scan() {
 	}
 }
 
-// block takes the records of a block, and returns how far it got.
+// block collects the records of the block at an offset, and returns the offset at which it stopped.
 func (d *dets) block(at int64) int64 {
 	end := min(at+d.word(at), int64(len(d.file)))
 	for at += 8; at < end; {

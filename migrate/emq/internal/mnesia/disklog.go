@@ -12,18 +12,18 @@ import (
 
 const (
 	logMagic  = "\x01\x02\x03\x04"
-	logOpen   = "\x06\x07\x08\x09" // behind logMagic while a node has the file
+	logOpen   = "\x06\x07\x08\x09" // follows logMagic while a node has the file open
 	logHeader = 8
 	itemMagic = "bWLA"
-	bigItem   = 65528 // from this size on a digest comes before the term
+	bigItem   = 65528 // items of at least this size have an MD5 digest before the term
 )
 
-// readLog gives each term of a disk_log. Behind a damaged item it goes on with the next.
+// readLog calls each for every term in a disk_log file. After a corrupt item it continues with the next one.
 func readLog(b []byte, each func(any)) error {
 	if len(b) < logHeader || !bytes.HasPrefix(b, []byte(logMagic)) {
-		return errors.New("it does not begin like a disk_log")
+		return errors.New("not a disk_log file")
 	}
-	lost, budget := 0, 4*len(b) // of bytes that are decoded in vain
+	lost, budget := 0, 4*len(b) // budget bounds the bytes spent on failed decoding
 	for b = b[logHeader:]; len(b) > 0; {
 		body, rest := item(b)
 		if t, err := term.Decode(body); err == nil {
@@ -41,12 +41,12 @@ func readLog(b []byte, each func(any)) error {
 		lost, b = lost+skip, b[skip:]
 	}
 	if lost > 0 {
-		return fmt.Errorf("%d bytes are damaged or cut off", lost)
+		return fmt.Errorf("%d bytes are corrupt or truncated", lost)
 	}
 	return nil
 }
 
-// item cuts off the first item; body is nil where b does not begin with a whole one.
+// item splits off the first item. body is nil if b does not start with a complete item.
 func item(b []byte) (body, rest []byte) {
 	if len(b) < 8 || string(b[4:8]) != itemMagic {
 		return nil, nil

@@ -1,5 +1,5 @@
-// Package mnesia reads the directory of an Erlang node's database: the dumps of its tables (disk_log and dets files), and
-// over them the logs of what has changed since. Damaged files give what they still have.
+// Package mnesia reads the directory of an Erlang Mnesia database. It loads the table dumps (disk_log and dets files)
+// and then replays the change logs over them. From a corrupt file it recovers the records that are still readable.
 package mnesia
 
 import (
@@ -18,27 +18,27 @@ import (
 // Schema is the file that describes the tables.
 const Schema = "schema.DAT"
 
-// Database is what a directory holds.
+// Database is the content of a Mnesia directory.
 type Database struct {
 	Tables  map[string]*Table
-	Damaged map[string]error // by the name of the file
+	Damaged map[string]error // by file name
 	Others  []string         // files that hold no records
 	Open    bool             // the node was running, or was killed
 
-	undecided map[string]any // commits that wait for their decision, by transaction
+	undecided map[string]any // commits that await their decision record, by transaction ID
 }
 
-// Holds reports whether a file of that name has records.
+// IsDataFile reports whether a file with this name contains records.
 func Holds(name string) bool { return turn(name) > 0 }
 
-// turn is when a file is read, 0 for never.
+// readOrder returns a file's position in the order of reading, or 0 if the file is not read.
 func turn(name string) int {
 	return 1 + slices.IndexFunc([]string{Schema, ".DAT", ".DCD", ".DCL", "PREVIOUS.LOG", "LATEST.LOG"}, func(s string) bool {
 		return s == name || s == path.Ext(name)
 	})
 }
 
-// Read reads a directory. It fails only where that cannot be listed.
+// Read reads a Mnesia directory. It fails only if the directory cannot be listed.
 func Read(dir fs.FS) (*Database, error) {
 	files, err := fs.ReadDir(dir, ".")
 	if err != nil {
@@ -55,7 +55,7 @@ func Read(dir fs.FS) (*Database, error) {
 	}
 	for _, name := range []string{Schema, "LATEST.LOG"} {
 		if _, err := fs.Stat(dir, name); err != nil {
-			db.Damaged[name] = errors.New("it is missing")
+			db.Damaged[name] = errors.New("the file is missing")
 		}
 	}
 	delete(db.Tables, "schema")
@@ -72,7 +72,7 @@ func (db *Database) table(name string) *Table {
 
 func (db *Database) file(dir fs.FS, name string) error {
 	if info, err := fs.Stat(dir, name); err == nil && !info.Mode().IsRegular() {
-		return errors.New("it is no file")
+		return errors.New("not a regular file")
 	}
 	b, err := fs.ReadFile(dir, name)
 	if err != nil {
@@ -102,12 +102,12 @@ func (db *Database) file(dir fs.FS, name string) error {
 		}
 	})
 	if err == nil && strange > 0 {
-		err = fmt.Errorf("%d entries have an unknown form", strange)
+		err = fmt.Errorf("%d entries have an unknown format", strange)
 	}
 	return err
 }
 
-// describe takes {schema, Table, Properties}.
+// describe applies a schema record: {schema, Table, Properties}.
 func (db *Database) describe(r any) bool {
 	properties, ok := term.At(r, 2).(term.List)
 	if !ok {
@@ -127,13 +127,14 @@ func (db *Database) describe(r any) bool {
 	return true
 }
 
-// change takes {{Table, Key}, Value, Op}.
+// change applies a change record: {{Table, Key}, Value, Op}.
 func (db *Database) change(c any) bool {
 	name, ok := term.At(term.At(c, 0), 0).(term.Atom)
 	return ok && db.table(string(name)).apply(term.At(c, 2), term.At(c, 1))
 }
 
-// transaction takes {commit, Node, Decision, Ram, Disc, DiscOnly, ...} and {decision, Tid, Outcome, ...}.
+// transaction applies a log record: {commit, Node, Decision, Ram, Disc, DiscOnly, ...} or {decision, Tid, Outcome,
+// ...}.
 func (db *Database) transaction(t any) bool {
 	switch outcome := term.At(t, 2); term.Text(term.At(t, 0)) {
 	case "commit":

@@ -6,14 +6,14 @@ import (
 	"github.com/lacewing-mqtt/lacewing/migrate/emq/internal/term"
 )
 
-// Table is a set or a bag of records. A record is its name, its key, and further fields.
+// Table is a set or a bag of records. Each record is a tuple of the record name, the key and the other fields.
 type Table struct {
-	InMemory bool // only: what it had is in no file
+	InMemory bool // the table has no copy on disk, so its records cannot be read
 
 	bag     bool
-	records []term.Tuple        // nil where one has gone
-	place   map[string]int      // in records, by identity
-	members map[string][]string // of a bag: identities by key
+	records []term.Tuple        // nil for a deleted record
+	place   map[string]int      // index in records, by identity
+	members map[string][]string // for a bag, the identities of the records with each key
 }
 
 // Records returns the records in the order in which they were first written.
@@ -32,7 +32,7 @@ func (t *Table) identity(r term.Tuple) string {
 	return term.Key(r[1])
 }
 
-// apply makes a change, and reports whether it is one.
+// apply applies an operation, and reports whether it was valid.
 func (t *Table) apply(op, value any) bool {
 	r, _ := value.(term.Tuple)
 	switch {

@@ -1,4 +1,4 @@
-// Package term decodes the external format of Erlang terms, as far as a reader of stored records needs it.
+// Package term decodes Erlang's external term format, to the extent needed for reading stored records.
 package term
 
 import (
@@ -8,7 +8,7 @@ import (
 	"strconv"
 )
 
-// A term is an int64, a string (a binary), or one of these.
+// A decoded term is an int64, a string (an Erlang binary), or one of these types.
 type (
 	// Atom is a name, in UTF-8.
 	Atom string
@@ -16,13 +16,13 @@ type (
 	Tuple []any
 	// List is [...]. The tail of an improper list is its last element.
 	List []any
-	// Map has keys and values in turn.
+	// Map holds alternating keys and values.
 	Map []any
-	// Opaque is a term that can only be compared, as it was encoded: a process, a function, a float, a huge number.
+	// Opaque is the encoded form of a term that is only ever compared: a pid, a function, a float or a big integer.
 	Opaque string
 )
 
-// ErrMalformed says that bytes are no term.
+// ErrMalformed means that the input is not a valid term.
 var ErrMalformed = errors.New("malformed term")
 
 const (
@@ -30,7 +30,7 @@ const (
 	maxDepth = 200
 )
 
-// Decode reads the one term that b is. Time and memory are linear in its length.
+// Decode decodes b, which must be exactly one term. Time and memory are linear in the length of b.
 func Decode(b []byte) (any, error) {
 	d := decoder{rest: b}
 	if d.uint(1) != version {
@@ -43,7 +43,7 @@ func Decode(b []byte) (any, error) {
 	return t, nil
 }
 
-// Get returns the value under an atom, nil without one.
+// Get returns the value for an atom key, or nil if there is none.
 func (m Map) Get(key Atom) any {
 	for i := 0; i+1 < len(m); i += 2 {
 		if m[i] == key {
@@ -53,7 +53,7 @@ func (m Map) Get(key Atom) any {
 	return nil
 }
 
-// At returns element i of a tuple, from 0; nil where t has none.
+// At returns element i of a tuple, counting from 0. It returns nil if t is not a tuple or is too short.
 func At(t any, i int) any {
 	if t, ok := t.(Tuple); ok && i < len(t) {
 		return t[i]
@@ -61,7 +61,8 @@ func At(t any, i int) any {
 	return nil
 }
 
-// Text returns a binary, an atom or a list of characters as text; "" for the atom undefined and for other terms.
+// Text converts a binary, an atom or a character list to a string. It returns "" for the atom undefined and for any
+// other term.
 func Text(t any) string {
 	switch t := t.(type) {
 	case string:
@@ -84,27 +85,27 @@ func Text(t any) string {
 	return ""
 }
 
-// Int returns an integer; 0 for other terms.
+// Int returns the value of an integer, or 0 for any other term.
 func Int(t any) int64 {
 	n, _ := t.(int64)
 	return n
 }
 
-// Key returns a text that equal terms share, and no others.
+// Key returns a string that is equal for two terms exactly if the terms are equal.
 func Key(t any) string {
-	if s, ok := t.(string); ok { // most keys
+	if s, ok := t.(string); ok { // fast path for most keys
 		return strconv.Quote(s)
 	}
 	return fmt.Sprintf("%#v", t)
 }
 
-// GoString tells an atom from a binary.
+// GoString makes Key distinguish an atom from a binary.
 func (a Atom) GoString() string { return "a" + strconv.Quote(string(a)) }
 
-// GoString tells an opaque term from a binary.
+// GoString makes Key distinguish an opaque term from a binary.
 func (o Opaque) GoString() string { return "o" + strconv.Quote(string(o)) }
 
-// decoder gives zero values once it is bad.
+// decoder returns zero values after the first error.
 type decoder struct {
 	rest []byte
 	bad  bool
@@ -127,14 +128,14 @@ func (d *decoder) uint(size int64) (n int64) {
 }
 
 func (d *decoder) terms(n int64, depth int) []any {
-	all := make([]any, 0, min(n, 16)) // n is not to be trusted
+	all := make([]any, 0, min(n, 16)) // n comes from the input, so it is not preallocated
 	for ; n > 0 && !d.bad; n-- {
 		all = append(all, d.term(depth+1))
 	}
 	return all
 }
 
-// afterNode is what follows the name of the node in processes, ports and references, in bytes, by their tag.
+// afterNode is the number of bytes that follow the node name in a pid, port or reference, by tag.
 var afterNode = map[int64]int64{88: 12, 103: 9, 89: 8, 102: 5, 120: 12, 101: 5, 90: 4, 114: 1}
 
 func (d *decoder) term(depth int) any {
@@ -179,7 +180,7 @@ func (d *decoder) term(depth int) any {
 		if n, ok := small(d.take(d.uint(1) + 1)); ok {
 			return n
 		}
-	case 111, 77: // huge number, bits
+	case 111, 77: // big integer, bit string
 		d.take(d.uint(4) + 1)
 	case 70: // float
 		d.take(8)
@@ -202,7 +203,7 @@ func (d *decoder) term(depth int) any {
 	return Opaque(from[:len(from)-len(d.rest)])
 }
 
-// small reads a sign and little-endian digits, if they fit.
+// small decodes a sign byte and little-endian digits, and reports whether the value fits an int64.
 func small(b []byte) (int64, bool) {
 	if len(b) == 0 || len(b) > 9 {
 		return 0, false

@@ -50,17 +50,17 @@ func dirOf(n *node.Node) string { return n.Config().String("node.data_dir") }
 
 func at(n *node.Node) *options { return &options{where: ask.Where{DataDir: dirOf(n)}} }
 
-func tryBring(t testing.TB, o *options, inv *inventory.Inventory) (*report, error) {
+func tryImport(t testing.TB, o *options, inv *inventory.Inventory) (*report, error) {
 	client, state, err := o.connect(t.Context())
 	if err != nil {
 		return nil, err
 	}
-	return o.bring(t.Context(), client, state, inv, io.Discard)
+	return o.importInventory(t.Context(), client, state, inv, io.Discard)
 }
 
-func bring(t testing.TB, o *options, inv *inventory.Inventory) *report {
+func mustImport(t testing.TB, o *options, inv *inventory.Inventory) *report {
 	t.Helper()
-	r, err := tryBring(t, o, inv)
+	r, err := tryImport(t, o, inv)
 	if err != nil {
 		t.Fatalf("%v\n%s", err, textOf(r))
 	}

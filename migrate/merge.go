@@ -17,7 +17,7 @@ import (
 const countedOnce = "excluding duplicates from an earlier source"
 
 // isCompleteFor reports whether a source lists all of its broker's items of one kind.
-func shows(inv *inventory.Inventory, kind inventory.Kind) bool {
+func isCompleteFor(inv *inventory.Inventory, kind inventory.Kind) bool {
 	return slices.ContainsFunc(inv.Rows, func(r inventory.Row) bool { return r.Kind == kind && r.Result != inventory.Left }) &&
 		!slices.ContainsFunc(inv.Rows, func(r inventory.Row) bool { return r.Kind == kind && r.Elsewhere })
 }
@@ -29,14 +29,14 @@ func merge(read []*inventory.Inventory) *inventory.Inventory {
 	for _, inv := range read {
 		all.Broker, all.Connected = cmp.Or(all.Broker, inv.Broker), cmp.Or(all.Connected, inv.Connected)
 		rows := slices.DeleteFunc(slices.Clone(inv.Rows), func(r inventory.Row) bool {
-			return r.Elsewhere && slices.ContainsFunc(read, func(o *inventory.Inventory) bool { return shows(o, r.Kind) })
+			return r.Elsewhere && slices.ContainsFunc(read, func(o *inventory.Inventory) bool { return isCompleteFor(o, r.Kind) })
 		})
-		twice := mergeItems(all, inv)
-		for kind, n := range twice {
+		duplicates := mergeItems(all, inv)
+		for kind, n := range duplicates {
 			discount(rows, kind, n, countedOnce)
 		}
 		rows = slices.DeleteFunc(rows, func(r inventory.Row) bool {
-			_, counted := twice[r.Kind]
+			_, counted := duplicates[r.Kind]
 			return (!counted || r.Result == inventory.Left) && slices.Contains(all.Rows, r)
 		})
 		all.Rows = append(all.Rows, mergeSetup(all, inv, rows)...)
@@ -49,7 +49,7 @@ func discount(rows []inventory.Row, kind inventory.Kind, n int, why string) {
 	for i := 0; i < len(rows) && n > 0; i++ {
 		if r := &rows[i]; r.Kind == kind && r.Result != inventory.Left && r.Count > 0 {
 			off := min(n, r.Count)
-			r.Count, n, r.Why = r.Count-off, n-off, joined(r.Why, why)
+			r.Count, n, r.Why = r.Count-off, n-off, joinClauses(r.Why, why)
 		}
 	}
 }
@@ -65,7 +65,7 @@ func mergeSetup(all, inv *inventory.Inventory, rows []inventory.Row) []inventory
 	}
 	same := 0
 	for _, key := range slices.Sorted(maps.Keys(inv.Settings)) {
-		if old, there := all.Settings[key]; !there {
+		if old, found := all.Settings[key]; !found {
 			all.Settings[key] = inv.Settings[key]
 		} else if !sameValue(key, old, inv.Settings[key]) {
 			differs(inventory.Settings, key)
@@ -75,7 +75,7 @@ func mergeSetup(all, inv *inventory.Inventory, rows []inventory.Row) []inventory
 	}
 	discount(rows, inventory.Settings, same, countedOnce)
 	for _, key := range slices.Sorted(maps.Keys(inv.Files)) {
-		if old, there := all.Files[key]; !there {
+		if old, found := all.Files[key]; !found {
 			all.Files[key] = inv.Files[key]
 		} else if !bytes.Equal(old, inv.Files[key]) {
 			differs(inventory.Certificates, key)
@@ -86,7 +86,7 @@ func mergeSetup(all, inv *inventory.Inventory, rows []inventory.Row) []inventory
 	if inv.Rules != "" && inv.Rules != all.Rules || inv.FirstRules != "" && inv.FirstRules != all.FirstRules {
 		differs(inventory.Rules, "rules of the later source")
 	}
-	discount(rows, inventory.Plugins, unite(&all.Plugins, inv.Plugins, func(name string) string { return name }), countedOnce)
+	discount(rows, inventory.Plugins, union(&all.Plugins, inv.Plugins, func(name string) string { return name }), countedOnce)
 	return rows
 }
 
@@ -104,13 +104,13 @@ func sameValue(key, a, b string) bool {
 // mergeItems adds the accounts, sessions and messages of inv to all, and returns the number of duplicates of each kind.
 func mergeItems(all, inv *inventory.Inventory) map[inventory.Kind]int {
 	preferHashes(all.Users, inv.Users)
-	twice := map[inventory.Kind]int{
-		inventory.Users:        unite(&all.Users, inv.Users, userKey),
-		inventory.Admins:       unite(&all.Admins, inv.Admins, func(a inventory.Admin) string { return a.Name }),
-		inventory.Applications: unite(&all.Applications, inv.Applications, func(a inventory.Application) string { return a.ID }),
-		inventory.Bans:         unite(&all.Bans, inv.Bans, func(b raftstore.Ban) string { return b.As + " " + b.Who }),
-		inventory.Retained:     unite(&all.Retained, inv.Retained, func(m *engine.Message) string { return m.Topic }),
-		inventory.Delayed:      unite(&all.Delayed, inv.Delayed, delayedKey),
+	duplicates := map[inventory.Kind]int{
+		inventory.Users:        union(&all.Users, inv.Users, userKey),
+		inventory.Admins:       union(&all.Admins, inv.Admins, func(a inventory.Admin) string { return a.Name }),
+		inventory.Applications: union(&all.Applications, inv.Applications, func(a inventory.Application) string { return a.ID }),
+		inventory.Bans:         union(&all.Bans, inv.Bans, func(b raftstore.Ban) string { return b.As + " " + b.Who }),
+		inventory.Retained:     union(&all.Retained, inv.Retained, func(m *engine.Message) string { return m.Topic }),
+		inventory.Delayed:      union(&all.Delayed, inv.Delayed, delayedKey),
 	}
 	at := make(map[string]int, len(all.Sessions))
 	for i, s := range all.Sessions {
@@ -118,37 +118,37 @@ func mergeItems(all, inv *inventory.Inventory) map[inventory.Kind]int {
 	}
 	var sessions, subscriptions, queued int
 	for _, s := range inv.Sessions {
-		i, there := at[s.ClientID]
-		if !there {
+		i, found := at[s.ClientID]
+		if !found {
 			all.Sessions = append(all.Sessions, s)
 			continue
 		}
 		first := &all.Sessions[i]
 		first.Username = cmp.Or(first.Username, s.Username)
 		sessions++
-		subscriptions += unite(&first.Subscriptions, s.Subscriptions, engine.Subscription.Name)
-		queued += unite(&first.Queue, s.Queue, messageKey)
+		subscriptions += union(&first.Subscriptions, s.Subscriptions, engine.Subscription.Name)
+		queued += union(&first.Queue, s.Queue, messageKey)
 	}
-	twice[inventory.Sessions], twice[inventory.Subscriptions], twice[inventory.Queued] = sessions, subscriptions, queued
-	return twice
+	duplicates[inventory.Sessions], duplicates[inventory.Subscriptions], duplicates[inventory.Queued] = sessions, subscriptions, queued
+	return duplicates
 }
 
 // union appends the items of more that list does not contain, and returns how many it skipped. Equal items within one
 // source are all kept.
-func unite[T any](list *[]T, more []T, key func(T) string) (had int) {
-	there := make(map[string]int, len(*list))
+func union[T any](list *[]T, more []T, key func(T) string) (duplicates int) {
+	found := make(map[string]int, len(*list))
 	for _, v := range *list {
-		there[key(v)]++
+		found[key(v)]++
 	}
 	for _, v := range more {
-		if k := key(v); there[k] > 0 {
-			there[k]--
-			had++
+		if k := key(v); found[k] > 0 {
+			found[k]--
+			duplicates++
 		} else {
 			*list = append(*list, v)
 		}
 	}
-	return had
+	return duplicates
 }
 
 func messageKey(m *engine.Message) string {
@@ -164,14 +164,14 @@ func userKey(u inventory.User) string { return u.Plugin + " " + u.Name }
 // preferHashes replaces plaintext passwords with the hashes from a later source. EMQ's configuration files contain a
 // user's initial password, whereas its database has the current one.
 func preferHashes(users, later []inventory.User) {
-	clear := map[string]int{}
+	plaintext := map[string]int{}
 	for i, u := range users {
 		if u.Password.Algo == "plain" {
-			clear[userKey(u)] = i
+			plaintext[userKey(u)] = i
 		}
 	}
 	for _, u := range later {
-		if i, there := clear[userKey(u)]; there && u.Password.Algo != "plain" {
+		if i, found := plaintext[userKey(u)]; found && u.Password.Algo != "plain" {
 			users[i] = u
 		}
 	}

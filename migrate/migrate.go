@@ -65,9 +65,9 @@ func Command() *cobra.Command {
 	}
 	c.PersistentFlags().StringArrayVar(&o.with, "with", nil, "read an additional `SOURCE` for the same broker (repeatable)")
 	c.PersistentFlags().BoolVar(&o.json, "json", false, "print JSON")
-	plan := o.leaf("plan SOURCE", "Show what would be migrated, without changing anything", 1, o.plan)
-	run := o.leaf("run SOURCE", "Import a broker's settings and data into a running node", 1, o.run)
-	status := o.leaf("status [SOURCE]", "Show how many devices have not moved yet", 0, o.status)
+	plan := o.subcommand("plan SOURCE", "Show what would be migrated, without changing anything", 1, o.plan)
+	run := o.subcommand("run SOURCE", "Import a broker's settings and data into a running node", 1, o.run)
+	status := o.subcommand("status [SOURCE]", "Show how many devices have not moved yet", 0, o.status)
 	plan.Long = planHelp
 	run.Long = runHelp
 	status.Long = statusHelp
@@ -80,18 +80,18 @@ func Command() *cobra.Command {
 }
 
 // subcommand returns a command that takes at most one SOURCE argument, and at least minArgs.
-func (o *options) leaf(use, short string, least int, run func(cmd *cobra.Command, sources []string) error) *cobra.Command {
+func (o *options) subcommand(use, short string, minArgs int, run func(cmd *cobra.Command, sources []string) error) *cobra.Command {
 	return &cobra.Command{
 		Use: use, Short: short,
 		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) < least || len(args) > 1 {
+			if len(args) < minArgs || len(args) > 1 {
 				return fmt.Errorf("usage: %s", cmd.UseLine())
 			}
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := run(cmd, append(args, o.with...)); err != nil {
-				return errors.New(shown(err.Error()))
+				return errors.New(sanitize(err.Error()))
 			}
 			return nil
 		},

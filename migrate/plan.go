@@ -48,8 +48,8 @@ func makePlan(ctx context.Context, names []string) (*inventory.Inventory, error)
 
 func planOf(read []*inventory.Inventory) *inventory.Inventory {
 	for _, inv := range read {
-		inv.Users = slices.DeleteFunc(inv.Users, func(u inventory.User) bool { return leave(inv, inventory.Users, u.Name, u.Password) })
-		inv.Admins = slices.DeleteFunc(inv.Admins, func(a inventory.Admin) bool { return leave(inv, inventory.Admins, a.Name, a.Password) })
+		inv.Users = slices.DeleteFunc(inv.Users, func(u inventory.User) bool { return rejectHash(inv, inventory.Users, u.Name, u.Password) })
+		inv.Admins = slices.DeleteFunc(inv.Admins, func(a inventory.Admin) bool { return rejectHash(inv, inventory.Admins, a.Name, a.Password) })
 	}
 	inv := merge(read)
 	inv.Rows = append(inv.Rows, inventory.Row{
@@ -59,7 +59,7 @@ func planOf(read []*inventory.Inventory) *inventory.Inventory {
 	})
 	for i := range inv.Rows {
 		r := &inv.Rows[i]
-		r.Name, r.Why, r.Todo = withoutLogins(r.Name), withoutLogins(r.Why), withoutLogins(r.Todo)
+		r.Name, r.Why, r.Todo = stripCredentials(r.Name), stripCredentials(r.Why), stripCredentials(r.Todo)
 	}
 	sortRows(inv.Rows)
 	return inv
@@ -71,7 +71,7 @@ func sortRows(rows []inventory.Row) {
 
 // rejectHash reports whether a node would refuse a password hash. If so, it adds a row that lists the account as not
 // migrated.
-func leave(inv *inventory.Inventory, kind inventory.Kind, name string, p inventory.Password) bool {
+func rejectHash(inv *inventory.Inventory, kind inventory.Kind, name string, p inventory.Password) bool {
 	_, err := raftstore.Foreign{Algo: p.Algo, Salt: p.Salt, Sum: p.Hash, Iterations: p.Iterations}.Hash()
 	if err == nil {
 		return false

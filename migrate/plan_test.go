@@ -59,7 +59,7 @@ func TestRunningSource(t *testing.T) {
 		inv.Retained = append(inv.Retained, message(fmt.Sprint(i), "v"))
 	}
 	inv.Retained[0].QoS = 2
-	bring(t, at(old), inv)
+	mustImport(t, at(old), inv)
 	source, dir := "http://admin:public@"+old.Addr("http dashboard"), dirOf(start(t, nil))
 	out, err := command("run", source, "-d", dir)
 	says(t, fmt.Sprint(err, out), "<nil>", "retained 30 30 0 0 0", "sessions 1 1 0 0 0", "SCRAM")

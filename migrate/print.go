@@ -20,7 +20,7 @@ const width = 110
 type page struct{ bytes.Buffer }
 
 func (p *page) line(format string, args ...any) {
-	p.WriteString(shown(fmt.Sprintf(format, args...)) + "\n")
+	p.WriteString(sanitize(fmt.Sprintf(format, args...)) + "\n")
 }
 
 // rows adds a table, with each row's explanation and to-do below its name.
@@ -31,15 +31,15 @@ func (p *page) rows(rows []inventory.Row) {
 	indent := fmt.Sprintf(form, "", "", "", " ")
 	for _, r := range rows {
 		p.line(form, r.Kind, r.Count, r.Result, r.Name)
-		p.fold(indent, r.Why)
+		p.wrap(indent, r.Why)
 		if r.Todo != "" {
-			p.fold(indent, "to do: "+r.Todo)
+			p.wrap(indent, "to do: "+r.Todo)
 		}
 	}
 	p.line("")
 }
 
-func (p *page) fold(indent, text string) {
+func (p *page) wrap(indent, text string) {
 	line := indent
 	for word := range strings.FieldsSeq(text) {
 		if line != indent && len(line)+len(word) >= width {
@@ -77,19 +77,19 @@ func printJSON(w io.Writer, v any) error {
 }
 
 // sanitize returns text on one line, without URL credentials and terminal control characters.
-func shown(text string) string {
-	return ctl.Visible(withoutLogins(strings.ReplaceAll(text, "\n", "; ")))
+func sanitize(text string) string {
+	return ctl.Visible(stripCredentials(strings.ReplaceAll(text, "\n", "; ")))
 }
 
 var (
-	login       = regexp.MustCompile(`://[^/\s]*@`)
-	placeholder = regexp.MustCompile(`^://(USER|ADMIN):PASSWORD@$`)
+	urlCredentials = regexp.MustCompile(`://[^/\s]*@`)
+	placeholder    = regexp.MustCompile(`^://(USER|ADMIN):PASSWORD@$`)
 )
 
 // stripCredentials removes the username and password from every URL in text. It keeps the placeholders that to-do texts
 // use.
-func withoutLogins(text string) string {
-	return login.ReplaceAllStringFunc(text, func(found string) string {
+func stripCredentials(text string) string {
+	return urlCredentials.ReplaceAllStringFunc(text, func(found string) string {
 		if placeholder.MatchString(found) {
 			return found
 		}
@@ -98,7 +98,7 @@ func withoutLogins(text string) string {
 }
 
 // joinClauses joins two clauses with a semicolon. Either may be empty.
-func joined(a, b string) string {
+func joinClauses(a, b string) string {
 	if a == "" || b == "" {
 		return a + b
 	}

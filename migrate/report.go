@@ -12,7 +12,7 @@ import (
 )
 
 // maxExamples is the number of example items that a row lists.
-const named = 5
+const maxExamples = 5
 
 // report is the result of a run.
 type report struct {
@@ -30,14 +30,14 @@ type count struct {
 	Adopt   int            `json:"adopt"` // left for the adopt plugin
 	Missing int            `json:"missing"`
 
-	told api.ImportTally // the kept items and the errors that the node reported for the batches
+	reported api.ImportTally // the kept items and the errors that the node reported for the batches
 }
 
 func newReport(inv *inventory.Inventory) *report {
 	has := map[inventory.Kind]int{
 		inventory.Settings: len(inv.Settings), inventory.Plugins: len(inv.Plugins), inventory.Certificates: len(inv.Files),
 	}
-	for _, p := range slices.Concat(logins(inv), contents(inv)) {
+	for _, p := range slices.Concat(loginParts(inv), dataParts(inv)) {
 		has[p.kind] = p.count
 	}
 	for _, s := range inv.Sessions {
@@ -64,15 +64,15 @@ func newReport(inv *inventory.Inventory) *report {
 
 func (r *report) of(kind inventory.Kind) *count { return r.Counts[slices.Index(kinds, kind)] }
 
-func (r *report) left(kind inventory.Kind, name string, n int, why, todo string) {
+func (r *report) addSkipped(kind inventory.Kind, name string, n int, why, todo string) {
 	r.Rows = append(r.Rows, inventory.Row{Kind: kind, Name: name, Count: n, Result: inventory.Left, Why: why, Todo: todo})
 }
 
 func (r *report) addTallies(tallies api.ImportTallies) {
 	for _, c := range r.Counts {
 		t := tallies[string(c.Kind)]
-		c.Here, c.Kept, c.told.Kept = c.Here+t.Here, c.Kept+t.Kept, c.told.Kept+t.Kept
-		c.told.KeptNames, c.told.Faults = append(c.told.KeptNames, t.KeptNames...), append(c.told.Faults, t.Faults...)
+		c.Here, c.Kept, c.reported.Kept = c.Here+t.Here, c.Kept+t.Kept, c.reported.Kept+t.Kept
+		c.reported.KeptNames, c.reported.Faults = append(c.reported.KeptNames, t.KeptNames...), append(c.reported.Faults, t.Faults...)
 	}
 }
 
@@ -125,20 +125,22 @@ func kindOf(inv *inventory.Inventory, name string) inventory.Kind {
 }
 
 // finish computes the missing counts, and adds rows for the items that the node kept or rejected.
-func (r *report) finish(ranThrough bool) {
-	some := func(all []string, between string) string { return strings.Join(all[:min(len(all), named)], between) }
+func (r *report) finish(finished bool) {
+	examples := func(all []string, between string) string {
+		return strings.Join(all[:min(len(all), maxExamples)], between)
+	}
 	for _, c := range r.Counts {
 		c.Missing = c.Source - c.Here - c.Kept - c.Adopt
-		r.Complete = r.Complete && ranThrough && c.Missing == 0
-		if t := c.told; t.Kept > 0 {
+		r.Complete = r.Complete && finished && c.Missing == 0
+		if t := c.reported; t.Kept > 0 {
 			why := "not imported: the node has its own version, or they were changed or deleted here, or they have expired"
 			if c.Kind == inventory.Sessions || c.Kind == inventory.Subscriptions || c.Kind == inventory.Queued {
 				why = "not imported: the client has already connected here, or another node has its session, or the session has expired"
 			}
-			r.left(c.Kind, "for example "+some(t.KeptNames, ", "), t.Kept, why, "")
+			r.addSkipped(c.Kind, "for example "+examples(t.KeptNames, ", "), t.Kept, why, "")
 		}
-		if len(c.told.Faults) > 0 {
-			r.left(c.Kind, "rejected by the node", c.Missing, some(c.told.Faults, "; "), "fix the cause and run this command again")
+		if len(c.reported.Faults) > 0 {
+			r.addSkipped(c.Kind, "rejected by the node", c.Missing, examples(c.reported.Faults, "; "), "fix the cause and run this command again")
 		}
 	}
 	sortRows(r.Rows)

@@ -11,16 +11,16 @@ import (
 )
 
 // allTopics matches the same topics as "#". EMQ's default access rules deny "#" to remote clients.
-const everything = "+/#"
+const allTopics = "+/#"
 
 // minBrokerQueue is the smallest default subscriber queue among the supported brokers. Beyond that length a broker may
 // drop QoS 1 and 2 messages, so retainedOf subscribes a second time with QoS 0.
-const shortestQueue = 100
+const minBrokerQueue = 100
 
 // retainedOf reads a broker's retained messages by subscribing. counted is the number that the broker reports, or 0 if
 // that is unknown.
 func retainedOf(ctx context.Context, u *url.URL, counted int) (*inventory.Inventory, error) {
-	found, err := subscribe(ctx, u, everything, 2)
+	found, err := subscribe(ctx, u, allTopics, 2)
 	if err != nil {
 		return nil, err
 	}
@@ -32,8 +32,8 @@ func retainedOf(ctx context.Context, u *url.URL, counted int) (*inventory.Invent
 	}
 	whole := len(found)
 	row(whole, inventory.Whole, "the messages that this login may read, except topics that start with $", "")
-	if whole >= shortestQueue {
-		more, err := subscribe(ctx, u, everything, 0)
+	if whole >= minBrokerQueue {
+		more, err := subscribe(ctx, u, allTopics, 0)
 		if err != nil {
 			return nil, err
 		}
@@ -57,8 +57,8 @@ func retainedOf(ctx context.Context, u *url.URL, counted int) (*inventory.Invent
 	if err != nil || len(sys) == 0 {
 		why += "; a few per node are the broker's own $SYS messages, which are not needed"
 	}
-	if lacking := counted - len(found) - len(sys); lacking > 0 {
-		row(lacking, inventory.Left, why, "add a copy of the data directory with --with, or use a login that may read all topics")
+	if missing := counted - len(found) - len(sys); missing > 0 {
+		row(missing, inventory.Left, why, "add a copy of the data directory with --with, or use a login that may read all topics")
 	}
 	return inv, ctx.Err()
 }

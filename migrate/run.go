@@ -17,7 +17,7 @@ import (
 )
 
 // callTimeout limits each call to the node.
-const callWait = control.Timeout + 30*time.Second
+const callTimeout = control.Timeout + 30*time.Second
 
 // maxQueue is the size limit for one session's queue, in bytes. The queue must fit into one call as JSON.
 const maxQueue = control.MaxImport / 8 * 5
@@ -33,7 +33,7 @@ func (o *options) run(cmd *cobra.Command, sources []string) error {
 	if err != nil {
 		return err
 	}
-	r, err := o.bring(ctx, node, state, inv, cmd.ErrOrStderr())
+	r, err := o.importInventory(ctx, node, state, inv, cmd.ErrOrStderr())
 	switch {
 	case r == nil:
 		return err
@@ -49,14 +49,14 @@ func (o *options) connect(ctx context.Context) (*api.APIClient, api.ImportStatus
 	if err != nil {
 		return nil, api.ImportStatus{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, callWait)
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	state, err := ask.Fetch[api.ImportStatus](n.Control.ImportStatus(ctx))
 	return n.Control, state.Value, err
 }
 
 // importer holds the state of one run.
-type move struct {
+type importer struct {
 	*options
 	node     *api.APIClient
 	inv      *inventory.Inventory
@@ -66,21 +66,21 @@ type move struct {
 
 // importInventory imports an inventory into a node. A nil report means that nothing was changed, and a nil error means
 // that everything was imported.
-func (o *options) bring(
+func (o *options) importInventory(
 	ctx context.Context, node *api.APIClient, state api.ImportStatus, inv *inventory.Inventory, progress io.Writer,
 ) (*report, error) {
-	m := &move{options: o, node: node, inv: inv, report: newReport(inv), progress: progress}
-	if err := m.setup(ctx, true); err != nil {
+	m := &importer{options: o, node: node, inv: inv, report: newReport(inv), progress: progress}
+	if err := m.importSetup(ctx, true); err != nil {
 		return nil, fmt.Errorf("nothing was changed: %w", err)
 	}
-	m.holdBack(state)
-	err := m.send(ctx, logins(inv))
+	m.excludeSessions(state)
+	err := m.send(ctx, loginParts(inv))
 	if err == nil {
 		fmt.Fprintln(progress, "settings, certificates, rules and plugins")
-		err = m.setup(ctx, false)
+		err = m.importSetup(ctx, false)
 	}
 	if err == nil {
-		err = m.send(ctx, contents(inv))
+		err = m.send(ctx, dataParts(inv))
 	}
 	switch m.report.finish(err == nil); {
 	case err != nil:
@@ -92,8 +92,8 @@ func (o *options) bring(
 }
 
 // importSetup sends the settings, files, rules and plugins to the node. If check is true, the node only validates them.
-func (m *move) setup(ctx context.Context, check bool) error {
-	ctx, cancel := context.WithTimeout(ctx, callWait)
+func (m *importer) importSetup(ctx context.Context, check bool) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	inv := m.inv
 	notes, err := ask.Fetch[api.ImportNotes](m.node.ImportSetup(ctx, api.ImportSetup{
@@ -111,7 +111,7 @@ func isBridge(state api.ImportStatus, clientID string) bool {
 
 // excludeSessions removes from the inventory what this run must not import: the sessions of the node's own bridges, the
 // queues that the adopt plugin will move, and queues that are too large.
-func (m *move) holdBack(state api.ImportStatus) {
+func (m *importer) excludeSessions(state api.ImportStatus) {
 	r := m.report
 	m.inv.Sessions = slices.DeleteFunc(m.inv.Sessions, func(s inventory.Session) bool {
 		if !isBridge(state, s.ClientID) {
@@ -120,7 +120,7 @@ func (m *move) holdBack(state api.ImportStatus) {
 		r.of(inventory.Sessions).Kept++
 		r.of(inventory.Subscriptions).Kept += len(s.Subscriptions)
 		r.of(inventory.Queued).Kept += len(s.Queue)
-		r.left(inventory.Sessions, s.ClientID, 1, "this session belongs to one of the node's own bridges", "")
+		r.addSkipped(inventory.Sessions, s.ClientID, 1, "this session belongs to one of the node's own bridges", "")
 		return true
 	})
 	adopts := !m.queues && slices.ContainsFunc(state.Nodes, func(n api.ImportNode) bool { return n.Adopts })
@@ -134,39 +134,39 @@ func (m *move) holdBack(state api.ImportStatus) {
 			queued.Adopt += len(s.Queue)
 			s.Queue = nil
 		} else if size > maxQueue {
-			r.left(inventory.Queued, s.ClientID, len(s.Queue), fmt.Sprintf("the queue is larger than %d MiB", maxQueue>>20), "let the client empty its queue at the old broker")
+			r.addSkipped(inventory.Queued, s.ClientID, len(s.Queue), fmt.Sprintf("the queue is larger than %d MiB", maxQueue>>20), "let the client empty its queue at the old broker")
 			s.Queue = nil
 		}
 	}
 	if queued.Adopt > 0 {
-		r.left(inventory.Queued, "adopt.from", queued.Adopt, "queues are not imported now, because the adopt plugin moves each one when its device connects",
+		r.addSkipped(inventory.Queued, "adopt.from", queued.Adopt, "queues are not imported now, because the adopt plugin moves each one when its device connects",
 			"after shutting down the old broker, run once more with --queues for the devices that have not moved")
 	}
 	for _, n := range state.Nodes {
 		if adopts && !n.Adopts {
-			r.left(inventory.Queued, n.Node, 0, "devices that connect to this node will not receive their queued messages", "set adopt.from on this node too")
+			r.addSkipped(inventory.Queued, n.Node, 0, "devices that connect to this node will not receive their queued messages", "set adopt.from on this node too")
 		}
 	}
 }
 
 // send imports the parts in batches and prints the progress.
-func (m *move) send(ctx context.Context, parts []part) error {
+func (m *importer) send(ctx context.Context, parts []part) error {
 	for _, p := range parts {
-		for i, told := 0, time.Now(); i < p.count; {
+		for i, lastPrinted := 0, time.Now(); i < p.count; {
 			b := api.ImportBatch{Again: m.again}
 			for end, size := min(i+batchItems, p.count), 0; i < end && size < batchBytes; i++ {
 				size += p.add(&b, i)
 			}
-			call, cancel := context.WithTimeout(ctx, callWait)
+			call, cancel := context.WithTimeout(ctx, callTimeout)
 			tallies, err := ask.Fetch[api.ImportTallies](m.node.ImportBatch(call, b))
 			cancel()
 			if err != nil {
 				return fmt.Errorf("import %s: %w", p.kind, err)
 			}
 			m.report.addTallies(tallies.Value)
-			if i == p.count || time.Since(told) >= time.Second {
+			if i == p.count || time.Since(lastPrinted) >= time.Second {
 				fmt.Fprintf(m.progress, "%s: %d of %d\n", p.kind, i, p.count)
-				told = time.Now()
+				lastPrinted = time.Now()
 			}
 		}
 	}

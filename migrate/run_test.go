@@ -52,7 +52,7 @@ func fleet(t testing.TB) *inventory.Inventory {
 }
 
 // guarded wants the users, the settings and the rules of the fleet to hold.
-func guarded(t *testing.T, n *node.Node) {
+func checkSecured(t *testing.T, n *node.Node) {
 	t.Helper()
 	for _, name := range []string{"", "stranger", "ann"} {
 		if _, err := device(t, n, "x", name, "wrong"); err == nil {
@@ -89,18 +89,18 @@ func TestRunHoldsAtOnceAndAfterARestart(t *testing.T) {
 	defer taken.Close()
 	inv.Settings["listener.tcp.busy"] = taken.Addr().String()
 	overHTTP := &options{where: ask.Where{URL: "http://" + n.Addr("http dashboard"), User: "admin:public"}}
-	says(t, textOf(bring(t, overHTTP, inv)), "settings 4 3 1 0 0", "queued 4 4 0 0 0", "admins 2 2 0 0 0",
+	says(t, textOf(mustImport(t, overHTTP, inv)), "settings 4 3 1 0 0", "queued 4 4 0 0 0", "admins 2 2 0 0 0",
 		"listener.tcp.external: the node has its own value", "restart the node")
-	guarded(t, n)
+	checkSecured(t, n)
 	for _, who := range []string{"admin:public", "app:s"} {
 		overHTTP.where.User = who
-		if _, err := tryBring(t, overHTTP, fleet(t)); ask.Refused(err) == nil {
+		if _, err := tryImport(t, overHTTP, fleet(t)); ask.Refused(err) == nil {
 			t.Errorf("as %s: %v", who, err)
 		}
 	}
 
 	n = restart(t, n)
-	guarded(t, n)
+	checkSecured(t, n)
 	if n.Addr("mqtt:ssl old") == "" || n.Engine().RetainedOf("r/1") == nil || !n.Service().CheckApp("app", "s") {
 		t.Error("the listener, a retained message or the application is not there")
 	}
@@ -125,8 +125,8 @@ func TestRepeatUndoesNothing(t *testing.T) {
 	t.Parallel()
 	n, ctx := start(t, nil), t.Context()
 	testkit.Must(t, n.Store().SetUserPassword(ctx, "admin", "mine"))
-	bring(t, at(n), fleet(t))
-	guarded(t, n)
+	mustImport(t, at(n), fleet(t))
+	checkSecured(t, n)
 	s := n.Store()
 	testkit.Eventually(t, "the hash is made anew", func() bool { c, _ := s.View().Credential("auth_username", "ann"); return c.Scram != nil })
 	bob, err := raftstore.NewCredential("auth_username", "bob", "sha256", "newer")
@@ -139,7 +139,7 @@ func TestRepeatUndoesNothing(t *testing.T) {
 	n = restart(t, n)
 	inv := fleet(t)
 	inv.Users[0].Password, inv.Retained[2] = plain("changed there"), message("r/3", "changed there")
-	says(t, textOf(bring(t, at(n), inv)), "settings 3 1 2 0 0", "users 3 1 2 0 0", "admins 2 1 1 0 0", "applications 1 0 1 0 0",
+	says(t, textOf(mustImport(t, at(n), inv)), "settings 3 1 2 0 0", "users 3 1 2 0 0", "admins 2 1 1 0 0", "applications 1 0 1 0 0",
 		"bans 1 0 1 0 0", "retained 3 1 2 0 0", "sessions 2 1 1 0 0", "queued 4 2 2 0 0")
 	for name, password := range (keys{"ann": "changed there", "bob": "newer"}) {
 		_, err := device(t, n, name, name, password)
@@ -153,7 +153,7 @@ func TestRepeatUndoesNothing(t *testing.T) {
 	}
 	o := at(n)
 	o.again = true
-	says(t, textOf(bring(t, o, inv)), "users 3 2 1 0 0", "retained 3 2 1 0 0")
+	says(t, textOf(mustImport(t, o, inv)), "users 3 2 1 0 0", "retained 3 2 1 0 0")
 }
 
 // interrupter ends a run at a line of its progress.
@@ -176,12 +176,12 @@ func TestInterruptedRuns(t *testing.T) {
 	testkit.Must(t, err)
 	for lines := range 7 {
 		ctx, cancel := context.WithCancel(t.Context())
-		r, err := at(n).bring(ctx, client, state, fleet(t), &interrupter{lines + 1, cancel})
+		r, err := at(n).importInventory(ctx, client, state, fleet(t), &interrupter{lines + 1, cancel})
 		if cancel(); r == nil || r.Complete != (err == nil) {
 			t.Fatal(err, textOf(r))
 		}
 	}
-	says(t, textOf(bring(t, at(n), fleet(t))), "users 3 3 0 0 0", "retained 3 3 0 0 0")
+	says(t, textOf(mustImport(t, at(n), fleet(t))), "users 3 3 0 0 0", "retained 3 3 0 0 0")
 	getsItsQueue(t, n, "d1")
 	if waiting, _ := n.Engine().Delayed(); waiting != 2 {
 		t.Errorf("got %d delayed messages, want 2", waiting)
@@ -201,12 +201,12 @@ func TestWhatIsRefused(t *testing.T) {
 	} {
 		inv := fleet(t)
 		spoil(inv)
-		_, err := tryBring(t, at(n), inv)
+		_, err := tryImport(t, at(n), inv)
 		if begun, _ := n.Store().View().Receipts(); err == nil || len(begun) > 0 {
 			t.Fatalf("a bad %s: %v, with %d pages of receipts", name, err, len(begun))
 		}
 	}
-	r, err := tryBring(t, at(n), &inventory.Inventory{
+	r, err := tryImport(t, at(n), &inventory.Inventory{
 		Users:    []inventory.User{user("", plain("p")), {Plugin: "$import", Name: "u", Password: plain("p")}},
 		Retained: []*engine.Message{message("a", "fits"), message("b", "too long"), message("#", "x"), {Topic: "c", Payload: []byte("x"), Properties: []byte{99}}},
 	})
@@ -220,18 +220,18 @@ func TestBesideTheOldBroker(t *testing.T) {
 	if _, runs := n.Plugins().Running("bridge_mqtt"); !runs {
 		testkit.Must(t, n.Plugins().Load(t.Context(), "bridge_mqtt"))
 	}
-	var there []engine.SessionInfo
-	testkit.Eventually(t, "the bridge connects", func() bool { there, _ = old.Engine().Sessions(0, 1); return len(there) > 0 })
+	var found []engine.SessionInfo
+	testkit.Eventually(t, "the bridge connects", func() bool { found, _ = old.Engine().Sessions(0, 1); return len(found) > 0 })
 	inv := func() *inventory.Inventory {
 		return &inventory.Inventory{
 			Settings: keys{"bridge.old.client_id": "other", "node.name": "other@host"},
-			Sessions: []inventory.Session{session(there[0].ClientID), session("d")},
+			Sessions: []inventory.Session{session(found[0].ClientID), session("d")},
 		}
 	}
 	o := at(n)
-	says(t, textOf(bring(t, o, inv())), "settings 2 0 2 0 0", "sessions 2 1 1 0 0", "queued 4 0 2 2 0", "--queues")
+	says(t, textOf(mustImport(t, o, inv())), "settings 2 0 2 0 0", "sessions 2 1 1 0 0", "queued 4 0 2 2 0", "--queues")
 	o.queues = true
-	says(t, textOf(bring(t, o, inv())), "queued 4 2 2 0 0")
+	says(t, textOf(mustImport(t, o, inv())), "queued 4 2 2 0 0")
 }
 
 func TestCluster(t *testing.T) {
@@ -259,7 +259,7 @@ func TestCluster(t *testing.T) {
 	}
 	run := func(n *node.Node) { // on a busy machine a node may be silent for a moment
 		testkit.Eventually(t, "a run is complete", func() bool {
-			r, err := tryBring(t, at(n), fleet(t))
+			r, err := tryImport(t, at(n), fleet(t))
 			if err != nil {
 				t.Log(err, textOf(r))
 			}
@@ -268,7 +268,7 @@ func TestCluster(t *testing.T) {
 	}
 	run(nodes[1])
 	for _, n := range nodes {
-		guarded(t, n)
+		checkSecured(t, n)
 		testkit.Eventually(t, "retained messages are everywhere", func() bool { return n.Engine().RetainedOf("r/3") != nil })
 	}
 	run(nodes[2])
@@ -290,15 +290,15 @@ func BenchmarkRun(b *testing.B) {
 		inv.Users, inv.Sessions = append(inv.Users, user(id, plain(id))), append(inv.Sessions, session(id))
 	}
 	b.ResetTimer()
-	bring(b, at(n), inv)
+	mustImport(b, at(n), inv)
 	b.StopTimer()
 }
 
 func TestQueuesComeWhereAdoptIsOff(t *testing.T) {
 	t.Parallel()
 	n := start(t, keys{"adopt.from": "off"})
-	says(t, textOf(bring(t, at(n), &inventory.Inventory{Sessions: []inventory.Session{session("d")}})), "queued 2 2 0 0 0")
+	says(t, textOf(mustImport(t, at(n), &inventory.Inventory{Sessions: []inventory.Session{session("d")}})), "queued 2 2 0 0 0")
 	n = start(t, keys{"adopt.from": "mqtt://" + n.Addr(external)})
 	testkit.Must(t, n.Plugins().Unload(t.Context(), "adopt"))
-	says(t, textOf(bring(t, at(n), &inventory.Inventory{Sessions: []inventory.Session{session("d")}})), "queued 2 2 0 0 0")
+	says(t, textOf(mustImport(t, at(n), &inventory.Inventory{Sessions: []inventory.Session{session("d")}})), "queued 2 2 0 0 0")
 }

@@ -21,9 +21,9 @@ var table = sync.OnceValue(func() *config.Table { return node.Table() })
 
 // sources holds the inputs that describe one broker.
 type sources struct {
-	read    []*inventory.Inventory // in command-line order
-	brokers map[int]*url.URL       // MQTT sources by index in read; readRetained fills those entries
-	hint    string                 // HOST:PORT of the MQTT listener that a REST API source reported
+	read        []*inventory.Inventory // in command-line order
+	brokers     map[int]*url.URL       // MQTT sources by index in read; readRetained fills those entries
+	mqttAddress string                 // HOST:PORT of the MQTT listener that a REST API source reported
 }
 
 // readSources reads the file and REST API sources. MQTT sources are left for readRetained.
@@ -59,8 +59,8 @@ func (s *sources) readOne(ctx context.Context, name string) (*inventory.Inventor
 		return &inventory.Inventory{}, nil
 	case "http", "https":
 		inv, hint, err := emq.Fetch(ctx, u, table())
-		if s.hint == "" {
-			s.hint = hint
+		if s.mqttAddress == "" {
+			s.mqttAddress = hint
 		}
 		return inv, err
 	}
@@ -100,13 +100,13 @@ func (s *sources) readRetained(ctx context.Context) error {
 		}
 		s.read[i] = inv
 	}
-	if s.hint == "" || slices.ContainsFunc(s.read, func(inv *inventory.Inventory) bool { return shows(inv, inventory.Retained) }) {
+	if s.mqttAddress == "" || slices.ContainsFunc(s.read, func(inv *inventory.Inventory) bool { return isCompleteFor(inv, inventory.Retained) }) {
 		return nil
 	}
-	inv, err := retainedOf(ctx, &url.URL{Scheme: "mqtt", Host: s.hint}, counted.Count)
+	inv, err := retainedOf(ctx, &url.URL{Scheme: "mqtt", Host: s.mqttAddress}, counted.Count)
 	if err != nil {
-		counted.Why = fmt.Sprintf("the API does not list them, and an anonymous subscription at %s failed: %v", s.hint, err)
-		counted.Todo = "add --with mqtt://USER:PASSWORD@" + s.hint
+		counted.Why = fmt.Sprintf("the API does not list them, and an anonymous subscription at %s failed: %v", s.mqttAddress, err)
+		counted.Todo = "add --with mqtt://USER:PASSWORD@" + s.mqttAddress
 		return ctx.Err()
 	}
 	s.read = append(s.read, inv)

@@ -11,19 +11,19 @@ import (
 )
 
 // migrationStatus is the progress of a migration across the whole cluster.
-type standing struct {
-	Awaited  int       `json:"awaited"`
-	Names    []string  `json:"names"` // some of the awaited client IDs
-	Adopts   bool      `json:"adopts"`
-	Sessions int64     `json:"adopted_sessions"`
-	Messages int64     `json:"adopted_messages"`
-	Failures int64     `json:"adopt_failures"`
-	Silent   []string  `json:"silent"` // nodes that did not respond, and are missing from the counts
-	Source   *leftOver `json:"source,omitempty"`
+type migrationStatus struct {
+	Awaited  int           `json:"awaited"`
+	Names    []string      `json:"names"` // some of the awaited client IDs
+	Adopts   bool          `json:"adopts"`
+	Sessions int64         `json:"adopted_sessions"`
+	Messages int64         `json:"adopted_messages"`
+	Failures int64         `json:"adopt_failures"`
+	Silent   []string      `json:"silent"` // nodes that did not respond, and are missing from the counts
+	Source   *sourceStatus `json:"source,omitempty"`
 }
 
 // sourceStatus counts what remains on the old broker. A field is nil if the source does not report it.
-type leftOver struct {
+type sourceStatus struct {
 	Sessions    *int `json:"sessions"`
 	Connections *int `json:"connections"`
 }
@@ -33,7 +33,7 @@ func (o *options) status(cmd *cobra.Command, names []string) error {
 	if err != nil {
 		return err
 	}
-	s := standing{Names: []string{}, Silent: state.Silent}
+	s := migrationStatus{Names: []string{}, Silent: state.Silent}
 	for _, n := range state.Nodes {
 		s.Awaited, s.Names, s.Adopts = s.Awaited+n.Awaited, append(s.Names, n.Names...), s.Adopts || n.Adopts
 		s.Sessions, s.Messages, s.Failures = s.Sessions+n.AdoptedSessions, s.Messages+n.AdoptedMessages, s.Failures+n.AdoptFailures
@@ -44,8 +44,8 @@ func (o *options) status(cmd *cobra.Command, names []string) error {
 			return err
 		}
 		inv := merge(from.read)
-		s.Source = &leftOver{Connections: inv.Connected}
-		if shows(inv, inventory.Sessions) {
+		s.Source = &sourceStatus{Connections: inv.Connected}
+		if isCompleteFor(inv, inventory.Sessions) {
 			devices := slices.DeleteFunc(inv.Sessions, func(s inventory.Session) bool { return isBridge(state, s.ClientID) })
 			s.Source.Sessions = new(len(devices))
 		}
@@ -61,11 +61,11 @@ func (o *options) status(cmd *cobra.Command, names []string) error {
 	return err
 }
 
-func (s standing) page() *page {
+func (s migrationStatus) page() *page {
 	p := new(page)
 	p.line("imported sessions whose device has not connected yet: %d", s.Awaited)
 	if s.Awaited > 0 {
-		p.fold(" ", "for example "+strings.Join(s.Names, ", "))
+		p.wrap(" ", "for example "+strings.Join(s.Names, ", "))
 	}
 	if s.Adopts || s.Sessions > 0 {
 		p.line("adopted since startup: %d sessions with %d messages; failures: %d", s.Sessions, s.Messages, s.Failures)

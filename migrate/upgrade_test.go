@@ -18,9 +18,9 @@ func TestIntoAnOlderDataDirectory(t *testing.T) {
 	dir := t.TempDir()
 	testkit.Must(t, os.CopyFS(dir, old))
 	n := start(t, keys{"node.data_dir": dir})
-	bring(t, at(n), fleet(t))
+	mustImport(t, at(n), fleet(t))
 	n = restart(t, n)
-	guarded(t, n)
+	checkSecured(t, n)
 	c, err := device(t, n, "earlier", "before", "its-password")
 	testkit.Must(t, err)
 	if m, err := c.Message(); err != nil || m.Payload != "kept" || n.Engine().RetainedOf("before") == nil {

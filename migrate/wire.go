@@ -28,7 +28,7 @@ func partOf[T any](kind inventory.Kind, items []T, add func(*api.ImportBatch, T)
 }
 
 // loginParts returns the parts that must be imported before the settings start to reject anonymous clients.
-func logins(inv *inventory.Inventory) []part {
+func loginParts(inv *inventory.Inventory) []part {
 	return []part{
 		partOf(inventory.Bans, inv.Bans, func(b *api.ImportBatch, x raftstore.Ban) int {
 			b.Bans = append(b.Bans, api.ImportBan{As: x.As, Who: x.Who, Reason: x.Reason, By: x.By, Desc: x.Desc, Until: x.Until})
@@ -49,7 +49,7 @@ func logins(inv *inventory.Inventory) []part {
 
 // dataParts returns the parts that depend on the imported limits and plugins. Admin users come last and in one batch,
 // because one of them may replace the password that this command uses.
-func contents(inv *inventory.Inventory) []part {
+func dataParts(inv *inventory.Inventory) []part {
 	twins := map[string]int{}
 	return []part{
 		partOf(inventory.Retained, inv.Retained, func(b *api.ImportBatch, m *engine.Message) int {

@@ -21,18 +21,18 @@ const (
 const saltSize = 4
 
 var (
-	misshapen = left("records in an unknown format", "create them again by hand")
-	refused   = left("the name or secret is empty, too long or not valid UTF-8", "create them again by hand")
-	twice     = left("duplicate name: an earlier entry is migrated instead", "")
-	noHash    = left("the password is missing or stored in an unknown format", "set new passwords for them")
+	malformed   = left("records in an unknown format", "create them again by hand")
+	invalidName = left("the name or secret is empty, too long or not valid UTF-8", "create them again by hand")
+	duplicate   = left("duplicate name: an earlier entry is migrated instead", "")
+	noHash      = left("the password is missing or stored in an unknown format", "set new passwords for them")
 )
 
-func isName(s string, most int) bool {
-	return s != "" && len(s) <= most && packet.ValidString([]byte(s))
+func isName(s string, limit int) bool {
+	return s != "" && len(s) <= limit && packet.ValidString([]byte(s))
 }
 
 // cleanText truncates and repairs free text, so that a node accepts it.
-func remark(s string) string {
+func cleanText(s string) string {
 	return strings.ToValidUTF8(strings.ReplaceAll(s[:min(len(s), maxText)], "\x00", ""), "?")
 }
 
@@ -67,34 +67,34 @@ func md5Password(stored string) inventory.Password {
 }
 
 // firstSeen records a name, and reports whether it is new in its category.
-func (r *reader) first(sort, name string) bool {
-	was := r.taken[[2]string{sort, name}]
-	r.taken[[2]string{sort, name}] = true
+func (r *reader) firstSeen(category, name string) bool {
+	was := r.seen[[2]string{category, name}]
+	r.seen[[2]string{category, name}] = true
 	return !was
 }
 
 // addUser adds a device login. The parameter as is "username" or "clientid".
-func (r *reader) user(source, as, name string, p inventory.Password, f fate) {
+func (r *reader) addUser(source, as, name string, p inventory.Password, f outcome) {
 	switch {
 	case as != "username" && as != "clientid":
-		f = misshapen
+		f = malformed
 	case !isName(name, packet.MaxString):
-		f = refused
+		f = invalidName
 	case len(p.Hash) == 0:
 		f = noHash
-		r.shut(source) // otherwise anyone could log in under that name
-	case !r.first(as, name):
-		f = twice
+		r.noteLostAuth(source) // otherwise anyone could log in under that name
+	case !r.firstSeen(as, name):
+		f = duplicate
 	default:
 		r.Users = append(r.Users, inventory.User{Plugin: "auth_" + as, Name: name, Password: p})
 	}
 	r.count(inventory.Users, source, 1, f)
 }
 
-func (r *reader) loginsAre() string { return cmp.Or(r.hints["auth.mnesia.as"], "username") }
+func (r *reader) loginType() string { return cmp.Or(r.hints["auth.mnesia.as"], "username") }
 
 // addUser41 adds a login of EMQX 4.1 or early 4.2, which do not record whether it is a username or a client ID.
-func (r *reader) user41(source, login string, p inventory.Password, super bool) {
+func (r *reader) addUser41(source, login string, p inventory.Password, super bool) {
 	f := whole
 	switch {
 	case super:
@@ -102,35 +102,35 @@ func (r *reader) user41(source, login string, p inventory.Password, super bool) 
 	case r.hints["auth.mnesia.as"] == "":
 		f = changed("the logins are assumed to be usernames", `if they are client IDs, use the whole installation as the source, or add "auth.mnesia.as": "clientid" to the export`)
 	}
-	r.user(source, r.loginsAre(), login, p, f)
+	r.addUser(source, r.loginType(), login, p, f)
 }
 
-func (r *reader) admin(source, name, stored, tags string) {
+func (r *reader) addAdmin(source, name, stored, tags string) {
 	f, p := whole, md5Password(stored)
 	switch {
 	case !isName(name, maxName):
-		f = refused
+		f = invalidName
 	case len(p.Hash) == 0:
 		f = noHash
-	case !r.first("admin", name):
-		f = twice
+	case !r.firstSeen("admin", name):
+		f = duplicate
 	default:
-		r.Admins = append(r.Admins, inventory.Admin{Name: name, Tags: remark(tags), Password: p})
+		r.Admins = append(r.Admins, inventory.Admin{Name: name, Tags: cleanText(tags), Password: p})
 	}
 	r.count(inventory.Admins, source, 1, f)
 }
 
-func (r *reader) application(source string, a raftstore.Application, secret string) {
+func (r *reader) addApplication(source string, a raftstore.Application, secret string) {
 	f := whole
 	switch {
 	case !isName(a.ID, maxName) || !isName(secret, maxText) || a.Expired < 0:
-		f = refused
+		f = invalidName
 	case secret == "public":
 		f = left("the secret is EMQX's publicly known default", "create the API key again with a new secret")
-	case !r.first("application", a.ID):
-		f = twice
+	case !r.firstSeen("application", a.ID):
+		f = duplicate
 	default:
-		a.Name, a.Desc = remark(a.Name), remark(a.Desc)
+		a.Name, a.Desc = cleanText(a.Name), cleanText(a.Desc)
 		r.Applications = append(r.Applications, inventory.Application{Application: a, Secret: secret})
 	}
 	r.count(inventory.Applications, source, 1, f)
@@ -142,7 +142,7 @@ var banKinds = map[string]string{
 }
 
 // addBan adds a ban. b.As is in EMQ's spelling.
-func (r *reader) ban(source string, b raftstore.Ban) {
+func (r *reader) addBan(source string, b raftstore.Ban) {
 	f := whole
 	if b.As = banKinds[b.As]; b.As == raftstore.BanIPAddress {
 		address, err := netip.ParseAddr(b.Who)
@@ -155,15 +155,15 @@ func (r *reader) ban(source string, b raftstore.Ban) {
 	}
 	switch {
 	case b.As == "":
-		f = misshapen
+		f = malformed
 	case !isName(b.Who, packet.MaxString):
-		f = refused
+		f = invalidName
 	case b.Until < 0 || b.Ended(r.now):
 		f = left("the bans have expired", "")
-	case !r.first("ban "+b.As, b.Who):
-		f = twice
+	case !r.firstSeen("ban "+b.As, b.Who):
+		f = duplicate
 	default:
-		b.Reason, b.By, b.Desc = remark(b.Reason), remark(b.By), remark(b.Desc)
+		b.Reason, b.By, b.Desc = cleanText(b.Reason), cleanText(b.By), cleanText(b.Desc)
 		r.Bans = append(r.Bans, b)
 	}
 	r.count(inventory.Bans, source, 1, f)

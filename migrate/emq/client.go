@@ -18,17 +18,17 @@ import (
 // Limits for requests to the old broker.
 const (
 	callTimeout  = time.Minute
-	maxAnswer    = 64 << 20 // bytes
+	maxResponse  = 64 << 20 // bytes
 	maxRedirects = 5
-	maxSilences  = 3 // consecutive requests without a response, after which the client gives up
+	maxFailures  = 3 // consecutive requests without a response, after which the client gives up
 	pageSize     = 5000
 	maxPages     = 2000
 	maxPasses    = 4
 )
 
 var (
-	errShape    = errors.New("the response is not in the format of the EMQ API")
-	errRestless = errors.New("the list kept changing while it was read")
+	errBadResponse  = errors.New("the response is not in the format of the EMQ API")
+	errListChanging = errors.New("the list kept changing while it was read")
 )
 
 // status is an HTTP status other than 200.
@@ -42,7 +42,7 @@ type client struct {
 	base     string // without credentials and /api/vN
 	user     *url.Userinfo
 	version  int
-	silences int
+	failures int
 }
 
 var apiSuffix = regexp.MustCompile(`(/api(?:/v([2-5]))?)?/*$`)
@@ -69,7 +69,7 @@ func newClient(address *url.URL) *client {
 // body returns the decoded JSON of a response, even for an error status. Errors never quote the body, which may contain
 // secrets.
 func (c *client) body(ctx context.Context, path string) (body any, err error) {
-	if c.silences >= maxSilences {
+	if c.failures >= maxFailures {
 		return nil, errors.New("the broker has stopped responding")
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, fmt.Sprintf("%s/api/v%d/%s", c.base, c.version, path), nil)
@@ -80,22 +80,22 @@ func (c *client) body(ctx context.Context, path string) (body any, err error) {
 		secret, _ := c.user.Password()
 		req.SetBasicAuth(c.user.Username(), secret)
 	}
-	c.silences++
+	c.failures++
 	res, err := c.http.Do(req)
 	if err != nil {
 		return nil, cause(err)
 	}
 	defer res.Body.Close() // the body is only read, so the error does not matter
-	b, err := io.ReadAll(io.LimitReader(res.Body, maxAnswer+1))
+	b, err := io.ReadAll(io.LimitReader(res.Body, maxResponse+1))
 	if err != nil {
 		return nil, err
 	}
-	c.silences = 0
-	if len(b) > maxAnswer {
-		return nil, fmt.Errorf("the response is larger than %d bytes", maxAnswer)
+	c.failures = 0
+	if len(b) > maxResponse {
+		return nil, fmt.Errorf("the response is larger than %d bytes", maxResponse)
 	}
 	if json.Unmarshal(b, &body) != nil {
-		err = errShape
+		err = errBadResponse
 	}
 	if res.StatusCode != http.StatusOK {
 		err = status(res.StatusCode)
@@ -104,36 +104,36 @@ func (c *client) body(ctx context.Context, path string) (body any, err error) {
 }
 
 // response is an API response without the envelope, which differs between versions and dialects.
-type answer struct {
+type response struct {
 	data  any
 	meta  object // paging information
 	coded bool   // the envelope had a code field
 }
 
-func (c *client) get(ctx context.Context, path string) (answer, error) {
+func (c *client) get(ctx context.Context, path string) (response, error) {
 	body, err := c.body(ctx, path)
 	switch o := asObject(body); {
 	case err != nil:
-		return answer{}, err
+		return response{}, err
 	case o.number("code") != 0:
-		return answer{}, fmt.Errorf("the API returned error code %d", o.number("code"))
+		return response{}, fmt.Errorf("the API returned error code %d", o.number("code"))
 	case asObject(o["result"])["objects"] != nil:
-		return answer{asObject(o["result"])["objects"], asObject(o["result"]), true}, nil
+		return response{asObject(o["result"])["objects"], asObject(o["result"]), true}, nil
 	case o["result"] != nil:
-		return answer{o["result"], nil, true}, nil
+		return response{o["result"], nil, true}, nil
 	case o["code"] != nil:
-		return answer{o["data"], asObject(o["meta"]), true}, nil
+		return response{o["data"], asObject(o["meta"]), true}, nil
 	case o["items"] != nil:
-		return answer{o["items"], asObject(o["meta"]), false}, nil
+		return response{o["items"], asObject(o["meta"]), false}, nil
 	}
-	return answer{data: body}, nil
+	return response{data: body}, nil
 }
 
 // array is like get, for a call that returns an array.
-func (c *client) array(ctx context.Context, path string) ([]object, answer, error) {
+func (c *client) array(ctx context.Context, path string) ([]object, response, error) {
 	a, err := c.get(ctx, path)
 	if _, ok := a.data.([]any); err == nil && !ok {
-		err = errShape
+		err = errBadResponse
 	}
 	return objects(a.data), a, err
 }
@@ -153,18 +153,18 @@ func (o object) id() rowID {
 func (c *client) pages(ctx context.Context, path string, take func(object) (counts bool)) error {
 	seen := map[rowID]bool{}
 	for pass := range maxPasses {
-		news := pass == 0
+		foundNew := pass == 0
 		pages, err := c.pass(ctx, path, func(o object) {
 			if !seen[o.id()] {
 				seen[o.id()] = true
-				news = take(o) || news
+				foundNew = take(o) || foundNew
 			}
 		})
-		if err != nil || pages == 1 || !news {
+		if err != nil || pages == 1 || !foundNew {
 			return err
 		}
 	}
-	return errRestless
+	return errListChanging
 }
 
 func (c *client) pass(ctx context.Context, path string, each func(object)) (pages int, err error) {

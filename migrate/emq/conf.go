@@ -25,18 +25,18 @@ type line struct {
 var (
 	keyName = regexp.MustCompile(`^[a-z][a-z0-9]*[._][^\s=]{1,200}$`)
 	// emqx5Syntax matches sections and keys that occur only in EMQX 5 files.
-	ofEMQX5 = regexp.MustCompile(`(?m)^\s*((node|cluster|dashboard|authorization|mqtt)\s*[=:]?\s*\{|listeners\.(tcp|ssl|ws|wss)\.)`)
-	ofEMQX4 = regexp.MustCompile(`^(modules\.loaded_file|node\.backtrace_depth|alarm\.|auth\.mnesia\.|management\.default_application\.)|\.strict_mode$`)
-	ofEMQ2  = regexp.MustCompile(`^mqtt\.(plugins|listener|client|broker)\.`)
+	emqx5Syntax = regexp.MustCompile(`(?m)^\s*((node|cluster|dashboard|authorization|mqtt)\s*[=:]?\s*\{|listeners\.(tcp|ssl|ws|wss)\.)`)
+	emqx4Keys   = regexp.MustCompile(`^(modules\.loaded_file|node\.backtrace_depth|alarm\.|auth\.mnesia\.|management\.default_application\.)|\.strict_mode$`)
+	emq2Keys    = regexp.MustCompile(`^mqtt\.(plugins|listener|client|broker)\.`)
 )
 
 // readConfiguration reads the main file, if there is one, and the plugin and ACL files that belong to it. data is the
 // data directory, or empty if that is unknown.
-func (r *reader) configuration(etc, main, data string) (err error) {
+func (r *reader) readConfiguration(etc, main, data string) (err error) {
 	r.etc = etc
 	var lines []line
 	if main != "" {
-		if lines, err = r.lines(main); err == nil && !slices.ContainsFunc(lines, r.knows) {
+		if lines, err = r.readLines(main); err == nil && !slices.ContainsFunc(lines, r.isKnownKey) {
 			err = errNoEMQ
 		}
 		if err != nil {
@@ -58,26 +58,26 @@ func (r *reader) configuration(etc, main, data string) (err error) {
 		}
 		return cmp.Or(r.locate(at[key]), r.locate("data/"+name), r.locate(name))
 	}
-	r.lists(find("loaded_plugins", "plugins.loaded_file"), find("loaded_modules", "modules.loaded_file"))
+	r.readPluginLists(find("loaded_plugins", "plugins.loaded_file"), find("loaded_modules", "modules.loaded_file"))
 	for _, path := range files {
 		if isPluginFile(path) {
-			r.pluginFile(path)
+			r.readPluginFile(path)
 		}
 	}
-	r.ruleFile()
+	r.readRuleFile()
 	if at["plugins.loaded_file"] != "" || at["plugins.etc_dir"] != "" {
-		r.closeUnnamed()
+		r.disableUnlistedListeners()
 		// This is a complete configuration, so EMQ's restrictive defaults apply to keys that it does not set.
-		r.suggest("mqtt.allow_anonymous", "false")
+		r.setDefault("mqtt.allow_anonymous", "false")
 		if r.major > 2 {
-			r.suggest("mqtt.acl_nomatch", "deny")
+			r.setDefault("mqtt.acl_nomatch", "deny")
 		}
 	}
 	r.compat()
 	return nil
 }
 
-func (r *reader) knows(l line) bool {
+func (r *reader) isKnownKey(l line) bool {
 	_, _, err := r.table.Translate(config.Release3, l.name, l.text, false)
 	_, _, of4 := lookup4(l.name)
 	return of4 || !errors.Is(err, config.ErrUnknownKey)
@@ -92,31 +92,31 @@ func majorOf(files []string, lines []line) int {
 		return slices.ContainsFunc(files, func(f string) bool { return strings.HasPrefix(filepath.Base(f), prefix) })
 	}
 	switch {
-	case has(ofEMQX4), named("emqx_auth_mnesia"):
+	case has(emqx4Keys), named("emqx_auth_mnesia"):
 		return 4
-	case !named("emqx") && (has(ofEMQ2) || named("emq")):
+	case !named("emqx") && (has(emq2Keys) || named("emq")):
 		return 2
 	}
 	return 3
 }
 
 // readLines reads a file and the files that it includes. Each file is read only once.
-func (r *reader) lines(path string) (all []line, err error) {
-	text, err := readText(r.use(path), maxFile)
+func (r *reader) readLines(path string) (all []line, err error) {
+	text, err := readText(r.markUsed(path), maxFile)
 	if err != nil {
 		return nil, err
 	}
-	if ofEMQX5.MatchString(text[:min(len(text), head)]) {
+	if emqx5Syntax.MatchString(text[:min(len(text), sniffSize)]) {
 		return nil, errEMQX5
 	}
 	for _, l := range parseLines(filepath.Base(path), text) {
 		if l.name != "include" {
 			all = append(all, l)
 		} else if path := r.locate(l.text); path == "" || !r.used[path] {
-			more, err := r.lines(path)
+			more, err := r.readLines(path)
 			if err != nil {
-				r.unread(l.text, err)
-				r.shut(l.text)
+				r.reportUnreadable(l.text, err)
+				r.noteLostAuth(l.text)
 			}
 			all = append(all, more...)
 		}
@@ -147,40 +147,40 @@ func (r *reader) setAll(lines []line) {
 			r.set(l.file, l.name, l.text, false)
 			continue
 		}
-		place := fmt.Sprintf("%s:%d", l.file, l.n)
-		r.list(inventory.Settings, place, left("the line is not key = value in UTF-8", "fix the line and run the plan again"))
+		index := fmt.Sprintf("%s:%d", l.file, l.n)
+		r.list(inventory.Settings, index, left("the line is not key = value in UTF-8", "fix the line and run the plan again"))
 		if strings.Contains(strings.ToLower(l.text), "anonymous") || strings.HasPrefix(l.text, "auth.") {
-			r.shut(place)
+			r.noteLostAuth(index)
 		}
 	}
 }
 
 // readPluginFile reads a plugin's configuration file, unless the plugin is known not to be loaded.
-func (r *reader) pluginFile(path string) {
-	name := plugins.BareName(strings.TrimSuffix(filepath.Base(r.use(path)), ".conf"))
+func (r *reader) readPluginFile(path string) {
+	name := plugins.BareName(strings.TrimSuffix(filepath.Base(r.markUsed(path)), ".conf"))
 	switch {
 	case r.listed && !slices.Contains(r.loaded, name):
 		r.list(inventory.Other, name, left("configuration of plugins that are not loaded", ""))
-	case r.ours(name) == nil:
+	case r.equivalentPlugins(name) == nil:
 		r.list(inventory.Other, name, left("configuration of plugins that Lacewing does not have", ""))
 	default:
-		lines, err := r.lines(path)
+		lines, err := r.readLines(path)
 		if err != nil {
-			r.unread(filepath.Base(path), err)
+			r.reportUnreadable(filepath.Base(path), err)
 		}
 		r.setAll(lines)
 	}
 }
 
 // disableUnlistedListeners turns off the default listeners that a complete EMQ configuration does not define.
-func (r *reader) closeUnnamed() {
+func (r *reader) disableUnlistedListeners() {
 	usual := []string{"listener.tcp.external", "listener.tcp.internal", "listener.ssl.external", "listener.ws.external", "listener.wss.external"}
 	if !slices.ContainsFunc(sorted(r.Settings), func(key string) bool { return strings.HasPrefix(key, "listener.") }) {
 		return
 	}
 	for _, key := range usual {
 		if _, named := r.Settings[key]; !named {
-			r.impose(key, "off", changed("listener disabled, because EMQ's configuration does not define it", ""))
+			r.forceSetting(key, "off", changed("listener disabled, because EMQ's configuration does not define it", ""))
 		}
 	}
 }

@@ -16,7 +16,7 @@ import (
 // databases returns the Mnesia directories under dir, which may be data, data/mnesia or data/mnesia/NODE.
 func databases(dir string) []string {
 	lacks := func(dir string) bool {
-		return !isDir(dir) || !slices.ContainsFunc(entries(dir), func(path string) bool { return mnesia.Holds(filepath.Base(path)) })
+		return !isDir(dir) || !slices.ContainsFunc(entries(dir), func(path string) bool { return mnesia.IsDataFile(filepath.Base(path)) })
 	}
 	if !lacks(dir) {
 		return []string{dir}
@@ -26,14 +26,14 @@ func databases(dir string) []string {
 
 // readDataDir reads a data directory. If that holds the databases of several nodes, it reads the configured node's
 // database, or else the most recently modified one.
-func (r *reader) data(dir string) error {
+func (r *reader) readDataDir(dir string) error {
 	if all := databases(dir); len(all) > 0 {
 		chosen := slices.MaxFunc(all, func(a, b string) int { return written(a).Compare(written(b)) })
 		if i := slices.IndexFunc(all, func(d string) bool { return filepath.Base(d) == r.hints["node.name"] }); i >= 0 {
 			chosen = all[i]
 		}
 		for _, other := range all {
-			if r.use(other) != chosen {
+			if r.markUsed(other) != chosen {
 				r.list(inventory.Other, filepath.Base(other), left("the database of a node other than "+filepath.Base(chosen), "if you need it, add its directory with --with"))
 			}
 		}
@@ -41,14 +41,14 @@ func (r *reader) data(dir string) error {
 		if err != nil {
 			return err
 		}
-		if err := r.database(db); err != nil {
+		if err := r.readDatabase(db); err != nil {
 			return err
 		}
 		if above := filepath.Dir(chosen); filepath.Base(above) == "mnesia" {
 			dir = filepath.Dir(above)
 		}
 	}
-	r.lists(filepath.Join(dir, "loaded_plugins"), filepath.Join(dir, "loaded_modules"))
+	r.readPluginLists(filepath.Join(dir, "loaded_plugins"), filepath.Join(dir, "loaded_modules"))
 	return nil
 }
 
@@ -61,7 +61,7 @@ func written(dir string) (last time.Time) {
 	return last
 }
 
-func (r *reader) database(db *mnesia.Database) error {
+func (r *reader) readDatabase(db *mnesia.Database) error {
 	has := func(names ...string) bool {
 		return slices.ContainsFunc(names, func(name string) bool { return db.Tables[name] != nil })
 	}
@@ -82,12 +82,12 @@ func (r *reader) database(db *mnesia.Database) error {
 	}
 	r.stored = true
 	for _, name := range sorted(db.Tables) {
-		r.records(name, db.Tables[name])
+		r.readTable(name, db.Tables[name])
 	}
 	for _, kind := range []inventory.Kind{inventory.Users, inventory.Admins, inventory.Applications, inventory.Bans, inventory.Delayed} {
 		if len(db.Damaged) == 0 && (r.major > 2 || kind == inventory.Users) {
 			if !slices.ContainsFunc(r.order, func(row inventory.Row) bool { return row.Kind == kind }) {
-				r.shows(kind, "no table")
+				r.markComplete(kind, "no table")
 			}
 		}
 	}
@@ -95,7 +95,7 @@ func (r *reader) database(db *mnesia.Database) error {
 	for _, name := range sorted(db.Damaged) {
 		r.list(inventory.Other, name, left("records may be missing or out of date: "+db.Damaged[name].Error(), again))
 		if strings.HasPrefix(name, "emqx_acl") || name == mnesia.Schema && has("emqx_acl") {
-			r.bar(name)
+			r.noteLostACL(name)
 		}
 	}
 	if db.Open {
@@ -107,23 +107,23 @@ func (r *reader) database(db *mnesia.Database) error {
 	return nil
 }
 
-func (r *reader) records(name string, t *mnesia.Table) {
+func (r *reader) readTable(name string, t *mnesia.Table) {
 	records := t.Records()
 	switch shape, known := tables[name]; {
 	case known && t.InMemory && len(records) == 0:
 		r.count(shape.kind, name, 0, elsewhere("the table is in memory only", withAPI))
 	case known:
 		if shape.kind != inventory.Rules { // the table lacks the rules in acl.conf
-			r.shows(shape.kind, name)
+			r.markComplete(shape.kind, name)
 		}
 		for _, record := range records {
 			if len(record) == shape.size {
 				shape.take(r, name, record)
 				continue
 			}
-			r.count(shape.kind, name, 1, misshapen)
+			r.count(shape.kind, name, 1, malformed)
 			if shape.kind == inventory.Rules {
-				r.bar(name)
+				r.noteLostACL(name)
 			}
 		}
 	case len(records) == 0:

@@ -34,9 +34,9 @@ func Read(path string, table *config.Table) (*inventory.Inventory, error) {
 		return nil, fmt.Errorf("read %s: %w", path, err)
 	}
 	if isDir(whole) {
-		err = r.directory(whole)
+		err = r.readDirectory(whole)
 	} else {
-		err = r.file(whole)
+		err = r.readPath(whole)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", path, err)
@@ -46,9 +46,9 @@ func Read(path string, table *config.Table) (*inventory.Inventory, error) {
 
 var looksLikeRules = regexp.MustCompile(`(?m)\A\s*%|^[ \t]*\{\s*(allow|deny)\b`)
 
-func (r *reader) file(path string) error {
+func (r *reader) readPath(path string) error {
 	switch name := filepath.Base(path); {
-	case mnesia.Holds(name):
+	case mnesia.IsDataFile(name):
 		return errors.New("this is a single file of a Mnesia database; specify its directory instead")
 	case strings.HasPrefix(name, "emqx-export") && strings.HasSuffix(name, ".tar.gz"):
 		return errEMQX5
@@ -57,16 +57,16 @@ func (r *reader) file(path string) error {
 	switch start := strings.TrimSpace(text); {
 	case err != nil:
 		return err
-	case looksLikeRules.MatchString(text[:min(len(text), head)]):
-		r.accessFile(filepath.Base(path), text)
+	case looksLikeRules.MatchString(text[:min(len(text), sniffSize)]):
+		r.addACLFile(filepath.Base(path), text)
 		return nil
 	case strings.HasPrefix(start, "{") && !strings.HasPrefix(start, "{{"):
-		return r.export(text)
+		return r.readExport(text)
 	}
-	return r.configuration(filepath.Dir(path), path, "")
+	return r.readConfiguration(filepath.Dir(path), path, "")
 }
 
-func (r *reader) directory(dir string) error {
+func (r *reader) readDirectory(dir string) error {
 	if _, err := os.ReadDir(dir); err != nil {
 		return cause(err)
 	}
@@ -76,16 +76,16 @@ func (r *reader) directory(dir string) error {
 		return errNoEMQ
 	}
 	if etc != "" {
-		if err := r.configuration(etc, mainFile(etc), data); err != nil {
+		if err := r.readConfiguration(etc, mainFile(etc), data); err != nil {
 			if data == "" || errors.Is(err, errEMQX5) {
 				return err
 			}
-			r.unread(filepath.Base(etc), err)
-			r.shut(filepath.Base(etc))
+			r.reportUnreadable(filepath.Base(etc), err)
+			r.noteLostAuth(filepath.Base(etc))
 		}
 	}
 	if data != "" {
-		if err := r.data(data); err != nil {
+		if err := r.readDataDir(data); err != nil {
 			return err
 		}
 	}

@@ -114,13 +114,13 @@ func hasSettings(t *testing.T, inv *inventory.Inventory, want ...string) {
 
 // logins returns the users and admins, marked where hush-NAME is not the password.
 func logins(inv *inventory.Inventory) (all []string) {
-	add := func(sort, name string, p inventory.Password) {
+	add := func(category, name string, p inventory.Password) {
 		in := slices.Concat(p.Salt, []byte("hush-"+name))
 		weak, strong := md5.Sum(in), sha256.Sum256(in)
 		if !bytes.Equal(p.Hash, map[string][]byte{"plain": in, "md5": weak[:], "sha256": strong[:]}[p.Algo]) {
 			name += "(wrong password)"
 		}
-		all = append(all, strings.TrimPrefix(sort, "auth_")+":"+name)
+		all = append(all, strings.TrimPrefix(category, "auth_")+":"+name)
 	}
 	for _, u := range inv.Users {
 		add(u.Plugin, u.Name, u.Password)
@@ -167,9 +167,9 @@ func FuzzSettings(f *testing.F) {
 }
 
 func FuzzRules(f *testing.F) {
-	fuzz(f, "emqx4/etc/acl.conf", func(r *reader, text string) { r.accessFile("acl.conf", text) })
+	fuzz(f, "emqx4/etc/acl.conf", func(r *reader, text string) { r.addACLFile("acl.conf", text) })
 }
 
 func FuzzExport(f *testing.F) {
-	fuzz(f, "emqx4-export.json", func(r *reader, text string) { _ = r.export(text) }) // a refusal is an answer
+	fuzz(f, "emqx4-export.json", func(r *reader, text string) { _ = r.readExport(text) }) // a refusal is an answer
 }

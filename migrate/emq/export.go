@@ -25,12 +25,12 @@ var sections = map[string]struct {
 	"acl_mnesia":    {inventory.Rules, (*reader).exportedRule},
 	"modules":       {inventory.Plugins, (*reader).exportedModule},
 	"users":         {inventory.Admins, (*reader).exportedAdmin},
-	"apps":          {inventory.Applications, func(r *reader, s string, o object) { r.application(s, o.application(), o.text("secret")) }},
-	"blacklist":     {inventory.Bans, func(r *reader, s string, o object) { r.ban(s, o.ban()) }},
+	"apps":          {inventory.Applications, func(r *reader, s string, o object) { r.addApplication(s, o.application(), o.text("secret")) }},
+	"blacklist":     {inventory.Bans, func(r *reader, s string, o object) { r.addBan(s, o.ban()) }},
 }
 
 // readExport reads a file written by emqx_ctl data export in EMQX 4.1 to 4.4.
-func (r *reader) export(text string) error {
+func (r *reader) readExport(text string) error {
 	var file object
 	if err := json.Unmarshal([]byte(text), &file); err != nil {
 		if at, ok := errors.AsType[*json.SyntaxError](err); ok { // the error text could quote secrets from the file
@@ -52,15 +52,15 @@ func (r *reader) export(text string) error {
 		case name == "version", name == "date", name == "auth.mnesia.as":
 		case known && isList:
 			if s.kind != inventory.Rules && s.kind != inventory.Plugins { // an export has only some of the rules and plugins
-				r.shows(s.kind, name)
+				r.markComplete(s.kind, name)
 			}
 			for _, o := range objects(list) {
 				s.take(r, name, o)
 			}
 		case known:
-			r.count(s.kind, name, 1, misshapen)
+			r.count(s.kind, name, 1, malformed)
 			if s.kind == inventory.Rules {
-				r.bar(name)
+				r.noteLostACL(name)
 			}
 		case isList && len(list) == 0:
 			r.list(inventory.Other, name, left("empty lists", ""))
@@ -94,27 +94,27 @@ func exportedPassword(o object) inventory.Password {
 
 func (r *reader) exportedLogin(section string, o object) {
 	as := strings.TrimPrefix(section, "auth_")
-	r.user(section, as, o.text(as), exportedPassword(o), whole)
+	r.addUser(section, as, o.text(as), exportedPassword(o), whole)
 }
 
 func (r *reader) exportedUser(section string, o object) {
 	if o["type"] == nil {
-		r.user41(section, o.text("login"), exportedPassword(o), o.is("is_superuser"))
+		r.addUser41(section, o.text("login"), exportedPassword(o), o.is("is_superuser"))
 		return
 	}
-	r.user(section, o.text("type"), o.text("login"), exportedPassword(o), whole)
+	r.addUser(section, o.text("type"), o.text("login"), exportedPassword(o), whole)
 }
 
 func (r *reader) exportedAdmin(section string, o object) {
-	r.admin(section, o.text("username"), unbase64(o.text("password")), o.optional("tags"))
+	r.addAdmin(section, o.text("username"), unbase64(o.text("password")), o.optional("tags"))
 }
 
 func (r *reader) exportedRule(section string, o object) {
 	if o["login"] != nil {
-		r.grant41(section, o.text("login"), o.text("topic"), o.text("action"), o.text("allow"))
+		r.addRule41(section, o.text("login"), o.text("topic"), o.text("action"), o.text("allow"))
 		return
 	}
-	r.grants = append(r.grants, grant{
+	r.dbRules = append(r.dbRules, dbRule{
 		source: section, as: o.text("type"), who: o.text("type_value"),
 		topic: o.text("topic"), action: o.text("action"), access: o.text("access"), created: o.number("created_at"),
 	})
@@ -142,12 +142,12 @@ func (r *reader) exportedModule(section string, o object) {
 	case name == "internal_acl":
 		r.list(inventory.Plugins, name, left("Lacewing needs no module for acl.conf", ""))
 		if text := asObject(settings["acl_rule_file"]).text("file"); text != "" {
-			r.accessFile(name, text)
+			r.addACLFile(name, text)
 		}
 	default:
 		r.list(inventory.Plugins, name, left("the settings of these modules are not read", "set up equivalent plugins (see docs/plugins.md)"))
 		if plugins.Protects(name) || name == "exhook" {
-			r.shut(name)
+			r.noteLostAuth(name)
 		}
 	}
 }

@@ -23,7 +23,7 @@ import (
 func Fetch(ctx context.Context, address *url.URL, table *config.Table) (inv *inventory.Inventory, mqtt string, err error) {
 	f := fetcher{reader: newReader(table), api: newClient(address)}
 	defer f.api.http.CloseIdleConnections()
-	if err = f.greet(ctx); err == nil {
+	if err = f.detectAPI(ctx); err == nil {
 		f.settings(ctx)
 		f.stats(ctx)
 		f.sessions(ctx)
@@ -46,7 +46,7 @@ type fetcher struct {
 }
 
 // detectAPI detects the API version and lists the nodes.
-func (f *fetcher) greet(ctx context.Context) error {
+func (f *fetcher) detectAPI(ctx context.Context) error {
 	versions := []int{4, 3, 2}
 	if f.api.version != 0 {
 		versions = []int{f.api.version}
@@ -56,7 +56,7 @@ func (f *fetcher) greet(ctx context.Context) error {
 		if f.api.version == 5 {
 			break
 		}
-		nodes, a, err := f.api.array(ctx, f.call("management/nodes", "nodes"))
+		nodes, a, err := f.api.array(ctx, f.pathFor("management/nodes", "nodes"))
 		switch code, refused := errors.AsType[status](err); {
 		case err == nil && len(nodes) > 0 && nodes[0].text("node", "name") != "":
 			f.major, f.items = f.api.version, !a.coded
@@ -68,7 +68,7 @@ func (f *fetcher) greet(ctx context.Context) error {
 			why = fmt.Errorf("%w: a redirect to another host is not followed", code)
 		case code == http.StatusTooManyRequests, code > http.StatusNotImplemented:
 			why = code
-		case f.api.silences > 0:
+		case f.api.failures > 0:
 			return fmt.Errorf("no response from the EMQ API: %w", err)
 		}
 	}
@@ -82,7 +82,7 @@ func (f *fetcher) greet(ctx context.Context) error {
 }
 
 // pathFor returns the path for the detected API version.
-func (f *fetcher) call(v2, later string) string {
+func (f *fetcher) pathFor(v2, later string) string {
 	if f.api.version == 2 {
 		return v2
 	}
@@ -104,7 +104,7 @@ func (f *fetcher) members(nodes []object) {
 }
 
 // checkCall reports whether an API call succeeded, and adds a row if it did not.
-func (f *fetcher) answered(kind inventory.Kind, path string, err error) bool {
+func (f *fetcher) checkCall(kind inventory.Kind, path string, err error) bool {
 	if err != nil {
 		f.list(kind, "GET "+path, left("could not be read completely: "+err.Error(), "run the plan again; an admin user on the dashboard port can read the most"))
 	}
@@ -113,7 +113,7 @@ func (f *fetcher) answered(kind inventory.Kind, path string, err error) bool {
 
 func (f *fetcher) array(ctx context.Context, kind inventory.Kind, path string) ([]object, bool) {
 	rows, _, err := f.api.array(ctx, path)
-	return rows, f.answered(kind, path, err)
+	return rows, f.checkCall(kind, path, err)
 }
 
 func (f *fetcher) accounts(ctx context.Context) {
@@ -123,24 +123,24 @@ func (f *fetcher) accounts(ctx context.Context) {
 	if f.major == 2 {
 		return
 	}
-	if f.answered(inventory.Bans, "banned", f.api.pages(ctx, "banned", func(o object) bool { f.ban("GET banned", o.ban()); return true })) {
-		f.shows(inventory.Bans, "GET banned")
+	if f.checkCall(inventory.Bans, "banned", f.api.pages(ctx, "banned", func(o object) bool { f.addBan("GET banned", o.ban()); return true })) {
+		f.markComplete(inventory.Bans, "GET banned")
 	}
 	apps, _, err := f.api.array(ctx, "apps")
 	if err != nil {
 		f.count(inventory.Applications, "GET apps", 0, elsewhere(err.Error(), "use the dashboard port with an admin user, or "+withData))
 		return
 	}
-	f.shows(inventory.Applications, "GET apps")
+	f.markComplete(inventory.Applications, "GET apps")
 	for _, app := range apps {
 		path := "apps/" + url.PathEscape(app.application().ID)
 		a, err := f.api.get(ctx, path)
 		switch secret := asObject(a.data).text("secret"); {
-		case !f.answered(inventory.Applications, path, err):
-		case secret == "" || starred(secret):
+		case !f.checkCall(inventory.Applications, path, err):
+		case secret == "" || isMasked(secret):
 			f.count(inventory.Applications, "GET apps", 1, elsewhere("the API does not return the secret", withData))
 		default:
-			f.application("GET apps", app.application(), secret)
+			f.addApplication("GET apps", app.application(), secret)
 		}
 	}
 }
@@ -150,9 +150,9 @@ func (f *fetcher) accounts(ctx context.Context) {
 func (f *fetcher) stats(ctx context.Context) {
 	retained, connected, all := 0, 0, len(f.nodes) > 0
 	for _, node := range f.nodes {
-		path := f.call("monitoring/stats/"+node, "nodes/"+node+"/stats")
+		path := f.pathFor("monitoring/stats/"+node, "nodes/"+node+"/stats")
 		a, err := f.api.get(ctx, path)
-		f.answered(inventory.Other, path, err)
+		f.checkCall(inventory.Other, path, err)
 		stats := asObject(a.data)
 		f.shares = f.shares || stats.text("subscriptions/shared/count", "subscriptions.shared.count") != "0"
 		retained = max(retained, int(stats.number("retained/count", "retained.count")))
@@ -169,7 +169,7 @@ func (f *fetcher) stats(ctx context.Context) {
 func (f *fetcher) listener(ctx context.Context, host string) (address string) {
 	best := -1
 	for _, node := range f.nodes {
-		listeners, ok := f.array(ctx, inventory.Other, f.call("monitoring/listeners/"+node, "nodes/"+node+"/listeners"))
+		listeners, ok := f.array(ctx, inventory.Other, f.pathFor("monitoring/listeners/"+node, "nodes/"+node+"/listeners"))
 		for _, l := range listeners {
 			on := l.text("listen_on", "listen")
 			port := on[strings.LastIndexByte(on, ':')+1:]

@@ -176,7 +176,7 @@ func TestPages(t *testing.T) {
 		"endless":     {func(_, n int) string { return page(true, n) }, "did not end"},
 		"refused":     {func(int, int) string { return `{"code": 102, "message": "hush"}` }, "code 102"},
 		"no JSON":     {func(int, int) string { return "hush" }, "not in the format of the EMQ API"},
-		"huge":        {func(int, int) string { return strings.Repeat(" ", maxAnswer+1) }, "larger than"},
+		"huge":        {func(int, int) string { return strings.Repeat(" ", maxResponse+1) }, "larger than"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var calls atomic.Int32
@@ -216,7 +216,7 @@ func TestSilentBroker(t *testing.T) {
 	c.http.Timeout = time.Millisecond
 	defer c.http.CloseIdleConnections()
 	var err error
-	for range maxSilences + 1 {
+	for range maxFailures + 1 {
 		_, err = c.get(t.Context(), "nodes")
 	}
 	equal(t, "error", err, "the broker has stopped responding")

@@ -19,18 +19,18 @@ func (f *fetcher) sessions(ctx context.Context) {
 		list = "clients"
 	}
 	protocols := f.protocols(ctx)
-	place := map[string]int{} // index in f.Sessions, by client ID
+	index := map[string]int{} // index in f.Sessions, by client ID
 	connected, all := 0, len(f.nodes) > 0
 	for _, node := range f.nodes {
 		path := "nodes/" + node + "/" + list
-		ok := f.answered(inventory.Sessions, path, f.api.pages(ctx, path, func(o object) bool {
+		ok := f.checkCall(inventory.Sessions, path, f.api.pages(ctx, path, func(o object) bool {
 			if o.is("connected") {
 				connected++
 			}
-			return f.session("GET "+list, o, f.durable(o, protocols), place)
+			return f.addSession("GET "+list, o, f.isPersistent(o, protocols), index)
 		}))
 		if all = all && ok; ok {
-			f.shows(inventory.Sessions, "GET "+list)
+			f.markComplete(inventory.Sessions, "GET "+list)
 		}
 	}
 	if f.major == 4 && all { // the statistics of EMQX 4 count offline sessions as connections
@@ -38,8 +38,8 @@ func (f *fetcher) sessions(ctx context.Context) {
 	}
 	for _, node := range f.nodes {
 		path := "nodes/" + node + "/subscriptions"
-		if f.answered(inventory.Subscriptions, path, f.api.pages(ctx, path, func(o object) bool { return f.subscription(o, place) })) {
-			f.shows(inventory.Subscriptions, "GET subscriptions")
+		if f.checkCall(inventory.Subscriptions, path, f.api.pages(ctx, path, func(o object) bool { return f.addSubscription(o, index) })) {
+			f.markComplete(inventory.Subscriptions, "GET subscriptions")
 		}
 	}
 }
@@ -54,7 +54,7 @@ func (f *fetcher) protocols(ctx context.Context) map[string]int64 {
 	for _, node := range f.nodes {
 		path := "nodes/" + node + "/connections"
 		_, err := f.api.pass(ctx, path, func(o object) { versions[o.clientID()] = o.number("proto_ver") })
-		if !f.answered(inventory.Other, path, err) {
+		if !f.checkCall(inventory.Other, path, err) {
 			return nil
 		}
 	}
@@ -63,7 +63,7 @@ func (f *fetcher) protocols(ctx context.Context) map[string]int64 {
 
 // isPersistent reports whether a session outlives its connection. An MQTT 5 session can do so despite Clean Start.
 // However, some 3.x releases report an expiry interval for every session, so the interval alone does not decide.
-func (f *fetcher) durable(o object, protocols map[string]int64) bool {
+func (f *fetcher) isPersistent(o object, protocols map[string]int64) bool {
 	expires := o.number("expiry_interval") > 0
 	if f.major == 4 {
 		return expires
@@ -73,50 +73,50 @@ func (f *fetcher) durable(o object, protocols map[string]int64) bool {
 }
 
 // addSession adds a persistent session, and reports whether it did.
-func (f *fetcher) session(source string, o object, durable bool, place map[string]int) bool {
+func (f *fetcher) addSession(source string, o object, persistent bool, index map[string]int) bool {
 	s := inventory.Session{ClientID: o.clientID(), Username: o.optional("username")}
-	switch _, moved := place[s.ClientID]; {
+	switch _, moved := index[s.ClientID]; {
 	case moved: // it moved to another node while the lists were read
 	case !isName(s.ClientID, packet.MaxString):
-		f.count(inventory.Sessions, source, 1, misshapen)
-	case !durable:
+		f.count(inventory.Sessions, source, 1, malformed)
+	case !persistent:
 		f.count(inventory.Sessions, source, 1, left("clean sessions, which end with their connection", ""))
 	default:
 		// The API reports the disconnect time without a time zone, so the expiry interval starts again now.
 		if expiry := o.number("expiry_interval"); o.text("connected") == "false" && expiry < math.MaxUint32 {
 			s.Ends = f.now.Add(time.Duration(expiry) * time.Second)
 		}
-		place[s.ClientID] = len(f.Sessions)
+		index[s.ClientID] = len(f.Sessions)
 		f.Sessions = append(f.Sessions, s)
 		f.count(inventory.Sessions, source, 1, whole)
-		waiting := o.number("mqueue_len", "message_queue") + o.number("inflight_len", "inflight", "inflight_queue")
-		f.count(inventory.Queued, source, int(max(waiting, 0)), elsewhere("the API reports only their number", "set adopt.from, so that each device's queue is moved when it connects"))
+		queued := o.number("mqueue_len", "message_queue") + o.number("inflight_len", "inflight", "inflight_queue")
+		f.count(inventory.Queued, source, int(max(queued, 0)), elsewhere("the API reports only their number", "set adopt.from, so that each device's queue is moved when it connects"))
 		return true
 	}
 	return false
 }
 
 // addSubscription adds a subscription of a persistent session, and reports whether it did.
-func (f *fetcher) subscription(o object, place map[string]int) bool {
+func (f *fetcher) addSubscription(o object, index map[string]int) bool {
 	const source = "GET subscriptions"
 	group, filter, _, valid := topic.ParseShare(o.text("topic"))
 	if group == "$queue" { // the API reports it as $share/$queue/...
 		group = topic.QueueGroup
 	}
 	qos, err := strconv.Atoi(o.text("qos"))
-	switch i, durable := place[o.clientID()]; {
-	case !durable:
+	switch i, persistent := index[o.clientID()]; {
+	case !persistent:
 		f.count(inventory.Subscriptions, source, 1, left("their sessions are not migrated", ""))
 	case !valid || err != nil || qos < 0 || qos > 2:
 		f.count(inventory.Subscriptions, source, 1, left("the topic filter or the QoS is invalid", ""))
-	case f.first("subscription "+o.clientID(), group+"#"+filter):
+	case f.firstSeen("subscription "+o.clientID(), group+"#"+filter):
 		s := &f.Sessions[i]
 		s.Subscriptions = append(s.Subscriptions, engine.Subscription{Filter: filter, Share: group, QoS: packet.QoS(qos)})
-		comes := fate{result: inventory.Whole, why: "filter and QoS only; the API does not report MQTT 5 subscription options"}
+		result := outcome{result: inventory.Whole, why: "filter and QoS only; the API does not report MQTT 5 subscription options"}
 		if f.major < 4 && f.shares && group == "" {
-			comes = changed("the API does not report share groups, so a shared subscription is imported as an ordinary one", "have the members of a share group connect with a clean session the first time")
+			result = changed("the API does not report share groups, so a shared subscription is imported as an ordinary one", "have the members of a share group connect with a clean session the first time")
 		}
-		f.count(inventory.Subscriptions, source, 1, comes)
+		f.count(inventory.Subscriptions, source, 1, result)
 		return true
 	}
 	return false

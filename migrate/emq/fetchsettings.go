@@ -10,36 +10,36 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
-func starred(s string) bool { return strings.Contains(s, "****") }
+func isMasked(s string) bool { return strings.Contains(s, "****") }
 
 // settings reads the plugins of all nodes, and the settings that the v2 and v3 APIs report.
 func (f *fetcher) settings(ctx context.Context) {
-	shown := map[shownKey]string{}
+	shown := map[settingKey]string{}
 	for _, node := range f.nodes {
 		path := "nodes/" + node + "/plugins"
 		all, ok := f.array(ctx, inventory.Plugins, path)
 		if f.listed = f.listed || ok; !ok {
-			f.shut("GET " + path)
+			f.noteLostAuth("GET " + path)
 		}
 		for _, p := range all {
 			if !p.is("active") {
 				continue
 			}
 			name := p.text("name")
-			f.load(name)
+			f.markLoaded(name)
 			if f.major < 4 && f.plugins[plugins.BareName(name)] {
-				f.shown(ctx, "nodes/"+node+"/plugin_configs/"+url.PathEscape(name), "GET plugin_configs", shown)
+				f.readSettings(ctx, "nodes/"+node+"/plugin_configs/"+url.PathEscape(name), "GET plugin_configs", shown)
 			}
 		}
 		if f.major < 4 {
-			f.shown(ctx, "nodes/"+node+"/configs", hotConfigs, shown)
+			f.readSettings(ctx, "nodes/"+node+"/configs", hotConfigs, shown)
 		}
 	}
 	if f.major < 4 {
 		f.compat()
 	}
 	if f.major == 3 && f.items {
-		f.suggest("management.v3_dialect", "items")
+		f.setDefault("management.v3_dialect", "items")
 	}
 	if slices.Contains(f.loaded, "rule_engine") {
 		for _, path := range []string{"rules", "resources"} {
@@ -52,24 +52,24 @@ func (f *fetcher) settings(ctx context.Context) {
 
 const hotConfigs = "GET configs"
 
-type shownKey struct{ source, name string }
+type settingKey struct{ source, name string }
 
 // readSettings adds the settings that one API call returns. before holds the values from other nodes, of which the
 // first takes precedence.
-func (f *fetcher) shown(ctx context.Context, path, source string, before map[shownKey]string) {
+func (f *fetcher) readSettings(ctx context.Context, path, source string, before map[settingKey]string) {
 	rows, _ := f.array(ctx, inventory.Settings, path)
 	for _, o := range rows {
 		name, text := o.text("key"), o.optional("value")
-		if was, ok := before[shownKey{source, name}]; ok {
+		if was, ok := before[settingKey{source, name}]; ok {
 			if was != text && !ownKey.MatchString(name) {
 				f.list(inventory.Settings, name, left("the nodes have different values; the first node's value is migrated", "check which value is correct"))
 			}
 			continue
 		}
-		before[shownKey{source, name}] = text
+		before[settingKey{source, name}] = text
 		switch {
 		case text == "": // not set
-		case starred(text):
+		case isMasked(text):
 			f.list(inventory.Settings, name, left("the API masks these secrets", withEtc))
 		default:
 			f.set(source, name, text, source == hotConfigs)

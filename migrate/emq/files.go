@@ -20,24 +20,24 @@ import (
 const (
 	maxExport = 1 << 30
 	maxFile   = 16 << 20
-	head      = 256 << 10 // prefix used to detect the format
+	sniffSize = 256 << 10 // prefix used to detect the format
 )
 
-func readFile(path string, most int64) ([]byte, error) {
+func readFile(path string, limit int64) ([]byte, error) {
 	switch info, err := os.Stat(path); {
 	case err != nil:
 		return nil, cause(err)
 	case !info.Mode().IsRegular():
 		return nil, errors.New("not a regular file")
-	case info.Size() > most:
-		return nil, fmt.Errorf("larger than %d bytes", most)
+	case info.Size() > limit:
+		return nil, fmt.Errorf("larger than %d bytes", limit)
 	}
 	b, err := os.ReadFile(path)
 	return b, cause(err)
 }
 
-func readText(path string, most int64) (string, error) {
-	b, err := readFile(path, most)
+func readText(path string, limit int64) (string, error) {
+	b, err := readFile(path, limit)
 	if err != nil {
 		return "", err
 	}
@@ -92,7 +92,7 @@ func (r *reader) locate(name string) string {
 }
 
 // markUsed records that a row accounts for a file or a whole directory, and returns the path.
-func (r *reader) use(path string) string {
+func (r *reader) markUsed(path string) string {
 	r.used[path] = true
 	for dir := filepath.Dir(path); !r.entered[dir]; dir = filepath.Dir(dir) {
 		r.entered[dir] = true
@@ -101,15 +101,15 @@ func (r *reader) use(path string) string {
 }
 
 // listUnusedFiles adds rows for the files in dir that no row accounts for yet.
-func (r *reader) rest(dir string) {
+func (r *reader) listUnusedFiles(dir string) {
 	if dir == "" || r.used[dir] {
 		return
 	}
-	for _, path := range entries(r.use(dir)) {
+	for _, path := range entries(r.markUsed(dir)) {
 		switch name := filepath.Base(path); {
 		case r.used[path]:
 		case r.entered[path]:
-			r.rest(path)
+			r.listUnusedFiles(path)
 		case name == "configs":
 			r.list(inventory.Other, name, left("EMQ's generated configuration, which includes changes made in the dashboard or through the API", "to migrate such changes, "+withAPI))
 		default:
@@ -120,23 +120,23 @@ func (r *reader) rest(dir string) {
 
 var unused = left("files that the migration does not use", "")
 
-func (r *reader) unread(name string, err error) {
+func (r *reader) reportUnreadable(name string, err error) {
 	r.list(inventory.Other, name, left("cannot be read: "+err.Error(), "fix the problem and run the plan again"))
 }
 
-func namesFile(key string) bool {
+func isFileKey(key string) bool {
 	return slices.Contains([]string{"certfile", "keyfile", "cacertfile", "pubkey", "psk_file"}, lastLevel(key))
 }
 
 // importKeyFile imports the file that a key such as certfile refers to.
-func (r *reader) namedFile(key, name string) {
+func (r *reader) importKeyFile(key, name string) {
 	if r.etc == "" {
 		r.list(inventory.Certificates, key, elsewhere("this source contains only the file name", withEtc))
 		r.lostChecks = append(r.lostChecks, key)
 		return
 	}
 	path := r.locate(name)
-	b, err := readFile(r.use(path), maxFile)
+	b, err := readFile(r.markUsed(path), maxFile)
 	if err == nil && lastLevel(key) != "psk_file" {
 		err = checkPEM(b)
 	}

@@ -124,9 +124,9 @@ func (k key4) rename(name string) (ours string, ok bool) {
 }
 
 // unsupportedKey reports a key that has no equivalent in Lacewing.
-func (r *reader) lacks(k key4, name, text string) {
+func (r *reader) unsupportedKey(k key4, name, text string) {
 	if !k.matters || text == "off" || text == "false" || text == "none" {
-		r.list(inventory.Settings, family(name), noMeaning)
+		r.list(inventory.Settings, family(name), notApplicable)
 		return
 	}
 	r.list(inventory.Settings, name, left(k.note, "check whether your clients depend on it"))

@@ -21,7 +21,7 @@ func (r *reader) retainedRecord(table string, t term.Tuple) {
 	}
 	switch {
 	case m == nil || len(m.Payload) == 0:
-		f = misshapen
+		f = malformed
 	case topic.IsSys(m.Topic):
 		f = left("$SYS topics are specific to each broker", "")
 	case m.Expired(r.now):
@@ -35,13 +35,13 @@ func (r *reader) retainedRecord(table string, t term.Tuple) {
 
 // delayedRecord parses the fields {due, id} and message.
 func (r *reader) delayedRecord(table string, t term.Tuple) {
-	m, due := message(t[2]), moment(term.At(t[1], 0))
+	m, due := message(t[2]), parseTime(term.At(t[1], 0))
 	if m == nil || due.IsZero() {
-		r.count(inventory.Delayed, table, 1, misshapen)
+		r.count(inventory.Delayed, table, 1, malformed)
 		return
 	}
 	r.Delayed = append(r.Delayed, inventory.DelayedMessage{Due: due, Message: m})
-	r.count(inventory.Delayed, table, 1, fate{result: inventory.Whole, why: "only this node's delayed messages; the old broker also publishes them while it runs"})
+	r.count(inventory.Delayed, table, 1, outcome{result: inventory.Whole, why: "only this node's delayed messages; the old broker also publishes them while it runs"})
 }
 
 // message parses a message record of any EMQ release. It returns nil for an invalid record.
@@ -51,12 +51,12 @@ func message(record any) *engine.Message {
 	switch t, _ := record.(term.Tuple); {
 	case len(t) == 13 && t[0] == term.Atom("mqtt_message"):
 		m.From, m.Username = cmp.Or(field(t[3], 0), field(t, 3)), field(t[3], 1)
-		m.Topic, qos, payload, m.At = field(t, 4), t[5], t[11], moment(t[12])
+		m.Topic, qos, payload, m.At = field(t, 4), t[5], t[11], parseTime(t[12])
 	case len(t) >= 9 && t[0] == term.Atom("message"):
 		flags, _ := t[4].(term.Map)
 		headers, _ := t[5].(term.Map)
 		m.From, m.Username, m.Retain = field(t, 3), term.Text(headers.Get("username")), flags.Get("retain") == term.Atom("true")
-		m.Topic, qos, payload, m.At = field(t, 6), t[2], t[7], moment(t[8])
+		m.Topic, qos, payload, m.At = field(t, 6), t[2], t[7], parseTime(t[8])
 		if inner, of4 := headers.Get("properties").(term.Map); of4 {
 			headers = inner
 		}
@@ -132,7 +132,7 @@ func seconds(n int64) uint32 { return uint32(min(max(n, 0), math.MaxUint32)) }
 
 // parseTime parses {megaseconds, seconds, microseconds}, or a Unix time whose magnitude shows whether it is in seconds
 // or milliseconds. It returns the zero time for anything else.
-func moment(t any) time.Time {
+func parseTime(t any) time.Time {
 	at := time.UnixMilli(term.Int(t))
 	if parts, ok := t.(term.Tuple); ok && len(parts) == 3 {
 		at = time.Unix(term.Int(parts[0])*1e6+term.Int(parts[1]), term.Int(parts[2])*1e3)

@@ -19,7 +19,7 @@ var otherPlugins = map[string][]string{
 }
 
 // equivalentPlugins returns the Lacewing plugins that replace an EMQ plugin.
-func (r *reader) ours(name string) []string {
+func (r *reader) equivalentPlugins(name string) []string {
 	if r.plugins[name] {
 		return []string{name}
 	}
@@ -27,7 +27,7 @@ func (r *reader) ours(name string) []string {
 }
 
 // markLoaded records plugins that EMQ has loaded.
-func (r *reader) load(names ...string) {
+func (r *reader) markLoaded(names ...string) {
 	r.listed = true
 	for _, name := range names {
 		r.loaded = append(r.loaded, plugins.BareName(name))
@@ -35,17 +35,17 @@ func (r *reader) load(names ...string) {
 }
 
 // readPluginLists reads the files loaded_plugins and loaded_modules, if they exist.
-func (r *reader) lists(pluginList, moduleList string) {
-	if names, ok := r.names(pluginList); ok {
-		r.load(names...)
+func (r *reader) readPluginLists(pluginList, moduleList string) {
+	if names, ok := r.readNameList(pluginList); ok {
+		r.markLoaded(names...)
 	}
-	names, ok := r.names(moduleList)
+	names, ok := r.readNameList(moduleList)
 	if !ok {
 		return
 	}
 	r.major, r.noRuleFile = 4, !slices.Contains(names, "emqx_mod_acl_internal")
 	if !slices.Contains(names, "emqx_mod_presence") {
-		r.suggest("module.presence", "off")
+		r.setDefault("module.presence", "off")
 	}
 	for _, name := range names {
 		if name != "emqx_mod_acl_internal" {
@@ -54,14 +54,14 @@ func (r *reader) lists(pluginList, moduleList string) {
 	}
 }
 
-func (r *reader) names(path string) ([]string, bool) {
+func (r *reader) readNameList(path string) ([]string, bool) {
 	if !exists(path) || r.used[path] {
 		return nil, false
 	}
-	text, err := readText(r.use(path), maxFile)
+	text, err := readText(r.markUsed(path), maxFile)
 	if err != nil {
-		r.unread(filepath.Base(path), err)
-		r.shut(filepath.Base(path))
+		r.reportUnreadable(filepath.Base(path), err)
+		r.noteLostAuth(filepath.Base(path))
 	}
 	return config.Listed(text), err == nil
 }
@@ -75,7 +75,7 @@ func (r *reader) finishPlugins() {
 	seen := map[string]bool{}
 	for _, name := range r.loaded {
 		if !seen[name] {
-			r.plugin(name, configured[name])
+			r.addPlugin(name, configured[name])
 		}
 		seen[name] = true
 	}
@@ -90,32 +90,32 @@ func (r *reader) finishPlugins() {
 	// EMQX 4 passes a client that has no username on to the next plugin.
 	for plugin, key := range map[string]string{"auth_username": "auth.user.anonymous", "auth_clientid": "auth.client.anonymous"} {
 		if r.major == 4 && slices.Contains(r.Plugins, plugin) {
-			r.suggest(key, "ignore")
+			r.setDefault(key, "ignore")
 		}
 	}
 }
 
-func (r *reader) plugin(name string, configured bool) {
-	ours, f := r.ours(name), whole
+func (r *reader) addPlugin(name string, configured bool) {
+	ours, f := r.equivalentPlugins(name), whole
 	switch {
 	case ours == nil:
-		r.strangePlugin(name)
+		r.unsupportedPlugin(name)
 		return
 	case name == "auth_jwt" && r.Settings["auth.jwt.secret"]+r.Settings["auth.jwt.jwks"] == "" && r.Files["auth.jwt.pubkey"] == nil:
 		// Setting any of the plugin's keys disables its publicly known default secret.
-		r.suggest("auth.jwt.acl_claim_name", "acl")
+		r.setDefault("auth.jwt.acl_claim_name", "acl")
 		f = changed("this source does not include the JWT secret", withEtc)
-		r.shut(name)
+		r.noteLostAuth(name)
 	case name == "lua_hook":
 		f = changed("Lua scripts are not migrated", "copy the scripts to lua_hook.dir on each node")
 	case ours[0] == "modules" && name != "modules":
-		r.suggest("module."+strings.TrimPrefix(name, "mod_"), "on")
+		r.setDefault("module."+strings.TrimPrefix(name, "mod_"), "on")
 	case ours[0] != name:
 		f = changed("replaced by "+strings.Join(ours, " and "), "")
 	case !configured && name != "auth_username" && name != "auth_clientid" && (plugins.Protects(name) || name == "web_hook"):
 		f = changed("this source does not include the plugin's settings", withEtc)
 		if name != "web_hook" {
-			r.shut(name)
+			r.noteLostAuth(name)
 		}
 	}
 	r.list(inventory.Plugins, name, f)
@@ -128,16 +128,16 @@ func (r *reader) plugin(name string, configured bool) {
 
 var noRuleEngine = left("Lacewing has no rule engine", "replace the rules with a web hook, a bridge or a Lua script")
 
-func (r *reader) strangePlugin(name string) {
+func (r *reader) unsupportedPlugin(name string) {
 	hooks := name == "exhook" || name == "extension_hook" // calls an external program, which may make any decision
 	switch {
 	case name == "rule_engine":
 		r.list(inventory.Plugins, name, noRuleEngine)
 	case plugins.Protects(name) || hooks:
 		r.list(inventory.Plugins, name, left("Lacewing does not have this authentication or authorization plugin", "choose an equivalent from docs/authentication.md"))
-		r.shut(name)
+		r.noteLostAuth(name)
 		if strings.Contains(name, "acl") || hooks {
-			r.bar(name)
+			r.noteLostACL(name)
 		}
 	default:
 		r.list(inventory.Plugins, name, left("Lacewing does not have this plugin", ""))

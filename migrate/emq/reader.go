@@ -20,16 +20,16 @@ type reader struct {
 	now   time.Time
 	major int // EMQ's major version; 0 until it is known
 
-	rows   map[inventory.Row]*tally // keyed by the row without its count
-	order  []inventory.Row
-	taken  map[[2]string]bool // users, admins and API keys already added, by category and name
-	grants []grant
-	stored bool // the database has been read
+	rows    map[inventory.Row]*tally // keyed by the row without its count
+	order   []inventory.Row
+	seen    map[[2]string]bool // users, admins and API keys already added, by category and name
+	dbRules []dbRule
+	stored  bool // the database has been read
 
 	etc           string          // the configuration directory; empty if the source has none
 	dirs          []string        // directories whose files must all appear in a row
 	used, entered map[string]bool // paths that appear in a row, and their parent directories
-	given         map[string]setting
+	origins       map[string]setting
 	logins        map[string]string // settings that define users and API keys
 	hints         map[string]string // settings that only affect how the source is read
 
@@ -37,17 +37,17 @@ type reader struct {
 	loaded     []string        // EMQ's loaded plugins, in EMQ's order
 	listed     bool            // the source lists the loaded plugins
 	noRuleFile bool            // EMQ does not use acl.conf
-	lostLogin  []string        // authentication settings and plugins that cannot be migrated
-	lostAccess []string        // access rules and plugins that cannot be migrated
+	lostAuth   []string        // authentication settings and plugins that cannot be migrated
+	lostACL    []string        // access rules and plugins that cannot be migrated
 	lostChecks []string        // keys that cannot be migrated, and without which a listener must stay off
 }
 
 func newReader(table *config.Table) *reader {
 	return &reader{
 		Inventory: inventory.Inventory{Settings: map[string]string{}, Files: map[string][]byte{}},
-		table:     table, now: time.Now(), rows: map[inventory.Row]*tally{}, taken: map[[2]string]bool{},
+		table:     table, now: time.Now(), rows: map[inventory.Row]*tally{}, seen: map[[2]string]bool{},
 		used: map[string]bool{}, entered: map[string]bool{}, plugins: pluginsOf(table),
-		given: map[string]setting{}, logins: map[string]string{}, hints: map[string]string{},
+		origins: map[string]setting{}, logins: map[string]string{}, hints: map[string]string{},
 	}
 }
 
@@ -55,12 +55,12 @@ func newReader(table *config.Table) *reader {
 func (r *reader) finish() *inventory.Inventory {
 	r.finishSettings()
 	r.finishPlugins()
-	r.finishGrants()
-	r.finishUnseen() // first, because users in configuration files are not a complete list
+	r.finishDBRules()
+	r.addMissingKinds() // first, because users in configuration files are not a complete list
 	r.finishLogins()
-	r.finishGuards()
+	r.failClosed()
 	for _, dir := range r.dirs {
-		r.rest(dir)
+		r.listUnusedFiles(dir)
 	}
 	r.finishRows()
 	if r.Broker == "" {
@@ -83,37 +83,37 @@ func (r *reader) release() config.Release {
 }
 
 // noteLostAuth records that something which may have rejected clients cannot be migrated.
-func (r *reader) shut(what string) { r.lostLogin = append(r.lostLogin, what) }
+func (r *reader) noteLostAuth(what string) { r.lostAuth = append(r.lostAuth, what) }
 
 // noteLostACL records that something which may have denied topics cannot be migrated.
-func (r *reader) bar(what string) { r.lostAccess = append(r.lostAccess, what) }
+func (r *reader) noteLostACL(what string) { r.lostACL = append(r.lostACL, what) }
 
 // failClosed ensures that the node is not more permissive than EMQ was.
-func (r *reader) finishGuards() {
+func (r *reader) failClosed() {
 	for _, key := range r.lostChecks {
 		owner := strings.TrimSuffix(key, "."+lastLevel(key))
 		if k, _, _ := r.table.Lookup(owner); k.Type == config.Address && cmp.Or(r.Settings[owner], k.Default) != "off" {
-			r.impose(owner, "off", changed("listener disabled, because its "+lastLevel(key)+" cannot be migrated", "resolve that setting, then enable the listener"))
+			r.forceSetting(owner, "off", changed("listener disabled, because its "+lastLevel(key)+" cannot be migrated", "resolve that setting, then enable the listener"))
 		}
 	}
-	if len(r.lostLogin) > 0 {
-		f := changed("set to false, because the following may have rejected clients and cannot be fully migrated: "+enumerate(r.lostLogin), "set up a replacement before you allow anonymous clients")
-		r.impose("mqtt.allow_anonymous", "false", f)
+	if len(r.lostAuth) > 0 {
+		f := changed("set to false, because the following may have rejected clients and cannot be fully migrated: "+enumerate(r.lostAuth), "set up a replacement before you allow anonymous clients")
+		r.forceSetting("mqtt.allow_anonymous", "false", f)
 		for _, key := range sorted(r.Settings) {
 			if lastLevel(key) == "allow_anonymous" && key != "mqtt.allow_anonymous" {
-				r.impose(key, "false", f)
+				r.forceSetting(key, "false", f)
 			}
 		}
 		if _, set := r.Settings["zone.internal.allow_anonymous"]; !set { // its default is true
-			r.impose("zone.internal.allow_anonymous", "false", f)
+			r.forceSetting("zone.internal.allow_anonymous", "false", f)
 		}
 	}
 	if _, known := r.Settings["mqtt.allow_anonymous"]; !known && slices.ContainsFunc(r.Plugins, plugins.Protects) {
-		r.impose("mqtt.allow_anonymous", "false", changed("set to false, because an authentication plugin is loaded and this source does not include the setting", "add EMQ's configuration as a source"))
+		r.forceSetting("mqtt.allow_anonymous", "false", changed("set to false, because an authentication plugin is loaded and this source does not include the setting", "add EMQ's configuration as a source"))
 	}
-	if len(r.lostAccess) > 0 {
+	if len(r.lostACL) > 0 {
 		r.FirstRules = denyAll + r.FirstRules
-		r.list(inventory.Rules, "{deny, all}", changed("added as the first rule, because the following may have denied topics and cannot be fully migrated: "+enumerate(r.lostAccess),
+		r.list(inventory.Rules, "{deny, all}", changed("added as the first rule, because the following may have denied topics and cannot be fully migrated: "+enumerate(r.lostACL),
 			"replace this rule with equivalent access rules"))
 	}
 }

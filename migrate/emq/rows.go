@@ -21,17 +21,17 @@ const (
 const maxNames = 60
 
 // outcome is what a row reports about its items.
-type fate struct {
+type outcome struct {
 	result    inventory.Result
 	why, todo string
 	elsewhere bool
 }
 
-var whole = fate{result: inventory.Whole}
+var whole = outcome{result: inventory.Whole}
 
-func changed(why, todo string) fate   { return fate{inventory.Changed, why, todo, false} }
-func left(why, todo string) fate      { return fate{inventory.Left, why, todo, false} }
-func elsewhere(why, todo string) fate { return fate{inventory.Left, why, todo, true} }
+func changed(why, todo string) outcome   { return outcome{inventory.Changed, why, todo, false} }
+func left(why, todo string) outcome      { return outcome{inventory.Left, why, todo, false} }
+func elsewhere(why, todo string) outcome { return outcome{inventory.Left, why, todo, true} }
 
 // tally accumulates the items of one row.
 type tally struct {
@@ -40,7 +40,7 @@ type tally struct {
 }
 
 // count adds n items to the row with the given name and outcome.
-func (r *reader) count(kind inventory.Kind, name string, n int, f fate) *tally {
+func (r *reader) count(kind inventory.Kind, name string, n int, f outcome) *tally {
 	row := inventory.Row{Kind: kind, Name: name, Result: f.result, Why: f.why, Todo: f.todo, Elsewhere: f.elsewhere}
 	if r.rows[row] == nil {
 		r.rows[row] = new(tally)
@@ -51,16 +51,16 @@ func (r *reader) count(kind inventory.Kind, name string, n int, f fate) *tally {
 }
 
 // list adds one item to the row that lists all items with the given outcome by name.
-func (r *reader) list(kind inventory.Kind, name string, f fate) {
+func (r *reader) list(kind inventory.Kind, name string, f outcome) {
 	t := r.count(kind, "", 1, f)
 	t.names = append(t.names, name)
 }
 
 // markComplete records that a table or API call lists all items of a kind, even if there are none.
-func (r *reader) shows(kind inventory.Kind, name string) { r.count(kind, name, 0, whole) }
+func (r *reader) markComplete(kind inventory.Kind, name string) { r.count(kind, name, 0, whole) }
 
 // addMissingKinds adds a row for each kind that this source does not cover, and suggests a source that does.
-func (r *reader) finishUnseen() {
+func (r *reader) addMissingKinds() {
 	seen := map[inventory.Kind]bool{inventory.Settings: r.etc != "", inventory.Certificates: r.etc != "", inventory.Plugins: r.listed}
 	for _, row := range r.order {
 		seen[row.Kind] = seen[row.Kind] || row.Elsewhere || row.Result == inventory.Whole && row.Kind != inventory.Settings
@@ -95,19 +95,19 @@ func (r *reader) finishUnseen() {
 
 func (r *reader) finishRows() {
 	for _, key := range sorted(r.Settings) {
-		if s := r.given[key]; s.fate == whole {
+		if s := r.origins[key]; s.outcome == whole {
 			r.list(inventory.Settings, s.source, whole)
 		} else {
-			r.list(inventory.Settings, s.name, s.fate)
+			r.list(inventory.Settings, s.name, s.outcome)
 		}
 	}
-	comes := map[inventory.Kind]bool{}
+	migrated := map[inventory.Kind]bool{}
 	for row, t := range r.rows {
-		comes[row.Kind] = comes[row.Kind] || row.Result != inventory.Left && t.count > 0
+		migrated[row.Kind] = migrated[row.Kind] || row.Result != inventory.Left && t.count > 0
 	}
 	for _, row := range r.order {
 		t := r.rows[row]
-		if row.Result == inventory.Whole && t.count == 0 && comes[row.Kind] {
+		if row.Result == inventory.Whole && t.count == 0 && migrated[row.Kind] {
 			continue
 		}
 		row.Name, row.Count = printable(cmp.Or(row.Name, enumerate(t.names))), t.count

@@ -18,7 +18,7 @@ const (
 )
 
 // readRuleFile reads the acl.conf that the configuration refers to.
-func (r *reader) ruleFile() {
+func (r *reader) readRuleFile() {
 	name, named := r.hints["mqtt.acl_file"]
 	path := r.locate(cmp.Or(name, "etc/acl.conf"))
 	switch {
@@ -26,13 +26,13 @@ func (r *reader) ruleFile() {
 		r.Rules = noRules
 		r.count(inventory.Rules, "acl.conf", 0, changed("empty, because the old broker does not use an ACL file", ""))
 	case named, path != "":
-		text, err := readText(r.use(path), acl.MaxSize)
+		text, err := readText(r.markUsed(path), acl.MaxSize)
 		if err != nil {
 			r.Rules = denyAll
 			r.count(inventory.Rules, cmp.Or(name, "acl.conf"), 1, changed("all topics are denied, because the file cannot be read: "+err.Error(), "provide the file and run the plan again"))
 			return
 		}
-		r.accessFile(filepath.Base(path), text)
+		r.addACLFile(filepath.Base(path), text)
 	}
 }
 
@@ -46,7 +46,7 @@ var (
 )
 
 // addACLFile adds the text of an acl.conf. If the file does not parse as a whole, each rule is translated separately.
-func (r *reader) accessFile(name, text string) {
+func (r *reader) addACLFile(name, text string) {
 	if rules, err := acl.Parse(name, strings.NewReader(text)); err == nil {
 		r.Rules = cmp.Or(text, noRules)
 		r.count(inventory.Rules, name, rules.Len(), whole)
@@ -57,7 +57,7 @@ func (r *reader) accessFile(name, text string) {
 	take := func(to int) {
 		before := comments.FindString(text[from:to])
 		if rule := text[from+len(before) : to]; rule != "" {
-			out.WriteString(r.fileRule(name, n+strings.Count(before, "\n"), rule))
+			out.WriteString(r.translateRule(name, n+strings.Count(before, "\n"), rule))
 		}
 		from, n = to, n+strings.Count(text[from:to], "\n")
 	}
@@ -71,19 +71,19 @@ func (r *reader) accessFile(name, text string) {
 }
 
 // translateRule returns the replacement for the rule that starts on line n. An unreadable rule fails closed.
-func (r *reader) fileRule(name string, n int, rule string) string {
+func (r *reader) translateRule(name string, n int, rule string) string {
 	ours := addresses.ReplaceAllStringFunc(rule, func(list string) string { // ipaddrs is EMQX 4.3 syntax
 		return "{'or', [{ipaddr, " + strings.Join(quoted.FindAllString(list, -1), "}, {ipaddr, ") + "}]}"
 	}) + "\n"
-	switch place := fmt.Sprintf("%s:%d", name, n); {
+	switch index := fmt.Sprintf("%s:%d", name, n); {
 	case isRule(ours):
 		r.count(inventory.Rules, name, 1, whole)
 		return ours
 	case strings.Contains(rule, "allow") && !strings.Contains(rule, "deny"):
-		r.list(inventory.Rules, place, left("an allow rule cannot be parsed", "fix the rule as described in docs/access.md"))
+		r.list(inventory.Rules, index, left("an allow rule cannot be parsed", "fix the rule as described in docs/access.md"))
 		return ""
 	default:
-		r.list(inventory.Rules, place, changed("the rule cannot be parsed and may deny something, so it is replaced by {deny, all}", "fix the rule as described in docs/access.md"))
+		r.list(inventory.Rules, index, changed("the rule cannot be parsed and may deny something, so it is replaced by {deny, all}", "fix the rule as described in docs/access.md"))
 		return denyAll
 	}
 }
@@ -94,7 +94,7 @@ func isRule(text string) bool {
 }
 
 // dbRule is an access rule from the database of EMQX 4.
-type grant struct {
+type dbRule struct {
 	source                string
 	as, who               string // clientid, username or all
 	topic, action, access string
@@ -102,21 +102,21 @@ type grant struct {
 }
 
 // addRule41 adds a rule of EMQX 4.1 or early 4.2, which do not record whether login is a username or a client ID.
-func (r *reader) grant41(source, login, filter, action, allow string) {
-	g := grant{source: source, as: r.loginsAre(), who: login, topic: filter, action: action, access: "deny"}
+func (r *reader) addRule41(source, login, filter, action, allow string) {
+	g := dbRule{source: source, as: r.loginType(), who: login, topic: filter, action: action, access: "deny"}
 	if login == "$all" {
 		g.as = "all"
 	}
 	if allow == "true" {
 		g.access = "allow"
 	}
-	r.grants = append(r.grants, g)
+	r.dbRules = append(r.dbRules, g)
 }
 
 var escape = replace(`\`, `\\`, `"`, `\"`, "\n", `\n`)
 
 // subject returns the clients that the rule applies to, in acl.conf syntax, or "" if that is unknown.
-func (g grant) subject() string {
+func (g dbRule) subject() string {
 	switch g.as {
 	case "clientid":
 		return `{client, "` + escape(g.who) + `"}`
@@ -132,9 +132,9 @@ var actions = map[string]string{"pub": "publish", "sub": "subscribe", "pubsub": 
 
 // finishDBRules writes the database rules in the order in which EMQX checks them: client ID rules, username rules, and
 // then rules for all clients. Within each group the newest rule comes first.
-func (r *reader) finishGrants() {
+func (r *reader) finishDBRules() {
 	if r.listed && !slices.Contains(r.loaded, "auth_mnesia") {
-		for _, g := range r.grants {
+		for _, g := range r.dbRules {
 			r.count(inventory.Rules, g.source, 1, left("the plugin that uses these rules is not loaded", ""))
 		}
 		return
@@ -142,22 +142,22 @@ func (r *reader) finishGrants() {
 	if r.listed && !r.stored { // not an Elsewhere row, because a source with only acl.conf would remove it
 		r.count(inventory.Rules, "auth_mnesia", 0, left("the rules in this plugin's database can be read only from an export or the data directory", "add one of them as a source"))
 	}
-	turn := map[string]int{"clientid": 1, "username": 2, "all": 3}
-	slices.SortStableFunc(r.grants, func(a, b grant) int {
-		order := cmp.Or(turn[a.as]-turn[b.as], cmp.Compare(b.created, a.created))
+	rank := map[string]int{"clientid": 1, "username": 2, "all": 3}
+	slices.SortStableFunc(r.dbRules, func(a, b dbRule) int {
+		order := cmp.Or(rank[a.as]-rank[b.as], cmp.Compare(b.created, a.created))
 		if order == 0 && a.created != 0 {
 			order = cmp.Or(cmp.Compare(b.topic, a.topic), cmp.Compare(b.action, a.action), cmp.Compare(b.access, a.access))
 		}
 		return order
 	})
 	var out strings.Builder
-	for _, g := range r.grants {
+	for _, g := range r.dbRules {
 		rule := fmt.Sprintf("{%s, %s, %s, [\"%s\"]}.\n", g.access, g.subject(), actions[g.action], escape(g.topic))
 		f := changed("these rules are checked before the rules in acl.conf", "")
 		switch {
 		case out.Len()+len(rule)+len(r.Rules)+len(denyAll) > acl.MaxSize:
 			rule, f = "", left("these rules exceed the size limit of an ACL file", "keep the rules in a database (see docs/databases.md)")
-			r.bar(g.source)
+			r.noteLostACL(g.source)
 		case (g.access == "allow" || g.access == "deny") && isRule(rule):
 		case g.access == "allow":
 			rule, f = "", left("an allow rule cannot be parsed", "add the rule to acl.conf by hand")

@@ -13,7 +13,7 @@ import (
 // setting records where a key of the inventory came from.
 type setting struct {
 	source, name string // the file or API call, and EMQ's name for the key
-	fate         fate
+	outcome      outcome
 }
 
 var (
@@ -23,7 +23,7 @@ var (
 	loginKey41 = regexp.MustCompile(`^auth\.mnesia\.\d+\.(login|password|is_superuser)$`)
 	instance   = regexp.MustCompile(`^(listener)\.\w+\.[^.]+\.|^(zone)\.[^.]+\.`)
 
-	noMeaning = left("not applicable: they tune Erlang, or features that work differently in Lacewing", "")
+	notApplicable = left("not applicable: they tune Erlang, or features that work differently in Lacewing", "")
 )
 
 // strictest holds the replacement for an invalid value of a security key, by the last segment of the key.
@@ -47,7 +47,7 @@ func (r *reader) set(source, name, text string, hot bool) {
 	if name == "node.name" || strings.HasPrefix(name, "auth.mnesia.") {
 		r.hints[name] = text
 	}
-	if r.login(name, text) {
+	if r.collectLoginKey(name, text) {
 		return
 	}
 	if ownKey.MatchString(name) {
@@ -57,7 +57,7 @@ func (r *reader) set(source, name, text string, hot bool) {
 	s, ours := setting{source, name, whole}, name
 	if k, renamed, ok := lookup4(name); ok {
 		if k.ours == "" {
-			r.lacks(k, name, text)
+			r.unsupportedKey(k, name, text)
 			return
 		}
 		was := text
@@ -65,33 +65,33 @@ func (r *reader) set(source, name, text string, hot bool) {
 			text = k.value(text)
 		}
 		if ours = renamed; ours != name || text != was {
-			s.fate = changed("these keys have different names or values in Lacewing (see docs/migration-keys.md)", "")
+			s.outcome = changed("these keys have different names or values in Lacewing (see docs/migration-keys.md)", "")
 		}
 	}
 	key, value, err := r.table.Translate(r.release(), ours, text, hot)
 	switch {
 	case errors.Is(err, config.ErrNoMeaning):
-		r.list(inventory.Settings, family(name), noMeaning)
+		r.list(inventory.Settings, family(name), notApplicable)
 	case errors.Is(err, config.ErrUnknownKey):
 		r.list(inventory.Settings, name, left("unknown keys", "look for equivalent keys in docs/config.md"))
 	case err != nil:
-		r.wrong(s, key, err)
+		r.replaceInvalid(s, key, err)
 	case key == "mqtt.acl_file":
 		r.hints[key] = value
 	case key == "plugins.loaded":
-		r.load(config.Listed(value)...)
+		r.markLoaded(config.Listed(value)...)
 	case key == "lua_hook.dir", key == "lwm2m.xml_dir":
 		r.list(inventory.Settings, name, left("directories are not migrated", "copy the directory to each node and set the key"))
 	default:
-		r.Settings[key], r.given[key] = value, s
+		r.Settings[key], r.origins[key] = value, s
 	}
 	if err != nil && strings.HasPrefix(name, "auth.") && !errors.Is(err, config.ErrNoMeaning) {
-		r.shut(name)
+		r.noteLostAuth(name)
 	}
 }
 
 // replaceInvalid handles a value that a node would refuse. A security key gets its strictest value instead.
-func (r *reader) wrong(s setting, key string, err error) {
+func (r *reader) replaceInvalid(s setting, key string, err error) {
 	instead := strictest[lastLevel(key)]
 	switch k, _, _ := r.table.Lookup(key); k.Type {
 	case config.Access:
@@ -106,27 +106,27 @@ func (r *reader) wrong(s setting, key string, err error) {
 		r.list(inventory.Settings, s.name, left("invalid value: "+err.Error(), "set the key as described in docs/config.md"))
 		return
 	}
-	r.impose(key, instead, changed("set to "+instead+", because the value is invalid: "+err.Error(), "set the intended value"))
+	r.forceSetting(key, instead, changed("set to "+instead+", because the value is invalid: "+err.Error(), "set the intended value"))
 }
 
 // forceSetting sets a key to a value that does not come from the source.
-func (r *reader) impose(key, value string, f fate) {
-	r.Settings[key], r.given[key] = value, setting{name: key, fate: f}
+func (r *reader) forceSetting(key, value string, f outcome) {
+	r.Settings[key], r.origins[key] = value, setting{name: key, outcome: f}
 }
 
-var asThere = changed("set so that the node behaves like the old broker", "")
+var likeOldBroker = changed("set so that the node behaves like the old broker", "")
 
 // setDefault sets a key unless it already has a value.
-func (r *reader) suggest(key, value string) {
+func (r *reader) setDefault(key, value string) {
 	if _, set := r.Settings[key]; !set {
-		r.impose(key, value, asThere)
+		r.forceSetting(key, value, likeOldBroker)
 	}
 }
 
-func (r *reader) compat() { r.suggest("compat.release", string(r.release())) }
+func (r *reader) compat() { r.setDefault("compat.release", string(r.release())) }
 
 // collectLoginKey reports whether a key defines a user or an API key, and if so saves it for finishLogins.
-func (r *reader) login(name, text string) bool {
+func (r *reader) collectLoginKey(name, text string) bool {
 	if m := loginKey20.FindStringSubmatch(name); m != nil && r.major == 2 {
 		if _, _, ours := r.table.Lookup(name); ours {
 			return false
@@ -146,9 +146,9 @@ func (r *reader) login(name, text string) bool {
 // precedence.
 func (r *reader) finishLogins() {
 	const source = "configuration"
-	comes := whole
+	result := whole
 	if !r.stored {
-		comes.why = "with the passwords from the configuration file; to migrate passwords that were changed later, list the data directory or export as the first source"
+		result.why = "with the passwords from the configuration file; to migrate passwords that were changed later, list the data directory or export as the first source"
 	}
 	all := map[string]map[string]string{}
 	for key, text := range r.logins {
@@ -163,35 +163,35 @@ func (r *reader) finishLogins() {
 		password := clearPassword(f["password"])
 		switch {
 		case strings.HasPrefix(owner, "management."):
-			r.application(source, raftstore.Application{ID: f["id"], Name: "Default", Status: true}, f["secret"])
+			r.addApplication(source, raftstore.Application{ID: f["id"], Name: "Default", Status: true}, f["secret"])
 		case f["login"] != "":
-			r.user41(source, f["login"], password, f["is_superuser"] == "true")
+			r.addUser41(source, f["login"], password, f["is_superuser"] == "true")
 		case f["clientid"] != "":
-			r.user(source, "clientid", f["clientid"], password, comes)
+			r.addUser(source, "clientid", f["clientid"], password, result)
 		default:
-			r.user(source, "username", f["username"], password, comes)
+			r.addUser(source, "username", f["username"], password, result)
 		}
 	}
 }
 
 // finishSettings removes inconsistent settings, sets bridges to manual start, and imports the files that keys refer to.
 func (r *reader) finishSettings() {
-	for r.dropFaults() {
+	for r.dropInconsistent() {
 	}
 	for _, key := range sorted(r.Settings) {
 		if levels := strings.Split(key, "."); levels[0] == "bridge" {
-			r.impose("bridge."+levels[1]+".start_type", "manual", changed("set to manual, because the old broker still runs the bridge", "set it to auto after shutting down the old broker"))
+			r.forceSetting("bridge."+levels[1]+".start_type", "manual", changed("set to manual, because the old broker still runs the bridge", "set it to auto after shutting down the old broker"))
 		}
-		if name := r.Settings[key]; namesFile(key) && name != "" {
+		if name := r.Settings[key]; isFileKey(key) && name != "" {
 			delete(r.Settings, key)
-			r.namedFile(key, name)
+			r.importKeyFile(key, name)
 		}
 	}
 }
 
 // dropInconsistent removes the settings that are invalid in combination with others, and reports whether it removed
 // any.
-func (r *reader) dropFaults() (dropped bool) {
+func (r *reader) dropInconsistent() (dropped bool) {
 	var set []string
 	for _, key := range sorted(r.Settings) {
 		set = append(set, key+"="+r.Settings[key])
@@ -210,7 +210,7 @@ func (r *reader) dropFaults() (dropped bool) {
 		for _, key := range []string{f.Key, strings.Replace(f.Key, "low_watermark", "high_watermark", 1)} {
 			if _, set := r.Settings[key]; set {
 				delete(r.Settings, key)
-				r.list(inventory.Settings, r.given[key].name, left("a listener without an address, or watermarks in the wrong order", "fix the problem and run the plan again"))
+				r.list(inventory.Settings, r.origins[key].name, left("a listener without an address, or watermarks in the wrong order", "fix the problem and run the plan again"))
 				dropped = true
 			}
 		}

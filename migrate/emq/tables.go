@@ -40,7 +40,7 @@ func clearPassword(s string) inventory.Password {
 // loginRecord returns a parser for records with the fields name and password.
 func loginRecord(as string, password func(string) inventory.Password) func(*reader, string, term.Tuple) {
 	return func(r *reader, table string, t term.Tuple) {
-		r.user(table, as, field(t, 1), password(field(t, 2)), whole)
+		r.addUser(table, as, field(t, 1), password(field(t, 2)), whole)
 	}
 }
 
@@ -49,21 +49,21 @@ func (r *reader) userRecord(table string, t term.Tuple) {
 	p := hexPassword(field(t, 2))
 	login, old := t[1].(string)
 	if !old {
-		r.user(table, field(t[1], 0), field(t[1], 1), p, whole)
+		r.addUser(table, field(t[1], 0), field(t[1], 1), p, whole)
 		return
 	}
 	if r.hints["auth.mnesia.password_hash"] == "plain" {
 		p = clearPassword(field(t, 2))
 	}
-	r.user41(table, login, p, field(t, 3) == "true")
+	r.addUser41(table, login, p, field(t, 3) == "true")
 }
 
 // aclRecord parses the fields {who, topic}, action, access and created. In 4.1 they are login, topic, action and allow.
 func (r *reader) aclRecord(table string, t term.Tuple) {
 	if login, old := t[1].(string); old {
-		r.grant41(table, login, field(t, 2), field(t, 3), field(t, 4))
+		r.addRule41(table, login, field(t, 2), field(t, 3), field(t, 4))
 	} else if t[1] != term.Atom("emqx_acl2_migration_started") { // a marker record, not a rule
-		r.grantTo(term.At(t[1], 0), grant{source: table, topic: field(t[1], 1), action: field(t, 2), access: field(t, 3), created: term.Int(t[4])})
+		r.addRuleFor(term.At(t[1], 0), dbRule{source: table, topic: field(t[1], 1), action: field(t, 2), access: field(t, 3), created: term.Int(t[4])})
 	}
 }
 
@@ -71,27 +71,27 @@ func (r *reader) aclRecord(table string, t term.Tuple) {
 func (r *reader) acl2Record(table string, t term.Tuple) {
 	rules, ok := t[2].(term.List)
 	if !ok {
-		r.grantTo(t[1], grant{source: table})
+		r.addRuleFor(t[1], dbRule{source: table})
 	}
 	for _, u := range rules {
-		r.grantTo(t[1], grant{source: table, access: field(u, 0), action: field(u, 1), topic: field(u, 2), created: term.Int(term.At(u, 3))})
+		r.addRuleFor(t[1], dbRule{source: table, access: field(u, 0), action: field(u, 1), topic: field(u, 2), created: term.Int(term.At(u, 3))})
 	}
 }
 
 // addRuleFor adds a rule for who, which is the atom all or a tuple {as, name}.
-func (r *reader) grantTo(who any, g grant) {
+func (r *reader) addRuleFor(who any, g dbRule) {
 	g.as, g.who = cmp.Or(field(who, 0), term.Text(who)), field(who, 1)
-	r.grants = append(r.grants, g)
+	r.dbRules = append(r.dbRules, g)
 }
 
 // adminRecord parses the fields name, password and tags.
 func (r *reader) adminRecord(table string, t term.Tuple) {
-	r.admin(table, field(t, 1), field(t, 2), field(t, 3))
+	r.addAdmin(table, field(t, 1), field(t, 2), field(t, 3))
 }
 
 // appRecord parses the fields id, secret, name, description, status and expiry.
 func (r *reader) appRecord(table string, t term.Tuple) {
-	r.application(table, raftstore.Application{
+	r.addApplication(table, raftstore.Application{
 		ID: field(t, 1), Name: field(t, 3), Desc: field(t, 4), Status: t[5] == term.Atom("true"), Expired: term.Int(t[6]),
 	}, field(t, 2))
 }
@@ -109,5 +109,5 @@ func (r *reader) banRecord(table string, t term.Tuple) {
 	case 8:
 		b.Who = fmt.Sprintf("%x:%x:%x:%x:%x:%x:%x:%x", numbers...)
 	}
-	r.ban(table, b)
+	r.addBan(table, b)
 }

@@ -20,10 +20,10 @@ var (
 
 func (r *reader) bridges() {
 	for _, b := range r.conf.bridges {
-		if id := b.take("local_clientid"); id != "" {
+		if id := b.value("local_clientid"); id != "" {
 			r.bridgeIDs[id] = true
 			r.left(inventory.Settings, "local_clientid", 1, "a bridge does not log in to its own broker", "")
-		} else if id := b.take("remote_clientid"); id != "" {
+		} else if id := b.value("remote_clientid"); id != "" {
 			r.bridgeIDs["local."+id] = true
 		}
 		r.bridge(b)
@@ -49,7 +49,7 @@ func (r *reader) bridge(b section) {
 		name += "_"
 	}
 	key := "bridge." + name
-	address, more := cutWord(b.take("address"))
+	address, more := cutWord(b.value("address"))
 	if address == "" || !r.put(label, key+".address", bridgeAddress(address)) {
 		r.left(inventory.Settings, label, 1, "it has no usable address", "configure the bridge by hand")
 		return
@@ -60,16 +60,16 @@ func (r *reader) bridge(b section) {
 	if !slices.Contains(r.inv.Plugins, "bridge_mqtt") {
 		r.inv.Plugins = append(r.inv.Plugins, "bridge_mqtt")
 	}
-	b.take("start_type")
+	b.value("start_type")
 	r.inv.Settings[key+".start_type"] = "manual"
 	r.changed(inventory.Settings, label, 1, "becomes "+key+", with start_type manual because mosquitto still runs the bridge; it does not publish its state, and messages are forwarded with their original QoS",
 		"after shutting down mosquitto, run lacewing ctl bridges start "+name)
-	if b.take("remote_clientid") == "" {
+	if b.value("remote_clientid") == "" {
 		r.left(inventory.Settings, label, 1, "its client ID was derived from mosquitto's host name", "set "+key+".client_id to HOST."+b.word("connection")+" to keep its session at the remote broker")
 	}
-	r.set("remote_clientid", key+".client_id", b.take("remote_clientid"))
-	r.set("remote_username", key+".username", b.take("remote_username"))
-	r.set("remote_password", key+".password", b.take("remote_password"))
+	r.set("remote_clientid", key+".client_id", b.value("remote_clientid"))
+	r.set("remote_username", key+".username", b.value("remote_username"))
+	r.set("remote_password", key+".password", b.value("remote_password"))
 	r.set("cleansession", key+".clean_start", onOff(b, "cleansession"))
 	r.set("try_private", key+".bridge_mode", cmp.Or(onOff(b, "try_private"), "true"))
 	r.set("keepalive_interval", key+".keepalive", seconds(cmp.Or(b.word("keepalive_interval"), "60")))
@@ -77,11 +77,11 @@ func (r *reader) bridge(b section) {
 	r.set("bridge_max_packet_size", key+".max_packet_size", b.word("bridge_max_packet_size"))
 	version := b.word("bridge_protocol_version")
 	r.set("bridge_protocol_version", key+".proto_ver", cmp.Or(protocols[version], version))
-	if pauses := strings.Fields(b.take("restart_timeout")); len(pauses) > 0 {
-		r.setNear("restart_timeout", key+".reconnect_interval", seconds(pauses[min(1, len(pauses)-1)]), "this is the maximum delay between attempts")
+	if pauses := strings.Fields(b.value("restart_timeout")); len(pauses) > 0 {
+		r.setApproximate("restart_timeout", key+".reconnect_interval", seconds(pauses[min(1, len(pauses)-1)]), "this is the maximum delay between attempts")
 	}
 	psk := slices.ContainsFunc(b, func(o *option) bool { return o.name == "bridge_psk" })
-	if b.flag("bridge_tls_use_os_certs", false) || psk || b.take("bridge_cafile")+b.take("bridge_capath") != "" {
+	if b.flag("bridge_tls_use_os_certs", false) || psk || b.value("bridge_cafile")+b.value("bridge_capath") != "" {
 		r.set("TLS of "+label, key+".ssl", "on")
 		r.inv.Settings[key+".verify"] = "verify_peer"
 		r.tls(b, "bridge_", key)
@@ -99,13 +99,13 @@ func bridgeAddress(s string) string {
 
 // bridgeDirection holds the filters for one direction of a bridge. A Lacewing bridge can add one prefix to all topics
 // in a direction, and cannot remove a prefix.
-type lane struct {
+type bridgeDirection struct {
 	filters []string
 	mount   string
 }
 
 // add adds a mapping of from+pattern to to+pattern, and reports whether the bridge can express it.
-func (l *lane) add(pattern, from, to string) bool {
+func (l *bridgeDirection) add(pattern, from, to string) bool {
 	filter := from + pattern
 	mount, ok := strings.CutSuffix(to, from)
 	if !ok || len(l.filters) > 0 && mount != l.mount || !topic.ValidFilter(filter) || strings.ContainsAny(mount, "+#{") {
@@ -116,7 +116,7 @@ func (l *lane) add(pattern, from, to string) bool {
 }
 
 func (r *reader) bridgeTopics(b section, key string) {
-	var in, out lane
+	var in, out bridgeDirection
 	for _, o := range b.all("topic") {
 		words := [5]string{1: "out", 2: "0"}
 		for i, word := range topicWord.FindAllString(o.value, len(words)) {
@@ -126,19 +126,19 @@ func (r *reader) bridgeTopics(b section, key string) {
 			words[i] = strings.Trim(word, `"`)
 		}
 		pattern, direction, qos, local, remote := words[0], strings.ToLower(words[1]), words[2], words[3], words[4]
-		ways := []string{direction}
+		directions := []string{direction}
 		if direction == "both" {
-			ways = []string{"in", "out"}
+			directions = []string{"in", "out"}
 		}
-		for _, way := range ways {
+		for _, dir := range directions {
 			switch {
-			case way == "out" && !strings.Contains(local+pattern, ",") && out.add(pattern, local, remote):
-			case way == "in" && in.add(pattern, remote, local):
+			case dir == "out" && !strings.Contains(local+pattern, ",") && out.add(pattern, local, remote):
+			case dir == "in" && in.add(pattern, remote, local):
 				sub := key + ".subscription." + strconv.Itoa(len(in.filters))
 				r.set("topic", sub+".topic", remote+pattern)
 				r.put("topic", sub+".qos", qos)
 			default:
-				r.left(inventory.Settings, "topic at "+o.place+", "+way, 1, "a bridge supports only plain filters, can add only one prefix per direction, and cannot remove a prefix",
+				r.left(inventory.Settings, "topic at "+o.place+", "+dir, 1, "a bridge supports only plain filters, can add only one prefix per direction, and cannot remove a prefix",
 					"add a second bridge, or rewrite the topics")
 			}
 		}

@@ -11,7 +11,7 @@ import (
 type option struct {
 	name, value string
 	place       string // file:line
-	taken       bool   // the option has been handled; reportUnused lists the others
+	used        bool   // the option has been handled; reportUnused lists the others
 }
 
 // section holds the options of the broker, or of one listener, bridge or plugin.
@@ -21,7 +21,7 @@ type section []*option
 func (s section) all(name string) (found []*option) {
 	for _, o := range s {
 		if o.name == name {
-			o.taken = true
+			o.used = true
 			found = append(found, o)
 		}
 	}
@@ -29,7 +29,7 @@ func (s section) all(name string) (found []*option) {
 }
 
 // value returns the last value of an option, or "" if it is not set. It marks the option as used.
-func (s section) take(name string) string {
+func (s section) value(name string) string {
 	if found := s.all(name); len(found) > 0 {
 		return found[len(found)-1].value
 	}
@@ -38,7 +38,7 @@ func (s section) take(name string) string {
 
 // word is like value, but returns only the first word. mosquitto ignores the rest after a number or keyword.
 func (s section) word(name string) string {
-	word, _ := cutWord(s.take(name))
+	word, _ := cutWord(s.value(name))
 	return word
 }
 
@@ -101,7 +101,7 @@ func (c *conf) add(o *option) {
 	case o.name == "per_listener_settings":
 		c.perListener = section{o}.flag(o.name, false)
 	case o.name == "plugin" || o.name == "global_plugin" || o.name == "plugin_load":
-		o.taken = true
+		o.used = true
 		p := &plugin{path: o.value}
 		if o.name == "plugin_load" {
 			p.name, p.path = cutWord(o.value)
@@ -125,7 +125,7 @@ func (c *conf) add(o *option) {
 // finish sets the listeners' addresses, and adds the default listener if mosquitto would open it.
 func (c *conf) finish() {
 	for _, l := range c.listeners {
-		l.port, l.host = cutWord(l.take("listener"))
+		l.port, l.host = cutWord(l.value("listener"))
 		if l.host, _ = cutWord(l.host); strings.HasPrefix(l.host, "#") {
 			l.host = ""
 		}

@@ -51,15 +51,15 @@ type db struct {
 type dbMessage struct {
 	engine.Message        // the payload aliases the file's bytes
 	properties     []byte // encoded as in a PUBLISH
-	ends           int64  // expiry as a Unix time; 0 means never
+	expiresAt      int64  // expiry as a Unix time; 0 means never
 	port           uint16 // the port on which it was published; 0 if unknown
 }
 
 type dbClient struct {
 	id, user      string
-	perhaps       string // a username that may have leaked from another record; see dropLeakedFields
+	possibleUser  string // a username that may have leaked from another record; see dropLeakedFields
 	listed        bool   // the file has a client chunk for it
-	ends          int64
+	expiresAt     int64
 	port          uint16
 	subscriptions []engine.Subscription
 	deliveries    []delivery
@@ -140,7 +140,7 @@ func (d *db) message(c *cursor) {
 		m.Topic, m.QoS, m.Retain = c.counted(), packet.QoS(c.u8()), c.u8() != 0
 		m.Payload = c.bytes(int(c.u32()))
 	} else {
-		m.ends = c.time()
+		m.expiresAt = c.time()
 		size := int(c.u32())
 		c.u16() // packet identifier
 		from, user, name := c.length(), c.length(), c.length()
@@ -200,7 +200,7 @@ func (d *db) session(c *cursor) {
 	if d.version < 5 {
 		s.id = c.counted()
 	} else {
-		s.ends = c.time()
+		s.expiresAt = c.time()
 		c.bytes(6) // expiry interval, packet identifier
 		id, user := c.length(), 0
 		if d.version == 6 {
@@ -213,8 +213,8 @@ func (d *db) session(c *cursor) {
 	}
 	if !c.short {
 		to := d.client(s.id)
-		to.listed, to.user, to.ends, to.port = true, s.user, s.ends, s.port
-		to.disinherit(d.previous)
+		to.listed, to.user, to.expiresAt, to.port = true, s.user, s.expiresAt, s.port
+		to.dropLeakedFields(d.previous)
 		d.previous = s
 	}
 }
@@ -222,7 +222,7 @@ func (d *db) session(c *cursor) {
 // dropLeakedFields undoes a bug in mosquitto 1.6 and early 2.0. A client without a username or listener is saved with
 // the values of the previous record, with the bytes of the length and the port swapped. The first such record gets the
 // name followed by stray memory, and the next one gets the name itself again.
-func (c *dbClient) disinherit(previous dbClient) {
+func (c *dbClient) dropLeakedFields(previous dbClient) {
 	if c.port == bits.ReverseBytes16(previous.port) {
 		c.port = 0
 	}
@@ -231,7 +231,7 @@ func (c *dbClient) disinherit(previous dbClient) {
 	}
 	if strings.HasPrefix(c.user, previous.user) || strings.HasPrefix(previous.user, c.user) {
 		if validName(c.user) {
-			c.perhaps = c.user
+			c.possibleUser = c.user
 		}
 		c.user = ""
 	}

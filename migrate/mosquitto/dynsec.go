@@ -101,7 +101,7 @@ func (r *reader) dynsecUser(file string, c dynsecClient) {
 	case c.Disabled:
 		r.left(inventory.Users, file, 1, "the user is disabled", "")
 	case why != "":
-		r.left(inventory.Users, r.one(fmt.Sprintf("%s: %.64q", file, c.Username)), 1, why, "unless the user logs in by certificate, add it with lacewing ctl users add")
+		r.left(inventory.Users, r.rowName(fmt.Sprintf("%s: %.64q", file, c.Username)), 1, why, "unless the user logs in by certificate, add it with lacewing ctl users add")
 	case c.ClientID != "":
 		r.changed(inventory.Users, file, 1, "the user is bound to a client ID; with another ID it cannot publish or subscribe, but it can connect and take over that ID's session", "")
 	default:

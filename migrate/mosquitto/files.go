@@ -68,7 +68,7 @@ func cutWord(s string) (word, rest string) {
 
 // locate resolves a path from the configuration, even if the directory tree was copied from another machine.
 func (r *reader) locate(name string) string {
-	places := places(r.dir, strings.ReplaceAll(name, `\`, "/"))
+	places := candidatePaths(r.dir, strings.ReplaceAll(name, `\`, "/"))
 	for _, path := range places {
 		if _, err := os.Stat(path); err != nil && !errors.Is(err, fs.ErrPermission) {
 			continue
@@ -82,7 +82,7 @@ func (r *reader) locate(name string) string {
 }
 
 // candidatePaths returns the possible locations of a path from a configuration in dir, the most likely first.
-func places(dir, name string) []string {
+func candidatePaths(dir, name string) []string {
 	var near []string
 	parts := strings.Split(strings.Trim(name, "/"), "/")
 	for i := range parts {

@@ -18,7 +18,7 @@ func fuzzText(f *testing.F, seed string, parse func(r *reader, text string)) {
 
 func FuzzConf(f *testing.F) {
 	inside := strings.NewReplacer(" /", " _", "\t/", " _", `\`, "_", "..", "_", "\v", "_", "\f", "_") // no file outside of the folder
-	fuzzText(f, "mosquitto.conf", func(r *reader, text string) { r.broker("mosquitto.conf", inside.Replace(text)) })
+	fuzzText(f, "mosquitto.conf", func(r *reader, text string) { r.readBroker("mosquitto.conf", inside.Replace(text)) })
 }
 
 func FuzzPasswords(f *testing.F) {
@@ -36,7 +36,7 @@ func FuzzACL(f *testing.F) {
 func FuzzDynsec(f *testing.F) {
 	fuzzText(f, "dynamic-security.json", func(r *reader, text string) {
 		if r.policy = newPolicy(); r.dynsec("json", text) == nil {
-			r.rules(audience{anonymous: true, impostors: true})
+			r.rules(audience{anonymous: true, unknownNames: true})
 		}
 	})
 }

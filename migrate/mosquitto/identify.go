@@ -23,7 +23,7 @@ const (
 	formatDynsec
 )
 
-var errForeign = errors.New("not a mosquitto file or directory")
+var errNotMosquitto = errors.New("not a mosquitto file or directory")
 
 // identify returns the file to start reading from, and its format.
 func identify(path string) (string, format, error) {
@@ -52,7 +52,7 @@ func identify(path string) (string, format, error) {
 			return path, f, nil
 		}
 	}
-	return "", formatUnknown, fmt.Errorf("%s: %w", path, errForeign)
+	return "", formatUnknown, fmt.Errorf("%s: %w", path, errNotMosquitto)
 }
 
 // sniff detects a file's format from what most of its lines look like. The file name decides only if the lines are

@@ -13,14 +13,14 @@ import (
 type listener struct {
 	section
 	port, host string
-	guard
-	anonymous bool
-	apart     bool // it has other users or rules than the ones that are migrated
+	authConfig
+	anonymous   bool
+	conflicting bool // it has other users or rules than the ones that are migrated
 }
 
 func (l *listener) label() string { return trim("listener " + l.port + " " + l.host) }
 
-func (l *listener) tls() bool { return l.take("certfile") != "" || l.take("psk_hint") != "" }
+func (l *listener) tls() bool { return l.value("certfile") != "" || l.value("psk_hint") != "" }
 
 // identity returns the certificate field that supplies the username, or "" if clients send their own.
 func (l *listener) identity() string {
@@ -65,21 +65,21 @@ func (l *listener) address() string {
 
 // reasonToDisable explains why the listener must stay off: in Lacewing it would accept more clients than before, or
 // none. It returns empty strings if the listener can be opened.
-func (l *listener) obstacle() (why, todo string) {
+func (l *listener) reasonToDisable() (why, todo string) {
 	switch {
-	case l.apart:
+	case l.conflicting:
 		return "it has users or rules of its own, but a node has only one set of them", "merge the files and run the plan again, or move the listener to a separate node"
-	case l.take("psk_hint") != "":
+	case l.value("psk_hint") != "":
 		return "MQTT listeners do not support pre-shared keys", "give its devices passwords or certificates"
-	case l.take("crlfile") != "":
+	case l.value("crlfile") != "":
 		return "its crlfile would not be checked", "ban the revoked devices"
-	case l.take("bind_interface") != "":
+	case l.value("bind_interface") != "":
 		return "it uses bind_interface, but Lacewing listeners bind to addresses", "look up the address of the interface"
 	case l.flag("proxy_protocol_v2_require_tls", false), !l.tls() && l.flag("require_certificate", false):
 		return "it requires TLS or a client certificate, but does not terminate TLS itself", "enforce that requirement in the proxy"
 	case l.identity() != "" && !l.flag("require_certificate", false):
 		return "it takes usernames from certificates, but require_certificate is not set", "decide whether it should require client certificates"
-	case strings.Contains(l.take("mount_point"), "%"), strings.ContainsAny(l.take("mount_point"), "+#"):
+	case strings.Contains(l.value("mount_point"), "%"), strings.ContainsAny(l.value("mount_point"), "+#"):
 		return "%, + and # have a special meaning in a mountpoint", "choose another mountpoint"
 	}
 	return "", ""
@@ -124,7 +124,7 @@ func (r *reader) listeners() (zones []string) {
 }
 
 func (r *reader) listener(l *listener, key string) {
-	why, todo := l.obstacle()
+	why, todo := l.reasonToDisable()
 	if l.tls() && !r.listenerTLS(l, key) && why == "" {
 		why, todo = "a certificate or key is missing", "provide the missing file"
 	}
@@ -139,9 +139,9 @@ func (r *reader) listener(l *listener, key string) {
 	if strings.HasPrefix(l.kind(), "ws") {
 		r.headerSize(key)
 	}
-	r.set("mount_point", key+".mountpoint", l.take("mount_point"))
+	r.set("mount_point", key+".mountpoint", l.value("mount_point"))
 	if n := l.word("max_connections"); strings.HasPrefix(n, "-") {
-		r.setNear("max_connections", key+".max_connections", "1024000", "Lacewing always has a connection limit")
+		r.setApproximate("max_connections", key+".max_connections", "1024000", "Lacewing always has a connection limit")
 	} else {
 		r.set("max_connections", key+".max_connections", n)
 	}

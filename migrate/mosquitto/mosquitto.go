@@ -74,25 +74,25 @@ func (r *reader) read(file string, f format) error {
 		return err
 	}
 	if f != formatConf {
-		return r.lone(name, text, f)
+		return r.readStandalone(name, text, f)
 	}
-	r.broker(name, text)
+	r.readBroker(name, text)
 	return nil
 }
 
 // readBroker reads a configuration and all files that it refers to.
-func (r *reader) broker(name, text string) {
+func (r *reader) readBroker(name, text string) {
 	r.conf.parse(name, text, r.include)
 	r.conf.finish()
 	r.security()
 	r.bridges()
 	r.persistence()
 	r.limits(r.listeners())
-	r.leftovers()
+	r.reportUnused()
 }
 
 // readStandalone reads a password, ACL or dynamic security file without its configuration.
-func (r *reader) lone(name, text string, f format) error {
+func (r *reader) readStandalone(name, text string, f format) error {
 	switch f {
 	case formatPasswords:
 		r.passwords(name, text)

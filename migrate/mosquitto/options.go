@@ -104,10 +104,10 @@ func scopeOf(name string) scope {
 
 // reportUnused adds a row for each option that was not handled. It never shows values or unknown words, which may be
 // secrets.
-func (r *reader) leftovers() {
+func (r *reader) reportUnused() {
 	for _, o := range r.conf.options {
 		switch f := familyOf[o.name]; {
-		case o.taken:
+		case o.used:
 		case scopeOf(o.name) == scopeUnknown || o.value == "":
 			r.left(inventory.Settings, o.place, 1, "not an option of mosquitto 1.4 to 2.1, or the value is missing", "check this line")
 		case scopeOf(o.name) == scopePlugin:

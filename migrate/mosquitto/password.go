@@ -25,7 +25,7 @@ func (r *reader) passwords(file, text string) {
 		secret, _, _ := strings.Cut(rest, ":")
 		p, ok := parsePassword(trim(secret))
 		if why := r.addUser(trim(name), p, ok); why != "" {
-			r.left(inventory.Users, r.one(fmt.Sprintf("%s:%d", file, n)), 1, why, "if you need the user, add it with lacewing ctl users add")
+			r.left(inventory.Users, r.rowName(fmt.Sprintf("%s:%d", file, n)), 1, why, "if you need the user, add it with lacewing ctl users add")
 		} else if p.Algo == "plain" {
 			r.changed(inventory.Users, file, 1, "the password is in plaintext, which mosquitto accepted only if it was built without TLS", "")
 		} else {

@@ -9,12 +9,12 @@ import (
 
 // entry is one mosquitto access rule. In a list, the first matching rule decides. If none matches, access is denied.
 type entry struct {
-	allow   bool
-	filter  string
-	pattern bool // %c and %u are placeholders
-	literal bool // matches only a subscription with exactly this filter
-	overlap bool // denies every subscription that overlaps the filter
-	tame    bool // does not allow subscriptions with wildcards
+	allow       bool
+	filter      string
+	pattern     bool // %c and %u are placeholders
+	literal     bool // matches only a subscription with exactly this filter
+	overlap     bool // denies every subscription that overlaps the filter
+	noWildcards bool // does not allow subscriptions with wildcards
 }
 
 // rights holds the access rules of one user.

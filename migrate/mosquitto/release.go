@@ -9,30 +9,30 @@ import (
 )
 
 // unreleasedTopic lists the unreleased messages of one topic, by their position in the order of arrival.
-type held struct {
-	topic  string
-	places []int
+type unreleasedTopic struct {
+	topic     string
+	positions []int
 }
 
-func (h *held) Key() string { return h.topic }
+func (h *unreleasedTopic) Key() string { return h.topic }
 
 // release routes the QoS 2 messages that mosquitto had acknowledged with PUBREC but not yet routed. mosquitto routes
 // them on PUBREL, and their publishers will never resend them. It returns the messages that must be retained.
-func (s *store) release() (retain []uint64) {
+func (s *dbImporter) release() (retain []uint64) {
 	ids := s.unreleased()
 	if len(ids) == 0 {
 		return nil
 	}
 	s.changed(inventory.Other, s.file, len(ids), "QoS 2 messages that were waiting for the publisher's PUBREL; they are queued for the migrated sessions only", "")
-	var index topic.Names[held, *held]
+	var index topic.Names[unreleasedTopic, *unreleasedTopic]
 	for i, id := range ids {
 		m := s.db.messages[id]
 		h := index.Get(m.Topic)
 		if h == nil {
-			h = &held{topic: m.Topic}
+			h = &unreleasedTopic{topic: m.Topic}
 			index.Set(m.Topic, h)
 		}
-		h.places = append(h.places, i)
+		h.positions = append(h.positions, i)
 		if m.Retain {
 			retain = append(retain, id)
 		}
@@ -43,7 +43,7 @@ func (s *store) release() (retain []uint64) {
 	return retain
 }
 
-func (s *store) unreleased() (ids []uint64) {
+func (s *dbImporter) unreleased() (ids []uint64) {
 	for _, c := range s.db.clients {
 		for _, d := range c.deliveries {
 			switch {
@@ -59,23 +59,23 @@ func (s *store) unreleased() (ids []uint64) {
 }
 
 // route appends to a session's queue each message that matches its subscriptions, at most once.
-func (s *store) route(to *inventory.Session, index *topic.Names[held, *held], ids []uint64) {
-	due := map[int]shape{}
+func (s *dbImporter) route(to *inventory.Session, index *topic.Names[unreleasedTopic, *unreleasedTopic], ids []uint64) {
+	due := map[int]variant{}
 	for _, sub := range to.Subscriptions {
-		var found []*held
+		var found []*unreleasedTopic
 		for c := (topic.Cursor{}); !c.Done(); {
 			found, c = index.Match(sub.Filter, c, len(ids), found)
 		}
 		for _, h := range found {
-			for _, i := range h.places {
+			for _, i := range h.positions {
 				if m := s.db.messages[ids[i]]; !sub.NoLocal || m.From != to.ClientID {
-					due[i] = shape{ids[i], max(due[i].qos, sub.QoS), due[i].retain || m.Retain && sub.RetainAsPublished}
+					due[i] = variant{ids[i], max(due[i].qos, sub.QoS), due[i].retain || m.Retain && sub.RetainAsPublished}
 				}
 			}
 		}
 	}
 	for _, i := range slices.Sorted(maps.Keys(due)) {
-		to.Queue = append(to.Queue, s.shaped(due[i]))
+		to.Queue = append(to.Queue, s.variantOf(due[i]))
 		s.changed(inventory.Queued, s.file, 1, "released without the publisher's PUBREL; it may arrive twice if that PUBREL still reaches mosquitto", "")
 	}
 }

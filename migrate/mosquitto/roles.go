@@ -19,7 +19,7 @@ type roleSet struct {
 
 type role struct {
 	rights
-	tame bool // allowwildcardsubs is false, which also affects the roles after this one
+	noWildcards bool // allowwildcardsubs is false, which also affects the roles after this one
 }
 
 func (r *reader) roles(file string, f *dynsecFile) roleSet {
@@ -49,15 +49,15 @@ func (r *reader) roles(file string, f *dynsecFile) roleSet {
 }
 
 func (r *reader) role(file string, d dynsecRole, patterns bool) role {
-	o := role{tame: d.AllowWildcardSubs != nil && !*d.AllowWildcardSubs}
+	o := role{noWildcards: d.AllowWildcardSubs != nil && !*d.AllowWildcardSubs}
 	var literals []entry
 	slices.SortStableFunc(d.ACLs, func(a, b dynsecACL) int { return cmp.Compare(b.Priority, a.Priority) })
 	for _, a := range d.ACLs {
-		e := entry{allow: a.Allow, filter: a.Topic, pattern: patterns && slices.ContainsFunc(strings.Split(a.Topic, "/"), isName)}
+		e := entry{allow: a.Allow, filter: a.Topic, pattern: patterns && slices.ContainsFunc(strings.Split(a.Topic, "/"), isPlaceholder)}
 		switch kind := strings.ToLower(a.ACLType); {
 		case !validFilter(a.Topic):
 			r.policy.partial = r.policy.partial || !a.Allow
-			r.left(inventory.Rules, r.one(file+": role "+quote(d.Rolename)), 1, "invalid topic filter", "fix the rule and run the plan again")
+			r.left(inventory.Rules, r.rowName(file+": role "+quote(d.Rolename)), 1, "invalid topic filter", "fix the rule and run the plan again")
 		case kind == "publishclientsend":
 			o.write = append(o.write, e)
 		case kind == "publishclientreceive":
@@ -78,12 +78,12 @@ func (r *reader) role(file string, d dynsecRole, patterns bool) role {
 
 // rights concatenates the rules of the linked roles in order, followed by the default access.
 func (s roleSet) rights(links []dynsecLink) rights {
-	u, tame := rights{dynamic: true}, false
+	u, noWildcards := rights{dynamic: true}, false
 	add := func(o role) {
-		tame = tame || o.tame
+		noWildcards = noWildcards || o.noWildcards
 		u.read, u.write = append(u.read, o.read...), append(u.write, o.write...)
 		for _, e := range o.subscribe {
-			e.tame = tame
+			e.noWildcards = noWildcards
 			if s.modern {
 				u.subscribe = append(u.subscribe, e)
 			} else {
@@ -94,7 +94,7 @@ func (s roleSet) rights(links []dynsecLink) rights {
 	for _, l := range links {
 		o, ok := s.byName[l.Rolename]
 		if !ok {
-			s.left(inventory.Rules, s.one("role "+quote(l.Rolename)), 1, "assigned to a client but not defined, so it granted nothing in mosquitto either", "")
+			s.left(inventory.Rules, s.rowName("role "+quote(l.Rolename)), 1, "assigned to a client but not defined, so it granted nothing in mosquitto either", "")
 		}
 		add(o)
 	}
@@ -105,7 +105,7 @@ func (s roleSet) rights(links []dynsecLink) rights {
 // withDollars expands a rule whose leading wildcard also matches $ topics, by adding a copy for each $ root.
 func (s roleSet) withDollars(e entry) []entry {
 	list := []entry{e}
-	if e.literal || !isOpen(e.filter) {
+	if e.literal || !startsWithWildcard(e.filter) {
 		return list
 	}
 	rest := e.filter[1:]

@@ -40,7 +40,7 @@ func (r *reader) count(row inventory.Row, n int) {
 const manyRows = 150
 
 // rowName returns the row name for a single user or client: its own name, or "others" if the plan is already long.
-func (r *reader) one(name string) string {
+func (r *reader) rowName(name string) string {
 	if len(r.inv.Rows) >= manyRows {
 		return "others"
 	}

@@ -12,9 +12,9 @@ import (
 
 // audience describes which clients, apart from users with a password, can connect to the listeners that have rules.
 type audience struct {
-	anonymous bool
-	impostors bool // clients with an unknown username: mosquitto rejected them, but a node treats them as anonymous
-	certified bool // clients identified by certificate, whose usernames are in no file
+	anonymous    bool
+	unknownNames bool // clients with an unknown username: mosquitto rejected them, but a node treats them as anonymous
+	certified    bool // clients identified by certificate, whose usernames are in no file
 }
 
 const (
@@ -65,7 +65,7 @@ func (r *reader) aclConf(a audience) string {
 		switch {
 		case !validName(name):
 			r.left(inventory.Rules, "users whose name is not UTF-8", 1, "no client can have such a name", "")
-		case a.impostors && !r.names[name]:
+		case a.unknownNames && !r.names[name]:
 			r.left(inventory.Rules, "users without a password", 1, "anyone could use these usernames on a listener that allows anonymous clients", "add the users and their rules if you need them")
 		case w.writeUser(name):
 			sharing = append(sharing, "{user, "+quote(name)+"}")
@@ -79,7 +79,7 @@ func (r *reader) aclConf(a audience) string {
 	} else if own > 0 && (a.anonymous || !p.anonymous.dynamic) {
 		r.left(inventory.Rules, "anonymous clients", 1, "no listener is known to accept anonymous clients, or acl.conf cannot distinguish them from clients with certificates", "if you have anonymous clients, allow them by IP address or client ID")
 	}
-	if !anonymous && !a.impostors {
+	if !anonymous && !a.unknownNames {
 		rest := p.patterns
 		if a.anonymous {
 			rest = withDenials(p.anonymous, rest)
@@ -90,13 +90,13 @@ func (r *reader) aclConf(a audience) string {
 	if len(sharing) > 0 {
 		who := "{'or', [\n    " + strings.Join(sharing, ",\n    ") + "]}"
 		w.write(who, p.patterns)
-		w.end(who)
+		w.denyRest(who)
 	}
 	rest := withDenials(p.anonymous, p.patterns)
 	if anonymous {
 		rest = p.of("")
 	}
-	if a.impostors {
+	if a.unknownNames {
 		byName := func(e entry) bool { return e.allow && e.pattern && strings.Contains(e.filter, "%u") }
 		_, rest.read = split(rest.read, byName)
 		_, rest.write = split(rest.write, byName)
@@ -127,7 +127,7 @@ func (w *ruleWriter) writeUser(name string) (shares bool) {
 	if u := w.policy.users[name]; u != nil {
 		own = *u
 	}
-	denies := func(e entry) bool { return !e.allow || isOpen(e.filter) }
+	denies := func(e entry) bool { return !e.allow || startsWithWildcard(e.filter) }
 	inLevel := func(e entry) bool { return strings.Count("/"+e.filter+"/", "/%u/") != strings.Count(e.filter, "%u") }
 	if !own.dynamic && !own.has(denies) && !w.policy.patterns.has(inLevel) && !strings.ContainsAny(name, "/+#") {
 		w.write(who, own)
@@ -138,7 +138,7 @@ func (w *ruleWriter) writeUser(name string) (shares bool) {
 	} else {
 		w.write(who, w.policy.of(name))
 	}
-	w.end(who)
+	w.denyRest(who)
 	return false
 }
 
@@ -157,7 +157,7 @@ func (w *ruleWriter) write(who string, u rights) {
 }
 
 // denyRest denies everything that the preceding rules have not allowed.
-func (w *ruleWriter) end(who string) { w.list(who, "pubsub", []entry{{filter: "#"}}) }
+func (w *ruleWriter) denyRest(who string) { w.list(who, "pubsub", []entry{{filter: "#"}}) }
 
 // list writes one rule for each run of entries with the same verdict.
 func (w *ruleWriter) list(who, action string, list []entry) {

@@ -10,21 +10,21 @@ import (
 )
 
 // authConfig lists the files that authenticate and authorize the clients of a listener.
-type guard struct {
+type authConfig struct {
 	passwords, acl, dynsec string // file names
 	unknown                bool   // a plugin or file that cannot be read also takes part
 }
 
-func (g guard) hasLogins() bool { return g.passwords != "" || g.dynsec != "" || g.unknown }
-func (g guard) hasRules() bool  { return g.acl != "" || g.dynsec != "" || g.unknown }
+func (g authConfig) hasLogins() bool { return g.passwords != "" || g.dynsec != "" || g.unknown }
+func (g authConfig) hasRules() bool  { return g.acl != "" || g.dynsec != "" || g.unknown }
 
 // join merges another listener's authConfig into g. It reports false if that listener has different users or rules.
-func (g *guard) join(o guard) bool {
+func (g *authConfig) join(o authConfig) bool {
 	plugins := g.dynsec == o.dynsec && g.unknown == o.unknown
 	if g.hasLogins() && o.hasLogins() && (!plugins || g.passwords != o.passwords) || g.hasRules() && o.hasRules() && (!plugins || g.acl != o.acl) {
 		return false
 	}
-	*g = guard{cmp.Or(g.passwords, o.passwords), cmp.Or(g.acl, o.acl), cmp.Or(g.dynsec, o.dynsec), g.unknown || o.unknown}
+	*g = authConfig{cmp.Or(g.passwords, o.passwords), cmp.Or(g.acl, o.acl), cmp.Or(g.dynsec, o.dynsec), g.unknown || o.unknown}
 	return true
 }
 
@@ -34,47 +34,47 @@ func (r *reader) security() {
 	if r.conf.perListener {
 		r.changed(inventory.Settings, "per_listener_settings", 1, "becomes zones; a user who has a password must send it on every listener", "")
 	}
-	r.guards()
-	var g guard
+	r.resolveAuth()
+	var g authConfig
 	var a audience
 	for _, l := range r.conf.listeners {
-		if l.apart = !g.join(l.guard); l.apart || !l.hasRules() {
+		if l.conflicting = !g.join(l.authConfig); l.conflicting || !l.hasRules() {
 			continue
 		}
 		if l.identity() != "" {
 			a.certified = true
 		} else if l.anonymous {
 			a.anonymous = true
-			a.impostors = a.impostors || l.hasLogins()
+			a.unknownNames = a.unknownNames || l.hasLogins()
 		}
 	}
 	if g.hasRules() {
 		r.policy = newPolicy()
 		r.policy.partial = g.unknown
 	}
-	if text, ok := r.named(inventory.Rules, g.acl); ok {
+	if text, ok := r.readAuthFile(inventory.Rules, g.acl); ok {
 		r.aclFile(g.acl, text)
 	}
-	if text, ok := r.named(inventory.Rules, g.dynsec); ok {
+	if text, ok := r.readAuthFile(inventory.Rules, g.dynsec); ok {
 		if err := r.dynsec(g.dynsec, text); err != nil {
 			r.policy.partial = true
 			r.unreadable(inventory.Rules, g.dynsec, err)
 		}
 	}
-	if text, ok := r.named(inventory.Users, g.passwords); ok {
+	if text, ok := r.readAuthFile(inventory.Users, g.passwords); ok {
 		r.passwords(g.passwords, text)
 	}
 	if g.acl != "" && g.dynsec != "" {
 		r.changed(inventory.Rules, g.acl, 0, "applies only to users that are not defined in dynamic security", "")
 	}
 	if g.passwords != "" || g.dynsec != "" {
-		r.logins()
+		r.enablePasswordAuth()
 	}
 	r.rules(a)
 }
 
 // readAuthFile reads a password or rule file, if one is configured.
-func (r *reader) named(kind inventory.Kind, name string) (string, bool) {
+func (r *reader) readAuthFile(kind inventory.Kind, name string) (string, bool) {
 	if name == "" {
 		return "", false
 	}
@@ -89,21 +89,21 @@ func (r *reader) named(kind inventory.Kind, name string) (string, bool) {
 }
 
 // enablePasswordAuth makes the node check passwords, unless all listeners identify clients by certificate.
-func (r *reader) logins() {
+func (r *reader) enablePasswordAuth() {
 	if !slices.ContainsFunc(r.conf.listeners, func(l *listener) bool { return l.identity() == "" }) {
 		return
 	}
 	r.inv.Plugins = append(r.inv.Plugins, authPlugin)
 	if slices.ContainsFunc(r.conf.listeners, func(l *listener) bool { return l.anonymous }) {
-		r.setNear("allow_anonymous", "auth.user.anonymous", "ignore",
+		r.setApproximate("allow_anonymous", "auth.user.anonymous", "ignore",
 			"listeners that allow anonymous clients also accept an unknown username, with the permissions of an anonymous client")
 	}
 }
 
 // resolveAuth determines each listener's authConfig, and whether it allows anonymous clients.
-func (r *reader) guards() {
+func (r *reader) resolveAuth() {
 	c := &r.conf
-	plugins := make([]guard, len(c.plugins))
+	plugins := make([]authConfig, len(c.plugins))
 	for i, p := range c.plugins {
 		plugins[i] = r.plugin(p)
 	}
@@ -112,11 +112,11 @@ func (r *reader) guards() {
 		if c.perListener {
 			s = l.section
 		}
-		l.guard = guard{passwords: s.take("password_file"), acl: s.take("acl_file"), unknown: c.partial}
+		l.authConfig = authConfig{passwords: s.value("password_file"), acl: s.value("acl_file"), unknown: c.partial}
 		used := l.all("plugin_use")
 		for i, p := range c.plugins {
 			if p.name == "" && (p.owner == nil || p.owner == l) || slices.ContainsFunc(used, func(o *option) bool { return o.value == p.name }) {
-				l.stack(plugins[i])
+				l.addPlugin(plugins[i])
 			}
 		}
 		l.anonymous = l.flag("listener_allow_anonymous", s.flag("allow_anonymous", c.localOnly && !l.hasLogins())) && !l.unknown
@@ -128,7 +128,7 @@ func (r *reader) guards() {
 }
 
 // addPlugin adds a plugin's files to g. The combined effect of two files of the same type is unknown.
-func (g *guard) stack(p guard) {
+func (g *authConfig) addPlugin(p authConfig) {
 	one := func(a, b string) string {
 		g.unknown = g.unknown || a != "" && b != "" && a != b
 		return cmp.Or(a, b)
@@ -138,15 +138,15 @@ func (g *guard) stack(p guard) {
 }
 
 // plugin adds a row for a plugin, and returns the files by which it authenticates and authorizes clients.
-func (r *reader) plugin(p *plugin) (g guard) {
+func (r *reader) plugin(p *plugin) (g authConfig) {
 	name := path.Base(strings.ReplaceAll(p.path, `\`, "/"))
 	switch strings.TrimSuffix(name, path.Ext(name)) {
 	case "mosquitto_dynamic_security":
-		g.dynsec = p.take("plugin_opt_config_file")
+		g.dynsec = p.value("plugin_opt_config_file")
 	case "mosquitto_password_file":
-		g.passwords = p.take("plugin_opt_password_file")
+		g.passwords = p.value("plugin_opt_password_file")
 	case "mosquitto_acl_file":
-		g.acl = p.take("plugin_opt_acl_file")
+		g.acl = p.value("plugin_opt_acl_file")
 	case "mosquitto_persist_sqlite":
 		r.left(inventory.Other, name, 1, "sessions, queues and retained messages in SQLite are not read",
 			"move the queues with adopt.from, and the retained messages with a bridge")
@@ -155,10 +155,10 @@ func (r *reader) plugin(p *plugin) (g guard) {
 		r.left(inventory.Plugins, name, 1, "Lacewing does not republish Sparkplug birth messages", "")
 		return g
 	}
-	if g == (guard{}) {
+	if g == (authConfig{}) {
 		r.left(inventory.Plugins, name, 1, "mosquitto plugins do not run in Lacewing, and this one may authenticate or authorize clients",
 			"set up an equivalent Lacewing plugin; if this plugin does not control access, use a copy of the configuration without it")
-		return guard{unknown: true}
+		return authConfig{unknown: true}
 	}
 	r.changed(inventory.Plugins, name, 1, "the plugin's file is imported; afterwards, manage users with lacewing ctl and rules in acl.conf", "")
 	return g

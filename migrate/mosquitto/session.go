@@ -14,23 +14,23 @@ import (
 )
 
 // readAccess describes which topics a client may read.
-type view struct {
-	all   bool
-	read  []entry
-	doubt string // if not empty, why the client may have had more access than read grants
+type readAccess struct {
+	all       bool
+	read      []entry
+	uncertain string // if not empty, why the client may have had more access than read grants
 }
 
-func (s *store) viewOf(c *dbClient) view {
+func (s *dbImporter) accessOf(c *dbClient) readAccess {
 	switch p := s.policyAt(c.port); {
 	case p == nil:
-		return view{all: true}
+		return readAccess{all: true}
 	case p.partial:
-		return view{doubt: "the access rules that mosquitto applied to this session are unknown"}
+		return readAccess{uncertain: "the access rules that mosquitto applied to this session are unknown"}
 	case s.db.version < 6:
-		return view{read: resolve(p.patterns.read, "", c.id), doubt: "this database version does not record the session's user, so its access rules are unknown"}
-	case c.perhaps != "":
-		v := view{doubt: "the database does not show whether the session belongs to a user or is anonymous"}
-		named := resolve(p.of(c.perhaps).read, c.perhaps, c.id)
+		return readAccess{read: resolve(p.patterns.read, "", c.id), uncertain: "this database version does not record the session's user, so its access rules are unknown"}
+	case c.possibleUser != "":
+		v := readAccess{uncertain: "the database does not show whether the session belongs to a user or is anonymous"}
+		named := resolve(p.of(c.possibleUser).read, c.possibleUser, c.id)
 		for _, e := range resolve(p.of("").read, "", c.id) {
 			if e.allow {
 				v.read = append(v.read, within(named, e.filter)...)
@@ -40,26 +40,26 @@ func (s *store) viewOf(c *dbClient) view {
 		}
 		return v
 	default:
-		return view{read: resolve(p.of(c.user).read, c.user, c.id)}
+		return readAccess{read: resolve(p.of(c.user).read, c.user, c.id)}
 	}
 }
 
-func (s *store) session(c *dbClient) {
+func (s *dbImporter) session(c *dbClient) {
 	switch {
 	case !c.listed || !validName(c.id) || c.user != "" && !validName(c.user):
-		s.leave(c, s.file, "the session record is missing or corrupt", freshFile)
+		s.skipSession(c, s.file, "the session record is missing or corrupt", saveAgain)
 	case s.isBridge(c):
-		s.leave(c, s.one(c.id), "the session belongs to one of mosquitto's own bridges", "let the bridge empty its queue before you shut down mosquitto")
-	case c.ends != 0 && c.ends <= s.now.Unix():
-		s.leave(c, s.file, "the session has expired", "")
+		s.skipSession(c, s.rowName(c.id), "the session belongs to one of mosquitto's own bridges", "let the bridge empty its queue before you shut down mosquitto")
+	case c.expiresAt != 0 && c.expiresAt <= s.now.Unix():
+		s.skipSession(c, s.file, "the session has expired", "")
 	default:
-		v := s.viewOf(c)
+		v := s.accessOf(c)
 		out := inventory.Session{ClientID: c.id, Username: c.user, Subscriptions: s.subscriptions(c, v), Queue: s.queue(c, v)}
-		if c.ends != 0 && c.ends < math.MaxUint32 { // mosquitto stores "never" as the current time plus MaxUint32
-			out.Ends = time.Unix(c.ends, 0)
+		if c.expiresAt != 0 && c.expiresAt < math.MaxUint32 { // mosquitto stores "never" as the current time plus MaxUint32
+			out.Ends = time.Unix(c.expiresAt, 0)
 		}
 		s.inv.Sessions = append(s.inv.Sessions, out)
-		if c.perhaps != "" {
+		if c.possibleUser != "" {
 			s.changed(inventory.Sessions, s.file, 1, "imported without a username, because the stored one may belong to another session", "")
 		} else {
 			s.whole(inventory.Sessions, s.file, 1, "")
@@ -68,7 +68,7 @@ func (s *store) session(c *dbClient) {
 }
 
 // skipSession counts a session that is not migrated, with its subscriptions and queued messages.
-func (s *store) leave(c *dbClient, name, why, todo string) {
+func (s *dbImporter) skipSession(c *dbClient, name, why, todo string) {
 	s.left(inventory.Sessions, name, 1, why, todo)
 	for range c.subscriptions {
 		s.left(inventory.Subscriptions, name, 1, why, todo)
@@ -82,7 +82,7 @@ func (s *store) leave(c *dbClient, name, why, todo string) {
 
 // subscriptions returns a client's subscriptions, narrowed to the topics that it may read. Unlike mosquitto, a node
 // does not check the rules again on delivery.
-func (s *store) subscriptions(c *dbClient, v view) (out []engine.Subscription) {
+func (s *dbImporter) subscriptions(c *dbClient, v readAccess) (out []engine.Subscription) {
 	const kind, again = inventory.Subscriptions, "have the client subscribe again, to topics that it may read"
 	places := map[string]int{}
 	add := func(sub engine.Subscription) bool {
@@ -95,7 +95,7 @@ func (s *store) subscriptions(c *dbClient, v view) (out []engine.Subscription) {
 		return true
 	}
 	for _, sub := range c.subscriptions {
-		if why := unshare(&sub); why != "" {
+		if why := parseShare(&sub); why != "" {
 			s.left(kind, s.file, 1, why, "")
 			continue
 		}
@@ -106,9 +106,9 @@ func (s *store) subscriptions(c *dbClient, v view) (out []engine.Subscription) {
 			}
 			continue
 		}
-		name := s.one(fmt.Sprintf("%.100s", sub.Name()))
-		if len(parts) == 0 && v.doubt != "" {
-			s.left(kind, s.file, 1, v.doubt, again)
+		name := s.rowName(fmt.Sprintf("%.100s", sub.Name()))
+		if len(parts) == 0 && v.uncertain != "" {
+			s.left(kind, s.file, 1, v.uncertain, again)
 		} else if len(parts) == 0 {
 			s.left(kind, name, 1, "it would receive messages that mosquitto's rules withheld", again)
 		}
@@ -122,7 +122,7 @@ func (s *store) subscriptions(c *dbClient, v view) (out []engine.Subscription) {
 }
 
 // parseShare splits the share group off a subscription's filter, or returns why the subscription cannot be migrated.
-func unshare(sub *engine.Subscription) (why string) {
+func parseShare(sub *engine.Subscription) (why string) {
 	group, filter, shared, ok := topic.ParseShare(sub.Filter)
 	switch {
 	case !ok || !validName(sub.Filter) || sub.QoS > 2 || sub.RetainHandling > 2 || sub.ID > packet.MaxSubscriptionID:
@@ -137,7 +137,7 @@ func unshare(sub *engine.Subscription) (why string) {
 }
 
 // queue returns the messages that await delivery to a client. The file lists the inflight ones first.
-func (s *store) queue(c *dbClient, v view) (out []*engine.Message) {
+func (s *dbImporter) queue(c *dbClient, v readAccess) (out []*engine.Message) {
 	const kind = inventory.Queued
 	for _, d := range c.deliveries {
 		if !d.out {
@@ -150,10 +150,10 @@ func (s *store) queue(c *dbClient, v view) (out []*engine.Message) {
 		case d.state == resendPubrel || d.state == awaitsPubcomp:
 			s.left(kind, s.file, 1, "the client already received the message (PUBREC); only the end of the QoS 2 handshake was outstanding",
 				"if the client processes messages only on PUBREL, let it connect to mosquitto once more")
-		case !v.all && v.doubt == "" && !allows(v.read, m.Topic): // if the rules are uncertain, trust that the message was allowed when queued
+		case !v.all && v.uncertain == "" && !allows(v.read, m.Topic): // if the rules are uncertain, trust that the message was allowed when queued
 			s.left(kind, s.file, 1, "mosquitto's rules no longer allow the client to read it", "")
 		default:
-			out = append(out, s.shaped(shape{d.message, packet.QoS(d.qos), d.retain}))
+			out = append(out, s.variantOf(variant{d.message, packet.QoS(d.qos), d.retain}))
 			if d.dup || d.state == awaitsPuback || d.state == awaitsPubrec {
 				s.changed(kind, s.file, 1, "sent but not acknowledged; it will be sent again and may arrive twice, even with QoS 2", "")
 			} else {

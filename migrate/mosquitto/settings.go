@@ -37,9 +37,9 @@ func (r *reader) set(name, key, value string) {
 }
 
 // setApproximate is like put, and adds a row that explains how the key differs from the option.
-func (r *reader) setNear(name, key, value, but string) {
+func (r *reader) setApproximate(name, key, value, difference string) {
 	if r.put(name, key, value) {
-		r.changed(inventory.Settings, name, 1, "becomes "+key+"; "+but, "")
+		r.changed(inventory.Settings, name, 1, "becomes "+key+"; "+difference, "")
 	}
 }
 
@@ -65,7 +65,7 @@ func (r *reader) limits(zones []string) {
 	r.set("retained messages of any size", "retainer.max_payload_size", "0")
 	r.set("client IDs of any length", "mqtt.max_clientid_len", "65535")
 	r.set("round-robin shared subscriptions", "broker.shared_subscription_strategy", "round_robin")
-	r.setNear("sys_interval", "broker.sys_interval", seconds(g.word("sys_interval")), "Lacewing has different $SYS topics")
+	r.setApproximate("sys_interval", "broker.sys_interval", seconds(g.word("sys_interval")), "Lacewing has different $SYS topics")
 
 	inflight, queue := r.limit("max_inflight_messages", 20), r.limit("max_queued_messages", 1000)
 	if queue > 0 {
@@ -77,7 +77,7 @@ func (r *reader) limits(zones []string) {
 	for _, zone := range zones {
 		key := "zone." + zone + "."
 		r.set("max_inflight_messages", key+"max_inflight", strconv.Itoa(inflight))
-		r.setNear("max_queued_messages", key+"max_mqueue_len", strconv.Itoa(queue),
+		r.setApproximate("max_queued_messages", key+"max_mqueue_len", strconv.Itoa(queue),
 			"increased to include inflight messages; a full queue drops its oldest message instead of the newest")
 		r.set("persistent_client_expiration", key+"session_expiry_interval", expiration(g.word("persistent_client_expiration")))
 		r.set("queue_qos0_messages", key+"mqueue_store_qos0", cmp.Or(onOff(g, "queue_qos0_messages"), "false"))
@@ -91,12 +91,12 @@ func (r *reader) packetSize() {
 	size, payload := min(r.limit("max_packet_size", 0), packet.MaxPacket), min(r.limit("message_size_limit", 0), packet.MaxPacket)
 	switch {
 	case payload > 0:
-		r.setNear("message_size_limit, max_packet_size", key, strconv.Itoa(min(payload+packet.MaxString, cmp.Or(size, packet.MaxPacket))),
+		r.setApproximate("message_size_limit, max_packet_size", key, strconv.Itoa(min(payload+packet.MaxString, cmp.Or(size, packet.MaxPacket))),
 			"increased to leave room for the topic, because the limit applies to the whole packet")
 	case size > 0:
 		r.set("max_packet_size", key, strconv.Itoa(size))
 	default:
-		r.setNear("max_packet_size", key, "256MB", "effectively unlimited, as in mosquitto 2.0 and earlier (2.1 defaults to 2 MB)")
+		r.setApproximate("max_packet_size", key, "256MB", "effectively unlimited, as in mosquitto 2.0 and earlier (2.1 defaults to 2 MB)")
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/migrate/inventory"
 )
 
-const freshFile = "send mosquitto SIGUSR1 (kill -USR1 PID) just before migrate run, so that it saves its database"
+const saveAgain = "send mosquitto SIGUSR1 (kill -USR1 PID) just before migrate run, so that it saves its database"
 
 var storedKinds = []inventory.Kind{inventory.Retained, inventory.Sessions, inventory.Subscriptions, inventory.Queued}
 
@@ -28,9 +28,9 @@ func (r *reader) persistence() {
 		return
 	}
 	r.whole(inventory.Settings, "persistence", 1, "a node stores sessions and messages in node.data_dir")
-	name := path.Join(g.take("persistence_location"), cmp.Or(g.take("persistence_file"), "mosquitto.db"))
+	name := path.Join(g.value("persistence_location"), cmp.Or(g.value("persistence_file"), "mosquitto.db"))
 	if err := r.database(r.locate(name)); err != nil {
-		r.elsewhere(name+" cannot be read: "+err.Error(), freshFile+"; you can also put a copy next to mosquitto.conf", storedKinds...)
+		r.elsewhere(name+" cannot be read: "+err.Error(), saveAgain+"; you can also put a copy next to mosquitto.conf", storedKinds...)
 	}
 }
 
@@ -52,17 +52,17 @@ func (r *reader) database(file string) error {
 }
 
 // dbImporter adds the content of a mosquitto.db to the inventory.
-type store struct {
+type dbImporter struct {
 	*reader
-	db     *db
-	file   string
-	saved  time.Time
-	faults map[uint64]string // why a message cannot be migrated, by message ID
-	shapes map[shape]*engine.Message
+	db       *db
+	file     string
+	saved    time.Time
+	rejected map[uint64]string // why a message cannot be migrated, by message ID
+	variants map[variant]*engine.Message
 }
 
 // variant is a message with the QoS and retain flag of a delivery. Queues share one copy of each variant.
-type shape struct {
+type variant struct {
 	message uint64
 	qos     packet.QoS
 	retain  bool
@@ -72,11 +72,11 @@ func (r *reader) restore(file string, saved time.Time, d *db) {
 	if saved.After(r.now) {
 		saved = r.now
 	}
-	s := store{reader: r, db: d, file: file, saved: saved.Truncate(time.Second), faults: map[uint64]string{}, shapes: map[shape]*engine.Message{}}
+	s := dbImporter{reader: r, db: d, file: file, saved: saved.Truncate(time.Second), rejected: map[uint64]string{}, variants: map[variant]*engine.Message{}}
 	s.describe()
 	for id, m := range d.messages {
-		if why := s.complete(m); why != "" {
-			s.faults[id] = why
+		if why := s.convert(m); why != "" {
+			s.rejected[id] = why
 		}
 	}
 	for _, c := range d.clients {
@@ -86,17 +86,17 @@ func (r *reader) restore(file string, saved time.Time, d *db) {
 }
 
 // describe adds the rows about the file as a whole.
-func (s *store) describe() {
+func (s *dbImporter) describe() {
 	when := "while mosquitto was running"
 	if s.db.final {
 		when = "when mosquitto stopped"
 	}
-	s.changed(inventory.Other, s.file, 1, fmt.Sprintf("saved %v ago, %s; later changes are not included", s.now.Sub(s.saved).Truncate(time.Second), when), freshFile)
+	s.changed(inventory.Other, s.file, 1, fmt.Sprintf("saved %v ago, %s; later changes are not included", s.now.Sub(s.saved).Truncate(time.Second), when), saveAgain)
 	if s.db.unread > 0 {
-		s.left(inventory.Other, s.file, 1, fmt.Sprintf("the file is truncated or corrupt: its last %d bytes cannot be read, and more data may be missing", s.db.unread), freshFile)
+		s.left(inventory.Other, s.file, 1, fmt.Sprintf("the file is truncated or corrupt: its last %d bytes cannot be read, and more data may be missing", s.db.unread), saveAgain)
 	}
 	if s.db.skipped > 0 {
-		s.left(inventory.Other, s.file, s.db.skipped, "records that are corrupt or of an unknown type", freshFile)
+		s.left(inventory.Other, s.file, s.db.skipped, "records that are corrupt or of an unknown type", saveAgain)
 	}
 	for _, kind := range storedKinds {
 		s.whole(kind, s.file, 0, "")
@@ -108,13 +108,13 @@ func (s *store) describe() {
 }
 
 // convert fills in the engine's fields of m, or returns why the message cannot be migrated.
-func (s *store) complete(m *dbMessage) (why string) {
+func (s *dbImporter) convert(m *dbMessage) (why string) {
 	switch {
 	case !validName(m.Topic) || !topic.ValidName(m.Topic) || m.QoS > 2:
 		return "the record is corrupt"
 	case topic.IsSys(m.Topic):
 		return "a $SYS message about mosquitto itself"
-	case m.ends != 0 && m.ends <= s.now.Unix():
+	case m.expiresAt != 0 && m.expiresAt <= s.now.Unix():
 		return "the message has expired"
 	}
 	if len(m.properties) > 0 {
@@ -125,35 +125,35 @@ func (s *store) complete(m *dbMessage) (why string) {
 		m.Properties = p.Properties
 	}
 	m.At, m.HasUsername = s.saved, m.Username != ""
-	if m.ends != 0 {
-		m.HasExpiry, m.Expiry = true, uint32(min(m.ends-s.saved.Unix(), math.MaxUint32))
+	if m.expiresAt != 0 {
+		m.HasExpiry, m.Expiry = true, uint32(min(m.expiresAt-s.saved.Unix(), math.MaxUint32))
 	}
 	return ""
 }
 
 // lookup returns a message that can be migrated. Otherwise it counts the message in a row and returns nil.
-func (s *store) lookup(kind inventory.Kind, id uint64) *dbMessage {
+func (s *dbImporter) lookup(kind inventory.Kind, id uint64) *dbMessage {
 	m := s.db.messages[id]
 	if m == nil {
-		s.left(kind, s.file, 1, "the message is not in the file", freshFile)
-	} else if why := s.faults[id]; why != "" {
+		s.left(kind, s.file, 1, "the message is not in the file", saveAgain)
+	} else if why := s.rejected[id]; why != "" {
 		s.left(kind, s.file, 1, why, "")
 		return nil
 	}
 	return m
 }
 
-func (s *store) shaped(as shape) *engine.Message {
-	if s.shapes[as] == nil {
+func (s *dbImporter) variantOf(as variant) *engine.Message {
+	if s.variants[as] == nil {
 		m := s.db.messages[as.message].Message
 		m.QoS, m.Retain = as.qos, as.retain
-		s.shapes[as] = &m
+		s.variants[as] = &m
 	}
-	return s.shapes[as]
+	return s.variants[as]
 }
 
 // retained imports the last of the given messages for each topic.
-func (s *store) retained(ids []uint64) {
+func (s *dbImporter) retained(ids []uint64) {
 	last := map[string]int{}
 	for i, id := range ids {
 		if m := s.db.messages[id]; m != nil {
@@ -168,14 +168,14 @@ func (s *store) retained(ids []uint64) {
 		case s.revoked(m):
 			s.left(inventory.Retained, s.file, 1, "mosquitto withheld the message, because its publisher may no longer publish to that topic", "to migrate it, set check_retain_source false and run the plan again")
 		default:
-			s.inv.Retained = append(s.inv.Retained, s.shaped(shape{id, m.QoS, true}))
+			s.inv.Retained = append(s.inv.Retained, s.variantOf(variant{id, m.QoS, true}))
 			s.whole(inventory.Retained, s.file, 1, "")
 		}
 	}
 }
 
 // revoked reports whether the publisher of a retained message is known to have lost the permission to publish it.
-func (s *store) revoked(m *dbMessage) bool {
+func (s *dbImporter) revoked(m *dbMessage) bool {
 	p := s.policyAt(m.port)
 	if p == nil || p.partial || m.port == 0 || m.From == "" || !s.conf.global.flag("check_retain_source", true) {
 		return false
@@ -185,7 +185,7 @@ func (s *store) revoked(m *dbMessage) bool {
 
 // policyAt returns the rules that applied on a port, or nil if none did. If the port does not identify one listener, it
 // returns the strictest rules.
-func (s *store) policyAt(port uint16) *policy {
+func (s *dbImporter) policyAt(port uint16) *policy {
 	if s.policy == nil {
 		return nil
 	}
@@ -200,7 +200,7 @@ func (s *store) policyAt(port uint16) *policy {
 	}
 	var p *policy
 	for _, l := range at {
-		if l.apart && l.hasRules() {
+		if l.conflicting && l.hasRules() {
 			return &policy{partial: true}
 		}
 		if l.hasRules() {

@@ -25,7 +25,7 @@ func (r *reader) listenerTLS(l *listener, key string) bool {
 	case "cn":
 		r.set("use_identity_as_username", key+".peer_cert_as_username", "cn")
 	case "dn":
-		r.setNear("use_subject_as_username", key+".peer_cert_as_username", "dn", "the components of the subject may be in a different order")
+		r.setApproximate("use_subject_as_username", key+".peer_cert_as_username", "dn", "the components of the subject may be in a different order")
 	}
 	if l.identity() != "" && slices.Contains(r.inv.Plugins, authPlugin) {
 		r.set("logins by certificate at "+l.label(), "auth.user.trust_certificates", "on")
@@ -36,13 +36,13 @@ func (r *reader) listenerTLS(l *listener, key string) bool {
 // tls translates the TLS options that listeners and bridges share. prefix is the prefix of the option names.
 func (r *reader) tls(s section, prefix, key string) {
 	for _, f := range [][2]string{{"certfile", "certfile"}, {"keyfile", "keyfile"}, {"cafile", "cacertfile"}, {"capath", "cacertfile"}} {
-		name, key := s.take(prefix+f[0]), key+"."+f[1]
+		name, key := s.value(prefix+f[0]), key+"."+f[1]
 		if name == "" {
 			continue
 		}
 		read := readPEM
 		if f[0] == "capath" {
-			read = readAuthorities
+			read = readCAPath
 		}
 		data, err := read(r.locate(name))
 		if err != nil {
@@ -57,11 +57,11 @@ func (r *reader) tls(s section, prefix, key string) {
 		version = "tlsv1.3," + version
 	}
 	r.set(prefix+"tls_version", key+".tls_versions", version)
-	if ciphers := s.take(prefix + "ciphers"); ciphers != "" {
+	if ciphers := s.value(prefix + "ciphers"); ciphers != "" {
 		if strings.ContainsAny(ciphers, "!+@") || !strings.Contains(ciphers, "-") || strings.Contains(ciphers, ":-") {
 			r.left(inventory.Settings, prefix+"ciphers", 1, "OpenSSL cipher expressions are not supported, so secure defaults apply", "list the cipher suites in "+key+".ciphers if you need specific ones")
 		} else {
-			r.setNear(prefix+"ciphers", key+".ciphers", strings.ReplaceAll(ciphers, ":", ","), "unsupported cipher suites are ignored")
+			r.setApproximate(prefix+"ciphers", key+".ciphers", strings.ReplaceAll(ciphers, ":", ","), "unsupported cipher suites are ignored")
 		}
 	}
 }
@@ -84,7 +84,7 @@ func readPEM(path string) ([]byte, error) {
 
 // readCAPath concatenates the CA certificates that OpenSSL would trust in a directory, which are the files named by
 // their hash.
-func readAuthorities(dir string) (all []byte, err error) {
+func readCAPath(dir string) (all []byte, err error) {
 	files, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, err

@@ -20,7 +20,7 @@ type translator struct {
 
 func (t translator) publish(u rights) []entry {
 	var list []entry
-	for _, e := range t.spell(u.write) {
+	for _, e := range t.translatePlaceholders(u.write) {
 		ok := true
 		if e.allow && topic.IsSys(e.filter) {
 			e.filter, ok = intersect(e.filter, bridgeState)
@@ -34,19 +34,19 @@ func (t translator) publish(u rights) []entry {
 
 // subscribe returns rules that allow the filters which mosquitto both let the user subscribe to and delivered in full.
 func (t translator) subscribe(u rights) []entry {
-	read := t.spell(u.read)
+	read := t.translatePlaceholders(u.read)
 	if !u.dynamic {
 		return t.dollarsFirst(t.readable(read))
 	}
 	var list []entry
-	for _, s := range t.spell(u.subscribe) {
+	for _, s := range t.translatePlaceholders(u.subscribe) {
 		switch {
 		case !s.allow:
 			list = append(list, s)
-		case s.tame && topic.HasWildcard(s.filter):
-			t.lose(s, "allowwildcardsubs is false, and acl.conf cannot allow the topics under a wildcard filter without allowing the filter itself")
+		case s.noWildcards && topic.HasWildcard(s.filter):
+			t.reportStricter(s, "allowwildcardsubs is false, and acl.conf cannot allow the topics under a wildcard filter without allowing the filter itself")
 		case strings.HasPrefix(s.filter, topic.SharePrefix):
-			t.lose(s, "acl.conf checks a shared subscription without its $share/GROUP prefix")
+			t.reportStricter(s, "acl.conf checks a shared subscription without its $share/GROUP prefix")
 		case s.literal:
 			if delivers(read, s.filter) {
 				list = append(list, s)
@@ -61,7 +61,7 @@ func (t translator) subscribe(u rights) []entry {
 // delivers reports whether a list allows every topic of a filter, for any values of %c and %u.
 func delivers(read []entry, filter string) bool {
 	for _, e := range read {
-		if !e.allow && meet(filter, e.filter, true) != nil {
+		if !e.allow && intersectLevels(filter, e.filter, true) != nil {
 			return false
 		}
 		if e.allow && covers(e.filter, filter) {
@@ -88,7 +88,7 @@ func within(list []entry, filter string) (out []entry) {
 // readable converts rules for deliveries into rules for subscriptions. Allow rules that overlap no deny rule come
 // first.
 func (t translator) readable(read []entry) []entry {
-	var denials, free, fenced []entry
+	var denials, free, restricted []entry
 	for _, e := range read {
 		if !e.allow {
 			denials = append(denials, e)
@@ -97,27 +97,27 @@ func (t translator) readable(read []entry) []entry {
 		if slices.ContainsFunc(denials, func(d entry) bool { return covers(d.filter, e.filter) }) {
 			continue
 		}
-		var fences []entry
+		var overlapping []entry
 		for _, d := range denials {
-			if meet(e.filter, d.filter, true) != nil {
-				fences = append(fences, entry{filter: d.filter, overlap: true})
+			if intersectLevels(e.filter, d.filter, true) != nil {
+				overlapping = append(overlapping, entry{filter: d.filter, overlap: true})
 			}
 		}
-		if fences == nil {
+		if overlapping == nil {
 			free = append(free, e)
 			continue
 		}
-		t.lose(e, "a deny rule overlaps it, and a subscription that includes denied topics is refused")
-		fenced = append(append(fenced, fences...), e)
+		t.reportStricter(e, "a deny rule overlaps it, and a subscription that includes denied topics is refused")
+		restricted = append(append(restricted, overlapping...), e)
 	}
-	return append(free, fenced...)
+	return append(free, restricted...)
 }
 
 // dollarsFirst moves the rules for $ topics to the front, and denies the remaining topics under the known $ roots. A
 // leading wildcard matches $ topics in acl.conf, but not in mosquitto.
 func (t translator) dollarsFirst(list []entry) []entry {
 	dollars, others := split(list, func(e entry) bool { return isDollar(e.filter) })
-	if slices.ContainsFunc(others, func(e entry) bool { return e.allow && isOpen(e.filter) }) {
+	if slices.ContainsFunc(others, func(e entry) bool { return e.allow && startsWithWildcard(e.filter) }) {
 		for _, root := range t.roots {
 			dollars = append(dollars, entry{filter: root + "/#"})
 		}
@@ -128,7 +128,7 @@ func (t translator) dollarsFirst(list []entry) []entry {
 
 // translatePlaceholders rewrites filters for acl.conf, where %c and %u are placeholders exactly when they form a whole
 // level. If a filter cannot be expressed, an allow rule is dropped and a deny rule is widened.
-func (t translator) spell(list []entry) (out []entry) {
+func (t translator) translatePlaceholders(list []entry) (out []entry) {
 	for _, e := range list {
 		levels, exact := strings.Split(e.filter, "/"), true
 		for i, level := range levels {
@@ -142,7 +142,7 @@ func (t translator) spell(list []entry) (out []entry) {
 			filter, exact = "#", false
 		}
 		if !exact {
-			t.lose(e, "acl.conf treats %c and %u as placeholders exactly when they form a whole topic level; a %u inside a level is migrated only for known users")
+			t.reportStricter(e, "acl.conf treats %c and %u as placeholders exactly when they form a whole topic level; a %u inside a level is migrated only for known users")
 			e.literal = false
 		}
 		if e.filter = filter; exact || !e.allow {
@@ -155,7 +155,7 @@ func (t translator) spell(list []entry) (out []entry) {
 func (t translator) level(level string, pattern bool) (string, bool) {
 	switch {
 	case !pattern:
-		return level, !isName(level)
+		return level, !isPlaceholder(level)
 	case level == "%c", level == "%u" && t.user == "":
 		return level, true
 	case strings.Contains(level, "%c"):
@@ -164,10 +164,10 @@ func (t translator) level(level string, pattern bool) (string, bool) {
 		return level, true
 	}
 	level = strings.ReplaceAll(level, "%u", t.user)
-	return level, t.user != "" && !strings.ContainsAny(level, "+#") && !slices.ContainsFunc(strings.Split(level, "/"), isName)
+	return level, t.user != "" && !strings.ContainsAny(level, "+#") && !slices.ContainsFunc(strings.Split(level, "/"), isPlaceholder)
 }
 
 // reportStricter reports that a rule grants less than it did in mosquitto.
-func (t translator) lose(e entry, why string) {
-	t.changed(inventory.Rules, t.one("rule for "+e.filter), 1, "is stricter than in mosquitto: "+why, "add explicit rules for the topics that these clients need at the top of acl.conf")
+func (t translator) reportStricter(e entry, why string) {
+	t.changed(inventory.Rules, t.rowName("rule for "+e.filter), 1, "is stricter than in mosquitto: "+why, "add explicit rules for the topics that these clients need at the top of acl.conf")
 }

@@ -92,7 +92,7 @@ func (p *plugin) Configure(ctx context.Context, cfg *config.Config) error {
 	address, secure, err := parseAddress(from)
 	s := &source{
 		address: address, timeout: cfg.Duration("adopt.timeout"), quiet: cfg.Duration("adopt.quiet"),
-		maxQueue: int(cfg.Bytes("adopt.max_queue")), turns: make(chan struct{}, cfg.Int("adopt.max_parallel")), log: p.env.Logger,
+		maxQueue: int(cfg.Bytes("adopt.max_queue")), slots: make(chan struct{}, cfg.Int("adopt.max_parallel")), log: p.env.Logger,
 	}
 	if secure {
 		s.tls, err = backend.TLS(cfg, "adopt.ssl")
@@ -101,7 +101,7 @@ func (p *plugin) Configure(ctx context.Context, cfg *config.Config) error {
 		return err
 	}
 	p.source.Store(s)
-	p.env.Engine.SetPredecessor(&engine.Predecessor{Take: s.take, Strict: cfg.String("adopt.on_error") == "refuse", Link: link(cfg, address)})
+	p.env.Engine.SetPredecessor(&engine.Predecessor{Take: s.take, Strict: cfg.String("adopt.on_error") == "refuse", Link: bridgeOutbox(cfg, address)})
 	return nil
 }
 
@@ -122,8 +122,8 @@ func (p *plugin) Health() []plugins.Away {
 }
 
 // bridgeOutbox returns the outbox name of a bridge to address that does not rewrite topics, or "" if there is none.
-func link(cfg *config.Config, address string) string {
-	if _, _, there := cfg.Table().Lookup("bridge.any.address"); !there {
+func bridgeOutbox(cfg *config.Config, address string) string {
+	if _, _, known := cfg.Table().Lookup("bridge.any.address"); !known {
 		return ""
 	}
 	for _, bridge := range cfg.Instances("bridge.$name.address") {
@@ -141,7 +141,7 @@ type source struct {
 	tls            *tls.Config // nil without TLS
 	timeout, quiet time.Duration
 	maxQueue       int
-	turns          chan struct{} // semaphore for adopt.max_parallel
+	slots          chan struct{} // semaphore for adopt.max_parallel
 	log            *slog.Logger
 	outage         atomic.Pointer[outage] // nil if the latest connection attempt got a response
 	logLimit       loglimit.Limiter
@@ -156,8 +156,8 @@ type outage struct {
 // take implements engine.Predecessor.Take.
 func (s *source) take(ctx context.Context, h *engine.Handover) error {
 	select {
-	case s.turns <- struct{}{}:
-		defer func() { <-s.turns }()
+	case s.slots <- struct{}{}:
+		defer func() { <-s.slots }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}

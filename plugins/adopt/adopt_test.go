@@ -20,15 +20,15 @@ import (
 // Real brokers are tried in conformance/connectors.
 
 // shelf stands for the session here.
-type shelf struct {
+type fakeSession struct {
 	filters  []string
 	messages int
 }
 
-func (s *shelf) Begin(context.Context) ([]string, error) { return s.filters, nil }
-func (s *shelf) Finish(context.Context) error            { return nil }
-func (s *shelf) Release(uint16)                          {}
-func (s *shelf) Add(_ context.Context, list []*packet.Publish) error {
+func (s *fakeSession) Begin(context.Context) ([]string, error) { return s.filters, nil }
+func (s *fakeSession) Finish(context.Context) error            { return nil }
+func (s *fakeSession) Release(uint16)                          {}
+func (s *fakeSession) Add(_ context.Context, list []*packet.Publish) error {
 	time.Sleep(5 * time.Millisecond) // the disk
 	s.messages += len(list)
 	return nil
@@ -107,8 +107,8 @@ func TestEndOfAQueue(t *testing.T) {
 			near, far := net.Pipe()
 			defer near.Close()
 			go c.old.serve(far)
-			to := &shelf{filters: c.filters}
-			if err := over(near, near, to).take(t.Context()); err != c.want || to.messages < c.old.backlog {
+			to := &fakeSession{filters: c.filters}
+			if err := over(near, near, to).run(t.Context()); err != c.want || to.messages < c.old.backlog {
 				t.Errorf("%s: got %d messages, %v; want %d, %v", name, to.messages, err, c.old.backlog, c.want)
 			}
 		})
@@ -123,9 +123,9 @@ type scriptedConn struct {
 
 func (c scriptedConn) Read(p []byte) (int, error) { return c.in.Read(p) }
 
-func over(conn net.Conn, in io.Reader, to session) *queue {
+func over(conn net.Conn, in io.Reader, to session) *transfer {
 	c := (&source{timeout: 5 * time.Second, maxQueue: 16 << 20}).newClient(scriptedConn{conn, in}, packet.V311)
-	return &queue{client: c, to: to, quiet: 200 * time.Millisecond, open: map[uint16]bool{}}
+	return &transfer{client: c, local: to, quiet: 200 * time.Millisecond, unreleased: map[uint16]bool{}}
 }
 
 // FuzzOldBroker: whatever it sends, the taking ends.
@@ -136,7 +136,7 @@ func FuzzOldBroker(f *testing.F) {
 			near, far := net.Pipe()
 			defer near.Close()
 			go io.Copy(io.Discard, far)
-			if q := over(near, bytes.NewReader(stream), new(shelf)); q.take(t.Context()) == nil && q.batch != nil {
+			if q := over(near, bytes.NewReader(stream), new(fakeSession)); q.run(t.Context()) == nil && q.batch != nil {
 				t.Error("it is finished with messages that are not stored")
 			}
 		})

@@ -13,12 +13,12 @@ import (
 
 const (
 	// minWindow is the number of messages that brokers are assumed to send before they wait for acknowledgements.
-	leastWindow = 10
+	minWindow = 10
 	// unsubscribeAfter is how long a transfer runs before the old subscriptions are removed. Otherwise the queue could
 	// refill as fast as it is emptied.
 	unsubscribeAfter = time.Second
 	// minSessionExpiry, in seconds, preserves the old session if the connection breaks during the transfer.
-	leastExpiry = 3600
+	minSessionExpiry = 3600
 )
 
 var errEndless = errors.New("messages keep arriving through subscriptions that this node does not know; import them with lacewing migrate run")
@@ -27,7 +27,7 @@ var errEndless = errors.New("messages keep arriving through subscriptions that t
 func (s *source) adopt(ctx context.Context, h *engine.Handover) error {
 	hello := h.Hello
 	hello.Version = max(hello.Version, packet.V311) // MQTT 3.1 has no Session Present flag
-	if hello.KeepAlive, hello.SessionExpiry = 60, max(hello.SessionExpiry, leastExpiry); hello.CleanStart {
+	if hello.KeepAlive, hello.SessionExpiry = 60, max(hello.SessionExpiry, minSessionExpiry); hello.CleanStart {
 		hello.SessionExpiry = 0
 	}
 	c, present, err := s.connect(ctx, &hello)
@@ -39,7 +39,7 @@ func (s *source) adopt(ctx context.Context, h *engine.Handover) error {
 		return err
 	}
 	if present && !hello.CleanStart {
-		err = (&queue{client: c, to: h, quiet: s.quiet, open: map[uint16]bool{}}).take(ctx)
+		err = (&transfer{client: c, local: h, quiet: s.quiet, unreleased: map[uint16]bool{}}).run(ctx)
 	}
 	if c.close(); err != nil || hello.CleanStart {
 		return err
@@ -61,16 +61,16 @@ type session interface {
 }
 
 // transfer moves one queue from the old broker to the local session.
-type queue struct {
+type transfer struct {
 	*client
-	to    session
+	local session
 	quiet time.Duration
 
-	batch    []*packet.Publish // received but not yet stored
-	open     map[uint16]bool   // QoS 2 messages that await PUBREL; true once PUBREC was sent
-	recorded int               // number of true entries in unreleased
-	held     int               // QoS 1 and 2 messages received in this round
-	window   int               // the broker's inflight window, estimated as the largest round so far
+	batch      []*packet.Publish // received but not yet stored
+	unreleased map[uint16]bool   // QoS 2 messages that await PUBREL; true once PUBREC was sent
+	recorded   int               // number of true entries in unreleased
+	received   int               // QoS 1 and 2 messages received in this round
+	window     int               // the broker's inflight window, estimated as the largest round so far
 }
 
 // run transfers the queue. It returns nil only when the old broker has no backlog left.
@@ -79,17 +79,17 @@ type queue struct {
 // are acknowledged. So the transfer works in rounds: it stores and acknowledges what it has received, and then sends an
 // UNSUBSCRIBE as a barrier. The UNSUBACK arrives after the messages that those acknowledgements released. In some
 // brokers the UNSUBACK can overtake them, so an empty round is followed by one that waits for adopt.quiet.
-func (q *queue) take(ctx context.Context) error {
-	filters, err := q.to.Begin(ctx)
+func (q *transfer) run(ctx context.Context) error {
+	filters, err := q.local.Begin(ctx)
 	if err != nil {
 		return err
 	}
-	begin, ended := time.Now(), false
+	begin, unsubscribed := time.Now(), false
 	for progress, waits := begin, 0; time.Since(progress) < q.timeout+3*q.quiet; {
 		var end []string
 		if q.window > 0 && (waits > 0 || time.Since(begin) > unsubscribeAfter) { // the local session has these filters
 			if end, filters = filters, nil; end != nil {
-				progress, ended = time.Now(), true
+				progress, unsubscribed = time.Now(), true
 			}
 		}
 		n, err := q.round(ctx, 0, end)
@@ -97,7 +97,7 @@ func (q *queue) take(ctx context.Context) error {
 			return err
 		}
 		if n > 0 {
-			if n >= min(q.window, leastWindow) {
+			if n >= min(q.window, minWindow) {
 				progress = time.Now()
 			}
 			continue
@@ -108,9 +108,9 @@ func (q *queue) take(ctx context.Context) error {
 			return err
 		}
 		if waits++; n == 0 || n < q.window {
-			return q.to.Finish(ctx)
+			return q.local.Finish(ctx)
 		}
-		if ended { // the subscriptions are gone, so this must be backlog
+		if unsubscribed { // the subscriptions are gone, so this must be backlog
 			progress = time.Now()
 		}
 	}
@@ -119,19 +119,19 @@ func (q *queue) take(ctx context.Context) error {
 
 // round receives for up to wait, sends UNSUBSCRIBE, and then stores and acknowledges everything that arrived before the
 // UNSUBACK. It returns the number of QoS 1 and 2 messages.
-func (q *queue) round(ctx context.Context, wait time.Duration, filters []string) (int, error) {
+func (q *transfer) round(ctx context.Context, wait time.Duration, filters []string) (int, error) {
 	err := q.collect(wait, filters)
 	if err != nil && err != errQueueTooLarge {
 		return 0, err
 	}
-	n := q.held
+	n := q.received
 	q.window = max(q.window, n)
 	return n, errors.Join(err, q.store(ctx))
 }
 
-func (q *queue) collect(wait time.Duration, filters []string) error {
+func (q *transfer) collect(wait time.Duration, filters []string) error {
 	// A QoS 2 message occupies the broker's window until PUBCOMP, so open handshakes must finish first.
-	for until := time.Now().Add(wait); q.recorded > 0 || wait > 0 && q.held < max(q.window, leastWindow) && q.WaitForInput(until); {
+	for until := time.Now().Add(wait); q.recorded > 0 || wait > 0 && q.received < max(q.window, minWindow) && q.WaitForInput(until); {
 		if _, err := q.receive(); err != nil {
 			return err
 		}
@@ -147,7 +147,7 @@ func (q *queue) collect(wait time.Duration, filters []string) error {
 }
 
 // receive handles one packet, and reports whether it was the UNSUBACK.
-func (q *queue) receive() (answer bool, err error) {
+func (q *transfer) receive() (isUnsuback bool, err error) {
 	p, err := q.next()
 	if err != nil {
 		return false, err
@@ -156,16 +156,16 @@ func (q *queue) receive() (answer bool, err error) {
 	case *packet.Unsuback:
 		return true, nil
 	case *packet.Publish:
-		q.keep(p)
+		q.addToBatch(p)
 		return false, nil
 	case *packet.Ack:
-		if q.open[p.PacketID] {
+		if q.unreleased[p.PacketID] {
 			q.recorded--
 		} else { // the device received the message before it moved
-			q.to.Release(p.PacketID)
-			q.held++
+			q.local.Release(p.PacketID)
+			q.received++
 		}
-		delete(q.open, p.PacketID)
+		delete(q.unreleased, p.PacketID)
 		return false, q.Send(&packet.Ack{Kind: packet.TypePubcomp, PacketID: p.PacketID})
 	case *packet.Disconnect:
 		return false, fmt.Errorf("the old broker sent DISCONNECT: %w", p.Code)
@@ -173,27 +173,27 @@ func (q *queue) receive() (answer bool, err error) {
 	return false, packet.ProtocolError
 }
 
-func (q *queue) keep(p *packet.Publish) {
+func (q *transfer) addToBatch(p *packet.Publish) {
 	if p.QoS == 2 {
-		if _, again := q.open[p.PacketID]; again {
+		if _, duplicate := q.unreleased[p.PacketID]; duplicate {
 			return
 		}
-		if q.open[p.PacketID] = false; p.Dup { // the device may already have received it
-			q.to.Release(p.PacketID)
+		if q.unreleased[p.PacketID] = false; p.Dup { // the device may already have received it
+			q.local.Release(p.PacketID)
 		}
 	}
 	if q.batch = append(q.batch, p); p.QoS > 0 {
-		q.held++
+		q.received++
 	}
 }
 
 // store persists the batch and then acknowledges it.
-func (q *queue) store(ctx context.Context) error {
+func (q *transfer) store(ctx context.Context) error {
 	batch := q.batch
-	if q.batch, q.held = nil, 0; batch == nil {
+	if q.batch, q.received = nil, 0; batch == nil {
 		return nil
 	}
-	if err := q.to.Add(ctx, batch); err != nil {
+	if err := q.local.Add(ctx, batch); err != nil {
 		return err
 	}
 	var acks []packet.Packet
@@ -202,7 +202,7 @@ func (q *queue) store(ctx context.Context) error {
 		case 1:
 			acks = append(acks, &packet.Ack{Kind: packet.TypePuback, PacketID: p.PacketID})
 		case 2:
-			q.open[p.PacketID] = true
+			q.unreleased[p.PacketID] = true
 			q.recorded++
 			acks = append(acks, &packet.Ack{Kind: packet.TypePubrec, PacketID: p.PacketID})
 		}

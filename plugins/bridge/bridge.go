@@ -27,12 +27,12 @@ type bridge struct {
 	session session // owned by the client while one exists
 
 	// Guarded by plugin.mu.
-	settings   *settings // nil if this node's configuration does not define the bridge
-	restored   bool      // the outbox still has the filters it had before the node started
-	ranHere    bool      // the bridge may have run here, so messages queued here can be overtaken
-	collecting []string
-	vacant     time.Time // when the lease became available; zero while it is held
-	lateLog    loglimit.Limiter
+	settings    *settings // nil if this node's configuration does not define the bridge
+	restored    bool      // the outbox still has the filters it had before the node started
+	ranHere     bool      // the bridge may have run here, so messages queued here can be overtaken
+	forwarding  []string
+	vacantSince time.Time // when the lease became available; zero while it is held
+	lateLog     loglimit.Limiter
 }
 
 func newBridge(env plugins.Env, name string) *bridge {
@@ -86,7 +86,7 @@ func with[K comparable, V any](m map[K]V, key K, v V) map[K]V {
 }
 
 // queueSettings are what every node needs in order to queue messages for a bridge.
-type intake struct {
+type queueSettings struct {
 	Forwards []string `json:"forwards,omitempty"`
 	MaxLen   int      `json:"max_len,omitempty"`
 	MaxBytes int      `json:"max_bytes,omitempty"`
@@ -94,7 +94,7 @@ type intake struct {
 
 // plan is the desired state of a bridge: its settings with the overrides applied.
 type plan struct {
-	intake
+	queueSettings
 	subscriptions map[string]int
 	address       string
 	known         bool // configured on this node, or on the node that runs the bridge
@@ -107,12 +107,12 @@ func newPlan(s *settings, o overrides) plan {
 	if s == nil {
 		return plan{stopped: o.Stopped}
 	}
-	p := plan{intake: s.intake, address: s.address, known: true, started: s.auto || o.Started, stopped: o.Stopped}
+	p := plan{queueSettings: s.queueSettings, address: s.address, known: true, started: s.auto || o.Started, stopped: o.Stopped}
 	p.Forwards = slices.AppendSeq(slices.Clone(s.Forwards), maps.Keys(o.Forwards))
 	slices.Sort(p.Forwards)
 	p.Forwards = slices.DeleteFunc(slices.Compact(p.Forwards), func(f string) bool {
-		wanted, said := o.Forwards[f]
-		return said && !wanted
+		wanted, overridden := o.Forwards[f]
+		return overridden && !wanted
 	})
 	p.subscriptions = maps.Clone(s.subscriptions)
 	maps.Copy(p.subscriptions, o.Subscriptions)
@@ -121,7 +121,7 @@ func newPlan(s *settings, o overrides) plan {
 
 // reconcile brings the bridge in line with its settings and the cluster's records. Until synced is true, records may be
 // missing, so reconcile neither connects nor removes filters.
-func (b *bridge) step(ctx context.Context, synced bool) {
+func (b *bridge) reconcile(ctx context.Context, synced bool) {
 	defer b.queue.Look(time.Now())
 	records := outbox.Read(b.env.Store)
 	var o overrides
@@ -129,12 +129,12 @@ func (b *bridge) step(ctx context.Context, synced bool) {
 	p := newPlan(b.settings, o)
 	var l lease
 	if synced {
-		l = b.elect(ctx, records, p)
+		l = b.updateLease(ctx, records, p)
 	}
 	here := l.Node == b.env.Store.NodeID()
 	b.ranHere = b.ranHere || here || b.restored
 	if !here && !l.Since.IsZero() {
-		p.intake, p.known, p.started, p.elsewhere = l.intake, true, true, true
+		p.queueSettings, p.known, p.started, p.elsewhere = l.queueSettings, true, true, true
 	}
 	before := b.plan.Swap(&p)
 	if p.known {
@@ -143,9 +143,9 @@ func (b *bridge) step(ctx context.Context, synced bool) {
 	switch {
 	case !synced && b.restored:
 	case p.started:
-		b.collect(p.Forwards)
+		b.setForwards(p.Forwards)
 	default:
-		b.collect(nil)
+		b.setForwards(nil)
 	}
 
 	if !here || !p.started || p.stopped {
@@ -153,31 +153,31 @@ func (b *bridge) step(ctx context.Context, synced bool) {
 	}
 	if p.elsewhere {
 		b.session = session{}
-		b.passOn(l)
+		b.handOver(l)
 		return
 	}
 	b.queue.PassOn("")
 	if c := b.client.Load(); c == nil && here && p.started && !p.stopped {
 		b.client.Store(startClient(b))
 	} else if c != nil && !maps.Equal(before.subscriptions, p.subscriptions) {
-		c.replan()
+		c.notifyPlanChanged()
 	}
 }
 
 // setForwards makes the outbox queue the messages that match filters. After a failure the next reconciliation retries.
-func (b *bridge) collect(filters []string) {
-	if !b.restored && slices.Equal(filters, b.collecting) {
+func (b *bridge) setForwards(filters []string) {
+	if !b.restored && slices.Equal(filters, b.forwarding) {
 		return
 	}
 	if err := b.queue.Collect(filters, false); err != nil {
 		b.queue.Failed(err)
 		return
 	}
-	b.restored, b.collecting = false, filters
+	b.restored, b.forwarding = false, filters
 }
 
 // handOver sends the messages queued on this node to the node that runs the bridge.
-func (b *bridge) passOn(l lease) {
+func (b *bridge) handOver(l lease) {
 	oldest := b.queue.Info().Oldest
 	n := b.queue.PassOn(l.Node)
 	if n == 0 || !b.ranHere || oldest.IsZero() || oldest.After(l.Since) {
@@ -198,7 +198,7 @@ func (b *bridge) disconnect() {
 
 func (b *bridge) describe(cfg *config.Config) plugins.Connector {
 	p, d := b.plan.Load(), b.queue.Describe(cfg)
-	d.Kind, d.Name, d.Address = plugins.KindBridge, b.name, shownAddress(p.address)
+	d.Kind, d.Name, d.Address = plugins.KindBridge, b.name, redactAddress(p.address)
 	d.Forwards, d.Subscriptions = p.Forwards, maps.Clone(p.subscriptions)
 	maps.DeleteFunc(d.Subscriptions, func(_ string, qos int) bool { return qos == unsubscribed })
 	switch c := b.client.Load(); {

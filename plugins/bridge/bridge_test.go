@@ -36,11 +36,11 @@ func TestEchoesAreForgotten(t *testing.T) {
 	p := &packet.Publish{Topic: []byte("ab"), Payload: []byte("c")}
 	e.expect(p)
 	e.expect(p)
-	e.pass(echoTime)
-	if e.take(&packet.Publish{Topic: []byte("a"), Payload: []byte("bc")}) || !e.take(p) {
+	e.advance(echoLifetime)
+	if e.consume(&packet.Publish{Topic: []byte("a"), Payload: []byte("bc")}) || !e.consume(p) {
 		t.Error("an echo is not known by its topic and payload")
 	}
-	if e.pass(echoTime); e.take(p) {
+	if e.advance(echoLifetime); e.consume(p) {
 		t.Error("one that never came is still expected")
 	}
 }
@@ -58,10 +58,10 @@ func TestRepeats(t *testing.T) {
 		"not released":     {65535, "on", false, true, false},
 		"uses few of them": {10, "on", true, true, false},
 	} {
-		var x repeats
+		var x duplicateFilter
 		p := packet.Publish{Topic: []byte("t"), Payload: []byte("on"), QoS: 2}
 		for i := range 70_000 {
-			if p.PacketID = uint16(i%c.cycle + 1); x.again(&p) {
+			if p.PacketID = uint16(i%c.cycle + 1); x.isDuplicate(&p) {
 				t.Fatalf("%s: message %d is taken for a repetition", name, i)
 			}
 			if c.released {
@@ -69,7 +69,7 @@ func TestRepeats(t *testing.T) {
 			}
 		}
 		p.PacketID, p.Payload, p.Dup = p.PacketID-3, []byte(c.payload), c.dup
-		if got := x.again(&p); got != c.again {
+		if got := x.isDuplicate(&p); got != c.again {
 			t.Errorf("%s: got %t, want %t", name, got, c.again)
 		}
 	}

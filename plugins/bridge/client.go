@@ -19,50 +19,50 @@ import (
 )
 
 const (
-	answerTime = 30 * time.Second // for dialing, and for the response to CONNECT or SUBSCRIBE
-	firstPause = time.Second
-	releaseRun = 512 // PUBREL packets sent before waiting for the remote broker
+	responseTimeout = 30 * time.Second // for dialing, and for the response to CONNECT or SUBSCRIBE
+	initialBackoff  = time.Second
+	releaseBatch    = 512 // PUBREL packets sent before waiting for the remote broker
 )
 
 // session is what this node knows about the bridge's session at the remote broker. It outlives a connection.
 type session struct {
-	subscribed map[string]int // confirmed filters, with the requested QoS or the constant unsubscribed
-	echoes     echoes
-	repeats    repeats
-	withheld   map[uint16]bool // incoming QoS 2 messages that were not published locally, until their PUBREL
-	unreleased bool            // the remote broker may await PUBREL packets that this node's outbox will never send
+	subscribed  map[string]int // confirmed filters, with the requested QoS or the constant unsubscribed
+	echoes      echoes
+	duplicates  duplicateFilter
+	unpublished map[uint16]bool // incoming QoS 2 messages that were not published locally, until their PUBREL
+	unreleased  bool            // the remote broker may await PUBREL packets that this node's outbox will never send
 }
 
 // client keeps a bridge connected to its remote broker, and reconnects with exponential backoff.
 type client struct {
 	*bridge
-	settings *settings
-	stop     func()
-	planned  chan struct{} // signals that the subscriptions in the plan have changed
+	settings    *settings
+	stop        func()
+	planChanged chan struct{} // signals that the subscriptions in the plan have changed
 
 	mu      sync.Mutex // guards the fields below
 	up      bool
-	why     error // why the bridge is disconnected
+	lastErr error // why the bridge is disconnected
 	refused error // a subscription that the remote broker refused on this connection
 }
 
 func startClient(b *bridge) *client {
-	c := &client{bridge: b, settings: b.settings, planned: make(chan struct{}, 1)}
+	c := &client{bridge: b, settings: b.settings, planChanged: make(chan struct{}, 1)}
 	c.stop = outbox.Go(c.run)
 	return c
 }
 
-func (c *client) replan() {
+func (c *client) notifyPlanChanged() {
 	select {
-	case c.planned <- struct{}{}:
+	case c.planChanged <- struct{}{}:
 	default: // a signal is already pending
 	}
 }
 
-func (c *client) note(up bool, why, refused error) {
+func (c *client) setStatus(up bool, why, refused error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.up, c.why, c.refused = up, why, refused
+	c.up, c.lastErr, c.refused = up, why, refused
 }
 
 func (c *client) state() string {
@@ -71,7 +71,7 @@ func (c *client) state() string {
 	switch {
 	case c.up:
 		return plugins.StateRunning
-	case c.why != nil:
+	case c.lastErr != nil:
 		return plugins.StateAway
 	}
 	return plugins.StateConnecting
@@ -81,8 +81,8 @@ func (c *client) health() []plugins.Away {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
-	case c.why != nil:
-		return []plugins.Away{{What: "far end of bridge " + c.name, Why: c.why}}
+	case c.lastErr != nil:
+		return []plugins.Away{{What: "far end of bridge " + c.name, Why: c.lastErr}}
 	case c.refused != nil:
 		return []plugins.Away{{What: "a subscription of bridge " + c.name, Missing: true, Why: c.refused}}
 	}
@@ -90,40 +90,40 @@ func (c *client) health() []plugins.Away {
 }
 
 func (c *client) run(ctx context.Context) {
-	for pause := time.Duration(0); ctx.Err() == nil; {
+	for backoff := time.Duration(0); ctx.Err() == nil; {
 		began := time.Now()
 		err := c.connect(ctx)
 		if err == nil || ctx.Err() != nil {
 			continue
 		}
-		if c.state() == plugins.StateRunning && time.Since(began) > pause+firstPause {
-			pause = 0
+		if c.state() == plugins.StateRunning && time.Since(began) > backoff+initialBackoff {
+			backoff = 0
 		}
 		c.queue.Failed(err)
-		c.note(false, err, nil)
-		pause = min(max(2*pause, firstPause), c.settings.reconnect)
-		outbox.Pause(ctx, pause)
+		c.setStatus(false, err, nil)
+		backoff = min(max(2*backoff, initialBackoff), c.settings.reconnect)
+		outbox.Pause(ctx, backoff)
 	}
 }
 
 // connect runs one connection until it ends. A nil result asks for an immediate reconnect.
 func (c *client) connect(ctx context.Context) error {
 	s := c.settings
-	dialing, cancel := context.WithTimeout(ctx, answerTime)
+	dialCtx, cancel := context.WithTimeout(ctx, responseTimeout)
 	defer cancel()
-	conn, err := s.dial(dialing)
+	conn, err := s.dial(dialCtx)
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
-	keep := context.AfterFunc(ctx, func() { conn.Close() })
-	defer keep()
-	l, seen, err := c.confirm(ctx)
+	unwatch := context.AfterFunc(ctx, func() { conn.Close() })
+	defer unwatch()
+	l, seen, err := c.confirmLease(ctx)
 	if err != nil {
 		return err
 	}
-	w := newRemoteConn(conn, s)
-	ack, err := c.greet(w)
+	remote := newRemoteConn(conn, s)
+	ack, err := c.handshake(remote)
 	if err != nil {
 		return err
 	}
@@ -136,20 +136,20 @@ func (c *client) connect(ctx context.Context) error {
 	if !resumed || l.Inherited {
 		c.queue.ForgetReleases()
 	}
-	r := newRelay(c, w, ack, resumed)
+	r := newRelay(c, remote, ack, resumed)
 	release := resumed && (l.Inherited || c.session.unreleased) && r.limits.qos == 2 && len(c.plan.Load().Forwards) > 0
 	if release {
-		if err := releaseAll(w); err != nil {
+		if err := releaseAll(remote); err != nil {
 			return fmt.Errorf("complete open QoS 2 handshakes (set %s.max_qos = 1 if the remote broker does not support QoS 2): %w", s.key, err)
 		}
 	}
 	if c.session.unreleased = false; l.Inherited {
 		l.Inherited = false
-		if err := c.replace(ctx, seen, l); err != nil {
+		if err := c.writeLease(ctx, seen, l); err != nil {
 			return err
 		}
 	}
-	if release || !keep() { // releaseAll discards incoming messages; the next connection receives them again
+	if release || !unwatch() { // releaseAll discards incoming messages; the next connection receives them again
 		return nil
 	}
 	return r.run(ctx)
@@ -170,7 +170,7 @@ func (s *settings) id(store *raftstore.Store, name string) string {
 }
 
 // handshake sends CONNECT and reads the CONNACK.
-func (c *client) greet(w *remoteConn) (*packet.Connack, error) {
+func (c *client) handshake(conn *remoteConn) (*packet.Connack, error) {
 	s := c.settings
 	hello := packet.Connect{
 		CleanStart: s.clean, KeepAlive: uint16(s.keepAlive / time.Second),
@@ -181,7 +181,7 @@ func (c *client) greet(w *remoteConn) (*packet.Connack, error) {
 	if !s.clean {
 		hello.SessionExpiry = packet.SessionNeverExpires
 	}
-	ack, err := w.Connect(hello)
+	ack, err := conn.Connect(hello)
 	switch refused, ok := errors.AsType[*mqttclient.RefusedError](err); {
 	case err == nil:
 		return ack, nil
@@ -196,24 +196,24 @@ func (c *client) greet(w *remoteConn) (*packet.Connack, error) {
 
 // releaseAll sends PUBREL for every packet identifier. Otherwise the remote broker would treat a new message that
 // reuses an unreleased identifier as a duplicate, and drop it [MQTT-4.3.3-10].
-func releaseAll(w *remoteConn) error {
-	var run []byte
+func releaseAll(conn *remoteConn) error {
+	var batch []byte
 	for id := 1; id <= math.MaxUint16; id++ {
-		run = packet.AppendAck(run, w.Version(), packet.TypePubrel, uint16(id), packet.Success)
-		if id%releaseRun != 0 && id != math.MaxUint16 {
+		batch = packet.AppendAck(batch, conn.Version(), packet.TypePubrel, uint16(id), packet.Success)
+		if id%releaseBatch != 0 && id != math.MaxUint16 {
 			continue
 		}
-		run = new(packet.Pingreq).Append(run, w.Version())
-		if err := errors.Join(w.SetReadDeadline(time.Now().Add(answerTime)), w.SendEncoded(run)); err != nil {
+		batch = new(packet.Pingreq).Append(batch, conn.Version())
+		if err := errors.Join(conn.SetReadDeadline(time.Now().Add(responseTimeout)), conn.SendEncoded(batch)); err != nil {
 			return err
 		}
-		for run = run[:0]; ; {
-			if p, err := w.next(); err != nil {
+		for batch = batch[:0]; ; {
+			if p, err := conn.next(); err != nil {
 				return err
 			} else if p.Type() == packet.TypePingresp {
 				break
 			}
 		}
 	}
-	return w.Send(new(packet.Disconnect))
+	return conn.Send(new(packet.Disconnect))
 }

@@ -23,7 +23,7 @@ import (
 var tlsNames = []string{"tlsv1", "tlsv1.1", "tlsv1.2", "tlsv1.3"}
 
 // redactAddress removes the credentials and the query string, which may contain secrets.
-func shownAddress(address string) string {
+func redactAddress(address string) string {
 	address, _, _ = strings.Cut(address, "?")
 	return address[strings.LastIndexByte(address, '@')+1:]
 }
@@ -54,7 +54,7 @@ func (s *settings) dial(ctx context.Context) (net.Conn, error) {
 		u.Path = cmp.Or(u.Path, "/mqtt")
 		return dialWebSocket(ctx, u, tlsConfig)
 	}
-	return mqttclient.Dial(ctx, host, tlsConfig, answerTime)
+	return mqttclient.Dial(ctx, host, tlsConfig, responseTimeout)
 }
 
 func (s *settings) tls() (*tls.Config, error) {
@@ -78,23 +78,23 @@ func (s *settings) tls() (*tls.Config, error) {
 	return c, nil
 }
 
-func dialWebSocket(ctx context.Context, u *url.URL, secured *tls.Config) (net.Conn, error) {
-	keep := func() bool { return true }
-	defer func() { keep() }()
+func dialWebSocket(ctx context.Context, u *url.URL, tlsConfig *tls.Config) (net.Conn, error) {
+	unwatch := func() bool { return true }
+	defer func() { unwatch() }()
 	d := websocket.Dialer{
-		Subprotocols: []string{"mqtt"}, TLSClientConfig: secured, Proxy: http.ProxyFromEnvironment, WriteBufferSize: chunkSize,
+		Subprotocols: []string{"mqtt"}, TLSClientConfig: tlsConfig, Proxy: http.ProxyFromEnvironment, WriteBufferSize: chunkSize,
 		// The WebSocket handshake honors the context's deadline, but not its cancellation.
 		NetDialContext: func(_ context.Context, network, address string) (net.Conn, error) {
 			c, err := new(net.Dialer).DialContext(ctx, network, address)
 			if err == nil {
-				keep = context.AfterFunc(ctx, func() { c.Close() })
+				unwatch = context.AfterFunc(ctx, func() { c.Close() })
 			}
 			return c, err
 		},
 	}
-	ws, answer, err := d.DialContext(ctx, u.String(), nil)
-	if err != nil && answer != nil {
-		return nil, fmt.Errorf("WebSocket handshake at %s failed with HTTP status %d", u.Path, answer.StatusCode)
+	ws, resp, err := d.DialContext(ctx, u.String(), nil)
+	if err != nil && resp != nil {
+		return nil, fmt.Errorf("WebSocket handshake at %s failed with HTTP status %d", u.Path, resp.StatusCode)
 	} else if err != nil {
 		return nil, err
 	}

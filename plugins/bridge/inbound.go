@@ -23,55 +23,55 @@ func (r *relay) receive(p *packet.Publish) error {
 	}
 	name := r.settings.inPrefix + string(p.Topic)
 	switch {
-	case r.session.repeats.again(p), p.QoS == 2 && r.session.withheld[p.PacketID]:
-	case r.isOwn(p), r.isReplay(name, p), r.session.echoes.take(p):
+	case r.session.duplicates.isDuplicate(p), p.QoS == 2 && r.session.unpublished[p.PacketID]:
+	case r.isOwn(p), r.isReplay(name, p), r.session.echoes.consume(p):
 	case !matches(r.plan.Load().subscriptions, p.Topic):
 		r.queue.Failed(fmt.Errorf("ignored a message on %.200q: the remote broker still has a subscription that was removed from the bridge", p.Topic))
 	case len(name) > packet.MaxString:
 		r.queue.Drop(1, fmt.Errorf("the topic %.200q is too long with receive_mountpoint added", name))
 	default:
-		if r.plain() && len(p.Payload) == 0 && r.env.Engine.RetainedOf(name) != nil {
+		if r.remoteEchoes() && len(p.Payload) == 0 && r.env.Engine.RetainedOf(name) != nil {
 			p.Retain = true // the remote broker cleared the retain flag [MQTT-3.3.1-9]
 		}
 		p.Topic, p.SubscriptionIDs = []byte(name), nil
-		r.toNear = append(r.toNear, p)
+		r.toLocal = append(r.toLocal, p)
 		r.queue.Received.Add(1)
 		if p.QoS > 0 {
-			r.owed = append(r.owed, nil)
+			r.pendingAcks = append(r.pendingAcks, nil)
 		}
 		return nil
 	}
-	r.withhold(p)
+	r.ackUnpublished(p)
 	return nil
 }
 
 // ackUnpublished acknowledges a message that is not published locally. The acknowledgement keeps its place in the order
 // [MQTT-4.6.0-2] [MQTT-4.6.0-3].
-func (r *relay) withhold(p *packet.Publish) {
+func (r *relay) ackUnpublished(p *packet.Publish) {
 	switch p.QoS {
 	case 1:
-		r.owed = append(r.owed, &packet.Ack{Kind: packet.TypePuback, PacketID: p.PacketID})
+		r.pendingAcks = append(r.pendingAcks, &packet.Ack{Kind: packet.TypePuback, PacketID: p.PacketID})
 	case 2:
-		r.owed = append(r.owed, &packet.Ack{Kind: packet.TypePubrec, PacketID: p.PacketID})
-		r.session.withheld = with(r.session.withheld, p.PacketID, true)
+		r.pendingAcks = append(r.pendingAcks, &packet.Ack{Kind: packet.TypePubrec, PacketID: p.PacketID})
+		r.session.unpublished = with(r.session.unpublished, p.PacketID, true)
 	}
-	r.answer()
+	r.sendPendingAcks()
 }
 
 // sendPendingAcks sends acknowledgements in order, up to the first one that the outbox has not yet provided.
-func (r *relay) answer() {
-	for ; len(r.owed) > 0 && r.owed[0] != nil; r.owed = r.owed[1:] {
-		r.send(r.owed[0])
+func (r *relay) sendPendingAcks() {
+	for ; len(r.pendingAcks) > 0 && r.pendingAcks[0] != nil; r.pendingAcks = r.pendingAcks[1:] {
+		r.send(r.pendingAcks[0])
 	}
 }
 
 // handleLocalAck relays an acknowledgement from the outbox to the remote broker. The message is already persisted.
-func (r *relay) nearAck(a *packet.Ack) error {
+func (r *relay) handleLocalAck(a *packet.Ack) error {
 	code := a.Code
 	a.Code = packet.Success
 	switch {
 	case a.Kind == packet.TypePubrel && r.limits.qos < 2: // a handshake from before max_qos was lowered
-		r.tell(packet.TypePubcomp, a.PacketID, packet.Success)
+		r.ackOutbox(packet.TypePubcomp, a.PacketID, packet.Success)
 	case a.Kind == packet.TypePubrel || a.Kind == packet.TypePubcomp:
 		r.send(a)
 	case code == packet.QuotaExceeded: // unacknowledged, so the remote broker keeps the message
@@ -80,15 +80,15 @@ func (r *relay) nearAck(a *packet.Ack) error {
 		if code.Failed() {
 			r.queue.Drop(1, fmt.Errorf("a plugin rejected a message from the remote broker: %w", code))
 		}
-		r.owed[0] = a
-		r.answer()
+		r.pendingAcks[0] = a
+		r.sendPendingAcks()
 	}
 	return nil
 }
 
 // replayWindow is how long after a subscription, or after the previous replay, a retained message can still be a
 // replay.
-const replayTime = 3 * time.Second
+const replayWindow = 3 * time.Second
 
 // replays tracks the retained messages that the remote broker sends in response to a subscription. MQTT does not
 // distinguish them from newly published retained messages.
@@ -102,22 +102,22 @@ type replays struct {
 // would overwrite a newer one.
 func (r *relay) isReplay(name string, p *packet.Publish) bool {
 	x := &r.replays
-	if r.asked == nil && r.now.After(x.until) {
+	if r.requested == nil && r.now.After(x.until) {
 		x.seen = nil
 		return false
 	}
 	if !p.Retain || r.settings.resendRetained || x.seen[name] {
 		return false
 	}
-	here := r.env.Engine.RetainedOf(name)
-	if here == nil || here.At.After(r.askedAt) && !r.resumed { // on a resumed session, a newer value came from the remote queue
+	local := r.env.Engine.RetainedOf(name)
+	if local == nil || local.At.After(r.requestedAt) && !r.resumed { // on a resumed session, a newer value came from the remote queue
 		return false
 	}
-	newer := !r.resumed && !x.backlog.IsZero() && !here.At.Before(x.backlog) && here.From != r.queue.ClientID() &&
+	newer := !r.resumed && !x.backlog.IsZero() && !local.At.Before(x.backlog) && local.From != r.queue.ClientID() &&
 		slices.ContainsFunc(r.plan.Load().Forwards, func(f string) bool { return topic.Match(f, name) })
-	if !newer && !bytes.Equal(here.Payload, p.Payload) {
+	if !newer && !bytes.Equal(local.Payload, p.Payload) {
 		return false
 	}
-	x.seen, x.until = with(x.seen, name, true), r.now.Add(replayTime)
+	x.seen, x.until = with(x.seen, name, true), r.now.Add(replayWindow)
 	return true
 }

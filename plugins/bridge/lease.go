@@ -12,15 +12,15 @@ import (
 
 const (
 	// claimStagger separates the claims of different nodes to a free lease, because the store has no compare-and-set.
-	stagger = 500 * time.Millisecond
+	claimStagger = 500 * time.Millisecond
 	// abandonedAfter is how long nodes keep queuing for a bridge that is no longer in any node's configuration.
-	abandoned = 10 * time.Second
-	writeTime = 2 * time.Second // for writing a record; the next reconciliation retries
+	abandonedAfter = 10 * time.Second
+	writeTimeout   = 2 * time.Second // for writing a record; the next reconciliation retries
 )
 
 // lease is the replicated record of which node runs a bridge. It is valid while the cluster considers that node up.
 type lease struct {
-	intake
+	queueSettings
 	Node    string    `json:"node,omitempty"` // node ID; empty if the lease was released
 	Since   time.Time `json:"since,omitzero"`
 	Leaving bool      `json:"leaving,omitempty"` // the node is draining, and runs the bridge until another takes over
@@ -31,7 +31,7 @@ type lease struct {
 
 // updateLease acquires, updates or releases the lease as this node's plan requires, and returns the resulting lease. A
 // single node writes no lease, because existing records would prevent it from joining a cluster.
-func (b *bridge) elect(ctx context.Context, records outbox.Records, p plan) (l lease) {
+func (b *bridge) updateLease(ctx context.Context, records outbox.Records, p plan) (l lease) {
 	store, self := b.env.Store, b.env.Store.NodeID()
 	members := store.Members()
 	exists := records.Get(leasePrefix+b.name, &l)
@@ -40,11 +40,11 @@ func (b *bridge) elect(ctx context.Context, records outbox.Records, p plan) (l l
 	}
 	up, draining, running := upNodes(store, members), b.env.Engine.Draining(), b.client.Load() != nil
 	if l.Node == self || slices.Contains(up, l.Node) && !l.Leaving || !exists && !p.started || len(up) == 0 {
-		b.vacant = time.Time{}
-	} else if b.vacant.IsZero() {
-		b.vacant = time.Now()
+		b.vacantSince = time.Time{}
+	} else if b.vacantSince.IsZero() {
+		b.vacantSince = time.Now()
 	}
-	free := func(d time.Duration) bool { return !b.vacant.IsZero() && time.Since(b.vacant) >= d }
+	free := func(d time.Duration) bool { return !b.vacantSince.IsZero() && time.Since(b.vacantSince) >= d }
 	rank, next := slices.Index(up, self), l
 	switch {
 	case l.Node == self && !p.started:
@@ -53,18 +53,18 @@ func (b *bridge) elect(ctx context.Context, records outbox.Records, p plan) (l l
 		if slices.Equal(l.Forwards, p.Forwards) && l.MaxLen == p.MaxLen && l.MaxBytes == p.MaxBytes && l.Leaving == draining {
 			return l
 		}
-		next.intake, next.Leaving = p.intake, draining
+		next.queueSettings, next.Leaving = p.queueSettings, draining
 	case p.started && running && !exists: // a single node has become a cluster
-		next = lease{intake: p.intake, Node: self, Since: time.Now()}
-	case p.started && !draining && rank >= 0 && free(time.Duration(rank+1)*stagger):
-		next = lease{intake: p.intake, Node: self, Since: time.Now(), Inherited: true}
-	case exists && !p.started && free(abandoned) &&
+		next = lease{queueSettings: p.queueSettings, Node: self, Since: time.Now()}
+	case p.started && !draining && rank >= 0 && free(time.Duration(rank+1)*claimStagger):
+		next = lease{queueSettings: p.queueSettings, Node: self, Since: time.Now(), Inherited: true}
+	case exists && !p.started && free(abandonedAfter) &&
 		!slices.ContainsFunc(members, func(m raftstore.Member) bool { return m.ID == l.Node }):
 		next = lease{}
 	default:
 		return l
 	}
-	if err := b.replace(ctx, records, next); err != nil {
+	if err := b.writeLease(ctx, records, next); err != nil {
 		b.log.Debug("bridge lease write failed", "err", err)
 		return l
 	}
@@ -87,17 +87,17 @@ func upNodes(store *raftstore.Store, members []raftstore.Member) (ids []string) 
 }
 
 var (
-	errNoLeader = errors.New("the cluster has no quorum, so it cannot confirm which node runs the bridge")
+	errNoQuorum = errors.New("the cluster has no quorum, so it cannot confirm which node runs the bridge")
 	errMoved    = errors.New("another node runs the bridge")
 )
 
 // writeLease writes the lease, unless it has changed since the records in seen were read.
-func (b *bridge) replace(ctx context.Context, seen outbox.Records, next lease) error {
-	ctx, cancel := context.WithTimeout(ctx, writeTime)
+func (b *bridge) writeLease(ctx context.Context, seen outbox.Records, next lease) error {
+	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
 	key := leasePrefix + b.name
 	if !b.env.Store.Sync(ctx) {
-		return errNoLeader
+		return errNoQuorum
 	}
 	if outbox.Read(b.env.Store)[key] != seen[key] {
 		return errMoved
@@ -107,9 +107,9 @@ func (b *bridge) replace(ctx context.Context, seen outbox.Records, next lease) e
 
 // confirmLease checks with the leader that this node still holds the lease. A partitioned node must not take the
 // connection away from its successor.
-func (b *bridge) confirm(ctx context.Context) (l lease, seen outbox.Records, err error) {
+func (b *bridge) confirmLease(ctx context.Context) (l lease, seen outbox.Records, err error) {
 	if !b.env.Store.Sync(ctx) {
-		return l, nil, errNoLeader
+		return l, nil, errNoQuorum
 	}
 	seen = outbox.Read(b.env.Store)
 	if seen.Get(leasePrefix+b.name, &l) && l.Node != b.env.Store.NodeID() {

@@ -23,7 +23,7 @@ func (r *relay) signature(p *packet.Publish) string {
 }
 
 func (r *relay) sign(p *packet.Publish) {
-	if r.far.Version() == packet.V5 {
+	if r.remote.Version() == packet.V5 {
 		p.Properties = slices.Clip(p.Properties).AddUser(originProperty, r.signature(p)) // Clip: the payload follows in the same buffer
 	}
 }
@@ -47,24 +47,24 @@ func (r *relay) isOwn(p *packet.Publish) bool {
 
 // remoteEchoes reports whether the remote broker treats the bridge as an ordinary MQTT 3.x client, and therefore sends
 // the bridge's own messages back to it.
-func (r *relay) plain() bool { return r.far.Version() != packet.V5 && !r.settings.bridgeMode }
+func (r *relay) remoteEchoes() bool { return r.remote.Version() != packet.V5 && !r.settings.bridgeMode }
 
 // expectEcho records that p will come back. A retransmission may not be echoed, and expecting an echo that never comes
 // would drop a real message. So a retransmission counts only after a restart, when the record of the first transmission
 // is lost.
 func (r *relay) expectEcho(p *packet.Publish) {
-	if !r.plain() || !matches(r.session.subscribed, p.Topic) {
+	if !r.remoteEchoes() || !matches(r.session.subscribed, p.Topic) {
 		return
 	}
 	e := &r.session.echoes
-	if e.fresh = e.fresh || !p.Dup; !p.Dup || !e.fresh {
+	if e.sentNew = e.sentNew || !p.Dup; !p.Dup || !e.sentNew {
 		e.expect(p)
 	}
 }
 
 const (
-	echoTime  = time.Minute // connected time after which the generations rotate
-	maxEchoes = 1 << 19     // entries after which the generations rotate early
+	echoLifetime = time.Minute // connected time after which the generations rotate
+	maxEchoes    = 1 << 19     // entries after which the generations rotate early
 )
 
 // echoes counts the expected echoes by topic and payload. Entries expire after two generations, because the remote
@@ -72,30 +72,30 @@ const (
 type echoes struct {
 	old, young map[uint64]int
 	age        time.Duration
-	fresh      bool // a message has been sent without the DUP flag
+	sentNew    bool // a message has been sent without the DUP flag
 }
 
-var sumSeed = maphash.MakeSeed()
+var hashSeed = maphash.MakeSeed()
 
 // messageHash hashes the topic and the payload.
-func sum(p *packet.Publish) uint64 {
-	return maphash.Comparable(sumSeed, [2]uint64{maphash.Bytes(sumSeed, p.Topic), maphash.Bytes(sumSeed, p.Payload)})
+func messageHash(p *packet.Publish) uint64 {
+	return maphash.Comparable(hashSeed, [2]uint64{maphash.Bytes(hashSeed, p.Topic), maphash.Bytes(hashSeed, p.Payload)})
 }
 
 func (e *echoes) expect(p *packet.Publish) {
 	if len(e.young) >= maxEchoes {
-		e.pass(echoTime)
+		e.advance(echoLifetime)
 	}
-	key := sum(p)
+	key := messageHash(p)
 	e.young = with(e.young, key, e.young[key]+1)
 }
 
 // consume reports whether p is an expected echo, and if so removes one expectation.
-func (e *echoes) take(p *packet.Publish) bool {
+func (e *echoes) consume(p *packet.Publish) bool {
 	if len(e.old)+len(e.young) == 0 {
 		return false
 	}
-	key := sum(p)
+	key := messageHash(p)
 	for _, generation := range []map[uint64]int{e.old, e.young} {
 		if generation[key] == 0 {
 			continue
@@ -109,8 +109,8 @@ func (e *echoes) take(p *packet.Publish) bool {
 }
 
 // advance adds connected time, and rotates the generations when echoLifetime has passed.
-func (e *echoes) pass(d time.Duration) {
-	if e.age += d; e.age >= echoTime {
+func (e *echoes) advance(d time.Duration) {
+	if e.age += d; e.age >= echoLifetime {
 		e.old, e.young, e.age = e.young, nil, 0
 	}
 }

@@ -9,17 +9,17 @@ import (
 )
 
 // inflightMessage is a message that the remote broker has not acknowledged yet.
-type flight struct {
+type inflightMessage struct {
 	*packet.Publish            // as sent, with the mountpoint and any QoS downgrade
-	queued          packet.QoS // the QoS in the outbox
-	at              time.Time
+	queuedQoS       packet.QoS // the QoS in the outbox
+	sentAt          time.Time
 }
 
 // forward sends a message from the outbox to the remote broker.
 func (r *relay) forward(p *packet.Publish) {
-	f := flight{p, p.QoS, r.now}
+	f := inflightMessage{p, p.QoS, r.now}
 	if r.isOwn(p) { // it looped back through other bridges
-		r.finish(f, packet.UnspecifiedError)
+		r.removeFromOutbox(f, packet.UnspecifiedError)
 		return
 	}
 	if r.settings.outPrefix != "" {
@@ -28,85 +28,85 @@ func (r *relay) forward(p *packet.Publish) {
 	p.QoS, p.Retain = min(p.QoS, r.limits.qos), p.Retain && r.limits.retain
 	p.Dup = p.Dup && p.QoS > 0 && r.resumed
 	r.sign(p)
-	if len(p.Topic) > packet.MaxString || p.Size(r.far.Version()) > r.limits.size {
+	if len(p.Topic) > packet.MaxString || p.Size(r.remote.Version()) > r.limits.size {
 		r.queue.Drop(1, fmt.Errorf("a message on %.200q is too large for the remote broker", p.Topic))
-		r.finish(f, packet.UnspecifiedError)
+		r.removeFromOutbox(f, packet.UnspecifiedError)
 		return
 	}
 	r.expectEcho(p)
 	r.send(p)
 	if p.QoS == 0 {
 		r.queue.Sent.Add(1)
-		r.finish(f, packet.Success)
+		r.removeFromOutbox(f, packet.Success)
 		return
 	}
-	r.open[p.PacketID] = f
-	if !r.taken && r.first == nil {
-		r.first = p
+	r.inflight[p.PacketID] = f
+	if !r.anyAcked && r.firstSent == nil {
+		r.firstSent = p
 	}
 }
 
 // removeFromOutbox removes a message from the outbox without a further handshake.
-func (r *relay) finish(f flight, arrived packet.ReasonCode) {
-	switch f.queued {
+func (r *relay) removeFromOutbox(f inflightMessage, code packet.ReasonCode) {
+	switch f.queuedQoS {
 	case 1:
-		r.tell(packet.TypePuback, f.PacketID, arrived)
+		r.ackOutbox(packet.TypePuback, f.PacketID, code)
 	case 2: // no PUBREL follows a failure [MQTT-4.3.3-4]
-		r.tell(packet.TypePubrec, f.PacketID, packet.UnspecifiedError)
+		r.ackOutbox(packet.TypePubrec, f.PacketID, packet.UnspecifiedError)
 	}
 }
 
-func (r *relay) tell(kind packet.Type, id uint16, code packet.ReasonCode) {
-	r.toNear = append(r.toNear, &packet.Ack{Kind: kind, PacketID: id, Code: code})
+func (r *relay) ackOutbox(kind packet.Type, id uint16, code packet.ReasonCode) {
+	r.toLocal = append(r.toLocal, &packet.Ack{Kind: kind, PacketID: id, Code: code})
 }
 
 // handleRemoteAck relays an acknowledgement from the remote broker to the outbox.
-func (r *relay) farAck(a *packet.Ack) error {
+func (r *relay) handleRemoteAck(a *packet.Ack) error {
 	if a.Kind == packet.TypePubrel {
-		delete(r.session.withheld, a.PacketID)
-		r.session.repeats.release(a.PacketID)
+		delete(r.session.unpublished, a.PacketID)
+		r.session.duplicates.release(a.PacketID)
 	}
-	f, open := r.open[a.PacketID]
+	f, open := r.inflight[a.PacketID]
 	if !open || a.Kind == packet.TypePubrel || a.Kind == packet.TypePubcomp {
 		if a.Kind != packet.TypePuback && !(a.Kind == packet.TypePubrec && a.Code.Failed()) {
-			r.tell(a.Kind, a.PacketID, packet.Success)
+			r.ackOutbox(a.Kind, a.PacketID, packet.Success)
 		}
 		return nil
 	}
-	r.taken, r.first = true, nil
-	delete(r.open, a.PacketID)
+	r.anyAcked, r.firstSent = true, nil
+	delete(r.inflight, a.PacketID)
 	switch {
 	case a.Code == packet.QuotaExceeded: // MQTT 5 allows a retry only on a new connection [MQTT-4.4.0-1]
 		return fmt.Errorf("the remote broker is currently rejecting messages: %w", a.Code)
 	case a.Code.Failed():
 		r.queue.Drop(1, fmt.Errorf("the remote broker rejected a message on %.200q: %w", f.Topic, a.Code))
-		r.finish(f, packet.UnspecifiedError)
+		r.removeFromOutbox(f, packet.UnspecifiedError)
 	case a.Kind == packet.TypePubrec:
 		r.queue.Sent.Add(1)
-		r.tell(a.Kind, a.PacketID, packet.Success)
+		r.ackOutbox(a.Kind, a.PacketID, packet.Success)
 	default:
 		r.queue.Sent.Add(1)
-		r.finish(f, packet.Success)
+		r.removeFromOutbox(f, packet.Success)
 	}
 	return nil
 }
 
 // retransmit resends, in their original order, the QoS 1 messages that an MQTT 3.x broker has not acknowledged within
 // retry_interval.
-func (r *relay) repeat() {
-	if r.far.Version() == packet.V5 || r.settings.retry == 0 || len(r.toFar) > 0 {
+func (r *relay) retransmit() {
+	if r.remote.Version() == packet.V5 || r.settings.retry == 0 || len(r.toRemote) > 0 {
 		return
 	}
-	var due []flight
-	for _, f := range r.open {
-		if f.QoS == 1 && r.now.Sub(f.at) >= r.settings.retry {
+	var due []inflightMessage
+	for _, f := range r.inflight {
+		if f.QoS == 1 && r.now.Sub(f.sentAt) >= r.settings.retry {
 			due = append(due, f)
 		}
 	}
-	slices.SortFunc(due, func(a, b flight) int { return int(int16(a.PacketID - b.PacketID)) }) // identifiers wrap around
+	slices.SortFunc(due, func(a, b inflightMessage) int { return int(int16(a.PacketID - b.PacketID)) }) // identifiers wrap around
 	for _, f := range due {
-		f.Dup, f.at = true, r.now
-		r.open[f.PacketID] = f
+		f.Dup, f.sentAt = true, r.now
+		r.inflight[f.PacketID] = f
 		r.expectEcho(f.Publish)
 		r.send(f.Publish)
 	}

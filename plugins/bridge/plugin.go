@@ -27,8 +27,8 @@ const (
 )
 
 const (
-	stepEvery = 100 * time.Millisecond
-	idleEvery = time.Second // while no bridge exists
+	reconcileInterval = 100 * time.Millisecond
+	idleInterval      = time.Second // while no bridge exists
 )
 
 // Descriptor describes the plugin. The EMQ API documents do not list it, because EMQ X 3.0 has bridges built in.
@@ -48,7 +48,7 @@ type plugin struct {
 	mu      sync.Mutex // held while reconciling; guards the fields below and the bridges
 	bridges map[string]*bridge
 	synced  bool // the local records have caught up with the cluster at least once
-	over    bool
+	stopped bool
 }
 
 // Start implements plugins.Plugin. When it returns, messages are being queued for the bridges.
@@ -87,7 +87,7 @@ func (p *plugin) Configure(ctx context.Context, cfg *config.Config) error {
 			b.settings = readSettings(cfg, name)
 		}
 	}
-	p.step(ctx)
+	p.reconcile(ctx)
 	return nil
 }
 
@@ -97,13 +97,13 @@ func (p *plugin) Stop(ctx context.Context) error {
 	p.stop()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.over = true
+	p.stopped = true
 	active, switched := p.env.Store.View().PluginStates(p.env.Store.NodeID())[name]
 	for _, b := range p.bridges {
 		b.disconnect()
 		if switched && !active {
-			b.elect(ctx, outbox.Read(p.env.Store), plan{})
-			b.collect(nil)
+			b.updateLease(ctx, outbox.Read(p.env.Store), plan{})
+			b.setForwards(nil)
 		}
 		b.queue.PassOn("")
 		b.queue.Close()
@@ -124,10 +124,10 @@ func (p *plugin) bridge(name string) *bridge {
 
 func (p *plugin) run(ctx context.Context) {
 	for ctx.Err() == nil {
-		changed, wait := p.env.Store.Watch(raftstore.Config), stepEvery
+		changed, wait := p.env.Store.Watch(raftstore.Config), reconcileInterval
 		p.mu.Lock()
-		if p.step(ctx); len(p.bridges) == 0 {
-			wait = idleEvery
+		if p.reconcile(ctx); len(p.bridges) == 0 {
+			wait = idleInterval
 		}
 		p.mu.Unlock()
 		select {
@@ -139,7 +139,7 @@ func (p *plugin) run(ctx context.Context) {
 }
 
 // reconcile reconciles every bridge, including those that are configured only on other nodes. The caller holds mu.
-func (p *plugin) step(ctx context.Context) {
+func (p *plugin) reconcile(ctx context.Context) {
 	for key := range outbox.Read(p.env.Store) {
 		if name, ours := strings.CutPrefix(key, leasePrefix); ours {
 			p.bridge(name)
@@ -147,7 +147,7 @@ func (p *plugin) step(ctx context.Context) {
 	}
 	p.synced = p.synced || len(p.bridges) > 0 && p.env.Store.Sync(ctx)
 	for _, b := range p.bridges {
-		b.step(ctx, p.synced)
+		b.reconcile(ctx, p.synced)
 	}
 }
 
@@ -176,10 +176,10 @@ func (p *plugin) Steer(ctx context.Context, name string, a plugins.Action) error
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	b := p.bridges[name]
-	if b == nil || p.over {
+	if b == nil || p.stopped {
 		return plugins.ErrNoConnector
 	}
-	defer p.step(ctx)
+	defer p.reconcile(ctx)
 	if a.Verb == plugins.Purge {
 		b.disconnect()
 		b.log.Warn("bridge queue purged by an operator", "messages", b.queue.Purge())

@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	maxOutput = 256 << 10 // bytes buffered for the remote broker; further messages stay in the outbox
-	maxOwed   = 1 << 16   // there are no more packet identifiers than this
-	tickEvery = 100 * time.Millisecond
-	leaveTime = time.Second // for sending DISCONNECT
+	maxOutput         = 256 << 10 // bytes buffered for the remote broker; further messages stay in the outbox
+	maxPendingAcks    = 1 << 16   // there are no more packet identifiers than this
+	tickInterval      = 100 * time.Millisecond
+	disconnectTimeout = time.Second // for sending DISCONNECT
 )
 
 // relay passes packets between the outbox and the remote broker for the duration of one connection. It keeps the packet
@@ -24,34 +24,34 @@ const (
 // goroutine owns it.
 type relay struct {
 	*client
-	far       *remoteConn
-	near      *outbox.Client
+	remote    *remoteConn
+	local     *outbox.Client
 	limits    limits
 	keepAlive time.Duration
 	origin    string // identifies this cluster in originProperty
 	resumed   bool   // the remote broker resumed the session
 
-	toFar  []byte
-	toNear []packet.Packet
-	open   map[uint16]flight // sent messages that the remote broker has not acknowledged
-	taken  bool              // the remote broker has acknowledged a message on this connection
-	first  *packet.Publish   // the first message sent, until any is acknowledged
-	owed   []*packet.Ack     // acknowledgements for incoming messages, in order; nil until the outbox provides it
+	toRemote    []byte
+	toLocal     []packet.Packet
+	inflight    map[uint16]inflightMessage // sent messages that the remote broker has not acknowledged
+	anyAcked    bool                       // the remote broker has acknowledged a message on this connection
+	firstSent   *packet.Publish            // the first message sent, until any is acknowledged
+	pendingAcks []*packet.Ack              // acknowledgements for incoming messages, in order; nil until the outbox provides it
 
-	subscribing
+	subscriptionState
 	replays replays
 
-	now, heard, pinged, wrote time.Time
-	progress                  int64 // value of remote.activity at lastActivity
+	now, lastActivity, lastPing, lastWrite time.Time
+	activity                               int64 // value of remote.activity at lastActivity
 }
 
-func newRelay(c *client, w *remoteConn, ack *packet.Connack, resumed bool) *relay {
+func newRelay(c *client, conn *remoteConn, ack *packet.Connack, resumed bool) *relay {
 	now := time.Now()
 	r := &relay{
-		client: c, far: w, limits: c.settings.limits, keepAlive: c.settings.keepAlive, origin: identity(c.env.Store, "origin"),
-		resumed: resumed, open: map[uint16]flight{}, now: now, heard: now, pinged: now, wrote: now,
+		client: c, remote: conn, limits: c.settings.limits, keepAlive: c.settings.keepAlive, origin: identity(c.env.Store, "origin"),
+		resumed: resumed, inflight: map[uint16]inflightMessage{}, now: now, lastActivity: now, lastPing: now, lastWrite: now,
 	}
-	if w.Version() != packet.V5 {
+	if conn.Version() != packet.V5 {
 		return r
 	}
 	r.limits.inflight = min(r.limits.inflight, int(ack.ReceiveMaximum)) // [MQTT-3.3.4-7]
@@ -70,29 +70,29 @@ func newRelay(c *client, w *remoteConn, ack *packet.Connack, resumed bool) *rela
 // with a remote broker that is itself blocked writing.
 func (r *relay) run(ctx context.Context) (err error) {
 	r.replays.backlog = r.queue.Info().Oldest
-	if r.near, err = r.queue.Attach(ctx, r.limits.inflight); err != nil {
+	if r.local, err = r.queue.Attach(ctx, r.limits.inflight); err != nil {
 		return err
 	}
-	defer r.near.Close()
+	defer r.local.Close()
 	if r.settings.resendRetained {
 		if err := r.queue.Collect(r.plan.Load().Forwards, true); err != nil {
 			return err
 		}
 	}
 	in, out, failed := make(chan []packet.Packet), make(chan []byte), make(chan error, 2)
-	var carriers sync.WaitGroup
-	carriers.Go(func() { failed <- r.far.readLoop(in) })
-	carriers.Go(func() { failed <- r.far.writeLoop(out) })
+	var workers sync.WaitGroup
+	workers.Go(func() { failed <- r.remote.readLoop(in) })
+	workers.Go(func() { failed <- r.remote.writeLoop(out) })
 
 	if err = r.loop(ctx, in, out, failed); ctx.Err() != nil {
-		r.leave(in, out, failed)
+		r.sendDisconnect(in, out, failed)
 	}
-	r.far.Close()
+	r.remote.Close()
 	close(out)
 	for range in { // until the reader has ended
 	}
-	carriers.Wait()
-	if p := r.first; p != nil {
+	workers.Wait()
+	if p := r.firstSent; p != nil {
 		return fmt.Errorf("%w, before it accepted %.200q (QoS %d, retain %t, %d bytes; check max_qos, retain_available and max_packet_size)",
 			err, p.Topic, p.QoS, p.Retain, len(p.Payload))
 	}
@@ -100,30 +100,30 @@ func (r *relay) run(ctx context.Context) (err error) {
 }
 
 func (r *relay) loop(ctx context.Context, in <-chan []packet.Packet, out chan<- []byte, failed <-chan error) (err error) {
-	tick := time.NewTicker(tickEvery)
+	tick := time.NewTicker(tickInterval)
 	defer tick.Stop()
 	r.subscribe()
 	for spare := []byte(nil); err == nil; {
-		if err := r.exchange(); err != nil {
+		if err := r.readOutbox(); err != nil {
 			return err
 		}
 		writer := out
-		if len(r.toFar) == 0 {
-			writer, r.wrote = nil, r.now
+		if len(r.toRemote) == 0 {
+			writer, r.lastWrite = nil, r.now
 		}
 		select {
-		case writer <- r.toFar: // the writer has finished with the previous buffer, so it can be reused
-			r.toFar, spare, r.wrote = spare[:0], r.toFar, r.now
+		case writer <- r.toRemote: // the writer has finished with the previous buffer, so it can be reused
+			r.toRemote, spare, r.lastWrite = spare[:0], r.toRemote, r.now
 		case batch, more := <-in:
 			if !more {
 				in = nil // the error arrives on failed
 			}
 			for i := 0; i < len(batch) && err == nil; i++ {
-				err = r.fromFar(batch[i])
+				err = r.handleRemote(batch[i])
 			}
 			err = errors.Join(err, r.flush())
-		case <-r.near.More:
-		case <-r.planned:
+		case <-r.local.More:
+		case <-r.planChanged:
 			r.subscribe()
 		case <-tick.C:
 			err = r.tick()
@@ -136,11 +136,11 @@ func (r *relay) loop(ctx context.Context, in <-chan []packet.Packet, out chan<- 
 }
 
 // sendDisconnect sends DISCONNECT and waits briefly for the remote broker to close the connection.
-func (r *relay) leave(in <-chan []packet.Packet, out chan<- []byte, failed <-chan error) {
+func (r *relay) sendDisconnect(in <-chan []packet.Packet, out chan<- []byte, failed <-chan error) {
 	r.send(new(packet.Disconnect))
-	for over := time.After(leaveTime); ; {
+	for timeout := time.After(disconnectTimeout); ; {
 		select {
-		case out <- r.toFar:
+		case out <- r.toRemote:
 			out = nil
 		case _, more := <-in:
 			if !more {
@@ -148,7 +148,7 @@ func (r *relay) leave(in <-chan []packet.Packet, out chan<- []byte, failed <-cha
 			}
 		case <-failed:
 			return
-		case <-over:
+		case <-timeout:
 			return
 		}
 	}
@@ -156,17 +156,17 @@ func (r *relay) leave(in <-chan []packet.Packet, out chan<- []byte, failed <-cha
 
 // readOutbox moves packets from the outbox to the output buffer until that is full. It pauses while a subscription
 // change is pending, because the bridge must know whether a message will be echoed.
-func (r *relay) exchange() error {
-	for r.asked == nil && len(r.toFar) < maxOutput {
-		switch p := r.near.Next().(type) {
+func (r *relay) readOutbox() error {
+	for r.requested == nil && len(r.toRemote) < maxOutput {
+		switch p := r.local.Next().(type) {
 		case *packet.Publish:
 			r.forward(p)
 		case *packet.Ack:
-			if err := r.nearAck(p); err != nil {
+			if err := r.handleLocalAck(p); err != nil {
 				return err
 			}
 		case nil:
-			if r.near.Closed() {
+			if r.local.Closed() {
 				return fmt.Errorf("bridge queue: %w", inproc.ErrClosed)
 			}
 			return r.flush()
@@ -175,21 +175,21 @@ func (r *relay) exchange() error {
 	return r.flush()
 }
 
-func (r *relay) send(p packet.Packet) { r.toFar = p.Append(r.toFar, r.far.Version()) }
+func (r *relay) send(p packet.Packet) { r.toRemote = p.Append(r.toRemote, r.remote.Version()) }
 
 // flush delivers the buffered packets to the outbox.
 func (r *relay) flush() error {
-	if len(r.toNear) == 0 {
+	if len(r.toLocal) == 0 {
 		return nil
 	}
-	err := r.near.Send(r.toNear...)
-	clear(r.toNear)
-	r.toNear = r.toNear[:0]
+	err := r.local.Send(r.toLocal...)
+	clear(r.toLocal)
+	r.toLocal = r.toLocal[:0]
 	return err
 }
 
-func (r *relay) fromFar(p packet.Packet) error {
-	if len(r.owed) > maxOwed {
+func (r *relay) handleRemote(p packet.Packet) error {
+	if len(r.pendingAcks) > maxPendingAcks {
 		return errors.New("the remote broker sent more unacknowledged messages than there are packet identifiers")
 	}
 	switch p := p.(type) {
@@ -197,13 +197,13 @@ func (r *relay) fromFar(p packet.Packet) error {
 		return r.receive(p)
 	case oversized:
 		r.queue.Drop(1, errors.New("a message from the remote broker is larger than mqtt.max_packet_size"))
-		r.withhold(p.Publish)
+		r.ackUnpublished(p.Publish)
 	case *packet.Ack:
-		return r.farAck(p)
+		return r.handleRemoteAck(p)
 	case *packet.Suback:
-		return r.confirmed(p.PacketID, p.Codes)
+		return r.handleSuback(p.PacketID, p.Codes)
 	case *packet.Unsuback:
-		return r.confirmed(p.PacketID, make([]packet.ReasonCode, len(r.asked)))
+		return r.handleSuback(p.PacketID, make([]packet.ReasonCode, len(r.requested)))
 	case *packet.Pingresp:
 	case *packet.Disconnect:
 		return fmt.Errorf("the remote broker sent DISCONNECT: %w", p.Code)
@@ -216,21 +216,21 @@ func (r *relay) fromFar(p packet.Packet) error {
 // tick checks the timeouts, and sends pings and retransmissions that are due.
 func (r *relay) tick() error {
 	r.now = time.Now()
-	if n := r.far.activity.Load(); n != r.progress {
-		r.progress, r.heard = n, r.now
+	if n := r.remote.activity.Load(); n != r.activity {
+		r.activity, r.lastActivity = n, r.now
 	}
 	switch {
-	case r.keepAlive > 0 && r.now.Sub(r.heard) > 3*r.keepAlive:
+	case r.keepAlive > 0 && r.now.Sub(r.lastActivity) > 3*r.keepAlive:
 		return fmt.Errorf("keep-alive timeout: nothing received from the remote broker for %v", 3*r.keepAlive)
-	case r.asked != nil && r.now.Sub(r.askedAt) > answerTime:
+	case r.requested != nil && r.now.Sub(r.requestedAt) > responseTimeout:
 		return errors.New("timed out waiting for SUBACK or UNSUBACK from the remote broker")
-	case r.now.Sub(r.wrote) > 10*answerTime:
+	case r.now.Sub(r.lastWrite) > 10*responseTimeout:
 		return errors.New("write timeout: the remote broker is not reading")
-	case r.keepAlive > 0 && r.now.Sub(r.pinged) >= r.keepAlive-2*tickEvery: // [MQTT-3.1.2-20]
-		r.pinged = r.now
+	case r.keepAlive > 0 && r.now.Sub(r.lastPing) >= r.keepAlive-2*tickInterval: // [MQTT-3.1.2-20]
+		r.lastPing = r.now
 		r.send(new(packet.Pingreq))
 	}
-	r.session.echoes.pass(tickEvery)
-	r.repeat()
+	r.session.echoes.advance(tickInterval)
+	r.retransmit()
 	return nil
 }

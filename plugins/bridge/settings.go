@@ -85,11 +85,11 @@ func keys() []config.Key {
 }
 
 // maxTextSize limits names and prefixes, in bytes.
-const longestText = 16 << 10
+const maxTextSize = 16 << 10
 
 func checkText(text string) error {
-	if len(text) > longestText || !packet.ValidString([]byte(text)) {
-		return fmt.Errorf("must be valid UTF-8 of at most %d bytes", longestText)
+	if len(text) > maxTextSize || !packet.ValidString([]byte(text)) {
+		return fmt.Errorf("must be valid UTF-8 of at most %d bytes", maxTextSize)
 	}
 	return nil
 }
@@ -119,7 +119,7 @@ func checkFilters(text string) error {
 
 // settings is the immutable configuration of one bridge.
 type settings struct {
-	intake
+	queueSettings
 	subscriptions map[string]int
 	config        *config.Config // for the TLS files, which are reread for each connection
 	key           string         // prefix of the bridge's keys: bridge.NAME
@@ -132,7 +132,7 @@ type settings struct {
 	outPrefix, inPrefix         string
 	resendRetained              bool
 	limits                      limits
-	maxIn                       int // size limit for an incoming packet, in bytes
+	maxIncomingSize             int // size limit for an incoming packet, in bytes
 }
 
 // limits describes what the remote broker accepts.
@@ -149,7 +149,7 @@ var versions = map[string]packet.Version{"mqttv3": packet.V31, "mqttv4": packet.
 
 func readSettings(cfg *config.Config, name string) *settings {
 	p := "bridge." + name + "."
-	filled := func(key string) string {
+	expand := func(key string) string {
 		return strings.Replace(cfg.String(p+key), "${node}", cfg.String("node.name"), 8)
 	}
 	size := func(key string) int {
@@ -159,21 +159,21 @@ func readSettings(cfg *config.Config, name string) *settings {
 		return packet.MaxRemaining
 	}
 	s := &settings{
-		intake:        intake{cfg.List(p + "forwards"), cfg.Int(p + "queue.max_len"), outbox.MaxBytes(cfg, p+"queue")},
+		queueSettings: queueSettings{cfg.List(p + "forwards"), cfg.Int(p + "queue.max_len"), outbox.MaxBytes(cfg, p+"queue")},
 		subscriptions: map[string]int{}, config: cfg, key: "bridge." + name,
 
-		address: cfg.String(p + "address"), clientID: filled("client_id"), username: cfg.String(p + "username"),
+		address: cfg.String(p + "address"), clientID: expand("client_id"), username: cfg.String(p + "username"),
 		password: cfg.Secret(p + "password"), version: versions[cfg.String(p+"proto_ver")],
 		auto: cfg.String(p+"start_type") == "auto", bridgeMode: cfg.Bool(p + "bridge_mode"), clean: cfg.Bool(p + "clean_start"),
 		keepAlive: (cfg.Duration(p+"keepalive") + time.Second - 1).Truncate(time.Second),
 		reconnect: max(cfg.Duration(p+"reconnect_interval"), 10*time.Millisecond), retry: cfg.Duration(p + "retry_interval"),
-		outPrefix: filled("mountpoint"), inPrefix: filled("receive_mountpoint"), resendRetained: cfg.Bool(p + "resend_retained"),
+		outPrefix: expand("mountpoint"), inPrefix: expand("receive_mountpoint"), resendRetained: cfg.Bool(p + "resend_retained"),
 		limits: limits{
 			inflight: min(cmp.Or(cfg.Int(p+"max_inflight"), defaultInflight), engine.MaxOutboxWindow),
 			size:     size(p + "max_packet_size"),
 			qos:      packet.QoS(cfg.Int(p + "max_qos")), retain: cfg.Bool(p + "retain_available"),
 		},
-		maxIn: min(size("mqtt.max_packet_size"), packet.MaxRemaining-packet.MaxString), // leaves room for the prefix
+		maxIncomingSize: min(size("mqtt.max_packet_size"), packet.MaxRemaining-packet.MaxString), // leaves room for the prefix
 	}
 	for _, v := range cfg.Values() {
 		if sub, ok := strings.CutSuffix(v.Key, ".topic"); ok && strings.HasPrefix(sub, p+"subscription.") && v.Text != "" {

@@ -12,21 +12,21 @@ import (
 )
 
 // maxFiltersPerPacket is small because hosted brokers accept only a few filters in one SUBSCRIBE.
-const filtersAtOnce = 8
+const maxFiltersPerPacket = 8
 
 // subscriptionState tracks the subscription changes on one connection. At most one request is outstanding.
-type subscribing struct {
-	asked    []string       // filters of the outstanding request; nil if there is none
-	wanted   map[string]int // the desired subscriptions when the request was sent
-	askedID  uint16
-	askedAt  time.Time
-	refusals map[string]packet.ReasonCode // refused filters, which are retried on the next connection
+type subscriptionState struct {
+	requested   []string       // filters of the outstanding request; nil if there is none
+	wanted      map[string]int // the desired subscriptions when the request was sent
+	requestID   uint16
+	requestedAt time.Time
+	refusals    map[string]packet.ReasonCode // refused filters, which are retried on the next connection
 }
 
 // subscribe sends the next SUBSCRIBE or UNSUBSCRIBE that the plan requires. When none is needed, it marks the bridge as
 // running.
 func (r *relay) subscribe() {
-	if r.asked != nil {
+	if r.requested != nil {
 		return
 	}
 	r.wanted = map[string]int{}
@@ -49,18 +49,18 @@ func (r *relay) subscribe() {
 		}
 	}
 	if len(add)+len(remove) == 0 {
-		r.note(true, nil, refused)
+		r.setStatus(true, nil, refused)
 		return
 	}
-	r.askedID, r.askedAt = r.queue.SpareID(), time.Now()
+	r.requestID, r.requestedAt = r.queue.SpareID(), time.Now()
 	if len(add) == 0 {
-		r.asked = remove[:min(len(remove), filtersAtOnce)]
-		r.send(&packet.Unsubscribe{PacketID: r.askedID, Filters: r.asked})
+		r.requested = remove[:min(len(remove), maxFiltersPerPacket)]
+		r.send(&packet.Unsubscribe{PacketID: r.requestID, Filters: r.requested})
 		return
 	}
-	r.asked = add[:min(len(add), filtersAtOnce)]
-	p := &packet.Subscribe{PacketID: r.askedID}
-	for _, f := range r.asked {
+	r.requested = add[:min(len(add), maxFiltersPerPacket)]
+	p := &packet.Subscribe{PacketID: r.requestID}
+	for _, f := range r.requested {
 		p.Filters = append(p.Filters, r.subscription(f))
 	}
 	r.send(p)
@@ -68,7 +68,7 @@ func (r *relay) subscribe() {
 
 func (r *relay) subscription(filter string) packet.Subscription {
 	s := packet.Subscription{Filter: filter, QoS: min(packet.QoS(r.wanted[filter]), r.limits.qos)}
-	if r.far.Version() == packet.V5 {
+	if r.remote.Version() == packet.V5 {
 		_, _, shared, _ := topic.ParseShare(filter)
 		s.NoLocal, s.RetainAsPublished = !shared, true // [MQTT-3.8.3-4]
 		if !r.settings.resendRetained {
@@ -79,18 +79,18 @@ func (r *relay) subscription(filter string) packet.Subscription {
 }
 
 // handleSuback handles the SUBACK or UNSUBACK for the outstanding request.
-func (r *relay) confirmed(id uint16, codes []packet.ReasonCode) error {
-	if r.asked == nil || id != r.askedID || len(codes) != len(r.asked) {
+func (r *relay) handleSuback(id uint16, codes []packet.ReasonCode) error {
+	if r.requested == nil || id != r.requestID || len(codes) != len(r.requested) {
 		return errors.New("the remote broker sent a SUBACK or UNSUBACK that does not match the request")
 	}
-	for i, f := range r.asked {
+	for i, f := range r.requested {
 		if codes[i].Failed() {
 			r.refusals = with(r.refusals, f, codes[i])
 		} else {
 			r.session.subscribed = with(r.session.subscribed, f, r.wanted[f])
 		}
 	}
-	r.asked, r.replays.until = nil, time.Now().Add(replayTime)
+	r.requested, r.replays.until = nil, time.Now().Add(replayWindow)
 	r.subscribe()
 	return nil
 }

@@ -29,10 +29,10 @@ type Database struct {
 }
 
 // IsDataFile reports whether a file with this name contains records.
-func Holds(name string) bool { return turn(name) > 0 }
+func IsDataFile(name string) bool { return readOrder(name) > 0 }
 
 // readOrder returns a file's position in the order of reading, or 0 if the file is not read.
-func turn(name string) int {
+func readOrder(name string) int {
 	return 1 + slices.IndexFunc([]string{Schema, ".DAT", ".DCD", ".DCL", "PREVIOUS.LOG", "LATEST.LOG"}, func(s string) bool {
 		return s == name || s == path.Ext(name)
 	})
@@ -45,9 +45,9 @@ func Read(dir fs.FS) (*Database, error) {
 		return nil, err
 	}
 	db := &Database{Tables: map[string]*Table{}, Damaged: map[string]error{}, undecided: map[string]any{}}
-	slices.SortStableFunc(files, func(a, b fs.DirEntry) int { return turn(a.Name()) - turn(b.Name()) })
+	slices.SortStableFunc(files, func(a, b fs.DirEntry) int { return readOrder(a.Name()) - readOrder(b.Name()) })
 	for _, f := range files {
-		if !Holds(f.Name()) {
+		if !IsDataFile(f.Name()) {
 			db.Others = append(db.Others, f.Name())
 		} else if err := db.file(dir, f.Name()); err != nil {
 			db.Damaged[f.Name()] = err
@@ -95,14 +95,14 @@ func (db *Database) file(dir fs.FS, name string) error {
 		t := db.table(strings.TrimSuffix(name, ext))
 		take = func(r any) bool { return t.apply(term.Atom("write"), r) }
 	}
-	strange := 0
+	unknown := 0
 	err = read(b, func(t any) {
 		if !take(t) {
-			strange++
+			unknown++
 		}
 	})
-	if err == nil && strange > 0 {
-		err = fmt.Errorf("%d entries have an unknown format", strange)
+	if err == nil && unknown > 0 {
+		err = fmt.Errorf("%d entries have an unknown format", unknown)
 	}
 	return err
 }

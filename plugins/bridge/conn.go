@@ -21,7 +21,7 @@ type remoteConn struct {
 func newRemoteConn(conn net.Conn, s *settings) *remoteConn {
 	monitored := &monitoredConn{Conn: conn}
 	options := mqttclient.Options{
-		Version: s.version, Timeout: answerTime, MaxSize: s.maxIn, BufferSize: chunkSize, BridgeMode: s.bridgeMode,
+		Version: s.version, Timeout: responseTimeout, MaxSize: s.maxIncomingSize, BufferSize: chunkSize, BridgeMode: s.bridgeMode,
 	}
 	return &remoteConn{mqttclient.New(monitored, options), &monitored.activity}
 }

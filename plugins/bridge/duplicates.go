@@ -14,19 +14,19 @@ const (
 )
 
 // duplicateFilter remembers the most recent messages from the remote broker by packet identifier.
-type repeats struct {
+type duplicateFilter struct {
 	last uint16
 	run  int
 	seen []seenMessage // indexed by identifier modulo lookBack; nil until the first QoS 2 message
 }
 
 type seenMessage struct {
-	sum      uint64
+	hash     uint64
 	released bool
 }
 
 // isDuplicate records a message and reports whether the same message was already released.
-func (x *repeats) again(p *packet.Publish) bool {
+func (x *duplicateFilter) isDuplicate(p *packet.Publish) bool {
 	if p.QoS == 0 {
 		return false
 	}
@@ -35,7 +35,7 @@ func (x *repeats) again(p *packet.Publish) bool {
 		x.run = min(x.run+1, 2*lookBack)
 	case p.Dup && -step < lookBack:
 		return p.QoS == 2 && x.seen != nil && x.run >= minRun && int(-step) < x.run/2 &&
-			x.seen[p.PacketID%lookBack] == seenMessage{sum(p) + uint64(p.PacketID), true}
+			x.seen[p.PacketID%lookBack] == seenMessage{messageHash(p) + uint64(p.PacketID), true}
 	default:
 		x.run = 0
 	}
@@ -43,13 +43,13 @@ func (x *repeats) again(p *packet.Publish) bool {
 		if x.seen == nil {
 			x.seen = make([]seenMessage, lookBack)
 		}
-		x.seen[p.PacketID%lookBack] = seenMessage{sum: sum(p) + uint64(p.PacketID)}
+		x.seen[p.PacketID%lookBack] = seenMessage{hash: messageHash(p) + uint64(p.PacketID)}
 	}
 	return false
 }
 
 // release records a PUBREL.
-func (x *repeats) release(id uint16) {
+func (x *duplicateFilter) release(id uint16) {
 	if x.seen != nil {
 		x.seen[id%lookBack].released = true
 	}

@@ -64,7 +64,7 @@ func nothingMore(c client, topic string) {
 	c.Want(topic, 1, "the end")
 }
 
-// awaitLink returns when the bridge brings what is published at the far end.
+// awaitLink returns when the bridge brings what is published at the remote broker.
 func (b *broker) awaitLink(address string) {
 	there, here := connect(b.t, address, "probe"), connect(b.t, b.Address(), "probe", "probe")
 	defer here.Leave()

@@ -78,7 +78,7 @@ func linkTo(b *broker) func(engine.LinkInfo) bool {
 	return func(l engine.LinkInfo) bool { return l.Peer == b.Store().NodeID() && l.Connected }
 }
 
-// leaveOpen does what a node does that dies in a handshake: the far end waits for the PUBREL of the identifier 1.
+// leaveOpen does what a node does that dies in a handshake: the remote broker waits for the PUBREL of the identifier 1.
 func leaveOpen(t *testing.T, address, id string) {
 	c, err := testclient.Open(address, packet.Connect{Version: packet.V311, ClientID: id})
 	testkit.Must(t, err)

@@ -69,7 +69,7 @@ func (m *mosquitto) save() {
 	testkit.Eventually(m.t, "mosquitto has saved", func() bool { _, err := os.Stat(file); return err == nil })
 }
 
-// line is the network to a far end.
+// line is the network to a remote broker.
 type line struct {
 	address string
 	slow    atomic.Int64 // so many pieces are delayed
@@ -134,7 +134,7 @@ func (l *line) set(up bool) {
 	l.down, l.conns = !up, nil
 }
 
-// puppet is a far end that does what the test says.
+// puppet is a remote broker that does what the test says.
 type puppet struct {
 	*testclient.Conn
 	t       testing.TB

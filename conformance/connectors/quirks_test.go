@@ -75,7 +75,7 @@ func TestHandshakesGoOn(t *testing.T) {
 	here.Want("down", 2, "next")
 
 	restart()
-	resume(false) // the far end has forgotten, and uses its identifiers anew
+	resume(false) // the remote broker has forgotten, and uses its identifiers anew
 	far.wantAck(packet.TypePubrel, id)
 	far.ack(packet.TypePubcomp, id)
 	far.ack(packet.TypePubrec, 999) // which nobody knows

@@ -45,10 +45,10 @@ func TestEchoesAreForgotten(t *testing.T) {
 	}
 }
 
-// TestRepeats: only a far end that counts its identifiers up is not believed that a message is new.
+// TestRepeats: only a remote broker that counts its identifiers up is not believed that a message is new.
 func TestRepeats(t *testing.T) {
 	for name, c := range map[string]struct {
-		cycle                int // identifiers that the far end uses
+		cycle                int // identifiers that the remote broker uses
 		payload              string
 		released, dup, again bool
 	}{

@@ -1,5 +1,5 @@
-// Package dashboard holds the console: the pages that the dashboard listener shows in a browser. They are written in
-// TypeScript beside this file, built by `make console` and committed as built, so that the binary needs Go alone.
+// Package dashboard embeds the web console that the dashboard listener serves. Its TypeScript sources are in src.
+// `make console` builds them into dist, which is committed so that building the broker needs only Go.
 package dashboard
 
 import (
@@ -10,12 +10,12 @@ import (
 //go:embed all:dist
 var built embed.FS
 
-// Files are the built files. All addresses in them are relative to index.html. Below assets/ a name holds the hash of
-// its content.
+// Files returns the built console. All URLs in it are relative to index.html, and each file name under assets/
+// contains a hash of the file's content.
 func Files() fs.FS {
 	files, err := fs.Sub(built, "dist")
 	if err != nil {
-		panic(err) // the name is a constant
+		panic(err) // unreachable: the directory name is a valid constant
 	}
 	return files
 }

@@ -1,4 +1,4 @@
-// Writes the types of our OpenAPI documents to src/gen/.
+// Generates TypeScript types from the OpenAPI documents into src/gen/.
 import { mkdir, writeFile } from 'node:fs/promises'
 import openapiTS, { astToString } from 'openapi-typescript'
 

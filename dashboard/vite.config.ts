@@ -2,10 +2,10 @@ import { readdirSync, readFileSync } from 'node:fs'
 import vue from '@vitejs/plugin-vue'
 import { defineConfig, type Plugin } from 'vite'
 
-// Where `npm run dev` finds a node: its dashboard listener.
+// The dashboard listener of the node that `npm run dev` proxies to.
 const node = process.env.NODE_URL ?? 'http://127.0.0.1:18083'
 
-// The licences of all packages whose code is in the built files.
+// Writes licences.txt, with the license of every package that is bundled into the build.
 const licences: Plugin = {
 	name: 'licences',
 	generateBundle() {
@@ -13,7 +13,7 @@ const licences: Plugin = {
 		const texts = [...new Set(folders)].filter((folder) => folder !== undefined).map((folder) => {
 			const { name, version } = JSON.parse(readFileSync(`${folder}/package.json`, 'utf8'))
 			const file = readdirSync(folder).find((f) => /^licen[cs]e/i.test(f))
-			if (!file) throw new Error(`${name} has no licence`)
+			if (!file) throw new Error(`${name} has no license file`)
 			return `${name} ${version}\n\n${readFileSync(`${folder}/${file}`, 'utf8').trim()}\n`
 		})
 		this.emitFile({ type: 'asset', fileName: 'licences.txt', source: texts.sort().join(`\n${'='.repeat(64)}\n`) })
@@ -21,11 +21,11 @@ const licences: Plugin = {
 }
 
 export default defineConfig({
-	base: './', // the console works below any path
+	base: './', // so that the console works under any URL prefix
 	plugins: [vue(), licences],
 	build: {
 		target: 'es2022',
-		assetsInlineLimit: 0, // data: addresses are against the policy of the page
+		assetsInlineLimit: 0, // the page's Content-Security-Policy forbids data: URLs
 		cssCodeSplit: false,
 		modulePreload: { polyfill: false },
 		reportCompressedSize: false,

@@ -1,4 +1,4 @@
-// What can be done to clients: to those named, or to all that a search finds.
+// Actions on clients (kick, ban, end session), applied to a selection or to every match of a search.
 import { ask, lacewing, Refusal, type Schemas } from './api'
 import { count, plain } from './format'
 import { attempt, sure } from './sure'
@@ -9,7 +9,7 @@ export type Found = Pick<Schemas['ClientAction'], 'client_ids' | 'q' | 'state' |
 
 export const lengths = () => [600, 3600, 86400, 7 * 86400, 315360000].map((seconds, i) => ({ value: String(seconds), label: t.actions.lengths[i]! }))
 
-/** Asks, acts and says what was done; `done` comes after it. */
+/** Asks for confirmation, runs the action, reports the result, and then calls `done`. */
 export async function act(action: Action, on: Found, expected: number, done: () => void) {
 	const texts = t.actions[action]
 	const one = on.client_ids?.length === 1 ? plain(on.client_ids[0]!) : ''

@@ -1,4 +1,4 @@
-// The calls of our OpenAPI documents, with the login of this page:
+// Typed clients for the OpenAPI documents, authenticated with the console's login token:
 //
 //	const found = await ask(lacewing.GET('/clients', { params: { query: { q } } }))
 import createClient, { type Middleware } from 'openapi-fetch'
@@ -11,7 +11,7 @@ import { t } from './texts'
 
 export type Schemas = components['schemas']
 
-/** The nodes that the last answer about the whole cluster is without. */
+/** The nodes that were missing from the last cluster-wide response. */
 export const missing = ref('')
 
 const session: Middleware = {
@@ -29,7 +29,7 @@ const whole: Middleware = {
 	},
 }
 
-// The documents of v3 know two dialects; what is written in the code dialect becomes the items dialect here.
+// API v3 has two response formats. This converts the one with `code` and `data` to the one with `items`.
 const dialect: Middleware = {
 	async onResponse({ response }) {
 		if (!response.headers.get('Content-Type')?.includes('json')) return
@@ -49,12 +49,12 @@ lacewing.use(session, whole)
 node.use(session)
 v3.use(session, whole, dialect)
 
-/** A call that was refused, or got no answer (status 0). */
+/** A failed API call. Status 0 means that there was no response. */
 export class Refusal extends Error {
 	constructor(
 		public status: number,
 		message: string,
-		/** The answer as it came. */
+		/** The response body. */
 		public body?: unknown,
 	) {
 		super(message)
@@ -63,7 +63,7 @@ export class Refusal extends Error {
 
 type Answer<T> = { data?: T; error?: unknown; response: Response }
 
-/** Waits for a call, and gives its answer or throws a Refusal. */
+/** Awaits an API call and returns its response body, or throws an ApiError. */
 export async function ask<T>(call: Promise<Answer<T>>): Promise<T> {
 	let answer: Answer<T>
 	try {
@@ -75,5 +75,5 @@ export async function ask<T>(call: Promise<Answer<T>>): Promise<T> {
 	const { data, error, response } = answer
 	if (response.ok) return data as T
 	const message = typeof error === 'string' ? error.trim() : (error as { message?: string } | undefined)?.message
-	throw new Refusal(response.status, message || `HTTP ${response.status}`, error)
+	throw new Refusal(response.status, message ? (Object.hasOwn(t.common.errors, message) ? t.common.errors[message]! : message) : t.common.http_error(response.status), error)
 }

@@ -9,18 +9,18 @@ import { menu, route, to, view } from './route'
 import { said } from './sure'
 import { choose, language, languages, t } from './texts'
 
-const silent = ref('') // why it is not known yet who is logged in
-const open = ref(false) // the navigation, where the page is narrow
+const silent = ref('') // the error that keeps the login from being verified
+const open = ref(false) // whether the menu is expanded on a narrow screen
 const component = computed(() => view(route.value.view))
 const other = Object.entries(languages).filter(([name]) => name !== language)
 
-// The token is replaced when it is half through, so that nobody is thrown out at work.
+// The node replaces a token that is past half its lifetime, so an active user stays logged in.
 async function renew() {
 	if (!token.value || document.hidden) return
 	try {
 		enter(await ask(lacewing.GET('/login')))
 	} catch (fault) {
-		if (login.value || !token.value) return // the view says it, or the login is over
+		if (login.value || !token.value) return // the view reports the error, or the user was logged out
 		silent.value = (fault as Error).message
 		setTimeout(renew, 3000)
 	}
@@ -75,5 +75,5 @@ watch(
 		</p>
 		<Sure />
 	</template>
-	<main v-else class="quiet">{{ silent || t.common.asking }}</main>
+	<main v-else class="quiet">{{ silent || t.common.loading }}</main>
 </template>

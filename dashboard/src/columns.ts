@@ -1,4 +1,4 @@
-// Columns of clients, which several views show.
+// Column definitions for the client tables in several views.
 import type { Schemas } from './api'
 import { count, millis, rate, since, span } from './format'
 import type { Column } from './parts/Table.vue'
@@ -6,12 +6,12 @@ import { t } from './texts'
 
 export type Client = Schemas['Client']
 
-/** The queue is nearly full, so messages are or will be lost. */
+/** Whether the queue is at least 90% full, so that messages are being dropped or soon will be. */
 export const full = (c: { queue: number; max_queue?: number }) => !!c.max_queue && c.queue >= 0.9 * c.max_queue
 
-/** Where a queue goes: "empty in 4 min", "grows by 12/s"; nothing for one that stands or is empty. */
+/** Describes how a queue is changing, such as "Empty in 4 min". Returns '' for an empty queue. */
 export function trend(c: { queue: number; queue_rate?: number }): string {
-	if (!c.queue || !c.queue_rate || Math.abs(c.queue_rate) < 0.05) return c.queue ? t.clients.stands : ''
+	if (!c.queue || !c.queue_rate || Math.abs(c.queue_rate) < 0.05) return c.queue ? t.clients.steady : ''
 	return c.queue_rate > 0 ? t.clients.grows(rate(c.queue_rate)) : t.clients.shrinks(span(c.queue / -c.queue_rate))
 }
 
@@ -34,5 +34,5 @@ const all: Column<Client>[] = [
 ]
 const figures = ['queue', 'age', 'dropped', 'ack_time', 'in', 'out', 'reconnects']
 
-/** The columns of these names, in this order; those that are figures sort. */
+/** Returns the named columns in order. Numeric columns are sortable. */
 export const columns = (...names: string[]) => names.map((name) => ({ ...all.find(({ id }) => id === name)!, sorts: figures.includes(name) }))

@@ -1,4 +1,4 @@
-// Numbers, times and sizes, as the reader's language writes them. What is absent is a dash.
+// Formats numbers, times and sizes for the user's locale. A missing value is shown as a dash.
 import { locale } from './texts'
 
 const none = '–'
@@ -13,14 +13,14 @@ const units = { day: unit('day'), hour: unit('hour'), minute: unit('minute'), se
 
 export const count = (n?: number) => (n === undefined ? none : whole.format(n))
 
-/** Something for each second; small ones with a decimal. */
+/** Formats a rate per second, with one decimal below 10. */
 export const rate = (n?: number) => (n === undefined ? none : n > 0 && n < 0.1 ? '<' + fine.format(0.1) : (n < 10 ? fine : whole).format(n))
 
 export const share = (n?: number) => (n === undefined ? none : `${whole.format(n * 100)} %`)
 
 export const millis = (n?: number) => (n === undefined ? none : n >= 10000 ? span(n / 1000) : units.ms.format(n))
 
-/** A length of time in its largest unit that is at least 2, so that no figure is off by half. */
+/** Formats a duration in the largest unit that gives at least 2, which limits the rounding error. */
 export function span(seconds?: number): string {
 	if (seconds === undefined) return none
 	if (seconds >= 2 * 86400) return units.day.format(seconds / 86400)
@@ -29,17 +29,17 @@ export function span(seconds?: number): string {
 	return units.second.format(Math.max(0, seconds))
 }
 
-/** How long ago something was. */
+/** Formats the time elapsed since `at`. */
 export const since = (at?: string) => (at === undefined ? none : span((Date.now() - Date.parse(at)) / 1000))
 
-/** A moment: the time, and the day where it is not today. */
+/** Formats a timestamp, with the date unless it is today. */
 export function moment(at?: string): string {
 	if (at === undefined) return none
 	const d = new Date(at)
 	return (d.toDateString() === new Date().toDateString() ? time : date).format(d)
 }
 
-/** A time of today with its thousandths, for what comes quickly. */
+/** Formats a time of day with milliseconds. */
 export const clock = (at: string) => exact.format(new Date(at))
 
 export function bytes(n?: number): string {
@@ -49,7 +49,7 @@ export function bytes(n?: number): string {
 	return `${(i && n < 10 ? fine : whole).format(n)} ${['B', 'kB', 'MB', 'GB', 'TB'][i]}`
 }
 
-/** A text in pieces: what is written as it is, and the codes of characters that would not be seen, or would turn the line. */
+/** Splits text into printable parts and the code points of control characters, which are invisible or change the text direction. */
 export function pieces(text: string): { text: string; code: boolean }[] {
 	return text
 		.split(/([\p{C}\p{Zl}\p{Zp}]+)/u)
@@ -57,10 +57,10 @@ export function pieces(text: string): { text: string; code: boolean }[] {
 		.filter((part) => part.text)
 }
 
-/** The same in one string, for titles and questions. */
+/** Like `pieces`, but returns one string, for titles and dialogs. */
 export const plain = (text: string) => pieces(text).map((p) => (p.code ? `[${p.text}]` : p.text)).join('')
 
-/** A payload: its text, or its bytes where it is none. */
+/** Formats a Base64 payload as text, or as hex bytes if it is not UTF-8. */
 export function payload(base64: string): string {
 	const raw = Uint8Array.from(atob(base64), (c) => c.charCodeAt(0))
 	try {

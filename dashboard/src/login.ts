@@ -1,4 +1,4 @@
-// Who is logged in. The token lives as long as the tab.
+// The current login. The token is kept in session storage, so it lasts as long as the tab.
 import { ref, shallowRef } from 'vue'
 import type { components } from './gen/lacewing'
 
@@ -9,7 +9,7 @@ const key = 'lacewing.token'
 export const token = ref(sessionStorage.getItem(key) ?? '')
 export const login = shallowRef<Login>()
 
-/** The well-known password may stay for this visit: scripts may still have it. Now says so as long as it does. */
+/** Whether the user postponed changing the default password, which scripts may still use. The overview keeps its alert. */
 export const later = ref(false)
 
 export function enter(answer: Login) {

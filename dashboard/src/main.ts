@@ -2,7 +2,7 @@ import { createApp } from 'vue'
 import App from './app.vue'
 import './style.css'
 
-// After an update the files of the page that is open are gone: take the new one.
+// After an upgrade, the files that an open page refers to no longer exist, so reload the page.
 window.addEventListener('vite:preloadError', (event) => {
 	event.preventDefault()
 	location.reload()

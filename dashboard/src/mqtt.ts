@@ -1,4 +1,4 @@
-// A small MQTT client over WebSocket, for 3.1.1 and 5, with what a page needs: QoS 0 and 1, no session.
+// A minimal MQTT 3.1.1 and 5.0 client over WebSocket. It supports QoS 0 and 1 with a clean session.
 
 export type Version = 4 | 5
 
@@ -16,12 +16,12 @@ export interface Options {
 	password?: string
 	on: {
 		message(message: Message): void
-		/** The connection has ended; with a reason where the broker or the network ended it. */
+		/** Called when the connection ends. `reason` is set unless the client closed it itself. */
 		end(reason?: Ended): void
 	}
 }
 
-/** Why the broker says no, or hangs up: the code of its packet and its words for it, if it has any. */
+/** A rejection or disconnection by the broker, with its reason code and reason string if it sent them. */
 export class Ended extends Error {
 	constructor(
 		public code?: number,
@@ -34,10 +34,10 @@ export class Ended extends Error {
 const enum Packet { Connect = 1, ConnAck, Publish, PubAck, Subscribe = 8, SubAck, Unsubscribe, UnsubAck, PingReq, PingResp, Disconnect }
 
 const keepAlive = 30 // seconds
-const patience = 15_000 // milliseconds for an answer
+const patience = 15_000 // milliseconds to wait for a response
 const utf8 = new TextEncoder()
 
-/** Bytes that are read from the front. */
+/** Reads MQTT fields from a byte array. */
 class Reader {
 	at = 0
 	constructor(private data: Uint8Array<ArrayBuffer>) {}
@@ -45,7 +45,7 @@ class Reader {
 		return this.data.length - this.at
 	}
 	byte(): number {
-		if (!this.left) throw new RangeError('short packet')
+		if (!this.left) throw new RangeError('The broker sent a truncated packet.')
 		return this.data[this.at++]!
 	}
 	number(size: number): number {
@@ -60,15 +60,15 @@ class Reader {
 			n += (b & 127) * 128 ** i
 			if (b < 128) return n
 		}
-		throw new RangeError('bad length')
+		throw new RangeError('The broker sent an invalid packet length.')
 	}
 	bytes(size: number) {
-		if (size > this.left) throw new RangeError('short packet')
+		if (size > this.left) throw new RangeError('The broker sent a truncated packet.')
 		return this.data.subarray(this.at, (this.at += size))
 	}
 	text = () => new TextDecoder().decode(this.bytes(this.number(2)))
 
-	/** Passes over the properties of MQTT 5, and gives the reason in words that may be among them. */
+	/** Skips an MQTT 5.0 property block and returns its reason string, or ''. */
 	reason(): string {
 		const size = this.varint()
 		const properties = new Reader(this.bytes(size))
@@ -88,7 +88,7 @@ class Reader {
 const two = (n: number) => [n >> 8, n & 255]
 function field(text: string): number[] {
 	const raw = utf8.encode(text)
-	if (raw.length > 65535) throw new RangeError('too long')
+	if (raw.length > 65535) throw new RangeError('The text is longer than 65,535 bytes.')
 	return [...two(raw.length), ...raw]
 }
 
@@ -112,9 +112,9 @@ export class Client {
 	private waiting = new Map<number, { done: (code: number, words: string) => void; failed: (fault: Error) => void }>()
 	private timers: ReturnType<typeof setInterval>[] = []
 	private over = false
-	private none: number[] // the properties of a packet that has none
+	private none: number[] // an encoded empty property block
 
-	/** Connects; `ready` is called when the broker has let the client in. What goes wrong, before or after, comes by `on.end`. */
+	/** Connects, and calls `ready` once the broker accepts the client. All connection errors are reported through `on.end`. */
 	constructor(
 		url: URL,
 		private o: Options,
@@ -135,7 +135,7 @@ export class Client {
 	subscribe = (filter: string, qos: number) => this.ask((id) => packet(Packet.Subscribe, 2, [...two(id), ...this.none, ...field(filter), qos]))
 	unsubscribe = (filter: string) => this.ask((id) => packet(Packet.Unsubscribe, 2, [...two(id), ...this.none, ...field(filter)]))
 
-	/** Publishes, and waits for the acknowledgement if there will be one; the answer is its reason code. */
+	/** Publishes a message. For QoS 1 it waits for the acknowledgment and returns its reason code. */
 	async publish({ topic, payload, qos, retain }: Message): Promise<number> {
 		const form = (id: number[]) => packet(Packet.Publish, (qos << 1) | Number(retain), [...field(topic), ...id, ...this.none], payload)
 		if (qos) return this.ask((id) => form(two(id)))
@@ -178,7 +178,7 @@ export class Client {
 		this.o.on.end(reason)
 	}
 
-	/** Takes bytes of the connection: a packet may come in parts, and several at once. */
+	/** Handles received bytes, which may hold a partial packet or several packets. */
 	private take(data: Uint8Array<ArrayBuffer>) {
 		const all = new Uint8Array(this.rest.length + data.length)
 		all.set(this.rest)
@@ -192,7 +192,7 @@ export class Client {
 					first = reader.byte()
 					size = reader.varint()
 				} catch {
-					break // the rest of the head comes later
+					break // the fixed header is incomplete
 				}
 				if (size > reader.left) break
 				this.read(first, new Reader(reader.bytes(size)))

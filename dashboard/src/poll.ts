@@ -1,8 +1,8 @@
 import { onUnmounted, ref, shallowRef, watch, type WatchSource } from 'vue'
 
 /**
- * Asks again and again, `seconds` after the last answer, while the page is looked at; at once when one of `when` changes.
- * After a failure the last answer stays, and `error` says why it is old.
+ * Repeats a request `seconds` after each response while the page is visible, and at once when a source in `when` changes.
+ * After a failure, `data` keeps the last response and `error` holds the message.
  */
 export function poll<T>(question: (signal: AbortSignal) => Promise<T>, seconds = 5, when: WatchSource[] = []) {
 	const data = shallowRef<T>()

@@ -1,18 +1,18 @@
-// The address within the page: #/view/id?name=value.
+// Routing by URL fragment: #/view/id?name=value.
 import { shallowRef, type Component } from 'vue'
 
-/** The views in the order of the navigation. A view is views/NAME.vue. */
+/** The views in menu order. Each view is the file views/NAME.vue. */
 export const menu = ['now', 'clients', 'queues', 'topics', 'subscriptions', 'why', 'cluster', 'access', 'plugins', 'connectors', 'listeners', 'settings', 'history'] as const
 
-// All at once: they are small, and after an update there is no file to miss.
+// The views are bundled together: they are small, and a lazily loaded file could be gone after an upgrade.
 const files = import.meta.glob<Component>('./views/*.vue', { eager: true, import: 'default' })
 
-/** A view; undefined where there is none of that name. */
+/** Returns the component of a view, or undefined if there is no such view. */
 export const view = (name: string) => files[`./views/${name}.vue`]
 
 export interface Route {
 	view: string
-	/** What the view is about, a client id for example. */
+	/** The subject of the view, such as a client ID. */
 	id: string
 	query: Record<string, string>
 }
@@ -24,7 +24,7 @@ function read(): Route {
 	try {
 		plain = decodeURIComponent(id)
 	} catch {
-		// An address that was typed by hand may not be percent-encoded.
+		// A URL that was typed by hand may not be percent-encoded.
 	}
 	return { view: name || 'now', id: plain, query: Object.fromEntries(new URLSearchParams(query)) }
 }
@@ -32,13 +32,13 @@ function read(): Route {
 export const route = shallowRef(read())
 window.addEventListener('hashchange', () => (route.value = read()))
 
-/** The address of a view, for `href`. Empty values are left out. */
+/** Returns the URL of a view, for `href`. Empty query values are omitted. */
 export function to(name: string, id = '', query: Record<string, string | undefined> = {}): string {
 	const pairs = Object.entries(query).filter((pair): pair is [string, string] => !!pair[1])
 	return `#/${name}${id && '/' + encodeURIComponent(id)}${pairs.length ? '?' + new URLSearchParams(pairs) : ''}`
 }
 
-/** Changes parts of the query of the view that is open, without a new entry in the browser's history. */
+/** Updates query parameters of the current view without adding a browser history entry. */
 export function refine(query: Record<string, string | undefined>) {
 	history.replaceState(null, '', to(route.value.view, route.value.id, { ...route.value.query, ...query }))
 	route.value = read()

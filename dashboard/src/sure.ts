@@ -1,24 +1,24 @@
-// Questions before what cannot be undone, and lines that say what was done.
+// Confirmation dialogs, and the status message that reports the result of an action.
 import { ref, shallowRef } from 'vue'
 
 export interface Question {
 	title: string
-	/** What will happen. */
+	/** The consequences of confirming. */
 	text?: string
-	/** What the button does, in a word. */
+	/** The label of the confirm button. */
 	action: string
-	/** Something that is to be chosen or typed for it, with what stands there at first. */
-	field?: { label: string; value: string; options?: { value: string; label: string }[]; /** It is a password. */ secret?: boolean }
+	/** An optional input or select field, with its initial value. */
+	field?: { label: string; value: string; options?: { value: string; label: string }[]; /** Masks the input as a password. */ secret?: boolean }
 }
 
 export const question = shallowRef<Question & { answer: (value?: string) => void }>()
 
-/** Asks; the answer is what is in the field ('' without one), or undefined for no. */
+/** Shows a dialog. Resolves to the field's value ('' without a field), or to undefined if the user cancels. */
 export function sure(q: Question): Promise<string | undefined> {
 	return new Promise((answer) => (question.value = { ...q, answer }))
 }
 
-/** The line at the foot of the page. */
+/** The status message at the bottom of the page. */
 export const said = ref({ text: '', bad: false })
 let timer: ReturnType<typeof setTimeout> | undefined
 
@@ -28,7 +28,7 @@ export function say(text: string, bad = false) {
 	if (!bad) timer = setTimeout(() => (said.value = { text: '', bad: false }), 10_000)
 }
 
-/** Does something, and says what came of it: the text that it returns, or why it failed. */
+/** Runs an action and shows the text that it returns, or its error, as the status message. */
 export async function attempt(work: () => Promise<string | void>) {
 	try {
 		const text = await work()

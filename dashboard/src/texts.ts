@@ -1,4 +1,4 @@
-// The texts of the page, in the language of the reader. Each language is one file that is loaded when it is needed.
+// The UI texts in the user's language. Each language is one file, loaded on demand.
 import type { Texts } from './texts/en'
 
 export const languages = { en: 'English', zh: '中文' }
@@ -8,7 +8,7 @@ const wanted = [localStorage.getItem(key) ?? '', ...navigator.languages].map((na
 
 export const language = (wanted.find((name) => name in languages) ?? 'en') as keyof typeof languages
 
-/** How dates and numbers are written: as the browser says, in the language of the texts. */
+/** The locale for dates and numbers: the browser's regional variant of the chosen language, if it has one. */
 export const locale = navigator.languages.find((name) => name.startsWith(language)) ?? language
 
 export const t: Texts = language === 'zh' ? (await import('./texts/zh')).default : (await import('./texts/en')).default

@@ -1,11 +1,11 @@
-// A trouble in the words of the page: what it is about, what it says, and where its next step is.
+// Presentation of an alert: its subjects, its description, and the link to the view that deals with it.
 import type { Schemas } from './api'
 import { to } from './route'
 import { t } from './texts'
 
 export type Trouble = Schemas['Trouble']
 
-/** The names that it is about: one, or a client with its topic. The node where it is no client. */
+/** Returns the names that an alert is about: a client and its topic, a user, or a component and its node. */
 export function subjects({ kind, client_id, username, topic, name, node }: Trouble): string[] {
 	if (kind === 'busy_topic') return [topic ?? '']
 	if (kind === 'refused_logins') return [username || client_id || name].filter((subject) => subject !== undefined)
@@ -13,9 +13,13 @@ export function subjects({ kind, client_id, username, topic, name, node }: Troub
 	return (kind === 'alarm' ? [node] : [name, node]).filter((subject) => subject !== undefined)
 }
 
-export const sentence = (trouble: Trouble) => t.now.sentences[trouble.kind]?.(trouble.figures) ?? trouble.message
+/** Returns the description of an alert in the user's language, or the API's English text if there is no translation. */
+export function sentence({ kind, name = '', figures, message }: Trouble): string {
+	if (kind === 'alarm' && Object.hasOwn(t.now.alarms, name)) return t.now.alarms[name]!
+	return t.now.sentences[kind]?.(figures) ?? message
+}
 
-/** The view where a trouble is dealt with. */
+/** Returns the link to the view where the alert can be investigated or fixed. */
 export function next({ kind, client_id, username, topic, name }: Trouble): { href: string; text: string } {
 	const step = t.now.next
 	if ((kind === 'plugin_unhealthy' || kind === 'alarm') && /^(web_hook$|bridge_mqtt$|outbox_drops\.|queue_high_watermark\.)/.test(name ?? '')) return { href: to('connectors'), text: t.connectors.see }
@@ -34,7 +38,7 @@ export function next({ kind, client_id, username, topic, name }: Trouble): { hre
 			return { href: to('access'), text: step.password }
 	}
 	if (client_id) return { href: to('client', client_id), text: step.client }
-	// Many clients with the same trouble are one.
+	// Without a client ID, the alert summarizes many clients.
 	if (kind === 'slow_consumer') return { href: to('clients', '', { state: 'online', sort: 'queue' }), text: step.clients }
 	if (kind === 'queue_full') return { href: to('clients', '', { state: 'offline', sort: 'queue' }), text: step.clients }
 	if (kind === 'reconnects') return { href: to('clients', '', { sort: 'reconnects' }), text: step.clients }

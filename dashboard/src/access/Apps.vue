@@ -1,5 +1,5 @@
 <script setup lang="ts">
-// Applications: programs that use the REST API with an id and a secret. A secret is shown when somebody asks for it.
+// API keys, which the EMQ APIs call applications. A key's secret is shown only on request.
 import { reactive, ref } from 'vue'
 import { ask, v3 } from '../api'
 import { moment, plain } from '../format'

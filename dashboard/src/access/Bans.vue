@@ -1,5 +1,5 @@
 <script setup lang="ts">
-// Bans: clients, users and addresses that are refused for a time.
+// Temporary bans by client ID, username or IP address.
 import { reactive, ref } from 'vue'
 import { lengths } from '../actions'
 import { ask, v3 } from '../api'

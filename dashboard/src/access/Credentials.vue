@@ -1,5 +1,5 @@
 <script setup lang="ts">
-// Names with a password each, of one of the two plugins that keep them.
+// The credentials stored by one plugin: a password for each username or client ID.
 import { computed, reactive, ref } from 'vue'
 import { Refusal } from '../api'
 import { count, plain } from '../format'
@@ -21,11 +21,11 @@ const props = defineProps<{
 	}
 }>()
 const a = t.access
-const most = 100 // rows that are shown at once
+const most = 100 // rows shown at once
 const { data, error, again } = poll(
 	(signal) =>
 		props.calls.list(signal).catch((fault: Refusal) => {
-			if (fault.status === 404) return null // the plugin is not active
+			if (fault.status === 404) return null // the plugin is not loaded
 			throw fault
 		}),
 	30,
@@ -73,7 +73,7 @@ async function remove(name: string) {
 				<button>{{ a.add }}</button>
 			</form>
 			<p v-if="(data?.length ?? 0) > 20" class="bar"><input v-model="wanted" type="search" :aria-label="t.common.search" :placeholder="t.common.search" /></p>
-			<Table :label="name" :columns="[{ id: 'name', head: name }, { id: 'do', head: '', figure: true }]" :rows="rows" :by="(r) => r.name">
+			<Table :label="name" :columns="[{ id: 'name', head: name }, { id: 'do', head: '', figure: true }]" :rows="rows" :by="(r) => r.name" :none="a.no_credentials">
 				<template #name="{ row }"><Name :text="row.name" /></template>
 				<template #do="{ row }">
 					<button type="button" class="plain" @click="password(row.name)">{{ t.login.password }} …</button>

@@ -1,5 +1,5 @@
 <script setup lang="ts">
-// Credentials of devices that the broker keeps itself: by user name, and by client id.
+// Device credentials that the broker stores itself, by username and by client ID.
 import { ask, v3 } from '../api'
 import { t } from '../texts'
 import Credentials from './Credentials.vue'

@@ -1,5 +1,5 @@
 <script setup lang="ts">
-// "May this client log in, and publish there?", and who is asked about it in which order.
+// Tests whether a client may log in, publish and subscribe, and shows the plugins and settings that decide.
 import { computed, reactive, ref, shallowRef } from 'vue'
 import { ask, node } from '../api'
 import { millis } from '../format'
@@ -46,7 +46,7 @@ const columns: Column<Answer>[] = [
 	{ id: 'milliseconds', head: a.took, text: (r) => (r.milliseconds < 1 ? '<1 ms' : millis(r.milliseconds)), figure: true, from: 'm' },
 ]
 
-// What decides: authenticators in their order, then the settings that hold where none does.
+// The authenticators in order, followed by the settings that apply when none of them decides.
 const plugins = poll((signal) => ask(node.GET('/plugins', { signal })), 30)
 const order = computed(() => plugins.data.value?.filter((p) => p.auth_order).sort((x, y) => x.auth_order! - y.auth_order!))
 const settings = poll((signal) => ask(node.GET('/configs', { signal })), 60)

@@ -1,5 +1,5 @@
 <script setup lang="ts">
-// Admin users: those who may log in here, and use the API of this listener.
+// Admin users, who can log in to the console and use the API on the dashboard listener.
 import { reactive } from 'vue'
 import { ask, node, v3 } from '../api'
 import { plain } from '../format'

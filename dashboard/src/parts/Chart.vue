@@ -1,6 +1,6 @@
 <script setup lang="ts">
-// A chart of one figure over time, a line for each node. Lines differ by colour and by dashes, and are named with their
-// latest value below. uPlot is loaded with the first chart.
+// A chart of one metric over time, with a line for each node. Lines differ in color and dash pattern, and the legend shows
+// their latest values. uPlot is loaded when the first chart appears.
 import 'uplot/dist/uPlot.min.css'
 import { onMounted, onUnmounted, ref, shallowRef, watch } from 'vue'
 import type uPlot from 'uplot'
@@ -14,16 +14,16 @@ const props = defineProps<{
 	series: { node: string; values: (number | null)[] }[]
 	marks: { at: number; text: string }[]
 	format: (n?: number) => string
-	/** The highest value that there can be; without it the scale fits the values. */
+	/** The maximum possible value. Without it, the scale fits the data. */
 	whole?: number
-	/** There is nothing between 0 and 1, 1 and 2. */
+	/** Whether the values are integers, so that the axis has no fractional ticks. */
 	counts?: boolean
 }>()
 const emit = defineEmits<{ zoom: [from: number, to: number] }>()
 
 const dashes = [[], [6, 3], [2, 2], [10, 3, 2, 3], [12, 4]]
 const place = ref<HTMLElement>()
-const at = ref<number>() // the value below the pointer
+const at = ref<number>() // the index of the value under the pointer
 let plot: uPlot | undefined
 const Plot = shallowRef<typeof uPlot>()
 

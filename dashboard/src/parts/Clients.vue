@@ -1,5 +1,5 @@
 <script setup lang="ts">
-// Rows of clients: each leads to its client. With `chosen` they can be ticked.
+// A table of clients with links to their pages. If `chosen` is bound, each row has a checkbox.
 import { columns, full, type Client } from '../columns'
 import { count } from '../format'
 import { to } from '../route'

@@ -1,5 +1,5 @@
 <script setup lang="ts">
-// What happened to clients, the newest first, and older ones on request.
+// The client event log, newest first. Older events are loaded on request.
 import { computed, ref } from 'vue'
 import { ask, lacewing, type Schemas } from '../api'
 import { count, moment } from '../format'
@@ -43,7 +43,7 @@ const columns = computed(() =>
 </script>
 
 <template>
-	<p v-if="error" class="warning">▲ {{ t.common.old(error) }}</p>
+	<p v-if="error" class="warning">▲ {{ t.common.stale(error) }}</p>
 	<Table :label="label" :columns="columns" :rows="rows" :by="(e) => e.at + e.node + e.client_id + e.kind + e.topic" :none="t.events.none">
 		<template #kind="{ row }">
 			<span :class="{ warning: bad.has(row.kind) }">{{ bad.has(row.kind) ? '▲ ' : '' }}{{ t.events.kinds[row.kind] }}</span>

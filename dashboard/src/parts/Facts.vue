@@ -1,14 +1,14 @@
 <script setup lang="ts">
-// Names with their values, in as many columns as there is room for.
+// A grid of labeled values, in as many columns as fit.
 import Name from './Name.vue'
 
 export interface Fact {
 	name: string
 	value?: string
-	/** Instead of a value: a text that comes from a client. */
+	/** Untrusted text from a client, shown instead of `value`. */
 	client?: string
 	about?: string
-	/** The value is what is wrong. */
+	/** Highlights the value as a problem. */
 	bad?: boolean
 }
 defineProps<{ facts: Fact[] }>()

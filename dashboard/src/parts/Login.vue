@@ -1,5 +1,5 @@
 <script setup lang="ts">
-// The login, and the choice of a password for who came with the one that every installation has.
+// The login form, followed by a password change form for users who still have the default password.
 import { nextTick, onMounted, ref } from 'vue'
 import { ask, lacewing, Refusal, v3 } from '../api'
 import { enter, later, login } from '../login'
@@ -57,6 +57,7 @@ const change = () =>
 			<label>{{ t.login.password }} <input v-model="password" type="password" autocomplete="current-password" required /></label>
 			<label>{{ t.login.fresh }} <input v-model="fresh" type="password" autocomplete="new-password" required /></label>
 			<p v-if="error" class="error" role="alert">▲ {{ error }}</p>
+			<p v-else-if="fresh && fresh === password" class="error" role="alert">▲ {{ t.login.same }}</p>
 			<p class="buttons">
 				<button type="button" @click="later = true">{{ t.login.later }}</button>
 				<button class="main" :disabled="busy || fresh === password">{{ t.login.set }}</button>

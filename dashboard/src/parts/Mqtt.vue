@@ -1,5 +1,5 @@
 <script setup lang="ts">
-// An MQTT client in the page. It comes in at the listener that this page came from.
+// An MQTT test client. It connects over WebSocket to the listener that served this page.
 import { onUnmounted, reactive, ref, shallowRef } from 'vue'
 import { clock, count, plain } from '../format'
 import type { Client, Ended, Message, Version } from '../mqtt'
@@ -14,7 +14,7 @@ const own = reactive({ client: `console-${Math.random().toString(36).slice(2, 8)
 const wanted = reactive({ filter: props.topic || '#', qos: '0' })
 const sent = reactive({ topic: props.topic ?? '', payload: '', qos: '0', retain: false })
 
-const most = 200 // messages that are kept
+const most = 200 // messages kept in the list
 type Line = Message & { number: number; at: string; way: 'in' | 'out' }
 const lines = shallowRef<Line[]>([])
 const filters = ref<{ filter: string; qos: number }[]>([])
@@ -23,7 +23,7 @@ const told = ref({ text: '', bad: false })
 let client: Client | undefined
 let number = 0
 
-/** The reason of a refusal in words: those of the broker, or those of the code. */
+/** Describes a failure by the broker's reason string or, without one, by its reason code. */
 function reason({ code, message }: Ended): string {
 	if (code === undefined) return message || m.closed
 	const known = m.reasons[code as keyof typeof m.reasons]
@@ -93,9 +93,9 @@ const publish = () =>
 	tried(async () => {
 		const message = { topic: sent.topic, payload: new TextEncoder().encode(sent.payload), qos: Number(sent.qos), retain: sent.retain }
 		const sending = client!.publish(message)
-		keep(message, 'out') // before it comes back
+		keep(message, 'out') // list it before the broker delivers it back
 		const code = await sending
-		return code === 0x10 ? m.nobody : message.qos ? m.acknowledged : m.published
+		return code === 0x10 ? m.no_subscribers : message.qos ? m.acknowledged : m.published
 	})
 const opened = ref<number>()
 const short = (payload: Uint8Array) => new TextDecoder().decode(payload.subarray(0, 300))

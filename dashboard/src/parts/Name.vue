@@ -1,11 +1,11 @@
 <script setup lang="ts">
-// A text of a client: an identifier, a topic, a user. It stays text, and characters that cannot be seen are named.
+// Displays untrusted text, such as a client ID, topic or username. It is never parsed as HTML, and control characters are shown as code points.
 import { computed } from 'vue'
 import { pieces, plain } from '../format'
 import { t } from '../texts'
 
 const props = defineProps<{ text?: string; whole?: boolean }>()
-const most = 200 // characters, unless the whole is asked for
+const most = 200 // characters shown, unless `whole` is set
 const long = computed(() => !props.whole && (props.text?.length ?? 0) > most)
 const parts = computed(() => pieces(long.value ? props.text!.slice(0, most) : (props.text ?? '')))
 </script>

@@ -1,13 +1,13 @@
 <script setup lang="ts">
-// A payload as text, as JSON with a line for each member, or byte by byte. It opens as what it is.
+// Displays a payload as text, formatted JSON or a hex dump. The initial format is detected from the content.
 import { computed, ref } from 'vue'
 import { bytes } from '../format'
 import { t } from '../texts'
 import Name from './Name.vue'
 
-const props = defineProps<{ raw: Uint8Array; /** Bytes of the whole payload, where `raw` is its beginning. */ size?: number }>()
+const props = defineProps<{ raw: Uint8Array; /** The full payload size in bytes, if `raw` is truncated. */ size?: number }>()
 
-const dumped = 4096 // bytes that are shown one by one
+const dumped = 4096 // bytes shown in the hex dump
 const text = computed(() => {
 	try {
 		return new TextDecoder('utf-8', { fatal: true }).decode(props.raw)

@@ -1,5 +1,5 @@
 <script setup lang="ts">
-// The settings of a plugin. They are those of every node; a plugin that runs takes them when it is started again.
+// The settings form of a plugin. Saving applies to all nodes; a running plugin picks the settings up when it restarts.
 import { computed, ref, shallowRef } from 'vue'
 import { ask, node, v3 } from '../api'
 import { t } from '../texts'
@@ -63,7 +63,7 @@ async function save() {
 		</p>
 	</form>
 	<p v-else-if="settings" class="quiet">{{ p.no_settings }}</p>
-	<p v-else :class="told.bad ? 'critical' : 'quiet'">{{ told.text || t.common.asking }}</p>
+	<p v-else :class="told.bad ? 'critical' : 'quiet'">{{ told.text || t.common.loading }}</p>
 </template>
 
 <style>

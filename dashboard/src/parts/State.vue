@@ -1,5 +1,5 @@
 <script setup lang="ts">
-// The state of everything in a word, on each page.
+// The alert summary in the header of every page.
 import { computed } from 'vue'
 import { to } from '../route'
 import { t } from '../texts'
@@ -15,7 +15,7 @@ const number = computed(() => data.value?.items.length ?? 0)
 		<template v-if="error">■ {{ t.now.no_answer }}</template>
 		<template v-else-if="!data">Lacewing</template>
 		<template v-else-if="worst === 'notice'">· {{ t.now.notices(number) }}</template>
-		<template v-else-if="number">{{ worst === 'critical' ? '■' : '▲' }} {{ t.now.troubles(number) }}</template>
-		<template v-else>✓ {{ t.now.well }}</template>
+		<template v-else-if="number">{{ worst === 'critical' ? '■' : '▲' }} {{ t.now.alerts(number) }}</template>
+		<template v-else>✓ {{ t.now.healthy }}</template>
 	</a>
 </template>

@@ -1,31 +1,31 @@
 <script setup lang="ts" generic="Row extends object">
-// A table of rows. What a column shows is its `text`, or the slot with its id. Columns `from` a width are left out below it.
+// A data table. A cell shows the slot named after its column's ID, or else the column's `text`. A column with `from` is hidden on narrower screens.
 import { computed } from 'vue'
 import { t } from '../texts'
 
 export interface Column<Row> {
 	id: string
 	head: string
-	/** What the figure means, for who points at the head. */
+	/** The tooltip of the column header. */
 	about?: string
 	text?: (row: Row) => string
-	/** Figures stand at the end of the column. */
+	/** Aligns the column to the right. */
 	figure?: boolean
 	from?: 'm' | 'l'
-	/** Long texts take several lines instead of being cut. */
+	/** Wraps long text instead of truncating it. */
 	wraps?: boolean
-	/** The server can order the rows by this column. */
+	/** Whether the server can sort by this column. */
 	sorts?: boolean
 }
 
 const props = defineProps<{
-	/** What the table is, for who cannot see it. */
+	/** The table's name for screen readers. */
 	label: string
 	columns: Column<Row>[]
 	rows?: Row[]
 	by: (row: Row) => string
 	sort?: string
-	/** Why there are no rows. */
+	/** The text shown when there are no rows. */
 	none?: string
 }>()
 const emit = defineEmits<{ sort: [id: string] }>()
@@ -59,7 +59,7 @@ const orders = computed(() => props.columns.filter((c) => c.sorts))
 				</tr>
 			</tbody>
 		</table>
-		<p v-if="!rows" class="quiet">{{ t.common.asking }}</p>
+		<p v-if="!rows" class="quiet">{{ t.common.loading }}</p>
 		<p v-else-if="!rows.length" class="quiet">{{ none ?? t.common.none }}</p>
 	</div>
 </template>

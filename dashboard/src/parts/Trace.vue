@@ -1,5 +1,5 @@
 <script setup lang="ts">
-// The packets of a client as they pass, on whichever node it is.
+// A live trace of one client's packets, from whichever node it is connected to.
 import { computed, ref, shallowRef } from 'vue'
 import { ask, lacewing, type Schemas } from '../api'
 import { bytes, clock, count } from '../format'

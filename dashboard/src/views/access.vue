@@ -1,5 +1,5 @@
 <script setup lang="ts">
-// Who may do what: people in this console, programs at the API, devices at the broker.
+// Access control for console users, API keys and MQTT clients.
 import type { Component } from 'vue'
 import Apps from '../access/Apps.vue'
 import Bans from '../access/Bans.vue'

@@ -1,10 +1,10 @@
 <script setup lang="ts">
-// One client: how it is, what happened to it, what waits for it, and what to do.
+// One client: its status, events, queue, subscriptions and session, and the actions on it.
 import { computed, useTemplateRef } from 'vue'
 import { act, type Action } from '../actions'
 import { ask, lacewing, Refusal, v3, type Schemas } from '../api'
 import { full, trend } from '../columns'
-import { bytes, count, millis, moment, payload, rate, since, span } from '../format'
+import { bytes, count, millis, moment, payload, plain, rate, since, span } from '../format'
 import Events from '../parts/Events.vue'
 import Facts, { type Fact } from '../parts/Facts.vue'
 import Name from '../parts/Name.vue'
@@ -17,7 +17,7 @@ import { t } from '../texts'
 
 const id = route.value.id
 const path = { client_id: id }
-// Somebody without a session may have a past all the same: refused logins, for example.
+// A client without a session can still have events, such as rejected logins.
 const orNone = (fault: Refusal) => {
 	if (fault.status === 404) return null
 	throw fault
@@ -68,7 +68,7 @@ const facts = computed((): Fact[][] => {
 const actions = computed((): Action[] => (data.value?.connected ? ['kick', 'ban', 'end_session'] : ['ban', 'end_session']))
 
 async function unsubscribe(filter: string) {
-	if ((await sure({ title: p.unsubscribe_title, text: `${filter} – ${p.unsubscribe_means}`, action: p.unsubscribe })) === undefined) return
+	if ((await sure({ title: p.unsubscribe_title, text: p.unsubscribe_means(plain(filter)), action: p.unsubscribe })) === undefined) return
 	await attempt(async () => {
 		await ask(v3.POST('/mqtt/unsubscribe', { body: { client_id: id, topic: filter } }))
 	})
@@ -95,13 +95,13 @@ const filters: Column<Schemas['Subscription']>[] = [
 	<div class="bar">
 		<h1><Name :text="id" whole /></h1>
 		<span v-if="data">{{ data.connected ? p.on(since(data.since)) : '○ ' + p.off(since(data.since)) }}</span>
-		<span v-else-if="data === null">○ {{ p.nobody }}</span>
+		<span v-else-if="data === null">○ {{ p.no_session }}</span>
 		<a :href="to('why', '', { receiver: id })">{{ p.why }}</a>
 		<span v-if="data" class="end">
 			<button v-for="action in actions" :key="action" type="button" @click="act(action, { client_ids: [id] }, 1, after)">{{ t.actions[action].verb }} …</button>
 		</span>
 	</div>
-	<p v-if="error" class="warning" role="alert">▲ {{ data ? t.common.old(error) : error }}</p>
+	<p v-if="error" class="warning" role="alert">▲ {{ data ? t.common.stale(error) : error }}</p>
 	<Facts v-if="data" :facts="facts[0]!" />
 	<section>
 		<h2>{{ t.events.title }}</h2>

@@ -1,5 +1,5 @@
 <script setup lang="ts">
-// Clients, connected or not, found and ordered by the server; and what can be done to all that were found.
+// Connected and offline clients, searched and sorted by the server, with bulk actions.
 import { computed, ref, watch } from 'vue'
 import { act, type Action } from '../actions'
 import { ask, lacewing, type Schemas } from '../api'
@@ -16,7 +16,7 @@ const typed = ref(route.value.query.q ?? '')
 const q = computed(() => route.value.query.q ?? '')
 const state = computed(() => (route.value.query.state ?? 'all') as State)
 const sort = computed(() => (route.value.query.sort ?? 'queue') as Order)
-const cursors = ref<string[]>([]) // those of the pages up to this one
+const cursors = ref<string[]>([]) // one cursor for each page after the first
 const chosen = ref(new Set<string>())
 
 let timer: ReturnType<typeof setTimeout>
@@ -24,7 +24,7 @@ watch(typed, (text) => {
 	clearTimeout(timer)
 	if (text.trim() !== q.value) timer = setTimeout(() => look({ q: text.trim() }), 250)
 })
-watch(q, (text) => text !== typed.value.trim() && (typed.value = text)) // back and forward
+watch(q, (text) => text !== typed.value.trim() && (typed.value = text)) // follows the browser's Back and Forward
 function look(query: Record<string, string>) {
 	cursors.value = []
 	chosen.value = new Set()
@@ -37,7 +37,7 @@ const { data, error, again } = poll(
 	[q, state, sort, () => cursors.value.at(-1)],
 )
 
-/** Whom an action meets: those that are ticked, else all that were found, if something was looked for. */
+/** The number of clients that an action applies to: the selection, or else all matches of an active search or filter. */
 const meant = computed(() => chosen.value.size || (q.value || state.value !== 'all' ? (data.value?.total ?? 0) : 0))
 const actions: Action[] = ['kick', 'ban', 'end_session']
 function start(action: Action) {
@@ -63,7 +63,7 @@ function start(action: Action) {
 			<button v-for="action in actions" :key="action" type="button" @click="start(action)">{{ t.actions[action].verb }} …</button>
 		</span>
 	</form>
-	<p v-if="error" class="warning" role="alert">▲ {{ data ? t.common.old(error) : error }}</p>
+	<p v-if="error" class="warning" role="alert">▲ {{ data ? t.common.stale(error) : error }}</p>
 	<Clients
 		v-model:chosen="chosen"
 		:label="t.menu.clients"
@@ -71,7 +71,7 @@ function start(action: Action) {
 		:rows="data?.items"
 		:sort="sort"
 		sorts-by-id
-		:none="q || state !== 'all' ? t.clients.nobody : t.clients.none_yet"
+		:none="q || state !== 'all' ? t.clients.no_match : t.clients.none_yet"
 		@sort="look({ sort: $event })"
 	/>
 	<p v-if="data && (data.next || cursors.length)" class="foot">

@@ -1,5 +1,5 @@
 <script setup lang="ts">
-// The nodes: how each is, its load and its disk, the links between them; and how to empty one, or take it out.
+// The cluster's nodes and the links between them, with actions to drain or remove a node.
 import { computed } from 'vue'
 import { ask, lacewing, type Schemas } from '../api'
 import { bytes, count, millis, plain, rate, share, span } from '../format'
@@ -17,7 +17,7 @@ const nodes = computed(() => data.value?.items)
 const linked = computed(() => nodes.value?.filter((n) => n.links?.length) ?? [])
 const link = (from: Node, name: string) => from.links?.find((l) => l.node === name)
 
-const slow = 100 // milliseconds for a sync that clients feel
+const slow = 100 // milliseconds; clients notice a slower disk sync
 const full = (n: Node) => n.disk_free !== undefined && n.disk_free < 1e9
 const path = (n: Node) => ({ params: { path: { node: n.node } } })
 async function act(title: string, text: string, action: string, work: () => Promise<unknown>, done: string) {
@@ -54,12 +54,12 @@ const columns: Column<Node>[] = [
 
 <template>
 	<h1 class="unseen">{{ t.menu.cluster }}</h1>
-	<p v-if="error" class="warning" role="alert">▲ {{ data ? t.common.old(error) : error }}</p>
+	<p v-if="error" class="warning" role="alert">▲ {{ data ? t.common.stale(error) : error }}</p>
 	<p v-if="data && !data.majority" class="critical" role="alert">■ {{ c.no_majority }}</p>
 	<Table :label="t.menu.cluster" :columns="columns" :rows="nodes" :by="(n) => n.node">
 		<template #node="{ row }"><Name :text="row.node" /></template>
 		<template #state="{ row }">
-			<span v-if="!row.running" class="critical">■ {{ c.away }}</span>
+			<span v-if="!row.running" class="critical">■ {{ c.down_node }}</span>
 			<span v-else-if="row.disk_fault" class="critical">■ {{ row.disk_fault }}</span>
 			<span v-else-if="row.draining" class="warning">▲ {{ c.draining }}</span>
 			<span v-else>✓ {{ row.leader ? c.leader : c.running }}</span>

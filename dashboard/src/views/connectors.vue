@@ -1,5 +1,5 @@
 <script setup lang="ts">
-// Web hooks and bridges, a row for each node. What is done to one is done on all nodes.
+// Webhooks and bridges, with one row for each node. Actions apply to all nodes.
 import { computed } from 'vue'
 import { ask, lacewing, type Schemas } from '../api'
 import { count, moment, plain, rate, since } from '../format'
@@ -14,7 +14,7 @@ const c = t.connectors
 const { data, error, again } = poll((signal) => ask(lacewing.GET('/connectors', { signal })), 2)
 const id = (r: Row) => `${r.kind} ${r.name} ${r.node}`
 
-// A node that only hands its messages over has nothing to say, unless they wait there or nobody else has a row.
+// A standby node only forwards to the active one. Hide its row unless it has nonzero counts or no node is active.
 const rows = computed(() => {
 	const all = data.value?.items
 	const told = (r: Row) => all!.some((other) => other.kind === r.kind && other.name === r.name && other.state !== 'standby')
@@ -23,7 +23,7 @@ const rows = computed(() => {
 const failed = computed(() => rows.value?.filter((r) => r.error) ?? [])
 
 async function act({ kind, name }: Row, action: 'start' | 'stop' | 'purge') {
-	if (action !== 'start' && (await sure({ title: c.sure[action](name), text: c.means[action], action: c[action] })) === undefined) return
+	if (action !== 'start' && (await sure({ title: c.confirm[action](name), text: c.means[action], action: c[action] })) === undefined) return
 	await attempt(async () => {
 		await ask(lacewing.POST('/connectors/{kind}/{name}/actions', { params: { path: { kind, name } }, body: { action } }))
 		return c.done[action](name)
@@ -55,7 +55,7 @@ const errors: Column<Row>[] = [
 
 <template>
 	<h1 class="unseen">{{ t.menu.connectors }}</h1>
-	<p v-if="error" class="warning" role="alert">▲ {{ data ? t.common.old(error) : error }}</p>
+	<p v-if="error" class="warning" role="alert">▲ {{ data ? t.common.stale(error) : error }}</p>
 	<Table :label="t.menu.connectors" :columns="columns" :rows="rows" :by="id" :none="c.none">
 		<template #state="{ row }"><span :class="signs[row.state]?.[1]">{{ signs[row.state]?.[0] ?? '·' }} {{ c.states[row.state] }}</span></template>
 		<template #address="{ row }"><Name v-if="row.address" :text="row.address" /></template>

@@ -1,5 +1,5 @@
 <script setup lang="ts">
-// What happened to everybody, or to one user, who may come with ever new client ids.
+// The event log for all clients, or for one username, which may use many client IDs.
 import { computed } from 'vue'
 import { lengths } from '../actions'
 import { ask, v3, type Schemas } from '../api'

@@ -1,5 +1,5 @@
 <script setup lang="ts">
-// Figures over time: a small chart for each, with a line for each node. A zoom in one is a zoom in all.
+// Metric history: one small chart for each metric, with a line for each node. Zooming applies to all charts.
 import { computed, ref } from 'vue'
 import { ask, lacewing, type Schemas } from '../api'
 import { bytes, count, millis, moment, rate, share } from '../format'
@@ -17,7 +17,7 @@ type Span = keyof typeof spans
 const span = computed((): Span => ((route.value.query.span ?? 'hour') in spans ? ((route.value.query.span ?? 'hour') as Span) : 'hour'))
 const node = computed(() => route.value.query.node ?? '')
 const zoomed = computed(() => (route.value.query.from && route.value.query.to ? { from: route.value.query.from, to: route.value.query.to } : undefined))
-const table = ref('') // the figure that is shown in numbers
+const table = ref('') // the metric whose table is open
 
 const { data, error } = poll(
 	(signal) => {
@@ -27,7 +27,7 @@ const { data, error } = poll(
 	30,
 	[span, node, () => route.value.query.from],
 )
-const known = ref(new Set<string>()) // nodes, so that those that are left out can be chosen again
+const known = ref(new Set<string>()) // all nodes seen so far, so that the node filter keeps offering them
 const nodes = computed(() => {
 	for (const { node } of data.value?.series ?? []) known.value.add(node)
 	return [...known.value].sort()
@@ -44,7 +44,7 @@ const charts = computed(() =>
 const silent = (series: Schemas['Series'][]) => series.every(({ values }) => values.every((value) => !value))
 const start = computed(() => Date.parse(data.value?.from ?? '') / 1000)
 const marks = computed(() => data.value?.marks.map((mark) => ({ at: Date.parse(mark.at) / 1000, text: [mark.node, mark.text].filter(Boolean).join(': ') })) ?? [])
-const name = (figure: Schemas['Figure']) => (h.figures as Record<string, string>)[figure.name] ?? figure.description
+const name = (figure: Schemas['Figure']) => (h.metrics as Record<string, string>)[figure.name] ?? figure.description
 
 const zoom = (from: number, to: number) => refine({ from: new Date(from * 1000).toISOString(), to: new Date(to * 1000).toISOString() })
 const rows = computed(() => {
@@ -68,8 +68,8 @@ const rows = computed(() => {
 		</select>
 		<span class="quiet m">{{ h.how }}</span>
 	</div>
-	<p v-if="error" class="warning" role="alert">▲ {{ data ? t.common.old(error) : error }}</p>
-	<p v-else-if="!data" class="quiet">{{ t.common.asking }}</p>
+	<p v-if="error" class="warning" role="alert">▲ {{ data ? t.common.stale(error) : error }}</p>
+	<p v-else-if="!data" class="quiet">{{ t.common.loading }}</p>
 	<div class="charts">
 		<section v-for="{ figure, format, series } in charts.filter((chart) => !silent(chart.series))" :key="figure.name">
 			<h2 :title="figure.description">

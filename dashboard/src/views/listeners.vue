@@ -1,5 +1,5 @@
 <script setup lang="ts">
-// The listeners of all nodes. Those of MQTT can be closed, and opened again.
+// The listeners of all nodes. MQTT listeners can be stopped and started.
 import { computed } from 'vue'
 import { ask, lacewing, v3 } from '../api'
 import { count, plain } from '../format'
@@ -14,7 +14,7 @@ interface Row {
 	node: string
 	protocol: string
 	address: string
-	/** The name by which it is opened and closed. */
+	/** The name used to stop and start the listener. */
 	name?: string
 	open: boolean
 	clients?: number
@@ -51,7 +51,7 @@ const columns: Column<Row>[] = [
 	{ id: 'protocol', head: t.client.protocol, text: (r) => r.protocol },
 	{ id: 'state', head: t.clients.state, from: 'm' },
 	{ id: 'clients', head: l.connections, figure: true },
-	{ id: 'most', head: l.most, text: (r) => count(r.most), figure: true, from: 'm' },
+	{ id: 'most', head: l.limit, text: (r) => count(r.most), figure: true, from: 'm' },
 	{ id: 'ended', head: l.ended, text: (r) => r.ended ?? '', wraps: true, from: 'l' },
 	{ id: 'node', head: t.clients.node, from: 'm' },
 	{ id: 'do', head: '', figure: true },
@@ -60,7 +60,7 @@ const columns: Column<Row>[] = [
 
 <template>
 	<h1 class="unseen">{{ t.menu.listeners }}</h1>
-	<p v-if="error" class="warning" role="alert">▲ {{ data ? t.common.old(error) : error }}</p>
+	<p v-if="error" class="warning" role="alert">▲ {{ data ? t.common.stale(error) : error }}</p>
 	<Table :label="t.menu.listeners" :columns="columns" :rows="rows" :by="(r) => r.node + r.protocol + r.address">
 		<template #address="{ row }"><Name :text="row.address" /></template>
 		<template #state="{ row }"><span :class="{ critical: !row.open }">{{ row.open ? '✓ ' + l.open : '■ ' + l.shut }}</span></template>

@@ -10,9 +10,9 @@ const sign = { critical: '■', warning: '▲', notice: '·' }
 </script>
 
 <template>
-	<p v-if="error" class="strip critical" role="alert">■ {{ t.common.old(error) }}</p>
+	<p v-if="error" class="strip critical" role="alert">■ {{ t.common.stale(error) }}</p>
 	<template v-if="data">
-		<h1 :class="{ unseen: data.items.length }">{{ data.items.length ? t.menu.now : '✓ ' + t.now.well }}</h1>
+		<h1 :class="{ unseen: data.items.length }">{{ data.items.length ? t.menu.now : '✓ ' + t.now.healthy }}</h1>
 		<ul v-if="data.items.length" class="troubles">
 			<li v-for="trouble in data.items" :key="[trouble.kind, trouble.node, trouble.client_id, trouble.username, trouble.topic, trouble.name].join('\n')">
 				<span :class="trouble.severity">{{ sign[trouble.severity] }} {{ t.now.severity[trouble.severity] }}</span>
@@ -29,5 +29,5 @@ const sign = { critical: '■', warning: '▲', notice: '·' }
 			<span><b>{{ count(data.subscriptions) }}</b> {{ t.now.subscriptions }}</span>
 		</p>
 	</template>
-	<p v-else-if="!error" class="quiet">{{ t.common.asking }}</p>
+	<p v-else-if="!error" class="quiet">{{ t.common.loading }}</p>
 </template>

@@ -1,5 +1,5 @@
 <script setup lang="ts">
-// The plugins of all nodes: whether they run, what they lack, and their settings.
+// The plugins on all nodes: their status, health and settings.
 import { computed } from 'vue'
 import { ask, lacewing, node, v3 } from '../api'
 import { count, plain, since } from '../format'
@@ -25,9 +25,9 @@ const { data, error, again } = poll(async (signal) => {
 const rows = computed(() => data.value?.toSorted((a, b) => Number(!!b.away) - Number(!!a.away) || Number(b.active) - Number(a.active) || a.name.localeCompare(b.name)))
 const chosen = computed(() => data.value?.find(({ name }) => name === route.value.id))
 
-/** Starts or stops a plugin on each node where it does not do so. */
+/** Loads or unloads a plugin on every node where it is not yet in that state. */
 async function turn(row: Row, load: boolean) {
-	const text = [load ? p.load_means : p.unload_means, !load && (p.warnings as Record<string, string>)[row.name]].filter(Boolean).join(' ')
+	const text = [load ? p.load_means : p.unload_means, !load && row.auth_order && p.unload_authenticator, !load && (p.warnings as Record<string, string>)[row.name]].filter(Boolean).join(' ')
 	if ((await sure({ title: (load ? p.load_title : p.unload_title)(plain(row.name)), text, action: load ? p.load : p.unload })) === undefined) return
 	await attempt(async () => {
 		for (const name of load ? row.off : row.on) {
@@ -50,7 +50,7 @@ const columns: Column<Row>[] = [
 </script>
 
 <template>
-	<p v-if="error" class="warning" role="alert">▲ {{ data ? t.common.old(error) : error }}</p>
+	<p v-if="error" class="warning" role="alert">▲ {{ data ? t.common.stale(error) : error }}</p>
 	<template v-if="route.id">
 		<div class="bar">
 			<h1><a :href="to('plugins')">{{ t.menu.plugins }}</a> <span class="quiet">/</span> <Name :text="route.id" whole /></h1>

@@ -1,5 +1,5 @@
 <script setup lang="ts">
-// What waits, for whom, and whether it gets less.
+// The longest client queues and the shared subscription queues, with their trends.
 import { computed } from 'vue'
 import { ask, lacewing, type Schemas } from '../api'
 import { trend } from '../columns'
@@ -29,14 +29,14 @@ const columns: Column<Schemas['Group']>[] = [
 </script>
 
 <template>
-	<p v-if="error" class="warning" role="alert">▲ {{ t.common.old(error) }}</p>
+	<p v-if="error" class="warning" role="alert">▲ {{ t.common.stale(error) }}</p>
 	<h1>{{ t.queues.clients }}</h1>
 	<Clients
 		:label="t.queues.clients"
 		:names="['client_id', 'queue', 'trend', 'age', 'ack_time', 'dropped', 'out', 'state', 'username', 'node']"
 		:rows="clients.data.value?.items"
 		:sort="by"
-		:none="t.queues.none"
+		:none="by === 'queue' || by === 'age' ? t.queues.none : t.queues.all_zero"
 		@sort="refine({ by: $event })"
 	/>
 	<section>

@@ -1,5 +1,5 @@
 <script setup lang="ts">
-// Every setting with its value, where it comes from and what it does; and how to change those that can be while the node runs.
+// All settings with their values, sources and descriptions. Settings that can change at runtime are editable.
 import { computed, nextTick, ref, watch } from 'vue'
 import { ask, node, v3 } from '../api'
 import { count } from '../format'
@@ -32,7 +32,7 @@ const rows = computed(() => {
 	})
 })
 
-// One setting is open at a time: with what it does, and a field for another value.
+// One setting at a time is expanded to show its description and edit form.
 const open = ref('')
 const value = ref('')
 const field = ref<HTMLElement[]>()
@@ -67,7 +67,7 @@ async function set(row: Setting, where?: string) {
 		</select>
 		<span v-if="rows" role="status">{{ s.found(rows.length, count(rows.length)) }}</span>
 	</form>
-	<p v-if="error" class="warning" role="alert">▲ {{ data ? t.common.old(error) : error }}</p>
+	<p v-if="error" class="warning" role="alert">▲ {{ data ? t.common.stale(error) : error }}</p>
 	<div class="rows" tabindex="0" role="region" :aria-label="t.menu.settings">
 		<table class="set">
 			<thead>
@@ -108,7 +108,7 @@ async function set(row: Setting, where?: string) {
 				</template>
 			</tbody>
 		</table>
-		<p v-if="!rows && !error" class="quiet">{{ t.common.asking }}</p>
+		<p v-if="!rows && !error" class="quiet">{{ t.common.loading }}</p>
 		<p v-else-if="!rows?.length" class="quiet">{{ t.common.none }}</p>
 	</div>
 </template>

@@ -1,5 +1,5 @@
 <script setup lang="ts">
-// Subscriptions: those of a client, those whose filter begins with a text, or those that get a message of a topic.
+// Subscriptions, searched by client ID, by filter prefix, or by a topic that they match.
 import { computed, ref, watch } from 'vue'
 import { ask, lacewing, type Schemas } from '../api'
 import { count } from '../format'
@@ -16,7 +16,7 @@ const page = 50
 const asked = (): Kind => kinds.find((name) => route.value.query[name]) ?? 'q'
 const kind = ref(asked())
 const typed = ref(route.value.query[kind.value] ?? '')
-const cursors = ref<string[]>([]) // those of the pages up to this one
+const cursors = ref<string[]>([]) // one cursor for each page after the first
 const query = computed(() => ({ q: route.value.query.q, client_id: route.value.query.client_id, topic: route.value.query.topic }))
 const word = computed(() => route.value.query[asked()] ?? '')
 
@@ -27,7 +27,7 @@ watch([typed, kind], () => {
 })
 watch(word, (text) => {
 	if (text === typed.value.trim()) return
-	kind.value = asked() // back, or a link
+	kind.value = asked() // follows links and the browser's Back button
 	typed.value = text
 })
 function look() {
@@ -60,8 +60,8 @@ const columns: Column<Schemas['Subscription']>[] = [
 		<span v-if="data" role="status">{{ t.subscriptions.found(data.total, count(data.total)) }}</span>
 		<a v-if="query.topic" :href="to('why', '', { topic: query.topic })">{{ t.topics.why }}</a>
 	</form>
-	<p v-if="error" class="warning" role="alert">▲ {{ data ? t.common.old(error) : error }}</p>
-	<Table :label="t.menu.subscriptions" :columns="columns" :rows="data?.items" :by="(s) => s.node + '\n' + s.client_id + '\n' + s.filter" :none="word ? t.subscriptions.nobody : t.subscriptions.none_yet">
+	<p v-if="error" class="warning" role="alert">▲ {{ data ? t.common.stale(error) : error }}</p>
+	<Table :label="t.menu.subscriptions" :columns="columns" :rows="data?.items" :by="(s) => s.node + '\n' + s.client_id + '\n' + s.filter" :none="word ? t.subscriptions.no_match : t.subscriptions.none_yet">
 		<template #filter="{ row }"><Name :text="row.filter" /></template>
 		<template #client_id="{ row }"><a :href="to('client', row.client_id)"><Name :text="row.client_id" /></a></template>
 		<template #node="{ row }"><Name :text="row.node" /></template>

@@ -1,6 +1,6 @@
 <script setup lang="ts">
-// The topic tree, opened branch by branch, with the busiest topics before it. With a topic in the address: that topic,
-// what is retained in it, and what is below it.
+// The busiest topics and the topic tree, which loads one branch at a time. With a topic in the URL, the view shows that
+// topic's retained message and subtopics.
 import { computed, reactive, ref, shallowRef } from 'vue'
 import { ask, lacewing, node, Refusal, v3, type Schemas } from '../api'
 import { bytes, count, moment, plain, rate, share } from '../format'
@@ -17,13 +17,13 @@ type Busy = Schemas['BusyTopic']
 type Message = Schemas['StoredMessage']
 
 const topic = route.value.id
-const top = topic || undefined // where the tree begins
+const top = topic || undefined // the root of the tree
 const above = topic.split('/').map((level, i, all) => ({ level, topic: all.slice(0, i + 1).join('/') }))
 
 const typed = ref(topic)
 const go = () => (location.hash = to('topics', typed.value.trim()))
 
-// The tree: the branches that are open, each with the most rows that are wanted of it.
+// The expanded branches of the tree, each with the number of rows to load.
 const page = 100
 const most = 1000
 const open = reactive(new Map<string | undefined, number>([[top, page]]))
@@ -35,7 +35,7 @@ const tree = poll(
 	5,
 	[() => JSON.stringify([...open])],
 )
-type Row = { key: string; depth: number; level?: Level; /** The branch that has more rows. */ more?: string; full?: boolean }
+type Row = { key: string; depth: number; level?: Level; /** Set on the "Show more" row of a branch. */ more?: string; full?: boolean }
 function below(under: string | undefined, depth: number): Row[] {
 	const branch = tree.data.value?.get(under)
 	if (!branch) return []
@@ -52,7 +52,7 @@ const more = (branch: string) => open.set(branch || top, Math.min(most, open.get
 const busy = poll((signal) => ask(lacewing.GET('/top/topics', { params: { query: { limit: topic ? 500 : 10 } }, signal })), 5)
 const busiest = computed(() => busy.data.value?.items.filter((row) => !topic || row.topic === topic || row.topic.startsWith(topic + '/')).slice(0, 10))
 
-// The topic of the address.
+// The topic named in the URL.
 const none = (fault: Refusal) => {
 	if (fault.status === 404) return null
 	throw fault
@@ -62,11 +62,11 @@ const readers = topic ? poll((signal) => ask(lacewing.GET('/subscriptions', { pa
 const message = computed(() => retained?.data.value ?? undefined)
 const raw = (m: Message) => Uint8Array.from(atob(m.payload), (c) => c.charCodeAt(0))
 
-// Deleting: what was there is kept by this page, which can publish it again.
-const kept = 200 // messages that can be brought back
+// The page keeps deleted retained messages, so that Undo can publish them again.
+const kept = 200 // the most messages that Undo can restore
 const gone = shallowRef<Message[]>([])
 
-/** The text of a whole payload, or undefined: the API publishes text alone. */
+/** Returns the payload as text, or undefined if it is truncated or binary. The API can publish only text. */
 function text(m: Message): string | undefined {
 	const all = raw(m)
 	if (all.length < m.size) return
@@ -77,7 +77,7 @@ function text(m: Message): string | undefined {
 	}
 }
 
-/** How many retained messages are at and below a topic, and the topics of the first of them. */
+/** Counts the retained messages in a topic and its subtopics, and returns the first of their topics. */
 async function countRetained(at: string): Promise<{ number: number; topics: string[] }> {
 	const topics: string[] = []
 	async function walk(under: string): Promise<number> {
@@ -128,7 +128,7 @@ async function undo() {
 	tree.again()
 }
 
-const wild = /(^|\/)[+#](\/|$)/ // a filter, which nothing is published to
+const wild = /(^|\/)[+#](\/|$)/ // matches filters, which cannot be published to
 const levels: Column<Row>[] = [
 	{ id: 'level', head: t.topics.topic },
 	{ id: 'messages', head: t.topics.messages, about: t.topics.about.messages, text: (r) => (r.level ? rate(r.level.messages ?? 0) : ''), figure: true },
@@ -169,7 +169,7 @@ const heavy: Column<Busy>[] = [
 	<p v-if="gone.length" class="bar" role="status">
 		{{ t.topics.deleted(gone.length, count(gone.length)) }} <button type="button" @click="undo">{{ t.topics.undo }}</button>
 	</p>
-	<p v-if="tree.error.value" class="warning" role="alert">▲ {{ tree.data.value ? t.common.old(tree.error.value) : tree.error.value }}</p>
+	<p v-if="tree.error.value" class="warning" role="alert">▲ {{ tree.data.value ? t.common.stale(tree.error.value) : tree.error.value }}</p>
 
 	<section v-if="message">
 		<h2>

@@ -1,5 +1,5 @@
 <script setup lang="ts">
-// Why a message arrives or not: its way step by step, and the place where it ends. Below it a client to try it.
+// Explains step by step whether a message would be delivered, and where it would be stopped. The test client follows below.
 import { reactive, ref, shallowRef, watch } from 'vue'
 import { ask, lacewing, type Schemas } from '../api'
 import { count } from '../format'
@@ -31,7 +31,7 @@ const start = () => {
 	refine({ topic: typed.topic, publisher: typed.publisher, receiver: typed.receiver })
 	question()
 }
-// A link brings its question with it.
+// A link can fill in the form and run the query.
 watch(
 	() => ({ ...route.value.query }),
 	({ topic = '', publisher = '', receiver = '' }) => {
@@ -74,7 +74,7 @@ const verdict = { yes: '', no: 'critical', later: 'warning', unsure: 'warning' }
 			</li>
 		</ol>
 	</section>
-	<p v-else-if="!error" class="quiet">{{ busy ? t.common.asking : w.about }}</p>
+	<p v-else-if="!error" class="quiet">{{ busy ? t.common.loading : w.about }}</p>
 	<section>
 		<h2>{{ t.mqtt.title }}</h2>
 		<Mqtt :key="route.query.topic" :topic="route.query.topic" />

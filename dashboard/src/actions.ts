@@ -1,7 +1,7 @@
 // Actions on clients (kick, ban, end session), applied to a selection or to every match of a search.
-import { ask, lacewing, Refusal, type Schemas } from './api'
+import { unwrap, lacewing, ApiError, type Schemas } from './api'
 import { count, plain } from './format'
-import { attempt, sure } from './sure'
+import { attempt, confirmAction } from './feedback'
 import { t } from './texts'
 
 export type Action = Schemas['ClientAction']['action']
@@ -14,14 +14,14 @@ export async function act(action: Action, on: Found, expected: number, done: () 
 	const texts = t.actions[action]
 	const one = on.client_ids?.length === 1 ? plain(on.client_ids[0]!) : ''
 	const field = action === 'ban' ? { label: t.actions.long, value: '600', options: lengths() } : undefined
-	const chosen = await sure({ title: one ? texts.one(one) : texts.all(count(expected)), text: texts.means, action: texts.verb, field })
+	const chosen = await confirmAction({ title: one ? texts.one(one) : texts.all(count(expected)), text: texts.means, action: texts.verb, field })
 	if (chosen === undefined) return
 	await attempt(async () => {
 		try {
-			const answer = await ask(lacewing.POST('/clients/actions', { body: { ...on, action, expected, seconds: Number(chosen) || undefined } }))
+			const answer = await unwrap(lacewing.POST('/clients/actions', { body: { ...on, action, expected, seconds: Number(chosen) || undefined } }))
 			return t.actions.done(count(answer.done), answer.failed ? count(answer.failed) : '')
 		} catch (fault) {
-			const { status, body } = fault as Refusal
+			const { status, body } = fault as ApiError
 			if (status !== 409) throw fault
 			throw new Error(t.actions.other(count((body as Schemas['ClientActionRefused']).found)), { cause: fault })
 		}

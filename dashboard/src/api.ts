@@ -1,6 +1,6 @@
 // Typed clients for the OpenAPI documents, authenticated with the console's login token:
 //
-//	const found = await ask(lacewing.GET('/clients', { params: { query: { q } } }))
+//	const found = await unwrap(lacewing.GET('/clients', { params: { query: { q } } }))
 import createClient, { type Middleware } from 'openapi-fetch'
 import { ref } from 'vue'
 import type { components, paths as Lacewing } from './gen/lacewing'
@@ -50,7 +50,7 @@ node.use(session)
 v3.use(session, whole, dialect)
 
 /** A failed API call. Status 0 means that there was no response. */
-export class Refusal extends Error {
+export class ApiError extends Error {
 	constructor(
 		public status: number,
 		message: string,
@@ -64,16 +64,16 @@ export class Refusal extends Error {
 type Answer<T> = { data?: T; error?: unknown; response: Response }
 
 /** Awaits an API call and returns its response body, or throws an ApiError. */
-export async function ask<T>(call: Promise<Answer<T>>): Promise<T> {
+export async function unwrap<T>(call: Promise<Answer<T>>): Promise<T> {
 	let answer: Answer<T>
 	try {
 		answer = await call
 	} catch (error) {
 		if ((error as Error).name === 'AbortError') throw error
-		throw new Refusal(0, t.common.no_answer)
+		throw new ApiError(0, t.common.no_answer)
 	}
 	const { data, error, response } = answer
 	if (response.ok) return data as T
 	const message = typeof error === 'string' ? error.trim() : (error as { message?: string } | undefined)?.message
-	throw new Refusal(response.status, message ? (Object.hasOwn(t.common.errors, message) ? t.common.errors[message]! : message) : t.common.http_error(response.status), error)
+	throw new ApiError(response.status, message ? (Object.hasOwn(t.common.errors, message) ? t.common.errors[message]! : message) : t.common.http_error(response.status), error)
 }

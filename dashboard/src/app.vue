@@ -1,15 +1,15 @@
 <script setup lang="ts">
 import { computed, onMounted, onUnmounted, ref, watch } from 'vue'
-import { ask, lacewing, missing } from './api'
+import { unwrap, lacewing, missing } from './api'
 import { enter, later, leave, login, token } from './login'
 import Login from './parts/Login.vue'
-import Sure from './parts/Sure.vue'
+import ConfirmDialog from './parts/ConfirmDialog.vue'
 import State from './parts/State.vue'
 import { menu, route, to, view } from './route'
-import { said } from './sure'
+import { toast } from './feedback'
 import { choose, language, languages, t } from './texts'
 
-const silent = ref('') // the error that keeps the login from being verified
+const loginError = ref('') // the error that keeps the login from being verified
 const open = ref(false) // whether the menu is expanded on a narrow screen
 const component = computed(() => view(route.value.view))
 const other = Object.entries(languages).filter(([name]) => name !== language)
@@ -18,10 +18,10 @@ const other = Object.entries(languages).filter(([name]) => name !== language)
 async function renew() {
 	if (!token.value || document.hidden) return
 	try {
-		enter(await ask(lacewing.GET('/login')))
+		enter(await unwrap(lacewing.GET('/login')))
 	} catch (fault) {
 		if (login.value || !token.value) return // the view reports the error, or the user was logged out
-		silent.value = (fault as Error).message
+		loginError.value = (fault as Error).message
 		setTimeout(renew, 3000)
 	}
 }
@@ -70,10 +70,10 @@ watch(
 			<component :is="component" v-if="component" :key="route.view + '/' + route.id" />
 			<p v-else class="quiet">{{ t.common.no_view }} <a :href="to('now')">{{ t.menu.now }}</a></p>
 		</main>
-		<p class="said" role="status" :class="{ bad: said.bad }" :hidden="!said.text">
-			{{ said.bad ? '▲ ' : '' }}{{ said.text }} <button type="button" class="plain" @click="said = { text: '', bad: false }">{{ t.common.close }}</button>
+		<p class="toast" role="status" :class="{ bad: toast.bad }" :hidden="!toast.text">
+			{{ toast.bad ? '▲ ' : '' }}{{ toast.text }} <button type="button" class="plain" @click="toast = { text: '', bad: false }">{{ t.common.close }}</button>
 		</p>
-		<Sure />
+		<ConfirmDialog />
 	</template>
-	<main v-else class="quiet">{{ silent || t.common.loading }}</main>
+	<main v-else class="quiet">{{ loginError || t.common.loading }}</main>
 </template>

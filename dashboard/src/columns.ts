@@ -23,16 +23,16 @@ const all: Column<Client>[] = [
 	{ id: 'protocol', head: t.client.protocol, text: (r) => r.protocol ?? '–', from: 'l' },
 	{ id: 'address', head: c.address, text: (r) => r.address ?? '–', from: 'l' },
 	{ id: 'node', head: c.node, from: 'l' },
-	{ id: 'queue', head: c.queue, about: c.about.queue, figure: true },
+	{ id: 'queue', head: c.queue, about: c.about.queue, numeric: true },
 	{ id: 'trend', head: c.trend, text: trend, from: 'm' },
-	{ id: 'age', head: c.age, about: c.about.age, text: (r) => span(r.age), figure: true, from: 'm' },
-	{ id: 'dropped', head: c.dropped, about: c.about.dropped, text: (r) => count(r.dropped), figure: true },
-	{ id: 'ack_time', head: c.ack_time, about: c.about.ack_time, text: (r) => millis(r.ack_time), figure: true, from: 'l' },
-	{ id: 'in', head: c.in, about: c.about.in, text: (r) => rate(r.in), figure: true, from: 'm' },
-	{ id: 'out', head: c.out, about: c.about.out, text: (r) => rate(r.out), figure: true, from: 'm' },
-	{ id: 'reconnects', head: c.reconnects, about: c.about.reconnects, text: (r) => count(r.reconnects), figure: true, from: 'l' },
+	{ id: 'age', head: c.age, about: c.about.age, text: (r) => span(r.age), numeric: true, from: 'm' },
+	{ id: 'dropped', head: c.dropped, about: c.about.dropped, text: (r) => count(r.dropped), numeric: true },
+	{ id: 'ack_time', head: c.ack_time, about: c.about.ack_time, text: (r) => millis(r.ack_time), numeric: true, from: 'l' },
+	{ id: 'in', head: c.in, about: c.about.in, text: (r) => rate(r.in), numeric: true, from: 'm' },
+	{ id: 'out', head: c.out, about: c.about.out, text: (r) => rate(r.out), numeric: true, from: 'm' },
+	{ id: 'reconnects', head: c.reconnects, about: c.about.reconnects, text: (r) => count(r.reconnects), numeric: true, from: 'l' },
 ]
-const figures = ['queue', 'age', 'dropped', 'ack_time', 'in', 'out', 'reconnects']
+const numeric = ['queue', 'age', 'dropped', 'ack_time', 'in', 'out', 'reconnects']
 
 /** Returns the named columns in order. Numeric columns are sortable. */
-export const columns = (...names: string[]) => names.map((name) => ({ ...all.find(({ id }) => id === name)!, sorts: figures.includes(name) }))
+export const columns = (...names: string[]) => names.map((name) => ({ ...all.find(({ id }) => id === name)!, sorts: numeric.includes(name) }))

@@ -25,16 +25,16 @@ export interface Options {
 export class Ended extends Error {
 	constructor(
 		public code?: number,
-		words = '',
+		reasonString = '',
 	) {
-		super(words)
+		super(reasonString)
 	}
 }
 
 const enum Packet { Connect = 1, ConnAck, Publish, PubAck, Subscribe = 8, SubAck, Unsubscribe, UnsubAck, PingReq, PingResp, Disconnect }
 
 const keepAlive = 30 // seconds
-const patience = 15_000 // milliseconds to wait for a response
+const timeout = 15_000 // milliseconds to wait for a response
 const utf8 = new TextEncoder()
 
 /** Reads MQTT fields from a byte array. */
@@ -109,7 +109,7 @@ export class Client {
 	private socket: WebSocket
 	private rest = new Uint8Array()
 	private next = 1
-	private waiting = new Map<number, { done: (code: number, words: string) => void; failed: (fault: Error) => void }>()
+	private waiting = new Map<number, { done: (code: number, reasonString: string) => void; failed: (fault: Error) => void }>()
 	private timers: ReturnType<typeof setInterval>[] = []
 	private over = false
 	private none: number[] // an encoded empty property block
@@ -129,16 +129,16 @@ export class Client {
 		}
 		this.socket.onmessage = ({ data }) => this.take(new Uint8Array(data as ArrayBuffer))
 		this.socket.onclose = () => this.end(new Ended())
-		this.timers.push(setTimeout(() => this.end(new Ended()), patience))
+		this.timers.push(setTimeout(() => this.end(new Ended()), timeout))
 	}
 
-	subscribe = (filter: string, qos: number) => this.ask((id) => packet(Packet.Subscribe, 2, [...two(id), ...this.none, ...field(filter), qos]))
-	unsubscribe = (filter: string) => this.ask((id) => packet(Packet.Unsubscribe, 2, [...two(id), ...this.none, ...field(filter)]))
+	subscribe = (filter: string, qos: number) => this.request((id) => packet(Packet.Subscribe, 2, [...two(id), ...this.none, ...field(filter), qos]))
+	unsubscribe = (filter: string) => this.request((id) => packet(Packet.Unsubscribe, 2, [...two(id), ...this.none, ...field(filter)]))
 
 	/** Publishes a message. For QoS 1 it waits for the acknowledgment and returns its reason code. */
 	async publish({ topic, payload, qos, retain }: Message): Promise<number> {
 		const form = (id: number[]) => packet(Packet.Publish, (qos << 1) | Number(retain), [...field(topic), ...id, ...this.none], payload)
-		if (qos) return this.ask((id) => form(two(id)))
+		if (qos) return this.request((id) => form(two(id)))
 		this.send(form([]))
 		return 0
 	}
@@ -154,14 +154,14 @@ export class Client {
 		this.socket.send(data)
 	}
 
-	private ask(form: (id: number) => Uint8Array<ArrayBuffer>): Promise<number> {
+	private request(form: (id: number) => Uint8Array<ArrayBuffer>): Promise<number> {
 		const id = this.next
 		this.next = (id % 65535) + 1
 		return new Promise((resolve, reject) => {
-			const timer = setTimeout(() => answer.failed(new Ended()), patience)
+			const timer = setTimeout(() => answer.failed(new Ended()), timeout)
 			const settle = () => (clearTimeout(timer), this.waiting.delete(id))
 			const answer = {
-				done: (code: number, words: string) => (settle(), code < 128 ? resolve(code) : reject(new Ended(code, words))),
+				done: (code: number, reasonString: string) => (settle(), code < 128 ? resolve(code) : reject(new Ended(code, reasonString))),
 				failed: (fault: Error) => (settle(), reject(fault)),
 			}
 			this.waiting.set(id, answer)
@@ -210,8 +210,8 @@ export class Client {
 			case Packet.ConnAck: {
 				p.byte()
 				const code = p.byte()
-				const words = five && p.left ? p.reason() : ''
-				if (code) return this.end(new Ended(code, words))
+				const reasonString = five && p.left ? p.reason() : ''
+				if (code) return this.end(new Ended(code, reasonString))
 				this.timers.forEach(clearTimeout)
 				this.timers = [setInterval(() => this.send(packet(Packet.PingReq, 0, [])), keepAlive * 900)]
 				return this.ready()
@@ -233,8 +233,8 @@ export class Client {
 			case Packet.SubAck:
 			case Packet.UnsubAck: {
 				const answer = this.waiting.get(p.number(2))
-				const words = five ? p.reason() : ''
-				return answer?.done(p.left ? p.byte() : 0, words)
+				const reasonString = five ? p.reason() : ''
+				return answer?.done(p.left ? p.byte() : 0, reasonString)
 			}
 			case Packet.Disconnect:
 				return this.end(new Ended(p.left ? p.byte() : 0, p.left ? p.reason() : ''))

@@ -10,7 +10,7 @@ export function poll<T>(question: (signal: AbortSignal) => Promise<T>, seconds =
 	let asked: AbortController | undefined
 	let timer: ReturnType<typeof setTimeout> | undefined
 
-	async function again() {
+	async function refresh() {
 		stop()
 		if (document.hidden) return
 		const mine = (asked = new AbortController())
@@ -23,19 +23,19 @@ export function poll<T>(question: (signal: AbortSignal) => Promise<T>, seconds =
 			if (mine.signal.aborted) return
 			error.value = (fault as Error).message
 		}
-		timer = setTimeout(again, seconds * 1000)
+		timer = setTimeout(refresh, seconds * 1000)
 	}
 	function stop() {
 		clearTimeout(timer)
 		asked?.abort()
 	}
 
-	document.addEventListener('visibilitychange', again)
+	document.addEventListener('visibilitychange', refresh)
 	onUnmounted(() => {
-		document.removeEventListener('visibilitychange', again)
+		document.removeEventListener('visibilitychange', refresh)
 		stop()
 	})
-	if (when.length) watch(when, again)
-	again()
-	return { data, error, again }
+	if (when.length) watch(when, refresh)
+	refresh()
+	return { data, error, refresh }
 }

@@ -1,45 +1,45 @@
 <script setup lang="ts">
 // API keys, which the EMQ APIs call applications. A key's secret is shown only on request.
 import { reactive, ref } from 'vue'
-import { ask, v3 } from '../api'
+import { unwrap, v3 } from '../api'
 import { moment, plain } from '../format'
 import Name from '../parts/Name.vue'
 import Table from '../parts/Table.vue'
 import { poll } from '../poll'
-import { attempt, sure } from '../sure'
+import { attempt, confirmAction } from '../feedback'
 import { t } from '../texts'
 
 const a = t.access
-const { data, error, again } = poll((signal) => ask(v3.GET('/apps', { signal })), 30)
+const { data, error, refresh } = poll((signal) => unwrap(v3.GET('/apps', { signal })), 30)
 const fresh = reactive({ app_id: '', name: '' })
 const shown = ref({ id: '', secret: '' })
 
 const add = () =>
 	attempt(async () => {
-		const { secret } = await ask(v3.POST('/apps', { body: { app_id: fresh.app_id, name: fresh.name } }))
+		const { secret } = await unwrap(v3.POST('/apps', { body: { app_id: fresh.app_id, name: fresh.name } }))
 		shown.value = { id: fresh.app_id, secret }
 		Object.assign(fresh, { app_id: '', name: '' })
-		again()
+		refresh()
 	})
 const show = (appid: string) =>
 	attempt(async () => {
-		const app = await ask(v3.GET('/apps/{appid}', { params: { path: { appid } } }))
+		const app = await unwrap(v3.GET('/apps/{appid}', { params: { path: { appid } } }))
 		if ('secret' in app) shown.value = { id: appid, secret: app.secret }
 	})
 async function turn(appid: string, status: boolean) {
-	if (!status && (await sure({ title: a.off_title(plain(appid)), text: a.off_means, action: a.turn_off })) === undefined) return
+	if (!status && (await confirmAction({ title: a.off_title(plain(appid)), text: a.off_means, action: a.turn_off })) === undefined) return
 	await attempt(async () => {
-		await ask(v3.PUT('/apps/{appid}', { params: { path: { appid } }, body: { status } }))
+		await unwrap(v3.PUT('/apps/{appid}', { params: { path: { appid } }, body: { status } }))
 	})
-	again()
+	refresh()
 }
 async function remove(appid: string) {
-	if ((await sure({ title: a.delete_title(plain(appid)), text: a.app_means, action: t.topics.delete })) === undefined) return
+	if ((await confirmAction({ title: a.delete_title(plain(appid)), text: a.app_means, action: t.topics.delete })) === undefined) return
 	await attempt(async () => {
-		await ask(v3.DELETE('/apps/{appid}', { params: { path: { appid } } }))
+		await unwrap(v3.DELETE('/apps/{appid}', { params: { path: { appid } } }))
 		return a.deleted(plain(appid))
 	})
-	again()
+	refresh()
 }
 const until = (at: unknown) => (typeof at === 'number' ? moment(new Date(at * 1000).toISOString()) : a.never)
 </script>
@@ -57,7 +57,7 @@ const until = (at: unknown) => (typeof at === 'number' ? moment(new Date(at * 10
 	</p>
 	<Table
 		:label="a.parts.apps"
-		:columns="[{ id: 'app_id', head: a.app_id }, { id: 'name', head: a.name, from: 'm' }, { id: 'status', head: t.clients.state }, { id: 'expired', head: a.until, text: (r) => until(r.expired), from: 'm' }, { id: 'do', head: '', figure: true }]"
+		:columns="[{ id: 'app_id', head: a.app_id }, { id: 'name', head: a.name, from: 'm' }, { id: 'status', head: t.clients.state }, { id: 'expired', head: a.until, text: (r) => until(r.expired), from: 'm' }, { id: 'do', head: '', numeric: true }]"
 		:rows="data"
 		:by="(r) => r.app_id"
 		:none="a.no_apps"

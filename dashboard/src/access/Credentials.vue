@@ -1,13 +1,13 @@
 <script setup lang="ts">
 // The credentials stored by one plugin: a password for each username or client ID.
 import { computed, reactive, ref } from 'vue'
-import { Refusal } from '../api'
+import { ApiError } from '../api'
 import { count, plain } from '../format'
 import Name from '../parts/Name.vue'
 import Table from '../parts/Table.vue'
 import { poll } from '../poll'
 import { to } from '../route'
-import { attempt, sure } from '../sure'
+import { attempt, confirmAction } from '../feedback'
 import { t } from '../texts'
 
 const props = defineProps<{
@@ -21,10 +21,10 @@ const props = defineProps<{
 	}
 }>()
 const a = t.access
-const most = 100 // rows shown at once
-const { data, error, again } = poll(
+const maxRows = 100 // rows shown at once
+const { data, error, refresh } = poll(
 	(signal) =>
-		props.calls.list(signal).catch((fault: Refusal) => {
+		props.calls.list(signal).catch((fault: ApiError) => {
 			if (fault.status === 404) return null // the plugin is not loaded
 			throw fault
 		}),
@@ -32,19 +32,19 @@ const { data, error, again } = poll(
 )
 const wanted = ref('')
 const found = computed(() => data.value?.filter((name) => name.toLowerCase().includes(wanted.value.trim().toLowerCase())))
-const rows = computed(() => found.value?.slice(0, most).map((name) => ({ name })))
+const rows = computed(() => found.value?.slice(0, maxRows).map((name) => ({ name })))
 const fresh = reactive({ name: '', password: '' })
 
 const add = () =>
 	attempt(async () => {
 		await props.calls.add(fresh.name, fresh.password)
-		const said = a.added(plain(fresh.name))
+		const result = a.added(plain(fresh.name))
 		Object.assign(fresh, { name: '', password: '' })
-		again()
-		return said
+		refresh()
+		return result
 	})
 async function password(name: string) {
-	const value = await sure({ title: a.password_title(plain(name)), action: t.login.set, field: { label: t.login.fresh, value: '', secret: true } })
+	const value = await confirmAction({ title: a.password_title(plain(name)), action: t.login.set, field: { label: t.login.fresh, value: '', secret: true } })
 	if (!value) return
 	await attempt(async () => {
 		await props.calls.set(name, value)
@@ -52,12 +52,12 @@ async function password(name: string) {
 	})
 }
 async function remove(name: string) {
-	if ((await sure({ title: a.delete_title(plain(name)), text: a.device_means, action: t.topics.delete })) === undefined) return
+	if ((await confirmAction({ title: a.delete_title(plain(name)), text: a.device_means, action: t.topics.delete })) === undefined) return
 	await attempt(async () => {
 		await props.calls.remove(name)
 		return a.deleted(plain(name))
 	})
-	again()
+	refresh()
 }
 </script>
 
@@ -73,14 +73,14 @@ async function remove(name: string) {
 				<button>{{ a.add }}</button>
 			</form>
 			<p v-if="(data?.length ?? 0) > 20" class="bar"><input v-model="wanted" type="search" :aria-label="t.common.search" :placeholder="t.common.search" /></p>
-			<Table :label="name" :columns="[{ id: 'name', head: name }, { id: 'do', head: '', figure: true }]" :rows="rows" :by="(r) => r.name" :none="a.no_credentials">
+			<Table :label="name" :columns="[{ id: 'name', head: name }, { id: 'do', head: '', numeric: true }]" :rows="rows" :by="(r) => r.name" :none="a.no_credentials">
 				<template #name="{ row }"><Name :text="row.name" /></template>
 				<template #do="{ row }">
 					<button type="button" class="plain" @click="password(row.name)">{{ t.login.password }} …</button>
 					<button type="button" class="plain" @click="remove(row.name)">{{ t.topics.delete }} …</button>
 				</template>
 			</Table>
-			<p v-if="found && found.length > most" class="quiet foot">{{ t.common.rows('1', count(most), count(found.length)) }}</p>
+			<p v-if="found && found.length > maxRows" class="quiet foot">{{ t.common.rows('1', count(maxRows), count(found.length)) }}</p>
 		</template>
 	</section>
 </template>

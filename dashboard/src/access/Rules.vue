@@ -1,14 +1,14 @@
 <script setup lang="ts">
 // Tests whether a client may log in, publish and subscribe, and shows the plugins and settings that decide.
 import { computed, reactive, ref, shallowRef } from 'vue'
-import { ask, node } from '../api'
+import { unwrap, node } from '../api'
 import { millis } from '../format'
 import type { components } from '../gen/node'
 import Name from '../parts/Name.vue'
 import Table, { type Column } from '../parts/Table.vue'
 import { poll } from '../poll'
 import { to } from '../route'
-import { attempt } from '../sure'
+import { attempt } from '../feedback'
 import { t } from '../texts'
 
 type Answer = components['schemas']['AccessAnswer'] & { to: string }
@@ -21,7 +21,7 @@ async function test() {
 	try {
 		const { client_id, username, password, topic, address } = asked
 		const body = { client_id, username: username || undefined, password: password || undefined, topic: topic || undefined, address: address || '127.0.0.1' }
-		answer.value = await ask(node.POST('/auth/test', { body }))
+		answer.value = await unwrap(node.POST('/auth/test', { body }))
 		error.value = ''
 	} catch (fault) {
 		answer.value = undefined
@@ -43,18 +43,18 @@ const columns: Column<Answer>[] = [
 	{ id: 'by', head: a.asked },
 	{ id: 'answer', head: a.answer },
 	{ id: 'why', head: t.events.why, text: (r) => r.why ?? '', wraps: true },
-	{ id: 'milliseconds', head: a.took, text: (r) => (r.milliseconds < 1 ? '<1 ms' : millis(r.milliseconds)), figure: true, from: 'm' },
+	{ id: 'milliseconds', head: a.took, text: (r) => (r.milliseconds < 1 ? '<1 ms' : millis(r.milliseconds)), numeric: true, from: 'm' },
 ]
 
 // The authenticators in order, followed by the settings that apply when none of them decides.
-const plugins = poll((signal) => ask(node.GET('/plugins', { signal })), 30)
+const plugins = poll((signal) => unwrap(node.GET('/plugins', { signal })), 30)
 const order = computed(() => plugins.data.value?.filter((p) => p.auth_order).sort((x, y) => x.auth_order! - y.auth_order!))
-const settings = poll((signal) => ask(node.GET('/configs', { signal })), 60)
+const settings = poll((signal) => unwrap(node.GET('/configs', { signal })), 60)
 const keys = ['mqtt.allow_anonymous', 'mqtt.acl_file', 'mqtt.acl_nomatch', 'acl_deny_action']
 const decisive = computed(() => keys.flatMap((key) => settings.data.value?.find((row) => row.key === key) ?? []))
 const reload = () =>
 	attempt(async () => {
-		await ask(node.POST('/reload', { params: { query: { what: ['acl'] } } }))
+		await unwrap(node.POST('/reload', { params: { query: { what: ['acl'] } } }))
 		return a.reread
 	})
 </script>

@@ -28,8 +28,8 @@ let plot: uPlot | undefined
 const Plot = shallowRef<typeof uPlot>()
 
 const scheme = matchMedia('(prefers-color-scheme: dark)')
-const colour = (name: string) => getComputedStyle(document.documentElement).getPropertyValue(name)
-const line = (i: number) => colour(['--accent', '--ink', '--quiet'][i % 3]!)
+const color = (name: string) => getComputedStyle(document.documentElement).getPropertyValue(name)
+const line = (i: number) => color(['--accent', '--ink', '--quiet'][i % 3]!)
 const data = () => [Array.from({ length: props.series[0]?.values.length ?? 0 }, (_, i) => props.start + i * props.step), ...props.series.map(({ values }) => values)] as uPlot.AlignedData
 
 const times = new Intl.DateTimeFormat(locale, { hour: '2-digit', minute: '2-digit' })
@@ -41,7 +41,7 @@ function draw() {
 	plot?.destroy()
 	plot = undefined
 	if (!Plot.value || !place.value || !props.series.length) return
-	const axis = { stroke: colour('--quiet'), font: '11px system-ui', grid: { stroke: colour('--line'), width: 1 }, ticks: { show: false } }
+	const axis = { stroke: color('--quiet'), font: '11px system-ui', grid: { stroke: color('--line'), width: 1 }, ticks: { show: false } }
 	plot = new Plot.value(
 		{
 			width: place.value.clientWidth,
@@ -66,7 +66,7 @@ function draw() {
 				drawAxes: [
 					({ ctx, bbox, valToPos }) => {
 						ctx.save()
-						ctx.strokeStyle = colour('--warning')
+						ctx.strokeStyle = color('--warning')
 						ctx.setLineDash([2, 2])
 						for (const mark of props.marks) {
 							const x = valToPos(mark.at, 'x', true)

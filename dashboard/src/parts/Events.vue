@@ -1,11 +1,11 @@
 <script setup lang="ts">
 // The client event log, newest first. Older events are loaded on request.
 import { computed, ref } from 'vue'
-import { ask, lacewing, type Schemas } from '../api'
+import { unwrap, lacewing, type Schemas } from '../api'
 import { count, moment } from '../format'
 import { poll } from '../poll'
 import { to } from '../route'
-import { attempt } from '../sure'
+import { attempt } from '../feedback'
 import { t } from '../texts'
 import Name from './Name.vue'
 import Table, { type Column } from './Table.vue'
@@ -16,13 +16,13 @@ const props = defineProps<{ client?: string; username?: string; kind?: Schemas['
 const page = props.page ?? 50
 const query = (before?: string) => ({ params: { query: { client_id: props.client, username: props.username, kind: props.kind, before, limit: page } } })
 const older = ref<Event[]>([])
-const { data, error, again } = poll((signal) => ask(lacewing.GET('/events', { ...query(), signal })), 5, [() => [props.client, props.username, props.kind].join('\n')])
-defineExpose({ again })
+const { data, error, refresh } = poll((signal) => unwrap(lacewing.GET('/events', { ...query(), signal })), 5, [() => [props.client, props.username, props.kind].join('\n')])
+defineExpose({ refresh })
 const rows = computed(() => data.value && [...data.value.items, ...older.value.filter((e) => e.at < (data.value!.items.at(-1)?.at ?? ''))])
 const over = ref(false)
 const more = () =>
 	attempt(async () => {
-		const { items } = await ask(lacewing.GET('/events', query(rows.value?.at(-1)?.at)))
+		const { items } = await unwrap(lacewing.GET('/events', query(rows.value?.at(-1)?.at)))
 		older.value = [...older.value, ...items]
 		over.value = items.length < page
 	})

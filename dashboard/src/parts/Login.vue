@@ -1,7 +1,7 @@
 <script setup lang="ts">
 // The login form, followed by a password change form for users who still have the default password.
 import { nextTick, onMounted, ref } from 'vue'
-import { ask, lacewing, Refusal, v3 } from '../api'
+import { unwrap, lacewing, ApiError, v3 } from '../api'
 import { enter, later, login } from '../login'
 import { t } from '../texts'
 
@@ -20,7 +20,7 @@ async function attempt(work: () => Promise<void>) {
 	try {
 		await work()
 	} catch (fault) {
-		const { status, message } = fault as Refusal
+		const { status, message } = fault as ApiError
 		error.value = status === 401 ? t.login.wrong : status === 429 ? t.login.slower : message
 	}
 	busy.value = false
@@ -28,7 +28,7 @@ async function attempt(work: () => Promise<void>) {
 
 const logIn = () =>
 	attempt(async () => {
-		enter(await ask(lacewing.POST('/login', { body: { username: username.value, password: password.value } })))
+		enter(await unwrap(lacewing.POST('/login', { body: { username: username.value, password: password.value } })))
 		await nextTick()
 		form.value?.querySelector<HTMLInputElement>('input[autocomplete=new-password]')?.focus()
 	})
@@ -36,8 +36,8 @@ const logIn = () =>
 const change = () =>
 	attempt(async () => {
 		const body = { old_pwd: password.value, new_pwd: fresh.value }
-		await ask(v3.PUT('/change_pwd/{username}', { params: { path: { username: username.value } }, body }))
-		enter(await ask(lacewing.POST('/login', { body: { username: username.value, password: fresh.value } })))
+		await unwrap(v3.PUT('/change_pwd/{username}', { params: { path: { username: username.value } }, body }))
+		enter(await unwrap(lacewing.POST('/login', { body: { username: username.value, password: fresh.value } })))
 	})
 </script>
 

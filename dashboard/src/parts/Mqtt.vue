@@ -14,12 +14,12 @@ const own = reactive({ client: `console-${Math.random().toString(36).slice(2, 8)
 const wanted = reactive({ filter: props.topic || '#', qos: '0' })
 const sent = reactive({ topic: props.topic ?? '', payload: '', qos: '0', retain: false })
 
-const most = 200 // messages kept in the list
+const maxMessages = 200 // messages kept in the list
 type Line = Message & { number: number; at: string; way: 'in' | 'out' }
 const lines = shallowRef<Line[]>([])
 const filters = ref<{ filter: string; qos: number }[]>([])
 const state = ref<'off' | 'connecting' | 'on'>('off')
-const told = ref({ text: '', bad: false })
+const status = ref({ text: '', bad: false })
 let client: Client | undefined
 let number = 0
 
@@ -29,22 +29,22 @@ function reason({ code, message }: Ended): string {
 	const known = m.reasons[code as keyof typeof m.reasons]
 	return [message || known, `0x${code.toString(16).padStart(2, '0')}`].filter(Boolean).join(' · ')
 }
-const tell = (text: string, bad = false) => (told.value = { text, bad })
-async function tried(work: () => Promise<string>) {
+const setStatus = (text: string, bad = false) => (status.value = { text, bad })
+async function run(work: () => Promise<string>) {
 	try {
-		tell(await work())
+		setStatus(await work())
 	} catch (fault) {
-		tell(reason(fault as Ended), true)
+		setStatus(reason(fault as Ended), true)
 	}
 }
 
 function keep(message: Message, way: Line['way']) {
-	lines.value = [{ ...message, number: number++, at: new Date().toISOString(), way }, ...lines.value].slice(0, most)
+	lines.value = [{ ...message, number: number++, at: new Date().toISOString(), way }, ...lines.value].slice(0, maxMessages)
 }
 
 async function connect() {
 	state.value = 'connecting'
-	tell('')
+	setStatus('')
 	const { Client } = await import('../mqtt')
 	const url = new URL('mqtt', location.href)
 	url.protocol = url.protocol.replace('http', 'ws')
@@ -62,13 +62,13 @@ async function connect() {
 					if (client !== mine) return
 					state.value = 'off'
 					filters.value = []
-					tell(why ? reason(why) : m.off, !!why)
+					setStatus(why ? reason(why) : m.off, !!why)
 				},
 			},
 		},
 		() => {
 			state.value = 'on'
-			tell(m.connected)
+			setStatus(m.connected)
 		},
 	)
 	client = mine
@@ -77,20 +77,20 @@ const disconnect = () => client?.close()
 onUnmounted(disconnect)
 
 const subscribe = () =>
-	tried(async () => {
+	run(async () => {
 		const { filter } = wanted
 		const qos = await client!.subscribe(filter, Number(wanted.qos))
 		filters.value = [...filters.value.filter((other) => other.filter !== filter), { filter, qos }]
 		return m.subscribed(plain(filter))
 	})
 const unsubscribe = (filter: string) =>
-	tried(async () => {
+	run(async () => {
 		await client!.unsubscribe(filter)
 		filters.value = filters.value.filter((other) => other.filter !== filter)
 		return ''
 	})
 const publish = () =>
-	tried(async () => {
+	run(async () => {
 		const message = { topic: sent.topic, payload: new TextEncoder().encode(sent.payload), qos: Number(sent.qos), retain: sent.retain }
 		const sending = client!.publish(message)
 		keep(message, 'out') // list it before the broker delivers it back
@@ -111,7 +111,7 @@ const short = (payload: Uint8Array) => new TextDecoder().decode(payload.subarray
 			<option value="4">MQTT 3.1.1</option>
 		</select>
 		<button :class="{ main: state === 'off' }">{{ state === 'off' ? m.connect : m.disconnect }}</button>
-		<span role="status" :class="{ critical: told.bad }">{{ told.bad ? '■ ' : '' }}{{ state === 'connecting' ? m.connecting : told.text }}</span>
+		<span role="status" :class="{ critical: status.bad }">{{ status.bad ? '■ ' : '' }}{{ state === 'connecting' ? m.connecting : status.text }}</span>
 	</form>
 	<template v-if="state === 'on'">
 		<form class="bar client" @submit.prevent="subscribe">
@@ -139,7 +139,7 @@ const short = (payload: Uint8Array) => new TextDecoder().decode(payload.subarray
 					<th scope="col">{{ t.topics.topic }}</th>
 					<th scope="col">{{ t.client.payload }}</th>
 					<th scope="col" class="m">QoS</th>
-					<th scope="col" class="figure"><button type="button" class="plain" @click="lines = []">{{ m.clear(count(lines.length)) }}</button></th>
+					<th scope="col" class="numeric"><button type="button" class="plain" @click="lines = []">{{ m.clear(count(lines.length)) }}</button></th>
 				</tr>
 			</thead>
 			<tbody>
@@ -149,7 +149,7 @@ const short = (payload: Uint8Array) => new TextDecoder().decode(payload.subarray
 						<td><Name :text="line.topic" /></td>
 						<td><Name :text="short(line.payload)" /></td>
 						<td class="m">{{ line.qos }}{{ line.retain ? ' · ' + m.retained : '' }}</td>
-						<td class="figure">
+						<td class="numeric">
 							<button type="button" class="plain" :aria-expanded="opened === line.number" @click="opened = opened === line.number ? undefined : line.number">{{ opened === line.number ? t.common.close : m.whole }}</button>
 						</td>
 					</tr>

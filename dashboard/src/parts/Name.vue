@@ -5,9 +5,9 @@ import { pieces, plain } from '../format'
 import { t } from '../texts'
 
 const props = defineProps<{ text?: string; whole?: boolean }>()
-const most = 200 // characters shown, unless `whole` is set
-const long = computed(() => !props.whole && (props.text?.length ?? 0) > most)
-const parts = computed(() => pieces(long.value ? props.text!.slice(0, most) : (props.text ?? '')))
+const maxLength = 200 // characters shown, unless `whole` is set
+const long = computed(() => !props.whole && (props.text?.length ?? 0) > maxLength)
+const parts = computed(() => pieces(long.value ? props.text!.slice(0, maxLength) : (props.text ?? '')))
 </script>
 
 <template>

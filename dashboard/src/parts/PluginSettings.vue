@@ -1,7 +1,7 @@
 <script setup lang="ts">
 // The settings form of a plugin. Saving applies to all nodes; a running plugin picks the settings up when it restarts.
 import { computed, ref, shallowRef } from 'vue'
-import { ask, node, v3 } from '../api'
+import { unwrap, node, v3 } from '../api'
 import { t } from '../texts'
 import Name from './Name.vue'
 
@@ -13,19 +13,19 @@ const nodes = shallowRef<{ node: string; active: boolean }[]>([])
 const settings = shallowRef<Setting[]>()
 const about = shallowRef(new Map<string, string>())
 const values = ref<Record<string, string>>({})
-const told = ref({ text: '', bad: false })
+const status = ref({ text: '', bad: false })
 const changed = computed(() => settings.value?.filter(({ key, value }) => values.value[key] !== value) ?? [])
 
 async function load() {
 	try {
-		const all = await ask(v3.GET('/plugins'))
+		const all = await unwrap(v3.GET('/plugins'))
 		nodes.value = all.map((of) => ({ node: of.node, active: of.plugins.some(({ name, active }) => name === props.plugin && active) }))
 		const first = nodes.value.find(({ active }) => active) ?? nodes.value[0]!
-		settings.value = await ask(v3.GET('/nodes/{node}/plugin_configs/{plugin}', { params: { path: { node: first.node, plugin: props.plugin } } }))
+		settings.value = await unwrap(v3.GET('/nodes/{node}/plugin_configs/{plugin}', { params: { path: { node: first.node, plugin: props.plugin } } }))
 		values.value = Object.fromEntries(settings.value.map(({ key, value }) => [key, value]))
-		about.value = new Map((await ask(node.GET('/configs'))).map((row) => [row.key, row.about ?? '']))
+		about.value = new Map((await unwrap(node.GET('/configs'))).map((row) => [row.key, row.about ?? '']))
 	} catch (fault) {
-		told.value = { text: (fault as Error).message, bad: true }
+		status.value = { text: (fault as Error).message, bad: true }
 	}
 }
 load()
@@ -33,12 +33,12 @@ load()
 async function save() {
 	try {
 		for (const of of nodes.value) {
-			await ask(v3.PUT('/nodes/{node}/plugin_configs/{plugin}', { params: { path: { node: of.node, plugin: props.plugin } }, body: values.value }))
+			await unwrap(v3.PUT('/nodes/{node}/plugin_configs/{plugin}', { params: { path: { node: of.node, plugin: props.plugin } }, body: values.value }))
 		}
-		told.value = { text: p.saved, bad: false }
+		status.value = { text: p.saved, bad: false }
 		await load()
 	} catch (fault) {
-		told.value = { text: (fault as Error).message, bad: true }
+		status.value = { text: (fault as Error).message, bad: true }
 	}
 }
 </script>
@@ -59,11 +59,11 @@ async function save() {
 		</dl>
 		<p class="bar keep">
 			<button class="main" :disabled="!changed.length">{{ p.save }}</button>
-			<span role="status" :class="{ critical: told.bad }">{{ told.bad ? '■ ' : '' }}{{ told.text }}</span>
+			<span role="status" :class="{ critical: status.bad }">{{ status.bad ? '■ ' : '' }}{{ status.text }}</span>
 		</p>
 	</form>
 	<p v-else-if="settings" class="quiet">{{ p.no_settings }}</p>
-	<p v-else :class="told.bad ? 'critical' : 'quiet'">{{ told.text || t.common.loading }}</p>
+	<p v-else :class="status.bad ? 'critical' : 'quiet'">{{ status.text || t.common.loading }}</p>
 </template>
 
 <style>

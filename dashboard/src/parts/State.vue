@@ -3,9 +3,9 @@
 import { computed } from 'vue'
 import { to } from '../route'
 import { t } from '../texts'
-import { watchTroubles } from '../troubles'
+import { watchAlerts } from '../alerts'
 
-const { data, error } = watchTroubles()
+const { data, error } = watchAlerts()
 const worst = computed(() => data.value?.items[0]?.severity)
 const number = computed(() => data.value?.items.length ?? 0)
 </script>

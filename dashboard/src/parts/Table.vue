@@ -10,7 +10,7 @@ export interface Column<Row> {
 	about?: string
 	text?: (row: Row) => string
 	/** Aligns the column to the right. */
-	figure?: boolean
+	numeric?: boolean
 	from?: 'm' | 'l'
 	/** Wraps long text instead of truncating it. */
 	wraps?: boolean
@@ -30,7 +30,7 @@ const props = defineProps<{
 }>()
 const emit = defineEmits<{ sort: [id: string] }>()
 
-const kind = (c: Column<Row>) => [c.id !== props.sort && c.from, { figure: c.figure, wraps: c.wraps }]
+const kind = (c: Column<Row>) => [c.id !== props.sort && c.from, { numeric: c.numeric, wraps: c.wraps }]
 const orders = computed(() => props.columns.filter((c) => c.sorts))
 </script>
 
@@ -45,7 +45,7 @@ const orders = computed(() => props.columns.filter((c) => c.sorts))
 		<table>
 			<thead>
 				<tr>
-					<component :is="c.head ? 'th' : 'td'" v-for="c in columns" :key="c.id" :scope="c.head ? 'col' : undefined" :class="kind(c)" :aria-sort="sort === c.id ? (c.figure ? 'descending' : 'ascending') : undefined" :title="c.about">
+					<component :is="c.head ? 'th' : 'td'" v-for="c in columns" :key="c.id" :scope="c.head ? 'col' : undefined" :class="kind(c)" :aria-sort="sort === c.id ? (c.numeric ? 'descending' : 'ascending') : undefined" :title="c.about">
 						<button v-if="c.sorts" type="button" class="sort" @click="emit('sort', c.id)">{{ c.head }}</button>
 						<template v-else>{{ c.head }}</template>
 					</component>
@@ -54,7 +54,7 @@ const orders = computed(() => props.columns.filter((c) => c.sorts))
 			<tbody>
 				<tr v-for="row in rows" :key="by(row)" >
 					<td v-for="c in columns" :key="c.id" :class="kind(c)">
-						<slot :name="c.id" :row="row"><span :class="{ quiet: c.figure && c.text?.(row) === '0' }">{{ c.text?.(row) }}</span></slot>
+						<slot :name="c.id" :row="row"><span :class="{ quiet: c.numeric && c.text?.(row) === '0' }">{{ c.text?.(row) }}</span></slot>
 					</td>
 				</tr>
 			</tbody>

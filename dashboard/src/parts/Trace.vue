@@ -1,7 +1,7 @@
 <script setup lang="ts">
 // A live trace of one client's packets, from whichever node it is connected to.
 import { computed, ref, shallowRef } from 'vue'
-import { ask, lacewing, type Schemas } from '../api'
+import { unwrap, lacewing, type Schemas } from '../api'
 import { bytes, clock, count } from '../format'
 import { poll } from '../poll'
 import { t } from '../texts'
@@ -14,7 +14,7 @@ const props = defineProps<{ client: string }>()
 const running = ref(false)
 const seen = shallowRef<Schemas['Packets']>({ items: [], total: 0 })
 async function look(signal: AbortSignal) {
-	if (running.value) seen.value = await ask(lacewing.POST('/clients/{client_id}/watch', { params: { path: { client_id: props.client } }, signal }))
+	if (running.value) seen.value = await unwrap(lacewing.POST('/clients/{client_id}/watch', { params: { path: { client_id: props.client } }, signal }))
 }
 const { error } = poll(look, 1, [running])
 const packets = computed(() => seen.value.items.toReversed())
@@ -25,10 +25,10 @@ const columns: Column<Packet>[] = [
 	{ id: 'direction', head: t.trace.direction, text: (p) => (p.sent ? t.trace.out : t.trace.in) },
 	{ id: 'type', head: t.trace.type, text: (p) => p.type },
 	{ id: 'topic', head: t.trace.topic },
-	{ id: 'qos', head: 'QoS', text: (p) => (p.type === 'PUBLISH' ? count(p.qos ?? 0) : ''), figure: true, from: 'm' },
-	{ id: 'packet_id', head: t.trace.packet_id, text: (p) => (p.packet_id ? String(p.packet_id) : ''), figure: true, from: 'm' },
-	{ id: 'size', head: t.trace.size, text: (p) => (p.type === 'PUBLISH' ? bytes(p.size ?? 0) : ''), figure: true, from: 'm' },
-	{ id: 'code', head: t.trace.code, text: (p) => (p.code ? `0x${p.code.toString(16)}` : ''), figure: true },
+	{ id: 'qos', head: 'QoS', text: (p) => (p.type === 'PUBLISH' ? count(p.qos ?? 0) : ''), numeric: true, from: 'm' },
+	{ id: 'packet_id', head: t.trace.packet_id, text: (p) => (p.packet_id ? String(p.packet_id) : ''), numeric: true, from: 'm' },
+	{ id: 'size', head: t.trace.size, text: (p) => (p.type === 'PUBLISH' ? bytes(p.size ?? 0) : ''), numeric: true, from: 'm' },
+	{ id: 'code', head: t.trace.code, text: (p) => (p.code ? `0x${p.code.toString(16)}` : ''), numeric: true },
 ]
 </script>
 

@@ -2,7 +2,7 @@
 // One client: its status, events, queue, subscriptions and session, and the actions on it.
 import { computed, useTemplateRef } from 'vue'
 import { act, type Action } from '../actions'
-import { ask, lacewing, Refusal, v3, type Schemas } from '../api'
+import { unwrap, lacewing, ApiError, v3, type Schemas } from '../api'
 import { full, trend } from '../columns'
 import { bytes, count, millis, moment, payload, plain, rate, since, span } from '../format'
 import Events from '../parts/Events.vue'
@@ -12,23 +12,23 @@ import Table, { type Column } from '../parts/Table.vue'
 import Trace from '../parts/Trace.vue'
 import { poll } from '../poll'
 import { route, to } from '../route'
-import { attempt, sure } from '../sure'
+import { attempt, confirmAction } from '../feedback'
 import { t } from '../texts'
 
 const id = route.value.id
 const path = { client_id: id }
 // A client without a session can still have events, such as rejected logins.
-const orNone = (fault: Refusal) => {
+const orNone = (fault: ApiError) => {
 	if (fault.status === 404) return null
 	throw fault
 }
-const { data, error, again } = poll((signal) => ask(lacewing.GET('/clients/{client_id}', { params: { path }, signal })).catch(orNone))
-const queue = poll((signal) => ask(lacewing.GET('/clients/{client_id}/queue', { params: { path, query: { limit: 10 } }, signal })).catch(orNone))
-const subscriptions = poll((signal) => ask(lacewing.GET('/subscriptions', { params: { query: { client_id: id, limit: 200 } }, signal })), 10)
+const { data, error, refresh } = poll((signal) => unwrap(lacewing.GET('/clients/{client_id}', { params: { path }, signal })).catch(orNone))
+const queue = poll((signal) => unwrap(lacewing.GET('/clients/{client_id}/queue', { params: { path, query: { limit: 10 } }, signal })).catch(orNone))
+const subscriptions = poll((signal) => unwrap(lacewing.GET('/subscriptions', { params: { query: { client_id: id, limit: 200 } }, signal })), 10)
 
 const past = useTemplateRef('past')
 function after() {
-	for (const part of [again, queue.again, subscriptions.again, past.value?.again]) part?.()
+	for (const part of [refresh, queue.refresh, subscriptions.refresh, past.value?.refresh]) part?.()
 }
 
 const c = t.clients
@@ -68,26 +68,26 @@ const facts = computed((): Fact[][] => {
 const actions = computed((): Action[] => (data.value?.connected ? ['kick', 'ban', 'end_session'] : ['ban', 'end_session']))
 
 async function unsubscribe(filter: string) {
-	if ((await sure({ title: p.unsubscribe_title, text: p.unsubscribe_means(plain(filter)), action: p.unsubscribe })) === undefined) return
+	if ((await confirmAction({ title: p.unsubscribe_title, text: p.unsubscribe_means(plain(filter)), action: p.unsubscribe })) === undefined) return
 	await attempt(async () => {
-		await ask(v3.POST('/mqtt/unsubscribe', { body: { client_id: id, topic: filter } }))
+		await unwrap(v3.POST('/mqtt/unsubscribe', { body: { client_id: id, topic: filter } }))
 	})
-	subscriptions.again()
+	subscriptions.refresh()
 }
 
 const messages: Column<Schemas['StoredMessage']>[] = [
 	{ id: 'at', head: p.waits, text: (m) => since(m.at) },
 	{ id: 'topic', head: t.trace.topic },
 	{ id: 'payload', head: p.payload },
-	{ id: 'size', head: t.trace.size, text: (m) => bytes(m.size), figure: true, from: 'm' },
-	{ id: 'qos', head: 'QoS', text: (m) => count(m.qos), figure: true, from: 'm' },
+	{ id: 'size', head: t.trace.size, text: (m) => bytes(m.size), numeric: true, from: 'm' },
+	{ id: 'qos', head: 'QoS', text: (m) => count(m.qos), numeric: true, from: 'm' },
 	{ id: 'from', head: p.from, from: 'm' },
 ]
 const filters: Column<Schemas['Subscription']>[] = [
 	{ id: 'filter', head: t.queues.filter },
-	{ id: 'qos', head: 'QoS', text: (s) => count(s.qos), figure: true },
+	{ id: 'qos', head: 'QoS', text: (s) => count(s.qos), numeric: true },
 	{ id: 'options', head: '', text: (s) => (s.no_local ? p.no_local : ''), from: 'm' },
-	{ id: 'end', head: '', figure: true },
+	{ id: 'end', head: '', numeric: true },
 ]
 </script>
 

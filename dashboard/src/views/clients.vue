@@ -2,7 +2,7 @@
 // Connected and offline clients, searched and sorted by the server, with bulk actions.
 import { computed, ref, watch } from 'vue'
 import { act, type Action } from '../actions'
-import { ask, lacewing, type Schemas } from '../api'
+import { unwrap, lacewing, type Schemas } from '../api'
 import { count } from '../format'
 import Clients from '../parts/Clients.vue'
 import { poll } from '../poll'
@@ -31,20 +31,20 @@ function look(query: Record<string, string>) {
 	refine(query)
 }
 
-const { data, error, again } = poll(
-	(signal) => ask(lacewing.GET('/clients', { params: { query: { q: q.value || undefined, state: state.value, sort: sort.value, cursor: cursors.value.at(-1), limit: 50 } }, signal })),
+const { data, error, refresh } = poll(
+	(signal) => unwrap(lacewing.GET('/clients', { params: { query: { q: q.value || undefined, state: state.value, sort: sort.value, cursor: cursors.value.at(-1), limit: 50 } }, signal })),
 	5,
 	[q, state, sort, () => cursors.value.at(-1)],
 )
 
 /** The number of clients that an action applies to: the selection, or else all matches of an active search or filter. */
-const meant = computed(() => chosen.value.size || (q.value || state.value !== 'all' ? (data.value?.total ?? 0) : 0))
+const targets = computed(() => chosen.value.size || (q.value || state.value !== 'all' ? (data.value?.total ?? 0) : 0))
 const actions: Action[] = ['kick', 'ban', 'end_session']
 function start(action: Action) {
 	const on = chosen.value.size ? { client_ids: [...chosen.value] } : { q: q.value || undefined, state: state.value }
-	act(action, on, meant.value, () => {
+	act(action, on, targets.value, () => {
 		chosen.value = new Set()
-		again()
+		refresh()
 	})
 }
 </script>
@@ -58,8 +58,8 @@ function start(action: Action) {
 		</select>
 		<span v-if="data" role="status">{{ t.clients.found(data.total, count(data.total)) }}</span>
 		<a :href="to('events')">{{ t.events.title }}</a>
-		<span v-if="meant" class="end">
-			{{ chosen.size ? t.clients.with_chosen(count(meant)) : t.clients.with_all(count(meant)) }}
+		<span v-if="targets" class="end">
+			{{ chosen.size ? t.clients.with_chosen(count(targets)) : t.clients.with_all(count(targets)) }}
 			<button v-for="action in actions" :key="action" type="button" @click="start(action)">{{ t.actions[action].verb }} …</button>
 		</span>
 	</form>

@@ -1,18 +1,18 @@
 <script setup lang="ts">
 // The cluster's nodes and the links between them, with actions to drain or remove a node.
 import { computed } from 'vue'
-import { ask, lacewing, type Schemas } from '../api'
+import { unwrap, lacewing, type Schemas } from '../api'
 import { bytes, count, millis, plain, rate, share, span } from '../format'
 import Name from '../parts/Name.vue'
 import Table, { type Column } from '../parts/Table.vue'
 import { poll } from '../poll'
 import { to } from '../route'
-import { attempt, sure } from '../sure'
+import { attempt, confirmAction } from '../feedback'
 import { t } from '../texts'
 
 type Node = Schemas['NodeState']
 const c = t.cluster
-const { data, error, again } = poll((signal) => ask(lacewing.GET('/nodes', { signal })), 5)
+const { data, error, refresh } = poll((signal) => unwrap(lacewing.GET('/nodes', { signal })), 5)
 const nodes = computed(() => data.value?.items)
 const linked = computed(() => nodes.value?.filter((n) => n.links?.length) ?? [])
 const link = (from: Node, name: string) => from.links?.find((l) => l.node === name)
@@ -21,34 +21,34 @@ const slow = 100 // milliseconds; clients notice a slower disk sync
 const full = (n: Node) => n.disk_free !== undefined && n.disk_free < 1e9
 const path = (n: Node) => ({ params: { path: { node: n.node } } })
 async function act(title: string, text: string, action: string, work: () => Promise<unknown>, done: string) {
-	if ((await sure({ title, text, action })) === undefined) return
+	if ((await confirmAction({ title, text, action })) === undefined) return
 	await attempt(async () => {
 		await work()
 		return done
 	})
-	again()
+	refresh()
 }
-const drain = (n: Node) => act(c.drain_title(plain(n.node)), c.drain_means(count(n.clients)), c.drain, () => ask(lacewing.POST('/nodes/{node}/drain', path(n))), c.draining_begun)
-const back = (n: Node) => act(c.back_title(plain(n.node)), c.back_means, c.back, () => ask(lacewing.DELETE('/nodes/{node}/drain', path(n))), c.taken_back)
+const drain = (n: Node) => act(c.drain_title(plain(n.node)), c.drain_means(count(n.clients)), c.drain, () => unwrap(lacewing.POST('/nodes/{node}/drain', path(n))), c.draining_begun)
+const back = (n: Node) => act(c.back_title(plain(n.node)), c.back_means, c.back, () => unwrap(lacewing.DELETE('/nodes/{node}/drain', path(n))), c.taken_back)
 const remove = (n: Node) =>
 	n.running
-		? act(c.leave_title(plain(n.node)), c.leave_means, c.leave, () => ask(lacewing.POST('/nodes/{node}/leave', path(n))), c.left)
-		: act(c.dismiss_title(plain(n.node)), c.dismiss_means, c.dismiss, () => ask(lacewing.POST('/nodes/{node}/leave', path(n))), c.left)
+		? act(c.leave_title(plain(n.node)), c.leave_means, c.leave, () => unwrap(lacewing.POST('/nodes/{node}/leave', path(n))), c.left)
+		: act(c.dismiss_title(plain(n.node)), c.dismiss_means, c.dismiss, () => unwrap(lacewing.POST('/nodes/{node}/leave', path(n))), c.left)
 
 const columns: Column<Node>[] = [
 	{ id: 'node', head: t.clients.node },
 	{ id: 'state', head: t.clients.state, wraps: true },
-	{ id: 'clients', head: t.menu.clients, text: (n) => count(n.clients), figure: true },
-	{ id: 'sessions', head: c.sessions, text: (n) => count(n.sessions), figure: true, from: 'l' },
-	{ id: 'in', head: t.clients.in, text: (n) => rate(n.in), figure: true, from: 'm' },
-	{ id: 'out', head: t.clients.out, text: (n) => rate(n.out), figure: true, from: 'm' },
-	{ id: 'processor', head: c.processor, text: (n) => share(n.processor), figure: true, from: 'm' },
-	{ id: 'memory', head: c.memory, about: c.about.memory, figure: true, from: 'm' },
-	{ id: 'sync_time', head: c.sync, about: c.about.sync, figure: true, from: 'm' },
-	{ id: 'disk', head: c.disk, about: c.about.disk, figure: true, from: 'l' },
+	{ id: 'clients', head: t.menu.clients, text: (n) => count(n.clients), numeric: true },
+	{ id: 'sessions', head: c.sessions, text: (n) => count(n.sessions), numeric: true, from: 'l' },
+	{ id: 'in', head: t.clients.in, text: (n) => rate(n.in), numeric: true, from: 'm' },
+	{ id: 'out', head: t.clients.out, text: (n) => rate(n.out), numeric: true, from: 'm' },
+	{ id: 'processor', head: c.processor, text: (n) => share(n.processor), numeric: true, from: 'm' },
+	{ id: 'memory', head: c.memory, about: c.about.memory, numeric: true, from: 'm' },
+	{ id: 'sync_time', head: c.sync, about: c.about.sync, numeric: true, from: 'm' },
+	{ id: 'disk', head: c.disk, about: c.about.disk, numeric: true, from: 'l' },
 	{ id: 'release', head: c.release, text: (n) => n.release ?? '–', from: 'l' },
-	{ id: 'uptime', head: c.uptime, text: (n) => span(n.uptime), figure: true, from: 'l' },
-	{ id: 'do', head: '', figure: true },
+	{ id: 'uptime', head: c.uptime, text: (n) => span(n.uptime), numeric: true, from: 'l' },
+	{ id: 'do', head: '', numeric: true },
 ]
 </script>
 

@@ -1,34 +1,34 @@
 <script setup lang="ts">
 // Webhooks and bridges, with one row for each node. Actions apply to all nodes.
 import { computed } from 'vue'
-import { ask, lacewing, type Schemas } from '../api'
+import { unwrap, lacewing, type Schemas } from '../api'
 import { count, moment, plain, rate, since } from '../format'
 import Name from '../parts/Name.vue'
 import Table, { type Column } from '../parts/Table.vue'
 import { poll } from '../poll'
-import { attempt, sure } from '../sure'
+import { attempt, confirmAction } from '../feedback'
 import { t } from '../texts'
 
 type Row = Schemas['Connector']
 const c = t.connectors
-const { data, error, again } = poll((signal) => ask(lacewing.GET('/connectors', { signal })), 2)
+const { data, error, refresh } = poll((signal) => unwrap(lacewing.GET('/connectors', { signal })), 2)
 const id = (r: Row) => `${r.kind} ${r.name} ${r.node}`
 
 // A standby node only forwards to the active one. Hide its row unless it has nonzero counts or no node is active.
 const rows = computed(() => {
 	const all = data.value?.items
-	const told = (r: Row) => all!.some((other) => other.kind === r.kind && other.name === r.name && other.state !== 'standby')
-	return all?.filter((r) => r.state !== 'standby' || r.queue || r.dropped || r.late || !told(r))
+	const hasActiveNode = (r: Row) => all!.some((other) => other.kind === r.kind && other.name === r.name && other.state !== 'standby')
+	return all?.filter((r) => r.state !== 'standby' || r.queue || r.dropped || r.late || !hasActiveNode(r))
 })
 const failed = computed(() => rows.value?.filter((r) => r.error) ?? [])
 
 async function act({ kind, name }: Row, action: 'start' | 'stop' | 'purge') {
-	if (action !== 'start' && (await sure({ title: c.confirm[action](name), text: c.means[action], action: c[action] })) === undefined) return
+	if (action !== 'start' && (await confirmAction({ title: c.confirm[action](name), text: c.means[action], action: c[action] })) === undefined) return
 	await attempt(async () => {
-		await ask(lacewing.POST('/connectors/{kind}/{name}/actions', { params: { path: { kind, name } }, body: { action } }))
+		await unwrap(lacewing.POST('/connectors/{kind}/{name}/actions', { params: { path: { kind, name } }, body: { action } }))
 		return c.done[action](name)
 	})
-	again()
+	refresh()
 }
 
 const signs: Partial<Record<Row['state'], [string, string?]>> = { running: ['✓'], away: ['■', 'critical'], removed: ['▲', 'warning'] }
@@ -36,14 +36,14 @@ const columns: Column<Row>[] = [
 	{ id: 'name', head: c.name, text: (r) => r.name },
 	{ id: 'state', head: t.clients.state },
 	{ id: 'address', head: t.clients.address, from: 'l' },
-	{ id: 'queue', head: c.queue, text: (r) => count(r.queue), figure: true },
-	{ id: 'oldest', head: c.oldest, text: (r) => since(r.oldest), figure: true, from: 'm' },
-	{ id: 'out', head: c.out, text: (r) => rate(r.out), figure: true, from: 'm' },
-	{ id: 'in', head: c.in, text: (r) => (r.kind === 'bridge' ? rate(r.in) : ''), figure: true, from: 'm' },
-	{ id: 'dropped', head: c.dropped, text: (r) => count(r.dropped), figure: true, from: 'm' },
-	{ id: 'late', head: c.late, about: c.late_about, text: (r) => (r.kind === 'bridge' ? count(r.late) : ''), figure: true, from: 'l' },
+	{ id: 'queue', head: c.queue, text: (r) => count(r.queue), numeric: true },
+	{ id: 'oldest', head: c.oldest, text: (r) => since(r.oldest), numeric: true, from: 'm' },
+	{ id: 'out', head: c.out, text: (r) => rate(r.out), numeric: true, from: 'm' },
+	{ id: 'in', head: c.in, text: (r) => (r.kind === 'bridge' ? rate(r.in) : ''), numeric: true, from: 'm' },
+	{ id: 'dropped', head: c.dropped, text: (r) => count(r.dropped), numeric: true, from: 'm' },
+	{ id: 'late', head: c.late, about: c.late_about, text: (r) => (r.kind === 'bridge' ? count(r.late) : ''), numeric: true, from: 'l' },
 	{ id: 'node', head: t.clients.node, text: (r) => r.node, from: 'm' },
-	{ id: 'do', head: '', figure: true, wraps: true },
+	{ id: 'do', head: '', numeric: true, wraps: true },
 ]
 const errors: Column<Row>[] = [
 	{ id: 'name', head: c.name, text: (r) => r.name },

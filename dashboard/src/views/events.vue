@@ -2,22 +2,22 @@
 // The event log for all clients, or for one username, which may use many client IDs.
 import { computed } from 'vue'
 import { lengths } from '../actions'
-import { ask, v3, type Schemas } from '../api'
+import { unwrap, v3, type Schemas } from '../api'
 import { plain } from '../format'
 import Events from '../parts/Events.vue'
 import Name from '../parts/Name.vue'
 import { refine, route, to } from '../route'
-import { attempt, sure } from '../sure'
+import { attempt, confirmAction } from '../feedback'
 import { t } from '../texts'
 
 const username = computed(() => route.value.query.username)
 const kind = computed(() => route.value.query.kind as Schemas['EventKind'] | undefined)
 
 async function ban(who: string) {
-	const seconds = await sure({ title: t.actions.ban.one(plain(who)), text: t.actions.ban_user, action: t.actions.ban.verb, field: { label: t.actions.long, value: '600', options: lengths() } })
+	const seconds = await confirmAction({ title: t.actions.ban.one(plain(who)), text: t.actions.ban_user, action: t.actions.ban.verb, field: { label: t.actions.long, value: '600', options: lengths() } })
 	if (seconds === undefined) return
 	await attempt(async () => {
-		await ask(v3.POST('/banned', { body: { who, as: 'username', reason: 'console', until: Math.floor(Date.now() / 1000) + Number(seconds) } }))
+		await unwrap(v3.POST('/banned', { body: { who, as: 'username', reason: 'console', until: Math.floor(Date.now() / 1000) + Number(seconds) } }))
 		return t.actions.banned
 	})
 }

@@ -1,7 +1,7 @@
 <script setup lang="ts">
 // Metric history: one small chart for each metric, with a line for each node. Zooming applies to all charts.
 import { computed, ref } from 'vue'
-import { ask, lacewing, type Schemas } from '../api'
+import { unwrap, lacewing, type Schemas } from '../api'
 import { bytes, count, millis, moment, rate, share } from '../format'
 import Chart from '../parts/Chart.vue'
 import Name from '../parts/Name.vue'
@@ -22,7 +22,7 @@ const table = ref('') // the metric whose table is open
 const { data, error } = poll(
 	(signal) => {
 		const from = new Date(Date.now() - spans[span.value] * 1000).toISOString()
-		return ask(lacewing.GET('/history', { params: { query: { ...(zoomed.value ?? { from }), points: 300, node: node.value || undefined } }, signal }))
+		return unwrap(lacewing.GET('/history', { params: { query: { ...(zoomed.value ?? { from }), points: 300, node: node.value || undefined } }, signal }))
 	},
 	30,
 	[span, node, () => route.value.query.from],
@@ -41,7 +41,7 @@ const charts = computed(() =>
 		series: data.value!.series.filter((row) => row.figure === figure.name).sort((a, b) => a.node.localeCompare(b.node)),
 	})),
 )
-const silent = (series: Schemas['Series'][]) => series.every(({ values }) => values.every((value) => !value))
+const allZero = (series: Schemas['Series'][]) => series.every(({ values }) => values.every((value) => !value))
 const start = computed(() => Date.parse(data.value?.from ?? '') / 1000)
 const marks = computed(() => data.value?.marks.map((mark) => ({ at: Date.parse(mark.at) / 1000, text: [mark.node, mark.text].filter(Boolean).join(': ') })) ?? [])
 const name = (figure: Schemas['Figure']) => (h.metrics as Record<string, string>)[figure.name] ?? figure.description
@@ -71,7 +71,7 @@ const rows = computed(() => {
 	<p v-if="error" class="warning" role="alert">▲ {{ data ? t.common.stale(error) : error }}</p>
 	<p v-else-if="!data" class="quiet">{{ t.common.loading }}</p>
 	<div class="charts">
-		<section v-for="{ figure, format, series } in charts.filter((chart) => !silent(chart.series))" :key="figure.name">
+		<section v-for="{ figure, format, series } in charts.filter((chart) => !allZero(chart.series))" :key="figure.name">
 			<h2 :title="figure.description">
 				{{ name(figure) }}
 				<button type="button" class="plain" :aria-expanded="table === figure.name" :aria-label="`${h.numbers}: ${name(figure)}`" @click="table = table === figure.name ? '' : figure.name">{{ h.numbers }}</button>
@@ -82,21 +82,21 @@ const rows = computed(() => {
 					<thead>
 						<tr>
 							<th scope="col">{{ t.events.at }}</th>
-							<th v-for="row in series" :key="row.node" scope="col" class="figure"><Name :text="row.node" /></th>
+							<th v-for="row in series" :key="row.node" scope="col" class="numeric"><Name :text="row.node" /></th>
 						</tr>
 					</thead>
 					<tbody>
 						<tr v-for="row in rows" :key="row.at">
 							<td>{{ moment(row.at) }}</td>
-							<td v-for="(value, i) in row.values" :key="i" class="figure">{{ value }}</td>
+							<td v-for="(value, i) in row.values" :key="i" class="numeric">{{ value }}</td>
 						</tr>
 					</tbody>
 				</table>
 			</div>
 		</section>
 	</div>
-	<p v-if="charts.some((chart) => silent(chart.series))" class="foot">
-		<span class="quiet">{{ h.silent }}</span> {{ charts.filter((chart) => silent(chart.series)).map((chart) => name(chart.figure)).join(' · ') }}
+	<p v-if="charts.some((chart) => allZero(chart.series))" class="foot">
+		<span class="quiet">{{ h.silent }}</span> {{ charts.filter((chart) => allZero(chart.series)).map((chart) => name(chart.figure)).join(' · ') }}
 	</p>
 	<section v-if="data?.marks.length">
 		<h2>{{ h.marks }}</h2>

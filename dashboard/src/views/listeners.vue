@@ -1,12 +1,12 @@
 <script setup lang="ts">
 // The listeners of all nodes. MQTT listeners can be stopped and started.
 import { computed } from 'vue'
-import { ask, lacewing, v3 } from '../api'
+import { unwrap, lacewing, v3 } from '../api'
 import { count, plain } from '../format'
 import Name from '../parts/Name.vue'
 import Table, { type Column } from '../parts/Table.vue'
 import { poll } from '../poll'
-import { attempt, sure } from '../sure'
+import { attempt, confirmAction } from '../feedback'
 import { t } from '../texts'
 
 const l = t.listeners
@@ -18,17 +18,17 @@ interface Row {
 	name?: string
 	open: boolean
 	clients?: number
-	most?: number
+	limit?: number
 	ended?: string
 }
 
-const { data, error, again } = poll(async (signal) => {
-	const [all, { items }] = await Promise.all([ask(v3.GET('/listeners', { signal })), ask(lacewing.GET('/listeners', { signal }))])
+const { data, error, refresh } = poll(async (signal) => {
+	const [all, { items }] = await Promise.all([unwrap(v3.GET('/listeners', { signal })), unwrap(lacewing.GET('/listeners', { signal }))])
 	const rows = all.flatMap(({ node: name, listeners }) =>
 		listeners.map((row): Row => {
 			const named = items.find((item) => item.open && item.node === name && item.name.startsWith(row.protocol + ' ') && item.address === row.listen_on)
 			const ended = Object.entries(Object.assign({}, ...[row.shutdown_count].flat()) as Record<string, number>)
-			return { node: name, protocol: row.protocol, address: row.listen_on, name: named?.name, open: true, clients: row.current_conns, most: row.max_conns, ended: ended.map(([why, n]) => `${why} ${count(n)}`).join(' · ') }
+			return { node: name, protocol: row.protocol, address: row.listen_on, name: named?.name, open: true, clients: row.current_conns, limit: row.max_conns, ended: ended.map(([why, n]) => `${why} ${count(n)}`).join(' · ') }
 		}),
 	)
 	return rows.concat(items.filter((item) => !item.open).map((item) => ({ ...item, protocol: item.name.split(' ')[0]! })))
@@ -36,25 +36,25 @@ const { data, error, again } = poll(async (signal) => {
 const rows = computed(() => data.value?.toSorted((a, b) => Number(a.open) - Number(b.open)))
 
 async function turn({ node, name, address, open }: Row) {
-	if (open && (await sure({ title: l.close_title(plain(name!), plain(`${address}, ${node}`)), text: l.close_means, action: l.close })) === undefined) return
+	if (open && (await confirmAction({ title: l.close_title(plain(name!), plain(`${address}, ${node}`)), text: l.close_means, action: l.close })) === undefined) return
 	await attempt(async () => {
 		const params = { params: { path: { node, name: name! } } }
-		await ask(open ? lacewing.POST('/nodes/{node}/listeners/{name}/stop', params) : lacewing.POST('/nodes/{node}/listeners/{name}/restart', params))
+		await unwrap(open ? lacewing.POST('/nodes/{node}/listeners/{name}/stop', params) : lacewing.POST('/nodes/{node}/listeners/{name}/restart', params))
 		return (open ? l.closed : l.opened)(plain(name!))
 	})
-	again()
+	refresh()
 }
 
-const full = (r: Row) => !!r.most && r.clients! >= 0.9 * r.most
+const full = (r: Row) => !!r.limit && r.clients! >= 0.9 * r.limit
 const columns: Column<Row>[] = [
 	{ id: 'address', head: t.clients.address },
 	{ id: 'protocol', head: t.client.protocol, text: (r) => r.protocol },
 	{ id: 'state', head: t.clients.state, from: 'm' },
-	{ id: 'clients', head: l.connections, figure: true },
-	{ id: 'most', head: l.limit, text: (r) => count(r.most), figure: true, from: 'm' },
+	{ id: 'clients', head: l.connections, numeric: true },
+	{ id: 'limit', head: l.limit, text: (r) => count(r.limit), numeric: true, from: 'm' },
 	{ id: 'ended', head: l.ended, text: (r) => r.ended ?? '', wraps: true, from: 'l' },
 	{ id: 'node', head: t.clients.node, from: 'm' },
-	{ id: 'do', head: '', figure: true },
+	{ id: 'do', head: '', numeric: true },
 ]
 </script>
 

@@ -2,10 +2,10 @@
 import { count, moment, rate, since } from '../format'
 import Name from '../parts/Name.vue'
 import { t } from '../texts'
-import { next, sentence, subjects } from '../trouble'
-import { troubles } from '../troubles'
+import { next, sentence, subjects } from '../alert'
+import { alerts } from '../alerts'
 
-const { data, error } = troubles()
+const { data, error } = alerts()
 const sign = { critical: '■', warning: '▲', notice: '·' }
 </script>
 
@@ -13,13 +13,13 @@ const sign = { critical: '■', warning: '▲', notice: '·' }
 	<p v-if="error" class="strip critical" role="alert">■ {{ t.common.stale(error) }}</p>
 	<template v-if="data">
 		<h1 :class="{ unseen: data.items.length }">{{ data.items.length ? t.menu.now : '✓ ' + t.now.healthy }}</h1>
-		<ul v-if="data.items.length" class="troubles">
-			<li v-for="trouble in data.items" :key="[trouble.kind, trouble.node, trouble.client_id, trouble.username, trouble.topic, trouble.name].join('\n')">
-				<span :class="trouble.severity">{{ sign[trouble.severity] }} {{ t.now.severity[trouble.severity] }}</span>
-				<span class="about"><Name v-for="name in subjects(trouble)" :key="name" :text="name" /></span>
-				<span class="says">{{ sentence(trouble) }}</span>
-				<time class="quiet figure" :datetime="trouble.since" :title="moment(trouble.since)">{{ since(trouble.since) }}</time>
-				<a :href="next(trouble).href">{{ next(trouble).text }}</a>
+		<ul v-if="data.items.length" class="alerts">
+			<li v-for="alert in data.items" :key="[alert.kind, alert.node, alert.client_id, alert.username, alert.topic, alert.name].join('\n')">
+				<span :class="alert.severity">{{ sign[alert.severity] }} {{ t.now.severity[alert.severity] }}</span>
+				<span class="about"><Name v-for="name in subjects(alert)" :key="name" :text="name" /></span>
+				<span class="says">{{ sentence(alert) }}</span>
+				<time class="quiet numeric" :datetime="alert.since" :title="moment(alert.since)">{{ since(alert.since) }}</time>
+				<a :href="next(alert).href">{{ next(alert).text }}</a>
 			</li>
 		</ul>
 		<p class="totals">

@@ -1,7 +1,7 @@
 <script setup lang="ts">
 // The plugins on all nodes: their status, health and settings.
 import { computed } from 'vue'
-import { ask, lacewing, node, v3 } from '../api'
+import { unwrap, lacewing, node, v3 } from '../api'
 import { count, plain, since } from '../format'
 import type { components } from '../gen/node'
 import Name from '../parts/Name.vue'
@@ -9,14 +9,14 @@ import PluginSettings from '../parts/PluginSettings.vue'
 import Table, { type Column } from '../parts/Table.vue'
 import { poll } from '../poll'
 import { route, to } from '../route'
-import { attempt, sure } from '../sure'
+import { attempt, confirmAction } from '../feedback'
 import { t } from '../texts'
 
 const p = t.plugins
 type Row = components['schemas']['BuiltPlugin'] & { on: string[]; off: string[] }
 
-const { data, error, again } = poll(async (signal) => {
-	const [built, nodes] = await Promise.all([ask(node.GET('/plugins', { signal })), ask(lacewing.GET('/nodes', { signal }))])
+const { data, error, refresh } = poll(async (signal) => {
+	const [built, nodes] = await Promise.all([unwrap(node.GET('/plugins', { signal })), unwrap(lacewing.GET('/nodes', { signal }))])
 	return built.map((plugin): Row => {
 		const where = (active: boolean) => nodes.items.filter(({ plugins }) => plugins?.includes(plugin.name) === active).map((of) => of.node)
 		return { ...plugin, on: where(true), off: where(false) }
@@ -28,24 +28,24 @@ const chosen = computed(() => data.value?.find(({ name }) => name === route.valu
 /** Loads or unloads a plugin on every node where it is not yet in that state. */
 async function turn(row: Row, load: boolean) {
 	const text = [load ? p.load_means : p.unload_means, !load && row.auth_order && p.unload_authenticator, !load && (p.warnings as Record<string, string>)[row.name]].filter(Boolean).join(' ')
-	if ((await sure({ title: (load ? p.load_title : p.unload_title)(plain(row.name)), text, action: load ? p.load : p.unload })) === undefined) return
+	if ((await confirmAction({ title: (load ? p.load_title : p.unload_title)(plain(row.name)), text, action: load ? p.load : p.unload })) === undefined) return
 	await attempt(async () => {
 		for (const name of load ? row.off : row.on) {
 			const params = { params: { path: { node: name, plugin: row.name } } }
-			await ask(load ? v3.PUT('/nodes/{node}/plugins/{plugin}/load', params) : v3.PUT('/nodes/{node}/plugins/{plugin}/unload', params))
+			await unwrap(load ? v3.PUT('/nodes/{node}/plugins/{plugin}/load', params) : v3.PUT('/nodes/{node}/plugins/{plugin}/unload', params))
 		}
 		return (load ? p.loaded : p.unloaded)(plain(row.name))
 	})
-	again()
+	refresh()
 }
 
 const columns: Column<Row>[] = [
 	{ id: 'name', head: p.plugin },
 	{ id: 'state', head: t.clients.state },
 	{ id: 'health', head: p.health, wraps: true },
-	{ id: 'auth_order', head: p.order, about: p.about_order, text: (r) => (r.auth_order ? String(r.auth_order) : ''), figure: true, from: 'm' },
+	{ id: 'auth_order', head: p.order, about: p.about_order, text: (r) => (r.auth_order ? String(r.auth_order) : ''), numeric: true, from: 'm' },
 	{ id: 'description', head: p.what, text: (r) => r.description, from: 'l' },
-	{ id: 'do', head: '', figure: true },
+	{ id: 'do', head: '', numeric: true },
 ]
 </script>
 

@@ -1,7 +1,7 @@
 <script setup lang="ts">
 // The longest client queues and the shared subscription queues, with their trends.
 import { computed } from 'vue'
-import { ask, lacewing, type Schemas } from '../api'
+import { unwrap, lacewing, type Schemas } from '../api'
 import { trend } from '../columns'
 import { count, rate, span } from '../format'
 import Clients from '../parts/Clients.vue'
@@ -12,19 +12,19 @@ import { refine, route } from '../route'
 import { t } from '../texts'
 
 const by = computed(() => (route.value.query.by ?? 'queue') as Schemas['ClientFigure'])
-const clients = poll((signal) => ask(lacewing.GET('/top/clients', { params: { query: { by: by.value, limit: 50 } }, signal })), 5, [by])
-const groups = poll((signal) => ask(lacewing.GET('/groups', { params: { query: { limit: 50 } }, signal })), 5)
+const clients = poll((signal) => unwrap(lacewing.GET('/top/clients', { params: { query: { by: by.value, limit: 50 } }, signal })), 5, [by])
+const groups = poll((signal) => unwrap(lacewing.GET('/groups', { params: { query: { limit: 50 } }, signal })), 5)
 const error = computed(() => clients.error.value || groups.error.value)
 
 const c = t.clients
 const columns: Column<Schemas['Group']>[] = [
 	{ id: 'group', head: t.queues.group },
 	{ id: 'filter', head: t.queues.filter },
-	{ id: 'members', head: t.queues.members, about: t.queues.members_about, figure: true },
-	{ id: 'queue', head: c.queue, text: (g) => count(g.queue), figure: true },
+	{ id: 'members', head: t.queues.members, about: t.queues.members_about, numeric: true },
+	{ id: 'queue', head: c.queue, text: (g) => count(g.queue), numeric: true },
 	{ id: 'trend', head: c.trend, text: trend, from: 'm' },
-	{ id: 'age', head: c.age, about: c.about.age, text: (g) => span(g.age), figure: true, from: 'm' },
-	{ id: 'out', head: c.out, about: c.about.out, text: (g) => rate(g.out), figure: true, from: 'm' },
+	{ id: 'age', head: c.age, about: c.about.age, text: (g) => span(g.age), numeric: true, from: 'm' },
+	{ id: 'out', head: c.out, about: c.about.out, text: (g) => rate(g.out), numeric: true, from: 'm' },
 ]
 </script>
 

@@ -1,19 +1,19 @@
 <script setup lang="ts">
 // All settings with their values, sources and descriptions. Settings that can change at runtime are editable.
 import { computed, nextTick, ref, watch } from 'vue'
-import { ask, node, v3 } from '../api'
+import { unwrap, node, v3 } from '../api'
 import { count } from '../format'
 import type { components } from '../gen/node'
 import { login } from '../login'
 import Name from '../parts/Name.vue'
 import { poll } from '../poll'
 import { refine, route } from '../route'
-import { say } from '../sure'
+import { showToast } from '../feedback'
 import { t } from '../texts'
 
 type Setting = components['schemas']['EffectiveConfig']
 const s = t.settings
-const { data, error, again } = poll((signal) => ask(node.GET('/configs', { signal })), 30)
+const { data, error, refresh } = poll((signal) => unwrap(node.GET('/configs', { signal })), 30)
 
 const typed = ref(route.value.query.q ?? '')
 const only = computed(() => (route.value.query.only ?? '') as keyof typeof s.only)
@@ -48,10 +48,10 @@ async function set(row: Setting, where?: string) {
 	try {
 		const body = { key: row.key, value: value.value }
 		const app = row.app!
-		await ask(where ? v3.PUT('/nodes/{node}/configs/{app}', { params: { path: { node: where, app } }, body }) : v3.PUT('/configs/{app}', { params: { path: { app } }, body }))
+		await unwrap(where ? v3.PUT('/nodes/{node}/configs/{app}', { params: { path: { node: where, app } }, body }) : v3.PUT('/configs/{app}', { params: { path: { app } }, body }))
 		open.value = ''
-		say(s.changed(row.key))
-		again()
+		showToast(s.changed(row.key))
+		refresh()
 	} catch (fault) {
 		refused.value = (fault as Error).message
 	}

@@ -1,7 +1,7 @@
 <script setup lang="ts">
 // Subscriptions, searched by client ID, by filter prefix, or by a topic that they match.
 import { computed, ref, watch } from 'vue'
-import { ask, lacewing, type Schemas } from '../api'
+import { unwrap, lacewing, type Schemas } from '../api'
 import { count } from '../format'
 import Name from '../parts/Name.vue'
 import Table, { type Column } from '../parts/Table.vue'
@@ -35,7 +35,7 @@ function look() {
 	refine({ q: undefined, client_id: undefined, topic: undefined, [kind.value]: typed.value.trim() })
 }
 
-const { data, error } = poll((signal) => ask(lacewing.GET('/subscriptions', { params: { query: { ...query.value, cursor: cursors.value.at(-1), limit: page } }, signal })), 5, [
+const { data, error } = poll((signal) => unwrap(lacewing.GET('/subscriptions', { params: { query: { ...query.value, cursor: cursors.value.at(-1), limit: page } }, signal })), 5, [
 	() => JSON.stringify(query.value),
 	() => cursors.value.at(-1),
 ])
@@ -43,7 +43,7 @@ const { data, error } = poll((signal) => ask(lacewing.GET('/subscriptions', { pa
 const columns: Column<Schemas['Subscription']>[] = [
 	{ id: 'filter', head: t.queues.filter },
 	{ id: 'client_id', head: t.clients.client },
-	{ id: 'qos', head: 'QoS', text: (s) => count(s.qos), figure: true },
+	{ id: 'qos', head: 'QoS', text: (s) => count(s.qos), numeric: true },
 	{ id: 'connected', head: t.clients.state, text: (s) => (s.connected ? t.subscriptions.on : '○ ' + t.subscriptions.off), from: 'm' },
 	{ id: 'options', head: '', text: (s) => (s.no_local ? t.client.no_local : ''), from: 'l' },
 	{ id: 'node', head: t.clients.node, from: 'm' },

@@ -2,14 +2,14 @@
 // The busiest topics and the topic tree, which loads one branch at a time. With a topic in the URL, the view shows that
 // topic's retained message and subtopics.
 import { computed, reactive, ref, shallowRef } from 'vue'
-import { ask, lacewing, node, Refusal, v3, type Schemas } from '../api'
+import { unwrap, lacewing, node, ApiError, v3, type Schemas } from '../api'
 import { bytes, count, moment, plain, rate, share } from '../format'
 import Name from '../parts/Name.vue'
 import Payload from '../parts/Payload.vue'
 import Table, { type Column } from '../parts/Table.vue'
 import { poll } from '../poll'
 import { route, to } from '../route'
-import { attempt, say, sure } from '../sure'
+import { attempt, showToast, confirmAction } from '../feedback'
 import { t } from '../texts'
 
 type Level = Schemas['TopicLevel']
@@ -25,11 +25,11 @@ const go = () => (location.hash = to('topics', typed.value.trim()))
 
 // The expanded branches of the tree, each with the number of rows to load.
 const page = 100
-const most = 1000
+const maxRows = 1000
 const open = reactive(new Map<string | undefined, number>([[top, page]]))
 const tree = poll(
 	async (signal) => {
-		const branches = await Promise.all([...open].map(async ([under, limit]) => [under, await ask(lacewing.GET('/topics', { params: { query: { under, limit } }, signal }))] as const))
+		const branches = await Promise.all([...open].map(async ([under, limit]) => [under, await unwrap(lacewing.GET('/topics', { params: { query: { under, limit } }, signal }))] as const))
 		return new Map(branches)
 	},
 	5,
@@ -40,25 +40,25 @@ function below(under: string | undefined, depth: number): Row[] {
 	const branch = tree.data.value?.get(under)
 	if (!branch) return []
 	const rows = branch.items.flatMap((level): Row[] => [{ key: level.topic, depth, level }, ...(open.has(level.topic) ? below(level.topic, depth + 1) : [])])
-	if (branch.next !== undefined) rows.push({ key: under + '\n', depth, more: under ?? '', full: open.get(under)! >= most })
+	if (branch.next !== undefined) rows.push({ key: under + '\n', depth, more: under ?? '', full: open.get(under)! >= maxRows })
 	return rows
 }
 const rows = computed(() => tree.data.value && below(top, 0))
 function toggle(branch: string) {
 	if (!open.delete(branch)) open.set(branch, page)
 }
-const more = (branch: string) => open.set(branch || top, Math.min(most, open.get(branch || top)! * 3))
+const more = (branch: string) => open.set(branch || top, Math.min(maxRows, open.get(branch || top)! * 3))
 
-const busy = poll((signal) => ask(lacewing.GET('/top/topics', { params: { query: { limit: topic ? 500 : 10 } }, signal })), 5)
+const busy = poll((signal) => unwrap(lacewing.GET('/top/topics', { params: { query: { limit: topic ? 500 : 10 } }, signal })), 5)
 const busiest = computed(() => busy.data.value?.items.filter((row) => !topic || row.topic === topic || row.topic.startsWith(topic + '/')).slice(0, 10))
 
 // The topic named in the URL.
-const none = (fault: Refusal) => {
+const none = (fault: ApiError) => {
 	if (fault.status === 404) return null
 	throw fault
 }
-const retained = topic ? poll((signal) => ask(lacewing.GET('/retained', { params: { query: { topic } }, signal })).catch(none), 5) : undefined
-const readers = topic ? poll((signal) => ask(lacewing.GET('/subscriptions', { params: { query: { topic, limit: 1 } }, signal })), 10) : undefined
+const retained = topic ? poll((signal) => unwrap(lacewing.GET('/retained', { params: { query: { topic } }, signal })).catch(none), 5) : undefined
+const readers = topic ? poll((signal) => unwrap(lacewing.GET('/subscriptions', { params: { query: { topic, limit: 1 } }, signal })), 10) : undefined
 const message = computed(() => retained?.data.value ?? undefined)
 const raw = (m: Message) => Uint8Array.from(atob(m.payload), (c) => c.charCodeAt(0))
 
@@ -83,7 +83,7 @@ async function countRetained(at: string): Promise<{ number: number; topics: stri
 	async function walk(under: string): Promise<number> {
 		let number = 0
 		for (let cursor: string | undefined, first = true; first || cursor !== undefined; first = false) {
-			const { items, next } = await ask(lacewing.GET('/topics', { params: { query: { under, cursor, limit: 1000 } } }))
+			const { items, next } = await unwrap(lacewing.GET('/topics', { params: { query: { under, cursor, limit: 1000 } } }))
 			for (const level of items) {
 				number += level.retained_below ?? 0
 				if (level.retained) topics.push(level.topic)
@@ -98,50 +98,50 @@ async function countRetained(at: string): Promise<{ number: number; topics: stri
 	return { number: number + 1, topics: [at, ...topics] }
 }
 
-async function forget(branch: boolean) {
+async function deleteRetained(branch: boolean) {
 	await attempt(async () => {
 		const { number, topics } = branch ? await countRetained(topic) : { number: 1, topics: [topic] }
 		if (!number) return t.topics.nothing
-		const messages = number > kept ? [] : (await Promise.all(topics.map((name) => ask(lacewing.GET('/retained', { params: { query: { topic: name } } })).catch(none)))).filter((m) => m !== null)
+		const messages = number > kept ? [] : (await Promise.all(topics.map((name) => unwrap(lacewing.GET('/retained', { params: { query: { topic: name } } })).catch(none)))).filter((m) => m !== null)
 		const back = messages.filter((m) => text(m) !== undefined)
 		const lost = number - back.length
 		const sentence = !lost ? t.topics.back : number === lost ? t.topics.no_way_back : t.topics.partly_back(count(lost))
 		const question = { title: branch ? t.topics.delete_all(count(number), plain(topic)) : t.topics.delete_one(plain(topic)), text: `${t.topics.means} ${sentence}`, action: t.topics.delete }
-		if ((await sure(question)) === undefined) return
-		const { count: done } = await ask(node.DELETE('/retained', { params: { query: { filter: branch ? topic + '/#' : topic } } }))
+		if ((await confirmAction(question)) === undefined) return
+		const { count: done } = await unwrap(node.DELETE('/retained', { params: { query: { filter: branch ? topic + '/#' : topic } } }))
 		gone.value = back
-		retained?.again()
-		tree.again()
+		retained?.refresh()
+		tree.refresh()
 		return t.topics.deleted(done, count(done))
 	})
 }
 async function undo() {
 	await attempt(async () => {
 		for (const m of gone.value) {
-			const answer = await ask(v3.POST('/mqtt/publish', { body: { topic: m.topic, payload: text(m)!, qos: m.qos, retain: true, client_id: m.from } }))
+			const answer = await unwrap(v3.POST('/mqtt/publish', { body: { topic: m.topic, payload: text(m)!, qos: m.qos, retain: true, client_id: m.from } }))
 			if (answer && typeof answer === 'object' && answer.code) throw new Error(`${m.topic}: ${answer.code}`)
 			gone.value = gone.value.filter((other) => other !== m)
 		}
-		say(t.topics.is_back)
+		showToast(t.topics.is_back)
 	})
-	retained?.again()
-	tree.again()
+	retained?.refresh()
+	tree.refresh()
 }
 
 const wild = /(^|\/)[+#](\/|$)/ // matches filters, which cannot be published to
 const levels: Column<Row>[] = [
 	{ id: 'level', head: t.topics.topic },
-	{ id: 'messages', head: t.topics.messages, about: t.topics.about.messages, text: (r) => (r.level ? rate(r.level.messages ?? 0) : ''), figure: true },
-	{ id: 'bytes', head: t.topics.bytes, text: (r) => (r.level ? (r.level.bytes ? bytes(r.level.bytes) : '0') : ''), figure: true, from: 'm' },
-	{ id: 'subscribers', head: t.menu.subscriptions, about: t.topics.about.subscribers, text: (r) => (r.level ? count(r.level.subscribers ?? 0) : ''), figure: true, from: 'm' },
-	{ id: 'retained', head: t.topics.retained, about: t.topics.about.retained, text: (r) => (r.level ? count(r.level.retained_below ?? 0) : ''), figure: true },
+	{ id: 'messages', head: t.topics.messages, about: t.topics.about.messages, text: (r) => (r.level ? rate(r.level.messages ?? 0) : ''), numeric: true },
+	{ id: 'bytes', head: t.topics.bytes, text: (r) => (r.level ? (r.level.bytes ? bytes(r.level.bytes) : '0') : ''), numeric: true, from: 'm' },
+	{ id: 'subscribers', head: t.menu.subscriptions, about: t.topics.about.subscribers, text: (r) => (r.level ? count(r.level.subscribers ?? 0) : ''), numeric: true, from: 'm' },
+	{ id: 'retained', head: t.topics.retained, about: t.topics.about.retained, text: (r) => (r.level ? count(r.level.retained_below ?? 0) : ''), numeric: true },
 ]
 const heavy: Column<Busy>[] = [
 	{ id: 'topic', head: t.topics.topic },
-	{ id: 'messages', head: t.topics.messages, text: (r) => rate(r.messages), figure: true },
-	{ id: 'bytes', head: t.topics.bytes, text: (r) => bytes(r.bytes), figure: true, from: 'm' },
+	{ id: 'messages', head: t.topics.messages, text: (r) => rate(r.messages), numeric: true },
+	{ id: 'bytes', head: t.topics.bytes, text: (r) => bytes(r.bytes), numeric: true, from: 'm' },
 	{ id: 'publisher', head: t.topics.publisher, from: 'm' },
-	{ id: 'share', head: t.topics.share, about: t.topics.about.share, text: (r) => share(r.share), figure: true, from: 'm' },
+	{ id: 'share', head: t.topics.share, about: t.topics.about.share, text: (r) => share(r.share), numeric: true, from: 'm' },
 ]
 </script>
 
@@ -161,8 +161,8 @@ const heavy: Column<Busy>[] = [
 			<a v-if="readers?.data.value" :href="to('subscriptions', '', { topic })">{{ t.topics.readers(readers.data.value.total, count(readers.data.value.total)) }}</a>
 			<a :href="to('why', '', { topic })">{{ t.topics.why }}</a>
 			<span class="end">
-				<button v-if="message" type="button" @click="forget(false)">{{ t.topics.delete_this }} …</button>
-				<button type="button" @click="forget(true)">{{ t.topics.delete_below }} …</button>
+				<button v-if="message" type="button" @click="deleteRetained(false)">{{ t.topics.delete_this }} …</button>
+				<button type="button" @click="deleteRetained(true)">{{ t.topics.delete_below }} …</button>
 			</span>
 		</template>
 	</form>
@@ -205,7 +205,7 @@ const heavy: Column<Busy>[] = [
 					<a v-if="row.level.topic" :href="wild.test(row.level.topic) ? to('subscriptions', '', { q: row.level.topic }) : to('topics', row.level.topic)"><Name :text="row.level.level" /></a>
 					<Name v-else text="" />
 				</template>
-				<span v-else-if="row.full" class="quiet">{{ t.topics.too_many(count(most)) }}</span>
+				<span v-else-if="row.full" class="quiet">{{ t.topics.too_many(count(maxRows)) }}</span>
 				<button v-else type="button" class="plain" @click="more(row.more!)">{{ t.topics.more }}</button>
 			</template>
 		</Table>

@@ -1,7 +1,7 @@
 <script setup lang="ts">
 // Explains step by step whether a message would be delivered, and where it would be stopped. The test client follows below.
 import { reactive, ref, shallowRef, watch } from 'vue'
-import { ask, lacewing, type Schemas } from '../api'
+import { unwrap, lacewing, type Schemas } from '../api'
 import { count } from '../format'
 import Mqtt from '../parts/Mqtt.vue'
 import Name from '../parts/Name.vue'
@@ -20,7 +20,7 @@ async function question() {
 	try {
 		const { topic, publisher, receiver, username, qos, retain } = typed
 		const body = { topic, publisher: publisher || undefined, receiver: receiver || undefined, username: username || undefined, qos: Number(qos), retain, size: 0 }
-		answer.value = await ask(lacewing.POST('/explain', { body }))
+		answer.value = await unwrap(lacewing.POST('/explain', { body }))
 	} catch (fault) {
 		answer.value = undefined
 		error.value = (fault as Error).message
@@ -42,7 +42,7 @@ watch(
 	{ immediate: true },
 )
 const sign = { passes: '✓', ends: '■', unsure: '▲', note: '·' }
-const colour = { passes: '', ends: 'critical', unsure: 'warning', note: 'quiet' }
+const color = { passes: '', ends: 'critical', unsure: 'warning', note: 'quiet' }
 const verdict = { yes: '', no: 'critical', later: 'warning', unsure: 'warning' }
 </script>
 
@@ -63,7 +63,7 @@ const verdict = { yes: '', no: 'critical', later: 'warning', unsure: 'warning' }
 		<ol class="steps">
 			<li v-for="(step, i) in answer.steps" :key="i">
 				<span class="quiet">{{ w.stages[step.stage] }}</span>
-				<span :class="colour[step.outcome]">{{ sign[step.outcome] }}<span class="unseen">{{ w.outcomes[step.outcome] }}</span></span>
+				<span :class="color[step.outcome]">{{ sign[step.outcome] }}<span class="unseen">{{ w.outcomes[step.outcome] }}</span></span>
 				<div>
 					<a v-if="step.client_id" :href="to('client', step.client_id)"><Name :text="step.client_id" /></a>
 					<span :class="{ critical: step.outcome === 'ends' }">{{ step.message }}</span>

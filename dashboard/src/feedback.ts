@@ -14,26 +14,26 @@ export interface Question {
 export const question = shallowRef<Question & { answer: (value?: string) => void }>()
 
 /** Shows a dialog. Resolves to the field's value ('' without a field), or to undefined if the user cancels. */
-export function sure(q: Question): Promise<string | undefined> {
+export function confirmAction(q: Question): Promise<string | undefined> {
 	return new Promise((answer) => (question.value = { ...q, answer }))
 }
 
 /** The status message at the bottom of the page. */
-export const said = ref({ text: '', bad: false })
+export const toast = ref({ text: '', bad: false })
 let timer: ReturnType<typeof setTimeout> | undefined
 
-export function say(text: string, bad = false) {
-	said.value = { text, bad }
+export function showToast(text: string, bad = false) {
+	toast.value = { text, bad }
 	clearTimeout(timer)
-	if (!bad) timer = setTimeout(() => (said.value = { text: '', bad: false }), 10_000)
+	if (!bad) timer = setTimeout(() => (toast.value = { text: '', bad: false }), 10_000)
 }
 
 /** Runs an action and shows the text that it returns, or its error, as the status message. */
 export async function attempt(work: () => Promise<string | void>) {
 	try {
 		const text = await work()
-		if (text) say(text)
+		if (text) showToast(text)
 	} catch (fault) {
-		say((fault as Error).message, true)
+		showToast((fault as Error).message, true)
 	}
 }

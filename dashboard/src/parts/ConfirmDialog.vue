@@ -1,6 +1,6 @@
 <script setup lang="ts">
 import { ref, watch } from 'vue'
-import { question } from '../sure'
+import { question } from '../feedback'
 import { t } from '../texts'
 
 const dialog = ref<HTMLDialogElement>()
@@ -17,9 +17,9 @@ function close(answer?: string) {
 </script>
 
 <template>
-	<dialog ref="dialog" aria-labelledby="sure" @close="question && close()">
+	<dialog ref="dialog" aria-labelledby="confirm-title" @close="question && close()">
 		<form v-if="question" method="dialog" @submit.prevent="close(value)">
-			<h2 id="sure">{{ question.title }}</h2>
+			<h2 id="confirm-title">{{ question.title }}</h2>
 			<p v-if="question.text">{{ question.text }}</p>
 			<label v-if="question.field"
 				>{{ question.field.label }}

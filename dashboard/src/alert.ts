@@ -3,10 +3,10 @@ import type { Schemas } from './api'
 import { to } from './route'
 import { t } from './texts'
 
-export type Trouble = Schemas['Trouble']
+export type Alert = Schemas['Trouble']
 
 /** Returns the names that an alert is about: a client and its topic, a user, or a component and its node. */
-export function subjects({ kind, client_id, username, topic, name, node }: Trouble): string[] {
+export function subjects({ kind, client_id, username, topic, name, node }: Alert): string[] {
 	if (kind === 'busy_topic') return [topic ?? '']
 	if (kind === 'refused_logins') return [username || client_id || name].filter((subject) => subject !== undefined)
 	if (client_id !== undefined) return topic === undefined ? [client_id] : [client_id, topic]
@@ -14,13 +14,13 @@ export function subjects({ kind, client_id, username, topic, name, node }: Troub
 }
 
 /** Returns the description of an alert in the user's language, or the API's English text if there is no translation. */
-export function sentence({ kind, name = '', figures, message }: Trouble): string {
+export function sentence({ kind, name = '', figures, message }: Alert): string {
 	if (kind === 'alarm' && Object.hasOwn(t.now.alarms, name)) return t.now.alarms[name]!
 	return t.now.sentences[kind]?.(figures) ?? message
 }
 
 /** Returns the link to the view where the alert can be investigated or fixed. */
-export function next({ kind, client_id, username, topic, name }: Trouble): { href: string; text: string } {
+export function next({ kind, client_id, username, topic, name }: Alert): { href: string; text: string } {
 	const step = t.now.next
 	if ((kind === 'plugin_unhealthy' || kind === 'alarm') && /^(web_hook$|bridge_mqtt$|outbox_drops\.|queue_high_watermark\.)/.test(name ?? '')) return { href: to('connectors'), text: t.connectors.see }
 	switch (kind) {

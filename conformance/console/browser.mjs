@@ -56,21 +56,23 @@ await step('a wrong password says so', async () => {
 	await page.keyboard.press('Tab')
 	await page.keyboard.type('wrong')
 	await page.keyboard.press('Enter')
-	await page.getByRole('alert').filter({ hasText: 'wrong' }).waitFor()
+	await page.getByRole('alert').filter({ hasText: 'Incorrect username or password.' }).waitFor()
 })
 
 await step('the default password leads to choosing one', async () => {
 	await page.getByLabel('Password').fill('public')
 	await page.keyboard.press('Enter')
-	await text('Choose a password').waitFor()
+	await text('Change the default password').waitFor()
+	await page.getByLabel('New password').fill('public')
+	await text('must be different from the current one').waitFor()
 	await page.getByLabel('New password').fill('a better one')
 	await page.keyboard.press('Enter')
 	await link('Clients').waitFor()
 })
 
-await step('Now has figures, and a trouble leads to its client', async () => {
+await step('the overview has totals, and an alert leads to its client', async () => {
 	await page.locator('.totals').filter({ hasText: 'subscriptions' }).waitFor()
-	await page.locator('.troubles li').filter({ hasText: 'reader' }).getByRole('link').first().click({ timeout: 120_000 }) // it has to wait for a while
+	await page.locator('.alerts li').filter({ hasText: 'reader' }).getByRole('link').first().click({ timeout: 120_000 }) // it has to wait for a while
 	await page.getByRole('heading', { name: 'reader' }).waitFor()
 })
 
@@ -79,15 +81,15 @@ await step('clients are found, filtered and ordered by the server', async () => 
 	await row('reader').waitFor()
 	await page.getByRole('searchbox').fill('meter-')
 	await text('4 clients').waitFor()
-	await page.getByLabel('State').selectOption('offline')
+	await page.getByLabel('Status').selectOption('offline')
 	await text('1 client').waitFor()
 	await page.reload() // the address has it all
 	await row('meter-away').waitFor()
 	same(await page.locator('tbody tr').count(), 1, 'rows')
 	await go('#/clients')
-	await button('Client', { exact: true }).click()
+	await button('Client ID').click()
 	await first().filter({ hasText: '<img' }).waitFor()
-	await button('Queue').click()
+	await button('Queued').click()
 	await first().filter({ hasText: /reader|meter-away/ }).waitFor()
 })
 
@@ -101,25 +103,25 @@ await step('a client shows its queue, window, subscriptions, will and past', asy
 	await go('#/client/reader')
 	await text('connected for').waitFor()
 	await page.locator('.facts div').filter({ hasText: 'In flight' }).filter({ hasText: /[1-9]\d* of/ }).waitFor()
-	await page.getByRole('region', { name: 'Queue' }).getByText('plant/7/speed').first().waitFor()
+	await page.getByRole('region', { name: 'Queued' }).getByText('plant/7/speed').first().waitFor()
 	await page.getByRole('region', { name: 'Subscriptions' }).getByText('plant/#').waitFor()
 	await text('state/reader').waitFor()
-	await page.getByRole('region', { name: 'What happened' }).getByText('connected').first().waitFor()
+	await page.getByRole('region', { name: 'Events' }).getByText('connected').first().waitFor()
 })
 
 await step('its packets can be watched, though it is on another node', async () => {
 	await go('#/client/meter-1')
-	await button('Watch').click()
-	await page.getByRole('region', { name: 'Packets' }).getByText('PINGREQ').first().waitFor()
+	await button('Start trace').click()
+	await page.getByRole('region', { name: 'Packet trace' }).getByText('PINGREQ').first().waitFor()
 	await button('Stop').click()
-	await button('Watch').waitFor()
+	await button('Start trace').waitFor()
 })
 
 await step('it is unsubscribed', async () => {
 	const filters = page.getByRole('region', { name: 'Subscriptions' })
 	await filters.getByRole('row').filter({ hasText: 'news' }).getByRole('button').click()
 	await answer('Unsubscribe')
-	await filters.getByText('It has subscribed to nothing.').waitFor()
+	await filters.getByText('This client has no subscriptions.').waitFor()
 })
 
 await step('it is kicked, and a no does nothing', async () => {
@@ -127,44 +129,44 @@ await step('it is kicked, and a no does nothing', async () => {
 	await page.keyboard.press('Escape')
 	await button('Kick').click()
 	await answer('Kick')
-	await text('Done: 1.').waitFor()
-	await page.getByRole('region', { name: 'What happened' }).getByText('kicked').first().waitFor()
+	await text('Applied to 1 client.').waitFor()
+	await page.getByRole('region', { name: 'Events' }).getByText('kicked').first().waitFor()
 })
 
 await step('it is banned', async () => {
 	await go('#/client/meter-2')
 	await button('Ban').click()
-	await page.getByRole('dialog').getByLabel('For').selectOption('3600')
+	await page.getByRole('dialog').getByLabel('Duration').selectOption('3600')
 	await answer('Ban')
-	await text('Done: 1.').waitFor()
+	await text('Applied to 1 client.').waitFor()
 })
 
 await step('a session is ended, and its past stays', async () => {
 	await go('#/client/meter-away')
-	await text('away for').waitFor()
+	await text('Offline for').waitFor()
 	await button('End session').click()
 	await answer('End session')
-	await text('without a session').waitFor()
-	await page.getByRole('region', { name: 'What happened' }).getByText('session ended', { exact: true }).waitFor()
+	await text('has no session').waitFor()
+	await page.getByRole('region', { name: 'Events' }).getByText('Session ended', { exact: true }).waitFor()
 })
 
 await step('all clients that match are kicked', async () => {
 	await go('#/clients?q=many-')
-	await text('With all 3 found').waitFor()
+	await text('All 3 matching').waitFor()
 	await button('Kick').click()
 	await page.getByRole('heading', { name: 'Kick 3 clients?' }).waitFor()
 	await answer('Kick')
-	await text('Done: 3.').waitFor()
+	await text('Applied to 3 clients.').waitFor()
 })
 
 await step('chosen clients are kicked', async () => {
 	await go('#/clients?q=chosen-')
 	await page.getByRole('checkbox', { name: 'chosen-1' }).check()
 	await page.getByRole('checkbox', { name: 'chosen-3' }).check()
-	await text('With the 2 chosen').waitFor()
+	await text('2 selected').waitFor()
 	await button('Kick').click()
 	await answer('Kick')
-	await text('Done: 2.').waitFor()
+	await text('Applied to 2 clients.').waitFor()
 })
 
 await step('Queues has sessions and shared subscriptions', async () => {
@@ -175,14 +177,14 @@ await step('Queues has sessions and shared subscriptions', async () => {
 	await page.getByRole('columnheader', { name: 'Oldest' }).and(page.locator('[aria-sort=descending]')).waitFor()
 })
 
-await step('a user is banned, and what happens to him is found', async () => {
+await step('a user is banned, and the rejected logins are listed', async () => {
 	await go('#/events?username=intruder') // who tries again and again
 	await row('connected').first().waitFor()
 	await button('Ban').click()
 	await answer('Ban')
-	await row('login refused').first().waitFor()
-	await page.getByLabel('What', { exact: true }).selectOption('dropped')
-	await text('Nothing that is remembered.').waitFor()
+	await row('Login rejected').first().waitFor()
+	await page.getByLabel('Event', { exact: true }).selectOption('dropped')
+	await text('No events recorded.').waitFor()
 })
 
 await others({ page, step, same, go, button, link, row, text, answer })

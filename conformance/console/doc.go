@@ -1,3 +1,3 @@
-// Package console uses the console as people do: in a real browser, below a path of a proxy, against a cluster of three
-// nodes with real clients.
+// Package console tests the web console end to end. It drives a real browser through a reverse proxy with a path
+// prefix, against a three-node cluster with real clients.
 package console

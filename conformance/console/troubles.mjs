@@ -11,7 +11,7 @@ const page = await browser.newPage({ viewport: { width: 1280, height: 760 }, loc
 page.setDefaultTimeout(300_000)
 
 await page.goto(address)
-await page.getByLabel('User').fill('admin')
+await page.getByLabel('Username').fill('admin')
 await page.getByLabel('Password').fill('public')
 await page.keyboard.press('Enter')
 await page.getByRole('button', { name: 'Not now' }).click()
@@ -19,8 +19,8 @@ await page.locator('.totals').filter({ hasText: '20,000' }).waitFor()
 console.log('the page is open')
 
 // What the line has, and what the page behind its link has.
-const troubles = { 'deaf-reader': 'plant/speed', 'plant/flood': 'flood', 'loose-wire': 'connected', 'login was refused': 'login refused', 'The disk takes': 'emqx@' }
-const line = (text) => page.locator('.troubles li').filter({ hasText: text }).first()
+const troubles = { 'deaf-reader': 'plant/speed', 'plant/flood': 'flood', 'loose-wire': 'connected', 'login was refused': 'Login rejected', 'The disk takes': 'emqx@' }
+const line = (text) => page.locator('.alerts li').filter({ hasText: text }).first()
 const began = Date.now()
 await Promise.all(
 	Object.keys(troubles).map(async (text) => {
@@ -31,7 +31,7 @@ await Promise.all(
 if (process.env.PICTURES) await page.screenshot({ path: `${process.env.PICTURES}/five-troubles.png` })
 for (const [text, behind] of Object.entries(troubles)) {
 	await line(text).getByRole('link').click()
-	await page.locator('.troubles').waitFor({ state: 'detached' })
+	await page.locator('.alerts').waitFor({ state: 'detached' })
 	await page.locator('main :is(td, h1)').filter({ hasText: behind }).first().waitFor({ timeout: 60_000 })
 	await page.goBack()
 }

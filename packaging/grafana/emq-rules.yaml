@@ -1,5 +1,6 @@
-# Recording rules for Prometheus (rule_files). Some of EMQ's boards query names from before or after EMQ X 3.0;
-# these rules make them of the names that a node exports.
+# Prometheus recording rules. Add this file to rule_files if you use EMQ's own Grafana dashboards.
+# Some of them query metric names from before or after EMQ X 3.0. These rules derive those names
+# from the ones that Lacewing exports.
 groups:
   - name: emq-boards-2019
     rules:

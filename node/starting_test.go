@@ -22,7 +22,7 @@ type slowStart struct{ proceed <-chan struct{} }
 func (p slowStart) Start(context.Context, plugins.Env) error { <-p.proceed; return nil }
 func (slowStart) Stop(context.Context) error                 { return nil }
 
-func TestImportWaitsForAStartingNode(t *testing.T) {
+func TestRequestsWaitForAStartingNode(t *testing.T) {
 	dir := t.TempDir()
 	starting, proceed := context.WithCancel(t.Context())
 	var all sync.WaitGroup
@@ -58,14 +58,20 @@ func TestImportWaitsForAStartingNode(t *testing.T) {
 		}
 	}
 	imported := send("POST " + ControlPath + "/import/batch HTTP/1.0\r\nContent-Type: application/json\r\nContent-Length: 2\r\n\r\n{}")
-	status := send("GET /status HTTP/1.0\r\n\r\n")
-	for range 200 { // these round trips give the node time to handle the requests above
+	readStatus, status := send("GET /status HTTP/1.0\r\n\r\n"), make(chan string, 1)
+	all.Go(func() { status <- readStatus() })
+	for range 20 { // these round trips give the node time to handle the requests above
 		if got := send("GET /readyz HTTP/1.0\r\n\r\n")(); !strings.Contains(got, "the node is starting") {
 			t.Fatalf("/readyz: got %q", got)
 		}
 	}
+	select {
+	case got := <-status:
+		t.Fatalf("/status was answered during the start: %q", got)
+	default:
+	}
 	proceed()
-	for _, got := range []string{imported(), status()} {
+	for _, got := range []string{imported(), <-status} {
 		if !strings.HasPrefix(got, "HTTP/1.0 200") {
 			t.Errorf("got %q", got)
 		}

@@ -11,8 +11,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 )
 
-// remote is the address of the connection. What a request says of where it
-// came from is not looked at. A unix socket has none.
+// remote returns the peer address of the connection, ignoring forwarding headers. A unix socket has no address.
 func remote(r *http.Request) netip.Addr {
 	ap, err := netip.ParseAddrPort(r.RemoteAddr)
 	if err != nil {
@@ -33,14 +32,14 @@ func origin(r *http.Request) netip.Addr {
 	return remote(r)
 }
 
-// admitUser lets an admin user in, or answers the request.
+// authenticateUser reports whether the request has an admin user's credentials. If not, it writes the error response.
 func (s *Server) admitUser(w http.ResponseWriter, r *http.Request, v *version) bool {
 	if token, ok := bearer(r); ok {
 		if _, good := s.o.Admin.CheckToken(r.Context(), token); good {
 			return true
 		}
-		w.Header().Set("WWW-Authenticate", "Bearer") // a browser asks for a password when it is Basic
-		writeText(w, http.StatusUnauthorized, "the login has ended")
+		w.Header().Set("WWW-Authenticate", "Bearer") // with Basic, a browser would show its own password prompt
+		writeText(w, http.StatusUnauthorized, "the login has expired or was revoked: log in again")
 		return false
 	}
 	name, password, ok := r.BasicAuth()
@@ -61,7 +60,7 @@ func (s *Server) admitUser(w http.ResponseWriter, r *http.Request, v *version) b
 		s.denied(w, v)
 	case admin.LoginLocal:
 		if suppressed, ok := s.defaultRefused.Allow(time.Minute); ok {
-			s.log.Warn("the default password was refused: it works from this machine only", "peer", r.RemoteAddr, "suppressed", suppressed)
+			s.log.Warn("default password rejected: it is only accepted from localhost", "peer", r.RemoteAddr, "suppressed", suppressed)
 		}
 		e, _ := errors.AsType[*admin.Error](err)
 		s.unauthorized(w, v, e.Message)
@@ -74,7 +73,7 @@ func (s *Server) admitUser(w http.ResponseWriter, r *http.Request, v *version) b
 	return false
 }
 
-// admitApp lets an application in, or answers the request.
+// authenticateAPIKey reports whether the request has a valid API key. If not, it writes the error response.
 func (s *Server) admitApp(w http.ResponseWriter, r *http.Request, v *version) bool {
 	id, secret, ok := r.BasicAuth()
 	if !ok {
@@ -95,8 +94,8 @@ func (s *Server) admitApp(w http.ResponseWriter, r *http.Request, v *version) bo
 	return false
 }
 
-// denied answers a request with credentials that are not good here. A node that has started and not yet heard from its cluster may not know them
-// although they are good: its clients are to come again, and not to take them for wrong.
+// rejectCredentials responds to credentials that this node does not accept. Until the node's metadata has caught up
+// with the cluster, the credentials may be valid but unknown here, so the client is told to retry instead.
 func (s *Server) denied(w http.ResponseWriter, v *version) {
 	if s.caughtUp.Load() {
 		s.unauthorized(w, v, "")
@@ -105,14 +104,14 @@ func (s *Server) denied(w http.ResponseWriter, v *version) {
 	s.refuse(w, v, &admin.Error{Kind: admin.NoLeader, Message: "no leader"})
 }
 
-// limited answers a request from an address that has failed to log in too often.
+// rejectIfThrottled rejects a request from an address with too many failed logins, and reports whether it did.
 func (s *Server) limited(w http.ResponseWriter, r *http.Request, v *version) bool {
 	wait := s.failed.wait(remote(r), time.Now())
 	if wait <= 0 {
 		return false
 	}
 	s.counts.limited.Add(1)
-	if !s.caughtUp.Load() { // what failed here may be right, as in denied
+	if !s.caughtUp.Load() { // the failed credentials may be valid; see rejectCredentials
 		s.denied(w, v)
 		return true
 	}
@@ -126,8 +125,7 @@ func (s *Server) loginFailed(r *http.Request) {
 	s.failed.failed(remote(r), time.Now())
 }
 
-// unauthorized answers a request without good credentials; reason is for a
-// person, where the version's own words do not say enough.
+// unauthorized writes a 401 response. A non-empty reason replaces the API version's standard text.
 func (s *Server) unauthorized(w http.ResponseWriter, v *version, reason string) {
 	if v == nil {
 		v = s.versions[len(s.versions)-1]

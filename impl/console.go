@@ -9,18 +9,18 @@ import (
 	"strings"
 )
 
-// consolePolicy lets a page of the console load and ask nothing but this server, which also serves MQTT over WebSocket beside it. Charts set the size of
-// their canvas from a script, which needs no exception.
+// consolePolicy is the console's Content Security Policy. It restricts the console to this server, which also serves
+// MQTT over WebSocket. Charts size their canvas from a script, which needs no exception.
 const consolePolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; font-src 'self'; connect-src 'self'; " +
 	"frame-ancestors 'none'; base-uri 'none'; form-action 'none'"
 
-// mqttPath is where the console's listener speaks MQTT over WebSocket.
+// mqttPath is the path of MQTT over WebSocket on the dashboard listener.
 const mqttPath = "/mqtt"
 
-// console are the files of the console by path.
+// console maps URL paths to the console's static files.
 type console map[string]func() docFile
 
-// newConsole lists the files below files; each is prepared when it is first asked for.
+// newConsole indexes the static files. Each file is read and compressed on first use.
 func newConsole(files fs.FS) (console, error) {
 	c := console{}
 	if files == nil {
@@ -38,13 +38,14 @@ func newConsole(files fs.FS) (console, error) {
 		return nil
 	})
 	if err != nil {
-		return nil, fmt.Errorf("files of the console: %w", err)
+		return nil, fmt.Errorf("list the console's files: %w", err)
 	}
 	c["/"] = c["/index.html"]
 	return c, nil
 }
 
-// serve answers with a file, and reports whether there is one. Nobody has to have logged in for them: they are the same everywhere.
+// serve responds with a static file and reports whether the path names one. The files need no login, because they are
+// the same in every installation.
 func (c console) serve(w http.ResponseWriter, r *http.Request) bool {
 	prepare := c[r.URL.Path]
 	if prepare == nil || r.Method != http.MethodGet && r.Method != http.MethodHead {
@@ -55,9 +56,9 @@ func (c console) serve(w http.ResponseWriter, r *http.Request) bool {
 	h.Set("Referrer-Policy", "no-referrer")
 	h.Set("Cross-Origin-Opener-Policy", "same-origin")
 	h.Set("Permissions-Policy", "camera=(), microphone=(), geolocation=()")
-	h.Set("Cache-Control", "no-cache") // ask again, the ETag makes it cheap
+	h.Set("Cache-Control", "no-cache") // always revalidate; the ETag makes that cheap
 	if strings.HasPrefix(r.URL.Path, "/assets/") {
-		h.Set("Cache-Control", "public, max-age=31536000, immutable") // the name holds the hash of the content
+		h.Set("Cache-Control", "public, max-age=31536000, immutable") // the file name contains a content hash
 	}
 	prepare().serve(w, r)
 	return true

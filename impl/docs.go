@@ -19,31 +19,31 @@ import (
 	"github.com/lacewing-mqtt/lacewing/openapi"
 )
 
-// docsBase is where the API pages are.
+// docsBase is the path of the API documentation pages.
 const docsBase = "/api-docs/"
 
-// Docs serves the OpenAPI documents and Swagger UI over them. It needs no network and no credentials:
+// Docs serves the OpenAPI documents and Swagger UI. It needs neither internet access nor credentials.
 //
-//	/api-docs/                                the pages, with a selector for all documents
+//	/api-docs/                                          Swagger UI, with a selector for all documents
 //	/api-docs/{v2,v3,v3-code,lacewing,node}.{json,yaml} each document under a fixed name
-//	/api/v2/openapi.{json,yaml}               the document of that version,
-//	/api/v3/openapi.{json,yaml}               for v3 in the dialect in force,
-//	/api/lacewing/v1/openapi.{json,yaml}      of the Lacewing API,
-//	/api/node/openapi.{json,yaml}             and of the control of this node
+//	/api/v2/openapi.{json,yaml}                         REST API v2
+//	/api/v3/openapi.{json,yaml}                         REST API v3, in the configured dialect
+//	/api/lacewing/v1/openapi.{json,yaml}                the Lacewing API
+//	/api/node/openapi.{json,yaml}                       the node API
 type Docs struct {
 	dialect func() openapi.Document
-	files   map[string]func() docFile // by path; v3's own path is resolved for each request
+	files   map[string]func() docFile // by path; /api/v3/openapi.* is resolved for each request
 }
 
-// docFile is a file that is served as it is.
+// docFile is a static file, ready to be served.
 type docFile struct {
 	contentType string
 	etag        string
 	body        []byte
-	gzipped     []byte // body, compressed; nil for small files
+	gzipped     []byte // nil for small files
 }
 
-// serve answers with the file, compressed where the client takes that.
+// serve writes the file, compressed if the client accepts gzip.
 func (f docFile) serve(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
 	h.Set("X-Content-Type-Options", "nosniff")
@@ -58,11 +58,11 @@ func (f docFile) serve(w http.ResponseWriter, r *http.Request) {
 	http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(body))
 }
 
-// shown are the documents of the pages, in their order.
+// listedDocs are the documents that Swagger UI offers, in display order.
 var shown = append(slices.Clone(openapi.Documents), openapi.Lacewing, openapi.Node)
 
-// NewDocs lists what is served; a file is prepared when it is first asked for. dialect says which v3 document is in
-// force; it is asked for each request.
+// NewDocs returns a Docs that prepares each file on first use. It calls dialect for each request to find the v3
+// document of the configured dialect.
 func NewDocs(dialect func() openapi.Document) *Docs {
 	d := &Docs{dialect: dialect, files: make(map[string]func() docFile)}
 	for _, doc := range shown {
@@ -79,7 +79,7 @@ func NewDocs(dialect func() openapi.Document) *Docs {
 
 const htmlType = "text/html; charset=utf-8"
 
-// once prepares a file at the first call. Everything is part of the binary, so that a failure is a broken build.
+// once prepares a file on first use. All files are embedded in the binary, so a read error means a broken build.
 func once(contentType string, read func() ([]byte, error)) func() docFile {
 	return sync.OnceValue(func() docFile {
 		body, err := read()
@@ -91,7 +91,7 @@ func once(contentType string, read func() ([]byte, error)) func() docFile {
 		if len(body) > 4096 {
 			var buf bytes.Buffer
 			w := gzip.NewWriter(&buf)
-			w.Write(body) // into memory: cannot fail
+			w.Write(body) // writing to memory cannot fail
 			w.Close()
 			f.gzipped = buf.Bytes()
 		}
@@ -99,14 +99,14 @@ func once(contentType string, read func() ([]byte, error)) func() docFile {
 	})
 }
 
-// asset reads a file of Swagger UI, which is embedded compressed.
+// asset returns a function that reads and decompresses an embedded Swagger UI file.
 func asset(name string) func() ([]byte, error) {
 	return func() ([]byte, error) {
 		f, err := static.FS.Open(name + ".gz")
 		if err != nil {
 			return nil, err
 		}
-		defer f.Close() // an embedded file: nothing to lose
+		defer f.Close() // read-only
 		z, err := gzip.NewReader(f)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
@@ -115,7 +115,7 @@ func asset(name string) func() ([]byte, error) {
 	}
 }
 
-// fixed maps a path to the name under which its file is kept.
+// canonicalPath maps a request path to its key in d.files.
 func (d *Docs) fixed(path string) string {
 	switch path {
 	case "/api/v2/openapi.json", "/api/v2/openapi.yaml":
@@ -130,7 +130,8 @@ func (d *Docs) fixed(path string) string {
 	return path
 }
 
-// Serves says whether a request is for the documents or their pages. It is asked before credentials are.
+// Serves reports whether the request is for an OpenAPI document or a documentation page. It is called before
+// authentication.
 func (d *Docs) Serves(r *http.Request) bool {
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		return false
@@ -144,15 +145,15 @@ func (d *Docs) Serves(r *http.Request) bool {
 	}
 }
 
-// ServeHTTP answers a request that Serves has accepted.
+// ServeHTTP handles a request for which Serves returned true.
 func (d *Docs) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Referrer-Policy", "no-referrer")
-	h.Set("Cache-Control", "no-cache") // ask again, the ETag makes it cheap
+	h.Set("Cache-Control", "no-cache") // always revalidate; the ETag makes that cheap
 	switch r.URL.Path {
 	case strings.TrimSuffix(docsBase, "/"):
-		h.Set("Location", docsBase[1:]) // relative, for a proxy that serves the node below a path
+		h.Set("Location", docsBase[1:]) // relative, because a reverse proxy may add a path prefix
 		w.WriteHeader(http.StatusMovedPermanently)
 		return
 	case docsBase + "documents.js":
@@ -167,13 +168,13 @@ func (d *Docs) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	f := file()
 	if f.contentType == htmlType {
-		// Everything comes from this server; Swagger UI sets styles and shows pictures that it carries itself.
+		// Everything is loaded from this server. Swagger UI needs inline styles and data: images.
 		h.Set("Content-Security-Policy", "default-src 'self'; style-src 'self' 'unsafe-inline'; img-src 'self' data:; frame-ancestors 'none'; base-uri 'none'; form-action 'self'")
 	}
 	f.serve(w, r)
 }
 
-// script starts Swagger UI with all documents, that of the dialect in force first.
+// script returns the JavaScript that starts Swagger UI. The v3 document of the configured dialect is listed first.
 func (d *Docs) script() []byte {
 	type entry struct {
 		URL  string `json:"url"`
@@ -185,7 +186,7 @@ func (d *Docs) script() []byte {
 		openapi.Node:     "Node API (dashboard listener)",
 	}
 	inForce := d.dialect()
-	entries := []entry{{docsBase + string(inForce) + ".yaml", names[inForce] + " (in force)"}}
+	entries := []entry{{docsBase + string(inForce) + ".yaml", names[inForce] + " (active)"}}
 	for _, doc := range shown {
 		if doc != inForce {
 			entries = append(entries, entry{docsBase + string(doc) + ".yaml", names[doc]})
@@ -193,7 +194,7 @@ func (d *Docs) script() []byte {
 	}
 	urls, err := json.Marshal(entries)
 	if err != nil {
-		panic(err) // strings only
+		panic(err) // strings always encode
 	}
 	return fmt.Appendf(nil, `// A reverse proxy may serve the node below a path.
 const prefix = new URL("..", location.href).pathname.slice(0, -1);
@@ -215,7 +216,7 @@ window.ui = SwaggerUIBundle({
   docExpansion: "list",
   defaultModelsExpandDepth: -1,
   validatorUrl: null,
-  // The documented sample of a ban ended in 2018. One that is tried ends in an hour.
+  // The documented example ban expired in 2018. Offer one that expires in an hour instead.
   responseInterceptor: (answer) => {
     if (answer.url.includes("%s") && answer.text) {
       answer.text = answer.text.replace(/(until: )1[0-9]{9}\b/g, (_, key) => key + Math.floor(Date.now() / 1000 + 3600));

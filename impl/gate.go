@@ -8,49 +8,48 @@ import (
 	"sync"
 )
 
-// Gate bounds the connections of one HTTP listener. When all are taken, a new
-// connection takes the place of the one that has been without a request for the
-// longest, be it that its header never ends or that it is kept for later: whoever
-// opens connections to block the others blocks himself. While every connection
-// is being answered, a new one waits.
+// ConnLimiter limits the number of connections to one HTTP listener. At the limit, a new connection evicts the
+// connection that has been idle the longest. A connection that is still sending its header counts as idle, so a client
+// cannot lock others out by holding connections open. If every connection is serving a request, the new connection
+// waits.
 //
-// A Gate is wired to a server by its listener and by http.Server.ConnState.
+// To use it, wrap the server's listener with Listener and set http.Server.ConnState to ConnState.
 type Gate struct {
-	max int // 0: no limit
+	max int // 0 means no limit
 
 	mu      sync.Mutex
-	changed sync.Cond // a connection has become idle or closed, or the listener has
+	changed sync.Cond // signaled when a connection becomes idle or closes, or the listener closes
 	open    map[net.Conn]*list.Element
 	idle    list.List // of net.Conn, the longest idle first
 	evicted int64
 	closed  bool
 }
 
-// NewGate makes a Gate for at most max connections; 0 is no limit.
+// NewConnLimiter returns a ConnLimiter for at most max connections. Zero means no limit.
 func NewGate(max int) *Gate {
 	g := &Gate{max: max, open: make(map[net.Conn]*list.Element)}
 	g.changed.L = &g.mu
 	return g
 }
 
-// Listener returns l behind the gate.
+// Listener wraps l so that it obeys the limit.
 func (g *Gate) Listener(l net.Listener) net.Listener { return &gatedListener{l, g} }
 
-// Open is how many connections there are.
+// Open returns the number of open connections.
 func (g *Gate) Open() int {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return len(g.open)
 }
 
-// Evicted is how many connections had to make room.
+// Evicted returns how many connections were closed to make room for new ones.
 func (g *Gate) Evicted() int64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.evicted
 }
 
-// ConnState follows the connections of a server.
+// ConnState tracks the state of the server's connections.
 func (g *Gate) ConnState(c net.Conn, s http.ConnState) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -63,7 +62,7 @@ func (g *Gate) ConnState(c net.Conn, s http.ConnState) {
 	case http.StateNew:
 		g.open[c] = g.idle.PushBack(c)
 	case http.StateIdle:
-		if known { // else it was evicted
+		if known { // otherwise it was evicted
 			g.open[c] = g.idle.PushBack(c)
 		}
 	case http.StateClosed, http.StateHijacked:
@@ -72,8 +71,7 @@ func (g *Gate) ConnState(c net.Conn, s http.ConnState) {
 	g.changed.Signal()
 }
 
-// room waits until one more connection may come; false when the listener is
-// closed.
+// waitForSlot blocks until there is room for another connection. It returns false if the listener was closed.
 func (g *Gate) room() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -86,11 +84,11 @@ func (g *Gate) room() bool {
 		c := g.idle.Remove(oldest).(net.Conn)
 		delete(g.open, c)
 		g.evicted++
-		// Not the close of TLS, which says goodbye to a peer that may not read.
+		// Bypass the TLS close, which could block sending its alert to a peer that does not read.
 		if t, ok := c.(*tls.Conn); ok {
 			c = t.NetConn()
 		}
-		_ = c.Close() // the server finds it closed
+		_ = c.Close() // the server notices on its next read
 	}
 	return !g.closed
 }
@@ -102,7 +100,7 @@ func (g *Gate) close() {
 	g.changed.Signal()
 }
 
-// gatedListener hands over a connection when there is room for it.
+// limitedListener returns a connection from Accept only when there is room for it.
 type gatedListener struct {
 	net.Listener
 	gate *Gate
@@ -120,9 +118,9 @@ func (l *gatedListener) Accept() (net.Conn, error) {
 	return c, nil
 }
 
-// closedBy closes a connection that came too late.
+// closeLate closes a connection that was accepted while the listener was closing.
 func closedBy(c net.Conn) error {
-	_ = c.Close() // nothing was said on it
+	_ = c.Close() // nothing was written to it
 	return net.ErrClosed
 }
 

@@ -7,16 +7,15 @@ import (
 	"time"
 )
 
-// Limits of failed logins. A source may fail failBurst times at once and then
-// once in failEvery; the table of sources is bounded, and the source that has
-// been quiet for the longest makes room.
+// Limits on failed logins. A source may fail failBurst times in a burst, then once per failEvery. At most failSources
+// sources are tracked, and the least recently seen is evicted first.
 const (
 	failBurst   = 60
 	failEvery   = time.Second
 	failSources = 10_000
 )
 
-// failures counts failed logins by source address, as token buckets.
+// loginThrottle limits failed logins with one token bucket per source address.
 type failures struct {
 	burst   float64
 	every   time.Duration
@@ -24,7 +23,7 @@ type failures struct {
 
 	mu    sync.Mutex
 	bySrc map[netip.Prefix]*list.Element // of *bucket
-	order list.List                      // the least recently used at the back
+	order list.List                      // least recently used at the back
 }
 
 type bucket struct {
@@ -37,20 +36,18 @@ func newFailures(burst int, every time.Duration, sources int) *failures {
 	return &failures{burst: float64(burst), every: every, sources: sources, bySrc: make(map[netip.Prefix]*list.Element)}
 }
 
-// source is what one guesser can be expected to hold: an IPv4 address, or a
-// /64 of IPv6.
+// source returns the address range that one attacker is assumed to control: an IPv4 address or an IPv6 /64.
 func source(a netip.Addr) netip.Prefix {
 	a = a.Unmap().WithZone("")
 	bits := a.BitLen()
 	if a.Is6() {
 		bits = 64
 	}
-	p, _ := a.Prefix(bits) // bits fit the address
+	p, _ := a.Prefix(bits) // bits is always valid for the address
 	return p
 }
 
-// wait returns how long src must wait before it may try another password; 0
-// when it may now. A source that has not failed has no entry.
+// wait returns how long src must wait before its next login attempt, or 0 if it may try now.
 func (f *failures) wait(src netip.Addr, now time.Time) time.Duration {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -66,8 +63,8 @@ func (f *failures) wait(src netip.Addr, now time.Time) time.Duration {
 	return time.Duration((1 - b.tokens) * float64(f.every))
 }
 
-// failed takes a token of src. The time since wait, which the check has taken, earns
-// none: on a busy node each guess would pay for the next.
+// failed takes a token from the bucket of src. The time spent checking the password earns no tokens, because on a busy
+// node each guess would otherwise pay for the next.
 func (f *failures) failed(src netip.Addr, now time.Time) {
 	p := source(src)
 	f.mu.Lock()
@@ -87,7 +84,7 @@ func (f *failures) failed(src netip.Addr, now time.Time) {
 	b.tokens, b.at = max(b.tokens-1, 0), now
 }
 
-// forget gives every source all of its tries back.
+// forget resets the buckets of all sources.
 func (f *failures) forget() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -95,14 +92,14 @@ func (f *failures) forget() {
 	f.order.Init()
 }
 
-// size is the number of sources that are remembered.
+// size returns the number of tracked sources.
 func (f *failures) size() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.order.Len()
 }
 
-// refill is called with mu held.
+// refill adds the tokens earned since the last update. The caller holds mu.
 func (f *failures) refill(b *bucket, now time.Time) {
 	if d := now.Sub(b.at); d > 0 {
 		b.tokens = min(f.burst, b.tokens+float64(d)/float64(f.every))

@@ -8,14 +8,16 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/lacewing"
 )
 
-// bearer is the token of a login that came with a request. Tokens of others are no credentials, as every other scheme.
+// bearer returns the login token of a request. A bearer token that is not in Lacewing's format is ignored, like any
+// unsupported authentication scheme.
 func bearer(r *http.Request) (string, bool) {
 	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	token = strings.TrimSpace(token)
 	return token, strings.EqualFold(scheme, "Bearer") && admin.IsToken(token)
 }
 
-// serveLacewing answers the Lacewing API to whoever may use v3 on the listener. Logging in is open where admin users may come.
+// serveLacewing serves the Lacewing API to callers that may use v3 on this listener. The login endpoint needs no
+// credentials on listeners that accept admin users.
 func (s *Server) serveLacewing(k Kind, w http.ResponseWriter, r *http.Request) {
 	users := k == Dashboard || k == API && s.o.OneListener()
 	login := strings.TrimPrefix(r.URL.Path, lacewing.Path) == "/login"
@@ -54,7 +56,8 @@ func (s *Server) serveLacewing(k Kind, w http.ResponseWriter, r *http.Request) {
 	s.o.Lacewing.ServeHTTP(w, r.WithContext(lacewing.WithCaller(r.Context(), c)))
 }
 
-// isUser reports whether a request comes with the name of an admin user or with a login: on the one listener there is, both kinds of callers come.
+// isUser reports whether a request carries a login token or an admin user's name. It tells admin users from API keys
+// when both share one listener.
 func (s *Server) isUser(r *http.Request) bool {
 	if _, ok := bearer(r); ok {
 		return true

@@ -20,7 +20,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 )
 
-// counts are the figures of the HTTP side.
+// counts holds the metrics of the HTTP server.
 type counts struct {
 	requests     *prometheus.CounterVec
 	seconds      *prometheus.HistogramVec
@@ -31,10 +31,10 @@ type counts struct {
 func newCounts() counts {
 	return counts{
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "lacewing_http_requests_total", Help: "Requests answered, by API and status.",
+			Name: "lacewing_http_requests_total", Help: "HTTP requests served, by API and status code.",
 		}, []string{"api", "status"}),
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "lacewing_http_request_seconds", Help: "Time to answer a request, by API.",
+			Name: "lacewing_http_request_seconds", Help: "HTTP request duration, by API.",
 			Buckets: []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10},
 		}, []string{"api"}),
 	}
@@ -49,7 +49,7 @@ func (c *counts) add(v *version, status int, took time.Duration) {
 	c.seconds.WithLabelValues(api).Observe(took.Seconds())
 }
 
-// Figure is one figure for Prometheus: a gauge, or a counter.
+// Metric is one Prometheus sample, either a gauge or a counter.
 type Figure struct {
 	Name, Help string
 	Labels     map[string]string // nil for none
@@ -57,8 +57,7 @@ type Figure struct {
 	Value      float64
 }
 
-// newMetrics serves the figures of this node for Prometheus. Those of the
-// broker have the names that the statsd plugin of EMQ X pushes.
+// newMetrics returns the handler of /metrics. Broker metrics use the same names as EMQ X's statsd plugin.
 func (s *Server) newMetrics() http.Handler {
 	reg := prometheus.NewRegistry()
 	reg.MustRegister(
@@ -68,18 +67,17 @@ func (s *Server) newMetrics() http.Handler {
 	return promhttp.HandlerFor(reg, promhttp.HandlerOpts{})
 }
 
-// brokerCollector reads the engine's own counters when it is asked.
+// brokerCollector reads the broker's metrics at scrape time.
 type brokerCollector struct {
 	s *Server
 
 	mu    sync.Mutex
-	at    time.Time // guarded by mu: of the last measurement of the processors
-	share float64   // guarded by mu: in use then, 0 to 1
+	at    time.Time // guarded by mu: time of the last CPU measurement
+	share float64   // guarded by mu: CPU usage at that time, 0 to 1
 	known bool      // guarded by mu
 }
 
-// Describe implements [prometheus.Collector]: what there is follows from what
-// the engine counts.
+// Describe implements [prometheus.Collector]. It describes nothing, because the set of metrics varies at run time.
 func (c *brokerCollector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements [prometheus.Collector].
@@ -89,7 +87,7 @@ func (c *brokerCollector) Collect(ch chan<- prometheus.Metric) {
 	send := func(kind prometheus.ValueType, name string, v float64) {
 		ch <- prometheus.MustNewConstMetric(prometheus.NewDesc(name, help(name), nil, nil), kind, v)
 	}
-	_ = c.broker(ctx, send) // what could be read is sent
+	_ = c.broker(ctx, send) // on an error, export what could be read
 	if st, err := c.s.o.Admin.Storage(ctx); err == nil {
 		c.store(ch, st)
 	}
@@ -110,7 +108,7 @@ func (c *brokerCollector) Collect(ch chan<- prometheus.Metric) {
 	send(prometheus.GaugeValue, "lacewing_http_login_sources", float64(c.s.failed.size()))
 }
 
-// broker gives send the figures that have names of EMQ X.
+// broker calls send for each metric that has an EMQ X name.
 func (c *brokerCollector) broker(ctx context.Context, send func(kind prometheus.ValueType, name string, v float64)) error {
 	m, err := c.s.o.Admin.Metrics(ctx, "")
 	if err == nil {
@@ -138,13 +136,14 @@ func (c *brokerCollector) broker(ctx context.Context, send func(kind prometheus.
 	return errors.Join(err, failed)
 }
 
-// Pushed gives the figures that have names of EMQ X in the text format of Prometheus, for a push gateway. They are those of
-// /metrics.
+// Pushed returns the metrics that have EMQ X names in the Prometheus text format, for a Pushgateway. They are a subset
+// of /metrics.
 func (s *Server) Pushed(ctx context.Context) ([]byte, error) {
 	var lines []string
 	err := s.broker.broker(ctx, func(kind prometheus.ValueType, name string, v float64) {
 		word := "gauge"
-		// A gateway refuses a name that another node pushes with another type, and EMQ X says counter of this one too.
+		// A Pushgateway rejects a metric that another node pushes with a different type, and EMQ X pushes
+		// emqx_messages_retained as a counter.
 		if kind == prometheus.CounterValue || name == "emqx_messages_retained" {
 			word = "counter"
 		}
@@ -154,24 +153,24 @@ func (s *Server) Pushed(ctx context.Context) ([]byte, error) {
 	return []byte(strings.Join(lines, "")), err
 }
 
-// store sends the figures of the store of sessions and messages.
+// store exports the metrics of the session and message store.
 func (c *brokerCollector) store(ch chan<- prometheus.Metric, st admin.Storage) {
 	send := func(kind prometheus.ValueType, name, text string, v float64) {
 		ch <- prometheus.MustNewConstMetric(prometheus.NewDesc("lacewing_store_"+name, text, nil, nil), kind, v)
 	}
-	ch <- prometheus.MustNewConstMetric(prometheus.NewDesc("lacewing_store_info", "How safe an acknowledged message is.", []string{"durability"}, nil),
+	ch <- prometheus.MustNewConstMetric(prometheus.NewDesc("lacewing_store_info", "Always 1. The label is the configured durability mode.", []string{"durability"}, nil),
 		prometheus.GaugeValue, 1, st.Durability)
-	send(prometheus.GaugeValue, "refusing", "1 while messages that have to be stored are refused.", flag(st.Fault != ""))
-	send(prometheus.GaugeValue, "bytes", "Size of the files of the store.", float64(st.Bytes))
-	send(prometheus.GaugeValue, "max_bytes", "Limit of the size; 0 for none.", float64(st.MaxBytes))
-	send(prometheus.GaugeValue, "live_bytes", "Bytes of what still holds, estimated.", float64(st.LiveBytes))
-	send(prometheus.GaugeValue, "segments", "Files of the store.", float64(st.Segments))
+	send(prometheus.GaugeValue, "refusing", "1 while the store rejects messages that must be persisted.", flag(st.Fault != ""))
+	send(prometheus.GaugeValue, "bytes", "Total size of the store's files.", float64(st.Bytes))
+	send(prometheus.GaugeValue, "max_bytes", "Size limit of the store, or 0 for no limit.", float64(st.MaxBytes))
+	send(prometheus.GaugeValue, "live_bytes", "Estimated size of the live data in the store.", float64(st.LiveBytes))
+	send(prometheus.GaugeValue, "segments", "Number of segment files in the store.", float64(st.Segments))
 	send(prometheus.GaugeValue, "uncommitted_bytes", "Bytes of changes that are not committed yet.", float64(st.Staged-st.Committed))
-	send(prometheus.CounterValue, "committed_bytes_total", "Bytes of changes committed.", float64(st.CommittedBytes))
-	send(prometheus.CounterValue, "rewritten_bytes_total", "Bytes written again to free older files.", float64(st.RewrittenBytes))
-	send(prometheus.CounterValue, "syncs_total", "Times that the disk was made to keep what was written.", float64(st.Syncs))
-	send(prometheus.CounterValue, "sync_seconds_total", "Time spent in them.", st.SyncTime.Seconds())
-	send(prometheus.CounterValue, "faults_total", "Writes and syncs that failed.", float64(st.Faults))
+	send(prometheus.CounterValue, "committed_bytes_total", "Bytes of changes committed to the store.", float64(st.CommittedBytes))
+	send(prometheus.CounterValue, "rewritten_bytes_total", "Bytes rewritten by compaction.", float64(st.RewrittenBytes))
+	send(prometheus.CounterValue, "syncs_total", "Number of disk syncs.", float64(st.Syncs))
+	send(prometheus.CounterValue, "sync_seconds_total", "Total time spent in disk syncs.", st.SyncTime.Seconds())
+	send(prometheus.CounterValue, "faults_total", "Number of failed writes and syncs.", float64(st.Faults))
 	histogram := func(name, text string, d admin.Distribution, unit float64) {
 		buckets, seen := make(map[float64]uint64, len(d.Counts)), uint64(0)
 		for i, n := range d.Counts[:max(len(d.Counts)-1, 0)] {
@@ -180,11 +179,11 @@ func (c *brokerCollector) store(ch chan<- prometheus.Metric, st admin.Storage) {
 		}
 		ch <- prometheus.MustNewConstHistogram(prometheus.NewDesc("lacewing_store_"+name, text, nil, nil), uint64(d.Total()), float64(d.Sum)*unit, buckets)
 	}
-	histogram("group_changes", "Changes committed together.", st.GroupSizes, 1)
+	histogram("group_changes", "Number of changes per group commit.", st.GroupSizes, 1)
 	histogram("commit_seconds", "Time from the first change of a group to its commit.", st.CommitTimes, 1e-6)
 }
 
-// runnable is how many tasks wait for a processor.
+// runnable returns the number of goroutines waiting for a CPU.
 func runnable() float64 {
 	sample := []metrics.Sample{{Name: "/sched/goroutines/runnable:goroutines"}}
 	if metrics.Read(sample); sample[0].Value.Kind() != metrics.KindUint64 {
@@ -193,12 +192,10 @@ func runnable() float64 {
 	return float64(sample[0].Value.Uint64())
 }
 
-// processorEvery is the shortest time over which the load of the processors is
-// measured, however many scrape.
+// cpuSampleInterval is the minimum time between two CPU measurements, however often the node is scraped.
 const processorEvery = time.Second
 
-// processor returns the share of the processors in percent that was in use between
-// the last two measurements.
+// cpuUsage returns the CPU usage in percent between the last two measurements.
 func (c *brokerCollector) processor() (use float64, known bool) {
 	if c.s.o.Processor == nil {
 		return 0, false

@@ -13,17 +13,16 @@ import (
 	"github.com/lacewing-mqtt/lacewing/openapi"
 )
 
-// operation is one call of a specification: a method and a path template.
+// operation is one operation of an OpenAPI document: a method and a path template.
 type operation struct {
 	id       string
 	segments []segment
-	literal  int // bytes of literal segments: the more, the better a match
+	literal  int // total length of the literal segments; a longer one is a better match
 	route    *routers.Route
-	body     *openapi3.Schema // of the JSON body; nil without one
-	query    map[string]bool  // the parameters that the query is declared to have
-	shape    openapi.Shape    // of the answer, for the code dialect
-	// dashboard operations are offered to admin users only; open ones to
-	// everybody who reaches a listener that offers them.
+	body     *openapi3.Schema // schema of the JSON body, or nil
+	query    map[string]bool  // names of the declared query parameters
+	shape    openapi.Shape    // shape of the response, for the code dialect
+	// A dashboard operation is available only to admin users. An open operation needs no credentials.
 	dashboard, open bool
 }
 
@@ -31,20 +30,19 @@ type operation struct {
 type segment struct {
 	text  string
 	param bool
-	// wide parameters may hold slashes, written raw or as %2F.
+	// A wide parameter may contain slashes, either raw or as %2F.
 	wide bool
 }
 
-// operations are the calls of one version by method, best literal first.
+// operations holds the operations of one API version by method, longest literal first.
 type operations struct {
 	prefix   string // "/api/v2"
 	byMethod map[string][]*operation
-	// collapse joins repeated slashes between literals, as v3 does.
+	// collapse treats repeated slashes between literals as one, as v3 does.
 	collapse bool
 }
 
-// guessed reports whether the operation says if a password is right, which may
-// not be asked without limit.
+// checksPassword reports whether the operation reveals if a password is correct, and so must be rate limited.
 func (op *operation) guessed() bool { return op.open || op.id == "change_pwd" }
 
 // match is an operation with the values of its path parameters, percent-decoded
@@ -54,7 +52,7 @@ type match struct {
 	params map[string]string
 }
 
-// newOperations reads the calls of a specification that is served below prefix.
+// newOperations indexes the operations of an OpenAPI document that is served under prefix.
 func newOperations(doc *openapi3.T, prefix string, collapse bool) *operations {
 	ops := &operations{prefix: prefix, byMethod: make(map[string][]*operation), collapse: collapse}
 	for path, item := range doc.Paths.Map() {
@@ -124,14 +122,13 @@ func template(path string) []segment {
 	return out
 }
 
-// find returns the operation that a request means. escaped is the path as the
-// client wrote it, prefix included. Of all templates of the method that fit,
-// the one with the longest literals wins; within it a parameter before a
-// literal takes as little as it can, so that the first /acl/ splits.
+// find returns the operation for a request. escaped is the path as the client sent it, including the prefix. Among the
+// matching templates, the one with the longest literals wins. A parameter that precedes a literal matches as little as
+// possible, so a path is split at its first /acl/.
 func (o *operations) find(method, escaped string) (match, bool) {
 	rest := strings.TrimPrefix(escaped, o.prefix)
 	rest = strings.TrimPrefix(rest, "/")
-	rest = strings.TrimSuffix(rest, "/") // always optional
+	rest = strings.TrimSuffix(rest, "/") // a trailing slash is always optional
 	parts := strings.Split(rest, "/")
 	if rest == "" {
 		parts = nil
@@ -144,9 +141,8 @@ func (o *operations) find(method, escaped string) (match, bool) {
 	return match{}, false
 }
 
-// fit matches the rest of a template with the rest of a path. Where repeated
-// slashes mean one, they do so before a literal, a node name and the end;
-// before anything else they belong to the id or topic.
+// matchSegments matches the rest of a template against the rest of a path. With collapse, repeated slashes count as one
+// before a literal, a node name or the end of the path. Elsewhere they belong to the client ID or topic.
 func (o *operations) fit(segments []segment, parts []string, params map[string]string) (map[string]string, bool) {
 	for o.collapse && len(parts) > 0 && parts[0] == "" && (len(segments) == 0 || !segments[0].wide) {
 		parts = parts[1:]
@@ -185,8 +181,8 @@ func (o *operations) fit(segments []segment, parts []string, params map[string]s
 	return nil, false
 }
 
-// rewritten is the path of m in the form that the generated router takes: the
-// template with every parameter escaped as one segment, and that decoded once.
+// rewritten returns the path of m for the generated router. In raw, each parameter is escaped as a single segment; path
+// is the decoded form of raw.
 func (o *operations) rewritten(m match) (path, raw string) {
 	var p, r strings.Builder
 	p.WriteString(o.prefix)

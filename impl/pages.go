@@ -9,7 +9,7 @@ import (
 	v3 "github.com/lacewing-mqtt/lacewing/impl/v3"
 )
 
-// page answers what is outside both versions.
+// page serves the paths outside the APIs: the console, health checks and metrics.
 func (s *Server) page(k Kind, w http.ResponseWriter, r *http.Request) {
 	if k == Dashboard && s.console.serve(w, r) {
 		return
@@ -20,13 +20,12 @@ func (s *Server) page(k Kind, w http.ResponseWriter, r *http.Request) {
 	}
 	if r.Method == http.MethodGet || r.Method == http.MethodHead {
 		switch r.URL.Path {
-		case "/": // what v2 documents; dashboard listeners have the console
+		case "/": // the index that v2 documents; dashboard listeners serve the console here
 			w.Header().Set("Content-Type", "application/json")
-			_, _ = w.Write(indexV2()) // a client that is gone cannot be told
+			_, _ = w.Write(indexV2()) // the client may have disconnected
 			return
 		case "/status":
-			// Clients look for the word running; the one before it came with
-			// the names of the nodes.
+			// Clients look for the word "running". The application name before it follows the prefix of the node name.
 			name, app := s.o.Admin.NodeName(), "emqx"
 			if strings.HasPrefix(name, "emq@") {
 				app = "emqttd"
@@ -36,10 +35,10 @@ func (s *Server) page(k Kind, w http.ResponseWriter, r *http.Request) {
 		case "/livez":
 			writeText(w, http.StatusOK, "ok")
 			return
-		case "/readyz": // for clients
+		case "/readyz": // ready for MQTT clients
 			writeReady(w, s.o.Ready())
 			return
-		case "/readyz/changes": // for the management
+		case "/readyz/changes": // ready for metadata changes
 			writeReady(w, s.o.Changes())
 			return
 		case "/metrics":
@@ -61,8 +60,8 @@ func writeReady(w http.ResponseWriter, err error) {
 	writeText(w, http.StatusOK, "ok")
 }
 
-// maySeeMetrics lets in who is on this machine, admin users and, on API
-// listeners, applications; or answers the request.
+// authorizeMetrics accepts requests from localhost, admin users and API keys. For any other request it writes the error
+// response and returns false.
 func (s *Server) maySeeMetrics(k Kind, w http.ResponseWriter, r *http.Request) bool {
 	if k == Control || origin(r).IsLoopback() {
 		return true
@@ -73,11 +72,11 @@ func (s *Server) maySeeMetrics(k Kind, w http.ResponseWriter, r *http.Request) b
 	return s.admitUser(w, r, nil)
 }
 
-// rootPaths is the answer to GET / that v2 documents.
+// rootPaths builds the response to GET / that v2 documents.
 func rootPaths(ops *operations) ([]byte, error) {
 	var paths []string
 	for path := range ops.paths() {
-		// This list alone has another word for the node.
+		// Only this list calls the parameter node_name.
 		paths = append(paths, ops.prefix[1:]+strings.Replace(path, "{node}", "{node_name}", 1))
 	}
 	return json.Marshal(map[string][]string{"paths": paths})

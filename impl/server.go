@@ -1,12 +1,9 @@
-// Package impl assembles the HTTP side of a node: listeners with limits, the
-// checks that come before routing, the generated servers of both API versions,
-// and the pages around them.
+// Package impl is the HTTP server of a node. It combines authentication, request validation, the generated servers of
+// REST API v2 and v3, the console, health checks and metrics.
 //
-// A request passes, in this order: the limits of its listener, the paths that
-// are open, authentication, the search for its operation, one rewrite of the
-// path, validation against the specification that is embedded and served, the
-// strict handler of its version, and the envelope. Whatever goes wrong on the
-// way is answered in the words of the version, never in those of a library.
+// A request passes through these stages in order: public paths, authentication, operation lookup, path rewriting,
+// validation against the embedded OpenAPI document, the strict handler of its API version, and the response envelope.
+// An error at any stage is reported in the format of that API version, never in a library's format.
 package impl
 
 import (
@@ -28,77 +25,73 @@ import (
 	"github.com/lacewing-mqtt/lacewing/openapi"
 )
 
-// Kind says what a listener is for, and so who may use it.
+// Kind is the purpose of a listener, which determines who may use it.
 type Kind uint8
 
 // The kinds of listeners.
 const (
-	// API serves v3 to applications and v2 to admin users.
+	// API serves v3 to API keys and v2 to admin users.
 	API Kind = iota
 	// Dashboard serves both versions to admin users.
 	Dashboard
-	// Control serves both versions to whoever can reach it: a socket that only
-	// the node's own user can open.
+	// Control serves both versions without credentials. It is a unix socket that only the node's OS user can open.
 	Control
 )
 
-// plugin is the name of the plugin that the listeners of a kind belong to.
+// plugin returns the name of the plugin that owns listeners of this kind.
 func (k Kind) plugin() string {
 	return [...]string{"management", "dashboard", ""}[k]
 }
 
-// Limits of requests, whatever the listener. Those of connections (headers,
-// idle time, number) are the business of who listens.
+// Request limits for all listeners. Connection limits (header size, idle time, count) are set by the listener's owner.
 const (
 	maxBody        = 1 << 20
-	maxOpenBody    = 16 << 10         // of operations that need no credentials
+	maxOpenBody    = 16 << 10         // for operations that need no credentials
 	bodyTimeout    = 30 * time.Second // from the end of the header to the end of the body
-	requestTimeout = 15 * time.Second // for the work of one management call
+	requestTimeout = 15 * time.Second // for handling one management request
 )
 
-// partialHeader names the nodes that an answer is without: they did not answer.
+// partialHeader lists the nodes that did not respond and are missing from a response.
 const partialHeader = "X-Cluster-Partial"
 
-// staleHeader marks answers from metadata that may be old: the cluster has no
-// leader, or what is stored is not in effect yet.
+// staleHeader marks a response that may be based on stale metadata, because the cluster has no leader or a stored
+// change has not been applied yet.
 const staleHeader = "X-Cluster-Stale"
 
-// endedHeader marks the answer to a ban that has ended already, and bans nobody.
+// endedHeader marks the response to a ban that has already expired and so bans nobody.
 const endedHeader = "X-Ban-Ended"
 
-// Options are the parts of a [Server]. Admin and Config are needed.
+// Options configure a [Server]. Admin and Config are required.
 type Options struct {
 	Admin  *admin.Service
 	Config func() *config.Config
 	Logger *slog.Logger
-	// Ready says why the node is no place for clients, yet or any more; nil when it is.
+	// Ready returns nil if the node accepts MQTT clients, and otherwise the reason why it does not.
 	Ready func() error
-	// Changes says why metadata cannot be changed through the node; nil when they can.
+	// Changes returns nil if metadata can be changed through this node, and otherwise the reason why it cannot.
 	Changes func() error
-	// Sync waits until the metadata have everything that was acknowledged anywhere
-	// in the cluster, and reports false when they may be old. Nil for a node that is
-	// always up to date.
+	// Sync waits until the local metadata includes every write acknowledged in the cluster. It returns false if the
+	// metadata may still be stale. Nil means that the node is always up to date.
 	Sync func(ctx context.Context) bool
-	// OneListener reports whether there is no dashboard listener: the calls
-	// that belong to it are then served to admin users on the API listener.
+	// OneListener reports whether the node has no dashboard listener. Dashboard operations are then served to admin
+	// users on the API listener.
 	OneListener func() bool
-	// Private are further handlers by path prefix ("/api/node/"), for admin
-	// users on dashboard listeners and for everybody on control listeners.
+	// Private holds additional handlers by path prefix, such as "/api/node/". They are served to admin users on
+	// dashboard listeners and without credentials on control listeners.
 	Private map[string]http.Handler
-	// Lacewing answers the Lacewing API, for whoever may use v3 on a listener.
+	// Lacewing serves the Lacewing API to callers that may use v3 on the listener.
 	Lacewing http.Handler
-	// Console has the files of the console, index.html first of all. Nil for none.
+	// Console holds the console's static files, including index.html. It may be nil.
 	Console fs.FS
-	// MQTT takes WebSocket clients of the console's own page over. Nil for none.
+	// MQTT handles the WebSocket connections of the console's MQTT client. It may be nil.
 	MQTT http.Handler
-	// Processor is the share of the processors that was in use since the last call, 0 to
-	// 1; false where it is unknown. Nil for a node that cannot tell.
+	// Processor returns the CPU usage since its last call, from 0 to 1, and whether it is known. It may be nil.
 	Processor func() (share float64, known bool)
-	// Figures are further ones of this node for Prometheus; nil for none.
+	// Figures returns additional Prometheus metrics of this node. It may be nil.
 	Figures func() []Figure
 }
 
-// Server answers HTTP for one node. It is safe for concurrent use.
+// Server handles the HTTP requests of one node. It is safe for concurrent use.
 type Server struct {
 	o        Options
 	log      *slog.Logger
@@ -108,14 +101,14 @@ type Server struct {
 	metrics  http.Handler
 	broker   *brokerCollector
 	failed   *failures
-	timeout  time.Duration // requestTimeout; less in tests
+	timeout  time.Duration // requestTimeout, or less in tests
 	counts   counts
-	caughtUp atomic.Bool // since the start the metadata here once had everything
+	caughtUp atomic.Bool // the local metadata has been up to date at least once since the start
 
 	defaultRefused loglimit.Limiter // warnings about the default password
 }
 
-// New makes a Server; nothing listens yet.
+// New returns a Server. It does not open any listener.
 func New(o Options) (*Server, error) {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
@@ -144,7 +137,7 @@ func New(o Options) (*Server, error) {
 	return s, nil
 }
 
-// Handler answers requests as a listener of that kind does.
+// Handler returns the handler for listeners of kind k.
 func (s *Server) Handler(k Kind) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		start := time.Now()
@@ -157,18 +150,18 @@ func (s *Server) Handler(k Kind) http.Handler {
 				}
 				s.log.Error("request failed", "method", r.Method, "path", r.URL.Path, "err", fmt.Sprint(fault), "stack", string(debug.Stack()))
 				if a.status != 0 {
-					panic(http.ErrAbortHandler) // half an answer must not look whole
+					panic(http.ErrAbortHandler) // a partial response must not look complete
 				}
 				s.refuse(a, v, fail(admin.Internal))
 			}
 			s.counts.add(v, a.status, time.Since(start))
 		}()
-		_ = http.NewResponseController(w).SetReadDeadline(start.Add(bodyTimeout)) // a writer without deadlines is a test's
+		_ = http.NewResponseController(w).SetReadDeadline(start.Add(bodyTimeout)) // only test writers lack deadlines
 		s.serve(k, v, a, r)
 	})
 }
 
-// serve finds out what is asked for: a version of the API, or a page.
+// serve dispatches a request to an API or a page.
 func (s *Server) serve(k Kind, v *version, w http.ResponseWriter, r *http.Request) {
 	ctx := admin.WithOrigin(r.Context(), origin(r))
 	r = r.WithContext(ctx)
@@ -177,12 +170,12 @@ func (s *Server) serve(k Kind, v *version, w http.ResponseWriter, r *http.Reques
 		return
 	}
 	if _, _, named := r.BasicAuth(); v == nil && named && !s.caughtUp.Load() {
-		s.catchUp(ctx) // who may log in is read from the metadata
+		s.catchUp(ctx) // credentials are part of the metadata
 	}
 	for prefix, h := range s.o.Private {
 		if k != API && strings.HasPrefix(r.URL.Path, prefix) {
 			if k != Control {
-				s.catchUp(ctx) // of a user whose password was changed, too
+				s.catchUp(ctx) // a changed password must apply here too
 			}
 			if k == Control || s.admitUser(w, r, nil) {
 				h.ServeHTTP(w, r)
@@ -197,7 +190,7 @@ func (s *Server) serve(k Kind, v *version, w http.ResponseWriter, r *http.Reques
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
-	// Also who may log in is read from the metadata.
+	// Catch up before authenticating, because credentials are part of the metadata.
 	if !s.catchUp(ctx) {
 		w.Header().Set(staleHeader, "true")
 	}
@@ -210,25 +203,24 @@ func (s *Server) serve(k Kind, v *version, w http.ResponseWriter, r *http.Reques
 	v.serve(k, w, r)
 }
 
-// catchUp has the metadata here get everything, and reports whether they have.
+// catchUp brings the local metadata up to date and reports whether it succeeded.
 func (s *Server) catchUp(ctx context.Context) bool {
 	if !s.o.Sync(ctx) {
 		return false
 	}
 	if s.caughtUp.CompareAndSwap(false, true) {
-		s.failed.forget() // they failed against metadata that did not have everything
+		s.failed.forget() // earlier logins may have failed only because the metadata was stale
 	}
 	return true
 }
 
-// partial says with an answer what it is without.
+// partialWriter adds the headers that tell the client what a response omits.
 type partial struct {
 	http.ResponseWriter
 	without *admin.Absent
 }
 
-// WriteHeader implements [http.ResponseWriter]. All answers of the versions have
-// their status set.
+// WriteHeader implements [http.ResponseWriter]. Every API response sets its status explicitly.
 func (p *partial) WriteHeader(status int) {
 	if names := p.without.Names(); len(names) > 0 {
 		p.Header().Set(partialHeader, strings.Join(names, ", "))
@@ -242,10 +234,10 @@ func (p *partial) WriteHeader(status int) {
 	p.ResponseWriter.WriteHeader(status)
 }
 
-// Unwrap lets [http.ResponseController] find the writer beneath.
+// Unwrap gives [http.ResponseController] access to the underlying writer.
 func (p *partial) Unwrap() http.ResponseWriter { return p.ResponseWriter }
 
-// document is the v3 document of the dialect in force.
+// document returns the v3 OpenAPI document of the configured dialect.
 func (s *Server) document() openapi.Document {
 	if s.dialect() == v3.Coded {
 		return openapi.V3Code
@@ -253,7 +245,7 @@ func (s *Server) document() openapi.Document {
 	return openapi.V3Items
 }
 
-// versionOf finds the version whose prefix a path has; nil for none.
+// versionOf returns the API version that the request path belongs to, or nil.
 func (s *Server) versionOf(r *http.Request) *version {
 	path := r.URL.EscapedPath()
 	for _, v := range s.versions {
@@ -264,7 +256,7 @@ func (s *Server) versionOf(r *http.Request) *version {
 	return nil
 }
 
-// answer remembers what was answered.
+// statusRecorder records the status code of a response.
 type answer struct {
 	http.ResponseWriter
 	status int
@@ -286,5 +278,5 @@ func (a *answer) Write(p []byte) (int, error) {
 	return a.ResponseWriter.Write(p)
 }
 
-// Unwrap lets [http.ResponseController] find the writer beneath.
+// Unwrap gives [http.ResponseController] access to the underlying writer.
 func (a *answer) Unwrap() http.ResponseWriter { return a.ResponseWriter }

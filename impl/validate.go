@@ -18,18 +18,17 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 )
 
-// noDeadline takes a deadline back.
+// noDeadline clears a deadline.
 var noDeadline time.Time
 
-// pageParams are the query parameters of paged lists in both versions. What is
-// wrong with one of them has an answer of its own.
+// pageParams are the paging parameters of both API versions. An invalid one has its own error response.
 var pageParams = []string{"curr_page", "page_size", "_page", "_limit"}
 
 var filterOptions = &openapi3filter.Options{
-	MultiError:          true, // a missing member outranks an ill-typed one
+	MultiError:          true, // a missing field takes precedence over an invalid one
 	AuthenticationFunc:  openapi3filter.NoopAuthenticationFunc,
 	SkipSettingDefaults: true,
-	KeepValidatedValue:  true, // member names count as they are written
+	KeepValidatedValue:  true, // field names are case-sensitive
 }
 
 type matchKey struct{}
@@ -40,8 +39,7 @@ func matched(ctx context.Context) match {
 	return m
 }
 
-// validated checks a request against the specification and returns it in the
-// form that the generated server takes.
+// validated checks a request against the OpenAPI document and returns it in the form that the generated server expects.
 func (v *version) validated(m match, r *http.Request, body []byte) (*http.Request, error) {
 	ctx := context.WithValue(r.Context(), matchKey{}, m)
 	r = r.Clone(ctx)
@@ -52,7 +50,7 @@ func (v *version) validated(m match, r *http.Request, body []byte) (*http.Reques
 		if body, err = v.parameters(m.op, query, body); err != nil {
 			return nil, err
 		}
-		r.Header.Set("Content-Type", "application/json") // what a client says of its body is not looked at
+		r.Header.Set("Content-Type", "application/json") // the client's Content-Type is ignored
 		r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
 	} else {
 		r.Body, r.ContentLength = http.NoBody, 0
@@ -67,9 +65,8 @@ func (v *version) validated(m match, r *http.Request, body []byte) (*http.Reques
 	return r, nil
 }
 
-// parameters makes the JSON body that the specification knows of what was sent:
-// no body is no parameters, and so is JSON that is no object where an object is
-// asked for. In v3 the query holds parameters too, and wins.
+// parameters builds the JSON body to validate from what the client sent. An empty body counts as {}, and so does any
+// other JSON value where an object is expected. In v3, query parameters are merged into the body and take precedence.
 func (v *version) parameters(op *operation, query url.Values, body []byte) ([]byte, error) {
 	object := op.body.Type == nil || op.body.Type.Is(openapi3.TypeObject)
 	if len(bytes.TrimSpace(body)) == 0 {
@@ -104,8 +101,8 @@ func (v *version) parameters(op *operation, query url.Values, body []byte) ([]by
 	return json.Marshal(members)
 }
 
-// asJSON is a query parameter as a member of a body; text that is no value of
-// the type stays text, and is refused as that.
+// asJSON converts a query parameter to the value of a body field. Text that is not valid JSON stays a string, so that
+// validation rejects it.
 func asJSON(text string, schema *openapi3.Schema) json.RawMessage {
 	if schema.Type != nil && !schema.Type.Is(openapi3.TypeString) && json.Valid([]byte(text)) {
 		return json.RawMessage(text)
@@ -114,8 +111,8 @@ func asJSON(text string, schema *openapi3.Schema) json.RawMessage {
 	return quoted
 }
 
-// violation says what about a request does not fit the specification: a page
-// before a missing parameter before an ill-typed one.
+// violation returns the most significant validation error: an invalid page, then a missing parameter, then an invalid
+// value.
 func violation(op *operation, err error) error {
 	var worst *admin.Error
 	each(err, func(re *openapi3filter.RequestError) {
@@ -173,7 +170,7 @@ func classify(op *operation, re *openapi3filter.RequestError) *admin.Error {
 		switch {
 		case !ok:
 			if worst == nil {
-				worst = &admin.Error{Kind: admin.BadParam, Message: "the body does not fit"}
+				worst = &admin.Error{Kind: admin.BadParam, Message: "the request body does not match the schema of the operation"}
 			}
 		case se.SchemaField == "required" && len(se.JSONPointer()) <= 1:
 			worst = admin.Missing(op.body.Required...)
@@ -183,7 +180,7 @@ func classify(op *operation, re *openapi3filter.RequestError) *admin.Error {
 	}
 	walk(re.Err)
 	if worst == nil {
-		worst = &admin.Error{Kind: admin.BadParam, Message: "the body does not fit"}
+		worst = &admin.Error{Kind: admin.BadParam, Message: "the request body does not match the schema of the operation"}
 	}
 	return worst
 }

@@ -25,18 +25,18 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
-// version is one API: its operations, its generated server, and how it says no.
+// version is one REST API version: its operations, its generated server and its error format.
 type version struct {
 	s      *Server
 	number int
 	prefix string // "/api/v2"
 	ops    func() *operations
 	router *echo.Echo
-	// refuse writes the answer to a failure.
+	// refuse writes an error response.
 	refuse func(w http.ResponseWriter, err error)
-	// unauthorized is the text of a 401, realm what it asks for.
+	// unauthorized is the body of a 401 response, and realm is its Basic realm.
 	unauthorized, realm string
-	// merge says that the query and the body are one set of parameters.
+	// merge is set if the query and the body form one set of parameters.
 	merge bool
 }
 
@@ -79,7 +79,7 @@ func (s *Server) newV2() *version {
 	return v
 }
 
-// newV3 assembles the API of EMQ X 3.0, in the dialect of the configuration.
+// newV3 assembles the API of EMQ X 3.0 in the configured dialect.
 func (s *Server) newV3() *version {
 	v := &version{
 		s: s, number: 3, prefix: prefixV3, ops: operationsV3, merge: true,
@@ -118,13 +118,12 @@ func newRouter(v *version) *echo.Echo {
 	return e
 }
 
-// dialect is the form of v3 in effect.
+// dialect returns the configured v3 dialect.
 func (s *Server) dialect() v3.Dialect {
 	return v3.Dialect(s.o.Config().String("management.v3_dialect"))
 }
 
-// coded writes the answers of the code dialect from the typed results of the
-// handlers.
+// wrapCodeDialect is a middleware that wraps the handlers' results in the envelope of the code dialect.
 func (s *Server) coded(f gen3.StrictHandlerFunc, _ string) gen3.StrictHandlerFunc {
 	return func(c echo.Context, request any) (any, error) {
 		result, err := f(c, request)
@@ -141,7 +140,7 @@ func (s *Server) coded(f gen3.StrictHandlerFunc, _ string) gen3.StrictHandlerFun
 	}
 }
 
-// serve answers one request to the API.
+// serve handles one request to this API version.
 func (v *version) serve(k Kind, w http.ResponseWriter, r *http.Request) {
 	m, found := v.ops().find(r.Method, r.URL.EscapedPath())
 	here := found && v.offered(k, m.op)
@@ -157,7 +156,7 @@ func (v *version) serve(k Kind, w http.ResponseWriter, r *http.Request) {
 	switch {
 	case here:
 	case v.number == 3 && strings.Trim(strings.TrimPrefix(r.URL.Path, v.prefix), "/") == "" && r.Method != http.MethodHead:
-		writeText(w, http.StatusBadRequest, v3.BadRequest) // another method on the index
+		writeText(w, http.StatusBadRequest, v3.BadRequest) // the index was requested with a method other than GET
 		return
 	default:
 		v.s.refuse(w, v, fail(admin.UnknownNode))
@@ -184,12 +183,12 @@ func (v *version) route(k Kind, w http.ResponseWriter, r *http.Request) {
 	v.router.ServeHTTP(w, r.WithContext(ctx))
 }
 
-// offered reports whether a listener of that kind serves an operation.
+// offered reports whether listeners of kind k serve op.
 func (v *version) offered(k Kind, op *operation) bool {
 	return k != API || !op.dashboard || v.s.o.OneListener()
 }
 
-// unreadable answers a request whose body did not come or was too much.
+// rejectBody responds to a request whose body timed out or was too large.
 func (v *version) unreadable(w http.ResponseWriter, err error) {
 	w.Header().Set("Connection", "close")
 	text := ""
@@ -203,7 +202,7 @@ func (v *version) unreadable(w http.ResponseWriter, err error) {
 	writeText(w, status, text)
 }
 
-// readBody reads a body within its limit. Of strangers it takes less.
+// readBody reads a request body up to its size limit, which is lower for operations that need no credentials.
 func readBody(w http.ResponseWriter, r *http.Request, op *operation) ([]byte, error) {
 	if r.Body == nil || r.ContentLength == 0 {
 		return nil, nil
@@ -217,13 +216,12 @@ func readBody(w http.ResponseWriter, r *http.Request, op *operation) ([]byte, er
 	}
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, most))
 	if err == nil {
-		_ = http.NewResponseController(w).SetReadDeadline(noDeadline) // a writer without deadlines is a test's
+		_ = http.NewResponseController(w).SetReadDeadline(noDeadline) // only test writers lack deadlines
 	}
 	return textfile.TrimBOM(body), err
 }
 
-// refuse writes the answer to a failure in the words of a version; outside
-// both in those of v3.
+// refuse writes an error response in the format of v, or in the format of v3 if v is nil.
 func (s *Server) refuse(w http.ResponseWriter, v *version, err error) {
 	if v == nil {
 		v = s.versions[len(s.versions)-1]
@@ -233,7 +231,7 @@ func (s *Server) refuse(w http.ResponseWriter, v *version, err error) {
 	case admin.NoLeader:
 		w.Header().Set("Retry-After", retryLeader)
 	case admin.Internal:
-		if errors.Is(err, context.Canceled) { // the client has gone and reads no answer
+		if errors.Is(err, context.Canceled) { // the client has disconnected
 			break
 		}
 		s.log.Error("request failed", "err", err)
@@ -241,11 +239,11 @@ func (s *Server) refuse(w http.ResponseWriter, v *version, err error) {
 	v.refuse(w, err)
 }
 
-// retryLeader is how long a cluster takes to find a leader, in seconds.
+// retryLeader is the Retry-After value while there is no leader: about the length of an election, in seconds.
 const retryLeader = "2"
 
-// routed translates what the generated server refuses by itself: a parameter
-// that has passed the specification and does not fit a Go type.
+// translateRouterError translates an error raised by the generated server itself, such as a parameter that passed
+// validation but does not fit its Go type.
 func routed(err error) error {
 	he, ours := errors.AsType[*echo.HTTPError](err)
 	if !ours {
@@ -267,27 +265,27 @@ func writeText(w http.ResponseWriter, status int, text string) {
 	w.Header().Set("Content-Type", "text/plain")
 	w.Header().Set("Content-Length", strconv.Itoa(len(text)))
 	w.WriteHeader(status)
-	_, _ = io.WriteString(w, text) // a client that is gone cannot be told
+	_, _ = io.WriteString(w, text) // the client may have disconnected
 }
 
 func writeJSON(w http.ResponseWriter, status int, body any) {
 	var b bytes.Buffer
 	if err := json.NewEncoder(&b).Encode(body); err != nil {
-		panic(err) // only types of our own get here
+		panic(err) // only this package's own types are encoded here
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Content-Length", strconv.Itoa(b.Len()))
 	w.WriteHeader(status)
-	_, _ = b.WriteTo(w) // a client that is gone cannot be told
+	_, _ = b.WriteTo(w) // the client may have disconnected
 }
 
-// apiIndex is what GET / of v3 lists: the documented entries as they stand in
-// the example of the specification, then the operations that came later.
+// apiIndex builds the response to GET /api/v3: the entries of the documented example, followed by the operations that
+// the example lacks.
 func apiIndex(doc *openapi3.T) ([]gen3.ApiRow, error) {
 	var index []gen3.ApiRow
 	example := doc.Components.Examples["v3.list_all_api"]
 	if example == nil {
-		return nil, errors.New("the specification has no example of the index")
+		return nil, errors.New("the OpenAPI document has no example of the index")
 	}
 	text, err := json.Marshal(example.Value.Value)
 	if err != nil {

@@ -13,9 +13,9 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 )
 
-// notJSON says what keeps a body from being JSON, and where; nil for nothing.
+// checkJSON returns an error that says where body is not valid JSON, or nil.
 func notJSON(body []byte) error {
-	if !utf8.Valid(body) { // the decoder would put other characters in
+	if !utf8.Valid(body) { // the decoder would substitute U+FFFD
 		return errors.New("the body is not UTF-8")
 	}
 	var any json.RawMessage
@@ -26,8 +26,8 @@ func notJSON(body []byte) error {
 	return err
 }
 
-// illTyped says what a parameter may be and what it was. field is the rule of the
-// schema that the value breaks; a nil value is one that is not known.
+// invalidValue returns an error that says what a parameter must be and what it was. field is the schema keyword that
+// the value violates. value is nil if it is unknown.
 func illTyped(name string, schema *openapi3.Schema, field string, value any) *admin.Error {
 	text := "value of '" + name + "' " + wanted(schema, field)
 	if name == "" {
@@ -39,7 +39,7 @@ func illTyped(name string, schema *openapi3.Schema, field string, value any) *ad
 	return &admin.Error{Kind: admin.BadParam, Message: text}
 }
 
-// wanted is what a value must be.
+// describeRule describes the values that a schema allows.
 func wanted(schema *openapi3.Schema, field string) string {
 	switch {
 	case schema == nil:
@@ -74,7 +74,7 @@ func wanted(schema *openapi3.Schema, field string) string {
 		}
 		return text
 	}
-	return "does not fit the specification"
+	return "does not match the schema"
 }
 
 var typeNames = map[string]string{
@@ -82,10 +82,10 @@ var typeNames = map[string]string{
 	openapi3.TypeBoolean: "true or false", openapi3.TypeArray: "a list", openapi3.TypeObject: "an object", openapi3.TypeNull: "null",
 }
 
-// shownText is how many bytes of a text an answer repeats.
+// maxEchoedLen is the length in bytes of the longest string that an error message repeats.
 const shownText = 40
 
-// came is what a value is, "" where that is not known. Secrets are not repeated.
+// describeValue describes a rejected value, or returns "" if it is unknown. It never repeats a secret.
 func came(name string, value any) string {
 	secret := strings.Contains(name, "password") || strings.Contains(name, "pwd") || strings.Contains(name, "secret")
 	switch v := value.(type) {

@@ -14,23 +14,22 @@ import (
 	"github.com/lacewing-mqtt/lacewing/openapi"
 )
 
-// What the examples show of accounts.
+// Names and credentials that the examples use.
 const (
 	exampleUser     = "test_user"
 	examplePassword = "password"
-	idlePlugin      = "reloader" // built, off by default
+	idlePlugin      = "reloader" // built in, but not loaded by default
 )
 
-// scene is what one example needs on a server. Its undo list is run when the
-// answer is there.
+// scene is the server state that one example needs. Its undo functions run after the response has arrived.
 type scene struct {
 	t       *Target
-	ex      openapi.Example // shifted
+	ex      openapi.Example // with its times shifted
 	clients map[string]*mqttClient
 	undo    []func(context.Context) error
 }
 
-// arrange makes the world that an example shows.
+// arrange sets up the state that an example shows.
 func (t *Target) arrange(ctx context.Context, ex openapi.Example) (*scene, error) {
 	w := &scene{t: t, ex: ex, clients: make(map[string]*mqttClient)}
 	if err := errors.Join(w.action(ctx), w.shown(ctx)); err != nil {
@@ -39,7 +38,7 @@ func (t *Target) arrange(ctx context.Context, ex openapi.Example) (*scene, error
 	return w, nil
 }
 
-// close takes the world away again.
+// close undoes the setup.
 func (w *scene) close(ctx context.Context) error {
 	var errs []error
 	for _, c := range w.clients {
@@ -51,8 +50,7 @@ func (w *scene) close(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// after has a call made when the example is over. What it refuses is not of
-// interest: the example may have done the same.
+// after schedules a cleanup request. A rejection is ignored, because the example may have done the same already.
 func (w *scene) after(c call) {
 	w.undo = append(w.undo, func(ctx context.Context) error {
 		_, err := w.t.send(ctx, c)
@@ -65,7 +63,7 @@ func (w *scene) do(ctx context.Context, c call) error {
 	return err
 }
 
-// path is a path below the version's prefix.
+// path returns a path under the API version's prefix.
 func (w *scene) path(format string, args ...any) string {
 	prefix := "api/v2/"
 	if w.t.v3() {
@@ -74,7 +72,7 @@ func (w *scene) path(format string, args ...any) string {
 	return prefix + fmt.Sprintf(format, args...)
 }
 
-// refused reports whether the example shows a refusal.
+// refused reports whether the example shows an error.
 func (w *scene) refused() bool {
 	if w.ex.Status >= 300 {
 		return true
@@ -84,17 +82,17 @@ func (w *scene) refused() bool {
 	return code != 0
 }
 
-// request is a member of the request's body.
+// request returns a field of the request body.
 func (w *scene) request(name string) string {
 	m, _ := w.ex.Request.(map[string]any)
 	s, _ := m[name].(string)
 	return s
 }
 
-// last is the last level of the path, decoded.
+// last returns the decoded last segment of the path.
 func (w *scene) last() string { return w.level(0) }
 
-// level is a level of the path, decoded, counted from the last one.
+// level returns a decoded segment of the path, counting from the end.
 func (w *scene) level(fromEnd int) string {
 	levels := strings.Split(strings.Trim(w.ex.Path, "/"), "/")
 	if fromEnd >= len(levels) {
@@ -107,7 +105,7 @@ func (w *scene) level(fromEnd int) string {
 	return s
 }
 
-// action arranges what the request acts on.
+// action sets up the target of the request.
 func (w *scene) action(ctx context.Context) error {
 	op, refused := w.ex.Operation, w.refused()
 	switch op {
@@ -153,7 +151,7 @@ func (w *scene) action(ctx context.Context) error {
 	return nil
 }
 
-// client connects a client, once for each id.
+// client connects a client, unless one with that ID is connected already.
 func (w *scene) client(ctx context.Context, s mqttSpec) error {
 	if w.clients[s.ID] != nil {
 		return nil
@@ -169,7 +167,7 @@ func (w *scene) client(ctx context.Context, s mqttSpec) error {
 	return nil
 }
 
-// shown arranges the rows that the answer shows.
+// shown sets up the rows that the example's response shows.
 func (w *scene) shown(ctx context.Context) error {
 	var errs []error
 	rows(w.ex.Response, func(row map[string]any) {
@@ -178,7 +176,7 @@ func (w *scene) shown(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// row arranges what one object of the answer shows.
+// row sets up what one object of the response shows.
 func (w *scene) row(ctx context.Context, row map[string]any) error {
 	text := func(key string) string { s, _ := row[key].(string); return s }
 	number := func(key string) (int, bool) { f, ok := row[key].(float64); return int(f), ok }
@@ -214,7 +212,7 @@ func (w *scene) row(ctx context.Context, row map[string]any) error {
 			return err
 		}
 		return w.clients[id].Subscribe(topic, 0)
-	case text("load1") != "" && hasName: // figures of a node
+	case text("load1") != "" && hasName: // resource usage of a node
 		for _, key := range []string{"clients", "connections"} {
 			n, _ := number(key)
 			for i := range n {
@@ -230,7 +228,7 @@ func (w *scene) row(ctx context.Context, row map[string]any) error {
 	return nil
 }
 
-// rows calls f for every object of an answer, outer ones first.
+// rows calls f for every object in a response, outermost first.
 func rows(v any, f func(map[string]any)) {
 	switch v := v.(type) {
 	case map[string]any:
@@ -245,14 +243,14 @@ func rows(v any, f func(map[string]any)) {
 	}
 }
 
-// user makes or takes away the account that the examples use.
+// user creates or deletes the admin user that the examples use.
 func (w *scene) user(ctx context.Context) error {
 	name := w.last()
 	if w.ex.Operation == "auth_user" || w.ex.Operation == "create_user" {
 		name = w.request("username")
 	}
 	if name != exampleUser {
-		return nil // the built-in account, or nobody's
+		return nil // the built-in user, or one that must not exist
 	}
 	remove := call{on: onDashboard, method: http.MethodDelete, path: w.path("users/%s", name)}
 	w.after(remove)
@@ -263,9 +261,9 @@ func (w *scene) user(ctx context.Context) error {
 		body: object("username", name, "password", examplePassword, "tags", "user")})
 }
 
-// app makes the application that the examples use.
+// app creates the API key that the examples use.
 func (w *scene) app(ctx context.Context) error {
-	if w.ex.Operation == "list_apps" { // the list shows nobody else
+	if w.ex.Operation == "list_apps" { // the list must show no other key
 		if err := w.t.dropApp(ctx); err != nil {
 			return err
 		}
@@ -291,10 +289,10 @@ func (w *scene) app(ctx context.Context) error {
 	return w.do(ctx, call{on: onDashboard, method: http.MethodPost, path: w.path("apps/"), body: object(body...)})
 }
 
-// exampleBan is the entry that the examples of bans are about.
+// exampleBan is the ban that the examples use.
 var exampleBan = struct{ as, who string }{"client_id", "clientId/username/ipAddress"}
 
-// banned makes the ban that the list shows or that is to be lifted.
+// banned creates the ban that the example lists or lifts.
 func (w *scene) banned(ctx context.Context) error {
 	w.after(call{method: http.MethodDelete, path: w.path("banned/%s?as=%s", url.PathEscape(exampleBan.who), exampleBan.as)})
 	body := []any{"who", exampleBan.who, "as", exampleBan.as}
@@ -311,8 +309,7 @@ func (w *scene) banned(ctx context.Context) error {
 	return w.do(ctx, call{method: http.MethodPost, path: w.path("banned/"), body: object(body...)})
 }
 
-// switched brings a plugin to the state from which the request leads to the
-// answer of the example.
+// switched puts a plugin in the state in which the request produces the example's response.
 func (w *scene) switched(ctx context.Context) error {
 	name, on := w.level(1), w.ex.Operation == "load_plugin"
 	if !w.t.v3() {
@@ -329,13 +326,12 @@ func (w *scene) switched(ctx context.Context) error {
 	case message == "already_started" || message == "not_started":
 		return w.plugin(ctx, name, on)
 	case w.ex.Status >= 300 || code != 0:
-		return nil // one that nobody has
+		return nil // a plugin that does not exist
 	}
 	return w.plugin(ctx, name, !on)
 }
 
-// plugin brings a plugin that the server has to a state and sees to it that it
-// gets its old one back.
+// plugin starts or stops a plugin, if the server has it, and schedules the return to its previous state.
 func (w *scene) plugin(ctx context.Context, name string, active bool) error {
 	now, there, err := w.t.pluginState(ctx, name)
 	if err != nil || !there {
@@ -354,7 +350,7 @@ func (w *scene) plugin(ctx context.Context, name string, active bool) error {
 	return w.t.switchPlugin(ctx, name, active)
 }
 
-// pluginState asks whether a plugin is there and active.
+// pluginState reports whether a plugin is active and whether it exists.
 func (t *Target) pluginState(ctx context.Context, name string) (active, there bool, err error) {
 	prefix := "api/v2/"
 	if t.v3() {
@@ -377,7 +373,7 @@ func (t *Target) switchPlugin(ctx context.Context, name string, active bool) err
 	c := call{method: http.MethodPut, path: "api/v2/nodes/" + t.Node + "/plugins/" + name, body: object("active", active)}
 	if t.v3() {
 		verb := map[bool]string{true: "load", false: "unload"}[active]
-		// The plugins that carry the listeners may be switched from the other one only.
+		// A plugin that owns a listener can only be switched through the other listener.
 		c = call{method: http.MethodPut, path: "api/v3/nodes/" + t.Node + "/plugins/" + name + "/" + verb}
 		if strings.HasSuffix(name, "_management") {
 			c.on = onDashboard
@@ -387,7 +383,7 @@ func (t *Target) switchPlugin(ctx context.Context, name string, active bool) err
 	return err
 }
 
-// alarms overfills the queue of a session until the server says so.
+// alarms fills a session's queue until the server raises an alarm.
 func (w *scene) alarms(ctx context.Context) error {
 	var id, summary string
 	rows(w.ex.Response, func(row map[string]any) {
@@ -424,7 +420,7 @@ func (w *scene) alarms(ctx context.Context) error {
 	return nil
 }
 
-// gone waits until nobody is connected under an id.
+// gone waits until the client is disconnected.
 func (w *scene) gone(ctx context.Context, id string) error {
 	path := w.path("clients/%s", url.PathEscape(id))
 	if w.t.v3() {
@@ -438,7 +434,7 @@ func (w *scene) gone(ctx context.Context, id string) error {
 	})
 }
 
-// poll asks until it is so, for at most settle.
+// poll waits up to settle for a condition.
 func poll(ctx context.Context, so func() (bool, error)) error {
 	deadline := time.Now().Add(settle)
 	for {
@@ -447,7 +443,7 @@ func poll(ctx context.Context, so func() (bool, error)) error {
 			return err
 		}
 		if time.Now().After(deadline) {
-			return errors.New("the server does not come to the state that the example shows")
+			return errors.New("the server did not reach the state that the example shows")
 		}
 		select {
 		case <-ctx.Done():
@@ -457,5 +453,5 @@ func poll(ctx context.Context, so func() (bool, error)) error {
 	}
 }
 
-// settle is how long figures may lag behind: stats are computed once a second.
+// settle is how long metrics may lag behind. Stats are computed once a second.
 const settle = 4 * time.Second

@@ -9,7 +9,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/testclient"
 )
 
-// mqttSpec is a client as an example shows it.
+// mqttSpec describes a client that an example shows.
 type mqttSpec struct {
 	ID        string
 	Username  string // "" for none
@@ -42,7 +42,7 @@ func connect(ctx context.Context, addr string, s mqttSpec) (*mqttClient, error) 
 	return m, nil
 }
 
-// forget takes the messages that come, which nobody looks at.
+// forget discards incoming messages.
 func (c *mqttClient) forget() {
 	for {
 		select {
@@ -53,7 +53,7 @@ func (c *mqttClient) forget() {
 	}
 }
 
-// leave ends connection and session.
+// leave closes the connection and ends the session.
 func (c *mqttClient) leave(ctx context.Context, addr string) error {
 	c.Leave()
 	if c.spec.Clean {

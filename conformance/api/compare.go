@@ -15,14 +15,14 @@ import (
 	"github.com/lacewing-mqtt/lacewing/openapi"
 )
 
-// Answer is what a server said.
+// Answer is a server's response.
 type Answer struct {
 	Status    int
 	MediaType string
-	// Body is decoded JSON, or the text; nil without a body.
+	// Body is the decoded JSON or the text of the body, or nil if there is none.
 	Body any
-	// From and To are when the world of the example began to be arranged and when
-	// the answer was there: times of the answer lie between them.
+	// From is when the example's setup began, and To is when the response arrived. Times in the response must lie
+	// between them.
 	From, To time.Time
 }
 
@@ -32,16 +32,16 @@ type comparison struct {
 	doc       openapi.Document
 	id        string
 	elsewhere bool
-	slack     time.Duration // how far the clocks of server and suite may be apart
+	slack     time.Duration // allowed difference between the server's clock and ours
 	from, to  time.Time
 
-	literal int      // values compared as they are
-	further []string // pointers of rows that only the answer has, where it may
+	literal int      // number of values compared literally
+	further []string // JSON pointers of permitted extra rows in the response
 }
 
 // Diff is one difference.
 type Diff struct {
-	At   string `json:"at"` // pointer into the body; "" for the whole
+	At   string `json:"at"` // JSON pointer into the body; "" for the whole body
 	What string `json:"what"`
 }
 
@@ -52,7 +52,7 @@ func (d Diff) String() string {
 	return d.At + ": " + d.What
 }
 
-// answer compares an answer with an example.
+// answer compares a response with an example.
 func (c *comparison) answer(want Answer, got Answer) []Diff {
 	c.from, c.to = got.From, got.To
 	var diffs []Diff
@@ -134,7 +134,7 @@ func (c *comparison) mayHave(at []string, key string) (Form, bool) {
 	return "", false
 }
 
-// listRule is the rule for an array; the zero List for none.
+// listRule returns the rule for an array, or the zero List.
 func (c *comparison) listRule(at []string) List {
 	for _, l := range c.rules.Lists {
 		if l.At.matches(at) && l.scoped(c.doc, c.id, c.elsewhere) {
@@ -155,7 +155,7 @@ func (c *comparison) array(at []string, want, got []any) []Diff {
 		return ok && rule.Key != "" && slices.Contains(rule.Lack, fmt.Sprint(m[rule.Key]))
 	}
 	used := make([]bool, len(got))
-	next := 0 // first row of the answer that an ordered list may still use
+	next := 0 // in an ordered list, the first row of the response that is still unmatched
 	for i, w := range want {
 		here := push(at, strconv.Itoa(i))
 		first, best, found := c.find(here, w, got, used, rule, next)
@@ -190,13 +190,13 @@ func (c *comparison) array(at []string, want, got []any) []Diff {
 		}
 		c.further = append(c.further, pointer(here))
 		if len(want) > 0 && !sameShape(want[0], g) {
-			diffs = append(diffs, diff(here, "%s has another shape than the rows of the example", show(g)))
+			diffs = append(diffs, diff(here, "%s has a different shape from the rows of the example", show(g)))
 		}
 	}
 	return diffs
 }
 
-// keyed reports whether a row of the answer has the key of w.
+// keyed reports whether the response has a row with the same key as w.
 func keyed(key string, w any, got []any) bool {
 	return slices.ContainsFunc(got, func(g any) bool { return sameKey(key, w, g) })
 }
@@ -212,10 +212,9 @@ type candidate struct {
 	diffs []Diff
 }
 
-// find looks for the row of an answer that a row of the example is: the first
-// that has no difference, or the nearest. In an ordered list without more or
-// lacking rows only the next row can be it. The comparison that is returned
-// carries the count of literal values.
+// find returns the response row that corresponds to an example row: the first exact match, or else the closest. In an
+// ordered list that allows no extra or missing rows, only the next row is considered. The returned comparison carries
+// the count of literal values.
 func (c *comparison) find(at []string, want any, got []any, used []bool, rule List, next int) (try comparison, nearest *candidate, found int) {
 	for i := next; i < len(got); i++ {
 		if used[i] || rule.Key != "" && !sameKey(rule.Key, want, got[i]) {
@@ -237,7 +236,7 @@ func (c *comparison) find(at []string, want any, got []any, used []bool, rule Li
 	return try, nearest, -1
 }
 
-// sameShape reports whether two values have the same members of the same types.
+// sameShape reports whether two values have the same fields with the same types.
 func sameShape(a, b any) bool {
 	x, ok := a.(map[string]any)
 	y, ok2 := b.(map[string]any)
@@ -248,8 +247,7 @@ func sameShape(a, b any) bool {
 		!slices.ContainsFunc(slices.Collect(maps.Keys(x)), func(k string) bool { return !sameShape(x[k], y[k]) })
 }
 
-// sameRows reports whether a list has rows, all with the members that the rows of
-// another have.
+// sameRows reports whether got is a non-empty list whose rows have the same fields as those of want.
 func sameRows(want, got any) bool {
 	w, ok := want.([]any)
 	g, ok2 := got.([]any)
@@ -267,7 +265,7 @@ var (
 	portSuffix = regexp.MustCompile(`\d+$`)
 )
 
-// form checks a value of which only the form is compared.
+// form checks a value that is compared by format only.
 func (c *comparison) form(f Form, pattern *regexp.Regexp, want, got any) error {
 	text, isText := got.(string)
 	number, isNumber := got.(float64)
@@ -302,14 +300,14 @@ func (c *comparison) form(f Form, pattern *regexp.Regexp, want, got any) error {
 		if err != nil {
 			break
 		}
-		// A server may read its clock once in a while only.
+		// A server may cache the current time.
 		if at.Before(c.from.Add(-c.slack-time.Second).Truncate(time.Second)) || at.After(c.to.Add(c.slack)) {
 			return fmt.Errorf("%s is not between %s and %s", show(got), c.from.Format(time.DateTime), c.to.Format(time.DateTime))
 		}
 		return nil
 	}
 	if !ok {
-		return fmt.Errorf("%s is no %s (the example has %s)", show(got), f, show(want))
+		return fmt.Errorf("%s is not a valid %s (the example has %s)", show(got), f, show(want))
 	}
 	return nil
 }
@@ -328,10 +326,10 @@ func pointer(at []string) string {
 
 var escapePointer = strings.NewReplacer("~", "~0", "/", "~1")
 
-// push appends without sharing the array of at.
+// push appends to a copy of at.
 func push(at []string, key string) []string { return append(slices.Clone(at), key) }
 
-// show writes a value in one line, shortened.
+// show formats a value on one line, truncated.
 func show(v any) string {
 	text, err := json.Marshal(v)
 	if err != nil {

@@ -1,15 +1,12 @@
-// Package api is the contract of both REST APIs as something that can be run.
+// Package api is the executable contract of REST API v2 and v3.
 //
-// It replays the examples of the OpenAPI documents against a server: for each
-// one it arranges the world that the example shows, with MQTT clients and calls
-// of the same API, sends the request as it is written, and compares status and
-// body. What is compared is everything but the values that time, process, port
-// or machine make, which volatile.yaml declares one by one with what must still
-// hold and why. The package knows no server: it is given addresses and
-// credentials, so that its tests and tools/contract run the same replay.
+// It replays the examples of the OpenAPI documents against a server. For each example it sets up the state that the
+// example shows, using MQTT clients and the API itself, then sends the request as written and compares the status and
+// body. Values that depend on the time, process, port or machine are compared by format only, and volatile.yaml lists
+// each of them with its reason. The package needs only addresses and credentials, so its tests and tools/contract run
+// the same replay.
 //
-// Its tests start nodes. Besides the replay they ask a node everything that the
-// documents describe: one scenario for each management operation, run through
-// v2 and v3, the contradictions that the documents hold, and what strangers
-// send. Every answer is checked against the specification that the node serves.
+// The tests start their own nodes. Besides the replay, they run one scenario per management operation through both API
+// versions, cover the contradictions in the EMQ documentation, and send malformed and unauthenticated requests. Every
+// response is validated against the OpenAPI document that the node serves.
 package api

@@ -12,11 +12,10 @@ import (
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
 
-// stays keeps what has been arranged for as long as the server is used, so that
-// the second example of the same figures finds them unchanged. It reports
-// whether there is something to arrange.
+// stays reports whether the named state still has to be set up. The state is kept for as long as the server is used, so
+// that a second example about the same metrics finds them unchanged.
 func (w *scene) stays(name string) bool {
-	if w.t.Elsewhere { // there the figures are what they are
+	if w.t.Elsewhere { // an external server's metrics cannot be controlled
 		return false
 	}
 	if _, done := w.t.done[name]; done {
@@ -37,7 +36,7 @@ func (w *scene) keep(name string) {
 	}
 }
 
-// traffic makes the packets that the metrics of an example count, to the byte.
+// traffic generates exactly the packets and bytes that an example's metrics show.
 func (w *scene) traffic(ctx context.Context) error {
 	const name = "traffic"
 	if !w.stays(name) {
@@ -56,18 +55,18 @@ func (w *scene) traffic(ctx context.Context) error {
 	if connects == 0 {
 		return nil
 	}
-	// A CONNACK has 4 bytes and a SUBACK 5; the rest are deliveries of one size,
-	// each publish going to equally many subscribers.
+	// A CONNACK has 4 bytes and a SUBACK 5. The remaining bytes are deliveries of equal size, and each message goes to
+	// the same number of subscribers.
 	if publishes == 0 || deliveries%publishes != 0 || deliveries != subscribes {
-		return fmt.Errorf("no plan for %d publishes, %d deliveries and %d subscriptions", publishes, deliveries, subscribes)
+		return fmt.Errorf("cannot reproduce %d publishes, %d deliveries and %d subscriptions", publishes, deliveries, subscribes)
 	}
 	size := (n("bytes/sent") - 4*connects - 5*subscribes) / deliveries
-	const topic = "/test"                          // and a digit
+	const topic = "/test"                          // followed by a digit
 	payload := make([]byte, size-2-2-len(topic)-1) // header, length of the topic
 	perSubscribe := 2 + 2 + 2 + len(topic) + 1 + 1 // header, packet id, length, QoS
 	ids := n("bytes/received") - publishes*size - subscribes*perSubscribe - connects*(2+10+2)
 	if size < 11 || ids < connects {
-		return errors.New("no plan for so few bytes")
+		return errors.New("cannot reproduce so few bytes")
 	}
 	clients := make([]*mqttClient, connects)
 	for i := range clients {
@@ -92,7 +91,7 @@ func (w *scene) traffic(ctx context.Context) error {
 			return err
 		}
 	}
-	// A message of the API that nobody gets is dropped, and is no packet.
+	// A message published through the API without subscribers counts as dropped, but not as a packet.
 	for range n("messages/dropped") {
 		if err := w.do(ctx, call{method: http.MethodPost, path: w.path("mqtt/publish"), body: object("topic", "nobody", "payload", "x")}); err != nil {
 			return err
@@ -101,7 +100,7 @@ func (w *scene) traffic(ctx context.Context) error {
 	return nil
 }
 
-// highs brings the stats to the high-water marks of an example and down again.
+// highs raises the stats to an example's high-water marks, then lowers them again.
 func (w *scene) highs(ctx context.Context) error {
 	const name = "highs"
 	if !w.stays(name) {
@@ -117,7 +116,7 @@ func (w *scene) highs(ctx context.Context) error {
 	clients, persistent := n("sessions/max"), n("sessions/persistent/max")
 	subscriptions, topics := n("subscriptions/max"), n("topics/max")
 	if subscriptions > clients || topics > 1 || subscriptions > 0 && topics == 0 {
-		return fmt.Errorf("no plan for %d subscriptions of %d clients to %d topics", subscriptions, clients, topics)
+		return fmt.Errorf("cannot reproduce %d subscriptions of %d clients to %d topics", subscriptions, clients, topics)
 	}
 	for i := range clients {
 		id := fmt.Sprintf("high-%d", i)
@@ -135,7 +134,7 @@ func (w *scene) highs(ctx context.Context) error {
 			return err
 		}
 	}
-	for id, c := range w.clients { // one after the other, that the marks stay
+	for id, c := range w.clients { // one at a time, so that the high-water marks do not rise
 		c.Leave()
 		if err := w.gone(ctx, id); err != nil {
 			return err
@@ -166,10 +165,9 @@ func (w *scene) marked(ctx context.Context, m map[string]any) error {
 	})
 }
 
-// connections brings a listener to the connections that an example shows as open,
-// and to those that it shows as ended.
+// connections gives a listener the open and closed connections that an example shows.
 func (w *scene) connections(ctx context.Context) error {
-	// The connection that asks is counted too. There must be one of it.
+	// The requesting connection is counted too, so there must be exactly one.
 	w.t.client.CloseIdleConnections()
 	const name = "connections"
 	if !w.stays(name) {
@@ -212,7 +210,7 @@ func (w *scene) endedConnections(ctx context.Context, byReason map[string]any) e
 			case "kicked":
 				err = w.do(ctx, call{method: http.MethodDelete, path: w.path("connections/%s", id)})
 			default:
-				err = fmt.Errorf("no plan for connections that end by %q", reason)
+				err = fmt.Errorf("cannot reproduce connections closed with reason %q", reason)
 			}
 			if err != nil {
 				return err

@@ -16,17 +16,17 @@ import (
 	"github.com/lacewing-mqtt/lacewing/openapi"
 )
 
-// Needs are what an example asks of a server before anything is arranged.
+// Needs are the requirements that a server must meet before an example is set up.
 type Needs struct {
 	Document openapi.Document
-	// Fresh names a group of examples that need a server that nothing else has
-	// used: counters and high-water marks. "" for any.
+	// Fresh names a group of examples that need an unused server, because they show counters or high-water marks. It is
+	// empty if any server will do.
 	Fresh string
-	// Settings are keys of the configuration that the example shows.
+	// Settings is the configuration that the example assumes.
 	Settings map[string]string
 }
 
-// NodeName is the name that the examples of a document give the node.
+// NodeName returns the node name that a document's examples use.
 func NodeName(doc openapi.Document) string {
 	if doc == openapi.V2 {
 		return "emq@127.0.0.1"
@@ -34,7 +34,7 @@ func NodeName(doc openapi.Document) string {
 	return "emqx@127.0.0.1"
 }
 
-// NeedsOf says what an example needs.
+// NeedsOf returns the requirements of an example.
 func NeedsOf(doc openapi.Document, ex openapi.Example) Needs {
 	n := Needs{Document: doc, Settings: map[string]string{}}
 	if ex.Status >= 300 {
@@ -45,7 +45,7 @@ func NeedsOf(doc openapi.Document, ex openapi.Example) Needs {
 		n.Fresh = "metrics"
 	case "list_stats", "list_node_stats", "lookup_node_stats":
 		n.Fresh = "stats"
-		if figure(ex.Response, "retained/count") == 0 { // not even those of $SYS
+		if figure(ex.Response, "retained/count") == 0 { // not even $SYS messages
 			n.Settings["broker.sys_interval"] = "0"
 		}
 	case "list_listeners", "list_node_listeners":
@@ -65,7 +65,7 @@ func member(v any, name string) any {
 
 func isArray(v any) bool { _, ok := v.([]any); return ok }
 
-// keyedByNode reports whether a list holds one object whose only member is a node.
+// keyedByNode reports whether v is a list of one object whose only key is a node name.
 func keyedByNode(v any) bool {
 	list, _ := v.([]any)
 	if len(list) != 1 {
@@ -94,35 +94,35 @@ type Result struct {
 	Expected   Answer           `json:"-"`
 	Got        Answer           `json:"-"`
 	Diffs      []Diff           `json:"diffs,omitempty"`
-	Literal    int              `json:"literal"` // values compared as they are
+	Literal    int              `json:"literal"` // number of values compared literally
 	Overruled  string           `json:"overruled,omitempty"`
 	Skipped    string           `json:"skipped,omitempty"` // why it was not sent
-	Err        error            `json:"-"`                 // the world could not be arranged, or the server was away
+	Err        error            `json:"-"`                 // the setup failed, or the server was unreachable
 
 	target *Target
 }
 
-// Failed reports whether the server does not do what the example shows.
+// Failed reports whether the server's behavior differs from the example.
 func (r *Result) Failed() bool { return r.Err != nil || len(r.Diffs) > 0 }
 
-// Replay is the examples of one document and what is needed to replay them.
+// Replay holds the examples of one document and the rules for replaying them.
 type Replay struct {
 	Rules    *Rules
 	Document openapi.Document
 	Examples []openapi.Example
-	Offset   int64 // seconds by which the times of the examples are moved
+	Offset   int64 // seconds added to the times in the examples
 
 	operations map[string]*openapi3.Operation
 	byID       map[string]openapi.Example
 }
 
-// day is what the offset of the times is counted in.
+// day is the unit of the time offset, in seconds.
 const day = 24 * 60 * 60
 
-// sampleTime is the latest of the times that the examples show as to come.
+// sampleTime is the latest time that the examples treat as being in the future.
 const sampleTime = 1536146187
 
-// NewReplay reads a document. now is the time around which the world is arranged.
+// NewReplay loads a document. The examples' times are shifted relative to now.
 func NewReplay(doc openapi.Document, now time.Time) (*Replay, error) {
 	rules, err := Volatile()
 	if err != nil {
@@ -148,8 +148,7 @@ func NewReplay(doc openapi.Document, now time.Time) (*Replay, error) {
 	return r, nil
 }
 
-// expected is the answer that the contract wants: that of the example, or what
-// overrules it.
+// expected returns the response that the contract requires: the example's, unless a rule overrules it.
 func (r *Replay) expected(ex openapi.Example) (want Answer, overruled string, err error) {
 	name := string(r.Document) + "/" + ex.ID
 	for _, o := range r.Rules.Overruled {
@@ -177,14 +176,14 @@ func (r *Replay) expected(ex openapi.Example) (want Answer, overruled string, er
 	return want, overruled, nil
 }
 
-// withValue is v with another value at a pointer.
+// withValue returns v with the value at a JSON pointer replaced.
 func withValue(v any, at []string, value any) (any, error) {
 	if len(at) == 0 {
 		return normal(value)
 	}
 	m, ok := v.(map[string]any)
 	if !ok || m[at[0]] == nil {
-		return nil, errors.New("there is no such member")
+		return nil, errors.New("no such field")
 	}
 	inner, err := withValue(m[at[0]], at[1:], value)
 	if err != nil {
@@ -198,7 +197,7 @@ func withValue(v any, at []string, value any) (any, error) {
 	return out, nil
 }
 
-// normal makes a value what decoding JSON makes of it.
+// normal round-trips a value through JSON.
 func normal(v any) (out any, err error) {
 	text, err := json.Marshal(v)
 	if err != nil {
@@ -224,7 +223,7 @@ func (r *Replay) shift(ex openapi.Example) openapi.Example {
 	return ex
 }
 
-// transform copies a value, its leaves changed by f.
+// transform copies a value and applies f to its leaves.
 func transform(at []string, v any, f func(at []string, v any) any) any {
 	switch v := v.(type) {
 	case map[string]any:
@@ -243,7 +242,7 @@ func transform(at []string, v any, f func(at []string, v any) any) any {
 	return f(at, v)
 }
 
-// named puts the name of the node that answers in place of that of the examples.
+// named replaces the node name in an example with the server's.
 func (r *Replay) named(ex openapi.Example, node string) openapi.Example {
 	sample := NodeName(r.Document)
 	ex.Path = strings.NewReplacer(
@@ -293,7 +292,7 @@ func renameKeys(v any, from, to string) any {
 	return v
 }
 
-// call is the request of an example as it is sent.
+// call builds the request of an example.
 func (r *Replay) call(ex openapi.Example) (call, error) {
 	c := call{method: ex.Method, path: strings.TrimPrefix(ex.Path, "/")}
 	if len(ex.Query) > 0 {
@@ -318,8 +317,8 @@ func (r *Replay) call(ex openapi.Example) (call, error) {
 	if op != nil && !slices.Contains(openapi.Listeners(op), "api") {
 		c.on = onDashboard
 	}
-	// The example of v3 shows one open connection on the dashboard's listener and
-	// none on the other: the one that asks.
+	// The v3 example shows one open connection, the requesting one, on the dashboard listener and none on the API
+	// listener.
 	if r.Document != openapi.V2 && strings.HasSuffix(ex.Operation, "listeners") {
 		c.on = onDashboard
 	}
@@ -366,27 +365,26 @@ func (r *Replay) Run(ctx context.Context, t *Target, ex openapi.Example) *Result
 	return res
 }
 
-// cannot says why an example cannot be replayed on a server that the suite has
-// not configured.
+// cannot returns the reason why an example cannot be replayed on an external server, or "".
 func (r *Replay) cannot(t *Target, ex openapi.Example) string {
 	if !t.Elsewhere {
 		return ""
 	}
 	if form, ok := NeedsOf(r.Document, ex).Settings["management.v2_aggregates"]; ok && t.Aggregates != form {
-		return "the server would have to be set to aggregates in the form of an " + form
+		return "the example needs v2 aggregates in the form of an " + form
 	}
 	op := r.operations[ex.Operation]
 	if r.Document != openapi.V2 && op != nil && !slices.Contains(openapi.Listeners(op), "api") && t.Dashboard == "" {
-		return "the address of the dashboard's listener is not known"
+		return "the address of the dashboard listener is unknown"
 	}
 	if t.v3() && t.App == "" && t.Dashboard == "" {
-		return "no application to log in with"
+		return "no API key to authenticate with"
 	}
 	return ""
 }
 
-// lag is how long the answer of an operation may be behind what has happened:
-// figures are computed once a second, the end of a connection is noticed soon.
+// lag returns how far an operation's response may lag behind events. Metrics are computed once a second, and a closed
+// connection is noticed after a short delay.
 func lag(operation string) time.Duration {
 	for _, what := range []string{"stats", "metrics", "alarms", "listeners", "nodes", "node"} {
 		if strings.HasSuffix(operation, what) {
@@ -396,8 +394,8 @@ func lag(operation string) time.Duration {
 	return 500 * time.Millisecond
 }
 
-// ask sends the request and compares. Reading is repeated while the answer
-// differs, for as long as it may lag behind.
+// ask sends the request and compares the response. A read is retried while the response differs, for up to the
+// operation's lag.
 func (r *Replay) ask(ctx context.Context, t *Target, c call, res *Result, from time.Time) {
 	deadline := time.Now().Add(lag(r.byID[res.ID].Operation))
 	for {
@@ -422,8 +420,8 @@ func (r *Replay) ask(ctx context.Context, t *Target, c call, res *Result, from t
 	res.Diffs = append(res.Diffs, r.described(res)...)
 }
 
-// Compare holds an answer against a result's example and returns the differences
-// and the number of values that were compared literally.
+// Compare compares a response with a result's example. It returns the differences and the number of values compared
+// literally.
 func (r *Replay) Compare(res *Result, got Answer) ([]Diff, int) {
 	c := r.comparison(res)
 	diffs := c.answer(res.Expected, got)
@@ -438,7 +436,7 @@ func (r *Replay) comparison(res *Result) *comparison {
 	return c
 }
 
-// described checks an answer against the schema of its operation.
+// described validates a response against the schema of its operation.
 func (r *Replay) described(res *Result) []Diff {
 	op := r.operations[r.byID[res.ID].Operation]
 	if op == nil || res.Got.Body == nil {
@@ -453,15 +451,14 @@ func (r *Replay) described(res *Result) []Diff {
 		return []Diff{{What: fmt.Sprintf("the document describes no %s for status %d", res.Got.MediaType, res.Got.Status)}}
 	}
 	if err := media.Schema.Value.VisitJSON(res.Got.Body); err != nil {
-		return []Diff{{What: "not as the document describes it: " + firstLine(err.Error())}}
+		return []Diff{{What: "the response does not match its schema: " + firstLine(err.Error())}}
 	}
 	return nil
 }
 
 func firstLine(s string) string { line, _, _ := strings.Cut(s, "\n"); return line }
 
-// withoutPlugin is the answer to expect for an example about a plugin that the
-// server does not have.
+// withoutPlugin returns the expected response for an example about a plugin that the server does not have.
 func (r *Replay) withoutPlugin(ctx context.Context, t *Target, ex openapi.Example, want Answer) (Answer, error) {
 	for _, a := range r.Rules.Absent {
 		if !a.scoped(r.Document, ex.ID, t.Elsewhere) {
@@ -477,7 +474,7 @@ func (r *Replay) withoutPlugin(ctx context.Context, t *Target, ex openapi.Exampl
 	return want, nil
 }
 
-// String is the request in one line.
+// String formats the request on one line.
 func (c call) String() string {
 	line := c.method + " /" + c.path
 	if c.body != nil {

@@ -16,7 +16,7 @@ type Report struct {
 	Results []*Result
 }
 
-// Failed counts the examples that the server does not do.
+// Failed counts the examples that failed.
 func (r Report) Failed() (n int) {
 	for _, res := range r.Results {
 		if res.Failed() {
@@ -36,7 +36,7 @@ func (r Report) Skipped() (n int) {
 	return n
 }
 
-// Literal counts the values that were compared as they are.
+// Literal counts the values that were compared literally.
 func (r Report) Literal() (n int) {
 	for _, res := range r.Results {
 		n += res.Literal
@@ -44,7 +44,7 @@ func (r Report) Literal() (n int) {
 	return n
 }
 
-// faults are the reasons why an example failed, one a line.
+// faults returns the reasons why an example failed, one per line.
 func (r *Result) faults() []string {
 	var lines []string
 	if r.Err != nil {
@@ -56,8 +56,8 @@ func (r *Result) faults() []string {
 	return lines
 }
 
-// WriteText writes a report for people: every failure with section, request,
-// expected and got, then what was skipped, then the counts.
+// WriteText writes a human-readable report: each failure with its section, request, expected and actual response, then
+// the skipped examples, then the totals.
 func (r Report) WriteText(w io.Writer) error {
 	p := &printer{w: w}
 	for _, res := range r.Results {
@@ -118,7 +118,7 @@ func (p *printer) f(format string, args ...any) {
 	}
 }
 
-// WriteJSON writes a report for programs.
+// WriteJSON writes the report as JSON.
 func (r Report) WriteJSON(w io.Writer) error {
 	type answer struct {
 		Status int `json:"status"`
@@ -150,8 +150,7 @@ func (r Report) WriteJSON(w io.Writer) error {
 	return enc.Encode(out)
 }
 
-// WriteJUnit writes a report in the XML that CI systems read: a suite for each
-// document, a case for each example.
+// WriteJUnit writes the report as JUnit XML, with one suite per document and one case per example.
 func (r Report) WriteJUnit(w io.Writer) error {
 	type message struct {
 		Message string `xml:"message,attr"`

@@ -18,32 +18,30 @@ import (
 // Target is a server to replay against.
 type Target struct {
 	Document openapi.Document
-	// API is the base of the API listener ("http://127.0.0.1:8080"), Dashboard that
-	// of the listener for admin users; "" when the server has one listener.
+	// API and Dashboard are the base URLs of the two listeners, such as "http://127.0.0.1:8080". Dashboard is empty if
+	// the server has only one listener.
 	API, Dashboard string
-	// User is an admin user. For v3 an application is made with it on the dashboard
-	// listener when App is empty.
+	// User is an admin user. If App is empty, it is used to create an API key for v3 on the dashboard listener.
 	User, Password string
 	App, Secret    string
 	MQTT           string // host:port of MQTT over TCP
-	Node           string // name of the node that answers; asked for when empty
+	Node           string // name of the server's node; fetched if empty
 
-	// Elsewhere says that the suite has not started the server just now: counters
-	// and listeners are then compared by their form.
+	// Elsewhere is set for an external server that the suite did not start. Its counters and listeners are compared by
+	// format only.
 	Elsewhere bool
-	// Aggregates is the form of the v2 aggregates ("object", "array"), "" for
-	// unknown.
+	// Aggregates is the format of the v2 aggregates: "object", "array", or "" if unknown.
 	Aggregates string
-	// Slack is how far the server's clock and zone may be from ours.
+	// Slack is the allowed difference between the server's local time and ours.
 	Slack time.Duration
 
 	client  *http.Client
-	trouble error // of Prepare
+	trouble error // the error from Prepare
 	madeApp bool
-	done    map[string]func() // worlds that stay, by name
+	done    map[string]func() // cleanup functions of the state that is kept, by name
 }
 
-// listeners of a server
+// listener identifies one of a server's listeners.
 type listener int
 
 const (
@@ -51,19 +49,18 @@ const (
 	onDashboard
 )
 
-// call is one HTTP exchange to make.
+// call is one HTTP request.
 type call struct {
 	on     listener
 	method string
-	path   string // with query, without the first slash
+	path   string // with the query, without a leading slash
 	body   []byte
 	noAuth bool
 }
 
-var errAway = errors.New("the server did not answer")
+var errAway = errors.New("the server did not respond")
 
-// Prepare finds out what the replay needs to know of the server and makes the
-// application that it logs in with. Run does it when it has not been done.
+// Prepare fetches what the replay needs to know about the server and creates an API key. Run calls it if necessary.
 func (t *Target) Prepare(ctx context.Context) error {
 	if t.client == nil {
 		t.trouble = t.prepare(ctx)
@@ -86,7 +83,7 @@ func (t *Target) prepare(ctx context.Context) error {
 	}
 	data, err := t.data(ctx, call{method: http.MethodGet, path: path})
 	if err != nil {
-		return fmt.Errorf("ask for the name of the node: %w", err)
+		return fmt.Errorf("get the node name: %w", err)
 	}
 	rows, _ := data.([]any)
 	for _, row := range rows {
@@ -98,12 +95,12 @@ func (t *Target) prepare(ctx context.Context) error {
 			}
 		}
 	}
-	return fmt.Errorf("ask for the name of the node: no name in %s", show(data))
+	return fmt.Errorf("get the node name: no name in %s", show(data))
 }
 
 func (t *Target) v3() bool { return t.Document != openapi.V2 }
 
-// ensureApp makes the application that v3 calls are made with.
+// ensureApp creates the API key for v3 requests.
 func (t *Target) ensureApp(ctx context.Context) error {
 	if !t.v3() || t.App != "" || t.Dashboard == "" {
 		return nil
@@ -112,18 +109,18 @@ func (t *Target) ensureApp(ctx context.Context) error {
 	body := object("app_id", id, "name", id, "desc", "replay of the documented examples", "status", true)
 	data, err := t.data(ctx, call{on: onDashboard, method: http.MethodPost, path: "api/v3/apps/", body: body})
 	if err != nil {
-		return fmt.Errorf("make an application: %w", err)
+		return fmt.Errorf("create an API key: %w", err)
 	}
 	m, _ := data.(map[string]any)
 	secret, _ := m["secret"].(string)
 	if secret == "" {
-		return fmt.Errorf("make an application: no secret in %s", show(data))
+		return fmt.Errorf("create an API key: no secret in %s", show(data))
 	}
 	t.App, t.Secret, t.madeApp = id, secret, true
 	return nil
 }
 
-// dropApp takes the application away that ensureApp has made.
+// dropApp deletes the API key that ensureApp created.
 func (t *Target) dropApp(ctx context.Context) error {
 	if !t.madeApp {
 		return nil
@@ -147,7 +144,7 @@ func (t *Target) Close(ctx context.Context) error {
 	return err
 }
 
-// send makes an exchange.
+// send sends a request and reads the response.
 func (t *Target) send(ctx context.Context, c call) (Answer, error) {
 	base, user, password := t.API, t.App, t.Secret
 	if !t.v3() {
@@ -196,7 +193,7 @@ func (t *Target) send(ctx context.Context, c call) (Answer, error) {
 	return a, nil
 }
 
-// data makes a call that must succeed and returns its data without the envelope.
+// data sends a request that must succeed and returns its data without the envelope.
 func (t *Target) data(ctx context.Context, c call) (any, error) {
 	a, err := t.send(ctx, c)
 	if err != nil {
@@ -221,7 +218,7 @@ func (t *Target) data(ctx context.Context, c call) (any, error) {
 	return m, nil
 }
 
-// object writes a JSON object from names and values.
+// object encodes alternating names and values as a JSON object.
 func object(pairs ...any) []byte {
 	m := make(map[string]any, len(pairs)/2)
 	for i := 0; i < len(pairs); i += 2 {
@@ -229,7 +226,7 @@ func object(pairs ...any) []byte {
 	}
 	text, err := json.Marshal(m)
 	if err != nil {
-		panic(err) // of texts, numbers and flags only
+		panic(err) // strings, numbers and booleans always encode
 	}
 	return text
 }

@@ -16,8 +16,7 @@ import (
 //go:embed volatile.yaml
 var volatileYAML []byte
 
-// Rules say what of an answer is not compared literally. Everything that no rule
-// names is.
+// Rules list the parts of a response that are not compared literally.
 type Rules struct {
 	Fields    []Field    `yaml:"fields"`
 	Lists     []List     `yaml:"lists"`
@@ -27,17 +26,16 @@ type Rules struct {
 	Absent    []Absent   `yaml:"absent"`
 }
 
-// Scope says where a rule applies. An example is named by its id, or by document
-// and id ("v3-code/v3.pagination"); * stands for any text.
+// Scope selects the examples that a rule applies to. An example is named by its ID, or by document and ID
+// ("v3-code/v3.pagination"), and * matches any text.
 type Scope struct {
 	In []string `yaml:"in"`
-	// Elsewhere restricts the rule to servers that the suite has not started
-	// itself: their counters and listeners are what they are.
+	// Elsewhere restricts the rule to external servers, whose counters and listeners the suite cannot control.
 	Elsewhere bool   `yaml:"elsewhere"`
 	Reason    string `yaml:"reason"`
 }
 
-// Field is a value of which only the form is compared.
+// Field is a value that is compared by format only.
 type Field struct {
 	Scope   `yaml:",inline"`
 	At      Pointer `yaml:"at"`
@@ -51,42 +49,38 @@ type Field struct {
 type List struct {
 	Scope `yaml:",inline"`
 	At    Pointer `yaml:"at"`
-	// AnyOrder compares the rows as a set: their order is not defined.
+	// AnyOrder compares the rows as a set.
 	AnyOrder bool `yaml:"any_order"`
-	// More lets the answer have further rows of the same shape, between or
-	// after those of the example.
+	// More allows extra rows of the same shape between or after the example's rows.
 	More bool `yaml:"more"`
-	// Lack names rows of the example that the answer may leave out, by the value
-	// of the member Key.
+	// Lack lists example rows that the response may omit, identified by the value of the field Key.
 	Key  string   `yaml:"key"`
 	Lack []string `yaml:"lack"`
 }
 
-// Members lets objects have members that the example does not show.
+// Members allows objects to have fields that the example does not show.
 type Members struct {
 	Scope `yaml:",inline"`
 	At    Pointer         `yaml:"at"`
 	May   map[string]Form `yaml:"may"`
 }
 
-// Shift names times (Unix seconds) of an example that are moved by the offset of
-// the replay, in the request and in the answer.
+// Shift selects times (in Unix seconds) to which the replay's offset is added, in both request and response.
 type Shift struct {
 	Scope `yaml:",inline"`
 	At    Pointer `yaml:"at"`
 }
 
-// Overrule is an example whose answer the contract contradicts. It is sent all the
-// same, and its answer compared with what the contract says.
+// Overrule replaces the response of an example that contradicts the contract. The request is still sent.
 type Overrule struct {
 	Scope   `yaml:",inline"`
 	Example string         `yaml:"example"` // document/id
-	As      string         `yaml:"as"`      // the answer is that of this example
-	Set     map[string]any `yaml:"set"`     // or the answer with these values, by pointer
+	As      string         `yaml:"as"`      // expect the response of this example instead
+	Set     map[string]any `yaml:"set"`     // or expect these values, by JSON pointer
 }
 
-// Absent is an example about a plugin that the server may not have. Without it the
-// server must refuse as said; with it the example holds.
+// Absent describes an example about a plugin that the server may lack. A server without the plugin must return the
+// given error, and a server with it must match the example.
 type Absent struct {
 	Scope  `yaml:",inline"`
 	Plugin string `yaml:"plugin"`
@@ -94,7 +88,7 @@ type Absent struct {
 	Answer any    `yaml:"answer"`
 }
 
-// Form is what a value must be whose text is not compared.
+// Form is the required format of a value that is not compared literally.
 type Form string
 
 // The forms.
@@ -108,19 +102,18 @@ const (
 	Port    Form = "port"   // a port number, or the text of the example with another port
 	Match   Form = "pattern"
 	Figure  Form = "figure" // an integer or "undefined"
-	Rows    Form = "rows"   // rows of the same members as the first one of the example
+	Rows    Form = "rows"   // rows with the same fields as the example's first row
 )
 
 var forms = []Form{Integer, Text, Time, Uptime, Memory, Load, Port, Match, Figure, Rows}
 
-// Pointer is a JSON pointer in which * stands for any member or index and a first
-// ** for any number of them.
+// Pointer is a JSON pointer in which * matches any field or index, and a leading ** matches any number of them.
 type Pointer string
 
 func (p Pointer) matches(at []string) bool {
 	text := string(p)
 	if i := strings.LastIndexByte(text, '/'); i >= 0 && text[i+1:] != "*" && (len(at) == 0 || text[i+1:] != at[len(at)-1]) {
-		return false // most are
+		return false // the common case
 	}
 	want := strings.Split(text, "/")
 	if want[0] == "**" {
@@ -130,7 +123,7 @@ func (p Pointer) matches(at []string) bool {
 		}
 		at = at[len(at)-len(want):]
 	} else {
-		want = want[1:] // before the first slash is nothing
+		want = want[1:] // skip the empty segment before the first slash
 	}
 	return slices.EqualFunc(want, at, func(w, a string) bool { return w == "*" || w == a })
 }
@@ -149,7 +142,7 @@ func (s Scope) scoped(doc openapi.Document, id string, elsewhere bool) bool {
 	})
 }
 
-// glob reports whether a name is as a pattern says, in which * is any text.
+// glob reports whether name matches a pattern in which * matches any text.
 func glob(pattern, name string) bool {
 	parts := strings.Split(pattern, "*")
 	name, ok := strings.CutPrefix(name, parts[0])

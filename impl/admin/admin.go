@@ -1,12 +1,10 @@
-// Package admin holds every management operation once, in domain terms: the
-// union of what the REST APIs v2 and v3 can do. The adapters of the versions
-// translate requests and results and decide nothing; this package never asks
-// which version called, except where the documents name different keys.
+// Package admin implements every management operation once, independently of HTTP. It covers the union of REST API v2
+// and v3. The adapters of those versions only translate requests and results, and this package does not depend on the
+// calling version except where the versions name configuration keys differently.
 //
-// [Service] works on the whole cluster. It asks each [Node] for what that node
-// owns (connections, sessions, routes, figures) and the replicated store for
-// what all nodes share (users, applications, bans, configuration). The node
-// that it runs on is [Local]; package impl/peer has the others.
+// [Service] operates on the whole cluster. It queries each [Node] for the state that the node owns (connections,
+// sessions, routes, metrics) and the replicated store for shared state (users, API keys, bans, configuration). [Local]
+// is the node of this process, and package impl/peer implements the remote nodes.
 package admin
 
 import (
@@ -18,11 +16,10 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// Options are the parts of a [Service]. All but Peers, Logger and Now are needed.
+// Options configure a [Service]. Peers, Logger and Now are optional.
 type Options struct {
 	Local Node
-	// Peers returns the other nodes of the cluster by name, those that are down too;
-	// nil for none.
+	// Peers returns the other nodes of the cluster sorted by name, including nodes that are down.
 	Peers func() []Node
 	Store *raftstore.Store
 	// Config returns the configuration in effect on this node.
@@ -31,8 +28,7 @@ type Options struct {
 	Now    func() time.Time
 }
 
-// Service is the management of a cluster, asked at one of its nodes. Its
-// methods may be called from any goroutine.
+// Service manages a cluster through one of its nodes. It is safe for concurrent use.
 type Service struct {
 	local    Node
 	peers    func() []Node
@@ -45,7 +41,7 @@ type Service struct {
 	defaults defaults
 }
 
-// New makes a Service.
+// New returns a Service.
 func New(o Options) *Service {
 	s := &Service{local: o.Local, peers: o.Peers, store: o.Store, config: o.Config, log: o.Logger, now: o.Now}
 	if s.peers == nil {
@@ -61,11 +57,10 @@ func New(o Options) *Service {
 	return s
 }
 
-// NodeName returns the name of the node that answers.
+// NodeName returns the name of the local node.
 func (s *Service) NodeName() string { return s.local.Name() }
 
-// nodes returns all nodes in the order of their names: the order of every list
-// that shows more than one.
+// nodes returns all nodes sorted by name. Every list that spans nodes uses this order.
 func (s *Service) nodes() []Node {
 	peers := s.peers()
 	all := make([]Node, 0, len(peers)+1)
@@ -82,7 +77,7 @@ func (s *Service) nodes() []Node {
 	return all
 }
 
-// node finds a node by name; "" is the one that answers.
+// node finds a node by name. The empty name means the local node.
 func (s *Service) node(name string) (Node, error) {
 	if name == "" || name == s.local.Name() {
 		return s.local, nil
@@ -95,8 +90,7 @@ func (s *Service) node(name string) (Node, error) {
 	return nil, failOn(UnknownNode, name, "unknown node")
 }
 
-// askAll asks the node of that name for a list, or all for "" and joins their
-// lists.
+// askAll fetches a list from the named node. If node is "", it concatenates the lists of all nodes.
 func askAll[T any](ctx context.Context, s *Service, node string, ask func(context.Context, Node) ([]T, error)) ([]T, error) {
 	if node != "" {
 		return askOne(ctx, s, node, ask)
@@ -109,8 +103,7 @@ func askAll[T any](ctx context.Context, s *Service, node string, ask func(contex
 	return all, err
 }
 
-// askOne asks the node of that name, "" for the one that answers. UnknownNode,
-// NodeDown.
+// askOne queries the named node, or the local node if node is "". Errors: UnknownNode, NodeDown.
 func askOne[T any](ctx context.Context, s *Service, node string, ask func(context.Context, Node) (T, error)) (T, error) {
 	n, err := s.node(node)
 	if err != nil {
@@ -122,8 +115,7 @@ func askOne[T any](ctx context.Context, s *Service, node string, ask func(contex
 	return ask(ctx, n)
 }
 
-// list asks the node of that name for one page of its list, or all for "" for one
-// page of their joined list.
+// list fetches one page of the named node's list. If node is "", it pages over the concatenated lists of all nodes.
 func list[T any](ctx context.Context, s *Service, node string, w Window, ask lister[T]) (Page[T], error) {
 	if node == "" {
 		return paged(ctx, s, w, ask)
@@ -140,31 +132,31 @@ func list[T any](ctx context.Context, s *Service, node string, w Window, ask lis
 
 func (s *Service) maxRows() int { return s.config().Int("management.max_row_limit") }
 
-// Of is what a node said, where an answer names the node.
+// Of is a result together with the name of the node that returned it.
 type Of[T any] struct {
 	Node  string
 	Value T
 }
 
-// each asks every node and keeps the names.
+// each queries every node and labels each result with the node's name.
 func each[T any](ctx context.Context, s *Service, ask func(context.Context, Node) (T, error)) ([]Of[T], error) {
 	of, err := gather(ctx, s, s.nodes(), answerWait, ask)
 	return convert(of, func(o answered[T]) Of[T] { return Of[T]{o.node.Name(), o.Value} }), err
 }
 
-// RaftInfo is where this node stands in the replicated metadata.
+// RaftInfo is this node's view of Raft leadership.
 type RaftInfo struct {
 	Leads     bool
 	HasLeader bool
 }
 
-// Storage returns the figures of this node's store of sessions and messages.
+// Storage returns the statistics of this node's session and message store.
 func (s *Service) Storage(ctx context.Context) (Storage, error) { return s.local.Storage(ctx) }
 
-// Raft returns where this node stands in the replicated metadata.
+// Raft returns this node's view of Raft leadership.
 func (s *Service) Raft() RaftInfo {
 	return RaftInfo{Leads: s.store.Leads(), HasLeader: s.store.HasLeader()}
 }
 
-// MaxRows is how many rows one page holds at most.
+// MaxRows returns the maximum number of rows in a page.
 func (s *Service) MaxRows() int { return s.maxRows() }

@@ -7,11 +7,12 @@ import (
 	"fmt"
 )
 
-// Questions are what a node can be asked beyond the methods of [Node], by name: the parts of the Lacewing API. Arguments and answers travel between
-// nodes as JSON, so that a new question needs no new call, and a node of an older release is one that does not know it.
+// Questions is a registry of named queries that a node serves in addition to the methods of [Node]. The Lacewing API is
+// built on it. Arguments and results travel between nodes as JSON, so a new query needs no new node API operation, and
+// an older node simply reports that it does not support the query.
 type Questions map[string]func(ctx context.Context, args any) (any, error)
 
-// Answer has f answer a question. Its errors are *[Error] where the caller is to blame.
+// Answer registers f as the handler of the named query. f should return an *[Error] when the caller is at fault.
 func Answer[A, R any](q Questions, name string, f func(ctx context.Context, args A) (R, error)) {
 	q[name] = func(ctx context.Context, args any) (any, error) {
 		a, ok := args.(A)
@@ -20,14 +21,14 @@ func Answer[A, R any](q Questions, name string, f func(ctx context.Context, args
 				return nil, failBy(BadJSON, name, err)
 			}
 		} else if !ok {
-			return nil, fmt.Errorf("question %s has arguments of type %T, not %T", name, a, args)
+			return nil, fmt.Errorf("query %s takes arguments of type %T, not %T", name, a, args)
 		}
 		return f(ctx, a)
 	}
 }
 
-// errNoQuestion is the answer of a release that does not know a question.
-var errNoQuestion = errors.New("its release does not know the question")
+// errNoQuestion is returned by a node whose release does not have the query.
+var errNoQuestion = errors.New("the node's release does not support this query")
 
 // Ask implements [Node].
 func (l *Local) Ask(ctx context.Context, question string, args any) (any, error) {
@@ -38,8 +39,8 @@ func (l *Local) Ask(ctx context.Context, question string, args any) (any, error)
 	return f(ctx, args)
 }
 
-// Ask asks the node of that name, or every node for "", and returns what they said in the order of their names. One of several that does not answer is
-// left out, as in lists. UnknownNode, NodeDown, and what the question fails with.
+// Ask runs a query on the named node, or on every node if node is "", and returns the results sorted by node name. When
+// all nodes are queried, those that do not respond are omitted. Errors: UnknownNode, NodeDown, and those of the query.
 func Ask[R any](ctx context.Context, s *Service, node, question string, args any) ([]Of[R], error) {
 	ask := asking[R](question, args)
 	if node == "" {
@@ -52,7 +53,7 @@ func Ask[R any](ctx context.Context, s *Service, node, question string, args any
 	return []Of[R]{{Node: node, Value: r}}, nil
 }
 
-// TellAll is [Ask] of every node for a question that changes something, which may take longer.
+// TellAll runs a query that changes state on every node. It allows more time than [Ask].
 func TellAll[R any](ctx context.Context, s *Service, question string, args any) ([]R, error) {
 	all, err := gather(ctx, s, s.nodes(), actWait, asking[R](question, args))
 	return convert(all, func(a answered[R]) R { return a.Value }), err
@@ -66,13 +67,13 @@ func asking[R any](question string, args any) func(context.Context, Node) (R, er
 		}
 		if raw, sent := said.(json.RawMessage); sent {
 			if err := json.Unmarshal(raw, &r); err != nil {
-				return r, Away(n.Name(), fmt.Errorf("its answer to %s: %w", question, err))
+				return r, Away(n.Name(), fmt.Errorf("decode the result of query %s: %w", question, err))
 			}
 			return r, nil
 		}
 		r, ok := said.(R)
 		if !ok {
-			return r, fmt.Errorf("question %s is answered with %T, not %T", question, said, r)
+			return r, fmt.Errorf("query %s returned %T, not %T", question, said, r)
 		}
 		return r, nil
 	}

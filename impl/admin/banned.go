@@ -7,14 +7,14 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// Ban keeps clients from connecting. As is client_id, username or ip_address;
-// Until is in Unix seconds, 0 for ever.
+// Ban prevents clients from connecting. As is client_id, username or ip_address. Until is in Unix seconds, or 0 for a
+// permanent ban.
 type Ban struct {
 	As, Who, Reason, By, Desc string
 	Until                     int64
 }
 
-// Bans lists the bans in force, by as and who.
+// Bans lists the active bans, sorted by As and Who.
 func (s *Service) Bans(_ context.Context, w Window) (Page[Ban], error) {
 	offset, limit, err := w.span(s.maxRows())
 	if err != nil {
@@ -24,8 +24,8 @@ func (s *Service) Bans(_ context.Context, w Window) (Page[Ban], error) {
 	return Page[Ban]{Rows: convert(rows, func(b raftstore.Ban) Ban { return Ban(b) }), Total: total, Pages: pages(total, limit)}, nil
 }
 
-// Ban adds a ban, or replaces the one of the same As and Who. One that has ended bans
-// nobody, which ctx notes for the answer. BadParam.
+// Ban adds a ban, or replaces the ban with the same As and Who. A ban that has already expired is accepted, as EMQ X
+// accepts it, but it is logged and recorded in ctx for the response. Errors: BadParam.
 func (s *Service) Ban(ctx context.Context, b Ban) error {
 	if b.Until > 0 && b.Until <= s.now().Unix() {
 		noteEnded(ctx)
@@ -33,7 +33,7 @@ func (s *Service) Ban(ctx context.Context, b Ban) error {
 	return storeError(s.store.PutBan(ctx, raftstore.Ban(b)))
 }
 
-// Unban lifts a ban; one that is not there is success.
+// Unban lifts a ban. Lifting one that does not exist succeeds.
 func (s *Service) Unban(ctx context.Context, as, who string) error {
 	err := s.store.DeleteBan(ctx, as, who)
 	if errors.Is(err, raftstore.ErrNotFound) {

@@ -9,22 +9,19 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// AllSettings returns the hot configuration of every node, as a version shows
-// it.
+// AllSettings returns the runtime-changeable settings of every node, under the key names of API version v.
 func (s *Service) AllSettings(ctx context.Context, v Version) ([]Of[[]Setting], error) {
 	return each(ctx, s, func(ctx context.Context, n Node) ([]Setting, error) { return n.Settings(ctx, v) })
 }
 
-// Settings returns the hot configuration of one node. UnknownNode.
+// Settings returns the runtime-changeable settings of one node. Errors: UnknownNode.
 func (s *Service) Settings(ctx context.Context, v Version, node string) ([]Setting, error) {
 	return askOne(ctx, s, node, func(ctx context.Context, n Node) ([]Setting, error) { return n.Settings(ctx, v) })
 }
 
-// SetConfig changes one hot key on one node, or on all for node "". It is
-// checked against the table of keys, stored, and in effect when SetConfig
-// returns; a value that a node refuses to run with is taken back. For all
-// nodes, one that does not answer is left out: it finds the value in the store
-// when it is back. UnknownNode, NodeDown, ConfigRefused.
+// SetConfig changes one setting on one node, or on all nodes if node is "". The value is validated, stored and applied
+// before SetConfig returns. If a node rejects it, the change is rolled back. A cluster-wide change skips nodes that do
+// not respond; they read the value from the store when they return. Errors: UnknownNode, NodeDown, ConfigRefused.
 func (s *Service) SetConfig(ctx context.Context, node, app, key, value string) error {
 	nodes, scope := s.nodes(), raftstore.Cluster
 	if node != "" {
@@ -53,8 +50,8 @@ func (s *Service) SetConfig(ctx context.Context, node, app, key, value string) e
 	return fail(ConfigRefused, err.Error())
 }
 
-// restore stores a key as it was. A value for the cluster has replaced those of
-// nodes.
+// restore rolls a key back to its previous value. A cluster-wide value has replaced the per-node values, so those are
+// restored too.
 func (s *Service) restore(ctx context.Context, before raftstore.View, scope string, nodes []Node, key string) error {
 	var err error
 	if value, had := before.Config(scope)[key]; had {
@@ -96,7 +93,7 @@ func (s *Service) appRuns(ctx context.Context, node, app string) error {
 	return failOn(ConfigRefused, app, "the plugin is not active")
 }
 
-// reconfigure puts what is stored into effect on one node, or on all for node "".
+// reconfigure applies the stored configuration on one node, or on all nodes if node is "".
 func (s *Service) reconfigure(ctx context.Context, node string, nodes []Node) error {
 	act := func(ctx context.Context, n Node) (struct{}, error) { return struct{}{}, n.Reconfigure(ctx) }
 	if node != "" {

@@ -7,16 +7,16 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// CredentialKind names the plugin that keeps MQTT credentials, without prefix.
+// CredentialKind is the unprefixed name of a plugin that stores MQTT credentials.
 type CredentialKind string
 
-// The plugins that keep MQTT credentials.
+// The plugins that store MQTT credentials.
 const (
 	ByClientID CredentialKind = "auth_clientid"
 	ByUsername CredentialKind = "auth_username"
 )
 
-// hashKey is the key that says how passwords of this kind are hashed.
+// hashKey returns the configuration key that selects the password hash for this kind.
 func (k CredentialKind) hashKey() string {
 	if k == ByClientID {
 		return "auth.client.password_hash"
@@ -24,8 +24,8 @@ func (k CredentialKind) hashKey() string {
 	return "auth.user.password_hash"
 }
 
-// Credentials returns the client ids or user names that have a password.
-// UnknownPlugin while the plugin is not active.
+// Credentials returns the client IDs or usernames that have a password. Errors: UnknownPlugin if the plugin is not
+// active.
 func (s *Service) Credentials(ctx context.Context, kind CredentialKind) ([]string, error) {
 	if err := s.kept(ctx, kind); err != nil {
 		return nil, err
@@ -34,32 +34,29 @@ func (s *Service) Credentials(ctx context.Context, kind CredentialKind) ([]strin
 	return convert(rows, func(c raftstore.Credential) string { return c.ID }), nil
 }
 
-// Credential returns the stored hash of one password, without its salt.
-// UnknownPlugin, CredentialUnknown.
+// Credential returns the stored hash of one password, without its salt. Errors: UnknownPlugin, CredentialUnknown.
 func (s *Service) Credential(ctx context.Context, kind CredentialKind, id string) (hash string, err error) {
 	if err := s.kept(ctx, kind); err != nil {
 		return "", err
 	}
 	c, found := s.store.View().Credential(string(kind), id)
 	if !found {
-		return "", failOn(CredentialUnknown, id, "no such credential")
+		return "", failOn(CredentialUnknown, id, "credential not found")
 	}
 	return string(c.Hash), nil
 }
 
-// AddCredential adds a password. UnknownPlugin, EmptyCredential,
-// CredentialExists.
+// AddCredential adds a password. Errors: UnknownPlugin, EmptyCredential, CredentialExists.
 func (s *Service) AddCredential(ctx context.Context, kind CredentialKind, id, password string) error {
 	return s.putCredential(ctx, kind, id, password, raftstore.IfAbsent)
 }
 
-// UpdateCredential replaces a password. UnknownPlugin, EmptyCredential,
-// CredentialUnknown.
+// UpdateCredential replaces a password. Errors: UnknownPlugin, EmptyCredential, CredentialUnknown.
 func (s *Service) UpdateCredential(ctx context.Context, kind CredentialKind, id, password string) error {
 	return s.putCredential(ctx, kind, id, password, raftstore.IfPresent)
 }
 
-// DeleteCredential deletes a password. UnknownPlugin, CredentialUnknown.
+// DeleteCredential deletes a password. Errors: UnknownPlugin, CredentialUnknown.
 func (s *Service) DeleteCredential(ctx context.Context, kind CredentialKind, id string) error {
 	if err := s.kept(ctx, kind); err != nil {
 		return err
@@ -81,7 +78,7 @@ func (s *Service) putCredential(ctx context.Context, kind CredentialKind, id, pa
 	return credentialError(s.store.PutCredential(ctx, c, when), id)
 }
 
-// kept refuses the calls on credentials that no active plugin keeps.
+// requirePlugin returns an error unless the plugin that stores this kind of credentials is active.
 func (s *Service) kept(ctx context.Context, kind CredentialKind) error {
 	all, err := s.local.Plugins(ctx)
 	if err != nil {
@@ -100,7 +97,7 @@ func credentialError(err error, id string) error {
 	case errors.Is(err, raftstore.ErrExists):
 		return failOn(CredentialExists, id, "exists")
 	case errors.Is(err, raftstore.ErrNotFound):
-		return failOn(CredentialUnknown, id, "no such credential")
+		return failOn(CredentialUnknown, id, "credential not found")
 	}
 	return storeError(err)
 }

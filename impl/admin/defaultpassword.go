@@ -6,14 +6,14 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// defaults remembers which hash is that of the default password: to find out costs some 50 ms.
+// defaultPasswordCache remembers which users have the default password, because checking a bcrypt hash is slow.
 type defaults struct {
 	mu     sync.Mutex
-	is     map[string]bool           // by user
-	hashes map[string]raftstore.Hash // that is was found for
+	is     map[string]bool           // by username
+	hashes map[string]raftstore.Hash // by username: the hash that was checked
 }
 
-// DefaultPassword reports whether an admin user still has the password of a first start.
+// DefaultPassword reports whether an initial admin user still has the default password.
 func (s *Service) DefaultPassword() bool {
 	d := &s.defaults
 	d.mu.Lock()
@@ -35,7 +35,7 @@ func (s *Service) DefaultPassword() bool {
 	return found
 }
 
-// IsFirstUser reports whether u is the admin user of a first start, with the password that it had then.
+// IsFirstUser reports whether u is the initial admin user and still has the default password.
 func IsFirstUser(u raftstore.User) bool {
 	return u.Name == adminUser && !u.Hash.IsForeign() && u.Check(defaultPassword)
 }

@@ -6,59 +6,58 @@ import (
 	"fmt"
 )
 
-// Kind says what went wrong, in terms that both API versions can translate.
-// Each version has one table from Kind to its own status, code and message.
+// Kind classifies an error independently of the API version. Each version has one table that maps a Kind to its own
+// status, code and message.
 type Kind uint8
 
-// The kinds of failure.
+// The kinds of errors.
 const (
-	Internal          Kind = iota // a fault of the server: nobody asked for anything wrong
-	UnknownNode                   // no node of that name has ever been part of the cluster
-	NodeDown                      // the node is known and does not answer
-	NoLeader                      // a metadata write without a leader to take it; worth repeating
-	BadPage                       // a page or size that is no number, or a size below one
-	BadJSON                       // the body is not JSON
-	MissingParam                  // a required member is absent
-	BadParam                      // a member has the wrong type or is outside its range
+	Internal          Kind = iota // a server fault, not caused by the request
+	UnknownNode                   // the cluster has no node with that name
+	NodeDown                      // the node is a member but does not respond
+	NoLeader                      // a metadata write found no leader; the caller may retry
+	BadPage                       // the page or page size is not a number, or the size is below 1
+	BadJSON                       // the body is not valid JSON
+	MissingParam                  // a required field is missing
+	BadParam                      // a field has the wrong type or is out of range
 	BadTopic                      // no valid topic name or filter was given
-	PublishRefused                // a plugin does not let the message pass
-	ClientOffline                 // an action on a connection that is not there
-	SessionNotFound               // an action on a session that is not there
-	Quota                         // a limit of the session or the broker refuses the action
-	UnknownPlugin                 // no document has a plugin of that name
-	PluginAbsent                  // a document has it, this build does not
-	PluginStarted                 // load of an active plugin
-	PluginStopped                 // unload of one that is not active
+	PublishRefused                // a plugin rejected the message
+	ClientOffline                 // the client is not connected
+	SessionNotFound               // the session does not exist
+	Quota                         // the action would exceed a session or broker limit
+	UnknownPlugin                 // no plugin has that name
+	PluginAbsent                  // EMQ has the plugin, but this build does not
+	PluginStarted                 // the plugin is already active
+	PluginStopped                 // the plugin is not active
 	PluginRefused                 // the plugin could not be started, stopped or configured
-	ConfigRefused                 // unknown key, key of another application, bad value
-	EmptyCredential               // a user name or password that is empty
-	UserUnknown                   // an operation on a user that is not there
-	UserExists                    // a second user of that name
-	UserProtected                 // the user admin cannot be deleted
-	LoginUnknown                  // a login with a name that no user has
-	LoginWrong                    // a login with a wrong password
-	LoginLocal                    // a login with the default password from another machine
-	LoginLimited                  // too many failed logins from that address; worth repeating later
-	OldPasswordWrong              // a change of password with a wrong old one
-	AppExists                     // a second application of that id
-	AppUnknown                    // an operation on an application that is not there
-	CredentialExists              // a second MQTT credential of that name
-	CredentialUnknown             // an operation on an MQTT credential that is not there
-	NumKinds                      // how many kinds there are
+	ConfigRefused                 // unknown key, key of another application, or invalid value
+	EmptyCredential               // the username or password is empty
+	UserUnknown                   // the user does not exist
+	UserExists                    // the user already exists
+	UserProtected                 // the user "admin" cannot be deleted
+	LoginUnknown                  // login with an unknown username
+	LoginWrong                    // login with a wrong password
+	LoginLocal                    // login with the default password from another machine
+	LoginLimited                  // too many failed logins from that address; the caller may retry later
+	OldPasswordWrong              // password change with a wrong old password
+	AppExists                     // the API key already exists
+	AppUnknown                    // the API key does not exist
+	CredentialExists              // the MQTT credential already exists
+	CredentialUnknown             // the MQTT credential does not exist
+	NumKinds                      // the number of kinds
 )
 
-// Error is the failure of a management operation. Message is for the caller of
-// the API; it is empty where the version's own words say everything.
+// Error is the error of a management operation. Message is meant for the API caller. It may be empty if the API version
+// has a fixed text for the Kind.
 type Error struct {
 	Kind    Kind
 	Message string
-	// Subject is what the failure is about: a topic, a client id, a plugin.
+	// Subject is what the error is about, such as a topic, a client ID or a plugin.
 	Subject string
 	cause   error
 }
 
-// Error returns the message, or the kind's number where there is none, with
-// the cause.
+// Error returns the message (or the kind's number if there is none), followed by the subject and the cause.
 func (e *Error) Error() string {
 	text := e.Message
 	if text == "" {
@@ -73,17 +72,17 @@ func (e *Error) Error() string {
 	return text
 }
 
-// Unwrap returns what caused the failure, if anything did.
+// Unwrap returns the cause, if any.
 func (e *Error) Unwrap() error { return e.cause }
 
-// Is makes two errors of one kind equal for errors.Is.
+// Is makes errors.Is match any two errors of the same kind.
 func (e *Error) Is(target error) bool {
 	other, ok := target.(*Error)
 	return ok && other.Kind == e.Kind
 }
 
-// KindOf returns the kind of err. An error that did not come from this package
-// is Internal, a deadline that passed is NodeDown.
+// KindOf returns the kind of err. An expired deadline is NodeDown, and any other error from outside this package is
+// Internal.
 func KindOf(err error) Kind {
 	if e, ok := errors.AsType[*Error](err); ok {
 		return e.Kind
@@ -94,9 +93,9 @@ func KindOf(err error) Kind {
 	return Internal
 }
 
-// Away is the failure of a call that another node did not answer.
+// Away returns the NodeDown error for a call that another node did not answer.
 func Away(node string, cause error) error {
-	return &Error{Kind: NodeDown, Message: "the node does not answer", Subject: node, cause: cause}
+	return &Error{Kind: NodeDown, Message: "the node is not responding", Subject: node, cause: cause}
 }
 
 func fail(k Kind, message string) *Error { return &Error{Kind: k, Message: message} }

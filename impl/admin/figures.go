@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// figures are what the process and its machine show now.
+// processStats is a snapshot of the resource usage of the process and its machine.
 type figures struct {
 	memoryTotal, memoryUsed int64
 	tasks                   int
@@ -35,7 +35,7 @@ func readFigures() figures {
 	}
 }
 
-// readLoad returns the load averages, zero where the system has no such file.
+// readLoad returns the load averages, or zeros on systems without /proc/loadavg.
 func readLoad() (load [3]float64) {
 	text, err := os.ReadFile("/proc/loadavg")
 	if err != nil {
@@ -43,7 +43,7 @@ func readLoad() (load [3]float64) {
 	}
 	fields := strings.Fields(string(text))
 	for i := range min(len(fields), len(load)) {
-		load[i], _ = strconv.ParseFloat(fields[i], 64) // the kernel writes numbers
+		load[i], _ = strconv.ParseFloat(fields[i], 64) // the kernel always writes valid numbers
 	}
 	return load
 }

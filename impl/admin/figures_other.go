@@ -2,6 +2,5 @@
 
 package admin
 
-// maxFiles is the number of handles that a process may have where the system
-// sets no limit of its own.
+// maxFiles returns a nominal limit on systems that do not limit open files.
 func maxFiles() int64 { return 1 << 24 }

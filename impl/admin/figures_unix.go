@@ -4,7 +4,7 @@ package admin
 
 import "syscall"
 
-// maxFiles is the limit of open descriptors of the process.
+// maxFiles returns the process's limit on open file descriptors.
 func maxFiles() int64 {
 	var lim syscall.Rlimit
 	if syscall.Getrlimit(syscall.RLIMIT_NOFILE, &lim) != nil {

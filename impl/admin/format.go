@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// Undefined is how both APIs write a value that is absent.
+// Undefined is the text that both APIs use for an absent value.
 const Undefined = "undefined"
 
-// OrUndefined returns s, or the word for an absent value when s is empty.
+// OrUndefined returns s, or [Undefined] if s is empty.
 func OrUndefined(s string) string {
 	if s == "" {
 		return Undefined
@@ -18,12 +18,11 @@ func OrUndefined(s string) string {
 	return s
 }
 
-// FormatTime writes t as both APIs do: local time, zero-padded.
+// FormatTime formats t as both APIs do: in local time, zero-padded.
 func FormatTime(t time.Time) string { return t.Local().Format("2006-01-02 15:04:05") }
 
-// FormatUptime writes d with its largest unit first and the smaller ones kept
-// even when they are zero. Units are always plural, and there is no blank after
-// the comma that follows the days: both are what old clients parse.
+// FormatUptime formats d with its largest unit first, and includes smaller units even when they are zero. Existing
+// clients parse this text, so units are always plural and no space follows the comma after the days.
 func FormatUptime(d time.Duration) string {
 	s := int64(max(d, 0) / time.Second)
 	text := strconv.FormatInt(s%60, 10) + " seconds"
@@ -39,8 +38,7 @@ func FormatUptime(d time.Duration) string {
 	return text
 }
 
-// FormatBytes writes n with two decimals and the letter of the largest power of
-// 1024 that it is above; exporters parse this.
+// FormatBytes formats n with two decimals and a binary unit (K, M or G). Existing exporters parse this text.
 func FormatBytes(n int64) string {
 	switch {
 	case n > 1<<30:
@@ -51,8 +49,8 @@ func FormatBytes(n int64) string {
 	return fmt.Sprintf("%.2fK", float64(n)/(1<<10))
 }
 
-// FormatLoad writes a load average with two decimals.
+// FormatLoad formats a load average with two decimals.
 func FormatLoad(l float64) string { return strconv.FormatFloat(l, 'f', 2, 64) }
 
-// SplitTopics takes the comma-separated form of several topics apart.
+// SplitTopics splits a comma-separated list of topics.
 func SplitTopics(list string) []string { return strings.Split(list, ",") }

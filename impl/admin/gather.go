@@ -9,15 +9,15 @@ import (
 	"time"
 )
 
-// How long other nodes are waited for. A node that is down is not asked at all.
+// Timeouts for calls to other nodes. A node that is known to be down is not called at all.
 const (
-	answerWait = time.Second      // for one of several, which is left out then
-	nodeWait   = 5 * time.Second  // for the one that is asked, or is to find a client
-	actWait    = 10 * time.Second // for a change of one node
+	answerWait = time.Second      // for a query to all nodes; a slower node is omitted
+	nodeWait   = 5 * time.Second  // for a query to one node, or an action on a client
+	actWait    = 10 * time.Second // for a change on a node
 )
 
-// Absent collects what an answer is without: nodes that did not answer, the latest
-// changes of the metadata, and effect where it is about a ban that has ended. Its methods may be called from any goroutine.
+// Absent collects the caveats of a response: nodes that did not respond, metadata that may be stale, and a ban that had
+// already expired. It is safe for concurrent use.
 type Absent struct {
 	mu    sync.Mutex
 	names []string // guarded by mu: sorted
@@ -27,29 +27,27 @@ type Absent struct {
 
 type absentKey struct{}
 
-// WithAbsent returns a context that collects what answers are without, and what it
-// collects into.
+// WithAbsent returns a context in which operations record their caveats, and the Absent that collects them.
 func WithAbsent(ctx context.Context) (context.Context, *Absent) {
 	a := &Absent{}
 	return context.WithValue(ctx, absentKey{}, a), a
 }
 
-// Names returns the nodes that did not answer so far, by name.
+// Names returns the sorted names of the nodes that have not responded.
 func (a *Absent) Names() []string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return slices.Clone(a.names)
 }
 
-// Stale reports whether an answer may be older than the last change that was
-// acknowledged before it was asked for.
+// Stale reports whether the response may miss a change that was acknowledged before the request.
 func (a *Absent) Stale() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.stale
 }
 
-// NoteStale notes that an answer may be without the latest changes.
+// NoteStale records that the response may miss the latest changes.
 func NoteStale(ctx context.Context) {
 	if a, ok := ctx.Value(absentKey{}).(*Absent); ok {
 		a.mu.Lock()
@@ -58,7 +56,7 @@ func NoteStale(ctx context.Context) {
 	}
 }
 
-// Ended reports whether a ban was asked for that has ended already.
+// Ended reports whether the request created a ban that had already expired.
 func (a *Absent) Ended() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -81,7 +79,7 @@ func (a *Absent) add(name string) {
 	}
 }
 
-// leaveOut notes that an answer is without a node.
+// omitNode records that a node is missing from the response.
 func (s *Service) leaveOut(ctx context.Context, n Node, err error) {
 	if a, ok := ctx.Value(absentKey{}).(*Absent); ok {
 		a.add(n.Name())
@@ -90,25 +88,23 @@ func (s *Service) leaveOut(ctx context.Context, n Node, err error) {
 	if KindOf(err) == Internal {
 		level = slog.LevelWarn
 	}
-	s.log.Log(ctx, level, "an answer is without a node", "node", n.Name(), "err", err)
+	s.log.Log(ctx, level, "node omitted from a response", "node", n.Name(), "err", err)
 }
 
-// lost reports whether an error says that another node could not be asked, and
-// nothing about what it was asked.
+// unreachable reports whether err means that a remote node could not be queried, as opposed to a result of the query.
 func (s *Service) lost(n Node, err error) bool {
 	k := KindOf(err)
 	return err != nil && n != s.local && (k == NodeDown || k == Internal)
 }
 
-// answered is what a node said.
+// nodeResult is the result that one node returned.
 type answered[T any] struct {
 	node  Node
 	Value T
 }
 
-// gather asks nodes the same at the same time, for as long as wait, and returns
-// what they said in their order. Other nodes that do not answer are left out and
-// noted; the first other error in that order is returned.
+// gather queries the nodes concurrently, waits at most wait, and returns the results in node order. Remote nodes that
+// do not respond are omitted and recorded in ctx. Of any other errors, the first in node order is returned.
 func gather[T any](ctx context.Context, s *Service, nodes []Node, wait time.Duration, ask func(context.Context, Node) (T, error)) ([]answered[T], error) {
 	limited, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
@@ -135,10 +131,9 @@ func gather[T any](ctx context.Context, s *Service, nodes []Node, wait time.Dura
 	return all, nil
 }
 
-// onOwner runs an action on all nodes at the same time and succeeds when one of
-// them owns what it is about. A node that does not answers with the kind absent.
-// When none does, a node that could not be asked is left out; one that was asked
-// and did not answer in time may have acted, and is NodeDown.
+// onOwner runs an action on all nodes concurrently and succeeds if any node succeeds. A node that does not own the
+// target must fail with the kind absent. If no node succeeds, unreachable nodes are omitted, but a node that timed out
+// may have acted, so the result is then NodeDown.
 func (s *Service) onOwner(ctx context.Context, absent Kind, act func(context.Context, Node) error) error {
 	nodes := s.nodes()
 	if len(nodes) == 1 {
@@ -151,7 +146,7 @@ func (s *Service) onOwner(ctx context.Context, absent Kind, act func(context.Con
 	for i, n := range nodes {
 		wg.Go(func() {
 			if errs[i] = act(limited, n); errs[i] == nil {
-				time.AfterFunc(answerWait, cancel) // the others have nothing to say
+				time.AfterFunc(answerWait, cancel) // the remaining nodes are not expected to own the target
 			}
 		})
 	}
@@ -181,7 +176,7 @@ func (s *Service) onOwner(ctx context.Context, absent Kind, act func(context.Con
 	return none
 }
 
-// onNode runs a change on the node of that name. UnknownNode, NodeDown.
+// onNode runs a change on the named node. Errors: UnknownNode, NodeDown.
 func (s *Service) onNode(ctx context.Context, name string, act func(context.Context, Node) error) error {
 	n, err := s.node(name)
 	if err != nil {

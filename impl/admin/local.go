@@ -13,31 +13,30 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
-// LocalOptions are the parts of this node that management works on.
+// LocalOptions are the components of this node that management operations use.
 type LocalOptions struct {
 	Name    string // node name, such as emqx@127.0.0.1
-	ID      string // of the node in the replicated store
-	Release string // version of Lacewing
+	ID      string // node ID in the replicated store
+	Release string // Lacewing version
 	Engine  *engine.Engine
 	Plugins *plugins.Set
 	// Config returns the configuration in effect.
 	Config func() *config.Config
-	// Reconfigure puts the stored configuration into effect.
+	// Reconfigure applies the stored configuration.
 	Reconfigure func(ctx context.Context) error
-	// Effective waits until what the store has of configuration and of plugins is in
-	// effect, and reports false when it is not in time. Nil for a node whose store
-	// nobody else writes.
+	// Effective waits until the stored configuration and plugin states have been applied, and returns false on a
+	// timeout. It may be nil if no other node writes to the store.
 	Effective func(ctx context.Context) bool
-	// HTTPListeners lists the listeners of the API and the dashboard.
+	// HTTPListeners lists the API and dashboard listeners.
 	HTTPListeners func() []Listener
 	Started       time.Time
-	Questions     Questions // may be added to until the node serves
+	Questions     Questions // may be extended until the node starts serving
 }
 
-// Local is the node that this process runs, straight on its parts.
+// Local is the [Node] of this process. It calls the engine and the plugins directly.
 type Local struct{ o LocalOptions }
 
-// NewLocal makes a Local.
+// NewLocal returns a Local.
 func NewLocal(o LocalOptions) *Local { return &Local{o} }
 
 // Name implements [Node].
@@ -168,15 +167,15 @@ func (l *Local) Storage(context.Context) (Storage, error) {
 	return s, nil
 }
 
-// promises says what an acknowledged message survives.
+// durabilityGuarantees describes what an acknowledged message survives in each durability mode.
 var promises = map[string]string{
-	"fsync":    "an acknowledged message survives a crash and a loss of power",
-	"interval": "an acknowledged message survives a crash; a loss of power can lose those of the last store.sync_interval",
-	"off":      "an acknowledged message survives a crash; a loss of power can lose any that the operating system has not written",
-	"memory":   "messages and sessions end with the process",
+	"fsync":    "an acknowledged message survives a crash and a power loss",
+	"interval": "an acknowledged message survives a crash; a power loss can lose the messages of the last store.sync_interval",
+	"off":      "an acknowledged message survives a crash; a power loss can lose any message that the operating system has not yet written",
+	"memory":   "messages and sessions are lost when the process exits",
 }
 
-// latest has what is in effect follow the store, or notes that it does not.
+// awaitApplied waits until stored changes have been applied, or marks the response as stale.
 func (l *Local) latest(ctx context.Context) {
 	if l.o.Effective != nil && !l.o.Effective(ctx) {
 		NoteStale(ctx)
@@ -194,8 +193,8 @@ func (l *Local) Plugins(ctx context.Context) ([]Plugin, error) {
 	}), nil
 }
 
-// described is the description of a plugin, with what is away: the documented answers have
-// no other place for it.
+// describePlugin returns a plugin's description followed by its unavailable dependencies, for which the EMQ response
+// formats have no field.
 func described(l plugins.Listing, away []plugins.Away) string {
 	text := l.Description
 	for _, a := range away {
@@ -326,8 +325,8 @@ func (l *Local) session(s engine.SessionInfo) Session {
 	if s.HasUsername {
 		row.Username = s.Username
 	}
-	// The document shows the interval of the configuration for sessions of 3.x
-	// that end with their connection: those protocols cannot say another.
+	// MQTT 3.x clients cannot send a session expiry interval. For their clean sessions, the EMQ API shows the zone's
+	// configured interval.
 	if !s.Persistent && s.Connected {
 		if c, ok := l.o.Engine.Client(s.ClientID); ok && c.ProtoVer < 5 {
 			row.Expiry = int64(l.o.Config().Duration("zone."+c.Zone+".session_expiry_interval") / time.Second)
@@ -346,8 +345,7 @@ func alarm(a engine.Alarm) Alarm {
 	return Alarm{ID: a.ID, Severity: a.Severity, Title: a.Title, Summary: a.Summary, At: a.RaisedAt}
 }
 
-// engineError translates an error of the engine; absent is what its "not
-// found" means for the operation.
+// engineError translates an engine error. absent is the kind to use for engine.ErrNotFound.
 func engineError(err error, absent Kind, subject string) error {
 	switch {
 	case err == nil:
@@ -362,7 +360,7 @@ func engineError(err error, absent Kind, subject string) error {
 	return err
 }
 
-// pluginError translates an error of the plugins.
+// pluginError translates an error from package plugins.
 func pluginError(err error, name string) error {
 	switch {
 	case err == nil:

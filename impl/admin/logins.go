@@ -12,18 +12,17 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// Login says whether a user name and a password belong together, and makes
-// nothing of it: both APIs have no sessions. EmptyCredential, LoginUnknown,
-// LoginWrong, LoginLocal.
+// Login checks a username and password. It creates no login session, because the EMQ APIs have none. Errors:
+// EmptyCredential, LoginUnknown, LoginWrong, LoginLocal.
 func (s *Service) Login(ctx context.Context, name, password string) error {
 	if name == "" || password == "" {
-		return fail(EmptyCredential, "user name and password must not be empty")
+		return fail(EmptyCredential, "username and password must not be empty")
 	}
 	return s.CheckUser(ctx, name, password)
 }
 
-// CheckUser checks the credentials of an admin user that asks from the
-// [Origin] of ctx. LoginUnknown, LoginWrong, LoginLocal.
+// CheckUser checks the credentials of an admin user who connects from the [Origin] of ctx. Errors: LoginUnknown,
+// LoginWrong, LoginLocal.
 func (s *Service) CheckUser(ctx context.Context, name, password string) error {
 	u, there := s.store.View().User(name)
 	if !there {
@@ -36,28 +35,29 @@ func (s *Service) CheckUser(ctx context.Context, name, password string) error {
 	case !right:
 		return failOn(LoginWrong, name, "wrong password")
 	case s.isDefault(name, password) && !Origin(ctx).IsLoopback():
-		return fail(LoginLocal, "the default password works from this machine only; change it first (lacewing ctl admins passwd "+name+" NEW)")
+		return fail(LoginLocal, "the default password is only accepted from localhost; change it first (lacewing ctl admins passwd "+name+" NEW)")
 	case u.Renewable() && password != defaultPassword && s.store.HasLeader():
 		s.renew(ctx, u, password)
 	}
 	return nil
 }
 
-// renew replaces the hash that another broker has made. The login waits for it, as its token is bound to the hash.
+// upgradeHash replaces a password hash imported from another broker. The login waits for it, because login tokens are
+// bound to the hash.
 func (s *Service) renew(ctx context.Context, u raftstore.User, password string) {
 	if h, err := raftstore.HashPassword(password); err == nil {
-		_ = s.store.ReplaceUserHash(ctx, u, h) // the old one is good until a later login
+		_ = s.store.ReplaceUserHash(ctx, u, h) // on failure the old hash stays valid until the next login
 	}
 }
 
-// KnownUser reports whether these credentials were right before and still are,
-// without the cost of checking them.
+// KnownUser reports whether these credentials were verified earlier and are still valid. It does not compute the
+// password hash.
 func (s *Service) KnownUser(ctx context.Context, name, password string) bool {
 	u, there := s.store.View().User(name)
 	return there && s.logins.known(u, password) && (!s.isDefault(name, password) || Origin(ctx).IsLoopback())
 }
 
-// CheckApp reports whether an application may log in with this secret now.
+// CheckApp reports whether the API key is currently valid with this secret.
 func (s *Service) CheckApp(id, secret string) bool {
 	if !s.store.View().CheckApplication(id, secret, s.now()) {
 		return false
@@ -66,17 +66,17 @@ func (s *Service) CheckApp(id, secret string) bool {
 	return true
 }
 
-// KnownApp reports whether these credentials were right before and still are.
-// Unlike [Service.CheckApp] it says nothing new to somebody who guesses.
+// KnownApp reports whether this API key was verified earlier and is still valid. Unlike [Service.CheckApp], it does not
+// help an attacker to guess a secret.
 func (s *Service) KnownApp(id, secret string) bool {
 	return s.logins.has(s.logins.mac("app\x00"+id, secret), appMark) && s.store.View().CheckApplication(id, secret, s.now())
 }
 
-// appMark stands in for the hash that users' passwords are remembered with:
-// an application's secret is compared each time.
+// apiKeyMarker takes the place of the password hash in the cache entry of an API key, whose secret is compared on every
+// request.
 const appMark = raftstore.Hash("app")
 
-// isDefault reports whether this is the password that everybody knows, of a first user or of one that has brought it along.
+// isDefault reports whether this is the well-known default password of an initial or imported admin user.
 func (s *Service) isDefault(name, password string) bool {
 	if password != defaultPassword {
 		return false
@@ -87,8 +87,7 @@ func (s *Service) isDefault(name, password string) bool {
 
 type originKey struct{}
 
-// WithOrigin keeps the address that a request came from. It is the address of
-// the connection; what a request says of itself does not count.
+// WithOrigin records the address that a request came from. Pass the address of the connection, never one from a header.
 func WithOrigin(ctx context.Context, a netip.Addr) context.Context {
 	return context.WithValue(ctx, originKey{}, a.Unmap())
 }
@@ -100,13 +99,12 @@ func Origin(ctx context.Context) netip.Addr {
 	return a
 }
 
-// knownLogins bounds how many right pairs of name and password are remembered.
+// maxCachedLogins limits the number of verified credentials in the cache.
 const knownLogins = 4096
 
-// logins checks passwords, a few at a time because each costs some 50 ms of a
-// core, and remembers right ones. A pair is remembered by an HMAC of it with a
-// key of this process, beside the hash that it was right for: a user that was
-// deleted or has another password is not found again.
+// logins checks passwords with limited concurrency, because each check is CPU-intensive, and caches the correct ones. A
+// cache entry maps an HMAC of the name and password, under a per-process key, to the password hash that they matched.
+// Deleting the user or changing the password therefore invalidates the entry.
 type logins struct {
 	key   [32]byte
 	slots chan struct{}
@@ -120,14 +118,14 @@ func newLogins() *logins {
 		slots: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2)),
 		right: make(map[[sha256.Size]byte]raftstore.Hash),
 	}
-	rand.Read(l.key[:]) // never fails: crypto/rand ends the program instead
+	rand.Read(l.key[:]) // never returns an error
 	return l
 }
 
 func (l *logins) mac(name, password string) (sum [sha256.Size]byte) {
 	h := hmac.New(sha256.New, l.key[:])
-	h.Write([]byte(name)) // a hash never fails
-	h.Write([]byte{0})    // names hold no zero byte
+	h.Write([]byte(name)) // never returns an error
+	h.Write([]byte{0})    // names contain no zero byte
 	h.Write([]byte(password))
 	h.Sum(sum[:0])
 	return sum
@@ -147,7 +145,7 @@ func (l *logins) remember(sum [sha256.Size]byte, as raftstore.Hash) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if _, there := l.right[sum]; !there && len(l.right) >= knownLogins {
-		for old := range l.right { // any of them: it is checked again when it comes
+		for old := range l.right { // evict an arbitrary entry; its next login is checked again
 			delete(l.right, old)
 			break
 		}
@@ -155,8 +153,7 @@ func (l *logins) remember(sum [sha256.Size]byte, as raftstore.Hash) {
 	l.right[sum] = as
 }
 
-// check reports whether password is the user's. It waits for its turn while
-// ctx lasts; an error says that the turn did not come.
+// check reports whether password is the user's. It returns an error if ctx ends while it waits for a free slot.
 func (l *logins) check(ctx context.Context, u raftstore.User, password string) (bool, error) {
 	if l.known(u, password) {
 		return true, nil
@@ -165,7 +162,7 @@ func (l *logins) check(ctx context.Context, u raftstore.User, password string) (
 	case l.slots <- struct{}{}:
 		defer func() { <-l.slots }()
 	case <-ctx.Done():
-		return false, failBy(LoginLimited, "too many logins at a time", ctx.Err())
+		return false, failBy(LoginLimited, "too many concurrent logins", ctx.Err())
 	}
 	if !u.Check(password) {
 		return false, nil

@@ -7,7 +7,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
-// maxTopic is the longest topic, in bytes, that both documents take.
+// maxTopic is the maximum topic length in bytes in both API versions.
 const maxTopic = 4096
 
 // Publication is one message for one or more topics.
@@ -16,11 +16,10 @@ type Publication struct {
 	Payload  []byte
 	QoS      byte
 	Retain   bool
-	ClientID string // a label of the sender
+	ClientID string // labels the sender; not authenticated
 }
 
-// Publish routes a message to every valid topic of p. Invalid topics are left
-// out; BadTopic when none is valid.
+// Publish routes a message to every valid topic of p and skips the invalid ones. Errors: BadTopic if no topic is valid.
 func (s *Service) Publish(ctx context.Context, p Publication) error {
 	sent := false
 	for _, t := range p.Topics {
@@ -39,15 +38,15 @@ func (s *Service) Publish(ctx context.Context, p Publication) error {
 	return nil
 }
 
-// SubscribeRequest asks for filters on behalf of a client.
+// SubscribeRequest subscribes to topic filters on behalf of a client.
 type SubscribeRequest struct {
 	ClientID string
 	Topics   []string
 	QoS      byte
 }
 
-// Subscribe puts every valid filter of r on the client's session, connected or
-// not. BadTopic when none is valid, then SessionNotFound, Quota.
+// Subscribe adds every valid filter of r to the client's session, whether or not the client is connected. Errors:
+// BadTopic if no filter is valid, SessionNotFound, Quota.
 func (s *Service) Subscribe(ctx context.Context, r SubscribeRequest) error {
 	filters := validFilters(r.Topics)
 	if len(filters) == 0 {
@@ -63,14 +62,14 @@ func (s *Service) Subscribe(ctx context.Context, r SubscribeRequest) error {
 	})
 }
 
-// UnsubscribeRequest takes filters back on behalf of a client.
+// UnsubscribeRequest unsubscribes from topic filters on behalf of a client.
 type UnsubscribeRequest struct {
 	ClientID string
 	Topics   []string
 }
 
-// Unsubscribe takes every valid filter of r off the client's session; one that
-// the session does not have is success. BadTopic, SessionNotFound.
+// Unsubscribe removes every valid filter of r from the client's session. Removing a filter that the session does not
+// have succeeds. Errors: BadTopic, SessionNotFound.
 func (s *Service) Unsubscribe(ctx context.Context, r UnsubscribeRequest) error {
 	filters := validFilters(r.Topics)
 	if len(filters) == 0 {

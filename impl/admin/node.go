@@ -6,44 +6,39 @@ import (
 	"time"
 )
 
-// Node is what one node can be asked. Every list is in a fixed bytewise order,
-// and offset and limit count in that order; a limit of 0 asks for the length
-// alone. Nothing found is an empty list and no error. Errors are *[Error]
-// where the caller is to blame or the node is away.
+// Node is the management interface of one node. Every list is in a fixed bytewise order, to which offset and limit
+// refer. A limit of 0 returns only the total. Finding nothing yields an empty list, not an error. An error is an
+// *[Error] if the caller is at fault or the node is down.
 type Node interface {
-	// Name is the node's name in the cluster, such as emqx@127.0.0.1.
+	// Name returns the node's name in the cluster, such as emqx@127.0.0.1.
 	Name() string
-	// ID is the identifier under which the replicated store keeps what belongs
-	// to this node alone.
+	// ID returns the key of this node's own settings in the replicated store.
 	ID() string
-	// Info returns the facts of the node and its figures now.
+	// Info returns the node's version and current resource usage.
 	Info(ctx context.Context) (NodeInfo, error)
 
-	// Clients lists the open connections by client id.
+	// Clients lists the open connections by client ID.
 	Clients(ctx context.Context, offset, limit int) ([]Client, int, error)
-	// Client returns the connection of that client id.
+	// Client returns the connection with that client ID.
 	Client(ctx context.Context, id string) ([]Client, error)
-	// Kick closes the connection of that client id and returns when it is gone
-	// from the tables. ClientOffline where nobody is connected under it.
+	// Kick closes a client's connection and returns once it is no longer listed. Errors: ClientOffline.
 	Kick(ctx context.Context, id string) error
-	// CleanACL forgets the cached decisions on one topic of one connection.
-	// ClientOffline where nobody is connected under that id.
+	// CleanACL drops a connection's cached ACL decisions for one topic. Errors: ClientOffline.
 	CleanACL(ctx context.Context, id, topic string) error
 
-	// Sessions lists the sessions by client id, those of offline clients too.
+	// Sessions lists the sessions by client ID, including those of offline clients.
 	Sessions(ctx context.Context, offset, limit int) ([]Session, int, error)
-	// Session returns the session of that client id.
+	// Session returns the session with that client ID.
 	Session(ctx context.Context, id string) ([]Session, error)
 
-	// Subscriptions lists by client id, then filter.
+	// Subscriptions lists the subscriptions by client ID, then by filter.
 	Subscriptions(ctx context.Context, offset, limit int) ([]Subscription, int, error)
-	// SubscriptionsOf returns the subscriptions of one client id by filter.
+	// SubscriptionsOf returns one client's subscriptions, sorted by filter.
 	SubscriptionsOf(ctx context.Context, id string) ([]Subscription, error)
-	// Subscribe acts on the session as if the client had asked, without an
-	// answer to the client. SessionNotFound, BadTopic, Quota.
+	// Subscribe adds a subscription to a session as if the client had subscribed, but sends no SUBACK. Errors:
+	// SessionNotFound, BadTopic, Quota.
 	Subscribe(ctx context.Context, id, filter string, qos byte) error
-	// Unsubscribe is the opposite; a filter that the session does not have is
-	// success. SessionNotFound, BadTopic.
+	// Unsubscribe removes a subscription. Removing one that does not exist succeeds. Errors: SessionNotFound, BadTopic.
 	Unsubscribe(ctx context.Context, id, filter string) error
 
 	// Routes lists the filters that this node has subscribers for.
@@ -51,94 +46,91 @@ type Node interface {
 	// RoutesOf returns the route of exactly this filter.
 	RoutesOf(ctx context.Context, filter string) ([]Route, error)
 
-	// Publish routes a message from this node. BadTopic.
+	// Publish routes a message from this node. Errors: BadTopic.
 	Publish(ctx context.Context, m Message) error
 
-	// Plugins lists what is built, by name.
+	// Plugins lists the built-in plugins by name.
 	Plugins(ctx context.Context) ([]Plugin, error)
-	// LoadPlugin and UnloadPlugin return when the change is in effect and
-	// recorded. UnknownPlugin, PluginAbsent, PluginStarted, PluginStopped,
-	// PluginRefused.
+	// LoadPlugin and UnloadPlugin return once the change is applied and stored. Errors: UnknownPlugin, PluginAbsent,
+	// PluginStarted, PluginStopped, PluginRefused.
 	LoadPlugin(ctx context.Context, name string) error
 	UnloadPlugin(ctx context.Context, name string) error
-	// PluginConfig lists the keys of a plugin as its file would have them.
+	// PluginConfig lists a plugin's settings as they would appear in its configuration file.
 	PluginConfig(ctx context.Context, name string) ([]PluginSetting, error)
-	// SetPluginConfig replaces the whole set; an active plugin has taken it
-	// when the call returns.
+	// SetPluginConfig replaces all settings of a plugin. An active plugin has applied them when the call returns.
 	SetPluginConfig(ctx context.Context, name string, settings map[string]string) error
 
-	// Listeners lists what is open, HTTP listeners included.
+	// Listeners lists the open listeners, including HTTP listeners.
 	Listeners(ctx context.Context) ([]Listener, error)
 	// Metrics returns the counters since the start.
 	Metrics(ctx context.Context) (Metrics, error)
 	// Stats returns the gauges with their high-water marks.
 	Stats(ctx context.Context) (Stats, error)
-	// Settings lists the hot configuration in effect, as a version shows it.
+	// Settings lists the runtime-changeable settings under the key names of API version v.
 	Settings(ctx context.Context, v Version) ([]Setting, error)
-	// Reconfigure puts the stored configuration into effect and returns when
-	// it is. ConfigRefused where a part of the node does not take it.
+	// Reconfigure applies the stored configuration. Errors: ConfigRefused if a component rejects it.
 	Reconfigure(ctx context.Context) error
 
-	// Storage returns the figures of the store of sessions and messages.
+	// Storage returns the statistics of the session and message store.
 	Storage(ctx context.Context) (Storage, error)
 
-	// Alarms lists what is raised now.
+	// Alarms lists the active alarms.
 	Alarms(ctx context.Context) ([]Alarm, error)
 
-	// Ask asks one of the [Questions]; [Ask] is the way to do so. The answer of another
-	// node is a json.RawMessage.
+	// Ask runs one of the [Questions]. A remote node returns a json.RawMessage. Callers should use the function [Ask],
+	// which decodes it.
 	Ask(ctx context.Context, question string, args any) (any, error)
 }
 
-// Version is a documented API whose names for keys differ.
+// Version is a REST API version. The versions name configuration keys differently.
 type Version uint8
 
-// The two documented APIs.
+// The REST API versions.
 const (
 	V2 Version = 2
 	V3 Version = 3
 )
 
-// NodeInfo is what a node says about itself.
+// NodeInfo describes a node.
 type NodeInfo struct {
 	Name        string
 	Running     bool
-	Release     string // of Lacewing
+	Release     string // Lacewing version
 	Uptime      time.Duration
 	Now         time.Time
-	MemoryTotal int64 // bytes the process has from the system
-	MemoryUsed  int64 // of these, bytes in use
+	MemoryTotal int64 // bytes obtained from the operating system
+	MemoryUsed  int64 // bytes of MemoryTotal in use
 	Tasks       int   // goroutines
-	MaxFiles    int64 // limit of open descriptors
-	Clients     int   // connections open now
+	MaxFiles    int64 // limit on open file descriptors
+	Clients     int   // open connections
 	Load        [3]float64
 }
 
-// Storage is what the store of sessions and messages does.
+// Storage holds the statistics of the session and message store.
 type Storage struct {
-	Durability string // fsync, interval, off; memory where nothing outlives the process
-	Promise    string // what an acknowledged message survives with it
-	Fault      string // why nothing new can be stored; "" while it can
+	Durability string // fsync, interval, off or memory
+	Promise    string // what an acknowledged message survives in this mode
+	Fault      string // why the store rejects writes, or ""
 
-	Bytes, MaxBytes, LiveBytes int64 // on the disk; the limit, 0 for none; what still holds, estimated
+	Bytes, MaxBytes, LiveBytes int64 // size on disk; size limit, or 0; estimated live data
 	Segments                   int
-	Staged, Committed          int64 // bytes of all changes so far; of these, committed
+	Staged, Committed          int64 // bytes of all changes so far; the committed part of them
 	Commits, Changes           int64
 	CommittedBytes             int64
 	Syncs                      int64
 	SyncTime                   time.Duration
 	RewrittenBytes             int64
 	Faults                     int64
-	GroupSizes, CommitTimes    Distribution // changes in a group; microseconds
+	GroupSizes, CommitTimes    Distribution // changes per commit; microseconds per commit
 }
 
-// Distribution counts values by powers of two: Counts[i] those up to 1<<i and above half of that.
+// Distribution is a histogram with power-of-two buckets. Counts[i] counts the values above 1<<(i-1) and up to 1<<i.
 type Distribution struct {
 	Counts []int64
 	Sum    int64
 }
 
-// Total returns how many values there were.
+// Total returns the number of values.
 func (d Distribution) Total() (n int64) {
 	for _, c := range d.Counts {
 		n += c
@@ -146,7 +138,7 @@ func (d Distribution) Total() (n int64) {
 	return n
 }
 
-// Quantile returns the bound up to which that share of the values is, 0 to 1; 0 without values.
+// Quantile returns the upper bound of the bucket that contains quantile q (0 to 1), or 0 if there are no values.
 func (d Distribution) Quantile(q float64) float64 {
 	total, seen := d.Total(), int64(0)
 	for i, c := range d.Counts {
@@ -174,21 +166,21 @@ type Client struct {
 	Bridge      bool
 	PeerCert    string   // subject of the client's certificate, "" for none
 	WillTopic   string   // "" for none
-	Traffic     *Traffic // nil where the node does not say
+	Traffic     *Traffic // nil if the node's release does not report it
 }
 
-// Traffic is what a connection has carried. Its fields are those of the node API, in order.
+// Traffic holds the counters of a connection. Its fields must match those of the node API's PeerTraffic, in order.
 type Traffic struct {
 	BytesReceived    int64
 	BytesSent        int64
-	BytesWaiting     int64 // to be sent
+	BytesWaiting     int64 // buffered for sending
 	MessagesReceived int64
 	MessagesSent     int64
 	PacketsReceived  int64
 	PacketsSent      int64
 }
 
-// Session is the state of one client id, connected or not.
+// Session is the state of one client, connected or offline.
 type Session struct {
 	Node             string
 	ClientID         string
@@ -220,13 +212,13 @@ type Subscription struct {
 	QoS      byte
 }
 
-// Route says that a node has subscribers for a filter.
+// Route records that a node has subscribers for a filter.
 type Route struct {
 	Topic string
 	Node  string
 }
 
-// Message is a publication by the API. From is only a label.
+// Message is a message published through the API. From only labels the sender.
 type Message struct {
 	Topic   string
 	Payload []byte
@@ -235,20 +227,21 @@ type Message struct {
 	From    string
 }
 
-// Listing is how a version's document lists a plugin; zero when it does not.
+// Listing is a plugin's entry in the plugin list of one API version. It is zero if that version does not list the
+// plugin.
 type Listing struct{ Version, Description string }
 
-// Plugin is a loadable part of a node, its name without prefix.
+// Plugin describes a plugin of a node. Name has no prefix.
 type Plugin struct {
 	Name   string
 	V2, V3 Listing
 	Active bool
 }
 
-// PluginSetting is a key of a plugin with its raw text.
+// PluginSetting is one setting of a plugin, with its value as it was written.
 type PluginSetting struct {
 	Key, Value, Desc string
-	Required         bool // it has a value; else only the schema knows it
+	Required         bool // the setting has a value; otherwise it is only a known key
 }
 
 // Service names of listeners that do not carry MQTT.
@@ -259,29 +252,28 @@ const (
 
 // Listener is one open listening address.
 type Listener struct {
-	// Service is empty for MQTT, else one of the names above; Protocol is then
-	// http or https, and mqtt:tcp, mqtt:ssl, mqtt:ws or mqtt:wss for MQTT.
+	// Service is empty for MQTT listeners, whose Protocol is mqtt:tcp, mqtt:ssl, mqtt:ws or mqtt:wss. Otherwise it is
+	// ServiceAPI or ServiceDashboard, and Protocol is http or https.
 	Service  string
 	Protocol string
 	Address  string // a bare port when bound to every address
-	// Acceptors is the configured number; connections are accepted by the
-	// runtime, whose number of tasks is not bounded by it.
+	// Acceptors is the configured value. It is only reported, and does not limit how connections are accepted.
 	Acceptors      int
 	MaxConnections int
 	Connections    int
 	Shutdowns      map[string]int64 // closed connections by reason
 }
 
-// Metrics are counters by the names of EMQ X 3.0 ("packets/publish/received").
+// Metrics are counters under their EMQ X 3.0 names, such as "packets/publish/received".
 type Metrics map[string]int64
 
-// Stats are gauges by the names of EMQ X 3.0 ("sessions/persistent/count").
+// Stats are gauges under their EMQ X 3.0 names, such as "sessions/persistent/count".
 type Stats map[string]int64
 
-// Setting is a row of the hot configuration.
+// Setting is a setting that can be changed at run time.
 type Setting struct{ Key, Value, Datatype, App string }
 
-// Alarm is something an operator should look at.
+// Alarm is a condition that needs an operator's attention.
 type Alarm struct {
 	ID       string
 	Severity string // notice, warning, error, critical

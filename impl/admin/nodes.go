@@ -5,8 +5,7 @@ import (
 	"sync"
 )
 
-// Nodes returns what every member of the cluster says about itself, in the order
-// of their names. One that does not answer is not running.
+// Nodes describes every member of the cluster, sorted by name. A node that does not respond is reported as not running.
 func (s *Service) Nodes(ctx context.Context) ([]NodeInfo, error) {
 	nodes := s.nodes()
 	infos := make([]NodeInfo, len(nodes))
@@ -25,7 +24,7 @@ func (s *Service) Nodes(ctx context.Context) ([]NodeInfo, error) {
 	return infos, ctx.Err()
 }
 
-// Node returns what one member says about itself. UnknownNode, NodeDown.
+// Node describes one member. Errors: UnknownNode, NodeDown.
 func (s *Service) Node(ctx context.Context, name string) (NodeInfo, error) {
 	return askOne(ctx, s, name, func(ctx context.Context, n Node) (NodeInfo, error) { return n.Info(ctx) })
 }
@@ -35,7 +34,7 @@ func (s *Service) AllListeners(ctx context.Context) ([]Of[[]Listener], error) {
 	return each(ctx, s, func(ctx context.Context, n Node) ([]Listener, error) { return n.Listeners(ctx) })
 }
 
-// Listeners returns the listeners of one node. UnknownNode.
+// Listeners returns the listeners of one node. Errors: UnknownNode.
 func (s *Service) Listeners(ctx context.Context, node string) ([]Listener, error) {
 	return askOne(ctx, s, node, func(ctx context.Context, n Node) ([]Listener, error) { return n.Listeners(ctx) })
 }
@@ -45,7 +44,7 @@ func (s *Service) AllMetrics(ctx context.Context) ([]Of[Metrics], error) {
 	return each(ctx, s, func(ctx context.Context, n Node) (Metrics, error) { return n.Metrics(ctx) })
 }
 
-// Metrics returns the counters of one node. UnknownNode.
+// Metrics returns the counters of one node. Errors: UnknownNode.
 func (s *Service) Metrics(ctx context.Context, node string) (Metrics, error) {
 	return askOne(ctx, s, node, func(ctx context.Context, n Node) (Metrics, error) { return n.Metrics(ctx) })
 }
@@ -55,22 +54,23 @@ func (s *Service) AllStats(ctx context.Context) ([]Of[Stats], error) {
 	return each(ctx, s, func(ctx context.Context, n Node) (Stats, error) { return n.Stats(ctx) })
 }
 
-// Stats returns the gauges of one node. UnknownNode.
+// Stats returns the gauges of one node. Errors: UnknownNode.
 func (s *Service) Stats(ctx context.Context, node string) (Stats, error) {
 	return askOne(ctx, s, node, func(ctx context.Context, n Node) (Stats, error) { return n.Stats(ctx) })
 }
 
-// AllAlarms returns the alarms that are raised on every node.
+// AllAlarms returns the active alarms of every node.
 func (s *Service) AllAlarms(ctx context.Context) ([]Of[[]Alarm], error) {
 	return each(ctx, s, func(ctx context.Context, n Node) ([]Alarm, error) { return n.Alarms(ctx) })
 }
 
-// Alarms returns the alarms that are raised on one node. UnknownNode.
+// Alarms returns the active alarms of one node. Errors: UnknownNode.
 func (s *Service) Alarms(ctx context.Context, node string) ([]Alarm, error) {
 	return askOne(ctx, s, node, func(ctx context.Context, n Node) ([]Alarm, error) { return n.Alarms(ctx) })
 }
 
-// Members returns the names of all members of the cluster by their identities, of those that are away too. It asks nobody.
+// Members maps the IDs of all cluster members, including those that are down, to their names. It makes no network
+// calls.
 func (s *Service) Members() map[string]string {
 	out := map[string]string{}
 	for _, n := range s.nodes() {

@@ -6,26 +6,25 @@ import (
 	"slices"
 )
 
-// DefaultMaxRows is how many rows one page holds at most when the configuration
-// says nothing else. A larger size is echoed as asked and cut to it.
+// DefaultMaxRows is the default maximum page size. A larger requested size is echoed in the response but reduced to the
+// maximum.
 const DefaultMaxRows = 10000
 
-// Window asks for one page of a list.
+// Window selects one page of a list.
 type Window struct {
 	Page int64 // from 1; 0 and below mean 1
-	Size int64 // rows a page, from 1
+	Size int64 // rows per page, at least 1
 }
 
-// Page is a part of a list in its fixed order.
+// Page is one page of a list.
 type Page[T any] struct {
 	Rows  []T
 	Total int // rows in the whole list
-	Pages int // pages of the size that was in effect; 0 for an empty list
+	Pages int // number of pages at the effective page size; 0 for an empty list
 }
 
-// span is a window as offset and limit. The size in effect is never more than
-// maxRows, and the offset follows it: consecutive pages of a size that is too
-// large are smaller than asked, and still neither overlap nor miss rows.
+// span converts the window to an offset and a limit. The page size is capped at maxRows and the offset is based on the
+// capped size, so consecutive pages never overlap or skip rows.
 func (w Window) span(maxRows int) (offset, limit int, err error) {
 	if w.Size < 1 {
 		return 0, 0, fail(BadPage, "page size must be 1 or more")
@@ -40,14 +39,13 @@ func (w Window) span(maxRows int) (offset, limit int, err error) {
 
 func pages(total, size int) int { return (total + size - 1) / size }
 
-// lister asks one node for limit rows from offset in the node's own order, and
-// for the length of its list. A limit of 0 asks for the length alone.
+// lister fetches limit rows at offset from one node, and the length of that node's list. A limit of 0 fetches only the
+// length.
 type lister[T any] func(ctx context.Context, n Node, offset, limit int) ([]T, int, error)
 
-// paged makes one list of the lists of all nodes, in the order of nodes: it
-// asks every node for its length at the same time, and the ones that the page
-// falls on for their rows. A node that goes away between the two is left out like
-// one that was away before.
+// paged returns one page of the concatenated lists of all nodes. It first fetches every node's length concurrently,
+// then fetches rows from the nodes that the page covers. If a node fails between the two steps, the page is computed
+// again without it.
 func paged[T any](ctx context.Context, s *Service, w Window, ask lister[T]) (Page[T], error) {
 	offset, limit, err := w.span(s.maxRows())
 	if err != nil {
@@ -90,13 +88,13 @@ func paged[T any](ctx context.Context, s *Service, w Window, ask lister[T]) (Pag
 	return Page[T]{}, err
 }
 
-// part is what a page takes of the list of one node.
+// part is the range of one node's list that a page covers.
 type part struct {
 	node          Node
 	offset, limit int
 }
 
-// cut finds what a page takes of each node, and the length of the whole list.
+// cut returns the range that a page covers on each node, and the total length of all lists.
 func cut(lengths []answered[int], offset, limit int) (parts []part, total int) {
 	for _, l := range lengths {
 		total += l.Value

@@ -7,13 +7,12 @@ func (s *Service) AllPlugins(ctx context.Context) ([]Of[[]Plugin], error) {
 	return each(ctx, s, func(ctx context.Context, n Node) ([]Plugin, error) { return n.Plugins(ctx) })
 }
 
-// Plugins returns the plugins of one node. UnknownNode.
+// Plugins returns the plugins of one node. Errors: UnknownNode.
 func (s *Service) Plugins(ctx context.Context, node string) ([]Plugin, error) {
 	return askOne(ctx, s, node, func(ctx context.Context, n Node) ([]Plugin, error) { return n.Plugins(ctx) })
 }
 
-// LoadPlugin starts a plugin on one node. UnknownNode, and the errors of
-// [Node.LoadPlugin].
+// LoadPlugin starts a plugin on one node. Errors: UnknownNode and those of [Node.LoadPlugin].
 func (s *Service) LoadPlugin(ctx context.Context, node, name string) error {
 	return s.onNode(ctx, node, func(ctx context.Context, n Node) error { return n.LoadPlugin(ctx, name) })
 }
@@ -23,7 +22,7 @@ func (s *Service) UnloadPlugin(ctx context.Context, node, name string) error {
 	return s.onNode(ctx, node, func(ctx context.Context, n Node) error { return n.UnloadPlugin(ctx, name) })
 }
 
-// PluginConfig returns the keys of a plugin on one node.
+// PluginConfig returns the settings of a plugin on one node.
 func (s *Service) PluginConfig(ctx context.Context, node, name string) ([]PluginSetting, error) {
 	return askOne(ctx, s, node, func(ctx context.Context, n Node) ([]PluginSetting, error) { return n.PluginConfig(ctx, name) })
 }

@@ -12,25 +12,27 @@ import (
 	"time"
 )
 
-// Token is a login of an admin user that pages keep in place of the password. Every node can check it: it carries its own end, signed with a key that
-// all nodes have and the user's password hash, so that it is worth nothing once the password has changed.
+// Token is the content of an admin user's login token, which the console stores instead of the password. It is signed
+// with a cluster-wide key and the user's password hash, so any node can verify it and changing the password invalidates
+// it.
 type Token struct {
 	ID      string    `json:"i"`
 	User    string    `json:"u"`
 	Ends    time.Time `json:"e"`
-	Default bool      `json:"d,omitempty"` // it was had with the password that every installation begins with
+	Default bool      `json:"d,omitempty"` // the user logged in with the default password
 }
 
-// endToken is the question by which all nodes are told of a token that was ended.
+// endToken is the query that tells a node about a revoked token.
 const endToken = "token.end"
 
-// maxEnded bounds how many ended tokens are remembered; each is forgotten at its own end.
+// maxEnded limits how many revoked tokens are remembered. Expired ones are forgotten first.
 const maxEnded = 100_000
 
-// tokens remembers those that were ended before their time. A node that was started since does not know them: they are good there for the rest of it.
+// tokens holds what this process knows about login tokens. It is not persisted, so a restarted node accepts a revoked
+// token until it expires.
 type tokens struct {
 	mu    sync.Mutex
-	ended map[string]time.Time // guarded by mu: by id, until when they would have been good
+	ended map[string]time.Time // guarded by mu: expiry times of revoked tokens, by ID
 }
 
 func (t *tokens) end(k Token, now time.Time) {
@@ -56,7 +58,7 @@ func (t *tokens) isEnded(id string) bool {
 	return ended
 }
 
-// Answers adds what every node answers about logins.
+// Answers registers the queries about login tokens.
 func (s *Service) Answers(q Questions) {
 	Answer(q, endToken, func(_ context.Context, t Token) (bool, error) {
 		s.tokens.end(t, s.now())
@@ -64,7 +66,7 @@ func (s *Service) Answers(q Questions) {
 	})
 }
 
-// NewToken logs an admin user in. Errors are those of [Service.Login].
+// NewToken logs an admin user in and returns a token. It returns the same errors as [Service.Login].
 func (s *Service) NewToken(ctx context.Context, name, password string) (string, Token, error) {
 	if err := s.Login(ctx, name, password); err != nil {
 		return "", Token{}, err
@@ -85,7 +87,7 @@ func (s *Service) issue(name string, isDefault bool) (string, Token, error) {
 	return base64.RawURLEncoding.EncodeToString(body) + "." + base64.RawURLEncoding.EncodeToString(mac), t, nil
 }
 
-// parseToken takes a token apart; body is nil for what is none.
+// parseToken decodes a token without verifying it. body is nil if the token is malformed.
 func parseToken(token string) (t Token, body, mac []byte) {
 	head, tail, _ := strings.Cut(token, ".")
 	body, err := base64.RawURLEncoding.DecodeString(head)
@@ -96,13 +98,13 @@ func parseToken(token string) (t Token, body, mac []byte) {
 	return t, body, mac
 }
 
-// IsToken reports whether a text has the form of a token, good or not.
+// IsToken reports whether a string has the format of a login token. It does not verify the token.
 func IsToken(token string) bool {
 	_, body, _ := parseToken(token)
 	return body != nil
 }
 
-// CheckToken reports whose login a token is; false for one that is not, or no longer, good.
+// CheckToken verifies a token and returns its content. It returns false if the token is invalid, expired or revoked.
 func (s *Service) CheckToken(ctx context.Context, token string) (Token, bool) {
 	t, body, mac := parseToken(token)
 	want, known := s.tokenMAC(t.User, body)
@@ -112,7 +114,8 @@ func (s *Service) CheckToken(ctx context.Context, token string) (Token, bool) {
 	return t, !t.Default || Origin(ctx).IsLoopback()
 }
 
-// Prolong returns a new token for one that is more than half through, and "" before that. The old one stays good for what is under way.
+// Prolong returns a new token if t is past half of its lifetime, and otherwise "". The old token stays valid, so that
+// requests in flight succeed.
 func (s *Service) Prolong(t Token) (string, Token, error) {
 	if t.Ends.Sub(s.now()) > s.config().Duration("dashboard.login_timeout")/2 {
 		return "", t, nil
@@ -120,7 +123,7 @@ func (s *Service) Prolong(t Token) (string, Token, error) {
 	return s.issue(t.User, t.Default)
 }
 
-// EndToken makes a token worthless on all nodes that run.
+// EndToken revokes a token on all running nodes.
 func (s *Service) EndToken(ctx context.Context, t Token) error {
 	_, err := Ask[bool](ctx, s, "", endToken, t)
 	return err
@@ -133,8 +136,8 @@ func (s *Service) tokenMAC(user string, body []byte) ([]byte, bool) {
 		return nil, false
 	}
 	h := hmac.New(sha256.New, v.Derive("login token"))
-	h.Write([]byte(u.Hash)) // a hash never fails
-	h.Write([]byte{0})      // neither holds a zero byte
+	h.Write([]byte(u.Hash)) // never returns an error
+	h.Write([]byte{0})      // neither part contains a zero byte
 	h.Write(body)
 	return h.Sum(nil), true
 }

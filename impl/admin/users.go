@@ -8,21 +8,21 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// The user that a first start makes, and that nobody can delete.
+// The initial admin user, which cannot be deleted.
 const (
 	adminUser = "admin"
-	// defaultPassword is known to everybody, and so good from loopback only.
+	// defaultPassword is well known, so it is only accepted from loopback addresses.
 	defaultPassword = "public"
 )
 
 // User is an admin user. Passwords are never returned.
 type User struct{ Name, Tags string }
 
-// NewUser asks for an admin user.
+// NewUser describes an admin user to create.
 type NewUser struct{ Name, Password, Tags string }
 
-// PasswordPair is a change of password in either pair of names that the
-// documents have; nil is a member that was not sent.
+// PasswordPair is a password change. The EMQ APIs accept two alternative pairs of field names. A nil field was not
+// sent.
 type PasswordPair struct{ OldPwd, NewPwd, OldPassword, Password *string }
 
 // Users returns the admin users by name.
@@ -31,33 +31,33 @@ func (s *Service) Users(context.Context) ([]User, error) {
 	return convert(rows, func(u raftstore.User) User { return User{u.Name, u.Tags} }), nil
 }
 
-// User returns one admin user; found is false when there is none.
+// User returns one admin user. found is false if it does not exist.
 func (s *Service) User(_ context.Context, name string) (u User, found bool, err error) {
 	row, found := s.store.View().User(name)
 	return User{row.Name, row.Tags}, found, nil
 }
 
-// CreateUser makes an admin user. EmptyCredential, UserExists.
+// CreateUser creates an admin user. Errors: EmptyCredential, UserExists.
 func (s *Service) CreateUser(ctx context.Context, u NewUser) error {
 	if u.Name == "" || u.Password == "" {
-		return fail(EmptyCredential, "user name and password must not be empty")
+		return fail(EmptyCredential, "username and password must not be empty")
 	}
-	if _, there := s.store.View().User(u.Name); there { // spares the hash; the store decides
-		return failOn(UserExists, u.Name, "user exists")
+	if _, there := s.store.View().User(u.Name); there { // avoids hashing the password; the store checks again
+		return failOn(UserExists, u.Name, "user already exists")
 	}
 	err := s.store.CreateUser(ctx, u.Name, u.Password, u.Tags)
 	if errors.Is(err, raftstore.ErrExists) {
-		return failOn(UserExists, u.Name, "user exists")
+		return failOn(UserExists, u.Name, "user already exists")
 	}
 	return storeError(err)
 }
 
-// UpdateUser replaces the tags of an admin user. UserUnknown.
+// UpdateUser replaces the tags of an admin user. Errors: UserUnknown.
 func (s *Service) UpdateUser(ctx context.Context, name, tags string) error {
 	return userError(s.store.UpdateUserTags(ctx, name, tags), name)
 }
 
-// DeleteUser deletes an admin user, whoever asks. UserProtected, UserUnknown.
+// DeleteUser deletes an admin user. Errors: UserProtected, UserUnknown.
 func (s *Service) DeleteUser(ctx context.Context, name string) error {
 	if name == adminUser {
 		return failOn(UserProtected, name, "admin cannot be deleted")
@@ -65,14 +65,14 @@ func (s *Service) DeleteUser(ctx context.Context, name string) error {
 	return userError(s.store.DeleteUser(ctx, name), name)
 }
 
-// ChangePassword replaces the password of an admin user that knows the old
-// one. MissingParam, EmptyCredential, UserUnknown, OldPasswordWrong.
+// ChangePassword replaces an admin user's password after checking the old one. Errors: MissingParam, EmptyCredential,
+// UserUnknown, OldPasswordWrong.
 func (s *Service) ChangePassword(ctx context.Context, name string, p PasswordPair) error {
 	before, after := p.OldPwd, p.NewPwd
 	if before == nil || after == nil {
 		before, after = p.OldPassword, p.Password
 	}
-	if before == nil || after == nil { // half of each pair is no pair
+	if before == nil || after == nil { // the two pairs cannot be mixed
 		return Missing("old_pwd", "new_pwd")
 	}
 	if *after == "" {
@@ -99,13 +99,12 @@ func userError(err error, name string) error {
 	return storeError(err)
 }
 
-// Missing says which members a request must have, in the words of v3.
+// Missing returns the error for missing required fields, worded as v3 specifies.
 func Missing(names ...string) *Error {
 	return fail(MissingParam, "missing mandatory params: ['"+strings.Join(names, "', '")+"']")
 }
 
-// storeError translates an error of the replicated store that every write may
-// have.
+// storeError translates the errors that any write to the replicated store can return.
 func storeError(err error) error {
 	switch {
 	case err == nil:
@@ -115,7 +114,7 @@ func storeError(err error) error {
 	case errors.Is(err, raftstore.ErrInvalid):
 		return failBy(BadParam, strings.TrimPrefix(err.Error(), raftstore.ErrInvalid.Error()+": "), err)
 	case errors.Is(err, raftstore.ErrLimit):
-		return failBy(Quota, "too many", err)
+		return failBy(Quota, "the limit on the number of entries has been reached", err)
 	}
 	return err
 }

@@ -50,7 +50,7 @@ func (h *handlers) TestLogin(ctx context.Context, request api.TestLoginRequestOb
 	return out, nil
 }
 
-// testTopic asks the rules that the login has brought, and then the others.
+// testTopic checks a topic against the rules returned by the login, then against the other ACL sources.
 func (h *handlers) testTopic(ctx context.Context, c *engine.ClientInfo, own engine.Authorizer, action engine.Action, topic string) *api.TopicTested {
 	out := &api.TopicTested{Answers: []api.AccessAnswer{}}
 	if own != nil && !c.Superuser {
@@ -82,7 +82,7 @@ func (h *handlers) answer(by string, v engine.Verdict, why string, took time.Dur
 	return a
 }
 
-// orNobody names the setting that holds when nobody decides.
+// nameOrSetting returns name, or the fallback setting that applies when no plugin decides.
 func orNobody(name, setting string) string {
 	if name == "" {
 		return setting

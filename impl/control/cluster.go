@@ -10,7 +10,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// failure sorts the errors of the cluster by status.
+// failure maps a cluster error to a 404, 503 or 409 response. Exactly one result is non-nil.
 func failure(err error) (missing *api.NotFoundJSONResponse, later *api.UnavailableJSONResponse, refusal *api.RefusedJSONResponse) {
 	message := api.Failure{Message: strings.TrimPrefix(strings.TrimPrefix(err.Error(), cluster.ErrRefused.Error()+": "), cluster.ErrUnavailable.Error()+": ")}
 	switch {
@@ -23,7 +23,7 @@ func failure(err error) (missing *api.NotFoundJSONResponse, later *api.Unavailab
 	return nil, nil, (*api.RefusedJSONResponse)(&message)
 }
 
-// refusedBy is the answer to an operator, who is told whatever it was.
+// refusedBy reports any cluster error as a 409 response, as the operator-facing operations do.
 func refusedBy(err error) api.RefusedJSONResponse {
 	missing, later, refusal := failure(err)
 	switch {
@@ -44,7 +44,7 @@ func (h *handlers) ClusterStatus(context.Context, api.ClusterStatusRequestObject
 	return api.ClusterStatus200JSONResponse(s), nil
 }
 
-// then says how the node stands after a change.
+// statusAfter returns the cluster status if the preceding change succeeded, and otherwise its error.
 func (h *handlers) then(err error) (api.ClusterStatus, error) {
 	if err != nil {
 		return api.ClusterStatus{}, err
@@ -78,7 +78,7 @@ func (h *handlers) ClusterForceLeave(ctx context.Context, request api.ClusterFor
 	case err == nil:
 		return api.ClusterForceLeave204Response{}, nil
 	case errors.Is(err, raftstore.ErrNotFound):
-		return api.ClusterForceLeave404JSONResponse{NotFoundJSONResponse: api.NotFoundJSONResponse{Message: "no node of that name is a member"}}, nil
+		return api.ClusterForceLeave404JSONResponse{NotFoundJSONResponse: api.NotFoundJSONResponse{Message: "the cluster has no member with that name"}}, nil
 	default:
 		return api.ClusterForceLeave409JSONResponse{RefusedJSONResponse: refusedBy(err)}, nil
 	}

@@ -1,7 +1,6 @@
-// Package control answers the node's own API: what operators need and neither
-// documented API has, and what the members of a cluster ask each other. It turns
-// requests of the generated server into calls of the node's parts, and what these
-// return into answers. It decides nothing.
+// Package control serves the node API (openapi/node.yaml). The API has the operator functions that the EMQ APIs lack,
+// and the calls that cluster members make to each other. The handlers only translate between the generated server and
+// the node's components.
 package control
 
 import (
@@ -25,15 +24,14 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// Path is where the API is mounted on the listeners that serve it.
+// Path is the URL prefix of the node API.
 const Path = cluster.APIPath
 
-// Timeout is how long a call may take, traces left out: a processor profile takes up to
-// a minute.
+// Timeout limits the duration of a call, except for traces. It allows for a CPU profile of one minute.
 const Timeout = 90 * time.Second
 
-// Options are what the API is over. Functions are asked in each call: the other members
-// call from the moment on that metadata are exchanged, when the rest is still being made.
+// Options are the components behind the API. Most are functions that are called for each request, because other members
+// start calling while this node is still being assembled.
 type Options struct {
 	Node     Node
 	Members  Members
@@ -44,39 +42,38 @@ type Options struct {
 	Store   func() *raftstore.Store
 	Plugins func() *plugins.Set
 	Service func() *admin.Service
-	Cluster func() *cluster.Cluster // is asked in calls of members only
-	// Homes is the registry of clients, or why it cannot be asked yet.
+	Cluster func() *cluster.Cluster // only used for calls from other members
+	// Homes returns the client registry, or an error if it is not ready yet.
 	Homes func() (*cluster.Registry, error)
-	// Asked is this node for the others, or why it cannot be asked yet.
+	// Asked returns the local node for management calls from other members, or an error if it is not ready yet.
 	Asked func() (admin.Node, error)
-	// Closing is closed when the node stops: no answer goes on then.
+	// Closing is closed when the node stops, which ends streaming responses.
 	Closing <-chan struct{}
 }
 
-// Node is what only the node as a whole can say and do.
+// Node has the operations that concern the node as a whole.
 type Node interface {
 	Status() api.NodeStatus
-	// Memory is what the process has of it, in bytes; 0 where that is unknown.
+	// Memory returns the resident size of the process in bytes, or 0 if it is unknown.
 	Memory() uint64
 	Config() *config.Config
-	// Effective waits a moment until all that is stored is in effect, and reports
-	// whether it is.
+	// Effective waits briefly until all stored changes are applied, and reports whether they are.
 	Effective(ctx context.Context) bool
-	// Reload reads files again, those of all parts when none is named, and says which.
+	// Reload reloads the named files, or the default set if none is named, and returns those it reloaded.
 	Reload(ctx context.Context, what ...string) ([]string, error)
 	// ACLFile describes the ACL file in use.
 	ACLFile() api.AclFile
-	// Refresh puts into effect what a restore has brought.
+	// Refresh applies the metadata after a restore.
 	Refresh(ctx context.Context) error
-	// StopListener and RestartListener fail with ErrNoListener for one that there is not.
+	// StopListener and RestartListener return ErrNoListener for an unknown listener.
 	StopListener(name string) error
 	RestartListener(name string) error
 }
 
-// ErrNoListener is within the error for a listener that is not open, or not configured.
+// ErrNoListener is wrapped by errors about a listener that is not open or not configured.
 var ErrNoListener = errors.New("no such MQTT listener")
 
-// Members is the node's place in its cluster. Each change is in effect when it returns.
+// Members manages the node's cluster membership. Each change has taken effect when its method returns.
 type Members interface {
 	Status() (api.ClusterStatus, error)
 	Join(ctx context.Context, address string, force bool) error
@@ -87,33 +84,33 @@ type Members interface {
 	StopDrain()
 }
 
-// handlers are the API.
+// handlers implements the generated server interface.
 type handlers struct {
 	o              Options
-	*peer.Handlers // what the other nodes ask for both documented APIs
+	*peer.Handlers // management calls from other nodes
 	traces         traces
 }
 
 var _ api.StrictServerInterface = (*handlers)(nil)
 
-// spec is shared by the nodes of a process, and only read.
+// spec is read-only and shared by all nodes in the process.
 var spec = sync.OnceValues(api.GetSpec)
 
-// New serves the API below [Path]. Who may call it is decided before it: it checks no
-// credentials.
+// New returns the handler of the API under [Path]. It checks no credentials, so the caller must authenticate requests
+// first.
 func New(o Options) http.Handler {
 	h := &handlers{o: o, Handlers: &peer.Handlers{Node: o.Asked, Sync: func(ctx context.Context) bool { return o.Store().Sync(ctx) }}}
 	operations := peer.NewRouter(h, Path, writeFailure, h.Failures)
-	checked := openapi.Check(spec, false, operations, writeFailure) // the only large body is a file
+	checked := openapi.Check(spec, false, operations, writeFailure) // bodies can be large files, so they are not validated
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		// A request is over when its connection cannot be read any more: the deadline for
-		// bodies would end a profile or a trace in the middle.
+		// A request is canceled when its read deadline passes, so the shorter deadline for bodies would interrupt a
+		// profile or a trace.
 		if err := http.NewResponseController(w).SetReadDeadline(time.Now().Add(Timeout)); err != nil && !errors.Is(err, http.ErrNotSupported) {
 			return // the connection is gone
 		}
-		// What members ask each other is for them alone, and they ask nothing else.
+		// Only members may call the /peer/ operations, and members may call nothing else.
 		if _, member := cluster.PeerOf(r.Context()); member != strings.HasPrefix(r.URL.Path, Path+"/peer/") {
-			writeFailure(w, http.StatusNotFound, "no such call")
+			writeFailure(w, http.StatusNotFound, "no such API operation")
 			return
 		} else if member {
 			r.Body = http.MaxBytesReader(w, r.Body, maxCommand)
@@ -127,25 +124,24 @@ func New(o Options) http.Handler {
 				return
 			}
 			w.Header().Set("Content-Type", "application/json")
-			_ = json.NewEncoder(w).Encode(doc) // a caller that is gone cannot be told
+			_ = json.NewEncoder(w).Encode(doc) // the client may have disconnected
 			return
 		}
 		checked.ServeHTTP(w, r)
 	})
 }
 
-// writeFailure answers in the form of the document.
+// writeFailure writes an error response in the API's format.
 func writeFailure(w http.ResponseWriter, status int, message string) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(api.Failure{Message: message}) // a caller that is gone cannot be told
+	_ = json.NewEncoder(w).Encode(api.Failure{Message: message}) // the client may have disconnected
 }
 
-// refused answers with the reason why something was not done.
+// refused converts an error to a 409 response.
 func refused(err error) api.RefusedJSONResponse { return api.RefusedJSONResponse{Message: err.Error()} }
 
-// latest has everything that was stored before the call be in effect, or notes that
-// the answer may be without.
+// latest waits until all changes stored before the request are applied, or marks the response as stale.
 func (h *handlers) latest(ctx context.Context) {
 	h.Latest(ctx)
 	if !h.o.Node.Effective(ctx) {

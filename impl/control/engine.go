@@ -13,7 +13,7 @@ import (
 func (h *handlers) DropSession(_ context.Context, request api.DropSessionRequestObject) (api.DropSessionResponseObject, error) {
 	switch err := h.o.Engine().DropSession(request.ClientId); {
 	case errors.Is(err, engine.ErrNotFound):
-		return api.DropSession404JSONResponse{NotFoundJSONResponse: api.NotFoundJSONResponse{Message: "no session of that client"}}, nil
+		return api.DropSession404JSONResponse{NotFoundJSONResponse: api.NotFoundJSONResponse{Message: "this node has no session for that client ID"}}, nil
 	case err != nil:
 		return nil, err
 	}
@@ -40,7 +40,7 @@ func (h *handlers) ListRetained(_ context.Context, request api.ListRetainedReque
 // CleanRetained implements clean_retained.
 func (h *handlers) CleanRetained(_ context.Context, request api.CleanRetainedRequestObject) (api.CleanRetainedResponseObject, error) {
 	if !topic.ValidFilter(request.Params.Filter) {
-		return api.CleanRetained409JSONResponse{RefusedJSONResponse: api.RefusedJSONResponse{Message: "no topic filter"}}, nil
+		return api.CleanRetained409JSONResponse{RefusedJSONResponse: api.RefusedJSONResponse{Message: "invalid topic filter"}}, nil
 	}
 	return api.CleanRetained200JSONResponse{Count: h.o.Engine().CleanRetained(request.Params.Filter)}, nil
 }

@@ -6,10 +6,10 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 )
 
-// MaxImport bounds the body of a call that imports, in bytes.
+// MaxImport limits the body of an import request, in bytes.
 const MaxImport = 256 << 20
 
-// Importer takes over what another broker had.
+// Importer imports settings and data from another broker.
 type Importer interface {
 	Status(ctx context.Context) (api.ImportStatus, error)
 	Setup(ctx context.Context, s *api.ImportSetup) (api.ImportNotes, error)

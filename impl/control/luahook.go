@@ -8,9 +8,9 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins/luahook"
 )
 
-var errNoLua = errors.New("the plugin lua_hook is not active; type: lacewing ctl plugins load lua_hook")
+var errNoLua = errors.New("the plugin lua_hook is not active; load it with: lacewing ctl plugins load lua_hook")
 
-// scriptActions has all that the document lets through.
+// scriptActions has an entry for every action that request validation accepts.
 var scriptActions = map[api.ScriptAction]func(*luahook.Scripts, string) error{
 	api.LoadScript:    (*luahook.Scripts).Load,
 	api.ReloadScript:  (*luahook.Scripts).Load,

@@ -74,8 +74,7 @@ func (h *handlers) EffectiveConfigs(ctx context.Context, _ api.EffectiveConfigsR
 	return out, nil
 }
 
-// words are those that a key may have as its value; nil where it may be
-// anything else.
+// allowedValues returns the values of a boolean or enum key, and nil for any other key.
 func words(k *config.Key) []string {
 	switch k.Type {
 	case config.Flag:
@@ -86,7 +85,7 @@ func words(k *config.Key) []string {
 	return nil
 }
 
-// maxRestore bounds the body of a restore.
+// maxRestore limits the body of a restore request, in bytes.
 const maxRestore = 1 << 30
 
 // Backup implements backup.
@@ -115,7 +114,7 @@ func (h *handlers) Restore(ctx context.Context, request api.RestoreRequestObject
 func (h *handlers) SetPassword(ctx context.Context, request api.SetPasswordRequestObject) (api.SetPasswordResponseObject, error) {
 	switch err := h.o.Store().SetUserPassword(ctx, request.Name, request.Body.Password); {
 	case errors.Is(err, raftstore.ErrNotFound):
-		return api.SetPassword404JSONResponse{NotFoundJSONResponse: api.NotFoundJSONResponse{Message: "no admin user of that name"}}, nil
+		return api.SetPassword404JSONResponse{NotFoundJSONResponse: api.NotFoundJSONResponse{Message: "admin user not found"}}, nil
 	case err != nil:
 		return api.SetPassword409JSONResponse{RefusedJSONResponse: refused(err)}, nil
 	}
@@ -155,7 +154,7 @@ func (h *handlers) ReloadPlugin(ctx context.Context, request api.ReloadPluginReq
 	return api.ReloadPlugin204Response{}, nil
 }
 
-// listenerFailure answers what was asked of a listener and not done.
+// listenerFailure maps an error from a listener operation to a 404 or 409 response.
 func listenerFailure(name string, err error) (missing *api.NotFoundJSONResponse, refusal *api.RefusedJSONResponse) {
 	if errors.Is(err, ErrNoListener) {
 		return &api.NotFoundJSONResponse{Message: err.Error()}, nil

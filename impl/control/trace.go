@@ -28,9 +28,9 @@ func (h *handlers) Trace(ctx context.Context, request api.TraceRequestObject) (a
 	}
 	switch {
 	case filter.ClientID == "" && filter.Topic == "":
-		return api.Trace409JSONResponse{RefusedJSONResponse: api.RefusedJSONResponse{Message: "say which client or which topic"}}, nil
+		return api.Trace409JSONResponse{RefusedJSONResponse: api.RefusedJSONResponse{Message: "specify a client ID or a topic filter to trace"}}, nil
 	case filter.Topic != "" && !topic.ValidFilter(filter.Topic):
-		return api.Trace409JSONResponse{RefusedJSONResponse: api.RefusedJSONResponse{Message: "no topic filter"}}, nil
+		return api.Trace409JSONResponse{RefusedJSONResponse: api.RefusedJSONResponse{Message: "invalid topic filter"}}, nil
 	}
 	length := 600 * time.Second
 	if p := request.Params.Seconds; p != nil {
@@ -50,15 +50,15 @@ func (h *handlers) Trace(ctx context.Context, request api.TraceRequestObject) (a
 
 const traceBacklog = 1024
 
-// traceStream writes packets as they come. The engine calls it on the goroutines of
-// the traffic, which may not wait for a slow reader: what does not fit is counted.
+// traceStream streams packets to the client. The engine reports packets on the goroutines that carry MQTT traffic,
+// which must not block, so packets that do not fit in the backlog are dropped and counted.
 type traceStream struct {
 	ctx     context.Context
 	engine  *engine.Engine
-	closing <-chan struct{} // the node's end
+	closing <-chan struct{} // closed when the node stops
 	filter  engine.TraceFilter
 	length  time.Duration
-	end     func() // is called when nothing is written any more
+	end     func() // called when the stream ends
 }
 
 // VisitTraceResponse implements the response of trace.
@@ -96,7 +96,7 @@ func (t traceStream) VisitTraceResponse(w http.ResponseWriter) error {
 			return nil
 		case e := <-events:
 			if enc.Encode(tracedPacket(e, missed.Swap(0))) != nil {
-				return nil // the caller has gone
+				return nil // the client has disconnected
 			}
 			if len(events) == 0 && !flush() {
 				return nil
@@ -131,10 +131,10 @@ func tracedPacket(e engine.TraceEvent, missed int64) api.TracedPacket {
 	return p
 }
 
-// maxTraces bounds the traces into files: each costs something for every packet.
+// maxTraces limits the number of file traces, because each one adds work for every packet.
 const maxTraces = 32
 
-// traces are the running traces whose callers keep the packets in files. They are listed, and others than the caller can stop them.
+// traces holds the running traces that their callers write to files. Any caller can list and stop them.
 type traces struct {
 	mu   sync.Mutex
 	rows []*fileTrace // the oldest first
@@ -147,12 +147,12 @@ type fileTrace struct {
 	stop   context.CancelFunc
 }
 
-// add lists a trace; end takes it off the list.
+// add registers a trace. Calling end removes it.
 func (t *traces) add(filter engine.TraceFilter, file string, stop context.CancelFunc) (end func(), err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if len(t.rows) >= maxTraces {
-		return nil, fmt.Errorf("%d traces into files run already: stop one of them", maxTraces)
+		return nil, fmt.Errorf("%d file traces are already running: stop one first", maxTraces)
 	}
 	row := &fileTrace{filter, file, time.Now(), stop}
 	t.rows = append(t.rows, row)

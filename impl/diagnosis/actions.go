@@ -13,53 +13,54 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 )
 
-// The questions of an action: whom it is about, and to do it to some of them.
+// The queries of a bulk action: one selects the clients, and one applies the action to a batch of them.
 const (
 	askMatching = "matching"
 	askAct      = "act"
 )
 
 const (
-	actStep  = 250             // clients that a node does something to in one call
-	banAhead = 64              // bans that are on their way to the metadata, which store what comes together at once
-	actSpare = 3 * time.Second // before the end of the request nothing more is begun
+	actStep  = 250             // clients per call to a node
+	banAhead = 64              // concurrent ban writes, which the metadata store commits together
+	actSpare = 3 * time.Second // no batch is started this close to the request's deadline
 )
 
-// matching is what a node is asked for: the clients of Clients that it has, or those that a search finds.
+// matching selects clients on one node: those listed in Clients, or else those that the search finds.
 type matching struct {
 	Clients []string
 	Text    string
 	State   api.ClientState
-	Most    int // where there are more, only their number is wanted
+	Most    int // if more clients match, only their number is returned
 }
 
-// matched is the answer.
+// matched is the result of a matching query.
 type matched struct {
 	Clients []string
 	Total   int
 }
 
-// action is what a node is to do.
+// action is an action to apply to a batch of clients on one node.
 type action struct {
 	Do      api.ClientActionAction
 	Clients []string
 }
 
-// UnexpectedError is the failure of an action that would be about another number of clients than its caller expects.
+// UnexpectedError reports that a bulk action matched a different number of clients than the caller expected.
 type UnexpectedError struct{ Expected, Found int }
 
 func (e *UnexpectedError) Error() string {
-	return fmt.Sprintf("%d clients are found, not %d; nothing was done", e.Found, e.Expected)
+	return fmt.Sprintf("found %d clients, but expected %d; nothing was changed", e.Found, e.Expected)
 }
 
-// Act does something to clients, some at a time: to those that were counted, whoever comes meanwhile. by is who wants it. What
-// there is no time for is left. *[UnexpectedError].
+// Act applies an action to the selected clients in batches. Clients that connect after the selection are not affected,
+// and batches that would miss the deadline are skipped and counted. by is recorded as the author of bans. Errors:
+// *[UnexpectedError].
 func (m *Monitor) Act(ctx context.Context, a api.ClientAction, by string) (api.ClientActionDone, error) {
 	q := matching{Text: text(a.Q), State: api.ClientState(text(a.State)), Most: a.Expected}
 	if a.ClientIds != nil {
 		q.Clients = slices.Compact(slices.Sorted(slices.Values(*a.ClientIds)))
 		if len(q.Clients) == 0 {
-			q.Clients = []string{""} // nobody, and not everybody
+			q.Clients = []string{""} // an empty list must match no client, not all
 		}
 	}
 	all, err := admin.Ask[matched](ctx, m.admin, text(a.Node), askMatching, q)
@@ -88,7 +89,7 @@ func (m *Monitor) Act(ctx context.Context, a api.ClientAction, by string) (api.C
 				}
 				said, err := admin.Ask[int](ctx, m.admin, of.Node, askAct, action{a.Action, some})
 				if err != nil {
-					m.o.Logger.Warn("clients were not reached", "node", of.Node, "count", len(some), "err", err)
+					m.o.Logger.Warn("bulk action failed on a node", "node", of.Node, "count", len(some), "err", err)
 					continue
 				}
 				done.Add(int64(said[0].Value))
@@ -103,7 +104,7 @@ func (m *Monitor) Act(ctx context.Context, a api.ClientAction, by string) (api.C
 	return out, nil
 }
 
-// ban keeps clients from connecting, and gives those for whom that is stored.
+// ban bans the clients and returns those whose ban was stored.
 func (m *Monitor) ban(ctx context.Context, clients []string, a api.ClientAction, by string) (banned []string) {
 	seconds := int64(600)
 	if a.Seconds != nil {
@@ -123,7 +124,7 @@ func (m *Monitor) ban(ctx context.Context, clients []string, a api.ClientAction,
 	writing.Wait()
 	for i, err := range errs {
 		if err != nil {
-			m.o.Logger.Warn("a client was not banned", "clientid", clients[i], "err", err)
+			m.o.Logger.Warn("failed to ban client", "clientid", clients[i], "err", err)
 			continue
 		}
 		banned = append(banned, clients[i])
@@ -131,7 +132,7 @@ func (m *Monitor) ban(ctx context.Context, clients []string, a api.ClientAction,
 	return banned
 }
 
-// matching answers for this node.
+// matching handles askMatching on this node.
 func (m *Monitor) matching(ctx context.Context, q matching) (found matched, err error) {
 	if len(q.Clients) > 0 {
 		for _, id := range q.Clients {
@@ -154,7 +155,7 @@ func (m *Monitor) matching(ctx context.Context, q matching) (found matched, err 
 	return found, err
 }
 
-// act does something to clients of this node, and says to how many.
+// act applies an action to clients of this node and returns the number of successes.
 func (m *Monitor) act(ctx context.Context, a action) (done int, err error) {
 	for _, id := range a.Clients {
 		if ctx.Err() != nil {
@@ -164,7 +165,7 @@ func (m *Monitor) act(ctx context.Context, a action) (done int, err error) {
 		if a.Do == api.EndSession {
 			do = m.o.Engine.DropSession
 		}
-		if err := do(id); err == nil || a.Do == api.Ban { // who is away is banned, too
+		if err := do(id); err == nil || a.Do == api.Ban { // a ban also succeeds for an offline client
 			done++
 		}
 	}

@@ -17,13 +17,13 @@ const (
 	askSteer      = "connector.steer"
 )
 
-// steering is what the nodes are told to do with one.
+// connectorCommand is an action on one connector, sent to every node.
 type steering struct {
 	Kind, Name string
 	Action     plugins.Action
 }
 
-// Connectors shows web hooks and bridges, by kind, name and node.
+// Connectors lists the web hooks and bridges, sorted by kind, name and node.
 func (m *Monitor) Connectors(ctx context.Context) (api.Connectors, error) {
 	all, err := admin.Ask[[]api.Connector](ctx, m.admin, "", askConnectors, struct{}{})
 	out := api.Connectors{Items: []api.Connector{}}
@@ -36,12 +36,12 @@ func (m *Monitor) Connectors(ctx context.Context) (api.Connectors, error) {
 	return out, err
 }
 
-// Steer does something with one on all nodes. SessionNotFound where none has it, ConfigRefused.
+// Steer applies an action to a connector on all nodes. Errors: SessionNotFound if no node has it, ConfigRefused.
 func (m *Monitor) Steer(ctx context.Context, kind, name string, a api.ConnectorAction) error {
 	action := plugins.Action{Verb: string(a.Action), Topic: deref(a.Topic), QoS: *cmp.Or(a.Qos, new(1))}
 	all, err := admin.TellAll[bool](ctx, m.admin, askSteer, steering{kind, name, action})
 	if err == nil && !slices.Contains(all, true) {
-		return &admin.Error{Kind: admin.SessionNotFound, Subject: name, Message: "there is no such " + kind}
+		return &admin.Error{Kind: admin.SessionNotFound, Subject: name, Message: "no such " + kind}
 	}
 	return err
 }

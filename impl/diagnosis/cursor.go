@@ -10,8 +10,9 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 )
 
-// position is where a row stands in a list of all nodes: the highest figure first, then by client id, filter and node. It stays right while rows come
-// and go. Lists without figures have 0.
+// position is the sort key of a row in a cluster-wide list: highest metric first, then client ID, filter and node.
+// Unlike an offset, it stays valid when rows are added or removed. Figure is 0 in lists that are not sorted by a
+// metric.
 type position struct {
 	Figure float64
 	Client string
@@ -23,7 +24,7 @@ func (p *position) compare(o *position) int {
 	return cmp.Or(cmp.Compare(o.Figure, p.Figure), cmp.Compare(p.Client, o.Client), cmp.Compare(p.Filter, o.Filter), cmp.Compare(p.Node, o.Node))
 }
 
-// cursor is the text of a position for the next page.
+// cursor encodes the position as a page cursor.
 func (p *position) cursor() *string {
 	raw := binary.BigEndian.AppendUint64(nil, math.Float64bits(p.Figure))
 	for _, s := range []string{p.Client, p.Filter, p.Node} {
@@ -33,12 +34,12 @@ func (p *position) cursor() *string {
 	return &text
 }
 
-// parseCursor is the opposite of cursor; nil without one.
+// parseCursor decodes a page cursor. It returns nil if there is none.
 func parseCursor(text *string) (*position, error) {
 	if text == nil || *text == "" {
 		return nil, nil
 	}
-	wrong := &admin.Error{Kind: admin.BadParam, Message: "the cursor is none of this list"}
+	wrong := &admin.Error{Kind: admin.BadParam, Message: "invalid cursor: pass the next field of the previous page"}
 	raw, err := base64.RawURLEncoding.DecodeString(*text)
 	if err != nil || len(raw) < 8 {
 		return nil, wrong
@@ -58,7 +59,7 @@ func parseCursor(text *string) (*position, error) {
 	return p, nil
 }
 
-// part is what one node has of a page: at most one row more than the page holds, each with its position, and how many rows there are in all.
+// part is one node's contribution to a page: at most one row more than the page size, and the node's total.
 type part[T any] struct {
 	Rows  []placed[T]
 	Total int
@@ -69,7 +70,7 @@ type placed[T any] struct {
 	Row T
 }
 
-// page puts the parts of all nodes together. next is nil on the last page.
+// page merges the parts of all nodes. next is nil on the last page.
 func page[T any](parts []admin.Of[part[T]], limit int) (rows []T, total int, next *string) {
 	all := []placed[T]{}
 	for _, p := range parts {
@@ -92,27 +93,27 @@ func sortPlaced[T any](rows []placed[T]) {
 	slices.SortFunc(rows, func(a, b placed[T]) int { return a.At.compare(&b.At) })
 }
 
-// first keeps the first rows of many that come in any order.
+// firstRows keeps the first limit rows of an unordered stream.
 type first[T any] struct {
-	after *position // rows up to there are on pages before; nil on the first one
+	after *position // rows up to this position are on earlier pages; nil on the first page
 	limit int
 	rows  []placed[T]
-	worst *position // rows behind it need not be kept; nil while there are few
+	worst *position // rows after this position cannot be on the page; nil until limit rows were seen
 }
 
-// wants says whether a row at that position may be one of them.
+// wants reports whether a row at this position could be on the page.
 func (f *first[T]) wants(at *position) bool {
 	return (f.after == nil || at.compare(f.after) > 0) && (f.worst == nil || at.compare(f.worst) < 0)
 }
 
-// add takes a row that is wanted.
+// add adds a row for which wants returned true.
 func (f *first[T]) add(at position, row T) {
 	if f.rows = append(f.rows, placed[T]{at, row}); len(f.rows) >= 2*f.limit+16 {
 		f.cut()
 	}
 }
 
-// cut leaves the first rows, in order.
+// cut sorts the rows and keeps the first limit of them.
 func (f *first[T]) cut() []placed[T] {
 	sortPlaced(f.rows)
 	if len(f.rows) >= f.limit {

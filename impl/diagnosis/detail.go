@@ -9,15 +9,15 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 )
 
-// askClient is the question for all about a client.
+// askClient is the query for the details of a client.
 const askClient = "client"
 
-// Client tells all about a client. SessionNotFound.
+// Client returns the details of a client. Errors: SessionNotFound.
 func (m *Monitor) Client(ctx context.Context, client string) (api.ClientDetail, error) {
 	return ofClient[api.ClientDetail](ctx, m, client, askClient, client)
 }
 
-// detail answers for this node; nil where the client has no session here.
+// detail handles askClient on this node. It returns nil if the client has no session here.
 func (m *Monitor) detail(_ context.Context, client string) (*api.ClientDetail, error) {
 	s, ok := m.o.Engine.Session(client)
 	row, there := m.clientOf(client)
@@ -41,9 +41,9 @@ func (m *Monitor) detail(_ context.Context, client string) (*api.ClientDetail, e
 			d.Certificate = some(c.PeerCert.Subject)
 		}
 	}
-	raw, err := json.Marshal(row) // the detail has all members of a row
+	raw, err := json.Marshal(row) // ClientDetail has all the fields of Client
 	if err != nil {
-		return nil, fmt.Errorf("row of a client: %w", err)
+		return nil, fmt.Errorf("encode client: %w", err)
 	}
 	return d, json.Unmarshal(raw, d)
 }

@@ -1,7 +1,9 @@
-// Package diagnosis knows how the clients, topics and nodes of a cluster are doing: who is the sick one, what happened to it, and where a message stays.
+// Package diagnosis monitors the clients, topics and nodes of a cluster. It provides alerts, client search, the event
+// log, the metrics history, and explanations of why a message does or does not reach a client.
 //
-// Each node watches itself: it samples its engine's counters, keeps the latest events and a week of figures, and answers questions about them. The
-// node that is asked puts the answers of all together. Answers are in the types of the API's own document: there is no second one to translate for.
+// Each node monitors itself: it samples its engine's counters and keeps recent events and a week of metrics. The node
+// that receives an API request queries all nodes and merges their results. Results use the generated types of the
+// Lacewing API, in which an alert is called a Trouble and a metric a Figure.
 package diagnosis
 
 import (
@@ -18,39 +20,40 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
-// Options are the parts of a [Monitor]. Node, Engine, Config and Logger are needed.
+// Options configure a [Monitor]. Node, Engine, Config and Logger are required.
 type Options struct {
 	Node   string // name of this node
-	Dir    string // where it keeps what outlives the process; "" for nowhere
+	Dir    string // data directory, or "" to keep no history
 	Engine *engine.Engine
 	Config func() *config.Config
 	Logger *slog.Logger
 	Now    func() time.Time
-	// Machine reads what the process has of its machine; nil where nobody knows. One goroutine calls it, every ten seconds.
+	// Machine reads the process's CPU and memory usage. One goroutine calls it every ten seconds. It may be nil.
 	Machine func() Machine
-	// Certificates gives the ends of the certificates of all listeners, by their names; nil for none.
+	// Certificates returns the certificate expiry time of each TLS listener, by listener name. It must be cheap and
+	// safe for concurrent use. It may be nil.
 	Certificates func() map[string]time.Time
-	// Members is the node's place in its cluster.
+	// Members manages the node's cluster membership.
 	Members Members
-	// Listeners closes and opens its MQTT listeners.
+	// Listeners stops and restarts the node's MQTT listeners.
 	Listeners Listeners
-	// Plugins has its web hooks and bridges too.
+	// Plugins provides the node's plugins, web hooks and bridges.
 	Plugins *plugins.Set
 }
 
-// Monitor watches one node, and asks the others. Its methods may be called from any goroutine.
+// Monitor monitors one node and queries the others. It is safe for concurrent use.
 type Monitor struct {
 	o     Options
-	admin *admin.Service // to ask all nodes
+	admin *admin.Service // used to query all nodes
 
 	looks
-	history atomic.Pointer[history.File]           // nil while none is kept
-	figures atomic.Pointer[[history.Width]float32] // the latest, by place in figures; nil before the first
+	history atomic.Pointer[history.File]           // nil while the history is disabled
+	figures atomic.Pointer[[history.Width]float32] // latest values, indexed like metrics; nil before the first reading
 	events  *eventLog
 	watches watches
 }
 
-// New makes a Monitor and adds what this node answers to the questions of the management.
+// New returns a Monitor and registers its queries in q.
 func New(o Options, q admin.Questions) (*Monitor, error) {
 	if o.Now == nil {
 		o.Now = time.Now
@@ -75,7 +78,7 @@ func New(o Options, q admin.Questions) (*Monitor, error) {
 	return m, nil
 }
 
-// Run watches the node until the context ends.
+// Run monitors the node until ctx is done.
 func (m *Monitor) Run(ctx context.Context) {
 	var parts sync.WaitGroup
 	parts.Go(func() { m.keepHistory(ctx) })
@@ -84,8 +87,8 @@ func (m *Monitor) Run(ctx context.Context) {
 	parts.Wait()
 }
 
-// Configure follows the configuration: it is called after each change.
+// Configure applies the current configuration. Call it after each change.
 func (m *Monitor) Configure() { m.events.configure() }
 
-// Join says through whom all nodes are asked. It is called once, before anybody asks.
+// Join sets the service through which nodes are queried. Call it once, before any query.
 func (m *Monitor) Join(s *admin.Service) { m.admin = s }

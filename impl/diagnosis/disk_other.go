@@ -2,5 +2,5 @@
 
 package diagnosis
 
-// diskFree is not known here.
+// diskFree is not implemented on this platform.
 func diskFree(string) (free, size int64, ok bool) { return 0, 0, false }

@@ -4,7 +4,7 @@ package diagnosis
 
 import "syscall"
 
-// diskFree gives the free bytes of the disk that has a directory, for who is not root, and its size.
+// diskFree returns the bytes available to unprivileged users on the file system of dir, and its total size.
 func diskFree(dir string) (free, size int64, ok bool) {
 	var st syscall.Statfs_t
 	if dir == "" || syscall.Statfs(dir, &st) != nil {

@@ -16,18 +16,18 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 )
 
-// askEvents is the question for the events of one node. Its arguments are those of the call.
+// askEvents is the query for the events of one node. Its arguments are the API request's parameters.
 const askEvents = "events"
 
-// eventLog keeps what happens to the clients of one node.
+// eventLog records the client events of one node.
 type eventLog struct {
 	o       *Options
 	ring    *ring
 	tallies *tallies
 
-	mu     sync.Mutex // excludes gather
-	size   int        // guarded by mu, as the next
-	remove func()     // the hooks; nil while the log is off
+	mu     sync.Mutex // serializes gather
+	size   int        // guarded by mu
+	remove func()     // guarded by mu: removes the engine hooks; nil while the log is disabled
 }
 
 func newEventLog(o *Options) *eventLog {
@@ -36,7 +36,7 @@ func newEventLog(o *Options) *eventLog {
 	return l
 }
 
-// configure follows the configuration. Without a log the engine has nothing to tell.
+// configure applies events.size. A size of 0 removes the hooks, so that a disabled log costs nothing.
 func (l *eventLog) configure() {
 	size := l.o.Config().Int("events.size")
 	l.mu.Lock()
@@ -54,7 +54,7 @@ func (l *eventLog) configure() {
 	}
 }
 
-// run keeps the log until the context ends.
+// run moves tallied events to the ring every second until ctx is done.
 func (l *eventLog) run(ctx context.Context) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
@@ -68,25 +68,25 @@ func (l *eventLog) run(ctx context.Context) {
 	}
 }
 
-// gather puts what was counted into the ring.
+// gather moves the tallied events to the ring.
 func (l *eventLog) gather() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.tallies.empty(l.o.Now().UnixNano(), func(e event) {
-		if e.user == "" { // messages are lost for clients that are away, too
+		if e.user == "" { // drop events carry no username, and the client may be offline
 			e.user, _ = l.o.Engine.UsernameOf(e.id)
 		}
 		l.ring.add(short(e))
 	})
 }
 
-// short cuts the texts of strangers to what is kept of them.
+// truncateEvent limits the length of the strings that clients control.
 func short(e event) event {
 	e.id, e.user, e.topic, e.reason = cut(e.id, longestName), cut(e.user, longestName), cut(e.topic, longestName), cut(e.reason, longestReason)
 	return e
 }
 
-// cut gives the first bytes of a text with a mark that it goes on.
+// cut truncates s to at most maxLen bytes, ending with an ellipsis.
 func cut(s string, most int) string {
 	if len(s) <= most {
 		return s
@@ -96,43 +96,43 @@ func cut(s string, most int) string {
 	return s[:most] + "…"
 }
 
-// ends say who ended a connection, and why, by the reason of the engine.
+// disconnectReasons maps the engine's disconnect reasons to who ended the connection and why.
 var ends = map[string]struct {
 	by  api.EventBy
 	why string
 }{
-	engine.ReasonNormal:        {api.EventByClient, "DISCONNECT of the client"},
-	engine.ReasonClosed:        {api.EventByNetwork, "closed without DISCONNECT"},
+	engine.ReasonNormal:        {api.EventByClient, "the client sent DISCONNECT"},
+	engine.ReasonClosed:        {api.EventByNetwork, "connection closed without DISCONNECT"},
 	engine.ReasonKicked:        {api.EventByOperator, "kicked"},
-	engine.ReasonTakenOver:     {api.EventByClient, "the client id connected again"},
-	engine.ReasonKeepAlive:     {api.EventByBroker, "nothing came within the keep-alive time"},
-	engine.ReasonProtocol:      {api.EventByBroker, "a packet against the protocol"},
-	engine.ReasonTooLarge:      {api.EventByBroker, "a packet that is too large"},
-	engine.ReasonNotAllowed:    {api.EventByBroker, "the access rules do not allow what it did"},
-	engine.ReasonBadUser:       {api.EventByBroker, "wrong user name or password"},
+	engine.ReasonTakenOver:     {api.EventByClient, "another connection used the same client ID"},
+	engine.ReasonKeepAlive:     {api.EventByBroker, "keep-alive timeout"},
+	engine.ReasonProtocol:      {api.EventByBroker, "protocol error"},
+	engine.ReasonTooLarge:      {api.EventByBroker, "packet too large"},
+	engine.ReasonNotAllowed:    {api.EventByBroker, "denied by the access rules"},
+	engine.ReasonBadUser:       {api.EventByBroker, "wrong username or password"},
 	engine.ReasonRefusedBan:    {api.EventByOperator, "banned"},
-	engine.ReasonBusy:          {api.EventByBroker, "the broker is at a limit"},
-	engine.ReasonAccessUnknown: {api.EventByBroker, "its access rules could not be fetched"},
-	engine.ReasonShutdown:      {api.EventByBroker, "the node stops"},
-	engine.ReasonAuth:          {api.EventByBroker, "the authentication failed"},
-	engine.ReasonLoginExpired:  {api.EventByBroker, "the time of its login is over"},
-	engine.ReasonDrained:       {api.EventByOperator, "sent to another node"},
-	engine.ReasonSessionEnded:  {api.EventByOperator, "its session was ended"},
-	engine.ReasonExpired:       {api.EventByBroker, "it was away for longer than its session expiry"},
+	engine.ReasonBusy:          {api.EventByBroker, "a broker limit was reached"},
+	engine.ReasonAccessUnknown: {api.EventByBroker, "the client's access rules could not be fetched"},
+	engine.ReasonShutdown:      {api.EventByBroker, "the node is shutting down"},
+	engine.ReasonAuth:          {api.EventByBroker, "authentication failed"},
+	engine.ReasonLoginExpired:  {api.EventByBroker, "the client's login expired"},
+	engine.ReasonDrained:       {api.EventByOperator, "redirected to another node"},
+	engine.ReasonSessionEnded:  {api.EventByOperator, "the session was deleted"},
+	engine.ReasonExpired:       {api.EventByBroker, "the client was offline for longer than its session expiry interval"},
 }
 
-// drops are the words for lost messages, by the reason of the engine.
+// dropReasons maps the engine's reasons for dropping a message to descriptions.
 var drops = map[string]string{
-	engine.DropQueueFull:    "its queue is full",
-	engine.DropOutputFull:   "it reads too slowly for QoS 0",
+	engine.DropQueueFull:    "the client's queue is full",
+	engine.DropOutputFull:   "the client reads too slowly for QoS 0",
 	engine.DropExpired:      "the message expired",
-	engine.DropTooLarge:     "larger than the client takes",
-	engine.DropSessionEnded: "its session ended",
-	engine.DropDenied:       "another user resumed its session and may not read the topic",
-	engine.DropOffline:      "QoS 0 while it was away",
+	engine.DropTooLarge:     "the message exceeds the client's maximum packet size",
+	engine.DropSessionEnded: "the session ended",
+	engine.DropDenied:       "another user resumed the session and may not read the topic",
+	engine.DropOffline:      "QoS 0 message for an offline client",
 }
 
-// happened is called by the engine.
+// happened is the engine hook for client events.
 func (l *eventLog) happened(ev engine.ClientEvent) {
 	e := event{id: ev.Client.ClientID, code: uint8(ev.Code), topic: ev.Topic, count: 1}
 	rest := func(e *event) {
@@ -180,7 +180,7 @@ func (l *eventLog) happened(ev engine.ClientEvent) {
 	l.ring.add(short(e))
 }
 
-// withWords puts further words behind a reason.
+// withDetail appends a detail to a reason, unless it only repeats the reason.
 func withWords(reason, words string) string {
 	if words == "" || strings.EqualFold(reason, words) {
 		return reason
@@ -188,7 +188,7 @@ func withWords(reason, words string) string {
 	return reason + ": " + words
 }
 
-// lost is called by the engine, with locks held.
+// lost is the engine hook for dropped messages. The engine holds locks while it runs.
 func (l *eventLog) lost(id, topic, reason string) {
 	l.tallies.count(event{kind: api.EventKindDropped, id: id, topic: topic, reason: reason}, func(e *event) {
 		e.at = l.o.Now().UnixNano()
@@ -196,7 +196,7 @@ func (l *eventLog) lost(id, topic, reason string) {
 	})
 }
 
-// events answers for this node.
+// events handles askEvents on this node.
 func (l *eventLog) events(_ context.Context, p api.ListEventsParams) (api.Events, error) {
 	l.gather()
 	before := int64(1<<63 - 1)
@@ -222,7 +222,7 @@ func (l *eventLog) events(_ context.Context, p api.ListEventsParams) (api.Events
 	return out, nil
 }
 
-// rows is how many rows are wanted.
+// rows returns the requested row limit, clamped to 1 through 1000, or fallback if there is none.
 func rows(limit *int, usual int) int {
 	if limit == nil {
 		return usual
@@ -230,7 +230,7 @@ func rows(limit *int, usual int) int {
 	return min(max(*limit, 1), 1000)
 }
 
-// show gives the event as the API has it.
+// show converts the event to its API form.
 func (e *event) show(node string) api.Event {
 	reason := e.reason
 	if e.kind == api.EventKindDropped {
@@ -252,7 +252,7 @@ func (e *event) show(node string) api.Event {
 	return out
 }
 
-// some gives nil for what is zero.
+// nonZero returns a pointer to v, or nil if v is the zero value.
 func some[T comparable](v T) *T {
 	if v == *new(T) {
 		return nil
@@ -260,7 +260,7 @@ func some[T comparable](v T) *T {
 	return &v
 }
 
-// Events lists what happened to clients, the newest first.
+// Events lists the client events of all nodes, newest first.
 func (m *Monitor) Events(ctx context.Context, p api.ListEventsParams) (api.Events, error) {
 	all, err := admin.Ask[api.Events](ctx, m.admin, "", askEvents, p)
 	if err != nil {

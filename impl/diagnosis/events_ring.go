@@ -9,70 +9,73 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 )
 
-// event is one thing that happened to a client, or the same thing several times.
+// event is something that happened to a client, once or repeatedly.
 type event struct {
-	at, first int64 // of the last and the first time, ns since the epoch
+	at, first int64 // last and first occurrence, in steadyClock nanoseconds
 	count     int64
 	kind      api.EventKind
-	by        api.EventBy // "" where nothing ended
-	code      uint8       // of MQTT 5; 0: none
+	by        api.EventBy // who ended the connection, or ""
+	code      uint8       // MQTT 5 reason code, or 0
 	peer      netip.AddrPort
-	id, user  string // user is "" for clients that gave none
+	id, user  string // user is "" for a client without a username
 	reason    string
 	topic     string
 }
 
-// What of a stranger's text is kept, bytes.
+// Maximum lengths in bytes of the strings that clients control.
 const (
 	longestName   = 1024
 	longestReason = 256
 )
 
-// repeatWithin is how soon the same event has to come again to be one with that before, ns.
+// repeatWithin is the longest gap, in nanoseconds, across which identical events are merged.
 const repeatWithin = int64(60e9)
 
-// ring keeps the latest events of a node, at most so many and so many bytes of text. The same events of a client soon after each other are one with a
-// count. Where room is needed, whoever has more than an eighth of the ring gives up its own oldest event, and everybody the oldest of all else: an
-// address from which clients come all the time does not push out what happened to the others.
+// ring keeps the most recent events of a node, limited by count and by total string size. Identical events of a client
+// in quick succession are merged into one with a count.
+//
+// Each event has an owner: its source address, or its client ID if it has no address. When the ring is full, an owner
+// that holds more than an eighth of it loses its own oldest event. Otherwise the oldest event overall is evicted. One
+// noisy address therefore cannot evict everyone else's events.
 type ring struct {
 	seed maphash.Seed
 
 	mu      sync.Mutex
-	most    int   // events
-	since   int64 // everything from then on is there, but for what who had too much gave up
+	most    int   // maximum number of events
+	since   int64 // the log is complete from this time on, except for owners over their share
 	n       int
-	text    int64            // bytes of the texts
-	pages   [][]berth        // memory, taken as it is needed
-	free    int32            // places that are free, linked by older
-	all     span             //
-	owners  map[uint64]span  // who they are about: an address, or a client that is away
-	same    map[uint64]int32 // by what has to be equal for events to be one
+	text    int64            // total size of the events' strings
+	pages   [][]berth        // allocated on demand
+	free    int32            // head of the free list, linked by older
+	all     span             // all events
+	owners  map[uint64]span  // events by owner
+	same    map[uint64]int32 // latest event by merge key
 	walkers []*walker
 }
 
-// berth holds an event in two lists. Berths are numbered from 1; 0 is none.
+// slot holds an event and links it into two lists. Slots are numbered from 1, and 0 means none.
 type berth struct {
 	event
 	key, owner       uint64
-	older, newer     int32 // of all
-	olderOf, newerOf int32 // of the owner
+	older, newer     int32 // in the list of all events
+	olderOf, newerOf int32 // in the owner's list
 }
 
-// span is a list of events by time.
+// span is a list of events in time order.
 type span struct {
 	oldest, newest int32
 	n              int32
 }
 
-// walker is how far somebody has come who goes from new to old, some events at a time.
+// iterator is the position of a reader that walks from newest to oldest and releases the lock between batches.
 type walker struct{ next int32 }
 
 const (
 	pagePlaces = 1024
-	textFor    = 256 // bytes of text for each event of the limit
-	greedy     = 8   // the part of the ring from which on somebody has too much
-	walkStep   = 512 // events that are looked at while others wait
-	disorder   = 256 // how far back an event that comes late looks for its place
+	textFor    = 256 // string budget in bytes per event of capacity
+	greedy     = 8   // an owner's share is 1/fairShare of the ring
+	walkStep   = 512 // events examined per lock acquisition
+	disorder   = 256 // how far back a late event is moved to keep time order
 )
 
 func newRing(most int, now int64) *ring {
@@ -81,23 +84,23 @@ func newRing(most int, now int64) *ring {
 
 func (r *ring) at(i int32) *berth { return &r.pages[(i-1)/pagePlaces][(i-1)%pagePlaces] }
 
-// size is how many bytes of text an event keeps.
+// size returns the total length of the event's strings.
 func (e *event) size() int64 { return int64(len(e.id) + len(e.user) + len(e.reason) + len(e.topic)) }
 
-// alike reports whether two events say the same of the same client.
+// alike reports whether two events can be merged.
 func (e *event) alike(o *event) bool {
 	return e.kind == o.kind && e.code == o.code && e.by == o.by && e.id == o.id && e.topic == o.topic && e.reason == o.reason &&
 		e.user == o.user && e.peer.Addr() == o.peer.Addr()
 }
 
-// keys are those of an event in same and in owners. They may be wrong for one in many billions.
+// keys returns the event's keys in r.same and r.owners. They are 64-bit hashes, so collisions are negligible.
 func (r *ring) keys(e *event) (same, owner uint64) {
 	var h maphash.Hash
 	h.SetSeed(r.seed)
 	for _, s := range []string{string(e.kind), e.id, e.topic, e.reason} {
 		var n [4]byte
 		binary.LittleEndian.PutUint32(n[:], uint32(len(s)))
-		_, _ = h.Write(n[:]) // never fails, as the next
+		_, _ = h.Write(n[:]) // maphash writes never fail
 		_, _ = h.WriteString(s)
 	}
 	same = h.Sum64()
@@ -108,7 +111,7 @@ func (r *ring) keys(e *event) (same, owner uint64) {
 	return same, maphash.Bytes(r.seed, a[:])
 }
 
-// add takes an event. It takes less than a microsecond, whatever is in the ring.
+// add adds an event in constant time.
 func (r *ring) add(e event) {
 	key, owner := r.keys(&e)
 	r.mu.Lock()
@@ -119,7 +122,7 @@ func (r *ring) add(e event) {
 	if i := r.same[key]; i != 0 {
 		if p := r.at(i); p.alike(&e) && e.first-p.at <= repeatWithin {
 			e.at, e.first, e.count = max(e.at, p.at), p.first, e.count+p.count
-			e.id, e.user, e.reason, e.topic = p.id, p.user, p.reason, p.topic // so that the new ones can go
+			e.id, e.user, e.reason, e.topic = p.id, p.user, p.reason, p.topic // reuse the old strings, so that the new ones can be collected
 			r.unlink(i)
 			p.event = e
 			r.link(i)
@@ -137,7 +140,7 @@ func (r *ring) add(e event) {
 	r.text += e.size()
 }
 
-// forget makes room for an event of owner. mu is held.
+// evict removes one event to make room for an event of owner. The caller holds mu.
 func (r *ring) forget(owner uint64) {
 	i := r.all.oldest
 	if s := r.owners[owner]; int(s.n) > r.most/greedy {
@@ -156,7 +159,7 @@ func (r *ring) forget(owner uint64) {
 	r.free = i
 }
 
-// take gives a free one. mu is held.
+// allocate returns a free slot. The caller holds mu.
 func (r *ring) take() int32 {
 	if r.free == 0 {
 		page := make([]berth, min(pagePlaces, r.most))
@@ -172,7 +175,7 @@ func (r *ring) take() int32 {
 	return i
 }
 
-// link puts i into both lists, where its time is. mu is held.
+// link inserts slot i into both lists in time order. The caller holds mu.
 func (r *ring) link(i int32) {
 	p := r.at(i)
 	before := r.all.newest
@@ -208,7 +211,7 @@ func (r *ring) link(i int32) {
 	r.owners[p.owner] = s
 }
 
-// unlink takes i out of both lists. mu is held.
+// unlink removes slot i from both lists. The caller holds mu.
 func (r *ring) unlink(i int32) {
 	p := r.at(i)
 	for _, w := range r.walkers {
@@ -245,7 +248,8 @@ func (r *ring) unlink(i int32) {
 	}
 }
 
-// list gives the newest events that fit, at most so many, newest first. Others wait for a part of it at most.
+// list returns up to limit matching events, newest first. It releases the lock between batches, so that it does not
+// stall writers.
 func (r *ring) list(limit int, fits func(*event) bool) (found []event, since int64) {
 	w := &walker{}
 	r.mu.Lock()
@@ -277,7 +281,7 @@ func (r *ring) list(limit int, fits func(*event) bool) (found []event, since int
 	return found, r.since
 }
 
-// resize gives the ring another limit.
+// resize changes the ring's capacity.
 func (r *ring) resize(most int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

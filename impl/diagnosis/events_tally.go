@@ -5,10 +5,11 @@ import (
 	"sync/atomic"
 )
 
-// tallies count what may happen a million times a second, such as messages that a slow client does not get: without a lock, and without memory for
-// what has been seen already. What they have goes into the ring every second, and before somebody looks.
+// tallies counts high-frequency events, such as messages dropped for a slow client. Counting takes no lock, and
+// allocates only for the first occurrence. The counts move to the ring every second and before each query.
 //
-// Who finds no place is not counted: thousands have lost messages in that second then, and the others say it all.
+// An event that finds no free slot is not counted. That happens only when thousands of distinct events occur within a
+// second, and those show the problem well enough.
 type tallies struct {
 	seed  maphash.Seed
 	table [tallyPlaces]atomic.Pointer[tally]
@@ -16,17 +17,18 @@ type tallies struct {
 
 const (
 	tallyPlaces = 4096 // a power of two
-	tallyTries  = 4    // places that one may have
+	tallyTries  = 4    // slots probed for each event
 )
 
-// tally is an event with how often it came since somebody looked.
+// tally is an event with its count since the last flush.
 type tally struct {
 	event
-	told bool // it was in the ring before; used by who empties the tallies only
+	told bool // already added to the ring once; only used by flush
 	n    atomic.Int64
 }
 
-// count counts an event of which only kind, code, id, topic and reason are set; what else there is to it fill says once.
+// count counts an event of which only kind, code, id, topic and reason are set. On the first occurrence, fill sets the
+// other fields.
 func (t *tallies) count(e event, fill func(*event)) {
 	h := maphash.String(t.seed, e.id) + maphash.String(t.seed, e.topic) + uint64(e.code)
 	for try := range uint64(tallyTries) {
@@ -48,7 +50,7 @@ func (t *tallies) count(e event, fill func(*event)) {
 	}
 }
 
-// empty gives what was counted since the last time. One at a time may call it.
+// flush passes each event counted since the last flush to emit. It must not be called concurrently.
 func (t *tallies) empty(now int64, give func(event)) {
 	for i := range t.table {
 		at := &t.table[i]
@@ -57,7 +59,7 @@ func (t *tallies) empty(now int64, give func(event)) {
 			continue
 		}
 		n := c.n.Swap(0)
-		if n == 0 { // not since the last time: others may have the place
+		if n == 0 { // idle since the last flush: free the slot
 			at.Store(nil)
 			if n = c.n.Swap(0); n == 0 {
 				continue

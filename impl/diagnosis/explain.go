@@ -15,15 +15,16 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 )
 
-// The ways that a message may take are explained where they are: the publisher's node says what becomes of the message up to its routes, and the
-// receiver's what becomes of it there. Whoever is asked puts both together. All decisions are the engine's own.
+// Each part of a message's path is explained by the node where it happens. The publisher's node explains the steps up
+// to routing, the receiver's node explains delivery, and the node that got the request combines them. Every decision
+// comes from the engine itself.
 
-// seen is what a node knows of the two clients.
+// clientPresence says whether a node has the publisher and the receiver.
 type seen struct {
 	Publisher, Receiver place
 }
 
-// place is whether a client is on a node.
+// presence says whether a client has a session and a connection on a node.
 type place struct{ Session, Connected bool }
 
 func (m *Monitor) ownSeen(_ context.Context, q api.Question) (s seen, _ error) {
@@ -38,34 +39,34 @@ func (m *Monitor) ownSeen(_ context.Context, q api.Question) (s seen, _ error) {
 	return seen{look(q.Publisher), look(q.Receiver)}, nil
 }
 
-// way is how far a message has come.
+// messagePath is the explanation so far.
 type way struct {
 	Steps []api.Step
 	Ended bool
-	Sure  bool // false where nobody can say
-	Later bool // it waits somewhere
+	Sure  bool // false if the outcome cannot be predicted
+	Later bool // the message is queued or delayed somewhere
 
 	Message carried
 	Reach   engine.Reach
 }
 
-// carried is a message on its way from a node to another.
+// probe is the hypothetical message, as it is passed between nodes.
 type carried struct {
 	Topic    string
 	QoS      packet.QoS
 	Retain   bool
 	Size     int
-	From     string // "" for anybody
-	Crossed  bool   // it comes from another node
-	Receiver string // "" for nobody
-	Peer     string // identity of its node; "" for the one that is asked
+	From     string // publisher's client ID, or "" for any
+	Crossed  bool   // the message was forwarded by another node
+	Receiver string // receiver's client ID, or ""
+	Peer     string // ID of the receiver's node, or "" for the queried node
 }
 
 func (c carried) message(m *Monitor) engine.Message {
 	return engine.Message{Topic: c.Topic, QoS: c.QoS, Retain: c.Retain, From: c.From, At: m.o.Now()}
 }
 
-// step adds a step about a client, "" for none.
+// step appends a step. client is the ID of the client that it concerns, or "".
 func (w *way) step(m *Monitor, stage api.StepStage, outcome api.StepOutcome, client, format string, args ...any) *api.Step {
 	s := api.Step{Stage: stage, Outcome: outcome, Message: fmt.Sprintf(format, args...), Node: &m.o.Node}
 	if client != "" {
@@ -90,15 +91,15 @@ func words(format string, args ...any) *string {
 func (m *Monitor) Explain(ctx context.Context, q api.Question) (out api.Explanation, err error) {
 	switch {
 	case q.Publisher == nil && q.Receiver == nil:
-		return out, &admin.Error{Kind: admin.MissingParam, Message: "name a publisher, a receiver or both"}
+		return out, &admin.Error{Kind: admin.MissingParam, Message: "specify a publisher, a receiver or both"}
 	case !topic.ValidName(q.Topic):
-		return out, &admin.Error{Kind: admin.BadTopic, Message: "a message has a topic without wildcards", Subject: q.Topic}
+		return out, &admin.Error{Kind: admin.BadTopic, Message: "the topic must be a valid topic name without wildcards", Subject: q.Topic}
 	}
 	places, err := admin.Ask[seen](ctx, m.admin, "", "explain/seen", q)
 	if err != nil {
 		return out, err
 	}
-	from, to := "", "" // nodes
+	from, to := "", "" // node names
 	for _, p := range places {
 		if s := p.Value.Publisher; s.Connected || s.Session && from == "" {
 			from = p.Node
@@ -120,7 +121,7 @@ func (m *Monitor) Explain(ctx context.Context, q api.Question) (out api.Explanat
 	} else {
 		from = cmp.Or(to, m.o.Node)
 	}
-	if !w.Ended { // others may get it if the receiver does not
+	if !w.Ended { // other clients may get the message even if the receiver does not
 		if out.Receivers, err = m.receivers(ctx, w.Message, from); err != nil {
 			return out, err
 		}
@@ -129,9 +130,9 @@ func (m *Monitor) Explain(ctx context.Context, q api.Question) (out api.Explanat
 		}
 	}
 	if q.Receiver == nil && !w.Ended && out.Receivers == 0 {
-		w.step(m, api.StepStageRoutes, api.StepOutcomeEnds, "", "nobody has subscribed to %s, or nobody who could get it now", w.Message.Topic)
+		w.step(m, api.StepStageRoutes, api.StepOutcomeEnds, "", "no subscriber can currently receive %s", w.Message.Topic)
 	}
-	out.Steps = w.Steps // there is one at least
+	out.Steps = w.Steps // never empty
 	switch {
 	case w.Ended:
 		out.Arrives = api.ExplanationArrives("no")
@@ -145,7 +146,7 @@ func (m *Monitor) Explain(ctx context.Context, q api.Question) (out api.Explanat
 	return out, nil
 }
 
-// one asks one node.
+// askNode runs a query on one node.
 func one[R any](ctx context.Context, m *Monitor, node, question string, args any) (r R, err error) {
 	said, err := admin.Ask[R](ctx, m.admin, node, question, args)
 	if err != nil {
@@ -163,7 +164,7 @@ func (m *Monitor) identity(node string) string {
 	return ""
 }
 
-// receivers counts who gets the message from a node on, here and elsewhere.
+// receivers counts the clients on all nodes that would get the message if it were published on node from.
 func (m *Monitor) receivers(ctx context.Context, c carried, from string) (n int, err error) {
 	c.Receiver, c.Peer = "", ""
 	r, err := one[engine.Reach](ctx, m, from, "explain/reach", c)
@@ -190,15 +191,15 @@ func (m *Monitor) ownReach(_ context.Context, c carried) (engine.Reach, error) {
 	return m.o.Engine.Foresee(&msg, c.Size, c.Crossed, c.Receiver, c.Peer), nil
 }
 
-// arrive goes on with a message that the publisher's node has taken.
+// explainArrival continues the explanation after the publisher's node has accepted the message.
 func (m *Monitor) arrive(ctx context.Context, w *way, from, to string) error {
 	c := w.Message
 	if c.Receiver == "" {
 		return nil
 	}
 	if to == "" {
-		w.step(m, api.StepStageSession, api.StepOutcomeEnds, c.Receiver, "it is not connected, and no session waits for it: %s", m.lastSession(ctx, c.Receiver)).Advice =
-			words("have it connect without clean start, with a session expiry that is longer than it is away, and subscribe")
+		w.step(m, api.StepStageSession, api.StepOutcomeEnds, c.Receiver, "the client is not connected and has no session: %s", m.lastSession(ctx, c.Receiver)).Advice =
+			words("connect the client without clean start and with a session expiry interval that covers its offline time, then subscribe")
 		return nil
 	}
 	c.Crossed, c.Peer = from != to, ""
@@ -214,7 +215,7 @@ func (m *Monitor) arrive(ctx context.Context, w *way, from, to string) error {
 	return nil
 }
 
-// cross says whether the message gets from one node to the other, which wants it.
+// explainForwarding explains whether the message gets from the publisher's node to the receiver's node.
 func (m *Monitor) cross(w *way, from, to string, there *way) {
 	step := func(outcome api.StepOutcome, format string, args ...any) *api.Step {
 		s := w.step(m, api.StepStageRoutes, outcome, "", format, args...)
@@ -222,32 +223,32 @@ func (m *Monitor) cross(w *way, from, to string, there *way) {
 		return s
 	}
 	peer := m.identity(to)
-	if there.Reach.Fate == engine.FateNone { // it comes by a share group
+	if there.Reach.Fate == engine.FateNone { // delivered through a shared subscription
 		return
 	}
 	i := slices.IndexFunc(w.Reach.Nodes, func(n engine.NodeReach) bool { return n.Peer == peer })
 	switch {
 	case i < 0:
-		step(api.StepOutcomeEnds, "%s does not know that clients of %s have subscribed to it", from, to).Advice =
-			words("see whether the nodes reach each other: lacewing ctl cluster status")
+		step(api.StepOutcomeEnds, "node %s does not know that clients on node %s subscribe to the topic", from, to).Advice =
+			words("check that the nodes can reach each other: lacewing ctl cluster status")
 	case w.Reach.Nodes[i].Connected:
-		step(api.StepOutcomePasses, "goes to %s", to)
+		step(api.StepOutcomePasses, "the message is forwarded to node %s", to)
 	case w.Message.QoS == 0:
-		step(api.StepOutcomeEnds, "there is no connection to %s, and QoS 0 does not wait for one", to).Advice =
-			words("publish with QoS 1, and see why the nodes do not reach each other: lacewing ctl cluster status")
+		step(api.StepOutcomeEnds, "the link to node %s is down, and QoS 0 messages are not queued for it", to).Advice =
+			words("publish with QoS 1, and check why the nodes cannot reach each other: lacewing ctl cluster status")
 	default:
-		step(api.StepOutcomePasses, "waits for the connection to %s", to)
+		step(api.StepOutcomePasses, "the message is queued until the link to node %s is up", to)
 		w.Later = true
 	}
 }
 
-// published is the question to the node of the publisher.
+// publishQuery is the query to the publisher's node.
 type published struct {
 	Question api.Question
 	Message  carried
 }
 
-// ownPublish follows a message of a client of this node up to its routes.
+// ownPublish explains the steps up to routing for a publisher on this node.
 func (m *Monitor) ownPublish(ctx context.Context, p published) (w way, _ error) {
 	w = way{Sure: true, Message: p.Message}
 	e, id := m.o.Engine, *p.Question.Publisher
@@ -271,7 +272,7 @@ func (m *Monitor) ownPublish(ctx context.Context, p published) (w way, _ error) 
 	w.Message.From = id
 	w.Message.Topic = c.Mountpoint + w.Message.Topic
 	if c.Mountpoint != "" {
-		w.step(m, api.StepStageRewrite, api.StepOutcomeNote, id, "its topics are below %s: the message has the topic %s", c.Mountpoint, w.Message.Topic)
+		w.step(m, api.StepStageRewrite, api.StepOutcomeNote, id, "the client's mountpoint is %s, so the topic becomes %s", c.Mountpoint, w.Message.Topic)
 	}
 	if m.mayPublish(ctx, &w, &c, w.Message.Topic, api.StepStagePublishRules); w.Ended {
 		return w, nil
@@ -283,34 +284,34 @@ func (m *Monitor) ownPublish(ctx context.Context, p published) (w way, _ error) 
 	switch {
 	case w.Reach.StoreFault:
 		_, fault := e.StoreStats()
-		w.step(m, api.StepStageQueue, api.StepOutcomeEnds, id, "it would have to be stored, and the store takes nothing: %v", fault).Advice = words("make room on the disk; QoS 0 goes on")
+		w.step(m, api.StepStageQueue, api.StepOutcomeEnds, id, "the message must be persisted, but the store is rejecting writes: %v", fault).Advice = words("free disk space; QoS 0 messages are not affected")
 	case w.Reach.LinkFull:
-		w.step(m, api.StepStageQueue, api.StepOutcomeEnds, id, "as much as may (cluster.link.max_queue_bytes) waits for a node that should get it")
+		w.step(m, api.StepStageQueue, api.StepOutcomeEnds, id, "the queue for a node that needs the message is full (cluster.link.max_queue_bytes)")
 	case w.Reach.Retained && w.Message.Size == 0:
-		w.step(m, api.StepStageRetain, api.StepOutcomeNote, "", "its payload is empty: the retained message of %s is cleared", w.Message.Topic)
+		w.step(m, api.StepStageRetain, api.StepOutcomeNote, "", "the payload is empty, so the retained message of %s is deleted", w.Message.Topic)
 	case w.Reach.Retained:
-		w.step(m, api.StepStageRetain, api.StepOutcomeNote, "", "who subscribes to %s later gets it as the retained message, if its limits allow it", w.Message.Topic)
+		w.step(m, api.StepStageRetain, api.StepOutcomeNote, "", "the message is retained for future subscribers of %s, within the retainer's limits", w.Message.Topic)
 	case w.Message.Retain:
-		w.step(m, api.StepStageRetain, api.StepOutcomeNote, "", "it is not retained: the plugin retainer is not loaded")
+		w.step(m, api.StepStageRetain, api.StepOutcomeNote, "", "the message is not retained, because the retainer plugin is not loaded")
 	}
 	return w, nil
 }
 
-// login says whether the publisher is there.
+// login explains whether the publisher is connected, or could connect.
 func (m *Monitor) login(ctx context.Context, w *way, c *engine.ClientInfo, connected bool) {
 	e, id := m.o.Engine, c.ClientID
 	if connected {
-		w.step(m, api.StepStageLogin, api.StepOutcomePasses, id, "connected since %s", c.ConnectedAt.UTC().Format(stampForm))
+		w.step(m, api.StepStageLogin, api.StepOutcomePasses, id, "the client has been connected since %s", c.ConnectedAt.UTC().Format(stampForm))
 		return
 	}
 	if z, _ := e.Zone(c.Zone); z.EnableBan && e.Banned(id, c.Username, c.Peer.Addr()) {
-		w.step(m, api.StepStageLogin, api.StepOutcomeEnds, id, "it is not connected, and banned").Advice = words("lacewing ctl banned list shows the bans")
+		w.step(m, api.StepStageLogin, api.StepOutcomeEnds, id, "the client is not connected and is banned").Advice = words("list the bans with: lacewing ctl banned list")
 		return
 	}
-	const what = "it is not connected, and publishes nothing now; what follows holds for when it is"
+	const what = "the client is not connected; the following steps apply once it connects"
 	asksOthers := func(w engine.AuthWait) bool { return w.Name != "auth_username" && w.Name != "auth_clientid" }
-	if slices.ContainsFunc(e.AuthWaits(), asksOthers) { // somebody else would have to be asked, who may count failures
-		w.step(m, api.StepStageLogin, api.StepOutcomeNote, id, what).Advice = words("lacewing ctl auth test says whether it is let in")
+	if slices.ContainsFunc(e.AuthWaits(), asksOthers) { // an external service might count the attempt as a failed login
+		w.step(m, api.StepStageLogin, api.StepOutcomeNote, id, what).Advice = words("test its login with: lacewing ctl auth test")
 		return
 	}
 	d, steps := e.ExplainLogin(ctx, &engine.ConnectRequest{ClientID: id, Username: c.Username, HasUsername: c.HasUsername, Zone: c.Zone, CleanStart: true})
@@ -318,11 +319,11 @@ func (m *Monitor) login(ctx context.Context, w *way, c *engine.ClientInfo, conne
 		w.step(m, api.StepStageLogin, api.StepOutcomeNote, id, what)
 		return
 	}
-	s := w.step(m, api.StepStageLogin, api.StepOutcomeUnsure, id, "%s; without a password it is refused: %s", what, cmp.Or(m.o.Config().Hide(d.Why), "its authenticator gives no reason"))
-	s.Rule, s.Advice = words("%s", cmp.Or(steps[len(steps)-1].Name, "mqtt.allow_anonymous")), words("lacewing ctl auth test takes its password too")
+	s := w.step(m, api.StepStageLogin, api.StepOutcomeUnsure, id, "%s; a login without a password is rejected: %s", what, cmp.Or(m.o.Config().Hide(d.Why), "the authenticator gave no reason"))
+	s.Rule, s.Advice = words("%s", cmp.Or(steps[len(steps)-1].Name, "mqtt.allow_anonymous")), words("test the login with its password: lacewing ctl auth test")
 }
 
-// limits says whether the zone has such publications.
+// limits explains whether the message is within the limits of the publisher's zone.
 func (m *Monitor) limits(w *way, c *engine.ClientInfo, z *engine.Zone) {
 	msg := w.Message
 	say := func(key, format string, args ...any) {
@@ -331,91 +332,91 @@ func (m *Monitor) limits(w *way, c *engine.ClientInfo, z *engine.Zone) {
 	}
 	switch code := z.ForeseePublish(msg.Topic, msg.QoS, msg.Retain, msg.Size); code {
 	case packet.Success:
-		w.step(m, api.StepStageLimits, api.StepOutcomePasses, c.ClientID, "within the limits of the zone %s", c.Zone)
+		w.step(m, api.StepStageLimits, api.StepOutcomePasses, c.ClientID, "the message is within the limits of zone %s", c.Zone)
 	case packet.QoSNotSupported:
-		say("max_qos_allowed", "the zone takes no more than QoS %d, and ends the connection of who publishes with %d", z.MaxQoS, msg.QoS)
+		say("max_qos_allowed", "the zone allows at most QoS %d, and disconnects a client that publishes with QoS %d", z.MaxQoS, msg.QoS)
 	case packet.RetainNotSupported:
-		say("retain_available", "the zone takes no retained messages, and ends the connection of who publishes one")
+		say("retain_available", "the zone does not allow retained messages, and disconnects a client that publishes one")
 	case packet.TopicNameInvalid:
-		say("max_topic_levels", "the topic has %d levels and %d bytes, which is more than the zone takes", topic.Levels(msg.Topic), len(msg.Topic))
+		say("max_topic_levels", "the topic has %d levels and %d bytes, which exceeds the zone's limit", topic.Levels(msg.Topic), len(msg.Topic))
 	case packet.PacketTooLarge:
-		say("max_packet_size", "the packet is larger than %d bytes, and ends the connection", z.MaxPacketSize)
+		say("max_packet_size", "the packet is larger than %d bytes, so the client is disconnected", z.MaxPacketSize)
 	default:
-		say("", "the zone refuses it: %v", code)
+		say("", "the zone rejects the message: %v", code)
 	}
 }
 
-// mayPublish asks the access rules about a topic.
+// mayPublish checks a topic against the access rules.
 func (m *Monitor) mayPublish(ctx context.Context, w *way, c *engine.ClientInfo, name string, stage api.StepStage) {
 	allowed, steps := m.o.Engine.ExplainAccess(ctx, c, engine.ActionPublish, name)
 	if allowed {
-		s := w.step(m, stage, api.StepOutcomePasses, c.ClientID, "may publish to %s", name)
+		s := w.step(m, stage, api.StepOutcomePasses, c.ClientID, "the client may publish to %s", name)
 		s.Rule = ruleOf(steps)
 		return
 	}
-	s := w.step(m, stage, api.StepOutcomeEnds, c.ClientID, "may not publish to %s%s", name, failureOf(m, steps))
-	s.Rule, s.Advice = ruleOf(steps), words("change the rule; a remembered decision of the client holds for a while (acl_cache_ttl)")
+	s := w.step(m, stage, api.StepOutcomeEnds, c.ClientID, "the client may not publish to %s%s", name, failureOf(m, steps))
+	s.Rule, s.Advice = ruleOf(steps), words("change the rule; the client's cached decision applies until it expires (acl_cache_ttl)")
 	if failureOf(m, steps) != "" {
 		s.Advice = words("check the server that has the access rules; lacewing ctl plugins list shows its state")
 	}
 }
 
-// ruleOf names what decides: the link of the chain, and its rule where it can say that.
+// ruleOf names the ACL source that decided, or the exact rule if the source reports it.
 func ruleOf(steps []engine.AccessStep) *string {
 	if len(steps) == 0 {
-		return words("it is a superuser, or its zone has no access rules")
+		return words("the client is a superuser, or its zone does not check access rules")
 	}
 	s := steps[len(steps)-1]
 	switch {
 	case s.Rule != "":
 		return &s.Rule
 	case s.Name == "" && len(steps) == 1 && s.Verdict != engine.Ignore && s.Err == nil:
-		return words("the rules that came with its login, or mqtt.acl_nomatch")
+		return words("the rules returned by the client's login, or mqtt.acl_nomatch")
 	}
 	return words("%s", cmp.Or(s.Name, "mqtt.acl_nomatch"))
 }
 
 func failureOf(m *Monitor, steps []engine.AccessStep) string {
 	if len(steps) > 0 && steps[len(steps)-1].Err != nil {
-		return ": the source of its rules has failed: " + m.o.Config().Hide(steps[len(steps)-1].Err.Error())
+		return ": the source of its access rules failed: " + m.o.Config().Hide(steps[len(steps)-1].Err.Error())
 	}
 	return ""
 }
 
-// hooks says what plugins do with the message.
+// hooks explains what the plugins' publish hooks do with the message.
 func (m *Monitor) hooks(ctx context.Context, w *way, c *engine.ClientInfo) {
 	msg := w.Message.message(m)
 	msg.Username, msg.HasUsername = c.Username, c.HasUsername
 	for _, h := range m.o.Engine.ForeseeHooks(&msg) {
 		switch {
 		case h.Unknown:
-			w.step(m, api.StepStageRewrite, api.StepOutcomeUnsure, "", "%s sees the message, and may change or refuse it", h.Name).Rule = &h.Name
+			w.step(m, api.StepStageRewrite, api.StepOutcomeUnsure, "", "%s processes the message and may change or reject it", h.Name).Rule = &h.Name
 			continue
 		case h.Code.Failed():
-			w.step(m, api.StepStageRewrite, api.StepOutcomeEnds, c.ClientID, "%s refuses it: %s", h.Name, cmp.Or(h.Why, h.Code.String())).Rule = &h.Name
+			w.step(m, api.StepStageRewrite, api.StepOutcomeEnds, c.ClientID, "%s rejects the message: %s", h.Name, cmp.Or(h.Why, h.Code.String())).Rule = &h.Name
 			return
 		}
 		if h.Topic != "" {
-			w.step(m, api.StepStageRewrite, api.StepOutcomePasses, "", "%s gives it the topic %s", h.Name, h.Topic).Rule = &h.Name
+			w.step(m, api.StepStageRewrite, api.StepOutcomePasses, "", "%s rewrites the topic to %s", h.Name, h.Topic).Rule = &h.Name
 			if m.mayPublish(ctx, w, c, h.Topic, api.StepStagePublishRules); w.Ended {
 				return
 			}
 			w.Message.Topic = h.Topic
 		}
 		if h.Handled {
-			w.step(m, api.StepStageRewrite, api.StepOutcomePasses, "", "%s takes it over: %s", h.Name, cmp.Or(h.Why, "nobody else sees it now")).Rule = &h.Name
+			w.step(m, api.StepStageRewrite, api.StepOutcomePasses, "", "%s takes over the message: %s", h.Name, cmp.Or(h.Why, "it is not delivered now")).Rule = &h.Name
 			w.Later = true
 		}
 	}
 }
 
-// ownReceive says what becomes of a message at a client that has its session here.
+// ownReceive explains the delivery to a receiver whose session is on this node.
 func (m *Monitor) ownReceive(ctx context.Context, c carried) (w way, err error) {
 	w = way{Sure: true, Message: c}
 	e, id := m.o.Engine, c.Receiver
 	s, ok := e.Session(id)
 	if !ok {
-		w.step(m, api.StepStageSession, api.StepOutcomeEnds, id, "its session has just ended")
+		w.step(m, api.StepStageSession, api.StepOutcomeEnds, id, "the client's session has just ended")
 		return w, nil
 	}
 	w.Reach, err = m.ownReach(ctx, c)
@@ -433,13 +434,13 @@ func (m *Monitor) ownReceive(ctx context.Context, c carried) (w way, err error) 
 	}
 	if r.Fate == engine.FateNone && len(r.Groups) == 0 {
 		if c.Crossed {
-			w.step(m, api.StepStageRoutes, api.StepOutcomeEnds, id, "%s is for messages of its own node, and this one comes from another", fitting[0]).Advice = words("subscribe without $local/")
+			w.step(m, api.StepStageRoutes, api.StepOutcomeEnds, id, "%s only matches messages published on the client's own node, and this message comes from another node", fitting[0]).Advice = words("subscribe without $local/")
 		} else {
-			w.step(m, api.StepStageSession, api.StepOutcomeEnds, id, "its session is about to end")
+			w.step(m, api.StepStageSession, api.StepOutcomeEnds, id, "the client's session is about to end")
 		}
 		return w, err
 	}
-	w.step(m, api.StepStageRoutes, api.StepOutcomePasses, id, "has subscribed by %s", few(fitting))
+	w.step(m, api.StepStageRoutes, api.StepOutcomePasses, id, "the client's subscriptions match: %s", few(fitting))
 	if !r.Fate.Gets() && len(r.Groups) > 0 {
 		if m.shared(&w, s.Connected); w.Ended || !w.Sure {
 			return w, err
@@ -449,7 +450,7 @@ func (m *Monitor) ownReceive(ctx context.Context, c carried) (w way, err error) 
 	return w, err
 }
 
-// few names a few of many.
+// joinFew joins the first three names and counts the rest.
 func few(names []string) string {
 	if more := len(names) - 3; more > 0 {
 		return fmt.Sprintf("%s and %d more", strings.Join(names[:3], ", "), more)
@@ -457,50 +458,51 @@ func few(names []string) string {
 	return strings.Join(names, ", ")
 }
 
-// unmatched says why a client has no subscription that fits: mostly a rule, or the spelling.
+// unmatched explains why no subscription of the client matches. The usual causes are an access rule or a misspelled
+// filter.
 func (m *Monitor) unmatched(ctx context.Context, w *way, subs []engine.SubscriptionInfo) {
 	id, name := w.Message.Receiver, w.Message.Topic
 	c, connected := m.o.Engine.Client(id)
 	if connected {
 		if allowed, steps := m.o.Engine.ExplainAccess(ctx, &c, engine.ActionSubscribe, name); !allowed {
-			s := w.step(m, api.StepStageReceiveRules, api.StepOutcomeEnds, id, "has not subscribed to %s, and may not%s", name, failureOf(m, steps))
-			s.Rule, s.Advice = ruleOf(steps), words("change the rule, and have the client subscribe again")
+			s := w.step(m, api.StepStageReceiveRules, api.StepOutcomeEnds, id, "the client has not subscribed to %s and is not allowed to%s", name, failureOf(m, steps))
+			s.Rule, s.Advice = ruleOf(steps), words("change the rule, then have the client subscribe again")
 			return
 		}
 	}
 	if filter, at := m.refusedFilter(ctx, id, name); filter != "" {
-		w.step(m, api.StepStageReceiveRules, api.StepOutcomeEnds, id, "was refused when it subscribed to %s, at %s", filter, at.UTC().Format(stampForm)).Advice =
-			words("see why: lacewing ctl auth test; then have the client subscribe again")
+		w.step(m, api.StepStageReceiveRules, api.StepOutcomeEnds, id, "the client's subscription to %s was rejected at %s", filter, at.UTC().Format(stampForm)).Advice =
+			words("find the cause with lacewing ctl auth test, then have the client subscribe again")
 		return
 	}
 	if len(subs) == 0 {
-		w.step(m, api.StepStageRoutes, api.StepOutcomeEnds, id, "has subscribed to nothing").Advice = words("after a connect with clean start it has to subscribe again")
+		w.step(m, api.StepStageRoutes, api.StepOutcomeEnds, id, "the client has no subscriptions").Advice = words("a client that connects with clean start must subscribe again")
 		return
 	}
 	var names []string
 	for _, u := range subs {
 		names = append(names, u.Name())
 		if plain := func(s string) string { return strings.ToLower(strings.Trim(s, "/")) }; topic.Match(plain(u.Filter), plain(name)) {
-			w.step(m, api.StepStageRoutes, api.StepOutcomeEnds, id, "none of its subscriptions fits %s", name).Advice =
-				words("%s is nearly it: capital letters and slashes count", u.Name())
+			w.step(m, api.StepStageRoutes, api.StepOutcomeEnds, id, "none of the client's subscriptions matches %s", name).Advice =
+				words("%s almost matches: letter case and slashes are significant", u.Name())
 			return
 		}
 	}
-	s := w.step(m, api.StepStageRoutes, api.StepOutcomeEnds, id, "none of its subscriptions fits %s: %s", name, few(names))
+	s := w.step(m, api.StepStageRoutes, api.StepOutcomeEnds, id, "none of the client's subscriptions matches %s: %s", name, few(names))
 	if c.Mountpoint != "" && !strings.HasPrefix(name, c.Mountpoint) {
-		s.Advice = words("it gets only what is below its mountpoint %s", c.Mountpoint)
+		s.Advice = words("the client only receives topics under its mountpoint %s", c.Mountpoint)
 	}
 }
 
-// stampForm is how times stand in steps.
+// timeLayout is the format of times in step messages.
 const stampForm = "2006-01-02 15:04:05 MST"
 
-// refusedFilter is the latest subscription of a client that would have fitted, and was refused.
+// refusedFilter returns the client's most recent rejected subscription that would have matched the topic.
 func (m *Monitor) refusedFilter(ctx context.Context, id, name string) (filter string, at time.Time) {
 	kind := api.EventKindRefusedSubscribe
 	seen, err := m.events.events(ctx, api.ListEventsParams{ClientId: &id, Kind: &kind})
 	if err != nil {
-		return "", at // it only helps
+		return "", at // this is only a hint
 	}
 	for _, e := range seen.Items {
 		if _, bare, _, ok := topic.ParseShare(deref(e.Topic)); ok && topic.Match(bare, name) {
@@ -510,7 +512,7 @@ func (m *Monitor) refusedFilter(ctx context.Context, id, name string) (filter st
 	return "", at
 }
 
-// lastSession says what became of the session of a client that has none.
+// lastSession describes how the client's last session ended.
 func (m *Monitor) lastSession(ctx context.Context, id string) string {
 	kind := api.EventKindSessionEnded
 	nodes, err := admin.Ask[api.Events](ctx, m.admin, "", askEvents, api.ListEventsParams{ClientId: &id, Kind: &kind})
@@ -521,12 +523,12 @@ func (m *Monitor) lastSession(ctx context.Context, id string) string {
 		}
 	}
 	if last == nil {
-		return "the last one has ended with its connection, or has expired"
+		return "its last session ended with the connection or expired"
 	}
-	return fmt.Sprintf("the last one ended at %s (%s)", last.At.UTC().Format(stampForm), cmp.Or(deref(last.Reason), "with its connection"))
+	return fmt.Sprintf("its last session ended at %s (%s)", last.At.UTC().Format(stampForm), cmp.Or(deref(last.Reason), "with the connection"))
 }
 
-// shared says whether the client may be the member of a group that gets the message.
+// shared explains whether the client can be the member of a shared subscription that gets the message.
 func (m *Monitor) shared(w *way, connected bool) {
 	id := w.Message.Receiver
 	for _, g := range w.Reach.Groups {
@@ -534,22 +536,22 @@ func (m *Monitor) shared(w *way, connected bool) {
 			continue
 		}
 		if g.Candidates > 1 {
-			w.step(m, api.StepStageShare, api.StepOutcomeUnsure, id, "one of %d members of %s gets it, this one or another", g.Candidates, g.Name)
+			w.step(m, api.StepStageShare, api.StepOutcomeUnsure, id, "one of the %d members of %s gets the message, not necessarily this client", g.Candidates, g.Name)
 			return
 		}
-		w.step(m, api.StepStageShare, api.StepOutcomePasses, id, "is the only one that %s can give it to", g.Name)
+		w.step(m, api.StepStageShare, api.StepOutcomePasses, id, "the client is the only member of %s that can receive the message", g.Name)
 		w.Reach.Fate = g.Fate
 		return
 	}
-	why := "others are members too"
+	why := "the group has other members"
 	if !connected {
-		why = "it is away, and others are connected"
+		why = "this client is offline and other members are connected"
 	}
-	w.step(m, api.StepStageShare, api.StepOutcomeEnds, id, "another member of %s gets it: %s", w.Reach.Groups[0].Name, why).Advice =
-		words("a client that has to get every message subscribes without $share/")
+	w.step(m, api.StepStageShare, api.StepOutcomeEnds, id, "another member of %s gets the message: %s", w.Reach.Groups[0].Name, why).Advice =
+		words("a client that needs every message must subscribe without $share/")
 }
 
-// fate is the last step: what becomes of the message at the client.
+// explainDelivery adds the last step: what happens to the message at the receiver.
 func (m *Monitor) fate(w *way, s engine.SessionInfo) {
 	r, id := &w.Reach, w.Message.Receiver
 	say := func(stage api.StepStage, outcome api.StepOutcome, format string, args ...any) *api.Step {
@@ -557,38 +559,38 @@ func (m *Monitor) fate(w *way, s engine.SessionInfo) {
 	}
 	switch r.Fate {
 	case engine.FateSent:
-		say(api.StepStageDelivery, api.StepOutcomePasses, "goes out at once, with QoS %d", r.QoS)
+		say(api.StepStageDelivery, api.StepOutcomePasses, "the message is sent immediately with QoS %d", r.QoS)
 	case engine.FateQueued:
 		if w.Later = true; !s.Connected {
-			say(api.StepStageSession, api.StepOutcomePasses, "is away: the message waits for it, with %d others", r.Waiting)
+			say(api.StepStageSession, api.StepOutcomePasses, "the client is offline, so the message is queued behind %d others", r.Waiting)
 			return
 		}
-		say(api.StepStageQueue, api.StepOutcomePasses, "waits behind %d others: the client has %d of %d messages that it has not acknowledged", r.Waiting, s.Inflight, s.MaxInflight).Advice =
-			words("see why it does not acknowledge")
+		say(api.StepStageQueue, api.StepOutcomePasses, "the message is queued behind %d others: the client has %d unacknowledged messages, and the limit is %d", r.Waiting, s.Inflight, s.MaxInflight).Advice =
+			words("check why the client is not acknowledging messages")
 	case engine.FateReplaces:
 		w.Later = true
-		say(api.StepStageQueue, api.StepOutcomeUnsure, "the queue is full (%d messages): the oldest is dropped for it, and it is dropped itself if as many follow", r.Waiting).Advice =
-			words("see why the client does not take its messages, or give it a longer queue (max_mqueue_len)")
+		say(api.StepStageQueue, api.StepOutcomeUnsure, "the queue is full (%d messages): each new message evicts the oldest, so this message may be evicted too", r.Waiting).Advice =
+			words("check why the client is not consuming its messages, or raise max_mqueue_len")
 	case engine.FateQueueFull:
-		say(api.StepStageQueue, api.StepOutcomeEnds, "the queue is full (%d messages), and everything in it has a higher priority", r.Waiting).Advice =
-			words("see why the client does not take its messages, or change mqueue_priorities")
+		say(api.StepStageQueue, api.StepOutcomeEnds, "the queue is full (%d messages), and every queued message has a higher priority", r.Waiting).Advice =
+			words("check why the client is not consuming its messages, or change mqueue_priorities")
 	case engine.FateNoLocal:
-		say(api.StepStageSession, api.StepOutcomeEnds, "it is its own message, and it does not want those: its subscription is no-local, or its zone has ignore_loop_deliver")
+		say(api.StepStageSession, api.StepOutcomeEnds, "the client does not receive its own messages: its subscription has No Local set, or its zone sets ignore_loop_deliver")
 	case engine.FateOffline:
-		say(api.StepStageSession, api.StepOutcomeEnds, "is away, and messages of QoS 0 do not wait for it").Advice = words("publish and subscribe with QoS 1, or set mqueue_store_qos0")
+		say(api.StepStageSession, api.StepOutcomeEnds, "the client is offline, and QoS 0 messages are not queued for it").Advice = words("publish and subscribe with QoS 1, or set mqueue_store_qos0")
 	case engine.FateTooLarge:
-		say(api.StepStageDelivery, api.StepOutcomeEnds, "the packet is larger than the client takes (its Maximum Packet Size)")
+		say(api.StepStageDelivery, api.StepOutcomeEnds, "the packet exceeds the client's Maximum Packet Size")
 	case engine.FateOutputFull:
-		say(api.StepStageDelivery, api.StepOutcomeEnds, "the client does not read what it was sent, and QoS 0 does not wait").Advice = words("see why it is slow, or use QoS 1")
+		say(api.StepStageDelivery, api.StepOutcomeEnds, "the client is not reading from its connection, so QoS 0 messages are dropped").Advice = words("check why the client is slow, or use QoS 1")
 	case engine.FateMoving:
 		w.Later = true
-		say(api.StepStageSession, api.StepOutcomePasses, "its session is on its way to another node, and the message goes after it")
+		say(api.StepStageSession, api.StepOutcomePasses, "the client's session is moving to another node, and the message follows it")
 	default:
-		say(api.StepStageSession, api.StepOutcomeEnds, "its session is about to end")
+		say(api.StepStageSession, api.StepOutcomeEnds, "the client's session is about to end")
 	}
 }
 
-// answerExplain adds what this node answers about messages.
+// answerExplain registers the queries that Explain uses.
 func (m *Monitor) answerExplain(q admin.Questions) {
 	admin.Answer(q, "explain/seen", m.ownSeen)
 	admin.Answer(q, "explain/publish", m.ownPublish)

@@ -9,13 +9,13 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/diagnosis/history"
 )
 
-// Machine is what this process has of its machine or container.
+// Machine is the resource usage of this process on its machine or in its container.
 type Machine struct {
-	Processor float64 // share of the processors in use since the call before, 0 to 1; NaN where unknown
-	Memory    int64   // bytes of the process; 0 where unknown
+	Processor float64 // CPU usage since the previous call, 0 to 1; NaN if unknown
+	Memory    int64   // resident size in bytes; 0 if unknown
 }
 
-// reading is all figures of the node at one moment.
+// reading is a snapshot of all metrics of the node.
 type reading struct {
 	at      time.Time
 	counts  engine.Metrics
@@ -31,47 +31,48 @@ func (m *Monitor) read() *reading {
 		at: m.o.Now(), counts: m.o.Engine.Metrics(), gauges: m.o.Engine.Stats(), links: m.o.Engine.Links(),
 		machine: Machine{Processor: math.NaN()}, waiting: m.waiting(),
 	}
-	r.store, _ = m.o.Engine.StoreStats() // its fault is a trouble, and no figure
+	r.store, _ = m.o.Engine.StoreStats() // a store error is reported as an alert, not as a metric
 	if m.o.Machine != nil {
 		r.machine = m.o.Machine()
 	}
 	return r
 }
 
-// figure is one of the history. Its place in figures is that in the file: new ones go to the end, and a place is never used again.
+// metric is one series of the history. Its index in metrics is its column in the file, so append new metrics and never
+// reuse an index.
 type figure struct {
 	name string
 	unit api.FigureUnit
-	peak bool // of several values the highest counts, and not the mean
+	peak bool // downsample with the maximum instead of the mean
 	text string
-	read func(now, before *reading) float64 // NaN where it is unknown; before is nil at the first one
+	read func(now, before *reading) float64 // NaN if unknown; before is nil for the first reading
 }
 
 var figures = []figure{
-	{"connections", api.FigureUnitCount, false, "Clients connected.", func(r, _ *reading) float64 { return float64(r.gauges.Connections.Count) }},
-	{"sessions", api.FigureUnitCount, false, "Sessions, connected or not.", func(r, _ *reading) float64 { return float64(r.gauges.Sessions.Count) }},
-	{"subscriptions", api.FigureUnitCount, false, "Subscriptions of clients.", func(r, _ *reading) float64 { return float64(r.gauges.Subscriptions.Count) }},
+	{"connections", api.FigureUnitCount, false, "Connected clients.", func(r, _ *reading) float64 { return float64(r.gauges.Connections.Count) }},
+	{"sessions", api.FigureUnitCount, false, "Sessions of connected and offline clients.", func(r, _ *reading) float64 { return float64(r.gauges.Sessions.Count) }},
+	{"subscriptions", api.FigureUnitCount, false, "Client subscriptions.", func(r, _ *reading) float64 { return float64(r.gauges.Subscriptions.Count) }},
 	{"retained", api.FigureUnitCount, false, "Retained messages.", func(r, _ *reading) float64 { return float64(r.gauges.Retained.Count) }},
-	{"messages_in", api.FigureUnitPerSecond, false, "Messages that clients publish.", rate(engine.MessagesReceived)},
-	{"messages_out", api.FigureUnitPerSecond, false, "Messages that go to clients.", rate(engine.MessagesSent)},
-	{"bytes_in", api.FigureUnitPerSecond, false, "Bytes from clients.", rate(engine.BytesReceived)},
-	{"bytes_out", api.FigureUnitPerSecond, false, "Bytes to clients.", rate(engine.BytesSent)},
-	{"dropped", api.FigureUnitPerSecond, false, "Messages dropped: a queue or connection was full, the message too large, or nobody had subscribed.", rate(engine.MessagesDropped, engine.OutputTooLarge)},
-	{"expired", api.FigureUnitPerSecond, false, "Messages whose time was over before they were delivered.", rate(engine.MessagesExpired)},
-	{"queued", api.FigureUnitCount, true, "Messages that wait for clients.", func(r, _ *reading) float64 { return float64(r.waiting) }},
-	{"connects", api.FigureUnitPerSecond, false, "Clients that want to connect.", rate(engine.PacketsConnect)},
-	{"refused_logins", api.FigureUnitPerSecond, false, "Clients that were refused.", rate(engine.ConnackError)},
-	{"refused_topics", api.FigureUnitPerSecond, false, "Publications and subscriptions that access rules refused.", rate(engine.PublishAuthError, engine.SubscribeAuthError)},
-	{"processor", api.FigureUnitShare, false, "Processors in use, of the machine or the container.", func(r, _ *reading) float64 { return r.machine.Processor }},
-	{"memory", api.FigureUnitBytes, true, "Memory of the process.", func(r, _ *reading) float64 { return known(float64(r.machine.Memory), r.machine.Memory > 0) }},
-	{"store_size", api.FigureUnitBytes, true, "Files of sessions and messages.", func(r, _ *reading) float64 { return float64(r.store.Bytes) }},
-	{"sync_time", api.FigureUnitMilliseconds, true, "Time for a sync of the disk.", syncTime},
-	{"links_queue", api.FigureUnitCount, true, "Messages that wait for other nodes.", linksQueue},
-	{"forwarded", api.FigureUnitPerSecond, false, "Messages that go to other nodes.", rate(engine.MessagesForward)},
-	{"held", api.FigureUnitPerSecond, false, "Times that a client was not read, because of a limit or because it does not read itself.", rate(engine.RateHolds, engine.OutputHolds)},
+	{"messages_in", api.FigureUnitPerSecond, false, "Messages published by clients.", rate(engine.MessagesReceived)},
+	{"messages_out", api.FigureUnitPerSecond, false, "Messages sent to clients.", rate(engine.MessagesSent)},
+	{"bytes_in", api.FigureUnitPerSecond, false, "Bytes received from clients.", rate(engine.BytesReceived)},
+	{"bytes_out", api.FigureUnitPerSecond, false, "Bytes sent to clients.", rate(engine.BytesSent)},
+	{"dropped", api.FigureUnitPerSecond, false, "Messages dropped because a queue or send buffer was full, the message was too large, or there was no subscriber.", rate(engine.MessagesDropped, engine.OutputTooLarge)},
+	{"expired", api.FigureUnitPerSecond, false, "Messages that expired before delivery.", rate(engine.MessagesExpired)},
+	{"queued", api.FigureUnitCount, true, "Messages queued for clients.", func(r, _ *reading) float64 { return float64(r.waiting) }},
+	{"connects", api.FigureUnitPerSecond, false, "Connection attempts.", rate(engine.PacketsConnect)},
+	{"refused_logins", api.FigureUnitPerSecond, false, "Rejected connection attempts.", rate(engine.ConnackError)},
+	{"refused_topics", api.FigureUnitPerSecond, false, "Publishes and subscriptions denied by access rules.", rate(engine.PublishAuthError, engine.SubscribeAuthError)},
+	{"processor", api.FigureUnitShare, false, "CPU usage of the machine or container.", func(r, _ *reading) float64 { return r.machine.Processor }},
+	{"memory", api.FigureUnitBytes, true, "Memory used by the process.", func(r, _ *reading) float64 { return known(float64(r.machine.Memory), r.machine.Memory > 0) }},
+	{"store_size", api.FigureUnitBytes, true, "Size of the session and message store.", func(r, _ *reading) float64 { return float64(r.store.Bytes) }},
+	{"sync_time", api.FigureUnitMilliseconds, true, "Duration of a disk sync.", syncTime},
+	{"links_queue", api.FigureUnitCount, true, "Messages queued for other nodes.", linksQueue},
+	{"forwarded", api.FigureUnitPerSecond, false, "Messages forwarded to other nodes.", rate(engine.MessagesForward)},
+	{"held", api.FigureUnitPerSecond, false, "Times that reading from a client was paused by a rate limit or because the client was not reading.", rate(engine.RateHolds, engine.OutputHolds)},
 }
 
-// waiting is how many messages waited for clients at the last look at them all.
+// waiting returns the number of queued messages in the last sampling round.
 func (m *Monitor) waiting() (n int64) {
 	samples := m.latest.Load().samples
 	for i := range samples {
@@ -87,7 +88,7 @@ func known(v float64, is bool) float64 {
 	return math.NaN()
 }
 
-// rate is by how much counters rise in a second.
+// rate returns a function that computes the combined per-second rate of the counters.
 func rate(counters ...engine.Metric) func(now, before *reading) float64 {
 	return func(now, before *reading) float64 {
 		if before == nil {
@@ -97,7 +98,7 @@ func rate(counters ...engine.Metric) func(now, before *reading) float64 {
 		for _, c := range counters {
 			n += now.counts[c] - before.counts[c]
 		}
-		seconds := now.at.Sub(before.at).Seconds() // by the clock that does not jump
+		seconds := now.at.Sub(before.at).Seconds() // monotonic
 		return known(float64(n)/seconds, seconds > 0)
 	}
 }
@@ -117,7 +118,7 @@ func linksQueue(r, _ *reading) float64 {
 	return float64(n)
 }
 
-// record is what the history keeps of a reading.
+// record computes the history record for a reading.
 func record(now, before *reading) (out [history.Width]float32) {
 	for i := range out {
 		if out[i] = float32(math.NaN()); i < len(figures) {

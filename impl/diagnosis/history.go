@@ -21,22 +21,23 @@ import (
 
 const (
 	historyKey  = "history.enabled"
-	historySync = time.Minute // what a power cut may cost
+	historySync = time.Minute // the most that a power loss can lose
 )
 
-// keeper writes the history of this node. It is used by one goroutine.
+// historyWriter writes this node's metrics history. Only one goroutine uses it.
 type keeper struct {
 	m      *Monitor
 	before *reading
 	synced time.Time
-	failed bool // the last write was not possible, and the log says so
+	failed bool // the last write failed and was logged
 
 	cfg     *config.Config
-	plugins map[string]bool   // that are loaded
-	members map[string]string // names by identity
+	plugins map[string]bool   // active plugins
+	members map[string]string // member names by ID
 }
 
-// keepHistory writes a record each ten seconds until the context ends, and a mark where something is another than before.
+// keepHistory writes a record every ten seconds until ctx is done, and a mark whenever settings, plugins or members
+// have changed.
 func (m *Monitor) keepHistory(ctx context.Context) {
 	if m.o.Dir == "" {
 		return
@@ -47,7 +48,7 @@ func (m *Monitor) keepHistory(ctx context.Context) {
 			k.note(h.Close())
 		}
 	}()
-	timer := time.NewTimer(0) // one at once: it says that the node has started
+	timer := time.NewTimer(0) // the first step runs immediately and marks the start
 	defer timer.Stop()
 	for {
 		select {
@@ -60,7 +61,7 @@ func (m *Monitor) keepHistory(ctx context.Context) {
 	}
 }
 
-// step is what is done each ten seconds.
+// step writes one record and any new marks.
 func (k *keeper) step(ctx context.Context) {
 	m := k.m
 	now := m.read()
@@ -93,21 +94,22 @@ func (k *keeper) step(ctx context.Context) {
 	k.note(err)
 }
 
-// note writes one line when the history cannot be written, and one when it can again.
+// logResult logs once when writing starts to fail and once when it recovers.
 func (k *keeper) note(err error) {
 	switch {
 	case err != nil && !k.failed:
-		k.m.o.Logger.Warn("the history of figures cannot be written", "err", err)
+		k.m.o.Logger.Warn("failed to write the metrics history", "err", err)
 	case err == nil && k.failed:
-		k.m.o.Logger.Info("the history of figures is written again")
+		k.m.o.Logger.Info("writing the metrics history has resumed")
 	}
 	k.failed = err != nil
 }
 
-// maxChanges is how many settings get a mark of their own when they are changed at once.
+// maxChanges is the most settings that get their own mark in one step.
 const maxChanges = 20
 
-// changes gives the marks for what is another than at the last call. Looking here finds every change once, whichever way it came.
+// changes returns marks for what has changed since the last call. Comparing states finds each change exactly once,
+// however it was made.
 func (k *keeper) changes(ctx context.Context) (marks []history.Mark) {
 	mark := func(kind history.Kind, format string, args ...any) {
 		marks = append(marks, history.Mark{Kind: kind, Text: fmt.Sprintf(format, args...)})
@@ -117,12 +119,12 @@ func (k *keeper) changes(ctx context.Context) (marks []history.Mark) {
 	if first {
 		info, err := k.m.admin.Node(ctx, "")
 		if err != nil {
-			return nil // the context has ended
+			return nil // ctx is done
 		}
 		mark(history.Started, "started, release %s", info.Release)
 	} else if cfg != k.cfg {
 		changes := config.Diff(k.cfg, cfg)
-		given := map[config.Change]bool{} // zones take over what mqtt.* has
+		given := map[config.Change]bool{} // zones inherit mqtt.* keys; do not repeat those changes
 		changes = slices.DeleteFunc(changes, func(c config.Change) bool {
 			zone := strings.HasPrefix(c.Key, "zone.")
 			c.Key = c.Key[strings.LastIndexByte(c.Key, '.')+1:]
@@ -133,10 +135,10 @@ func (k *keeper) changes(ctx context.Context) (marks []history.Mark) {
 			return false
 		})
 		for _, c := range changes[:min(len(changes), maxChanges)] {
-			mark(history.Setting, "%s: %s instead of %s", c.Key, named(cfg.Hide(c.New)), named(k.cfg.Hide(c.Old)))
+			mark(history.Setting, "%s changed to %s (was %s)", c.Key, named(cfg.Hide(c.New)), named(k.cfg.Hide(c.Old)))
 		}
 		if more := len(changes) - maxChanges; more > 0 {
-			mark(history.Setting, "%d further settings", more)
+			mark(history.Setting, "%d more settings changed", more)
 		}
 	}
 	k.cfg = cfg
@@ -164,12 +166,12 @@ func (k *keeper) changes(ctx context.Context) (marks []history.Mark) {
 	members := k.m.admin.Members()
 	for _, id := range slices.Sorted(maps.Keys(members)) {
 		if _, was := k.members[id]; !first && !was {
-			mark(history.Member, "%s is a member", members[id])
+			mark(history.Member, "%s joined the cluster", members[id])
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(k.members)) {
 		if _, is := members[id]; !is {
-			mark(history.Member, "%s is no member any more", k.members[id])
+			mark(history.Member, "%s left the cluster", k.members[id])
 		}
 	}
 	k.members = members
@@ -178,21 +180,21 @@ func (k *keeper) changes(ctx context.Context) (marks []history.Mark) {
 
 func named(value string) string { return cmp.Or(value, `""`) }
 
-// historyQuestion is what a node is asked for its history.
+// historyQuestion is the query for one node's history.
 type historyQuestion struct {
 	From    time.Time
 	Step    int // seconds
 	Len     int
-	Figures []string // those that a node does not know are left out
+	Figures []string // a node omits the metrics that it does not know
 }
 
 type historyAnswer struct {
-	Off    bool // it keeps none
+	Off    bool // the history is disabled on this node
 	Series []api.Series
 	Marks  []api.Mark
 }
 
-// ownHistory answers for this node.
+// ownHistory handles the history query on this node.
 func (m *Monitor) ownHistory(_ context.Context, q historyQuestion) (out historyAnswer, err error) {
 	if !m.o.Config().Bool(historyKey) {
 		return historyAnswer{Off: true}, nil
@@ -206,7 +208,7 @@ func (m *Monitor) ownHistory(_ context.Context, q historyQuestion) (out historyA
 	}
 	span := history.Span{From: q.From, Step: time.Duration(q.Step) * time.Second, Len: q.Len}
 	h := m.history.Load()
-	if h == nil { // it begins within ten seconds
+	if h == nil { // the file is opened within ten seconds
 		return historyAnswer{}, nil
 	}
 	rows, err := h.Read(span, columns)
@@ -225,14 +227,14 @@ func (m *Monitor) ownHistory(_ context.Context, q historyQuestion) (out historyA
 		out.Series[i].Values = values
 	}
 	for _, mark := range h.Marks(span.From, span.From.Add(span.Step*time.Duration(span.Len))) {
-		if kind := api.MarkKind(mark.Kind.String()); kind.Valid() { // a later release may have had others
+		if kind := api.MarkKind(mark.Kind.String()); kind.Valid() { // a newer release may have written other kinds
 			out.Marks = append(out.Marks, api.Mark{At: mark.At.UTC(), Node: &m.o.Node, Kind: kind, Text: mark.Text})
 		}
 	}
 	return out, nil
 }
 
-// HistoryRange says which part of the history is asked for. Zero values stand for what the document says.
+// HistoryRange selects a part of the history. Zero values mean the API's defaults.
 type HistoryRange struct {
 	Figures  []string
 	From, To time.Time
@@ -240,7 +242,7 @@ type HistoryRange struct {
 	Node     string
 }
 
-// History gives figures over time, of one node or of all.
+// History returns metrics over time for one node or all nodes.
 func (m *Monitor) History(ctx context.Context, r HistoryRange) (api.History, error) {
 	now := m.o.Now()
 	if r.To.IsZero() {
@@ -250,7 +252,7 @@ func (m *Monitor) History(ctx context.Context, r HistoryRange) (api.History, err
 		r.From = r.To.Add(-time.Hour)
 	}
 	if !r.From.Before(r.To) {
-		return api.History{}, &admin.Error{Kind: admin.BadParam, Message: "from is not before to"}
+		return api.History{}, &admin.Error{Kind: admin.BadParam, Message: "invalid time range: from must be earlier than to"}
 	}
 	span := history.Cut(r.From, r.To, now, cmp.Or(r.Points, 300))
 	out := api.History{From: span.From, Step: int(span.Step / time.Second), Figures: []api.Figure{}, Series: []api.Series{}, Marks: []api.Mark{}}
@@ -263,7 +265,7 @@ func (m *Monitor) History(ctx context.Context, r HistoryRange) (api.History, err
 	}
 	for _, name := range r.Figures {
 		if !slices.Contains(q.Figures, name) {
-			return api.History{}, &admin.Error{Kind: admin.BadParam, Message: "no such figure", Subject: name}
+			return api.History{}, &admin.Error{Kind: admin.BadParam, Message: "unknown metric", Subject: name}
 		}
 	}
 	answers, err := admin.Ask[historyAnswer](ctx, m.admin, r.Node, "history", q)
@@ -279,7 +281,7 @@ func (m *Monitor) History(ctx context.Context, r HistoryRange) (api.History, err
 		out.Marks = append(out.Marks, a.Value.Marks...)
 	}
 	if off > 0 && off == len(answers) {
-		return api.History{}, &admin.Error{Kind: admin.ConfigRefused, Message: "no history is kept: " + historyKey + " is off"}
+		return api.History{}, &admin.Error{Kind: admin.ConfigRefused, Message: "the metrics history is disabled: " + historyKey + " is off"}
 	}
 	slices.SortStableFunc(out.Series, func(a, b api.Series) int {
 		return slices.Index(q.Figures, a.Figure) - slices.Index(q.Figures, b.Figure)
@@ -288,10 +290,10 @@ func (m *Monitor) History(ctx context.Context, r HistoryRange) (api.History, err
 	return out, nil
 }
 
-// sameMark is how far apart nodes may notice the same.
+// sameMark is the longest time between two nodes noticing the same change.
 const sameMark = 30 * time.Second
 
-// joinMarks puts marks in the order of their time, and makes one of those in which several nodes say the same.
+// joinMarks sorts marks by time and merges identical marks from different nodes.
 func joinMarks(marks []api.Mark) []api.Mark {
 	slices.SortStableFunc(marks, func(a, b api.Mark) int { return a.At.Compare(b.At) })
 	out := marks[:0]

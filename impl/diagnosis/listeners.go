@@ -12,21 +12,21 @@ const (
 	askSwitchListener = "listener.switch"
 )
 
-// Listeners are the MQTT listeners of a node. Errors are in words for an operator.
+// Listeners controls the MQTT listeners of a node. Its errors are shown to operators.
 type Listeners interface {
-	// ConfiguredListeners gives them all, open or closed.
+	// ConfiguredListeners returns all configured listeners, open or closed.
 	ConfiguredListeners() []api.Listener
 	StopListener(name string) error
 	RestartListener(name string) error
 }
 
-// listenerSwitch is what a node is told to do with one.
+// listenerSwitch tells a node to stop or restart a listener.
 type listenerSwitch struct {
 	Name string
 	Open bool
 }
 
-// Listeners shows the MQTT listeners of all nodes.
+// Listeners lists the MQTT listeners of all nodes.
 func (m *Monitor) Listeners(ctx context.Context) (api.Listeners, error) {
 	all, err := admin.Ask[[]api.Listener](ctx, m.admin, "", askListeners, struct{}{})
 	out := api.Listeners{Items: []api.Listener{}}
@@ -36,7 +36,8 @@ func (m *Monitor) Listeners(ctx context.Context) (api.Listeners, error) {
 	return out, err
 }
 
-// SwitchListener closes a listener of a node, or opens it anew. UnknownNode, NodeDown, ConfigRefused.
+// SwitchListener restarts a node's listener if open is true, and otherwise stops it. Errors: UnknownNode, NodeDown,
+// ConfigRefused.
 func (m *Monitor) SwitchListener(ctx context.Context, node, name string, open bool) error {
 	_, err := admin.Ask[bool](ctx, m.admin, node, askSwitchListener, listenerSwitch{name, open})
 	return err

@@ -8,7 +8,8 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 )
 
-// match gives the clients of this node from that client id on that a search finds, in order, for as long as more are wanted.
+// match calls found for each matching client of this node in client ID order, starting at from, until found returns
+// false.
 func (m *Monitor) match(ctx context.Context, from string, p *pattern, state api.ClientState, found func(engine.ClientLabels) bool) error {
 	n := 0
 	for c := range m.o.Engine.Labels(from) {
@@ -25,10 +26,10 @@ func (m *Monitor) match(ctx context.Context, from string, p *pattern, state api.
 	return nil
 }
 
-// pattern is what a search looks for: the text that something begins with, where * stands for any text.
+// pattern is a case-insensitive prefix search in which * matches any text.
 type pattern struct {
-	parts             []string // between the stars, in lower case; none: everything fits
-	id, user, address bool     // where it looks
+	parts             []string // the lowercase text between the asterisks; empty matches everything
+	id, user, address bool     // the fields to search
 	scratch           []byte
 }
 
@@ -61,7 +62,7 @@ func (p *pattern) fits(c *engine.ClientLabels) bool {
 	return begins(p.scratch, p.parts) || len(p.scratch) > 0 && p.scratch[0] == '[' && begins(p.scratch[1:], p.parts)
 }
 
-// begins reports whether s begins with the parts, with any text between them.
+// matchesPrefix reports whether s starts with parts[0] and then contains the other parts in order.
 func begins[S ~string | ~[]byte](s S, parts []string) bool {
 	if len(s) < len(parts[0]) || string(s[:len(parts[0])]) != parts[0] {
 		return false

@@ -14,13 +14,13 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// Questions about nodes, and what they are told to do.
+// The queries about nodes.
 const (
 	askState = "node.state"
 	askDrain = "node.drain"
 )
 
-// Members is a node's place in its cluster. Errors are in words for an operator.
+// Members manages a node's cluster membership. Its errors are shown to operators.
 type Members interface {
 	Status() (nodeapi.ClusterStatus, error)
 	Drain() error
@@ -29,14 +29,14 @@ type Members interface {
 	ForceLeave(ctx context.Context, name string) error
 }
 
-// What a node is told to do.
+// The arguments of askDrain.
 const (
 	drainBegin = "begin"
 	drainEnd   = "end"
 	drainLeave = "leave"
 )
 
-// drain has this node give its clients away, take some again, or leave.
+// drain handles askDrain: it starts or stops draining this node, or makes it leave the cluster.
 func (m *Monitor) drain(ctx context.Context, what string) (bool, error) {
 	var err error
 	switch what {
@@ -47,7 +47,7 @@ func (m *Monitor) drain(ctx context.Context, what string) (bool, error) {
 	case drainLeave:
 		err = m.o.Members.Leave(ctx, false)
 	default:
-		err = errors.New("a later release knows what to do")
+		err = errors.New("this node's release does not support the action")
 	}
 	if err != nil {
 		return false, &admin.Error{Kind: admin.ConfigRefused, Message: err.Error()}
@@ -55,12 +55,12 @@ func (m *Monitor) drain(ctx context.Context, what string) (bool, error) {
 	return true, nil
 }
 
-// Drain has a node give its clients to the others. UnknownNode, NodeDown, ConfigRefused.
+// Drain makes a node move its clients to the other nodes. Errors: UnknownNode, NodeDown, ConfigRefused.
 func (m *Monitor) Drain(ctx context.Context, node string) error {
 	return m.tell(ctx, node, drainBegin)
 }
 
-// StopDrain has it take clients again. UnknownNode, NodeDown.
+// StopDrain makes a node accept clients again. Errors: UnknownNode, NodeDown.
 func (m *Monitor) StopDrain(ctx context.Context, node string) error {
 	return m.tell(ctx, node, drainEnd)
 }
@@ -70,7 +70,8 @@ func (m *Monitor) tell(ctx context.Context, node, what string) error {
 	return err
 }
 
-// Remove takes a node out of the cluster: by itself where it runs, by the others where it is away. UnknownNode, NodeDown, ConfigRefused.
+// Remove removes a node from the cluster. A running node is asked to leave, and a node that is down is removed by
+// force. Errors: UnknownNode, NodeDown, ConfigRefused.
 func (m *Monitor) Remove(ctx context.Context, node string) error {
 	err := m.tell(ctx, node, drainLeave)
 	if admin.KindOf(err) != admin.NodeDown {
@@ -85,7 +86,7 @@ func (m *Monitor) Remove(ctx context.Context, node string) error {
 	return nil
 }
 
-// state is what this node says of itself.
+// state handles askState on this node.
 func (m *Monitor) state(ctx context.Context, _ struct{}) (api.NodeState, error) {
 	info, err := m.admin.Node(ctx, "")
 	if err != nil {
@@ -125,7 +126,7 @@ func (m *Monitor) state(ctx context.Context, _ struct{}) (api.NodeState, error) 
 	}
 	c, err := m.o.Members.Status()
 	if err != nil {
-		return s, nil // it is in no cluster
+		return s, nil // the node is not in a cluster
 	}
 	s.Note = c.Note
 	if d := c.Drain; d != nil {
@@ -144,7 +145,7 @@ func (m *Monitor) state(ctx context.Context, _ struct{}) (api.NodeState, error) 
 	return s, nil
 }
 
-// Nodes shows all nodes by name, those that are away too.
+// Nodes lists all nodes by name, including those that are down.
 func (m *Monitor) Nodes(ctx context.Context) (api.Nodes, error) {
 	said, err := admin.Ask[api.NodeState](ctx, m.admin, "", askState, struct{}{})
 	if err != nil {
@@ -157,14 +158,14 @@ func (m *Monitor) Nodes(ctx context.Context) (api.Nodes, error) {
 	}
 	var c nodeapi.ClusterStatus
 	if m.o.Members != nil {
-		c, _ = m.o.Members.Status() // without a cluster this node is all there is
+		c, _ = m.o.Members.Status() // without a cluster, this is the only node
 	}
 	for _, peer := range c.Members {
 		i := slices.IndexFunc(out.Items, func(s api.NodeState) bool { return s.Node == peer.Name })
 		if i < 0 {
-			away := api.NodeState{Node: peer.Name, Release: some(peer.Version), Note: new("it does not answer")}
+			away := api.NodeState{Node: peer.Name, Release: some(peer.Version), Note: new("not responding")}
 			if peer.DownSince != nil {
-				away.Note = new("nothing heard since " + peer.DownSince.UTC().Format(time.DateTime) + " UTC")
+				away.Note = new("no contact since " + peer.DownSince.UTC().Format(time.DateTime) + " UTC")
 			}
 			out.Items = append(out.Items, away)
 			i = len(out.Items) - 1
@@ -175,7 +176,8 @@ func (m *Monitor) Nodes(ctx context.Context) (api.Nodes, error) {
 	return out, nil
 }
 
-// Retained shows the retained message of a topic. All nodes have the same ones. SessionNotFound where there is none.
+// Retained returns the retained message of a topic. Every node has all retained messages. Errors: SessionNotFound if
+// there is none.
 func (m *Monitor) Retained(topic string) (api.StoredMessage, error) {
 	r := m.o.Engine.RetainedOf(topic)
 	if r == nil {

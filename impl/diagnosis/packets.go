@@ -17,29 +17,29 @@ import (
 const askPackets = "packets"
 
 const (
-	maxWatches     = 32               // clients at a time: each costs something for every packet of the node
-	watchedPackets = 200              // that a node keeps of one
-	watchedTopic   = 1024             // bytes that are kept of a topic
-	watchTime      = 30 * time.Second // after the last question
+	maxWatches     = 32               // clients watched at once; each adds work for every packet
+	watchedPackets = 200              // packets kept per client on each node
+	watchedTopic   = 1024             // bytes kept of each topic
+	watchTime      = 30 * time.Second // a watch ends this long after the last request
 )
 
-// watches are the clients whose packets somebody looks at.
+// watches holds the clients whose packets are being watched.
 type watches struct {
 	mu sync.Mutex
-	of map[string]*packetWatch // by client id
+	of map[string]*packetWatch // by client ID
 }
 
-// packetWatch has the latest packets of one client.
+// packetWatch holds the most recent packets of one client.
 type packetWatch struct {
-	idle *time.Timer // ends it
+	idle *time.Timer // ends the watch
 
 	mu   sync.Mutex
 	ring [watchedPackets]engine.TraceEvent
 	seen int64
 }
 
-// Packets has all nodes watch a client, so that it is followed from one to another, and gives what they have seen,
-// the oldest first. ConfigRefused.
+// Packets starts or renews a watch on a client and returns the packets captured so far, oldest first. All nodes watch,
+// so the client is followed when it reconnects elsewhere. Errors: ConfigRefused.
 func (m *Monitor) Packets(ctx context.Context, client string) (api.Packets, error) {
 	all, err := admin.Ask[api.Packets](ctx, m.admin, "", askPackets, client)
 	out := api.Packets{Items: []api.Packet{}}
@@ -51,7 +51,7 @@ func (m *Monitor) Packets(ctx context.Context, client string) (api.Packets, erro
 	return out, err
 }
 
-// packets answers for this node.
+// packets handles askPackets on this node.
 func (m *Monitor) packets(_ context.Context, client string) (api.Packets, error) {
 	w, err := m.watches.renew(m.o.Engine, client)
 	if err != nil {
@@ -75,7 +75,7 @@ func (m *Monitor) packets(_ context.Context, client string) (api.Packets, error)
 	return out, nil
 }
 
-// renew begins to watch a client, or goes on for watchTime.
+// renew starts watching a client, or extends its watch by watchTime.
 func (t *watches) renew(e *engine.Engine, client string) (*packetWatch, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -84,7 +84,7 @@ func (t *watches) renew(e *engine.Engine, client string) (*packetWatch, error) {
 		return w, nil
 	}
 	if len(t.of) >= maxWatches {
-		return nil, &admin.Error{Kind: admin.ConfigRefused, Message: fmt.Sprintf("%d clients are watched already", maxWatches)}
+		return nil, &admin.Error{Kind: admin.ConfigRefused, Message: fmt.Sprintf("%d clients are already being watched, which is the limit", maxWatches)}
 	}
 	w := &packetWatch{}
 	stop := e.Trace(engine.TraceFilter{ClientID: client}, w.note)

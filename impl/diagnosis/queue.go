@@ -9,27 +9,27 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 )
 
-// askQueue is the question for the queue of a client.
+// askQueue is the query for a client's queued messages.
 const askQueue = "queue"
 
-// queueSearch is what a node is asked for.
+// queueSearch holds the arguments of askQueue.
 type queueSearch struct {
 	Client string
 	Limit  int
 }
 
-// What an answer has of payloads, bytes: of one message, and of all together.
+// Limits on the payload bytes in a response, per message and in total.
 const (
 	longestPayload = 64 << 10
 	mostPayload    = 4 << 20
 )
 
-// Queue shows the first messages that wait for a client. SessionNotFound.
+// Queue returns the first messages in a client's queue. Errors: SessionNotFound.
 func (m *Monitor) Queue(ctx context.Context, client string, limit *int) (api.Queue, error) {
 	return ofClient[api.Queue](ctx, m, client, askQueue, queueSearch{client, rows(limit, 20)})
 }
 
-// queue answers for this node; nil where the client has no session here.
+// queue handles askQueue on this node. It returns nil if the client has no session here.
 func (m *Monitor) queue(_ context.Context, q queueSearch) (*api.Queue, error) {
 	first, total, err := m.o.Engine.Waiting(q.Client, q.Limit, min(longestPayload, mostPayload/max(q.Limit, 1)))
 	if errors.Is(err, engine.ErrNotFound) {
@@ -46,7 +46,8 @@ func (m *Monitor) queue(_ context.Context, q queueSearch) (*api.Queue, error) {
 	return out, nil
 }
 
-// ofClient asks all nodes for something that only the node of a client has, the others answer with nil. SessionNotFound.
+// askOwner runs a query on all nodes and returns the result of the node that has the client. The other nodes must
+// return nil. Errors: SessionNotFound.
 func ofClient[R any](ctx context.Context, m *Monitor, client, question string, args any) (r R, err error) {
 	all, err := admin.Ask[*R](ctx, m.admin, "", question, args)
 	if err != nil {
@@ -57,5 +58,5 @@ func ofClient[R any](ctx context.Context, m *Monitor, client, question string, a
 			return *of.Value, nil
 		}
 	}
-	return r, &admin.Error{Kind: admin.SessionNotFound, Subject: client, Message: "there is no such client"}
+	return r, &admin.Error{Kind: admin.SessionNotFound, Subject: client, Message: "client not found"}
 }

@@ -11,28 +11,28 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// memory is how long it is counted what happens again and again.
+// repeatWindow is the period over which repeated events are counted.
 const memory = 10 * time.Minute
 
-// mostRepeats is how many clients, users or addresses one table remembers.
+// maxRepeats limits the number of clients, users or addresses in one table.
 const mostRepeats = 10000
 
-// repeat is the same thing that has happened to somebody several times.
+// repeat counts the occurrences of one kind of event for one client, user or address.
 type repeat struct {
-	minutes     [memory / time.Minute]uint32 // how often, by the minute
-	minute      int64                        // of the last time
-	first, last int64                        // ns since the epoch
-	also        int                          // of these, those with the mark
-	event       engine.ClientEvent           // the last one
-	names       [fewNames]string             // of users, where it is counted by address
+	minutes     [memory / time.Minute]uint32 // counts per minute, as a ring
+	minute      int64                        // minute of the last occurrence
+	first, last int64                        // steadyClock nanoseconds
+	also        int                          // occurrences that were session takeovers
+	event       engine.ClientEvent           // the last occurrence
+	names       [fewNames]string             // distinct usernames, for counts by address
 }
 
-// fewNames is from how many users on it is the address that is refused.
+// fewNames is the number of distinct users at which rejected logins are attributed to their address.
 const fewNames = 4
 
-// count is how often it has happened within the last ten minutes.
+// count returns the number of occurrences within repeatWindow.
 func (r *repeat) count(now int64) (n int) {
-	gone := now/int64(time.Minute) - r.minute // minutes that have passed since the last time
+	gone := now/int64(time.Minute) - r.minute // minutes since the last occurrence
 	for i := range r.minutes {
 		if int64(i)+gone < int64(len(r.minutes)) {
 			n += int(r.minutes[(r.minute-int64(i)+int64(len(r.minutes)))%int64(len(r.minutes))])
@@ -41,21 +41,21 @@ func (r *repeat) count(now int64) (n int) {
 	return n
 }
 
-// over reports whether it has stopped: it was due three times by its own beat, and has not come.
+// stopped reports whether the event has stopped recurring: it is overdue by three times its average interval, bounded
+// to between one and five minutes.
 func (r *repeat) over(now int64) bool {
 	n := int64(max(r.count(now)-1, 1))
 	patience := min(max(3*(r.last-r.first)/n, int64(time.Minute)), int64(5*time.Minute))
 	return now-r.last > patience
 }
 
-// repeats are those of one kind, by who they happen to. At its limit it forgets somebody to whom nothing has happened
-// for long.
+// repeats counts one kind of event by client, user or address. When the table is full, it evicts an inactive entry.
 type repeats struct {
 	mu sync.Mutex
 	of map[string]*repeat
 }
 
-// note counts an event. also marks it.
+// note counts an event for who.
 func (t *repeats) note(who string, now int64, ev *engine.ClientEvent, also bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -92,12 +92,12 @@ func (t *repeats) note(who string, now int64, ev *engine.ClientEvent, also bool)
 	}
 }
 
-// makeRoom forgets the one of some to whom nothing has happened for the longest. mu is held.
+// makeRoom evicts the least recently active of a few random entries. The caller holds mu.
 func (t *repeats) makeRoom() {
 	var who string
 	var oldest *repeat
 	looked := 0
-	for id, r := range t.of { // any of them
+	for id, r := range t.of { // in random order
 		if oldest == nil || r.last < oldest.last {
 			who, oldest = id, r
 		}
@@ -108,7 +108,7 @@ func (t *repeats) makeRoom() {
 	delete(t.of, who)
 }
 
-// count is how often it has happened to somebody.
+// count returns the number of occurrences for who within repeatWindow.
 func (t *repeats) count(who string, now int64) int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -118,7 +118,7 @@ func (t *repeats) count(who string, now int64) int {
 	return 0
 }
 
-// each gives those to whom it happens, at least so often, and forgets those to whom it does not any more.
+// each calls f for every entry with at least minCount occurrences, and deletes expired entries.
 func (t *repeats) each(now int64, least int, f func(who string, n int, r *repeat)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -131,20 +131,20 @@ func (t *repeats) each(now int64, least int, f func(who string, n int, r *repeat
 	}
 }
 
-// happenings counts what the engine tells of clients.
+// activity counts repeated client events reported by the engine.
 type happenings struct {
 	now   func() time.Time
 	seed  maphash.Seed
-	seen  [1 << 16]uint32 // signs of clients that came: only who comes again gets a place in a table
+	seen  [1 << 16]uint32 // fingerprints of recent client IDs; only a returning client gets a table entry
 	mu    sync.Mutex      // guards seen
-	came  repeats         // by client id; those with the mark were pushed out by another connection
-	users repeats         // refused logins by user, or client id without one
-	peers repeats         // and by address
-	acts  repeats         // refused publications and subscriptions by client id
-	far   atomic.Bool     // a client has come from another machine: the node is no longer its developer's alone
+	came  repeats         // by client ID
+	users repeats         // rejected logins by username, or by client ID if there is none
+	peers repeats         // rejected logins by address
+	acts  repeats         // denied publishes and subscriptions by client ID
+	far   atomic.Bool     // a client has connected from another machine, so this is not a local development node
 }
 
-// happened is called by the engine.
+// happened is the engine hook for client events.
 func (h *happenings) happened(ev engine.ClientEvent) {
 	now := h.now().UnixNano()
 	id := ev.Client.ClientID
@@ -177,7 +177,7 @@ func (h *happenings) happened(ev engine.ClientEvent) {
 	}
 }
 
-// mark notes that somebody was pushed out, if he comes again and again.
+// noteTakeover counts a session takeover for a client that is already in the table.
 func (t *repeats) mark(who string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -186,7 +186,7 @@ func (t *repeats) mark(who string) {
 	}
 }
 
-// isBack reports whether a client has come before, not long ago.
+// seenBefore reports whether the client has connected recently, and records this connection.
 func (h *happenings) isBack(id string) bool {
 	sum := maphash.String(h.seed, id)
 	sign := uint32(sum>>32) | 1

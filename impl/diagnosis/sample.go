@@ -15,53 +15,53 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 )
 
-// roundEvery is the time from one look at a client to the next.
+// sampleInterval is the time between two samples of a client.
 const roundEvery = 10 * time.Second
 
-// stepClients is how many clients are looked at without a pause.
+// stepClients is the number of clients sampled between two pauses.
 const stepClients = 256
 
-// sample is what a round has found of a client. Most clients do nothing and have none.
+// sample holds the measurements of one client in one round. Idle clients, usually the majority, have no sample.
 type sample struct {
 	id                  string
 	dropped             int64
-	oldest              int64 // when the message came that has waited for the longest, ns since the epoch; 0: none waits
+	oldest              int64 // arrival of the oldest queued message in Unix nanoseconds, or 0
 	in, out             float32
 	queueRate, dropRate float32
-	ackTime             float32 // milliseconds; 0: nothing was acknowledged
+	ackTime             float32 // milliseconds, or 0 if nothing was acknowledged
 	queue, inflight     int32
-	losing              uint8 // in how many looks in a row it had lost messages, 2 at most
+	losing              uint8 // consecutive rounds with dropped messages, at most 2
 	state               clientState
 }
 
-// clientState is whether a client takes its messages.
+// clientState classifies whether a client keeps up with its messages.
 type clientState uint8
 
 const (
 	fine clientState = iota
-	slow             // it is connected, and does not take them as they come
-	full             // it is away, and has no room for them
+	slow             // connected, but not keeping up
+	full             // offline with a full queue
 )
 
-// round is one look at all clients.
+// round is the result of sampling all clients once.
 type round struct {
 	begun, ended time.Time
-	samples      []sample // by client id
+	samples      []sample // sorted by client ID
 
 	metrics   engine.Metrics
-	in, out   float64         // messages of all clients in a second
-	busy      []api.BusyTopic // by topic
+	in, out   float64         // messages per second, for all clients
+	busy      []api.BusyTopic // sorted by topic
 	groups    []api.Group
 	sent      map[groupKey]engine.GroupInfo
 	store     engine.StoreStats
 	syncTime  time.Duration
-	slowSyncs int // in how many looks in a row the disk was slow
+	slowSyncs int // consecutive rounds in which the disk was slow
 	troubles  []api.Trouble
 }
 
 type groupKey struct{ share, filter string }
 
-// of gives the sample of a client, or nil.
+// of returns the sample of a client, or nil.
 func (r *round) of(id string) *sample {
 	i, ok := slices.BinarySearchFunc(r.samples, id, func(s sample, id string) int { return cmp.Compare(s.id, id) })
 	if !ok {
@@ -70,21 +70,21 @@ func (r *round) of(id string) *sample {
 	return &r.samples[i]
 }
 
-// looks is what the looks at all clients have found.
+// sampler holds the latest round and the state of the sampling goroutine.
 type looks struct {
 	latest atomic.Pointer[round]
 
-	// Of the look that goes on.
+	// Used only by the sampling goroutine.
 	rows   [stepClients]engine.Vitals
-	known  map[string]trouble   // since the last look
-	ends   map[string]time.Time // of certificates
-	endsAt time.Time            // when they were read
+	known  map[string]trouble   // alerts of the previous round
+	ends   map[string]time.Time // by listener name
+	endsAt time.Time            // when certExpiry was read
 
 	begun      time.Time
 	happenings happenings
 }
 
-// watch begins to watch the clients and the topics, and adds what this file and those beside it answer.
+// watch starts tracking clients and topics, and registers the queries that use the samples.
 func (m *Monitor) watch(q admin.Questions) {
 	m.begun = m.o.Now()
 	m.latest.Store(&round{begun: m.begun, ended: m.begun, groups: []api.Group{}, troubles: []api.Trouble{}})
@@ -98,7 +98,7 @@ func (m *Monitor) watch(q admin.Questions) {
 	admin.Answer(q, askTroubles, m.troubles)
 }
 
-// lookAgain looks at all clients a second after the start, and then every ten until the context ends.
+// runSampler samples all clients one second after the start, then every sampleInterval until ctx is done.
 func (m *Monitor) lookAgain(ctx context.Context) {
 	for next := time.Now().Add(time.Second - roundEvery); ; {
 		next = next.Add(roundEvery)
@@ -108,7 +108,7 @@ func (m *Monitor) lookAgain(ctx context.Context) {
 	}
 }
 
-// sleep waits that long, or until the context ends.
+// sleep waits for d or until ctx is done.
 func sleep(ctx context.Context, d time.Duration) error {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -120,7 +120,7 @@ func sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// look looks at all clients once, some at a time with pause in between, and remembers those that do something.
+// sampleClients runs one round. It samples the clients in batches and calls pause between batches to spread the load.
 func (m *Monitor) look(ctx context.Context, pause func(context.Context, time.Duration) error) error {
 	last := m.latest.Load()
 	next := &round{begun: m.o.Now(), samples: make([]sample, 0, len(last.samples)+len(last.samples)/8)}
@@ -129,7 +129,7 @@ func (m *Monitor) look(ctx context.Context, pause func(context.Context, time.Dur
 	for step := int64(0); ; step++ {
 		n := m.o.Engine.Vitals(from, rows, true)
 		now := m.o.Now()
-		// When the last round was here.
+		// Estimate when the previous round sampled this batch.
 		was := last.begun.Add(last.ended.Sub(last.begun) * time.Duration(min(step, steps)) / time.Duration(steps))
 		for i := range rows[:n] {
 			v := &rows[i]
@@ -160,7 +160,7 @@ func (m *Monitor) look(ctx context.Context, pause func(context.Context, time.Dur
 	return nil
 }
 
-// lookAround finds what is about no single client.
+// sampleNode adds the node-wide measurements to a round.
 func (m *Monitor) lookAround(next, last *round) {
 	e := m.o.Engine
 	seconds := max(next.ended.Sub(last.ended), time.Second).Seconds()
@@ -193,7 +193,7 @@ func (m *Monitor) lookAround(next, last *round) {
 	}
 }
 
-// sampleOf makes a sample of what is so now and was so at the last look; ok says that there is something to tell.
+// sampleOf computes a client's sample from its current state and its previous sample. ok is false for an idle client.
 func sampleOf(v *engine.Vitals, old *sample, now, was time.Time) (s sample, ok bool) {
 	if v.NewReceived|v.NewSent|v.Dropped|int64(v.AckTime)|int64(v.Queue|v.Inflight) == 0 && old.queue == 0 {
 		return s, false
@@ -218,7 +218,7 @@ func sampleOf(v *engine.Vitals, old *sample, now, was time.Time) (s sample, ok b
 	return s, true
 }
 
-// judge says whether the client takes its messages.
+// classify determines whether the client keeps up with its messages.
 func (s *sample) judge(v *engine.Vitals, now time.Time) clientState {
 	switch {
 	case !v.Connected && s.losing == 2:
@@ -229,13 +229,14 @@ func (s *sample) judge(v *engine.Vitals, now time.Time) clientState {
 		return slow
 	case v.Queue == 0 || now.Sub(v.Oldest) < longWait:
 		return fine
-	case s.queueRate < 0 && float64(v.Queue) < -float64(s.queueRate)*soonEmpty.Seconds(): // it catches up
+	case s.queueRate < 0 && float64(v.Queue) < -float64(s.queueRate)*soonEmpty.Seconds(): // it is catching up
 		return fine
 	}
 	return slow
 }
 
-// ackTime is how long the client takes to acknowledge: who does not do so at all takes as long as it has taken so far.
+// ackTime returns how long the client takes to acknowledge a message. It is at least the age of the oldest
+// unacknowledged message.
 func ackTime(v *engine.Vitals, now time.Time) time.Duration {
 	if v.Unanswered.IsZero() {
 		return v.AckTime
@@ -245,7 +246,8 @@ func ackTime(v *engine.Vitals, now time.Time) time.Duration {
 
 func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
-// client gives the row of a client as it is now, with the rates of the last round. All rows of clients come from here.
+// client builds a client's API row from its current state and the rates of the last round. All client rows are built
+// here.
 func (m *Monitor) client(v *engine.Vitals) api.Client {
 	now := m.o.Now()
 	c := api.Client{
@@ -288,7 +290,7 @@ func (m *Monitor) client(v *engine.Vitals) api.Client {
 	return c
 }
 
-// clientOf is client for a client id.
+// clientOf returns the API row of the client with that ID.
 func (m *Monitor) clientOf(id string) (c api.Client, ok bool) {
 	v, ok := m.o.Engine.VitalsOf(id)
 	if !ok {
@@ -297,9 +299,9 @@ func (m *Monitor) clientOf(id string) (c api.Client, ok bool) {
 	return m.client(&v), true
 }
 
-// protocolName is what people call the protocol of a client.
+// protocolName returns the common name of a client's protocol.
 func protocolName(v *engine.Vitals) string {
-	if v.ProtoName != "MQTT" && v.ProtoName != "MQIsdp" { // the version is that between its gateway and the engine
+	if v.ProtoName != "MQTT" && v.ProtoName != "MQIsdp" { // a gateway client; ProtoVer describes the gateway's link to the engine
 		return v.ProtoName
 	}
 	switch v.ProtoVer {

@@ -9,19 +9,19 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 )
 
-// askSearch is the question for a part of the clients that a search finds.
+// askSearch is the query for one node's part of a client search.
 const askSearch = "search"
 
-// clientSearch is what a node is asked for.
+// clientSearch holds the arguments of askSearch.
 type clientSearch struct {
 	Text  string
-	State api.ClientState // "" is all
-	Sort  api.ClientOrder // "" is by client id
+	State api.ClientState // "" means all
+	Sort  api.ClientOrder // "" means by client ID
 	After *position
 	Limit int
 }
 
-// Clients searches clients, connected or not.
+// Clients searches connected and offline clients.
 func (m *Monitor) Clients(ctx context.Context, p api.SearchClientsParams) (api.Clients, error) {
 	after, err := parseCursor(p.Cursor)
 	if err != nil {
@@ -37,7 +37,8 @@ func (m *Monitor) Clients(ctx context.Context, p api.SearchClientsParams) (api.C
 	return out, nil
 }
 
-// search answers for this node. Figures are those of the last round, so that the order holds from page to page.
+// search handles askSearch on this node. It sorts by the metrics of the last round, so that the order is stable from
+// page to page.
 func (m *Monitor) search(ctx context.Context, q clientSearch) (part[api.Client], error) {
 	e := m.o.Engine
 	out := part[api.Client]{}
@@ -77,7 +78,7 @@ func (m *Monitor) search(ctx context.Context, q clientSearch) (part[api.Client],
 	}
 	for _, p := range best.cut() {
 		row, there := m.clientOf(p.Row.ClientID)
-		if !there { // it has just gone: without it the next page would be missed
+		if !there { // the client has just left; keep its row, or the next page could be missed
 			row = api.Client{ClientId: p.Row.ClientID, Username: some(p.Row.Username), Node: m.o.Node}
 		}
 		out.Rows = append(out.Rows, placed[api.Client]{p.At, row})
@@ -85,7 +86,7 @@ func (m *Monitor) search(ctx context.Context, q clientSearch) (part[api.Client],
 	return out, err
 }
 
-// order is a figure of a sample as clients are sorted by it: it changes only when the figure does, which the age does all the time.
+// order returns the sample's sort key. For the age it uses the arrival time, which does not change between requests.
 func (s *sample) order(by api.ClientOrder) float64 {
 	switch by {
 	case api.ClientOrderQueue:

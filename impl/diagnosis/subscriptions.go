@@ -10,10 +10,10 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 )
 
-// askSubscriptions is the question for a part of the subscriptions.
+// askSubscriptions is the query for one node's part of a subscription search.
 const askSubscriptions = "subscriptions"
 
-// subscriptionSearch is what a node is asked for. Empty texts ask for nothing.
+// subscriptionSearch holds the arguments of askSubscriptions. An empty string matches everything.
 type subscriptionSearch struct {
 	Client, Topic, Text string
 	After               *position
@@ -28,7 +28,7 @@ func (m *Monitor) Subscriptions(ctx context.Context, p api.SearchSubscriptionsPa
 	}
 	q := subscriptionSearch{Client: text(p.ClientId), Topic: text(p.Topic), Text: text(p.Q), After: after, Limit: rows(p.Limit, 50) + 1}
 	if q.Topic != "" && !topic.ValidName([]byte(q.Topic)) {
-		return api.Subscriptions{}, &admin.Error{Kind: admin.BadTopic, Subject: q.Topic, Message: "a message can have no such topic"}
+		return api.Subscriptions{}, &admin.Error{Kind: admin.BadTopic, Subject: q.Topic, Message: "the topic must be a valid topic name without wildcards"}
 	}
 	parts, err := admin.Ask[part[api.Subscription]](ctx, m.admin, text(p.Node), askSubscriptions, q)
 	if err != nil {
@@ -39,7 +39,7 @@ func (m *Monitor) Subscriptions(ctx context.Context, p api.SearchSubscriptionsPa
 	return out, nil
 }
 
-// text is what a text parameter says, "" for none.
+// text returns the value of an optional string parameter, or "".
 func text[S ~string](p *S) string {
 	if p == nil {
 		return ""
@@ -47,7 +47,7 @@ func text[S ~string](p *S) string {
 	return string(*p)
 }
 
-// subscriptions answers for this node.
+// subscriptions handles askSubscriptions on this node.
 func (m *Monitor) subscriptions(ctx context.Context, q subscriptionSearch) (part[api.Subscription], error) {
 	e := m.o.Engine
 	out := part[api.Subscription]{}

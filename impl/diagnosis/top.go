@@ -9,17 +9,17 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 )
 
-// The questions of this file.
+// The queries for top lists.
 const (
 	askTopClients = "top_clients"
 	askTopTopics  = "top_topics"
 	askGroups     = "groups"
 )
 
-// usualTop is how many rows there are where nobody says.
+// defaultTop is the default number of rows in a top list.
 const usualTop = 20
 
-// figureOf is the value of a figure in a row.
+// metricOf returns the value of a metric in a client row.
 func figureOf(c *api.Client, by api.ClientFigure) float64 {
 	of := func(p *float64) float64 {
 		if p == nil {
@@ -44,7 +44,7 @@ func figureOf(c *api.Client, by api.ClientFigure) float64 {
 	return float64(c.Queue)
 }
 
-// figure is the value of a figure in a sample.
+// metric returns the value of a metric in a sample.
 func (s *sample) figure(by api.ClientFigure, now int64) float64 {
 	switch by {
 	case api.ClientFigureAge:
@@ -64,7 +64,7 @@ func (s *sample) figure(by api.ClientFigure, now int64) float64 {
 	return float64(s.queue)
 }
 
-// ranked keeps the highest of what is put in, so many.
+// ranked keeps the maxLen entries with the highest values.
 type ranked[T any] struct {
 	most int
 	list []rankedValue[T]
@@ -88,7 +88,7 @@ func (r *ranked[T]) cut() []rankedValue[T] {
 	return r.list
 }
 
-// topClients answers for this node, from what the last look has found.
+// topClients handles askTopClients on this node, using the last round's samples.
 func (m *Monitor) topClients(_ context.Context, p api.TopClientsParams) (api.Clients, error) {
 	by, now := cmp.Or(deref(p.By), api.ClientFigureQueue), m.o.Now().UnixNano()
 	top, total := ranked[string]{most: cmp.Or(deref(p.Limit), usualTop)}, 0
@@ -109,7 +109,7 @@ func (m *Monitor) topClients(_ context.Context, p api.TopClientsParams) (api.Cli
 	out := api.Clients{Items: []api.Client{}, Total: total}
 	for _, x := range top.cut() {
 		c, there := m.clientOf(x.of)
-		if !there && by == api.ClientFigureReconnects { // it is away, and leaves no session
+		if !there && by == api.ClientFigureReconnects { // the client is offline and has no session
 			c, there = api.Client{ClientId: x.of, Node: m.o.Node, Reconnects: int(x.value)}, true
 		}
 		if there && figureOf(&c, by) > 0 {
@@ -126,7 +126,7 @@ func deref[T any](p *T) (v T) {
 	return v
 }
 
-// TopClients gives the clients with the highest value of a figure.
+// TopClients returns the clients with the highest value of a metric.
 func (m *Monitor) TopClients(ctx context.Context, p api.TopClientsParams) (api.Clients, error) {
 	all, err := admin.Ask[api.Clients](ctx, m.admin, deref(p.Node), askTopClients, p)
 	if err != nil {
@@ -143,12 +143,12 @@ func (m *Monitor) TopClients(ctx context.Context, p api.TopClientsParams) (api.C
 	return out, nil
 }
 
-// topTopics answers for this node.
+// topTopics handles askTopTopics on this node.
 func (m *Monitor) topTopics(_ context.Context, p api.TopTopicsParams) (api.BusyTopics, error) {
 	return api.BusyTopics{Items: busiest(slices.Clone(m.latest.Load().busy), p)}, nil
 }
 
-// busiest sorts and cuts.
+// busiest sorts the topics and truncates them to the limit.
 func busiest(items []api.BusyTopic, p api.TopTopicsParams) []api.BusyTopic {
 	slices.SortStableFunc(items, func(a, b api.BusyTopic) int {
 		if deref(p.By) == api.TopTopicsParamsByBytes {
@@ -159,9 +159,9 @@ func busiest(items []api.BusyTopic, p api.TopTopicsParams) []api.BusyTopic {
 	return items[:min(len(items), cmp.Or(deref(p.Limit), usualTop))]
 }
 
-// TopTopics gives the topics with most messages. What clients publish at several nodes is one topic.
+// TopTopics returns the busiest topics. The traffic of a topic is summed over all nodes.
 func (m *Monitor) TopTopics(ctx context.Context, p api.TopTopicsParams) (api.BusyTopics, error) {
-	limit := 1000 // for one that is second everywhere is first of all
+	limit := 1000 // a topic that ranks lower on every node can still rank first overall
 	all, err := admin.Ask[api.BusyTopics](ctx, m.admin, deref(p.Node), askTopTopics, api.TopTopicsParams{By: p.By, Limit: &limit})
 	if err != nil {
 		return api.BusyTopics{}, err
@@ -189,13 +189,14 @@ func (m *Monitor) TopTopics(ctx context.Context, p api.TopTopicsParams) (api.Bus
 	return api.BusyTopics{Items: busiest(items, p)}, nil
 }
 
-// groups answers for this node.
+// groups handles askGroups on this node.
 func (m *Monitor) groups(context.Context, api.ListGroupsParams) (api.Groups, error) {
 	all := m.latest.Load().groups
 	return api.Groups{Items: all, Total: len(all)}, nil
 }
 
-// Groups gives the shared subscriptions with most messages that wait. One that has members at several nodes is one.
+// Groups returns the shared subscriptions with the most queued messages. A group with members on several nodes is one
+// row.
 func (m *Monitor) Groups(ctx context.Context, p api.ListGroupsParams) (api.Groups, error) {
 	all, err := admin.Ask[api.Groups](ctx, m.admin, "", askGroups, p)
 	if err != nil {

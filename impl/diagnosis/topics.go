@@ -11,13 +11,13 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 )
 
-// askTopics is the question for the levels below a branch.
+// askTopics is the query for the child levels of a topic.
 const askTopics = "topics"
 
-// usualPage is how many rows a page has where nobody says.
+// defaultPageSize is the default number of rows in a page.
 const usualPage = 50
 
-// busyNow makes the rates of busy topics, sorted by topic, of what a span of time has brought.
+// busyNow converts the counts of busy topics over a period to rates, sorted by topic.
 func busyNow(found []engine.BusyTopic, seconds float64) []api.BusyTopic {
 	out := make([]api.BusyTopic, 0, len(found))
 	for i := range found {
@@ -36,7 +36,7 @@ func busyNow(found []engine.BusyTopic, seconds float64) []api.BusyTopic {
 	return out
 }
 
-// topics answers for this node.
+// topics handles askTopics on this node.
 func (m *Monitor) topics(_ context.Context, p api.BrowseTopicsParams) (api.TopicLevels, error) {
 	prefix := ""
 	if p.Under != nil {
@@ -80,14 +80,14 @@ func (m *Monitor) topics(_ context.Context, p api.BrowseTopicsParams) (api.Topic
 	return out, nil
 }
 
-// Topics gives a page of the levels below a branch, by name.
+// Topics returns one page of the child levels of a topic, sorted by name.
 func (m *Monitor) Topics(ctx context.Context, p api.BrowseTopicsParams) (api.TopicLevels, error) {
 	all, err := admin.Ask[api.TopicLevels](ctx, m.admin, "", askTopics, p)
 	if err != nil {
 		return api.TopicLevels{}, err
 	}
 	out, places := api.TopicLevels{Items: []api.TopicLevel{}}, map[string]int{}
-	var end *string // the last level that all nodes have looked for
+	var end *string // the last level that every node has covered
 	for _, of := range all {
 		if next := of.Value.Next; next != nil && (end == nil || *next < *end) {
 			end = next
@@ -101,7 +101,7 @@ func (m *Monitor) Topics(ctx context.Context, p api.BrowseTopicsParams) (api.Top
 			}
 			y := &out.Items[i]
 			y.Deeper, y.Retained = y.Deeper || x.Deeper, y.Retained || x.Retained
-			if deref(x.RetainedBelow) > deref(y.RetainedBelow) { // all nodes have the same ones
+			if deref(x.RetainedBelow) > deref(y.RetainedBelow) { // every node has the same retained messages, so do not add them up
 				y.RetainedBelow = x.RetainedBelow
 			}
 			if n := deref(x.Subscribers) + deref(y.Subscribers); n > 0 {

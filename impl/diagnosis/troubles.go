@@ -15,25 +15,25 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 )
 
-// askTroubles is the question for the troubles of one node.
+// askAlerts is the query for the alerts of one node.
 const askTroubles = "troubles"
 
-// From when on something is a trouble.
+// Alert thresholds.
 const (
-	longWait      = 30 * time.Second       // of a message for a client that is connected for as long
-	soonEmpty     = 5 * time.Minute        // a queue that will be empty by then is none
-	slowAck       = 10 * time.Second       // who takes longer to acknowledge is slow by itself, and no victim of a flood
-	manyMessages  = 1000                   // a second of one client to one topic, if that is half of all
-	manyTimes     = 5                      // within ten minutes: reconnects, refused logins and topics
-	slowSync      = 100 * time.Millisecond // of the disk, on average
+	longWait      = 30 * time.Second       // a message has been queued this long for a client that was connected throughout
+	soonEmpty     = 5 * time.Minute        // a queue that will drain within this time raises no alert
+	slowAck       = 10 * time.Second       // a client that acknowledges more slowly is slow itself, not the victim of a flood
+	manyMessages  = 1000                   // per second from one client to one topic, if that is also half of all traffic
+	manyTimes     = 5                      // reconnects, rejected logins or denied topics within repeatWindow
+	slowSync      = 100 * time.Millisecond // average duration of a disk sync
 	certificateIn = 14 * 24 * time.Hour
 	freeShare     = 0.05 // of the disk, if that is also less than
 	freeBytes     = 5 << 30
-	linger        = 25 * time.Second // what was so in the last two looks is shown: it comes and goes
-	fewClients    = 5                // more with the same trouble are one row
+	linger        = 25 * time.Second // intermittent alerts stay listed for two more rounds
+	fewClients    = 5                // more clients with the same alert are reported as one row
 )
 
-// order is that of kinds of the same severity: what is the cause of others comes first.
+// order sorts alerts of equal severity so that likely causes come before their effects.
 var order = []api.TroubleKind{
 	api.TroubleKindNodeAway, api.TroubleKindNoMajority, api.TroubleKindDiskFault, api.TroubleKindDiskFull, api.TroubleKindDiskSlow, api.TroubleKindMemoryHigh, api.TroubleKindCertificateEnds, api.TroubleKindPluginUnhealthy,
 	api.TroubleKindBusyTopic, api.TroubleKindSlowConsumer, api.TroubleKindQueueFull, api.TroubleKindReconnects, api.TroubleKindRefusedLogins, api.TroubleKindRefusedTopics, api.TroubleKindAlarm, api.TroubleKindDefaultPassword,
@@ -43,21 +43,21 @@ var severities = []api.TroubleSeverity{api.Critical, api.Warning, api.Notice}
 
 type numbers = map[string]float64
 
-// trouble is one with the time of the last look that has found it.
+// trackedAlert is an alert with the time of the last round that found it.
 type trouble struct {
 	api.Trouble
 	seen time.Time
 }
 
-// keyOf says which troubles are the same.
+// keyOf returns a key that is equal for two reports of the same alert.
 func keyOf(t *api.Trouble) string {
 	return strings.Join([]string{string(t.Kind), deref(t.ClientId), deref(t.Username), deref(t.Topic), deref(t.Name), deref(t.Node)}, "\x00")
 }
 
-// lingering are the kinds that come and go from one look to the next.
+// lingering are the kinds of alerts that tend to come and go between rounds.
 var lingering = map[api.TroubleKind]bool{api.TroubleKindSlowConsumer: true, api.TroubleKindQueueFull: true, api.TroubleKindBusyTopic: true}
 
-// judge finds the troubles of this node after a look at all clients.
+// detectAlerts computes this node's alerts at the end of a round.
 func (m *Monitor) judge(now *round, last *round) []api.Trouble {
 	at := now.ended
 	var found []api.Trouble
@@ -67,14 +67,14 @@ func (m *Monitor) judge(now *round, last *round) []api.Trouble {
 	for _, x := range floods {
 		found = append(found, api.Trouble{
 			Kind: api.TroubleKindBusyTopic, Severity: api.Warning, Topic: &x.Topic, ClientId: x.Publisher,
-			Message: fmt.Sprintf("One client publishes %.0f messages a second to one topic, %.0f%% of all.", x.Messages*deref(x.Share), 100*x.Messages/max(now.in, x.Messages)),
+			Message: fmt.Sprintf("One client is publishing %.0f messages per second to one topic, %.0f%% of all traffic.", x.Messages*deref(x.Share), 100*x.Messages/max(now.in, x.Messages)),
 			Figures: numbers{"messages": x.Messages, "bytes": x.Bytes, "all_messages": now.in},
 		})
 	}
 	found = append(found, m.slowClients(now, floods)...)
 	found = append(found, m.again(at)...)
 
-	whole := map[api.TroubleKind]bool{} // kinds in one row for many clients
+	whole := map[api.TroubleKind]bool{} // kinds that are reported as one row for many clients
 	next := make(map[string]trouble, len(found))
 	for _, t := range found {
 		if t.Node == nil {
@@ -111,7 +111,7 @@ func worstFirst(list []api.Trouble) {
 	})
 }
 
-// standing are the troubles of now: what the last look has found, and what the parts of the node say of themselves.
+// activeAlerts returns the alerts of the last round together with those for the currently active alarms.
 func (m *Monitor) standing() []api.Trouble {
 	found := m.latest.Load().troubles
 	out := append(m.alarms(found), found...)
@@ -119,14 +119,15 @@ func (m *Monitor) standing() []api.Trouble {
 	return out
 }
 
-// busying reports whether a trouble is reason enough for busy processors: a flood, or a crowd at the door.
+// explainsCPULoad reports whether an alert accounts for high CPU usage: a message flood or a connection storm.
 func busying(t api.Trouble) bool {
 	return t.Kind == api.TroubleKindBusyTopic ||
 		(t.Kind == api.TroubleKindReconnects || t.Kind == api.TroubleKindRefusedLogins) && t.Figures["clients"] > 0
 }
 
-// alarms are the troubles that the parts of the node have raised alarms for, beside those that were found. Alarms of queues are none: the clients are
-// looked at. Nor are those about the machine where the node serves nobody else.
+// alarms converts the engine's active alarms to alerts. sampled are the alerts of the last round. Any alarm becomes an
+// alert, with two exceptions. Queue and store alarms are skipped, because sampling reports the same conditions in more
+// detail. Machine-wide CPU and memory alarms are skipped on a node that has only had local clients.
 func (m *Monitor) alarms(beside []api.Trouble) (found []api.Trouble) {
 	for _, a := range m.o.Engine.Alarms().List() {
 		t := api.Trouble{Kind: api.TroubleKindAlarm, Severity: api.Warning, Since: a.RaisedAt.UTC(), Node: &m.o.Node, Figures: numbers{}}
@@ -139,16 +140,16 @@ func (m *Monitor) alarms(beside []api.Trouble) (found []api.Trouble) {
 		t.Message = sentence(a.Title, a.Summary)
 		name, of := a.ID, func(prefix string) bool { return strings.HasPrefix(a.ID, prefix) }
 		switch {
-		case of("queue_high_watermark.$node/outbox/"): // it is no client
+		case of("queue_high_watermark.$node/outbox/"): // an outbox, not a client's queue
 		case of("queue_high_watermark."), a.ID == "store_failed": // see slowClients and disk
 			continue
 		case of("node_down."):
 			node := strings.TrimPrefix(a.ID, "node_down.")
 			t.Kind, t.Node, name = api.TroubleKindNodeAway, &node, ""
-			t.Message = "The node does not answer: its clients go to others, and what only it has is out of reach."
+			t.Message = "The node is down. Its clients reconnect to other nodes; its sessions and queued messages are unavailable."
 		case a.ID == "cluster_no_leader":
 			t.Kind, name = api.TroubleKindNoMajority, ""
-			t.Message = "Too few nodes of the cluster see each other: settings cannot be changed."
+			t.Message = "The cluster has no quorum: too few nodes can reach each other, so settings cannot be changed."
 		case of("plugin_"):
 			t.Kind = api.TroubleKindPluginUnhealthy
 			if _, rest, ok := strings.Cut(a.ID, "."); ok {
@@ -160,7 +161,7 @@ func (m *Monitor) alarms(beside []api.Trouble) (found []api.Trouble) {
 			}
 		case a.ID == "process_memory_high_watermark":
 			t.Kind, name = api.TroubleKindMemoryHigh, ""
-		case a.ID == "system_memory_high_watermark": // behind that of the process, with which it is one
+		case a.ID == "system_memory_high_watermark": // sorts after the process's alarms, which it would duplicate
 			if !m.happenings.far.Load() || slices.ContainsFunc(found, func(o api.Trouble) bool { return o.Kind == api.TroubleKindMemoryHigh }) {
 				continue
 			}
@@ -174,7 +175,7 @@ func (m *Monitor) alarms(beside []api.Trouble) (found []api.Trouble) {
 	return found
 }
 
-// sentence makes one of a title and what is said about it.
+// sentence joins a title and an optional detail into a sentence.
 func sentence(title, more string) string {
 	if more != "" {
 		title += ": " + more
@@ -182,7 +183,7 @@ func sentence(title, more string) string {
 	return strings.TrimSuffix(title, ".") + "."
 }
 
-// disk is what the store of sessions and messages, and its disk, suffer from.
+// disk returns the alerts about the session and message store and its disk.
 func (m *Monitor) disk(now, last *round) (found []api.Trouble) {
 	st, err := m.o.Engine.StoreStats()
 	now.store = st
@@ -190,23 +191,23 @@ func (m *Monitor) disk(now, last *round) (found []api.Trouble) {
 	case errors.Is(err, engine.ErrStoreFull):
 		found = append(found, api.Trouble{
 			Kind: api.TroubleKindDiskFull, Severity: api.Critical, Figures: numbers{"used": float64(st.Bytes), "limit": float64(st.MaxBytes)},
-			Message: "The store of messages has reached its limit: messages that have to be kept are refused.",
+			Message: "The message store is full: messages that must be persisted are rejected.",
 		})
 	case err != nil:
 		found = append(found, api.Trouble{
 			Kind: api.TroubleKindDiskFault, Severity: api.Critical, Figures: numbers{"faults": float64(st.Faults)},
-			Message: sentence("The disk takes nothing, so messages that have to be kept are refused", err.Error()),
+			Message: sentence("Disk writes are failing, so messages that must be persisted are rejected", err.Error()),
 		})
 	default:
 		syncs, took := st.Syncs-last.store.Syncs, st.SyncTime-last.store.SyncTime
 		one := took / time.Duration(max(syncs, 1))
 		if syncs == 0 && st.Committed == last.store.Committed && st.Committed < last.store.Staged {
-			one = now.ended.Sub(last.ended) // what was there at the last look is still not written
+			one = now.ended.Sub(last.ended) // changes from the previous round are still not committed
 		}
 		if one >= slowSync {
 			now.slowSyncs = last.slowSyncs + 1
 		} else if syncs == 0 {
-			now.slowSyncs = last.slowSyncs // nothing is known
+			now.slowSyncs = last.slowSyncs // no new information
 		}
 		now.syncTime = one
 		if syncs == 0 && one == 0 {
@@ -215,20 +216,21 @@ func (m *Monitor) disk(now, last *round) (found []api.Trouble) {
 		if now.slowSyncs >= 2 {
 			found = append(found, api.Trouble{
 				Kind: api.TroubleKindDiskSlow, Severity: api.Warning, Figures: numbers{"sync_time": milliseconds(now.syncTime)},
-				Message: fmt.Sprintf("The disk takes %.0f ms to keep what is written: messages of QoS 1 and 2 are acknowledged as late.", milliseconds(now.syncTime)),
+				Message: fmt.Sprintf("Disk syncs take %.0f ms, which delays the acknowledgment of QoS 1 and 2 messages.", milliseconds(now.syncTime)),
 			})
 		}
 	}
 	if free, all, ok := diskFree(m.o.Dir); ok && len(found) == 0 && free < freeBytes && float64(free) < freeShare*float64(all) {
 		found = append(found, api.Trouble{
 			Kind: api.TroubleKindDiskFull, Severity: api.Critical, Figures: numbers{"free": float64(free), "size": float64(all)},
-			Message: fmt.Sprintf("The disk of the data directory is nearly full: %d MB are free.", free>>20),
+			Message: fmt.Sprintf("The disk of the data directory is almost full: %d MB free.", free>>20),
 		})
 	}
 	return found
 }
 
-// certificates are those that end soon. The files are read once a minute.
+// certificates returns alerts for certificates that have expired or expire soon. It refreshes the expiry times once a
+// minute.
 func (m *Monitor) certificates(now time.Time) (found []api.Trouble) {
 	if m.o.Certificates == nil {
 		return nil
@@ -236,7 +238,7 @@ func (m *Monitor) certificates(now time.Time) (found []api.Trouble) {
 	if now.Sub(m.endsAt) >= time.Minute {
 		m.ends, m.endsAt = m.o.Certificates(), now
 	}
-	users := map[time.Time][]string{} // listeners with the same certificate
+	users := map[time.Time][]string{} // listeners that share a certificate
 	for listener, end := range m.ends {
 		users[end] = append(users[end], listener)
 	}
@@ -249,17 +251,18 @@ func (m *Monitor) certificates(now time.Time) (found []api.Trouble) {
 		name := strings.Join(listeners, ", ")
 		t := api.Trouble{
 			Kind: api.TroubleKindCertificateEnds, Severity: api.Warning, Name: &name, Figures: numbers{"days": max(left.Hours()/24, 0)},
-			Message: "The certificate ends on " + end.UTC().Format(time.DateOnly) + ": clients that check it will not connect any more.",
+			Message: "The certificate expires on " + end.UTC().Format(time.DateOnly) + ". After that, clients that verify it cannot connect.",
 		}
 		if left <= 0 {
-			t.Severity, t.Message = api.Critical, "The certificate ended on "+end.UTC().Format(time.DateOnly)+": clients that check it do not connect."
+			t.Severity, t.Message = api.Critical, "The certificate expired on "+end.UTC().Format(time.DateOnly)+". Clients that verify it cannot connect."
 		}
 		found = append(found, t)
 	}
 	return found
 }
 
-// floods are the topics to which one client publishes more than everybody else together to all, in the last two looks.
+// floods returns the topics that, in this round and the previous one, carried at least half of all traffic and were
+// flooded by a single client.
 func (r *round) floods(last *round) (found []api.BusyTopic) {
 	is := func(r *round, x *api.BusyTopic) bool {
 		return x.Messages*deref(x.Share) >= manyMessages && x.Messages*2 >= r.in
@@ -276,7 +279,7 @@ func (r *round) floods(last *round) (found []api.BusyTopic) {
 	return found
 }
 
-// many makes a row for each of a few clients, and one for all of many.
+// alertGroup collects alerts of one kind. It reports up to fewClients individually, and more as one summary row.
 type many struct {
 	ranked[api.Trouble]
 	n int
@@ -288,7 +291,7 @@ func (l *many) add(weight float64, t api.Trouble) {
 	l.put(weight, t)
 }
 
-// rows gives them; together says what more than a few have in common.
+// rows returns the alerts. summary is the message format of the summary row, with a verb for the count.
 func (l *many) rows(together string) (found []api.Trouble) {
 	if l.n == 0 {
 		return nil
@@ -304,11 +307,11 @@ func (l *many) rows(together string) (found []api.Trouble) {
 	return found
 }
 
-// mostVictims bounds how many slow clients are asked whether a flood is why.
+// maxVictims limits how many slow clients are checked for subscribing to a flooded topic.
 const mostVictims = 1000
 
-// slowClients are those that do not take their messages, or have lost the room for them while they are away. Who only suffers from a flood is not
-// the trouble.
+// slowClients returns alerts for slow consumers and for offline clients with full queues. A client that is slow only
+// because of a flood is not reported.
 func (m *Monitor) slowClients(now *round, floods []api.BusyTopic) []api.Trouble {
 	var slow, away many
 	asked := 0
@@ -325,41 +328,41 @@ func (m *Monitor) slowClients(now *round, floods []api.BusyTopic) []api.Trouble 
 		t := api.Trouble{ClientId: &s.id, Figures: numbers{"queue": float64(s.queue), "dropped": float64(s.dropped), "drop_rate": float64(s.dropRate)}}
 		if s.state == full {
 			t.Kind, t.Severity = api.TroubleKindQueueFull, api.Notice
-			t.Message = fmt.Sprintf("The client is away, its queue of %d is full, and it loses %s.", s.queue, losses(s.dropRate))
+			t.Message = fmt.Sprintf("The client is offline and its queue of %d messages is full. It is losing %s.", s.queue, losses(s.dropRate))
 			away.add(float64(s.dropRate), t)
 			continue
 		}
 		age := max(now.ended.Sub(time.Unix(0, s.oldest)), 0)
 		t.Kind, t.Severity = api.TroubleKindSlowConsumer, api.Warning
 		t.Figures["out"] = float64(s.out)
-		takes := fmt.Sprintf("takes %.0f messages a second and more come", s.out)
+		takes := fmt.Sprintf("consumes %.0f messages per second, fewer than arrive", s.out)
 		switch {
 		case s.out < 1:
-			takes = "is connected and takes nothing"
-		case float64(s.ackTime) >= milliseconds(slowAck): // what goes out may lie in buffers of the network
+			takes = "is connected but not consuming messages"
+		case float64(s.ackTime) >= milliseconds(slowAck): // sent messages may be sitting in network buffers
 			takes = fmt.Sprintf("takes %.0f s to acknowledge a message", s.ackTime/1000)
 		}
 		switch {
 		case s.losing > 0:
-			t.Message = fmt.Sprintf("The client %s: %d wait, and it loses %s.", takes, s.queue, losses(s.dropRate))
+			t.Message = fmt.Sprintf("The client %s: %d messages are queued, and it is losing %s.", takes, s.queue, losses(s.dropRate))
 		default:
 			t.Figures["age"] = age.Seconds()
-			t.Message = fmt.Sprintf("The client %s: %d wait, the first for %.0f s.", takes, s.queue, age.Seconds())
+			t.Message = fmt.Sprintf("The client %s: %d messages are queued, the oldest for %.0f s.", takes, s.queue, age.Seconds())
 		}
 		slow.add(float64(s.queue)+float64(s.dropRate), t)
 	}
-	return append(slow.rows("%d clients take their messages too slowly."), away.rows("%d clients are away with full queues, and lose messages.")...)
+	return append(slow.rows("%d clients are consuming messages too slowly."), away.rows("%d offline clients have full queues and are losing messages.")...)
 }
 
-// losses says how many messages are lost.
+// losses formats a rate of dropped messages.
 func losses(r float32) string {
 	if r < 1 {
-		return fmt.Sprintf("%.0f messages a minute", max(r*60, 1))
+		return fmt.Sprintf("%.0f messages per minute", max(r*60, 1))
 	}
-	return fmt.Sprintf("%.0f messages a second", r)
+	return fmt.Sprintf("%.0f messages per second", r)
 }
 
-// gets reports whether a client is subscribed to one of the topics.
+// subscribesToAny reports whether a client subscribes to any of the topics.
 func (m *Monitor) gets(id string, topics []api.BusyTopic) bool {
 	for _, s := range m.o.Engine.SubscriptionsOf(id) {
 		bare, _ := topic.CutLocal(s.Filter)
@@ -370,7 +373,7 @@ func (m *Monitor) gets(id string, topics []api.BusyTopic) bool {
 	return false
 }
 
-// again is what happens to the same ones again and again: reconnects, refused logins, refused topics.
+// repeatAlerts returns alerts for repeated reconnects, rejected logins and denied topics.
 func (m *Monitor) again(at time.Time) (found []api.Trouble) {
 	now := at.UnixNano()
 	var back, users, peers, acts many
@@ -381,14 +384,14 @@ func (m *Monitor) again(at time.Time) (found []api.Trouble) {
 		}
 		t := api.Trouble{
 			Kind: api.TroubleKindReconnects, Severity: api.Warning, ClientId: &id, Since: start(r), Figures: numbers{"reconnects": float64(n)},
-			Message: fmt.Sprintf("The client has connected again %d times within ten minutes.", n),
+			Message: fmt.Sprintf("The client has reconnected %d times in the last ten minutes.", n),
 		}
 		if r.also*2 >= n {
-			t.Message = fmt.Sprintf("Two devices use this client id, and push each other out: %d times within ten minutes.", n)
+			t.Message = fmt.Sprintf("Two devices are using this client ID and disconnecting each other: %d times in the last ten minutes.", n)
 		}
 		back.add(float64(n), t)
 	})
-	crowds := map[string]bool{} // addresses that many users are refused from
+	crowds := map[string]bool{} // addresses from which several users were rejected
 	m.happenings.peers.each(now, manyTimes, func(address string, n int, r *repeat) {
 		if r.names[fewNames-1] == "" || r.over(now) {
 			return
@@ -396,7 +399,7 @@ func (m *Monitor) again(at time.Time) (found []api.Trouble) {
 		crowds[address] = true
 		peers.add(float64(n), api.Trouble{
 			Kind: api.TroubleKindRefusedLogins, Severity: api.Warning, Name: &address, Since: start(r), Figures: numbers{"refused": float64(n)},
-			Message: fmt.Sprintf("Logins of several users from one address were refused, %d within ten minutes.", n),
+			Message: fmt.Sprintf("%d logins for several users from one address were rejected in the last ten minutes.", n),
 		})
 	})
 	m.happenings.users.each(now, manyTimes, func(_ string, n int, r *repeat) {
@@ -406,7 +409,7 @@ func (m *Monitor) again(at time.Time) (found []api.Trouble) {
 		}
 		t := api.Trouble{
 			Kind: api.TroubleKindRefusedLogins, Severity: api.Warning, ClientId: &ev.Client.ClientID, Since: start(r), Figures: numbers{"refused": float64(n)},
-			Message: fmt.Sprintf("The login was refused %d times within ten minutes: %s.", n, strings.ToLower(ev.Code.String())),
+			Message: fmt.Sprintf("The login was rejected %d times in the last ten minutes: %s.", n, strings.ToLower(ev.Code.String())),
 		}
 		if ev.Client.HasUsername {
 			t.Username = &ev.Client.Username
@@ -418,22 +421,22 @@ func (m *Monitor) again(at time.Time) (found []api.Trouble) {
 			return
 		}
 		ev := r.event
-		what := "publish to"
+		what := "to publish"
 		if ev.Kind == engine.SubscribeRefused {
-			what = "subscribe to"
+			what = "to subscribe"
 		}
 		acts.add(float64(n), api.Trouble{
 			Kind: api.TroubleKindRefusedTopics, Severity: api.Notice, ClientId: &id, Topic: &ev.Topic, Since: start(r), Figures: numbers{"refused": float64(n)},
-			Message: fmt.Sprintf("The access rules do not let the client %s what it wants to, %d times within ten minutes.", what, n),
+			Message: fmt.Sprintf("The access rules denied the client's attempts %s %d times in the last ten minutes.", what, n),
 		})
 	})
-	found = append(found, back.rows("%d clients connect again and again.")...)
-	found = append(found, peers.rows("Logins from %d addresses are refused again and again.")...)
-	found = append(found, users.rows("The logins of %d users are refused again and again.")...)
-	return append(found, acts.rows("The access rules refuse what %d clients want to do.")...)
+	found = append(found, back.rows("%d clients are reconnecting repeatedly.")...)
+	found = append(found, peers.rows("Logins from %d addresses are being rejected repeatedly.")...)
+	found = append(found, users.rows("Logins of %d users are being rejected repeatedly.")...)
+	return append(found, acts.rows("The access rules are repeatedly denying requests from %d clients.")...)
 }
 
-// troubles answers for this node.
+// alerts handles askAlerts on this node.
 func (m *Monitor) troubles(ctx context.Context, _ struct{}) (api.Troubles, error) {
 	r, st := m.latest.Load(), m.o.Engine.Stats()
 	items := m.standing()
@@ -441,7 +444,7 @@ func (m *Monitor) troubles(ctx context.Context, _ struct{}) (api.Troubles, error
 		name := "admin"
 		items = append(items, api.Trouble{
 			Kind: api.TroubleKindDefaultPassword, Severity: api.Notice, Username: &name, Since: m.begun.UTC(), Figures: numbers{},
-			Message: "The admin user has the password that every installation has: it is good from this machine alone, but through a proxy for everybody.",
+			Message: "The admin user still has the default password. It is only accepted from localhost, but a local proxy can expose it to everyone.",
 		})
 	}
 	return api.Troubles{
@@ -449,7 +452,8 @@ func (m *Monitor) troubles(ctx context.Context, _ struct{}) (api.Troubles, error
 	}, nil
 }
 
-// causeOf says which troubles of several nodes are one: those that are about the same client, plugin or certificate, and not about the node itself.
+// causeOf returns the key by which the alerts of different nodes are merged. Alerts about the same client, plugin or
+// certificate merge, and alerts about a node itself do not.
 func causeOf(t api.Trouble) string {
 	switch t.Kind {
 	case api.TroubleKindNoMajority, api.TroubleKindDefaultPassword:
@@ -463,7 +467,7 @@ func causeOf(t api.Trouble) string {
 	return keyOf(&t)
 }
 
-// Troubles says what is wrong in the cluster, worst first.
+// Troubles returns the alerts of the whole cluster, most severe first.
 func (m *Monitor) Troubles(ctx context.Context) (api.Troubles, error) {
 	all, err := admin.Ask[api.Troubles](ctx, m.admin, "", askTroubles, struct{}{})
 	if err != nil {
@@ -489,7 +493,7 @@ func (m *Monitor) Troubles(ctx context.Context) (api.Troubles, error) {
 				y.Since = x.Since
 			}
 			if deref(x.Node) != deref(y.Node) && y.ClientId == nil {
-				y.Node = nil // it is no matter of one node
+				y.Node = nil // the alert is not specific to one node
 			}
 		}
 	}
@@ -497,7 +501,7 @@ func (m *Monitor) Troubles(ctx context.Context) (api.Troubles, error) {
 	return out, nil
 }
 
-// open reports whether this node has a listener for admin users.
+// hasDashboard reports whether this node has a dashboard listener.
 func (m *Monitor) open(ctx context.Context) bool {
 	all, err := m.admin.Listeners(ctx, m.o.Node)
 	return err == nil && slices.ContainsFunc(all, func(l admin.Listener) bool { return l.Service == admin.ServiceDashboard })

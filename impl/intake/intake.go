@@ -1,5 +1,5 @@
-// Package intake takes in what lacewing migrate brings from another broker: users, applications, bans, sessions and
-// messages. It keeps a receipt of each, so that bringing it again undoes nothing that has happened here since.
+// Package intake imports the data that lacewing migrate reads from another broker: users, API keys, bans, sessions and
+// messages. It stores a receipt for each item, so that repeating an import does not undo changes made here since.
 package intake
 
 import (
@@ -16,12 +16,12 @@ import (
 )
 
 const (
-	writers   = 128              // at a time, so that they share commits
-	named     = 5                // items of a kind that an answer names
-	batchWait = 80 * time.Second // for one batch
+	writers   = 128              // concurrent writes, so that they share commits
+	named     = 5                // most items of one kind that a response names
+	batchWait = 80 * time.Second // timeout for one batch
 )
 
-// Intake is that of one node. It takes one batch at a time.
+// Intake imports data into one node, one batch at a time.
 type Intake struct {
 	engine *engine.Engine
 	store  *raftstore.Store
@@ -30,19 +30,19 @@ type Intake struct {
 	ledger ledger // guarded by mu
 }
 
-// New makes the intake of a node.
+// New returns an Intake for a node's engine and metadata store.
 func New(e *engine.Engine, s *raftstore.Store) *Intake { return &Intake{engine: e, store: s} }
 
-// Take brings a batch in, and returns when it is on disk.
+// Take imports a batch and returns once it is on disk.
 func (in *Intake) Take(ctx context.Context, items *api.ImportBatch) (api.ImportTallies, error) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	for try := 1; !in.store.Sync(ctx); try++ { // it gives up sooner than a busy leader answers
+	for try := 1; !in.store.Sync(ctx); try++ { // Sync can time out before a busy leader responds
 		if try == 5 {
 			return nil, raftstore.ErrNoLeader
 		}
 	}
-	// A caller that goes away leaves nothing without its receipt.
+	// Finish even if the caller disconnects, so that no item is left without its receipt.
 	ctx = context.WithoutCancel(ctx)
 	if err := in.store.BeginImport(ctx); err != nil {
 		return nil, err
@@ -71,17 +71,17 @@ func (in *Intake) Take(ctx context.Context, items *api.ImportBatch) (api.ImportT
 	}
 	if len(b.page) > 0 {
 		if err := in.store.AddReceipts(ctx, b.page); err != nil {
-			return nil, fmt.Errorf("note what has come: %w", err)
+			return nil, fmt.Errorf("store import receipts: %w", err)
 		}
 	}
 	return b.tallies, nil
 }
 
-// batch is one call of Take.
+// batch is the state of one call to Take.
 type batch struct {
 	engine   *engine.Engine
 	store    *raftstore.Store
-	receipts map[identity]receipt // of earlier batches
+	receipts map[identity]receipt // from earlier batches
 	secret   []byte
 	again    bool
 
@@ -90,10 +90,10 @@ type batch struct {
 	page    []byte            // guarded by mu: the new receipts
 }
 
-// errKept says that the node has something newer or of its own in the place of an item, or that its time is over.
-var errKept = errors.New("kept as it is here")
+// errKept means that an item was skipped, because it has expired or this node has a newer or local version of it.
+var errKept = errors.New("skipped: the item has expired or was changed here")
 
-// count notes what has become of n items: with nil they are here.
+// count records the outcome for n items. A nil err means that the node now has them.
 func (b *batch) count(kind, name string, n int, err error) {
 	if n == 0 {
 		return

@@ -10,27 +10,27 @@ import (
 )
 
 type (
-	identity [16]byte // digest of the kind and the name of an item
-	mark     [8]byte  // digest of a value; zero is none
+	identity [16]byte // digest of an item's kind and name
+	mark     [8]byte  // digest of a value; zero means absent
 )
 
-// receipt says what an item was at its source when it came, and what that made here.
+// receipt records an item's value at the source when it was imported, and the value that the import produced here.
 type receipt struct{ source, here mark }
 
-// receiptSize is that of identity, source and here in a page.
+// receiptSize is the encoded size of an identity and its receipt.
 const receiptSize = 32
 
-// ledger is the index of the receipts in the store.
+// ledger is an in-memory index of the receipts in the metadata store.
 type ledger struct {
-	pages    []string // that were read
+	pages    []string // IDs of the pages already read
 	receipts map[identity]receipt
 }
 
-// read catches up with the store.
+// read adds the store's new receipts to the index.
 func (l *ledger) read(v raftstore.View) {
 	ids, pages := v.Receipts()
 	if l.receipts == nil || len(ids) < len(l.pages) || !slices.Equal(ids[:len(l.pages)], l.pages) {
-		*l = ledger{receipts: map[identity]receipt{}} // also after a restore
+		*l = ledger{receipts: map[identity]receipt{}} // first use, or the metadata was restored from a backup
 	}
 	for _, p := range pages[len(l.pages):] {
 		for ; len(p) >= receiptSize; p = p[receiptSize:] {
@@ -43,7 +43,7 @@ func (l *ledger) read(v raftstore.View) {
 func digest(parts ...[]byte) []byte {
 	h := sha256.New()
 	for _, p := range parts {
-		h.Write(binary.AppendUvarint(nil, uint64(len(p)))) // a hash never fails
+		h.Write(binary.AppendUvarint(nil, uint64(len(p)))) // never returns an error
 		h.Write(p)
 	}
 	return h.Sum(nil)
@@ -53,18 +53,18 @@ func identify(kind, name string) identity { return identity(digest([]byte(kind),
 
 func markOf(parts ...[]byte) mark { return mark(digest(parts...)) }
 
-// present marks an item of which only counts that it has come.
+// present is the fingerprint of an item for which only the fact of its import matters.
 var present = mark{1}
 
-// item is something that has a value at the source, and may have one here.
+// item is something to import, which may already exist here.
 type item struct {
 	id           identity
 	source, here mark
-	same         bool                 // what is here is known to be what the source has
-	put          func() (mark, error) // stores it, and says what is here then
+	same         bool                 // the local value is known to equal the source's
+	put          func() (mark, error) // stores the item and returns the fingerprint of the stored value
 }
 
-// settle brings an item that is new, or has changed at the source alone.
+// reconcile imports an item if it is new or has changed only at the source.
 func (b *batch) settle(it item) error {
 	r, came := b.receipts[it.id]
 	absent := it.here == mark{}
@@ -78,19 +78,19 @@ func (b *batch) settle(it item) error {
 	case untouched, absent && (!came || b.again):
 		here, err := it.put()
 		if errors.Is(err, raftstore.ErrExists) || errors.Is(err, raftstore.ErrNotFound) {
-			return errKept // somebody was faster
+			return errKept // changed concurrently
 		}
 		if err == nil {
 			b.note(it.id, receipt{it.source, here})
 		}
 		return err
 	case !came:
-		b.note(it.id, receipt{source: it.source}) // nor is it to come when the node's own is removed
+		b.note(it.id, receipt{source: it.source}) // do not import it later if the local item is deleted
 	}
 	return errKept
 }
 
-// note adds a receipt, unless there is that very one.
+// addReceipt adds a receipt unless an identical one exists.
 func (b *batch) note(id identity, r receipt) {
 	if old, came := b.receipts[id]; came && old == r {
 		return
@@ -100,7 +100,7 @@ func (b *batch) note(id identity, r receipt) {
 	b.page = append(b.page, slices.Concat(id[:], r.source[:], r.here[:])...)
 }
 
-// came reports whether an item was brought before, and that is to count.
+// imported reports whether an earlier batch imported the item and the caller did not ask to import it again.
 func (b *batch) came(id identity) bool {
 	_, came := b.receipts[id]
 	return came && !b.again

@@ -13,7 +13,7 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 )
 
-// message refuses what a client could not have published.
+// message converts an imported message. It rejects any message that a client could not have published.
 func message(in api.ImportMessage) (*engine.Message, error) {
 	m := &engine.Message{
 		Topic: in.Topic, Payload: in.Payload, QoS: packet.QoS(in.Qos), Retain: in.Retain, From: in.From,
@@ -30,10 +30,10 @@ func message(in api.ImportMessage) (*engine.Message, error) {
 	}
 	if !topic.ValidName(m.Topic) || !packet.ValidString([]byte(m.Topic)) ||
 		!m.QoS.Valid() || max(len(m.From), len(m.Username)) > packet.MaxString {
-		return nil, errors.New("topic, QoS or publisher of a message is not valid")
+		return nil, errors.New("a message has an invalid topic, QoS or publisher")
 	}
 	if !packet.Properties(m.Properties).Valid() {
-		return nil, errors.New("the properties of a message are not valid")
+		return nil, errors.New("a message has invalid properties")
 	}
 	return m, nil
 }
@@ -43,11 +43,11 @@ func (b *batch) retained(in api.ImportMessage) {
 	switch now := time.Now(); {
 	case err != nil:
 	case len(m.Payload) == 0:
-		err = errors.New("it has no payload")
+		err = errors.New("the retained message has no payload")
 	case m.Expired(now):
 		err = errKept
 	default:
-		if m.HasExpiry { // the retainer counts from now
+		if m.HasExpiry { // the retainer counts the expiry from now
 			m.Expiry, m.At = m.Expiry-uint32(now.Sub(m.At).Seconds()), now
 		}
 		err = b.retain(m)
@@ -65,7 +65,7 @@ func (b *batch) retain(m *engine.Message) error {
 	it.put = func() (mark, error) {
 		err := b.engine.Retain(m)
 		if err == nil && b.engine.RetainedOf(m.Topic) == old {
-			err = errors.New("it is beyond retainer.max_payload_size or retainer.max_retained_messages")
+			err = errors.New("the message exceeds retainer.max_payload_size or retainer.max_retained_messages")
 		}
 		return it.source, err
 	}
@@ -75,9 +75,9 @@ func (b *batch) retain(m *engine.Message) error {
 func (b *batch) delayed(d api.ImportDelayed) {
 	id := identity(digest(fmt.Appendf(nil, "delayed %d %d", d.Due.Unix(), d.Twin), []byte(d.Message.Topic), d.Message.Payload))
 	m, err := message(d.Message)
-	if _, came := b.receipts[id]; err == nil && !came { // never again: nobody knows whether it still waits
+	if _, came := b.receipts[id]; err == nil && !came { // never import twice: the first copy may have been published already
 		if err = b.engine.Delay(m, m.Topic, d.Due); err != nil {
-			err = fmt.Errorf("the plugin delayed_publish is not loaded, or at a limit: %w", err)
+			err = fmt.Errorf("the delayed_publish plugin is not loaded or has reached its limit: %w", err)
 		} else {
 			b.note(id, receipt{here: present})
 		}
@@ -87,20 +87,20 @@ func (b *batch) delayed(d api.ImportDelayed) {
 
 func (b *batch) session(ctx context.Context, in api.ImportSession) {
 	got, ended, err := b.importSession(ctx, in)
-	name, lacking := in.ClientId, cmp.Or(err, errors.New("the session has not taken all: see the limits of its zone"))
+	name, lacking := in.ClientId, cmp.Or(err, errors.New("the session was only partly imported: check the limits of its zone"))
 	b.count("sessions", name, 1, err)
 	b.count("subscriptions", name, got.Subscriptions, nil)
 	b.count("subscriptions", name, len(in.Subscriptions)-got.Subscriptions, lacking)
 	imported := b.receipts[identify("session", name)].here == present
 	if errors.Is(err, errKept) && !imported && (in.Ends == nil || in.Ends.After(time.Now())) {
-		lacking = errors.New("its client was here before its session: what waits for it at the source has not come")
+		lacking = errors.New("the client connected before its session was imported, so its queued messages at the source were not imported")
 	}
 	b.count("queued", name, got.Queued, nil)
 	b.count("queued", name, ended, errKept)
 	b.count("queued", name, len(in.Queue)-got.Queued-ended, lacking)
 }
 
-// importSession also says of how many queued messages the time is over.
+// importSession imports a session. It also returns the number of queued messages that had expired.
 func (b *batch) importSession(ctx context.Context, in api.ImportSession) (none engine.Imported, ended int, err error) {
 	id, now := identify("session", in.ClientId), time.Now()
 	if _, there := b.engine.Session(in.ClientId); !there && b.came(id) || in.Ends != nil && in.Ends.Before(now) {

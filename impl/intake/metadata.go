@@ -21,7 +21,7 @@ func (b *batch) user(ctx context.Context, u api.ImportUser) {
 	p := u.Password
 	c, err := raftstore.ForeignCredential(u.Plugin, u.Name, foreign(p))
 	if u.Plugin != authusername.Kind && u.Plugin != authclientid.Kind {
-		err = fmt.Errorf("plugin %q keeps no users", u.Plugin)
+		err = fmt.Errorf("plugin %q does not store users", u.Plugin)
 	}
 	if err != nil {
 		b.count("users", u.Name, 1, err)
@@ -42,7 +42,7 @@ func (b *batch) user(ctx context.Context, u api.ImportUser) {
 	b.count("users", u.Name, 1, b.settle(it))
 }
 
-// admin brings an admin user once: later changes at the source stay there.
+// admin imports an admin user once. Later changes at the source are not imported.
 func (b *batch) admin(ctx context.Context, a api.ImportAdmin) {
 	h, err := foreign(a.Password).Hash()
 	if err != nil {
@@ -65,7 +65,7 @@ func (b *batch) admin(ctx context.Context, a api.ImportAdmin) {
 
 func (b *batch) application(ctx context.Context, in api.ImportApplication) {
 	if in.Secret == "" {
-		b.count("applications", in.Id, 1, errors.New("it has no secret"))
+		b.count("applications", in.Id, 1, errors.New("the API key has no secret"))
 		return
 	}
 	value := func(a raftstore.Application, secret string) mark {
@@ -76,7 +76,7 @@ func (b *batch) application(ctx context.Context, in api.ImportApplication) {
 	view, secret := b.store.View(), ""
 	old, there := view.Application(a.ID)
 	if there {
-		secret, _ = view.Secret(old) // one that cannot be read is another one
+		secret, _ = view.Secret(old) // an unreadable secret counts as different
 		it.here = value(old, secret)
 		it.same = it.here == it.source
 	}
@@ -85,7 +85,7 @@ func (b *batch) application(ctx context.Context, in api.ImportApplication) {
 			if err := b.store.UpdateApplication(ctx, a); err != nil || secret == in.Secret {
 				return it.source, err
 			}
-			return mark{}, errors.New("it has another secret at the source now: delete it here, and run with --again")
+			return mark{}, errors.New("the API key's secret has changed at the source: delete the key here and run again with --again")
 		}
 		_, err := b.store.CreateApplication(ctx, a, in.Secret)
 		return it.source, err
@@ -99,7 +99,8 @@ func (b *batch) ban(ctx context.Context, in api.ImportBan) {
 		b.count("bans", ban.Who, 1, errKept)
 		return
 	}
-	// One with another end is another ban: it comes though the first has ended or was lifted.
+	// The expiry time is part of a ban's identity, so a new ban is imported even if an earlier one expired or was
+	// lifted.
 	it := item{id: identify(fmt.Sprint("ban ", ban.As, ban.Until), ban.Who), source: present}
 	if old, there := b.store.View().Ban(ban.As, ban.Who); there && !old.Ended(time.Now()) {
 		it.here, it.same = markOf(fmt.Append(nil, old.Until)), old.Until == ban.Until

@@ -1,5 +1,5 @@
-// Package lacewing answers the Lacewing API: what is wrong, with whom, and why. It turns requests of the generated server into questions to package
-// diagnosis and to the management, and what these return into answers. It decides nothing.
+// Package lacewing serves the Lacewing API (openapi/lacewing.yaml): alerts, search, history and other cluster-wide
+// diagnostics. The handlers only translate between the generated server and the packages diagnosis and admin.
 package lacewing
 
 import (
@@ -18,27 +18,28 @@ import (
 	"github.com/lacewing-mqtt/lacewing/openapi"
 )
 
-// Path is where the API is mounted on all HTTP listeners.
+// Path is the URL prefix of the API on all HTTP listeners.
 const Path = "/api/lacewing/v1"
 
-// Options are what the API is over. All are needed.
+// Options are the components behind the API. All are required.
 type Options struct {
 	Admin   *admin.Service
 	Monitor *diagnosis.Monitor
 	Logger  *slog.Logger
 }
 
-// handlers are the API.
+// handlers implements the generated server interface.
 type handlers struct {
 	o Options
 }
 
 var _ api.StrictServerInterface = (*handlers)(nil)
 
-// spec is shared by the nodes of a process, and only read.
+// spec is read-only and shared by all nodes in the process.
 var spec = sync.OnceValues(api.GetSpec)
 
-// New serves the API below [Path]. Who may call it is decided before it: it checks no credentials.
+// New returns the handler of the API under [Path]. It checks no credentials, so the caller must authenticate requests
+// first.
 func New(o Options) http.Handler {
 	e := echo.New()
 	e.HTTPErrorHandler = func(err error, c echo.Context) {
@@ -48,7 +49,7 @@ func New(o Options) http.Handler {
 		}
 		status, message := failure(err)
 		if status == http.StatusInternalServerError {
-			o.Logger.Error("a call of the Lacewing API failed", "path", c.Request().URL.Path, "err", err)
+			o.Logger.Error("Lacewing API request failed", "path", c.Request().URL.Path, "err", err)
 		}
 		Fail(c.Response(), status, message)
 	}
@@ -56,14 +57,14 @@ func New(o Options) http.Handler {
 	return openapi.Check(spec, true, e, Fail)
 }
 
-// Fail answers in the form of the document.
+// Fail writes an error response in the API's format.
 func Fail(w http.ResponseWriter, status int, message string) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
-	_ = json.NewEncoder(w).Encode(api.Failure{Message: message}) // a caller that is gone cannot be told
+	_ = json.NewEncoder(w).Encode(api.Failure{Message: message}) // the client may have disconnected
 }
 
-// statuses are those of failures; the others are 409.
+// statuses maps error kinds to HTTP status codes. Any other kind is 409.
 var statuses = map[admin.Kind]int{
 	admin.Internal:    http.StatusInternalServerError,
 	admin.UnknownNode: http.StatusNotFound, admin.ClientOffline: http.StatusNotFound, admin.SessionNotFound: http.StatusNotFound,
@@ -72,7 +73,7 @@ var statuses = map[admin.Kind]int{
 	admin.NodeDown: http.StatusServiceUnavailable, admin.NoLeader: http.StatusServiceUnavailable,
 }
 
-// failure is the status and the words of an error. Those of a fault of ours are not for the caller.
+// failure returns the status code and message for an error. It hides the details of internal errors.
 func failure(err error) (int, string) {
 	status, ok := statuses[admin.KindOf(err)]
 	if !ok {
@@ -84,7 +85,7 @@ func failure(err error) (int, string) {
 	return status, err.Error()
 }
 
-// or gives what an optional member has, or the zero value.
+// or returns the value of an optional field, or the zero value.
 func or[T any](p *T) (v T) {
 	if p != nil {
 		v = *p

@@ -9,12 +9,12 @@ import (
 
 type callerKey struct{}
 
-// Caller is who calls: an admin user by token or by name and password.
+// Caller is the authenticated caller of a request.
 type Caller struct {
-	Token admin.Token // User alone is set for somebody who has sent the password
+	Token admin.Token // only User is set for Basic authentication
 }
 
-// WithCaller keeps who was let in for a call.
+// WithCaller records the authenticated caller in the context.
 func WithCaller(ctx context.Context, c Caller) context.Context {
 	return context.WithValue(ctx, callerKey{}, c)
 }
@@ -40,8 +40,8 @@ func (h *handlers) login(token string, t admin.Token) api.Login {
 func (h *handlers) LogIn(ctx context.Context, r api.LogInRequestObject) (api.LogInResponseObject, error) {
 	token, t, err := h.o.Admin.NewToken(ctx, r.Body.Username, r.Body.Password)
 	switch admin.KindOf(err) {
-	case admin.LoginUnknown, admin.LoginWrong: // a stranger does not learn which names there are
-		return api.LogIn401TextResponse("the user name or the password is wrong"), nil
+	case admin.LoginUnknown, admin.LoginWrong: // do not reveal which usernames exist
+		return api.LogIn401TextResponse("wrong username or password"), nil
 	case admin.LoginLocal:
 		return api.LogIn401TextResponse(err.Error()), nil
 	}

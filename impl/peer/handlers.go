@@ -15,29 +15,27 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 )
 
-// Handlers answer what the [Node]s of other nodes ask: the operations of the node
-// API that are those of [admin.Node]. Its failures are written by [Handlers.Failures].
+// Handlers is the server side of [Node]: it implements the node API operations that correspond to [admin.Node]. Wrap
+// the handlers in [Handlers.Failures] to encode their errors.
 type Handlers struct {
-	// Node is what is asked, or why it cannot be yet.
+	// Node returns the local node, or an error if it is not ready yet.
 	Node func() (admin.Node, error)
-	// Sync waits until the metadata of this node have everything that was stored
-	// before the call.
+	// Sync waits until the local metadata includes everything stored before the call.
 	Sync func(ctx context.Context) bool
 }
 
-// staleHeader marks answers that may be without the latest changes of the metadata.
+// staleHeader marks a response that may miss the latest metadata changes.
 const staleHeader = "X-Cluster-Stale"
 
-// syncWait is less than the shortest time for which a node that asks waits: an old
-// answer that says so is worth more to it than none.
+// syncWait is shorter than the shortest timeout of a calling node, for which a response marked as stale is more useful
+// than none.
 const syncWait = 400 * time.Millisecond
 
-// syncTries is how often Sync is called for a change: it has the patience of a read,
-// a second, and the node that asks for a change waits up to ten.
+// syncTries is how often Sync is tried for a change. Sync gives up after a second, and the calling node waits up to
+// ten.
 const syncTries = 10
 
-// Latest has the metadata here get what was stored before the call, or notes that
-// the answer may be without.
+// Latest brings the local metadata up to date, or marks the response as stale.
 func (h *Handlers) Latest(ctx context.Context) {
 	limited, cancel := context.WithTimeout(ctx, syncWait)
 	defer cancel()
@@ -46,8 +44,7 @@ func (h *Handlers) Latest(ctx context.Context) {
 	}
 }
 
-// Failures writes failures of management operations as the document has them, and
-// marks answers that may be old. It stands around the handlers.
+// Failures is a middleware that encodes management errors as the node API specifies and marks stale responses.
 func (h *Handlers) Failures(f api.StrictHandlerFunc, _ string) api.StrictHandlerFunc {
 	return func(c echo.Context, request any) (any, error) {
 		ctx, without := admin.WithAbsent(c.Request().Context())
@@ -74,7 +71,7 @@ func (h *Handlers) Failures(f api.StrictHandlerFunc, _ string) api.StrictHandler
 	}
 }
 
-// tell asks the node and translates what it says.
+// query calls the local node and converts the result with out.
 func tell[A, B any](h *Handlers, out func(A) B, f func(admin.Node) (A, error)) (b B, err error) {
 	n, err := h.Node()
 	if err != nil {
@@ -87,12 +84,12 @@ func tell[A, B any](h *Handlers, out func(A) B, f func(admin.Node) (A, error)) (
 	return out(a), nil
 }
 
-// tellList is tell for lists.
+// queryList is query for lists.
 func tellList[A, B any](h *Handlers, row func(A) B, f func(admin.Node) ([]A, error)) ([]B, error) {
 	return tell(h, func(rows []A) []B { return convert(rows, row) }, f)
 }
 
-// tellPage is tell for pages.
+// queryPage is query for pages.
 func tellPage[A, B any](h *Handlers, offset, limit int, row func(A) B, f func(n admin.Node, offset, limit int) ([]A, int, error)) ([]B, int, error) {
 	n, err := h.Node()
 	if err != nil {
@@ -102,7 +99,7 @@ func tellPage[A, B any](h *Handlers, offset, limit int, row func(A) B, f func(n 
 	return convert(rows, row), total, err
 }
 
-// do has the node do something.
+// do runs an action on the local node.
 func (h *Handlers) do(f func(admin.Node) error) error {
 	n, err := h.Node()
 	if err != nil {
@@ -258,12 +255,12 @@ func (h *Handlers) PeerSettings(ctx context.Context, r api.PeerSettingsRequestOb
 	return api.PeerSettings200JSONResponse(rows), err
 }
 
-// PeerReconfigure implements peer_reconfigure. What the node that asks has stored
-// may be still on the way to this one.
+// PeerReconfigure implements peer_reconfigure. The change that the caller stored may not have been replicated to this
+// node yet.
 func (h *Handlers) PeerReconfigure(ctx context.Context, _ api.PeerReconfigureRequestObject) (api.PeerReconfigureResponseObject, error) {
 	for try := 1; !h.Sync(ctx); try++ {
 		if try == syncTries || ctx.Err() != nil {
-			return nil, &admin.Error{Kind: admin.NodeDown, Message: "what was stored is not known here yet"}
+			return nil, &admin.Error{Kind: admin.NodeDown, Message: "the change has not been replicated to this node yet"}
 		}
 	}
 	return api.PeerReconfigure204Response{}, h.do(func(n admin.Node) error { return n.Reconfigure(ctx) })
@@ -283,7 +280,7 @@ func (h *Handlers) PeerAlarms(ctx context.Context, _ api.PeerAlarmsRequestObject
 
 // PeerAsk implements peer_ask.
 func (h *Handlers) PeerAsk(ctx context.Context, r api.PeerAskRequestObject) (api.PeerAskResponseObject, error) {
-	args, err := io.ReadAll(r.Body) // the listener has a limit
+	args, err := io.ReadAll(r.Body) // the listener limits the size
 	if err != nil {
 		return nil, err
 	}

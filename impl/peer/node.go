@@ -13,35 +13,34 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 )
 
-// Options say who a [Node] is. All but Down are needed.
+// Options identify a remote [Node]. All fields except Down are required.
 type Options struct {
-	Name string // of the node in the cluster
-	ID   string // of the node in the replicated store
+	Name string // node name in the cluster
+	ID   string // node ID in the replicated store
 	// Client makes calls to the node.
 	Client *api.APIClient
-	// Down says that the node has been silent for so long that it is not asked.
+	// Down is set if the node has missed its heartbeats. Calls then fail immediately.
 	Down bool
 }
 
-// Node is another node, asked over the node API. Its calls end with their
-// context. A node that cannot be asked, or does not answer, is [admin.NodeDown]; then
-// a change may have been made or not.
+// Node is a remote node, called through the node API. If the node is unreachable or does not respond before the context
+// ends, a call fails with [admin.NodeDown], and a change may or may not have been applied.
 type Node struct{ o Options }
 
-// New makes a Node.
+// New returns a Node.
 func New(o Options) *Node { return &Node{o} }
 
 var _ admin.Node = (*Node)(nil)
 
-// Limits of one call to another node.
+// Limits for one call to another node.
 const (
-	maxAnswer   = 64 << 20 // bytes that are read of an answer
-	rowsPerCall = 10_000   // a larger page is asked for in parts
+	maxAnswer   = 64 << 20 // maximum response size in bytes
+	rowsPerCall = 10_000   // a larger page is fetched in several calls
 )
 
-var errSilent = errors.New("it is silent")
+var errSilent = errors.New("it has missed its heartbeats")
 
-// call makes a call and returns its answer.
+// call makes a request and returns the response body.
 func (r *Node) call(f func(*api.APIClient) (*http.Response, error)) ([]byte, error) {
 	if r.o.Down {
 		return nil, admin.Away(r.o.Name, errSilent)
@@ -50,7 +49,7 @@ func (r *Node) call(f func(*api.APIClient) (*http.Response, error)) ([]byte, err
 	if err != nil {
 		return nil, admin.Away(r.o.Name, err)
 	}
-	defer resp.Body.Close() // all of it was read, or it is of no use
+	defer resp.Body.Close() // the body was read or is not needed
 	if resp.Header.Get(staleHeader) != "" {
 		admin.NoteStale(resp.Request.Context())
 	}
@@ -59,7 +58,7 @@ func (r *Node) call(f func(*api.APIClient) (*http.Response, error)) ([]byte, err
 	case err != nil:
 		return nil, admin.Away(r.o.Name, err)
 	case len(body) > maxAnswer:
-		return nil, answerError(r.o.Name, errors.New("it is too long"))
+		return nil, answerError(r.o.Name, errors.New("the response is too large"))
 	case resp.StatusCode/100 == 2:
 		return body, nil
 	case resp.StatusCode == http.StatusConflict:
@@ -75,13 +74,13 @@ func (r *Node) call(f func(*api.APIClient) (*http.Response, error)) ([]byte, err
 		err = errors.New(said.Message)
 	}
 	switch resp.StatusCode {
-	case http.StatusServiceUnavailable, http.StatusNotFound: // it starts or stops, or is of a release that does not have the call
+	case http.StatusServiceUnavailable, http.StatusNotFound: // the node is starting or stopping, or its release lacks the operation
 		return nil, admin.Away(r.o.Name, err)
 	}
 	return nil, answerError(r.o.Name, err)
 }
 
-// ask makes a call that has an answer.
+// ask makes a request and decodes the response.
 func ask[T any](r *Node, f func(*api.APIClient) (*http.Response, error)) (T, error) {
 	var v T
 	body, err := r.call(f)
@@ -94,7 +93,7 @@ func ask[T any](r *Node, f func(*api.APIClient) (*http.Response, error)) (T, err
 	return v, nil
 }
 
-// askList is ask for lists, whose rows it translates.
+// askList is ask for lists. It converts each row.
 func askList[A, B any](r *Node, row func(A) B, f func(*api.APIClient) (*http.Response, error)) ([]B, error) {
 	rows, err := ask[[]A](r, f)
 	if err != nil {
@@ -103,13 +102,13 @@ func askList[A, B any](r *Node, row func(A) B, f func(*api.APIClient) (*http.Res
 	return convert(rows, row), nil
 }
 
-// rowsPage is how pages look on the way.
+// rowsPage is the wire format of a page.
 type rowsPage[T any] struct {
 	Items []T `json:"items"`
 	Total int `json:"total"`
 }
 
-// askPage is ask for pages, in parts where they are large.
+// askPage is ask for pages. It fetches a large page in several calls.
 func askPage[A, B any](
 	r *Node, offset, limit int, row func(A) B, f func(c *api.APIClient, offset, limit int) (*http.Response, error),
 ) ([]B, int, error) {
@@ -127,7 +126,7 @@ func askPage[A, B any](
 	}
 }
 
-// act makes a call without an answer.
+// act makes a request that has no response body.
 func (r *Node) act(f func(*api.APIClient) (*http.Response, error)) error {
 	_, err := r.call(f)
 	return err
@@ -234,7 +233,7 @@ func (r *Node) RoutesOf(ctx context.Context, filter string) ([]admin.Route, erro
 
 // Publish implements [admin.Node].
 func (r *Node) Publish(ctx context.Context, m admin.Message) error {
-	payload := append([]byte{}, m.Payload...) // none is an empty one and not null
+	payload := append([]byte{}, m.Payload...) // encode a nil payload as empty, not as null
 	return r.act(func(c *api.APIClient) (*http.Response, error) {
 		return c.PeerPublish(ctx, api.PeerMessage{Topic: m.Topic, Payload: payload, Qos: int(m.QoS), Retain: m.Retain, From: m.From})
 	})
@@ -321,7 +320,7 @@ func (r *Node) Alarms(ctx context.Context) ([]admin.Alarm, error) {
 func (r *Node) Ask(ctx context.Context, question string, args any) (any, error) {
 	body, err := json.Marshal(args)
 	if err != nil {
-		return nil, fmt.Errorf("ask %s: %w", question, err)
+		return nil, fmt.Errorf("encode query %s: %w", question, err)
 	}
 	said, err := r.call(func(c *api.APIClient) (*http.Response, error) {
 		return c.PeerAskWithBody(ctx, question, "application/octet-stream", bytes.NewReader(body))

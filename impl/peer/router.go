@@ -10,8 +10,8 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 )
 
-// NewRouter serves the operations of the node API below base, with each middleware
-// around them. What it cannot route, and what an operation fails with, goes to failed.
+// NewRouter serves the node API under base, with the given middleware. It reports routing errors and handler errors
+// through failed.
 func NewRouter(s api.StrictServerInterface, base string, failed func(w http.ResponseWriter, status int, message string), around ...api.StrictMiddlewareFunc) http.Handler {
 	e := echo.New()
 	e.HTTPErrorHandler = func(err error, c echo.Context) {

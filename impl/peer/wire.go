@@ -1,7 +1,5 @@
-// Package peer asks other nodes of the cluster for what management asks of a node,
-// and answers them. [Node] is another node, over the node API; [Handlers] are the
-// other side of it. Both translate between the rows of package admin and those of
-// the document, and decide nothing.
+// Package peer carries management calls between the nodes of a cluster over the node API. [Node] is the client side and
+// [Handlers] is the server side. Both only convert between the types of package admin and the generated types.
 package peer
 
 import (
@@ -13,8 +11,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 )
 
-// kindWords are the kinds of failure as nodes tell them each other. A word stays
-// what it is: the node that asks may be of another release.
+// kindWords are the wire names of the error kinds. Never change a name, because the calling node may run another
+// release.
 var kindWords = [admin.NumKinds]string{
 	admin.Internal:          "internal",
 	admin.UnknownNode:       "unknown_node",
@@ -64,7 +62,7 @@ func failureIn(f api.PeerFailure) error {
 	return e
 }
 
-// textOut is a member that is left out when it is empty.
+// textOut converts a string to an optional field that is omitted when empty.
 func textOut(s string) *string {
 	if s == "" {
 		return nil
@@ -104,7 +102,7 @@ func clientOut(c admin.Client) api.PeerClient {
 }
 
 func (r *Node) client(c api.PeerClient) admin.Client {
-	peer, _ := netip.ParseAddrPort(c.Peer) // one that is none was none on the node either
+	peer, _ := netip.ParseAddrPort(c.Peer) // an invalid address was invalid on the remote node too
 	return admin.Client{
 		Node: r.o.Name, ID: c.Id, Username: c.Username, Peer: peer, CleanStart: c.CleanStart, Protocol: c.Protocol, Version: c.Version,
 		KeepAlive: c.KeepAlive, ConnectedAt: c.ConnectedAt, Zone: c.Zone, Mountpoint: text(c.Mountpoint), Superuser: c.Superuser,
@@ -230,8 +228,10 @@ func alarmIn(a api.PeerAlarm) admin.Alarm {
 	return admin.Alarm{ID: a.Id, Severity: a.Severity, Title: a.Title, Summary: a.Summary, At: a.At}
 }
 
-// answerError is an answer that is none of those of the document.
-func answerError(name string, err error) error { return fmt.Errorf("answer of node %s: %w", name, err) }
+// answerError wraps the error for a response that does not conform to the node API.
+func answerError(name string, err error) error {
+	return fmt.Errorf("invalid response from node %s: %w", name, err)
+}
 
 func convert[A, B any](in []A, f func(A) B) []B {
 	out := make([]B, len(in))

@@ -7,7 +7,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 )
 
-// ListNodeClients answers GET nodes/{node}/clients.
+// ListNodeClients handles GET nodes/{node}/clients.
 func (h *Handlers) ListNodeClients(ctx context.Context, r gen.ListNodeClientsRequestObject) (gen.ListNodeClientsResponseObject, error) {
 	w := window(r.Params.CurrPage, r.Params.PageSize)
 	p, err := h.admin.Clients(ctx, r.Node, w)
@@ -16,36 +16,35 @@ func (h *Handlers) ListNodeClients(ctx context.Context, r gen.ListNodeClientsReq
 	}}, err
 }
 
-// LookupNodeClient answers GET nodes/{node}/clients/{clientid}.
+// LookupNodeClient handles GET nodes/{node}/clients/{clientid}.
 func (h *Handlers) LookupNodeClient(ctx context.Context, r gen.LookupNodeClientRequestObject) (gen.LookupNodeClientResponseObject, error) {
 	list, err := h.admin.Client(ctx, r.Node, r.Clientid)
 	return gen.LookupNodeClient200JSONResponse{Result: gen.ClientObjects{Objects: rows(list, client)}}, err
 }
 
-// LookupClient answers GET clients/{clientid}.
+// LookupClient handles GET clients/{clientid}.
 func (h *Handlers) LookupClient(ctx context.Context, r gen.LookupClientRequestObject) (gen.LookupClientResponseObject, error) {
 	list, err := h.admin.Client(ctx, "", r.Clientid)
 	return gen.LookupClient200JSONResponse{Result: gen.ClientObjects{Objects: rows(list, client)}}, err
 }
 
-// KickClient answers DELETE clients/{clientid}.
+// KickClient handles DELETE clients/{clientid}.
 func (h *Handlers) KickClient(ctx context.Context, r gen.KickClientRequestObject) (gen.KickClientResponseObject, error) {
 	return gen.KickClient200JSONResponse(done()), h.admin.Kick(ctx, r.Clientid)
 }
 
-// CleanAclCache answers PUT clients/{clientid}/clean_acl_cache.
+// CleanAclCache handles PUT clients/{clientid}/clean_acl_cache.
 func (h *Handlers) CleanAclCache(ctx context.Context, r gen.CleanAclCacheRequestObject) (gen.CleanAclCacheResponseObject, error) {
 	return gen.CleanAclCache200JSONResponse(done()), h.admin.CleanACL(ctx, r.Clientid, r.Body.Topic)
 }
 
-// ListNodeSessions answers GET nodes/{node}/sessions.
+// ListNodeSessions handles GET nodes/{node}/sessions.
 func (h *Handlers) ListNodeSessions(ctx context.Context, r gen.ListNodeSessionsRequestObject) (gen.ListNodeSessionsResponseObject, error) {
 	p, err := h.sessions(ctx, r.Node, window(r.Params.CurrPage, r.Params.PageSize))
 	return gen.ListNodeSessions200JSONResponse{Result: p}, err
 }
 
-// ListNodeSessionsAlias answers GET node/{node}/sessions, as the definition in
-// the document spells it.
+// ListNodeSessionsAlias handles GET node/{node}/sessions, the spelling in the EMQ documentation's definition.
 func (h *Handlers) ListNodeSessionsAlias(ctx context.Context, r gen.ListNodeSessionsAliasRequestObject) (gen.ListNodeSessionsAliasResponseObject, error) {
 	p, err := h.sessions(ctx, r.Node, window(r.Params.CurrPage, r.Params.PageSize))
 	return gen.ListNodeSessionsAlias200JSONResponse{Result: p}, err
@@ -58,25 +57,25 @@ func (h *Handlers) sessions(ctx context.Context, node string, w admin.Window) (g
 	}, err
 }
 
-// LookupNodeSession answers GET nodes/{node}/sessions/{clientid}.
+// LookupNodeSession handles GET nodes/{node}/sessions/{clientid}.
 func (h *Handlers) LookupNodeSession(ctx context.Context, r gen.LookupNodeSessionRequestObject) (gen.LookupNodeSessionResponseObject, error) {
 	list, err := h.admin.Session(ctx, r.Node, r.Clientid)
 	return gen.LookupNodeSession200JSONResponse{Result: gen.SessionObjects{Objects: rows(list, session)}}, err
 }
 
-// LookupNodeSessionAlias answers GET node/{node}/sessions/{clientid}.
+// LookupNodeSessionAlias handles GET node/{node}/sessions/{clientid}.
 func (h *Handlers) LookupNodeSessionAlias(ctx context.Context, r gen.LookupNodeSessionAliasRequestObject) (gen.LookupNodeSessionAliasResponseObject, error) {
 	list, err := h.admin.Session(ctx, r.Node, r.Clientid)
 	return gen.LookupNodeSessionAlias200JSONResponse{Result: gen.SessionObjects{Objects: rows(list, session)}}, err
 }
 
-// LookupSession answers GET sessions/{clientid}.
+// LookupSession handles GET sessions/{clientid}.
 func (h *Handlers) LookupSession(ctx context.Context, r gen.LookupSessionRequestObject) (gen.LookupSessionResponseObject, error) {
 	list, err := h.admin.Session(ctx, "", r.Clientid)
 	return gen.LookupSession200JSONResponse{Result: gen.SessionObjects{Objects: rows(list, session)}}, err
 }
 
-// ListNodeSubscriptions answers GET nodes/{node}/subscriptions.
+// ListNodeSubscriptions handles GET nodes/{node}/subscriptions.
 func (h *Handlers) ListNodeSubscriptions(ctx context.Context, r gen.ListNodeSubscriptionsRequestObject) (gen.ListNodeSubscriptionsResponseObject, error) {
 	w := window(r.Params.CurrPage, r.Params.PageSize)
 	p, err := h.admin.Subscriptions(ctx, r.Node, w)
@@ -85,19 +84,19 @@ func (h *Handlers) ListNodeSubscriptions(ctx context.Context, r gen.ListNodeSubs
 	}}, err
 }
 
-// LookupNodeSubscriptions answers GET nodes/{node}/subscriptions/{clientid}.
+// LookupNodeSubscriptions handles GET nodes/{node}/subscriptions/{clientid}.
 func (h *Handlers) LookupNodeSubscriptions(ctx context.Context, r gen.LookupNodeSubscriptionsRequestObject) (gen.LookupNodeSubscriptionsResponseObject, error) {
 	list, err := h.admin.SubscriptionsOf(ctx, r.Node, r.Clientid)
 	return gen.LookupNodeSubscriptions200JSONResponse{Result: gen.SubscriptionObjects{Objects: rows(list, subscription)}}, err
 }
 
-// LookupSubscriptions answers GET subscriptions/{clientid}.
+// LookupSubscriptions handles GET subscriptions/{clientid}.
 func (h *Handlers) LookupSubscriptions(ctx context.Context, r gen.LookupSubscriptionsRequestObject) (gen.LookupSubscriptionsResponseObject, error) {
 	list, err := h.admin.SubscriptionsOf(ctx, "", r.Clientid)
 	return gen.LookupSubscriptions200JSONResponse{Result: gen.SubscriptionObjects{Objects: rows(list, subscription)}}, err
 }
 
-// ListRoutes answers GET routes.
+// ListRoutes handles GET routes.
 func (h *Handlers) ListRoutes(ctx context.Context, r gen.ListRoutesRequestObject) (gen.ListRoutesResponseObject, error) {
 	w := window(r.Params.CurrPage, r.Params.PageSize)
 	p, err := h.admin.Routes(ctx, w)
@@ -106,13 +105,13 @@ func (h *Handlers) ListRoutes(ctx context.Context, r gen.ListRoutesRequestObject
 	}}, err
 }
 
-// LookupRoutes answers GET routes/{topic}.
+// LookupRoutes handles GET routes/{topic}.
 func (h *Handlers) LookupRoutes(ctx context.Context, r gen.LookupRoutesRequestObject) (gen.LookupRoutesResponseObject, error) {
 	list, err := h.admin.RoutesOf(ctx, r.Topic)
 	return gen.LookupRoutes200JSONResponse{Result: gen.RouteObjects{Objects: rows(list, route)}}, err
 }
 
-// MqttPublish answers POST mqtt/publish.
+// MqttPublish handles POST mqtt/publish.
 func (h *Handlers) MqttPublish(ctx context.Context, r gen.MqttPublishRequestObject) (gen.MqttPublishResponseObject, error) {
 	err := h.admin.Publish(ctx, admin.Publication{
 		Topics: []string{r.Body.Topic}, Payload: []byte(or(r.Body.Payload, "")), QoS: byte(or(r.Body.Qos, 0)),
@@ -121,7 +120,7 @@ func (h *Handlers) MqttPublish(ctx context.Context, r gen.MqttPublishRequestObje
 	return gen.MqttPublish200JSONResponse(done()), err
 }
 
-// MqttSubscribe answers POST mqtt/subscribe.
+// MqttSubscribe handles POST mqtt/subscribe.
 func (h *Handlers) MqttSubscribe(ctx context.Context, r gen.MqttSubscribeRequestObject) (gen.MqttSubscribeResponseObject, error) {
 	err := h.admin.Subscribe(ctx, admin.SubscribeRequest{
 		ClientID: r.Body.ClientId, Topics: []string{r.Body.Topic}, QoS: byte(or(r.Body.Qos, 0)),
@@ -129,7 +128,7 @@ func (h *Handlers) MqttSubscribe(ctx context.Context, r gen.MqttSubscribeRequest
 	return gen.MqttSubscribe200JSONResponse(done()), err
 }
 
-// MqttUnsubscribe answers POST mqtt/unsubscribe.
+// MqttUnsubscribe handles POST mqtt/unsubscribe.
 func (h *Handlers) MqttUnsubscribe(ctx context.Context, r gen.MqttUnsubscribeRequestObject) (gen.MqttUnsubscribeResponseObject, error) {
 	err := h.admin.Unsubscribe(ctx, admin.UnsubscribeRequest{ClientID: r.Body.ClientId, Topics: []string{r.Body.Topic}})
 	return gen.MqttUnsubscribe200JSONResponse(done()), err
@@ -142,7 +141,7 @@ func client(c admin.Client) gen.ClientRow {
 	}
 }
 
-// session has the figures in one row under the names of both generations: those of the document and those of 2.3.11.
+// session builds a row with both sets of field names: those of the EMQ documentation and those of release 2.3.11.
 func session(s admin.Session) gen.SessionRow {
 	return gen.SessionRow{
 		ClientId: s.ClientID, CleanSess: s.CleanStart, CreatedAt: admin.FormatTime(s.CreatedAt),

@@ -8,15 +8,14 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 )
 
-// refusal is what one kind of failure looks like in this version. A code of 0
-// has no body; words without a message are left out.
+// refusal is the v2 response to one kind of error. If code is 0, the response has no body. An empty message is omitted.
 type refusal struct {
 	status int
 	code   gen.FailureCode
 	words  string
 }
 
-// refusals is the one table from kinds of failure to this version.
+// refusals maps each error kind to its v2 response.
 var refusals = map[admin.Kind]refusal{
 	admin.Internal:          {status: http.StatusNotFound},
 	admin.UnknownNode:       {status: http.StatusNotFound},
@@ -46,13 +45,13 @@ var refusals = map[admin.Kind]refusal{
 	admin.LoginLocal:        {http.StatusOK, gen.WrongCredentials, ""},
 	admin.LoginLimited:      {status: http.StatusTooManyRequests},
 	admin.OldPasswordWrong:  {http.StatusOK, gen.OldPasswordWrong, "OldPassword error"},
-	admin.AppExists:         {status: http.StatusNotFound}, // this version has no applications
+	admin.AppExists:         {status: http.StatusNotFound}, // v2 has no API keys
 	admin.AppUnknown:        {status: http.StatusNotFound},
-	admin.CredentialExists:  {status: http.StatusNotFound}, // nor MQTT credentials
+	admin.CredentialExists:  {status: http.StatusNotFound}, // v2 has no MQTT credentials
 	admin.CredentialUnknown: {status: http.StatusNotFound},
 }
 
-// Refusal returns the status and the body of a failure; a nil body is none.
+// Refusal returns the status and body of the error response. body is nil if the response has none.
 func Refusal(err error) (status int, body *gen.Failure) {
 	kind := admin.KindOf(err)
 	r := refusals[kind]
@@ -66,7 +65,7 @@ func Refusal(err error) (status int, body *gen.Failure) {
 		words = "validate topic: " + e.Subject + " fail"
 	case admin.SessionNotFound:
 		words = "Clientid: " + e.Subject + " not found"
-	case admin.BadJSON, admin.MissingParam, admin.BadParam: // the documented words come first
+	case admin.BadJSON, admin.MissingParam, admin.BadParam: // the documented message comes first
 		if e.Message != "" {
 			words += ": " + e.Message
 		}

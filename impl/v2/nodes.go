@@ -8,43 +8,43 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 )
 
-// ListNodes answers GET management/nodes.
+// ListNodes handles GET management/nodes.
 func (h *Handlers) ListNodes(ctx context.Context, _ gen.ListNodesRequestObject) (gen.ListNodesResponseObject, error) {
 	all, err := h.admin.Nodes(ctx)
 	return gen.ListNodes200JSONResponse{Result: rows(all, nodeRow)}, err
 }
 
-// GetNode answers GET management/nodes/{node}.
+// GetNode handles GET management/nodes/{node}.
 func (h *Handlers) GetNode(ctx context.Context, r gen.GetNodeRequestObject) (gen.GetNodeResponseObject, error) {
 	n, err := h.admin.Node(ctx, r.Node)
 	return gen.GetNode200JSONResponse{Result: node(n)}, err
 }
 
-// ListMonitoringNodes answers GET monitoring/nodes.
+// ListMonitoringNodes handles GET monitoring/nodes.
 func (h *Handlers) ListMonitoringNodes(ctx context.Context, _ gen.ListMonitoringNodesRequestObject) (gen.ListMonitoringNodesResponseObject, error) {
 	all, err := h.admin.Nodes(ctx)
 	return gen.ListMonitoringNodes200JSONResponse{Result: rows(all, figuresRow)}, err
 }
 
-// GetMonitoringNode answers GET monitoring/nodes/{node}.
+// GetMonitoringNode handles GET monitoring/nodes/{node}.
 func (h *Handlers) GetMonitoringNode(ctx context.Context, r gen.GetMonitoringNodeRequestObject) (gen.GetMonitoringNodeResponseObject, error) {
 	n, err := h.admin.Node(ctx, r.Node)
 	return gen.GetMonitoringNode200JSONResponse{Result: figures(n)}, err
 }
 
-// ListNodePlugins answers GET nodes/{node}/plugins.
+// ListNodePlugins handles GET nodes/{node}/plugins.
 func (h *Handlers) ListNodePlugins(ctx context.Context, r gen.ListNodePluginsRequestObject) (gen.ListNodePluginsResponseObject, error) {
 	all, err := h.admin.Plugins(ctx, r.Node)
 	return gen.ListNodePlugins200JSONResponse{Result: plugins(all)}, err
 }
 
-// SwitchNodePlugin answers PUT nodes/{node}/plugins/{name}.
+// SwitchNodePlugin handles PUT nodes/{node}/plugins/{name}.
 func (h *Handlers) SwitchNodePlugin(ctx context.Context, r gen.SwitchNodePluginRequestObject) (gen.SwitchNodePluginResponseObject, error) {
 	return gen.SwitchNodePlugin200JSONResponse(done()), h.switchPlugin(ctx, r.Node, r.Name, r.Body.Active)
 }
 
-// SwitchPlugin answers PUT nodes/plugins/{name}: on the node that answers. The document has this path, and the implementation
-// that of SwitchNodePlugin.
+// SwitchPlugin handles PUT nodes/plugins/{name} for the local node. The EMQ documentation has this path, while EMQ
+// itself has the path of SwitchNodePlugin.
 func (h *Handlers) SwitchPlugin(ctx context.Context, r gen.SwitchPluginRequestObject) (gen.SwitchPluginResponseObject, error) {
 	return gen.SwitchPlugin200JSONResponse(done()), h.switchPlugin(ctx, "", r.Name, r.Body.Active)
 }
@@ -56,7 +56,7 @@ func (h *Handlers) switchPlugin(ctx context.Context, node, name string, active b
 	return h.admin.UnloadPlugin(ctx, node, name)
 }
 
-// GetPluginConfigs answers GET nodes/{node}/plugin_configs/{plugin}.
+// GetPluginConfigs handles GET nodes/{node}/plugin_configs/{plugin}.
 func (h *Handlers) GetPluginConfigs(ctx context.Context, r gen.GetPluginConfigsRequestObject) (gen.GetPluginConfigsResponseObject, error) {
 	list, err := h.admin.PluginConfig(ctx, r.Node, r.Plugin)
 	return gen.GetPluginConfigs200JSONResponse{Result: rows(list, func(s admin.PluginSetting) gen.PluginConfigEntry {
@@ -64,12 +64,12 @@ func (h *Handlers) GetPluginConfigs(ctx context.Context, r gen.GetPluginConfigsR
 	})}, err
 }
 
-// UpdatePluginConfigs answers PUT nodes/{node}/plugin_configs/{plugin}.
+// UpdatePluginConfigs handles PUT nodes/{node}/plugin_configs/{plugin}.
 func (h *Handlers) UpdatePluginConfigs(ctx context.Context, r gen.UpdatePluginConfigsRequestObject) (gen.UpdatePluginConfigsResponseObject, error) {
 	return gen.UpdatePluginConfigs200JSONResponse(done()), h.admin.SetPluginConfig(ctx, r.Node, r.Plugin, *r.Body)
 }
 
-// ListListeners answers GET monitoring/listeners.
+// ListListeners handles GET monitoring/listeners.
 func (h *Handlers) ListListeners(ctx context.Context, _ gen.ListListenersRequestObject) (gen.ListListenersResponseObject, error) {
 	all, err := h.admin.AllListeners(ctx)
 	byNode, result := gen.ListenersByNode(aggregate(all, listeners)), gen.ListenersAggregate{}
@@ -81,13 +81,13 @@ func (h *Handlers) ListListeners(ctx context.Context, _ gen.ListListenersRequest
 	return gen.ListListeners200JSONResponse{Result: result}, err
 }
 
-// ListNodeListeners answers GET monitoring/listeners/{node}.
+// ListNodeListeners handles GET monitoring/listeners/{node}.
 func (h *Handlers) ListNodeListeners(ctx context.Context, r gen.ListNodeListenersRequestObject) (gen.ListNodeListenersResponseObject, error) {
 	list, err := h.admin.Listeners(ctx, r.Node)
 	return gen.ListNodeListeners200JSONResponse{Result: listeners(list)}, err
 }
 
-// ListMetrics answers GET monitoring/metrics.
+// ListMetrics handles GET monitoring/metrics.
 func (h *Handlers) ListMetrics(ctx context.Context, _ gen.ListMetricsRequestObject) (gen.ListMetricsResponseObject, error) {
 	all, err := h.admin.AllMetrics(ctx)
 	byNode, result := gen.MetricsByNode(aggregate(all, metrics)), gen.MetricsAggregate{}
@@ -99,13 +99,13 @@ func (h *Handlers) ListMetrics(ctx context.Context, _ gen.ListMetricsRequestObje
 	return gen.ListMetrics200JSONResponse{Result: result}, err
 }
 
-// ListNodeMetrics answers GET monitoring/metrics/{node}.
+// ListNodeMetrics handles GET monitoring/metrics/{node}.
 func (h *Handlers) ListNodeMetrics(ctx context.Context, r gen.ListNodeMetricsRequestObject) (gen.ListNodeMetricsResponseObject, error) {
 	m, err := h.admin.Metrics(ctx, r.Node)
 	return gen.ListNodeMetrics200JSONResponse{Result: metrics(m)}, err
 }
 
-// ListStats answers GET monitoring/stats.
+// ListStats handles GET monitoring/stats.
 func (h *Handlers) ListStats(ctx context.Context, _ gen.ListStatsRequestObject) (gen.ListStatsResponseObject, error) {
 	all, err := h.admin.AllStats(ctx)
 	byNode, result := gen.StatsByNode(aggregate(all, stats)), gen.StatsAggregate{}
@@ -117,35 +117,35 @@ func (h *Handlers) ListStats(ctx context.Context, _ gen.ListStatsRequestObject) 
 	return gen.ListStats200JSONResponse{Result: result}, err
 }
 
-// ListNodeStats answers GET monitoring/stats/{node}.
+// ListNodeStats handles GET monitoring/stats/{node}.
 func (h *Handlers) ListNodeStats(ctx context.Context, r gen.ListNodeStatsRequestObject) (gen.ListNodeStatsResponseObject, error) {
 	s, err := h.admin.Stats(ctx, r.Node)
 	return gen.ListNodeStats200JSONResponse{Result: stats(s)}, err
 }
 
-// GetConfigs answers GET configs.
+// GetConfigs handles GET configs.
 func (h *Handlers) GetConfigs(ctx context.Context, _ gen.GetConfigsRequestObject) (gen.GetConfigsResponseObject, error) {
 	all, err := h.admin.AllSettings(ctx, admin.V2)
 	return gen.GetConfigs200JSONResponse{Result: aggregate(all, settings)}, err
 }
 
-// GetNodeConfigs answers GET nodes/{node}/configs.
+// GetNodeConfigs handles GET nodes/{node}/configs.
 func (h *Handlers) GetNodeConfigs(ctx context.Context, r gen.GetNodeConfigsRequestObject) (gen.GetNodeConfigsResponseObject, error) {
 	list, err := h.admin.Settings(ctx, admin.V2, r.Node)
 	return gen.GetNodeConfigs200JSONResponse{Result: settings(list)}, err
 }
 
-// UpdateConfig answers PUT configs/{app}.
+// UpdateConfig handles PUT configs/{app}.
 func (h *Handlers) UpdateConfig(ctx context.Context, r gen.UpdateConfigRequestObject) (gen.UpdateConfigResponseObject, error) {
 	return gen.UpdateConfig200JSONResponse(done()), h.admin.SetConfig(ctx, "", r.App, r.Body.Key, r.Body.Value)
 }
 
-// UpdateNodeConfig answers PUT nodes/{node}/configs/{app}.
+// UpdateNodeConfig handles PUT nodes/{node}/configs/{app}.
 func (h *Handlers) UpdateNodeConfig(ctx context.Context, r gen.UpdateNodeConfigRequestObject) (gen.UpdateNodeConfigResponseObject, error) {
 	return gen.UpdateNodeConfig200JSONResponse(done()), h.admin.SetConfig(ctx, r.Node, r.App, r.Body.Key, r.Body.Value)
 }
 
-// ListNodeAlarms answers GET nodes/{node}/alarms.
+// ListNodeAlarms handles GET nodes/{node}/alarms.
 func (h *Handlers) ListNodeAlarms(ctx context.Context, r gen.ListNodeAlarmsRequestObject) (gen.ListNodeAlarmsResponseObject, error) {
 	list, err := h.admin.Alarms(ctx, r.Node)
 	return gen.ListNodeAlarms200JSONResponse{Result: rows(list, func(a admin.Alarm) gen.AlarmRow {
@@ -192,7 +192,7 @@ func figuresRow(n admin.NodeInfo) (row gen.NodeFiguresRow) {
 	return row
 }
 
-// plugins are those that this version's document lists, under its prefix.
+// plugins returns the plugins that v2 lists, with the prefix emq_.
 func plugins(all []admin.Plugin) []gen.PluginRow {
 	out := []gen.PluginRow{}
 	for _, p := range all {
@@ -223,7 +223,7 @@ func listener(l admin.Listener) gen.ListenerRow {
 	return row
 }
 
-// reasons are the words of release 2.3 for why connections were closed.
+// reasons translates disconnect reasons to the names of release 2.3.
 func reasons(in map[string]int64) gen.ShutdownReasons {
 	out := make(gen.ShutdownReasons, len(in))
 	for reason, n := range in {
@@ -238,8 +238,8 @@ func reasons(in map[string]int64) gen.ShutdownReasons {
 	return out
 }
 
-// metrics are the 38 of this version: those of 3.0 that it had, with both
-// directions of DISCONNECT in one.
+// metrics returns the 38 counters of v2. They are a subset of those of 3.0, with sent and received DISCONNECT packets
+// combined.
 func metrics(m admin.Metrics) gen.Metrics {
 	out := make(gen.Metrics, len(metricNames)+1)
 	for _, name := range metricNames {
@@ -258,7 +258,7 @@ var metricNames = strings.Fields(`
 	messages/received messages/sent messages/qos0/received messages/qos0/sent messages/qos1/received messages/qos1/sent
 	messages/qos2/received messages/qos2/sent messages/qos2/dropped messages/retained messages/dropped`)
 
-// stats are the 14 of this version, whose name for connections is clients.
+// stats returns the 14 gauges of v2, which calls connections "clients".
 func stats(s admin.Stats) gen.Stats {
 	out := make(gen.Stats, 14)
 	for _, mark := range []string{"/count", "/max"} {

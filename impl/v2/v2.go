@@ -1,6 +1,5 @@
-// Package v2 answers the REST API v2: it turns requests of the generated
-// server into calls of package admin, and what these return into the rows and
-// envelopes of that document. It decides nothing.
+// Package v2 serves REST API v2 (EMQ 2.x). The handlers only translate: they turn requests from the generated server
+// into calls to package admin, and the results into v2 rows and envelopes.
 package v2
 
 import (
@@ -11,22 +10,22 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 )
 
-// What the document calls for and this server has no counterpart of.
+// Fixed values for required fields that have no equivalent in Lacewing.
 const (
-	release          = "2.3.11"  // that the API is compatible with
-	otpRelease       = "R19/8.3" // a string of this pattern is all that clients ask for
-	processAvailable = 262144    // tasks are not limited; the reference's default
+	release          = "2.3.11"  // the EMQ release that the API is compatible with
+	otpRelease       = "R19/8.3" // clients only check the format
+	processAvailable = 262144    // EMQ's default; goroutines have no limit
 )
 
 // Handlers implement the generated server.
 type Handlers struct {
 	admin *admin.Service
-	// arrays says whether the aggregates of listeners, metrics and stats are
-	// lists that hold the object, as release 2.3.11 sends them.
+	// arrays reports whether the cluster-wide listeners, metrics and stats are wrapped in a list, as release 2.3.11
+	// sends them.
 	arrays func() bool
 }
 
-// New makes the handlers. arrays is asked for each answer.
+// New returns the handlers. arrays is called for each response.
 func New(s *admin.Service, arrays func() bool) *Handlers { return &Handlers{s, arrays} }
 
 // empty is the result of success without data.
@@ -57,7 +56,7 @@ func rows[A, B any](in []A, f func(A) B) []B {
 
 func count[T int | int64](n T) gen.Count { return gen.Count(n) }
 
-// aggregate makes an object of what every node said, keyed by node.
+// aggregate builds an object of the nodes' results, keyed by node name.
 func aggregate[A, B any](all []admin.Of[A], f func(A) B) map[string]B {
 	out := make(map[string]B, len(all))
 	for _, of := range all {
@@ -66,17 +65,17 @@ func aggregate[A, B any](all []admin.Of[A], f func(A) B) map[string]B {
 	return out
 }
 
-// clip fits a figure of 64 bits into the generated type.
+// clip converts n to an int, saturating on 32-bit platforms.
 func clip(n int64) int { return int(min(n, math.MaxInt)) }
 
 var _ gen.StrictServerInterface = (*Handlers)(nil)
 
-// AuthUser answers POST auth.
+// AuthUser handles POST auth.
 func (h *Handlers) AuthUser(ctx context.Context, r gen.AuthUserRequestObject) (gen.AuthUserResponseObject, error) {
 	return gen.AuthUser200JSONResponse(done()), h.admin.Login(ctx, r.Body.Username, r.Body.Password)
 }
 
-// ChangePwd answers PUT change_pwd/{username}.
+// ChangePwd handles PUT change_pwd/{username}.
 func (h *Handlers) ChangePwd(ctx context.Context, r gen.ChangePwdRequestObject) (gen.ChangePwdResponseObject, error) {
 	err := h.admin.ChangePassword(ctx, r.Username, admin.PasswordPair{
 		OldPwd: r.Body.OldPwd, NewPwd: r.Body.NewPwd, OldPassword: r.Body.Oldpassword, Password: r.Body.Password,
@@ -84,13 +83,13 @@ func (h *Handlers) ChangePwd(ctx context.Context, r gen.ChangePwdRequestObject) 
 	return gen.ChangePwd200JSONResponse(done()), err
 }
 
-// ListUsers answers GET users.
+// ListUsers handles GET users.
 func (h *Handlers) ListUsers(ctx context.Context, _ gen.ListUsersRequestObject) (gen.ListUsersResponseObject, error) {
 	all, err := h.admin.Users(ctx)
 	return gen.ListUsers200JSONResponse{Code: gen.Success, Result: rows(all, user)}, err
 }
 
-// LookupUser answers GET users/{username}.
+// LookupUser handles GET users/{username}.
 func (h *Handlers) LookupUser(ctx context.Context, r gen.LookupUserRequestObject) (gen.LookupUserResponseObject, error) {
 	u, found, err := h.admin.User(ctx, r.Username)
 	answer := gen.LookupUser200JSONResponse{Code: gen.Success}
@@ -102,18 +101,18 @@ func (h *Handlers) LookupUser(ctx context.Context, r gen.LookupUserRequestObject
 	return answer, err
 }
 
-// CreateUser answers POST users.
+// CreateUser handles POST users.
 func (h *Handlers) CreateUser(ctx context.Context, r gen.CreateUserRequestObject) (gen.CreateUserResponseObject, error) {
 	err := h.admin.CreateUser(ctx, admin.NewUser{Name: r.Body.Username, Password: r.Body.Password, Tags: r.Body.Tags})
 	return gen.CreateUser200JSONResponse(done()), err
 }
 
-// UpdateUser answers PUT users/{username}.
+// UpdateUser handles PUT users/{username}.
 func (h *Handlers) UpdateUser(ctx context.Context, r gen.UpdateUserRequestObject) (gen.UpdateUserResponseObject, error) {
 	return gen.UpdateUser200JSONResponse(done()), h.admin.UpdateUser(ctx, r.Username, r.Body.Tags)
 }
 
-// DeleteUser answers DELETE users/{username}.
+// DeleteUser handles DELETE users/{username}.
 func (h *Handlers) DeleteUser(ctx context.Context, r gen.DeleteUserRequestObject) (gen.DeleteUserResponseObject, error) {
 	return gen.DeleteUser200JSONResponse(done()), h.admin.DeleteUser(ctx, r.Username)
 }

@@ -7,108 +7,108 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 )
 
-// ListConnections answers GET connections/.
+// ListConnections handles GET connections/.
 func (h *Handlers) ListConnections(ctx context.Context, r gen.ListConnectionsRequestObject) (gen.ListConnectionsResponseObject, error) {
 	w := h.window(r.Params.Page, r.Params.Limit)
 	p, err := h.admin.Clients(ctx, "", w)
 	return gen.ListConnections200JSONResponse{Items: rows(p.Rows, connection), Meta: meta(w, p)}, err
 }
 
-// ListNodeConnections answers GET nodes/{node}/connections/.
+// ListNodeConnections handles GET nodes/{node}/connections/.
 func (h *Handlers) ListNodeConnections(ctx context.Context, r gen.ListNodeConnectionsRequestObject) (gen.ListNodeConnectionsResponseObject, error) {
 	w := h.window(r.Params.Page, r.Params.Limit)
 	p, err := h.admin.Clients(ctx, r.Node, w)
 	return gen.ListNodeConnections200JSONResponse{Items: rows(p.Rows, connection), Meta: meta(w, p)}, err
 }
 
-// LookupConnections answers GET connections/{id}.
+// LookupConnections handles GET connections/{id}.
 func (h *Handlers) LookupConnections(ctx context.Context, r gen.LookupConnectionsRequestObject) (gen.LookupConnectionsResponseObject, error) {
 	list, err := h.admin.Client(ctx, "", r.Clientid)
 	return gen.LookupConnections200JSONResponse(rows(list, connection)), err
 }
 
-// LookupNodeConnections answers GET nodes/{node}/connections/{id}.
+// LookupNodeConnections handles GET nodes/{node}/connections/{id}.
 func (h *Handlers) LookupNodeConnections(ctx context.Context, r gen.LookupNodeConnectionsRequestObject) (gen.LookupNodeConnectionsResponseObject, error) {
 	list, err := h.admin.Client(ctx, r.Node, r.Clientid)
 	return gen.LookupNodeConnections200JSONResponse(rows(list, connection)), err
 }
 
-// KickoutConnection answers DELETE connections/{id}.
+// KickoutConnection handles DELETE connections/{id}.
 func (h *Handlers) KickoutConnection(ctx context.Context, r gen.KickoutConnectionRequestObject) (gen.KickoutConnectionResponseObject, error) {
 	return gen.KickoutConnection200JSONResponse(ok), h.admin.Kick(ctx, r.Clientid)
 }
 
-// CleanAclCache answers DELETE connections/{id}/acl/{topic}.
+// CleanAclCache handles DELETE connections/{id}/acl/{topic}.
 func (h *Handlers) CleanAclCache(ctx context.Context, r gen.CleanAclCacheRequestObject) (gen.CleanAclCacheResponseObject, error) {
 	return gen.CleanAclCache200JSONResponse(ok), h.admin.CleanACL(ctx, r.Clientid, r.Topic)
 }
 
-// ListSessions answers GET sessions/.
+// ListSessions handles GET sessions/.
 func (h *Handlers) ListSessions(ctx context.Context, r gen.ListSessionsRequestObject) (gen.ListSessionsResponseObject, error) {
 	w := h.window(r.Params.Page, r.Params.Limit)
 	p, err := h.admin.Sessions(ctx, "", w)
 	return gen.ListSessions200JSONResponse{Items: rows(p.Rows, session), Meta: meta(w, p)}, err
 }
 
-// LookupSession answers GET sessions/{id}.
+// LookupSession handles GET sessions/{id}.
 func (h *Handlers) LookupSession(ctx context.Context, r gen.LookupSessionRequestObject) (gen.LookupSessionResponseObject, error) {
 	list, err := h.admin.Session(ctx, "", r.Clientid)
 	return gen.LookupSession200JSONResponse(rows(list, session)), err
 }
 
-// ListNodeSessions answers GET nodes/{node}/sessions/.
+// ListNodeSessions handles GET nodes/{node}/sessions/.
 func (h *Handlers) ListNodeSessions(ctx context.Context, r gen.ListNodeSessionsRequestObject) (gen.ListNodeSessionsResponseObject, error) {
 	w := h.window(r.Params.Page, r.Params.Limit)
 	p, err := h.admin.Sessions(ctx, r.Node, w)
 	return gen.ListNodeSessions200JSONResponse{Items: rows(p.Rows, session), Meta: meta(w, p)}, err
 }
 
-// LookupNodeSession answers GET nodes/{node}/sessions/{id}.
+// LookupNodeSession handles GET nodes/{node}/sessions/{id}.
 func (h *Handlers) LookupNodeSession(ctx context.Context, r gen.LookupNodeSessionRequestObject) (gen.LookupNodeSessionResponseObject, error) {
 	list, err := h.admin.Session(ctx, r.Node, r.Clientid)
 	return gen.LookupNodeSession200JSONResponse(rows(list, session)), err
 }
 
-// ListSubscriptions answers GET subscriptions/.
+// ListSubscriptions handles GET subscriptions/.
 func (h *Handlers) ListSubscriptions(ctx context.Context, r gen.ListSubscriptionsRequestObject) (gen.ListSubscriptionsResponseObject, error) {
 	w := h.window(r.Params.Page, r.Params.Limit)
 	p, err := h.admin.Subscriptions(ctx, "", w)
 	return gen.ListSubscriptions200JSONResponse{Items: rows(p.Rows, subscription), Meta: meta(w, p)}, err
 }
 
-// LookupClientSubscriptions answers GET subscriptions/{id}.
+// LookupClientSubscriptions handles GET subscriptions/{id}.
 func (h *Handlers) LookupClientSubscriptions(ctx context.Context, r gen.LookupClientSubscriptionsRequestObject) (gen.LookupClientSubscriptionsResponseObject, error) {
 	list, err := h.admin.SubscriptionsOf(ctx, "", r.Clientid)
 	return gen.LookupClientSubscriptions200JSONResponse(rows(list, subscription)), err
 }
 
-// ListNodeSubscriptions answers GET nodes/{node}/subscriptions/.
+// ListNodeSubscriptions handles GET nodes/{node}/subscriptions/.
 func (h *Handlers) ListNodeSubscriptions(ctx context.Context, r gen.ListNodeSubscriptionsRequestObject) (gen.ListNodeSubscriptionsResponseObject, error) {
 	w := h.window(r.Params.Page, r.Params.Limit)
 	p, err := h.admin.Subscriptions(ctx, r.Node, w)
 	return gen.ListNodeSubscriptions200JSONResponse{Items: rows(p.Rows, subscription), Meta: meta(w, p)}, err
 }
 
-// LookupClientSubscriptionsWithNode answers GET nodes/{node}/subscriptions/{id}.
+// LookupClientSubscriptionsWithNode handles GET nodes/{node}/subscriptions/{id}.
 func (h *Handlers) LookupClientSubscriptionsWithNode(ctx context.Context, r gen.LookupClientSubscriptionsWithNodeRequestObject) (gen.LookupClientSubscriptionsWithNodeResponseObject, error) {
 	list, err := h.admin.SubscriptionsOf(ctx, r.Node, r.Clientid)
 	return gen.LookupClientSubscriptionsWithNode200JSONResponse(rows(list, subscription)), err
 }
 
-// ListRoutes answers GET routes/, where the document repeats the call that lists nodes.
+// ListRoutes handles GET routes/. The EMQ documentation mistakenly shows the node list for this operation.
 func (h *Handlers) ListRoutes(ctx context.Context, r gen.ListRoutesRequestObject) (gen.ListRoutesResponseObject, error) {
 	w := h.window(r.Params.Page, r.Params.Limit)
 	p, err := h.admin.Routes(ctx, w)
 	return gen.ListRoutes200JSONResponse{Items: rows(p.Rows, route), Meta: meta(w, p)}, err
 }
 
-// LookupRoutes answers GET routes/{topic}.
+// LookupRoutes handles GET routes/{topic}.
 func (h *Handlers) LookupRoutes(ctx context.Context, r gen.LookupRoutesRequestObject) (gen.LookupRoutesResponseObject, error) {
 	list, err := h.admin.RoutesOf(ctx, r.Topic)
 	return gen.LookupRoutes200JSONResponse(rows(list, route)), err
 }
 
-// MqttPublish answers POST mqtt/publish.
+// MqttPublish handles POST mqtt/publish.
 func (h *Handlers) MqttPublish(ctx context.Context, r gen.MqttPublishRequestObject) (gen.MqttPublishResponseObject, error) {
 	err := h.admin.Publish(ctx, admin.Publication{
 		Topics: topics(r.Body.Topic, r.Body.Topics), Payload: []byte(or(r.Body.Payload, "")),
@@ -117,7 +117,7 @@ func (h *Handlers) MqttPublish(ctx context.Context, r gen.MqttPublishRequestObje
 	return gen.MqttPublish200JSONResponse{}, err
 }
 
-// MqttSubscribe answers POST mqtt/subscribe.
+// MqttSubscribe handles POST mqtt/subscribe.
 func (h *Handlers) MqttSubscribe(ctx context.Context, r gen.MqttSubscribeRequestObject) (gen.MqttSubscribeResponseObject, error) {
 	err := h.admin.Subscribe(ctx, admin.SubscribeRequest{
 		ClientID: r.Body.ClientId, Topics: topics(r.Body.Topic, r.Body.Topics), QoS: byte(or(r.Body.Qos, 0)),
@@ -125,7 +125,7 @@ func (h *Handlers) MqttSubscribe(ctx context.Context, r gen.MqttSubscribeRequest
 	return gen.MqttSubscribe200JSONResponse{}, err
 }
 
-// MqttUnsubscribe answers POST mqtt/unsubscribe.
+// MqttUnsubscribe handles POST mqtt/unsubscribe.
 func (h *Handlers) MqttUnsubscribe(ctx context.Context, r gen.MqttUnsubscribeRequestObject) (gen.MqttUnsubscribeResponseObject, error) {
 	err := h.admin.Unsubscribe(ctx, admin.UnsubscribeRequest{ClientID: r.Body.ClientId, Topics: []string{r.Body.Topic}})
 	return gen.MqttUnsubscribe200JSONResponse{}, err

@@ -8,48 +8,48 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 )
 
-// Dialect is one of the two forms of answers of this version.
+// Dialect is one of the two response formats of v3.
 type Dialect string
 
 // The dialects, as management.v3_dialect names them.
 const (
-	Items Dialect = "items" // 3.0-beta: the value itself, HTTP status for failures
+	Items Dialect = "items" // 3.0-beta: the bare value, with HTTP status codes for errors
 	Coded Dialect = "code"  // 3.0 and later: always 200 with code, data and meta
 )
 
-// envelope is a failure in the code dialect.
+// envelope is an error response in the code dialect.
 type envelope struct {
 	Code    gen.ResultCode `json:"code"`
 	Message string         `json:"message,omitempty"`
 }
 
-// form is what a failure looks like.
+// form is the format of an error response.
 type form uint8
 
 const (
-	text    form = iota // the same text in both dialects
-	message             // items: status and message
-	param               // items: status, message and errorCode
-	result              // items: 200 and a code alone
+	text    form = iota // plain text in both dialects
+	message             // items dialect: an error status and a message
+	param               // items dialect: an error status, a message and errorCode
+	result              // items dialect: status 200 and only a code
 )
 
-// refusal is what one kind of failure looks like in this version: status and
-// form in the items dialect, code in the other, words in both.
+// refusal is the v3 response to one kind of error. form and status apply to the items dialect, code to the code
+// dialect, and words to both.
 type refusal struct {
 	form   form
 	status int
 	code   gen.ResultCode
-	words  string // "" stands for the message of the error
+	words  string // "" means the error's own message
 }
 
-// Words of answers that are text.
+// The bodies of plain-text responses.
 const (
 	NotFound      = "Not found."
 	BadRequest    = "Bad Request"
 	InternalError = "Internal Error"
 )
 
-// refusals is the one table from kinds of failure to this version.
+// refusals maps each error kind to its v3 response.
 var refusals = map[admin.Kind]refusal{
 	admin.Internal:          {text, http.StatusInternalServerError, 0, InternalError},
 	admin.UnknownNode:       {text, http.StatusNotFound, 0, NotFound},
@@ -85,8 +85,8 @@ var refusals = map[admin.Kind]refusal{
 	admin.CredentialUnknown: {message, http.StatusInternalServerError, 102, "not_found"},
 }
 
-// Refusal returns the answer to a failure: its status, and a body that is
-// either text or to be written as JSON.
+// Refusal returns the status and body of the error response. The body is either a string, to be sent as plain text, or
+// a value to be encoded as JSON.
 func Refusal(d Dialect, err error) (status int, body any) {
 	r := refusals[admin.KindOf(err)]
 	words := r.words

@@ -8,26 +8,25 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 )
 
-// ListBrokers answers GET brokers/.
+// ListBrokers handles GET brokers/.
 func (h *Handlers) ListBrokers(ctx context.Context, _ gen.ListBrokersRequestObject) (gen.ListBrokersResponseObject, error) {
 	all, err := h.admin.Nodes(ctx)
 	return gen.ListBrokers200JSONResponse(rows(all, brokerRow)), err
 }
 
-// GetBroker answers GET brokers/{node}.
+// GetBroker handles GET brokers/{node}.
 func (h *Handlers) GetBroker(ctx context.Context, r gen.GetBrokerRequestObject) (gen.GetBrokerResponseObject, error) {
 	n, err := h.admin.Node(ctx, r.Node)
 	return gen.GetBroker200JSONResponse(broker(n)), err
 }
 
-// ListNodes answers GET nodes/.
+// ListNodes handles GET nodes/.
 func (h *Handlers) ListNodes(ctx context.Context, _ gen.ListNodesRequestObject) (gen.ListNodesResponseObject, error) {
 	all, err := h.admin.Nodes(ctx)
 	return gen.ListNodes200JSONResponse(rows(all, nodeRow)), err
 }
 
-// GetNode answers GET nodes/{node}. Memory is in bytes here and text with a
-// unit in the list, as in the document.
+// GetNode handles GET nodes/{node}. As EMQ documents it, memory is in bytes here but formatted with a unit in the list.
 func (h *Handlers) GetNode(ctx context.Context, r gen.GetNodeRequestObject) (gen.GetNodeResponseObject, error) {
 	n, err := h.admin.Node(ctx, r.Node)
 	return gen.GetNode200JSONResponse{
@@ -38,7 +37,7 @@ func (h *Handlers) GetNode(ctx context.Context, r gen.GetNodeRequestObject) (gen
 	}, err
 }
 
-// ListListeners answers GET listeners/.
+// ListListeners handles GET listeners/.
 func (h *Handlers) ListListeners(ctx context.Context, _ gen.ListListenersRequestObject) (gen.ListListenersResponseObject, error) {
 	all, err := h.admin.AllListeners(ctx)
 	return gen.ListListeners200JSONResponse(rows(all, func(of admin.Of[[]admin.Listener]) gen.NodeListeners {
@@ -46,13 +45,13 @@ func (h *Handlers) ListListeners(ctx context.Context, _ gen.ListListenersRequest
 	})), err
 }
 
-// ListNodeListeners answers GET nodes/{node}/listeners.
+// ListNodeListeners handles GET nodes/{node}/listeners.
 func (h *Handlers) ListNodeListeners(ctx context.Context, r gen.ListNodeListenersRequestObject) (gen.ListNodeListenersResponseObject, error) {
 	list, err := h.admin.Listeners(ctx, r.Node)
 	return gen.ListNodeListeners200JSONResponse(rows(list, listener)), err
 }
 
-// ListAllMetrics answers GET metrics/.
+// ListAllMetrics handles GET metrics/.
 func (h *Handlers) ListAllMetrics(ctx context.Context, _ gen.ListAllMetricsRequestObject) (gen.ListAllMetricsResponseObject, error) {
 	all, err := h.admin.AllMetrics(ctx)
 	return gen.ListAllMetrics200JSONResponse(rows(all, func(of admin.Of[admin.Metrics]) gen.NodeMetrics {
@@ -60,13 +59,13 @@ func (h *Handlers) ListAllMetrics(ctx context.Context, _ gen.ListAllMetricsReque
 	})), err
 }
 
-// ListNodeMetrics answers GET nodes/{node}/metrics/.
+// ListNodeMetrics handles GET nodes/{node}/metrics/.
 func (h *Handlers) ListNodeMetrics(ctx context.Context, r gen.ListNodeMetricsRequestObject) (gen.ListNodeMetricsResponseObject, error) {
 	m, err := h.admin.Metrics(ctx, r.Node)
 	return gen.ListNodeMetrics200JSONResponse(h.metrics(m)), err
 }
 
-// ListStats answers GET stats/. The figures stand beside the node's name.
+// ListStats handles GET stats/. The gauges are in the same object as the node's name.
 func (h *Handlers) ListStats(ctx context.Context, _ gen.ListStatsRequestObject) (gen.ListStatsResponseObject, error) {
 	all, err := h.admin.AllStats(ctx)
 	return gen.ListStats200JSONResponse(rows(all, func(of admin.Of[admin.Stats]) gen.NodeStats {
@@ -74,13 +73,13 @@ func (h *Handlers) ListStats(ctx context.Context, _ gen.ListStatsRequestObject) 
 	})), err
 }
 
-// LookupNodeStats answers GET nodes/{node}/stats/.
+// LookupNodeStats handles GET nodes/{node}/stats/.
 func (h *Handlers) LookupNodeStats(ctx context.Context, r gen.LookupNodeStatsRequestObject) (gen.LookupNodeStatsResponseObject, error) {
 	s, err := h.admin.Stats(ctx, r.Node)
 	return gen.LookupNodeStats200JSONResponse(h.stats(s)), err
 }
 
-// ListAllAlarms answers GET alarms/ with a list for each node: the document has its title and that of the next swapped.
+// ListAllAlarms handles GET alarms/ and returns one list per node. The EMQ documentation swaps its title with the next.
 func (h *Handlers) ListAllAlarms(ctx context.Context, _ gen.ListAllAlarmsRequestObject) (gen.ListAllAlarmsResponseObject, error) {
 	all, err := h.admin.AllAlarms(ctx)
 	return gen.ListAllAlarms200JSONResponse(rows(all, func(of admin.Of[[]admin.Alarm]) gen.NodeAlarms {
@@ -88,7 +87,7 @@ func (h *Handlers) ListAllAlarms(ctx context.Context, _ gen.ListAllAlarmsRequest
 	})), err
 }
 
-// ListNodeAlarms answers GET alarms/{node} with the alarms of one node.
+// ListNodeAlarms handles GET alarms/{node} with the alarms of one node.
 func (h *Handlers) ListNodeAlarms(ctx context.Context, r gen.ListNodeAlarmsRequestObject) (gen.ListNodeAlarmsResponseObject, error) {
 	list, err := h.admin.Alarms(ctx, r.Node)
 	return gen.ListNodeAlarms200JSONResponse(rows(list, alarm)), err
@@ -152,7 +151,7 @@ func alarm(a admin.Alarm) gen.AlarmRow {
 	}
 }
 
-// metrics are the 43 of release 3.0, or the 52 of 3.2.
+// metrics returns the 43 counters of release 3.0, or the 52 of release 3.2.
 func (h *Handlers) metrics(m admin.Metrics) gen.Metrics {
 	if h.o.Dots() {
 		return dotted(m, dotMetrics)
@@ -164,7 +163,7 @@ func (h *Handlers) metrics(m admin.Metrics) gen.Metrics {
 	return out
 }
 
-// stats are the 18 of release 3.0, or the 20 of 3.2.
+// stats returns the 18 gauges of release 3.0, or the 20 of release 3.2.
 func (h *Handlers) stats(s admin.Stats) gen.Stats {
 	if !h.o.Dots() {
 		return gen.Stats(s)
@@ -173,13 +172,13 @@ func (h *Handlers) stats(s admin.Stats) gen.Stats {
 	for name, v := range s {
 		out[strings.ReplaceAll(name, "/", ".")] = v
 	}
-	// One set of options for each pair of client and filter.
+	// Each subscription has one set of options.
 	out["suboptions.count"], out["suboptions.max"] = s["subscriptions/count"], s["subscriptions/max"]
 	return out
 }
 
-// dotted reads metrics by the names of 3.2, whose last level is a direction
-// also where 3.0 has only one and does not say it.
+// dotted returns the metrics under their 3.2 names. Those names always end in a direction, which 3.0 omits for packets
+// that travel only one way.
 func dotted(m admin.Metrics, names []string) gen.Metrics {
 	out := make(gen.Metrics, len(names))
 	for _, name := range names {

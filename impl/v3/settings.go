@@ -7,7 +7,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
 )
 
-// ListAllPlugins answers GET plugins/.
+// ListAllPlugins handles GET plugins/.
 func (h *Handlers) ListAllPlugins(ctx context.Context, _ gen.ListAllPluginsRequestObject) (gen.ListAllPluginsResponseObject, error) {
 	all, err := h.admin.AllPlugins(ctx)
 	return gen.ListAllPlugins200JSONResponse(rows(all, func(of admin.Of[[]admin.Plugin]) gen.NodePlugins {
@@ -15,23 +15,23 @@ func (h *Handlers) ListAllPlugins(ctx context.Context, _ gen.ListAllPluginsReque
 	})), err
 }
 
-// ListNodePlugins answers GET nodes/{node}/plugins/.
+// ListNodePlugins handles GET nodes/{node}/plugins/.
 func (h *Handlers) ListNodePlugins(ctx context.Context, r gen.ListNodePluginsRequestObject) (gen.ListNodePluginsResponseObject, error) {
 	all, err := h.admin.Plugins(ctx, r.Node)
 	return gen.ListNodePlugins200JSONResponse(plugins(all)), err
 }
 
-// LoadPlugin answers PUT nodes/{node}/plugins/{plugin}/load.
+// LoadPlugin handles PUT nodes/{node}/plugins/{plugin}/load.
 func (h *Handlers) LoadPlugin(ctx context.Context, r gen.LoadPluginRequestObject) (gen.LoadPluginResponseObject, error) {
 	return gen.LoadPlugin200JSONResponse(ok), h.admin.LoadPlugin(ctx, r.Node, r.Plugin)
 }
 
-// UnloadPlugin answers PUT nodes/{node}/plugins/{plugin}/unload.
+// UnloadPlugin handles PUT nodes/{node}/plugins/{plugin}/unload.
 func (h *Handlers) UnloadPlugin(ctx context.Context, r gen.UnloadPluginRequestObject) (gen.UnloadPluginResponseObject, error) {
 	return gen.UnloadPlugin200JSONResponse(ok), h.admin.UnloadPlugin(ctx, r.Node, r.Plugin)
 }
 
-// GetPluginConfigs answers GET nodes/{node}/plugin_configs/{plugin}.
+// GetPluginConfigs handles GET nodes/{node}/plugin_configs/{plugin}.
 func (h *Handlers) GetPluginConfigs(ctx context.Context, r gen.GetPluginConfigsRequestObject) (gen.GetPluginConfigsResponseObject, error) {
 	list, err := h.admin.PluginConfig(ctx, r.Node, r.Plugin)
 	return gen.GetPluginConfigs200JSONResponse(rows(list, func(s admin.PluginSetting) gen.PluginConfigEntry {
@@ -39,12 +39,12 @@ func (h *Handlers) GetPluginConfigs(ctx context.Context, r gen.GetPluginConfigsR
 	})), err
 }
 
-// UpdatePluginConfigs answers PUT nodes/{node}/plugin_configs/{plugin}.
+// UpdatePluginConfigs handles PUT nodes/{node}/plugin_configs/{plugin}.
 func (h *Handlers) UpdatePluginConfigs(ctx context.Context, r gen.UpdatePluginConfigsRequestObject) (gen.UpdatePluginConfigsResponseObject, error) {
 	return gen.UpdatePluginConfigs200JSONResponse(ok), h.admin.SetPluginConfig(ctx, r.Node, r.Plugin, *r.Body)
 }
 
-// GetAllConfigs answers GET configs/.
+// GetAllConfigs handles GET configs/.
 func (h *Handlers) GetAllConfigs(ctx context.Context, _ gen.GetAllConfigsRequestObject) (gen.GetAllConfigsResponseObject, error) {
 	all, err := h.admin.AllSettings(ctx, admin.V3)
 	return gen.GetAllConfigs200JSONResponse(rows(all, func(of admin.Of[[]admin.Setting]) gen.NodeConfigs {
@@ -52,31 +52,31 @@ func (h *Handlers) GetAllConfigs(ctx context.Context, _ gen.GetAllConfigsRequest
 	})), err
 }
 
-// GetNodeConfigs answers GET nodes/{node}/configs/ with the entries, where the
-// document shows bare success.
+// GetNodeConfigs handles GET nodes/{node}/configs/. It returns the settings, although the EMQ documentation's example
+// shows only a success value.
 func (h *Handlers) GetNodeConfigs(ctx context.Context, r gen.GetNodeConfigsRequestObject) (gen.GetNodeConfigsResponseObject, error) {
 	list, err := h.admin.Settings(ctx, admin.V3, r.Node)
 	return gen.GetNodeConfigs200JSONResponse(rows(list, setting)), err
 }
 
-// UpdateConfig answers PUT configs/{app}.
+// UpdateConfig handles PUT configs/{app}.
 func (h *Handlers) UpdateConfig(ctx context.Context, r gen.UpdateConfigRequestObject) (gen.UpdateConfigResponseObject, error) {
 	return gen.UpdateConfig200JSONResponse(ok), h.admin.SetConfig(ctx, "", r.App, r.Body.Key, r.Body.Value)
 }
 
-// UpdateNodeConfig answers PUT nodes/{node}/configs/{app}.
+// UpdateNodeConfig handles PUT nodes/{node}/configs/{app}.
 func (h *Handlers) UpdateNodeConfig(ctx context.Context, r gen.UpdateNodeConfigRequestObject) (gen.UpdateNodeConfigResponseObject, error) {
 	return gen.UpdateNodeConfig200JSONResponse(ok), h.admin.SetConfig(ctx, r.Node, r.App, r.Body.Key, r.Body.Value)
 }
 
-// ListBanned answers GET banned/.
+// ListBanned handles GET banned/.
 func (h *Handlers) ListBanned(ctx context.Context, r gen.ListBannedRequestObject) (gen.ListBannedResponseObject, error) {
 	w := h.window(r.Params.Page, r.Params.Limit)
 	p, err := h.admin.Bans(ctx, w)
 	return gen.ListBanned200JSONResponse{Items: rows(p.Rows, banned), Meta: meta(w, p)}, err
 }
 
-// CreateBanned answers POST banned/ with the request.
+// CreateBanned handles POST banned/ and echoes the request.
 func (h *Handlers) CreateBanned(ctx context.Context, r gen.CreateBannedRequestObject) (gen.CreateBannedResponseObject, error) {
 	err := h.admin.Ban(ctx, admin.Ban{
 		As: string(r.Body.As), Who: r.Body.Who, Reason: or(r.Body.Reason, ""), By: or(r.Body.By, ""),
@@ -89,7 +89,7 @@ func (h *Handlers) CreateBanned(ctx context.Context, r gen.CreateBannedRequestOb
 	return gen.CreateBanned201JSONResponse(same), err
 }
 
-// DeleteBanned answers DELETE banned/{who}; as comes in the query or the body.
+// DeleteBanned handles DELETE banned/{who}. The parameter "as" may be in the query or the body.
 func (h *Handlers) DeleteBanned(ctx context.Context, r gen.DeleteBannedRequestObject) (gen.DeleteBannedResponseObject, error) {
 	as := r.Params.As
 	if as == nil && r.Body != nil {
@@ -101,7 +101,7 @@ func (h *Handlers) DeleteBanned(ctx context.Context, r gen.DeleteBannedRequestOb
 	return gen.DeleteBanned200JSONResponse(ok), h.admin.Unban(ctx, string(*as), r.Who)
 }
 
-// plugins are those that this version's document lists, under its prefix.
+// plugins returns the plugins that v3 lists, with the prefix emqx_.
 func plugins(all []admin.Plugin) []gen.PluginRow {
 	out := []gen.PluginRow{}
 	for _, p := range all {

@@ -1,7 +1,6 @@
-// Package v3 answers the REST API v3: it turns requests of the generated
-// server into calls of package admin, and what these return into the rows of
-// that document. It decides nothing. The handlers speak the items dialect; the
-// code dialect is made of their typed results by [Code].
+// Package v3 serves REST API v3 (EMQ X 3.0). The handlers only translate: they turn requests from the generated server
+// into calls to package admin, and the results into v3 rows. They return the items dialect; a middleware in package
+// impl wraps their results for the code dialect.
 package v3
 
 import (
@@ -13,21 +12,21 @@ import (
 	"github.com/oapi-codegen/nullable"
 )
 
-// What the document calls for and this server has no counterpart of.
+// Fixed values for required fields that have no equivalent in Lacewing.
 const (
-	release          = "3.0.1"      // that the API is compatible with
-	otpRelease       = "R21/10.0.5" // a string of this pattern is all that clients ask for
-	processAvailable = 262144       // tasks are not limited; the reference's default
+	release          = "3.0.1"      // the EMQ X release that the API is compatible with
+	otpRelease       = "R21/10.0.5" // clients only check the format
+	processAvailable = 262144       // EMQ X's default; goroutines have no limit
 )
 
 // ok is success without data.
 const ok = "ok"
 
-// Options are what the handlers ask beside the service.
+// Options configure the handlers.
 type Options struct {
-	// Dots says whether metrics and stats have the names of release 3.2.
+	// Dots reports whether metrics and stats use the dotted names of release 3.2.
 	Dots func() bool
-	// Index lists the calls, as GET / shows them.
+	// Index returns the operations that GET / lists.
 	Index func() []gen.ApiRow
 }
 
@@ -37,18 +36,17 @@ type Handlers struct {
 	o     Options
 }
 
-// New makes the handlers.
+// New returns the handlers.
 func New(s *admin.Service, o Options) *Handlers { return &Handlers{s, o} }
 
 var _ gen.StrictServerInterface = (*Handlers)(nil)
 
-// ListAllApi answers GET /.
+// ListAllApi handles GET /.
 func (h *Handlers) ListAllApi(context.Context, gen.ListAllApiRequestObject) (gen.ListAllApiResponseObject, error) {
 	return gen.ListAllApi200JSONResponse(h.o.Index()), nil
 }
 
-// window is the page that is asked for; without a limit it is as large as the
-// configuration allows.
+// window returns the requested page. Without a limit, the page has the maximum size.
 func (h *Handlers) window(page *gen.Page, limit *gen.Limit) admin.Window {
 	return admin.Window{Page: int64(or(page, 1)), Size: int64(or(limit, h.admin.MaxRows()))}
 }
@@ -64,7 +62,7 @@ func or[T any](p *T, otherwise T) T {
 	return *p
 }
 
-// orNull reads a member that may be absent or null; both are 0.
+// orNull returns the value of a field, or 0 if it is absent or null.
 func orNull(n nullable.Nullable[int64]) int64 {
 	v, err := n.Get()
 	if err != nil {
@@ -83,7 +81,7 @@ func rows[A, B any](in []A, f func(A) B) []B {
 
 func deadline(at int64) (d gen.Deadline) {
 	if at == 0 {
-		_ = d.FromUndefined(admin.Undefined) // a word always encodes
+		_ = d.FromUndefined(admin.Undefined) // a string always encodes
 	} else {
 		_ = d.FromUnixTime(at) // an integer always encodes
 	}
@@ -100,7 +98,7 @@ func topics(one, several *string) []string {
 	return admin.SplitTopics(*several)
 }
 
-// echo is a request as it was sent.
+// echo converts a request body to the response that repeats it.
 func echo(body any) (gen.BanEcho, error) {
 	text, err := json.Marshal(body)
 	if err != nil {

@@ -1,10 +1,9 @@
-// Contract replays the documented examples of the REST APIs v2 and v3 against a
-// server, whoever has made it, and reports where it differs.
+// Contract replays the documented examples of REST API v2 and v3 against any server and reports the differences.
 //
 //	go run ./tools/contract --base http://127.0.0.1:8080 --dashboard http://127.0.0.1:18083
 //
-// README.md says what the server has to be like. The exit code is 0 when every
-// example holds, 1 when one does not, and 2 when the replay could not be made.
+// README.md lists the requirements for the server. The exit code is 0 if every example passes, 1 if any fails, and 2 if
+// the replay could not run.
 package main
 
 import (
@@ -59,18 +58,18 @@ func parse(args []string, help io.Writer) (options, error) {
 	f := flag.NewFlagSet("contract", flag.ContinueOnError)
 	f.SetOutput(help)
 	f.StringVar(&o.base, "base", "", "URL of the API listener, such as http://127.0.0.1:8080")
-	f.StringVar(&o.dashboard, "dashboard", "", "URL of the listener for admin users of v3; calls for them are skipped without it")
-	f.StringVar(&o.mqtt, "mqtt", "", "host:port of MQTT over TCP; default: the host of -base, port 1883")
+	f.StringVar(&o.dashboard, "dashboard", "", "URL of the dashboard listener; without it, the v3 operations that only it serves are skipped")
+	f.StringVar(&o.mqtt, "mqtt", "", "host:port of the MQTT TCP listener (default: the host of -base, port 1883)")
 	f.StringVar(&o.user, "user", "admin", "admin user")
 	f.StringVar(&o.password, "password", "public", "password of the admin user")
-	f.StringVar(&o.app, "app", "", "ID:SECRET of an application for v3; without it one is made on the dashboard listener and deleted again")
-	f.StringVar(&o.version, "version", "", "v2 or v3; default: both")
-	f.StringVar(&o.dialect, "dialect", "", "items or code, the form of the answers of v3; default: as the server answers")
-	f.StringVar(&o.aggregates, "aggregates", "object", "object or array, the form of the v2 answers for all nodes; examples of the other are skipped")
-	f.StringVar(&o.only, "only", "*", "ids of examples to replay, with * for any text")
-	f.DurationVar(&o.slack, "slack", 26*time.Hour, "how far the server's clock and zone may be from those of this machine")
+	f.StringVar(&o.app, "app", "", "ID:SECRET of an API key for v3 (default: create a temporary key on the dashboard listener)")
+	f.StringVar(&o.version, "version", "", "API version to replay, v2 or v3 (default: both)")
+	f.StringVar(&o.dialect, "dialect", "", "v3 dialect, items or code (default: detect)")
+	f.StringVar(&o.aggregates, "aggregates", "object", "format of the v2 cluster-wide responses, object or array; examples of the other format are skipped")
+	f.StringVar(&o.only, "only", "*", "IDs of the examples to replay; * matches any text")
+	f.DurationVar(&o.slack, "slack", 26*time.Hour, "allowed difference between the server's local time and this machine's")
 	f.BoolVar(&o.json, "json", false, "write the report as JSON")
-	f.StringVar(&o.junit, "junit", "", "write a JUnit report to this file too")
+	f.StringVar(&o.junit, "junit", "", "also write a JUnit report to this file")
 	if err := f.Parse(args); err != nil {
 		return o, err
 	}
@@ -78,7 +77,7 @@ func parse(args []string, help io.Writer) (options, error) {
 	case f.NArg() > 0:
 		return o, fmt.Errorf("unknown argument %q", f.Arg(0))
 	case o.base == "":
-		return o, errors.New("-base is needed")
+		return o, errors.New("-base is required")
 	case o.version != "" && o.version != "v2" && o.version != "v3":
 		return o, fmt.Errorf("-version %q is neither v2 nor v3", o.version)
 	case o.dialect != "" && o.dialect != "items" && o.dialect != "code":
@@ -90,7 +89,7 @@ func parse(args []string, help io.Writer) (options, error) {
 	}
 	u, err := url.Parse(o.base)
 	if err != nil || u.Host == "" {
-		return o, fmt.Errorf("-base %q is no URL", o.base)
+		return o, fmt.Errorf("-base %q is not a valid URL", o.base)
 	}
 	if o.mqtt == "" {
 		o.mqtt = net.JoinHostPort(u.Hostname(), "1883")
@@ -118,7 +117,7 @@ func run(ctx context.Context, args []string, out, errs io.Writer) (int, error) {
 		report.Results = append(report.Results, results...)
 	}
 	if len(report.Results) == 0 {
-		return exitTrouble, fmt.Errorf("no example is called %q", o.only)
+		return exitTrouble, fmt.Errorf("no example matches %q", o.only)
 	}
 	if err := o.write(report, out); err != nil {
 		return exitTrouble, err
@@ -162,8 +161,7 @@ func (o options) replay(ctx context.Context, version string) (results []*api.Res
 	return results, nil
 }
 
-// document is that of the dialect which the server speaks: code wraps a list in
-// an object.
+// document detects the server's dialect and returns its document. The code dialect wraps a list in an object.
 func (o options) document(ctx context.Context, t *api.Target) (openapi.Document, error) {
 	switch o.dialect {
 	case "items":
@@ -176,7 +174,7 @@ func (o options) document(ctx context.Context, t *api.Target) (openapi.Document,
 		base, user, password = o.base, t.App, t.Secret
 	}
 	if base == "" {
-		return "", errors.New("-dashboard, -app or -dialect is needed for v3")
+		return "", errors.New("v3 requires -dashboard, -app or -dialect")
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimSuffix(base, "/")+"/api/v3/brokers/", nil)
 	if err != nil {
@@ -186,15 +184,15 @@ func (o options) document(ctx context.Context, t *api.Target) (openapi.Document,
 	client := &http.Client{Timeout: 15 * time.Second}
 	resp, err := client.Do(req)
 	if err != nil {
-		return "", fmt.Errorf("ask for the dialect: %w", err)
+		return "", fmt.Errorf("detect the dialect: %w", err)
 	}
 	defer resp.Body.Close()
 	text, err := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
 	switch {
 	case err != nil:
-		return "", fmt.Errorf("ask for the dialect: %w", err)
+		return "", fmt.Errorf("detect the dialect: %w", err)
 	case resp.StatusCode != http.StatusOK:
-		return "", fmt.Errorf("ask for the dialect: GET /api/v3/brokers/: %s", resp.Status)
+		return "", fmt.Errorf("detect the dialect: GET /api/v3/brokers/: %s", resp.Status)
 	case strings.HasPrefix(strings.TrimSpace(string(text)), "{"):
 		return openapi.V3Code, nil
 	}

@@ -1,7 +1,8 @@
-// Package history keeps a week of figures of a node in one file of fixed size, with marks where something was changed.
+// Package history stores a week of a node's metrics in one fixed-size file, together with marks that annotate changes.
 //
-// The place of a record follows from its time, so nothing says where the newest one is, and nothing has to agree with it: a write that is torn, a
-// clock that jumps and a node that was away cost the records that they hit, and no others. Every record has a sum; what does not add up is no record.
+// A record's offset is computed from its time, so the file has no write pointer that could become inconsistent. A torn
+// write, a clock step or downtime affects only the records for those times. Each record has a checksum, and a record
+// with a wrong checksum is treated as missing.
 package history
 
 import (
@@ -17,16 +18,16 @@ import (
 	"time"
 )
 
-// The measures of a file of version 1. Another version begins where one of them changes.
+// The layout of file format version 1. Changing any of these values requires a new version.
 const (
-	Step  = 10 * time.Second   // between two records
-	Keep  = 7 * 24 * time.Hour // how long they are kept
-	Width = 28                 // figures of a record, those for later releases included
+	Step  = 10 * time.Second   // time between two records
+	Keep  = 7 * 24 * time.Hour // retention period
+	Width = 28                 // metrics per record, including spare columns
 
 	version    = 1
 	magic      = "LWhistry"
 	headSize   = 4096
-	recordSize = 8 + 4*Width // number of the step, sum, figures
+	recordSize = 8 + 4*Width // step number, checksum, metrics
 	slots      = int64(Keep / Step)
 	marksAt    = headSize + slots*recordSize
 	size       = marksAt + maxMarks*markSize
@@ -37,23 +38,23 @@ var (
 	castle = crc32.MakeTable(crc32.Castagnoli)
 )
 
-// none stands for a figure that nobody knows.
+// none marks an unknown value.
 var none = float32(math.NaN())
 
-// File is an open history. One goroutine may write while others read.
+// File is an open history file. One goroutine may write while others read.
 type File struct {
 	f *os.File
 
 	mu    sync.Mutex
 	marks []Mark // guarded by mu: the oldest first
-	next  uint64 // guarded by mu: number of the next mark
+	next  uint64 // guarded by mu: sequence number of the next mark
 }
 
-// errForeign says that a file is none of ours, or not whole.
-var errForeign = errors.New("it is damaged, or no history")
+// errUnreadable means that a file is truncated, corrupt or not a history file.
+var errForeign = errors.New("the file is damaged or is not a history file")
 
-// Open opens the history of that name, or makes one. A file that cannot be read as one is put aside, under the same name with ".damaged" behind it,
-// where the one before it goes.
+// Open opens or creates the named history file. An unreadable file is renamed with the suffix ".damaged", replacing any
+// earlier such file, and a new history is started.
 func Open(name string, log *slog.Logger) (*File, error) {
 	h, err := open(name)
 	switch {
@@ -61,14 +62,14 @@ func Open(name string, log *slog.Logger) (*File, error) {
 		return h, nil
 	case errors.Is(err, errForeign):
 		if err := os.Rename(name, name+".damaged"); err != nil {
-			return nil, fmt.Errorf("put the history aside: %w", err)
+			return nil, fmt.Errorf("rename the damaged history file: %w", err)
 		}
-		log.Warn("the history of figures cannot be read and begins anew", "file", name, "aside", name+".damaged", "err", err)
+		log.Warn("metrics history is unreadable: starting a new one", "file", name, "aside", name+".damaged", "err", err)
 	case !errors.Is(err, fs.ErrNotExist):
 		return nil, fmt.Errorf("open the history: %w", err)
 	}
 	if err := create(name); err != nil {
-		return nil, fmt.Errorf("make the history: %w", err)
+		return nil, fmt.Errorf("create the history file: %w", err)
 	}
 	return open(name)
 }
@@ -79,7 +80,7 @@ func open(name string) (_ *File, err error) {
 		return nil, err
 	}
 	if !info.Mode().IsRegular() {
-		return nil, fmt.Errorf("%w: it is no file", errForeign)
+		return nil, fmt.Errorf("%w: not a regular file", errForeign)
 	}
 	f, err := os.OpenFile(name, os.O_RDWR, 0)
 	if err != nil {
@@ -92,25 +93,26 @@ func open(name string) (_ *File, err error) {
 	}()
 	var first [len(head)]byte
 	if info.Size() != size {
-		return nil, fmt.Errorf("%w: it has %d bytes and not %d", errForeign, info.Size(), size)
+		return nil, fmt.Errorf("%w: its size is %d bytes instead of %d", errForeign, info.Size(), size)
 	}
 	if _, err := f.ReadAt(first[:], 0); err != nil {
 		return nil, err
 	}
 	if first != head {
-		return nil, fmt.Errorf("%w: its head is not that of version %d", errForeign, version)
+		return nil, fmt.Errorf("%w: its header is not that of format version %d", errForeign, version)
 	}
 	h := &File{f: f}
 	return h, h.readMarks()
 }
 
-// head is the beginning of a file.
+// head is the file header.
 var head = func() (b [12]byte) {
 	order.PutUint32(b[copy(b[:], magic):], version)
 	return b
 }()
 
-// create makes a file that has its whole place on the disk, so that a disk that fills up later does no harm. It has its name when it is whole.
+// create atomically creates a history file and preallocates its space, so that the history keeps working when the disk
+// fills up.
 func create(name string) (err error) {
 	f, err := os.OpenFile(name+".new", os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
@@ -132,18 +134,18 @@ func create(name string) (err error) {
 	return nil
 }
 
-// stepOf is the number of the step that a time belongs to: that of the nearest border, so that a timer may be a little early.
+// stepOf returns the number of the step nearest to a time. Rounding allows a timer to fire slightly early.
 func stepOf(at time.Time) (number uint32, ok bool) {
 	n := (at.UnixMilli() + Step.Milliseconds()/2) / Step.Milliseconds()
 	return uint32(n), n > 0 && n < math.MaxUint32
 }
 
-// Put writes the figures of a time, in the place of those that are a week older. NaN is one that is not known. It does not wait for the disk: see
-// [File.Sync].
+// Put writes the metrics for a time, overwriting the record from a week earlier. NaN means unknown. Put does not sync;
+// see [File.Sync].
 func (h *File) Put(at time.Time, figures *[Width]float32) error {
 	n, ok := stepOf(at)
 	if !ok {
-		return nil // a clock that was never set
+		return nil // the clock has not been set
 	}
 	var b [recordSize]byte
 	encode(&b, n, figures)
@@ -163,14 +165,14 @@ func encode(b *[recordSize]byte, n uint32, figures *[Width]float32) {
 	order.PutUint32(b[4:], sum(b[:4], b[8:]))
 }
 
-// holds reports whether b is the record of step n.
+// isRecord reports whether b is an intact record for step n.
 func holds(b []byte, n uint32) bool {
 	return order.Uint32(b) == n && order.Uint32(b[4:]) == sum(b[:4], b[8:])
 }
 
 func sum(a, b []byte) uint32 { return crc32.Update(crc32.Checksum(a, castle), castle, b) }
 
-// Sync has the disk keep what was written: what comes after the last one a power cut may take.
+// Sync flushes the file to disk. A power loss can lose anything written since the last Sync.
 func (h *File) Sync() error {
 	if err := h.f.Sync(); err != nil {
 		return fmt.Errorf("sync the history: %w", err)
@@ -178,5 +180,5 @@ func (h *File) Sync() error {
 	return nil
 }
 
-// Close ends it.
+// Close syncs and closes the file.
 func (h *File) Close() error { return errors.Join(h.Sync(), h.f.Close()) }

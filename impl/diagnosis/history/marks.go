@@ -11,14 +11,14 @@ import (
 const (
 	maxMarks = 512
 	markSize = 256
-	markHead = 24 // number, time, sum, kind, length
+	markHead = 24 // sequence number, time, checksum, kind, length
 	maxText  = markSize - markHead
 )
 
-// Kind is what a mark is about. Numbers are stored: they are never used again.
+// Kind is the type of a mark. The numbers are stored in the file and must never be reused.
 type Kind uint8
 
-// The kinds.
+// The kinds of marks.
 const (
 	Started Kind = iota + 1
 	Setting
@@ -26,7 +26,7 @@ const (
 	Member
 )
 
-// String names the kind; "" for one of a later release.
+// String returns the kind's name, or "" for a kind written by a newer release.
 func (k Kind) String() string {
 	if names := [...]string{"", "started", "setting", "plugin", "member"}; int(k) < len(names) {
 		return names[k]
@@ -34,14 +34,14 @@ func (k Kind) String() string {
 	return ""
 }
 
-// Mark is something that happened to the node.
+// Mark annotates the history with an event, such as a start or a changed setting.
 type Mark struct {
 	At   time.Time
 	Kind Kind
-	Text string // what goes beyond 232 bytes is cut off
+	Text string // truncated to 232 bytes
 }
 
-// Mark writes a mark in the place of the oldest, of those that there is room for.
+// Mark writes a mark. When the file holds maxMarks marks, the oldest is overwritten.
 func (h *File) Mark(m Mark) error {
 	if len(m.Text) > maxText {
 		end := maxText - len("…")
@@ -60,7 +60,7 @@ func (h *File) Mark(m Mark) error {
 	copy(b[markHead:], m.Text)
 	order.PutUint32(b[16:], sum(b[:16], b[20:]))
 	if _, err := h.f.WriteAt(b[:], marksAt+int64(h.next%maxMarks)*markSize); err != nil {
-		return fmt.Errorf("write a mark of the history: %w", err)
+		return fmt.Errorf("write a history mark: %w", err)
 	}
 	h.next++
 	if h.marks = append(h.marks, m); len(h.marks) > maxMarks {
@@ -69,7 +69,7 @@ func (h *File) Mark(m Mark) error {
 	return nil
 }
 
-// Marks gives the marks from one time to another, in the order in which they were made.
+// Marks returns the marks between two times, in the order in which they were written.
 func (h *File) Marks(from, to time.Time) (out []Mark) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -81,7 +81,7 @@ func (h *File) Marks(from, to time.Time) (out []Mark) {
 	return out
 }
 
-// readMarks reads all of them.
+// readMarks loads all intact marks from the file.
 func (h *File) readMarks() error {
 	all := make([]byte, maxMarks*markSize)
 	if _, err := h.f.ReadAt(all, marksAt); err != nil {

@@ -6,24 +6,24 @@ import (
 	"time"
 )
 
-// Column is one figure of the records, and what several of them come to.
+// Column selects one metric and how it is downsampled.
 type Column struct {
-	Number int  // in the record, below [Width]
-	Peak   bool // the highest value counts, and not the mean
+	Number int  // index in the record, below [Width]
+	Peak   bool // use the maximum instead of the mean
 }
 
-// Span is a part of the week, cut into steps of equal length.
+// Span is a time range divided into Len steps of equal length.
 type Span struct {
 	From time.Time
 	Step time.Duration
 	Len  int
 }
 
-// spans are the steps that charts have, in records of [Step].
+// spans are the step lengths that charts may use, in multiples of [Step].
 var spans = []int64{1, 2, 3, 6, 12, 30, 60, 90, 180, 360, 720, 1440, 4320, 8640, 60480}
 
-// Cut gives the span from one time to another with the finest step that has no more than points values. It lies within a week before now, and its
-// borders are the same for everybody who asks about the same time.
+// Cut returns the span between from and to with the finest step that yields at most points values. The span is clamped
+// to the week before now. Its steps are aligned, so all nodes use the same boundaries.
 func Cut(from, to, now time.Time, points int) Span {
 	if to.After(now) {
 		to = now
@@ -39,7 +39,7 @@ func Cut(from, to, now time.Time, points int) Span {
 	for _, per := range spans {
 		begin, end := int64(first)/per, int64(last)/per
 		if n := end - begin + 1; n <= int64(max(points, 2)) || per == spans[len(spans)-1] {
-			if n > int64(points) { // one value is asked for, and the time is cut by a border
+			if n > int64(points) { // one value was requested, but the range crosses a boundary
 				begin, n = end, 1
 			}
 			return Span{time.Unix(begin*per*int64(Step/time.Second), 0).UTC(), time.Duration(per) * Step, int(n)}
@@ -48,7 +48,7 @@ func Cut(from, to, now time.Time, points int) Span {
 	panic("unreachable: the last step is as long as the week")
 }
 
-// Read gives the columns over a span, one value for each step, NaN where there is none.
+// Read returns one value per step of the span for each column. A value is NaN if there is no data.
 func (h *File) Read(s Span, columns []Column) ([][]float64, error) {
 	out := make([][]float64, len(columns))
 	for i := range out {
@@ -57,7 +57,7 @@ func (h *File) Read(s Span, columns []Column) ([][]float64, error) {
 	first, ok := stepOf(s.From)
 	per := int64(s.Step / Step)
 	if per < 1 || s.Len < 0 || int64(s.Len)*per > slots+spans[len(spans)-1] {
-		return nil, fmt.Errorf("history: no such span: %d steps of %s", s.Len, s.Step)
+		return nil, fmt.Errorf("history: invalid span: %d steps of %s", s.Len, s.Step)
 	}
 	counts := make([]int, len(columns))
 	var buf [512 * recordSize]byte
@@ -67,7 +67,7 @@ func (h *File) Read(s Span, columns []Column) ([][]float64, error) {
 		clear(counts)
 		for range per {
 			if len(have) == 0 {
-				// A span may be longer than the ring: what is not there is found by its number.
+				// A span may be longer than the ring. The step number in each record exposes wrapped-around data.
 				at := placeOf(uint32(n))
 				have = buf[:min(int64(len(buf)), marksAt-at)]
 				if _, err := h.f.ReadAt(have, at); err != nil {

@@ -4,5 +4,5 @@ package history
 
 import "os"
 
-// reserve makes f that long. It gets its place on the disk when it is written.
+// reserve extends f to size. Disk space is allocated on write.
 func reserve(f *os.File, size int64) error { return f.Truncate(size) }

@@ -1,4 +1,4 @@
-// Package sdk holds what the clients of the REST APIs of Lacewing share. The clients are the packages below it.
+// Package sdk has helpers shared by the clients of Lacewing's REST APIs, which are in its subpackages.
 package sdk
 
 import (
@@ -6,7 +6,7 @@ import (
 	"net/http"
 )
 
-// BasicAuth signs requests as an application or an admin user. Give it to WithRequestEditorFn of any client.
+// BasicAuth authenticates requests with an API key or as an admin user. Pass it to any client's WithRequestEditorFn.
 func BasicAuth(name, secret string) func(context.Context, *http.Request) error {
 	return func(_ context.Context, r *http.Request) error {
 		r.SetBasicAuth(name, secret)

@@ -33,7 +33,7 @@ func origin(r *http.Request) netip.Addr {
 }
 
 // authenticateUser reports whether the request has an admin user's credentials. If not, it writes the error response.
-func (s *Server) admitUser(w http.ResponseWriter, r *http.Request, v *version) bool {
+func (s *Server) authenticateUser(w http.ResponseWriter, r *http.Request, v *version) bool {
 	if token, ok := bearer(r); ok {
 		if _, good := s.o.Admin.CheckToken(r.Context(), token); good {
 			return true
@@ -50,14 +50,14 @@ func (s *Server) admitUser(w http.ResponseWriter, r *http.Request, v *version) b
 	if s.o.Admin.KnownUser(r.Context(), name, password) {
 		return true
 	}
-	if s.limited(w, r, v) {
+	if s.rejectIfThrottled(w, r, v) {
 		return false
 	}
 	err := s.o.Admin.CheckUser(r.Context(), name, password)
 	switch admin.KindOf(err) {
 	case admin.LoginUnknown, admin.LoginWrong:
 		s.loginFailed(r)
-		s.denied(w, v)
+		s.rejectCredentials(w, v)
 	case admin.LoginLocal:
 		if suppressed, ok := s.defaultRefused.Allow(time.Minute); ok {
 			s.log.Warn("default password rejected: it is only accepted from localhost", "peer", r.RemoteAddr, "suppressed", suppressed)
@@ -74,7 +74,7 @@ func (s *Server) admitUser(w http.ResponseWriter, r *http.Request, v *version) b
 }
 
 // authenticateAPIKey reports whether the request has a valid API key. If not, it writes the error response.
-func (s *Server) admitApp(w http.ResponseWriter, r *http.Request, v *version) bool {
+func (s *Server) authenticateAPIKey(w http.ResponseWriter, r *http.Request, v *version) bool {
 	id, secret, ok := r.BasicAuth()
 	if !ok {
 		s.unauthorized(w, v, "")
@@ -83,20 +83,20 @@ func (s *Server) admitApp(w http.ResponseWriter, r *http.Request, v *version) bo
 	if s.o.Admin.KnownApp(id, secret) {
 		return true
 	}
-	if s.limited(w, r, v) {
+	if s.rejectIfThrottled(w, r, v) {
 		return false
 	}
 	if s.o.Admin.CheckApp(id, secret) {
 		return true
 	}
 	s.loginFailed(r)
-	s.denied(w, v)
+	s.rejectCredentials(w, v)
 	return false
 }
 
 // rejectCredentials responds to credentials that this node does not accept. Until the node's metadata has caught up
 // with the cluster, the credentials may be valid but unknown here, so the client is told to retry instead.
-func (s *Server) denied(w http.ResponseWriter, v *version) {
+func (s *Server) rejectCredentials(w http.ResponseWriter, v *version) {
 	if s.caughtUp.Load() {
 		s.unauthorized(w, v, "")
 		return
@@ -105,14 +105,14 @@ func (s *Server) denied(w http.ResponseWriter, v *version) {
 }
 
 // rejectIfThrottled rejects a request from an address with too many failed logins, and reports whether it did.
-func (s *Server) limited(w http.ResponseWriter, r *http.Request, v *version) bool {
+func (s *Server) rejectIfThrottled(w http.ResponseWriter, r *http.Request, v *version) bool {
 	wait := s.failed.wait(remote(r), time.Now())
 	if wait <= 0 {
 		return false
 	}
 	s.counts.limited.Add(1)
 	if !s.caughtUp.Load() { // the failed credentials may be valid; see rejectCredentials
-		s.denied(w, v)
+		s.rejectCredentials(w, v)
 		return true
 	}
 	w.Header().Set("Retry-After", strconv.Itoa(max(1, int(math.Ceil(wait.Seconds())))))

@@ -59,13 +59,13 @@ func (f docFile) serve(w http.ResponseWriter, r *http.Request) {
 }
 
 // listedDocs are the documents that Swagger UI offers, in display order.
-var shown = append(slices.Clone(openapi.Documents), openapi.Lacewing, openapi.Node)
+var listedDocs = append(slices.Clone(openapi.Documents), openapi.Lacewing, openapi.Node)
 
 // NewDocs returns a Docs that prepares each file on first use. It calls dialect for each request to find the v3
 // document of the configured dialect.
 func NewDocs(dialect func() openapi.Document) *Docs {
 	d := &Docs{dialect: dialect, files: make(map[string]func() docFile)}
-	for _, doc := range shown {
+	for _, doc := range listedDocs {
 		d.files[docsBase+string(doc)+".json"] = once("application/json", doc.JSON)
 		d.files[docsBase+string(doc)+".yaml"] = once("application/yaml", func() ([]byte, error) { return doc.YAML(), nil })
 	}
@@ -116,7 +116,7 @@ func asset(name string) func() ([]byte, error) {
 }
 
 // canonicalPath maps a request path to its key in d.files.
-func (d *Docs) fixed(path string) string {
+func (d *Docs) canonicalPath(path string) string {
 	switch path {
 	case "/api/v2/openapi.json", "/api/v2/openapi.yaml":
 		return docsBase + string(openapi.V2) + path[len(path)-5:]
@@ -140,7 +140,7 @@ func (d *Docs) Serves(r *http.Request) bool {
 	case strings.TrimSuffix(docsBase, "/"), docsBase + "documents.js":
 		return true
 	default:
-		_, ok := d.files[d.fixed(path)]
+		_, ok := d.files[d.canonicalPath(path)]
 		return ok
 	}
 }
@@ -161,7 +161,7 @@ func (d *Docs) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(d.script()))
 		return
 	}
-	file, ok := d.files[d.fixed(r.URL.Path)]
+	file, ok := d.files[d.canonicalPath(r.URL.Path)]
 	if !ok {
 		http.NotFound(w, r)
 		return
@@ -185,10 +185,10 @@ func (d *Docs) script() []byte {
 		openapi.Lacewing: "Lacewing API",
 		openapi.Node:     "Node API (dashboard listener)",
 	}
-	inForce := d.dialect()
-	entries := []entry{{docsBase + string(inForce) + ".yaml", names[inForce] + " (active)"}}
-	for _, doc := range shown {
-		if doc != inForce {
+	active := d.dialect()
+	entries := []entry{{docsBase + string(active) + ".yaml", names[active] + " (active)"}}
+	for _, doc := range listedDocs {
+		if doc != active {
 			entries = append(entries, entry{docsBase + string(doc) + ".yaml", names[doc]})
 		}
 	}

@@ -287,7 +287,7 @@ func TestPanicsAreAnswered(t *testing.T) {
 }
 
 func TestFailuresAreLimited(t *testing.T) {
-	f := newFailures(3, time.Second, 2)
+	f := newLoginThrottle(3, time.Second, 2)
 	now := time.Unix(1000, 0)
 	a, other := netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")
 	for i := range 3 {
@@ -411,7 +411,7 @@ func TestPagesOfManyClients(t *testing.T) {
 
 // TestSlowChecksEarnNothing: the limit holds also where a check takes longer than a new try does.
 func TestSlowChecksEarnNothing(t *testing.T) {
-	f, src, now := newFailures(3, time.Second, 10), netip.MustParseAddr("192.0.2.1"), time.Now()
+	f, src, now := newLoginThrottle(3, time.Second, 10), netip.MustParseAddr("192.0.2.1"), time.Now()
 	for tries := 0; f.wait(src, now) == 0; tries++ {
 		if tries == 3 {
 			t.Fatal("a fourth try is let through")

@@ -26,11 +26,11 @@ func (s *Server) serveLacewing(k Kind, w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if login && r.Method == http.MethodPost {
-		if s.limited(w, r, nil) {
+		if s.rejectIfThrottled(w, r, nil) {
 			return
 		}
 		r.Body = http.MaxBytesReader(w, r.Body, maxOpenBody)
-		a := &answer{ResponseWriter: w}
+		a := &statusRecorder{ResponseWriter: w}
 		s.o.Lacewing.ServeHTTP(a, r)
 		if a.status == http.StatusUnauthorized {
 			s.loginFailed(r)
@@ -41,10 +41,10 @@ func (s *Server) serveLacewing(k Kind, w http.ResponseWriter, r *http.Request) {
 	switch {
 	case k == Control:
 	case k == Dashboard, login, users && s.isUser(r):
-		if !s.admitUser(w, r, nil) {
+		if !s.authenticateUser(w, r, nil) {
 			return
 		}
-	case !s.admitApp(w, r, nil):
+	case !s.authenticateAPIKey(w, r, nil):
 		return
 	}
 	c := lacewing.Caller{}

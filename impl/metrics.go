@@ -50,7 +50,7 @@ func (c *counts) add(v *version, status int, took time.Duration) {
 }
 
 // Metric is one Prometheus sample, either a gauge or a counter.
-type Figure struct {
+type Metric struct {
 	Name, Help string
 	Labels     map[string]string // nil for none
 	Counter    bool
@@ -128,7 +128,7 @@ func (c *brokerCollector) broker(ctx context.Context, send func(kind prometheus.
 			send(prometheus.GaugeValue, brokerName(name), float64(v))
 		}
 	}
-	if use, known := c.processor(); known {
+	if use, known := c.cpuUsage(); known {
 		send(prometheus.GaugeValue, "emqx_vm_cpu_use", use)
 		send(prometheus.GaugeValue, "emqx_vm_cpu_idle", 100-use)
 	}
@@ -193,16 +193,16 @@ func runnable() float64 {
 }
 
 // cpuSampleInterval is the minimum time between two CPU measurements, however often the node is scraped.
-const processorEvery = time.Second
+const cpuSampleInterval = time.Second
 
 // cpuUsage returns the CPU usage in percent between the last two measurements.
-func (c *brokerCollector) processor() (use float64, known bool) {
+func (c *brokerCollector) cpuUsage() (use float64, known bool) {
 	if c.s.o.Processor == nil {
 		return 0, false
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if now := time.Now(); !c.known || now.Sub(c.at) >= processorEvery {
+	if now := time.Now(); !c.known || now.Sub(c.at) >= cpuSampleInterval {
 		c.share, c.known = c.s.o.Processor()
 		c.at = now
 	}
@@ -223,3 +223,6 @@ func flag(b bool) float64 {
 }
 
 var _ prometheus.Collector = (*brokerCollector)(nil)
+
+// Figure is the former name of [Metric].
+type Figure = Metric

@@ -43,7 +43,7 @@ type operations struct {
 }
 
 // checksPassword reports whether the operation reveals if a password is correct, and so must be rate limited.
-func (op *operation) guessed() bool { return op.open || op.id == "change_pwd" }
+func (op *operation) checksPassword() bool { return op.open || op.id == "change_pwd" }
 
 // match is an operation with the values of its path parameters, percent-decoded
 // exactly once.
@@ -134,7 +134,7 @@ func (o *operations) find(method, escaped string) (match, bool) {
 		parts = nil
 	}
 	for _, op := range o.byMethod[method] {
-		if params, ok := o.fit(op.segments, parts, nil); ok {
+		if params, ok := o.matchSegments(op.segments, parts, nil); ok {
 			return match{op, params}, true
 		}
 	}
@@ -143,7 +143,7 @@ func (o *operations) find(method, escaped string) (match, bool) {
 
 // matchSegments matches the rest of a template against the rest of a path. With collapse, repeated slashes count as one
 // before a literal, a node name or the end of the path. Elsewhere they belong to the client ID or topic.
-func (o *operations) fit(segments []segment, parts []string, params map[string]string) (map[string]string, bool) {
+func (o *operations) matchSegments(segments []segment, parts []string, params map[string]string) (map[string]string, bool) {
 	for o.collapse && len(parts) > 0 && parts[0] == "" && (len(segments) == 0 || !segments[0].wide) {
 		parts = parts[1:]
 	}
@@ -159,7 +159,7 @@ func (o *operations) fit(segments []segment, parts []string, params map[string]s
 		if err != nil || text != head.text {
 			return nil, false
 		}
-		return o.fit(segments[1:], parts[1:], params)
+		return o.matchSegments(segments[1:], parts[1:], params)
 	}
 	longest := 1
 	if head.wide {
@@ -170,7 +170,7 @@ func (o *operations) fit(segments []segment, parts []string, params map[string]s
 		if err != nil || value == "" {
 			continue
 		}
-		if params, ok := o.fit(segments[1:], parts[n:], params); ok {
+		if params, ok := o.matchSegments(segments[1:], parts[n:], params); ok {
 			if params == nil {
 				params = make(map[string]string)
 			}

@@ -42,7 +42,7 @@ func (s *Server) page(k Kind, w http.ResponseWriter, r *http.Request) {
 			writeReady(w, s.o.Changes())
 			return
 		case "/metrics":
-			if s.maySeeMetrics(k, w, r) {
+			if s.authorizeMetrics(k, w, r) {
 				s.metrics.ServeHTTP(w, r)
 			}
 			return
@@ -62,14 +62,14 @@ func writeReady(w http.ResponseWriter, err error) {
 
 // authorizeMetrics accepts requests from localhost, admin users and API keys. For any other request it writes the error
 // response and returns false.
-func (s *Server) maySeeMetrics(k Kind, w http.ResponseWriter, r *http.Request) bool {
+func (s *Server) authorizeMetrics(k Kind, w http.ResponseWriter, r *http.Request) bool {
 	if k == Control || origin(r).IsLoopback() {
 		return true
 	}
 	if id, secret, ok := r.BasicAuth(); ok && s.failed.wait(remote(r), time.Now()) == 0 && s.o.Admin.CheckApp(id, secret) {
 		return true
 	}
-	return s.admitUser(w, r, nil)
+	return s.authenticateUser(w, r, nil)
 }
 
 // rootPaths builds the response to GET / that v2 documents.

@@ -88,7 +88,7 @@ type Options struct {
 	// Processor returns the CPU usage since its last call, from 0 to 1, and whether it is known. It may be nil.
 	Processor func() (share float64, known bool)
 	// Figures returns additional Prometheus metrics of this node. It may be nil.
-	Figures func() []Figure
+	Figures func() []Metric
 }
 
 // Server handles the HTTP requests of one node. It is safe for concurrent use.
@@ -100,7 +100,7 @@ type Server struct {
 	console  console
 	metrics  http.Handler
 	broker   *brokerCollector
-	failed   *failures
+	failed   *loginThrottle
 	timeout  time.Duration // requestTimeout, or less in tests
 	counts   counts
 	caughtUp atomic.Bool // the local metadata has been up to date at least once since the start
@@ -125,7 +125,7 @@ func New(o Options) (*Server, error) {
 	if o.OneListener == nil {
 		o.OneListener = func() bool { return false }
 	}
-	s := &Server{o: o, log: o.Logger, failed: newFailures(failBurst, failEvery, failSources), counts: newCounts(), timeout: requestTimeout}
+	s := &Server{o: o, log: o.Logger, failed: newLoginThrottle(failBurst, failEvery, failSources), counts: newCounts(), timeout: requestTimeout}
 	s.versions = []*version{s.newV2(), s.newV3()}
 	s.docs = NewDocs(s.document)
 	var err error
@@ -141,7 +141,7 @@ func New(o Options) (*Server, error) {
 func (s *Server) Handler(k Kind) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		start := time.Now()
-		a := &answer{ResponseWriter: w}
+		a := &statusRecorder{ResponseWriter: w}
 		v := s.versionOf(r)
 		defer func() {
 			if fault := recover(); fault != nil {
@@ -177,7 +177,7 @@ func (s *Server) serve(k Kind, v *version, w http.ResponseWriter, r *http.Reques
 			if k != Control {
 				s.catchUp(ctx) // a changed password must apply here too
 			}
-			if k == Control || s.admitUser(w, r, nil) {
+			if k == Control || s.authenticateUser(w, r, nil) {
 				h.ServeHTTP(w, r)
 			}
 			return
@@ -194,8 +194,8 @@ func (s *Server) serve(k Kind, v *version, w http.ResponseWriter, r *http.Reques
 	if !s.catchUp(ctx) {
 		w.Header().Set(staleHeader, "true")
 	}
-	ctx, without := admin.WithAbsent(ctx)
-	w, r = &partial{w, without}, r.WithContext(ctx)
+	ctx, omitted := admin.WithAbsent(ctx)
+	w, r = &partialWriter{w, omitted}, r.WithContext(ctx)
 	if own {
 		s.serveLacewing(k, w, r)
 		return
@@ -215,27 +215,27 @@ func (s *Server) catchUp(ctx context.Context) bool {
 }
 
 // partialWriter adds the headers that tell the client what a response omits.
-type partial struct {
+type partialWriter struct {
 	http.ResponseWriter
-	without *admin.Absent
+	omitted *admin.Absent
 }
 
 // WriteHeader implements [http.ResponseWriter]. Every API response sets its status explicitly.
-func (p *partial) WriteHeader(status int) {
-	if names := p.without.Names(); len(names) > 0 {
+func (p *partialWriter) WriteHeader(status int) {
+	if names := p.omitted.Names(); len(names) > 0 {
 		p.Header().Set(partialHeader, strings.Join(names, ", "))
 	}
-	if p.without.Stale() {
+	if p.omitted.Stale() {
 		p.Header().Set(staleHeader, "true")
 	}
-	if p.without.Ended() {
+	if p.omitted.Ended() {
 		p.Header().Set(endedHeader, "true")
 	}
 	p.ResponseWriter.WriteHeader(status)
 }
 
 // Unwrap gives [http.ResponseController] access to the underlying writer.
-func (p *partial) Unwrap() http.ResponseWriter { return p.ResponseWriter }
+func (p *partialWriter) Unwrap() http.ResponseWriter { return p.ResponseWriter }
 
 // document returns the v3 OpenAPI document of the configured dialect.
 func (s *Server) document() openapi.Document {
@@ -257,13 +257,13 @@ func (s *Server) versionOf(r *http.Request) *version {
 }
 
 // statusRecorder records the status code of a response.
-type answer struct {
+type statusRecorder struct {
 	http.ResponseWriter
 	status int
 }
 
 // WriteHeader implements [http.ResponseWriter].
-func (a *answer) WriteHeader(status int) {
+func (a *statusRecorder) WriteHeader(status int) {
 	if a.status == 0 && status >= 200 {
 		a.status = status
 	}
@@ -271,7 +271,7 @@ func (a *answer) WriteHeader(status int) {
 }
 
 // Write implements [http.ResponseWriter].
-func (a *answer) Write(p []byte) (int, error) {
+func (a *statusRecorder) Write(p []byte) (int, error) {
 	if a.status == 0 {
 		a.status = http.StatusOK
 	}
@@ -279,4 +279,4 @@ func (a *answer) Write(p []byte) (int, error) {
 }
 
 // Unwrap gives [http.ResponseController] access to the underlying writer.
-func (a *answer) Unwrap() http.ResponseWriter { return a.ResponseWriter }
+func (a *statusRecorder) Unwrap() http.ResponseWriter { return a.ResponseWriter }

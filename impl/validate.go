@@ -75,7 +75,7 @@ func (v *version) parameters(op *operation, query url.Values, body []byte) ([]by
 			body = []byte("[]")
 		}
 	}
-	if err := notJSON(body); err != nil {
+	if err := checkJSON(body); err != nil {
 		return nil, &admin.Error{Kind: admin.BadJSON, Message: err.Error()}
 	}
 	if !object {
@@ -153,9 +153,9 @@ func classify(op *operation, re *openapi3filter.RequestError) *admin.Error {
 			return admin.Missing(p.Name)
 		}
 		if se, ok := errors.AsType[*openapi3.SchemaError](re.Err); ok {
-			return illTyped(p.Name, se.Schema, se.SchemaField, se.Value)
+			return invalidValue(p.Name, se.Schema, se.SchemaField, se.Value)
 		}
-		return illTyped(p.Name, p.Schema.Value, "type", nil)
+		return invalidValue(p.Name, p.Schema.Value, "type", nil)
 	}
 	var worst *admin.Error
 	var walk func(error)
@@ -175,7 +175,7 @@ func classify(op *operation, re *openapi3filter.RequestError) *admin.Error {
 		case se.SchemaField == "required" && len(se.JSONPointer()) <= 1:
 			worst = admin.Missing(op.body.Required...)
 		case worst == nil:
-			worst = illTyped(strings.Join(se.JSONPointer(), "."), se.Schema, se.SchemaField, se.Value)
+			worst = invalidValue(strings.Join(se.JSONPointer(), "."), se.Schema, se.SchemaField, se.Value)
 		}
 	}
 	walk(re.Err)

@@ -98,7 +98,7 @@ func (s *Server) newV3() *version {
 		Index: indexV3,
 	})
 	v.router = newRouter(v)
-	strict := gen3.NewStrictHandler(h, []gen3.StrictMiddlewareFunc{s.coded})
+	strict := gen3.NewStrictHandler(h, []gen3.StrictMiddlewareFunc{s.wrapCodeDialect})
 	gen3.RegisterHandlersWithBaseURL(v.router, strict, v.prefix)
 	return v
 }
@@ -112,7 +112,7 @@ func newRouter(v *version) *echo.Echo {
 			v.s.loginFailed(c.Request())
 		}
 		if !c.Response().Committed {
-			v.s.refuse(c.Response(), v, routed(err))
+			v.s.refuse(c.Response(), v, translateRouterError(err))
 		}
 	}
 	return e
@@ -124,7 +124,7 @@ func (s *Server) dialect() v3.Dialect {
 }
 
 // wrapCodeDialect is a middleware that wraps the handlers' results in the envelope of the code dialect.
-func (s *Server) coded(f gen3.StrictHandlerFunc, _ string) gen3.StrictHandlerFunc {
+func (s *Server) wrapCodeDialect(f gen3.StrictHandlerFunc, _ string) gen3.StrictHandlerFunc {
 	return func(c echo.Context, request any) (any, error) {
 		result, err := f(c, request)
 		if err != nil || s.dialect() != v3.Coded {
@@ -147,9 +147,9 @@ func (v *version) serve(k Kind, w http.ResponseWriter, r *http.Request) {
 	if !(here && m.op.open) && k != Control {
 		user := v.number == 2 || k == Dashboard || here && m.op.dashboard
 		switch {
-		case user && !v.s.admitUser(w, r, v):
+		case user && !v.s.authenticateUser(w, r, v):
 			return
-		case !user && !v.s.admitApp(w, r, v):
+		case !user && !v.s.authenticateAPIKey(w, r, v):
 			return
 		}
 	}
@@ -162,12 +162,12 @@ func (v *version) serve(k Kind, w http.ResponseWriter, r *http.Request) {
 		v.s.refuse(w, v, fail(admin.UnknownNode))
 		return
 	}
-	if m.op.guessed() && v.s.limited(w, r, v) {
+	if m.op.checksPassword() && v.s.rejectIfThrottled(w, r, v) {
 		return
 	}
 	body, err := readBody(w, r, m.op)
 	if err != nil {
-		v.unreadable(w, err)
+		v.rejectBody(w, err)
 		return
 	}
 	if r, err = v.validated(m, r, body); err != nil {
@@ -189,7 +189,7 @@ func (v *version) offered(k Kind, op *operation) bool {
 }
 
 // rejectBody responds to a request whose body timed out or was too large.
-func (v *version) unreadable(w http.ResponseWriter, err error) {
+func (v *version) rejectBody(w http.ResponseWriter, err error) {
 	w.Header().Set("Connection", "close")
 	text := ""
 	status := http.StatusRequestTimeout
@@ -207,14 +207,14 @@ func readBody(w http.ResponseWriter, r *http.Request, op *operation) ([]byte, er
 	if r.Body == nil || r.ContentLength == 0 {
 		return nil, nil
 	}
-	most := int64(maxBody)
+	limit := int64(maxBody)
 	if op.open {
-		most = maxOpenBody
+		limit = maxOpenBody
 	}
-	if r.ContentLength > most {
-		return nil, &http.MaxBytesError{Limit: most}
+	if r.ContentLength > limit {
+		return nil, &http.MaxBytesError{Limit: limit}
 	}
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, most))
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, limit))
 	if err == nil {
 		_ = http.NewResponseController(w).SetReadDeadline(noDeadline) // only test writers lack deadlines
 	}
@@ -244,7 +244,7 @@ const retryLeader = "2"
 
 // translateRouterError translates an error raised by the generated server itself, such as a parameter that passed
 // validation but does not fit its Go type.
-func routed(err error) error {
+func translateRouterError(err error) error {
 	he, ours := errors.AsType[*echo.HTTPError](err)
 	if !ours {
 		return err

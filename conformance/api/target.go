@@ -35,10 +35,10 @@ type Target struct {
 	// Slack is the allowed difference between the server's local time and ours.
 	Slack time.Duration
 
-	client  *http.Client
-	trouble error // the error from Prepare
-	madeApp bool
-	done    map[string]func() // cleanup functions of the state that is kept, by name
+	client     *http.Client
+	prepareErr error // the error from Prepare
+	madeApp    bool
+	done       map[string]func() // cleanup functions of the state that is kept, by name
 }
 
 // listener identifies one of a server's listeners.
@@ -58,14 +58,14 @@ type call struct {
 	noAuth bool
 }
 
-var errAway = errors.New("the server did not respond")
+var errUnreachable = errors.New("the server did not respond")
 
 // Prepare fetches what the replay needs to know about the server and creates an API key. Run calls it if necessary.
 func (t *Target) Prepare(ctx context.Context) error {
 	if t.client == nil {
-		t.trouble = t.prepare(ctx)
+		t.prepareErr = t.prepare(ctx)
 	}
-	return t.trouble
+	return t.prepareErr
 }
 
 func (t *Target) prepare(ctx context.Context) error {
@@ -172,12 +172,12 @@ func (t *Target) send(ctx context.Context, c call) (Answer, error) {
 	}
 	resp, err := t.client.Do(req)
 	if err != nil {
-		return Answer{}, fmt.Errorf("%w: %w", errAway, err)
+		return Answer{}, fmt.Errorf("%w: %w", errUnreachable, err)
 	}
 	defer resp.Body.Close()
 	text, err := io.ReadAll(io.LimitReader(resp.Body, 16<<20))
 	if err != nil {
-		return Answer{}, fmt.Errorf("%w: %w", errAway, err)
+		return Answer{}, fmt.Errorf("%w: %w", errUnreachable, err)
 	}
 	a := Answer{Status: resp.StatusCode, To: time.Now()}
 	a.MediaType, _, _ = mime.ParseMediaType(resp.Header.Get("Content-Type"))

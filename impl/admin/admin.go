@@ -30,15 +30,15 @@ type Options struct {
 
 // Service manages a cluster through one of its nodes. It is safe for concurrent use.
 type Service struct {
-	local    Node
-	peers    func() []Node
-	store    *raftstore.Store
-	config   func() *config.Config
-	log      *slog.Logger
-	now      func() time.Time
-	logins   *logins
-	tokens   tokens
-	defaults defaults
+	local                Node
+	peers                func() []Node
+	store                *raftstore.Store
+	config               func() *config.Config
+	log                  *slog.Logger
+	now                  func() time.Time
+	logins               *logins
+	tokens               tokens
+	defaultPasswordCache defaultPasswordCache
 }
 
 // New returns a Service.
@@ -95,7 +95,7 @@ func askAll[T any](ctx context.Context, s *Service, node string, ask func(contex
 	if node != "" {
 		return askOne(ctx, s, node, ask)
 	}
-	of, err := gather(ctx, s, s.nodes(), answerWait, ask)
+	of, err := gather(ctx, s, s.nodes(), broadcastTimeout, ask)
 	var all []T
 	for _, o := range of {
 		all = append(all, o.Value...)
@@ -110,7 +110,7 @@ func askOne[T any](ctx context.Context, s *Service, node string, ask func(contex
 		var none T
 		return none, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, nodeWait)
+	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
 	defer cancel()
 	return ask(ctx, n)
 }
@@ -140,8 +140,8 @@ type Of[T any] struct {
 
 // each queries every node and labels each result with the node's name.
 func each[T any](ctx context.Context, s *Service, ask func(context.Context, Node) (T, error)) ([]Of[T], error) {
-	of, err := gather(ctx, s, s.nodes(), answerWait, ask)
-	return convert(of, func(o answered[T]) Of[T] { return Of[T]{o.node.Name(), o.Value} }), err
+	of, err := gather(ctx, s, s.nodes(), broadcastTimeout, ask)
+	return convert(of, func(o nodeResult[T]) Of[T] { return Of[T]{o.node.Name(), o.Value} }), err
 }
 
 // RaftInfo is this node's view of Raft leadership.

@@ -147,7 +147,7 @@ func (c *cluster) connect(t *testing.T, node string, ids ...string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, there := e.Client(id); !there {
+		if _, found := e.Client(id); !found {
 			t.Fatalf("%s is not connected", id)
 		}
 	}
@@ -296,11 +296,11 @@ func TestKnownLogins(t *testing.T) {
 		t.Errorf("a change of name has let a locked application in again: %v", err)
 	}
 	// The table is bounded.
-	for i := range knownLogins + 10 {
+	for i := range maxCachedLogins + 10 {
 		c.logins.remember(c.logins.mac("x", fmt.Sprint(i)), "h")
 	}
-	if n := len(c.logins.right); n > knownLogins {
-		t.Errorf("%d pairs are remembered, want at most %d", n, knownLogins)
+	if n := len(c.logins.right); n > maxCachedLogins {
+		t.Errorf("%d pairs are remembered, want at most %d", n, maxCachedLogins)
 	}
 }
 

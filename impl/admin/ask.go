@@ -42,7 +42,7 @@ func (l *Local) Ask(ctx context.Context, question string, args any) (any, error)
 // Ask runs a query on the named node, or on every node if node is "", and returns the results sorted by node name. When
 // all nodes are queried, those that do not respond are omitted. Errors: UnknownNode, NodeDown, and those of the query.
 func Ask[R any](ctx context.Context, s *Service, node, question string, args any) ([]Of[R], error) {
-	ask := asking[R](question, args)
+	ask := queryFunc[R](question, args)
 	if node == "" {
 		return each(ctx, s, ask)
 	}
@@ -55,25 +55,25 @@ func Ask[R any](ctx context.Context, s *Service, node, question string, args any
 
 // TellAll runs a query that changes state on every node. It allows more time than [Ask].
 func TellAll[R any](ctx context.Context, s *Service, question string, args any) ([]R, error) {
-	all, err := gather(ctx, s, s.nodes(), actWait, asking[R](question, args))
-	return convert(all, func(a answered[R]) R { return a.Value }), err
+	all, err := gather(ctx, s, s.nodes(), changeTimeout, queryFunc[R](question, args))
+	return convert(all, func(a nodeResult[R]) R { return a.Value }), err
 }
 
-func asking[R any](question string, args any) func(context.Context, Node) (R, error) {
+func queryFunc[R any](question string, args any) func(context.Context, Node) (R, error) {
 	return func(ctx context.Context, n Node) (r R, err error) {
-		said, err := n.Ask(ctx, question, args)
+		result, err := n.Ask(ctx, question, args)
 		if err != nil {
 			return r, err
 		}
-		if raw, sent := said.(json.RawMessage); sent {
+		if raw, sent := result.(json.RawMessage); sent {
 			if err := json.Unmarshal(raw, &r); err != nil {
 				return r, Away(n.Name(), fmt.Errorf("decode the result of query %s: %w", question, err))
 			}
 			return r, nil
 		}
-		r, ok := said.(R)
+		r, ok := result.(R)
 		if !ok {
-			return r, fmt.Errorf("query %s returned %T, not %T", question, said, r)
+			return r, fmt.Errorf("query %s returned %T, not %T", question, result, r)
 		}
 		return r, nil
 	}

@@ -84,9 +84,9 @@ func (s *Service) appRuns(ctx context.Context, node, app string) error {
 	if node == "" {
 		// A node that is too slow for this question may still apply the change, so it is not reported as left out.
 		unreported, _ := WithAbsent(ctx)
-		others, err := gather(unreported, s, s.peers(), nodeWait, list)
+		others, err := gather(unreported, s, s.peers(), nodeTimeout, list)
 		active := func(p Plugin) bool { return p.Name == plugins.BareName(app) && p.Active }
-		if err != nil || slices.ContainsFunc(others, func(o answered[[]Plugin]) bool { return slices.ContainsFunc(o.Value, active) }) {
+		if err != nil || slices.ContainsFunc(others, func(o nodeResult[[]Plugin]) bool { return slices.ContainsFunc(o.Value, active) }) {
 			return err
 		}
 	}
@@ -97,11 +97,11 @@ func (s *Service) appRuns(ctx context.Context, node, app string) error {
 func (s *Service) reconfigure(ctx context.Context, node string, nodes []Node) error {
 	act := func(ctx context.Context, n Node) (struct{}, error) { return struct{}{}, n.Reconfigure(ctx) }
 	if node != "" {
-		ctx, cancel := context.WithTimeout(ctx, actWait)
+		ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 		defer cancel()
 		_, err := act(ctx, nodes[0])
 		return err
 	}
-	_, err := gather(ctx, s, nodes, nodeWait, act)
+	_, err := gather(ctx, s, nodes, nodeTimeout, act)
 	return err
 }

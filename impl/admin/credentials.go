@@ -27,7 +27,7 @@ func (k CredentialKind) hashKey() string {
 // Credentials returns the client IDs or usernames that have a password. Errors: UnknownPlugin if the plugin is not
 // active.
 func (s *Service) Credentials(ctx context.Context, kind CredentialKind) ([]string, error) {
-	if err := s.kept(ctx, kind); err != nil {
+	if err := s.requirePlugin(ctx, kind); err != nil {
 		return nil, err
 	}
 	rows, _ := s.store.View().Credentials(string(kind), 0, -1)
@@ -36,7 +36,7 @@ func (s *Service) Credentials(ctx context.Context, kind CredentialKind) ([]strin
 
 // Credential returns the stored hash of one password, without its salt. Errors: UnknownPlugin, CredentialUnknown.
 func (s *Service) Credential(ctx context.Context, kind CredentialKind, id string) (hash string, err error) {
-	if err := s.kept(ctx, kind); err != nil {
+	if err := s.requirePlugin(ctx, kind); err != nil {
 		return "", err
 	}
 	c, found := s.store.View().Credential(string(kind), id)
@@ -58,14 +58,14 @@ func (s *Service) UpdateCredential(ctx context.Context, kind CredentialKind, id,
 
 // DeleteCredential deletes a password. Errors: UnknownPlugin, CredentialUnknown.
 func (s *Service) DeleteCredential(ctx context.Context, kind CredentialKind, id string) error {
-	if err := s.kept(ctx, kind); err != nil {
+	if err := s.requirePlugin(ctx, kind); err != nil {
 		return err
 	}
 	return credentialError(s.store.DeleteCredential(ctx, string(kind), id), id)
 }
 
 func (s *Service) putCredential(ctx context.Context, kind CredentialKind, id, password string, when raftstore.When) error {
-	if err := s.kept(ctx, kind); err != nil {
+	if err := s.requirePlugin(ctx, kind); err != nil {
 		return err
 	}
 	if id == "" || password == "" {
@@ -79,7 +79,7 @@ func (s *Service) putCredential(ctx context.Context, kind CredentialKind, id, pa
 }
 
 // requirePlugin returns an error unless the plugin that stores this kind of credentials is active.
-func (s *Service) kept(ctx context.Context, kind CredentialKind) error {
+func (s *Service) requirePlugin(ctx context.Context, kind CredentialKind) error {
 	all, err := s.local.Plugins(ctx)
 	if err != nil {
 		return err

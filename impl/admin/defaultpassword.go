@@ -7,7 +7,7 @@ import (
 )
 
 // defaultPasswordCache remembers which users have the default password, because checking a bcrypt hash is slow.
-type defaults struct {
+type defaultPasswordCache struct {
 	mu     sync.Mutex
 	is     map[string]bool           // by username
 	hashes map[string]raftstore.Hash // by username: the hash that was checked
@@ -15,7 +15,7 @@ type defaults struct {
 
 // DefaultPassword reports whether an initial admin user still has the default password.
 func (s *Service) DefaultPassword() bool {
-	d := &s.defaults
+	d := &s.defaultPasswordCache
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.is == nil {
@@ -23,8 +23,8 @@ func (s *Service) DefaultPassword() bool {
 	}
 	found := false
 	for _, name := range []string{adminUser, s.config().String("dashboard.default_user.login")} {
-		u, there := s.store.View().User(name)
-		if !there {
+		u, found := s.store.View().User(name)
+		if !found {
 			continue
 		}
 		if d.hashes[name] != u.Hash {

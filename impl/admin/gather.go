@@ -11,9 +11,9 @@ import (
 
 // Timeouts for calls to other nodes. A node that is known to be down is not called at all.
 const (
-	answerWait = time.Second      // for a query to all nodes; a slower node is omitted
-	nodeWait   = 5 * time.Second  // for a query to one node, or an action on a client
-	actWait    = 10 * time.Second // for a change on a node
+	broadcastTimeout = time.Second      // for a query to all nodes; a slower node is omitted
+	nodeTimeout      = 5 * time.Second  // for a query to one node, or an action on a client
+	changeTimeout    = 10 * time.Second // for a change on a node
 )
 
 // Absent collects the caveats of a response: nodes that did not respond, metadata that may be stale, and a ban that had
@@ -74,13 +74,13 @@ func noteEnded(ctx context.Context) {
 func (a *Absent) add(name string) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if at, there := slices.BinarySearch(a.names, name); !there {
+	if at, found := slices.BinarySearch(a.names, name); !found {
 		a.names = slices.Insert(a.names, at, name)
 	}
 }
 
 // omitNode records that a node is missing from the response.
-func (s *Service) leaveOut(ctx context.Context, n Node, err error) {
+func (s *Service) omitNode(ctx context.Context, n Node, err error) {
 	if a, ok := ctx.Value(absentKey{}).(*Absent); ok {
 		a.add(n.Name())
 	}
@@ -92,20 +92,20 @@ func (s *Service) leaveOut(ctx context.Context, n Node, err error) {
 }
 
 // unreachable reports whether err means that a remote node could not be queried, as opposed to a result of the query.
-func (s *Service) lost(n Node, err error) bool {
+func (s *Service) unreachable(n Node, err error) bool {
 	k := KindOf(err)
 	return err != nil && n != s.local && (k == NodeDown || k == Internal)
 }
 
 // nodeResult is the result that one node returned.
-type answered[T any] struct {
+type nodeResult[T any] struct {
 	node  Node
 	Value T
 }
 
 // gather queries the nodes concurrently, waits at most wait, and returns the results in node order. Remote nodes that
 // do not respond are omitted and recorded in ctx. Of any other errors, the first in node order is returned.
-func gather[T any](ctx context.Context, s *Service, nodes []Node, wait time.Duration, ask func(context.Context, Node) (T, error)) ([]answered[T], error) {
+func gather[T any](ctx context.Context, s *Service, nodes []Node, wait time.Duration, ask func(context.Context, Node) (T, error)) ([]nodeResult[T], error) {
 	limited, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	values, errs := make([]T, len(nodes)), make([]error, len(nodes))
@@ -117,15 +117,15 @@ func gather[T any](ctx context.Context, s *Service, nodes []Node, wait time.Dura
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	all := make([]answered[T], 0, len(nodes))
+	all := make([]nodeResult[T], 0, len(nodes))
 	for i, n := range nodes {
 		switch {
-		case s.lost(n, errs[i]):
-			s.leaveOut(ctx, n, errs[i])
+		case s.unreachable(n, errs[i]):
+			s.omitNode(ctx, n, errs[i])
 		case errs[i] != nil:
 			return nil, errs[i]
 		default:
-			all = append(all, answered[T]{n, values[i]})
+			all = append(all, nodeResult[T]{n, values[i]})
 		}
 	}
 	return all, nil
@@ -139,14 +139,14 @@ func (s *Service) onOwner(ctx context.Context, absent Kind, act func(context.Con
 	if len(nodes) == 1 {
 		return act(ctx, nodes[0])
 	}
-	limited, cancel := context.WithTimeout(ctx, nodeWait)
+	limited, cancel := context.WithTimeout(ctx, nodeTimeout)
 	defer cancel()
 	errs := make([]error, len(nodes))
 	var wg sync.WaitGroup
 	for i, n := range nodes {
 		wg.Go(func() {
 			if errs[i] = act(limited, n); errs[i] == nil {
-				time.AfterFunc(answerWait, cancel) // the remaining nodes are not expected to own the target
+				time.AfterFunc(broadcastTimeout, cancel) // the remaining nodes are not expected to own the target
 			}
 		})
 	}
@@ -157,21 +157,21 @@ func (s *Service) onOwner(ctx context.Context, absent Kind, act func(context.Con
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	var none, silent error
+	var none, timedOut error
 	for i, n := range nodes {
 		switch err := errs[i]; {
 		case errors.Is(err, &Error{Kind: absent}):
 			none = err
 		case errors.Is(err, context.DeadlineExceeded):
-			silent = err
-		case s.lost(n, err):
-			s.leaveOut(ctx, n, err)
+			timedOut = err
+		case s.unreachable(n, err):
+			s.omitNode(ctx, n, err)
 		default:
 			return err
 		}
 	}
-	if silent != nil {
-		return silent
+	if timedOut != nil {
+		return timedOut
 	}
 	return none
 }
@@ -182,7 +182,7 @@ func (s *Service) onNode(ctx context.Context, name string, act func(context.Cont
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, actWait)
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
 	return act(ctx, n)
 }

@@ -187,11 +187,11 @@ func TestListsDoNotWait(t *testing.T) {
 		start := time.Now()
 		ctx, absent := WithAbsent(context.Background())
 		p, err := c.Clients(ctx, "", Window{1, 10})
-		if d := time.Since(start); err != nil || len(p.Rows) != 2 || !slices.Equal(absent.Names(), []string{"b@x"}) || d != answerWait {
+		if d := time.Since(start); err != nil || len(p.Rows) != 2 || !slices.Equal(absent.Names(), []string{"b@x"}) || d != broadcastTimeout {
 			t.Errorf("after %v: %d rows, %v, without %q", d, len(p.Rows), err, absent.Names())
 		}
 		start = time.Now()
-		if _, err := c.Metrics(context.Background(), "b@x"); KindOf(err) != NodeDown || time.Since(start) != nodeWait {
+		if _, err := c.Metrics(context.Background(), "b@x"); KindOf(err) != NodeDown || time.Since(start) != nodeTimeout {
 			t.Errorf("after %v: %v", time.Since(start), err)
 		}
 		ctx, absent = WithAbsent(context.Background())
@@ -202,11 +202,11 @@ func TestListsDoNotWait(t *testing.T) {
 		}
 		// A change that may have been made is no success and no "not there".
 		start = time.Now()
-		if err := c.Kick(context.Background(), "b-1"); KindOf(err) != NodeDown || time.Since(start) != nodeWait {
+		if err := c.Kick(context.Background(), "b-1"); KindOf(err) != NodeDown || time.Since(start) != nodeTimeout {
 			t.Errorf("kick: %v after %v", err, time.Since(start))
 		}
 		start = time.Now()
-		if err := c.Kick(context.Background(), "a-1"); err != nil || time.Since(start) > answerWait {
+		if err := c.Kick(context.Background(), "a-1"); err != nil || time.Since(start) > broadcastTimeout {
 			t.Errorf("kick elsewhere: %v after %v", err, time.Since(start))
 		}
 	})

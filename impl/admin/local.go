@@ -48,7 +48,7 @@ func (l *Local) ID() string { return l.o.ID }
 // Info implements [Node].
 func (l *Local) Info(context.Context) (NodeInfo, error) {
 	now := time.Now()
-	f := readFigures()
+	f := readProcessStats()
 	_, clients := l.o.Engine.Clients(0, 0)
 	return NodeInfo{
 		Name: l.o.Name, Running: true, Release: l.o.Release,
@@ -155,7 +155,7 @@ func (l *Local) Storage(context.Context) (Storage, error) {
 	st, err := l.o.Engine.StoreStats()
 	d := func(h engine.Histogram) Distribution { return Distribution{Counts: h.Counts[:], Sum: h.Sum} }
 	s := Storage{
-		Durability: st.Durability, Promise: promises[st.Durability],
+		Durability: st.Durability, Promise: durabilityGuarantees[st.Durability],
 		Bytes: st.Bytes, MaxBytes: st.MaxBytes, LiveBytes: st.Live, Segments: st.Segments,
 		Staged: int64(st.Staged), Committed: int64(st.Committed), Commits: st.Commits, Changes: st.Records,
 		CommittedBytes: st.CommittedBytes, Syncs: st.Syncs, SyncTime: st.SyncTime, RewrittenBytes: st.Rewrites, Faults: st.Faults,
@@ -168,7 +168,7 @@ func (l *Local) Storage(context.Context) (Storage, error) {
 }
 
 // durabilityGuarantees describes what an acknowledged message survives in each durability mode.
-var promises = map[string]string{
+var durabilityGuarantees = map[string]string{
 	"fsync":    "an acknowledged message survives a crash and a power loss",
 	"interval": "an acknowledged message survives a crash; a power loss can lose the messages of the last store.sync_interval",
 	"off":      "an acknowledged message survives a crash; a power loss can lose any message that the operating system has not yet written",
@@ -176,7 +176,7 @@ var promises = map[string]string{
 }
 
 // awaitApplied waits until stored changes have been applied, or marks the response as stale.
-func (l *Local) latest(ctx context.Context) {
+func (l *Local) awaitApplied(ctx context.Context) {
 	if l.o.Effective != nil && !l.o.Effective(ctx) {
 		NoteStale(ctx)
 	}
@@ -184,18 +184,18 @@ func (l *Local) latest(ctx context.Context) {
 
 // Plugins implements [Node].
 func (l *Local) Plugins(ctx context.Context) ([]Plugin, error) {
-	l.latest(ctx)
+	l.awaitApplied(ctx)
 	return convert(l.o.Plugins.List(), func(s plugins.Status) Plugin {
 		return Plugin{
 			Name: s.Name, Active: s.Active,
-			V2: Listing{s.V2.Version, described(s.V2, s.Away)}, V3: Listing{s.V3.Version, described(s.V3, s.Away)},
+			V2: Listing{s.V2.Version, describePlugin(s.V2, s.Away)}, V3: Listing{s.V3.Version, describePlugin(s.V3, s.Away)},
 		}
 	}), nil
 }
 
 // describePlugin returns a plugin's description followed by its unavailable dependencies, for which the EMQ response
 // formats have no field.
-func described(l plugins.Listing, away []plugins.Away) string {
+func describePlugin(l plugins.Listing, away []plugins.Away) string {
 	text := l.Description
 	for _, a := range away {
 		text += fmt.Sprintf(" (%s since %s: %v)", a.Title(), a.Since.UTC().Format(time.RFC3339), a.Why)
@@ -215,7 +215,7 @@ func (l *Local) UnloadPlugin(ctx context.Context, name string) error {
 
 // PluginConfig implements [Node].
 func (l *Local) PluginConfig(ctx context.Context, name string) ([]PluginSetting, error) {
-	l.latest(ctx)
+	l.awaitApplied(ctx)
 	rows, err := l.o.Plugins.Config(name)
 	if err != nil {
 		return nil, pluginError(err, name)
@@ -268,7 +268,7 @@ func (l *Local) Stats(context.Context) (Stats, error) {
 
 // Settings implements [Node].
 func (l *Local) Settings(ctx context.Context, v Version) ([]Setting, error) {
-	l.latest(ctx)
+	l.awaitApplied(ctx)
 	running := make(map[string]bool)
 	for _, p := range l.o.Plugins.List() {
 		running[p.Name] = p.Active

@@ -24,8 +24,8 @@ func (s *Service) Login(ctx context.Context, name, password string) error {
 // CheckUser checks the credentials of an admin user who connects from the [Origin] of ctx. Errors: LoginUnknown,
 // LoginWrong, LoginLocal.
 func (s *Service) CheckUser(ctx context.Context, name, password string) error {
-	u, there := s.store.View().User(name)
-	if !there {
+	u, found := s.store.View().User(name)
+	if !found {
 		return failOn(LoginUnknown, name, "user not found")
 	}
 	right, err := s.logins.check(ctx, u, password)
@@ -37,14 +37,14 @@ func (s *Service) CheckUser(ctx context.Context, name, password string) error {
 	case s.isDefault(name, password) && !Origin(ctx).IsLoopback():
 		return fail(LoginLocal, "the default password is only accepted from localhost; change it first (lacewing ctl admins passwd "+name+" NEW)")
 	case u.Renewable() && password != defaultPassword && s.store.HasLeader():
-		s.renew(ctx, u, password)
+		s.upgradeHash(ctx, u, password)
 	}
 	return nil
 }
 
 // upgradeHash replaces a password hash imported from another broker. The login waits for it, because login tokens are
 // bound to the hash.
-func (s *Service) renew(ctx context.Context, u raftstore.User, password string) {
+func (s *Service) upgradeHash(ctx context.Context, u raftstore.User, password string) {
 	if h, err := raftstore.HashPassword(password); err == nil {
 		_ = s.store.ReplaceUserHash(ctx, u, h) // on failure the old hash stays valid until the next login
 	}
@@ -53,8 +53,8 @@ func (s *Service) renew(ctx context.Context, u raftstore.User, password string) 
 // KnownUser reports whether these credentials were verified earlier and are still valid. It does not compute the
 // password hash.
 func (s *Service) KnownUser(ctx context.Context, name, password string) bool {
-	u, there := s.store.View().User(name)
-	return there && s.logins.known(u, password) && (!s.isDefault(name, password) || Origin(ctx).IsLoopback())
+	u, found := s.store.View().User(name)
+	return found && s.logins.known(u, password) && (!s.isDefault(name, password) || Origin(ctx).IsLoopback())
 }
 
 // CheckApp reports whether the API key is currently valid with this secret.
@@ -62,19 +62,19 @@ func (s *Service) CheckApp(id, secret string) bool {
 	if !s.store.View().CheckApplication(id, secret, s.now()) {
 		return false
 	}
-	s.logins.remember(s.logins.mac("app\x00"+id, secret), appMark)
+	s.logins.remember(s.logins.mac("app\x00"+id, secret), apiKeyMarker)
 	return true
 }
 
 // KnownApp reports whether this API key was verified earlier and is still valid. Unlike [Service.CheckApp], it does not
 // help an attacker to guess a secret.
 func (s *Service) KnownApp(id, secret string) bool {
-	return s.logins.has(s.logins.mac("app\x00"+id, secret), appMark) && s.store.View().CheckApplication(id, secret, s.now())
+	return s.logins.has(s.logins.mac("app\x00"+id, secret), apiKeyMarker) && s.store.View().CheckApplication(id, secret, s.now())
 }
 
 // apiKeyMarker takes the place of the password hash in the cache entry of an API key, whose secret is compared on every
 // request.
-const appMark = raftstore.Hash("app")
+const apiKeyMarker = raftstore.Hash("app")
 
 // isDefault reports whether this is the well-known default password of an initial or imported admin user.
 func (s *Service) isDefault(name, password string) bool {
@@ -100,7 +100,7 @@ func Origin(ctx context.Context) netip.Addr {
 }
 
 // maxCachedLogins limits the number of verified credentials in the cache.
-const knownLogins = 4096
+const maxCachedLogins = 4096
 
 // logins checks passwords with limited concurrency, because each check is CPU-intensive, and caches the correct ones. A
 // cache entry maps an HMAC of the name and password, under a per-process key, to the password hash that they matched.
@@ -144,7 +144,7 @@ func (l *logins) has(sum [sha256.Size]byte, as raftstore.Hash) bool {
 func (l *logins) remember(sum [sha256.Size]byte, as raftstore.Hash) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if _, there := l.right[sum]; !there && len(l.right) >= knownLogins {
+	if _, found := l.right[sum]; !found && len(l.right) >= maxCachedLogins {
 		for old := range l.right { // evict an arbitrary entry; its next login is checked again
 			delete(l.right, old)
 			break

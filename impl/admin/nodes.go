@@ -9,7 +9,7 @@ import (
 func (s *Service) Nodes(ctx context.Context) ([]NodeInfo, error) {
 	nodes := s.nodes()
 	infos := make([]NodeInfo, len(nodes))
-	limited, cancel := context.WithTimeout(ctx, answerWait)
+	limited, cancel := context.WithTimeout(ctx, broadcastTimeout)
 	defer cancel()
 	var wg sync.WaitGroup
 	for i, n := range nodes {

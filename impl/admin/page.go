@@ -56,7 +56,7 @@ func paged[T any](ctx context.Context, s *Service, w Window, ask lister[T]) (Pag
 		rows, total, err := ask(ctx, nodes[0], offset, limit)
 		return Page[T]{Rows: rows, Total: total, Pages: pages(total, limit)}, err
 	}
-	lengths, err := gather(ctx, s, nodes, answerWait, func(ctx context.Context, n Node) (int, error) {
+	lengths, err := gather(ctx, s, nodes, broadcastTimeout, func(ctx context.Context, n Node) (int, error) {
 		_, total, err := ask(ctx, n, 0, 0)
 		return total, err
 	})
@@ -66,16 +66,16 @@ func paged[T any](ctx context.Context, s *Service, w Window, ask lister[T]) (Pag
 		for _, p := range parts {
 			holders = append(holders, p.node)
 		}
-		var rows []answered[[]T]
-		rows, err = gather(ctx, s, holders, answerWait, func(ctx context.Context, n Node) ([]T, error) {
+		var rows []nodeResult[[]T]
+		rows, err = gather(ctx, s, holders, broadcastTimeout, func(ctx context.Context, n Node) ([]T, error) {
 			at := slices.IndexFunc(parts, func(p part) bool { return p.node == n })
 			rows, _, err := ask(ctx, n, parts[at].offset, parts[at].limit)
 			return rows, err
 		})
 		if len(rows) < len(holders) {
-			lengths = slices.DeleteFunc(lengths, func(l answered[int]) bool {
+			lengths = slices.DeleteFunc(lengths, func(l nodeResult[int]) bool {
 				asked := slices.Contains(holders, l.node)
-				return asked && !slices.ContainsFunc(rows, func(r answered[[]T]) bool { return r.node == l.node })
+				return asked && !slices.ContainsFunc(rows, func(r nodeResult[[]T]) bool { return r.node == l.node })
 			})
 			continue
 		}
@@ -95,7 +95,7 @@ type part struct {
 }
 
 // cut returns the range that a page covers on each node, and the total length of all lists.
-func cut(lengths []answered[int], offset, limit int) (parts []part, total int) {
+func cut(lengths []nodeResult[int], offset, limit int) (parts []part, total int) {
 	for _, l := range lengths {
 		total += l.Value
 		if n := min(l.Value-offset, limit); n > 0 {

@@ -131,8 +131,8 @@ func (s *Service) EndToken(ctx context.Context, t Token) error {
 
 func (s *Service) tokenMAC(user string, body []byte) ([]byte, bool) {
 	v := s.store.View()
-	u, there := v.User(user)
-	if !there || u.Hash == "" {
+	u, found := v.User(user)
+	if !found || u.Hash == "" {
 		return nil, false
 	}
 	h := hmac.New(sha256.New, v.Derive("login token"))

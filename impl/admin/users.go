@@ -42,7 +42,7 @@ func (s *Service) CreateUser(ctx context.Context, u NewUser) error {
 	if u.Name == "" || u.Password == "" {
 		return fail(EmptyCredential, "username and password must not be empty")
 	}
-	if _, there := s.store.View().User(u.Name); there { // avoids hashing the password; the store checks again
+	if _, found := s.store.View().User(u.Name); found { // avoids hashing the password; the store checks again
 		return failOn(UserExists, u.Name, "user already exists")
 	}
 	err := s.store.CreateUser(ctx, u.Name, u.Password, u.Tags)
@@ -78,8 +78,8 @@ func (s *Service) ChangePassword(ctx context.Context, name string, p PasswordPai
 	if *after == "" {
 		return fail(EmptyCredential, "the new password must not be empty")
 	}
-	u, there := s.store.View().User(name)
-	if !there {
+	u, found := s.store.View().User(name)
+	if !found {
 		return failOn(UserUnknown, name, "user not found")
 	}
 	right, err := s.logins.check(ctx, u, *before)

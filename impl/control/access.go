@@ -32,7 +32,7 @@ func (h *handlers) TestLogin(ctx context.Context, request api.TestLoginRequestOb
 	d, steps := h.o.Engine().ExplainLogin(ctx, &login)
 	out := api.TestLogin200JSONResponse{Allowed: d.Result == engine.Allow, Superuser: d.Superuser, Login: []api.AccessAnswer{}}
 	for _, s := range steps {
-		out.Login = append(out.Login, h.answer(orNobody(s.Name, "allow_anonymous"), s.Decision.Result, s.Decision.Why, s.Took))
+		out.Login = append(out.Login, h.answer(nameOrSetting(s.Name, "allow_anonymous"), s.Decision.Result, s.Decision.Why, s.Took))
 	}
 	if in.Topic == nil || !out.Allowed {
 		return out, nil
@@ -68,7 +68,7 @@ func (h *handlers) testTopic(ctx context.Context, c *engine.ClientInfo, own engi
 		if s.Err != nil {
 			why = s.Err.Error()
 		}
-		out.Answers = append(out.Answers, h.answer(orNobody(s.Name, "acl_nomatch"), s.Verdict, why, s.Took))
+		out.Answers = append(out.Answers, h.answer(nameOrSetting(s.Name, "acl_nomatch"), s.Verdict, why, s.Took))
 	}
 	return out
 }
@@ -83,7 +83,7 @@ func (h *handlers) answer(by string, v engine.Verdict, why string, took time.Dur
 }
 
 // nameOrSetting returns name, or the fallback setting that applies when no plugin decides.
-func orNobody(name, setting string) string {
+func nameOrSetting(name, setting string) string {
 	if name == "" {
 		return setting
 	}

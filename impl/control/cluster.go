@@ -45,7 +45,7 @@ func (h *handlers) ClusterStatus(context.Context, api.ClusterStatusRequestObject
 }
 
 // statusAfter returns the cluster status if the preceding change succeeded, and otherwise its error.
-func (h *handlers) then(err error) (api.ClusterStatus, error) {
+func (h *handlers) statusAfter(err error) (api.ClusterStatus, error) {
 	if err != nil {
 		return api.ClusterStatus{}, err
 	}
@@ -55,7 +55,7 @@ func (h *handlers) then(err error) (api.ClusterStatus, error) {
 // ClusterJoin implements cluster_join.
 func (h *handlers) ClusterJoin(ctx context.Context, request api.ClusterJoinRequestObject) (api.ClusterJoinResponseObject, error) {
 	force := request.Body.Force != nil && *request.Body.Force
-	s, err := h.then(h.o.Members.Join(ctx, request.Body.Node, force))
+	s, err := h.statusAfter(h.o.Members.Join(ctx, request.Body.Node, force))
 	if err != nil {
 		return api.ClusterJoin409JSONResponse{RefusedJSONResponse: refusedBy(err)}, nil
 	}
@@ -65,7 +65,7 @@ func (h *handlers) ClusterJoin(ctx context.Context, request api.ClusterJoinReque
 // ClusterLeave implements cluster_leave.
 func (h *handlers) ClusterLeave(ctx context.Context, request api.ClusterLeaveRequestObject) (api.ClusterLeaveResponseObject, error) {
 	now := request.Body != nil && request.Body.Now != nil && *request.Body.Now
-	s, err := h.then(h.o.Members.Leave(ctx, now))
+	s, err := h.statusAfter(h.o.Members.Leave(ctx, now))
 	if err != nil {
 		return api.ClusterLeave409JSONResponse{RefusedJSONResponse: refusedBy(err)}, nil
 	}
@@ -86,7 +86,7 @@ func (h *handlers) ClusterForceLeave(ctx context.Context, request api.ClusterFor
 
 // ClusterRecover implements cluster_recover.
 func (h *handlers) ClusterRecover(ctx context.Context, request api.ClusterRecoverRequestObject) (api.ClusterRecoverResponseObject, error) {
-	s, err := h.then(h.o.Members.Recover(ctx, request.Body.Force))
+	s, err := h.statusAfter(h.o.Members.Recover(ctx, request.Body.Force))
 	if err != nil {
 		return api.ClusterRecover409JSONResponse{RefusedJSONResponse: refusedBy(err)}, nil
 	}
@@ -95,7 +95,7 @@ func (h *handlers) ClusterRecover(ctx context.Context, request api.ClusterRecove
 
 // ClusterDrain implements cluster_drain.
 func (h *handlers) ClusterDrain(context.Context, api.ClusterDrainRequestObject) (api.ClusterDrainResponseObject, error) {
-	s, err := h.then(h.o.Members.Drain())
+	s, err := h.statusAfter(h.o.Members.Drain())
 	if err != nil {
 		return api.ClusterDrain409JSONResponse{RefusedJSONResponse: refusedBy(err)}, nil
 	}

@@ -68,14 +68,14 @@ func (h *handlers) EffectiveConfigs(ctx context.Context, _ api.EffectiveConfigsR
 	for _, v := range h.o.Node.Config().Values() {
 		out = append(out, api.EffectiveConfig{
 			Key: v.Key, Value: v.Text, Origin: api.EffectiveConfigOrigin(v.Origin.String()), Source: v.Source, Hot: v.Hot,
-			About: v.Row.Doc, App: v.Row.App, Words: words(v.Row),
+			About: v.Row.Doc, App: v.Row.App, Words: allowedValues(v.Row),
 		})
 	}
 	return out, nil
 }
 
 // allowedValues returns the values of a boolean or enum key, and nil for any other key.
-func words(k *config.Key) []string {
+func allowedValues(k *config.Key) []string {
 	switch k.Type {
 	case config.Flag:
 		return []string{"true", "false"}

@@ -20,9 +20,9 @@ const (
 )
 
 const (
-	actStep  = 250             // clients per call to a node
-	banAhead = 64              // concurrent ban writes, which the metadata store commits together
-	actSpare = 3 * time.Second // no batch is started this close to the request's deadline
+	actBatchSize      = 250             // clients per call to a node
+	banConcurrency    = 64              // concurrent ban writes, which the metadata store commits together
+	actDeadlineMargin = 3 * time.Second // no batch is started this close to the request's deadline
 )
 
 // matching selects clients on one node: those listed in Clients, or else those that the search finds.
@@ -79,20 +79,20 @@ func (m *Monitor) Act(ctx context.Context, a api.ClientAction, by string) (api.C
 	var nodes sync.WaitGroup
 	for _, of := range all {
 		nodes.Go(func() {
-			for some := range slices.Chunk(of.Value.Clients, actStep) {
-				if limited && time.Until(end) < actSpare {
-					left.Add(int64(len(some)))
+			for batch := range slices.Chunk(of.Value.Clients, actBatchSize) {
+				if limited && time.Until(end) < actDeadlineMargin {
+					left.Add(int64(len(batch)))
 					continue
 				}
 				if a.Action == api.Ban {
-					some = m.ban(ctx, some, a, by)
+					batch = m.ban(ctx, batch, a, by)
 				}
-				said, err := admin.Ask[int](ctx, m.admin, of.Node, askAct, action{a.Action, some})
+				reply, err := admin.Ask[int](ctx, m.admin, of.Node, askAct, action{a.Action, batch})
 				if err != nil {
-					m.o.Logger.Warn("bulk action failed on a node", "node", of.Node, "count", len(some), "err", err)
+					m.o.Logger.Warn("bulk action failed on a node", "node", of.Node, "count", len(batch), "err", err)
 					continue
 				}
-				done.Add(int64(said[0].Value))
+				done.Add(int64(reply[0].Value))
 			}
 		})
 	}
@@ -113,7 +113,7 @@ func (m *Monitor) ban(ctx context.Context, clients []string, a api.ClientAction,
 	until := m.o.Now().Add(time.Duration(seconds) * time.Second).Unix()
 	errs := make([]error, len(clients))
 	var writing sync.WaitGroup
-	places := make(chan struct{}, banAhead)
+	places := make(chan struct{}, banConcurrency)
 	for i, id := range clients {
 		places <- struct{}{}
 		writing.Go(func() {

@@ -18,7 +18,7 @@ const (
 )
 
 // connectorCommand is an action on one connector, sent to every node.
-type steering struct {
+type connectorCommand struct {
 	Kind, Name string
 	Action     plugins.Action
 }
@@ -39,7 +39,7 @@ func (m *Monitor) Connectors(ctx context.Context) (api.Connectors, error) {
 // Steer applies an action to a connector on all nodes. Errors: SessionNotFound if no node has it, ConfigRefused.
 func (m *Monitor) Steer(ctx context.Context, kind, name string, a api.ConnectorAction) error {
 	action := plugins.Action{Verb: string(a.Action), Topic: deref(a.Topic), QoS: *cmp.Or(a.Qos, new(1))}
-	all, err := admin.TellAll[bool](ctx, m.admin, askSteer, steering{kind, name, action})
+	all, err := admin.TellAll[bool](ctx, m.admin, askSteer, connectorCommand{kind, name, action})
 	if err == nil && !slices.Contains(all, true) {
 		return &admin.Error{Kind: admin.SessionNotFound, Subject: name, Message: "no such " + kind}
 	}
@@ -57,7 +57,7 @@ func (m *Monitor) answerConnectors(q admin.Questions) {
 		}
 		return rows, nil
 	})
-	admin.Answer(q, askSteer, func(ctx context.Context, s steering) (bool, error) {
+	admin.Answer(q, askSteer, func(ctx context.Context, s connectorCommand) (bool, error) {
 		err := own.Steer(ctx, s.Kind, s.Name, s.Action)
 		if err != nil && !errors.Is(err, plugins.ErrNoConnector) {
 			return false, &admin.Error{Kind: admin.ConfigRefused, Message: err.Error()}
@@ -68,10 +68,10 @@ func (m *Monitor) answerConnectors(q admin.Questions) {
 
 func (m *Monitor) connector(c plugins.Connector) api.Connector {
 	row := api.Connector{
-		Node: m.o.Node, Kind: api.ConnectorKind(c.Kind), Name: c.Name, State: api.ConnectorState(c.State), Address: some(c.Address),
-		Queue: c.Queue, QueueBytes: int64(c.QueueBytes), Oldest: some(c.Oldest.UTC()),
+		Node: m.o.Node, Kind: api.ConnectorKind(c.Kind), Name: c.Name, State: api.ConnectorState(c.State), Address: nonZero(c.Address),
+		Queue: c.Queue, QueueBytes: int64(c.QueueBytes), Oldest: nonZero(c.Oldest.UTC()),
 		Sent: c.Sent, Received: c.Received, Dropped: c.Dropped, Late: c.Late, Out: c.Out, In: c.In,
-		Error: some(c.Error), ErrorAt: some(c.ErrorAt.UTC()),
+		Error: nonZero(c.Error), ErrorAt: nonZero(c.ErrorAt.UTC()),
 		Forwards: append([]string{}, c.Forwards...), Subscriptions: []api.BridgeSubscription{},
 	}
 	for _, filter := range slices.Sorted(maps.Keys(c.Subscriptions)) {

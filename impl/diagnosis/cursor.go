@@ -94,7 +94,7 @@ func sortPlaced[T any](rows []placed[T]) {
 }
 
 // firstRows keeps the first limit rows of an unordered stream.
-type first[T any] struct {
+type firstRows[T any] struct {
 	after *position // rows up to this position are on earlier pages; nil on the first page
 	limit int
 	rows  []placed[T]
@@ -102,19 +102,19 @@ type first[T any] struct {
 }
 
 // wants reports whether a row at this position could be on the page.
-func (f *first[T]) wants(at *position) bool {
+func (f *firstRows[T]) wants(at *position) bool {
 	return (f.after == nil || at.compare(f.after) > 0) && (f.worst == nil || at.compare(f.worst) < 0)
 }
 
 // add adds a row for which wants returned true.
-func (f *first[T]) add(at position, row T) {
+func (f *firstRows[T]) add(at position, row T) {
 	if f.rows = append(f.rows, placed[T]{at, row}); len(f.rows) >= 2*f.limit+16 {
 		f.cut()
 	}
 }
 
 // cut sorts the rows and keeps the first limit of them.
-func (f *first[T]) cut() []placed[T] {
+func (f *firstRows[T]) cut() []placed[T] {
 	sortPlaced(f.rows)
 	if len(f.rows) >= f.limit {
 		clear(f.rows[f.limit:])

@@ -14,7 +14,7 @@ const askClient = "client"
 
 // Client returns the details of a client. Errors: SessionNotFound.
 func (m *Monitor) Client(ctx context.Context, client string) (api.ClientDetail, error) {
-	return ofClient[api.ClientDetail](ctx, m, client, askClient, client)
+	return askOwner[api.ClientDetail](ctx, m, client, askClient, client)
 }
 
 // detail handles askClient on this node. It returns nil if the client has no session here.
@@ -35,10 +35,10 @@ func (m *Monitor) detail(_ context.Context, client string) (*api.ClientDetail, e
 	if c, on := m.o.Engine.Client(client); on {
 		keepAlive := int(c.KeepAlive)
 		in, out := c.Counters.BytesReceived, c.Counters.BytesSent
-		d.Listener, d.Zone, d.Keepalive, d.Superuser = some(c.Listener), some(c.Zone), &keepAlive, some(c.Superuser)
-		d.Mountpoint, d.WillTopic, d.BytesIn, d.BytesOut = some(c.Mountpoint), some(c.WillTopic), &in, &out
+		d.Listener, d.Zone, d.Keepalive, d.Superuser = nonZero(c.Listener), nonZero(c.Zone), &keepAlive, nonZero(c.Superuser)
+		d.Mountpoint, d.WillTopic, d.BytesIn, d.BytesOut = nonZero(c.Mountpoint), nonZero(c.WillTopic), &in, &out
 		if c.PeerCert != nil {
-			d.Certificate = some(c.PeerCert.Subject)
+			d.Certificate = nonZero(c.PeerCert.Subject)
 		}
 	}
 	raw, err := json.Marshal(row) // ClientDetail has all the fields of Client

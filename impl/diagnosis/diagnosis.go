@@ -46,9 +46,9 @@ type Monitor struct {
 	o     Options
 	admin *admin.Service // used to query all nodes
 
-	looks
+	sampler
 	history atomic.Pointer[history.File]           // nil while the history is disabled
-	figures atomic.Pointer[[history.Width]float32] // latest values, indexed like metrics; nil before the first reading
+	metrics atomic.Pointer[[history.Width]float32] // latest values, indexed like metrics; nil before the first reading
 	events  *eventLog
 	watches watches
 }
@@ -83,7 +83,7 @@ func (m *Monitor) Run(ctx context.Context) {
 	var parts sync.WaitGroup
 	parts.Go(func() { m.keepHistory(ctx) })
 	parts.Go(func() { m.events.run(ctx) })
-	parts.Go(func() { m.lookAgain(ctx) })
+	parts.Go(func() { m.runSampler(ctx) })
 	parts.Wait()
 }
 

@@ -72,32 +72,32 @@ func (l *eventLog) run(ctx context.Context) {
 func (l *eventLog) gather() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.tallies.empty(l.o.Now().UnixNano(), func(e event) {
+	l.tallies.flush(l.o.Now().UnixNano(), func(e event) {
 		if e.user == "" { // drop events carry no username, and the client may be offline
 			e.user, _ = l.o.Engine.UsernameOf(e.id)
 		}
-		l.ring.add(short(e))
+		l.ring.add(truncateEvent(e))
 	})
 }
 
 // truncateEvent limits the length of the strings that clients control.
-func short(e event) event {
-	e.id, e.user, e.topic, e.reason = cut(e.id, longestName), cut(e.user, longestName), cut(e.topic, longestName), cut(e.reason, longestReason)
+func truncateEvent(e event) event {
+	e.id, e.user, e.topic, e.reason = cut(e.id, maxNameLen), cut(e.user, maxNameLen), cut(e.topic, maxNameLen), cut(e.reason, maxReasonLen)
 	return e
 }
 
 // cut truncates s to at most maxLen bytes, ending with an ellipsis.
-func cut(s string, most int) string {
-	if len(s) <= most {
+func cut(s string, maxLen int) string {
+	if len(s) <= maxLen {
 		return s
 	}
-	for most -= len("…"); !utf8.RuneStart(s[most]); most-- {
+	for maxLen -= len("…"); !utf8.RuneStart(s[maxLen]); maxLen-- {
 	}
-	return s[:most] + "…"
+	return s[:maxLen] + "…"
 }
 
 // disconnectReasons maps the engine's disconnect reasons to who ended the connection and why.
-var ends = map[string]struct {
+var disconnectReasons = map[string]struct {
 	by  api.EventBy
 	why string
 }{
@@ -122,7 +122,7 @@ var ends = map[string]struct {
 }
 
 // dropReasons maps the engine's reasons for dropping a message to descriptions.
-var drops = map[string]string{
+var dropReasons = map[string]string{
 	engine.DropQueueFull:    "the client's queue is full",
 	engine.DropOutputFull:   "the client reads too slowly for QoS 0",
 	engine.DropExpired:      "the message expired",
@@ -151,9 +151,9 @@ func (l *eventLog) happened(ev engine.ClientEvent) {
 	case engine.ClientCame:
 		e.kind = api.EventKindConnected
 	case engine.LoginRefused:
-		e.kind, e.reason = api.EventKindRefusedLogin, withWords(ev.Code.String(), ev.Text)
+		e.kind, e.reason = api.EventKindRefusedLogin, withDetail(ev.Code.String(), ev.Text)
 	case engine.ClientLeft:
-		end, known := ends[ev.Reason]
+		end, known := disconnectReasons[ev.Reason]
 		if !known {
 			end.by, end.why = api.EventByBroker, ev.Reason
 		}
@@ -164,28 +164,28 @@ func (l *eventLog) happened(ev engine.ClientEvent) {
 		case ev.Reason == engine.ReasonKicked:
 			e.kind = api.EventKindKicked
 		case ev.Reason == engine.ReasonNormal && ev.Code != packet.NormalDisconnection:
-			e.reason = withWords(e.reason+", "+ev.Code.String(), ev.Text)
+			e.reason = withDetail(e.reason+", "+ev.Code.String(), ev.Text)
 			ev.Text = ""
 		}
-		e.reason = withWords(e.reason, ev.Text)
+		e.reason = withDetail(e.reason, ev.Text)
 	case engine.SessionOver:
 		e.kind, e.reason = api.EventKindSessionEnded, ev.Reason
-		if end, known := ends[ev.Reason]; known {
+		if end, known := disconnectReasons[ev.Reason]; known {
 			e.reason = end.why
 		}
 	default:
 		return
 	}
 	rest(&e)
-	l.ring.add(short(e))
+	l.ring.add(truncateEvent(e))
 }
 
 // withDetail appends a detail to a reason, unless it only repeats the reason.
-func withWords(reason, words string) string {
-	if words == "" || strings.EqualFold(reason, words) {
+func withDetail(reason, detail string) string {
+	if detail == "" || strings.EqualFold(reason, detail) {
 		return reason
 	}
-	return reason + ": " + words
+	return reason + ": " + detail
 }
 
 // lost is the engine hook for dropped messages. The engine holds locks while it runs.
@@ -207,7 +207,7 @@ func (l *eventLog) events(_ context.Context, p api.ListEventsParams) (api.Events
 		if want == nil {
 			return func(string) bool { return true }
 		}
-		text := cut(*want, longestName)
+		text := cut(*want, maxNameLen)
 		return func(s string) bool { return s == text }
 	}
 	id, user := is(p.ClientId), is(p.Username)
@@ -223,9 +223,9 @@ func (l *eventLog) events(_ context.Context, p api.ListEventsParams) (api.Events
 }
 
 // rows returns the requested row limit, clamped to 1 through 1000, or fallback if there is none.
-func rows(limit *int, usual int) int {
+func rows(limit *int, fallback int) int {
 	if limit == nil {
-		return usual
+		return fallback
 	}
 	return min(max(*limit, 1), 1000)
 }
@@ -234,10 +234,10 @@ func rows(limit *int, usual int) int {
 func (e *event) show(node string) api.Event {
 	reason := e.reason
 	if e.kind == api.EventKindDropped {
-		reason = drops[reason]
+		reason = dropReasons[reason]
 	}
 	out := api.Event{At: time.Unix(0, e.at).UTC(), Node: node, Kind: e.kind, ClientId: e.id, Count: int(e.count),
-		Username: some(e.user), Reason: some(reason), Topic: some(e.topic), By: some(e.by)}
+		Username: nonZero(e.user), Reason: nonZero(reason), Topic: nonZero(e.topic), By: nonZero(e.by)}
 	if e.count > 1 {
 		first := time.Unix(0, e.first).UTC()
 		out.First = &first
@@ -247,13 +247,13 @@ func (e *event) show(node string) api.Event {
 		out.ReasonCode = &code
 	}
 	if e.peer.IsValid() {
-		out.Address = some(e.peer.String())
+		out.Address = nonZero(e.peer.String())
 	}
 	return out
 }
 
 // nonZero returns a pointer to v, or nil if v is the zero value.
-func some[T comparable](v T) *T {
+func nonZero[T comparable](v T) *T {
 	if v == *new(T) {
 		return nil
 	}

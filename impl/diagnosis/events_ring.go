@@ -24,8 +24,8 @@ type event struct {
 
 // Maximum lengths in bytes of the strings that clients control.
 const (
-	longestName   = 1024
-	longestReason = 256
+	maxNameLen   = 1024
+	maxReasonLen = 256
 )
 
 // repeatWithin is the longest gap, in nanoseconds, across which identical events are merged.
@@ -40,21 +40,21 @@ const repeatWithin = int64(60e9)
 type ring struct {
 	seed maphash.Seed
 
-	mu      sync.Mutex
-	most    int   // maximum number of events
-	since   int64 // the log is complete from this time on, except for owners over their share
-	n       int
-	text    int64            // total size of the events' strings
-	pages   [][]berth        // allocated on demand
-	free    int32            // head of the free list, linked by older
-	all     span             // all events
-	owners  map[uint64]span  // events by owner
-	same    map[uint64]int32 // latest event by merge key
-	walkers []*walker
+	mu        sync.Mutex
+	maxLen    int   // maximum number of events
+	since     int64 // the log is complete from this time on, except for owners over their share
+	n         int
+	text      int64            // total size of the events' strings
+	pages     [][]slot         // allocated on demand
+	free      int32            // head of the free list, linked by older
+	all       span             // all events
+	owners    map[uint64]span  // events by owner
+	same      map[uint64]int32 // latest event by merge key
+	iterators []*iterator
 }
 
 // slot holds an event and links it into two lists. Slots are numbered from 1, and 0 means none.
-type berth struct {
+type slot struct {
 	event
 	key, owner       uint64
 	older, newer     int32 // in the list of all events
@@ -68,21 +68,21 @@ type span struct {
 }
 
 // iterator is the position of a reader that walks from newest to oldest and releases the lock between batches.
-type walker struct{ next int32 }
+type iterator struct{ next int32 }
 
 const (
-	pagePlaces = 1024
-	textFor    = 256 // string budget in bytes per event of capacity
-	greedy     = 8   // an owner's share is 1/fairShare of the ring
-	walkStep   = 512 // events examined per lock acquisition
-	disorder   = 256 // how far back a late event is moved to keep time order
+	pageSlots    = 1024
+	textPerEvent = 256 // string budget in bytes per event of capacity
+	fairShare    = 8   // an owner's share is 1/fairShare of the ring
+	walkStep     = 512 // events examined per lock acquisition
+	reorderDepth = 256 // how far back a late event is moved to keep time order
 )
 
-func newRing(most int, now int64) *ring {
-	return &ring{seed: maphash.MakeSeed(), most: most, since: now, owners: map[uint64]span{}, same: map[uint64]int32{}}
+func newRing(maxLen int, now int64) *ring {
+	return &ring{seed: maphash.MakeSeed(), maxLen: maxLen, since: now, owners: map[uint64]span{}, same: map[uint64]int32{}}
 }
 
-func (r *ring) at(i int32) *berth { return &r.pages[(i-1)/pagePlaces][(i-1)%pagePlaces] }
+func (r *ring) at(i int32) *slot { return &r.pages[(i-1)/pageSlots][(i-1)%pageSlots] }
 
 // size returns the total length of the event's strings.
 func (e *event) size() int64 { return int64(len(e.id) + len(e.user) + len(e.reason) + len(e.topic)) }
@@ -116,7 +116,7 @@ func (r *ring) add(e event) {
 	key, owner := r.keys(&e)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.most == 0 {
+	if r.maxLen == 0 {
 		return
 	}
 	if i := r.same[key]; i != 0 {
@@ -129,11 +129,11 @@ func (r *ring) add(e event) {
 			return
 		}
 	}
-	for r.n >= r.most || r.text+e.size() > int64(r.most)*textFor && r.n > 0 {
-		r.forget(owner)
+	for r.n >= r.maxLen || r.text+e.size() > int64(r.maxLen)*textPerEvent && r.n > 0 {
+		r.evict(owner)
 	}
-	i := r.take()
-	*r.at(i) = berth{event: e, key: key, owner: owner}
+	i := r.allocate()
+	*r.at(i) = slot{event: e, key: key, owner: owner}
 	r.link(i)
 	r.same[key] = i
 	r.n++
@@ -141,9 +141,9 @@ func (r *ring) add(e event) {
 }
 
 // evict removes one event to make room for an event of owner. The caller holds mu.
-func (r *ring) forget(owner uint64) {
+func (r *ring) evict(owner uint64) {
 	i := r.all.oldest
-	if s := r.owners[owner]; int(s.n) > r.most/greedy {
+	if s := r.owners[owner]; int(s.n) > r.maxLen/fairShare {
 		i = s.oldest
 	} else {
 		r.since = max(r.since, r.at(i).at+1)
@@ -155,15 +155,15 @@ func (r *ring) forget(owner uint64) {
 	}
 	r.n--
 	r.text -= p.size()
-	*p = berth{older: r.free}
+	*p = slot{older: r.free}
 	r.free = i
 }
 
 // allocate returns a free slot. The caller holds mu.
-func (r *ring) take() int32 {
+func (r *ring) allocate() int32 {
 	if r.free == 0 {
-		page := make([]berth, min(pagePlaces, r.most))
-		first := int32(len(r.pages))*pagePlaces + 1
+		page := make([]slot, min(pageSlots, r.maxLen))
+		first := int32(len(r.pages))*pageSlots + 1
 		r.pages = append(r.pages, page)
 		for i := range page[1:] {
 			page[i].older = first + int32(i) + 1
@@ -179,7 +179,7 @@ func (r *ring) take() int32 {
 func (r *ring) link(i int32) {
 	p := r.at(i)
 	before := r.all.newest
-	for range disorder {
+	for range reorderDepth {
 		if before == 0 || r.at(before).at <= p.at {
 			break
 		}
@@ -214,7 +214,7 @@ func (r *ring) link(i int32) {
 // unlink removes slot i from both lists. The caller holds mu.
 func (r *ring) unlink(i int32) {
 	p := r.at(i)
-	for _, w := range r.walkers {
+	for _, w := range r.iterators {
 		if w.next == i {
 			w.next = p.older
 		}
@@ -250,12 +250,12 @@ func (r *ring) unlink(i int32) {
 
 // list returns up to limit matching events, newest first. It releases the lock between batches, so that it does not
 // stall writers.
-func (r *ring) list(limit int, fits func(*event) bool) (found []event, since int64) {
-	w := &walker{}
+func (r *ring) list(limit int, matches func(*event) bool) (found []event, since int64) {
+	w := &iterator{}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	w.next = r.all.newest
-	r.walkers = append(r.walkers, w)
+	r.iterators = append(r.iterators, w)
 	for w.next != 0 && len(found) < limit {
 		for range walkStep {
 			if w.next == 0 || len(found) == limit {
@@ -263,18 +263,18 @@ func (r *ring) list(limit int, fits func(*event) bool) (found []event, since int
 			}
 			p := r.at(w.next)
 			w.next = p.older
-			if fits(&p.event) {
+			if matches(&p.event) {
 				found = append(found, p.event)
 			}
 		}
 		r.mu.Unlock()
 		r.mu.Lock()
 	}
-	for i, o := range r.walkers {
+	for i, o := range r.iterators {
 		if o == w {
-			last := len(r.walkers) - 1
-			r.walkers[i] = r.walkers[last]
-			r.walkers = r.walkers[:last]
+			last := len(r.iterators) - 1
+			r.iterators[i] = r.iterators[last]
+			r.iterators = r.iterators[:last]
 			break
 		}
 	}
@@ -282,14 +282,14 @@ func (r *ring) list(limit int, fits func(*event) bool) (found []event, since int
 }
 
 // resize changes the ring's capacity.
-func (r *ring) resize(most int) {
+func (r *ring) resize(maxLen int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.most = most
-	for r.n > most || r.text > int64(most)*textFor {
-		r.forget(0)
+	r.maxLen = maxLen
+	for r.n > maxLen || r.text > int64(maxLen)*textPerEvent {
+		r.evict(0)
 	}
-	if most == 0 {
+	if maxLen == 0 {
 		r.pages, r.free = nil, 0
 	}
 }

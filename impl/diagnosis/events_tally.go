@@ -12,27 +12,27 @@ import (
 // second, and those show the problem well enough.
 type tallies struct {
 	seed  maphash.Seed
-	table [tallyPlaces]atomic.Pointer[tally]
+	table [tallySlots]atomic.Pointer[tally]
 }
 
 const (
-	tallyPlaces = 4096 // a power of two
-	tallyTries  = 4    // slots probed for each event
+	tallySlots  = 4096 // a power of two
+	tallyProbes = 4    // slots probed for each event
 )
 
 // tally is an event with its count since the last flush.
 type tally struct {
 	event
-	told bool // already added to the ring once; only used by flush
-	n    atomic.Int64
+	reported bool // already added to the ring once; only used by flush
+	n        atomic.Int64
 }
 
 // count counts an event of which only kind, code, id, topic and reason are set. On the first occurrence, fill sets the
 // other fields.
 func (t *tallies) count(e event, fill func(*event)) {
 	h := maphash.String(t.seed, e.id) + maphash.String(t.seed, e.topic) + uint64(e.code)
-	for try := range uint64(tallyTries) {
-		at := &t.table[(h+try)%tallyPlaces]
+	for try := range uint64(tallyProbes) {
+		at := &t.table[(h+try)%tallySlots]
 		old := at.Load()
 		if old == nil {
 			fresh := &tally{event: e}
@@ -51,7 +51,7 @@ func (t *tallies) count(e event, fill func(*event)) {
 }
 
 // flush passes each event counted since the last flush to emit. It must not be called concurrently.
-func (t *tallies) empty(now int64, give func(event)) {
+func (t *tallies) flush(now int64, emit func(event)) {
 	for i := range t.table {
 		at := &t.table[i]
 		c := at.Load()
@@ -67,10 +67,10 @@ func (t *tallies) empty(now int64, give func(event)) {
 		}
 		e := c.event
 		e.count = n
-		if c.told {
+		if c.reported {
 			e.first, e.at = now, now
 		}
-		c.told = true
-		give(e)
+		c.reported = true
+		emit(e)
 	}
 }

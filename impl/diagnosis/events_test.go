@@ -91,8 +91,8 @@ func TestEventsModel(t *testing.T) {
 			}
 			last = got[i].at
 		}
-		if len(got) != r.n || len(got) > r.most || text != r.text || text > int64(r.most)*textFor || int(r.all.n) != r.n {
-			t.Fatalf("step %d: %d events with %d bytes, the ring says %d with %d, and may have %d", step, len(got), text, r.n, r.text, r.most)
+		if len(got) != r.n || len(got) > r.maxLen || text != r.text || text > int64(r.maxLen)*textPerEvent || int(r.all.n) != r.n {
+			t.Fatalf("step %d: %d events with %d bytes, the ring says %d with %d, and may have %d", step, len(got), text, r.n, r.text, r.maxLen)
 		}
 		owned := 0
 		for _, s := range r.owners {
@@ -137,8 +137,8 @@ func TestEventsWhileListed(t *testing.T) {
 	}
 	close(stop)
 	adding.Wait()
-	if len(r.walkers) != 0 {
-		t.Errorf("%d walkers are left", len(r.walkers))
+	if len(r.iterators) != 0 {
+		t.Errorf("%d walkers are left", len(r.iterators))
 	}
 }
 
@@ -147,7 +147,7 @@ func TestTallies(t *testing.T) {
 	tl := &tallies{seed: maphash.MakeSeed()}
 	var counting sync.WaitGroup
 	sums := map[string]int64{}
-	give := func(e event) { sums[e.id] += e.count }
+	emit := func(e event) { sums[e.id] += e.count }
 	for range 4 {
 		counting.Go(func() {
 			for n := range 100000 {
@@ -157,7 +157,7 @@ func TestTallies(t *testing.T) {
 	}
 	counting.Wait()
 	for range 3 {
-		tl.empty(1, give)
+		tl.flush(1, emit)
 	}
 	for id, n := range sums {
 		if n != 40000 {

@@ -20,15 +20,15 @@ import (
 // comes from the engine itself.
 
 // clientPresence says whether a node has the publisher and the receiver.
-type seen struct {
-	Publisher, Receiver place
+type clientPresence struct {
+	Publisher, Receiver presence
 }
 
 // presence says whether a client has a session and a connection on a node.
-type place struct{ Session, Connected bool }
+type presence struct{ Session, Connected bool }
 
-func (m *Monitor) ownSeen(_ context.Context, q api.Question) (s seen, _ error) {
-	look := func(id *string) (p place) {
+func (m *Monitor) ownSeen(_ context.Context, q api.Question) (s clientPresence, _ error) {
+	look := func(id *string) (p presence) {
 		if id != nil {
 			var info engine.SessionInfo
 			info, p.Session = m.o.Engine.Session(*id)
@@ -36,22 +36,22 @@ func (m *Monitor) ownSeen(_ context.Context, q api.Question) (s seen, _ error) {
 		}
 		return p
 	}
-	return seen{look(q.Publisher), look(q.Receiver)}, nil
+	return clientPresence{look(q.Publisher), look(q.Receiver)}, nil
 }
 
 // messagePath is the explanation so far.
-type way struct {
+type messagePath struct {
 	Steps []api.Step
 	Ended bool
 	Sure  bool // false if the outcome cannot be predicted
 	Later bool // the message is queued or delayed somewhere
 
-	Message carried
+	Message probe
 	Reach   engine.Reach
 }
 
 // probe is the hypothetical message, as it is passed between nodes.
-type carried struct {
+type probe struct {
 	Topic    string
 	QoS      packet.QoS
 	Retain   bool
@@ -62,12 +62,12 @@ type carried struct {
 	Peer     string // ID of the receiver's node, or "" for the queried node
 }
 
-func (c carried) message(m *Monitor) engine.Message {
+func (c probe) message(m *Monitor) engine.Message {
 	return engine.Message{Topic: c.Topic, QoS: c.QoS, Retain: c.Retain, From: c.From, At: m.o.Now()}
 }
 
 // step appends a step. client is the ID of the client that it concerns, or "".
-func (w *way) step(m *Monitor, stage api.StepStage, outcome api.StepOutcome, client, format string, args ...any) *api.Step {
+func (w *messagePath) step(m *Monitor, stage api.StepStage, outcome api.StepOutcome, client, format string, args ...any) *api.Step {
 	s := api.Step{Stage: stage, Outcome: outcome, Message: fmt.Sprintf(format, args...), Node: &m.o.Node}
 	if client != "" {
 		s.ClientId = &client
@@ -82,7 +82,7 @@ func (w *way) step(m *Monitor, stage api.StepStage, outcome api.StepOutcome, cli
 	return &w.Steps[len(w.Steps)-1]
 }
 
-func words(format string, args ...any) *string {
+func sprintfPtr(format string, args ...any) *string {
 	s := fmt.Sprintf(format, args...)
 	return &s
 }
@@ -95,7 +95,7 @@ func (m *Monitor) Explain(ctx context.Context, q api.Question) (out api.Explanat
 	case !topic.ValidName(q.Topic):
 		return out, &admin.Error{Kind: admin.BadTopic, Message: "the topic must be a valid topic name without wildcards", Subject: q.Topic}
 	}
-	places, err := admin.Ask[seen](ctx, m.admin, "", "explain/seen", q)
+	places, err := admin.Ask[clientPresence](ctx, m.admin, "", "explain/seen", q)
 	if err != nil {
 		return out, err
 	}
@@ -108,14 +108,14 @@ func (m *Monitor) Explain(ctx context.Context, q api.Question) (out api.Explanat
 			to = p.Node
 		}
 	}
-	c := carried{Topic: q.Topic, QoS: packet.QoS(deref(q.Qos)), Retain: deref(q.Retain), Size: deref(q.Size), Receiver: deref(q.Receiver)}
-	w := way{Sure: true, Message: c}
+	c := probe{Topic: q.Topic, QoS: packet.QoS(deref(q.Qos)), Retain: deref(q.Retain), Size: deref(q.Size), Receiver: deref(q.Receiver)}
+	w := messagePath{Sure: true, Message: c}
 	if q.Publisher != nil {
 		from = cmp.Or(from, to, m.o.Node)
 		if to != "" && to != from {
 			c.Peer = m.identity(to)
 		}
-		if w, err = one[way](ctx, m, from, "explain/publish", published{q, c}); err != nil {
+		if w, err = askNode[messagePath](ctx, m, from, "explain/publish", publishQuery{q, c}); err != nil {
 			return out, err
 		}
 	} else {
@@ -125,7 +125,7 @@ func (m *Monitor) Explain(ctx context.Context, q api.Question) (out api.Explanat
 		if out.Receivers, err = m.receivers(ctx, w.Message, from); err != nil {
 			return out, err
 		}
-		if err = m.arrive(ctx, &w, from, to); err != nil {
+		if err = m.explainArrival(ctx, &w, from, to); err != nil {
 			return out, err
 		}
 	}
@@ -147,12 +147,12 @@ func (m *Monitor) Explain(ctx context.Context, q api.Question) (out api.Explanat
 }
 
 // askNode runs a query on one node.
-func one[R any](ctx context.Context, m *Monitor, node, question string, args any) (r R, err error) {
-	said, err := admin.Ask[R](ctx, m.admin, node, question, args)
+func askNode[R any](ctx context.Context, m *Monitor, node, question string, args any) (r R, err error) {
+	reply, err := admin.Ask[R](ctx, m.admin, node, question, args)
 	if err != nil {
 		return r, err
 	}
-	return said[0].Value, nil
+	return reply[0].Value, nil
 }
 
 func (m *Monitor) identity(node string) string {
@@ -165,9 +165,9 @@ func (m *Monitor) identity(node string) string {
 }
 
 // receivers counts the clients on all nodes that would get the message if it were published on node from.
-func (m *Monitor) receivers(ctx context.Context, c carried, from string) (n int, err error) {
+func (m *Monitor) receivers(ctx context.Context, c probe, from string) (n int, err error) {
 	c.Receiver, c.Peer = "", ""
-	r, err := one[engine.Reach](ctx, m, from, "explain/reach", c)
+	r, err := askNode[engine.Reach](ctx, m, from, "explain/reach", c)
 	if err != nil {
 		return 0, err
 	}
@@ -176,7 +176,7 @@ func (m *Monitor) receivers(ctx context.Context, c carried, from string) (n int,
 	c.Crossed = true
 	for _, other := range r.Nodes {
 		if name := members[other.Peer]; name != "" && other.Connected {
-			r, err := one[engine.Reach](ctx, m, name, "explain/reach", c)
+			r, err := askNode[engine.Reach](ctx, m, name, "explain/reach", c)
 			if err != nil && admin.KindOf(err) != admin.NodeDown {
 				return 0, err
 			}
@@ -186,56 +186,56 @@ func (m *Monitor) receivers(ctx context.Context, c carried, from string) (n int,
 	return n, nil
 }
 
-func (m *Monitor) ownReach(_ context.Context, c carried) (engine.Reach, error) {
+func (m *Monitor) ownReach(_ context.Context, c probe) (engine.Reach, error) {
 	msg := c.message(m)
 	return m.o.Engine.Foresee(&msg, c.Size, c.Crossed, c.Receiver, c.Peer), nil
 }
 
 // explainArrival continues the explanation after the publisher's node has accepted the message.
-func (m *Monitor) arrive(ctx context.Context, w *way, from, to string) error {
+func (m *Monitor) explainArrival(ctx context.Context, w *messagePath, from, to string) error {
 	c := w.Message
 	if c.Receiver == "" {
 		return nil
 	}
 	if to == "" {
 		w.step(m, api.StepStageSession, api.StepOutcomeEnds, c.Receiver, "the client is not connected and has no session: %s", m.lastSession(ctx, c.Receiver)).Advice =
-			words("connect the client without clean start and with a session expiry interval that covers its offline time, then subscribe")
+			sprintfPtr("connect the client without clean start and with a session expiry interval that covers its offline time, then subscribe")
 		return nil
 	}
 	c.Crossed, c.Peer = from != to, ""
-	there, err := one[way](ctx, m, to, "explain/receive", c)
+	remote, err := askNode[messagePath](ctx, m, to, "explain/receive", c)
 	if err != nil {
 		return err
 	}
-	if c.Crossed && !there.Ended {
-		m.cross(w, from, to, &there)
+	if c.Crossed && !remote.Ended {
+		m.explainForwarding(w, from, to, &remote)
 	}
-	w.Steps = append(w.Steps, there.Steps...)
-	w.Ended, w.Sure, w.Later = w.Ended || there.Ended, w.Sure && there.Sure, w.Later || there.Later
+	w.Steps = append(w.Steps, remote.Steps...)
+	w.Ended, w.Sure, w.Later = w.Ended || remote.Ended, w.Sure && remote.Sure, w.Later || remote.Later
 	return nil
 }
 
 // explainForwarding explains whether the message gets from the publisher's node to the receiver's node.
-func (m *Monitor) cross(w *way, from, to string, there *way) {
+func (m *Monitor) explainForwarding(w *messagePath, from, to string, remote *messagePath) {
 	step := func(outcome api.StepOutcome, format string, args ...any) *api.Step {
 		s := w.step(m, api.StepStageRoutes, outcome, "", format, args...)
 		s.Node = &from
 		return s
 	}
 	peer := m.identity(to)
-	if there.Reach.Fate == engine.FateNone { // delivered through a shared subscription
+	if remote.Reach.Fate == engine.FateNone { // delivered through a shared subscription
 		return
 	}
 	i := slices.IndexFunc(w.Reach.Nodes, func(n engine.NodeReach) bool { return n.Peer == peer })
 	switch {
 	case i < 0:
 		step(api.StepOutcomeEnds, "node %s does not know that clients on node %s subscribe to the topic", from, to).Advice =
-			words("check that the nodes can reach each other: lacewing ctl cluster status")
+			sprintfPtr("check that the nodes can reach each other: lacewing ctl cluster status")
 	case w.Reach.Nodes[i].Connected:
 		step(api.StepOutcomePasses, "the message is forwarded to node %s", to)
 	case w.Message.QoS == 0:
 		step(api.StepOutcomeEnds, "the link to node %s is down, and QoS 0 messages are not queued for it", to).Advice =
-			words("publish with QoS 1, and check why the nodes cannot reach each other: lacewing ctl cluster status")
+			sprintfPtr("publish with QoS 1, and check why the nodes cannot reach each other: lacewing ctl cluster status")
 	default:
 		step(api.StepOutcomePasses, "the message is queued until the link to node %s is up", to)
 		w.Later = true
@@ -243,14 +243,14 @@ func (m *Monitor) cross(w *way, from, to string, there *way) {
 }
 
 // publishQuery is the query to the publisher's node.
-type published struct {
+type publishQuery struct {
 	Question api.Question
-	Message  carried
+	Message  probe
 }
 
 // ownPublish explains the steps up to routing for a publisher on this node.
-func (m *Monitor) ownPublish(ctx context.Context, p published) (w way, _ error) {
-	w = way{Sure: true, Message: p.Message}
+func (m *Monitor) ownPublish(ctx context.Context, p publishQuery) (w messagePath, _ error) {
+	w = messagePath{Sure: true, Message: p.Message}
 	e, id := m.o.Engine, *p.Question.Publisher
 	c, connected := e.Client(id)
 	if !connected {
@@ -284,7 +284,7 @@ func (m *Monitor) ownPublish(ctx context.Context, p published) (w way, _ error) 
 	switch {
 	case w.Reach.StoreFault:
 		_, fault := e.StoreStats()
-		w.step(m, api.StepStageQueue, api.StepOutcomeEnds, id, "the message must be persisted, but the store is rejecting writes: %v", fault).Advice = words("free disk space; QoS 0 messages are not affected")
+		w.step(m, api.StepStageQueue, api.StepOutcomeEnds, id, "the message must be persisted, but the store is rejecting writes: %v", fault).Advice = sprintfPtr("free disk space; QoS 0 messages are not affected")
 	case w.Reach.LinkFull:
 		w.step(m, api.StepStageQueue, api.StepOutcomeEnds, id, "the queue for a node that needs the message is full (cluster.link.max_queue_bytes)")
 	case w.Reach.Retained && w.Message.Size == 0:
@@ -298,20 +298,20 @@ func (m *Monitor) ownPublish(ctx context.Context, p published) (w way, _ error) 
 }
 
 // login explains whether the publisher is connected, or could connect.
-func (m *Monitor) login(ctx context.Context, w *way, c *engine.ClientInfo, connected bool) {
+func (m *Monitor) login(ctx context.Context, w *messagePath, c *engine.ClientInfo, connected bool) {
 	e, id := m.o.Engine, c.ClientID
 	if connected {
-		w.step(m, api.StepStageLogin, api.StepOutcomePasses, id, "the client has been connected since %s", c.ConnectedAt.UTC().Format(stampForm))
+		w.step(m, api.StepStageLogin, api.StepOutcomePasses, id, "the client has been connected since %s", c.ConnectedAt.UTC().Format(timeLayout))
 		return
 	}
 	if z, _ := e.Zone(c.Zone); z.EnableBan && e.Banned(id, c.Username, c.Peer.Addr()) {
-		w.step(m, api.StepStageLogin, api.StepOutcomeEnds, id, "the client is not connected and is banned").Advice = words("list the bans with: lacewing ctl banned list")
+		w.step(m, api.StepStageLogin, api.StepOutcomeEnds, id, "the client is not connected and is banned").Advice = sprintfPtr("list the bans with: lacewing ctl banned list")
 		return
 	}
 	const what = "the client is not connected; the following steps apply once it connects"
-	asksOthers := func(w engine.AuthWait) bool { return w.Name != "auth_username" && w.Name != "auth_clientid" }
-	if slices.ContainsFunc(e.AuthWaits(), asksOthers) { // an external service might count the attempt as a failed login
-		w.step(m, api.StepStageLogin, api.StepOutcomeNote, id, what).Advice = words("test its login with: lacewing ctl auth test")
+	isExternal := func(w engine.AuthWait) bool { return w.Name != "auth_username" && w.Name != "auth_clientid" }
+	if slices.ContainsFunc(e.AuthWaits(), isExternal) { // an external service might count the attempt as a failed login
+		w.step(m, api.StepStageLogin, api.StepOutcomeNote, id, what).Advice = sprintfPtr("test its login with: lacewing ctl auth test")
 		return
 	}
 	d, steps := e.ExplainLogin(ctx, &engine.ConnectRequest{ClientID: id, Username: c.Username, HasUsername: c.HasUsername, Zone: c.Zone, CleanStart: true})
@@ -320,15 +320,15 @@ func (m *Monitor) login(ctx context.Context, w *way, c *engine.ClientInfo, conne
 		return
 	}
 	s := w.step(m, api.StepStageLogin, api.StepOutcomeUnsure, id, "%s; a login without a password is rejected: %s", what, cmp.Or(m.o.Config().Hide(d.Why), "the authenticator gave no reason"))
-	s.Rule, s.Advice = words("%s", cmp.Or(steps[len(steps)-1].Name, "mqtt.allow_anonymous")), words("test the login with its password: lacewing ctl auth test")
+	s.Rule, s.Advice = sprintfPtr("%s", cmp.Or(steps[len(steps)-1].Name, "mqtt.allow_anonymous")), sprintfPtr("test the login with its password: lacewing ctl auth test")
 }
 
 // limits explains whether the message is within the limits of the publisher's zone.
-func (m *Monitor) limits(w *way, c *engine.ClientInfo, z *engine.Zone) {
+func (m *Monitor) limits(w *messagePath, c *engine.ClientInfo, z *engine.Zone) {
 	msg := w.Message
 	say := func(key, format string, args ...any) {
 		s := w.step(m, api.StepStageLimits, api.StepOutcomeEnds, c.ClientID, format, args...)
-		s.Rule = words("zone.%s.%s", c.Zone, key)
+		s.Rule = sprintfPtr("zone.%s.%s", c.Zone, key)
 	}
 	switch code := z.ForeseePublish(msg.Topic, msg.QoS, msg.Retain, msg.Size); code {
 	case packet.Success:
@@ -347,7 +347,7 @@ func (m *Monitor) limits(w *way, c *engine.ClientInfo, z *engine.Zone) {
 }
 
 // mayPublish checks a topic against the access rules.
-func (m *Monitor) mayPublish(ctx context.Context, w *way, c *engine.ClientInfo, name string, stage api.StepStage) {
+func (m *Monitor) mayPublish(ctx context.Context, w *messagePath, c *engine.ClientInfo, name string, stage api.StepStage) {
 	allowed, steps := m.o.Engine.ExplainAccess(ctx, c, engine.ActionPublish, name)
 	if allowed {
 		s := w.step(m, stage, api.StepOutcomePasses, c.ClientID, "the client may publish to %s", name)
@@ -355,25 +355,25 @@ func (m *Monitor) mayPublish(ctx context.Context, w *way, c *engine.ClientInfo, 
 		return
 	}
 	s := w.step(m, stage, api.StepOutcomeEnds, c.ClientID, "the client may not publish to %s%s", name, failureOf(m, steps))
-	s.Rule, s.Advice = ruleOf(steps), words("change the rule; the client's cached decision applies until it expires (acl_cache_ttl)")
+	s.Rule, s.Advice = ruleOf(steps), sprintfPtr("change the rule; the client's cached decision applies until it expires (acl_cache_ttl)")
 	if failureOf(m, steps) != "" {
-		s.Advice = words("check the server that has the access rules; lacewing ctl plugins list shows its state")
+		s.Advice = sprintfPtr("check the server that has the access rules; lacewing ctl plugins list shows its state")
 	}
 }
 
 // ruleOf names the ACL source that decided, or the exact rule if the source reports it.
 func ruleOf(steps []engine.AccessStep) *string {
 	if len(steps) == 0 {
-		return words("the client is a superuser, or its zone does not check access rules")
+		return sprintfPtr("the client is a superuser, or its zone does not check access rules")
 	}
 	s := steps[len(steps)-1]
 	switch {
 	case s.Rule != "":
 		return &s.Rule
 	case s.Name == "" && len(steps) == 1 && s.Verdict != engine.Ignore && s.Err == nil:
-		return words("the rules returned by the client's login, or mqtt.acl_nomatch")
+		return sprintfPtr("the rules returned by the client's login, or mqtt.acl_nomatch")
 	}
-	return words("%s", cmp.Or(s.Name, "mqtt.acl_nomatch"))
+	return sprintfPtr("%s", cmp.Or(s.Name, "mqtt.acl_nomatch"))
 }
 
 func failureOf(m *Monitor, steps []engine.AccessStep) string {
@@ -384,7 +384,7 @@ func failureOf(m *Monitor, steps []engine.AccessStep) string {
 }
 
 // hooks explains what the plugins' publish hooks do with the message.
-func (m *Monitor) hooks(ctx context.Context, w *way, c *engine.ClientInfo) {
+func (m *Monitor) hooks(ctx context.Context, w *messagePath, c *engine.ClientInfo) {
 	msg := w.Message.message(m)
 	msg.Username, msg.HasUsername = c.Username, c.HasUsername
 	for _, h := range m.o.Engine.ForeseeHooks(&msg) {
@@ -411,8 +411,8 @@ func (m *Monitor) hooks(ctx context.Context, w *way, c *engine.ClientInfo) {
 }
 
 // ownReceive explains the delivery to a receiver whose session is on this node.
-func (m *Monitor) ownReceive(ctx context.Context, c carried) (w way, err error) {
-	w = way{Sure: true, Message: c}
+func (m *Monitor) ownReceive(ctx context.Context, c probe) (w messagePath, err error) {
+	w = messagePath{Sure: true, Message: c}
 	e, id := m.o.Engine, c.Receiver
 	s, ok := e.Session(id)
 	if !ok {
@@ -422,36 +422,36 @@ func (m *Monitor) ownReceive(ctx context.Context, c carried) (w way, err error) 
 	w.Reach, err = m.ownReach(ctx, c)
 	r := &w.Reach
 	subs := e.SubscriptionsOf(id)
-	var fitting []string
+	var matches []string
 	for _, u := range subs {
 		if filter, _ := topic.CutLocal(u.Filter); topic.Match(filter, c.Topic) {
-			fitting = append(fitting, u.Name())
+			matches = append(matches, u.Name())
 		}
 	}
-	if len(fitting) == 0 {
+	if len(matches) == 0 {
 		m.unmatched(ctx, &w, subs)
 		return w, err
 	}
 	if r.Fate == engine.FateNone && len(r.Groups) == 0 {
 		if c.Crossed {
-			w.step(m, api.StepStageRoutes, api.StepOutcomeEnds, id, "%s only matches messages published on the client's own node, and this message comes from another node", fitting[0]).Advice = words("subscribe without $local/")
+			w.step(m, api.StepStageRoutes, api.StepOutcomeEnds, id, "%s only matches messages published on the client's own node, and this message comes from another node", matches[0]).Advice = sprintfPtr("subscribe without $local/")
 		} else {
 			w.step(m, api.StepStageSession, api.StepOutcomeEnds, id, "the client's session is about to end")
 		}
 		return w, err
 	}
-	w.step(m, api.StepStageRoutes, api.StepOutcomePasses, id, "the client's subscriptions match: %s", few(fitting))
+	w.step(m, api.StepStageRoutes, api.StepOutcomePasses, id, "the client's subscriptions match: %s", joinFew(matches))
 	if !r.Fate.Gets() && len(r.Groups) > 0 {
 		if m.shared(&w, s.Connected); w.Ended || !w.Sure {
 			return w, err
 		}
 	}
-	m.fate(&w, s)
+	m.explainDelivery(&w, s)
 	return w, err
 }
 
 // joinFew joins the first three names and counts the rest.
-func few(names []string) string {
+func joinFew(names []string) string {
 	if more := len(names) - 3; more > 0 {
 		return fmt.Sprintf("%s and %d more", strings.Join(names[:3], ", "), more)
 	}
@@ -460,23 +460,23 @@ func few(names []string) string {
 
 // unmatched explains why no subscription of the client matches. The usual causes are an access rule or a misspelled
 // filter.
-func (m *Monitor) unmatched(ctx context.Context, w *way, subs []engine.SubscriptionInfo) {
+func (m *Monitor) unmatched(ctx context.Context, w *messagePath, subs []engine.SubscriptionInfo) {
 	id, name := w.Message.Receiver, w.Message.Topic
 	c, connected := m.o.Engine.Client(id)
 	if connected {
 		if allowed, steps := m.o.Engine.ExplainAccess(ctx, &c, engine.ActionSubscribe, name); !allowed {
 			s := w.step(m, api.StepStageReceiveRules, api.StepOutcomeEnds, id, "the client has not subscribed to %s and is not allowed to%s", name, failureOf(m, steps))
-			s.Rule, s.Advice = ruleOf(steps), words("change the rule, then have the client subscribe again")
+			s.Rule, s.Advice = ruleOf(steps), sprintfPtr("change the rule, then have the client subscribe again")
 			return
 		}
 	}
 	if filter, at := m.refusedFilter(ctx, id, name); filter != "" {
-		w.step(m, api.StepStageReceiveRules, api.StepOutcomeEnds, id, "the client's subscription to %s was rejected at %s", filter, at.UTC().Format(stampForm)).Advice =
-			words("find the cause with lacewing ctl auth test, then have the client subscribe again")
+		w.step(m, api.StepStageReceiveRules, api.StepOutcomeEnds, id, "the client's subscription to %s was rejected at %s", filter, at.UTC().Format(timeLayout)).Advice =
+			sprintfPtr("find the cause with lacewing ctl auth test, then have the client subscribe again")
 		return
 	}
 	if len(subs) == 0 {
-		w.step(m, api.StepStageRoutes, api.StepOutcomeEnds, id, "the client has no subscriptions").Advice = words("a client that connects with clean start must subscribe again")
+		w.step(m, api.StepStageRoutes, api.StepOutcomeEnds, id, "the client has no subscriptions").Advice = sprintfPtr("a client that connects with clean start must subscribe again")
 		return
 	}
 	var names []string
@@ -484,18 +484,18 @@ func (m *Monitor) unmatched(ctx context.Context, w *way, subs []engine.Subscript
 		names = append(names, u.Name())
 		if plain := func(s string) string { return strings.ToLower(strings.Trim(s, "/")) }; topic.Match(plain(u.Filter), plain(name)) {
 			w.step(m, api.StepStageRoutes, api.StepOutcomeEnds, id, "none of the client's subscriptions matches %s", name).Advice =
-				words("%s almost matches: letter case and slashes are significant", u.Name())
+				sprintfPtr("%s almost matches: letter case and slashes are significant", u.Name())
 			return
 		}
 	}
-	s := w.step(m, api.StepStageRoutes, api.StepOutcomeEnds, id, "none of the client's subscriptions matches %s: %s", name, few(names))
+	s := w.step(m, api.StepStageRoutes, api.StepOutcomeEnds, id, "none of the client's subscriptions matches %s: %s", name, joinFew(names))
 	if c.Mountpoint != "" && !strings.HasPrefix(name, c.Mountpoint) {
-		s.Advice = words("the client only receives topics under its mountpoint %s", c.Mountpoint)
+		s.Advice = sprintfPtr("the client only receives topics under its mountpoint %s", c.Mountpoint)
 	}
 }
 
 // timeLayout is the format of times in step messages.
-const stampForm = "2006-01-02 15:04:05 MST"
+const timeLayout = "2006-01-02 15:04:05 MST"
 
 // refusedFilter returns the client's most recent rejected subscription that would have matched the topic.
 func (m *Monitor) refusedFilter(ctx context.Context, id, name string) (filter string, at time.Time) {
@@ -525,11 +525,11 @@ func (m *Monitor) lastSession(ctx context.Context, id string) string {
 	if last == nil {
 		return "its last session ended with the connection or expired"
 	}
-	return fmt.Sprintf("its last session ended at %s (%s)", last.At.UTC().Format(stampForm), cmp.Or(deref(last.Reason), "with the connection"))
+	return fmt.Sprintf("its last session ended at %s (%s)", last.At.UTC().Format(timeLayout), cmp.Or(deref(last.Reason), "with the connection"))
 }
 
 // shared explains whether the client can be the member of a shared subscription that gets the message.
-func (m *Monitor) shared(w *way, connected bool) {
+func (m *Monitor) shared(w *messagePath, connected bool) {
 	id := w.Message.Receiver
 	for _, g := range w.Reach.Groups {
 		if !g.Chosen {
@@ -548,11 +548,11 @@ func (m *Monitor) shared(w *way, connected bool) {
 		why = "this client is offline and other members are connected"
 	}
 	w.step(m, api.StepStageShare, api.StepOutcomeEnds, id, "another member of %s gets the message: %s", w.Reach.Groups[0].Name, why).Advice =
-		words("a client that needs every message must subscribe without $share/")
+		sprintfPtr("a client that needs every message must subscribe without $share/")
 }
 
 // explainDelivery adds the last step: what happens to the message at the receiver.
-func (m *Monitor) fate(w *way, s engine.SessionInfo) {
+func (m *Monitor) explainDelivery(w *messagePath, s engine.SessionInfo) {
 	r, id := &w.Reach, w.Message.Receiver
 	say := func(stage api.StepStage, outcome api.StepOutcome, format string, args ...any) *api.Step {
 		return w.step(m, stage, outcome, id, format, args...)
@@ -566,22 +566,22 @@ func (m *Monitor) fate(w *way, s engine.SessionInfo) {
 			return
 		}
 		say(api.StepStageQueue, api.StepOutcomePasses, "the message is queued behind %d others: the client has %d unacknowledged messages, and the limit is %d", r.Waiting, s.Inflight, s.MaxInflight).Advice =
-			words("check why the client is not acknowledging messages")
+			sprintfPtr("check why the client is not acknowledging messages")
 	case engine.FateReplaces:
 		w.Later = true
 		say(api.StepStageQueue, api.StepOutcomeUnsure, "the queue is full (%d messages): each new message evicts the oldest, so this message may be evicted too", r.Waiting).Advice =
-			words("check why the client is not consuming its messages, or raise max_mqueue_len")
+			sprintfPtr("check why the client is not consuming its messages, or raise max_mqueue_len")
 	case engine.FateQueueFull:
 		say(api.StepStageQueue, api.StepOutcomeEnds, "the queue is full (%d messages), and every queued message has a higher priority", r.Waiting).Advice =
-			words("check why the client is not consuming its messages, or change mqueue_priorities")
+			sprintfPtr("check why the client is not consuming its messages, or change mqueue_priorities")
 	case engine.FateNoLocal:
 		say(api.StepStageSession, api.StepOutcomeEnds, "the client does not receive its own messages: its subscription has No Local set, or its zone sets ignore_loop_deliver")
 	case engine.FateOffline:
-		say(api.StepStageSession, api.StepOutcomeEnds, "the client is offline, and QoS 0 messages are not queued for it").Advice = words("publish and subscribe with QoS 1, or set mqueue_store_qos0")
+		say(api.StepStageSession, api.StepOutcomeEnds, "the client is offline, and QoS 0 messages are not queued for it").Advice = sprintfPtr("publish and subscribe with QoS 1, or set mqueue_store_qos0")
 	case engine.FateTooLarge:
 		say(api.StepStageDelivery, api.StepOutcomeEnds, "the packet exceeds the client's Maximum Packet Size")
 	case engine.FateOutputFull:
-		say(api.StepStageDelivery, api.StepOutcomeEnds, "the client is not reading from its connection, so QoS 0 messages are dropped").Advice = words("check why the client is slow, or use QoS 1")
+		say(api.StepStageDelivery, api.StepOutcomeEnds, "the client is not reading from its connection, so QoS 0 messages are dropped").Advice = sprintfPtr("check why the client is slow, or use QoS 1")
 	case engine.FateMoving:
 		w.Later = true
 		say(api.StepStageSession, api.StepOutcomePasses, "the client's session is moving to another node, and the message follows it")

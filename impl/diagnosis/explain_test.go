@@ -257,9 +257,9 @@ func TestExplainCauses(t *testing.T) {
 			publisher := "from"
 			x := w.explain(api.Question{Topic: c.topic, Publisher: &publisher, Receiver: &receiver, Qos: &qos, Size: &size})
 			s := end(x)
-			said := s.Message + " " + deref(s.Rule) + " " + deref(s.Advice)
-			if x.Arrives != "no" || s.Stage != c.stage || !strings.Contains(said, c.says) {
-				t.Errorf("ends %q at %q: %s; want %q with %q", x.Arrives, s.Stage, said, c.stage, c.says)
+			reply := s.Message + " " + deref(s.Rule) + " " + deref(s.Advice)
+			if x.Arrives != "no" || s.Stage != c.stage || !strings.Contains(reply, c.says) {
+				t.Errorf("ends %q at %q: %s; want %q with %q", x.Arrives, s.Stage, reply, c.stage, c.says)
 			}
 			before, _ := w.e.Session("to")
 			from.publish(c.topic, payload, c.qos)
@@ -359,11 +359,11 @@ func (f far) Ask(ctx context.Context, question string, args any) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	said, err := f.Node.Ask(ctx, question, json.RawMessage(raw))
+	reply, err := f.Node.Ask(ctx, question, json.RawMessage(raw))
 	if err != nil {
 		return nil, err
 	}
-	raw, err = json.Marshal(said)
+	raw, err = json.Marshal(reply)
 	return json.RawMessage(raw), err
 }
 
@@ -395,9 +395,9 @@ func TestExplainOverNodes(t *testing.T) {
 			for i, w := range nodes {
 				w.commit()
 				if other := ends[1-i]; other != nil && len(ends[i].out) > 0 {
-					some := ends[i].out
+					nonZero := ends[i].out
 					ends[i].out = nil
-					other.c.Feed(other.b, some)
+					other.c.Feed(other.b, nonZero)
 					other.b.Flush()
 				}
 			}
@@ -413,12 +413,12 @@ func TestExplainOverNodes(t *testing.T) {
 		publisher, receiver := "from", "to"
 		for i, w := range nodes { // whichever is asked
 			x := w.explain(api.Question{Topic: "a", Publisher: &publisher, Receiver: &receiver, Qos: &qos})
-			var said []string
+			var reply []string
 			for _, s := range x.Steps {
-				said = append(said, s.Message)
+				reply = append(reply, s.Message)
 			}
-			if string(x.Arrives) != want || !strings.Contains(strings.Join(said, "; "), says) {
-				t.Errorf("node %d says %q: %q; want %q with %q", i, x.Arrives, said, want, says)
+			if string(x.Arrives) != want || !strings.Contains(strings.Join(reply, "; "), says) {
+				t.Errorf("node %d says %q: %q; want %q with %q", i, x.Arrives, reply, want, says)
 			}
 		}
 	}

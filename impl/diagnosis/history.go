@@ -25,7 +25,7 @@ const (
 )
 
 // historyWriter writes this node's metrics history. Only one goroutine uses it.
-type keeper struct {
+type historyWriter struct {
 	m      *Monitor
 	before *reading
 	synced time.Time
@@ -42,10 +42,10 @@ func (m *Monitor) keepHistory(ctx context.Context) {
 	if m.o.Dir == "" {
 		return
 	}
-	k := &keeper{m: m}
+	k := &historyWriter{m: m}
 	defer func() {
 		if h := m.history.Swap(nil); h != nil {
-			k.note(h.Close())
+			k.logResult(h.Close())
 		}
 	}()
 	timer := time.NewTimer(0) // the first step runs immediately and marks the start
@@ -62,28 +62,28 @@ func (m *Monitor) keepHistory(ctx context.Context) {
 }
 
 // step writes one record and any new marks.
-func (k *keeper) step(ctx context.Context) {
+func (k *historyWriter) step(ctx context.Context) {
 	m := k.m
 	now := m.read()
-	figures := record(now, k.before)
+	metrics := record(now, k.before)
 	k.before = now
-	m.figures.Store(&figures)
+	m.metrics.Store(&metrics)
 	h := m.history.Load()
 	if !m.o.Config().Bool(historyKey) {
 		if m.history.Store(nil); h != nil {
-			k.note(h.Close())
+			k.logResult(h.Close())
 		}
 		return
 	}
 	if h == nil {
 		var err error
 		if h, err = history.Open(filepath.Join(m.o.Dir, "history"), m.o.Logger); err != nil {
-			k.note(err)
+			k.logResult(err)
 			return
 		}
 		m.history.Store(h)
 	}
-	err := h.Put(now.at, &figures)
+	err := h.Put(now.at, &metrics)
 	for _, mark := range k.changes(ctx) {
 		mark.At = now.at
 		err = cmp.Or(err, h.Mark(mark))
@@ -91,11 +91,11 @@ func (k *keeper) step(ctx context.Context) {
 	if err == nil && now.at.Sub(k.synced).Abs() >= historySync {
 		err, k.synced = h.Sync(), now.at
 	}
-	k.note(err)
+	k.logResult(err)
 }
 
 // logResult logs once when writing starts to fail and once when it recovers.
-func (k *keeper) note(err error) {
+func (k *historyWriter) logResult(err error) {
 	switch {
 	case err != nil && !k.failed:
 		k.m.o.Logger.Warn("failed to write the metrics history", "err", err)
@@ -110,7 +110,7 @@ const maxChanges = 20
 
 // changes returns marks for what has changed since the last call. Comparing states finds each change exactly once,
 // however it was made.
-func (k *keeper) changes(ctx context.Context) (marks []history.Mark) {
+func (k *historyWriter) changes(ctx context.Context) (marks []history.Mark) {
 	mark := func(kind history.Kind, format string, args ...any) {
 		marks = append(marks, history.Mark{Kind: kind, Text: fmt.Sprintf(format, args...)})
 	}
@@ -200,7 +200,7 @@ func (m *Monitor) ownHistory(_ context.Context, q historyQuestion) (out historyA
 		return historyAnswer{Off: true}, nil
 	}
 	var columns []history.Column
-	for i, f := range figures {
+	for i, f := range metrics {
 		if slices.Contains(q.Figures, f.name) {
 			columns = append(columns, history.Column{Number: i, Peak: f.peak})
 			out.Series = append(out.Series, api.Series{Node: m.o.Node, Figure: f.name})
@@ -257,7 +257,7 @@ func (m *Monitor) History(ctx context.Context, r HistoryRange) (api.History, err
 	span := history.Cut(r.From, r.To, now, cmp.Or(r.Points, 300))
 	out := api.History{From: span.From, Step: int(span.Step / time.Second), Figures: []api.Figure{}, Series: []api.Series{}, Marks: []api.Mark{}}
 	q := historyQuestion{From: span.From, Step: out.Step, Len: span.Len}
-	for _, f := range figures {
+	for _, f := range metrics {
 		if len(r.Figures) == 0 || slices.Contains(r.Figures, f.name) {
 			q.Figures = append(q.Figures, f.name)
 			out.Figures = append(out.Figures, api.Figure{Name: f.name, Unit: f.unit, Description: f.text})

@@ -17,10 +17,10 @@ func TestHistoryOfTwoNodes(t *testing.T) {
 	nodes[0].peers, nodes[1].peers = []admin.Node{far{nodes[1].local}}, []admin.Node{far{nodes[0].local}}
 	nodes[0].connect("client")
 	now := time.Date(2026, 5, 6, 7, 0, 0, 0, time.UTC)
-	var keepers [2]*keeper
+	var writers [2]*historyWriter
 	for i, w := range nodes {
 		w.m.o.Dir, w.m.o.Now = t.TempDir(), func() time.Time { return now }
-		keepers[i] = &keeper{m: w.m}
+		writers[i] = &historyWriter{m: w.m}
 	}
 	old := nodes[0].m.o.Config()
 	next, err := config.Load(old.Table(), config.LoadOptions{Set: []string{"mqtt.max_topic_levels=7"}})
@@ -33,9 +33,9 @@ func TestHistoryOfTwoNodes(t *testing.T) {
 				w.m.o.Config = func() *config.Config { return next }
 			}
 		}
-		keepers[0].step(t.Context())
+		writers[0].step(t.Context())
 		if step >= 3 {
-			keepers[1].step(t.Context())
+			writers[1].step(t.Context())
 		}
 		now = now.Add(10 * time.Second)
 	}
@@ -70,7 +70,7 @@ func TestHistoryOfTwoNodes(t *testing.T) {
 	}
 	for i, w := range nodes {
 		w.m.o.Config = func() *config.Config { return off }
-		keepers[i].step(t.Context())
+		writers[i].step(t.Context())
 	}
 	if _, err := nodes[0].m.History(context.Background(), HistoryRange{}); admin.KindOf(err) != admin.ConfigRefused {
 		t.Errorf("with %s=off: got %v", historyKey, err)
@@ -79,13 +79,13 @@ func TestHistoryOfTwoNodes(t *testing.T) {
 
 func TestFiguresHaveOnePlaceEach(t *testing.T) {
 	seen := map[string]bool{}
-	for _, f := range figures {
+	for _, f := range metrics {
 		if seen[f.name] || !f.unit.Valid() || f.text == "" {
 			t.Errorf("%s: is there twice, or has no unit or text", f.name)
 		}
 		seen[f.name] = true
 	}
-	if len(figures) > 28 || figures[0].name != "connections" || figures[20].name != "held" || figures[20].unit != api.FigureUnitPerSecond {
+	if len(metrics) > 28 || metrics[0].name != "connections" || metrics[20].name != "held" || metrics[20].unit != api.FigureUnitPerSecond {
 		t.Error("the places of figures are in files: new ones go to the end")
 	}
 }

@@ -16,7 +16,7 @@ func (m *Monitor) match(ctx context.Context, from string, p *pattern, state api.
 		if n++; n%4096 == 0 && ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if state == api.Online && !c.Connected || state == api.Offline && c.Connected || !p.fits(&c) {
+		if state == api.Online && !c.Connected || state == api.Offline && c.Connected || !p.matches(&c) {
 			continue
 		}
 		if !found(c) {
@@ -49,21 +49,21 @@ func newPattern(q string) *pattern {
 	return p
 }
 
-func (p *pattern) fits(c *engine.ClientLabels) bool {
+func (p *pattern) matches(c *engine.ClientLabels) bool {
 	switch {
 	case len(p.parts) == 0:
 		return p.id || p.user && c.Username != "" || p.address && c.Connected
-	case p.id && begins(strings.ToLower(c.ClientID), p.parts), p.user && c.Username != "" && begins(strings.ToLower(c.Username), p.parts):
+	case p.id && matchesPrefix(strings.ToLower(c.ClientID), p.parts), p.user && c.Username != "" && matchesPrefix(strings.ToLower(c.Username), p.parts):
 		return true
 	case !p.address || !c.Peer.IsValid():
 		return false
 	}
 	p.scratch = c.Peer.AppendTo(p.scratch[:0])
-	return begins(p.scratch, p.parts) || len(p.scratch) > 0 && p.scratch[0] == '[' && begins(p.scratch[1:], p.parts)
+	return matchesPrefix(p.scratch, p.parts) || len(p.scratch) > 0 && p.scratch[0] == '[' && matchesPrefix(p.scratch[1:], p.parts)
 }
 
 // matchesPrefix reports whether s starts with parts[0] and then contains the other parts in order.
-func begins[S ~string | ~[]byte](s S, parts []string) bool {
+func matchesPrefix[S ~string | ~[]byte](s S, parts []string) bool {
 	if len(s) < len(parts[0]) || string(s[:len(parts[0])]) != parts[0] {
 		return false
 	}

@@ -94,15 +94,15 @@ func (m *Monitor) state(ctx context.Context, _ struct{}) (api.NodeState, error) 
 	}
 	store, fault := m.o.Engine.StoreStats()
 	s := api.NodeState{
-		Node: m.o.Node, Running: true, Release: some(info.Release), Uptime: new(int64(info.Uptime.Seconds())), Clients: new(int64(info.Clients)),
-		Sessions: new(m.o.Engine.Stats().Sessions.Count), Durability: some(api.NodeStateDurability(store.Durability)), DiskUsed: new(store.Bytes),
+		Node: m.o.Node, Running: true, Release: nonZero(info.Release), Uptime: new(int64(info.Uptime.Seconds())), Clients: new(int64(info.Clients)),
+		Sessions: new(m.o.Engine.Stats().Sessions.Count), Durability: nonZero(api.NodeStateDurability(store.Durability)), DiskUsed: new(store.Bytes),
 	}
 	if fault != nil {
 		s.DiskFault = new(fault.Error())
 	}
-	if f := m.figures.Load(); f != nil {
+	if f := m.metrics.Load(); f != nil {
 		value := func(name string) *float64 {
-			v := float64(f[slices.IndexFunc(figures, func(f figure) bool { return f.name == name })])
+			v := float64(f[slices.IndexFunc(metrics, func(f metric) bool { return f.name == name })])
 			if math.IsNaN(v) {
 				return nil
 			}
@@ -147,12 +147,12 @@ func (m *Monitor) state(ctx context.Context, _ struct{}) (api.NodeState, error) 
 
 // Nodes lists all nodes by name, including those that are down.
 func (m *Monitor) Nodes(ctx context.Context) (api.Nodes, error) {
-	said, err := admin.Ask[api.NodeState](ctx, m.admin, "", askState, struct{}{})
+	reply, err := admin.Ask[api.NodeState](ctx, m.admin, "", askState, struct{}{})
 	if err != nil {
 		return api.Nodes{}, err
 	}
 	out := api.Nodes{Items: []api.NodeState{}, Majority: m.admin.Raft().HasLeader}
-	for _, of := range said {
+	for _, of := range reply {
 		of.Value.Self = of.Node == m.o.Node
 		out.Items = append(out.Items, of.Value)
 	}
@@ -163,7 +163,7 @@ func (m *Monitor) Nodes(ctx context.Context) (api.Nodes, error) {
 	for _, peer := range c.Members {
 		i := slices.IndexFunc(out.Items, func(s api.NodeState) bool { return s.Node == peer.Name })
 		if i < 0 {
-			away := api.NodeState{Node: peer.Name, Release: some(peer.Version), Note: new("not responding")}
+			away := api.NodeState{Node: peer.Name, Release: nonZero(peer.Version), Note: new("not responding")}
 			if peer.DownSince != nil {
 				away.Note = new("no contact since " + peer.DownSince.UTC().Format(time.DateTime) + " UTC")
 			}
@@ -184,6 +184,6 @@ func (m *Monitor) Retained(topic string) (api.StoredMessage, error) {
 		return api.StoredMessage{}, &admin.Error{Kind: admin.SessionNotFound, Subject: topic, Message: "the topic has no retained message"}
 	}
 	return api.StoredMessage{
-		Topic: r.Topic, Payload: r.Payload[:min(len(r.Payload), longestPayload)], Size: len(r.Payload), Qos: int(r.QoS), Retain: true, From: some(r.From), At: r.At.UTC(),
+		Topic: r.Topic, Payload: r.Payload[:min(len(r.Payload), maxPayloadLen)], Size: len(r.Payload), Qos: int(r.QoS), Retain: true, From: nonZero(r.From), At: r.At.UTC(),
 	}, nil
 }

@@ -65,7 +65,7 @@ func (m *Monitor) packets(_ context.Context, client string) (api.Packets, error)
 		e := ring[i%watchedPackets]
 		p := api.Packet{
 			Node: m.o.Node, Number: i + 1, At: e.At.UTC(), Sent: e.Sent, Type: e.Type.String(),
-			PacketId: some(int(e.PacketID)), Topic: some(e.Topic), Code: some(int(e.Code)),
+			PacketId: nonZero(int(e.PacketID)), Topic: nonZero(e.Topic), Code: nonZero(int(e.Code)),
 		}
 		if e.Type == packet.TypePublish {
 			p.Qos, p.Size = new(int(e.QoS)), &e.Size

@@ -20,18 +20,18 @@ type queueSearch struct {
 
 // Limits on the payload bytes in a response, per message and in total.
 const (
-	longestPayload = 64 << 10
-	mostPayload    = 4 << 20
+	maxPayloadLen   = 64 << 10
+	maxTotalPayload = 4 << 20
 )
 
 // Queue returns the first messages in a client's queue. Errors: SessionNotFound.
 func (m *Monitor) Queue(ctx context.Context, client string, limit *int) (api.Queue, error) {
-	return ofClient[api.Queue](ctx, m, client, askQueue, queueSearch{client, rows(limit, 20)})
+	return askOwner[api.Queue](ctx, m, client, askQueue, queueSearch{client, rows(limit, 20)})
 }
 
 // queue handles askQueue on this node. It returns nil if the client has no session here.
 func (m *Monitor) queue(_ context.Context, q queueSearch) (*api.Queue, error) {
-	first, total, err := m.o.Engine.Waiting(q.Client, q.Limit, min(longestPayload, mostPayload/max(q.Limit, 1)))
+	first, total, err := m.o.Engine.Waiting(q.Client, q.Limit, min(maxPayloadLen, maxTotalPayload/max(q.Limit, 1)))
 	if errors.Is(err, engine.ErrNotFound) {
 		return nil, nil
 	} else if err != nil {
@@ -40,7 +40,7 @@ func (m *Monitor) queue(_ context.Context, q queueSearch) (*api.Queue, error) {
 	out := &api.Queue{Items: make([]api.StoredMessage, len(first)), Total: total}
 	for i, w := range first {
 		out.Items[i] = api.StoredMessage{
-			Topic: w.Topic, Payload: w.Payload, Size: w.Size, Qos: int(w.QoS), Retain: w.Retain, From: some(w.From), At: w.At.UTC(),
+			Topic: w.Topic, Payload: w.Payload, Size: w.Size, Qos: int(w.QoS), Retain: w.Retain, From: nonZero(w.From), At: w.At.UTC(),
 		}
 	}
 	return out, nil
@@ -48,7 +48,7 @@ func (m *Monitor) queue(_ context.Context, q queueSearch) (*api.Queue, error) {
 
 // askOwner runs a query on all nodes and returns the result of the node that has the client. The other nodes must
 // return nil. Errors: SessionNotFound.
-func ofClient[R any](ctx context.Context, m *Monitor, client, question string, args any) (r R, err error) {
+func askOwner[R any](ctx context.Context, m *Monitor, client, question string, args any) (r R, err error) {
 	all, err := admin.Ask[*R](ctx, m.admin, "", question, args)
 	if err != nil {
 		return r, err

@@ -12,19 +12,19 @@ import (
 )
 
 // repeatWindow is the period over which repeated events are counted.
-const memory = 10 * time.Minute
+const repeatWindow = 10 * time.Minute
 
 // maxRepeats limits the number of clients, users or addresses in one table.
-const mostRepeats = 10000
+const maxRepeats = 10000
 
 // repeat counts the occurrences of one kind of event for one client, user or address.
 type repeat struct {
-	minutes     [memory / time.Minute]uint32 // counts per minute, as a ring
-	minute      int64                        // minute of the last occurrence
-	first, last int64                        // steadyClock nanoseconds
-	also        int                          // occurrences that were session takeovers
-	event       engine.ClientEvent           // the last occurrence
-	names       [fewNames]string             // distinct usernames, for counts by address
+	minutes     [repeatWindow / time.Minute]uint32 // counts per minute, as a ring
+	minute      int64                              // minute of the last occurrence
+	first, last int64                              // steadyClock nanoseconds
+	takeovers   int                                // occurrences that were session takeovers
+	event       engine.ClientEvent                 // the last occurrence
+	names       [fewNames]string                   // distinct usernames, for counts by address
 }
 
 // fewNames is the number of distinct users at which rejected logins are attributed to their address.
@@ -43,10 +43,10 @@ func (r *repeat) count(now int64) (n int) {
 
 // stopped reports whether the event has stopped recurring: it is overdue by three times its average interval, bounded
 // to between one and five minutes.
-func (r *repeat) over(now int64) bool {
+func (r *repeat) stopped(now int64) bool {
 	n := int64(max(r.count(now)-1, 1))
-	patience := min(max(3*(r.last-r.first)/n, int64(time.Minute)), int64(5*time.Minute))
-	return now-r.last > patience
+	timeout := min(max(3*(r.last-r.first)/n, int64(time.Minute)), int64(5*time.Minute))
+	return now-r.last > timeout
 }
 
 // repeats counts one kind of event by client, user or address. When the table is full, it evicts an inactive entry.
@@ -56,18 +56,18 @@ type repeats struct {
 }
 
 // note counts an event for who.
-func (t *repeats) note(who string, now int64, ev *engine.ClientEvent, also bool) {
+func (t *repeats) note(who string, now int64, ev *engine.ClientEvent, takeovers bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	r := t.of[who]
-	if r != nil && now-r.last > int64(memory) {
+	if r != nil && now-r.last > int64(repeatWindow) {
 		*r = repeat{}
 	}
 	if r == nil {
 		if t.of == nil {
 			t.of = map[string]*repeat{}
 		}
-		if len(t.of) >= mostRepeats {
+		if len(t.of) >= maxRepeats {
 			t.makeRoom()
 		}
 		r = &repeat{}
@@ -82,8 +82,8 @@ func (t *repeats) note(who string, now int64, ev *engine.ClientEvent, also bool)
 	}
 	r.minute, r.last, r.event = minute, now, *ev
 	r.minutes[minute%size]++
-	if also {
-		r.also++
+	if takeovers {
+		r.takeovers++
 	}
 	if name := ev.Client.Username; !slices.Contains(r.names[:], name) {
 		if i := slices.Index(r.names[:], ""); i >= 0 {
@@ -119,46 +119,46 @@ func (t *repeats) count(who string, now int64) int {
 }
 
 // each calls f for every entry with at least minCount occurrences, and deletes expired entries.
-func (t *repeats) each(now int64, least int, f func(who string, n int, r *repeat)) {
+func (t *repeats) each(now int64, minCount int, f func(who string, n int, r *repeat)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for who, r := range t.of {
-		if now-r.last > int64(memory) {
+		if now-r.last > int64(repeatWindow) {
 			delete(t.of, who)
-		} else if n := r.count(now); n >= least {
+		} else if n := r.count(now); n >= minCount {
 			f(who, n, r)
 		}
 	}
 }
 
 // activity counts repeated client events reported by the engine.
-type happenings struct {
-	now   func() time.Time
-	seed  maphash.Seed
-	seen  [1 << 16]uint32 // fingerprints of recent client IDs; only a returning client gets a table entry
-	mu    sync.Mutex      // guards seen
-	came  repeats         // by client ID
-	users repeats         // rejected logins by username, or by client ID if there is none
-	peers repeats         // rejected logins by address
-	acts  repeats         // denied publishes and subscriptions by client ID
-	far   atomic.Bool     // a client has connected from another machine, so this is not a local development node
+type activity struct {
+	now          func() time.Time
+	seed         maphash.Seed
+	seen         [1 << 16]uint32 // fingerprints of recent client IDs; only a returning client gets a table entry
+	mu           sync.Mutex      // guards seen
+	reconnects   repeats         // by client ID
+	users        repeats         // rejected logins by username, or by client ID if there is none
+	peers        repeats         // rejected logins by address
+	deniedTopics repeats         // denied publishes and subscriptions by client ID
+	remoteSeen   atomic.Bool     // a client has connected from another machine, so this is not a local development node
 }
 
 // happened is the engine hook for client events.
-func (h *happenings) happened(ev engine.ClientEvent) {
+func (h *activity) happened(ev engine.ClientEvent) {
 	now := h.now().UnixNano()
 	id := ev.Client.ClientID
 	switch ev.Kind {
 	case engine.ClientCame:
-		if !h.far.Load() && ev.Peer.IsValid() && !ev.Peer.Addr().Unmap().IsLoopback() {
-			h.far.Store(true)
+		if !h.remoteSeen.Load() && ev.Peer.IsValid() && !ev.Peer.Addr().Unmap().IsLoopback() {
+			h.remoteSeen.Store(true)
 		}
-		if h.isBack(id) {
-			h.came.note(id, now, &ev, false)
+		if h.seenBefore(id) {
+			h.reconnects.note(id, now, &ev, false)
 		}
 	case engine.ClientLeft:
 		if ev.Reason == engine.ReasonTakenOver {
-			h.came.mark(id)
+			h.reconnects.noteTakeover(id)
 		}
 	case engine.LoginRefused:
 		switch ev.Code {
@@ -172,28 +172,28 @@ func (h *happenings) happened(ev engine.ClientEvent) {
 		}
 	case engine.PublishRefused, engine.SubscribeRefused:
 		if ev.Code == packet.NotAuthorized {
-			h.acts.note(id, now, &ev, false)
+			h.deniedTopics.note(id, now, &ev, false)
 		}
 	}
 }
 
 // noteTakeover counts a session takeover for a client that is already in the table.
-func (t *repeats) mark(who string) {
+func (t *repeats) noteTakeover(who string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if r := t.of[who]; r != nil {
-		r.also++
+		r.takeovers++
 	}
 }
 
 // seenBefore reports whether the client has connected recently, and records this connection.
-func (h *happenings) isBack(id string) bool {
+func (h *activity) seenBefore(id string) bool {
 	sum := maphash.String(h.seed, id)
-	sign := uint32(sum>>32) | 1
+	fingerprint := uint32(sum>>32) | 1
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	p := &h.seen[sum%uint64(len(h.seen))]
-	was := *p == sign
-	*p = sign
+	was := *p == fingerprint
+	*p = fingerprint
 	return was
 }

@@ -16,7 +16,7 @@ import (
 )
 
 // sampleInterval is the time between two samples of a client.
-const roundEvery = 10 * time.Second
+const sampleInterval = 10 * time.Second
 
 // stepClients is the number of clients sampled between two pauses.
 const stepClients = 256
@@ -56,7 +56,7 @@ type round struct {
 	store     engine.StoreStats
 	syncTime  time.Duration
 	slowSyncs int // consecutive rounds in which the disk was slow
-	troubles  []api.Trouble
+	alerts    []api.Trouble
 }
 
 type groupKey struct{ share, filter string }
@@ -71,38 +71,38 @@ func (r *round) of(id string) *sample {
 }
 
 // sampler holds the latest round and the state of the sampling goroutine.
-type looks struct {
+type sampler struct {
 	latest atomic.Pointer[round]
 
 	// Used only by the sampling goroutine.
-	rows   [stepClients]engine.Vitals
-	known  map[string]trouble   // alerts of the previous round
-	ends   map[string]time.Time // by listener name
-	endsAt time.Time            // when certExpiry was read
+	rows         [stepClients]engine.Vitals
+	known        map[string]trackedAlert // alerts of the previous round
+	certExpiry   map[string]time.Time    // by listener name
+	certExpiryAt time.Time               // when certExpiry was read
 
-	begun      time.Time
-	happenings happenings
+	begun    time.Time
+	activity activity
 }
 
 // watch starts tracking clients and topics, and registers the queries that use the samples.
 func (m *Monitor) watch(q admin.Questions) {
 	m.begun = m.o.Now()
-	m.latest.Store(&round{begun: m.begun, ended: m.begun, groups: []api.Group{}, troubles: []api.Trouble{}})
-	m.happenings.now, m.happenings.seed = m.o.Now, maphash.MakeSeed()
-	m.o.Engine.AddHooks("troubles", engine.Hooks{Happened: m.happenings.happened})
+	m.latest.Store(&round{begun: m.begun, ended: m.begun, groups: []api.Group{}, alerts: []api.Trouble{}})
+	m.activity.now, m.activity.seed = m.o.Now, maphash.MakeSeed()
+	m.o.Engine.AddHooks("troubles", engine.Hooks{Happened: m.activity.happened})
 	m.o.Engine.BusyTopics()
 	admin.Answer(q, askTopClients, m.topClients)
 	admin.Answer(q, askTopTopics, m.topTopics)
 	admin.Answer(q, askGroups, m.groups)
 	admin.Answer(q, askTopics, m.topics)
-	admin.Answer(q, askTroubles, m.troubles)
+	admin.Answer(q, askAlerts, m.alerts)
 }
 
 // runSampler samples all clients one second after the start, then every sampleInterval until ctx is done.
-func (m *Monitor) lookAgain(ctx context.Context) {
-	for next := time.Now().Add(time.Second - roundEvery); ; {
-		next = next.Add(roundEvery)
-		if sleep(ctx, time.Until(next)) != nil || m.look(ctx, sleep) != nil {
+func (m *Monitor) runSampler(ctx context.Context) {
+	for next := time.Now().Add(time.Second - sampleInterval); ; {
+		next = next.Add(sampleInterval)
+		if sleep(ctx, time.Until(next)) != nil || m.sampleClients(ctx, sleep) != nil {
 			return
 		}
 	}
@@ -121,7 +121,7 @@ func sleep(ctx context.Context, d time.Duration) error {
 }
 
 // sampleClients runs one round. It samples the clients in batches and calls pause between batches to spread the load.
-func (m *Monitor) look(ctx context.Context, pause func(context.Context, time.Duration) error) error {
+func (m *Monitor) sampleClients(ctx context.Context, pause func(context.Context, time.Duration) error) error {
 	last := m.latest.Load()
 	next := &round{begun: m.o.Now(), samples: make([]sample, 0, len(last.samples)+len(last.samples)/8)}
 	steps := m.o.Engine.Stats().Sessions.Count/stepClients + 1
@@ -148,20 +148,20 @@ func (m *Monitor) look(ctx context.Context, pause func(context.Context, time.Dur
 			break
 		}
 		from = rows[n-1].ClientID + "\x00"
-		if err := pause(ctx, roundEvery*8/10/time.Duration(steps)); err != nil {
+		if err := pause(ctx, sampleInterval*8/10/time.Duration(steps)); err != nil {
 			return err
 		}
 	}
 	clear(rows)
 	next.ended = m.o.Now()
-	m.lookAround(next, last)
-	next.troubles = m.judge(next, last)
+	m.sampleNode(next, last)
+	next.alerts = m.detectAlerts(next, last)
 	m.latest.Store(next)
 	return nil
 }
 
 // sampleNode adds the node-wide measurements to a round.
-func (m *Monitor) lookAround(next, last *round) {
+func (m *Monitor) sampleNode(next, last *round) {
 	e := m.o.Engine
 	seconds := max(next.ended.Sub(last.ended), time.Second).Seconds()
 	next.metrics = e.Metrics()
@@ -214,12 +214,12 @@ func sampleOf(v *engine.Vitals, old *sample, now, was time.Time) (s sample, ok b
 	if s.dropRate > 0 {
 		s.losing = min(old.losing+1, 2)
 	}
-	s.state = s.judge(v, now)
+	s.state = s.classify(v, now)
 	return s, true
 }
 
 // classify determines whether the client keeps up with its messages.
-func (s *sample) judge(v *engine.Vitals, now time.Time) clientState {
+func (s *sample) classify(v *engine.Vitals, now time.Time) clientState {
 	switch {
 	case !v.Connected && s.losing == 2:
 		return full
@@ -276,7 +276,7 @@ func (m *Monitor) client(v *engine.Vitals) api.Client {
 		age := max(now.Sub(v.Oldest), 0).Seconds()
 		c.Age = &age
 	}
-	c.Reconnects = m.happenings.came.count(v.ClientID, now.UnixNano())
+	c.Reconnects = m.activity.reconnects.count(v.ClientID, now.UnixNano())
 	took := milliseconds(ackTime(v, now))
 	if s := m.latest.Load().of(v.ClientID); s != nil {
 		c.In, c.Out = float64(s.in), float64(s.out)

@@ -42,7 +42,7 @@ func (m *Monitor) Clients(ctx context.Context, p api.SearchClientsParams) (api.C
 func (m *Monitor) search(ctx context.Context, q clientSearch) (part[api.Client], error) {
 	e := m.o.Engine
 	out := part[api.Client]{}
-	best := first[engine.ClientLabels]{after: q.After, limit: q.Limit}
+	best := firstRows[engine.ClientLabels]{after: q.After, limit: q.Limit}
 	byID := q.Sort == "" || q.Sort == api.ClientOrderClientId
 	from, whole := "", q.Text != "" || !byID
 	if !whole && q.After != nil {
@@ -54,7 +54,7 @@ func (m *Monitor) search(ctx context.Context, q clientSearch) (part[api.Client],
 		at := position{Client: c.ClientID, Node: m.o.Node}
 		switch {
 		case q.Sort == api.ClientOrderReconnects:
-			at.Figure = float64(m.happenings.came.count(c.ClientID, now))
+			at.Figure = float64(m.activity.reconnects.count(c.ClientID, now))
 		case !byID:
 			for len(samples) > 0 && samples[0].id < c.ClientID {
 				samples = samples[1:]
@@ -79,7 +79,7 @@ func (m *Monitor) search(ctx context.Context, q clientSearch) (part[api.Client],
 	for _, p := range best.cut() {
 		row, there := m.clientOf(p.Row.ClientID)
 		if !there { // the client has just left; keep its row, or the next page could be missed
-			row = api.Client{ClientId: p.Row.ClientID, Username: some(p.Row.Username), Node: m.o.Node}
+			row = api.Client{ClientId: p.Row.ClientID, Username: nonZero(p.Row.Username), Node: m.o.Node}
 		}
 		out.Rows = append(out.Rows, placed[api.Client]{p.At, row})
 	}

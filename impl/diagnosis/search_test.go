@@ -62,16 +62,16 @@ func (b *broker) connect(t testing.TB, id string, stays bool, filters ...string)
 func TestSearchPages(t *testing.T) {
 	random := rand.New(rand.NewPCG(3, 5))
 	nodes := []*broker{newBroker(t, "a"), newBroker(t, "b")}
-	figures := make([][]sample, len(nodes))
+	metrics := make([][]sample, len(nodes))
 	for i := range 600 {
 		id, n := fmt.Sprintf("stays%04d", i), random.IntN(2)
 		nodes[n].connect(t, id, i%3 > 0)
 		if i%4 == 0 {
-			figures[n] = append(figures[n], sample{id: id, queue: int32(random.IntN(20))})
+			metrics[n] = append(metrics[n], sample{id: id, queue: int32(random.IntN(20))})
 		}
 	}
 	for n := range nodes {
-		nodes[n].latest.Store(&round{samples: figures[n]})
+		nodes[n].latest.Store(&round{samples: metrics[n]})
 	}
 	for _, q := range []clientSearch{
 		{}, {Text: "STAYS*"}, {Text: "user:user of s"}, {Text: "address:192.0.2.7:1", State: api.Online}, {State: api.Offline}, {Sort: api.ClientOrderQueue}, {Text: "*tays", Sort: api.ClientOrderQueue},
@@ -148,7 +148,7 @@ func TestPatterns(t *testing.T) {
 		"": true, "pump": true, "PUMP/7": true, "ump": false, "*ump": true, "p*7": true, "p*8": false, "ärg": true, "id:ärg": false, "user:ÄRG": true,
 		"ID:p": true, "address:2001:db8": true, "[2001:db8::1]:99": true, "*::1]": true, "address:pump": false, "*": true, "pump/77": false,
 	} {
-		if got := newPattern(q).fits(&c); got != want {
+		if got := newPattern(q).matches(&c); got != want {
 			t.Errorf("%q finds it: %v, want %v", q, got, want)
 		}
 	}

@@ -51,7 +51,7 @@ func text[S ~string](p *S) string {
 func (m *Monitor) subscriptions(ctx context.Context, q subscriptionSearch) (part[api.Subscription], error) {
 	e := m.o.Engine
 	out := part[api.Subscription]{}
-	best := first[engine.SubscriptionInfo]{after: q.After, limit: q.Limit}
+	best := firstRows[engine.SubscriptionInfo]{after: q.After, limit: q.Limit}
 	add := func(s engine.SubscriptionInfo) {
 		out.Total++
 		if at := (position{Client: s.ClientID, Filter: s.Name(), Node: m.o.Node}); best.wants(&at) {
@@ -98,7 +98,7 @@ func (m *Monitor) subscriptions(ctx context.Context, q subscriptionSearch) (part
 	for _, p := range best.cut() {
 		_, connected := e.Client(p.Row.ClientID)
 		out.Rows = append(out.Rows, placed[api.Subscription]{p.At, api.Subscription{
-			ClientId: p.Row.ClientID, Node: m.o.Node, Filter: p.At.Filter, Qos: int(p.Row.QoS), Connected: connected, NoLocal: some(p.Row.NoLocal),
+			ClientId: p.Row.ClientID, Node: m.o.Node, Filter: p.At.Filter, Qos: int(p.Row.QoS), Connected: connected, NoLocal: nonZero(p.Row.NoLocal),
 		}})
 	}
 	return out, nil

@@ -17,10 +17,10 @@ const (
 )
 
 // defaultTop is the default number of rows in a top list.
-const usualTop = 20
+const defaultTop = 20
 
 // metricOf returns the value of a metric in a client row.
-func figureOf(c *api.Client, by api.ClientFigure) float64 {
+func metricOf(c *api.Client, by api.ClientFigure) float64 {
 	of := func(p *float64) float64 {
 		if p == nil {
 			return 0
@@ -45,7 +45,7 @@ func figureOf(c *api.Client, by api.ClientFigure) float64 {
 }
 
 // metric returns the value of a metric in a sample.
-func (s *sample) figure(by api.ClientFigure, now int64) float64 {
+func (s *sample) metric(by api.ClientFigure, now int64) float64 {
 	switch by {
 	case api.ClientFigureAge:
 		if s.oldest == 0 {
@@ -66,8 +66,8 @@ func (s *sample) figure(by api.ClientFigure, now int64) float64 {
 
 // ranked keeps the maxLen entries with the highest values.
 type ranked[T any] struct {
-	most int
-	list []rankedValue[T]
+	maxLen int
+	list   []rankedValue[T]
 }
 
 type rankedValue[T any] struct {
@@ -76,7 +76,7 @@ type rankedValue[T any] struct {
 }
 
 func (r *ranked[T]) put(value float64, of T) {
-	if len(r.list) >= 2*r.most+16 {
+	if len(r.list) >= 2*r.maxLen+16 {
 		r.cut()
 	}
 	r.list = append(r.list, rankedValue[T]{value, of})
@@ -84,23 +84,23 @@ func (r *ranked[T]) put(value float64, of T) {
 
 func (r *ranked[T]) cut() []rankedValue[T] {
 	slices.SortStableFunc(r.list, func(a, b rankedValue[T]) int { return cmp.Compare(b.value, a.value) })
-	r.list = r.list[:min(len(r.list), r.most)]
+	r.list = r.list[:min(len(r.list), r.maxLen)]
 	return r.list
 }
 
 // topClients handles askTopClients on this node, using the last round's samples.
 func (m *Monitor) topClients(_ context.Context, p api.TopClientsParams) (api.Clients, error) {
 	by, now := cmp.Or(deref(p.By), api.ClientFigureQueue), m.o.Now().UnixNano()
-	top, total := ranked[string]{most: cmp.Or(deref(p.Limit), usualTop)}, 0
+	top, total := ranked[string]{maxLen: cmp.Or(deref(p.Limit), defaultTop)}, 0
 	if by == api.ClientFigureReconnects {
-		m.happenings.came.each(now, 1, func(id string, n int, _ *repeat) {
+		m.activity.reconnects.each(now, 1, func(id string, n int, _ *repeat) {
 			total++
 			top.put(float64(n), id)
 		})
 	} else {
 		samples := m.latest.Load().samples
 		for i := range samples {
-			if v := samples[i].figure(by, now); v > 0 {
+			if v := samples[i].metric(by, now); v > 0 {
 				total++
 				top.put(v, samples[i].id)
 			}
@@ -112,7 +112,7 @@ func (m *Monitor) topClients(_ context.Context, p api.TopClientsParams) (api.Cli
 		if !there && by == api.ClientFigureReconnects { // the client is offline and has no session
 			c, there = api.Client{ClientId: x.of, Node: m.o.Node, Reconnects: int(x.value)}, true
 		}
-		if there && figureOf(&c, by) > 0 {
+		if there && metricOf(&c, by) > 0 {
 			out.Items = append(out.Items, c)
 		}
 	}
@@ -138,8 +138,8 @@ func (m *Monitor) TopClients(ctx context.Context, p api.TopClientsParams) (api.C
 		out.Total += of.Value.Total
 	}
 	by := cmp.Or(deref(p.By), api.ClientFigureQueue)
-	slices.SortStableFunc(out.Items, func(a, b api.Client) int { return cmp.Compare(figureOf(&b, by), figureOf(&a, by)) })
-	out.Items = out.Items[:min(len(out.Items), cmp.Or(deref(p.Limit), usualTop))]
+	slices.SortStableFunc(out.Items, func(a, b api.Client) int { return cmp.Compare(metricOf(&b, by), metricOf(&a, by)) })
+	out.Items = out.Items[:min(len(out.Items), cmp.Or(deref(p.Limit), defaultTop))]
 	return out, nil
 }
 
@@ -156,7 +156,7 @@ func busiest(items []api.BusyTopic, p api.TopTopicsParams) []api.BusyTopic {
 		}
 		return cmp.Compare(b.Messages, a.Messages)
 	})
-	return items[:min(len(items), cmp.Or(deref(p.Limit), usualTop))]
+	return items[:min(len(items), cmp.Or(deref(p.Limit), defaultTop))]
 }
 
 // TopTopics returns the busiest topics. The traffic of a topic is summed over all nodes.
@@ -225,7 +225,7 @@ func (m *Monitor) Groups(ctx context.Context, p api.ListGroupsParams) (api.Group
 	slices.SortStableFunc(items, func(a, b api.Group) int {
 		return cmp.Or(cmp.Compare(b.Queue, a.Queue), cmp.Compare(a.Filter, b.Filter), cmp.Compare(a.Group, b.Group))
 	})
-	return api.Groups{Items: items[:min(len(items), cmp.Or(deref(p.Limit), usualTop))], Total: len(items)}, nil
+	return api.Groups{Items: items[:min(len(items), cmp.Or(deref(p.Limit), defaultTop))], Total: len(items)}, nil
 }
 
 func sum(a, b *float64) *float64 {

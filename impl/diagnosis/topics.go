@@ -15,7 +15,7 @@ import (
 const askTopics = "topics"
 
 // defaultPageSize is the default number of rows in a page.
-const usualPage = 50
+const defaultPageSize = 50
 
 // busyNow converts the counts of busy topics over a period to rates, sorted by topic.
 func busyNow(found []engine.BusyTopic, seconds float64) []api.BusyTopic {
@@ -42,7 +42,7 @@ func (m *Monitor) topics(_ context.Context, p api.BrowseTopicsParams) (api.Topic
 	if p.Under != nil {
 		prefix = *p.Under + "/"
 	}
-	limit := cmp.Or(deref(p.Limit), usualPage)
+	limit := cmp.Or(deref(p.Limit), defaultPageSize)
 	busy := m.latest.Load().busy
 	names := make([]string, len(busy))
 	for i := range busy {
@@ -113,7 +113,7 @@ func (m *Monitor) Topics(ctx context.Context, p api.BrowseTopicsParams) (api.Top
 		}
 	}
 	slices.SortFunc(out.Items, func(a, b api.TopicLevel) int { return cmp.Compare(a.Level, b.Level) })
-	n := min(len(out.Items), cmp.Or(deref(p.Limit), usualPage))
+	n := min(len(out.Items), cmp.Or(deref(p.Limit), defaultPageSize))
 	for end != nil && n > 0 && out.Items[n-1].Level > *end {
 		n--
 	}

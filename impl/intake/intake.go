@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	writers   = 128              // concurrent writes, so that they share commits
-	named     = 5                // most items of one kind that a response names
-	batchWait = 80 * time.Second // timeout for one batch
+	writers      = 128              // concurrent writes, so that they share commits
+	maxNamed     = 5                // most items of one kind that a response names
+	batchTimeout = 80 * time.Second // timeout for one batch
 )
 
 // Intake imports data into one node, one batch at a time.
@@ -53,7 +53,7 @@ func (in *Intake) Take(ctx context.Context, items *api.ImportBatch) (api.ImportT
 		engine: in.engine, store: in.store, receipts: in.ledger.receipts, secret: view.Derive("import receipts"),
 		again: items.Again, tallies: api.ImportTallies{},
 	}
-	work, cancel := context.WithTimeout(ctx, batchWait)
+	work, cancel := context.WithTimeout(ctx, batchTimeout)
 	defer cancel()
 	each(work, items.Users, b.user)
 	each(work, items.Applications, b.application)
@@ -105,10 +105,10 @@ func (b *batch) count(kind, name string, n int, err error) {
 	case err == nil:
 		t.Here += n
 	case errors.Is(err, errKept):
-		if t.Kept += n; len(t.KeptNames) < named {
+		if t.Kept += n; len(t.KeptNames) < maxNamed {
 			t.KeptNames = append(t.KeptNames, fmt.Sprintf("%.100s", name))
 		}
-	case len(t.Faults) < named:
+	case len(t.Faults) < maxNamed:
 		t.Faults = append(t.Faults, fmt.Sprintf("%.100s: %.300v", name, err))
 	}
 	b.tallies[kind] = t

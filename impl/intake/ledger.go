@@ -10,12 +10,12 @@ import (
 )
 
 type (
-	identity [16]byte // digest of an item's kind and name
-	mark     [8]byte  // digest of a value; zero means absent
+	identity    [16]byte // digest of an item's kind and name
+	fingerprint [8]byte  // digest of a value; zero means absent
 )
 
 // receipt records an item's value at the source when it was imported, and the value that the import produced here.
-type receipt struct{ source, here mark }
+type receipt struct{ source, here fingerprint }
 
 // receiptSize is the encoded size of an identity and its receipt.
 const receiptSize = 32
@@ -34,7 +34,7 @@ func (l *ledger) read(v raftstore.View) {
 	}
 	for _, p := range pages[len(l.pages):] {
 		for ; len(p) >= receiptSize; p = p[receiptSize:] {
-			l.receipts[identity(p)] = receipt{mark(p[16:]), mark(p[24:])}
+			l.receipts[identity(p)] = receipt{fingerprint(p[16:]), fingerprint(p[24:])}
 		}
 	}
 	l.pages = ids
@@ -51,48 +51,48 @@ func digest(parts ...[]byte) []byte {
 
 func identify(kind, name string) identity { return identity(digest([]byte(kind), []byte(name))) }
 
-func markOf(parts ...[]byte) mark { return mark(digest(parts...)) }
+func fingerprintOf(parts ...[]byte) fingerprint { return fingerprint(digest(parts...)) }
 
 // present is the fingerprint of an item for which only the fact of its import matters.
-var present = mark{1}
+var present = fingerprint{1}
 
 // item is something to import, which may already exist here.
 type item struct {
 	id           identity
-	source, here mark
-	same         bool                 // the local value is known to equal the source's
-	put          func() (mark, error) // stores the item and returns the fingerprint of the stored value
+	source, here fingerprint
+	same         bool                        // the local value is known to equal the source's
+	put          func() (fingerprint, error) // stores the item and returns the fingerprint of the stored value
 }
 
 // reconcile imports an item if it is new or has changed only at the source.
-func (b *batch) settle(it item) error {
-	r, came := b.receipts[it.id]
-	absent := it.here == mark{}
-	untouched := came && !absent && it.here == r.here
+func (b *batch) reconcile(it item) error {
+	r, imported := b.receipts[it.id]
+	absent := it.here == fingerprint{}
+	untouched := imported && !absent && it.here == r.here
 	switch {
 	case untouched && it.source == r.source:
 		return nil
 	case it.same:
-		b.note(it.id, receipt{it.source, it.here})
+		b.addReceipt(it.id, receipt{it.source, it.here})
 		return nil
-	case untouched, absent && (!came || b.again):
+	case untouched, absent && (!imported || b.again):
 		here, err := it.put()
 		if errors.Is(err, raftstore.ErrExists) || errors.Is(err, raftstore.ErrNotFound) {
 			return errKept // changed concurrently
 		}
 		if err == nil {
-			b.note(it.id, receipt{it.source, here})
+			b.addReceipt(it.id, receipt{it.source, here})
 		}
 		return err
-	case !came:
-		b.note(it.id, receipt{source: it.source}) // do not import it later if the local item is deleted
+	case !imported:
+		b.addReceipt(it.id, receipt{source: it.source}) // do not import it later if the local item is deleted
 	}
 	return errKept
 }
 
 // addReceipt adds a receipt unless an identical one exists.
-func (b *batch) note(id identity, r receipt) {
-	if old, came := b.receipts[id]; came && old == r {
+func (b *batch) addReceipt(id identity, r receipt) {
+	if old, imported := b.receipts[id]; imported && old == r {
 		return
 	}
 	b.mu.Lock()
@@ -101,7 +101,7 @@ func (b *batch) note(id identity, r receipt) {
 }
 
 // imported reports whether an earlier batch imported the item and the caller did not ask to import it again.
-func (b *batch) came(id identity) bool {
-	_, came := b.receipts[id]
-	return came && !b.again
+func (b *batch) imported(id identity) bool {
+	_, imported := b.receipts[id]
+	return imported && !b.again
 }

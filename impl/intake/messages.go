@@ -56,30 +56,30 @@ func (b *batch) retained(in api.ImportMessage) {
 }
 
 func (b *batch) retain(m *engine.Message) error {
-	it := item{id: identify("retained", m.Topic), source: markOf(m.Payload)}
+	it := item{id: identify("retained", m.Topic), source: fingerprintOf(m.Payload)}
 	old := b.engine.RetainedOf(m.Topic)
 	if old != nil {
-		it.here = markOf(old.Payload)
+		it.here = fingerprintOf(old.Payload)
 		it.same = it.here == it.source
 	}
-	it.put = func() (mark, error) {
+	it.put = func() (fingerprint, error) {
 		err := b.engine.Retain(m)
 		if err == nil && b.engine.RetainedOf(m.Topic) == old {
 			err = errors.New("the message exceeds retainer.max_payload_size or retainer.max_retained_messages")
 		}
 		return it.source, err
 	}
-	return b.settle(it)
+	return b.reconcile(it)
 }
 
 func (b *batch) delayed(d api.ImportDelayed) {
 	id := identity(digest(fmt.Appendf(nil, "delayed %d %d", d.Due.Unix(), d.Twin), []byte(d.Message.Topic), d.Message.Payload))
 	m, err := message(d.Message)
-	if _, came := b.receipts[id]; err == nil && !came { // never import twice: the first copy may have been published already
+	if _, imported := b.receipts[id]; err == nil && !imported { // never import twice: the first copy may have been published already
 		if err = b.engine.Delay(m, m.Topic, d.Due); err != nil {
 			err = fmt.Errorf("the delayed_publish plugin is not loaded or has reached its limit: %w", err)
 		} else {
-			b.note(id, receipt{here: present})
+			b.addReceipt(id, receipt{here: present})
 		}
 	}
 	b.count("delayed", d.Message.Topic, 1, err)
@@ -87,23 +87,23 @@ func (b *batch) delayed(d api.ImportDelayed) {
 
 func (b *batch) session(ctx context.Context, in api.ImportSession) {
 	got, ended, err := b.importSession(ctx, in)
-	name, lacking := in.ClientId, cmp.Or(err, errors.New("the session was only partly imported: check the limits of its zone"))
+	name, missing := in.ClientId, cmp.Or(err, errors.New("the session was only partly imported: check the limits of its zone"))
 	b.count("sessions", name, 1, err)
 	b.count("subscriptions", name, got.Subscriptions, nil)
-	b.count("subscriptions", name, len(in.Subscriptions)-got.Subscriptions, lacking)
+	b.count("subscriptions", name, len(in.Subscriptions)-got.Subscriptions, missing)
 	imported := b.receipts[identify("session", name)].here == present
 	if errors.Is(err, errKept) && !imported && (in.Ends == nil || in.Ends.After(time.Now())) {
-		lacking = errors.New("the client connected before its session was imported, so its queued messages at the source were not imported")
+		missing = errors.New("the client connected before its session was imported, so its queued messages at the source were not imported")
 	}
 	b.count("queued", name, got.Queued, nil)
 	b.count("queued", name, ended, errKept)
-	b.count("queued", name, len(in.Queue)-got.Queued-ended, lacking)
+	b.count("queued", name, len(in.Queue)-got.Queued-ended, missing)
 }
 
 // importSession imports a session. It also returns the number of queued messages that had expired.
 func (b *batch) importSession(ctx context.Context, in api.ImportSession) (none engine.Imported, ended int, err error) {
 	id, now := identify("session", in.ClientId), time.Now()
-	if _, there := b.engine.Session(in.ClientId); !there && b.came(id) || in.Ends != nil && in.Ends.Before(now) {
+	if _, exists := b.engine.Session(in.ClientId); !exists && b.imported(id) || in.Ends != nil && in.Ends.Before(now) {
 		return none, 0, errKept
 	}
 	s := engine.ImportedSession{ClientID: in.ClientId, Username: in.Username}
@@ -136,6 +136,6 @@ func (b *batch) importSession(ctx context.Context, in api.ImportSession) (none e
 	} else {
 		r.here = present
 	}
-	b.note(id, r)
+	b.addReceipt(id, r)
 	return got, ended, err
 }

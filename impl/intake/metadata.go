@@ -27,19 +27,19 @@ func (b *batch) user(ctx context.Context, u api.ImportUser) {
 		b.count("users", u.Name, 1, err)
 		return
 	}
-	it := item{id: identify(u.Plugin, u.Name), source: markOf(b.secret, p.Salt, p.Hash)}
-	old, there := b.store.View().Credential(u.Plugin, u.Name)
-	if there {
-		it.here = markOf(old.Salt)
+	it := item{id: identify(u.Plugin, u.Name), source: fingerprintOf(b.secret, p.Salt, p.Hash)}
+	old, exists := b.store.View().Credential(u.Plugin, u.Name)
+	if exists {
+		it.here = fingerprintOf(old.Salt)
 		it.same = old.Hash == c.Hash || p.Algo == "plain" && !old.Costly() && old.Check(string(p.Hash))
 	}
-	it.put = func() (mark, error) {
-		if there {
-			return markOf(c.Salt), b.store.ReplaceCredential(ctx, c, old.Hash)
+	it.put = func() (fingerprint, error) {
+		if exists {
+			return fingerprintOf(c.Salt), b.store.ReplaceCredential(ctx, c, old.Hash)
 		}
-		return markOf(c.Salt), b.store.PutCredential(ctx, c, raftstore.IfAbsent)
+		return fingerprintOf(c.Salt), b.store.PutCredential(ctx, c, raftstore.IfAbsent)
 	}
-	b.count("users", u.Name, 1, b.settle(it))
+	b.count("users", u.Name, 1, b.reconcile(it))
 }
 
 // admin imports an admin user once. Later changes at the source are not imported.
@@ -50,17 +50,17 @@ func (b *batch) admin(ctx context.Context, a api.ImportAdmin) {
 		return
 	}
 	it := item{id: identify("admin", a.Name), source: present}
-	old, there := b.store.View().User(a.Name)
-	if there && !admin.IsFirstUser(old) {
+	old, exists := b.store.View().User(a.Name)
+	if exists && !admin.IsFirstUser(old) {
 		it.here, it.same = present, old.Hash == h
 	}
-	it.put = func() (mark, error) {
-		if there {
+	it.put = func() (fingerprint, error) {
+		if exists {
 			return present, b.store.ReplaceUserHash(ctx, old, h)
 		}
 		return present, b.store.ImportUser(ctx, a.Name, h, a.Tags)
 	}
-	b.count("admins", a.Name, 1, b.settle(it))
+	b.count("admins", a.Name, 1, b.reconcile(it))
 }
 
 func (b *batch) application(ctx context.Context, in api.ImportApplication) {
@@ -68,29 +68,29 @@ func (b *batch) application(ctx context.Context, in api.ImportApplication) {
 		b.count("applications", in.Id, 1, errors.New("the API key has no secret"))
 		return
 	}
-	value := func(a raftstore.Application, secret string) mark {
-		return markOf(b.secret, fmt.Appendf(nil, "%q %q %q %t %d", secret, a.Name, a.Desc, a.Status, a.Expired))
+	value := func(a raftstore.Application, secret string) fingerprint {
+		return fingerprintOf(b.secret, fmt.Appendf(nil, "%q %q %q %t %d", secret, a.Name, a.Desc, a.Status, a.Expired))
 	}
 	a := raftstore.Application{ID: in.Id, Name: in.Name, Desc: in.Desc, Status: in.Status, Expired: in.Expired}
 	it := item{id: identify("application", a.ID), source: value(a, in.Secret)}
 	view, secret := b.store.View(), ""
-	old, there := view.Application(a.ID)
-	if there {
+	old, exists := view.Application(a.ID)
+	if exists {
 		secret, _ = view.Secret(old) // an unreadable secret counts as different
 		it.here = value(old, secret)
 		it.same = it.here == it.source
 	}
-	it.put = func() (mark, error) {
-		if there {
+	it.put = func() (fingerprint, error) {
+		if exists {
 			if err := b.store.UpdateApplication(ctx, a); err != nil || secret == in.Secret {
 				return it.source, err
 			}
-			return mark{}, errors.New("the API key's secret has changed at the source: delete the key here and run again with --again")
+			return fingerprint{}, errors.New("the API key's secret has changed at the source: delete the key here and run again with --again")
 		}
 		_, err := b.store.CreateApplication(ctx, a, in.Secret)
 		return it.source, err
 	}
-	b.count("applications", a.ID, 1, b.settle(it))
+	b.count("applications", a.ID, 1, b.reconcile(it))
 }
 
 func (b *batch) ban(ctx context.Context, in api.ImportBan) {
@@ -102,9 +102,11 @@ func (b *batch) ban(ctx context.Context, in api.ImportBan) {
 	// The expiry time is part of a ban's identity, so a new ban is imported even if an earlier one expired or was
 	// lifted.
 	it := item{id: identify(fmt.Sprint("ban ", ban.As, ban.Until), ban.Who), source: present}
-	if old, there := b.store.View().Ban(ban.As, ban.Who); there && !old.Ended(time.Now()) {
-		it.here, it.same = markOf(fmt.Append(nil, old.Until)), old.Until == ban.Until
+	if old, exists := b.store.View().Ban(ban.As, ban.Who); exists && !old.Ended(time.Now()) {
+		it.here, it.same = fingerprintOf(fmt.Append(nil, old.Until)), old.Until == ban.Until
 	}
-	it.put = func() (mark, error) { return markOf(fmt.Append(nil, ban.Until)), b.store.PutBan(ctx, ban) }
-	b.count("bans", ban.Who, 1, b.settle(it))
+	it.put = func() (fingerprint, error) {
+		return fingerprintOf(fmt.Append(nil, ban.Until)), b.store.PutBan(ctx, ban)
+	}
+	b.count("bans", ban.Who, 1, b.reconcile(it))
 }

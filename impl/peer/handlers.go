@@ -47,10 +47,10 @@ func (h *Handlers) Latest(ctx context.Context) {
 // Failures is a middleware that encodes management errors as the node API specifies and marks stale responses.
 func (h *Handlers) Failures(f api.StrictHandlerFunc, _ string) api.StrictHandlerFunc {
 	return func(c echo.Context, request any) (any, error) {
-		ctx, without := admin.WithAbsent(c.Request().Context())
+		ctx, omitted := admin.WithAbsent(c.Request().Context())
 		c.SetRequest(c.Request().WithContext(ctx))
 		answer, err := f(c, request)
-		if without.Stale() {
+		if omitted.Stale() {
 			c.Response().Header().Set(staleHeader, "true")
 		}
 		if e, ok := errors.AsType[*admin.Error](err); ok {
@@ -72,7 +72,7 @@ func (h *Handlers) Failures(f api.StrictHandlerFunc, _ string) api.StrictHandler
 }
 
 // query calls the local node and converts the result with out.
-func tell[A, B any](h *Handlers, out func(A) B, f func(admin.Node) (A, error)) (b B, err error) {
+func query[A, B any](h *Handlers, out func(A) B, f func(admin.Node) (A, error)) (b B, err error) {
 	n, err := h.Node()
 	if err != nil {
 		return b, err
@@ -85,12 +85,12 @@ func tell[A, B any](h *Handlers, out func(A) B, f func(admin.Node) (A, error)) (
 }
 
 // queryList is query for lists.
-func tellList[A, B any](h *Handlers, row func(A) B, f func(admin.Node) ([]A, error)) ([]B, error) {
-	return tell(h, func(rows []A) []B { return convert(rows, row) }, f)
+func queryList[A, B any](h *Handlers, row func(A) B, f func(admin.Node) ([]A, error)) ([]B, error) {
+	return query(h, func(rows []A) []B { return convert(rows, row) }, f)
 }
 
 // queryPage is query for pages.
-func tellPage[A, B any](h *Handlers, offset, limit int, row func(A) B, f func(n admin.Node, offset, limit int) ([]A, int, error)) ([]B, int, error) {
+func queryPage[A, B any](h *Handlers, offset, limit int, row func(A) B, f func(n admin.Node, offset, limit int) ([]A, int, error)) ([]B, int, error) {
 	n, err := h.Node()
 	if err != nil {
 		return nil, 0, err
@@ -110,13 +110,13 @@ func (h *Handlers) do(f func(admin.Node) error) error {
 
 // PeerNode implements peer_node.
 func (h *Handlers) PeerNode(ctx context.Context, _ api.PeerNodeRequestObject) (api.PeerNodeResponseObject, error) {
-	i, err := tell(h, infoOut, func(n admin.Node) (admin.NodeInfo, error) { return n.Info(ctx) })
+	i, err := query(h, infoOut, func(n admin.Node) (admin.NodeInfo, error) { return n.Info(ctx) })
 	return api.PeerNode200JSONResponse(i), err
 }
 
 // PeerClients implements peer_clients.
 func (h *Handlers) PeerClients(ctx context.Context, r api.PeerClientsRequestObject) (api.PeerClientsResponseObject, error) {
-	rows, total, err := tellPage(h, r.Params.Offset, r.Params.Limit, clientOut, func(n admin.Node, offset, limit int) ([]admin.Client, int, error) {
+	rows, total, err := queryPage(h, r.Params.Offset, r.Params.Limit, clientOut, func(n admin.Node, offset, limit int) ([]admin.Client, int, error) {
 		return n.Clients(ctx, offset, limit)
 	})
 	return api.PeerClients200JSONResponse{Items: rows, Total: total}, err
@@ -124,7 +124,7 @@ func (h *Handlers) PeerClients(ctx context.Context, r api.PeerClientsRequestObje
 
 // PeerClient implements peer_client.
 func (h *Handlers) PeerClient(ctx context.Context, r api.PeerClientRequestObject) (api.PeerClientResponseObject, error) {
-	rows, err := tellList(h, clientOut, func(n admin.Node) ([]admin.Client, error) { return n.Client(ctx, r.Params.ClientId) })
+	rows, err := queryList(h, clientOut, func(n admin.Node) ([]admin.Client, error) { return n.Client(ctx, r.Params.ClientId) })
 	return api.PeerClient200JSONResponse(rows), err
 }
 
@@ -140,7 +140,7 @@ func (h *Handlers) PeerCleanAcl(ctx context.Context, r api.PeerCleanAclRequestOb
 
 // PeerSessions implements peer_sessions.
 func (h *Handlers) PeerSessions(ctx context.Context, r api.PeerSessionsRequestObject) (api.PeerSessionsResponseObject, error) {
-	rows, total, err := tellPage(h, r.Params.Offset, r.Params.Limit, sessionOut, func(n admin.Node, offset, limit int) ([]admin.Session, int, error) {
+	rows, total, err := queryPage(h, r.Params.Offset, r.Params.Limit, sessionOut, func(n admin.Node, offset, limit int) ([]admin.Session, int, error) {
 		return n.Sessions(ctx, offset, limit)
 	})
 	return api.PeerSessions200JSONResponse{Items: rows, Total: total}, err
@@ -148,13 +148,13 @@ func (h *Handlers) PeerSessions(ctx context.Context, r api.PeerSessionsRequestOb
 
 // PeerSession implements peer_session.
 func (h *Handlers) PeerSession(ctx context.Context, r api.PeerSessionRequestObject) (api.PeerSessionResponseObject, error) {
-	rows, err := tellList(h, sessionOut, func(n admin.Node) ([]admin.Session, error) { return n.Session(ctx, r.Params.ClientId) })
+	rows, err := queryList(h, sessionOut, func(n admin.Node) ([]admin.Session, error) { return n.Session(ctx, r.Params.ClientId) })
 	return api.PeerSession200JSONResponse(rows), err
 }
 
 // PeerSubscriptions implements peer_subscriptions.
 func (h *Handlers) PeerSubscriptions(ctx context.Context, r api.PeerSubscriptionsRequestObject) (api.PeerSubscriptionsResponseObject, error) {
-	rows, total, err := tellPage(h, r.Params.Offset, r.Params.Limit, subscriptionOut, func(n admin.Node, offset, limit int) (
+	rows, total, err := queryPage(h, r.Params.Offset, r.Params.Limit, subscriptionOut, func(n admin.Node, offset, limit int) (
 		[]admin.Subscription, int, error,
 	) {
 		return n.Subscriptions(ctx, offset, limit)
@@ -164,7 +164,7 @@ func (h *Handlers) PeerSubscriptions(ctx context.Context, r api.PeerSubscription
 
 // PeerSubscriptionsOf implements peer_subscriptions_of.
 func (h *Handlers) PeerSubscriptionsOf(ctx context.Context, r api.PeerSubscriptionsOfRequestObject) (api.PeerSubscriptionsOfResponseObject, error) {
-	rows, err := tellList(h, subscriptionOut, func(n admin.Node) ([]admin.Subscription, error) { return n.SubscriptionsOf(ctx, r.Params.ClientId) })
+	rows, err := queryList(h, subscriptionOut, func(n admin.Node) ([]admin.Subscription, error) { return n.SubscriptionsOf(ctx, r.Params.ClientId) })
 	return api.PeerSubscriptionsOf200JSONResponse(rows), err
 }
 
@@ -183,7 +183,7 @@ func filterOf(r admin.Route) string { return r.Topic }
 
 // PeerRoutes implements peer_routes.
 func (h *Handlers) PeerRoutes(ctx context.Context, r api.PeerRoutesRequestObject) (api.PeerRoutesResponseObject, error) {
-	rows, total, err := tellPage(h, r.Params.Offset, r.Params.Limit, filterOf, func(n admin.Node, offset, limit int) ([]admin.Route, int, error) {
+	rows, total, err := queryPage(h, r.Params.Offset, r.Params.Limit, filterOf, func(n admin.Node, offset, limit int) ([]admin.Route, int, error) {
 		return n.Routes(ctx, offset, limit)
 	})
 	return api.PeerRoutes200JSONResponse{Items: rows, Total: total}, err
@@ -191,7 +191,7 @@ func (h *Handlers) PeerRoutes(ctx context.Context, r api.PeerRoutesRequestObject
 
 // PeerRoutesOf implements peer_routes_of.
 func (h *Handlers) PeerRoutesOf(ctx context.Context, r api.PeerRoutesOfRequestObject) (api.PeerRoutesOfResponseObject, error) {
-	rows, err := tellList(h, filterOf, func(n admin.Node) ([]admin.Route, error) { return n.RoutesOf(ctx, r.Params.Filter) })
+	rows, err := queryList(h, filterOf, func(n admin.Node) ([]admin.Route, error) { return n.RoutesOf(ctx, r.Params.Filter) })
 	return api.PeerRoutesOf200JSONResponse(rows), err
 }
 
@@ -204,7 +204,7 @@ func (h *Handlers) PeerPublish(ctx context.Context, r api.PeerPublishRequestObje
 // PeerPlugins implements peer_plugins.
 func (h *Handlers) PeerPlugins(ctx context.Context, _ api.PeerPluginsRequestObject) (api.PeerPluginsResponseObject, error) {
 	h.Latest(ctx)
-	rows, err := tellList(h, pluginOut, func(n admin.Node) ([]admin.Plugin, error) { return n.Plugins(ctx) })
+	rows, err := queryList(h, pluginOut, func(n admin.Node) ([]admin.Plugin, error) { return n.Plugins(ctx) })
 	return api.PeerPlugins200JSONResponse(rows), err
 }
 
@@ -221,7 +221,7 @@ func (h *Handlers) PeerPluginUnload(ctx context.Context, r api.PeerPluginUnloadR
 // PeerPluginConfig implements peer_plugin_config.
 func (h *Handlers) PeerPluginConfig(ctx context.Context, r api.PeerPluginConfigRequestObject) (api.PeerPluginConfigResponseObject, error) {
 	h.Latest(ctx)
-	rows, err := tellList(h, pluginSettingOut, func(n admin.Node) ([]admin.PluginSetting, error) { return n.PluginConfig(ctx, r.Params.Plugin) })
+	rows, err := queryList(h, pluginSettingOut, func(n admin.Node) ([]admin.PluginSetting, error) { return n.PluginConfig(ctx, r.Params.Plugin) })
 	return api.PeerPluginConfig200JSONResponse(rows), err
 }
 
@@ -232,26 +232,26 @@ func (h *Handlers) PeerSetPluginConfig(ctx context.Context, r api.PeerSetPluginC
 
 // PeerListeners implements peer_listeners.
 func (h *Handlers) PeerListeners(ctx context.Context, _ api.PeerListenersRequestObject) (api.PeerListenersResponseObject, error) {
-	rows, err := tellList(h, listenerOut, func(n admin.Node) ([]admin.Listener, error) { return n.Listeners(ctx) })
+	rows, err := queryList(h, listenerOut, func(n admin.Node) ([]admin.Listener, error) { return n.Listeners(ctx) })
 	return api.PeerListeners200JSONResponse(rows), err
 }
 
 // PeerMetrics implements peer_metrics.
 func (h *Handlers) PeerMetrics(ctx context.Context, _ api.PeerMetricsRequestObject) (api.PeerMetricsResponseObject, error) {
-	return tell(h, func(m admin.Metrics) api.PeerMetrics200JSONResponse { return api.PeerMetrics200JSONResponse(m) },
+	return query(h, func(m admin.Metrics) api.PeerMetrics200JSONResponse { return api.PeerMetrics200JSONResponse(m) },
 		func(n admin.Node) (admin.Metrics, error) { return n.Metrics(ctx) })
 }
 
 // PeerStats implements peer_stats.
 func (h *Handlers) PeerStats(ctx context.Context, _ api.PeerStatsRequestObject) (api.PeerStatsResponseObject, error) {
-	return tell(h, func(s admin.Stats) api.PeerStats200JSONResponse { return api.PeerStats200JSONResponse(s) },
+	return query(h, func(s admin.Stats) api.PeerStats200JSONResponse { return api.PeerStats200JSONResponse(s) },
 		func(n admin.Node) (admin.Stats, error) { return n.Stats(ctx) })
 }
 
 // PeerSettings implements peer_settings.
 func (h *Handlers) PeerSettings(ctx context.Context, r api.PeerSettingsRequestObject) (api.PeerSettingsResponseObject, error) {
 	h.Latest(ctx)
-	rows, err := tellList(h, settingOut, func(n admin.Node) ([]admin.Setting, error) { return n.Settings(ctx, admin.Version(r.Params.Api)) })
+	rows, err := queryList(h, settingOut, func(n admin.Node) ([]admin.Setting, error) { return n.Settings(ctx, admin.Version(r.Params.Api)) })
 	return api.PeerSettings200JSONResponse(rows), err
 }
 
@@ -268,13 +268,13 @@ func (h *Handlers) PeerReconfigure(ctx context.Context, _ api.PeerReconfigureReq
 
 // PeerStorage implements peer_storage.
 func (h *Handlers) PeerStorage(ctx context.Context, _ api.PeerStorageRequestObject) (api.PeerStorageResponseObject, error) {
-	s, err := tell(h, storageOut, func(n admin.Node) (admin.Storage, error) { return n.Storage(ctx) })
+	s, err := query(h, storageOut, func(n admin.Node) (admin.Storage, error) { return n.Storage(ctx) })
 	return api.PeerStorage200JSONResponse(s), err
 }
 
 // PeerAlarms implements peer_alarms.
 func (h *Handlers) PeerAlarms(ctx context.Context, _ api.PeerAlarmsRequestObject) (api.PeerAlarmsResponseObject, error) {
-	rows, err := tellList(h, alarmOut, func(n admin.Node) ([]admin.Alarm, error) { return n.Alarms(ctx) })
+	rows, err := queryList(h, alarmOut, func(n admin.Node) ([]admin.Alarm, error) { return n.Alarms(ctx) })
 	return api.PeerAlarms200JSONResponse(rows), err
 }
 
@@ -288,10 +288,10 @@ func (h *Handlers) PeerAsk(ctx context.Context, r api.PeerAskRequestObject) (api
 	if err != nil {
 		return nil, err
 	}
-	said, err := n.Ask(ctx, r.Question, json.RawMessage(args))
+	reply, err := n.Ask(ctx, r.Question, json.RawMessage(args))
 	if err != nil {
 		return nil, err
 	}
-	body, err := json.Marshal(said)
+	body, err := json.Marshal(reply)
 	return api.PeerAsk200ApplicationoctetStreamResponse{Body: bytes.NewReader(body), ContentLength: int64(len(body))}, err
 }

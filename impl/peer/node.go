@@ -38,12 +38,12 @@ const (
 	rowsPerCall = 10_000   // a larger page is fetched in several calls
 )
 
-var errSilent = errors.New("it has missed its heartbeats")
+var errNoHeartbeat = errors.New("it has missed its heartbeats")
 
 // call makes a request and returns the response body.
 func (r *Node) call(f func(*api.APIClient) (*http.Response, error)) ([]byte, error) {
 	if r.o.Down {
-		return nil, admin.Away(r.o.Name, errSilent)
+		return nil, admin.Away(r.o.Name, errNoHeartbeat)
 	}
 	resp, err := f(r.o.Client)
 	if err != nil {
@@ -69,9 +69,9 @@ func (r *Node) call(f func(*api.APIClient) (*http.Response, error)) ([]byte, err
 		return nil, failureIn(f)
 	}
 	err = errors.New(resp.Status)
-	var said api.Failure
-	if json.Unmarshal(body, &said) == nil && said.Message != "" {
-		err = errors.New(said.Message)
+	var reply api.Failure
+	if json.Unmarshal(body, &reply) == nil && reply.Message != "" {
+		err = errors.New(reply.Message)
 	}
 	switch resp.StatusCode {
 	case http.StatusServiceUnavailable, http.StatusNotFound: // the node is starting or stopping, or its release lacks the operation
@@ -322,8 +322,8 @@ func (r *Node) Ask(ctx context.Context, question string, args any) (any, error) 
 	if err != nil {
 		return nil, fmt.Errorf("encode query %s: %w", question, err)
 	}
-	said, err := r.call(func(c *api.APIClient) (*http.Response, error) {
+	reply, err := r.call(func(c *api.APIClient) (*http.Response, error) {
 		return c.PeerAskWithBody(ctx, question, "application/octet-stream", bytes.NewReader(body))
 	})
-	return json.RawMessage(said), err
+	return json.RawMessage(reply), err
 }

@@ -491,9 +491,9 @@ func TestStale(t *testing.T) {
 			"plugins":                   func(ctx context.Context) error { _, err := n.Plugins(ctx); return err },
 			"configuration of a plugin": func(ctx context.Context) error { _, err := n.PluginConfig(ctx, "retainer"); return err },
 		} {
-			ctx, without := admin.WithAbsent(t.Context())
-			if err := ask(ctx); err != nil || without.Stale() != behind {
-				t.Errorf("%s of a node that is behind %t: marked %t, %v", what, behind, without.Stale(), err)
+			ctx, omitted := admin.WithAbsent(t.Context())
+			if err := ask(ctx); err != nil || omitted.Stale() != behind {
+				t.Errorf("%s of a node that is behind %t: marked %t, %v", what, behind, omitted.Stale(), err)
 			}
 		}
 	}

@@ -34,8 +34,8 @@ const (
 )
 
 var (
-	order  = binary.LittleEndian
-	castle = crc32.MakeTable(crc32.Castagnoli)
+	order      = binary.LittleEndian
+	castagnoli = crc32.MakeTable(crc32.Castagnoli)
 )
 
 // none marks an unknown value.
@@ -51,7 +51,7 @@ type File struct {
 }
 
 // errUnreadable means that a file is truncated, corrupt or not a history file.
-var errForeign = errors.New("the file is damaged or is not a history file")
+var errUnreadable = errors.New("the file is damaged or is not a history file")
 
 // Open opens or creates the named history file. An unreadable file is renamed with the suffix ".damaged", replacing any
 // earlier such file, and a new history is started.
@@ -60,7 +60,7 @@ func Open(name string, log *slog.Logger) (*File, error) {
 	switch {
 	case err == nil:
 		return h, nil
-	case errors.Is(err, errForeign):
+	case errors.Is(err, errUnreadable):
 		if err := os.Rename(name, name+".damaged"); err != nil {
 			return nil, fmt.Errorf("rename the damaged history file: %w", err)
 		}
@@ -80,7 +80,7 @@ func open(name string) (_ *File, err error) {
 		return nil, err
 	}
 	if !info.Mode().IsRegular() {
-		return nil, fmt.Errorf("%w: not a regular file", errForeign)
+		return nil, fmt.Errorf("%w: not a regular file", errUnreadable)
 	}
 	f, err := os.OpenFile(name, os.O_RDWR, 0)
 	if err != nil {
@@ -93,13 +93,13 @@ func open(name string) (_ *File, err error) {
 	}()
 	var first [len(head)]byte
 	if info.Size() != size {
-		return nil, fmt.Errorf("%w: its size is %d bytes instead of %d", errForeign, info.Size(), size)
+		return nil, fmt.Errorf("%w: its size is %d bytes instead of %d", errUnreadable, info.Size(), size)
 	}
 	if _, err := f.ReadAt(first[:], 0); err != nil {
 		return nil, err
 	}
 	if first != head {
-		return nil, fmt.Errorf("%w: its header is not that of format version %d", errForeign, version)
+		return nil, fmt.Errorf("%w: its header is not that of format version %d", errUnreadable, version)
 	}
 	h := &File{f: f}
 	return h, h.readMarks()
@@ -149,13 +149,13 @@ func (h *File) Put(at time.Time, figures *[Width]float32) error {
 	}
 	var b [recordSize]byte
 	encode(&b, n, figures)
-	if _, err := h.f.WriteAt(b[:], placeOf(n)); err != nil {
+	if _, err := h.f.WriteAt(b[:], offsetOf(n)); err != nil {
 		return fmt.Errorf("write the history: %w", err)
 	}
 	return nil
 }
 
-func placeOf(n uint32) int64 { return headSize + int64(n)%slots*recordSize }
+func offsetOf(n uint32) int64 { return headSize + int64(n)%slots*recordSize }
 
 func encode(b *[recordSize]byte, n uint32, figures *[Width]float32) {
 	order.PutUint32(b[0:], n)
@@ -166,11 +166,11 @@ func encode(b *[recordSize]byte, n uint32, figures *[Width]float32) {
 }
 
 // isRecord reports whether b is an intact record for step n.
-func holds(b []byte, n uint32) bool {
+func isRecord(b []byte, n uint32) bool {
 	return order.Uint32(b) == n && order.Uint32(b[4:]) == sum(b[:4], b[8:])
 }
 
-func sum(a, b []byte) uint32 { return crc32.Update(crc32.Checksum(a, castle), castle, b) }
+func sum(a, b []byte) uint32 { return crc32.Update(crc32.Checksum(a, castagnoli), castagnoli, b) }
 
 // Sync flushes the file to disk. A power loss can lose anything written since the last Sync.
 func (h *File) Sync() error {

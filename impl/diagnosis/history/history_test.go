@@ -58,16 +58,16 @@ func TestModel(t *testing.T) {
 				h = openAt(t, name)
 			case 2: // a write that was torn
 				n, _ := stepOf(now)
-				if _, err := h.f.WriteAt([]byte{1, 2, 3}, placeOf(n)+int64(r.IntN(recordSize-3))); err != nil {
+				if _, err := h.f.WriteAt([]byte{1, 2, 3}, offsetOf(n)+int64(r.IntN(recordSize-3))); err != nil {
 					t.Fatal(err)
 				}
-				maps.DeleteFunc(model, func(o uint32, _ float32) bool { return placeOf(o) == placeOf(n) })
+				maps.DeleteFunc(model, func(o uint32, _ float32) bool { return offsetOf(o) == offsetOf(n) })
 			default:
 				now = now.Add(Step)
 				v := float32(r.IntN(1000))
 				put(t, h, now, v)
 				n, _ := stepOf(now)
-				maps.DeleteFunc(model, func(o uint32, _ float32) bool { return placeOf(o) == placeOf(n) })
+				maps.DeleteFunc(model, func(o uint32, _ float32) bool { return offsetOf(o) == offsetOf(n) })
 				model[n] = v
 			}
 			if r.IntN(100) != 0 {
@@ -198,7 +198,7 @@ func FuzzRead(f *testing.F) {
 	h := openAt(f, name)
 	f.Fuzz(func(t *testing.T, raw []byte, points uint16, seconds int64) {
 		raw = raw[:min(len(raw), 4096)]
-		for _, at := range []int64{placeOf(n), marksAt, marksAt - int64(len(raw)) - 1} {
+		for _, at := range []int64{offsetOf(n), marksAt, marksAt - int64(len(raw)) - 1} {
 			if _, err := h.f.WriteAt(raw, at); err != nil {
 				t.Fatal(err)
 			}

@@ -68,7 +68,7 @@ func (h *File) Read(s Span, columns []Column) ([][]float64, error) {
 		for range per {
 			if len(have) == 0 {
 				// A span may be longer than the ring. The step number in each record exposes wrapped-around data.
-				at := placeOf(uint32(n))
+				at := offsetOf(uint32(n))
 				have = buf[:min(int64(len(buf)), marksAt-at)]
 				if _, err := h.f.ReadAt(have, at); err != nil {
 					return nil, fmt.Errorf("read the history: %w", err)
@@ -76,7 +76,7 @@ func (h *File) Read(s Span, columns []Column) ([][]float64, error) {
 			}
 			record := have[:recordSize]
 			have = have[recordSize:]
-			if ok && n > 0 && n < math.MaxUint32 && holds(record, uint32(n)) {
+			if ok && n > 0 && n < math.MaxUint32 && isRecord(record, uint32(n)) {
 				for k, c := range columns {
 					v := float64(math.Float32frombits(order.Uint32(record[8+4*c.Number:])))
 					if math.IsNaN(v) || math.IsInf(v, 0) {

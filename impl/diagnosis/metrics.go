@@ -40,7 +40,7 @@ func (m *Monitor) read() *reading {
 
 // metric is one series of the history. Its index in metrics is its column in the file, so append new metrics and never
 // reuse an index.
-type figure struct {
+type metric struct {
 	name string
 	unit api.FigureUnit
 	peak bool // downsample with the maximum instead of the mean
@@ -48,7 +48,7 @@ type figure struct {
 	read func(now, before *reading) float64 // NaN if unknown; before is nil for the first reading
 }
 
-var figures = []figure{
+var metrics = []metric{
 	{"connections", api.FigureUnitCount, false, "Connected clients.", func(r, _ *reading) float64 { return float64(r.gauges.Connections.Count) }},
 	{"sessions", api.FigureUnitCount, false, "Sessions of connected and offline clients.", func(r, _ *reading) float64 { return float64(r.gauges.Sessions.Count) }},
 	{"subscriptions", api.FigureUnitCount, false, "Client subscriptions.", func(r, _ *reading) float64 { return float64(r.gauges.Subscriptions.Count) }},
@@ -121,8 +121,8 @@ func linksQueue(r, _ *reading) float64 {
 // record computes the history record for a reading.
 func record(now, before *reading) (out [history.Width]float32) {
 	for i := range out {
-		if out[i] = float32(math.NaN()); i < len(figures) {
-			out[i] = float32(figures[i].read(now, before))
+		if out[i] = float32(math.NaN()); i < len(metrics) {
+			out[i] = float32(metrics[i].read(now, before))
 		}
 	}
 	return out

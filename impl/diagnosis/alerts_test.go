@@ -147,14 +147,14 @@ func (w *watched) round() []api.Trouble {
 // roundOf is round in which something is done every second.
 func (w *watched) roundOf(do func()) []api.Trouble {
 	w.Helper()
-	for range int(roundEvery / time.Second) {
+	for range int(sampleInterval / time.Second) {
 		do()
 		w.Pass(w.e, time.Second)
 	}
-	if err := w.m.look(context.Background(), func(context.Context, time.Duration) error { return nil }); err != nil {
+	if err := w.m.sampleClients(context.Background(), func(context.Context, time.Duration) error { return nil }); err != nil {
 		w.Fatal(err)
 	}
-	return w.m.standing()
+	return w.m.activeAlerts()
 }
 
 func names(list []api.Trouble) string {
@@ -242,7 +242,7 @@ func TestFiveTroubles(t *testing.T) {
 	if got != want {
 		t.Errorf("troubles after a minute:\n got %s\nwant %s", got, want)
 	}
-	for _, x := range w.m.latest.Load().troubles {
+	for _, x := range w.m.latest.Load().alerts {
 		t.Log(x.Severity, x.Kind, x.Message, x.Figures)
 	}
 
@@ -315,7 +315,7 @@ func TestEachTrouble(t *testing.T) {
 	}
 	for _, b := range all {
 		got := ""
-		for looks := 0; looks < 6 && got != b.want; looks++ {
+		for sampler := 0; sampler < 6 && got != b.want; sampler++ {
 			b.wrong()
 			got = names(w.round())
 		}
@@ -323,7 +323,7 @@ func TestEachTrouble(t *testing.T) {
 			t.Errorf("after a minute: got %q, want %q", got, b.want)
 		}
 		b.mend()
-		for looks := 0; looks < 36 && got != ""; looks++ {
+		for sampler := 0; sampler < 36 && got != ""; sampler++ {
 			got = names(w.round())
 		}
 		if got != "" {
@@ -340,7 +340,7 @@ func BenchmarkLook(b *testing.B) {
 	}
 	never := func(context.Context, time.Duration) error { return nil }
 	for b.Loop() {
-		if err := w.m.look(context.Background(), never); err != nil {
+		if err := w.m.sampleClients(context.Background(), never); err != nil {
 			b.Fatal(err)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 // waits.
 //
 // To use it, wrap the server's listener with Listener and set http.Server.ConnState to ConnState.
-type Gate struct {
+type ConnLimiter struct {
 	max int // 0 means no limit
 
 	mu      sync.Mutex
@@ -26,31 +26,31 @@ type Gate struct {
 }
 
 // NewConnLimiter returns a ConnLimiter for at most max connections. Zero means no limit.
-func NewGate(max int) *Gate {
-	g := &Gate{max: max, open: make(map[net.Conn]*list.Element)}
+func NewConnLimiter(max int) *ConnLimiter {
+	g := &ConnLimiter{max: max, open: make(map[net.Conn]*list.Element)}
 	g.changed.L = &g.mu
 	return g
 }
 
 // Listener wraps l so that it obeys the limit.
-func (g *Gate) Listener(l net.Listener) net.Listener { return &gatedListener{l, g} }
+func (g *ConnLimiter) Listener(l net.Listener) net.Listener { return &limitedListener{l, g} }
 
 // Open returns the number of open connections.
-func (g *Gate) Open() int {
+func (g *ConnLimiter) Open() int {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return len(g.open)
 }
 
 // Evicted returns how many connections were closed to make room for new ones.
-func (g *Gate) Evicted() int64 {
+func (g *ConnLimiter) Evicted() int64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.evicted
 }
 
 // ConnState tracks the state of the server's connections.
-func (g *Gate) ConnState(c net.Conn, s http.ConnState) {
+func (g *ConnLimiter) ConnState(c net.Conn, s http.ConnState) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	el, known := g.open[c]
@@ -72,7 +72,7 @@ func (g *Gate) ConnState(c net.Conn, s http.ConnState) {
 }
 
 // waitForSlot blocks until there is room for another connection. It returns false if the listener was closed.
-func (g *Gate) room() bool {
+func (g *ConnLimiter) waitForSlot() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for g.max > 0 && len(g.open) >= g.max && !g.closed {
@@ -93,7 +93,7 @@ func (g *Gate) room() bool {
 	return !g.closed
 }
 
-func (g *Gate) close() {
+func (g *ConnLimiter) close() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.closed = true
@@ -101,33 +101,39 @@ func (g *Gate) close() {
 }
 
 // limitedListener returns a connection from Accept only when there is room for it.
-type gatedListener struct {
+type limitedListener struct {
 	net.Listener
-	gate *Gate
+	limiter *ConnLimiter
 }
 
 // Accept implements [net.Listener].
-func (l *gatedListener) Accept() (net.Conn, error) {
+func (l *limitedListener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
 	}
-	if !l.gate.room() {
-		return nil, closedBy(c)
+	if !l.limiter.waitForSlot() {
+		return nil, closeLate(c)
 	}
 	return c, nil
 }
 
 // closeLate closes a connection that was accepted while the listener was closing.
-func closedBy(c net.Conn) error {
+func closeLate(c net.Conn) error {
 	_ = c.Close() // nothing was written to it
 	return net.ErrClosed
 }
 
 // Close implements [net.Listener].
-func (l *gatedListener) Close() error {
-	l.gate.close()
+func (l *limitedListener) Close() error {
+	l.limiter.close()
 	return l.Listener.Close()
 }
 
-var _ net.Listener = (*gatedListener)(nil)
+var _ net.Listener = (*limitedListener)(nil)
+
+// Gate is the former name of [ConnLimiter].
+type Gate = ConnLimiter
+
+// NewGate is the former name of [NewConnLimiter].
+func NewGate(max int) *ConnLimiter { return NewConnLimiter(max) }

@@ -16,7 +16,7 @@ const (
 )
 
 // loginThrottle limits failed logins with one token bucket per source address.
-type failures struct {
+type loginThrottle struct {
 	burst   float64
 	every   time.Duration
 	sources int
@@ -32,8 +32,8 @@ type bucket struct {
 	at     time.Time
 }
 
-func newFailures(burst int, every time.Duration, sources int) *failures {
-	return &failures{burst: float64(burst), every: every, sources: sources, bySrc: make(map[netip.Prefix]*list.Element)}
+func newLoginThrottle(burst int, every time.Duration, sources int) *loginThrottle {
+	return &loginThrottle{burst: float64(burst), every: every, sources: sources, bySrc: make(map[netip.Prefix]*list.Element)}
 }
 
 // source returns the address range that one attacker is assumed to control: an IPv4 address or an IPv6 /64.
@@ -48,7 +48,7 @@ func source(a netip.Addr) netip.Prefix {
 }
 
 // wait returns how long src must wait before its next login attempt, or 0 if it may try now.
-func (f *failures) wait(src netip.Addr, now time.Time) time.Duration {
+func (f *loginThrottle) wait(src netip.Addr, now time.Time) time.Duration {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	el := f.bySrc[source(src)]
@@ -65,7 +65,7 @@ func (f *failures) wait(src netip.Addr, now time.Time) time.Duration {
 
 // failed takes a token from the bucket of src. The time spent checking the password earns no tokens, because on a busy
 // node each guess would otherwise pay for the next.
-func (f *failures) failed(src netip.Addr, now time.Time) {
+func (f *loginThrottle) failed(src netip.Addr, now time.Time) {
 	p := source(src)
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -85,7 +85,7 @@ func (f *failures) failed(src netip.Addr, now time.Time) {
 }
 
 // forget resets the buckets of all sources.
-func (f *failures) forget() {
+func (f *loginThrottle) forget() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	clear(f.bySrc)
@@ -93,14 +93,14 @@ func (f *failures) forget() {
 }
 
 // size returns the number of tracked sources.
-func (f *failures) size() int {
+func (f *loginThrottle) size() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.order.Len()
 }
 
 // refill adds the tokens earned since the last update. The caller holds mu.
-func (f *failures) refill(b *bucket, now time.Time) {
+func (f *loginThrottle) refill(b *bucket, now time.Time) {
 	if d := now.Sub(b.at); d > 0 {
 		b.tokens = min(f.burst, b.tokens+float64(d)/float64(f.every))
 		b.at = now

@@ -14,7 +14,7 @@ import (
 )
 
 // checkJSON returns an error that says where body is not valid JSON, or nil.
-func notJSON(body []byte) error {
+func checkJSON(body []byte) error {
 	if !utf8.Valid(body) { // the decoder would substitute U+FFFD
 		return errors.New("the body is not UTF-8")
 	}
@@ -28,19 +28,19 @@ func notJSON(body []byte) error {
 
 // invalidValue returns an error that says what a parameter must be and what it was. field is the schema keyword that
 // the value violates. value is nil if it is unknown.
-func illTyped(name string, schema *openapi3.Schema, field string, value any) *admin.Error {
-	text := "value of '" + name + "' " + wanted(schema, field)
+func invalidValue(name string, schema *openapi3.Schema, field string, value any) *admin.Error {
+	text := "value of '" + name + "' " + describeRule(schema, field)
 	if name == "" {
-		text = "the body " + wanted(schema, field)
+		text = "the body " + describeRule(schema, field)
 	}
-	if came := came(name, value); came != "" && field != "minLength" {
-		text += ", and is " + came
+	if got := describeValue(name, value); got != "" && field != "minLength" {
+		text += ", and is " + got
 	}
 	return &admin.Error{Kind: admin.BadParam, Message: text}
 }
 
 // describeRule describes the values that a schema allows.
-func wanted(schema *openapi3.Schema, field string) string {
+func describeRule(schema *openapi3.Schema, field string) string {
 	switch {
 	case schema == nil:
 	case field == "minLength" && schema.MinLength == 1:
@@ -83,17 +83,17 @@ var typeNames = map[string]string{
 }
 
 // maxEchoedLen is the length in bytes of the longest string that an error message repeats.
-const shownText = 40
+const maxEchoedLen = 40
 
 // describeValue describes a rejected value, or returns "" if it is unknown. It never repeats a secret.
-func came(name string, value any) string {
+func describeValue(name string, value any) string {
 	secret := strings.Contains(name, "password") || strings.Contains(name, "pwd") || strings.Contains(name, "secret")
 	switch v := value.(type) {
 	case nil:
 		return ""
 	case string:
 		switch {
-		case secret || len(v) > shownText:
+		case secret || len(v) > maxEchoedLen:
 			return fmt.Sprintf("a string of %d bytes", len(v))
 		}
 		return "the string " + strconv.Quote(v)

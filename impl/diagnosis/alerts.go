@@ -16,21 +16,21 @@ import (
 )
 
 // askAlerts is the query for the alerts of one node.
-const askTroubles = "troubles"
+const askAlerts = "troubles"
 
 // Alert thresholds.
 const (
-	longWait      = 30 * time.Second       // a message has been queued this long for a client that was connected throughout
-	soonEmpty     = 5 * time.Minute        // a queue that will drain within this time raises no alert
-	slowAck       = 10 * time.Second       // a client that acknowledges more slowly is slow itself, not the victim of a flood
-	manyMessages  = 1000                   // per second from one client to one topic, if that is also half of all traffic
-	manyTimes     = 5                      // reconnects, rejected logins or denied topics within repeatWindow
-	slowSync      = 100 * time.Millisecond // average duration of a disk sync
-	certificateIn = 14 * 24 * time.Hour
-	freeShare     = 0.05 // of the disk, if that is also less than
-	freeBytes     = 5 << 30
-	linger        = 25 * time.Second // intermittent alerts stay listed for two more rounds
-	fewClients    = 5                // more clients with the same alert are reported as one row
+	longWait           = 30 * time.Second       // a message has been queued this long for a client that was connected throughout
+	soonEmpty          = 5 * time.Minute        // a queue that will drain within this time raises no alert
+	slowAck            = 10 * time.Second       // a client that acknowledges more slowly is slow itself, not the victim of a flood
+	floodRate          = 1000                   // per second from one client to one topic, if that is also half of all traffic
+	repeatThreshold    = 5                      // reconnects, rejected logins or denied topics within repeatWindow
+	slowSync           = 100 * time.Millisecond // average duration of a disk sync
+	certificateWarning = 14 * 24 * time.Hour
+	freeShare          = 0.05 // of the disk, if that is also less than
+	freeBytes          = 5 << 30
+	linger             = 25 * time.Second // intermittent alerts stay listed for two more rounds
+	fewClients         = 5                // more clients with the same alert are reported as one row
 )
 
 // order sorts alerts of equal severity so that likely causes come before their effects.
@@ -44,7 +44,7 @@ var severities = []api.TroubleSeverity{api.Critical, api.Warning, api.Notice}
 type numbers = map[string]float64
 
 // trackedAlert is an alert with the time of the last round that found it.
-type trouble struct {
+type trackedAlert struct {
 	api.Trouble
 	seen time.Time
 }
@@ -58,7 +58,7 @@ func keyOf(t *api.Trouble) string {
 var lingering = map[api.TroubleKind]bool{api.TroubleKindSlowConsumer: true, api.TroubleKindQueueFull: true, api.TroubleKindBusyTopic: true}
 
 // detectAlerts computes this node's alerts at the end of a round.
-func (m *Monitor) judge(now *round, last *round) []api.Trouble {
+func (m *Monitor) detectAlerts(now *round, last *round) []api.Trouble {
 	at := now.ended
 	var found []api.Trouble
 	found = append(found, m.disk(now, last)...)
@@ -72,10 +72,10 @@ func (m *Monitor) judge(now *round, last *round) []api.Trouble {
 		})
 	}
 	found = append(found, m.slowClients(now, floods)...)
-	found = append(found, m.again(at)...)
+	found = append(found, m.repeatAlerts(at)...)
 
-	whole := map[api.TroubleKind]bool{} // kinds that are reported as one row for many clients
-	next := make(map[string]trouble, len(found))
+	summarized := map[api.TroubleKind]bool{} // kinds that are reported as one row for many clients
+	next := make(map[string]trackedAlert, len(found))
 	for _, t := range found {
 		if t.Node == nil {
 			t.Node = &m.o.Node
@@ -87,11 +87,11 @@ func (m *Monitor) judge(now *round, last *round) []api.Trouble {
 			t.Since = at
 		}
 		t.Since = t.Since.UTC()
-		next[key] = trouble{t, at}
-		whole[t.Kind] = whole[t.Kind] || t.Figures["clients"] > 0
+		next[key] = trackedAlert{t, at}
+		summarized[t.Kind] = summarized[t.Kind] || t.Figures["clients"] > 0
 	}
 	for key, old := range m.known {
-		if _, there := next[key]; !there && lingering[old.Kind] && at.Sub(old.seen) <= linger && !whole[old.Kind] && old.Figures["clients"] == 0 {
+		if _, there := next[key]; !there && lingering[old.Kind] && at.Sub(old.seen) <= linger && !summarized[old.Kind] && old.Figures["clients"] == 0 {
 			next[key] = old
 		}
 	}
@@ -112,15 +112,15 @@ func worstFirst(list []api.Trouble) {
 }
 
 // activeAlerts returns the alerts of the last round together with those for the currently active alarms.
-func (m *Monitor) standing() []api.Trouble {
-	found := m.latest.Load().troubles
+func (m *Monitor) activeAlerts() []api.Trouble {
+	found := m.latest.Load().alerts
 	out := append(m.alarms(found), found...)
 	worstFirst(out)
 	return out
 }
 
 // explainsCPULoad reports whether an alert accounts for high CPU usage: a message flood or a connection storm.
-func busying(t api.Trouble) bool {
+func explainsCPULoad(t api.Trouble) bool {
 	return t.Kind == api.TroubleKindBusyTopic ||
 		(t.Kind == api.TroubleKindReconnects || t.Kind == api.TroubleKindRefusedLogins) && t.Figures["clients"] > 0
 }
@@ -128,7 +128,7 @@ func busying(t api.Trouble) bool {
 // alarms converts the engine's active alarms to alerts. sampled are the alerts of the last round. Any alarm becomes an
 // alert, with two exceptions. Queue and store alarms are skipped, because sampling reports the same conditions in more
 // detail. Machine-wide CPU and memory alarms are skipped on a node that has only had local clients.
-func (m *Monitor) alarms(beside []api.Trouble) (found []api.Trouble) {
+func (m *Monitor) alarms(sampled []api.Trouble) (found []api.Trouble) {
 	for _, a := range m.o.Engine.Alarms().List() {
 		t := api.Trouble{Kind: api.TroubleKindAlarm, Severity: api.Warning, Since: a.RaisedAt.UTC(), Node: &m.o.Node, Figures: numbers{}}
 		switch a.Severity {
@@ -156,13 +156,13 @@ func (m *Monitor) alarms(beside []api.Trouble) (found []api.Trouble) {
 				name, _, _ = strings.Cut(rest, ".")
 			}
 		case a.ID == "cpu_high_watermark":
-			if !m.happenings.far.Load() || slices.ContainsFunc(beside, busying) {
+			if !m.activity.remoteSeen.Load() || slices.ContainsFunc(sampled, explainsCPULoad) {
 				continue
 			}
 		case a.ID == "process_memory_high_watermark":
 			t.Kind, name = api.TroubleKindMemoryHigh, ""
 		case a.ID == "system_memory_high_watermark": // sorts after the process's alarms, which it would duplicate
-			if !m.happenings.far.Load() || slices.ContainsFunc(found, func(o api.Trouble) bool { return o.Kind == api.TroubleKindMemoryHigh }) {
+			if !m.activity.remoteSeen.Load() || slices.ContainsFunc(found, func(o api.Trouble) bool { return o.Kind == api.TroubleKindMemoryHigh }) {
 				continue
 			}
 			t.Kind, name = api.TroubleKindMemoryHigh, ""
@@ -235,16 +235,16 @@ func (m *Monitor) certificates(now time.Time) (found []api.Trouble) {
 	if m.o.Certificates == nil {
 		return nil
 	}
-	if now.Sub(m.endsAt) >= time.Minute {
-		m.ends, m.endsAt = m.o.Certificates(), now
+	if now.Sub(m.certExpiryAt) >= time.Minute {
+		m.certExpiry, m.certExpiryAt = m.o.Certificates(), now
 	}
 	users := map[time.Time][]string{} // listeners that share a certificate
-	for listener, end := range m.ends {
+	for listener, end := range m.certExpiry {
 		users[end] = append(users[end], listener)
 	}
 	for end, listeners := range users {
 		left := end.Sub(now)
-		if left >= certificateIn {
+		if left >= certificateWarning {
 			continue
 		}
 		slices.Sort(listeners)
@@ -265,7 +265,7 @@ func (m *Monitor) certificates(now time.Time) (found []api.Trouble) {
 // flooded by a single client.
 func (r *round) floods(last *round) (found []api.BusyTopic) {
 	is := func(r *round, x *api.BusyTopic) bool {
-		return x.Messages*deref(x.Share) >= manyMessages && x.Messages*2 >= r.in
+		return x.Messages*deref(x.Share) >= floodRate && x.Messages*2 >= r.in
 	}
 	for i := range r.busy {
 		x := &r.busy[i]
@@ -280,26 +280,26 @@ func (r *round) floods(last *round) (found []api.BusyTopic) {
 }
 
 // alertGroup collects alerts of one kind. It reports up to fewClients individually, and more as one summary row.
-type many struct {
+type alertGroup struct {
 	ranked[api.Trouble]
 	n int
 }
 
-func (l *many) add(weight float64, t api.Trouble) {
-	l.most = fewClients
+func (l *alertGroup) add(weight float64, t api.Trouble) {
+	l.maxLen = fewClients
 	l.n++
 	l.put(weight, t)
 }
 
 // rows returns the alerts. summary is the message format of the summary row, with a verb for the count.
-func (l *many) rows(together string) (found []api.Trouble) {
+func (l *alertGroup) rows(summary string) (found []api.Trouble) {
 	if l.n == 0 {
 		return nil
 	}
 	all := l.cut()
 	if l.n > fewClients {
 		t := all[0].of
-		return []api.Trouble{{Kind: t.Kind, Severity: t.Severity, Message: fmt.Sprintf(together, l.n), Figures: numbers{"clients": float64(l.n)}}}
+		return []api.Trouble{{Kind: t.Kind, Severity: t.Severity, Message: fmt.Sprintf(summary, l.n), Figures: numbers{"clients": float64(l.n)}}}
 	}
 	for _, x := range all {
 		found = append(found, x.of)
@@ -308,20 +308,20 @@ func (l *many) rows(together string) (found []api.Trouble) {
 }
 
 // maxVictims limits how many slow clients are checked for subscribing to a flooded topic.
-const mostVictims = 1000
+const maxVictims = 1000
 
 // slowClients returns alerts for slow consumers and for offline clients with full queues. A client that is slow only
 // because of a flood is not reported.
 func (m *Monitor) slowClients(now *round, floods []api.BusyTopic) []api.Trouble {
-	var slow, away many
+	var slow, offline alertGroup
 	asked := 0
 	for i := range now.samples {
 		s := &now.samples[i]
 		if s.state == fine {
 			continue
 		}
-		if s.out > 0 && len(floods) > 0 && asked < mostVictims && float64(s.ackTime) < milliseconds(slowAck) {
-			if asked++; m.gets(s.id, floods) {
+		if s.out > 0 && len(floods) > 0 && asked < maxVictims && float64(s.ackTime) < milliseconds(slowAck) {
+			if asked++; m.subscribesToAny(s.id, floods) {
 				continue
 			}
 		}
@@ -329,7 +329,7 @@ func (m *Monitor) slowClients(now *round, floods []api.BusyTopic) []api.Trouble 
 		if s.state == full {
 			t.Kind, t.Severity = api.TroubleKindQueueFull, api.Notice
 			t.Message = fmt.Sprintf("The client is offline and its queue of %d messages is full. It is losing %s.", s.queue, losses(s.dropRate))
-			away.add(float64(s.dropRate), t)
+			offline.add(float64(s.dropRate), t)
 			continue
 		}
 		age := max(now.ended.Sub(time.Unix(0, s.oldest)), 0)
@@ -351,7 +351,7 @@ func (m *Monitor) slowClients(now *round, floods []api.BusyTopic) []api.Trouble 
 		}
 		slow.add(float64(s.queue)+float64(s.dropRate), t)
 	}
-	return append(slow.rows("%d clients are consuming messages too slowly."), away.rows("%d offline clients have full queues and are losing messages.")...)
+	return append(slow.rows("%d clients are consuming messages too slowly."), offline.rows("%d offline clients have full queues and are losing messages.")...)
 }
 
 // losses formats a rate of dropped messages.
@@ -363,7 +363,7 @@ func losses(r float32) string {
 }
 
 // subscribesToAny reports whether a client subscribes to any of the topics.
-func (m *Monitor) gets(id string, topics []api.BusyTopic) bool {
+func (m *Monitor) subscribesToAny(id string, topics []api.BusyTopic) bool {
 	for _, s := range m.o.Engine.SubscriptionsOf(id) {
 		bare, _ := topic.CutLocal(s.Filter)
 		if slices.ContainsFunc(topics, func(t api.BusyTopic) bool { return topic.Match(bare, t.Topic) }) {
@@ -374,37 +374,37 @@ func (m *Monitor) gets(id string, topics []api.BusyTopic) bool {
 }
 
 // repeatAlerts returns alerts for repeated reconnects, rejected logins and denied topics.
-func (m *Monitor) again(at time.Time) (found []api.Trouble) {
+func (m *Monitor) repeatAlerts(at time.Time) (found []api.Trouble) {
 	now := at.UnixNano()
-	var back, users, peers, acts many
+	var back, users, peers, deniedTopics alertGroup
 	start := func(r *repeat) time.Time { return time.Unix(0, r.first) }
-	m.happenings.came.each(now, manyTimes, func(id string, n int, r *repeat) {
-		if r.over(now) {
+	m.activity.reconnects.each(now, repeatThreshold, func(id string, n int, r *repeat) {
+		if r.stopped(now) {
 			return
 		}
 		t := api.Trouble{
 			Kind: api.TroubleKindReconnects, Severity: api.Warning, ClientId: &id, Since: start(r), Figures: numbers{"reconnects": float64(n)},
 			Message: fmt.Sprintf("The client has reconnected %d times in the last ten minutes.", n),
 		}
-		if r.also*2 >= n {
+		if r.takeovers*2 >= n {
 			t.Message = fmt.Sprintf("Two devices are using this client ID and disconnecting each other: %d times in the last ten minutes.", n)
 		}
 		back.add(float64(n), t)
 	})
-	crowds := map[string]bool{} // addresses from which several users were rejected
-	m.happenings.peers.each(now, manyTimes, func(address string, n int, r *repeat) {
-		if r.names[fewNames-1] == "" || r.over(now) {
+	sharedAddresses := map[string]bool{} // addresses from which several users were rejected
+	m.activity.peers.each(now, repeatThreshold, func(address string, n int, r *repeat) {
+		if r.names[fewNames-1] == "" || r.stopped(now) {
 			return
 		}
-		crowds[address] = true
+		sharedAddresses[address] = true
 		peers.add(float64(n), api.Trouble{
 			Kind: api.TroubleKindRefusedLogins, Severity: api.Warning, Name: &address, Since: start(r), Figures: numbers{"refused": float64(n)},
 			Message: fmt.Sprintf("%d logins for several users from one address were rejected in the last ten minutes.", n),
 		})
 	})
-	m.happenings.users.each(now, manyTimes, func(_ string, n int, r *repeat) {
+	m.activity.users.each(now, repeatThreshold, func(_ string, n int, r *repeat) {
 		ev := r.event
-		if r.over(now) || crowds[ev.Peer.Addr().Unmap().String()] {
+		if r.stopped(now) || sharedAddresses[ev.Peer.Addr().Unmap().String()] {
 			return
 		}
 		t := api.Trouble{
@@ -416,8 +416,8 @@ func (m *Monitor) again(at time.Time) (found []api.Trouble) {
 		}
 		users.add(float64(n), t)
 	})
-	m.happenings.acts.each(now, manyTimes, func(id string, n int, r *repeat) {
-		if r.over(now) {
+	m.activity.deniedTopics.each(now, repeatThreshold, func(id string, n int, r *repeat) {
+		if r.stopped(now) {
 			return
 		}
 		ev := r.event
@@ -425,7 +425,7 @@ func (m *Monitor) again(at time.Time) (found []api.Trouble) {
 		if ev.Kind == engine.SubscribeRefused {
 			what = "to subscribe"
 		}
-		acts.add(float64(n), api.Trouble{
+		deniedTopics.add(float64(n), api.Trouble{
 			Kind: api.TroubleKindRefusedTopics, Severity: api.Notice, ClientId: &id, Topic: &ev.Topic, Since: start(r), Figures: numbers{"refused": float64(n)},
 			Message: fmt.Sprintf("The access rules denied the client's attempts %s %d times in the last ten minutes.", what, n),
 		})
@@ -433,14 +433,14 @@ func (m *Monitor) again(at time.Time) (found []api.Trouble) {
 	found = append(found, back.rows("%d clients are reconnecting repeatedly.")...)
 	found = append(found, peers.rows("Logins from %d addresses are being rejected repeatedly.")...)
 	found = append(found, users.rows("Logins of %d users are being rejected repeatedly.")...)
-	return append(found, acts.rows("The access rules are repeatedly denying requests from %d clients.")...)
+	return append(found, deniedTopics.rows("The access rules are repeatedly denying requests from %d clients.")...)
 }
 
 // alerts handles askAlerts on this node.
-func (m *Monitor) troubles(ctx context.Context, _ struct{}) (api.Troubles, error) {
+func (m *Monitor) alerts(ctx context.Context, _ struct{}) (api.Troubles, error) {
 	r, st := m.latest.Load(), m.o.Engine.Stats()
-	items := m.standing()
-	if m.happenings.far.Load() && m.open(ctx) && m.admin.DefaultPassword() {
+	items := m.activeAlerts()
+	if m.activity.remoteSeen.Load() && m.hasDashboard(ctx) && m.admin.DefaultPassword() {
 		name := "admin"
 		items = append(items, api.Trouble{
 			Kind: api.TroubleKindDefaultPassword, Severity: api.Notice, Username: &name, Since: m.begun.UTC(), Figures: numbers{},
@@ -469,7 +469,7 @@ func causeOf(t api.Trouble) string {
 
 // Troubles returns the alerts of the whole cluster, most severe first.
 func (m *Monitor) Troubles(ctx context.Context) (api.Troubles, error) {
-	all, err := admin.Ask[api.Troubles](ctx, m.admin, "", askTroubles, struct{}{})
+	all, err := admin.Ask[api.Troubles](ctx, m.admin, "", askAlerts, struct{}{})
 	if err != nil {
 		return api.Troubles{}, err
 	}
@@ -502,7 +502,7 @@ func (m *Monitor) Troubles(ctx context.Context) (api.Troubles, error) {
 }
 
 // hasDashboard reports whether this node has a dashboard listener.
-func (m *Monitor) open(ctx context.Context) bool {
+func (m *Monitor) hasDashboard(ctx context.Context) bool {
 	all, err := m.admin.Listeners(ctx, m.o.Node)
 	return err == nil && slices.ContainsFunc(all, func(l admin.Listener) bool { return l.Service == admin.ServiceDashboard })
 }

@@ -9,14 +9,14 @@ import (
 )
 
 // processStats is a snapshot of the resource usage of the process and its machine.
-type figures struct {
+type processStats struct {
 	memoryTotal, memoryUsed int64
 	tasks                   int
 	maxFiles                int64
 	load                    [3]float64
 }
 
-func readFigures() figures {
+func readProcessStats() processStats {
 	samples := []metrics.Sample{
 		{Name: "/memory/classes/total:bytes"},
 		{Name: "/memory/classes/heap/released:bytes"},
@@ -26,7 +26,7 @@ func readFigures() figures {
 	metrics.Read(samples)
 	value := func(i int) int64 { return int64(samples[i].Value.Uint64()) }
 	total := value(0) - value(1)
-	return figures{
+	return processStats{
 		memoryTotal: total,
 		memoryUsed:  total - value(2) - value(3),
 		tasks:       runtime.NumGoroutine(),

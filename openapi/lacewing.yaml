@@ -5,27 +5,27 @@ info:
   version: '1.0.0'
   license: {name: Apache-2.0}
   description: |
-    What is wrong, with whom, and why: questions that the documented management APIs do not answer. Each is asked of the
-    whole cluster, whichever node is called. The console and `lacewing ctl` use it.
+    Diagnostics and operations that the EMQ-compatible APIs do not offer: alerts, client search, events, metrics history and more. Every request covers the whole cluster, whichever node receives it. The console and `lacewing ctl` use this API.
 
-    It is served beside the REST API v3: to applications on the API listener, to admin users on the dashboard listener and
-    to everybody on the control socket of the node. Every failure is `{"message": ...}`. The header `X-Cluster-Partial` of
-    an answer names the nodes that did not answer and are missing in it. Members of objects may be added; a reader passes over
-    those that it does not know.
+    The API is served next to REST API v3. It accepts API keys (which EMQ calls applications) on the API listener and admin users on the dashboard listener, and needs no credentials on the node's control socket.
 
-    Rates are for a second, over the last ten seconds or so.
+    * Errors have the body `{"message": ...}`.
+    * The response header `X-Cluster-Partial` lists nodes that did not respond and are missing from the result.
+    * Later releases may add fields. Clients must ignore fields that they do not know.
+    * Rates are per second, measured over about the last ten seconds.
+    * In paths and field names, an alert is called a *trouble* and a metric a *figure*.
 
 servers:
   - {url: /api/lacewing/v1, description: 'The listener that served this document.'}
 
 tags:
-  - {name: Troubles, description: 'What needs somebody, worst first.'}
-  - {name: Clients, description: 'Connected or not: who they are, how they are, what happened to them.'}
-  - {name: Topics, description: 'What is published, to whom it goes, what is retained.'}
-  - {name: History, description: Figures of the last seven days.}
+  - {name: Troubles, description: Alerts that need an operator's attention.}
+  - {name: Clients, description: 'Connected and offline clients, their state and their events.'}
+  - {name: Topics, description: 'Topics, subscriptions and retained messages.'}
+  - {name: History, description: Metrics of the last seven days.}
   - {name: Cluster, description: 'The nodes and their state.'}
-  - {name: Connectors, description: 'Web hooks and bridges: what carries events and messages to other systems.'}
-  - {name: Login, description: 'Of admin users, for pages in a browser.'}
+  - {name: Connectors, description: 'Web hooks and bridges, which deliver events and messages to other systems.'}
+  - {name: Login, description: Login tokens for admin users in a browser.}
 
 security: [{application: []}, {adminUser: []}, {login: []}]
 
@@ -34,14 +34,14 @@ paths:
     get:
       operationId: list_troubles
       tags: [Troubles]
-      summary: Say what is wrong
+      summary: List alerts
       description: >-
-        One row for each trouble of the cluster, worst first. An empty list means that all is well. A trouble appears within
-        a minute, and goes when its cause has gone. Where many clients have the same one, it is one row without `client_id`,
-        and `clients` of its figures says how many they are.
+        Returns the cluster's active alerts, most severe first. An empty list means that there are no problems. An alert
+        appears within a minute and disappears when its cause is gone. If many clients have the same alert, they share
+        one row that has no `client_id` and has their number in `figures.clients`.
       responses:
         '200':
-          description: The troubles.
+          description: The alerts.
           content: {application/json: {schema: {$ref: '#/components/schemas/Troubles'}}}
         '401': {$ref: '#/components/responses/Unauthorized'}
 
@@ -49,18 +49,18 @@ paths:
     get:
       operationId: top_clients
       tags: [Clients]
-      summary: Name the worst clients
-      description: Those with the highest value of one figure, without those that have none of it.
+      summary: List the top clients by a metric
+      description: Returns the clients with the highest value of one metric. Clients whose value is zero are omitted.
       parameters:
         - name: by
           in: query
-          description: The figure; those of the rows have the same names.
+          description: The metric to rank by. It has the same name as the field in the result.
           schema: {$ref: '#/components/schemas/ClientFigure'}
         - {$ref: '#/components/parameters/top'}
         - {$ref: '#/components/parameters/node'}
       responses:
         '200':
-          description: 'The clients, worst first.'
+          description: 'The clients, highest value first.'
           content: {application/json: {schema: {$ref: '#/components/schemas/Clients'}}}
         '400': {$ref: '#/components/responses/Wrong'}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -70,8 +70,10 @@ paths:
     get:
       operationId: top_topics
       tags: [Topics]
-      summary: Name the busiest topics
-      description: 'Estimated from a sample of the messages: a topic with less than a thousandth of them may be missing.'
+      summary: List the busiest topics
+      description: >-
+        The rates are estimated from a sample of the messages. A topic with less than 0.1% of the traffic may be
+        missing.
       parameters:
         - name: by
           in: query
@@ -90,14 +92,15 @@ paths:
     get:
       operationId: list_groups
       tags: [Topics]
-      summary: List shared subscriptions by what waits in them
+      summary: List shared subscriptions by queue length
       description: >-
-        What waits for the members of each group and filter. One with members on several nodes is one row.
+        Returns the number of queued messages for each group and filter. A group with members on several nodes is one
+        row.
       parameters:
         - {$ref: '#/components/parameters/top'}
       responses:
         '200':
-          description: 'The groups, the longest queue first.'
+          description: 'The groups, longest queue first.'
           content: {application/json: {schema: {$ref: '#/components/schemas/Groups'}}}
         '400': {$ref: '#/components/responses/Wrong'}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -106,17 +109,18 @@ paths:
     get:
       operationId: browse_topics
       tags: [Topics]
-      summary: Open a branch of the topic tree
+      summary: Browse the topic tree
       description: >-
-        The levels that follow a topic, by name: those of retained messages, of subscriptions, and of what is busy now. A
-        page may have fewer than `limit` where others follow: go on while there is a `next`.
+        Returns the child levels of a topic, sorted by name. The tree consists of retained topics, subscription filters
+        and currently busy topics. A page can be shorter than `limit` even if more follow, so continue until `next` is
+        absent.
       parameters:
-        - {name: under, in: query, description: 'The `topic` of the branch; without it the first level.', schema: {type: string, maxLength: 65535}}
+        - {name: under, in: query, description: The `topic` of the parent level. Omit it for the top level., schema: {type: string, maxLength: 65535}}
         - {$ref: '#/components/parameters/cursor'}
         - {$ref: '#/components/parameters/limit'}
       responses:
         '200':
-          description: One page of the levels.
+          description: One page of levels.
           content: {application/json: {schema: {$ref: '#/components/schemas/TopicLevels'}}}
         '400': {$ref: '#/components/responses/Wrong'}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -125,9 +129,8 @@ paths:
     get:
       operationId: get_retained
       tags: [Topics]
-      summary: Show the retained message of a topic
-      description: >-
-        All nodes have the same one. It stays as it is.
+      summary: Get the retained message of a topic
+      description: Every node has the same retained messages. Reading one does not change it.
       parameters:
         - {name: topic, in: query, required: true, schema: {type: string, minLength: 1, maxLength: 65535}}
       responses:
@@ -143,20 +146,21 @@ paths:
       tags: [Clients]
       summary: Search clients
       description: >-
-        Clients that are connected, and those whose sessions wait for them. Without `sort` they come by client id.
+        Searches connected clients and offline clients that have a session. By default the result is sorted by client
+        ID.
       parameters:
         - {$ref: '#/components/parameters/q'}
         - {$ref: '#/components/parameters/state'}
         - {$ref: '#/components/parameters/node'}
         - name: sort
           in: query
-          description: 'A figure, the highest first; or `client_id`.'
+          description: 'A metric to sort by in descending order, or `client_id`.'
           schema: {$ref: '#/components/schemas/ClientOrder'}
         - {$ref: '#/components/parameters/cursor'}
         - {$ref: '#/components/parameters/limit'}
       responses:
         '200':
-          description: One page of the clients.
+          description: One page of clients.
           content: {application/json: {schema: {$ref: '#/components/schemas/Clients'}}}
         '400': {$ref: '#/components/responses/Wrong'}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -166,31 +170,30 @@ paths:
     post:
       operationId: act_on_clients
       tags: [Clients]
-      summary: Do something to all clients that a search finds
+      summary: Apply an action to many clients
       description: >-
-        The call says how many clients it expects. Where the search finds another number nothing is done, and 409 says how
-        many there are.
+        The request must state how many clients it expects to affect. If the search finds a different number, nothing is
+        changed and the 409 response contains the actual number.
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: '#/components/schemas/ClientAction'}}}
       responses:
         '200':
-          description: What was done.
+          description: The outcome.
           content: {application/json: {schema: {$ref: '#/components/schemas/ClientActionDone'}}}
         '400': {$ref: '#/components/responses/Wrong'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '404': {$ref: '#/components/responses/NotFound'}
         '409':
-          description: The search finds another number.
+          description: The search found a different number of clients.
           content: {application/json: {schema: {$ref: '#/components/schemas/ClientActionRefused'}}}
 
   /clients/{client_id}:
     get:
       operationId: get_client
       tags: [Clients]
-      summary: Show one client
-      description: >-
-        Connected, or away while its session waits for it.
+      summary: Get a client
+      description: 'Returns a connected client, or an offline client that has a session.'
       parameters:
         - {$ref: '#/components/parameters/client_id'}
       responses:
@@ -204,14 +207,14 @@ paths:
     get:
       operationId: get_client_queue
       tags: [Clients]
-      summary: Look into the queue of a client
-      description: 'The messages that have waited for the longest, next first. They stay where they are.'
+      summary: List a client's queued messages
+      description: Returns the oldest queued messages in delivery order. They remain in the queue.
       parameters:
         - {$ref: '#/components/parameters/client_id'}
         - {$ref: '#/components/parameters/top'}
       responses:
         '200':
-          description: The first messages.
+          description: The first messages in the queue.
           content: {application/json: {schema: {$ref: '#/components/schemas/Queue'}}}
         '400': {$ref: '#/components/responses/Wrong'}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -221,15 +224,16 @@ paths:
     post:
       operationId: watch_client
       tags: [Clients]
-      summary: Watch the packets of a client
+      summary: Watch a client's packets
       description: >-
-        All nodes note the packets of the client, without payloads, from the first call until 30 s after the last one. It
-        need not be connected yet. Each node keeps the latest 200. At most 32 clients are watched at a time.
+        All nodes capture the client's packets, without payloads, from the first request until 30 seconds after the
+        last. The client does not have to be connected yet. Each node keeps the latest 200 packets. At most 32 clients
+        can be watched at once.
       parameters:
         - {$ref: '#/components/parameters/client_id'}
       responses:
         '200':
-          description: 'What has passed so far, the oldest first.'
+          description: 'The packets captured so far, oldest first.'
           content: {application/json: {schema: {$ref: '#/components/schemas/Packets'}}}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '409': {$ref: '#/components/responses/Refused'}
@@ -240,18 +244,18 @@ paths:
       tags: [Topics]
       summary: Search subscriptions
       description: >-
-        Those of clients that are connected or away, by client id and filter. Where several parameters are given, all
-        have to fit.
+        Searches the subscriptions of connected and offline clients, sorted by client ID and filter. A subscription must
+        match every parameter that is given.
       parameters:
-        - {name: client_id, in: query, description: Those of this client., schema: {type: string, maxLength: 65535}}
-        - {name: topic, in: query, description: Those that get a message of this topic., schema: {type: string, maxLength: 65535}}
-        - {name: q, in: query, description: 'Those whose filter begins with this text, or has it where the text begins with `*`.', schema: {type: string, maxLength: 65535}}
+        - {name: client_id, in: query, description: Only results for this client ID., schema: {type: string, maxLength: 65535}}
+        - {name: topic, in: query, description: Only subscriptions that match this topic., schema: {type: string, maxLength: 65535}}
+        - {name: q, in: query, description: 'Only subscriptions whose filter starts with this text. With a leading `*`, the text may appear anywhere in the filter.', schema: {type: string, maxLength: 65535}}
         - {$ref: '#/components/parameters/node'}
         - {$ref: '#/components/parameters/cursor'}
         - {$ref: '#/components/parameters/limit'}
       responses:
         '200':
-          description: One page of the subscriptions.
+          description: One page of subscriptions.
           content: {application/json: {schema: {$ref: '#/components/schemas/Subscriptions'}}}
         '400': {$ref: '#/components/responses/Wrong'}
         '401': {$ref: '#/components/responses/Unauthorized'}
@@ -261,15 +265,16 @@ paths:
     get:
       operationId: list_events
       tags: [Clients]
-      summary: Show what happened to clients
+      summary: List client events
       description: >-
-        The newest first: who came, who left and why, what was refused, what was dropped. Each node keeps its latest events
-        in memory (`events.size`); the same event of the same client in a row is one with a count.
+        Returns connects, disconnects with their reasons, rejections and dropped messages, newest first. Each node keeps
+        its latest events in memory (`events.size`). Repeats of the same event for the same client are merged into one
+        row with a count.
       parameters:
-        - {name: client_id, in: query, description: Those of this client., schema: {type: string, maxLength: 65535}}
-        - {name: username, in: query, description: Those of this user., schema: {type: string, maxLength: 65535}}
-        - {name: kind, in: query, description: Those of this kind., schema: {$ref: '#/components/schemas/EventKind'}}
-        - {name: before, in: query, description: Older ones than this time., schema: {type: string, format: date-time}}
+        - {name: client_id, in: query, description: Only results for this client ID., schema: {type: string, maxLength: 65535}}
+        - {name: username, in: query, description: Only events for this username., schema: {type: string, maxLength: 65535}}
+        - {name: kind, in: query, description: Only events of this kind., schema: {$ref: '#/components/schemas/EventKind'}}
+        - {name: before, in: query, description: Only events before this time., schema: {type: string, format: date-time}}
         - {$ref: '#/components/parameters/limit'}
       responses:
         '200':
@@ -282,18 +287,21 @@ paths:
     get:
       operationId: get_history
       tags: [History]
-      summary: Show figures over time
-      description: 'One series for each node and figure, with marks where a node started or a setting was changed.'
+      summary: Get the metrics history
+      description: >-
+        Returns one series per node and metric, with marks for node starts and for changes to settings, plugins and
+        members. The time range is clamped to the last seven days by the node's clock.
       parameters:
         - name: figures
           in: query
-          description: 'Names of figures; without them all that there are.'
+          description: Names of the metrics. The default is all metrics.
           style: form
           explode: false
           schema: {type: array, maxItems: 40, items: {type: string}}
-        - {name: from, in: query, description: 'Begin; without it an hour before the end.', schema: {type: string, format: date-time}}
-        - {name: to, in: query, description: 'End; without it now.', schema: {type: string, format: date-time}}
-        - {name: points, in: query, description: The most values of a series., schema: {type: integer, minimum: 1, maximum: 2000, default: 300}}
+        - {name: from, in: query, description: Start of the range. The default is `last` seconds before the end., schema: {type: string, format: date-time}}
+        - {name: to, in: query, description: End of the range. The default is now., schema: {type: string, format: date-time}}
+        - {name: last, in: query, description: 'Length of the range in seconds, used if `from` is absent. The default is one hour.', schema: {type: integer, minimum: 1, maximum: 2147483647}}
+        - {name: points, in: query, description: Maximum number of values per series., schema: {type: integer, minimum: 1, maximum: 2000, default: 300}}
         - {$ref: '#/components/parameters/node'}
       responses:
         '200':
@@ -307,11 +315,11 @@ paths:
     post:
       operationId: explain
       tags: [Topics]
-      summary: Say what happens to a message, and where its way ends
+      summary: Explain whether a message would be delivered
       description: >-
-        Follows a message from the client that publishes it to the one that should get it: login, access rules, rewriting,
-        routes, shared subscriptions, queue, delivery. Nothing is published, and no login is counted. Name a publisher, a receiver or
-        both.
+        Follows a hypothetical message from its publisher to a receiver through login, access rules, topic rewriting,
+        routing, shared subscriptions, queuing and delivery. Nothing is published, and no login attempt is counted.
+        Specify a publisher, a receiver or both.
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: '#/components/schemas/Question'}}}
@@ -326,12 +334,13 @@ paths:
     get:
       operationId: list_nodes
       tags: [Cluster]
-      summary: Show the nodes
+      summary: List the nodes
       description: >-
-        How each member of the cluster is. Of one that is away there are only its name, its release and a note.
+        Returns the state of each cluster member. For a node that is down, only its name, its release and a note are
+        available.
       responses:
         '200':
-          description: 'The nodes by name, those that are away too.'
+          description: 'The nodes sorted by name, including those that are down.'
           content: {application/json: {schema: {$ref: '#/components/schemas/Nodes'}}}
         '401': {$ref: '#/components/responses/Unauthorized'}
 
@@ -339,27 +348,28 @@ paths:
     post:
       operationId: drain_node
       tags: [Cluster]
-      summary: Have the clients of a node go to the others
+      summary: Drain a node
       description: >-
-        The node takes no clients any more and gives its sessions to the others. The call returns at once; `list_nodes`
-        says how much is left.
+        The node stops accepting clients and moves its sessions to the other nodes. The request returns immediately;
+        `list_nodes` shows the progress.
       parameters:
         - {$ref: '#/components/parameters/of_node'}
       responses:
-        '204': {description: It has begun.}
+        '204': {description: The drain has started.}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '404': {$ref: '#/components/responses/NotFound'}
         '409': {$ref: '#/components/responses/Refused'}
     delete:
       operationId: stop_draining_node
       tags: [Cluster]
-      summary: Take clients again
+      summary: Stop draining a node
       description: >-
-        Ends what `drain_node` has begun. What the node has given away stays where it is.
+        Cancels the drain, so that the node accepts clients again. Sessions that have already moved stay on their new
+        nodes.
       parameters:
         - {$ref: '#/components/parameters/of_node'}
       responses:
-        '204': {description: The node takes clients.}
+        '204': {description: The node accepts clients.}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '404': {$ref: '#/components/responses/NotFound'}
         '409': {$ref: '#/components/responses/Refused'}
@@ -368,14 +378,14 @@ paths:
     post:
       operationId: remove_node
       tags: [Cluster]
-      summary: Take a node out of the cluster
+      summary: Remove a node from the cluster
       description: >-
-        A node that runs leaves once it is drained. One that is away is dismissed: what it had not handed over comes back only with
-        its disk.
+        A running node must be drained first. A node that is down is removed by force, and any sessions and messages
+        that it still had remain only on its disk.
       parameters:
         - {$ref: '#/components/parameters/of_node'}
       responses:
-        '204': {description: It is no member any more.}
+        '204': {description: The node is no longer a member.}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '404': {$ref: '#/components/responses/NotFound'}
         '409': {$ref: '#/components/responses/Refused'}
@@ -384,8 +394,8 @@ paths:
     get:
       operationId: list_listeners
       tags: [Cluster]
-      summary: Name the MQTT listeners
-      description: Those that the nodes have in their configuration, be they open or closed.
+      summary: List the MQTT listeners
+      description: 'Returns the configured MQTT listeners of all nodes, whether open or closed.'
       responses:
         '200':
           description: The listeners by node.
@@ -396,13 +406,13 @@ paths:
     post:
       operationId: stop_listener
       tags: [Cluster]
-      summary: Close a listener
-      description: Who is connected stays. The next start of the node opens it again.
+      summary: Stop a listener
+      description: Existing connections stay open. The listener opens again when the node restarts.
       parameters:
         - {$ref: '#/components/parameters/of_node'}
         - {$ref: '#/components/parameters/of_listener'}
       responses:
-        '204': {description: It is closed.}
+        '204': {description: The listener is closed.}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '404': {$ref: '#/components/responses/NotFound'}
         '409': {$ref: '#/components/responses/Refused'}
@@ -411,13 +421,13 @@ paths:
     post:
       operationId: restart_listener
       tags: [Cluster]
-      summary: Open a listener anew
-      description: As it is configured now. One that is open is closed first.
+      summary: Restart a listener
+      description: 'Closes the listener if it is open, then opens it with its current configuration.'
       parameters:
         - {$ref: '#/components/parameters/of_node'}
         - {$ref: '#/components/parameters/of_listener'}
       responses:
-        '204': {description: It is open.}
+        '204': {description: The listener is open.}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '404': {$ref: '#/components/responses/NotFound'}
         '409': {$ref: '#/components/responses/Refused'}
@@ -426,11 +436,12 @@ paths:
     get:
       operationId: list_connectors
       tags: [Connectors]
-      summary: Show web hooks and bridges
-      description: A row for each node that has one. Counts are since its plugin was started there.
+      summary: List web hooks and bridges
+      description: >-
+        Returns one row per connector and node. Counters start when the connector's plugin starts on that node.
       responses:
         '200':
-          description: 'By kind, name and node.'
+          description: 'The connectors, sorted by kind, name and node.'
           content: {application/json: {schema: {$ref: '#/components/schemas/Connectors'}}}
         '401': {$ref: '#/components/responses/Unauthorized'}
 
@@ -438,17 +449,18 @@ paths:
     post:
       operationId: act_on_connector
       tags: [Connectors]
-      summary: Start, stop or change one
+      summary: 'Start, stop or change a connector'
       description: >-
-        It holds on all nodes and after restarts. The call does not wait for a connection. What is so already is no failure.
+        The action applies to all nodes and persists across restarts. The request does not wait for a connection to be
+        established. Repeating an action succeeds.
       parameters:
         - {name: kind, in: path, required: true, schema: {$ref: '#/components/schemas/ConnectorKind'}}
-        - {name: name, in: path, required: true, description: That of the web hook is `web_hook`., schema: {type: string}}
+        - {name: name, in: path, required: true, description: Name of the connector. The web hook's name is `web_hook`., schema: {type: string}}
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: '#/components/schemas/ConnectorAction'}}}
       responses:
-        '204': {description: It is done.}
+        '204': {description: The action was applied.}
         '400': {$ref: '#/components/responses/Wrong'}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '404': {$ref: '#/components/responses/NotFound'}
@@ -461,8 +473,8 @@ paths:
       security: []
       summary: Log in
       description: >-
-        The token stands for the admin user in `Authorization: Bearer` of every call on the dashboard listener, until it ends, is
-        ended, or the password changes.
+        Returns a token to send as `Authorization: Bearer` on the dashboard listener. The token is valid until it
+        expires, the user logs out, or the password changes.
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: '#/components/schemas/Credentials'}}}
@@ -476,44 +488,42 @@ paths:
     get:
       operationId: get_login
       tags: [Login]
-      summary: Say who is logged in
-      description: >-
-        The admin user whom the credentials of the call belong to.
+      summary: Get the current login
+      description: Returns the admin user that the request's credentials belong to.
       responses:
         '200':
-          description: 'The login. A token that is more than half through is replaced by a new one.'
+          description: The login. It includes a new token if the current one is past half of its lifetime.
           content: {application/json: {schema: {$ref: '#/components/schemas/Login'}}}
         '401': {$ref: '#/components/responses/Unauthorized'}
     delete:
       operationId: log_out
       tags: [Login]
       summary: Log out
-      description: >-
-        Ends the token that comes with the call. A user name with its password has none to end.
+      description: 'Revokes the token that authenticates the request. With Basic authentication, it has no effect.'
       responses:
-        '204': {description: The token is worth nothing any more.}
+        '204': {description: The token is revoked.}
         '401': {$ref: '#/components/responses/Unauthorized'}
 
 components:
   securitySchemes:
-    application: {type: http, scheme: basic, description: An application and its secret; on the API listener.}
-    adminUser: {type: http, scheme: basic, description: An admin user; on the dashboard listener.}
-    login: {type: http, scheme: bearer, description: The token of a login; on the dashboard listener.}
+    application: {type: http, scheme: basic, description: "An API key's ID and secret, on the API listener."}
+    adminUser: {type: http, scheme: basic, description: "An admin user's name and password, on the dashboard listener."}
+    login: {type: http, scheme: bearer, description: 'A login token, on the dashboard listener.'}
 
   parameters:
-    node: {name: node, in: query, description: The one node that is asked; without it all., schema: {type: string}}
+    node: {name: node, in: query, description: Query only this node. The default is all nodes., schema: {type: string}}
     of_node: {name: node, in: path, required: true, description: Name of the node., schema: {type: string}}
-    of_listener: {name: name, in: path, required: true, description: 'As in the list, or with its port: `mqtt:tcp 1883`.', schema: {type: string}}
+    of_listener: {name: name, in: path, required: true, description: "The listener's name as listed, or its type and port, such as `mqtt:tcp 1883`.", schema: {type: string}}
     client_id: {name: client_id, in: path, required: true, schema: {type: string}}
-    top: {name: limit, in: query, description: The most rows., schema: {type: integer, minimum: 1, maximum: 1000, default: 20}}
-    limit: {name: limit, in: query, description: The most rows of the page., schema: {type: integer, minimum: 1, maximum: 1000, default: 50}}
-    cursor: {name: cursor, in: query, description: The `next` of the page before., schema: {type: string, maxLength: 262144}}
+    top: {name: limit, in: query, description: Maximum number of rows., schema: {type: integer, minimum: 1, maximum: 1000, default: 20}}
+    limit: {name: limit, in: query, description: Maximum number of rows in the page., schema: {type: integer, minimum: 1, maximum: 1000, default: 50}}
+    cursor: {name: cursor, in: query, description: The `next` value of the previous page., schema: {type: string, maxLength: 262144}}
     q:
       name: q
       in: query
       description: >-
-        Text with which the client id, the user name or the address begins; `*` stands for any text; `id:`, `user:` and
-        `address:` before it look there alone. Letter case counts for nothing.
+        A prefix of the client ID, username or address, ignoring case. `*` matches any text. Start with `id:`, `user:`
+        or `address:` to search only that field.
       schema: {type: string, maxLength: 65535}
     state:
       name: state
@@ -522,19 +532,19 @@ components:
 
   responses:
     Unauthorized:
-      description: No credentials, or wrong ones.
+      description: Credentials are missing or wrong.
       content: {text/plain: {schema: {type: string}}}
     TooMany:
-      description: 'Too many wrong logins from this address; `Retry-After` says when to come again.'
+      description: Too many failed logins from this address. `Retry-After` says when to try again.
       content: {text/plain: {schema: {type: string}}}
     NotFound:
-      description: There is no such thing.
+      description: The resource does not exist.
       content: {application/json: {schema: {$ref: '#/components/schemas/Failure'}}}
     Wrong:
-      description: The question cannot be understood.
+      description: The request is invalid.
       content: {application/json: {schema: {$ref: '#/components/schemas/Failure'}}}
     Refused:
-      description: It cannot be done; nothing has changed.
+      description: 'The request was rejected, and nothing has changed.'
       content: {application/json: {schema: {$ref: '#/components/schemas/Failure'}}}
 
   schemas:
@@ -549,9 +559,9 @@ components:
       required: [items, clients, messages_in, messages_out, subscriptions]
       properties:
         items: {type: array, items: {$ref: '#/components/schemas/Trouble'}}
-        clients: {type: integer, format: int64, description: Connected now.}
-        messages_in: {type: number, format: double, description: Messages that clients publish in a second.}
-        messages_out: {type: number, format: double, description: Messages that go to clients in a second.}
+        clients: {type: integer, format: int64, description: Number of connected clients.}
+        messages_in: {type: number, format: double, description: Messages published by clients per second.}
+        messages_out: {type: number, format: double, description: Messages sent to clients per second.}
         subscriptions: {type: integer, format: int64}
 
     Trouble:
@@ -562,16 +572,16 @@ components:
           type: string
           enum: [node_away, no_majority, disk_fault, disk_slow, disk_full, alarm, queue_full, slow_consumer, busy_topic, reconnects, refused_logins, refused_topics, certificate_ends, plugin_unhealthy, memory_high, default_password]
         severity: {type: string, enum: [critical, warning, notice]}
-        message: {type: string, description: The trouble in one English sentence.}
-        since: {type: string, format: date-time, description: When it was first seen by the node that tells it.}
-        node: {type: string, description: 'Where; absent where it is no matter of one node.'}
-        client_id: {type: string, description: The client that it is about.}
-        username: {type: string, description: The user that it is about.}
-        topic: {type: string, description: The topic or filter that it is about.}
-        name: {type: string, description: 'Something else that it is about: an alarm, a plugin, a listener.'}
+        message: {type: string, description: A description of the alert in English.}
+        since: {type: string, format: date-time, description: When the reporting node first detected the problem.}
+        node: {type: string, description: The affected node. Absent if the alert is not specific to one node.}
+        client_id: {type: string, description: The affected client.}
+        username: {type: string, description: The affected user.}
+        topic: {type: string, description: The affected topic or filter.}
+        name: {type: string, description: 'Any other subject of the alert, such as an alarm ID, a plugin or a listener.'}
         figures:
           type: object
-          description: The numbers of the sentence, by name.
+          description: 'The numbers in the message, by name.'
           additionalProperties: {type: number, format: double}
 
     ClientFigure:
@@ -594,31 +604,31 @@ components:
       required: [client_id, node, connected, subscriptions, queue, inflight, dropped, in, out, reconnects]
       properties:
         client_id: {type: string}
-        username: {type: string, description: Absent for a client that gave none.}
+        username: {type: string, description: Absent if the client has no username.}
         node: {type: string}
         connected: {type: boolean}
-        address: {type: string, description: 'Address and port, while it is connected.', example: '192.0.2.7:51234'}
-        protocol: {type: string, description: 'While it is connected.', example: MQTT 5.0}
-        since: {type: string, format: date-time, description: 'Since when it is connected, or away.'}
+        address: {type: string, description: IP address and port. Absent while the client is offline., example: '192.0.2.7:51234'}
+        protocol: {type: string, description: Protocol and version. Absent while the client is offline., example: MQTT 5.0}
+        since: {type: string, format: date-time, description: When the client connected or went offline.}
         subscriptions: {type: integer}
-        queue: {type: integer, description: Messages that wait for it.}
-        max_queue: {type: integer, description: 'How many may wait; absent without a limit.'}
-        queue_rate: {type: number, format: double, description: By how many messages a second the queue grows; below 0 it gets shorter.}
-        age: {type: number, format: double, description: Seconds that the oldest message has waited.}
-        inflight: {type: integer, description: Messages sent and not acknowledged.}
-        dropped: {type: integer, format: int64, description: 'Messages that it did not get, since its session began.'}
-        ack_time: {type: number, format: double, description: 'Milliseconds from a message to its acknowledgement, lately, or since one is waited for; absent when there was none.'}
-        in: {type: number, format: double, description: Messages that it publishes in a second.}
-        out: {type: number, format: double, description: Messages that it gets in a second.}
-        reconnects: {type: integer, description: How often it connected again within the last ten minutes.}
+        queue: {type: integer, description: Number of queued messages.}
+        max_queue: {type: integer, description: Maximum queue length. Absent if there is no limit.}
+        queue_rate: {type: number, format: double, description: Growth of the queue in messages per second. Negative if the queue is shrinking.}
+        age: {type: number, format: double, description: 'Age of the oldest queued message, in seconds.'}
+        inflight: {type: integer, description: Messages sent but not yet acknowledged.}
+        dropped: {type: integer, format: int64, description: Messages dropped for this client since its session began.}
+        ack_time: {type: number, format: double, description: 'Recent time to acknowledge a message, or the age of the oldest unacknowledged message if that is greater, in milliseconds. Absent if there is no measurement.'}
+        in: {type: number, format: double, description: Messages published per second.}
+        out: {type: number, format: double, description: Messages received per second.}
+        reconnects: {type: integer, description: Number of reconnects in the last ten minutes.}
 
     Clients:
       type: object
       required: [items, total]
       properties:
         items: {type: array, items: {$ref: '#/components/schemas/Client'}}
-        total: {type: integer, description: How many there are on all pages.}
-        next: {type: string, description: Cursor of the next page; absent on the last one.}
+        total: {type: integer, description: Total number of rows on all pages.}
+        next: {type: string, description: Cursor for the next page. Absent on the last page.}
 
     ClientDetail:
       allOf:
@@ -628,18 +638,18 @@ components:
           properties:
             listener: {type: string, example: 'mqtt:tcp:0.0.0.0:1883'}
             zone: {type: string}
-            keepalive: {type: integer, description: Seconds; 0 for none.}
+            keepalive: {type: integer, description: 'Keep-alive interval in seconds, or 0 if it is disabled.'}
             clean_start: {type: boolean}
-            persistent: {type: boolean, description: The session outlives the connection.}
-            expiry: {type: integer, format: int64, description: 'Seconds that the session lives without a connection; absent for ever.'}
+            persistent: {type: boolean, description: Whether the session is persistent.}
+            expiry: {type: integer, format: int64, description: Session expiry interval in seconds. Absent if the session never expires.}
             session_since: {type: string, format: date-time}
             superuser: {type: boolean}
             mountpoint: {type: string}
-            will_topic: {type: string, description: 'Topic of its will; absent without one.'}
-            certificate: {type: string, description: Subject of its certificate.}
+            will_topic: {type: string, description: Topic of the will message. Absent if there is none.}
+            certificate: {type: string, description: Subject of the client certificate.}
             delivered: {type: integer, format: int64}
             max_inflight: {type: integer}
-            awaiting_release: {type: integer, description: Messages of QoS 2 from it that are not released yet.}
+            awaiting_release: {type: integer, description: QoS 2 messages from the client that are awaiting PUBREL.}
             bytes_in: {type: integer, format: int64}
             bytes_out: {type: integer, format: int64}
 
@@ -650,22 +660,22 @@ components:
         action:
           type: string
           enum: [kick, ban, end_session]
-          description: '`ban` also ends the connections; `end_session` also ends what waits for the client.'
-        client_ids: {type: array, maxItems: 1000, items: {type: string}, description: These clients; then `q` and `state` count for nothing.}
-        q: {type: string, maxLength: 65535, description: As in the search.}
+          description: '`ban` also disconnects the clients. `end_session` also discards their queued messages.'
+        client_ids: {type: array, maxItems: 1000, items: {type: string}, description: 'The clients to act on. If this field is present, `q` and `state` are ignored.'}
+        q: {type: string, maxLength: 65535, description: 'Search text, as in `search_clients`.'}
         state: {$ref: '#/components/schemas/ClientState'}
         node: {type: string}
-        expected: {type: integer, minimum: 0, description: How many clients the search finds.}
-        seconds: {type: integer, format: int64, minimum: 1, maximum: 315360000, default: 600, description: How long a ban lasts.}
-        reason: {type: string, maxLength: 1024, description: Why; kept with a ban.}
+        expected: {type: integer, minimum: 0, description: The number of clients that the search is expected to find.}
+        seconds: {type: integer, format: int64, minimum: 1, maximum: 315360000, default: 600, description: 'Duration of a ban, in seconds.'}
+        reason: {type: string, maxLength: 1024, description: 'The reason, which is stored with a ban.'}
 
     ClientActionDone:
       type: object
       required: [done, failed]
       properties:
         done: {type: integer}
-        failed: {type: integer, description: 'Clients that could not be reached, or had gone.'}
-        left: {type: integer, description: 'Clients for whom there was no time: the call is to be made again for them.'}
+        failed: {type: integer, description: Number of clients that could not be reached or no longer exist.}
+        left: {type: integer, description: Number of clients skipped because the request ran out of time. Repeat the request for them.}
 
     ClientActionRefused:
       type: object
@@ -679,11 +689,11 @@ components:
       required: [topic, payload, size, qos, retain, at]
       properties:
         topic: {type: string}
-        payload: {type: string, format: byte, description: 'Base64; of a long payload the beginning, up to 64 KiB.'}
-        size: {type: integer, description: Bytes of the whole payload.}
+        payload: {type: string, format: byte, description: 'The payload in Base64, truncated to at most 64 KiB.'}
+        size: {type: integer, description: 'Size of the complete payload, in bytes.'}
         qos: {type: integer, minimum: 0, maximum: 2}
         retain: {type: boolean}
-        from: {type: string, description: Client id of the publisher.}
+        from: {type: string, description: Client ID of the publisher.}
         at: {type: string, format: date-time}
 
     Queue:
@@ -698,22 +708,22 @@ components:
       required: [node, number, at, sent, type]
       properties:
         node: {type: string}
-        number: {type: integer, format: int64, description: 'Counts the packets that the node has noted, from 1.'}
+        number: {type: integer, format: int64, description: 'Sequence number of the packet on its node, starting at 1.'}
         at: {type: string, format: date-time}
-        sent: {type: boolean, description: It went from the broker to the client.}
+        sent: {type: boolean, description: Whether the broker sent the packet to the client.}
         type: {type: string, example: PUBLISH}
         packet_id: {type: integer}
-        topic: {type: string, description: 'Or the filters, with blanks between them; cut after 1024 bytes.'}
+        topic: {type: string, description: 'The topic, or the space-separated filters, truncated to 1024 bytes.'}
         qos: {type: integer}
-        size: {type: integer, description: Bytes of the payload.}
-        code: {type: integer, description: Reason code; absent for success.}
+        size: {type: integer, description: Payload size in bytes.}
+        code: {type: integer, description: Reason code. Absent for success.}
 
     Packets:
       type: object
       required: [items, total]
       properties:
         items: {type: array, items: {$ref: '#/components/schemas/Packet'}}
-        total: {type: integer, format: int64, description: With those that are not kept any more.}
+        total: {type: integer, format: int64, description: 'Number of packets captured, including those that have since been discarded.'}
 
     Subscription:
       type: object
@@ -721,7 +731,7 @@ components:
       properties:
         client_id: {type: string}
         node: {type: string}
-        filter: {type: string, description: 'As the client wrote it, with the prefix of a shared subscription.'}
+        filter: {type: string, description: 'The filter as the client sent it, including any shared subscription prefix.'}
         qos: {type: integer, minimum: 0, maximum: 2}
         connected: {type: boolean}
         no_local: {type: boolean}
@@ -742,17 +752,17 @@ components:
       type: object
       required: [at, node, kind, client_id, count]
       properties:
-        at: {type: string, format: date-time, description: Of the last one.}
-        first: {type: string, format: date-time, description: 'Of the first one, where there are several.'}
+        at: {type: string, format: date-time, description: Time of the last occurrence.}
+        first: {type: string, format: date-time, description: 'Time of the first occurrence, if there were several.'}
         node: {type: string}
         kind: {$ref: '#/components/schemas/EventKind'}
         client_id: {type: string}
         username: {type: string}
         address: {type: string}
         by: {type: string, enum: [client, broker, network, operator], description: Who ended the connection.}
-        reason: {type: string, description: 'Why, in words.', example: keep-alive time is over}
-        reason_code: {type: integer, description: That of MQTT 5.}
-        topic: {type: string, description: 'What was refused, or dropped.'}
+        reason: {type: string, description: A description of the reason., example: keep-alive time is over}
+        reason_code: {type: integer, description: The MQTT 5 reason code.}
+        topic: {type: string, description: The topic or filter that was rejected or dropped.}
         count: {type: integer, minimum: 1}
 
     Events:
@@ -760,17 +770,17 @@ components:
       required: [items]
       properties:
         items: {type: array, items: {$ref: '#/components/schemas/Event'}}
-        since: {type: string, format: date-time, description: 'The oldest event that is still kept, of the node that forgets first.'}
+        since: {type: string, format: date-time, description: The time from which every node's event log is complete.}
 
     BusyTopic:
       type: object
       required: [topic, messages, bytes]
       properties:
         topic: {type: string}
-        messages: {type: number, format: double, description: In a second.}
-        bytes: {type: number, format: double, description: In a second.}
-        publisher: {type: string, description: Client id of whoever publishes most of it.}
-        share: {type: number, format: double, description: 'Which part of it, 0 to 1.'}
+        messages: {type: number, format: double, description: Rate per second.}
+        bytes: {type: number, format: double, description: Rate per second.}
+        publisher: {type: string, description: Client ID of the top publisher.}
+        share: {type: number, format: double, description: "The top publisher's share of the messages, from 0 to 1."}
 
     BusyTopics:
       type: object
@@ -782,14 +792,14 @@ components:
       type: object
       required: [group, filter, members, online, queue]
       properties:
-        group: {type: string, description: 'Name of the group; `$queue` for those without one.'}
+        group: {type: string, description: 'Name of the group, or `$queue` for an unnamed group.'}
         filter: {type: string}
         members: {type: integer}
         online: {type: integer}
-        queue: {type: integer, description: 'Messages that wait for its members, whatever subscription they came by.'}
+        queue: {type: integer, description: "Messages queued for the group's members, from any of their subscriptions."}
         queue_rate: {type: number, format: double}
         age: {type: number, format: double}
-        out: {type: number, format: double, description: Messages that go to its members in a second.}
+        out: {type: number, format: double, description: Messages sent to the group's members per second.}
 
     Groups:
       type: object
@@ -802,13 +812,13 @@ components:
       type: object
       required: [level, topic, deeper, retained]
       properties:
-        level: {type: string, description: The last level alone.}
-        topic: {type: string, description: All levels up to it.}
-        deeper: {type: boolean, description: Levels follow.}
-        retained: {type: boolean, description: The topic has a retained message.}
-        retained_below: {type: integer, description: Retained messages at and below it.}
-        subscribers: {type: integer, description: Subscriptions to exactly this filter.}
-        messages: {type: number, format: double, description: 'In a second, at and below it, estimated.'}
+        level: {type: string, description: The name of this level.}
+        topic: {type: string, description: The full topic up to and including this level.}
+        deeper: {type: boolean, description: Whether the level has children.}
+        retained: {type: boolean, description: Whether the topic has a retained message.}
+        retained_below: {type: integer, description: Number of retained messages at and below this level.}
+        subscribers: {type: integer, description: Number of subscriptions to exactly this filter.}
+        messages: {type: number, format: double, description: Estimated rate per second at and below this level.}
         bytes: {type: number, format: double}
 
     TopicLevels:
@@ -824,14 +834,14 @@ components:
       properties:
         node: {type: string}
         figure: {type: string}
-        values: {type: array, description: 'One for each step; null where the node did not run.', items: {type: number, format: double, nullable: true}}
+        values: {type: array, description: 'One value per step, or null where there is no data.', items: {type: number, format: double, nullable: true}}
 
     Mark:
       type: object
       required: [at, kind, text]
       properties:
         at: {type: string, format: date-time}
-        node: {type: string, description: 'Absent where several nodes say the same.'}
+        node: {type: string, description: Absent if several nodes reported the same change.}
         kind: {type: string, enum: [started, setting, plugin, member]}
         text: {type: string}
 
@@ -858,31 +868,31 @@ components:
       required: [topic]
       properties:
         topic: {type: string, minLength: 1, maxLength: 65535}
-        publisher: {type: string, description: Client id of the publisher.}
-        receiver: {type: string, description: Client id of the one that should get the message.}
-        username: {type: string, description: 'Of the publisher, where it is not connected.'}
+        publisher: {type: string, description: Client ID of the publisher.}
+        receiver: {type: string, description: Client ID of the intended receiver.}
+        username: {type: string, description: Username of the publisher. It is used only if the publisher is not connected.}
         qos: {type: integer, minimum: 0, maximum: 2, default: 0}
         retain: {type: boolean, default: false}
-        size: {type: integer, minimum: 0, maximum: 268435455, default: 0, description: Bytes of the payload.}
+        size: {type: integer, minimum: 0, maximum: 268435455, default: 0, description: Payload size in bytes.}
 
     Step:
       type: object
       required: [stage, outcome, message]
       properties:
         stage: {type: string, enum: [login, publish_rules, rewrite, limits, retain, routes, share, receive_rules, session, queue, delivery]}
-        outcome: {type: string, enum: [passes, ends, unsure, note], description: '`ends`: the message gets no further.'}
-        message: {type: string, description: What happens there and why.}
+        outcome: {type: string, enum: [passes, ends, unsure, note], description: '`ends` means that the message stops at this step.'}
+        message: {type: string, description: What happens at this step and why.}
         node: {type: string}
         client_id: {type: string}
-        rule: {type: string, description: The rule that decides.}
-        advice: {type: string, description: What to do about it.}
+        rule: {type: string, description: The rule or setting that decided.}
+        advice: {type: string, description: A suggested fix.}
 
     Explanation:
       type: object
       required: [steps, arrives, receivers]
       properties:
-        arrives: {type: string, enum: ['yes', 'no', later, unsure], description: 'Whether the receiver gets it, or anybody where none is named.'}
-        receivers: {type: integer, description: How many clients would get it.}
+        arrives: {type: string, enum: ['yes', 'no', later, unsure], description: 'Whether the receiver gets the message, or whether any client does if no receiver was specified.'}
+        receivers: {type: integer, description: Number of clients that would get the message.}
         steps: {type: array, items: {$ref: '#/components/schemas/Step'}}
 
     NodeState:
@@ -890,44 +900,44 @@ components:
       required: [node, running, self]
       properties:
         node: {type: string}
-        self: {type: boolean, description: The node that answers.}
+        self: {type: boolean, description: Whether this node handled the request.}
         running: {type: boolean}
         leader: {type: boolean}
-        note: {type: string, description: 'What it waits for, or why it is away.'}
+        note: {type: string, description: 'What the node is waiting for, or why it is down.'}
         release: {type: string}
-        uptime: {type: integer, format: int64, description: Seconds.}
+        uptime: {type: integer, format: int64, description: Uptime in seconds.}
         clients: {type: integer, format: int64}
         sessions: {type: integer, format: int64}
         in: {type: number, format: double}
         out: {type: number, format: double}
-        processor: {type: number, format: double, description: 'Share of its processors that the process uses, 0 to 1.'}
-        memory: {type: integer, format: int64, description: Bytes that the process has.}
-        memory_limit: {type: integer, format: int64, description: Bytes that it may have.}
+        processor: {type: number, format: double, description: 'CPU usage, from 0 to 1.'}
+        memory: {type: integer, format: int64, description: 'Memory used by the process, in bytes.'}
+        memory_limit: {type: integer, format: int64, description: Memory limit in bytes.}
         durability: {type: string, enum: [fsync, interval, 'off', memory]}
-        disk_fault: {type: string, description: 'Why nothing new can be stored; absent while it can.'}
-        disk_used: {type: integer, format: int64, description: Bytes of its data.}
+        disk_fault: {type: string, description: Why the store is rejecting writes. Absent while it accepts them.}
+        disk_used: {type: integer, format: int64, description: Size of the store in bytes.}
         disk_free: {type: integer, format: int64}
-        sync_time: {type: number, format: double, description: 'Milliseconds for a sync of the disk, lately.'}
-        draining: {type: boolean, description: It gives its clients to the others.}
-        drained: {type: boolean, description: 'It has given them all, and may leave.'}
-        left: {type: integer, format: int64, description: 'Sessions and messages that it has still to give.'}
-        plugins: {type: array, items: {type: string, example: emqx_retainer}, description: 'Those that are active, also the ones that v3 does not list.'}
+        sync_time: {type: number, format: double, description: 'Recent duration of a disk sync, in milliseconds.'}
+        draining: {type: boolean, description: Whether the node is moving its clients to other nodes.}
+        drained: {type: boolean, description: 'Whether the drain is complete, so that the node can leave.'}
+        left: {type: integer, format: int64, description: Number of sessions and messages that remain to be moved.}
+        plugins: {type: array, items: {type: string, example: emqx_retainer}, description: 'The active plugins, including those that REST API v3 does not list.'}
         links: {type: array, items: {$ref: '#/components/schemas/Link'}}
 
     Link:
       type: object
       required: [node, up, queue]
       properties:
-        node: {type: string, description: To whom.}
+        node: {type: string, description: The node at the other end of the link.}
         up: {type: boolean}
-        queue: {type: integer, description: Messages that wait for it.}
+        queue: {type: integer, description: Number of queued messages.}
 
     Nodes:
       type: object
       required: [items, majority]
       properties:
         items: {type: array, items: {$ref: '#/components/schemas/NodeState'}}
-        majority: {type: boolean, description: Settings can be changed.}
+        majority: {type: boolean, description: 'Whether the cluster has a quorum, so that settings can be changed.'}
 
     Listener:
       type: object
@@ -935,7 +945,7 @@ components:
       properties:
         node: {type: string}
         name: {type: string, example: 'mqtt:tcp external'}
-        address: {type: string, description: As `listen_on` of the REST API v3.}
+        address: {type: string, description: The same as `listen_on` in REST API v3.}
         open: {type: boolean}
 
     Listeners:
@@ -952,8 +962,9 @@ components:
     ConnectorState:
       type: string
       description: >-
-        `away`: the other system is tried again and again. `standby`: another node runs the bridge, and gets the messages of
-        this one. `removed`: it is not configured any more, and messages of it are left.
+        `away`: the remote system is unreachable, and the connector keeps retrying. `standby`: another node runs the
+        bridge and receives this node's messages for it. `removed`: the connector is no longer configured but still has
+        queued messages.
       enum: [running, connecting, away, stopped, standby, removed]
       x-enum-varnames: [ConnectorRunning, ConnectorConnecting, ConnectorAway, ConnectorStopped, ConnectorStandby, ConnectorRemoved]
 
@@ -965,26 +976,26 @@ components:
         name: {type: string}
         node: {type: string}
         state: {$ref: '#/components/schemas/ConnectorState'}
-        address: {type: string, description: Absent where the configuration of this node does not have it.}
-        queue: {type: integer, description: 'Messages or events that wait, or are not acknowledged yet.'}
-        queue_bytes: {type: integer, format: int64, description: Of those that have not gone out.}
-        oldest: {type: string, format: date-time, description: Since when the first of them waits.}
+        address: {type: string, description: Absent if this node's configuration does not have the connector.}
+        queue: {type: integer, description: Messages or events that are queued or not yet acknowledged.}
+        queue_bytes: {type: integer, format: int64, description: 'Size of the unsent messages, in bytes.'}
+        oldest: {type: string, format: date-time, description: When the oldest queued message arrived.}
         sent: {type: integer, format: int64}
         received: {type: integer, format: int64}
-        dropped: {type: integer, format: int64, description: 'Given up: refused, or at the bound of the queue.'}
-        late: {type: integer, format: int64, description: Messages from before the bridge moved that went out behind newer ones.}
-        out: {type: number, format: double, description: Sent in a second.}
-        in: {type: number, format: double, description: Received in a second.}
-        error: {type: string, description: The last one; it may be over.}
+        dropped: {type: integer, format: int64, description: Messages dropped because they were rejected or the queue was full.}
+        late: {type: integer, format: int64, description: Messages queued before the bridge moved to another node that were sent after newer ones.}
+        out: {type: number, format: double, description: Messages sent per second.}
+        in: {type: number, format: double, description: Messages received per second.}
+        error: {type: string, description: 'The most recent error, which may have been resolved since.'}
         error_at: {type: string, format: date-time}
-        forwards: {type: array, items: {type: string}, description: Filters whose messages go out over a bridge.}
+        forwards: {type: array, items: {type: string}, description: Filters of the messages that a bridge forwards.}
         subscriptions: {type: array, items: {$ref: '#/components/schemas/BridgeSubscription'}}
 
     BridgeSubscription:
       type: object
       required: [topic, qos]
       properties:
-        topic: {type: string, description: A filter at the far end.}
+        topic: {type: string, description: A filter that the bridge subscribes to on the remote broker.}
         qos: {type: integer}
 
     Connectors:
@@ -996,8 +1007,8 @@ components:
     ConnectorVerb:
       type: string
       description: >-
-        After `stop` nothing is sent, and the queue goes on taking. `purge` drops what waits. `reset` takes back all actions
-        before, so that the configuration holds. The last four are for bridges.
+        `stop` stops sending, but messages are still queued. `purge` discards the queued messages. `reset` undoes all
+        earlier actions, so that the configuration applies. The last four actions are only for bridges.
       enum: [start, stop, purge, reset, add_forward, del_forward, add_subscription, del_subscription]
       x-enum-varnames: [ActionStart, ActionStop, ActionPurge, ActionReset, ActionAddForward, ActionDelForward, ActionAddSubscription, ActionDelSubscription]
 
@@ -1006,8 +1017,8 @@ components:
       required: [action]
       properties:
         action: {$ref: '#/components/schemas/ConnectorVerb'}
-        topic: {type: string, maxLength: 16384, description: The filter that is added or deleted.}
-        qos: {type: integer, minimum: 0, maximum: 2, description: Of a subscription; 1 without it.}
+        topic: {type: string, maxLength: 16384, description: The filter to add or delete.}
+        qos: {type: integer, minimum: 0, maximum: 2, description: QoS of a subscription. The default is 1.}
 
     Credentials:
       type: object
@@ -1020,8 +1031,8 @@ components:
       type: object
       required: [username, default_password]
       properties:
-        token: {type: string, description: 'New ones only.'}
+        token: {type: string, description: Present only if a new token was issued.}
         ends: {type: string, format: date-time}
         username: {type: string}
-        node: {type: string, description: The node that answers.}
-        default_password: {type: boolean, description: 'The password is the one that every installation has, and ought to be changed.'}
+        node: {type: string, description: Whether this node handled the request.}
+        default_password: {type: boolean, description: 'Whether the user still has the default password, which should be changed.'}

@@ -5,24 +5,22 @@ info:
   version: '1.0.0'
   license: {name: Apache-2.0}
   description: |
-    Control of one node: what operators need and neither of the two documented management APIs has. The command
-    `lacewing ctl` is a client of it.
+    Operations on a single node that the EMQ-compatible APIs do not offer. `lacewing ctl` is a client of this API.
 
-    It is served to admin users on the dashboard listener, and with full rights on the control socket in the data directory of
-    the node, which only the account of the node can open. Every failure is `{"message": ...}`.
+    The API is served to admin users on the dashboard listener. It is also served without credentials on the control socket in the node's data directory, which only the node's operating system user can open. Errors have the body `{"message": ...}`.
 
 servers:
   - {url: /api/node, description: 'The listener that served this document: dashboard (18083) or the control socket.'}
 
 tags:
   - {name: Node, description: The process and its machine.}
-  - {name: Configuration, description: 'Values with their origin, and what is read again from disk.'}
+  - {name: Configuration, description: 'Settings with their origins, and reloading files.'}
   - {name: Sessions, description: Sessions and their packets.}
   - {name: Retained, description: Retained messages.}
-  - {name: Metadata, description: Stored metadata as a whole.}
-  - {name: Import, description: 'What `lacewing migrate` brings from another broker.'}
-  - {name: Cluster, description: Who is in the cluster.}
-  - {name: Members, description: 'What the nodes of a cluster ask each other. Served on the cluster port alone, whose connections have proven that they know the cookie.'}
+  - {name: Metadata, description: Backup and restore of the replicated metadata.}
+  - {name: Import, description: Data that `lacewing migrate` imports from another broker.}
+  - {name: Cluster, description: Cluster membership.}
+  - {name: Members, description: 'Internal calls between cluster members. They are served only on the cluster port, where each connection must prove that it knows the cluster cookie.'}
 
 security: [{adminUser: []}]
 
@@ -31,8 +29,8 @@ paths:
     get:
       operationId: node_status
       tags: [Node]
-      summary: Say who answers
-      description: 'Name, version, uptime and addresses of the node, the limits it has found, and its listeners.'
+      summary: Get the node's status
+      description: "Returns the node's name, version, uptime, addresses, detected resource limits and listeners."
       responses:
         '200':
           description: The node.
@@ -43,11 +41,12 @@ paths:
     get:
       operationId: vm
       tags: [Node]
-      summary: Show memory, goroutines and the scheduler
-      description: 'Figures of the Go runtime. 409 while the plugin recon is not active.'
+      summary: Get Go runtime statistics
+      description: >-
+        Returns memory, goroutine and scheduler statistics. Fails with 409 unless the `recon` plugin is active.
       responses:
         '200':
-          description: The figures.
+          description: The statistics.
           content: {application/json: {schema: {$ref: '#/components/schemas/VM'}}}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '409': {$ref: '#/components/responses/Refused'}
@@ -57,10 +56,12 @@ paths:
       operationId: vm_collect
       tags: [Node]
       summary: Collect garbage
-      description: 'Collects garbage now and gives unused memory back to the system. 409 while the plugin recon is not active.'
+      description: >-
+        Runs the garbage collector and returns unused memory to the operating system. Fails with 409 unless the `recon`
+        plugin is active.
       responses:
         '200':
-          description: What it freed.
+          description: The amount of memory freed.
           content: {application/json: {schema: {$ref: '#/components/schemas/Collected'}}}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '409': {$ref: '#/components/responses/Refused'}
@@ -71,8 +72,8 @@ paths:
       tags: [Node]
       summary: Take a profile
       description: >-
-        A profile of the running process. `cpu` is taken over the given seconds, the others show the moment.
-        409 while the plugin recon is not active or another processor profile is being taken.
+        Profiles the running process. The `cpu` profile runs for the given number of seconds, and the others are
+        snapshots. Fails with 409 if the `recon` plugin is not active or another CPU profile is running.
       parameters:
         - name: name
           in: path
@@ -80,11 +81,11 @@ paths:
           schema: {type: string, enum: [cpu, heap, allocs, goroutine, block, mutex, threadcreate]}
         - name: seconds
           in: query
-          description: The length of a processor profile.
+          description: 'Duration of a CPU profile, in seconds.'
           schema: {type: integer, minimum: 1, maximum: 60, default: 10}
         - name: debug
           in: query
-          description: '0 for the form that `go tool pprof` reads, 1 or 2 for text.'
+          description: '0 for the binary format of `go tool pprof`, 1 or 2 for text.'
           schema: {type: integer, minimum: 0, maximum: 2, default: 0}
       responses:
         '200':
@@ -99,11 +100,11 @@ paths:
       tags: [Configuration]
       summary: Reload files
       description: >-
-        Reloads the named files on this node: the ACL file, the certificates of the listeners, or the configuration file. Without
-        names it reloads the ACL file and the certificates, as SIGHUP does. A file that is invalid or would need a restart is
-        rejected, and so is an ACL file that is missing or has lost all of its rules. The previous version of a rejected file
-        stays in use, and the other files are still reloaded. A node that never had an ACL file rejects `acl` alone, and leaves it
-        out of the answer when other files are named too.
+        Reloads the named files on this node: the ACL file, the listeners' certificates or the configuration file. By
+        default it reloads the ACL file and the certificates, as SIGHUP does. A file is rejected if it is invalid or
+        would need a restart. An ACL file is also rejected if it is missing or has lost all of its rules. The previous
+        version of a rejected file stays in use, and the other files are still reloaded. On a node that never had an ACL
+        file, `acl` is rejected if it is the only name, and otherwise omitted from the response.
       parameters:
         - name: what
           in: query
@@ -112,7 +113,7 @@ paths:
           schema: {type: array, items: {type: string, enum: [acl, certificates, configuration]}}
       responses:
         '200':
-          description: What was read.
+          description: The files that were reloaded.
           content: {application/json: {schema: {$ref: '#/components/schemas/Reloaded'}}}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '409': {$ref: '#/components/responses/Refused'}
@@ -121,8 +122,8 @@ paths:
     get:
       operationId: effective_configs
       tags: [Configuration]
-      summary: List every value and where it came from
-      description: 'Every key of the node with the value in effect. Secrets are stars.'
+      summary: List all settings and their origins
+      description: Returns every configuration key with its effective value. Secrets are masked.
       responses:
         '200':
           description: The values.
@@ -135,12 +136,13 @@ paths:
     delete:
       operationId: drop_session
       tags: [Sessions]
-      summary: End a session
-      description: 'Closes the connection of the client if there is one, and forgets its session with subscriptions and queue.'
+      summary: Delete a session
+      description: >-
+        Disconnects the client if it is connected, and deletes its session with its subscriptions and queued messages.
       parameters:
         - {name: client_id, in: path, required: true, schema: {type: string, minLength: 1}}
       responses:
-        '204': {description: The session is gone.}
+        '204': {description: The session was deleted.}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '404': {$ref: '#/components/responses/NotFound'}
 
@@ -149,7 +151,7 @@ paths:
       operationId: set_password
       tags: [Metadata]
       summary: Set the password of an admin user
-      description: 'For who has forgotten it: the old password is not asked for.'
+      description: Resets a forgotten password. The old password is not required.
       parameters:
         - {name: name, in: path, required: true, schema: {type: string, minLength: 1}}
       requestBody:
@@ -166,7 +168,9 @@ paths:
       operationId: list_plugins
       tags: [Node]
       summary: List the plugins
-      description: 'Every plugin of this build, whichever document lists it, under the prefix `emqx_`, by name, with its place in the order of authentication and what it lacks.'
+      description: >-
+        Returns every plugin in this build, sorted by name and prefixed with `emqx_`. Each row includes the plugin's
+        position in the authentication order and any unavailable dependencies.
       responses:
         '200':
           description: The plugins.
@@ -177,12 +181,12 @@ paths:
     post:
       operationId: reload_plugin
       tags: [Node]
-      summary: Stop a plugin and start it again
-      description: 'The plugin reads its configuration anew. A plugin that is not active is refused.'
+      summary: Restart a plugin
+      description: The plugin reloads its configuration. The request is rejected if the plugin is not active.
       parameters:
         - {name: name, in: path, required: true, description: 'Plugin name, with or without prefix.', schema: {type: string, minLength: 1}}
       responses:
-        '204': {description: The plugin runs again.}
+        '204': {description: The plugin was restarted.}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '409': {$ref: '#/components/responses/Refused'}
 
@@ -191,7 +195,7 @@ paths:
       operationId: list_scripts
       tags: [Node]
       summary: List the Lua scripts
-      description: Those of this node, in the order in which they are called. Needs the plugin `lua_hook`.
+      description: Returns this node's scripts in the order in which they are called. Requires the `lua_hook` plugin.
       responses:
         '200':
           description: The scripts.
@@ -204,23 +208,23 @@ paths:
       operationId: switch_script
       tags: [Node]
       summary: Load or unload a Lua script
-      description: |
-        `load` and `reload` read the file; if it is broken, what runs under its name goes on. `unload` holds until the
-        plugin starts again. `disable` also renames `name.lua` to `name.lua.x`; `enable` renames it back and loads it.
-        Each may be repeated. Needs the plugin `lua_hook`.
+      description: >-
+        `load` and `reload` read the script's file. If the file has an error, the previous version keeps running.
+        `unload` lasts until the plugin restarts. `disable` also renames `name.lua` to `name.lua.x`, and `enable`
+        renames it back and loads it. Every action is idempotent. Requires the `lua_hook` plugin.
       parameters:
         - name: action
           in: path
           required: true
-          description: What to do.
+          description: The action.
           schema: {$ref: '#/components/schemas/ScriptAction'}
         - name: script
           in: query
           required: true
-          description: Name of the file, with or without `.lua`, and without a folder.
+          description: File name without a directory. The `.lua` suffix is optional.
           schema: {type: string, minLength: 1}
       responses:
-        '204': {description: It is in effect.}
+        '204': {description: The action was applied.}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '404': {$ref: '#/components/responses/NotFound'}
         '409': {$ref: '#/components/responses/Refused'}
@@ -229,16 +233,16 @@ paths:
     post:
       operationId: test_login
       tags: [Sessions]
-      summary: Ask who would let a client in, and to which topic
+      summary: Test a login and topic access
       description: >-
-        Each authenticator is asked in its order, and then each source of access rules, up to the one that decides. Nobody connects,
-        and nothing is published. What a database or a service is asked is what a login would ask it.
+        Runs the authenticators in order, then the ACL sources, until one decides. No client connects and nothing is
+        published. Databases and external services receive the same queries as for a real login.
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: '#/components/schemas/LoginTest'}}}
       responses:
         '200':
-          description: What each has answered.
+          description: The decision of each authenticator and ACL source.
           content: {application/json: {schema: {$ref: '#/components/schemas/LoginTested'}}}
         '401': {$ref: '#/components/responses/Unauthorized'}
 
@@ -246,25 +250,27 @@ paths:
     get:
       operationId: trace
       tags: [Sessions]
-      summary: Watch the packets of a client or a topic
+      summary: Trace the packets of a client or topic
       description: >-
-        One JSON object for each packet, each on its own line, until the caller closes the connection or the time is over. With
-        client and topic both have to match. Payloads are not shown. A caller that reads too slowly misses packets; how many is in
-        `missed` of the next line.
+        Streams one JSON object per line for each packet, until the caller disconnects or the time limit is reached. If
+        both a client and a topic are given, a packet must match both. Payloads are not included. If the caller reads
+        too slowly, packets are skipped and counted in `missed` on the next line.
       parameters:
-        - {name: client_id, in: query, description: The client identifier., schema: {type: string}}
+        - {name: client_id, in: query, description: The client ID., schema: {type: string}}
         - {name: topic, in: query, description: A topic filter., schema: {type: string}}
         - name: seconds
           in: query
-          description: The longest time.
+          description: Time limit in seconds.
           schema: {type: integer, minimum: 1, maximum: 86400, default: 600}
         - name: file
           in: query
-          description: 'Where the caller keeps the packets. The trace is listed with it then, and others can stop it.'
+          description: >-
+            The file to which the caller writes the trace. A trace with a file appears in the list of traces and can be
+            stopped by other callers.
           schema: {type: string, minLength: 1, maxLength: 4096}
       responses:
         '200':
-          description: The packets, one TracedPacket on each line.
+          description: 'The packets, one TracedPacket per line.'
           content: {application/x-ndjson: {schema: {$ref: '#/components/schemas/TracedPacket'}}}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '409': {$ref: '#/components/responses/Refused'}
@@ -273,8 +279,8 @@ paths:
     get:
       operationId: list_traces
       tags: [Sessions]
-      summary: List the traces into files
-      description: 'The traces that have named a file and still run, the oldest first.'
+      summary: List file traces
+      description: 'Returns the running traces that have a file, oldest first.'
       responses:
         '200':
           description: The traces.
@@ -285,14 +291,14 @@ paths:
     delete:
       operationId: stop_traces
       tags: [Sessions]
-      summary: Stop traces into files
-      description: 'Ends the listed traces of exactly this client, or of exactly this filter.'
+      summary: Stop file traces
+      description: Stops the file traces for exactly this client ID or filter.
       parameters:
-        - {name: client_id, in: query, description: The client identifier., schema: {type: string}}
+        - {name: client_id, in: query, description: The client ID., schema: {type: string}}
         - {name: topic, in: query, description: The topic filter., schema: {type: string}}
       responses:
         '200':
-          description: How many there were.
+          description: The number of items affected.
           content: {application/json: {schema: {$ref: '#/components/schemas/Counted'}}}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '404': {$ref: '#/components/responses/NotFound'}
@@ -301,8 +307,10 @@ paths:
     post:
       operationId: stop_listener
       tags: [Node]
-      summary: Close an MQTT listener
-      description: 'Nobody can connect to it any more; who is connected stays. It is open again after a restart of it or of the node.'
+      summary: Stop an MQTT listener
+      description: >-
+        The listener stops accepting connections, and existing connections stay open. It opens again when it or the node
+        is restarted.
       parameters: [{$ref: '#/components/parameters/ListenerName'}]
       responses:
         '204': {description: The listener is closed.}
@@ -314,8 +322,9 @@ paths:
     post:
       operationId: restart_listener
       tags: [Node]
-      summary: Open an MQTT listener anew
-      description: 'Closes the listener if it is open, and opens it as it is configured. Who is connected stays.'
+      summary: Restart an MQTT listener
+      description: >-
+        Closes the listener if it is open, then opens it with its current configuration. Existing connections stay open.
       parameters: [{$ref: '#/components/parameters/ListenerName'}]
       responses:
         '204': {description: The listener is open.}
@@ -328,10 +337,10 @@ paths:
       operationId: list_retained
       tags: [Retained]
       summary: List retained messages
-      description: One page of the retained messages in the order of their topics. Payloads are not shown.
+      description: 'Returns one page of retained messages, sorted by topic. Payloads are not included.'
       parameters:
-        - {name: offset, in: query, description: Rows to pass over., schema: {type: integer, minimum: 0, default: 0}}
-        - {name: limit, in: query, description: Rows of the page., schema: {type: integer, minimum: 1, maximum: 10000, default: 100}}
+        - {name: offset, in: query, description: Number of rows to skip., schema: {type: integer, minimum: 0, default: 0}}
+        - {name: limit, in: query, description: Maximum number of rows., schema: {type: integer, minimum: 1, maximum: 10000, default: 100}}
       responses:
         '200':
           description: The page.
@@ -340,13 +349,14 @@ paths:
     delete:
       operationId: clean_retained
       tags: [Retained]
-      summary: Forget retained messages
-      description: 'Forgets the retained messages whose topics match the filter; `#` does not match topics below `$SYS/`.'
+      summary: Delete retained messages
+      description: >-
+        Deletes the retained messages whose topics match the filter. `#` does not match topics under `$SYS/`.
       parameters:
         - {name: filter, in: query, required: true, description: A topic filter., schema: {type: string, minLength: 1}}
       responses:
         '200':
-          description: How many there were.
+          description: The number of items affected.
           content: {application/json: {schema: {$ref: '#/components/schemas/Counted'}}}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '409': {$ref: '#/components/responses/Refused'}
@@ -355,13 +365,13 @@ paths:
     get:
       operationId: store_status
       tags: [Node]
-      summary: Show the store of sessions and messages
+      summary: Get statistics of the message store
       description: >-
-        What keeps durable sessions, their queues, retained and delayed messages: how safe an acknowledgement is, what it takes on
-        the disk, and what it does. Metadata is not in it.
+        Returns the durability mode, disk usage and activity of the store that holds persistent sessions, their queues,
+        and retained and delayed messages. Metadata is stored separately.
       responses:
         '200':
-          description: The figures.
+          description: The statistics.
           content: {application/json: {schema: {$ref: '#/components/schemas/StoreStatus'}}}
         '401': {$ref: '#/components/responses/Unauthorized'}
 
@@ -369,10 +379,10 @@ paths:
     get:
       operationId: backup
       tags: [Metadata]
-      summary: Copy the metadata
+      summary: Back up the metadata
       description: >-
-        A copy of all stored metadata: users, applications, bans, configuration, plugin states and credentials. It holds secrets:
-        keep it as such.
+        Returns a backup of all metadata: admin users, API keys, bans, settings, plugin states and credentials. The
+        backup contains secrets, so store it securely.
       responses:
         '200':
           description: The backup.
@@ -384,13 +394,15 @@ paths:
     post:
       operationId: restore
       tags: [Metadata]
-      summary: Replace the metadata
-      description: Replaces all stored metadata by a backup and puts it into effect. A file that is no backup changes nothing.
+      summary: Restore the metadata
+      description: >-
+        Replaces all metadata with a backup and applies it. An invalid file changes nothing. In a cluster, send the
+        request to the leader; any other node rejects it and names the leader.
       requestBody:
         required: true
         content: {application/octet-stream: {schema: {type: string, format: binary}}}
       responses:
-        '204': {description: The metadata is that of the backup.}
+        '204': {description: The metadata was restored.}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '409': {$ref: '#/components/responses/Refused'}
 
@@ -398,9 +410,10 @@ paths:
     get:
       operationId: import_status
       tags: [Import]
-      summary: Say how far a move has come
+      summary: Get the progress of a migration
       description: >-
-        The imported sessions that wait for their client, and what was adopted, for each node of the cluster.
+        Returns, for each node, the imported sessions whose clients have not connected yet and what has been adopted
+        from the old broker.
       responses:
         '200':
           description: The state.
@@ -412,16 +425,16 @@ paths:
     post:
       operationId: import_setup
       tags: [Import]
-      summary: Take over settings, files, access rules and plugins
+      summary: 'Import settings, files, access rules and plugins'
       description: >-
-        They hold on all nodes, beneath whatever a node is told in any other way, and are added to those of earlier calls.
-        409, and nothing has changed, when one of them is not good or a member is of an older release.
+        The imported settings apply to all nodes with the lowest precedence, and are added to those of earlier requests.
+        If any item is invalid or a member runs an older release, the request fails with 409 and changes nothing.
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: '#/components/schemas/ImportSetup'}}}
       responses:
         '200':
-          description: What has become of each.
+          description: The outcome for each item.
           content: {application/json: {schema: {$ref: '#/components/schemas/ImportNotes'}}}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '409': {$ref: '#/components/responses/Refused'}
@@ -430,16 +443,16 @@ paths:
     post:
       operationId: import_batch
       tags: [Import]
-      summary: Take over users, sessions and messages
+      summary: 'Import users, sessions and messages'
       description: >-
-        Answers when they are on disk. It may be repeated: what was changed or removed here stays so. An item that is not good
-        is left out and named. The body has 256 MiB at most.
+        Responds once the data is on disk. The request can be repeated: items that were changed or deleted here since
+        are not overwritten. Invalid items are skipped and reported. The body is limited to 256 MiB.
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: '#/components/schemas/ImportBatch'}}}
       responses:
         '200':
-          description: What the node has of them.
+          description: The outcome for each kind of item.
           content: {application/json: {schema: {$ref: '#/components/schemas/ImportTallies'}}}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '409': {$ref: '#/components/responses/Refused'}
@@ -448,8 +461,9 @@ paths:
     get:
       operationId: cluster_status
       tags: [Cluster]
-      summary: Show the cluster
-      description: 'The members of the cluster as the node that answers knows them, who leads, and who is down since when.'
+      summary: Get the cluster's status
+      description: >-
+        Returns the members as this node sees them, including the leader and how long any member has been down.
       responses:
         '200':
           description: The cluster.
@@ -461,10 +475,11 @@ paths:
     post:
       operationId: cluster_join
       tags: [Cluster]
-      summary: Join the cluster of another node
+      summary: Join a cluster
       description: >-
-        The node that is asked becomes a member of the cluster of the node that is named, and takes over the metadata of that cluster: its own
-        are given up. When somebody has stored something in them, `force` has to say so. A node that is in a cluster with others has to leave it first.
+        This node joins the cluster of the named node and replaces its own metadata with the cluster's. If its own
+        metadata has been changed, `force` is required. A node that shares a cluster with other nodes must leave that
+        cluster first.
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: '#/components/schemas/ClusterJoin'}}}
@@ -479,25 +494,27 @@ paths:
     post:
       operationId: cluster_drain
       tags: [Cluster]
-      summary: Give the sessions to the other nodes
+      summary: Drain this node
       description: >-
-        For a node that is to leave, or to be stopped for longer. It refuses clients from now on, ends the connections that it has (0x9C, use another server), has the other
-        nodes take its sessions and its delayed messages, and sends what still waits for them. It goes on until it is told to stop, the node leaves or its process ends; `drain` of the status
-        says how far it is. Repeating it is harmless. It is refused where no other node runs.
+        Prepares the node for leaving the cluster or for a long stop. The node rejects new clients, disconnects the
+        current ones with reason code 0x9C (Use another server), moves its sessions and delayed messages to the other
+        nodes, and delivers the messages queued for those nodes. Draining continues until it is stopped, the node
+        leaves, or the process exits. The `drain` field of the status shows the progress. The request is idempotent, and
+        is rejected if no other node is running.
       responses:
         '200':
-          description: It has begun, or goes on.
+          description: The drain has started or is in progress.
           content: {application/json: {schema: {$ref: '#/components/schemas/ClusterStatus'}}}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '409': {$ref: '#/components/responses/Refused'}
     delete:
       operationId: cluster_drain_stop
       tags: [Cluster]
-      summary: Take clients again
-      description: The sessions that other nodes have taken stay there until their clients come back.
+      summary: Stop draining a node
+      description: Sessions that have already moved stay on their new nodes until their clients reconnect.
       responses:
         '200':
-          description: The node takes clients.
+          description: The node accepts clients.
           content: {application/json: {schema: {$ref: '#/components/schemas/ClusterStatus'}}}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '409': {$ref: '#/components/responses/Refused'}
@@ -508,14 +525,15 @@ paths:
       tags: [Cluster]
       summary: Leave the cluster
       description: >-
-        The node that is asked hands over what it leads, is taken out of the cluster, and goes on as a cluster of one with empty metadata. It stays out, whatever
-        discovery finds, until it is told to join. It is refused while the node has sessions, delayed messages, or messages for other nodes, unless `now` says that the
-        cluster gives them up: drain it first.
+        This node hands over leadership if it has it, leaves the cluster, and continues as a single-node cluster with
+        empty metadata. It ignores discovery until it is told to join again. Drain the node first: the request is
+        rejected while the node has sessions, delayed messages or messages for other nodes, unless `now` is set to
+        abandon them.
       requestBody:
         content: {application/json: {schema: {$ref: '#/components/schemas/ClusterLeave'}}}
       responses:
         '200':
-          description: The node is alone.
+          description: The node has left the cluster.
           content: {application/json: {schema: {$ref: '#/components/schemas/ClusterStatus'}}}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '409': {$ref: '#/components/responses/Refused'}
@@ -524,12 +542,13 @@ paths:
     delete:
       operationId: cluster_force_leave
       tags: [Cluster]
-      summary: Take a dead node out of the cluster
-      description: 'For a node that will not come back. One that runs is refused: it is to leave by itself.'
+      summary: Remove a dead node from the cluster
+      description: >-
+        Removes a node that will not return. The request is rejected for a running node, which must leave by itself.
       parameters:
         - {name: name, in: path, required: true, description: Node name., schema: {type: string, minLength: 1}}
       responses:
-        '204': {description: The node is no member any more.}
+        '204': {description: The node is no longer a member.}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '404': {$ref: '#/components/responses/NotFound'}
         '409': {$ref: '#/components/responses/Refused'}
@@ -538,16 +557,17 @@ paths:
     post:
       operationId: cluster_recover
       tags: [Cluster]
-      summary: Make a cluster of this node alone
+      summary: Recover from a lost quorum
       description: >-
-        For a cluster that has lost the majority of its voters for good. The node that is asked goes on alone with the metadata it has; the nodes
-        that are lost must never come back with their data. While there is a leader it is refused.
+        Use this when a cluster has permanently lost its quorum. This node continues as a single-node cluster with the
+        metadata that it has. The lost nodes must never return with their old data. The request is rejected while the
+        cluster has a leader.
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: '#/components/schemas/ClusterRecover'}}}
       responses:
         '200':
-          description: The node is alone and leads.
+          description: The node is the only member and the leader.
           content: {application/json: {schema: {$ref: '#/components/schemas/ClusterStatus'}}}
         '401': {$ref: '#/components/responses/Unauthorized'}
         '409': {$ref: '#/components/responses/Refused'}
@@ -556,8 +576,9 @@ paths:
     get:
       operationId: peer_state
       tags: [Members]
-      summary: Say how this node stands
-      description: 'Asked every second by every other member, and by nodes that look for a cluster.'
+      summary: Get this node's membership state
+      description: >-
+        Every other member calls this once a second as a heartbeat. Nodes that are looking for a cluster call it too.
       security: []
       responses:
         '200':
@@ -569,8 +590,8 @@ paths:
     post:
       operationId: peer_admit
       tags: [Members]
-      summary: Take a node into the cluster
-      description: 'Answered by the leader, to which other nodes hand it on. Repeating it is harmless.'
+      summary: Add a node to the cluster
+      description: Other nodes forward the request to the leader. It is idempotent.
       security: []
       requestBody:
         required: true
@@ -584,13 +605,13 @@ paths:
     delete:
       operationId: peer_dismiss
       tags: [Members]
-      summary: Take a node out of the cluster
-      description: 'Answered by the leader, to which other nodes hand it on.'
+      summary: Remove a node from the cluster
+      description: Other nodes forward the request to the leader.
       security: []
       parameters:
-        - {name: id, in: path, required: true, description: Identity of the node., schema: {type: string, minLength: 1}}
+        - {name: id, in: path, required: true, description: Node ID., schema: {type: string, minLength: 1}}
       responses:
-        '204': {description: The node is no member.}
+        '204': {description: The node is not a member.}
         '404': {$ref: '#/components/responses/NotFound'}
         '503': {$ref: '#/components/responses/Unavailable'}
 
@@ -600,8 +621,8 @@ paths:
       tags: [Members]
       summary: Apply a command to the metadata
       description: >-
-        The leader applies a command that another node has encoded, and answers when it has. A repeated command is answered as the first time. 503 may
-        be repeated after another leader is found.
+        The leader applies a command that another node has encoded, then responds. A repeated command gets the same
+        response as the first time. After a 503, the caller may retry with the new leader.
       security: []
       requestBody:
         required: true
@@ -617,8 +638,10 @@ paths:
     post:
       operationId: peer_read_index
       tags: [Members]
-      summary: Say how far the metadata are
-      description: 'The leader answers with an index of the log that has everything that was acknowledged before the call, after it made sure that it still leads.'
+      summary: Get the read index
+      description: >-
+        The leader confirms its leadership, then returns a log index that covers every write acknowledged before the
+        request.
       security: []
       responses:
         '200':
@@ -630,8 +653,8 @@ paths:
     get:
       operationId: peer_node
       tags: [Members]
-      summary: Say what the lists of nodes show
-      description: 'Facts and figures of the node.'
+      summary: Get this node's information
+      description: Returns the node's version and resource usage.
       security: []
       responses:
         '200':
@@ -643,10 +666,10 @@ paths:
     post:
       operationId: peer_ask
       tags: [Members]
-      summary: Ask a node about itself
+      summary: Run a named query on this node
       description: >-
-        What the Lacewing API asks of every node, one question for each of its parts. Body and answer are JSON, as the question has them; 503 when the
-        node is of a release that does not know it.
+        The Lacewing API collects its results from the nodes with these queries. The request and response bodies are
+        JSON whose format depends on the query. A node whose release lacks the query responds with 503.
       security: []
       parameters:
         - {name: question, in: path, required: true, schema: {type: string}}
@@ -655,7 +678,7 @@ paths:
         content: {application/octet-stream: {schema: {type: string, format: binary}}}
       responses:
         '200':
-          description: The answer.
+          description: The result.
           content: {application/octet-stream: {schema: {type: string, format: binary}}}
         '409': {$ref: '#/components/responses/PeerRefused'}
         '503': {$ref: '#/components/responses/Unavailable'}
@@ -665,7 +688,7 @@ paths:
       operationId: peer_clients
       tags: [Members]
       summary: List the connections of this node
-      description: By client identifier, bytewise. A limit of 0 asks for the length alone.
+      description: Sorted bytewise by client ID. A limit of 0 returns only the total.
       security: []
       parameters:
         - {$ref: '#/components/parameters/PeerOffset'}
@@ -681,13 +704,13 @@ paths:
     get:
       operationId: peer_client
       tags: [Members]
-      summary: Look a connection up
-      description: One row, or none.
+      summary: Look up a connection
+      description: Returns zero or one rows.
       security: []
       parameters: [{$ref: '#/components/parameters/PeerClientID'}]
       responses:
         '200':
-          description: What there is.
+          description: The result.
           content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/PeerClient'}}}}
         '409': {$ref: '#/components/responses/PeerRefused'}
         '503': {$ref: '#/components/responses/Unavailable'}
@@ -697,13 +720,13 @@ paths:
       operationId: peer_kick
       tags: [Members]
       summary: Close a connection
-      description: Answered when it is gone.
+      description: Responds once the connection is closed.
       security: []
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: '#/components/schemas/PeerClientName'}}}
       responses:
-        '204': {description: It is done.}
+        '204': {description: The action was applied.}
         '409': {$ref: '#/components/responses/PeerRefused'}
         '503': {$ref: '#/components/responses/Unavailable'}
 
@@ -711,14 +734,14 @@ paths:
     post:
       operationId: peer_clean_acl
       tags: [Members]
-      summary: Forget decisions about a topic
-      description: Those that are remembered for one connection.
+      summary: Drop cached ACL decisions
+      description: Drops one connection's cached decisions for a topic.
       security: []
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: '#/components/schemas/PeerTopic'}}}
       responses:
-        '204': {description: It is done.}
+        '204': {description: The action was applied.}
         '409': {$ref: '#/components/responses/PeerRefused'}
         '503': {$ref: '#/components/responses/Unavailable'}
 
@@ -727,7 +750,7 @@ paths:
       operationId: peer_sessions
       tags: [Members]
       summary: List the sessions of this node
-      description: By client identifier, bytewise. A limit of 0 asks for the length alone.
+      description: Sorted bytewise by client ID. A limit of 0 returns only the total.
       security: []
       parameters:
         - {$ref: '#/components/parameters/PeerOffset'}
@@ -743,13 +766,13 @@ paths:
     get:
       operationId: peer_session
       tags: [Members]
-      summary: Look a session up
-      description: One row, or none.
+      summary: Look up a session
+      description: Returns zero or one rows.
       security: []
       parameters: [{$ref: '#/components/parameters/PeerClientID'}]
       responses:
         '200':
-          description: What there is.
+          description: The result.
           content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/PeerSession'}}}}
         '409': {$ref: '#/components/responses/PeerRefused'}
         '503': {$ref: '#/components/responses/Unavailable'}
@@ -759,7 +782,7 @@ paths:
       operationId: peer_subscriptions
       tags: [Members]
       summary: List the subscriptions of this node
-      description: By client identifier, then filter, bytewise. A limit of 0 asks for the length alone.
+      description: 'Sorted bytewise by client ID, then by filter. A limit of 0 returns only the total.'
       security: []
       parameters:
         - {$ref: '#/components/parameters/PeerOffset'}
@@ -776,12 +799,12 @@ paths:
       operationId: peer_subscriptions_of
       tags: [Members]
       summary: List the subscriptions of a client
-      description: By filter.
+      description: Sorted by filter.
       security: []
       parameters: [{$ref: '#/components/parameters/PeerClientID'}]
       responses:
         '200':
-          description: What there is.
+          description: The result.
           content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/PeerSubscription'}}}}
         '409': {$ref: '#/components/responses/PeerRefused'}
         '503': {$ref: '#/components/responses/Unavailable'}
@@ -790,14 +813,14 @@ paths:
     post:
       operationId: peer_subscribe
       tags: [Members]
-      summary: Subscribe a session
-      description: As if the client had asked, without an answer to the client.
+      summary: Add a subscription to a session
+      description: 'Has the same effect as a SUBSCRIBE from the client, but sends no SUBACK.'
       security: []
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: '#/components/schemas/PeerSubscribe'}}}
       responses:
-        '204': {description: It is done.}
+        '204': {description: The action was applied.}
         '409': {$ref: '#/components/responses/PeerRefused'}
         '503': {$ref: '#/components/responses/Unavailable'}
 
@@ -805,14 +828,14 @@ paths:
     post:
       operationId: peer_unsubscribe
       tags: [Members]
-      summary: Take a subscription off a session
-      description: A filter that the session does not have is success.
+      summary: Remove a subscription from a session
+      description: Succeeds even if the session does not have the subscription.
       security: []
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: '#/components/schemas/PeerTopic'}}}
       responses:
-        '204': {description: It is done.}
+        '204': {description: The action was applied.}
         '409': {$ref: '#/components/responses/PeerRefused'}
         '503': {$ref: '#/components/responses/Unavailable'}
 
@@ -821,7 +844,7 @@ paths:
       operationId: peer_routes
       tags: [Members]
       summary: List the filters that this node has subscribers for
-      description: By filter, bytewise. A limit of 0 asks for the length alone.
+      description: Sorted bytewise by filter. A limit of 0 returns only the total.
       security: []
       parameters:
         - {$ref: '#/components/parameters/PeerOffset'}
@@ -837,13 +860,13 @@ paths:
     get:
       operationId: peer_routes_of
       tags: [Members]
-      summary: Look a filter up
-      description: Exactly this filter, nothing is matched.
+      summary: Look up a route
+      description: Returns the route for exactly this filter. Wildcards are not expanded.
       security: []
       parameters: [{$ref: '#/components/parameters/PeerFilter'}]
       responses:
         '200':
-          description: What there is.
+          description: The result.
           content: {application/json: {schema: {type: array, items: {type: string}}}}
         '409': {$ref: '#/components/responses/PeerRefused'}
         '503': {$ref: '#/components/responses/Unavailable'}
@@ -853,13 +876,13 @@ paths:
       operationId: peer_publish
       tags: [Members]
       summary: Publish a message from this node
-      description: Answered when it is stored, for QoS 1 and 2.
+      description: 'For QoS 1 and 2, responds once the message is stored.'
       security: []
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: '#/components/schemas/PeerMessage'}}}
       responses:
-        '204': {description: It is done.}
+        '204': {description: The action was applied.}
         '409': {$ref: '#/components/responses/PeerRefused'}
         '503': {$ref: '#/components/responses/Unavailable'}
 
@@ -868,11 +891,11 @@ paths:
       operationId: peer_plugins
       tags: [Members]
       summary: List the plugins of this node
-      description: What is built, by name.
+      description: 'Returns the built-in plugins, sorted by name.'
       security: []
       responses:
         '200':
-          description: What there is.
+          description: The result.
           content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/PeerPlugin'}}}}
         '409': {$ref: '#/components/responses/PeerRefused'}
         '503': {$ref: '#/components/responses/Unavailable'}
@@ -882,13 +905,13 @@ paths:
       operationId: peer_plugin_load
       tags: [Members]
       summary: Start a plugin
-      description: Answered when it is in effect and recorded.
+      description: Responds once the change is applied and stored.
       security: []
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: '#/components/schemas/PeerPluginName'}}}
       responses:
-        '204': {description: It is done.}
+        '204': {description: The action was applied.}
         '409': {$ref: '#/components/responses/PeerRefused'}
         '503': {$ref: '#/components/responses/Unavailable'}
 
@@ -897,13 +920,13 @@ paths:
       operationId: peer_plugin_unload
       tags: [Members]
       summary: Stop a plugin
-      description: Answered when it is in effect and recorded.
+      description: Responds once the change is applied and stored.
       security: []
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: '#/components/schemas/PeerPluginName'}}}
       responses:
-        '204': {description: It is done.}
+        '204': {description: The action was applied.}
         '409': {$ref: '#/components/responses/PeerRefused'}
         '503': {$ref: '#/components/responses/Unavailable'}
 
@@ -912,12 +935,12 @@ paths:
       operationId: peer_plugin_config
       tags: [Members]
       summary: Show the configuration of a plugin
-      description: The keys as its file would have them.
+      description: Returns the settings as they would appear in the plugin's configuration file.
       security: []
       parameters: [{$ref: '#/components/parameters/PeerPluginParam'}]
       responses:
         '200':
-          description: What there is.
+          description: The result.
           content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/PeerPluginSetting'}}}}
         '409': {$ref: '#/components/responses/PeerRefused'}
         '503': {$ref: '#/components/responses/Unavailable'}
@@ -925,13 +948,13 @@ paths:
       operationId: peer_set_plugin_config
       tags: [Members]
       summary: Replace the configuration of a plugin
-      description: The whole set; an active plugin has taken it when the call is answered.
+      description: Replaces all settings. An active plugin has applied them when the response is sent.
       security: []
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: '#/components/schemas/PeerPluginConfig'}}}
       responses:
-        '204': {description: It is done.}
+        '204': {description: The action was applied.}
         '409': {$ref: '#/components/responses/PeerRefused'}
         '503': {$ref: '#/components/responses/Unavailable'}
 
@@ -939,12 +962,12 @@ paths:
     get:
       operationId: peer_listeners
       tags: [Members]
-      summary: List what is open
-      description: HTTP listeners included.
+      summary: List the open listeners
+      description: Includes the HTTP listeners.
       security: []
       responses:
         '200':
-          description: What there is.
+          description: The result.
           content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/PeerListener'}}}}
         '409': {$ref: '#/components/responses/PeerRefused'}
         '503': {$ref: '#/components/responses/Unavailable'}
@@ -954,11 +977,11 @@ paths:
       operationId: peer_metrics
       tags: [Members]
       summary: Show the counters
-      description: Since the start of the node.
+      description: The counters start at zero when the node starts.
       security: []
       responses:
         '200':
-          description: What there is.
+          description: The result.
           content: {application/json: {schema: {$ref: '#/components/schemas/PeerCounters'}}}
         '409': {$ref: '#/components/responses/PeerRefused'}
         '503': {$ref: '#/components/responses/Unavailable'}
@@ -968,11 +991,11 @@ paths:
       operationId: peer_stats
       tags: [Members]
       summary: Show the gauges
-      description: With their high-water marks.
+      description: Includes their high-water marks.
       security: []
       responses:
         '200':
-          description: What there is.
+          description: The result.
           content: {application/json: {schema: {$ref: '#/components/schemas/PeerCounters'}}}
         '409': {$ref: '#/components/responses/PeerRefused'}
         '503': {$ref: '#/components/responses/Unavailable'}
@@ -981,13 +1004,13 @@ paths:
     get:
       operationId: peer_settings
       tags: [Members]
-      summary: List the hot configuration in effect
-      description: As a version of the API shows it.
+      summary: List the runtime-changeable settings
+      description: Uses the key names of the given API version.
       security: []
       parameters: [{$ref: '#/components/parameters/PeerAPIVersion'}]
       responses:
         '200':
-          description: What there is.
+          description: The result.
           content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/PeerSetting'}}}}
         '409': {$ref: '#/components/responses/PeerRefused'}
         '503': {$ref: '#/components/responses/Unavailable'}
@@ -996,11 +1019,11 @@ paths:
     post:
       operationId: peer_reconfigure
       tags: [Members]
-      summary: Put the stored configuration into effect
-      description: With everything that was stored before the call.
+      summary: Apply the stored configuration
+      description: Includes every change that was stored before the request.
       security: []
       responses:
-        '204': {description: It is done.}
+        '204': {description: The action was applied.}
         '409': {$ref: '#/components/responses/PeerRefused'}
         '503': {$ref: '#/components/responses/Unavailable'}
 
@@ -1008,12 +1031,12 @@ paths:
     get:
       operationId: peer_storage
       tags: [Members]
-      summary: Show the store of sessions and messages
-      description: Its figures.
+      summary: Get statistics of the message store
+      description: Returns the statistics of the session and message store.
       security: []
       responses:
         '200':
-          description: What there is.
+          description: The result.
           content: {application/json: {schema: {$ref: '#/components/schemas/PeerStorage'}}}
         '409': {$ref: '#/components/responses/PeerRefused'}
         '503': {$ref: '#/components/responses/Unavailable'}
@@ -1022,12 +1045,12 @@ paths:
     get:
       operationId: peer_alarms
       tags: [Members]
-      summary: List what is raised
-      description: Alarms of this node, by identifier.
+      summary: List the active alarms
+      description: "Returns this node's alarms, sorted by ID."
       security: []
       responses:
         '200':
-          description: What there is.
+          description: The result.
           content: {application/json: {schema: {type: array, items: {$ref: '#/components/schemas/PeerAlarm'}}}}
         '409': {$ref: '#/components/responses/PeerRefused'}
         '503': {$ref: '#/components/responses/Unavailable'}
@@ -1036,17 +1059,17 @@ paths:
     post:
       operationId: peer_homes_claim
       tags: [Members]
-      summary: Claim client identifiers
+      summary: Claim client IDs
       description: >-
-        Asked of the owner of their shards by a node at which these clients connect. A repeated claim is answered as the first time. 503 may be repeated, maybe
-        at another owner.
+        The node to which the clients are connecting sends this to the owner of their registry shards. A repeated claim
+        gets the same response as the first time. After a 503, the caller may retry, possibly with another owner.
       security: []
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: '#/components/schemas/PeerHomeClaims'}}}
       responses:
         '200':
-          description: 'What each claim came to, in their order.'
+          description: 'The result of each claim, in request order.'
           content: {application/json: {schema: {$ref: '#/components/schemas/PeerHomeGrants'}}}
         '503': {$ref: '#/components/responses/Unavailable'}
 
@@ -1054,22 +1077,22 @@ paths:
     post:
       operationId: peer_homes_report
       tags: [Members]
-      summary: Tell what has become of clients
-      description: 'Sent until it is taken; repeating it is harmless.'
+      summary: Report changes in the state of clients
+      description: The sender retries until the request succeeds. It is idempotent.
       security: []
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: '#/components/schemas/PeerHomeReports'}}}
       responses:
-        '204': {description: It is noted.}
+        '204': {description: The reports were recorded.}
         '503': {$ref: '#/components/responses/Unavailable'}
 
   /peer/homes/pull:
     post:
       operationId: peer_homes_pull
       tags: [Members]
-      summary: List the clients of shards
-      description: 'Asked by the owner or keeper of shards that are new to it: what this node has of them, page by page.'
+      summary: List this node's clients in the given shards
+      description: 'A new owner or backup owner of registry shards uses this to fetch their entries, page by page.'
       security: []
       requestBody:
         required: true
@@ -1084,15 +1107,16 @@ paths:
     post:
       operationId: peer_move_begin
       tags: [Members]
-      summary: Begin to move a session
-      description: 'Asked of the node that has it: its connection ends, and what it consists of is told.'
+      summary: Begin a session move
+      description: >-
+        Sent to the node that has the session. That node closes the client's connection and returns the session's state.
       security: []
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: '#/components/schemas/PeerMoveRequest'}}}
       responses:
         '200':
-          description: 'The session, or that there is none.'
+          description: "The session's state, or an indication that there is no session."
           content: {application/json: {schema: {$ref: '#/components/schemas/PeerMoveState'}}}
         '503': {$ref: '#/components/responses/Unavailable'}
 
@@ -1100,15 +1124,17 @@ paths:
     post:
       operationId: peer_move_adopt
       tags: [Members]
-      summary: Take sessions
-      description: 'The node that asks is to go, and gives its sessions away. Those of clients that have gone elsewhere meanwhile stay there.'
+      summary: Adopt sessions from a draining node
+      description: >-
+        The draining node asks this node to take over its sessions. Sessions whose clients have since connected to
+        another node stay there.
       security: []
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: '#/components/schemas/PeerAdoption'}}}
       responses:
         '200':
-          description: What it came to.
+          description: The outcome.
           content: {application/json: {schema: {$ref: '#/components/schemas/PeerAdopted'}}}
         '503': {$ref: '#/components/responses/Unavailable'}
 
@@ -1116,15 +1142,15 @@ paths:
     post:
       operationId: peer_move_commit
       tags: [Members]
-      summary: Give a session up
-      description: 'The session is at the node that asks from then on. Repeating it is harmless.'
+      summary: Commit a session move
+      description: 'From now on, the session belongs to the calling node. The request is idempotent.'
       security: []
       requestBody:
         required: true
         content: {application/json: {schema: {$ref: '#/components/schemas/PeerMoveCommit'}}}
       responses:
         '200':
-          description: What it came to.
+          description: The outcome.
           content: {application/json: {schema: {$ref: '#/components/schemas/PeerMoveResult'}}}
         '503': {$ref: '#/components/responses/Unavailable'}
 
@@ -1137,30 +1163,32 @@ components:
       name: name
       in: path
       required: true
-      description: 'Type and name as the status shows them, `mqtt:tcp external`, or type and address or port, `mqtt:tcp 1883`.'
+      description: >-
+        The listener's type and name as shown in the status, such as `mqtt:tcp external`, or its type and address or
+        port, such as `mqtt:tcp 1883`.
       schema: {type: string, minLength: 1}
-    PeerOffset: {name: offset, in: query, required: true, description: Rows to pass over., schema: {type: integer, minimum: 0}}
-    PeerLimit: {name: limit, in: query, required: true, description: Rows of the page., schema: {type: integer, minimum: 0, maximum: 1000000}}
-    PeerClientID: {name: client_id, in: query, required: true, description: The client identifier., schema: {type: string}}
+    PeerOffset: {name: offset, in: query, required: true, description: Number of rows to skip., schema: {type: integer, minimum: 0}}
+    PeerLimit: {name: limit, in: query, required: true, description: Maximum number of rows., schema: {type: integer, minimum: 0, maximum: 1000000}}
+    PeerClientID: {name: client_id, in: query, required: true, description: The client ID., schema: {type: string}}
     PeerFilter: {name: filter, in: query, required: true, description: A topic filter., schema: {type: string}}
     PeerPluginParam: {name: plugin, in: query, required: true, description: 'Plugin name, with or without prefix.', schema: {type: string}}
     PeerAPIVersion: {name: api, in: query, required: true, description: 'The version of the API, 2 or 3.', schema: {type: integer, minimum: 2, maximum: 3}}
 
   responses:
     Unauthorized:
-      description: No credentials, or wrong ones.
+      description: Credentials are missing or wrong.
       content: {text/plain: {schema: {type: string}}}
     NotFound:
-      description: There is no such thing.
+      description: The resource does not exist.
       content: {application/json: {schema: {$ref: '#/components/schemas/Failure'}}}
     Refused:
-      description: It cannot be done; nothing has changed but what the message names.
+      description: The request was rejected. Nothing has changed except what the message says.
       content: {application/json: {schema: {$ref: '#/components/schemas/Failure'}}}
     PeerRefused:
-      description: It cannot be done; what is wrong is in words that the node that asks knows.
+      description: The request was rejected. The body has a machine-readable error kind.
       content: {application/json: {schema: {$ref: '#/components/schemas/PeerFailure'}}}
     Unavailable:
-      description: It cannot be done now; another node, or this one later, can do it.
+      description: The request cannot be served now. Retry later or on another node.
       content: {application/json: {schema: {$ref: '#/components/schemas/Failure'}}}
 
   schemas:
@@ -1179,16 +1207,16 @@ components:
       type: object
       required: [name, file, state, hooks, calls, failures]
       properties:
-        name: {type: string, description: Without `.lua`.}
-        file: {type: string, description: Its path on the node.}
+        name: {type: string, description: File name without `.lua`.}
+        file: {type: string, description: Path of the file on the node.}
         state:
           type: string
           enum: [loaded, unloaded, disabled, broken]
           x-enum-varnames: [ScriptLoaded, ScriptUnloaded, ScriptDisabled, ScriptBroken]
-        hooks: {type: array, items: {type: string}, description: The functions that are called.}
-        calls: {type: integer, format: int64, description: Since it was loaded.}
-        failures: {type: integer, format: int64, description: 'Calls that failed, in the log or not.'}
-        error: {type: string, description: 'The latest, with file and line.'}
+        hooks: {type: array, items: {type: string}, description: The hook functions that the script defines.}
+        calls: {type: integer, format: int64, description: Number of calls since the script was loaded.}
+        failures: {type: integer, format: int64, description: 'Number of failed calls, whether or not they were logged.'}
+        error: {type: string, description: 'The most recent error, with its file and line.'}
 
     NewPassword:
       type: object
@@ -1201,17 +1229,17 @@ components:
       required: [client_id]
       properties:
         client_id: {type: string}
-        username: {type: string, description: Without it the client gives no name.}
-        password: {type: string, format: password, description: Without it the client gives no password.}
-        topic: {type: string, description: 'A topic, or a filter to subscribe to, that the access rules are asked about.'}
-        address: {type: string, description: 'IP address of the client, which rules may be about.', default: 127.0.0.1}
+        username: {type: string, description: Omit it to test a client that has no username.}
+        password: {type: string, format: password, description: Omit it to test a client that has no password.}
+        topic: {type: string, description: A topic or filter to check against the access rules.}
+        address: {type: string, description: "The client's IP address, for rules that depend on it.", default: 127.0.0.1}
 
     LoginTested:
       type: object
       required: [allowed, superuser, login]
       properties:
         allowed: {type: boolean, description: Whether the client may connect.}
-        superuser: {type: boolean, description: Whether no access rule holds for it.}
+        superuser: {type: boolean, description: Whether the client bypasses the access rules.}
         login: {type: array, items: {$ref: '#/components/schemas/AccessAnswer'}}
         publish: {$ref: '#/components/schemas/TopicTested'}
         subscribe: {$ref: '#/components/schemas/TopicTested'}
@@ -1227,7 +1255,7 @@ components:
       type: object
       required: [by, answer, milliseconds]
       properties:
-        by: {type: string, description: 'Who has answered: a plugin, the ACL file, the rules of a token, or the setting that holds when nobody decides.'}
+        by: {type: string, description: 'The source of the decision: a plugin, the ACL file, the rules in a token, or the fallback setting.'}
         answer: {type: string, enum: [allow, deny, ignore]}
         why: {type: string}
         milliseconds: {type: number}
@@ -1246,10 +1274,12 @@ components:
         auth_order:
           type: integer
           minimum: 1
-          description: 'Place among the active plugins that are asked about a client: 1 is asked first. Plugins that are not asked have none.'
+          description: >-
+            Position in the authentication order, starting at 1. Absent for a plugin that does not take part in
+            authentication.
         away:
           type: array
-          description: 'What the plugin needs and has not, such as its database. Missing when all is well.'
+          description: 'Unavailable dependencies of the plugin, such as its database. Absent if there are none.'
           items: {$ref: '#/components/schemas/PluginNeed'}
 
     PluginNeed:
@@ -1258,21 +1288,21 @@ components:
       properties:
         what: {type: string, example: 'MySQL server 10.0.0.1:3306'}
         since: {type: string, format: date-time}
-        why: {type: string, description: 'The latest error, without secrets.', example: 'dial tcp 10.0.0.1:3306: connection refused'}
+        why: {type: string, description: 'The most recent error, with secrets masked.', example: 'dial tcp 10.0.0.1:3306: connection refused'}
 
     NodeStatus:
       type: object
       required: [node, version, compatible, go, uptime_seconds, data_dir, descriptors, cores, memory, listeners]
       properties:
         node: {type: string, example: emqx@127.0.0.1}
-        version: {type: string, description: Release of Lacewing., example: 0.1.0}
-        compatible: {type: string, description: Releases whose APIs are spoken., example: '2.3.11, 3.0.1'}
-        go: {type: string, description: 'Go release, system and architecture.', example: go1.26.8 linux/amd64}
+        version: {type: string, description: Lacewing version., example: 0.1.0}
+        compatible: {type: string, description: The EMQ releases whose APIs the node implements., example: '2.3.11, 3.0.1'}
+        go: {type: string, description: 'Go version, operating system and architecture.', example: go1.26.8 linux/amd64}
         uptime_seconds: {type: integer, format: int64}
         data_dir: {type: string}
-        descriptors: {type: integer, format: int64, description: 'Limit of open files and sockets, 0 if unknown.'}
-        cores: {type: number, format: double, description: 'Processors, by quota where there is one.'}
-        memory: {type: integer, format: int64, description: 'Bytes of memory, by limit where there is one; 0 if unknown.'}
+        descriptors: {type: integer, format: int64, description: 'Limit on open files and sockets, or 0 if it is unknown.'}
+        cores: {type: number, format: double, description: 'Number of CPUs, or the CPU quota if there is one.'}
+        memory: {type: integer, format: int64, description: 'Memory in bytes, or the memory limit if there is one. 0 if it is unknown.'}
         listeners: {type: array, items: {$ref: '#/components/schemas/OpenListener'}}
 
     StoreStatus:
@@ -1282,24 +1312,24 @@ components:
          sync_seconds, rewritten_bytes, faults, group_p50, group_p99, commit_p50_seconds, commit_p99_seconds]
       properties:
         durability: {type: string, enum: [fsync, interval, 'off']}
-        promise: {type: string, description: What an acknowledged message survives with it.}
-        error: {type: string, description: 'Why new messages that have to be stored are refused; absent while they are not.'}
-        bytes: {type: integer, format: int64, description: Size of its files.}
-        max_bytes: {type: integer, format: int64, description: 'Limit of it, 0 for none.'}
-        live_bytes: {type: integer, format: int64, description: 'What still holds, estimated.'}
-        segments: {type: integer, description: Files.}
+        promise: {type: string, description: What an acknowledged message survives in this durability mode.}
+        error: {type: string, description: Why messages that must be persisted are being rejected. Absent while they are accepted.}
+        bytes: {type: integer, format: int64, description: "Size of the store's files, in bytes."}
+        max_bytes: {type: integer, format: int64, description: 'Size limit in bytes, or 0 for no limit.'}
+        live_bytes: {type: integer, format: int64, description: 'Estimated size of the live data, in bytes.'}
+        segments: {type: integer, description: Number of segment files.}
         staged: {type: integer, format: int64, description: Bytes of all changes so far.}
-        committed: {type: integer, format: int64, description: Of these what is committed.}
-        commits: {type: integer, format: int64, description: Groups of changes written since the start.}
-        changes: {type: integer, format: int64, description: Changes in them.}
+        committed: {type: integer, format: int64, description: Bytes of those changes that are committed.}
+        commits: {type: integer, format: int64, description: Number of group commits since the start.}
+        changes: {type: integer, format: int64, description: Number of changes in those commits.}
         committed_bytes: {type: integer, format: int64}
-        syncs: {type: integer, format: int64, description: Times that the disk was made to keep what was written.}
-        sync_seconds: {type: number, format: double, description: Time spent in them.}
-        rewritten_bytes: {type: integer, format: int64, description: Written again to free older files.}
-        faults: {type: integer, format: int64, description: Writes and syncs that failed.}
-        group_p50: {type: number, format: double, description: 'Changes in a group, median, to a power of two.'}
+        syncs: {type: integer, format: int64, description: Number of disk syncs.}
+        sync_seconds: {type: number, format: double, description: 'Total time spent in disk syncs, in seconds.'}
+        rewritten_bytes: {type: integer, format: int64, description: Bytes rewritten by compaction.}
+        faults: {type: integer, format: int64, description: Number of failed writes and syncs.}
+        group_p50: {type: number, format: double, description: 'Median number of changes per commit, rounded up to a power of two.'}
         group_p99: {type: number, format: double}
-        commit_p50_seconds: {type: number, format: double, description: 'From the first change of a group to its commit, median, to a power of two.'}
+        commit_p50_seconds: {type: number, format: double, description: 'Median time from the first change of a group to its commit, rounded up to a power of two.'}
         commit_p99_seconds: {type: number, format: double}
 
     OpenListener:
@@ -1315,19 +1345,19 @@ components:
       properties:
         memory:
           type: object
-          description: Bytes.
+          description: Memory statistics. Sizes are in bytes.
           required: [process, used, heap, stacks, released, total, objects, next_collect, collections, pause_seconds]
           properties:
             process: {type: integer, format: int64, description: 'Resident size of the process, 0 if unknown.'}
-            used: {type: integer, format: int64, description: Objects that live or are not collected yet.}
+            used: {type: integer, format: int64, description: Live objects and garbage that has not been collected yet.}
             heap: {type: integer, format: int64}
             stacks: {type: integer, format: int64}
-            released: {type: integer, format: int64, description: Given back to the system.}
-            total: {type: integer, format: int64, description: What the runtime has from the system.}
+            released: {type: integer, format: int64, description: Memory returned to the operating system.}
+            total: {type: integer, format: int64, description: Memory that the runtime has obtained from the operating system.}
             objects: {type: integer, format: int64}
-            next_collect: {type: integer, format: int64, description: Heap size at which garbage is collected next.}
+            next_collect: {type: integer, format: int64, description: Heap size at which the next garbage collection starts.}
             collections: {type: integer, format: int64}
-            pause_seconds: {type: number, format: double, description: All pauses together.}
+            pause_seconds: {type: number, format: double, description: Total duration of garbage collection pauses.}
             last_collected: {type: string, format: date-time}
         scheduler:
           type: object
@@ -1336,7 +1366,7 @@ components:
             goroutines: {type: integer}
             threads: {type: integer}
             processors: {type: integer}
-            latency_p50_seconds: {type: number, format: double, description: 'How long goroutines waited to run, since the start.'}
+            latency_p50_seconds: {type: number, format: double, description: Median time that goroutines have waited to run since the start.}
             latency_p99_seconds: {type: number, format: double}
 
     Collected:
@@ -1373,11 +1403,11 @@ components:
         key: {type: string}
         value: {type: string}
         origin: {type: string, enum: [default, file, environment, flag, cluster, plugin, node]}
-        source: {type: string, description: 'Where exactly, such as a file and its line; empty for defaults.'}
-        hot: {type: boolean, description: Whether a change takes effect at once.}
-        about: {type: string, description: What it does., x-go-type-skip-optional-pointer: true}
-        app: {type: string, description: 'The application under which the REST API v3 changes it; absent where only a file can.', x-go-type-skip-optional-pointer: true}
-        words: {type: array, description: 'What it may be, where these are words.', items: {type: string}, x-go-type-skip-optional-pointer: true}
+        source: {type: string, description: 'The exact source, such as a file and line. Empty for a default value.'}
+        hot: {type: boolean, description: Whether a change takes effect without a restart.}
+        about: {type: string, description: Description of the key., x-go-type-skip-optional-pointer: true}
+        app: {type: string, description: The application name under which REST API v3 changes the key. Absent if the key can only be set in a file., x-go-type-skip-optional-pointer: true}
+        words: {type: array, description: The allowed values of a boolean or enum key., items: {type: string}, x-go-type-skip-optional-pointer: true}
 
     TracedPacket:
       type: object
@@ -1393,9 +1423,9 @@ components:
         retain: {type: boolean}
         dup: {type: boolean}
         topic: {type: string}
-        size: {type: integer, description: Bytes of the payload.}
+        size: {type: integer, description: Payload size in bytes.}
         code: {type: integer, description: Reason code.}
-        missed: {type: integer, format: int64, description: Packets since the line before that were not shown.}
+        missed: {type: integer, format: int64, description: Number of packets skipped since the previous line.}
 
     RunningTrace:
       type: object
@@ -1403,7 +1433,7 @@ components:
       properties:
         client_id: {type: string, x-go-type-skip-optional-pointer: true}
         topic: {type: string, x-go-type-skip-optional-pointer: true}
-        file: {type: string, description: 'On the machine of the caller.'}
+        file: {type: string, description: Path on the caller's machine.}
         since: {type: string, format: date-time}
 
     RetainedPage:
@@ -1420,7 +1450,7 @@ components:
         topic: {type: string}
         qos: {type: integer}
         size: {type: integer}
-        from: {type: string, description: Client identifier of the publisher.}
+        from: {type: string, description: Client ID of the publisher.}
         at: {type: string, format: date-time}
 
     ImportStatus:
@@ -1428,7 +1458,7 @@ components:
       required: [nodes, silent]
       properties:
         nodes: {type: array, items: {$ref: '#/components/schemas/ImportNode'}}
-        silent: {type: array, items: {type: string}, description: 'Members that have not answered.'}
+        silent: {type: array, items: {type: string}, description: Members that did not respond.}
 
     ImportNode:
       type: object
@@ -1436,22 +1466,22 @@ components:
       properties:
         node: {type: string}
         adopts: {type: boolean, description: 'Whether adopt.from is set.'}
-        bridges: {type: array, items: {type: string}, description: 'The client ids that its own bridges have at their far ends.'}
-        awaited: {type: integer, description: 'Imported sessions whose client has not come.'}
-        names: {type: array, items: {type: string}, description: 'Some of their client ids.'}
-        adopted_sessions: {type: integer, format: int64, description: 'Since the node was started.'}
+        bridges: {type: array, items: {type: string}, description: The client IDs that this node's bridges use on their remote brokers.}
+        awaited: {type: integer, description: Number of imported sessions whose clients have not connected yet.}
+        names: {type: array, items: {type: string}, description: A sample of their client IDs.}
+        adopted_sessions: {type: integer, format: int64, description: Number of sessions adopted since the node started.}
         adopted_messages: {type: integer, format: int64}
         adopt_failures: {type: integer, format: int64}
 
     ImportSetup:
       type: object
       properties:
-        check: {type: boolean, description: 'Only say whether it would be refused.', x-go-type-skip-optional-pointer: true}
+        check: {type: boolean, description: Validate the request without applying it., x-go-type-skip-optional-pointer: true}
         settings: {type: object, additionalProperties: {type: string}, x-go-type-skip-optional-pointer: true}
-        files: {type: object, additionalProperties: {type: string, format: byte}, description: 'By the keys that name them.', x-go-type-skip-optional-pointer: true}
-        rules: {type: string, description: 'A whole acl.conf.', x-go-type-skip-optional-pointer: true}
-        first_rules: {type: string, description: 'Asked before those, or before the rules of the node.', x-go-type-skip-optional-pointer: true}
-        plugins: {type: array, items: {type: string}, description: 'In the order of loading.', x-go-type-skip-optional-pointer: true}
+        files: {type: object, additionalProperties: {type: string, format: byte}, description: 'File contents, by the configuration key that refers to each file.', x-go-type-skip-optional-pointer: true}
+        rules: {type: string, description: A complete acl.conf., x-go-type-skip-optional-pointer: true}
+        first_rules: {type: string, description: "Rules that are checked before `rules`, or before the node's own rules.", x-go-type-skip-optional-pointer: true}
+        plugins: {type: array, items: {type: string}, description: Plugins in load order., x-go-type-skip-optional-pointer: true}
 
     ImportNotes:
       type: array
@@ -1462,21 +1492,21 @@ components:
       required: [node, name, state]
       properties:
         node: {type: string}
-        name: {type: string, description: 'A key or a plugin; mqtt.acl_file for the rules; empty for all.'}
+        name: {type: string, description: 'A configuration key or a plugin name. It is `mqtt.acl_file` for the access rules, and empty for a note about everything.'}
         state: {$ref: '#/components/schemas/ImportState'}
         why: {type: string, x-go-type-skip-optional-pointer: true}
         todo: {type: string, x-go-type-skip-optional-pointer: true}
 
     ImportState:
       type: string
-      description: 'In effect; in effect after a restart; the node keeps its own; it has not come.'
+      description: "The outcome: applied, applied after a restart, overridden by the node's own value, or not imported."
       enum: [holds, waits, kept, failed]
       x-enum-varnames: [ImportHolds, ImportWaits, ImportKept, ImportFailed]
 
     ImportBatch:
       type: object
       properties:
-        again: {type: boolean, description: 'Also bring what came before and is not here any more.', x-go-type-skip-optional-pointer: true}
+        again: {type: boolean, description: Also import items that were imported before and have since been deleted here., x-go-type-skip-optional-pointer: true}
         users: {type: array, items: {$ref: '#/components/schemas/ImportUser'}, x-go-type-skip-optional-pointer: true}
         admins: {type: array, items: {$ref: '#/components/schemas/ImportAdmin'}, x-go-type-skip-optional-pointer: true}
         applications: {type: array, items: {$ref: '#/components/schemas/ImportApplication'}, x-go-type-skip-optional-pointer: true}
@@ -1541,10 +1571,10 @@ components:
         qos: {type: integer, format: uint8, maximum: 2, x-go-type-skip-optional-pointer: true}
         retain: {type: boolean, x-go-type-skip-optional-pointer: true}
         at: {type: string, format: date-time}
-        expiry: {type: integer, format: uint32, description: 'Seconds from at.'}
+        expiry: {type: integer, format: uint32, description: 'Message expiry interval in seconds, counted from `at`.'}
         from: {type: string, x-go-type-skip-optional-pointer: true}
         username: {type: string}
-        properties: {type: string, format: byte, description: 'Of MQTT 5.0, as on the wire.', x-go-type-skip-optional-pointer: true}
+        properties: {type: string, format: byte, description: MQTT 5.0 properties in their wire encoding., x-go-type-skip-optional-pointer: true}
 
     ImportSession:
       type: object
@@ -1573,37 +1603,38 @@ components:
       required: [due, message]
       properties:
         due: {type: string, format: date-time}
-        twin: {type: integer, description: 'Tells apart those of the same time, topic and payload.', x-go-type-skip-optional-pointer: true}
+        twin: {type: integer, description: 'Distinguishes messages that have the same due time, topic and payload.', x-go-type-skip-optional-pointer: true}
         message: {$ref: '#/components/schemas/ImportMessage'}
 
     ImportTallies:
       type: object
-      description: 'By the names of the lists of a batch, and subscriptions and queued.'
+      description: 'Keyed by the list names of a batch, plus `subscriptions` and `queued`.'
       additionalProperties: {$ref: '#/components/schemas/ImportTally'}
 
     ImportTally:
       type: object
       required: [here, kept]
       properties:
-        here: {type: integer, description: 'The node has them.'}
-        kept: {type: integer, description: 'The node has something newer or of its own, or their time is over.'}
-        kept_names: {type: array, items: {type: string}, description: 'Some of those.', x-go-type-skip-optional-pointer: true}
-        faults: {type: array, items: {type: string}, description: 'Why some of the others have not come.', x-go-type-skip-optional-pointer: true}
+        here: {type: integer, description: Number of items that the node now has.}
+        kept: {type: integer, description: Number of items skipped because they have expired or the node has a newer or local version.}
+        kept_names: {type: array, items: {type: string}, description: A sample of the skipped items' names., x-go-type-skip-optional-pointer: true}
+        faults: {type: array, items: {type: string}, description: Errors for a sample of the items that failed., x-go-type-skip-optional-pointer: true}
 
     ClusterStatus:
       type: object
       required: [cluster, node, discovery, state, members]
       properties:
         cluster: {type: string, description: Name of the cluster., example: emqxcl}
-        node: {type: string, description: The node that answers.}
+        node: {type: string, description: Whether this node handled the request.}
         discovery: {type: string, enum: [manual, static, dns]}
         state:
           type: string
           enum: [member, waiting, joining, removed]
           description: >-
-            Whether the node is a member of a cluster, waits for the nodes to form one with, joins one, or was taken out of one.
-        leader: {type: string, description: 'Name of the node that leads; absent while there is none.'}
-        note: {type: string, description: 'What the node waits for, if it does.'}
+            Whether the node is a member, is waiting for other nodes to form a cluster, is joining one, or was removed
+            from one.
+        leader: {type: string, description: Name of the leader. Absent while there is none.}
+        note: {type: string, description: 'What the node is waiting for, if anything.'}
         drain: {$ref: '#/components/schemas/ClusterDrain'}
         members: {type: array, items: {$ref: '#/components/schemas/ClusterMember'}}
 
@@ -1611,51 +1642,51 @@ components:
       type: object
       required: [id, name, address, version, level, role, running]
       properties:
-        id: {type: string, description: 'Identity of the node, made at its first start.'}
+        id: {type: string, description: "Node ID, generated at the node's first start."}
         name: {type: string, example: emqx@10.0.0.1}
-        address: {type: string, description: Of its cluster port., example: '10.0.0.1:5370'}
-        version: {type: string, description: Release of Lacewing.}
-        level: {type: integer, description: Of the features that it knows.}
-        role: {type: string, enum: [leader, voter, follower], description: A follower has the metadata and no vote.}
+        address: {type: string, description: Address of the node's cluster port., example: '10.0.0.1:5370'}
+        version: {type: string, description: Lacewing version.}
+        level: {type: integer, description: The feature level that the node supports.}
+        role: {type: string, enum: [leader, voter, follower], description: A follower replicates the metadata but does not vote.}
         running: {type: boolean}
         link:
           type: string
           enum: [up, late, down]
           description: >-
-            Whether messages cross between it and the node that answers, which has no such row for itself. Late is a node that
-            acknowledges too slowly for a SUBACK to wait for it.
-        down_since: {type: string, format: date-time, description: When the node was last heard of.}
+            State of the message link between this member and the responding node. Absent for the responding node
+            itself. `late` means that the member acknowledges too slowly for a SUBACK to wait for it.
+        down_since: {type: string, format: date-time, description: Time of the last contact with the node.}
         joined: {type: string, format: date-time}
 
     ClusterJoin:
       type: object
       required: [node]
       properties:
-        node: {type: string, minLength: 1, description: 'A node of the cluster, name@host, or the address of its cluster port, host:port.', example: emqx@10.0.0.1}
-        force: {type: boolean, default: false, description: Give up what is stored here.}
+        node: {type: string, minLength: 1, description: 'A member of the cluster, as `name@host`, or the address of its cluster port, as `host:port`.', example: emqx@10.0.0.1}
+        force: {type: boolean, default: false, description: Discard this node's metadata.}
 
     ClusterDrain:
       type: object
-      description: How far a node is that gives its sessions to others; absent while it does not.
+      description: Progress of the node's drain. Absent while the node is not draining.
       required: [since, done, sessions, messages, delayed]
       properties:
         since: {type: string, format: date-time}
-        done: {type: boolean, description: Nothing is left here.}
-        sessions: {type: integer, description: Sessions that are still here.}
-        messages: {type: integer, description: 'Messages that wait here for other nodes, and sessions that have gone whose messages still come by way of here.'}
-        delayed: {type: integer, description: 'Messages of the plugin delayed_publish that wait for their time here. Another node gets them and publishes them when they are due; while a member is of a release that does not know of that they stay, and are published by this node alone once it has left.'}
-        note: {type: string, description: What hinders it.}
+        done: {type: boolean, description: Whether the drain is complete.}
+        sessions: {type: integer, description: Number of sessions still on this node.}
+        messages: {type: integer, description: 'Number of messages queued here for other nodes, plus moved sessions whose messages are still routed through this node.'}
+        delayed: {type: integer, description: "Number of `delayed_publish` messages on this node that are not due yet. They move to another node, which publishes them. If a member's release does not support that, they stay here and are published only on this node after it has left."}
+        note: {type: string, description: What is blocking the drain.}
 
     ClusterLeave:
       type: object
       properties:
-        now: {type: boolean, default: false, description: 'Sessions and messages that are here are not waited for: the cluster gives them up.'}
+        now: {type: boolean, default: false, description: Leave immediately and abandon the sessions and messages on this node.}
 
     ClusterRecover:
       type: object
       required: [force]
       properties:
-        force: {type: boolean, description: Has to be true.}
+        force: {type: boolean, description: Must be true.}
 
     PeerState:
       type: object
@@ -1666,19 +1697,19 @@ components:
         address: {type: string}
         version: {type: string}
         level: {type: integer}
-        member: {type: boolean, description: 'It is in a cluster, if only of its own.'}
-        empty: {type: boolean, description: It has nothing of any cluster on disk.}
-        leader: {type: string, description: Identity of the leader that it knows.}
-        roll: {type: string, description: 'With whom it would form a cluster, as a hash; empty when it would with nobody.'}
-        applied: {type: integer, format: int64, description: How far it has come in the log.}
-        you: {type: boolean, description: The node that asks is a member of the same cluster.}
-        boot: {type: string, description: Names the process; absent while it does not serve clients yet.}
-        heard_ms: {type: integer, format: int64, description: 'How long ago the node that asks has answered this one, milliseconds; absent when it has not.'}
-        marks: {type: integer, format: int64, description: Epoch of the marks that it knows.}
+        member: {type: boolean, description: 'Whether the node is in a cluster, including a single-node cluster.'}
+        empty: {type: boolean, description: Whether the node has no cluster state on disk.}
+        leader: {type: string, description: ID of the leader as the node knows it.}
+        roll: {type: string, description: Hash of the nodes with which this node would bootstrap a cluster. Empty if there are none.}
+        applied: {type: integer, format: int64, description: Index of the last applied log entry.}
+        you: {type: boolean, description: Whether the calling node is a member of the same cluster.}
+        boot: {type: string, description: Identifies the current process. Absent until the node serves clients.}
+        heard_ms: {type: integer, format: int64, description: Milliseconds since the calling node last responded to this node. Absent if it never has.}
+        marks: {type: integer, format: int64, description: Epoch of the node's liveness table.}
 
     PeerFence:
       type: object
-      description: 'Orders the claims to a client identifier.'
+      description: Orders the claims to a client ID.
       required: [epoch, count]
       properties:
         epoch: {type: integer, format: int64, minimum: 0}
@@ -1688,7 +1719,7 @@ components:
       type: object
       required: [epoch, claims]
       properties:
-        epoch: {type: integer, format: int64, description: Of the marks by which the owner was chosen.}
+        epoch: {type: integer, format: int64, description: Epoch of the liveness table from which the owner was chosen.}
         claims: {type: array, maxItems: 256, items: {$ref: '#/components/schemas/PeerHomeClaim'}}
 
     PeerHomeClaim:
@@ -1696,7 +1727,7 @@ components:
       required: [client_id, token]
       properties:
         client_id: {type: string}
-        token: {type: string, description: 'Names the claim; the same when it is repeated.'}
+        token: {type: string, description: 'Identifies the claim, and stays the same when the claim is repeated.'}
 
     PeerHomeGrants:
       type: object
@@ -1710,29 +1741,29 @@ components:
       properties:
         state: {type: string, enum: [granted, busy, refused]}
         fence: {$ref: '#/components/schemas/PeerFence'}
-        holder: {type: string, description: Identity of the node that has the session so far., x-go-type-skip-optional-pointer: true}
+        holder: {type: string, description: ID of the node that currently has the session., x-go-type-skip-optional-pointer: true}
         held: {$ref: '#/components/schemas/PeerFence'}
-        lost: {type: boolean, description: The holder is down., x-go-type-skip-optional-pointer: true}
+        lost: {type: boolean, description: Whether that node is down., x-go-type-skip-optional-pointer: true}
 
     PeerHomeReports:
       type: object
       required: [epoch, reports]
       properties:
         epoch: {type: integer, format: int64}
-        again: {type: boolean, description: 'Reports were lost: the node has to be asked for all of its clients again.', x-go-type-skip-optional-pointer: true}
+        again: {type: boolean, description: "Reports were lost, so the receiver must fetch all of the sender's clients again.", x-go-type-skip-optional-pointer: true}
         reports: {type: array, maxItems: 1024, items: {$ref: '#/components/schemas/PeerHomeReport'}}
 
     PeerAdoption:
       type: object
       required: [clients]
       properties:
-        clients: {type: array, maxItems: 1000, items: {type: string}, description: Identifiers of the clients whose sessions are to be taken from the node that asks.}
+        clients: {type: array, maxItems: 1000, items: {type: string}, description: IDs of the clients whose sessions are to be moved from the calling node.}
 
     PeerAdopted:
       type: object
       required: [left]
       properties:
-        left: {type: array, items: {type: string}, description: Those that could not be taken now.}
+        left: {type: array, items: {type: string}, description: The clients whose sessions could not be moved now.}
 
     PeerHomeReport:
       type: object
@@ -1742,24 +1773,26 @@ components:
           type: string
           enum: [coming, have, gone, left, lost, discard, publish, drop]
           description: >-
-            coming: the client is about to be let in, and leaves this will, from feature level 3 on; have: the client is here; gone: its session has ended; left: the claim came to nothing; lost: the client of a node that is
-            down, from who has kept it so far. From an owner: discard: the session is elsewhere since; publish, drop: what
-            is to become of the will that the session had before a restart.
+            `coming`: the client is about to be admitted with this will (feature level 3 and later). `have`: the client
+            is on the reporting node. `gone`: its session has ended. `left`: the claim was abandoned. `lost`: the client
+            belongs to a node that is down, as reported by the node that tracked it so far. A shard owner sends the
+            other kinds. `discard`: the session is now on another node. `publish` and `drop`: what to do with a will
+            that the session had before a restart.
         client_id: {type: string}
         fence: {$ref: '#/components/schemas/PeerFence'}
         will: {$ref: '#/components/schemas/PeerWill'}
-        will_at: {type: integer, format: int64, description: 'When the will is due, nanoseconds since the epoch; 0 while the client is connected.', x-go-type-skip-optional-pointer: true}
-        home: {type: string, description: 'Of lost: identity of the node that is down.', x-go-type-skip-optional-pointer: true}
-        since: {type: integer, format: int64, description: 'Of lost: which life of it.', x-go-type-skip-optional-pointer: true}
-        boot: {type: string, description: 'Of lost: its process.', x-go-type-skip-optional-pointer: true}
+        will_at: {type: integer, format: int64, description: 'When the will is due, in Unix nanoseconds. 0 while the client is connected.', x-go-type-skip-optional-pointer: true}
+        home: {type: string, description: 'For `lost`: ID of the node that is down.', x-go-type-skip-optional-pointer: true}
+        since: {type: integer, format: int64, description: "For `lost`: that node's incarnation.", x-go-type-skip-optional-pointer: true}
+        boot: {type: string, description: "For `lost`: that node's process.", x-go-type-skip-optional-pointer: true}
 
     PeerHomePull:
       type: object
       required: [epoch, shards]
       properties:
         epoch: {type: integer, format: int64}
-        shards: {type: string, format: byte, description: 'A bit for each of the 1024 shards.'}
-        from: {type: string, description: Where the page begins; absent at first., x-go-type-skip-optional-pointer: true}
+        shards: {type: string, format: byte, description: A bitmap of the 1024 shards.}
+        from: {type: string, description: Start of the page. Absent for the first page., x-go-type-skip-optional-pointer: true}
 
     PeerHomePage:
       type: object
@@ -1768,10 +1801,11 @@ components:
         rows: {type: array, items: {$ref: '#/components/schemas/PeerHomeRow'}}
         moved:
           type: array
-          description: Clients whose sessions have moved away and may still have messages on their way here.
+          description: >-
+            Clients whose sessions have moved to another node and may still have messages in transit to this one.
           items: {$ref: '#/components/schemas/PeerHomeMoved'}
           x-go-type-skip-optional-pointer: true
-        next: {type: string, description: Where the next page begins; absent at the end., x-go-type-skip-optional-pointer: true}
+        next: {type: string, description: Start of the next page. Absent on the last page., x-go-type-skip-optional-pointer: true}
 
     PeerHomeMoved:
       type: object
@@ -1779,7 +1813,7 @@ components:
       properties:
         client_id: {type: string}
         fence: {$ref: '#/components/schemas/PeerFence'}
-        to: {type: string, description: Identity of the node that the session has moved to.}
+        to: {type: string, description: ID of the node to which the session has moved.}
 
     PeerHomeRow:
       type: object
@@ -1789,7 +1823,7 @@ components:
         fence: {$ref: '#/components/schemas/PeerFence'}
         will: {$ref: '#/components/schemas/PeerWill'}
         will_at: {type: integer, format: int64, x-go-type-skip-optional-pointer: true}
-        held: {type: boolean, description: The session had a will before a restart and waits to be told what becomes of it., x-go-type-skip-optional-pointer: true}
+        held: {type: boolean, description: 'The session had a will before a restart, and is waiting for the decision to publish or drop it.', x-go-type-skip-optional-pointer: true}
 
     PeerWill:
       type: object
@@ -1799,8 +1833,8 @@ components:
         payload: {type: string, format: byte}
         qos: {type: integer, minimum: 0, maximum: 2}
         retain: {type: boolean}
-        delay: {type: integer, format: int64, description: Seconds., x-go-type-skip-optional-pointer: true}
-        expiry: {type: integer, format: int64, description: 'Message expiry interval, seconds.'}
+        delay: {type: integer, format: int64, description: Uptime in seconds., x-go-type-skip-optional-pointer: true}
+        expiry: {type: integer, format: int64, description: Message expiry interval in seconds.}
         properties: {type: string, format: byte, x-go-type-skip-optional-pointer: true}
         from: {type: string, x-go-type-skip-optional-pointer: true}
         username: {type: string}
@@ -1808,7 +1842,7 @@ components:
 
     PeerAuthor:
       type: object
-      description: Who leaves a will, for the access rules.
+      description: 'The client that set a will, for checking the access rules.'
       required: [client_id, peer, local, protocol_name, version, connected_at]
       properties:
         client_id: {type: string}
@@ -1833,9 +1867,9 @@ components:
       properties:
         client_id: {type: string}
         fence: {$ref: '#/components/schemas/PeerFence'}
-        end: {type: boolean, description: The session is not to go on., x-go-type-skip-optional-pointer: true}
-        username: {type: string, description: 'Username of the client that asks, empty if it has none. Absent if no client asks.'}
-        same_user_only: {type: boolean, description: The zone of that client rejects it if the session belongs to another user., x-go-type-skip-optional-pointer: true}
+        end: {type: boolean, description: End the session instead of moving it., x-go-type-skip-optional-pointer: true}
+        username: {type: string, description: 'Username of the connecting client, or empty if it has none. Absent if the move was not caused by a client.'}
+        same_user_only: {type: boolean, description: The connecting client's zone rejects it if the session belongs to another user., x-go-type-skip-optional-pointer: true}
 
     PeerMoveState:
       type: object
@@ -1843,14 +1877,14 @@ components:
       properties:
         found: {type: boolean}
         rejected: {type: boolean, description: The session belongs to another user and is unchanged., x-go-type-skip-optional-pointer: true}
-        moved: {type: string, description: Identity of the node that it has moved to already., x-go-type-skip-optional-pointer: true}
+        moved: {type: string, description: ID of the node to which the session has already moved., x-go-type-skip-optional-pointer: true}
         username: {type: string}
         clean_start: {type: boolean, x-go-type-skip-optional-pointer: true}
         created_at: {type: integer, format: int64, x-go-type-skip-optional-pointer: true}
         expiry: {type: integer, format: int64, x-go-type-skip-optional-pointer: true}
         seq: {type: integer, format: int64, x-go-type-skip-optional-pointer: true}
         zone: {type: string, x-go-type-skip-optional-pointer: true}
-        expire_in: {type: integer, format: int64, description: 'Nanoseconds until it ends if its client does not come; absent: not known.', x-go-type-skip-optional-pointer: true}
+        expire_in: {type: integer, format: int64, description: Nanoseconds until the session expires if its client does not connect. Absent if it is unknown., x-go-type-skip-optional-pointer: true}
         will: {$ref: '#/components/schemas/PeerWill'}
         will_in: {type: integer, format: int64, description: Nanoseconds until the will is due., x-go-type-skip-optional-pointer: true}
         subscriptions: {type: array, items: {$ref: '#/components/schemas/PeerMoveSubscription'}, x-go-type-skip-optional-pointer: true}
@@ -1867,7 +1901,7 @@ components:
         retain_as_published: {type: boolean, x-go-type-skip-optional-pointer: true}
         retain_handling: {type: integer, minimum: 0, maximum: 2, x-go-type-skip-optional-pointer: true}
         id: {type: integer, format: int64, x-go-type-skip-optional-pointer: true}
-        given: {type: string, description: 'It is still to be given the retained messages of the topics behind this one, in the order of their names; absent: none.'}
+        given: {type: string, description: Retained messages whose topics sort after this one have yet to be delivered for the subscription. Absent if none are pending.}
 
     PeerMoveRelease:
       type: object
@@ -1882,8 +1916,8 @@ components:
       properties:
         client_id: {type: string}
         fence: {$ref: '#/components/schemas/PeerFence'}
-        token: {type: string, description: Names the move.}
-        nodes: {type: array, items: {type: string}, description: Identities of all nodes that the one that asks has links to.}
+        token: {type: string, description: Identifies the move.}
+        nodes: {type: array, items: {type: string}, description: IDs of all nodes to which the calling node has links.}
 
     PeerMoveResult:
       type: object
@@ -1900,14 +1934,14 @@ components:
         address: {type: string, minLength: 1}
         version: {type: string}
         level: {type: integer}
-        check: {type: boolean, default: false, description: Only say whether it would be taken in.}
+        check: {type: boolean, default: false, description: Only check whether the node would be admitted.}
 
     PeerApplied:
       type: object
       required: [index, outcome]
       properties:
-        index: {type: integer, format: int64, description: Where the command stands in the log.}
-        outcome: {type: integer, description: '0 done, 1 exists, 2 not found, 3 too many.'}
+        index: {type: integer, format: int64, description: Log index of the command.}
+        outcome: {type: integer, description: '0 applied, 1 already exists, 2 not found, 3 limit reached.'}
 
     PeerIndex:
       type: object
@@ -1936,15 +1970,16 @@ components:
       type: object
       required: [kind, message]
       properties:
-        kind: {type: string, description: 'What went wrong, a word.'}
+        kind: {type: string, description: Machine-readable error kind.}
         message: {type: string}
-        subject: {type: string, description: 'What it is about.'}
+        subject: {type: string, description: What the error is about.}
+        unknown_key: {type: boolean, description: The request named a configuration key that does not exist., x-go-type-skip-optional-pointer: true}
 
     PeerClientPage:
       type: object
       required: [total, items]
       properties:
-        total: {type: integer, description: Rows of the whole list.}
+        total: {type: integer, description: Total number of rows in the list.}
         items: {type: array, items: {$ref: '#/components/schemas/PeerClient'}}
 
     PeerClient:
@@ -1953,7 +1988,7 @@ components:
       properties:
         id: {type: string}
         username: {type: string}
-        peer: {type: string, description: 'Address and port.'}
+        peer: {type: string, description: IP address and port.}
         clean_start: {type: boolean}
         protocol: {type: string}
         version: {type: integer}
@@ -1969,7 +2004,7 @@ components:
 
     PeerTraffic:
       type: object
-      description: What a connection has carried. Nodes of 0.1 do not say.
+      description: Traffic counters of a connection. Nodes of release 0.1 omit them.
       required: [bytes_received, packets_received, messages_received, bytes_sent, packets_sent, messages_sent, bytes_waiting]
       properties:
         bytes_received: {type: integer, format: int64}
@@ -1984,7 +2019,7 @@ components:
       type: object
       required: [total, items]
       properties:
-        total: {type: integer, description: Rows of the whole list.}
+        total: {type: integer, description: Total number of rows in the list.}
         items: {type: array, items: {$ref: '#/components/schemas/PeerSession'}}
 
     PeerSession:
@@ -1997,7 +2032,7 @@ components:
         username: {type: string}
         clean_start: {type: boolean}
         connected: {type: boolean}
-        expiry: {type: integer, format: int64, description: 'Seconds.'}
+        expiry: {type: integer, format: int64, description: Uptime in seconds.}
         created_at: {type: string, format: date-time}
         subscriptions: {type: integer}
         max_subscriptions: {type: integer}
@@ -2017,7 +2052,7 @@ components:
       type: object
       required: [total, items]
       properties:
-        total: {type: integer, description: Rows of the whole list.}
+        total: {type: integer, description: Total number of rows in the list.}
         items: {type: array, items: {$ref: '#/components/schemas/PeerSubscription'}}
 
     PeerSubscription:
@@ -2032,7 +2067,7 @@ components:
       type: object
       required: [total, items]
       properties:
-        total: {type: integer, description: Rows of the whole list.}
+        total: {type: integer, description: Total number of rows in the list.}
         items: {type: array, items: {type: string}}
 
     PeerClientName:
@@ -2064,7 +2099,7 @@ components:
         payload: {type: string, format: byte}
         qos: {type: integer, minimum: 0, maximum: 2}
         retain: {type: boolean}
-        from: {type: string, description: 'A label of the sender.'}
+        from: {type: string, description: A label for the sender.}
 
     PeerListing:
       type: object
@@ -2077,7 +2112,7 @@ components:
       type: object
       required: [name, active]
       properties:
-        name: {type: string, description: 'Without prefix.'}
+        name: {type: string, description: Plugin name without a prefix.}
         active: {type: boolean}
         v2: {$ref: '#/components/schemas/PeerListing'}
         v3: {$ref: '#/components/schemas/PeerListing'}
@@ -2086,7 +2121,7 @@ components:
       type: object
       required: [plugin]
       properties:
-        plugin: {type: string, description: 'With or without prefix.'}
+        plugin: {type: string, description: 'Plugin name, with or without a prefix.'}
 
     PeerPluginSetting:
       type: object
@@ -2108,7 +2143,7 @@ components:
       type: object
       required: [service, protocol, address, acceptors, max_connections, connections]
       properties:
-        service: {type: string, description: 'api or dashboard, empty for MQTT.'}
+        service: {type: string, description: '`api` or `dashboard`, or empty for MQTT.'}
         protocol: {type: string}
         address: {type: string}
         acceptors: {type: integer}
@@ -2133,7 +2168,7 @@ components:
       type: object
       required: [counts, sum]
       properties:
-        counts: {type: array, items: {type: integer, format: int64}, description: 'By powers of two.'}
+        counts: {type: array, items: {type: integer, format: int64}, description: Counts in power-of-two buckets.}
         sum: {type: integer, format: int64}
 
     PeerStorage:

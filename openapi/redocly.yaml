@@ -1,15 +1,15 @@
 # Rules of make lint-openapi.
 extends: [recommended]
 rules:
-  # The licence is named in the documents and stands in the repository; the served pages link to nothing outside.
+  # The documents name the license without a URL, because the served pages link to nothing external.
   info-license-strict: off
-  # Schemas are open: members that they do not name are allowed.
+  # Schemas are open: additional fields are allowed.
   no-invalid-media-type-examples: {severity: error, allowAdditionalProperties: true}
 apis:
   v2:
     root: v2.yaml
     rules:
-      # nodes/plugins/{name} is only PUT; the paths of the same length below nodes/{node} are only GET.
+      # nodes/plugins/{name} is not ambiguous: it is PUT only, and the similar paths under nodes/{node} are GET only.
       no-ambiguous-paths: off
   v3: {root: v3.yaml}
   v3-code: {root: v3-code.yaml}

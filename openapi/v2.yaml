@@ -5,33 +5,33 @@ info:
   version: '2.3.11'
   license: {name: Apache-2.0}
   description: |
-    The management API of EMQ 2.x, as Lacewing answers it.
+    Lacewing's implementation of the EMQ 2.x management API.
 
-    Every call that is routed answers HTTP 200 with a JSON envelope: `{"code": 0, "result": ...}` for success, `{"code": N}` with an optional `message` for a failure. Success without data has an empty list as `result`. Unknown paths, methods and nodes, and pages that cannot be, answer 404 with an empty body.
+    Every request that matches an operation gets HTTP 200 with a JSON envelope: `{"code": 0, "result": ...}` on success, or `{"code": N}` with an optional `message` on an error. If there is no data, `result` is an empty list. An unknown path, method or node, or invalid paging parameters, return 404 with an empty body.
 
-    * Requests carry the name and password of an admin user as HTTP Basic, except `POST /auth`. The check comes before routing: an unknown path without credentials is 401.
-    * A final slash is optional on every path. Client ids and topics may hold raw slashes; they are percent-decoded once.
-    * A request body is read as JSON whatever its Content-Type says. An empty body counts as `{}`. Members that are not described here are ignored, as are query parameters on calls that have none.
-    * Order of checks: credentials, route, body is JSON (109), required members present (107, `params error`), types (108, `params type error`), then the call itself.
-    * Times are local times of the server.
+    * Authenticate as an admin user with HTTP Basic. Only `POST /auth` needs no credentials. Authentication comes before routing, so an unknown path without credentials returns 401.
+    * A trailing slash is optional on every path. Client IDs and topics may contain raw slashes, and are percent-decoded once.
+    * The request body is parsed as JSON regardless of its Content-Type. An empty body counts as `{}`. Unknown fields and query parameters are ignored. An integer may be written in any JSON notation, such as `1.0`.
+    * Requests are checked in this order: credentials, route, JSON syntax (109), required fields (107, `params error`), field types (108, `params type error`), and then the operation's own rules.
+    * Times are in the server's local time zone.
 
 servers:
   - {url: /api/v2, description: 'The listener that served this document: API (8080) or dashboard (18083).'}
 
 tags:
-  - {name: Nodes, description: Nodes of the cluster and their figures.}
+  - {name: Nodes, description: Cluster nodes and their resource usage.}
   - {name: Clients, description: Connected clients.}
-  - {name: Sessions, description: 'Sessions of clients, connected or away.'}
+  - {name: Sessions, description: Sessions of connected and offline clients.}
   - {name: Subscriptions, description: Subscriptions of sessions.}
-  - {name: Routes, description: Which node has subscribers for which filter.}
+  - {name: Routes, description: Which nodes have subscribers for each filter.}
   - {name: Messages, description: Publishing.}
   - {name: Plugins, description: Plugins of a node.}
   - {name: Listeners, description: Open listeners.}
   - {name: Metrics, description: Counters.}
   - {name: Statistics, description: Gauges and their high-water marks.}
   - {name: Users, description: Admin users.}
-  - {name: Configuration, description: Settings changed while a node runs.}
-  - {name: Alarms, description: Raised alarms.}
+  - {name: Configuration, description: Settings that can be changed at run time.}
+  - {name: Alarms, description: Active alarms.}
 
 security: [{adminUser: []}]
 
@@ -42,11 +42,10 @@ paths:
       tags: [Nodes]
       summary: Describe every node
       description: >-
-        Name, release and uptime of each node of the cluster. A stopped member shows only its name and
-        `node_status`.
+        Returns the name, release and uptime of each node. A stopped node has only its name and `node_status`.
       responses:
         '200':
-          description: 'Success, or a failure.'
+          description: 'The result, or an error code.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/NodeInfoListAnswer'}
@@ -71,12 +70,11 @@ paths:
       tags: [Nodes]
       summary: Describe one node
       description: >-
-        The row of `list_nodes` for one node, without `name`. A node name that the cluster does not know
-        answers 404 with an empty body.
+        Returns the row of `list_nodes` for one node, without `name`. An unknown node returns 404 with an empty body.
       parameters: [{$ref: '#/components/parameters/node'}]
       responses:
         '200':
-          description: 'Success, or a failure.'
+          description: 'The result, or an error code.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/NodeInfoOneAnswer'}
@@ -99,13 +97,13 @@ paths:
     get:
       operationId: list_monitoring_nodes
       tags: [Nodes]
-      summary: Show the figures of every node
+      summary: Show the resource usage of every node
       description: >-
-        Memory, load, tasks, descriptors and connected clients of each node. A stopped member shows only
+        Returns the memory, load, tasks, file descriptors and connected clients of each node. A stopped node has only
         its name and `node_status`.
       responses:
         '200':
-          description: 'Success, or a failure.'
+          description: 'The result, or an error code.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/NodeFiguresListAnswer'}
@@ -128,14 +126,13 @@ paths:
     get:
       operationId: get_monitoring_node
       tags: [Nodes]
-      summary: Show the figures of one node
+      summary: Show the resource usage of one node
       description: >-
-        The row of `list_monitoring_nodes` for one node. A node name that the cluster does not know
-        answers 404 with an empty body.
+        Returns the row of `list_monitoring_nodes` for one node. An unknown node returns 404 with an empty body.
       parameters: [{$ref: '#/components/parameters/node'}]
       responses:
         '200':
-          description: 'Success, or a failure.'
+          description: 'The result, or an error code.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/NodeFiguresOneAnswer'}
@@ -160,17 +157,16 @@ paths:
       tags: [Clients]
       summary: List the clients of a node
       description: >-
-        Clients that are connected to the node now. Rows come in a fixed order, so consecutive pages
-        neither overlap nor miss rows. A page or size that is not a number, or a size below 1, answers
-        404 with an empty body. A node name that the cluster does not know answers 404 with an empty
-        body.
+        Lists the clients that are connected to the node. Rows are in a fixed order, so consecutive pages do not overlap
+        or skip rows. A non-numeric page or size, or a size below 1, returns 404 with an empty body. An unknown node
+        returns 404 with an empty body.
       parameters:
         - {$ref: '#/components/parameters/node'}
         - {$ref: '#/components/parameters/curr_page'}
         - {$ref: '#/components/parameters/page_size'}
       responses:
         '200':
-          description: 'Success, or a failure.'
+          description: 'The result, or an error code.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ClientPageAnswer'}
@@ -195,12 +191,12 @@ paths:
       tags: [Clients]
       summary: Find a client on a node
       description: >-
-        The connected client of that id, if it is on the node. No match is success with an empty
-        `objects` list. A node name that the cluster does not know answers 404 with an empty body.
+        Returns the connected client with this ID, if it is on the node. If nothing matches, `objects` is empty. An
+        unknown node returns 404 with an empty body.
       parameters: [{$ref: '#/components/parameters/node'}, {$ref: '#/components/parameters/clientid'}]
       responses:
         '200':
-          description: 'Success, or a failure.'
+          description: 'The result, or an error code.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ClientObjectsAnswer'}
@@ -225,12 +221,11 @@ paths:
       tags: [Clients]
       summary: Find a client in the cluster
       description: >-
-        The connected client of that id, on whichever node. No match is success with an empty `objects`
-        list.
+        Returns the connected client with this ID from whichever node has it. If nothing matches, `objects` is empty.
       parameters: [{$ref: '#/components/parameters/clientid'}]
       responses:
         '200':
-          description: 'Success, or a failure.'
+          description: 'The result, or an error code.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ClientObjectsAnswer'}
@@ -253,13 +248,12 @@ paths:
       tags: [Clients]
       summary: Disconnect a client
       description: >-
-        Closes the network connection of the client at once and publishes its will; a persistent session
-        stays. The answer comes after the connection has left the tables. Code 112, without a message,
-        when nobody is connected under that id.
+        Closes the client's connection immediately and publishes its will. A persistent session is kept. The response is
+        sent once the client is no longer listed. Returns code 112, without a message, if the client is not connected.
       parameters: [{$ref: '#/components/parameters/clientid'}]
       responses:
         '200':
-          description: 'Success, or a failure with code 112.'
+          description: 'The result, or error code 112.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/EmptyAnswer'}
@@ -291,10 +285,10 @@ paths:
     put:
       operationId: clean_acl_cache
       tags: [Clients]
-      summary: Forget a cached access decision
+      summary: Drop a cached ACL decision
       description: >-
-        Drops the cached publish decision of the client for exactly this topic string; the next publish
-        asks the rules again.
+        Drops the client's cached publish decision for exactly this topic, so that the next publish checks the access
+        rules again.
       parameters: [{$ref: '#/components/parameters/clientid'}]
       requestBody:
         required: true
@@ -306,7 +300,7 @@ paths:
                 $ref: '#/components/examples/v2.client_clean_acl_cache.request'
       responses:
         '200':
-          description: 'Success, or a failure with code 107, 108, 109, 112.'
+          description: 'The result, or error code 107, 108, 109, 112.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/EmptyAnswer'}
@@ -335,17 +329,16 @@ paths:
       tags: [Sessions]
       summary: List the sessions of a node
       description: >-
-        Sessions held by the node: those of connected clients and the persistent ones of clients that
-        are away. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows. A page
-        or size that is not a number, or a size below 1, answers 404 with an empty body. A node name
-        that the cluster does not know answers 404 with an empty body.
+        Lists the node's sessions, including the persistent sessions of offline clients. Rows are in a fixed order, so
+        consecutive pages do not overlap or skip rows. A non-numeric page or size, or a size below 1, returns 404 with
+        an empty body. An unknown node returns 404 with an empty body.
       parameters:
         - {$ref: '#/components/parameters/node'}
         - {$ref: '#/components/parameters/curr_page'}
         - {$ref: '#/components/parameters/page_size'}
       responses:
         '200':
-          description: 'Success, or a failure.'
+          description: 'The result, or an error code.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/SessionPageAnswer'}
@@ -368,17 +361,15 @@ paths:
     get:
       operationId: list_node_sessions_alias
       tags: [Sessions]
-      summary: List the sessions of a node (as first spelt)
-      description: >-
-        The same as `list_node_sessions`, under the path that the definition in the first document
-        spells `node/`.
+      summary: List the sessions of a node (alternative path)
+      description: The same as `list_node_sessions`. The EMQ documentation also spells the path with `node/`.
       parameters:
         - {$ref: '#/components/parameters/node'}
         - {$ref: '#/components/parameters/curr_page'}
         - {$ref: '#/components/parameters/page_size'}
       responses:
         '200':
-          description: 'Success, or a failure.'
+          description: 'The result, or an error code.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/SessionPageAnswer'}
@@ -393,12 +384,12 @@ paths:
       tags: [Sessions]
       summary: Find a session on a node
       description: >-
-        The session of that client id, if the node holds it. No match is success with an empty `objects`
-        list. A node name that the cluster does not know answers 404 with an empty body.
+        Returns the session with this client ID, if the node has it. If nothing matches, `objects` is empty. An unknown
+        node returns 404 with an empty body.
       parameters: [{$ref: '#/components/parameters/node'}, {$ref: '#/components/parameters/clientid'}]
       responses:
         '200':
-          description: 'Success, or a failure.'
+          description: 'The result, or an error code.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/SessionObjectsAnswer'}
@@ -421,12 +412,12 @@ paths:
     get:
       operationId: lookup_node_session_alias
       tags: [Sessions]
-      summary: Find a session on a node (as first spelt)
-      description: 'The same as `lookup_node_session`, under the path spelt `node/`.'
+      summary: Find a session on a node (alternative path)
+      description: 'The same as `lookup_node_session`, with `node/` in the path.'
       parameters: [{$ref: '#/components/parameters/node'}, {$ref: '#/components/parameters/clientid'}]
       responses:
         '200':
-          description: 'Success, or a failure.'
+          description: 'The result, or an error code.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/SessionObjectsAnswer'}
@@ -441,12 +432,11 @@ paths:
       tags: [Sessions]
       summary: Find a session in the cluster
       description: >-
-        The session of that client id, on whichever node. No match is success with an empty `objects`
-        list.
+        Returns the session with this client ID from whichever node has it. If nothing matches, `objects` is empty.
       parameters: [{$ref: '#/components/parameters/clientid'}]
       responses:
         '200':
-          description: 'Success, or a failure.'
+          description: 'The result, or an error code.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/SessionObjectsAnswer'}
@@ -479,17 +469,16 @@ paths:
       tags: [Subscriptions]
       summary: List the subscriptions of a node
       description: >-
-        One row for each client and topic filter on the node. Rows come in a fixed order, so consecutive
-        pages neither overlap nor miss rows. A page or size that is not a number, or a size below 1,
-        answers 404 with an empty body. A node name that the cluster does not know answers 404 with an
-        empty body.
+        Returns one row for each client and topic filter on the node. Rows are in a fixed order, so consecutive pages do
+        not overlap or skip rows. A non-numeric page or size, or a size below 1, returns 404 with an empty body. An
+        unknown node returns 404 with an empty body.
       parameters:
         - {$ref: '#/components/parameters/node'}
         - {$ref: '#/components/parameters/curr_page'}
         - {$ref: '#/components/parameters/page_size'}
       responses:
         '200':
-          description: 'Success, or a failure.'
+          description: 'The result, or an error code.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/SubscriptionPageAnswer'}
@@ -514,12 +503,12 @@ paths:
       tags: [Subscriptions]
       summary: List the subscriptions of a client on a node
       description: >-
-        All subscriptions of that client, if the node holds its session. No match is success with an
-        empty `objects` list. A node name that the cluster does not know answers 404 with an empty body.
+        Returns all subscriptions of the client, if the node has its session. If nothing matches, `objects` is empty. An
+        unknown node returns 404 with an empty body.
       parameters: [{$ref: '#/components/parameters/node'}, {$ref: '#/components/parameters/clientid'}]
       responses:
         '200':
-          description: 'Success, or a failure.'
+          description: 'The result, or an error code.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/SubscriptionObjectsAnswer'}
@@ -543,13 +532,11 @@ paths:
       operationId: lookup_subscriptions
       tags: [Subscriptions]
       summary: List the subscriptions of a client
-      description: >-
-        All subscriptions of that client, on whichever node. No match is success with an empty `objects`
-        list.
+      description: 'Returns all subscriptions of the client, on any node. If nothing matches, `objects` is empty.'
       parameters: [{$ref: '#/components/parameters/clientid'}]
       responses:
         '200':
-          description: 'Success, or a failure.'
+          description: 'The result, or an error code.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/SubscriptionObjectsAnswer'}
@@ -574,13 +561,12 @@ paths:
       tags: [Routes]
       summary: List the routes of the cluster
       description: >-
-        One row for each topic filter and node. Rows come in a fixed order, so consecutive pages neither
-        overlap nor miss rows. A page or size that is not a number, or a size below 1, answers 404 with
-        an empty body.
+        Returns one row for each topic filter and node. Rows are in a fixed order, so consecutive pages do not overlap
+        or skip rows. A non-numeric page or size, or a size below 1, returns 404 with an empty body.
       parameters: [{$ref: '#/components/parameters/curr_page'}, {$ref: '#/components/parameters/page_size'}]
       responses:
         '200':
-          description: 'Success, or a failure.'
+          description: 'The result, or an error code.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/RoutePageAnswer'}
@@ -605,13 +591,13 @@ paths:
       tags: [Routes]
       summary: Find the routes of a topic filter
       description: >-
-        Rows whose filter equals the given string; wildcards are not matched. Everything after `routes/`
-        is the filter, a leading slash included: `routes//a` and `routes/%2Fa` both mean `/a`. No match
-        is success with an empty `objects` list.
+        Returns the routes whose filter equals the given string. Wildcards are not expanded. Everything after `routes/`
+        is the filter, a leading slash included: `routes//a` and `routes/%2Fa` both mean `/a`. If nothing matches,
+        `objects` is empty.
       parameters: [{$ref: '#/components/parameters/topic'}]
       responses:
         '200':
-          description: 'Success, or a failure.'
+          description: 'The result, or an error code.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/RouteObjectsAnswer'}
@@ -644,9 +630,9 @@ paths:
       tags: [Messages]
       summary: Publish a message
       description: >-
-        Delivers the message to the subscribers, at the smaller of its qos and theirs, and stores it
-        when `retain` is set; an empty retained payload removes what was stored. Code 102 when the topic
-        is empty, too long or has wildcards.
+        Delivers the message to each subscriber at the lower of the message's and the subscription's QoS. If `retain` is
+        set, the message is retained, and an empty payload deletes the retained message. Returns code 102 if the topic
+        is empty, is too long or contains wildcards.
       requestBody:
         required: true
         content:
@@ -657,7 +643,7 @@ paths:
               v2e.bad_topic.request: {$ref: '#/components/examples/v2e.bad_topic.request'}
       responses:
         '200':
-          description: 'Success, or a failure with code 102, 107, 108, 109.'
+          description: 'The result, or error code 102, 107, 108, 109.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/EmptyAnswer'}
@@ -722,9 +708,9 @@ paths:
       tags: [Subscriptions]
       summary: Subscribe on behalf of a client
       description: >-
-        Adds the filter to the session of the client, also of a persistent session whose client is away;
-        retained messages are delivered. Repeating it with another qos replaces the qos. Wildcards are
-        allowed. Code 102 with a message when the client has no session or the filter is malformed.
+        Adds a subscription to the session of a connected or offline client, and delivers matching retained messages.
+        Subscribing again replaces the QoS. Wildcards are allowed. Returns code 102 with a message if the client has no
+        session or the filter is malformed.
       requestBody:
         required: true
         content:
@@ -735,7 +721,7 @@ paths:
               v2e.subscribe_unknown.request: {$ref: '#/components/examples/v2e.subscribe_unknown.request'}
       responses:
         '200':
-          description: 'Success, or a failure with code 102, 107, 108, 109.'
+          description: 'The result, or error code 102, 107, 108, 109.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/EmptyAnswer'}
@@ -773,8 +759,8 @@ paths:
       tags: [Subscriptions]
       summary: Unsubscribe on behalf of a client
       description: >-
-        Removes the filter from the session of the client. A filter that the session does not have is
-        success. Code 102 when the client has no session.
+        Removes a subscription from the client's session, and succeeds even if the session does not have it. Returns
+        code 102 if the client has no session.
       requestBody:
         required: true
         content:
@@ -784,7 +770,7 @@ paths:
               v2x.mqtt_unsubscribe.request: {$ref: '#/components/examples/v2x.mqtt_unsubscribe.request'}
       responses:
         '200':
-          description: 'Success, or a failure with code 102, 107, 108, 109.'
+          description: 'The result, or error code 102, 107, 108, 109.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/EmptyAnswer'}
@@ -812,11 +798,11 @@ paths:
       operationId: list_node_plugins
       tags: [Plugins]
       summary: List the plugins of a node
-      description: Sorted by name. A node name that the cluster does not know answers 404 with an empty body.
+      description: Sorted by name. An unknown node returns 404 with an empty body.
       parameters: [{$ref: '#/components/parameters/node'}]
       responses:
         '200':
-          description: 'Success, or a failure.'
+          description: 'The result, or an error code.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/PluginListAnswer'}
@@ -841,10 +827,9 @@ paths:
       tags: [Plugins]
       summary: Start or stop a plugin on a node
       description: >-
-        Starts or stops the plugin; the state survives restarts. Code 110 when it already runs, 111 when
-        it does not run, 102 with message `unknown` when there is no such plugin. Both prefixes, `emq_`
-        and `emqx_`, are taken. A node name that the cluster does not know answers 404 with an empty
-        body.
+        Starts or stops the plugin. The state persists across restarts. The name may have the prefix `emq_` or `emqx_`.
+        Returns code 110 if the plugin is already running, 111 if it is already stopped, and 102 with the message
+        `unknown` if it does not exist. An unknown node returns 404 with an empty body.
       parameters: [{$ref: '#/components/parameters/node'}, {$ref: '#/components/parameters/name'}]
       requestBody:
         required: true
@@ -858,7 +843,7 @@ paths:
               v2e.plugin_unknown.request: {$ref: '#/components/examples/v2e.plugin_unknown.request'}
       responses:
         '200':
-          description: 'Success, or a failure with code 102, 107, 108, 109, 110, 111.'
+          description: 'The result, or error code 102, 107, 108, 109, 110, 111.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/EmptyAnswer'}
@@ -913,8 +898,8 @@ paths:
     put:
       operationId: switch_plugin
       tags: [Plugins]
-      summary: Start or stop a plugin on the answering node
-      description: 'The same as `switch_node_plugin` for the node that answers.'
+      summary: Start or stop a plugin on the local node
+      description: 'The same as `switch_node_plugin`, for the node that receives the request.'
       parameters: [{$ref: '#/components/parameters/name'}]
       requestBody:
         required: true
@@ -925,7 +910,7 @@ paths:
               v2.node_plugin_switch.request: {$ref: '#/components/examples/v2.node_plugin_switch.request'}
       responses:
         '200':
-          description: 'Success, or a failure with code 102, 107, 108, 109, 110, 111.'
+          description: 'The result, or error code 102, 107, 108, 109, 110, 111.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/EmptyAnswer'}
@@ -955,11 +940,11 @@ paths:
       tags: [Listeners]
       summary: List the listeners of every node
       description: >-
-        Listeners that are open, with their real addresses. An object keyed by node name, or, with
-        `management.v2_aggregates = array`, a list that holds that one object.
+        Returns the open listeners with their bound addresses. The result is an object keyed by node name. With
+        `management.v2_aggregates = array`, that object is wrapped in a list.
       responses:
         '200':
-          description: 'Success, or a failure.'
+          description: 'The result, or an error code.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ListenersByNodeAnswer'}
@@ -984,12 +969,11 @@ paths:
       tags: [Listeners]
       summary: List the listeners of a node
       description: >-
-        Listeners that are open on the node, with their real addresses. A node name that the cluster
-        does not know answers 404 with an empty body.
+        Returns the node's open listeners with their bound addresses. An unknown node returns 404 with an empty body.
       parameters: [{$ref: '#/components/parameters/node'}]
       responses:
         '200':
-          description: 'Success, or a failure.'
+          description: 'The result, or an error code.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ListenerListAnswer'}
@@ -1014,11 +998,11 @@ paths:
       tags: [Metrics]
       summary: Show the metrics of every node
       description: >-
-        Counters since the start of each node. An object keyed by node name, or, with
-        `management.v2_aggregates = array`, a list that holds that one object.
+        Returns each node's counters since its start. The result is an object keyed by node name. With
+        `management.v2_aggregates = array`, that object is wrapped in a list.
       responses:
         '200':
-          description: 'Success, or a failure.'
+          description: 'The result, or an error code.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/MetricsByNodeAnswer'}
@@ -1043,12 +1027,12 @@ paths:
       tags: [Metrics]
       summary: Show the metrics of a node
       description: >-
-        Counters since the start of the node; every name is always present. A node name that the cluster
-        does not know answers 404 with an empty body.
+        Returns the node's counters since its start. Every name is always present. An unknown node returns 404 with an
+        empty body.
       parameters: [{$ref: '#/components/parameters/node'}]
       responses:
         '200':
-          description: 'Success, or a failure.'
+          description: 'The result, or an error code.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/MetricsAnswer'}
@@ -1073,11 +1057,11 @@ paths:
       tags: [Statistics]
       summary: Show the statistics of every node
       description: >-
-        Gauges and their high-water marks. An object keyed by node name, or, with
-        `management.v2_aggregates = array`, a list that holds that one object.
+        Returns the gauges and their high-water marks. The result is an object keyed by node name. With
+        `management.v2_aggregates = array`, that object is wrapped in a list.
       responses:
         '200':
-          description: 'Success, or a failure.'
+          description: 'The result, or an error code.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/StatsByNodeAnswer'}
@@ -1110,12 +1094,12 @@ paths:
       tags: [Statistics]
       summary: Show the statistics of a node
       description: >-
-        Gauges and their high-water marks; every name is always present. A node name that the cluster
-        does not know answers 404 with an empty body.
+        Returns the gauges and their high-water marks. Every name is always present. An unknown node returns 404 with an
+        empty body.
       parameters: [{$ref: '#/components/parameters/node'}]
       responses:
         '200':
-          description: 'Success, or a failure.'
+          description: 'The result, or an error code.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/StatsAnswer'}
@@ -1139,10 +1123,10 @@ paths:
       operationId: list_users
       tags: [Users]
       summary: List the admin users
-      description: 'Names and tags, never a password.'
+      description: 'Returns names and tags, but never passwords.'
       responses:
         '200':
-          description: 'Success, or a failure.'
+          description: 'The result, or an error code.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/UserListAnswer'}
@@ -1170,7 +1154,7 @@ paths:
       operationId: create_user
       tags: [Users]
       summary: Create an admin user
-      description: 'Code 104 when name or password is empty, 113 when the name is taken.'
+      description: 'Returns code 104 if the name or password is empty, and 113 if the user already exists.'
       requestBody:
         required: true
         content:
@@ -1181,7 +1165,7 @@ paths:
               v2e.user_exists.request: {$ref: '#/components/examples/v2e.user_exists.request'}
       responses:
         '200':
-          description: 'Success, or a failure with code 104, 107, 108, 109, 113.'
+          description: 'The result, or error code 104, 107, 108, 109, 113.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/EmptyAnswer'}
@@ -1219,11 +1203,11 @@ paths:
       operationId: lookup_user
       tags: [Users]
       summary: Show an admin user
-      description: 'Name and tags of the user, or an empty list when there is none of that name.'
+      description: "Returns the user's name and tags, or an empty list if the user does not exist."
       parameters: [{$ref: '#/components/parameters/username'}]
       responses:
         '200':
-          description: 'Success, or a failure.'
+          description: 'The result, or an error code.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/UserAnswer'}
@@ -1246,8 +1230,8 @@ paths:
       tags: [Users]
       summary: Change the tags of an admin user
       description: >-
-        Only the tags change; a user name or password in the body is ignored. Code 105 when there is no
-        such user.
+        Changes only the tags, and ignores a username or password in the body. Returns code 105 if the user does not
+        exist.
       parameters: [{$ref: '#/components/parameters/username'}]
       requestBody:
         required: true
@@ -1259,7 +1243,7 @@ paths:
               v2e.user_unknown.request: {$ref: '#/components/examples/v2e.user_unknown.request'}
       responses:
         '200':
-          description: 'Success, or a failure with code 105, 107, 108, 109.'
+          description: 'The result, or error code 105, 107, 108, 109.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/EmptyAnswer'}
@@ -1295,11 +1279,11 @@ paths:
       operationId: delete_user
       tags: [Users]
       summary: Delete an admin user
-      description: 'Code 106 for `admin`, which nobody can delete; code 105 when there is no such user.'
+      description: 'Returns code 106 for `admin`, which cannot be deleted, and 105 if the user does not exist.'
       parameters: [{$ref: '#/components/parameters/username'}]
       responses:
         '200':
-          description: 'Success, or a failure with code 105, 106.'
+          description: 'The result, or error code 105, 106.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/EmptyAnswer'}
@@ -1332,10 +1316,10 @@ paths:
     post:
       operationId: auth_user
       tags: [Users]
-      summary: Check a user name and password
+      summary: Check a username and password
       description: >-
-        Needs no credentials and makes no session: it only tells whether the pair is right. Code 103
-        when it is not, 104 when one of the two is empty. Too many failures answer 429.
+        Checks the credentials in the body without creating a login session, and needs no authentication itself. Returns
+        code 103 if they are wrong and 104 if either is empty. Too many failures return HTTP 429.
       security: []
       requestBody:
         required: true
@@ -1347,7 +1331,7 @@ paths:
               v2e.auth_failed.request: {$ref: '#/components/examples/v2e.auth_failed.request'}
       responses:
         '200':
-          description: 'Success, or a failure with code 103, 104, 107, 108, 109.'
+          description: 'The result, or error code 103, 104, 107, 108, 109.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/EmptyAnswer'}
@@ -1384,9 +1368,9 @@ paths:
       tags: [Users]
       summary: Change the password of an admin user
       description: >-
-        Takes either pair of members, `new_pwd` with `old_pwd` or `password` with `oldpassword`; half a
-        pair is code 107. The next request of the user needs the new password. Code 114 when the old
-        password is wrong, 105 when there is no such user.
+        Send either `new_pwd` and `old_pwd`, or `password` and `oldpassword`. The new password applies from the user's
+        next request. Returns code 107 for an incomplete pair, 114 if the old password is wrong, and 105 if the user
+        does not exist.
       parameters: [{$ref: '#/components/parameters/username'}]
       requestBody:
         required: true
@@ -1399,7 +1383,7 @@ paths:
               v2e.wrong_old_pwd.request: {$ref: '#/components/examples/v2e.wrong_old_pwd.request'}
       responses:
         '200':
-          description: 'Success, or a failure with code 105, 107, 108, 109, 114.'
+          description: 'The result, or error code 105, 107, 108, 109, 114.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/EmptyAnswer'}
@@ -1446,10 +1430,10 @@ paths:
       operationId: get_configs
       tags: [Configuration]
       summary: List the configuration of every node
-      description: 'Settings that can be changed while the node runs, keyed by node name.'
+      description: 'Returns the settings that can be changed at run time, keyed by node name.'
       responses:
         '200':
-          description: 'Success, or a failure.'
+          description: 'The result, or an error code.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ConfigsByNodeAnswer'}
@@ -1473,13 +1457,11 @@ paths:
       operationId: get_node_configs
       tags: [Configuration]
       summary: List the configuration of a node
-      description: >-
-        Settings that can be changed while the node runs. A node name that the cluster does not know
-        answers 404 with an empty body.
+      description: Returns the settings that can be changed at run time. An unknown node returns 404 with an empty body.
       parameters: [{$ref: '#/components/parameters/node'}]
       responses:
         '200':
-          description: 'Success, or a failure.'
+          description: 'The result, or an error code.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ConfigListAnswer'}
@@ -1504,8 +1486,8 @@ paths:
       tags: [Configuration]
       summary: Change a setting on every node
       description: >-
-        Takes effect at once and survives restarts. Code 102 without a message when the application has
-        no such key or the value does not fit.
+        The change takes effect immediately and persists across restarts. Returns code 102 without a message if the
+        application has no such key or the value is invalid.
       parameters: [{$ref: '#/components/parameters/app'}]
       requestBody:
         required: true
@@ -1517,7 +1499,7 @@ paths:
               v2e.config_unknown_key.request: {$ref: '#/components/examples/v2e.config_unknown_key.request'}
       responses:
         '200':
-          description: 'Success, or a failure with code 102, 107, 108, 109.'
+          description: 'The result, or error code 102, 107, 108, 109.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/EmptyAnswer'}
@@ -1555,9 +1537,7 @@ paths:
       operationId: update_node_config
       tags: [Configuration]
       summary: Change a setting on one node
-      description: >-
-        As `update_config`, for one node only. A node name that the cluster does not know answers 404
-        with an empty body.
+      description: 'The same as `update_config`, for one node only. An unknown node returns 404 with an empty body.'
       parameters: [{$ref: '#/components/parameters/node'}, {$ref: '#/components/parameters/app'}]
       requestBody:
         required: true
@@ -1568,7 +1548,7 @@ paths:
               v2x.node_config_update.request: {$ref: '#/components/examples/v2x.node_config_update.request'}
       responses:
         '200':
-          description: 'Success, or a failure with code 102, 107, 108, 109.'
+          description: 'The result, or error code 102, 107, 108, 109.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/EmptyAnswer'}
@@ -1598,12 +1578,12 @@ paths:
       tags: [Configuration]
       summary: Show the settings of a plugin
       description: >-
-        Raw values as configured. `required` marks the keys of the configuration; the others are known
-        but not set. An unknown plugin answers 404.
+        Returns the values as they were written. `required` is true for keys that are set, and false for keys that are
+        only known. An unknown plugin returns code 102 with the message `unknown`.
       parameters: [{$ref: '#/components/parameters/node'}, {$ref: '#/components/parameters/plugin'}]
       responses:
         '200':
-          description: 'Success, or a failure.'
+          description: 'The result, or an error code.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/PluginConfigListAnswer'}
@@ -1626,8 +1606,8 @@ paths:
       tags: [Configuration]
       summary: Replace the settings of a plugin
       description: >-
-        Replaces the whole set; an active plugin is restarted before the answer is sent. Code 102 for an
-        unknown plugin, key or value.
+        Replaces all settings of the plugin. An active plugin is restarted before the response is sent. Returns code 102
+        for an unknown plugin, an unknown key or an invalid value.
       parameters: [{$ref: '#/components/parameters/node'}, {$ref: '#/components/parameters/plugin'}]
       requestBody:
         required: false
@@ -1639,7 +1619,7 @@ paths:
                 $ref: '#/components/examples/v2x.plugin_configs_update.request'
       responses:
         '200':
-          description: 'Success, or a failure with code 102, 108, 109.'
+          description: 'The result, or error code 102, 108, 109.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/EmptyAnswer'}
@@ -1668,13 +1648,11 @@ paths:
       operationId: list_node_alarms
       tags: [Alarms]
       summary: List the alarms of a node
-      description: >-
-        Alarms that are raised now; an empty list when there are none. A node name that the cluster does
-        not know answers 404 with an empty body.
+      description: Returns the active alarms. An unknown node returns 404 with an empty body.
       parameters: [{$ref: '#/components/parameters/node'}]
       responses:
         '200':
-          description: 'Success, or a failure.'
+          description: 'The result, or an error code.'
           content:
             application/json:
               schema: {$ref: '#/components/schemas/AlarmListAnswer'}
@@ -1698,29 +1676,29 @@ components:
     adminUser:
       type: http
       scheme: basic
-      description: 'An admin user, on either listener. Applications are refused.'
+      description: "An admin user's name and password, on either listener. API keys are not accepted."
 
   parameters:
     node:
       name: node
       in: path
       required: true
-      description: 'Node name; `@` may be raw or `%40`.'
+      description: Node name. `@` may be raw or encoded as `%40`.
       schema: {type: string, minLength: 1}
       example: emq@127.0.0.1
     clientid:
       name: clientid
       in: path
       required: true
-      description: 'MQTT client id, percent-decoded once; raw slashes are taken as part of it.'
+      description: 'MQTT client ID, percent-decoded once. It may contain raw slashes.'
       schema: {type: string, minLength: 1}
     topic:
       name: topic
       in: path
       required: true
       description: >-
-        MQTT topic filter, percent-decoded once; raw slashes are part of it, `+` stays a plus sign, `#`
-        must be `%23`.
+        MQTT topic filter, percent-decoded once. It may contain raw slashes. `+` remains a plus sign, and `#` must be
+        encoded as `%23`.
       schema: {type: string, minLength: 1}
     name:
       name: name
@@ -1749,13 +1727,13 @@ components:
     curr_page:
       name: curr_page
       in: query
-      description: Page number; 0 and below mean 1.
+      description: 'Page number, starting at 1. Lower values mean 1.'
       x-go-name: CurrPage
       schema: {type: integer, default: 1}
     page_size:
       name: page_size
       in: query
-      description: Rows for each page.
+      description: Rows per page.
       x-go-name: PageSize
       schema: {type: integer, minimum: 1, default: 20}
 
@@ -1764,7 +1742,7 @@ components:
       description: Credentials are missing or wrong. The body is empty.
       headers:
         WWW-Authenticate: {description: '`Basic Realm="emqx control center"`.', schema: {type: string}}
-    NotFound: {description: 'Unknown path, method or node, or a page that cannot be. The body is empty.'}
+    NotFound: {description: 'Unknown path, method or node, or invalid paging parameters. The body is empty.'}
     TooSlow: {description: The request body did not arrive in time. The body is empty.}
     TooLarge: {description: The request body is larger than 1 MiB. The body is empty.}
     TooManyFailures:
@@ -1774,7 +1752,7 @@ components:
           description: Seconds to wait before the next attempt.
           schema: {type: integer, minimum: 1}
     NoLeader:
-      description: 'The cluster has no leader now, so nothing can be changed. Code 101.'
+      description: 'The cluster currently has no leader, so nothing can be changed. The code is 101.'
       headers:
         Retry-After:
           description: Seconds to wait before the next attempt.
@@ -1786,17 +1764,16 @@ components:
   schemas:
     SuccessCode:
       type: integer
-      description: '0 says that the call did what was asked.'
+      description: 0 means success.
       enum: [0]
       x-enum-varnames: [Success]
     FailureCode:
       type: integer
       description: >-
-        Why the call was refused: 101 remote node call failed, 102 unknown error, 103 user name or
-        password wrong, 104 user name or password empty, 105 no such user, 106 admin cannot be deleted,
-        107 parameter missing, 108 parameter of the wrong type, 109 body is not JSON, 110 plugin already
-        loaded, 111 plugin already unloaded, 112 client offline, 113 user exists, 114 old password
-        wrong.
+        Error code: 101 call to a remote node failed, 102 unknown error, 103 wrong username or password, 104 empty
+        username or password, 105 user not found, 106 admin cannot be deleted, 107 missing parameter, 108 invalid
+        parameter, 109 body is not JSON, 110 plugin already loaded, 111 plugin already unloaded, 112 client offline, 113
+        user already exists, 114 wrong old password.
       enum: [101, 102, 103, 104, 105, 106, 107, 108, 109, 110, 111, 112, 113, 114]
       x-enum-varnames:
         - RemoteCallFailed
@@ -1815,26 +1792,25 @@ components:
         - OldPasswordWrong
     Failure:
       type: object
-      description: A refused call. It is HTTP 200 like success; the code tells them apart.
+      description: 'A rejected request. The HTTP status is 200, as for success, so check the code.'
       required: [code]
       properties:
         code: {$ref: '#/components/schemas/FailureCode'}
-        message: {type: string, description: 'What went wrong, for people; absent for some codes.'}
+        message: {type: string, description: A human-readable description. Absent for some codes.}
     EmptyList:
       type: array
       description: 'An empty list: success without data, or nothing found.'
       maxItems: 0
       items: {type: string}
-    Count: {type: integer, format: int64, description: 'A number of things, 0 or more.', minimum: 0}
+    Count: {type: integer, format: int64, description: A non-negative count., minimum: 0}
     Undefined:
       type: string
-      description: Stands for a value that is absent.
+      description: The placeholder for an absent value.
       enum: [undefined]
       x-enum-varnames: [UndefinedValue]
     Figure:
       description: >-
-        A session figure, or the text `undefined` where the server keeps none. This server always sends
-        the number.
+        A session metric, or the string `undefined` if the server does not track it. Lacewing always sends a number.
       oneOf: [{$ref: '#/components/schemas/Count'}, {$ref: '#/components/schemas/Undefined'}]
     LocalTime:
       type: string
@@ -1846,22 +1822,22 @@ components:
       pattern: '^(((\d+ days,)?\d+ hours, )?\d+ minutes, )?\d+ seconds$'
     OtpRelease:
       type: string
-      description: 'Run-time release in the form of the reference server, `R19/8.3`.'
+      description: "The runtime version in EMQ's format, such as `R19/8.3`."
       pattern: '^R[^/]+/.+$'
     Memory:
       type: string
-      description: 'Memory with two decimals and a unit of 1024: `69.19M`.'
+      description: 'A memory size with two decimals and a binary unit, such as `69.19M`.'
       pattern: '^\d+\.\d{2}[KMG]$'
     Load: {type: string, description: Load average with two decimals., pattern: '^\d+\.\d{2}$'}
     RunningStatus: {type: string, enum: [Running], x-enum-varnames: [Running]}
     StoppedStatus: {type: string, enum: [Stopped], x-enum-varnames: [Stopped]}
-    ClientID: {type: string, description: MQTT client id.}
-    ClientUsername: {type: string, description: 'User name of the client; `undefined` when it gave none.'}
+    ClientID: {type: string, description: MQTT client ID.}
+    ClientUsername: {type: string, description: "The client's username, or `undefined` if it has none."}
     TopicName: {type: string, description: MQTT topic name or topic filter.}
     Qos: {type: integer, description: MQTT quality of service., minimum: 0, maximum: 2}
     StoppedNode:
       type: object
-      description: A cluster member that does not run.
+      description: A cluster member that is not running.
       required: [name, node_status]
       properties:
         name: {type: string, description: 'Node name, such as `emq@127.0.0.1`.'}
@@ -1893,7 +1869,7 @@ components:
       oneOf: [{$ref: '#/components/schemas/NamedNodeInfo'}, {$ref: '#/components/schemas/StoppedNode'}]
     NodeFigures:
       type: object
-      description: Figures of a running node.
+      description: Resource usage of a running node.
       required:
         - name
         - otp_release
@@ -1912,10 +1888,10 @@ components:
         otp_release: {$ref: '#/components/schemas/OtpRelease'}
         memory_total: {$ref: '#/components/schemas/Memory'}
         memory_used: {$ref: '#/components/schemas/Memory'}
-        process_available: {type: integer, description: Upper bound of tasks.}
-        process_used: {type: integer, description: Tasks alive.}
+        process_available: {type: integer, description: Nominal limit on the number of tasks.}
+        process_used: {type: integer, description: Number of running tasks (goroutines).}
         max_fds: {type: integer, description: File descriptors that the process may open.}
-        clients: {type: integer, minimum: 0, description: Clients connected now.}
+        clients: {type: integer, minimum: 0, description: Number of connected clients.}
         node_status: {$ref: '#/components/schemas/RunningStatus'}
         load1: {$ref: '#/components/schemas/Load'}
         load5: {$ref: '#/components/schemas/Load'}
@@ -1929,24 +1905,24 @@ components:
       properties:
         client_id: {$ref: '#/components/schemas/ClientID'}
         username: {$ref: '#/components/schemas/ClientUsername'}
-        ipaddress: {type: string, description: Address of the peer.}
-        port: {type: integer, minimum: 0, maximum: 65535, description: Port of the peer.}
+        ipaddress: {type: string, description: The client's IP address.}
+        port: {type: integer, minimum: 0, maximum: 65535, description: The client's port.}
         clean_sess: {type: boolean, description: Whether the client asked for a clean session.}
         proto_ver:
           type: integer
           minimum: 3
           maximum: 5
           description: 'Protocol level: 3 is MQTT 3.1, 4 is 3.1.1, 5 is 5.0.'
-        keepalive: {type: integer, minimum: 0, maximum: 65535, description: Keep alive in seconds.}
+        keepalive: {type: integer, minimum: 0, maximum: 65535, description: Keep-alive interval in seconds.}
         connected_at: {$ref: '#/components/schemas/LocalTime'}
     ClientPage:
       type: object
       required: [current_page, page_size, total_num, total_page, objects]
       properties:
-        current_page: {type: integer, description: Page number as asked.}
-        page_size: {type: integer, description: Rows for each page as asked.}
-        total_num: {type: integer, minimum: 0, description: Rows in the table.}
-        total_page: {type: integer, minimum: 0, description: Pages of that size; 0 for an empty table.}
+        current_page: {type: integer, description: The requested page number.}
+        page_size: {type: integer, description: The requested page size.}
+        total_num: {type: integer, minimum: 0, description: Total number of rows.}
+        total_page: {type: integer, minimum: 0, description: 'Total number of pages, or 0 if there are no rows.'}
         objects: {type: array, items: {$ref: '#/components/schemas/ClientRow'}}
     ClientObjects:
       type: object
@@ -1954,8 +1930,8 @@ components:
       properties: {objects: {type: array, items: {$ref: '#/components/schemas/ClientRow'}}}
     SessionRow:
       description: >-
-        A session. This server sends the names of both generations of the document in one row; older
-        servers send one of the two sets.
+        A session. EMQ has used two sets of field names. Lacewing sends both in one row, and EMQ servers send one of
+        them.
       x-go-type: SessionFigures
       allOf:
         - anyOf:
@@ -1964,7 +1940,7 @@ components:
             - {$ref: '#/components/schemas/SessionLaterFigures'}
     SessionFigures:
       type: object
-      description: A session with the figures of both generations.
+      description: A session with both sets of fields.
       required:
         - client_id
         - clean_sess
@@ -2003,7 +1979,7 @@ components:
         created_at: {$ref: '#/components/schemas/LocalTime'}
     SessionSeedFigures:
       type: object
-      description: A session with the figures of the first document.
+      description: A session with the fields in the original EMQ documentation.
       required:
         - client_id
         - clean_sess
@@ -2028,7 +2004,7 @@ components:
         created_at: {$ref: '#/components/schemas/LocalTime'}
     SessionLaterFigures:
       type: object
-      description: A session with the figures of release 2.3.
+      description: A session with the fields of release 2.3.
       required:
         - client_id
         - clean_sess
@@ -2057,10 +2033,10 @@ components:
       type: object
       required: [current_page, page_size, total_num, total_page, objects]
       properties:
-        current_page: {type: integer, description: Page number as asked.}
-        page_size: {type: integer, description: Rows for each page as asked.}
-        total_num: {type: integer, minimum: 0, description: Rows in the table.}
-        total_page: {type: integer, minimum: 0, description: Pages of that size; 0 for an empty table.}
+        current_page: {type: integer, description: The requested page number.}
+        page_size: {type: integer, description: The requested page size.}
+        total_num: {type: integer, minimum: 0, description: Total number of rows.}
+        total_page: {type: integer, minimum: 0, description: 'Total number of pages, or 0 if there are no rows.'}
         objects: {type: array, items: {$ref: '#/components/schemas/SessionRow'}}
     SessionObjects:
       type: object
@@ -2077,10 +2053,10 @@ components:
       type: object
       required: [current_page, page_size, total_num, total_page, objects]
       properties:
-        current_page: {type: integer, description: Page number as asked.}
-        page_size: {type: integer, description: Rows for each page as asked.}
-        total_num: {type: integer, minimum: 0, description: Rows in the table.}
-        total_page: {type: integer, minimum: 0, description: Pages of that size; 0 for an empty table.}
+        current_page: {type: integer, description: The requested page number.}
+        page_size: {type: integer, description: The requested page size.}
+        total_num: {type: integer, minimum: 0, description: Total number of rows.}
+        total_page: {type: integer, minimum: 0, description: 'Total number of pages, or 0 if there are no rows.'}
         objects: {type: array, items: {$ref: '#/components/schemas/SubscriptionRow'}}
     SubscriptionObjects:
       type: object
@@ -2096,10 +2072,10 @@ components:
       type: object
       required: [current_page, page_size, total_num, total_page, objects]
       properties:
-        current_page: {type: integer, description: Page number as asked.}
-        page_size: {type: integer, description: Rows for each page as asked.}
-        total_num: {type: integer, minimum: 0, description: Rows in the table.}
-        total_page: {type: integer, minimum: 0, description: Pages of that size; 0 for an empty table.}
+        current_page: {type: integer, description: The requested page number.}
+        page_size: {type: integer, description: The requested page size.}
+        total_num: {type: integer, minimum: 0, description: Total number of rows.}
+        total_page: {type: integer, minimum: 0, description: 'Total number of pages, or 0 if there are no rows.'}
         objects: {type: array, items: {$ref: '#/components/schemas/RouteRow'}}
     RouteObjects:
       type: object
@@ -2111,14 +2087,14 @@ components:
       properties:
         name: {type: string, description: 'Name with the prefix `emq_`.'}
         version: {type: string}
-        description: {type: string, description: 'What it is and, in brackets, what it needs and has not, such as its database.'}
-        active: {type: boolean, description: Whether it runs.}
+        description: {type: string, description: "The plugin's description, followed in parentheses by any unavailable dependencies, such as its database."}
+        active: {type: boolean, description: Whether the plugin is running.}
     ShutdownReasons:
       type: object
       description: 'Connections closed, by reason.'
       additionalProperties: {$ref: '#/components/schemas/Count'}
     ShutdownCount:
-      description: 'An empty list while nothing was closed, then an object of reasons.'
+      description: 'An empty list until a connection has been closed, and then an object of counts by reason.'
       oneOf: [{$ref: '#/components/schemas/EmptyList'}, {$ref: '#/components/schemas/ShutdownReasons'}]
     ListenerRow:
       type: object
@@ -2129,10 +2105,12 @@ components:
           description: '`mqtt:tcp`, `mqtt:ssl`, `mqtt:ws`, `mqtt:wss`, `mqtt:api` or `dashboard:http`.'
         listen:
           type: string
-          description: '`1883` when bound to every address with a bare port, else `0.0.0.0:1883`.'
+          description: >-
+            The port alone, such as `1883`, if the listener is configured with only a port. Otherwise the address and
+            port, such as `0.0.0.0:1883`.
         acceptors: {type: integer}
-        max_clients: {type: integer, description: Most connections it takes.}
-        current_clients: {type: integer, minimum: 0, description: Connections now.}
+        max_clients: {type: integer, description: Maximum number of connections.}
+        current_clients: {type: integer, minimum: 0, description: Current number of connections.}
         shutdown_count: {$ref: '#/components/schemas/ShutdownCount'}
     ListenersByNode:
       type: object
@@ -2140,7 +2118,7 @@ components:
       additionalProperties: {type: array, items: {$ref: '#/components/schemas/ListenerRow'}}
     ListenersByNodeList:
       type: array
-      description: 'The form that release 2.3.11 sends: a list that holds the object.'
+      description: 'The format of release 2.3.11: a list that contains the object.'
       minItems: 1
       maxItems: 1
       items: {$ref: '#/components/schemas/ListenersByNode'}
@@ -2149,7 +2127,7 @@ components:
         - {$ref: '#/components/schemas/ListenersByNode'}
         - {$ref: '#/components/schemas/ListenersByNodeList'}
     Metrics:
-      description: The 38 counters of a node; every name is always present.
+      description: The 38 counters of a node. Every name is always present.
       type: object
       x-go-type: 'map[string]int64'
       required:
@@ -2196,8 +2174,8 @@ components:
           type: integer
           format: int64
           minimum: 0
-          description: Octets received on MQTT connections.
-        bytes/sent: {type: integer, format: int64, minimum: 0, description: Octets sent on MQTT connections.}
+          description: Bytes received on MQTT connections.
+        bytes/sent: {type: integer, format: int64, minimum: 0, description: Bytes sent on MQTT connections.}
         packets/received:
           type: integer
           format: int64
@@ -2230,7 +2208,7 @@ components:
           type: integer
           format: int64
           minimum: 0
-          description: PUBACK packets received for an unknown packet id.
+          description: PUBACK packets received for an unknown packet ID.
         packets/pubrec/received:
           type: integer
           format: int64
@@ -2241,7 +2219,7 @@ components:
           type: integer
           format: int64
           minimum: 0
-          description: PUBREC packets received for an unknown packet id.
+          description: PUBREC packets received for an unknown packet ID.
         packets/pubrel/received:
           type: integer
           format: int64
@@ -2252,7 +2230,7 @@ components:
           type: integer
           format: int64
           minimum: 0
-          description: PUBREL packets received for an unknown packet id.
+          description: PUBREL packets received for an unknown packet ID.
         packets/pubcomp/received:
           type: integer
           format: int64
@@ -2263,7 +2241,7 @@ components:
           type: integer
           format: int64
           minimum: 0
-          description: PUBCOMP packets received for an unknown packet id.
+          description: PUBCOMP packets received for an unknown packet ID.
         packets/subscribe: {type: integer, format: int64, minimum: 0, description: SUBSCRIBE packets received.}
         packets/suback: {type: integer, format: int64, minimum: 0, description: SUBACK packets sent.}
         packets/unsubscribe:
@@ -2307,31 +2285,31 @@ components:
           type: integer
           format: int64
           minimum: 0
-          description: QoS 2 messages refused because too many await PUBREL.
+          description: QoS 2 messages rejected because too many were awaiting PUBREL.
         messages/retained:
           type: integer
           format: int64
           minimum: 0
-          description: Retained messages stored now (a gauge).
+          description: Current number of retained messages (a gauge).
         messages/dropped:
           type: integer
           format: int64
           minimum: 0
-          description: Messages that no subscription matched or that a full queue discarded.
+          description: Messages dropped because no subscription matched or a queue was full.
     MetricsByNode:
       type: object
       description: 'Metrics, keyed by node name.'
       additionalProperties: {$ref: '#/components/schemas/Metrics'}
     MetricsByNodeList:
       type: array
-      description: 'The form that release 2.3.11 sends: a list that holds the object.'
+      description: 'The format of release 2.3.11: a list that contains the object.'
       minItems: 1
       maxItems: 1
       items: {$ref: '#/components/schemas/MetricsByNode'}
     MetricsAggregate:
       oneOf: [{$ref: '#/components/schemas/MetricsByNode'}, {$ref: '#/components/schemas/MetricsByNodeList'}]
     Stats:
-      description: The 14 gauges of a node; every name is always present.
+      description: The 14 gauges of a node. Every name is always present.
       type: object
       x-go-type: 'map[string]int64'
       required:
@@ -2350,21 +2328,21 @@ components:
         - retained/count
         - retained/max
       properties:
-        clients/count: {type: integer, format: int64, minimum: 0, description: Connected clients now.}
+        clients/count: {type: integer, format: int64, minimum: 0, description: 'Connected clients, current count.'}
         clients/max:
           type: integer
           format: int64
           minimum: 0
           description: 'Connected clients, high-water mark.'
-        sessions/count: {type: integer, format: int64, minimum: 0, description: Sessions now.}
+        sessions/count: {type: integer, format: int64, minimum: 0, description: 'Sessions, current count.'}
         sessions/max: {type: integer, format: int64, minimum: 0, description: 'Sessions, high-water mark.'}
-        topics/count: {type: integer, format: int64, minimum: 0, description: Distinct topic filters now.}
+        topics/count: {type: integer, format: int64, minimum: 0, description: 'Distinct topic filters, current count.'}
         topics/max:
           type: integer
           format: int64
           minimum: 0
           description: 'Distinct topic filters, high-water mark.'
-        subscribers/count: {type: integer, format: int64, minimum: 0, description: Subscriber entries now.}
+        subscribers/count: {type: integer, format: int64, minimum: 0, description: 'Subscriber entries, current count.'}
         subscribers/max:
           type: integer
           format: int64
@@ -2374,15 +2352,15 @@ components:
           type: integer
           format: int64
           minimum: 0
-          description: Subscriptions (pairs of client and filter) now.
+          description: 'Subscriptions (pairs of client and filter), current count.'
         subscriptions/max:
           type: integer
           format: int64
           minimum: 0
           description: 'Subscriptions (pairs of client and filter), high-water mark.'
-        routes/count: {type: integer, format: int64, minimum: 0, description: Route rows now.}
-        routes/max: {type: integer, format: int64, minimum: 0, description: 'Route rows, high-water mark.'}
-        retained/count: {type: integer, format: int64, minimum: 0, description: Retained messages now.}
+        routes/count: {type: integer, format: int64, minimum: 0, description: 'Routes, current count.'}
+        routes/max: {type: integer, format: int64, minimum: 0, description: 'Routes, high-water mark.'}
+        retained/count: {type: integer, format: int64, minimum: 0, description: 'Retained messages, current count.'}
         retained/max:
           type: integer
           format: int64
@@ -2394,7 +2372,7 @@ components:
       additionalProperties: {$ref: '#/components/schemas/Stats'}
     StatsByNodeList:
       type: array
-      description: 'The form that release 2.3.11 sends: a list that holds the object.'
+      description: 'The format of release 2.3.11: a list that contains the object.'
       minItems: 1
       maxItems: 1
       items: {$ref: '#/components/schemas/StatsByNode'}
@@ -2409,12 +2387,12 @@ components:
     UserOrNothing: {oneOf: [{$ref: '#/components/schemas/UserRow'}, {$ref: '#/components/schemas/EmptyList'}]}
     ConfigEntry:
       type: object
-      description: A setting that can be changed while the node runs.
+      description: A setting that can be changed at run time.
       required: [key, value, datatpye, app]
       properties:
         key: {type: string}
-        value: {type: string, description: 'Converted value: sizes in bytes, durations in milliseconds.'}
-        datatpye: {type: string, description: Type of the value; the key is spelt like this on the wire.}
+        value: {type: string, description: 'The normalized value, with sizes in bytes and durations in milliseconds.'}
+        datatpye: {type: string, description: 'Type of the value. The field name is misspelled, as in EMQ.'}
         app: {type: string, description: 'Application that the key belongs to, such as `emqttd`.'}
     ConfigsByNode:
       type: object
@@ -2425,9 +2403,9 @@ components:
       required: [key, value, desc, required]
       properties:
         key: {type: string}
-        value: {type: string, description: Raw value as configured.}
+        value: {type: string, description: The value as it was written.}
         desc: {type: string}
-        required: {type: boolean, description: Whether the key stands in the configuration.}
+        required: {type: boolean, description: Whether the key is set in the configuration.}
     AlarmRow:
       type: object
       required: [id, severity, title, summary, occurred_at]
@@ -2443,10 +2421,10 @@ components:
       required: [topic]
       properties:
         topic: {$ref: '#/components/schemas/TopicName'}
-        payload: {type: string, default: '', description: 'Text of the message, taken as it is.'}
+        payload: {type: string, default: '', description: 'The message payload, used verbatim.'}
         qos: {type: integer, minimum: 0, maximum: 2, default: 0}
         retain: {type: boolean, default: false}
-        client_id: {type: string, default: http, description: Label of the sender.}
+        client_id: {type: string, default: http, description: A label for the sender.}
     SubscribeBody:
       type: object
       required: [client_id, topic]
@@ -2475,21 +2453,21 @@ components:
       properties: {username: {type: string}, password: {type: string, format: password}}
     ChangePassword:
       type: object
-      description: 'One of the two pairs, whole.'
+      description: Exactly one complete pair of fields is required.
       properties:
-        new_pwd: {type: string, format: password, description: 'New password; goes with `old_pwd`.'}
-        old_pwd: {type: string, format: password, description: 'Present password; goes with `new_pwd`.'}
-        password: {type: string, format: password, description: 'New password; goes with `oldpassword`.'}
-        oldpassword: {type: string, format: password, description: 'Present password; goes with `password`.'}
+        new_pwd: {type: string, format: password, description: The new password. Use it with `old_pwd`.}
+        old_pwd: {type: string, format: password, description: The current password. Use it with `new_pwd`.}
+        password: {type: string, format: password, description: The new password. Use it with `oldpassword`.}
+        oldpassword: {type: string, format: password, description: The current password. Use it with `password`.}
     ConfigChange:
       type: object
       required: [key, value]
       properties:
         key: {type: string}
-        value: {type: string, description: 'The value as text, also for numbers and booleans.'}
+        value: {type: string, description: 'The value as a string, even for numbers and booleans.'}
     PluginConfigValues:
       type: object
-      description: Keys of the plugin and their values as text.
+      description: "The plugin's keys, with their values as strings."
       additionalProperties: {type: string}
     NodeInfoListAnswer:
       x-go-type: NodeInfoListSuccess

@@ -1,5 +1,5 @@
-# Documented answers of the code dialect that are not simply the wrapped answers of v3.yaml: the public document of
-# release 3.0 shows other sample values. tools/dialect puts them into v3-code.yaml.
+# Example responses of the code dialect for which the EMQ X 3.0 documentation has different values than v3.yaml.
+# tools/dialect copies them into v3-code.yaml.
 v3.list_brokers:
   value:
     code: 0

@@ -5,36 +5,37 @@ info:
   version: '3.0.1'
   license: {name: Apache-2.0}
   description: |
-    The management API of EMQ X 3.0, as Lacewing answers it in the *code* dialect, that of releases 3.0 to 3.2 (`management.v3_dialect = code`).
+    Lacewing's implementation of the EMQ X management API in the *code* dialect of releases 3.0 to 3.2 (`management.v3_dialect = code`).
 
-    Every call that is routed answers HTTP 200 with `{"code": 0, "data": ...}`, a paged list with `meta` beside it, success without data with `{"code": 0}`. A refused call, a missing or an ill-typed parameter answers `{"code": N, "message": ...}`. The only exception is a cluster without a leader: 503.
+    Every request that matches an operation gets HTTP 200. Success is `{"code": 0, "data": ...}`, a paged list adds `meta`, and success without data is `{"code": 0}`. A rejected request or a missing or invalid parameter returns `{"code": N, "message": ...}`. The only exception is a cluster without a leader, which returns HTTP 503.
 
-    * On the API listener requests carry the id and secret of an application as HTTP Basic, on the dashboard listener the name and password of an admin user. The check comes before routing. `x-lacewing-listeners` says where a call is served; applications, users and passwords are managed on the dashboard listener only, and answer 404 elsewhere.
-    * A final slash is optional on every path. Client ids and topics may hold raw slashes; they are percent-decoded once.
-    * A request body is read as JSON whatever its Content-Type says. An empty body counts as `{}`. Parameters are the query and the body together; where both name one, the query wins. Members that are not described here are ignored.
-    * Order of checks: credentials, route, body is JSON (400), required members present (107), types (108), then the call itself.
-    * Absent values are the text `undefined`. Times are local times of the server.
+    * Authenticate with HTTP Basic. The API listener takes the ID and secret of an API key, which EMQ calls an application. The dashboard listener takes an admin user's name and password. Authentication comes before routing.
+    * `x-lacewing-listeners` lists the listeners that serve each operation. API keys, admin users and their passwords are managed only on the dashboard listener, and those paths return 404 elsewhere.
+    * A trailing slash is optional on every path. Client IDs and topics may contain raw slashes, and are percent-decoded once.
+    * The request body is parsed as JSON regardless of its Content-Type. An empty body counts as `{}`. Parameters may be in the query or the body, and the query takes precedence. Unknown fields are ignored. An integer field may be written in any JSON notation, such as `1.0`.
+    * Requests are checked in this order: credentials, route, JSON syntax (400), required fields (107), field types (108), and then the operation's own rules.
+    * An absent value is the string `undefined`. Times are in the server's local time zone.
 servers:
   - {url: /api/v3, description: 'The listener that served this document: API (8080) or dashboard (18083).'}
 tags:
-  - {name: API, description: The calls themselves.}
-  - {name: Nodes, description: Nodes of the cluster and their figures.}
+  - {name: API, description: The index of operations.}
+  - {name: Nodes, description: Cluster nodes and their resource usage.}
   - {name: Connections, description: Connected clients.}
-  - {name: Sessions, description: 'Sessions of clients, connected or away.'}
+  - {name: Sessions, description: Sessions of connected and offline clients.}
   - {name: Subscriptions, description: Subscriptions of sessions.}
-  - {name: Routes, description: Which node has subscribers for which filter.}
+  - {name: Routes, description: Which nodes have subscribers for each filter.}
   - {name: Messages, description: 'Publishing, subscribing and unsubscribing.'}
   - {name: Plugins, description: Plugins of a node.}
   - {name: Listeners, description: Open listeners.}
   - {name: Metrics, description: Counters.}
   - {name: Statistics, description: Gauges and their high-water marks.}
-  - {name: Configuration, description: Settings changed while a node runs.}
-  - {name: Alarms, description: Raised alarms.}
+  - {name: Configuration, description: Settings that can be changed at run time.}
+  - {name: Alarms, description: Active alarms.}
   - {name: Banned, description: Clients that may not connect.}
-  - {name: Applications, description: Applications that use the API listener. Dashboard listener only.}
+  - {name: Applications, description: API keys (applications) for the API listener. Dashboard listener only.}
   - {name: Users, description: Admin users. Dashboard listener only.}
   - name: Credentials
-    description: Credentials of MQTT clients kept by the plugins auth_clientid and auth_username.
+    description: MQTT client credentials stored by the plugins `auth_clientid` and `auth_username`.
 security: [{application: []}, {adminUser: []}]
 x-lacewing-dialect: code
 paths:
@@ -42,12 +43,12 @@ paths:
     get:
       operationId: list_all_api
       tags: [API]
-      summary: List the calls of this listener
+      summary: List the operations of this API
       description: >-
-        Name, method, path and purpose of each call, spelt as in the document of the API; calls that Lacewing adds come last. Another method on this path answers 400 `Bad Request`.
+        Returns the name, method, path and purpose of each operation, spelled as in the EMQ X documentation. Operations that the documentation lacks come last. Any other method on this path returns 400 `Bad Request`.
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ListAllApiAnswer'}
@@ -72,10 +73,10 @@ paths:
       tags: [Nodes]
       summary: Describe every node
       description: >-
-        Release, uptime and status of each node of the cluster. A stopped member shows only `node` and `node_status`.
+        Returns the release, uptime and status of each node. A stopped node has only `node` and `node_status`.
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ListBrokersAnswer'}
@@ -108,11 +109,11 @@ paths:
       tags: [Nodes]
       summary: Describe one node
       description: >-
-        The row of `list_brokers` for one node, without `node`. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+        Returns the row of `list_brokers` for one node, without `node`. An unknown node returns 404, and a node that is down fails with `nodedown`.
       parameters: [{$ref: '#/components/parameters/node'}]
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/GetBrokerAnswer'}
@@ -143,12 +144,12 @@ paths:
     get:
       operationId: list_nodes
       tags: [Nodes]
-      summary: Show the figures of every node
+      summary: Show the resource usage of every node
       description: >-
-        Memory as text with a unit, load, tasks, descriptors and connections of each node. A stopped member shows only its names and `node_status`.
+        Returns the memory (formatted with a unit), load, tasks, file descriptors and connections of each node. A stopped node has only its name and `node_status`.
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ListNodesAnswer'}
@@ -180,13 +181,13 @@ paths:
     get:
       operationId: get_node
       tags: [Nodes]
-      summary: Show the figures of one node
+      summary: Show the resource usage of one node
       description: >-
-        As the row of `list_nodes`, without `node` and with memory in bytes. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+        Returns the row of `list_nodes` for one node, without `node` and with memory in bytes. An unknown node returns 404, and a node that is down fails with `nodedown`.
       parameters: [{$ref: '#/components/parameters/node'}]
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/GetNodeAnswer'}
@@ -211,11 +212,11 @@ paths:
       tags: [Connections]
       summary: List the connections of the cluster
       description: >-
-        Clients that are connected now, on any node. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows; a page past the end is empty. A page or limit that is not a number, or a limit below 1, answers 500 `Internal Error`.
+        Lists the clients that are connected to any node. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A page past the end is empty. A non-numeric page or limit, or a limit below 1, returns 500 `Internal Error`.
       parameters: [{$ref: '#/components/parameters/_page'}, {$ref: '#/components/parameters/_limit'}]
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ListConnectionsAnswer'}
@@ -250,14 +251,14 @@ paths:
       tags: [Connections]
       summary: List the connections of a node
       description: >-
-        Clients that are connected to the node now. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows; a page past the end is empty. A page or limit that is not a number, or a limit below 1, answers 500 `Internal Error`. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+        Lists the clients that are connected to the node. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A page past the end is empty. A non-numeric page or limit, or a limit below 1, returns 500 `Internal Error`. An unknown node returns 404, and a node that is down fails with `nodedown`.
       parameters:
         - {$ref: '#/components/parameters/node'}
         - {$ref: '#/components/parameters/_page'}
         - {$ref: '#/components/parameters/_limit'}
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ListNodeConnectionsAnswer'}
@@ -282,11 +283,12 @@ paths:
       operationId: lookup_connections
       tags: [Connections]
       summary: Find a connection in the cluster
-      description: 'The connection of that client id, on whichever node. Not found is an empty list.'
+      description: >-
+        Returns the connection with this client ID from whichever node has it. If nothing matches, the list is empty.
       parameters: [{$ref: '#/components/parameters/clientid'}]
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/LookupConnectionsAnswer'}
@@ -310,11 +312,11 @@ paths:
       tags: [Connections]
       summary: Disconnect a client
       description: >-
-        Closes the network connection of the client at once and publishes its will; a persistent session stays. The answer comes after the connection has left the tables. Refused with `not_found` when nobody is connected under that id.
+        Closes the client's connection immediately and publishes its will. A persistent session is kept. The response is sent once the client is no longer listed. Fails with `not_found` if the client is not connected.
       parameters: [{$ref: '#/components/parameters/clientid'}]
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/DoneAnswer'}
@@ -349,11 +351,11 @@ paths:
       tags: [Connections]
       summary: Find a connection on a node
       description: >-
-        The connection of that client id, if it is on the node. Not found is an empty list. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+        Returns the connection with this client ID, if it is on the node. If nothing matches, the list is empty. An unknown node returns 404, and a node that is down fails with `nodedown`.
       parameters: [{$ref: '#/components/parameters/node'}, {$ref: '#/components/parameters/clientid'}]
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/LookupNodeConnectionsAnswer'}
@@ -376,13 +378,13 @@ paths:
     delete:
       operationId: clean_acl_cache
       tags: [Connections]
-      summary: Forget cached access decisions
+      summary: Drop cached ACL decisions
       description: >-
-        Drops the cached publish and subscribe decisions of the client for exactly this topic string. Refused with `not_found` when nobody is connected under that id.
+        Drops the client's cached publish and subscribe decisions for exactly this topic. Fails with `not_found` if the client is not connected.
       parameters: [{$ref: '#/components/parameters/clientid'}, {$ref: '#/components/parameters/topic'}]
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/DoneAnswer'}
@@ -409,11 +411,11 @@ paths:
       tags: [Sessions]
       summary: List the sessions of the cluster
       description: >-
-        Sessions of connected clients and persistent ones of clients that are away, on any node. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows; a page past the end is empty. A page or limit that is not a number, or a limit below 1, answers 500 `Internal Error`.
+        Lists the sessions on all nodes, including the persistent sessions of offline clients. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A page past the end is empty. A non-numeric page or limit, or a limit below 1, returns 500 `Internal Error`.
       parameters: [{$ref: '#/components/parameters/_page'}, {$ref: '#/components/parameters/_limit'}]
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ListSessionsAnswer'}
@@ -438,11 +440,12 @@ paths:
       operationId: lookup_session
       tags: [Sessions]
       summary: Find a session in the cluster
-      description: 'The session of that client id, on whichever node. Not found is an empty list.'
+      description: >-
+        Returns the session with this client ID from whichever node has it. If nothing matches, the list is empty.
       parameters: [{$ref: '#/components/parameters/clientid'}]
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/LookupSessionAnswer'}
@@ -467,14 +470,14 @@ paths:
       tags: [Sessions]
       summary: List the sessions of a node
       description: >-
-        Sessions that the node holds. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows; a page past the end is empty. A page or limit that is not a number, or a limit below 1, answers 500 `Internal Error`. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+        Lists the node's sessions. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A page past the end is empty. A non-numeric page or limit, or a limit below 1, returns 500 `Internal Error`. An unknown node returns 404, and a node that is down fails with `nodedown`.
       parameters:
         - {$ref: '#/components/parameters/node'}
         - {$ref: '#/components/parameters/_page'}
         - {$ref: '#/components/parameters/_limit'}
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ListNodeSessionsAnswer'}
@@ -500,11 +503,11 @@ paths:
       tags: [Sessions]
       summary: Find a session on a node
       description: >-
-        The session of that client id, if the node holds it. Not found is an empty list. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+        Returns the session with this client ID, if the node has it. If nothing matches, the list is empty. An unknown node returns 404, and a node that is down fails with `nodedown`.
       parameters: [{$ref: '#/components/parameters/node'}, {$ref: '#/components/parameters/clientid'}]
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/LookupNodeSessionAnswer'}
@@ -529,11 +532,11 @@ paths:
       tags: [Subscriptions]
       summary: List the subscriptions of the cluster
       description: >-
-        One row for each client and topic filter; shared subscriptions show the filter without `$share/group/`. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows; a page past the end is empty. A page or limit that is not a number, or a limit below 1, answers 500 `Internal Error`.
+        Returns one row for each client and topic filter. Shared subscriptions show the filter without `$share/group/`. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A page past the end is empty. A non-numeric page or limit, or a limit below 1, returns 500 `Internal Error`.
       parameters: [{$ref: '#/components/parameters/_page'}, {$ref: '#/components/parameters/_limit'}]
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ListSubscriptionsAnswer'}
@@ -558,11 +561,11 @@ paths:
       operationId: lookup_client_subscriptions
       tags: [Subscriptions]
       summary: List the subscriptions of a client
-      description: 'All subscriptions of that client id, on whichever node. Not found is an empty list.'
+      description: 'Returns all subscriptions of the client, on any node. If nothing matches, the list is empty.'
       parameters: [{$ref: '#/components/parameters/clientid'}]
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/LookupClientSubscriptionsAnswer'}
@@ -587,14 +590,14 @@ paths:
       tags: [Subscriptions]
       summary: List the subscriptions of a node
       description: >-
-        One row for each client and topic filter on the node. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows; a page past the end is empty. A page or limit that is not a number, or a limit below 1, answers 500 `Internal Error`. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+        Returns one row for each client and topic filter on the node. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A page past the end is empty. A non-numeric page or limit, or a limit below 1, returns 500 `Internal Error`. An unknown node returns 404, and a node that is down fails with `nodedown`.
       parameters:
         - {$ref: '#/components/parameters/node'}
         - {$ref: '#/components/parameters/_page'}
         - {$ref: '#/components/parameters/_limit'}
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ListNodeSubscriptionsAnswer'}
@@ -620,11 +623,11 @@ paths:
       tags: [Subscriptions]
       summary: List the subscriptions of a client on a node
       description: >-
-        All subscriptions of that client id, if the node holds its session. Not found is an empty list. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+        Returns all subscriptions of the client, if the node has its session. If nothing matches, the list is empty. An unknown node returns 404, and a node that is down fails with `nodedown`.
       parameters: [{$ref: '#/components/parameters/node'}, {$ref: '#/components/parameters/clientid'}]
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/LookupClientSubscriptionsWithNodeAnswer'}
@@ -649,11 +652,11 @@ paths:
       tags: [Routes]
       summary: List the routes of the cluster
       description: >-
-        One row for each topic filter and node. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows; a page past the end is empty. A page or limit that is not a number, or a limit below 1, answers 500 `Internal Error`.
+        Returns one row for each topic filter and node. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A page past the end is empty. A non-numeric page or limit, or a limit below 1, returns 500 `Internal Error`.
       parameters: [{$ref: '#/components/parameters/_page'}, {$ref: '#/components/parameters/_limit'}]
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ListRoutesAnswer'}
@@ -678,11 +681,11 @@ paths:
       tags: [Routes]
       summary: Find the routes of a topic filter
       description: >-
-        Rows whose filter equals the given string; wildcards are not matched. Everything after `routes/` is the filter, a leading slash included: `routes//a` and `routes/%2Fa` both mean `/a`. Not found is an empty list.
+        Returns the routes whose filter equals the given string. Wildcards are not expanded. Everything after `routes/` is the filter, a leading slash included: `routes//a` and `routes/%2Fa` both mean `/a`. If nothing matches, the list is empty.
       parameters: [{$ref: '#/components/parameters/topic'}]
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/LookupRoutesAnswer'}
@@ -715,7 +718,7 @@ paths:
       tags: [Messages]
       summary: Publish a message
       description: >-
-        Delivers the message to the subscribers of `topic`, or of each topic in the comma-separated `topics`; one of the two is needed (107). It is delivered at the smaller of its qos and theirs and stored when `retain` is set; an empty retained payload removes what was stored. Invalid names are dropped from the list; code 115 when none is left.
+        Publishes the message to `topic`, or to each topic in the comma-separated list `topics`. One of the two is required (107). Each subscriber receives it at the lower of the message's and the subscription's QoS. If `retain` is set, the message is retained, and an empty payload deletes the retained message. Invalid topics are skipped, and the code is 115 if no valid topic remains.
       requestBody:
         required: false
         content:
@@ -726,7 +729,7 @@ paths:
               v3e.bad_topic.request: {$ref: '#/components/examples/v3e.bad_topic.request'}
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/DoneAnswer'}
@@ -774,7 +777,7 @@ paths:
       tags: [Messages]
       summary: Subscribe on behalf of a client
       description: >-
-        Adds the filter, or each filter of the comma-separated list, to the session of the client, also of a persistent session whose client is away; retained messages are delivered. Wildcards and `$share/group/filter` are allowed. Code 112 when the client has no session, 115 when no filter is valid.
+        Subscribes the session of a connected or offline client to the filter, or to each filter in the comma-separated list, and delivers matching retained messages. Wildcards and `$share/group/filter` are allowed. Returns code 112 if the client has no session, and 115 if no filter is valid.
       requestBody:
         required: true
         content:
@@ -785,7 +788,7 @@ paths:
               v3e.subscribe_unknown.request: {$ref: '#/components/examples/v3e.subscribe_unknown.request'}
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/DoneAnswer'}
@@ -824,7 +827,7 @@ paths:
       tags: [Messages]
       summary: Unsubscribe on behalf of a client
       description: >-
-        Removes the filter from the session of the client; one that the session does not have is success. Code 112 when the client has no session, 115 when the filter is malformed.
+        Removes a subscription from the client's session, and succeeds even if the session does not have it. Returns code 112 if the client has no session, and 115 if the filter is malformed.
       requestBody:
         required: true
         content:
@@ -834,7 +837,7 @@ paths:
               v3.mqtt_unsubscribe.request: {$ref: '#/components/examples/v3.mqtt_unsubscribe.request'}
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/DoneAnswer'}
@@ -866,7 +869,7 @@ paths:
       description: Sorted by name within each node.
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ListAllPluginsAnswer'}
@@ -890,12 +893,11 @@ paths:
       operationId: list_node_plugins
       tags: [Plugins]
       summary: List the plugins of a node
-      description: >-
-        Sorted by name. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+      description: 'Sorted by name. An unknown node returns 404, and a node that is down fails with `nodedown`.'
       parameters: [{$ref: '#/components/parameters/node'}]
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ListNodePluginsAnswer'}
@@ -920,11 +922,11 @@ paths:
       tags: [Plugins]
       summary: Start a plugin on a node
       description: >-
-        The state survives restarts. Refused with `already_started` when it runs and with `not_found` when it is known but not installed; a name nobody has heard of is 404. Both prefixes, `emqx_` and `emq_`, are taken. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+        The state persists across restarts. The name may have the prefix `emqx_` or `emq_`. Fails with `already_started` if the plugin is running, and with `not_found` if it is an EMQ plugin that is not installed. An unknown plugin or node returns 404, and a node that is down fails with `nodedown`.
       parameters: [{$ref: '#/components/parameters/node'}, {$ref: '#/components/parameters/plugin'}]
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/DoneAnswer'}
@@ -968,11 +970,11 @@ paths:
       tags: [Plugins]
       summary: Stop a plugin on a node
       description: >-
-        The state survives restarts. Refused with `not_started` when it does not run and with `not_found` when it is known but not installed; a name nobody has heard of is 404. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+        The state persists across restarts. Fails with `not_started` if the plugin is not running, and with `not_found` if it is an EMQ plugin that is not installed. An unknown plugin or node returns 404, and a node that is down fails with `nodedown`.
       parameters: [{$ref: '#/components/parameters/node'}, {$ref: '#/components/parameters/plugin'}]
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/DoneAnswer'}
@@ -1007,10 +1009,10 @@ paths:
       operationId: list_listeners
       tags: [Listeners]
       summary: List the listeners of every node
-      description: 'Listeners that are open, with their real addresses.'
+      description: Returns the open listeners with their bound addresses.
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ListListenersAnswer'}
@@ -1035,11 +1037,11 @@ paths:
       tags: [Listeners]
       summary: List the listeners of a node
       description: >-
-        Listeners that are open on the node, with their real addresses. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+        Returns the node's open listeners with their bound addresses. An unknown node returns 404, and a node that is down fails with `nodedown`.
       parameters: [{$ref: '#/components/parameters/node'}]
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ListNodeListenersAnswer'}
@@ -1063,10 +1065,10 @@ paths:
       operationId: list_all_metrics
       tags: [Metrics]
       summary: Show the metrics of every node
-      description: Counters since the start of each node; every name is always present.
+      description: Returns each node's counters since its start. Every name is always present.
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ListAllMetricsAnswer'}
@@ -1091,11 +1093,11 @@ paths:
       tags: [Metrics]
       summary: Show the metrics of a node
       description: >-
-        Counters since the start of the node; every name is always present. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+        Returns the node's counters since its start. Every name is always present. An unknown node returns 404, and a node that is down fails with `nodedown`.
       parameters: [{$ref: '#/components/parameters/node'}]
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ListNodeMetricsAnswer'}
@@ -1119,10 +1121,10 @@ paths:
       operationId: list_stats
       tags: [Statistics]
       summary: Show the statistics of every node
-      description: 'Gauges and their high-water marks, flat beside `node`.'
+      description: "Returns each node's gauges and their high-water marks, in the same object as `node`."
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ListStatsAnswer'}
@@ -1147,11 +1149,11 @@ paths:
       tags: [Statistics]
       summary: Show the statistics of a node
       description: >-
-        Gauges and their high-water marks; every name is always present. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+        Returns the gauges and their high-water marks. Every name is always present. An unknown node returns 404, and a node that is down fails with `nodedown`.
       parameters: [{$ref: '#/components/parameters/node'}]
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/LookupNodeStatsAnswer'}
@@ -1175,10 +1177,10 @@ paths:
       operationId: get_all_configs
       tags: [Configuration]
       summary: List the configuration of every node
-      description: Settings that can be changed while the node runs.
+      description: Returns the settings that can be changed at run time.
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/GetAllConfigsAnswer'}
@@ -1203,11 +1205,11 @@ paths:
       tags: [Configuration]
       summary: List the configuration of a node
       description: >-
-        Settings that can be changed while the node runs. (The list of calls names this one `get_all_configs` too.) A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+        Returns the settings that can be changed at run time. (The index of operations also calls this one `get_all_configs`.) An unknown node returns 404, and a node that is down fails with `nodedown`.
       parameters: [{$ref: '#/components/parameters/node'}]
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/GetNodeConfigsAnswer'}
@@ -1240,7 +1242,7 @@ paths:
       tags: [Configuration]
       summary: Change a setting on every node
       description: >-
-        Takes effect at once and survives restarts. Refused when the application has no such key or the value does not fit.
+        The change takes effect immediately and persists across restarts. Fails if the application has no such key or the value is invalid.
       parameters: [{$ref: '#/components/parameters/app'}]
       requestBody:
         required: true
@@ -1251,7 +1253,7 @@ paths:
               v3.update_config.request: {$ref: '#/components/examples/v3.update_config.request'}
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/DoneAnswer'}
@@ -1282,7 +1284,7 @@ paths:
       tags: [Configuration]
       summary: Change a setting on one node
       description: >-
-        As `update_config`, for one node only. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+        The same as `update_config`, for one node only. An unknown node returns 404, and a node that is down fails with `nodedown`.
       parameters: [{$ref: '#/components/parameters/node'}, {$ref: '#/components/parameters/app'}]
       requestBody:
         required: true
@@ -1293,7 +1295,7 @@ paths:
               v3.update_node_config.request: {$ref: '#/components/examples/v3.update_node_config.request'}
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/DoneAnswer'}
@@ -1324,11 +1326,11 @@ paths:
       tags: [Configuration]
       summary: Show the settings of a plugin
       description: >-
-        Raw values as configured. `required` marks the keys of the configuration; the others are known but not set. A plugin nobody has heard of is 404. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+        Returns the values as they were written. `required` is true for keys that are set, and false for keys that are only known. An unknown plugin or node returns 404, and a node that is down fails with `nodedown`.
       parameters: [{$ref: '#/components/parameters/node'}, {$ref: '#/components/parameters/plugin'}]
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/GetPluginConfigsAnswer'}
@@ -1352,7 +1354,7 @@ paths:
       tags: [Configuration]
       summary: Replace the settings of a plugin
       description: >-
-        Replaces the whole set; an active plugin is restarted before the answer is sent. Refused for an unknown key or a value that does not fit. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+        Replaces all settings of the plugin. An active plugin is restarted before the response is sent. An unknown key or an invalid value changes nothing and fails with the reason as the message. In the items dialect, the status for an unknown key is 422. An unknown node returns 404, and a node that is down fails with `nodedown`.
       parameters: [{$ref: '#/components/parameters/node'}, {$ref: '#/components/parameters/plugin'}]
       requestBody:
         required: false
@@ -1363,7 +1365,7 @@ paths:
               v3.update_plugin_configs.request: {$ref: '#/components/examples/v3.update_plugin_configs.request'}
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/DoneAnswer'}
@@ -1393,10 +1395,10 @@ paths:
       operationId: list_all_alarms
       tags: [Alarms]
       summary: List the alarms of every node
-      description: 'Alarms that are raised now, by node.'
+      description: 'Returns the active alarms, by node.'
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ListAllAlarmsAnswer'}
@@ -1421,11 +1423,11 @@ paths:
       tags: [Alarms]
       summary: List the alarms of a node
       description: >-
-        Alarms that are raised now. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+        Returns the active alarms. An unknown node returns 404, and a node that is down fails with `nodedown`.
       parameters: [{$ref: '#/components/parameters/node'}]
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ListNodeAlarmsAnswer'}
@@ -1450,11 +1452,11 @@ paths:
       tags: [Banned]
       summary: List the bans
       description: >-
-        Bans that are in force. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows; a page past the end is empty. A page or limit that is not a number, or a limit below 1, answers 500 `Internal Error`.
+        Lists the active bans. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A page past the end is empty. A non-numeric page or limit, or a limit below 1, returns 500 `Internal Error`.
       parameters: [{$ref: '#/components/parameters/_page'}, {$ref: '#/components/parameters/_limit'}]
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ListBannedAnswer'}
@@ -1477,9 +1479,9 @@ paths:
     post:
       operationId: create_banned
       tags: [Banned]
-      summary: 'Ban a client id, user name or address'
+      summary: 'Ban a client ID, username or address'
       description: >-
-        Refuses matching clients at their next CONNECT, until `until` or for ever; who is connected stays. A second ban of the same `as` and `who` replaces the first. Echoes the request. An `ip_address` is one IPv4 or IPv6 address, no range (108). An `until` in the past bans nobody; the answer says so by the header `X-Ban-Ended: true`.
+        Rejects matching clients at their next CONNECT, until `until` or permanently. Connected clients are not disconnected. A ban replaces any earlier ban with the same `as` and `who`. An `ip_address` must be a single IPv4 or IPv6 address, not a range (108). The response echoes the request. A ban whose `until` is in the past is accepted, as in EMQ X, but bans nobody: the response then has the header `X-Ban-Ended: true`, and the node logs a warning.
       requestBody:
         required: true
         content:
@@ -1489,7 +1491,7 @@ paths:
               v3.create_banned.request: {$ref: '#/components/examples/v3.create_banned.request'}
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/CreateBannedAnswer'}
@@ -1538,7 +1540,7 @@ paths:
       tags: [Banned]
       summary: Lift a ban
       description: >-
-        `as` is required, in the query or in a JSON body. Lifting a ban that does not exist is success.
+        `as` is required, either in the query or in a JSON body. Lifting a ban that does not exist succeeds.
       parameters: [{$ref: '#/components/parameters/who'}, {$ref: '#/components/parameters/as'}]
       requestBody:
         required: false
@@ -1547,7 +1549,7 @@ paths:
             schema: {$ref: '#/components/schemas/BanKindBody'}
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/DoneAnswer'}
@@ -1576,12 +1578,12 @@ paths:
     get:
       operationId: list_apps
       tags: [Applications]
-      summary: List the applications
-      description: Without their secrets.
+      summary: List the API keys
+      description: Secrets are not included.
       security: [{adminUser: []}]
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ListAppsAnswer'}
@@ -1603,9 +1605,9 @@ paths:
     post:
       operationId: add_app
       tags: [Applications]
-      summary: Create an application
+      summary: Create an API key
       description: >-
-        Answers the secret, generated when the request has none. Refused with `alread_existed` (so spelt) when the id is taken.
+        Returns the secret, which is generated if the request has none. Fails with `alread_existed` (sic) if the ID is taken.
       security: [{adminUser: []}]
       requestBody:
         required: true
@@ -1616,7 +1618,7 @@ paths:
               v3.add_app.request: {$ref: '#/components/examples/v3.add_app.request'}
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/AddAppAnswer'}
@@ -1646,13 +1648,13 @@ paths:
     get:
       operationId: lookup_app
       tags: [Applications]
-      summary: Show an application
-      description: 'With its secret, or an empty list when there is none of that id.'
+      summary: Show an API key
+      description: 'Returns the key with its secret, or an empty list if it does not exist.'
       security: [{adminUser: []}]
       parameters: [{$ref: '#/components/parameters/appid'}]
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/LookupAppAnswer'}
@@ -1674,9 +1676,9 @@ paths:
     put:
       operationId: update_app
       tags: [Applications]
-      summary: Change an application
+      summary: Change an API key
       description: >-
-        Replaces name, description, status and expiry. Refused with `ont_found` (so spelt) when there is none of that id.
+        Replaces the name, description, status and expiry time. Fails with `ont_found` (sic) if the key does not exist.
       security: [{adminUser: []}]
       parameters: [{$ref: '#/components/parameters/appid'}]
       requestBody:
@@ -1688,7 +1690,7 @@ paths:
               v3.update_app.request: {$ref: '#/components/examples/v3.update_app.request'}
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/DoneAnswer'}
@@ -1717,13 +1719,13 @@ paths:
     delete:
       operationId: del_app
       tags: [Applications]
-      summary: Delete an application
-      description: Success also when there is none of that id.
+      summary: Delete an API key
+      description: Succeeds even if the key does not exist.
       security: [{adminUser: []}]
       parameters: [{$ref: '#/components/parameters/appid'}]
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/DoneAnswer'}
@@ -1748,11 +1750,11 @@ paths:
       operationId: list_users
       tags: [Users]
       summary: List the admin users
-      description: 'Names and tags, never a password.'
+      description: 'Returns names and tags, but never passwords.'
       security: [{adminUser: []}]
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ListUsersAnswer'}
@@ -1776,7 +1778,7 @@ paths:
       tags: [Users]
       summary: Create an admin user
       description: >-
-        Refused with `Username or password undefined` when one of the two is empty, with `username already exist` when the name is taken.
+        Fails with `Username or password undefined` if either is empty, and with `username already exist` if the name is taken.
       security: [{adminUser: []}]
       requestBody:
         required: true
@@ -1787,7 +1789,7 @@ paths:
               v3.create_user.request: {$ref: '#/components/examples/v3.create_user.request'}
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/DoneAnswer'}
@@ -1819,7 +1821,7 @@ paths:
       tags: [Users]
       summary: Change the tags of an admin user
       description: >-
-        Only the tags change; a user name or password in the body is ignored. Refused with `Username Not Found`.
+        Changes only the tags, and ignores a username or password in the body. Fails with `Username Not Found` if the user does not exist.
       security: [{adminUser: []}]
       parameters: [{$ref: '#/components/parameters/name'}]
       requestBody:
@@ -1831,7 +1833,7 @@ paths:
               v3.update_user.request: {$ref: '#/components/examples/v3.update_user.request'}
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/DoneAnswer'}
@@ -1861,12 +1863,13 @@ paths:
       operationId: delete_user
       tags: [Users]
       summary: Delete an admin user
-      description: 'Refused with `Cannot delete admin` for `admin`, and with `Username Not Found`.'
+      description: >-
+        Fails with `Cannot delete admin` for `admin`, and with `Username Not Found` if the user does not exist.
       security: [{adminUser: []}]
       parameters: [{$ref: '#/components/parameters/name'}]
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/DoneAnswer'}
@@ -1900,9 +1903,9 @@ paths:
     post:
       operationId: auth_user
       tags: [Users]
-      summary: Check a user name and password
+      summary: Check a username and password
       description: >-
-        Needs no credentials and makes no session: it only tells whether the pair is right. Refused with `Password Error` or `Username Not Found`; too many failures answer 429.
+        Checks the credentials in the body without creating a login session, and needs no authentication itself. Fails with `Password Error` or `Username Not Found`. Too many failures return HTTP 429.
       security: []
       requestBody:
         required: true
@@ -1914,7 +1917,7 @@ paths:
               v3e.auth_failed.request: {$ref: '#/components/examples/v3e.auth_failed.request'}
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/DoneAnswer'}
@@ -1953,7 +1956,7 @@ paths:
       tags: [Users]
       summary: Change the password of an admin user
       description: >-
-        Takes either pair of members, `new_pwd` with `old_pwd` or `password` with `oldpassword`; half a pair is 107. Refused with `Password Error` when the old password is wrong, and with `Username Not Found`.
+        Send either `new_pwd` and `old_pwd`, or `password` and `oldpassword`. An incomplete pair is error 107. Fails with `Password Error` if the old password is wrong, and with `Username Not Found` if the user does not exist.
       security: [{adminUser: []}]
       parameters: [{$ref: '#/components/parameters/username'}]
       requestBody:
@@ -1965,7 +1968,7 @@ paths:
               v3.change_pwd.request: {$ref: '#/components/examples/v3.change_pwd.request'}
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/DoneAnswer'}
@@ -1995,12 +1998,12 @@ paths:
     get:
       operationId: list_clientid
       tags: [Credentials]
-      summary: List the client ids that have credentials
+      summary: List the client IDs that have credentials
       description: >-
-        The client ids kept by plugin `emqx_auth_clientid`, in a fixed order. An addition of release 3.1. Served while plugin `emqx_auth_clientid` is loaded; 404 otherwise.
+        Lists the client IDs stored by the plugin `emqx_auth_clientid`, in a fixed order. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_clientid` is loaded.
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ListClientidAnswer'}
@@ -2012,9 +2015,9 @@ paths:
     post:
       operationId: add_clientid
       tags: [Credentials]
-      summary: Add credentials for a client id
+      summary: Add credentials for a client ID
       description: >-
-        Both members are non-empty strings (108). Refused with `existed` when the client id has credentials. An addition of release 3.1. Served while plugin `emqx_auth_clientid` is loaded; 404 otherwise.
+        Both fields must be non-empty strings (108). Fails with `existed` if the client ID already has credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_clientid` is loaded.
       requestBody:
         required: true
         content:
@@ -2022,7 +2025,7 @@ paths:
             schema: {$ref: '#/components/schemas/ClientidCredentials'}
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/DoneAnswer'}
@@ -2041,13 +2044,13 @@ paths:
     get:
       operationId: lookup_clientid
       tags: [Credentials]
-      summary: Show the credentials of a client id
+      summary: Show the credentials of a client ID
       description: >-
-        The password is shown as the stored hash. Refused with `not_found`. An addition of release 3.1. Served while plugin `emqx_auth_clientid` is loaded; 404 otherwise.
+        The password is shown as the stored hash. Fails with `not_found` if there are no such credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_clientid` is loaded.
       parameters: [{$ref: '#/components/parameters/clientid'}]
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/LookupClientidAnswer'}
@@ -2061,9 +2064,9 @@ paths:
     put:
       operationId: update_clientid
       tags: [Credentials]
-      summary: Change the password of a client id
+      summary: Change the password of a client ID
       description: >-
-        Refused with `not_found`. An addition of release 3.1. Served while plugin `emqx_auth_clientid` is loaded; 404 otherwise.
+        Fails with `not_found` if there are no such credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_clientid` is loaded.
       parameters: [{$ref: '#/components/parameters/clientid'}]
       requestBody:
         required: true
@@ -2072,7 +2075,7 @@ paths:
             schema: {$ref: '#/components/schemas/PasswordChange'}
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/DoneAnswer'}
@@ -2090,13 +2093,13 @@ paths:
     delete:
       operationId: delete_clientid
       tags: [Credentials]
-      summary: Delete the credentials of a client id
+      summary: Delete the credentials of a client ID
       description: >-
-        Success also when there are none. An addition of release 3.1. Served while plugin `emqx_auth_clientid` is loaded; 404 otherwise.
+        Succeeds even if there are none. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_clientid` is loaded.
       parameters: [{$ref: '#/components/parameters/clientid'}]
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/DoneAnswer'}
@@ -2110,12 +2113,12 @@ paths:
     get:
       operationId: list_username
       tags: [Credentials]
-      summary: List the user names that have credentials
+      summary: List the usernames that have credentials
       description: >-
-        The user names kept by plugin `emqx_auth_username`, in a fixed order. An addition of release 3.1. Served while plugin `emqx_auth_username` is loaded; 404 otherwise.
+        Lists the usernames stored by the plugin `emqx_auth_username`, in a fixed order. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_username` is loaded.
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/ListUsernameAnswer'}
@@ -2127,9 +2130,9 @@ paths:
     post:
       operationId: add_username
       tags: [Credentials]
-      summary: Add credentials for a user name
+      summary: Add credentials for a username
       description: >-
-        Both members are non-empty strings (108). Refused with `existed` when the user name has credentials. An addition of release 3.1. Served while plugin `emqx_auth_username` is loaded; 404 otherwise.
+        Both fields must be non-empty strings (108). Fails with `existed` if the username already has credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_username` is loaded.
       requestBody:
         required: true
         content:
@@ -2137,7 +2140,7 @@ paths:
             schema: {$ref: '#/components/schemas/UsernameCredentials'}
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/DoneAnswer'}
@@ -2156,13 +2159,13 @@ paths:
     get:
       operationId: lookup_username
       tags: [Credentials]
-      summary: Show the credentials of a user name
+      summary: Show the credentials of a username
       description: >-
-        The password is shown as the stored hash. Refused with `not_found`. An addition of release 3.1. Served while plugin `emqx_auth_username` is loaded; 404 otherwise.
+        The password is shown as the stored hash. Fails with `not_found` if there are no such credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_username` is loaded.
       parameters: [{$ref: '#/components/parameters/username'}]
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/LookupUsernameAnswer'}
@@ -2176,9 +2179,9 @@ paths:
     put:
       operationId: update_username
       tags: [Credentials]
-      summary: Change the password of a user name
+      summary: Change the password of a username
       description: >-
-        Refused with `not_found`. An addition of release 3.1. Served while plugin `emqx_auth_username` is loaded; 404 otherwise.
+        Fails with `not_found` if there are no such credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_username` is loaded.
       parameters: [{$ref: '#/components/parameters/username'}]
       requestBody:
         required: true
@@ -2187,7 +2190,7 @@ paths:
             schema: {$ref: '#/components/schemas/PasswordChange'}
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/DoneAnswer'}
@@ -2205,13 +2208,13 @@ paths:
     delete:
       operationId: delete_username
       tags: [Credentials]
-      summary: Delete the credentials of a user name
+      summary: Delete the credentials of a username
       description: >-
-        Success also when there are none. An addition of release 3.1. Served while plugin `emqx_auth_username` is loaded; 404 otherwise.
+        Succeeds even if there are none. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_username` is loaded.
       parameters: [{$ref: '#/components/parameters/username'}]
       responses:
         '200':
-          description: Success, or a failure.
+          description: The result, or an error code.
           content:
             application/json:
               schema: {$ref: '#/components/schemas/DoneAnswer'}
@@ -2226,31 +2229,31 @@ components:
     application:
       type: http
       scheme: basic
-      description: 'Id and secret of an application, on the API listener. Admin users are refused there.'
+      description: "An API key's ID and secret, on the API listener. Admin users are not accepted there."
     adminUser:
       type: http
       scheme: basic
-      description: 'An admin user, on the dashboard listener. Applications are refused there.'
+      description: "An admin user's name and password, on the dashboard listener. API keys are not accepted there."
   parameters:
     node:
       name: node
       in: path
       required: true
-      description: 'Node name; `@` may be raw or `%40`.'
+      description: Node name. `@` may be raw or encoded as `%40`.
       schema: {type: string, minLength: 1}
       example: emqx@127.0.0.1
     clientid:
       name: clientid
       in: path
       required: true
-      description: 'MQTT client id, percent-decoded once; raw slashes are taken as part of it.'
+      description: 'MQTT client ID, percent-decoded once. It may contain raw slashes.'
       schema: {type: string, minLength: 1}
     topic:
       name: topic
       in: path
       required: true
       description: >-
-        MQTT topic filter, percent-decoded once; raw slashes are part of it, `+` stays a plus sign, `#` must be `%23`.
+        MQTT topic filter, percent-decoded once. It may contain raw slashes. `+` remains a plus sign, and `#` must be encoded as `%23`.
       schema: {type: string, minLength: 1}
     plugin:
       name: plugin
@@ -2268,13 +2271,13 @@ components:
       name: who
       in: path
       required: true
-      description: 'The banned client id, user name or address, percent-decoded once.'
+      description: 'The banned client ID, username or address, percent-decoded once.'
       schema: {type: string, minLength: 1}
     appid:
       name: appid
       in: path
       required: true
-      description: Application id.
+      description: ID of the API key.
       schema: {type: string, minLength: 1}
     name:
       name: name
@@ -2286,23 +2289,23 @@ components:
       name: username
       in: path
       required: true
-      description: User name.
+      description: Username.
       schema: {type: string, minLength: 1}
     as:
       name: as
       in: query
-      description: 'What `who` is. Required here or in the body.'
+      description: The type of `who`. It is required either here or in the body.
       schema: {$ref: '#/components/schemas/BanKind'}
     _page:
       name: _page
       in: query
-      description: Page number; 0 and below mean 1.
+      description: 'Page number, starting at 1. Lower values mean 1.'
       x-go-name: Page
       schema: {type: integer, default: 1}
     _limit:
       name: _limit
       in: query
-      description: 'Rows for each page. The default is the setting `management.max_row_limit`.'
+      description: Rows per page. The default is `management.max_row_limit`.
       x-go-name: Limit
       schema: {type: integer, minimum: 1, default: 10000}
   responses:
@@ -2326,7 +2329,7 @@ components:
           examples:
             v3e.unauthorized: {$ref: '#/components/examples/v3e.unauthorized'}
     NotFound:
-      description: 'Unknown path, method, node or plugin, or a call that this listener does not serve.'
+      description: 'Unknown path, method, node or plugin, or an operation that this listener does not serve.'
       content:
         text/plain:
           schema: {type: string, enum: ['Not found.']}
@@ -2354,12 +2357,12 @@ components:
         text/plain:
           schema: {type: string, enum: ['Too Many Requests']}
     Failed:
-      description: An internal failure, or a page that cannot be.
+      description: An internal error or invalid paging parameters.
       content:
         text/plain:
           schema: {type: string, enum: ['Internal Error']}
     NoLeader:
-      description: 'The cluster has no leader now, so nothing can be changed.'
+      description: 'The cluster currently has no leader, so nothing can be changed.'
       headers:
         Retry-After:
           description: Seconds to wait before the next attempt.
@@ -2369,15 +2372,15 @@ components:
           schema: {$ref: '#/components/schemas/Failure'}
   schemas:
     EmptyList: {type: array, description: 'An empty list: nothing found.', maxItems: 0, items: {type: string}}
-    Count: {type: integer, format: int64, description: 'A number of things, 0 or more.', minimum: 0}
+    Count: {type: integer, format: int64, description: A non-negative count., minimum: 0}
     Undefined:
       type: string
-      description: Stands for a value that is absent.
+      description: The placeholder for an absent value.
       enum: [undefined]
       x-enum-varnames: [UndefinedValue]
     UnixTime: {type: integer, format: int64, description: Seconds since 1970-01-01 UTC.}
     Deadline:
-      description: 'When it ends, in Unix seconds; `undefined` when it never ends.'
+      description: 'Expiry time in Unix seconds, or `undefined` if it never expires.'
       oneOf: [{$ref: '#/components/schemas/UnixTime'}, {$ref: '#/components/schemas/Undefined'}]
     LocalTime:
       type: string
@@ -2389,30 +2392,30 @@ components:
       pattern: '^(((\d+ days,)?\d+ hours, )?\d+ minutes, )?\d+ seconds$'
     OtpRelease:
       type: string
-      description: 'Run-time release in the form of the reference server, `R21/10.0.5`.'
+      description: "The runtime version in EMQ X's format, such as `R21/10.0.5`."
       pattern: '^R[^/]+/.+$'
     Memory:
       type: string
-      description: 'Memory with two decimals and a unit of 1024: `77.45M`.'
+      description: 'A memory size with two decimals and a binary unit, such as `77.45M`.'
       pattern: '^\d+\.\d{2}[KMG]$'
     Load: {type: string, description: Load average with two decimals., pattern: '^\d+\.\d{2}$'}
     RunningStatus: {type: string, enum: [Running], x-enum-varnames: [Running]}
     StoppedStatus: {type: string, enum: [Stopped], x-enum-varnames: [Stopped]}
     NodeName: {type: string, description: 'Node name, such as `emqx@127.0.0.1`.'}
-    ClientID: {type: string, description: MQTT client id.}
-    ClientUsername: {type: string, description: 'User name of the client; `undefined` when it gave none.'}
+    ClientID: {type: string, description: MQTT client ID.}
+    ClientUsername: {type: string, description: "The client's username, or `undefined` if it has none."}
     TopicName: {type: string, description: MQTT topic name or topic filter.}
     Qos: {type: integer, description: MQTT quality of service., minimum: 0, maximum: 2}
     ApiRow:
       type: object
       required: [name, method, path, descr]
       properties:
-        name: {type: string, description: Name of the call.}
+        name: {type: string, description: Name of the operation.}
         method: {type: string}
         path:
           type: string
           description: >-
-            Path below `/api/v3`, variables with a colon; some of the documented ones lack the leading slash.
+            Path under `/api/v3`, with a colon before each parameter. As in the EMQ X documentation, some paths have no leading slash.
         descr: {type: string}
     Broker:
       type: object
@@ -2439,7 +2442,7 @@ components:
         version: {type: string, description: Release that the API is compatible with.}
     StoppedBroker:
       type: object
-      description: A cluster member that does not run.
+      description: A cluster member that is not running.
       required: [node, node_status]
       properties:
         node: {$ref: '#/components/schemas/NodeName'}
@@ -2448,7 +2451,7 @@ components:
       oneOf: [{$ref: '#/components/schemas/NamedBroker'}, {$ref: '#/components/schemas/StoppedBroker'}]
     NodeFigures:
       type: object
-      description: 'Figures of a running node, memory in bytes.'
+      description: 'Resource usage of a running node, with memory in bytes.'
       required:
         - connections
         - load1
@@ -2465,7 +2468,7 @@ components:
         - uptime
         - version
       properties:
-        connections: {type: integer, minimum: 0, description: Clients connected now.}
+        connections: {type: integer, minimum: 0, description: Number of connected clients.}
         load1: {$ref: '#/components/schemas/Load'}
         load5: {$ref: '#/components/schemas/Load'}
         load15: {$ref: '#/components/schemas/Load'}
@@ -2475,13 +2478,13 @@ components:
         name: {$ref: '#/components/schemas/NodeName'}
         node_status: {$ref: '#/components/schemas/RunningStatus'}
         otp_release: {$ref: '#/components/schemas/OtpRelease'}
-        process_available: {type: integer, description: Upper bound of tasks.}
-        process_used: {type: integer, description: Tasks alive.}
+        process_available: {type: integer, description: Nominal limit on the number of tasks.}
+        process_used: {type: integer, description: Number of running tasks (goroutines).}
         uptime: {$ref: '#/components/schemas/Uptime'}
         version: {type: string, description: Release that the API is compatible with.}
     RunningNode:
       type: object
-      description: 'Figures of a running node, memory as text.'
+      description: 'Resource usage of a running node, with memory formatted as text.'
       required:
         - connections
         - load1
@@ -2499,7 +2502,7 @@ components:
         - uptime
         - version
       properties:
-        connections: {type: integer, minimum: 0, description: Clients connected now.}
+        connections: {type: integer, minimum: 0, description: Number of connected clients.}
         load1: {$ref: '#/components/schemas/Load'}
         load5: {$ref: '#/components/schemas/Load'}
         load15: {$ref: '#/components/schemas/Load'}
@@ -2510,13 +2513,13 @@ components:
         node: {$ref: '#/components/schemas/NodeName'}
         node_status: {$ref: '#/components/schemas/RunningStatus'}
         otp_release: {$ref: '#/components/schemas/OtpRelease'}
-        process_available: {type: integer, description: Upper bound of tasks.}
-        process_used: {type: integer, description: Tasks alive.}
+        process_available: {type: integer, description: Nominal limit on the number of tasks.}
+        process_used: {type: integer, description: Number of running tasks (goroutines).}
         uptime: {$ref: '#/components/schemas/Uptime'}
         version: {type: string, description: Release that the API is compatible with.}
     StoppedNode:
       type: object
-      description: A cluster member that does not run.
+      description: A cluster member that is not running.
       required: [name, node, node_status]
       properties:
         name: {$ref: '#/components/schemas/NodeName'}
@@ -2527,9 +2530,9 @@ components:
       type: object
       required: [page, limit, count]
       properties:
-        page: {type: integer, description: Page number as asked.}
-        limit: {type: integer, description: Rows for each page as asked.}
-        count: {type: integer, minimum: 0, description: 'Rows in the table, not in the page.'}
+        page: {type: integer, description: The requested page number.}
+        limit: {type: integer, description: The requested page size.}
+        count: {type: integer, minimum: 0, description: Total number of rows on all pages.}
     ConnectionRow:
       type: object
       description: A connected client.
@@ -2553,8 +2556,8 @@ components:
       properties:
         client_id: {$ref: '#/components/schemas/ClientID'}
         username: {$ref: '#/components/schemas/ClientUsername'}
-        ipaddress: {type: string, description: Address of the peer.}
-        port: {type: integer, minimum: 0, maximum: 65535, description: Port of the peer.}
+        ipaddress: {type: string, description: The client's IP address.}
+        port: {type: integer, minimum: 0, maximum: 65535, description: The client's port.}
         clean_start: {type: boolean, description: Whether the client asked for a clean start.}
         proto_name: {type: string, description: '`MQTT`, or `MQIsdp` for MQTT 3.1.'}
         proto_ver:
@@ -2562,30 +2565,30 @@ components:
           minimum: 3
           maximum: 5
           description: 'Protocol level: 3 is MQTT 3.1, 4 is 3.1.1, 5 is 5.0.'
-        keepalive: {type: integer, minimum: 0, maximum: 65535, description: Keep alive in seconds.}
+        keepalive: {type: integer, minimum: 0, maximum: 65535, description: Keep-alive interval in seconds.}
         connected_at: {$ref: '#/components/schemas/LocalTime'}
         node: {$ref: '#/components/schemas/NodeName'}
         zone: {type: string, description: 'Zone of the listener, such as `external`.'}
-        mountpoint: {type: string, description: 'Prefix of its topics; `undefined` without one.'}
-        is_super: {type: boolean, description: Whether it skips access rules.}
-        is_bridge: {type: boolean, description: Whether it is a bridge.}
-        peercert: {type: string, description: '`nossl` on plain connections.'}
-        will_topic: {type: string, description: 'Topic of the will; `undefined` without one.'}
+        mountpoint: {type: string, description: "Prefix of the client's topics, or `undefined` if there is none."}
+        is_super: {type: boolean, description: Whether the client bypasses the access rules.}
+        is_bridge: {type: boolean, description: Whether the client is a bridge.}
+        peercert: {type: string, description: 'Subject of the client certificate, or `nossl` if there is none.'}
+        will_topic: {type: string, description: 'Topic of the will message, or `undefined` if there is none.'}
         recv_oct: {type: integer, format: int64, description: Bytes received.}
-        recv_cnt: {type: integer, format: int64, description: 'Packets received, as `recv_pkt`.'}
+        recv_cnt: {type: integer, format: int64, description: The same as `recv_pkt`.}
         recv_pkt: {type: integer, format: int64, description: MQTT packets received.}
         recv_msg: {type: integer, format: int64, description: Messages received.}
         send_oct: {type: integer, format: int64, description: Bytes sent.}
-        send_cnt: {type: integer, format: int64, description: 'Packets sent, as `send_pkt`.'}
+        send_cnt: {type: integer, format: int64, description: The same as `send_pkt`.}
         send_pkt: {type: integer, format: int64, description: MQTT packets sent.}
         send_msg: {type: integer, format: int64, description: Messages sent.}
-        send_pend: {type: integer, format: int64, description: Bytes that wait to be sent.}
-        mailbox_len: {type: integer, format: int64, description: A figure of Erlang processes; 0 here.}
-        heap_size: {type: integer, format: int64, description: A figure of Erlang processes; 0 here.}
-        reductions: {type: integer, format: int64, description: A figure of Erlang processes; 0 here.}
+        send_pend: {type: integer, format: int64, description: Bytes buffered for sending.}
+        mailbox_len: {type: integer, format: int64, description: A metric of Erlang processes. Always 0 in Lacewing.}
+        heap_size: {type: integer, format: int64, description: A metric of Erlang processes. Always 0 in Lacewing.}
+        reductions: {type: integer, format: int64, description: A metric of Erlang processes. Always 0 in Lacewing.}
     SessionRow:
       type: object
-      description: 'A session, of a client that is connected or away.'
+      description: The session of a connected or offline client.
       required:
         - client_id
         - username
@@ -2612,11 +2615,11 @@ components:
         client_id: {$ref: '#/components/schemas/ClientID'}
         username: {$ref: '#/components/schemas/ClientUsername'}
         clean_start: {type: boolean}
-        binding: {type: string, enum: [local, remote], description: 'Always `local` here.'}
+        binding: {type: string, enum: [local, remote], description: Always `local` in Lacewing.}
         expiry_interval:
           type: integer
           minimum: 0
-          description: Seconds that the session outlives its connection.
+          description: Session expiry interval in seconds.
           format: int64
         created_at: {$ref: '#/components/schemas/LocalTime'}
         node: {$ref: '#/components/schemas/NodeName'}
@@ -2654,8 +2657,8 @@ components:
       properties:
         name: {type: string, description: 'Name with the prefix `emqx_`.'}
         version: {type: string}
-        description: {type: string, description: 'What it is and, in brackets, what it needs and has not, such as its database.'}
-        active: {type: boolean, description: Whether it runs.}
+        description: {type: string, description: "The plugin's description, followed in parentheses by any unavailable dependencies, such as its database."}
+        active: {type: boolean, description: Whether the plugin is running.}
     NodePlugins:
       type: object
       required: [node, plugins]
@@ -2667,7 +2670,7 @@ components:
       description: 'Connections closed, by reason.'
       additionalProperties: {$ref: '#/components/schemas/Count'}
     ShutdownCount:
-      description: 'An empty list while nothing was closed, then an object of reasons.'
+      description: 'An empty list until a connection has been closed, and then an object of counts by reason.'
       oneOf: [{$ref: '#/components/schemas/EmptyList'}, {$ref: '#/components/schemas/ShutdownReasons'}]
     ListenerRow:
       type: object
@@ -2678,10 +2681,11 @@ components:
           description: '`mqtt:tcp`, `mqtt:ssl`, `mqtt:ws`, `mqtt:wss`, `http:management` or `http:dashboard`.'
         listen_on:
           type: string
-          description: '`8883` when bound to every address with a bare port, else `0.0.0.0:1883`.'
+          description: >-
+            The port alone, such as `8883`, if the listener is configured with only a port. Otherwise the address and port, such as `0.0.0.0:1883`.
         acceptors: {type: integer}
-        max_conns: {type: integer, description: Most connections it takes.}
-        current_conns: {type: integer, minimum: 0, description: Connections now.}
+        max_conns: {type: integer, description: Maximum number of connections.}
+        current_conns: {type: integer, minimum: 0, description: Current number of connections.}
         shutdown_count: {$ref: '#/components/schemas/ShutdownCount'}
     NodeListeners:
       type: object
@@ -2691,8 +2695,7 @@ components:
         listeners: {type: array, items: {$ref: '#/components/schemas/ListenerRow'}}
     MetricsSlash:
       type: object
-      description: >-
-        The 43 counters, named as in releases 3.0 and 3.1; `management.metric_names = slash`, the default.
+      description: 'The 43 counters under their 3.0 and 3.1 names (`management.metric_names = slash`, the default).'
       required:
         - bytes/received
         - bytes/sent
@@ -2742,8 +2745,8 @@ components:
           type: integer
           format: int64
           minimum: 0
-          description: Octets received on MQTT connections.
-        bytes/sent: {type: integer, format: int64, minimum: 0, description: Octets sent on MQTT connections.}
+          description: Bytes received on MQTT connections.
+        bytes/sent: {type: integer, format: int64, minimum: 0, description: Bytes sent on MQTT connections.}
         packets/received:
           type: integer
           format: int64
@@ -2776,7 +2779,7 @@ components:
           type: integer
           format: int64
           minimum: 0
-          description: PUBACK packets received for an unknown packet id.
+          description: PUBACK packets received for an unknown packet ID.
         packets/pubrec/received:
           type: integer
           format: int64
@@ -2787,7 +2790,7 @@ components:
           type: integer
           format: int64
           minimum: 0
-          description: PUBREC packets received for an unknown packet id.
+          description: PUBREC packets received for an unknown packet ID.
         packets/pubrel/received:
           type: integer
           format: int64
@@ -2798,7 +2801,7 @@ components:
           type: integer
           format: int64
           minimum: 0
-          description: PUBREL packets received for an unknown packet id.
+          description: PUBREL packets received for an unknown packet ID.
         packets/pubcomp/received:
           type: integer
           format: int64
@@ -2809,7 +2812,7 @@ components:
           type: integer
           format: int64
           minimum: 0
-          description: PUBCOMP packets received for an unknown packet id.
+          description: PUBCOMP packets received for an unknown packet ID.
         packets/subscribe: {type: integer, format: int64, minimum: 0, description: SUBSCRIBE packets received.}
         packets/suback: {type: integer, format: int64, minimum: 0, description: SUBACK packets sent.}
         packets/unsubscribe:
@@ -2859,22 +2862,22 @@ components:
           type: integer
           format: int64
           minimum: 0
-          description: QoS 2 messages refused because too many await PUBREL.
+          description: QoS 2 messages rejected because too many were awaiting PUBREL.
         messages/qos2/expired:
           type: integer
           format: int64
           minimum: 0
-          description: QoS 2 messages whose PUBREL did not come in time.
+          description: QoS 2 messages whose PUBREL did not arrive in time.
         messages/retained:
           type: integer
           format: int64
           minimum: 0
-          description: Retained messages stored now (a gauge).
+          description: Current number of retained messages (a gauge).
         messages/dropped:
           type: integer
           format: int64
           minimum: 0
-          description: Messages that no subscription matched or that a full queue discarded.
+          description: Messages dropped because no subscription matched or a queue was full.
         messages/expired:
           type: integer
           format: int64
@@ -2887,7 +2890,7 @@ components:
           description: Messages forwarded to other nodes.
     MetricsDot:
       type: object
-      description: 'The 52 counters, named as in release 3.2; `management.metric_names = dot`.'
+      description: The 52 counters under their 3.2 names (`management.metric_names = dot`).
       required:
         - auth.mqtt.anonymous
         - bytes.received
@@ -2946,18 +2949,18 @@ components:
           type: integer
           format: int64
           minimum: 0
-          description: Clients let in without credentials.
+          description: Clients admitted without credentials.
         bytes.received:
           type: integer
           format: int64
           minimum: 0
-          description: Octets received on MQTT connections.
-        bytes.sent: {type: integer, format: int64, minimum: 0, description: Octets sent on MQTT connections.}
+          description: Bytes received on MQTT connections.
+        bytes.sent: {type: integer, format: int64, minimum: 0, description: Bytes sent on MQTT connections.}
         messages.dropped:
           type: integer
           format: int64
           minimum: 0
-          description: Messages that no subscription matched or that a full queue discarded.
+          description: Messages dropped because no subscription matched or a queue was full.
         messages.expired:
           type: integer
           format: int64
@@ -2984,12 +2987,12 @@ components:
           type: integer
           format: int64
           minimum: 0
-          description: QoS 2 messages refused because too many await PUBREL.
+          description: QoS 2 messages rejected because too many were awaiting PUBREL.
         messages.qos2.expired:
           type: integer
           format: int64
           minimum: 0
-          description: QoS 2 messages whose PUBREL did not come in time.
+          description: QoS 2 messages whose PUBREL did not arrive in time.
         messages.qos2.received:
           type: integer
           format: int64
@@ -3005,7 +3008,7 @@ components:
           type: integer
           format: int64
           minimum: 0
-          description: Retained messages stored now (a gauge).
+          description: Current number of retained messages (a gauge).
         messages.sent: {type: integer, format: int64, minimum: 0, description: Messages delivered to clients.}
         packets.auth.received: {type: integer, format: int64, minimum: 0, description: AUTH packets received.}
         packets.auth.sent: {type: integer, format: int64, minimum: 0, description: AUTH packets sent.}
@@ -3013,12 +3016,12 @@ components:
           type: integer
           format: int64
           minimum: 0
-          description: CONNACK packets that refused credentials.
+          description: CONNACK packets that rejected a client's credentials.
         packets.connack.error:
           type: integer
           format: int64
           minimum: 0
-          description: CONNACK packets that refused for any reason.
+          description: CONNACK packets that rejected a client for any reason.
         packets.connack.sent: {type: integer, format: int64, minimum: 0, description: CONNACK packets sent.}
         packets.connect.received:
           type: integer
@@ -3045,7 +3048,7 @@ components:
           type: integer
           format: int64
           minimum: 0
-          description: PUBACK packets received for an unknown packet id.
+          description: PUBACK packets received for an unknown packet ID.
         packets.puback.received:
           type: integer
           format: int64
@@ -3056,7 +3059,7 @@ components:
           type: integer
           format: int64
           minimum: 0
-          description: PUBCOMP packets received for an unknown packet id.
+          description: PUBCOMP packets received for an unknown packet ID.
         packets.pubcomp.received:
           type: integer
           format: int64
@@ -3067,12 +3070,12 @@ components:
           type: integer
           format: int64
           minimum: 0
-          description: PUBLISH packets that access rules refused.
+          description: PUBLISH packets denied by access rules.
         packets.publish.error:
           type: integer
           format: int64
           minimum: 0
-          description: PUBLISH packets in error.
+          description: PUBLISH packets that caused an error.
         packets.publish.received:
           type: integer
           format: int64
@@ -3087,7 +3090,7 @@ components:
           type: integer
           format: int64
           minimum: 0
-          description: PUBREC packets received for an unknown packet id.
+          description: PUBREC packets received for an unknown packet ID.
         packets.pubrec.received:
           type: integer
           format: int64
@@ -3098,7 +3101,7 @@ components:
           type: integer
           format: int64
           minimum: 0
-          description: PUBREL packets received for an unknown packet id.
+          description: PUBREL packets received for an unknown packet ID.
         packets.pubrel.received:
           type: integer
           format: int64
@@ -3120,12 +3123,12 @@ components:
           type: integer
           format: int64
           minimum: 0
-          description: SUBSCRIBE packets that access rules refused.
+          description: SUBSCRIBE packets denied by access rules.
         packets.subscribe.error:
           type: integer
           format: int64
           minimum: 0
-          description: SUBSCRIBE packets in error.
+          description: SUBSCRIBE packets that caused an error.
         packets.subscribe.received:
           type: integer
           format: int64
@@ -3136,7 +3139,7 @@ components:
           type: integer
           format: int64
           minimum: 0
-          description: UNSUBSCRIBE packets in error.
+          description: UNSUBSCRIBE packets that caused an error.
         packets.unsubscribe.received:
           type: integer
           format: int64
@@ -3155,8 +3158,7 @@ components:
         metrics: {$ref: '#/components/schemas/Metrics'}
     StatsSlash:
       type: object
-      description: >-
-        The 18 gauges, named as in releases 3.0 and 3.1; `management.metric_names = slash`, the default.
+      description: 'The 18 gauges under their 3.0 and 3.1 names (`management.metric_names = slash`, the default).'
       required:
         - connections/count
         - connections/max
@@ -3177,31 +3179,31 @@ components:
         - retained/count
         - retained/max
       properties:
-        connections/count: {type: integer, format: int64, minimum: 0, description: Connected clients now.}
+        connections/count: {type: integer, format: int64, minimum: 0, description: 'Connected clients, current count.'}
         connections/max:
           type: integer
           format: int64
           minimum: 0
           description: 'Connected clients, high-water mark.'
-        sessions/count: {type: integer, format: int64, minimum: 0, description: Sessions now.}
+        sessions/count: {type: integer, format: int64, minimum: 0, description: 'Sessions, current count.'}
         sessions/max: {type: integer, format: int64, minimum: 0, description: 'Sessions, high-water mark.'}
         sessions/persistent/count:
           type: integer
           format: int64
           minimum: 0
-          description: Sessions that outlive their connection now.
+          description: 'Persistent sessions, current count.'
         sessions/persistent/max:
           type: integer
           format: int64
           minimum: 0
-          description: 'Sessions that outlive their connection, high-water mark.'
-        topics/count: {type: integer, format: int64, minimum: 0, description: Distinct topic filters now.}
+          description: 'Persistent sessions, high-water mark.'
+        topics/count: {type: integer, format: int64, minimum: 0, description: 'Distinct topic filters, current count.'}
         topics/max:
           type: integer
           format: int64
           minimum: 0
           description: 'Distinct topic filters, high-water mark.'
-        subscribers/count: {type: integer, format: int64, minimum: 0, description: Subscriber entries now.}
+        subscribers/count: {type: integer, format: int64, minimum: 0, description: 'Subscriber entries, current count.'}
         subscribers/max:
           type: integer
           format: int64
@@ -3211,7 +3213,7 @@ components:
           type: integer
           format: int64
           minimum: 0
-          description: Subscriptions (pairs of client and filter) now.
+          description: 'Subscriptions (pairs of client and filter), current count.'
         subscriptions/max:
           type: integer
           format: int64
@@ -3221,15 +3223,15 @@ components:
           type: integer
           format: int64
           minimum: 0
-          description: Shared subscriptions now.
+          description: 'Shared subscriptions, current count.'
         subscriptions/shared/max:
           type: integer
           format: int64
           minimum: 0
           description: 'Shared subscriptions, high-water mark.'
-        routes/count: {type: integer, format: int64, minimum: 0, description: Route rows now.}
-        routes/max: {type: integer, format: int64, minimum: 0, description: 'Route rows, high-water mark.'}
-        retained/count: {type: integer, format: int64, minimum: 0, description: Retained messages now.}
+        routes/count: {type: integer, format: int64, minimum: 0, description: 'Routes, current count.'}
+        routes/max: {type: integer, format: int64, minimum: 0, description: 'Routes, high-water mark.'}
+        retained/count: {type: integer, format: int64, minimum: 0, description: 'Retained messages, current count.'}
         retained/max:
           type: integer
           format: int64
@@ -3237,7 +3239,7 @@ components:
           description: 'Retained messages, high-water mark.'
     StatsDot:
       type: object
-      description: 'The 20 gauges, named as in release 3.2; `management.metric_names = dot`.'
+      description: The 20 gauges under their 3.2 names (`management.metric_names = dot`).
       required:
         - connections.count
         - connections.max
@@ -3260,31 +3262,31 @@ components:
         - suboptions.count
         - suboptions.max
       properties:
-        connections.count: {type: integer, format: int64, minimum: 0, description: Connected clients now.}
+        connections.count: {type: integer, format: int64, minimum: 0, description: 'Connected clients, current count.'}
         connections.max:
           type: integer
           format: int64
           minimum: 0
           description: 'Connected clients, high-water mark.'
-        sessions.count: {type: integer, format: int64, minimum: 0, description: Sessions now.}
+        sessions.count: {type: integer, format: int64, minimum: 0, description: 'Sessions, current count.'}
         sessions.max: {type: integer, format: int64, minimum: 0, description: 'Sessions, high-water mark.'}
         sessions.persistent.count:
           type: integer
           format: int64
           minimum: 0
-          description: Sessions that outlive their connection now.
+          description: 'Persistent sessions, current count.'
         sessions.persistent.max:
           type: integer
           format: int64
           minimum: 0
-          description: 'Sessions that outlive their connection, high-water mark.'
-        topics.count: {type: integer, format: int64, minimum: 0, description: Distinct topic filters now.}
+          description: 'Persistent sessions, high-water mark.'
+        topics.count: {type: integer, format: int64, minimum: 0, description: 'Distinct topic filters, current count.'}
         topics.max:
           type: integer
           format: int64
           minimum: 0
           description: 'Distinct topic filters, high-water mark.'
-        subscribers.count: {type: integer, format: int64, minimum: 0, description: Subscriber entries now.}
+        subscribers.count: {type: integer, format: int64, minimum: 0, description: 'Subscriber entries, current count.'}
         subscribers.max:
           type: integer
           format: int64
@@ -3294,7 +3296,7 @@ components:
           type: integer
           format: int64
           minimum: 0
-          description: Subscriptions (pairs of client and filter) now.
+          description: 'Subscriptions (pairs of client and filter), current count.'
         subscriptions.max:
           type: integer
           format: int64
@@ -3304,21 +3306,21 @@ components:
           type: integer
           format: int64
           minimum: 0
-          description: Shared subscriptions now.
+          description: 'Shared subscriptions, current count.'
         subscriptions.shared.max:
           type: integer
           format: int64
           minimum: 0
           description: 'Shared subscriptions, high-water mark.'
-        routes.count: {type: integer, format: int64, minimum: 0, description: Route rows now.}
-        routes.max: {type: integer, format: int64, minimum: 0, description: 'Route rows, high-water mark.'}
-        retained.count: {type: integer, format: int64, minimum: 0, description: Retained messages now.}
+        routes.count: {type: integer, format: int64, minimum: 0, description: 'Routes, current count.'}
+        routes.max: {type: integer, format: int64, minimum: 0, description: 'Routes, high-water mark.'}
+        retained.count: {type: integer, format: int64, minimum: 0, description: 'Retained messages, current count.'}
         retained.max:
           type: integer
           format: int64
           minimum: 0
           description: 'Retained messages, high-water mark.'
-        suboptions.count: {type: integer, format: int64, minimum: 0, description: Subscription options now.}
+        suboptions.count: {type: integer, format: int64, minimum: 0, description: 'Subscription options, current count.'}
         suboptions.max:
           type: integer
           format: int64
@@ -3331,24 +3333,24 @@ components:
         - {anyOf: [{$ref: '#/components/schemas/StatsSlash'}, {$ref: '#/components/schemas/StatsDot'}]}
     StatsOfNode:
       type: object
-      description: 'Gauges of a node, flat beside its name.'
+      description: 'The gauges of a node, in the same object as its name.'
       required: [node]
       properties: {node: {$ref: '#/components/schemas/NodeName'}}
       additionalProperties: {$ref: '#/components/schemas/Count'}
     NodeStats:
-      description: 'Gauges of a node, flat beside its name.'
+      description: 'The gauges of a node, in the same object as its name.'
       x-go-type: StatsOfNode
       allOf:
         - {$ref: '#/components/schemas/StatsOfNode'}
         - {anyOf: [{$ref: '#/components/schemas/StatsSlash'}, {$ref: '#/components/schemas/StatsDot'}]}
     ConfigEntry:
       type: object
-      description: A setting that can be changed while the node runs.
+      description: A setting that can be changed at run time.
       required: [key, value, datatpye, app]
       properties:
         key: {type: string}
-        value: {type: string, description: 'Converted value: sizes in bytes, durations in milliseconds.'}
-        datatpye: {type: string, description: Type of the value; the key is spelt like this on the wire.}
+        value: {type: string, description: 'The normalized value, with sizes in bytes and durations in milliseconds.'}
+        datatpye: {type: string, description: 'Type of the value. The field name is misspelled, as in EMQ.'}
         app: {type: string, description: 'Application that the key belongs to, such as `emqx`.'}
     NodeConfigs:
       type: object
@@ -3361,9 +3363,9 @@ components:
       required: [key, value, desc, required]
       properties:
         key: {type: string}
-        value: {type: string, description: Raw value as configured.}
+        value: {type: string, description: The value as it was written.}
         desc: {type: string}
-        required: {type: boolean, description: Whether the key stands in the configuration.}
+        required: {type: boolean, description: Whether the key is set in the configuration.}
     AlarmRow:
       type: object
       required: [id, severity, title, summary, timestamp]
@@ -3381,12 +3383,12 @@ components:
         alarms: {type: array, items: {$ref: '#/components/schemas/AlarmRow'}}
     BanKind:
       type: string
-      description: What a ban names.
+      description: The type of identifier that a ban applies to.
       enum: [client_id, username, ip_address]
       x-enum-varnames: [BanClientID, BanUsername, BanIPAddress]
     BannedRow:
       type: object
-      description: 'A ban; texts that were not given are `undefined`.'
+      description: A ban. Text fields that were not set are `undefined`.
       required: [who, as, reason, by, desc, until]
       properties:
         who: {type: string}
@@ -3397,10 +3399,10 @@ components:
         until: {$ref: '#/components/schemas/Deadline'}
     Ban:
       type: object
-      description: A ban as asked for. The answer holds exactly the members that the request had.
+      description: A ban to create. The response contains exactly the fields of the request.
       required: [who, as]
       properties:
-        who: {type: string, description: 'Client id, user name or address.'}
+        who: {type: string, description: 'Client ID, username or address.'}
         as: {$ref: '#/components/schemas/BanKind'}
         reason: {type: string}
         by: {type: string}
@@ -3409,10 +3411,11 @@ components:
           type: integer
           format: int64
           nullable: true
-          description: Unix seconds; absent or null means for ever. One in the past bans nobody.
+          description: >-
+            Expiry time in Unix seconds. If it is absent or null, the ban is permanent. A time in the past bans nobody.
       additionalProperties: true
     BanEcho:
-      description: 'The members of the request, nothing added.'
+      description: Exactly the fields of the request.
       x-go-type: 'map[string]interface{}'
       allOf: [{$ref: '#/components/schemas/Ban'}]
     BanKindBody: {type: object, properties: {as: {$ref: '#/components/schemas/BanKind'}}}
@@ -3423,7 +3426,7 @@ components:
         app_id: {type: string}
         name: {type: string}
         desc: {type: string}
-        status: {type: boolean, description: Whether it may log in.}
+        status: {type: boolean, description: Whether the API key is enabled.}
         expired: {$ref: '#/components/schemas/Deadline'}
     AppDetail:
       type: object
@@ -3433,7 +3436,7 @@ components:
         secret: {type: string}
         name: {type: string}
         desc: {type: string}
-        status: {type: boolean, description: Whether it may log in.}
+        status: {type: boolean, description: Whether the API key is enabled.}
         expired: {$ref: '#/components/schemas/Deadline'}
     AppOrNothing: {oneOf: [{$ref: '#/components/schemas/AppDetail'}, {$ref: '#/components/schemas/EmptyList'}]}
     NewApp:
@@ -3443,24 +3446,24 @@ components:
         app_id: {type: string}
         name: {type: string}
         desc: {type: string}
-        status: {type: boolean, description: Whether it may log in.}
+        status: {type: boolean, description: Whether the API key is enabled.}
         expired:
           type: integer
           format: int64
           nullable: true
-          description: Unix seconds; absent or null means never.
-        secret: {type: string, description: The secret to use (from release 3.1); generated when absent.}
+          description: 'Expiry time in Unix seconds. If it is absent or null, the key never expires.'
+        secret: {type: string, description: The secret to use (EMQ X 3.1 and later). It is generated if absent.}
     AppChange:
       type: object
       properties:
         name: {type: string}
         desc: {type: string}
-        status: {type: boolean, description: Whether it may log in.}
+        status: {type: boolean, description: Whether the API key is enabled.}
         expired:
           type: integer
           format: int64
           nullable: true
-          description: Unix seconds; absent or null means never.
+          description: 'Expiry time in Unix seconds. If it is absent or null, the key never expires.'
     AppSecret: {type: object, required: [secret], properties: {secret: {type: string}}}
     UserRow:
       type: object
@@ -3479,31 +3482,31 @@ components:
       properties: {username: {type: string}, password: {type: string, format: password}}
     ChangePassword:
       type: object
-      description: 'One of the two pairs, whole.'
+      description: Exactly one complete pair of fields is required.
       properties:
-        new_pwd: {type: string, format: password, description: 'New password; goes with `old_pwd`.'}
-        old_pwd: {type: string, format: password, description: 'Present password; goes with `new_pwd`.'}
-        password: {type: string, format: password, description: 'New password; goes with `oldpassword`.'}
-        oldpassword: {type: string, format: password, description: 'Present password; goes with `password`.'}
+        new_pwd: {type: string, format: password, description: The new password. Use it with `old_pwd`.}
+        old_pwd: {type: string, format: password, description: The current password. Use it with `new_pwd`.}
+        password: {type: string, format: password, description: The new password. Use it with `oldpassword`.}
+        oldpassword: {type: string, format: password, description: The current password. Use it with `password`.}
     ConfigChange:
       type: object
       required: [key, value]
       properties:
         key: {type: string}
-        value: {type: string, description: 'The value as text, also for numbers and booleans.'}
+        value: {type: string, description: 'The value as a string, even for numbers and booleans.'}
     PluginConfigValues:
       type: object
-      description: Keys of the plugin and their values as text.
+      description: "The plugin's keys, with their values as strings."
       additionalProperties: {type: string}
     PublishBody:
       type: object
       properties:
         topic: {$ref: '#/components/schemas/TopicName'}
         topics: {type: string, description: Comma-separated topic names.}
-        payload: {type: string, default: '', description: 'Text of the message, taken as it is.'}
+        payload: {type: string, default: '', description: 'The message payload, used verbatim.'}
         qos: {type: integer, minimum: 0, maximum: 2, default: 0}
         retain: {type: boolean, default: false}
-        client_id: {type: string, default: http, description: Label of the sender.}
+        client_id: {type: string, default: http, description: A label for the sender.}
     SubscribeBody:
       type: object
       required: [client_id]
@@ -3972,17 +3975,17 @@ components:
         - oneOf: [{$ref: '#/components/schemas/LookupUsernameSuccess'}, {$ref: '#/components/schemas/Failure'}]
     SuccessCode:
       type: integer
-      description: 0 says that the call did what was asked.
+      description: 0 means success.
       enum: [0]
       x-enum-varnames: [Success]
     FailureCode:
       type: integer
-      description: 'Why the call was refused: 101 remote node call failed or no leader, 102 refused for the reason in the message, 107 parameter missing, 108 parameter of the wrong type, 112 client offline, 115 bad topic.'
+      description: 'Error code: 101 call to a remote node failed or no leader, 102 rejected for the reason in the message, 107 missing parameter, 108 invalid parameter, 112 client offline, 115 invalid topic.'
       enum: [101, 102, 103, 104, 105, 106, 107, 108, 109, 110, 111, 112, 113, 114, 115]
       x-enum-varnames: [RemoteCallFailed, UnknownError, WrongCredentials, EmptyCredentials, NoSuchUser, AdminNotDeletable, ParameterMissing, ParameterType, NotJSON, PluginLoaded, PluginUnloaded, ClientOffline, UserExists, OldPasswordWrong, BadTopic]
     Failure:
       type: object
-      description: A refused call.
+      description: A rejected request.
       required: [code, message]
       properties:
         code: {$ref: '#/components/schemas/FailureCode'}

@@ -552,22 +552,22 @@ func (e TopTopicsParamsBy) Valid() bool {
 type BridgeSubscription struct {
 	Qos int `json:"qos"`
 
-	// Topic A filter at the far end.
+	// Topic A filter that the bridge subscribes to on the remote broker.
 	Topic string `json:"topic"`
 }
 
 // BusyTopic defines model for BusyTopic.
 type BusyTopic struct {
-	// Bytes In a second.
+	// Bytes Rate per second.
 	Bytes float64 `json:"bytes"`
 
-	// Messages In a second.
+	// Messages Rate per second.
 	Messages float64 `json:"messages"`
 
-	// Publisher Client id of whoever publishes most of it.
+	// Publisher Client ID of the top publisher.
 	Publisher *string `json:"publisher,omitempty"`
 
-	// Share Which part of it, 0 to 1.
+	// Share The top publisher's share of the messages, from 0 to 1.
 	Share *float64 `json:"share,omitempty"`
 	Topic string   `json:"topic"`
 }
@@ -579,91 +579,91 @@ type BusyTopics struct {
 
 // Client defines model for Client.
 type Client struct {
-	// AckTime Milliseconds from a message to its acknowledgement, lately, or since one is waited for; absent when there was none.
+	// AckTime Recent time to acknowledge a message, or the age of the oldest unacknowledged message if that is greater, in milliseconds. Absent if there is no measurement.
 	AckTime *float64 `json:"ack_time,omitempty"`
 
-	// Address Address and port, while it is connected.
+	// Address IP address and port. Absent while the client is offline.
 	//
 	// Example: 192.0.2.7:51234
 	Address *string `json:"address,omitempty"`
 
-	// Age Seconds that the oldest message has waited.
+	// Age Age of the oldest queued message, in seconds.
 	Age       *float64 `json:"age,omitempty"`
 	ClientId  string   `json:"client_id"`
 	Connected bool     `json:"connected"`
 
-	// Dropped Messages that it did not get, since its session began.
+	// Dropped Messages dropped for this client since its session began.
 	Dropped int64 `json:"dropped"`
 
-	// In Messages that it publishes in a second.
+	// In Messages published per second.
 	In float64 `json:"in"`
 
-	// Inflight Messages sent and not acknowledged.
+	// Inflight Messages sent but not yet acknowledged.
 	Inflight int `json:"inflight"`
 
-	// MaxQueue How many may wait; absent without a limit.
+	// MaxQueue Maximum queue length. Absent if there is no limit.
 	MaxQueue *int   `json:"max_queue,omitempty"`
 	Node     string `json:"node"`
 
-	// Out Messages that it gets in a second.
+	// Out Messages received per second.
 	Out float64 `json:"out"`
 
-	// Protocol While it is connected.
+	// Protocol Protocol and version. Absent while the client is offline.
 	//
 	// Example: MQTT 5.0
 	Protocol *string `json:"protocol,omitempty"`
 
-	// Queue Messages that wait for it.
+	// Queue Number of queued messages.
 	Queue int `json:"queue"`
 
-	// QueueRate By how many messages a second the queue grows; below 0 it gets shorter.
+	// QueueRate Growth of the queue in messages per second. Negative if the queue is shrinking.
 	QueueRate *float64 `json:"queue_rate,omitempty"`
 
-	// Reconnects How often it connected again within the last ten minutes.
+	// Reconnects Number of reconnects in the last ten minutes.
 	Reconnects int `json:"reconnects"`
 
-	// Since Since when it is connected, or away.
+	// Since When the client connected or went offline.
 	Since         *time.Time `json:"since,omitempty"`
 	Subscriptions int        `json:"subscriptions"`
 
-	// Username Absent for a client that gave none.
+	// Username Absent if the client has no username.
 	Username *string `json:"username,omitempty"`
 }
 
 // ClientAction defines model for ClientAction.
 type ClientAction struct {
-	// Action `ban` also ends the connections; `end_session` also ends what waits for the client.
+	// Action `ban` also disconnects the clients. `end_session` also discards their queued messages.
 	Action ClientActionAction `json:"action"`
 
-	// ClientIds These clients; then `q` and `state` count for nothing.
+	// ClientIds The clients to act on. If this field is present, `q` and `state` are ignored.
 	ClientIds *[]string `json:"client_ids,omitempty"`
 
-	// Expected How many clients the search finds.
+	// Expected The number of clients that the search is expected to find.
 	Expected int     `json:"expected"`
 	Node     *string `json:"node,omitempty"`
 
-	// Q As in the search.
+	// Q Search text, as in `search_clients`.
 	Q *string `json:"q,omitempty"`
 
-	// Reason Why; kept with a ban.
+	// Reason The reason, which is stored with a ban.
 	Reason *string `json:"reason,omitempty"`
 
-	// Seconds How long a ban lasts.
+	// Seconds Duration of a ban, in seconds.
 	Seconds *int64       `json:"seconds,omitempty"`
 	State   *ClientState `json:"state,omitempty"`
 }
 
-// ClientActionAction `ban` also ends the connections; `end_session` also ends what waits for the client.
+// ClientActionAction `ban` also disconnects the clients. `end_session` also discards their queued messages.
 type ClientActionAction string
 
 // ClientActionDone defines model for ClientActionDone.
 type ClientActionDone struct {
 	Done int `json:"done"`
 
-	// Failed Clients that could not be reached, or had gone.
+	// Failed Number of clients that could not be reached or no longer exist.
 	Failed int `json:"failed"`
 
-	// Left Clients for whom there was no time: the call is to be made again for them.
+	// Left Number of clients skipped because the request ran out of time. Repeat the request for them.
 	Left *int `json:"left,omitempty"`
 }
 
@@ -675,83 +675,83 @@ type ClientActionRefused struct {
 
 // ClientDetail defines model for ClientDetail.
 type ClientDetail struct {
-	// AckTime Milliseconds from a message to its acknowledgement, lately, or since one is waited for; absent when there was none.
+	// AckTime Recent time to acknowledge a message, or the age of the oldest unacknowledged message if that is greater, in milliseconds. Absent if there is no measurement.
 	AckTime *float64 `json:"ack_time,omitempty"`
 
-	// Address Address and port, while it is connected.
+	// Address IP address and port. Absent while the client is offline.
 	//
 	// Example: 192.0.2.7:51234
 	Address *string `json:"address,omitempty"`
 
-	// Age Seconds that the oldest message has waited.
+	// Age Age of the oldest queued message, in seconds.
 	Age *float64 `json:"age,omitempty"`
 
-	// AwaitingRelease Messages of QoS 2 from it that are not released yet.
+	// AwaitingRelease QoS 2 messages from the client that are awaiting PUBREL.
 	AwaitingRelease int    `json:"awaiting_release"`
 	BytesIn         *int64 `json:"bytes_in,omitempty"`
 	BytesOut        *int64 `json:"bytes_out,omitempty"`
 
-	// Certificate Subject of its certificate.
+	// Certificate Subject of the client certificate.
 	Certificate *string `json:"certificate,omitempty"`
 	CleanStart  bool    `json:"clean_start"`
 	ClientId    string  `json:"client_id"`
 	Connected   bool    `json:"connected"`
 	Delivered   int64   `json:"delivered"`
 
-	// Dropped Messages that it did not get, since its session began.
+	// Dropped Messages dropped for this client since its session began.
 	Dropped int64 `json:"dropped"`
 
-	// Expiry Seconds that the session lives without a connection; absent for ever.
+	// Expiry Session expiry interval in seconds. Absent if the session never expires.
 	Expiry *int64 `json:"expiry,omitempty"`
 
-	// In Messages that it publishes in a second.
+	// In Messages published per second.
 	In float64 `json:"in"`
 
-	// Inflight Messages sent and not acknowledged.
+	// Inflight Messages sent but not yet acknowledged.
 	Inflight int `json:"inflight"`
 
-	// Keepalive Seconds; 0 for none.
+	// Keepalive Keep-alive interval in seconds, or 0 if it is disabled.
 	Keepalive *int `json:"keepalive,omitempty"`
 
 	// Listener Example: mqtt:tcp:0.0.0.0:1883
 	Listener    *string `json:"listener,omitempty"`
 	MaxInflight int     `json:"max_inflight"`
 
-	// MaxQueue How many may wait; absent without a limit.
+	// MaxQueue Maximum queue length. Absent if there is no limit.
 	MaxQueue   *int    `json:"max_queue,omitempty"`
 	Mountpoint *string `json:"mountpoint,omitempty"`
 	Node       string  `json:"node"`
 
-	// Out Messages that it gets in a second.
+	// Out Messages received per second.
 	Out float64 `json:"out"`
 
-	// Persistent The session outlives the connection.
+	// Persistent Whether the session is persistent.
 	Persistent bool `json:"persistent"`
 
-	// Protocol While it is connected.
+	// Protocol Protocol and version. Absent while the client is offline.
 	//
 	// Example: MQTT 5.0
 	Protocol *string `json:"protocol,omitempty"`
 
-	// Queue Messages that wait for it.
+	// Queue Number of queued messages.
 	Queue int `json:"queue"`
 
-	// QueueRate By how many messages a second the queue grows; below 0 it gets shorter.
+	// QueueRate Growth of the queue in messages per second. Negative if the queue is shrinking.
 	QueueRate *float64 `json:"queue_rate,omitempty"`
 
-	// Reconnects How often it connected again within the last ten minutes.
+	// Reconnects Number of reconnects in the last ten minutes.
 	Reconnects   int       `json:"reconnects"`
 	SessionSince time.Time `json:"session_since"`
 
-	// Since Since when it is connected, or away.
+	// Since When the client connected or went offline.
 	Since         *time.Time `json:"since,omitempty"`
 	Subscriptions int        `json:"subscriptions"`
 	Superuser     *bool      `json:"superuser,omitempty"`
 
-	// Username Absent for a client that gave none.
+	// Username Absent if the client has no username.
 	Username *string `json:"username,omitempty"`
 
-	// WillTopic Topic of its will; absent without one.
+	// WillTopic Topic of the will message. Absent if there is none.
 	WillTopic *string `json:"will_topic,omitempty"`
 	Zone      *string `json:"zone,omitempty"`
 }
@@ -769,75 +769,75 @@ type ClientState string
 type Clients struct {
 	Items []Client `json:"items"`
 
-	// Next Cursor of the next page; absent on the last one.
+	// Next Cursor for the next page. Absent on the last page.
 	Next *string `json:"next,omitempty"`
 
-	// Total How many there are on all pages.
+	// Total Total number of rows on all pages.
 	Total int `json:"total"`
 }
 
 // Connector defines model for Connector.
 type Connector struct {
-	// Address Absent where the configuration of this node does not have it.
+	// Address Absent if this node's configuration does not have the connector.
 	Address *string `json:"address,omitempty"`
 
-	// Dropped Given up: refused, or at the bound of the queue.
+	// Dropped Messages dropped because they were rejected or the queue was full.
 	Dropped int64 `json:"dropped"`
 
-	// Error The last one; it may be over.
+	// Error The most recent error, which may have been resolved since.
 	Error   *string    `json:"error,omitempty"`
 	ErrorAt *time.Time `json:"error_at,omitempty"`
 
-	// Forwards Filters whose messages go out over a bridge.
+	// Forwards Filters of the messages that a bridge forwards.
 	Forwards []string `json:"forwards"`
 
-	// In Received in a second.
+	// In Messages received per second.
 	In   float64       `json:"in"`
 	Kind ConnectorKind `json:"kind"`
 
-	// Late Messages from before the bridge moved that went out behind newer ones.
+	// Late Messages queued before the bridge moved to another node that were sent after newer ones.
 	Late int64  `json:"late"`
 	Name string `json:"name"`
 	Node string `json:"node"`
 
-	// Oldest Since when the first of them waits.
+	// Oldest When the oldest queued message arrived.
 	Oldest *time.Time `json:"oldest,omitempty"`
 
-	// Out Sent in a second.
+	// Out Messages sent per second.
 	Out float64 `json:"out"`
 
-	// Queue Messages or events that wait, or are not acknowledged yet.
+	// Queue Messages or events that are queued or not yet acknowledged.
 	Queue int `json:"queue"`
 
-	// QueueBytes Of those that have not gone out.
+	// QueueBytes Size of the unsent messages, in bytes.
 	QueueBytes int64 `json:"queue_bytes"`
 	Received   int64 `json:"received"`
 	Sent       int64 `json:"sent"`
 
-	// State `away`: the other system is tried again and again. `standby`: another node runs the bridge, and gets the messages of this one. `removed`: it is not configured any more, and messages of it are left.
+	// State `away`: the remote system is unreachable, and the connector keeps retrying. `standby`: another node runs the bridge and receives this node's messages for it. `removed`: the connector is no longer configured but still has queued messages.
 	State         ConnectorState       `json:"state"`
 	Subscriptions []BridgeSubscription `json:"subscriptions"`
 }
 
 // ConnectorAction defines model for ConnectorAction.
 type ConnectorAction struct {
-	// Action After `stop` nothing is sent, and the queue goes on taking. `purge` drops what waits. `reset` takes back all actions before, so that the configuration holds. The last four are for bridges.
+	// Action `stop` stops sending, but messages are still queued. `purge` discards the queued messages. `reset` undoes all earlier actions, so that the configuration applies. The last four actions are only for bridges.
 	Action ConnectorVerb `json:"action"`
 
-	// Qos Of a subscription; 1 without it.
+	// Qos QoS of a subscription. The default is 1.
 	Qos *int `json:"qos,omitempty"`
 
-	// Topic The filter that is added or deleted.
+	// Topic The filter to add or delete.
 	Topic *string `json:"topic,omitempty"`
 }
 
 // ConnectorKind defines model for ConnectorKind.
 type ConnectorKind string
 
-// ConnectorState `away`: the other system is tried again and again. `standby`: another node runs the bridge, and gets the messages of this one. `removed`: it is not configured any more, and messages of it are left.
+// ConnectorState `away`: the remote system is unreachable, and the connector keeps retrying. `standby`: another node runs the bridge and receives this node's messages for it. `removed`: the connector is no longer configured but still has queued messages.
 type ConnectorState string
 
-// ConnectorVerb After `stop` nothing is sent, and the queue goes on taking. `purge` drops what waits. `reset` takes back all actions before, so that the configuration holds. The last four are for bridges.
+// ConnectorVerb `stop` stops sending, but messages are still queued. `purge` discards the queued messages. `reset` undoes all earlier actions, so that the configuration applies. The last four actions are only for bridges.
 type ConnectorVerb string
 
 // Connectors defines model for Connectors.
@@ -855,7 +855,7 @@ type Credentials struct {
 type Event struct {
 	Address *string `json:"address,omitempty"`
 
-	// At Of the last one.
+	// At Time of the last occurrence.
 	At time.Time `json:"at"`
 
 	// By Who ended the connection.
@@ -863,20 +863,20 @@ type Event struct {
 	ClientId string   `json:"client_id"`
 	Count    int      `json:"count"`
 
-	// First Of the first one, where there are several.
+	// First Time of the first occurrence, if there were several.
 	First *time.Time `json:"first,omitempty"`
 	Kind  EventKind  `json:"kind"`
 	Node  string     `json:"node"`
 
-	// Reason Why, in words.
+	// Reason A description of the reason.
 	//
 	// Example: keep-alive time is over
 	Reason *string `json:"reason,omitempty"`
 
-	// ReasonCode That of MQTT 5.
+	// ReasonCode The MQTT 5 reason code.
 	ReasonCode *int `json:"reason_code,omitempty"`
 
-	// Topic What was refused, or dropped.
+	// Topic The topic or filter that was rejected or dropped.
 	Topic    *string `json:"topic,omitempty"`
 	Username *string `json:"username,omitempty"`
 }
@@ -891,21 +891,21 @@ type EventKind string
 type Events struct {
 	Items []Event `json:"items"`
 
-	// Since The oldest event that is still kept, of the node that forgets first.
+	// Since The time from which every node's event log is complete.
 	Since *time.Time `json:"since,omitempty"`
 }
 
 // Explanation defines model for Explanation.
 type Explanation struct {
-	// Arrives Whether the receiver gets it, or anybody where none is named.
+	// Arrives Whether the receiver gets the message, or whether any client does if no receiver was specified.
 	Arrives ExplanationArrives `json:"arrives"`
 
-	// Receivers How many clients would get it.
+	// Receivers Number of clients that would get the message.
 	Receivers int    `json:"receivers"`
 	Steps     []Step `json:"steps"`
 }
 
-// ExplanationArrives Whether the receiver gets it, or anybody where none is named.
+// ExplanationArrives Whether the receiver gets the message, or whether any client does if no receiver was specified.
 type ExplanationArrives string
 
 // Failure defines model for Failure.
@@ -928,15 +928,15 @@ type Group struct {
 	Age    *float64 `json:"age,omitempty"`
 	Filter string   `json:"filter"`
 
-	// Group Name of the group; `$queue` for those without one.
+	// Group Name of the group, or `$queue` for an unnamed group.
 	Group   string `json:"group"`
 	Members int    `json:"members"`
 	Online  int    `json:"online"`
 
-	// Out Messages that go to its members in a second.
+	// Out Messages sent to the group's members per second.
 	Out *float64 `json:"out,omitempty"`
 
-	// Queue Messages that wait for its members, whatever subscription they came by.
+	// Queue Messages queued for the group's members, from any of their subscriptions.
 	Queue     int      `json:"queue"`
 	QueueRate *float64 `json:"queue_rate,omitempty"`
 }
@@ -962,17 +962,17 @@ type History struct {
 
 // Link defines model for Link.
 type Link struct {
-	// Node To whom.
+	// Node The node at the other end of the link.
 	Node string `json:"node"`
 
-	// Queue Messages that wait for it.
+	// Queue Number of queued messages.
 	Queue int  `json:"queue"`
 	Up    bool `json:"up"`
 }
 
 // Listener defines model for Listener.
 type Listener struct {
-	// Address As `listen_on` of the REST API v3.
+	// Address The same as `listen_on` in REST API v3.
 	Address string `json:"address"`
 
 	// Name Example: mqtt:tcp external
@@ -988,14 +988,14 @@ type Listeners struct {
 
 // Login defines model for Login.
 type Login struct {
-	// DefaultPassword The password is the one that every installation has, and ought to be changed.
+	// DefaultPassword Whether the user still has the default password, which should be changed.
 	DefaultPassword bool       `json:"default_password"`
 	Ends            *time.Time `json:"ends,omitempty"`
 
-	// Node The node that answers.
+	// Node Whether this node handled the request.
 	Node *string `json:"node,omitempty"`
 
-	// Token New ones only.
+	// Token Present only if a new token was issued.
 	Token    *string `json:"token,omitempty"`
 	Username string  `json:"username"`
 }
@@ -1005,7 +1005,7 @@ type Mark struct {
 	At   time.Time `json:"at"`
 	Kind MarkKind  `json:"kind"`
 
-	// Node Absent where several nodes say the same.
+	// Node Absent if several nodes reported the same change.
 	Node *string `json:"node,omitempty"`
 	Text string  `json:"text"`
 }
@@ -1017,53 +1017,53 @@ type MarkKind string
 type NodeState struct {
 	Clients *int64 `json:"clients,omitempty"`
 
-	// DiskFault Why nothing new can be stored; absent while it can.
+	// DiskFault Why the store is rejecting writes. Absent while it accepts them.
 	DiskFault *string `json:"disk_fault,omitempty"`
 	DiskFree  *int64  `json:"disk_free,omitempty"`
 
-	// DiskUsed Bytes of its data.
+	// DiskUsed Size of the store in bytes.
 	DiskUsed *int64 `json:"disk_used,omitempty"`
 
-	// Drained It has given them all, and may leave.
+	// Drained Whether the drain is complete, so that the node can leave.
 	Drained *bool `json:"drained,omitempty"`
 
-	// Draining It gives its clients to the others.
+	// Draining Whether the node is moving its clients to other nodes.
 	Draining   *bool                `json:"draining,omitempty"`
 	Durability *NodeStateDurability `json:"durability,omitempty"`
 	In         *float64             `json:"in,omitempty"`
 	Leader     *bool                `json:"leader,omitempty"`
 
-	// Left Sessions and messages that it has still to give.
+	// Left Number of sessions and messages that remain to be moved.
 	Left  *int64  `json:"left,omitempty"`
 	Links *[]Link `json:"links,omitempty"`
 
-	// Memory Bytes that the process has.
+	// Memory Memory used by the process, in bytes.
 	Memory *int64 `json:"memory,omitempty"`
 
-	// MemoryLimit Bytes that it may have.
+	// MemoryLimit Memory limit in bytes.
 	MemoryLimit *int64 `json:"memory_limit,omitempty"`
 	Node        string `json:"node"`
 
-	// Note What it waits for, or why it is away.
+	// Note What the node is waiting for, or why it is down.
 	Note *string  `json:"note,omitempty"`
 	Out  *float64 `json:"out,omitempty"`
 
-	// Plugins Those that are active, also the ones that v3 does not list.
+	// Plugins The active plugins, including those that REST API v3 does not list.
 	Plugins *[]string `json:"plugins,omitempty"`
 
-	// Processor Share of its processors that the process uses, 0 to 1.
+	// Processor CPU usage, from 0 to 1.
 	Processor *float64 `json:"processor,omitempty"`
 	Release   *string  `json:"release,omitempty"`
 	Running   bool     `json:"running"`
 
-	// Self The node that answers.
+	// Self Whether this node handled the request.
 	Self     bool   `json:"self"`
 	Sessions *int64 `json:"sessions,omitempty"`
 
-	// SyncTime Milliseconds for a sync of the disk, lately.
+	// SyncTime Recent duration of a disk sync, in milliseconds.
 	SyncTime *float64 `json:"sync_time,omitempty"`
 
-	// Uptime Seconds.
+	// Uptime Uptime in seconds.
 	Uptime *int64 `json:"uptime,omitempty"`
 }
 
@@ -1074,7 +1074,7 @@ type NodeStateDurability string
 type Nodes struct {
 	Items []NodeState `json:"items"`
 
-	// Majority Settings can be changed.
+	// Majority Whether the cluster has a quorum, so that settings can be changed.
 	Majority bool `json:"majority"`
 }
 
@@ -1082,22 +1082,22 @@ type Nodes struct {
 type Packet struct {
 	At time.Time `json:"at"`
 
-	// Code Reason code; absent for success.
+	// Code Reason code. Absent for success.
 	Code *int   `json:"code,omitempty"`
 	Node string `json:"node"`
 
-	// Number Counts the packets that the node has noted, from 1.
+	// Number Sequence number of the packet on its node, starting at 1.
 	Number   int64 `json:"number"`
 	PacketId *int  `json:"packet_id,omitempty"`
 	Qos      *int  `json:"qos,omitempty"`
 
-	// Sent It went from the broker to the client.
+	// Sent Whether the broker sent the packet to the client.
 	Sent bool `json:"sent"`
 
-	// Size Bytes of the payload.
+	// Size Payload size in bytes.
 	Size *int `json:"size,omitempty"`
 
-	// Topic Or the filters, with blanks between them; cut after 1024 bytes.
+	// Topic The topic, or the space-separated filters, truncated to 1024 bytes.
 	Topic *string `json:"topic,omitempty"`
 
 	// Type Example: PUBLISH
@@ -1108,25 +1108,25 @@ type Packet struct {
 type Packets struct {
 	Items []Packet `json:"items"`
 
-	// Total With those that are not kept any more.
+	// Total Number of packets captured, including those that have since been discarded.
 	Total int64 `json:"total"`
 }
 
 // Question defines model for Question.
 type Question struct {
-	// Publisher Client id of the publisher.
+	// Publisher Client ID of the publisher.
 	Publisher *string `json:"publisher,omitempty"`
 	Qos       *int    `json:"qos,omitempty"`
 
-	// Receiver Client id of the one that should get the message.
+	// Receiver Client ID of the intended receiver.
 	Receiver *string `json:"receiver,omitempty"`
 	Retain   *bool   `json:"retain,omitempty"`
 
-	// Size Bytes of the payload.
+	// Size Payload size in bytes.
 	Size  *int   `json:"size,omitempty"`
 	Topic string `json:"topic"`
 
-	// Username Of the publisher, where it is not connected.
+	// Username Username of the publisher. It is used only if the publisher is not connected.
 	Username *string `json:"username,omitempty"`
 }
 
@@ -1141,29 +1141,29 @@ type Series struct {
 	Figure string `json:"figure"`
 	Node   string `json:"node"`
 
-	// Values One for each step; null where the node did not run.
+	// Values One value per step, or null where there is no data.
 	Values []nullable.Nullable[float64] `json:"values"`
 }
 
 // Step defines model for Step.
 type Step struct {
-	// Advice What to do about it.
+	// Advice A suggested fix.
 	Advice   *string `json:"advice,omitempty"`
 	ClientId *string `json:"client_id,omitempty"`
 
-	// Message What happens there and why.
+	// Message What happens at this step and why.
 	Message string  `json:"message"`
 	Node    *string `json:"node,omitempty"`
 
-	// Outcome `ends`: the message gets no further.
+	// Outcome `ends` means that the message stops at this step.
 	Outcome StepOutcome `json:"outcome"`
 
-	// Rule The rule that decides.
+	// Rule The rule or setting that decided.
 	Rule  *string   `json:"rule,omitempty"`
 	Stage StepStage `json:"stage"`
 }
 
-// StepOutcome `ends`: the message gets no further.
+// StepOutcome `ends` means that the message stops at this step.
 type StepOutcome string
 
 // StepStage defines model for Step.Stage.
@@ -1173,15 +1173,15 @@ type StepStage string
 type StoredMessage struct {
 	At time.Time `json:"at"`
 
-	// From Client id of the publisher.
+	// From Client ID of the publisher.
 	From *string `json:"from,omitempty"`
 
-	// Payload Base64; of a long payload the beginning, up to 64 KiB.
+	// Payload The payload in Base64, truncated to at most 64 KiB.
 	Payload []byte `json:"payload"`
 	Qos     int    `json:"qos"`
 	Retain  bool   `json:"retain"`
 
-	// Size Bytes of the whole payload.
+	// Size Size of the complete payload, in bytes.
 	Size  int    `json:"size"`
 	Topic string `json:"topic"`
 }
@@ -1191,7 +1191,7 @@ type Subscription struct {
 	ClientId  string `json:"client_id"`
 	Connected bool   `json:"connected"`
 
-	// Filter As the client wrote it, with the prefix of a shared subscription.
+	// Filter The filter as the client sent it, including any shared subscription prefix.
 	Filter  string `json:"filter"`
 	NoLocal *bool  `json:"no_local,omitempty"`
 	Node    string `json:"node"`
@@ -1209,25 +1209,25 @@ type Subscriptions struct {
 type TopicLevel struct {
 	Bytes *float64 `json:"bytes,omitempty"`
 
-	// Deeper Levels follow.
+	// Deeper Whether the level has children.
 	Deeper bool `json:"deeper"`
 
-	// Level The last level alone.
+	// Level The name of this level.
 	Level string `json:"level"`
 
-	// Messages In a second, at and below it, estimated.
+	// Messages Estimated rate per second at and below this level.
 	Messages *float64 `json:"messages,omitempty"`
 
-	// Retained The topic has a retained message.
+	// Retained Whether the topic has a retained message.
 	Retained bool `json:"retained"`
 
-	// RetainedBelow Retained messages at and below it.
+	// RetainedBelow Number of retained messages at and below this level.
 	RetainedBelow *int `json:"retained_below,omitempty"`
 
-	// Subscribers Subscriptions to exactly this filter.
+	// Subscribers Number of subscriptions to exactly this filter.
 	Subscribers *int `json:"subscribers,omitempty"`
 
-	// Topic All levels up to it.
+	// Topic The full topic up to and including this level.
 	Topic string `json:"topic"`
 }
 
@@ -1239,30 +1239,30 @@ type TopicLevels struct {
 
 // Trouble defines model for Trouble.
 type Trouble struct {
-	// ClientId The client that it is about.
+	// ClientId The affected client.
 	ClientId *string `json:"client_id,omitempty"`
 
-	// Figures The numbers of the sentence, by name.
+	// Figures The numbers in the message, by name.
 	Figures map[string]float64 `json:"figures"`
 	Kind    TroubleKind        `json:"kind"`
 
-	// Message The trouble in one English sentence.
+	// Message A description of the alert in English.
 	Message string `json:"message"`
 
-	// Name Something else that it is about: an alarm, a plugin, a listener.
+	// Name Any other subject of the alert, such as an alarm ID, a plugin or a listener.
 	Name *string `json:"name,omitempty"`
 
-	// Node Where; absent where it is no matter of one node.
+	// Node The affected node. Absent if the alert is not specific to one node.
 	Node     *string         `json:"node,omitempty"`
 	Severity TroubleSeverity `json:"severity"`
 
-	// Since When it was first seen by the node that tells it.
+	// Since When the reporting node first detected the problem.
 	Since time.Time `json:"since"`
 
-	// Topic The topic or filter that it is about.
+	// Topic The affected topic or filter.
 	Topic *string `json:"topic,omitempty"`
 
-	// Username The user that it is about.
+	// Username The affected user.
 	Username *string `json:"username,omitempty"`
 }
 
@@ -1274,14 +1274,14 @@ type TroubleSeverity string
 
 // Troubles defines model for Troubles.
 type Troubles struct {
-	// Clients Connected now.
+	// Clients Number of connected clients.
 	Clients int64     `json:"clients"`
 	Items   []Trouble `json:"items"`
 
-	// MessagesIn Messages that clients publish in a second.
+	// MessagesIn Messages published by clients per second.
 	MessagesIn float64 `json:"messages_in"`
 
-	// MessagesOut Messages that go to clients in a second.
+	// MessagesOut Messages sent to clients per second.
 	MessagesOut   float64 `json:"messages_out"`
 	Subscriptions int64   `json:"subscriptions"`
 }
@@ -1324,68 +1324,71 @@ type Wrong = Failure
 
 // SearchClientsParams defines parameters for SearchClients.
 type SearchClientsParams struct {
-	// Q Text with which the client id, the user name or the address begins; `*` stands for any text; `id:`, `user:` and `address:` before it look there alone. Letter case counts for nothing.
+	// Q A prefix of the client ID, username or address, ignoring case. `*` matches any text. Start with `id:`, `user:` or `address:` to search only that field.
 	Q     *Q     `form:"q,omitempty" json:"q,omitempty"`
 	State *State `form:"state,omitempty" json:"state,omitempty"`
 
-	// Node The one node that is asked; without it all.
+	// Node Query only this node. The default is all nodes.
 	Node *Node `form:"node,omitempty" json:"node,omitempty"`
 
-	// Sort A figure, the highest first; or `client_id`.
+	// Sort A metric to sort by in descending order, or `client_id`.
 	Sort *ClientOrder `form:"sort,omitempty" json:"sort,omitempty"`
 
-	// Cursor The `next` of the page before.
+	// Cursor The `next` value of the previous page.
 	Cursor *Cursor `form:"cursor,omitempty" json:"cursor,omitempty"`
 
-	// Limit The most rows of the page.
+	// Limit Maximum number of rows in the page.
 	Limit *Limit `form:"limit,omitempty" json:"limit,omitempty"`
 }
 
 // GetClientQueueParams defines parameters for GetClientQueue.
 type GetClientQueueParams struct {
-	// Limit The most rows.
+	// Limit Maximum number of rows.
 	Limit *Top `form:"limit,omitempty" json:"limit,omitempty"`
 }
 
 // ListEventsParams defines parameters for ListEvents.
 type ListEventsParams struct {
-	// ClientId Those of this client.
+	// ClientId Only results for this client ID.
 	ClientId *string `form:"client_id,omitempty" json:"client_id,omitempty"`
 
-	// Username Those of this user.
+	// Username Only events for this username.
 	Username *string `form:"username,omitempty" json:"username,omitempty"`
 
-	// Kind Those of this kind.
+	// Kind Only events of this kind.
 	Kind *EventKind `form:"kind,omitempty" json:"kind,omitempty"`
 
-	// Before Older ones than this time.
+	// Before Only events before this time.
 	Before *time.Time `form:"before,omitempty" json:"before,omitempty"`
 
-	// Limit The most rows of the page.
+	// Limit Maximum number of rows in the page.
 	Limit *Limit `form:"limit,omitempty" json:"limit,omitempty"`
 }
 
 // ListGroupsParams defines parameters for ListGroups.
 type ListGroupsParams struct {
-	// Limit The most rows.
+	// Limit Maximum number of rows.
 	Limit *Top `form:"limit,omitempty" json:"limit,omitempty"`
 }
 
 // GetHistoryParams defines parameters for GetHistory.
 type GetHistoryParams struct {
-	// Figures Names of figures; without them all that there are.
+	// Figures Names of the metrics. The default is all metrics.
 	Figures *[]string `form:"figures,omitempty" json:"figures,omitempty"`
 
-	// From Begin; without it an hour before the end.
+	// From Start of the range. The default is `last` seconds before the end.
 	From *time.Time `form:"from,omitempty" json:"from,omitempty"`
 
-	// To End; without it now.
+	// To End of the range. The default is now.
 	To *time.Time `form:"to,omitempty" json:"to,omitempty"`
 
-	// Points The most values of a series.
+	// Last Length of the range in seconds, used if `from` is absent. The default is one hour.
+	Last *int `form:"last,omitempty" json:"last,omitempty"`
+
+	// Points Maximum number of values per series.
 	Points *int `form:"points,omitempty" json:"points,omitempty"`
 
-	// Node The one node that is asked; without it all.
+	// Node Query only this node. The default is all nodes.
 	Node *Node `form:"node,omitempty" json:"node,omitempty"`
 }
 
@@ -1396,34 +1399,34 @@ type GetRetainedParams struct {
 
 // SearchSubscriptionsParams defines parameters for SearchSubscriptions.
 type SearchSubscriptionsParams struct {
-	// ClientId Those of this client.
+	// ClientId Only results for this client ID.
 	ClientId *string `form:"client_id,omitempty" json:"client_id,omitempty"`
 
-	// Topic Those that get a message of this topic.
+	// Topic Only subscriptions that match this topic.
 	Topic *string `form:"topic,omitempty" json:"topic,omitempty"`
 
-	// Q Those whose filter begins with this text, or has it where the text begins with `*`.
+	// Q Only subscriptions whose filter starts with this text. With a leading `*`, the text may appear anywhere in the filter.
 	Q *string `form:"q,omitempty" json:"q,omitempty"`
 
-	// Node The one node that is asked; without it all.
+	// Node Query only this node. The default is all nodes.
 	Node *Node `form:"node,omitempty" json:"node,omitempty"`
 
-	// Cursor The `next` of the page before.
+	// Cursor The `next` value of the previous page.
 	Cursor *Cursor `form:"cursor,omitempty" json:"cursor,omitempty"`
 
-	// Limit The most rows of the page.
+	// Limit Maximum number of rows in the page.
 	Limit *Limit `form:"limit,omitempty" json:"limit,omitempty"`
 }
 
 // TopClientsParams defines parameters for TopClients.
 type TopClientsParams struct {
-	// By The figure; those of the rows have the same names.
+	// By The metric to rank by. It has the same name as the field in the result.
 	By *ClientFigure `form:"by,omitempty" json:"by,omitempty"`
 
-	// Limit The most rows.
+	// Limit Maximum number of rows.
 	Limit *Top `form:"limit,omitempty" json:"limit,omitempty"`
 
-	// Node The one node that is asked; without it all.
+	// Node Query only this node. The default is all nodes.
 	Node *Node `form:"node,omitempty" json:"node,omitempty"`
 }
 
@@ -1431,10 +1434,10 @@ type TopClientsParams struct {
 type TopTopicsParams struct {
 	By *TopTopicsParamsBy `form:"by,omitempty" json:"by,omitempty"`
 
-	// Limit The most rows.
+	// Limit Maximum number of rows.
 	Limit *Top `form:"limit,omitempty" json:"limit,omitempty"`
 
-	// Node The one node that is asked; without it all.
+	// Node Query only this node. The default is all nodes.
 	Node *Node `form:"node,omitempty" json:"node,omitempty"`
 }
 
@@ -1443,13 +1446,13 @@ type TopTopicsParamsBy string
 
 // BrowseTopicsParams defines parameters for BrowseTopics.
 type BrowseTopicsParams struct {
-	// Under The `topic` of the branch; without it the first level.
+	// Under The `topic` of the parent level. Omit it for the top level.
 	Under *string `form:"under,omitempty" json:"under,omitempty"`
 
-	// Cursor The `next` of the page before.
+	// Cursor The `next` value of the previous page.
 	Cursor *Cursor `form:"cursor,omitempty" json:"cursor,omitempty"`
 
-	// Limit The most rows of the page.
+	// Limit Maximum number of rows in the page.
 	Limit *Limit `form:"limit,omitempty" json:"limit,omitempty"`
 }
 
@@ -1541,138 +1544,138 @@ type ClientInterface interface {
 
 	// SearchClients Search clients
 	//
-	// Clients that are connected, and those whose sessions wait for them. Without `sort` they come by client id.
+	// Searches connected clients and offline clients that have a session. By default the result is sorted by client ID.
 	//
 	// Corresponds with GET /clients (the `SearchClients` operationId).
 	SearchClients(ctx context.Context, params *SearchClientsParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// ActOnClientsWithBody Do something to all clients that a search finds
+	// ActOnClientsWithBody Apply an action to many clients
 	//
-	// The call says how many clients it expects. Where the search finds another number nothing is done, and 409 says how many there are.
+	// The request must state how many clients it expects to affect. If the search finds a different number, nothing is changed and the 409 response contains the actual number.
 	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with POST /clients/actions (the `ActOnClients` operationId).
 	ActOnClientsWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// ActOnClients Do something to all clients that a search finds
+	// ActOnClients Apply an action to many clients
 	//
-	// The call says how many clients it expects. Where the search finds another number nothing is done, and 409 says how many there are.
+	// The request must state how many clients it expects to affect. If the search finds a different number, nothing is changed and the 409 response contains the actual number.
 	//
 	// Takes a body of the `application/json` content type.
 	//
 	// Corresponds with POST /clients/actions (the `ActOnClients` operationId).
 	ActOnClients(ctx context.Context, body ActOnClientsJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// GetClient Show one client
+	// GetClient Get a client
 	//
-	// Connected, or away while its session waits for it.
+	// Returns a connected client, or an offline client that has a session.
 	//
 	// Corresponds with GET /clients/{client_id} (the `GetClient` operationId).
 	GetClient(ctx context.Context, clientId ClientId, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// GetClientQueue Look into the queue of a client
+	// GetClientQueue List a client's queued messages
 	//
-	// The messages that have waited for the longest, next first. They stay where they are.
+	// Returns the oldest queued messages in delivery order. They remain in the queue.
 	//
 	// Corresponds with GET /clients/{client_id}/queue (the `GetClientQueue` operationId).
 	GetClientQueue(ctx context.Context, clientId ClientId, params *GetClientQueueParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// WatchClient Watch the packets of a client
+	// WatchClient Watch a client's packets
 	//
-	// All nodes note the packets of the client, without payloads, from the first call until 30 s after the last one. It need not be connected yet. Each node keeps the latest 200. At most 32 clients are watched at a time.
+	// All nodes capture the client's packets, without payloads, from the first request until 30 seconds after the last. The client does not have to be connected yet. Each node keeps the latest 200 packets. At most 32 clients can be watched at once.
 	//
 	// Corresponds with POST /clients/{client_id}/watch (the `WatchClient` operationId).
 	WatchClient(ctx context.Context, clientId ClientId, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// ListConnectors Show web hooks and bridges
+	// ListConnectors List web hooks and bridges
 	//
-	// A row for each node that has one. Counts are since its plugin was started there.
+	// Returns one row per connector and node. Counters start when the connector's plugin starts on that node.
 	//
 	// Corresponds with GET /connectors (the `ListConnectors` operationId).
 	ListConnectors(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// ActOnConnectorWithBody Start, stop or change one
+	// ActOnConnectorWithBody Start, stop or change a connector
 	//
-	// It holds on all nodes and after restarts. The call does not wait for a connection. What is so already is no failure.
+	// The action applies to all nodes and persists across restarts. The request does not wait for a connection to be established. Repeating an action succeeds.
 	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with POST /connectors/{kind}/{name}/actions (the `ActOnConnector` operationId).
 	ActOnConnectorWithBody(ctx context.Context, kind ConnectorKind, name string, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// ActOnConnector Start, stop or change one
+	// ActOnConnector Start, stop or change a connector
 	//
-	// It holds on all nodes and after restarts. The call does not wait for a connection. What is so already is no failure.
+	// The action applies to all nodes and persists across restarts. The request does not wait for a connection to be established. Repeating an action succeeds.
 	//
 	// Takes a body of the `application/json` content type.
 	//
 	// Corresponds with POST /connectors/{kind}/{name}/actions (the `ActOnConnector` operationId).
 	ActOnConnector(ctx context.Context, kind ConnectorKind, name string, body ActOnConnectorJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// ListEvents Show what happened to clients
+	// ListEvents List client events
 	//
-	// The newest first: who came, who left and why, what was refused, what was dropped. Each node keeps its latest events in memory (`events.size`); the same event of the same client in a row is one with a count.
+	// Returns connects, disconnects with their reasons, rejections and dropped messages, newest first. Each node keeps its latest events in memory (`events.size`). Repeats of the same event for the same client are merged into one row with a count.
 	//
 	// Corresponds with GET /events (the `ListEvents` operationId).
 	ListEvents(ctx context.Context, params *ListEventsParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// ExplainWithBody Say what happens to a message, and where its way ends
+	// ExplainWithBody Explain whether a message would be delivered
 	//
-	// Follows a message from the client that publishes it to the one that should get it: login, access rules, rewriting, routes, shared subscriptions, queue, delivery. Nothing is published, and no login is counted. Name a publisher, a receiver or both.
+	// Follows a hypothetical message from its publisher to a receiver through login, access rules, topic rewriting, routing, shared subscriptions, queuing and delivery. Nothing is published, and no login attempt is counted. Specify a publisher, a receiver or both.
 	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with POST /explain (the `Explain` operationId).
 	ExplainWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// Explain Say what happens to a message, and where its way ends
+	// Explain Explain whether a message would be delivered
 	//
-	// Follows a message from the client that publishes it to the one that should get it: login, access rules, rewriting, routes, shared subscriptions, queue, delivery. Nothing is published, and no login is counted. Name a publisher, a receiver or both.
+	// Follows a hypothetical message from its publisher to a receiver through login, access rules, topic rewriting, routing, shared subscriptions, queuing and delivery. Nothing is published, and no login attempt is counted. Specify a publisher, a receiver or both.
 	//
 	// Takes a body of the `application/json` content type.
 	//
 	// Corresponds with POST /explain (the `Explain` operationId).
 	Explain(ctx context.Context, body ExplainJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// ListGroups List shared subscriptions by what waits in them
+	// ListGroups List shared subscriptions by queue length
 	//
-	// What waits for the members of each group and filter. One with members on several nodes is one row.
+	// Returns the number of queued messages for each group and filter. A group with members on several nodes is one row.
 	//
 	// Corresponds with GET /groups (the `ListGroups` operationId).
 	ListGroups(ctx context.Context, params *ListGroupsParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// GetHistory Show figures over time
+	// GetHistory Get the metrics history
 	//
-	// One series for each node and figure, with marks where a node started or a setting was changed.
+	// Returns one series per node and metric, with marks for node starts and for changes to settings, plugins and members. The time range is clamped to the last seven days by the node's clock.
 	//
 	// Corresponds with GET /history (the `GetHistory` operationId).
 	GetHistory(ctx context.Context, params *GetHistoryParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// ListListeners Name the MQTT listeners
+	// ListListeners List the MQTT listeners
 	//
-	// Those that the nodes have in their configuration, be they open or closed.
+	// Returns the configured MQTT listeners of all nodes, whether open or closed.
 	//
 	// Corresponds with GET /listeners (the `ListListeners` operationId).
 	ListListeners(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// LogOut Log out
 	//
-	// Ends the token that comes with the call. A user name with its password has none to end.
+	// Revokes the token that authenticates the request. With Basic authentication, it has no effect.
 	//
 	// Corresponds with DELETE /login (the `LogOut` operationId).
 	LogOut(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// GetLogin Say who is logged in
+	// GetLogin Get the current login
 	//
-	// The admin user whom the credentials of the call belong to.
+	// Returns the admin user that the request's credentials belong to.
 	//
 	// Corresponds with GET /login (the `GetLogin` operationId).
 	GetLogin(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// LogInWithBody Log in
 	//
-	// The token stands for the admin user in `Authorization: Bearer` of every call on the dashboard listener, until it ends, is ended, or the password changes.
+	// Returns a token to send as `Authorization: Bearer` on the dashboard listener. The token is valid until it expires, the user logs out, or the password changes.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -1681,93 +1684,93 @@ type ClientInterface interface {
 
 	// LogIn Log in
 	//
-	// The token stands for the admin user in `Authorization: Bearer` of every call on the dashboard listener, until it ends, is ended, or the password changes.
+	// Returns a token to send as `Authorization: Bearer` on the dashboard listener. The token is valid until it expires, the user logs out, or the password changes.
 	//
 	// Takes a body of the `application/json` content type.
 	//
 	// Corresponds with POST /login (the `LogIn` operationId).
 	LogIn(ctx context.Context, body LogInJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// ListNodes Show the nodes
+	// ListNodes List the nodes
 	//
-	// How each member of the cluster is. Of one that is away there are only its name, its release and a note.
+	// Returns the state of each cluster member. For a node that is down, only its name, its release and a note are available.
 	//
 	// Corresponds with GET /nodes (the `ListNodes` operationId).
 	ListNodes(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// StopDrainingNode Take clients again
+	// StopDrainingNode Stop draining a node
 	//
-	// Ends what `drain_node` has begun. What the node has given away stays where it is.
+	// Cancels the drain, so that the node accepts clients again. Sessions that have already moved stay on their new nodes.
 	//
 	// Corresponds with DELETE /nodes/{node}/drain (the `StopDrainingNode` operationId).
 	StopDrainingNode(ctx context.Context, node OfNode, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// DrainNode Have the clients of a node go to the others
+	// DrainNode Drain a node
 	//
-	// The node takes no clients any more and gives its sessions to the others. The call returns at once; `list_nodes` says how much is left.
+	// The node stops accepting clients and moves its sessions to the other nodes. The request returns immediately; `list_nodes` shows the progress.
 	//
 	// Corresponds with POST /nodes/{node}/drain (the `DrainNode` operationId).
 	DrainNode(ctx context.Context, node OfNode, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// RemoveNode Take a node out of the cluster
+	// RemoveNode Remove a node from the cluster
 	//
-	// A node that runs leaves once it is drained. One that is away is dismissed: what it had not handed over comes back only with its disk.
+	// A running node must be drained first. A node that is down is removed by force, and any sessions and messages that it still had remain only on its disk.
 	//
 	// Corresponds with POST /nodes/{node}/leave (the `RemoveNode` operationId).
 	RemoveNode(ctx context.Context, node OfNode, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// RestartListener Open a listener anew
+	// RestartListener Restart a listener
 	//
-	// As it is configured now. One that is open is closed first.
+	// Closes the listener if it is open, then opens it with its current configuration.
 	//
 	// Corresponds with POST /nodes/{node}/listeners/{name}/restart (the `RestartListener` operationId).
 	RestartListener(ctx context.Context, node OfNode, name OfListener, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// StopListener Close a listener
+	// StopListener Stop a listener
 	//
-	// Who is connected stays. The next start of the node opens it again.
+	// Existing connections stay open. The listener opens again when the node restarts.
 	//
 	// Corresponds with POST /nodes/{node}/listeners/{name}/stop (the `StopListener` operationId).
 	StopListener(ctx context.Context, node OfNode, name OfListener, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// GetRetained Show the retained message of a topic
+	// GetRetained Get the retained message of a topic
 	//
-	// All nodes have the same one. It stays as it is.
+	// Every node has the same retained messages. Reading one does not change it.
 	//
 	// Corresponds with GET /retained (the `GetRetained` operationId).
 	GetRetained(ctx context.Context, params *GetRetainedParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// SearchSubscriptions Search subscriptions
 	//
-	// Those of clients that are connected or away, by client id and filter. Where several parameters are given, all have to fit.
+	// Searches the subscriptions of connected and offline clients, sorted by client ID and filter. A subscription must match every parameter that is given.
 	//
 	// Corresponds with GET /subscriptions (the `SearchSubscriptions` operationId).
 	SearchSubscriptions(ctx context.Context, params *SearchSubscriptionsParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// TopClients Name the worst clients
+	// TopClients List the top clients by a metric
 	//
-	// Those with the highest value of one figure, without those that have none of it.
+	// Returns the clients with the highest value of one metric. Clients whose value is zero are omitted.
 	//
 	// Corresponds with GET /top/clients (the `TopClients` operationId).
 	TopClients(ctx context.Context, params *TopClientsParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// TopTopics Name the busiest topics
+	// TopTopics List the busiest topics
 	//
-	// Estimated from a sample of the messages: a topic with less than a thousandth of them may be missing.
+	// The rates are estimated from a sample of the messages. A topic with less than 0.1% of the traffic may be missing.
 	//
 	// Corresponds with GET /top/topics (the `TopTopics` operationId).
 	TopTopics(ctx context.Context, params *TopTopicsParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// BrowseTopics Open a branch of the topic tree
+	// BrowseTopics Browse the topic tree
 	//
-	// The levels that follow a topic, by name: those of retained messages, of subscriptions, and of what is busy now. A page may have fewer than `limit` where others follow: go on while there is a `next`.
+	// Returns the child levels of a topic, sorted by name. The tree consists of retained topics, subscription filters and currently busy topics. A page can be shorter than `limit` even if more follow, so continue until `next` is absent.
 	//
 	// Corresponds with GET /topics (the `BrowseTopics` operationId).
 	BrowseTopics(ctx context.Context, params *BrowseTopicsParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// ListTroubles Say what is wrong
+	// ListTroubles List alerts
 	//
-	// One row for each trouble of the cluster, worst first. An empty list means that all is well. A trouble appears within a minute, and goes when its cause has gone. Where many clients have the same one, it is one row without `client_id`, and `clients` of its figures says how many they are.
+	// Returns the cluster's active alerts, most severe first. An empty list means that there are no problems. An alert appears within a minute and disappears when its cause is gone. If many clients have the same alert, they share one row that has no `client_id` and has their number in `figures.clients`.
 	//
 	// Corresponds with GET /troubles (the `ListTroubles` operationId).
 	ListTroubles(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
@@ -1775,7 +1778,7 @@ type ClientInterface interface {
 
 // SearchClients Search clients
 //
-// Clients that are connected, and those whose sessions wait for them. Without `sort` they come by client id.
+// Searches connected clients and offline clients that have a session. By default the result is sorted by client ID.
 //
 // Corresponds with GET /clients (the `SearchClients` operationId).
 func (c *APIClient) SearchClients(ctx context.Context, params *SearchClientsParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -1790,9 +1793,9 @@ func (c *APIClient) SearchClients(ctx context.Context, params *SearchClientsPara
 	return c.Client.Do(req)
 }
 
-// ActOnClientsWithBody Do something to all clients that a search finds
+// ActOnClientsWithBody Apply an action to many clients
 //
-// The call says how many clients it expects. Where the search finds another number nothing is done, and 409 says how many there are.
+// The request must state how many clients it expects to affect. If the search finds a different number, nothing is changed and the 409 response contains the actual number.
 //
 // Takes any type of body and a specified content type.
 //
@@ -1809,9 +1812,9 @@ func (c *APIClient) ActOnClientsWithBody(ctx context.Context, contentType string
 	return c.Client.Do(req)
 }
 
-// ActOnClients Do something to all clients that a search finds
+// ActOnClients Apply an action to many clients
 //
-// The call says how many clients it expects. Where the search finds another number nothing is done, and 409 says how many there are.
+// The request must state how many clients it expects to affect. If the search finds a different number, nothing is changed and the 409 response contains the actual number.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -1828,9 +1831,9 @@ func (c *APIClient) ActOnClients(ctx context.Context, body ActOnClientsJSONReque
 	return c.Client.Do(req)
 }
 
-// GetClient Show one client
+// GetClient Get a client
 //
-// Connected, or away while its session waits for it.
+// Returns a connected client, or an offline client that has a session.
 //
 // Corresponds with GET /clients/{client_id} (the `GetClient` operationId).
 func (c *APIClient) GetClient(ctx context.Context, clientId ClientId, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -1845,9 +1848,9 @@ func (c *APIClient) GetClient(ctx context.Context, clientId ClientId, reqEditors
 	return c.Client.Do(req)
 }
 
-// GetClientQueue Look into the queue of a client
+// GetClientQueue List a client's queued messages
 //
-// The messages that have waited for the longest, next first. They stay where they are.
+// Returns the oldest queued messages in delivery order. They remain in the queue.
 //
 // Corresponds with GET /clients/{client_id}/queue (the `GetClientQueue` operationId).
 func (c *APIClient) GetClientQueue(ctx context.Context, clientId ClientId, params *GetClientQueueParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -1862,9 +1865,9 @@ func (c *APIClient) GetClientQueue(ctx context.Context, clientId ClientId, param
 	return c.Client.Do(req)
 }
 
-// WatchClient Watch the packets of a client
+// WatchClient Watch a client's packets
 //
-// All nodes note the packets of the client, without payloads, from the first call until 30 s after the last one. It need not be connected yet. Each node keeps the latest 200. At most 32 clients are watched at a time.
+// All nodes capture the client's packets, without payloads, from the first request until 30 seconds after the last. The client does not have to be connected yet. Each node keeps the latest 200 packets. At most 32 clients can be watched at once.
 //
 // Corresponds with POST /clients/{client_id}/watch (the `WatchClient` operationId).
 func (c *APIClient) WatchClient(ctx context.Context, clientId ClientId, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -1879,9 +1882,9 @@ func (c *APIClient) WatchClient(ctx context.Context, clientId ClientId, reqEdito
 	return c.Client.Do(req)
 }
 
-// ListConnectors Show web hooks and bridges
+// ListConnectors List web hooks and bridges
 //
-// A row for each node that has one. Counts are since its plugin was started there.
+// Returns one row per connector and node. Counters start when the connector's plugin starts on that node.
 //
 // Corresponds with GET /connectors (the `ListConnectors` operationId).
 func (c *APIClient) ListConnectors(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -1896,9 +1899,9 @@ func (c *APIClient) ListConnectors(ctx context.Context, reqEditors ...RequestEdi
 	return c.Client.Do(req)
 }
 
-// ActOnConnectorWithBody Start, stop or change one
+// ActOnConnectorWithBody Start, stop or change a connector
 //
-// It holds on all nodes and after restarts. The call does not wait for a connection. What is so already is no failure.
+// The action applies to all nodes and persists across restarts. The request does not wait for a connection to be established. Repeating an action succeeds.
 //
 // Takes any type of body and a specified content type.
 //
@@ -1915,9 +1918,9 @@ func (c *APIClient) ActOnConnectorWithBody(ctx context.Context, kind ConnectorKi
 	return c.Client.Do(req)
 }
 
-// ActOnConnector Start, stop or change one
+// ActOnConnector Start, stop or change a connector
 //
-// It holds on all nodes and after restarts. The call does not wait for a connection. What is so already is no failure.
+// The action applies to all nodes and persists across restarts. The request does not wait for a connection to be established. Repeating an action succeeds.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -1934,9 +1937,9 @@ func (c *APIClient) ActOnConnector(ctx context.Context, kind ConnectorKind, name
 	return c.Client.Do(req)
 }
 
-// ListEvents Show what happened to clients
+// ListEvents List client events
 //
-// The newest first: who came, who left and why, what was refused, what was dropped. Each node keeps its latest events in memory (`events.size`); the same event of the same client in a row is one with a count.
+// Returns connects, disconnects with their reasons, rejections and dropped messages, newest first. Each node keeps its latest events in memory (`events.size`). Repeats of the same event for the same client are merged into one row with a count.
 //
 // Corresponds with GET /events (the `ListEvents` operationId).
 func (c *APIClient) ListEvents(ctx context.Context, params *ListEventsParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -1951,9 +1954,9 @@ func (c *APIClient) ListEvents(ctx context.Context, params *ListEventsParams, re
 	return c.Client.Do(req)
 }
 
-// ExplainWithBody Say what happens to a message, and where its way ends
+// ExplainWithBody Explain whether a message would be delivered
 //
-// Follows a message from the client that publishes it to the one that should get it: login, access rules, rewriting, routes, shared subscriptions, queue, delivery. Nothing is published, and no login is counted. Name a publisher, a receiver or both.
+// Follows a hypothetical message from its publisher to a receiver through login, access rules, topic rewriting, routing, shared subscriptions, queuing and delivery. Nothing is published, and no login attempt is counted. Specify a publisher, a receiver or both.
 //
 // Takes any type of body and a specified content type.
 //
@@ -1970,9 +1973,9 @@ func (c *APIClient) ExplainWithBody(ctx context.Context, contentType string, bod
 	return c.Client.Do(req)
 }
 
-// Explain Say what happens to a message, and where its way ends
+// Explain Explain whether a message would be delivered
 //
-// Follows a message from the client that publishes it to the one that should get it: login, access rules, rewriting, routes, shared subscriptions, queue, delivery. Nothing is published, and no login is counted. Name a publisher, a receiver or both.
+// Follows a hypothetical message from its publisher to a receiver through login, access rules, topic rewriting, routing, shared subscriptions, queuing and delivery. Nothing is published, and no login attempt is counted. Specify a publisher, a receiver or both.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -1989,9 +1992,9 @@ func (c *APIClient) Explain(ctx context.Context, body ExplainJSONRequestBody, re
 	return c.Client.Do(req)
 }
 
-// ListGroups List shared subscriptions by what waits in them
+// ListGroups List shared subscriptions by queue length
 //
-// What waits for the members of each group and filter. One with members on several nodes is one row.
+// Returns the number of queued messages for each group and filter. A group with members on several nodes is one row.
 //
 // Corresponds with GET /groups (the `ListGroups` operationId).
 func (c *APIClient) ListGroups(ctx context.Context, params *ListGroupsParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2006,9 +2009,9 @@ func (c *APIClient) ListGroups(ctx context.Context, params *ListGroupsParams, re
 	return c.Client.Do(req)
 }
 
-// GetHistory Show figures over time
+// GetHistory Get the metrics history
 //
-// One series for each node and figure, with marks where a node started or a setting was changed.
+// Returns one series per node and metric, with marks for node starts and for changes to settings, plugins and members. The time range is clamped to the last seven days by the node's clock.
 //
 // Corresponds with GET /history (the `GetHistory` operationId).
 func (c *APIClient) GetHistory(ctx context.Context, params *GetHistoryParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2023,9 +2026,9 @@ func (c *APIClient) GetHistory(ctx context.Context, params *GetHistoryParams, re
 	return c.Client.Do(req)
 }
 
-// ListListeners Name the MQTT listeners
+// ListListeners List the MQTT listeners
 //
-// Those that the nodes have in their configuration, be they open or closed.
+// Returns the configured MQTT listeners of all nodes, whether open or closed.
 //
 // Corresponds with GET /listeners (the `ListListeners` operationId).
 func (c *APIClient) ListListeners(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2042,7 +2045,7 @@ func (c *APIClient) ListListeners(ctx context.Context, reqEditors ...RequestEdit
 
 // LogOut Log out
 //
-// Ends the token that comes with the call. A user name with its password has none to end.
+// Revokes the token that authenticates the request. With Basic authentication, it has no effect.
 //
 // Corresponds with DELETE /login (the `LogOut` operationId).
 func (c *APIClient) LogOut(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2057,9 +2060,9 @@ func (c *APIClient) LogOut(ctx context.Context, reqEditors ...RequestEditorFn) (
 	return c.Client.Do(req)
 }
 
-// GetLogin Say who is logged in
+// GetLogin Get the current login
 //
-// The admin user whom the credentials of the call belong to.
+// Returns the admin user that the request's credentials belong to.
 //
 // Corresponds with GET /login (the `GetLogin` operationId).
 func (c *APIClient) GetLogin(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2076,7 +2079,7 @@ func (c *APIClient) GetLogin(ctx context.Context, reqEditors ...RequestEditorFn)
 
 // LogInWithBody Log in
 //
-// The token stands for the admin user in `Authorization: Bearer` of every call on the dashboard listener, until it ends, is ended, or the password changes.
+// Returns a token to send as `Authorization: Bearer` on the dashboard listener. The token is valid until it expires, the user logs out, or the password changes.
 //
 // Takes any type of body and a specified content type.
 //
@@ -2095,7 +2098,7 @@ func (c *APIClient) LogInWithBody(ctx context.Context, contentType string, body 
 
 // LogIn Log in
 //
-// The token stands for the admin user in `Authorization: Bearer` of every call on the dashboard listener, until it ends, is ended, or the password changes.
+// Returns a token to send as `Authorization: Bearer` on the dashboard listener. The token is valid until it expires, the user logs out, or the password changes.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -2112,9 +2115,9 @@ func (c *APIClient) LogIn(ctx context.Context, body LogInJSONRequestBody, reqEdi
 	return c.Client.Do(req)
 }
 
-// ListNodes Show the nodes
+// ListNodes List the nodes
 //
-// How each member of the cluster is. Of one that is away there are only its name, its release and a note.
+// Returns the state of each cluster member. For a node that is down, only its name, its release and a note are available.
 //
 // Corresponds with GET /nodes (the `ListNodes` operationId).
 func (c *APIClient) ListNodes(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2129,9 +2132,9 @@ func (c *APIClient) ListNodes(ctx context.Context, reqEditors ...RequestEditorFn
 	return c.Client.Do(req)
 }
 
-// StopDrainingNode Take clients again
+// StopDrainingNode Stop draining a node
 //
-// Ends what `drain_node` has begun. What the node has given away stays where it is.
+// Cancels the drain, so that the node accepts clients again. Sessions that have already moved stay on their new nodes.
 //
 // Corresponds with DELETE /nodes/{node}/drain (the `StopDrainingNode` operationId).
 func (c *APIClient) StopDrainingNode(ctx context.Context, node OfNode, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2146,9 +2149,9 @@ func (c *APIClient) StopDrainingNode(ctx context.Context, node OfNode, reqEditor
 	return c.Client.Do(req)
 }
 
-// DrainNode Have the clients of a node go to the others
+// DrainNode Drain a node
 //
-// The node takes no clients any more and gives its sessions to the others. The call returns at once; `list_nodes` says how much is left.
+// The node stops accepting clients and moves its sessions to the other nodes. The request returns immediately; `list_nodes` shows the progress.
 //
 // Corresponds with POST /nodes/{node}/drain (the `DrainNode` operationId).
 func (c *APIClient) DrainNode(ctx context.Context, node OfNode, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2163,9 +2166,9 @@ func (c *APIClient) DrainNode(ctx context.Context, node OfNode, reqEditors ...Re
 	return c.Client.Do(req)
 }
 
-// RemoveNode Take a node out of the cluster
+// RemoveNode Remove a node from the cluster
 //
-// A node that runs leaves once it is drained. One that is away is dismissed: what it had not handed over comes back only with its disk.
+// A running node must be drained first. A node that is down is removed by force, and any sessions and messages that it still had remain only on its disk.
 //
 // Corresponds with POST /nodes/{node}/leave (the `RemoveNode` operationId).
 func (c *APIClient) RemoveNode(ctx context.Context, node OfNode, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2180,9 +2183,9 @@ func (c *APIClient) RemoveNode(ctx context.Context, node OfNode, reqEditors ...R
 	return c.Client.Do(req)
 }
 
-// RestartListener Open a listener anew
+// RestartListener Restart a listener
 //
-// As it is configured now. One that is open is closed first.
+// Closes the listener if it is open, then opens it with its current configuration.
 //
 // Corresponds with POST /nodes/{node}/listeners/{name}/restart (the `RestartListener` operationId).
 func (c *APIClient) RestartListener(ctx context.Context, node OfNode, name OfListener, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2197,9 +2200,9 @@ func (c *APIClient) RestartListener(ctx context.Context, node OfNode, name OfLis
 	return c.Client.Do(req)
 }
 
-// StopListener Close a listener
+// StopListener Stop a listener
 //
-// Who is connected stays. The next start of the node opens it again.
+// Existing connections stay open. The listener opens again when the node restarts.
 //
 // Corresponds with POST /nodes/{node}/listeners/{name}/stop (the `StopListener` operationId).
 func (c *APIClient) StopListener(ctx context.Context, node OfNode, name OfListener, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2214,9 +2217,9 @@ func (c *APIClient) StopListener(ctx context.Context, node OfNode, name OfListen
 	return c.Client.Do(req)
 }
 
-// GetRetained Show the retained message of a topic
+// GetRetained Get the retained message of a topic
 //
-// All nodes have the same one. It stays as it is.
+// Every node has the same retained messages. Reading one does not change it.
 //
 // Corresponds with GET /retained (the `GetRetained` operationId).
 func (c *APIClient) GetRetained(ctx context.Context, params *GetRetainedParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2233,7 +2236,7 @@ func (c *APIClient) GetRetained(ctx context.Context, params *GetRetainedParams, 
 
 // SearchSubscriptions Search subscriptions
 //
-// Those of clients that are connected or away, by client id and filter. Where several parameters are given, all have to fit.
+// Searches the subscriptions of connected and offline clients, sorted by client ID and filter. A subscription must match every parameter that is given.
 //
 // Corresponds with GET /subscriptions (the `SearchSubscriptions` operationId).
 func (c *APIClient) SearchSubscriptions(ctx context.Context, params *SearchSubscriptionsParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2248,9 +2251,9 @@ func (c *APIClient) SearchSubscriptions(ctx context.Context, params *SearchSubsc
 	return c.Client.Do(req)
 }
 
-// TopClients Name the worst clients
+// TopClients List the top clients by a metric
 //
-// Those with the highest value of one figure, without those that have none of it.
+// Returns the clients with the highest value of one metric. Clients whose value is zero are omitted.
 //
 // Corresponds with GET /top/clients (the `TopClients` operationId).
 func (c *APIClient) TopClients(ctx context.Context, params *TopClientsParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2265,9 +2268,9 @@ func (c *APIClient) TopClients(ctx context.Context, params *TopClientsParams, re
 	return c.Client.Do(req)
 }
 
-// TopTopics Name the busiest topics
+// TopTopics List the busiest topics
 //
-// Estimated from a sample of the messages: a topic with less than a thousandth of them may be missing.
+// The rates are estimated from a sample of the messages. A topic with less than 0.1% of the traffic may be missing.
 //
 // Corresponds with GET /top/topics (the `TopTopics` operationId).
 func (c *APIClient) TopTopics(ctx context.Context, params *TopTopicsParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2282,9 +2285,9 @@ func (c *APIClient) TopTopics(ctx context.Context, params *TopTopicsParams, reqE
 	return c.Client.Do(req)
 }
 
-// BrowseTopics Open a branch of the topic tree
+// BrowseTopics Browse the topic tree
 //
-// The levels that follow a topic, by name: those of retained messages, of subscriptions, and of what is busy now. A page may have fewer than `limit` where others follow: go on while there is a `next`.
+// Returns the child levels of a topic, sorted by name. The tree consists of retained topics, subscription filters and currently busy topics. A page can be shorter than `limit` even if more follow, so continue until `next` is absent.
 //
 // Corresponds with GET /topics (the `BrowseTopics` operationId).
 func (c *APIClient) BrowseTopics(ctx context.Context, params *BrowseTopicsParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2299,9 +2302,9 @@ func (c *APIClient) BrowseTopics(ctx context.Context, params *BrowseTopicsParams
 	return c.Client.Do(req)
 }
 
-// ListTroubles Say what is wrong
+// ListTroubles List alerts
 //
-// One row for each trouble of the cluster, worst first. An empty list means that all is well. A trouble appears within a minute, and goes when its cause has gone. Where many clients have the same one, it is one row without `client_id`, and `clients` of its figures says how many they are.
+// Returns the cluster's active alerts, most severe first. An empty list means that there are no problems. An alert appears within a minute and disappears when its cause is gone. If many clients have the same alert, they share one row that has no `client_id` and has their number in `figures.clients`.
 //
 // Corresponds with GET /troubles (the `ListTroubles` operationId).
 func (c *APIClient) ListTroubles(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2931,6 +2934,18 @@ func NewGetHistoryRequest(server string, params *GetHistoryParams) (*http.Reques
 		if params.To != nil {
 
 			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "to", *params.To, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "string", Format: "date-time"}); err != nil {
+				return nil, err
+			} else {
+				for _, qp := range strings.Split(queryFrag, "&") {
+					rawQueryFragments = append(rawQueryFragments, qp)
+				}
+			}
+
+		}
+
+		if params.Last != nil {
+
+			if queryFrag, err := runtime.StyleParamWithOptions("form", true, "last", *params.Last, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationQuery, Type: "integer", Format: ""}); err != nil {
 				return nil, err
 			} else {
 				for _, qp := range strings.Split(queryFrag, "&") {
@@ -3781,133 +3796,133 @@ type ClientWithResponsesInterface interface {
 
 	// SearchClientsWithResponse Search clients
 	//
-	// Clients that are connected, and those whose sessions wait for them. Without `sort` they come by client id.
+	// Searches connected clients and offline clients that have a session. By default the result is sorted by client ID.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /clients (the `SearchClients` operationId).
 	SearchClientsWithResponse(ctx context.Context, params *SearchClientsParams, reqEditors ...RequestEditorFn) (*SearchClientsResponse, error)
 
-	// ActOnClientsWithBodyWithResponse Do something to all clients that a search finds
+	// ActOnClientsWithBodyWithResponse Apply an action to many clients
 	//
-	// The call says how many clients it expects. Where the search finds another number nothing is done, and 409 says how many there are.
+	// The request must state how many clients it expects to affect. If the search finds a different number, nothing is changed and the 409 response contains the actual number.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /clients/actions (the `ActOnClients` operationId).
 	ActOnClientsWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*ActOnClientsResponse, error)
 
-	// ActOnClientsWithResponse Do something to all clients that a search finds
+	// ActOnClientsWithResponse Apply an action to many clients
 	//
-	// The call says how many clients it expects. Where the search finds another number nothing is done, and 409 says how many there are.
+	// The request must state how many clients it expects to affect. If the search finds a different number, nothing is changed and the 409 response contains the actual number.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /clients/actions (the `ActOnClients` operationId).
 	ActOnClientsWithResponse(ctx context.Context, body ActOnClientsJSONRequestBody, reqEditors ...RequestEditorFn) (*ActOnClientsResponse, error)
 
-	// GetClientWithResponse Show one client
+	// GetClientWithResponse Get a client
 	//
-	// Connected, or away while its session waits for it.
+	// Returns a connected client, or an offline client that has a session.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /clients/{client_id} (the `GetClient` operationId).
 	GetClientWithResponse(ctx context.Context, clientId ClientId, reqEditors ...RequestEditorFn) (*GetClientResponse, error)
 
-	// GetClientQueueWithResponse Look into the queue of a client
+	// GetClientQueueWithResponse List a client's queued messages
 	//
-	// The messages that have waited for the longest, next first. They stay where they are.
+	// Returns the oldest queued messages in delivery order. They remain in the queue.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /clients/{client_id}/queue (the `GetClientQueue` operationId).
 	GetClientQueueWithResponse(ctx context.Context, clientId ClientId, params *GetClientQueueParams, reqEditors ...RequestEditorFn) (*GetClientQueueResponse, error)
 
-	// WatchClientWithResponse Watch the packets of a client
+	// WatchClientWithResponse Watch a client's packets
 	//
-	// All nodes note the packets of the client, without payloads, from the first call until 30 s after the last one. It need not be connected yet. Each node keeps the latest 200. At most 32 clients are watched at a time.
+	// All nodes capture the client's packets, without payloads, from the first request until 30 seconds after the last. The client does not have to be connected yet. Each node keeps the latest 200 packets. At most 32 clients can be watched at once.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /clients/{client_id}/watch (the `WatchClient` operationId).
 	WatchClientWithResponse(ctx context.Context, clientId ClientId, reqEditors ...RequestEditorFn) (*WatchClientResponse, error)
 
-	// ListConnectorsWithResponse Show web hooks and bridges
+	// ListConnectorsWithResponse List web hooks and bridges
 	//
-	// A row for each node that has one. Counts are since its plugin was started there.
+	// Returns one row per connector and node. Counters start when the connector's plugin starts on that node.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /connectors (the `ListConnectors` operationId).
 	ListConnectorsWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*ListConnectorsResponse, error)
 
-	// ActOnConnectorWithBodyWithResponse Start, stop or change one
+	// ActOnConnectorWithBodyWithResponse Start, stop or change a connector
 	//
-	// It holds on all nodes and after restarts. The call does not wait for a connection. What is so already is no failure.
+	// The action applies to all nodes and persists across restarts. The request does not wait for a connection to be established. Repeating an action succeeds.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /connectors/{kind}/{name}/actions (the `ActOnConnector` operationId).
 	ActOnConnectorWithBodyWithResponse(ctx context.Context, kind ConnectorKind, name string, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*ActOnConnectorResponse, error)
 
-	// ActOnConnectorWithResponse Start, stop or change one
+	// ActOnConnectorWithResponse Start, stop or change a connector
 	//
-	// It holds on all nodes and after restarts. The call does not wait for a connection. What is so already is no failure.
+	// The action applies to all nodes and persists across restarts. The request does not wait for a connection to be established. Repeating an action succeeds.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /connectors/{kind}/{name}/actions (the `ActOnConnector` operationId).
 	ActOnConnectorWithResponse(ctx context.Context, kind ConnectorKind, name string, body ActOnConnectorJSONRequestBody, reqEditors ...RequestEditorFn) (*ActOnConnectorResponse, error)
 
-	// ListEventsWithResponse Show what happened to clients
+	// ListEventsWithResponse List client events
 	//
-	// The newest first: who came, who left and why, what was refused, what was dropped. Each node keeps its latest events in memory (`events.size`); the same event of the same client in a row is one with a count.
+	// Returns connects, disconnects with their reasons, rejections and dropped messages, newest first. Each node keeps its latest events in memory (`events.size`). Repeats of the same event for the same client are merged into one row with a count.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /events (the `ListEvents` operationId).
 	ListEventsWithResponse(ctx context.Context, params *ListEventsParams, reqEditors ...RequestEditorFn) (*ListEventsResponse, error)
 
-	// ExplainWithBodyWithResponse Say what happens to a message, and where its way ends
+	// ExplainWithBodyWithResponse Explain whether a message would be delivered
 	//
-	// Follows a message from the client that publishes it to the one that should get it: login, access rules, rewriting, routes, shared subscriptions, queue, delivery. Nothing is published, and no login is counted. Name a publisher, a receiver or both.
+	// Follows a hypothetical message from its publisher to a receiver through login, access rules, topic rewriting, routing, shared subscriptions, queuing and delivery. Nothing is published, and no login attempt is counted. Specify a publisher, a receiver or both.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /explain (the `Explain` operationId).
 	ExplainWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*ExplainResponse, error)
 
-	// ExplainWithResponse Say what happens to a message, and where its way ends
+	// ExplainWithResponse Explain whether a message would be delivered
 	//
-	// Follows a message from the client that publishes it to the one that should get it: login, access rules, rewriting, routes, shared subscriptions, queue, delivery. Nothing is published, and no login is counted. Name a publisher, a receiver or both.
+	// Follows a hypothetical message from its publisher to a receiver through login, access rules, topic rewriting, routing, shared subscriptions, queuing and delivery. Nothing is published, and no login attempt is counted. Specify a publisher, a receiver or both.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /explain (the `Explain` operationId).
 	ExplainWithResponse(ctx context.Context, body ExplainJSONRequestBody, reqEditors ...RequestEditorFn) (*ExplainResponse, error)
 
-	// ListGroupsWithResponse List shared subscriptions by what waits in them
+	// ListGroupsWithResponse List shared subscriptions by queue length
 	//
-	// What waits for the members of each group and filter. One with members on several nodes is one row.
+	// Returns the number of queued messages for each group and filter. A group with members on several nodes is one row.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /groups (the `ListGroups` operationId).
 	ListGroupsWithResponse(ctx context.Context, params *ListGroupsParams, reqEditors ...RequestEditorFn) (*ListGroupsResponse, error)
 
-	// GetHistoryWithResponse Show figures over time
+	// GetHistoryWithResponse Get the metrics history
 	//
-	// One series for each node and figure, with marks where a node started or a setting was changed.
+	// Returns one series per node and metric, with marks for node starts and for changes to settings, plugins and members. The time range is clamped to the last seven days by the node's clock.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /history (the `GetHistory` operationId).
 	GetHistoryWithResponse(ctx context.Context, params *GetHistoryParams, reqEditors ...RequestEditorFn) (*GetHistoryResponse, error)
 
-	// ListListenersWithResponse Name the MQTT listeners
+	// ListListenersWithResponse List the MQTT listeners
 	//
-	// Those that the nodes have in their configuration, be they open or closed.
+	// Returns the configured MQTT listeners of all nodes, whether open or closed.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -3916,16 +3931,16 @@ type ClientWithResponsesInterface interface {
 
 	// LogOutWithResponse Log out
 	//
-	// Ends the token that comes with the call. A user name with its password has none to end.
+	// Revokes the token that authenticates the request. With Basic authentication, it has no effect.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with DELETE /login (the `LogOut` operationId).
 	LogOutWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*LogOutResponse, error)
 
-	// GetLoginWithResponse Say who is logged in
+	// GetLoginWithResponse Get the current login
 	//
-	// The admin user whom the credentials of the call belong to.
+	// Returns the admin user that the request's credentials belong to.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -3934,7 +3949,7 @@ type ClientWithResponsesInterface interface {
 
 	// LogInWithBodyWithResponse Log in
 	//
-	// The token stands for the admin user in `Authorization: Bearer` of every call on the dashboard listener, until it ends, is ended, or the password changes.
+	// Returns a token to send as `Authorization: Bearer` on the dashboard listener. The token is valid until it expires, the user logs out, or the password changes.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -3943,70 +3958,70 @@ type ClientWithResponsesInterface interface {
 
 	// LogInWithResponse Log in
 	//
-	// The token stands for the admin user in `Authorization: Bearer` of every call on the dashboard listener, until it ends, is ended, or the password changes.
+	// Returns a token to send as `Authorization: Bearer` on the dashboard listener. The token is valid until it expires, the user logs out, or the password changes.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /login (the `LogIn` operationId).
 	LogInWithResponse(ctx context.Context, body LogInJSONRequestBody, reqEditors ...RequestEditorFn) (*LogInResponse, error)
 
-	// ListNodesWithResponse Show the nodes
+	// ListNodesWithResponse List the nodes
 	//
-	// How each member of the cluster is. Of one that is away there are only its name, its release and a note.
+	// Returns the state of each cluster member. For a node that is down, only its name, its release and a note are available.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /nodes (the `ListNodes` operationId).
 	ListNodesWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*ListNodesResponse, error)
 
-	// StopDrainingNodeWithResponse Take clients again
+	// StopDrainingNodeWithResponse Stop draining a node
 	//
-	// Ends what `drain_node` has begun. What the node has given away stays where it is.
+	// Cancels the drain, so that the node accepts clients again. Sessions that have already moved stay on their new nodes.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with DELETE /nodes/{node}/drain (the `StopDrainingNode` operationId).
 	StopDrainingNodeWithResponse(ctx context.Context, node OfNode, reqEditors ...RequestEditorFn) (*StopDrainingNodeResponse, error)
 
-	// DrainNodeWithResponse Have the clients of a node go to the others
+	// DrainNodeWithResponse Drain a node
 	//
-	// The node takes no clients any more and gives its sessions to the others. The call returns at once; `list_nodes` says how much is left.
+	// The node stops accepting clients and moves its sessions to the other nodes. The request returns immediately; `list_nodes` shows the progress.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /nodes/{node}/drain (the `DrainNode` operationId).
 	DrainNodeWithResponse(ctx context.Context, node OfNode, reqEditors ...RequestEditorFn) (*DrainNodeResponse, error)
 
-	// RemoveNodeWithResponse Take a node out of the cluster
+	// RemoveNodeWithResponse Remove a node from the cluster
 	//
-	// A node that runs leaves once it is drained. One that is away is dismissed: what it had not handed over comes back only with its disk.
+	// A running node must be drained first. A node that is down is removed by force, and any sessions and messages that it still had remain only on its disk.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /nodes/{node}/leave (the `RemoveNode` operationId).
 	RemoveNodeWithResponse(ctx context.Context, node OfNode, reqEditors ...RequestEditorFn) (*RemoveNodeResponse, error)
 
-	// RestartListenerWithResponse Open a listener anew
+	// RestartListenerWithResponse Restart a listener
 	//
-	// As it is configured now. One that is open is closed first.
+	// Closes the listener if it is open, then opens it with its current configuration.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /nodes/{node}/listeners/{name}/restart (the `RestartListener` operationId).
 	RestartListenerWithResponse(ctx context.Context, node OfNode, name OfListener, reqEditors ...RequestEditorFn) (*RestartListenerResponse, error)
 
-	// StopListenerWithResponse Close a listener
+	// StopListenerWithResponse Stop a listener
 	//
-	// Who is connected stays. The next start of the node opens it again.
+	// Existing connections stay open. The listener opens again when the node restarts.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /nodes/{node}/listeners/{name}/stop (the `StopListener` operationId).
 	StopListenerWithResponse(ctx context.Context, node OfNode, name OfListener, reqEditors ...RequestEditorFn) (*StopListenerResponse, error)
 
-	// GetRetainedWithResponse Show the retained message of a topic
+	// GetRetainedWithResponse Get the retained message of a topic
 	//
-	// All nodes have the same one. It stays as it is.
+	// Every node has the same retained messages. Reading one does not change it.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -4015,43 +4030,43 @@ type ClientWithResponsesInterface interface {
 
 	// SearchSubscriptionsWithResponse Search subscriptions
 	//
-	// Those of clients that are connected or away, by client id and filter. Where several parameters are given, all have to fit.
+	// Searches the subscriptions of connected and offline clients, sorted by client ID and filter. A subscription must match every parameter that is given.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /subscriptions (the `SearchSubscriptions` operationId).
 	SearchSubscriptionsWithResponse(ctx context.Context, params *SearchSubscriptionsParams, reqEditors ...RequestEditorFn) (*SearchSubscriptionsResponse, error)
 
-	// TopClientsWithResponse Name the worst clients
+	// TopClientsWithResponse List the top clients by a metric
 	//
-	// Those with the highest value of one figure, without those that have none of it.
+	// Returns the clients with the highest value of one metric. Clients whose value is zero are omitted.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /top/clients (the `TopClients` operationId).
 	TopClientsWithResponse(ctx context.Context, params *TopClientsParams, reqEditors ...RequestEditorFn) (*TopClientsResponse, error)
 
-	// TopTopicsWithResponse Name the busiest topics
+	// TopTopicsWithResponse List the busiest topics
 	//
-	// Estimated from a sample of the messages: a topic with less than a thousandth of them may be missing.
+	// The rates are estimated from a sample of the messages. A topic with less than 0.1% of the traffic may be missing.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /top/topics (the `TopTopics` operationId).
 	TopTopicsWithResponse(ctx context.Context, params *TopTopicsParams, reqEditors ...RequestEditorFn) (*TopTopicsResponse, error)
 
-	// BrowseTopicsWithResponse Open a branch of the topic tree
+	// BrowseTopicsWithResponse Browse the topic tree
 	//
-	// The levels that follow a topic, by name: those of retained messages, of subscriptions, and of what is busy now. A page may have fewer than `limit` where others follow: go on while there is a `next`.
+	// Returns the child levels of a topic, sorted by name. The tree consists of retained topics, subscription filters and currently busy topics. A page can be shorter than `limit` even if more follow, so continue until `next` is absent.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /topics (the `BrowseTopics` operationId).
 	BrowseTopicsWithResponse(ctx context.Context, params *BrowseTopicsParams, reqEditors ...RequestEditorFn) (*BrowseTopicsResponse, error)
 
-	// ListTroublesWithResponse Say what is wrong
+	// ListTroublesWithResponse List alerts
 	//
-	// One row for each trouble of the cluster, worst first. An empty list means that all is well. A trouble appears within a minute, and goes when its cause has gone. Where many clients have the same one, it is one row without `client_id`, and `clients` of its figures says how many they are.
+	// Returns the cluster's active alerts, most severe first. An empty list means that there are no problems. An alert appears within a minute and disappears when its cause is gone. If many clients have the same alert, they share one row that has no `client_id` and has their number in `figures.clients`.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -5371,7 +5386,7 @@ func (r ListTroublesResponse) ContentType() string {
 
 // SearchClientsWithResponse Search clients
 //
-// Clients that are connected, and those whose sessions wait for them. Without `sort` they come by client id.
+// Searches connected clients and offline clients that have a session. By default the result is sorted by client ID.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -5384,9 +5399,9 @@ func (c *ClientWithResponses) SearchClientsWithResponse(ctx context.Context, par
 	return ParseSearchClientsResponse(rsp)
 }
 
-// ActOnClientsWithBodyWithResponse Do something to all clients that a search finds
+// ActOnClientsWithBodyWithResponse Apply an action to many clients
 //
-// The call says how many clients it expects. Where the search finds another number nothing is done, and 409 says how many there are.
+// The request must state how many clients it expects to affect. If the search finds a different number, nothing is changed and the 409 response contains the actual number.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -5399,9 +5414,9 @@ func (c *ClientWithResponses) ActOnClientsWithBodyWithResponse(ctx context.Conte
 	return ParseActOnClientsResponse(rsp)
 }
 
-// ActOnClientsWithResponse Do something to all clients that a search finds
+// ActOnClientsWithResponse Apply an action to many clients
 //
-// The call says how many clients it expects. Where the search finds another number nothing is done, and 409 says how many there are.
+// The request must state how many clients it expects to affect. If the search finds a different number, nothing is changed and the 409 response contains the actual number.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -5414,9 +5429,9 @@ func (c *ClientWithResponses) ActOnClientsWithResponse(ctx context.Context, body
 	return ParseActOnClientsResponse(rsp)
 }
 
-// GetClientWithResponse Show one client
+// GetClientWithResponse Get a client
 //
-// Connected, or away while its session waits for it.
+// Returns a connected client, or an offline client that has a session.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -5429,9 +5444,9 @@ func (c *ClientWithResponses) GetClientWithResponse(ctx context.Context, clientI
 	return ParseGetClientResponse(rsp)
 }
 
-// GetClientQueueWithResponse Look into the queue of a client
+// GetClientQueueWithResponse List a client's queued messages
 //
-// The messages that have waited for the longest, next first. They stay where they are.
+// Returns the oldest queued messages in delivery order. They remain in the queue.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -5444,9 +5459,9 @@ func (c *ClientWithResponses) GetClientQueueWithResponse(ctx context.Context, cl
 	return ParseGetClientQueueResponse(rsp)
 }
 
-// WatchClientWithResponse Watch the packets of a client
+// WatchClientWithResponse Watch a client's packets
 //
-// All nodes note the packets of the client, without payloads, from the first call until 30 s after the last one. It need not be connected yet. Each node keeps the latest 200. At most 32 clients are watched at a time.
+// All nodes capture the client's packets, without payloads, from the first request until 30 seconds after the last. The client does not have to be connected yet. Each node keeps the latest 200 packets. At most 32 clients can be watched at once.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -5459,9 +5474,9 @@ func (c *ClientWithResponses) WatchClientWithResponse(ctx context.Context, clien
 	return ParseWatchClientResponse(rsp)
 }
 
-// ListConnectorsWithResponse Show web hooks and bridges
+// ListConnectorsWithResponse List web hooks and bridges
 //
-// A row for each node that has one. Counts are since its plugin was started there.
+// Returns one row per connector and node. Counters start when the connector's plugin starts on that node.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -5474,9 +5489,9 @@ func (c *ClientWithResponses) ListConnectorsWithResponse(ctx context.Context, re
 	return ParseListConnectorsResponse(rsp)
 }
 
-// ActOnConnectorWithBodyWithResponse Start, stop or change one
+// ActOnConnectorWithBodyWithResponse Start, stop or change a connector
 //
-// It holds on all nodes and after restarts. The call does not wait for a connection. What is so already is no failure.
+// The action applies to all nodes and persists across restarts. The request does not wait for a connection to be established. Repeating an action succeeds.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -5489,9 +5504,9 @@ func (c *ClientWithResponses) ActOnConnectorWithBodyWithResponse(ctx context.Con
 	return ParseActOnConnectorResponse(rsp)
 }
 
-// ActOnConnectorWithResponse Start, stop or change one
+// ActOnConnectorWithResponse Start, stop or change a connector
 //
-// It holds on all nodes and after restarts. The call does not wait for a connection. What is so already is no failure.
+// The action applies to all nodes and persists across restarts. The request does not wait for a connection to be established. Repeating an action succeeds.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -5504,9 +5519,9 @@ func (c *ClientWithResponses) ActOnConnectorWithResponse(ctx context.Context, ki
 	return ParseActOnConnectorResponse(rsp)
 }
 
-// ListEventsWithResponse Show what happened to clients
+// ListEventsWithResponse List client events
 //
-// The newest first: who came, who left and why, what was refused, what was dropped. Each node keeps its latest events in memory (`events.size`); the same event of the same client in a row is one with a count.
+// Returns connects, disconnects with their reasons, rejections and dropped messages, newest first. Each node keeps its latest events in memory (`events.size`). Repeats of the same event for the same client are merged into one row with a count.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -5519,9 +5534,9 @@ func (c *ClientWithResponses) ListEventsWithResponse(ctx context.Context, params
 	return ParseListEventsResponse(rsp)
 }
 
-// ExplainWithBodyWithResponse Say what happens to a message, and where its way ends
+// ExplainWithBodyWithResponse Explain whether a message would be delivered
 //
-// Follows a message from the client that publishes it to the one that should get it: login, access rules, rewriting, routes, shared subscriptions, queue, delivery. Nothing is published, and no login is counted. Name a publisher, a receiver or both.
+// Follows a hypothetical message from its publisher to a receiver through login, access rules, topic rewriting, routing, shared subscriptions, queuing and delivery. Nothing is published, and no login attempt is counted. Specify a publisher, a receiver or both.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -5534,9 +5549,9 @@ func (c *ClientWithResponses) ExplainWithBodyWithResponse(ctx context.Context, c
 	return ParseExplainResponse(rsp)
 }
 
-// ExplainWithResponse Say what happens to a message, and where its way ends
+// ExplainWithResponse Explain whether a message would be delivered
 //
-// Follows a message from the client that publishes it to the one that should get it: login, access rules, rewriting, routes, shared subscriptions, queue, delivery. Nothing is published, and no login is counted. Name a publisher, a receiver or both.
+// Follows a hypothetical message from its publisher to a receiver through login, access rules, topic rewriting, routing, shared subscriptions, queuing and delivery. Nothing is published, and no login attempt is counted. Specify a publisher, a receiver or both.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -5549,9 +5564,9 @@ func (c *ClientWithResponses) ExplainWithResponse(ctx context.Context, body Expl
 	return ParseExplainResponse(rsp)
 }
 
-// ListGroupsWithResponse List shared subscriptions by what waits in them
+// ListGroupsWithResponse List shared subscriptions by queue length
 //
-// What waits for the members of each group and filter. One with members on several nodes is one row.
+// Returns the number of queued messages for each group and filter. A group with members on several nodes is one row.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -5564,9 +5579,9 @@ func (c *ClientWithResponses) ListGroupsWithResponse(ctx context.Context, params
 	return ParseListGroupsResponse(rsp)
 }
 
-// GetHistoryWithResponse Show figures over time
+// GetHistoryWithResponse Get the metrics history
 //
-// One series for each node and figure, with marks where a node started or a setting was changed.
+// Returns one series per node and metric, with marks for node starts and for changes to settings, plugins and members. The time range is clamped to the last seven days by the node's clock.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -5579,9 +5594,9 @@ func (c *ClientWithResponses) GetHistoryWithResponse(ctx context.Context, params
 	return ParseGetHistoryResponse(rsp)
 }
 
-// ListListenersWithResponse Name the MQTT listeners
+// ListListenersWithResponse List the MQTT listeners
 //
-// Those that the nodes have in their configuration, be they open or closed.
+// Returns the configured MQTT listeners of all nodes, whether open or closed.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -5596,7 +5611,7 @@ func (c *ClientWithResponses) ListListenersWithResponse(ctx context.Context, req
 
 // LogOutWithResponse Log out
 //
-// Ends the token that comes with the call. A user name with its password has none to end.
+// Revokes the token that authenticates the request. With Basic authentication, it has no effect.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -5609,9 +5624,9 @@ func (c *ClientWithResponses) LogOutWithResponse(ctx context.Context, reqEditors
 	return ParseLogOutResponse(rsp)
 }
 
-// GetLoginWithResponse Say who is logged in
+// GetLoginWithResponse Get the current login
 //
-// The admin user whom the credentials of the call belong to.
+// Returns the admin user that the request's credentials belong to.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -5626,7 +5641,7 @@ func (c *ClientWithResponses) GetLoginWithResponse(ctx context.Context, reqEdito
 
 // LogInWithBodyWithResponse Log in
 //
-// The token stands for the admin user in `Authorization: Bearer` of every call on the dashboard listener, until it ends, is ended, or the password changes.
+// Returns a token to send as `Authorization: Bearer` on the dashboard listener. The token is valid until it expires, the user logs out, or the password changes.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -5641,7 +5656,7 @@ func (c *ClientWithResponses) LogInWithBodyWithResponse(ctx context.Context, con
 
 // LogInWithResponse Log in
 //
-// The token stands for the admin user in `Authorization: Bearer` of every call on the dashboard listener, until it ends, is ended, or the password changes.
+// Returns a token to send as `Authorization: Bearer` on the dashboard listener. The token is valid until it expires, the user logs out, or the password changes.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -5654,9 +5669,9 @@ func (c *ClientWithResponses) LogInWithResponse(ctx context.Context, body LogInJ
 	return ParseLogInResponse(rsp)
 }
 
-// ListNodesWithResponse Show the nodes
+// ListNodesWithResponse List the nodes
 //
-// How each member of the cluster is. Of one that is away there are only its name, its release and a note.
+// Returns the state of each cluster member. For a node that is down, only its name, its release and a note are available.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -5669,9 +5684,9 @@ func (c *ClientWithResponses) ListNodesWithResponse(ctx context.Context, reqEdit
 	return ParseListNodesResponse(rsp)
 }
 
-// StopDrainingNodeWithResponse Take clients again
+// StopDrainingNodeWithResponse Stop draining a node
 //
-// Ends what `drain_node` has begun. What the node has given away stays where it is.
+// Cancels the drain, so that the node accepts clients again. Sessions that have already moved stay on their new nodes.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -5684,9 +5699,9 @@ func (c *ClientWithResponses) StopDrainingNodeWithResponse(ctx context.Context, 
 	return ParseStopDrainingNodeResponse(rsp)
 }
 
-// DrainNodeWithResponse Have the clients of a node go to the others
+// DrainNodeWithResponse Drain a node
 //
-// The node takes no clients any more and gives its sessions to the others. The call returns at once; `list_nodes` says how much is left.
+// The node stops accepting clients and moves its sessions to the other nodes. The request returns immediately; `list_nodes` shows the progress.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -5699,9 +5714,9 @@ func (c *ClientWithResponses) DrainNodeWithResponse(ctx context.Context, node Of
 	return ParseDrainNodeResponse(rsp)
 }
 
-// RemoveNodeWithResponse Take a node out of the cluster
+// RemoveNodeWithResponse Remove a node from the cluster
 //
-// A node that runs leaves once it is drained. One that is away is dismissed: what it had not handed over comes back only with its disk.
+// A running node must be drained first. A node that is down is removed by force, and any sessions and messages that it still had remain only on its disk.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -5714,9 +5729,9 @@ func (c *ClientWithResponses) RemoveNodeWithResponse(ctx context.Context, node O
 	return ParseRemoveNodeResponse(rsp)
 }
 
-// RestartListenerWithResponse Open a listener anew
+// RestartListenerWithResponse Restart a listener
 //
-// As it is configured now. One that is open is closed first.
+// Closes the listener if it is open, then opens it with its current configuration.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -5729,9 +5744,9 @@ func (c *ClientWithResponses) RestartListenerWithResponse(ctx context.Context, n
 	return ParseRestartListenerResponse(rsp)
 }
 
-// StopListenerWithResponse Close a listener
+// StopListenerWithResponse Stop a listener
 //
-// Who is connected stays. The next start of the node opens it again.
+// Existing connections stay open. The listener opens again when the node restarts.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -5744,9 +5759,9 @@ func (c *ClientWithResponses) StopListenerWithResponse(ctx context.Context, node
 	return ParseStopListenerResponse(rsp)
 }
 
-// GetRetainedWithResponse Show the retained message of a topic
+// GetRetainedWithResponse Get the retained message of a topic
 //
-// All nodes have the same one. It stays as it is.
+// Every node has the same retained messages. Reading one does not change it.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -5761,7 +5776,7 @@ func (c *ClientWithResponses) GetRetainedWithResponse(ctx context.Context, param
 
 // SearchSubscriptionsWithResponse Search subscriptions
 //
-// Those of clients that are connected or away, by client id and filter. Where several parameters are given, all have to fit.
+// Searches the subscriptions of connected and offline clients, sorted by client ID and filter. A subscription must match every parameter that is given.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -5774,9 +5789,9 @@ func (c *ClientWithResponses) SearchSubscriptionsWithResponse(ctx context.Contex
 	return ParseSearchSubscriptionsResponse(rsp)
 }
 
-// TopClientsWithResponse Name the worst clients
+// TopClientsWithResponse List the top clients by a metric
 //
-// Those with the highest value of one figure, without those that have none of it.
+// Returns the clients with the highest value of one metric. Clients whose value is zero are omitted.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -5789,9 +5804,9 @@ func (c *ClientWithResponses) TopClientsWithResponse(ctx context.Context, params
 	return ParseTopClientsResponse(rsp)
 }
 
-// TopTopicsWithResponse Name the busiest topics
+// TopTopicsWithResponse List the busiest topics
 //
-// Estimated from a sample of the messages: a topic with less than a thousandth of them may be missing.
+// The rates are estimated from a sample of the messages. A topic with less than 0.1% of the traffic may be missing.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -5804,9 +5819,9 @@ func (c *ClientWithResponses) TopTopicsWithResponse(ctx context.Context, params 
 	return ParseTopTopicsResponse(rsp)
 }
 
-// BrowseTopicsWithResponse Open a branch of the topic tree
+// BrowseTopicsWithResponse Browse the topic tree
 //
-// The levels that follow a topic, by name: those of retained messages, of subscriptions, and of what is busy now. A page may have fewer than `limit` where others follow: go on while there is a `next`.
+// Returns the child levels of a topic, sorted by name. The tree consists of retained topics, subscription filters and currently busy topics. A page can be shorter than `limit` even if more follow, so continue until `next` is absent.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -5819,9 +5834,9 @@ func (c *ClientWithResponses) BrowseTopicsWithResponse(ctx context.Context, para
 	return ParseBrowseTopicsResponse(rsp)
 }
 
-// ListTroublesWithResponse Say what is wrong
+// ListTroublesWithResponse List alerts
 //
-// One row for each trouble of the cluster, worst first. An empty list means that all is well. A trouble appears within a minute, and goes when its cause has gone. Where many clients have the same one, it is one row without `client_id`, and `clients` of its figures says how many they are.
+// Returns the cluster's active alerts, most severe first. An empty list means that there are no problems. An alert appears within a minute and disappears when its cause is gone. If many clients have the same alert, they share one row that has no `client_id` and has their number in `figures.clients`.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -6759,82 +6774,82 @@ type ServerInterface interface {
 	// SearchClients Search clients
 	// (GET /clients)
 	SearchClients(ctx echo.Context, params SearchClientsParams) error
-	// ActOnClients Do something to all clients that a search finds
+	// ActOnClients Apply an action to many clients
 	// (POST /clients/actions)
 	ActOnClients(ctx echo.Context) error
-	// GetClient Show one client
+	// GetClient Get a client
 	// (GET /clients/{client_id})
 	GetClient(ctx echo.Context, clientId ClientId) error
-	// GetClientQueue Look into the queue of a client
+	// GetClientQueue List a client's queued messages
 	// (GET /clients/{client_id}/queue)
 	GetClientQueue(ctx echo.Context, clientId ClientId, params GetClientQueueParams) error
-	// WatchClient Watch the packets of a client
+	// WatchClient Watch a client's packets
 	// (POST /clients/{client_id}/watch)
 	WatchClient(ctx echo.Context, clientId ClientId) error
-	// ListConnectors Show web hooks and bridges
+	// ListConnectors List web hooks and bridges
 	// (GET /connectors)
 	ListConnectors(ctx echo.Context) error
-	// ActOnConnector Start, stop or change one
+	// ActOnConnector Start, stop or change a connector
 	// (POST /connectors/{kind}/{name}/actions)
 	ActOnConnector(ctx echo.Context, kind ConnectorKind, name string) error
-	// ListEvents Show what happened to clients
+	// ListEvents List client events
 	// (GET /events)
 	ListEvents(ctx echo.Context, params ListEventsParams) error
-	// Explain Say what happens to a message, and where its way ends
+	// Explain Explain whether a message would be delivered
 	// (POST /explain)
 	Explain(ctx echo.Context) error
-	// ListGroups List shared subscriptions by what waits in them
+	// ListGroups List shared subscriptions by queue length
 	// (GET /groups)
 	ListGroups(ctx echo.Context, params ListGroupsParams) error
-	// GetHistory Show figures over time
+	// GetHistory Get the metrics history
 	// (GET /history)
 	GetHistory(ctx echo.Context, params GetHistoryParams) error
-	// ListListeners Name the MQTT listeners
+	// ListListeners List the MQTT listeners
 	// (GET /listeners)
 	ListListeners(ctx echo.Context) error
 	// LogOut Log out
 	// (DELETE /login)
 	LogOut(ctx echo.Context) error
-	// GetLogin Say who is logged in
+	// GetLogin Get the current login
 	// (GET /login)
 	GetLogin(ctx echo.Context) error
 	// LogIn Log in
 	// (POST /login)
 	LogIn(ctx echo.Context) error
-	// ListNodes Show the nodes
+	// ListNodes List the nodes
 	// (GET /nodes)
 	ListNodes(ctx echo.Context) error
-	// StopDrainingNode Take clients again
+	// StopDrainingNode Stop draining a node
 	// (DELETE /nodes/{node}/drain)
 	StopDrainingNode(ctx echo.Context, node OfNode) error
-	// DrainNode Have the clients of a node go to the others
+	// DrainNode Drain a node
 	// (POST /nodes/{node}/drain)
 	DrainNode(ctx echo.Context, node OfNode) error
-	// RemoveNode Take a node out of the cluster
+	// RemoveNode Remove a node from the cluster
 	// (POST /nodes/{node}/leave)
 	RemoveNode(ctx echo.Context, node OfNode) error
-	// RestartListener Open a listener anew
+	// RestartListener Restart a listener
 	// (POST /nodes/{node}/listeners/{name}/restart)
 	RestartListener(ctx echo.Context, node OfNode, name OfListener) error
-	// StopListener Close a listener
+	// StopListener Stop a listener
 	// (POST /nodes/{node}/listeners/{name}/stop)
 	StopListener(ctx echo.Context, node OfNode, name OfListener) error
-	// GetRetained Show the retained message of a topic
+	// GetRetained Get the retained message of a topic
 	// (GET /retained)
 	GetRetained(ctx echo.Context, params GetRetainedParams) error
 	// SearchSubscriptions Search subscriptions
 	// (GET /subscriptions)
 	SearchSubscriptions(ctx echo.Context, params SearchSubscriptionsParams) error
-	// TopClients Name the worst clients
+	// TopClients List the top clients by a metric
 	// (GET /top/clients)
 	TopClients(ctx echo.Context, params TopClientsParams) error
-	// TopTopics Name the busiest topics
+	// TopTopics List the busiest topics
 	// (GET /top/topics)
 	TopTopics(ctx echo.Context, params TopTopicsParams) error
-	// BrowseTopics Open a branch of the topic tree
+	// BrowseTopics Browse the topic tree
 	// (GET /topics)
 	BrowseTopics(ctx echo.Context, params BrowseTopicsParams) error
-	// ListTroubles Say what is wrong
+	// ListTroubles List alerts
 	// (GET /troubles)
 	ListTroubles(ctx echo.Context) error
 }
@@ -7094,6 +7109,13 @@ func (w *ServerInterfaceWrapper) GetHistory(ctx echo.Context) error {
 	err = runtime.BindQueryParameterWithOptions("form", true, false, "to", ctx.QueryParams(), &params.To, runtime.BindQueryParameterOptions{Type: "string", Format: "date-time"})
 	if err != nil {
 		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter to: %s", err))
+	}
+
+	// ------------- Optional query parameter "last" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "last", ctx.QueryParams(), &params.Last, runtime.BindQueryParameterOptions{Type: "integer", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter last: %s", err))
 	}
 
 	// ------------- Optional query parameter "points" -------------
@@ -8887,82 +8909,82 @@ type StrictServerInterface interface {
 	// SearchClients Search clients
 	// (GET /clients)
 	SearchClients(ctx context.Context, request SearchClientsRequestObject) (SearchClientsResponseObject, error)
-	// ActOnClients Do something to all clients that a search finds
+	// ActOnClients Apply an action to many clients
 	// (POST /clients/actions)
 	ActOnClients(ctx context.Context, request ActOnClientsRequestObject) (ActOnClientsResponseObject, error)
-	// GetClient Show one client
+	// GetClient Get a client
 	// (GET /clients/{client_id})
 	GetClient(ctx context.Context, request GetClientRequestObject) (GetClientResponseObject, error)
-	// GetClientQueue Look into the queue of a client
+	// GetClientQueue List a client's queued messages
 	// (GET /clients/{client_id}/queue)
 	GetClientQueue(ctx context.Context, request GetClientQueueRequestObject) (GetClientQueueResponseObject, error)
-	// WatchClient Watch the packets of a client
+	// WatchClient Watch a client's packets
 	// (POST /clients/{client_id}/watch)
 	WatchClient(ctx context.Context, request WatchClientRequestObject) (WatchClientResponseObject, error)
-	// ListConnectors Show web hooks and bridges
+	// ListConnectors List web hooks and bridges
 	// (GET /connectors)
 	ListConnectors(ctx context.Context, request ListConnectorsRequestObject) (ListConnectorsResponseObject, error)
-	// ActOnConnector Start, stop or change one
+	// ActOnConnector Start, stop or change a connector
 	// (POST /connectors/{kind}/{name}/actions)
 	ActOnConnector(ctx context.Context, request ActOnConnectorRequestObject) (ActOnConnectorResponseObject, error)
-	// ListEvents Show what happened to clients
+	// ListEvents List client events
 	// (GET /events)
 	ListEvents(ctx context.Context, request ListEventsRequestObject) (ListEventsResponseObject, error)
-	// Explain Say what happens to a message, and where its way ends
+	// Explain Explain whether a message would be delivered
 	// (POST /explain)
 	Explain(ctx context.Context, request ExplainRequestObject) (ExplainResponseObject, error)
-	// ListGroups List shared subscriptions by what waits in them
+	// ListGroups List shared subscriptions by queue length
 	// (GET /groups)
 	ListGroups(ctx context.Context, request ListGroupsRequestObject) (ListGroupsResponseObject, error)
-	// GetHistory Show figures over time
+	// GetHistory Get the metrics history
 	// (GET /history)
 	GetHistory(ctx context.Context, request GetHistoryRequestObject) (GetHistoryResponseObject, error)
-	// ListListeners Name the MQTT listeners
+	// ListListeners List the MQTT listeners
 	// (GET /listeners)
 	ListListeners(ctx context.Context, request ListListenersRequestObject) (ListListenersResponseObject, error)
 	// LogOut Log out
 	// (DELETE /login)
 	LogOut(ctx context.Context, request LogOutRequestObject) (LogOutResponseObject, error)
-	// GetLogin Say who is logged in
+	// GetLogin Get the current login
 	// (GET /login)
 	GetLogin(ctx context.Context, request GetLoginRequestObject) (GetLoginResponseObject, error)
 	// LogIn Log in
 	// (POST /login)
 	LogIn(ctx context.Context, request LogInRequestObject) (LogInResponseObject, error)
-	// ListNodes Show the nodes
+	// ListNodes List the nodes
 	// (GET /nodes)
 	ListNodes(ctx context.Context, request ListNodesRequestObject) (ListNodesResponseObject, error)
-	// StopDrainingNode Take clients again
+	// StopDrainingNode Stop draining a node
 	// (DELETE /nodes/{node}/drain)
 	StopDrainingNode(ctx context.Context, request StopDrainingNodeRequestObject) (StopDrainingNodeResponseObject, error)
-	// DrainNode Have the clients of a node go to the others
+	// DrainNode Drain a node
 	// (POST /nodes/{node}/drain)
 	DrainNode(ctx context.Context, request DrainNodeRequestObject) (DrainNodeResponseObject, error)
-	// RemoveNode Take a node out of the cluster
+	// RemoveNode Remove a node from the cluster
 	// (POST /nodes/{node}/leave)
 	RemoveNode(ctx context.Context, request RemoveNodeRequestObject) (RemoveNodeResponseObject, error)
-	// RestartListener Open a listener anew
+	// RestartListener Restart a listener
 	// (POST /nodes/{node}/listeners/{name}/restart)
 	RestartListener(ctx context.Context, request RestartListenerRequestObject) (RestartListenerResponseObject, error)
-	// StopListener Close a listener
+	// StopListener Stop a listener
 	// (POST /nodes/{node}/listeners/{name}/stop)
 	StopListener(ctx context.Context, request StopListenerRequestObject) (StopListenerResponseObject, error)
-	// GetRetained Show the retained message of a topic
+	// GetRetained Get the retained message of a topic
 	// (GET /retained)
 	GetRetained(ctx context.Context, request GetRetainedRequestObject) (GetRetainedResponseObject, error)
 	// SearchSubscriptions Search subscriptions
 	// (GET /subscriptions)
 	SearchSubscriptions(ctx context.Context, request SearchSubscriptionsRequestObject) (SearchSubscriptionsResponseObject, error)
-	// TopClients Name the worst clients
+	// TopClients List the top clients by a metric
 	// (GET /top/clients)
 	TopClients(ctx context.Context, request TopClientsRequestObject) (TopClientsResponseObject, error)
-	// TopTopics Name the busiest topics
+	// TopTopics List the busiest topics
 	// (GET /top/topics)
 	TopTopics(ctx context.Context, request TopTopicsRequestObject) (TopTopicsResponseObject, error)
-	// BrowseTopics Open a branch of the topic tree
+	// BrowseTopics Browse the topic tree
 	// (GET /topics)
 	BrowseTopics(ctx context.Context, request BrowseTopicsRequestObject) (BrowseTopicsResponseObject, error)
-	// ListTroubles Say what is wrong
+	// ListTroubles List alerts
 	// (GET /troubles)
 	ListTroubles(ctx context.Context, request ListTroublesRequestObject) (ListTroublesResponseObject, error)
 }
@@ -9737,158 +9759,168 @@ func (sh *strictHandler) ListTroubles(ctx echo.Context) error {
 // const string: with thousands of chunks the chained `+` fold is several
 // times slower for the Go compiler than parsing a slice literal.
 var swaggerSpec = []string{
-	"1H1tk9s20uBfQemeD3dPMfL4LZfVfBpnnY1rnTib8Z6vKnFJENmSuKIAGQBHo3XNf38K3QAIiqBEeTxe",
-	"u1IVjyQSL92Nfu/Gx1EuN1spQBg9mnwcbbniGzCg8FNelSDMtCzsh1KMJqMtN6tRNhJ8A6NJ9Hs2UvCh",
-	"LhUUo4lRNWQjna9gw+2LZr+1D2ujSrEc3d1lo7xWWir7WwE6V+XWlNKO/nYFbCbg1syYXDCzArblS2Bz",
-	"WEgF41FGa/hQg9pHi6DB4hk3/PY1iKVZjSZPvn/y+NmzLLGIqtyUJr2GjdSGKbnT8TL65qdx4ukLWPC6",
-	"MqPJ84vMrqXc1JvR5PHFhf1YCvcxrKkUBpagcFFCFpBekxTA7K/MrLhhpWZcr6G4ZLvSrGRtWGkYr6q+",
-	"ReK4x5EiF9Oq1AYEJDBzpVkpEBT2mYxJhROz0mi2lcpM2GzzwZiJybfs8Q8/PJ2FhbQpBv85j1jkYpqG",
-	"yq98Ax5B9om+KWnr50z5IYECuDW05d2qzFc4KZE/K4sMP9YaFBO4KIVf8KJQoDWbw7IU+pLN/nvGtOGi",
-	"0GwhFeNizwzcmks2K4vJLGMzO8Jkxrgo2My9PJk58rcIrqRc25EVMF5JAWP2GowBxXKugeWyFoaGFtKs",
-	"SrHso4YPfafl++fPnz5PHRZtuIHABQ6Gox/jIf9LwWI0Gf2vRw13eUS/6kc/ItSu8R07tJHbE6fwE07e",
-	"kzNP3p0lEL2VQgNyvl+l+UnWAhlfLoUBgayCb7dVmXO7yEf/0nalHwfu+ideVrUCmqqzV4tezYRkukba",
-	"QtzdZaPfYVFr+CKreGVYzoWQhs2BFVLApacituKa5SsullDgqt5K+QsX+4NVWVJ+tK14ebCeQ2Lq7l9K",
-	"trGHYaekWLJK2tPCFkpuLCS0P0aXbPY7GLX/7mphQM2Y5nvNdisQzEiWyw0wvuSlwBX+U/DarKQq/90B",
-	"3icv81fJcgUFCFPyShMLxAVLARpnfWc/fiGKYR9q0PZjhLVaFKC0kdKi6c6fC6TnF6oslnBdz6NhPo62",
-	"Sm5BmZJo/oPUESDC2cATWuYJmcAWZWW5DzfI7hZcMRCFPa1dBtKw3z/ceBlO+D48LOf/gtzY+V7Uev/W",
-	"z9le43xv6I8D4hWMMw25pOkXUm24GU1GhaznFTQLEvVmTnvagNZ8+XnG2tbzqtSrlNz80YsIK6h2Kwk3",
-	"oJh/XhOLkwtWmgTUspFecZUQfO9QAm25cu9m7MKegccDlxvQOQxLAVKZg/5RlOkuzkoDm/Yfx8i+Qf5d",
-	"mIcrxfedBdJwqdUQ1Lsr4fl6aspNAqS/lFVVEtId6+HMbdyC1qo5PF8LuaugWMIGhMlYxQ1Ue2QEuhQ5",
-	"qWilZjteGiisHL5kfK4t/olNIZ/fccvoBQxElmN+idPnlAurLFgNLLOKSYVqQqlZLoWA3ACSMNzyzbay",
-	"4z7+y5PxxfjJ+P9Onj9+8vRZiub4MgGeawcZ1D3tWZdVAdoEEFkJQdseuK2WZdFZQ1h99Otcygq4sD8X",
-	"Sm639OMBFh2pOh3ZsKIsrBRjSzCZQ5JFpQatLeucw5KL1opLYb6PwBIxQZIXJ+ZrTnZ5NhcpxaIqlytz",
-	"ZBqkJYtwu6eIHmOeGy15w2+nH2qoEwj9We5I5m74HjHXkKqzJzhD9So9slfIO5iTtRkApiWYT4HQVkkj",
-	"c1klOeIp0v/lH2/fsufjixTN9wCpvW4LJVSu+4CCo0yVU5TbQ73Ys1UAuR/Wbx9PFL7NllbfvWRzqOSO",
-	"XQRY6ZVUBtRAOClwMNBpxMuFAWHHDqAi1Qlx7808rg2zj21KURvQ6S3jkUqwCzxpyPQOcILcku/4vr0V",
-	"buA7ZMwpIRgpLT0KirWbyCbocEkiajS3vL2G2FzyGwh8+LggjL0czphsGNTh+jwxRee5YVjIReiQtLDU",
-	"L8Ou8rSuxsP37f3O5lzMGK+0tKqYJjOVprHLu2QzEMXU8b/4wZ0ncTIgG/MWT5GwdtMfo3WZr60awAV+",
-	"GQaKNhAxcQ82nTTvtJ9AX9rZBJt9cJYvmpMzMmc71qxXITrTbfjtK/qRzL226mA5wTaIlB5e6NaDm9fA",
-	"Vb5ii1IUSPvBerw4ix9+OOZKoTlw9FMmuCUXrlMYf7faX7I1bJ13grM5ibRoyMcXT56lDhYJ9Zbd/L0F",
-	"XRc8lbVzcGhkDDopM4O9/fTx86ffX5w0uiOvwjn+gvhoumMQYffUUfqrFNA9ToX7trvEBS+rFNH8GGiF",
-	"Wz5aVySU58AU8HzlON2KF2zZZjLR2BUsTP/IlvJ3KzSCG72RWS45oePJq8ryViPtrBteOAPYn99NatID",
-	"+OG+wyZPwS7yRrTBt/CukoQOQsLutLnhH8zcaP2L+SsYXqISwKvqzWI0+WMIAY3usg4TtfyuFMupggq4",
-	"PqYByAX7h7xmT8g2KJ0Q4QoQ6+79gu2hRzdAy2lKOuQAZZMed8rUgOdzu6lFmSd1j+saAUi2ombRs0mj",
-	"M7dq9lQbrkyP+g1VeQOKCGHA4uB2W6r9AKPCq+V2eB0poo0AC1qqpXFrSw9U3tcAW26H7V3FJbtwsqb3",
-	"tEbO8Uat9F7vycUY/5s8/uGHpymwWmU8VvETR8UKvK0shUmKki0ojUvoCVp46MnaEADbsj/aVIRL99I0",
-	"KHJDdbItKKt1pSlkV1bVtMdrhLa9p0X7YMfySCtl2ejfbSbdq6015NsC2uFmY0I+QE/WZQ1ddvQ+MKSf",
-	"ymXt/TROjgYt0KtO/jOxuEYhDC6J07phAwma9o0qvMvJzxqrqn7m+LsHWMW1CUzHr4JXVTQ/fZKiKlHW",
-	"yMUC/+of8d4upMDwO0qggNuUxMUIYgglwa3BgF8gTBmZRH3EaaTh1RHd0kVtFNjRrOS2M+gBIpp27CdI",
-	"SkVCEgVUDyRcr/co+KUUeEaxsGSMnmoCBUYkCmCFBI1ibmVtph5XZa9P5m/lDQhWbydMkfpAJiBx/LkV",
-	"9R7wSJwDGToo1RdA9mi6tGJ6w/dWO5JOVHSWjeNMuRnO+hZS7bhKGTU/oTfcmlJSQ2PlLyVDrnYD1gad",
-	"oyP+uClzSLUp19PvkEN5A8UnuFHWJSlrR4+Qp6m/24et9EuqFkE/QrXIBSoRsbhNtpF2ieQ+wZNUWxV5",
-	"VYqCCdiBcrGTQSj3Bn4HXP3OKHRSHnVPYNyiVOSFt0oz2cDDvRNJh9c1+vzPRswpNxTpPMHqsCulw+TU",
-	"0Ngj2K+KkpuqJ5DyxkLBki/OsCIniUEbxiJvIKqUI86BCqJ2Os2QRwdZjJ54ndGY8CENC0V0g2anYhJ4",
-	"tjKf5uCzLlx83EvfGANu9xHMYrlc0YskjlEyB/ZzuKmjkuG0G2kQPP8fqDmSkEyTDmfxmi7Z4yg7ZRx7",
-	"CJ6ccqj0KY94XDHoGNJgigIKewoKqMB5fWPfx/dPf3h2ysPnwHAUhH93XNOrNcThRtloB/PpSsp1V6PJ",
-	"Rrff2ce/u+HontT2PTvOC/+u/fAO5j/j6/FskVbVcu/xHd/PyP6XVqVgeq8NbNAPoMrgyOXC/TVGd5oo",
-	"5vYtLugdlOqqFjpi1Rm+g85m++UmMnxRE8Bsk5kC5OizifPrWt7gNQc7udizjVRusHiMkozlChYth6Kq",
-	"hSBIeUMFP9hd4rnx58DtAY8JrmAgsAM8fw8Tha9+jGdsTgpNHSHCryHGjVtMM7xfVYxDPC1dzWthqXdm",
-	"9zYLGRYlxXYIblE0wGpeVvvk61Isx2y2rdUSZswyiNhli5jRYGb2SdBszvM1KplE2NpJ5oxp2VjbbY1v",
-	"JatCj1lQoBayJsFijWIiER1jzhtYdh/WzrILQ/RoQPupKKaOVZGhFX2yv8V8wj3Q+moYeomtXbul+E+4",
-	"IPrwm1uW91/R4ujTVVH8FNbknINQHX51VRTX7bWGR1vftzB/fwsmqPT3CII3ySrd5Wy51jup2hI6fDnE",
-	"exzHXDpPb0oRvjjFfMNAWbOA1H5e3qRj+o2J041lmx4Np23MDdP05vuU8x3DJ1AknC1t+3uUjeZKrkFZ",
-	"tQDMTqq1FexbUNyi+WgApSdGXhM4jrvYUbnthYJTfQVkjSnozFQNN6B4NRw+Q8wKxKE3KXr19iOhjsyq",
-	"1ZZEdDu6uwbYfocePvSQW4ZqDa5RbyBlmvdk2nI0BVy0eHSGbvKO2LFu2blOlUvanvEJOqGfmEaZdBpm",
-	"7NUhUug9M4eaSxy8LEodf7TiQ0wd5NZlvgZK7cYNTTEzL/rssh2ibxwPn7e9S97vhiclSeq4zntzTeIQ",
-	"CQO6J0z9tklkQbsq6JTalFWFQbUsTjCm3xdSoZqEZ2fo8RjMtV/ebisueI+6rlR5kzLb3q0ANTu7UmdI",
-	"KJdl4UxEsZ/LYu9OuXCZSpb6iphX7dEiEdKZHpYKaqFrlXbX+Zn0gJjqDkNkSzC96RPawHY4rq8NbE8K",
-	"RxoyC3CLl5wCvk+57AD+7ChWcvTgJj4IPkIrKbPr3+hzfNSCChiag10L5/SekuMh5Oz5XEIrmptMtwRW",
-	"D/bjBDPO1A4Mp3b4NyXrbYJslwehhV4PCNl2yc0u/dj9RQD4yCWb/RdqzzMXCJUaToYWNmBX0JNd4lzX",
-	"6d9O5zstpc8gdLM8gGfoMEEpzJWhlYBZp7F+bcG1Z7mF3Xw/JJvp5BoP6IawFRDaQDiKBNCmeuno3uKA",
-	"qDEhDoKv/t6u959LbSTFNg8i4njWh6/V8YbEYhdKbhKiq2zInpS4G17VZ2izG67Ww5f3C1frpGAFVZ6x",
-	"y2t6PDWQZee9EeI5mB2AYGYnaZ9DAicIODdyFhAS1uxBkELr61Ksuzjtqc2SmKUxfri8QmJ7h1HWQ0ZN",
-	"2iEeuv6D9TqKYQ+NFGk2o9D3VIpQl/f7y+u37Oq3V+zmaXLnXmZ1A+UMbo3Ve6vka72u/C2I4VBwUsvv",
-	"yb1+DCD3ZjYBsp9usL9G9TqhHmBcdRqb7F091v+KnkBXLojkZXn/npVCG15VztfDNXmaZL1cGZdAFAp8",
-	"UmkC4PLEhvGW/iLGRovmQu9A6Z5Y6hoS5t+vsMN4EZOi2t/TooqcDh34pnCDDLB7aM6IG64PrDB0oDnz",
-	"yDgv5LaqycIiaZlUutPAbcVznemO0NZM8z1l1/BNT+jaBcUH2KDO+MQ3UmD6VRYQXNdtWOVNbH9AnKco",
-	"9Xrq8gkSboDgOBWwYzkXloCtJIYiKrlwKeE5F+mINU6hAM5Zks9/O8zuNt7NrVnBDR8YJysUL0VqwFcG",
-	"SyqWGDvHsCSvKudV53tWAb+B9EnFIUsqQ+uMucS8IEwC8+mLsokl6J4Ra8XnZVWafUy+C70XOQalDKgb",
-	"5OZysSDStRpRinQP0t/61d0KeNGXW5ROmrwmF4NuBx58vYGFJdn0RiIQBuKnKsX6HBEgkkqSg0gP1QR/",
-	"/FbJHLS2ix24PBp42lPIHg3vEiFWfPDOewWxkAZ6fF9llEBO5ZGrvYsT+Yz/vvD5kOIP5I3JXPIQr+YK",
-	"MORxAxmltjtJ6MBw87TJZbEqTSsLo9FUYPPhdqrA2LOZ9CAeIthhLpWQcr3ClB/iDOG5BNZrDfrMOr4o",
-	"a7XrmnHxruQR0lAtzpfP3azBoczcsopBdXdYpWGf9mqm5bm+0G4gVOpteiZnSwyi/7RW2QQrEYB98u/e",
-	"qmQjRFPMhP9LKseLDzeIaoT28vCIQtdj54axU1v7jedrMPfTgdI+99/RIc/sj638Xl3n9micWYHmKKGb",
-	"5EfdEaibh91KdAiR7FeYYI81SpjN9Hggq6TR2mGa2I/SV1Wtk5m8r1ymlCt/B0ZRIy+om5qcxKks/w1H",
-	"dBPa+b6SvDgrrvFGOS8DZrdlVGYyr7hYR4b5CjaXLK8N4xjefnzx5BlDz+O4n4HGPPe3f754/er655OO",
-	"c2/gEZIz0kpdBg2+2U+69z6X7gQccygdSEULKdMWT1b2YLWOz5X4FIZ02jH1D9cdIBH5HVisjuTin017",
-	"N2S7dujinAQf74gfsIpgyupVCCJEOSrjdJDPcJ826Za34JWG4+em2ciwM9Rs9/sfnj19/uz588F5Td2K",
-	"r6Mx82M1jm8OkOVjua0UnaYkdkjVfw9J1XDfM3SNRppzgD2sb/Y6+CZTrtnzMknJ6ZgAvaAEGeD5imkD",
-	"20sm6qqK8qopg9qVoatatHTOrjpj3+b2T9elqNu84ZhvyXFHt8Ow7CR0nMP10At4U+Z9+r2RrJCMz5t8",
-	"vjNTFqIoWmL4Fd9ugXLSrBovCms/jM/zEtYml6kjMgNRaJc353sWYHhUSLaolXEszhu3W641uojR7xVi",
-	"oM76SYZC66rH5WV/IfZVQF4WPRJRGwcYvwQfa3enemqHoQDmTpWYFIpmH32FvC4bKVm3Y32OyYaXfblu",
-	"k4rqSmD2pyOBtMIGxtnRWGf7nN9LaUwHQM6UVY5pJ9QjruH7Z5d2FE5lru5RUr5gWaLSn7F6aw/A98/Y",
-	"38sXLZlt1Zwj4vEckehl1ifpdruVrIZqeMM6v3iguelpSxG98bQT8HiXoXt1/mjiw50gRdSQbaekAcx8",
-	"2JEGZs1sWJS3hGU8HUUrHtrDZqaVzFvSKFpKf8n3eXg/3WwgxFAJ/A2ITgH/3hrv8dT3ppyqvxrq3lIc",
-	"ywVfww1UR5pBDXALFADbFOXg0JotZFXJXdquqvzsPbVG+LtryJdOLhjQaipjnFq7UOsPS7xWg9/w4T11",
-	"nMuqJ0CEhxqNXM78kwkVOtq3f2qKS0rZ7e1R9OEWevJ8fI5YKm+oRb6W4cItz021pyR0OglnWa9XVUUI",
-	"0o6DJzWXA7IkjGeBETriiUB8nFTvffAiqh9+7AYHGt8qoqHjvLlLQnH/FOfXnbuioK7UbhIgeFGUdhRe",
-	"/XbQNWDAqe14KGvKoXFCz5r+IHLI2HyP6WzRYpoNH8beLGOduiIDIafB79WKO7kP2tK+/6HGWlZecbUJ",
-	"dTzuS/vcNJdC1xsklXmt91NPQFEl7UE6ZfyFoQZqrXL+qVNByf09rcUKeGVW+xBpma7K5ep4GHOABo4c",
-	"gsiClQJN7pdiaRWqAOKjcf6DUyw3QPE5qLzzIyKYCeOCIRAzxhntLMOGUxRDHw8PKr+zxkLcZi2ye9mG",
-	"Y3NUuQjNc9O6N9yAOghv5ao0ZY5hrR1Xzu0rpLHWUQqwPRmm71wLpB13+aJMAwhLq+2cUgNVpR1rGqYV",
-	"HymQIk4vVbtS6sR57XcvvPWtbQeMk66GCwDOoi4fvgjfM4ojjEofjSYfunl9SytB8nxIa7fzeLPjnslI",
-	"HwnC6elmcT4A68yWT8gJDJMNzkH0c54/V6d+8lM9lh5vbVgdbOZ0aSN1L6otUV1btHhBsynFP3XSQBAM",
-	"f0VKvvQV/QXXq7nkqmixHkQ06kJcI/d2k6+MwXTCqKVreqLmd1SHqONgrsCEia9+e3XWlJVPDUqd9jUI",
-	"b74uSzF4c8BVHN6kqe6oEaHsC/Fq6nmb+VbYcpN5V80ktKSNIiuFzOuNFSAF23DBqXWm3b5mhaSiZQw0",
-	"jtlLnq9CW3Mn3v8UZNTmVa0NOTbLfIXZrMg7S41dkKCgwjUrfe3j2EWs4jnsrAjKTTWzaLfs9U/xp3hF",
-	"Kf6gbsCqqros4DClbWJPS4RGncJbhg8FotL9cLcL+lNYZfYGFOXhu2dzKYySFdMyX4NpNTNnLzFxa0Ep",
-	"6XbJs49/+nPy52jCxuPx3Yw2vsJ8CTb7/9/9SJD67jeuTMmrGZOLP4WVtghl1JB0mMPhyXsn3TNYO6qA",
-	"bUqtsTbRSrAx+wWC4kWnUPvmCliBe4lmBS6DvGdYf/OniMIfpWnC72vLnS02fufGGg6u0LCxhrBdQqsR",
-	"oY8SS8W0HP8p0AWWg6AIuGsJfrXl+Qq+ezK+QP5cGowuvfa0cPXbq1E2ugGliagfjy/oSbkFwbflaDJ6",
-	"Or4YP0Xnh1khV3kUyZolmBOtwOxOom6HVM+JKej4fx85b7I+sVMXe+cS1GdaKjNz6dkS07ObNvPjUDFW",
-	"SvGqwJgvV/nqx8BU4+sberpiNY88+oA9sU48pF0k+uSDqKDZ57pdoq2Epx75VlkFbUgZurS4nAWjY9bX",
-	"593C5Mz28tQb527Ast31EQOepDybu/cHreKfXFx8tp7fHpOJnt9vhLsNwzEJR5XYePwZLSE1cljqI+pO",
-	"jk8/Pv10q4M6vvTs9Euhaz4K6Hqz4WofqJQ1st/wJZVnu2/e2+f9OXvkipZR6ZO6p9sVdr/DFvCrw1Kj",
-	"0jBqB6jH7F0IxMQNHZtKeNRw4jLsAosh7bF9dvGXgwlCcWT3IF7l5o1ozqFVfUCbF7LYf2bacJ0c7toK",
-	"llE13D04XUYdFBMEGuofC3SEfZVkaV/4y4NAxfdG7OnWf4T6xgen5a+S6WA/WxWjqqLOpFbEtEY7eZw+",
-	"BgZ71y/COv15Q/5s0y276Q5Lhmr7BPwNzI++0vk8MdR4nb4Ab3XNI3vQ5NNr/iNc0vIZKfwizsHro1Bo",
-	"ksTu27ihR9PYp+lTT4qWFEvQJqMGaFTdarXLPdOG75uQ9j7NAQP+/+FCi59MBKclsZHbh6UV2kMPkZAj",
-	"xwP0WxDAr6Vcs1K4HDLqLYIW4yeQ2o6bfNUvm68qX3cgpIFWul1LcclCTaaLMuqsyXkjCKOIr4UpK/b0",
-	"gmmXWtZq3sBeGSYAQu/dpqH5HoyzKdFSXANstXvXWAX0ycXFmF0ZuoHj6ZPAYTm22jX5CgoMZ2A7gS61",
-	"v7OPfN38zme99YnqFddkqhVMS7bgKotvdnDV7Z9OrX85/VIjM2NiRdAeEs5pUm31XkmywSum5K5J12m8",
-	"rxYSSE0uRxTbX4TLIsg/jZqNq9khRbBLFK9LbaIeMA8py5pZEuh9sWfr0hrReBkZ3RdRwKcisyukdjBn",
-	"KynXVG3hmgPFmGlWd4icRx/tyu4efbRLuzut6r8y1JnId80k1oIuCuQGChAnrnMRcozgYwgmdtxB2JoE",
-	"rsmDVa0U8GLvwgXO1dKn3IeWPJ3znrh0znm++y+dO6P5Ytem9l1KMO3DIQM9RL4X2We7fu/9A9kyB43p",
-	"Bpkzz5LkUX4bBsencEJsbJUxbeTWquWU0M+oZXvvWYObo84qjKHCLrD4CdutJHYCyPCvChbGe3Qz32Is",
-	"6mkTvvGdbTpC1vJMJ2Rdt8pSMIpVsv89o6/Guvw3zP7PZShMdA1YfFTXfuPdXoJxZNzUhM7fcoC9LtIs",
-	"2DWT6RzTVNmQb2/X5NUnrxiNknLOujfx+KS1Jp98asqoQPUzzmjZUt+MPlg36ABHjZy6c76pCtfa1cpX",
-	"QVN7PSo1NbWna00+rKnO1+Czc+TWYyw4ev8i3CkhqZvEWqu2yJM+OLgNVyOmBfJPmCilo+vRgtYep4dE",
-	"F2GZUGSayOMvzYTCVhnjWO2D+bI6Y5TnipmXlNaapfL2dEbWTMZ8IuuY/do48/wqnCNeSJqLbiSqhbHs",
-	"CxvI8Dh7njctlKRic2lWXT7z0sHpYcRjqN74wm6+uPlUnyPLwPY/Qs7ogojTxGVDgz4GSdkfmu34nkHb",
-	"N+YuJyQqX4b+MkkZ+a57F9KmiX6h8YAj4KwuJ4298bIpPCoOCvGdAFOUl9CVW67rzbnm5IM7Q9y6egiC",
-	"YJnFLiTnYYhNyC9JKhaWSWbB5vv4niu6hWnTRySrprdPkkoswqmXzIFNSVRBMS+iCK7W2pEnp2e8Jeli",
-	"nli5iWpVVLXZ8a/5bkMnNJtfMcgrF24Rurkj3HcSCPH5JpxhGT9mWLkyqZSYjnroBMIZciHXs4tUw589",
-	"hmatnE9EDV8ApjLEl5sLtpK1ipvMQ78y45v/nK1PtJfxUrRvWHc5RakZjfwM84Vrr6lyx+WrI5H1zYsX",
-	"xuj0LdhPL1o1eQMuoB8Y5X1IduOpvDeSQtD4BsKeVgNzZ8blMzgycOzG75T4TRW3Iuqx3UIuRZPCQZdy",
-	"ICsrVbupc8bmzmMvtyDQhKykTjEXyzKbVkgPiNxmkh70BihgQu/ncluhkmdhhn1dq2injRqMiTMeF02+",
-	"VQWphhcv/eWKlH7lboHbuGurwv1sY3ZFuZPoicOf0KXomzWt3GXAmOkuUoiRyzfuLp5TvpAmGazUbCeV",
-	"WYW4dlNr/DnEq1wyytLzsKPGVe/vsn6XQ5MnFe60i29TD7EBK5zmgHVYRiaF4OvQhPahSBQn6CNP+6PF",
-	"aoT3UiNwydZd8cpuRcl6ielsCrYVz6Gw5MyxXVHjrPocGrG0k1RyucSrYJJI6U+ioE1gc/1G1Y1QVQo2",
-	"u3LzIygn7AWmDWIfOOoshijrTX3LXACnNKiQZ3a12AYYA80mblxGmo9OnoFXD2VpxU3Sv7CxdZTOCPwR",
-	"Zr+YwHsywF35VspfuNi38nBHkz/eH7KJJEFa/ip8n5Qkw/hZ7kidJlOqCRwii2alHrM3i8ad4PoLta7Y",
-	"qvbIaAX6Ne1frlkOhQ4wNpmWgtTB5QHRThP0oJ1EuitlyQ57R9Aupfx8kZygRvRKQvz10Uf7z90jbC52",
-	"UiyiiTXDZ6f2vRmKuTksax99afVcoSZnuDdt+F7HVRyJjEcjt391Pc5+pfrI88xluZj26bDPjjVFwos1",
-	"2kl3X3n44C1fQxPXXvLWaWywfExARFsXTf2AVyfoypjQUy7ktrabyjWROQWmVgLLBKXI4ZIaiyI69CzK",
-	"taspE9xfFtMmAET+F8C8a8FHZPtN4PtnawlEqaFkPSIKqf6jQcqw445tBo+kekQhdLxNCJ/XiFtXJ+Qa",
-	"HJJ3rMWs7Y+l3pRaQzEhloGN+gp30yBeqoFGE6nVeKUN8vWgRRelXnfpg67i+TIE4srMSErdV8n+DzAH",
-	"Rx3YGb0lYwfSh7ejfDjfReOPkIx2hBFdGiXkrk0faKxiTM4aq809C4d4xrlC391PRnY25NFw+e85tGE3",
-	"8m1QwxsLch4XrMDuE2kAL4TqJYB3ZLA0eVoo8klGYN4hIrV16YZEd39p3IVmSY3ga6YC73P5FujgR7vW",
-	"iBB6aSDuNZBOtgrJOisvljCq77P2SNXjuk/P+xsY31+gJ+Gm43/1pdZ9uS1nttx6UCfnQR+stDUQujP8",
-	"x7yXdJ9Mu80DqRUe3MnQSadc9Ig7Uy4OstvjAiqfjZ616qBacbd3rZbXDaHgQGhbZBjyIDKUbJFKXqcK",
-	"lXbvlK83f4RKesFEQXi/DkRLf4iCcPYZlkDVbK7AHLskBc+nXQXc0rVDKzrgTTs0+0vr+dl/95Z9fTh/",
-	"qUNL1L6lmrA2VQ6oDGudvm+oPkwfHL8kazFye7Ig822486dVc4gxNd8NIg7QUmj08NZj4fo2d7nFW7nt",
-	"LblMlQvYmS7dDA5HSu4OJSPW5vZmSO3PLID0F8oMrab4GiJ/R6ofm+IcnbGdVAcZ6l81eYfgE637VAqW",
-	"pXDXCaaPwF/6zlCUfMUtAW2rQFy+NGXi5TSdhQq0S8jjlhhrzUVhVuHic1fN7cq+k1T/1jeoGaCPHVBs",
-	"iEk37bCafovRV9TT6/2ncPevho5f1HrvQNVDyoTfjM1rXcI3Sct+5aFnUR+3PkbHGFGj5lzuasWqkjtP",
-	"taGn06ThnYfKqMYLGg9SAvFqm4VzKmm71D15Ga5ITvq7ENgCdtTXRrAZSvKZU1XIS+bWM2FLyaRwFZEU",
-	"ZSg142xmLdZZ96S8sNwd+g5LFwQz3G64W2muuMhXrbyTpigKwdWbNCwKtNk+r9b0VWlDcZO1AboQUdd/",
-	"IAnNeVQIl341xIyNAug9MFHHo96ss1YZk+/a1XbgtYUkuxIMNluzR8OebYD7Hi3WMio12wHlKvjB+HYL",
-	"XJGKjgn4m1LUxl8SLwGDNIJukuG1doEctO3JHmsV5Hc8AJnzArp0yEDpUS8Imsp9oWf+Cg2fTtMpzO+p",
-	"Sn1dahO6SD0kWfo5+hi++338WXNhfTuemJr8Qt7fHURnP7YbF/3x3h7oqGUSfeEyX/54b08xNsnpZVvB",
-	"W0hJ3dRQB+0/3/XH4qNW1WgyesS35SPfkufRzWNkEm7NyfRbAVBoLISfy2J/oPMFhteAPetvBCaxwQMV",
-	"unhKyZhzb7hPnUR5bMvSTBRU06yvL1KUa27oSkBL5PasZAFZXnrFO3B6Qmfcn3ziWHRfuYYbEKzgex2N",
-	"EPLlso+9EWVqQwOlYtjOpbUxcuslNpaq8nOhmpwrTHx1BT7tS5ckiU+m99rAJl5qXLaYJdrYR92UMuRw",
-	"WxyxJE5qhaqKRnMJFO/v/icAAP//",
+	"1H1/j9s2tuhXIfzuQ+8tFGeSTLLdeX9N0rQbbNqmmfT1AW1g0xJtcy2TCkmNxw3muz/wHJKiJMqWM0ma",
+	"YIFtxpLIQ/L8/sX3k1xuKymYMHpy8X5SUUW3zDAFf+UlZ8LMeGH/4GJyMamoWU+yiaBbNrmInmcTxd7V",
+	"XLFicmFUzbKJztdsS+2HZl/Zl7VRXKwmt7fZJK+Vlso+K5jOFa8Ml3b0N2tG5oLdmDm5pmXNiFwSs2ak",
+	"Uuyay1qTiq7YdJIhLO9qpvYRMDhoPPOW3rxkYmXWk4uHTx4+OD/PEsCUfMtNH5af6A3f1lsi6u2CKQuJ",
+	"kjtNuECIDgCCA8ZwFGxJ69JMLh6fZRYoO/Dk4sHZmf2TC/dnAI4Lw1ZMAXRCFqwP3K92RiJFuSdmzTWx",
+	"b02J3T43FeGa0LKEB3oIUBj78EnJ5azk2jDBBo7LP/1GEzsqoRp/KjIiFeFGEzsooaIglVQmI7rO1/at",
+	"+fadMRcmr8iD7757NA8wtjEM/nMacsnlLL1pP1v4HEbBhg1MibtyypTv+pNdWqRd8hs/IZIKefF9RmrN",
+	"FOyVVIQWhWJaZ4SvhLTjkZxqNiXzb+dkS02+ZppQsSeG3ZgpuTJUGbLjZk3mvLiYZ2RuB7uY26HmbqyL",
+	"OTGSaEZVvvYoQg1ZclYWQ5jwbohsnjx+/Ohximq0oYYFttAZDh/GQ/6XYsvJxeR/3W/YzX18qu8/g625",
+	"gm/s0EZWY8nxA0jw4YkkeGtRQVdSaAY88WdpfpC1AJaYS2GYAOZBq6rkObXQ3v+PtiC/H7n8Hygva8Vw",
+	"qj6BKaZlrXJGCsksoRvCbrg208ltNnnNlrVmnxGUdzXThuyoJor9h+VA5pa0hTRri7xrqkm+pmLFCgDw",
+	"jZQ/UbHvAGiR+X5VUt4BrYtlfSCkJFtLDkvKS1aQUq640GSp5Bb5oCOBKZm/Zkbt710uDVNzoulek92a",
+	"CUsZRu0JXVEuAMLfBK3NWir+V28fPxjMZ4oVTBhOS02oYmTLtba7IxXZKSlWMPHv9l+f++S4FWDXtOT2",
+	"eG49fQBeP1W8WLGrehF9+35SKVkxZTji/jupow0INAIky/MUE1zy0jCFHMiywQXMQjROs2DanohEmarY",
+	"Vhr7itwwZSm7z3UapvyHmzMDoN6Gl+XC4qWF6Wmt9288XO11LPYG/9EG9zU1jFRMEc1yKYBZLqXaUjO5",
+	"mBSyXpSsAQr5kJ1ny7Smq483XlUvSq7XKYH7zAsRL1WMrEh4P7Fl2USvqWJp0d36+BtN4FU/sl9VhtR1",
+	"Zs/pwcgVBGwYd4BhAzN3MAdPU/ePkxu2bf/jEKk0eHEb5qFK0X0PQBwuBQ0eRB8Smm9mhm8TG/6a5fbo",
+	"7EO7lTTfCLkrmSUG6jcbVCa7+XQVzkGWhSXcWkRfFP4DwpdIWlyTlWLUMJVZDXXLy5Ij0ukpuVxoOzW8",
+	"yxQjoC+SLaO6VmzLhBl5rI659tf24pVnvEHPC7Pu1rxksQbENZHLZckF6F/shm6r0s7z4J8Pp2fTh9N/",
+	"XDx+8PDReQqX6SqxsZe9vXpXs7rZI9gQvxfjFtoye3pQ5FIIEH3R04WUJaPCPi6UrCp82NFgHJoT9wZZ",
+	"wmlz7XdGc5EzUJk105pLQRZsRUULaC7Mk2hvIhaMUmpgSk/mxensiItlyVdrc2B0OOhFbUA72TMTY3cx",
+	"TUK7pTczOKdhTQ8ekxIU0SEkBj0vPYO3AXrnJ+tDa1EsZ/z6QzaqUtLIXJb9wV+5J0Ad10zZsz2dQH76",
+	"9c0b8nh6lqKMga38OSjLbZrQ6S2Dl2bKKfbtoX5UcmfWntLwbCynCRjWbBf5ma2o4deOPYW3rYRRXGy4",
+	"1YBGbalijtj0obU1b3nrvKTaEMMsIxS1GVou0Ft/4N9BT2zOI9A76G/2l+h4mkVQw+4B608J4UirGtCg",
+	"vFGYYHAx5nugrKItZDAlj2tLsavGWbgNI+tC6BEqov6GsQGrQTJqndCwnLzM0+okDb+3VzxfUDEntNSS",
+	"FFyHw22WbxV8JoqZ45PRu1QV8CJXKZRnwlp5f0w2PN9YbYMK+DEMFK0h4vd+53RajXIgoVQ3xJL2iyUy",
+	"drC5LeJXitlDzMj83Ry4wBxM5DmYB2D6I6MMCkwPii29eYEP0WZtKy6WT1RBKPVhbKzmAK3XyJ2jgGvi",
+	"h7ArWXLke8E0PjuJxyYcIlc4jzWqMkKBVOc498zBBD6go74Hi3NUp9AGDR37LLNcFReljd1b9JlQskBx",
+	"Gk3y4OzheYpiUWFoeQ6e2H1vT/l9rcBaszsLow9qG15wB9fDowePHz05O+p/iDwtp/hQYtJ3ZBbhyDFS",
+	"/V4K1ifXwv3aBxHN8UM8uoV2uaxL8BmQBZxYvkbmagW6FCumvIsjtR0lW5oxM+kNBy1rwXJaa+YsTDSD",
+	"FRVE1gakGd+yKXnNKubowb+D2hnbpqDobDBsTNiFY5sbOW3a+7v0bqWEuoRM7LhN5V/M3GjDwHzPDOWg",
+	"rNCy/GU5ufhjDIZNbrMeF99RbrhYzRQrGdUpb7W8Ig8bVcG5a4IsA5ywjNCPRF799vT185fp8wcTcYba",
+	"7gi1GF93Ot+I93O7sCXPk0rQVQ2b2PHpRp8kTfDcmgYzbagyAyYDK/k1U4gTI2BkNxVX+xSLRbMBnxP7",
+	"hbqmZcyS2np0MDQEuwaqq7hieqTBsWGsohbwPiD/Zqy6B89SQICZe2ZB4KDtFlzTRTlkKcThh0YZ9sGD",
+	"i7Mp/O/iwXffPUptvjU0YhMmQVuyFqaSXJikKKusvq69h66nKlprpLWVHHRh90m0pOi83auzoICO1SIr",
+	"pqzGl8aiHS/L2YAjDvwdHm3ti54aBwwrkcbkv9oSYFDVbPC9tX/dlceY3zmprM9W+qzsbWBmP/BV7d1c",
+	"TloHFdYrff5vZI+NNht8NscV22YncNpfVOHddH7WWM/2M8e/fQIorkxgVh4KWpbR/PiXFNZosf9A8+XA",
+	"iHf2sQVh0dNTBbtJENIziN16mUvsSxhi9egpI8POx157wBtpaJlCfkPLbhxXCoiPVkPWcNIV6KdISlU8",
+	"KAxrdyTkkOMspj0Xxf1GW4NzafEZNcsQ9lnTa+cn8DMlN2G8/ynSjPZkZ2nfB3W8HxIN9x3VZFmX5Ui5",
+	"wJQaiu1vpVW+0BMKr3lFfUv3uL4FYwJCXuU1K9AjllwlfD2jZjz3XEq1s9ZhH7IfIEahu55vp5f4kIX/",
+	"/rCZ1kX3g165D/c1bThqigdp0KPJv+3LVpImdZoAjbOXF2wpFYuDNVt5jUYhFRLEncVT3B3AGsBhujT2",
+	"CdtZGhOjlQjv8uht5LD7Dpy8B9w2SS8woUrZrR7vsznsJoQ1n3xsQx5PP6pUhF03dpLVid0ywDoa61xF",
+	"P95AkOuK/xUc5rWAdTSxHi4IfDby9DwCj9RbtVOixrw6yuj1GO7s3oSjbVxEqB/6PBYaAgLMfHqKT6Rx",
+	"aQ9exsfn4FYf7Vks/Uv8EIU+yP/ArrqLOih7jnvaRu3n/2VqAYgkddqaA3dHDFcv+ejBNHZ2PDzmSRrS",
+	"W9cshJAloQUQQsFKhqZW7Md58ui782NOULcNB7fw3461euUJmeAkm+zYYraWctPXm7LJzT37+r1rCt5Y",
+	"bb+z4zz139o/fmeLf8Hn8WyR7tbygNId3c8v4rC43mvDtnZrawE+E2szYfZFSykg1i6zssWoPRerKbga",
+	"RbGww7UYuKqFjtm8Hckhp27pI43hDhldUzK3IF2zwgHYTO2CMujD8WqMlSm1IdpYs2NN9SHHrKqFwB11",
+	"g+IfdjeAvjy9uCUBOQEoIw8l7PvrMFH46Vk8Y0NROHV0YB6G+AwdMM3wHqr4rIGq+kdtVzUn9v9BrBRc",
+	"rDLYsbDvVg7g9uHWTcm8qtWKzVsu796+2nPSzMxJLUCJtPouo6rkTBGkBJ0RLRtXcFvxhGQUO8wbr3gv",
+	"ZR2+BKAgu8xiBaJQ6yi9/WcXZs1ACzCcl2Zg3hXFzPE4tAOjv+yzmLm4F1o/jTtv5IdXDhT/FwCEf7xy",
+	"YHnXHAKHf10WxQ8BJucYZWX3p8uiuGrDGl5t/d5ChbsbWMHauEMSQ5Om1AenolrvpGqL9vDjGBd6HNHq",
+	"vb3lIvxwjGuHgbIGgNR6nl+nczIa66ufUZDQ8d7wJk0U0F7mea0Uc6bIOO1xsU9pqJIwUbAWw7ays+cq",
+	"mGQTzIKyugUzO6k2VjuomKL2yA9GqQZyFmrcmsOhhiVX+siOwCvRlmSN58gZA9dM0XL8To0xZeBkvRkz",
+	"aBkMxYUuSfS3Xwe+3I6wbxq3JeTpcE3kNRzCwFyzPJlobBkmRuvdNCR36cYnKT4GnXaqlUQX516CMoQ6",
+	"ZNJIjinwiGJkGi3Wqbax0wrRZ5DmuipTHFhuArjwp6EbJmZuVzc83zCsHYCQyAzyOaO/XdpK9EtIHGyp",
+	"z96tCNSVJA+A885cFzlMwswfSCWAU7SYBCEPdHVY+th71QqsPVLKlcU1O6HXbMfQzmhG//ymKqmgA6YB",
+	"GMb6sHPb6YWKrJgLxMcpazv3JhV7HxMBhYMvrToYvrWoqyuW8yVHhPX4sgf7SEhnCFnUqIWuVdpF6cfT",
+	"o+ONO4g3rpiJIR/ICTGsGo8PV4ZVRwUwDpmFjY5XkDotn8rbO6mTg4DJ0YOnvBPcZa28374/ZshRUwus",
+	"nmmIvxbO7z9D50jI6/TZqFb8NwmKiUPurMcJf5ipHYFPrfBHJesqgeerTqhl0EuD7Da52JUfe7iyBF4B",
+	"spj/F2jkc9CQqSC1sAsp8I0kw94yC8NAhpDz36efHXdWGdmAB0YdTPXxfVjOCvGu/M58Lp3YcgrcL65a",
+	"foRRmWlHoezgD55aONhmn6OgCC5rEJ/uLDoQKxOiIwQt7hyB+BfXRmJcuJNYADQ/HlbHIxLA2sMbox9C",
+	"9d54HXBL1WY8eD9RtUkKYab4Cau8wtdTA1m2noiuA7siC2Z2jAlidhLXOSZ+BBvnRs7CgQSY/RakjvUl",
+	"F5v+mYpBzROcO86iR3cPE0UwaLjYTD9dBikyx25susvOUc8Ekhwmu5dR3H9kOM2uXrsixDnmDcykmBMu",
+	"yOvnV2/I5asX5PpRcvlevPUzDAi7MVaNLpOfDUYpKibGb4UTcH5h7vNDu3JnfhS298P9By9BW09oEuAE",
+	"nsUehGHN0tookW/QRF5kP4APEuo16HEL1pSYpbIrmMvbG8d60nTUQOjcoGRNRVE6092liA3EoDdMpFLA",
+	"mYtjl3urF1Mi2I7Ay6AXc63rO1txkaOkdwipAwRG2ievE4Kqm47lB04/Z5IZ50qtyhqtOpS6SZ0+fQpN",
+	"eNx5FbCcmShWSWXcYQDBI0KkD8QlHIwwgJ3lC1+k9utnWbDgsG9vWt7kTYyIbhVcb2YuV6OPentcl5GY",
+	"jYPWPhcrslPcMN2pHOCG0DxnFdpl23ROAMynGDsFPp+kOBw+dCCeFjMsFOWCHeEK8FJsE7cd1UCRORWk",
+	"ZPSapdkADMGxxHJ4IhiJa7KV13aHudFxPncTLdEDk9SKLnjJzT6mgqXeixwCeZj7hjk3SAFWQUtRQCeh",
+	"cVj/LhkthlLAjuXGOj8Jlmm18xwU29otN9LyVwhejDxPq1GcInZEUndzO5MwK+zvVkoUZLF3zSBkjiXz",
+	"pyEeTjEbaveAE8HTU0ce1AKENEnhEqMx18SnvS6lcv6UvU+NlDsxPZCdMKYsCdjvgLZEc6jTce/YLc3L",
+	"urCwmLXULskj0p2abKTSJWiHU280J7Z9dzNTzFg6TzpPu4fvTjSVNfTs1W+kRkfT6XWoUUJy34vkAoBJ",
+	"OtKsXN5dKehnfI6VD5Z/HK4jLVqFB5ZfE/tRv/pz3E7VVXq23yp0hB+uaThi+/iGGiHkCts7JGDvrNk2",
+	"UjrFZ+h/pHLselgq5GWtDVOgkVLyrpaq3jYSyKk2GiTQYW10wIYPUKQ24RXNN8zcTS9LxyVeR8EIr0Qs",
+	"pSK6zi39nVhH6bAnYSe/q5nI46Ij7Jhjl0WkACFrR80IqIuW21DTIeph2sBx2oGu2FM01KJAH83gxpCb",
+	"85Y1EDvHGaoFA+TN/0ps9yu6LyUtiH3aEimnR4FCZbiuaM7uaVZRRa0GjC4tnRGjapFTV7314OzheW+6",
+	"Lv+NWfar356+fHH1r6MxBm+v4tFnqDa7xCb4chih70zXji4OudCG9B48SUuwlakVKwYEHWSgYhU25KG6",
+	"7IqRqtDJ/rpfrbxIxmROaQFxuP1DyOBy1sbZKUlZPk4xAgr7FYS2/TfTdNTUUJ8R6wBa0lKzwzTVgD6S",
+	"vpoVPvnu/NHj88ePR6ef9csPD2YqHKrb/S20eeoeFHkByh0otd4h0HoDE6mi0uOx3VAG0KxmdyW+Kyij",
+	"dE7+T+vGvgpu3JQX+7RkYfTP9s/mF8FchzmIfxiGERtRlyXZQTJD3GWgoIa2dN2+RmW/pPafrltYvyfK",
+	"IR+bY6tuhQHs5O4433TXJXrNUwHoS6Lr1YppFBU3A+VphzJHoqBjwopZ06pi1p40qBXbnQTjcrfeT09z",
+	"mNYmlykymjNR6DnZMiqiqmWf1o1pc/H0cWC5olqDdx18giGq7AyzZHC5Lgfc6vaJxRGn/SEoBct5MeC3",
+	"08btm4fGZzc4Mp/ZETEcDI6diWtFiD8Bo8wmStbtyKnjr+FjX7neZB27mqr98bgqQtjsfXYwctxmAXdS",
+	"T9NhpBNFW4XsP31a7qEVC0+pZk/OOxoSNViM8uSc/Js/bcl3K0YOiNJTxKeXdmM1xti55j1ffinZWBVy",
+	"XNMlv3sOFFxehHg07QI93B/sTo1zmrD7YA44jZtAoKLOTazMUbHHNlZFK6rsejEOcKRZKfOW7IqAGu5w",
+	"cBo2HO/GEYLTeBDNZh07hjsr1ocLH5qSveF6uzvLfKhPfcmuWXmgWdsIP0bBWJXCodjMK+00rlMhLwvF",
+	"RNqoKz04iRBrUOu4xvEG0jmGOsM914ZvgRepdo84y5is/FywUu4644/yeJkR3nVMLETnhv8ikRYV7YV/",
+	"awZwHW7G0x5PH1pRwkr3+X2H07taKSOWn7MbmhvfDRdJ6WRLe2m1P9ybusJ6t6JlKB447A7GI+5kgds6",
+	"vIwO6DAV3JmmI4IaT9GjI79vFGLgYQGQcDcvl5i42nOmRLpBk6xCi4Lbr2n5qtMoYwQjSLfACS2iQv7i",
+	"Yk86HZSadXbDm5ZVz1wxipCz4MZrRfTcH9oSin9QQwU2Lanahrow96N9b5ZLoestYMii1vuZx5uo/ruT",
+	"JRv/YLAvYqt5xcypvOjan9VizWhp1vsQhZqt+Wp9OFI8wgpI5lbTkikIojwXK6vAHcy46Iwn9i7qptu9",
+	"NmDMpns0FQR2ExoqUxfAgIbKoSP1dHy4v4WbInaP8taK0Cp3Oaw5ti5tekknmghdM9WJDeaKG55DTHBH",
+	"lXOIC2ms+Zba+WNNyjAWbvkTRCQw/apgxnVywnjZosTA8Djt/ACLDJvUyU0/mrhwYCj72nGO6mLzYUuz",
+	"qNWN7ybhWccBlqUPhu4Hs4lDCzjff2xkT8bTeLbjqsnwKArT2cguj4t9CGN/cD/b2bik0g+ep1er+6Ee",
+	"Vn+A7W3qLOR4GS12/aotdl3ZE/EyaMvFbzqlVF4KAk8Bg0P/e1FEiUuubUVB9XohqSpazAnOHRQtqoHb",
+	"O4DWxkCmaNQNOjn55asXZMP232hrMtt5NcsVM2FW+/yU+Uqfz9Vl8fAAk5VGL4lRFQd/cY5b7Ccq+5N8",
+	"z+lKSG14jskJWOuE2p33+Tz/6dd7lmyo4YsSlqdJIYEly+WSqQtk0zprDESq8nXmauozsmVG2QnWmCiL",
+	"WRBSsSl5DkUZvvVXLq+tpgC9ctayDPFAl4gGvZKwhNaXy3KDZZJWjtsPoMVfSXO2g5b+ppwT7LTBtYV7",
+	"+qf4U7xxR8QtLalrK3nYDZBUnKxIXjT5Pe7ANflvTIh7/tOvJKdlqUmEKvp/UucPEDXYqoeP0TV0Z6wA",
+	"32ce9TJ33zRtSoySJdEy3zADS/qWPFdKKt30KlnIYk/m7//0xPjn5IJMp9Pb+dS+7frbQ3N9sobEFjL/",
+	"f/ee4Xbfe0WVnXgOsGmX/IV+N4794/DjAlcXdVoPLcYU03VpYLKX1DBFXE6AhpYjtCiwR6OeEtf5hmxr",
+	"bVxLRvcsYODeo9tGyB2M+ZoaV5/bsL/Mt1YuoHqM0IWsTbstqQ+m2yFeCFJRs0a0x4aRUL6aoY7j9A57",
+	"zKwglHxrUEp8i2t2OG0foPT7dvqnAE9izgSmPrgrES4rmq/ZvYfTMxAw3EDg76XH0ctXLybZxDWnnVxM",
+	"HkzP8E1ZMUErPrmYPJqeTR+B68isgTfej0Tnipmhno9M9wUoEjk2ImoX6wDqUJ+qNCVP9yEhtDlQIBrM",
+	"AQyijrz4fhqqJLkUL4oAwbMgIeL7bQYa3jWv3H8H7e6OvKRdrsHRF0H3tO91+as7QyNhTXZFXIBejdXg",
+	"RKqCYWbQPBhY86GrL+wQJ169gW2sbkcswd2xM+JNTLO6fdu5PePh2dlHu/PAn2rizoNfBF7RE5WCwaUL",
+	"5zh9atQA5n28mQHefnD87dYFEvDR+fGPwiUioHXU2y1V+6ZHaqPQGLrCvgXul7f2fU92910pPqi0Mlm4",
+	"G/WzBL4GuErWcofXaHjC48Y1f8UutqCZuy62oUHskotCQ66RlbWW3lCVy8LlHzzc/RG6Upyf/bNh8PbQ",
+	"KXdNJ2hu6tCVq0+3l7n5RTRk6xbxVBb7j4w+rmPKbVu5NKpmt58cdaNmqwP3drjIzBeKu/aDf36SPfE9",
+	"Uge2xaOkBSOBkm2qb1HYZVWVe5CsMI9F95gSjpLc+8CAbwel3mtmaiUsrXTFHvBwKjqCz8s9HYm9HkH8",
+	"yMwz3xvgNCHW+OQ+Azd2XWUHzs27/f4O3vojM/ZE/B6OPub7oTLq4GEPdh7TKMwxJouiHGyFvU+5dg5J",
+	"+OrAuf/qwrsffPjHZbaR1afFEVzDAHKg6yretWhbvnzZ/ZLrBsG+6XU5OgnldtTk62Gxfukv9vMJbVFU",
+	"9Bvts90yaHpubQ8X6/XFt02ZptcNamF4SR6decPEdfPzNouzbaPK/qYfJdQLNHxuz8yUPKf5Gg1k7EWF",
+	"4xg708OzMw/flFy6IPyjh0ETcSm1sAEMomHS9V1pk8Xv9oUvmyH6tMcBdO/mJBItyZJaNR+5CJzQXVjl",
+	"P49/1IjZGJNhb2NUdqAOo3CrrdFBNikFI0ruwFxu+obhFXIFm5JnshbQjFPjVYfhLg7/rgUHnf3whnNK",
+	"UBO88G08sVQZdV36lPKvmWVI+oU3ssh43XBRZI3vEJfxYafe50c7tiBrKTdob7suXfE5NkB3j/L+ewvZ",
+	"7f33FrTbcbaGU6pc5zCwJQKrAsco9oLWhOZKam1NAzjEKYktlcBhdpRjgjqNuiU5lmO/dN5u374fE0A8",
+	"EJDUzrBiIWVbhAZaPfaRuBPURR+G7wQ9oRFr3wMQt49omvvCnvgD9O5lrsncNyL8aHemvv1EBlanK+Uo",
+	"G+v8IGbtqPN1uvslv2Cb6EM4LzSqyyCp0VoKaE032A/IOki67PqgL85zYB9Qzlp368D9KNiOA1tW6cwX",
+	"nvp6Qd82uukWK9iukVQ9qc+N9lLfNbWF+6KgzO6/5/jTVPO/2Px/PAWHHsxQ1IvNkXwjEazzRR0EXL1M",
+	"rVhBuHBRWCtV3C0v0IImLQtcH6gezXfdR+XeeRp175o2dDMmb6COsrpOuk03Ob/btDB9fNdTavao+vuj",
+	"Te5znDbuOqDUvD4yO4onRJ3cDs8c2lBzjXe0DMyO77XmH9c760vwYDpsHNAXHIl8Fj7XVx0ctrPrg34R",
+	"dhMuyE2rBT/IspQ7TShZ7ytp1gyyH0L+NhgkllM0tQ9Wa2iahpm1kvVqjTHIDEJhVnGoS8uAMAsB86eh",
+	"baqSNf4jkQSqM7DJUEsogkk+JT83/ssQQffXGrvYJzWGbSuMxICGWkzJFaSB7AltYM9iyKUiC2nWfT70",
+	"3O3Zp5G6oaroM7s04yZzQ247w6q/A5/dhjd96gL67XxHkfgiEo/p7rpZRPRV6AJ11A0khnrmAC9nVkzC",
+	"aC7iB/kz5NL9BiLMN+eyamyr8wUPFlRavLleVadaxJ/c8ePgGsAL3NsMG0d7B1rLAP7s3C/FP6y1Fl9K",
+	"OoQq66YP11FbGPs/gTmMfZugMYNRPM8cKlC1QcSB587oBcwJGqLGC/+xKjnz1fxuLMAkNCaglluBTgnq",
+	"DN1WWA0RgtMW2wQp6F77bgs+2F/KfJP0TvquY0dUKmvjRFdsQCJGr2k8hYuJ8BneV1dCvp4rEkzJ/6iV",
+	"VsDEMbconp+l+n7tIShuFYhEoBa089A/FhrOdBcwt7s4D2606C4NNqxA+d5gJyswnZzypstXGjiBXCMF",
+	"gpEfAQBUNFswtG79gnpHviRzu+A5nDckWfYAtYSxlrUagtZuclfLdVUYD87/cf7doyfn/zh8q2IfeH/r",
+	"cMO8sQjPJXZYKh0CB+4Oa2NgKFp9dNaquD163ePoNIJPya09SQ9G33A3vnyf/I+h5Wsr8Sti3H6pyLnL",
+	"uLvaUTkfXXAA3Z7D19CUwzu+sqB2yIpBinJeSo01g30B3vR3+4Tn20wycMLNShb7j+yRNL43dhmttLEt",
+	"IPHLn0aTj1gyk+xncS03TLualg1znmALABMG0uB1qzcL+d2K1KdU8zx+i0uRER4uVWaY/9A/H7n6xd3K",
+	"NsZlhRBBAy8LZvFx9lCuCKaz+j3DLnxvb7PjCNvk/zVJlW5rrIiPMv0WzOpixMikyH8Z2nR/KgSFCYaQ",
+	"0z7EGnqozWG61U3P35MN/ekNyBJr2FntZk3LpaVN8EzxJUO/wkc4Fc9n/KS+0rd/RmkjuckYcGgs4SYQ",
+	"6GN56SaFfbwgTyGxdn4gDZe0kO+alrxwAT5M8+EKTGffe7GUK21RKrQY8dnLXrlMEsKLT2W+xpdSfGYL",
+	"9iDWwV5xbbcL3Y6fTf49HOFOfiPlT1TsW0nsk4s/3nZZRxIrLa8VvvPSUSaCKWRyiYas75SEdsaU/ADR",
+	"muaCONfDLHN9LgyGMTL4l0vFdYmsQhqGtwBfUw69FNISEntEfUI0wAkG0ADN8CZ651aT6iZj14L92z6m",
+	"7BRu+WmRCU/vv7f/ub0PHRAPyc9nVOSs1E3HxUSXRZ97HvJ2V9Ry3yvfSTDK2S0Vo8XeXReoDd07JsXh",
+	"XsCmjWInQ9fI6nvXq/FnLIU+zXkhl7Mhlfj8UIfk9sKmX0mASFbEd7Z0hJZEhuxAlNY5EqBxBmwC1ChE",
+	"edn2BDF+ExpGOidB3BCzFbNVjkPw7ZYVnBpW7v8P9mCGw9Fzotdyp31B2kq5fmNtXAA8+ExIgC1Grcrn",
+	"mtZ+HRgAW3To5HtsAHqkHkgmIq4xH+IFpAkv3PZA1xgI7l32eTqqtkjtC7gGLHf30UEXhuFWo7y5DK7w",
+	"SXAgHlxvuILrhKsJr1T7nByidZsd9SLuq8AS3CwviaML9xFLxuGNN9B8CojL1hhGpWfWsHXpXr7uKNzy",
+	"bq1fUDsF/BOSzsHDCT13neLcuoEuhQMAQehd/sGIkI15Ndw8Px5vmmXjgr8WbMFsq6Z2+gMxBO76G0SP",
+	"5zdco6wJyTza6Ql2q0hrAxFHQNtossBc0Z1LGkqqEl8HbngX0Fejc4xAjbj3SNKKeB5uvgqt/iGpo9cy",
+	"ZEpeM4qVT4I16WAuHYabpFPitZ8+nc/Vc3j7BgtDSVIndgL8pA7ZTve9tGkSGrj8nZ7W7llif2K/28lw",
+	"Wa8O/HApIaBNKyzXKtBP1BVmqVLBTvC11S0KdKAtZMHibW0BoYICtOLXTAyVG7a7M30NuUadfjp2kbh+",
+	"zL+xxzUcOsKz/dhA7MCSdo2/XNjTZalZkNiNd+dSUjpuMf92jo4t+xQLfKuKUbiYDrs6uqKCpmlFakXv",
+	"Tl/N2MrPr6m8so3FR4osO3d4fTWllrpDqkkOZWR1tNS5FRhytrRPqiRrvlozfy2W3S4r1zAo1RSeI8Lj",
+	"K1yTv5iSeMnylhuTihe9kdVgYXNKPPgiY0XFhiz24EJvCWLh7k5CEmFl4enFVdEPpeDtT6w39veLjS1J",
+	"+hJiogeKjZviGJ11jvoz5rB8hOol1xsu4O9iHxoMDCYAWtpw/aeGSAP8RKFRAgut7/AmQIt6Vcma1BCv",
+	"A1669D6gopJpkEuCnE0f/G//slF0ueQ5sPpF6P6QpJQ3vkfWCOWwg9AhmD+Jirl8P6foJ2xU+PZDBMQX",
+	"g+ZPa713WzWA6XjYGVnUmnfrlL4OFPeQh7ZpQ0z/EFK3+P2alwW2BtSRwpt14gQuMqcY9omBQpi4Y6Lf",
+	"2ZYu6hr8g7rqvCTl3i5h7963hAJS2JXO6bWdVCGxzEFPmEMWL+FL6HZDlpCSC75+izNc1MwFCOeC3Zg4",
+	"M6dHSU+V3Gk2REx9bJkDkPPmEgiMj0IXRfIL3LXTpPhb3hMaLCZT3EUBBujH1c6+KK0r7gF5ROdChPsb",
+	"MiQRCaJWohanB+koarw2QnMCj8I32t9M5Ds6QZ0o5MKy4JIWhG0rswfPRKc/uMJQopC++52G97GdDhoF",
+	"qJ6BL33LRW0wDllwHR6vGfqjc1prUMlWUjBoi9FqnhF6HeHVk9inELoFQRJpKE4JVf5Cxn1cYFqnhnHl",
+	"88+4IHOX2jh1E83T8dDQ2O5TIqWfY0Am4Cl9vEAnjhdjlAfg7W0nxP2+3Sbtj7eWjKOmbfiDSyX6462l",
+	"Xei2NcixgpvO3fUDnbnA5ixkXm8dV6xVObmY3KcVv+/bfN2/fgCswcHcL9q2a3K1qgw8Fa7LGRS1UmOP",
+	"yXm9Hbtrtr1nMD877PBwFytDqN71YuEqFJSECYJS2xv/TUIWoRDqe+sigJ3m0M+udAl4/hbadq5xNEJI",
+	"PczeD0bfmwXBAlvrQYdk/+vfU4Ww/mJRl/zvS4/aESt/C6Dea2P5SDRbVPHbT4ZteuahWyduvgZcZwFc",
+	"VEUDugSUt7f/PwAA//8=",
 }
 
 // decodeSpec returns the embedded OpenAPI spec as raw JSON bytes,

@@ -393,7 +393,7 @@ func (e VmProfileParamsName) Valid() bool {
 type AccessAnswer struct {
 	Answer AccessAnswerAnswer `json:"answer"`
 
-	// By Who has answered: a plugin, the ACL file, the rules of a token, or the setting that holds when nobody decides.
+	// By The source of the decision: a plugin, the ACL file, the rules in a token, or the fallback setting.
 	By           string  `json:"by"`
 	Milliseconds float32 `json:"milliseconds"`
 	Why          *string `json:"why,omitempty"`
@@ -415,40 +415,40 @@ type AclFile struct {
 type BuiltPlugin struct {
 	Active bool `json:"active"`
 
-	// AuthOrder Place among the active plugins that are asked about a client: 1 is asked first. Plugins that are not asked have none.
+	// AuthOrder Position in the authentication order, starting at 1. Absent for a plugin that does not take part in authentication.
 	AuthOrder *int `json:"auth_order,omitempty"`
 
-	// Away What the plugin needs and has not, such as its database. Missing when all is well.
+	// Away Unavailable dependencies of the plugin, such as its database. Absent if there are none.
 	Away        *[]PluginNeed `json:"away,omitempty"`
 	Description string        `json:"description"`
 	Name        string        `json:"name"`
 }
 
-// ClusterDrain How far a node is that gives its sessions to others; absent while it does not.
+// ClusterDrain Progress of the node's drain. Absent while the node is not draining.
 type ClusterDrain struct {
-	// Delayed Messages of the plugin delayed_publish that wait for their time here. Another node gets them and publishes them when they are due; while a member is of a release that does not know of that they stay, and are published by this node alone once it has left.
+	// Delayed Number of `delayed_publish` messages on this node that are not due yet. They move to another node, which publishes them. If a member's release does not support that, they stay here and are published only on this node after it has left.
 	Delayed int `json:"delayed"`
 
-	// Done Nothing is left here.
+	// Done Whether the drain is complete.
 	Done bool `json:"done"`
 
-	// Messages Messages that wait here for other nodes, and sessions that have gone whose messages still come by way of here.
+	// Messages Number of messages queued here for other nodes, plus moved sessions whose messages are still routed through this node.
 	Messages int `json:"messages"`
 
-	// Note What hinders it.
+	// Note What is blocking the drain.
 	Note *string `json:"note,omitempty"`
 
-	// Sessions Sessions that are still here.
+	// Sessions Number of sessions still on this node.
 	Sessions int       `json:"sessions"`
 	Since    time.Time `json:"since"`
 }
 
 // ClusterJoin defines model for ClusterJoin.
 type ClusterJoin struct {
-	// Force Give up what is stored here.
+	// Force Discard this node's metadata.
 	Force *bool `json:"force,omitempty"`
 
-	// Node A node of the cluster, name@host, or the address of its cluster port, host:port.
+	// Node A member of the cluster, as `name@host`, or the address of its cluster port, as `host:port`.
 	//
 	// Example: emqx@10.0.0.1
 	Node string `json:"node"`
@@ -456,50 +456,50 @@ type ClusterJoin struct {
 
 // ClusterLeave defines model for ClusterLeave.
 type ClusterLeave struct {
-	// Now Sessions and messages that are here are not waited for: the cluster gives them up.
+	// Now Leave immediately and abandon the sessions and messages on this node.
 	Now *bool `json:"now,omitempty"`
 }
 
 // ClusterMember defines model for ClusterMember.
 type ClusterMember struct {
-	// Address Of its cluster port.
+	// Address Address of the node's cluster port.
 	//
 	// Example: 10.0.0.1:5370
 	Address string `json:"address"`
 
-	// DownSince When the node was last heard of.
+	// DownSince Time of the last contact with the node.
 	DownSince *time.Time `json:"down_since,omitempty"`
 
-	// Id Identity of the node, made at its first start.
+	// Id Node ID, generated at the node's first start.
 	Id     string     `json:"id"`
 	Joined *time.Time `json:"joined,omitempty"`
 
-	// Level Of the features that it knows.
+	// Level The feature level that the node supports.
 	Level int `json:"level"`
 
-	// Link Whether messages cross between it and the node that answers, which has no such row for itself. Late is a node that acknowledges too slowly for a SUBACK to wait for it.
+	// Link State of the message link between this member and the responding node. Absent for the responding node itself. `late` means that the member acknowledges too slowly for a SUBACK to wait for it.
 	Link *ClusterMemberLink `json:"link,omitempty"`
 
 	// Name Example: emqx@10.0.0.1
 	Name string `json:"name"`
 
-	// Role A follower has the metadata and no vote.
+	// Role A follower replicates the metadata but does not vote.
 	Role    ClusterMemberRole `json:"role"`
 	Running bool              `json:"running"`
 
-	// Version Release of Lacewing.
+	// Version Lacewing version.
 	Version string `json:"version"`
 }
 
-// ClusterMemberLink Whether messages cross between it and the node that answers, which has no such row for itself. Late is a node that acknowledges too slowly for a SUBACK to wait for it.
+// ClusterMemberLink State of the message link between this member and the responding node. Absent for the responding node itself. `late` means that the member acknowledges too slowly for a SUBACK to wait for it.
 type ClusterMemberLink string
 
-// ClusterMemberRole A follower has the metadata and no vote.
+// ClusterMemberRole A follower replicates the metadata but does not vote.
 type ClusterMemberRole string
 
 // ClusterRecover defines model for ClusterRecover.
 type ClusterRecover struct {
-	// Force Has to be true.
+	// Force Must be true.
 	Force bool `json:"force"`
 }
 
@@ -511,27 +511,27 @@ type ClusterStatus struct {
 	Cluster   string                 `json:"cluster"`
 	Discovery ClusterStatusDiscovery `json:"discovery"`
 
-	// Drain How far a node is that gives its sessions to others; absent while it does not.
+	// Drain Progress of the node's drain. Absent while the node is not draining.
 	Drain *ClusterDrain `json:"drain,omitempty"`
 
-	// Leader Name of the node that leads; absent while there is none.
+	// Leader Name of the leader. Absent while there is none.
 	Leader  *string         `json:"leader,omitempty"`
 	Members []ClusterMember `json:"members"`
 
-	// Node The node that answers.
+	// Node Whether this node handled the request.
 	Node string `json:"node"`
 
-	// Note What the node waits for, if it does.
+	// Note What the node is waiting for, if anything.
 	Note *string `json:"note,omitempty"`
 
-	// State Whether the node is a member of a cluster, waits for the nodes to form one with, joins one, or was taken out of one.
+	// State Whether the node is a member, is waiting for other nodes to form a cluster, is joining one, or was removed from one.
 	State ClusterStatusState `json:"state"`
 }
 
 // ClusterStatusDiscovery defines model for ClusterStatus.Discovery.
 type ClusterStatusDiscovery string
 
-// ClusterStatusState Whether the node is a member of a cluster, waits for the nodes to form one with, joins one, or was taken out of one.
+// ClusterStatusState Whether the node is a member, is waiting for other nodes to form a cluster, is joining one, or was removed from one.
 type ClusterStatusState string
 
 // Collected defines model for Collected.
@@ -546,22 +546,22 @@ type Counted struct {
 
 // EffectiveConfig defines model for EffectiveConfig.
 type EffectiveConfig struct {
-	// About What it does.
+	// About Description of the key.
 	About string `json:"about,omitempty"`
 
-	// App The application under which the REST API v3 changes it; absent where only a file can.
+	// App The application name under which REST API v3 changes the key. Absent if the key can only be set in a file.
 	App string `json:"app,omitempty"`
 
-	// Hot Whether a change takes effect at once.
+	// Hot Whether a change takes effect without a restart.
 	Hot    bool                  `json:"hot"`
 	Key    string                `json:"key"`
 	Origin EffectiveConfigOrigin `json:"origin"`
 
-	// Source Where exactly, such as a file and its line; empty for defaults.
+	// Source The exact source, such as a file and line. Empty for a default value.
 	Source string `json:"source"`
 	Value  string `json:"value"`
 
-	// Words What it may be, where these are words.
+	// Words The allowed values of a boolean or enum key.
 	Words []string `json:"words,omitempty"`
 }
 
@@ -609,7 +609,7 @@ type ImportBan struct {
 type ImportBatch struct {
 	Admins []ImportAdmin `json:"admins,omitempty"`
 
-	// Again Also bring what came before and is not here any more.
+	// Again Also import items that were imported before and have since been deleted here.
 	Again        bool                `json:"again,omitempty"`
 	Applications []ImportApplication `json:"applications,omitempty"`
 	Bans         []ImportBan         `json:"bans,omitempty"`
@@ -624,7 +624,7 @@ type ImportDelayed struct {
 	Due     time.Time     `json:"due"`
 	Message ImportMessage `json:"message"`
 
-	// Twin Tells apart those of the same time, topic and payload.
+	// Twin Distinguishes messages that have the same due time, topic and payload.
 	Twin int `json:"twin,omitempty"`
 }
 
@@ -632,12 +632,12 @@ type ImportDelayed struct {
 type ImportMessage struct {
 	At *time.Time `json:"at,omitempty"`
 
-	// Expiry Seconds from at.
+	// Expiry Message expiry interval in seconds, counted from `at`.
 	Expiry  *uint32 `json:"expiry,omitempty"`
 	From    string  `json:"from,omitempty"`
 	Payload []byte  `json:"payload,omitempty"`
 
-	// Properties Of MQTT 5.0, as on the wire.
+	// Properties MQTT 5.0 properties in their wire encoding.
 	Properties []byte  `json:"properties,omitempty"`
 	Qos        uint8   `json:"qos,omitempty"`
 	Retain     bool    `json:"retain,omitempty"`
@@ -650,30 +650,30 @@ type ImportNode struct {
 	AdoptFailures   int64 `json:"adopt_failures"`
 	AdoptedMessages int64 `json:"adopted_messages"`
 
-	// AdoptedSessions Since the node was started.
+	// AdoptedSessions Number of sessions adopted since the node started.
 	AdoptedSessions int64 `json:"adopted_sessions"`
 
 	// Adopts Whether adopt.from is set.
 	Adopts bool `json:"adopts"`
 
-	// Awaited Imported sessions whose client has not come.
+	// Awaited Number of imported sessions whose clients have not connected yet.
 	Awaited int `json:"awaited"`
 
-	// Bridges The client ids that its own bridges have at their far ends.
+	// Bridges The client IDs that this node's bridges use on their remote brokers.
 	Bridges []string `json:"bridges"`
 
-	// Names Some of their client ids.
+	// Names A sample of their client IDs.
 	Names []string `json:"names"`
 	Node  string   `json:"node"`
 }
 
 // ImportNote defines model for ImportNote.
 type ImportNote struct {
-	// Name A key or a plugin; mqtt.acl_file for the rules; empty for all.
+	// Name A configuration key or a plugin name. It is `mqtt.acl_file` for the access rules, and empty for a note about everything.
 	Name string `json:"name"`
 	Node string `json:"node"`
 
-	// State In effect; in effect after a restart; the node keeps its own; it has not come.
+	// State The outcome: applied, applied after a restart, overridden by the node's own value, or not imported.
 	State ImportState `json:"state"`
 	Todo  string      `json:"todo,omitempty"`
 	Why   string      `json:"why,omitempty"`
@@ -702,31 +702,31 @@ type ImportSession struct {
 
 // ImportSetup defines model for ImportSetup.
 type ImportSetup struct {
-	// Check Only say whether it would be refused.
+	// Check Validate the request without applying it.
 	Check bool `json:"check,omitempty"`
 
-	// Files By the keys that name them.
+	// Files File contents, by the configuration key that refers to each file.
 	Files map[string][]byte `json:"files,omitempty"`
 
-	// FirstRules Asked before those, or before the rules of the node.
+	// FirstRules Rules that are checked before `rules`, or before the node's own rules.
 	FirstRules string `json:"first_rules,omitempty"`
 
-	// Plugins In the order of loading.
+	// Plugins Plugins in load order.
 	Plugins []string `json:"plugins,omitempty"`
 
-	// Rules A whole acl.conf.
+	// Rules A complete acl.conf.
 	Rules    string            `json:"rules,omitempty"`
 	Settings map[string]string `json:"settings,omitempty"`
 }
 
-// ImportState In effect; in effect after a restart; the node keeps its own; it has not come.
+// ImportState The outcome: applied, applied after a restart, overridden by the node's own value, or not imported.
 type ImportState string
 
 // ImportStatus defines model for ImportStatus.
 type ImportStatus struct {
 	Nodes []ImportNode `json:"nodes"`
 
-	// Silent Members that have not answered.
+	// Silent Members that did not respond.
 	Silent []string `json:"silent"`
 }
 
@@ -741,21 +741,21 @@ type ImportSubscription struct {
 	Share             string `json:"share,omitempty"`
 }
 
-// ImportTallies By the names of the lists of a batch, and subscriptions and queued.
+// ImportTallies Keyed by the list names of a batch, plus `subscriptions` and `queued`.
 type ImportTallies map[string]ImportTally
 
 // ImportTally defines model for ImportTally.
 type ImportTally struct {
-	// Faults Why some of the others have not come.
+	// Faults Errors for a sample of the items that failed.
 	Faults []string `json:"faults,omitempty"`
 
-	// Here The node has them.
+	// Here Number of items that the node now has.
 	Here int `json:"here"`
 
-	// Kept The node has something newer or of its own, or their time is over.
+	// Kept Number of items skipped because they have expired or the node has a newer or local version.
 	Kept int `json:"kept"`
 
-	// KeptNames Some of those.
+	// KeptNames A sample of the skipped items' names.
 	KeptNames []string `json:"kept_names,omitempty"`
 }
 
@@ -770,17 +770,17 @@ type ImportUser struct {
 
 // LoginTest defines model for LoginTest.
 type LoginTest struct {
-	// Address IP address of the client, which rules may be about.
+	// Address The client's IP address, for rules that depend on it.
 	Address  *string `json:"address,omitempty"`
 	ClientId string  `json:"client_id"`
 
-	// Password Without it the client gives no password.
+	// Password Omit it to test a client that has no password.
 	Password *string `json:"password,omitempty"`
 
-	// Topic A topic, or a filter to subscribe to, that the access rules are asked about.
+	// Topic A topic or filter to check against the access rules.
 	Topic *string `json:"topic,omitempty"`
 
-	// Username Without it the client gives no name.
+	// Username Omit it to test a client that has no username.
 	Username *string `json:"username,omitempty"`
 }
 
@@ -792,7 +792,7 @@ type LoginTested struct {
 	Publish   *TopicTested   `json:"publish,omitempty"`
 	Subscribe *TopicTested   `json:"subscribe,omitempty"`
 
-	// Superuser Whether no access rule holds for it.
+	// Superuser Whether the client bypasses the access rules.
 	Superuser bool `json:"superuser"`
 }
 
@@ -803,32 +803,32 @@ type NewPassword struct {
 
 // NodeStatus defines model for NodeStatus.
 type NodeStatus struct {
-	// Compatible Releases whose APIs are spoken.
+	// Compatible The EMQ releases whose APIs the node implements.
 	//
 	// Example: 2.3.11, 3.0.1
 	Compatible string `json:"compatible"`
 
-	// Cores Processors, by quota where there is one.
+	// Cores Number of CPUs, or the CPU quota if there is one.
 	Cores   float64 `json:"cores"`
 	DataDir string  `json:"data_dir"`
 
-	// Descriptors Limit of open files and sockets, 0 if unknown.
+	// Descriptors Limit on open files and sockets, or 0 if it is unknown.
 	Descriptors int64 `json:"descriptors"`
 
-	// Go Go release, system and architecture.
+	// Go Go version, operating system and architecture.
 	//
 	// Example: go1.26.8 linux/amd64
 	Go        string         `json:"go"`
 	Listeners []OpenListener `json:"listeners"`
 
-	// Memory Bytes of memory, by limit where there is one; 0 if unknown.
+	// Memory Memory in bytes, or the memory limit if there is one. 0 if it is unknown.
 	Memory int64 `json:"memory"`
 
 	// Node Example: emqx@127.0.0.1
 	Node          string `json:"node"`
 	UptimeSeconds int64  `json:"uptime_seconds"`
 
-	// Version Release of Lacewing.
+	// Version Lacewing version.
 	//
 	// Example: 0.1.0
 	Version string `json:"version"`
@@ -847,7 +847,7 @@ type OpenListener struct {
 type PeerAdmission struct {
 	Address string `json:"address"`
 
-	// Check Only say whether it would be taken in.
+	// Check Only check whether the node would be admitted.
 	Check   *bool  `json:"check,omitempty"`
 	Id      string `json:"id"`
 	Level   int    `json:"level"`
@@ -857,13 +857,13 @@ type PeerAdmission struct {
 
 // PeerAdopted defines model for PeerAdopted.
 type PeerAdopted struct {
-	// Left Those that could not be taken now.
+	// Left The clients whose sessions could not be moved now.
 	Left []string `json:"left"`
 }
 
 // PeerAdoption defines model for PeerAdoption.
 type PeerAdoption struct {
-	// Clients Identifiers of the clients whose sessions are to be taken from the node that asks.
+	// Clients IDs of the clients whose sessions are to be moved from the calling node.
 	Clients []string `json:"clients"`
 }
 
@@ -878,14 +878,14 @@ type PeerAlarm struct {
 
 // PeerApplied defines model for PeerApplied.
 type PeerApplied struct {
-	// Index Where the command stands in the log.
+	// Index Log index of the command.
 	Index int64 `json:"index"`
 
-	// Outcome 0 done, 1 exists, 2 not found, 3 too many.
+	// Outcome 0 applied, 1 already exists, 2 not found, 3 limit reached.
 	Outcome int `json:"outcome"`
 }
 
-// PeerAuthor Who leaves a will, for the access rules.
+// PeerAuthor The client that set a will, for checking the access rules.
 type PeerAuthor struct {
 	Bridge       bool      `json:"bridge,omitempty"`
 	CleanStart   bool      `json:"clean_start,omitempty"`
@@ -913,13 +913,13 @@ type PeerClient struct {
 	KeepAlive   int       `json:"keep_alive"`
 	Mountpoint  *string   `json:"mountpoint,omitempty"`
 
-	// Peer Address and port.
+	// Peer IP address and port.
 	Peer      string  `json:"peer"`
 	PeerCert  *string `json:"peer_cert,omitempty"`
 	Protocol  string  `json:"protocol"`
 	Superuser bool    `json:"superuser"`
 
-	// Traffic What a connection has carried. Nodes of 0.1 do not say.
+	// Traffic Traffic counters of a connection. Nodes of release 0.1 omit them.
 	Traffic   *PeerTraffic `json:"traffic,omitempty"`
 	Username  string       `json:"username"`
 	Version   int          `json:"version"`
@@ -936,7 +936,7 @@ type PeerClientName struct {
 type PeerClientPage struct {
 	Items []PeerClient `json:"items"`
 
-	// Total Rows of the whole list.
+	// Total Total number of rows in the list.
 	Total int `json:"total"`
 }
 
@@ -945,22 +945,25 @@ type PeerCounters map[string]int64
 
 // PeerDistribution defines model for PeerDistribution.
 type PeerDistribution struct {
-	// Counts By powers of two.
+	// Counts Counts in power-of-two buckets.
 	Counts []int64 `json:"counts"`
 	Sum    int64   `json:"sum"`
 }
 
 // PeerFailure defines model for PeerFailure.
 type PeerFailure struct {
-	// Kind What went wrong, a word.
+	// Kind Machine-readable error kind.
 	Kind    string `json:"kind"`
 	Message string `json:"message"`
 
-	// Subject What it is about.
+	// Subject What the error is about.
 	Subject *string `json:"subject,omitempty"`
+
+	// UnknownKey The request named a configuration key that does not exist.
+	UnknownKey bool `json:"unknown_key,omitempty"`
 }
 
-// PeerFence Orders the claims to a client identifier.
+// PeerFence Orders the claims to a client ID.
 type PeerFence struct {
 	Count int64 `json:"count"`
 	Epoch int64 `json:"epoch"`
@@ -970,7 +973,7 @@ type PeerFence struct {
 type PeerHomeClaim struct {
 	ClientId string `json:"client_id"`
 
-	// Token Names the claim; the same when it is repeated.
+	// Token Identifies the claim, and stays the same when the claim is repeated.
 	Token string `json:"token"`
 }
 
@@ -978,22 +981,22 @@ type PeerHomeClaim struct {
 type PeerHomeClaims struct {
 	Claims []PeerHomeClaim `json:"claims"`
 
-	// Epoch Of the marks by which the owner was chosen.
+	// Epoch Epoch of the liveness table from which the owner was chosen.
 	Epoch int64 `json:"epoch"`
 }
 
 // PeerHomeGrant defines model for PeerHomeGrant.
 type PeerHomeGrant struct {
-	// Fence Orders the claims to a client identifier.
+	// Fence Orders the claims to a client ID.
 	Fence *PeerFence `json:"fence,omitempty"`
 
-	// Held Orders the claims to a client identifier.
+	// Held Orders the claims to a client ID.
 	Held *PeerFence `json:"held,omitempty"`
 
-	// Holder Identity of the node that has the session so far.
+	// Holder ID of the node that currently has the session.
 	Holder string `json:"holder,omitempty"`
 
-	// Lost The holder is down.
+	// Lost Whether that node is down.
 	Lost  bool               `json:"lost,omitempty"`
 	State PeerHomeGrantState `json:"state"`
 }
@@ -1010,19 +1013,19 @@ type PeerHomeGrants struct {
 type PeerHomeMoved struct {
 	ClientId string `json:"client_id"`
 
-	// Fence Orders the claims to a client identifier.
+	// Fence Orders the claims to a client ID.
 	Fence PeerFence `json:"fence"`
 
-	// To Identity of the node that the session has moved to.
+	// To ID of the node to which the session has moved.
 	To string `json:"to"`
 }
 
 // PeerHomePage defines model for PeerHomePage.
 type PeerHomePage struct {
-	// Moved Clients whose sessions have moved away and may still have messages on their way here.
+	// Moved Clients whose sessions have moved to another node and may still have messages in transit to this one.
 	Moved []PeerHomeMoved `json:"moved,omitempty"`
 
-	// Next Where the next page begins; absent at the end.
+	// Next Start of the next page. Absent on the last page.
 	Next string        `json:"next,omitempty"`
 	Rows []PeerHomeRow `json:"rows"`
 }
@@ -1031,42 +1034,42 @@ type PeerHomePage struct {
 type PeerHomePull struct {
 	Epoch int64 `json:"epoch"`
 
-	// From Where the page begins; absent at first.
+	// From Start of the page. Absent for the first page.
 	From string `json:"from,omitempty"`
 
-	// Shards A bit for each of the 1024 shards.
+	// Shards A bitmap of the 1024 shards.
 	Shards []byte `json:"shards"`
 }
 
 // PeerHomeReport defines model for PeerHomeReport.
 type PeerHomeReport struct {
-	// Boot Of lost: its process.
+	// Boot For `lost`: that node's process.
 	Boot     string `json:"boot,omitempty"`
 	ClientId string `json:"client_id"`
 
-	// Fence Orders the claims to a client identifier.
+	// Fence Orders the claims to a client ID.
 	Fence PeerFence `json:"fence"`
 
-	// Home Of lost: identity of the node that is down.
+	// Home For `lost`: ID of the node that is down.
 	Home string `json:"home,omitempty"`
 
-	// Kind coming: the client is about to be let in, and leaves this will, from feature level 3 on; have: the client is here; gone: its session has ended; left: the claim came to nothing; lost: the client of a node that is down, from who has kept it so far. From an owner: discard: the session is elsewhere since; publish, drop: what is to become of the will that the session had before a restart.
+	// Kind `coming`: the client is about to be admitted with this will (feature level 3 and later). `have`: the client is on the reporting node. `gone`: its session has ended. `left`: the claim was abandoned. `lost`: the client belongs to a node that is down, as reported by the node that tracked it so far. A shard owner sends the other kinds. `discard`: the session is now on another node. `publish` and `drop`: what to do with a will that the session had before a restart.
 	Kind PeerHomeReportKind `json:"kind"`
 
-	// Since Of lost: which life of it.
+	// Since For `lost`: that node's incarnation.
 	Since int64     `json:"since,omitempty"`
 	Will  *PeerWill `json:"will,omitempty"`
 
-	// WillAt When the will is due, nanoseconds since the epoch; 0 while the client is connected.
+	// WillAt When the will is due, in Unix nanoseconds. 0 while the client is connected.
 	WillAt int64 `json:"will_at,omitempty"`
 }
 
-// PeerHomeReportKind coming: the client is about to be let in, and leaves this will, from feature level 3 on; have: the client is here; gone: its session has ended; left: the claim came to nothing; lost: the client of a node that is down, from who has kept it so far. From an owner: discard: the session is elsewhere since; publish, drop: what is to become of the will that the session had before a restart.
+// PeerHomeReportKind `coming`: the client is about to be admitted with this will (feature level 3 and later). `have`: the client is on the reporting node. `gone`: its session has ended. `left`: the claim was abandoned. `lost`: the client belongs to a node that is down, as reported by the node that tracked it so far. A shard owner sends the other kinds. `discard`: the session is now on another node. `publish` and `drop`: what to do with a will that the session had before a restart.
 type PeerHomeReportKind string
 
 // PeerHomeReports defines model for PeerHomeReports.
 type PeerHomeReports struct {
-	// Again Reports were lost: the node has to be asked for all of its clients again.
+	// Again Reports were lost, so the receiver must fetch all of the sender's clients again.
 	Again   bool             `json:"again,omitempty"`
 	Epoch   int64            `json:"epoch"`
 	Reports []PeerHomeReport `json:"reports"`
@@ -1076,10 +1079,10 @@ type PeerHomeReports struct {
 type PeerHomeRow struct {
 	ClientId string `json:"client_id"`
 
-	// Fence Orders the claims to a client identifier.
+	// Fence Orders the claims to a client ID.
 	Fence PeerFence `json:"fence"`
 
-	// Held The session had a will before a restart and waits to be told what becomes of it.
+	// Held The session had a will before a restart, and is waiting for the decision to publish or drop it.
 	Held   bool      `json:"held,omitempty"`
 	Will   *PeerWill `json:"will,omitempty"`
 	WillAt int64     `json:"will_at,omitempty"`
@@ -1098,7 +1101,7 @@ type PeerListener struct {
 	MaxConnections int    `json:"max_connections"`
 	Protocol       string `json:"protocol"`
 
-	// Service api or dashboard, empty for MQTT.
+	// Service `api` or `dashboard`, or empty for MQTT.
 	Service string `json:"service"`
 
 	// Shutdowns Closed connections by reason.
@@ -1113,7 +1116,7 @@ type PeerListing struct {
 
 // PeerMessage defines model for PeerMessage.
 type PeerMessage struct {
-	// From A label of the sender.
+	// From A label for the sender.
 	From    string `json:"from"`
 	Payload []byte `json:"payload"`
 	Qos     int    `json:"qos"`
@@ -1125,13 +1128,13 @@ type PeerMessage struct {
 type PeerMoveCommit struct {
 	ClientId string `json:"client_id"`
 
-	// Fence Orders the claims to a client identifier.
+	// Fence Orders the claims to a client ID.
 	Fence PeerFence `json:"fence"`
 
-	// Nodes Identities of all nodes that the one that asks has links to.
+	// Nodes IDs of all nodes to which the calling node has links.
 	Nodes []string `json:"nodes"`
 
-	// Token Names the move.
+	// Token Identifies the move.
 	Token string `json:"token"`
 }
 
@@ -1145,16 +1148,16 @@ type PeerMoveRelease struct {
 type PeerMoveRequest struct {
 	ClientId string `json:"client_id"`
 
-	// End The session is not to go on.
+	// End End the session instead of moving it.
 	End bool `json:"end,omitempty"`
 
-	// Fence Orders the claims to a client identifier.
+	// Fence Orders the claims to a client ID.
 	Fence PeerFence `json:"fence"`
 
-	// SameUserOnly The zone of that client rejects it if the session belongs to another user.
+	// SameUserOnly The connecting client's zone rejects it if the session belongs to another user.
 	SameUserOnly bool `json:"same_user_only,omitempty"`
 
-	// Username Username of the client that asks, empty if it has none. Absent if no client asks.
+	// Username Username of the connecting client, or empty if it has none. Absent if the move was not caused by a client.
 	Username *string `json:"username,omitempty"`
 }
 
@@ -1169,12 +1172,12 @@ type PeerMoveState struct {
 	CleanStart bool  `json:"clean_start,omitempty"`
 	CreatedAt  int64 `json:"created_at,omitempty"`
 
-	// ExpireIn Nanoseconds until it ends if its client does not come; absent: not known.
+	// ExpireIn Nanoseconds until the session expires if its client does not connect. Absent if it is unknown.
 	ExpireIn int64 `json:"expire_in,omitempty"`
 	Expiry   int64 `json:"expiry,omitempty"`
 	Found    bool  `json:"found"`
 
-	// Moved Identity of the node that it has moved to already.
+	// Moved ID of the node to which the session has already moved.
 	Moved string `json:"moved,omitempty"`
 
 	// Rejected The session belongs to another user and is unchanged.
@@ -1194,7 +1197,7 @@ type PeerMoveState struct {
 type PeerMoveSubscription struct {
 	Filter string `json:"filter"`
 
-	// Given It is still to be given the retained messages of the topics behind this one, in the order of their names; absent: none.
+	// Given Retained messages whose topics sort after this one have yet to be delivered for the subscription. Absent if none are pending.
 	Given             *string `json:"given,omitempty"`
 	Id                int64   `json:"id,omitempty"`
 	NoLocal           bool    `json:"no_local,omitempty"`
@@ -1224,7 +1227,7 @@ type PeerNode struct {
 type PeerPlugin struct {
 	Active bool `json:"active"`
 
-	// Name Without prefix.
+	// Name Plugin name without a prefix.
 	Name string       `json:"name"`
 	V2   *PeerListing `json:"v2,omitempty"`
 	V3   *PeerListing `json:"v3,omitempty"`
@@ -1238,7 +1241,7 @@ type PeerPluginConfig struct {
 
 // PeerPluginName defines model for PeerPluginName.
 type PeerPluginName struct {
-	// Plugin With or without prefix.
+	// Plugin Plugin name, with or without a prefix.
 	Plugin string `json:"plugin"`
 }
 
@@ -1254,7 +1257,7 @@ type PeerPluginSetting struct {
 type PeerRoutePage struct {
 	Items []string `json:"items"`
 
-	// Total Rows of the whole list.
+	// Total Total number of rows in the list.
 	Total int `json:"total"`
 }
 
@@ -1271,7 +1274,7 @@ type PeerSession struct {
 	Dropped      int64     `json:"dropped"`
 	Enqueued     int64     `json:"enqueued"`
 
-	// Expiry Seconds.
+	// Expiry Uptime in seconds.
 	Expiry           int64  `json:"expiry"`
 	Inflight         int    `json:"inflight"`
 	MaxAwaitingRel   int    `json:"max_awaiting_rel"`
@@ -1287,7 +1290,7 @@ type PeerSession struct {
 type PeerSessionPage struct {
 	Items []PeerSession `json:"items"`
 
-	// Total Rows of the whole list.
+	// Total Total number of rows in the list.
 	Total int `json:"total"`
 }
 
@@ -1303,35 +1306,35 @@ type PeerSetting struct {
 type PeerState struct {
 	Address string `json:"address"`
 
-	// Applied How far it has come in the log.
+	// Applied Index of the last applied log entry.
 	Applied int64 `json:"applied"`
 
-	// Boot Names the process; absent while it does not serve clients yet.
+	// Boot Identifies the current process. Absent until the node serves clients.
 	Boot *string `json:"boot,omitempty"`
 
-	// Empty It has nothing of any cluster on disk.
+	// Empty Whether the node has no cluster state on disk.
 	Empty bool `json:"empty"`
 
-	// HeardMs How long ago the node that asks has answered this one, milliseconds; absent when it has not.
+	// HeardMs Milliseconds since the calling node last responded to this node. Absent if it never has.
 	HeardMs *int64 `json:"heard_ms,omitempty"`
 	Id      string `json:"id"`
 
-	// Leader Identity of the leader that it knows.
+	// Leader ID of the leader as the node knows it.
 	Leader *string `json:"leader,omitempty"`
 	Level  int     `json:"level"`
 
-	// Marks Epoch of the marks that it knows.
+	// Marks Epoch of the node's liveness table.
 	Marks *int64 `json:"marks,omitempty"`
 
-	// Member It is in a cluster, if only of its own.
+	// Member Whether the node is in a cluster, including a single-node cluster.
 	Member bool   `json:"member"`
 	Name   string `json:"name"`
 
-	// Roll With whom it would form a cluster, as a hash; empty when it would with nobody.
+	// Roll Hash of the nodes with which this node would bootstrap a cluster. Empty if there are none.
 	Roll    string `json:"roll"`
 	Version string `json:"version"`
 
-	// You The node that asks is a member of the same cluster.
+	// You Whether the calling node is a member of the same cluster.
 	You bool `json:"you"`
 }
 
@@ -1375,7 +1378,7 @@ type PeerSubscription struct {
 type PeerSubscriptionPage struct {
 	Items []PeerSubscription `json:"items"`
 
-	// Total Rows of the whole list.
+	// Total Total number of rows in the list.
 	Total int `json:"total"`
 }
 
@@ -1385,7 +1388,7 @@ type PeerTopic struct {
 	Topic    string `json:"topic"`
 }
 
-// PeerTraffic What a connection has carried. Nodes of 0.1 do not say.
+// PeerTraffic Traffic counters of a connection. Nodes of release 0.1 omit them.
 type PeerTraffic struct {
 	BytesReceived    int64 `json:"bytes_received"`
 	BytesSent        int64 `json:"bytes_sent"`
@@ -1398,13 +1401,13 @@ type PeerTraffic struct {
 
 // PeerWill defines model for PeerWill.
 type PeerWill struct {
-	// Author Who leaves a will, for the access rules.
+	// Author The client that set a will, for checking the access rules.
 	Author *PeerAuthor `json:"author,omitempty"`
 
-	// Delay Seconds.
+	// Delay Uptime in seconds.
 	Delay int64 `json:"delay,omitempty"`
 
-	// Expiry Message expiry interval, seconds.
+	// Expiry Message expiry interval in seconds.
 	Expiry     *int64  `json:"expiry,omitempty"`
 	From       string  `json:"from,omitempty"`
 	Payload    []byte  `json:"payload"`
@@ -1425,7 +1428,7 @@ type PluginNeed struct {
 	// What Example: MySQL server 10.0.0.1:3306
 	What string `json:"what"`
 
-	// Why The latest error, without secrets.
+	// Why The most recent error, with secrets masked.
 	//
 	// Example: dial tcp 10.0.0.1:3306: connection refused
 	Why string `json:"why"`
@@ -1444,7 +1447,7 @@ type Reloaded struct {
 type RetainedMessage struct {
 	At time.Time `json:"at"`
 
-	// From Client identifier of the publisher.
+	// From Client ID of the publisher.
 	From  string `json:"from"`
 	Qos   int    `json:"qos"`
 	Size  int    `json:"size"`
@@ -1461,7 +1464,7 @@ type RetainedPage struct {
 type RunningTrace struct {
 	ClientId string `json:"client_id,omitempty"`
 
-	// File On the machine of the caller.
+	// File Path on the caller's machine.
 	File  string    `json:"file"`
 	Since time.Time `json:"since"`
 	Topic string    `json:"topic,omitempty"`
@@ -1469,22 +1472,22 @@ type RunningTrace struct {
 
 // Script defines model for Script.
 type Script struct {
-	// Calls Since it was loaded.
+	// Calls Number of calls since the script was loaded.
 	Calls int64 `json:"calls"`
 
-	// Error The latest, with file and line.
+	// Error The most recent error, with its file and line.
 	Error *string `json:"error,omitempty"`
 
-	// Failures Calls that failed, in the log or not.
+	// Failures Number of failed calls, whether or not they were logged.
 	Failures int64 `json:"failures"`
 
-	// File Its path on the node.
+	// File Path of the file on the node.
 	File string `json:"file"`
 
-	// Hooks The functions that are called.
+	// Hooks The hook functions that the script defines.
 	Hooks []string `json:"hooks"`
 
-	// Name Without `.lua`.
+	// Name File name without `.lua`.
 	Name  string      `json:"name"`
 	State ScriptState `json:"state"`
 }
@@ -1497,56 +1500,56 @@ type ScriptAction string
 
 // StoreStatus defines model for StoreStatus.
 type StoreStatus struct {
-	// Bytes Size of its files.
+	// Bytes Size of the store's files, in bytes.
 	Bytes int64 `json:"bytes"`
 
-	// Changes Changes in them.
+	// Changes Number of changes in those commits.
 	Changes int64 `json:"changes"`
 
-	// CommitP50Seconds From the first change of a group to its commit, median, to a power of two.
+	// CommitP50Seconds Median time from the first change of a group to its commit, rounded up to a power of two.
 	CommitP50Seconds float64 `json:"commit_p50_seconds"`
 	CommitP99Seconds float64 `json:"commit_p99_seconds"`
 
-	// Commits Groups of changes written since the start.
+	// Commits Number of group commits since the start.
 	Commits int64 `json:"commits"`
 
-	// Committed Of these what is committed.
+	// Committed Bytes of those changes that are committed.
 	Committed      int64                 `json:"committed"`
 	CommittedBytes int64                 `json:"committed_bytes"`
 	Durability     StoreStatusDurability `json:"durability"`
 
-	// Error Why new messages that have to be stored are refused; absent while they are not.
+	// Error Why messages that must be persisted are being rejected. Absent while they are accepted.
 	Error *string `json:"error,omitempty"`
 
-	// Faults Writes and syncs that failed.
+	// Faults Number of failed writes and syncs.
 	Faults int64 `json:"faults"`
 
-	// GroupP50 Changes in a group, median, to a power of two.
+	// GroupP50 Median number of changes per commit, rounded up to a power of two.
 	GroupP50 float64 `json:"group_p50"`
 	GroupP99 float64 `json:"group_p99"`
 
-	// LiveBytes What still holds, estimated.
+	// LiveBytes Estimated size of the live data, in bytes.
 	LiveBytes int64 `json:"live_bytes"`
 
-	// MaxBytes Limit of it, 0 for none.
+	// MaxBytes Size limit in bytes, or 0 for no limit.
 	MaxBytes int64 `json:"max_bytes"`
 
-	// Promise What an acknowledged message survives with it.
+	// Promise What an acknowledged message survives in this durability mode.
 	Promise string `json:"promise"`
 
-	// RewrittenBytes Written again to free older files.
+	// RewrittenBytes Bytes rewritten by compaction.
 	RewrittenBytes int64 `json:"rewritten_bytes"`
 
-	// Segments Files.
+	// Segments Number of segment files.
 	Segments int `json:"segments"`
 
 	// Staged Bytes of all changes so far.
 	Staged int64 `json:"staged"`
 
-	// SyncSeconds Time spent in them.
+	// SyncSeconds Total time spent in disk syncs, in seconds.
 	SyncSeconds float64 `json:"sync_seconds"`
 
-	// Syncs Times that the disk was made to keep what was written.
+	// Syncs Number of disk syncs.
 	Syncs int64 `json:"syncs"`
 }
 
@@ -1569,14 +1572,14 @@ type TracedPacket struct {
 	Direction TracedPacketDirection `json:"direction"`
 	Dup       *bool                 `json:"dup,omitempty"`
 
-	// Missed Packets since the line before that were not shown.
+	// Missed Number of packets skipped since the previous line.
 	Missed   *int64 `json:"missed,omitempty"`
 	PacketId *int   `json:"packet_id,omitempty"`
 	Peer     string `json:"peer"`
 	Qos      *int   `json:"qos,omitempty"`
 	Retain   *bool  `json:"retain,omitempty"`
 
-	// Size Bytes of the payload.
+	// Size Payload size in bytes.
 	Size  *int    `json:"size,omitempty"`
 	Topic *string `json:"topic,omitempty"`
 
@@ -1589,36 +1592,36 @@ type TracedPacketDirection string
 
 // VM defines model for VM.
 type VM struct {
-	// Memory Bytes.
+	// Memory Memory statistics. Sizes are in bytes.
 	Memory struct {
 		Collections   int64      `json:"collections"`
 		Heap          int64      `json:"heap"`
 		LastCollected *time.Time `json:"last_collected,omitempty"`
 
-		// NextCollect Heap size at which garbage is collected next.
+		// NextCollect Heap size at which the next garbage collection starts.
 		NextCollect int64 `json:"next_collect"`
 		Objects     int64 `json:"objects"`
 
-		// PauseSeconds All pauses together.
+		// PauseSeconds Total duration of garbage collection pauses.
 		PauseSeconds float64 `json:"pause_seconds"`
 
 		// Process Resident size of the process, 0 if unknown.
 		Process int64 `json:"process"`
 
-		// Released Given back to the system.
+		// Released Memory returned to the operating system.
 		Released int64 `json:"released"`
 		Stacks   int64 `json:"stacks"`
 
-		// Total What the runtime has from the system.
+		// Total Memory that the runtime has obtained from the operating system.
 		Total int64 `json:"total"`
 
-		// Used Objects that live or are not collected yet.
+		// Used Live objects and garbage that has not been collected yet.
 		Used int64 `json:"used"`
 	} `json:"memory"`
 	Scheduler struct {
 		Goroutines int `json:"goroutines"`
 
-		// LatencyP50Seconds How long goroutines waited to run, since the start.
+		// LatencyP50Seconds Median time that goroutines have waited to run since the start.
 		LatencyP50Seconds float64 `json:"latency_p50_seconds"`
 		LatencyP99Seconds float64 `json:"latency_p99_seconds"`
 		Processors        int     `json:"processors"`
@@ -1661,22 +1664,22 @@ type Unavailable = Failure
 
 // SwitchScriptParams defines parameters for SwitchScript.
 type SwitchScriptParams struct {
-	// Script Name of the file, with or without `.lua`, and without a folder.
+	// Script File name without a directory. The `.lua` suffix is optional.
 	Script string `form:"script" json:"script"`
 }
 
 // PeerClientParams defines parameters for PeerClient.
 type PeerClientParams struct {
-	// ClientId The client identifier.
+	// ClientId The client ID.
 	ClientId PeerClientID `form:"client_id" json:"client_id"`
 }
 
 // PeerClientsParams defines parameters for PeerClients.
 type PeerClientsParams struct {
-	// Offset Rows to pass over.
+	// Offset Number of rows to skip.
 	Offset PeerOffset `form:"offset" json:"offset"`
 
-	// Limit Rows of the page.
+	// Limit Maximum number of rows.
 	Limit PeerLimit `form:"limit" json:"limit"`
 }
 
@@ -1688,10 +1691,10 @@ type PeerPluginConfigParams struct {
 
 // PeerRoutesParams defines parameters for PeerRoutes.
 type PeerRoutesParams struct {
-	// Offset Rows to pass over.
+	// Offset Number of rows to skip.
 	Offset PeerOffset `form:"offset" json:"offset"`
 
-	// Limit Rows of the page.
+	// Limit Maximum number of rows.
 	Limit PeerLimit `form:"limit" json:"limit"`
 }
 
@@ -1703,16 +1706,16 @@ type PeerRoutesOfParams struct {
 
 // PeerSessionParams defines parameters for PeerSession.
 type PeerSessionParams struct {
-	// ClientId The client identifier.
+	// ClientId The client ID.
 	ClientId PeerClientID `form:"client_id" json:"client_id"`
 }
 
 // PeerSessionsParams defines parameters for PeerSessions.
 type PeerSessionsParams struct {
-	// Offset Rows to pass over.
+	// Offset Number of rows to skip.
 	Offset PeerOffset `form:"offset" json:"offset"`
 
-	// Limit Rows of the page.
+	// Limit Maximum number of rows.
 	Limit PeerLimit `form:"limit" json:"limit"`
 }
 
@@ -1724,16 +1727,16 @@ type PeerSettingsParams struct {
 
 // PeerSubscriptionsParams defines parameters for PeerSubscriptions.
 type PeerSubscriptionsParams struct {
-	// Offset Rows to pass over.
+	// Offset Number of rows to skip.
 	Offset PeerOffset `form:"offset" json:"offset"`
 
-	// Limit Rows of the page.
+	// Limit Maximum number of rows.
 	Limit PeerLimit `form:"limit" json:"limit"`
 }
 
 // PeerSubscriptionsOfParams defines parameters for PeerSubscriptionsOf.
 type PeerSubscriptionsOfParams struct {
-	// ClientId The client identifier.
+	// ClientId The client ID.
 	ClientId PeerClientID `form:"client_id" json:"client_id"`
 }
 
@@ -1754,31 +1757,31 @@ type CleanRetainedParams struct {
 
 // ListRetainedParams defines parameters for ListRetained.
 type ListRetainedParams struct {
-	// Offset Rows to pass over.
+	// Offset Number of rows to skip.
 	Offset *int `form:"offset,omitempty" json:"offset,omitempty"`
 
-	// Limit Rows of the page.
+	// Limit Maximum number of rows.
 	Limit *int `form:"limit,omitempty" json:"limit,omitempty"`
 }
 
 // TraceParams defines parameters for Trace.
 type TraceParams struct {
-	// ClientId The client identifier.
+	// ClientId The client ID.
 	ClientId *string `form:"client_id,omitempty" json:"client_id,omitempty"`
 
 	// Topic A topic filter.
 	Topic *string `form:"topic,omitempty" json:"topic,omitempty"`
 
-	// Seconds The longest time.
+	// Seconds Time limit in seconds.
 	Seconds *int `form:"seconds,omitempty" json:"seconds,omitempty"`
 
-	// File Where the caller keeps the packets. The trace is listed with it then, and others can stop it.
+	// File The file to which the caller writes the trace. A trace with a file appears in the list of traces and can be stopped by other callers.
 	File *string `form:"file,omitempty" json:"file,omitempty"`
 }
 
 // StopTracesParams defines parameters for StopTraces.
 type StopTracesParams struct {
-	// ClientId The client identifier.
+	// ClientId The client ID.
 	ClientId *string `form:"client_id,omitempty" json:"client_id,omitempty"`
 
 	// Topic The topic filter.
@@ -1787,10 +1790,10 @@ type StopTracesParams struct {
 
 // VmProfileParams defines parameters for VmProfile.
 type VmProfileParams struct {
-	// Seconds The length of a processor profile.
+	// Seconds Duration of a CPU profile, in seconds.
 	Seconds *int `form:"seconds,omitempty" json:"seconds,omitempty"`
 
-	// Debug 0 for the form that `go tool pprof` reads, 1 or 2 for text.
+	// Debug 0 for the binary format of `go tool pprof`, 1 or 2 for text.
 	Debug *int `form:"debug,omitempty" json:"debug,omitempty"`
 }
 
@@ -1937,64 +1940,64 @@ func WithRequestEditorFn(fn RequestEditorFn) ClientOption {
 // The interface specification for the client above.
 type ClientInterface interface {
 
-	// TestLoginWithBody Ask who would let a client in, and to which topic
+	// TestLoginWithBody Test a login and topic access
 	//
-	// Each authenticator is asked in its order, and then each source of access rules, up to the one that decides. Nobody connects, and nothing is published. What a database or a service is asked is what a login would ask it.
+	// Runs the authenticators in order, then the ACL sources, until one decides. No client connects and nothing is published. Databases and external services receive the same queries as for a real login.
 	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with POST /auth/test (the `TestLogin` operationId).
 	TestLoginWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// TestLogin Ask who would let a client in, and to which topic
+	// TestLogin Test a login and topic access
 	//
-	// Each authenticator is asked in its order, and then each source of access rules, up to the one that decides. Nobody connects, and nothing is published. What a database or a service is asked is what a login would ask it.
+	// Runs the authenticators in order, then the ACL sources, until one decides. No client connects and nothing is published. Databases and external services receive the same queries as for a real login.
 	//
 	// Takes a body of the `application/json` content type.
 	//
 	// Corresponds with POST /auth/test (the `TestLogin` operationId).
 	TestLogin(ctx context.Context, body TestLoginJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// Backup Copy the metadata
+	// Backup Back up the metadata
 	//
-	// A copy of all stored metadata: users, applications, bans, configuration, plugin states and credentials. It holds secrets: keep it as such.
+	// Returns a backup of all metadata: admin users, API keys, bans, settings, plugin states and credentials. The backup contains secrets, so store it securely.
 	//
 	// Corresponds with GET /backup (the `Backup` operationId).
 	Backup(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// ClusterStatus Show the cluster
+	// ClusterStatus Get the cluster's status
 	//
-	// The members of the cluster as the node that answers knows them, who leads, and who is down since when.
+	// Returns the members as this node sees them, including the leader and how long any member has been down.
 	//
 	// Corresponds with GET /cluster (the `ClusterStatus` operationId).
 	ClusterStatus(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// ClusterDrainStop Take clients again
+	// ClusterDrainStop Stop draining a node
 	//
-	// The sessions that other nodes have taken stay there until their clients come back.
+	// Sessions that have already moved stay on their new nodes until their clients reconnect.
 	//
 	// Corresponds with DELETE /cluster/drain (the `ClusterDrainStop` operationId).
 	ClusterDrainStop(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// ClusterDrain Give the sessions to the other nodes
+	// ClusterDrain Drain this node
 	//
-	// For a node that is to leave, or to be stopped for longer. It refuses clients from now on, ends the connections that it has (0x9C, use another server), has the other nodes take its sessions and its delayed messages, and sends what still waits for them. It goes on until it is told to stop, the node leaves or its process ends; `drain` of the status says how far it is. Repeating it is harmless. It is refused where no other node runs.
+	// Prepares the node for leaving the cluster or for a long stop. The node rejects new clients, disconnects the current ones with reason code 0x9C (Use another server), moves its sessions and delayed messages to the other nodes, and delivers the messages queued for those nodes. Draining continues until it is stopped, the node leaves, or the process exits. The `drain` field of the status shows the progress. The request is idempotent, and is rejected if no other node is running.
 	//
 	// Corresponds with POST /cluster/drain (the `ClusterDrain` operationId).
 	ClusterDrain(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// ClusterJoinWithBody Join the cluster of another node
+	// ClusterJoinWithBody Join a cluster
 	//
-	// The node that is asked becomes a member of the cluster of the node that is named, and takes over the metadata of that cluster: its own are given up. When somebody has stored something in them, `force` has to say so. A node that is in a cluster with others has to leave it first.
+	// This node joins the cluster of the named node and replaces its own metadata with the cluster's. If its own metadata has been changed, `force` is required. A node that shares a cluster with other nodes must leave that cluster first.
 	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with POST /cluster/join (the `ClusterJoin` operationId).
 	ClusterJoinWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// ClusterJoin Join the cluster of another node
+	// ClusterJoin Join a cluster
 	//
-	// The node that is asked becomes a member of the cluster of the node that is named, and takes over the metadata of that cluster: its own are given up. When somebody has stored something in them, `force` has to say so. A node that is in a cluster with others has to leave it first.
+	// This node joins the cluster of the named node and replaces its own metadata with the cluster's. If its own metadata has been changed, `force` is required. A node that shares a cluster with other nodes must leave that cluster first.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -2003,7 +2006,7 @@ type ClientInterface interface {
 
 	// ClusterLeaveWithBody Leave the cluster
 	//
-	// The node that is asked hands over what it leads, is taken out of the cluster, and goes on as a cluster of one with empty metadata. It stays out, whatever discovery finds, until it is told to join. It is refused while the node has sessions, delayed messages, or messages for other nodes, unless `now` says that the cluster gives them up: drain it first.
+	// This node hands over leadership if it has it, leaves the cluster, and continues as a single-node cluster with empty metadata. It ignores discovery until it is told to join again. Drain the node first: the request is rejected while the node has sessions, delayed messages or messages for other nodes, unless `now` is set to abandon them.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -2012,223 +2015,221 @@ type ClientInterface interface {
 
 	// ClusterLeave Leave the cluster
 	//
-	// The node that is asked hands over what it leads, is taken out of the cluster, and goes on as a cluster of one with empty metadata. It stays out, whatever discovery finds, until it is told to join. It is refused while the node has sessions, delayed messages, or messages for other nodes, unless `now` says that the cluster gives them up: drain it first.
+	// This node hands over leadership if it has it, leaves the cluster, and continues as a single-node cluster with empty metadata. It ignores discovery until it is told to join again. Drain the node first: the request is rejected while the node has sessions, delayed messages or messages for other nodes, unless `now` is set to abandon them.
 	//
 	// Takes a body of the `application/json` content type.
 	//
 	// Corresponds with POST /cluster/leave (the `ClusterLeave` operationId).
 	ClusterLeave(ctx context.Context, body ClusterLeaveJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// ClusterForceLeave Take a dead node out of the cluster
+	// ClusterForceLeave Remove a dead node from the cluster
 	//
-	// For a node that will not come back. One that runs is refused: it is to leave by itself.
+	// Removes a node that will not return. The request is rejected for a running node, which must leave by itself.
 	//
 	// Corresponds with DELETE /cluster/members/{name} (the `ClusterForceLeave` operationId).
 	ClusterForceLeave(ctx context.Context, name string, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// ClusterRecoverWithBody Make a cluster of this node alone
+	// ClusterRecoverWithBody Recover from a lost quorum
 	//
-	// For a cluster that has lost the majority of its voters for good. The node that is asked goes on alone with the metadata it has; the nodes that are lost must never come back with their data. While there is a leader it is refused.
+	// Use this when a cluster has permanently lost its quorum. This node continues as a single-node cluster with the metadata that it has. The lost nodes must never return with their old data. The request is rejected while the cluster has a leader.
 	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with POST /cluster/recover (the `ClusterRecover` operationId).
 	ClusterRecoverWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// ClusterRecover Make a cluster of this node alone
+	// ClusterRecover Recover from a lost quorum
 	//
-	// For a cluster that has lost the majority of its voters for good. The node that is asked goes on alone with the metadata it has; the nodes that are lost must never come back with their data. While there is a leader it is refused.
+	// Use this when a cluster has permanently lost its quorum. This node continues as a single-node cluster with the metadata that it has. The lost nodes must never return with their old data. The request is rejected while the cluster has a leader.
 	//
 	// Takes a body of the `application/json` content type.
 	//
 	// Corresponds with POST /cluster/recover (the `ClusterRecover` operationId).
 	ClusterRecover(ctx context.Context, body ClusterRecoverJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// EffectiveConfigs List every value and where it came from
+	// EffectiveConfigs List all settings and their origins
 	//
-	// Every key of the node with the value in effect. Secrets are stars.
+	// Returns every configuration key with its effective value. Secrets are masked.
 	//
 	// Corresponds with GET /configs (the `EffectiveConfigs` operationId).
 	EffectiveConfigs(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// ImportStatus Say how far a move has come
+	// ImportStatus Get the progress of a migration
 	//
-	// The imported sessions that wait for their client, and what was adopted, for each node of the cluster.
+	// Returns, for each node, the imported sessions whose clients have not connected yet and what has been adopted from the old broker.
 	//
 	// Corresponds with GET /import (the `ImportStatus` operationId).
 	ImportStatus(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// ImportBatchWithBody Take over users, sessions and messages
+	// ImportBatchWithBody Import users, sessions and messages
 	//
-	// Answers when they are on disk. It may be repeated: what was changed or removed here stays so. An item that is not good is left out and named. The body has 256 MiB at most.
+	// Responds once the data is on disk. The request can be repeated: items that were changed or deleted here since are not overwritten. Invalid items are skipped and reported. The body is limited to 256 MiB.
 	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with POST /import/batch (the `ImportBatch` operationId).
 	ImportBatchWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// ImportBatch Take over users, sessions and messages
+	// ImportBatch Import users, sessions and messages
 	//
-	// Answers when they are on disk. It may be repeated: what was changed or removed here stays so. An item that is not good is left out and named. The body has 256 MiB at most.
+	// Responds once the data is on disk. The request can be repeated: items that were changed or deleted here since are not overwritten. Invalid items are skipped and reported. The body is limited to 256 MiB.
 	//
 	// Takes a body of the `application/json` content type.
 	//
 	// Corresponds with POST /import/batch (the `ImportBatch` operationId).
 	ImportBatch(ctx context.Context, body ImportBatchJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// ImportSetupWithBody Take over settings, files, access rules and plugins
+	// ImportSetupWithBody Import settings, files, access rules and plugins
 	//
-	// They hold on all nodes, beneath whatever a node is told in any other way, and are added to those of earlier calls. 409, and nothing has changed, when one of them is not good or a member is of an older release.
+	// The imported settings apply to all nodes with the lowest precedence, and are added to those of earlier requests. If any item is invalid or a member runs an older release, the request fails with 409 and changes nothing.
 	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with POST /import/setup (the `ImportSetup` operationId).
 	ImportSetupWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// ImportSetup Take over settings, files, access rules and plugins
+	// ImportSetup Import settings, files, access rules and plugins
 	//
-	// They hold on all nodes, beneath whatever a node is told in any other way, and are added to those of earlier calls. 409, and nothing has changed, when one of them is not good or a member is of an older release.
+	// The imported settings apply to all nodes with the lowest precedence, and are added to those of earlier requests. If any item is invalid or a member runs an older release, the request fails with 409 and changes nothing.
 	//
 	// Takes a body of the `application/json` content type.
 	//
 	// Corresponds with POST /import/setup (the `ImportSetup` operationId).
 	ImportSetup(ctx context.Context, body ImportSetupJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// RestartListener Open an MQTT listener anew
+	// RestartListener Restart an MQTT listener
 	//
-	// Closes the listener if it is open, and opens it as it is configured. Who is connected stays.
+	// Closes the listener if it is open, then opens it with its current configuration. Existing connections stay open.
 	//
 	// Corresponds with POST /listeners/{name}/restart (the `RestartListener` operationId).
 	RestartListener(ctx context.Context, name ListenerName, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// StopListener Close an MQTT listener
+	// StopListener Stop an MQTT listener
 	//
-	// Nobody can connect to it any more; who is connected stays. It is open again after a restart of it or of the node.
+	// The listener stops accepting connections, and existing connections stay open. It opens again when it or the node is restarted.
 	//
 	// Corresponds with POST /listeners/{name}/stop (the `StopListener` operationId).
 	StopListener(ctx context.Context, name ListenerName, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// ListScripts List the Lua scripts
 	//
-	// Those of this node, in the order in which they are called. Needs the plugin `lua_hook`.
+	// Returns this node's scripts in the order in which they are called. Requires the `lua_hook` plugin.
 	//
 	// Corresponds with GET /luahook (the `ListScripts` operationId).
 	ListScripts(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// SwitchScript Load or unload a Lua script
 	//
-	// `load` and `reload` read the file; if it is broken, what runs under its name goes on. `unload` holds until the
-	// plugin starts again. `disable` also renames `name.lua` to `name.lua.x`; `enable` renames it back and loads it.
-	// Each may be repeated. Needs the plugin `lua_hook`.
+	// `load` and `reload` read the script's file. If the file has an error, the previous version keeps running. `unload` lasts until the plugin restarts. `disable` also renames `name.lua` to `name.lua.x`, and `enable` renames it back and loads it. Every action is idempotent. Requires the `lua_hook` plugin.
 	//
 	// Corresponds with POST /luahook/{action} (the `SwitchScript` operationId).
 	SwitchScript(ctx context.Context, action ScriptAction, params *SwitchScriptParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// PeerAlarms List what is raised
+	// PeerAlarms List the active alarms
 	//
-	// Alarms of this node, by identifier.
+	// Returns this node's alarms, sorted by ID.
 	//
 	// Corresponds with GET /peer/alarms (the `PeerAlarms` operationId).
 	PeerAlarms(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// PeerAskWithBody Ask a node about itself
+	// PeerAskWithBody Run a named query on this node
 	//
-	// What the Lacewing API asks of every node, one question for each of its parts. Body and answer are JSON, as the question has them; 503 when the node is of a release that does not know it.
+	// The Lacewing API collects its results from the nodes with these queries. The request and response bodies are JSON whose format depends on the query. A node whose release lacks the query responds with 503.
 	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with POST /peer/ask/{question} (the `PeerAsk` operationId).
 	PeerAskWithBody(ctx context.Context, question string, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// PeerCleanAclWithBody Forget decisions about a topic
+	// PeerCleanAclWithBody Drop cached ACL decisions
 	//
-	// Those that are remembered for one connection.
+	// Drops one connection's cached decisions for a topic.
 	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with POST /peer/clean_acl (the `PeerCleanAcl` operationId).
 	PeerCleanAclWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// PeerCleanAcl Forget decisions about a topic
+	// PeerCleanAcl Drop cached ACL decisions
 	//
-	// Those that are remembered for one connection.
+	// Drops one connection's cached decisions for a topic.
 	//
 	// Takes a body of the `application/json` content type.
 	//
 	// Corresponds with POST /peer/clean_acl (the `PeerCleanAcl` operationId).
 	PeerCleanAcl(ctx context.Context, body PeerCleanAclJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// PeerClient Look a connection up
+	// PeerClient Look up a connection
 	//
-	// One row, or none.
+	// Returns zero or one rows.
 	//
 	// Corresponds with GET /peer/client (the `PeerClient` operationId).
 	PeerClient(ctx context.Context, params *PeerClientParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// PeerClients List the connections of this node
 	//
-	// By client identifier, bytewise. A limit of 0 asks for the length alone.
+	// Sorted bytewise by client ID. A limit of 0 returns only the total.
 	//
 	// Corresponds with GET /peer/clients (the `PeerClients` operationId).
 	PeerClients(ctx context.Context, params *PeerClientsParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// PeerCommandWithBody Apply a command to the metadata
 	//
-	// The leader applies a command that another node has encoded, and answers when it has. A repeated command is answered as the first time. 503 may be repeated after another leader is found.
+	// The leader applies a command that another node has encoded, then responds. A repeated command gets the same response as the first time. After a 503, the caller may retry with the new leader.
 	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with POST /peer/commands (the `PeerCommand` operationId).
 	PeerCommandWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// PeerHomesClaimWithBody Claim client identifiers
+	// PeerHomesClaimWithBody Claim client IDs
 	//
-	// Asked of the owner of their shards by a node at which these clients connect. A repeated claim is answered as the first time. 503 may be repeated, maybe at another owner.
+	// The node to which the clients are connecting sends this to the owner of their registry shards. A repeated claim gets the same response as the first time. After a 503, the caller may retry, possibly with another owner.
 	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with POST /peer/homes/claims (the `PeerHomesClaim` operationId).
 	PeerHomesClaimWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// PeerHomesClaim Claim client identifiers
+	// PeerHomesClaim Claim client IDs
 	//
-	// Asked of the owner of their shards by a node at which these clients connect. A repeated claim is answered as the first time. 503 may be repeated, maybe at another owner.
+	// The node to which the clients are connecting sends this to the owner of their registry shards. A repeated claim gets the same response as the first time. After a 503, the caller may retry, possibly with another owner.
 	//
 	// Takes a body of the `application/json` content type.
 	//
 	// Corresponds with POST /peer/homes/claims (the `PeerHomesClaim` operationId).
 	PeerHomesClaim(ctx context.Context, body PeerHomesClaimJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// PeerHomesPullWithBody List the clients of shards
+	// PeerHomesPullWithBody List this node's clients in the given shards
 	//
-	// Asked by the owner or keeper of shards that are new to it: what this node has of them, page by page.
+	// A new owner or backup owner of registry shards uses this to fetch their entries, page by page.
 	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with POST /peer/homes/pull (the `PeerHomesPull` operationId).
 	PeerHomesPullWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// PeerHomesPull List the clients of shards
+	// PeerHomesPull List this node's clients in the given shards
 	//
-	// Asked by the owner or keeper of shards that are new to it: what this node has of them, page by page.
+	// A new owner or backup owner of registry shards uses this to fetch their entries, page by page.
 	//
 	// Takes a body of the `application/json` content type.
 	//
 	// Corresponds with POST /peer/homes/pull (the `PeerHomesPull` operationId).
 	PeerHomesPull(ctx context.Context, body PeerHomesPullJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// PeerHomesReportWithBody Tell what has become of clients
+	// PeerHomesReportWithBody Report changes in the state of clients
 	//
-	// Sent until it is taken; repeating it is harmless.
+	// The sender retries until the request succeeds. It is idempotent.
 	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with POST /peer/homes/reports (the `PeerHomesReport` operationId).
 	PeerHomesReportWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// PeerHomesReport Tell what has become of clients
+	// PeerHomesReport Report changes in the state of clients
 	//
-	// Sent until it is taken; repeating it is harmless.
+	// The sender retries until the request succeeds. It is idempotent.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -2237,7 +2238,7 @@ type ClientInterface interface {
 
 	// PeerKickWithBody Close a connection
 	//
-	// Answered when it is gone.
+	// Responds once the connection is closed.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -2246,123 +2247,123 @@ type ClientInterface interface {
 
 	// PeerKick Close a connection
 	//
-	// Answered when it is gone.
+	// Responds once the connection is closed.
 	//
 	// Takes a body of the `application/json` content type.
 	//
 	// Corresponds with POST /peer/kick (the `PeerKick` operationId).
 	PeerKick(ctx context.Context, body PeerKickJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// PeerListeners List what is open
+	// PeerListeners List the open listeners
 	//
-	// HTTP listeners included.
+	// Includes the HTTP listeners.
 	//
 	// Corresponds with GET /peer/listeners (the `PeerListeners` operationId).
 	PeerListeners(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// PeerAdmitWithBody Take a node into the cluster
+	// PeerAdmitWithBody Add a node to the cluster
 	//
-	// Answered by the leader, to which other nodes hand it on. Repeating it is harmless.
+	// Other nodes forward the request to the leader. It is idempotent.
 	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with POST /peer/members (the `PeerAdmit` operationId).
 	PeerAdmitWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// PeerAdmit Take a node into the cluster
+	// PeerAdmit Add a node to the cluster
 	//
-	// Answered by the leader, to which other nodes hand it on. Repeating it is harmless.
+	// Other nodes forward the request to the leader. It is idempotent.
 	//
 	// Takes a body of the `application/json` content type.
 	//
 	// Corresponds with POST /peer/members (the `PeerAdmit` operationId).
 	PeerAdmit(ctx context.Context, body PeerAdmitJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// PeerDismiss Take a node out of the cluster
+	// PeerDismiss Remove a node from the cluster
 	//
-	// Answered by the leader, to which other nodes hand it on.
+	// Other nodes forward the request to the leader.
 	//
 	// Corresponds with DELETE /peer/members/{id} (the `PeerDismiss` operationId).
 	PeerDismiss(ctx context.Context, id string, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// PeerMetrics Show the counters
 	//
-	// Since the start of the node.
+	// The counters start at zero when the node starts.
 	//
 	// Corresponds with GET /peer/metrics (the `PeerMetrics` operationId).
 	PeerMetrics(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// PeerMoveAdoptWithBody Take sessions
+	// PeerMoveAdoptWithBody Adopt sessions from a draining node
 	//
-	// The node that asks is to go, and gives its sessions away. Those of clients that have gone elsewhere meanwhile stay there.
+	// The draining node asks this node to take over its sessions. Sessions whose clients have since connected to another node stay there.
 	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with POST /peer/moves/adopt (the `PeerMoveAdopt` operationId).
 	PeerMoveAdoptWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// PeerMoveAdopt Take sessions
+	// PeerMoveAdopt Adopt sessions from a draining node
 	//
-	// The node that asks is to go, and gives its sessions away. Those of clients that have gone elsewhere meanwhile stay there.
+	// The draining node asks this node to take over its sessions. Sessions whose clients have since connected to another node stay there.
 	//
 	// Takes a body of the `application/json` content type.
 	//
 	// Corresponds with POST /peer/moves/adopt (the `PeerMoveAdopt` operationId).
 	PeerMoveAdopt(ctx context.Context, body PeerMoveAdoptJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// PeerMoveBeginWithBody Begin to move a session
+	// PeerMoveBeginWithBody Begin a session move
 	//
-	// Asked of the node that has it: its connection ends, and what it consists of is told.
+	// Sent to the node that has the session. That node closes the client's connection and returns the session's state.
 	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with POST /peer/moves/begin (the `PeerMoveBegin` operationId).
 	PeerMoveBeginWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// PeerMoveBegin Begin to move a session
+	// PeerMoveBegin Begin a session move
 	//
-	// Asked of the node that has it: its connection ends, and what it consists of is told.
+	// Sent to the node that has the session. That node closes the client's connection and returns the session's state.
 	//
 	// Takes a body of the `application/json` content type.
 	//
 	// Corresponds with POST /peer/moves/begin (the `PeerMoveBegin` operationId).
 	PeerMoveBegin(ctx context.Context, body PeerMoveBeginJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// PeerMoveCommitWithBody Give a session up
+	// PeerMoveCommitWithBody Commit a session move
 	//
-	// The session is at the node that asks from then on. Repeating it is harmless.
+	// From now on, the session belongs to the calling node. The request is idempotent.
 	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with POST /peer/moves/commit (the `PeerMoveCommit` operationId).
 	PeerMoveCommitWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// PeerMoveCommit Give a session up
+	// PeerMoveCommit Commit a session move
 	//
-	// The session is at the node that asks from then on. Repeating it is harmless.
+	// From now on, the session belongs to the calling node. The request is idempotent.
 	//
 	// Takes a body of the `application/json` content type.
 	//
 	// Corresponds with POST /peer/moves/commit (the `PeerMoveCommit` operationId).
 	PeerMoveCommit(ctx context.Context, body PeerMoveCommitJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// PeerNode Say what the lists of nodes show
+	// PeerNode Get this node's information
 	//
-	// Facts and figures of the node.
+	// Returns the node's version and resource usage.
 	//
 	// Corresponds with GET /peer/node (the `PeerNode` operationId).
 	PeerNode(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// PeerPluginConfig Show the configuration of a plugin
 	//
-	// The keys as its file would have them.
+	// Returns the settings as they would appear in the plugin's configuration file.
 	//
 	// Corresponds with GET /peer/plugin_config (the `PeerPluginConfig` operationId).
 	PeerPluginConfig(ctx context.Context, params *PeerPluginConfigParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// PeerSetPluginConfigWithBody Replace the configuration of a plugin
 	//
-	// The whole set; an active plugin has taken it when the call is answered.
+	// Replaces all settings. An active plugin has applied them when the response is sent.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -2371,7 +2372,7 @@ type ClientInterface interface {
 
 	// PeerSetPluginConfig Replace the configuration of a plugin
 	//
-	// The whole set; an active plugin has taken it when the call is answered.
+	// Replaces all settings. An active plugin has applied them when the response is sent.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -2380,14 +2381,14 @@ type ClientInterface interface {
 
 	// PeerPlugins List the plugins of this node
 	//
-	// What is built, by name.
+	// Returns the built-in plugins, sorted by name.
 	//
 	// Corresponds with GET /peer/plugins (the `PeerPlugins` operationId).
 	PeerPlugins(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// PeerPluginLoadWithBody Start a plugin
 	//
-	// Answered when it is in effect and recorded.
+	// Responds once the change is applied and stored.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -2396,7 +2397,7 @@ type ClientInterface interface {
 
 	// PeerPluginLoad Start a plugin
 	//
-	// Answered when it is in effect and recorded.
+	// Responds once the change is applied and stored.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -2405,7 +2406,7 @@ type ClientInterface interface {
 
 	// PeerPluginUnloadWithBody Stop a plugin
 	//
-	// Answered when it is in effect and recorded.
+	// Responds once the change is applied and stored.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -2414,7 +2415,7 @@ type ClientInterface interface {
 
 	// PeerPluginUnload Stop a plugin
 	//
-	// Answered when it is in effect and recorded.
+	// Responds once the change is applied and stored.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -2423,7 +2424,7 @@ type ClientInterface interface {
 
 	// PeerPublishWithBody Publish a message from this node
 	//
-	// Answered when it is stored, for QoS 1 and 2.
+	// For QoS 1 and 2, responds once the message is stored.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -2432,95 +2433,95 @@ type ClientInterface interface {
 
 	// PeerPublish Publish a message from this node
 	//
-	// Answered when it is stored, for QoS 1 and 2.
+	// For QoS 1 and 2, responds once the message is stored.
 	//
 	// Takes a body of the `application/json` content type.
 	//
 	// Corresponds with POST /peer/publish (the `PeerPublish` operationId).
 	PeerPublish(ctx context.Context, body PeerPublishJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// PeerReadIndex Say how far the metadata are
+	// PeerReadIndex Get the read index
 	//
-	// The leader answers with an index of the log that has everything that was acknowledged before the call, after it made sure that it still leads.
+	// The leader confirms its leadership, then returns a log index that covers every write acknowledged before the request.
 	//
 	// Corresponds with POST /peer/read_index (the `PeerReadIndex` operationId).
 	PeerReadIndex(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// PeerReconfigure Put the stored configuration into effect
+	// PeerReconfigure Apply the stored configuration
 	//
-	// With everything that was stored before the call.
+	// Includes every change that was stored before the request.
 	//
 	// Corresponds with POST /peer/reconfigure (the `PeerReconfigure` operationId).
 	PeerReconfigure(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// PeerRoutes List the filters that this node has subscribers for
 	//
-	// By filter, bytewise. A limit of 0 asks for the length alone.
+	// Sorted bytewise by filter. A limit of 0 returns only the total.
 	//
 	// Corresponds with GET /peer/routes (the `PeerRoutes` operationId).
 	PeerRoutes(ctx context.Context, params *PeerRoutesParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// PeerRoutesOf Look a filter up
+	// PeerRoutesOf Look up a route
 	//
-	// Exactly this filter, nothing is matched.
+	// Returns the route for exactly this filter. Wildcards are not expanded.
 	//
 	// Corresponds with GET /peer/routes_of (the `PeerRoutesOf` operationId).
 	PeerRoutesOf(ctx context.Context, params *PeerRoutesOfParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// PeerSession Look a session up
+	// PeerSession Look up a session
 	//
-	// One row, or none.
+	// Returns zero or one rows.
 	//
 	// Corresponds with GET /peer/session (the `PeerSession` operationId).
 	PeerSession(ctx context.Context, params *PeerSessionParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// PeerSessions List the sessions of this node
 	//
-	// By client identifier, bytewise. A limit of 0 asks for the length alone.
+	// Sorted bytewise by client ID. A limit of 0 returns only the total.
 	//
 	// Corresponds with GET /peer/sessions (the `PeerSessions` operationId).
 	PeerSessions(ctx context.Context, params *PeerSessionsParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// PeerSettings List the hot configuration in effect
+	// PeerSettings List the runtime-changeable settings
 	//
-	// As a version of the API shows it.
+	// Uses the key names of the given API version.
 	//
 	// Corresponds with GET /peer/settings (the `PeerSettings` operationId).
 	PeerSettings(ctx context.Context, params *PeerSettingsParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// PeerState Say how this node stands
+	// PeerState Get this node's membership state
 	//
-	// Asked every second by every other member, and by nodes that look for a cluster.
+	// Every other member calls this once a second as a heartbeat. Nodes that are looking for a cluster call it too.
 	//
 	// Corresponds with GET /peer/state (the `PeerState` operationId).
 	PeerState(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// PeerStats Show the gauges
 	//
-	// With their high-water marks.
+	// Includes their high-water marks.
 	//
 	// Corresponds with GET /peer/stats (the `PeerStats` operationId).
 	PeerStats(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// PeerStorage Show the store of sessions and messages
+	// PeerStorage Get statistics of the message store
 	//
-	// Its figures.
+	// Returns the statistics of the session and message store.
 	//
 	// Corresponds with GET /peer/storage (the `PeerStorage` operationId).
 	PeerStorage(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// PeerSubscribeWithBody Subscribe a session
+	// PeerSubscribeWithBody Add a subscription to a session
 	//
-	// As if the client had asked, without an answer to the client.
+	// Has the same effect as a SUBSCRIBE from the client, but sends no SUBACK.
 	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with POST /peer/subscribe (the `PeerSubscribe` operationId).
 	PeerSubscribeWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// PeerSubscribe Subscribe a session
+	// PeerSubscribe Add a subscription to a session
 	//
-	// As if the client had asked, without an answer to the client.
+	// Has the same effect as a SUBSCRIBE from the client, but sends no SUBACK.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -2529,30 +2530,30 @@ type ClientInterface interface {
 
 	// PeerSubscriptions List the subscriptions of this node
 	//
-	// By client identifier, then filter, bytewise. A limit of 0 asks for the length alone.
+	// Sorted bytewise by client ID, then by filter. A limit of 0 returns only the total.
 	//
 	// Corresponds with GET /peer/subscriptions (the `PeerSubscriptions` operationId).
 	PeerSubscriptions(ctx context.Context, params *PeerSubscriptionsParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// PeerSubscriptionsOf List the subscriptions of a client
 	//
-	// By filter.
+	// Sorted by filter.
 	//
 	// Corresponds with GET /peer/subscriptions_of (the `PeerSubscriptionsOf` operationId).
 	PeerSubscriptionsOf(ctx context.Context, params *PeerSubscriptionsOfParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// PeerUnsubscribeWithBody Take a subscription off a session
+	// PeerUnsubscribeWithBody Remove a subscription from a session
 	//
-	// A filter that the session does not have is success.
+	// Succeeds even if the session does not have the subscription.
 	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with POST /peer/unsubscribe (the `PeerUnsubscribe` operationId).
 	PeerUnsubscribeWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// PeerUnsubscribe Take a subscription off a session
+	// PeerUnsubscribe Remove a subscription from a session
 	//
-	// A filter that the session does not have is success.
+	// Succeeds even if the session does not have the subscription.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -2561,93 +2562,93 @@ type ClientInterface interface {
 
 	// ListPlugins List the plugins
 	//
-	// Every plugin of this build, whichever document lists it, under the prefix `emqx_`, by name, with its place in the order of authentication and what it lacks.
+	// Returns every plugin in this build, sorted by name and prefixed with `emqx_`. Each row includes the plugin's position in the authentication order and any unavailable dependencies.
 	//
 	// Corresponds with GET /plugins (the `ListPlugins` operationId).
 	ListPlugins(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// ReloadPlugin Stop a plugin and start it again
+	// ReloadPlugin Restart a plugin
 	//
-	// The plugin reads its configuration anew. A plugin that is not active is refused.
+	// The plugin reloads its configuration. The request is rejected if the plugin is not active.
 	//
 	// Corresponds with POST /plugins/{name}/reload (the `ReloadPlugin` operationId).
 	ReloadPlugin(ctx context.Context, name string, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// Reload Reload files
 	//
-	// Reloads the named files on this node: the ACL file, the certificates of the listeners, or the configuration file. Without names it reloads the ACL file and the certificates, as SIGHUP does. A file that is invalid or would need a restart is rejected, and so is an ACL file that is missing or has lost all of its rules. The previous version of a rejected file stays in use, and the other files are still reloaded. A node that never had an ACL file rejects `acl` alone, and leaves it out of the answer when other files are named too.
+	// Reloads the named files on this node: the ACL file, the listeners' certificates or the configuration file. By default it reloads the ACL file and the certificates, as SIGHUP does. A file is rejected if it is invalid or would need a restart. An ACL file is also rejected if it is missing or has lost all of its rules. The previous version of a rejected file stays in use, and the other files are still reloaded. On a node that never had an ACL file, `acl` is rejected if it is the only name, and otherwise omitted from the response.
 	//
 	// Corresponds with POST /reload (the `Reload` operationId).
 	Reload(ctx context.Context, params *ReloadParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// RestoreWithBody Replace the metadata
+	// RestoreWithBody Restore the metadata
 	//
-	// Replaces all stored metadata by a backup and puts it into effect. A file that is no backup changes nothing.
+	// Replaces all metadata with a backup and applies it. An invalid file changes nothing. In a cluster, send the request to the leader; any other node rejects it and names the leader.
 	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with POST /restore (the `Restore` operationId).
 	RestoreWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// CleanRetained Forget retained messages
+	// CleanRetained Delete retained messages
 	//
-	// Forgets the retained messages whose topics match the filter; `#` does not match topics below `$SYS/`.
+	// Deletes the retained messages whose topics match the filter. `#` does not match topics under `$SYS/`.
 	//
 	// Corresponds with DELETE /retained (the `CleanRetained` operationId).
 	CleanRetained(ctx context.Context, params *CleanRetainedParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// ListRetained List retained messages
 	//
-	// One page of the retained messages in the order of their topics. Payloads are not shown.
+	// Returns one page of retained messages, sorted by topic. Payloads are not included.
 	//
 	// Corresponds with GET /retained (the `ListRetained` operationId).
 	ListRetained(ctx context.Context, params *ListRetainedParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// DropSession End a session
+	// DropSession Delete a session
 	//
-	// Closes the connection of the client if there is one, and forgets its session with subscriptions and queue.
+	// Disconnects the client if it is connected, and deletes its session with its subscriptions and queued messages.
 	//
 	// Corresponds with DELETE /sessions/{client_id} (the `DropSession` operationId).
 	DropSession(ctx context.Context, clientId string, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// NodeStatus Say who answers
+	// NodeStatus Get the node's status
 	//
-	// Name, version, uptime and addresses of the node, the limits it has found, and its listeners.
+	// Returns the node's name, version, uptime, addresses, detected resource limits and listeners.
 	//
 	// Corresponds with GET /status (the `NodeStatus` operationId).
 	NodeStatus(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// StoreStatus Show the store of sessions and messages
+	// StoreStatus Get statistics of the message store
 	//
-	// What keeps durable sessions, their queues, retained and delayed messages: how safe an acknowledgement is, what it takes on the disk, and what it does. Metadata is not in it.
+	// Returns the durability mode, disk usage and activity of the store that holds persistent sessions, their queues, and retained and delayed messages. Metadata is stored separately.
 	//
 	// Corresponds with GET /store (the `StoreStatus` operationId).
 	StoreStatus(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// Trace Watch the packets of a client or a topic
+	// Trace Trace the packets of a client or topic
 	//
-	// One JSON object for each packet, each on its own line, until the caller closes the connection or the time is over. With client and topic both have to match. Payloads are not shown. A caller that reads too slowly misses packets; how many is in `missed` of the next line.
+	// Streams one JSON object per line for each packet, until the caller disconnects or the time limit is reached. If both a client and a topic are given, a packet must match both. Payloads are not included. If the caller reads too slowly, packets are skipped and counted in `missed` on the next line.
 	//
 	// Corresponds with GET /trace (the `Trace` operationId).
 	Trace(ctx context.Context, params *TraceParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// StopTraces Stop traces into files
+	// StopTraces Stop file traces
 	//
-	// Ends the listed traces of exactly this client, or of exactly this filter.
+	// Stops the file traces for exactly this client ID or filter.
 	//
 	// Corresponds with DELETE /traces (the `StopTraces` operationId).
 	StopTraces(ctx context.Context, params *StopTracesParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// ListTraces List the traces into files
+	// ListTraces List file traces
 	//
-	// The traces that have named a file and still run, the oldest first.
+	// Returns the running traces that have a file, oldest first.
 	//
 	// Corresponds with GET /traces (the `ListTraces` operationId).
 	ListTraces(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// SetPasswordWithBody Set the password of an admin user
 	//
-	// For who has forgotten it: the old password is not asked for.
+	// Resets a forgotten password. The old password is not required.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -2656,38 +2657,38 @@ type ClientInterface interface {
 
 	// SetPassword Set the password of an admin user
 	//
-	// For who has forgotten it: the old password is not asked for.
+	// Resets a forgotten password. The old password is not required.
 	//
 	// Takes a body of the `application/json` content type.
 	//
 	// Corresponds with PUT /users/{name}/password (the `SetPassword` operationId).
 	SetPassword(ctx context.Context, name string, body SetPasswordJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// Vm Show memory, goroutines and the scheduler
+	// Vm Get Go runtime statistics
 	//
-	// Figures of the Go runtime. 409 while the plugin recon is not active.
+	// Returns memory, goroutine and scheduler statistics. Fails with 409 unless the `recon` plugin is active.
 	//
 	// Corresponds with GET /vm (the `Vm` operationId).
 	Vm(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// VmCollect Collect garbage
 	//
-	// Collects garbage now and gives unused memory back to the system. 409 while the plugin recon is not active.
+	// Runs the garbage collector and returns unused memory to the operating system. Fails with 409 unless the `recon` plugin is active.
 	//
 	// Corresponds with POST /vm/gc (the `VmCollect` operationId).
 	VmCollect(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// VmProfile Take a profile
 	//
-	// A profile of the running process. `cpu` is taken over the given seconds, the others show the moment. 409 while the plugin recon is not active or another processor profile is being taken.
+	// Profiles the running process. The `cpu` profile runs for the given number of seconds, and the others are snapshots. Fails with 409 if the `recon` plugin is not active or another CPU profile is running.
 	//
 	// Corresponds with GET /vm/profiles/{name} (the `VmProfile` operationId).
 	VmProfile(ctx context.Context, name VmProfileParamsName, params *VmProfileParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 }
 
-// TestLoginWithBody Ask who would let a client in, and to which topic
+// TestLoginWithBody Test a login and topic access
 //
-// Each authenticator is asked in its order, and then each source of access rules, up to the one that decides. Nobody connects, and nothing is published. What a database or a service is asked is what a login would ask it.
+// Runs the authenticators in order, then the ACL sources, until one decides. No client connects and nothing is published. Databases and external services receive the same queries as for a real login.
 //
 // Takes any type of body and a specified content type.
 //
@@ -2704,9 +2705,9 @@ func (c *APIClient) TestLoginWithBody(ctx context.Context, contentType string, b
 	return c.Client.Do(req)
 }
 
-// TestLogin Ask who would let a client in, and to which topic
+// TestLogin Test a login and topic access
 //
-// Each authenticator is asked in its order, and then each source of access rules, up to the one that decides. Nobody connects, and nothing is published. What a database or a service is asked is what a login would ask it.
+// Runs the authenticators in order, then the ACL sources, until one decides. No client connects and nothing is published. Databases and external services receive the same queries as for a real login.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -2723,9 +2724,9 @@ func (c *APIClient) TestLogin(ctx context.Context, body TestLoginJSONRequestBody
 	return c.Client.Do(req)
 }
 
-// Backup Copy the metadata
+// Backup Back up the metadata
 //
-// A copy of all stored metadata: users, applications, bans, configuration, plugin states and credentials. It holds secrets: keep it as such.
+// Returns a backup of all metadata: admin users, API keys, bans, settings, plugin states and credentials. The backup contains secrets, so store it securely.
 //
 // Corresponds with GET /backup (the `Backup` operationId).
 func (c *APIClient) Backup(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2740,9 +2741,9 @@ func (c *APIClient) Backup(ctx context.Context, reqEditors ...RequestEditorFn) (
 	return c.Client.Do(req)
 }
 
-// ClusterStatus Show the cluster
+// ClusterStatus Get the cluster's status
 //
-// The members of the cluster as the node that answers knows them, who leads, and who is down since when.
+// Returns the members as this node sees them, including the leader and how long any member has been down.
 //
 // Corresponds with GET /cluster (the `ClusterStatus` operationId).
 func (c *APIClient) ClusterStatus(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2757,9 +2758,9 @@ func (c *APIClient) ClusterStatus(ctx context.Context, reqEditors ...RequestEdit
 	return c.Client.Do(req)
 }
 
-// ClusterDrainStop Take clients again
+// ClusterDrainStop Stop draining a node
 //
-// The sessions that other nodes have taken stay there until their clients come back.
+// Sessions that have already moved stay on their new nodes until their clients reconnect.
 //
 // Corresponds with DELETE /cluster/drain (the `ClusterDrainStop` operationId).
 func (c *APIClient) ClusterDrainStop(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2774,9 +2775,9 @@ func (c *APIClient) ClusterDrainStop(ctx context.Context, reqEditors ...RequestE
 	return c.Client.Do(req)
 }
 
-// ClusterDrain Give the sessions to the other nodes
+// ClusterDrain Drain this node
 //
-// For a node that is to leave, or to be stopped for longer. It refuses clients from now on, ends the connections that it has (0x9C, use another server), has the other nodes take its sessions and its delayed messages, and sends what still waits for them. It goes on until it is told to stop, the node leaves or its process ends; `drain` of the status says how far it is. Repeating it is harmless. It is refused where no other node runs.
+// Prepares the node for leaving the cluster or for a long stop. The node rejects new clients, disconnects the current ones with reason code 0x9C (Use another server), moves its sessions and delayed messages to the other nodes, and delivers the messages queued for those nodes. Draining continues until it is stopped, the node leaves, or the process exits. The `drain` field of the status shows the progress. The request is idempotent, and is rejected if no other node is running.
 //
 // Corresponds with POST /cluster/drain (the `ClusterDrain` operationId).
 func (c *APIClient) ClusterDrain(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2791,9 +2792,9 @@ func (c *APIClient) ClusterDrain(ctx context.Context, reqEditors ...RequestEdito
 	return c.Client.Do(req)
 }
 
-// ClusterJoinWithBody Join the cluster of another node
+// ClusterJoinWithBody Join a cluster
 //
-// The node that is asked becomes a member of the cluster of the node that is named, and takes over the metadata of that cluster: its own are given up. When somebody has stored something in them, `force` has to say so. A node that is in a cluster with others has to leave it first.
+// This node joins the cluster of the named node and replaces its own metadata with the cluster's. If its own metadata has been changed, `force` is required. A node that shares a cluster with other nodes must leave that cluster first.
 //
 // Takes any type of body and a specified content type.
 //
@@ -2810,9 +2811,9 @@ func (c *APIClient) ClusterJoinWithBody(ctx context.Context, contentType string,
 	return c.Client.Do(req)
 }
 
-// ClusterJoin Join the cluster of another node
+// ClusterJoin Join a cluster
 //
-// The node that is asked becomes a member of the cluster of the node that is named, and takes over the metadata of that cluster: its own are given up. When somebody has stored something in them, `force` has to say so. A node that is in a cluster with others has to leave it first.
+// This node joins the cluster of the named node and replaces its own metadata with the cluster's. If its own metadata has been changed, `force` is required. A node that shares a cluster with other nodes must leave that cluster first.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -2831,7 +2832,7 @@ func (c *APIClient) ClusterJoin(ctx context.Context, body ClusterJoinJSONRequest
 
 // ClusterLeaveWithBody Leave the cluster
 //
-// The node that is asked hands over what it leads, is taken out of the cluster, and goes on as a cluster of one with empty metadata. It stays out, whatever discovery finds, until it is told to join. It is refused while the node has sessions, delayed messages, or messages for other nodes, unless `now` says that the cluster gives them up: drain it first.
+// This node hands over leadership if it has it, leaves the cluster, and continues as a single-node cluster with empty metadata. It ignores discovery until it is told to join again. Drain the node first: the request is rejected while the node has sessions, delayed messages or messages for other nodes, unless `now` is set to abandon them.
 //
 // Takes any type of body and a specified content type.
 //
@@ -2850,7 +2851,7 @@ func (c *APIClient) ClusterLeaveWithBody(ctx context.Context, contentType string
 
 // ClusterLeave Leave the cluster
 //
-// The node that is asked hands over what it leads, is taken out of the cluster, and goes on as a cluster of one with empty metadata. It stays out, whatever discovery finds, until it is told to join. It is refused while the node has sessions, delayed messages, or messages for other nodes, unless `now` says that the cluster gives them up: drain it first.
+// This node hands over leadership if it has it, leaves the cluster, and continues as a single-node cluster with empty metadata. It ignores discovery until it is told to join again. Drain the node first: the request is rejected while the node has sessions, delayed messages or messages for other nodes, unless `now` is set to abandon them.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -2867,9 +2868,9 @@ func (c *APIClient) ClusterLeave(ctx context.Context, body ClusterLeaveJSONReque
 	return c.Client.Do(req)
 }
 
-// ClusterForceLeave Take a dead node out of the cluster
+// ClusterForceLeave Remove a dead node from the cluster
 //
-// For a node that will not come back. One that runs is refused: it is to leave by itself.
+// Removes a node that will not return. The request is rejected for a running node, which must leave by itself.
 //
 // Corresponds with DELETE /cluster/members/{name} (the `ClusterForceLeave` operationId).
 func (c *APIClient) ClusterForceLeave(ctx context.Context, name string, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2884,9 +2885,9 @@ func (c *APIClient) ClusterForceLeave(ctx context.Context, name string, reqEdito
 	return c.Client.Do(req)
 }
 
-// ClusterRecoverWithBody Make a cluster of this node alone
+// ClusterRecoverWithBody Recover from a lost quorum
 //
-// For a cluster that has lost the majority of its voters for good. The node that is asked goes on alone with the metadata it has; the nodes that are lost must never come back with their data. While there is a leader it is refused.
+// Use this when a cluster has permanently lost its quorum. This node continues as a single-node cluster with the metadata that it has. The lost nodes must never return with their old data. The request is rejected while the cluster has a leader.
 //
 // Takes any type of body and a specified content type.
 //
@@ -2903,9 +2904,9 @@ func (c *APIClient) ClusterRecoverWithBody(ctx context.Context, contentType stri
 	return c.Client.Do(req)
 }
 
-// ClusterRecover Make a cluster of this node alone
+// ClusterRecover Recover from a lost quorum
 //
-// For a cluster that has lost the majority of its voters for good. The node that is asked goes on alone with the metadata it has; the nodes that are lost must never come back with their data. While there is a leader it is refused.
+// Use this when a cluster has permanently lost its quorum. This node continues as a single-node cluster with the metadata that it has. The lost nodes must never return with their old data. The request is rejected while the cluster has a leader.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -2922,9 +2923,9 @@ func (c *APIClient) ClusterRecover(ctx context.Context, body ClusterRecoverJSONR
 	return c.Client.Do(req)
 }
 
-// EffectiveConfigs List every value and where it came from
+// EffectiveConfigs List all settings and their origins
 //
-// Every key of the node with the value in effect. Secrets are stars.
+// Returns every configuration key with its effective value. Secrets are masked.
 //
 // Corresponds with GET /configs (the `EffectiveConfigs` operationId).
 func (c *APIClient) EffectiveConfigs(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2939,9 +2940,9 @@ func (c *APIClient) EffectiveConfigs(ctx context.Context, reqEditors ...RequestE
 	return c.Client.Do(req)
 }
 
-// ImportStatus Say how far a move has come
+// ImportStatus Get the progress of a migration
 //
-// The imported sessions that wait for their client, and what was adopted, for each node of the cluster.
+// Returns, for each node, the imported sessions whose clients have not connected yet and what has been adopted from the old broker.
 //
 // Corresponds with GET /import (the `ImportStatus` operationId).
 func (c *APIClient) ImportStatus(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2956,9 +2957,9 @@ func (c *APIClient) ImportStatus(ctx context.Context, reqEditors ...RequestEdito
 	return c.Client.Do(req)
 }
 
-// ImportBatchWithBody Take over users, sessions and messages
+// ImportBatchWithBody Import users, sessions and messages
 //
-// Answers when they are on disk. It may be repeated: what was changed or removed here stays so. An item that is not good is left out and named. The body has 256 MiB at most.
+// Responds once the data is on disk. The request can be repeated: items that were changed or deleted here since are not overwritten. Invalid items are skipped and reported. The body is limited to 256 MiB.
 //
 // Takes any type of body and a specified content type.
 //
@@ -2975,9 +2976,9 @@ func (c *APIClient) ImportBatchWithBody(ctx context.Context, contentType string,
 	return c.Client.Do(req)
 }
 
-// ImportBatch Take over users, sessions and messages
+// ImportBatch Import users, sessions and messages
 //
-// Answers when they are on disk. It may be repeated: what was changed or removed here stays so. An item that is not good is left out and named. The body has 256 MiB at most.
+// Responds once the data is on disk. The request can be repeated: items that were changed or deleted here since are not overwritten. Invalid items are skipped and reported. The body is limited to 256 MiB.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -2994,9 +2995,9 @@ func (c *APIClient) ImportBatch(ctx context.Context, body ImportBatchJSONRequest
 	return c.Client.Do(req)
 }
 
-// ImportSetupWithBody Take over settings, files, access rules and plugins
+// ImportSetupWithBody Import settings, files, access rules and plugins
 //
-// They hold on all nodes, beneath whatever a node is told in any other way, and are added to those of earlier calls. 409, and nothing has changed, when one of them is not good or a member is of an older release.
+// The imported settings apply to all nodes with the lowest precedence, and are added to those of earlier requests. If any item is invalid or a member runs an older release, the request fails with 409 and changes nothing.
 //
 // Takes any type of body and a specified content type.
 //
@@ -3013,9 +3014,9 @@ func (c *APIClient) ImportSetupWithBody(ctx context.Context, contentType string,
 	return c.Client.Do(req)
 }
 
-// ImportSetup Take over settings, files, access rules and plugins
+// ImportSetup Import settings, files, access rules and plugins
 //
-// They hold on all nodes, beneath whatever a node is told in any other way, and are added to those of earlier calls. 409, and nothing has changed, when one of them is not good or a member is of an older release.
+// The imported settings apply to all nodes with the lowest precedence, and are added to those of earlier requests. If any item is invalid or a member runs an older release, the request fails with 409 and changes nothing.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -3032,9 +3033,9 @@ func (c *APIClient) ImportSetup(ctx context.Context, body ImportSetupJSONRequest
 	return c.Client.Do(req)
 }
 
-// RestartListener Open an MQTT listener anew
+// RestartListener Restart an MQTT listener
 //
-// Closes the listener if it is open, and opens it as it is configured. Who is connected stays.
+// Closes the listener if it is open, then opens it with its current configuration. Existing connections stay open.
 //
 // Corresponds with POST /listeners/{name}/restart (the `RestartListener` operationId).
 func (c *APIClient) RestartListener(ctx context.Context, name ListenerName, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3049,9 +3050,9 @@ func (c *APIClient) RestartListener(ctx context.Context, name ListenerName, reqE
 	return c.Client.Do(req)
 }
 
-// StopListener Close an MQTT listener
+// StopListener Stop an MQTT listener
 //
-// Nobody can connect to it any more; who is connected stays. It is open again after a restart of it or of the node.
+// The listener stops accepting connections, and existing connections stay open. It opens again when it or the node is restarted.
 //
 // Corresponds with POST /listeners/{name}/stop (the `StopListener` operationId).
 func (c *APIClient) StopListener(ctx context.Context, name ListenerName, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3068,7 +3069,7 @@ func (c *APIClient) StopListener(ctx context.Context, name ListenerName, reqEdit
 
 // ListScripts List the Lua scripts
 //
-// Those of this node, in the order in which they are called. Needs the plugin `lua_hook`.
+// Returns this node's scripts in the order in which they are called. Requires the `lua_hook` plugin.
 //
 // Corresponds with GET /luahook (the `ListScripts` operationId).
 func (c *APIClient) ListScripts(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3085,9 +3086,7 @@ func (c *APIClient) ListScripts(ctx context.Context, reqEditors ...RequestEditor
 
 // SwitchScript Load or unload a Lua script
 //
-// `load` and `reload` read the file; if it is broken, what runs under its name goes on. `unload` holds until the
-// plugin starts again. `disable` also renames `name.lua` to `name.lua.x`; `enable` renames it back and loads it.
-// Each may be repeated. Needs the plugin `lua_hook`.
+// `load` and `reload` read the script's file. If the file has an error, the previous version keeps running. `unload` lasts until the plugin restarts. `disable` also renames `name.lua` to `name.lua.x`, and `enable` renames it back and loads it. Every action is idempotent. Requires the `lua_hook` plugin.
 //
 // Corresponds with POST /luahook/{action} (the `SwitchScript` operationId).
 func (c *APIClient) SwitchScript(ctx context.Context, action ScriptAction, params *SwitchScriptParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3102,9 +3101,9 @@ func (c *APIClient) SwitchScript(ctx context.Context, action ScriptAction, param
 	return c.Client.Do(req)
 }
 
-// PeerAlarms List what is raised
+// PeerAlarms List the active alarms
 //
-// Alarms of this node, by identifier.
+// Returns this node's alarms, sorted by ID.
 //
 // Corresponds with GET /peer/alarms (the `PeerAlarms` operationId).
 func (c *APIClient) PeerAlarms(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3119,9 +3118,9 @@ func (c *APIClient) PeerAlarms(ctx context.Context, reqEditors ...RequestEditorF
 	return c.Client.Do(req)
 }
 
-// PeerAskWithBody Ask a node about itself
+// PeerAskWithBody Run a named query on this node
 //
-// What the Lacewing API asks of every node, one question for each of its parts. Body and answer are JSON, as the question has them; 503 when the node is of a release that does not know it.
+// The Lacewing API collects its results from the nodes with these queries. The request and response bodies are JSON whose format depends on the query. A node whose release lacks the query responds with 503.
 //
 // Takes any type of body and a specified content type.
 //
@@ -3138,9 +3137,9 @@ func (c *APIClient) PeerAskWithBody(ctx context.Context, question string, conten
 	return c.Client.Do(req)
 }
 
-// PeerCleanAclWithBody Forget decisions about a topic
+// PeerCleanAclWithBody Drop cached ACL decisions
 //
-// Those that are remembered for one connection.
+// Drops one connection's cached decisions for a topic.
 //
 // Takes any type of body and a specified content type.
 //
@@ -3157,9 +3156,9 @@ func (c *APIClient) PeerCleanAclWithBody(ctx context.Context, contentType string
 	return c.Client.Do(req)
 }
 
-// PeerCleanAcl Forget decisions about a topic
+// PeerCleanAcl Drop cached ACL decisions
 //
-// Those that are remembered for one connection.
+// Drops one connection's cached decisions for a topic.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -3176,9 +3175,9 @@ func (c *APIClient) PeerCleanAcl(ctx context.Context, body PeerCleanAclJSONReque
 	return c.Client.Do(req)
 }
 
-// PeerClient Look a connection up
+// PeerClient Look up a connection
 //
-// One row, or none.
+// Returns zero or one rows.
 //
 // Corresponds with GET /peer/client (the `PeerClient` operationId).
 func (c *APIClient) PeerClient(ctx context.Context, params *PeerClientParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3195,7 +3194,7 @@ func (c *APIClient) PeerClient(ctx context.Context, params *PeerClientParams, re
 
 // PeerClients List the connections of this node
 //
-// By client identifier, bytewise. A limit of 0 asks for the length alone.
+// Sorted bytewise by client ID. A limit of 0 returns only the total.
 //
 // Corresponds with GET /peer/clients (the `PeerClients` operationId).
 func (c *APIClient) PeerClients(ctx context.Context, params *PeerClientsParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3212,7 +3211,7 @@ func (c *APIClient) PeerClients(ctx context.Context, params *PeerClientsParams, 
 
 // PeerCommandWithBody Apply a command to the metadata
 //
-// The leader applies a command that another node has encoded, and answers when it has. A repeated command is answered as the first time. 503 may be repeated after another leader is found.
+// The leader applies a command that another node has encoded, then responds. A repeated command gets the same response as the first time. After a 503, the caller may retry with the new leader.
 //
 // Takes any type of body and a specified content type.
 //
@@ -3229,9 +3228,9 @@ func (c *APIClient) PeerCommandWithBody(ctx context.Context, contentType string,
 	return c.Client.Do(req)
 }
 
-// PeerHomesClaimWithBody Claim client identifiers
+// PeerHomesClaimWithBody Claim client IDs
 //
-// Asked of the owner of their shards by a node at which these clients connect. A repeated claim is answered as the first time. 503 may be repeated, maybe at another owner.
+// The node to which the clients are connecting sends this to the owner of their registry shards. A repeated claim gets the same response as the first time. After a 503, the caller may retry, possibly with another owner.
 //
 // Takes any type of body and a specified content type.
 //
@@ -3248,9 +3247,9 @@ func (c *APIClient) PeerHomesClaimWithBody(ctx context.Context, contentType stri
 	return c.Client.Do(req)
 }
 
-// PeerHomesClaim Claim client identifiers
+// PeerHomesClaim Claim client IDs
 //
-// Asked of the owner of their shards by a node at which these clients connect. A repeated claim is answered as the first time. 503 may be repeated, maybe at another owner.
+// The node to which the clients are connecting sends this to the owner of their registry shards. A repeated claim gets the same response as the first time. After a 503, the caller may retry, possibly with another owner.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -3267,9 +3266,9 @@ func (c *APIClient) PeerHomesClaim(ctx context.Context, body PeerHomesClaimJSONR
 	return c.Client.Do(req)
 }
 
-// PeerHomesPullWithBody List the clients of shards
+// PeerHomesPullWithBody List this node's clients in the given shards
 //
-// Asked by the owner or keeper of shards that are new to it: what this node has of them, page by page.
+// A new owner or backup owner of registry shards uses this to fetch their entries, page by page.
 //
 // Takes any type of body and a specified content type.
 //
@@ -3286,9 +3285,9 @@ func (c *APIClient) PeerHomesPullWithBody(ctx context.Context, contentType strin
 	return c.Client.Do(req)
 }
 
-// PeerHomesPull List the clients of shards
+// PeerHomesPull List this node's clients in the given shards
 //
-// Asked by the owner or keeper of shards that are new to it: what this node has of them, page by page.
+// A new owner or backup owner of registry shards uses this to fetch their entries, page by page.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -3305,9 +3304,9 @@ func (c *APIClient) PeerHomesPull(ctx context.Context, body PeerHomesPullJSONReq
 	return c.Client.Do(req)
 }
 
-// PeerHomesReportWithBody Tell what has become of clients
+// PeerHomesReportWithBody Report changes in the state of clients
 //
-// Sent until it is taken; repeating it is harmless.
+// The sender retries until the request succeeds. It is idempotent.
 //
 // Takes any type of body and a specified content type.
 //
@@ -3324,9 +3323,9 @@ func (c *APIClient) PeerHomesReportWithBody(ctx context.Context, contentType str
 	return c.Client.Do(req)
 }
 
-// PeerHomesReport Tell what has become of clients
+// PeerHomesReport Report changes in the state of clients
 //
-// Sent until it is taken; repeating it is harmless.
+// The sender retries until the request succeeds. It is idempotent.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -3345,7 +3344,7 @@ func (c *APIClient) PeerHomesReport(ctx context.Context, body PeerHomesReportJSO
 
 // PeerKickWithBody Close a connection
 //
-// Answered when it is gone.
+// Responds once the connection is closed.
 //
 // Takes any type of body and a specified content type.
 //
@@ -3364,7 +3363,7 @@ func (c *APIClient) PeerKickWithBody(ctx context.Context, contentType string, bo
 
 // PeerKick Close a connection
 //
-// Answered when it is gone.
+// Responds once the connection is closed.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -3381,9 +3380,9 @@ func (c *APIClient) PeerKick(ctx context.Context, body PeerKickJSONRequestBody, 
 	return c.Client.Do(req)
 }
 
-// PeerListeners List what is open
+// PeerListeners List the open listeners
 //
-// HTTP listeners included.
+// Includes the HTTP listeners.
 //
 // Corresponds with GET /peer/listeners (the `PeerListeners` operationId).
 func (c *APIClient) PeerListeners(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3398,9 +3397,9 @@ func (c *APIClient) PeerListeners(ctx context.Context, reqEditors ...RequestEdit
 	return c.Client.Do(req)
 }
 
-// PeerAdmitWithBody Take a node into the cluster
+// PeerAdmitWithBody Add a node to the cluster
 //
-// Answered by the leader, to which other nodes hand it on. Repeating it is harmless.
+// Other nodes forward the request to the leader. It is idempotent.
 //
 // Takes any type of body and a specified content type.
 //
@@ -3417,9 +3416,9 @@ func (c *APIClient) PeerAdmitWithBody(ctx context.Context, contentType string, b
 	return c.Client.Do(req)
 }
 
-// PeerAdmit Take a node into the cluster
+// PeerAdmit Add a node to the cluster
 //
-// Answered by the leader, to which other nodes hand it on. Repeating it is harmless.
+// Other nodes forward the request to the leader. It is idempotent.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -3436,9 +3435,9 @@ func (c *APIClient) PeerAdmit(ctx context.Context, body PeerAdmitJSONRequestBody
 	return c.Client.Do(req)
 }
 
-// PeerDismiss Take a node out of the cluster
+// PeerDismiss Remove a node from the cluster
 //
-// Answered by the leader, to which other nodes hand it on.
+// Other nodes forward the request to the leader.
 //
 // Corresponds with DELETE /peer/members/{id} (the `PeerDismiss` operationId).
 func (c *APIClient) PeerDismiss(ctx context.Context, id string, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3455,7 +3454,7 @@ func (c *APIClient) PeerDismiss(ctx context.Context, id string, reqEditors ...Re
 
 // PeerMetrics Show the counters
 //
-// Since the start of the node.
+// The counters start at zero when the node starts.
 //
 // Corresponds with GET /peer/metrics (the `PeerMetrics` operationId).
 func (c *APIClient) PeerMetrics(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3470,9 +3469,9 @@ func (c *APIClient) PeerMetrics(ctx context.Context, reqEditors ...RequestEditor
 	return c.Client.Do(req)
 }
 
-// PeerMoveAdoptWithBody Take sessions
+// PeerMoveAdoptWithBody Adopt sessions from a draining node
 //
-// The node that asks is to go, and gives its sessions away. Those of clients that have gone elsewhere meanwhile stay there.
+// The draining node asks this node to take over its sessions. Sessions whose clients have since connected to another node stay there.
 //
 // Takes any type of body and a specified content type.
 //
@@ -3489,9 +3488,9 @@ func (c *APIClient) PeerMoveAdoptWithBody(ctx context.Context, contentType strin
 	return c.Client.Do(req)
 }
 
-// PeerMoveAdopt Take sessions
+// PeerMoveAdopt Adopt sessions from a draining node
 //
-// The node that asks is to go, and gives its sessions away. Those of clients that have gone elsewhere meanwhile stay there.
+// The draining node asks this node to take over its sessions. Sessions whose clients have since connected to another node stay there.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -3508,9 +3507,9 @@ func (c *APIClient) PeerMoveAdopt(ctx context.Context, body PeerMoveAdoptJSONReq
 	return c.Client.Do(req)
 }
 
-// PeerMoveBeginWithBody Begin to move a session
+// PeerMoveBeginWithBody Begin a session move
 //
-// Asked of the node that has it: its connection ends, and what it consists of is told.
+// Sent to the node that has the session. That node closes the client's connection and returns the session's state.
 //
 // Takes any type of body and a specified content type.
 //
@@ -3527,9 +3526,9 @@ func (c *APIClient) PeerMoveBeginWithBody(ctx context.Context, contentType strin
 	return c.Client.Do(req)
 }
 
-// PeerMoveBegin Begin to move a session
+// PeerMoveBegin Begin a session move
 //
-// Asked of the node that has it: its connection ends, and what it consists of is told.
+// Sent to the node that has the session. That node closes the client's connection and returns the session's state.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -3546,9 +3545,9 @@ func (c *APIClient) PeerMoveBegin(ctx context.Context, body PeerMoveBeginJSONReq
 	return c.Client.Do(req)
 }
 
-// PeerMoveCommitWithBody Give a session up
+// PeerMoveCommitWithBody Commit a session move
 //
-// The session is at the node that asks from then on. Repeating it is harmless.
+// From now on, the session belongs to the calling node. The request is idempotent.
 //
 // Takes any type of body and a specified content type.
 //
@@ -3565,9 +3564,9 @@ func (c *APIClient) PeerMoveCommitWithBody(ctx context.Context, contentType stri
 	return c.Client.Do(req)
 }
 
-// PeerMoveCommit Give a session up
+// PeerMoveCommit Commit a session move
 //
-// The session is at the node that asks from then on. Repeating it is harmless.
+// From now on, the session belongs to the calling node. The request is idempotent.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -3584,9 +3583,9 @@ func (c *APIClient) PeerMoveCommit(ctx context.Context, body PeerMoveCommitJSONR
 	return c.Client.Do(req)
 }
 
-// PeerNode Say what the lists of nodes show
+// PeerNode Get this node's information
 //
-// Facts and figures of the node.
+// Returns the node's version and resource usage.
 //
 // Corresponds with GET /peer/node (the `PeerNode` operationId).
 func (c *APIClient) PeerNode(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3603,7 +3602,7 @@ func (c *APIClient) PeerNode(ctx context.Context, reqEditors ...RequestEditorFn)
 
 // PeerPluginConfig Show the configuration of a plugin
 //
-// The keys as its file would have them.
+// Returns the settings as they would appear in the plugin's configuration file.
 //
 // Corresponds with GET /peer/plugin_config (the `PeerPluginConfig` operationId).
 func (c *APIClient) PeerPluginConfig(ctx context.Context, params *PeerPluginConfigParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3620,7 +3619,7 @@ func (c *APIClient) PeerPluginConfig(ctx context.Context, params *PeerPluginConf
 
 // PeerSetPluginConfigWithBody Replace the configuration of a plugin
 //
-// The whole set; an active plugin has taken it when the call is answered.
+// Replaces all settings. An active plugin has applied them when the response is sent.
 //
 // Takes any type of body and a specified content type.
 //
@@ -3639,7 +3638,7 @@ func (c *APIClient) PeerSetPluginConfigWithBody(ctx context.Context, contentType
 
 // PeerSetPluginConfig Replace the configuration of a plugin
 //
-// The whole set; an active plugin has taken it when the call is answered.
+// Replaces all settings. An active plugin has applied them when the response is sent.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -3658,7 +3657,7 @@ func (c *APIClient) PeerSetPluginConfig(ctx context.Context, body PeerSetPluginC
 
 // PeerPlugins List the plugins of this node
 //
-// What is built, by name.
+// Returns the built-in plugins, sorted by name.
 //
 // Corresponds with GET /peer/plugins (the `PeerPlugins` operationId).
 func (c *APIClient) PeerPlugins(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3675,7 +3674,7 @@ func (c *APIClient) PeerPlugins(ctx context.Context, reqEditors ...RequestEditor
 
 // PeerPluginLoadWithBody Start a plugin
 //
-// Answered when it is in effect and recorded.
+// Responds once the change is applied and stored.
 //
 // Takes any type of body and a specified content type.
 //
@@ -3694,7 +3693,7 @@ func (c *APIClient) PeerPluginLoadWithBody(ctx context.Context, contentType stri
 
 // PeerPluginLoad Start a plugin
 //
-// Answered when it is in effect and recorded.
+// Responds once the change is applied and stored.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -3713,7 +3712,7 @@ func (c *APIClient) PeerPluginLoad(ctx context.Context, body PeerPluginLoadJSONR
 
 // PeerPluginUnloadWithBody Stop a plugin
 //
-// Answered when it is in effect and recorded.
+// Responds once the change is applied and stored.
 //
 // Takes any type of body and a specified content type.
 //
@@ -3732,7 +3731,7 @@ func (c *APIClient) PeerPluginUnloadWithBody(ctx context.Context, contentType st
 
 // PeerPluginUnload Stop a plugin
 //
-// Answered when it is in effect and recorded.
+// Responds once the change is applied and stored.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -3751,7 +3750,7 @@ func (c *APIClient) PeerPluginUnload(ctx context.Context, body PeerPluginUnloadJ
 
 // PeerPublishWithBody Publish a message from this node
 //
-// Answered when it is stored, for QoS 1 and 2.
+// For QoS 1 and 2, responds once the message is stored.
 //
 // Takes any type of body and a specified content type.
 //
@@ -3770,7 +3769,7 @@ func (c *APIClient) PeerPublishWithBody(ctx context.Context, contentType string,
 
 // PeerPublish Publish a message from this node
 //
-// Answered when it is stored, for QoS 1 and 2.
+// For QoS 1 and 2, responds once the message is stored.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -3787,9 +3786,9 @@ func (c *APIClient) PeerPublish(ctx context.Context, body PeerPublishJSONRequest
 	return c.Client.Do(req)
 }
 
-// PeerReadIndex Say how far the metadata are
+// PeerReadIndex Get the read index
 //
-// The leader answers with an index of the log that has everything that was acknowledged before the call, after it made sure that it still leads.
+// The leader confirms its leadership, then returns a log index that covers every write acknowledged before the request.
 //
 // Corresponds with POST /peer/read_index (the `PeerReadIndex` operationId).
 func (c *APIClient) PeerReadIndex(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3804,9 +3803,9 @@ func (c *APIClient) PeerReadIndex(ctx context.Context, reqEditors ...RequestEdit
 	return c.Client.Do(req)
 }
 
-// PeerReconfigure Put the stored configuration into effect
+// PeerReconfigure Apply the stored configuration
 //
-// With everything that was stored before the call.
+// Includes every change that was stored before the request.
 //
 // Corresponds with POST /peer/reconfigure (the `PeerReconfigure` operationId).
 func (c *APIClient) PeerReconfigure(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3823,7 +3822,7 @@ func (c *APIClient) PeerReconfigure(ctx context.Context, reqEditors ...RequestEd
 
 // PeerRoutes List the filters that this node has subscribers for
 //
-// By filter, bytewise. A limit of 0 asks for the length alone.
+// Sorted bytewise by filter. A limit of 0 returns only the total.
 //
 // Corresponds with GET /peer/routes (the `PeerRoutes` operationId).
 func (c *APIClient) PeerRoutes(ctx context.Context, params *PeerRoutesParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3838,9 +3837,9 @@ func (c *APIClient) PeerRoutes(ctx context.Context, params *PeerRoutesParams, re
 	return c.Client.Do(req)
 }
 
-// PeerRoutesOf Look a filter up
+// PeerRoutesOf Look up a route
 //
-// Exactly this filter, nothing is matched.
+// Returns the route for exactly this filter. Wildcards are not expanded.
 //
 // Corresponds with GET /peer/routes_of (the `PeerRoutesOf` operationId).
 func (c *APIClient) PeerRoutesOf(ctx context.Context, params *PeerRoutesOfParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3855,9 +3854,9 @@ func (c *APIClient) PeerRoutesOf(ctx context.Context, params *PeerRoutesOfParams
 	return c.Client.Do(req)
 }
 
-// PeerSession Look a session up
+// PeerSession Look up a session
 //
-// One row, or none.
+// Returns zero or one rows.
 //
 // Corresponds with GET /peer/session (the `PeerSession` operationId).
 func (c *APIClient) PeerSession(ctx context.Context, params *PeerSessionParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3874,7 +3873,7 @@ func (c *APIClient) PeerSession(ctx context.Context, params *PeerSessionParams, 
 
 // PeerSessions List the sessions of this node
 //
-// By client identifier, bytewise. A limit of 0 asks for the length alone.
+// Sorted bytewise by client ID. A limit of 0 returns only the total.
 //
 // Corresponds with GET /peer/sessions (the `PeerSessions` operationId).
 func (c *APIClient) PeerSessions(ctx context.Context, params *PeerSessionsParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3889,9 +3888,9 @@ func (c *APIClient) PeerSessions(ctx context.Context, params *PeerSessionsParams
 	return c.Client.Do(req)
 }
 
-// PeerSettings List the hot configuration in effect
+// PeerSettings List the runtime-changeable settings
 //
-// As a version of the API shows it.
+// Uses the key names of the given API version.
 //
 // Corresponds with GET /peer/settings (the `PeerSettings` operationId).
 func (c *APIClient) PeerSettings(ctx context.Context, params *PeerSettingsParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3906,9 +3905,9 @@ func (c *APIClient) PeerSettings(ctx context.Context, params *PeerSettingsParams
 	return c.Client.Do(req)
 }
 
-// PeerState Say how this node stands
+// PeerState Get this node's membership state
 //
-// Asked every second by every other member, and by nodes that look for a cluster.
+// Every other member calls this once a second as a heartbeat. Nodes that are looking for a cluster call it too.
 //
 // Corresponds with GET /peer/state (the `PeerState` operationId).
 func (c *APIClient) PeerState(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3925,7 +3924,7 @@ func (c *APIClient) PeerState(ctx context.Context, reqEditors ...RequestEditorFn
 
 // PeerStats Show the gauges
 //
-// With their high-water marks.
+// Includes their high-water marks.
 //
 // Corresponds with GET /peer/stats (the `PeerStats` operationId).
 func (c *APIClient) PeerStats(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3940,9 +3939,9 @@ func (c *APIClient) PeerStats(ctx context.Context, reqEditors ...RequestEditorFn
 	return c.Client.Do(req)
 }
 
-// PeerStorage Show the store of sessions and messages
+// PeerStorage Get statistics of the message store
 //
-// Its figures.
+// Returns the statistics of the session and message store.
 //
 // Corresponds with GET /peer/storage (the `PeerStorage` operationId).
 func (c *APIClient) PeerStorage(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3957,9 +3956,9 @@ func (c *APIClient) PeerStorage(ctx context.Context, reqEditors ...RequestEditor
 	return c.Client.Do(req)
 }
 
-// PeerSubscribeWithBody Subscribe a session
+// PeerSubscribeWithBody Add a subscription to a session
 //
-// As if the client had asked, without an answer to the client.
+// Has the same effect as a SUBSCRIBE from the client, but sends no SUBACK.
 //
 // Takes any type of body and a specified content type.
 //
@@ -3976,9 +3975,9 @@ func (c *APIClient) PeerSubscribeWithBody(ctx context.Context, contentType strin
 	return c.Client.Do(req)
 }
 
-// PeerSubscribe Subscribe a session
+// PeerSubscribe Add a subscription to a session
 //
-// As if the client had asked, without an answer to the client.
+// Has the same effect as a SUBSCRIBE from the client, but sends no SUBACK.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -3997,7 +3996,7 @@ func (c *APIClient) PeerSubscribe(ctx context.Context, body PeerSubscribeJSONReq
 
 // PeerSubscriptions List the subscriptions of this node
 //
-// By client identifier, then filter, bytewise. A limit of 0 asks for the length alone.
+// Sorted bytewise by client ID, then by filter. A limit of 0 returns only the total.
 //
 // Corresponds with GET /peer/subscriptions (the `PeerSubscriptions` operationId).
 func (c *APIClient) PeerSubscriptions(ctx context.Context, params *PeerSubscriptionsParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -4014,7 +4013,7 @@ func (c *APIClient) PeerSubscriptions(ctx context.Context, params *PeerSubscript
 
 // PeerSubscriptionsOf List the subscriptions of a client
 //
-// By filter.
+// Sorted by filter.
 //
 // Corresponds with GET /peer/subscriptions_of (the `PeerSubscriptionsOf` operationId).
 func (c *APIClient) PeerSubscriptionsOf(ctx context.Context, params *PeerSubscriptionsOfParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -4029,9 +4028,9 @@ func (c *APIClient) PeerSubscriptionsOf(ctx context.Context, params *PeerSubscri
 	return c.Client.Do(req)
 }
 
-// PeerUnsubscribeWithBody Take a subscription off a session
+// PeerUnsubscribeWithBody Remove a subscription from a session
 //
-// A filter that the session does not have is success.
+// Succeeds even if the session does not have the subscription.
 //
 // Takes any type of body and a specified content type.
 //
@@ -4048,9 +4047,9 @@ func (c *APIClient) PeerUnsubscribeWithBody(ctx context.Context, contentType str
 	return c.Client.Do(req)
 }
 
-// PeerUnsubscribe Take a subscription off a session
+// PeerUnsubscribe Remove a subscription from a session
 //
-// A filter that the session does not have is success.
+// Succeeds even if the session does not have the subscription.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -4069,7 +4068,7 @@ func (c *APIClient) PeerUnsubscribe(ctx context.Context, body PeerUnsubscribeJSO
 
 // ListPlugins List the plugins
 //
-// Every plugin of this build, whichever document lists it, under the prefix `emqx_`, by name, with its place in the order of authentication and what it lacks.
+// Returns every plugin in this build, sorted by name and prefixed with `emqx_`. Each row includes the plugin's position in the authentication order and any unavailable dependencies.
 //
 // Corresponds with GET /plugins (the `ListPlugins` operationId).
 func (c *APIClient) ListPlugins(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -4084,9 +4083,9 @@ func (c *APIClient) ListPlugins(ctx context.Context, reqEditors ...RequestEditor
 	return c.Client.Do(req)
 }
 
-// ReloadPlugin Stop a plugin and start it again
+// ReloadPlugin Restart a plugin
 //
-// The plugin reads its configuration anew. A plugin that is not active is refused.
+// The plugin reloads its configuration. The request is rejected if the plugin is not active.
 //
 // Corresponds with POST /plugins/{name}/reload (the `ReloadPlugin` operationId).
 func (c *APIClient) ReloadPlugin(ctx context.Context, name string, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -4103,7 +4102,7 @@ func (c *APIClient) ReloadPlugin(ctx context.Context, name string, reqEditors ..
 
 // Reload Reload files
 //
-// Reloads the named files on this node: the ACL file, the certificates of the listeners, or the configuration file. Without names it reloads the ACL file and the certificates, as SIGHUP does. A file that is invalid or would need a restart is rejected, and so is an ACL file that is missing or has lost all of its rules. The previous version of a rejected file stays in use, and the other files are still reloaded. A node that never had an ACL file rejects `acl` alone, and leaves it out of the answer when other files are named too.
+// Reloads the named files on this node: the ACL file, the listeners' certificates or the configuration file. By default it reloads the ACL file and the certificates, as SIGHUP does. A file is rejected if it is invalid or would need a restart. An ACL file is also rejected if it is missing or has lost all of its rules. The previous version of a rejected file stays in use, and the other files are still reloaded. On a node that never had an ACL file, `acl` is rejected if it is the only name, and otherwise omitted from the response.
 //
 // Corresponds with POST /reload (the `Reload` operationId).
 func (c *APIClient) Reload(ctx context.Context, params *ReloadParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -4118,9 +4117,9 @@ func (c *APIClient) Reload(ctx context.Context, params *ReloadParams, reqEditors
 	return c.Client.Do(req)
 }
 
-// RestoreWithBody Replace the metadata
+// RestoreWithBody Restore the metadata
 //
-// Replaces all stored metadata by a backup and puts it into effect. A file that is no backup changes nothing.
+// Replaces all metadata with a backup and applies it. An invalid file changes nothing. In a cluster, send the request to the leader; any other node rejects it and names the leader.
 //
 // Takes any type of body and a specified content type.
 //
@@ -4137,9 +4136,9 @@ func (c *APIClient) RestoreWithBody(ctx context.Context, contentType string, bod
 	return c.Client.Do(req)
 }
 
-// CleanRetained Forget retained messages
+// CleanRetained Delete retained messages
 //
-// Forgets the retained messages whose topics match the filter; `#` does not match topics below `$SYS/`.
+// Deletes the retained messages whose topics match the filter. `#` does not match topics under `$SYS/`.
 //
 // Corresponds with DELETE /retained (the `CleanRetained` operationId).
 func (c *APIClient) CleanRetained(ctx context.Context, params *CleanRetainedParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -4156,7 +4155,7 @@ func (c *APIClient) CleanRetained(ctx context.Context, params *CleanRetainedPara
 
 // ListRetained List retained messages
 //
-// One page of the retained messages in the order of their topics. Payloads are not shown.
+// Returns one page of retained messages, sorted by topic. Payloads are not included.
 //
 // Corresponds with GET /retained (the `ListRetained` operationId).
 func (c *APIClient) ListRetained(ctx context.Context, params *ListRetainedParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -4171,9 +4170,9 @@ func (c *APIClient) ListRetained(ctx context.Context, params *ListRetainedParams
 	return c.Client.Do(req)
 }
 
-// DropSession End a session
+// DropSession Delete a session
 //
-// Closes the connection of the client if there is one, and forgets its session with subscriptions and queue.
+// Disconnects the client if it is connected, and deletes its session with its subscriptions and queued messages.
 //
 // Corresponds with DELETE /sessions/{client_id} (the `DropSession` operationId).
 func (c *APIClient) DropSession(ctx context.Context, clientId string, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -4188,9 +4187,9 @@ func (c *APIClient) DropSession(ctx context.Context, clientId string, reqEditors
 	return c.Client.Do(req)
 }
 
-// NodeStatus Say who answers
+// NodeStatus Get the node's status
 //
-// Name, version, uptime and addresses of the node, the limits it has found, and its listeners.
+// Returns the node's name, version, uptime, addresses, detected resource limits and listeners.
 //
 // Corresponds with GET /status (the `NodeStatus` operationId).
 func (c *APIClient) NodeStatus(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -4205,9 +4204,9 @@ func (c *APIClient) NodeStatus(ctx context.Context, reqEditors ...RequestEditorF
 	return c.Client.Do(req)
 }
 
-// StoreStatus Show the store of sessions and messages
+// StoreStatus Get statistics of the message store
 //
-// What keeps durable sessions, their queues, retained and delayed messages: how safe an acknowledgement is, what it takes on the disk, and what it does. Metadata is not in it.
+// Returns the durability mode, disk usage and activity of the store that holds persistent sessions, their queues, and retained and delayed messages. Metadata is stored separately.
 //
 // Corresponds with GET /store (the `StoreStatus` operationId).
 func (c *APIClient) StoreStatus(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -4222,9 +4221,9 @@ func (c *APIClient) StoreStatus(ctx context.Context, reqEditors ...RequestEditor
 	return c.Client.Do(req)
 }
 
-// Trace Watch the packets of a client or a topic
+// Trace Trace the packets of a client or topic
 //
-// One JSON object for each packet, each on its own line, until the caller closes the connection or the time is over. With client and topic both have to match. Payloads are not shown. A caller that reads too slowly misses packets; how many is in `missed` of the next line.
+// Streams one JSON object per line for each packet, until the caller disconnects or the time limit is reached. If both a client and a topic are given, a packet must match both. Payloads are not included. If the caller reads too slowly, packets are skipped and counted in `missed` on the next line.
 //
 // Corresponds with GET /trace (the `Trace` operationId).
 func (c *APIClient) Trace(ctx context.Context, params *TraceParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -4239,9 +4238,9 @@ func (c *APIClient) Trace(ctx context.Context, params *TraceParams, reqEditors .
 	return c.Client.Do(req)
 }
 
-// StopTraces Stop traces into files
+// StopTraces Stop file traces
 //
-// Ends the listed traces of exactly this client, or of exactly this filter.
+// Stops the file traces for exactly this client ID or filter.
 //
 // Corresponds with DELETE /traces (the `StopTraces` operationId).
 func (c *APIClient) StopTraces(ctx context.Context, params *StopTracesParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -4256,9 +4255,9 @@ func (c *APIClient) StopTraces(ctx context.Context, params *StopTracesParams, re
 	return c.Client.Do(req)
 }
 
-// ListTraces List the traces into files
+// ListTraces List file traces
 //
-// The traces that have named a file and still run, the oldest first.
+// Returns the running traces that have a file, oldest first.
 //
 // Corresponds with GET /traces (the `ListTraces` operationId).
 func (c *APIClient) ListTraces(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -4275,7 +4274,7 @@ func (c *APIClient) ListTraces(ctx context.Context, reqEditors ...RequestEditorF
 
 // SetPasswordWithBody Set the password of an admin user
 //
-// For who has forgotten it: the old password is not asked for.
+// Resets a forgotten password. The old password is not required.
 //
 // Takes any type of body and a specified content type.
 //
@@ -4294,7 +4293,7 @@ func (c *APIClient) SetPasswordWithBody(ctx context.Context, name string, conten
 
 // SetPassword Set the password of an admin user
 //
-// For who has forgotten it: the old password is not asked for.
+// Resets a forgotten password. The old password is not required.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -4311,9 +4310,9 @@ func (c *APIClient) SetPassword(ctx context.Context, name string, body SetPasswo
 	return c.Client.Do(req)
 }
 
-// Vm Show memory, goroutines and the scheduler
+// Vm Get Go runtime statistics
 //
-// Figures of the Go runtime. 409 while the plugin recon is not active.
+// Returns memory, goroutine and scheduler statistics. Fails with 409 unless the `recon` plugin is active.
 //
 // Corresponds with GET /vm (the `Vm` operationId).
 func (c *APIClient) Vm(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -4330,7 +4329,7 @@ func (c *APIClient) Vm(ctx context.Context, reqEditors ...RequestEditorFn) (*htt
 
 // VmCollect Collect garbage
 //
-// Collects garbage now and gives unused memory back to the system. 409 while the plugin recon is not active.
+// Runs the garbage collector and returns unused memory to the operating system. Fails with 409 unless the `recon` plugin is active.
 //
 // Corresponds with POST /vm/gc (the `VmCollect` operationId).
 func (c *APIClient) VmCollect(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -4347,7 +4346,7 @@ func (c *APIClient) VmCollect(ctx context.Context, reqEditors ...RequestEditorFn
 
 // VmProfile Take a profile
 //
-// A profile of the running process. `cpu` is taken over the given seconds, the others show the moment. 409 while the plugin recon is not active or another processor profile is being taken.
+// Profiles the running process. The `cpu` profile runs for the given number of seconds, and the others are snapshots. Fails with 409 if the `recon` plugin is not active or another CPU profile is running.
 //
 // Corresponds with GET /vm/profiles/{name} (the `VmProfile` operationId).
 func (c *APIClient) VmProfile(ctx context.Context, name VmProfileParamsName, params *VmProfileParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -7200,72 +7199,72 @@ func WithBaseURL(baseURL string) ClientOption {
 // ClientWithResponsesInterface is the interface specification for the client with responses above.
 type ClientWithResponsesInterface interface {
 
-	// TestLoginWithBodyWithResponse Ask who would let a client in, and to which topic
+	// TestLoginWithBodyWithResponse Test a login and topic access
 	//
-	// Each authenticator is asked in its order, and then each source of access rules, up to the one that decides. Nobody connects, and nothing is published. What a database or a service is asked is what a login would ask it.
+	// Runs the authenticators in order, then the ACL sources, until one decides. No client connects and nothing is published. Databases and external services receive the same queries as for a real login.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /auth/test (the `TestLogin` operationId).
 	TestLoginWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*TestLoginResponse, error)
 
-	// TestLoginWithResponse Ask who would let a client in, and to which topic
+	// TestLoginWithResponse Test a login and topic access
 	//
-	// Each authenticator is asked in its order, and then each source of access rules, up to the one that decides. Nobody connects, and nothing is published. What a database or a service is asked is what a login would ask it.
+	// Runs the authenticators in order, then the ACL sources, until one decides. No client connects and nothing is published. Databases and external services receive the same queries as for a real login.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /auth/test (the `TestLogin` operationId).
 	TestLoginWithResponse(ctx context.Context, body TestLoginJSONRequestBody, reqEditors ...RequestEditorFn) (*TestLoginResponse, error)
 
-	// BackupWithResponse Copy the metadata
+	// BackupWithResponse Back up the metadata
 	//
-	// A copy of all stored metadata: users, applications, bans, configuration, plugin states and credentials. It holds secrets: keep it as such.
+	// Returns a backup of all metadata: admin users, API keys, bans, settings, plugin states and credentials. The backup contains secrets, so store it securely.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /backup (the `Backup` operationId).
 	BackupWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*BackupResponse, error)
 
-	// ClusterStatusWithResponse Show the cluster
+	// ClusterStatusWithResponse Get the cluster's status
 	//
-	// The members of the cluster as the node that answers knows them, who leads, and who is down since when.
+	// Returns the members as this node sees them, including the leader and how long any member has been down.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /cluster (the `ClusterStatus` operationId).
 	ClusterStatusWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*ClusterStatusResponse, error)
 
-	// ClusterDrainStopWithResponse Take clients again
+	// ClusterDrainStopWithResponse Stop draining a node
 	//
-	// The sessions that other nodes have taken stay there until their clients come back.
+	// Sessions that have already moved stay on their new nodes until their clients reconnect.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with DELETE /cluster/drain (the `ClusterDrainStop` operationId).
 	ClusterDrainStopWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*ClusterDrainStopResponse, error)
 
-	// ClusterDrainWithResponse Give the sessions to the other nodes
+	// ClusterDrainWithResponse Drain this node
 	//
-	// For a node that is to leave, or to be stopped for longer. It refuses clients from now on, ends the connections that it has (0x9C, use another server), has the other nodes take its sessions and its delayed messages, and sends what still waits for them. It goes on until it is told to stop, the node leaves or its process ends; `drain` of the status says how far it is. Repeating it is harmless. It is refused where no other node runs.
+	// Prepares the node for leaving the cluster or for a long stop. The node rejects new clients, disconnects the current ones with reason code 0x9C (Use another server), moves its sessions and delayed messages to the other nodes, and delivers the messages queued for those nodes. Draining continues until it is stopped, the node leaves, or the process exits. The `drain` field of the status shows the progress. The request is idempotent, and is rejected if no other node is running.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /cluster/drain (the `ClusterDrain` operationId).
 	ClusterDrainWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*ClusterDrainResponse, error)
 
-	// ClusterJoinWithBodyWithResponse Join the cluster of another node
+	// ClusterJoinWithBodyWithResponse Join a cluster
 	//
-	// The node that is asked becomes a member of the cluster of the node that is named, and takes over the metadata of that cluster: its own are given up. When somebody has stored something in them, `force` has to say so. A node that is in a cluster with others has to leave it first.
+	// This node joins the cluster of the named node and replaces its own metadata with the cluster's. If its own metadata has been changed, `force` is required. A node that shares a cluster with other nodes must leave that cluster first.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /cluster/join (the `ClusterJoin` operationId).
 	ClusterJoinWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*ClusterJoinResponse, error)
 
-	// ClusterJoinWithResponse Join the cluster of another node
+	// ClusterJoinWithResponse Join a cluster
 	//
-	// The node that is asked becomes a member of the cluster of the node that is named, and takes over the metadata of that cluster: its own are given up. When somebody has stored something in them, `force` has to say so. A node that is in a cluster with others has to leave it first.
+	// This node joins the cluster of the named node and replaces its own metadata with the cluster's. If its own metadata has been changed, `force` is required. A node that shares a cluster with other nodes must leave that cluster first.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -7274,7 +7273,7 @@ type ClientWithResponsesInterface interface {
 
 	// ClusterLeaveWithBodyWithResponse Leave the cluster
 	//
-	// The node that is asked hands over what it leads, is taken out of the cluster, and goes on as a cluster of one with empty metadata. It stays out, whatever discovery finds, until it is told to join. It is refused while the node has sessions, delayed messages, or messages for other nodes, unless `now` says that the cluster gives them up: drain it first.
+	// This node hands over leadership if it has it, leaves the cluster, and continues as a single-node cluster with empty metadata. It ignores discovery until it is told to join again. Drain the node first: the request is rejected while the node has sessions, delayed messages or messages for other nodes, unless `now` is set to abandon them.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -7283,106 +7282,106 @@ type ClientWithResponsesInterface interface {
 
 	// ClusterLeaveWithResponse Leave the cluster
 	//
-	// The node that is asked hands over what it leads, is taken out of the cluster, and goes on as a cluster of one with empty metadata. It stays out, whatever discovery finds, until it is told to join. It is refused while the node has sessions, delayed messages, or messages for other nodes, unless `now` says that the cluster gives them up: drain it first.
+	// This node hands over leadership if it has it, leaves the cluster, and continues as a single-node cluster with empty metadata. It ignores discovery until it is told to join again. Drain the node first: the request is rejected while the node has sessions, delayed messages or messages for other nodes, unless `now` is set to abandon them.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /cluster/leave (the `ClusterLeave` operationId).
 	ClusterLeaveWithResponse(ctx context.Context, body ClusterLeaveJSONRequestBody, reqEditors ...RequestEditorFn) (*ClusterLeaveResponse, error)
 
-	// ClusterForceLeaveWithResponse Take a dead node out of the cluster
+	// ClusterForceLeaveWithResponse Remove a dead node from the cluster
 	//
-	// For a node that will not come back. One that runs is refused: it is to leave by itself.
+	// Removes a node that will not return. The request is rejected for a running node, which must leave by itself.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with DELETE /cluster/members/{name} (the `ClusterForceLeave` operationId).
 	ClusterForceLeaveWithResponse(ctx context.Context, name string, reqEditors ...RequestEditorFn) (*ClusterForceLeaveResponse, error)
 
-	// ClusterRecoverWithBodyWithResponse Make a cluster of this node alone
+	// ClusterRecoverWithBodyWithResponse Recover from a lost quorum
 	//
-	// For a cluster that has lost the majority of its voters for good. The node that is asked goes on alone with the metadata it has; the nodes that are lost must never come back with their data. While there is a leader it is refused.
+	// Use this when a cluster has permanently lost its quorum. This node continues as a single-node cluster with the metadata that it has. The lost nodes must never return with their old data. The request is rejected while the cluster has a leader.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /cluster/recover (the `ClusterRecover` operationId).
 	ClusterRecoverWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*ClusterRecoverResponse, error)
 
-	// ClusterRecoverWithResponse Make a cluster of this node alone
+	// ClusterRecoverWithResponse Recover from a lost quorum
 	//
-	// For a cluster that has lost the majority of its voters for good. The node that is asked goes on alone with the metadata it has; the nodes that are lost must never come back with their data. While there is a leader it is refused.
+	// Use this when a cluster has permanently lost its quorum. This node continues as a single-node cluster with the metadata that it has. The lost nodes must never return with their old data. The request is rejected while the cluster has a leader.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /cluster/recover (the `ClusterRecover` operationId).
 	ClusterRecoverWithResponse(ctx context.Context, body ClusterRecoverJSONRequestBody, reqEditors ...RequestEditorFn) (*ClusterRecoverResponse, error)
 
-	// EffectiveConfigsWithResponse List every value and where it came from
+	// EffectiveConfigsWithResponse List all settings and their origins
 	//
-	// Every key of the node with the value in effect. Secrets are stars.
+	// Returns every configuration key with its effective value. Secrets are masked.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /configs (the `EffectiveConfigs` operationId).
 	EffectiveConfigsWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*EffectiveConfigsResponse, error)
 
-	// ImportStatusWithResponse Say how far a move has come
+	// ImportStatusWithResponse Get the progress of a migration
 	//
-	// The imported sessions that wait for their client, and what was adopted, for each node of the cluster.
+	// Returns, for each node, the imported sessions whose clients have not connected yet and what has been adopted from the old broker.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /import (the `ImportStatus` operationId).
 	ImportStatusWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*ImportStatusResponse, error)
 
-	// ImportBatchWithBodyWithResponse Take over users, sessions and messages
+	// ImportBatchWithBodyWithResponse Import users, sessions and messages
 	//
-	// Answers when they are on disk. It may be repeated: what was changed or removed here stays so. An item that is not good is left out and named. The body has 256 MiB at most.
+	// Responds once the data is on disk. The request can be repeated: items that were changed or deleted here since are not overwritten. Invalid items are skipped and reported. The body is limited to 256 MiB.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /import/batch (the `ImportBatch` operationId).
 	ImportBatchWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*ImportBatchResponse, error)
 
-	// ImportBatchWithResponse Take over users, sessions and messages
+	// ImportBatchWithResponse Import users, sessions and messages
 	//
-	// Answers when they are on disk. It may be repeated: what was changed or removed here stays so. An item that is not good is left out and named. The body has 256 MiB at most.
+	// Responds once the data is on disk. The request can be repeated: items that were changed or deleted here since are not overwritten. Invalid items are skipped and reported. The body is limited to 256 MiB.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /import/batch (the `ImportBatch` operationId).
 	ImportBatchWithResponse(ctx context.Context, body ImportBatchJSONRequestBody, reqEditors ...RequestEditorFn) (*ImportBatchResponse, error)
 
-	// ImportSetupWithBodyWithResponse Take over settings, files, access rules and plugins
+	// ImportSetupWithBodyWithResponse Import settings, files, access rules and plugins
 	//
-	// They hold on all nodes, beneath whatever a node is told in any other way, and are added to those of earlier calls. 409, and nothing has changed, when one of them is not good or a member is of an older release.
+	// The imported settings apply to all nodes with the lowest precedence, and are added to those of earlier requests. If any item is invalid or a member runs an older release, the request fails with 409 and changes nothing.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /import/setup (the `ImportSetup` operationId).
 	ImportSetupWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*ImportSetupResponse, error)
 
-	// ImportSetupWithResponse Take over settings, files, access rules and plugins
+	// ImportSetupWithResponse Import settings, files, access rules and plugins
 	//
-	// They hold on all nodes, beneath whatever a node is told in any other way, and are added to those of earlier calls. 409, and nothing has changed, when one of them is not good or a member is of an older release.
+	// The imported settings apply to all nodes with the lowest precedence, and are added to those of earlier requests. If any item is invalid or a member runs an older release, the request fails with 409 and changes nothing.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /import/setup (the `ImportSetup` operationId).
 	ImportSetupWithResponse(ctx context.Context, body ImportSetupJSONRequestBody, reqEditors ...RequestEditorFn) (*ImportSetupResponse, error)
 
-	// RestartListenerWithResponse Open an MQTT listener anew
+	// RestartListenerWithResponse Restart an MQTT listener
 	//
-	// Closes the listener if it is open, and opens it as it is configured. Who is connected stays.
+	// Closes the listener if it is open, then opens it with its current configuration. Existing connections stay open.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /listeners/{name}/restart (the `RestartListener` operationId).
 	RestartListenerWithResponse(ctx context.Context, name ListenerName, reqEditors ...RequestEditorFn) (*RestartListenerResponse, error)
 
-	// StopListenerWithResponse Close an MQTT listener
+	// StopListenerWithResponse Stop an MQTT listener
 	//
-	// Nobody can connect to it any more; who is connected stays. It is open again after a restart of it or of the node.
+	// The listener stops accepting connections, and existing connections stay open. It opens again when it or the node is restarted.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7391,7 +7390,7 @@ type ClientWithResponsesInterface interface {
 
 	// ListScriptsWithResponse List the Lua scripts
 	//
-	// Those of this node, in the order in which they are called. Needs the plugin `lua_hook`.
+	// Returns this node's scripts in the order in which they are called. Requires the `lua_hook` plugin.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7400,54 +7399,52 @@ type ClientWithResponsesInterface interface {
 
 	// SwitchScriptWithResponse Load or unload a Lua script
 	//
-	// `load` and `reload` read the file; if it is broken, what runs under its name goes on. `unload` holds until the
-	// plugin starts again. `disable` also renames `name.lua` to `name.lua.x`; `enable` renames it back and loads it.
-	// Each may be repeated. Needs the plugin `lua_hook`.
+	// `load` and `reload` read the script's file. If the file has an error, the previous version keeps running. `unload` lasts until the plugin restarts. `disable` also renames `name.lua` to `name.lua.x`, and `enable` renames it back and loads it. Every action is idempotent. Requires the `lua_hook` plugin.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /luahook/{action} (the `SwitchScript` operationId).
 	SwitchScriptWithResponse(ctx context.Context, action ScriptAction, params *SwitchScriptParams, reqEditors ...RequestEditorFn) (*SwitchScriptResponse, error)
 
-	// PeerAlarmsWithResponse List what is raised
+	// PeerAlarmsWithResponse List the active alarms
 	//
-	// Alarms of this node, by identifier.
+	// Returns this node's alarms, sorted by ID.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /peer/alarms (the `PeerAlarms` operationId).
 	PeerAlarmsWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*PeerAlarmsResponse, error)
 
-	// PeerAskWithBodyWithResponse Ask a node about itself
+	// PeerAskWithBodyWithResponse Run a named query on this node
 	//
-	// What the Lacewing API asks of every node, one question for each of its parts. Body and answer are JSON, as the question has them; 503 when the node is of a release that does not know it.
+	// The Lacewing API collects its results from the nodes with these queries. The request and response bodies are JSON whose format depends on the query. A node whose release lacks the query responds with 503.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /peer/ask/{question} (the `PeerAsk` operationId).
 	PeerAskWithBodyWithResponse(ctx context.Context, question string, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PeerAskResponse, error)
 
-	// PeerCleanAclWithBodyWithResponse Forget decisions about a topic
+	// PeerCleanAclWithBodyWithResponse Drop cached ACL decisions
 	//
-	// Those that are remembered for one connection.
+	// Drops one connection's cached decisions for a topic.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /peer/clean_acl (the `PeerCleanAcl` operationId).
 	PeerCleanAclWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PeerCleanAclResponse, error)
 
-	// PeerCleanAclWithResponse Forget decisions about a topic
+	// PeerCleanAclWithResponse Drop cached ACL decisions
 	//
-	// Those that are remembered for one connection.
+	// Drops one connection's cached decisions for a topic.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /peer/clean_acl (the `PeerCleanAcl` operationId).
 	PeerCleanAclWithResponse(ctx context.Context, body PeerCleanAclJSONRequestBody, reqEditors ...RequestEditorFn) (*PeerCleanAclResponse, error)
 
-	// PeerClientWithResponse Look a connection up
+	// PeerClientWithResponse Look up a connection
 	//
-	// One row, or none.
+	// Returns zero or one rows.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7456,7 +7453,7 @@ type ClientWithResponsesInterface interface {
 
 	// PeerClientsWithResponse List the connections of this node
 	//
-	// By client identifier, bytewise. A limit of 0 asks for the length alone.
+	// Sorted bytewise by client ID. A limit of 0 returns only the total.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7465,61 +7462,61 @@ type ClientWithResponsesInterface interface {
 
 	// PeerCommandWithBodyWithResponse Apply a command to the metadata
 	//
-	// The leader applies a command that another node has encoded, and answers when it has. A repeated command is answered as the first time. 503 may be repeated after another leader is found.
+	// The leader applies a command that another node has encoded, then responds. A repeated command gets the same response as the first time. After a 503, the caller may retry with the new leader.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /peer/commands (the `PeerCommand` operationId).
 	PeerCommandWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PeerCommandResponse, error)
 
-	// PeerHomesClaimWithBodyWithResponse Claim client identifiers
+	// PeerHomesClaimWithBodyWithResponse Claim client IDs
 	//
-	// Asked of the owner of their shards by a node at which these clients connect. A repeated claim is answered as the first time. 503 may be repeated, maybe at another owner.
+	// The node to which the clients are connecting sends this to the owner of their registry shards. A repeated claim gets the same response as the first time. After a 503, the caller may retry, possibly with another owner.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /peer/homes/claims (the `PeerHomesClaim` operationId).
 	PeerHomesClaimWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PeerHomesClaimResponse, error)
 
-	// PeerHomesClaimWithResponse Claim client identifiers
+	// PeerHomesClaimWithResponse Claim client IDs
 	//
-	// Asked of the owner of their shards by a node at which these clients connect. A repeated claim is answered as the first time. 503 may be repeated, maybe at another owner.
+	// The node to which the clients are connecting sends this to the owner of their registry shards. A repeated claim gets the same response as the first time. After a 503, the caller may retry, possibly with another owner.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /peer/homes/claims (the `PeerHomesClaim` operationId).
 	PeerHomesClaimWithResponse(ctx context.Context, body PeerHomesClaimJSONRequestBody, reqEditors ...RequestEditorFn) (*PeerHomesClaimResponse, error)
 
-	// PeerHomesPullWithBodyWithResponse List the clients of shards
+	// PeerHomesPullWithBodyWithResponse List this node's clients in the given shards
 	//
-	// Asked by the owner or keeper of shards that are new to it: what this node has of them, page by page.
+	// A new owner or backup owner of registry shards uses this to fetch their entries, page by page.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /peer/homes/pull (the `PeerHomesPull` operationId).
 	PeerHomesPullWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PeerHomesPullResponse, error)
 
-	// PeerHomesPullWithResponse List the clients of shards
+	// PeerHomesPullWithResponse List this node's clients in the given shards
 	//
-	// Asked by the owner or keeper of shards that are new to it: what this node has of them, page by page.
+	// A new owner or backup owner of registry shards uses this to fetch their entries, page by page.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /peer/homes/pull (the `PeerHomesPull` operationId).
 	PeerHomesPullWithResponse(ctx context.Context, body PeerHomesPullJSONRequestBody, reqEditors ...RequestEditorFn) (*PeerHomesPullResponse, error)
 
-	// PeerHomesReportWithBodyWithResponse Tell what has become of clients
+	// PeerHomesReportWithBodyWithResponse Report changes in the state of clients
 	//
-	// Sent until it is taken; repeating it is harmless.
+	// The sender retries until the request succeeds. It is idempotent.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /peer/homes/reports (the `PeerHomesReport` operationId).
 	PeerHomesReportWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PeerHomesReportResponse, error)
 
-	// PeerHomesReportWithResponse Tell what has become of clients
+	// PeerHomesReportWithResponse Report changes in the state of clients
 	//
-	// Sent until it is taken; repeating it is harmless.
+	// The sender retries until the request succeeds. It is idempotent.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -7528,7 +7525,7 @@ type ClientWithResponsesInterface interface {
 
 	// PeerKickWithBodyWithResponse Close a connection
 	//
-	// Answered when it is gone.
+	// Responds once the connection is closed.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -7537,43 +7534,43 @@ type ClientWithResponsesInterface interface {
 
 	// PeerKickWithResponse Close a connection
 	//
-	// Answered when it is gone.
+	// Responds once the connection is closed.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /peer/kick (the `PeerKick` operationId).
 	PeerKickWithResponse(ctx context.Context, body PeerKickJSONRequestBody, reqEditors ...RequestEditorFn) (*PeerKickResponse, error)
 
-	// PeerListenersWithResponse List what is open
+	// PeerListenersWithResponse List the open listeners
 	//
-	// HTTP listeners included.
+	// Includes the HTTP listeners.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /peer/listeners (the `PeerListeners` operationId).
 	PeerListenersWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*PeerListenersResponse, error)
 
-	// PeerAdmitWithBodyWithResponse Take a node into the cluster
+	// PeerAdmitWithBodyWithResponse Add a node to the cluster
 	//
-	// Answered by the leader, to which other nodes hand it on. Repeating it is harmless.
+	// Other nodes forward the request to the leader. It is idempotent.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /peer/members (the `PeerAdmit` operationId).
 	PeerAdmitWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PeerAdmitResponse, error)
 
-	// PeerAdmitWithResponse Take a node into the cluster
+	// PeerAdmitWithResponse Add a node to the cluster
 	//
-	// Answered by the leader, to which other nodes hand it on. Repeating it is harmless.
+	// Other nodes forward the request to the leader. It is idempotent.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /peer/members (the `PeerAdmit` operationId).
 	PeerAdmitWithResponse(ctx context.Context, body PeerAdmitJSONRequestBody, reqEditors ...RequestEditorFn) (*PeerAdmitResponse, error)
 
-	// PeerDismissWithResponse Take a node out of the cluster
+	// PeerDismissWithResponse Remove a node from the cluster
 	//
-	// Answered by the leader, to which other nodes hand it on.
+	// Other nodes forward the request to the leader.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7582,70 +7579,70 @@ type ClientWithResponsesInterface interface {
 
 	// PeerMetricsWithResponse Show the counters
 	//
-	// Since the start of the node.
+	// The counters start at zero when the node starts.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /peer/metrics (the `PeerMetrics` operationId).
 	PeerMetricsWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*PeerMetricsResponse, error)
 
-	// PeerMoveAdoptWithBodyWithResponse Take sessions
+	// PeerMoveAdoptWithBodyWithResponse Adopt sessions from a draining node
 	//
-	// The node that asks is to go, and gives its sessions away. Those of clients that have gone elsewhere meanwhile stay there.
+	// The draining node asks this node to take over its sessions. Sessions whose clients have since connected to another node stay there.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /peer/moves/adopt (the `PeerMoveAdopt` operationId).
 	PeerMoveAdoptWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PeerMoveAdoptResponse, error)
 
-	// PeerMoveAdoptWithResponse Take sessions
+	// PeerMoveAdoptWithResponse Adopt sessions from a draining node
 	//
-	// The node that asks is to go, and gives its sessions away. Those of clients that have gone elsewhere meanwhile stay there.
+	// The draining node asks this node to take over its sessions. Sessions whose clients have since connected to another node stay there.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /peer/moves/adopt (the `PeerMoveAdopt` operationId).
 	PeerMoveAdoptWithResponse(ctx context.Context, body PeerMoveAdoptJSONRequestBody, reqEditors ...RequestEditorFn) (*PeerMoveAdoptResponse, error)
 
-	// PeerMoveBeginWithBodyWithResponse Begin to move a session
+	// PeerMoveBeginWithBodyWithResponse Begin a session move
 	//
-	// Asked of the node that has it: its connection ends, and what it consists of is told.
+	// Sent to the node that has the session. That node closes the client's connection and returns the session's state.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /peer/moves/begin (the `PeerMoveBegin` operationId).
 	PeerMoveBeginWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PeerMoveBeginResponse, error)
 
-	// PeerMoveBeginWithResponse Begin to move a session
+	// PeerMoveBeginWithResponse Begin a session move
 	//
-	// Asked of the node that has it: its connection ends, and what it consists of is told.
+	// Sent to the node that has the session. That node closes the client's connection and returns the session's state.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /peer/moves/begin (the `PeerMoveBegin` operationId).
 	PeerMoveBeginWithResponse(ctx context.Context, body PeerMoveBeginJSONRequestBody, reqEditors ...RequestEditorFn) (*PeerMoveBeginResponse, error)
 
-	// PeerMoveCommitWithBodyWithResponse Give a session up
+	// PeerMoveCommitWithBodyWithResponse Commit a session move
 	//
-	// The session is at the node that asks from then on. Repeating it is harmless.
+	// From now on, the session belongs to the calling node. The request is idempotent.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /peer/moves/commit (the `PeerMoveCommit` operationId).
 	PeerMoveCommitWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PeerMoveCommitResponse, error)
 
-	// PeerMoveCommitWithResponse Give a session up
+	// PeerMoveCommitWithResponse Commit a session move
 	//
-	// The session is at the node that asks from then on. Repeating it is harmless.
+	// From now on, the session belongs to the calling node. The request is idempotent.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /peer/moves/commit (the `PeerMoveCommit` operationId).
 	PeerMoveCommitWithResponse(ctx context.Context, body PeerMoveCommitJSONRequestBody, reqEditors ...RequestEditorFn) (*PeerMoveCommitResponse, error)
 
-	// PeerNodeWithResponse Say what the lists of nodes show
+	// PeerNodeWithResponse Get this node's information
 	//
-	// Facts and figures of the node.
+	// Returns the node's version and resource usage.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7654,7 +7651,7 @@ type ClientWithResponsesInterface interface {
 
 	// PeerPluginConfigWithResponse Show the configuration of a plugin
 	//
-	// The keys as its file would have them.
+	// Returns the settings as they would appear in the plugin's configuration file.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7663,7 +7660,7 @@ type ClientWithResponsesInterface interface {
 
 	// PeerSetPluginConfigWithBodyWithResponse Replace the configuration of a plugin
 	//
-	// The whole set; an active plugin has taken it when the call is answered.
+	// Replaces all settings. An active plugin has applied them when the response is sent.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -7672,7 +7669,7 @@ type ClientWithResponsesInterface interface {
 
 	// PeerSetPluginConfigWithResponse Replace the configuration of a plugin
 	//
-	// The whole set; an active plugin has taken it when the call is answered.
+	// Replaces all settings. An active plugin has applied them when the response is sent.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -7681,7 +7678,7 @@ type ClientWithResponsesInterface interface {
 
 	// PeerPluginsWithResponse List the plugins of this node
 	//
-	// What is built, by name.
+	// Returns the built-in plugins, sorted by name.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7690,7 +7687,7 @@ type ClientWithResponsesInterface interface {
 
 	// PeerPluginLoadWithBodyWithResponse Start a plugin
 	//
-	// Answered when it is in effect and recorded.
+	// Responds once the change is applied and stored.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -7699,7 +7696,7 @@ type ClientWithResponsesInterface interface {
 
 	// PeerPluginLoadWithResponse Start a plugin
 	//
-	// Answered when it is in effect and recorded.
+	// Responds once the change is applied and stored.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -7708,7 +7705,7 @@ type ClientWithResponsesInterface interface {
 
 	// PeerPluginUnloadWithBodyWithResponse Stop a plugin
 	//
-	// Answered when it is in effect and recorded.
+	// Responds once the change is applied and stored.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -7717,7 +7714,7 @@ type ClientWithResponsesInterface interface {
 
 	// PeerPluginUnloadWithResponse Stop a plugin
 	//
-	// Answered when it is in effect and recorded.
+	// Responds once the change is applied and stored.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -7726,7 +7723,7 @@ type ClientWithResponsesInterface interface {
 
 	// PeerPublishWithBodyWithResponse Publish a message from this node
 	//
-	// Answered when it is stored, for QoS 1 and 2.
+	// For QoS 1 and 2, responds once the message is stored.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -7735,25 +7732,25 @@ type ClientWithResponsesInterface interface {
 
 	// PeerPublishWithResponse Publish a message from this node
 	//
-	// Answered when it is stored, for QoS 1 and 2.
+	// For QoS 1 and 2, responds once the message is stored.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /peer/publish (the `PeerPublish` operationId).
 	PeerPublishWithResponse(ctx context.Context, body PeerPublishJSONRequestBody, reqEditors ...RequestEditorFn) (*PeerPublishResponse, error)
 
-	// PeerReadIndexWithResponse Say how far the metadata are
+	// PeerReadIndexWithResponse Get the read index
 	//
-	// The leader answers with an index of the log that has everything that was acknowledged before the call, after it made sure that it still leads.
+	// The leader confirms its leadership, then returns a log index that covers every write acknowledged before the request.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /peer/read_index (the `PeerReadIndex` operationId).
 	PeerReadIndexWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*PeerReadIndexResponse, error)
 
-	// PeerReconfigureWithResponse Put the stored configuration into effect
+	// PeerReconfigureWithResponse Apply the stored configuration
 	//
-	// With everything that was stored before the call.
+	// Includes every change that was stored before the request.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7762,25 +7759,25 @@ type ClientWithResponsesInterface interface {
 
 	// PeerRoutesWithResponse List the filters that this node has subscribers for
 	//
-	// By filter, bytewise. A limit of 0 asks for the length alone.
+	// Sorted bytewise by filter. A limit of 0 returns only the total.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /peer/routes (the `PeerRoutes` operationId).
 	PeerRoutesWithResponse(ctx context.Context, params *PeerRoutesParams, reqEditors ...RequestEditorFn) (*PeerRoutesResponse, error)
 
-	// PeerRoutesOfWithResponse Look a filter up
+	// PeerRoutesOfWithResponse Look up a route
 	//
-	// Exactly this filter, nothing is matched.
+	// Returns the route for exactly this filter. Wildcards are not expanded.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /peer/routes_of (the `PeerRoutesOf` operationId).
 	PeerRoutesOfWithResponse(ctx context.Context, params *PeerRoutesOfParams, reqEditors ...RequestEditorFn) (*PeerRoutesOfResponse, error)
 
-	// PeerSessionWithResponse Look a session up
+	// PeerSessionWithResponse Look up a session
 	//
-	// One row, or none.
+	// Returns zero or one rows.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7789,25 +7786,25 @@ type ClientWithResponsesInterface interface {
 
 	// PeerSessionsWithResponse List the sessions of this node
 	//
-	// By client identifier, bytewise. A limit of 0 asks for the length alone.
+	// Sorted bytewise by client ID. A limit of 0 returns only the total.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /peer/sessions (the `PeerSessions` operationId).
 	PeerSessionsWithResponse(ctx context.Context, params *PeerSessionsParams, reqEditors ...RequestEditorFn) (*PeerSessionsResponse, error)
 
-	// PeerSettingsWithResponse List the hot configuration in effect
+	// PeerSettingsWithResponse List the runtime-changeable settings
 	//
-	// As a version of the API shows it.
+	// Uses the key names of the given API version.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /peer/settings (the `PeerSettings` operationId).
 	PeerSettingsWithResponse(ctx context.Context, params *PeerSettingsParams, reqEditors ...RequestEditorFn) (*PeerSettingsResponse, error)
 
-	// PeerStateWithResponse Say how this node stands
+	// PeerStateWithResponse Get this node's membership state
 	//
-	// Asked every second by every other member, and by nodes that look for a cluster.
+	// Every other member calls this once a second as a heartbeat. Nodes that are looking for a cluster call it too.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7816,34 +7813,34 @@ type ClientWithResponsesInterface interface {
 
 	// PeerStatsWithResponse Show the gauges
 	//
-	// With their high-water marks.
+	// Includes their high-water marks.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /peer/stats (the `PeerStats` operationId).
 	PeerStatsWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*PeerStatsResponse, error)
 
-	// PeerStorageWithResponse Show the store of sessions and messages
+	// PeerStorageWithResponse Get statistics of the message store
 	//
-	// Its figures.
+	// Returns the statistics of the session and message store.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /peer/storage (the `PeerStorage` operationId).
 	PeerStorageWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*PeerStorageResponse, error)
 
-	// PeerSubscribeWithBodyWithResponse Subscribe a session
+	// PeerSubscribeWithBodyWithResponse Add a subscription to a session
 	//
-	// As if the client had asked, without an answer to the client.
+	// Has the same effect as a SUBSCRIBE from the client, but sends no SUBACK.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /peer/subscribe (the `PeerSubscribe` operationId).
 	PeerSubscribeWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PeerSubscribeResponse, error)
 
-	// PeerSubscribeWithResponse Subscribe a session
+	// PeerSubscribeWithResponse Add a subscription to a session
 	//
-	// As if the client had asked, without an answer to the client.
+	// Has the same effect as a SUBSCRIBE from the client, but sends no SUBACK.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -7852,7 +7849,7 @@ type ClientWithResponsesInterface interface {
 
 	// PeerSubscriptionsWithResponse List the subscriptions of this node
 	//
-	// By client identifier, then filter, bytewise. A limit of 0 asks for the length alone.
+	// Sorted bytewise by client ID, then by filter. A limit of 0 returns only the total.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7861,25 +7858,25 @@ type ClientWithResponsesInterface interface {
 
 	// PeerSubscriptionsOfWithResponse List the subscriptions of a client
 	//
-	// By filter.
+	// Sorted by filter.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /peer/subscriptions_of (the `PeerSubscriptionsOf` operationId).
 	PeerSubscriptionsOfWithResponse(ctx context.Context, params *PeerSubscriptionsOfParams, reqEditors ...RequestEditorFn) (*PeerSubscriptionsOfResponse, error)
 
-	// PeerUnsubscribeWithBodyWithResponse Take a subscription off a session
+	// PeerUnsubscribeWithBodyWithResponse Remove a subscription from a session
 	//
-	// A filter that the session does not have is success.
+	// Succeeds even if the session does not have the subscription.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /peer/unsubscribe (the `PeerUnsubscribe` operationId).
 	PeerUnsubscribeWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*PeerUnsubscribeResponse, error)
 
-	// PeerUnsubscribeWithResponse Take a subscription off a session
+	// PeerUnsubscribeWithResponse Remove a subscription from a session
 	//
-	// A filter that the session does not have is success.
+	// Succeeds even if the session does not have the subscription.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -7888,16 +7885,16 @@ type ClientWithResponsesInterface interface {
 
 	// ListPluginsWithResponse List the plugins
 	//
-	// Every plugin of this build, whichever document lists it, under the prefix `emqx_`, by name, with its place in the order of authentication and what it lacks.
+	// Returns every plugin in this build, sorted by name and prefixed with `emqx_`. Each row includes the plugin's position in the authentication order and any unavailable dependencies.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /plugins (the `ListPlugins` operationId).
 	ListPluginsWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*ListPluginsResponse, error)
 
-	// ReloadPluginWithResponse Stop a plugin and start it again
+	// ReloadPluginWithResponse Restart a plugin
 	//
-	// The plugin reads its configuration anew. A plugin that is not active is refused.
+	// The plugin reloads its configuration. The request is rejected if the plugin is not active.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7906,25 +7903,25 @@ type ClientWithResponsesInterface interface {
 
 	// ReloadWithResponse Reload files
 	//
-	// Reloads the named files on this node: the ACL file, the certificates of the listeners, or the configuration file. Without names it reloads the ACL file and the certificates, as SIGHUP does. A file that is invalid or would need a restart is rejected, and so is an ACL file that is missing or has lost all of its rules. The previous version of a rejected file stays in use, and the other files are still reloaded. A node that never had an ACL file rejects `acl` alone, and leaves it out of the answer when other files are named too.
+	// Reloads the named files on this node: the ACL file, the listeners' certificates or the configuration file. By default it reloads the ACL file and the certificates, as SIGHUP does. A file is rejected if it is invalid or would need a restart. An ACL file is also rejected if it is missing or has lost all of its rules. The previous version of a rejected file stays in use, and the other files are still reloaded. On a node that never had an ACL file, `acl` is rejected if it is the only name, and otherwise omitted from the response.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /reload (the `Reload` operationId).
 	ReloadWithResponse(ctx context.Context, params *ReloadParams, reqEditors ...RequestEditorFn) (*ReloadResponse, error)
 
-	// RestoreWithBodyWithResponse Replace the metadata
+	// RestoreWithBodyWithResponse Restore the metadata
 	//
-	// Replaces all stored metadata by a backup and puts it into effect. A file that is no backup changes nothing.
+	// Replaces all metadata with a backup and applies it. An invalid file changes nothing. In a cluster, send the request to the leader; any other node rejects it and names the leader.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /restore (the `Restore` operationId).
 	RestoreWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*RestoreResponse, error)
 
-	// CleanRetainedWithResponse Forget retained messages
+	// CleanRetainedWithResponse Delete retained messages
 	//
-	// Forgets the retained messages whose topics match the filter; `#` does not match topics below `$SYS/`.
+	// Deletes the retained messages whose topics match the filter. `#` does not match topics under `$SYS/`.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7933,61 +7930,61 @@ type ClientWithResponsesInterface interface {
 
 	// ListRetainedWithResponse List retained messages
 	//
-	// One page of the retained messages in the order of their topics. Payloads are not shown.
+	// Returns one page of retained messages, sorted by topic. Payloads are not included.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /retained (the `ListRetained` operationId).
 	ListRetainedWithResponse(ctx context.Context, params *ListRetainedParams, reqEditors ...RequestEditorFn) (*ListRetainedResponse, error)
 
-	// DropSessionWithResponse End a session
+	// DropSessionWithResponse Delete a session
 	//
-	// Closes the connection of the client if there is one, and forgets its session with subscriptions and queue.
+	// Disconnects the client if it is connected, and deletes its session with its subscriptions and queued messages.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with DELETE /sessions/{client_id} (the `DropSession` operationId).
 	DropSessionWithResponse(ctx context.Context, clientId string, reqEditors ...RequestEditorFn) (*DropSessionResponse, error)
 
-	// NodeStatusWithResponse Say who answers
+	// NodeStatusWithResponse Get the node's status
 	//
-	// Name, version, uptime and addresses of the node, the limits it has found, and its listeners.
+	// Returns the node's name, version, uptime, addresses, detected resource limits and listeners.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /status (the `NodeStatus` operationId).
 	NodeStatusWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*NodeStatusResponse, error)
 
-	// StoreStatusWithResponse Show the store of sessions and messages
+	// StoreStatusWithResponse Get statistics of the message store
 	//
-	// What keeps durable sessions, their queues, retained and delayed messages: how safe an acknowledgement is, what it takes on the disk, and what it does. Metadata is not in it.
+	// Returns the durability mode, disk usage and activity of the store that holds persistent sessions, their queues, and retained and delayed messages. Metadata is stored separately.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /store (the `StoreStatus` operationId).
 	StoreStatusWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*StoreStatusResponse, error)
 
-	// TraceWithResponse Watch the packets of a client or a topic
+	// TraceWithResponse Trace the packets of a client or topic
 	//
-	// One JSON object for each packet, each on its own line, until the caller closes the connection or the time is over. With client and topic both have to match. Payloads are not shown. A caller that reads too slowly misses packets; how many is in `missed` of the next line.
+	// Streams one JSON object per line for each packet, until the caller disconnects or the time limit is reached. If both a client and a topic are given, a packet must match both. Payloads are not included. If the caller reads too slowly, packets are skipped and counted in `missed` on the next line.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /trace (the `Trace` operationId).
 	TraceWithResponse(ctx context.Context, params *TraceParams, reqEditors ...RequestEditorFn) (*TraceResponse, error)
 
-	// StopTracesWithResponse Stop traces into files
+	// StopTracesWithResponse Stop file traces
 	//
-	// Ends the listed traces of exactly this client, or of exactly this filter.
+	// Stops the file traces for exactly this client ID or filter.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with DELETE /traces (the `StopTraces` operationId).
 	StopTracesWithResponse(ctx context.Context, params *StopTracesParams, reqEditors ...RequestEditorFn) (*StopTracesResponse, error)
 
-	// ListTracesWithResponse List the traces into files
+	// ListTracesWithResponse List file traces
 	//
-	// The traces that have named a file and still run, the oldest first.
+	// Returns the running traces that have a file, oldest first.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7996,7 +7993,7 @@ type ClientWithResponsesInterface interface {
 
 	// SetPasswordWithBodyWithResponse Set the password of an admin user
 	//
-	// For who has forgotten it: the old password is not asked for.
+	// Resets a forgotten password. The old password is not required.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -8005,16 +8002,16 @@ type ClientWithResponsesInterface interface {
 
 	// SetPasswordWithResponse Set the password of an admin user
 	//
-	// For who has forgotten it: the old password is not asked for.
+	// Resets a forgotten password. The old password is not required.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with PUT /users/{name}/password (the `SetPassword` operationId).
 	SetPasswordWithResponse(ctx context.Context, name string, body SetPasswordJSONRequestBody, reqEditors ...RequestEditorFn) (*SetPasswordResponse, error)
 
-	// VmWithResponse Show memory, goroutines and the scheduler
+	// VmWithResponse Get Go runtime statistics
 	//
-	// Figures of the Go runtime. 409 while the plugin recon is not active.
+	// Returns memory, goroutine and scheduler statistics. Fails with 409 unless the `recon` plugin is active.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -8023,7 +8020,7 @@ type ClientWithResponsesInterface interface {
 
 	// VmCollectWithResponse Collect garbage
 	//
-	// Collects garbage now and gives unused memory back to the system. 409 while the plugin recon is not active.
+	// Runs the garbage collector and returns unused memory to the operating system. Fails with 409 unless the `recon` plugin is active.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -8032,7 +8029,7 @@ type ClientWithResponsesInterface interface {
 
 	// VmProfileWithResponse Take a profile
 	//
-	// A profile of the running process. `cpu` is taken over the given seconds, the others show the moment. 409 while the plugin recon is not active or another processor profile is being taken.
+	// Profiles the running process. The `cpu` profile runs for the given number of seconds, and the others are snapshots. Fails with 409 if the `recon` plugin is not active or another CPU profile is running.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -11469,9 +11466,9 @@ func (r VmProfileResponse) ContentType() string {
 	return ""
 }
 
-// TestLoginWithBodyWithResponse Ask who would let a client in, and to which topic
+// TestLoginWithBodyWithResponse Test a login and topic access
 //
-// Each authenticator is asked in its order, and then each source of access rules, up to the one that decides. Nobody connects, and nothing is published. What a database or a service is asked is what a login would ask it.
+// Runs the authenticators in order, then the ACL sources, until one decides. No client connects and nothing is published. Databases and external services receive the same queries as for a real login.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -11484,9 +11481,9 @@ func (c *ClientWithResponses) TestLoginWithBodyWithResponse(ctx context.Context,
 	return ParseTestLoginResponse(rsp)
 }
 
-// TestLoginWithResponse Ask who would let a client in, and to which topic
+// TestLoginWithResponse Test a login and topic access
 //
-// Each authenticator is asked in its order, and then each source of access rules, up to the one that decides. Nobody connects, and nothing is published. What a database or a service is asked is what a login would ask it.
+// Runs the authenticators in order, then the ACL sources, until one decides. No client connects and nothing is published. Databases and external services receive the same queries as for a real login.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -11499,9 +11496,9 @@ func (c *ClientWithResponses) TestLoginWithResponse(ctx context.Context, body Te
 	return ParseTestLoginResponse(rsp)
 }
 
-// BackupWithResponse Copy the metadata
+// BackupWithResponse Back up the metadata
 //
-// A copy of all stored metadata: users, applications, bans, configuration, plugin states and credentials. It holds secrets: keep it as such.
+// Returns a backup of all metadata: admin users, API keys, bans, settings, plugin states and credentials. The backup contains secrets, so store it securely.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -11514,9 +11511,9 @@ func (c *ClientWithResponses) BackupWithResponse(ctx context.Context, reqEditors
 	return ParseBackupResponse(rsp)
 }
 
-// ClusterStatusWithResponse Show the cluster
+// ClusterStatusWithResponse Get the cluster's status
 //
-// The members of the cluster as the node that answers knows them, who leads, and who is down since when.
+// Returns the members as this node sees them, including the leader and how long any member has been down.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -11529,9 +11526,9 @@ func (c *ClientWithResponses) ClusterStatusWithResponse(ctx context.Context, req
 	return ParseClusterStatusResponse(rsp)
 }
 
-// ClusterDrainStopWithResponse Take clients again
+// ClusterDrainStopWithResponse Stop draining a node
 //
-// The sessions that other nodes have taken stay there until their clients come back.
+// Sessions that have already moved stay on their new nodes until their clients reconnect.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -11544,9 +11541,9 @@ func (c *ClientWithResponses) ClusterDrainStopWithResponse(ctx context.Context, 
 	return ParseClusterDrainStopResponse(rsp)
 }
 
-// ClusterDrainWithResponse Give the sessions to the other nodes
+// ClusterDrainWithResponse Drain this node
 //
-// For a node that is to leave, or to be stopped for longer. It refuses clients from now on, ends the connections that it has (0x9C, use another server), has the other nodes take its sessions and its delayed messages, and sends what still waits for them. It goes on until it is told to stop, the node leaves or its process ends; `drain` of the status says how far it is. Repeating it is harmless. It is refused where no other node runs.
+// Prepares the node for leaving the cluster or for a long stop. The node rejects new clients, disconnects the current ones with reason code 0x9C (Use another server), moves its sessions and delayed messages to the other nodes, and delivers the messages queued for those nodes. Draining continues until it is stopped, the node leaves, or the process exits. The `drain` field of the status shows the progress. The request is idempotent, and is rejected if no other node is running.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -11559,9 +11556,9 @@ func (c *ClientWithResponses) ClusterDrainWithResponse(ctx context.Context, reqE
 	return ParseClusterDrainResponse(rsp)
 }
 
-// ClusterJoinWithBodyWithResponse Join the cluster of another node
+// ClusterJoinWithBodyWithResponse Join a cluster
 //
-// The node that is asked becomes a member of the cluster of the node that is named, and takes over the metadata of that cluster: its own are given up. When somebody has stored something in them, `force` has to say so. A node that is in a cluster with others has to leave it first.
+// This node joins the cluster of the named node and replaces its own metadata with the cluster's. If its own metadata has been changed, `force` is required. A node that shares a cluster with other nodes must leave that cluster first.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -11574,9 +11571,9 @@ func (c *ClientWithResponses) ClusterJoinWithBodyWithResponse(ctx context.Contex
 	return ParseClusterJoinResponse(rsp)
 }
 
-// ClusterJoinWithResponse Join the cluster of another node
+// ClusterJoinWithResponse Join a cluster
 //
-// The node that is asked becomes a member of the cluster of the node that is named, and takes over the metadata of that cluster: its own are given up. When somebody has stored something in them, `force` has to say so. A node that is in a cluster with others has to leave it first.
+// This node joins the cluster of the named node and replaces its own metadata with the cluster's. If its own metadata has been changed, `force` is required. A node that shares a cluster with other nodes must leave that cluster first.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -11591,7 +11588,7 @@ func (c *ClientWithResponses) ClusterJoinWithResponse(ctx context.Context, body 
 
 // ClusterLeaveWithBodyWithResponse Leave the cluster
 //
-// The node that is asked hands over what it leads, is taken out of the cluster, and goes on as a cluster of one with empty metadata. It stays out, whatever discovery finds, until it is told to join. It is refused while the node has sessions, delayed messages, or messages for other nodes, unless `now` says that the cluster gives them up: drain it first.
+// This node hands over leadership if it has it, leaves the cluster, and continues as a single-node cluster with empty metadata. It ignores discovery until it is told to join again. Drain the node first: the request is rejected while the node has sessions, delayed messages or messages for other nodes, unless `now` is set to abandon them.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -11606,7 +11603,7 @@ func (c *ClientWithResponses) ClusterLeaveWithBodyWithResponse(ctx context.Conte
 
 // ClusterLeaveWithResponse Leave the cluster
 //
-// The node that is asked hands over what it leads, is taken out of the cluster, and goes on as a cluster of one with empty metadata. It stays out, whatever discovery finds, until it is told to join. It is refused while the node has sessions, delayed messages, or messages for other nodes, unless `now` says that the cluster gives them up: drain it first.
+// This node hands over leadership if it has it, leaves the cluster, and continues as a single-node cluster with empty metadata. It ignores discovery until it is told to join again. Drain the node first: the request is rejected while the node has sessions, delayed messages or messages for other nodes, unless `now` is set to abandon them.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -11619,9 +11616,9 @@ func (c *ClientWithResponses) ClusterLeaveWithResponse(ctx context.Context, body
 	return ParseClusterLeaveResponse(rsp)
 }
 
-// ClusterForceLeaveWithResponse Take a dead node out of the cluster
+// ClusterForceLeaveWithResponse Remove a dead node from the cluster
 //
-// For a node that will not come back. One that runs is refused: it is to leave by itself.
+// Removes a node that will not return. The request is rejected for a running node, which must leave by itself.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -11634,9 +11631,9 @@ func (c *ClientWithResponses) ClusterForceLeaveWithResponse(ctx context.Context,
 	return ParseClusterForceLeaveResponse(rsp)
 }
 
-// ClusterRecoverWithBodyWithResponse Make a cluster of this node alone
+// ClusterRecoverWithBodyWithResponse Recover from a lost quorum
 //
-// For a cluster that has lost the majority of its voters for good. The node that is asked goes on alone with the metadata it has; the nodes that are lost must never come back with their data. While there is a leader it is refused.
+// Use this when a cluster has permanently lost its quorum. This node continues as a single-node cluster with the metadata that it has. The lost nodes must never return with their old data. The request is rejected while the cluster has a leader.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -11649,9 +11646,9 @@ func (c *ClientWithResponses) ClusterRecoverWithBodyWithResponse(ctx context.Con
 	return ParseClusterRecoverResponse(rsp)
 }
 
-// ClusterRecoverWithResponse Make a cluster of this node alone
+// ClusterRecoverWithResponse Recover from a lost quorum
 //
-// For a cluster that has lost the majority of its voters for good. The node that is asked goes on alone with the metadata it has; the nodes that are lost must never come back with their data. While there is a leader it is refused.
+// Use this when a cluster has permanently lost its quorum. This node continues as a single-node cluster with the metadata that it has. The lost nodes must never return with their old data. The request is rejected while the cluster has a leader.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -11664,9 +11661,9 @@ func (c *ClientWithResponses) ClusterRecoverWithResponse(ctx context.Context, bo
 	return ParseClusterRecoverResponse(rsp)
 }
 
-// EffectiveConfigsWithResponse List every value and where it came from
+// EffectiveConfigsWithResponse List all settings and their origins
 //
-// Every key of the node with the value in effect. Secrets are stars.
+// Returns every configuration key with its effective value. Secrets are masked.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -11679,9 +11676,9 @@ func (c *ClientWithResponses) EffectiveConfigsWithResponse(ctx context.Context, 
 	return ParseEffectiveConfigsResponse(rsp)
 }
 
-// ImportStatusWithResponse Say how far a move has come
+// ImportStatusWithResponse Get the progress of a migration
 //
-// The imported sessions that wait for their client, and what was adopted, for each node of the cluster.
+// Returns, for each node, the imported sessions whose clients have not connected yet and what has been adopted from the old broker.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -11694,9 +11691,9 @@ func (c *ClientWithResponses) ImportStatusWithResponse(ctx context.Context, reqE
 	return ParseImportStatusResponse(rsp)
 }
 
-// ImportBatchWithBodyWithResponse Take over users, sessions and messages
+// ImportBatchWithBodyWithResponse Import users, sessions and messages
 //
-// Answers when they are on disk. It may be repeated: what was changed or removed here stays so. An item that is not good is left out and named. The body has 256 MiB at most.
+// Responds once the data is on disk. The request can be repeated: items that were changed or deleted here since are not overwritten. Invalid items are skipped and reported. The body is limited to 256 MiB.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -11709,9 +11706,9 @@ func (c *ClientWithResponses) ImportBatchWithBodyWithResponse(ctx context.Contex
 	return ParseImportBatchResponse(rsp)
 }
 
-// ImportBatchWithResponse Take over users, sessions and messages
+// ImportBatchWithResponse Import users, sessions and messages
 //
-// Answers when they are on disk. It may be repeated: what was changed or removed here stays so. An item that is not good is left out and named. The body has 256 MiB at most.
+// Responds once the data is on disk. The request can be repeated: items that were changed or deleted here since are not overwritten. Invalid items are skipped and reported. The body is limited to 256 MiB.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -11724,9 +11721,9 @@ func (c *ClientWithResponses) ImportBatchWithResponse(ctx context.Context, body 
 	return ParseImportBatchResponse(rsp)
 }
 
-// ImportSetupWithBodyWithResponse Take over settings, files, access rules and plugins
+// ImportSetupWithBodyWithResponse Import settings, files, access rules and plugins
 //
-// They hold on all nodes, beneath whatever a node is told in any other way, and are added to those of earlier calls. 409, and nothing has changed, when one of them is not good or a member is of an older release.
+// The imported settings apply to all nodes with the lowest precedence, and are added to those of earlier requests. If any item is invalid or a member runs an older release, the request fails with 409 and changes nothing.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -11739,9 +11736,9 @@ func (c *ClientWithResponses) ImportSetupWithBodyWithResponse(ctx context.Contex
 	return ParseImportSetupResponse(rsp)
 }
 
-// ImportSetupWithResponse Take over settings, files, access rules and plugins
+// ImportSetupWithResponse Import settings, files, access rules and plugins
 //
-// They hold on all nodes, beneath whatever a node is told in any other way, and are added to those of earlier calls. 409, and nothing has changed, when one of them is not good or a member is of an older release.
+// The imported settings apply to all nodes with the lowest precedence, and are added to those of earlier requests. If any item is invalid or a member runs an older release, the request fails with 409 and changes nothing.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -11754,9 +11751,9 @@ func (c *ClientWithResponses) ImportSetupWithResponse(ctx context.Context, body 
 	return ParseImportSetupResponse(rsp)
 }
 
-// RestartListenerWithResponse Open an MQTT listener anew
+// RestartListenerWithResponse Restart an MQTT listener
 //
-// Closes the listener if it is open, and opens it as it is configured. Who is connected stays.
+// Closes the listener if it is open, then opens it with its current configuration. Existing connections stay open.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -11769,9 +11766,9 @@ func (c *ClientWithResponses) RestartListenerWithResponse(ctx context.Context, n
 	return ParseRestartListenerResponse(rsp)
 }
 
-// StopListenerWithResponse Close an MQTT listener
+// StopListenerWithResponse Stop an MQTT listener
 //
-// Nobody can connect to it any more; who is connected stays. It is open again after a restart of it or of the node.
+// The listener stops accepting connections, and existing connections stay open. It opens again when it or the node is restarted.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -11786,7 +11783,7 @@ func (c *ClientWithResponses) StopListenerWithResponse(ctx context.Context, name
 
 // ListScriptsWithResponse List the Lua scripts
 //
-// Those of this node, in the order in which they are called. Needs the plugin `lua_hook`.
+// Returns this node's scripts in the order in which they are called. Requires the `lua_hook` plugin.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -11801,9 +11798,7 @@ func (c *ClientWithResponses) ListScriptsWithResponse(ctx context.Context, reqEd
 
 // SwitchScriptWithResponse Load or unload a Lua script
 //
-// `load` and `reload` read the file; if it is broken, what runs under its name goes on. `unload` holds until the
-// plugin starts again. `disable` also renames `name.lua` to `name.lua.x`; `enable` renames it back and loads it.
-// Each may be repeated. Needs the plugin `lua_hook`.
+// `load` and `reload` read the script's file. If the file has an error, the previous version keeps running. `unload` lasts until the plugin restarts. `disable` also renames `name.lua` to `name.lua.x`, and `enable` renames it back and loads it. Every action is idempotent. Requires the `lua_hook` plugin.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -11816,9 +11811,9 @@ func (c *ClientWithResponses) SwitchScriptWithResponse(ctx context.Context, acti
 	return ParseSwitchScriptResponse(rsp)
 }
 
-// PeerAlarmsWithResponse List what is raised
+// PeerAlarmsWithResponse List the active alarms
 //
-// Alarms of this node, by identifier.
+// Returns this node's alarms, sorted by ID.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -11831,9 +11826,9 @@ func (c *ClientWithResponses) PeerAlarmsWithResponse(ctx context.Context, reqEdi
 	return ParsePeerAlarmsResponse(rsp)
 }
 
-// PeerAskWithBodyWithResponse Ask a node about itself
+// PeerAskWithBodyWithResponse Run a named query on this node
 //
-// What the Lacewing API asks of every node, one question for each of its parts. Body and answer are JSON, as the question has them; 503 when the node is of a release that does not know it.
+// The Lacewing API collects its results from the nodes with these queries. The request and response bodies are JSON whose format depends on the query. A node whose release lacks the query responds with 503.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -11846,9 +11841,9 @@ func (c *ClientWithResponses) PeerAskWithBodyWithResponse(ctx context.Context, q
 	return ParsePeerAskResponse(rsp)
 }
 
-// PeerCleanAclWithBodyWithResponse Forget decisions about a topic
+// PeerCleanAclWithBodyWithResponse Drop cached ACL decisions
 //
-// Those that are remembered for one connection.
+// Drops one connection's cached decisions for a topic.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -11861,9 +11856,9 @@ func (c *ClientWithResponses) PeerCleanAclWithBodyWithResponse(ctx context.Conte
 	return ParsePeerCleanAclResponse(rsp)
 }
 
-// PeerCleanAclWithResponse Forget decisions about a topic
+// PeerCleanAclWithResponse Drop cached ACL decisions
 //
-// Those that are remembered for one connection.
+// Drops one connection's cached decisions for a topic.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -11876,9 +11871,9 @@ func (c *ClientWithResponses) PeerCleanAclWithResponse(ctx context.Context, body
 	return ParsePeerCleanAclResponse(rsp)
 }
 
-// PeerClientWithResponse Look a connection up
+// PeerClientWithResponse Look up a connection
 //
-// One row, or none.
+// Returns zero or one rows.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -11893,7 +11888,7 @@ func (c *ClientWithResponses) PeerClientWithResponse(ctx context.Context, params
 
 // PeerClientsWithResponse List the connections of this node
 //
-// By client identifier, bytewise. A limit of 0 asks for the length alone.
+// Sorted bytewise by client ID. A limit of 0 returns only the total.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -11908,7 +11903,7 @@ func (c *ClientWithResponses) PeerClientsWithResponse(ctx context.Context, param
 
 // PeerCommandWithBodyWithResponse Apply a command to the metadata
 //
-// The leader applies a command that another node has encoded, and answers when it has. A repeated command is answered as the first time. 503 may be repeated after another leader is found.
+// The leader applies a command that another node has encoded, then responds. A repeated command gets the same response as the first time. After a 503, the caller may retry with the new leader.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -11921,9 +11916,9 @@ func (c *ClientWithResponses) PeerCommandWithBodyWithResponse(ctx context.Contex
 	return ParsePeerCommandResponse(rsp)
 }
 
-// PeerHomesClaimWithBodyWithResponse Claim client identifiers
+// PeerHomesClaimWithBodyWithResponse Claim client IDs
 //
-// Asked of the owner of their shards by a node at which these clients connect. A repeated claim is answered as the first time. 503 may be repeated, maybe at another owner.
+// The node to which the clients are connecting sends this to the owner of their registry shards. A repeated claim gets the same response as the first time. After a 503, the caller may retry, possibly with another owner.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -11936,9 +11931,9 @@ func (c *ClientWithResponses) PeerHomesClaimWithBodyWithResponse(ctx context.Con
 	return ParsePeerHomesClaimResponse(rsp)
 }
 
-// PeerHomesClaimWithResponse Claim client identifiers
+// PeerHomesClaimWithResponse Claim client IDs
 //
-// Asked of the owner of their shards by a node at which these clients connect. A repeated claim is answered as the first time. 503 may be repeated, maybe at another owner.
+// The node to which the clients are connecting sends this to the owner of their registry shards. A repeated claim gets the same response as the first time. After a 503, the caller may retry, possibly with another owner.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -11951,9 +11946,9 @@ func (c *ClientWithResponses) PeerHomesClaimWithResponse(ctx context.Context, bo
 	return ParsePeerHomesClaimResponse(rsp)
 }
 
-// PeerHomesPullWithBodyWithResponse List the clients of shards
+// PeerHomesPullWithBodyWithResponse List this node's clients in the given shards
 //
-// Asked by the owner or keeper of shards that are new to it: what this node has of them, page by page.
+// A new owner or backup owner of registry shards uses this to fetch their entries, page by page.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -11966,9 +11961,9 @@ func (c *ClientWithResponses) PeerHomesPullWithBodyWithResponse(ctx context.Cont
 	return ParsePeerHomesPullResponse(rsp)
 }
 
-// PeerHomesPullWithResponse List the clients of shards
+// PeerHomesPullWithResponse List this node's clients in the given shards
 //
-// Asked by the owner or keeper of shards that are new to it: what this node has of them, page by page.
+// A new owner or backup owner of registry shards uses this to fetch their entries, page by page.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -11981,9 +11976,9 @@ func (c *ClientWithResponses) PeerHomesPullWithResponse(ctx context.Context, bod
 	return ParsePeerHomesPullResponse(rsp)
 }
 
-// PeerHomesReportWithBodyWithResponse Tell what has become of clients
+// PeerHomesReportWithBodyWithResponse Report changes in the state of clients
 //
-// Sent until it is taken; repeating it is harmless.
+// The sender retries until the request succeeds. It is idempotent.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -11996,9 +11991,9 @@ func (c *ClientWithResponses) PeerHomesReportWithBodyWithResponse(ctx context.Co
 	return ParsePeerHomesReportResponse(rsp)
 }
 
-// PeerHomesReportWithResponse Tell what has become of clients
+// PeerHomesReportWithResponse Report changes in the state of clients
 //
-// Sent until it is taken; repeating it is harmless.
+// The sender retries until the request succeeds. It is idempotent.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12013,7 +12008,7 @@ func (c *ClientWithResponses) PeerHomesReportWithResponse(ctx context.Context, b
 
 // PeerKickWithBodyWithResponse Close a connection
 //
-// Answered when it is gone.
+// Responds once the connection is closed.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12028,7 +12023,7 @@ func (c *ClientWithResponses) PeerKickWithBodyWithResponse(ctx context.Context, 
 
 // PeerKickWithResponse Close a connection
 //
-// Answered when it is gone.
+// Responds once the connection is closed.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12041,9 +12036,9 @@ func (c *ClientWithResponses) PeerKickWithResponse(ctx context.Context, body Pee
 	return ParsePeerKickResponse(rsp)
 }
 
-// PeerListenersWithResponse List what is open
+// PeerListenersWithResponse List the open listeners
 //
-// HTTP listeners included.
+// Includes the HTTP listeners.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12056,9 +12051,9 @@ func (c *ClientWithResponses) PeerListenersWithResponse(ctx context.Context, req
 	return ParsePeerListenersResponse(rsp)
 }
 
-// PeerAdmitWithBodyWithResponse Take a node into the cluster
+// PeerAdmitWithBodyWithResponse Add a node to the cluster
 //
-// Answered by the leader, to which other nodes hand it on. Repeating it is harmless.
+// Other nodes forward the request to the leader. It is idempotent.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12071,9 +12066,9 @@ func (c *ClientWithResponses) PeerAdmitWithBodyWithResponse(ctx context.Context,
 	return ParsePeerAdmitResponse(rsp)
 }
 
-// PeerAdmitWithResponse Take a node into the cluster
+// PeerAdmitWithResponse Add a node to the cluster
 //
-// Answered by the leader, to which other nodes hand it on. Repeating it is harmless.
+// Other nodes forward the request to the leader. It is idempotent.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12086,9 +12081,9 @@ func (c *ClientWithResponses) PeerAdmitWithResponse(ctx context.Context, body Pe
 	return ParsePeerAdmitResponse(rsp)
 }
 
-// PeerDismissWithResponse Take a node out of the cluster
+// PeerDismissWithResponse Remove a node from the cluster
 //
-// Answered by the leader, to which other nodes hand it on.
+// Other nodes forward the request to the leader.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12103,7 +12098,7 @@ func (c *ClientWithResponses) PeerDismissWithResponse(ctx context.Context, id st
 
 // PeerMetricsWithResponse Show the counters
 //
-// Since the start of the node.
+// The counters start at zero when the node starts.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12116,9 +12111,9 @@ func (c *ClientWithResponses) PeerMetricsWithResponse(ctx context.Context, reqEd
 	return ParsePeerMetricsResponse(rsp)
 }
 
-// PeerMoveAdoptWithBodyWithResponse Take sessions
+// PeerMoveAdoptWithBodyWithResponse Adopt sessions from a draining node
 //
-// The node that asks is to go, and gives its sessions away. Those of clients that have gone elsewhere meanwhile stay there.
+// The draining node asks this node to take over its sessions. Sessions whose clients have since connected to another node stay there.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12131,9 +12126,9 @@ func (c *ClientWithResponses) PeerMoveAdoptWithBodyWithResponse(ctx context.Cont
 	return ParsePeerMoveAdoptResponse(rsp)
 }
 
-// PeerMoveAdoptWithResponse Take sessions
+// PeerMoveAdoptWithResponse Adopt sessions from a draining node
 //
-// The node that asks is to go, and gives its sessions away. Those of clients that have gone elsewhere meanwhile stay there.
+// The draining node asks this node to take over its sessions. Sessions whose clients have since connected to another node stay there.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12146,9 +12141,9 @@ func (c *ClientWithResponses) PeerMoveAdoptWithResponse(ctx context.Context, bod
 	return ParsePeerMoveAdoptResponse(rsp)
 }
 
-// PeerMoveBeginWithBodyWithResponse Begin to move a session
+// PeerMoveBeginWithBodyWithResponse Begin a session move
 //
-// Asked of the node that has it: its connection ends, and what it consists of is told.
+// Sent to the node that has the session. That node closes the client's connection and returns the session's state.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12161,9 +12156,9 @@ func (c *ClientWithResponses) PeerMoveBeginWithBodyWithResponse(ctx context.Cont
 	return ParsePeerMoveBeginResponse(rsp)
 }
 
-// PeerMoveBeginWithResponse Begin to move a session
+// PeerMoveBeginWithResponse Begin a session move
 //
-// Asked of the node that has it: its connection ends, and what it consists of is told.
+// Sent to the node that has the session. That node closes the client's connection and returns the session's state.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12176,9 +12171,9 @@ func (c *ClientWithResponses) PeerMoveBeginWithResponse(ctx context.Context, bod
 	return ParsePeerMoveBeginResponse(rsp)
 }
 
-// PeerMoveCommitWithBodyWithResponse Give a session up
+// PeerMoveCommitWithBodyWithResponse Commit a session move
 //
-// The session is at the node that asks from then on. Repeating it is harmless.
+// From now on, the session belongs to the calling node. The request is idempotent.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12191,9 +12186,9 @@ func (c *ClientWithResponses) PeerMoveCommitWithBodyWithResponse(ctx context.Con
 	return ParsePeerMoveCommitResponse(rsp)
 }
 
-// PeerMoveCommitWithResponse Give a session up
+// PeerMoveCommitWithResponse Commit a session move
 //
-// The session is at the node that asks from then on. Repeating it is harmless.
+// From now on, the session belongs to the calling node. The request is idempotent.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12206,9 +12201,9 @@ func (c *ClientWithResponses) PeerMoveCommitWithResponse(ctx context.Context, bo
 	return ParsePeerMoveCommitResponse(rsp)
 }
 
-// PeerNodeWithResponse Say what the lists of nodes show
+// PeerNodeWithResponse Get this node's information
 //
-// Facts and figures of the node.
+// Returns the node's version and resource usage.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12223,7 +12218,7 @@ func (c *ClientWithResponses) PeerNodeWithResponse(ctx context.Context, reqEdito
 
 // PeerPluginConfigWithResponse Show the configuration of a plugin
 //
-// The keys as its file would have them.
+// Returns the settings as they would appear in the plugin's configuration file.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12238,7 +12233,7 @@ func (c *ClientWithResponses) PeerPluginConfigWithResponse(ctx context.Context, 
 
 // PeerSetPluginConfigWithBodyWithResponse Replace the configuration of a plugin
 //
-// The whole set; an active plugin has taken it when the call is answered.
+// Replaces all settings. An active plugin has applied them when the response is sent.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12253,7 +12248,7 @@ func (c *ClientWithResponses) PeerSetPluginConfigWithBodyWithResponse(ctx contex
 
 // PeerSetPluginConfigWithResponse Replace the configuration of a plugin
 //
-// The whole set; an active plugin has taken it when the call is answered.
+// Replaces all settings. An active plugin has applied them when the response is sent.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12268,7 +12263,7 @@ func (c *ClientWithResponses) PeerSetPluginConfigWithResponse(ctx context.Contex
 
 // PeerPluginsWithResponse List the plugins of this node
 //
-// What is built, by name.
+// Returns the built-in plugins, sorted by name.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12283,7 +12278,7 @@ func (c *ClientWithResponses) PeerPluginsWithResponse(ctx context.Context, reqEd
 
 // PeerPluginLoadWithBodyWithResponse Start a plugin
 //
-// Answered when it is in effect and recorded.
+// Responds once the change is applied and stored.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12298,7 +12293,7 @@ func (c *ClientWithResponses) PeerPluginLoadWithBodyWithResponse(ctx context.Con
 
 // PeerPluginLoadWithResponse Start a plugin
 //
-// Answered when it is in effect and recorded.
+// Responds once the change is applied and stored.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12313,7 +12308,7 @@ func (c *ClientWithResponses) PeerPluginLoadWithResponse(ctx context.Context, bo
 
 // PeerPluginUnloadWithBodyWithResponse Stop a plugin
 //
-// Answered when it is in effect and recorded.
+// Responds once the change is applied and stored.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12328,7 +12323,7 @@ func (c *ClientWithResponses) PeerPluginUnloadWithBodyWithResponse(ctx context.C
 
 // PeerPluginUnloadWithResponse Stop a plugin
 //
-// Answered when it is in effect and recorded.
+// Responds once the change is applied and stored.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12343,7 +12338,7 @@ func (c *ClientWithResponses) PeerPluginUnloadWithResponse(ctx context.Context, 
 
 // PeerPublishWithBodyWithResponse Publish a message from this node
 //
-// Answered when it is stored, for QoS 1 and 2.
+// For QoS 1 and 2, responds once the message is stored.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12358,7 +12353,7 @@ func (c *ClientWithResponses) PeerPublishWithBodyWithResponse(ctx context.Contex
 
 // PeerPublishWithResponse Publish a message from this node
 //
-// Answered when it is stored, for QoS 1 and 2.
+// For QoS 1 and 2, responds once the message is stored.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12371,9 +12366,9 @@ func (c *ClientWithResponses) PeerPublishWithResponse(ctx context.Context, body 
 	return ParsePeerPublishResponse(rsp)
 }
 
-// PeerReadIndexWithResponse Say how far the metadata are
+// PeerReadIndexWithResponse Get the read index
 //
-// The leader answers with an index of the log that has everything that was acknowledged before the call, after it made sure that it still leads.
+// The leader confirms its leadership, then returns a log index that covers every write acknowledged before the request.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12386,9 +12381,9 @@ func (c *ClientWithResponses) PeerReadIndexWithResponse(ctx context.Context, req
 	return ParsePeerReadIndexResponse(rsp)
 }
 
-// PeerReconfigureWithResponse Put the stored configuration into effect
+// PeerReconfigureWithResponse Apply the stored configuration
 //
-// With everything that was stored before the call.
+// Includes every change that was stored before the request.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12403,7 +12398,7 @@ func (c *ClientWithResponses) PeerReconfigureWithResponse(ctx context.Context, r
 
 // PeerRoutesWithResponse List the filters that this node has subscribers for
 //
-// By filter, bytewise. A limit of 0 asks for the length alone.
+// Sorted bytewise by filter. A limit of 0 returns only the total.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12416,9 +12411,9 @@ func (c *ClientWithResponses) PeerRoutesWithResponse(ctx context.Context, params
 	return ParsePeerRoutesResponse(rsp)
 }
 
-// PeerRoutesOfWithResponse Look a filter up
+// PeerRoutesOfWithResponse Look up a route
 //
-// Exactly this filter, nothing is matched.
+// Returns the route for exactly this filter. Wildcards are not expanded.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12431,9 +12426,9 @@ func (c *ClientWithResponses) PeerRoutesOfWithResponse(ctx context.Context, para
 	return ParsePeerRoutesOfResponse(rsp)
 }
 
-// PeerSessionWithResponse Look a session up
+// PeerSessionWithResponse Look up a session
 //
-// One row, or none.
+// Returns zero or one rows.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12448,7 +12443,7 @@ func (c *ClientWithResponses) PeerSessionWithResponse(ctx context.Context, param
 
 // PeerSessionsWithResponse List the sessions of this node
 //
-// By client identifier, bytewise. A limit of 0 asks for the length alone.
+// Sorted bytewise by client ID. A limit of 0 returns only the total.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12461,9 +12456,9 @@ func (c *ClientWithResponses) PeerSessionsWithResponse(ctx context.Context, para
 	return ParsePeerSessionsResponse(rsp)
 }
 
-// PeerSettingsWithResponse List the hot configuration in effect
+// PeerSettingsWithResponse List the runtime-changeable settings
 //
-// As a version of the API shows it.
+// Uses the key names of the given API version.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12476,9 +12471,9 @@ func (c *ClientWithResponses) PeerSettingsWithResponse(ctx context.Context, para
 	return ParsePeerSettingsResponse(rsp)
 }
 
-// PeerStateWithResponse Say how this node stands
+// PeerStateWithResponse Get this node's membership state
 //
-// Asked every second by every other member, and by nodes that look for a cluster.
+// Every other member calls this once a second as a heartbeat. Nodes that are looking for a cluster call it too.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12493,7 +12488,7 @@ func (c *ClientWithResponses) PeerStateWithResponse(ctx context.Context, reqEdit
 
 // PeerStatsWithResponse Show the gauges
 //
-// With their high-water marks.
+// Includes their high-water marks.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12506,9 +12501,9 @@ func (c *ClientWithResponses) PeerStatsWithResponse(ctx context.Context, reqEdit
 	return ParsePeerStatsResponse(rsp)
 }
 
-// PeerStorageWithResponse Show the store of sessions and messages
+// PeerStorageWithResponse Get statistics of the message store
 //
-// Its figures.
+// Returns the statistics of the session and message store.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12521,9 +12516,9 @@ func (c *ClientWithResponses) PeerStorageWithResponse(ctx context.Context, reqEd
 	return ParsePeerStorageResponse(rsp)
 }
 
-// PeerSubscribeWithBodyWithResponse Subscribe a session
+// PeerSubscribeWithBodyWithResponse Add a subscription to a session
 //
-// As if the client had asked, without an answer to the client.
+// Has the same effect as a SUBSCRIBE from the client, but sends no SUBACK.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12536,9 +12531,9 @@ func (c *ClientWithResponses) PeerSubscribeWithBodyWithResponse(ctx context.Cont
 	return ParsePeerSubscribeResponse(rsp)
 }
 
-// PeerSubscribeWithResponse Subscribe a session
+// PeerSubscribeWithResponse Add a subscription to a session
 //
-// As if the client had asked, without an answer to the client.
+// Has the same effect as a SUBSCRIBE from the client, but sends no SUBACK.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12553,7 +12548,7 @@ func (c *ClientWithResponses) PeerSubscribeWithResponse(ctx context.Context, bod
 
 // PeerSubscriptionsWithResponse List the subscriptions of this node
 //
-// By client identifier, then filter, bytewise. A limit of 0 asks for the length alone.
+// Sorted bytewise by client ID, then by filter. A limit of 0 returns only the total.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12568,7 +12563,7 @@ func (c *ClientWithResponses) PeerSubscriptionsWithResponse(ctx context.Context,
 
 // PeerSubscriptionsOfWithResponse List the subscriptions of a client
 //
-// By filter.
+// Sorted by filter.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12581,9 +12576,9 @@ func (c *ClientWithResponses) PeerSubscriptionsOfWithResponse(ctx context.Contex
 	return ParsePeerSubscriptionsOfResponse(rsp)
 }
 
-// PeerUnsubscribeWithBodyWithResponse Take a subscription off a session
+// PeerUnsubscribeWithBodyWithResponse Remove a subscription from a session
 //
-// A filter that the session does not have is success.
+// Succeeds even if the session does not have the subscription.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12596,9 +12591,9 @@ func (c *ClientWithResponses) PeerUnsubscribeWithBodyWithResponse(ctx context.Co
 	return ParsePeerUnsubscribeResponse(rsp)
 }
 
-// PeerUnsubscribeWithResponse Take a subscription off a session
+// PeerUnsubscribeWithResponse Remove a subscription from a session
 //
-// A filter that the session does not have is success.
+// Succeeds even if the session does not have the subscription.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12613,7 +12608,7 @@ func (c *ClientWithResponses) PeerUnsubscribeWithResponse(ctx context.Context, b
 
 // ListPluginsWithResponse List the plugins
 //
-// Every plugin of this build, whichever document lists it, under the prefix `emqx_`, by name, with its place in the order of authentication and what it lacks.
+// Returns every plugin in this build, sorted by name and prefixed with `emqx_`. Each row includes the plugin's position in the authentication order and any unavailable dependencies.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12626,9 +12621,9 @@ func (c *ClientWithResponses) ListPluginsWithResponse(ctx context.Context, reqEd
 	return ParseListPluginsResponse(rsp)
 }
 
-// ReloadPluginWithResponse Stop a plugin and start it again
+// ReloadPluginWithResponse Restart a plugin
 //
-// The plugin reads its configuration anew. A plugin that is not active is refused.
+// The plugin reloads its configuration. The request is rejected if the plugin is not active.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12643,7 +12638,7 @@ func (c *ClientWithResponses) ReloadPluginWithResponse(ctx context.Context, name
 
 // ReloadWithResponse Reload files
 //
-// Reloads the named files on this node: the ACL file, the certificates of the listeners, or the configuration file. Without names it reloads the ACL file and the certificates, as SIGHUP does. A file that is invalid or would need a restart is rejected, and so is an ACL file that is missing or has lost all of its rules. The previous version of a rejected file stays in use, and the other files are still reloaded. A node that never had an ACL file rejects `acl` alone, and leaves it out of the answer when other files are named too.
+// Reloads the named files on this node: the ACL file, the listeners' certificates or the configuration file. By default it reloads the ACL file and the certificates, as SIGHUP does. A file is rejected if it is invalid or would need a restart. An ACL file is also rejected if it is missing or has lost all of its rules. The previous version of a rejected file stays in use, and the other files are still reloaded. On a node that never had an ACL file, `acl` is rejected if it is the only name, and otherwise omitted from the response.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12656,9 +12651,9 @@ func (c *ClientWithResponses) ReloadWithResponse(ctx context.Context, params *Re
 	return ParseReloadResponse(rsp)
 }
 
-// RestoreWithBodyWithResponse Replace the metadata
+// RestoreWithBodyWithResponse Restore the metadata
 //
-// Replaces all stored metadata by a backup and puts it into effect. A file that is no backup changes nothing.
+// Replaces all metadata with a backup and applies it. An invalid file changes nothing. In a cluster, send the request to the leader; any other node rejects it and names the leader.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12671,9 +12666,9 @@ func (c *ClientWithResponses) RestoreWithBodyWithResponse(ctx context.Context, c
 	return ParseRestoreResponse(rsp)
 }
 
-// CleanRetainedWithResponse Forget retained messages
+// CleanRetainedWithResponse Delete retained messages
 //
-// Forgets the retained messages whose topics match the filter; `#` does not match topics below `$SYS/`.
+// Deletes the retained messages whose topics match the filter. `#` does not match topics under `$SYS/`.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12688,7 +12683,7 @@ func (c *ClientWithResponses) CleanRetainedWithResponse(ctx context.Context, par
 
 // ListRetainedWithResponse List retained messages
 //
-// One page of the retained messages in the order of their topics. Payloads are not shown.
+// Returns one page of retained messages, sorted by topic. Payloads are not included.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12701,9 +12696,9 @@ func (c *ClientWithResponses) ListRetainedWithResponse(ctx context.Context, para
 	return ParseListRetainedResponse(rsp)
 }
 
-// DropSessionWithResponse End a session
+// DropSessionWithResponse Delete a session
 //
-// Closes the connection of the client if there is one, and forgets its session with subscriptions and queue.
+// Disconnects the client if it is connected, and deletes its session with its subscriptions and queued messages.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12716,9 +12711,9 @@ func (c *ClientWithResponses) DropSessionWithResponse(ctx context.Context, clien
 	return ParseDropSessionResponse(rsp)
 }
 
-// NodeStatusWithResponse Say who answers
+// NodeStatusWithResponse Get the node's status
 //
-// Name, version, uptime and addresses of the node, the limits it has found, and its listeners.
+// Returns the node's name, version, uptime, addresses, detected resource limits and listeners.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12731,9 +12726,9 @@ func (c *ClientWithResponses) NodeStatusWithResponse(ctx context.Context, reqEdi
 	return ParseNodeStatusResponse(rsp)
 }
 
-// StoreStatusWithResponse Show the store of sessions and messages
+// StoreStatusWithResponse Get statistics of the message store
 //
-// What keeps durable sessions, their queues, retained and delayed messages: how safe an acknowledgement is, what it takes on the disk, and what it does. Metadata is not in it.
+// Returns the durability mode, disk usage and activity of the store that holds persistent sessions, their queues, and retained and delayed messages. Metadata is stored separately.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12746,9 +12741,9 @@ func (c *ClientWithResponses) StoreStatusWithResponse(ctx context.Context, reqEd
 	return ParseStoreStatusResponse(rsp)
 }
 
-// TraceWithResponse Watch the packets of a client or a topic
+// TraceWithResponse Trace the packets of a client or topic
 //
-// One JSON object for each packet, each on its own line, until the caller closes the connection or the time is over. With client and topic both have to match. Payloads are not shown. A caller that reads too slowly misses packets; how many is in `missed` of the next line.
+// Streams one JSON object per line for each packet, until the caller disconnects or the time limit is reached. If both a client and a topic are given, a packet must match both. Payloads are not included. If the caller reads too slowly, packets are skipped and counted in `missed` on the next line.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12761,9 +12756,9 @@ func (c *ClientWithResponses) TraceWithResponse(ctx context.Context, params *Tra
 	return ParseTraceResponse(rsp)
 }
 
-// StopTracesWithResponse Stop traces into files
+// StopTracesWithResponse Stop file traces
 //
-// Ends the listed traces of exactly this client, or of exactly this filter.
+// Stops the file traces for exactly this client ID or filter.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12776,9 +12771,9 @@ func (c *ClientWithResponses) StopTracesWithResponse(ctx context.Context, params
 	return ParseStopTracesResponse(rsp)
 }
 
-// ListTracesWithResponse List the traces into files
+// ListTracesWithResponse List file traces
 //
-// The traces that have named a file and still run, the oldest first.
+// Returns the running traces that have a file, oldest first.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12793,7 +12788,7 @@ func (c *ClientWithResponses) ListTracesWithResponse(ctx context.Context, reqEdi
 
 // SetPasswordWithBodyWithResponse Set the password of an admin user
 //
-// For who has forgotten it: the old password is not asked for.
+// Resets a forgotten password. The old password is not required.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12808,7 +12803,7 @@ func (c *ClientWithResponses) SetPasswordWithBodyWithResponse(ctx context.Contex
 
 // SetPasswordWithResponse Set the password of an admin user
 //
-// For who has forgotten it: the old password is not asked for.
+// Resets a forgotten password. The old password is not required.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12821,9 +12816,9 @@ func (c *ClientWithResponses) SetPasswordWithResponse(ctx context.Context, name 
 	return ParseSetPasswordResponse(rsp)
 }
 
-// VmWithResponse Show memory, goroutines and the scheduler
+// VmWithResponse Get Go runtime statistics
 //
-// Figures of the Go runtime. 409 while the plugin recon is not active.
+// Returns memory, goroutine and scheduler statistics. Fails with 409 unless the `recon` plugin is active.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12838,7 +12833,7 @@ func (c *ClientWithResponses) VmWithResponse(ctx context.Context, reqEditors ...
 
 // VmCollectWithResponse Collect garbage
 //
-// Collects garbage now and gives unused memory back to the system. 409 while the plugin recon is not active.
+// Runs the garbage collector and returns unused memory to the operating system. Fails with 409 unless the `recon` plugin is active.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12853,7 +12848,7 @@ func (c *ClientWithResponses) VmCollectWithResponse(ctx context.Context, reqEdit
 
 // VmProfileWithResponse Take a profile
 //
-// A profile of the running process. `cpu` is taken over the given seconds, the others show the moment. 409 while the plugin recon is not active or another processor profile is being taken.
+// Profiles the running process. The `cpu` profile runs for the given number of seconds, and the others are snapshots. Fails with 409 if the `recon` plugin is not active or another CPU profile is running.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -15292,49 +15287,49 @@ func ParseVmProfileResponse(rsp *http.Response) (*VmProfileResponse, error) {
 
 // ServerInterface represents all server handlers.
 type ServerInterface interface {
-	// TestLogin Ask who would let a client in, and to which topic
+	// TestLogin Test a login and topic access
 	// (POST /auth/test)
 	TestLogin(ctx echo.Context) error
-	// Backup Copy the metadata
+	// Backup Back up the metadata
 	// (GET /backup)
 	Backup(ctx echo.Context) error
-	// ClusterStatus Show the cluster
+	// ClusterStatus Get the cluster's status
 	// (GET /cluster)
 	ClusterStatus(ctx echo.Context) error
-	// ClusterDrainStop Take clients again
+	// ClusterDrainStop Stop draining a node
 	// (DELETE /cluster/drain)
 	ClusterDrainStop(ctx echo.Context) error
-	// ClusterDrain Give the sessions to the other nodes
+	// ClusterDrain Drain this node
 	// (POST /cluster/drain)
 	ClusterDrain(ctx echo.Context) error
-	// ClusterJoin Join the cluster of another node
+	// ClusterJoin Join a cluster
 	// (POST /cluster/join)
 	ClusterJoin(ctx echo.Context) error
 	// ClusterLeave Leave the cluster
 	// (POST /cluster/leave)
 	ClusterLeave(ctx echo.Context) error
-	// ClusterForceLeave Take a dead node out of the cluster
+	// ClusterForceLeave Remove a dead node from the cluster
 	// (DELETE /cluster/members/{name})
 	ClusterForceLeave(ctx echo.Context, name string) error
-	// ClusterRecover Make a cluster of this node alone
+	// ClusterRecover Recover from a lost quorum
 	// (POST /cluster/recover)
 	ClusterRecover(ctx echo.Context) error
-	// EffectiveConfigs List every value and where it came from
+	// EffectiveConfigs List all settings and their origins
 	// (GET /configs)
 	EffectiveConfigs(ctx echo.Context) error
-	// ImportStatus Say how far a move has come
+	// ImportStatus Get the progress of a migration
 	// (GET /import)
 	ImportStatus(ctx echo.Context) error
-	// ImportBatch Take over users, sessions and messages
+	// ImportBatch Import users, sessions and messages
 	// (POST /import/batch)
 	ImportBatch(ctx echo.Context) error
-	// ImportSetup Take over settings, files, access rules and plugins
+	// ImportSetup Import settings, files, access rules and plugins
 	// (POST /import/setup)
 	ImportSetup(ctx echo.Context) error
-	// RestartListener Open an MQTT listener anew
+	// RestartListener Restart an MQTT listener
 	// (POST /listeners/{name}/restart)
 	RestartListener(ctx echo.Context, name ListenerName) error
-	// StopListener Close an MQTT listener
+	// StopListener Stop an MQTT listener
 	// (POST /listeners/{name}/stop)
 	StopListener(ctx echo.Context, name ListenerName) error
 	// ListScripts List the Lua scripts
@@ -15343,16 +15338,16 @@ type ServerInterface interface {
 	// SwitchScript Load or unload a Lua script
 	// (POST /luahook/{action})
 	SwitchScript(ctx echo.Context, action ScriptAction, params SwitchScriptParams) error
-	// PeerAlarms List what is raised
+	// PeerAlarms List the active alarms
 	// (GET /peer/alarms)
 	PeerAlarms(ctx echo.Context) error
-	// PeerAsk Ask a node about itself
+	// PeerAsk Run a named query on this node
 	// (POST /peer/ask/{question})
 	PeerAsk(ctx echo.Context, question string) error
-	// PeerCleanAcl Forget decisions about a topic
+	// PeerCleanAcl Drop cached ACL decisions
 	// (POST /peer/clean_acl)
 	PeerCleanAcl(ctx echo.Context) error
-	// PeerClient Look a connection up
+	// PeerClient Look up a connection
 	// (GET /peer/client)
 	PeerClient(ctx echo.Context, params PeerClientParams) error
 	// PeerClients List the connections of this node
@@ -15361,40 +15356,40 @@ type ServerInterface interface {
 	// PeerCommand Apply a command to the metadata
 	// (POST /peer/commands)
 	PeerCommand(ctx echo.Context) error
-	// PeerHomesClaim Claim client identifiers
+	// PeerHomesClaim Claim client IDs
 	// (POST /peer/homes/claims)
 	PeerHomesClaim(ctx echo.Context) error
-	// PeerHomesPull List the clients of shards
+	// PeerHomesPull List this node's clients in the given shards
 	// (POST /peer/homes/pull)
 	PeerHomesPull(ctx echo.Context) error
-	// PeerHomesReport Tell what has become of clients
+	// PeerHomesReport Report changes in the state of clients
 	// (POST /peer/homes/reports)
 	PeerHomesReport(ctx echo.Context) error
 	// PeerKick Close a connection
 	// (POST /peer/kick)
 	PeerKick(ctx echo.Context) error
-	// PeerListeners List what is open
+	// PeerListeners List the open listeners
 	// (GET /peer/listeners)
 	PeerListeners(ctx echo.Context) error
-	// PeerAdmit Take a node into the cluster
+	// PeerAdmit Add a node to the cluster
 	// (POST /peer/members)
 	PeerAdmit(ctx echo.Context) error
-	// PeerDismiss Take a node out of the cluster
+	// PeerDismiss Remove a node from the cluster
 	// (DELETE /peer/members/{id})
 	PeerDismiss(ctx echo.Context, id string) error
 	// PeerMetrics Show the counters
 	// (GET /peer/metrics)
 	PeerMetrics(ctx echo.Context) error
-	// PeerMoveAdopt Take sessions
+	// PeerMoveAdopt Adopt sessions from a draining node
 	// (POST /peer/moves/adopt)
 	PeerMoveAdopt(ctx echo.Context) error
-	// PeerMoveBegin Begin to move a session
+	// PeerMoveBegin Begin a session move
 	// (POST /peer/moves/begin)
 	PeerMoveBegin(ctx echo.Context) error
-	// PeerMoveCommit Give a session up
+	// PeerMoveCommit Commit a session move
 	// (POST /peer/moves/commit)
 	PeerMoveCommit(ctx echo.Context) error
-	// PeerNode Say what the lists of nodes show
+	// PeerNode Get this node's information
 	// (GET /peer/node)
 	PeerNode(ctx echo.Context) error
 	// PeerPluginConfig Show the configuration of a plugin
@@ -15415,37 +15410,37 @@ type ServerInterface interface {
 	// PeerPublish Publish a message from this node
 	// (POST /peer/publish)
 	PeerPublish(ctx echo.Context) error
-	// PeerReadIndex Say how far the metadata are
+	// PeerReadIndex Get the read index
 	// (POST /peer/read_index)
 	PeerReadIndex(ctx echo.Context) error
-	// PeerReconfigure Put the stored configuration into effect
+	// PeerReconfigure Apply the stored configuration
 	// (POST /peer/reconfigure)
 	PeerReconfigure(ctx echo.Context) error
 	// PeerRoutes List the filters that this node has subscribers for
 	// (GET /peer/routes)
 	PeerRoutes(ctx echo.Context, params PeerRoutesParams) error
-	// PeerRoutesOf Look a filter up
+	// PeerRoutesOf Look up a route
 	// (GET /peer/routes_of)
 	PeerRoutesOf(ctx echo.Context, params PeerRoutesOfParams) error
-	// PeerSession Look a session up
+	// PeerSession Look up a session
 	// (GET /peer/session)
 	PeerSession(ctx echo.Context, params PeerSessionParams) error
 	// PeerSessions List the sessions of this node
 	// (GET /peer/sessions)
 	PeerSessions(ctx echo.Context, params PeerSessionsParams) error
-	// PeerSettings List the hot configuration in effect
+	// PeerSettings List the runtime-changeable settings
 	// (GET /peer/settings)
 	PeerSettings(ctx echo.Context, params PeerSettingsParams) error
-	// PeerState Say how this node stands
+	// PeerState Get this node's membership state
 	// (GET /peer/state)
 	PeerState(ctx echo.Context) error
 	// PeerStats Show the gauges
 	// (GET /peer/stats)
 	PeerStats(ctx echo.Context) error
-	// PeerStorage Show the store of sessions and messages
+	// PeerStorage Get statistics of the message store
 	// (GET /peer/storage)
 	PeerStorage(ctx echo.Context) error
-	// PeerSubscribe Subscribe a session
+	// PeerSubscribe Add a subscription to a session
 	// (POST /peer/subscribe)
 	PeerSubscribe(ctx echo.Context) error
 	// PeerSubscriptions List the subscriptions of this node
@@ -15454,49 +15449,49 @@ type ServerInterface interface {
 	// PeerSubscriptionsOf List the subscriptions of a client
 	// (GET /peer/subscriptions_of)
 	PeerSubscriptionsOf(ctx echo.Context, params PeerSubscriptionsOfParams) error
-	// PeerUnsubscribe Take a subscription off a session
+	// PeerUnsubscribe Remove a subscription from a session
 	// (POST /peer/unsubscribe)
 	PeerUnsubscribe(ctx echo.Context) error
 	// ListPlugins List the plugins
 	// (GET /plugins)
 	ListPlugins(ctx echo.Context) error
-	// ReloadPlugin Stop a plugin and start it again
+	// ReloadPlugin Restart a plugin
 	// (POST /plugins/{name}/reload)
 	ReloadPlugin(ctx echo.Context, name string) error
 	// Reload Reload files
 	// (POST /reload)
 	Reload(ctx echo.Context, params ReloadParams) error
-	// Restore Replace the metadata
+	// Restore Restore the metadata
 	// (POST /restore)
 	Restore(ctx echo.Context) error
-	// CleanRetained Forget retained messages
+	// CleanRetained Delete retained messages
 	// (DELETE /retained)
 	CleanRetained(ctx echo.Context, params CleanRetainedParams) error
 	// ListRetained List retained messages
 	// (GET /retained)
 	ListRetained(ctx echo.Context, params ListRetainedParams) error
-	// DropSession End a session
+	// DropSession Delete a session
 	// (DELETE /sessions/{client_id})
 	DropSession(ctx echo.Context, clientId string) error
-	// NodeStatus Say who answers
+	// NodeStatus Get the node's status
 	// (GET /status)
 	NodeStatus(ctx echo.Context) error
-	// StoreStatus Show the store of sessions and messages
+	// StoreStatus Get statistics of the message store
 	// (GET /store)
 	StoreStatus(ctx echo.Context) error
-	// Trace Watch the packets of a client or a topic
+	// Trace Trace the packets of a client or topic
 	// (GET /trace)
 	Trace(ctx echo.Context, params TraceParams) error
-	// StopTraces Stop traces into files
+	// StopTraces Stop file traces
 	// (DELETE /traces)
 	StopTraces(ctx echo.Context, params StopTracesParams) error
-	// ListTraces List the traces into files
+	// ListTraces List file traces
 	// (GET /traces)
 	ListTraces(ctx echo.Context) error
 	// SetPassword Set the password of an admin user
 	// (PUT /users/{name}/password)
 	SetPassword(ctx echo.Context, name string) error
-	// Vm Show memory, goroutines and the scheduler
+	// Vm Get Go runtime statistics
 	// (GET /vm)
 	Vm(ctx echo.Context) error
 	// VmCollect Collect garbage
@@ -19782,49 +19777,49 @@ func (response VmProfile409JSONResponse) VisitVmProfileResponse(w http.ResponseW
 
 // StrictServerInterface represents all server handlers.
 type StrictServerInterface interface {
-	// TestLogin Ask who would let a client in, and to which topic
+	// TestLogin Test a login and topic access
 	// (POST /auth/test)
 	TestLogin(ctx context.Context, request TestLoginRequestObject) (TestLoginResponseObject, error)
-	// Backup Copy the metadata
+	// Backup Back up the metadata
 	// (GET /backup)
 	Backup(ctx context.Context, request BackupRequestObject) (BackupResponseObject, error)
-	// ClusterStatus Show the cluster
+	// ClusterStatus Get the cluster's status
 	// (GET /cluster)
 	ClusterStatus(ctx context.Context, request ClusterStatusRequestObject) (ClusterStatusResponseObject, error)
-	// ClusterDrainStop Take clients again
+	// ClusterDrainStop Stop draining a node
 	// (DELETE /cluster/drain)
 	ClusterDrainStop(ctx context.Context, request ClusterDrainStopRequestObject) (ClusterDrainStopResponseObject, error)
-	// ClusterDrain Give the sessions to the other nodes
+	// ClusterDrain Drain this node
 	// (POST /cluster/drain)
 	ClusterDrain(ctx context.Context, request ClusterDrainRequestObject) (ClusterDrainResponseObject, error)
-	// ClusterJoin Join the cluster of another node
+	// ClusterJoin Join a cluster
 	// (POST /cluster/join)
 	ClusterJoin(ctx context.Context, request ClusterJoinRequestObject) (ClusterJoinResponseObject, error)
 	// ClusterLeave Leave the cluster
 	// (POST /cluster/leave)
 	ClusterLeave(ctx context.Context, request ClusterLeaveRequestObject) (ClusterLeaveResponseObject, error)
-	// ClusterForceLeave Take a dead node out of the cluster
+	// ClusterForceLeave Remove a dead node from the cluster
 	// (DELETE /cluster/members/{name})
 	ClusterForceLeave(ctx context.Context, request ClusterForceLeaveRequestObject) (ClusterForceLeaveResponseObject, error)
-	// ClusterRecover Make a cluster of this node alone
+	// ClusterRecover Recover from a lost quorum
 	// (POST /cluster/recover)
 	ClusterRecover(ctx context.Context, request ClusterRecoverRequestObject) (ClusterRecoverResponseObject, error)
-	// EffectiveConfigs List every value and where it came from
+	// EffectiveConfigs List all settings and their origins
 	// (GET /configs)
 	EffectiveConfigs(ctx context.Context, request EffectiveConfigsRequestObject) (EffectiveConfigsResponseObject, error)
-	// ImportStatus Say how far a move has come
+	// ImportStatus Get the progress of a migration
 	// (GET /import)
 	ImportStatus(ctx context.Context, request ImportStatusRequestObject) (ImportStatusResponseObject, error)
-	// ImportBatch Take over users, sessions and messages
+	// ImportBatch Import users, sessions and messages
 	// (POST /import/batch)
 	ImportBatch(ctx context.Context, request ImportBatchRequestObject) (ImportBatchResponseObject, error)
-	// ImportSetup Take over settings, files, access rules and plugins
+	// ImportSetup Import settings, files, access rules and plugins
 	// (POST /import/setup)
 	ImportSetup(ctx context.Context, request ImportSetupRequestObject) (ImportSetupResponseObject, error)
-	// RestartListener Open an MQTT listener anew
+	// RestartListener Restart an MQTT listener
 	// (POST /listeners/{name}/restart)
 	RestartListener(ctx context.Context, request RestartListenerRequestObject) (RestartListenerResponseObject, error)
-	// StopListener Close an MQTT listener
+	// StopListener Stop an MQTT listener
 	// (POST /listeners/{name}/stop)
 	StopListener(ctx context.Context, request StopListenerRequestObject) (StopListenerResponseObject, error)
 	// ListScripts List the Lua scripts
@@ -19833,16 +19828,16 @@ type StrictServerInterface interface {
 	// SwitchScript Load or unload a Lua script
 	// (POST /luahook/{action})
 	SwitchScript(ctx context.Context, request SwitchScriptRequestObject) (SwitchScriptResponseObject, error)
-	// PeerAlarms List what is raised
+	// PeerAlarms List the active alarms
 	// (GET /peer/alarms)
 	PeerAlarms(ctx context.Context, request PeerAlarmsRequestObject) (PeerAlarmsResponseObject, error)
-	// PeerAsk Ask a node about itself
+	// PeerAsk Run a named query on this node
 	// (POST /peer/ask/{question})
 	PeerAsk(ctx context.Context, request PeerAskRequestObject) (PeerAskResponseObject, error)
-	// PeerCleanAcl Forget decisions about a topic
+	// PeerCleanAcl Drop cached ACL decisions
 	// (POST /peer/clean_acl)
 	PeerCleanAcl(ctx context.Context, request PeerCleanAclRequestObject) (PeerCleanAclResponseObject, error)
-	// PeerClient Look a connection up
+	// PeerClient Look up a connection
 	// (GET /peer/client)
 	PeerClient(ctx context.Context, request PeerClientRequestObject) (PeerClientResponseObject, error)
 	// PeerClients List the connections of this node
@@ -19851,40 +19846,40 @@ type StrictServerInterface interface {
 	// PeerCommand Apply a command to the metadata
 	// (POST /peer/commands)
 	PeerCommand(ctx context.Context, request PeerCommandRequestObject) (PeerCommandResponseObject, error)
-	// PeerHomesClaim Claim client identifiers
+	// PeerHomesClaim Claim client IDs
 	// (POST /peer/homes/claims)
 	PeerHomesClaim(ctx context.Context, request PeerHomesClaimRequestObject) (PeerHomesClaimResponseObject, error)
-	// PeerHomesPull List the clients of shards
+	// PeerHomesPull List this node's clients in the given shards
 	// (POST /peer/homes/pull)
 	PeerHomesPull(ctx context.Context, request PeerHomesPullRequestObject) (PeerHomesPullResponseObject, error)
-	// PeerHomesReport Tell what has become of clients
+	// PeerHomesReport Report changes in the state of clients
 	// (POST /peer/homes/reports)
 	PeerHomesReport(ctx context.Context, request PeerHomesReportRequestObject) (PeerHomesReportResponseObject, error)
 	// PeerKick Close a connection
 	// (POST /peer/kick)
 	PeerKick(ctx context.Context, request PeerKickRequestObject) (PeerKickResponseObject, error)
-	// PeerListeners List what is open
+	// PeerListeners List the open listeners
 	// (GET /peer/listeners)
 	PeerListeners(ctx context.Context, request PeerListenersRequestObject) (PeerListenersResponseObject, error)
-	// PeerAdmit Take a node into the cluster
+	// PeerAdmit Add a node to the cluster
 	// (POST /peer/members)
 	PeerAdmit(ctx context.Context, request PeerAdmitRequestObject) (PeerAdmitResponseObject, error)
-	// PeerDismiss Take a node out of the cluster
+	// PeerDismiss Remove a node from the cluster
 	// (DELETE /peer/members/{id})
 	PeerDismiss(ctx context.Context, request PeerDismissRequestObject) (PeerDismissResponseObject, error)
 	// PeerMetrics Show the counters
 	// (GET /peer/metrics)
 	PeerMetrics(ctx context.Context, request PeerMetricsRequestObject) (PeerMetricsResponseObject, error)
-	// PeerMoveAdopt Take sessions
+	// PeerMoveAdopt Adopt sessions from a draining node
 	// (POST /peer/moves/adopt)
 	PeerMoveAdopt(ctx context.Context, request PeerMoveAdoptRequestObject) (PeerMoveAdoptResponseObject, error)
-	// PeerMoveBegin Begin to move a session
+	// PeerMoveBegin Begin a session move
 	// (POST /peer/moves/begin)
 	PeerMoveBegin(ctx context.Context, request PeerMoveBeginRequestObject) (PeerMoveBeginResponseObject, error)
-	// PeerMoveCommit Give a session up
+	// PeerMoveCommit Commit a session move
 	// (POST /peer/moves/commit)
 	PeerMoveCommit(ctx context.Context, request PeerMoveCommitRequestObject) (PeerMoveCommitResponseObject, error)
-	// PeerNode Say what the lists of nodes show
+	// PeerNode Get this node's information
 	// (GET /peer/node)
 	PeerNode(ctx context.Context, request PeerNodeRequestObject) (PeerNodeResponseObject, error)
 	// PeerPluginConfig Show the configuration of a plugin
@@ -19905,37 +19900,37 @@ type StrictServerInterface interface {
 	// PeerPublish Publish a message from this node
 	// (POST /peer/publish)
 	PeerPublish(ctx context.Context, request PeerPublishRequestObject) (PeerPublishResponseObject, error)
-	// PeerReadIndex Say how far the metadata are
+	// PeerReadIndex Get the read index
 	// (POST /peer/read_index)
 	PeerReadIndex(ctx context.Context, request PeerReadIndexRequestObject) (PeerReadIndexResponseObject, error)
-	// PeerReconfigure Put the stored configuration into effect
+	// PeerReconfigure Apply the stored configuration
 	// (POST /peer/reconfigure)
 	PeerReconfigure(ctx context.Context, request PeerReconfigureRequestObject) (PeerReconfigureResponseObject, error)
 	// PeerRoutes List the filters that this node has subscribers for
 	// (GET /peer/routes)
 	PeerRoutes(ctx context.Context, request PeerRoutesRequestObject) (PeerRoutesResponseObject, error)
-	// PeerRoutesOf Look a filter up
+	// PeerRoutesOf Look up a route
 	// (GET /peer/routes_of)
 	PeerRoutesOf(ctx context.Context, request PeerRoutesOfRequestObject) (PeerRoutesOfResponseObject, error)
-	// PeerSession Look a session up
+	// PeerSession Look up a session
 	// (GET /peer/session)
 	PeerSession(ctx context.Context, request PeerSessionRequestObject) (PeerSessionResponseObject, error)
 	// PeerSessions List the sessions of this node
 	// (GET /peer/sessions)
 	PeerSessions(ctx context.Context, request PeerSessionsRequestObject) (PeerSessionsResponseObject, error)
-	// PeerSettings List the hot configuration in effect
+	// PeerSettings List the runtime-changeable settings
 	// (GET /peer/settings)
 	PeerSettings(ctx context.Context, request PeerSettingsRequestObject) (PeerSettingsResponseObject, error)
-	// PeerState Say how this node stands
+	// PeerState Get this node's membership state
 	// (GET /peer/state)
 	PeerState(ctx context.Context, request PeerStateRequestObject) (PeerStateResponseObject, error)
 	// PeerStats Show the gauges
 	// (GET /peer/stats)
 	PeerStats(ctx context.Context, request PeerStatsRequestObject) (PeerStatsResponseObject, error)
-	// PeerStorage Show the store of sessions and messages
+	// PeerStorage Get statistics of the message store
 	// (GET /peer/storage)
 	PeerStorage(ctx context.Context, request PeerStorageRequestObject) (PeerStorageResponseObject, error)
-	// PeerSubscribe Subscribe a session
+	// PeerSubscribe Add a subscription to a session
 	// (POST /peer/subscribe)
 	PeerSubscribe(ctx context.Context, request PeerSubscribeRequestObject) (PeerSubscribeResponseObject, error)
 	// PeerSubscriptions List the subscriptions of this node
@@ -19944,49 +19939,49 @@ type StrictServerInterface interface {
 	// PeerSubscriptionsOf List the subscriptions of a client
 	// (GET /peer/subscriptions_of)
 	PeerSubscriptionsOf(ctx context.Context, request PeerSubscriptionsOfRequestObject) (PeerSubscriptionsOfResponseObject, error)
-	// PeerUnsubscribe Take a subscription off a session
+	// PeerUnsubscribe Remove a subscription from a session
 	// (POST /peer/unsubscribe)
 	PeerUnsubscribe(ctx context.Context, request PeerUnsubscribeRequestObject) (PeerUnsubscribeResponseObject, error)
 	// ListPlugins List the plugins
 	// (GET /plugins)
 	ListPlugins(ctx context.Context, request ListPluginsRequestObject) (ListPluginsResponseObject, error)
-	// ReloadPlugin Stop a plugin and start it again
+	// ReloadPlugin Restart a plugin
 	// (POST /plugins/{name}/reload)
 	ReloadPlugin(ctx context.Context, request ReloadPluginRequestObject) (ReloadPluginResponseObject, error)
 	// Reload Reload files
 	// (POST /reload)
 	Reload(ctx context.Context, request ReloadRequestObject) (ReloadResponseObject, error)
-	// Restore Replace the metadata
+	// Restore Restore the metadata
 	// (POST /restore)
 	Restore(ctx context.Context, request RestoreRequestObject) (RestoreResponseObject, error)
-	// CleanRetained Forget retained messages
+	// CleanRetained Delete retained messages
 	// (DELETE /retained)
 	CleanRetained(ctx context.Context, request CleanRetainedRequestObject) (CleanRetainedResponseObject, error)
 	// ListRetained List retained messages
 	// (GET /retained)
 	ListRetained(ctx context.Context, request ListRetainedRequestObject) (ListRetainedResponseObject, error)
-	// DropSession End a session
+	// DropSession Delete a session
 	// (DELETE /sessions/{client_id})
 	DropSession(ctx context.Context, request DropSessionRequestObject) (DropSessionResponseObject, error)
-	// NodeStatus Say who answers
+	// NodeStatus Get the node's status
 	// (GET /status)
 	NodeStatus(ctx context.Context, request NodeStatusRequestObject) (NodeStatusResponseObject, error)
-	// StoreStatus Show the store of sessions and messages
+	// StoreStatus Get statistics of the message store
 	// (GET /store)
 	StoreStatus(ctx context.Context, request StoreStatusRequestObject) (StoreStatusResponseObject, error)
-	// Trace Watch the packets of a client or a topic
+	// Trace Trace the packets of a client or topic
 	// (GET /trace)
 	Trace(ctx context.Context, request TraceRequestObject) (TraceResponseObject, error)
-	// StopTraces Stop traces into files
+	// StopTraces Stop file traces
 	// (DELETE /traces)
 	StopTraces(ctx context.Context, request StopTracesRequestObject) (StopTracesResponseObject, error)
-	// ListTraces List the traces into files
+	// ListTraces List file traces
 	// (GET /traces)
 	ListTraces(ctx context.Context, request ListTracesRequestObject) (ListTracesResponseObject, error)
 	// SetPassword Set the password of an admin user
 	// (PUT /users/{name}/password)
 	SetPassword(ctx context.Context, request SetPasswordRequestObject) (SetPasswordResponseObject, error)
-	// Vm Show memory, goroutines and the scheduler
+	// Vm Get Go runtime statistics
 	// (GET /vm)
 	Vm(ctx context.Context, request VmRequestObject) (VmResponseObject, error)
 	// VmCollect Collect garbage
@@ -22214,258 +22209,269 @@ func (sh *strictHandler) VmProfile(ctx echo.Context, name VmProfileParamsName, p
 // const string: with thousands of chunks the chained `+` fold is several
 // times slower for the Go compiler than parsing a slice literal.
 var swaggerSpec = []string{
-	"7L1rcxs3ljD8V1B89sNuVUeW7CSbyF9Wdm6e9UVjOZN6a5KSwG6QxKgJdAC0KE7K//0tnAOg0STQbIqS",
-	"Fad2t2piSd0N4JyDc7/8MSnlspGCCaMnp39MGqrokhmm4KfXXBsmmHpLl8z+XDFdKt4YLsXkdPJh3TBC",
-	"RUUEXTJCNTELRrShptVEL+QKfrEsyNXyd2NOTdkQdmuYErS+KohUxPj3aVUpprX9XSOVid84+eabZ1dH",
-	"k2LC7YoNNYtJMRGwHfxPMVHs95YrVk1OjWpZMdHlgi2p3e6Si9dMzM1icnpSTOxyk9OJNoqL+eTjx2Jy",
-	"zpg6O3/1D6Y0nGjrgAtGbvCPRM7geGfnrwry1O70WdjV7y1T625btOHDu6K3fNkuJ6fPCrtD/PfTsD8u",
-	"DJszFTb4suZMmFffpbdXwl8Jr5gwfMaZyu0KH7zk1eDe0jD6gdeGqe0NnBEjG16SGfw9tzL+9Q7LvuZL",
-	"brZXfW8py6GjoXOWW7eG10dh4uQY/i/Cx3EWH+9mM81y2zKSNNRS8k0eHhI/sINwd23jvG7nXJzb67q9",
-	"F/wj3MuCrLhZWIK1/5WtIY1iM36b210Dr+6FrY/2Yd1IoRlwjbfS/CBbUdl/l1IYJgBctGlqXlK7xSf/",
-	"0njfuo/+h2Kzyenk/z3p+NET/Kt+8gPldasYLrV1BxQjXBMhiW7LBTELLuZHEwel92zWanZ/O4HbkN/N",
-	"K0NKKoQ0ZMpIJQV7TlYLauz+VkqKuf0HF2QlVWWZIzVAxEJWDH+i+lqTayFXGk5w37vfb+dCAizJgmpS",
-	"LqiYs4pMW4MnsvteMq3pnAGZ4YZ/FrQ1C6n4v7d2bditedLUlG/sN0FM/Z29laRUDPgbrTUIDoSlFN2q",
-	"N5TXdFqzRwEVEXL1nFALL6YAmyjeFlzbTZKaGqYK+xKpJOHmCC6xW8lu5KwsmdZnQq+QyzZKNkwZjteJ",
-	"ht8zYXnCPye0ruVqYvcl7M3lcyEVm/y2JeKKyXS9zRx+WUjAKX6XVaeEErz1BYq4l68tR2f4k2prBuyW",
-	"EiOvmXBHY0QzYyx5AOEuZF1pslowQYScympNKlbyyiIosaslr2uuWSlFpSMaEO1yajlcMVkt1mmx0DGl",
-	"f9qzFR44G9/sQCGn/2Klsd88K+sfeM3SYtSfGU+zopooVktascoeoI+PWfIrZ1Mt69ZYkWTZrQg3OwkB",
-	"gOr2R94CBCy0EewcP2NXjD4Ti4IYILAx/+0UCF60vDYoGxJkVhp+wyKwT6WsGRX2RXurL6WqUkrAeU1L",
-	"RuhSAi0wgt9xFOW4HFVWP7xmFaFTK4Ko01tOyYllifinGVfaHJHzzRftTcMnFvTG/igAGEFGnmwDppjQ",
-	"FU2SvmNdjROQjFUaVFB7IYQ0BQoRqgk3mlTU0CnV7Ii84VpbYgcKp3UNHJ3VNUhRw5Z6p+CABd8yVtnd",
-	"uf1Speh6sslg/tgmF+H07+EL4fTh+GOFR2uKHF7WrTZMfaccU+7D6ie5IjOqCEX5xB1G5vyGIXQ001Yz",
-	"BqUHWJ9+TuhUW3V0tbB3iRtSSQZw3b5FFavpGqVEf903KFU6FQ9R5Z6/bNppzfXCX1RuyAwZElfE8CUj",
-	"ViE4ImcRNyZzZtAWAVS7LzD3K0CpWbA1EFvVgsy226dkyeA6csf/FKsZ1Y5H+JOBuMa9Im2trQm0LtCw",
-	"USwsV5HpGmUC7InWVjRIUQKcLPnVbGZSt7yYWCGTYBZOPnN8FQ/evR9dXyeo9QCwO3CCQmVh2gFQ42k6",
-	"hAPLt5dxbg+xWkgdtAFNtOF1TUq5ZPbEK7q20NnYXHQ4IQ3L3NQFFxVTGkRmgon6/Wy/fdHbqcUCbiq/",
-	"C81FCduYSbWkZnI6qahhX1iKmhQ77h2+69AUbSsCfBHofeAi/k2m+PJMqtIBaEbb2kxOZ7TWbFMr+dEy",
-	"3bYJ+qY2UlmWmSUKi9iUSQfU6e5eiRsrQMX7n4XUJoj/YLPPgBm4J539bp88tf+0S7NbumysyJyw5e+3",
-	"/3NyfGT//wRZ+KB93mNudrsDwHvNKEqvPvSEXO2GXSAXS+XL3pWwtAM3wksie0essJLqNAaR44vAUdom",
-	"BfGP+b2/AT6TEMkI420svdsGeh/SHsinXz377+PU3ankSlwGot+8e6xTX0AZqqm2jIGqisiZXWnMLSkm",
-	"PMHeX4Emb9aexFBdXlLLEg2cCvQAy0RV+tr/S3KBgmPcLmp2w+okDEG3YtS0yqObG29+pZhEzcV1ElzA",
-	"KQPhlEpqTabMrBgT9pOWrDYMPVBbdWFFTblw2gfqHsrKXaksKFg9OyKvqQHpS+PXS7vLmlVAp1ISXctV",
-	"vYb3KLn4+cXZy/+1YjnIR+Sg3n5om0kxsVbJBAkhaTp4nSN/fbe1WpnUjMlMWoOFKTgnWo6GWuUKvYeS",
-	"3EjD4g3WjFag1ds/KKA3/EJyp6oVwv4zqbre5Jx77500lzPympZsBW6DXVwI3GdOz/K3s1vD05qDRLez",
-	"Ab71npXyJnX5I77fU8soKFxTRoxqWYbR9KwC+M7ADi7AY7u9AcddEooHXW5KiG0+X9ZJtsM1HHcdm7NL",
-	"KlpqH9eGGl5aohQ6ienKq6pDqnZPrYX7T6tdx+iuln16U5E1nZNJpO051BQBbKPMgT7jT1gEaen8IcVE",
-	"khsa0Koizg7sVqqC8JnX1tOalqHpzyHnC18ENuW0ZlCZgwIR1goPAxlbDg4+khU3i4JY1g4+E3TzWFKn",
-	"10wQazPKGXHQD3SD0Csm9uN2pygb8F+KLeVNT9/KXGlP5g7mMY36g3f4TV4jWdesNCiSNu6wYqy6nK5N",
-	"uNIor7gwX385wqCPXk+v3IrkuqX9Q8QPcwvgc6lPfz+bMbAcX0ox4/OEbmIN+QyFZUmpmNx+MZdf2F9+",
-	"oa9584WE92j9RSPtHhU6m6393jRp8o9ceqS15oEToZas3n9/8YGcnb8iN8+cx9LaDtFlttdYinpNKHp7",
-	"SioO2eRCmvyloG4LQMKaMACo1XGszZdWya/ZOmn+S8Wdy8aTvtdnC+/0YeKGKymWTMAva2rP0ZF28Opv",
-	"qNHRFZetyiiDihF2S0tTrzv3iAOgld/2YtdcsOeELRuDSojbX5qb3NC6ZcmDgmM8T1RLuiZTVjhEmgXT",
-	"qJfDaz1XzNaXe/x1LIY3botFj999QEqAHJJD6i55X/LWHXIa427Pjn8w9fVXS6v+n1XLlPGYcRwVk4Zq",
-	"bcG2S1Dh18/90xaSdJ4A8R1B6lSpsJuBA3b3fvuYllzuvierujS4o03K+1nwW+K8yj27J8PBxy+JttFI",
-	"T9/4z2pWKmaSn9ZBz9uhMYKS6z4UXstj5gVNeZMT1ziEoAvSaqYga8DaJs2lU6WT3GK6PgQeh1KGYlSn",
-	"nLLjv9AKw+tPSVmrhdzNUai1W+yTQ3g15SLllFhyMV7TjdnTXflwMaHzpI/6rNaSTBV65qkhpSWpKZtJ",
-	"5UQTumjRgSPWZCmT3rC91BLPhfYGQcTA7g6IKd174Rf0kAUjP/0ea37n3rr7uooZ6v08eyzsHNoHLBx7",
-	"lfdY2PkQD1jY8sR9V/1ZJ8zHPWRx5up/1yF9Q9C2bLzjLVJv9kPcKnXXP7C61oQ2VFkTVupgu2t76e0e",
-	"CpeOBEEeuq4lrY7uzkg3GGbVss6hP8A133SH3uCbZjzkQB9Zp+IaIC/ITMkloaYnN1ouzLOnSb+lffwQ",
-	"EeaA2du/tUoPMJ229beeZ/bN3z98IF8dHRfW1nDB9BVH5n1fW/hd9o1yC8BvLI59VtjTA4Qwsq+EsjX+",
-	"E0DMSU3Oa0+7xTx+I0+tb52baVPEy8ZcztBsGee5KPAlVl3GwcY9XhsI5nFRsn48AoIDmJsxdgk9YKnb",
-	"vx/BneKaaGbS1jnF0E8ipAGgZFGAFCOiLjfTpRZARDQdV5gqXiXDs70MzxCi0ESuBHEvYRwW3XpcQcSe",
-	"ib2sYWd1pCAvg4eUq2gje37c0diI+F7AVQeTDu5+mwmaSVBfsUnFQ5fAsLzpvBnMuGZrAmEW9Kk8J8vf",
-	"jTmiZX0JHhHv4oQsnNglQjFbJOGprVjWXhspPC/gUeAZlTyE0ycTr+5q2yNGnYmPpxlGwr7aDyAuQXEb",
-	"Tott/lbP5TZqITmxIMvqq4LoBYX/efrV1/Dfr06e+v9+odvZjN8WpJleV7OnX/i/UjWX4imvLHFMS7Vu",
-	"0tHLBdWL3YL0I1ww1RkadxZEmtbm/gT3phVpAenOlEetV40TESafk56if+ayA8epTL+3DHXTT2sstNNA",
-	"QntbDNG7B5oNh3mNtgIiHitDKDVtk0DogpWJCPk7Ua+JpmuychKXG7KSbV2RKSMKk5wPMsst5/UZExyf",
-	"Od8Mpg7ftv6GX6yBh1+ztRO64KsyC7aMtulgss8ulTaXmdTPM8hwdL4LsG8gBhZ+EWXi5jNL99C/Mcsy",
-	"ocygsg3JnnYxq/i70Pg9e9ezWbBnVn+qGaFlfVRKMTvknC5LeZA4csfZE8F5c/oiHT59JVxU6DnhIgSI",
-	"ZgaCR4qBkvu8U3yvGWu0V/+e+6zBWLP00SHIxnZxUfvfa9ZAVIjyOhURtQe0r35xQ5XTBP/pdv6T+xL+",
-	"9Iv7Hv70v/hV/OEH9+3emVNZBRD63VvOV0k5r3ntEv03sxohWhvlKUIOsct330d7Tag0FgBu4QH+GPP2",
-	"7bBwqKfKpEztNOrHXwAhL2tZ0vogU/QTmMqXVF+GVNmDNuu+t6Ciql1a0MNsXC+ouj+x64giT1MfaF3z",
-	"YTG3+yrZj6yzAg9uvxcxNdfGZT5PqSkXLgk41njgN6B5VduCsbfxdeIWQIQ4ZZavie4sT5db3t1jz+3u",
-	"XRwtmBrKuXHJa8u0DQ88dvhleyhM2RZsZaWr8tmzchXqanwaO++KCNOLXe402qVmDx8UB6C54+dpF/zU",
-	"nyI63YTqlj5UoIIljjrCL1DV5dXuxL8ugWJExPq1nHPxgWmzI6XX5SRPTp7+d0iq3FARzuNEaxPcQT5x",
-	"FHVCzIvA2pqk0TlsaMXQ3riKrmSUm2htl+ossNTVvtjzw4WvJfYRXJrJOuIC/SrICImRntdMGTGy6Ool",
-	"KZTLubNvlBYljx+bSHsd0L60mzaGDaZADCzpiajlKuVTjFPr3K4slkspBCszDspaOtIfpVr1ig4TypUT",
-	"xrs+88Fizh2vM4inbO/3GqZancrT9KAQMsa8Kznskpt3JDV4SMdLeZCl0PaWrfIOpPjGpAh/n8KGQU5i",
-	"Nd9sfq5cNtTwaSrn2iU3e0/02fkrvCm6kddM9LN1nx49Ozo5KcizXFp3KVVK0JwrabEhlS7IdE1+b6Wh",
-	"XWoWJsy6jM3OhSPbaR0Z4F3JZ0UNvax4Wiv2C0uV2Ae0CYD00IYJSEtDvUTL8poZXZBjwmekFddCrsTI",
-	"kEHKP/ij9BVgBdFrbVw5GVXlghtWmhbDUx1g5/Lk6OnXR9+Qmov29gldVvFqUYGC67Ix3ix61zDhe3Ok",
-	"7u6SLWUqfvhibVC/wwcAb9AmIYG353eBm3dmbxYNRAJumzs3VuG5jOqBRyy0b1p/t6Hjo5Oj40kxLhzR",
-	"ZfZHtw3IY2vfEQn3CdZfoICWGOOpS9/D7pAGER8K/v/05Jtvnk1GFXNs9WTZDZJ+2UNq59BQpVryjL83",
-	"2voghyxiR+JQ4dagYxFTx7lIC0vUhXZsI5QOJSjdQXTHFyI6vY/KkjzQIfy1DfKazZJmifR1rCWAy3Uz",
-	"QJAJuTrARwIrDu5zIBagcwVjM25twJ4O7IVbiLpaAedKY+AcENHdbrAxfLYlvX2FfzyBjjCDZ/Wbzh63",
-	"pmp5WCpIRmfX7IYpbtL54rpdLqlK/81wU7OR5BgW8a91ny7sIbLHbpqap6iRi4rd5nLMAbNyuQTZbaio",
-	"Qv+DWs5Hyh/ZmlKmFP1j6NRRkBPCbrm2WsFTIPqZbEVVkGdQRbekYj2izwKeolssCwbohZJuwFEzam0M",
-	"Sla8rosQNY5Nm+2aeYyJH+QcK+3zl+BaPvA7QxalM1NYdbkPqV8z1lzSut+FYn+3XB2JzruGDTZdphF/",
-	"kK0w8PhBGVUs4/9tlDSylPVBH3ffuMz6V3rW1p1pYCANKSX4omv6b9fQ4J7jlQ6uHn2bkOircxGF5i4w",
-	"tl7bZmPZe7jzgt35bmQu2uCV2UGtERluuGOcxwnyKGWmCtu+elkyZfYk4x3UZyWUorMZuol2teL64B49",
-	"iBgtB77MJ9ulaTUpL8MeAiHG1BBBJabECIUbxOHW7nssHO0Nk6zv1zg+3WIvl1a30Hky1TVoV+Na43Q3",
-	"LWHKGmloPdwEEKPFlu2PEN74Pa8BZk8HlZVqXE5BXh1Jfvs7boE+bTN6sF1Zp0x30siVV4JXsqfFjt9K",
-	"Fzttl3cpSXXbw/dz0MsWvF1zUWXK+1ZQoamkmBdWK3Je5aGc8gRfwV1k6we5zjqJN0v97EaH073hoCzZ",
-	"QOOdqjD8bE0VypdQ6kzTvTozhbtbeBlqCVlMWCPLxd7vbRwaP1IMVAXbM/8kl+ylPdW++VzQPi5dhh/B",
-	"6nmX0w+dmRBtijWMGlbt44z3K+48SLL3gf/9aBbWwaVnRT796uvtyxfQlWxJsqTqWkPvpFDZLFeCYUF8",
-	"aW3ece64HHrxbENg+VHRlN4z8+S+s0UmPAgh1bra7wVZJ5s1pNrG+PwO13gY3QBESzKj6pCcoVrqTCgX",
-	"d2cJsnI+0TsrzyG71yftzC3MIUAxbfUaOhhg98+dHQzyqbU9fCbIfB5+vxeZI3nscgS5jw/t6w20aNiT",
-	"j+xPhUbuQ1AxMVnigj4SxMj9eA/uEtYegkBagVp6uPT3/DLt94LMCNwlXdE1drGia9/zDP4amuoJl2Rg",
-	"H/TNwfZCPuLs7lkWgt2aIReQ/Tv0dSZTNuei68XiUMNEdcjlVnK1P8G/l6ud5A4fHkR1W9fbqM5L7nwd",
-	"Vw50GahhY81DkigXNNmX4YxMXX8pRsuFv0knx0+/JPjK7nKtnJBySw7B8z2zxmnCOpepthzvZsTy9VPI",
-	"t2kwdHkITO6bRy2Sbstu11l2tS2M9j5LWi0v5ZKL+WmcguAVaOdmr5khXGBemHNoQoNL59NUcunbqxEI",
-	"X5BnRIrnwJE2P2tp+Dm0kzyNm4sCA2aiYtVzaHJ52imKWOxtpO9T/dxBKvou5K5tQcrtbOXaIF+zBowD",
-	"pzeQH6C2UqDKdUoqrkuqqtOeWOCasFozDJpCF73nvs9nQSolm9PQhxEgVUbpbBY4KUETkr9D7m+c0ovI",
-	"gFqLG4xAgmcAgi1OY8HORRQSEHzyRjGxu0k3fEk3/wsUh8pnzWcMs9TuuUkBR2a46378Yp/zThpqBpoV",
-	"AlwtiltWEEGFdIFZxA+KDstcnpPjrq1XRIHB9XKfB02bldt6wm4+l9DeMk0R3PNkZYmzuxNdDiPcXddz",
-	"GQvTui6eqGDAlw9Sb/cRa6o74H5SGQXARtDu6Zc7BLUXMX7ZQdhj+9CHVU+9kbRtb8TcAUNFW0wCmC92",
-	"V3OxT1lXyH2Q7+ju+t4Zmwfc1ge6SeOv0Csfc8yEIvc1o/HF3GoDeRtlyUIGU6pIOeRG5MJpmVpApP/L",
-	"nQ8N++SZuuEpeUAbTqQiFdWLqaSqKqKS1jd///Ah3S9w0Rorag/1n26aP1KzikQHJdM1wQ49ifTzTSvZ",
-	"nbDnhu8yLTr0bIOzj4Eh1Lt6g4HuBn8ckCPSBQ3iT+b2k+1EkTYjzkhNp6wOXTWs1qXSoZ+x7SC6ypG4",
-	"3mLYk5ltnDDQESHZ9KDbJ+4ifNrZUVmwyRv2Ui7d6KGH5fyhGCrpm+Bu8EZd+4aZXmuUIh4YA83jubjW",
-	"zkkxvjR/p0t2KW/YXf0e9tP+iEPAdhl7O9Nk8myih48s366Gk1ZwK7+3ybT9nZXKw/Lb9aEykswlkYdp",
-	"VvtTmaZLBrUPl1LU6/RO/w3TCNwUA6cUK2bho8EFP+tZK1NWSzHHsIYbtGC/f9C58kn6P4eyjTj9q7sA",
-	"XiRhE1ssihTsiJyhB4TPiJD+JZ8Ati9BD1ONbusE0VT9yPEdlOjb0lUV3X8NT/Y0oVh18wbcU+KQgkDO",
-	"PWuHvoXjJU+ys84YhG58lkwY5JfFZk830sOqzd6BdhqGfIj7tYC7Hk/3982ZH7uWmAGSdinn3eDuKnnv",
-	"N6G1YrRaH+R7BYbCdjDLDHPxDf1a4YaRHcRtXCb/fkZnLK0OaTD3+/1i/W5NKMJ9f+g2FHe1H8dd5Q3X",
-	"z/3e0XvNU8PLOSRI7lw1Puc3KT3ulZsEAx5HcA7Ag9hNwvVXjEJDyAFAe9ZkyhYcxlZw15CdbzSGwDAS",
-	"FKHGvDLTIH+jrv1gzNxnWfu+xsmDlqqP3MwjV6kj7HK0nO4qF2X4J0arSFqd9NMhs6Vi8OxXezw89llr",
-	"94dWMiPsDqznuQwpauNf8WM9x5RU5ZiqG200Ln9UdUbWtgppleI0Wu5Qm5WuGvLrJ8qmBMyy7MGyDye/",
-	"wxhBRSAnTzse1YE+ctR5lwGIw9XD3UTdbd/O0zFyz7uO7AvP9nohU6OVH/rXQSA32aEroU94CQ/uppMt",
-	"rA/fHt51OrU1V/b/S3b28ahy/+GtXOCOx7ajHxjw0C2dHGGUmZcwOJ4A9hA9kDvKe9kaNjaNd4RD6TGy",
-	"dbMN5qibDHNJsZowOScUn7AXbccjKlcLuDvnf1y1TObltMU8yO4rVvMbpkYLmUrJphn9NBPY82Xs48Pd",
-	"jEeWdnExq/l8YfIRkN2Isk/t/k5oJZj+85a5tf3YwBdGvD2+vW/sp4qKD/pVBx15BVT0iGpzT6lTRuDf",
-	"gKI/bAy6jp42bk8CT0X/km7eyJiUI8LbwQnuqywh19T9ETldRuS4eUnbjIAair/cQxzdTeD4lXB4U/YE",
-	"affiUPiTduWk6RHFzlUFWTZ7l4ym08W6EIjLFcvPNiaaqZuuKHnN0gVT4KNO2uiujR90hpIzGFThJ3tK",
-	"QSqur9Ml7DCQ83Kp04CppZgTOpeJCuje+PfIxI9nqMdTs0TUbHAst06Lutwsvk03JD6Xnck5qkIf0ui3",
-	"l/q+kV2uIqbaby0zzpCbJk8CPhcu4uF3fIZTx7puX5mRvDlTT8m6zii3q4Vcdm0PYJ5etDJM6lpQvfCd",
-	"qD028XGrFruB/WnrJRuZLiZr2e4cUGhpbWMmYKjuiCZHjplHNGLoZpgHiFfNga3jH7jnPGOSKik2xo/v",
-	"KyZu6tzYpyHMfGmVuFHiqFc5Ft7fbzUzWm0Lz1/uA4GqVXTK61xrAtfNI/eXsavMlWybS83/fTfAWY1i",
-	"r1NZtWWf5xsllzzjblFspSxcxV5f1Gy+zLvPtKHz0YjVa1FeRhmSe7x2JxdQRBIdZAp3r2LY9hATHTmc",
-	"Lybijvy7a7dNtH7biVNvYyIQYZ/ANi5qloHErc/2SR/Y2w09Mg+mXwqHOTFDbtvh8MOoMzzKXu9N2x+K",
-	"hD2ayv/BA3C/Wss7Qj27i64oP1FbS6OkPFTFqVKcVUfkLSQuyRk5PjohlUR9ma4TvU3sDbxUrGT8ZjQn",
-	"w5c0E2avF/y84LEuewyQ7bu58N4e+2so9Kzbdyn/2uiVNuhgA/iJfaTA0IP/xiY2j78J+hyd/cJTRVI0",
-	"dNLZdYddzx0/uO4gp9Ndcjk2G5EDDAj+ncBLN7Qu9hn8+Cnnd20N5rrnWVsPmwa6/2CsbI5okjzB6f+a",
-	"azNaqrxoeW1cvCkhUFxEg6VqYEN5zjiH72qB7uGuwd+b9cXfX6NvQpETbBB4cvrs2fHX6fcziYE1NUwb",
-	"wpSSqghxFJwOq/udFStOa2LKpr/aaSwbfE3zrvgLHMfXKOHuUih5zyzyko11y3p3A9z6B14zFx0N30n1",
-	"pqCa+EcO6IwXVkkfBfMx7mV+YDrD++Vm/wmvtfhkhnS6d1a1s9rxQUpfrOi5z7m9ZzN1PZjuQ+fbBPmQ",
-	"ynewKve+FYKL+QdFy/0MhP2m4KSG7zhPV7ngosuhpXWdwfeenCeD67vnl7Bw8VNwvICjJSBI6zo7PJDj",
-	"He5u8JioleV4QzwRuWE3B7/mmdyneJDixo20m0ZfGQ5nKSL/NZFqD4drGvmvjCYNNQs/QzM9NgjKj+V1",
-	"ZgDhrBWu2gadespRT7X/jMF8CsXVUd3SqzQ9bnbKcFy0mLQi/LPimk5rVErVRtuXoTE3SE6v/Wfwx5+7",
-	"7+Ivvuu+jr944dbI5F94Koade+AWjkYjgsgT+FnprfD41OHMEy+zIChGMZ/JwWDkye2Z3WUqJnji8CPK",
-	"1fDj97BC+NFBw/38m92zkSrbpzx4uTZv5r+Z94hDTs9IQo9crBuXCf/gbtBy7OfQtdN8dRxnOfW//INv",
-	"JAudFAjuAKvLwU9EjMQ8cvhWQZas4lQU2PUJunZFTbtG5KH5PX37bTLzateLiRP8aLcJdrgDH3Ger6g6",
-	"OtSc7+tLTjUx0ixUwIdn9/32AX5nf2lmei1KiF6j5TUpJnI2S9bDZ/j9L4s1EWzVpcl2Q6UwpVZb2q+A",
-	"LTrtdiNUaBZsDX92zHzA872xtOLG97Jfi7InKMb2sQc3ZvPV8eB1cWR8OOG65b79dmxyZs8Pn9C8XQsb",
-	"WVe6IEwbvqTjCanntM/MDLDX9RiKWcXmrIJR3v2UM0wQWl4LuapZNe8SrIlu1Q0MFgG1gadpIREc2CYK",
-	"e2+hRN8iaqYYI9iXah82GscTNrid/8pQmCEzV4DWdeAwXSOusTGJLAP+wJeM6AaslwR3zxNYiFlsfy8q",
-	"p6y4vgYFcUkruNbXjDXIv+xvHUbu0nPtTxT62CPsYflFfJmTUjIpplIKTTzpZWgATmLiNqQo6HsaaZMd",
-	"COOXSW7e2mvVObg2D7PJd+UAVskxLlRLQcq+1h5LPa7YlqYI6bSyNUkxV7VNpkCMa52623j2uI2KNXS6",
-	"waTQuxOlG9GL8aNC0F18ma7dHeiQnXVHDLkMvasiw7aweRZ4AtNwzrscfXJV5wY7//nF61cXP+30cYGH",
-	"K9G8usOp+0KKLv/xJtE1bmjqS6rXaF1HDSNGoGzBaDPy0Zpqc+lW2AhjDN4SwW7De4m8JkYbYnFJqHEN",
-	"iuZUTa10BUXTLQc95MZODACQjo7r01azvJw6q2sCj2hi5BxGkowUVC7LLMUCNDjs8NieVvHpO402cpUY",
-	"iZv+IxSHTWl5bWUgmAQw5misCDe0vB7djjgdS/3Fi2TVChiDuKC6m+Ox13ba5BnfIbqRb1mRCzPnlJ8s",
-	"6QnIJfHtK+49Ft3q7sYE0ETAL4LL0BPgBu0Xvfu5SXkplmClYNXWqd4zc6lka7hgueorapgo18NWcEgq",
-	"7L4GjYewPFi1ohg0JgesAL/63vZuE0aQZfzQC8VopUc4cCMIda/1FkhDKb3733ZVvYRJUB3Sku9oVraK",
-	"m/WF1XB8puySi5+Tk/Le0iW6Iv1MOUwnJfBK6NAA2hLIR6rB/e6WXRjTTD5+xFT7RMfUl1IYJaFBjBTo",
-	"SnRt7iypUSOVJoJZU1hYDsyhctsXla4kqWTZWqXWmkRU0DmzP+BougXVR+RDN//lV3FVu+FdpDT1FSYR",
-	"dl39uDn6VfwqXH0rU75EPZzTNzrt+hYRPxYE2xWi67ata6L4fGHC86U7JA6P897YihpKUC5LtSZy9qvw",
-	"3lQ/iRMSPN0IF9niNkPmbUkFTKc7It/fMLUmzgFod3/1x68+VP7r5JQcHR19vDr6FdIaeckEWpnoO52c",
-	"NbRcsC+eHh1Hk3wmfswZLnV2/ipKjjydnBwd4+N2fdrwyenk2dHx0TNgKWYBJPWEtmbxxPjOJ8n2x9/T",
-	"cgFDU5kwvLTYBqRAFzkuMK9VVR689jFsCqplq0p0lkWzbQqCXrNeM5uKlbxi+oi8hYxUHzfU+EmfIc11",
-	"iFdVR8Sln1gETWHsmyKUuFZP0QY1EiolMPDRZb9Sfe3McCRgLsWrylqHTBuY2unqp5g2L2S1Rp1JGJdj",
-	"AVmlJbz15F8aNXA0RHaZKd142I99vhCqgnUjhWtO8PT4+P4XZhUunRC+gLQ4P/zIEs+Xxye5j4fdPvlZ",
-	"YJ4G/zd8P5pDNTmzBvZCOsDXzETt8F0DUSN9v3MXFTR0ji561+cYve1PrH6CNsycmVQbq1I2a++LcM65",
-	"JTPUksgpMoeCRDDUBZlS+78l1EO2SAgFwRJAAj58dMKVikHolNb6iLwybgKpC4WfotOAG0I10W252Kar",
-	"F7jzvRAsS8PMF9ooRpd9RHepGVzgRK5Nc2MLwZbDIvjuilT70re7X3rvwvx9InhpEQOxSIeOCMlv/K8Q",
-	"yS45PIvlD/AVnPIfugJhyYRrBx9loaN5j9n94DwqgBZrK+OdNFhI3x3W6TCrBTp8+hh8iWu4SMcD3tT+",
-	"QhlUhgz6R8DlxUKuYrBHqHR772PySaVCs9KaGTbYAsap59KN/a2Y63GOY/20oWs3qTS0AOEq1N9AFZCl",
-	"8iz6vrNbuTCyeXQMIpHSaxZarz4KMj/Qa9bv/ZpEZ5FRDX4Aodvrs2zchDucau/jJE3jWs5aM4IpYKIY",
-	"M+laz4KxJ+SKWB4MTZqcWhZ6Psbdif7z+Pbbl4Xl6qFXEGY8/VcRBkPEZGRhHfeXRsZufwHpglE7FGQM",
-	"Gnaw6kIR2GnVjetbwgnmEvvqh9ZScP4aJJo9dNHxI9ckG2ZWhy7kcMrn5ApuyFWokQHCIZquNVl0dW5c",
-	"H5H3MAwFdCHsnU3VsmYahRIMSwEku5m+QkYQsGaaHr4Yj3opXDXclM2tOSmVB+6jXIsf+Q2L297poLF2",
-	"FLWT7/1Lul4T2aEivYuD+qrv3LtZOBXKAhNN4K2NUDlVCjiKvHHz4724jfr7wWdOfTUaOECwNVDbWJ3a",
-	"clm5ZKCFW3w4Ncr+zinhwgnSq5lUJbvyjaU1XRMtj8hZf29xORyaXgBC7V+De2GpOYwqSNLn3+SD6eTx",
-	"Cp9YKx8vKaJSuke5EBY6m3To2a4bmD18GQDPe9+GBcyCBXJeOd7vdDeunU4gW7NxR/AmeN5MdUSAzoEB",
-	"dIhVkf6GAAe1+oW2XyxgOWbXrbguJZruXNiVU8zeXvVtHuw7zYf+656bFAmZI1WXaGCFTMRp7JqWy5Mr",
-	"IVdXKBhCBNMfbc5xCANbkrY5JSBSdt+r1wyHCjzgxcIlPrqr9ae4STUE/B/hGgEs9lKenanz5A/L5D8O",
-	"adGbuhi0xvM9LVEtJu+8w8UqAxGxngZ6dgx5urYSgtWzLOX8YLm/J5+GKrpkODbxn1u+Sbslu33IGrS/",
-	"aahZ+MLe065PVMx2iwjxg4PWP/62RVZfDvAX6MfrZSsVa7KU6iBa+HL3S2+l+QE6AN6Drk5JxWiFZ9lm",
-	"fTvJSTFgZnlGjFTkmUoYs1ZLbVwy8b+kcuX6Voe4kRbrwLHmUlboy01w8sCO68CAewoKavXPA7+MUk5h",
-	"7WWrDRHAkQM9h89wRZCH/+J5rnIi03UT4DFnzpL0ewecB2WHfpE/taoBSHKzfarHsUzfILX39F64vBXD",
-	"/eVpHbx5OutBQkf8Net3vg0kCV1NrN7KZjNWmiNygW4+oEVtqEpYUd/Do/yGvXRrH4jJUTkvG4sm0l6S",
-	"SIbz6Xvx7b7m2hAG4ESooUcNbp/BKU2upiNgKva0OnzxpZ/mlXX44SPWDum5iaxJ7i3y4Afyfj2XwkUr",
-	"2RhrHoVhZcg7e3xzG6OvYMWHd/f11slgDBzRj+Pro+vggqDQEDq024mQimfoYfPJlBqcApQWM2fOM7ty",
-	"M5wwTdb3vLGa9JKuyZSF8a+nHUZdE2irMSuGTapxGhdo72CDWs2XLTsDWRqQTvbfNZsZkJwQWbKWM8qs",
-	"YPE+/epr8oa/INSQpUypznjcF3DAhxEV8QqfWE7g0h9oXXOms6GinlWDV2n5eP5LsA9deKfn3fMG1Q5a",
-	"1cxgWClrm64h4oP6S+2NsikTjEIfHmcq0iBAwS7kAhRMNORWdI2MydI5rSoMWxsY5ylnhFFVc6vb0LrW",
-	"R+TL42/7oc9FR/cFXpowtYEteyQO+pvTb7l2aQCYJOxSULLMDsDwkBSNKzwKRb+VZoCe0fPoZ/VZKfHI",
-	"1OxbohaY2V30QuiY6AFByixp+5wHbzk+cUPD8mQOM5a0S/PEl91cDUtGDXPBWvsv7YKd3I/PA5mOQXnZ",
-	"m6iHTHmb4t7jbsLMrC0TMgW+7pEn/kXoCTveBOwOhkf6PAy/dw2zrASGbnVHoIKtIuxD5+0M7rWRA/zN",
-	"51xQ4fGGVU3BPH7uo6SbaHUeL9mEqgQ6g0BsGFEHVqLlSZGqvU0NF0Y2j0kKJYwX+zyIAa7pFjVkCKGl",
-	"CymvB1RrJ36CabXR7J+LbhL9Oq7/JG8ZcwE6ly1xVbf00q52tY1fiyKsGfw0lpGrTxxpEOHPj2PlggVl",
-	"ofi6pX4jg7h88geFYOjH/H2+qiWtroBZX2Gp6BVRjFaujrFmzzu+jhWz6O5Gp2Ar0GGCYaUQhSNXWH56",
-	"5XJfQvz9V9Gly6gwQJRcuZLUK0JrLYliUH1KrsAPWLf0yvKY8NPR7dVzcoXlrFfhYW7QzQOOCEkrjdl/",
-	"kI+2YR4MEyQk1W2wnBU35SIUtg46MFHllaSSGQ8m9Un7eR/mbnJ1db8fPxbJ5E7HQC3+XPl51Nwca6i7",
-	"/Eawb8gM1L6w599bBslCbtPan/1BHa+hKabzpnwWPPa1pKBII8kTGt3O9OVsGFNPaE3VMu92OoM/b3Db",
-	"6TpqyrHNOKGvEX72U/DNsNwY1ukNQXC1Ho2GOHSe91AvJl8dPxtFCzeU11DiHudGT07/+dsWN/XFx4py",
-	"P0LCJ5pBKKWHMn395A+wdoZZajB6Q8bt2fkrbHJq7QXwgCFCrVnmP9ibjw9pH5ZDHhFrWaEtCF4QkKt/",
-	"u3j3tvAZbOEDLpFl+Zx8dfwsOEuCmQl16M6qc4m0vjPxtZCrZIor4Fhfb/O8BF/z+xhkEkm2MMaCPDDB",
-	"8RAL8t5zKxGTf45bcKavvSsCR/ZjJG/4JmDjeNc7KecHkZ7MsOQdvQwuscsSfperlaa7l3aRs7J+ICdD",
-	"1zNxFIFkpVXVhYcfGZU/SDVnmB7vvFpTFO2bmdJJjHIH0aQ4eicYUXJVkKgAPoUx7lv87WOTda+++i5l",
-	"kz2Q7HK7/UyFl5TX/Xaa4I3bieG8xvFiHTLtg45hVQ7DVlyzI3JGat8M4RiFmYulkBq0Pp8okScMfSfK",
-	"eDebaWbRNOppaNhwOBGNox1oLpbh8Q2dsz+RnrOZHBsrljvoBkut9HA6lgudYwt1SKLC13xqfZRaatUU",
-	"JkpZ+TREGod3MLRvyc1ba+FTPBpG4HQfbLRj+JIdgdKzYeh5D5Nb3sf3Lem2osrQKq42+QwUk/3p9sy1",
-	"uM9VCkSQxieP9jeO7ltBaZp6HROUzNeGbBHvQi6ZflLWlC8HCPgMkk6czSxXIh5cqRdUVdqaXl5LMp2X",
-	"S7OonAAuV59w7bp3INvC/mIKS3nShV2lCfYne8aXdqkH1JTsIi8RjI9Atnb1HxW1ImSwHg0BDqkERnrv",
-	"JFfonzy6d9J8icttSk09hiabtq53UeR0HVOkgsoxpE1HlUG9FmyFbngX+e6yX6KYawFCyX4VhVOWmM7b",
-	"un5gWoIlHomSRontBxLBjlsEFI4hFcUaqcwA/7qw9NfLNKbXTDx3/CRRAJJH/XtY64GR/94d6DDDS0jj",
-	"5NO94uoDq2u8RP04bzdHdABh1xwHCA7lsWDFjXA4mWeV5v/lMOfsoRCBKizGwf4iBrCLdkWK7jC2Qugz",
-	"axT99OHDeQibacJFWbcVy2iOr8PnPpUJG8KgfwEPrGzYDnS57PYR98sJTtT3i65kvF8pChV9EK56vxej",
-	"PKusjflwN9N+380TvOPFHKgEekRN3qWk48aE0+O3c9HzmH/yB68GqxruSgBJNH/HtcXDrnjf5kg6n7SQ",
-	"8JDz6lEqF47uFBF7MNQPFiIkkW8UL/M8+qLfTGg4ecQi9o374EP7iGQrgGY+D2bcVer7fQ9jRd4w/QTy",
-	"pccW6vkxf0aSuXR1d1CH1i+0XtH1EQnJJl5j7trpWo2JsFozzB1fMiqweq4r+M/gXd6wM9jwQ/Ju6eZC",
-	"PYJzB5PXs/Tms+yNPHqYC+5xOIZypmw+VPDcc8l0JLSAPMJT10U7+L6Z6Dp0uINKoblGS8ul2OaJ4gV7",
-	"uCY+fo33+O3HoAu7PI7TzeU0Id6wCUPMmVys576JBeBt2QDUCFC//hiywV6ywxzHfQ6UH5Maa+sbBYo7",
-	"KH8WmC9xEw9LMG6RR6KX90y3tXkUVgLtFAJR7IxrCdcRN6kb/EBLgxnQmHSsd2sHbzEi8qAQhjUGyuru",
-	"H6gXdO09g5jNCpBARVgv5GoYxpgkd4m524O1V9dsrTHZG6c1uE5eC1fJvEzDHAdcucq0uwQJ8QPn9pef",
-	"MIKMq/pZ65+nDR6pfVGxHSYLIdqTpFFMmjZDAjjbUjPzHFvcG3ufXZolpChBJwZuugylktZ1HCZJE8kF",
-	"Mxt08lDst7fMX8U59p41NXWG0n643mADeUvsF+fKmba8NpCu6Av5c1f+07nKctP1Ph9HWZetvE/43r3x",
-	"xA92HO+ZDmm4ID8VK6XKuj7dzEM/ceghr+VfymN9AR6LvW7fEzfZ6YFx+XM3P+r/sDkam7IZi0xsTbsf",
-	"FrG9Fhan/11ekBPA5tMMGt0KD2il+HmIfxH0OYiBxxxH8ThDcRSjVYxWl1xU7HZcppRPeuJmYfUkeNNb",
-	"J7Wcd/4OSBjHwl4T+hTEg4PCiA3UpAqX9cQNzqnRrZ+/wX13QteoI0U27xmtXsEpHtgGwkUyRhBA42Gs",
-	"IN+hoNdQhqqd2A2FqwOJ/9ApLIEu1xdvA1E5BHQrfZ63yDhnPJy5r2pC2Acl0Q54y9aNtcolq854be4v",
-	"Q/U9rveXSVCF83xm+amI0dCtLs5g0u3UHmDqukeNoZ1LOcs39bmlpYE+/FwHQooaxy+pKRc5/QhJ5d3s",
-	"TsTyAyx2jz6KXaOlP6NkdkTEToef9xYfVqtwEXzOn0Wxgt/uZ43gsS7dEEd6jFqFiy6I9ReRBe5En5k0",
-	"CAHh8b4O3wclX1WrCSVu5onXtc/OX4EHXGcLIC/8Z+9CEWfnr/7hhqx8Sm7xObukAwksoB9pX38cpT2G",
-	"UeAZKrhmlavDxUlMZLp2P2OCEObNYER5uo5bTNaWk83itpcZmnEjvR/2Yg8GdUMfuAcxoTr9TBsqdiUy",
-	"280M+I27zpwLPl98saJWD1hSda3z0P2//J1MIGdO234XsyQ+pLLiIIeRVxC+g4hpDgP4gQencFzmM0MB",
-	"2L6Q5L+jwVwKNd7UGUqOIXwW1ROQBa2wc27RNfQQvmFASLS0j2awGdZ8OG9ht8Zfxt3rTzQ2hcWhtjF3",
-	"UG4hXeV+fR4Xve38ddTd6Fifm84bY2QfxTd+b8jxEfxmIyjijh6OxzCOo21/7jrvFgn4AXjDFNCKMXLD",
-	"u1jCPAhvkYdOMJCow2EyXZnNgfs5Wuz/mnPslQEfo5fI2WyM6NiRdYEdyl2CjecZ05bXlZs5ipNJ3FRV",
-	"l/zFTeGat+GcaDbjt+SKLX+/vbwKmRuudRg0I4LckV67P0ub3ZxPe544AbemZUp7t3R+T6kfg/SD+Qhc",
-	"myz3x03cX2fzKD0j0/bLxe9Di9XhMH63SejHp33Oc2QNU8FWVgVwj8UNrF3a1dAcg/ewgXMfrB4scsGn",
-	"YqKI+skh9TzyvA4Pqlb4roKP0gI9zgDAyXCQ4cHN1ry8iDJ2kQJiys2rpEtWYZ9fnEXsFIRTdGa9fO2a",
-	"/oHKz5RVH0uYTOpDy75I0WV7byaD2bePyC8OtaG1ooq24BfxE3x760BbsotXP/708zlIFUufM5yz4Wd8",
-	"3dCaQ8c8zA3FWdChCSyQ7L+gcaybrScxN7Bb138KyuTE3H4qjB2hde0bqEH7Y+zX3ih2w2WrY+cfDevg",
-	"V7EjPA6GDtOJnUMI4Y0zHXhdO3Cwqj/BDCeOgDEW7RZX0eSKlvUV6uOFH5eB1S9xSZQz2rBr98baiHsj",
-	"Ze4yj+1Nidu3X2G3TQ0J1HgtU60fLUefFCm9jIl2aUmZQpOumApgLH1veEOxM1L1kHbBe4evrDa4ohrY",
-	"7KNwDdwdInrH+At7S+RQDoJL89SpscbYxQQn+2Jb8NZgX+4uLL91X4X0b2BLee0Dpek+3VKxP0vrnC9z",
-	"84D9FCE/PxZv3iNOPI5zc3cPPVbMUC5YtWO+15wZ5Nf++W5k3Aqb81kF2wW7owD8c3L1/646i8D9GZ+d",
-	"slquyNV/XPx/F0+uUqORGBXv/fZ2MKMz/GhkkKa4D/71XjWIe5yTBC7iJFf5Sa7Ikgo/gXjF1OMMZXFN",
-	"AbdoICKvgLDfPhb5kDr0jnFXZZuiNi0D9OYj1RyRc7pG9QGkmDQQcBNp62As+byHKd2SNFTj0MccBUl0",
-	"UsUUU7EZbWszOT0uLPXwpZVjx4F2uDBsDlO3iuSqDgq+i05qUfDKpdc8Obar0ltc9eT4+DjexUliFw8r",
-	"GRHcIz1l92AojSRFy+m8+/zJH+gDudxR/x9NpYiqQ2XPV46ecyxvDKrYzLHLqBIZzZy+O8Y++nvL2oRD",
-	"9Tslm2xOScIuCgf6FMZRVBE5P3Ca5V5dBHrI/15USW9HSLhwOMfpVjlvx1swQZ0aX5C2MXyJlgitKsW0",
-	"7tf4Fc7oWXLUdKydAM3/ijDRO1hE20i1NtrDT/WKVtlVE3joBcQyQOmzj9PmaNAw80U+14w1mlStotOa",
-	"RZNqke3DFdFFd9MtqDeH2J5CGFnTGcMysZDQDF4qrovgSnJjqlHCVFxf90u90cp8E2l1VsLAPNvk8BD1",
-	"CVAaL5PBaQiv3gda9w48Rug2ipZsMJvubxfv3hI5tWZs16W8oeU1M4VrWS7CjPCaW6YaJj7gDBCFU1O2",
-	"WTO6IOAOcyfGwfnguTV2fLRq4lSahasjlaiUZvUKcuZXxfG14D4zUhJdy1W9Br8B0+4E+jkQIuhqWClz",
-	"BX+vwoh9wW4NHGubnD4A7HZoKh8i4dNr359SHGK5kG+bXtxNmfaNoPf4MJQsSGv3uYaVuQERkEij0yrP",
-	"1z2V55uvv9yp8hTbbIdFqfNMORaEehjgET09QM0wus+y9cp7sCF+6mZS4Uj5kgp7XRrHJjK2B+sdaElv",
-	"vTj+8vjbr4t7NT1uvxDVflwGqK86h+PndTcADs4aiF+wdxbuLlL2I5gmvwTD020yDnfhaLrNzuUbugIg",
-	"Ww9phN+LKppSViF54ByGOAfcDwPF2VNsOz08PYbqA67/J7j/QPr3wgH+Gvby3dVUcOE7MgG/2KZbLqLB",
-	"It8IwX2ha1uEzlvaec6dJ7kVqKPKurI8NjOB31pOgdoePqr+vhWCizmKt5GTsfDE9xtQG4kHywtgpKcP",
-	"rjVU65VUGFNpM5PLrSKM9oCaS2OgzPLU44L4T4SIGmSNzmSKFTBz7hccY/vdR0zs/mPub9kqnOIQ/2oM",
-	"OM0+kyFOF8xFcP3mcRQqrZYYEFJ5d+zNMt9+pt905kdprzu2/f7y+Fuy8gPou0BviVZ6F8LdprZ/LB/S",
-	"cvnHmwcyWA5DD6jobCnVuiBzqWRruHCzTcHuKResauvcaMOb5ZN5OTDMVNY1hOjmVE3p3JoSq6g9XSvs",
-	"jtzyOGTO5VTqtTZseRgy3eKTBxW7sMRwa7iZYuxxwl9uex76WRQ2SoIMcEw+n99P3JPBXY3SzP4akprI",
-	"Vdm0V6FRNg7RhdRpfsOEqwnQRRf/xR5JGJ6RSybMeJSDHuua+Lv1pQob5JpMGZQK242kyOMcn7wfueID",
-	"tmXTTorJgtFmUkxoXUvohhnu1aSYTGsJ3aeXrYFScLOwVnSpGDUsEczN2I2Ygor9ZTbPfidD8iS2I7/e",
-	"24g8DtmxM6ncxPeruSRGypo0dmM4/FIX5MQi7ik+z26zJmLFpu08H1vwW326I87w2+MOJAsoeawx1tRv",
-	"IXH5+0l1f0xAJv9sRfLpP3+zkNNM3eQtrzC6F7ANz1Zo2fmUuFNSUb2YSqoq8p8n3xx/8+y/otwYo2RN",
-	"tLQGqiWCVtWT08kT2nDsPGc34Hb8RxqyMIrbO5uXtFw4T5KjIOwFt0Wq/6B1y1x7CD/Egs+5iH2fmLLg",
-	"hilDr4qK6+vo2/0Mgu1FLmIvIa7inSndR4KenYiGbYZyotdCKCex7EZaAtWEYtuw6P2gZaV8Qfbe1n66",
-	"4pLPFTXsikwtjbv2jp7nwsxaFX3XDT5PfVU6B2DUmjgGpmtWnNmPjzgELwY8bc0G5yK12zkiF0iAsrcK",
-	"sVvyqUEYnI+HNYH92Ch5w0RI3V3j0EYkUnnN+6DD/NGPv338/wMAAP//",
+	"7L17c9w2lij+VVB9b1V2q+i2ZCfZRL9/VraTiXZsRyPZM/WrmZQaTaK7MSIBBgDV6qT83W/hHAAEu0E2",
+	"Ww8rTu3dqjuxmiSAcw7O+/H7JJdVLQUTRk9Ofp/UVNGKGabgX2+5Nkww9Z5WzP67YDpXvDZcisnJ5MOK",
+	"kdI98ZUmZlMzQkVBBK0YoZrolVwLwgUxK0a0oabRGdFNvrI/zqpfjTkxeU3YrWFK0HKWEakIN9GXaFEo",
+	"prX9ey2VSb19/N13L2fTSTbhdks1NatJNhGwX/yfbKLYrw1XrJicGNWwbKLzFauoPU/FxVsmlmY1OTnO",
+	"JnbZyclEG8XFcvLpUzY5Z0ydnp/9nSkNR05B4AZ/JHIB5zw9P8vIC7vjl2FXvzZMbdpt0ZoP74re8qqp",
+	"JicvM7tD/O8XYX9cGLZkKmzwdcmZMGdv0tvL4Vdy9qZvN/jAFS8G95SGzY+8NEztLnxKjKx5Thbwe9/K",
+	"+Osdln3LK252V32HcCOiqeZMWYQoudZ9q5fwkVF4OD6C/xdh46gXGz8vFpolNve+syliJNHXvO7bnMSv",
+	"7KHdfXs5L5slF+f2Su9uCH+Ey5qRNTcrS7P2f2VjSK3Ygt/27a6GVw9C3Cf7sK6l0Aw4y3tpfpSNKOx/",
+	"51IYJgBmtK5LnlO7xef/1njl2o/+X8UWk5PJ/3ne8qzn+Kt+/iPlZaMYLrV7DRTTslE5I4VkmghpCLvl",
+	"2kwnDlQXbNFo9nDbgduxb0u/NkwbsqaaKPZvlhtWTIn9ZS6LDVlRTSipaL7igj1TjBZ0XjLClJKKXHNR",
+	"wN4fet932vN7aVZcLGHL+YqKJSsIu81Zbch6RQ3wxYppTZeMaLrRsPOPgjZmJRX/bWf7ht2a53VJ+dbG",
+	"E0TV3eJrxQomDKelJlQxUnGt7cYsZSspln7hG8pLC83PDbacCkt6c0Y0UzesIEKup+SCGbUhJTWWPygi",
+	"BaFCmhVTRMiCTeE6u4XsPk7znGl9KvQaWW+tZM2U4XixaPg7E5Y7/HNCy1KuJ3Zbwt5hvhRSsckvO/Iu",
+	"m8w3aRniro6TcAXLuZV4J4QS5AQZSr7Xby3DZ/gv1ZRMW+FPiZHXTIBwtz8saFnOaX5NNDOGW5wkdlLx",
+	"suSa5VIUOsI8cnb7wHq1ScuHliX9054n8wDZ+mZ7fDm3ZGy/eZqXP/KyR9HxpyPGUjTSfylpwQp7gC4O",
+	"FsmvnM61LBvDiFVSLJYtNBDDCQgA/AbFiAcwAJWX8WdiQRADBDbmv50CwauGlwYlQ4K0csNvWAT2uZQl",
+	"o8K+aO/ylVRFShs4l5rb//Sbtc/aW4o3jcBbmVUQlaUHQg05npLTubZ6y0KqQGYI+sDADb22sFQGqKzz",
+	"zekkktXHu2DJJnRNE8QesQZSsJqJgomcM+1J35O7V0OtslpQQ+dUs7BlDs8qBhxISAGI4YZVeq/QgM+/",
+	"Z6ywW3SbpkrRzWSbrfy+SzHCKenDd8LpxPHHMo/ZFEW8LhttmHqjHDfeQq2SS9TQF4Gcv9KksE8HgKxX",
+	"eG/wZ8IRffCMu/9dOitYSTcoFPqIf+aeuaqbecn1aubli8aLBWsU7rIiHgwpGkY2zICM3ZBK3jCrhsW8",
+	"NrN7zVfEfZVpu+tqSs4WVhQzu/pXcPEZ1ZEqoZvamiewGnC/jaXmDUEqsHaMYuGbBZGi3HS3SReW93MD",
+	"ErRkC5O6y9mkkCLBV/6xYnAA4M0WqBbClrpKZmKmEN1WD6whEAeA/tqwhhV4GHsdW3DpzN4IDaAsiGba",
+	"igVN1iupWfu+Pbw2vCyJko1hBTErJZvlqj1/+rRCmuRpqbEHnJcyv7bsIhw7yUb9poZOGjaOu4wxk96Z",
+	"5iKHrS2kqqiZnEwKatgzw+FqDd8/fNfhMtpfhJQs3ICBC/k/MsWiF1LlDmgL2pRmcrKgpWbbOskbrnOq",
+	"ivacX2lSMUMtL0tTjH0oZefhpfDXP8e9ZWCiW07z3yupzSzI/mDPL4B1usedbW/fsY+f2H+CSc9uqaXi",
+	"ycmEVb/e/vfx0dT+3zEy90HDvcPx7NYHIPmWUZRqXVAKud4PSHiX8KpiBaeGlRu87nMqCifgA3HZH5JM",
+	"KgXwT/3bfQcQT0hnhG0CSS3QIxYdw74Law/mk29e/tdR6k4Vci2uwh3YUpV4FRTFklqVVwpDc4MWZqzx",
+	"jLk72YSnxIBlmWdvMrJkgilqWYozMtzZFlxpgwpFkin8W3KB8mXcJkp2w8q0Wrhg1DSKEXgExU0QdE4s",
+	"6DQTKbm43v3mpaEmANDbTPZRMmdmzZijG3ftLE0ZtG5rKQrLDgG8sfaU+N1ePlYupmRmjQ4rO6nQ7eb9",
+	"x/NrIdclKyzBGimJLuW63DiV7PLjq9PXf7UCdE05rsSRkJzZ0dSTbGK/P0GKSVocXmfpv+m7irFMKtdk",
+	"Ia2dwxRRDK04lN6Br5F5EymPNxJlo99tyWgBVoL9QQF54ueS21aNsKpLWhW+6fMWvqU5W1scuCeme4UF",
+	"OOWcxubvd7uAJ0wHk3ZbA8zuguXyJsU+IsnR8ak1GuxVo5o+RtUxMOArA+tfght4d3nHjhKXnbYMxT20",
+	"KxryMsmnuIbDbmJruKKiofZxbajhuSVOoZNILrzKO6Syd9RjYBW02HcMfGZXPVZONxZpixCvJUBrlDXR",
+	"lRcJgyIt01t10munKyqKknlOA56M5AYHFLZY+bf8wt6ChVSZNZao2ID7KK2/WX44rPP673oNPdtaJFZY",
+	"Lb+yPJ/QVlfhmliBAH4iwUBXQfMe1dqFkhVxOAlEhDDNJm6ZCcoU/C/3YoKmti6Lp3mHiZhg/cFbrCfv",
+	"lCxLcMElrrNirLiab0y43SjnuDDffj3CURC9nl65Ecl1c/tDxBf7FsDnUp/+YbFgYI6+lmLBlwlFZy6b",
+	"hIP9Tfsvf9Gu2WaXqLLJ7bOlfGb/+Exf8/qZhHdo+ayWdrcKndmfsgmt67TQj/yEGOxqRMGUsx0vfrj8",
+	"QE7Pz8jNS+cM1WEzXReB/RPJqUCDEJyC6MvYduccvPOVNP13hrptgQNFEwbwDp5/apWFLc0pEm7XbJN0",
+	"PkjFnc/I3xGvOGfe68TEDVdSVEzAH0tqT9TegRBU2NLXI14Absg0StitVTLxidY/g5AENankgk3JD1Vt",
+	"vAbjNkhuaNmkOS78kjzuWqpC9xAH6A0Ffha0bkocAC1rseDxhBnY+M73O6x6LN63rphFlT9DQFCAIhJJ",
+	"6gJ6X/bOxXPq6H4fk38w9fWzyurEp0WVMl97XFjZpKZaW5jvk3n49XP/tIUkXSZAfEeQOlUs7GbggC2L",
+	"2D2mJZq778kqPzXuaNd/yW+Jc3F3bKwetj9+SbTDRvocx39Ws1wxk/y0DpriHp0TlGT3ofBaP2Ze0ZRr",
+	"O3GZQ2A8I41mChi9tXLqK6eKJ3nGfHMfeNyXMhSjOuUeHv+FRhhefk7KWq/kfo5Crd1jnxzCq8lXKbdI",
+	"xcV4pTlmT3flw9mELpPe8tNSS8JhBQK7ccEk0Pzhz6wgc7aQzm28ojeMgKOFzK3pX7CSGeeKTYjngzQb",
+	"z50OBk3E2O4OoDk9eOFX9D4LRjGFA9Z84966+7qKGeqdTQcs/M5J0LsvHDu+D1j4El+7x8KWVx666ked",
+	"sFAPkNE9LOFNi/QtAdyw8d6/SO05DHHrFA94w7W1GBsMLwWHMDACuO/gNLaypmgYsXvKXDKV5Qg13ZSS",
+	"FtO7M9wtxlo0rA09DHDXdy0QtvirGQ9J0FsSYVf3cYK/E9juDS2tLeRETkZytDjRHJ9RDBCEZRsuzMsX",
+	"ST+rfeE+AtGBvHNKaxjfwzzb1QYjWPztwwfyzfSItA+5uDlXZM0VI0zksnD+kofa0a+y6yaw8PzOEoZP",
+	"gXtxDwmPPDChyY3/BNyApJroVbP9OgR+o5/E3zt32Lb+IGtztUCbaJwvJcOXWHEVx1kPeO2goKV7yekJ",
+	"bfDB2vCYnDJ2ZT3gM7C/T+HucU006/EO0DXlZjhyH/ScrXAxatsaeaCQEDgS4NyCmH1y13PFi2QUu5P4",
+	"GiIbbazTvWj1epeIwxU4/AwjcyWvmdIH2OfODkqF3iwnr0vv+eUq2tWBCzjiHBHqDNhsAdRixm81QWwJ",
+	"ss22yX/o9hjWb9BvgyUH316j0Id2zTYkzvOxb03JGcT5IdN7SvPyasFLNgshLQpZcJgFlYFsZJFvR1hM",
+	"gqOQsBumBhzMPYCNPM8jlCZ4FNhUIe8ja5JZbXf1VSAtOJcFnmYYfYdqbYDyBK1uOWF2WWq5lLtEAfme",
+	"GamKbzKiVxT+vxfffAv/+83xC/+/z3SzWPDbjNTz62Lx4pn/laqlFC94YQlpnqtNnY5RrKhe7Rfln+Bq",
+	"qtZAurPs07Q0D6c6bFvFFpDuTP2o9Sp9IubmM/9T9M9c6uU41Q6ShD6/kdPMAwkdbOlE797T3LmfF2wn",
+	"KuSxMoRS09QJhK5Ynsgp+DstuUVeHMBr/f11XW64WLro/Z01NMudfR4Kx2fOtwPMwzeuu+kfecmIy83W",
+	"GZlvMAK8IzdAtiu2YAqCe4zmq+3wiYPeIWdR2lz1ZOBeQN5tSCwEmLdumxm8hRlP7k9RYopcC5RY9wnu",
+	"oJDUfRUdYC5YiwUTax8hztCbnHwa0g4JzcupRdZ9DuoSxAepqu9EB+K834dwmQ5AWw1TNiaXFTvBeCAr",
+	"Mv8fLp8zhNIyIm+YUrwomPCUHFEEhGiAYqze6xXkON68kmWhXbjZ/u81qyGGRnmZCjTbU9tXn91Q5TTT",
+	"f7rj/OS+hP/6h/se/uuv+FX8x4/u2x1ApDI3IK5+sOZQJDUHzUtXirHtIIAguEsA5wUAyiU1HaJHJ1Qk",
+	"e3y37AC/jWXFbqw9VMH1pK/tdVOMvxNCXpUyp+W9rOnPYO1fUX0VMp7vtVn3PUhCcTlXj7NxvaLq4cS4",
+	"I4p+mvpAy5IPi8z9F8l+ZLc4YPJXtrEiCTlNybUBk8oHo6nJVy5ze9bRoGZgR80w4Xu2K0E7e98kLgJt",
+	"ypQX4QelpNLONOtYxHEYBLnZo8irFVNs0CnR7iI4UIRckxXtSd4EBrz3g3ZTNegGOW00w8oAcHC4CK7P",
+	"i3ZpVtparmyNZWBwzROpglu7uBrnegh7gZ19hfTw+DkIAHgHrv6rAO7/z5EMUIfKpi6woHopDvLCH1AT",
+	"58X+PM02d2VEgsBbueTiA9NmTw63yzufHL/4r5AN2+fm+kqTs3OfXp/BTVOtnoqlTESKrpLfQnTYEozh",
+	"3d3AzxU3hBureBtrVFDv33LhDE2EJP71jisyfDOxm+DsTReVS+Xqyu2yoH4TiLdqs+MYSh42ttjucBz/",
+	"+n6qGLbkAhmwpIsEkoiGEx/d5iq68c7StFe2lI7oR2lonfLShI7mpPq+z3ywuHLHay31OTv4vZqpRqdS",
+	"ahOgmG8sXbmEux5C6Esj8SCP1/SwS+HvPVv3u7jiK5Oi+UPqVwaZidWke3OqZVVTw+d9Ja0/vPubr2Xz",
+	"XvjT8zMdJdVaAVJZ9HRTrl9MX06PjzPysi9HP5dquLjs9flHHaqCXp9/JL820tC2dJJrn3Lbup9kMy8j",
+	"x0FbC1xQQ68KntbA/Q6kSmwIGklYvihrJsBtgHU6WubXzOAOj+yuOPiiG3Et5FqMjKmknJx/kV6iZ3ZN",
+	"RSFJWW+0YZWrFMxX3LDcNJji0QJ9KY+nL76dfkdKLprb57Qq4nWjYhXXkWW8TfZzzYTv9JK68RWrZDps",
+	"a/9OuLVpDWvxic8TaLCxg9K7w9N76rdrRSLxuMvra8MrdhVVko9Y6KACjnY3R9Pj6dEkGxeiaWs4olsK",
+	"NLOz6YjAu+Ts71nAUIz8FLPoIHpI+YgPBf93cvzddy8nowp4dvr67AdJt8AltXNoxFNAO4eUBR5tfZCz",
+	"ZrGLdKiu72dRbpxusd4uNVjLprQ6PaFFxY3z1OxKXVSm9mwnVJYlyN1Bds8XImJ9iFqifuBDaHAX9CVb",
+	"mKEArJcsIdybA/hcGwwssRByfQ8vDuxgcN8D0Y+EUDh7o9uCo+QRqILK8bB/iIvD89am90V4gyeq6O0Z",
+	"/ngMnYUGT+i32nvIkqrqfqk5Paq/ZjdMcZPO+ddNVVGV/s1wU7KRRBkW8a+1n87sIXqPjd7W3YNzUbDb",
+	"BPuWSwI/BfTKqqJibI6Ec/fufveodQAfE1oqRosNthfSGXkBpL6QjSgy8tIJRcVovmLFiI4deJR28V5Y",
+	"QC+dwUwIMGI0s2bNmpclWonA43wZ/bbG3IUqJhPcy5eX2+evwCd+z+8M2ashc+TqkBtwzVh9Rctuh5PD",
+	"vYhlJF/vGvjY9vBGbEM2wsDj90ppYz3u6lpJI3NZ3uvj7htXvf6bjk13ZxoYSPxKScXoIv/m2mg8cLjW",
+	"wdWjbxsSXZ0votC+K419/Xa5W+893HvB7nw3ei7a4JXZQ60RGW6J3+DHwoxX2VPEb9++ypkyB1LyHgK0",
+	"skvRxQI9UPtavH1wj96LHi03vurPcEyTa1KShj0EWowJIoJKTIwRFrfow63d9Yg48humWt8wdHzCyUG+",
+	"s3ah82RSctC7xrVdai9bwvo10tBU8wf7561Wk77BVcm1GSHb8cteS+w9JyQ+q3G5Ff3aS/Lbb7gF/7zp",
+	"0ZDtygkFGXYEh63lmqlncvHMrCWZN+A06ei94zfWxoCb6i4Vy26z+H4fLHtLG6+5KFINRQeaLw5XCiR4",
+	"Du6kvz4eP8415i2mXdfoMLlyVbj9jQYtEygI7cuX2W6Ceee8n+2SUwvG4XICQANL9o75WRUY5LcqK+UV",
+	"JPTQbgfbnmrzHWoZ6o6aTVgt89XB720dFj+SDZSy27P+JCv22p7m0Pw76JqYEI/Q4HLBWQQozH/Vhm50",
+	"Wz6yXjHRPmLpSrGa0a6/Yi/39fvYe7xkTw//99FsuIVWx0Z+8c23u4wiIHEr2Gz/HFpt8BsmrCph4P6C",
+	"oY5l+vZXuRYMmz3k1sAf54jsowI87BCc/qJoSp9b+Nuwt58sPAjh7LI47AVZJruSnL2Ju0Ihb8gbpZgw",
+	"JXagjVpY3SeVq5TaDEVwqAltPArnEb6zYRASt3321NLCHSI780ZvoEMHNs3d26GjP2u6g9ME7S/D3w+i",
+	"fSSRfR4v9/Ghfb2DFiQHspzDKdHI/UQloxvnSAlIC3xnh/Ei3CAsO3T4tFJYeZBsaTNpHx+kaaB7b6tJ",
+	"JHZyoxvXLhAf9HV8VgNUVGgXRV61gayD6ADRd/eEF8FuTbK5mDIBOezWkJou225hrmMdtG2DH+5x4a06",
+	"fDD1X8j1XtqHDw8ivynLXeT3S/z+isEB4HXg5ktSsO3cfSGnVzTZW+SUzLmpaO23cHz04muCD++vBOyT",
+	"Wm6xIXheMGuCJ9wQMtVk5kepyMxy+9lJy9a/0qRWMk+2THgop98dpGjSmRsfICUedyXUwQdJGxuzXFZc",
+	"LAFuwWfrrQEXbvARJ99NkWtw5ZL/6LYhfIkdb6hh6j+nZGY51M5n3WVXgN22ceBsKYV9mBvdYdZMFKyY",
+	"klnJFiZ8y+qVVnty/S7xAY/7NimDlVIsnTK/A0jo+4m7aFMW26eMopBezw3RkiyompJTpHqnvWkmClRT",
+	"kENb4OopmRXY4tRtxR8FSgDXOy3WySz0EYYMyELJenbimtdLUkgEODrO2zzBFkBt24a4fZJXQBCzUKlz",
+	"g1Fe8KpA4MrpRtj8i0JyiM+wySZ2H+lWSOnum323j4ucKhFaYz9g8w6OzHbfpfuHfc67umhaFUSCBAhb",
+	"2mhYZqUpNB4RVEjffIQcRQ2lW3oOjquHPGDavN3VSPbzz4SK2NMkxD2PXUEsLjNL+XhXc8ZvmCJVow1Z",
+	"MJOvCC3LkOFp76iC1q6o0cAC91KlD5Gaqj3nYUIf5ctWTPTF13v0AC/B/LKDKMBWvo+rCnujLDE+IWIT",
+	"joVscwu04Lf6FsbDFiwbcnyBSEUsY7hvxdY97u4j3a/xF+vMR3h7Ar+HWvH4Yt9qAzkzec5CblmqrD7k",
+	"pfRFKXsqTPE6XO19aDjOwdQNT8mJGa35zNLRrKB6NZdWUEL6VltD/e5vHz6kO3KuGmMF930d0ttWmNSs",
+	"INF5rS6A7awShQjbdro7aCfC0Sa5tFjahWoXEUMU4IpPBpp3/H6P9Jw2HhN/sm8/ve1Y0rbLKSnpnJWB",
+	"q6CoSIfVxrY7aeuI4uqbYb9rbyeQgRYfyS4e7T5xF+HTznrrhZu8Ya9l5caHPa5ACIVxyfQiK7hDS9rW",
+	"QRJnEOE0CC6uD+wVMc5zXMkbdlfvi/2+P+AQqC8wu3hvalI/l+hgo5d7F8OJQrgViIzcoQo+4WJ2bdeD",
+	"VSG0YbSAqRny5iGKqQ8mNk0rBhUsV1KUPcEhz+jEsq0a+U0K5iZ5aRLSdcPJYtvNGUx2kXsdrr/+4mOo",
+	"wPH5WVsbjmQUJhFjTYbYHr6Dw13WFINcUHwFtqUPJt2F7oeJSzdlgraKbuj+Dgo4TFHr6NQPVqfVe5pQ",
+	"8rx9UR4oeUtBFOqBVUnfFfUqZVO9b+1HAg0uO0SOL2okKW8+tTFSX1sTkdjB6esHnmLzsJBZ+EmLiUlA",
+	"aaf4WB++z3bs8eUfUuX779DJvN+C6mFH3nhqhJs+eC/+5EtiDrJkY2l3n6aNvz4s5u/WICUwgsdukXJX",
+	"K3T8HY/cSQ97Tx80iRAv6JCEuXMHgiW/YUkvE/YlbSNXGP8C9VoTLZVxXSx8DAsDXRvmfdEFK/kNU6xo",
+	"rYpojzG3tAIaR6AxUfT14drqlHBv/Dxko4RDDZxHbX4wcjNP3PcAYddH0elWi1FFRmJckqTFcTdjtbcg",
+	"EJ795oCHxz5b0dur0OhohPWCdVlXIYVw/Ct+qO+Yurg+1uommI1L8VWtqbarYVJ93YOWOxTYpau//PqJ",
+	"8jcB42s7sOzCye8wRlAWyMnTjkd1oI8+6rzL/NO0QRPN2I4GbLTDtXfdRS/GyELvjbIvvDzohZ7Ku/7x",
+	"ny08+saxtD0VEv7Hezdw6u20EL49vOt0InJfH4jBmegDiEtvcnhnl3iAsdMhBmavtEsnx5H1DDEZnBYC",
+	"e4ge6DvKhWwMG5uDPcJx9bSp1r2dEqkLy1xRLB5NzhPGJ+wN3POI6iv53F+9Ma7uqefltN09KBWCkjfW",
+	"qa9kXY9+mglsNTT28Z724R9BYETdwkcW9HGxKPlyZfrDL/tRZp/a/53QHTP9846VtvvYwBdGvD2+SXbs",
+	"94qqSbplJC2hBaR0yGt7T6lTRuDfgqI/bAy6lrK27lECT1n3um7fzZioIxLcwxMeqs6kb77CH4L79Qgk",
+	"NwdtlzlQQ/GPBwiru4kjvxIOZes9QdpxORSFpW0N8ZYHLC4UhpRI39yxlEvChFGbkWwmnSi3ncePWdch",
+	"T86bz60nA7u6M3XDQoZHUoUE9/iIiYmunZGfA6xx8KwgBdfX6Y4GK0ZVcVWlhhbwsuTe+dI2ou8EswCG",
+	"rmcjJtW2E5C7rlXBbpjyvdcOjRHFvRXonqR3fILQqOXNtYDrlS6/GejWUFF1rfcUI7hkrG5NwsgzVmHq",
+	"8/5BmDBCsB1vKfKygdG/1KJmWbJn8GA0TLXfnElN303wqJ+o7pxSo/LsfcZ+kKjrnCGl0UbRut2lH8wX",
+	"msXgyP6eQaj9MfVsspHNnk5RMU1GU0NDFpW11QZgc8cJvWFiKF5PB8iW/+DO+xmbVEkBNH7AZzZxwyjH",
+	"Pg1R8iurWY0SbJ1SwvD+YauZ0apgeP7qEAgUjaJzXvb1s3ANYfp+GbvKUsmmvtL8t7sBzrKHg05lFaBD",
+	"nq+VrHiPp0extbJwFQd9UbNl1e+504YuRyNWb0R+FaV7HvDanbxPEUm0kMncvYph20FMdORwvpiIW/Jv",
+	"r90u0fptJ069i4lAhF0C27qovQwkbr93SP7DwR7wkWk83QpDTOkZ8hgPxz9GneFJ9vpgdsNQKO4PYDx8",
+	"8KA8rMT1jvDv3UXbuWELDviDmyKmXCfkNvNvSt6D2mJBhI5ocjQ9JrLikOlfJbrh2Ft55VKyx3I3fEkz",
+	"YQ56wU8ZHxtBwIjeoZsL7x2wv5pCzf+hS/nXRq+0RRFbwE/sIwWGDvy3NrF9/G3Q91HcP3iq2oyGbkz7",
+	"7rXr2+QnVD6Qc+su6SaHjuQbabh8tvF7O3P1Hng23uNmuR4+yK43BTZJqhByeMu1GS11XjW8NC4UlhA4",
+	"LrzCUlXGoTppnJN5vUKXdNtD8t3m8m9v0dmhyDH2oDw+efny6Nv0+z0Jj5UEl0POhMHuGi6og8OiNamo",
+	"vnaDNsLSBaclMXndXfYkkhXEl4/vCwPBuXytFm4zhZsLZrGY7AKdl/u7NZc/8pK5CG74TqLFyBrq7PCR",
+	"e3RbDKukj4JZJQ8yLTSdyv7adwMJpbgu0SKdzt6r+1n1+V5aYawJus+5PffmInvwPIRSuA3qIZ3w3hre",
+	"RSMEF8sPiuaHWRCHzY9KBGSpWflS1ZyWJdS3VdiWJ12dchjr6cH13XNfWLjwKThewtESEKRlOdgvGx6I",
+	"PKv4FNzp9kaPCaFZLngYs+RGQ2dsrCnug3s8ILXvEDjgA8+Shb66buwRzMZwNY/L5egDDZHNwlXll37I",
+	"Z+jLujsWUMrrnjmi9ieyaISrSmqLfxEFBVtwwe4wLjRRvWt32skVmU3Lhs7ShL7d5cSx5WzSiPCfBdd0",
+	"XqLqq7b6+AzNikI6fes/g//82H4X//Cm/Tr+4ZVboyfNxF8P2LmHeeaIPyKh/ptzmnv7Pz51OPPEC0EI",
+	"7FFM4nIwGHlye2Z3S7MJnjj8EwV1+OcPsEL4p4OG+/cvds9Gqt7m/MG/ttVlgv/Wjmyx73+Ft09noc/6",
+	"yJsRuXt7uQo+gg4BGMKLXquxK6Dnqf7mKM7/2rYjCk4FzDFv2yRjowxcHS1xcGkRIzEBH76bESUbCBXh",
+	"LxS7zQFw1nLkaAC/xe+/T6ao7XtxEHq4Z/dgzJt9+f+hfu/uQq8srpEUADUOV+3gQf/qoUvdw2Xub91C",
+	"b0QOIXw0CyfZRC4WyU4FPRLnH6vN1vB7KGqfM1Izpbk2rIBTzhkXS+KrA0KgMHQA2MBTWODJih7RlJ5K",
+	"tSOY1oobPwBiI/Kx1wDdsfU3R73UL3ZuXM3UQ5K528L334/Nee3EGLZCltrwiuJE8ZYX2TdIQQ09mA91",
+	"whMJZufGRMRDJI4gpVxI/G3kOlFYI2H9UEFofi3kumTFsk17J7pRN/zG80AoFPAET6o+bSERJUnd3fAY",
+	"mW9gMibNx3bg2Aqq9A+Bh2dQQqRnhLXRlx72QssykKVrsTJygxuR9zN+9DwD39c1xPYxtQCvVtbnSOqn",
+	"2RDi6QNG+/W79PH7AwWCDggCWa4TX/+kUE6KwZSSFc9eGhpJlRj8D+Oi9AMNmeqdzOSXSW7eGqfFOTh1",
+	"7+d42JdlWbBUPQ3VUpC8yzJiQcoV29FeIZNZNiYpOYum7qnZ41qnrnR7FZxrOwz9a5WTWrEbLhsdLLnR",
+	"3vqrdCn2QDf5Xt/LkIPU+2W2DTpwdaJIigXQePeNfzb2M55/fPX27PKnvZ488OMlOr23SHVfSBHm398l",
+	"ehEOj1SyJhLXhud6SqyQxJEj8bm3++CWZdQmZAROV4zWIx8tqTZXboWtCM/gNRLsNryXSBlitEZ0UhMV",
+	"l0JXwiVVcyuc22OhUj1W5UDYj86HoI1m+wRZ4XsoW8V/d3vwjbGSzOX4pZiI5oWVlbHm5Z7OcHDWYSOz",
+	"XCyz6CU0xUyjhE/HYzszycaqAobm16MbfqdD1W5Hwb+iGgHaw4pqIueuWjGYkHfcaJMExlur3DqiAfXf",
+	"Yzia+2htEyZIuAdkw8xd9AyPfLcXdxMDCCOcZcEx6+l5605lnXu/TcgpVmTFb9GUqU5GS6lkY7hgffV3",
+	"1DCRb8Zb+wC79qtYPrqm3CC1qUYM2swDxovfycFGvYN9b7sms1KMFnqEyzyCVvtaZ4E0xNK7/2Vf1VOY",
+	"79YiMPmOZnmjuNlcWjXLJz9XXHxMDtB8Tyv06voJk2AOCOgyKUKfD1DZQEhTDQEPt+zKmHry6RPWUSTa",
+	"AP+MN1QK6DXpc0/j1o44gvJZOwAPx08WEq6bXCyYmpJZ6Yfu5aacYcam69AADJJr+9b0X+Jf4sMKvmCf",
+	"gdAhdu4Nhwk9L0PPK+KH9UzJGfbaLLX073ofbK4YpGrTMnwgl8IoWboxkT6fxqX3WiOZoGIg1SZzsk2K",
+	"sjv3f3v4I/QxyCmOopwSNzIbLo19bS6LDZn9/i+fpvCvyQmZTqefZtN/QZopz5lA4xd9y5PTmuYr9uzF",
+	"9Cgax9VOMAQ0nJ6fRcmqJ5Pj6RE+bvdAaz45mbycHk1fAm8xK6Cn57Qxq+fGt9JJ9vW+aIQbwdqYlYVd",
+	"To09DRdEqoKpzP6IQDt9/ZZo2ajcmv6Y7C4Ftr0rmJ6S99Jj2wVgkUELaVbQZ0eH+F8xJW+ooXOYZmqf",
+	"8fMHiesOpn0DxTbP99eGKW4f98PJFaMlgZmvlvSlJ+GzwioCTBsY2usK45g2r2SxQf1LGJfKAgm9Obz1",
+	"/N8a1X20evbZRO1c6E/d+x9qwXUthWtM8eLo6OEXZgUuvRsECW0I5YIwmq+6mAVwt5icWhL6+ui4b91w",
+	"kOcfBWbK8N9g6WikHECbUMQFfB+HP+OIMqj4XWKowjXsxqjD8znNr9FuWjKTbHvQKKFhCr590DtAKmao",
+	"vbgnMb/IgJtcs43OyJwKnRFfdArT8+3GIJaB5BbxiSmxMHMrWBRRLrTPOoB2nuDah6a2lmOzcrNLbq/w",
+	"JAfhXeaGmWfaKEarLv7bZBgucLDetsWTxDue4a4ItS99v/+lC5dP0SUAe37wicJEWURPhPd3/k+Id5ex",
+	"vxfxbj7t3IoDqPvwtQmaYSVOFVdMxEUioiAruSalFEtCxcaXDVjtEDRD3xW6i8XXuC8XBXrES9xdqAed",
+	"oa7hCfD5F2Zcy17Yw1caLk8T32V3hi5Knxcq9MktmUk4BzwL8Or6Dev2JYLJKE52c0UEW7silVBcxVVo",
+	"mqtYNEs9ics3dj+XRtZPjk6cRgCxj6gm7Alwa6FBAE9YZ+SGHO/iNevRGM4Vq6liUSGWlcclozf+Gvo6",
+	"NamcqIaLqI2skdvCS76RnUWxg0dGCq6D7hCX2knh65RU67wjR7ffvyb/8VGz0GEK09D+MwNi0nFndGT8",
+	"kLgZd9LxtnToL64z/yC/8ROOwtNYf+qa6EjtCqim5I0Hp6UnLppAr9h8zJ68ZkXWQsxCK5rC7WwRwm65",
+	"cRJpBiiakQVnZdFGmS2JEb2Sa+1fXCqoQYwnSnFNeMGqWhrow+c6bvnAHLb5iY4MP2LW0PBFevJLBDAB",
+	"Ng5GKCsITuHiooXEU9wpgE4roPayyX9L17MkecE+BEFnn9PdK+UK92BmWJhwolhtTS8keLkWQQj74QMR",
+	"K5+Ss8Xuc0E0uq5sGZktpMrZDCkH1dspOY1sQuhFpNvCQNeEo71JGCYGUnfjityDkFPQS2r/Ix9NbY9X",
+	"+MyK+3ghERU6PgkxW+i0WN1Ly4DfMcS8oqLQRN4w5fQ0veJ11BuUm8zxxZhgkX21fJXqdG0sUh/2G/VU",
+	"ja6CpZCWTkG03DC16bBmI0twPfwbDg1N+Im/zV66WWo9cV39A4MN3LQdcBBKtb3IyXbljVTtf1sx0hE8",
+	"jSitFJgJuZ6hZwQauLmRHaG4JXlr3jKcV/GI1waX+OQuzpPfE+i4zBYdTfVJLsxb5j0/Y++Ms2qe/275",
+	"+KchffmCoSYTT2OBPolCGhcR2JH9gTSdnwRFO3zAu7gizjzfWGnAykUvaf1oBYGnr5oqWjEccvrPHS+l",
+	"3aM9E6RY2r/U1Kx81fVJ2z8s5rpZRBkVF2+ZWJrV5OR41+z9ZYfuvk7ngXo+KiSontYkfACO+vX+l95L",
+	"8yP0h7wfRSHWCSUFo07Mh2jKWBqzxtGNix4kObPVm3Es0YpFDB/uVc1URQWOFiylJStjtV+pmsqSm2fp",
+	"Y9ly7BdwE4WA5yPpwgKRxoA9JZC4w/tcEcuqka1/2MuL48NQJ296CfzCgepRuadf5I+sd4ApJMrgMKGu",
+	"ebqH3xMwVwc2pH+KtIKE2H8DoPud3utfYqAN7I7dDan0bLFg0G6PQHObKbl0xUhUsaggqUtTP/iXXrtt",
+	"3BO5o3J0thZNpOkk8Q7H0g/iA37LtQH3rPe7euKxF1fxJRcd71EMdIc2XvnhdUNYy0CqgV8bBZqlT3yV",
+	"Fa2xjx1yvaMI/ExRf3AMCcMO1z5sDNYPLWRtOrHrsiCQjp/gHmew6uO7Czvr9GASnNtP6iv0BjgmiVd8",
+	"6ZDbIh3P0cH28zk1OLWqJzqFPYg0kT76DCIEZ+JB96OOLMipIHMWhiefELg8Tmtiymdmg9sANa6CQA8b",
+	"jG5jJxsDNopL5puSM3FDS164T9lHfKaWs7yB8lwYQRYbuznIhcWY5otvviXv+Ks+6nkF538cwROv8Jml",
+	"Di79gZYlZ700KxuTy4q1F/qaC3B1cUgSeQJaxm37iFLHc+ittj30rJnBkFafNdxhVp5T1nW5AUsvDJoJ",
+	"alMp15aya8VyVjCRMzSIIZO+CM25LLODcJ8qOehOQE3o66FiAxBFRxkSs2w1Ymsf2CMSmDvtWypkHXt3",
+	"QXnp9vT10fdokbs0ZBfd7eWOAI/HpG9c4Uno+700B1D3U1N1GxB1RUoYnyWqKV1YFAOlvSTuMzC83frc",
+	"DcTrJ3eYFKZDBxP7cjuSQ9ZMuOwC+58w0iaoXt7x39HOpuSHW+yO3Bk+hiGjmiVCehe4wzAUbsd+TcGz",
+	"feS5fxFaE4+3P9vDarexL8PqBGBZXvDubx8+hFNE9ADN4HuoQRu5h/MFsNhHtYuGbWEzc/kgg3gmZ8bR",
+	"DLjs0ILlxodTQlCDuTDBLmFcGlk/JVXkMEPvy6ALiBiOJIqGrqS8HhHady6Er7Qrzg2tjiDriABSXaIx",
+	"1o1BSXkxJRfI5JGrzMqGXtkVZ4557WLaIgsLPT+PKeaKSkdaYO7wT+O3tCabheLbhvqNDKL1+e9YFfWp",
+	"/5rPSkkLN5kZ63tnRDFaRGXYrkoWdJNQ9A1+GuGL2TvVDy7njVwzVreBSjLDOuIZNCuNx8i4dB93+d18",
+	"aTov2QxzBhWDCmIyA0dl2dCZ1aHCv6a3M+RBMyxLnoUXuIEcGyyul7SA3qPkB/AiIGC6kdfDafVyzU2+",
+	"CmXKg75WSz1tkVrC2Up9tUO/u3U/Hbsq7k+fsv0V8FEqpYthI3R1s1jwW5SF2Joh7PjXhkGCk9uy9id/",
+	"dA+xwxdMRMe2nl8GL34rKWjvSPyERnc3fXVrxtRzWlJV6YO4Mr6SwXQhHMh39maXYKEtFn78c/DWsNxY",
+	"9qpg2N90NNBhToIHfDb55ujlKHK4obyExgVxYvfk5J+/JNktjvBwEO6kyUFUqIM4ff38d7CchtmuPWvI",
+	"Fz49P/O1D5gRgFDQrVera2PqkFzb9aagfwOPSeay4K626X8uf37vHGyYqkgKVjP00sDn4VaHZAF80rfq",
+	"K2l+rdunfJdpt5tvjl72EJm+3mWICabnYTXIQ5JcY4x9es+czfvYpw+eLvpHuhoXjSDUJbUgWch0Ok3i",
+	"iuC4A9d+K3073ihrbkjBInPiK01ymq9YEfKlfV45JC+nqfC1Xes0Lx/JodE25xxFLoeKtidGssWCh/np",
+	"67ct3PfhlzvADsqu35iSVjDCjFy51n0I5L6h5CEGX/vq2ZuUwfdIos7t9kuUdVJCQnjct3UMmvt1lEuv",
+	"hxi25hrSFnLfXs6KGmxNIRfkyEWOdVvHA7V5QwSh70QRPy8Wmln0jHr6rd3g/YlnHM1A17oeOqnpkv3B",
+	"NKLYy+MrxUZwfllV1FUUDjidXE0AsEJIV8TXXHceEeXBWiOUiVwWLldXBO3EUpiPKoUPLJnLUob6pKAp",
+	"uREV2DjJ8IpNySlM56RWvcmi/nikolDWqzatv1+wdW+6AuAXF598ASrL4cR76iYs9JVEOMDzO0i2x6Lh",
+	"U4jdRFQl+6tgdih4JSumn+cl5dUeKt4d7exj29hfKgxf16CIww3yue1rERKHuSKKLbm2JKdXVG1Ttt3J",
+	"Q9J1RmqpNZ+XjsL9dYM9pQn8JwuT13Yjj6hl2UVeI9ifgMzt6n9R1MqdQVkeKvgAL9CHx9tm4CWdPjg1",
+	"A0xawarHkG/dlAO69ylwNEeDKpTyeZrcokbSYLwIqXfBTO6Tv5gw1kLNQHxZ6Y9irJeCzpuyfGQCgiWe",
+	"iHxGCfjHENath8gzIOe3h+HVDo1jyAYzJ/awPcvNMBcQan9bJ6+/B7rJc8YsGzvbqnsZoI0LWPqRqePC",
+	"ne8+ppyDEeauKJbbW188PGpxq90Wk8xPGVuQdjjvAFKvOY7bHJvHE/XojsJhKZT9lcNkwMfCFSrMGMr7",
+	"E1rdEII/wA4LYd1eS+wMSm5dUOOnDx/OQ0ywx+h+Gz75uQznENn9kt3EsmaiBe0w1lxBQf8F/Dkqy1pI",
+	"taaq6PBRpys6y2MkMz0trEn7eFfTft+N4LzHzewpqnpKm6EoQkGH7Enq70fy8995MVgzchiuk5h9w7UF",
+	"/ah6D4wLJXzxvPi8tR5mG8UHhuUeWKa6Eo591RtJRBvF834OjLawm47kcnYMekDXvlkLNkoIndh2UfzO",
+	"LfLY/ii3zy+B9V6u5NopJ27Tw2iSN0w/h5TxYS02VNtjwa6+jptZ2NtIrxkWRsYF61NyOZDNjhnLbT67",
+	"kV1fFiRLwYDOHvTLG3YKW39M/i3dELQncCVhJv+e7MzpI/B2WZs2ddiVrXQoYAxVzdlyqET80trnjo+3",
+	"hYEr56Jxq0/JB/tXV44VMjGRjKwB16rgGOpt2664L7jGHwMk9Io9XpMlv8YFfvspqMguj5Oq+/K3uoCC",
+	"jg5UEC4Kt2jon6Z8RaLHzoOTHuCCUL8A9MAYQ2vYcbif2H60NCzkmkjM1w0LzFkpxTI4GuNxvQMNKfqJ",
+	"6TVu5HGpyS3yRMR0AeLus3MlPPRBtCFc7+S9LZqcO8in6bmsEeguRhrd66V7j5zwUSEOawzUPD48oLEa",
+	"qnWScYFhlr12N6YEXmG++yi4t+Uj2k3kgZHdtK4ZVd6Jg59FZh+VOUICZhItOCvOlRHeJSqKHzi3f/yM",
+	"oXJc9RJB8iWa/ZHuGSMKiukQiUn6ySZ1k6QT1xAmrsicklPhk89ckuyqdVdBe4nWfghhH+hD0ce1L5nZ",
+	"IpjHYt2dZf6MjjqHsjvQwBYP0aO4x7zhpXnGhS/6iTM9fQeHPu7w+Rx5fTMtvyA3noPvAXkN7o3nfpbq",
+	"aJc6Dmlqo+M4HsdI1edad6NG/Tiux7y5f1oH+yX6Xw65oM/dCLTPgNuP7bC1/8XunbAr67HIxebGA3aU",
+	"VORv8pIcA+5eZG3uc0CzH3WETQP7ceuWekRLyY8q/RPi1EEPvMUIbueeHcWdFaPFFRcFux2VdwaiXFWY",
+	"iN/2PQv5Zb7HcSmXBL7qWuVJ6D6JLUpg2Fl3JtacLaRisVs/TSkXjBZnsNlHNrVwkR7BDAd7LGOLYYEZ",
+	"d6ccRJ1XrAYa1oXwpmsPg4zX+LHMeC0PgH+75Jd+bzDVLUy7LLpq6h7Qy8ZNXxub3bvgpWHqHqm9F7jk",
+	"nyazF87zhSX2IhLDJN62FaQmupnbA0B374VUY8jnSi5G2TbwNDZeuKW5AVLhOlDUP3hZ5JBt5hu+sNua",
+	"iqJP2iIh/by4Eyn9CIs+oCdk3wj4L6g2APA0jHjnr3yg8g8XUPtS6j/8dr9oJOsA8/1o/uzlH2EixZ9G",
+	"SrgTfWFyIsRLx3tJvFezl2Q++oDnNUOXlvbdszFV9fT8zActep2buMJdiOP0/OzvbljP52QYX6z/O5CC",
+	"myX3DBVv+15wYO8hCD9lP0kN2KYBEyRc4ysYZo/kBgY4dVNusZnpilFl5oyaKXkvi3iadynlNRdLVy7q",
+	"O43arxFuiJGyh5zcLP3Hvf6DwerQJPBRY14uT23Fa1xxP9rGJZtyRVZ8uXq2pgZqTNS17of0/yY2pYJL",
+	"S9p0e9glESKVlR6jYpBh+GkYUeECzFHPPDQX+1CFiz36tcBlvgBc2du0C9YOKPfgzxtW/T6On2hU4IVd",
+	"bpHpXX58dfn64uzVD3HGIocpIvPGuOIyIe1zp6//2oPSsP7juSfbNf6MDkrMD3Z4rDGLSI5WpaPX7qZP",
+	"O9/kQ/hgLjub+fMo2dGxvjRNO8bIIep2/N6QIyZQlqee/YRxR9fKU1jk0ba/aC17hwz8pNZhKmjECOly",
+	"6WryCLNmFu/qBYXEprHtuNR4K2li+Rit+r+dV+5Ri9ARKS41ea9QGZlUguESl1fkp2HNG14W26kl2GtW",
+	"sQW/dbN7yYxVv95ezabkB5qviJJrN9jRWfAhi62WmmPNoNgeWguZMsqPf6RiQ5oWPK5DFRM5ZzrdI/KB",
+	"UlsGqQzTLbjuTQB1wH64jvxRBkpPfziXkhBa+g5nJnyIGyz6Joh6u01v33wOxws8kbiiHchIS/Xutd8/",
+	"95H3wUIkfAqoK3NzyFToS4ik9sQjadyZLW+I2tI+yUAN3ZexEpHFPjq4cMhvh9FBU+lO366TMDXa/pZ1",
+	"2kDrr0jOlOELe5NwLtZu4hu2CX21IQVb0KaEqTEqWth/OswpiT+ZWYvm8uwvP308B6FjtVh4eIsgsRl1",
+	"1Bgd02gFYwUMmcZx9+RUtMv56eO7n4F6RbG0n4HxVNINxZA4cg9abeP12GlvCjK4Hd1k19GGbqAcu9Gu",
+	"7Xs7qxLBDeMIDC9LBxdWTMnPojMtCqfprKjliREyZjQvZ2lYhCkweJ3surAmGAqy4qYzIcPTW98F3nd1",
+	"/wGhQekOYL/CbusSks/xKqYaha5X1EyylAbHRFNZWqbQpS0mCPvP7tiRbG8w7TENiQuHsT5ZgBhuZ1cE",
+	"DD8N14B+o7CnPXNc7JWRQxkWneTk7qTKMOsbZLhr2cTx+vkrCldje/wAOYtGWGXgqOivef3/QD2IiuX8",
+	"LFqOTS8xWDBUI3vBvCPmD9GFqUfmtLB1Ugczyp5I6Ph8mf0DwhUzlAtWDBU5v4G/u3i/e74drYgFk9DJ",
+	"UZOKujYywZ8x+z+z1hBxP+OzDfQbmf3fy///8vksNTCMUXHht7eHs526OfitHZxiZfjrg6ogDzg9DJzc",
+	"vSxKNBBIcSNbNKHgSnwiGkOK2CWGiM4C5n75lA1bM1Kg9wZ7FG19MTZosFsoOacb1Et8SomzX4q0sTGW",
+	"hN4HACsY+Sxh+FAfKUn0lcWk4zSnyclRZsmIV1Y6HgUi4sKwJQyl2+nv/Y7e2qcjHPu8itTS4B9Mr3x8",
+	"ZNfGr8G/juK9HCf28rhSFyE/0m33ACbYSIK0jM+HwZ//js6Yqz2dHt5sj0tHF27Q5EJ5eBhqDjwzqjJv",
+	"J650PUL2cTft3G97l5LfKFn3ptQkbK1wqM9hcIUDUu1nfX22Fu8pvpTytIT0E4d+HPF2QNElaujOhMhI",
+	"UxsOKntRKKY1gwnEBtX7UJMJVxUxPNC4x9qCjz/aLlplX5nmfe+iTxb2U0f82RLGb9Bf96KhaBSd85Kb",
+	"DalgGmHB9TVWvaIKmxt+Y38NA/xRC6KGrGRZwKBVDUgw0dRojHXD9XPzcAIPcde4M1R6Srz+1NYNEM3s",
+	"fTSs3CSH36jPgNx4mYGMBAx0PhiOx8dOI4wbRfN+jF+C3o5KATS/l3NrL1jkkZKLaMZXTfNrZrKoUZ3r",
+	"iFlEnNr5OuxVdXE1MMOhMzZMRZlLMIUcNwc6cqqk1S4geykj1C2GM3NRibUvDukifuSK25Ri4EmRkuhS",
+	"rstN5j65O+YQG6IUhAsyq7jWrJj5Zv+C3RqAwi6dfQCojphj0qby9agXseTo7+Of3U0Dh2cO+/CHCHfC",
+	"pQ316kbu57R29G1HO/ru26/3akfZ7z3Ogq3+sIhjqB1BZgVEPiWn+B/e4EYHGhSNh9Z/Vi7A7VFop1sK",
+	"wNGa2kggirm3n3EZPWDdsM7BK3rrpfvXR99/mz2ocXP7TBSH8Sgg0eIcyL5fHYRLkcH9j18IDOBJ7B3Y",
+	"CfrT3a2NwnjAZBxd92gbiNwh9fISxrSFGU2OGnby6sPttYv2BX3ttz7gik/IED6s2AOxhD+Z1X139RYq",
+	"JCP6SBNcNqJqAyd7eTJzHY0gbokua1kWMIyUq1S1lbW1AoE9fjbABe4WRdzITAA82cNZlnuhbq85DLP1",
+	"4b2aar2WCgM76cYRGuS/veVLaQwTxL+DcQtZFuEvPoLnbbnErWfm3C85xkJ8iGjcw2cHvGfrcIr7+GNj",
+	"uGlmvpDpj36+t9+8lTKC0KLCwJTq9+PeVHuNqIpVUm0yspRKNsbq0lDXblXhpoRJocFAID92pxA3omTa",
+	"jdaDys5ZFFjuCyr/vXpMi+fv7x7P0Ln3kPa/SJ9bH+0mbQ7dVM+X+UAAp3Ese0nV3FpWbtqYVJ1Gco2w",
+	"O3EoDtMIEB1iSfRGG1Y9FFpf4xYmjyqWYYl+wUwrK7jtBXFnXij2RM5wt1ePoV4010pCTM8JiN77eu6e",
+	"60jqWsmcaRfQnuV1MyPuezhUfOEsXay3adUWZxBthbSd1SlorVfS7N53lzyySxRtEgl230PD5PX5x7Ab",
+	"3s4NTZCOO9vDCCgff87rZpJNVozWk2xCy1LCXQtsbpJN5qWExuZVY7BwfWXt8VwxalgiNr2rzL7pNAiK",
+	"zpvd1yg9jm3Sbw82SI8C5jGo6ccEygWZLSUxUpaktnudZeTY4uwFvsBuTd92CzZvlv2RDb/XF3uiHL88",
+	"7cw9h5+nMRfptVWl60Ds2wyhm0D4+wQk/Ecr4E/++YuFnGbqpt9kC9OtQXGHZwu0DwuZNxUT5oQUVK/m",
+	"kqqC/Mfxd0ffvfzPKO/HKFkSLa0la4mgUeXkZPKc1hw7EdoNuB3/noYsDLOH8UBGk4rmK+eTchSEvQCz",
+	"3U6qrouen8DEFZGKY0sslGalpAXUe1kGGH2xm/yQ+rQranRsjitvqUcfCdr67vsX24Gj6LUQONp97VWb",
+	"QeFi/t4RqhjSNnwSNbXok0F5S3AaaijidVb6KaMVXypq2IzwCodUYD6p475zJa/RvHZfP4OnEt9+7ern",
+	"2qqxGMSuXfbua2fCMCVo6ar45sysGROhGs99DUQTzg93FAmJTc516R+2O8vIGnq04rydtjMueFdrJW+c",
+	"254bci0gFht9IJfymrMOLDGF9tMvn/5fAAAA//8=",
 }
 
 // decodeSpec returns the embedded OpenAPI spec as raw JSON bytes,

@@ -168,7 +168,7 @@ type AlarmListAnswer = AlarmListSuccess
 
 // AlarmListSuccess defines model for AlarmListSuccess.
 type AlarmListSuccess struct {
-	// Code 0 says that the call did what was asked.
+	// Code 0 means success.
 	Code   SuccessCode `json:"code"`
 	Result []AlarmRow  `json:"result"`
 }
@@ -187,22 +187,22 @@ type AlarmRow struct {
 // AlarmRowSeverity defines model for AlarmRow.Severity.
 type AlarmRowSeverity string
 
-// ChangePassword One of the two pairs, whole.
+// ChangePassword Exactly one complete pair of fields is required.
 type ChangePassword struct {
-	// NewPwd New password; goes with `old_pwd`.
+	// NewPwd The new password. Use it with `old_pwd`.
 	NewPwd *string `json:"new_pwd,omitempty"`
 
-	// OldPwd Present password; goes with `new_pwd`.
+	// OldPwd The current password. Use it with `new_pwd`.
 	OldPwd *string `json:"old_pwd,omitempty"`
 
-	// Oldpassword Present password; goes with `password`.
+	// Oldpassword The current password. Use it with `password`.
 	Oldpassword *string `json:"oldpassword,omitempty"`
 
-	// Password New password; goes with `oldpassword`.
+	// Password The new password. Use it with `oldpassword`.
 	Password *string `json:"password,omitempty"`
 }
 
-// ClientID MQTT client id.
+// ClientID MQTT client ID.
 type ClientID = string
 
 // ClientObjects defines model for ClientObjects.
@@ -215,24 +215,24 @@ type ClientObjectsAnswer = ClientObjectsSuccess
 
 // ClientObjectsSuccess defines model for ClientObjectsSuccess.
 type ClientObjectsSuccess struct {
-	// Code 0 says that the call did what was asked.
+	// Code 0 means success.
 	Code   SuccessCode   `json:"code"`
 	Result ClientObjects `json:"result"`
 }
 
 // ClientPage defines model for ClientPage.
 type ClientPage struct {
-	// CurrentPage Page number as asked.
+	// CurrentPage The requested page number.
 	CurrentPage int         `json:"current_page"`
 	Objects     []ClientRow `json:"objects"`
 
-	// PageSize Rows for each page as asked.
+	// PageSize The requested page size.
 	PageSize int `json:"page_size"`
 
-	// TotalNum Rows in the table.
+	// TotalNum Total number of rows.
 	TotalNum int `json:"total_num"`
 
-	// TotalPage Pages of that size; 0 for an empty table.
+	// TotalPage Total number of pages, or 0 if there are no rows.
 	TotalPage int `json:"total_page"`
 }
 
@@ -241,7 +241,7 @@ type ClientPageAnswer = ClientPageSuccess
 
 // ClientPageSuccess defines model for ClientPageSuccess.
 type ClientPageSuccess struct {
-	// Code 0 says that the call did what was asked.
+	// Code 0 means success.
 	Code   SuccessCode `json:"code"`
 	Result ClientPage  `json:"result"`
 }
@@ -251,49 +251,49 @@ type ClientRow struct {
 	// CleanSess Whether the client asked for a clean session.
 	CleanSess bool `json:"clean_sess"`
 
-	// ClientId MQTT client id.
+	// ClientId MQTT client ID.
 	ClientId ClientID `json:"client_id"`
 
 	// ConnectedAt Local time of the server, `YYYY-MM-DD HH:MM:SS`.
 	ConnectedAt LocalTime `json:"connected_at"`
 
-	// Ipaddress Address of the peer.
+	// Ipaddress The client's IP address.
 	Ipaddress string `json:"ipaddress"`
 
-	// Keepalive Keep alive in seconds.
+	// Keepalive Keep-alive interval in seconds.
 	Keepalive int `json:"keepalive"`
 
-	// Port Port of the peer.
+	// Port The client's port.
 	Port int `json:"port"`
 
 	// ProtoVer Protocol level: 3 is MQTT 3.1, 4 is 3.1.1, 5 is 5.0.
 	ProtoVer int `json:"proto_ver"`
 
-	// Username User name of the client; `undefined` when it gave none.
+	// Username The client's username, or `undefined` if it has none.
 	Username ClientUsername `json:"username"`
 }
 
-// ClientUsername User name of the client; `undefined` when it gave none.
+// ClientUsername The client's username, or `undefined` if it has none.
 type ClientUsername = string
 
 // ConfigChange defines model for ConfigChange.
 type ConfigChange struct {
 	Key string `json:"key"`
 
-	// Value The value as text, also for numbers and booleans.
+	// Value The value as a string, even for numbers and booleans.
 	Value string `json:"value"`
 }
 
-// ConfigEntry A setting that can be changed while the node runs.
+// ConfigEntry A setting that can be changed at run time.
 type ConfigEntry struct {
 	// App Application that the key belongs to, such as `emqttd`.
 	App string `json:"app"`
 
-	// Datatpye Type of the value; the key is spelt like this on the wire.
+	// Datatpye Type of the value. The field name is misspelled, as in EMQ.
 	Datatpye string `json:"datatpye"`
 	Key      string `json:"key"`
 
-	// Value Converted value: sizes in bytes, durations in milliseconds.
+	// Value The normalized value, with sizes in bytes and durations in milliseconds.
 	Value string `json:"value"`
 }
 
@@ -302,7 +302,7 @@ type ConfigListAnswer = ConfigListSuccess
 
 // ConfigListSuccess defines model for ConfigListSuccess.
 type ConfigListSuccess struct {
-	// Code 0 says that the call did what was asked.
+	// Code 0 means success.
 	Code   SuccessCode   `json:"code"`
 	Result []ConfigEntry `json:"result"`
 }
@@ -315,14 +315,14 @@ type ConfigsByNodeAnswer = ConfigsByNodeSuccess
 
 // ConfigsByNodeSuccess defines model for ConfigsByNodeSuccess.
 type ConfigsByNodeSuccess struct {
-	// Code 0 says that the call did what was asked.
+	// Code 0 means success.
 	Code SuccessCode `json:"code"`
 
 	// Result Settings, keyed by node name.
 	Result ConfigsByNode `json:"result"`
 }
 
-// Count A number of things, 0 or more.
+// Count A non-negative count.
 type Count = int64
 
 // Credentials defines model for Credentials.
@@ -339,26 +339,26 @@ type EmptyList = []string
 
 // EmptySuccess defines model for EmptySuccess.
 type EmptySuccess struct {
-	// Code 0 says that the call did what was asked.
+	// Code 0 means success.
 	Code SuccessCode `json:"code"`
 
 	// Result An empty list: success without data, or nothing found.
 	Result EmptyList `json:"result"`
 }
 
-// Failure A refused call. It is HTTP 200 like success; the code tells them apart.
+// Failure A rejected request. The HTTP status is 200, as for success, so check the code.
 type Failure struct {
-	// Code Why the call was refused: 101 remote node call failed, 102 unknown error, 103 user name or password wrong, 104 user name or password empty, 105 no such user, 106 admin cannot be deleted, 107 parameter missing, 108 parameter of the wrong type, 109 body is not JSON, 110 plugin already loaded, 111 plugin already unloaded, 112 client offline, 113 user exists, 114 old password wrong.
+	// Code Error code: 101 call to a remote node failed, 102 unknown error, 103 wrong username or password, 104 empty username or password, 105 user not found, 106 admin cannot be deleted, 107 missing parameter, 108 invalid parameter, 109 body is not JSON, 110 plugin already loaded, 111 plugin already unloaded, 112 client offline, 113 user already exists, 114 wrong old password.
 	Code FailureCode `json:"code"`
 
-	// Message What went wrong, for people; absent for some codes.
+	// Message A human-readable description. Absent for some codes.
 	Message *string `json:"message,omitempty"`
 }
 
-// FailureCode Why the call was refused: 101 remote node call failed, 102 unknown error, 103 user name or password wrong, 104 user name or password empty, 105 no such user, 106 admin cannot be deleted, 107 parameter missing, 108 parameter of the wrong type, 109 body is not JSON, 110 plugin already loaded, 111 plugin already unloaded, 112 client offline, 113 user exists, 114 old password wrong.
+// FailureCode Error code: 101 call to a remote node failed, 102 unknown error, 103 wrong username or password, 104 empty username or password, 105 user not found, 106 admin cannot be deleted, 107 missing parameter, 108 invalid parameter, 109 body is not JSON, 110 plugin already loaded, 111 plugin already unloaded, 112 client offline, 113 user already exists, 114 wrong old password.
 type FailureCode int
 
-// Figure A session figure, or the text `undefined` where the server keeps none. This server always sends the number.
+// Figure A session metric, or the string `undefined` if the server does not track it. Lacewing always sends a number.
 type Figure struct {
 	union json.RawMessage
 }
@@ -368,7 +368,7 @@ type ListenerListAnswer = ListenerListSuccess
 
 // ListenerListSuccess defines model for ListenerListSuccess.
 type ListenerListSuccess struct {
-	// Code 0 says that the call did what was asked.
+	// Code 0 means success.
 	Code   SuccessCode   `json:"code"`
 	Result []ListenerRow `json:"result"`
 }
@@ -377,19 +377,19 @@ type ListenerListSuccess struct {
 type ListenerRow struct {
 	Acceptors int `json:"acceptors"`
 
-	// CurrentClients Connections now.
+	// CurrentClients Current number of connections.
 	CurrentClients int `json:"current_clients"`
 
-	// Listen `1883` when bound to every address with a bare port, else `0.0.0.0:1883`.
+	// Listen The port alone, such as `1883`, if the listener is configured with only a port. Otherwise the address and port, such as `0.0.0.0:1883`.
 	Listen string `json:"listen"`
 
-	// MaxClients Most connections it takes.
+	// MaxClients Maximum number of connections.
 	MaxClients int `json:"max_clients"`
 
 	// Protocol `mqtt:tcp`, `mqtt:ssl`, `mqtt:ws`, `mqtt:wss`, `mqtt:api` or `dashboard:http`.
 	Protocol string `json:"protocol"`
 
-	// ShutdownCount An empty list while nothing was closed, then an object of reasons.
+	// ShutdownCount An empty list until a connection has been closed, and then an object of counts by reason.
 	ShutdownCount ShutdownCount `json:"shutdown_count"`
 }
 
@@ -404,12 +404,12 @@ type ListenersByNode map[string][]ListenerRow
 // ListenersByNodeAnswer defines model for ListenersByNodeAnswer.
 type ListenersByNodeAnswer = ListenersByNodeSuccess
 
-// ListenersByNodeList The form that release 2.3.11 sends: a list that holds the object.
+// ListenersByNodeList The format of release 2.3.11: a list that contains the object.
 type ListenersByNodeList = []ListenersByNode
 
 // ListenersByNodeSuccess defines model for ListenersByNodeSuccess.
 type ListenersByNodeSuccess struct {
-	// Code 0 says that the call did what was asked.
+	// Code 0 means success.
 	Code   SuccessCode        `json:"code"`
 	Result ListenersAggregate `json:"result"`
 }
@@ -420,10 +420,10 @@ type Load = string
 // LocalTime Local time of the server, `YYYY-MM-DD HH:MM:SS`.
 type LocalTime = string
 
-// Memory Memory with two decimals and a unit of 1024: `69.19M`.
+// Memory A memory size with two decimals and a binary unit, such as `69.19M`.
 type Memory = string
 
-// Metrics The 38 counters of a node; every name is always present.
+// Metrics The 38 counters of a node. Every name is always present.
 type Metrics = map[string]int64
 
 // MetricsAggregate defines model for MetricsAggregate.
@@ -440,22 +440,22 @@ type MetricsByNode map[string]Metrics
 // MetricsByNodeAnswer defines model for MetricsByNodeAnswer.
 type MetricsByNodeAnswer = MetricsByNodeSuccess
 
-// MetricsByNodeList The form that release 2.3.11 sends: a list that holds the object.
+// MetricsByNodeList The format of release 2.3.11: a list that contains the object.
 type MetricsByNodeList = []MetricsByNode
 
 // MetricsByNodeSuccess defines model for MetricsByNodeSuccess.
 type MetricsByNodeSuccess struct {
-	// Code 0 says that the call did what was asked.
+	// Code 0 means success.
 	Code   SuccessCode      `json:"code"`
 	Result MetricsAggregate `json:"result"`
 }
 
 // MetricsSuccess defines model for MetricsSuccess.
 type MetricsSuccess struct {
-	// Code 0 says that the call did what was asked.
+	// Code 0 means success.
 	Code SuccessCode `json:"code"`
 
-	// Result The 38 counters of a node; every name is always present.
+	// Result The 38 counters of a node. Every name is always present.
 	Result Metrics `json:"result"`
 }
 
@@ -468,7 +468,7 @@ type NamedNodeInfo struct {
 	Name       string        `json:"name"`
 	NodeStatus RunningStatus `json:"node_status"`
 
-	// OtpRelease Run-time release in the form of the reference server, `R19/8.3`.
+	// OtpRelease The runtime version in EMQ's format, such as `R19/8.3`.
 	OtpRelease OtpRelease `json:"otp_release"`
 
 	// Sysdescr Name and version of the server.
@@ -488,9 +488,9 @@ type NewUser struct {
 	Username string `json:"username"`
 }
 
-// NodeFigures Figures of a running node.
+// NodeFigures Resource usage of a running node.
 type NodeFigures struct {
-	// Clients Clients connected now.
+	// Clients Number of connected clients.
 	Clients int `json:"clients"`
 
 	// Load1 Load average with two decimals.
@@ -505,23 +505,23 @@ type NodeFigures struct {
 	// MaxFds File descriptors that the process may open.
 	MaxFds int `json:"max_fds"`
 
-	// MemoryTotal Memory with two decimals and a unit of 1024: `69.19M`.
+	// MemoryTotal A memory size with two decimals and a binary unit, such as `69.19M`.
 	MemoryTotal Memory `json:"memory_total"`
 
-	// MemoryUsed Memory with two decimals and a unit of 1024: `69.19M`.
+	// MemoryUsed A memory size with two decimals and a binary unit, such as `69.19M`.
 	MemoryUsed Memory `json:"memory_used"`
 
 	// Name Node name, such as `emq@127.0.0.1`.
 	Name       string        `json:"name"`
 	NodeStatus RunningStatus `json:"node_status"`
 
-	// OtpRelease Run-time release in the form of the reference server, `R19/8.3`.
+	// OtpRelease The runtime version in EMQ's format, such as `R19/8.3`.
 	OtpRelease OtpRelease `json:"otp_release"`
 
-	// ProcessAvailable Upper bound of tasks.
+	// ProcessAvailable Nominal limit on the number of tasks.
 	ProcessAvailable int `json:"process_available"`
 
-	// ProcessUsed Tasks alive.
+	// ProcessUsed Number of running tasks (goroutines).
 	ProcessUsed int `json:"process_used"`
 }
 
@@ -530,7 +530,7 @@ type NodeFiguresListAnswer = NodeFiguresListSuccess
 
 // NodeFiguresListSuccess defines model for NodeFiguresListSuccess.
 type NodeFiguresListSuccess struct {
-	// Code 0 says that the call did what was asked.
+	// Code 0 means success.
 	Code   SuccessCode      `json:"code"`
 	Result []NodeFiguresRow `json:"result"`
 }
@@ -540,10 +540,10 @@ type NodeFiguresOneAnswer = NodeFiguresOneSuccess
 
 // NodeFiguresOneSuccess defines model for NodeFiguresOneSuccess.
 type NodeFiguresOneSuccess struct {
-	// Code 0 says that the call did what was asked.
+	// Code 0 means success.
 	Code SuccessCode `json:"code"`
 
-	// Result Figures of a running node.
+	// Result Resource usage of a running node.
 	Result NodeFigures `json:"result"`
 }
 
@@ -558,7 +558,7 @@ type NodeInfo struct {
 	Datetime   LocalTime     `json:"datetime"`
 	NodeStatus RunningStatus `json:"node_status"`
 
-	// OtpRelease Run-time release in the form of the reference server, `R19/8.3`.
+	// OtpRelease The runtime version in EMQ's format, such as `R19/8.3`.
 	OtpRelease OtpRelease `json:"otp_release"`
 
 	// Sysdescr Name and version of the server.
@@ -576,7 +576,7 @@ type NodeInfoListAnswer = NodeInfoListSuccess
 
 // NodeInfoListSuccess defines model for NodeInfoListSuccess.
 type NodeInfoListSuccess struct {
-	// Code 0 says that the call did what was asked.
+	// Code 0 means success.
 	Code   SuccessCode   `json:"code"`
 	Result []NodeInfoRow `json:"result"`
 }
@@ -586,7 +586,7 @@ type NodeInfoOneAnswer = NodeInfoOneSuccess
 
 // NodeInfoOneSuccess defines model for NodeInfoOneSuccess.
 type NodeInfoOneSuccess struct {
-	// Code 0 says that the call did what was asked.
+	// Code 0 means success.
 	Code SuccessCode `json:"code"`
 
 	// Result A running node.
@@ -598,7 +598,7 @@ type NodeInfoRow struct {
 	union json.RawMessage
 }
 
-// OtpRelease Run-time release in the form of the reference server, `R19/8.3`.
+// OtpRelease The runtime version in EMQ's format, such as `R19/8.3`.
 type OtpRelease = string
 
 // PluginConfigEntry defines model for PluginConfigEntry.
@@ -606,10 +606,10 @@ type PluginConfigEntry struct {
 	Desc string `json:"desc"`
 	Key  string `json:"key"`
 
-	// Required Whether the key stands in the configuration.
+	// Required Whether the key is set in the configuration.
 	Required bool `json:"required"`
 
-	// Value Raw value as configured.
+	// Value The value as it was written.
 	Value string `json:"value"`
 }
 
@@ -618,12 +618,12 @@ type PluginConfigListAnswer = PluginConfigListSuccess
 
 // PluginConfigListSuccess defines model for PluginConfigListSuccess.
 type PluginConfigListSuccess struct {
-	// Code 0 says that the call did what was asked.
+	// Code 0 means success.
 	Code   SuccessCode         `json:"code"`
 	Result []PluginConfigEntry `json:"result"`
 }
 
-// PluginConfigValues Keys of the plugin and their values as text.
+// PluginConfigValues The plugin's keys, with their values as strings.
 type PluginConfigValues map[string]string
 
 // PluginListAnswer defines model for PluginListAnswer.
@@ -631,17 +631,17 @@ type PluginListAnswer = PluginListSuccess
 
 // PluginListSuccess defines model for PluginListSuccess.
 type PluginListSuccess struct {
-	// Code 0 says that the call did what was asked.
+	// Code 0 means success.
 	Code   SuccessCode `json:"code"`
 	Result []PluginRow `json:"result"`
 }
 
 // PluginRow defines model for PluginRow.
 type PluginRow struct {
-	// Active Whether it runs.
+	// Active Whether the plugin is running.
 	Active bool `json:"active"`
 
-	// Description What it is and, in brackets, what it needs and has not, such as its database.
+	// Description The plugin's description, followed in parentheses by any unavailable dependencies, such as its database.
 	Description string `json:"description"`
 
 	// Name Name with the prefix `emq_`.
@@ -657,10 +657,10 @@ type PluginSwitch struct {
 
 // PublishBody defines model for PublishBody.
 type PublishBody struct {
-	// ClientId Label of the sender.
+	// ClientId A label for the sender.
 	ClientId *string `json:"client_id,omitempty"`
 
-	// Payload Text of the message, taken as it is.
+	// Payload The message payload, used verbatim.
 	Payload *string `json:"payload,omitempty"`
 	Qos     *int    `json:"qos,omitempty"`
 	Retain  *bool   `json:"retain,omitempty"`
@@ -682,24 +682,24 @@ type RouteObjectsAnswer = RouteObjectsSuccess
 
 // RouteObjectsSuccess defines model for RouteObjectsSuccess.
 type RouteObjectsSuccess struct {
-	// Code 0 says that the call did what was asked.
+	// Code 0 means success.
 	Code   SuccessCode  `json:"code"`
 	Result RouteObjects `json:"result"`
 }
 
 // RoutePage defines model for RoutePage.
 type RoutePage struct {
-	// CurrentPage Page number as asked.
+	// CurrentPage The requested page number.
 	CurrentPage int        `json:"current_page"`
 	Objects     []RouteRow `json:"objects"`
 
-	// PageSize Rows for each page as asked.
+	// PageSize The requested page size.
 	PageSize int `json:"page_size"`
 
-	// TotalNum Rows in the table.
+	// TotalNum Total number of rows.
 	TotalNum int `json:"total_num"`
 
-	// TotalPage Pages of that size; 0 for an empty table.
+	// TotalPage Total number of pages, or 0 if there are no rows.
 	TotalPage int `json:"total_page"`
 }
 
@@ -708,7 +708,7 @@ type RoutePageAnswer = RoutePageSuccess
 
 // RoutePageSuccess defines model for RoutePageSuccess.
 type RoutePageSuccess struct {
-	// Code 0 says that the call did what was asked.
+	// Code 0 means success.
 	Code   SuccessCode `json:"code"`
 	Result RoutePage   `json:"result"`
 }
@@ -725,93 +725,93 @@ type RouteRow struct {
 // RunningStatus defines model for RunningStatus.
 type RunningStatus string
 
-// SessionFigures A session with the figures of both generations.
+// SessionFigures A session with both sets of fields.
 type SessionFigures struct {
-	// AwaitingAck A session figure, or the text `undefined` where the server keeps none. This server always sends the number.
+	// AwaitingAck A session metric, or the string `undefined` if the server does not track it. Lacewing always sends a number.
 	AwaitingAck Figure `json:"awaiting_ack"`
 
-	// AwaitingComp A session figure, or the text `undefined` where the server keeps none. This server always sends the number.
+	// AwaitingComp A session metric, or the string `undefined` if the server does not track it. Lacewing always sends a number.
 	AwaitingComp Figure `json:"awaiting_comp"`
 
-	// AwaitingRel A session figure, or the text `undefined` where the server keeps none. This server always sends the number.
+	// AwaitingRel A session metric, or the string `undefined` if the server does not track it. Lacewing always sends a number.
 	AwaitingRel Figure `json:"awaiting_rel"`
 
-	// AwaitingRelLen A number of things, 0 or more.
+	// AwaitingRelLen A non-negative count.
 	AwaitingRelLen Count `json:"awaiting_rel_len"`
 
 	// CleanSess Whether the session ends with the connection.
 	CleanSess bool `json:"clean_sess"`
 
-	// ClientId MQTT client id.
+	// ClientId MQTT client ID.
 	ClientId ClientID `json:"client_id"`
 
 	// CreatedAt Local time of the server, `YYYY-MM-DD HH:MM:SS`.
 	CreatedAt LocalTime `json:"created_at"`
 
-	// DeliverMsg A number of things, 0 or more.
+	// DeliverMsg A non-negative count.
 	DeliverMsg Count `json:"deliver_msg"`
 
-	// EnqueueMsg A number of things, 0 or more.
+	// EnqueueMsg A non-negative count.
 	EnqueueMsg Count `json:"enqueue_msg"`
 
-	// InflightLen A number of things, 0 or more.
+	// InflightLen A non-negative count.
 	InflightLen Count `json:"inflight_len"`
 
-	// InflightQueue A session figure, or the text `undefined` where the server keeps none. This server always sends the number.
+	// InflightQueue A session metric, or the string `undefined` if the server does not track it. Lacewing always sends a number.
 	InflightQueue Figure `json:"inflight_queue"`
 
-	// MaxInflight A session figure, or the text `undefined` where the server keeps none. This server always sends the number.
+	// MaxInflight A session metric, or the string `undefined` if the server does not track it. Lacewing always sends a number.
 	MaxInflight Figure `json:"max_inflight"`
 
-	// MessageDropped A session figure, or the text `undefined` where the server keeps none. This server always sends the number.
+	// MessageDropped A session metric, or the string `undefined` if the server does not track it. Lacewing always sends a number.
 	MessageDropped Figure `json:"message_dropped"`
 
-	// MessageQueue A session figure, or the text `undefined` where the server keeps none. This server always sends the number.
+	// MessageQueue A session metric, or the string `undefined` if the server does not track it. Lacewing always sends a number.
 	MessageQueue Figure `json:"message_queue"`
 
-	// MqueueDropped A number of things, 0 or more.
+	// MqueueDropped A non-negative count.
 	MqueueDropped Count `json:"mqueue_dropped"`
 
-	// MqueueLen A number of things, 0 or more.
+	// MqueueLen A non-negative count.
 	MqueueLen Count `json:"mqueue_len"`
 
-	// Subscriptions A number of things, 0 or more.
+	// Subscriptions A non-negative count.
 	Subscriptions Count `json:"subscriptions"`
 }
 
-// SessionLaterFigures A session with the figures of release 2.3.
+// SessionLaterFigures A session with the fields of release 2.3.
 type SessionLaterFigures struct {
-	// AwaitingRelLen A number of things, 0 or more.
+	// AwaitingRelLen A non-negative count.
 	AwaitingRelLen Count `json:"awaiting_rel_len"`
 
 	// CleanSess Whether the session ends with the connection.
 	CleanSess bool `json:"clean_sess"`
 
-	// ClientId MQTT client id.
+	// ClientId MQTT client ID.
 	ClientId ClientID `json:"client_id"`
 
 	// CreatedAt Local time of the server, `YYYY-MM-DD HH:MM:SS`.
 	CreatedAt LocalTime `json:"created_at"`
 
-	// DeliverMsg A number of things, 0 or more.
+	// DeliverMsg A non-negative count.
 	DeliverMsg Count `json:"deliver_msg"`
 
-	// EnqueueMsg A number of things, 0 or more.
+	// EnqueueMsg A non-negative count.
 	EnqueueMsg Count `json:"enqueue_msg"`
 
-	// InflightLen A number of things, 0 or more.
+	// InflightLen A non-negative count.
 	InflightLen Count `json:"inflight_len"`
 
-	// MaxInflight A number of things, 0 or more.
+	// MaxInflight A non-negative count.
 	MaxInflight Count `json:"max_inflight"`
 
-	// MqueueDropped A number of things, 0 or more.
+	// MqueueDropped A non-negative count.
 	MqueueDropped Count `json:"mqueue_dropped"`
 
-	// MqueueLen A number of things, 0 or more.
+	// MqueueLen A non-negative count.
 	MqueueLen Count `json:"mqueue_len"`
 
-	// Subscriptions A number of things, 0 or more.
+	// Subscriptions A non-negative count.
 	Subscriptions Count `json:"subscriptions"`
 }
 
@@ -825,24 +825,24 @@ type SessionObjectsAnswer = SessionObjectsSuccess
 
 // SessionObjectsSuccess defines model for SessionObjectsSuccess.
 type SessionObjectsSuccess struct {
-	// Code 0 says that the call did what was asked.
+	// Code 0 means success.
 	Code   SuccessCode    `json:"code"`
 	Result SessionObjects `json:"result"`
 }
 
 // SessionPage defines model for SessionPage.
 type SessionPage struct {
-	// CurrentPage Page number as asked.
+	// CurrentPage The requested page number.
 	CurrentPage int          `json:"current_page"`
 	Objects     []SessionRow `json:"objects"`
 
-	// PageSize Rows for each page as asked.
+	// PageSize The requested page size.
 	PageSize int `json:"page_size"`
 
-	// TotalNum Rows in the table.
+	// TotalNum Total number of rows.
 	TotalNum int `json:"total_num"`
 
-	// TotalPage Pages of that size; 0 for an empty table.
+	// TotalPage Total number of pages, or 0 if there are no rows.
 	TotalPage int `json:"total_page"`
 }
 
@@ -851,48 +851,48 @@ type SessionPageAnswer = SessionPageSuccess
 
 // SessionPageSuccess defines model for SessionPageSuccess.
 type SessionPageSuccess struct {
-	// Code 0 says that the call did what was asked.
+	// Code 0 means success.
 	Code   SuccessCode `json:"code"`
 	Result SessionPage `json:"result"`
 }
 
-// SessionRow A session. This server sends the names of both generations of the document in one row; older servers send one of the two sets.
+// SessionRow A session. EMQ has used two sets of field names. Lacewing sends both in one row, and EMQ servers send one of them.
 type SessionRow = SessionFigures
 
-// SessionSeedFigures A session with the figures of the first document.
+// SessionSeedFigures A session with the fields in the original EMQ documentation.
 type SessionSeedFigures struct {
-	// AwaitingAck A session figure, or the text `undefined` where the server keeps none. This server always sends the number.
+	// AwaitingAck A session metric, or the string `undefined` if the server does not track it. Lacewing always sends a number.
 	AwaitingAck Figure `json:"awaiting_ack"`
 
-	// AwaitingComp A session figure, or the text `undefined` where the server keeps none. This server always sends the number.
+	// AwaitingComp A session metric, or the string `undefined` if the server does not track it. Lacewing always sends a number.
 	AwaitingComp Figure `json:"awaiting_comp"`
 
-	// AwaitingRel A session figure, or the text `undefined` where the server keeps none. This server always sends the number.
+	// AwaitingRel A session metric, or the string `undefined` if the server does not track it. Lacewing always sends a number.
 	AwaitingRel Figure `json:"awaiting_rel"`
 
 	// CleanSess Whether the session ends with the connection.
 	CleanSess bool `json:"clean_sess"`
 
-	// ClientId MQTT client id.
+	// ClientId MQTT client ID.
 	ClientId ClientID `json:"client_id"`
 
 	// CreatedAt Local time of the server, `YYYY-MM-DD HH:MM:SS`.
 	CreatedAt LocalTime `json:"created_at"`
 
-	// InflightQueue A session figure, or the text `undefined` where the server keeps none. This server always sends the number.
+	// InflightQueue A session metric, or the string `undefined` if the server does not track it. Lacewing always sends a number.
 	InflightQueue Figure `json:"inflight_queue"`
 
-	// MaxInflight A session figure, or the text `undefined` where the server keeps none. This server always sends the number.
+	// MaxInflight A session metric, or the string `undefined` if the server does not track it. Lacewing always sends a number.
 	MaxInflight Figure `json:"max_inflight"`
 
-	// MessageDropped A session figure, or the text `undefined` where the server keeps none. This server always sends the number.
+	// MessageDropped A session metric, or the string `undefined` if the server does not track it. Lacewing always sends a number.
 	MessageDropped Figure `json:"message_dropped"`
 
-	// MessageQueue A session figure, or the text `undefined` where the server keeps none. This server always sends the number.
+	// MessageQueue A session metric, or the string `undefined` if the server does not track it. Lacewing always sends a number.
 	MessageQueue Figure `json:"message_queue"`
 }
 
-// ShutdownCount An empty list while nothing was closed, then an object of reasons.
+// ShutdownCount An empty list until a connection has been closed, and then an object of counts by reason.
 type ShutdownCount struct {
 	union json.RawMessage
 }
@@ -900,7 +900,7 @@ type ShutdownCount struct {
 // ShutdownReasons Connections closed, by reason.
 type ShutdownReasons map[string]Count
 
-// Stats The 14 gauges of a node; every name is always present.
+// Stats The 14 gauges of a node. Every name is always present.
 type Stats = map[string]int64
 
 // StatsAggregate defines model for StatsAggregate.
@@ -917,26 +917,26 @@ type StatsByNode map[string]Stats
 // StatsByNodeAnswer defines model for StatsByNodeAnswer.
 type StatsByNodeAnswer = StatsByNodeSuccess
 
-// StatsByNodeList The form that release 2.3.11 sends: a list that holds the object.
+// StatsByNodeList The format of release 2.3.11: a list that contains the object.
 type StatsByNodeList = []StatsByNode
 
 // StatsByNodeSuccess defines model for StatsByNodeSuccess.
 type StatsByNodeSuccess struct {
-	// Code 0 says that the call did what was asked.
+	// Code 0 means success.
 	Code   SuccessCode    `json:"code"`
 	Result StatsAggregate `json:"result"`
 }
 
 // StatsSuccess defines model for StatsSuccess.
 type StatsSuccess struct {
-	// Code 0 says that the call did what was asked.
+	// Code 0 means success.
 	Code SuccessCode `json:"code"`
 
-	// Result The 14 gauges of a node; every name is always present.
+	// Result The 14 gauges of a node. Every name is always present.
 	Result Stats `json:"result"`
 }
 
-// StoppedNode A cluster member that does not run.
+// StoppedNode A cluster member that is not running.
 type StoppedNode struct {
 	// Name Node name, such as `emq@127.0.0.1`.
 	Name       string        `json:"name"`
@@ -948,7 +948,7 @@ type StoppedStatus string
 
 // SubscribeBody defines model for SubscribeBody.
 type SubscribeBody struct {
-	// ClientId MQTT client id.
+	// ClientId MQTT client ID.
 	ClientId ClientID `json:"client_id"`
 	Qos      *int     `json:"qos,omitempty"`
 
@@ -966,24 +966,24 @@ type SubscriptionObjectsAnswer = SubscriptionObjectsSuccess
 
 // SubscriptionObjectsSuccess defines model for SubscriptionObjectsSuccess.
 type SubscriptionObjectsSuccess struct {
-	// Code 0 says that the call did what was asked.
+	// Code 0 means success.
 	Code   SuccessCode         `json:"code"`
 	Result SubscriptionObjects `json:"result"`
 }
 
 // SubscriptionPage defines model for SubscriptionPage.
 type SubscriptionPage struct {
-	// CurrentPage Page number as asked.
+	// CurrentPage The requested page number.
 	CurrentPage int               `json:"current_page"`
 	Objects     []SubscriptionRow `json:"objects"`
 
-	// PageSize Rows for each page as asked.
+	// PageSize The requested page size.
 	PageSize int `json:"page_size"`
 
-	// TotalNum Rows in the table.
+	// TotalNum Total number of rows.
 	TotalNum int `json:"total_num"`
 
-	// TotalPage Pages of that size; 0 for an empty table.
+	// TotalPage Total number of pages, or 0 if there are no rows.
 	TotalPage int `json:"total_page"`
 }
 
@@ -992,14 +992,14 @@ type SubscriptionPageAnswer = SubscriptionPageSuccess
 
 // SubscriptionPageSuccess defines model for SubscriptionPageSuccess.
 type SubscriptionPageSuccess struct {
-	// Code 0 says that the call did what was asked.
+	// Code 0 means success.
 	Code   SuccessCode      `json:"code"`
 	Result SubscriptionPage `json:"result"`
 }
 
 // SubscriptionRow defines model for SubscriptionRow.
 type SubscriptionRow struct {
-	// ClientId MQTT client id.
+	// ClientId MQTT client ID.
 	ClientId ClientID `json:"client_id"`
 
 	// Qos MQTT quality of service.
@@ -1009,18 +1009,18 @@ type SubscriptionRow struct {
 	Topic TopicName `json:"topic"`
 }
 
-// SuccessCode 0 says that the call did what was asked.
+// SuccessCode 0 means success.
 type SuccessCode int
 
 // TopicName MQTT topic name or topic filter.
 type TopicName = string
 
-// Undefined Stands for a value that is absent.
+// Undefined The placeholder for an absent value.
 type Undefined string
 
 // UnsubscribeBody defines model for UnsubscribeBody.
 type UnsubscribeBody struct {
-	// ClientId MQTT client id.
+	// ClientId MQTT client ID.
 	ClientId ClientID `json:"client_id"`
 
 	// Topic MQTT topic name or topic filter.
@@ -1038,7 +1038,7 @@ type UserListAnswer = UserListSuccess
 
 // UserListSuccess defines model for UserListSuccess.
 type UserListSuccess struct {
-	// Code 0 says that the call did what was asked.
+	// Code 0 means success.
 	Code   SuccessCode `json:"code"`
 	Result []UserRow   `json:"result"`
 }
@@ -1057,7 +1057,7 @@ type UserRow struct {
 
 // UserSuccess defines model for UserSuccess.
 type UserSuccess struct {
-	// Code 0 says that the call did what was asked.
+	// Code 0 means success.
 	Code   SuccessCode   `json:"code"`
 	Result UserOrNothing `json:"result"`
 }
@@ -1094,51 +1094,51 @@ type Topic = string
 // Username defines model for username.
 type Username = string
 
-// NoLeader A refused call. It is HTTP 200 like success; the code tells them apart.
+// NoLeader A rejected request. The HTTP status is 200, as for success, so check the code.
 type NoLeader = Failure
 
 // ListNodeSessionsAliasParams defines parameters for ListNodeSessionsAlias.
 type ListNodeSessionsAliasParams struct {
-	// CurrPage Page number; 0 and below mean 1.
+	// CurrPage Page number, starting at 1. Lower values mean 1.
 	CurrPage *CurrPage `form:"curr_page,omitempty" json:"curr_page,omitempty"`
 
-	// PageSize Rows for each page.
+	// PageSize Rows per page.
 	PageSize *PageSize `form:"page_size,omitempty" json:"page_size,omitempty"`
 }
 
 // ListNodeClientsParams defines parameters for ListNodeClients.
 type ListNodeClientsParams struct {
-	// CurrPage Page number; 0 and below mean 1.
+	// CurrPage Page number, starting at 1. Lower values mean 1.
 	CurrPage *CurrPage `form:"curr_page,omitempty" json:"curr_page,omitempty"`
 
-	// PageSize Rows for each page.
+	// PageSize Rows per page.
 	PageSize *PageSize `form:"page_size,omitempty" json:"page_size,omitempty"`
 }
 
 // ListNodeSessionsParams defines parameters for ListNodeSessions.
 type ListNodeSessionsParams struct {
-	// CurrPage Page number; 0 and below mean 1.
+	// CurrPage Page number, starting at 1. Lower values mean 1.
 	CurrPage *CurrPage `form:"curr_page,omitempty" json:"curr_page,omitempty"`
 
-	// PageSize Rows for each page.
+	// PageSize Rows per page.
 	PageSize *PageSize `form:"page_size,omitempty" json:"page_size,omitempty"`
 }
 
 // ListNodeSubscriptionsParams defines parameters for ListNodeSubscriptions.
 type ListNodeSubscriptionsParams struct {
-	// CurrPage Page number; 0 and below mean 1.
+	// CurrPage Page number, starting at 1. Lower values mean 1.
 	CurrPage *CurrPage `form:"curr_page,omitempty" json:"curr_page,omitempty"`
 
-	// PageSize Rows for each page.
+	// PageSize Rows per page.
 	PageSize *PageSize `form:"page_size,omitempty" json:"page_size,omitempty"`
 }
 
 // ListRoutesParams defines parameters for ListRoutes.
 type ListRoutesParams struct {
-	// CurrPage Page number; 0 and below mean 1.
+	// CurrPage Page number, starting at 1. Lower values mean 1.
 	CurrPage *CurrPage `form:"curr_page,omitempty" json:"curr_page,omitempty"`
 
-	// PageSize Rows for each page.
+	// PageSize Rows per page.
 	PageSize *PageSize `form:"page_size,omitempty" json:"page_size,omitempty"`
 }
 
@@ -1751,18 +1751,18 @@ func WithRequestEditorFn(fn RequestEditorFn) ClientOption {
 // The interface specification for the client above.
 type ClientInterface interface {
 
-	// AuthUserWithBody Check a user name and password
+	// AuthUserWithBody Check a username and password
 	//
-	// Needs no credentials and makes no session: it only tells whether the pair is right. Code 103 when it is not, 104 when one of the two is empty. Too many failures answer 429.
+	// Checks the credentials in the body without creating a login session, and needs no authentication itself. Returns code 103 if they are wrong and 104 if either is empty. Too many failures return HTTP 429.
 	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with POST /auth (the `AuthUser` operationId).
 	AuthUserWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// AuthUser Check a user name and password
+	// AuthUser Check a username and password
 	//
-	// Needs no credentials and makes no session: it only tells whether the pair is right. Code 103 when it is not, 104 when one of the two is empty. Too many failures answer 429.
+	// Checks the credentials in the body without creating a login session, and needs no authentication itself. Returns code 103 if they are wrong and 104 if either is empty. Too many failures return HTTP 429.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -1771,7 +1771,7 @@ type ClientInterface interface {
 
 	// ChangePwdWithBody Change the password of an admin user
 	//
-	// Takes either pair of members, `new_pwd` with `old_pwd` or `password` with `oldpassword`; half a pair is code 107. The next request of the user needs the new password. Code 114 when the old password is wrong, 105 when there is no such user.
+	// Send either `new_pwd` and `old_pwd`, or `password` and `oldpassword`. The new password applies from the user's next request. Returns code 107 for an incomplete pair, 114 if the old password is wrong, and 105 if the user does not exist.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -1780,7 +1780,7 @@ type ClientInterface interface {
 
 	// ChangePwd Change the password of an admin user
 	//
-	// Takes either pair of members, `new_pwd` with `old_pwd` or `password` with `oldpassword`; half a pair is code 107. The next request of the user needs the new password. Code 114 when the old password is wrong, 105 when there is no such user.
+	// Send either `new_pwd` and `old_pwd`, or `password` and `oldpassword`. The new password applies from the user's next request. Returns code 107 for an incomplete pair, 114 if the old password is wrong, and 105 if the user does not exist.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -1789,30 +1789,30 @@ type ClientInterface interface {
 
 	// KickClient Disconnect a client
 	//
-	// Closes the network connection of the client at once and publishes its will; a persistent session stays. The answer comes after the connection has left the tables. Code 112, without a message, when nobody is connected under that id.
+	// Closes the client's connection immediately and publishes its will. A persistent session is kept. The response is sent once the client is no longer listed. Returns code 112, without a message, if the client is not connected.
 	//
 	// Corresponds with DELETE /clients/{clientid} (the `KickClient` operationId).
 	KickClient(ctx context.Context, clientid Clientid, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// LookupClient Find a client in the cluster
 	//
-	// The connected client of that id, on whichever node. No match is success with an empty `objects` list.
+	// Returns the connected client with this ID from whichever node has it. If nothing matches, `objects` is empty.
 	//
 	// Corresponds with GET /clients/{clientid} (the `LookupClient` operationId).
 	LookupClient(ctx context.Context, clientid Clientid, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// CleanAclCacheWithBody Forget a cached access decision
+	// CleanAclCacheWithBody Drop a cached ACL decision
 	//
-	// Drops the cached publish decision of the client for exactly this topic string; the next publish asks the rules again.
+	// Drops the client's cached publish decision for exactly this topic, so that the next publish checks the access rules again.
 	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with PUT /clients/{clientid}/clean_acl_cache (the `CleanAclCache` operationId).
 	CleanAclCacheWithBody(ctx context.Context, clientid Clientid, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// CleanAclCache Forget a cached access decision
+	// CleanAclCache Drop a cached ACL decision
 	//
-	// Drops the cached publish decision of the client for exactly this topic string; the next publish asks the rules again.
+	// Drops the client's cached publish decision for exactly this topic, so that the next publish checks the access rules again.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -1821,14 +1821,14 @@ type ClientInterface interface {
 
 	// GetConfigs List the configuration of every node
 	//
-	// Settings that can be changed while the node runs, keyed by node name.
+	// Returns the settings that can be changed at run time, keyed by node name.
 	//
 	// Corresponds with GET /configs (the `GetConfigs` operationId).
 	GetConfigs(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// UpdateConfigWithBody Change a setting on every node
 	//
-	// Takes effect at once and survives restarts. Code 102 without a message when the application has no such key or the value does not fit.
+	// The change takes effect immediately and persists across restarts. Returns code 102 without a message if the application has no such key or the value is invalid.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -1837,7 +1837,7 @@ type ClientInterface interface {
 
 	// UpdateConfig Change a setting on every node
 	//
-	// Takes effect at once and survives restarts. Code 102 without a message when the application has no such key or the value does not fit.
+	// The change takes effect immediately and persists across restarts. Returns code 102 without a message if the application has no such key or the value is invalid.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -1846,77 +1846,77 @@ type ClientInterface interface {
 
 	// ListNodes Describe every node
 	//
-	// Name, release and uptime of each node of the cluster. A stopped member shows only its name and `node_status`.
+	// Returns the name, release and uptime of each node. A stopped node has only its name and `node_status`.
 	//
 	// Corresponds with GET /management/nodes (the `ListNodes` operationId).
 	ListNodes(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// GetNode Describe one node
 	//
-	// The row of `list_nodes` for one node, without `name`. A node name that the cluster does not know answers 404 with an empty body.
+	// Returns the row of `list_nodes` for one node, without `name`. An unknown node returns 404 with an empty body.
 	//
 	// Corresponds with GET /management/nodes/{node} (the `GetNode` operationId).
 	GetNode(ctx context.Context, node Node, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// ListListeners List the listeners of every node
 	//
-	// Listeners that are open, with their real addresses. An object keyed by node name, or, with `management.v2_aggregates = array`, a list that holds that one object.
+	// Returns the open listeners with their bound addresses. The result is an object keyed by node name. With `management.v2_aggregates = array`, that object is wrapped in a list.
 	//
 	// Corresponds with GET /monitoring/listeners (the `ListListeners` operationId).
 	ListListeners(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// ListNodeListeners List the listeners of a node
 	//
-	// Listeners that are open on the node, with their real addresses. A node name that the cluster does not know answers 404 with an empty body.
+	// Returns the node's open listeners with their bound addresses. An unknown node returns 404 with an empty body.
 	//
 	// Corresponds with GET /monitoring/listeners/{node} (the `ListNodeListeners` operationId).
 	ListNodeListeners(ctx context.Context, node Node, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// ListMetrics Show the metrics of every node
 	//
-	// Counters since the start of each node. An object keyed by node name, or, with `management.v2_aggregates = array`, a list that holds that one object.
+	// Returns each node's counters since its start. The result is an object keyed by node name. With `management.v2_aggregates = array`, that object is wrapped in a list.
 	//
 	// Corresponds with GET /monitoring/metrics (the `ListMetrics` operationId).
 	ListMetrics(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// ListNodeMetrics Show the metrics of a node
 	//
-	// Counters since the start of the node; every name is always present. A node name that the cluster does not know answers 404 with an empty body.
+	// Returns the node's counters since its start. Every name is always present. An unknown node returns 404 with an empty body.
 	//
 	// Corresponds with GET /monitoring/metrics/{node} (the `ListNodeMetrics` operationId).
 	ListNodeMetrics(ctx context.Context, node Node, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// ListMonitoringNodes Show the figures of every node
+	// ListMonitoringNodes Show the resource usage of every node
 	//
-	// Memory, load, tasks, descriptors and connected clients of each node. A stopped member shows only its name and `node_status`.
+	// Returns the memory, load, tasks, file descriptors and connected clients of each node. A stopped node has only its name and `node_status`.
 	//
 	// Corresponds with GET /monitoring/nodes (the `ListMonitoringNodes` operationId).
 	ListMonitoringNodes(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// GetMonitoringNode Show the figures of one node
+	// GetMonitoringNode Show the resource usage of one node
 	//
-	// The row of `list_monitoring_nodes` for one node. A node name that the cluster does not know answers 404 with an empty body.
+	// Returns the row of `list_monitoring_nodes` for one node. An unknown node returns 404 with an empty body.
 	//
 	// Corresponds with GET /monitoring/nodes/{node} (the `GetMonitoringNode` operationId).
 	GetMonitoringNode(ctx context.Context, node Node, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// ListStats Show the statistics of every node
 	//
-	// Gauges and their high-water marks. An object keyed by node name, or, with `management.v2_aggregates = array`, a list that holds that one object.
+	// Returns the gauges and their high-water marks. The result is an object keyed by node name. With `management.v2_aggregates = array`, that object is wrapped in a list.
 	//
 	// Corresponds with GET /monitoring/stats (the `ListStats` operationId).
 	ListStats(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// ListNodeStats Show the statistics of a node
 	//
-	// Gauges and their high-water marks; every name is always present. A node name that the cluster does not know answers 404 with an empty body.
+	// Returns the gauges and their high-water marks. Every name is always present. An unknown node returns 404 with an empty body.
 	//
 	// Corresponds with GET /monitoring/stats/{node} (the `ListNodeStats` operationId).
 	ListNodeStats(ctx context.Context, node Node, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// MqttPublishWithBody Publish a message
 	//
-	// Delivers the message to the subscribers, at the smaller of its qos and theirs, and stores it when `retain` is set; an empty retained payload removes what was stored. Code 102 when the topic is empty, too long or has wildcards.
+	// Delivers the message to each subscriber at the lower of the message's and the subscription's QoS. If `retain` is set, the message is retained, and an empty payload deletes the retained message. Returns code 102 if the topic is empty, is too long or contains wildcards.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -1925,7 +1925,7 @@ type ClientInterface interface {
 
 	// MqttPublish Publish a message
 	//
-	// Delivers the message to the subscribers, at the smaller of its qos and theirs, and stores it when `retain` is set; an empty retained payload removes what was stored. Code 102 when the topic is empty, too long or has wildcards.
+	// Delivers the message to each subscriber at the lower of the message's and the subscription's QoS. If `retain` is set, the message is retained, and an empty payload deletes the retained message. Returns code 102 if the topic is empty, is too long or contains wildcards.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -1934,7 +1934,7 @@ type ClientInterface interface {
 
 	// MqttSubscribeWithBody Subscribe on behalf of a client
 	//
-	// Adds the filter to the session of the client, also of a persistent session whose client is away; retained messages are delivered. Repeating it with another qos replaces the qos. Wildcards are allowed. Code 102 with a message when the client has no session or the filter is malformed.
+	// Adds a subscription to the session of a connected or offline client, and delivers matching retained messages. Subscribing again replaces the QoS. Wildcards are allowed. Returns code 102 with a message if the client has no session or the filter is malformed.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -1943,7 +1943,7 @@ type ClientInterface interface {
 
 	// MqttSubscribe Subscribe on behalf of a client
 	//
-	// Adds the filter to the session of the client, also of a persistent session whose client is away; retained messages are delivered. Repeating it with another qos replaces the qos. Wildcards are allowed. Code 102 with a message when the client has no session or the filter is malformed.
+	// Adds a subscription to the session of a connected or offline client, and delivers matching retained messages. Subscribing again replaces the QoS. Wildcards are allowed. Returns code 102 with a message if the client has no session or the filter is malformed.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -1952,7 +1952,7 @@ type ClientInterface interface {
 
 	// MqttUnsubscribeWithBody Unsubscribe on behalf of a client
 	//
-	// Removes the filter from the session of the client. A filter that the session does not have is success. Code 102 when the client has no session.
+	// Removes a subscription from the client's session, and succeeds even if the session does not have it. Returns code 102 if the client has no session.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -1961,39 +1961,39 @@ type ClientInterface interface {
 
 	// MqttUnsubscribe Unsubscribe on behalf of a client
 	//
-	// Removes the filter from the session of the client. A filter that the session does not have is success. Code 102 when the client has no session.
+	// Removes a subscription from the client's session, and succeeds even if the session does not have it. Returns code 102 if the client has no session.
 	//
 	// Takes a body of the `application/json` content type.
 	//
 	// Corresponds with POST /mqtt/unsubscribe (the `MqttUnsubscribe` operationId).
 	MqttUnsubscribe(ctx context.Context, body MqttUnsubscribeJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// ListNodeSessionsAlias List the sessions of a node (as first spelt)
+	// ListNodeSessionsAlias List the sessions of a node (alternative path)
 	//
-	// The same as `list_node_sessions`, under the path that the definition in the first document spells `node/`.
+	// The same as `list_node_sessions`. The EMQ documentation also spells the path with `node/`.
 	//
 	// Corresponds with GET /node/{node}/sessions (the `ListNodeSessionsAlias` operationId).
 	ListNodeSessionsAlias(ctx context.Context, node Node, params *ListNodeSessionsAliasParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// LookupNodeSessionAlias Find a session on a node (as first spelt)
+	// LookupNodeSessionAlias Find a session on a node (alternative path)
 	//
-	// The same as `lookup_node_session`, under the path spelt `node/`.
+	// The same as `lookup_node_session`, with `node/` in the path.
 	//
 	// Corresponds with GET /node/{node}/sessions/{clientid} (the `LookupNodeSessionAlias` operationId).
 	LookupNodeSessionAlias(ctx context.Context, node Node, clientid Clientid, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// SwitchPluginWithBody Start or stop a plugin on the answering node
+	// SwitchPluginWithBody Start or stop a plugin on the local node
 	//
-	// The same as `switch_node_plugin` for the node that answers.
+	// The same as `switch_node_plugin`, for the node that receives the request.
 	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with PUT /nodes/plugins/{name} (the `SwitchPlugin` operationId).
 	SwitchPluginWithBody(ctx context.Context, name Name, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// SwitchPlugin Start or stop a plugin on the answering node
+	// SwitchPlugin Start or stop a plugin on the local node
 	//
-	// The same as `switch_node_plugin` for the node that answers.
+	// The same as `switch_node_plugin`, for the node that receives the request.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -2002,35 +2002,35 @@ type ClientInterface interface {
 
 	// ListNodeAlarms List the alarms of a node
 	//
-	// Alarms that are raised now; an empty list when there are none. A node name that the cluster does not know answers 404 with an empty body.
+	// Returns the active alarms. An unknown node returns 404 with an empty body.
 	//
 	// Corresponds with GET /nodes/{node}/alarms (the `ListNodeAlarms` operationId).
 	ListNodeAlarms(ctx context.Context, node Node, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// ListNodeClients List the clients of a node
 	//
-	// Clients that are connected to the node now. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows. A page or size that is not a number, or a size below 1, answers 404 with an empty body. A node name that the cluster does not know answers 404 with an empty body.
+	// Lists the clients that are connected to the node. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A non-numeric page or size, or a size below 1, returns 404 with an empty body. An unknown node returns 404 with an empty body.
 	//
 	// Corresponds with GET /nodes/{node}/clients (the `ListNodeClients` operationId).
 	ListNodeClients(ctx context.Context, node Node, params *ListNodeClientsParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// LookupNodeClient Find a client on a node
 	//
-	// The connected client of that id, if it is on the node. No match is success with an empty `objects` list. A node name that the cluster does not know answers 404 with an empty body.
+	// Returns the connected client with this ID, if it is on the node. If nothing matches, `objects` is empty. An unknown node returns 404 with an empty body.
 	//
 	// Corresponds with GET /nodes/{node}/clients/{clientid} (the `LookupNodeClient` operationId).
 	LookupNodeClient(ctx context.Context, node Node, clientid Clientid, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// GetNodeConfigs List the configuration of a node
 	//
-	// Settings that can be changed while the node runs. A node name that the cluster does not know answers 404 with an empty body.
+	// Returns the settings that can be changed at run time. An unknown node returns 404 with an empty body.
 	//
 	// Corresponds with GET /nodes/{node}/configs (the `GetNodeConfigs` operationId).
 	GetNodeConfigs(ctx context.Context, node Node, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// UpdateNodeConfigWithBody Change a setting on one node
 	//
-	// As `update_config`, for one node only. A node name that the cluster does not know answers 404 with an empty body.
+	// The same as `update_config`, for one node only. An unknown node returns 404 with an empty body.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -2039,7 +2039,7 @@ type ClientInterface interface {
 
 	// UpdateNodeConfig Change a setting on one node
 	//
-	// As `update_config`, for one node only. A node name that the cluster does not know answers 404 with an empty body.
+	// The same as `update_config`, for one node only. An unknown node returns 404 with an empty body.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -2048,14 +2048,14 @@ type ClientInterface interface {
 
 	// GetPluginConfigs Show the settings of a plugin
 	//
-	// Raw values as configured. `required` marks the keys of the configuration; the others are known but not set. An unknown plugin answers 404.
+	// Returns the values as they were written. `required` is true for keys that are set, and false for keys that are only known. An unknown plugin returns code 102 with the message `unknown`.
 	//
 	// Corresponds with GET /nodes/{node}/plugin_configs/{plugin} (the `GetPluginConfigs` operationId).
 	GetPluginConfigs(ctx context.Context, node Node, plugin Plugin, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// UpdatePluginConfigsWithBody Replace the settings of a plugin
 	//
-	// Replaces the whole set; an active plugin is restarted before the answer is sent. Code 102 for an unknown plugin, key or value.
+	// Replaces all settings of the plugin. An active plugin is restarted before the response is sent. Returns code 102 for an unknown plugin, an unknown key or an invalid value.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -2064,7 +2064,7 @@ type ClientInterface interface {
 
 	// UpdatePluginConfigs Replace the settings of a plugin
 	//
-	// Replaces the whole set; an active plugin is restarted before the answer is sent. Code 102 for an unknown plugin, key or value.
+	// Replaces all settings of the plugin. An active plugin is restarted before the response is sent. Returns code 102 for an unknown plugin, an unknown key or an invalid value.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -2073,14 +2073,14 @@ type ClientInterface interface {
 
 	// ListNodePlugins List the plugins of a node
 	//
-	// Sorted by name. A node name that the cluster does not know answers 404 with an empty body.
+	// Sorted by name. An unknown node returns 404 with an empty body.
 	//
 	// Corresponds with GET /nodes/{node}/plugins (the `ListNodePlugins` operationId).
 	ListNodePlugins(ctx context.Context, node Node, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// SwitchNodePluginWithBody Start or stop a plugin on a node
 	//
-	// Starts or stops the plugin; the state survives restarts. Code 110 when it already runs, 111 when it does not run, 102 with message `unknown` when there is no such plugin. Both prefixes, `emq_` and `emqx_`, are taken. A node name that the cluster does not know answers 404 with an empty body.
+	// Starts or stops the plugin. The state persists across restarts. The name may have the prefix `emq_` or `emqx_`. Returns code 110 if the plugin is already running, 111 if it is already stopped, and 102 with the message `unknown` if it does not exist. An unknown node returns 404 with an empty body.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -2089,7 +2089,7 @@ type ClientInterface interface {
 
 	// SwitchNodePlugin Start or stop a plugin on a node
 	//
-	// Starts or stops the plugin; the state survives restarts. Code 110 when it already runs, 111 when it does not run, 102 with message `unknown` when there is no such plugin. Both prefixes, `emq_` and `emqx_`, are taken. A node name that the cluster does not know answers 404 with an empty body.
+	// Starts or stops the plugin. The state persists across restarts. The name may have the prefix `emq_` or `emqx_`. Returns code 110 if the plugin is already running, 111 if it is already stopped, and 102 with the message `unknown` if it does not exist. An unknown node returns 404 with an empty body.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -2098,70 +2098,70 @@ type ClientInterface interface {
 
 	// ListNodeSessions List the sessions of a node
 	//
-	// Sessions held by the node: those of connected clients and the persistent ones of clients that are away. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows. A page or size that is not a number, or a size below 1, answers 404 with an empty body. A node name that the cluster does not know answers 404 with an empty body.
+	// Lists the node's sessions, including the persistent sessions of offline clients. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A non-numeric page or size, or a size below 1, returns 404 with an empty body. An unknown node returns 404 with an empty body.
 	//
 	// Corresponds with GET /nodes/{node}/sessions (the `ListNodeSessions` operationId).
 	ListNodeSessions(ctx context.Context, node Node, params *ListNodeSessionsParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// LookupNodeSession Find a session on a node
 	//
-	// The session of that client id, if the node holds it. No match is success with an empty `objects` list. A node name that the cluster does not know answers 404 with an empty body.
+	// Returns the session with this client ID, if the node has it. If nothing matches, `objects` is empty. An unknown node returns 404 with an empty body.
 	//
 	// Corresponds with GET /nodes/{node}/sessions/{clientid} (the `LookupNodeSession` operationId).
 	LookupNodeSession(ctx context.Context, node Node, clientid Clientid, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// ListNodeSubscriptions List the subscriptions of a node
 	//
-	// One row for each client and topic filter on the node. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows. A page or size that is not a number, or a size below 1, answers 404 with an empty body. A node name that the cluster does not know answers 404 with an empty body.
+	// Returns one row for each client and topic filter on the node. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A non-numeric page or size, or a size below 1, returns 404 with an empty body. An unknown node returns 404 with an empty body.
 	//
 	// Corresponds with GET /nodes/{node}/subscriptions (the `ListNodeSubscriptions` operationId).
 	ListNodeSubscriptions(ctx context.Context, node Node, params *ListNodeSubscriptionsParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// LookupNodeSubscriptions List the subscriptions of a client on a node
 	//
-	// All subscriptions of that client, if the node holds its session. No match is success with an empty `objects` list. A node name that the cluster does not know answers 404 with an empty body.
+	// Returns all subscriptions of the client, if the node has its session. If nothing matches, `objects` is empty. An unknown node returns 404 with an empty body.
 	//
 	// Corresponds with GET /nodes/{node}/subscriptions/{clientid} (the `LookupNodeSubscriptions` operationId).
 	LookupNodeSubscriptions(ctx context.Context, node Node, clientid Clientid, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// ListRoutes List the routes of the cluster
 	//
-	// One row for each topic filter and node. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows. A page or size that is not a number, or a size below 1, answers 404 with an empty body.
+	// Returns one row for each topic filter and node. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A non-numeric page or size, or a size below 1, returns 404 with an empty body.
 	//
 	// Corresponds with GET /routes (the `ListRoutes` operationId).
 	ListRoutes(ctx context.Context, params *ListRoutesParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// LookupRoutes Find the routes of a topic filter
 	//
-	// Rows whose filter equals the given string; wildcards are not matched. Everything after `routes/` is the filter, a leading slash included: `routes//a` and `routes/%2Fa` both mean `/a`. No match is success with an empty `objects` list.
+	// Returns the routes whose filter equals the given string. Wildcards are not expanded. Everything after `routes/` is the filter, a leading slash included: `routes//a` and `routes/%2Fa` both mean `/a`. If nothing matches, `objects` is empty.
 	//
 	// Corresponds with GET /routes/{topic} (the `LookupRoutes` operationId).
 	LookupRoutes(ctx context.Context, topic Topic, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// LookupSession Find a session in the cluster
 	//
-	// The session of that client id, on whichever node. No match is success with an empty `objects` list.
+	// Returns the session with this client ID from whichever node has it. If nothing matches, `objects` is empty.
 	//
 	// Corresponds with GET /sessions/{clientid} (the `LookupSession` operationId).
 	LookupSession(ctx context.Context, clientid Clientid, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// LookupSubscriptions List the subscriptions of a client
 	//
-	// All subscriptions of that client, on whichever node. No match is success with an empty `objects` list.
+	// Returns all subscriptions of the client, on any node. If nothing matches, `objects` is empty.
 	//
 	// Corresponds with GET /subscriptions/{clientid} (the `LookupSubscriptions` operationId).
 	LookupSubscriptions(ctx context.Context, clientid Clientid, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// ListUsers List the admin users
 	//
-	// Names and tags, never a password.
+	// Returns names and tags, but never passwords.
 	//
 	// Corresponds with GET /users (the `ListUsers` operationId).
 	ListUsers(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// CreateUserWithBody Create an admin user
 	//
-	// Code 104 when name or password is empty, 113 when the name is taken.
+	// Returns code 104 if the name or password is empty, and 113 if the user already exists.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -2170,7 +2170,7 @@ type ClientInterface interface {
 
 	// CreateUser Create an admin user
 	//
-	// Code 104 when name or password is empty, 113 when the name is taken.
+	// Returns code 104 if the name or password is empty, and 113 if the user already exists.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -2179,21 +2179,21 @@ type ClientInterface interface {
 
 	// DeleteUser Delete an admin user
 	//
-	// Code 106 for `admin`, which nobody can delete; code 105 when there is no such user.
+	// Returns code 106 for `admin`, which cannot be deleted, and 105 if the user does not exist.
 	//
 	// Corresponds with DELETE /users/{username} (the `DeleteUser` operationId).
 	DeleteUser(ctx context.Context, username Username, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// LookupUser Show an admin user
 	//
-	// Name and tags of the user, or an empty list when there is none of that name.
+	// Returns the user's name and tags, or an empty list if the user does not exist.
 	//
 	// Corresponds with GET /users/{username} (the `LookupUser` operationId).
 	LookupUser(ctx context.Context, username Username, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// UpdateUserWithBody Change the tags of an admin user
 	//
-	// Only the tags change; a user name or password in the body is ignored. Code 105 when there is no such user.
+	// Changes only the tags, and ignores a username or password in the body. Returns code 105 if the user does not exist.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -2202,7 +2202,7 @@ type ClientInterface interface {
 
 	// UpdateUser Change the tags of an admin user
 	//
-	// Only the tags change; a user name or password in the body is ignored. Code 105 when there is no such user.
+	// Changes only the tags, and ignores a username or password in the body. Returns code 105 if the user does not exist.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -2210,9 +2210,9 @@ type ClientInterface interface {
 	UpdateUser(ctx context.Context, username Username, body UpdateUserJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 }
 
-// AuthUserWithBody Check a user name and password
+// AuthUserWithBody Check a username and password
 //
-// Needs no credentials and makes no session: it only tells whether the pair is right. Code 103 when it is not, 104 when one of the two is empty. Too many failures answer 429.
+// Checks the credentials in the body without creating a login session, and needs no authentication itself. Returns code 103 if they are wrong and 104 if either is empty. Too many failures return HTTP 429.
 //
 // Takes any type of body and a specified content type.
 //
@@ -2229,9 +2229,9 @@ func (c *APIClient) AuthUserWithBody(ctx context.Context, contentType string, bo
 	return c.Client.Do(req)
 }
 
-// AuthUser Check a user name and password
+// AuthUser Check a username and password
 //
-// Needs no credentials and makes no session: it only tells whether the pair is right. Code 103 when it is not, 104 when one of the two is empty. Too many failures answer 429.
+// Checks the credentials in the body without creating a login session, and needs no authentication itself. Returns code 103 if they are wrong and 104 if either is empty. Too many failures return HTTP 429.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -2250,7 +2250,7 @@ func (c *APIClient) AuthUser(ctx context.Context, body AuthUserJSONRequestBody, 
 
 // ChangePwdWithBody Change the password of an admin user
 //
-// Takes either pair of members, `new_pwd` with `old_pwd` or `password` with `oldpassword`; half a pair is code 107. The next request of the user needs the new password. Code 114 when the old password is wrong, 105 when there is no such user.
+// Send either `new_pwd` and `old_pwd`, or `password` and `oldpassword`. The new password applies from the user's next request. Returns code 107 for an incomplete pair, 114 if the old password is wrong, and 105 if the user does not exist.
 //
 // Takes any type of body and a specified content type.
 //
@@ -2269,7 +2269,7 @@ func (c *APIClient) ChangePwdWithBody(ctx context.Context, username Username, co
 
 // ChangePwd Change the password of an admin user
 //
-// Takes either pair of members, `new_pwd` with `old_pwd` or `password` with `oldpassword`; half a pair is code 107. The next request of the user needs the new password. Code 114 when the old password is wrong, 105 when there is no such user.
+// Send either `new_pwd` and `old_pwd`, or `password` and `oldpassword`. The new password applies from the user's next request. Returns code 107 for an incomplete pair, 114 if the old password is wrong, and 105 if the user does not exist.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -2288,7 +2288,7 @@ func (c *APIClient) ChangePwd(ctx context.Context, username Username, body Chang
 
 // KickClient Disconnect a client
 //
-// Closes the network connection of the client at once and publishes its will; a persistent session stays. The answer comes after the connection has left the tables. Code 112, without a message, when nobody is connected under that id.
+// Closes the client's connection immediately and publishes its will. A persistent session is kept. The response is sent once the client is no longer listed. Returns code 112, without a message, if the client is not connected.
 //
 // Corresponds with DELETE /clients/{clientid} (the `KickClient` operationId).
 func (c *APIClient) KickClient(ctx context.Context, clientid Clientid, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2305,7 +2305,7 @@ func (c *APIClient) KickClient(ctx context.Context, clientid Clientid, reqEditor
 
 // LookupClient Find a client in the cluster
 //
-// The connected client of that id, on whichever node. No match is success with an empty `objects` list.
+// Returns the connected client with this ID from whichever node has it. If nothing matches, `objects` is empty.
 //
 // Corresponds with GET /clients/{clientid} (the `LookupClient` operationId).
 func (c *APIClient) LookupClient(ctx context.Context, clientid Clientid, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2320,9 +2320,9 @@ func (c *APIClient) LookupClient(ctx context.Context, clientid Clientid, reqEdit
 	return c.Client.Do(req)
 }
 
-// CleanAclCacheWithBody Forget a cached access decision
+// CleanAclCacheWithBody Drop a cached ACL decision
 //
-// Drops the cached publish decision of the client for exactly this topic string; the next publish asks the rules again.
+// Drops the client's cached publish decision for exactly this topic, so that the next publish checks the access rules again.
 //
 // Takes any type of body and a specified content type.
 //
@@ -2339,9 +2339,9 @@ func (c *APIClient) CleanAclCacheWithBody(ctx context.Context, clientid Clientid
 	return c.Client.Do(req)
 }
 
-// CleanAclCache Forget a cached access decision
+// CleanAclCache Drop a cached ACL decision
 //
-// Drops the cached publish decision of the client for exactly this topic string; the next publish asks the rules again.
+// Drops the client's cached publish decision for exactly this topic, so that the next publish checks the access rules again.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -2360,7 +2360,7 @@ func (c *APIClient) CleanAclCache(ctx context.Context, clientid Clientid, body C
 
 // GetConfigs List the configuration of every node
 //
-// Settings that can be changed while the node runs, keyed by node name.
+// Returns the settings that can be changed at run time, keyed by node name.
 //
 // Corresponds with GET /configs (the `GetConfigs` operationId).
 func (c *APIClient) GetConfigs(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2377,7 +2377,7 @@ func (c *APIClient) GetConfigs(ctx context.Context, reqEditors ...RequestEditorF
 
 // UpdateConfigWithBody Change a setting on every node
 //
-// Takes effect at once and survives restarts. Code 102 without a message when the application has no such key or the value does not fit.
+// The change takes effect immediately and persists across restarts. Returns code 102 without a message if the application has no such key or the value is invalid.
 //
 // Takes any type of body and a specified content type.
 //
@@ -2396,7 +2396,7 @@ func (c *APIClient) UpdateConfigWithBody(ctx context.Context, app App, contentTy
 
 // UpdateConfig Change a setting on every node
 //
-// Takes effect at once and survives restarts. Code 102 without a message when the application has no such key or the value does not fit.
+// The change takes effect immediately and persists across restarts. Returns code 102 without a message if the application has no such key or the value is invalid.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -2415,7 +2415,7 @@ func (c *APIClient) UpdateConfig(ctx context.Context, app App, body UpdateConfig
 
 // ListNodes Describe every node
 //
-// Name, release and uptime of each node of the cluster. A stopped member shows only its name and `node_status`.
+// Returns the name, release and uptime of each node. A stopped node has only its name and `node_status`.
 //
 // Corresponds with GET /management/nodes (the `ListNodes` operationId).
 func (c *APIClient) ListNodes(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2432,7 +2432,7 @@ func (c *APIClient) ListNodes(ctx context.Context, reqEditors ...RequestEditorFn
 
 // GetNode Describe one node
 //
-// The row of `list_nodes` for one node, without `name`. A node name that the cluster does not know answers 404 with an empty body.
+// Returns the row of `list_nodes` for one node, without `name`. An unknown node returns 404 with an empty body.
 //
 // Corresponds with GET /management/nodes/{node} (the `GetNode` operationId).
 func (c *APIClient) GetNode(ctx context.Context, node Node, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2449,7 +2449,7 @@ func (c *APIClient) GetNode(ctx context.Context, node Node, reqEditors ...Reques
 
 // ListListeners List the listeners of every node
 //
-// Listeners that are open, with their real addresses. An object keyed by node name, or, with `management.v2_aggregates = array`, a list that holds that one object.
+// Returns the open listeners with their bound addresses. The result is an object keyed by node name. With `management.v2_aggregates = array`, that object is wrapped in a list.
 //
 // Corresponds with GET /monitoring/listeners (the `ListListeners` operationId).
 func (c *APIClient) ListListeners(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2466,7 +2466,7 @@ func (c *APIClient) ListListeners(ctx context.Context, reqEditors ...RequestEdit
 
 // ListNodeListeners List the listeners of a node
 //
-// Listeners that are open on the node, with their real addresses. A node name that the cluster does not know answers 404 with an empty body.
+// Returns the node's open listeners with their bound addresses. An unknown node returns 404 with an empty body.
 //
 // Corresponds with GET /monitoring/listeners/{node} (the `ListNodeListeners` operationId).
 func (c *APIClient) ListNodeListeners(ctx context.Context, node Node, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2483,7 +2483,7 @@ func (c *APIClient) ListNodeListeners(ctx context.Context, node Node, reqEditors
 
 // ListMetrics Show the metrics of every node
 //
-// Counters since the start of each node. An object keyed by node name, or, with `management.v2_aggregates = array`, a list that holds that one object.
+// Returns each node's counters since its start. The result is an object keyed by node name. With `management.v2_aggregates = array`, that object is wrapped in a list.
 //
 // Corresponds with GET /monitoring/metrics (the `ListMetrics` operationId).
 func (c *APIClient) ListMetrics(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2500,7 +2500,7 @@ func (c *APIClient) ListMetrics(ctx context.Context, reqEditors ...RequestEditor
 
 // ListNodeMetrics Show the metrics of a node
 //
-// Counters since the start of the node; every name is always present. A node name that the cluster does not know answers 404 with an empty body.
+// Returns the node's counters since its start. Every name is always present. An unknown node returns 404 with an empty body.
 //
 // Corresponds with GET /monitoring/metrics/{node} (the `ListNodeMetrics` operationId).
 func (c *APIClient) ListNodeMetrics(ctx context.Context, node Node, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2515,9 +2515,9 @@ func (c *APIClient) ListNodeMetrics(ctx context.Context, node Node, reqEditors .
 	return c.Client.Do(req)
 }
 
-// ListMonitoringNodes Show the figures of every node
+// ListMonitoringNodes Show the resource usage of every node
 //
-// Memory, load, tasks, descriptors and connected clients of each node. A stopped member shows only its name and `node_status`.
+// Returns the memory, load, tasks, file descriptors and connected clients of each node. A stopped node has only its name and `node_status`.
 //
 // Corresponds with GET /monitoring/nodes (the `ListMonitoringNodes` operationId).
 func (c *APIClient) ListMonitoringNodes(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2532,9 +2532,9 @@ func (c *APIClient) ListMonitoringNodes(ctx context.Context, reqEditors ...Reque
 	return c.Client.Do(req)
 }
 
-// GetMonitoringNode Show the figures of one node
+// GetMonitoringNode Show the resource usage of one node
 //
-// The row of `list_monitoring_nodes` for one node. A node name that the cluster does not know answers 404 with an empty body.
+// Returns the row of `list_monitoring_nodes` for one node. An unknown node returns 404 with an empty body.
 //
 // Corresponds with GET /monitoring/nodes/{node} (the `GetMonitoringNode` operationId).
 func (c *APIClient) GetMonitoringNode(ctx context.Context, node Node, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2551,7 +2551,7 @@ func (c *APIClient) GetMonitoringNode(ctx context.Context, node Node, reqEditors
 
 // ListStats Show the statistics of every node
 //
-// Gauges and their high-water marks. An object keyed by node name, or, with `management.v2_aggregates = array`, a list that holds that one object.
+// Returns the gauges and their high-water marks. The result is an object keyed by node name. With `management.v2_aggregates = array`, that object is wrapped in a list.
 //
 // Corresponds with GET /monitoring/stats (the `ListStats` operationId).
 func (c *APIClient) ListStats(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2568,7 +2568,7 @@ func (c *APIClient) ListStats(ctx context.Context, reqEditors ...RequestEditorFn
 
 // ListNodeStats Show the statistics of a node
 //
-// Gauges and their high-water marks; every name is always present. A node name that the cluster does not know answers 404 with an empty body.
+// Returns the gauges and their high-water marks. Every name is always present. An unknown node returns 404 with an empty body.
 //
 // Corresponds with GET /monitoring/stats/{node} (the `ListNodeStats` operationId).
 func (c *APIClient) ListNodeStats(ctx context.Context, node Node, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2585,7 +2585,7 @@ func (c *APIClient) ListNodeStats(ctx context.Context, node Node, reqEditors ...
 
 // MqttPublishWithBody Publish a message
 //
-// Delivers the message to the subscribers, at the smaller of its qos and theirs, and stores it when `retain` is set; an empty retained payload removes what was stored. Code 102 when the topic is empty, too long or has wildcards.
+// Delivers the message to each subscriber at the lower of the message's and the subscription's QoS. If `retain` is set, the message is retained, and an empty payload deletes the retained message. Returns code 102 if the topic is empty, is too long or contains wildcards.
 //
 // Takes any type of body and a specified content type.
 //
@@ -2604,7 +2604,7 @@ func (c *APIClient) MqttPublishWithBody(ctx context.Context, contentType string,
 
 // MqttPublish Publish a message
 //
-// Delivers the message to the subscribers, at the smaller of its qos and theirs, and stores it when `retain` is set; an empty retained payload removes what was stored. Code 102 when the topic is empty, too long or has wildcards.
+// Delivers the message to each subscriber at the lower of the message's and the subscription's QoS. If `retain` is set, the message is retained, and an empty payload deletes the retained message. Returns code 102 if the topic is empty, is too long or contains wildcards.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -2623,7 +2623,7 @@ func (c *APIClient) MqttPublish(ctx context.Context, body MqttPublishJSONRequest
 
 // MqttSubscribeWithBody Subscribe on behalf of a client
 //
-// Adds the filter to the session of the client, also of a persistent session whose client is away; retained messages are delivered. Repeating it with another qos replaces the qos. Wildcards are allowed. Code 102 with a message when the client has no session or the filter is malformed.
+// Adds a subscription to the session of a connected or offline client, and delivers matching retained messages. Subscribing again replaces the QoS. Wildcards are allowed. Returns code 102 with a message if the client has no session or the filter is malformed.
 //
 // Takes any type of body and a specified content type.
 //
@@ -2642,7 +2642,7 @@ func (c *APIClient) MqttSubscribeWithBody(ctx context.Context, contentType strin
 
 // MqttSubscribe Subscribe on behalf of a client
 //
-// Adds the filter to the session of the client, also of a persistent session whose client is away; retained messages are delivered. Repeating it with another qos replaces the qos. Wildcards are allowed. Code 102 with a message when the client has no session or the filter is malformed.
+// Adds a subscription to the session of a connected or offline client, and delivers matching retained messages. Subscribing again replaces the QoS. Wildcards are allowed. Returns code 102 with a message if the client has no session or the filter is malformed.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -2661,7 +2661,7 @@ func (c *APIClient) MqttSubscribe(ctx context.Context, body MqttSubscribeJSONReq
 
 // MqttUnsubscribeWithBody Unsubscribe on behalf of a client
 //
-// Removes the filter from the session of the client. A filter that the session does not have is success. Code 102 when the client has no session.
+// Removes a subscription from the client's session, and succeeds even if the session does not have it. Returns code 102 if the client has no session.
 //
 // Takes any type of body and a specified content type.
 //
@@ -2680,7 +2680,7 @@ func (c *APIClient) MqttUnsubscribeWithBody(ctx context.Context, contentType str
 
 // MqttUnsubscribe Unsubscribe on behalf of a client
 //
-// Removes the filter from the session of the client. A filter that the session does not have is success. Code 102 when the client has no session.
+// Removes a subscription from the client's session, and succeeds even if the session does not have it. Returns code 102 if the client has no session.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -2697,9 +2697,9 @@ func (c *APIClient) MqttUnsubscribe(ctx context.Context, body MqttUnsubscribeJSO
 	return c.Client.Do(req)
 }
 
-// ListNodeSessionsAlias List the sessions of a node (as first spelt)
+// ListNodeSessionsAlias List the sessions of a node (alternative path)
 //
-// The same as `list_node_sessions`, under the path that the definition in the first document spells `node/`.
+// The same as `list_node_sessions`. The EMQ documentation also spells the path with `node/`.
 //
 // Corresponds with GET /node/{node}/sessions (the `ListNodeSessionsAlias` operationId).
 func (c *APIClient) ListNodeSessionsAlias(ctx context.Context, node Node, params *ListNodeSessionsAliasParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2714,9 +2714,9 @@ func (c *APIClient) ListNodeSessionsAlias(ctx context.Context, node Node, params
 	return c.Client.Do(req)
 }
 
-// LookupNodeSessionAlias Find a session on a node (as first spelt)
+// LookupNodeSessionAlias Find a session on a node (alternative path)
 //
-// The same as `lookup_node_session`, under the path spelt `node/`.
+// The same as `lookup_node_session`, with `node/` in the path.
 //
 // Corresponds with GET /node/{node}/sessions/{clientid} (the `LookupNodeSessionAlias` operationId).
 func (c *APIClient) LookupNodeSessionAlias(ctx context.Context, node Node, clientid Clientid, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2731,9 +2731,9 @@ func (c *APIClient) LookupNodeSessionAlias(ctx context.Context, node Node, clien
 	return c.Client.Do(req)
 }
 
-// SwitchPluginWithBody Start or stop a plugin on the answering node
+// SwitchPluginWithBody Start or stop a plugin on the local node
 //
-// The same as `switch_node_plugin` for the node that answers.
+// The same as `switch_node_plugin`, for the node that receives the request.
 //
 // Takes any type of body and a specified content type.
 //
@@ -2750,9 +2750,9 @@ func (c *APIClient) SwitchPluginWithBody(ctx context.Context, name Name, content
 	return c.Client.Do(req)
 }
 
-// SwitchPlugin Start or stop a plugin on the answering node
+// SwitchPlugin Start or stop a plugin on the local node
 //
-// The same as `switch_node_plugin` for the node that answers.
+// The same as `switch_node_plugin`, for the node that receives the request.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -2771,7 +2771,7 @@ func (c *APIClient) SwitchPlugin(ctx context.Context, name Name, body SwitchPlug
 
 // ListNodeAlarms List the alarms of a node
 //
-// Alarms that are raised now; an empty list when there are none. A node name that the cluster does not know answers 404 with an empty body.
+// Returns the active alarms. An unknown node returns 404 with an empty body.
 //
 // Corresponds with GET /nodes/{node}/alarms (the `ListNodeAlarms` operationId).
 func (c *APIClient) ListNodeAlarms(ctx context.Context, node Node, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2788,7 +2788,7 @@ func (c *APIClient) ListNodeAlarms(ctx context.Context, node Node, reqEditors ..
 
 // ListNodeClients List the clients of a node
 //
-// Clients that are connected to the node now. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows. A page or size that is not a number, or a size below 1, answers 404 with an empty body. A node name that the cluster does not know answers 404 with an empty body.
+// Lists the clients that are connected to the node. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A non-numeric page or size, or a size below 1, returns 404 with an empty body. An unknown node returns 404 with an empty body.
 //
 // Corresponds with GET /nodes/{node}/clients (the `ListNodeClients` operationId).
 func (c *APIClient) ListNodeClients(ctx context.Context, node Node, params *ListNodeClientsParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2805,7 +2805,7 @@ func (c *APIClient) ListNodeClients(ctx context.Context, node Node, params *List
 
 // LookupNodeClient Find a client on a node
 //
-// The connected client of that id, if it is on the node. No match is success with an empty `objects` list. A node name that the cluster does not know answers 404 with an empty body.
+// Returns the connected client with this ID, if it is on the node. If nothing matches, `objects` is empty. An unknown node returns 404 with an empty body.
 //
 // Corresponds with GET /nodes/{node}/clients/{clientid} (the `LookupNodeClient` operationId).
 func (c *APIClient) LookupNodeClient(ctx context.Context, node Node, clientid Clientid, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2822,7 +2822,7 @@ func (c *APIClient) LookupNodeClient(ctx context.Context, node Node, clientid Cl
 
 // GetNodeConfigs List the configuration of a node
 //
-// Settings that can be changed while the node runs. A node name that the cluster does not know answers 404 with an empty body.
+// Returns the settings that can be changed at run time. An unknown node returns 404 with an empty body.
 //
 // Corresponds with GET /nodes/{node}/configs (the `GetNodeConfigs` operationId).
 func (c *APIClient) GetNodeConfigs(ctx context.Context, node Node, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2839,7 +2839,7 @@ func (c *APIClient) GetNodeConfigs(ctx context.Context, node Node, reqEditors ..
 
 // UpdateNodeConfigWithBody Change a setting on one node
 //
-// As `update_config`, for one node only. A node name that the cluster does not know answers 404 with an empty body.
+// The same as `update_config`, for one node only. An unknown node returns 404 with an empty body.
 //
 // Takes any type of body and a specified content type.
 //
@@ -2858,7 +2858,7 @@ func (c *APIClient) UpdateNodeConfigWithBody(ctx context.Context, node Node, app
 
 // UpdateNodeConfig Change a setting on one node
 //
-// As `update_config`, for one node only. A node name that the cluster does not know answers 404 with an empty body.
+// The same as `update_config`, for one node only. An unknown node returns 404 with an empty body.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -2877,7 +2877,7 @@ func (c *APIClient) UpdateNodeConfig(ctx context.Context, node Node, app App, bo
 
 // GetPluginConfigs Show the settings of a plugin
 //
-// Raw values as configured. `required` marks the keys of the configuration; the others are known but not set. An unknown plugin answers 404.
+// Returns the values as they were written. `required` is true for keys that are set, and false for keys that are only known. An unknown plugin returns code 102 with the message `unknown`.
 //
 // Corresponds with GET /nodes/{node}/plugin_configs/{plugin} (the `GetPluginConfigs` operationId).
 func (c *APIClient) GetPluginConfigs(ctx context.Context, node Node, plugin Plugin, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2894,7 +2894,7 @@ func (c *APIClient) GetPluginConfigs(ctx context.Context, node Node, plugin Plug
 
 // UpdatePluginConfigsWithBody Replace the settings of a plugin
 //
-// Replaces the whole set; an active plugin is restarted before the answer is sent. Code 102 for an unknown plugin, key or value.
+// Replaces all settings of the plugin. An active plugin is restarted before the response is sent. Returns code 102 for an unknown plugin, an unknown key or an invalid value.
 //
 // Takes any type of body and a specified content type.
 //
@@ -2913,7 +2913,7 @@ func (c *APIClient) UpdatePluginConfigsWithBody(ctx context.Context, node Node, 
 
 // UpdatePluginConfigs Replace the settings of a plugin
 //
-// Replaces the whole set; an active plugin is restarted before the answer is sent. Code 102 for an unknown plugin, key or value.
+// Replaces all settings of the plugin. An active plugin is restarted before the response is sent. Returns code 102 for an unknown plugin, an unknown key or an invalid value.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -2932,7 +2932,7 @@ func (c *APIClient) UpdatePluginConfigs(ctx context.Context, node Node, plugin P
 
 // ListNodePlugins List the plugins of a node
 //
-// Sorted by name. A node name that the cluster does not know answers 404 with an empty body.
+// Sorted by name. An unknown node returns 404 with an empty body.
 //
 // Corresponds with GET /nodes/{node}/plugins (the `ListNodePlugins` operationId).
 func (c *APIClient) ListNodePlugins(ctx context.Context, node Node, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2949,7 +2949,7 @@ func (c *APIClient) ListNodePlugins(ctx context.Context, node Node, reqEditors .
 
 // SwitchNodePluginWithBody Start or stop a plugin on a node
 //
-// Starts or stops the plugin; the state survives restarts. Code 110 when it already runs, 111 when it does not run, 102 with message `unknown` when there is no such plugin. Both prefixes, `emq_` and `emqx_`, are taken. A node name that the cluster does not know answers 404 with an empty body.
+// Starts or stops the plugin. The state persists across restarts. The name may have the prefix `emq_` or `emqx_`. Returns code 110 if the plugin is already running, 111 if it is already stopped, and 102 with the message `unknown` if it does not exist. An unknown node returns 404 with an empty body.
 //
 // Takes any type of body and a specified content type.
 //
@@ -2968,7 +2968,7 @@ func (c *APIClient) SwitchNodePluginWithBody(ctx context.Context, node Node, nam
 
 // SwitchNodePlugin Start or stop a plugin on a node
 //
-// Starts or stops the plugin; the state survives restarts. Code 110 when it already runs, 111 when it does not run, 102 with message `unknown` when there is no such plugin. Both prefixes, `emq_` and `emqx_`, are taken. A node name that the cluster does not know answers 404 with an empty body.
+// Starts or stops the plugin. The state persists across restarts. The name may have the prefix `emq_` or `emqx_`. Returns code 110 if the plugin is already running, 111 if it is already stopped, and 102 with the message `unknown` if it does not exist. An unknown node returns 404 with an empty body.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -2987,7 +2987,7 @@ func (c *APIClient) SwitchNodePlugin(ctx context.Context, node Node, name Name, 
 
 // ListNodeSessions List the sessions of a node
 //
-// Sessions held by the node: those of connected clients and the persistent ones of clients that are away. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows. A page or size that is not a number, or a size below 1, answers 404 with an empty body. A node name that the cluster does not know answers 404 with an empty body.
+// Lists the node's sessions, including the persistent sessions of offline clients. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A non-numeric page or size, or a size below 1, returns 404 with an empty body. An unknown node returns 404 with an empty body.
 //
 // Corresponds with GET /nodes/{node}/sessions (the `ListNodeSessions` operationId).
 func (c *APIClient) ListNodeSessions(ctx context.Context, node Node, params *ListNodeSessionsParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3004,7 +3004,7 @@ func (c *APIClient) ListNodeSessions(ctx context.Context, node Node, params *Lis
 
 // LookupNodeSession Find a session on a node
 //
-// The session of that client id, if the node holds it. No match is success with an empty `objects` list. A node name that the cluster does not know answers 404 with an empty body.
+// Returns the session with this client ID, if the node has it. If nothing matches, `objects` is empty. An unknown node returns 404 with an empty body.
 //
 // Corresponds with GET /nodes/{node}/sessions/{clientid} (the `LookupNodeSession` operationId).
 func (c *APIClient) LookupNodeSession(ctx context.Context, node Node, clientid Clientid, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3021,7 +3021,7 @@ func (c *APIClient) LookupNodeSession(ctx context.Context, node Node, clientid C
 
 // ListNodeSubscriptions List the subscriptions of a node
 //
-// One row for each client and topic filter on the node. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows. A page or size that is not a number, or a size below 1, answers 404 with an empty body. A node name that the cluster does not know answers 404 with an empty body.
+// Returns one row for each client and topic filter on the node. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A non-numeric page or size, or a size below 1, returns 404 with an empty body. An unknown node returns 404 with an empty body.
 //
 // Corresponds with GET /nodes/{node}/subscriptions (the `ListNodeSubscriptions` operationId).
 func (c *APIClient) ListNodeSubscriptions(ctx context.Context, node Node, params *ListNodeSubscriptionsParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3038,7 +3038,7 @@ func (c *APIClient) ListNodeSubscriptions(ctx context.Context, node Node, params
 
 // LookupNodeSubscriptions List the subscriptions of a client on a node
 //
-// All subscriptions of that client, if the node holds its session. No match is success with an empty `objects` list. A node name that the cluster does not know answers 404 with an empty body.
+// Returns all subscriptions of the client, if the node has its session. If nothing matches, `objects` is empty. An unknown node returns 404 with an empty body.
 //
 // Corresponds with GET /nodes/{node}/subscriptions/{clientid} (the `LookupNodeSubscriptions` operationId).
 func (c *APIClient) LookupNodeSubscriptions(ctx context.Context, node Node, clientid Clientid, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3055,7 +3055,7 @@ func (c *APIClient) LookupNodeSubscriptions(ctx context.Context, node Node, clie
 
 // ListRoutes List the routes of the cluster
 //
-// One row for each topic filter and node. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows. A page or size that is not a number, or a size below 1, answers 404 with an empty body.
+// Returns one row for each topic filter and node. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A non-numeric page or size, or a size below 1, returns 404 with an empty body.
 //
 // Corresponds with GET /routes (the `ListRoutes` operationId).
 func (c *APIClient) ListRoutes(ctx context.Context, params *ListRoutesParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3072,7 +3072,7 @@ func (c *APIClient) ListRoutes(ctx context.Context, params *ListRoutesParams, re
 
 // LookupRoutes Find the routes of a topic filter
 //
-// Rows whose filter equals the given string; wildcards are not matched. Everything after `routes/` is the filter, a leading slash included: `routes//a` and `routes/%2Fa` both mean `/a`. No match is success with an empty `objects` list.
+// Returns the routes whose filter equals the given string. Wildcards are not expanded. Everything after `routes/` is the filter, a leading slash included: `routes//a` and `routes/%2Fa` both mean `/a`. If nothing matches, `objects` is empty.
 //
 // Corresponds with GET /routes/{topic} (the `LookupRoutes` operationId).
 func (c *APIClient) LookupRoutes(ctx context.Context, topic Topic, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3089,7 +3089,7 @@ func (c *APIClient) LookupRoutes(ctx context.Context, topic Topic, reqEditors ..
 
 // LookupSession Find a session in the cluster
 //
-// The session of that client id, on whichever node. No match is success with an empty `objects` list.
+// Returns the session with this client ID from whichever node has it. If nothing matches, `objects` is empty.
 //
 // Corresponds with GET /sessions/{clientid} (the `LookupSession` operationId).
 func (c *APIClient) LookupSession(ctx context.Context, clientid Clientid, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3106,7 +3106,7 @@ func (c *APIClient) LookupSession(ctx context.Context, clientid Clientid, reqEdi
 
 // LookupSubscriptions List the subscriptions of a client
 //
-// All subscriptions of that client, on whichever node. No match is success with an empty `objects` list.
+// Returns all subscriptions of the client, on any node. If nothing matches, `objects` is empty.
 //
 // Corresponds with GET /subscriptions/{clientid} (the `LookupSubscriptions` operationId).
 func (c *APIClient) LookupSubscriptions(ctx context.Context, clientid Clientid, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3123,7 +3123,7 @@ func (c *APIClient) LookupSubscriptions(ctx context.Context, clientid Clientid, 
 
 // ListUsers List the admin users
 //
-// Names and tags, never a password.
+// Returns names and tags, but never passwords.
 //
 // Corresponds with GET /users (the `ListUsers` operationId).
 func (c *APIClient) ListUsers(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3140,7 +3140,7 @@ func (c *APIClient) ListUsers(ctx context.Context, reqEditors ...RequestEditorFn
 
 // CreateUserWithBody Create an admin user
 //
-// Code 104 when name or password is empty, 113 when the name is taken.
+// Returns code 104 if the name or password is empty, and 113 if the user already exists.
 //
 // Takes any type of body and a specified content type.
 //
@@ -3159,7 +3159,7 @@ func (c *APIClient) CreateUserWithBody(ctx context.Context, contentType string, 
 
 // CreateUser Create an admin user
 //
-// Code 104 when name or password is empty, 113 when the name is taken.
+// Returns code 104 if the name or password is empty, and 113 if the user already exists.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -3178,7 +3178,7 @@ func (c *APIClient) CreateUser(ctx context.Context, body CreateUserJSONRequestBo
 
 // DeleteUser Delete an admin user
 //
-// Code 106 for `admin`, which nobody can delete; code 105 when there is no such user.
+// Returns code 106 for `admin`, which cannot be deleted, and 105 if the user does not exist.
 //
 // Corresponds with DELETE /users/{username} (the `DeleteUser` operationId).
 func (c *APIClient) DeleteUser(ctx context.Context, username Username, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3195,7 +3195,7 @@ func (c *APIClient) DeleteUser(ctx context.Context, username Username, reqEditor
 
 // LookupUser Show an admin user
 //
-// Name and tags of the user, or an empty list when there is none of that name.
+// Returns the user's name and tags, or an empty list if the user does not exist.
 //
 // Corresponds with GET /users/{username} (the `LookupUser` operationId).
 func (c *APIClient) LookupUser(ctx context.Context, username Username, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3212,7 +3212,7 @@ func (c *APIClient) LookupUser(ctx context.Context, username Username, reqEditor
 
 // UpdateUserWithBody Change the tags of an admin user
 //
-// Only the tags change; a user name or password in the body is ignored. Code 105 when there is no such user.
+// Changes only the tags, and ignores a username or password in the body. Returns code 105 if the user does not exist.
 //
 // Takes any type of body and a specified content type.
 //
@@ -3231,7 +3231,7 @@ func (c *APIClient) UpdateUserWithBody(ctx context.Context, username Username, c
 
 // UpdateUser Change the tags of an admin user
 //
-// Only the tags change; a user name or password in the body is ignored. Code 105 when there is no such user.
+// Changes only the tags, and ignores a username or password in the body. Returns code 105 if the user does not exist.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -5151,18 +5151,18 @@ func WithBaseURL(baseURL string) ClientOption {
 // ClientWithResponsesInterface is the interface specification for the client with responses above.
 type ClientWithResponsesInterface interface {
 
-	// AuthUserWithBodyWithResponse Check a user name and password
+	// AuthUserWithBodyWithResponse Check a username and password
 	//
-	// Needs no credentials and makes no session: it only tells whether the pair is right. Code 103 when it is not, 104 when one of the two is empty. Too many failures answer 429.
+	// Checks the credentials in the body without creating a login session, and needs no authentication itself. Returns code 103 if they are wrong and 104 if either is empty. Too many failures return HTTP 429.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /auth (the `AuthUser` operationId).
 	AuthUserWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*AuthUserResponse, error)
 
-	// AuthUserWithResponse Check a user name and password
+	// AuthUserWithResponse Check a username and password
 	//
-	// Needs no credentials and makes no session: it only tells whether the pair is right. Code 103 when it is not, 104 when one of the two is empty. Too many failures answer 429.
+	// Checks the credentials in the body without creating a login session, and needs no authentication itself. Returns code 103 if they are wrong and 104 if either is empty. Too many failures return HTTP 429.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -5171,7 +5171,7 @@ type ClientWithResponsesInterface interface {
 
 	// ChangePwdWithBodyWithResponse Change the password of an admin user
 	//
-	// Takes either pair of members, `new_pwd` with `old_pwd` or `password` with `oldpassword`; half a pair is code 107. The next request of the user needs the new password. Code 114 when the old password is wrong, 105 when there is no such user.
+	// Send either `new_pwd` and `old_pwd`, or `password` and `oldpassword`. The new password applies from the user's next request. Returns code 107 for an incomplete pair, 114 if the old password is wrong, and 105 if the user does not exist.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -5180,7 +5180,7 @@ type ClientWithResponsesInterface interface {
 
 	// ChangePwdWithResponse Change the password of an admin user
 	//
-	// Takes either pair of members, `new_pwd` with `old_pwd` or `password` with `oldpassword`; half a pair is code 107. The next request of the user needs the new password. Code 114 when the old password is wrong, 105 when there is no such user.
+	// Send either `new_pwd` and `old_pwd`, or `password` and `oldpassword`. The new password applies from the user's next request. Returns code 107 for an incomplete pair, 114 if the old password is wrong, and 105 if the user does not exist.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -5189,7 +5189,7 @@ type ClientWithResponsesInterface interface {
 
 	// KickClientWithResponse Disconnect a client
 	//
-	// Closes the network connection of the client at once and publishes its will; a persistent session stays. The answer comes after the connection has left the tables. Code 112, without a message, when nobody is connected under that id.
+	// Closes the client's connection immediately and publishes its will. A persistent session is kept. The response is sent once the client is no longer listed. Returns code 112, without a message, if the client is not connected.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -5198,25 +5198,25 @@ type ClientWithResponsesInterface interface {
 
 	// LookupClientWithResponse Find a client in the cluster
 	//
-	// The connected client of that id, on whichever node. No match is success with an empty `objects` list.
+	// Returns the connected client with this ID from whichever node has it. If nothing matches, `objects` is empty.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /clients/{clientid} (the `LookupClient` operationId).
 	LookupClientWithResponse(ctx context.Context, clientid Clientid, reqEditors ...RequestEditorFn) (*LookupClientResponse, error)
 
-	// CleanAclCacheWithBodyWithResponse Forget a cached access decision
+	// CleanAclCacheWithBodyWithResponse Drop a cached ACL decision
 	//
-	// Drops the cached publish decision of the client for exactly this topic string; the next publish asks the rules again.
+	// Drops the client's cached publish decision for exactly this topic, so that the next publish checks the access rules again.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with PUT /clients/{clientid}/clean_acl_cache (the `CleanAclCache` operationId).
 	CleanAclCacheWithBodyWithResponse(ctx context.Context, clientid Clientid, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*CleanAclCacheResponse, error)
 
-	// CleanAclCacheWithResponse Forget a cached access decision
+	// CleanAclCacheWithResponse Drop a cached ACL decision
 	//
-	// Drops the cached publish decision of the client for exactly this topic string; the next publish asks the rules again.
+	// Drops the client's cached publish decision for exactly this topic, so that the next publish checks the access rules again.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -5225,7 +5225,7 @@ type ClientWithResponsesInterface interface {
 
 	// GetConfigsWithResponse List the configuration of every node
 	//
-	// Settings that can be changed while the node runs, keyed by node name.
+	// Returns the settings that can be changed at run time, keyed by node name.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -5234,7 +5234,7 @@ type ClientWithResponsesInterface interface {
 
 	// UpdateConfigWithBodyWithResponse Change a setting on every node
 	//
-	// Takes effect at once and survives restarts. Code 102 without a message when the application has no such key or the value does not fit.
+	// The change takes effect immediately and persists across restarts. Returns code 102 without a message if the application has no such key or the value is invalid.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -5243,7 +5243,7 @@ type ClientWithResponsesInterface interface {
 
 	// UpdateConfigWithResponse Change a setting on every node
 	//
-	// Takes effect at once and survives restarts. Code 102 without a message when the application has no such key or the value does not fit.
+	// The change takes effect immediately and persists across restarts. Returns code 102 without a message if the application has no such key or the value is invalid.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -5252,7 +5252,7 @@ type ClientWithResponsesInterface interface {
 
 	// ListNodesWithResponse Describe every node
 	//
-	// Name, release and uptime of each node of the cluster. A stopped member shows only its name and `node_status`.
+	// Returns the name, release and uptime of each node. A stopped node has only its name and `node_status`.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -5261,7 +5261,7 @@ type ClientWithResponsesInterface interface {
 
 	// GetNodeWithResponse Describe one node
 	//
-	// The row of `list_nodes` for one node, without `name`. A node name that the cluster does not know answers 404 with an empty body.
+	// Returns the row of `list_nodes` for one node, without `name`. An unknown node returns 404 with an empty body.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -5270,7 +5270,7 @@ type ClientWithResponsesInterface interface {
 
 	// ListListenersWithResponse List the listeners of every node
 	//
-	// Listeners that are open, with their real addresses. An object keyed by node name, or, with `management.v2_aggregates = array`, a list that holds that one object.
+	// Returns the open listeners with their bound addresses. The result is an object keyed by node name. With `management.v2_aggregates = array`, that object is wrapped in a list.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -5279,7 +5279,7 @@ type ClientWithResponsesInterface interface {
 
 	// ListNodeListenersWithResponse List the listeners of a node
 	//
-	// Listeners that are open on the node, with their real addresses. A node name that the cluster does not know answers 404 with an empty body.
+	// Returns the node's open listeners with their bound addresses. An unknown node returns 404 with an empty body.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -5288,7 +5288,7 @@ type ClientWithResponsesInterface interface {
 
 	// ListMetricsWithResponse Show the metrics of every node
 	//
-	// Counters since the start of each node. An object keyed by node name, or, with `management.v2_aggregates = array`, a list that holds that one object.
+	// Returns each node's counters since its start. The result is an object keyed by node name. With `management.v2_aggregates = array`, that object is wrapped in a list.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -5297,25 +5297,25 @@ type ClientWithResponsesInterface interface {
 
 	// ListNodeMetricsWithResponse Show the metrics of a node
 	//
-	// Counters since the start of the node; every name is always present. A node name that the cluster does not know answers 404 with an empty body.
+	// Returns the node's counters since its start. Every name is always present. An unknown node returns 404 with an empty body.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /monitoring/metrics/{node} (the `ListNodeMetrics` operationId).
 	ListNodeMetricsWithResponse(ctx context.Context, node Node, reqEditors ...RequestEditorFn) (*ListNodeMetricsResponse, error)
 
-	// ListMonitoringNodesWithResponse Show the figures of every node
+	// ListMonitoringNodesWithResponse Show the resource usage of every node
 	//
-	// Memory, load, tasks, descriptors and connected clients of each node. A stopped member shows only its name and `node_status`.
+	// Returns the memory, load, tasks, file descriptors and connected clients of each node. A stopped node has only its name and `node_status`.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /monitoring/nodes (the `ListMonitoringNodes` operationId).
 	ListMonitoringNodesWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*ListMonitoringNodesResponse, error)
 
-	// GetMonitoringNodeWithResponse Show the figures of one node
+	// GetMonitoringNodeWithResponse Show the resource usage of one node
 	//
-	// The row of `list_monitoring_nodes` for one node. A node name that the cluster does not know answers 404 with an empty body.
+	// Returns the row of `list_monitoring_nodes` for one node. An unknown node returns 404 with an empty body.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -5324,7 +5324,7 @@ type ClientWithResponsesInterface interface {
 
 	// ListStatsWithResponse Show the statistics of every node
 	//
-	// Gauges and their high-water marks. An object keyed by node name, or, with `management.v2_aggregates = array`, a list that holds that one object.
+	// Returns the gauges and their high-water marks. The result is an object keyed by node name. With `management.v2_aggregates = array`, that object is wrapped in a list.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -5333,7 +5333,7 @@ type ClientWithResponsesInterface interface {
 
 	// ListNodeStatsWithResponse Show the statistics of a node
 	//
-	// Gauges and their high-water marks; every name is always present. A node name that the cluster does not know answers 404 with an empty body.
+	// Returns the gauges and their high-water marks. Every name is always present. An unknown node returns 404 with an empty body.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -5342,7 +5342,7 @@ type ClientWithResponsesInterface interface {
 
 	// MqttPublishWithBodyWithResponse Publish a message
 	//
-	// Delivers the message to the subscribers, at the smaller of its qos and theirs, and stores it when `retain` is set; an empty retained payload removes what was stored. Code 102 when the topic is empty, too long or has wildcards.
+	// Delivers the message to each subscriber at the lower of the message's and the subscription's QoS. If `retain` is set, the message is retained, and an empty payload deletes the retained message. Returns code 102 if the topic is empty, is too long or contains wildcards.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -5351,7 +5351,7 @@ type ClientWithResponsesInterface interface {
 
 	// MqttPublishWithResponse Publish a message
 	//
-	// Delivers the message to the subscribers, at the smaller of its qos and theirs, and stores it when `retain` is set; an empty retained payload removes what was stored. Code 102 when the topic is empty, too long or has wildcards.
+	// Delivers the message to each subscriber at the lower of the message's and the subscription's QoS. If `retain` is set, the message is retained, and an empty payload deletes the retained message. Returns code 102 if the topic is empty, is too long or contains wildcards.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -5360,7 +5360,7 @@ type ClientWithResponsesInterface interface {
 
 	// MqttSubscribeWithBodyWithResponse Subscribe on behalf of a client
 	//
-	// Adds the filter to the session of the client, also of a persistent session whose client is away; retained messages are delivered. Repeating it with another qos replaces the qos. Wildcards are allowed. Code 102 with a message when the client has no session or the filter is malformed.
+	// Adds a subscription to the session of a connected or offline client, and delivers matching retained messages. Subscribing again replaces the QoS. Wildcards are allowed. Returns code 102 with a message if the client has no session or the filter is malformed.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -5369,7 +5369,7 @@ type ClientWithResponsesInterface interface {
 
 	// MqttSubscribeWithResponse Subscribe on behalf of a client
 	//
-	// Adds the filter to the session of the client, also of a persistent session whose client is away; retained messages are delivered. Repeating it with another qos replaces the qos. Wildcards are allowed. Code 102 with a message when the client has no session or the filter is malformed.
+	// Adds a subscription to the session of a connected or offline client, and delivers matching retained messages. Subscribing again replaces the QoS. Wildcards are allowed. Returns code 102 with a message if the client has no session or the filter is malformed.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -5378,7 +5378,7 @@ type ClientWithResponsesInterface interface {
 
 	// MqttUnsubscribeWithBodyWithResponse Unsubscribe on behalf of a client
 	//
-	// Removes the filter from the session of the client. A filter that the session does not have is success. Code 102 when the client has no session.
+	// Removes a subscription from the client's session, and succeeds even if the session does not have it. Returns code 102 if the client has no session.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -5387,43 +5387,43 @@ type ClientWithResponsesInterface interface {
 
 	// MqttUnsubscribeWithResponse Unsubscribe on behalf of a client
 	//
-	// Removes the filter from the session of the client. A filter that the session does not have is success. Code 102 when the client has no session.
+	// Removes a subscription from the client's session, and succeeds even if the session does not have it. Returns code 102 if the client has no session.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /mqtt/unsubscribe (the `MqttUnsubscribe` operationId).
 	MqttUnsubscribeWithResponse(ctx context.Context, body MqttUnsubscribeJSONRequestBody, reqEditors ...RequestEditorFn) (*MqttUnsubscribeResponse, error)
 
-	// ListNodeSessionsAliasWithResponse List the sessions of a node (as first spelt)
+	// ListNodeSessionsAliasWithResponse List the sessions of a node (alternative path)
 	//
-	// The same as `list_node_sessions`, under the path that the definition in the first document spells `node/`.
+	// The same as `list_node_sessions`. The EMQ documentation also spells the path with `node/`.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /node/{node}/sessions (the `ListNodeSessionsAlias` operationId).
 	ListNodeSessionsAliasWithResponse(ctx context.Context, node Node, params *ListNodeSessionsAliasParams, reqEditors ...RequestEditorFn) (*ListNodeSessionsAliasResponse, error)
 
-	// LookupNodeSessionAliasWithResponse Find a session on a node (as first spelt)
+	// LookupNodeSessionAliasWithResponse Find a session on a node (alternative path)
 	//
-	// The same as `lookup_node_session`, under the path spelt `node/`.
+	// The same as `lookup_node_session`, with `node/` in the path.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /node/{node}/sessions/{clientid} (the `LookupNodeSessionAlias` operationId).
 	LookupNodeSessionAliasWithResponse(ctx context.Context, node Node, clientid Clientid, reqEditors ...RequestEditorFn) (*LookupNodeSessionAliasResponse, error)
 
-	// SwitchPluginWithBodyWithResponse Start or stop a plugin on the answering node
+	// SwitchPluginWithBodyWithResponse Start or stop a plugin on the local node
 	//
-	// The same as `switch_node_plugin` for the node that answers.
+	// The same as `switch_node_plugin`, for the node that receives the request.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with PUT /nodes/plugins/{name} (the `SwitchPlugin` operationId).
 	SwitchPluginWithBodyWithResponse(ctx context.Context, name Name, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*SwitchPluginResponse, error)
 
-	// SwitchPluginWithResponse Start or stop a plugin on the answering node
+	// SwitchPluginWithResponse Start or stop a plugin on the local node
 	//
-	// The same as `switch_node_plugin` for the node that answers.
+	// The same as `switch_node_plugin`, for the node that receives the request.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -5432,7 +5432,7 @@ type ClientWithResponsesInterface interface {
 
 	// ListNodeAlarmsWithResponse List the alarms of a node
 	//
-	// Alarms that are raised now; an empty list when there are none. A node name that the cluster does not know answers 404 with an empty body.
+	// Returns the active alarms. An unknown node returns 404 with an empty body.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -5441,7 +5441,7 @@ type ClientWithResponsesInterface interface {
 
 	// ListNodeClientsWithResponse List the clients of a node
 	//
-	// Clients that are connected to the node now. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows. A page or size that is not a number, or a size below 1, answers 404 with an empty body. A node name that the cluster does not know answers 404 with an empty body.
+	// Lists the clients that are connected to the node. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A non-numeric page or size, or a size below 1, returns 404 with an empty body. An unknown node returns 404 with an empty body.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -5450,7 +5450,7 @@ type ClientWithResponsesInterface interface {
 
 	// LookupNodeClientWithResponse Find a client on a node
 	//
-	// The connected client of that id, if it is on the node. No match is success with an empty `objects` list. A node name that the cluster does not know answers 404 with an empty body.
+	// Returns the connected client with this ID, if it is on the node. If nothing matches, `objects` is empty. An unknown node returns 404 with an empty body.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -5459,7 +5459,7 @@ type ClientWithResponsesInterface interface {
 
 	// GetNodeConfigsWithResponse List the configuration of a node
 	//
-	// Settings that can be changed while the node runs. A node name that the cluster does not know answers 404 with an empty body.
+	// Returns the settings that can be changed at run time. An unknown node returns 404 with an empty body.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -5468,7 +5468,7 @@ type ClientWithResponsesInterface interface {
 
 	// UpdateNodeConfigWithBodyWithResponse Change a setting on one node
 	//
-	// As `update_config`, for one node only. A node name that the cluster does not know answers 404 with an empty body.
+	// The same as `update_config`, for one node only. An unknown node returns 404 with an empty body.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -5477,7 +5477,7 @@ type ClientWithResponsesInterface interface {
 
 	// UpdateNodeConfigWithResponse Change a setting on one node
 	//
-	// As `update_config`, for one node only. A node name that the cluster does not know answers 404 with an empty body.
+	// The same as `update_config`, for one node only. An unknown node returns 404 with an empty body.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -5486,7 +5486,7 @@ type ClientWithResponsesInterface interface {
 
 	// GetPluginConfigsWithResponse Show the settings of a plugin
 	//
-	// Raw values as configured. `required` marks the keys of the configuration; the others are known but not set. An unknown plugin answers 404.
+	// Returns the values as they were written. `required` is true for keys that are set, and false for keys that are only known. An unknown plugin returns code 102 with the message `unknown`.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -5495,7 +5495,7 @@ type ClientWithResponsesInterface interface {
 
 	// UpdatePluginConfigsWithBodyWithResponse Replace the settings of a plugin
 	//
-	// Replaces the whole set; an active plugin is restarted before the answer is sent. Code 102 for an unknown plugin, key or value.
+	// Replaces all settings of the plugin. An active plugin is restarted before the response is sent. Returns code 102 for an unknown plugin, an unknown key or an invalid value.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -5504,7 +5504,7 @@ type ClientWithResponsesInterface interface {
 
 	// UpdatePluginConfigsWithResponse Replace the settings of a plugin
 	//
-	// Replaces the whole set; an active plugin is restarted before the answer is sent. Code 102 for an unknown plugin, key or value.
+	// Replaces all settings of the plugin. An active plugin is restarted before the response is sent. Returns code 102 for an unknown plugin, an unknown key or an invalid value.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -5513,7 +5513,7 @@ type ClientWithResponsesInterface interface {
 
 	// ListNodePluginsWithResponse List the plugins of a node
 	//
-	// Sorted by name. A node name that the cluster does not know answers 404 with an empty body.
+	// Sorted by name. An unknown node returns 404 with an empty body.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -5522,7 +5522,7 @@ type ClientWithResponsesInterface interface {
 
 	// SwitchNodePluginWithBodyWithResponse Start or stop a plugin on a node
 	//
-	// Starts or stops the plugin; the state survives restarts. Code 110 when it already runs, 111 when it does not run, 102 with message `unknown` when there is no such plugin. Both prefixes, `emq_` and `emqx_`, are taken. A node name that the cluster does not know answers 404 with an empty body.
+	// Starts or stops the plugin. The state persists across restarts. The name may have the prefix `emq_` or `emqx_`. Returns code 110 if the plugin is already running, 111 if it is already stopped, and 102 with the message `unknown` if it does not exist. An unknown node returns 404 with an empty body.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -5531,7 +5531,7 @@ type ClientWithResponsesInterface interface {
 
 	// SwitchNodePluginWithResponse Start or stop a plugin on a node
 	//
-	// Starts or stops the plugin; the state survives restarts. Code 110 when it already runs, 111 when it does not run, 102 with message `unknown` when there is no such plugin. Both prefixes, `emq_` and `emqx_`, are taken. A node name that the cluster does not know answers 404 with an empty body.
+	// Starts or stops the plugin. The state persists across restarts. The name may have the prefix `emq_` or `emqx_`. Returns code 110 if the plugin is already running, 111 if it is already stopped, and 102 with the message `unknown` if it does not exist. An unknown node returns 404 with an empty body.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -5540,7 +5540,7 @@ type ClientWithResponsesInterface interface {
 
 	// ListNodeSessionsWithResponse List the sessions of a node
 	//
-	// Sessions held by the node: those of connected clients and the persistent ones of clients that are away. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows. A page or size that is not a number, or a size below 1, answers 404 with an empty body. A node name that the cluster does not know answers 404 with an empty body.
+	// Lists the node's sessions, including the persistent sessions of offline clients. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A non-numeric page or size, or a size below 1, returns 404 with an empty body. An unknown node returns 404 with an empty body.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -5549,7 +5549,7 @@ type ClientWithResponsesInterface interface {
 
 	// LookupNodeSessionWithResponse Find a session on a node
 	//
-	// The session of that client id, if the node holds it. No match is success with an empty `objects` list. A node name that the cluster does not know answers 404 with an empty body.
+	// Returns the session with this client ID, if the node has it. If nothing matches, `objects` is empty. An unknown node returns 404 with an empty body.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -5558,7 +5558,7 @@ type ClientWithResponsesInterface interface {
 
 	// ListNodeSubscriptionsWithResponse List the subscriptions of a node
 	//
-	// One row for each client and topic filter on the node. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows. A page or size that is not a number, or a size below 1, answers 404 with an empty body. A node name that the cluster does not know answers 404 with an empty body.
+	// Returns one row for each client and topic filter on the node. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A non-numeric page or size, or a size below 1, returns 404 with an empty body. An unknown node returns 404 with an empty body.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -5567,7 +5567,7 @@ type ClientWithResponsesInterface interface {
 
 	// LookupNodeSubscriptionsWithResponse List the subscriptions of a client on a node
 	//
-	// All subscriptions of that client, if the node holds its session. No match is success with an empty `objects` list. A node name that the cluster does not know answers 404 with an empty body.
+	// Returns all subscriptions of the client, if the node has its session. If nothing matches, `objects` is empty. An unknown node returns 404 with an empty body.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -5576,7 +5576,7 @@ type ClientWithResponsesInterface interface {
 
 	// ListRoutesWithResponse List the routes of the cluster
 	//
-	// One row for each topic filter and node. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows. A page or size that is not a number, or a size below 1, answers 404 with an empty body.
+	// Returns one row for each topic filter and node. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A non-numeric page or size, or a size below 1, returns 404 with an empty body.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -5585,7 +5585,7 @@ type ClientWithResponsesInterface interface {
 
 	// LookupRoutesWithResponse Find the routes of a topic filter
 	//
-	// Rows whose filter equals the given string; wildcards are not matched. Everything after `routes/` is the filter, a leading slash included: `routes//a` and `routes/%2Fa` both mean `/a`. No match is success with an empty `objects` list.
+	// Returns the routes whose filter equals the given string. Wildcards are not expanded. Everything after `routes/` is the filter, a leading slash included: `routes//a` and `routes/%2Fa` both mean `/a`. If nothing matches, `objects` is empty.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -5594,7 +5594,7 @@ type ClientWithResponsesInterface interface {
 
 	// LookupSessionWithResponse Find a session in the cluster
 	//
-	// The session of that client id, on whichever node. No match is success with an empty `objects` list.
+	// Returns the session with this client ID from whichever node has it. If nothing matches, `objects` is empty.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -5603,7 +5603,7 @@ type ClientWithResponsesInterface interface {
 
 	// LookupSubscriptionsWithResponse List the subscriptions of a client
 	//
-	// All subscriptions of that client, on whichever node. No match is success with an empty `objects` list.
+	// Returns all subscriptions of the client, on any node. If nothing matches, `objects` is empty.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -5612,7 +5612,7 @@ type ClientWithResponsesInterface interface {
 
 	// ListUsersWithResponse List the admin users
 	//
-	// Names and tags, never a password.
+	// Returns names and tags, but never passwords.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -5621,7 +5621,7 @@ type ClientWithResponsesInterface interface {
 
 	// CreateUserWithBodyWithResponse Create an admin user
 	//
-	// Code 104 when name or password is empty, 113 when the name is taken.
+	// Returns code 104 if the name or password is empty, and 113 if the user already exists.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -5630,7 +5630,7 @@ type ClientWithResponsesInterface interface {
 
 	// CreateUserWithResponse Create an admin user
 	//
-	// Code 104 when name or password is empty, 113 when the name is taken.
+	// Returns code 104 if the name or password is empty, and 113 if the user already exists.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -5639,7 +5639,7 @@ type ClientWithResponsesInterface interface {
 
 	// DeleteUserWithResponse Delete an admin user
 	//
-	// Code 106 for `admin`, which nobody can delete; code 105 when there is no such user.
+	// Returns code 106 for `admin`, which cannot be deleted, and 105 if the user does not exist.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -5648,7 +5648,7 @@ type ClientWithResponsesInterface interface {
 
 	// LookupUserWithResponse Show an admin user
 	//
-	// Name and tags of the user, or an empty list when there is none of that name.
+	// Returns the user's name and tags, or an empty list if the user does not exist.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -5657,7 +5657,7 @@ type ClientWithResponsesInterface interface {
 
 	// UpdateUserWithBodyWithResponse Change the tags of an admin user
 	//
-	// Only the tags change; a user name or password in the body is ignored. Code 105 when there is no such user.
+	// Changes only the tags, and ignores a username or password in the body. Returns code 105 if the user does not exist.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -5666,7 +5666,7 @@ type ClientWithResponsesInterface interface {
 
 	// UpdateUserWithResponse Change the tags of an admin user
 	//
-	// Only the tags change; a user name or password in the body is ignored. Code 105 when there is no such user.
+	// Changes only the tags, and ignores a username or password in the body. Returns code 105 if the user does not exist.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -8268,9 +8268,9 @@ func (r UpdateUserResponse) ContentType() string {
 	return ""
 }
 
-// AuthUserWithBodyWithResponse Check a user name and password
+// AuthUserWithBodyWithResponse Check a username and password
 //
-// Needs no credentials and makes no session: it only tells whether the pair is right. Code 103 when it is not, 104 when one of the two is empty. Too many failures answer 429.
+// Checks the credentials in the body without creating a login session, and needs no authentication itself. Returns code 103 if they are wrong and 104 if either is empty. Too many failures return HTTP 429.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -8283,9 +8283,9 @@ func (c *ClientWithResponses) AuthUserWithBodyWithResponse(ctx context.Context, 
 	return ParseAuthUserResponse(rsp)
 }
 
-// AuthUserWithResponse Check a user name and password
+// AuthUserWithResponse Check a username and password
 //
-// Needs no credentials and makes no session: it only tells whether the pair is right. Code 103 when it is not, 104 when one of the two is empty. Too many failures answer 429.
+// Checks the credentials in the body without creating a login session, and needs no authentication itself. Returns code 103 if they are wrong and 104 if either is empty. Too many failures return HTTP 429.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -8300,7 +8300,7 @@ func (c *ClientWithResponses) AuthUserWithResponse(ctx context.Context, body Aut
 
 // ChangePwdWithBodyWithResponse Change the password of an admin user
 //
-// Takes either pair of members, `new_pwd` with `old_pwd` or `password` with `oldpassword`; half a pair is code 107. The next request of the user needs the new password. Code 114 when the old password is wrong, 105 when there is no such user.
+// Send either `new_pwd` and `old_pwd`, or `password` and `oldpassword`. The new password applies from the user's next request. Returns code 107 for an incomplete pair, 114 if the old password is wrong, and 105 if the user does not exist.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -8315,7 +8315,7 @@ func (c *ClientWithResponses) ChangePwdWithBodyWithResponse(ctx context.Context,
 
 // ChangePwdWithResponse Change the password of an admin user
 //
-// Takes either pair of members, `new_pwd` with `old_pwd` or `password` with `oldpassword`; half a pair is code 107. The next request of the user needs the new password. Code 114 when the old password is wrong, 105 when there is no such user.
+// Send either `new_pwd` and `old_pwd`, or `password` and `oldpassword`. The new password applies from the user's next request. Returns code 107 for an incomplete pair, 114 if the old password is wrong, and 105 if the user does not exist.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -8330,7 +8330,7 @@ func (c *ClientWithResponses) ChangePwdWithResponse(ctx context.Context, usernam
 
 // KickClientWithResponse Disconnect a client
 //
-// Closes the network connection of the client at once and publishes its will; a persistent session stays. The answer comes after the connection has left the tables. Code 112, without a message, when nobody is connected under that id.
+// Closes the client's connection immediately and publishes its will. A persistent session is kept. The response is sent once the client is no longer listed. Returns code 112, without a message, if the client is not connected.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -8345,7 +8345,7 @@ func (c *ClientWithResponses) KickClientWithResponse(ctx context.Context, client
 
 // LookupClientWithResponse Find a client in the cluster
 //
-// The connected client of that id, on whichever node. No match is success with an empty `objects` list.
+// Returns the connected client with this ID from whichever node has it. If nothing matches, `objects` is empty.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -8358,9 +8358,9 @@ func (c *ClientWithResponses) LookupClientWithResponse(ctx context.Context, clie
 	return ParseLookupClientResponse(rsp)
 }
 
-// CleanAclCacheWithBodyWithResponse Forget a cached access decision
+// CleanAclCacheWithBodyWithResponse Drop a cached ACL decision
 //
-// Drops the cached publish decision of the client for exactly this topic string; the next publish asks the rules again.
+// Drops the client's cached publish decision for exactly this topic, so that the next publish checks the access rules again.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -8373,9 +8373,9 @@ func (c *ClientWithResponses) CleanAclCacheWithBodyWithResponse(ctx context.Cont
 	return ParseCleanAclCacheResponse(rsp)
 }
 
-// CleanAclCacheWithResponse Forget a cached access decision
+// CleanAclCacheWithResponse Drop a cached ACL decision
 //
-// Drops the cached publish decision of the client for exactly this topic string; the next publish asks the rules again.
+// Drops the client's cached publish decision for exactly this topic, so that the next publish checks the access rules again.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -8390,7 +8390,7 @@ func (c *ClientWithResponses) CleanAclCacheWithResponse(ctx context.Context, cli
 
 // GetConfigsWithResponse List the configuration of every node
 //
-// Settings that can be changed while the node runs, keyed by node name.
+// Returns the settings that can be changed at run time, keyed by node name.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -8405,7 +8405,7 @@ func (c *ClientWithResponses) GetConfigsWithResponse(ctx context.Context, reqEdi
 
 // UpdateConfigWithBodyWithResponse Change a setting on every node
 //
-// Takes effect at once and survives restarts. Code 102 without a message when the application has no such key or the value does not fit.
+// The change takes effect immediately and persists across restarts. Returns code 102 without a message if the application has no such key or the value is invalid.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -8420,7 +8420,7 @@ func (c *ClientWithResponses) UpdateConfigWithBodyWithResponse(ctx context.Conte
 
 // UpdateConfigWithResponse Change a setting on every node
 //
-// Takes effect at once and survives restarts. Code 102 without a message when the application has no such key or the value does not fit.
+// The change takes effect immediately and persists across restarts. Returns code 102 without a message if the application has no such key or the value is invalid.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -8435,7 +8435,7 @@ func (c *ClientWithResponses) UpdateConfigWithResponse(ctx context.Context, app 
 
 // ListNodesWithResponse Describe every node
 //
-// Name, release and uptime of each node of the cluster. A stopped member shows only its name and `node_status`.
+// Returns the name, release and uptime of each node. A stopped node has only its name and `node_status`.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -8450,7 +8450,7 @@ func (c *ClientWithResponses) ListNodesWithResponse(ctx context.Context, reqEdit
 
 // GetNodeWithResponse Describe one node
 //
-// The row of `list_nodes` for one node, without `name`. A node name that the cluster does not know answers 404 with an empty body.
+// Returns the row of `list_nodes` for one node, without `name`. An unknown node returns 404 with an empty body.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -8465,7 +8465,7 @@ func (c *ClientWithResponses) GetNodeWithResponse(ctx context.Context, node Node
 
 // ListListenersWithResponse List the listeners of every node
 //
-// Listeners that are open, with their real addresses. An object keyed by node name, or, with `management.v2_aggregates = array`, a list that holds that one object.
+// Returns the open listeners with their bound addresses. The result is an object keyed by node name. With `management.v2_aggregates = array`, that object is wrapped in a list.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -8480,7 +8480,7 @@ func (c *ClientWithResponses) ListListenersWithResponse(ctx context.Context, req
 
 // ListNodeListenersWithResponse List the listeners of a node
 //
-// Listeners that are open on the node, with their real addresses. A node name that the cluster does not know answers 404 with an empty body.
+// Returns the node's open listeners with their bound addresses. An unknown node returns 404 with an empty body.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -8495,7 +8495,7 @@ func (c *ClientWithResponses) ListNodeListenersWithResponse(ctx context.Context,
 
 // ListMetricsWithResponse Show the metrics of every node
 //
-// Counters since the start of each node. An object keyed by node name, or, with `management.v2_aggregates = array`, a list that holds that one object.
+// Returns each node's counters since its start. The result is an object keyed by node name. With `management.v2_aggregates = array`, that object is wrapped in a list.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -8510,7 +8510,7 @@ func (c *ClientWithResponses) ListMetricsWithResponse(ctx context.Context, reqEd
 
 // ListNodeMetricsWithResponse Show the metrics of a node
 //
-// Counters since the start of the node; every name is always present. A node name that the cluster does not know answers 404 with an empty body.
+// Returns the node's counters since its start. Every name is always present. An unknown node returns 404 with an empty body.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -8523,9 +8523,9 @@ func (c *ClientWithResponses) ListNodeMetricsWithResponse(ctx context.Context, n
 	return ParseListNodeMetricsResponse(rsp)
 }
 
-// ListMonitoringNodesWithResponse Show the figures of every node
+// ListMonitoringNodesWithResponse Show the resource usage of every node
 //
-// Memory, load, tasks, descriptors and connected clients of each node. A stopped member shows only its name and `node_status`.
+// Returns the memory, load, tasks, file descriptors and connected clients of each node. A stopped node has only its name and `node_status`.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -8538,9 +8538,9 @@ func (c *ClientWithResponses) ListMonitoringNodesWithResponse(ctx context.Contex
 	return ParseListMonitoringNodesResponse(rsp)
 }
 
-// GetMonitoringNodeWithResponse Show the figures of one node
+// GetMonitoringNodeWithResponse Show the resource usage of one node
 //
-// The row of `list_monitoring_nodes` for one node. A node name that the cluster does not know answers 404 with an empty body.
+// Returns the row of `list_monitoring_nodes` for one node. An unknown node returns 404 with an empty body.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -8555,7 +8555,7 @@ func (c *ClientWithResponses) GetMonitoringNodeWithResponse(ctx context.Context,
 
 // ListStatsWithResponse Show the statistics of every node
 //
-// Gauges and their high-water marks. An object keyed by node name, or, with `management.v2_aggregates = array`, a list that holds that one object.
+// Returns the gauges and their high-water marks. The result is an object keyed by node name. With `management.v2_aggregates = array`, that object is wrapped in a list.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -8570,7 +8570,7 @@ func (c *ClientWithResponses) ListStatsWithResponse(ctx context.Context, reqEdit
 
 // ListNodeStatsWithResponse Show the statistics of a node
 //
-// Gauges and their high-water marks; every name is always present. A node name that the cluster does not know answers 404 with an empty body.
+// Returns the gauges and their high-water marks. Every name is always present. An unknown node returns 404 with an empty body.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -8585,7 +8585,7 @@ func (c *ClientWithResponses) ListNodeStatsWithResponse(ctx context.Context, nod
 
 // MqttPublishWithBodyWithResponse Publish a message
 //
-// Delivers the message to the subscribers, at the smaller of its qos and theirs, and stores it when `retain` is set; an empty retained payload removes what was stored. Code 102 when the topic is empty, too long or has wildcards.
+// Delivers the message to each subscriber at the lower of the message's and the subscription's QoS. If `retain` is set, the message is retained, and an empty payload deletes the retained message. Returns code 102 if the topic is empty, is too long or contains wildcards.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -8600,7 +8600,7 @@ func (c *ClientWithResponses) MqttPublishWithBodyWithResponse(ctx context.Contex
 
 // MqttPublishWithResponse Publish a message
 //
-// Delivers the message to the subscribers, at the smaller of its qos and theirs, and stores it when `retain` is set; an empty retained payload removes what was stored. Code 102 when the topic is empty, too long or has wildcards.
+// Delivers the message to each subscriber at the lower of the message's and the subscription's QoS. If `retain` is set, the message is retained, and an empty payload deletes the retained message. Returns code 102 if the topic is empty, is too long or contains wildcards.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -8615,7 +8615,7 @@ func (c *ClientWithResponses) MqttPublishWithResponse(ctx context.Context, body 
 
 // MqttSubscribeWithBodyWithResponse Subscribe on behalf of a client
 //
-// Adds the filter to the session of the client, also of a persistent session whose client is away; retained messages are delivered. Repeating it with another qos replaces the qos. Wildcards are allowed. Code 102 with a message when the client has no session or the filter is malformed.
+// Adds a subscription to the session of a connected or offline client, and delivers matching retained messages. Subscribing again replaces the QoS. Wildcards are allowed. Returns code 102 with a message if the client has no session or the filter is malformed.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -8630,7 +8630,7 @@ func (c *ClientWithResponses) MqttSubscribeWithBodyWithResponse(ctx context.Cont
 
 // MqttSubscribeWithResponse Subscribe on behalf of a client
 //
-// Adds the filter to the session of the client, also of a persistent session whose client is away; retained messages are delivered. Repeating it with another qos replaces the qos. Wildcards are allowed. Code 102 with a message when the client has no session or the filter is malformed.
+// Adds a subscription to the session of a connected or offline client, and delivers matching retained messages. Subscribing again replaces the QoS. Wildcards are allowed. Returns code 102 with a message if the client has no session or the filter is malformed.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -8645,7 +8645,7 @@ func (c *ClientWithResponses) MqttSubscribeWithResponse(ctx context.Context, bod
 
 // MqttUnsubscribeWithBodyWithResponse Unsubscribe on behalf of a client
 //
-// Removes the filter from the session of the client. A filter that the session does not have is success. Code 102 when the client has no session.
+// Removes a subscription from the client's session, and succeeds even if the session does not have it. Returns code 102 if the client has no session.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -8660,7 +8660,7 @@ func (c *ClientWithResponses) MqttUnsubscribeWithBodyWithResponse(ctx context.Co
 
 // MqttUnsubscribeWithResponse Unsubscribe on behalf of a client
 //
-// Removes the filter from the session of the client. A filter that the session does not have is success. Code 102 when the client has no session.
+// Removes a subscription from the client's session, and succeeds even if the session does not have it. Returns code 102 if the client has no session.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -8673,9 +8673,9 @@ func (c *ClientWithResponses) MqttUnsubscribeWithResponse(ctx context.Context, b
 	return ParseMqttUnsubscribeResponse(rsp)
 }
 
-// ListNodeSessionsAliasWithResponse List the sessions of a node (as first spelt)
+// ListNodeSessionsAliasWithResponse List the sessions of a node (alternative path)
 //
-// The same as `list_node_sessions`, under the path that the definition in the first document spells `node/`.
+// The same as `list_node_sessions`. The EMQ documentation also spells the path with `node/`.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -8688,9 +8688,9 @@ func (c *ClientWithResponses) ListNodeSessionsAliasWithResponse(ctx context.Cont
 	return ParseListNodeSessionsAliasResponse(rsp)
 }
 
-// LookupNodeSessionAliasWithResponse Find a session on a node (as first spelt)
+// LookupNodeSessionAliasWithResponse Find a session on a node (alternative path)
 //
-// The same as `lookup_node_session`, under the path spelt `node/`.
+// The same as `lookup_node_session`, with `node/` in the path.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -8703,9 +8703,9 @@ func (c *ClientWithResponses) LookupNodeSessionAliasWithResponse(ctx context.Con
 	return ParseLookupNodeSessionAliasResponse(rsp)
 }
 
-// SwitchPluginWithBodyWithResponse Start or stop a plugin on the answering node
+// SwitchPluginWithBodyWithResponse Start or stop a plugin on the local node
 //
-// The same as `switch_node_plugin` for the node that answers.
+// The same as `switch_node_plugin`, for the node that receives the request.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -8718,9 +8718,9 @@ func (c *ClientWithResponses) SwitchPluginWithBodyWithResponse(ctx context.Conte
 	return ParseSwitchPluginResponse(rsp)
 }
 
-// SwitchPluginWithResponse Start or stop a plugin on the answering node
+// SwitchPluginWithResponse Start or stop a plugin on the local node
 //
-// The same as `switch_node_plugin` for the node that answers.
+// The same as `switch_node_plugin`, for the node that receives the request.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -8735,7 +8735,7 @@ func (c *ClientWithResponses) SwitchPluginWithResponse(ctx context.Context, name
 
 // ListNodeAlarmsWithResponse List the alarms of a node
 //
-// Alarms that are raised now; an empty list when there are none. A node name that the cluster does not know answers 404 with an empty body.
+// Returns the active alarms. An unknown node returns 404 with an empty body.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -8750,7 +8750,7 @@ func (c *ClientWithResponses) ListNodeAlarmsWithResponse(ctx context.Context, no
 
 // ListNodeClientsWithResponse List the clients of a node
 //
-// Clients that are connected to the node now. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows. A page or size that is not a number, or a size below 1, answers 404 with an empty body. A node name that the cluster does not know answers 404 with an empty body.
+// Lists the clients that are connected to the node. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A non-numeric page or size, or a size below 1, returns 404 with an empty body. An unknown node returns 404 with an empty body.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -8765,7 +8765,7 @@ func (c *ClientWithResponses) ListNodeClientsWithResponse(ctx context.Context, n
 
 // LookupNodeClientWithResponse Find a client on a node
 //
-// The connected client of that id, if it is on the node. No match is success with an empty `objects` list. A node name that the cluster does not know answers 404 with an empty body.
+// Returns the connected client with this ID, if it is on the node. If nothing matches, `objects` is empty. An unknown node returns 404 with an empty body.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -8780,7 +8780,7 @@ func (c *ClientWithResponses) LookupNodeClientWithResponse(ctx context.Context, 
 
 // GetNodeConfigsWithResponse List the configuration of a node
 //
-// Settings that can be changed while the node runs. A node name that the cluster does not know answers 404 with an empty body.
+// Returns the settings that can be changed at run time. An unknown node returns 404 with an empty body.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -8795,7 +8795,7 @@ func (c *ClientWithResponses) GetNodeConfigsWithResponse(ctx context.Context, no
 
 // UpdateNodeConfigWithBodyWithResponse Change a setting on one node
 //
-// As `update_config`, for one node only. A node name that the cluster does not know answers 404 with an empty body.
+// The same as `update_config`, for one node only. An unknown node returns 404 with an empty body.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -8810,7 +8810,7 @@ func (c *ClientWithResponses) UpdateNodeConfigWithBodyWithResponse(ctx context.C
 
 // UpdateNodeConfigWithResponse Change a setting on one node
 //
-// As `update_config`, for one node only. A node name that the cluster does not know answers 404 with an empty body.
+// The same as `update_config`, for one node only. An unknown node returns 404 with an empty body.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -8825,7 +8825,7 @@ func (c *ClientWithResponses) UpdateNodeConfigWithResponse(ctx context.Context, 
 
 // GetPluginConfigsWithResponse Show the settings of a plugin
 //
-// Raw values as configured. `required` marks the keys of the configuration; the others are known but not set. An unknown plugin answers 404.
+// Returns the values as they were written. `required` is true for keys that are set, and false for keys that are only known. An unknown plugin returns code 102 with the message `unknown`.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -8840,7 +8840,7 @@ func (c *ClientWithResponses) GetPluginConfigsWithResponse(ctx context.Context, 
 
 // UpdatePluginConfigsWithBodyWithResponse Replace the settings of a plugin
 //
-// Replaces the whole set; an active plugin is restarted before the answer is sent. Code 102 for an unknown plugin, key or value.
+// Replaces all settings of the plugin. An active plugin is restarted before the response is sent. Returns code 102 for an unknown plugin, an unknown key or an invalid value.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -8855,7 +8855,7 @@ func (c *ClientWithResponses) UpdatePluginConfigsWithBodyWithResponse(ctx contex
 
 // UpdatePluginConfigsWithResponse Replace the settings of a plugin
 //
-// Replaces the whole set; an active plugin is restarted before the answer is sent. Code 102 for an unknown plugin, key or value.
+// Replaces all settings of the plugin. An active plugin is restarted before the response is sent. Returns code 102 for an unknown plugin, an unknown key or an invalid value.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -8870,7 +8870,7 @@ func (c *ClientWithResponses) UpdatePluginConfigsWithResponse(ctx context.Contex
 
 // ListNodePluginsWithResponse List the plugins of a node
 //
-// Sorted by name. A node name that the cluster does not know answers 404 with an empty body.
+// Sorted by name. An unknown node returns 404 with an empty body.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -8885,7 +8885,7 @@ func (c *ClientWithResponses) ListNodePluginsWithResponse(ctx context.Context, n
 
 // SwitchNodePluginWithBodyWithResponse Start or stop a plugin on a node
 //
-// Starts or stops the plugin; the state survives restarts. Code 110 when it already runs, 111 when it does not run, 102 with message `unknown` when there is no such plugin. Both prefixes, `emq_` and `emqx_`, are taken. A node name that the cluster does not know answers 404 with an empty body.
+// Starts or stops the plugin. The state persists across restarts. The name may have the prefix `emq_` or `emqx_`. Returns code 110 if the plugin is already running, 111 if it is already stopped, and 102 with the message `unknown` if it does not exist. An unknown node returns 404 with an empty body.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -8900,7 +8900,7 @@ func (c *ClientWithResponses) SwitchNodePluginWithBodyWithResponse(ctx context.C
 
 // SwitchNodePluginWithResponse Start or stop a plugin on a node
 //
-// Starts or stops the plugin; the state survives restarts. Code 110 when it already runs, 111 when it does not run, 102 with message `unknown` when there is no such plugin. Both prefixes, `emq_` and `emqx_`, are taken. A node name that the cluster does not know answers 404 with an empty body.
+// Starts or stops the plugin. The state persists across restarts. The name may have the prefix `emq_` or `emqx_`. Returns code 110 if the plugin is already running, 111 if it is already stopped, and 102 with the message `unknown` if it does not exist. An unknown node returns 404 with an empty body.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -8915,7 +8915,7 @@ func (c *ClientWithResponses) SwitchNodePluginWithResponse(ctx context.Context, 
 
 // ListNodeSessionsWithResponse List the sessions of a node
 //
-// Sessions held by the node: those of connected clients and the persistent ones of clients that are away. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows. A page or size that is not a number, or a size below 1, answers 404 with an empty body. A node name that the cluster does not know answers 404 with an empty body.
+// Lists the node's sessions, including the persistent sessions of offline clients. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A non-numeric page or size, or a size below 1, returns 404 with an empty body. An unknown node returns 404 with an empty body.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -8930,7 +8930,7 @@ func (c *ClientWithResponses) ListNodeSessionsWithResponse(ctx context.Context, 
 
 // LookupNodeSessionWithResponse Find a session on a node
 //
-// The session of that client id, if the node holds it. No match is success with an empty `objects` list. A node name that the cluster does not know answers 404 with an empty body.
+// Returns the session with this client ID, if the node has it. If nothing matches, `objects` is empty. An unknown node returns 404 with an empty body.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -8945,7 +8945,7 @@ func (c *ClientWithResponses) LookupNodeSessionWithResponse(ctx context.Context,
 
 // ListNodeSubscriptionsWithResponse List the subscriptions of a node
 //
-// One row for each client and topic filter on the node. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows. A page or size that is not a number, or a size below 1, answers 404 with an empty body. A node name that the cluster does not know answers 404 with an empty body.
+// Returns one row for each client and topic filter on the node. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A non-numeric page or size, or a size below 1, returns 404 with an empty body. An unknown node returns 404 with an empty body.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -8960,7 +8960,7 @@ func (c *ClientWithResponses) ListNodeSubscriptionsWithResponse(ctx context.Cont
 
 // LookupNodeSubscriptionsWithResponse List the subscriptions of a client on a node
 //
-// All subscriptions of that client, if the node holds its session. No match is success with an empty `objects` list. A node name that the cluster does not know answers 404 with an empty body.
+// Returns all subscriptions of the client, if the node has its session. If nothing matches, `objects` is empty. An unknown node returns 404 with an empty body.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -8975,7 +8975,7 @@ func (c *ClientWithResponses) LookupNodeSubscriptionsWithResponse(ctx context.Co
 
 // ListRoutesWithResponse List the routes of the cluster
 //
-// One row for each topic filter and node. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows. A page or size that is not a number, or a size below 1, answers 404 with an empty body.
+// Returns one row for each topic filter and node. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A non-numeric page or size, or a size below 1, returns 404 with an empty body.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -8990,7 +8990,7 @@ func (c *ClientWithResponses) ListRoutesWithResponse(ctx context.Context, params
 
 // LookupRoutesWithResponse Find the routes of a topic filter
 //
-// Rows whose filter equals the given string; wildcards are not matched. Everything after `routes/` is the filter, a leading slash included: `routes//a` and `routes/%2Fa` both mean `/a`. No match is success with an empty `objects` list.
+// Returns the routes whose filter equals the given string. Wildcards are not expanded. Everything after `routes/` is the filter, a leading slash included: `routes//a` and `routes/%2Fa` both mean `/a`. If nothing matches, `objects` is empty.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -9005,7 +9005,7 @@ func (c *ClientWithResponses) LookupRoutesWithResponse(ctx context.Context, topi
 
 // LookupSessionWithResponse Find a session in the cluster
 //
-// The session of that client id, on whichever node. No match is success with an empty `objects` list.
+// Returns the session with this client ID from whichever node has it. If nothing matches, `objects` is empty.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -9020,7 +9020,7 @@ func (c *ClientWithResponses) LookupSessionWithResponse(ctx context.Context, cli
 
 // LookupSubscriptionsWithResponse List the subscriptions of a client
 //
-// All subscriptions of that client, on whichever node. No match is success with an empty `objects` list.
+// Returns all subscriptions of the client, on any node. If nothing matches, `objects` is empty.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -9035,7 +9035,7 @@ func (c *ClientWithResponses) LookupSubscriptionsWithResponse(ctx context.Contex
 
 // ListUsersWithResponse List the admin users
 //
-// Names and tags, never a password.
+// Returns names and tags, but never passwords.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -9050,7 +9050,7 @@ func (c *ClientWithResponses) ListUsersWithResponse(ctx context.Context, reqEdit
 
 // CreateUserWithBodyWithResponse Create an admin user
 //
-// Code 104 when name or password is empty, 113 when the name is taken.
+// Returns code 104 if the name or password is empty, and 113 if the user already exists.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -9065,7 +9065,7 @@ func (c *ClientWithResponses) CreateUserWithBodyWithResponse(ctx context.Context
 
 // CreateUserWithResponse Create an admin user
 //
-// Code 104 when name or password is empty, 113 when the name is taken.
+// Returns code 104 if the name or password is empty, and 113 if the user already exists.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -9080,7 +9080,7 @@ func (c *ClientWithResponses) CreateUserWithResponse(ctx context.Context, body C
 
 // DeleteUserWithResponse Delete an admin user
 //
-// Code 106 for `admin`, which nobody can delete; code 105 when there is no such user.
+// Returns code 106 for `admin`, which cannot be deleted, and 105 if the user does not exist.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -9095,7 +9095,7 @@ func (c *ClientWithResponses) DeleteUserWithResponse(ctx context.Context, userna
 
 // LookupUserWithResponse Show an admin user
 //
-// Name and tags of the user, or an empty list when there is none of that name.
+// Returns the user's name and tags, or an empty list if the user does not exist.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -9110,7 +9110,7 @@ func (c *ClientWithResponses) LookupUserWithResponse(ctx context.Context, userna
 
 // UpdateUserWithBodyWithResponse Change the tags of an admin user
 //
-// Only the tags change; a user name or password in the body is ignored. Code 105 when there is no such user.
+// Changes only the tags, and ignores a username or password in the body. Returns code 105 if the user does not exist.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -9125,7 +9125,7 @@ func (c *ClientWithResponses) UpdateUserWithBodyWithResponse(ctx context.Context
 
 // UpdateUserWithResponse Change the tags of an admin user
 //
-// Only the tags change; a user name or password in the body is ignored. Code 105 when there is no such user.
+// Changes only the tags, and ignores a username or password in the body. Returns code 105 if the user does not exist.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -11968,7 +11968,7 @@ func ParseUpdateUserResponse(rsp *http.Response) (*UpdateUserResponse, error) {
 
 // ServerInterface represents all server handlers.
 type ServerInterface interface {
-	// AuthUser Check a user name and password
+	// AuthUser Check a username and password
 	// (POST /auth)
 	AuthUser(ctx echo.Context) error
 	// ChangePwd Change the password of an admin user
@@ -11980,7 +11980,7 @@ type ServerInterface interface {
 	// LookupClient Find a client in the cluster
 	// (GET /clients/{clientid})
 	LookupClient(ctx echo.Context, clientid Clientid) error
-	// CleanAclCache Forget a cached access decision
+	// CleanAclCache Drop a cached ACL decision
 	// (PUT /clients/{clientid}/clean_acl_cache)
 	CleanAclCache(ctx echo.Context, clientid Clientid) error
 	// GetConfigs List the configuration of every node
@@ -12007,10 +12007,10 @@ type ServerInterface interface {
 	// ListNodeMetrics Show the metrics of a node
 	// (GET /monitoring/metrics/{node})
 	ListNodeMetrics(ctx echo.Context, node Node) error
-	// ListMonitoringNodes Show the figures of every node
+	// ListMonitoringNodes Show the resource usage of every node
 	// (GET /monitoring/nodes)
 	ListMonitoringNodes(ctx echo.Context) error
-	// GetMonitoringNode Show the figures of one node
+	// GetMonitoringNode Show the resource usage of one node
 	// (GET /monitoring/nodes/{node})
 	GetMonitoringNode(ctx echo.Context, node Node) error
 	// ListStats Show the statistics of every node
@@ -12028,13 +12028,13 @@ type ServerInterface interface {
 	// MqttUnsubscribe Unsubscribe on behalf of a client
 	// (POST /mqtt/unsubscribe)
 	MqttUnsubscribe(ctx echo.Context) error
-	// ListNodeSessionsAlias List the sessions of a node (as first spelt)
+	// ListNodeSessionsAlias List the sessions of a node (alternative path)
 	// (GET /node/{node}/sessions)
 	ListNodeSessionsAlias(ctx echo.Context, node Node, params ListNodeSessionsAliasParams) error
-	// LookupNodeSessionAlias Find a session on a node (as first spelt)
+	// LookupNodeSessionAlias Find a session on a node (alternative path)
 	// (GET /node/{node}/sessions/{clientid})
 	LookupNodeSessionAlias(ctx echo.Context, node Node, clientid Clientid) error
-	// SwitchPlugin Start or stop a plugin on the answering node
+	// SwitchPlugin Start or stop a plugin on the local node
 	// (PUT /nodes/plugins/{name})
 	SwitchPlugin(ctx echo.Context, name Name) error
 	// ListNodeAlarms List the alarms of a node
@@ -15555,7 +15555,7 @@ func (response UpdateUser503JSONResponse) VisitUpdateUserResponse(w http.Respons
 
 // StrictServerInterface represents all server handlers.
 type StrictServerInterface interface {
-	// AuthUser Check a user name and password
+	// AuthUser Check a username and password
 	// (POST /auth)
 	AuthUser(ctx context.Context, request AuthUserRequestObject) (AuthUserResponseObject, error)
 	// ChangePwd Change the password of an admin user
@@ -15567,7 +15567,7 @@ type StrictServerInterface interface {
 	// LookupClient Find a client in the cluster
 	// (GET /clients/{clientid})
 	LookupClient(ctx context.Context, request LookupClientRequestObject) (LookupClientResponseObject, error)
-	// CleanAclCache Forget a cached access decision
+	// CleanAclCache Drop a cached ACL decision
 	// (PUT /clients/{clientid}/clean_acl_cache)
 	CleanAclCache(ctx context.Context, request CleanAclCacheRequestObject) (CleanAclCacheResponseObject, error)
 	// GetConfigs List the configuration of every node
@@ -15594,10 +15594,10 @@ type StrictServerInterface interface {
 	// ListNodeMetrics Show the metrics of a node
 	// (GET /monitoring/metrics/{node})
 	ListNodeMetrics(ctx context.Context, request ListNodeMetricsRequestObject) (ListNodeMetricsResponseObject, error)
-	// ListMonitoringNodes Show the figures of every node
+	// ListMonitoringNodes Show the resource usage of every node
 	// (GET /monitoring/nodes)
 	ListMonitoringNodes(ctx context.Context, request ListMonitoringNodesRequestObject) (ListMonitoringNodesResponseObject, error)
-	// GetMonitoringNode Show the figures of one node
+	// GetMonitoringNode Show the resource usage of one node
 	// (GET /monitoring/nodes/{node})
 	GetMonitoringNode(ctx context.Context, request GetMonitoringNodeRequestObject) (GetMonitoringNodeResponseObject, error)
 	// ListStats Show the statistics of every node
@@ -15615,13 +15615,13 @@ type StrictServerInterface interface {
 	// MqttUnsubscribe Unsubscribe on behalf of a client
 	// (POST /mqtt/unsubscribe)
 	MqttUnsubscribe(ctx context.Context, request MqttUnsubscribeRequestObject) (MqttUnsubscribeResponseObject, error)
-	// ListNodeSessionsAlias List the sessions of a node (as first spelt)
+	// ListNodeSessionsAlias List the sessions of a node (alternative path)
 	// (GET /node/{node}/sessions)
 	ListNodeSessionsAlias(ctx context.Context, request ListNodeSessionsAliasRequestObject) (ListNodeSessionsAliasResponseObject, error)
-	// LookupNodeSessionAlias Find a session on a node (as first spelt)
+	// LookupNodeSessionAlias Find a session on a node (alternative path)
 	// (GET /node/{node}/sessions/{clientid})
 	LookupNodeSessionAlias(ctx context.Context, request LookupNodeSessionAliasRequestObject) (LookupNodeSessionAliasResponseObject, error)
-	// SwitchPlugin Start or stop a plugin on the answering node
+	// SwitchPlugin Start or stop a plugin on the local node
 	// (PUT /nodes/plugins/{name})
 	SwitchPlugin(ctx context.Context, request SwitchPluginRequestObject) (SwitchPluginResponseObject, error)
 	// ListNodeAlarms List the alarms of a node
@@ -17124,275 +17124,277 @@ func (sh *strictHandler) UpdateUser(ctx echo.Context, username Username) error {
 // const string: with thousands of chunks the chained `+` fold is several
 // times slower for the Go compiler than parsing a slice literal.
 var swaggerSpec = []string{
-	"7H1rc9s4suhfQXF3ambuMnrZziRKTd3jcbKzOWsnGTs5c7cmORJMQhLXFKEQkGVtyv/9FhogCJKgxJed",
-	"TOIviUUSDaDRLzQa3Z8cjy5XNCIRZ874k0Nu8HIVEvj7etTDa74Qf7L1conjrTN23jESozMc4TlZkoij",
-	"Pjpe8wWJeOBhTtCxvwwiJD5yXOcah2simnvUJ8544DoxYeuQO+M/PtzeukkHvZh8XBPGO+hohRnb0Nh3",
-	"xumfrrNmJI7wkjhjhxPGJ+K3owbgLXA0J5PVxt/X/Rn1g9nW6Bi9SbuoMNW0p6oTrtYjDX37tI2nEdno",
-	"X8lwwoBEuSGcwDOG+uic8Dgg1wRhJB+iIEJ8QdBJuGZ8z+p+cujlv4knKOqPT44XEhxNGGHMGfN4TVxH",
-	"dj0JxMhOJsPDp6Ph4dHh8PCnw4HjOh6NIuJx4k8wd8bOaDD86dHg8NHwEA0PxgdH4+GR4zrBCvt+DDCd",
-	"4ein3qA36A0d17kiZIXD4Jo448cD11nRmDvjo8HTowPXWcWU08k1iZ3xYYYo1pFPZkFEfOf2w20GPRM5",
-	"eOyFEw97C1KGrpOQ4Bjwc3xyiugMYXSxIl4wC4jfAIEpzVhHYaefrkbD6SrwFKtkiWVyFXhXZZ0+D5ha",
-	"ua4mv9S8MIngI7PjV9QnOUIVj75n6GU0o3vI08ec8ADW3iSvw/FwOD4S5CX6mzCO+VoQ2Pk6ioJo7rgO",
-	"5atJTEKCmWh7Pnzaf9I7cFyHbZlPmBc7Y+fF2W/o/wmhs1I9DNGCrmPmouFPaBlEa07E308QIx6NfCaG",
-	"SmIW0EiMpjfsDZ1bOwKYHQOnAeMIhyGSD+pgejcmDp4ITEgWIcuP/2XyWTsE7UfPLuxo+qBRwGkcRPNJ",
-	"GDBOIhLnUPQmXM+DKIOkU/3lbhLJTligCnseWXEq+hi5jreOY8magdSdA9eRoxBzejJ4Ima9xDfpB0fD",
-	"kZJBHg2dseNjtrikOPbHC85XAkeLNffpJpp4dB1JRnAz3Q4f7+s3GfB4OHxSHMFwMDocDDKDWH7kfMy9",
-	"brofQOeD8R30fbinaxvCHx8Wu9uwTmb6pGSGxQ4ZCzua32G1+bGm3Q2thPRk8GRQpWO8Cuwda41qsOtS",
-	"CG0vx6xn8iHqo18JR8kvob0S2VaPZT85l1tOWD8mHgmuiQ9fy0cMLJ+B6ywJY3hOWN+P6WqlvtEPP1I2",
-	"yDbPviqC+UjZsLzF0N5iVNr7qBzWyALL/nFMOAbjZnxgPNWtV9i7Ipz1hfLGQr3nnhEv+52v9Xzm8SqI",
-	"5jH5aHnGVtmH60vsXfWXAWNqpLk3mVnk3hVGvVpfig1MCTh4VQYPXtoAhgFblLaCl7ZWMfFKRiHelIET",
-	"7+zQwlJo4Q5oYRGa9ePCVwwQnH/EvDi4JJmn68jyKTzUH99aWL6SBRdJC07YFQHjQkLs5viM7KLYH4KR",
-	"MBIGCvw8EqKs93Skfh/B60Eiz2a+UOVHjwVXLGm8nXDKsRBoj5/2hk/PHP18DcvgHD7tjQ7PurOJVjH1",
-	"CGMTfI2DEF+GxBmPHo+Gh4fpK9nzweCgBKMVDR/9ldwMCMzvMww/j7L4rErxi9T692nV3KH99plN13sz",
-	"2D+U8GlNi2c/iz5YNw/WzYN185msGyuLC82fY/ALbcgoHjceVGVzJY76SsYMXP1kiW/Ut5IFjE/0I/0N",
-	"XQvRYHwhHyTvGWEsoJH5hX6kv0mQEGc+M57mvlzxPMjM8+RrcDian6kH8n0Juis5w75PLcmafjGbZTns",
-	"PT3IWpZPnhqWpXrd1LJ88rksS4vKakDKTffoD+SdoP8j5xMlgvNmgtRqqI/eyPfo7Le3b5F6XtGZboC3",
-	"nx/U6WbnAc4KbwVPOGNnQcKQOq7zkUpOkuvmjGc4ZMS1njTAOA1xm6FBE7+oj05igrnYN5ovaqBDd2NH",
-	"SP3udqIlQYJt1sDgdU/kaFRNg/z5D+MM9LAy/GjJnzyqip5kY7ASRC4W6I7wNRofDRrg6/Dp44OnFfEl",
-	"eG9OJiz4j5D4IGo4DifReqkoT/xS88zgdgX+ggnbBNxblLkSLjiOef+C0xXCSD6uxmzFLuwMV7kr7HHA",
-	"kliRYh/7D4GSRzW8IbJDJbjgKEvx/9gx4hICGqFNwBeKCF/6fePEPlXuE7zmC0XQgZ874zpw5Oa1co/9",
-	"45NT2es/3r59g47fvLR0prasrTqSnfx7wy3w5dOO5nH6/PiNpY/Qx6vuOjmj0Zw+/8XSz1K86bCj7cVv",
-	"p7Zutuxj2F03byjj85jY+1rNO+3rnPgBs3QTq+cdkNk7JeJ2cZAWg7V7PKHHb9CvmJMN3mYBe3QPkUk1",
-	"kAX34uw39Du5RM8TF1EWpm88rjlQAXlB6RVsYMI1zgIO13gi3taHe/r72ejMjoFwsxwtMxCFeqqCgjPq",
-	"r0OSI4ylfthg6lJSo7dkuQoxJ1nISqXw9GW9VTsnHo1S9WJAjsWb+iM+J8LwJXEJTPmyEXGdyx1PnAep",
-	"n9YcqbDsH128shMAazD1C06XK/RGeUutCGDik2Zk8Du5FGRuBbshlyU8kLE/1H4vZ+KrTWDWvlZPGxnY",
-	"eIMDLvbQ4EQyrDM3feUJPJS8i0mYe1XbBIVtym6DPZqFwXzBJx/XZE1y/S3xzST5IP9KbgUn2qNrfVsE",
-	"mrPkk6136VpoQ00/68SYf1gb69o03jVk/B27987pimZeVHaC7t6j1dl2/1V+3s9/2QwP4GfKTv0cXE9Z",
-	"iQLPmofQysPzgltQexLg/5TJpPOrZFR6JdSTWoPauQ57Rtkt4huI88bof5AbO2V6XTFgEQFyu1zLj9UN",
-	"zydzEDuJiU9CkufmYlT+c/iq9k0H6GG98vH+Hopx/y+jGY2XuLp/0+it+W2Dkl45njNn7GDxoWP0x/b1",
-	"oHnS6ENQxD7vi9lhwHiMOY2z1zrUWMzZs4lkmr23Sny/0Vom8CvfXintx357Q016LT/ecYWFwCWayQwH",
-	"IcldYnkRx9QW6TwcpIflzthJdtiIiO9tYO2TLII3prKJKZxRFVdJgb/E/kQxaLUxj8wxX+MwENSNAMQY",
-	"4f5fkBhrEXz1sSfHFjeG1sL9v2iQHo1mwXyyjq4iuokmV2RbeejlIKoOD3pzItpja2+RvnCGenhSfE0k",
-	"lisO7LGJU2iJPBxFlKNLgiRAX3dwFXhXydArdjDUM18GjAlluMIxXlYd3k/m8KAlk0Q6RgoeWuLIFwJh",
-	"i+T7Mfrje1i87z/ogUeUT/7NaGWsPDW7/YX6WyQwIiCMEebocssJGgnNJeyJS+pvxyiIgCKRt8Ax9jiJ",
-	"0ff0e/DZBJzEOERCzaMfyM2KeMIoQN/H3/+oBwhDn/DtilQd4hMLZkT7BD3QQAxRIQMt1wwWFSPG4yCa",
-	"uwhHPgoYzCFaLy9JjFJaUq4VgTjGccwrS5bh0ByY2b4cdFUWyLgJcuBqjnKQofswJtjflo204SjTwwkN",
-	"qR7vZAVe0tYOss3g9DFoq/GdqNOMMYroZcIyM7qOUnwWOqo6atPak9DN3Y+GD0YPuQlY/pSwnA4yehCU",
-	"tiIGBHBsoBvowptUn293qURptdVbhKPCDIqIN+FWHb4a740GAgp9QkO/eFm2HL+H5uheh36JqZGBXXWE",
-	"EdnIoQB+9cCciK6Ignxj3LqdjCYHO420SrZfHmIl888+avNSrjn+3E3dG200WDYP/6AcydfruPr2IAfS",
-	"PoedoKU1svzIeQ+HId1McESj7ZKujRVyQE7nZsHajN96LW+1kk4HzgUafcwxX23BERGtl3CqLjoK6VyM",
-	"gNGQ9EJyTUJjnBscQ0AVuKJLwUm1qQHKuXvhZBaEhvvKIdzrYy+E6e6BmBmghhfRJeYZEw8wXB9W6boI",
-	"4b8HXBBxMoedhwHxMqZXJO6xLZuI9/E1NrH4eFB7iHCbeYK9sDC4ZGN+UwhLm+A4xtuy4LR9W8kO4s8O",
-	"8vFnB3/u+DMtEyAmKhPrmgmjUNHBF/p1NUmTh1oS+rETuqH+Bbh/s8lPo9Hlof/k8GhmWAL932kcpmIT",
-	"fNQ4xPEyJ3SO5bM9pALdgd9rsgjmi8kGcxIvcXzVKzqcqAee0Z0OOkauSRzwrSFwXGNQ0BMKSYQeD4bo",
-	"/XowOCAo2zF6DHeXeMBDwSm/QYvcYKDJI2iCRBsnXV8jiqqy676hS862SuCUGxRXK2V1OcDulV0R7v1o",
-	"PKPfVmrvQct9vVpOUorazHVDKz5hgr/0ICDHzoLzVU/F6Hx0xPcf10EsNszy/CEZmPhu3O9n7/T1xTz6",
-	"kAxITH5/B70l4Qvq7+hnRcXuqhow6d7YASyJpPv5O89NNlc/f7d2E0v65+/e7OmLrVckbo4aaC59stW6",
-	"6QRBKbSmGNq3Al7Ygly8sBr4/biYE14R1F5EYM8jjP383XGGUEz0yOjcn7/DLmiqn7/jpYzaqZaygm6g",
-	"qIrLt3eZ3PJFkch3y1HdEKWuTSztFz/uDmFjGWpOglSTFK5VLlTkf3cXtyuudnfx8A5ezRKKjKQuejVU",
-	"cHNDr6cF/M5g7d3OxRsZizBhIc7fapHhB90FQRTNSbXDKmIoCRNoEgIQk3ASkkjtFHed4tts4Pw5/pNH",
-	"g8ePRk/RcDAeHI2HB8KUIGFwTeLJks2hExLJPUjyW5/zJ6PInu0fjFxnKVtk7t3KR0mbnPk/MLAGVNzY",
-	"Tfap2rml6AzonXB1bgwG1ad8XPBqFSZBwXyBOZxVXJEtuiQhjeYMceoitvYWCDM0ldbYtAfBEOBHA4GR",
-	"eFpXK4taYN6CLLHoeRlEpySa84WMHICjmMQaFsPV0fqFUcItKU/lOfNdtCKxRyL+yCcCPT6ikUeeoRhv",
-	"ELABYQjHBHF8RSIx7hWOOaIzFPCSkRv3BFoMfx3HKoYmP/43eJ6cAD1DAzgWEvjdoCXBERrqUX1ck9iI",
-	"FE0hmuPwyQwDJaSjSKzsW9e5eTSnj1T7k3Uci67Fc/moMDAZ/CtelqBGBX83R0uSliTb8SvqE+j2GZr+",
-	"1xQtsaA4WEEao+l3hwMgMpUr0yKTbCOVQW7NR2qESOWHe043DM1ojAj2Fkh8WLZmKRDrmo2EpAiiYJlE",
-	"Xu1cQLF4FwKWGJ0MzG2whKskpLc5anQUgYUv4R2aBSEncVXWTDnSRdO/TRHjeMsQRqtwzRAL5pGLpn+Z",
-	"6hPV6XejgzKpI4fWZnKpBC1QKV7CCS+OkDy5F5+WjMO4KdF0KLcg5Vc0YjK28BU9JRDPDnog4uruIk5l",
-	"dl+fuesu/hqTmTN2/tJP08725VvW/zsOwnVMZFfZqb5dEOTJuD20wAxFFIXQOYroxkWMoojyRRDNkYcj",
-	"sSbykMbvoRPBysMBSLEFNIHBnxMebx8dz7gcfy6WXeYeRJwiofbRJZlRIbEXBEXkhiPMOVmuQFxnkFfK",
-	"NzCjV5T/HU7lCv29kydzSCyZi6StKCSNkBmu+AMDU0sVqMMzeuitij5AAUNiQNueYMW3lJ7i2CboxffK",
-	"ltPtQvFpLEBHaIjOgl92gD3D0VYtErNApxQtcbRFMmQIhRTu2M1iukR8ETCkLj1aO/jci/OW0ouQbirg",
-	"zA98OGHFcRxcy5jeYFm6GO8iYerTOPgPsSz8SUx8odpxKAVPEtNCYwQnovtR9fvvvz8y8yIX+5j+glng",
-	"oXOCw+XP74WquhF7Rx7TEAlZSOL3zjSLrQLnCwwpLhXvj73wbSJyVzFdkZgHkiK0JN7F59BWCC9HypRE",
-	"HP2hmn/QayQtcIFHcNmfBowfR2wjyQKH4esZGOc0IuqvXd1qEBdr2LCCR6GSPPpw+0FpPjUuC6jiswJy",
-	"PGVr7OpTNRZSy7k1zeqAE3mMsXeK5+BFTVAoT8vyiPYSawTAlyL8XHJEdhrSBM7RSO4IZPcwT6mHw7fB",
-	"EqaYHot8kr7T8R/G+YgMExAbp0AQeGiMNe1ab1Usw1KHJZ8smtVECFjXeihJsxR0dn42hJ2AxtGXFQt8",
-	"+DoiScQY31C0wkHMXLRZ0BAsoyyOdZBAQeeTDUp8Fc/QnBImb0tOVfgAcLKM2s2FkxbWKw3kyJlsMWFi",
-	"K2PtRg2sVjerUpzs7Cp5WL2v8o52oa1uP7e2xZfXvZ/v2xz2bMOWjV8n3oY8v9H0RSUhIMFVkQIJ5A+l",
-	"M1KDai50M2DaC94ScPbn3QrgyrNsIGxl+zdqd54bdObKzY69O8IMYXZFTCIzdm4dklHNzeiegRmXfayw",
-	"1LUdji+lpNS23KAcWjmymBTCmCMx/GdoAGPFkbSuqvWSX19zhdzMHjudW2ZkbgXWE4Nty3ewQ++I6bKw",
-	"LA/vm92k76ghr53bbP1jpNO3KJFd1Mymzzff/vcF4QsiKy8okQ90L0kMQVOkvNIGL1xSKt44txn/cRUU",
-	"vHwOjTI5Z2qYXkYemgIq5IvEYlkR6Vko6C4jZU0exD8JWSF4J1hY5fPvyctokrUeHx0dHO1jaJkFp8DK",
-	"VLpozMHVhJsm1CmaJeoWO4RQjNGB2H2BIj/oDV10KH4e9Ibi7yPx91FvkOnf7PvA1rfp09m/ykkmjCKx",
-	"a2pxTQdPuqwKe5mTCnPm5vrl6Kicdd6VOqRk9LHySqVM8AxN9bXBKdosSIQCjub4mqCIRsRuE8HpprSp",
-	"i5JF3bwptNLnEsU9vLwPgRni5Ia7CIeMAltK3cmk11syIutZjT4T82IASXdWTMHwX0Rc7kryYoYRDndA",
-	"EoeO4bFCm0UQKncG9QmK13I8WQR0e1pSwGMazlJA5XalVxem/0z3EjDEViTkKAyuiPT4UKm6N0FMSqRH",
-	"rXU8odE1iYV0hg/GoMLBQIDEty7y1XE4PFsGYRgYYqf6ihoIcAHV5UvcziWRwuhAS1tgWR5+Bq+EyQzt",
-	"HRMSGvtl+0oNHPt+IBYdh2+yforWYyvkOJFsy1xB78RHl1vJo8npxu6xtiUTBaYrSimAsz+/R6sus7BN",
-	"CGMdcZu0VdsjkFpy+QaIxmhJpVTSW/4g4o8P924wDJ9tETmmB6KSy8K0BHYLKEPBa4A2NLwQ+5jmtAbN",
-	"29NYDoz8DXe9iwuU7L3CgPGxUFCiEfhn6JojIYpdeRoiT3jgahMccyUMXsDqEt+8lC8HRZ7ODO3+yDvF",
-	"QH3STvBsIe6YzNZM7FdwGPbQSy7UMKQBHA0GUhMrhEpFLfpCnIQh3PtcIrzCsW2XUwELalAJFnRgUXFX",
-	"hDnaiM0QnGm4YHatCF2F5BnCl+AAFI8YXcrxVdDWML4dmDqxHuv/vthKJOAwRBvMEuSN0XAwRDFZUq6s",
-	"LvhCnmO5aDgYIXV5Tl5bE48O4LRVWbuxdi4mcxwODks+AFoXHxyhiEpzTHwonjxGJTewxcufkA6YSc6J",
-	"xOMnxmNll8EQ4DKw+OCpPj8SMP/74vUrFw2HAyTP3fV1R8hNJjoaDvOv1lH6cpRsbOlsFgaR6GGoUCFv",
-	"R4oHh4iGfg4lEDAh3fvDwdAdDkbucHDgDgeH7nBw5A4Hj93h4Cd3OHjiDgdP3eFw4A6HQ3c4HLnD4YE7",
-	"HB5+KEhjIXIEzEfXGEQjE6RxDst4gsPw7zIjgpucr75QZwm/i/GYYlzJhOyjV/Ri7S1UrgZI3PCKcsj9",
-	"AQm1XedNgvczuRrmI2EmAwwuEC7eAEpPAY/65zuFWEc7MCVSxZAZiV/Im6yueW8Sxu58EJQezEtEgvIw",
-	"IAgPlQfI4EAjNzy/E1MHp4zE1yRGYjPI5J4MvRX2u3qOww3eil9w7qqvi4slrWrACNW8T5u8M3PLuE5S",
-	"qa+diW1Caa/W7NCsjz+DoZ0Mo5sTQBNaYTJGbZVPFiOpUGzFspWLiCf3ahHd7PfrJqVaCsfbwydPDpRX",
-	"4VJYBohTRK5JvE3iDeRJD0aXENpDY+4iEjKCpma5G/s+OFMOpnCyQxlPHIZyz8khqI/Z3dxpIZnCFJJK",
-	"NlMXTZPyQfrvDTP+TP/Gq2AK0WjZqjT2eeQL1ewhQvW14toc4eh56DVxDWrI4qxICIWx7KI8djyfx2Su",
-	"whrq8bveR7i1vpcGmil+utpp7mTOQnbWpPPKW83ccNsLzM62m6UAHRvurc47sZWSLi1V7QKNege94VCq",
-	"pDHCsHeQXyxoqLSURE5mp1CPcox9xBDkU/ojv3wlk7y/7YWFZxqIfMh/lF8B8RThaxLjOZHClG8o8okX",
-	"LHEonZOYcxKLb//3/Xv/b+/f996/9z+Nbv9qE0bpEYSlJw+HEE+V2LLSAnHR9F//+te/Hp2dPXr+HP3j",
-	"H+Ozs/HFxbTY9afD20eya/Ufkv+NM/9Zh3UGFVksYh6eF+cNHmOM1lEABxHDwehwjKaywMt0F1L++OfZ",
-	"rx9KhqCLhBV54OAJAompq/gJefBMqTrYZQQssdRWMq6iuK/L1wwrBKl4nHCxL5IfIBrJcw9DzTVwmZhl",
-	"yUp6ZKqgRQe9FaueFZdUVToBgQG7sPQ6BIJ7qcSXZjPmCKPZOgyRvJ/tB8zDsS/PspsOLFd5LT+83+gF",
-	"GqDka70YrXu0L0CuN3X9pHV3wz0THHY+weGOCQ67n+ConL5EjyNzftJFc0k8vGYE8SRQFi4VoTfvfjl/",
-	"cdp6NLvRPeoc3aMd6B51jO7yuZ3lZyXjjZW52a7PpLBgISpFvUknyTiNiS82MugHjOZ4PSc/tunbjtmz",
-	"Ak7FXqf5VAu1EQubtNevXh2f/BOpD1GiU1r0A4UVbf28OHmr+2lBobY6jvnunr+8uIMedYnIQjTBy1e/",
-	"nr/4rfu+2Kqss4s3Xa1Zrp5lobt3v5gEkjKhjKla64sN4r2Kf2w3knJRUDKW9l3auTHXXXs8Zyp9Wno7",
-	"eX325r4wnSstWnU0HXRaiuxMh+2xnSuDaunw9OXFPzqeoVFedV+H4itXH4JN/3rxr4upvMzG2o3BrORq",
-	"GcT5i5P7IrJs5diKY2nfZSn+ze7aE5hZ49ba2en94Tnch+fTzvEc7sLzaVd43jGt3HxcsWmWm+WrIGoz",
-	"vZJ5Zfg209ezhH2V3Raoa6YRZPEQW/pWw1H1igv35DrVT5mkcIWOLk7OX/7yoksaSuswF4IMX3U7s1zC",
-	"O0tnXc0u547L+WIybhILhecIsGhWFw36HQqvRC2Vm1t2q6jMUCyX83ZxXKahyuWYXdyUSeAdxk2JCVJq",
-	"mtl4osCNdvKykHdx/2Cx8q3bGtv2OL+FLPU5WV1DpQ4cq5+l1P9gdROU+U5sG26LC6/grM4eMSzx6g/p",
-	"Rv0gGTF1pjY4QlItKx4gZb5Oj4+S7hufwygA7c9fCoCc7AR3HGxVGF/x7Eq9qHxylRlNa3x1dWpVAs4p",
-	"LvfnO7HKE2qN8yrr9O7vtKrAnPXPqnJkfe9jbzDkV3hJfIHwl9GMWoP5ZGV/lfgBjpwCzjTrZCfoY054",
-	"sP8SSebKT0kmkYRBs/cD0pw29rACWQSOY77eS6rncmYX8uNb16F8NVGssa/ta746V1/eug7bMhh8ST4U",
-	"HPlIlYHMniFaZ7BeVcHgO/nVrVFgsugTllyu710cv3mJAoYENMyDy1CenO6PbMyVszXmq0frpkufxWN2",
-	"RawUSDbvVH6vloHLMs3Xp64jmhVg69ipT2TQm+WEVL2QJ6MmG9lu8JXFJKnC8eklwGqRSRT7w/1MiH39",
-	"8VGdryt/vMQ3k5lvxU1IUPKIxiwl0lVMIdZ6ibeIrkhkj1xawgn4BO6v7heOcIqetlorB0i1Rn9+8aRQ",
-	"OsHXOAghUrS4qVytSKyC1YSIwuyqPGYMgK2tXqS3oqG8YWlrbhcsWXmRWdrsmtmmkhtRSnM6a35OBiXc",
-	"kZCyZoA9DN4u5jMHqL0xWAqw7M1nCP40RtJN/KcB8HVEOlmN1xHpdDEy8Epe3J9haCqoVuhWEbe10bsX",
-	"qRccttNyu/BBdVrFGO3K+nwwGDs3GO/KUlSU0V4SJ1C64fwiNOvjzySAxTC6k74CWmvRq4B0h/2i0M09",
-	"vV+JC+KrOX7rydrMBr62tDXkUlEerKNHEPia+ItU2htwJCm5FJMZiUnkGWGx58On/Se9g3zA6fkf/9v/",
-	"8Ld+72/WOFN5+yiXoyAn3iHT/qfqV/ZT7O/KinJFtohxHPk6rU8mjb09KUpJNoBzvEmzOiRgiF/7qr+Y",
-	"qfGBjVhMhLUTiHlI7dmyHGLpq88gHIsk115EmjD/R6wm2+XLLia5yGWr2abZbtT9x8gXP4NYkhlLsodY",
-	"vdjqgl8HxNElWVgJ4osghW60ZArLckONW9MSJeIo4Dq3SlHkZJpYLzQHcNMaR74L+UdieUDnoo16GRHi",
-	"yzsCMl8xT30XAWdwq/0SM3talB3pnuU1BHDdkFlwA36Qid39YZieNV2OZr9ugshy9F9ApYjqKwCVkKHq",
-	"BDPYzUVQPAsxTldMJcPPL0xu4LtGJk+1f6G+Rbllsmzp5OdQ38Mp3MTClyRMNwaRX7Ix0NXDTYgFaG/J",
-	"jU5bpQ453bQSANCUFTrUTjMgD4xsU6N9Dkp5sJppD6i2Ef6dJfD9jbKS5Jgf1zgM+FagRZg1gUcyybT2",
-	"Tg8KiXSWPROgtU2eaQ6puTowobRXCHZo1sf3Z8Bn1q6++IfmX1bazHL6eciaeadZMzUttGS4bnJmWkAV",
-	"n90znzVMmKkpujDcHcVTZGADZsioX2vVbJ0oHFXHxTr6jB/RyDGuXhQTituziiRf37pJ+ajSs8g0A4e2",
-	"1mbp8eQl5Qs0JxFRqeosyf2SWlMq/nEnBcosILdu2kp81aBZTMJmrWRRqWoJQCqnT00wCClHNBrTi6Fd",
-	"pk81anLV8GVn6nRVnH2mllfFNtl6X3UbQX/V1zVbS6xyK2nJTowLkfUa1h1lrr5ZRaSYNdAqNimUSa7Q",
-	"akeS1kwa1gyuC0uWR04RyznedbNyIy8Q8nPJEVYGOwUMWxg+ywBZ0s7wlE0oKwl6ijmJG4pRM6yuXII+",
-	"iKcvUjzVETN59v2Tc32eC8ukwGdjys520gpe2710dljNjfssnPYWfhm8khf3Z+vn1rG+wa8AfFn76l3U",
-	"9LCzvtOdtUEPrdmvm921FZjt6b1zXcM9tkHdGdziaFsdt5WjgOTnF4T4NZtkDDa5LCU2WzaBpJE5Umyo",
-	"bdvgxCvuU2+9hGJJEaIRQTHdPEM09AGKACbzUMI7o5wWIzIFhoVK0jk6lpnXNDvlz5hxPdA/5f7967Fz",
-	"v+ad7pe6k9xnSGbyR+7O963KXSS5vTeYIS+kjPiuoLRIKEIJWO75MFMesxrJzOWdPLdazstz2YWM18k/",
-	"bHhTTu8rylOgJnO+3KpJWmMMLjjmJdnhhocy7VCL3HAqgrvv2ZftJFcaSedtrXnvOulmiW8qdOKiRTBf",
-	"PNpgSHuN46sGPSYXS8tmVszn1Gxmuh/r1Aq9dDI1uuakdMnAcy80aOMZSfD2+WjgXUxEKZrSqSjN3XQi",
-	"Grx1KgnwTiaSnneUzkV/gkjEIR1Ew1kZfdknVuipwylKF8aeScqP0A9Q7lTIpqQuWuSrouw/tpu8GsWu",
-	"6VcYQxdokcl5yvDxPGA8iDyeKUjfdOFVV9ZJ2ztqP0GrMZJMNyvWC+ycY8AcrjLzsXFQkdLtRGgjipyM",
-	"zMi0gmrIyfAGWQdARTfIOQDtKmYcML5N8w3Ijptvz0XzDjbmWTCOOa2G1pM0eoq1mDjmgtJrJBowBtMS",
-	"UV0lGbACc/Lr+/kSDGSpskZ6AcvE7tEVk+XBBt4Yk4rvedyNhpveM7DVNA3XDKQ+AbcsUIRPiawHE68j",
-	"S/Xxz3QLV00kufNlD1Pdd3EpC8QI+FAvKgZ86K8FyET7VAgnreruaBXR2TJoxnQklEdsmtZTd4dCBtDW",
-	"J0PFAbaQ60VgHcj3XUB3vb1HoWNZ5QYiyIDyhZ0b7SO4h8Ojuz08ylFGNxza0TFSKcTSV5+HMZueKuVo",
-	"v1PNtevz3yi7EzUlO7dPNUVxgVUGiOGtkfYEqvv5gS8v62xMjlbGwqBisbmELISVkE7Efs9B7seTeoDm",
-	"7txqN6XV0Ip+DXmDUlaVl1cgYW4BU/UUjZk4uuBbRcNH9/s/sro1DIXdgQV0L0bMO31fP7eFCpYEsSDy",
-	"VAE8jmPuohDHc8K4LOoCx3yGrXuAfLxl7vAJWtB1zFw0OkLLIFpD5WnYeEGp6fxV3B9++OH9e/9vsvGP",
-	"/xf+VgDULw1E/VaArFd33zESNxehonV7sZmFAj/b3XtMIHQztNydx/yjz3DjUQyhm/uOAtLr+JU8Lavu",
-	"XUoHUPm87IPqzao3kuRfuTxTMSGqvL5mGihoGjAeY05j+waxUcKw0ixhJnHen7LOrkuzdX2rkGpH9W7M",
-	"lKADTj68dRzw7YUYaXJDehlESRq4wtmsLEErS9LSCJEAggFCVV6sh45XqzDwVNAGjklS3kasLaADggEw",
-	"A3WtxgM3K29v5XE9tTu0ljjCcwKhH8dvXgrD9sXZb2jUu3EFIZ1ij2yCaI4wSBm4IPo+eh+9gCNOUOiJ",
-	"CgQHr68/1MWQVRnI/754/QqR6JqEdEXGaPrpPazPe2eMBi56r1ZJ/Oz1erdTWZpY0oSb+frV7VTBjBBd",
-	"SbcmmqrTvanSzjMpqnrowlLWGi7I4MxxuOAZOYJpD73TeeD5grloSfiCqkvFEfWFxhB/rtJSVrpwsKum",
-	"jw4Hh3qQsptL6m8Bdf8HnZOPa8I4Qx6O462Oz1FQVfVeOhNtU6oQQwSc/iLW2EXkxiMrjqZvXl+8RX28",
-	"5otpD4kF9RbEu0IeXRKGLsmMClKhax5E83E2yT1faKx4aQlesZSHg2FPDPQYzQKBXRZithAvNL4FhQIJ",
-	"CDA9JO0LFCgsyXMFSG+3oKGPYryRMIgsh70FAl6R2CMRf+QTsbQ+opFHVLexxJAuoRwT7AsEABEJ61F0",
-	"Dhe6T2jEBZC32xUBc7OHjk2Uy0zvkENg+ul22kNn4I5TC5ekg5dscUl8BLV5xeNgHtGY+MAF4vfHtZyu",
-	"qjTMBAoE/bPkztU1kSV8xQxex76sCw2LwcYmgl3JKa6eHEzqh+Hg6Y8uSoSL8hrqsAHx/icXTaF/Jsth",
-	"T390odo0Ey+fpC/FM+OLBYlS6zvgjIQzGKMwxeTUQl3+j+VSMb2PoNyoRyKZO0XqC+d4hb0FeTTqDUC3",
-	"BjyEgpOJrDh/cfEWhMn1yLjfPnakpxy8CSsS4VXgjJ2D3qB3IC23BUhJIGWQx9Tmg38F9/sjmiFZQXNL",
-	"fAW+1SR2aowCjmgUblXZ9Y0RXrXCQQxkFcwXvIeEzoHS4lDNVmYYgMwBQ8HF4lku6i1gksJ66G1SU0wJ",
-	"HKYFwOgpxMusVKDdS1/gbc2TytaKwhO73pNkDGoiFfT9fzOZSIDc4OUqlGrketQTKOopCGUqMmnSz39/",
-	"6zrXIwLPJrLUeg1Q9nag8EAl792IGLW+b7PalMdrIhX/ikZMznU0GDTDTlWsWLBRFws1Zg92nrLXYfb5",
-	"c3Ol7kwVJtWIp0gUaBLK0kMReig03xOTOBwclvWuMdp/Rfnf6TryZYMn+xu8pfQilBb04fCg0venYi8H",
-	"DUZPKzU4w9FW7SxYxnRyxn98cB22Xi5xvHXGzgkoNmzU9zcVZmKciq00IzGYZTePQiWTHgkEMiiCnxS/",
-	"10Xvsx+mxPTHJycJNk3o03XEXlsTmetI28AZO0INKzEm9hmroH896quPNHsVeDcl9wxUJuPT1MYKnaUm",
-	"Wh8JGSI4yMOcIKiPj5RISQ57RoOB2HCYY1d5J9Tgs+TbYBJ2KZCbTL6XdFIvhG5iuRFnVyGxe2E9haZw",
-	"HV1w2/kgqKTvLXA0J5PVxu9/SnYot6A41razW1APyqoG+U9niZJ10TQiGwFJWZZTGvryJ42FWpUUZrzU",
-	"j56hBQ5nCGuVohj1J2mLReSGa2NGKRBJvqDGwPIjG03DiSoaKrUDR8ehYRQGDG1iGs0F3x/pb2IiNZbc",
-	"/gn4RdVzAth6s5GFNBIjpnQHm37S17s/sUSt1Fa6YnWUl6WVEtqAiolaq1pKzN4SwN4YHU5Gk4MacEub",
-	"1tCPcpkSmXZXKjIdZ70VsGK+PsbtmG6A4fvUvUc5tesKPlW6d7hf072LhDikcfAf4n9NCtt1jgYHVWZy",
-	"SrCvDr5MnS6WUxnlJTvfypr9yNTq7nB42EizG9RuqsZ3Rc1oaCBOGJ+sM6Z9Hlqp0s90uEv1n1E/mG0N",
-	"pY/epMbPDu2fmV+BhdpPslTu5WZq6bp0uvXsmax0qT4jILKCcWPXDgXzJt9p5waOCu38JP8I/Ftp1oSE",
-	"E1sVBcpIYlLwDY2vjPtCie2RROBycLZI+1lmbCMyP94mCMNnwpwRm3YxQq7vIjEO3hVh1qg9rvQx4RlX",
-	"22qjvwVmKCQznp66M23cjNL6mjjNxgbGTEQTp0haDGId+Un4lKzImDVs/hl4V9L9VNuySfCqLJvWSlWe",
-	"jF0F5dfPMlrV+FypVfH3RDnoKmnVTIP704XD0X3qvcb7SK1lnuvybQgrHjCUiqo/UqZWhqNmasRYXkMg",
-	"PX9x+uLti6JMUrx+MhkePh0ND48Oh4c/HQ6KuiIDNZU4SQ2VPsrM9WJFvGAWEF97aOWm4kTGJtYTshli",
-	"qz4lydNF8ZkD16X0dJ05KYnf9XI3nXQkT+DDuctmEXgL8C5D/n30iqIl5h54v5lxlpA69qcqDGcKJwlF",
-	"AXVK6dV69SWJqOrSqc7OBRpk4wGrypY/lzT5exD5Wo7ofNqao3aLlVrSw+SyX1+8bSk1SgTGOeFxQK4J",
-	"wpWERAdmTF/eosVeOPGwtyClTpvnMV0xdXjhLYg2VpBPvIAV7RqIGLzBHg+3iC8CpqJ95OHtM2Ub3XAN",
-	"Bgr5QIb3dSgsmTkOIovrRIz22AtPYKwtObiN+0TK/hzyarlSdkOozuzHXggRQnfnoLCOtPkc79NRkPMR",
-	"jB58BFnxSeM5AUNM8jSWSjVh6eqGWWav38pIyxPLvg2kXez2i2CyroDd3Fdi6hWB2oS4kFFyE3Z8cirv",
-	"otez/eqLdcj/D/xqNbYuCOdBNE8jJNAlQXLr7avsAyCPBc/E66j0OllWFv9K+InquAMxc9MzZrHf9ai+",
-	"rWETyRaZu29fp010Ki+95eqKpPX4IxmKpTnb/KqRhZQuxz4bqUAuhfYpQ/2D8uwMOuKS/ie8Wu09nJrN",
-	"YNdmOGfYOr4OrglDMZGJ+3WwwqjoQ0nPjAzKV2UQ5NHQFdlCDPSCqPBlfR9tFlh2Lu9WPuZErlVtuwev",
-	"Vq1NHqIWKdkmTq7IttY5z47myRGE+gKmWu+sx9qyrnCQDvC7sqNsGGiIOCvC6iPqPg2xkT1Q4uGwpt1h",
-	"DUZM6vY0CrCGeE/Nt1HbIIw8ae0z25QsJsuPnPvFMwwrP5eojbTL6spjj3vNwnJtJrRT+BWccdbOuz7Q",
-	"SEON+5GkghLb8RXcdk4u2AtFKAsrgj2BvYW0EPXeH+zZHjqGGjYrHTyJ2IJumIwBTMq5A7CpcZd5anHY",
-	"BYy/gvF1sZNNJz3Rk963hy20qS40LfUjv06L87kK2bVLILl+jfaEBeTvMTALVJ3fyFkAppwFA0V9BAY0",
-	"DkMkH3S7V8sPsf9J/Hdbyn9vF5BhSnDYVICX45ax9TSSm7b0EG8qGGsq+E9v3Iw7fyoLgrY0hYDRlwRK",
-	"wuRt275XcoHrGaGRrAF5B3zcgI0bcHFahfQrZ+KEqu6EhetycD+TXmMfP1vZ2XCqi0ffMwSlS9vyMY0C",
-	"TuMgmveNr0uY+DT5Ir3qQFckcnU+0SBGMcEhwr4fE8aIvDqh0j4WnTGCzlTjaYqC3vVogpOcLwz9jOCK",
-	"3dS1JsKBra2ZDaeoePWou1G+GmGTDML2cq6tXXX21ZP4ljw/GlGlXp90bZtxtW1R9rG2jWMKDG0HnHK1",
-	"rLeYUdMmnXbO0/v0cwlri/1Y4lPdzeZ3p6kT49nEz+fT2enCgsnfVAbkGtcXBF+9NW6XAvjuJEBuSRqI",
-	"gX1afkdfpZIhN3tls3YlH5bCqPDKNT4kPIZM7dkEC5lt85eg5M/URDrmcQM/NZg7aVWdq9XwvwHlfrGg",
-	"G1U0F6ZcqtqTFW3L1ktNGVX5WbXo72LgFGrKuWrEqI9+JRydpfPTm/DuOXefXt/FwIli35Ne/D50e8q+",
-	"X4xmb8b6maa1+f+b43x8V1yfWYf6rF9PkdcTBl3r8N2O7zOypPHWRSHFvos4ZlfMRcknNJY33b1CRYCc",
-	"fu/QD36mR96hRzy7IE2Ytq5HXFWd+erNcM21Rumczv3j+aWozrAl/vEiwH3+8e+ZTkPdtas8N9rarvL8",
-	"bLJe87v2kmf59QvS0A2YvBmPf+0ucxuLd+w9zy1DTf6up473ec8j6T1P+b1DBmdJXR8rZ/8q6/pAPiPw",
-	"ouUqOXwR7nKZu7xjftV4qcGwLCkXcD26KTyfyLx7VYKFSppWFwXFagNfuRwwVGGZtk+LNrSWCEwRXFWR",
-	"wHIEWgowlQLpaJU9fpGZYdn+fPel5xK6ajmRHXBt8+ladu0zTvaKsC/AmZBIsC/GldBE+hkNa0qqb1FG",
-	"4TuUT8ZK1OTtmm6E+nKrG1fCR8776v5aeZa857IcOVMeHBkezqlci7Smk4sUS7MlDkOZsTDgDH2khtBQ",
-	"6S4ZpzEkCZBh5lNZsWkK92IJf5aye1LKCa3wNqTYRzFZ0mvC0qzfAMo3Q9mTwHV5Xy9Jr+ciTikKaTQX",
-	"PLDAkJ7A93Dss6I8OfvI+RuFl5YX7QSOJwrHda7XWdupq/2X2J/A7GrFrxdbVRcvChmAgru6pmfOuC6G",
-	"Cpiph5Gk+TJgTDAlKIdKILItFJiI8kkyyb0Q9MeqMUCayKS7FZobnz9Ew38p1xLfJHeCE3mZ8XPL0qF3",
-	"F8qe5Yx9KfkySiB3y9AqhArKLNub6QhXpVj7KEEIFFE40zipEdGeZbS6k8IbKb2dT+8dpUreO2P03rl5",
-	"79wWI9jzne0JXt8zdINF24wbJJUY9dBFlWaR6bfdFLSQajwBGP3P3HphwIDebpipQG9B9TZNWRiy2VPn",
-	"VxvE2LRlVW6YHfsq7aOsQKJtMpVjKZPOwEU4ZFSajpZ8TJsFZTrzgdi7bfD2WWp96aLKOCbIl/agMLrO",
-	"yYpguL0jTDm5UaOQFVNYfTFZiWnLMX6krId+T0wuAITDkG6ytptM7164g6gGllw/TCYYm7MPGFricEbj",
-	"JfHtFp0uAdeJTacXqLZVV2ypVL9+kdydqWXflbeusY3M1Ii5U0svQ+D18FaKr2Z4ejCcvhjDSdMfohG6",
-	"JJAPF2RWIdFWpi70XdtSzJAcFfQKKwoaG7DdFpUJxPALZMph99FJTDAnCCPzRT2lWeSHVpPcJYgKatTW",
-	"952o03VUQaGeK+eCoVVmMV2Wa9UeVLWQyjfxaCYfao8mVHNIM37ZXBVW/WZXYkYdr5Zq7EbSmYGZWlfW",
-	"SxtXl6b5mmR3pG+KY200wQc18cWoCYNwvhRFYaGXSmJ0HZUJ0h0sVjw5KvZtxJXLbU7ftH9bSdSI+kQd",
-	"F/WVsGI7g1oYRIkx4wLoJGk3dXVSViLrCGlJCjUModZ8EpcD5fxQsgaIraAaC4Se9Xdcvr5QfR2HAW56",
-	"POTuT862jmNZTbXCx2lN1oYHTxXteTlzo2jrV35lJCGr9GgI/YCZIhxBL/xHUzYkxNsJC+SSK1fgBsjm",
-	"meGHIjvAoHfQOMAwqPyOibxlDtFaZPsNJQDV5mV052TL+it50aj/aU+ZE5NW2Sbg3kLSqmwvgxF13jV5",
-	"e1Ae3BfJ9AKayxtO9Ymzk4ohxtAncjZ1PDc7Wtc4RoP2Ehd35l0pjrTZ/D6nveui4XAg/hk+WL7t8ixd",
-	"yDs/McTxI4zkEie3eyW/BtE8H0Wh7iJWs5ddsVjD4bCRg8VCeGWpivrKcLZKsZyrZQe/5t0t1hHYrmUC",
-	"LvsXEpFalrU2pZPQqz4Ocbwst6SP4XV6TTvGASM+iujmWa4CqVHMSValjMi9xF/JEX7GAKwbuZgpIvfu",
-	"8s3va+QsFg2+nYvYEj/WcCu15BVZP+t7zGJ/T4iVJR68r1vmtsNZsCkra/rsjmfVtanya5jqWpXm2vTG",
-	"lTqvk1xJNz10TjcMCqGI/S5Gs+CG+IjGPoldxKhoyYi35sE1UQWDI1WDjl6TOMQrFNEYLQPGUEw3kJpB",
-	"fAbCP/gP0cWVBZtjFK2Xl1AfWpAnvL8kId2gobuP/e9DkiTpmr+OzbrNQjMIp5Jtlnxft4rCt7P3N24w",
-	"FsRUqwIKGfw3EFNpU4vhkb605eLWV9WSR7BB7CL40ybFqnowdhY+CWaq7LGRQaZB7ZM7lTLaadKwlMp9",
-	"uUvKBUdNufFQfGVv8RXterkDsdFCauwtyJLtplpVljuSIh2n8b+PNJBpBYDPvGepUz0g06BulvBvZ9tS",
-	"qB+A76J2QGYxmvB5WVGBHOA7rCxg4+I9ZQaOGZrKvNVqiFM3czkdUkTcKQPLigIpD9+ZEu+i+kBmNZtU",
-	"CNjR/MsqE2AbasMZPkRcfF35/S2pBe4tu7+FuvZkxN8hq8vS/u9g0l3SvUkBgHYyXnm7taiXv8s3fed4",
-	"I6u8MISZHhfxe2iaSJCpvAUMAv6KbJmOlDMnIevmQYi4jAGHoD90ueagBxjhkAhBBQMmhxWGZrDacdIV",
-	"386Sq+AFkg7/jmy+7ApUEpC5JnWPHb8R6y+9J5zsNuSlh+S4pkvTL7ciDYy/HCOS5ceJQOFkwfmqKDMK",
-	"/d2RvHDtNt+5eaFjs6Ah0dd1sSfd0pJhA11kivjoksxoTIzjRnnNN+JGJKywHHGe792kxhRInjID8DMw",
-	"fxszMLuETSzB3RCaSYX/AdkuJMLtHUi3OlagveV9G4IPNmAXNqCSF22lcdYObGED2mmrgRm4V2qbRuFu",
-	"ft0j4z+XabjDiUelVJeJXu7lMDAJRvmMiV2MGBFWM5yqvqX27XjoFIasvjl7CFL9qKJyuywbTwT0P4Fg",
-	"Ih1btCtWaG9Zhzfm5Dp3tlcM4oSYJZYEgDED6890Nh1SXht0OJDBRIGYUkywv1UFdofDoX6juTxeR256",
-	"kTe5xjtVZt3UjEsK0kqicjg99AvlC7SKySy4IcxFUyFWpzK5LFl+vJlMXdgycnxFojuVOzJAM5U8d2ZV",
-	"dhLYShKVEVE+UUZ3rYvDO5onOUlUcFxz4LsBN7nuXNJUZQ3MhPNNRpODJia2pfWXFetrW7uGS25f6gZL",
-	"bF/aBktaupTNlvAhnPnrDmfG9xnCnI9jLFJb412F3E7ExAO73rqVsMilsm1EZkQFa6VmHpssn7eeISQX",
-	"iQvXx0s0RjG9TX44LbP0FEVi6xmGFEi4ZIY2hVs2y+ywOpmp7bZ/g1lGVBhxZXPcmwGgMJiur/9njOa9",
-	"t1WTq1VoQULY5CYBKWPEIUcOnVlqJqj8hmZmHRrJdNpePv4Xb/D2IdTXcjv3K471NcmukudAN6iRuufh",
-	"qu/+K5J1vAcspcvaxzpGW4v/wHhrZHZJpmN4EPSzu4nXq31x2cyBgrnOFyaDfnXonkw5H/AvNuhXofVP",
-	"FfWrcF9XgtQXIN/ypes7ESBt5Ee14N+0I6s4McJ/L8wZdy9PMqlWyiTJ60hWuZnRWFaaUmIEjCjI2axS",
-	"KmXuDzwYTKnBlEHzV2w15cmpmuDLtKqd+hDafUNGVCafnNWS2pE/qZY0zFFtfZmYA2AThLlPyvPmpSZW",
-	"EQF3KxerGFvHYVhcGcPksttbTGeO+2INr/uRXJ2aXzfmBZvaMmlX62ay6Vuwz3aJpx23tdqLql3L1VZk",
-	"Qb63f7PJT6PR5aH/5PBoVhYUbO+9RJi1lVQxXXNSw1rLmGjCZvtT2WdWo+pcoqCuPPqsFlK6bPusIvVl",
-	"dWkD6Ph2TCCJnzSxa1L6M5EqijoaWT5xQlk7RYf+KmvS6Mcp58uxmPaLetJt4VLZc/8T8PqOWwGC52Xq",
-	"eCUPyMc1DmWQyTy4JhFiPA6i+bO02I5KSMOlfUL8HnpxTeItXwTRHOGZADJV3UM9oDQXL9Q1JNgXH7IQ",
-	"swUKIi9c+8Qf6yZ9rAJG1O/vRn/HU3RJIRoFR2jax9MG1lGJSdNQbqiSM92JgcpSIDlShx8TQGIlG8b8",
-	"vqYc+WbcSVlRgjN6sktpUk2Y9JPiFBaRYpcohpcInu0WKbsLJJr0Um24/d9pHPpFgygLKT/stnKuQwc4",
-	"FNEIvAW5JnHTlBclYqapu7pjN3QND7R2Pktxo35Wjt0xv3/wX+/3XwdRienSzold0X9d2Vdd303dQgSZ",
-	"NFR1AhU2aFmwxXm0lkjdu4ruUjK18ud0LZ/quosfvDFdeWO6dRfXcrtkGWavCKrnILY4h3XCqFZsvmbw",
-	"uoSnX+FlUmkZz5mLImBdjFaYsQ2NfbsX4x3A7IKT9Oj2cZD8sEbBD0bibyhrpr8MIrRWy5IwiFymRoyR",
-	"gNrJEOscGWSbpgQvxoHOcITnBIopGAr4GAYOH4jJ1IsuXJtLUHGsO2L+DgfD2neXrcV91F3jQ3kJBc45",
-	"aKxZyqgTPBwepJV5kmLm8tJJge9k+SWBqbY15QAVEw/g1clLbm2nQvDFuwm5CRhnta5W2NpVZ/JXZAMI",
-	"uav85uaM62LIgpm6GLnPewSHlnsEBw9XCFpmplEl0yJDQO+Rz+mlgcPcpYGD5oI8Icl9ZYJSgW6kN7ey",
-	"vVXop93skv3Hvm+I/ZoS32COJpOxC5xCpHi2m67DxGFg/U/iP32h0ichkTLGqkoew6HYFKho6spNForo",
-	"JfW3kNxQNn+WMPNRyfVH0WVRszyHxmox6u2rkjl0tK8CvKeoqCJuk8+VtJW/JoCoSuI20+Ae5e2RkLKP",
-	"v3hzs538k5TVUP4ducPB48YyL6ELQ0o8f3H64u0Lu5zoc8L4ZJ1YV3nRlkLbJdnUdJsKtwwpVh138nVO",
-	"guVgdSnC3PKdpN5IJkecYoySCcqKRoB0ioh2JUGmhxIf0Bcgom6AHCq5ltcs4YfKG9avP1tWHVFQ+Uqk",
-	"grV//1fO5RpIKX/fQZKr11Eob30By8jsxM8QBtxYto1ymwg6P2AomEc0Nkqa19P5MqFVFwzVciNaPy2V",
-	"tZm52Wpyxd/asB7zvsWQKe/udqLVc1tlPregpjZK7t0yekiP2nV6VC1n6KyFQdauwrlJlnvuAtvkdW5T",
-	"uie/Va63XYbbGfWD2dZ0Rr6MZjRe4volzjNcU2mOchtn36juvdOc667TreotwFvHAd/CugLJgMoY//FB",
-	"wGIkvk6URjGCIQEv7Tr41kd8ETBdVXeMjt+8RD88GTwZ/Cjkge4d/TB8Mnhy8KPQW+s4TPMngc5R1Fow",
-	"QAWh5mLrkuvSQYxkGlmoFwnaSzWAgMr8njt36dpok1RpKLa6MO6IqnaucX9biLsN3hqg9DmuBVb+MCg5",
-	"NzabZ48UCzB+Vz4Cn0Cxd12vOWbgS5AuBBkzZEBVwS5FcKqycxDNja/PZNol6/f5dFtGsyQlRLHV6xWJ",
-	"NOGYsz3VtGpbr3XEs5+fER4Hnu3jX/F6TphBF4tgvni0wYJYIKuwiWKOecC4HdBxeuRiNJES1EYdKidh",
-	"tgYFNipQGESWybhXBHYuq/HJqmNGO1Vz7LahGa0khRBafoDfblcCJic3vL8KcVAenKHbJbIJUnwqBkOZ",
-	"MHWIApC5Jd5HMrM1ZHBdR1EQzTMC7PWas8CXeuv4zcs6UvimF1NaXgilONJP8CqRg1AwXasHGW3vuGVv",
-	"zGRuYOp3MgXSi+hE2O8TGPTeCwEqMcbO063D2w+3/z8AAP//",
+	"7H37c9s40uC/gtLuVGZuGb1sZxJdTd3ncbKzubWTjJ18c1uTfBJMwhLXFKEQkGVtyv/7FRoACZCgxJed",
+	"zCS/JBZJAI1Gv9BodH/q+XS5ojGJOetNPvXILV6uIgJ/34z7eM0X4k+2Xi5xsu1Neu8YSdAZjvGcLEnM",
+	"0QAdr/mCxDz0MSfoOFiGMRIf9bzeDY7WRDT3aUB6k6HXSwhbR7w3+f3D3Z2nB+gn5OOaMN7BQCvM2IYm",
+	"QW+S/en11owkMV6S3qTHCeNT8bunAPAXOJ6T6WoT7Bv+jAbh1dYYGL3Jhqgw1WykqhOuNiKNAve0jacx",
+	"2aS/NDhRSOIcCCfwjKEBOic8CckNQRjJhyiMEV8QdBKtGd+zup969PLfxBcU9funnh8RHE8ZYaw34cma",
+	"eD059DQUkJ1MR4fPxqPDo8PR4Y+Hw57X82kcE5+TYIp5b9IbD0c/Ph4ePh4dotHB5OBoMjrqeb1whYMg",
+	"gT57o/GP/WF/2B/1vN41ISschTekN3ky9HormvDe5Gj47OjA660Syun0hiS9yaFFFOs4IFdhTILe3Yc7",
+	"Cz1TCTz2o6mP/QUpQ9dJRHAC+Dk+OUX0CmF0sSJ+eBWSoAECM5pxQuGmn66g4XQV+opVbGKZXof+ddmg",
+	"z0OmVq6ryS9TXpjG8JE58CsakByhikePGHoZX9E95BlgTngIa2+S1+FkNJocCfIS400Zx3wtCOx8Hcdh",
+	"PO95PcpX04REBDPR9nz0bPC0f9DzemzLAsL8pDfpvTj7Ff0/IXRWaoQRWtB1wjw0+hEtw3jNifj7KWLE",
+	"p3HABKgkYSGNBTT9UX/Uu3MjgLkxcBoyjnAUIfmgDqZ3Y+LgqcCEZBGy/PhfJp+1Q9B+9OzCTkofNA45",
+	"TcJ4Po1CxklMkhyK3kTreRhbSDpNv9xNIvaEBaqw75MVp2KMsdfz10kiWTOUunPo9SQUYk5Ph0/FrJf4",
+	"NvvgaDRWMsinUW/SCzBbXFKcBJMF5yuBo8WaB3QTT326jiUjeNawoyf7xtUAT0ajp0UIRsPx4XBoAbH8",
+	"yPmE+90MP4TBh5N7GPtwz9AuhD85LA63YZ3M9GnJDIsDMhZ1NL/DavNjTYcbOQnp6fDpsMrAeBW6B041",
+	"qsGuSyG0/RyznsmHaIB+IRzpX0J7adlWj2U/9S63nLBBQnwS3pAAvpaPGFg+Q6+3JIzhOWGDIKGrlfom",
+	"ffiRsqHd3H5V7OYjZaPyFiN3i3Hp6OPyvsaOvtwfJ4RjMG4mB8bTtPUK+9eEs4FQ3lio99wz4tvfBame",
+	"tx6vwniekI+OZ2xlP1xfYv96sAwZU5Dm3lizyL0rQL1aX4oNTEl38KqsP3jp6jAK2aK0Fbx0tUqIXwKF",
+	"eFPWnXjn7i0q7S3a0VtU7M35ceErBgjOP2J+El4S6+k6dnwKD9OP7xwsX8mCi6UFJ+yKkHEhIXZzvCW7",
+	"KA5GYCSMhYECP4+EKOs/G6vfR/B6qOXZVSBU+dETwRVLmmynnHIsBNqTZ/3Rs7Ne+nwNy9A7fNYfH551",
+	"ZxOtEuoTxqb4BocRvoxIbzJ+Mh4dHmav5MgHw4MSjFY0fNKv5GZAYH6fYfh5lMVnVYpfpNZ/SKvmHu23",
+	"z2y6PpjB/qGET2taPPtZ9Jt18826+WbdfCbrxsniQvPnGPwiNWQUjxsPqrK5EkcDJWOGXvpkiW/Vt5IF",
+	"jE/SR+k3dC1Eg/GFfKDfM8JYSGPzi/RR+o1GQmJ9ZjzNfbni+S6t5/prcDian6kH8n0Juis5wx5llmRN",
+	"v5jLshz1nx3YluXTZ4ZlqV43tSyffi7L0qGyGpBy0z36N/LW6P/I+VSJ4LyZILUaGqA38j06+/XtW6Se",
+	"V3SmG927zw/qDLPzAGeFt4InepPegkQR7Xm9j1Rykly33uQKR4x4zpMGgNMQtxYNmvhFA3SSEMzFvtF8",
+	"UQMd6TBuhNQfbidaNBJcswYGr3siR+NqGuSPfxhnoIeV4SeV/PpRVfTojcFKELlYoHvC13hyNGyAr8Nn",
+	"Tw6eVcSX4L05mbLwP0Lig6jhOJrG66WiPPFLzdPC7Qr8BVO2Cbm/KHMlXHCc8MEFpyuEkXxcjdmKQ7gZ",
+	"rvJQ2OeAJbEixTH2HwLpRzW8IXJAJbjgKEvx/6RnxCWENEabkC8UEb4MBsaJfabcp3jNF4qgwyB3xnXQ",
+	"k5vXyiMOjk9O5aj/ePv2DTp+89IxmNqythpIDvLvDXf0L592NI/T58dvHGNEAV51N8gZjef0+c+OcZbi",
+	"TYcDbS9+PXUNs2Ufo+6GeUMZnyfEPdZq3ulY5yQImWOYRD3vgMzeKRG3i4NSMVh7xBN6/Ab9gjnZ4K3d",
+	"sU/3EJlUA3Z3L85+Rb+RS/Rcu4jsPgPjcU1ARc8LSq9hAxOtsd1xtMZT8bZ+v6e/nY3P3BiINsvx0upR",
+	"qKcqKDijwToiOcJYpg8bTF1KavSWLFcR5sTuWakUnr2st2rnxKdxpl6MnhPxpj7E50QYviQp6VO+bERc",
+	"53LHk+S7TJ/WhFRY9o8vXrkJgDWY+gWnyxV6o7ylTgQw8UkzMviNXAoyd3a7IZclPGDZH2q/lzPx1SbQ",
+	"tq/V00YGNt7gkIs9NDiRDOvMy175Ag8l7xIS5V7VNkFhm7LbYI+vonC+4NOPa7ImufGW+HaqP8i/klvB",
+	"aerRdb4tdpqz5PXWu3QtUkMtfdaJMf9tbZxr03jXYPk7du+dsxW1XlR2gu7eo9XZdv9Vfj7If9kMD+Bn",
+	"sqd+Dq4nW6LAs+YhtPLwvOAWTD0J8H/GZNL5VQJVuhLqSS2gdq7DHii7RXwDcd4Y/d/kxk6ZXlcMOESA",
+	"3C7X8mN1w/N6DmInMQ1IRPLcXIzKfw5f1b7pACOsVwHeP0Ix7v9lfEWTJa7u3zRGa37boGRUjuesN+lh",
+	"8WHPGI/tGyHlSWMMQRH7vC/mgCHjCeY0sa91KFjM2bOpZJq9t0qCoNFa6v4r314pHcd9e0NNei0/3nGF",
+	"hcAlmukVDiOSu8TyIkmoK9J5NMwOy3uTnt5hIyK+d3XrnmSxe2Mqm4TCGVVxlVT3lziYKgatBvPYhPkG",
+	"R6GgbgRdTBAe/AUJWIvdV4ddH1vcGloLD/6SdunT+CqcT9fxdUw38fSabCuDXt5FVfBgtF5M+2ztL7IX",
+	"vVEKnhRfU4nlioA9MXEKLZGP45hydEmQ7DBIB7gO/WsNesUBRunMlyFjQhmucIKXVcH70QQPWjJJpBOk",
+	"+kNLHAdCIGyRfD9Bvz+CxXv0IQU8pnz6b0YrY+WZOezPNNgigRHRwwRhji63nKCx0FzCnrikwXaCwhgo",
+	"EvkLnGCfkwQ9oo/AZxNykuAICTWPvie3K+ILowA9Sh79kAIIoE/5dkWqgvjUgRnRXqMHGggQFTLQcs1g",
+	"UTFiPAnjuYdwHKCQwRzi9fKSJCijJeVaEYhjHCe8smQZjUzAzPblXVdlActNkOuuJpRDi+6jhOBgWwZp",
+	"Qyizw4m0p3q8Yws83dbdZRvg0mPQVvCdqNOMCYrppWaZK7qOM3wWBqoKtWntyd7N3U/aPxg95DZk+VPC",
+	"cjqw9CAobUUMCPpxdd1AF95m+ny7SyVKq63eIhwVZlBEvNlvVfAVvLdpJ6DQpzQKipdly/F7aEL3OgpK",
+	"TA2r76oQxmQjQQH8poD1Yroiqudb49btdDw92GmkVbL98j1WMv/cUJuXck34czd1b1OjwbF5+AflSL5e",
+	"J9W3B7ku3XPY2bW0RpYfOe/jKKKbKY5pvF3StbFCPZDTuVmwNvA7r+WtVtLpwLlAY4A55qstOCLi9RJO",
+	"1cVAEZ0LCBiNSD8iNyQy4NzgBAKqwBVd2p1Um2mHcu5+NL0KI8N91SPcH2A/gunu6dECMO0vpkvMLRMP",
+	"MFy/r9J1EcJ/T3dhzMkcdh5Gj5cJvSZJn23ZVLxPbrCJxSfD2iDCbeYp9qMCcHpjflsIS5viJMHbsuC0",
+	"fVvJDuLPDvLxZwd/7PizVCZATJQV62qFUajo4Iv0dTVJk++1JPRjZ++G+hfd/ZtNfxyPLw+Dp4dHV4Yl",
+	"MPiNJlEmNsFHjSOcLHNC51g+20MqMBz4vaaLcL6YbjAnyRIn1/2iw4n64Bnd6aBj5IYkId8aAsczgIKR",
+	"UERi9GQ4Qu/Xw+EBQfbA6AncXeIhjwSn/AotcsBAk8fQBIk2vWx9jSiqyq77hi451yqBU25YXK2M1SWA",
+	"3Su7Yr8Po/GMcVupvW9a7s+r5SSlqM1cN7QSECb4KwUCcuwsOF/1VYzOx574/uM6TMSGWZ4/aMDEd5PB",
+	"wL7TNxDzGEAyIDH5/QP0l4QvaLBjnBUVu6tqnUn3xo7OdCTdT9/5nt5c/fTd2tOW9E/fvdkzFluvSNIc",
+	"NdBc+mSrDdMJgrLemmJo3wr4UQty8aNq3e/HxZzwil3tRQT2fcLYT98dW4RiokdG5/70HfZAU/30HS9l",
+	"1E61lLPrBoqquHx7l8krXxSJfK8c1Q1R6rnE0n7x4+0QNg5QcxKkmqTwnHKhIv97u7hdcbW3i4d38KpN",
+	"KDKSuujVUMHNDb2eju53Bmvvdi7eyliEKYtw/laLDD/oLgiiaE6qHVYRQzpMoEkIQEKiaURitVPcdYrv",
+	"soHz5/hPHw+fPB4/Q6PhZHg0GR0IU4JE4Q1Jpks2h0FILPcg+nd6zq+hsM/2D8ZebylbWPdu5SPdJmf+",
+	"Dw2sARU3dpN9qnZuKQYDeidcnRuDQfUpHxe8WkU6KJgvMIezimuyRZckovGcIU49xNb+AmGGZtIam/Uh",
+	"GAL8aCAwtKd1tXKoBeYvyBKLkZdhfEriOV/IyAE4itHWsAA3jdYvQAm3pORr9PK5h1Yk8UnMHwdEoCdA",
+	"NPZJH73kaIm3QmxzHMYowRsEXEFYCcDG9YAWUK+TRIXO5MF+g+f64MdDIATCeI4wR6M+OqUbksgzJIaW",
+	"BMdolEL5cU0SI2A0G8GEKyBXGAgig0ob23de7/bxnD5W7U/WSSJAEc/lowKgMgZYvCxBlYoBb44mnZ3E",
+	"HvgVDYgcFs3+awbLd0lg5WiCSCxXV1Ded4dDIDuVPdMhpVxAy7C35kAbQVN5yM/phgk6ROKbspXL2jtX",
+	"bizERhiHSx2GtXMZxRJeiL4EYDJKt8FCrnR8b3OspCEFDiaFd+gqjLig+dp8imZ/m6GELHEYM4TRKloz",
+	"xMJ5LI9SZ3+ZpYesFnGMD8pkkoS1zWwz+VogXryE818cI3muLz4tgcO4R9EUlDvQASsaMxl5+IqeEoh2",
+	"By0Rc3WzEWcSfZCeyKdD/DUhV71J7y+DLCntQL5lg7/jMFonRA5lT/XtgiBfRvUhFaEYbdECMxRTFAEY",
+	"HmIUxZQvhIzzcSwWSR7kBH0E7QWvhwyNhiDpFtAKZnJOeLJ9fHzF5WRyYe8yTSHiFAkLAV2SK5oQeaZO",
+	"bjnCnJPlivd7OUyWchVM7xXlf4cDvMJ47+QhHhLr5yFpVgppJISJJ/7QcQgrPBdTzZSsnCaczIYMCaC2",
+	"fcGsbyk9xYlLQYjvlemXtovEp4lQxjEaobPw5x3dnuF4q1aNOXqnFC1xvEUywghFFK7kXSV0ifgiZEjd",
+	"kXQO8LkX6C2lFxHdVMBZEAZwIIuTJLyRIcChUChurL2Lxc6AJuF/iGPxTxISCJMARwzhhKQhMDRBcIC6",
+	"H1W//fbbYzONcnGM2c+YhT46Jzha/vRe6LFbkIUJjZCQliR535vZ2CqIAoEhxbbi/bEfvdVCeZXQFUl4",
+	"KCkildW7GB/aCmnWk0JGy6ffVfMP6RpJg13gETz8pyHjxzHbSLLAUfT6Cmx5GhP1165h0y4u1rC/BQdE",
+	"JQH14e6D0o0KLkdXxWcF5PjKJtk1pmp8Ij69M63wkBN56rF3iufgdNUolIdreUT72lSB7ksRfi45wp6G",
+	"tJhzNJI7MdkN5in1cfQ2XMIUs1OUT9LVOvndOE6RUQVinxUKAo8MWLOh052NAyx1tvLJoWpNhIBVnoKi",
+	"m2Vd2/NzIewElE96t7HAhy9usS+0GI2FbhJWJSdohcNE6PSrkEQBE0yugerLrB8G3tM4A5eIiskGaZdH",
+	"H71jBIVcXrucqTgE4HEZ/puLSy2sZBYR4lDLUh2XDaaArDXYqhRnFQbUj6uPuHu43YisO9qdi1DkTfLn",
+	"+/adfRfwsvFr7cjI8ybNXlQSGLK7KhJD9/yhdEYKqOYC2uqmvZAu6c79vFthXXmWDQSzbP9GeQByQFu3",
+	"eXaYMgTsSe0tMCjN2Ax2SEs7t7YOsMSHbqCMi0RF+5PjSAe+0iuU0A14YlLbb1jeYQnCcj2KrxgY5UMU",
+	"QqxwQsBui2ml0fJrba6WZ+3es2laEHoV2FBQRlsehL1/Rwxo9+V4+NCsJ31TDfnu3LVHOEZplhglvova",
+	"23Qt59v/tiCClmAPo8Q/ZtckQFc0QRhBU6Sc3wZbXFIq3vTuLDd1FRS8fA6NrNQ2NUw2I92NU2PDGI8Y",
+	"evkm3fO5dJmRHSffzT8JWT2Gd0gf2Yudlqoh0JcX4CSfPTk6Ojjax+Uy885OYMUnDTrOsvgUnGP66jzE",
+	"bUzQgTDvQMUf9EceOhQ/D/oj8feR+PuoP7TGN8c+cI1tuor2r7lOv1Ek/ZR2PNNvlC2yQp91PGLO3FzJ",
+	"HFWVM9K7Uj+XtSoaIJC6s/Sy4kzI35Arl1BM3LYSHKhKu7woZdRln0Kr9CikCJW8goGZceWC3JAY2FRq",
+	"CQaOQ8WYLqrP4V4AoYd04gqm8CLmcneTFzuMcPDxw1GK7QRDmKNkrZwTBWnU7eFMAYdZ9EwBjdsV0fds",
+	"YNrSxQH7H/AjC05YhoytSBSRwBNDhTF6cfZriQipvYixsNqj8D8kkAB40roXiheGgpS7sIyBOouHx8sw",
+	"ikJD/lRfVwMdHiC+fKHbOTiyPjrQ3Y6+HA8/g4/DZIn2bg7ZG/t5+0oBjoMgFIuOoze216M1bIUEK5J5",
+	"mSd4jATocgtO3/Q0ZTesbclEddMVpRS6cz9/QFvPWtgmhLGOuUvmxjR+HJM55sI4gRhsyxcQxvzJ4d5d",
+	"h+H4LeLEdFBU8miYhsBuuWTo97RD1+xfLFd825zEoHl70sp1I3/D/fLiusTSPQ6VESZCS4lGINrpmiMh",
+	"gT15rCJPjOA6FRyeab4uYHWJb1/Kl8MiK1ugPRxVZxioT9Eazw6aTsi/5e5F7cOlUobkgzJJsdDK4+EQ",
+	"1LGwdhR+4RDOXxD/Wu5daOCwNaogQ8GmkZHGNBVBXayXOH6cEBzgy4gg43UfHV8ysXcCAOlSwlNBWQOA",
+	"OzB24owlgOtrMMQEjYYj5OMoQpwijBKypJxIYS7Pwjw0Go6Ruq8nb8qJRwfylCc1cgWBarYU7w8VTZe9",
+	"P4I32fVA8ewJKrn0LV7+mJ4wpceI4vFT45DRePwsPXkSPf3fi9evPDQaDZE800/vVUISNNH9aJR/tY6z",
+	"l2O9taVXV1EYE/HsQE7AuqHJxItDhRkaBZk3tufpA4LRcOSNhmNvNDzwRsNDbzQ88kbDJ95o+KM3Gj71",
+	"RsNn3mg09EajkTcajb3R6MAbjQ4/FESxkDeiz8c3GDDMBD2cw/qd4Cj6u0zB4OlT2hfqNOI3AZwpw5VA",
+	"sB+9ohdrf6GSQ0CmiFeUQ7IRyODt9d5obJ/JVTEfCUMZ+uAC8eINoPYU8Jn+fKcQ3EvdmhK5AmRGkhfy",
+	"6qxnXtQE2HsfBHmH8xJ5oHwNSBa5AMEp+FvyT34bBm9IckMSFFAiiYUn2L9GIe+jU+yTDcQhRRu8ZYiR",
+	"OBAbqMzzWNVqEfp4ny55Z2az8Xq6NmA7u9rspb1Sc/fmfPwZrGsNRjeHiGZvhckY1Vw+OUykQnmXwuG5",
+	"OhjK/LPK9SC2bPsdv7pUjGuPuKIJRziiQkqlG97R06cHM09TvK7AJMSjjtwmgdxL0jjaIiw9Sug1X5Bk",
+	"EzIZoqB8KrC/FO+N/s1iPe5ttVXMpnB4JP1G5egocV5BKZxC0ICuxTPz0EwXQEr/3jDjz+xvvApn4Kax",
+	"6+q455IvtbOHqNXXSgrkCDGdR7qqnkFdNt6KhFWAZRcls+P5PBHWv6zUXEt+pJsRr9b30twzxVlX29Wd",
+	"zF7IL6sHr7xfzYHbXgB3tmct7bDnwr1TRMiNGZwzyXodaNw/6I9GE4RBNiifnAw6lDlZJGasTUc9sjG2",
+	"JCMQb9mP/NqVzPDhdioOhmmgPyB9Ux794inCNyTBcyIFLt9QFBA/XOIIRN0Kc04S8e3/vH8f/O39+/77",
+	"98Gn8d1fXZIoO9pwjOTjCFyo2mcpDR0Pzf71r3/96/HZ2ePnz9E//jE5O5tcXMyKQ386vHssh1b/Ifnf",
+	"xPrPCdYZFJRxWWey1Ax4LIvTB82C0WUY40QY4KGpYmS1mtkuFP3+z7NfPpQAlFY8K7LDwVPpC0lLEgrR",
+	"0EcvbkiyTf26ygRcJYQ5z8jyBdDyA/0Mrln9HtFYHqfk9FxNV4xZYs09IFO1OToYrFjAraDGddEW9QW6",
+	"JD5eMzhjNi95ILhtSyBWFCN513wjdufrKGoDWK6IXB68X+kFGiL9dboWrUd04z83mrpJ03q40Z4Jjjqf",
+	"4GjHBEfdT3BcTl9ixLE5P+X50WTGdRTvBoIb1C0p9Obdz+cvTluDtRvv487xPt6B93HHeC+f21l+VjIo",
+	"Whmg7cbUxRL37470t9m0v8dojtdz8kMbENwIPiugFnHaYsaFso+F+b5+9er45J9IfYi0hmkxDtSMdI3z",
+	"4uRtOk4LQnWVqMwP9/zlxT2MmFa/LMQsvHz1y/mLX7sfi63KBrt409Wa5Up1FoZ797NJIBkvCg0ap95Z",
+	"+V7FX7aDpFwilMDSfkg3N+aGa49nq4ipY7ST12dvHgrTuaqpVaHpYNBSZFsDtsd2rsKrY8DTlxf/6HiG",
+	"RuXYfQOKr7z0rG3214t/Xczk1TzWDgazSK0DiPMXJw9FZHZR3IqwtB+yFP/mcO0JzCzf6xzs9OHwHO3D",
+	"82nneI524fm0KzzvmFZuPp4w1whsna/DuM30SuZl8a011v/W7KvstpAwFeHM1Qa/FTiqFHPhTl+n+snK",
+	"d1cY6OLk/OXPL7qkoazEdOFy56tuZ5bL5ecYrKvZ5Vx1Oc+M5TVxUHiOAItmddGg36HwStRSubnltorK",
+	"DMVyOe8Wx2UaqlyOucVNmQTeYdyUmCClppmLJwrc6CYvB3kX9w8OK9+5rXHtkvNbyFIflNNVVOrQcfpd",
+	"St0QTm9BmS/Fte92uPQKjmz77GGJV79Lp+oHyYiZa7XB2ZJqWfFkyfo6O1fSwzc+oFEdtD+YKXTUsye4",
+	"48SrAnzFQy31ovKRlgVNa3x1dZxV0l2vuNyf6SgrT6U1DrKcc3u4Y6wCZ9Y/xMrR9IPD3gDkV3hJAoHw",
+	"l/EVdQYMruM4jOcqSwUcQoWcpXxjTzDAnPBw/z0V645RSQ4UzZ32RYQsM4872EAWt4NIxn1AnMuZXciP",
+	"77we5aup4ot9bV/z1bn68s7rsS0D4EsyueA4QKq8pX246JzBelUFg+/kV3dG4cxPxYqmwOLpBY/jNy9l",
+	"DMtyhXl4Gckzxf1Rk7kyvcZ8U2i9bOltPNor4qRAsnmn8pa1DI6W6cs+dR01rTp2wk4DImPrmAv/jK4T",
+	"n6C1sBrkWanJTa6bgyURP6/ykT7p9cMq4U8UB6P9HImD9OOjOl9X/niJb6dXgWN2fw+N8F6asIxiVwmF",
+	"4O4l3iK6IrE7uEmekk/h9ux+SQln7VmrtXKFVGv0x5dVCqVTfIPDCKJTHdNZhjGOUBQuQzgON8oMCfmF",
+	"2XV5mBl0vnb6lzIq1mwAXaHv5zShax7GhP3g6tctjmwpY9GAvbiuOedAzYgzrSGQk1yajTTNp5yyRyy0",
+	"i0fNddTefiztsOzNZwhMNSDpJjbV6PB1TDpZjdcx6XQxrP5KXjycOWmqtVboVtHAtdG7F6kXHHbgcpPx",
+	"QQ1axYTtymb9ZmZ2bmbel32pKKO9JNa9dMP5xd6cjz+TABZgdCd9RW+tRa/qpDvsF4Vu7unDSlwQX83x",
+	"W0/WWtv+2tLWkEvuJD/rGEJptTiS9/ofMeWAMszk89GzwdP+QT5Q9fz3/xl8+Nug/zdnfKq8EZXLmJCT",
+	"6lBu4FP1PAIZ0nflbLkmcEuOEa5Lklu5/N0pW6rkmQg5xHRukpBza59TLe2AmK3xgYtOTKS1k4X5ntpz",
+	"ZHmPpa8+g1wskl176Wj2+d+Qs3uX57uYfqN4oQk6fMQEqTLlsOMLEqYpwTFTt/uY0++tLh92QCBdkoaT",
+	"KL4IcuhGSWZ9OS7PcWfiJFMsqcu4IdO2rlsQWR182kU8xisPXdEoohsSCJG3wgmJ+YIwwtDlFuF4i9Zx",
+	"uq9GAVmROCCxHxKWSfmQM7iXf4mZO3/PjjTYmoDRKiFX4S04VqZuf4photZ0aJrjehrj5et0AfU1qi8V",
+	"1I+GNP3MWC4PQckxxDhdCRy51iwH+C7I5IH5zzRwaEMraViaJR6qovS8wn4pwpckgqgfuYeIg5I9RFp2",
+	"3ey055JK6ugUqRYeWjMCu5VLzMOls3OoOWd0PDQSZo33+Tzlqa3VHpDt4op7y2T8K2UlmT8/rnEU8q3Y",
+	"poktWugTKx/Y3ulBAZbOUoNCb20zg5ogNdccZi/tdYe7N+fjhzP1rbWrrymg+ReYE7SciL6lBH2IlKAp",
+	"XbRkvm4Sgjq6Kj57YJ5rmA00JewCuDsqz4AzbCFM7awGsFPLdaJ8VBEcJ/SW99FIvK5eFLOsuxOl6K/v",
+	"PF2Cq/TcM0sqArbbJeULsWFmWfZzR5ZCXaNLBVfupDqZzOTOy1qJrxo0S0jUrJUsxlUtjUnlfLAaa5A2",
+	"JTV7s1uoXeaDNWqZ1fB6W/XNKs7eqoFWsY1dJ61uIxiv+rraNdgqt5IG7dS4fVmvYV0oc3XhKiLFrB1X",
+	"sUmhvHSFVjvyzFqZZC1cF5Ysj5wilnO869lyIy8Q8nPJEZaFnQKGHQxvM4BN2hZPuQSxkpqnmJOkqujk",
+	"Ol8qy4fslQvQb9Lpi5ROdaRMnnv/4EyfZ8IyIfDZeLKzjbTqr+1W2garuT1v99PeqC/rr+TFw5n3uXWs",
+	"b+OrDr7AbfUukvq2sX6IjbVBG61ZsZvNtbMz19MH58CGW2yDyC3c4nhbHbeVQ4fk5xeEBDWbWLabXJYS",
+	"862PXpz9Cvt/8HPzDbV3wBAsyoyUmTJXJmyVwxgKhyV0I2uTip5kHI9MqQlvZXwPOM4dlJHNq+eYbQ2r",
+	"U51x0yScQ0SogCWg/npJYp4eeP/hdvJ/HpP3z7zn/VL3lPtsSit/5e7s5Wgd8zBC2KApEBqXhMTIjyiD",
+	"shhxIOguRjhWl7HkPYB1zOEINiGYSVqskbFd3gj0qqXiPIcRmAz9yT9seE8v3Xnkcu5kOddSBFhzLOKb",
+	"Y16SqW50KJMetchTp4LBB757NU/ytzG8tIhh03oBesQlvq003iKcLx5vhGZCS5xcNxhR33Atm+R5PptU",
+	"+0mmQzpn6Riwg1nSNSelCwlO/i4mJkdxT0uN0X4uSjGVzkYp/Q7mk47knFE2Tgdzyg5KSqeVfoJIzJOw",
+	"iwUzh3XP0TFoZ7OVPpE985Ufoe9XOJQpN3XhuDhQ9fB/6AwPCqBdmKgETnsMyaRCZah5HjIexj6XuYfU",
+	"uB2QgxrVOf+yMdvO1Wno6JnbCqHA+jkOzaHNmo+LxYr07yZNF33kRKol+wpKJSfyGyROAD3fIG0CtKuY",
+	"NMH4NkuZIAduvvMXzTvY89vd9MxpNTTBpOVULFYldnaM18mVYADTElFd5UlwdtbLr+9nypFgk2SNDAmO",
+	"WT2gi8dmwAZeHpOEHxjuRuBmlx5cdWCjNQORT8CPCUSh6ucYMbi5gJHPdHtYTUVfQXNHw+67R2V3YkSS",
+	"qBcVI0nSr0WXWvlUiFqt6klpFTbaMhrH9FGUh4WadlR3R09Gp63Pn4oAthDrxc46EO+7Ot319gHFjmOV",
+	"Gwgho5cv8XRqH9V9O6J6kCOqHJV0w60dHVaV9lj66vMwadOzqxwLdKrFdn3+K2X3orLk4O6pZigusMwQ",
+	"LQmOma4XaZTwG1YsxqeXX1gGGcDuCxRyC64rJZobcqetlBWLK7n2hH2yoFFAEp3sFssCk7JwdTaXXloQ",
+	"r6K5k47837LyNwDD7sHueRDT5V2aNCCHxHApZHfsE1U9ECfcQxFO5gROOUKOrsKEmRd/D1CAt8wbPUUL",
+	"uk6Yh8ZHaBnG0kU6GiFVgDt/Mfj7779//z74m2z8w/+Bv1UH6lfaifqtOnJeJH7HSNJcWIrW7QWk3Qv8",
+	"bHf7UvfQDWi5m5f5R5/h3qUAoZtbl6Kn18krWSi4ukspA6DySdsHNZpTQ+i8ZbmsWAkhiJNbk2mg4GvI",
+	"eII5Tdzbwka5zkoTnJnE+XBq2V6XZuv6ViHVjerdmClBB5yH+Osk5NsLAam+q70MY53BrnDYK0v0ClQ/",
+	"kkkTZT3ItLQvjREJIeJAl5nsQwKVa7LN0nHLCocytzPgCEIOMANtrYCEu5x3dzIowJEGR4eaPGIoXK4i",
+	"koZw6FwxL85+ReP+LVriGM/htQCk/z5+H8szU2WqS1eHrEnF4FB6RWT2AzQnnMla0uPhUEZMYKgmjEh8",
+	"QyK6IhM0+/QeVvB9b4KGHnqv1lH87Pf7dzOBkbTmNE2s71/dzVSvYlTp70QzdUoILbGqudxHL7WZDk4Z",
+	"VRZ8JgebwdGveRLfR8dmgnu+8NCS8AUNZCXxgAAsWe3kuVVZmXkoIXydxOhweJhCKHu/pMEWkPi/0PGa",
+	"L0jMQx9zyPmATfKQzQB5P4uV7aPXcbRFszevL96iAV7zxQzFhAQwGz+rPtw3uxWL4NMlYeiSXNGEIJlX",
+	"bQ7Vu7E9w7SKg9GZmgZDh8NRH0BGPMFhBCFKEWYLgbgU84J2gTJEd30krRH08rmsTCePHiB1n3KWogRv",
+	"ZDdCPUP1uoSgFUl8EvPHARHLHCAa+wTGNraHaXnqFU4YCQTygKwSMsdJEBEGB1EhZ+iExlz09na7IrCo",
+	"2SromAkhSD/dzfpIlXrWwU4CoI9rOR+9sABhOI9pQgLoTlmwMK1LovN1oDCGq/AAVEwlY5kFZfvDGczp",
+	"XM5H9gvl1OW1er4QiE0CkkzM9fBgAYknO2bbmONb9P1o+OwHD2mBpcH/fjT80UMzgJ1JLpj94Kl4MyEk",
+	"4JOn2SfiWfZdGmYCDm3N0o8YEhhK1hFhclHCpaoToGLDZGjaI4airILif2gslhCKtPoklllipFLqHa+w",
+	"vyCPx/0hKPCQR8SQTuj8xcVbEIA3Y+OG/qQnffDgo1iRGK/C3qR30B/2D6R5uABRDGwCQp+6vPsnAt/S",
+	"Y2/SvJoIkIjBExiqoWEU0XkY61gwiaeUD7HNeiFnJLrqo3PFRYKgofi79BlsAW+y3LnoZjQ8FG+U/A+Z",
+	"pNU+eqsLs11Jy0yzpZQOh+NnEOyjl+hlILC65rr8uGIZvbXwJUOAplqtIgXq4N9MJkogt1hoA0Dfzbgv",
+	"JtRXPZRpad1kkP/+zuvdjAk8m8pq+DW6crcDnQtWwd69kFGQ/c5W6DxZE2l7rGjM5FzHw2Ez7FTFigMb",
+	"dbFQY/ZgaqotA8ze5WkTqg/0GDB9Sp2eIETxz4/in6fin2d9Af7h8LBs3BSXg1eU/52u40A2eLq/wVtK",
+	"LyJpvh+ODip9fyo2ktBg/KxSgzMcb9W2hll2W2/y+wevx9bLJU62WiQgjLQtbFln2jAW23hGEjAJbx9H",
+	"SlQ9FvgTLwUKBQYFAgX+RsNn9ocZFf3+qafDZzVhej2xz0+py+tJu6M36QnNr6Sb2OOswsHNeKA+Svmq",
+	"wLQZnVu9MhlVpzZ16Cwz8ga2XXIMFomSJfp4aTwcis2OCbtKp6GAt+m2wSTc7J+bTH6UbFIvBEWzHMT2",
+	"Kmj7GtZTKBCvl1Yv730QRDLwFziek+lqEww+aYq4A32ydkZZxYEW3rOYbES7GRDQjEYB/JIWrKan7GX6",
+	"pA9WTkw2KdEhkEOEycKRQjHpzQO55doeKqiYH7XfKowFT0SEE7TCYeKh0ehQF7KnUUbbQt2AJvKUKjrS",
+	"X4ExGlAizzLJrbCOC/rmBDD1ZiMLj2hrqXTnnH0ySHedYnla6apstepoLEcrJakBHVO1dLU0l7sldHtr",
+	"DDgdTw9q9FvatIZSlMuk5dl96cUMznor4MR8fYy7Md0Aww+jcI9yuhZ4VCnc0X719i4WQpAm4X9I8GfS",
+	"0l7vaHhQZSanBAfqUM1U5GIhZXYtLeLolb3FrqzPj0xd7o1Gh430uUHnpkJ8V9SHht7hhPHp2rLk872V",
+	"qnprwF0K/4wG4dXWUPXoTWby7ND51vwKzNN+kqUSLzdTx9Cl061nxdhypfqMgMgKJo1bLxSMmvygnZs1",
+	"KoL0k/wjDO6kMSOsBMcuOaKMqF0yfP+ImfdTwuWSBCHmJNpKY1nmnSMyy98mjKI+OkYrsXEXgPH0FlXI",
+	"0DVZ8b7y60gMyGSqUHRfnR2paGLptYtoPNeu0SBv9IzGWSVSrO8KeNqMMfvhWdmMoinzz9C/lq6r2raM",
+	"xqeyZVqrUXkGdx2W35yz9KjxuVKk4u+pcvJV0qNWg4fQfqPxQ2q6xtvFVK88T0vbIaxoylAjJ6pWRIki",
+	"GY2bKQ5jYQ0R9PzF6Yu3L4pSSHH3yXR0+Gw8Ojw6HB3+eDgsager10zGqDmgAbLmerEifngVkkD7dZWb",
+	"7ETGPdYTqxaZVZ9STC/FzqAgMHPddSkvvd6cuO9AgeQxLoCml7D01dCQoZfP5bZtswj9Bbkh8uwA7vSF",
+	"HM4kYnmopc9PPDRTgT2zzAFYEFGnlF6vV1+SkKoun+rsVqCBHXG4X7roIx8QMH8s4fL3MA5SsZImFE8Z",
+	"bLeUqSVMTKb75cXblkKkRH6cE56E5IYgXElmdGDHDORNYOxHUx/7C1Lqq3me0FXephENUvsFBcQPwU65",
+	"EhrrFvs82kqmhoMsOEFLS1yAL0a39LNjBQznlvK4BOE5DmOH60SAfOxHJwBwS25u4z6R+iCHwVqulN09",
+	"VGf8Yz+CyKT7c1A4IW0+x4dxFOR8BONvPgLbNEvoSkhPycfHJ6cpD1e30KxtfitrLU8h+/aOboE7KHZj",
+	"ewF2s1yJzVfs1CW+hWCSiS8ELuHKfD0jsL5Ah7IHwKR7rS5GOA/juSoO6OMYXRIkd+ABwnDpBg6fyy6t",
+	"2UL4F8JP1OAdyJfbvjGT/T5H9W0Nw0i2sG7Y/akNo1N5zy5XXUXQpAw4iWUIWMrk5leNzKRsVfYZSgWq",
+	"KbTPeOsf0vNgwNYNwww+4dWq/GBK0IGv/KH4mjBErq7Epq7gupFOGoawn1BhthBZo6BwujQu+lm0m8Vg",
+	"DtjmxFRGvVyTLVIFBGSNm5Dp8KkiN75bBZgTuYq1LSK8WrU2hohaPr2pnF6Tba0ToB3N9eGE+gKmWu8U",
+	"yNmyrvSQDvL7srBcGGiIOCfC6iPqYUy0sTtu4tsxTrtjHKzVfRZjWEPkZ9bduG1QRp6o9ll1Sj6T5UfO",
+	"g+LphpOTS1RJNmR1hbLHDedgtjYT2in2Ck475+BdH3VkwcuDWFJBBdNS3r3Wt/2FZpRVJ8HewP5CZY46",
+	"hko9KxJkTj0aR9u0HL6M7jCuUc8cnryQ8VcAWBfb2my203S2+za0hTbV5aSjkuaf2gp9TuQtLbcEksvY",
+	"aMtYWIM9RmeBqvP7PEeHGWcBoGiAwKjGUYTkg263cnkQB5/Ef3eV+C+hG8FqMzGMhH8GXjgaExV7r83P",
+	"meCzmRWsD7yYha07w+9d279XcjXr2ZqxrIB5D7zbgHUbcG5Wg/XrYFxNQffCtnW5dmAl9djHw04WNjzs",
+	"4tEjhqB+a1vepXHIaRLG84HxdQXGpSsSp/eWmFlr8lKsJsJBkBDGCEsP/dcRV3dvVCpLh7MG/Sb6mWX4",
+	"6N+Mp1gnnmHoJwT3/WaedAWpjiCeEYN6DmOVqsetf0/TOXbCxynyphby9jKzq111jk4n8RU6hTKKK3MI",
+	"ZUvcjNFda7OP211MVOBxd8cZo8v6kpa2Nsm1czavo6ZjKXFqMH1bNa2tZRMFn09hZ2sHNn5Tbs81rs/y",
+	"X4v57eZ3fH+8nluZBgy/T8XvGKtUBuRmr+zWriTBUlgU/n51n+6DIRpwHcPlSJnxQex/wXH8RWn5MzWx",
+	"jlnfwFcNntetqjO7Av/r0e4XC7oBble4KtXtemHbcvsyJZCqbK5aDHbxddZrxtAKYjRAvxCOzrL5pZvx",
+	"7hm6gWIvZ+udOdM70/IZx34xOr4Zt1tNa7P818rs+L4Y3VqO+txeT6XX4/+utXl1n/eSLGmy9ZCsxs4x",
+	"u2YeugqhhL9sQxOZEiEf7sruyS1+lk6jQwe5vTpNGLmug1xV2flajPSUkxPC6DrxCVpDeECZ9m7jfssv",
+	"THVeLvGaFzvc5zV/xNLs2F070HPQNnag52dl+9I78Z3brPoFKewG/N2Mvb8SR/oO7u7YtZ5blJqsXU9J",
+	"73OtK3s4Y/UOeZvpckV7mVqVLlJ5ecIkX2fiy3KqyyzrHbN0iqwaPM10VYOb8W3h+VRmCqwSTFTStLq0",
+	"KBZF+DpEhaEhy4yArMREa2nBFN1VFRcsR6elHWYSIoNWWfAX1gzLNvG7706XkFfLiezo1zWfruVaHZul",
+	"gnh7GLeDllxfjNOhidQzGtaUUF+xbML3KJeMBanJ0zUdDvXlVTdOh4+cD9QNuPKMe89lbXbtcpCR45xK",
+	"90FWegqpa3UR3ch8+8bnj1IZgcwaVI8Y+pVewJXamSwtNZO5BLhnDRZC8jyoPKVSTmqpsMLbiOIAyTwI",
+	"aiOVqzzoiIRXce8y5bi+sushuCcoExYg4BFVHmgTRoGPk4AVBdDZR87fKAy2vMsnVmOqVqPODT5nO5VL",
+	"4BIHU5hlrUD4Yqvq8kghA1BwXzcBzRnXxVABM/UwopsvQ8YE+4I2qdSF3UJ1E1M+1ZPc20P6sWoMPU1l",
+	"6uAKzY3Pv4XVf/6bj4pRsts4ltdc1ky9v5h4myf25fqzFEXuNqNT/BQUnj2a6VaXM0UDpBECtSHOUpzU",
+	"CI23WazupPBGyu3ep/c9pVfe9ybofe/2fe+uGAqfH2xPFPwe0A3mbAM3yCgB9chDlWZhjdtuCql4ajwB",
+	"gP4n7rx5YPTeDsxMlLegepeOLIBsjtT5HQkBW2p8lRtvx0HAELasLmG7mZXxwZzMDoioMN6uojDWaRak",
+	"yRVoKxCSnoTxvGBnsT7SteAg6fIcsoUTqMsiLTMw9n7TxhQkUsaRsBeDktuKxauKKs2GvqWopyAvKcri",
+	"McKMW+LoiiZLV6ooYbGlNes6sdnSZahttRVbKtWevtBXbWrZb+Wta+wrrfI292rJWWRcD2+l+GqGp2+G",
+	"0RdgGKWUh2iMLskCR1dKRuUzd1nFrO/bVmKGzKigN1hRxLg6220xmZ0YvgGrhvcAnSQEilEg80U9pVjk",
+	"hFaT3CWCCmrSNfa9qMt1XEFhnpMlvSEFnZkmck5TD1nFBKDYCQkYIjck1rpKa6c0D/MC3xDIIVbmkHBq",
+	"N7cKMwqQtVRit5LWDOzUutle2ri6LM0XU7snbVOEtdEEvymJL0BJGCTzpagJB6VUEqLruEyM7mCu4plR",
+	"cWwjGl1uYgam3dtKnsY0IOqgaKDEVPmBuCBzBkFkzLgfOtXtVP78F2e/Io1bmYoER4witiJRxFROaFXw",
+	"SEaiDXZczb5QfR9HIW56LuTtz+O2ThJZ2rXCx1mB2IYnThXtdjlzo4Ls13G/RFNTdiaEvsdiOxhjHt5I",
+	"4vnBFAqaajuh/Vxa5gpsANlALUaYeRZx69A0qMtVkk3UIPV7pvSW+Udr0e7Xlzw09WPED0C7bLCSl5MG",
+	"n3bXRrEIlm1C7i8kwcr2Mw+CEvXlAxlzlBCfhDfpSZwsdFKg3gvoTN6Rqk+znRQeMSYylXOr473Z0brG",
+	"URm0l7i4Nw9LEdJm8/s8Vq+HRqOh+Gf0zf5tl5TpguOEC3wzDhk35eIKiSMP7X0c5SMp1B3GahazJxZq",
+	"NBo1crA4yK0sp9FAmc5OSZZztezg0ry7xQmB6zon4HFwIZGYSrDWxrQOuxrgCCfLasGl2AftIFt0F0t1",
+	"LCH4fMFUt3I1Mkzs3aKb39fIWCwafHUXsSWanKFTauUrsrDtQ7QXYU+4lCPee5C2zG1s7W4zlkzJtDve",
+	"U3ejSpnvFBJtZo46lccWysCm52fqdE3e0zinm7TQKkZX4S0csAUkgVTkvpimv1Y23pwwFFBwFNIbkkR4",
+	"BeL6OlyhhG4Eg6OYxo/j9ZIkoQ8N4IPwP7KwMYY/0SWJ6AaNvH3835m80NmZ/xy7bJf5ZNBFJcNJf1+3",
+	"asJXt2k3LiMWhFGrggnWMjQQRllTh5mQvXRl4E7vmulHsKnrIlzTJauqOB4q1z2Buksh3BhRdqGUYhVL",
+	"nrSXKKlTo2GZlIdyZ5QLiZoy4lthlaqFVVLXyD2IiBYSYm+xFXuYahVX7kli3EOi/s6yOGaJ/D/zrqNO",
+	"EQCrQd1c3l/dxqNQBgDfRwkAa02a8HVZbYBcx/dYIMDFtRWqBaSuWplzWsGqvLT6pi+kdWjPtTLZf8a4",
+	"96apuygMYK1dk+T9O5p/WRn8XaA2nOG3KIc/S+p9xyX/B0u876CrPcnqd8jksoz8O9hzlxRvkpu/nSxX",
+	"/uVUpMvf1TZuUICFCfnOF2SLNiQhaJOEnJO4j2ZalMBuTKwBCP1rsjVcVHCtDscBAsed4wPI+COD9UwF",
+	"oU4KEmeAtnlNb6ZazJxWnvSVt7PzKvh/pEe+I4vQXrBKkjTXpO5p4NdlG2Z3evV+A8zClT5W6dIwzC1M",
+	"A9Mwx75k+XEqUDhdcL4qSprCePckZTy3RXiuL17gKLLQCzElABtwuTpEUkwepgWkSIAuyRVNiE4dY5X6",
+	"doSwXklStKWGZz5S5aRwrItISaFWZl1+BoHRxsa017uJmbm7h2aS5L9BbQgpcncPErGOielu+XBW5jcD",
+	"swsDU4mVtkLbNjJbGJhuqmpgY+4V7qbFuZtT96iCz2V3lnv+LqiU91uVZqqrk0EdQPIZ87IYcR2sZuBT",
+	"fePtq3PpKUQ5nXnu6KH6AUHlppodCgS0PoU4oDQsaFeYz96aDW/MyXXuja8YgwnhRkzHbTHLenurkuGQ",
+	"HUVA36rSaGiJt/L+EfSQkKvwFs2ElJuJzsVft9NZ3qwbDfXNpMw+xFFCcLBFyTqOw3gOwXnZuaF+q9LJ",
+	"yg3n7t2iapzekiK3IesgNZSMq8zE0L1ZkJ3EoxKtJGLKp8oAr3Xnd0dznS5ERbc173x3x01uKpc0VZn/",
+	"rHi86Xh60MScdrT+skJ0XWvXcMndS91gid1L22BJS5ey2RJ+i0L+s0Yh44eMPs6HLhbprPEOQm4dEuKD",
+	"De/cNjgkUtmWwYKoYK3UTDFjc3jrGUL2j6Rw87tEVxQzz+TBaZlApygMW88wokDCJTN0qdqyWdpgdTJT",
+	"10X9BrOMKVv7i7I57r28XwCm65v7ltG896ppFqGr8z+rFh4KYz9aB2E8l/astJhJzK2bg3bmG/Z1BPCm",
+	"18n+vBG8JuFUcgGkDWpkzPl289aRjdV9VbGOG4Bl5Fn7yMZo63AEGG+N7Cp6OoYrIH12P5F5dW4R21F6",
+	"8tpoFsOrgiVVKG96NXOBGeQdefhAXoW5P1Qkr0JrXVlRX1R8u+h8P6KijaSoFtCbDeQUHEZI74U54+4l",
+	"h5XaZJ/MoLEsM3MlNrzYX2hxAbmZIReyyqBnRf9/FSaQhcc/sR2Up5dqAs5qVTuHILT7+swiK0ub0zba",
+	"kZeoltTLEW992ZfrwCXwcp+UZ6PLjKYiAu5X/tUxnyAqJg9gdiXNZT6lm8nPYkc9jIDq1Jq6NS+/1BY9",
+	"u1o3E0Ffkbm1SwrtuFDVXiLtWrW2kgnSpf2bTX8cjy8Pg6eHR1dl8b3u0UtkVluBlNA1Jw2ML8viEibY",
+	"F29uOc2nczn9uiLps9pC2ZLts3/Ul9UFDqDjqzN2JJoyHaqraWrBooikkY2TaALbKT3Sr2zjJX2cMb+E",
+	"xbRU1JNua4HKkQefgM2rlgAFODYLytJk5uTjGqv8h/PwhsSI8SSM5/k86jJwYoXjgASq6Ja0T/CV6GWm",
+	"oJH3A9JU6R7CKCIYvOIswmyhvOQkmKRNBngmq/+q39+N/45n6JLyBVoSHKPZAM8qW0QlFk5DGaIqsnQn",
+	"EipLBH2sDT+mgLpKJo35fU2Z8rU5i2yxgi112aVkqSZYBrqQg0O8uKWL4QOCZ7vFy+5CgybZVAN38BtN",
+	"oqBoH9k95cFuK/PuwZEtM29vFqG/IDckaeTPLpE6TX3THfuca7ibU0+zlD7qZ+VwGvP7b87qys5qxbhF",
+	"q6adx7qis7qyY7q+T7qFRDJJqeoEKmzf7G6L82gtoO7NXyS20/G2XsKcMrnUytfTtXSq6zH+5qnp2FPT",
+	"rce4lkvGZpe9Aqiej9jhH07TPrVi8jWD13s4OsZLXboYz5mHLtccxWBirDBjG+os9ykAfwfdd8FbKaD7",
+	"eEp+WKOgBiPJ15fYMliGMVqr1dEsI1erEavornayyDpHDXbTjAUEHOgsrdxvKuRjABw+EJOpFw24Npeg",
+	"Iqw7YvQOh6Pa149L6uhY94MP0wMVvAQfpGYyo/wuXBUZHegvBbTpfRK4FOJgSFn7SOCubSk3QM7Uh/7q",
+	"pAJ3tlPh8+LdVIFe51qEq1117n9FNoCQ+0opbs64LoYcmKmLkYe5A3DouANw8C38v2V6GlWpLDaE9R5Z",
+	"nQX8H+YC/g+aC3VNjPvq82TC3cgq7mR4pwLIhtmlB46DwFABNaW/wRZNJuMWNYUob3uYrkO8AbDBJ/Ff",
+	"ehlSFnTfq1aewHHaDKhp5kk3EfJxHFOOLokqC5/eQjyyVEvuwmFBtTyHxmpN6u3B9FQ62oMB+jOMVJG3",
+	"+nMlbuWvKeCpkry1GjyIwD0SYvbJF297thOAkqYaCsAjbzR80ljoaYowxMTzF6cv3r5wC4oBJ4xP19qw",
+	"ysu2rLddok1Nt6l0s4iwKtz665wIy/XVpQzz9ju4BWiP5J7T2HKqjRccsIsxaokn6Sv6AsTTLRBEJQf0",
+	"mmmOqLyN/WrSYNWRCZUvNqq+9u8Ky9k97aSU0e8he5XMY8hkSjrBEpJhBOuE85gmUKBVk7G9nZQ+bRke",
+	"nLMW6ul/mYWqCwZruSutn0vK2czceTW5q+9sWI+Z32JIiXd/29LqCamszx2oqY2SB7SSviVM7TphqhYx",
+	"4IZubJy1qzJuEuSeS70ukZ3boe5JSpUbbZcRd0aD8Gpreilfxlc0WeL6ZcYtfqk0x5gKSe7ete69nJwb",
+	"rtN96x30t05CvoV1BZIBZTH5/YPoi5HkRquLIn/r7mX2Vfg2kJEPGn8TdPzmJfr+6fDp8AchBtLR0fej",
+	"p8OnBz8IjbVOoiwREmgbRa0FhSrPeOF8Up16LEiYCDlD14kvVCKeQypG0FuT3iugbFhQu6NcARFmtNH1",
+	"GIqtLow7olkJEgFG/sZ11lt65uvoLn90pM+Yzeb2OWShj9/AVyDxAYmR0tLJCcuCdGW8kdGtCpQp9qdq",
+	"LIfx3Pj6TCY7cn6fz51lNNP5HYqtXq9InBKPOd3TlF5da7aOuf35GeFJ6Ls+/gWv5xaJLML54vEGC+pZ",
+	"4uTawjHHPGTc3dFxdh5jNJFS1EUhFStOGORmJcxzAGDVx8vaqcphdw1taiUzhPgKQvx2uxJ9cnLLB6sI",
+	"h+XxHGk7LaUgN6diNWTFvUOaVZku4n0ss15DalaZcssSZa/XnIWB1GDHb17Wkce3/YTS8uInRUg/wSst",
+	"EaGAeaooZPh+zyt7Y+ZnA7u/kymQfkynbO0vpgD03hsGKtfFzgOww7sPd/8/AAD//w==",
 }
 
 // decodeSpec returns the embedded OpenAPI spec as raw JSON bytes,

@@ -204,10 +204,10 @@ type ApiRow struct {
 	Descr  string `json:"descr"`
 	Method string `json:"method"`
 
-	// Name Name of the call.
+	// Name Name of the operation.
 	Name string `json:"name"`
 
-	// Path Path below `/api/v3`, variables with a colon; some of the documented ones lack the leading slash.
+	// Path Path under `/api/v3`, with a colon before each parameter. As in the EMQ X documentation, some paths have no leading slash.
 	Path string `json:"path"`
 }
 
@@ -215,11 +215,11 @@ type ApiRow struct {
 type AppChange struct {
 	Desc *string `json:"desc,omitempty"`
 
-	// Expired Unix seconds; absent or null means never.
+	// Expired Expiry time in Unix seconds. If it is absent or null, the key never expires.
 	Expired nullable.Nullable[int64] `json:"expired,omitempty"`
 	Name    *string                  `json:"name,omitempty"`
 
-	// Status Whether it may log in.
+	// Status Whether the API key is enabled.
 	Status *bool `json:"status,omitempty"`
 }
 
@@ -228,12 +228,12 @@ type AppDetail struct {
 	AppId string `json:"app_id"`
 	Desc  string `json:"desc"`
 
-	// Expired When it ends, in Unix seconds; `undefined` when it never ends.
+	// Expired Expiry time in Unix seconds, or `undefined` if it never expires.
 	Expired Deadline `json:"expired"`
 	Name    string   `json:"name"`
 	Secret  string   `json:"secret"`
 
-	// Status Whether it may log in.
+	// Status Whether the API key is enabled.
 	Status bool `json:"status"`
 }
 
@@ -247,11 +247,11 @@ type AppRow struct {
 	AppId string `json:"app_id"`
 	Desc  string `json:"desc"`
 
-	// Expired When it ends, in Unix seconds; `undefined` when it never ends.
+	// Expired Expiry time in Unix seconds, or `undefined` if it never expires.
 	Expired Deadline `json:"expired"`
 	Name    string   `json:"name"`
 
-	// Status Whether it may log in.
+	// Status Whether the API key is enabled.
 	Status bool `json:"status"`
 }
 
@@ -260,31 +260,31 @@ type AppSecret struct {
 	Secret string `json:"secret"`
 }
 
-// Ban A ban as asked for. The answer holds exactly the members that the request had.
+// Ban A ban to create. The response contains exactly the fields of the request.
 type Ban struct {
-	// As What a ban names.
+	// As The type of identifier that a ban applies to.
 	As     BanKind `json:"as"`
 	By     *string `json:"by,omitempty"`
 	Desc   *string `json:"desc,omitempty"`
 	Reason *string `json:"reason,omitempty"`
 
-	// Until Unix seconds; absent or null means for ever. One in the past bans nobody.
+	// Until Expiry time in Unix seconds. If it is absent or null, the ban is permanent. A time in the past bans nobody.
 	Until nullable.Nullable[int64] `json:"until,omitempty"`
 
-	// Who Client id, user name or address.
+	// Who Client ID, username or address.
 	Who                  string                 `json:"who"`
 	AdditionalProperties map[string]interface{} `json:"-"`
 }
 
-// BanEcho The members of the request, nothing added.
+// BanEcho Exactly the fields of the request.
 type BanEcho = map[string]interface{}
 
-// BanKind What a ban names.
+// BanKind The type of identifier that a ban applies to.
 type BanKind string
 
 // BanKindBody defines model for BanKindBody.
 type BanKindBody struct {
-	// As What a ban names.
+	// As The type of identifier that a ban applies to.
 	As *BanKind `json:"as,omitempty"`
 }
 
@@ -294,15 +294,15 @@ type BannedPage struct {
 	Meta  PageMeta    `json:"meta"`
 }
 
-// BannedRow A ban; texts that were not given are `undefined`.
+// BannedRow A ban. Text fields that were not set are `undefined`.
 type BannedRow struct {
-	// As What a ban names.
+	// As The type of identifier that a ban applies to.
 	As     BanKind `json:"as"`
 	By     string  `json:"by"`
 	Desc   string  `json:"desc"`
 	Reason string  `json:"reason"`
 
-	// Until When it ends, in Unix seconds; `undefined` when it never ends.
+	// Until Expiry time in Unix seconds, or `undefined` if it never expires.
 	Until Deadline `json:"until"`
 	Who   string   `json:"who"`
 }
@@ -313,7 +313,7 @@ type Broker struct {
 	Datetime   LocalTime     `json:"datetime"`
 	NodeStatus RunningStatus `json:"node_status"`
 
-	// OtpRelease Run-time release in the form of the reference server, `R21/10.0.5`.
+	// OtpRelease The runtime version in EMQ X's format, such as `R21/10.0.5`.
 	OtpRelease OtpRelease `json:"otp_release"`
 
 	// Sysdescr Name and version of the server.
@@ -331,25 +331,25 @@ type BrokerRow struct {
 	union json.RawMessage
 }
 
-// ChangePassword One of the two pairs, whole.
+// ChangePassword Exactly one complete pair of fields is required.
 type ChangePassword struct {
-	// NewPwd New password; goes with `old_pwd`.
+	// NewPwd The new password. Use it with `old_pwd`.
 	NewPwd *string `json:"new_pwd,omitempty"`
 
-	// OldPwd Present password; goes with `new_pwd`.
+	// OldPwd The current password. Use it with `new_pwd`.
 	OldPwd *string `json:"old_pwd,omitempty"`
 
-	// Oldpassword Present password; goes with `password`.
+	// Oldpassword The current password. Use it with `password`.
 	Oldpassword *string `json:"oldpassword,omitempty"`
 
-	// Password New password; goes with `oldpassword`.
+	// Password The new password. Use it with `oldpassword`.
 	Password *string `json:"password,omitempty"`
 }
 
-// ClientID MQTT client id.
+// ClientID MQTT client ID.
 type ClientID = string
 
-// ClientUsername User name of the client; `undefined` when it gave none.
+// ClientUsername The client's username, or `undefined` if it has none.
 type ClientUsername = string
 
 // ClientidCredentials defines model for ClientidCredentials.
@@ -370,20 +370,20 @@ type ClientidHash struct {
 type ConfigChange struct {
 	Key string `json:"key"`
 
-	// Value The value as text, also for numbers and booleans.
+	// Value The value as a string, even for numbers and booleans.
 	Value string `json:"value"`
 }
 
-// ConfigEntry A setting that can be changed while the node runs.
+// ConfigEntry A setting that can be changed at run time.
 type ConfigEntry struct {
 	// App Application that the key belongs to, such as `emqx`.
 	App string `json:"app"`
 
-	// Datatpye Type of the value; the key is spelt like this on the wire.
+	// Datatpye Type of the value. The field name is misspelled, as in EMQ.
 	Datatpye string `json:"datatpye"`
 	Key      string `json:"key"`
 
-	// Value Converted value: sizes in bytes, durations in milliseconds.
+	// Value The normalized value, with sizes in bytes and durations in milliseconds.
 	Value string `json:"value"`
 }
 
@@ -398,40 +398,40 @@ type ConnectionRow struct {
 	// CleanStart Whether the client asked for a clean start.
 	CleanStart bool `json:"clean_start"`
 
-	// ClientId MQTT client id.
+	// ClientId MQTT client ID.
 	ClientId ClientID `json:"client_id"`
 
 	// ConnectedAt Local time of the server, `YYYY-MM-DD HH:MM:SS`.
 	ConnectedAt LocalTime `json:"connected_at"`
 
-	// HeapSize A figure of Erlang processes; 0 here.
+	// HeapSize A metric of Erlang processes. Always 0 in Lacewing.
 	HeapSize *int64 `json:"heap_size,omitempty"`
 
-	// Ipaddress Address of the peer.
+	// Ipaddress The client's IP address.
 	Ipaddress string `json:"ipaddress"`
 
-	// IsBridge Whether it is a bridge.
+	// IsBridge Whether the client is a bridge.
 	IsBridge bool `json:"is_bridge"`
 
-	// IsSuper Whether it skips access rules.
+	// IsSuper Whether the client bypasses the access rules.
 	IsSuper bool `json:"is_super"`
 
-	// Keepalive Keep alive in seconds.
+	// Keepalive Keep-alive interval in seconds.
 	Keepalive int `json:"keepalive"`
 
-	// MailboxLen A figure of Erlang processes; 0 here.
+	// MailboxLen A metric of Erlang processes. Always 0 in Lacewing.
 	MailboxLen *int64 `json:"mailbox_len,omitempty"`
 
-	// Mountpoint Prefix of its topics; `undefined` without one.
+	// Mountpoint Prefix of the client's topics, or `undefined` if there is none.
 	Mountpoint string `json:"mountpoint"`
 
 	// Node Node name, such as `emqx@127.0.0.1`.
 	Node NodeName `json:"node"`
 
-	// Peercert `nossl` on plain connections.
+	// Peercert Subject of the client certificate, or `nossl` if there is none.
 	Peercert string `json:"peercert"`
 
-	// Port Port of the peer.
+	// Port The client's port.
 	Port int `json:"port"`
 
 	// ProtoName `MQTT`, or `MQIsdp` for MQTT 3.1.
@@ -440,7 +440,7 @@ type ConnectionRow struct {
 	// ProtoVer Protocol level: 3 is MQTT 3.1, 4 is 3.1.1, 5 is 5.0.
 	ProtoVer int `json:"proto_ver"`
 
-	// RecvCnt Packets received, as `recv_pkt`.
+	// RecvCnt The same as `recv_pkt`.
 	RecvCnt *int64 `json:"recv_cnt,omitempty"`
 
 	// RecvMsg Messages received.
@@ -452,10 +452,10 @@ type ConnectionRow struct {
 	// RecvPkt MQTT packets received.
 	RecvPkt *int64 `json:"recv_pkt,omitempty"`
 
-	// Reductions A figure of Erlang processes; 0 here.
+	// Reductions A metric of Erlang processes. Always 0 in Lacewing.
 	Reductions *int64 `json:"reductions,omitempty"`
 
-	// SendCnt Packets sent, as `send_pkt`.
+	// SendCnt The same as `send_pkt`.
 	SendCnt *int64 `json:"send_cnt,omitempty"`
 
 	// SendMsg Messages sent.
@@ -464,23 +464,23 @@ type ConnectionRow struct {
 	// SendOct Bytes sent.
 	SendOct *int64 `json:"send_oct,omitempty"`
 
-	// SendPend Bytes that wait to be sent.
+	// SendPend Bytes buffered for sending.
 	SendPend *int64 `json:"send_pend,omitempty"`
 
 	// SendPkt MQTT packets sent.
 	SendPkt *int64 `json:"send_pkt,omitempty"`
 
-	// Username User name of the client; `undefined` when it gave none.
+	// Username The client's username, or `undefined` if it has none.
 	Username ClientUsername `json:"username"`
 
-	// WillTopic Topic of the will; `undefined` without one.
+	// WillTopic Topic of the will message, or `undefined` if there is none.
 	WillTopic string `json:"will_topic"`
 
 	// Zone Zone of the listener, such as `external`.
 	Zone string `json:"zone"`
 }
 
-// Count A number of things, 0 or more.
+// Count A non-negative count.
 type Count = int64
 
 // Credentials defines model for Credentials.
@@ -489,7 +489,7 @@ type Credentials struct {
 	Username string `json:"username"`
 }
 
-// Deadline When it ends, in Unix seconds; `undefined` when it never ends.
+// Deadline Expiry time in Unix seconds, or `undefined` if it never expires.
 type Deadline struct {
 	union json.RawMessage
 }
@@ -501,19 +501,19 @@ type EmptyList = []string
 type ListenerRow struct {
 	Acceptors int `json:"acceptors"`
 
-	// CurrentConns Connections now.
+	// CurrentConns Current number of connections.
 	CurrentConns int `json:"current_conns"`
 
-	// ListenOn `8883` when bound to every address with a bare port, else `0.0.0.0:1883`.
+	// ListenOn The port alone, such as `8883`, if the listener is configured with only a port. Otherwise the address and port, such as `0.0.0.0:1883`.
 	ListenOn string `json:"listen_on"`
 
-	// MaxConns Most connections it takes.
+	// MaxConns Maximum number of connections.
 	MaxConns int `json:"max_conns"`
 
 	// Protocol `mqtt:tcp`, `mqtt:ssl`, `mqtt:ws`, `mqtt:wss`, `http:management` or `http:dashboard`.
 	Protocol string `json:"protocol"`
 
-	// ShutdownCount An empty list while nothing was closed, then an object of reasons.
+	// ShutdownCount An empty list until a connection has been closed, and then an object of counts by reason.
 	ShutdownCount ShutdownCount `json:"shutdown_count"`
 }
 
@@ -523,24 +523,24 @@ type Load = string
 // LocalTime Local time of the server, `YYYY-MM-DD HH:MM:SS`.
 type LocalTime = string
 
-// Memory Memory with two decimals and a unit of 1024: `77.45M`.
+// Memory A memory size with two decimals and a binary unit, such as `77.45M`.
 type Memory = string
 
 // Metrics Counters of a node, by name.
 type Metrics = map[string]int64
 
-// MetricsDot The 52 counters, named as in release 3.2; `management.metric_names = dot`.
+// MetricsDot The 52 counters under their 3.2 names (`management.metric_names = dot`).
 type MetricsDot struct {
-	// AuthMqttAnonymous Clients let in without credentials.
+	// AuthMqttAnonymous Clients admitted without credentials.
 	AuthMqttAnonymous int64 `json:"auth.mqtt.anonymous"`
 
-	// BytesReceived Octets received on MQTT connections.
+	// BytesReceived Bytes received on MQTT connections.
 	BytesReceived int64 `json:"bytes.received"`
 
-	// BytesSent Octets sent on MQTT connections.
+	// BytesSent Bytes sent on MQTT connections.
 	BytesSent int64 `json:"bytes.sent"`
 
-	// MessagesDropped Messages that no subscription matched or that a full queue discarded.
+	// MessagesDropped Messages dropped because no subscription matched or a queue was full.
 	MessagesDropped int64 `json:"messages.dropped"`
 
 	// MessagesExpired Messages that expired before delivery.
@@ -561,10 +561,10 @@ type MetricsDot struct {
 	// MessagesQos1Sent QoS 1 messages delivered.
 	MessagesQos1Sent int64 `json:"messages.qos1.sent"`
 
-	// MessagesQos2Dropped QoS 2 messages refused because too many await PUBREL.
+	// MessagesQos2Dropped QoS 2 messages rejected because too many were awaiting PUBREL.
 	MessagesQos2Dropped int64 `json:"messages.qos2.dropped"`
 
-	// MessagesQos2Expired QoS 2 messages whose PUBREL did not come in time.
+	// MessagesQos2Expired QoS 2 messages whose PUBREL did not arrive in time.
 	MessagesQos2Expired int64 `json:"messages.qos2.expired"`
 
 	// MessagesQos2Received QoS 2 messages received.
@@ -576,7 +576,7 @@ type MetricsDot struct {
 	// MessagesReceived Messages received from clients.
 	MessagesReceived int64 `json:"messages.received"`
 
-	// MessagesRetained Retained messages stored now (a gauge).
+	// MessagesRetained Current number of retained messages (a gauge).
 	MessagesRetained int64 `json:"messages.retained"`
 
 	// MessagesSent Messages delivered to clients.
@@ -588,10 +588,10 @@ type MetricsDot struct {
 	// PacketsAuthSent AUTH packets sent.
 	PacketsAuthSent int64 `json:"packets.auth.sent"`
 
-	// PacketsConnackAuthError CONNACK packets that refused credentials.
+	// PacketsConnackAuthError CONNACK packets that rejected a client's credentials.
 	PacketsConnackAuthError int64 `json:"packets.connack.auth_error"`
 
-	// PacketsConnackError CONNACK packets that refused for any reason.
+	// PacketsConnackError CONNACK packets that rejected a client for any reason.
 	PacketsConnackError int64 `json:"packets.connack.error"`
 
 	// PacketsConnackSent CONNACK packets sent.
@@ -612,7 +612,7 @@ type MetricsDot struct {
 	// PacketsPingrespSent PINGRESP packets sent.
 	PacketsPingrespSent int64 `json:"packets.pingresp.sent"`
 
-	// PacketsPubackMissed PUBACK packets received for an unknown packet id.
+	// PacketsPubackMissed PUBACK packets received for an unknown packet ID.
 	PacketsPubackMissed int64 `json:"packets.puback.missed"`
 
 	// PacketsPubackReceived PUBACK packets received.
@@ -621,7 +621,7 @@ type MetricsDot struct {
 	// PacketsPubackSent PUBACK packets sent.
 	PacketsPubackSent int64 `json:"packets.puback.sent"`
 
-	// PacketsPubcompMissed PUBCOMP packets received for an unknown packet id.
+	// PacketsPubcompMissed PUBCOMP packets received for an unknown packet ID.
 	PacketsPubcompMissed int64 `json:"packets.pubcomp.missed"`
 
 	// PacketsPubcompReceived PUBCOMP packets received.
@@ -630,10 +630,10 @@ type MetricsDot struct {
 	// PacketsPubcompSent PUBCOMP packets sent.
 	PacketsPubcompSent int64 `json:"packets.pubcomp.sent"`
 
-	// PacketsPublishAuthError PUBLISH packets that access rules refused.
+	// PacketsPublishAuthError PUBLISH packets denied by access rules.
 	PacketsPublishAuthError int64 `json:"packets.publish.auth_error"`
 
-	// PacketsPublishError PUBLISH packets in error.
+	// PacketsPublishError PUBLISH packets that caused an error.
 	PacketsPublishError int64 `json:"packets.publish.error"`
 
 	// PacketsPublishReceived PUBLISH packets received.
@@ -642,7 +642,7 @@ type MetricsDot struct {
 	// PacketsPublishSent PUBLISH packets sent, without `$SYS` topics.
 	PacketsPublishSent int64 `json:"packets.publish.sent"`
 
-	// PacketsPubrecMissed PUBREC packets received for an unknown packet id.
+	// PacketsPubrecMissed PUBREC packets received for an unknown packet ID.
 	PacketsPubrecMissed int64 `json:"packets.pubrec.missed"`
 
 	// PacketsPubrecReceived PUBREC packets received.
@@ -651,7 +651,7 @@ type MetricsDot struct {
 	// PacketsPubrecSent PUBREC packets sent.
 	PacketsPubrecSent int64 `json:"packets.pubrec.sent"`
 
-	// PacketsPubrelMissed PUBREL packets received for an unknown packet id.
+	// PacketsPubrelMissed PUBREL packets received for an unknown packet ID.
 	PacketsPubrelMissed int64 `json:"packets.pubrel.missed"`
 
 	// PacketsPubrelReceived PUBREL packets received.
@@ -669,10 +669,10 @@ type MetricsDot struct {
 	// PacketsSubackSent SUBACK packets sent.
 	PacketsSubackSent int64 `json:"packets.suback.sent"`
 
-	// PacketsSubscribeAuthError SUBSCRIBE packets that access rules refused.
+	// PacketsSubscribeAuthError SUBSCRIBE packets denied by access rules.
 	PacketsSubscribeAuthError int64 `json:"packets.subscribe.auth_error"`
 
-	// PacketsSubscribeError SUBSCRIBE packets in error.
+	// PacketsSubscribeError SUBSCRIBE packets that caused an error.
 	PacketsSubscribeError int64 `json:"packets.subscribe.error"`
 
 	// PacketsSubscribeReceived SUBSCRIBE packets received.
@@ -681,22 +681,22 @@ type MetricsDot struct {
 	// PacketsUnsubackSent UNSUBACK packets sent.
 	PacketsUnsubackSent int64 `json:"packets.unsuback.sent"`
 
-	// PacketsUnsubscribeError UNSUBSCRIBE packets in error.
+	// PacketsUnsubscribeError UNSUBSCRIBE packets that caused an error.
 	PacketsUnsubscribeError int64 `json:"packets.unsubscribe.error"`
 
 	// PacketsUnsubscribeReceived UNSUBSCRIBE packets received.
 	PacketsUnsubscribeReceived int64 `json:"packets.unsubscribe.received"`
 }
 
-// MetricsSlash The 43 counters, named as in releases 3.0 and 3.1; `management.metric_names = slash`, the default.
+// MetricsSlash The 43 counters under their 3.0 and 3.1 names (`management.metric_names = slash`, the default).
 type MetricsSlash struct {
-	// Bytesreceived Octets received on MQTT connections.
+	// Bytesreceived Bytes received on MQTT connections.
 	Bytesreceived int64 `json:"bytes/received"`
 
-	// Bytessent Octets sent on MQTT connections.
+	// Bytessent Bytes sent on MQTT connections.
 	Bytessent int64 `json:"bytes/sent"`
 
-	// Messagesdropped Messages that no subscription matched or that a full queue discarded.
+	// Messagesdropped Messages dropped because no subscription matched or a queue was full.
 	Messagesdropped int64 `json:"messages/dropped"`
 
 	// Messagesexpired Messages that expired before delivery.
@@ -717,10 +717,10 @@ type MetricsSlash struct {
 	// Messagesqos1sent QoS 1 messages delivered.
 	Messagesqos1sent int64 `json:"messages/qos1/sent"`
 
-	// Messagesqos2dropped QoS 2 messages refused because too many await PUBREL.
+	// Messagesqos2dropped QoS 2 messages rejected because too many were awaiting PUBREL.
 	Messagesqos2dropped int64 `json:"messages/qos2/dropped"`
 
-	// Messagesqos2expired QoS 2 messages whose PUBREL did not come in time.
+	// Messagesqos2expired QoS 2 messages whose PUBREL did not arrive in time.
 	Messagesqos2expired int64 `json:"messages/qos2/expired"`
 
 	// Messagesqos2received QoS 2 messages received.
@@ -732,7 +732,7 @@ type MetricsSlash struct {
 	// Messagesreceived Messages received from clients.
 	Messagesreceived int64 `json:"messages/received"`
 
-	// Messagesretained Retained messages stored now (a gauge).
+	// Messagesretained Current number of retained messages (a gauge).
 	Messagesretained int64 `json:"messages/retained"`
 
 	// Messagessent Messages delivered to clients.
@@ -759,7 +759,7 @@ type MetricsSlash struct {
 	// Packetspingresp PINGRESP packets sent.
 	Packetspingresp int64 `json:"packets/pingresp"`
 
-	// Packetspubackmissed PUBACK packets received for an unknown packet id.
+	// Packetspubackmissed PUBACK packets received for an unknown packet ID.
 	Packetspubackmissed int64 `json:"packets/puback/missed"`
 
 	// Packetspubackreceived PUBACK packets received.
@@ -768,7 +768,7 @@ type MetricsSlash struct {
 	// Packetspubacksent PUBACK packets sent.
 	Packetspubacksent int64 `json:"packets/puback/sent"`
 
-	// Packetspubcompmissed PUBCOMP packets received for an unknown packet id.
+	// Packetspubcompmissed PUBCOMP packets received for an unknown packet ID.
 	Packetspubcompmissed int64 `json:"packets/pubcomp/missed"`
 
 	// Packetspubcompreceived PUBCOMP packets received.
@@ -783,7 +783,7 @@ type MetricsSlash struct {
 	// Packetspublishsent PUBLISH packets sent, without `$SYS` topics.
 	Packetspublishsent int64 `json:"packets/publish/sent"`
 
-	// Packetspubrecmissed PUBREC packets received for an unknown packet id.
+	// Packetspubrecmissed PUBREC packets received for an unknown packet ID.
 	Packetspubrecmissed int64 `json:"packets/pubrec/missed"`
 
 	// Packetspubrecreceived PUBREC packets received.
@@ -792,7 +792,7 @@ type MetricsSlash struct {
 	// Packetspubrecsent PUBREC packets sent.
 	Packetspubrecsent int64 `json:"packets/pubrec/sent"`
 
-	// Packetspubrelmissed PUBREL packets received for an unknown packet id.
+	// Packetspubrelmissed PUBREL packets received for an unknown packet ID.
 	Packetspubrelmissed int64 `json:"packets/pubrel/missed"`
 
 	// Packetspubrelreceived PUBREL packets received.
@@ -829,7 +829,7 @@ type NamedBroker struct {
 	Node       NodeName      `json:"node"`
 	NodeStatus RunningStatus `json:"node_status"`
 
-	// OtpRelease Run-time release in the form of the reference server, `R21/10.0.5`.
+	// OtpRelease The runtime version in EMQ X's format, such as `R21/10.0.5`.
 	OtpRelease OtpRelease `json:"otp_release"`
 
 	// Sysdescr Name and version of the server.
@@ -847,14 +847,14 @@ type NewApp struct {
 	AppId string  `json:"app_id"`
 	Desc  *string `json:"desc,omitempty"`
 
-	// Expired Unix seconds; absent or null means never.
+	// Expired Expiry time in Unix seconds. If it is absent or null, the key never expires.
 	Expired nullable.Nullable[int64] `json:"expired,omitempty"`
 	Name    *string                  `json:"name,omitempty"`
 
-	// Secret The secret to use (from release 3.1); generated when absent.
+	// Secret The secret to use (EMQ X 3.1 and later). It is generated if absent.
 	Secret *string `json:"secret,omitempty"`
 
-	// Status Whether it may log in.
+	// Status Whether the API key is enabled.
 	Status *bool `json:"status,omitempty"`
 }
 
@@ -881,9 +881,9 @@ type NodeConfigs struct {
 	Node NodeName `json:"node"`
 }
 
-// NodeFigures Figures of a running node, memory in bytes.
+// NodeFigures Resource usage of a running node, with memory in bytes.
 type NodeFigures struct {
-	// Connections Clients connected now.
+	// Connections Number of connected clients.
 	Connections int `json:"connections"`
 
 	// Load1 Load average with two decimals.
@@ -908,13 +908,13 @@ type NodeFigures struct {
 	Name       NodeName      `json:"name"`
 	NodeStatus RunningStatus `json:"node_status"`
 
-	// OtpRelease Run-time release in the form of the reference server, `R21/10.0.5`.
+	// OtpRelease The runtime version in EMQ X's format, such as `R21/10.0.5`.
 	OtpRelease OtpRelease `json:"otp_release"`
 
-	// ProcessAvailable Upper bound of tasks.
+	// ProcessAvailable Nominal limit on the number of tasks.
 	ProcessAvailable int `json:"process_available"`
 
-	// ProcessUsed Tasks alive.
+	// ProcessUsed Number of running tasks (goroutines).
 	ProcessUsed int `json:"process_used"`
 
 	// Uptime Time since the start, largest unit first, such as `3 days,18 hours, 25 minutes, 11 seconds`.
@@ -956,35 +956,35 @@ type NodeRow struct {
 	union json.RawMessage
 }
 
-// NodeStats Gauges of a node, flat beside its name.
+// NodeStats The gauges of a node, in the same object as its name.
 type NodeStats = StatsOfNode
 
 // Ok Success without data.
 type Ok string
 
-// OtpRelease Run-time release in the form of the reference server, `R21/10.0.5`.
+// OtpRelease The runtime version in EMQ X's format, such as `R21/10.0.5`.
 type OtpRelease = string
 
 // PageMeta defines model for PageMeta.
 type PageMeta struct {
-	// Count Rows in the table, not in the page.
+	// Count Total number of rows on all pages.
 	Count int `json:"count"`
 
-	// Limit Rows for each page as asked.
+	// Limit The requested page size.
 	Limit int `json:"limit"`
 
-	// Page Page number as asked.
+	// Page The requested page number.
 	Page int `json:"page"`
 }
 
-// ParameterFailure A request that does not fit this document.
+// ParameterFailure A request that does not conform to this document.
 type ParameterFailure struct {
-	// ErrorCode 107 a parameter is missing, 108 it has the wrong type.
+	// ErrorCode 107 for a missing parameter, 108 for an invalid one.
 	ErrorCode ParameterFailureErrorCode `json:"errorCode"`
 	Message   string                    `json:"message"`
 }
 
-// ParameterFailureErrorCode 107 a parameter is missing, 108 it has the wrong type.
+// ParameterFailureErrorCode 107 for a missing parameter, 108 for an invalid one.
 type ParameterFailureErrorCode int
 
 // PasswordChange defines model for PasswordChange.
@@ -997,22 +997,22 @@ type PluginConfigEntry struct {
 	Desc string `json:"desc"`
 	Key  string `json:"key"`
 
-	// Required Whether the key stands in the configuration.
+	// Required Whether the key is set in the configuration.
 	Required bool `json:"required"`
 
-	// Value Raw value as configured.
+	// Value The value as it was written.
 	Value string `json:"value"`
 }
 
-// PluginConfigValues Keys of the plugin and their values as text.
+// PluginConfigValues The plugin's keys, with their values as strings.
 type PluginConfigValues map[string]string
 
 // PluginRow defines model for PluginRow.
 type PluginRow struct {
-	// Active Whether it runs.
+	// Active Whether the plugin is running.
 	Active bool `json:"active"`
 
-	// Description What it is and, in brackets, what it needs and has not, such as its database.
+	// Description The plugin's description, followed in parentheses by any unavailable dependencies, such as its database.
 	Description string `json:"description"`
 
 	// Name Name with the prefix `emqx_`.
@@ -1022,10 +1022,10 @@ type PluginRow struct {
 
 // PublishBody defines model for PublishBody.
 type PublishBody struct {
-	// ClientId Label of the sender.
+	// ClientId A label for the sender.
 	ClientId *string `json:"client_id,omitempty"`
 
-	// Payload Text of the message, taken as it is.
+	// Payload The message payload, used verbatim.
 	Payload *string `json:"payload,omitempty"`
 	Qos     *int    `json:"qos,omitempty"`
 	Retain  *bool   `json:"retain,omitempty"`
@@ -1040,13 +1040,13 @@ type PublishBody struct {
 // Qos MQTT quality of service.
 type Qos = int
 
-// Refusal A refused call.
+// Refusal A rejected request.
 type Refusal struct {
 	// Message The reason, such as `already_started`.
 	Message string `json:"message"`
 }
 
-// Result How a publish, subscribe or unsubscribe ended.
+// Result The outcome of a publish, subscribe or unsubscribe request.
 type Result struct {
 	// Code 0 success, 112 the client has no session, 115 no valid topic.
 	Code ResultCode `json:"code"`
@@ -1070,9 +1070,9 @@ type RouteRow struct {
 	Topic TopicName `json:"topic"`
 }
 
-// RunningNode Figures of a running node, memory as text.
+// RunningNode Resource usage of a running node, with memory formatted as text.
 type RunningNode struct {
-	// Connections Clients connected now.
+	// Connections Number of connected clients.
 	Connections int `json:"connections"`
 
 	// Load1 Load average with two decimals.
@@ -1087,10 +1087,10 @@ type RunningNode struct {
 	// MaxFds File descriptors that the process may open.
 	MaxFds int `json:"max_fds"`
 
-	// MemoryTotal Memory with two decimals and a unit of 1024: `77.45M`.
+	// MemoryTotal A memory size with two decimals and a binary unit, such as `77.45M`.
 	MemoryTotal Memory `json:"memory_total"`
 
-	// MemoryUsed Memory with two decimals and a unit of 1024: `77.45M`.
+	// MemoryUsed A memory size with two decimals and a binary unit, such as `77.45M`.
 	MemoryUsed Memory `json:"memory_used"`
 
 	// Name Node name, such as `emqx@127.0.0.1`.
@@ -1100,13 +1100,13 @@ type RunningNode struct {
 	Node       NodeName      `json:"node"`
 	NodeStatus RunningStatus `json:"node_status"`
 
-	// OtpRelease Run-time release in the form of the reference server, `R21/10.0.5`.
+	// OtpRelease The runtime version in EMQ X's format, such as `R21/10.0.5`.
 	OtpRelease OtpRelease `json:"otp_release"`
 
-	// ProcessAvailable Upper bound of tasks.
+	// ProcessAvailable Nominal limit on the number of tasks.
 	ProcessAvailable int `json:"process_available"`
 
-	// ProcessUsed Tasks alive.
+	// ProcessUsed Number of running tasks (goroutines).
 	ProcessUsed int `json:"process_used"`
 
 	// Uptime Time since the start, largest unit first, such as `3 days,18 hours, 25 minutes, 11 seconds`.
@@ -1125,74 +1125,74 @@ type SessionPage struct {
 	Meta  PageMeta     `json:"meta"`
 }
 
-// SessionRow A session, of a client that is connected or away.
+// SessionRow The session of a connected or offline client.
 type SessionRow struct {
-	// AwaitingRelLen A number of things, 0 or more.
+	// AwaitingRelLen A non-negative count.
 	AwaitingRelLen Count `json:"awaiting_rel_len"`
 
-	// Binding Always `local` here.
+	// Binding Always `local` in Lacewing.
 	Binding    SessionRowBinding `json:"binding"`
 	CleanStart bool              `json:"clean_start"`
 
-	// ClientId MQTT client id.
+	// ClientId MQTT client ID.
 	ClientId ClientID `json:"client_id"`
 
 	// CreatedAt Local time of the server, `YYYY-MM-DD HH:MM:SS`.
 	CreatedAt LocalTime `json:"created_at"`
 
-	// DeliverMsg A number of things, 0 or more.
+	// DeliverMsg A non-negative count.
 	DeliverMsg Count `json:"deliver_msg"`
 
-	// EnqueueMsg A number of things, 0 or more.
+	// EnqueueMsg A non-negative count.
 	EnqueueMsg Count `json:"enqueue_msg"`
 
-	// ExpiryInterval Seconds that the session outlives its connection.
+	// ExpiryInterval Session expiry interval in seconds.
 	ExpiryInterval int64 `json:"expiry_interval"`
 
-	// HeapSize A number of things, 0 or more.
+	// HeapSize A non-negative count.
 	HeapSize Count `json:"heap_size"`
 
-	// InflightLen A number of things, 0 or more.
+	// InflightLen A non-negative count.
 	InflightLen Count `json:"inflight_len"`
 
-	// MailboxLen A number of things, 0 or more.
+	// MailboxLen A non-negative count.
 	MailboxLen Count `json:"mailbox_len"`
 
-	// MaxAwaitingRel A number of things, 0 or more.
+	// MaxAwaitingRel A non-negative count.
 	MaxAwaitingRel Count `json:"max_awaiting_rel"`
 
-	// MaxInflight A number of things, 0 or more.
+	// MaxInflight A non-negative count.
 	MaxInflight Count `json:"max_inflight"`
 
-	// MaxMqueue A number of things, 0 or more.
+	// MaxMqueue A non-negative count.
 	MaxMqueue Count `json:"max_mqueue"`
 
-	// MaxSubscriptions A number of things, 0 or more.
+	// MaxSubscriptions A non-negative count.
 	MaxSubscriptions Count `json:"max_subscriptions"`
 
-	// MqueueDropped A number of things, 0 or more.
+	// MqueueDropped A non-negative count.
 	MqueueDropped Count `json:"mqueue_dropped"`
 
-	// MqueueLen A number of things, 0 or more.
+	// MqueueLen A non-negative count.
 	MqueueLen Count `json:"mqueue_len"`
 
 	// Node Node name, such as `emqx@127.0.0.1`.
 	Node NodeName `json:"node"`
 
-	// Reductions A number of things, 0 or more.
+	// Reductions A non-negative count.
 	Reductions Count `json:"reductions"`
 
-	// SubscriptionsCount A number of things, 0 or more.
+	// SubscriptionsCount A non-negative count.
 	SubscriptionsCount Count `json:"subscriptions_count"`
 
-	// Username User name of the client; `undefined` when it gave none.
+	// Username The client's username, or `undefined` if it has none.
 	Username ClientUsername `json:"username"`
 }
 
-// SessionRowBinding Always `local` here.
+// SessionRowBinding Always `local` in Lacewing.
 type SessionRowBinding string
 
-// ShutdownCount An empty list while nothing was closed, then an object of reasons.
+// ShutdownCount An empty list until a connection has been closed, and then an object of counts by reason.
 type ShutdownCount struct {
 	union json.RawMessage
 }
@@ -1203,141 +1203,141 @@ type ShutdownReasons map[string]Count
 // Stats Gauges of a node, by name.
 type Stats = map[string]int64
 
-// StatsDot The 20 gauges, named as in release 3.2; `management.metric_names = dot`.
+// StatsDot The 20 gauges under their 3.2 names (`management.metric_names = dot`).
 type StatsDot struct {
-	// ConnectionsCount Connected clients now.
+	// ConnectionsCount Connected clients, current count.
 	ConnectionsCount int64 `json:"connections.count"`
 
 	// ConnectionsMax Connected clients, high-water mark.
 	ConnectionsMax int64 `json:"connections.max"`
 
-	// RetainedCount Retained messages now.
+	// RetainedCount Retained messages, current count.
 	RetainedCount int64 `json:"retained.count"`
 
 	// RetainedMax Retained messages, high-water mark.
 	RetainedMax int64 `json:"retained.max"`
 
-	// RoutesCount Route rows now.
+	// RoutesCount Routes, current count.
 	RoutesCount int64 `json:"routes.count"`
 
-	// RoutesMax Route rows, high-water mark.
+	// RoutesMax Routes, high-water mark.
 	RoutesMax int64 `json:"routes.max"`
 
-	// SessionsCount Sessions now.
+	// SessionsCount Sessions, current count.
 	SessionsCount int64 `json:"sessions.count"`
 
 	// SessionsMax Sessions, high-water mark.
 	SessionsMax int64 `json:"sessions.max"`
 
-	// SessionsPersistentCount Sessions that outlive their connection now.
+	// SessionsPersistentCount Persistent sessions, current count.
 	SessionsPersistentCount int64 `json:"sessions.persistent.count"`
 
-	// SessionsPersistentMax Sessions that outlive their connection, high-water mark.
+	// SessionsPersistentMax Persistent sessions, high-water mark.
 	SessionsPersistentMax int64 `json:"sessions.persistent.max"`
 
-	// SuboptionsCount Subscription options now.
+	// SuboptionsCount Subscription options, current count.
 	SuboptionsCount int64 `json:"suboptions.count"`
 
 	// SuboptionsMax Subscription options, high-water mark.
 	SuboptionsMax int64 `json:"suboptions.max"`
 
-	// SubscribersCount Subscriber entries now.
+	// SubscribersCount Subscriber entries, current count.
 	SubscribersCount int64 `json:"subscribers.count"`
 
 	// SubscribersMax Subscriber entries, high-water mark.
 	SubscribersMax int64 `json:"subscribers.max"`
 
-	// SubscriptionsCount Subscriptions (pairs of client and filter) now.
+	// SubscriptionsCount Subscriptions (pairs of client and filter), current count.
 	SubscriptionsCount int64 `json:"subscriptions.count"`
 
 	// SubscriptionsMax Subscriptions (pairs of client and filter), high-water mark.
 	SubscriptionsMax int64 `json:"subscriptions.max"`
 
-	// SubscriptionsSharedCount Shared subscriptions now.
+	// SubscriptionsSharedCount Shared subscriptions, current count.
 	SubscriptionsSharedCount int64 `json:"subscriptions.shared.count"`
 
 	// SubscriptionsSharedMax Shared subscriptions, high-water mark.
 	SubscriptionsSharedMax int64 `json:"subscriptions.shared.max"`
 
-	// TopicsCount Distinct topic filters now.
+	// TopicsCount Distinct topic filters, current count.
 	TopicsCount int64 `json:"topics.count"`
 
 	// TopicsMax Distinct topic filters, high-water mark.
 	TopicsMax int64 `json:"topics.max"`
 }
 
-// StatsOfNode Gauges of a node, flat beside its name.
+// StatsOfNode The gauges of a node, in the same object as its name.
 type StatsOfNode struct {
 	// Node Node name, such as `emqx@127.0.0.1`.
 	Node                 NodeName         `json:"node"`
 	AdditionalProperties map[string]Count `json:"-"`
 }
 
-// StatsSlash The 18 gauges, named as in releases 3.0 and 3.1; `management.metric_names = slash`, the default.
+// StatsSlash The 18 gauges under their 3.0 and 3.1 names (`management.metric_names = slash`, the default).
 type StatsSlash struct {
-	// Connectionscount Connected clients now.
+	// Connectionscount Connected clients, current count.
 	Connectionscount int64 `json:"connections/count"`
 
 	// Connectionsmax Connected clients, high-water mark.
 	Connectionsmax int64 `json:"connections/max"`
 
-	// Retainedcount Retained messages now.
+	// Retainedcount Retained messages, current count.
 	Retainedcount int64 `json:"retained/count"`
 
 	// Retainedmax Retained messages, high-water mark.
 	Retainedmax int64 `json:"retained/max"`
 
-	// Routescount Route rows now.
+	// Routescount Routes, current count.
 	Routescount int64 `json:"routes/count"`
 
-	// Routesmax Route rows, high-water mark.
+	// Routesmax Routes, high-water mark.
 	Routesmax int64 `json:"routes/max"`
 
-	// Sessionscount Sessions now.
+	// Sessionscount Sessions, current count.
 	Sessionscount int64 `json:"sessions/count"`
 
 	// Sessionsmax Sessions, high-water mark.
 	Sessionsmax int64 `json:"sessions/max"`
 
-	// Sessionspersistentcount Sessions that outlive their connection now.
+	// Sessionspersistentcount Persistent sessions, current count.
 	Sessionspersistentcount int64 `json:"sessions/persistent/count"`
 
-	// Sessionspersistentmax Sessions that outlive their connection, high-water mark.
+	// Sessionspersistentmax Persistent sessions, high-water mark.
 	Sessionspersistentmax int64 `json:"sessions/persistent/max"`
 
-	// Subscriberscount Subscriber entries now.
+	// Subscriberscount Subscriber entries, current count.
 	Subscriberscount int64 `json:"subscribers/count"`
 
 	// Subscribersmax Subscriber entries, high-water mark.
 	Subscribersmax int64 `json:"subscribers/max"`
 
-	// Subscriptionscount Subscriptions (pairs of client and filter) now.
+	// Subscriptionscount Subscriptions (pairs of client and filter), current count.
 	Subscriptionscount int64 `json:"subscriptions/count"`
 
 	// Subscriptionsmax Subscriptions (pairs of client and filter), high-water mark.
 	Subscriptionsmax int64 `json:"subscriptions/max"`
 
-	// Subscriptionssharedcount Shared subscriptions now.
+	// Subscriptionssharedcount Shared subscriptions, current count.
 	Subscriptionssharedcount int64 `json:"subscriptions/shared/count"`
 
 	// Subscriptionssharedmax Shared subscriptions, high-water mark.
 	Subscriptionssharedmax int64 `json:"subscriptions/shared/max"`
 
-	// Topicscount Distinct topic filters now.
+	// Topicscount Distinct topic filters, current count.
 	Topicscount int64 `json:"topics/count"`
 
 	// Topicsmax Distinct topic filters, high-water mark.
 	Topicsmax int64 `json:"topics/max"`
 }
 
-// StoppedBroker A cluster member that does not run.
+// StoppedBroker A cluster member that is not running.
 type StoppedBroker struct {
 	// Node Node name, such as `emqx@127.0.0.1`.
 	Node       NodeName      `json:"node"`
 	NodeStatus StoppedStatus `json:"node_status"`
 }
 
-// StoppedNode A cluster member that does not run.
+// StoppedNode A cluster member that is not running.
 type StoppedNode struct {
 	// Name Node name, such as `emqx@127.0.0.1`.
 	Name NodeName `json:"name"`
@@ -1352,7 +1352,7 @@ type StoppedStatus string
 
 // SubscribeBody defines model for SubscribeBody.
 type SubscribeBody struct {
-	// ClientId MQTT client id.
+	// ClientId MQTT client ID.
 	ClientId ClientID `json:"client_id"`
 	Qos      *int     `json:"qos,omitempty"`
 
@@ -1371,7 +1371,7 @@ type SubscriptionPage struct {
 
 // SubscriptionRow defines model for SubscriptionRow.
 type SubscriptionRow struct {
-	// ClientId MQTT client id.
+	// ClientId MQTT client ID.
 	ClientId ClientID `json:"client_id"`
 
 	// Node Node name, such as `emqx@127.0.0.1`.
@@ -1387,7 +1387,7 @@ type SubscriptionRow struct {
 // TopicName MQTT topic name or topic filter.
 type TopicName = string
 
-// Undefined Stands for a value that is absent.
+// Undefined The placeholder for an absent value.
 type Undefined string
 
 // UnixTime Seconds since 1970-01-01 UTC.
@@ -1395,7 +1395,7 @@ type UnixTime = int64
 
 // UnsubscribeBody defines model for UnsubscribeBody.
 type UnsubscribeBody struct {
-	// ClientId MQTT client id.
+	// ClientId MQTT client ID.
 	ClientId ClientID `json:"client_id"`
 
 	// Topic MQTT topic name or topic filter.
@@ -1442,7 +1442,7 @@ type App = string
 // Appid defines model for appid.
 type Appid = string
 
-// As What a ban names.
+// As The type of identifier that a ban applies to.
 type As = BanKind
 
 // Clientid defines model for clientid.
@@ -1466,90 +1466,90 @@ type Username = string
 // Who defines model for who.
 type Who = string
 
-// BadParameter A request that does not fit this document.
+// BadParameter A request that does not conform to this document.
 type BadParameter = ParameterFailure
 
-// Failed A refused call.
+// Failed A rejected request.
 type Failed = Refusal
 
-// NoLeader A refused call.
+// NoLeader A rejected request.
 type NoLeader = Refusal
 
 // ListBannedParams defines parameters for ListBanned.
 type ListBannedParams struct {
-	// Page Page number; 0 and below mean 1.
+	// Page Page number, starting at 1. Lower values mean 1.
 	Page *Page `form:"_page,omitempty" json:"_page,omitempty"`
 
-	// Limit Rows for each page. The default is the setting `management.max_row_limit`.
+	// Limit Rows per page. The default is `management.max_row_limit`.
 	Limit *Limit `form:"_limit,omitempty" json:"_limit,omitempty"`
 }
 
 // DeleteBannedParams defines parameters for DeleteBanned.
 type DeleteBannedParams struct {
-	// As What `who` is. Required here or in the body.
+	// As The type of `who`. It is required either here or in the body.
 	As *As `form:"as,omitempty" json:"as,omitempty"`
 }
 
 // ListConnectionsParams defines parameters for ListConnections.
 type ListConnectionsParams struct {
-	// Page Page number; 0 and below mean 1.
+	// Page Page number, starting at 1. Lower values mean 1.
 	Page *Page `form:"_page,omitempty" json:"_page,omitempty"`
 
-	// Limit Rows for each page. The default is the setting `management.max_row_limit`.
+	// Limit Rows per page. The default is `management.max_row_limit`.
 	Limit *Limit `form:"_limit,omitempty" json:"_limit,omitempty"`
 }
 
 // ListNodeConnectionsParams defines parameters for ListNodeConnections.
 type ListNodeConnectionsParams struct {
-	// Page Page number; 0 and below mean 1.
+	// Page Page number, starting at 1. Lower values mean 1.
 	Page *Page `form:"_page,omitempty" json:"_page,omitempty"`
 
-	// Limit Rows for each page. The default is the setting `management.max_row_limit`.
+	// Limit Rows per page. The default is `management.max_row_limit`.
 	Limit *Limit `form:"_limit,omitempty" json:"_limit,omitempty"`
 }
 
 // ListNodeSessionsParams defines parameters for ListNodeSessions.
 type ListNodeSessionsParams struct {
-	// Page Page number; 0 and below mean 1.
+	// Page Page number, starting at 1. Lower values mean 1.
 	Page *Page `form:"_page,omitempty" json:"_page,omitempty"`
 
-	// Limit Rows for each page. The default is the setting `management.max_row_limit`.
+	// Limit Rows per page. The default is `management.max_row_limit`.
 	Limit *Limit `form:"_limit,omitempty" json:"_limit,omitempty"`
 }
 
 // ListNodeSubscriptionsParams defines parameters for ListNodeSubscriptions.
 type ListNodeSubscriptionsParams struct {
-	// Page Page number; 0 and below mean 1.
+	// Page Page number, starting at 1. Lower values mean 1.
 	Page *Page `form:"_page,omitempty" json:"_page,omitempty"`
 
-	// Limit Rows for each page. The default is the setting `management.max_row_limit`.
+	// Limit Rows per page. The default is `management.max_row_limit`.
 	Limit *Limit `form:"_limit,omitempty" json:"_limit,omitempty"`
 }
 
 // ListRoutesParams defines parameters for ListRoutes.
 type ListRoutesParams struct {
-	// Page Page number; 0 and below mean 1.
+	// Page Page number, starting at 1. Lower values mean 1.
 	Page *Page `form:"_page,omitempty" json:"_page,omitempty"`
 
-	// Limit Rows for each page. The default is the setting `management.max_row_limit`.
+	// Limit Rows per page. The default is `management.max_row_limit`.
 	Limit *Limit `form:"_limit,omitempty" json:"_limit,omitempty"`
 }
 
 // ListSessionsParams defines parameters for ListSessions.
 type ListSessionsParams struct {
-	// Page Page number; 0 and below mean 1.
+	// Page Page number, starting at 1. Lower values mean 1.
 	Page *Page `form:"_page,omitempty" json:"_page,omitempty"`
 
-	// Limit Rows for each page. The default is the setting `management.max_row_limit`.
+	// Limit Rows per page. The default is `management.max_row_limit`.
 	Limit *Limit `form:"_limit,omitempty" json:"_limit,omitempty"`
 }
 
 // ListSubscriptionsParams defines parameters for ListSubscriptions.
 type ListSubscriptionsParams struct {
-	// Page Page number; 0 and below mean 1.
+	// Page Page number, starting at 1. Lower values mean 1.
 	Page *Page `form:"_page,omitempty" json:"_page,omitempty"`
 
-	// Limit Rows for each page. The default is the setting `management.max_row_limit`.
+	// Limit Rows per page. The default is `management.max_row_limit`.
 	Limit *Limit `form:"_limit,omitempty" json:"_limit,omitempty"`
 }
 
@@ -2196,210 +2196,210 @@ func WithRequestEditorFn(fn RequestEditorFn) ClientOption {
 // The interface specification for the client above.
 type ClientInterface interface {
 
-	// ListAllApi List the calls of this listener
+	// ListAllApi List the operations of this API
 	//
-	// Name, method, path and purpose of each call, spelt as in the document of the API; calls that Lacewing adds come last. Another method on this path answers 400 `Bad Request`.
+	// Returns the name, method, path and purpose of each operation, spelled as in the EMQ X documentation. Operations that the documentation lacks come last. Any other method on this path returns 400 `Bad Request`.
 	//
 	// Corresponds with GET / (the `ListAllApi` operationId).
 	ListAllApi(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// ListAllAlarms List the alarms of every node
 	//
-	// Alarms that are raised now, by node.
+	// Returns the active alarms, by node.
 	//
 	// Corresponds with GET /alarms (the `ListAllAlarms` operationId).
 	ListAllAlarms(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// ListNodeAlarms List the alarms of a node
 	//
-	// Alarms that are raised now. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+	// Returns the active alarms. An unknown node returns 404, and a node that is down fails with `nodedown`.
 	//
 	// Corresponds with GET /alarms/{node} (the `ListNodeAlarms` operationId).
 	ListNodeAlarms(ctx context.Context, node Node, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// ListApps List the applications
+	// ListApps List the API keys
 	//
-	// Without their secrets.
+	// Secrets are not included.
 	//
 	// Corresponds with GET /apps (the `ListApps` operationId).
 	ListApps(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// AddAppWithBody Create an application
+	// AddAppWithBody Create an API key
 	//
-	// Answers the secret, generated when the request has none. Refused with `alread_existed` (so spelt) when the id is taken.
+	// Returns the secret, which is generated if the request has none. Fails with `alread_existed` (sic) if the ID is taken.
 	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with POST /apps (the `AddApp` operationId).
 	AddAppWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// AddApp Create an application
+	// AddApp Create an API key
 	//
-	// Answers the secret, generated when the request has none. Refused with `alread_existed` (so spelt) when the id is taken.
+	// Returns the secret, which is generated if the request has none. Fails with `alread_existed` (sic) if the ID is taken.
 	//
 	// Takes a body of the `application/json` content type.
 	//
 	// Corresponds with POST /apps (the `AddApp` operationId).
 	AddApp(ctx context.Context, body AddAppJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// DelApp Delete an application
+	// DelApp Delete an API key
 	//
-	// Success also when there is none of that id.
+	// Succeeds even if the key does not exist.
 	//
 	// Corresponds with DELETE /apps/{appid} (the `DelApp` operationId).
 	DelApp(ctx context.Context, appid Appid, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// LookupApp Show an application
+	// LookupApp Show an API key
 	//
-	// With its secret, or an empty list when there is none of that id.
+	// Returns the key with its secret, or an empty list if it does not exist.
 	//
 	// Corresponds with GET /apps/{appid} (the `LookupApp` operationId).
 	LookupApp(ctx context.Context, appid Appid, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// UpdateAppWithBody Change an application
+	// UpdateAppWithBody Change an API key
 	//
-	// Replaces name, description, status and expiry. Refused with `ont_found` (so spelt) when there is none of that id.
+	// Replaces the name, description, status and expiry time. Fails with `ont_found` (sic) if the key does not exist.
 	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with PUT /apps/{appid} (the `UpdateApp` operationId).
 	UpdateAppWithBody(ctx context.Context, appid Appid, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// UpdateApp Change an application
+	// UpdateApp Change an API key
 	//
-	// Replaces name, description, status and expiry. Refused with `ont_found` (so spelt) when there is none of that id.
+	// Replaces the name, description, status and expiry time. Fails with `ont_found` (sic) if the key does not exist.
 	//
 	// Takes a body of the `application/json` content type.
 	//
 	// Corresponds with PUT /apps/{appid} (the `UpdateApp` operationId).
 	UpdateApp(ctx context.Context, appid Appid, body UpdateAppJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// AuthUserWithBody Check a user name and password
+	// AuthUserWithBody Check a username and password
 	//
-	// Needs no credentials and makes no session: it only tells whether the pair is right. Refused with `Password Error` or `Username Not Found`; too many failures answer 429.
+	// Checks the credentials in the body without creating a login session, and needs no authentication itself. Fails with `Password Error` or `Username Not Found`. Too many failures return HTTP 429.
 	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with POST /auth (the `AuthUser` operationId).
 	AuthUserWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// AuthUser Check a user name and password
+	// AuthUser Check a username and password
 	//
-	// Needs no credentials and makes no session: it only tells whether the pair is right. Refused with `Password Error` or `Username Not Found`; too many failures answer 429.
+	// Checks the credentials in the body without creating a login session, and needs no authentication itself. Fails with `Password Error` or `Username Not Found`. Too many failures return HTTP 429.
 	//
 	// Takes a body of the `application/json` content type.
 	//
 	// Corresponds with POST /auth (the `AuthUser` operationId).
 	AuthUser(ctx context.Context, body AuthUserJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// ListClientid List the client ids that have credentials
+	// ListClientid List the client IDs that have credentials
 	//
-	// The client ids kept by plugin `emqx_auth_clientid`, in a fixed order. An addition of release 3.1. Served while plugin `emqx_auth_clientid` is loaded; 404 otherwise.
+	// Lists the client IDs stored by the plugin `emqx_auth_clientid`, in a fixed order. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_clientid` is loaded.
 	//
 	// Corresponds with GET /auth_clientid (the `ListClientid` operationId).
 	ListClientid(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// AddClientidWithBody Add credentials for a client id
+	// AddClientidWithBody Add credentials for a client ID
 	//
-	// Both members are non-empty strings (108). Refused with `existed` when the client id has credentials. An addition of release 3.1. Served while plugin `emqx_auth_clientid` is loaded; 404 otherwise.
+	// Both fields must be non-empty strings (108). Fails with `existed` if the client ID already has credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_clientid` is loaded.
 	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with POST /auth_clientid (the `AddClientid` operationId).
 	AddClientidWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// AddClientid Add credentials for a client id
+	// AddClientid Add credentials for a client ID
 	//
-	// Both members are non-empty strings (108). Refused with `existed` when the client id has credentials. An addition of release 3.1. Served while plugin `emqx_auth_clientid` is loaded; 404 otherwise.
+	// Both fields must be non-empty strings (108). Fails with `existed` if the client ID already has credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_clientid` is loaded.
 	//
 	// Takes a body of the `application/json` content type.
 	//
 	// Corresponds with POST /auth_clientid (the `AddClientid` operationId).
 	AddClientid(ctx context.Context, body AddClientidJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// DeleteClientid Delete the credentials of a client id
+	// DeleteClientid Delete the credentials of a client ID
 	//
-	// Success also when there are none. An addition of release 3.1. Served while plugin `emqx_auth_clientid` is loaded; 404 otherwise.
+	// Succeeds even if there are none. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_clientid` is loaded.
 	//
 	// Corresponds with DELETE /auth_clientid/{clientid} (the `DeleteClientid` operationId).
 	DeleteClientid(ctx context.Context, clientid Clientid, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// LookupClientid Show the credentials of a client id
+	// LookupClientid Show the credentials of a client ID
 	//
-	// The password is shown as the stored hash. Refused with `not_found`. An addition of release 3.1. Served while plugin `emqx_auth_clientid` is loaded; 404 otherwise.
+	// The password is shown as the stored hash. Fails with `not_found` if there are no such credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_clientid` is loaded.
 	//
 	// Corresponds with GET /auth_clientid/{clientid} (the `LookupClientid` operationId).
 	LookupClientid(ctx context.Context, clientid Clientid, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// UpdateClientidWithBody Change the password of a client id
+	// UpdateClientidWithBody Change the password of a client ID
 	//
-	// Refused with `not_found`. An addition of release 3.1. Served while plugin `emqx_auth_clientid` is loaded; 404 otherwise.
+	// Fails with `not_found` if there are no such credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_clientid` is loaded.
 	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with PUT /auth_clientid/{clientid} (the `UpdateClientid` operationId).
 	UpdateClientidWithBody(ctx context.Context, clientid Clientid, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// UpdateClientid Change the password of a client id
+	// UpdateClientid Change the password of a client ID
 	//
-	// Refused with `not_found`. An addition of release 3.1. Served while plugin `emqx_auth_clientid` is loaded; 404 otherwise.
+	// Fails with `not_found` if there are no such credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_clientid` is loaded.
 	//
 	// Takes a body of the `application/json` content type.
 	//
 	// Corresponds with PUT /auth_clientid/{clientid} (the `UpdateClientid` operationId).
 	UpdateClientid(ctx context.Context, clientid Clientid, body UpdateClientidJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// ListUsername List the user names that have credentials
+	// ListUsername List the usernames that have credentials
 	//
-	// The user names kept by plugin `emqx_auth_username`, in a fixed order. An addition of release 3.1. Served while plugin `emqx_auth_username` is loaded; 404 otherwise.
+	// Lists the usernames stored by the plugin `emqx_auth_username`, in a fixed order. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_username` is loaded.
 	//
 	// Corresponds with GET /auth_username (the `ListUsername` operationId).
 	ListUsername(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// AddUsernameWithBody Add credentials for a user name
+	// AddUsernameWithBody Add credentials for a username
 	//
-	// Both members are non-empty strings (108). Refused with `existed` when the user name has credentials. An addition of release 3.1. Served while plugin `emqx_auth_username` is loaded; 404 otherwise.
+	// Both fields must be non-empty strings (108). Fails with `existed` if the username already has credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_username` is loaded.
 	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with POST /auth_username (the `AddUsername` operationId).
 	AddUsernameWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// AddUsername Add credentials for a user name
+	// AddUsername Add credentials for a username
 	//
-	// Both members are non-empty strings (108). Refused with `existed` when the user name has credentials. An addition of release 3.1. Served while plugin `emqx_auth_username` is loaded; 404 otherwise.
+	// Both fields must be non-empty strings (108). Fails with `existed` if the username already has credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_username` is loaded.
 	//
 	// Takes a body of the `application/json` content type.
 	//
 	// Corresponds with POST /auth_username (the `AddUsername` operationId).
 	AddUsername(ctx context.Context, body AddUsernameJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// DeleteUsername Delete the credentials of a user name
+	// DeleteUsername Delete the credentials of a username
 	//
-	// Success also when there are none. An addition of release 3.1. Served while plugin `emqx_auth_username` is loaded; 404 otherwise.
+	// Succeeds even if there are none. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_username` is loaded.
 	//
 	// Corresponds with DELETE /auth_username/{username} (the `DeleteUsername` operationId).
 	DeleteUsername(ctx context.Context, username Username, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// LookupUsername Show the credentials of a user name
+	// LookupUsername Show the credentials of a username
 	//
-	// The password is shown as the stored hash. Refused with `not_found`. An addition of release 3.1. Served while plugin `emqx_auth_username` is loaded; 404 otherwise.
+	// The password is shown as the stored hash. Fails with `not_found` if there are no such credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_username` is loaded.
 	//
 	// Corresponds with GET /auth_username/{username} (the `LookupUsername` operationId).
 	LookupUsername(ctx context.Context, username Username, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// UpdateUsernameWithBody Change the password of a user name
+	// UpdateUsernameWithBody Change the password of a username
 	//
-	// Refused with `not_found`. An addition of release 3.1. Served while plugin `emqx_auth_username` is loaded; 404 otherwise.
+	// Fails with `not_found` if there are no such credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_username` is loaded.
 	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with PUT /auth_username/{username} (the `UpdateUsername` operationId).
 	UpdateUsernameWithBody(ctx context.Context, username Username, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// UpdateUsername Change the password of a user name
+	// UpdateUsername Change the password of a username
 	//
-	// Refused with `not_found`. An addition of release 3.1. Served while plugin `emqx_auth_username` is loaded; 404 otherwise.
+	// Fails with `not_found` if there are no such credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_username` is loaded.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -2408,23 +2408,23 @@ type ClientInterface interface {
 
 	// ListBanned List the bans
 	//
-	// Bans that are in force. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows; a page past the end is empty. A page or limit that is not a number, or a limit below 1, answers 500 `Internal Error`.
+	// Lists the active bans. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A page past the end is empty. A non-numeric page or limit, or a limit below 1, returns 500 `Internal Error`.
 	//
 	// Corresponds with GET /banned (the `ListBanned` operationId).
 	ListBanned(ctx context.Context, params *ListBannedParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// CreateBannedWithBody Ban a client id, user name or address
+	// CreateBannedWithBody Ban a client ID, username or address
 	//
-	// Refuses matching clients at their next CONNECT, until `until` or for ever; who is connected stays. A second ban of the same `as` and `who` replaces the first. Echoes the request. An `ip_address` is one IPv4 or IPv6 address, no range (108). An `until` in the past bans nobody; the answer says so by the header `X-Ban-Ended: true`.
+	// Rejects matching clients at their next CONNECT, until `until` or permanently. Connected clients are not disconnected. A ban replaces any earlier ban with the same `as` and `who`. An `ip_address` must be a single IPv4 or IPv6 address, not a range (108). The response echoes the request. A ban whose `until` is in the past is accepted, as in EMQ X, but bans nobody: the response then has the header `X-Ban-Ended: true`, and the node logs a warning.
 	//
 	// Takes any type of body and a specified content type.
 	//
 	// Corresponds with POST /banned (the `CreateBanned` operationId).
 	CreateBannedWithBody(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// CreateBanned Ban a client id, user name or address
+	// CreateBanned Ban a client ID, username or address
 	//
-	// Refuses matching clients at their next CONNECT, until `until` or for ever; who is connected stays. A second ban of the same `as` and `who` replaces the first. Echoes the request. An `ip_address` is one IPv4 or IPv6 address, no range (108). An `until` in the past bans nobody; the answer says so by the header `X-Ban-Ended: true`.
+	// Rejects matching clients at their next CONNECT, until `until` or permanently. Connected clients are not disconnected. A ban replaces any earlier ban with the same `as` and `who`. An `ip_address` must be a single IPv4 or IPv6 address, not a range (108). The response echoes the request. A ban whose `until` is in the past is accepted, as in EMQ X, but bans nobody: the response then has the header `X-Ban-Ended: true`, and the node logs a warning.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -2433,7 +2433,7 @@ type ClientInterface interface {
 
 	// DeleteBannedWithBody Lift a ban
 	//
-	// `as` is required, in the query or in a JSON body. Lifting a ban that does not exist is success.
+	// `as` is required, either in the query or in a JSON body. Lifting a ban that does not exist succeeds.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -2442,7 +2442,7 @@ type ClientInterface interface {
 
 	// DeleteBanned Lift a ban
 	//
-	// `as` is required, in the query or in a JSON body. Lifting a ban that does not exist is success.
+	// `as` is required, either in the query or in a JSON body. Lifting a ban that does not exist succeeds.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -2451,21 +2451,21 @@ type ClientInterface interface {
 
 	// ListBrokers Describe every node
 	//
-	// Release, uptime and status of each node of the cluster. A stopped member shows only `node` and `node_status`.
+	// Returns the release, uptime and status of each node. A stopped node has only `node` and `node_status`.
 	//
 	// Corresponds with GET /brokers (the `ListBrokers` operationId).
 	ListBrokers(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// GetBroker Describe one node
 	//
-	// The row of `list_brokers` for one node, without `node`. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+	// Returns the row of `list_brokers` for one node, without `node`. An unknown node returns 404, and a node that is down fails with `nodedown`.
 	//
 	// Corresponds with GET /brokers/{node} (the `GetBroker` operationId).
 	GetBroker(ctx context.Context, node Node, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// ChangePwdWithBody Change the password of an admin user
 	//
-	// Takes either pair of members, `new_pwd` with `old_pwd` or `password` with `oldpassword`; half a pair is 107. Refused with `Password Error` when the old password is wrong, and with `Username Not Found`.
+	// Send either `new_pwd` and `old_pwd`, or `password` and `oldpassword`. An incomplete pair is error 107. Fails with `Password Error` if the old password is wrong, and with `Username Not Found` if the user does not exist.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -2474,7 +2474,7 @@ type ClientInterface interface {
 
 	// ChangePwd Change the password of an admin user
 	//
-	// Takes either pair of members, `new_pwd` with `old_pwd` or `password` with `oldpassword`; half a pair is 107. Refused with `Password Error` when the old password is wrong, and with `Username Not Found`.
+	// Send either `new_pwd` and `old_pwd`, or `password` and `oldpassword`. An incomplete pair is error 107. Fails with `Password Error` if the old password is wrong, and with `Username Not Found` if the user does not exist.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -2483,14 +2483,14 @@ type ClientInterface interface {
 
 	// GetAllConfigs List the configuration of every node
 	//
-	// Settings that can be changed while the node runs.
+	// Returns the settings that can be changed at run time.
 	//
 	// Corresponds with GET /configs (the `GetAllConfigs` operationId).
 	GetAllConfigs(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// UpdateConfigWithBody Change a setting on every node
 	//
-	// Takes effect at once and survives restarts. Refused when the application has no such key or the value does not fit.
+	// The change takes effect immediately and persists across restarts. Fails if the application has no such key or the value is invalid.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -2499,7 +2499,7 @@ type ClientInterface interface {
 
 	// UpdateConfig Change a setting on every node
 	//
-	// Takes effect at once and survives restarts. Refused when the application has no such key or the value does not fit.
+	// The change takes effect immediately and persists across restarts. Fails if the application has no such key or the value is invalid.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -2508,49 +2508,49 @@ type ClientInterface interface {
 
 	// ListConnections List the connections of the cluster
 	//
-	// Clients that are connected now, on any node. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows; a page past the end is empty. A page or limit that is not a number, or a limit below 1, answers 500 `Internal Error`.
+	// Lists the clients that are connected to any node. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A page past the end is empty. A non-numeric page or limit, or a limit below 1, returns 500 `Internal Error`.
 	//
 	// Corresponds with GET /connections (the `ListConnections` operationId).
 	ListConnections(ctx context.Context, params *ListConnectionsParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// KickoutConnection Disconnect a client
 	//
-	// Closes the network connection of the client at once and publishes its will; a persistent session stays. The answer comes after the connection has left the tables. Refused with `not_found` when nobody is connected under that id.
+	// Closes the client's connection immediately and publishes its will. A persistent session is kept. The response is sent once the client is no longer listed. Fails with `not_found` if the client is not connected.
 	//
 	// Corresponds with DELETE /connections/{clientid} (the `KickoutConnection` operationId).
 	KickoutConnection(ctx context.Context, clientid Clientid, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// LookupConnections Find a connection in the cluster
 	//
-	// The connection of that client id, on whichever node. Not found is an empty list.
+	// Returns the connection with this client ID from whichever node has it. If nothing matches, the list is empty.
 	//
 	// Corresponds with GET /connections/{clientid} (the `LookupConnections` operationId).
 	LookupConnections(ctx context.Context, clientid Clientid, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// CleanAclCache Forget cached access decisions
+	// CleanAclCache Drop cached ACL decisions
 	//
-	// Drops the cached publish and subscribe decisions of the client for exactly this topic string. Refused with `not_found` when nobody is connected under that id.
+	// Drops the client's cached publish and subscribe decisions for exactly this topic. Fails with `not_found` if the client is not connected.
 	//
 	// Corresponds with DELETE /connections/{clientid}/acl/{topic} (the `CleanAclCache` operationId).
 	CleanAclCache(ctx context.Context, clientid Clientid, topic Topic, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// ListListeners List the listeners of every node
 	//
-	// Listeners that are open, with their real addresses.
+	// Returns the open listeners with their bound addresses.
 	//
 	// Corresponds with GET /listeners (the `ListListeners` operationId).
 	ListListeners(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// ListAllMetrics Show the metrics of every node
 	//
-	// Counters since the start of each node; every name is always present.
+	// Returns each node's counters since its start. Every name is always present.
 	//
 	// Corresponds with GET /metrics (the `ListAllMetrics` operationId).
 	ListAllMetrics(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// MqttPublishWithBody Publish a message
 	//
-	// Delivers the message to the subscribers of `topic`, or of each topic in the comma-separated `topics`; one of the two is needed (107). It is delivered at the smaller of its qos and theirs and stored when `retain` is set; an empty retained payload removes what was stored. Invalid names are dropped from the list; code 115 when none is left.
+	// Publishes the message to `topic`, or to each topic in the comma-separated list `topics`. One of the two is required (107). Each subscriber receives it at the lower of the message's and the subscription's QoS. If `retain` is set, the message is retained, and an empty payload deletes the retained message. Invalid topics are skipped, and the code is 115 if no valid topic remains.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -2559,7 +2559,7 @@ type ClientInterface interface {
 
 	// MqttPublish Publish a message
 	//
-	// Delivers the message to the subscribers of `topic`, or of each topic in the comma-separated `topics`; one of the two is needed (107). It is delivered at the smaller of its qos and theirs and stored when `retain` is set; an empty retained payload removes what was stored. Invalid names are dropped from the list; code 115 when none is left.
+	// Publishes the message to `topic`, or to each topic in the comma-separated list `topics`. One of the two is required (107). Each subscriber receives it at the lower of the message's and the subscription's QoS. If `retain` is set, the message is retained, and an empty payload deletes the retained message. Invalid topics are skipped, and the code is 115 if no valid topic remains.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -2568,7 +2568,7 @@ type ClientInterface interface {
 
 	// MqttSubscribeWithBody Subscribe on behalf of a client
 	//
-	// Adds the filter, or each filter of the comma-separated list, to the session of the client, also of a persistent session whose client is away; retained messages are delivered. Wildcards and `$share/group/filter` are allowed. Code 112 when the client has no session, 115 when no filter is valid.
+	// Subscribes the session of a connected or offline client to the filter, or to each filter in the comma-separated list, and delivers matching retained messages. Wildcards and `$share/group/filter` are allowed. Returns code 112 if the client has no session, and 115 if no filter is valid.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -2577,7 +2577,7 @@ type ClientInterface interface {
 
 	// MqttSubscribe Subscribe on behalf of a client
 	//
-	// Adds the filter, or each filter of the comma-separated list, to the session of the client, also of a persistent session whose client is away; retained messages are delivered. Wildcards and `$share/group/filter` are allowed. Code 112 when the client has no session, 115 when no filter is valid.
+	// Subscribes the session of a connected or offline client to the filter, or to each filter in the comma-separated list, and delivers matching retained messages. Wildcards and `$share/group/filter` are allowed. Returns code 112 if the client has no session, and 115 if no filter is valid.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -2586,7 +2586,7 @@ type ClientInterface interface {
 
 	// MqttUnsubscribeWithBody Unsubscribe on behalf of a client
 	//
-	// Removes the filter from the session of the client; one that the session does not have is success. Code 112 when the client has no session, 115 when the filter is malformed.
+	// Removes a subscription from the client's session, and succeeds even if the session does not have it. Returns code 112 if the client has no session, and 115 if the filter is malformed.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -2595,37 +2595,37 @@ type ClientInterface interface {
 
 	// MqttUnsubscribe Unsubscribe on behalf of a client
 	//
-	// Removes the filter from the session of the client; one that the session does not have is success. Code 112 when the client has no session, 115 when the filter is malformed.
+	// Removes a subscription from the client's session, and succeeds even if the session does not have it. Returns code 112 if the client has no session, and 115 if the filter is malformed.
 	//
 	// Takes a body of the `application/json` content type.
 	//
 	// Corresponds with POST /mqtt/unsubscribe (the `MqttUnsubscribe` operationId).
 	MqttUnsubscribe(ctx context.Context, body MqttUnsubscribeJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// ListNodes Show the figures of every node
+	// ListNodes Show the resource usage of every node
 	//
-	// Memory as text with a unit, load, tasks, descriptors and connections of each node. A stopped member shows only its names and `node_status`.
+	// Returns the memory (formatted with a unit), load, tasks, file descriptors and connections of each node. A stopped node has only its name and `node_status`.
 	//
 	// Corresponds with GET /nodes (the `ListNodes` operationId).
 	ListNodes(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
-	// GetNode Show the figures of one node
+	// GetNode Show the resource usage of one node
 	//
-	// As the row of `list_nodes`, without `node` and with memory in bytes. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+	// Returns the row of `list_nodes` for one node, without `node` and with memory in bytes. An unknown node returns 404, and a node that is down fails with `nodedown`.
 	//
 	// Corresponds with GET /nodes/{node} (the `GetNode` operationId).
 	GetNode(ctx context.Context, node Node, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// GetNodeConfigs List the configuration of a node
 	//
-	// Settings that can be changed while the node runs. (The list of calls names this one `get_all_configs` too.) A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+	// Returns the settings that can be changed at run time. (The index of operations also calls this one `get_all_configs`.) An unknown node returns 404, and a node that is down fails with `nodedown`.
 	//
 	// Corresponds with GET /nodes/{node}/configs (the `GetNodeConfigs` operationId).
 	GetNodeConfigs(ctx context.Context, node Node, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// UpdateNodeConfigWithBody Change a setting on one node
 	//
-	// As `update_config`, for one node only. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+	// The same as `update_config`, for one node only. An unknown node returns 404, and a node that is down fails with `nodedown`.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -2634,7 +2634,7 @@ type ClientInterface interface {
 
 	// UpdateNodeConfig Change a setting on one node
 	//
-	// As `update_config`, for one node only. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+	// The same as `update_config`, for one node only. An unknown node returns 404, and a node that is down fails with `nodedown`.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -2643,42 +2643,42 @@ type ClientInterface interface {
 
 	// ListNodeConnections List the connections of a node
 	//
-	// Clients that are connected to the node now. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows; a page past the end is empty. A page or limit that is not a number, or a limit below 1, answers 500 `Internal Error`. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+	// Lists the clients that are connected to the node. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A page past the end is empty. A non-numeric page or limit, or a limit below 1, returns 500 `Internal Error`. An unknown node returns 404, and a node that is down fails with `nodedown`.
 	//
 	// Corresponds with GET /nodes/{node}/connections (the `ListNodeConnections` operationId).
 	ListNodeConnections(ctx context.Context, node Node, params *ListNodeConnectionsParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// LookupNodeConnections Find a connection on a node
 	//
-	// The connection of that client id, if it is on the node. Not found is an empty list. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+	// Returns the connection with this client ID, if it is on the node. If nothing matches, the list is empty. An unknown node returns 404, and a node that is down fails with `nodedown`.
 	//
 	// Corresponds with GET /nodes/{node}/connections/{clientid} (the `LookupNodeConnections` operationId).
 	LookupNodeConnections(ctx context.Context, node Node, clientid Clientid, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// ListNodeListeners List the listeners of a node
 	//
-	// Listeners that are open on the node, with their real addresses. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+	// Returns the node's open listeners with their bound addresses. An unknown node returns 404, and a node that is down fails with `nodedown`.
 	//
 	// Corresponds with GET /nodes/{node}/listeners (the `ListNodeListeners` operationId).
 	ListNodeListeners(ctx context.Context, node Node, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// ListNodeMetrics Show the metrics of a node
 	//
-	// Counters since the start of the node; every name is always present. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+	// Returns the node's counters since its start. Every name is always present. An unknown node returns 404, and a node that is down fails with `nodedown`.
 	//
 	// Corresponds with GET /nodes/{node}/metrics (the `ListNodeMetrics` operationId).
 	ListNodeMetrics(ctx context.Context, node Node, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// GetPluginConfigs Show the settings of a plugin
 	//
-	// Raw values as configured. `required` marks the keys of the configuration; the others are known but not set. A plugin nobody has heard of is 404. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+	// Returns the values as they were written. `required` is true for keys that are set, and false for keys that are only known. An unknown plugin or node returns 404, and a node that is down fails with `nodedown`.
 	//
 	// Corresponds with GET /nodes/{node}/plugin_configs/{plugin} (the `GetPluginConfigs` operationId).
 	GetPluginConfigs(ctx context.Context, node Node, plugin Plugin, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// UpdatePluginConfigsWithBody Replace the settings of a plugin
 	//
-	// Replaces the whole set; an active plugin is restarted before the answer is sent. Refused for an unknown key or a value that does not fit. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+	// Replaces all settings of the plugin. An active plugin is restarted before the response is sent. An unknown key or an invalid value changes nothing and fails with the reason as the message. In the items dialect, the status for an unknown key is 422. An unknown node returns 404, and a node that is down fails with `nodedown`.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -2687,7 +2687,7 @@ type ClientInterface interface {
 
 	// UpdatePluginConfigs Replace the settings of a plugin
 	//
-	// Replaces the whole set; an active plugin is restarted before the answer is sent. Refused for an unknown key or a value that does not fit. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+	// Replaces all settings of the plugin. An active plugin is restarted before the response is sent. An unknown key or an invalid value changes nothing and fails with the reason as the message. In the items dialect, the status for an unknown key is 422. An unknown node returns 404, and a node that is down fails with `nodedown`.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -2696,56 +2696,56 @@ type ClientInterface interface {
 
 	// ListNodePlugins List the plugins of a node
 	//
-	// Sorted by name. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+	// Sorted by name. An unknown node returns 404, and a node that is down fails with `nodedown`.
 	//
 	// Corresponds with GET /nodes/{node}/plugins (the `ListNodePlugins` operationId).
 	ListNodePlugins(ctx context.Context, node Node, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// LoadPlugin Start a plugin on a node
 	//
-	// The state survives restarts. Refused with `already_started` when it runs and with `not_found` when it is known but not installed; a name nobody has heard of is 404. Both prefixes, `emqx_` and `emq_`, are taken. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+	// The state persists across restarts. The name may have the prefix `emqx_` or `emq_`. Fails with `already_started` if the plugin is running, and with `not_found` if it is an EMQ plugin that is not installed. An unknown plugin or node returns 404, and a node that is down fails with `nodedown`.
 	//
 	// Corresponds with PUT /nodes/{node}/plugins/{plugin}/load (the `LoadPlugin` operationId).
 	LoadPlugin(ctx context.Context, node Node, plugin Plugin, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// UnloadPlugin Stop a plugin on a node
 	//
-	// The state survives restarts. Refused with `not_started` when it does not run and with `not_found` when it is known but not installed; a name nobody has heard of is 404. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+	// The state persists across restarts. Fails with `not_started` if the plugin is not running, and with `not_found` if it is an EMQ plugin that is not installed. An unknown plugin or node returns 404, and a node that is down fails with `nodedown`.
 	//
 	// Corresponds with PUT /nodes/{node}/plugins/{plugin}/unload (the `UnloadPlugin` operationId).
 	UnloadPlugin(ctx context.Context, node Node, plugin Plugin, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// ListNodeSessions List the sessions of a node
 	//
-	// Sessions that the node holds. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows; a page past the end is empty. A page or limit that is not a number, or a limit below 1, answers 500 `Internal Error`. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+	// Lists the node's sessions. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A page past the end is empty. A non-numeric page or limit, or a limit below 1, returns 500 `Internal Error`. An unknown node returns 404, and a node that is down fails with `nodedown`.
 	//
 	// Corresponds with GET /nodes/{node}/sessions (the `ListNodeSessions` operationId).
 	ListNodeSessions(ctx context.Context, node Node, params *ListNodeSessionsParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// LookupNodeSession Find a session on a node
 	//
-	// The session of that client id, if the node holds it. Not found is an empty list. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+	// Returns the session with this client ID, if the node has it. If nothing matches, the list is empty. An unknown node returns 404, and a node that is down fails with `nodedown`.
 	//
 	// Corresponds with GET /nodes/{node}/sessions/{clientid} (the `LookupNodeSession` operationId).
 	LookupNodeSession(ctx context.Context, node Node, clientid Clientid, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// LookupNodeStats Show the statistics of a node
 	//
-	// Gauges and their high-water marks; every name is always present. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+	// Returns the gauges and their high-water marks. Every name is always present. An unknown node returns 404, and a node that is down fails with `nodedown`.
 	//
 	// Corresponds with GET /nodes/{node}/stats (the `LookupNodeStats` operationId).
 	LookupNodeStats(ctx context.Context, node Node, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// ListNodeSubscriptions List the subscriptions of a node
 	//
-	// One row for each client and topic filter on the node. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows; a page past the end is empty. A page or limit that is not a number, or a limit below 1, answers 500 `Internal Error`. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+	// Returns one row for each client and topic filter on the node. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A page past the end is empty. A non-numeric page or limit, or a limit below 1, returns 500 `Internal Error`. An unknown node returns 404, and a node that is down fails with `nodedown`.
 	//
 	// Corresponds with GET /nodes/{node}/subscriptions (the `ListNodeSubscriptions` operationId).
 	ListNodeSubscriptions(ctx context.Context, node Node, params *ListNodeSubscriptionsParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// LookupClientSubscriptionsWithNode List the subscriptions of a client on a node
 	//
-	// All subscriptions of that client id, if the node holds its session. Not found is an empty list. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+	// Returns all subscriptions of the client, if the node has its session. If nothing matches, the list is empty. An unknown node returns 404, and a node that is down fails with `nodedown`.
 	//
 	// Corresponds with GET /nodes/{node}/subscriptions/{clientid} (the `LookupClientSubscriptionsWithNode` operationId).
 	LookupClientSubscriptionsWithNode(ctx context.Context, node Node, clientid Clientid, reqEditors ...RequestEditorFn) (*http.Response, error)
@@ -2759,63 +2759,63 @@ type ClientInterface interface {
 
 	// ListRoutes List the routes of the cluster
 	//
-	// One row for each topic filter and node. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows; a page past the end is empty. A page or limit that is not a number, or a limit below 1, answers 500 `Internal Error`.
+	// Returns one row for each topic filter and node. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A page past the end is empty. A non-numeric page or limit, or a limit below 1, returns 500 `Internal Error`.
 	//
 	// Corresponds with GET /routes (the `ListRoutes` operationId).
 	ListRoutes(ctx context.Context, params *ListRoutesParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// LookupRoutes Find the routes of a topic filter
 	//
-	// Rows whose filter equals the given string; wildcards are not matched. Everything after `routes/` is the filter, a leading slash included: `routes//a` and `routes/%2Fa` both mean `/a`. Not found is an empty list.
+	// Returns the routes whose filter equals the given string. Wildcards are not expanded. Everything after `routes/` is the filter, a leading slash included: `routes//a` and `routes/%2Fa` both mean `/a`. If nothing matches, the list is empty.
 	//
 	// Corresponds with GET /routes/{topic} (the `LookupRoutes` operationId).
 	LookupRoutes(ctx context.Context, topic Topic, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// ListSessions List the sessions of the cluster
 	//
-	// Sessions of connected clients and persistent ones of clients that are away, on any node. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows; a page past the end is empty. A page or limit that is not a number, or a limit below 1, answers 500 `Internal Error`.
+	// Lists the sessions on all nodes, including the persistent sessions of offline clients. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A page past the end is empty. A non-numeric page or limit, or a limit below 1, returns 500 `Internal Error`.
 	//
 	// Corresponds with GET /sessions (the `ListSessions` operationId).
 	ListSessions(ctx context.Context, params *ListSessionsParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// LookupSession Find a session in the cluster
 	//
-	// The session of that client id, on whichever node. Not found is an empty list.
+	// Returns the session with this client ID from whichever node has it. If nothing matches, the list is empty.
 	//
 	// Corresponds with GET /sessions/{clientid} (the `LookupSession` operationId).
 	LookupSession(ctx context.Context, clientid Clientid, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// ListStats Show the statistics of every node
 	//
-	// Gauges and their high-water marks, flat beside `node`.
+	// Returns each node's gauges and their high-water marks, in the same object as `node`.
 	//
 	// Corresponds with GET /stats (the `ListStats` operationId).
 	ListStats(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// ListSubscriptions List the subscriptions of the cluster
 	//
-	// One row for each client and topic filter; shared subscriptions show the filter without `$share/group/`. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows; a page past the end is empty. A page or limit that is not a number, or a limit below 1, answers 500 `Internal Error`.
+	// Returns one row for each client and topic filter. Shared subscriptions show the filter without `$share/group/`. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A page past the end is empty. A non-numeric page or limit, or a limit below 1, returns 500 `Internal Error`.
 	//
 	// Corresponds with GET /subscriptions (the `ListSubscriptions` operationId).
 	ListSubscriptions(ctx context.Context, params *ListSubscriptionsParams, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// LookupClientSubscriptions List the subscriptions of a client
 	//
-	// All subscriptions of that client id, on whichever node. Not found is an empty list.
+	// Returns all subscriptions of the client, on any node. If nothing matches, the list is empty.
 	//
 	// Corresponds with GET /subscriptions/{clientid} (the `LookupClientSubscriptions` operationId).
 	LookupClientSubscriptions(ctx context.Context, clientid Clientid, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// ListUsers List the admin users
 	//
-	// Names and tags, never a password.
+	// Returns names and tags, but never passwords.
 	//
 	// Corresponds with GET /users (the `ListUsers` operationId).
 	ListUsers(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// CreateUserWithBody Create an admin user
 	//
-	// Refused with `Username or password undefined` when one of the two is empty, with `username already exist` when the name is taken.
+	// Fails with `Username or password undefined` if either is empty, and with `username already exist` if the name is taken.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -2824,7 +2824,7 @@ type ClientInterface interface {
 
 	// CreateUser Create an admin user
 	//
-	// Refused with `Username or password undefined` when one of the two is empty, with `username already exist` when the name is taken.
+	// Fails with `Username or password undefined` if either is empty, and with `username already exist` if the name is taken.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -2833,14 +2833,14 @@ type ClientInterface interface {
 
 	// DeleteUser Delete an admin user
 	//
-	// Refused with `Cannot delete admin` for `admin`, and with `Username Not Found`.
+	// Fails with `Cannot delete admin` for `admin`, and with `Username Not Found` if the user does not exist.
 	//
 	// Corresponds with DELETE /users/{name} (the `DeleteUser` operationId).
 	DeleteUser(ctx context.Context, name Name, reqEditors ...RequestEditorFn) (*http.Response, error)
 
 	// UpdateUserWithBody Change the tags of an admin user
 	//
-	// Only the tags change; a user name or password in the body is ignored. Refused with `Username Not Found`.
+	// Changes only the tags, and ignores a username or password in the body. Fails with `Username Not Found` if the user does not exist.
 	//
 	// Takes any type of body and a specified content type.
 	//
@@ -2849,7 +2849,7 @@ type ClientInterface interface {
 
 	// UpdateUser Change the tags of an admin user
 	//
-	// Only the tags change; a user name or password in the body is ignored. Refused with `Username Not Found`.
+	// Changes only the tags, and ignores a username or password in the body. Fails with `Username Not Found` if the user does not exist.
 	//
 	// Takes a body of the `application/json` content type.
 	//
@@ -2857,9 +2857,9 @@ type ClientInterface interface {
 	UpdateUser(ctx context.Context, name Name, body UpdateUserJSONRequestBody, reqEditors ...RequestEditorFn) (*http.Response, error)
 }
 
-// ListAllApi List the calls of this listener
+// ListAllApi List the operations of this API
 //
-// Name, method, path and purpose of each call, spelt as in the document of the API; calls that Lacewing adds come last. Another method on this path answers 400 `Bad Request`.
+// Returns the name, method, path and purpose of each operation, spelled as in the EMQ X documentation. Operations that the documentation lacks come last. Any other method on this path returns 400 `Bad Request`.
 //
 // Corresponds with GET / (the `ListAllApi` operationId).
 func (c *APIClient) ListAllApi(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2876,7 +2876,7 @@ func (c *APIClient) ListAllApi(ctx context.Context, reqEditors ...RequestEditorF
 
 // ListAllAlarms List the alarms of every node
 //
-// Alarms that are raised now, by node.
+// Returns the active alarms, by node.
 //
 // Corresponds with GET /alarms (the `ListAllAlarms` operationId).
 func (c *APIClient) ListAllAlarms(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2893,7 +2893,7 @@ func (c *APIClient) ListAllAlarms(ctx context.Context, reqEditors ...RequestEdit
 
 // ListNodeAlarms List the alarms of a node
 //
-// Alarms that are raised now. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+// Returns the active alarms. An unknown node returns 404, and a node that is down fails with `nodedown`.
 //
 // Corresponds with GET /alarms/{node} (the `ListNodeAlarms` operationId).
 func (c *APIClient) ListNodeAlarms(ctx context.Context, node Node, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2908,9 +2908,9 @@ func (c *APIClient) ListNodeAlarms(ctx context.Context, node Node, reqEditors ..
 	return c.Client.Do(req)
 }
 
-// ListApps List the applications
+// ListApps List the API keys
 //
-// Without their secrets.
+// Secrets are not included.
 //
 // Corresponds with GET /apps (the `ListApps` operationId).
 func (c *APIClient) ListApps(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2925,9 +2925,9 @@ func (c *APIClient) ListApps(ctx context.Context, reqEditors ...RequestEditorFn)
 	return c.Client.Do(req)
 }
 
-// AddAppWithBody Create an application
+// AddAppWithBody Create an API key
 //
-// Answers the secret, generated when the request has none. Refused with `alread_existed` (so spelt) when the id is taken.
+// Returns the secret, which is generated if the request has none. Fails with `alread_existed` (sic) if the ID is taken.
 //
 // Takes any type of body and a specified content type.
 //
@@ -2944,9 +2944,9 @@ func (c *APIClient) AddAppWithBody(ctx context.Context, contentType string, body
 	return c.Client.Do(req)
 }
 
-// AddApp Create an application
+// AddApp Create an API key
 //
-// Answers the secret, generated when the request has none. Refused with `alread_existed` (so spelt) when the id is taken.
+// Returns the secret, which is generated if the request has none. Fails with `alread_existed` (sic) if the ID is taken.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -2963,9 +2963,9 @@ func (c *APIClient) AddApp(ctx context.Context, body AddAppJSONRequestBody, reqE
 	return c.Client.Do(req)
 }
 
-// DelApp Delete an application
+// DelApp Delete an API key
 //
-// Success also when there is none of that id.
+// Succeeds even if the key does not exist.
 //
 // Corresponds with DELETE /apps/{appid} (the `DelApp` operationId).
 func (c *APIClient) DelApp(ctx context.Context, appid Appid, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2980,9 +2980,9 @@ func (c *APIClient) DelApp(ctx context.Context, appid Appid, reqEditors ...Reque
 	return c.Client.Do(req)
 }
 
-// LookupApp Show an application
+// LookupApp Show an API key
 //
-// With its secret, or an empty list when there is none of that id.
+// Returns the key with its secret, or an empty list if it does not exist.
 //
 // Corresponds with GET /apps/{appid} (the `LookupApp` operationId).
 func (c *APIClient) LookupApp(ctx context.Context, appid Appid, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -2997,9 +2997,9 @@ func (c *APIClient) LookupApp(ctx context.Context, appid Appid, reqEditors ...Re
 	return c.Client.Do(req)
 }
 
-// UpdateAppWithBody Change an application
+// UpdateAppWithBody Change an API key
 //
-// Replaces name, description, status and expiry. Refused with `ont_found` (so spelt) when there is none of that id.
+// Replaces the name, description, status and expiry time. Fails with `ont_found` (sic) if the key does not exist.
 //
 // Takes any type of body and a specified content type.
 //
@@ -3016,9 +3016,9 @@ func (c *APIClient) UpdateAppWithBody(ctx context.Context, appid Appid, contentT
 	return c.Client.Do(req)
 }
 
-// UpdateApp Change an application
+// UpdateApp Change an API key
 //
-// Replaces name, description, status and expiry. Refused with `ont_found` (so spelt) when there is none of that id.
+// Replaces the name, description, status and expiry time. Fails with `ont_found` (sic) if the key does not exist.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -3035,9 +3035,9 @@ func (c *APIClient) UpdateApp(ctx context.Context, appid Appid, body UpdateAppJS
 	return c.Client.Do(req)
 }
 
-// AuthUserWithBody Check a user name and password
+// AuthUserWithBody Check a username and password
 //
-// Needs no credentials and makes no session: it only tells whether the pair is right. Refused with `Password Error` or `Username Not Found`; too many failures answer 429.
+// Checks the credentials in the body without creating a login session, and needs no authentication itself. Fails with `Password Error` or `Username Not Found`. Too many failures return HTTP 429.
 //
 // Takes any type of body and a specified content type.
 //
@@ -3054,9 +3054,9 @@ func (c *APIClient) AuthUserWithBody(ctx context.Context, contentType string, bo
 	return c.Client.Do(req)
 }
 
-// AuthUser Check a user name and password
+// AuthUser Check a username and password
 //
-// Needs no credentials and makes no session: it only tells whether the pair is right. Refused with `Password Error` or `Username Not Found`; too many failures answer 429.
+// Checks the credentials in the body without creating a login session, and needs no authentication itself. Fails with `Password Error` or `Username Not Found`. Too many failures return HTTP 429.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -3073,9 +3073,9 @@ func (c *APIClient) AuthUser(ctx context.Context, body AuthUserJSONRequestBody, 
 	return c.Client.Do(req)
 }
 
-// ListClientid List the client ids that have credentials
+// ListClientid List the client IDs that have credentials
 //
-// The client ids kept by plugin `emqx_auth_clientid`, in a fixed order. An addition of release 3.1. Served while plugin `emqx_auth_clientid` is loaded; 404 otherwise.
+// Lists the client IDs stored by the plugin `emqx_auth_clientid`, in a fixed order. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_clientid` is loaded.
 //
 // Corresponds with GET /auth_clientid (the `ListClientid` operationId).
 func (c *APIClient) ListClientid(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3090,9 +3090,9 @@ func (c *APIClient) ListClientid(ctx context.Context, reqEditors ...RequestEdito
 	return c.Client.Do(req)
 }
 
-// AddClientidWithBody Add credentials for a client id
+// AddClientidWithBody Add credentials for a client ID
 //
-// Both members are non-empty strings (108). Refused with `existed` when the client id has credentials. An addition of release 3.1. Served while plugin `emqx_auth_clientid` is loaded; 404 otherwise.
+// Both fields must be non-empty strings (108). Fails with `existed` if the client ID already has credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_clientid` is loaded.
 //
 // Takes any type of body and a specified content type.
 //
@@ -3109,9 +3109,9 @@ func (c *APIClient) AddClientidWithBody(ctx context.Context, contentType string,
 	return c.Client.Do(req)
 }
 
-// AddClientid Add credentials for a client id
+// AddClientid Add credentials for a client ID
 //
-// Both members are non-empty strings (108). Refused with `existed` when the client id has credentials. An addition of release 3.1. Served while plugin `emqx_auth_clientid` is loaded; 404 otherwise.
+// Both fields must be non-empty strings (108). Fails with `existed` if the client ID already has credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_clientid` is loaded.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -3128,9 +3128,9 @@ func (c *APIClient) AddClientid(ctx context.Context, body AddClientidJSONRequest
 	return c.Client.Do(req)
 }
 
-// DeleteClientid Delete the credentials of a client id
+// DeleteClientid Delete the credentials of a client ID
 //
-// Success also when there are none. An addition of release 3.1. Served while plugin `emqx_auth_clientid` is loaded; 404 otherwise.
+// Succeeds even if there are none. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_clientid` is loaded.
 //
 // Corresponds with DELETE /auth_clientid/{clientid} (the `DeleteClientid` operationId).
 func (c *APIClient) DeleteClientid(ctx context.Context, clientid Clientid, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3145,9 +3145,9 @@ func (c *APIClient) DeleteClientid(ctx context.Context, clientid Clientid, reqEd
 	return c.Client.Do(req)
 }
 
-// LookupClientid Show the credentials of a client id
+// LookupClientid Show the credentials of a client ID
 //
-// The password is shown as the stored hash. Refused with `not_found`. An addition of release 3.1. Served while plugin `emqx_auth_clientid` is loaded; 404 otherwise.
+// The password is shown as the stored hash. Fails with `not_found` if there are no such credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_clientid` is loaded.
 //
 // Corresponds with GET /auth_clientid/{clientid} (the `LookupClientid` operationId).
 func (c *APIClient) LookupClientid(ctx context.Context, clientid Clientid, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3162,9 +3162,9 @@ func (c *APIClient) LookupClientid(ctx context.Context, clientid Clientid, reqEd
 	return c.Client.Do(req)
 }
 
-// UpdateClientidWithBody Change the password of a client id
+// UpdateClientidWithBody Change the password of a client ID
 //
-// Refused with `not_found`. An addition of release 3.1. Served while plugin `emqx_auth_clientid` is loaded; 404 otherwise.
+// Fails with `not_found` if there are no such credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_clientid` is loaded.
 //
 // Takes any type of body and a specified content type.
 //
@@ -3181,9 +3181,9 @@ func (c *APIClient) UpdateClientidWithBody(ctx context.Context, clientid Clienti
 	return c.Client.Do(req)
 }
 
-// UpdateClientid Change the password of a client id
+// UpdateClientid Change the password of a client ID
 //
-// Refused with `not_found`. An addition of release 3.1. Served while plugin `emqx_auth_clientid` is loaded; 404 otherwise.
+// Fails with `not_found` if there are no such credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_clientid` is loaded.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -3200,9 +3200,9 @@ func (c *APIClient) UpdateClientid(ctx context.Context, clientid Clientid, body 
 	return c.Client.Do(req)
 }
 
-// ListUsername List the user names that have credentials
+// ListUsername List the usernames that have credentials
 //
-// The user names kept by plugin `emqx_auth_username`, in a fixed order. An addition of release 3.1. Served while plugin `emqx_auth_username` is loaded; 404 otherwise.
+// Lists the usernames stored by the plugin `emqx_auth_username`, in a fixed order. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_username` is loaded.
 //
 // Corresponds with GET /auth_username (the `ListUsername` operationId).
 func (c *APIClient) ListUsername(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3217,9 +3217,9 @@ func (c *APIClient) ListUsername(ctx context.Context, reqEditors ...RequestEdito
 	return c.Client.Do(req)
 }
 
-// AddUsernameWithBody Add credentials for a user name
+// AddUsernameWithBody Add credentials for a username
 //
-// Both members are non-empty strings (108). Refused with `existed` when the user name has credentials. An addition of release 3.1. Served while plugin `emqx_auth_username` is loaded; 404 otherwise.
+// Both fields must be non-empty strings (108). Fails with `existed` if the username already has credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_username` is loaded.
 //
 // Takes any type of body and a specified content type.
 //
@@ -3236,9 +3236,9 @@ func (c *APIClient) AddUsernameWithBody(ctx context.Context, contentType string,
 	return c.Client.Do(req)
 }
 
-// AddUsername Add credentials for a user name
+// AddUsername Add credentials for a username
 //
-// Both members are non-empty strings (108). Refused with `existed` when the user name has credentials. An addition of release 3.1. Served while plugin `emqx_auth_username` is loaded; 404 otherwise.
+// Both fields must be non-empty strings (108). Fails with `existed` if the username already has credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_username` is loaded.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -3255,9 +3255,9 @@ func (c *APIClient) AddUsername(ctx context.Context, body AddUsernameJSONRequest
 	return c.Client.Do(req)
 }
 
-// DeleteUsername Delete the credentials of a user name
+// DeleteUsername Delete the credentials of a username
 //
-// Success also when there are none. An addition of release 3.1. Served while plugin `emqx_auth_username` is loaded; 404 otherwise.
+// Succeeds even if there are none. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_username` is loaded.
 //
 // Corresponds with DELETE /auth_username/{username} (the `DeleteUsername` operationId).
 func (c *APIClient) DeleteUsername(ctx context.Context, username Username, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3272,9 +3272,9 @@ func (c *APIClient) DeleteUsername(ctx context.Context, username Username, reqEd
 	return c.Client.Do(req)
 }
 
-// LookupUsername Show the credentials of a user name
+// LookupUsername Show the credentials of a username
 //
-// The password is shown as the stored hash. Refused with `not_found`. An addition of release 3.1. Served while plugin `emqx_auth_username` is loaded; 404 otherwise.
+// The password is shown as the stored hash. Fails with `not_found` if there are no such credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_username` is loaded.
 //
 // Corresponds with GET /auth_username/{username} (the `LookupUsername` operationId).
 func (c *APIClient) LookupUsername(ctx context.Context, username Username, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3289,9 +3289,9 @@ func (c *APIClient) LookupUsername(ctx context.Context, username Username, reqEd
 	return c.Client.Do(req)
 }
 
-// UpdateUsernameWithBody Change the password of a user name
+// UpdateUsernameWithBody Change the password of a username
 //
-// Refused with `not_found`. An addition of release 3.1. Served while plugin `emqx_auth_username` is loaded; 404 otherwise.
+// Fails with `not_found` if there are no such credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_username` is loaded.
 //
 // Takes any type of body and a specified content type.
 //
@@ -3308,9 +3308,9 @@ func (c *APIClient) UpdateUsernameWithBody(ctx context.Context, username Usernam
 	return c.Client.Do(req)
 }
 
-// UpdateUsername Change the password of a user name
+// UpdateUsername Change the password of a username
 //
-// Refused with `not_found`. An addition of release 3.1. Served while plugin `emqx_auth_username` is loaded; 404 otherwise.
+// Fails with `not_found` if there are no such credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_username` is loaded.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -3329,7 +3329,7 @@ func (c *APIClient) UpdateUsername(ctx context.Context, username Username, body 
 
 // ListBanned List the bans
 //
-// Bans that are in force. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows; a page past the end is empty. A page or limit that is not a number, or a limit below 1, answers 500 `Internal Error`.
+// Lists the active bans. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A page past the end is empty. A non-numeric page or limit, or a limit below 1, returns 500 `Internal Error`.
 //
 // Corresponds with GET /banned (the `ListBanned` operationId).
 func (c *APIClient) ListBanned(ctx context.Context, params *ListBannedParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3344,9 +3344,9 @@ func (c *APIClient) ListBanned(ctx context.Context, params *ListBannedParams, re
 	return c.Client.Do(req)
 }
 
-// CreateBannedWithBody Ban a client id, user name or address
+// CreateBannedWithBody Ban a client ID, username or address
 //
-// Refuses matching clients at their next CONNECT, until `until` or for ever; who is connected stays. A second ban of the same `as` and `who` replaces the first. Echoes the request. An `ip_address` is one IPv4 or IPv6 address, no range (108). An `until` in the past bans nobody; the answer says so by the header `X-Ban-Ended: true`.
+// Rejects matching clients at their next CONNECT, until `until` or permanently. Connected clients are not disconnected. A ban replaces any earlier ban with the same `as` and `who`. An `ip_address` must be a single IPv4 or IPv6 address, not a range (108). The response echoes the request. A ban whose `until` is in the past is accepted, as in EMQ X, but bans nobody: the response then has the header `X-Ban-Ended: true`, and the node logs a warning.
 //
 // Takes any type of body and a specified content type.
 //
@@ -3363,9 +3363,9 @@ func (c *APIClient) CreateBannedWithBody(ctx context.Context, contentType string
 	return c.Client.Do(req)
 }
 
-// CreateBanned Ban a client id, user name or address
+// CreateBanned Ban a client ID, username or address
 //
-// Refuses matching clients at their next CONNECT, until `until` or for ever; who is connected stays. A second ban of the same `as` and `who` replaces the first. Echoes the request. An `ip_address` is one IPv4 or IPv6 address, no range (108). An `until` in the past bans nobody; the answer says so by the header `X-Ban-Ended: true`.
+// Rejects matching clients at their next CONNECT, until `until` or permanently. Connected clients are not disconnected. A ban replaces any earlier ban with the same `as` and `who`. An `ip_address` must be a single IPv4 or IPv6 address, not a range (108). The response echoes the request. A ban whose `until` is in the past is accepted, as in EMQ X, but bans nobody: the response then has the header `X-Ban-Ended: true`, and the node logs a warning.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -3384,7 +3384,7 @@ func (c *APIClient) CreateBanned(ctx context.Context, body CreateBannedJSONReque
 
 // DeleteBannedWithBody Lift a ban
 //
-// `as` is required, in the query or in a JSON body. Lifting a ban that does not exist is success.
+// `as` is required, either in the query or in a JSON body. Lifting a ban that does not exist succeeds.
 //
 // Takes any type of body and a specified content type.
 //
@@ -3403,7 +3403,7 @@ func (c *APIClient) DeleteBannedWithBody(ctx context.Context, who Who, params *D
 
 // DeleteBanned Lift a ban
 //
-// `as` is required, in the query or in a JSON body. Lifting a ban that does not exist is success.
+// `as` is required, either in the query or in a JSON body. Lifting a ban that does not exist succeeds.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -3422,7 +3422,7 @@ func (c *APIClient) DeleteBanned(ctx context.Context, who Who, params *DeleteBan
 
 // ListBrokers Describe every node
 //
-// Release, uptime and status of each node of the cluster. A stopped member shows only `node` and `node_status`.
+// Returns the release, uptime and status of each node. A stopped node has only `node` and `node_status`.
 //
 // Corresponds with GET /brokers (the `ListBrokers` operationId).
 func (c *APIClient) ListBrokers(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3439,7 +3439,7 @@ func (c *APIClient) ListBrokers(ctx context.Context, reqEditors ...RequestEditor
 
 // GetBroker Describe one node
 //
-// The row of `list_brokers` for one node, without `node`. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+// Returns the row of `list_brokers` for one node, without `node`. An unknown node returns 404, and a node that is down fails with `nodedown`.
 //
 // Corresponds with GET /brokers/{node} (the `GetBroker` operationId).
 func (c *APIClient) GetBroker(ctx context.Context, node Node, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3456,7 +3456,7 @@ func (c *APIClient) GetBroker(ctx context.Context, node Node, reqEditors ...Requ
 
 // ChangePwdWithBody Change the password of an admin user
 //
-// Takes either pair of members, `new_pwd` with `old_pwd` or `password` with `oldpassword`; half a pair is 107. Refused with `Password Error` when the old password is wrong, and with `Username Not Found`.
+// Send either `new_pwd` and `old_pwd`, or `password` and `oldpassword`. An incomplete pair is error 107. Fails with `Password Error` if the old password is wrong, and with `Username Not Found` if the user does not exist.
 //
 // Takes any type of body and a specified content type.
 //
@@ -3475,7 +3475,7 @@ func (c *APIClient) ChangePwdWithBody(ctx context.Context, username Username, co
 
 // ChangePwd Change the password of an admin user
 //
-// Takes either pair of members, `new_pwd` with `old_pwd` or `password` with `oldpassword`; half a pair is 107. Refused with `Password Error` when the old password is wrong, and with `Username Not Found`.
+// Send either `new_pwd` and `old_pwd`, or `password` and `oldpassword`. An incomplete pair is error 107. Fails with `Password Error` if the old password is wrong, and with `Username Not Found` if the user does not exist.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -3494,7 +3494,7 @@ func (c *APIClient) ChangePwd(ctx context.Context, username Username, body Chang
 
 // GetAllConfigs List the configuration of every node
 //
-// Settings that can be changed while the node runs.
+// Returns the settings that can be changed at run time.
 //
 // Corresponds with GET /configs (the `GetAllConfigs` operationId).
 func (c *APIClient) GetAllConfigs(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3511,7 +3511,7 @@ func (c *APIClient) GetAllConfigs(ctx context.Context, reqEditors ...RequestEdit
 
 // UpdateConfigWithBody Change a setting on every node
 //
-// Takes effect at once and survives restarts. Refused when the application has no such key or the value does not fit.
+// The change takes effect immediately and persists across restarts. Fails if the application has no such key or the value is invalid.
 //
 // Takes any type of body and a specified content type.
 //
@@ -3530,7 +3530,7 @@ func (c *APIClient) UpdateConfigWithBody(ctx context.Context, app App, contentTy
 
 // UpdateConfig Change a setting on every node
 //
-// Takes effect at once and survives restarts. Refused when the application has no such key or the value does not fit.
+// The change takes effect immediately and persists across restarts. Fails if the application has no such key or the value is invalid.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -3549,7 +3549,7 @@ func (c *APIClient) UpdateConfig(ctx context.Context, app App, body UpdateConfig
 
 // ListConnections List the connections of the cluster
 //
-// Clients that are connected now, on any node. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows; a page past the end is empty. A page or limit that is not a number, or a limit below 1, answers 500 `Internal Error`.
+// Lists the clients that are connected to any node. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A page past the end is empty. A non-numeric page or limit, or a limit below 1, returns 500 `Internal Error`.
 //
 // Corresponds with GET /connections (the `ListConnections` operationId).
 func (c *APIClient) ListConnections(ctx context.Context, params *ListConnectionsParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3566,7 +3566,7 @@ func (c *APIClient) ListConnections(ctx context.Context, params *ListConnections
 
 // KickoutConnection Disconnect a client
 //
-// Closes the network connection of the client at once and publishes its will; a persistent session stays. The answer comes after the connection has left the tables. Refused with `not_found` when nobody is connected under that id.
+// Closes the client's connection immediately and publishes its will. A persistent session is kept. The response is sent once the client is no longer listed. Fails with `not_found` if the client is not connected.
 //
 // Corresponds with DELETE /connections/{clientid} (the `KickoutConnection` operationId).
 func (c *APIClient) KickoutConnection(ctx context.Context, clientid Clientid, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3583,7 +3583,7 @@ func (c *APIClient) KickoutConnection(ctx context.Context, clientid Clientid, re
 
 // LookupConnections Find a connection in the cluster
 //
-// The connection of that client id, on whichever node. Not found is an empty list.
+// Returns the connection with this client ID from whichever node has it. If nothing matches, the list is empty.
 //
 // Corresponds with GET /connections/{clientid} (the `LookupConnections` operationId).
 func (c *APIClient) LookupConnections(ctx context.Context, clientid Clientid, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3598,9 +3598,9 @@ func (c *APIClient) LookupConnections(ctx context.Context, clientid Clientid, re
 	return c.Client.Do(req)
 }
 
-// CleanAclCache Forget cached access decisions
+// CleanAclCache Drop cached ACL decisions
 //
-// Drops the cached publish and subscribe decisions of the client for exactly this topic string. Refused with `not_found` when nobody is connected under that id.
+// Drops the client's cached publish and subscribe decisions for exactly this topic. Fails with `not_found` if the client is not connected.
 //
 // Corresponds with DELETE /connections/{clientid}/acl/{topic} (the `CleanAclCache` operationId).
 func (c *APIClient) CleanAclCache(ctx context.Context, clientid Clientid, topic Topic, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3617,7 +3617,7 @@ func (c *APIClient) CleanAclCache(ctx context.Context, clientid Clientid, topic 
 
 // ListListeners List the listeners of every node
 //
-// Listeners that are open, with their real addresses.
+// Returns the open listeners with their bound addresses.
 //
 // Corresponds with GET /listeners (the `ListListeners` operationId).
 func (c *APIClient) ListListeners(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3634,7 +3634,7 @@ func (c *APIClient) ListListeners(ctx context.Context, reqEditors ...RequestEdit
 
 // ListAllMetrics Show the metrics of every node
 //
-// Counters since the start of each node; every name is always present.
+// Returns each node's counters since its start. Every name is always present.
 //
 // Corresponds with GET /metrics (the `ListAllMetrics` operationId).
 func (c *APIClient) ListAllMetrics(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3651,7 +3651,7 @@ func (c *APIClient) ListAllMetrics(ctx context.Context, reqEditors ...RequestEdi
 
 // MqttPublishWithBody Publish a message
 //
-// Delivers the message to the subscribers of `topic`, or of each topic in the comma-separated `topics`; one of the two is needed (107). It is delivered at the smaller of its qos and theirs and stored when `retain` is set; an empty retained payload removes what was stored. Invalid names are dropped from the list; code 115 when none is left.
+// Publishes the message to `topic`, or to each topic in the comma-separated list `topics`. One of the two is required (107). Each subscriber receives it at the lower of the message's and the subscription's QoS. If `retain` is set, the message is retained, and an empty payload deletes the retained message. Invalid topics are skipped, and the code is 115 if no valid topic remains.
 //
 // Takes any type of body and a specified content type.
 //
@@ -3670,7 +3670,7 @@ func (c *APIClient) MqttPublishWithBody(ctx context.Context, contentType string,
 
 // MqttPublish Publish a message
 //
-// Delivers the message to the subscribers of `topic`, or of each topic in the comma-separated `topics`; one of the two is needed (107). It is delivered at the smaller of its qos and theirs and stored when `retain` is set; an empty retained payload removes what was stored. Invalid names are dropped from the list; code 115 when none is left.
+// Publishes the message to `topic`, or to each topic in the comma-separated list `topics`. One of the two is required (107). Each subscriber receives it at the lower of the message's and the subscription's QoS. If `retain` is set, the message is retained, and an empty payload deletes the retained message. Invalid topics are skipped, and the code is 115 if no valid topic remains.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -3689,7 +3689,7 @@ func (c *APIClient) MqttPublish(ctx context.Context, body MqttPublishJSONRequest
 
 // MqttSubscribeWithBody Subscribe on behalf of a client
 //
-// Adds the filter, or each filter of the comma-separated list, to the session of the client, also of a persistent session whose client is away; retained messages are delivered. Wildcards and `$share/group/filter` are allowed. Code 112 when the client has no session, 115 when no filter is valid.
+// Subscribes the session of a connected or offline client to the filter, or to each filter in the comma-separated list, and delivers matching retained messages. Wildcards and `$share/group/filter` are allowed. Returns code 112 if the client has no session, and 115 if no filter is valid.
 //
 // Takes any type of body and a specified content type.
 //
@@ -3708,7 +3708,7 @@ func (c *APIClient) MqttSubscribeWithBody(ctx context.Context, contentType strin
 
 // MqttSubscribe Subscribe on behalf of a client
 //
-// Adds the filter, or each filter of the comma-separated list, to the session of the client, also of a persistent session whose client is away; retained messages are delivered. Wildcards and `$share/group/filter` are allowed. Code 112 when the client has no session, 115 when no filter is valid.
+// Subscribes the session of a connected or offline client to the filter, or to each filter in the comma-separated list, and delivers matching retained messages. Wildcards and `$share/group/filter` are allowed. Returns code 112 if the client has no session, and 115 if no filter is valid.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -3727,7 +3727,7 @@ func (c *APIClient) MqttSubscribe(ctx context.Context, body MqttSubscribeJSONReq
 
 // MqttUnsubscribeWithBody Unsubscribe on behalf of a client
 //
-// Removes the filter from the session of the client; one that the session does not have is success. Code 112 when the client has no session, 115 when the filter is malformed.
+// Removes a subscription from the client's session, and succeeds even if the session does not have it. Returns code 112 if the client has no session, and 115 if the filter is malformed.
 //
 // Takes any type of body and a specified content type.
 //
@@ -3746,7 +3746,7 @@ func (c *APIClient) MqttUnsubscribeWithBody(ctx context.Context, contentType str
 
 // MqttUnsubscribe Unsubscribe on behalf of a client
 //
-// Removes the filter from the session of the client; one that the session does not have is success. Code 112 when the client has no session, 115 when the filter is malformed.
+// Removes a subscription from the client's session, and succeeds even if the session does not have it. Returns code 112 if the client has no session, and 115 if the filter is malformed.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -3763,9 +3763,9 @@ func (c *APIClient) MqttUnsubscribe(ctx context.Context, body MqttUnsubscribeJSO
 	return c.Client.Do(req)
 }
 
-// ListNodes Show the figures of every node
+// ListNodes Show the resource usage of every node
 //
-// Memory as text with a unit, load, tasks, descriptors and connections of each node. A stopped member shows only its names and `node_status`.
+// Returns the memory (formatted with a unit), load, tasks, file descriptors and connections of each node. A stopped node has only its name and `node_status`.
 //
 // Corresponds with GET /nodes (the `ListNodes` operationId).
 func (c *APIClient) ListNodes(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3780,9 +3780,9 @@ func (c *APIClient) ListNodes(ctx context.Context, reqEditors ...RequestEditorFn
 	return c.Client.Do(req)
 }
 
-// GetNode Show the figures of one node
+// GetNode Show the resource usage of one node
 //
-// As the row of `list_nodes`, without `node` and with memory in bytes. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+// Returns the row of `list_nodes` for one node, without `node` and with memory in bytes. An unknown node returns 404, and a node that is down fails with `nodedown`.
 //
 // Corresponds with GET /nodes/{node} (the `GetNode` operationId).
 func (c *APIClient) GetNode(ctx context.Context, node Node, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3799,7 +3799,7 @@ func (c *APIClient) GetNode(ctx context.Context, node Node, reqEditors ...Reques
 
 // GetNodeConfigs List the configuration of a node
 //
-// Settings that can be changed while the node runs. (The list of calls names this one `get_all_configs` too.) A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+// Returns the settings that can be changed at run time. (The index of operations also calls this one `get_all_configs`.) An unknown node returns 404, and a node that is down fails with `nodedown`.
 //
 // Corresponds with GET /nodes/{node}/configs (the `GetNodeConfigs` operationId).
 func (c *APIClient) GetNodeConfigs(ctx context.Context, node Node, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3816,7 +3816,7 @@ func (c *APIClient) GetNodeConfigs(ctx context.Context, node Node, reqEditors ..
 
 // UpdateNodeConfigWithBody Change a setting on one node
 //
-// As `update_config`, for one node only. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+// The same as `update_config`, for one node only. An unknown node returns 404, and a node that is down fails with `nodedown`.
 //
 // Takes any type of body and a specified content type.
 //
@@ -3835,7 +3835,7 @@ func (c *APIClient) UpdateNodeConfigWithBody(ctx context.Context, node Node, app
 
 // UpdateNodeConfig Change a setting on one node
 //
-// As `update_config`, for one node only. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+// The same as `update_config`, for one node only. An unknown node returns 404, and a node that is down fails with `nodedown`.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -3854,7 +3854,7 @@ func (c *APIClient) UpdateNodeConfig(ctx context.Context, node Node, app App, bo
 
 // ListNodeConnections List the connections of a node
 //
-// Clients that are connected to the node now. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows; a page past the end is empty. A page or limit that is not a number, or a limit below 1, answers 500 `Internal Error`. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+// Lists the clients that are connected to the node. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A page past the end is empty. A non-numeric page or limit, or a limit below 1, returns 500 `Internal Error`. An unknown node returns 404, and a node that is down fails with `nodedown`.
 //
 // Corresponds with GET /nodes/{node}/connections (the `ListNodeConnections` operationId).
 func (c *APIClient) ListNodeConnections(ctx context.Context, node Node, params *ListNodeConnectionsParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3871,7 +3871,7 @@ func (c *APIClient) ListNodeConnections(ctx context.Context, node Node, params *
 
 // LookupNodeConnections Find a connection on a node
 //
-// The connection of that client id, if it is on the node. Not found is an empty list. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+// Returns the connection with this client ID, if it is on the node. If nothing matches, the list is empty. An unknown node returns 404, and a node that is down fails with `nodedown`.
 //
 // Corresponds with GET /nodes/{node}/connections/{clientid} (the `LookupNodeConnections` operationId).
 func (c *APIClient) LookupNodeConnections(ctx context.Context, node Node, clientid Clientid, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3888,7 +3888,7 @@ func (c *APIClient) LookupNodeConnections(ctx context.Context, node Node, client
 
 // ListNodeListeners List the listeners of a node
 //
-// Listeners that are open on the node, with their real addresses. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+// Returns the node's open listeners with their bound addresses. An unknown node returns 404, and a node that is down fails with `nodedown`.
 //
 // Corresponds with GET /nodes/{node}/listeners (the `ListNodeListeners` operationId).
 func (c *APIClient) ListNodeListeners(ctx context.Context, node Node, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3905,7 +3905,7 @@ func (c *APIClient) ListNodeListeners(ctx context.Context, node Node, reqEditors
 
 // ListNodeMetrics Show the metrics of a node
 //
-// Counters since the start of the node; every name is always present. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+// Returns the node's counters since its start. Every name is always present. An unknown node returns 404, and a node that is down fails with `nodedown`.
 //
 // Corresponds with GET /nodes/{node}/metrics (the `ListNodeMetrics` operationId).
 func (c *APIClient) ListNodeMetrics(ctx context.Context, node Node, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3922,7 +3922,7 @@ func (c *APIClient) ListNodeMetrics(ctx context.Context, node Node, reqEditors .
 
 // GetPluginConfigs Show the settings of a plugin
 //
-// Raw values as configured. `required` marks the keys of the configuration; the others are known but not set. A plugin nobody has heard of is 404. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+// Returns the values as they were written. `required` is true for keys that are set, and false for keys that are only known. An unknown plugin or node returns 404, and a node that is down fails with `nodedown`.
 //
 // Corresponds with GET /nodes/{node}/plugin_configs/{plugin} (the `GetPluginConfigs` operationId).
 func (c *APIClient) GetPluginConfigs(ctx context.Context, node Node, plugin Plugin, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3939,7 +3939,7 @@ func (c *APIClient) GetPluginConfigs(ctx context.Context, node Node, plugin Plug
 
 // UpdatePluginConfigsWithBody Replace the settings of a plugin
 //
-// Replaces the whole set; an active plugin is restarted before the answer is sent. Refused for an unknown key or a value that does not fit. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+// Replaces all settings of the plugin. An active plugin is restarted before the response is sent. An unknown key or an invalid value changes nothing and fails with the reason as the message. In the items dialect, the status for an unknown key is 422. An unknown node returns 404, and a node that is down fails with `nodedown`.
 //
 // Takes any type of body and a specified content type.
 //
@@ -3958,7 +3958,7 @@ func (c *APIClient) UpdatePluginConfigsWithBody(ctx context.Context, node Node, 
 
 // UpdatePluginConfigs Replace the settings of a plugin
 //
-// Replaces the whole set; an active plugin is restarted before the answer is sent. Refused for an unknown key or a value that does not fit. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+// Replaces all settings of the plugin. An active plugin is restarted before the response is sent. An unknown key or an invalid value changes nothing and fails with the reason as the message. In the items dialect, the status for an unknown key is 422. An unknown node returns 404, and a node that is down fails with `nodedown`.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -3977,7 +3977,7 @@ func (c *APIClient) UpdatePluginConfigs(ctx context.Context, node Node, plugin P
 
 // ListNodePlugins List the plugins of a node
 //
-// Sorted by name. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+// Sorted by name. An unknown node returns 404, and a node that is down fails with `nodedown`.
 //
 // Corresponds with GET /nodes/{node}/plugins (the `ListNodePlugins` operationId).
 func (c *APIClient) ListNodePlugins(ctx context.Context, node Node, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -3994,7 +3994,7 @@ func (c *APIClient) ListNodePlugins(ctx context.Context, node Node, reqEditors .
 
 // LoadPlugin Start a plugin on a node
 //
-// The state survives restarts. Refused with `already_started` when it runs and with `not_found` when it is known but not installed; a name nobody has heard of is 404. Both prefixes, `emqx_` and `emq_`, are taken. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+// The state persists across restarts. The name may have the prefix `emqx_` or `emq_`. Fails with `already_started` if the plugin is running, and with `not_found` if it is an EMQ plugin that is not installed. An unknown plugin or node returns 404, and a node that is down fails with `nodedown`.
 //
 // Corresponds with PUT /nodes/{node}/plugins/{plugin}/load (the `LoadPlugin` operationId).
 func (c *APIClient) LoadPlugin(ctx context.Context, node Node, plugin Plugin, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -4011,7 +4011,7 @@ func (c *APIClient) LoadPlugin(ctx context.Context, node Node, plugin Plugin, re
 
 // UnloadPlugin Stop a plugin on a node
 //
-// The state survives restarts. Refused with `not_started` when it does not run and with `not_found` when it is known but not installed; a name nobody has heard of is 404. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+// The state persists across restarts. Fails with `not_started` if the plugin is not running, and with `not_found` if it is an EMQ plugin that is not installed. An unknown plugin or node returns 404, and a node that is down fails with `nodedown`.
 //
 // Corresponds with PUT /nodes/{node}/plugins/{plugin}/unload (the `UnloadPlugin` operationId).
 func (c *APIClient) UnloadPlugin(ctx context.Context, node Node, plugin Plugin, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -4028,7 +4028,7 @@ func (c *APIClient) UnloadPlugin(ctx context.Context, node Node, plugin Plugin, 
 
 // ListNodeSessions List the sessions of a node
 //
-// Sessions that the node holds. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows; a page past the end is empty. A page or limit that is not a number, or a limit below 1, answers 500 `Internal Error`. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+// Lists the node's sessions. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A page past the end is empty. A non-numeric page or limit, or a limit below 1, returns 500 `Internal Error`. An unknown node returns 404, and a node that is down fails with `nodedown`.
 //
 // Corresponds with GET /nodes/{node}/sessions (the `ListNodeSessions` operationId).
 func (c *APIClient) ListNodeSessions(ctx context.Context, node Node, params *ListNodeSessionsParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -4045,7 +4045,7 @@ func (c *APIClient) ListNodeSessions(ctx context.Context, node Node, params *Lis
 
 // LookupNodeSession Find a session on a node
 //
-// The session of that client id, if the node holds it. Not found is an empty list. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+// Returns the session with this client ID, if the node has it. If nothing matches, the list is empty. An unknown node returns 404, and a node that is down fails with `nodedown`.
 //
 // Corresponds with GET /nodes/{node}/sessions/{clientid} (the `LookupNodeSession` operationId).
 func (c *APIClient) LookupNodeSession(ctx context.Context, node Node, clientid Clientid, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -4062,7 +4062,7 @@ func (c *APIClient) LookupNodeSession(ctx context.Context, node Node, clientid C
 
 // LookupNodeStats Show the statistics of a node
 //
-// Gauges and their high-water marks; every name is always present. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+// Returns the gauges and their high-water marks. Every name is always present. An unknown node returns 404, and a node that is down fails with `nodedown`.
 //
 // Corresponds with GET /nodes/{node}/stats (the `LookupNodeStats` operationId).
 func (c *APIClient) LookupNodeStats(ctx context.Context, node Node, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -4079,7 +4079,7 @@ func (c *APIClient) LookupNodeStats(ctx context.Context, node Node, reqEditors .
 
 // ListNodeSubscriptions List the subscriptions of a node
 //
-// One row for each client and topic filter on the node. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows; a page past the end is empty. A page or limit that is not a number, or a limit below 1, answers 500 `Internal Error`. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+// Returns one row for each client and topic filter on the node. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A page past the end is empty. A non-numeric page or limit, or a limit below 1, returns 500 `Internal Error`. An unknown node returns 404, and a node that is down fails with `nodedown`.
 //
 // Corresponds with GET /nodes/{node}/subscriptions (the `ListNodeSubscriptions` operationId).
 func (c *APIClient) ListNodeSubscriptions(ctx context.Context, node Node, params *ListNodeSubscriptionsParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -4096,7 +4096,7 @@ func (c *APIClient) ListNodeSubscriptions(ctx context.Context, node Node, params
 
 // LookupClientSubscriptionsWithNode List the subscriptions of a client on a node
 //
-// All subscriptions of that client id, if the node holds its session. Not found is an empty list. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+// Returns all subscriptions of the client, if the node has its session. If nothing matches, the list is empty. An unknown node returns 404, and a node that is down fails with `nodedown`.
 //
 // Corresponds with GET /nodes/{node}/subscriptions/{clientid} (the `LookupClientSubscriptionsWithNode` operationId).
 func (c *APIClient) LookupClientSubscriptionsWithNode(ctx context.Context, node Node, clientid Clientid, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -4130,7 +4130,7 @@ func (c *APIClient) ListAllPlugins(ctx context.Context, reqEditors ...RequestEdi
 
 // ListRoutes List the routes of the cluster
 //
-// One row for each topic filter and node. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows; a page past the end is empty. A page or limit that is not a number, or a limit below 1, answers 500 `Internal Error`.
+// Returns one row for each topic filter and node. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A page past the end is empty. A non-numeric page or limit, or a limit below 1, returns 500 `Internal Error`.
 //
 // Corresponds with GET /routes (the `ListRoutes` operationId).
 func (c *APIClient) ListRoutes(ctx context.Context, params *ListRoutesParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -4147,7 +4147,7 @@ func (c *APIClient) ListRoutes(ctx context.Context, params *ListRoutesParams, re
 
 // LookupRoutes Find the routes of a topic filter
 //
-// Rows whose filter equals the given string; wildcards are not matched. Everything after `routes/` is the filter, a leading slash included: `routes//a` and `routes/%2Fa` both mean `/a`. Not found is an empty list.
+// Returns the routes whose filter equals the given string. Wildcards are not expanded. Everything after `routes/` is the filter, a leading slash included: `routes//a` and `routes/%2Fa` both mean `/a`. If nothing matches, the list is empty.
 //
 // Corresponds with GET /routes/{topic} (the `LookupRoutes` operationId).
 func (c *APIClient) LookupRoutes(ctx context.Context, topic Topic, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -4164,7 +4164,7 @@ func (c *APIClient) LookupRoutes(ctx context.Context, topic Topic, reqEditors ..
 
 // ListSessions List the sessions of the cluster
 //
-// Sessions of connected clients and persistent ones of clients that are away, on any node. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows; a page past the end is empty. A page or limit that is not a number, or a limit below 1, answers 500 `Internal Error`.
+// Lists the sessions on all nodes, including the persistent sessions of offline clients. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A page past the end is empty. A non-numeric page or limit, or a limit below 1, returns 500 `Internal Error`.
 //
 // Corresponds with GET /sessions (the `ListSessions` operationId).
 func (c *APIClient) ListSessions(ctx context.Context, params *ListSessionsParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -4181,7 +4181,7 @@ func (c *APIClient) ListSessions(ctx context.Context, params *ListSessionsParams
 
 // LookupSession Find a session in the cluster
 //
-// The session of that client id, on whichever node. Not found is an empty list.
+// Returns the session with this client ID from whichever node has it. If nothing matches, the list is empty.
 //
 // Corresponds with GET /sessions/{clientid} (the `LookupSession` operationId).
 func (c *APIClient) LookupSession(ctx context.Context, clientid Clientid, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -4198,7 +4198,7 @@ func (c *APIClient) LookupSession(ctx context.Context, clientid Clientid, reqEdi
 
 // ListStats Show the statistics of every node
 //
-// Gauges and their high-water marks, flat beside `node`.
+// Returns each node's gauges and their high-water marks, in the same object as `node`.
 //
 // Corresponds with GET /stats (the `ListStats` operationId).
 func (c *APIClient) ListStats(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -4215,7 +4215,7 @@ func (c *APIClient) ListStats(ctx context.Context, reqEditors ...RequestEditorFn
 
 // ListSubscriptions List the subscriptions of the cluster
 //
-// One row for each client and topic filter; shared subscriptions show the filter without `$share/group/`. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows; a page past the end is empty. A page or limit that is not a number, or a limit below 1, answers 500 `Internal Error`.
+// Returns one row for each client and topic filter. Shared subscriptions show the filter without `$share/group/`. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A page past the end is empty. A non-numeric page or limit, or a limit below 1, returns 500 `Internal Error`.
 //
 // Corresponds with GET /subscriptions (the `ListSubscriptions` operationId).
 func (c *APIClient) ListSubscriptions(ctx context.Context, params *ListSubscriptionsParams, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -4232,7 +4232,7 @@ func (c *APIClient) ListSubscriptions(ctx context.Context, params *ListSubscript
 
 // LookupClientSubscriptions List the subscriptions of a client
 //
-// All subscriptions of that client id, on whichever node. Not found is an empty list.
+// Returns all subscriptions of the client, on any node. If nothing matches, the list is empty.
 //
 // Corresponds with GET /subscriptions/{clientid} (the `LookupClientSubscriptions` operationId).
 func (c *APIClient) LookupClientSubscriptions(ctx context.Context, clientid Clientid, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -4249,7 +4249,7 @@ func (c *APIClient) LookupClientSubscriptions(ctx context.Context, clientid Clie
 
 // ListUsers List the admin users
 //
-// Names and tags, never a password.
+// Returns names and tags, but never passwords.
 //
 // Corresponds with GET /users (the `ListUsers` operationId).
 func (c *APIClient) ListUsers(ctx context.Context, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -4266,7 +4266,7 @@ func (c *APIClient) ListUsers(ctx context.Context, reqEditors ...RequestEditorFn
 
 // CreateUserWithBody Create an admin user
 //
-// Refused with `Username or password undefined` when one of the two is empty, with `username already exist` when the name is taken.
+// Fails with `Username or password undefined` if either is empty, and with `username already exist` if the name is taken.
 //
 // Takes any type of body and a specified content type.
 //
@@ -4285,7 +4285,7 @@ func (c *APIClient) CreateUserWithBody(ctx context.Context, contentType string, 
 
 // CreateUser Create an admin user
 //
-// Refused with `Username or password undefined` when one of the two is empty, with `username already exist` when the name is taken.
+// Fails with `Username or password undefined` if either is empty, and with `username already exist` if the name is taken.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -4304,7 +4304,7 @@ func (c *APIClient) CreateUser(ctx context.Context, body CreateUserJSONRequestBo
 
 // DeleteUser Delete an admin user
 //
-// Refused with `Cannot delete admin` for `admin`, and with `Username Not Found`.
+// Fails with `Cannot delete admin` for `admin`, and with `Username Not Found` if the user does not exist.
 //
 // Corresponds with DELETE /users/{name} (the `DeleteUser` operationId).
 func (c *APIClient) DeleteUser(ctx context.Context, name Name, reqEditors ...RequestEditorFn) (*http.Response, error) {
@@ -4321,7 +4321,7 @@ func (c *APIClient) DeleteUser(ctx context.Context, name Name, reqEditors ...Req
 
 // UpdateUserWithBody Change the tags of an admin user
 //
-// Only the tags change; a user name or password in the body is ignored. Refused with `Username Not Found`.
+// Changes only the tags, and ignores a username or password in the body. Fails with `Username Not Found` if the user does not exist.
 //
 // Takes any type of body and a specified content type.
 //
@@ -4340,7 +4340,7 @@ func (c *APIClient) UpdateUserWithBody(ctx context.Context, name Name, contentTy
 
 // UpdateUser Change the tags of an admin user
 //
-// Only the tags change; a user name or password in the body is ignored. Refused with `Username Not Found`.
+// Changes only the tags, and ignores a username or password in the body. Fails with `Username Not Found` if the user does not exist.
 //
 // Takes a body of the `application/json` content type.
 //
@@ -7092,9 +7092,9 @@ func WithBaseURL(baseURL string) ClientOption {
 // ClientWithResponsesInterface is the interface specification for the client with responses above.
 type ClientWithResponsesInterface interface {
 
-	// ListAllApiWithResponse List the calls of this listener
+	// ListAllApiWithResponse List the operations of this API
 	//
-	// Name, method, path and purpose of each call, spelt as in the document of the API; calls that Lacewing adds come last. Another method on this path answers 400 `Bad Request`.
+	// Returns the name, method, path and purpose of each operation, spelled as in the EMQ X documentation. Operations that the documentation lacks come last. Any other method on this path returns 400 `Bad Request`.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7103,7 +7103,7 @@ type ClientWithResponsesInterface interface {
 
 	// ListAllAlarmsWithResponse List the alarms of every node
 	//
-	// Alarms that are raised now, by node.
+	// Returns the active alarms, by node.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7112,214 +7112,214 @@ type ClientWithResponsesInterface interface {
 
 	// ListNodeAlarmsWithResponse List the alarms of a node
 	//
-	// Alarms that are raised now. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+	// Returns the active alarms. An unknown node returns 404, and a node that is down fails with `nodedown`.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /alarms/{node} (the `ListNodeAlarms` operationId).
 	ListNodeAlarmsWithResponse(ctx context.Context, node Node, reqEditors ...RequestEditorFn) (*ListNodeAlarmsResponse, error)
 
-	// ListAppsWithResponse List the applications
+	// ListAppsWithResponse List the API keys
 	//
-	// Without their secrets.
+	// Secrets are not included.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /apps (the `ListApps` operationId).
 	ListAppsWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*ListAppsResponse, error)
 
-	// AddAppWithBodyWithResponse Create an application
+	// AddAppWithBodyWithResponse Create an API key
 	//
-	// Answers the secret, generated when the request has none. Refused with `alread_existed` (so spelt) when the id is taken.
+	// Returns the secret, which is generated if the request has none. Fails with `alread_existed` (sic) if the ID is taken.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /apps (the `AddApp` operationId).
 	AddAppWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*AddAppResponse, error)
 
-	// AddAppWithResponse Create an application
+	// AddAppWithResponse Create an API key
 	//
-	// Answers the secret, generated when the request has none. Refused with `alread_existed` (so spelt) when the id is taken.
+	// Returns the secret, which is generated if the request has none. Fails with `alread_existed` (sic) if the ID is taken.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /apps (the `AddApp` operationId).
 	AddAppWithResponse(ctx context.Context, body AddAppJSONRequestBody, reqEditors ...RequestEditorFn) (*AddAppResponse, error)
 
-	// DelAppWithResponse Delete an application
+	// DelAppWithResponse Delete an API key
 	//
-	// Success also when there is none of that id.
+	// Succeeds even if the key does not exist.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with DELETE /apps/{appid} (the `DelApp` operationId).
 	DelAppWithResponse(ctx context.Context, appid Appid, reqEditors ...RequestEditorFn) (*DelAppResponse, error)
 
-	// LookupAppWithResponse Show an application
+	// LookupAppWithResponse Show an API key
 	//
-	// With its secret, or an empty list when there is none of that id.
+	// Returns the key with its secret, or an empty list if it does not exist.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /apps/{appid} (the `LookupApp` operationId).
 	LookupAppWithResponse(ctx context.Context, appid Appid, reqEditors ...RequestEditorFn) (*LookupAppResponse, error)
 
-	// UpdateAppWithBodyWithResponse Change an application
+	// UpdateAppWithBodyWithResponse Change an API key
 	//
-	// Replaces name, description, status and expiry. Refused with `ont_found` (so spelt) when there is none of that id.
+	// Replaces the name, description, status and expiry time. Fails with `ont_found` (sic) if the key does not exist.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with PUT /apps/{appid} (the `UpdateApp` operationId).
 	UpdateAppWithBodyWithResponse(ctx context.Context, appid Appid, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*UpdateAppResponse, error)
 
-	// UpdateAppWithResponse Change an application
+	// UpdateAppWithResponse Change an API key
 	//
-	// Replaces name, description, status and expiry. Refused with `ont_found` (so spelt) when there is none of that id.
+	// Replaces the name, description, status and expiry time. Fails with `ont_found` (sic) if the key does not exist.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with PUT /apps/{appid} (the `UpdateApp` operationId).
 	UpdateAppWithResponse(ctx context.Context, appid Appid, body UpdateAppJSONRequestBody, reqEditors ...RequestEditorFn) (*UpdateAppResponse, error)
 
-	// AuthUserWithBodyWithResponse Check a user name and password
+	// AuthUserWithBodyWithResponse Check a username and password
 	//
-	// Needs no credentials and makes no session: it only tells whether the pair is right. Refused with `Password Error` or `Username Not Found`; too many failures answer 429.
+	// Checks the credentials in the body without creating a login session, and needs no authentication itself. Fails with `Password Error` or `Username Not Found`. Too many failures return HTTP 429.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /auth (the `AuthUser` operationId).
 	AuthUserWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*AuthUserResponse, error)
 
-	// AuthUserWithResponse Check a user name and password
+	// AuthUserWithResponse Check a username and password
 	//
-	// Needs no credentials and makes no session: it only tells whether the pair is right. Refused with `Password Error` or `Username Not Found`; too many failures answer 429.
+	// Checks the credentials in the body without creating a login session, and needs no authentication itself. Fails with `Password Error` or `Username Not Found`. Too many failures return HTTP 429.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /auth (the `AuthUser` operationId).
 	AuthUserWithResponse(ctx context.Context, body AuthUserJSONRequestBody, reqEditors ...RequestEditorFn) (*AuthUserResponse, error)
 
-	// ListClientidWithResponse List the client ids that have credentials
+	// ListClientidWithResponse List the client IDs that have credentials
 	//
-	// The client ids kept by plugin `emqx_auth_clientid`, in a fixed order. An addition of release 3.1. Served while plugin `emqx_auth_clientid` is loaded; 404 otherwise.
+	// Lists the client IDs stored by the plugin `emqx_auth_clientid`, in a fixed order. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_clientid` is loaded.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /auth_clientid (the `ListClientid` operationId).
 	ListClientidWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*ListClientidResponse, error)
 
-	// AddClientidWithBodyWithResponse Add credentials for a client id
+	// AddClientidWithBodyWithResponse Add credentials for a client ID
 	//
-	// Both members are non-empty strings (108). Refused with `existed` when the client id has credentials. An addition of release 3.1. Served while plugin `emqx_auth_clientid` is loaded; 404 otherwise.
+	// Both fields must be non-empty strings (108). Fails with `existed` if the client ID already has credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_clientid` is loaded.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /auth_clientid (the `AddClientid` operationId).
 	AddClientidWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*AddClientidResponse, error)
 
-	// AddClientidWithResponse Add credentials for a client id
+	// AddClientidWithResponse Add credentials for a client ID
 	//
-	// Both members are non-empty strings (108). Refused with `existed` when the client id has credentials. An addition of release 3.1. Served while plugin `emqx_auth_clientid` is loaded; 404 otherwise.
+	// Both fields must be non-empty strings (108). Fails with `existed` if the client ID already has credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_clientid` is loaded.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /auth_clientid (the `AddClientid` operationId).
 	AddClientidWithResponse(ctx context.Context, body AddClientidJSONRequestBody, reqEditors ...RequestEditorFn) (*AddClientidResponse, error)
 
-	// DeleteClientidWithResponse Delete the credentials of a client id
+	// DeleteClientidWithResponse Delete the credentials of a client ID
 	//
-	// Success also when there are none. An addition of release 3.1. Served while plugin `emqx_auth_clientid` is loaded; 404 otherwise.
+	// Succeeds even if there are none. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_clientid` is loaded.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with DELETE /auth_clientid/{clientid} (the `DeleteClientid` operationId).
 	DeleteClientidWithResponse(ctx context.Context, clientid Clientid, reqEditors ...RequestEditorFn) (*DeleteClientidResponse, error)
 
-	// LookupClientidWithResponse Show the credentials of a client id
+	// LookupClientidWithResponse Show the credentials of a client ID
 	//
-	// The password is shown as the stored hash. Refused with `not_found`. An addition of release 3.1. Served while plugin `emqx_auth_clientid` is loaded; 404 otherwise.
+	// The password is shown as the stored hash. Fails with `not_found` if there are no such credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_clientid` is loaded.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /auth_clientid/{clientid} (the `LookupClientid` operationId).
 	LookupClientidWithResponse(ctx context.Context, clientid Clientid, reqEditors ...RequestEditorFn) (*LookupClientidResponse, error)
 
-	// UpdateClientidWithBodyWithResponse Change the password of a client id
+	// UpdateClientidWithBodyWithResponse Change the password of a client ID
 	//
-	// Refused with `not_found`. An addition of release 3.1. Served while plugin `emqx_auth_clientid` is loaded; 404 otherwise.
+	// Fails with `not_found` if there are no such credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_clientid` is loaded.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with PUT /auth_clientid/{clientid} (the `UpdateClientid` operationId).
 	UpdateClientidWithBodyWithResponse(ctx context.Context, clientid Clientid, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*UpdateClientidResponse, error)
 
-	// UpdateClientidWithResponse Change the password of a client id
+	// UpdateClientidWithResponse Change the password of a client ID
 	//
-	// Refused with `not_found`. An addition of release 3.1. Served while plugin `emqx_auth_clientid` is loaded; 404 otherwise.
+	// Fails with `not_found` if there are no such credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_clientid` is loaded.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with PUT /auth_clientid/{clientid} (the `UpdateClientid` operationId).
 	UpdateClientidWithResponse(ctx context.Context, clientid Clientid, body UpdateClientidJSONRequestBody, reqEditors ...RequestEditorFn) (*UpdateClientidResponse, error)
 
-	// ListUsernameWithResponse List the user names that have credentials
+	// ListUsernameWithResponse List the usernames that have credentials
 	//
-	// The user names kept by plugin `emqx_auth_username`, in a fixed order. An addition of release 3.1. Served while plugin `emqx_auth_username` is loaded; 404 otherwise.
+	// Lists the usernames stored by the plugin `emqx_auth_username`, in a fixed order. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_username` is loaded.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /auth_username (the `ListUsername` operationId).
 	ListUsernameWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*ListUsernameResponse, error)
 
-	// AddUsernameWithBodyWithResponse Add credentials for a user name
+	// AddUsernameWithBodyWithResponse Add credentials for a username
 	//
-	// Both members are non-empty strings (108). Refused with `existed` when the user name has credentials. An addition of release 3.1. Served while plugin `emqx_auth_username` is loaded; 404 otherwise.
+	// Both fields must be non-empty strings (108). Fails with `existed` if the username already has credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_username` is loaded.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /auth_username (the `AddUsername` operationId).
 	AddUsernameWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*AddUsernameResponse, error)
 
-	// AddUsernameWithResponse Add credentials for a user name
+	// AddUsernameWithResponse Add credentials for a username
 	//
-	// Both members are non-empty strings (108). Refused with `existed` when the user name has credentials. An addition of release 3.1. Served while plugin `emqx_auth_username` is loaded; 404 otherwise.
+	// Both fields must be non-empty strings (108). Fails with `existed` if the username already has credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_username` is loaded.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /auth_username (the `AddUsername` operationId).
 	AddUsernameWithResponse(ctx context.Context, body AddUsernameJSONRequestBody, reqEditors ...RequestEditorFn) (*AddUsernameResponse, error)
 
-	// DeleteUsernameWithResponse Delete the credentials of a user name
+	// DeleteUsernameWithResponse Delete the credentials of a username
 	//
-	// Success also when there are none. An addition of release 3.1. Served while plugin `emqx_auth_username` is loaded; 404 otherwise.
+	// Succeeds even if there are none. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_username` is loaded.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with DELETE /auth_username/{username} (the `DeleteUsername` operationId).
 	DeleteUsernameWithResponse(ctx context.Context, username Username, reqEditors ...RequestEditorFn) (*DeleteUsernameResponse, error)
 
-	// LookupUsernameWithResponse Show the credentials of a user name
+	// LookupUsernameWithResponse Show the credentials of a username
 	//
-	// The password is shown as the stored hash. Refused with `not_found`. An addition of release 3.1. Served while plugin `emqx_auth_username` is loaded; 404 otherwise.
+	// The password is shown as the stored hash. Fails with `not_found` if there are no such credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_username` is loaded.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /auth_username/{username} (the `LookupUsername` operationId).
 	LookupUsernameWithResponse(ctx context.Context, username Username, reqEditors ...RequestEditorFn) (*LookupUsernameResponse, error)
 
-	// UpdateUsernameWithBodyWithResponse Change the password of a user name
+	// UpdateUsernameWithBodyWithResponse Change the password of a username
 	//
-	// Refused with `not_found`. An addition of release 3.1. Served while plugin `emqx_auth_username` is loaded; 404 otherwise.
+	// Fails with `not_found` if there are no such credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_username` is loaded.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with PUT /auth_username/{username} (the `UpdateUsername` operationId).
 	UpdateUsernameWithBodyWithResponse(ctx context.Context, username Username, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*UpdateUsernameResponse, error)
 
-	// UpdateUsernameWithResponse Change the password of a user name
+	// UpdateUsernameWithResponse Change the password of a username
 	//
-	// Refused with `not_found`. An addition of release 3.1. Served while plugin `emqx_auth_username` is loaded; 404 otherwise.
+	// Fails with `not_found` if there are no such credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_username` is loaded.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -7328,25 +7328,25 @@ type ClientWithResponsesInterface interface {
 
 	// ListBannedWithResponse List the bans
 	//
-	// Bans that are in force. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows; a page past the end is empty. A page or limit that is not a number, or a limit below 1, answers 500 `Internal Error`.
+	// Lists the active bans. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A page past the end is empty. A non-numeric page or limit, or a limit below 1, returns 500 `Internal Error`.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /banned (the `ListBanned` operationId).
 	ListBannedWithResponse(ctx context.Context, params *ListBannedParams, reqEditors ...RequestEditorFn) (*ListBannedResponse, error)
 
-	// CreateBannedWithBodyWithResponse Ban a client id, user name or address
+	// CreateBannedWithBodyWithResponse Ban a client ID, username or address
 	//
-	// Refuses matching clients at their next CONNECT, until `until` or for ever; who is connected stays. A second ban of the same `as` and `who` replaces the first. Echoes the request. An `ip_address` is one IPv4 or IPv6 address, no range (108). An `until` in the past bans nobody; the answer says so by the header `X-Ban-Ended: true`.
+	// Rejects matching clients at their next CONNECT, until `until` or permanently. Connected clients are not disconnected. A ban replaces any earlier ban with the same `as` and `who`. An `ip_address` must be a single IPv4 or IPv6 address, not a range (108). The response echoes the request. A ban whose `until` is in the past is accepted, as in EMQ X, but bans nobody: the response then has the header `X-Ban-Ended: true`, and the node logs a warning.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /banned (the `CreateBanned` operationId).
 	CreateBannedWithBodyWithResponse(ctx context.Context, contentType string, body io.Reader, reqEditors ...RequestEditorFn) (*CreateBannedResponse, error)
 
-	// CreateBannedWithResponse Ban a client id, user name or address
+	// CreateBannedWithResponse Ban a client ID, username or address
 	//
-	// Refuses matching clients at their next CONNECT, until `until` or for ever; who is connected stays. A second ban of the same `as` and `who` replaces the first. Echoes the request. An `ip_address` is one IPv4 or IPv6 address, no range (108). An `until` in the past bans nobody; the answer says so by the header `X-Ban-Ended: true`.
+	// Rejects matching clients at their next CONNECT, until `until` or permanently. Connected clients are not disconnected. A ban replaces any earlier ban with the same `as` and `who`. An `ip_address` must be a single IPv4 or IPv6 address, not a range (108). The response echoes the request. A ban whose `until` is in the past is accepted, as in EMQ X, but bans nobody: the response then has the header `X-Ban-Ended: true`, and the node logs a warning.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -7355,7 +7355,7 @@ type ClientWithResponsesInterface interface {
 
 	// DeleteBannedWithBodyWithResponse Lift a ban
 	//
-	// `as` is required, in the query or in a JSON body. Lifting a ban that does not exist is success.
+	// `as` is required, either in the query or in a JSON body. Lifting a ban that does not exist succeeds.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -7364,7 +7364,7 @@ type ClientWithResponsesInterface interface {
 
 	// DeleteBannedWithResponse Lift a ban
 	//
-	// `as` is required, in the query or in a JSON body. Lifting a ban that does not exist is success.
+	// `as` is required, either in the query or in a JSON body. Lifting a ban that does not exist succeeds.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -7373,7 +7373,7 @@ type ClientWithResponsesInterface interface {
 
 	// ListBrokersWithResponse Describe every node
 	//
-	// Release, uptime and status of each node of the cluster. A stopped member shows only `node` and `node_status`.
+	// Returns the release, uptime and status of each node. A stopped node has only `node` and `node_status`.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7382,7 +7382,7 @@ type ClientWithResponsesInterface interface {
 
 	// GetBrokerWithResponse Describe one node
 	//
-	// The row of `list_brokers` for one node, without `node`. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+	// Returns the row of `list_brokers` for one node, without `node`. An unknown node returns 404, and a node that is down fails with `nodedown`.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7391,7 +7391,7 @@ type ClientWithResponsesInterface interface {
 
 	// ChangePwdWithBodyWithResponse Change the password of an admin user
 	//
-	// Takes either pair of members, `new_pwd` with `old_pwd` or `password` with `oldpassword`; half a pair is 107. Refused with `Password Error` when the old password is wrong, and with `Username Not Found`.
+	// Send either `new_pwd` and `old_pwd`, or `password` and `oldpassword`. An incomplete pair is error 107. Fails with `Password Error` if the old password is wrong, and with `Username Not Found` if the user does not exist.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -7400,7 +7400,7 @@ type ClientWithResponsesInterface interface {
 
 	// ChangePwdWithResponse Change the password of an admin user
 	//
-	// Takes either pair of members, `new_pwd` with `old_pwd` or `password` with `oldpassword`; half a pair is 107. Refused with `Password Error` when the old password is wrong, and with `Username Not Found`.
+	// Send either `new_pwd` and `old_pwd`, or `password` and `oldpassword`. An incomplete pair is error 107. Fails with `Password Error` if the old password is wrong, and with `Username Not Found` if the user does not exist.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -7409,7 +7409,7 @@ type ClientWithResponsesInterface interface {
 
 	// GetAllConfigsWithResponse List the configuration of every node
 	//
-	// Settings that can be changed while the node runs.
+	// Returns the settings that can be changed at run time.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7418,7 +7418,7 @@ type ClientWithResponsesInterface interface {
 
 	// UpdateConfigWithBodyWithResponse Change a setting on every node
 	//
-	// Takes effect at once and survives restarts. Refused when the application has no such key or the value does not fit.
+	// The change takes effect immediately and persists across restarts. Fails if the application has no such key or the value is invalid.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -7427,7 +7427,7 @@ type ClientWithResponsesInterface interface {
 
 	// UpdateConfigWithResponse Change a setting on every node
 	//
-	// Takes effect at once and survives restarts. Refused when the application has no such key or the value does not fit.
+	// The change takes effect immediately and persists across restarts. Fails if the application has no such key or the value is invalid.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -7436,7 +7436,7 @@ type ClientWithResponsesInterface interface {
 
 	// ListConnectionsWithResponse List the connections of the cluster
 	//
-	// Clients that are connected now, on any node. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows; a page past the end is empty. A page or limit that is not a number, or a limit below 1, answers 500 `Internal Error`.
+	// Lists the clients that are connected to any node. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A page past the end is empty. A non-numeric page or limit, or a limit below 1, returns 500 `Internal Error`.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7445,7 +7445,7 @@ type ClientWithResponsesInterface interface {
 
 	// KickoutConnectionWithResponse Disconnect a client
 	//
-	// Closes the network connection of the client at once and publishes its will; a persistent session stays. The answer comes after the connection has left the tables. Refused with `not_found` when nobody is connected under that id.
+	// Closes the client's connection immediately and publishes its will. A persistent session is kept. The response is sent once the client is no longer listed. Fails with `not_found` if the client is not connected.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7454,16 +7454,16 @@ type ClientWithResponsesInterface interface {
 
 	// LookupConnectionsWithResponse Find a connection in the cluster
 	//
-	// The connection of that client id, on whichever node. Not found is an empty list.
+	// Returns the connection with this client ID from whichever node has it. If nothing matches, the list is empty.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /connections/{clientid} (the `LookupConnections` operationId).
 	LookupConnectionsWithResponse(ctx context.Context, clientid Clientid, reqEditors ...RequestEditorFn) (*LookupConnectionsResponse, error)
 
-	// CleanAclCacheWithResponse Forget cached access decisions
+	// CleanAclCacheWithResponse Drop cached ACL decisions
 	//
-	// Drops the cached publish and subscribe decisions of the client for exactly this topic string. Refused with `not_found` when nobody is connected under that id.
+	// Drops the client's cached publish and subscribe decisions for exactly this topic. Fails with `not_found` if the client is not connected.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7472,7 +7472,7 @@ type ClientWithResponsesInterface interface {
 
 	// ListListenersWithResponse List the listeners of every node
 	//
-	// Listeners that are open, with their real addresses.
+	// Returns the open listeners with their bound addresses.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7481,7 +7481,7 @@ type ClientWithResponsesInterface interface {
 
 	// ListAllMetricsWithResponse Show the metrics of every node
 	//
-	// Counters since the start of each node; every name is always present.
+	// Returns each node's counters since its start. Every name is always present.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7490,7 +7490,7 @@ type ClientWithResponsesInterface interface {
 
 	// MqttPublishWithBodyWithResponse Publish a message
 	//
-	// Delivers the message to the subscribers of `topic`, or of each topic in the comma-separated `topics`; one of the two is needed (107). It is delivered at the smaller of its qos and theirs and stored when `retain` is set; an empty retained payload removes what was stored. Invalid names are dropped from the list; code 115 when none is left.
+	// Publishes the message to `topic`, or to each topic in the comma-separated list `topics`. One of the two is required (107). Each subscriber receives it at the lower of the message's and the subscription's QoS. If `retain` is set, the message is retained, and an empty payload deletes the retained message. Invalid topics are skipped, and the code is 115 if no valid topic remains.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -7499,7 +7499,7 @@ type ClientWithResponsesInterface interface {
 
 	// MqttPublishWithResponse Publish a message
 	//
-	// Delivers the message to the subscribers of `topic`, or of each topic in the comma-separated `topics`; one of the two is needed (107). It is delivered at the smaller of its qos and theirs and stored when `retain` is set; an empty retained payload removes what was stored. Invalid names are dropped from the list; code 115 when none is left.
+	// Publishes the message to `topic`, or to each topic in the comma-separated list `topics`. One of the two is required (107). Each subscriber receives it at the lower of the message's and the subscription's QoS. If `retain` is set, the message is retained, and an empty payload deletes the retained message. Invalid topics are skipped, and the code is 115 if no valid topic remains.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -7508,7 +7508,7 @@ type ClientWithResponsesInterface interface {
 
 	// MqttSubscribeWithBodyWithResponse Subscribe on behalf of a client
 	//
-	// Adds the filter, or each filter of the comma-separated list, to the session of the client, also of a persistent session whose client is away; retained messages are delivered. Wildcards and `$share/group/filter` are allowed. Code 112 when the client has no session, 115 when no filter is valid.
+	// Subscribes the session of a connected or offline client to the filter, or to each filter in the comma-separated list, and delivers matching retained messages. Wildcards and `$share/group/filter` are allowed. Returns code 112 if the client has no session, and 115 if no filter is valid.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -7517,7 +7517,7 @@ type ClientWithResponsesInterface interface {
 
 	// MqttSubscribeWithResponse Subscribe on behalf of a client
 	//
-	// Adds the filter, or each filter of the comma-separated list, to the session of the client, also of a persistent session whose client is away; retained messages are delivered. Wildcards and `$share/group/filter` are allowed. Code 112 when the client has no session, 115 when no filter is valid.
+	// Subscribes the session of a connected or offline client to the filter, or to each filter in the comma-separated list, and delivers matching retained messages. Wildcards and `$share/group/filter` are allowed. Returns code 112 if the client has no session, and 115 if no filter is valid.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -7526,7 +7526,7 @@ type ClientWithResponsesInterface interface {
 
 	// MqttUnsubscribeWithBodyWithResponse Unsubscribe on behalf of a client
 	//
-	// Removes the filter from the session of the client; one that the session does not have is success. Code 112 when the client has no session, 115 when the filter is malformed.
+	// Removes a subscription from the client's session, and succeeds even if the session does not have it. Returns code 112 if the client has no session, and 115 if the filter is malformed.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -7535,25 +7535,25 @@ type ClientWithResponsesInterface interface {
 
 	// MqttUnsubscribeWithResponse Unsubscribe on behalf of a client
 	//
-	// Removes the filter from the session of the client; one that the session does not have is success. Code 112 when the client has no session, 115 when the filter is malformed.
+	// Removes a subscription from the client's session, and succeeds even if the session does not have it. Returns code 112 if the client has no session, and 115 if the filter is malformed.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with POST /mqtt/unsubscribe (the `MqttUnsubscribe` operationId).
 	MqttUnsubscribeWithResponse(ctx context.Context, body MqttUnsubscribeJSONRequestBody, reqEditors ...RequestEditorFn) (*MqttUnsubscribeResponse, error)
 
-	// ListNodesWithResponse Show the figures of every node
+	// ListNodesWithResponse Show the resource usage of every node
 	//
-	// Memory as text with a unit, load, tasks, descriptors and connections of each node. A stopped member shows only its names and `node_status`.
+	// Returns the memory (formatted with a unit), load, tasks, file descriptors and connections of each node. A stopped node has only its name and `node_status`.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
 	// Corresponds with GET /nodes (the `ListNodes` operationId).
 	ListNodesWithResponse(ctx context.Context, reqEditors ...RequestEditorFn) (*ListNodesResponse, error)
 
-	// GetNodeWithResponse Show the figures of one node
+	// GetNodeWithResponse Show the resource usage of one node
 	//
-	// As the row of `list_nodes`, without `node` and with memory in bytes. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+	// Returns the row of `list_nodes` for one node, without `node` and with memory in bytes. An unknown node returns 404, and a node that is down fails with `nodedown`.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7562,7 +7562,7 @@ type ClientWithResponsesInterface interface {
 
 	// GetNodeConfigsWithResponse List the configuration of a node
 	//
-	// Settings that can be changed while the node runs. (The list of calls names this one `get_all_configs` too.) A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+	// Returns the settings that can be changed at run time. (The index of operations also calls this one `get_all_configs`.) An unknown node returns 404, and a node that is down fails with `nodedown`.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7571,7 +7571,7 @@ type ClientWithResponsesInterface interface {
 
 	// UpdateNodeConfigWithBodyWithResponse Change a setting on one node
 	//
-	// As `update_config`, for one node only. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+	// The same as `update_config`, for one node only. An unknown node returns 404, and a node that is down fails with `nodedown`.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -7580,7 +7580,7 @@ type ClientWithResponsesInterface interface {
 
 	// UpdateNodeConfigWithResponse Change a setting on one node
 	//
-	// As `update_config`, for one node only. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+	// The same as `update_config`, for one node only. An unknown node returns 404, and a node that is down fails with `nodedown`.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -7589,7 +7589,7 @@ type ClientWithResponsesInterface interface {
 
 	// ListNodeConnectionsWithResponse List the connections of a node
 	//
-	// Clients that are connected to the node now. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows; a page past the end is empty. A page or limit that is not a number, or a limit below 1, answers 500 `Internal Error`. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+	// Lists the clients that are connected to the node. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A page past the end is empty. A non-numeric page or limit, or a limit below 1, returns 500 `Internal Error`. An unknown node returns 404, and a node that is down fails with `nodedown`.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7598,7 +7598,7 @@ type ClientWithResponsesInterface interface {
 
 	// LookupNodeConnectionsWithResponse Find a connection on a node
 	//
-	// The connection of that client id, if it is on the node. Not found is an empty list. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+	// Returns the connection with this client ID, if it is on the node. If nothing matches, the list is empty. An unknown node returns 404, and a node that is down fails with `nodedown`.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7607,7 +7607,7 @@ type ClientWithResponsesInterface interface {
 
 	// ListNodeListenersWithResponse List the listeners of a node
 	//
-	// Listeners that are open on the node, with their real addresses. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+	// Returns the node's open listeners with their bound addresses. An unknown node returns 404, and a node that is down fails with `nodedown`.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7616,7 +7616,7 @@ type ClientWithResponsesInterface interface {
 
 	// ListNodeMetricsWithResponse Show the metrics of a node
 	//
-	// Counters since the start of the node; every name is always present. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+	// Returns the node's counters since its start. Every name is always present. An unknown node returns 404, and a node that is down fails with `nodedown`.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7625,7 +7625,7 @@ type ClientWithResponsesInterface interface {
 
 	// GetPluginConfigsWithResponse Show the settings of a plugin
 	//
-	// Raw values as configured. `required` marks the keys of the configuration; the others are known but not set. A plugin nobody has heard of is 404. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+	// Returns the values as they were written. `required` is true for keys that are set, and false for keys that are only known. An unknown plugin or node returns 404, and a node that is down fails with `nodedown`.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7634,7 +7634,7 @@ type ClientWithResponsesInterface interface {
 
 	// UpdatePluginConfigsWithBodyWithResponse Replace the settings of a plugin
 	//
-	// Replaces the whole set; an active plugin is restarted before the answer is sent. Refused for an unknown key or a value that does not fit. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+	// Replaces all settings of the plugin. An active plugin is restarted before the response is sent. An unknown key or an invalid value changes nothing and fails with the reason as the message. In the items dialect, the status for an unknown key is 422. An unknown node returns 404, and a node that is down fails with `nodedown`.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -7643,7 +7643,7 @@ type ClientWithResponsesInterface interface {
 
 	// UpdatePluginConfigsWithResponse Replace the settings of a plugin
 	//
-	// Replaces the whole set; an active plugin is restarted before the answer is sent. Refused for an unknown key or a value that does not fit. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+	// Replaces all settings of the plugin. An active plugin is restarted before the response is sent. An unknown key or an invalid value changes nothing and fails with the reason as the message. In the items dialect, the status for an unknown key is 422. An unknown node returns 404, and a node that is down fails with `nodedown`.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -7652,7 +7652,7 @@ type ClientWithResponsesInterface interface {
 
 	// ListNodePluginsWithResponse List the plugins of a node
 	//
-	// Sorted by name. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+	// Sorted by name. An unknown node returns 404, and a node that is down fails with `nodedown`.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7661,7 +7661,7 @@ type ClientWithResponsesInterface interface {
 
 	// LoadPluginWithResponse Start a plugin on a node
 	//
-	// The state survives restarts. Refused with `already_started` when it runs and with `not_found` when it is known but not installed; a name nobody has heard of is 404. Both prefixes, `emqx_` and `emq_`, are taken. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+	// The state persists across restarts. The name may have the prefix `emqx_` or `emq_`. Fails with `already_started` if the plugin is running, and with `not_found` if it is an EMQ plugin that is not installed. An unknown plugin or node returns 404, and a node that is down fails with `nodedown`.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7670,7 +7670,7 @@ type ClientWithResponsesInterface interface {
 
 	// UnloadPluginWithResponse Stop a plugin on a node
 	//
-	// The state survives restarts. Refused with `not_started` when it does not run and with `not_found` when it is known but not installed; a name nobody has heard of is 404. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+	// The state persists across restarts. Fails with `not_started` if the plugin is not running, and with `not_found` if it is an EMQ plugin that is not installed. An unknown plugin or node returns 404, and a node that is down fails with `nodedown`.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7679,7 +7679,7 @@ type ClientWithResponsesInterface interface {
 
 	// ListNodeSessionsWithResponse List the sessions of a node
 	//
-	// Sessions that the node holds. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows; a page past the end is empty. A page or limit that is not a number, or a limit below 1, answers 500 `Internal Error`. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+	// Lists the node's sessions. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A page past the end is empty. A non-numeric page or limit, or a limit below 1, returns 500 `Internal Error`. An unknown node returns 404, and a node that is down fails with `nodedown`.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7688,7 +7688,7 @@ type ClientWithResponsesInterface interface {
 
 	// LookupNodeSessionWithResponse Find a session on a node
 	//
-	// The session of that client id, if the node holds it. Not found is an empty list. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+	// Returns the session with this client ID, if the node has it. If nothing matches, the list is empty. An unknown node returns 404, and a node that is down fails with `nodedown`.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7697,7 +7697,7 @@ type ClientWithResponsesInterface interface {
 
 	// LookupNodeStatsWithResponse Show the statistics of a node
 	//
-	// Gauges and their high-water marks; every name is always present. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+	// Returns the gauges and their high-water marks. Every name is always present. An unknown node returns 404, and a node that is down fails with `nodedown`.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7706,7 +7706,7 @@ type ClientWithResponsesInterface interface {
 
 	// ListNodeSubscriptionsWithResponse List the subscriptions of a node
 	//
-	// One row for each client and topic filter on the node. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows; a page past the end is empty. A page or limit that is not a number, or a limit below 1, answers 500 `Internal Error`. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+	// Returns one row for each client and topic filter on the node. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A page past the end is empty. A non-numeric page or limit, or a limit below 1, returns 500 `Internal Error`. An unknown node returns 404, and a node that is down fails with `nodedown`.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7715,7 +7715,7 @@ type ClientWithResponsesInterface interface {
 
 	// LookupClientSubscriptionsWithNodeWithResponse List the subscriptions of a client on a node
 	//
-	// All subscriptions of that client id, if the node holds its session. Not found is an empty list. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+	// Returns all subscriptions of the client, if the node has its session. If nothing matches, the list is empty. An unknown node returns 404, and a node that is down fails with `nodedown`.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7733,7 +7733,7 @@ type ClientWithResponsesInterface interface {
 
 	// ListRoutesWithResponse List the routes of the cluster
 	//
-	// One row for each topic filter and node. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows; a page past the end is empty. A page or limit that is not a number, or a limit below 1, answers 500 `Internal Error`.
+	// Returns one row for each topic filter and node. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A page past the end is empty. A non-numeric page or limit, or a limit below 1, returns 500 `Internal Error`.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7742,7 +7742,7 @@ type ClientWithResponsesInterface interface {
 
 	// LookupRoutesWithResponse Find the routes of a topic filter
 	//
-	// Rows whose filter equals the given string; wildcards are not matched. Everything after `routes/` is the filter, a leading slash included: `routes//a` and `routes/%2Fa` both mean `/a`. Not found is an empty list.
+	// Returns the routes whose filter equals the given string. Wildcards are not expanded. Everything after `routes/` is the filter, a leading slash included: `routes//a` and `routes/%2Fa` both mean `/a`. If nothing matches, the list is empty.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7751,7 +7751,7 @@ type ClientWithResponsesInterface interface {
 
 	// ListSessionsWithResponse List the sessions of the cluster
 	//
-	// Sessions of connected clients and persistent ones of clients that are away, on any node. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows; a page past the end is empty. A page or limit that is not a number, or a limit below 1, answers 500 `Internal Error`.
+	// Lists the sessions on all nodes, including the persistent sessions of offline clients. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A page past the end is empty. A non-numeric page or limit, or a limit below 1, returns 500 `Internal Error`.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7760,7 +7760,7 @@ type ClientWithResponsesInterface interface {
 
 	// LookupSessionWithResponse Find a session in the cluster
 	//
-	// The session of that client id, on whichever node. Not found is an empty list.
+	// Returns the session with this client ID from whichever node has it. If nothing matches, the list is empty.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7769,7 +7769,7 @@ type ClientWithResponsesInterface interface {
 
 	// ListStatsWithResponse Show the statistics of every node
 	//
-	// Gauges and their high-water marks, flat beside `node`.
+	// Returns each node's gauges and their high-water marks, in the same object as `node`.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7778,7 +7778,7 @@ type ClientWithResponsesInterface interface {
 
 	// ListSubscriptionsWithResponse List the subscriptions of the cluster
 	//
-	// One row for each client and topic filter; shared subscriptions show the filter without `$share/group/`. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows; a page past the end is empty. A page or limit that is not a number, or a limit below 1, answers 500 `Internal Error`.
+	// Returns one row for each client and topic filter. Shared subscriptions show the filter without `$share/group/`. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A page past the end is empty. A non-numeric page or limit, or a limit below 1, returns 500 `Internal Error`.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7787,7 +7787,7 @@ type ClientWithResponsesInterface interface {
 
 	// LookupClientSubscriptionsWithResponse List the subscriptions of a client
 	//
-	// All subscriptions of that client id, on whichever node. Not found is an empty list.
+	// Returns all subscriptions of the client, on any node. If nothing matches, the list is empty.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7796,7 +7796,7 @@ type ClientWithResponsesInterface interface {
 
 	// ListUsersWithResponse List the admin users
 	//
-	// Names and tags, never a password.
+	// Returns names and tags, but never passwords.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7805,7 +7805,7 @@ type ClientWithResponsesInterface interface {
 
 	// CreateUserWithBodyWithResponse Create an admin user
 	//
-	// Refused with `Username or password undefined` when one of the two is empty, with `username already exist` when the name is taken.
+	// Fails with `Username or password undefined` if either is empty, and with `username already exist` if the name is taken.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -7814,7 +7814,7 @@ type ClientWithResponsesInterface interface {
 
 	// CreateUserWithResponse Create an admin user
 	//
-	// Refused with `Username or password undefined` when one of the two is empty, with `username already exist` when the name is taken.
+	// Fails with `Username or password undefined` if either is empty, and with `username already exist` if the name is taken.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -7823,7 +7823,7 @@ type ClientWithResponsesInterface interface {
 
 	// DeleteUserWithResponse Delete an admin user
 	//
-	// Refused with `Cannot delete admin` for `admin`, and with `Username Not Found`.
+	// Fails with `Cannot delete admin` for `admin`, and with `Username Not Found` if the user does not exist.
 	//
 	// Returns a wrapper object for the known response body format(s).
 	//
@@ -7832,7 +7832,7 @@ type ClientWithResponsesInterface interface {
 
 	// UpdateUserWithBodyWithResponse Change the tags of an admin user
 	//
-	// Only the tags change; a user name or password in the body is ignored. Refused with `Username Not Found`.
+	// Changes only the tags, and ignores a username or password in the body. Fails with `Username Not Found` if the user does not exist.
 	//
 	// Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -7841,7 +7841,7 @@ type ClientWithResponsesInterface interface {
 
 	// UpdateUserWithResponse Change the tags of an admin user
 	//
-	// Only the tags change; a user name or password in the body is ignored. Refused with `Username Not Found`.
+	// Changes only the tags, and ignores a username or password in the body. Fails with `Username Not Found` if the user does not exist.
 	//
 	// Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 	//
@@ -12340,9 +12340,9 @@ func (r UpdateUserResponse) ContentType() string {
 	return ""
 }
 
-// ListAllApiWithResponse List the calls of this listener
+// ListAllApiWithResponse List the operations of this API
 //
-// Name, method, path and purpose of each call, spelt as in the document of the API; calls that Lacewing adds come last. Another method on this path answers 400 `Bad Request`.
+// Returns the name, method, path and purpose of each operation, spelled as in the EMQ X documentation. Operations that the documentation lacks come last. Any other method on this path returns 400 `Bad Request`.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12357,7 +12357,7 @@ func (c *ClientWithResponses) ListAllApiWithResponse(ctx context.Context, reqEdi
 
 // ListAllAlarmsWithResponse List the alarms of every node
 //
-// Alarms that are raised now, by node.
+// Returns the active alarms, by node.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12372,7 +12372,7 @@ func (c *ClientWithResponses) ListAllAlarmsWithResponse(ctx context.Context, req
 
 // ListNodeAlarmsWithResponse List the alarms of a node
 //
-// Alarms that are raised now. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+// Returns the active alarms. An unknown node returns 404, and a node that is down fails with `nodedown`.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12385,9 +12385,9 @@ func (c *ClientWithResponses) ListNodeAlarmsWithResponse(ctx context.Context, no
 	return ParseListNodeAlarmsResponse(rsp)
 }
 
-// ListAppsWithResponse List the applications
+// ListAppsWithResponse List the API keys
 //
-// Without their secrets.
+// Secrets are not included.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12400,9 +12400,9 @@ func (c *ClientWithResponses) ListAppsWithResponse(ctx context.Context, reqEdito
 	return ParseListAppsResponse(rsp)
 }
 
-// AddAppWithBodyWithResponse Create an application
+// AddAppWithBodyWithResponse Create an API key
 //
-// Answers the secret, generated when the request has none. Refused with `alread_existed` (so spelt) when the id is taken.
+// Returns the secret, which is generated if the request has none. Fails with `alread_existed` (sic) if the ID is taken.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12415,9 +12415,9 @@ func (c *ClientWithResponses) AddAppWithBodyWithResponse(ctx context.Context, co
 	return ParseAddAppResponse(rsp)
 }
 
-// AddAppWithResponse Create an application
+// AddAppWithResponse Create an API key
 //
-// Answers the secret, generated when the request has none. Refused with `alread_existed` (so spelt) when the id is taken.
+// Returns the secret, which is generated if the request has none. Fails with `alread_existed` (sic) if the ID is taken.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12430,9 +12430,9 @@ func (c *ClientWithResponses) AddAppWithResponse(ctx context.Context, body AddAp
 	return ParseAddAppResponse(rsp)
 }
 
-// DelAppWithResponse Delete an application
+// DelAppWithResponse Delete an API key
 //
-// Success also when there is none of that id.
+// Succeeds even if the key does not exist.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12445,9 +12445,9 @@ func (c *ClientWithResponses) DelAppWithResponse(ctx context.Context, appid Appi
 	return ParseDelAppResponse(rsp)
 }
 
-// LookupAppWithResponse Show an application
+// LookupAppWithResponse Show an API key
 //
-// With its secret, or an empty list when there is none of that id.
+// Returns the key with its secret, or an empty list if it does not exist.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12460,9 +12460,9 @@ func (c *ClientWithResponses) LookupAppWithResponse(ctx context.Context, appid A
 	return ParseLookupAppResponse(rsp)
 }
 
-// UpdateAppWithBodyWithResponse Change an application
+// UpdateAppWithBodyWithResponse Change an API key
 //
-// Replaces name, description, status and expiry. Refused with `ont_found` (so spelt) when there is none of that id.
+// Replaces the name, description, status and expiry time. Fails with `ont_found` (sic) if the key does not exist.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12475,9 +12475,9 @@ func (c *ClientWithResponses) UpdateAppWithBodyWithResponse(ctx context.Context,
 	return ParseUpdateAppResponse(rsp)
 }
 
-// UpdateAppWithResponse Change an application
+// UpdateAppWithResponse Change an API key
 //
-// Replaces name, description, status and expiry. Refused with `ont_found` (so spelt) when there is none of that id.
+// Replaces the name, description, status and expiry time. Fails with `ont_found` (sic) if the key does not exist.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12490,9 +12490,9 @@ func (c *ClientWithResponses) UpdateAppWithResponse(ctx context.Context, appid A
 	return ParseUpdateAppResponse(rsp)
 }
 
-// AuthUserWithBodyWithResponse Check a user name and password
+// AuthUserWithBodyWithResponse Check a username and password
 //
-// Needs no credentials and makes no session: it only tells whether the pair is right. Refused with `Password Error` or `Username Not Found`; too many failures answer 429.
+// Checks the credentials in the body without creating a login session, and needs no authentication itself. Fails with `Password Error` or `Username Not Found`. Too many failures return HTTP 429.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12505,9 +12505,9 @@ func (c *ClientWithResponses) AuthUserWithBodyWithResponse(ctx context.Context, 
 	return ParseAuthUserResponse(rsp)
 }
 
-// AuthUserWithResponse Check a user name and password
+// AuthUserWithResponse Check a username and password
 //
-// Needs no credentials and makes no session: it only tells whether the pair is right. Refused with `Password Error` or `Username Not Found`; too many failures answer 429.
+// Checks the credentials in the body without creating a login session, and needs no authentication itself. Fails with `Password Error` or `Username Not Found`. Too many failures return HTTP 429.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12520,9 +12520,9 @@ func (c *ClientWithResponses) AuthUserWithResponse(ctx context.Context, body Aut
 	return ParseAuthUserResponse(rsp)
 }
 
-// ListClientidWithResponse List the client ids that have credentials
+// ListClientidWithResponse List the client IDs that have credentials
 //
-// The client ids kept by plugin `emqx_auth_clientid`, in a fixed order. An addition of release 3.1. Served while plugin `emqx_auth_clientid` is loaded; 404 otherwise.
+// Lists the client IDs stored by the plugin `emqx_auth_clientid`, in a fixed order. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_clientid` is loaded.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12535,9 +12535,9 @@ func (c *ClientWithResponses) ListClientidWithResponse(ctx context.Context, reqE
 	return ParseListClientidResponse(rsp)
 }
 
-// AddClientidWithBodyWithResponse Add credentials for a client id
+// AddClientidWithBodyWithResponse Add credentials for a client ID
 //
-// Both members are non-empty strings (108). Refused with `existed` when the client id has credentials. An addition of release 3.1. Served while plugin `emqx_auth_clientid` is loaded; 404 otherwise.
+// Both fields must be non-empty strings (108). Fails with `existed` if the client ID already has credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_clientid` is loaded.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12550,9 +12550,9 @@ func (c *ClientWithResponses) AddClientidWithBodyWithResponse(ctx context.Contex
 	return ParseAddClientidResponse(rsp)
 }
 
-// AddClientidWithResponse Add credentials for a client id
+// AddClientidWithResponse Add credentials for a client ID
 //
-// Both members are non-empty strings (108). Refused with `existed` when the client id has credentials. An addition of release 3.1. Served while plugin `emqx_auth_clientid` is loaded; 404 otherwise.
+// Both fields must be non-empty strings (108). Fails with `existed` if the client ID already has credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_clientid` is loaded.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12565,9 +12565,9 @@ func (c *ClientWithResponses) AddClientidWithResponse(ctx context.Context, body 
 	return ParseAddClientidResponse(rsp)
 }
 
-// DeleteClientidWithResponse Delete the credentials of a client id
+// DeleteClientidWithResponse Delete the credentials of a client ID
 //
-// Success also when there are none. An addition of release 3.1. Served while plugin `emqx_auth_clientid` is loaded; 404 otherwise.
+// Succeeds even if there are none. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_clientid` is loaded.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12580,9 +12580,9 @@ func (c *ClientWithResponses) DeleteClientidWithResponse(ctx context.Context, cl
 	return ParseDeleteClientidResponse(rsp)
 }
 
-// LookupClientidWithResponse Show the credentials of a client id
+// LookupClientidWithResponse Show the credentials of a client ID
 //
-// The password is shown as the stored hash. Refused with `not_found`. An addition of release 3.1. Served while plugin `emqx_auth_clientid` is loaded; 404 otherwise.
+// The password is shown as the stored hash. Fails with `not_found` if there are no such credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_clientid` is loaded.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12595,9 +12595,9 @@ func (c *ClientWithResponses) LookupClientidWithResponse(ctx context.Context, cl
 	return ParseLookupClientidResponse(rsp)
 }
 
-// UpdateClientidWithBodyWithResponse Change the password of a client id
+// UpdateClientidWithBodyWithResponse Change the password of a client ID
 //
-// Refused with `not_found`. An addition of release 3.1. Served while plugin `emqx_auth_clientid` is loaded; 404 otherwise.
+// Fails with `not_found` if there are no such credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_clientid` is loaded.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12610,9 +12610,9 @@ func (c *ClientWithResponses) UpdateClientidWithBodyWithResponse(ctx context.Con
 	return ParseUpdateClientidResponse(rsp)
 }
 
-// UpdateClientidWithResponse Change the password of a client id
+// UpdateClientidWithResponse Change the password of a client ID
 //
-// Refused with `not_found`. An addition of release 3.1. Served while plugin `emqx_auth_clientid` is loaded; 404 otherwise.
+// Fails with `not_found` if there are no such credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_clientid` is loaded.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12625,9 +12625,9 @@ func (c *ClientWithResponses) UpdateClientidWithResponse(ctx context.Context, cl
 	return ParseUpdateClientidResponse(rsp)
 }
 
-// ListUsernameWithResponse List the user names that have credentials
+// ListUsernameWithResponse List the usernames that have credentials
 //
-// The user names kept by plugin `emqx_auth_username`, in a fixed order. An addition of release 3.1. Served while plugin `emqx_auth_username` is loaded; 404 otherwise.
+// Lists the usernames stored by the plugin `emqx_auth_username`, in a fixed order. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_username` is loaded.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12640,9 +12640,9 @@ func (c *ClientWithResponses) ListUsernameWithResponse(ctx context.Context, reqE
 	return ParseListUsernameResponse(rsp)
 }
 
-// AddUsernameWithBodyWithResponse Add credentials for a user name
+// AddUsernameWithBodyWithResponse Add credentials for a username
 //
-// Both members are non-empty strings (108). Refused with `existed` when the user name has credentials. An addition of release 3.1. Served while plugin `emqx_auth_username` is loaded; 404 otherwise.
+// Both fields must be non-empty strings (108). Fails with `existed` if the username already has credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_username` is loaded.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12655,9 +12655,9 @@ func (c *ClientWithResponses) AddUsernameWithBodyWithResponse(ctx context.Contex
 	return ParseAddUsernameResponse(rsp)
 }
 
-// AddUsernameWithResponse Add credentials for a user name
+// AddUsernameWithResponse Add credentials for a username
 //
-// Both members are non-empty strings (108). Refused with `existed` when the user name has credentials. An addition of release 3.1. Served while plugin `emqx_auth_username` is loaded; 404 otherwise.
+// Both fields must be non-empty strings (108). Fails with `existed` if the username already has credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_username` is loaded.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12670,9 +12670,9 @@ func (c *ClientWithResponses) AddUsernameWithResponse(ctx context.Context, body 
 	return ParseAddUsernameResponse(rsp)
 }
 
-// DeleteUsernameWithResponse Delete the credentials of a user name
+// DeleteUsernameWithResponse Delete the credentials of a username
 //
-// Success also when there are none. An addition of release 3.1. Served while plugin `emqx_auth_username` is loaded; 404 otherwise.
+// Succeeds even if there are none. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_username` is loaded.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12685,9 +12685,9 @@ func (c *ClientWithResponses) DeleteUsernameWithResponse(ctx context.Context, us
 	return ParseDeleteUsernameResponse(rsp)
 }
 
-// LookupUsernameWithResponse Show the credentials of a user name
+// LookupUsernameWithResponse Show the credentials of a username
 //
-// The password is shown as the stored hash. Refused with `not_found`. An addition of release 3.1. Served while plugin `emqx_auth_username` is loaded; 404 otherwise.
+// The password is shown as the stored hash. Fails with `not_found` if there are no such credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_username` is loaded.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12700,9 +12700,9 @@ func (c *ClientWithResponses) LookupUsernameWithResponse(ctx context.Context, us
 	return ParseLookupUsernameResponse(rsp)
 }
 
-// UpdateUsernameWithBodyWithResponse Change the password of a user name
+// UpdateUsernameWithBodyWithResponse Change the password of a username
 //
-// Refused with `not_found`. An addition of release 3.1. Served while plugin `emqx_auth_username` is loaded; 404 otherwise.
+// Fails with `not_found` if there are no such credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_username` is loaded.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12715,9 +12715,9 @@ func (c *ClientWithResponses) UpdateUsernameWithBodyWithResponse(ctx context.Con
 	return ParseUpdateUsernameResponse(rsp)
 }
 
-// UpdateUsernameWithResponse Change the password of a user name
+// UpdateUsernameWithResponse Change the password of a username
 //
-// Refused with `not_found`. An addition of release 3.1. Served while plugin `emqx_auth_username` is loaded; 404 otherwise.
+// Fails with `not_found` if there are no such credentials. This operation was added in EMQ X 3.1. It returns 404 unless the plugin `emqx_auth_username` is loaded.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12732,7 +12732,7 @@ func (c *ClientWithResponses) UpdateUsernameWithResponse(ctx context.Context, us
 
 // ListBannedWithResponse List the bans
 //
-// Bans that are in force. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows; a page past the end is empty. A page or limit that is not a number, or a limit below 1, answers 500 `Internal Error`.
+// Lists the active bans. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A page past the end is empty. A non-numeric page or limit, or a limit below 1, returns 500 `Internal Error`.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12745,9 +12745,9 @@ func (c *ClientWithResponses) ListBannedWithResponse(ctx context.Context, params
 	return ParseListBannedResponse(rsp)
 }
 
-// CreateBannedWithBodyWithResponse Ban a client id, user name or address
+// CreateBannedWithBodyWithResponse Ban a client ID, username or address
 //
-// Refuses matching clients at their next CONNECT, until `until` or for ever; who is connected stays. A second ban of the same `as` and `who` replaces the first. Echoes the request. An `ip_address` is one IPv4 or IPv6 address, no range (108). An `until` in the past bans nobody; the answer says so by the header `X-Ban-Ended: true`.
+// Rejects matching clients at their next CONNECT, until `until` or permanently. Connected clients are not disconnected. A ban replaces any earlier ban with the same `as` and `who`. An `ip_address` must be a single IPv4 or IPv6 address, not a range (108). The response echoes the request. A ban whose `until` is in the past is accepted, as in EMQ X, but bans nobody: the response then has the header `X-Ban-Ended: true`, and the node logs a warning.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12760,9 +12760,9 @@ func (c *ClientWithResponses) CreateBannedWithBodyWithResponse(ctx context.Conte
 	return ParseCreateBannedResponse(rsp)
 }
 
-// CreateBannedWithResponse Ban a client id, user name or address
+// CreateBannedWithResponse Ban a client ID, username or address
 //
-// Refuses matching clients at their next CONNECT, until `until` or for ever; who is connected stays. A second ban of the same `as` and `who` replaces the first. Echoes the request. An `ip_address` is one IPv4 or IPv6 address, no range (108). An `until` in the past bans nobody; the answer says so by the header `X-Ban-Ended: true`.
+// Rejects matching clients at their next CONNECT, until `until` or permanently. Connected clients are not disconnected. A ban replaces any earlier ban with the same `as` and `who`. An `ip_address` must be a single IPv4 or IPv6 address, not a range (108). The response echoes the request. A ban whose `until` is in the past is accepted, as in EMQ X, but bans nobody: the response then has the header `X-Ban-Ended: true`, and the node logs a warning.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12777,7 +12777,7 @@ func (c *ClientWithResponses) CreateBannedWithResponse(ctx context.Context, body
 
 // DeleteBannedWithBodyWithResponse Lift a ban
 //
-// `as` is required, in the query or in a JSON body. Lifting a ban that does not exist is success.
+// `as` is required, either in the query or in a JSON body. Lifting a ban that does not exist succeeds.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12792,7 +12792,7 @@ func (c *ClientWithResponses) DeleteBannedWithBodyWithResponse(ctx context.Conte
 
 // DeleteBannedWithResponse Lift a ban
 //
-// `as` is required, in the query or in a JSON body. Lifting a ban that does not exist is success.
+// `as` is required, either in the query or in a JSON body. Lifting a ban that does not exist succeeds.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12807,7 +12807,7 @@ func (c *ClientWithResponses) DeleteBannedWithResponse(ctx context.Context, who 
 
 // ListBrokersWithResponse Describe every node
 //
-// Release, uptime and status of each node of the cluster. A stopped member shows only `node` and `node_status`.
+// Returns the release, uptime and status of each node. A stopped node has only `node` and `node_status`.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12822,7 +12822,7 @@ func (c *ClientWithResponses) ListBrokersWithResponse(ctx context.Context, reqEd
 
 // GetBrokerWithResponse Describe one node
 //
-// The row of `list_brokers` for one node, without `node`. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+// Returns the row of `list_brokers` for one node, without `node`. An unknown node returns 404, and a node that is down fails with `nodedown`.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12837,7 +12837,7 @@ func (c *ClientWithResponses) GetBrokerWithResponse(ctx context.Context, node No
 
 // ChangePwdWithBodyWithResponse Change the password of an admin user
 //
-// Takes either pair of members, `new_pwd` with `old_pwd` or `password` with `oldpassword`; half a pair is 107. Refused with `Password Error` when the old password is wrong, and with `Username Not Found`.
+// Send either `new_pwd` and `old_pwd`, or `password` and `oldpassword`. An incomplete pair is error 107. Fails with `Password Error` if the old password is wrong, and with `Username Not Found` if the user does not exist.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12852,7 +12852,7 @@ func (c *ClientWithResponses) ChangePwdWithBodyWithResponse(ctx context.Context,
 
 // ChangePwdWithResponse Change the password of an admin user
 //
-// Takes either pair of members, `new_pwd` with `old_pwd` or `password` with `oldpassword`; half a pair is 107. Refused with `Password Error` when the old password is wrong, and with `Username Not Found`.
+// Send either `new_pwd` and `old_pwd`, or `password` and `oldpassword`. An incomplete pair is error 107. Fails with `Password Error` if the old password is wrong, and with `Username Not Found` if the user does not exist.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12867,7 +12867,7 @@ func (c *ClientWithResponses) ChangePwdWithResponse(ctx context.Context, usernam
 
 // GetAllConfigsWithResponse List the configuration of every node
 //
-// Settings that can be changed while the node runs.
+// Returns the settings that can be changed at run time.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12882,7 +12882,7 @@ func (c *ClientWithResponses) GetAllConfigsWithResponse(ctx context.Context, req
 
 // UpdateConfigWithBodyWithResponse Change a setting on every node
 //
-// Takes effect at once and survives restarts. Refused when the application has no such key or the value does not fit.
+// The change takes effect immediately and persists across restarts. Fails if the application has no such key or the value is invalid.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12897,7 +12897,7 @@ func (c *ClientWithResponses) UpdateConfigWithBodyWithResponse(ctx context.Conte
 
 // UpdateConfigWithResponse Change a setting on every node
 //
-// Takes effect at once and survives restarts. Refused when the application has no such key or the value does not fit.
+// The change takes effect immediately and persists across restarts. Fails if the application has no such key or the value is invalid.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -12912,7 +12912,7 @@ func (c *ClientWithResponses) UpdateConfigWithResponse(ctx context.Context, app 
 
 // ListConnectionsWithResponse List the connections of the cluster
 //
-// Clients that are connected now, on any node. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows; a page past the end is empty. A page or limit that is not a number, or a limit below 1, answers 500 `Internal Error`.
+// Lists the clients that are connected to any node. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A page past the end is empty. A non-numeric page or limit, or a limit below 1, returns 500 `Internal Error`.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12927,7 +12927,7 @@ func (c *ClientWithResponses) ListConnectionsWithResponse(ctx context.Context, p
 
 // KickoutConnectionWithResponse Disconnect a client
 //
-// Closes the network connection of the client at once and publishes its will; a persistent session stays. The answer comes after the connection has left the tables. Refused with `not_found` when nobody is connected under that id.
+// Closes the client's connection immediately and publishes its will. A persistent session is kept. The response is sent once the client is no longer listed. Fails with `not_found` if the client is not connected.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12942,7 +12942,7 @@ func (c *ClientWithResponses) KickoutConnectionWithResponse(ctx context.Context,
 
 // LookupConnectionsWithResponse Find a connection in the cluster
 //
-// The connection of that client id, on whichever node. Not found is an empty list.
+// Returns the connection with this client ID from whichever node has it. If nothing matches, the list is empty.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12955,9 +12955,9 @@ func (c *ClientWithResponses) LookupConnectionsWithResponse(ctx context.Context,
 	return ParseLookupConnectionsResponse(rsp)
 }
 
-// CleanAclCacheWithResponse Forget cached access decisions
+// CleanAclCacheWithResponse Drop cached ACL decisions
 //
-// Drops the cached publish and subscribe decisions of the client for exactly this topic string. Refused with `not_found` when nobody is connected under that id.
+// Drops the client's cached publish and subscribe decisions for exactly this topic. Fails with `not_found` if the client is not connected.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12972,7 +12972,7 @@ func (c *ClientWithResponses) CleanAclCacheWithResponse(ctx context.Context, cli
 
 // ListListenersWithResponse List the listeners of every node
 //
-// Listeners that are open, with their real addresses.
+// Returns the open listeners with their bound addresses.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -12987,7 +12987,7 @@ func (c *ClientWithResponses) ListListenersWithResponse(ctx context.Context, req
 
 // ListAllMetricsWithResponse Show the metrics of every node
 //
-// Counters since the start of each node; every name is always present.
+// Returns each node's counters since its start. Every name is always present.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -13002,7 +13002,7 @@ func (c *ClientWithResponses) ListAllMetricsWithResponse(ctx context.Context, re
 
 // MqttPublishWithBodyWithResponse Publish a message
 //
-// Delivers the message to the subscribers of `topic`, or of each topic in the comma-separated `topics`; one of the two is needed (107). It is delivered at the smaller of its qos and theirs and stored when `retain` is set; an empty retained payload removes what was stored. Invalid names are dropped from the list; code 115 when none is left.
+// Publishes the message to `topic`, or to each topic in the comma-separated list `topics`. One of the two is required (107). Each subscriber receives it at the lower of the message's and the subscription's QoS. If `retain` is set, the message is retained, and an empty payload deletes the retained message. Invalid topics are skipped, and the code is 115 if no valid topic remains.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -13017,7 +13017,7 @@ func (c *ClientWithResponses) MqttPublishWithBodyWithResponse(ctx context.Contex
 
 // MqttPublishWithResponse Publish a message
 //
-// Delivers the message to the subscribers of `topic`, or of each topic in the comma-separated `topics`; one of the two is needed (107). It is delivered at the smaller of its qos and theirs and stored when `retain` is set; an empty retained payload removes what was stored. Invalid names are dropped from the list; code 115 when none is left.
+// Publishes the message to `topic`, or to each topic in the comma-separated list `topics`. One of the two is required (107). Each subscriber receives it at the lower of the message's and the subscription's QoS. If `retain` is set, the message is retained, and an empty payload deletes the retained message. Invalid topics are skipped, and the code is 115 if no valid topic remains.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -13032,7 +13032,7 @@ func (c *ClientWithResponses) MqttPublishWithResponse(ctx context.Context, body 
 
 // MqttSubscribeWithBodyWithResponse Subscribe on behalf of a client
 //
-// Adds the filter, or each filter of the comma-separated list, to the session of the client, also of a persistent session whose client is away; retained messages are delivered. Wildcards and `$share/group/filter` are allowed. Code 112 when the client has no session, 115 when no filter is valid.
+// Subscribes the session of a connected or offline client to the filter, or to each filter in the comma-separated list, and delivers matching retained messages. Wildcards and `$share/group/filter` are allowed. Returns code 112 if the client has no session, and 115 if no filter is valid.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -13047,7 +13047,7 @@ func (c *ClientWithResponses) MqttSubscribeWithBodyWithResponse(ctx context.Cont
 
 // MqttSubscribeWithResponse Subscribe on behalf of a client
 //
-// Adds the filter, or each filter of the comma-separated list, to the session of the client, also of a persistent session whose client is away; retained messages are delivered. Wildcards and `$share/group/filter` are allowed. Code 112 when the client has no session, 115 when no filter is valid.
+// Subscribes the session of a connected or offline client to the filter, or to each filter in the comma-separated list, and delivers matching retained messages. Wildcards and `$share/group/filter` are allowed. Returns code 112 if the client has no session, and 115 if no filter is valid.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -13062,7 +13062,7 @@ func (c *ClientWithResponses) MqttSubscribeWithResponse(ctx context.Context, bod
 
 // MqttUnsubscribeWithBodyWithResponse Unsubscribe on behalf of a client
 //
-// Removes the filter from the session of the client; one that the session does not have is success. Code 112 when the client has no session, 115 when the filter is malformed.
+// Removes a subscription from the client's session, and succeeds even if the session does not have it. Returns code 112 if the client has no session, and 115 if the filter is malformed.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -13077,7 +13077,7 @@ func (c *ClientWithResponses) MqttUnsubscribeWithBodyWithResponse(ctx context.Co
 
 // MqttUnsubscribeWithResponse Unsubscribe on behalf of a client
 //
-// Removes the filter from the session of the client; one that the session does not have is success. Code 112 when the client has no session, 115 when the filter is malformed.
+// Removes a subscription from the client's session, and succeeds even if the session does not have it. Returns code 112 if the client has no session, and 115 if the filter is malformed.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -13090,9 +13090,9 @@ func (c *ClientWithResponses) MqttUnsubscribeWithResponse(ctx context.Context, b
 	return ParseMqttUnsubscribeResponse(rsp)
 }
 
-// ListNodesWithResponse Show the figures of every node
+// ListNodesWithResponse Show the resource usage of every node
 //
-// Memory as text with a unit, load, tasks, descriptors and connections of each node. A stopped member shows only its names and `node_status`.
+// Returns the memory (formatted with a unit), load, tasks, file descriptors and connections of each node. A stopped node has only its name and `node_status`.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -13105,9 +13105,9 @@ func (c *ClientWithResponses) ListNodesWithResponse(ctx context.Context, reqEdit
 	return ParseListNodesResponse(rsp)
 }
 
-// GetNodeWithResponse Show the figures of one node
+// GetNodeWithResponse Show the resource usage of one node
 //
-// As the row of `list_nodes`, without `node` and with memory in bytes. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+// Returns the row of `list_nodes` for one node, without `node` and with memory in bytes. An unknown node returns 404, and a node that is down fails with `nodedown`.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -13122,7 +13122,7 @@ func (c *ClientWithResponses) GetNodeWithResponse(ctx context.Context, node Node
 
 // GetNodeConfigsWithResponse List the configuration of a node
 //
-// Settings that can be changed while the node runs. (The list of calls names this one `get_all_configs` too.) A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+// Returns the settings that can be changed at run time. (The index of operations also calls this one `get_all_configs`.) An unknown node returns 404, and a node that is down fails with `nodedown`.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -13137,7 +13137,7 @@ func (c *ClientWithResponses) GetNodeConfigsWithResponse(ctx context.Context, no
 
 // UpdateNodeConfigWithBodyWithResponse Change a setting on one node
 //
-// As `update_config`, for one node only. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+// The same as `update_config`, for one node only. An unknown node returns 404, and a node that is down fails with `nodedown`.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -13152,7 +13152,7 @@ func (c *ClientWithResponses) UpdateNodeConfigWithBodyWithResponse(ctx context.C
 
 // UpdateNodeConfigWithResponse Change a setting on one node
 //
-// As `update_config`, for one node only. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+// The same as `update_config`, for one node only. An unknown node returns 404, and a node that is down fails with `nodedown`.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -13167,7 +13167,7 @@ func (c *ClientWithResponses) UpdateNodeConfigWithResponse(ctx context.Context, 
 
 // ListNodeConnectionsWithResponse List the connections of a node
 //
-// Clients that are connected to the node now. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows; a page past the end is empty. A page or limit that is not a number, or a limit below 1, answers 500 `Internal Error`. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+// Lists the clients that are connected to the node. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A page past the end is empty. A non-numeric page or limit, or a limit below 1, returns 500 `Internal Error`. An unknown node returns 404, and a node that is down fails with `nodedown`.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -13182,7 +13182,7 @@ func (c *ClientWithResponses) ListNodeConnectionsWithResponse(ctx context.Contex
 
 // LookupNodeConnectionsWithResponse Find a connection on a node
 //
-// The connection of that client id, if it is on the node. Not found is an empty list. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+// Returns the connection with this client ID, if it is on the node. If nothing matches, the list is empty. An unknown node returns 404, and a node that is down fails with `nodedown`.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -13197,7 +13197,7 @@ func (c *ClientWithResponses) LookupNodeConnectionsWithResponse(ctx context.Cont
 
 // ListNodeListenersWithResponse List the listeners of a node
 //
-// Listeners that are open on the node, with their real addresses. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+// Returns the node's open listeners with their bound addresses. An unknown node returns 404, and a node that is down fails with `nodedown`.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -13212,7 +13212,7 @@ func (c *ClientWithResponses) ListNodeListenersWithResponse(ctx context.Context,
 
 // ListNodeMetricsWithResponse Show the metrics of a node
 //
-// Counters since the start of the node; every name is always present. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+// Returns the node's counters since its start. Every name is always present. An unknown node returns 404, and a node that is down fails with `nodedown`.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -13227,7 +13227,7 @@ func (c *ClientWithResponses) ListNodeMetricsWithResponse(ctx context.Context, n
 
 // GetPluginConfigsWithResponse Show the settings of a plugin
 //
-// Raw values as configured. `required` marks the keys of the configuration; the others are known but not set. A plugin nobody has heard of is 404. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+// Returns the values as they were written. `required` is true for keys that are set, and false for keys that are only known. An unknown plugin or node returns 404, and a node that is down fails with `nodedown`.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -13242,7 +13242,7 @@ func (c *ClientWithResponses) GetPluginConfigsWithResponse(ctx context.Context, 
 
 // UpdatePluginConfigsWithBodyWithResponse Replace the settings of a plugin
 //
-// Replaces the whole set; an active plugin is restarted before the answer is sent. Refused for an unknown key or a value that does not fit. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+// Replaces all settings of the plugin. An active plugin is restarted before the response is sent. An unknown key or an invalid value changes nothing and fails with the reason as the message. In the items dialect, the status for an unknown key is 422. An unknown node returns 404, and a node that is down fails with `nodedown`.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -13257,7 +13257,7 @@ func (c *ClientWithResponses) UpdatePluginConfigsWithBodyWithResponse(ctx contex
 
 // UpdatePluginConfigsWithResponse Replace the settings of a plugin
 //
-// Replaces the whole set; an active plugin is restarted before the answer is sent. Refused for an unknown key or a value that does not fit. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+// Replaces all settings of the plugin. An active plugin is restarted before the response is sent. An unknown key or an invalid value changes nothing and fails with the reason as the message. In the items dialect, the status for an unknown key is 422. An unknown node returns 404, and a node that is down fails with `nodedown`.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -13272,7 +13272,7 @@ func (c *ClientWithResponses) UpdatePluginConfigsWithResponse(ctx context.Contex
 
 // ListNodePluginsWithResponse List the plugins of a node
 //
-// Sorted by name. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+// Sorted by name. An unknown node returns 404, and a node that is down fails with `nodedown`.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -13287,7 +13287,7 @@ func (c *ClientWithResponses) ListNodePluginsWithResponse(ctx context.Context, n
 
 // LoadPluginWithResponse Start a plugin on a node
 //
-// The state survives restarts. Refused with `already_started` when it runs and with `not_found` when it is known but not installed; a name nobody has heard of is 404. Both prefixes, `emqx_` and `emq_`, are taken. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+// The state persists across restarts. The name may have the prefix `emqx_` or `emq_`. Fails with `already_started` if the plugin is running, and with `not_found` if it is an EMQ plugin that is not installed. An unknown plugin or node returns 404, and a node that is down fails with `nodedown`.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -13302,7 +13302,7 @@ func (c *ClientWithResponses) LoadPluginWithResponse(ctx context.Context, node N
 
 // UnloadPluginWithResponse Stop a plugin on a node
 //
-// The state survives restarts. Refused with `not_started` when it does not run and with `not_found` when it is known but not installed; a name nobody has heard of is 404. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+// The state persists across restarts. Fails with `not_started` if the plugin is not running, and with `not_found` if it is an EMQ plugin that is not installed. An unknown plugin or node returns 404, and a node that is down fails with `nodedown`.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -13317,7 +13317,7 @@ func (c *ClientWithResponses) UnloadPluginWithResponse(ctx context.Context, node
 
 // ListNodeSessionsWithResponse List the sessions of a node
 //
-// Sessions that the node holds. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows; a page past the end is empty. A page or limit that is not a number, or a limit below 1, answers 500 `Internal Error`. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+// Lists the node's sessions. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A page past the end is empty. A non-numeric page or limit, or a limit below 1, returns 500 `Internal Error`. An unknown node returns 404, and a node that is down fails with `nodedown`.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -13332,7 +13332,7 @@ func (c *ClientWithResponses) ListNodeSessionsWithResponse(ctx context.Context, 
 
 // LookupNodeSessionWithResponse Find a session on a node
 //
-// The session of that client id, if the node holds it. Not found is an empty list. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+// Returns the session with this client ID, if the node has it. If nothing matches, the list is empty. An unknown node returns 404, and a node that is down fails with `nodedown`.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -13347,7 +13347,7 @@ func (c *ClientWithResponses) LookupNodeSessionWithResponse(ctx context.Context,
 
 // LookupNodeStatsWithResponse Show the statistics of a node
 //
-// Gauges and their high-water marks; every name is always present. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+// Returns the gauges and their high-water marks. Every name is always present. An unknown node returns 404, and a node that is down fails with `nodedown`.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -13362,7 +13362,7 @@ func (c *ClientWithResponses) LookupNodeStatsWithResponse(ctx context.Context, n
 
 // ListNodeSubscriptionsWithResponse List the subscriptions of a node
 //
-// One row for each client and topic filter on the node. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows; a page past the end is empty. A page or limit that is not a number, or a limit below 1, answers 500 `Internal Error`. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+// Returns one row for each client and topic filter on the node. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A page past the end is empty. A non-numeric page or limit, or a limit below 1, returns 500 `Internal Error`. An unknown node returns 404, and a node that is down fails with `nodedown`.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -13377,7 +13377,7 @@ func (c *ClientWithResponses) ListNodeSubscriptionsWithResponse(ctx context.Cont
 
 // LookupClientSubscriptionsWithNodeWithResponse List the subscriptions of a client on a node
 //
-// All subscriptions of that client id, if the node holds its session. Not found is an empty list. A node name nobody has heard of is 404; a member that does not run is refused with `nodedown`.
+// Returns all subscriptions of the client, if the node has its session. If nothing matches, the list is empty. An unknown node returns 404, and a node that is down fails with `nodedown`.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -13407,7 +13407,7 @@ func (c *ClientWithResponses) ListAllPluginsWithResponse(ctx context.Context, re
 
 // ListRoutesWithResponse List the routes of the cluster
 //
-// One row for each topic filter and node. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows; a page past the end is empty. A page or limit that is not a number, or a limit below 1, answers 500 `Internal Error`.
+// Returns one row for each topic filter and node. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A page past the end is empty. A non-numeric page or limit, or a limit below 1, returns 500 `Internal Error`.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -13422,7 +13422,7 @@ func (c *ClientWithResponses) ListRoutesWithResponse(ctx context.Context, params
 
 // LookupRoutesWithResponse Find the routes of a topic filter
 //
-// Rows whose filter equals the given string; wildcards are not matched. Everything after `routes/` is the filter, a leading slash included: `routes//a` and `routes/%2Fa` both mean `/a`. Not found is an empty list.
+// Returns the routes whose filter equals the given string. Wildcards are not expanded. Everything after `routes/` is the filter, a leading slash included: `routes//a` and `routes/%2Fa` both mean `/a`. If nothing matches, the list is empty.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -13437,7 +13437,7 @@ func (c *ClientWithResponses) LookupRoutesWithResponse(ctx context.Context, topi
 
 // ListSessionsWithResponse List the sessions of the cluster
 //
-// Sessions of connected clients and persistent ones of clients that are away, on any node. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows; a page past the end is empty. A page or limit that is not a number, or a limit below 1, answers 500 `Internal Error`.
+// Lists the sessions on all nodes, including the persistent sessions of offline clients. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A page past the end is empty. A non-numeric page or limit, or a limit below 1, returns 500 `Internal Error`.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -13452,7 +13452,7 @@ func (c *ClientWithResponses) ListSessionsWithResponse(ctx context.Context, para
 
 // LookupSessionWithResponse Find a session in the cluster
 //
-// The session of that client id, on whichever node. Not found is an empty list.
+// Returns the session with this client ID from whichever node has it. If nothing matches, the list is empty.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -13467,7 +13467,7 @@ func (c *ClientWithResponses) LookupSessionWithResponse(ctx context.Context, cli
 
 // ListStatsWithResponse Show the statistics of every node
 //
-// Gauges and their high-water marks, flat beside `node`.
+// Returns each node's gauges and their high-water marks, in the same object as `node`.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -13482,7 +13482,7 @@ func (c *ClientWithResponses) ListStatsWithResponse(ctx context.Context, reqEdit
 
 // ListSubscriptionsWithResponse List the subscriptions of the cluster
 //
-// One row for each client and topic filter; shared subscriptions show the filter without `$share/group/`. Rows come in a fixed order, so consecutive pages neither overlap nor miss rows; a page past the end is empty. A page or limit that is not a number, or a limit below 1, answers 500 `Internal Error`.
+// Returns one row for each client and topic filter. Shared subscriptions show the filter without `$share/group/`. Rows are in a fixed order, so consecutive pages do not overlap or skip rows. A page past the end is empty. A non-numeric page or limit, or a limit below 1, returns 500 `Internal Error`.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -13497,7 +13497,7 @@ func (c *ClientWithResponses) ListSubscriptionsWithResponse(ctx context.Context,
 
 // LookupClientSubscriptionsWithResponse List the subscriptions of a client
 //
-// All subscriptions of that client id, on whichever node. Not found is an empty list.
+// Returns all subscriptions of the client, on any node. If nothing matches, the list is empty.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -13512,7 +13512,7 @@ func (c *ClientWithResponses) LookupClientSubscriptionsWithResponse(ctx context.
 
 // ListUsersWithResponse List the admin users
 //
-// Names and tags, never a password.
+// Returns names and tags, but never passwords.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -13527,7 +13527,7 @@ func (c *ClientWithResponses) ListUsersWithResponse(ctx context.Context, reqEdit
 
 // CreateUserWithBodyWithResponse Create an admin user
 //
-// Refused with `Username or password undefined` when one of the two is empty, with `username already exist` when the name is taken.
+// Fails with `Username or password undefined` if either is empty, and with `username already exist` if the name is taken.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -13542,7 +13542,7 @@ func (c *ClientWithResponses) CreateUserWithBodyWithResponse(ctx context.Context
 
 // CreateUserWithResponse Create an admin user
 //
-// Refused with `Username or password undefined` when one of the two is empty, with `username already exist` when the name is taken.
+// Fails with `Username or password undefined` if either is empty, and with `username already exist` if the name is taken.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -13557,7 +13557,7 @@ func (c *ClientWithResponses) CreateUserWithResponse(ctx context.Context, body C
 
 // DeleteUserWithResponse Delete an admin user
 //
-// Refused with `Cannot delete admin` for `admin`, and with `Username Not Found`.
+// Fails with `Cannot delete admin` for `admin`, and with `Username Not Found` if the user does not exist.
 //
 // Returns a wrapper object for the known response body format(s).
 //
@@ -13572,7 +13572,7 @@ func (c *ClientWithResponses) DeleteUserWithResponse(ctx context.Context, name N
 
 // UpdateUserWithBodyWithResponse Change the tags of an admin user
 //
-// Only the tags change; a user name or password in the body is ignored. Refused with `Username Not Found`.
+// Changes only the tags, and ignores a username or password in the body. Fails with `Username Not Found` if the user does not exist.
 //
 // Takes any type of body and a specified content type, and returns a wrapper object for the known response body format(s).
 //
@@ -13587,7 +13587,7 @@ func (c *ClientWithResponses) UpdateUserWithBodyWithResponse(ctx context.Context
 
 // UpdateUserWithResponse Change the tags of an admin user
 //
-// Only the tags change; a user name or password in the body is ignored. Refused with `Username Not Found`.
+// Changes only the tags, and ignores a username or password in the body. Fails with `Username Not Found` if the user does not exist.
 //
 // Takes a body of the `application/json` content type, and returns a wrapper object for the known response body format(s).
 //
@@ -17952,7 +17952,7 @@ func ParseUpdateUserResponse(rsp *http.Response) (*UpdateUserResponse, error) {
 
 // ServerInterface represents all server handlers.
 type ServerInterface interface {
-	// ListAllApi List the calls of this listener
+	// ListAllApi List the operations of this API
 	// (GET /)
 	ListAllApi(ctx echo.Context) error
 	// ListAllAlarms List the alarms of every node
@@ -17961,58 +17961,58 @@ type ServerInterface interface {
 	// ListNodeAlarms List the alarms of a node
 	// (GET /alarms/{node})
 	ListNodeAlarms(ctx echo.Context, node Node) error
-	// ListApps List the applications
+	// ListApps List the API keys
 	// (GET /apps)
 	ListApps(ctx echo.Context) error
-	// AddApp Create an application
+	// AddApp Create an API key
 	// (POST /apps)
 	AddApp(ctx echo.Context) error
-	// DelApp Delete an application
+	// DelApp Delete an API key
 	// (DELETE /apps/{appid})
 	DelApp(ctx echo.Context, appid Appid) error
-	// LookupApp Show an application
+	// LookupApp Show an API key
 	// (GET /apps/{appid})
 	LookupApp(ctx echo.Context, appid Appid) error
-	// UpdateApp Change an application
+	// UpdateApp Change an API key
 	// (PUT /apps/{appid})
 	UpdateApp(ctx echo.Context, appid Appid) error
-	// AuthUser Check a user name and password
+	// AuthUser Check a username and password
 	// (POST /auth)
 	AuthUser(ctx echo.Context) error
-	// ListClientid List the client ids that have credentials
+	// ListClientid List the client IDs that have credentials
 	// (GET /auth_clientid)
 	ListClientid(ctx echo.Context) error
-	// AddClientid Add credentials for a client id
+	// AddClientid Add credentials for a client ID
 	// (POST /auth_clientid)
 	AddClientid(ctx echo.Context) error
-	// DeleteClientid Delete the credentials of a client id
+	// DeleteClientid Delete the credentials of a client ID
 	// (DELETE /auth_clientid/{clientid})
 	DeleteClientid(ctx echo.Context, clientid Clientid) error
-	// LookupClientid Show the credentials of a client id
+	// LookupClientid Show the credentials of a client ID
 	// (GET /auth_clientid/{clientid})
 	LookupClientid(ctx echo.Context, clientid Clientid) error
-	// UpdateClientid Change the password of a client id
+	// UpdateClientid Change the password of a client ID
 	// (PUT /auth_clientid/{clientid})
 	UpdateClientid(ctx echo.Context, clientid Clientid) error
-	// ListUsername List the user names that have credentials
+	// ListUsername List the usernames that have credentials
 	// (GET /auth_username)
 	ListUsername(ctx echo.Context) error
-	// AddUsername Add credentials for a user name
+	// AddUsername Add credentials for a username
 	// (POST /auth_username)
 	AddUsername(ctx echo.Context) error
-	// DeleteUsername Delete the credentials of a user name
+	// DeleteUsername Delete the credentials of a username
 	// (DELETE /auth_username/{username})
 	DeleteUsername(ctx echo.Context, username Username) error
-	// LookupUsername Show the credentials of a user name
+	// LookupUsername Show the credentials of a username
 	// (GET /auth_username/{username})
 	LookupUsername(ctx echo.Context, username Username) error
-	// UpdateUsername Change the password of a user name
+	// UpdateUsername Change the password of a username
 	// (PUT /auth_username/{username})
 	UpdateUsername(ctx echo.Context, username Username) error
 	// ListBanned List the bans
 	// (GET /banned)
 	ListBanned(ctx echo.Context, params ListBannedParams) error
-	// CreateBanned Ban a client id, user name or address
+	// CreateBanned Ban a client ID, username or address
 	// (POST /banned)
 	CreateBanned(ctx echo.Context) error
 	// DeleteBanned Lift a ban
@@ -18042,7 +18042,7 @@ type ServerInterface interface {
 	// LookupConnections Find a connection in the cluster
 	// (GET /connections/{clientid})
 	LookupConnections(ctx echo.Context, clientid Clientid) error
-	// CleanAclCache Forget cached access decisions
+	// CleanAclCache Drop cached ACL decisions
 	// (DELETE /connections/{clientid}/acl/{topic})
 	CleanAclCache(ctx echo.Context, clientid Clientid, topic Topic) error
 	// ListListeners List the listeners of every node
@@ -18060,10 +18060,10 @@ type ServerInterface interface {
 	// MqttUnsubscribe Unsubscribe on behalf of a client
 	// (POST /mqtt/unsubscribe)
 	MqttUnsubscribe(ctx echo.Context) error
-	// ListNodes Show the figures of every node
+	// ListNodes Show the resource usage of every node
 	// (GET /nodes)
 	ListNodes(ctx echo.Context) error
-	// GetNode Show the figures of one node
+	// GetNode Show the resource usage of one node
 	// (GET /nodes/{node})
 	GetNode(ctx echo.Context, node Node) error
 	// GetNodeConfigs List the configuration of a node
@@ -26256,7 +26256,7 @@ func (response UpdateUser503JSONResponse) VisitUpdateUserResponse(w http.Respons
 
 // StrictServerInterface represents all server handlers.
 type StrictServerInterface interface {
-	// ListAllApi List the calls of this listener
+	// ListAllApi List the operations of this API
 	// (GET /)
 	ListAllApi(ctx context.Context, request ListAllApiRequestObject) (ListAllApiResponseObject, error)
 	// ListAllAlarms List the alarms of every node
@@ -26265,58 +26265,58 @@ type StrictServerInterface interface {
 	// ListNodeAlarms List the alarms of a node
 	// (GET /alarms/{node})
 	ListNodeAlarms(ctx context.Context, request ListNodeAlarmsRequestObject) (ListNodeAlarmsResponseObject, error)
-	// ListApps List the applications
+	// ListApps List the API keys
 	// (GET /apps)
 	ListApps(ctx context.Context, request ListAppsRequestObject) (ListAppsResponseObject, error)
-	// AddApp Create an application
+	// AddApp Create an API key
 	// (POST /apps)
 	AddApp(ctx context.Context, request AddAppRequestObject) (AddAppResponseObject, error)
-	// DelApp Delete an application
+	// DelApp Delete an API key
 	// (DELETE /apps/{appid})
 	DelApp(ctx context.Context, request DelAppRequestObject) (DelAppResponseObject, error)
-	// LookupApp Show an application
+	// LookupApp Show an API key
 	// (GET /apps/{appid})
 	LookupApp(ctx context.Context, request LookupAppRequestObject) (LookupAppResponseObject, error)
-	// UpdateApp Change an application
+	// UpdateApp Change an API key
 	// (PUT /apps/{appid})
 	UpdateApp(ctx context.Context, request UpdateAppRequestObject) (UpdateAppResponseObject, error)
-	// AuthUser Check a user name and password
+	// AuthUser Check a username and password
 	// (POST /auth)
 	AuthUser(ctx context.Context, request AuthUserRequestObject) (AuthUserResponseObject, error)
-	// ListClientid List the client ids that have credentials
+	// ListClientid List the client IDs that have credentials
 	// (GET /auth_clientid)
 	ListClientid(ctx context.Context, request ListClientidRequestObject) (ListClientidResponseObject, error)
-	// AddClientid Add credentials for a client id
+	// AddClientid Add credentials for a client ID
 	// (POST /auth_clientid)
 	AddClientid(ctx context.Context, request AddClientidRequestObject) (AddClientidResponseObject, error)
-	// DeleteClientid Delete the credentials of a client id
+	// DeleteClientid Delete the credentials of a client ID
 	// (DELETE /auth_clientid/{clientid})
 	DeleteClientid(ctx context.Context, request DeleteClientidRequestObject) (DeleteClientidResponseObject, error)
-	// LookupClientid Show the credentials of a client id
+	// LookupClientid Show the credentials of a client ID
 	// (GET /auth_clientid/{clientid})
 	LookupClientid(ctx context.Context, request LookupClientidRequestObject) (LookupClientidResponseObject, error)
-	// UpdateClientid Change the password of a client id
+	// UpdateClientid Change the password of a client ID
 	// (PUT /auth_clientid/{clientid})
 	UpdateClientid(ctx context.Context, request UpdateClientidRequestObject) (UpdateClientidResponseObject, error)
-	// ListUsername List the user names that have credentials
+	// ListUsername List the usernames that have credentials
 	// (GET /auth_username)
 	ListUsername(ctx context.Context, request ListUsernameRequestObject) (ListUsernameResponseObject, error)
-	// AddUsername Add credentials for a user name
+	// AddUsername Add credentials for a username
 	// (POST /auth_username)
 	AddUsername(ctx context.Context, request AddUsernameRequestObject) (AddUsernameResponseObject, error)
-	// DeleteUsername Delete the credentials of a user name
+	// DeleteUsername Delete the credentials of a username
 	// (DELETE /auth_username/{username})
 	DeleteUsername(ctx context.Context, request DeleteUsernameRequestObject) (DeleteUsernameResponseObject, error)
-	// LookupUsername Show the credentials of a user name
+	// LookupUsername Show the credentials of a username
 	// (GET /auth_username/{username})
 	LookupUsername(ctx context.Context, request LookupUsernameRequestObject) (LookupUsernameResponseObject, error)
-	// UpdateUsername Change the password of a user name
+	// UpdateUsername Change the password of a username
 	// (PUT /auth_username/{username})
 	UpdateUsername(ctx context.Context, request UpdateUsernameRequestObject) (UpdateUsernameResponseObject, error)
 	// ListBanned List the bans
 	// (GET /banned)
 	ListBanned(ctx context.Context, request ListBannedRequestObject) (ListBannedResponseObject, error)
-	// CreateBanned Ban a client id, user name or address
+	// CreateBanned Ban a client ID, username or address
 	// (POST /banned)
 	CreateBanned(ctx context.Context, request CreateBannedRequestObject) (CreateBannedResponseObject, error)
 	// DeleteBanned Lift a ban
@@ -26346,7 +26346,7 @@ type StrictServerInterface interface {
 	// LookupConnections Find a connection in the cluster
 	// (GET /connections/{clientid})
 	LookupConnections(ctx context.Context, request LookupConnectionsRequestObject) (LookupConnectionsResponseObject, error)
-	// CleanAclCache Forget cached access decisions
+	// CleanAclCache Drop cached ACL decisions
 	// (DELETE /connections/{clientid}/acl/{topic})
 	CleanAclCache(ctx context.Context, request CleanAclCacheRequestObject) (CleanAclCacheResponseObject, error)
 	// ListListeners List the listeners of every node
@@ -26364,10 +26364,10 @@ type StrictServerInterface interface {
 	// MqttUnsubscribe Unsubscribe on behalf of a client
 	// (POST /mqtt/unsubscribe)
 	MqttUnsubscribe(ctx context.Context, request MqttUnsubscribeRequestObject) (MqttUnsubscribeResponseObject, error)
-	// ListNodes Show the figures of every node
+	// ListNodes Show the resource usage of every node
 	// (GET /nodes)
 	ListNodes(ctx context.Context, request ListNodesRequestObject) (ListNodesResponseObject, error)
-	// GetNode Show the figures of one node
+	// GetNode Show the resource usage of one node
 	// (GET /nodes/{node})
 	GetNode(ctx context.Context, request GetNodeRequestObject) (GetNodeResponseObject, error)
 	// GetNodeConfigs List the configuration of a node
@@ -28521,352 +28521,358 @@ func (sh *strictHandler) UpdateUser(ctx echo.Context, name Name) error {
 // const string: with thousands of chunks the chained `+` fold is several
 // times slower for the Go compiler than parsing a slice literal.
 var swaggerSpec = []string{
-	"7L1/d9u2kjD8VXC4d0/bXcaSbCdNnbPnXcfJbbM3Tlzbebr3afJIMAlJvKYAhoCs6Ob4u78HA4AESZAi",
-	"JVlOe/VPG1MAZjAA5hcGM1+9gM0SRgkV3Dv56pEveJbEBP59d3SAw3CIk0T+xeezGU6X3ol3miRxFGAR",
-	"Mco937vD8ZxACxKkRHgn3vk/JsvzV5PFu1e/Pj3/5+3g3fXt8v2r4Pj8n3/vv/vHh6fvX/365fyfbw7f",
-	"/fPv3v29bwE6SMnnOeGiHUCcJMMo9E68weHR8dNnnu+FhAfFDmjOSer5HvmSRCkJvRM6j2Pfo3hGvBNP",
-	"SFi+xwUWc+6diHRODEJzMR1C3wIqHzhJLRw8duuV2runUOr31Usw5wuWSuyzf/qeHMBCTSGgMQqmmE7I",
-	"MFmELVHKO7TEiZKFGl7+y8KKxaH+nn00OMUE0yEO4mGAgykpjn/GKCVBadUs9FKCBRneYEpJaUov4Rvq",
-	"oTNogzBSXwqLz70TL4gjQoXcBNnaU5bOcIxuTIeUYM6od+KpL0hMCVLd3gDFqYhi72Tw9OjZ4PjZ4PmP",
-	"vreYsmzoN2HPrEkvSk7DMCWcZ7O3Z+Cm8R9rJh32u9Vjox0v8EROX5/Spv0fkrgtL8rRDElMVm2yV9DG",
-	"sTSVYTrQZ0LEEMfxMGB0HE14sdcvTCD1wzxVXKqHfiYCnbMwGkf4JialnyNBZhyxMTqL51wAqTTE3yUH",
-	"l03hn0Afj8w+fxmmROCIQtMQCyySpcQvooJMSOqjUA/t+d4tkTiZ9gfAKZdD2TK9w7E1ub5377eAcbMU",
-	"hEf/JNWhZ/jLMMHLmOFwqFuYsQf94+dPf3zWDoKehRuA/iMczgjneEJ4cQaffI+ykGgA/z04/PGgf9A/",
-	"GHj3n/KVu0nZbXmpNekRpiF6x0KCeuiSiDQid3LvyC/fcfSGjpm96UMsiIhgQx/2B8+f9H96MjhGg/7J",
-	"4dFJ/9hTuAyN/PEu55RGdCJ5rkiGKYkJ5rLv5eGgN5BoPpXSasklh0i9E+/1+a/of9FLha3vzRMN6wiF",
-	"eMn9wXM0ZfOU++jwKZpFdC4I99FggDgJGA2BMiTlEXCVo4O+OWqSBIpI7QlAFQHkVCIuoqBw9gNLFJwc",
-	"+p7cAQNJk4OnfU//+RT+7v+k/1Z/Hh55vidXdRxy7+THwbPnvjcjM5Yuh4IJHHsnzweHg8HRT4fZ9zmX",
-	"J/3Z4dPnz4+f9zNRX1rttSifpCwgnA/xHY5ieUy9k8Nnh4Pj4/wnBf3oaLD91TC8ZBiwNCWBKDO0Clcp",
-	"cIk9a1jNGnJ6J/F8EtGW3LtAZy28LQTknEh6YFFNCkyljUqNM8fhWZ/DLGvHiNlkHMWkYQi7aTaj2yi4",
-	"ZXMxLBzDGlUN9dDfVHOE0VVCgmgckRDlLZxiKBd8ccSV5MMxTmclOKfwrSrtVFs5Ms8gAgMq7GA94O8r",
-	"WXiOQxKVELh4o7k06qG3ERcIxzE6vXiDgKVGN6SymJLPniI5pMRPSQaOIqr1L0OIGRFTJpWbn19fexnX",
-	"AUx0H8lAsJh6J15Pf+llq10EYq1TJ0BBQeM2wKyvbQAyqrl5MyzDkaoA5S+8dyL/1wa2/D+hXWma9bIm",
-	"mn1bDYopUC2n6QJmzzL/3Q13JsVkAPu7NWl1nxqI+tdeC4BxDCC7kVcenioGK6B2BwM9KlOsGZ4Tzjsf",
-	"CdPJAmI+rYTT5SRU4djLtRKkwKLV9mDsdp4MM9WlbnvAb6uBrbU1ynCbYc1vJFtNuvOyQk8bnP29HVig",
-	"q7KCV1FWm+HtgJ+o1lHYFYt27Kceo+EiEtOh7u1c/03w7LLra+hUj0sRhTBElgVvA7x4f2VBNH7IHAJO",
-	"kvJgczGVswzAz5I5/upGzPx71phzMS0MeQYeNGTcFWjMUufIH6yBLTedJYKzj72TzMdRgBQTTNHp2VsE",
-	"jjS9WTLhaUN79frt6+vXFsCSD84t+LM90MNB3DsRLImCIgbaQbWKcLarKAcl/yythx4wc181j5c1y1Qk",
-	"+FAcUntqarZMmTDGYVTaNCc4SUpHwXiAqnN3jEnqZn9SWVU9bpUENcPWEeFkMWWFgaX6LLm3sU/qTmrZ",
-	"C1XYG/JLr2nYFgKpHkBJC3QDU3owiqQ+3g7YjfF1lFVpgFQBULDT9ISUbdeKBztMQfcMi416J+rvAjrS",
-	"qkLKrGp3sKtW26qzXYAH1k3JP9qk8SUJb+Sv2loyhlprGaHNNmto+OBYsMwey7qs0FDrhnaPqtakux6s",
-	"+1lg9JcVcLoI0iqM6u5ywauyFof52Ya1wmgpmwuygu5ZGzOa+uAYba594w2DmSYNYuQtw2F2aGulLviN",
-	"sjZNNNRHsyd7lABJfatOuLhUs3bCRY9rn/rWW1CrgCvN+hoO4IDMaHsLo5N1vwIF2b7ttDP3s3Ml3eNr",
-	"C6sjZXUvl3G4Yj4GXgdN3rYTV5iJjcDVgUOCIYyUHrcCcN2RdWiBF/ObOOJThNH5r9fXSPtJ67W32Wch",
-	"honqZDsKPgvRM5/t8a+UMXBDXLg7huamfXnw/Ad7+A80bsUu5rQ7w1B9SuB4x/nMae2M7J8KQJIQ1yu9",
-	"xWlB05Z8SY+7yp7RY7bUePWgSg8CNYEibEVj1B9PF1B9s1nVWuV0OsF1ymIXSOuiZYUy24xDF5XThcdG",
-	"WmfZDW48eQVX+FV2UydxTHBwSwTihAq44EtJQKI7uB+XerTVWC+h6ybaggM3PT0zinfy49O+rz9KGN7J",
-	"4dEzSQJ1D9MLU5YkcHNmfcxidvrWxzFLFzgtffzMeN8Cdlz+SYF8Xvw8sHr0yz+pHqXPhzmelV+cyMIv",
-	"tVAOHVDckzAXV0X6ZLNSi8eVA0MOZz5IAY2DW+9kMCh+JIEofgwjrr8X8XX8niFtfksiOknJZ8c3nhQ/",
-	"zm9wcNubRZyXhte/OEHr36pg5zcBmyU1w8FPdePBj64BpcAqrkH5xwrRk/lNSoIaLOQvdUjI31w4pCSu",
-	"HS1uGC2ujpY3PjzKv+oD+KP1BUhcmFYujOyvIKSgab/00TTu37e+nTNGT4EtXWjrybqeM59q4l/c0Hwv",
-	"G/73rx4ORHRHvJMxjjlREVbaJZlFUVj+QykxFpGYojMTOnWRRyxZ8QRD8CJmulrl/t5fA3Dv9OytAv7L",
-	"9fUFOr1444I5FSLZDjwF639+u3aB+cdCbHtWb1+dXrhAxSFOtg3rnNEJe/XSBW4mf9o6vOXVr2+d0Jb8",
-	"c7xtaBeMi0lKakAmkwcAeUnCiLugpfqHrW3IDyZWsenkZa70NQGfsdML9DMWZIGXpfEDtmI7qrAL16i/",
-	"kRv0CvPpDcMVtEPr+zpjvyIxXpIQXWQmV2F09atlkK1FlreL88PzGrrEi9nhbE3kzzHFEzKTKubpxRtQ",
-	"M8/eltnbLGu0LvpKXKBrMktiLEhpfK0zi/zXdaZySQJGNaQSgFT+tC7ulzp8p25o9evaSGcRU8VRs89r",
-	"4Xz+6/X1k6t3NRuGr0ELaW1wdd0GIMpDws/ronsl2CxBFykTLGCxm9BctlkXwG/kZsrYrXvkBbkZyl+r",
-	"g38q6kdJwtuEOv++5jMIb05DMo6UY7jhNYSNU2MUdaat6S8uZe2rB4HMCuty1PvNsoTVLsPgP4E5jlWs",
-	"6lyqxwPfi6NZJP/V7/dB250Q72Rwf29TREd2rYqTzYjj0l9bxQhvKYL1IWOH7a3SMtIwp0s14q1x96hL",
-	"by5wKgzHy/eSItUTnERP5JY+uZPE0hiRcIhFLaWjBOsdIU9TTumID2/SKJzkBz/iQz5PSJp9uCUkwTHw",
-	"hmfSoJe7KGGR3ErFs1ZnrRCSBkROx6OMc6m6JUz++ax//NMhBBgLNtQnVbJcz3y7k1gcFx5POOa/iOJ4",
-	"qFyURYT+ySh0+SJk9xi43Aryzj4L8Q8+fPb8p+d9/DT8o1N30JG6NsD2ZK2ymMM2LCaPLSyco7dZKKN1",
-	"ivKPNaayNRgYxQFJBJN/DZ75XjBPU7nEci05GPiq+RCO+PPnz00svm4w6B8eA9ZalOqNcaLIy6dzEbIF",
-	"HerJ/v5Jic8M5PMKxMMixD6sXv9kUAPZAVoEiQO03M9MvQrw4VYdHGn3JXyOV1Eg208ng1qUWuNUIUcV",
-	"/KAE/nm/DPTp4LAAbypEcmKbGCuhHq5c9v7zfgugBa19jblWobbcbAu+LYDHJYDPXMBqoLWLSLfDITqG",
-	"xVcPc2XgTUQuXI+8KwTc76XtXtr+60nbUrh/rch1StzyEdqL2L2I3YvYbYnY8ind6qV24eVZWRDu77L3",
-	"d9n7u+x/ybvsMtNZ48raqRXsb6P3t9H72+j9bfT+Nnp/G72/jd7fRn+Dt9ElzSd74F60t8xbeUv3uSq8",
-	"n6/3KuIFjkREJ3IjDWNCQQ+7iWgY0Qk8XgggWcoazkd4UtroHAtJHN2RdDjjEwBL6Oc5mZP871Kmm5Mf",
-	"D6VpPCU4UelpTo5+fOZ7ER3H0WQqMvRnOIpv2Bfr7y9De57gfFKfTV/v5OhQfZkBDso/pb4U31fDgArP",
-	"gu2mPhmQdU65lITzLAVT/8j3ik/KtaXdb/Zswqbbyro5vJq7WLbDo6M/7rINnj9vtWy5Z3QjP2hpGoVz",
-	"X0gZYB/+as6DpnuFxnNcR5LPTBHVOIJ7ELiiPOlNG6zjeBuQrkNEiPybf8dbva94wDRq3o8/Hhw/PfdK",
-	"adS8pz8dPB+ce81p1P6g6dXKMo6bl3KFxbtUz+2sJdNf9gv1GAtVv0RuHlM37ZWHvVUA2BpaUZvwpr1q",
-	"tFeN9qrRt6kaqfxXDbdO2e189kjcdd1UbVWf3jd7ZJ9Pyf46w18A93o6qRsX0/3I+gR95Qf1JDwHoD/A",
-	"7wPfy56m5y2yTwZ+9iGR7JsLQoWrufVr1tP43NMCAOtrqWVSpkfxu7s1n+I0p0K/5mfoa7RBG4T+oChS",
-	"kEmbK8rtYl7/hNqyygDSlFP7968mSTgOZxGNuEixYKVs4fBTrihYj/trbmquJPNFOHeLVBOZ5kk+Hq4a",
-	"QVMY/jrlFJy1DJpy263erA6L7qySycTJuLa6Xz+tnIuVFW+9WWW5+XA1+eyDTqZd5J6VbLvtAuzD9h4q",
-	"bK+4gl0CMN3L6PCV7ldw1ytokvPUGXPW0l3l+X9cF/x7++2PZ7+5NsSD6fq0NtN5F41/r9k/gGZf2AaN",
-	"HkGLH8A3udbXcqx6qfzJMfpwGolmh1YHP1Zh/DUYWoM+sedqf1yuVkjUVrSJdDBgnpqtZwI60HmW/81i",
-	"TqEVGWcP664D1XX4qk2Kb37qP/vp+PgnlTINaoR4J96UxDEzKvbAML5MUTHnAupI6UR3Fs5WlN8qbLPS",
-	"XbbNUCXJYHDoBNCeLKsBrSCOIcWKuRdiHFchZee4u9YZ7ppnbg3ffu7NYB5+UyR4ElGVXa+A6+s0ZanZ",
-	"qL2LvJXDRdPdBVLMQ7i2q8LK+9epOlrer1vhxbw+jeWyQIdu70Mxl9/KOmjw/G3Zuv5ZZTKqo3s+W4D3",
-	"VZfkkdvwAMcxWwwxZXQ5Y3ObxLDfvCIF7NSCG6JVpztWqGHB3BZJ6vXWtSmzZrWlymyL47ScsD2DarEm",
-	"VZTJr5ZgKpdaKiDSoVCg1aNlIUXbG6rhElV/dIyjuJygAxhYob9J6nrimWhWBI1cY7lRqo5pFXdcpAzu",
-	"j6veWT38DQ6Nhd48qJEuTys926Jl+D3u/ZsFnlISDuVYmK8agMgvZwqPfv7mxjtRTeR5+A7z79BszgW6",
-	"IYhR+e0E/f5dJrO+89F3hhby31Ey1N6X7z75EBIScVC5uUgjOkEfPRoFtx+9MsKziHNQtDtg/KONsR4A",
-	"zTANsWDpEiU4xTMusV1MmcQN8+8+ZXB1UQK1eK331BmmlAkU6pIKhZW/jYLb4ZzeUrboMCJlYjhmcxpm",
-	"41A25PNgOlQ5UZvG8d4xgaDzgZd1FsN/cLYCAe8lDtGl2mUnCAt0sxQEHcoFl2t1w8LlCYroHY6jEAVT",
-	"nOJAkBR9x76TFlQcCZLiGEkxiL4nXxJpuNMJ+i797geDh2ZWEh2wlbocXLvTfXG8zmPhOCU4XNaN12q5",
-	"HGTO1Lm2C17SJR0jtD31trpImVwqy04W2QTnVDI6lkb/XEUu78O70w/Xv7y/fPN/X7/ysu6AlOPCoZE6",
-	"91IJTPGMCH3xNdQa4tdS+O4lW3AIOiY4mCKpOB6g6ylBIRnjeSwyrkEEbK1RHqquah2yhRp5dOBJu9c7",
-	"8T7PSWoFRGvAvseDKZlhhQGMnamrs4hGs/lMGRXLxC6weO97X55M2BM92FsY6973hkrFLc/mAk8IovPZ",
-	"DUlfoD6wvRsSswWaEUzRoBbHRNmHLhRXoSRBym9aLS7iY1/KiSkWQMtbsgSs6IQjwXwkmQzCHI2kWZ3T",
-	"EdhOXkkIsm2X6zHmCM8i+pbQieRUOcqK18NuUJm5GxGMwnrYUbgZdF4F/Zukx2gxZSMU8QPggnJwNCUp",
-	"QSw1LiJ5sOrWDfPCov0lJWPvxPu3Xl5tvqd+5b2XmP4t0sw9e7xWwQnS0evqWVHoo4SkAaHiSUgk3wgR",
-	"owF5gVK8QDzGfEo4wilBAt8SKlcwkSYUG6NI1FDSeja3PjHVWGXU3+EZMSnJpTiES+AaNPT7oQ1Q0Nyo",
-	"hAILCZJjv0Cj/x6hGZb7HKjFUjT69+M+bG5d/N/li3KhqrT/9VHNrd4Sq1AvZiSYGiplefvXB54poI5t",
-	"Br+hcRQLkrbdafkG89HoP0eIC7zkKvM7RzyaUB+N/m2U6Ymjfz88qmMopo7A+pPLVe/y/KQx0URZ6w3b",
-	"+uAh314ZshRdOmOfdYznBh+5EbVa7CZ5DcIS1vq43suuPGGUKx//SxxeGOGsb2IEUfktrGoCPaM+6gMD",
-	"XZ2mhYvvmU69ao9ahb/tOKaLnFg77ptN9684iucpUUQpiSKUaSxS6zB2xPeD/o8/yHWbYqWKgOWHJI3l",
-	"b89/AF3wJQ4vc7XNIqggX0QviXHkJKWtpa+cfda4OO8EC0FSOYP/Z2nznnMbODYrC5dyutKa+Z+r9+9g",
-	"Nn/NLOyOW6Nkn6+ckt2+xh5bOUahQ40JtnKQQodG02XlUI5utbZL28Fsq6Xdjr8k4znHsZIChT2Y9ydU",
-	"Kr2/e2+oihbQDpJPLbdOgOMYLTBHqYRFQl+9IpZnRGUvBaVSm2CjF4ilvvwisfGlmhAZsGN1KIE5ggmg",
-	"dNVA2dg3BPbkO/aWwDvM1buyK4Xcs9OvWeSxpwzFABxRtvARZ/K4TCV3CDCVgk5VvgT9dQoN4URcEpEu",
-	"n5yONZstvbdUzwCQYGiBIznNMZO63JQgSr4IJE/1LAFFrsDnay0VmMc7Jv4KToRuXKjoaGjBiawOtYZ0",
-	"281dOnZli3PlMIUOxRNidrhlmrbZ3R/UiEjOz0eqgo2vinuxVJe58dV2hUOgTauIZ7W3UciIYqqcpHdq",
-	"B18z9hanE9K4NlXcNUNHr6mIxBJdM4bUMG3PqfYnZKw+lr1TiTRFA3QevTTYnWO61AKSd0RSYiW7G/HD",
-	"22HHGJrJXkoEoJjBZdA4ZTNFTq0rPf65umbsKmaLNZfuOpoRNhfrrVgYhbCRcJpGd6q6XDRTO+pDybfT",
-	"+sSXnUItzpjVwX3GCt6jNjM9S0korVEcK+PCaFwsVTpWadV/++23J3b14+rSj15iHgXokuB49l8fYVFT",
-	"wsUTOILpR29kSlOdXrzJTqqPSt2kVYgkJVMWI6mgF7pmySSyAYo7qTLrnFgwC0iCeal2UpKyhKQiUuui",
-	"/AGl/r7HyR1JI7G0SU2ZiAJpvSxwqt+xgUMcgkwiSZ7YsQJ+7rxzwJGbigs8S1bJzbcswLHc0aqXiIlr",
-	"3ra18rsHHodsJqZbjpANPkec3fyDBOBuO00iJ810lm/HdEzZMcdPzf4LoTWbA89BQCMhy14/MdV+vlEP",
-	"J1Hv7mjkozucQn5TrtQijAIWM/oCcZYDClkwn8ktJq0/IllzcAs/SHVDngUwvh2olOirjVk9ad9Yj4o8",
-	"boImquy3m6ZOumXh/BVzm0ZfzLPGFwjfQCY6liI6j2PwfHJE5drLeYxZOoMAqIiKZ5D2fR7rx5XKqK16",
-	"O816VbezvoavevaImEorToAPKGYTFFGLiDeMxQQrO8pFmVdE4CiuUsa8fXCg0oZoTYfqFcFhHFHSPF/9",
-	"VuKBSGFvKD3VDKZvthhMNIOXz69mk71P3ylNWaLGKHk/hhi7JlLkC3DvN7d8PUvE8m1kAgJPk8TJJB59",
-	"2R5qbdZbkqtsFxXJVLu7SuB1O9foLzFoGzgMIzlHHF9YEFw5ck7RDQYzEfNbAsln1O0PpnwhbS8WhxyR",
-	"LzgQ8RL44ozMbkjK88sMoypNMVhfpZXnrd3yqjJHly1iKnQ4ftLVOdbgk3ATJlklek+zSsIJVjWwpUFh",
-	"riPW4KNOh+VZs5dytehRrknM6zbE60CBxXHc4vDLHXT/yaUTm5XXklOvu59Z4jgMlQEOl2MakxlOfld4",
-	"fwJvwxgH5Ou9xgwW3n0thGFfSloABYzeZRdysXzIeaxDVeuS+MjuT+4wNOdynJeY6iyHrzxA5UM+2EtM",
-	"31yYii2fckxfsnDp4G28y8WTa30oCS+wSw/Q8X7WP1aAoSSU/DeHg9MUL7Uy1sJFOyHnsl1FdwTwepBP",
-	"tZPQrN/BX16Ay0nzjAVJCZhTk+iOULA7RtkDmtE3yELaih99ulse1gw2IJ3JEAXVSWRVQcdB4VTl0gD3",
-	"SJV+edmfDlZFIVnHCi+egn6lGt+XEno0930vkkvd8t4uGuQ0DTANkU7YYXiQsiudhoLJBtKMwAfV6t5K",
-	"BVKJj1AI5gJP2q4RR3I0LKKbmIB5sZpPZwtRJG+RYBYVsjnkyNXvC3342il4kpyh3k+rVLwrAQ8KTGvJ",
-	"D5XdkqWorFDsPc3MK7FgKMFRyn20mLLYsT0pWQyThWOUd2SBTLjfCzRhxowbsTiUPUYFIZzkCTMrW0F3",
-	"cJiNKQENwAlGI9YJTFJLk0ZQ5mN7WPWAmsjWFY5LYGVic0XohPNQqs4fVl8bZ34A6PDClhBoMSVUquwT",
-	"fCcFCSUNoKLQ8nFVJawdB9J4g1ukuIt0qy6rbU5gBYFkI3yqpXUU/oLVY5p65DtskCvBIMimlVujNaYQ",
-	"6Vzn0ICAbQeShUD/orKpwl7zy6qYM1DNVWgXV4FdyjxroSJLBAy4evRfU6Fcc2UBa2LfzKWYdeGEFtMo",
-	"Jlm5fSmLuUOH2WJoWFW5wQKLZOki5DLJThJM/kUGI+KIJyQWKI5uiXL1a//qIkrdJ6rjKp4xekdSQUIF",
-	"+gTx6J8qmxmUNPBRqAPj4dssiuNIW2bd1tMigIrBq1lg/ah1G6p2PtqjqNtF8I79mr8DVue3uiELbyfr",
-	"3CI5A869Awgj6Iugr8tXUniFuYKORpbclxMKdFBVraeXVUrA8ws4A6/TGNMJ0nnjCH+B+hBo6DTlq6a7",
-	"lcqgAkX9YA5aQmo0UivrQYMjKuLS9oV2burmqRIaRuG3UcIRDuRcUTqPCXcPZqVZKI/2N0ISBL/J82kd",
-	"zRn+oq7qnj19evTUCt7tuwhXePj6gAtkZ4hwKF/j6IsKm+Mq7I6XdIpITNlcoDptoukqPNOqWUikZg3i",
-	"N0s/Ubkig3QUcJsFl4PIem/vvvFgrmEumIoDtHdct4WxM2BUkJS63Agu2Efnv77hYTKCww8q3tHBwI1o",
-	"nj6jugA673RM7kh8go7kNjeD+ehY/imHHfjoqfz304N+YUL2ZI5ck0lJcDcMnGuvCm5kNXkgAmYE7ZNb",
-	"MWq5u6A9vAGvaL26skwGoMuILHBg/FKKx7WGS25FjVqelKjQetT8afgDnl1OaNi8etJ2UisHbTusHLRv",
-	"XjmuRWTb0RpWretQCXF5QNVYyluGI4EEkxpn57FX7oYOI9qhvqtFembh3Rcz5VQUVIiA1mxMNuzGlVWu",
-	"nfKg/5fl/oc8xiBXpHVmnlFb68fhbTa6gObOxVwUBdZqs0Vb3JYUHt+EucOUCtLMkvi2DmHJmAKN3Qrj",
-	"3HW4TrU1pYgV0Qn3UV/y/BmrObrNEqXR1F5lP1cdeNaOa14ma2kajdTMWevSnMClQGjIfanuFC+KXN4H",
-	"uE+HDpJS7fxuclSttq5qmGcPvfe9/Jq1uoYUEfkr7PST7C5Gh9r5uT1Tjc/AX96oH/tVA8bUm3Rf5+bV",
-	"+L46tkGpPJ/DLsyylFG2OFi5razifhU95fnz50d6TW7klCWrlAuzNNdnJvTjBh5PsFT4iMScoJFdktJt",
-	"V1sVBCtclHFhK25yQwh8W9Cyy6oWFB+sTMDUlRz5aGRKbmb/XnDrn/DvUoXGEWhoxVqR7slUC2k2On11",
-	"a8U4yuctm469Nr61LWzalfdDBRXXSX0LWTbKxJJfEb4jKZ4QHem8YCgkQTTDsfK65JH4Hz+G//nx48HH",
-	"j+HXw/u/uEiSW5EOSAGOIcqveNPgo9Hf//73vz85P3/y6hX65ZeT8/OTq6tRFfTX4/snCrT+H1L/Oyn8",
-	"z4nWOaRbd6kr8nt13uAKw2hOIzAIBv3D4xM0UtnbR01E+f1v5z9/qkEhK3mZXxpjumzB4nTXqxjz6Uo2",
-	"pxu/YhA/Url0ht2X1byVAtJHN8vsWVH9NfOzY2sWcnSni/HpIQo0BB8GDaV+EFGk72LQ0cHhi+J7VxgR",
-	"BDtH/4VCJlz3lXMxPVDJKbK0FDWX/hzFREiIRtEJcgm6hvwFv9pBXr+wci8TCNsGkCao8tkXLdC1oHLi",
-	"0jA0RK7znW4BminkeZAluqpV60F/pgzZ6azQDItgKueeqt8xGs/jGEGmLBRGPMBpWGMetUSsNkiviJhu",
-	"ZqKjdd6x5SaQszKvtZB1CwJykoGzCApSbAL1M+P9hk33K7tCfTRrZSV3gejecCVomqobgxusmOBg6xMc",
-	"NExwsP0JHtafJwnx0J4fPDVCNyTAc06QMC8IIJsduvjw8vL1242xqT1EJWwWU8aJBprF6QdsZkXpb4hJ",
-	"88Ifbn3hDxsW/nDLC18/t4pXSz0JUQYx3wymKctcDbRQv+ST5OqqkrIF+h6jCZ5PyA+bwHZT9rxCU8kd",
-	"15+q9q7A08oGEp9+uP6lnV+uAzj3DAugap0+7cDo8tjq4ah681DVbt6/e3d69rcMJAg8wzg203HKaKyD",
-	"AVxj0aV+I7kFJNxUL+OwBcKTQDTsKAnw9dn1NjdVXsK8Ae6rN1cPC9pNXwfYDUmsi7I3TPXizbufL1//",
-	"us15mqrvNbNUEK8utjZHqEV+YIqlV8B9eGnv2Zz9w5lB8+xdpvxdh/lshkkDsd24bA6yhtJFcJvTWVq8",
-	"TYQ+e39+sStKAy6NpHZiswWgtcQuANyc2pAauEkqXXx4+fbN1S9FmWBfkRsBsQU8WqIQUQQttwCxcW0L",
-	"QLeztgC0dm0LANXlnfFxjP5y9ferkb6F3wyHlARN5+vy9dmujpfEpHEFXLhsDrKW/ja4zY9WSuJmOr/d",
-	"HZ3jVXR+u3U6x010frstOjdMqxLCwMb6luM2optMr2ZehXNbgPXCHF9tK0U6LZUyu+dUbERt3iSer7Yq",
-	"nvPU4U0i4+rDy6uzyzcvXz+o0MhxaY3GFgSHnTy9budVAW/hTEHe9vp1/vBuuyttp4mvoS+A3D6Fiwnq",
-	"62jsAr42lcsPVR13EZV7goIL3+Fhd/i2HU7nWo+w03Fb6151ekHrfJV1XsNaH57T1eZyiLkcVmVHUp2n",
-	"x+WSafSf1Hk1ahwNDS6BZsO93rZuMIHrDNU6i7LevnObYbUWU4P5UmNkNJoDdTp6gyZdo+/WqaD1CqFb",
-	"b6tTseoVHrde4lAhShLeLWFXCMN6+dQoQ+r4fBNDXsEyXREChXtm5/Xu8VHz9S5HRwcqQfDRwaDxnhdS",
-	"gIx8lS9EpQWuXvsCD+09yuVrb9eXr71v9fK192iXr71HuXztSYna2+Xlq4K4s8tXCW7Q2+Xlq4K4s8tX",
-	"Ce6w961cvipsvoXLV4XJLi9fFcSdXb72HuHytfeIl6+9nV6+9qQi8+B3rj2tlz/03V9Pi+1dXPn1ctug",
-	"t+MrPxv0jq78etre2cVNX88YUA9+yddTBlbv8S/5DCY7vOQzIHdwydfT5mfvG7jky3DZ5SVfBnQXl3w9",
-	"bYX3dnnVlQF9xKuunvIa9B7/qstgssOrLgNyB1ddClTce/yrLoPJDq+6DMgdXHX1HuGqq/dtXXX1lGvs",
-	"gW+5eoX6uw9/tdMzLr8Hv9XplWoL7+5KpeTnK7jgHDu8tAGrKn3VmGgQeDViqV7dcmtFdYpiPZ93s+M6",
-	"CVXPx9zspo4DNyg3NSpIrWrmOhOV0+jeXo7tXbUfHFp+s0lVb/WUjFiXy6BsVtd6BJ2Ou1r3mtMLVuuT",
-	"cbpO6jxbdT4ml3PC4Wh2uHgdvlfXRYGd625F7kRdPiUSPHtjtqVUil1Sh+xTL24/9aJ+XP9AGRjfkcWp",
-	"SvC11bTX30iK9ywpdfWKTf2GBENzTtD34KXMH08OfniBJoSSFAvIk0aoRtv9QPlhcnTXrNcHXTh7wxwF",
-	"qkT2110kL5AsAkpXOHIr4Ox7q/RlWQUMR+aybtzKfcw0OnWzOMvLr5eSkmU169tmYcuS9j3QTDRGdTP5",
-	"KyTAcWxa/YN6uFwUMTP1jNukwXOkZsuvaOvfDecZ3tqlUGA4HKyWWjjMGj/t0rp14xn+MhyHToLFBJlP",
-	"zE4vr3MKweFnCaHuDAuKqkPBBI5rn87bNO98iwHjz7n7vmbT4dtk1nl0HUGvxBDf4UhLk4qQShKS6kwc",
-	"Uk/A/LY+JQYM5qboteyoks+5u397KoZ9bM2BM6cjO1P5CSht2eIOywpLNGkp1eUoUbWt9sJCYtK9OJhy",
-	"bP/Uii/buWMeiC/nSNXNyEphUZzPLP+hRWqKbSFsoNah+85dEcmUUy7lgc1LJruTvch+qrqxgwCdUxnm",
-	"A7VafgXYufhu2hgAdbTplNpcs7t3UImwXWpz1faThiYZJW9fLgOavx9n8NplSYFe7XKkQNO6DCk/4/mE",
-	"FPKjjGMs0A3hUUgKhqydLKWIs/fe5YacqxB3c5MRYoHtOhzstmWhjVeMEiiiYcmSKhOe0yeQbMcYD7rs",
-	"ipSiebmRMUkJDaxUPJeHg95AHoOn5Tw3l7//v96n/+wd/KczvU2WedehgToTpV2yBTc4CclqoehJXhxG",
-	"pWpdlcVqFtUNDTVncDBVpVdNMZ4awYldCWTllEw2t6b+5UxOeKLYqcTN9+oTMlXKN7tcKboQEIjSrPrm",
-	"ONKFOU2ltarGC0GgZ86C8oP+j1CRtloW2keD/nNpFVarQlsbddD/0R/0n3+qUMK5WbNZnuv61tbEr2X/",
-	"T3lAy2rLzjT0rQm6aavMvrrs6dvMPN9oYirOXcqF3rI0XV1y8Bx4U5bpW7JEXGAaZsdMWV46Q7g7d3FN",
-	"3vFLvMizx5thSNg5qbiqx5I1WEWw/yP78friWzVOIDvf8jLPIQ0Dg9tNTEmUqglxkw/fmksZmZqEfcKZ",
-	"4tnyrZi89VUyF7o4azXprNU0hNSJN6nyXvtooX+khIQqTZkq5SxydUaKKClbbjCvSbxcXyoyq3WdqPTO",
-	"oBoN3RqRpf+3quNo2hen7xtKOjeDupFxV4kqpETXMeTeiTcVIvHKG+EtviFx7malYY2bNcHLOMuTZ0as",
-	"jHZNvmSJojVH8iFXIVX0R5E77fRnxgsj9610zIerhJ1y5Rf6j3HMiWt/Zalhm7QgSBRrNFIVT+HKLDmb",
-	"4SecSHEhIJAwiYK8hliL4ia/Ml6TMvfzHMeRWEpKSv0jCkghQfVKipha5065qROj6JqnZXslEzeuMsWY",
-	"M2pZBzhOCQ6Xplx9ixy3ZnzXlr4kHNauDPoXtpBSWW14H2VXZYilyLo5Q3Lvhi4P12oLRIE+MwXFi5Z2",
-	"2ISuW5HoSxpJldZHg8GhXdpAl5fnhMsTL39+Kv++w3Gkt5ClT/T9weDQHwyettQoFEpam/YyFAHy+/EY",
-	"stGary9xeK1S+Mq5sLkg26hVAQM9SpmKDPLGJmhXFlHCVHXXhrwTU8toXMOXa0nlvSt3667cZi8N5Eqt",
-	"OmjbdVrH7bp30+7dtC437Y68tcV9YlWk1z+0dMtkre9970pJvm0IGz3Uo4gbC7azhJcW78DGteiH3RTZ",
-	"LJilCC/w0pHVd4EjEdGJXFJTy6b5chIyZ/veTURDXX27hFO8wEuORjELcDzKymWY9YTPYIDOmCDVZb33",
-	"y0WctlWIKSV4jTJMOkrSlNpoRRtC4elntz5fkihdDqGY8J1Lob5SMRI5q9BLj9hcSBSV0ZnzgTWu6wol",
-	"p1phHdFxHE2motPWKZVOatnny9Deq506Giw7dZrBGnbqYj8K5u17qs1ivZXs0q0LEbvK+WKZnFYgCiRo",
-	"l5Q/67tuLZZ21U2KpUwM+6oevAKnyGSga16uRS8didL+K6xaYZtVtoFfZc2OU1DkT0XOUzxo9ukurKxT",
-	"5hTqJDQX59CVIk2FjgXmKIgZJyEkFqAIU6QGliJKGfYdSovkJUJWXihpnC8VCHXzVf7Y4MZstUXrS36Y",
-	"Od/Y+VerhK3ewj32zVqHygPZyE6nzWFfvabdatUBO7FDzS3WWakqZFZ+paP0s0HN8JcWgHw0jSbTJwss",
-	"SIpmOL1dA6qJDq6bXfUB83qzy+A4p1aBspWpsbkgtcsGbhSUssXaM1LDu+eTDb6NiWhNq3YqWkVfdyLZ",
-	"8M6pmMG3OpFEmmJcyGO4ak6gb2odU9/a5Cdl0xlbeDROvhmLrZBmfsOSRj5zZad80W3XnX8OzD1tB6gt",
-	"TVK5sNNVs7yBImACXoetPccMVtMkLUhbnGL7peToe6jkL2WiqQpMQzSOYkHSHzabfNs1bsZh+2ThU5zW",
-	"i5wr+LWQ4ohvhQ4arJscDqDbmLh+pFwz1VcRFxENhL5TUwRfd7IalHN6bkCbT7DeDXhgjJSyXlORZyUJ",
-	"1CQm6ll3idIFargYT5VBuM+u6yw1bueGTVdSSQoqREUTK6lMDglR4eOf6jR+HZS2XeujfZDcJrdUrtjG",
-	"2nk2pK0bPG+yDractM7a8r3dWQ293VsNvR1ZDb1dWw29h7Uaeju0GnoPazX0dmY19HKW33tMq8HG4/Gt",
-	"BiPDejtUqHuPpVD3vgmFuvetKdQ9pWT0dqxQG7CPoFD3dqdQ974RhbrnUKh7RYW5V9aSy79XOGg9VytR",
-	"ukANF+OpMgj32XWdpcbt3LDpStK6IF0rSkpJm3ArkXD5UZ/WIIjnHJaWwJOAYkh+OqebarudYls0tia2",
-	"xf0KyB6vYcruGK21JvztBP+sIFBtkEkDnaoBIvqHlgEiWWs5pDkvLWKb20YZbBRe/NAhw5pJtogmyqbu",
-	"XAqLHWwlusYa73FCbEoIbGcrdD1Yeus0Nf+V8S3EjZokANY9uQkllTi4KJQP5g4jz0PSIQm6tducQfgf",
-	"aEjG7oS9V+q5DOSe0+9dTDhTnmXDnP15Nk6705/BhVctwAQ+0OiLu1i+CbjhEQ0IGvz0Y/9Jf/CkP0Af",
-	"rs+cakX1QH/Ig8a3yGM2XP7qurtW/EMW4ljy5UQzokkCQUgCp8JHMU4nhAtVrX8cpdx6CzM6QiFecn/w",
-	"HE3ZXOpoh0/RLKJSU/DRYGCyv5QfO37//fcfP4b/qTr/8P/Bv/UA+q9sEP23Hsj5OPIDVy+3K0tgcp2U",
-	"on1TQiD62X6EEEr2zUWKBUvd73HWyo8CGDjXgJP0GrtSitQkaCkHiDcNLIGf5TVrt/w+r0iKLk/52iaO",
-	"MXP4Rbsc65EvMxjI/z3FfLq9JWzAVOUamqeRWF7Js2ke080iarL1VKJr4Fckx/cRUw8HQ8ynNwynITJJ",
-	"Ag7QaZLEUYCVPYlTkj25ESbqErgBRE9iDgxeIwcPtO59D+cjVBF5E4LRrLMhsTHCFFkdMtROL97YSGW4",
-	"r4XTvYoqZG4vcu4XBqhsjF6f/4r+Fx0d9H15Rt/igCwiOkGY8oXEIMqeM/8HqAH/gcIIxyQQPlpMo2Aq",
-	"5YrlSkbf267nu6Ohbo3+C0H30Q8HH+lHegqPmjIgcgAlqiLBSTz24W3vhKi1ypqNvn5UushH7wT9fnBw",
-	"8MlHH0ErkR++foRnyx89+RFeLqt/gvH00bu/H/nmrU/h+bqZwf9cvX+H1E5Fo48eu/3ojXxYQMeDJvnZ",
-	"ftGkUAQMAxYSic+7+9EBKr7ikqB+ub6+QE/7ffVMUXbQzl/Z5+Dg4H70AmHzmFkqA1EcQ0xRWHzuDOMc",
-	"Hx46xpGzzp4Wf/QkHnLt/0Nilq2fXPsYzPzsCmGKOcLZe2zZIBIcsQX1UUjSvOAAPNtmlMBS/gd6X93F",
-	"5s03RwFO0yX8HjWfBrn7YE4v5a5uOLbwmZrsc4ZxmAGzw6PmHExJcAu1J7gp6iJN7IhODtDoy5NYb/cn",
-	"WeKQEeJ4ydFCHjaEs1WD3ALhCxth7ptDaqGhjqw6AmHDHBiNl2pz6Z1z3D9GJOYEAB9Isp6icURxrC5s",
-	"JA7qpgzHcliVjjbBYnqAlGqDIv2WVpk08JhmyuIQpXihxiD8hURnCSgmJA0IFU9CIneFRDUwYM17/RsW",
-	"LiXclGC4bYIDsphiIYHD1jhjVMhBrpcJAbodoCy0EXrD2YPnyaOvchtmr+YVnSRxPs/lTPSLZtVLsAm8",
-	"P36hl+GGianWjSnxrV6LiPIDdA6mvSnBqDPxKtZ3IwUVrGRKUDShUnLBLN+noVyFsdog/MSuPu/DFiF+",
-	"RgCY+PfH/f4PPjLySzsUOEpSAin3vh/0f/zBhzwDXP7x/AcdvwlPCmEbAW9TRFZp+szrbU0KqS6hUaaT",
-	"y2MbzfTvEPYPxVN4KdPiRwqZGgJC1YsgJXu90wQHU/Lk8KAPKm8kYgJviDV/v3x9dQ1H9u7Ielly4h0d",
-	"9A8G8M4oIRQnkf50pFTLKcjenvzPxJX87x3kpJkRMWWhD9tTM9A0YZxAHmUcTIEcPuIJiYW+xoRjYjEe",
-	"zVBeQFO9tLlsCkOu6snEmAu551TVJAVXnbqIG/BKdhz3+2j0EofoUu1uUD+lwgNn+U0oaRNxcRrHp0kE",
-	"rjaeMMqVsnHY7+tbUaGzRVt8oPcProQ/+YJnSax63B0dyLM+xHE8BCq6jQ3TpVduD1oPWCLts/clkTu5",
-	"TuXi+9qI2wPZ+rhf+2wwI0LvA8VzMWVp9E8Sqk7Hqzu9Y+KvbE5Vh8OfVne4Zuwc06XOJQKm+lNF+uZ+",
-	"soPEC/z7sxlOl3o5s8OnD03EMxZs7IaT373TizdS77TEQb6Uv3/1zL6USqtKkynNzcoSg39kyuRPP7++",
-	"1udFLkMS9e6OetaecnbmyiMuT+7Fm+84ekPHDPUQzEJyD3lWDVPz8rSYh/3+fRF3KzHX754aOxNApWny",
-	"KYadonJbSPL18pSRzgOuMk3mrDbFEVcvVFUgNAtJ/cFSQ2/3bGXotj9eqssaJ8xKtbk/ZeVTpsiap8rX",
-	"TrLsjGW5Pzc5ZmYHNZ401arpwJlhrDOnsO+hn4lA5yyMxhG+ie1Z8YQE0TiCzR4+/AnsfZVg7tc4iNLo",
-	"oCZBHKIMtBip2k8JVnpyJMXhMZgZNbciSu1ThouyL+SIIVvQGrlpHQ25HEbLq32WkTfpUZVmbWtsAS5C",
-	"OvIFu886orc2ce6eLWQHCG+dJdir1o4nFJMkujlEcdQuLOJM3TU+JG9IknrZ/Jt2aqg4HWVn8xppLMfZ",
-	"niDWWLUTwbLxWuptsj9hmSdUvXzLfaC/w1M11/mzHBb22bM/tzyBOlNTUSqrjdR89pKkVhqr7tYhK6Lb",
-	"8hy1PEG+lzDufI6ZuyHVsfHLCepVpknlF1GJgSg5QJcFEalyLA3JF4laOELfc6Zs3B/yMaIQ3I34VmU5",
-	"KZ7M0zA8TRKdXI5wYa68uh1JHIaSrgd6kDYHs9yleDwbVWJV4uC+6NqXvPp+G+xFI9ZhDh1wP02SK1XE",
-	"oAUTaXFMX+Lw0hBwZ3yn/7wV37mKFe88Hhy1av8WpxOiGNthq5lnnr2dcUPZ/KgNtd4SHOrItLbs8wxe",
-	"sJc81O3YZ8BC4J2D/qGfZxldg7+aDW1x14v3V03sVZ93FxMoc9988IfivalKbKf0nAJnbKfm9L7iJInC",
-	"e8WuYyJIfTZiHHOW8diUSBYrGbTy+WBTcq/IbF+RWDHbbtYKILUlcyUkcVvuZpq2527vb11s7ZWUW38y",
-	"teghGcEr2HlrMYK259wsrXXOX71++/r6tfukDw6Pjp8+qxzofJSHVqZCRkEy1NogcDVk9ChVArOQ7aLT",
-	"MX3L2O08eeyTGgMWbQ+r1bqTNvI+faeSgOytGvdpvJqyxYOeRWvl2hg1NWexMMrubJu58x1bIntwXS3C",
-	"+tFHCgG4oFM5fMoGDaNiOJZ7wWnLtDzAH5IQC7LpAd7AHpoDAl1NIkevTmdZJ22/15bRpgwoR6cb8ttU",
-	"GPYm0L+UCQQbeAsm0Jrmj7WHbQvow2pWbJlBjlNcZtYFOLswhjKu2qhfgRk0Fyoy0+m1egfZ8ymzQ1eA",
-	"mc/wLbFTV5+gSEDAERIkjiG2KSuwkOAIosnSaDIVZf5vClCg12nK0pHU5UYmahS9YwLBGRy9QIIxNMN0",
-	"icZ6J2dRTYc/OdxcczGFPbepo2supkMI9eri6qp0uve9uyOifhjDweownrtfe6ZrBxA/mBPNTLkTfR5Z",
-	"cuyFwHr6c4mHk+AWYYhTrIZMWsxcHseHc2RlW2qlK0vVtS56sioHtuLLssbPGbiaUpFz+014Fo7yOqi6",
-	"eUEJ2zKUHGFgsjbGTzeXNUUO7uVB/zn7biWFhurNi3pmM6kr+xvkgai3JBHoZmkK1qgSLIWRRlAUBqNx",
-	"9AXyK4cQ+06RSfCisl1mNYMP0BWE4OpsmQ3jSnEWMxyS8AVE1UJs4CLiNYFJZ2Zma7FaxyVmtRjwPiKg",
-	"EI6X7xIwGqf4jtg6jMWWbOm4rWv0ukvAl0xMs6BeFUVMnyi/lVpKHdVbVpKy677sji+bINwUWjPb+f4+",
-	"DcPC9u6ibLXUX/TwD6LH7O3Wvd2a260ZJzkNw4LNo566ZqeuFf9Yqdx0YDC2wG2+4qoRqr2v5l9r3XZp",
-	"ZkV2zl7U5YjFYbr59zKdYk0f/f4ebJunSt90gQCzDpddFqPl2VpDNjfeKV2Dn0IrshFHfMoW8FxMvZ/O",
-	"X6OWJDNlxn29e8USbgC+8ZNh0IMHwP+yeincKW1h11sSZSuSJNu9a977fCMnQV3/bOskbF+BLRXZ3euu",
-	"e931IaWsvlURtkjbjNlsVX1dxXRKCqyd6qFWdGfOxyavkBlp216hbNyOXqEPeWqKvVdoF14ha5f8Ob1C",
-	"uQ9+m16hdfb3aRgWtvf2haorPc5esu4l6+69Qtmp++N4hcyR7n01/3o8r9A67EU5Ej7YuZ26aPyZTrH3",
-	"Cn3jXqFuZ+tP5hVaS7EEr9A3fjIKaeH2XqENd/2/gFdonZOgvELbOgl7r9Bed/1zeoW+DfW1vVfoBlOd",
-	"lNgps19iaqUsiahU0gNygC7ZQif0Kjt/fMQZCiTxgrmI7gikheSIkghCWNkdSWOcIMpSSJkItWde6OyR",
-	"kpbKuUAoqAhgtx+gU/UrSxFkiczSI1MmEEZ0Lo199XBJN7ghMVuggZ8lE3va76PRGyokF4p1dKzbj/RS",
-	"EaQrgxtKDGsL1doNAcNtpk/Jl7BVOgfdvH2wqKIIpD13MDmzNmNYyX8N19cNLqRm0Ftm/bQoN2bPNT5g",
-	"Uq16nu9BLkU5Cb2ZTrxBv9/ve76ntuGJN/DunekbMkh5FKPC3k5cpr88XH4UfVZqPHhK5+FohkUABbZN",
-	"uTJsMqVQ8kWgs/fv3r0+u/bRnIooRiP4H4S8j1kKKa1eoMWUST4RZAXJuFA5L3XibLmSWXJGPCNohPkI",
-	"Qm5HiykbodQ8xpINIMn3AXodTJn+ohUZUMZGUTLEYZgSzkGvYpSgNxd3xxKhNxd3z5D+0UeUoRSkh/ZD",
-	"ys4aeZ1XEdig3GQ6GdQLlRhERehDtlPO0I1K0joF8YRG//vkJaZPXtOQhCdI7jEHf1OP5DMOt1EsvyoZ",
-	"rzdUl3h+d8dO7KidejfYcFKdJ9NtEnIf1Zlrmio+InKzhXsl8k+pRL7E1L5H9K0bB6nLKH6xSs7kKmSX",
-	"gP+iECru4lWB9LkcKoT9u891WQqVQTnkkEnlgTJGlQufwaoXAWrgoc7G3WUueKEYoff1o7eYso/eCfro",
-	"ffno3VcfBFSANLwJOD48bInzDQ6HmG8DZR999DBXf9IouG2aRAZ1xRw2Fvpq5UPb7Oh9XUxZo68c5DGk",
-	"NlS83jciUqWTZqmyPyDfs5SUB+htNBaQchhkezFPInj1wfWoXPB1rvA1bYCFZOirLQDMH8wL8hLTv0U0",
-	"hDG39ZBZLU0HmVjssH/OvJd/NfJPHlV1Tnch5IrbcnXuFs2i/qJ4lGV0Ye6deH/5ivl91cgqA3GIN5Og",
-	"xiXetmBbWa4dqClYn33yUrmMfTSHwkeq1oPKMGHSvkNWWm0f6bp8YDypknImGS2fsgVX75Uh66y2oKz6",
-	"dnW+Fo3h9lwh+ZTb+UJ0+zWyWyrc9wkuC1ePuraKM5/0OzjDGzhJss3S7CVRzWrSV+aD5CdTOzlg00ok",
-	"bVeI2wGyQp+b20sn0Q0jfK12iCBfRC+JcUTXnUdl+Ca9rT/YajJbg9OKTNdgwbKFZBwjm+oj8MwwSnTx",
-	"flPTRzGNnWfB/ploBvSYCbAnxJCnDdOyWnfwNZgO/+psyey87TAlay1aHuUVuawLAzayp0si0ojcSSVC",
-	"ftG1J7oyqVvKFnSoCbIZk6KMz4Ppf1MG5X9cLKsArJFlHW+VZQVwUTdMFmEpOst53X4NiVj0VRVkWmFj",
-	"E0zqoxElCznSyGTbikP1J0vRyFwDWj9mn16gKY7HcMmlkrcM+j+uSt2ShaGyOCyEzSxSRieqEpXq6Ujw",
-	"4nD9Ah0uFuEur+7L3tVsLTr5i6u9OmRrUdM2+TO2ZRPnOHWbwd4a3lvDGyX3qgQc2AX0dpUextrPKxJ9",
-	"WdxXEC5Mzpei37h6vitOYxtgc8KYbyD9SsDoOJrU291XRAh4hwDqa4ApuiFITdHEbEHBRCnr0znlTs31",
-	"NI7PNJxtqaE4jocW7m10UbvLmuWZzCz2VnQl7QpQZq7WvbZM05ndan1N1l7JFUqfbtZzKrDFcfKz+gsT",
-	"pQlVyrIUf4YNtJsaLWZCX3GSrNQNx2MSCIQF1N9UPrN5ehfdEWl5Qm1wbql2Romzy6aqahSqyPYtgUuM",
-	"vJxuZs2OI1H7NhfwXSc769ZysyqSrZGetdSxgyYHHbcd3tk0u86z2mt3e+1uRcAoRlxJ/7wkcAd+vr4G",
-	"V2T4xV27SofT3PEE25VuHAOtStiagWuWCiARljuWBgXtjSr86jW4Mx2QlgXG5gFmUFeTUYSprq35Jw6V",
-	"PbNI9QeKly2tcKuLIrsPpJ89SPAkouqQthjEat1J5Gmg++DbglpslqJ0NVnkotl6rX/lFBQ2+Cql2DTd",
-	"LEK3CNNyA1vTti+orM86NKbVnVVxttb23ME8C9BKvmB0TjjHE9K7KDTafvRxide3zOh2FjOug38pEQuW",
-	"3lr7Md+OENFn2wjJ/CaO+JRwKLWyiOIYGDlJOeAvTOZvE6B8ncf7StHBER4LnQDcgictiZiM1bkQ0oji",
-	"9Y8nlTGi79UKQdFzGprLNFc9iL9FwS2bW9x+59mxSlz8ViHUlZG7uu2rM626PIu4plcWqtqKzWaq6uBw",
-	"Lf7rWqzVMTv2gSazz1+e4CR6IggXJ3fV+zY3iDqOq08Bwugqqyt9Vjj6a8UKSCSG+nqs4wTVUa5etpWG",
-	"XD9fdav3ZrDS3slgcLjha7SGV+NlFouFHTXNKFpMo2AqzSmtc79jAgFEyegK1axqM/9toMtumb3pYkRd",
-	"1dRqrzU8sjkZ9pFNFhf8a0RDyf/yfRjRB9M8qwvZQSdbyfWcw9cxPSvQ4Kwy9504Zh36WQ8Hce+rYEkU",
-	"NOpqr1KWKFUtwMGUZEqYdtre6KiQkAQRL1oTwFrgFdkXHIh4icQ04ggg6iRSD6BmncUE09MgPpPIbsCD",
-	"VpvUMJEtMatAYj3EQTwEIre6Di912etgq7gPSydEmF2MVfagbNs+kDpWvvMtLdoGuti/H53eDeAQC+dl",
-	"bwWSkztti+1sW42RfMsCX+NBfGta5D5ElhCqYiL1K9eU4Ni8AiPc7YLLxtleDHUB+VbOsbzHmnfA+Sz2",
-	"GkfZ3ZURt/YGOKfe+p6u2NpHjbpG1rAmwNoeKD+3+Xa3XFdv7Zk9vDIxk7pM0ODUZ3MqxSPiEQ2ITkqF",
-	"U1F4DPHCLAGeQTFNHC/wkqMkJZxQ4T6jp3F8rmFv7ZDiOB5aE2p1TO0+ax5UM4/9MS1nndKErT2khnLr",
-	"H1F7+VYcUt2s5ogWB8oP6ZXAIuJCzyLBwS0RiIMnk4YoJQGJ7uAF089EIKvxzsyB2WchelqJr6+y+IrE",
-	"0Z2SrHJZwJuMBFMH2mj9iumMQBMewX2YOeVKyzfmHZvN8BNOpPIsVXjVgY9eoKyILkFiAUkmKCEhCdH3",
-	"g/6PPxygN3DrFipcpNamuDmf4TgmAC0SHH1mqgAkCHyuX2BBIjywIkYpETii8AKWE/Eid2WoH6RNg5cx",
-	"w3J5ZuyOcLSQ6sQCcz3OAXpD73AchTpTr1Q0wlS93hqnbJaJmBdIKkBoMHhqDBgKDC4mYwdbO/8sxIVe",
-	"iA0DSuSiDvWidokncfbTlSFvcDiElepUF7Laq71loomx1Ye39gy7UqRCiW4U6DDzS8LnsXBJgD6cq8VU",
-	"8kIokg77MtzHuHzblSkz2XZh3CWGixbEGXzhze90/cHg6VoCr7CVVyVEKIiFUoCKk0uUpWIJWi4RNQV6",
-	"V5mzqIcMVc4zmnTw9ucHbINJuTiVI7tDDqnhBqAFztLsBQ7V5pFQq7lkaSsAwf8SzglYYBufC21BxUgN",
-	"CzM6RqYm1GsZp2FoskLFQofUgP6g/s58iSUFQmLnZ9qIvvMt+B19lRcakgk67ocXU8bzgoUc4QVevsjV",
-	"AX1StaA32scB+i2KwwCnodIxRn/hU5yS3iRl86SnMB5BFxzHbCE7nClt4LBSJNFEryp8fFtjMHOPOAKd",
-	"w603ZIdpK5pDtlSddYdqTy0zsx/MJVonLaK+d3uZmpHI6BMPEuxapEJ3utXSaz067XWOvc7h5ZKWUXRD",
-	"4NmkVW1nHQ3kcDMthFvsqoWY41Xu5hqsWRexB2nWRrJcWfpj4giYWiHfqwdxo4k2ccCKkHfBXqGtbF/a",
-	"z2kLeX+p7etc5Of2s1OOKxcBePftNtn7DiiXY6WiWkPiWrhEHM1wPGbpjNSI3Q+Ub1XwWlTrLHpdfdtz",
-	"f2smDy8fS5uj6/T2Qm0v1Dxrw34zYm1OOwq2OW0Wba4z7RRuxYGaxZtNuWtjzT6UMKCKxjXXQ+dkxtIl",
-	"lCshX4S6p8VoTiPhQw0FHwnMb7mPTDemHbqlePXsKqk5kVYkuHHZtsulpTKZbO2CKSNGq6sl1Vo9jMg/",
-	"DFM2F11HMZ3WvKHah625bqfgJRWpv53aNDcX1Zuv8VYKGtXcSZkB2mXlAnS/4y2voHx1AFIcRtngg4Fk",
-	"Di0mZbbjpnPLx8mneAmf7InpLzu7UVNor0jndaqTndsZvaDjqJzCK09KM1PcMqLoZikIf4zcXu/UFn/U",
-	"zF4wXMtcCgp0a3VRTu+v6ljvGZzN4Laf5StLkbWSAbTI8FVJgdWc34uq/F45r9sRN9h+FhP0/bW+a5ar",
-	"FOA45ln5WF0vYVTKIDFCgrGDHx6JeeT5VR6dhxiCDAOWphBN3IWrOHqv9zRgHE1eU5Eu9xrW6mQteO1E",
-	"LVVl5bBRWSkvcztW9ZfiObd1l/8DLOHEY7dbSuHCsxdThvu1dU827eE1OHJz7ppaOA002DE7XpGj5pSj",
-	"USHbwsgv5FwF23LnypjKWpOz1DU5qr/TDDfWZlgjzY2r97eZ68bCdL357bPe7LPedMl649DPd5jzxt64",
-	"KxLfuOVkQxoc16GvyYVTRGOThDiNsnWLeXHK0miTJDk6/kUJIbb4k+TI2bVYNV7fTZ4ut5Wsj5iuxxyV",
-	"zjl7Kh33mXe2mnnHZeFsIelOZdnW1PO3k47HgU2nnDyM6iTtD5fFpo4zl1LarJldIRqjSKiClhnTbkyw",
-	"sHM2CA/ad8UIHybXw1o8rqbrPuvDw2V9gNO8da5Xs5Cb8r22qSA6sDh3PogH43F1zpC131fbTKzprfVj",
-	"qXL2c+5Hczrncq/7U/BStzV4kSHBnhOtfA2OH+IleGkF12FCsSMpQRME9ztx5zPx3fKZTZ6MGzaz4sX4",
-	"Y3Ga/EX6N8Bnur5kL3Rqb9Vlr9f3r9Xz1+p4+y/VC8uzDgNpfr9eGn7zB+wFL9ou+UsSzycRHWZ3O+rv",
-	"emvtEi/ULuUI88whSMIDNDIXBCM0w+mtiti5Jcs8qZXtPXyhCkuJqeRdUjeC2Ht0MxfAUzgBvqSwaWBK",
-	"jxHVcwFIbXY1v9rKU1Pf4iV+caXbXt6Xeq2hTdnk2l/du5khN5Es6s2lWvoNC6w4brFLi7kOXyzxC/nr",
-	"MCUxg5sX1412Bebub7J99031JUlkD8WoFlMWkyzDBQ6Uo1+xnyirq0JCdEPGLFWKls6ODJkxpB5l8vGN",
-	"WSoH0e+JTIEVrMurFPnPOBKPdBn+CGxs8yvx4m5a41a8ZoAOaTYsskGUCt9atg0nimvPbX8pvr8Ur7sU",
-	"16xvU9lTvBhfs5Sfe/O2uhjvKpuq9+U17KDmyvwxZVnNNbhCqSFGlimppaz/R7P1LzSa34Stb9Gsva1v",
-	"Oq2tAe+9iS5voiar0w1gNs2GboAk23vrqruNboB8eOshoZ6VdSN7YU909xZ+btr3JEOsLzGoHIiCNNYU",
-	"hGOP45TgcDnUmrFOOx0Bk+BWcehyYmp1l1u09yPKBY5jEkrOs4I5HaCXTExRkpJx9IVwH42A06unP/Lf",
-	"w5EPLgWBbwl9hMtgHF4YKfoH8A3I7aA3cbs737z5Pm32thWzK/DdGzXMednr5oqWKrbmDXC+rOvrXlrp",
-	"kus0NGEKit9UL35teC7OaUiRnaW2paTIgdbTNGPafD4pCRh1zsMBa0WxkxWpUPRwdh6UlQnP1poTZXwe",
-	"TJsn1SojynH/eOPU56plUZ54fod0580Sb063JfMkRhV5VxAVDyn3du0nArL9kWSZWugO0qzYYS/Pti/P",
-	"WPIY4qy4rlsWaJqdVJwEdLtCrUY0WCxoG5JNuUdq5lQD9IHreWWlLjaWBDphVdMTYtUgz5IFHHbK4pDv",
-	"3wRs5PIxpP3TPgiwN1d7P1LWq0MuTtVl/w4gdxsZKjr9RtnO29BxxPMd3N1zZDpvIfbfwsOKNDEUsHxM",
-	"2bddh/xnk20Z719IV1gJ9i+yYRSJbzTYX5P7jxjorxega5C/6baGE1wTa+8Fr0b3Z6eBbp2XOdZuI2bW",
-	"KaA/h+hkW1Yk/5VNgV06xyWQeu3wZzyfEKs8CppGk+mTBRYkVTFu31pkbc6aYF6Pedtm7wND5E6sBjp1",
-	"UJJ0+3/5ULJCUGmVn+RZnDbnKHqTrcFPZM9eM/PQg9fF1uZPuQ37dAXVVlsx+sDv1WtZjZUeu57lvKcq",
-	"zd3YFHMwlfwlD4K6UKa6g/0Wcm+obmKoFhbmT2utlrdfB5O10LVzDYlk/4i9ZLza9HRz6QLFNzVjS/t7",
-	"DXZtj7ANg7aEkcXjC6SxTdsqzXZp3xYI0MLIPY3j6jK3MXW5EVTfoM2r0qkUVuK3SEw3yHL6WDawGrW4",
-	"D4eSCq3TpbYbaB072Rpqbyy3ZJ/6UDkN6C2w0lZrvTljbWtcr0RkBT918NKzKgEfSinuFrEKvCmiVs76",
-	"ugLHeYjpFgscdw0VtfusmT7ezGN/8BtiRZ0p5DePF7WXb8V5bo4MLQ7UNjD04bOt5+UQ2lmfBZNT2qB/",
-	"InvTyUguTY78burMI1p3HStcOGtbNBYFkh325lvOhhQF81Jb5swaNqS30HqvYew1WsGBVKsaBlRb6+Hh",
-	"LCaNz1fgGQ0vyCXvUDVENV8hn+c4Vs8wJ9EdoYiLNKKTF2iRlwxNCRz3GRbBlIQH6LUUAKoSFR7LQUYa",
-	"PFQqt6uiYhQTHMqGPMZ8iiIaxPOQhCdZlx7WseP6738//CseoRsGRSQwRaMeHjWaYzX20pq8RJe/3qa9",
-	"04FHFDrocjr2t+E0Ep0Hgk5r6ENAwb0VVL4yLHIhXJDSazMip83TiRP1XGWUKyM5is9YN4HwTc4Kam2t",
-	"rKrTxEkrG7DdLP798K+r56HHe2jmamlu7UPZCtcegU6BK/mbVcuZUbV3gnKGXLzASx/sQLr80yt7a4eo",
-	"PaK61znqbB9wtu2AM7fat4Wos7YBZ9uJLeseVvawRcFyTXKL4WRQrz4KpuSOpKsTx9YocusGej2M87p7",
-	"7NY+bOshw7Yi+jAcobh2bVlCWydy9+CsnZUE3DAoy0fjGEu9gEch0WUBa+S/jjHZlmhuHeeUt17TSayj",
-	"nfYnsjH6yekl3jgCKl+8VWeyJsrJHmDr4U278CJvN5TpBeJTnMo5FO6leF5YEbxEWZ3Pv0Dz3iRl86Q3",
-	"+lPbJxtFJj2mkbJWsNE+zuiBL8pr1JQtBRt1ijPaYkjRxtFEOzNrHiSKaCsWjiO05xuxdlzBDhsG6OzD",
-	"cnYalrOzYJxuPGeTaJv1YmzychU7M6XmvKlExTuofQz6GJ5wH1HgIVL/4XzB0tCtlXzgxbz6G+oKGYqt",
-	"dATVeo0DLLHeH1y5bedpJJZwynA4i6gkjHfy+ye57xzHGtqguV5zc5DVHtjgitsM2HhgoVGNAWUGyM+h",
-	"2Zctz1L75MGMO7MH27GzEjaEq7E0Oz1oTkMyjmiWKoZRYrQwsWCZTaGrwIzmZgydCAeRLxEXui8ECutX",
-	"ZiqvWeVsnqUECwLLuWGy3QBGAhJ3SbHr6tZei39HFoD7QxWbtbDrOJl9Jt19Jt1SgpuWXFQdScgonrHR",
-	"FVx0/WKzJTZrb2A7T8z7q0ZGa+XIdZ3nMi8uQtk6M7YzwjTzWM/33Ax0ZcYYNfmvsue94vMxEWQVxz/D",
-	"lDKBVGO1vCNwdY3Uv30rE1iGuTTM4Mw5HD6vYCTNvjs+psCzbb3bVfNpzSXt5vvsWbtlLq/01luPuazH",
-	"VOz1tpjKq9dvX1+/rmEr0r4yPYrMozhaM/NYkRxLDwWUaI2ZaV3KeVUaa/1sV224moOPeL5X5RiNbKym",
-	"wsV7Gi+VuoknHAVQCf0FwrBTUIWVaqMUHpNFHEUTyqCwT42m28TLVIWJTXnZ5uUiumqwrm7t2Zqc7zWe",
-	"8AdTYS30Os5mr8LuVdg1VVjgGjkXYePHUWftzbwi7aFL7FRLPzSqtUVou1Fr27H66trlfANWz3ctJ0nv",
-	"DP+t+roMyupqAdqGSEwjjsx6nKDTizfo++f95/0fpMzI5oW+HzzvPz/6QYqAeRp7J15PLQKwcL0xnBW/",
-	"caxC/mecxHeEywGA9Z94pxdv4Nay5KuUG6l0iWUFgagydPYw0MEx0Fk5NtbqYxdSrvYsRNiqvr51Bc9S",
-	"iJ61hssCgBxjlf3DJoDH7l68tKiM8ds00o8i4fG39lDfkJSDIQK3Qvr23Br10oT2l4e7mN/EEZ9GdOJn",
-	"Y8H7CirNLOuLNdg54RxP3MOVKztY3fI3jhWVJSE0LzFrdckLy7qWVBVBLSCmC236neOH7BXIY0Vc20EX",
-	"zlGKVSgJHhM9WSiCUNxZVm2Y6mCXOJI6Fo5xOiscBvjgmrMduT3DSwhA0JvR6v8SUwoionK3mLMNPcic",
-	"KzYvj7pZgQP0KjvqGZtgNLZ3uT2SC1DuQG4zmuKwjvmmJCRURDiGLXX+6/V1Fr1+SxKBbpaFR6KFlL2w",
-	"2vDF+AjspclH9krMPIxwTAIpN9QdwzqSixxQNuTzYDoEKdUmo7v7/bgco2qslAZflaj9/v8PAAD//w==",
+	"7P17d9u2ljAOfxUszpmVZEbRxXbS1O+a9Y7jpK3nxIkbO0/nPE0eCSZhiccUwBCQZTXL3/23sAGQIAlS",
+	"pG5Oe/RPG1MA9sZt37H3N89n05hRQgX3jr955B5P44jAv+8OuzgIhjiO5V98Np3iZOEdeydxHIU+FiGj",
+	"3Ot4dziaEWhB/IQI79g7/+d4cf5mPH//5tcX53/cDt5f3S4+vPGPzv/4R//9Pz+9+PDm1/vzP84O3v/x",
+	"D+/hoWMB6ibk64xw0QwgjuNhGHjH3uDg8OjFS6/jBYT7+Q5oxknidTxyH4cJCbxjOouijkfxlHjHnpCw",
+	"Oh4XWMy4dyySGTEIzcRkCH1zqHziJLFw8NitV2jvnkKh3zcvxpzPWSKxT//Z8eQAFmoKAY2RP8F0TIbx",
+	"PGiIUtahIU6UzNXw8l8WViwK9Pf0o8EpIpgOsR8NfexPSH78U0Yp8Qu7ZqGXECzI8BpTSgpTeg3fUA+d",
+	"QhuEkfqS23zuHXt+FBIq5CFI956yZIojdG06JARzRr1jT31BYkKQ6nYGK05FGHnHgxeHLwdHLwevfuh4",
+	"8wlLhz4LemZPemF8EgQJ4TydvT0D9xr/uWbS4rxbPdY68QKP5fT1La07/wGJmtKiDM2ARGTZIXsDbRxb",
+	"UxqmxfqMiRjiKBr6jN6EY57v9QsTSP0wSxSV6qGfiUDnLAhvQnwdkcLPoSBTjtgNOo1mXMBSaYi/Swou",
+	"m8I/YX08Mv16P0yIwCGFpgEWWMQLiV9IBRmTpIMCPbTX8W6JxMm07wKlXAxly+QOR9bk+t5DpwGM64Ug",
+	"PPyDlIee4vthjBcRw8FQtzBjD/pHr1788LIZBD0LNwD9RzCcEs7xmPD8DL50PMoCogH89+Dgh26/2+8O",
+	"vIcv2c5dJ+y2uNV66RGmAXrPAoJ66CMRSUju5NmRX55wdEZvmH3oAyyICOFAH/QHr573f3w+OEKD/vHB",
+	"4XH/yFO4DA3/8T7OKA3pWNJcEQ8TEhHMZd+PB4PeQKL5QnKrBZcUIvGOvbfnv6L/Ra8Vth1vFmtYhyjA",
+	"C94ZvEITNkt4Bx28QNOQzgThHTQYIE58RgNYGZLwEKjKYbdvrppcArVIzReAqgWQUwm5CP3c3fctVnB8",
+	"0PHkCRjINem+6Hv6zxfwd/9H/bf68+DQ63hyV28C7h3/MHj5quNNyZQli6FgAkfe8avBwWBw+ONB+n3G",
+	"5U1/efDi1aujV/2U1Rd2e6WVjxPmE86H+A6Hkbym3vHBy4PB0VH2k4J+eDjY/G4YWjL0WZIQXxQJWomq",
+	"5KjEnjQsJw3ZesfRbBzShtQ7t86aeVsIyDmRpGutmmSYShqVEmeGw8s+h1lWjhGx8U0YkZoh7KbpjG5D",
+	"/5bNxDB3DStENdRDf1fNEUaXMfHDm5AEKGvhZEMZ44tCrjgfjnAyLcA5gW9lbqfaypF5ChEIUO4E6wF/",
+	"X0rCMxzisIDAxZmm0qiH3oVcIBxF6OTiDAFJDa9JaTMlnT1BckiJn+IMHIVUy19mIaZETJgUbn5+e+Wl",
+	"VAcw0X0kAcFi4h17Pf2ll+52Hoi1T60A+TmJ2wCzvjYByKim5vWwDEUqA5S/8N6x/F8T2PL/hLZd07SX",
+	"NdH023JQTIFqOE0XMHuW2e9uuFPJJn04342XVvepgKh/7TUAGEUAst3yystTxmAJ1PZgoEdpihXDc8J5",
+	"6ythOllAzKelcNrchDIce7uWghRYNDoejN3O4mEqulQdD/htObCVjkYRbj2s2bUkq3F7WpbraYOzvzcD",
+	"C+uqtOBlK6vV8GbAj1XrMGiLRTPyU43RcB6KyVD3du7/Oni2OfUV61SNSx6FIECWBm8DvPhwaUE0dsgM",
+	"Ao7j4mAzMZGz9MHOkhr+qkZM7XvWmDMxyQ15ChY0ZMwV6IYlzpE/WQNbZjqLBacfe8epjSMHKSKYopPT",
+	"dwgMafqwpMzThvbm7bu3V28tgAUbnJvxp2egh/2odyxYHPp5DLSBatnC2aaiDJT8s7AfesDUfFU/Xtos",
+	"FZHgQ35IbampODLFhTEGo8KhOcZxXLgKxgJUnrtjTFI1++PSrupxy0tQMWzVIhzPJyw3sBSfJfU2+knV",
+	"TS1aoXJnQ37p1Q3bgCFVAyhIgW5gSg5GoZTHmwG7NraOoigNkEoAcnqanpDS7RrRYIcq6J5hvlHvWP2d",
+	"Q0dqVUipVc0udllrW3a3c/BAuynYR+skvjjmtfRVa0tGUWvMI7TaZg0NHxwblupjaZclEmrV0O5R1Z60",
+	"l4N1PwuM/rIEThtGWoZRPl0ueGXS4lA/m5BWGC1hM0GWrHvaxoymPjhGm2nbeM1gpkkNG3nHcJBe2kqu",
+	"C3ajtE3dGuqr2ZM9CoCkvFXFXFyiWTPmose1b33jI6hFwKVqfQUFcEBmtLmG0Uq7X4KCbN902qn52bmT",
+	"7vG1htVyZXUvl3K4ZD4GXgtJ3tYTl6iJtcDVhUOCIYyUHLcEcNWVdUiBF7PrKOQThNH5r1dXSNtJq6W3",
+	"6VchhrHqZBsKvgrRM5/t8S+VMnBNXLg7huamfXHw7Ad7+E80akQuZrQ9wVB9CuB4y/nMaOWM7J9yQOIA",
+	"Vwu9+WlB04Z0SY+7TJ/RYzaUePWgSg4CMYEibEVjVF9PF1Dt2SxLrXI6reA6ebELpOVoWSLM1uPQRuR0",
+	"4bGW1Fk0gxtLXs4Ufpl66iSOMfZviUCcUAEOvoT4JLwD/7iUo63GegtdnmgLDnh6emYU7/iHF/2O/ihh",
+	"eMcHhy/lEig/TC9IWByD58z6mMbs9K2PNyyZ46Tw8SvjfQvYUfEnBfJV/vPA6tEv/qR6FD4fZHiWfnEi",
+	"C79UQjlwQHFPwjiu8uuTzkptHlcGDDmc+SAZNPZvvePBIP+R+CL/MQi5/p7H1/F7irT5LQ7pOCFfHd94",
+	"nP84u8b+bW8acl4YXv/iBK1/K4OdXftsGlcMBz9VjQc/ugaUDCu/B8UfS4sez64T4ldgIX+pQkL+5sIh",
+	"IVHlaFHNaFF5tKzxwWH2VV/AH6wvsMS5aWXMyP4KTAqa9gsfTeP+Q2PvnFF6cmTpQmtPlnvOfKqIf3FD",
+	"63jp8L9/87AvwjviHd/giBMVYaVNkmkUhWU/lBxjHooJOjWhUxdZxJIVTzAEK2Iqq5X8950VAPdOTt8p",
+	"4L9cXV2gk4szF8yJEPFm4ClY//PblQvMP+di07N69+bkwgUqCnC8aVjnjI7Zm9cucFP508bhLS5/feeE",
+	"tuBfo01Du2BcjBNSATIebwHkRxKE3AUt0T9s7EB+MrGKdTcvNaWvCPiUnVygn7Egc7wojO+zJcdRhV24",
+	"Rv2NXKM3mE+uGS6hHVjfVxn7DYnwggToIlW5cqOrXy2FbKVleTc/PzivWJdoPj2Yroj8OaZ4TKZSxDy5",
+	"OAMx8/RdkbxN00aroq/YBboi0zjCghTG1zKzyH5dZSofic+ohlQAkMifVsX9ow7fqRpa/boy0mnEVH7U",
+	"9PNKOJ//enX1/PJ9xYHhK6yF1Da4crcBiOKQ8POq6F4KNo3RRcIE81nkXmgu26wK4DdyPWHs1j3ynFwP",
+	"5a/lwb/k5aM45k1CnX9f8RmEN6MBuQmVYbjmNYSNU20UdSqt6S8uYe2bB4HMCuti1Pv1ooDVLsPgv4A6",
+	"jlWs6kyKx4OOF4XTUP6r3++DtDsm3vHg4cFeER3ZtSxONl0cl/zaKEZ4QxGs24wdto9Kw0jDbF3KEW+1",
+	"p0c5vbnAiTAULztLaqme4zh8Lo/08Z1cLI0RCYZYVK50GGN9IuRtylY65MPrJAzG2cUP+ZDPYpKkH24J",
+	"iXEEtOGlVOjlKYpZKI9S/q5VaSuEJD6R0/Eo41yKbjGTf77sH/14AAHGgg31TZUk1zPf7iQWR7nHE475",
+	"z8MoGioTZR6hPxiFLvdCdo+Ayi1Z3ulXIf7Jhy9f/fiqj18Ef/bVHbRcXRtg82Utk5iDJiQmiy3M3aN3",
+	"aSijdYuyjxWqsjUYKMU+iQWTfw1edjx/liRyi+VeclDwVfMhXPFXr16ZWHzdYNA/OAKsNSvVB+NYLS+f",
+	"zETA5nSoJ/v7F8U+U5CvShAP8hD7sHv940EFZAdo4ccO0PI8M/UqoANedTCkPRTwOVq2Aul5Oh5UotQY",
+	"p9JylMEPCuBf9YtAXwwOcvAmQsTHtoqxFOrB0m3vv+o3AJqT2leYaxlqw8M255sCeFQA+NIFrAJas4h0",
+	"OxyiZVh8+TKXBl6H5YJ75H0u4H7Pbffc9l+P2xbC/StZrpPjFq/QnsXuWeyexW6KxRZv6Uad2rmXZ0VG",
+	"uPdl733Ze1/2v6Qvu0h0VnBZO6WCvTd6743ee6P33ui9N3rvjd57o/fe6O/QG12QfNIH7nl9y7yVt2Sf",
+	"y9z7+WqrIp7jUIR0LA/SMCIU5LDrkAYhHcPjBR+SpaxgfIQnpbXGsYBE4R1JhlM+BrCEfp2RGcn+LmS6",
+	"Of7hQKrGE4JjlZ7m+PCHlx0vpDdROJ6IFP0pDqNrdm/9fT+05wnGJ/XZ9PWODw/UlyngoOxT6kv+fTUM",
+	"qPDM6W7qkwFZZZRLSDBLUzD1Dzte/km51rT79ZZNOHQb2TeHVXMX23ZwePjn3bbBq1eNti2zjK5lBy1M",
+	"I3fvcykD7MtfznlQ51eovcdVS/KVqUU1huAeBK4oS3rdAWs53hpL1yIiRP7Nn/BG7yu2mEbN++GH7tGL",
+	"c6+QRs178WP31eDcq0+j9idNr1bkcdy8lMtt3kf13M7aMv1lv1GPsVHVW+SmMVXTXnrZGwWArSAVNQlv",
+	"2otGe9FoLxp9n6KRyn9V43VKvfPpI3GXu6ncqjq9b/rIPpuS/XWK7wH36nVSHhfT/dD6BH3lB/UkPAOg",
+	"P8Dvg46XPk3PWqSfDPz0QyzJNxeECldz69e0p7G5JzkA1tdCy7i4Hvnv7tZ8gpNsFfoVP0NfIw3aIPQH",
+	"tSI5nrS+oNws5vUvKC2rDCB1ObV//2aShONgGtKQiwQLVsgWDj9lgoL1uL/CU3MpiS/CmVmknMg0S/Kx",
+	"vWoEdWH4q5RTcNYyqMttt/ywOjS601ImEyfh2uh5/bJ0LlZWvNVmlebmw+Xks1udTLPIPSvZdtMN2Ift",
+	"bStsL7+DbQIw3dvosJXud3DXO2iS81Qpc9bWXWb5f1wO/r3+9ufT31wHYmuyPq3MdN5G4t9L9luQ7HPH",
+	"oNYiaNED+Cb3+kqOVc2VvzhGH05CUW/QamHHyo2/AkGrkSf2VO3PS9VyidryOpEOBsxSs/VMQAc6T/O/",
+	"WcQpsCLj7GHddaDaDl/WSfH1j/2XPx4d/ahSpkGNEO/Ym5AoYkbEHhjClwoq5l5AHSmd6M7C2YryW4Zt",
+	"WrrL1hnKSzIYHDgBNF+W5YCWLI5ZiiVzz8U4LkPKznF3pTPc1c/cGr753OvBbP9QxHgcUpVdL4fr2yRh",
+	"iTmovYuslcNE094Eks9DuLKpwsr716o6WtavXeHFrD6NZbJAB27rQz6X39I6aPD8bdG4/llpMqqjez4b",
+	"gPdNl+SRx7CLo4jNh5gyupiymb3EcN68/ArYqQXXRKtKdiythgVzU0tSLbeuvDIrVlsqzTY/TsMJ2zMo",
+	"F2tSRZk65RJMxVJLOURaFAq0ejQspGhbQzVcouqP3uAwKiboAAKW62+Suh57JpoVQSPXWG6UymNaxR3n",
+	"CQP/cdk6q4e/xoHR0OsHNdzlRalnU7QMvce9f7PAU0qCoRwL82UDEPnlVOHRz97ceMeqibwPTzB/gqYz",
+	"LtA1QYzKb8fo9ycpz3rSQU/MWsh/h/FQW1+efOlASEjIQeTmIgnpGH32aOjffvaKCE9DzkHQboHxDzbG",
+	"egA0xTTAgiULFOMET7nEdj5hEjfMn3xJ4eqiBGrzGp+pU0wpEyjQJRVyO38b+rfDGb2lbN5iRMrE8IbN",
+	"aJCOQ9mQz/zJUOVErRvHe88Egs5dL+0shv/kbAkC3mscoI/qlB0jLND1QhB0IDdc7tU1CxbHKKR3OAoD",
+	"5E9wgn1BEvSEPZEaVBQKkuAISTaInpL7WCrudIyeJE+eGTw0sZLogK7U5uLanR7y47UeC0cJwcGiarxG",
+	"2+VY5lSca7rhBVnSMULTW2+Li5TJrbL0ZJFOcEYloWNJ+Mey5fI+vT/5dPXLh49n//ftGy/tDkg5HA61",
+	"q/MghcAET4nQjq+hlhC/FcJ3P7I5RzFJkJQZu+hqQlBAbvAsEpJgjLLIdFXakM3VQKOuJ9Vc79j7OiOJ",
+	"Ff+s4XQ87k/IFCuAMF4qnU5DGk5nU6VDLGK7nuJDx7t/PmbP9WDvYKyHjjdUEm0R+Qs8JojOptck6SA4",
+	"WfL4Y4EGXfSOzUmCYG04mhJM0aAS51iphy6Ul6EoUZDftFScx8/2yYkJFnCpb8kCXZOI0TFHgnWQpDEI",
+	"czSSWnW2rkB1skJCkGy7WI4xQ3ga0neEjiWhylBWpB4Og0rMXULw7I0hNScXZxKzavBhsB4CvAxdHjbZ",
+	"UuIwmk/YqIvO4NgZMIiEYkISNCEJQSwxViN516r2EvPcRv4tITfesfdvvawAfU/9ynuvMf17qOl9+p6t",
+	"hCRkqNcFtc7edORd8QkVzwMiSUmAGPUJ4D3FIMxKTRAleI54hPmE8IoVtR7Qrb6oaqwixu/xlJjk5JIx",
+	"gju4Ag39kmgNFDRdKqDAAoLk2F00+u8RLM01gVVhCSJUrZw88/9+1IcjT+7xNI6cBioX1kolWB3rTBUu",
+	"EBT1jAYwd4NOk/mvDjyVSh0HDX5DN2EkJElrfdbQ6D9HKCFTLHV6SAjPEQ/HVEmAo38bpSJkbhMODqvo",
+	"jqk2sPpsMwG9OGHz3K0CtPXQbXXokJTPRXd0Wj/rYht48ohq0bliB9z4SlCro/ogu/KYUa78AK9xcGEY",
+	"uPbWCKJyYFgVB3pGxNT3B7o61Q8XITSdeuUelUpB03FMFzmxZuQ4ne5POIxmCVGLUmCoKJVqJJ8wusbT",
+	"Qf+HZ4pBKFH56aD/6hkIia9x8DGT56xVFORe9OIIh871s8X3pVNOG+cnG2MhSCLR/n+WmO85995xQFmw",
+	"kHOUas7/XH54D7P5KVW9W56HguK+dEp2+wpFbekYuQ4VutnSQXIdanWapUM5ulUqNU0Hs9WZZsf8I7mZ",
+	"cRwpTpA7g1l/QqV4/Lt3RlUYgbacfGl4dLQCg+ZYilL/BJ9wRz0xFvAz5soFN9L62aiLThDg8VyipM6e",
+	"lJm5FCJCgwUo/fY1A3P2OLuTHA7pe/aOwIvN5ce07ZI5p6vLvCCdGCZaoAmW9wZFgEYHcSZv0USi6mMq",
+	"uZ+qlBlISj6BRnBRPhKRLJ6f3GiSW3ifqZ4NIMHQHIeSh96whKhKK3LN5GWfxqLrFWh+paoDs3nPxE9g",
+	"dGhHnPKGiQYEyupQqXg3PfOF21jUUJcOk+uQvzjm4FuqbJND/0mNiOT8OkhVvOmoYmAs0WVxOkiVVWUx",
+	"SXIaWcjTit0oYERRXE6SOwKn+YqxdzgZk9odKs9AU3v0lopQLNAVY0gN0/YSGz4Qyd6JRJqiAToPXxvs",
+	"zjFdaJbJWyIpsZLdDW/izbBjDE1lL8UfUMTAhXSTsKlaTi09Pf7tumLsMmLzFbfuKpwSNhOr7VgQBnCQ",
+	"cJKEd6omXThVJ+pTwSLU+N4XTUkNbprVwX3TcjanJjM9TUggNVcccYQTkspgLEFgky/s+m+//fbcrplc",
+	"3vrRa8xDH30kOJr+12fY1IRw8RyuYPLZG5mCVicXZ+lN7aBCN6k2gkqUsAhJkT3XNU1BkQ6QP0mlWWeL",
+	"BbOA1Jkf1UmKE0lCRKj2RZkMCv07Hid3JAnFwl5qykToS3VmjhP9+g04KoSmhHJ5IscOdDKTnwOOPFRc",
+	"4Gm8jIe+Yz6O5IlWvUREXPO29ZffPbBOpDMx3TKEbPAZ4uxaShwSzEkcOtdM5wZ3TMcUK3P8VG/rkJuc",
+	"Uvau51hFwyyLFkQxQTMakASNejgOe3eHIy0qYeSziFFDigj2J5mk00Un6XMKlQEhYP5sSqgADKTMMSXA",
+	"jzia4DtixBF5U0BZd+BYWH2t++ol6RhtUy2ee7ljVUrcveLOVU2fCBQX5i1EOgHRkvP8RMN783Kyi85u",
+	"UAiGOnwNWe9YgugsijqpfZPKQ4PU4MAHblgyhbirkIqXkG1+Fuk3nUpPLltZzYaX74P2/hdR/m1CwFpo",
+	"mTMljoRKOIG14NeMRQQrdc21im+IwGFUXkXz9sKBU5MFrruebwgOopCS+onrtxrbXhP7FOo5p8A75lzC",
+	"jFPA2UQrTuaH5L0SwSWOjJIPNxDsV7cm2U48dOpbvp3GYvEuNJGJJ3HspDuPvn9b36TV9uYyPVf59ao8",
+	"bwXwup1r9NcYJBkcBKGcLI4uLAiurD0n6BpTKQaqaE3lkTKWMWPz5IjcY19qenLJbkISBdxwAS2FdVVE",
+	"v737vLFDQJUJaXNMTLkQx0+6VMjmCKxcoBCcdlMsJyCVdzOM/D3GqmS31GSMq2QF+us0nZ7W2kuXMzVl",
+	"JMW86rC89RVUHEUNKIQ8XQ9fShmJmpwN8OFpDKY4/l3h+wVsHTfYJ98eNEZwImpdVyHIwzeh0s4EwrBD",
+	"YO6AAsrg39AyoF2KxjJwZ9EaZQlQ4iq7P7/D0JzLcV5jqvM0vvEAzU/ZYK8xPbswNWe+ZLN4zYKFgyjy",
+	"Nn4y155RElxgl9ShIxatfywBQ0kgCXcGBycJXmjBsIEBeUzOZbuSHAvg9SBfKieheYaDHnXRlVRC9WGC",
+	"TZ6ThGhLgQA9aJQ+Axp9h7SnKe/Sl77hJU5hA9Ip31FQnQut6gA5VjlRGUHAaFNev6x4UQstJ5dyZImF",
+	"UUG/VI0fCmlJ6vt+EPFH3fLBLn3kVFUwDZBOO2KIktJznTqLyWlSj8An1erBSmhSivJQCGZBCFLMCDmS",
+	"o2ERXkcEdJ7l9DvdiPzy5hfMWoV0Dhly1edCX8Bm0qFczkCfp2Xy4aWAZxGmtaSJSlNKE2062LNiIowS",
+	"WCWIM4txmMht04TAilQoH1lK5sN4XsE6KJkjE8zYRZ84kewetM4RiwLZb5Tj2nGWELR0SHQHNyBtE68C",
+	"ppFsBSyuXLMGAM3n5hDrwdUvZFtoLgaXstklkSHOC6w6f6p0gV+lVeWe8FSgAku1xU5QCNKgcmpQUgMo",
+	"DCzrXJkf20Eutd7o/Kq7Fm6Z392mGVaoSzrCl8qVDoNfsHo8VI18i0NyKVhCArl4DahbY0whsrvK2AIB",
+	"6g4kcw8b8mdAhflijrCOz+0gckcoZANV8W0cWIdWABsI2hIJA7J6Cm+pUIbFIjvmREAsHTCMvNMMYSG5",
+	"tbZnd8o69sbi4MoiEBZYxAvXImpZXJjFVIojEGoI5zHhAjGJIhJ0JKCQorfnvzoBrbCFqoBk+AcJFALa",
+	"isjDP1QSN6jkAJsY6CcB8HkaRlFo9L5Wu2othwo/rNhm/Zx3EyJ6NtqjiOl58I5Tm72AVje5fDxzr0br",
+	"7DCarmN+S1RSXoygrwozddlkcu9Pl6yj4SkPxVQKLcRb69FpeSVU2RJ5I94mEaZjpDPmEd5FJ9EcLzjq",
+	"y+P3DvtkHiqvTclGULYJWCkdalnZ2UWNSSCXAaLBHoSSLKr27nXP0kc0GO16IUk7UY8hsC8XBSWziHD3",
+	"2FYmiuLgfyckfg6/IfOQRy6pdZmn+F45KF++eHH4wop87rsWN/dIeGdbaufWKHlHEnIT3hu6mu6uesju",
+	"ElMEROqGNYJKXZRAKtqzgEjxHjh7msmjxNlnQBjy2CHZNrwBV6NCEPJ/NERO5QipPdmySfuttfONlPyf",
+	"Uo4cKWTPfz3jQTwCggPi5WF34MY0S1ZS3jSd5TsidyQ6RodyymawDjqSf8phBx30Qv77Rbefm5A9mUPX",
+	"ZBLi3w19WrFSHNRcjkbQLL4Vo4YHEdrDQ/uSoK3L96SVldqMyHwHoq+BGa8yXHwrKjQBXdul/ajZ+/ud",
+	"XXpOaNBgC6FZiy2E9vVbyDVbbjpazfa1HSomLkuuGut6dnNDEs3qZeuWa7n8WLTA1g6ZXi5GpNrlQz4v",
+	"UWlnIbRcU0vZEOnov9UIucp0VATyf9XTRICRxWpkor3OizRqqos5LOVGAtHkOp8JJEdqbTJpc/KC0NUx",
+	"7wlgSjmOaMkWttRisaXcmruF1pnrnp3IlX1OyRgLKUDAS37n8ahnLLX6/jIlvmxvtA5e/e5YO1KrKae2",
+	"5Tb+rwoDSCmooJmhUI6sZeZlDbOkrQ8dL3MqlzePIiJ/hSN+nAaX6ojFTqZMlQNc8P2Z+rFf1p5MmU+3",
+	"8zorgvjNcRAKVRFLfjttllPGBCtblGQ83aXHzKqw6GIY8iIiHDFKrLv+6tWrw1FHE5MsxBKszuphPAmU",
+	"jsxotEBYiVbogyQ985Cr4D992UFvlr9b49tVRd3mAqsIZIk0K2mnej0qZDioIVmS4Ex50FEHjUzl1PTf",
+	"c279E/5dKLQ5guOeL/npnlC5Hmqt1Vu3VhSoeIPT6di727GOmb1+xfNVQsV1999BspTiYsmvCN+RBI+J",
+	"jkmfMxQQP5ziCJbeejfx+XPwn58/dz9/Dr4dPPzNtSSZSuyA5ONIEZicq6WDRv/4xz/+8fz8/PmbN+iX",
+	"X47Pz48vL0dl0N+OHp4r0Pp/SP3vOPc/J1rnkDXfLdHJX8AuVJ4+nHOMrkOKkwWa0dA+8Col/6huiX7/",
+	"+/nPXyoQSuuYZr51TBcNCKjuehlhPllKRHXjNwxicUq+eTiLaSFjyXc76HqRPrir9sq/PLJmIUd3EqIX",
+	"B4qTSggqqk9MSJigw+4BwODoae5JMww3VL/8FwqYGD1zmDRnYtJV+UbSTCMVgREcXlwKoSkbmwnkZxx6",
+	"Bf4OVsNuVpSyXpFBjCpNr0DMVgLKCa0VvTcEzNRm7aa5yyp1B90CXRMfzzjEVNrJytAUC38iVyFBGEH2",
+	"M3gCczOLonUQq4yRTBEDm7ZuZuJFdSq5xTqQ08q9lZB1CxIgwRADWxfUGFkH6lfG+zVH7ld2ifpGd1ii",
+	"7raB6D5vBWh6VdcGN1gywcHGJziomeBg8xM8qL5PEuKBPT/1Qiy9VsK874AYF5OmEF18ev3x7bu10aq8",
+	"TQW05hPGiQZa+ZpiTVzqz8DBxs/AQc0ZONjwGaieW8mcpp7uKIWbrwfTFN1ern+Yttm0n2I0xrMxebYO",
+	"Cu4FPi8tLYSYrjxjbdSBZ7I1K33y6eqXZnbBFuDcM8yBqrQ1NQOja6CrR8DqiUp5Qz+8f39y+vcUJLDA",
+	"lJTgzGC+nvxTRGktbJQfjy70C9gNoOPeiyI2G9gO4ouacyYBvj292uRRy6rX18B9c3a5XdDu9XWAXXOJ",
+	"dT3+mqlenL3/+ePbXzc5T1Pwv2KWCuLlxcbmCGXou6ZOfgncp9f2mc14g3o2O0uf2MrfdbzTepjULLYb",
+	"l/VBVqx0Htz66yz14rqFPv1wfrGrlQZcapfaic0GgFYudg7g+qsNWaHreNXFp9fvzi4z9hgQGkp5d1Hy",
+	"/6+JREP4OqhqxiVvoiqtwgag125yDoHNbDIArdzkHEDZqpOaREZ/u/zH5UiHEayHQ0L8uov28e3pru6Z",
+	"xKR2B1y4rA+ycv1tcOvfsYRE9ev8bnfrHC1b53cbX+eobp3fbWqda6ZVmE9HalDkjiQLdBvSdaZXMa/c",
+	"vc3B+v+Z66tVqZCoPAAUMh7PqFhrtXkdn77cKJ/O0sfX8Y7LT68vTz+evX67Pe6RIdIYhw1zEDuTftUR",
+	"LCOxgcsFSfyrN/zT+81uuV0zoGKtAeR2VztfuaBqvV2IrLzixffCDo9GydeQ8wM47PQOC7nDdF1pV3aa",
+	"fyuNtE5bapXFs8rkWGn+c1rpXLY0l62raHyqsg65zDi1Npcq60eFGaLGYFCv1ldr3jUKcpUaW6VvVmt/",
+	"biWtUp+qUW4qVJBaZaFKiK8RryuE4Cq5tFpKdAtzVXJXtRTkFlYcckWB7bvZ7hIOWc23avlJFc2vI85L",
+	"SKYr5iDnq3a6iI8Oq1zEffC+H3YHDVzFkMNlpN7j62TRDs8xENDeY3hvezv23va+V+9t79G8t71H8d72",
+	"JDPt7dJ7qyDuzHsrwQ16u/TeKog7895KcAe97857q9D6Pry3Cpddem8VxJ15b3uP4L3tPb73trdT721P",
+	"SjVbd9r2tJC+bTdhTzPyXXgHe5mi0Nuxd9AGvSPvYE8rP7twCvaMNrV1f2BPaVu9x/cHGkx26A80IHfg",
+	"D+xpXbT3HfgDU1x26Q9Mge7CH9jTKnlvl86wFOgjOsN6yoTQe3xnmMFkh84wA3IHzjAFKuo9vjPMYLJD",
+	"Z5gBuQNnWO8RnGG978sZ1lN2si37wXq5Ks3b9/n0jP1v6+6eXqEC9e78KwW7X84m5zjhhQNYFunLykQN",
+	"w6tgS9XillsqqhIUq+m8mxxXcahqOuYmN1UUuEa4qRBBKkUz150o3Ub38XIc77L+4JDy61Wqaq2noMS6",
+	"LAdFtbrSRug05VUa3Jx2sUrTjNOCUmXrqjI2uWwUDtOzw+jrsMa6vAZ2LsEluSl1WqdQ8PTR2oZSVbbJ",
+	"irJPbbn51JY6CcCWMly+J/MTlRptoznJ/zxJ+9Nc4o58I/AbEgzNOEFPVT2Fw+4AjlSEBUmemcqgY0JJ",
+	"ggUJUHijJ+J+Kb3lVOsVW/xJV2RfMw+Dqr3+bRcJGiRVgeomjvwROP3eKDtcWiTFkRiuHYFz30yNTtUs",
+	"TrO6/oWcb/BDmyR3aWbELc1EY1Q1k58gOQJ30TrOZolP0EzyNPWG2sGc9BNzk3TQkQUv8/k6iHkxJUKa",
+	"Tq9JogiGg8Fy1oeDtPGLNq0bN57i++FN4JjdT2FEkPnEEp7xDZ1ZCWqrsphQdxYItbZDwQSOXJ6K0sq3",
+	"doXA+DPu9v2sO3yTtEKPLmjonRjiOxxqflMuMDwNKY4QVBs3VZ4y95TA/LY6jQcM7l7h7PCbewVDoadj",
+	"lrCZCCnhz9zjfn8CjX3Lzc001yi9fNlVKZzt/FFMS4vUyUTlfSssd1NZiQXE5MJx0PPI/qkRSbcT62yJ",
+	"pGdIVc3IysCRn880+6FBZo1NIWygVqH73l1vyxT2LuTrzSp2uzPXyH6quLZjAVrnhMwGarT9CrBz891r",
+	"YwBUrU2rRPWaLr6HapfNEtWrtl80NElRefOiKND8w00Kr1mSF+jVLMULNK1K8CLleYgDyKV40ZVpILGg",
+	"WkpIwGwp0Xbml/wMvA8uE+hMxd4bL0qABbbrrLDbhoVU3jBKoEiKxYKcSkoyo6BXGRVXZY9G//sEwrim",
+	"2M7U8/Fg0BvI2/CimK3n4+//r/flP3vd/3Qm6UlTIztkWGcWuStJqu2wDDbnkhviKEIxhCQ3SO01DSv0",
+	"Ml0uh0ChXwIpiyp4Kh6TRkMoTF2DFLNT4bGiqhK5jledZKpUNdxlv9GFOYGjpiVepRDOkqlUO6FqqSng",
+	"VxaXIRr1VBOp/OCD/g86O7Spg5mWCOygQf+V8fuYisk6m6I+poP+D51B/9WX0nI4j2o61XNdW92a/ZXs",
+	"/yULpVmuIJqGHWt67gVW2mNVtvtNVgqo1VQVFS/krW9Y5rAqn3sGvM5QoI0EnAhDyEwGu2K5SStxdJNs",
+	"/6Gq0T1PQiEIbZ3+XVXbSRssW7T/I/vx6nJsFSaoQqo/GPAJl4vCs6LiYaJmxeW0VH9b/i4iVJHhUDjz",
+	"bNtbocBD5RXFVt2LnxvgW900rJ866IZFEZuTQG5zjBNCxYRwwuGtF12gGU0lWxSQmNCAUD8kPKP8kqNJ",
+	"VnSNeUX66+oqpml99lhl3Qa5augWpyzloVERUdM+vzIds+TOk6OcR+6iYblM9zr+3Tv2JkLEXrmiX4Sv",
+	"SQSUUBmFaVBhFI7xIkqTBppBPdcx1NQL6R5QjQ7Mz9dYhFPn4F8Zzw3ct3JeHyzjksrvkOt/gyNOXIcv",
+	"zb9bJ0RBNl4j0KrgD0fkHptO8XNOJE8REPUYh756ndBtVr3mV8Yr8hJ/neEoFAspNXCS3IU+yWUBX7oi",
+	"pii/k9/qmOTKWowWl3LJDJhDCV0jTuEoIThYqBS/JGiQPNiM7zrYHwmH/XOBZjPhs6m2rGn3aQelbj7E",
+	"EmR5/arn5zfQaBQep6YIfl5zD+pwd4sifblgUijuoMHgwM6JryoHIU44BzI3GLyQfyuJBM6UJZP0O4PB",
+	"QWcweNFQKlEoaXncS1EEyB9ubiD5r/n6GgdXKlGynAubCbKJqiQw0KMUJEkhr63StqUZBUxVd20YcGJq",
+	"KaFrmpWVkAd5lTgS5F7s7ctbtC/XW4QgyWzZatys0yq24L3teG87Xst2vCMTcv5ASR1eG4b0Dw2tQ2nr",
+	"h453qdjnJjiWHupReJYFu8IZz00IB7YoNJMHG7h5ZW0t89ZMbqcpYlTvaIW85B3vOoR6Gw5RUlU4GUXM",
+	"x9GoWOfEbCn8CorwlAlS3tmHTrHs16ZKd0GJ8taFu3SsqCmU0miJCIUXse36QDTI0NSmchhR9VarhlVF",
+	"rFp6GHNlyRrhGdKbKBxPRKszUyiW1bDP/dA+pK06GixbdZrCrrXqYr+J5s17quNhvRpt063NIraVAvL1",
+	"jRqByC1Bs1oHad9Va+c0qz6TLzVj6Fb5quVoQ8r4XPNybXrhShTOX27XcsesdAw6ZZrsuAV5ipSnNfmL",
+	"Zt/u3M46GU2u/ER9DRUEJcMzhiOpktRarwmhyI8Yh5KdNJAyDUWYGicSKBEzKsBEl2V1beaYywq8LPV4",
+	"6al8BAhcueaKH2vsqo1ObtH0kwpg6QLk5lhe77KbcLeuv59Lbr8WlR3SkZ1CyUHfOBU3VtXBzntR4V07",
+	"LeqnnbS89ar1mmyoU3zfCOYkHE+ez7EgCZri5HYFqCZqumqiH4uvudefaArSOUsHwA3Mks0EqdxMsNVs",
+	"YmIKintaGsb6c9FSeOVstOi2gfmkkJwzyuBscE6xVNy4kHe1YnoXaQujj2xyphZ856Sd0Dcw/9k1i2sJ",
+	"zqWdD0e33cC8M7juPXZC3ch8lZ08WTbha5IgQkUSks1MNwVbN98c0I3NtvkGc/Q0xqEqhWSqTdMA3YSR",
+	"IMmzja1D051fhs6mV4hPcFLNkS7h11yCKL7pJdEYuFfGCX/9NdDPvCtm/SbkIqS+0I4+tfYbmLeG6pxp",
+	"Fcx151ptUOwazacoDJXYXoE71bGQavJeWPTcariIVJmCuC+364bVHvKa81cQXnJSRkl8KwhXDsZSovlf",
+	"qvQFHWW3Wd1l1RjAdVxorkDOylnXpAccvHJrGptPDmid/t6jKCC93Ssgvd0rIL1dKyC9nSggvR0pIL2d",
+	"KSC9nSkgvYxD9B5DAbHh71gBMXyt9zgCee+xBPLe9yaQ9743gbynxJHe4wnkBoNHEMh7jyKQ974Tgbzn",
+	"EMh7eYG7V5Syi7+XSGo1uSssem41XESqTEHcl9t1w2oPec35KzDzHNctiTMFYcMtdoJHpjrHhB/NOGwt",
+	"gSASCOAI1UMFK9J5vSCzFgE5Gl8TkON+JmWPVzNpd9DZilP+fmKWlixRZchLzUqVw1X0Dw3DVdLWckhz",
+	"ZxpEcDcNeFgrhHrbYdGaUDaIbUqn7twKiyRsJNbHGu9xAn4KCGzmKLS9WPro1DX/lfENhMKaFAuWA99E",
+	"x0ocXCuUDeYOlc/C7hFLcqfN+dDgEw3IjTuRsnp6gn0yYVFAEvM6TGdkgRc0dmTTLB2p2f1PIcNTHyAD",
+	"n2h4fxW6pnapQnwQD6lP0ODHH/rP+4Pn/QH6dHXqFC7KV/pTFgu/QSqz5gEo77xrzz+lIZeFHQqnRC8J",
+	"WKsETkQHRTgZEwhTCAW6CRNuv/Y8RAFe8M7gFZqwmZTUDl6gaUiVJj4YmFiq4lPQp0+ffv4c/Kfq/Oz/",
+	"D//WA+i/0kH033og59PRT1w9by9tgcklUwhTTgiB4G37mUUgCTgXCRYscb87Win/DGDg3ANOkivsStlS",
+	"kQCnGPVeN7AEfprVHt7ww8X8UrR549g0MY+Zwy/aVFmNfOFaCyYVpQnmk81tYQ2mKrfTLAnF4lLeTfPC",
+	"cBpSkw2pFPgDvyI5/hNl/QXN1gDpmJjsAPPJNcNJgEx2ha5J2pSl2cS+T2KQAiYkAeoJJALiOzEHuq8x",
+	"htdpDx0Px3EU+tj9OPCEGhBPODp7A4ip/FQpWvJ3C6F0Lqvj9KCiIFkZHRPv+oSjcBpHYG7GwkqxZpJl",
+	"9VFmj1ZR39S2P6P/ADnhP1AQ4oj4Im+/vjscmu//haDh6Fn3M/1MT8yboptZlD6jToiYJZTD8Oopayg4",
+	"iW666AReeavtkqL86NtnJZ989o7R791u90sHfQZJRX749hmeeX/25EcIxlf/BKXqs/fwMOoY8Ll3/nJk",
+	"Cft/Lj+8129N0eizx24/eyMVJeZ4uSU/559uyUkAhj4LiMTn/cOoi054+rK/g3DpKVs6+V+uri7Qi35f",
+	"PY2Rw2hLshyp2+3CWOmjcJakL8DT9+H5oY4ODhxDyeVIn2d/9uSgUoT4D4lytpfsRmVJ04dBR9NziKAL",
+	"BUdsTtPX7R00n4T+RK5hQJKsfgQ8gWeUwLb/BzqZiYmknD4W+mUqYPlanl6Fg30LkMC3RG1K7sqA+ye9",
+	"UAa0xNLHUcRB9Mkuoxq3fOn16HgZ3ejaWMsr4rMp4aaij3qCMe7K2Y3un0f6Yj1PE7eMAKCaRfpRaaWQ",
+	"xxAR7E+QJMIaW0OKOhZe3EQphkmKl6IL6roFiNFoUU3gTJQj4wTFWEy4OahH/SNEIk7mQFFgi5BIcBjJ",
+	"4wUOJ7mlyueHIwlAZSmWg3SREq/Q2RuNHyhW8BLJZ1TgkKIEz9UwUt6QbSTOMUl8QsXzgMgDJ3H3FWwr",
+	"tQO6ZgE8j49xwtWjMLiYCRnjJIjk5WU3cAxPGRVytKtFTLoojf+E/jqKU4oh3+QpTxMbKCyviaFnX2dy",
+	"VvopseyaxoXqn9RhiRPiS97vky76pHNu34Qk0psRjqnkkoCFlmfVzwaafpIvoWK6UDOiTJFeS2QadPsj",
+	"WJCPajHU6P6E+LfqFbm6VklAkmPkZ9JIB44j6WgatqAC36OnR/3+sw4yLNjg+3TQ/+FZR6Mn2QZ8evXM",
+	"CoiVs08P5hN14VVVUjgoeQXDkE9DOVMlQxKXcKozWBtvLWTwfMIRPLJQmSX/UGQC0nP4hKoXWkqk8E5i",
+	"7E/I84NuHyT5UETE4mLo49vLK7g3d4fWA55j77Db7w7g3VdMKI5D/elQScwTECl68j9j4vYepgxJ5Saa",
+	"EjFhQQdOv+YISSzvFLspXOMO4jGJInVw9aQVGTUUU9/2D6aH9aQv1wRF2L+Fp1YERZgLebgWuqqXwkdd",
+	"e7gqYpKS/6N+H41e48CcIZC8U/zOArl+IRcnUXQSh2Br5DGjXMlZB/2+9iULnbvcIqi9f3Il4pB7LIUH",
+	"6HF32JXEZoijaAgr7dazTJdesT0IfKCENU8MGYfu5EvOyIEEngp3ZfOjfuVbz3QVep8onokJS8I/SKA6",
+	"HS3v9J6Jn9iMqg4HPy7vcMXYOaYLnWUGDBUv1NrX95MdJF7g7JhOcbLQ+5m/tFzJcyGXt8PoTMe/e/Kv",
+	"L1LXT/lVtpe/f/PMAZQCu0rJKlXt0h6DdWjC5E8/v73Sl0ruQxz27g571qFydubKJyCv98WZFIvpDUM9",
+	"BLPAUQQXWu0jZMI25tODfv8hj7uVue13T42dssDCNPkEw1FRyU7k8vWydKRLqYDKa4FUDxWHzgJSfbHU",
+	"yJu9Wym2za+X6rLCDbOyuO5vWemWqXXNKjdoE2F6x9K8sutcM3OEam+aalV34cww1p1T2PfQz0SgcxaE",
+	"NyFkoMlmxWPihzchCczMtnsDe98kmIf2FxHELVMBRY5h8cAjLXWq78YXFIDchsOIa+VI/io/VjBJ6x7I",
+	"pTcyZOUTmKxJj6qcexujAeDyaUkE7D6r8NnKBMx7GpDdFrzx+29vWzMCkE+Z6SYH+VHb0INT5VjdJiGI",
+	"42pGfAm6f2YNC6kfzQKVXd3BfuVQm+O8GrFmPFc2Xkmejfe3LDP7qqeGmcH3d3gb6LiDxmBi371sXxvf",
+	"QJ14K8+C1Smqv3txXMl6VXfrktl4Nb5HDW9Qx4sZX8I4jc05tdblKh8Iy/6isjtR0kU/WYxS5cwaknuJ",
+	"XzBCT3noPzNdz96AEQDfqiw0+Ut5EgQncawTCxIujGev3W3EQSBXtasHaXIni13yN7NW/FXFNR7yHgxJ",
+	"qR82QVk0Yi3m0AL3kzhWBLMR/WhwQ1/j4KNZwZ2RnP6rRiTnMlJ082hw2Kj9O5yMiaJpB41mntoNd0YI",
+	"ZfPDJqv1juBAx+E1pZynkETAMqE3o5w+C4BsDvoHnSzF7Aqk1Zxmi7BefLiso6z6srsoQJHwZoNvi+wm",
+	"KkWhEnFy9LCZhNP7huM4DB4UpY6IIBWJqEnApWpJDX29JYsszzCALJPZNyRSZLadmgIYbUhPCUjUlK6Z",
+	"ps3p2odbF0HTeQL/atLQNonAGzh5rYlA0ztudta642/evnt79dZ9ywcHh0cvXpYuczbKtmWogFHgCEtN",
+	"D/ISprXaUhc+xFtZiUdCqIq17LK+Y+x2Fj/2fY0Ai6ZX1mrdShr5kLxnYqICQvYKjetGXk7YfGv30dq2",
+	"JvpMxX3MjbI7tWbmvJMQ8Wi753JJtxUSYP0jWf26vDbDqBjeyONQUGSaMNpPcYAFWffurqEKzQCBttqQ",
+	"o1era6zz9T9opWhd2pOh0w75DUsMe/3nX0r/gTO8pv6zou5jHWFb/fm0nA5bOpDjEhcpdQ7OLjShlJbW",
+	"CligA82ECj11WqtOJ8S/VVTdimwxMRQQ1WOi9iAZXkjHCKOIjSG9pE5FLqk+Bf2JMoTz4VsmqtBmBKYa",
+	"CXqbJCwZSXluZCJl0XsmEFzJURddMYammC7AeyQPtgmk0tF2PzoMXzMxgXO4rulrJibDGSdJK+NXqdND",
+	"x7s7JOqHG7hsLcZz92tOi+3I6a2Z1cyUW63P4zOUPW9YTaYukHbi3yKMTJB5LpLTIvPyQm7PvpUeqqUW",
+	"LlVlPW/gKl3ZkonLGj8j7WpKeZreqcMzd5lXQdVNDQrYFqFkCAOttTF+sT4XyhNyL3vvkFHxRvxpqJ77",
+	"qBdGTpvAuzSq18+iYLl6JXG9sKsKqYo7uVFHkLcGo5vwHpJgByTpoisI6jS8A0o44SBQAZ9p8WqoWG3F",
+	"N6AZhWDYJfBQyFHEcKW79NRMdyUK7HB0lotP7yMHcl5L69RAWMoE3+UkHotY2VxzU+72KmfhayYmJkR4",
+	"OuMCXRNEGX2ubFu6BJeKFM6LUKlLUOvQ6fyQrrMDHkVrgo934E+CIHfe2whlDeUcPfxW5J292rtXe3Nq",
+	"b0pcToIgpzSpEpLpTWxEUpZKQS1ojs2Z611kFdy39838q7W3LCE6UoiSx6M0ysliEZt2lsJUCFnR0L93",
+	"qW34gmmnWdE4oYqatLpmK3DuWhcVpAAwwm/IEZ+wOYVSWvAmJ3u8m2PalKUG8MKtUY+Rvgt2rbxk3/kl",
+	"MujBu+p/XfEWfFgbuB4WF9oI90kP+kq+pj/dlVHOqU1dmc3Lx4Xqz3vReC8ab5lza5+PsNnkenRpo9Lx",
+	"MvpUkI/tbBtLrFOm6XLjlGm5K+NUCm+ZcepTljFkb5zaiXEqOzR/SdtU5h3YoWmq0XE/CYLcad8863Ul",
+	"Mdrz3z3/fRTTVDGd1/dvmTIY976Zf313lqlGhEZZMj7ZubjaaAjpxu0tU9+/ZarVLdsbpprLpmCY+s7v",
+	"UC7h394wtebt2Nul1roxyi61qRuzt0vt5eK/rF3quxCNm5ulrjHVqamX2KN06pZrTHkXfWTzNC9czuDU",
+	"QZwhX66cP4P2MR4TjgIGTzLYHUkiHCOWIH4bxihhc27ShMplVEYMQkHgAOuA/JUy+pzOpiQJfdWSJQjy",
+	"g6r3W+rf6JpEbI4GnZTyvej30eiMCrkdkQ4QdtupXqs1aEvVhhKZyhrJdkPAcJPZZLJda5TZQjdvHiqr",
+	"VgTy3Tsom94wdqM28F/CsibPvXWl9ZFZPUnMtTlztW+6VKue1/Egm6WchD5Mx96g3+/3vY6njuGxN/Ae",
+	"nMksUkhZBKfC3s7Zpr9sL1uMviuVqS7+SXzB0RQLfxLSsSk2h1RmxTBBlNwLdPrh/fu3p1cdXR9+BP+D",
+	"qP+YJFMsdzRadFGpZl2aeyYIuW9+lKTlGlOUmAdpmC4QwUkUkgR+APksrVE4wnwEUcmj+YSNIHfVKIyH",
+	"OAgSwvkoNWxixEM6jgg6u7g7kqidXdy9RLpZR+WDRgkwD23x1JI87Bsi/oTpx3FaUDJ4ziELrJlzmD6t",
+	"ALoZ8jTLdEenrtRJi69nAg4vouyaBYtjPbQGB/lCJ1qrmwCjQ6P/ff4a0+dvaUCCYyTP7ijLqgr5uCI2",
+	"5gijOU5MWZY8UVWJClKyutbzCXgsQvQpbvOEwt2xFQ1sJkgO1pxU68m0m8Rbf8KqFUhYlY46dsFeVv1L",
+	"yqqvMbUdpp3MjyLlJ0WZlvG2TFJt88Aiz/jyh3jZw4WM9+WeWbivdZHzFUE5eJ/JpoJSOpUxvMGyFxhq",
+	"4KFO6N5mLniu6KD37bM3n7DP3jH67N1/9h7KDzBKQGreYBwdHDTE+RoHQ8w3gXIHffYwV3/S0L+tm0QK",
+	"dckc1hY01M4HtnbT+zafsFpzPzD3kKfJtjuIhJCpuZhmHPQdyNItmWkXvQtv9EtGyaLB6Zp/gK5KFpCA",
+	"V5nyV1Q+5pKoL1c9MN+azeU1pn8PaQBjbupZudqfFnwx32H/uHzPBqvZoLyr6qLugtnlT+bydDqaVP1N",
+	"0SpL4cPcO/b+9g3zh7KCVwTiYHMmX5CLzW1Ar7MsSVDMsllCbl2TpINmUHdL1QhRiT9MSn7I0I1OEFdF",
+	"DJXiITUVqJgBmX+1PmZVU6wy8GjUNmd/yebazACj26+QXVThvk8wmnea6rI9zgTe7+H2rmGaSU9LvW1G",
+	"NatIIZoNkt1JbVqBUyuRtA0wbrPLEoluZm+dRDcI8ZU6IoLci14c4ZCuOo/S8HWSW3+w0YTCBqcWqcUT",
+	"Npe0Y2Sv/gjCVRhVZotOmoBCUY/t5h//mWiy85ipx8fErEUTUmW1bmFhMB3+5YmROWebIUXWZjS8wEuy",
+	"iOcGrCVKH4lIQnInhQb5RZf4aEua4F4N9YKsR5oo4zN/8t+UQbkrF6HKAaslVEcbJVQ+uAGH8TwoBJY5",
+	"/f6XhAZGsxxRMpf9tBDDogD+Ap/WyLgUsx/TL7pIlTyfINjFOEzAXSanigb9H+oz5OhIWhYFueieecLo",
+	"WNE81c+RRceOwl2aZk35Ry/mwS6DBYpW1nRzWtmNy71aJMpR0zaJSzalF2c4tZvBXiPea8TrplsrhTjY",
+	"hRd3lZrHOtJL0q9ZFFkQLky+nbwNuXzFSwZkG2B9sp7vIPWNz+hNOG6me3MiBDy4AKnWxxRdE6SmGyAs",
+	"UDKjKuWmS6Q9iaJTDWtT8imOoqGFfxMh1e6yYnksM4u9Ul3OcANLM0vSwsJOLfvUbrW6iGtv5RJpUDfr",
+	"OSXb/DjZhf2FicKESpVy8j/DCdpN2RwzoW84jquFRnn8fE2KoZgpubkhvkDhFIRqQaKFypZGEg7RWthP",
+	"GOfyyAqcCG7kQS29WbdS1wpRcaa3JK2jmtYF1UWKK98pA/6r5NHdWBZdtYQrJNItdGwh4UHHTQea1s2u",
+	"9az2Ut9e6lseuoqNJJBVh25B4leX7PI8IH9wl8l2mmAeY7sikWOgZel1U3D1jAKYxGLHDCIn1VGFH2+c",
+	"zlCLdVB3Og2DEwyC25RL5a8Vu3tqrdGfKIC3sLWNnEh2H8gG3I3xOKTqdjYYxGrdit1poPto4JyIbLZC",
+	"VWqW189QA4t8pvu1ujfKzx3wZQKyabpeyHAepmUrtqZt+66szzpgppE7Kz9b63juYJ45aAWDMTonnOMx",
+	"6V3kGm0+HLpA5BtmzTuNGCc2zX/CrQNZ1gtm11HIJ4RD5Zt5GEVAtpW2QKgw2dcl3b4lsSgEJIcccdmK",
+	"UZ/YCUJDUB0iRsckgdo5JFjyFDTXU2TsqUzY/x76t2xm0fadJw8r0OxbhVBbsu3qti+Z1cCllobpp3Gr",
+	"jehqKpQODlYiuK79Wh65Y99gMv16/xzH4XNBuDi+K3vh3CCqSKy+CAijy7Sod9aiWghd4pyTSAy106zl",
+	"BNUrgrILrjDk6tnCGz1yg532jgeDgzWfwDUoHGaRVv0iJORWluSbhE1VWVapQ2VhSqHoorMbSengQQu8",
+	"bCG8A0OqUmNGTK5KnLiGZLth8qfLR7UVWsu9VjDWZsuwj4GyaeRPIcSn2Iyfbk0QLe9kCxFtKU10Dl9F",
+	"Eq3ghNPS3Hdis3WIaz3sR71vgsWhXyu6vUlYXJTcsD8hqZSmIiFn1zqkJCB+yGHiNyxB5B77IlooCgTA",
+	"NiZxnUYE0xM/OpXYrEFuluvSgPeG6JIvsR5iPxrCKjbyjRe67MWxBuJYwmJzTk9O32WncktCWdH3W9iy",
+	"NSSyfz88uRvAZRVOp28JkpMKbYq8bFqYkfTJAt/AF8xiQlHaJX3xGiboWkIzj8MIdxvf3qXANmYYy+Hf",
+	"yCyW9VjRFZzNYi9dlCxd2eGocgRny7e6kSuyDlKtXJE2rAi7tgfK7m6Kom21emfPbPuCw1TKLf7ya5k+",
+	"fgCrzoxKpol4SH2iKhcLnIgueqt2Ak/BQIOjOV5wFCeEEyrcd/Ukis41Chu7rDiKhta8Gl1Xu8+KF9bM",
+	"Y39dS1my9MpWXlazdKtfVXv/llxW3aziquYHyi7rpcAi5ELPIsb+LRHKBCll44T4JLyDl00/E4GsxjtT",
+	"AaZfhehpeb26HuZFanZV+wIWZSQYGoEErAJ9BVP3HT6lChybTvFzTqTQLEigrAWqFx910QdKjM9BzJn9",
+	"ahU9HfR/eNZFb+WQqRKRmDXjKBQ6oQaK2JwkZhiN3BOeZnnQnWEuTzj6lV2CMWOUEIFDOlJGYdHJTQ0Q",
+	"kT9DCgopPJjK6jFeRAwHSGlF5gWYamq6d9GZCjZRa6E8lPw2jGMznFqaAAANBi+kikMZsvqghExxSB2y",
+	"yvlXIfR+rJuOQm7+UG9+m7ATZz9d0/MaB0OlzrWp6Fnu1VyX0Yux0be79gzbrkhpJdqtQIuZfwRm4GIV",
+	"p/Js9RGj6sk258pFTXVkvTx6+4CY77iyaMoML4wpxdCWHP+DL7z+wW9nMHixEofMnellGRZyfKQQzeIk",
+	"F0U2WoCWsVC9Ar3L1JDUQ2ZVztM1aeEwyG7aGpNykSxHuogMUo0ToQHOUmcGUtXk9VGjuaR5MADB/xLO",
+	"CVhga98hbUAmSQwtM0JJyvOrxZL0SJhgcOX7VSU10oAhJmWDmyikqQlRMGh/E0aCJDnZRX2qE14U/w5I",
+	"FN5JZSZN8lWUAXgX/RZGgY+TQIkio7/xCU5Ib5ywWdxTgEYgGeBISjBBFxm1CSSDweCgYPk0Ea52gfFM",
+	"eDCoc1QR5yoFh3TFNiI6pFvUWngo99RMM/3B+N9aiRHVvZsz1XSJjECxlaDY/Cq0X7fK9VptnfZCx17o",
+	"sDTwlNUyiq7JBEc3dp2iVUSQg/XEEG7RrQZ8jpfJnGuwemHEHqReHEmzb11aqmY7Bl++kWtNtI4Ulri8",
+	"C/YScWXz7H5GGzD8j2TKpO6Pc0q9ClvIOSJzPJI76l+kwkL69hfqC4ViHS6cCRWSDU9xdMOSKalgxZ8o",
+	"3ygzthawNTt29W3OEayZbJ9nFs5J2+ntGd2e0WWMzjq53w2rm9GWzG5G69md63I7GV5+oHqWZ6/clVFx",
+	"t8UgqFrjBj7gKZmyZIGeSsKLhdTZwA2M0YyG4lkHakJ0kMD8lnckqSbIjMUSpaYVouEbpO8KBVfOq4YJ",
+	"vFQelY35rdLFaeSxUq3Vi4vswzBhM9F2FNNpRcfXPgLO6fRKCGezxCdoxvVLlK3kBaP6ENb6vKBRhcfL",
+	"DNAsIxig+4Q3dHB11EVIcBCmgw8Gkmg0mJQ5luvOLRsnm+JH+GRPTH/Zmb9Oob1qKjHoXZ9ILEubo2lp",
+	"SNH1QhC+9Qxj79UJf9T8YjBcw8QNCnRjcVJO76dwrEjFns6V6dzmU46l+bqW0oEG6cZK+bjqk43pqJeM",
+	"5O2IKGwnfQp6Ks9nSANyD1tl7i5HOOIM+TiKuArllbs4KiSxGHWf7YJ4ZMlcHp2GmJkPfZYk4IZoQ1Uc",
+	"vVd7bHATjt9SkSz2glaDzDB45awwZWHloFZYKe5zMxr1t/wFt2WX/wO04NhjtxvKF8PTF1qG7DU1ZdYd",
+	"4hVIcX2inEo4NWuwYzrcICEOlOTBHI1yCR1GnZycBrrmdmUwlQgno6QrEtLOTpPmWEdghcw5rt7fZ/oc",
+	"C9PV5rdPpLNPpNMykY5DIt9hGh377C7JpeNmkDWZdVz3viK9Th6NdXLs1DLVDabaKbKhjeXdMTXT/sR5",
+	"d7bKQI11d53Xzk156CPm+zE3onXSn1LHfeqejabucWkwG8jaU9q2FeX4zeTzcWDTKqkPozoV/PbS4FQR",
+	"4EJOnDWzNXRQeINCIFKMWrS5WaKG7RJCeAS/K1K4nQQRK1G5iq77VBFbTBUBF3rjhK9iJ9clfU3zR7Sg",
+	"cu4kElsjc1X2jnaPtbV5vPmb7Z0IbvYb8EezIWdcrv378UK3FeiOWYI91Vn+hBxv4/l4YQtXITiRI5VB",
+	"HQT343Ln2/Ld0pSm78wtirLiM/OdkJfszfp3QFzavnXPdWquuKXv2/cub+s9O978W/bc/qxCNepfuBeG",
+	"X/+Je84gtkuiEkezcUiHqX9G/d1MI4MxOcLw1wLNSULQPAmFILSLRsb6D2/K5RaBB+eWLCyDGjw1lysD",
+	"bjNHA4gpVBH7NlFSWCKWbMV9fgGjr+dAX66oqTls0NWe38qmLvZCrxWEJHu59g72CnKXBpcAvdN7v2bN",
+	"FYevubCbq1C+AkWQvw4TEjFwk7j8ziWYu/c3d9z+5I8klj04SG72DkDlK0AbyAr2lXVeUZUwrbBCAnRN",
+	"blhCTJBWLnFyjiLpIiuYmtIqutaKih/iqRFKEbuUEqlxMZcKai6fSBedKTOWcpgEIY6Ir/Ny6HrKNwqe",
+	"jUHI0dHBwS4c449AI9d3j+dP6goe8ooBWqTnsJYN4lT4xrJ0OFFceW57B/neQV7jINeUdV3WlneSr1hB",
+	"0H1+GznJ27K+su+8giJUuM8fk1VWuMQVStVWhUum+KAyFuzGNHChcfouTAPWAjU3DZhOK4vTe4uj0+Ko",
+	"19VpNTCnZk2rQZwevlVl51qrQTa89aZQz8py0l7YE929QSCzBPQk+auP2BRYkJoihbINGBqneKEelsNO",
+	"JuQmvEcjILIjqI1Npl+Ho3ziaxwlBAeLoRbH0/TXlqg+ozTMV7jOZ8tWTmFM0dvzX00/Q5woEyikXOAo",
+	"IsGuLAzvGA4uDJf8E9gW5AHQx7aZ2zdrvs/BvQXZ61LehVTScnp83aTQkrZWdANnO7u6eKXlKrlPQxOs",
+	"oIhM2ftrw3ORS7MU6XVqWpOKdLUopgnL+vNJiM+ocx4OWEuKqCxJj6KHs3OjLM2CttKcKOMzf1I/qUZZ",
+	"Uo76R2snU1ct8/zA67RIoF7P5mZ0bUZXrNhQzbQk3/nzMa5PsER/JtalNrUF88p32LOvrbAvFj8G98pv",
+	"7Yb5l6YeJbWfbpaHVXACi9hsgpEpg0fFnCqAbrksWForY23Cr1NVNYn/N6+WdY99oH+91ebSrOxfNcrf",
+	"PjrNTUFprxZZN1WXfXB/Zvgxq+i0/KQnb03TD89OcHvbj+m8gYB+Cw8rtMSsgGUlSr/tOo4/nWzLIH6T",
+	"aLAqgt+Q3ZaFFncUv6+X+88Yu68Xvm3cvum2gh1bL9bekO0I2E+Tc9ONEzPH5q1FzVrF6GcQnXTLCs6/",
+	"tFdgl/ZtCaRZDO0Yz6QQpyuUhAmahOPJ8zkWJEFTnNzyR42izYgSTOgxXWX2ATCr24rIQKcW4pFuvw8q",
+	"ywWQlilJlm5pfVqiT9kKlET27NWTDT14VRxt9u7aEE5XAG25FaNbfmZeSWSshMzLiQ2jKjMdVILF/sTI",
+	"REB5oP6RzqOce9m4V0ZrldHcDvxlNdLiOWuhlua6tq4IEe9fnxcUVHs93eQ4t+LrqqqF870CXbZH2ITS",
+	"WsDIIua5pbHV1/Ka7VKHzS1AC0UWoomLqGcJQ1yKbGpF/I402lPANrcHv4Viskbm0cfScNWo+RM4lKvQ",
+	"OIVps4FW0YKtofaqcFPKqQUgp3q8ASraaLPXp6lNVeeliCwhpQ4yelpewG0Jvu0CSIE4hdRKJV9V0zgL",
+	"At1gTeO2wZx2nxVTu5t57G9+XTSnM6/7+hGd9v4tudD1sZv5gZqGbm4/BXpWq6CdipnTK6U48SdXKp1U",
+	"5KNJWt9OmHlEra5l6Qln0YnaMj6yw15ty0iQWsFMgDf31ZAgfYRWe5li79ES6qNaVRCfyuIL29OUND7f",
+	"gE40La4ASzmfMJ5W/iJfZzjS5vTwjlDERRLSca4caEKAhpD7GNOABNqqrp9L3shRRhob9ZTcKlaKUURw",
+	"IBvyCPMJCqkfzQISHKddelgVcTB///vBT3iErhmUdMAUjXp41FQnq9CjVqQyur71JvWgFtQj10FXwLG/",
+	"DSehaD0QdFpBTIIV3GtHJUdhnkDhHNNemUY5daFWRKrnqo9cGslRKMby/8E3OSuol7W0Ak4dkS2dwGaz",
+	"+PeDn5bPQ4+3bbprCXQt4tO4Hf0RRSDC8Y4mgpKWgYytwpWlNmjH0OSLQPO/muS3cizaI8p+rcPL9pFl",
+	"m44sc8uAGwgvaxpZtpkgsvbxY9st2ZWJlVuIG1MFb+eT0J+QO5KsEj5WIditGu61HSN3+wiuffDWVoO3",
+	"9J3ZOL3Ib15TgtHU2Nw+RGtn5fyahWalluMnfHmIVsdgD2Vl2PU/iS+gugyU96uQHXQ0yqbYeuOQqKz1",
+	"iqZmHRi1v7D1gVJOW/PawVLZ7i27shUBUfYAG4+E2oUtejtRT110OcGJnEvOzcXN3mpLU1q4829cNu+N",
+	"EzaLe6O/nGKzVlzTY2o3K4Uq7aOUtuxrr5BgNhSq1CpKaYMBSWvHIu1MH9paDBKjCNNFqyoYzeOEvhOV",
+	"yBU4sWa0zz7GZ7cxPjuL7GlHfdYJ3VktYCcrVrEzfWvGmxSooHhqVCw85h10PROIgqUlxpzPWRJwt6jy",
+	"ieeT7q8pQKTYNhIcVOsVLrPEen+J4QjPklAs4MbhYBpSuTLe8e9f5Bl0XHFog2Z6082lVodgDfe5GbD2",
+	"8kKjCpXKDJDdSXMwG96r5jmIGXfcIzsrjIQMUXAsuz1oRgNyE1KdKIaEYkKSlCnb6WFmprfOgoPIfchF",
+	"ml7GPEMT+JbQ8pU8TQgWBDZxzWy6PowEC9smh66rW3OJ/j2ZA+7bqixrYddyMvtUuftUueV8Nw3Jp7qV",
+	"CFOLfi4hn6tXli3QV/sM22ljPlzWUlgrCa7rSheJcB7KxqmwnSCmnrx6Hc9NQZcmkFGT/yZ7PigCHxFB",
+	"6kn9KaaUCaSaqs0dga1rpP5tE/YU7/dMoJ/SBGCSqEvQKGAqg7xCt0za3wAQTdpbPtzA0029A1ZTbUxB",
+	"7eb7RFs7Jzxv9MFcjfCsRnDsLbcIzpu3795eva0gOVIBMz3yhCU/Wj1hWZJHSw8FK9EYM9O6kB6rMNbq",
+	"ibGaUDwHlfE6Xpme1JK4iuoZp7p0BdTgkbRI6X+SbIVjyhKpFaKZi+RqDfaaBYt8VsR1CZ2qPbEuoVu/",
+	"kERb0dfVrTnNk/O9wmO+NdnXQq/lbPay7172XV32BQKTkhYwhD2GHGyf5yXpE108qVwUolYezkPbjTzc",
+	"jA+U9y4jHbB7Hdd2kuTOkOCyecygrJ4pQ9tAxW+Z/ThGJxdn6Omr/qv+M8lE0nmhp4NX/VeHzyQXmCWR",
+	"d+z11CYAFdcHwwUzpAG5hxhXwzvAQAkM4Ng7uTgDB2iB1yljqwqhteJJEsLZLPEle8JjYg3zHg6fY6DU",
+	"9W4ia7M+dh3mcs9LKw4xc+BLVIqxutmIaaSRY7iijTlNY2l1z3s+SmP8Ngl1rA1Xifu1nfuaJDzz22s3",
+	"fTbsR/OqoDjexew6CvkEsh6boUxRrBm1vliDnat6WM7hisUgrG7Zq8tirw+5KstWl6xerWtbVSHVHGK6",
+	"lmep8c9LE0dZW5CFnbiOhK6sA7fHxxRdm4piAcKQQhqJcEryZ8wqIVMe8kSVOsMRTqa5awEfnDcDDp1C",
+	"YYoXIJ7p82n1f40pBX5RAnhxpmo6PrWoCX8Gx0dSfvm72Y0uepPe/pRySPHTRtQaxQUus0I3GU0R3fIw",
+	"579eXZmAFD8hAaEixBFHXLBEPWa236+OcsmA9YMj+GbE45G9Rdl4XoHC6zJv3rH2VazCzkiXsiGf+ZMh",
+	"sK4m2eHd79vlGGX1pjD4sqTvD/9fAAAA//8=",
 }
 
 // decodeSpec returns the embedded OpenAPI spec as raw JSON bytes,

@@ -11,16 +11,16 @@ import (
 	"github.com/lacewing-mqtt/lacewing/openapi"
 )
 
-const description = `The management API of EMQ X 3.0, as Lacewing answers it in the *code* dialect, that of releases 3.0 to 3.2 (` + "`management.v3_dialect = code`" + `).
+const description = `Lacewing's implementation of the EMQ X management API in the *code* dialect of releases 3.0 to 3.2 (` + "`management.v3_dialect = code`" + `).
 
-Every call that is routed answers HTTP 200 with ` + "`{\"code\": 0, \"data\": ...}`" + `, a paged list with ` + "`meta`" + ` beside it, success without data with ` + "`{\"code\": 0}`" + `. A refused call, a missing or an ill-typed parameter answers ` + "`{\"code\": N, \"message\": ...}`" + `. The only exception is a cluster without a leader: 503.
+Every request that matches an operation gets HTTP 200. Success is ` + "`{\"code\": 0, \"data\": ...}`" + `, a paged list adds ` + "`meta`" + `, and success without data is ` + "`{\"code\": 0}`" + `. A rejected request or a missing or invalid parameter returns ` + "`{\"code\": N, \"message\": ...}`" + `. The only exception is a cluster without a leader, which returns HTTP 503.
 
 `
 
 // document is the document being derived.
 type document struct {
 	root    *yaml.Node
-	samples *yaml.Node // example id -> {section, value}; what the public document shows where it differs
+	samples *yaml.Node // example ID -> {section, value}, where EMQ's documentation has different values
 	seen    map[string]bool
 	err     error
 }
@@ -37,13 +37,14 @@ func (d *document) derive() error {
 	set(info, "description", d.describe(text(get(info, "description"))))
 	set(d.root, "x-lacewing-dialect", scalar("code"))
 
-	// The answers are read before they are wrapped, because a call may need the examples of shared responses.
+	// Wrap the operations before changing the components, because an operation may use the examples of shared
+	// responses.
 	each(get(d.root, "paths"), func(_ string, item *yaml.Node) {
 		each(item, func(_ string, op *yaml.Node) { d.operation(op) })
 	})
 	each(d.samples, func(id string, _ *yaml.Node) {
 		if !d.seen[id] {
-			d.fail("documented example %s belongs to no call", id)
+			d.fail("documented example %s belongs to no operation", id)
 		}
 	})
 	if d.err == nil {
@@ -52,7 +53,7 @@ func (d *document) derive() error {
 	return d.err
 }
 
-// describe keeps the rules that both dialects share: everything from the list on.
+// describe builds the API description. It keeps the list of rules that both dialects share.
 func (d *document) describe(items string) *yaml.Node {
 	i := strings.Index(items, "\n* ") + 1
 	if i == 0 {
@@ -62,7 +63,7 @@ func (d *document) describe(items string) *yaml.Node {
 	return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Style: yaml.LiteralStyle, Value: description + items[i:]}
 }
 
-// operation wraps the answers of one call.
+// operation wraps the responses of one operation.
 func (d *document) operation(op *yaml.Node) {
 	id := text(get(op, "operationId"))
 	shape := openapi.Shape(text(get(op, "x-lacewing-shape")))
@@ -96,13 +97,13 @@ func (d *document) operation(op *yaml.Node) {
 		set(media, "examples", examples)
 	}
 	if shape != openapi.ShapeResult || get(op, "requestBody") != nil {
-		set(success, "description", scalar("Success, or a failure."))
+		set(success, "description", scalar("The result, or an error code."))
 	}
 	remove(op, "x-lacewing-shape")
 	remove(op, "x-lacewing-refusal-code")
 }
 
-// examples wraps the examples of a call and returns the names of those that are JSON answers.
+// examples wraps the examples of an operation and returns the names of its JSON responses.
 func (d *document) examples(op *yaml.Node, shape openapi.Shape, refusal int) (names []string) {
 	list := get(op, "x-lacewing-examples")
 	if list == nil {
@@ -140,7 +141,7 @@ func (d *document) examples(op *yaml.Node, shape openapi.Shape, refusal int) (na
 	return names
 }
 
-// wrap is Shape.Code, and what becomes of refusals, on the value of an example.
+// wrap converts an example's value to the code dialect. It does what Shape.Code does, and also converts errors.
 func (d *document) wrap(shape openapi.Shape, status string, refusal int, v *yaml.Node) *yaml.Node {
 	switch status {
 	case "500":
@@ -177,8 +178,8 @@ func (d *document) wrap(shape openapi.Shape, status string, refusal int, v *yaml
 	return v
 }
 
-// answer makes the schema of the 200 answer of a call: a success schema of its own, or the shared one when there is no
-// data, or a failure.
+// answer builds the schema of an operation's 200 response, which is either a success or an error. Operations that
+// return no data share one schema.
 func (d *document) answer(id string, shape openapi.Shape, schema *yaml.Node) *yaml.Node {
 	var success *yaml.Node
 	switch shape {
@@ -204,7 +205,7 @@ func (d *document) answer(id string, shape openapi.Shape, schema *yaml.Node) *ya
 	return ref("schemas", name+"Answer")
 }
 
-// envelope is the schema of a success with the given members.
+// envelope builds the schema of a success response with the given fields.
 func envelope(kv ...any) *yaml.Node {
 	properties := mapping("code", ref("schemas", "SuccessCode"))
 	required := []*yaml.Node{scalar("code")}
@@ -215,7 +216,8 @@ func envelope(kv ...any) *yaml.Node {
 	return mapping("type", "object", "required", flow(sequence(required...)), "properties", properties)
 }
 
-// alternatives is the schema of a success or a failure. The outer allOf lets generated Go be the plain success type.
+// alternatives builds the schema of a success or an error. The outer allOf makes the generated Go type the plain
+// success type.
 func alternatives(success string) *yaml.Node {
 	return mapping("x-go-type", success, "allOf",
 		sequence(mapping("oneOf", flow(sequence(ref("schemas", success), ref("schemas", "Failure"))))))
@@ -230,7 +232,7 @@ func goName(id string) string {
 	return strings.Join(parts, "")
 }
 
-// failureCodes are the codes of refused calls and their names.
+// failureCodes are the error codes and their names.
 var failureCodes = []struct {
 	code int
 	name string
@@ -249,12 +251,12 @@ func (d *document) components() {
 		codes.Content = append(codes.Content, number(c.code))
 		names.Content = append(names.Content, scalar(c.name))
 	}
-	set(schemas, "SuccessCode", mapping("type", "integer", "description", "0 says that the call did what was asked.",
+	set(schemas, "SuccessCode", mapping("type", "integer", "description", "0 means success.",
 		"enum", flow(sequence(number(0))), "x-enum-varnames", flow(sequence(scalar("Success")))))
 	set(schemas, "FailureCode", mapping("type", "integer",
-		"description", "Why the call was refused: 101 remote node call failed or no leader, 102 refused for the reason in the message, 107 parameter missing, 108 parameter of the wrong type, 112 client offline, 115 bad topic.",
+		"description", "Error code: 101 call to a remote node failed or no leader, 102 rejected for the reason in the message, 107 missing parameter, 108 invalid parameter, 112 client offline, 115 invalid topic.",
 		"enum", flow(codes), "x-enum-varnames", flow(names)))
-	set(schemas, "Failure", mapping("type", "object", "description", "A refused call.",
+	set(schemas, "Failure", mapping("type", "object", "description", "A rejected request.",
 		"required", flow(sequence(scalar("code"), scalar("message"))),
 		"properties", mapping("code", ref("schemas", "FailureCode"), "message", mapping("type", "string", "description", "The reason, such as `already_started`."))))
 	set(schemas, "DoneSuccess", envelope())
@@ -266,7 +268,7 @@ func (d *document) components() {
 		d.fail("responses Failed and NoLeader are missing")
 		return
 	}
-	set(failed, "description", scalar("An internal failure, or a page that cannot be."))
+	set(failed, "description", scalar("An internal error or invalid paging parameters."))
 	remove(get(failed, "content"), "application/json")
 	set(noLeader, "schema", ref("schemas", "Failure"))
 	remove(responses, "BadParameter")
@@ -275,7 +277,7 @@ func (d *document) components() {
 	}
 }
 
-// prune drops components of a kind that nothing refers to and says whether there were any.
+// prune removes the unreferenced components of one kind and reports whether there were any.
 func (d *document) prune(kind string) bool {
 	used := make(map[string]bool)
 	prefix := "#/components/" + kind + "/"

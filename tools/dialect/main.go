@@ -1,10 +1,9 @@
-// Dialect derives the document of API v3 in the code dialect from the one in the items dialect.
+// Dialect derives the OpenAPI document of the v3 code dialect from that of the items dialect.
 //
 //	go run ./tools/dialect -in openapi/v3.yaml -documented openapi/v3-code-examples.yaml -out openapi/v3-code.yaml
 //
-// Answers are wrapped as package openapi's Shape says: {"code", "data", "meta"} on HTTP 200, refusals included. Where
-// the public document of the code dialect shows other sample values than the one of the items dialect, they are taken
-// from the file named by -documented.
+// It wraps responses, including errors, as openapi.Shape describes: {"code", "data", "meta"} with HTTP status 200.
+// Where EMQ's documentation of the code dialect has different example values, they are taken from the -documented file.
 package main
 
 import (

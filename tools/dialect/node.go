@@ -16,7 +16,7 @@ func number(v int) *yaml.Node {
 	return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!int", Value: strconv.Itoa(v)}
 }
 
-// quoted is a scalar that reads as a string though it looks like a number, such as a status.
+// quoted returns a string scalar that would otherwise be read as a number, such as a status code.
 func quoted(v string) *yaml.Node {
 	return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: v, Style: yaml.SingleQuotedStyle}
 }

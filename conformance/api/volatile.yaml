@@ -1,11 +1,10 @@
-# What of the answers is not compared literally: the values that time, process, port or machine make. Everything that is
-# not named here is compared as it stands: status, members, values, number and order of rows.
+# The parts of responses that are not compared literally, because they depend on the time, process, port or machine.
+# Everything else must match exactly: status, fields, values, and the number and order of rows.
 #
-# at      pointer into the body; * is any member or index, a first ** any number of them
-# in      examples by id or document/id; * is any text
-# must    what still has to hold (form in volatile.go)
-# elsewhere: true  the rule holds only for servers that the suite has not started itself, so that neither their counters
-#         nor their listeners are known
+# at         JSON pointer into the body; * matches any field or index, and a leading ** any number of them
+# in         examples, by ID or document/ID; * matches any text
+# must       the required format (Form in volatile.go)
+# elsewhere  if true, the rule applies only to external servers, whose counters and listeners the suite cannot control
 
 fields:
   # Time
@@ -32,11 +31,11 @@ fields:
   - {at: '**/memory_used', in: ['*node*'], must: memory, reason: memory of the process}
   - {at: '**/max_fds', in: ['*node*'], must: integer, reason: limit of descriptors on this machine}
   - {at: '**/process_used', in: ['*node*'], must: integer, reason: tasks of the process now}
-  - {at: '**/process_available', in: ['*node*'], must: integer, elsewhere: true, reason: figure of the Erlang machine; any value does}
-  - {at: '**/heap_size', in: ['*session*'], must: integer, reason: figure of an Erlang process; any value does}
-  - {at: '**/reductions', in: ['*session*'], must: integer, reason: figure of an Erlang process; any value does}
-  - {at: '**/mailbox_len', in: ['*session*'], must: integer, elsewhere: true, reason: figure of an Erlang process; any value does}
-  - {at: '**/otp_release', in: ['*node*', '*broker*'], must: pattern, pattern: '^R?\d+/\d+(\.\d+)*$', elsewhere: true, reason: release of the Erlang machine; any text of the form does}
+  - {at: '**/process_available', in: ['*node*'], must: integer, elsewhere: true, reason: Erlang VM metric; any value is valid}
+  - {at: '**/heap_size', in: ['*session*'], must: integer, reason: Erlang process metric; any value is valid}
+  - {at: '**/reductions', in: ['*session*'], must: integer, reason: Erlang process metric; any value is valid}
+  - {at: '**/mailbox_len', in: ['*session*'], must: integer, elsewhere: true, reason: Erlang process metric; any value is valid}
+  - {at: '**/otp_release', in: ['*node*', '*broker*'], must: pattern, pattern: '^R?\d+/\d+(\.\d+)*$', elsewhere: true, reason: Erlang version; any text in this format is valid}
 
   # Product
   - {at: '**/version', in: ['v2.management_node*'], must: pattern, pattern: '^2\.\d+(\.\d+)?$', reason: 'release of the server; the document shows 2.1.1'}
@@ -48,8 +47,8 @@ fields:
   # Made by the server
   - {at: '**/secret', in: [v3.add_app], must: pattern, pattern: '^\S{16,}$', reason: a secret is random}
 
-  # Figures that the document shows as not kept
-  - {at: '**/max_inflight', in: [v2.node_session*, v2.session], must: figure, reason: 'C5: the integer, or undefined where the figure is not kept'}
+  # Metrics that the documentation shows as undefined
+  - {at: '**/max_inflight', in: [v2.node_session*, v2.session], must: figure, reason: 'C5: the integer, or undefined if the metric is not tracked'}
   - {at: '**/inflight_queue', in: [v2.node_session*, v2.session], must: figure, reason: C5}
   - {at: '**/message_queue', in: [v2.node_session*, v2.session], must: figure, reason: C5}
   - {at: '**/message_dropped', in: [v2.node_session*, v2.session], must: figure, reason: C5}
@@ -57,24 +56,24 @@ fields:
   - {at: '**/awaiting_ack', in: [v2.node_session*, v2.session], must: figure, reason: C5}
   - {at: '**/awaiting_comp', in: [v2.node_session*, v2.session], must: figure, reason: C5}
 
-  # Servers with a past
-  - {at: '/result/*/*', in: [v2.monitoring_metrics, v2.monitoring_stats], must: integer, elsewhere: true, reason: counters since a start that was not ours}
-  - {at: '/result/*', in: [v2.monitoring_node_metrics, v2.monitoring_node_stats], must: integer, elsewhere: true, reason: counters since a start that was not ours}
-  - {at: '/result/*/*/*', in: [v2x.monitoring_stats_array], must: integer, elsewhere: true, reason: counters since a start that was not ours}
-  - {at: '**/metrics/*', in: [v3.list_all_metrics], must: integer, elsewhere: true, reason: counters since a start that was not ours}
-  - {at: '/*', in: [v3/v3.list_node_metrics, v3/v3.lookup_node_stats], must: integer, elsewhere: true, reason: counters since a start that was not ours}
-  - {at: '/data/*', in: [v3-code/v3.list_node_metrics, v3-code/v3.lookup_node_stats], must: integer, elsewhere: true, reason: counters since a start that was not ours}
-  - {at: '/*/node', in: [v3/v3.list_stats], must: text, elsewhere: true, reason: stands beside the counters}
-  - {at: '/data/*/node', in: [v3-code/v3.list_stats], must: text, elsewhere: true, reason: stands beside the counters}
-  - {at: '/*/*', in: [v3/v3.list_stats], must: integer, elsewhere: true, reason: counters since a start that was not ours}
-  - {at: '/data/*/*', in: [v3-code/v3.list_stats], must: integer, elsewhere: true, reason: counters since a start that was not ours}
+  # External servers
+  - {at: '/result/*/*', in: [v2.monitoring_metrics, v2.monitoring_stats], must: integer, elsewhere: true, reason: the counters of an external server are unknown}
+  - {at: '/result/*', in: [v2.monitoring_node_metrics, v2.monitoring_node_stats], must: integer, elsewhere: true, reason: the counters of an external server are unknown}
+  - {at: '/result/*/*/*', in: [v2x.monitoring_stats_array], must: integer, elsewhere: true, reason: the counters of an external server are unknown}
+  - {at: '**/metrics/*', in: [v3.list_all_metrics], must: integer, elsewhere: true, reason: the counters of an external server are unknown}
+  - {at: '/*', in: [v3/v3.list_node_metrics, v3/v3.lookup_node_stats], must: integer, elsewhere: true, reason: the counters of an external server are unknown}
+  - {at: '/data/*', in: [v3-code/v3.list_node_metrics, v3-code/v3.lookup_node_stats], must: integer, elsewhere: true, reason: the counters of an external server are unknown}
+  - {at: '/*/node', in: [v3/v3.list_stats], must: text, elsewhere: true, reason: in the same object as the counters}
+  - {at: '/data/*/node', in: [v3-code/v3.list_stats], must: text, elsewhere: true, reason: in the same object as the counters}
+  - {at: '/*/*', in: [v3/v3.list_stats], must: integer, elsewhere: true, reason: the counters of an external server are unknown}
+  - {at: '/data/*/*', in: [v3-code/v3.list_stats], must: integer, elsewhere: true, reason: the counters of an external server are unknown}
   - {at: '**/clients', in: ['v2.monitoring_node*'], must: integer, elsewhere: true, reason: others may be connected}
   - {at: '**/connections', in: ['v3.*node*'], must: integer, elsewhere: true, reason: others may be connected}
-  - {at: /result, in: ['v2.monitoring_node_listeners'], must: rows, elsewhere: true, reason: the listeners of that server are its own business}
-  - {at: '/result/*', in: ['v2.monitoring_listeners'], must: rows, elsewhere: true, reason: the listeners of that server are its own business}
-  - {at: '', in: [v3/v3.list_node_listeners], must: rows, elsewhere: true, reason: the listeners of that server are its own business}
-  - {at: /data, in: [v3-code/v3.list_node_listeners], must: rows, elsewhere: true, reason: the listeners of that server are its own business}
-  - {at: '**/listeners', in: [v3.list_listeners], must: rows, elsewhere: true, reason: the listeners of that server are its own business}
+  - {at: /result, in: ['v2.monitoring_node_listeners'], must: rows, elsewhere: true, reason: the listeners of an external server are unknown}
+  - {at: '/result/*', in: ['v2.monitoring_listeners'], must: rows, elsewhere: true, reason: the listeners of an external server are unknown}
+  - {at: '', in: [v3/v3.list_node_listeners], must: rows, elsewhere: true, reason: the listeners of an external server are unknown}
+  - {at: /data, in: [v3-code/v3.list_node_listeners], must: rows, elsewhere: true, reason: the listeners of an external server are unknown}
+  - {at: '**/listeners', in: [v3.list_listeners], must: rows, elsewhere: true, reason: the listeners of an external server are unknown}
 
 lists:
   - {at: '/result/*', in: [v2.monitoring_listeners], any_order: true, reason: no order is defined; the document shows two}
@@ -92,10 +91,10 @@ lists:
   - {at: '', in: [v3/v3.list_all_api], key: path, more: true, reason: 'C17: extensions may follow the documented entries'}
   - {at: /data, in: [v3-code/v3.list_all_api], key: path, more: true, reason: 'C17: extensions may follow the documented entries'}
 
-  - {at: '', in: [v3/v3.list_apps], key: app_id, more: true, elsewhere: true, reason: the application of the replay was given to it}
-  - {at: /data, in: [v3-code/v3.list_apps], key: app_id, more: true, elsewhere: true, reason: the application of the replay was given to it}
+  - {at: '', in: [v3/v3.list_apps], key: app_id, more: true, elsewhere: true, reason: the API key that the replay uses is listed too}
+  - {at: /data, in: [v3-code/v3.list_apps], key: app_id, more: true, elsewhere: true, reason: the API key that the replay uses is listed too}
 
-  - {at: /result, in: [v2x.plugin_configs], key: key, more: true, reason: 'settings that the release had not follow the documented ones'}
+  - {at: /result, in: [v2x.plugin_configs], key: key, more: true, reason: 'settings that EMQ did not have follow the documented ones'}
 
 members:
   - at: '**/*'
@@ -105,21 +104,21 @@ members:
   - at: '**/objects/*'
     in: [v2.node_session*, v2.session]
     may: {subscriptions: integer, inflight_len: integer, mqueue_len: integer, mqueue_dropped: integer, awaiting_rel_len: integer, deliver_msg: integer, enqueue_msg: integer}
-    reason: 'C5: the names of 2.3.11 stand in the same row'
+    reason: 'C5: the names of 2.3.11 are in the same row'
   - at: '**/objects/*'
     in: [v2x.session_2_3]
     may: {inflight_queue: figure, message_queue: figure, message_dropped: figure, awaiting_rel: figure, awaiting_ack: figure, awaiting_comp: figure}
-    reason: 'C5: the names of 2.1 stand in the same row'
+    reason: 'C5: the names of 2.1 are in the same row'
 
 shifted:
-  - {at: '**/until', in: [v3.list_banned, v3.create_banned], reason: a ban whose end is past is not in force}
+  - {at: '**/until', in: [v3.list_banned, v3.create_banned], reason: an expired ban is not listed}
 
-# Examples whose answer the contract contradicts. They are sent, and answered as the contract says.
+# Examples whose documented response contradicts the contract. They are sent, and must return what the contract says.
 overruled:
   - {example: v3/v3.pagination, set: {/meta/count: 0}, reason: 'a page without rows that counts two is a sample of the shape; count is that of the rows'}
   - {example: v3/v3.get_node_configs, as: v3.get_node_configs_corrected, reason: 'C12: the entries, not the bare success value'}
   - {example: v3-code/v3.get_node_configs, as: v3.get_node_configs_corrected, reason: 'C12: the entries, not the bare success value'}
 
-# Examples about plugins that a server may not have: without the plugin it has to refuse like this.
+# Examples about plugins that a server may not have: without the plugin, it must return this error.
 absent:
-  - {plugin: emq_auth_http, in: [v2x.plugin_configs, v2x.plugin_configs_update], status: 200, answer: {code: 102, message: unknown}, elsewhere: true, reason: a server of others may be without HTTP authentication}
+  - {plugin: emq_auth_http, in: [v2x.plugin_configs, v2x.plugin_configs_update], status: 200, answer: {code: 102, message: unknown}, elsewhere: true, reason: an external server may lack HTTP authentication}

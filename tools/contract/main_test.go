@@ -179,7 +179,7 @@ func TestContract(t *testing.T) {
 
 func TestFlags(t *testing.T) {
 	for _, tc := range []struct{ name, flags, want string }{
-		{"no base", "", "-base is needed"},
+		{"no base", "", "-base is required"},
 		{"base that is no URL", "--base localhost", "is no URL"},
 		{"version", "--base http://a --version v4", `-version "v4"`},
 		{"dialect", "--base http://a --dialect x", `-dialect "x"`},

@@ -8,7 +8,7 @@ PATH=$PWD/node_modules/.bin:$PATH
 
 build_go() {
 	cp go/{go.mod,go.sum,sdk.go} "$out"
-	# A path that ends in /v2 would be taken for a major version of the module.
+	# A path that ends in /v2 would be mistaken for a major version of the module.
 	for package in apiv2 apiv3 lacewing; do
 		mkdir "$out/$package"
 		go -C "$root" tool -modfile=tools/gen/go.mod oapi-codegen -config tools/sdk/go/codegen.yaml \

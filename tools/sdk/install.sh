@@ -7,7 +7,7 @@ version=$(cat ../../VERSION)
 rm -rf "$try"
 mkdir -p "$try/go"
 
-# Go takes the way of a release, through a repository.
+# The Go SDK is installed from a repository, as a released module would be.
 module=$(go -C go list -m)
 git init -q --bare "$try/go.git"
 GIT_CONFIG_GLOBAL=/dev/null GIT_AUTHOR_NAME=test GIT_COMMITTER_NAME=test EMAIL=test@example.com ./publish.sh go "$try/go.git"

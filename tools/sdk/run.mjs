@@ -1,5 +1,5 @@
-// Runs the tests that install.sh has prepared: against the node that LACEWING_API names, or against nodes of its own, one for
-// each dialect of v3, built from this tree and started on free ports with a data directory that is removed afterwards.
+// Runs the tests that install.sh has prepared: against the node that LACEWING_API names, or else against one new node per
+// v3 dialect. The new nodes are built from this tree and use free ports and a temporary data directory.
 import { spawn, spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -10,7 +10,7 @@ const here = dirname(fileURLToPath(import.meta.url));
 const root = join(here, '..', '..');
 const application = { id: 'sdk', secret: 'sdk-secret-of-this-run' };
 
-// must runs a command to its end and fails with it.
+// must runs a command and throws if it fails.
 function must(command, args, options) {
   const { status, error } = spawnSync(command, args, { stdio: 'inherit', timeout: 300_000, ...options });
   if (error) throw error;

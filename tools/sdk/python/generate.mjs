@@ -1,5 +1,5 @@
 // Writes the Python client of an OpenAPI document: node generate.mjs DOCUMENT DIRECTORY.
-// Values stay the dicts and lists of JSON, so a schema is only a type hint and an operation one line.
+// Values are plain dicts and lists, so each schema becomes a type hint and each operation a one-line method.
 import assert from 'node:assert/strict';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
@@ -30,7 +30,7 @@ function define(name, definition) {
   return name;
 }
 
-// hint is the type of a schema. name is what it is called if it needs a name.
+// hint returns the type hint for a schema. name is used if the type needs a definition.
 function hint(schema, name) {
   if (schema.$ref) return define(basename(schema.$ref), hint(resolve(schema), basename(schema.$ref)));
   if (schema.nullable) return union([hint({ ...schema, nullable: false }, `${name}Value`), 'None']);
@@ -44,7 +44,7 @@ function hint(schema, name) {
   return scalars[schema.type] ?? 't.Any';
 }
 
-// typedDict uses the call syntax, because keys such as "as" and "bytes/sent" are no identifiers.
+// typedDict uses the call syntax, because keys such as "as" and "bytes/sent" are not identifiers.
 function typedDict(schema, name) {
   const members = Object.entries(schema.properties).map(([key, member]) => {
     const type = hint(member, name + pascal(key));
@@ -53,7 +53,7 @@ function typedDict(schema, name) {
   return define(name, `t.TypedDict("${name}", {\n${members.join('')}})`);
 }
 
-// qualified is a hint as the client's module writes it.
+// qualified returns a hint as it is written in the client's module.
 const qualified = (type) => type.replace(/"[^"]*"|[\w.]+/g, (word) => (models.has(word) ? `models.${word}` : word));
 
 function argument(name, type, required) {

@@ -1,4 +1,4 @@
-"""What the generated clients share."""
+"""HTTP support shared by the generated clients."""
 
 import base64
 import json
@@ -10,7 +10,7 @@ from urllib.request import Request, urlopen
 
 
 class APIError(Exception):
-    """An answer with a status other than 2xx. body is its JSON, or else its text."""
+    """A response with a status other than 2xx. body is the decoded JSON, or else the text."""
 
     def __init__(self, status: int, body: Any, headers: dict[str, str]):
         super().__init__(status, body, headers)
@@ -31,7 +31,7 @@ class BaseClient:
         timeout: float = 30,
         context: ssl.SSLContext | None = None,
     ):
-        """url is that of a listener. auth is (name, secret), or the token of a login. timeout is in seconds."""
+        """url is a listener's base URL. auth is (name, secret) or a login token. timeout is in seconds."""
         self._url = url.rstrip("/") + self._prefix
         self._auth, self._timeout, self._context = auth, timeout, context
 
@@ -39,7 +39,7 @@ class BaseClient:
         search = urlencode({name: _text(value) for name, value in query.items() if value is not None})
         request = Request(self._url + path + (search and "?" + search), method=method)
         if self._auth:
-            # Credentials do not follow a redirect.
+            # Do not send credentials to a redirect target.
             request.add_unredirected_header("Authorization", _authorization(self._auth))
         if body is not None:
             request.data = json.dumps(body).encode()

@@ -16,6 +16,7 @@ import (
 	"github.com/getkin/kin-openapi/openapi3"
 	"github.com/getkin/kin-openapi/openapi3filter"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/openapi"
 )
 
 // noDeadline clears a deadline.
@@ -50,6 +51,7 @@ func (v *version) validated(m match, r *http.Request, body []byte) (*http.Reques
 		if body, err = v.parameters(m.op, query, body); err != nil {
 			return nil, err
 		}
+		body = openapi.NormalizeIntegers(body)
 		r.Header.Set("Content-Type", "application/json") // the client's Content-Type is ignored
 		r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(body)), int64(len(body))
 	} else {

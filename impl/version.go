@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -256,8 +257,20 @@ func translateRouterError(err error) error {
 	case slices.ContainsFunc(pageParams, func(p string) bool { return strings.Contains(text, "parameter "+p) }):
 		return fail(admin.BadPage)
 	}
-	return &admin.Error{Kind: admin.BadParam, Message: "a parameter has the wrong type"}
+	name := ""
+	if m := routerFieldName.FindStringSubmatch(text); m != nil {
+		name = m[1]
+	} else if te, ok := errors.AsType[*json.UnmarshalTypeError](he); ok {
+		name = te.Field
+	}
+	if name == "" {
+		return &admin.Error{Kind: admin.BadParam, Message: "a parameter has the wrong type or is out of range"}
+	}
+	return &admin.Error{Kind: admin.BadParam, Message: "value of '" + name + "' has the wrong type or is out of range"}
 }
+
+// routerFieldName finds the name of a parameter or field in an error message of the generated code.
+var routerFieldName = regexp.MustCompile(`(?:for parameter |error reading ')(\w+)`)
 
 func fail(k admin.Kind) error { return &admin.Error{Kind: k} }
 

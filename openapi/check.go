@@ -1,6 +1,8 @@
 package openapi
 
 import (
+	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -39,19 +41,30 @@ func Check(load func() (*openapi3.T, error), bodies bool, next http.Handler, fai
 			if errors.Is(err, routers.ErrMethodNotAllowed) {
 				status = http.StatusMethodNotAllowed
 			}
-			fail(w, status, "no such call")
+			fail(w, status, "no such API operation")
 			return
 		}
 		if body := route.Operation.RequestBody; body != nil && body.Value.Content["application/json"] != nil && r.ContentLength != 0 {
 			text, err := textfile.SkipBOM(r.Body)
 			if err != nil {
-				fail(w, http.StatusBadRequest, "bad body: "+err.Error())
+				fail(w, http.StatusBadRequest, "invalid request body: "+err.Error())
 				return
+			}
+			if bodies {
+				all, err := io.ReadAll(text)
+				if err != nil {
+					fail(w, http.StatusBadRequest, "invalid request body: "+err.Error())
+					return
+				}
+				if json.Valid(all) {
+					all = NormalizeIntegers(all)
+				}
+				text, r.ContentLength = bytes.NewReader(all), int64(len(all))
 			}
 			r.Body = io.NopCloser(text) // the server closes the original
 		}
 		if bodies && route.Operation.RequestBody != nil {
-			r.Header.Set("Content-Type", "application/json") // curl -d says that it is a form
+			r.Header.Set("Content-Type", "application/json") // curl -d declares a form
 		}
 		err = openapi3filter.ValidateRequest(r.Context(), &openapi3filter.RequestValidationInput{Request: r, PathParams: params, Route: route, Options: options})
 		if err != nil {
@@ -62,7 +75,7 @@ func Check(load func() (*openapi3.T, error), bodies bool, next http.Handler, fai
 	})
 }
 
-// reason says in a few words what is wrong with a request.
+// reason describes a validation error briefly.
 func reason(err error) string {
 	re, ok := errors.AsType[*openapi3filter.RequestError](err)
 	if !ok {
@@ -76,10 +89,10 @@ func reason(err error) string {
 		}
 	}
 	if re.Parameter != nil {
-		return "bad parameter " + re.Parameter.Name + what
+		return "invalid parameter " + re.Parameter.Name + what
 	}
 	if what == "" && re.Err != nil {
 		what = ": " + re.Err.Error()
 	}
-	return "bad body" + what
+	return "invalid request body" + what
 }

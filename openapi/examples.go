@@ -9,37 +9,37 @@ import (
 	"github.com/getkin/kin-openapi/openapi3"
 )
 
-// Example is an exchange that a document shows: a request exactly as written there and the answer to it.
+// Example is a documented request, exactly as it is written in the source documentation, and its response.
 type Example struct {
 	ID         string            `json:"id"`
-	Section    string            `json:"section"`    // heading of the source document
+	Section    string            `json:"section"`    // heading in the source documentation
 	Method     string            `json:"method"`     //
-	Path       string            `json:"path"`       // as written, with the prefix; may hold placeholders such as ${node}
+	Path       string            `json:"path"`       // as written, with the prefix; may contain placeholders such as ${node}
 	Query      map[string]string `json:"query"`      // not yet encoded
 	Status     int               `json:"status"`     //
-	Documented bool              `json:"documented"` // whether the public document has it; otherwise it comes from the reference server
+	Documented bool              `json:"documented"` // true if EMQ's documentation has it; false if it was captured from an EMQ server
 
-	// Contradiction says why the answer is another than the example, by the name that conformance/api/contradictions_test.go has for
-	// it, such as C12.
+	// Contradiction is set if the real response differs from the example. It names the case in
+	// conformance/api/contradictions_test.go, such as C12.
 	Contradiction string `json:"contradiction"`
 
-	// Operation is the id of the operation that the example belongs to; empty for requests outside the API.
+	// Operation is the ID of the example's operation. It is empty for requests that match no operation.
 	Operation string `json:"-"`
 
-	// Request is the JSON value of the body; HasRequest tells null from none. RawBody is a body that is no valid
-	// request and is sent as it stands.
+	// Request is the JSON body, and HasRequest distinguishes null from no body. RawBody is an invalid body that is sent
+	// verbatim.
 	Request    any    `json:"-"`
 	HasRequest bool   `json:"-"`
 	RawBody    string `json:"rawBody"`
 
-	// Response is the JSON value or, with MediaType text/plain, the text of the answer; HasResponse is false for an
-	// answer without a body.
+	// Response is the JSON body of the response, or its text if MediaType is text/plain. HasResponse is false if the
+	// response has no body.
 	Response    any    `json:"-"`
 	HasResponse bool   `json:"-"`
 	MediaType   string `json:"mediaType"`
 }
 
-// Examples lists the examples of a document: by path and method, then those that belong to no operation.
+// Examples lists a document's examples by path and method, followed by those that belong to no operation.
 func Examples(doc *openapi3.T) ([]Example, error) {
 	var all []Example
 	add := func(ext any, op string) error {

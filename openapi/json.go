@@ -8,7 +8,7 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// yamlToJSON converts a YAML document to JSON and keeps the order of members, which readers of the documents see.
+// yamlToJSON converts a YAML document to JSON. It preserves the order of keys, which readers of the documents see.
 func yamlToJSON(src []byte) ([]byte, error) {
 	var root yaml.Node
 	if err := yaml.Unmarshal(src, &root); err != nil {
@@ -60,7 +60,7 @@ func appendJSON(out *bytes.Buffer, n *yaml.Node) error {
 		}
 		return appendValue(out, v)
 	}
-	return fmt.Errorf("line %d: aliases are not used in the documents", n.Line)
+	return fmt.Errorf("line %d: YAML aliases are not supported", n.Line)
 }
 
 // appendValue writes a scalar without escaping <, > and &, which the descriptions use.

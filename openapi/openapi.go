@@ -1,6 +1,6 @@
-// Package openapi holds the documents of the REST APIs, the only hand-written truth about HTTP, as part of the binary:
-// they are served to users, requests are validated against them, and their examples are what the conformance suite
-// replays. README.md says how they are written and what the generated code expects.
+// Package openapi embeds the OpenAPI documents, which are the source of truth for Lacewing's HTTP APIs. The documents
+// are served to users, requests are validated against them, and the conformance suite replays their examples. README.md
+// describes their conventions and the generated code.
 package openapi
 
 import (
@@ -14,7 +14,8 @@ import (
 // Document names a published document.
 type Document string
 
-// The documents. V3Code is derived from V3Items by tools/dialect. Lacewing and Node are ours alone: they have no public document behind them.
+// The documents. V3Code is derived from V3Items by tools/dialect. Lacewing and Node describe Lacewing's own APIs, which
+// have no EMQ equivalent.
 const (
 	V2       Document = "v2"
 	V3Items  Document = "v3"
@@ -23,13 +24,13 @@ const (
 	Node     Document = "node"
 )
 
-// Documents lists those of the REST APIs in the order in which they are offered to readers.
+// Documents lists the documents of the EMQ-compatible APIs in display order.
 var Documents = []Document{V2, V3Items, V3Code}
 
 //go:embed v2.yaml v3.yaml v3-code.yaml lacewing.yaml node.yaml
 var files embed.FS
 
-// YAML is the document as written. It panics for a name that is none of the above.
+// YAML returns the document's source. It panics if d is not one of the constants above.
 func (d Document) YAML() []byte {
 	b, err := files.ReadFile(string(d) + ".yaml")
 	if err != nil {
@@ -40,13 +41,13 @@ func (d Document) YAML() []byte {
 
 var jsonOf sync.Map // Document -> func() ([]byte, error)
 
-// JSON is the document as JSON, members in the order of the YAML. It is converted once; callers must not change it.
+// JSON returns the document as JSON, with keys in source order. The result is cached, so callers must not modify it.
 func (d Document) JSON() ([]byte, error) {
 	f, _ := jsonOf.LoadOrStore(d, sync.OnceValues(func() ([]byte, error) { return yamlToJSON(d.YAML()) }))
 	return f.(func() ([]byte, error))()
 }
 
-// Load parses the document with all references resolved. Each call returns a tree of its own.
+// Load parses the document and resolves all references. Each call returns a new tree.
 func (d Document) Load() (*openapi3.T, error) {
 	doc, err := openapi3.NewLoader().LoadFromData(d.YAML())
 	if err != nil {

@@ -8,12 +8,12 @@ import (
 	"github.com/getkin/kin-openapi/openapi3"
 )
 
-// Shape says what the success answer of a v3 call is made of. With it the code dialect is a mechanical re-wrapping of
-// the items dialect, done by tools/dialect to the document and by the server to each answer. It is the extension
-// x-lacewing-shape of the operation.
+// Shape is the structure of a v3 operation's success response, declared by the extension x-lacewing-shape. It
+// determines how a response in the items dialect is wrapped for the code dialect. tools/dialect applies it to the
+// document, and the server applies it to each response.
 type Shape string
 
-// The shapes, with the answer in the items dialect and in the code dialect.
+// The shapes, each with its response in the items dialect and in the code dialect.
 const (
 	ShapeValue   Shape = "value"   // v                        {"code":0,"data":v}
 	ShapePage    Shape = "page"    // {"items":i,"meta":m}     {"code":0,"data":i,"meta":m}
@@ -22,7 +22,7 @@ const (
 	ShapeCreated Shape = "created" // 201 v                    200 {"code":0,"data":v}
 )
 
-// CodeAnswer is an answer of the code dialect. Its status is 200 for everything but a missing leader (503).
+// CodeAnswer is a response in the code dialect. Its status is 200, except that it is 503 when there is no leader.
 type CodeAnswer struct {
 	Code    int    `json:"code"`
 	Data    any    `json:"data,omitempty"`
@@ -33,8 +33,8 @@ type CodeAnswer struct {
 // resultMessages are the texts that the code dialect adds to the codes of publish, subscribe and unsubscribe.
 var resultMessages = map[int]string{112: "session_not_found", 115: "bad_topic"}
 
-// Code wraps the success answer of a call for the code dialect. The answer is either a generated response value
-// (v3.ListConnections200JSONResponse, ...) or decoded JSON. An answer that is not of this shape is an error.
+// Code wraps a success response for the code dialect. answer is either a generated response value, such as
+// v3.ListConnections200JSONResponse, or decoded JSON. Code returns an error if answer does not have this shape.
 func (s Shape) Code(answer any) (CodeAnswer, error) {
 	switch s {
 	case ShapeValue, ShapeCreated:
@@ -67,7 +67,7 @@ func (s Shape) Code(answer any) (CodeAnswer, error) {
 	return CodeAnswer{}, fmt.Errorf("wrap %T: unknown shape %q", answer, s)
 }
 
-// member reads a member of a decoded object or a field of a struct.
+// member reads a field from a decoded JSON object or a struct.
 func member(v any, key, field string) (any, bool) {
 	if m, ok := v.(map[string]any); ok {
 		x, ok := m[key]
@@ -84,7 +84,7 @@ func member(v any, key, field string) (any, bool) {
 	return f.Interface(), true
 }
 
-// Shapes maps the operation ids of a v3 document in the items dialect to their shapes.
+// Shapes maps the operation IDs of the v3 items document to their shapes.
 func Shapes(doc *openapi3.T) (map[string]Shape, error) {
 	shapes := make(map[string]Shape)
 	for path, item := range doc.Paths.Map() {
@@ -99,8 +99,8 @@ func Shapes(doc *openapi3.T) (map[string]Shape, error) {
 	return shapes, nil
 }
 
-// RefusalCode is the code that a refused call (500 with a message in the items dialect) has in the code dialect: 102,
-// unless the operation says otherwise.
+// RefusalCode returns the code of a rejected request in the code dialect, where the items dialect has status 500 and a
+// message. It is 102 unless the operation declares another.
 func RefusalCode(op *openapi3.Operation) int {
 	switch v := op.Extensions["x-lacewing-refusal-code"].(type) {
 	case float64:

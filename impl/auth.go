@@ -101,7 +101,7 @@ func (s *Server) rejectCredentials(w http.ResponseWriter, v *version) {
 		s.unauthorized(w, v, "")
 		return
 	}
-	s.refuse(w, v, &admin.Error{Kind: admin.NoLeader, Message: "no leader"})
+	s.refuse(w, v, &admin.Error{Kind: admin.NoLeader, Message: admin.NoLeaderMessage})
 }
 
 // rejectIfThrottled rejects a request from an address with too many failed logins, and reports whether it did.

@@ -21,5 +21,8 @@ func TestEndedBan(t *testing.T) {
 				t.Errorf("%s, until %d: got %d %s %v", dialect, c.until, w.Code, w.Body, w.Header())
 			}
 		}
+		if n := strings.Count(b.logged.String(), "ban has already expired"); n != 1 {
+			t.Errorf("%s: %d warnings, want 1:\n%s", dialect, n, &b.logged)
+		}
 	}
 }

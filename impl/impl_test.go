@@ -19,6 +19,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/inproc"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/diagnosis"
+	"github.com/lacewing-mqtt/lacewing/impl/lacewing"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -66,14 +68,24 @@ func newBench(t testing.TB, settings ...string) *bench {
 	t.Cleanup(func() { _ = b.engine.Close(context.Background()) }) // nothing to drain
 	logger := slog.New(slog.NewTextHandler(&b.logged, nil))
 	set := plugins.NewSet(plugins.Options{Node: "emqx@127.0.0.1", Engine: b.engine, Store: b.store, Logger: logger, States: states{b: b}})
+	questions := admin.Questions{}
+	monitor, err := diagnosis.New(diagnosis.Options{
+		Node: "emqx@127.0.0.1", Engine: b.engine, Config: b.cfg.Load, Logger: logger,
+		Certificates: func() map[string]time.Time { return map[string]time.Time{"mqtt:ssl external": time.Unix(2e9, 0)} },
+	}, questions)
+	if err != nil {
+		t.Fatal(err)
+	}
 	service := admin.New(admin.Options{
 		Local: admin.NewLocal(admin.LocalOptions{
-			Name: "emqx@127.0.0.1", ID: b.store.NodeID(), Engine: b.engine, Plugins: set, Config: b.cfg.Load, Started: time.Now(),
+			Name: "emqx@127.0.0.1", ID: b.store.NodeID(), Engine: b.engine, Plugins: set, Config: b.cfg.Load, Started: time.Now(), Questions: questions,
 			Reconfigure: func(context.Context) error { return nil },
 		}),
 		Store: b.store, Config: b.cfg.Load, Logger: logger,
 	})
-	b.server, err = New(Options{Admin: service, Config: b.cfg.Load, Logger: logger, Ready: func() error { return b.ready }, Changes: func() error { return b.changes },
+	monitor.Join(service)
+	b.server, err = New(Options{Admin: service, Config: b.cfg.Load, Logger: logger,
+		Lacewing: lacewing.New(lacewing.Options{Admin: service, Monitor: monitor, Logger: logger}), Ready: func() error { return b.ready }, Changes: func() error { return b.changes },
 		Sync: func(context.Context) bool { return !b.behind }})
 	if err != nil {
 		t.Fatal(err)

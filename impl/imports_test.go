@@ -21,7 +21,7 @@ func TestImportsGoDown(t *testing.T) {
 		},
 		"lacewing":  {"gen/lacewing", "impl/admin", "impl/diagnosis", "openapi"},
 		"diagnosis": {"gen/lacewing", "gen/node", "impl/admin", "impl/diagnosis/history", "config", "engine", "engine/packet", "engine/topic", "cluster", "plugins", "raftstore"},
-		"admin":     {"config", "engine", "engine/packet", "engine/topic", "plugins", "raftstore"},
+		"admin":     {"internal/loglimit", "config", "engine", "engine/packet", "engine/topic", "plugins", "raftstore"},
 	} {
 		p, err := build.ImportDir(dir, 0)
 		if err != nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/lacewing-mqtt/lacewing/impl/admin"
+	"github.com/lacewing-mqtt/lacewing/impl/diagnosis"
 )
 
 // counts holds the metrics of the HTTP server.
@@ -100,12 +101,35 @@ func (c *brokerCollector) Collect(ch chan<- prometheus.Metric) {
 			ch <- prometheus.MustNewConstMetric(prometheus.NewDesc(f.Name, f.Help, nil, f.Labels), kind, f.Value)
 		}
 	}
+	if g, err := diagnosis.ReadGauges(ctx, c.s.o.Admin); err == nil {
+		exportHealth(ch, g)
+	}
 	raft := c.s.o.Admin.Raft()
 	send(prometheus.GaugeValue, "lacewing_raft_leader", flag(raft.Leads))
 	send(prometheus.GaugeValue, "lacewing_raft_has_leader", flag(raft.HasLeader))
 	send(prometheus.CounterValue, "lacewing_http_logins_failed_total", float64(c.s.counts.loginsFailed.Load()))
 	send(prometheus.CounterValue, "lacewing_http_logins_limited_total", float64(c.s.counts.limited.Load()))
 	send(prometheus.GaugeValue, "lacewing_http_login_sources", float64(c.s.failed.size()))
+}
+
+var (
+	alarmsDesc = prometheus.NewDesc("lacewing_alarms", "Number of active alarms, by name and severity.", []string{"name", "severity"}, nil)
+	alertsDesc = prometheus.NewDesc("lacewing_alerts", "Number of active alerts on this node, by kind and severity.", []string{"kind", "severity"}, nil)
+	expiryDesc = prometheus.NewDesc("lacewing_certificate_expiry_timestamp_seconds", "Unix time at which a listener's certificate expires.", []string{"listener"}, nil)
+)
+
+// exportHealth exports the active alarms, the active alerts and the certificate expiry times.
+func exportHealth(ch chan<- prometheus.Metric, g diagnosis.Gauges) {
+	for desc, counts := range map[*prometheus.Desc]diagnosis.Counts{alarmsDesc: g.Alarms, alertsDesc: g.Alerts} {
+		for name, bySeverity := range counts {
+			for severity, n := range bySeverity {
+				ch <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, float64(n), name, severity)
+			}
+		}
+	}
+	for listener, expiry := range g.Certificates {
+		ch <- prometheus.MustNewConstMetric(expiryDesc, prometheus.GaugeValue, float64(expiry.Unix()), listener)
+	}
 }
 
 // broker calls send for each metric that has an EMQ X name.
@@ -211,7 +235,23 @@ func (c *brokerCollector) cpuUsage() (use float64, known bool) {
 
 func brokerName(name string) string { return "emqx_" + strings.ReplaceAll(name, "/", "_") }
 
+// helpTexts describe the metrics whose names do not explain them.
+var helpTexts = map[string]string{
+	"lacewing_raft_leader":               "1 if this node is the Raft leader.",
+	"lacewing_raft_has_leader":           "1 if this node knows a Raft leader.",
+	"lacewing_http_logins_failed_total":  "HTTP logins that failed because of wrong credentials.",
+	"lacewing_http_logins_limited_total": "HTTP logins rejected because their address had too many failures.",
+	"lacewing_http_login_sources":        "Number of addresses whose failed logins are being tracked.",
+	"emqx_vm_cpu_use":                    "CPU usage in percent.",
+	"emqx_vm_cpu_idle":                   "Idle CPU in percent.",
+	"emqx_vm_run_queue":                  "Number of goroutines waiting for a CPU.",
+}
+
+// help returns a metric's help text. By default it is the name in words.
 func help(name string) string {
+	if text, ok := helpTexts[name]; ok {
+		return text
+	}
 	return strings.ReplaceAll(strings.TrimPrefix(strings.TrimPrefix(name, "emqx_"), "lacewing_"), "_", " ") + "."
 }
 

@@ -3,6 +3,8 @@ package impl
 import (
 	"strings"
 	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
 )
 
 // documented are the figures that EMQ X 3.0 pushes, by type. emqx_messages_qos2_forward, which is always 0 there, and
@@ -42,5 +44,24 @@ func TestPushed(t *testing.T) {
 	}
 	if !strings.Contains(pushed, "\nemqx_vm_cpu_use 25\n") || !strings.HasSuffix(pushed, "\n") {
 		t.Errorf("got %s", pushed)
+	}
+}
+
+func TestHealthMetrics(t *testing.T) {
+	b := newBench(t)
+	for _, id := range []string{"queue_high_watermark.a", "queue_high_watermark.b", "sessions_lost"} {
+		b.engine.Alarms().Raise(engine.Alarm{ID: id, Severity: "warning", Title: id})
+	}
+	scraped := b.ask(API, near, "GET", "/metrics", "").Body.String()
+	for _, want := range []string{
+		`lacewing_alarms{name="queue_high_watermark",severity="warning"} 2`,
+		`lacewing_alarms{name="sessions_lost",severity="warning"} 1`,
+		`lacewing_alerts{kind="alarm",severity="warning"} 1`,
+		`lacewing_alerts{kind="disk_full",severity="critical"} 0`,
+		`lacewing_certificate_expiry_timestamp_seconds{listener="mqtt:ssl external"} 2e+09`,
+	} {
+		if !strings.Contains(scraped, "\n"+want+"\n") {
+			t.Errorf("/metrics lacks %s", want)
+		}
 	}
 }

@@ -33,3 +33,28 @@ func TestWording(t *testing.T) {
 		}
 	}
 }
+
+func TestWholeNumbers(t *testing.T) {
+	b := newBench(t)
+	for _, c := range []struct {
+		path, body string
+		status     int
+		want       string
+	}{
+		{"/api/v3/mqtt/publish", `{"topic":"t","qos":1.0}`, 200, `"code":0`},
+		{"/api/v3/mqtt/publish?qos=1.0", `{"topic":"t"}`, 200, `"code":0`},
+		{"/api/v2/mqtt/publish", `{"topic":"t","qos":10e-1}`, 200, `"code":0`},
+		{"/api/v3/banned", `{"as":"client_id","who":"c","until":4102444800.0}`, 201, `"until":4102444800`},
+		{"/api/v3/apps", `{"app_id":"a","expired":4.1024448e9}`, 200, `"secret"`},
+		{"/api/lacewing/v1/explain", `{"topic":"t","receiver":"c","qos":1.0}`, 200, `"arrives"`},
+		{"/api/v3/mqtt/publish", `{"topic":"t","qos":1.5}`, 422, `'qos'`},
+		{"/api/v3/banned", `{"as":"client_id","who":"c","until":1e30}`, 422, `'until'`},
+		{"/api/v3/banned", `{"as":"client_id","who":"c","until":9223372036854775808}`, 422, `'until'`},
+		{"/api/v3/apps", `{"app_id":"b","expired":9223372036854775808}`, 422, `'expired'`},
+		{"/api/lacewing/v1/explain", `{"topic":"t","receiver":"c","qos":"1"}`, 400, `qos`},
+	} {
+		if w := b.ask(Control, near, "POST", c.path, c.body); w.Code != c.status || !strings.Contains(w.Body.String(), c.want) {
+			t.Errorf("%s %s: got %d %s, want %d with %s", c.path, c.body, w.Code, w.Body, c.status, c.want)
+		}
+	}
+}

@@ -1287,6 +1287,7 @@ components:
       required: [what, since, why]
       properties:
         what: {type: string, example: 'MySQL server 10.0.0.1:3306'}
+        title: {type: string, description: A sentence that describes the problem., example: 'MySQL server 10.0.0.1:3306 is unreachable'}
         since: {type: string, format: date-time}
         why: {type: string, description: 'The most recent error, with secrets masked.', example: 'dial tcp 10.0.0.1:3306: connection refused'}
 

@@ -136,6 +136,12 @@ func pluginConfigured(t *testing.T, w *world, c client, op string) {
 	} else {
 		bad.has(102, "code")
 	}
+	badKey := c.call(request{op: "update_plugin_configs", path: path, body: map[string]any{"retainer.$name.address": "x"}})
+	if c.doc == openapi.V3Items {
+		illTyped(c, badKey)
+	} else {
+		badKey.has(102, "code")
+	}
 	unknown := c.call(request{op: "get_plugin_configs", path: map[string]string{"node": nodeName, "plugin": c.prefix() + "nosuch"}})
 	if c.v2() {
 		unknown.is(200, `{"code":102,"message":"unknown"}`)

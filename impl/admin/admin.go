@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -30,15 +31,17 @@ type Options struct {
 
 // Service manages a cluster through one of its nodes. It is safe for concurrent use.
 type Service struct {
-	local                Node
-	peers                func() []Node
-	store                *raftstore.Store
-	config               func() *config.Config
-	log                  *slog.Logger
-	now                  func() time.Time
-	logins               *logins
-	tokens               tokens
-	defaultPasswordCache defaultPasswordCache
+	local    Node
+	peers    func() []Node
+	store    *raftstore.Store
+	config   func() *config.Config
+	log      *slog.Logger
+	now      func() time.Time
+	logins   *logins
+	tokens   tokens
+	defaults defaultPasswordCache
+
+	expiredBans loglimit.Limiter // warnings about bans that have already expired
 }
 
 // New returns a Service.

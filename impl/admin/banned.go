@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -27,10 +28,16 @@ func (s *Service) Bans(_ context.Context, w Window) (Page[Ban], error) {
 // Ban adds a ban, or replaces the ban with the same As and Who. A ban that has already expired is accepted, as EMQ X
 // accepts it, but it is logged and recorded in ctx for the response. Errors: BadParam.
 func (s *Service) Ban(ctx context.Context, b Ban) error {
+	if err := s.store.PutBan(ctx, raftstore.Ban(b)); err != nil {
+		return storeError(err)
+	}
 	if b.Until > 0 && b.Until <= s.now().Unix() {
 		noteEnded(ctx)
+		if suppressed, ok := s.expiredBans.Allow(time.Minute); ok {
+			s.log.Warn("ban has already expired and bans nobody", "as", b.As, "who", b.Who, "until", time.Unix(b.Until, 0), "suppressed", suppressed)
+		}
 	}
-	return storeError(s.store.PutBan(ctx, raftstore.Ban(b)))
+	return nil
 }
 
 // Unban lifts a ban. Lifting one that does not exist succeeds.

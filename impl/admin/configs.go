@@ -35,7 +35,7 @@ func (s *Service) SetConfig(ctx context.Context, node, app, key, value string) e
 	if err != nil {
 		return failBy(ConfigRefused, err.Error(), err)
 	}
-	if err := s.appRuns(ctx, node, app); err != nil {
+	if err := s.requireActive(ctx, node, app); err != nil {
 		return err
 	}
 	before := s.store.View()
@@ -70,23 +70,21 @@ func (s *Service) restore(ctx context.Context, before raftstore.View, scope stri
 	return err
 }
 
-// appRuns rejects the keys of a plugin that is not active on any node in scope, because nothing would change.
+// requireActive rejects the keys of a plugin that is not active on any node in scope, because nothing would change.
 // A change for one node needs that node's answer.
-func (s *Service) appRuns(ctx context.Context, node, app string) error {
-	list := func(ctx context.Context, n Node) ([]Plugin, error) { return n.Plugins(ctx) }
-	inactive := func(all []Plugin) bool {
-		return slices.ContainsFunc(all, func(p Plugin) bool { return p.Name == plugins.BareName(app) && !p.Active })
+func (s *Service) requireActive(ctx context.Context, node, app string) error {
+	inactive := func(ctx context.Context, n Node) (bool, error) {
+		all, err := n.Plugins(ctx)
+		return slices.ContainsFunc(all, func(p Plugin) bool { return p.Name == plugins.BareName(app) && !p.Active }), err
 	}
-	first, err := askOne(ctx, s, node, list)
-	if err != nil || !inactive(first) {
+	if off, err := askOne(ctx, s, node, inactive); err != nil || !off {
 		return err
 	}
 	if node == "" {
-		// A node that is too slow for this question may still apply the change, so it is not reported as left out.
+		// A node that is too slow for this query may still apply the change, so it is not reported as omitted.
 		unreported, _ := WithAbsent(ctx)
-		others, err := gather(unreported, s, s.peers(), nodeTimeout, list)
-		active := func(p Plugin) bool { return p.Name == plugins.BareName(app) && p.Active }
-		if err != nil || slices.ContainsFunc(others, func(o nodeResult[[]Plugin]) bool { return slices.ContainsFunc(o.Value, active) }) {
+		others, err := gather(unreported, s, s.peers(), nodeTimeout, inactive)
+		if err != nil || slices.ContainsFunc(others, func(off nodeResult[bool]) bool { return !off.Value }) {
 			return err
 		}
 	}

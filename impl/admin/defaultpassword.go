@@ -15,7 +15,7 @@ type defaultPasswordCache struct {
 
 // DefaultPassword reports whether an initial admin user still has the default password.
 func (s *Service) DefaultPassword() bool {
-	d := &s.defaultPasswordCache
+	d := &s.defaults
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.is == nil {

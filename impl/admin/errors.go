@@ -47,6 +47,9 @@ const (
 	NumKinds                      // the number of kinds
 )
 
+// NoLeaderMessage is the Message of a NoLeader error that has no more specific cause.
+const NoLeaderMessage = "no leader"
+
 // Error is the error of a management operation. Message is meant for the API caller. It may be empty if the API version
 // has a fixed text for the Kind.
 type Error struct {
@@ -54,7 +57,10 @@ type Error struct {
 	Message string
 	// Subject is what the error is about, such as a topic, a client ID or a plugin.
 	Subject string
-	cause   error
+	// UnknownKey marks a PluginRefused error that was caused by a configuration key that does not exist. It is not
+	// a Kind of its own, because nodes of older releases would report an unknown Kind as an internal error.
+	UnknownKey bool
+	cause      error
 }
 
 // Error returns the message (or the kind's number if there is none), followed by the subject and the cause.

@@ -377,7 +377,9 @@ func pluginError(err error, name string) error {
 	if e := storeError(err); KindOf(e) == NoLeader {
 		return e
 	}
-	return failBy(PluginRefused, err.Error(), err)
+	e := failBy(PluginRefused, err.Error(), err)
+	e.UnknownKey = errors.Is(err, config.ErrUnknownKey)
+	return e
 }
 
 func convert[A, B any](in []A, f func(A) B) []B {

@@ -33,6 +33,34 @@ const maxEnded = 100_000
 type tokens struct {
 	mu    sync.Mutex
 	ended map[string]time.Time // guarded by mu: expiry times of revoked tokens, by ID
+	// deadlines has the expiry of each token that this process has seen, with a monotonic clock reading, so that a
+	// step of the wall clock neither ends nor extends a login. It is guarded by mu.
+	deadlines map[string]time.Time
+}
+
+// maxDeadlines limits tokens.deadlines. A token whose entry was evicted falls back to its wall-clock expiry.
+const maxDeadlines = 10_000
+
+// remaining returns how long a verified token is still valid. The wall clock is consulted only the first time that a
+// token is seen, and the result is then capped at lifetime.
+func (t *tokens) remaining(k Token, now time.Time, lifetime time.Duration) time.Duration {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	deadline, seen := t.deadlines[k.ID]
+	if !seen {
+		if t.deadlines == nil {
+			t.deadlines = map[string]time.Time{}
+		}
+		if len(t.deadlines) >= maxDeadlines {
+			for id := range t.deadlines { // evict an arbitrary entry
+				delete(t.deadlines, id)
+				break
+			}
+		}
+		deadline = now.Add(min(k.Ends.Sub(now), lifetime))
+		t.deadlines[k.ID] = deadline
+	}
+	return deadline.Sub(now)
 }
 
 func (t *tokens) end(k Token, now time.Time) {
@@ -74,8 +102,12 @@ func (s *Service) NewToken(ctx context.Context, name, password string) (string, 
 	return s.issue(name, s.isDefault(name, password))
 }
 
+func (s *Service) loginTimeout() time.Duration { return s.config().Duration("dashboard.login_timeout") }
+
 func (s *Service) issue(name string, isDefault bool) (string, Token, error) {
-	t := Token{ID: rand.Text(), User: name, Ends: s.now().Add(s.config().Duration("dashboard.login_timeout")).Truncate(time.Second), Default: isDefault}
+	now, lifetime := s.now(), s.loginTimeout()
+	t := Token{ID: rand.Text(), User: name, Ends: now.Add(lifetime).Truncate(time.Second), Default: isDefault}
+	s.tokens.remaining(t, now, lifetime) // starts its monotonic deadline
 	body, err := json.Marshal(t)
 	if err != nil {
 		return "", Token{}, err
@@ -108,8 +140,16 @@ func IsToken(token string) bool {
 func (s *Service) CheckToken(ctx context.Context, token string) (Token, bool) {
 	t, body, mac := parseToken(token)
 	want, known := s.tokenMAC(t.User, body)
-	if !known || !hmac.Equal(mac, want) || !s.now().Before(t.Ends) || s.tokens.isEnded(t.ID) {
+	if !known || !hmac.Equal(mac, want) || s.tokens.isEnded(t.ID) {
 		return Token{}, false
+	}
+	now := s.now()
+	left := s.tokens.remaining(t, now, s.loginTimeout())
+	if left <= 0 {
+		return Token{}, false
+	}
+	if (t.Ends.Sub(now) - left).Abs() > time.Second { // the wall clock was stepped
+		t.Ends = now.Add(left).Truncate(time.Second)
 	}
 	return t, !t.Default || Origin(ctx).IsLoopback()
 }
@@ -117,7 +157,7 @@ func (s *Service) CheckToken(ctx context.Context, token string) (Token, bool) {
 // Prolong returns a new token if t is past half of its lifetime, and otherwise "". The old token stays valid, so that
 // requests in flight succeed.
 func (s *Service) Prolong(t Token) (string, Token, error) {
-	if t.Ends.Sub(s.now()) > s.config().Duration("dashboard.login_timeout")/2 {
+	if t.Ends.Sub(s.now()) > s.loginTimeout()/2 {
 		return "", t, nil
 	}
 	return s.issue(t.User, t.Default)

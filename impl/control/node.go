@@ -103,6 +103,8 @@ func (h *handlers) Restore(ctx context.Context, request api.RestoreRequestObject
 	err := h.o.Store().Restore(io.LimitReader(request.Body, maxRestore))
 	if err == nil {
 		err = h.o.Node.Refresh(ctx)
+	} else if errors.Is(err, raftstore.ErrNotLeader) {
+		err = notLeaderError(h.o.Service().Members()[h.o.Store().Leader()])
 	}
 	if err != nil {
 		return api.Restore409JSONResponse{RefusedJSONResponse: refused(err)}, nil
@@ -110,11 +112,19 @@ func (h *handlers) Restore(ctx context.Context, request api.RestoreRequestObject
 	return api.Restore204Response{}, nil
 }
 
+// notLeaderError tells the operator where to run a restore. leader is the leader's name, or "" if it is unknown.
+func notLeaderError(leader string) error {
+	if leader == "" {
+		return errors.New("a backup must be restored on the leader, and the cluster currently has none")
+	}
+	return fmt.Errorf("this node is not the leader: restore the backup on %s", leader)
+}
+
 // SetPassword implements set_password.
 func (h *handlers) SetPassword(ctx context.Context, request api.SetPasswordRequestObject) (api.SetPasswordResponseObject, error) {
 	switch err := h.o.Store().SetUserPassword(ctx, request.Name, request.Body.Password); {
 	case errors.Is(err, raftstore.ErrNotFound):
-		return api.SetPassword404JSONResponse{NotFoundJSONResponse: api.NotFoundJSONResponse{Message: "admin user not found"}}, nil
+		return api.SetPassword404JSONResponse{NotFoundJSONResponse: api.NotFoundJSONResponse{Message: "no admin user with that name"}}, nil
 	case err != nil:
 		return api.SetPassword409JSONResponse{RefusedJSONResponse: refused(err)}, nil
 	}
@@ -137,7 +147,7 @@ func (h *handlers) ListPlugins(ctx context.Context, _ api.ListPluginsRequestObje
 		if len(p.Away) > 0 {
 			var away []api.PluginNeed
 			for _, a := range p.Away {
-				away = append(away, api.PluginNeed{What: a.What, Since: a.Since.UTC(), Why: a.Why.Error()})
+				away = append(away, api.PluginNeed{What: a.What, Title: new(a.Title()), Since: a.Since.UTC(), Why: a.Why.Error()})
 			}
 			row.Away = &away
 		}

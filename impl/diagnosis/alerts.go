@@ -27,7 +27,7 @@ const (
 	repeatThreshold    = 5                      // reconnects, rejected logins or denied topics within repeatWindow
 	slowSync           = 100 * time.Millisecond // average duration of a disk sync
 	certificateWarning = 14 * 24 * time.Hour
-	freeShare          = 0.05 // of the disk, if that is also less than
+	freeShare          = 0.05 // the disk is almost full if less than this share and less than freeBytes are free
 	freeBytes          = 5 << 30
 	linger             = 25 * time.Second // intermittent alerts stay listed for two more rounds
 	fewClients         = 5                // more clients with the same alert are reported as one row
@@ -60,6 +60,13 @@ var lingering = map[api.TroubleKind]bool{api.TroubleKindSlowConsumer: true, api.
 // detectAlerts computes this node's alerts at the end of a round.
 func (m *Monitor) detectAlerts(now *round, last *round) []api.Trouble {
 	at := now.ended
+	if offset := m.clock.offset(); offset != m.knownOffset { // the wall clock was stepped
+		for key, t := range m.known {
+			t.Since = t.Since.Add(time.Duration(offset - m.knownOffset))
+			m.known[key] = t
+		}
+		m.knownOffset = offset
+	}
 	var found []api.Trouble
 	found = append(found, m.disk(now, last)...)
 	found = append(found, m.certificates(at)...)
@@ -129,8 +136,12 @@ func explainsCPULoad(t api.Trouble) bool {
 // alert, with two exceptions. Queue and store alarms are skipped, because sampling reports the same conditions in more
 // detail. Machine-wide CPU and memory alarms are skipped on a node that has only had local clients.
 func (m *Monitor) alarms(sampled []api.Trouble) (found []api.Trouble) {
+	now := m.o.Now().UTC()
 	for _, a := range m.o.Engine.Alarms().List() {
 		t := api.Trouble{Kind: api.TroubleKindAlarm, Severity: api.Warning, Since: a.RaisedAt.UTC(), Node: &m.o.Node, Figures: numbers{}}
+		if t.Since.After(now) { // raised before the wall clock was set back
+			t.Since = now
+		}
 		switch a.Severity {
 		case "critical", "error":
 			t.Severity = api.Critical
@@ -159,10 +170,20 @@ func (m *Monitor) alarms(sampled []api.Trouble) (found []api.Trouble) {
 			if !m.activity.remoteSeen.Load() || slices.ContainsFunc(sampled, explainsCPULoad) {
 				continue
 			}
-		case a.ID == "process_memory_high_watermark":
+		case a.ID == "store_nearly_full":
+			if hasKind(sampled, api.TroubleKindDiskFull) {
+				continue
+			}
+			t.Kind, name = api.TroubleKindDiskFull, ""
+		case a.ID == "memory_limit": // the node is rejecting messages
+			t.Kind, t.Severity, name = api.TroubleKindMemoryHigh, api.Critical, ""
+		case a.ID == "process_memory_high_watermark": // sorts after memory_limit, which it would duplicate
+			if hasKind(found, api.TroubleKindMemoryHigh) {
+				continue
+			}
 			t.Kind, name = api.TroubleKindMemoryHigh, ""
 		case a.ID == "system_memory_high_watermark": // sorts after the process's alarms, which it would duplicate
-			if !m.activity.remoteSeen.Load() || slices.ContainsFunc(found, func(o api.Trouble) bool { return o.Kind == api.TroubleKindMemoryHigh }) {
+			if !m.activity.remoteSeen.Load() || hasKind(found, api.TroubleKindMemoryHigh) {
 				continue
 			}
 			t.Kind, name = api.TroubleKindMemoryHigh, ""
@@ -173,6 +194,10 @@ func (m *Monitor) alarms(sampled []api.Trouble) (found []api.Trouble) {
 		found = append(found, t)
 	}
 	return found
+}
+
+func hasKind(alerts []api.Trouble, kind api.TroubleKind) bool {
+	return slices.ContainsFunc(alerts, func(t api.Trouble) bool { return t.Kind == kind })
 }
 
 // sentence joins a title and an optional detail into a sentence.
@@ -191,7 +216,7 @@ func (m *Monitor) disk(now, last *round) (found []api.Trouble) {
 	case errors.Is(err, engine.ErrStoreFull):
 		found = append(found, api.Trouble{
 			Kind: api.TroubleKindDiskFull, Severity: api.Critical, Figures: numbers{"used": float64(st.Bytes), "limit": float64(st.MaxBytes)},
-			Message: "The message store is full: messages that must be persisted are rejected.",
+			Message: sentence("Messages that must be persisted are being rejected", err.Error()),
 		})
 	case err != nil:
 		found = append(found, api.Trouble{
@@ -220,7 +245,7 @@ func (m *Monitor) disk(now, last *round) (found []api.Trouble) {
 			})
 		}
 	}
-	if free, all, ok := diskFree(m.o.Dir); ok && len(found) == 0 && free < freeBytes && float64(free) < freeShare*float64(all) {
+	if free, all, ok := diskFree(m.o.Dir); ok && err == nil && free < freeBytes && float64(free) < freeShare*float64(all) {
 		found = append(found, api.Trouble{
 			Kind: api.TroubleKindDiskFull, Severity: api.Critical, Figures: numbers{"free": float64(free), "size": float64(all)},
 			Message: fmt.Sprintf("The disk of the data directory is almost full: %d MB free.", free>>20),
@@ -375,9 +400,9 @@ func (m *Monitor) subscribesToAny(id string, topics []api.BusyTopic) bool {
 
 // repeatAlerts returns alerts for repeated reconnects, rejected logins and denied topics.
 func (m *Monitor) repeatAlerts(at time.Time) (found []api.Trouble) {
-	now := at.UnixNano()
+	now := m.clock.at(at)
 	var back, users, peers, deniedTopics alertGroup
-	start := func(r *repeat) time.Time { return time.Unix(0, r.first) }
+	start := func(r *repeat) time.Time { return m.clock.wall(r.first) }
 	m.activity.reconnects.each(now, repeatThreshold, func(id string, n int, r *repeat) {
 		if r.stopped(now) {
 			return
@@ -443,7 +468,7 @@ func (m *Monitor) alerts(ctx context.Context, _ struct{}) (api.Troubles, error) 
 	if m.activity.remoteSeen.Load() && m.hasDashboard(ctx) && m.admin.DefaultPassword() {
 		name := "admin"
 		items = append(items, api.Trouble{
-			Kind: api.TroubleKindDefaultPassword, Severity: api.Notice, Username: &name, Since: m.begun.UTC(), Figures: numbers{},
+			Kind: api.TroubleKindDefaultPassword, Severity: api.Notice, Username: &name, Since: m.clock.wall(m.clock.at(m.begun)), Figures: numbers{},
 			Message: "The admin user still has the default password. It is only accepted from localhost, but a local proxy can expose it to everyone.",
 		})
 	}

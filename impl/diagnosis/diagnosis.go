@@ -45,6 +45,7 @@ type Options struct {
 type Monitor struct {
 	o     Options
 	admin *admin.Service // used to query all nodes
+	clock *steadyClock
 
 	sampler
 	history atomic.Pointer[history.File]           // nil while the history is disabled
@@ -58,12 +59,13 @@ func New(o Options, q admin.Questions) (*Monitor, error) {
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	m := &Monitor{o: o}
+	m := &Monitor{o: o, clock: &steadyClock{read: o.Now, start: o.Now()}}
 	m.watch(q)
 	admin.Answer(q, "history", m.ownHistory)
+	admin.Answer(q, askGauges, m.gauges)
 	admin.Answer(q, askState, m.state)
 	admin.Answer(q, askDrain, m.drain)
-	m.events = newEventLog(&m.o)
+	m.events = newEventLog(&m.o, m.clock)
 	admin.Answer(q, askEvents, m.events.events)
 	admin.Answer(q, askSearch, m.search)
 	admin.Answer(q, askClient, m.detail)

@@ -22,6 +22,7 @@ const askEvents = "events"
 // eventLog records the client events of one node.
 type eventLog struct {
 	o       *Options
+	clock   *steadyClock
 	ring    *ring
 	tallies *tallies
 
@@ -30,8 +31,8 @@ type eventLog struct {
 	remove func()     // guarded by mu: removes the engine hooks; nil while the log is disabled
 }
 
-func newEventLog(o *Options) *eventLog {
-	l := &eventLog{o: o, ring: newRing(0, o.Now().UnixNano()), tallies: &tallies{seed: maphash.MakeSeed()}}
+func newEventLog(o *Options, clock *steadyClock) *eventLog {
+	l := &eventLog{o: o, clock: clock, ring: newRing(0, clock.now()), tallies: &tallies{seed: maphash.MakeSeed()}}
 	l.configure()
 	return l
 }
@@ -72,7 +73,7 @@ func (l *eventLog) run(ctx context.Context) {
 func (l *eventLog) gather() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.tallies.flush(l.o.Now().UnixNano(), func(e event) {
+	l.tallies.flush(l.clock.now(), func(e event) {
 		if e.user == "" { // drop events carry no username, and the client may be offline
 			e.user, _ = l.o.Engine.UsernameOf(e.id)
 		}
@@ -119,6 +120,7 @@ var disconnectReasons = map[string]struct {
 	engine.ReasonDrained:       {api.EventByOperator, "redirected to another node"},
 	engine.ReasonSessionEnded:  {api.EventByOperator, "the session was deleted"},
 	engine.ReasonExpired:       {api.EventByBroker, "the client was offline for longer than its session expiry interval"},
+	"node_down":                {api.EventByBroker, "the client's node went down"},
 }
 
 // dropReasons maps the engine's reasons for dropping a message to descriptions.
@@ -130,6 +132,7 @@ var dropReasons = map[string]string{
 	engine.DropSessionEnded: "the session ended",
 	engine.DropDenied:       "another user resumed the session and may not read the topic",
 	engine.DropOffline:      "QoS 0 message for an offline client",
+	"memory":                "QoS 0 message dropped near the node's memory limit",
 }
 
 // happened is the engine hook for client events.
@@ -137,7 +140,7 @@ func (l *eventLog) happened(ev engine.ClientEvent) {
 	e := event{id: ev.Client.ClientID, code: uint8(ev.Code), topic: ev.Topic, count: 1}
 	rest := func(e *event) {
 		e.user, e.peer = ev.Client.Username, ev.Peer
-		e.at = l.o.Now().UnixNano()
+		e.at = l.clock.now()
 		e.first = e.at
 	}
 	switch ev.Kind {
@@ -191,7 +194,7 @@ func withDetail(reason, detail string) string {
 // lost is the engine hook for dropped messages. The engine holds locks while it runs.
 func (l *eventLog) lost(id, topic, reason string) {
 	l.tallies.count(event{kind: api.EventKindDropped, id: id, topic: topic, reason: reason}, func(e *event) {
-		e.at = l.o.Now().UnixNano()
+		e.at = l.clock.now()
 		e.first = e.at
 	})
 }
@@ -199,9 +202,10 @@ func (l *eventLog) lost(id, topic, reason string) {
 // events handles askEvents on this node.
 func (l *eventLog) events(_ context.Context, p api.ListEventsParams) (api.Events, error) {
 	l.gather()
+	offset := l.clock.offset()
 	before := int64(1<<63 - 1)
 	if p.Before != nil {
-		before = p.Before.UnixNano()
+		before = p.Before.UnixNano() - offset
 	}
 	is := func(want *string) func(string) bool {
 		if want == nil {
@@ -214,10 +218,10 @@ func (l *eventLog) events(_ context.Context, p api.ListEventsParams) (api.Events
 	found, since := l.ring.list(rows(p.Limit, 50), func(e *event) bool {
 		return e.at < before && (p.Kind == nil || e.kind == *p.Kind) && id(e.id) && user(e.user)
 	})
-	from := time.Unix(0, since).UTC()
+	from := time.Unix(0, since+offset).UTC()
 	out := api.Events{Items: make([]api.Event, len(found)), Since: &from}
 	for i := range found {
-		out.Items[i] = found[i].show(l.o.Node)
+		out.Items[i] = found[i].show(l.o.Node, offset)
 	}
 	return out, nil
 }
@@ -230,16 +234,16 @@ func rows(limit *int, fallback int) int {
 	return min(max(*limit, 1), 1000)
 }
 
-// show converts the event to its API form.
-func (e *event) show(node string) api.Event {
+// show converts the event to its API form. offset converts its timestamps to wall time.
+func (e *event) show(node string, offset int64) api.Event {
 	reason := e.reason
 	if e.kind == api.EventKindDropped {
 		reason = dropReasons[reason]
 	}
-	out := api.Event{At: time.Unix(0, e.at).UTC(), Node: node, Kind: e.kind, ClientId: e.id, Count: int(e.count),
+	out := api.Event{At: time.Unix(0, e.at+offset).UTC(), Node: node, Kind: e.kind, ClientId: e.id, Count: int(e.count),
 		Username: nonZero(e.user), Reason: nonZero(reason), Topic: nonZero(e.topic), By: nonZero(e.by)}
 	if e.count > 1 {
-		first := time.Unix(0, e.first).UTC()
+		first := time.Unix(0, e.first+offset).UTC()
 		out.First = &first
 	}
 	if e.code != 0 {

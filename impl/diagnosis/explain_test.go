@@ -200,23 +200,23 @@ func TestExplainCauses(t *testing.T) {
 			prepare: func(w *world, _ *client) *client { return w.connect("to").subscribe("#", 0) }},
 		{name: "rule for the receiver", topic: "hidden/a", stage: api.StepStageReceiveRules, says: "acl.conf:1: {deny, {client, \"to\"}",
 			prepare: func(w *world, _ *client) *client { return w.connect("to").subscribe("hidden/a", 0) }},
-		{name: "filter that was refused", topic: "all/a", stage: api.StepStageReceiveRules, says: "subscribed to all/#",
+		{name: "filter that was refused", topic: "all/a", stage: api.StepStageReceiveRules, says: "subscription to all/#",
 			prepare: func(w *world, _ *client) *client { return w.connect("to").subscribe("all/#", 0) }},
 		{name: "too many levels", topic: "a/b/c", stage: api.StepStageLimits, says: "3 levels", zone: func(z *engine.Zone) { z.MaxTopicLevels = 2 },
 			prepare: func(w *world, _ *client) *client { return w.connect("to").subscribe("a/#", 0) }},
 		{name: "QoS above the limit", topic: "a", qos: 2, stage: api.StepStageLimits, says: "QoS 1", zone: func(z *engine.Zone) { z.MaxQoS = 1 },
 			prepare: func(w *world, _ *client) *client { return w.connect("to").subscribe("a", 1) }},
-		{name: "no session", topic: "a", stage: api.StepStageSession, says: "no session waits",
+		{name: "no session", topic: "a", stage: api.StepStageSession, says: "has no session",
 			prepare: func(w *world, _ *client) *client { w.connect("to").subscribe("a", 1).Close(); return nil }},
-		{name: "nothing subscribed", topic: "a", stage: api.StepStageRoutes, says: "subscribed to nothing",
+		{name: "nothing subscribed", topic: "a", stage: api.StepStageRoutes, says: "has no subscriptions",
 			prepare: func(w *world, _ *client) *client { return w.connect("to") }},
 		{name: "another topic", topic: "a/b", stage: api.StepStageRoutes, says: "b/+, c",
 			prepare: func(w *world, _ *client) *client { return w.connect("to").subscribe("b/+", 0).subscribe("c", 0) }},
-		{name: "a slash too many", topic: "home/door", stage: api.StepStageRoutes, says: "/home/+ is nearly it",
+		{name: "a slash too many", topic: "home/door", stage: api.StepStageRoutes, says: "/home/+ almost matches",
 			prepare: func(w *world, _ *client) *client { return w.connect("to").subscribe("/home/+", 0) }},
 		{name: "no-local", topic: "a", stage: api.StepStageSession, says: "its own message", self: true, zone: func(z *engine.Zone) { z.IgnoreLoopDeliver = true },
 			prepare: func(_ *world, from *client) *client { return from.subscribe("a", 0) }},
-		{name: "QoS 0 while away", topic: "a", stage: api.StepStageSession, says: "QoS 0 do not wait", zone: func(z *engine.Zone) { z.StoreQoS0 = false },
+		{name: "QoS 0 while away", topic: "a", stage: api.StepStageSession, says: "QoS 0 messages are not queued", zone: func(z *engine.Zone) { z.StoreQoS0 = false },
 			prepare: func(w *world, _ *client) *client { w.connect("to", stays).subscribe("a", 1).Close(); return nil }},
 		{name: "too large for the receiver", topic: "a", payload: long, stage: api.StepStageDelivery, says: "Maximum Packet Size",
 			prepare: func(w *world, _ *client) *client {
@@ -231,7 +231,7 @@ func TestExplainCauses(t *testing.T) {
 				from.publish("urgent", "u", 1)
 				return nil
 			}},
-		{name: "another member of the group", topic: "a", qos: 1, stage: api.StepStageShare, says: "others are connected",
+		{name: "another member of the group", topic: "a", qos: 1, stage: api.StepStageShare, says: "other members are connected",
 			prepare: func(w *world, _ *client) *client {
 				w.connect("to", stays).subscribe("$share/g/a", 1).Close()
 				w.connect("other").subscribe("$share/g/a", 1)
@@ -435,7 +435,7 @@ func TestExplainOverNodes(t *testing.T) {
 		ends[i].b.Flush()
 	}
 	settle()
-	ask(0, "yes", "goes to n1@h")
+	ask(0, "yes", "forwarded to node n1@h")
 	from.publish("a", "over", 0)
 	settle()
 	if !to.got("over") {
@@ -447,8 +447,8 @@ func TestExplainOverNodes(t *testing.T) {
 		end.c.Closed(end.b, nil)
 		end.b.Flush()
 	}
-	ask(0, "no", "no connection to n1@h")
-	ask(1, "later", "waits for the connection to n1@h")
+	ask(0, "no", "link to node n1@h is down")
+	ask(1, "later", "queued until the link to node n1@h")
 }
 
 func TestJoinMarks(t *testing.T) {

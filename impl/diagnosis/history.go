@@ -238,6 +238,7 @@ func (m *Monitor) ownHistory(_ context.Context, q historyQuestion) (out historyA
 type HistoryRange struct {
 	Figures  []string
 	From, To time.Time
+	Last     time.Duration // the length of the range if From is zero
 	Points   int
 	Node     string
 }
@@ -245,14 +246,16 @@ type HistoryRange struct {
 // History returns metrics over time for one node or all nodes.
 func (m *Monitor) History(ctx context.Context, r HistoryRange) (api.History, error) {
 	now := m.o.Now()
+	// Only a range that the caller gave in full can be invalid. A start that lies in this node's future means that
+	// the caller's clock and ours disagree, and Cut clamps it.
+	if !r.From.IsZero() && !r.To.IsZero() && !r.From.Before(r.To) {
+		return api.History{}, &admin.Error{Kind: admin.BadParam, Message: "invalid time range: from must be earlier than to"}
+	}
 	if r.To.IsZero() {
 		r.To = now
 	}
 	if r.From.IsZero() {
-		r.From = r.To.Add(-time.Hour)
-	}
-	if !r.From.Before(r.To) {
-		return api.History{}, &admin.Error{Kind: admin.BadParam, Message: "invalid time range: from must be earlier than to"}
+		r.From = r.To.Add(-cmp.Or(r.Last, time.Hour))
 	}
 	span := history.Cut(r.From, r.To, now, cmp.Or(r.Points, 300))
 	out := api.History{From: span.From, Step: int(span.Step / time.Second), Figures: []api.Figure{}, Series: []api.Series{}, Marks: []api.Mark{}}

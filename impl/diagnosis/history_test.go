@@ -61,7 +61,7 @@ func TestHistoryOfTwoNodes(t *testing.T) {
 	for _, m := range h.Marks {
 		marks = append(marks, deref(m.Node)+" "+m.Text)
 	}
-	if want := []string{"n0@h started, release ", "n1@h started, release ", " mqtt.max_topic_levels: 7 instead of 0"}; !slices.Equal(marks, want) {
+	if want := []string{"n0@h started, release ", "n1@h started, release ", " mqtt.max_topic_levels changed to 7 (was 0)"}; !slices.Equal(marks, want) {
 		t.Errorf("got marks %q, want %q", marks, want)
 	}
 	off, err := config.Load(old.Table(), config.LoadOptions{Set: []string{historyKey + "=off"}})

@@ -56,7 +56,7 @@ type repeats struct {
 }
 
 // note counts an event for who.
-func (t *repeats) note(who string, now int64, ev *engine.ClientEvent, takeovers bool) {
+func (t *repeats) note(who string, now int64, ev *engine.ClientEvent) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	r := t.of[who]
@@ -82,9 +82,6 @@ func (t *repeats) note(who string, now int64, ev *engine.ClientEvent, takeovers 
 	}
 	r.minute, r.last, r.event = minute, now, *ev
 	r.minutes[minute%size]++
-	if takeovers {
-		r.takeovers++
-	}
 	if name := ev.Client.Username; !slices.Contains(r.names[:], name) {
 		if i := slices.Index(r.names[:], ""); i >= 0 {
 			r.names[i] = name
@@ -133,7 +130,7 @@ func (t *repeats) each(now int64, minCount int, f func(who string, n int, r *rep
 
 // activity counts repeated client events reported by the engine.
 type activity struct {
-	now          func() time.Time
+	clock        *steadyClock
 	seed         maphash.Seed
 	seen         [1 << 16]uint32 // fingerprints of recent client IDs; only a returning client gets a table entry
 	mu           sync.Mutex      // guards seen
@@ -146,7 +143,7 @@ type activity struct {
 
 // happened is the engine hook for client events.
 func (h *activity) happened(ev engine.ClientEvent) {
-	now := h.now().UnixNano()
+	now := h.clock.now()
 	id := ev.Client.ClientID
 	switch ev.Kind {
 	case engine.ClientCame:
@@ -154,7 +151,7 @@ func (h *activity) happened(ev engine.ClientEvent) {
 			h.remoteSeen.Store(true)
 		}
 		if h.seenBefore(id) {
-			h.reconnects.note(id, now, &ev, false)
+			h.reconnects.note(id, now, &ev)
 		}
 	case engine.ClientLeft:
 		if ev.Reason == engine.ReasonTakenOver {
@@ -167,12 +164,12 @@ func (h *activity) happened(ev engine.ClientEvent) {
 			if !ev.Client.HasUsername {
 				who = "c" + id
 			}
-			h.users.note(who, now, &ev, false)
-			h.peers.note(ev.Peer.Addr().Unmap().String(), now, &ev, false)
+			h.users.note(who, now, &ev)
+			h.peers.note(ev.Peer.Addr().Unmap().String(), now, &ev)
 		}
 	case engine.PublishRefused, engine.SubscribeRefused:
 		if ev.Code == packet.NotAuthorized {
-			h.deniedTopics.note(id, now, &ev, false)
+			h.deniedTopics.note(id, now, &ev)
 		}
 	}
 }

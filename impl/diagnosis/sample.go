@@ -77,6 +77,7 @@ type sampler struct {
 	// Used only by the sampling goroutine.
 	rows         [stepClients]engine.Vitals
 	known        map[string]trackedAlert // alerts of the previous round
+	knownOffset  int64                   // the clock offset of the times in known
 	certExpiry   map[string]time.Time    // by listener name
 	certExpiryAt time.Time               // when certExpiry was read
 
@@ -88,7 +89,7 @@ type sampler struct {
 func (m *Monitor) watch(q admin.Questions) {
 	m.begun = m.o.Now()
 	m.latest.Store(&round{begun: m.begun, ended: m.begun, groups: []api.Group{}, alerts: []api.Trouble{}})
-	m.activity.now, m.activity.seed = m.o.Now, maphash.MakeSeed()
+	m.activity.clock, m.activity.seed = m.clock, maphash.MakeSeed()
 	m.o.Engine.AddHooks("troubles", engine.Hooks{Happened: m.activity.happened})
 	m.o.Engine.BusyTopics()
 	admin.Answer(q, askTopClients, m.topClients)
@@ -198,10 +199,12 @@ func sampleOf(v *engine.Vitals, old *sample, now, was time.Time) (s sample, ok b
 	if v.NewReceived|v.NewSent|v.Dropped|int64(v.AckTime)|int64(v.Queue|v.Inflight) == 0 && old.queue == 0 {
 		return s, false
 	}
-	if v.Connected && v.Since.After(was) {
-		was = v.Since
+	// Compare durations, not times: was may predate a step of the wall clock.
+	period := now.Sub(was)
+	if connected := now.Sub(v.Since); v.Connected && connected > -sampleInterval {
+		period = min(period, connected)
 	}
-	per := float32(1 / max(now.Sub(was), time.Second).Seconds())
+	per := float32(1 / max(period, time.Second).Seconds())
 	s = sample{
 		id: v.ClientID, dropped: v.Dropped,
 		in: float32(v.NewReceived) * per, out: float32(v.NewSent) * per,
@@ -276,7 +279,7 @@ func (m *Monitor) client(v *engine.Vitals) api.Client {
 		age := max(now.Sub(v.Oldest), 0).Seconds()
 		c.Age = &age
 	}
-	c.Reconnects = m.activity.reconnects.count(v.ClientID, now.UnixNano())
+	c.Reconnects = m.activity.reconnects.count(v.ClientID, m.clock.at(now))
 	took := milliseconds(ackTime(v, now))
 	if s := m.latest.Load().of(v.ClientID); s != nil {
 		c.In, c.Out = float64(s.in), float64(s.out)

@@ -48,7 +48,7 @@ func (m *Monitor) search(ctx context.Context, q clientSearch) (part[api.Client],
 	if !whole && q.After != nil {
 		from = q.After.Client
 	}
-	samples, now := m.latest.Load().samples, m.o.Now().UnixNano()
+	samples, now := m.latest.Load().samples, m.clock.now()
 	err := m.match(ctx, from, newPattern(q.Text), q.State, func(c engine.ClientLabels) bool {
 		out.Total++
 		at := position{Client: c.ClientID, Node: m.o.Node}

@@ -33,7 +33,7 @@ func newBroker(t testing.TB, name string) *broker {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := &Monitor{o: Options{Node: name, Engine: e, Now: time.Now}}
+	m := &Monitor{o: Options{Node: name, Engine: e, Now: time.Now}, clock: &steadyClock{read: time.Now, start: time.Now()}}
 	m.latest.Store(&round{})
 	return &broker{m, l}
 }

@@ -93,7 +93,7 @@ func (m *Monitor) topClients(_ context.Context, p api.TopClientsParams) (api.Cli
 	by, now := cmp.Or(deref(p.By), api.ClientFigureQueue), m.o.Now().UnixNano()
 	top, total := ranked[string]{maxLen: cmp.Or(deref(p.Limit), defaultTop)}, 0
 	if by == api.ClientFigureReconnects {
-		m.activity.reconnects.each(now, 1, func(id string, n int, _ *repeat) {
+		m.activity.reconnects.each(m.clock.now(), 1, func(id string, n int, _ *repeat) {
 			total++
 			top.put(float64(n), id)
 		})

@@ -49,11 +49,11 @@ var kindWords = [admin.NumKinds]string{
 }
 
 func failureOut(e *admin.Error) api.PeerFailure {
-	return api.PeerFailure{Kind: kindWords[e.Kind], Message: e.Message, Subject: textOut(e.Subject)}
+	return api.PeerFailure{Kind: kindWords[e.Kind], Message: e.Message, Subject: textOut(e.Subject), UnknownKey: e.UnknownKey}
 }
 
 func failureIn(f api.PeerFailure) error {
-	e := &admin.Error{Message: f.Message, Subject: text(f.Subject)}
+	e := &admin.Error{Message: f.Message, Subject: text(f.Subject), UnknownKey: f.UnknownKey}
 	for k, word := range kindWords {
 		if word == f.Kind {
 			e.Kind = admin.Kind(k)

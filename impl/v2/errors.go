@@ -69,6 +69,10 @@ func Refusal(err error) (status int, body *gen.Failure) {
 		if e.Message != "" {
 			words += ": " + e.Message
 		}
+	case admin.NoLeader:
+		if e.Message != "" {
+			words = e.Message
+		}
 	case admin.PluginRefused, admin.PublishRefused, admin.LoginLocal:
 		words = e.Message
 	}

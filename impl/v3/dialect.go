@@ -90,11 +90,19 @@ var refusals = map[admin.Kind]refusal{
 func Refusal(d Dialect, err error) (status int, body any) {
 	r := refusals[admin.KindOf(err)]
 	words := r.words
-	if e, ours := errors.AsType[*admin.Error](err); ours && words == "" {
-		words = e.Message
-	}
-	if e, ours := errors.AsType[*admin.Error](err); ours && e.Kind == admin.BadJSON && e.Message != "" {
-		words += ": " + e.Message
+	if e, ok := errors.AsType[*admin.Error](err); ok {
+		switch {
+		case words == "":
+			words = e.Message
+		case e.Message == "":
+		case e.Kind == admin.BadJSON:
+			words += ": " + e.Message
+		case e.Kind == admin.NoLeader && e.Message != admin.NoLeaderMessage:
+			words = e.Message
+		}
+		if e.UnknownKey && d == Items {
+			r = refusals[admin.BadParam]
+		}
 	}
 	switch {
 	case r.form == text:

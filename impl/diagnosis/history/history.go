@@ -10,12 +10,17 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"io"
 	"io/fs"
 	"log/slog"
 	"math"
 	"os"
+	"path/filepath"
+	"strings"
 	"sync"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 )
 
 // The layout of file format version 1. Changing any of these values requires a new version.
@@ -113,25 +118,21 @@ var head = func() (b [12]byte) {
 
 // create atomically creates a history file and preallocates its space, so that the history keeps working when the disk
 // fills up.
-func create(name string) (err error) {
-	f, err := os.OpenFile(name+".new", os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
+func create(name string) error {
+	// A crash during an earlier attempt may have left a temporary file of the full size.
+	dir := filepath.Dir(name)
+	entries, _ := os.ReadDir(dir) // if this fails, so does the write below
+	for _, e := range entries {
+		if strings.HasPrefix(e.Name(), "."+filepath.Base(name)+"-") {
+			_ = os.Remove(filepath.Join(dir, e.Name())) // at worst it keeps taking up space
+		}
 	}
-	_, err = f.WriteAt(head[:], 0)
-	if err == nil {
-		err = reserve(f, size)
-	}
-	if err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err == nil {
-		err = os.Rename(f.Name(), name)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	return nil
+	return atomicfile.Write(name, 0o600, func(w io.Writer) error {
+		if _, err := w.Write(head[:]); err != nil {
+			return err
+		}
+		return reserve(w.(*os.File), size)
+	})
 }
 
 // stepOf returns the number of the step nearest to a time. Rounding allows a timer to fire slightly early.

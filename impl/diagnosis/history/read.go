@@ -25,14 +25,12 @@ var spans = []int64{1, 2, 3, 6, 12, 30, 60, 90, 180, 360, 720, 1440, 4320, 8640,
 // Cut returns the span between from and to with the finest step that yields at most points values. The span is clamped
 // to the week before now. Its steps are aligned, so all nodes use the same boundaries.
 func Cut(from, to, now time.Time, points int) Span {
-	if to.After(now) {
-		to = now
-	}
-	if oldest := now.Add(-Keep); from.Before(oldest) {
-		from = oldest
-	}
-	first, _ := stepOf(from)
-	last, _ := stepOf(to)
+	// A board without a real-time clock starts in 1970, and no step precedes the epoch.
+	newest := max(now.UnixMilli(), 0)
+	oldest := max(newest-Keep.Milliseconds(), 0)
+	clamp := func(t time.Time) time.Time { return time.UnixMilli(min(max(t.UnixMilli(), oldest), newest)) }
+	first, _ := stepOf(clamp(from))
+	last, _ := stepOf(clamp(to))
 	if last < first {
 		last = first
 	}
@@ -55,6 +53,7 @@ func (h *File) Read(s Span, columns []Column) ([][]float64, error) {
 		out[i] = make([]float64, s.Len)
 	}
 	first, ok := stepOf(s.From)
+	ok = ok || s.From.Unix() == 0 // step 0 has no record, but those after it do
 	per := int64(s.Step / Step)
 	if per < 1 || s.Len < 0 || int64(s.Len)*per > slots+spans[len(spans)-1] {
 		return nil, fmt.Errorf("history: invalid span: %d steps of %s", s.Len, s.Step)

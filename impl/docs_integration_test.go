@@ -50,3 +50,19 @@ console.log(JSON.stringify(out));`)
 		}
 	}
 }
+
+// Behind a reverse proxy, the pages load their documents and send their requests under the proxy's path prefix.
+func TestPagesUnderAPathPrefix(t *testing.T) {
+	testkit.Program(t, "node")
+	dialect := openapi.V3Items
+	_, script := fetch(t, newDocs(t, &dialect).URL+"/api-docs/documents.js")
+	c := exec.Command("node", "-")
+	c.Stdin = strings.NewReader(`const window = {}, location = new URL("http://host/broker/api-docs/"); let options;
+const SwaggerUIBundle = Object.assign((o) => { options = o }, {presets: {}}), SwaggerUIStandalonePreset = 0;
+` + script + `
+console.log(options.requestInterceptor({url: options.urls[0].url, loadSpec: true}).url,
+  options.requestInterceptor({url: "http://host/api/v3/nodes"}).url);`)
+	if got, want := strings.TrimSpace(testkit.Run(t, c)), "/broker/api-docs/v3.yaml http://host/broker/api/v3/nodes"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

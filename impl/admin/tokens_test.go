@@ -1,0 +1,40 @@
+package admin
+
+import (
+	"testing"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/raftstore"
+)
+
+// A step of the wall clock neither ends nor extends a login.
+func TestTokenAcrossClockSteps(t *testing.T) {
+	table, err := config.NewTable(config.Core())
+	testkit.Must(t, err)
+	cfg, err := config.Load(table, config.LoadOptions{Set: []string{"dashboard.login_timeout=1h"}})
+	testkit.Must(t, err)
+	store, err := raftstore.Open(raftstore.Options{Dir: t.TempDir()})
+	testkit.Must(t, err)
+	t.Cleanup(func() { testkit.Must(t, store.Close()) })
+	testkit.Must(t, store.CreateUser(t.Context(), "ann", "secret", ""))
+	for _, step := range []time.Duration{-24 * time.Hour, 24 * time.Hour} {
+		now := time.Now()
+		s := New(Options{Store: store, Config: func() *config.Config { return cfg }, Now: func() time.Time { return now }})
+		text, _, err := s.issue("ann", false)
+		testkit.Must(t, err)
+		now = testkit.StepWall(now.Add(40*time.Minute), step)
+		token, valid := s.CheckToken(t.Context(), text)
+		if !valid {
+			t.Fatalf("step %v: the token expired after 40 minutes", step)
+		}
+		if renewed, _, err := s.Prolong(token); err != nil || renewed == "" {
+			t.Errorf("step %v: the token was not renewed after 40 minutes: %v", step, err)
+		}
+		now = now.Add(21 * time.Minute)
+		if _, valid := s.CheckToken(t.Context(), text); valid {
+			t.Errorf("step %v: the token is still valid after 61 minutes", step)
+		}
+	}
+}

@@ -1,0 +1,68 @@
+package diagnosis
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
+	"github.com/lacewing-mqtt/lacewing/impl/admin"
+)
+
+// askGauges is the query for a node's Gauges.
+const askGauges = "gauges"
+
+// Gauges summarize the health of one node for Prometheus.
+type Gauges struct {
+	// Alarms counts the active alarms by name, which is the alarm ID up to its first dot. The rest of an ID can be a
+	// client ID, which would make the number of series unbounded.
+	Alarms Counts
+	// Alerts counts the active alerts by kind, including the kinds that have none. It omits default_password, which
+	// costs a password hash to check.
+	Alerts Counts
+	// Certificates has the certificate expiry time of each TLS listener.
+	Certificates map[string]time.Time
+}
+
+// Counts are numbers by name, then by severity.
+type Counts map[string]map[string]int
+
+func (c Counts) add(name, severity string, n int) {
+	if c[name] == nil {
+		c[name] = map[string]int{}
+	}
+	c[name][severity] += n
+}
+
+// ReadGauges returns the gauges of the local node. It reads only state that is already in memory.
+func ReadGauges(ctx context.Context, s *admin.Service) (Gauges, error) {
+	results, err := admin.Ask[Gauges](ctx, s, s.NodeName(), askGauges, struct{}{})
+	if err != nil {
+		return Gauges{}, err
+	}
+	return results[0].Value, nil
+}
+
+// gauges handles askGauges on this node.
+func (m *Monitor) gauges(context.Context, struct{}) (Gauges, error) {
+	g := Gauges{Alarms: Counts{}, Alerts: Counts{}}
+	for _, a := range m.o.Engine.Alarms().List() {
+		name, _, _ := strings.Cut(a.ID, ".")
+		g.Alarms.add(name, a.Severity, 1)
+	}
+	for _, kind := range order {
+		if kind == api.TroubleKindDefaultPassword {
+			continue
+		}
+		for _, severity := range severities {
+			g.Alerts.add(string(kind), string(severity), 0)
+		}
+	}
+	for _, t := range m.activeAlerts() {
+		g.Alerts.add(string(t.Kind), string(t.Severity), 1)
+	}
+	if m.o.Certificates != nil {
+		g.Certificates = m.o.Certificates()
+	}
+	return g, nil
+}

@@ -40,48 +40,48 @@ func (a Away) Title() string {
 	return a.What + " is away"
 }
 
-// askEvery is the time between two questions how a plugin is. What is away for less may
+// healthInterval is the time between two questions how a plugin is. What is away for less may
 // go unnoticed.
-const askEvery = time.Second
+const healthInterval = time.Second
 
-// watch asks one plugin how it is.
-type watch struct {
+// healthWatch asks one plugin how it is.
+type healthWatch struct {
 	set    *Set
 	plugin string
 	ended  chan struct{}
 
-	mu   sync.Mutex
-	away []Away // under mu
-	over bool   // under mu: nothing is noted any more
+	mu      sync.Mutex
+	away    []Away // under mu
+	stopped bool   // under mu: nothing is noted any more
 }
 
-// watch asks h until stop is called. A plugin that blocks delays nobody else.
-func (s *Set) watch(e *entry, h Health) *watch {
-	w := &watch{set: s, plugin: e.Name, ended: make(chan struct{})}
+// healthWatch asks h until stop is called. A plugin that blocks delays nobody else.
+func (s *Set) watchHealth(e *entry, h Health) *healthWatch {
+	w := &healthWatch{set: s, plugin: e.Name, ended: make(chan struct{})}
 	go func() {
-		tick := time.NewTicker(askEvery)
+		tick := time.NewTicker(healthInterval)
 		defer tick.Stop()
 		for {
 			select {
 			case <-w.ended:
 				return
 			case now := <-tick.C:
-				w.note(h.Health(), now)
+				w.update(h.Health(), now)
 			}
 		}
 	}()
 	return w
 }
 
-// note raises an alarm for what is away, and clears those of what is back.
-func (w *watch) note(said []Away, now time.Time) {
-	away := slices.Clone(said)
+// update raises an alarm for what is away, and clears those of what is back.
+func (w *healthWatch) update(reported []Away, now time.Time) {
+	away := slices.Clone(reported)
 	for i := range away {
-		away[i].Why = w.set.reason(away[i].Why)
+		away[i].Why = w.set.sanitize(away[i].Why)
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.over {
+	if w.stopped {
 		return
 	}
 	for i, a := range away {
@@ -93,14 +93,14 @@ func (w *watch) note(said []Away, now time.Time) {
 		}
 		if before < 0 {
 			w.set.opt.Say.Error(a.Title(), "plugin", w.plugin, "err", a.Why)
-			w.set.alarm(engine.Alarm{
+			w.set.raiseAlarm(engine.Alarm{
 				ID: w.alarmID(a), Severity: "error", Title: a.Title(), Summary: "plugin " + w.plugin + ": " + a.Why.Error(), RaisedAt: away[i].Since,
 			})
 		}
 	}
 	for _, a := range w.away {
 		if !slices.ContainsFunc(away, func(o Away) bool { return o.What == a.What }) {
-			w.set.clear(w.alarmID(a))
+			w.set.clearAlarm(w.alarmID(a))
 			again := " is back"
 			if a.Missing {
 				again = " is there"
@@ -111,12 +111,12 @@ func (w *watch) note(said []Away, now time.Time) {
 	w.away = away
 }
 
-func (w *watch) alarmID(a Away) string {
+func (w *healthWatch) alarmID(a Away) string {
 	return "plugin_away." + w.plugin + "." + strings.ReplaceAll(a.What, " ", "_")
 }
 
 // list is what was away when the plugin was asked last.
-func (w *watch) list() []Away {
+func (w *healthWatch) list() []Away {
 	if w == nil {
 		return nil
 	}
@@ -126,7 +126,7 @@ func (w *watch) list() []Away {
 }
 
 // stop ends the questions and clears the alarms.
-func (w *watch) stop() {
+func (w *healthWatch) stop() {
 	if w == nil {
 		return
 	}
@@ -134,20 +134,20 @@ func (w *watch) stop() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, a := range w.away {
-		w.set.clear(w.alarmID(a))
+		w.set.clearAlarm(w.alarmID(a))
 	}
-	w.away, w.over = nil, true
+	w.away, w.stopped = nil, true
 }
 
-// alarm raises an alarm that Say has a line about.
-func (s *Set) alarm(a engine.Alarm) {
+// raiseAlarm raises an alarm that Say has a line about.
+func (s *Set) raiseAlarm(a engine.Alarm) {
 	a.Logged = true
 	if s.opt.Engine != nil {
 		s.opt.Engine.Alarms().Raise(a)
 	}
 }
 
-func (s *Set) clear(id string) {
+func (s *Set) clearAlarm(id string) {
 	if s.opt.Engine != nil {
 		s.opt.Engine.Alarms().Clear(id)
 	}
@@ -156,8 +156,8 @@ func (s *Set) clear(id string) {
 // maxReason is the most bytes of a reason that are shown.
 const maxReason = 300
 
-// reason is an error as it may be shown: one short line without secrets.
-func (s *Set) reason(err error) error {
+// sanitize is an error as it may be shown: one short line without secrets.
+func (s *Set) sanitize(err error) error {
 	if err == nil {
 		return errors.New("no reason is known")
 	}

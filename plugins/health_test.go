@@ -93,7 +93,7 @@ func TestHealth(t *testing.T) {
 		s, _, log := newBroker(t, []string{"auth.mysql.password=pa ss"}, Descriptor{Name: "auth_mysql", Default: true, New: func() Plugin { return p }})
 		seen := func(when string, away, alarms, logged int) string {
 			t.Helper()
-			time.Sleep(askEvery + time.Millisecond)
+			time.Sleep(healthInterval + time.Millisecond)
 			synctest.Wait()
 			row, raised, text := s.List()[0], s.opt.Engine.Alarms().List(), log.take()
 			if !row.Active || !row.Health || len(row.Away) != away || len(raised) != alarms || strings.Count(text, "\n") != logged {
@@ -115,7 +115,7 @@ func TestHealth(t *testing.T) {
 			t.Errorf("the reason is not shown: %s", all)
 		}
 		seen("it stays away", 1, 1, 0)
-		if since := s.List()[0].Away[0].Since; since.Sub(begin) > askEvery {
+		if since := s.List()[0].Away[0].Since; since.Sub(begin) > healthInterval {
 			t.Errorf("it is away since %v, want %v", since, begin)
 		}
 		p.set(gone, Away{What: "another", Since: begin})
@@ -161,7 +161,7 @@ func TestSlowStart(t *testing.T) {
 		s, _, _ := newBroker(t, nil,
 			Descriptor{Name: "auth_http", New: func() Plugin { return slow{start: start} }},
 			Descriptor{Name: "web_hook", Default: true, New: func() Plugin { return deaf }})
-		time.Sleep(2 * askEvery)
+		time.Sleep(2 * healthInterval)
 		loaded := make(chan error)
 		go func() { loaded <- s.Load(context.Background(), "auth_http") }()
 		synctest.Wait()

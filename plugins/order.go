@@ -13,27 +13,27 @@ import (
 // orderKey is the configuration key with the order in which plugins are asked.
 const orderKey = "auth.order"
 
-// asking is in which order the engine asks the plugins. Its lock is held while the engine
+// orderState is in which order the engine asks the plugins. Its lock is held while the engine
 // is told, so that the latest holds.
-type asking struct {
+type orderState struct {
 	mu  sync.Mutex
 	cfg *config.Config // under mu
 }
 
 // Arrange tells the engine in which order plugins are asked about a client, after Loads
 // has changed.
-func (s *Set) Arrange() { s.arrange(nil) }
+func (s *Set) Arrange() { s.applyAuthOrder(nil) }
 
-// arrange is Arrange with another configuration from now on, unless it is nil.
-func (s *Set) arrange(cfg *config.Config) {
+// applyAuthOrder is Arrange with another configuration from now on, unless it is nil.
+func (s *Set) applyAuthOrder(cfg *config.Config) {
 	if s.opt.Engine == nil {
 		return
 	}
-	a := &s.asking
+	a := &s.chain
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if cfg != nil {
-		s.warnOrder(a.cfg, cfg)
+		s.warnUnknownNames(a.cfg, cfg)
 		a.cfg = cfg
 	}
 	if a.cfg != nil {
@@ -52,8 +52,8 @@ func (s *Set) authOrder(cfg *config.Config) []string {
 			}
 		}
 	}
-	for _, name := range orderOf(cfg) {
-		add(s.meant(name))
+	for _, name := range configuredOrder(cfg) {
+		add(s.resolveName(name))
 	}
 	add(s.opt.States.Loads()...)
 	listed, _ := cfg.LoadedPlugins()
@@ -66,37 +66,37 @@ func (s *Set) authOrder(cfg *config.Config) []string {
 	return order
 }
 
-func orderOf(cfg *config.Config) []string {
+func configuredOrder(cfg *config.Config) []string {
 	if cfg == nil || !cfg.Has(orderKey) {
 		return nil
 	}
 	return cfg.List(orderKey)
 }
 
-// warnOrder tells the operator once about names in a new auth.order that mean nobody.
-func (s *Set) warnOrder(from, to *config.Config) {
-	names := orderOf(to)
-	if slices.Equal(names, orderOf(from)) {
+// warnUnknownNames tells the operator once about names in a new auth.order that mean nobody.
+func (s *Set) warnUnknownNames(from, to *config.Config) {
+	names := configuredOrder(to)
+	if slices.Equal(names, configuredOrder(from)) {
 		return
 	}
 	for _, name := range names {
-		if meant := s.meant(name); s.entries[meant] == nil && !slices.Contains(s.opt.Engine.AuthOrder(), meant) {
+		if meant := s.resolveName(name); s.entries[meant] == nil && !slices.Contains(s.opt.Engine.AuthOrder(), meant) {
 			s.opt.Logger.Warn("auth.order names a plugin that does not exist here", "plugin", name)
 		}
 	}
 }
 
-// others are names that people give to plugins after what they ask.
-var others = map[string]string{
+// authAliases are names that people give to plugins after what they ask.
+var authAliases = map[string]string{
 	"postgres": "pgsql", "postgresql": "pgsql", "mongodb": "mongo", "user": "username", "client": "clientid", "client_id": "clientid",
 }
 
-// meant is the plugin for authentication that a name in auth.order means: emqx_auth_mysql,
+// resolveName is the plugin for authentication that a name in auth.order means: emqx_auth_mysql,
 // emqx-auth-mysql, auth_mysql and mysql are one. A name that means none stays as it is.
-func (s *Set) meant(name string) string {
+func (s *Set) resolveName(name string) string {
 	bare := BareName(strings.ReplaceAll(strings.ToLower(name), "-", "_"))
 	short := strings.TrimPrefix(bare, "auth_")
-	if other, ok := others[short]; ok {
+	if other, ok := authAliases[short]; ok {
 		short = other
 	}
 	for _, plugin := range []string{"auth_" + short, bare} {
@@ -114,8 +114,8 @@ func (s *Set) putFirst(ctx context.Context, e *entry) error {
 	if !Protects(e.Name) {
 		return nil
 	}
-	unswitched := readList(s.opt.States.Config().LoadedPlugins()).active(e)
-	if err := s.opt.States.PutFirst(ctx, e.Name, unswitched); err != nil {
+	activeByDefault := parseLoadedList(s.opt.States.Config().LoadedPlugins()).active(e)
+	if err := s.opt.States.PutFirst(ctx, e.Name, activeByDefault); err != nil {
 		return fmt.Errorf("record its place: %w", err)
 	}
 	s.Arrange()

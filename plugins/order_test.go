@@ -107,7 +107,7 @@ func TestMeant(t *testing.T) {
 		"emqx_auth_mysql": "auth_mysql", "emq_auth_pgsql": "auth_pgsql", "emqx-auth-http": "auth_http", "auth_jwt": "auth_jwt", "LDAP": "auth_ldap",
 		"postgresql": "auth_pgsql", "emqx_auth_mongodb": "auth_mongo", "plugin_template": "plugin_template", "Own": "Own", "": "",
 	} {
-		if got := s.meant(name); got != want {
+		if got := s.resolveName(name); got != want {
 			t.Errorf("%q: got %q, want %q", name, got, want)
 		}
 	}

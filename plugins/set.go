@@ -49,7 +49,7 @@ type States interface {
 	Loads() []string
 	// PutFirst brings a plugin to the front of Loads, unless it is active on another node.
 	// unswitched says what it is on nodes where nobody has switched it.
-	PutFirst(ctx context.Context, name string, unswitched bool) error
+	PutFirst(ctx context.Context, name string, activeByDefault bool) error
 
 	// Config is the present configuration of the node, stored ones included.
 	Config() *config.Config
@@ -65,11 +65,11 @@ type Set struct {
 	order   []string // as given to NewSet: the order of starting
 	entries map[string]*entry
 
-	turn   chan struct{} // holds one: who has put it there starts and stops
-	closed atomic.Bool
-	lacks  []string // with the turn: what Lacking was told last
+	lifecycle chan struct{} // holds one: who has put it there starts and stops
+	closed    atomic.Bool
+	missing   []string // with the turn: what Lacking was told last
 
-	asking asking
+	chain orderState
 }
 
 type entry struct {
@@ -85,7 +85,7 @@ type entry struct {
 type state struct {
 	plugin Plugin         // nil while it is being restarted
 	config *config.Config // that it runs with
-	watch  *watch         // nil: it is no Health
+	health *healthWatch   // nil: it is no Health
 }
 
 // running returns the plugin, nil if it does not run.
@@ -102,7 +102,7 @@ func NewSet(opt Options, descriptors ...Descriptor) *Set {
 	if opt.Say == nil {
 		opt.Say = opt.Logger
 	}
-	s := &Set{opt: opt, entries: make(map[string]*entry), turn: make(chan struct{}, 1)}
+	s := &Set{opt: opt, entries: make(map[string]*entry), lifecycle: make(chan struct{}, 1)}
 	for _, d := range descriptors {
 		if d.Name == "" || d.Name != BareName(d.Name) || s.entries[d.Name] != nil {
 			panic("plugins: the name " + strconv.Quote(d.Name) + " is repeated, empty or begins with emq_ or emqx_")
@@ -113,38 +113,38 @@ func NewSet(opt Options, descriptors ...Descriptor) *Set {
 	return s
 }
 
-// begin waits until no other plugin is being started or stopped.
-func (s *Set) begin(ctx context.Context) error {
+// lock waits until no other plugin is being started or stopped.
+func (s *Set) lock(ctx context.Context) error {
 	select {
-	case s.turn <- struct{}{}:
+	case s.lifecycle <- struct{}{}:
 		return nil
 	default:
 	}
 	select {
-	case s.turn <- struct{}{}:
+	case s.lifecycle <- struct{}{}:
 		return nil
 	case <-ctx.Done():
 		return fmt.Errorf("another plugin is being started or stopped: %w", ctx.Err())
 	}
 }
 
-func (s *Set) end() { <-s.turn }
+func (s *Set) unlock() { <-s.lifecycle }
 
 // Start starts every plugin that the stored state, or without one plugins.loaded, or
 // without that its default, says is active. The first failure is returned, after what
 // had been started is stopped again: a broker without its authentication would be an
 // open one.
 func (s *Set) Start(ctx context.Context) error {
-	if err := s.begin(ctx); err != nil {
+	if err := s.lock(ctx); err != nil {
 		return err
 	}
-	defer s.end()
-	s.arrange(s.opt.States.Config())
-	list := readList(s.opt.States.Config().LoadedPlugins())
-	s.lacking(list)
+	defer s.unlock()
+	s.applyAuthOrder(s.opt.States.Config())
+	list := parseLoadedList(s.opt.States.Config().LoadedPlugins())
+	s.updateMissing(list)
 	for _, name := range s.order {
 		e := s.entries[name]
-		if !s.wanted(e, list) || e.running() != nil {
+		if !s.shouldRun(e, list) || e.running() != nil {
 			continue
 		}
 		if err := s.start(ctx, e, s.opt.States.Config()); err != nil {
@@ -158,24 +158,24 @@ func (s *Set) Start(ctx context.Context) error {
 // a restored backup, another node; and starts those that have failed to. A plugin that
 // guards itself stays. Every plugin is tried.
 func (s *Set) Sync(ctx context.Context) error {
-	if err := s.begin(ctx); err != nil {
+	if err := s.lock(ctx); err != nil {
 		return err
 	}
-	defer s.end()
+	defer s.unlock()
 	if s.closed.Load() {
 		return nil
 	}
 	s.Arrange()
-	list := readList(s.opt.States.Config().LoadedPlugins())
-	s.lacking(list)
+	list := parseLoadedList(s.opt.States.Config().LoadedPlugins())
+	s.updateMissing(list)
 	var errs []error
 	for _, name := range s.order {
 		e := s.entries[name]
-		switch active, p := s.wanted(e, list), e.running(); {
+		switch active, p := s.shouldRun(e, list), e.running(); {
 		case active && p == nil:
 			err := s.start(ctx, e, s.opt.States.Config())
 			if err != nil {
-				s.miss(e, err)
+				s.markFailed(e, err)
 			}
 			errs = append(errs, err)
 		case !active:
@@ -192,10 +192,10 @@ func (s *Set) Sync(ctx context.Context) error {
 // recorded state.
 func (s *Set) Close(ctx context.Context) error {
 	s.closed.Store(true)
-	if err := s.begin(ctx); err != nil {
+	if err := s.lock(ctx); err != nil {
 		return err
 	}
-	defer s.end()
+	defer s.unlock()
 	return s.stopAll(ctx)
 }
 
@@ -224,7 +224,7 @@ func (s *Set) List() []Status {
 			row.Away = []Away{*failed}
 		case now != nil:
 			row.Active, row.AuthOrder = true, slices.Index(asked, e.Name)+1
-			row.Health, row.Away = now.watch != nil, now.watch.list()
+			row.Health, row.Away = now.health != nil, now.health.list()
 		}
 		rows = append(rows, row)
 	}
@@ -256,10 +256,10 @@ func (s *Set) Strict() bool {
 // ErrNotInstalled, ErrAlreadyStarted, that of the plugin, that of the store; after
 // each of them the plugin is as it was.
 func (s *Set) Load(ctx context.Context, name string) error {
-	if err := s.begin(ctx); err != nil {
+	if err := s.lock(ctx); err != nil {
 		return err
 	}
-	defer s.end()
+	defer s.unlock()
 	e, err := s.find(name)
 	if err != nil {
 		return err
@@ -284,13 +284,13 @@ func (s *Set) Load(ctx context.Context, name string) error {
 // to stop cleanly is dropped all the same, and its error returned. A plugin that
 // plugins.loaded names and this build has not is taken off that list.
 func (s *Set) Unload(ctx context.Context, name string) error {
-	if err := s.begin(ctx); err != nil {
+	if err := s.lock(ctx); err != nil {
 		return err
 	}
-	defer s.end()
+	defer s.unlock()
 	e, err := s.findActive(name)
 	if err != nil {
-		return s.strike(ctx, name, err)
+		return s.unloadMissing(ctx, name, err)
 	}
 	if g, ok := e.running().(Guard); ok {
 		if err := g.MayStop(ctx); err != nil {
@@ -316,10 +316,10 @@ func (s *Set) findActive(name string) (*entry, error) {
 // Reload stops an active plugin and starts it again with its configuration read
 // anew.
 func (s *Set) Reload(ctx context.Context, name string) error {
-	if err := s.begin(ctx); err != nil {
+	if err := s.lock(ctx); err != nil {
 		return err
 	}
-	defer s.end()
+	defer s.unlock()
 	e, err := s.findActive(name)
 	if err != nil {
 		return err
@@ -344,10 +344,10 @@ func (s *Set) Config(name string) ([]config.PluginRow, error) {
 // them it goes on with the old ones and nothing is stored. Errors: ErrUnknown,
 // ErrNotInstalled, ErrBadConfig, that of the store.
 func (s *Set) SetConfig(ctx context.Context, name string, set map[string]string) error {
-	if err := s.begin(ctx); err != nil {
+	if err := s.lock(ctx); err != nil {
 		return err
 	}
-	defer s.end()
+	defer s.unlock()
 	e, err := s.find(name)
 	if err != nil {
 		return err
@@ -390,15 +390,15 @@ type Refresh func(ctx context.Context, to *config.Config) error
 // Reconfigure calls change while no plugin is loaded, unloaded or configured, so that
 // none misses what change makes of [States.Config]. Its Refresh is valid until it returns.
 func (s *Set) Reconfigure(ctx context.Context, change func(Refresh) error) error {
-	if err := s.begin(ctx); err != nil {
+	if err := s.lock(ctx); err != nil {
 		return err
 	}
-	defer s.end()
+	defer s.unlock()
 	return change(s.refresh)
 }
 
 func (s *Set) refresh(ctx context.Context, to *config.Config) error {
-	s.arrange(to)
+	s.applyAuthOrder(to)
 	var errs []error
 	seen := make(map[*config.Config]map[string]bool) // plugins run with few different ones
 	for _, name := range s.order {
@@ -408,7 +408,7 @@ func (s *Set) refresh(ctx context.Context, to *config.Config) error {
 			continue
 		}
 		if seen[now.config] == nil {
-			seen[now.config] = differing(now.config, to)
+			seen[now.config] = changedPlugins(now.config, to)
 		}
 		if seen[now.config][name] {
 			if err := s.apply(ctx, e, now.config, to); err != nil {
@@ -419,8 +419,8 @@ func (s *Set) refresh(ctx context.Context, to *config.Config) error {
 	return errors.Join(errs...)
 }
 
-// differing returns the plugins whose keys differ between two configurations.
-func differing(from, to *config.Config) map[string]bool {
+// changedPlugins returns the plugins whose keys differ between two configurations.
+func changedPlugins(from, to *config.Config) map[string]bool {
 	plugins := make(map[string]bool)
 	if from == to {
 		return plugins
@@ -466,30 +466,30 @@ func (s *Set) start(ctx context.Context, e *entry, cfg *config.Config) error {
 	}
 	now := &state{plugin: p, config: cfg}
 	if h, ok := p.(Health); ok {
-		now.watch = s.watch(e, h)
+		now.health = s.watchHealth(e, h)
 	}
 	e.now.Store(now)
-	s.found(e)
+	s.clearFailure(e)
 	return nil
 }
 
 // stop stops the instance that runs, if any, and ends the wait for one that failed.
 func (s *Set) stop(ctx context.Context, e *entry) error {
-	err := s.halt(ctx, e)
+	err := s.stopInstance(ctx, e)
 	e.now.Store(nil)
-	s.found(e)
+	s.clearFailure(e)
 	return err
 }
 
-// halt stops the instance that runs, if any, and leaves the plugin active.
-func (s *Set) halt(ctx context.Context, e *entry) error {
+// stopInstance stops the instance that runs, if any, and leaves the plugin active.
+func (s *Set) stopInstance(ctx context.Context, e *entry) error {
 	now := e.now.Load()
 	if now == nil || now.plugin == nil {
 		return nil
 	}
 	e.now.Store(&state{config: now.config})
 	err := errors.Join(now.plugin.Stop(ctx), e.sockets.Close(ctx))
-	now.watch.stop()
+	now.health.stop()
 	if err != nil {
 		return named(e.Name, fmt.Errorf("stop: %w", err))
 	}
@@ -507,15 +507,15 @@ func (s *Set) apply(ctx context.Context, e *entry, from, to *config.Config) erro
 	if err := c.Configure(ctx, to); err != nil {
 		return named(e.Name, err)
 	}
-	e.now.Store(&state{plugin: now.plugin, config: to, watch: now.watch})
+	e.now.Store(&state{plugin: now.plugin, config: to, health: now.health})
 	return nil
 }
 
 // restart stops the instance and starts one with the values to; if that fails, one
 // with the values from.
 func (s *Set) restart(ctx context.Context, e *entry, from, to *config.Config) error {
-	s.hold(e)
-	if err := s.halt(ctx, e); err != nil {
+	s.installStandIn(e)
+	if err := s.stopInstance(ctx, e); err != nil {
 		s.opt.Logger.Warn("plugin did not stop cleanly", "plugin", e.Name, "err", err)
 	}
 	err := s.start(ctx, e, to)
@@ -524,7 +524,7 @@ func (s *Set) restart(ctx context.Context, e *entry, from, to *config.Config) er
 	}
 	if back := s.start(ctx, e, from); back != nil {
 		err = errors.Join(err, fmt.Errorf("and with the old configuration: %w", back))
-		s.miss(e, err)
+		s.markFailed(e, err)
 	}
 	return err
 }

@@ -17,11 +17,11 @@ import (
 // who asks for them waits: until the plugin is back and answers, or is lost.
 type standIn struct {
 	remove []func()
-	lost   chan struct{} // closed when the plugin will not be back by itself
+	gaveUp chan struct{} // closed when the plugin will not be back by itself
 }
 
-// errLost is the answer about the rights of a client while a plugin does not run.
-var errLost = errors.New("the plugin does not run")
+// errNotRunning is the answer about the rights of a client while a plugin does not run.
+var errNotRunning = errors.New("the plugin does not run")
 
 // Authenticate implements engine.Authenticator: nobody can say whether the client may
 // connect.
@@ -35,8 +35,8 @@ func (s *standIn) AskTopic(ctx context.Context, _ *engine.ClientInfo, _ engine.A
 	select {
 	case <-ctx.Done():
 		return engine.Ignore, ctx.Err()
-	case <-s.lost:
-		return engine.Ignore, errLost
+	case <-s.gaveUp:
+		return engine.Ignore, errNotRunning
 	}
 }
 
@@ -53,12 +53,12 @@ func (s *Set) hasRules(e *entry) bool {
 	return slices.ContainsFunc(s.opt.Engine.AccessWaits(), func(w engine.AuthWait) bool { return w.Name == e.Name })
 }
 
-// hold keeps the place of a plugin that decides about clients, until found.
-func (s *Set) hold(e *entry) {
+// installStandIn keeps the place of a plugin that decides about clients, until found.
+func (s *Set) installStandIn(e *entry) {
 	if s.opt.Engine == nil || e.standIn != nil || !Protects(e.Name) {
 		return
 	}
-	in := &standIn{lost: make(chan struct{})}
+	in := &standIn{gaveUp: make(chan struct{})}
 	in.remove = append(in.remove, s.opt.Engine.AddAuthenticator(e.Name, 0, in))
 	if s.hasRules(e) {
 		in.remove = append(in.remove, s.opt.Engine.AddTopicSource(e.Name, 0, in))
@@ -66,12 +66,12 @@ func (s *Set) hold(e *entry) {
 	e.standIn = in
 }
 
-// miss notes that a plugin which is to run does not start. Sync tries again.
-func (s *Set) miss(e *entry, err error) {
+// markFailed notes that a plugin which is to run does not start. Sync tries again.
+func (s *Set) markFailed(e *entry, err error) {
 	if e.now.Load() == nil {
 		e.now.Store(&state{config: s.opt.States.Config()})
 	}
-	away := Away{What: "plugin " + e.Name, Since: time.Now(), Why: s.reason(err)}
+	away := Away{What: "plugin " + e.Name, Since: time.Now(), Why: s.sanitize(err)}
 	if before := e.failed.Load(); before != nil {
 		away.Since = before.Since
 		e.failed.Store(&away)
@@ -79,18 +79,18 @@ func (s *Set) miss(e *entry, err error) {
 	}
 	e.failed.Store(&away)
 	summary := away.Why.Error()
-	if s.hold(e); e.standIn != nil {
-		close(e.standIn.lost)
+	if s.installStandIn(e); e.standIn != nil {
+		close(e.standIn.gaveUp)
 		summary = "clients that it would be asked about are refused: " + summary
 	}
 	s.opt.Say.Error("plugin does not run", "plugin", e.Name, "err", summary)
-	s.alarm(engine.Alarm{ID: "plugin_failed." + e.Name, Severity: "critical", Title: "Plugin " + e.Name + " does not run", Summary: summary})
+	s.raiseAlarm(engine.Alarm{ID: "plugin_failed." + e.Name, Severity: "critical", Title: "Plugin " + e.Name + " does not run", Summary: summary})
 }
 
-// found ends what hold and miss have begun.
-func (s *Set) found(e *entry) {
+// clearFailure ends what hold and miss have begun.
+func (s *Set) clearFailure(e *entry) {
 	if e.failed.Swap(nil) != nil {
-		s.clear("plugin_failed." + e.Name)
+		s.clearAlarm("plugin_failed." + e.Name)
 	}
 	if e.standIn != nil {
 		for _, remove := range e.standIn.remove {

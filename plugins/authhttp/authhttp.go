@@ -62,7 +62,7 @@ func (a *authHTTP) Start(_ context.Context, env plugins.Env) (err error) {
 		a.remove = append(a.remove, env.Engine.AddAuthenticator(name, 0, a))
 	}
 	if a.acl != nil {
-		a.remove = append(a.remove, a.policy.AddTopicSource(a.acl.fuse.server, a))
+		a.remove = append(a.remove, a.policy.AddTopicSource(a.acl.breaker.server, a))
 	}
 	return nil
 }

@@ -312,24 +312,24 @@ func TestFuse(t *testing.T) {
 	testkit.Bubble(t, func(t *testing.T) {
 		server := backend.Watch("x", func(context.Context) error { return nil })
 		defer server.Stop()
-		f := fuse{limit: 3, server: server}
+		f := breaker{limit: 3, server: server}
 		for range 3 {
-			if err := f.enter(); err != nil {
+			if err := f.allow(); err != nil {
 				t.Fatal(err)
 			}
-			f.leave(io.ErrUnexpectedEOF)
+			f.record(io.ErrUnexpectedEOF)
 		}
 		for range 5 {
-			if f.enter() == nil || f.blown() == nil {
+			if f.allow() == nil || f.openReason() == nil {
 				t.Fatal("a request goes out, after three failures")
 			}
 			time.Sleep(trialInterval)
-			if err := f.enter(); err != nil {
+			if err := f.allow(); err != nil {
 				t.Fatalf("no trial: %v", err)
 			}
 		}
-		f.leave(nil)
-		if f.enter() != nil || f.blown() != nil {
+		f.record(nil)
+		if f.allow() != nil || f.openReason() != nil {
 			t.Error("it answers, and nobody asks")
 		}
 	})

@@ -46,7 +46,7 @@ type request struct {
 	jsonAnswer bool
 	params     []field
 	headers    []field
-	fuse       fuse
+	breaker    breaker
 
 	isExample   bool        // see isExample
 	hasAnswered atomic.Bool // since the plugin started
@@ -73,7 +73,7 @@ func newRequest(s *service, cfg *config.Config, kind requestKind) (*request, err
 		service: s, kind: kind, key: key, method: method, url: u, shown: backend.PublicURL(u),
 		jsonBody:   method != http.MethodGet && cfg.String(key+".content_type") == "json",
 		jsonAnswer: cmp.Or(cfg.String(key+".answer"), cfg.String("auth.http.auth_req.answer")) == "json",
-		fuse:       fuse{limit: s.maxFailures}, isExample: isExample(cfg, key, u),
+		breaker:    breaker{limit: s.maxFailures}, isExample: isExample(cfg, key, u),
 	}
 	if r.proxy, err = s.network.proxy(&http.Request{URL: u}); err != nil {
 		return nil, fmt.Errorf("proxy for %s: %w", key, err)
@@ -198,17 +198,17 @@ func (r *request) ask(ctx context.Context, values placeholder.Values) (engine.De
 
 // send returns the response to q. A status that says nothing about the client is an error.
 func (r *request) send(ctx context.Context, q *http.Request) (response, error) {
-	if err := r.fuse.enter(); err != nil {
+	if err := r.breaker.allow(); err != nil {
 		return response{}, err
 	}
 	a, err := r.service.send(ctx, q)
 	switch {
 	case a.status >= http.StatusBadGateway && a.status <= http.StatusGatewayTimeout:
-		r.fuse.leave(err)
+		r.breaker.record(err)
 	case a.status != 0: // one client's 500 must not hold back the requests of the others
-		r.fuse.leave(nil)
+		r.breaker.record(nil)
 	case !errors.Is(context.Cause(ctx), context.Canceled):
-		r.fuse.leave(err)
+		r.breaker.record(err)
 	}
 	if a.status != 0 && r.isExample {
 		r.hasAnswered.Store(true)

@@ -156,7 +156,7 @@ func (s *service) watch() {
 				return err
 			})
 		}
-		r.fuse.server = s.servers[name]
+		r.breaker.server = s.servers[name]
 	}
 }
 
@@ -173,8 +173,8 @@ func (s *service) health() (away []plugins.Away) {
 		away = append(away, server.Health()...)
 	}
 	for _, r := range s.requests {
-		why := r.fuse.blown()
-		if why != nil && (r.hasAnswered.Load() || !r.isExample && r.fuse.server.Away() == nil) {
+		why := r.breaker.openReason()
+		if why != nil && (r.hasAnswered.Load() || !r.isExample && r.breaker.server.Err() == nil) {
 			away = append(away, plugins.Away{What: "answer of " + r.shown, Why: why})
 		}
 	}

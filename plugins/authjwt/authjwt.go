@@ -130,7 +130,7 @@ func (a *authJWT) Screen(r *engine.ConnectRequest) (engine.Decision, bool) {
 		}
 		return engine.Decision{Result: engine.Deny, Code: packet.BadUserNameOrPassword, Why: "the client has no token"}, true
 	}
-	return a.judge(text, r)
+	return a.checkToken(text, r)
 }
 
 // Authenticate implements engine.Authenticator.
@@ -138,7 +138,7 @@ func (a *authJWT) Authenticate(ctx context.Context, r *engine.ConnectRequest) en
 	d, known := a.Screen(r)
 	if !known {
 		text, _ := a.tokenOf(r)
-		d = a.inquire(ctx, text, r)
+		d = a.fetchAndCheck(ctx, text, r)
 	}
 	return d
 }
@@ -150,8 +150,8 @@ func (a *authJWT) tokenOf(r *engine.ConnectRequest) (string, bool) {
 	return string(r.Password), len(r.Password) > 0
 }
 
-// judge decides about a token with the known keys. known is false if the key set must be fetched first.
-func (a *authJWT) judge(text string, r *engine.ConnectRequest) (d engine.Decision, known bool) {
+// checkToken decides about a token with the known keys. known is false if the key set must be fetched first.
+func (a *authJWT) checkToken(text string, r *engine.ConnectRequest) (d engine.Decision, known bool) {
 	t, ok := parse(text)
 	if !ok {
 		return engine.Decision{Result: engine.Ignore, Why: "the credential is not a JWT"}, true
@@ -162,15 +162,15 @@ func (a *authJWT) judge(text string, r *engine.ConnectRequest) (d engine.Decisio
 	case err != nil:
 		return refused(err), true
 	}
-	return a.admit(t, r), true
+	return a.checkVerified(t, r), true
 }
 
-// inquire fetches the key set and then decides about a token.
-func (a *authJWT) inquire(ctx context.Context, text string, r *engine.ConnectRequest) engine.Decision {
-	if err := a.set.renew(ctx); err != nil {
+// fetchAndCheck fetches the key set and then decides about a token.
+func (a *authJWT) fetchAndCheck(ctx context.Context, text string, r *engine.ConnectRequest) engine.Decision {
+	if err := a.set.awaitFetch(ctx); err != nil {
 		return backend.Unavailable("the key set could not be fetched")
 	}
-	d, known := a.judge(text, r)
+	d, known := a.checkToken(text, r)
 	if !known {
 		return refused(errors.New("no key of the key set verifies the token"))
 	}

@@ -13,8 +13,8 @@ import (
 // leeway is how far the issuer's clock may be ahead.
 const leeway = 30 * time.Second
 
-// admit decides by the claims of a token whose signature is valid.
-func (a *authJWT) admit(t token, r *engine.ConnectRequest) engine.Decision {
+// checkVerified decides by the claims of a token whose signature is valid.
+func (a *authJWT) checkVerified(t token, r *engine.ConnectRequest) engine.Decision {
 	until, err := a.checkPeriod(t.claims)
 	if err == nil {
 		err = a.checkAudience(t.claims, r)

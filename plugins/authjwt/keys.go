@@ -6,9 +6,9 @@ import (
 )
 
 func keys() []config.Key {
-	forSet := backend.TLSKeys(name, "auth.jwt.jwks.ssl")
-	for i := range forSet {
-		if k := &forSet[i]; k.Name == "auth.jwt.jwks.ssl.verify" {
+	tlsKeys := backend.TLSKeys(name, "auth.jwt.jwks.ssl")
+	for i := range tlsKeys {
+		if k := &tlsKeys[i]; k.Name == "auth.jwt.jwks.ssl.verify" {
 			k.Default = "verify_peer"
 			k.Doc = "verify_peer checks the server's certificate and host name. verify_none accepts any certificate, so an attacker on the network can replace the keys and issue tokens."
 		}
@@ -59,5 +59,5 @@ func keys() []config.Key {
 			Doc: "Name of the claim that holds access rules.",
 		},
 		backend.AnonymousKey(name, "auth.jwt.anonymous"),
-	}, forSet...)
+	}, tlsKeys...)
 }

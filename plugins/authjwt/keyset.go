@@ -34,21 +34,21 @@ const (
 // keySet holds the public keys that a URL publishes (RFC 7517). One goroutine fetches them, and
 // only clients whose key may be new wait for it.
 type keySet struct {
-	address string
-	shown   string // address without the parts that may be secret
-	client  *http.Client
-	every   time.Duration
-	gap     time.Duration // see minFetchGap
-	now     func() time.Time
-	server  *backend.Server
+	address         string
+	publicURL       string // address without the parts that may be secret
+	client          *http.Client
+	refreshInterval time.Duration
+	gap             time.Duration // see minFetchGap
+	now             func() time.Time
+	server          *backend.Server
 
-	mu     sync.Mutex
-	keys   []publicKey   // guarded by mu, as are the fields below
-	read   time.Time     // when keys were fetched
-	tried  time.Time     // when the last attempt ended
-	err    error         // of that attempt
-	wanted bool          // a client waits for newer keys
-	done   chan struct{} // closed when the next attempt has ended
+	mu             sync.Mutex
+	keys           []publicKey   // guarded by mu, as are the fields below
+	fetchedAt      time.Time     // when keys were fetched
+	attemptedAt    time.Time     // when the last attempt ended
+	err            error         // of that attempt
+	fetchRequested bool          // a client waits for newer keys
+	done           chan struct{} // closed when the next attempt has ended
 }
 
 type publicKey struct {
@@ -67,13 +67,13 @@ func watchKeys(cfg *config.Config, address string, now func() time.Time, gap tim
 		return nil, err
 	}
 	k := &keySet{
-		address: address, shown: backend.PublicURL(u), gap: gap, every: cfg.Duration("auth.jwt.jwks.refresh_interval"), now: now, done: make(chan struct{}),
+		address: address, publicURL: backend.PublicURL(u), gap: gap, refreshInterval: cfg.Duration("auth.jwt.jwks.refresh_interval"), now: now, done: make(chan struct{}),
 		client: &http.Client{
 			Transport:     &http.Transport{TLSClientConfig: t, Proxy: http.ProxyFromEnvironment, ForceAttemptHTTP2: true, IdleConnTimeout: time.Minute},
 			CheckRedirect: backend.FollowPublic,
 		},
 	}
-	k.server = backend.Watch("key set "+k.shown, k.refresh)
+	k.server = backend.Watch("key set "+k.publicURL, k.refresh)
 	return k, nil
 }
 
@@ -87,9 +87,9 @@ func (k *keySet) health() []plugins.Away {
 	away := k.server.Health()
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if !k.read.IsZero() && len(k.keys) == 0 {
+	if !k.fetchedAt.IsZero() && len(k.keys) == 0 {
 		away = append(away, plugins.Away{
-			What: "a signing key in key set " + k.shown, Missing: true,
+			What: "a signing key in key set " + k.publicURL, Missing: true,
 			Why: errors.New("the set has no valid RSA, ECDSA or Ed25519 key for signatures, so its tokens are rejected"),
 		})
 	}
@@ -99,7 +99,7 @@ func (k *keySet) health() []plugins.Away {
 // refresh fetches the set if that is due.
 func (k *keySet) refresh(ctx context.Context) error {
 	k.mu.Lock()
-	due := k.wanted || k.err != nil || k.read.IsZero() || k.now().Sub(k.read) >= k.every
+	due := k.fetchRequested || k.err != nil || k.fetchedAt.IsZero() || k.now().Sub(k.fetchedAt) >= k.refreshInterval
 	k.mu.Unlock()
 	if !due {
 		return nil
@@ -107,21 +107,21 @@ func (k *keySet) refresh(ctx context.Context) error {
 	keys, err := k.fetch(ctx)
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.tried, k.err, k.wanted = k.now(), err, false
+	k.attemptedAt, k.err, k.fetchRequested = k.now(), err, false
 	if err == nil {
-		k.keys, k.read = keys, k.tried
+		k.keys, k.fetchedAt = keys, k.attemptedAt
 	}
 	close(k.done)
 	k.done = make(chan struct{})
 	return err
 }
 
-// renew waits for the next fetch of the set, unless one has just failed. Soon after a successful
+// awaitFetch waits for the next fetch of the set, unless one has just failed. Soon after a successful
 // fetch it first waits for the rest of the gap.
-func (k *keySet) renew(ctx context.Context) error {
+func (k *keySet) awaitFetch(ctx context.Context) error {
 	k.mu.Lock()
 	done, err := k.done, k.err
-	pause := min(k.tried.Add(k.gap).Sub(k.now()), k.gap)
+	pause := min(k.attemptedAt.Add(k.gap).Sub(k.now()), k.gap)
 	k.mu.Unlock()
 	if pause > 0 && err != nil {
 		return err
@@ -132,9 +132,9 @@ func (k *keySet) renew(ctx context.Context) error {
 		select {
 		case <-timer.C:
 			k.mu.Lock()
-			k.wanted = k.wanted || k.done == done // unless the fetch has just ended
+			k.fetchRequested = k.fetchRequested || k.done == done // unless the fetch has just ended
 			k.mu.Unlock()
-			k.server.Doubt()
+			k.server.Recheck()
 		case <-done:
 			k.mu.Lock()
 			defer k.mu.Unlock()

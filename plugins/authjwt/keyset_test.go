@@ -239,7 +239,7 @@ func TestUnknownKeysCauseFewFetches(t *testing.T) {
 	testkit.Eventually(t, "the set is fetched", func() bool { _, named := set.find("1"); return named })
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
-	if err := set.renew(ctx); !errors.Is(err, context.DeadlineExceeded) || i.asked.Load() != 1 {
+	if err := set.awaitFetch(ctx); !errors.Is(err, context.DeadlineExceeded) || i.asked.Load() != 1 {
 		t.Errorf("got %v after %d fetches, want the client to wait and no second fetch", err, i.asked.Load())
 	}
 }

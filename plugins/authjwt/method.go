@@ -26,7 +26,7 @@ func (x *exchange) Screen(data []byte) (engine.AuthStep, bool) {
 	if data == nil { // it wants to be asked
 		return engine.AuthStep{Code: packet.ContinueAuthentication}, true
 	}
-	d, known := x.a.judge(string(data), &x.r)
+	d, known := x.a.checkToken(string(data), &x.r)
 	return step(d), known
 }
 
@@ -34,7 +34,7 @@ func (x *exchange) Screen(data []byte) (engine.AuthStep, bool) {
 func (x *exchange) Step(ctx context.Context, data []byte) engine.AuthStep {
 	s, known := x.Screen(data)
 	if !known {
-		s = step(x.a.inquire(ctx, string(data), &x.r))
+		s = step(x.a.fetchAndCheck(ctx, string(data), &x.r))
 	}
 	return s
 }

@@ -100,7 +100,7 @@ func (a *authJWT) verify(t token) error {
 	if a.local == nil && a.set == nil {
 		return fmt.Errorf("the token uses %s, and neither auth.jwt.pubkey nor auth.jwt.jwks is set", t.alg)
 	}
-	if a.local != nil && fits(m, a.local) && signs(m, a.local, t) {
+	if a.local != nil && supportsKey(m, a.local) && verifySignature(m, a.local, t) {
 		return nil
 	}
 	if a.set == nil {
@@ -108,7 +108,7 @@ func (a *authJWT) verify(t token) error {
 	}
 	keys, named := a.set.find(t.kid)
 	for _, k := range keys {
-		if (k.alg == "" || k.alg == t.alg) && fits(m, k.public) && signs(m, k.public, t) {
+		if (k.alg == "" || k.alg == t.alg) && supportsKey(m, k.public) && verifySignature(m, k.public, t) {
 			return nil
 		}
 	}
@@ -118,8 +118,8 @@ func (a *authJWT) verify(t token) error {
 	return errUnknownKey
 }
 
-// fits reports whether a method works with such a key.
-func fits(m jwt.SigningMethod, key crypto.PublicKey) bool {
+// supportsKey reports whether a method works with such a key.
+func supportsKey(m jwt.SigningMethod, key crypto.PublicKey) bool {
 	switch k := key.(type) {
 	case *rsa.PublicKey:
 		_, pkcs := m.(*jwt.SigningMethodRSA)
@@ -135,9 +135,9 @@ func fits(m jwt.SigningMethod, key crypto.PublicKey) bool {
 	return false
 }
 
-// signs reports whether key has signed t. Signatures of elliptic curves are two numbers side by
+// verifySignature reports whether key has signed t. Signatures of elliptic curves are two numbers side by
 // side (RFC 7518, 3.4), or in DER, as EMQ and openssl write them.
-func signs(m jwt.SigningMethod, key crypto.PublicKey, t token) bool {
+func verifySignature(m jwt.SigningMethod, key crypto.PublicKey, t token) bool {
 	if m.Verify(t.signed, t.signature, key) == nil {
 		return true
 	}
@@ -186,7 +186,7 @@ func readPEM(text []byte) (crypto.PublicKey, error) {
 			return nil, err
 		}
 		for _, alg := range jwt.GetAlgorithms() {
-			if fits(jwt.GetSigningMethod(alg), key) {
+			if supportsKey(jwt.GetSigningMethod(alg), key) {
 				return key, nil
 			}
 		}

@@ -163,14 +163,14 @@ func (a *authLDAP) AuthLimits() engine.AuthLimits {
 
 // query runs a request within the timeout. It does not wait for a server that is known to be down.
 func (a *authLDAP) query(ctx context.Context, p *pool, request func(*ldap.Conn) error) error {
-	if err := a.server.Away(); err != nil {
+	if err := a.server.Err(); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, a.timeout)
 	defer cancel()
 	err := p.do(ctx, request)
 	if !isAnswer(err) && !errors.Is(err, errWrongClass) && !errors.Is(ctx.Err(), context.Canceled) {
-		a.server.Doubt()
+		a.server.Recheck()
 	}
 	return err
 }

@@ -235,7 +235,7 @@ func testKeysNeverWeakenURI(t *testing.T, addr string, db *mongo.Database, caFil
 	wantLogin(t, b, "ann", "p", packet.ServerUnavailable)
 	running, _ := b.Plugins.Running(plugin)
 	testkit.Retry(t, func() error {
-		if err := running.(*authMongo).server.Away(); err == nil || !strings.Contains(err.Error(), "certificate") || backend.IsUnreachable(err) {
+		if err := running.(*authMongo).server.Err(); err == nil || !strings.Contains(err.Error(), "certificate") || backend.IsUnreachable(err) {
 			return fmt.Errorf("got %v, want a certificate error that does not count as an outage", err)
 		}
 		return nil

@@ -100,7 +100,7 @@ func (a *authMongo) ping(ctx context.Context) error {
 // find calls visit for at most limit documents, each of which is valid only during the call. It does not wait for a
 // server that is known to be down.
 func (a *authMongo) find(ctx context.Context, collection string, filter bson.D, limit int64, visit func(bson.Raw)) error {
-	if err := a.server.Away(); err != nil {
+	if err := a.server.Err(); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, a.timeout)
@@ -113,7 +113,7 @@ func (a *authMongo) find(ctx context.Context, collection string, filter bson.D, 
 		err = cursor.Err()
 		_ = cursor.Close(ctx) // the server discards a cursor that it is not told about
 	}
-	a.server.Heard(err)
+	a.server.RecordResult(err)
 	return explain(err)
 }
 

@@ -116,7 +116,7 @@ func (a *authRedis) AuthLimits() engine.AuthLimits {
 
 // query returns a reply for each request within the timeout. It does not wait for a server that is known to be down.
 func (a *authRedis) query(ctx context.Context, requests ...request) []reply {
-	if err := a.server.Away(); err != nil {
+	if err := a.server.Err(); err != nil {
 		return slices.Repeat([]reply{{err: err}}, len(requests))
 	}
 	ctx, cancel := context.WithTimeout(ctx, a.timeout)
@@ -124,7 +124,7 @@ func (a *authRedis) query(ctx context.Context, requests ...request) []reply {
 	replies := a.client.send(ctx, requests)
 	for _, r := range replies {
 		if r.err != nil && !isCommandError(r.err) && !errors.Is(r.err, context.Canceled) {
-			a.server.Doubt()
+			a.server.Recheck()
 		}
 	}
 	return replies

@@ -55,7 +55,7 @@ type gateway struct {
 type deviceKey [sha256.Size]byte
 
 func (g *gateway) Start(_ context.Context, env plugins.Env) error {
-	g.keepAlive, g.topics.most = env.Config.Duration("coap.keepalive"), env.Config.Bytes("coap.ps.max_size")
+	g.keepAlive, g.topics.maxSize = env.Config.Duration("coap.keepalive"), env.Config.Bytes("coap.ps.max_size")
 	return g.net.Listen(env, addresses, g.handle)
 }
 
@@ -82,19 +82,19 @@ func (g *gateway) handle(r *coapnet.Request) {
 		r.Answer(codes.NotFound)
 		return
 	}
-	hello := credentials(r)
+	connect := credentials(r)
 	switch {
 	case serve == nil:
 		r.Answer(codes.MethodNotAllowed)
-	case hello.ClientID == "":
+	case connect.ClientID == "":
 		r.Refuse(codes.BadRequest, "no c=CLIENTID")
-	case !packet.ValidText(hello.ClientID) || !packet.ValidText(hello.Username) || !packet.ValidText(name):
+	case !packet.ValidText(connect.ClientID) || !packet.ValidText(connect.Username) || !packet.ValidText(name):
 		r.Refuse(codes.BadRequest, "not UTF-8")
 	default:
-		d := g.device(r.Peer.Identity(), hello)
-		hello.KeepAlive = uint16(min(g.keepAlive/time.Second, 1<<16-1))
-		d.client.Admit(r, hello, func() {
-			d.heard()
+		d := g.device(r.Peer.Identity(), connect)
+		connect.KeepAlive = uint16(min(g.keepAlive/time.Second, 1<<16-1))
+		d.client.Admit(r, connect, func() {
+			d.renewKeepAlive()
 			serve(d, r, name)
 			d.resume()
 		})
@@ -102,18 +102,18 @@ func (g *gateway) handle(r *coapnet.Request) {
 }
 
 // credentials reads the parameters c, u and p.
-func credentials(r *coapnet.Request) (hello packet.Connect) {
+func credentials(r *coapnet.Request) (connect packet.Connect) {
 	for _, parameter := range r.Strings(message.URIQuery) {
 		switch name, value, _ := strings.Cut(parameter, "="); name {
 		case "c":
-			hello.ClientID = value
+			connect.ClientID = value
 		case "u":
-			hello.Username, hello.HasUsername = value, true
+			connect.Username, connect.HasUsername = value, true
 		case "p":
-			hello.Password, hello.HasPassword = []byte(value), true
+			connect.Password, connect.HasPassword = []byte(value), true
 		}
 	}
-	return hello
+	return connect
 }
 
 // device finds or makes one.
@@ -151,7 +151,7 @@ func (d *device) get(r *coapnet.Request, filter string) {
 }
 
 func (d *device) put(r *coapnet.Request, name string) {
-	if named(r, name) {
+	if checkTopicName(r, name) {
 		d.publish(r, name, func() { r.Answer(codes.Changed) })
 	}
 }
@@ -160,12 +160,12 @@ func (d *device) put(r *coapnet.Request, name string) {
 // which counts it and does what acl_deny_action says.
 func (d *device) publish(r *coapnet.Request, name string, then func()) {
 	d.client.May(engine.ActionPublish, name, func(denied codes.Code) {
-		d.client.Publish(name, r.Payload, unless(r, func() { unless(r, then)(denied) }))
+		d.client.Publish(name, r.Payload, onSuccess(r, func() { onSuccess(r, then)(denied) }))
 	})
 }
 
-// named reports whether name is that of a topic, and answers r if not.
-func named(r *coapnet.Request, name string) bool {
+// checkTopicName reports whether name is that of a topic, and answers r if not.
+func checkTopicName(r *coapnet.Request, name string) bool {
 	if !topic.ValidName(name) {
 		r.Refuse(codes.BadRequest, "no topic name")
 		return false
@@ -173,8 +173,8 @@ func named(r *coapnet.Request, name string) bool {
 	return true
 }
 
-// unless makes a callback that goes on with then, unless it gets a refusal to answer r with.
-func unless(r *coapnet.Request, then func()) func(codes.Code) {
+// onSuccess makes a callback that goes on with then, unless it gets a refusal to answer r with.
+func onSuccess(r *coapnet.Request, then func()) func(codes.Code) {
 	return func(code codes.Code) {
 		if code != codes.Empty {
 			r.Answer(code)

@@ -23,8 +23,8 @@ type device struct {
 	requests     uint32         // counts them
 }
 
-// heard begins its keep alive anew.
-func (d *device) heard() { d.client.Live(d.g.keepAlive, d.g.keepAlive/2) }
+// renewKeepAlive begins its keep alive anew.
+func (d *device) renewKeepAlive() { d.client.Live(d.g.keepAlive, d.g.keepAlive/2) }
 
 // resume goes on with the notifications that have not reached the device, since it has sent a request.
 func (d *device) resume() {
@@ -64,7 +64,7 @@ func (d *device) observe(r *coapnet.Request, filter, resource string, first *coa
 	block, _ := r.Block(message.Block2)
 	o.blockSize = block.Size
 	o.format, _ = first.Options.ContentFormat() // it has one
-	d.client.Subscribe(packet.Subscription{Filter: filter, QoS: 1}, o.id, unless(r, func() {
+	d.client.Subscribe(packet.Subscription{Filter: filter, QoS: 1}, o.id, onSuccess(r, func() {
 		if was := d.find(filter); was != nil { // what has waited for it still does
 			o.queue, was.queue = was.queue, nil
 			was.end()

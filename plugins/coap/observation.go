@@ -34,14 +34,14 @@ type observation struct {
 
 // flight is a notification on its way.
 type flight struct {
-	whole    *coapnet.Message
-	first    *coapnet.Message // block
-	requests uint32           // of the device, when it began
-	here     *coapnet.Transmission
-	there    *coapnet.Transmission // at the latest address of the device
-	tried    *coapnet.Peer         // that address
-	timer    *coapnet.Timer
-	state    flightState
+	whole         *coapnet.Message
+	first         *coapnet.Message // block
+	requests      uint32           // of the device, when it began
+	primary       *coapnet.Transmission
+	alternate     *coapnet.Transmission // at the latest address of the device
+	alternatePeer *coapnet.Peer         // that address
+	timer         *coapnet.Timer
+	state         flightState
 }
 
 type flightState byte
@@ -55,14 +55,14 @@ const (
 
 func (f *flight) stop() {
 	if f != nil {
-		f.here.Cancel()
-		f.there.Cancel()
+		f.primary.Cancel()
+		f.alternate.Cancel()
 		f.timer.Stop()
 	}
 }
 
-// tagged makes content with a tag where it needs blocks, by which a device sees that they belong together.
-func tagged(payload []byte, format message.MediaType, blockSize int) *coapnet.Message {
+// contentWithETag makes content with a tag where it needs blocks, by which a device sees that they belong together.
+func contentWithETag(payload []byte, format message.MediaType, blockSize int) *coapnet.Message {
 	m := coapnet.NewMessage(codes.Content, payload).WithFormat(format)
 	if len(payload) > blockSize {
 		m.WithStrings(message.ETag, string(binary.BigEndian.AppendUint32(nil, crc32.ChecksumIEEE(payload))))
@@ -77,7 +77,7 @@ func (o *observation) notify() {
 	if o.flight != nil || len(o.queue) == 0 {
 		return
 	}
-	f := &flight{whole: tagged(o.queue[0].Payload, o.format, o.blockSize), requests: o.d.requests}
+	f := &flight{whole: contentWithETag(o.queue[0].Payload, o.format, o.blockSize), requests: o.d.requests}
 	if f.first = f.whole.Clone(); len(f.whole.Payload) > o.blockSize {
 		f.first = f.whole.Cut(message.Block2, coapnet.Block{Size: o.blockSize})
 	}
@@ -87,10 +87,10 @@ func (o *observation) notify() {
 		f.state = trying
 		o.resume()
 	})
-	f.here = o.peer.Confirm(f.first, func(_ *coapnet.Message, err error) {
+	f.primary = o.peer.Confirm(f.first, func(_ *coapnet.Message, err error) {
 		switch {
 		case err == nil:
-			o.arrived()
+			o.onAcknowledged()
 		case err == coapnet.ErrTimeout && f.requests == o.d.requests:
 			f.stop()
 			f.state = paused
@@ -108,21 +108,21 @@ func (o *observation) resume() {
 		o.flight = nil
 		o.notify()
 		o.flight.requests = f.requests // it is not waited for twice
-	case f.state == trying && latest != o.peer && latest != f.tried:
-		f.there.Cancel()
-		f.tried, f.there = latest, latest.Confirm(f.first, func(_ *coapnet.Message, err error) {
+	case f.state == trying && latest != o.peer && latest != f.alternatePeer:
+		f.alternate.Cancel()
+		f.alternatePeer, f.alternate = latest, latest.Confirm(f.first, func(_ *coapnet.Message, err error) {
 			if err == nil {
 				o.peer.Release()
 				o.peer = latest.Hold()
-				o.arrived()
+				o.onAcknowledged()
 			}
 		})
 	}
 }
 
-// arrived goes on when the device has the notification, or a block of it. The next one waits for the last block, or until
+// onAcknowledged goes on when the device has the notification, or a block of it. The next one waits for the last block, or until
 // the device has given up.
-func (o *observation) arrived() {
+func (o *observation) onAcknowledged() {
 	f := o.flight
 	f.stop()
 	if len(f.whole.Payload) <= o.blockSize {
@@ -130,7 +130,7 @@ func (o *observation) arrived() {
 	} else {
 		f.state, f.timer = fetching, o.d.g.net.After(coapnet.MaxTransmitWait, o.next)
 	}
-	o.d.heard()
+	o.d.renewKeepAlive()
 }
 
 func (o *observation) next() {
@@ -159,7 +159,7 @@ func (d *device) nextBlock(r *coapnet.Request, filter string) bool {
 	if r.Respond(o.flight.whole); b.Offset+b.Size >= len(o.flight.whole.Payload) {
 		o.next()
 	} else {
-		o.arrived()
+		o.onAcknowledged()
 	}
 	return true
 }

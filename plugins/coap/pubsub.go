@@ -40,8 +40,8 @@ func (r *resource) cost() int64 { return int64(400 + len(r.name) + len(r.value.P
 // topics is the resources of this node.
 type topics struct {
 	topic.Names[resource, *resource]
-	order      list.List // written longest ago first
-	size, most int64     // bytes
+	order         list.List // written longest ago first
+	size, maxSize int64     // bytes
 }
 
 func (t *topics) remove(name string) {
@@ -51,14 +51,14 @@ func (t *topics) remove(name string) {
 	}
 }
 
-// keep enters a resource with a value.
-func (d *device) keep(r resource, payload []byte) {
+// storeResource enters a resource with a value.
+func (d *device) storeResource(r resource, payload []byte) {
 	const leastBlock = 16
 	t := &d.g.topics
 	t.remove(r.name)
-	r.value, r.written, r.place = tagged(bytes.Clone(payload), r.format, leastBlock), time.Now(), t.order.PushBack(&r)
+	r.value, r.written, r.place = contentWithETag(bytes.Clone(payload), r.format, leastBlock), time.Now(), t.order.PushBack(&r)
 	t.Set(r.name, &r)
-	for t.size += r.cost(); t.size > t.most; d.client.Peer().Drop("topics") {
+	for t.size += r.cost(); t.size > t.maxSize; d.client.Peer().Drop("topics") {
 		t.remove(t.order.Front().Value.(*resource).name)
 	}
 }
@@ -66,12 +66,12 @@ func (d *device) keep(r resource, payload []byte) {
 // refresh notes the value that an observer of a resource has got, maybe from MQTT.
 func (d *device) refresh(name string, payload []byte) {
 	if r := d.g.topics.Get(name); r != nil {
-		d.keep(*r, payload)
+		d.storeResource(*r, payload)
 	}
 }
 
-// described gives the resource that a request would make.
-func (d *device) described(r *coapnet.Request, name string) resource {
+// newResource gives the resource that a request would make.
+func (d *device) newResource(r *coapnet.Request, name string) resource {
 	res := resource{name: d.client.Mountpoint() + name, format: message.AppOctets, maxAge: time.Minute} // RFC 7252, 5.10.5
 	if f, err := r.Options.ContentFormat(); err == nil {
 		res.format = f
@@ -86,10 +86,10 @@ func created(name string) *coapnet.Message {
 	return coapnet.NewMessage(codes.Created, nil).WithStrings(message.LocationPath, strings.Split("ps/"+name, "/")...)
 }
 
-// permitted calls then with the resource of a name, or nil, if the device may do that with it; else it answers r.
-func (d *device) permitted(r *coapnet.Request, action engine.Action, name string, then func(*resource)) {
-	if mounted := d.client.Mountpoint() + name; named(r, name) && named(r, mounted) {
-		d.client.May(action, name, unless(r, func() { then(d.g.topics.Get(mounted)) }))
+// withAccess calls then with the resource of a name, or nil, if the device may do that with it; else it answers r.
+func (d *device) withAccess(r *coapnet.Request, action engine.Action, name string, then func(*resource)) {
+	if mounted := d.client.Mountpoint() + name; checkTopicName(r, name) && checkTopicName(r, mounted) {
+		d.client.May(action, name, onSuccess(r, func() { then(d.g.topics.Get(mounted)) }))
 	}
 }
 
@@ -107,10 +107,10 @@ func (d *device) post(r *coapnet.Request, parent string) {
 	if parent != "" {
 		name = strings.TrimSuffix(parent, "/") + "/" + name
 	}
-	d.permitted(r, engine.ActionPublish, name, func(*resource) {
-		res := d.described(r, name)
+	d.withAccess(r, engine.ActionPublish, name, func(*resource) {
+		res := d.newResource(r, name)
 		res.format = format
-		d.keep(res, nil)
+		d.storeResource(res, nil)
 		r.Respond(created(name))
 	})
 }
@@ -126,8 +126,8 @@ func parseTopicLink(body []byte) (name string, format message.MediaType, ok bool
 }
 
 func (d *device) write(r *coapnet.Request, name string) {
-	d.permitted(r, engine.ActionPublish, name, func(was *resource) {
-		res, answer := d.described(r, name), created(name)
+	d.withAccess(r, engine.ActionPublish, name, func(was *resource) {
+		res, answer := d.newResource(r, name), created(name)
 		if was != nil {
 			if r.Options.HasOption(message.ContentFormat) && res.format != was.format {
 				r.Refuse(codes.BadRequest, "the topic has another format")
@@ -135,8 +135,8 @@ func (d *device) write(r *coapnet.Request, name string) {
 			}
 			res.format, answer = was.format, coapnet.NewMessage(codes.Changed, nil)
 		}
-		d.client.Publish(name, r.Payload, unless(r, func() {
-			d.keep(res, r.Payload)
+		d.client.Publish(name, r.Payload, onSuccess(r, func() {
+			d.storeResource(res, r.Payload)
 			r.Respond(answer)
 		}))
 	})
@@ -150,7 +150,7 @@ func (d *device) read(r *coapnet.Request, name string) {
 	if observing && observe != 0 {
 		d.find(name).cancel()
 	}
-	d.permitted(r, engine.ActionSubscribe, name, func(res *resource) {
+	d.withAccess(r, engine.ActionSubscribe, name, func(res *resource) {
 		if res == nil {
 			r.Answer(codes.NotFound)
 			return
@@ -173,7 +173,7 @@ func (d *device) read(r *coapnet.Request, name string) {
 
 // remove deletes a topic, and those beneath it that the device may publish on.
 func (d *device) remove(r *coapnet.Request, name string) {
-	d.permitted(r, engine.ActionPublish, name, func(res *resource) {
+	d.withAccess(r, engine.ActionPublish, name, func(res *resource) {
 		if res == nil {
 			r.Answer(codes.NotFound)
 			return

@@ -59,7 +59,7 @@ func (d *Delayed) Start(ctx context.Context, env plugins.Env) error {
 	if err := d.Configure(ctx, env.Config); err != nil {
 		return err
 	}
-	d.remove = env.Engine.AddHooks("delayed_publish", engine.Hooks{Publish: d.take, Foresee: foresee})
+	d.remove = env.Engine.AddHooks("delayed_publish", engine.Hooks{Publish: d.onPublish, Foresee: dryRun})
 	return nil
 }
 
@@ -118,8 +118,8 @@ func target(m *engine.Message) (to string, due time.Time, err error) {
 	return to, due, err
 }
 
-// foresee says what take would do.
-func foresee(m *engine.Message) (handled bool, code packet.ReasonCode, why string) {
+// dryRun says what take would do.
+func dryRun(m *engine.Message) (handled bool, code packet.ReasonCode, why string) {
 	if !strings.HasPrefix(m.Topic, Prefix) {
 		return false, packet.Success, ""
 	}
@@ -131,8 +131,8 @@ func foresee(m *engine.Message) (handled bool, code packet.ReasonCode, why strin
 	return true, packet.Success, fmt.Sprintf("it is published in %s", due.Sub(m.At).Round(time.Second))
 }
 
-// take is the publish hook.
-func (d *Delayed) take(m *engine.Message) (bool, packet.ReasonCode) {
+// onPublish is the publish hook.
+func (d *Delayed) onPublish(m *engine.Message) (bool, packet.ReasonCode) {
 	if !strings.HasPrefix(m.Topic, Prefix) {
 		return false, packet.Success
 	}

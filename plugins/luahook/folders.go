@@ -38,14 +38,14 @@ func foldersOf(cfg *config.Config) (folders, error) {
 // fileName is the file of a script. No name leads out of a folder.
 func fileName(name string) (string, error) {
 	file := strings.TrimSuffix(strings.TrimSuffix(name, extension+disabled), extension) + extension
-	if !plain(file) {
+	if !isPlainName(file) {
 		return "", fmt.Errorf("%.100q is no name of a script: name its file, without a folder", name)
 	}
 	return file, nil
 }
 
-// plain also leaves out the hidden files that editors and macOS put beside scripts.
-func plain(file string) bool {
+// isPlainName also leaves out the hidden files that editors and macOS put beside scripts.
+func isPlainName(file string) bool {
 	return filepath.IsLocal(file) && file[0] != '.' && !strings.ContainsAny(file, "/\\\x00")
 }
 
@@ -58,7 +58,7 @@ func (f folders) list(suffix string) (map[string]string, error) {
 			return nil, fmt.Errorf("folder of scripts: %w", err)
 		}
 		for _, e := range entries {
-			if file := e.Name(); strings.HasSuffix(file, suffix) && plain(file) && !e.IsDir() {
+			if file := e.Name(); strings.HasSuffix(file, suffix) && isPlainName(file) && !e.IsDir() {
 				paths[file] = filepath.Join(dir, file)
 			}
 		}
@@ -86,9 +86,9 @@ func (f folders) find(files ...string) (string, error) {
 	return "", fmt.Errorf("%w %s in %s", ErrNoFile, files[0], strings.Join(f, ", "))
 }
 
-// renaming gives the paths of a file before and after it gets a new name, which it may have already. It must be the
+// renamePaths gives the paths of a file before and after it gets a new name, which it may have already. It must be the
 // only one: another would be overwritten, or run in its place after the next start.
-func (f folders) renaming(file, renamed string) (from, to string, err error) {
+func (f folders) renamePaths(file, renamed string) (from, to string, err error) {
 	if found := f.paths(file, renamed); len(found) > 1 {
 		return "", "", fmt.Errorf("there are both %s and %s: remove one", found[0], found[1])
 	}

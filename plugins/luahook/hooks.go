@@ -35,46 +35,46 @@ var functions = [events]string{
 
 // hooks are those of the engine that make up one event.
 func (p *Scripts) hooks(e event) (h engine.Hooks) {
-	askFilter := func(c *engine.ClientInfo, s *engine.Subscription) packet.ReasonCode { return p.filter(e, c, s) }
-	tellFilter := func(c engine.ClientName, s engine.Subscription) {
+	checkFilter := func(c *engine.ClientInfo, s *engine.Subscription) packet.ReasonCode { return p.filter(e, c, s) }
+	notifyFilter := func(c engine.ClientName, s engine.Subscription) {
 		if filter, _ := topic.CutLocal(s.Filter); !hidden(filter) {
-			p.tell(e, c, lua.LString(filter))
+			p.notify(e, c, lua.LString(filter))
 		}
 	}
-	tellMessage := func(c engine.ClientName, m *engine.Message) {
+	notifyMessage := func(c engine.ClientName, m *engine.Message) {
 		if !hidden(m.Topic) {
-			p.tell(e, c, messageOf(m).args()...)
+			p.notify(e, c, messageOf(m).args()...)
 		}
 	}
 	switch e {
 	case onConnected:
-		h.ClientConnected = func(c engine.ClientInfo) { p.tell(e, names(&c), returnCode(packet.Success)) }
-		h.ClientRefused = func(c engine.ClientInfo, code packet.ReasonCode) { p.tell(e, names(&c), returnCode(code)) }
+		h.ClientConnected = func(c engine.ClientInfo) { p.notify(e, names(&c), returnCode(packet.Success)) }
+		h.ClientRefused = func(c engine.ClientInfo, code packet.ReasonCode) { p.notify(e, names(&c), returnCode(code)) }
 	case onDisconnected:
-		h.ClientDisconnected = func(c engine.ClientInfo, reason string) { p.tell(e, names(&c), lua.LString(reason)) }
+		h.ClientDisconnected = func(c engine.ClientInfo, reason string) { p.notify(e, names(&c), lua.LString(reason)) }
 	case onSubscribe:
-		h.Subscribe = askFilter
+		h.Subscribe = checkFilter
 	case onUnsubscribe:
-		h.Unsubscribing = askFilter
+		h.Unsubscribing = checkFilter
 	case onSubscribed:
-		h.Subscribed = func(c engine.ClientName, s engine.Subscription, _ bool) { tellFilter(c, s) }
+		h.Subscribed = func(c engine.ClientName, s engine.Subscription, _ bool) { notifyFilter(c, s) }
 	case onUnsubscribed:
-		h.Unsubscribed = tellFilter
+		h.Unsubscribed = notifyFilter
 	case onPublish:
 		h.Publish = p.publish // without Foresee: that has no payload, by which most scripts decide
 	case onDelivered:
-		h.DeliveredTo = tellMessage
+		h.DeliveredTo = notifyMessage
 	case onAcked:
-		h.AckedBy = tellMessage
+		h.AckedBy = notifyMessage
 	}
 	return h
 }
 
-// tell calls the scripts of an event whose results do not count.
-func (p *Scripts) tell(e event, c engine.ClientName, args ...lua.LValue) {
-	var room [4]lua.LValue
+// notify calls the scripts of an event whose results do not count.
+func (p *Scripts) notify(e event, c engine.ClientName, args ...lua.LValue) {
+	var buf [4]lua.LValue
 	for _, s := range *p.bound[e].Load() {
-		s.call(e, c, room[:0], args...)
+		s.call(e, c, buf[:0], args...)
 	}
 }
 
@@ -85,30 +85,30 @@ func (p *Scripts) publish(m *engine.Message) (handled bool, code packet.ReasonCo
 		return false, packet.Success
 	}
 	c := engine.ClientName{ClientID: m.From, Username: m.Username, HasUsername: m.HasUsername}
-	var room [4]lua.LValue
-	came := messageOf(m)
-	now := came
+	var buf [4]lua.LValue
+	original := messageOf(m)
+	now := original
 	for _, s := range *p.bound[onPublish].Load() {
-		results, ok := s.call(onPublish, c, room[:0], now.args()...)
+		results, ok := s.call(onPublish, c, buf[:0], now.args()...)
 		if !ok {
 			continue
 		} else if cancels(results) {
 			return true, packet.NoMatchingSubscribers
 		}
 		if next, err := readMessage(results); err != nil {
-			s.refuse(onPublish, c, err)
+			s.failResult(onPublish, c, err)
 		} else if now = next; hidden(now.topic) {
 			break
 		}
 	}
-	if now.topic != came.topic {
+	if now.topic != original.topic {
 		to := strings.Clone(now.topic) // a piece of the payload would keep all of it in memory
 		if !plugins.MayPublish(p.engine, m, to) {
 			return false, packet.NotAuthorized
 		}
 		m.Topic = to
 	}
-	if now.payload != came.payload {
+	if now.payload != original.payload {
 		m.Payload = []byte(now.payload)
 	}
 	m.QoS, m.Retain = now.qos, now.retain
@@ -131,7 +131,7 @@ func (p *Scripts) filter(e event, c *engine.ClientInfo, sub *engine.Subscription
 			return packet.ImplementationSpecificError
 		}
 		if err := readFilter(results, &now); err != nil {
-			s.refuse(e, names(c), err)
+			s.failResult(e, names(c), err)
 		}
 	}
 	if e == onSubscribe && now.Filter != sub.Filter && !p.engine.Authorized(c, engine.ActionSubscribe, now.Name()) {

@@ -64,8 +64,8 @@ type Scripts struct {
 	limits  sandbox.Limits
 	env     []string
 
-	bound  [events]atomic.Pointer[[]*script] // in the order of the file names
-	absent atomic.Pointer[[]plugins.Away]
+	bound    [events]atomic.Pointer[[]*script] // in the order of the file names
+	problems atomic.Pointer[[]plugins.Away]
 
 	mu     sync.Mutex         // no hook takes it
 	loaded map[string]*script // by file name; nil when the plugin has stopped
@@ -110,7 +110,7 @@ func (p *Scripts) Stop(context.Context) error {
 }
 
 // Health names the scripts that could not be loaded: what they would have stopped gets through.
-func (p *Scripts) Health() []plugins.Away { return *p.absent.Load() }
+func (p *Scripts) Health() []plugins.Away { return *p.problems.Load() }
 
 // Load reads a script. It takes the place of one that runs under that name, which goes on if the new one is broken.
 func (p *Scripts) Load(name string) error {
@@ -140,7 +140,7 @@ func (p *Scripts) Unload(name string) error {
 // Enable renames name.lua.x to name.lua and loads it. A broken script stays disabled.
 func (p *Scripts) Enable(name string) error {
 	return p.change(name, func(file string) error {
-		from, to, err := p.folders.renaming(file+disabled, file)
+		from, to, err := p.folders.renamePaths(file+disabled, file)
 		if err != nil {
 			return err
 		}
@@ -160,7 +160,7 @@ func (p *Scripts) Enable(name string) error {
 // Disable renames name.lua to name.lua.x, which no start loads, and unloads it.
 func (p *Scripts) Disable(name string) error {
 	return p.change(name, func(file string) error {
-		from, to, err := p.folders.renaming(file, file+disabled)
+		from, to, err := p.folders.renamePaths(file, file+disabled)
 		if err != nil {
 			return err
 		}
@@ -240,7 +240,7 @@ func (p *Scripts) bind() {
 			absent = append(absent, plugins.Away{What: "script " + file, Missing: true, Why: err})
 		}
 	}
-	p.absent.Store(&absent)
+	p.problems.Store(&absent)
 }
 
 var (

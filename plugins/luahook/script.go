@@ -53,11 +53,11 @@ func (p *Scripts) open(file, path string) (*script, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s, s.want(names)
+	return s, s.registerHooks(names)
 }
 
-// want takes what register_hook has returned. As in EMQ, a wrong name among right ones is only logged.
-func (s *script) want(names []lua.LValue) error {
+// registerHooks takes what register_hook has returned. As in EMQ, a wrong name among right ones is only logged.
+func (s *script) registerHooks(names []lua.LValue) error {
 	where, _ := s.program.Defined(register)
 	var wrong []error
 	for _, name := range names {
@@ -101,22 +101,22 @@ func (s *script) getenv(name string, allowed []string) (string, bool) {
 }
 
 // call calls the function of an event with the names of a client and more. The results are appended to room.
-func (s *script) call(e event, c engine.ClientName, room []lua.LValue, more ...lua.LValue) (_ []lua.LValue, ok bool) {
+func (s *script) call(e event, c engine.ClientName, buf []lua.LValue, more ...lua.LValue) (_ []lua.LValue, ok bool) {
 	var user lua.LValue = lua.LString("undefined")
 	if c.HasUsername {
 		user = lua.LString(c.Username)
 	}
 	args := append(make([]lua.LValue, 0, 6), lua.LString(c.ClientID), user)
 	s.calls.Add(1)
-	results, err := s.program.Call(functions[e], append(args, more...), room)
+	results, err := s.program.Call(functions[e], append(args, more...), buf)
 	if err != nil {
 		s.fail(e, c, err)
 	}
 	return results, err == nil
 }
 
-// refuse is the failure of a function that has returned what it may not.
-func (s *script) refuse(e event, c engine.ClientName, err error) {
+// failResult is the failure of a function that has returned what it may not.
+func (s *script) failResult(e event, c engine.ClientName, err error) {
 	where, _ := s.program.Defined(functions[e])
 	s.fail(e, c, fmt.Errorf("%s: %s %w", where, functions[e], err))
 }

@@ -21,9 +21,9 @@ const maxWrite = 16 << 20
 
 // command is what the MQTT side wants of a device.
 type command struct {
-	members map[string]json.RawMessage // all of its JSON, which comes back in the answers
+	fields  map[string]json.RawMessage // all of its JSON, which comes back in the answers
 	kind    string
-	written string // the path as it was given
+	rawPath string // the path as it was given
 	path    object.Path
 	request *coapnet.Message // gets its path when it is sent
 	call    *coapnet.Call
@@ -52,8 +52,8 @@ func (t *text) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// kinds make the request of each msgType.
-var kinds = map[string]func(*arguments, object.Path, *object.Definitions) (*coapnet.Message, error){
+// requestBuilders make the request of each msgType.
+var requestBuilders = map[string]func(*arguments, object.Path, *object.Definitions) (*coapnet.Message, error){
 	"read":           plain(coapnet.NewMessage(codes.GET, nil)),
 	"discover":       plain(coapnet.NewMessage(codes.GET, nil).WithUint(message.Accept, uint32(message.AppLinkFormat))),
 	"observe":        plain(coapnet.NewMessage(codes.GET, nil).WithUint(message.Observe, 0)),
@@ -73,11 +73,11 @@ func plain(m *coapnet.Message) func(*arguments, object.Path, *object.Definitions
 // answer itself, so that two devices on overlapping topics do not answer each other for ever.
 func parseCommand(payload []byte, objects *object.Definitions) (*command, error) {
 	c := &command{size: 1024 + len(payload)}
-	if err := json.Unmarshal(bytes.TrimPrefix(payload, []byte("\uFEFF")), &c.members); err != nil || c.members == nil {
+	if err := json.Unmarshal(bytes.TrimPrefix(payload, []byte("\uFEFF")), &c.fields); err != nil || c.fields == nil {
 		return nil, errors.New("the command is no object of JSON")
 	}
 	var a arguments
-	if json.Unmarshal(c.members["data"], &a) != nil {
+	if json.Unmarshal(c.fields["data"], &a) != nil {
 		return c, errors.New("data is missing or no object, or its type is no text")
 	}
 	if a.CodeMsg != "" {
@@ -86,15 +86,15 @@ func parseCommand(payload []byte, objects *object.Definitions) (*command, error)
 	if a.BasePath == "/" {
 		a.BasePath = ""
 	}
-	c.written = string(cmp.Or(a.BasePath, a.Path))
-	_ = json.Unmarshal(c.members["msgType"], &c.kind) // else it is none of the kinds
+	c.rawPath = string(cmp.Or(a.BasePath, a.Path))
+	_ = json.Unmarshal(c.fields["msgType"], &c.kind) // else it is none of the kinds
 	c.kind = strings.ReplaceAll(strings.ToLower(c.kind), "_", "-")
-	build := kinds[c.kind]
+	build := requestBuilders[c.kind]
 	if build == nil {
 		return c, errors.New("msgType is none of read, discover, write, write-attr, execute, create, delete, observe, cancel-observe")
 	}
 	var err error
-	if c.path, err = object.ParsePath(c.written); err != nil || len(c.path) == 0 {
+	if c.path, err = object.ParsePath(c.rawPath); err != nil || len(c.path) == 0 {
 		return c, cmp.Or(err, errors.New("data has no path"))
 	}
 	if c.request, err = build(&a, c.path, objects); err != nil {

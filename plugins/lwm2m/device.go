@@ -20,7 +20,7 @@ type device struct {
 	location string         // "" until it is registered
 	origin   netip.AddrPort // of its registration
 
-	listens      time.Time               // until when, in queue mode
+	awakeUntil   time.Time               // until when, in queue mode
 	queue        []*command              // not sent yet
 	due          int                     // how many of them need not wait for an update
 	sending      *command                // not acknowledged yet
@@ -28,8 +28,8 @@ type device struct {
 	observations map[string]*observation // by path
 }
 
-// hello is its login: a client id, and no more.
-func (d *device) hello(lifetime time.Duration) packet.Connect {
+// connectPacket is its login: a client id, and no more.
+func (d *device) connectPacket(lifetime time.Duration) packet.Connect {
 	return packet.Connect{ClientID: d.endpoint, KeepAlive: uint16(min(lifetime/time.Second, 1<<16-1))}
 }
 
@@ -48,7 +48,7 @@ func (d *device) register(r *coapnet.Request, reg report) {
 			d.client.Close()
 			return
 		}
-		d.forget("the device has registered anew")
+		d.abortSent("the device has registered anew")
 		if d.origin != r.Peer.Addr() { // who has registered from elsewhere does not know the new one
 			delete(d.g.locations, d.location)
 			d.location, d.origin = d.g.newLocation(), r.Peer.Addr()
@@ -63,17 +63,17 @@ func (d *device) register(r *coapnet.Request, reg report) {
 	})
 }
 
-// change handles an update, or the end of the registration.
-func (d *device) change(r *coapnet.Request) {
+// handleUpdate handles an update, or the end of the registration.
+func (d *device) handleUpdate(r *coapnet.Request) {
 	if r.Code == codes.DELETE {
-		d.giveUp("the device has deregistered")
+		d.abortAll("the device has deregistered")
 		d.client.Then(func(codes.Code) {
 			d.client.Close()
 			r.Answer(codes.Deleted)
 		})
 		return
 	}
-	reg, err := d.with(r, &d.g.settings)
+	reg, err := d.updatedBy(r, &d.g.settings)
 	if err != nil {
 		r.Refuse(codes.BadRequest, err.Error())
 		return
@@ -86,7 +86,7 @@ func (d *device) change(r *coapnet.Request) {
 
 // renew begins the lifetime anew, with a little more for an update that is on its way, and sends what has waited.
 func (d *device) renew(reg report) {
-	d.registration, d.listens = reg.registration, time.Now().Add(d.g.window)
+	d.registration, d.awakeUntil = reg.registration, time.Now().Add(d.g.window)
 	d.client.Live(d.lifetime, min(d.lifetime/10, coapnet.MaxTransmitWait))
 	if d.g.autoObserve {
 		d.observeAll(reg.objects)
@@ -99,8 +99,8 @@ func (d *device) publish(c channel, payload []byte) {
 	d.client.Publish(d.topic(c), payload, func(codes.Code) {})
 }
 
-// forget ends what the device has been sent.
-func (d *device) forget(why string) {
+// abortSent ends what the device has been sent.
+func (d *device) abortSent(why string) {
 	for _, o := range d.observations {
 		o.end()
 	}
@@ -111,9 +111,9 @@ func (d *device) forget(why string) {
 	}
 }
 
-// giveUp is forget, and for what it has not been sent.
-func (d *device) giveUp(why string) {
-	d.forget(why)
+// abortAll is forget, and for what it has not been sent.
+func (d *device) abortAll(why string) {
+	d.abortSent(why)
 	for _, c := range d.queue {
 		d.client.Peer().Drop("undelivered")
 		d.answer(c, failure(codes.ServiceUnavailable, why))
@@ -128,7 +128,7 @@ func (d *device) Ended() {
 	if d.g.proven[d.endpoint] == d {
 		delete(d.g.proven, d.endpoint)
 	}
-	d.giveUp("")
+	d.abortAll("")
 }
 
 var _ coapnet.Device = (*device)(nil)

@@ -23,7 +23,7 @@ func (d *device) Deliver(m *packet.Publish) {
 		d.refuse(c, failure(codes.BadRequest, err.Error()))
 		return
 	}
-	if d.enqueue(c); d.location != "" && (!d.sleeps() || time.Now().Before(d.listens)) {
+	if d.enqueue(c); d.location != "" && (!d.inQueueMode() || time.Now().Before(d.awakeUntil)) {
 		d.due = len(d.queue)
 		d.dispatch()
 	}
@@ -68,7 +68,7 @@ func (d *device) send(c *command) {
 			d.publish(responses, c.acknowledgement())
 			d.dispatch()
 		},
-		Done: func(m *coapnet.Message, err error) { d.answered(c, m, err) },
+		Done: func(m *coapnet.Message, err error) { d.onResponse(c, m, err) },
 	}
 	if c.isObserving() && !d.beginObserving(c) {
 		d.finish(c)
@@ -80,12 +80,12 @@ func (d *device) send(c *command) {
 	c.call.Start(d.client)
 }
 
-func (d *device) answered(c *command, m *coapnet.Message, err error) {
+func (d *device) onResponse(c *command, m *coapnet.Message, err error) {
 	if d.finish(c); c.isObserving() {
-		d.observed(c, m, err)
+		d.onObserveResponse(c, m, err)
 	}
-	if err == coapnet.ErrTimeout && d.sleeps() { // it does so again
-		d.due, d.listens = 0, time.Time{}
+	if err == coapnet.ErrTimeout && d.inQueueMode() { // it does so again
+		d.due, d.awakeUntil = 0, time.Time{}
 	}
 	d.answer(c, c.result(m, err, d.g.objects))
 	d.client.Then(func(code codes.Code) { // no faster than the engine takes the answers

@@ -79,7 +79,7 @@ func (g *gateway) handle(r *coapnet.Request) {
 	case location == "", r.Code != codes.POST && r.Code != codes.PUT && r.Code != codes.DELETE:
 		r.Answer(codes.MethodNotAllowed)
 	case d != nil && d.identity == r.Peer.Identity():
-		d.client.Admit(r, d.hello(d.lifetime), func() { d.change(r) })
+		d.client.Admit(r, d.connectPacket(d.lifetime), func() { d.handleUpdate(r) })
 	case r.Peer.HasClient():
 		r.Answer(codes.NotFound)
 	default:
@@ -88,7 +88,7 @@ func (g *gateway) handle(r *coapnet.Request) {
 }
 
 func (g *gateway) register(r *coapnet.Request) {
-	reg, err := g.defaults().with(r, &g.settings)
+	reg, err := g.defaults().updatedBy(r, &g.settings)
 	key := deviceKey{reg.parameter("ep"), r.Peer.Identity()}
 	if err == nil {
 		err = checkEndpoint(key.endpoint)
@@ -98,7 +98,7 @@ func (g *gateway) register(r *coapnet.Request) {
 		r.Refuse(codes.BadRequest, err.Error())
 	case !knownVersion(reg.parameter("lwm2m")):
 		r.Refuse(codes.PreconditionFailed, "lwm2m is not 1.0 or 1.1")
-	case !g.owns(key):
+	case !g.mayUseEndpoint(key):
 		r.Peer.Drop("identity")
 		r.Refuse(codes.Forbidden, "ep is not that of the key or certificate")
 	default:
@@ -107,12 +107,12 @@ func (g *gateway) register(r *coapnet.Request) {
 			d = &device{g: g, deviceKey: key}
 			d.client, g.devices[key] = g.net.NewClient(d), d
 		}
-		d.client.Admit(r, d.hello(reg.lifetime), func() { d.register(r, reg) })
+		d.client.Admit(r, d.connectPacket(reg.lifetime), func() { d.register(r, reg) })
 	}
 }
 
-// owns reports whether an identity may have an endpoint name. A name that DTLS proves is not to be had without it.
-func (g *gateway) owns(k deviceKey) bool {
+// mayUseEndpoint reports whether an identity may have an endpoint name. A name that DTLS proves is not to be had without it.
+func (g *gateway) mayUseEndpoint(k deviceKey) bool {
 	if k.identity.Name == k.endpoint {
 		return true
 	}

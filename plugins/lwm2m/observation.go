@@ -14,10 +14,10 @@ const maxObservations = 1024
 
 // observation is a path that the device reports on.
 type observation struct {
-	d       *device
-	command *command // that has asked for it last
-	token   coapnet.Token
-	rest    *coapnet.Call // fetches the blocks of a notification
+	d          *device
+	command    *command // that has asked for it last
+	token      coapnet.Token
+	blockFetch *coapnet.Call // fetches the blocks of a notification
 
 	// Of the latest notification.
 	sequence, digest uint32
@@ -56,20 +56,20 @@ func (d *device) beginObserving(c *command) bool {
 	return true
 }
 
-// observed takes the answer to such a command. One without the option says that no notifications follow.
-func (d *device) observed(c *command, m *coapnet.Message, err error) {
+// onObserveResponse takes the answer to such a command. One without the option says that no notifications follow.
+func (d *device) onObserveResponse(c *command, m *coapnet.Message, err error) {
 	switch o := d.observations[c.path.String()]; {
 	case o == nil:
 	case c.kind != "observe" || err != nil || !m.Success() || !m.Options.HasOption(message.Observe):
 		o.end()
 	default:
-		o.fresh(m)
+		o.acceptIfNewer(m)
 	}
 }
 
-// fresh notes a notification, and reports whether it is later than those before (RFC 7641, 3.4). Some devices do not count:
+// acceptIfNewer notes a notification, and reports whether it is later than those before (RFC 7641, 3.4). Some devices do not count:
 // the same number with other content is news.
-func (o *observation) fresh(m *coapnet.Message) bool {
+func (o *observation) acceptIfNewer(m *coapnet.Message) bool {
 	sequence, _ := m.Uint(message.Observe)
 	ahead, digest := (sequence-o.sequence)%(1<<24), crc32.ChecksumIEEE(m.Payload)
 	if time.Since(o.at) <= 128*time.Second && (ahead >= 1<<23 || ahead == 0 && digest == o.digest) {
@@ -83,23 +83,23 @@ func (o *observation) notify(m *coapnet.Message) {
 	d := o.d
 	if !m.Success() || !m.Options.HasOption(message.Observe) { // the last one
 		o.end()
-	} else if !o.fresh(m) {
+	} else if !o.acceptIfNewer(m) {
 		d.client.Peer().Drop("overtaken")
 		return
 	}
 	more := map[string]any{"msgType": "notify", "seqNum": o.sequence}
-	o.rest.Cancel()
-	o.rest = &coapnet.Call{Request: o.command.request, Token: coapnet.NewToken(), Done: func(m *coapnet.Message, err error) {
-		o.rest = nil
+	o.blockFetch.Cancel()
+	o.blockFetch = &coapnet.Call{Request: o.command.request, Token: coapnet.NewToken(), Done: func(m *coapnet.Message, err error) {
+		o.blockFetch = nil
 		d.report(notifications, o.command, o.command.result(m, err, d.g.objects), more)
 	}}
-	o.rest.Complete(d.client, m)
+	o.blockFetch.Complete(d.client, m)
 }
 
 // end forgets it. o may be nil.
 func (o *observation) end() {
 	if o != nil {
-		o.rest.Cancel()
+		o.blockFetch.Cancel()
 		o.d.client.Forget(o.token)
 		o.d.client.Free(o.command.size)
 		delete(o.d.observations, o.command.path.String())

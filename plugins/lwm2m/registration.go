@@ -35,7 +35,7 @@ type report struct {
 
 // defaults is what holds for a device that says nothing.
 func (s *settings) defaults() registration {
-	return registration{lifetime: min(max(24*time.Hour, s.shortest), s.longest)}
+	return registration{lifetime: min(max(24*time.Hour, s.minLifetime), s.maxLifetime)}
 }
 
 func (r registration) index(name string) int {
@@ -49,8 +49,8 @@ func (r registration) parameter(name string) (value string) {
 	return value
 }
 
-// sleeps reports whether the device is in queue mode, which 1.1 says by a parameter of its own.
-func (r registration) sleeps() bool {
+// inQueueMode reports whether the device is in queue mode, which 1.1 says by a parameter of its own.
+func (r registration) inQueueMode() bool {
 	return strings.Contains(r.parameter("b"), "Q") || r.index("Q") >= 0
 }
 
@@ -58,15 +58,15 @@ func knownVersion(v string) bool {
 	return v == "1" || strings.HasPrefix(v+".", "1.0.") || strings.HasPrefix(v+".", "1.1.")
 }
 
-// with gives the registration as a request changes it. The endpoint name stays.
-func (r registration) with(req *coapnet.Request, s *settings) (report, error) {
+// updatedBy gives the registration as a request changes it. The endpoint name stays.
+func (r registration) updatedBy(req *coapnet.Request, s *settings) (report, error) {
 	r.parameters = slices.Clone(r.parameters)
 	for _, p := range req.Strings(message.URIQuery) {
 		name, value, _ := strings.Cut(p, "=")
 		if name == "lt" {
 			seconds, err := strconv.ParseUint(value, 10, 32)
-			if r.lifetime = time.Duration(seconds) * time.Second; err != nil || r.lifetime < s.shortest || r.lifetime > s.longest {
-				return report{}, fmt.Errorf("lt is not %d to %d", s.shortest/time.Second, s.longest/time.Second)
+			if r.lifetime = time.Duration(seconds) * time.Second; err != nil || r.lifetime < s.minLifetime || r.lifetime > s.maxLifetime {
+				return report{}, fmt.Errorf("lt is not %d to %d", s.minLifetime/time.Second, s.maxLifetime/time.Second)
 			}
 		}
 		if i := r.index(name); i < 0 && name != "" {

@@ -81,7 +81,7 @@ func linkTexts(list []byte) ([]string, error) {
 
 // reply is the command with a result as its data, and with more.
 func (c *command) reply(r result, more map[string]any) []byte {
-	r.ReqPath = c.written
+	r.ReqPath = c.rawPath
 	all := c.echo()
 	all["data"] = r
 	maps.Copy(all, more)
@@ -96,8 +96,8 @@ func (c *command) acknowledgement() []byte {
 }
 
 func (c *command) echo() map[string]any {
-	all := make(map[string]any, len(c.members)+1)
-	for name, value := range c.members {
+	all := make(map[string]any, len(c.fields)+1)
+	for name, value := range c.fields {
 		all[name] = value
 	}
 	return all

@@ -74,22 +74,22 @@ func keys() []config.Key {
 }
 
 type settings struct {
-	shortest, longest time.Duration // lifetime
-	window            time.Duration
-	autoObserve       bool
-	matchEndpoint     bool
-	blockSize         int
-	topics            [len(channels)]string
+	minLifetime, maxLifetime time.Duration // lifetime
+	window                   time.Duration
+	autoObserve              bool
+	matchEndpoint            bool
+	blockSize                int
+	topics                   [len(channels)]string
 }
 
 func readSettings(cfg *config.Config) (settings, error) {
 	s := settings{
-		shortest: max(cfg.Duration("lwm2m.lifetime_min"), time.Second), longest: cfg.Duration("lwm2m.lifetime_max"),
+		minLifetime: max(cfg.Duration("lwm2m.lifetime_min"), time.Second), maxLifetime: cfg.Duration("lwm2m.lifetime_max"),
 		window: cfg.Duration("lwm2m.qmode_time_window"), autoObserve: cfg.Bool("lwm2m.auto_observe"),
 		matchEndpoint: cfg.Bool("lwm2m.dtls.match_endpoint"),
 	}
 	s.blockSize, _ = strconv.Atoi(cfg.String("lwm2m.block_size")) // one of its words
-	if s.shortest > s.longest {
+	if s.minLifetime > s.maxLifetime {
 		return s, errors.New("lwm2m.lifetime_min is above lwm2m.lifetime_max")
 	}
 	for i, c := range channels {

@@ -56,11 +56,11 @@ func (t *template) Authenticate(_ context.Context, r *engine.ConnectRequest) eng
 
 // Authorize implements engine.Authorizer. It is asked once for a topic; the connection remembers the answer for a while.
 func (t *template) Authorize(c *engine.ClientInfo, action engine.Action, topic string) engine.Verdict {
-	ask := "may the client publish?"
+	message := "may the client publish?"
 	if action == engine.ActionSubscribe {
-		ask = "may the client subscribe?"
+		message = "may the client subscribe?"
 	}
-	t.log.Info(ask, "clientid", c.ClientID, "topic", topic)
+	t.log.Info(message, "clientid", c.ClientID, "topic", topic)
 	return engine.Ignore
 }
 

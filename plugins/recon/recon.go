@@ -174,11 +174,11 @@ func quantile(h *metrics.Float64Histogram, q float64) time.Duration {
 	}
 	for i, n := range h.Counts {
 		if sum += n; total > 0 && float64(sum) >= q*float64(total) {
-			border := h.Buckets[min(i+1, len(h.Buckets)-1)]
-			if border > 3600 { // the last bucket has no upper border
-				border = h.Buckets[i]
+			bound := h.Buckets[min(i+1, len(h.Buckets)-1)]
+			if bound > 3600 { // the last bucket has no upper border
+				bound = h.Buckets[i]
 			}
-			return time.Duration(border * float64(time.Second))
+			return time.Duration(bound * float64(time.Second))
 		}
 	}
 	return 0

@@ -51,10 +51,10 @@ var keys = []config.Key{
 // maxLog is the size at which the log file begins anew.
 const maxLog = 1 << 20
 
-// rest is how long a changed file must stay the same before it is read. Many
+// settleTime is how long a changed file must stay the same before it is read. Many
 // programs empty a file and then write it, and the first half of access rules may
 // be good rules that allow too much.
-const rest = time.Second
+const settleTime = time.Second
 
 type reloader struct {
 	files  func() []File
@@ -72,7 +72,7 @@ func (r *reloader) Start(_ context.Context, env plugins.Env) error {
 		if !filepath.IsAbs(r.file) {
 			r.file = filepath.Join(r.dir, r.file)
 		}
-		if err := r.note("watching"); err != nil {
+		if err := r.appendLog("watching"); err != nil {
 			return fmt.Errorf("reloader.logfile: %w", err)
 		}
 	}
@@ -89,9 +89,9 @@ func (r *reloader) Stop(context.Context) error {
 	return nil
 }
 
-func (r *reloader) run(ctx context.Context, every time.Duration) {
+func (r *reloader) run(ctx context.Context, interval time.Duration) {
 	defer close(r.done)
-	next := time.NewTimer(every)
+	next := time.NewTimer(interval)
 	defer next.Stop()
 	seen := make(map[string]string)   // name to the changed version of the last look
 	failed := make(map[string]string) // name to the error that was told already
@@ -101,7 +101,7 @@ func (r *reloader) run(ctx context.Context, every time.Duration) {
 			return
 		case <-next.C:
 		}
-		wait := every
+		wait := interval
 		for _, f := range r.files() {
 			version := f.Changed()
 			if version == "" {
@@ -111,7 +111,7 @@ func (r *reloader) run(ctx context.Context, every time.Duration) {
 			}
 			if seen[f.Name] != version {
 				seen[f.Name] = version
-				wait = min(every, rest)
+				wait = min(interval, settleTime)
 				continue
 			}
 			line := f.Name + " read again"
@@ -126,7 +126,7 @@ func (r *reloader) run(ctx context.Context, every time.Duration) {
 				delete(failed, f.Name)
 				r.log.Info("file read again", "file", f.Name)
 			}
-			if err := r.note(line); err != nil {
+			if err := r.appendLog(line); err != nil {
 				r.log.Warn("log of the reloader not written", "err", err)
 			}
 		}
@@ -134,8 +134,8 @@ func (r *reloader) run(ctx context.Context, every time.Duration) {
 	}
 }
 
-// note writes a line to the log file.
-func (r *reloader) note(line string) (err error) {
+// appendLog writes a line to the log file.
+func (r *reloader) appendLog(line string) (err error) {
 	if r.file == "" {
 		return nil
 	}

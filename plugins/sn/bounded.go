@@ -4,10 +4,10 @@ import "container/list"
 
 // bounded is a map within a number of bytes. What was put longest ago makes room.
 type bounded[K comparable, V any] struct {
-	room    int // bytes that are left
-	evicted func()
-	entries map[K]*list.Element
-	order   *list.List // of entry, oldest first
+	freeBytes int // bytes that are left
+	evicted   func()
+	entries   map[K]*list.Element
+	order     *list.List // of entry, oldest first
 }
 
 type entry[K comparable, V any] struct {
@@ -30,8 +30,8 @@ func (b *bounded[K, V]) get(key K) (value V, ok bool) {
 func (b *bounded[K, V]) put(key K, value V, size int) {
 	b.remove(key)
 	b.entries[key] = b.order.PushBack(entry[K, V]{key, value, size})
-	b.room -= size
-	for b.room < 0 {
+	b.freeBytes -= size
+	for b.freeBytes < 0 {
 		b.remove(b.order.Front().Value.(entry[K, V]).key)
 		b.evicted()
 	}
@@ -39,7 +39,7 @@ func (b *bounded[K, V]) put(key K, value V, size int) {
 
 func (b *bounded[K, V]) remove(key K) {
 	if e := b.entries[key]; e != nil {
-		b.room += b.order.Remove(e).(entry[K, V]).size
+		b.freeBytes += b.order.Remove(e).(entry[K, V]).size
 		delete(b.entries, key)
 	}
 }

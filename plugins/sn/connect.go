@@ -9,14 +9,14 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// dialogue is a CONNECT whose will is being asked for [6.2]. The engine knows nothing of it yet.
-type dialogue struct {
+// willExchange is a CONNECT whose will is being asked for [6.2]. The engine knows nothing of it yet.
+type willExchange struct {
 	hello message
 	will  will
 	until time.Time
 }
 
-func (d dialogue) over() bool { return !time.Now().Before(d.until) }
+func (d willExchange) expired() bool { return !time.Now().Before(d.until) }
 
 // connect handles CONNECT.
 func (g *gateway) connect(from netip.AddrPort, m message) {
@@ -26,33 +26,33 @@ func (g *gateway) connect(from netip.AddrPort, m message) {
 		g.refuse(from, notSupported)
 	case d != nil && d.state == connecting && d.hello == m:
 		g.sock.Drop(dropDuplicate)
-	case d != nil && (d.sleeps() && d.hello.data == m.data || d.state == active && d.greeting == m):
+	case d != nil && (d.sleeps() && d.hello.data == m.data || d.state == active && d.lastSetup == m):
 		d.receive(m)
 	case m.will:
-		next := dialogue{hello: m}
-		if open, ok := g.dialogues.get(from); ok && open.hello == m { // a copy must not undo a step
+		next := willExchange{hello: m}
+		if open, ok := g.willExchanges.get(from); ok && open.hello == m { // a copy must not undo a step
 			next = open
 		}
 		g.prompt(from, next, willTopicReq)
 	default:
-		g.open(from, dialogue{hello: m}, m)
+		g.open(from, willExchange{hello: m}, m)
 	}
 }
 
 // prompt asks for a part of the will.
-func (g *gateway) prompt(to netip.AddrPort, d dialogue, question kind) {
-	d.until = time.Now().Add(dialogueTime)
-	g.dialogues.expire(dialogue.over)
-	g.dialogues.put(to, d, d.hello.size()+d.will.size())
+func (g *gateway) prompt(to netip.AddrPort, d willExchange, question kind) {
+	d.until = time.Now().Add(willStepTimeout)
+	g.willExchanges.expire(willExchange.expired)
+	g.willExchanges.put(to, d, d.hello.size()+d.will.size())
 	g.send(to, message{kind: question})
 }
 
-// continueDialogue handles WILLTOPIC and WILLMSG.
-func (g *gateway) continueDialogue(from netip.AddrPort, m message) {
-	g.dialogues.expire(dialogue.over)
-	open, ok := g.dialogues.get(from)
+// continueWillExchange handles WILLTOPIC and WILLMSG.
+func (g *gateway) continueWillExchange(from netip.AddrPort, m message) {
+	g.willExchanges.expire(willExchange.expired)
+	open, ok := g.willExchanges.get(from)
 	switch d := g.devices[from]; {
-	case !ok && d != nil && d.state == active && d.greeting == m: // CONNACK was lost
+	case !ok && d != nil && d.state == active && d.lastSetup == m: // CONNACK was lost
 		d.send(message{kind: connack})
 	case !ok || m.kind == willMsg && open.will.topic == "":
 		g.sock.Drop(dropUnexpected)
@@ -60,7 +60,7 @@ func (g *gateway) continueDialogue(from netip.AddrPort, m message) {
 		open.will.payload = m.data
 		g.open(from, open, m)
 	case !open.will.setTopic(m):
-		g.dialogues.remove(from)
+		g.willExchanges.remove(from)
 		g.refuse(from, notSupported)
 	case open.will.topic == "":
 		g.open(from, open, m)
@@ -75,22 +75,22 @@ func (g *gateway) refuse(to netip.AddrPort, code returnCode) {
 }
 
 // open begins a connection in the place of any at that address. last is the message that CONNACK will answer.
-func (g *gateway) open(from netip.AddrPort, said dialogue, last message) {
-	g.dialogues.remove(from)
-	former, here := g.byID[said.hello.data], g.devices[from]
+func (g *gateway) open(from netip.AddrPort, pending willExchange, last message) {
+	g.willExchanges.remove(from)
+	former, here := g.byID[pending.hello.data], g.devices[from]
 	if here != nil {
-		if here.hello.data == said.hello.data { // it is not lost, so no will
-			here.tell(&packet.Disconnect{})
+		if here.hello.data == pending.hello.data { // it is not lost, so no will
+			here.sendToEngine(&packet.Disconnect{})
 		}
 		here.end()
 	}
-	d := g.dial(from, said.hello)
+	d := g.dial(from, pending.hello)
 	if d == nil {
 		g.send(from, message{kind: connack, code: congestion})
 		return
 	}
 	g.devices[from] = d
-	d.will, d.greeting, d.former = said.will, last, former
+	d.will, d.lastSetup, d.previous = pending.will, last, former
 	if here != nil { // if this CONNECT is a late copy, ids that the device still uses must not come to mean other topics
 		d.topics.last = here.topics.last
 	}
@@ -114,22 +114,22 @@ func (g *gateway) dial(from netip.AddrPort, hello message) *device {
 
 func (d *device) login() {
 	g := d.g
-	d.lasts = !d.hello.clean && d.clientID != "" // nobody could ask for a session without a name
+	d.persistent = !d.hello.clean && d.clientID != "" // nobody could ask for a session without a name
 	p := &packet.Connect{
-		ClientID: d.clientID, CleanStart: !d.lasts, KeepAlive: d.keepAlive(), Will: d.will.packet(),
+		ClientID: d.clientID, CleanStart: !d.persistent, KeepAlive: d.keepAlive(), Will: d.will.packet(),
 		Username: g.username, HasUsername: g.username != "", Password: []byte(g.password), HasPassword: g.password != "",
 		ReceiveMaximum: 1, MaximumPacketSize: 2 * maxDatagram, // topic and payload have a datagram each
 	}
-	if d.lasts {
+	if d.persistent {
 		p.SessionExpiry = packet.SessionNeverExpires // the zone cuts it down
 	}
-	d.tell(p)
+	d.sendToEngine(p)
 }
 
-// admitted handles the CONNACK of the engine.
-func (d *device) admitted(p *packet.Connack) {
+// handleConnack handles the CONNACK of the engine.
+func (d *device) handleConnack(p *packet.Connack) {
 	if p.Code.Failed() {
-		d.hangUp()
+		d.disconnectDevice()
 		return
 	}
 	d.state, d.clientID = active, cmp.Or(p.AssignedClientID, d.clientID)
@@ -137,19 +137,19 @@ func (d *device) admitted(p *packet.Connack) {
 	if p.SessionPresent && !d.hello.will { // [6.3]
 		d.will, d.willStale = d.g.wills.get(d.clientID)
 	}
-	d.keepWill()
-	if p.SessionPresent && d.former != nil {
-		d.inherit(d.former)
+	d.saveWill()
+	if p.SessionPresent && d.previous != nil {
+		d.inherit(d.previous)
 	}
-	d.releaseFormer()
-	d.renew() // a keep alive of the zone cannot be told to the device
+	d.releasePrevious()
+	d.renewKeepAlive() // a keep alive of the zone cannot be told to the device
 	d.send(message{kind: connack})
 }
 
-// releaseFormer gives the connection before its will back, in case that it goes on.
-func (d *device) releaseFormer() {
-	if d.former != nil {
-		d.former.suspendWill(-1)
-		d.former = nil
+// releasePrevious gives the connection before its will back, in case that it goes on.
+func (d *device) releasePrevious() {
+	if d.previous != nil {
+		d.previous.suspendWill(-1)
+		d.previous = nil
 	}
 }

@@ -9,8 +9,8 @@ import (
 
 const courierID = "NegQoS-Client"
 
-// nowhere is the address of the courier. That of one sender would lend its rights to all.
-var nowhere = netip.AddrPortFrom(netip.IPv4Unspecified(), 0)
+// courierAddr is the address of the courier. That of one sender would lend its rights to all.
+var courierAddr = netip.AddrPortFrom(netip.IPv4Unspecified(), 0)
 
 // courier is the one client that publishes for all who send QoS -1 without a connection [7.1].
 type courier struct {
@@ -19,15 +19,15 @@ type courier struct {
 	notBefore time.Time // of the next login
 }
 
-// carry publishes a message of QoS -1 from an unknown address [6.8].
-func (g *gateway) carry(from netip.AddrPort, m message) {
+// publishUnconnected publishes a message of QoS -1 from an unknown address [6.8].
+func (g *gateway) publishUnconnected(from netip.AddrPort, m message) {
 	c := &g.courier
 	if g.env.Engine.Banned(courierID, g.username, from.Addr()) || time.Now().Before(c.notBefore) {
 		g.sock.Drop(dropRefused)
 		return
 	}
 	if c.device == nil {
-		if c.device = g.dial(nowhere, message{clean: true, data: c.clientID}); c.device == nil {
+		if c.device = g.dial(courierAddr, message{clean: true, data: c.clientID}); c.device == nil {
 			return
 		}
 		c.device.login()

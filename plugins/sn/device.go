@@ -30,13 +30,13 @@ type device struct {
 	clientID string
 	woken    atomic.Bool // it is in gateway.woken
 
-	state    state
-	lasts    bool              // its session outlives it
-	reason   packet.ReasonCode // why the engine has ended it
-	sleep    uint16            // seconds
-	hello    message           // its last CONNECT
-	greeting message           // what CONNACK answers, until the device says something else
-	former   *device           // while connecting: who has the client id
+	state      state
+	persistent bool              // its session outlives it
+	reason     packet.ReasonCode // why the engine has ended it
+	sleep      uint16            // seconds
+	hello      message           // its last CONNECT
+	lastSetup  message           // what CONNACK answers, until the device says something else
+	previous   *device           // while connecting: who has the client id
 
 	will       will
 	willStale  bool // the engine has another one
@@ -58,7 +58,7 @@ type device struct {
 // receive takes a message of the device.
 func (d *device) receive(m message) {
 	if d.inbox.bytes+m.size() > maxInboxBytes {
-		d.decline(m, congestion, dropCongestion)
+		d.reject(m, congestion, dropCongestion)
 		return
 	}
 	d.inbox.push(m)
@@ -77,11 +77,11 @@ func (d *device) serve() {
 		}
 		switch {
 		case d.client.Closed():
-			d.hangUp()
+			d.disconnectDevice()
 		case d.exchange != nil && d.overdue():
 			d.retry()
 		case d.state == awake && d.outbox.empty():
-			d.dismiss()
+			d.finishWakeup()
 		}
 		return
 	}
@@ -92,18 +92,18 @@ func (d *device) serve() {
 func (d *device) step() bool {
 	if d.outboxFull() && d.exchange != nil && d.state != asleep {
 		// A slow device slows the engine down. But if the engine does not listen, it may be waiting to be heard.
-		return d.hearDevice() || !d.inbox.empty() && d.hearEngine()
+		return d.handleDeviceMessage() || !d.inbox.empty() && d.handleEnginePacket()
 	}
-	return d.deliver() || d.hearEngine() || d.hearDevice()
+	return d.deliver() || d.handleEnginePacket() || d.handleDeviceMessage()
 }
 
-// hearEngine handles a packet of the engine, if there is one.
-func (d *device) hearEngine() bool {
+// handleEnginePacket handles a packet of the engine, if there is one.
+func (d *device) handleEnginePacket() bool {
 	switch p := d.client.Next().(type) {
 	case nil:
 		return false
 	case *packet.Connack:
-		d.admitted(p)
+		d.handleConnack(p)
 	case *packet.Publish:
 		m := message{kind: publish, dup: p.Dup, qos: p.QoS, retain: p.Retain, id: p.PacketID, data: string(p.Payload)}
 		d.enqueue(delivery{message: m, topic: string(p.Topic)})
@@ -119,18 +119,18 @@ func (d *device) hearEngine() bool {
 		d.answer(packet.TypeUnsuback, p.PacketID, p.Codes[0])
 	case *packet.Disconnect:
 		d.reason = p.Code
-		d.hangUp()
+		d.disconnectDevice()
 	}
 	return true
 }
 
-// hearDevice handles a message of the device, if there is one and the engine listens. Each handler may then give the
+// handleDeviceMessage handles a message of the device, if there is one and the engine listens. Each handler may then give the
 // engine one packet: only a packet makes it hold a client.
-func (d *device) hearDevice() bool {
-	if d.inbox.empty() || d.state == connecting || !d.renew() {
+func (d *device) handleDeviceMessage() bool {
+	if d.inbox.empty() || d.state == connecting || !d.renewKeepAlive() {
 		return false
 	}
-	d.greeting, d.proof.asked = message{}, false
+	d.lastSetup, d.proof.asked = message{}, false
 	switch m := d.inbox.take(0); m.kind {
 	case connect:
 		d.resume(m)
@@ -165,14 +165,14 @@ func (d *device) keepAlive() uint16 {
 	return cmp.Or(d.hello.duration, math.MaxUint16)
 }
 
-// renew begins the keep alive anew, and reports whether the engine listens.
-func (d *device) renew() bool { return d.client.SetKeepAlive(d.keepAlive()) == nil }
+// renewKeepAlive begins the keep alive anew, and reports whether the engine listens.
+func (d *device) renewKeepAlive() bool { return d.client.SetKeepAlive(d.keepAlive()) == nil }
 
-// tell reports whether the engine has taken p. If not, it wakes the device when it listens again or has ended it.
-func (d *device) tell(p packet.Packet) bool { return d.client.Send(p) == nil }
+// sendToEngine reports whether the engine has taken p. If not, it wakes the device when it listens again or has ended it.
+func (d *device) sendToEngine(p packet.Packet) bool { return d.client.Send(p) == nil }
 
 func (d *device) send(m message) {
-	if d.addr != nowhere {
+	if d.addr != courierAddr {
 		d.g.send(d.addr, m)
 	}
 }
@@ -192,8 +192,8 @@ func (d *device) stopTimer() {
 
 func (d *device) overdue() bool { return d.timer != nil && !time.Now().Before(d.due) }
 
-// hangUp ends the connection and tells the device so.
-func (d *device) hangUp() {
+// disconnectDevice ends the connection and tells the device so.
+func (d *device) disconnectDevice() {
 	last := message{kind: disconnect}
 	if d.state == connecting {
 		last = message{kind: connack, code: congestion} // as EMQ, whatever the reason
@@ -219,6 +219,6 @@ func (d *device) end() {
 	}
 	d.state = ended
 	d.stopTimer()
-	d.releaseFormer()
+	d.releasePrevious()
 	d.client.Close()
 }

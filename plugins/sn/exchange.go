@@ -20,15 +20,15 @@ func (d *device) begin(m message, awaits kind) {
 }
 
 func (d *device) transmit() {
-	if d.mayGet() {
-		d.give(d.exchange.message)
+	if d.maySend() {
+		d.sendCharged(d.exchange.message)
 	}
 	d.exchange.dup = true
 	d.startTimer(d.g.retryInterval)
 }
 
-// reopen repeats at once what a device that listens again may have missed.
-func (d *device) reopen() {
+// retransmitNow repeats at once what a device that listens again may have missed.
+func (d *device) retransmitNow() {
 	if d.exchange != nil {
 		d.exchange.retries = 0
 		d.transmit()
@@ -48,7 +48,7 @@ func (d *device) retry() {
 		d.wake()
 	default:
 		d.g.sock.Drop(dropUnanswered)
-		d.hangUp()
+		d.disconnectDevice()
 	}
 }
 
@@ -61,7 +61,7 @@ func (d *device) acknowledged(m message) {
 	case x.answeredBy(m):
 		d.exchange = nil
 		d.stopTimer()
-		d.conclude(x, m.code)
+		d.handleAck(x, m.code)
 	case m.kind == puback && m.code == invalidTopicID: // of QoS 0: the next one is registered
 		d.topics.mark(m.topicID, unknown)
 	default:
@@ -69,18 +69,18 @@ func (d *device) acknowledged(m message) {
 	}
 }
 
-// conclude acts on the answer to x.
-func (d *device) conclude(x *exchange, code returnCode) {
+// handleAck acts on the answer to x.
+func (d *device) handleAck(x *exchange, code returnCode) {
 	switch v := &d.outbox.items[0]; {
 	case x.kind == register && code == accepted:
 		d.topics.mark(x.topicID, known)
 	case x.kind == register:
 		d.topics.mark(x.topicID, unwanted)
 	case x.kind == pubrel:
-		d.tell(&packet.Ack{Kind: packet.TypePubcomp, PacketID: x.id})
+		d.sendToEngine(&packet.Ack{Kind: packet.TypePubcomp, PacketID: x.id})
 		d.outbox.take(0)
 	case code == accepted:
-		d.tell(&packet.Ack{Kind: firstAck(x.qos), PacketID: x.id})
+		d.sendToEngine(&packet.Ack{Kind: firstAck(x.qos), PacketID: x.id})
 		d.outbox.take(0)
 	case code == invalidTopicID && x.topicType == normalTopic && v.corrections <= d.g.maxRetries:
 		v.corrections++ // more than one, since the refusal may be a late copy

@@ -21,19 +21,19 @@ type gateway struct {
 	in    chan datagram // when it is full, datagrams wait in the buffer of the system
 	out   []byte        // the last datagram that was sent
 
-	devices   map[netip.AddrPort]*device
-	byID      map[string]*device // those that were let in
-	dialogues bounded[netip.AddrPort, dialogue]
-	wills     bounded[string, will] // of sessions that last, by client id
-	courier   courier
+	devices       map[netip.AddrPort]*device
+	byID          map[string]*device // those that were let in
+	willExchanges bounded[netip.AddrPort, willExchange]
+	wills         bounded[string, will] // of sessions that last, by client id
+	courier       courier
 
 	searches      int // since searchesSince
 	searchesSince time.Time
 
-	more   chan struct{} // token: woken has somebody
-	mu     sync.Mutex
-	woken  []*device // under mu; each once
-	repaid time.Time // when the allowance for devices without a proof is whole again
+	more            chan struct{} // token: woken has somebody
+	mu              sync.Mutex
+	woken           []*device // under mu; each once
+	allowanceFullAt time.Time // when the allowance for devices without a proof is whole again
 }
 
 type datagram struct {
@@ -45,8 +45,8 @@ func newGateway(env plugins.Env, s *settings, sock plugins.PacketSocket) *gatewa
 	return &gateway{
 		settings: s, env: env, sock: sock, in: make(chan datagram, 64), more: make(chan struct{}, 1),
 		devices: map[netip.AddrPort]*device{}, byID: map[string]*device{}, courier: courier{clientID: courierID},
-		dialogues: newBounded[netip.AddrPort, dialogue](maxDialogueBytes, func() { sock.Drop(dropDialogues) }),
-		wills:     newBounded[string, will](maxWillBytes, func() { sock.Drop(dropWills) }),
+		willExchanges: newBounded[netip.AddrPort, willExchange](maxWillExchangeBytes, func() { sock.Drop(dropDialogues) }),
+		wills:         newBounded[string, will](maxWillBytes, func() { sock.Drop(dropWills) }),
 	}
 }
 
@@ -88,7 +88,7 @@ func (g *gateway) run(stop <-chan struct{}) {
 			}
 		case <-stop:
 			for _, d := range g.devices {
-				d.hangUp()
+				d.disconnectDevice()
 			}
 			return
 		}
@@ -121,13 +121,13 @@ func (g *gateway) receive(from netip.AddrPort, body []byte) {
 	case m.kind == connect:
 		g.connect(from, m)
 	case m.kind == willTopic || m.kind == willMsg:
-		g.continueDialogue(from, m)
+		g.continueWillExchange(from, m)
 	case m.kind == publish && m.qos == qosMinusOne && !g.qosMinusOne:
 		g.sock.Drop(dropQoSMinusOne)
 	case d != nil:
 		d.receive(m)
 	case m.kind == publish && m.qos == qosMinusOne:
-		g.carry(from, m)
+		g.publishUnconnected(from, m)
 	default:
 		g.sock.Drop(dropNotConnected)
 	}

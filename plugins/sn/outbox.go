@@ -20,7 +20,7 @@ func (d *device) outboxFull() bool { return d.outbox.bytes > d.g.maxQueueBytes }
 
 // enqueue has v wait for its turn. The oldest of QoS 0 make room; of the others the engine sends one at a time.
 func (d *device) enqueue(v delivery) {
-	if d.addr == nowhere { // subscribed by somebody else, and without ears
+	if d.addr == courierAddr { // subscribed by somebody else, and without ears
 		return
 	}
 	i := 0
@@ -53,14 +53,14 @@ func (d *device) deliver() bool {
 	if d.outbox.empty() || d.exchange != nil || d.state == asleep || d.owesAck() {
 		return false
 	}
-	if !d.mayGet() {
+	if !d.maySend() {
 		if d.timer == nil || d.overdue() {
 			d.startTimer(time.Second)
 		}
 		return false
 	}
 	v := d.outbox.items[0]
-	var s standing
+	var s topicState
 	v.topicType, v.topicID, s = d.topics.find(v.topic)
 	switch {
 	case v.kind == pubrel:
@@ -77,7 +77,7 @@ func (d *device) deliver() bool {
 		// Who has forged the address has to guess the message id.
 		d.begin(message{kind: register, topicID: id, id: randomID(), data: v.topic}, regack)
 	case v.qos == 0:
-		d.give(v.message)
+		d.sendCharged(v.message)
 		d.outbox.take(0)
 	case v.qos == 1:
 		d.begin(v.message, puback)
@@ -100,7 +100,7 @@ func (d *device) owesAck() bool {
 // discard gives the first of the outbox up, unless the engine cannot be told now.
 func (d *device) discard(reason string) bool {
 	v := d.outbox.items[0]
-	if v.qos > 0 && !d.tell(&packet.Ack{Kind: firstAck(v.qos), PacketID: v.id, Code: packet.UnspecifiedError}) {
+	if v.qos > 0 && !d.sendToEngine(&packet.Ack{Kind: firstAck(v.qos), PacketID: v.id, Code: packet.UnspecifiedError}) {
 		return false
 	}
 	d.outbox.take(0)

@@ -22,10 +22,10 @@ type proof struct {
 
 func randomID() uint16 { return 1 + rand.N[uint16](math.MaxUint16) }
 
-// mayGet reports whether the device may be sent a message now. If not, it is asked for its proof with a topic id that no
+// maySend reports whether the device may be sent a message now. If not, it is asked for its proof with a topic id that no
 // message has.
-func (d *device) mayGet() bool {
-	if d.proof.given || time.Until(d.g.repaid) < allowanceTime {
+func (d *device) maySend() bool {
+	if d.proof.given || time.Until(d.g.allowanceFullAt) < allowanceTime {
 		return true
 	}
 	if !d.proof.asked {
@@ -38,12 +38,12 @@ func (d *device) mayGet() bool {
 	return false
 }
 
-// give sends what the device has not asked for.
-func (d *device) give(m message) {
+// sendCharged sends what the device has not asked for.
+func (d *device) sendCharged(m message) {
 	if g := d.g; !d.proof.given && g.unprovenRate > 0 {
 		const header = 7
 		cost := time.Duration(header+len(m.data)) * time.Second / time.Duration(g.unprovenRate)
-		g.repaid = time.Now().Add(max(time.Until(g.repaid), 0) + cost)
+		g.allowanceFullAt = time.Now().Add(max(time.Until(g.allowanceFullAt), 0) + cost)
 	}
 	d.send(m)
 }

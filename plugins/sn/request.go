@@ -21,12 +21,12 @@ func packetID(id uint16) uint16 { return cmp.Or(id, math.MaxUint16) }
 // register handles REGISTER [6.5].
 func (d *device) register(m message) {
 	if !validName(m.data) {
-		d.decline(m, notSupported, dropBadTopic)
+		d.reject(m, notSupported, dropBadTopic)
 		return
 	}
 	id := d.topics.assign(m.data)
 	if id == 0 {
-		d.decline(m, notSupported, dropTopics)
+		d.reject(m, notSupported, dropTopics)
 		return
 	}
 	d.topics.mark(id, known)
@@ -39,16 +39,16 @@ func (d *device) publish(m message) {
 	p := &packet.Publish{Topic: []byte(name), Payload: []byte(m.data), Retain: m.retain}
 	switch {
 	case name == "":
-		d.decline(m, invalidTopicID, dropBadTopic)
+		d.reject(m, invalidTopicID, dropBadTopic)
 	case !validName(name):
-		d.decline(m, notSupported, dropBadTopic)
+		d.reject(m, notSupported, dropBadTopic)
 	case m.qos == 0 || m.qos == qosMinusOne:
-		d.tell(p)
+		d.sendToEngine(p)
 	case m.qos == 2 && !d.history.admit(m):
 		d.g.sock.Drop(dropDuplicate)
 	default:
 		p.QoS, p.Dup, p.PacketID = m.qos, m.dup, packetID(m.id)
-		d.ask(m, p, firstAck(m.qos))
+		d.forwardRequest(m, p, firstAck(m.qos))
 	}
 }
 
@@ -63,7 +63,7 @@ func firstAck(qos packet.QoS) packet.Type {
 // release handles PUBREL.
 func (d *device) release(m message) {
 	d.history.released(m.id)
-	d.ask(m, &packet.Ack{Kind: packet.TypePubrel, PacketID: packetID(m.id)}, packet.TypePubcomp)
+	d.forwardRequest(m, &packet.Ack{Kind: packet.TypePubrel, PacketID: packetID(m.id)}, packet.TypePubcomp)
 }
 
 // subscribe handles SUBSCRIBE and UNSUBSCRIBE [6.9].
@@ -74,13 +74,13 @@ func (d *device) subscribe(m message) {
 	}
 	switch {
 	case filter == "":
-		d.decline(m, invalidTopicID, dropBadTopic)
+		d.reject(m, invalidTopicID, dropBadTopic)
 	case !validFilter(filter):
-		d.decline(m, notSupported, dropBadTopic)
+		d.reject(m, notSupported, dropBadTopic)
 	case !d.history.admit(m):
 		d.g.sock.Drop(dropDuplicate)
 	case m.kind == unsubscribe:
-		d.ask(m, &packet.Unsubscribe{PacketID: packetID(m.id), Filters: []string{filter}}, packet.TypeUnsuback)
+		d.forwardRequest(m, &packet.Unsubscribe{PacketID: packetID(m.id), Filters: []string{filter}}, packet.TypeUnsuback)
 	default:
 		d.subscribeTo(filter, m)
 	}
@@ -93,24 +93,24 @@ func (d *device) subscribeTo(filter string, m message) {
 		m.topicID = 0
 	case m.topicType == normalTopic && !shared && !topic.HasWildcard(filter):
 		if m.topicID = d.topics.assign(filter); m.topicID == 0 {
-			d.decline(m, notSupported, dropTopics)
+			d.reject(m, notSupported, dropTopics)
 			return
 		}
 	}
 	if m.qos == qosMinusOne {
 		m.qos = 0
 	}
-	d.ask(m, &packet.Subscribe{PacketID: packetID(m.id), Filters: []packet.Subscription{{Filter: filter, QoS: m.qos}}}, packet.TypeSuback)
+	d.forwardRequest(m, &packet.Subscribe{PacketID: packetID(m.id), Filters: []packet.Subscription{{Filter: filter, QoS: m.qos}}}, packet.TypeSuback)
 }
 
-// ask gives the engine p, which stands for m.
-func (d *device) ask(m message, p packet.Packet, awaits packet.Type) {
+// forwardRequest gives the engine p, which stands for m.
+func (d *device) forwardRequest(m message, p packet.Packet, awaits packet.Type) {
 	switch r := (request{awaits, m.id, m.topicID}); {
 	case slices.Contains(d.requests, r):
 		d.g.sock.Drop(dropDuplicate)
 	case len(d.requests) >= maxRequests:
-		d.decline(m, congestion, dropCongestion)
-	case d.tell(p):
+		d.reject(m, congestion, dropCongestion)
+	case d.sendToEngine(p):
 		d.requests = append(d.requests, r)
 	}
 }
@@ -142,8 +142,8 @@ func (d *device) answer(typ packet.Type, id uint16, reason packet.ReasonCode) {
 	d.send(m)
 }
 
-// decline counts a message that is not taken, and says so where its answer can.
-func (d *device) decline(m message, code returnCode, reason string) {
+// reject counts a message that is not taken, and says so where its answer can.
+func (d *device) reject(m message, code returnCode, reason string) {
 	d.g.sock.Drop(reason)
 	switch {
 	case d.state == connecting: // a stranger, so far

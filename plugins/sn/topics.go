@@ -18,16 +18,16 @@ type topics struct {
 }
 
 type registration struct {
-	name     string
-	id       uint16
-	standing standing
+	name  string
+	id    uint16
+	state topicState
 }
 
-// standing is what a device thinks of a topic id.
-type standing byte
+// topicState is what a device thinks of a topic id.
+type topicState byte
 
 const (
-	unknown standing = iota
+	unknown topicState = iota
 	known
 	unwanted
 )
@@ -54,9 +54,9 @@ func (t *topics) assign(name string) uint16 {
 }
 
 // mark notes what the device thinks of an id, if that is a registered one.
-func (t *topics) mark(id uint16, s standing) {
+func (t *topics) mark(id uint16, s topicState) {
 	if r := t.byID[id]; r != nil {
-		r.standing = s
+		r.state = s
 	}
 }
 
@@ -77,12 +77,12 @@ func (t *topics) name(typ topicType, id uint16) string {
 }
 
 // find says how a name is sent to the device.
-func (t *topics) find(name string) (topicType, uint16, standing) {
+func (t *topics) find(name string) (topicType, uint16, topicState) {
 	if id := t.predefined.ids[name]; id != 0 {
 		return predefinedTopic, id, known
 	}
 	if r := t.byName[name]; r != nil {
-		return normalTopic, r.id, r.standing
+		return normalTopic, r.id, r.state
 	}
 	if len(name) == 2 {
 		return shortTopic, uint16(name[0])<<8 | uint16(name[1]), known

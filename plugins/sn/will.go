@@ -49,13 +49,13 @@ func (d *device) updateWill(m message) {
 		return
 	}
 	d.will = w
-	d.keepWill()
+	d.saveWill()
 	d.send(message{kind: answer})
 }
 
-// keepWill notes the will for the next connection: in MQTT-SN it is part of the session [6.3], in the engine it is not.
-func (d *device) keepWill() {
-	if d.lasts && d.will != (will{}) {
+// saveWill notes the will for the next connection: in MQTT-SN it is part of the session [6.3], in the engine it is not.
+func (d *device) saveWill() {
+	if d.persistent && d.will != (will{}) {
 		d.g.wills.put(d.clientID, d.will, len(d.clientID)+d.will.size())
 	} else {
 		d.g.wills.remove(d.clientID)

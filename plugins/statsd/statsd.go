@@ -25,12 +25,12 @@ const (
 	tlsKeys   = "statsd.push.gateway.ssl"
 )
 
-// patience is the longest time for a push. The next one waits for its end.
-const patience = 10 * time.Second
+// pushTimeout is the longest time for a push. The next one waits for its end.
+const pushTimeout = 10 * time.Second
 
-// maxAnswer is the most bytes that are read of an answer: of an error the beginning says
+// maxResponse is the most bytes that are read of an answer: of an error the beginning says
 // what it is.
-const maxAnswer = 4 << 10
+const maxResponse = 4 << 10
 
 // Descriptor describes the plugin. figures gives those of the node in the text format of
 // Prometheus.
@@ -39,7 +39,7 @@ func Descriptor(figures func(context.Context) ([]byte, error)) plugins.Descripto
 		Name: name,
 		V3:   plugins.Listing{Version: "3.0", Description: "Statsd for EMQ X"},
 		Keys: keys(),
-		New:  func() plugins.Plugin { return &statsd{figures: figures} },
+		New:  func() plugins.Plugin { return &statsd{metrics: figures} },
 	}
 }
 
@@ -77,7 +77,7 @@ func parseAddress(text string) (*url.URL, error) {
 }
 
 type statsd struct {
-	figures func(context.Context) ([]byte, error)
+	metrics func(context.Context) ([]byte, error)
 	client  *http.Client
 	target  string // where the figures of this node go
 	gateway string // for people
@@ -102,7 +102,7 @@ func (s *statsd) Start(_ context.Context, env plugins.Env) error {
 	s.target = server.JoinPath("metrics", "job", url.PathEscape(job), "instance", url.PathEscape(job+"~"+host)).String()
 	s.gateway = "push gateway " + server.Host
 	s.client = &http.Client{
-		Timeout: patience, CheckRedirect: backend.Follow,
+		Timeout: pushTimeout, CheckRedirect: backend.Follow,
 		Transport: &http.Transport{TLSClientConfig: secure, Proxy: http.ProxyFromEnvironment, ForceAttemptHTTP2: true, IdleConnTimeout: time.Minute},
 	}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -141,7 +141,7 @@ func (s *statsd) run(ctx context.Context, every time.Duration) {
 
 // push sends the figures as they are now.
 func (s *statsd) push(ctx context.Context) error {
-	figures, err := s.figures(ctx)
+	figures, err := s.metrics(ctx)
 	if err != nil {
 		return fmt.Errorf("read the figures: %w", err)
 	}
@@ -158,7 +158,7 @@ func (s *statsd) push(ctx context.Context) error {
 		return err
 	}
 	defer a.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(a.Body, maxAnswer)) // also so that the connection can be used again
+	text, err := io.ReadAll(io.LimitReader(a.Body, maxResponse)) // also so that the connection can be used again
 	switch {
 	case a.StatusCode/100 == 2:
 		return nil // whatever there is to read

@@ -50,7 +50,7 @@ func start(t *testing.T, address string, set ...string) (*statsd, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &statsd{figures: figure}
+	s := &statsd{metrics: figure}
 	err = s.Start(t.Context(), plugins.Env{Node: plugintest.Node, Config: cfg, Logger: slog.New(slog.DiscardHandler)})
 	if err == nil {
 		t.Cleanup(func() { _ = s.Stop(context.Background()) })
@@ -158,8 +158,8 @@ func TestAwayIsSaidOnce(t *testing.T) {
 		var hangs atomic.Bool
 		refused := errors.New("connection refused")
 		s := &statsd{
-			figures: figure, target: "http://gateway.test", gateway: "push gateway gateway.test", done: make(chan struct{}),
-			client: &http.Client{Timeout: patience, Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			metrics: figure, target: "http://gateway.test", gateway: "push gateway gateway.test", done: make(chan struct{}),
+			client: &http.Client{Timeout: pushTimeout, Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 				if pushes.Add(1); hangs.Load() {
 					<-ctx.Done()
 					return nil, ctx.Err()
@@ -175,7 +175,7 @@ func TestAwayIsSaidOnce(t *testing.T) {
 			t.Errorf("after %d pushes: got %v, want one thing that is away after 5", pushes.Load(), got)
 		}
 		hangs.Store(true)
-		time.Sleep(15*time.Second + patience) // within the next push, and past its end
+		time.Sleep(15*time.Second + pushTimeout) // within the next push, and past its end
 		synctest.Wait()
 		if got := s.Health(); len(got) != 1 || !strings.Contains(got[0].Why.Error(), "deadline exceeded") {
 			t.Errorf("got %v, want a push that was given up", got)

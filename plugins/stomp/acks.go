@@ -46,19 +46,19 @@ func (t *subscriptions) match(p *packet.Publish) (copies []messageCopy, due bool
 		}
 		for e := f.members.Front(); e != nil; e = e.Next() {
 			s := e.Value.(*subscription)
-			copies = append(copies, messageCopy{s, t.note(s, d)})
+			copies = append(copies, messageCopy{s, t.assignID(s, d)})
 		}
 	}
 	if d == nil || d.copies > 0 {
 		return copies, false
 	}
-	t.owe(d.answer, d.packetID)
+	t.queueAck(d.answer, d.packetID)
 	return copies, len(t.due) == 1
 }
 
-// note gives the next message of s its id. One of QoS 0, where d is nil, is not remembered: if its ACK would settle
+// assignID gives the next message of s its id. One of QoS 0, where d is nil, is not remembered: if its ACK would settle
 // earlier ones, its id names the last of them, as in "7-5". mu is held.
-func (t *subscriptions) note(s *subscription, d *delivery) string {
+func (t *subscriptions) assignID(s *subscription, d *delivery) string {
 	t.lastMessage++
 	switch {
 	case d != nil && s.mode != ackAuto:
@@ -71,8 +71,8 @@ func (t *subscriptions) note(s *subscription, d *delivery) string {
 	return strconv.FormatUint(t.lastMessage, 10)
 }
 
-// settledBy is the number of the message that an ACK of id settles.
-func settledBy(id string) uint64 {
+// parseAckID is the number of the message that an ACK of id settles.
+func parseAckID(id string) uint64 {
 	number, _ := strconv.ParseUint(id[strings.IndexByte(id, '-')+1:], 10, 64) // on an error it is that of no message
 	return number
 }
@@ -99,14 +99,14 @@ func (t *subscriptions) release(s *subscription, from, to int) {
 		d := t.unacked[number].of
 		delete(t.unacked, number)
 		if d.copies--; d.copies == 0 {
-			t.owe(d.answer, d.packetID)
+			t.queueAck(d.answer, d.packetID)
 		}
 	}
 	s.unacked = slices.Delete(s.unacked, from, to)
 }
 
-// owe notes an acknowledgement for the engine. mu is held.
-func (t *subscriptions) owe(kind packet.Type, id uint16) {
+// queueAck notes an acknowledgement for the engine. mu is held.
+func (t *subscriptions) queueAck(kind packet.Type, id uint16) {
 	t.due = append(t.due, &packet.Ack{Kind: kind, PacketID: id})
 }
 
@@ -114,7 +114,7 @@ func (t *subscriptions) owe(kind packet.Type, id uint16) {
 func (t *subscriptions) complete(id uint16) (due bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.owe(packet.TypePubcomp, id)
+	t.queueAck(packet.TypePubcomp, id)
 	return len(t.due) == 1
 }
 

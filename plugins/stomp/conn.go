@@ -27,8 +27,8 @@ type conn struct {
 	version version
 	txs     transactions
 
-	sending turn         // for link.Send
-	asked   chan receipt // the one question that the engine has not answered
+	sending chanMutex    // for link.Send
+	pending chan receipt // the one question that the engine has not answered
 	answers chan error   // and what came of it
 
 	tasks  sync.WaitGroup // the pump, and what it starts
@@ -38,9 +38,9 @@ type conn struct {
 
 func newConn(link *plugins.Conn, e *engine.Engine, zone string, l limits) *conn {
 	c := &conn{
-		link: link, engine: e, wire: wire{nc: link.Conn, turn: make(turn, 1)},
+		link: link, engine: e, wire: wire{nc: link.Conn, mu: make(chanMutex, 1)},
 		subs: newSubscriptions(l.subscriptions), txs: transactions{max: l, byID: map[string]*list.Element{}},
-		sending: make(turn, 1), asked: make(chan receipt, 1), answers: make(chan error, 1), ended: make(chan struct{}),
+		sending: make(chanMutex, 1), pending: make(chan receipt, 1), answers: make(chan error, 1), ended: make(chan struct{}),
 	}
 	c.zone, _ = e.Zone(zone) // that of a listener exists
 	c.zone.MaxPacketSize = cmp.Or(c.zone.MaxPacketSize, packet.MaxPacket)
@@ -85,7 +85,7 @@ func (c *conn) handle(f *frame) error {
 	case "BEGIN":
 		return c.begin(f)
 	case "COMMIT", "ABORT":
-		return c.conclude(f)
+		return c.endTransaction(f)
 	case "DISCONNECT":
 		return c.disconnect(f)
 	}
@@ -93,15 +93,15 @@ func (c *conn) handle(f *frame) error {
 }
 
 func (c *conn) handleError(err error, r receipt) {
-	switch e, told := errors.AsType[*fault](err); {
-	case told && e.reason == "":
+	switch e, notified := errors.AsType[*fault](err); {
+	case notified && e.reason == "":
 		c.wire.write(e.frame(r))
-	case told:
+	case notified:
 		c.fail(e, r)
 	case c.wire.stalled.Load():
 		c.end(nil, reasonSendTimeout, "")
 	default:
-		if c.version != "" && c.catchUp() != nil {
+		if c.version != "" && c.awaitEngine() != nil {
 			<-c.ended // the engine has ended it, and the pump says why
 		}
 		c.end(nil, engine.ReasonClosed, "")
@@ -109,7 +109,7 @@ func (c *conn) handleError(err error, r receipt) {
 }
 
 func (c *conn) disconnect(f *frame) error {
-	if err := c.catchUp(); err != nil {
+	if err := c.awaitEngine(); err != nil {
 		return err
 	}
 	c.end(f.receipt().frame(), engine.ReasonNormal, "")
@@ -120,12 +120,12 @@ func (c *conn) disconnect(f *frame) error {
 func (c *conn) fail(e *fault, r receipt) { c.end(e.frame(r), e.reason, e.text) }
 
 // end is the one way out, for any goroutine. The first call counts; if the engine was quicker, its reason does.
-func (c *conn) end(last *frame, reason, words string) {
+func (c *conn) end(last *frame, reason, detail string) {
 	if c.ending.Swap(true) {
 		return
 	}
 	c.wire.finish(last)
-	c.link.Client.End(reason, words)
+	c.link.Client.End(reason, detail)
 	_ = c.link.Close() // nobody is left to tell
 	close(c.ended)
 }

@@ -31,7 +31,7 @@ func (c *conn) connect(f *frame) error {
 	}
 	var beat heartBeat
 	if v == v10 {
-		f.unpad()
+		f.trimHeaders()
 	} else if beat, err = agreeHeartBeat(f); err != nil {
 		return err
 	}
@@ -50,7 +50,7 @@ func (c *conn) connect(f *frame) error {
 	c.tasks.Go(c.pump)
 	// A client of STOMP cannot be told of the zone's server_keepalive.
 	for ack.ServerKeepAlive.Set && errors.Is(c.link.Client.SetKeepAlive(0), inproc.ErrBusy) {
-		if err := c.catchUp(); err != nil {
+		if err := c.awaitEngine(); err != nil {
 			return err
 		}
 	}
@@ -59,7 +59,7 @@ func (c *conn) connect(f *frame) error {
 
 // login connects the client to the engine, with session as its client id.
 func (c *conn) login(session, login, passcode string) (*packet.Connack, error) {
-	err := c.tell(&packet.Connect{
+	err := c.sendToEngine(&packet.Connect{
 		ClientID: session, CleanStart: true, ReceiveMaximum: maxUnacked,
 		Username: login, HasUsername: login != "", Password: []byte(passcode), HasPassword: passcode != "",
 	})

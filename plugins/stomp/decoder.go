@@ -41,7 +41,7 @@ func (d *decoder) next(v version) (*frame, error) {
 		return f, err
 	}
 	if v == v10 {
-		f.unpad()
+		f.trimHeaders()
 	}
 	f.body, err = d.body(f)
 	return f, err

@@ -55,8 +55,8 @@ func (f *frame) setBody(body []byte) {
 	f.body = body
 }
 
-// unpad takes away the spaces that clients of 1.0 put behind the colon. What a sender adds to a message stays as it is.
-func (f *frame) unpad() {
+// trimHeaders takes away the spaces that clients of 1.0 put behind the colon. What a sender adds to a message stays as it is.
+func (f *frame) trimHeaders() {
 	for i, h := range f.headers {
 		if f.command != "SEND" || reserved(h.name) {
 			f.headers[i].value = strings.TrimLeft(h.value, " ")

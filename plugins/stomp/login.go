@@ -41,8 +41,8 @@ func readLogins(cfg *config.Config) *logins {
 	return l
 }
 
-// guard puts the rules around the chain. Their names are no plugin's, which would give them a place within it.
-func (l *logins) guard(e *engine.Engine) (remove func()) {
+// register puts the rules around the chain. Their names are no plugin's, which would give them a place within it.
+func (l *logins) register(e *engine.Engine) (remove func()) {
 	last := e.AddAuthenticator("stomp.login", math.MinInt, rule{l, l.after})
 	if l.anonymous && !l.secret {
 		return last

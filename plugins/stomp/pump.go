@@ -8,32 +8,32 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// askID is the packet identifier of all questions to the engine: one is open at a time.
-const askID = 1
+// requestID is the packet identifier of all questions to the engine: one is open at a time.
+const requestID = 1
 
-// tell gives packets to the engine, behind the acknowledgements that are due. It waits while the engine holds the client.
-func (c *conn) tell(packets ...packet.Packet) error {
-	c.sending.take()
-	defer c.sending.give()
+// sendToEngine gives packets to the engine, behind the acknowledgements that are due. It waits while the engine holds the client.
+func (c *conn) sendToEngine(packets ...packet.Packet) error {
+	c.sending.lock()
+	defer c.sending.unlock()
 	if packets = append(c.subs.takeDue(), packets...); len(packets) == 0 {
 		return nil
 	}
 	return c.link.Send(packets...)
 }
 
-// tellLater has the acknowledgements that are due sent, and does not wait.
-func (c *conn) tellLater() {
-	c.tasks.Go(func() { _ = c.tell() }) // it fails when the connection has ended
+// flushAcksAsync has the acknowledgements that are due sent, and does not wait.
+func (c *conn) flushAcksAsync() {
+	c.tasks.Go(func() { _ = c.sendToEngine() }) // it fails when the connection has ended
 }
 
-// ask gives p to the engine and waits for the answer. If that is no refusal, the client has got its receipt.
-func (c *conn) ask(p packet.Packet, r receipt) error {
+// request gives p to the engine and waits for the answer. If that is no refusal, the client has got its receipt.
+func (c *conn) request(p packet.Packet, r receipt) error {
 	select {
-	case c.asked <- r:
+	case c.pending <- r:
 	case <-c.ended:
 		return inproc.ErrClosed
 	}
-	if err := c.tell(p); err != nil {
+	if err := c.sendToEngine(p); err != nil {
 		return err
 	}
 	select {
@@ -44,15 +44,15 @@ func (c *conn) ask(p packet.Packet, r receipt) error {
 	}
 }
 
-// catchUp waits until the engine has handled all that it was given: a message may be waiting for an access rule.
-func (c *conn) catchUp() error { return c.ask(&packet.Pingreq{}, receipt{}) }
+// awaitEngine waits until the engine has handled all that it was given: a message may be waiting for an access rule.
+func (c *conn) awaitEngine() error { return c.request(&packet.Pingreq{}, receipt{}) }
 
 // confirm ends the work on a frame that the engine has no answer for.
 func (c *conn) confirm(r receipt) error {
 	if !r.wanted {
-		return c.tell()
+		return c.sendToEngine()
 	}
-	return c.ask(&packet.Pingreq{}, r)
+	return c.request(&packet.Pingreq{}, r)
 }
 
 // pump passes on what the engine says. It never waits for the engine to take something: that may wait for the pump.
@@ -65,7 +65,7 @@ func (c *conn) pump() {
 			if p.Kind != packet.TypePubrel {
 				c.answer(p.Code)
 			} else if c.subs.complete(p.PacketID) {
-				c.tellLater()
+				c.flushAcksAsync()
 			}
 		case *packet.Suback:
 			c.answer(p.Codes[0])
@@ -74,10 +74,10 @@ func (c *conn) pump() {
 		case *packet.Pingresp:
 			c.answer(packet.Success)
 		case *packet.Disconnect:
-			c.fail(faultf(engine.ReasonClosed, "Disconnected: %v", p.Code), c.question())
+			c.fail(faultf(engine.ReasonClosed, "Disconnected: %v", p.Code), c.takePending())
 			return
 		case nil:
-			c.fail(faultf(engine.ReasonClosed, "Disconnected"), c.question())
+			c.fail(faultf(engine.ReasonClosed, "Disconnected"), c.takePending())
 			return
 		}
 	}
@@ -85,7 +85,7 @@ func (c *conn) pump() {
 
 // answer writes the RECEIPT itself, so that it keeps its place among the messages.
 func (c *conn) answer(code packet.ReasonCode) {
-	r, err := c.question(), refusal(code)
+	r, err := c.takePending(), refusal(code)
 	if err == nil {
 		c.wire.write(r.frame())
 	}
@@ -95,10 +95,10 @@ func (c *conn) answer(code packet.ReasonCode) {
 	}
 }
 
-// question takes the receipt of the open question, if there is one.
-func (c *conn) question() (r receipt) {
+// takePending takes the receipt of the open question, if there is one.
+func (c *conn) takePending() (r receipt) {
 	select {
-	case r = <-c.asked:
+	case r = <-c.pending:
 	default:
 	}
 	return r
@@ -111,7 +111,7 @@ func (c *conn) deliver(p *packet.Publish) {
 		c.wire.write(message(p, m))
 	}
 	if due {
-		c.tellLater()
+		c.flushAcksAsync()
 	}
 }
 

@@ -40,18 +40,18 @@ func (c *conn) publication(f *frame) (*packet.Publish, error) {
 }
 
 // publish gives p to the engine. sure says that a RECEIPT depends on it: then it has QoS 1, which the engine answers.
-func (c *conn) publish(p *packet.Publish, r receipt, sure bool) error {
-	if !sure {
-		return c.tell(p)
+func (c *conn) publish(p *packet.Publish, r receipt, confirmed bool) error {
+	if !confirmed {
+		return c.sendToEngine(p)
 	}
 	if c.zone.MaxQoS > 0 {
-		p.QoS, p.PacketID = 1, askID
-		return c.ask(p, r)
+		p.QoS, p.PacketID = 1, requestID
+		return c.request(p, r)
 	}
 	if err := c.mayPublish(p); err != nil {
 		return err
 	}
-	if err := c.tell(p); err != nil {
+	if err := c.sendToEngine(p); err != nil {
 		return err
 	}
 	return c.confirm(r)

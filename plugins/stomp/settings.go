@@ -80,9 +80,9 @@ type limits struct {
 func readLimits(cfg *config.Config) limits {
 	return limits{
 		frame: frameLimits{
-			headers: cmp.Or(unless(10, cfg.Int(headersKey)), defaultHeaders),
-			line:    cmp.Or(unless(1024, int(min(cfg.Bytes(lineKey), packet.MaxString))), defaultLine),
-			body:    cmp.Or(unless(8192, int(min(cfg.Bytes(bodyKey), packet.MaxRemaining))), packet.MaxRemaining),
+			headers: cmp.Or(ignoreDefault(10, cfg.Int(headersKey)), defaultHeaders),
+			line:    cmp.Or(ignoreDefault(1024, int(min(cfg.Bytes(lineKey), packet.MaxString))), defaultLine),
+			body:    cmp.Or(ignoreDefault(8192, int(min(cfg.Bytes(bodyKey), packet.MaxRemaining))), packet.MaxRemaining),
 		},
 		subscriptions: cfg.Int(subscriptionsKey),
 		txOpen:        cfg.Int(txOpenKey),
@@ -91,8 +91,8 @@ func readLimits(cfg *config.Config) limits {
 	}
 }
 
-// unless is 0 for the value that EMQ shipped: to enforce that would cut off clients that worked there.
-func unless(shipped, value int) int {
+// ignoreDefault is 0 for the value that EMQ shipped: to enforce that would cut off clients that worked there.
+func ignoreDefault(shipped, value int) int {
 	if value == shipped {
 		return 0
 	}

@@ -26,9 +26,9 @@ func Descriptor() plugins.Descriptor {
 }
 
 type gateway struct {
-	env     plugins.Env
-	limits  limits
-	unguard func() // takes the rules for logins out of the engine
+	env        plugins.Env
+	limits     limits
+	unregister func() // takes the rules for logins out of the engine
 
 	mu    sync.Mutex
 	conns map[*conn]struct{} // under mu; nil when it has stopped
@@ -37,7 +37,7 @@ type gateway struct {
 // Start implements plugins.Plugin.
 func (g *gateway) Start(ctx context.Context, env plugins.Env) error {
 	g.env, g.limits, g.conns = env, readLimits(env.Config), map[*conn]struct{}{}
-	g.unguard = readLogins(env.Config).guard(env.Engine)
+	g.unregister = readLogins(env.Config).register(env.Engine)
 	for _, s := range sockets {
 		l, _ := env.Config.Socket(s)
 		if _, err := env.Sockets.Listen(env.Config, s, func(c *plugins.Conn) { g.serve(c, l.Zone) }); err != nil {
@@ -66,17 +66,17 @@ func (g *gateway) serve(link *plugins.Conn, zone string) {
 
 // Stop implements plugins.Plugin.
 func (g *gateway) Stop(ctx context.Context) error {
-	defer g.unguard() // last: no login may get past the rules
+	defer g.unregister() // last: no login may get past the rules
 	g.mu.Lock()
 	conns := g.conns
 	g.conns = nil
 	g.mu.Unlock()
-	var told sync.WaitGroup
+	var notified sync.WaitGroup
 	for c := range conns {
-		told.Go(func() {
+		notified.Go(func() {
 			c.fail(faultf(engine.ReasonShutdown, "Disconnected: %v", packet.ServerShuttingDown), receipt{})
 		})
 	}
-	told.Wait()
+	notified.Wait()
 	return g.env.Sockets.Close(ctx)
 }

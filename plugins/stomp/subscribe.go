@@ -23,7 +23,7 @@ func (c *conn) subscribe(f *frame) error {
 	if err != nil {
 		return err
 	}
-	return c.ask(&packet.Subscribe{PacketID: askID, SubscriptionID: number, Filters: []packet.Subscription{
+	return c.request(&packet.Subscribe{PacketID: requestID, SubscriptionID: number, Filters: []packet.Subscription{
 		{Filter: destination, QoS: qos, RetainHandling: packet.RetainSendIfNew},
 	}}, f.receipt())
 }
@@ -34,7 +34,7 @@ func (c *conn) unsubscribe(f *frame) error {
 		return err
 	}
 	if unused := c.subs.remove(key); unused != "" {
-		return c.ask(&packet.Unsubscribe{PacketID: askID, Filters: []string{unused}}, f.receipt())
+		return c.request(&packet.Unsubscribe{PacketID: requestID, Filters: []string{unused}}, f.receipt())
 	}
 	return c.confirm(f.receipt())
 }
@@ -56,5 +56,5 @@ func (c *conn) ack(f *frame) error {
 	if id = cmp.Or(id, f.get(other)); id == "" {
 		return err
 	}
-	return c.doOrHold(f, step{settles: settledBy(id), receipt: f.receipt()})
+	return c.doOrHold(f, step{settles: parseAckID(id), receipt: f.receipt()})
 }

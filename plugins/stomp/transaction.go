@@ -109,16 +109,16 @@ func (c *conn) doOrHold(f *frame, s step) error {
 }
 
 // do does a step. sure says that the RECEIPT of a COMMIT depends on it.
-func (c *conn) do(s step, sure bool) error {
+func (c *conn) do(s step, confirmed bool) error {
 	if s.publish != nil {
-		return c.publish(s.publish, s.receipt, sure || s.receipt.wanted)
+		return c.publish(s.publish, s.receipt, confirmed || s.receipt.wanted)
 	}
 	c.subs.settle(s.settles)
 	return c.confirm(s.receipt)
 }
 
-// conclude handles COMMIT and ABORT.
-func (c *conn) conclude(f *frame) error {
+// endTransaction handles COMMIT and ABORT.
+func (c *conn) endTransaction(f *frame) error {
 	id, err := f.need("transaction")
 	if err != nil {
 		return err
@@ -137,7 +137,7 @@ func (c *conn) conclude(f *frame) error {
 }
 
 // commit does no step if the access rules forbid one.
-func (c *conn) commit(tx *transaction, sure bool) error {
+func (c *conn) commit(tx *transaction, confirmed bool) error {
 	for _, s := range tx.steps {
 		if s.publish == nil {
 			continue
@@ -147,7 +147,7 @@ func (c *conn) commit(tx *transaction, sure bool) error {
 		}
 	}
 	for _, s := range tx.steps {
-		if err := c.do(s, sure); err != nil {
+		if err := c.do(s, confirmed); err != nil {
 			return err
 		}
 	}

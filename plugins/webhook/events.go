@@ -15,8 +15,8 @@ import (
 // body is an event. Its parts are nil where it does not have them.
 type body struct {
 	Action string `json:"action"`
-	*who
-	*from
+	*clientFields
+	*senderFields
 	*connected
 	Reason     string `json:"reason,omitempty"`
 	Connection int64  `json:"connection,omitempty"`
@@ -25,12 +25,12 @@ type body struct {
 	*content
 }
 
-type who struct {
+type clientFields struct {
 	ClientID string `json:"client_id"`
 	Username string `json:"username"`
 }
 
-type from struct {
+type senderFields struct {
 	FromClientID string `json:"from_client_id"`
 	FromUsername string `json:"from_username"`
 }
@@ -57,52 +57,56 @@ func username(name string, has bool) string {
 	return name
 }
 
-func named(c engine.ClientName) *who   { return &who{c.ClientID, username(c.Username, c.HasUsername)} }
-func client(c *engine.ClientInfo) *who { return &who{c.ClientID, username(c.Username, c.HasUsername)} }
+func fieldsOfName(c engine.ClientName) *clientFields {
+	return &clientFields{c.ClientID, username(c.Username, c.HasUsername)}
+}
+func client(c *engine.ClientInfo) *clientFields {
+	return &clientFields{c.ClientID, username(c.Username, c.HasUsername)}
+}
 
 // hooks are those that each event needs.
 func (w *webHook) hooks() map[string]engine.Hooks {
 	return map[string]engine.Hooks{
 		clientConnected: {ClientConnected: func(c engine.ClientInfo) {
-			w.emit(clientConnected, body{who: client(&c), Connection: c.Connection, connected: &connected{
+			w.emit(clientConnected, body{clientFields: client(&c), Connection: c.Connection, connected: &connected{
 				KeepAlive: c.KeepAlive, Address: c.Peer.Addr().Unmap().String(), Version: int(c.ProtoVer),
 				ConnectedAt: c.ConnectedAt.Unix(),
 			}}, nil)
 		}},
 		clientDisconnected: {ClientDisconnected: func(c engine.ClientInfo, reason string) {
 			if reason != engine.ReasonTakenOver { // the client is online before and after
-				reason = w.now.Load().disconnectReason(reason)
-				w.emit(clientDisconnected, body{who: client(&c), Connection: c.Connection, Reason: reason}, nil)
+				reason = w.current.Load().disconnectReason(reason)
+				w.emit(clientDisconnected, body{clientFields: client(&c), Connection: c.Connection, Reason: reason}, nil)
 			}
 		}},
 		clientSubscribe: {Subscribe: func(c *engine.ClientInfo, s *engine.Subscription) packet.ReasonCode {
-			w.emit(clientSubscribe, body{who: client(c), Topic: s.Filter, Opts: w.now.Load().options(s)}, nil)
+			w.emit(clientSubscribe, body{clientFields: client(c), Topic: s.Filter, Opts: w.current.Load().options(s)}, nil)
 			return packet.Success
 		}},
 		clientUnsubscribe: {Unsubscribing: func(c *engine.ClientInfo, s *engine.Subscription) packet.ReasonCode {
-			b := body{who: client(c), Topic: s.Filter, Opts: share(s)}
-			if s.Share == "" && w.now.Load().release2 {
+			b := body{clientFields: client(c), Topic: s.Filter, Opts: share(s)}
+			if s.Share == "" && w.current.Load().release2 {
 				b.Opts = []int{}
 			}
 			w.emit(clientUnsubscribe, b, nil)
 			return packet.Success
 		}},
 		sessionCreated: {SessionCreated: func(s engine.SessionInfo) {
-			w.emit(sessionCreated, body{who: &who{s.ClientID, username(s.Username, s.HasUsername)}}, nil)
+			w.emit(sessionCreated, body{clientFields: &clientFields{s.ClientID, username(s.Username, s.HasUsername)}}, nil)
 		}},
 		sessionSubscribed: {Subscribed: func(c engine.ClientName, s engine.Subscription, again bool) {
-			now := w.now.Load()
+			now := w.current.Load()
 			opts := now.options(&s)
 			if !now.release2 {
 				opts["first"] = !again
 			}
-			w.emit(sessionSubscribed, body{who: named(c), Topic: s.Filter, Opts: opts}, nil)
+			w.emit(sessionSubscribed, body{clientFields: fieldsOfName(c), Topic: s.Filter, Opts: opts}, nil)
 		}},
 		sessionUnsubscribed: {Unsubscribed: func(c engine.ClientName, s engine.Subscription) {
-			w.emit(sessionUnsubscribed, body{who: named(c), Topic: s.Filter}, nil)
+			w.emit(sessionUnsubscribed, body{clientFields: fieldsOfName(c), Topic: s.Filter}, nil)
 		}},
 		sessionTerminated: {Terminated: func(c engine.ClientName, reason string) {
-			w.emit(sessionTerminated, body{who: named(c), Reason: w.now.Load().endReason(reason)}, nil)
+			w.emit(sessionTerminated, body{clientFields: fieldsOfName(c), Reason: w.current.Load().endReason(reason)}, nil)
 		}},
 		messagePublish: {Accepted: func(m *engine.Message) {
 			if !topic.IsSys(m.Topic) {
@@ -110,23 +114,23 @@ func (w *webHook) hooks() map[string]engine.Hooks {
 			}
 		}},
 		messageDelivered: {DeliveredTo: func(c engine.ClientName, m *engine.Message) {
-			w.emit(messageDelivered, body{who: named(c), Topic: m.Topic}, m)
+			w.emit(messageDelivered, body{clientFields: fieldsOfName(c), Topic: m.Topic}, m)
 		}},
 		messageAcked: {AckedBy: func(c engine.ClientName, m *engine.Message) {
-			w.emit(messageAcked, body{who: named(c), Topic: m.Topic}, m)
+			w.emit(messageAcked, body{clientFields: fieldsOfName(c), Topic: m.Topic}, m)
 		}},
 	}
 }
 
 // emit puts an event into the outbox, once for each rule that wants it. m is the message that it is about, or nil.
 func (w *webHook) emit(event string, b body, m *engine.Message) {
-	s := w.now.Load()
+	s := w.current.Load()
 	for _, r := range s.rules[event] {
 		if r.filter != "" && b.Topic != "" && !topic.Match(r.filter, b.Topic) {
 			continue
 		}
 		if b.Action = r.action; m != nil && b.content == nil {
-			b.from = &from{m.From, username(m.Username, m.HasUsername)}
+			b.senderFields = &senderFields{m.From, username(m.Username, m.HasUsername)}
 			b.content = &content{int(m.QoS), m.Retain, encode(s.encoding, m.Payload), m.At.Unix()}
 		}
 		if err := w.put(b, m); err != nil {
@@ -155,14 +159,14 @@ func (w *webHook) put(b body, m *engine.Message) error {
 	}
 	var cause *engine.Message
 	hash := fnv.New64a()
-	if b.who != nil {
+	if b.clientFields != nil {
 		hash.Write([]byte(b.ClientID))
 	} else {
 		hash.Write([]byte(m.From))
 		cause = m
 	}
 	return w.queue.Put(&engine.Message{
-		Topic: fmt.Sprintf("%s%x/%s-%d", eventTopic, hash.Sum64(), w.series, number), QoS: 1,
+		Topic: fmt.Sprintf("%s%x/%s-%d", eventTopic, hash.Sum64(), w.idPrefix, number), QoS: 1,
 		Payload: bytes.TrimSpace(text.Bytes()),
 	}, cause)
 }

@@ -19,32 +19,32 @@ import (
 const (
 	firstPause = 100 * time.Millisecond
 	// maxStrikes is how often a request may get 500 while the receiver takes others: then it is to blame, and no outage.
-	maxStrikes = 12
-	maxAnswer  = 64 << 10 // bytes that are read of an answer, so that its connection can be used again
+	maxServerErrors = 12
+	maxResponse     = 64 << 10 // bytes that are read of an answer, so that its connection can be used again
 )
 
-// refusal is an answer other than 2xx.
-type refusal struct {
+// statusError is an answer other than 2xx.
+type statusError struct {
 	status int
 	wait   time.Duration // Retry-After
 }
 
-func (r refusal) Error() string {
+func (r statusError) Error() string {
 	return fmt.Sprintf("the receiver answers %d %s", r.status, http.StatusText(r.status))
 }
 
-func (r refusal) final() bool { return r.status < 500 && r.status != http.StatusTooManyRequests }
+func (r statusError) final() bool { return r.status < 500 && r.status != http.StatusTooManyRequests }
 
 // deliver posts events until they are taken or given up, and reports false if ctx ends before. retrying is called
 // before each pause.
 func (s *sender) deliver(ctx context.Context, batch []event, retrying func()) bool {
-	blamed, err := s.insist(ctx, batch, retrying)
+	rejected, err := s.postWithRetry(ctx, batch, retrying)
 	switch {
 	case err == nil:
 		s.queue.Sent.Add(int64(len(batch)))
 	case ctx.Err() != nil:
 		return false
-	case blamed && len(batch) > 1: // one bad event does not take the others with it
+	case rejected && len(batch) > 1: // one bad event does not take the others with it
 		half := len(batch) / 2
 		return s.deliver(ctx, batch[:half], retrying) && s.deliver(ctx, batch[half:], retrying)
 	default:
@@ -53,26 +53,26 @@ func (s *sender) deliver(ctx context.Context, batch []event, retrying func()) bo
 	return true
 }
 
-// insist tries one request as often as it may. blamed says that it fails for what is in it.
-func (s *sender) insist(ctx context.Context, batch []event, retrying func()) (blamed bool, err error) {
+// postWithRetry tries one request as often as it may. blamed says that it fails for what is in it.
+func (s *sender) postWithRetry(ctx context.Context, batch []event, retrying func()) (rejected bool, err error) {
 	end, pause := time.Now().Add(s.maxTime), min(firstPause, s.maxPause)
-	for tries, strikes := 1, 0; ; tries++ {
+	for tries, serverErrors := 1, 0; ; tries++ {
 		if err = s.post(ctx, batch); err == nil {
-			s.setAway(nil)
+			s.setOutage(nil)
 			return false, nil
 		}
-		r, answered := errors.AsType[refusal](err)
+		r, answered := errors.AsType[statusError](err)
 		if ctx.Err() != nil || answered && r.final() {
 			return true, err
 		}
 		s.queue.Failed(err)
 		if tries == 1 {
-			s.setAway(err)
-		} else if r.status == http.StatusInternalServerError && s.away() == nil {
-			strikes++
+			s.setOutage(err)
+		} else if r.status == http.StatusInternalServerError && s.outageErr() == nil {
+			serverErrors++
 		}
-		if strikes >= maxStrikes || tries >= s.maxTries || !time.Now().Before(end) {
-			return strikes > 0, err
+		if serverErrors >= maxServerErrors || tries >= s.maxTries || !time.Now().Before(end) {
+			return serverErrors > 0, err
 		}
 		retrying()
 		if !outbox.Pause(ctx, min(max(pause, r.wait), time.Until(end))) {
@@ -85,8 +85,8 @@ func (s *sender) insist(ctx context.Context, batch []event, retrying func()) (bl
 // post is one try.
 func (s *sender) post(ctx context.Context, batch []event) error {
 	select {
-	case s.turns <- struct{}{}:
-		defer func() { <-s.turns }()
+	case s.slots <- struct{}{}:
+		defer func() { <-s.slots }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -102,11 +102,11 @@ func (s *sender) post(ctx context.Context, batch []event) error {
 		return err
 	}
 	defer a.Body.Close()
-	_, _ = io.Copy(io.Discard, io.LimitReader(a.Body, maxAnswer)) // the status is the answer
+	_, _ = io.Copy(io.Discard, io.LimitReader(a.Body, maxResponse)) // the status is the answer
 	if a.StatusCode/100 == 2 {
 		return nil
 	}
-	return refusal{a.StatusCode, retryAfter(a.Header.Get("Retry-After"))}
+	return statusError{a.StatusCode, retryAfter(a.Header.Get("Retry-After"))}
 }
 
 func (s *sender) request(ctx context.Context, batch []event) (*http.Request, error) {

@@ -33,7 +33,7 @@ type sender struct {
 	*settings
 	queue *outbox.Queue
 	http  *http.Client
-	turns chan struct{} // holds one for each request under way
+	slots chan struct{} // holds one for each request under way
 	stop  func()
 
 	mu     sync.Mutex
@@ -41,7 +41,7 @@ type sender struct {
 }
 
 func startSender(cfg *settings, q *outbox.Queue) *sender {
-	s := &sender{settings: cfg, queue: q, turns: make(chan struct{}, cfg.pool), http: &http.Client{
+	s := &sender{settings: cfg, queue: q, slots: make(chan struct{}, cfg.pool), http: &http.Client{
 		Timeout: cfg.timeout, CheckRedirect: backend.Follow,
 		Transport: &http.Transport{
 			TLSClientConfig: cfg.tls.Clone(), Proxy: http.ProxyFromEnvironment, ForceAttemptHTTP2: true,
@@ -52,14 +52,14 @@ func startSender(cfg *settings, q *outbox.Queue) *sender {
 	return s
 }
 
-// away says why the receiver takes nothing, nil if it does.
-func (s *sender) away() error {
+// outageErr says why the receiver takes nothing, nil if it does.
+func (s *sender) outageErr() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.outage
 }
 
-func (s *sender) setAway(err error) {
+func (s *sender) setOutage(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.outage = err
@@ -80,19 +80,19 @@ func (s *sender) run(ctx context.Context) {
 	defer c.Close()
 	var requests sync.WaitGroup
 	defer requests.Wait()
-	news := make(chan progress, 2*(s.pool+maxRetrying)) // has room for all
+	reports := make(chan progress, 2*(s.pool+maxRetrying)) // has room for all
 	held := backlog{of: map[string][]event{}}
 	for fresh, open := 0, 0; ; {
 		held.fill(c)
 		for ; len(held.ready) > 0 && fresh < s.pool && open-fresh < maxRetrying; fresh, open = fresh+1, open+1 {
 			batch := held.next(s.batch)
-			requests.Go(func() { s.carry(ctx, c, batch, news) })
+			requests.Go(func() { s.deliverAndAck(ctx, c, batch, reports) })
 		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-c.More:
-		case p := <-news:
+		case p := <-reports:
 			if p.tried {
 				fresh--
 			}
@@ -104,13 +104,13 @@ func (s *sender) run(ctx context.Context) {
 	}
 }
 
-// carry delivers a batch and takes it out of the queue.
-func (s *sender) carry(ctx context.Context, c *outbox.Client, batch []event, news chan<- progress) {
+// deliverAndAck delivers a batch and takes it out of the queue.
+func (s *sender) deliverAndAck(ctx context.Context, c *outbox.Client, batch []event, reports chan<- progress) {
 	first := true
 	over := s.deliver(ctx, batch, func() {
 		if first {
 			first = false
-			news <- progress{tried: true}
+			reports <- progress{tried: true}
 		}
 	})
 	if !over {
@@ -121,7 +121,7 @@ func (s *sender) carry(ctx context.Context, c *outbox.Client, batch []event, new
 		acks[i] = &packet.Ack{Kind: packet.TypePuback, PacketID: e.packetID}
 	}
 	if c.Send(acks...) == nil { // else the node stops, and sends them again after its start
-		news <- progress{tried: first, done: batch}
+		reports <- progress{tried: first, done: batch}
 	}
 }
 
@@ -149,9 +149,9 @@ func (b *backlog) fill(c *outbox.Client) {
 }
 
 // next gives the events of a request. Their clients are not ready until they are removed.
-func (b *backlog) next(most int) (batch []event) {
+func (b *backlog) next(limit int) (batch []event) {
 	size := 0
-	room := func() bool { return len(batch) < most && size < maxBatch }
+	room := func() bool { return len(batch) < limit && size < maxBatch }
 	for ; len(b.ready) > 0 && room(); b.ready = b.ready[1:] {
 		for rest := b.of[b.ready[0]]; len(rest) > 0 && room(); rest = rest[1:] {
 			batch, size = append(batch, rest[0]), size+len(rest[0].body)

@@ -24,23 +24,23 @@ func Descriptor() plugins.Descriptor {
 		V2:   plugins.Listing{Version: "2.3", Description: "EMQ Webhook Plugin"},
 		V3:   plugins.Listing{Version: "3.0", Description: "EMQ X Webhook Plugin"},
 		Keys: keys(),
-		New:  func() plugins.Plugin { return &webHook{series: rand.Text()[:12]} },
+		New:  func() plugins.Plugin { return &webHook{idPrefix: rand.Text()[:12]} },
 	}
 }
 
 type webHook struct {
-	env    plugins.Env
-	queue  *outbox.Queue
-	series string       // begins the ids of events
-	count  atomic.Int64 // of events: ends their ids
-	now    atomic.Pointer[settings]
-	sender atomic.Pointer[sender] // nil while it is stopped; changed with mu held
+	env      plugins.Env
+	queue    *outbox.Queue
+	idPrefix string       // begins the ids of events
+	count    atomic.Int64 // of events: ends their ids
+	current  atomic.Pointer[settings]
+	sender   atomic.Pointer[sender] // nil while it is stopped; changed with mu held
 
 	unhook  map[string]func() // by event
 	unwatch func()
 
-	mu   sync.Mutex
-	over bool // guarded by mu: Stop was called
+	mu       sync.Mutex
+	finished bool // guarded by mu: Stop was called
 }
 
 // record is what operators have said, for all nodes.
@@ -57,7 +57,7 @@ func (w *webHook) Start(ctx context.Context, env plugins.Env) error {
 	w.unwatch = outbox.Go(func(ctx context.Context) {
 		for outbox.Pause(ctx, time.Second) {
 			w.queue.Look(time.Now())
-			w.follow()
+			w.syncSender()
 		}
 	})
 	return nil
@@ -70,7 +70,7 @@ func (w *webHook) Configure(_ context.Context, cfg *config.Config) error {
 	if err != nil {
 		return err
 	}
-	w.now.Store(s)
+	w.current.Store(s)
 	w.queue.Limit(cfg.Int("web.hook.queue.max_len"), outbox.MaxBytes(cfg, "web.hook.queue"))
 	for event, hooks := range w.hooks() { // an event without rules costs nothing
 		switch unhook, wanted := w.unhook[event], len(s.rules[event]) > 0; {
@@ -81,7 +81,7 @@ func (w *webHook) Configure(_ context.Context, cfg *config.Config) error {
 			delete(w.unhook, event)
 		}
 	}
-	w.follow()
+	w.syncSender()
 	return nil
 }
 
@@ -93,28 +93,28 @@ func (w *webHook) Stop(context.Context) error {
 	w.unwatch()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.over = true
-	w.halt()
+	w.finished = true
+	w.stopSender()
 	w.queue.Close()
 	return nil
 }
 
-// follow has a sender run with the present settings, unless an operator has stopped it.
-func (w *webHook) follow() {
+// syncSender has a sender run with the present settings, unless an operator has stopped it.
+func (w *webHook) syncSender() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var r record
 	outbox.Read(w.env.Store).Get(name, &r)
-	if s := w.sender.Load(); s != nil && (r.Stopped || s.settings != w.now.Load()) {
-		w.halt()
+	if s := w.sender.Load(); s != nil && (r.Stopped || s.settings != w.current.Load()) {
+		w.stopSender()
 	}
-	if w.sender.Load() == nil && !r.Stopped && !w.over {
-		w.sender.Store(startSender(w.now.Load(), w.queue))
+	if w.sender.Load() == nil && !r.Stopped && !w.finished {
+		w.sender.Store(startSender(w.current.Load(), w.queue))
 	}
 }
 
-// halt ends the sender. mu is held.
-func (w *webHook) halt() {
+// stopSender ends the sender. mu is held.
+func (w *webHook) stopSender() {
 	if s := w.sender.Swap(nil); s != nil {
 		s.stop()
 	}
@@ -123,7 +123,7 @@ func (w *webHook) halt() {
 // Health implements plugins.Health.
 func (w *webHook) Health() []plugins.Away {
 	if s := w.sender.Load(); s != nil {
-		if err := s.away(); err != nil {
+		if err := s.outageErr(); err != nil {
 			return []plugins.Away{{What: "receiver " + s.url.Host, Why: err}}
 		}
 	}
@@ -132,7 +132,7 @@ func (w *webHook) Health() []plugins.Away {
 
 // Connectors implements plugins.Connecting.
 func (w *webHook) Connectors() []plugins.Connector {
-	s := w.now.Load()
+	s := w.current.Load()
 	c := w.queue.Describe(s.config)
 	c.Kind, c.Name, c.State = plugins.KindWebHook, name, plugins.StateRunning
 	c.Address = s.url.Scheme + "://" + s.url.Host // the path of a hook is often its secret
@@ -146,14 +146,14 @@ func (w *webHook) Connectors() []plugins.Connector {
 
 // Steer implements plugins.Connecting.
 func (w *webHook) Steer(ctx context.Context, _ string, a plugins.Action) error {
-	defer w.follow()
+	defer w.syncSender()
 	switch a.Verb {
 	case plugins.Start, plugins.Stop, plugins.Reset:
 		return outbox.Write(ctx, w.env.Store, name, record{Stopped: a.Verb == plugins.Stop})
 	case plugins.Purge:
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		w.halt()
+		w.stopSender()
 		w.env.Logger.Warn("an operator has dropped the events that waited", "events", w.queue.Purge())
 		return nil
 	}

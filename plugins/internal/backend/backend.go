@@ -13,18 +13,18 @@ import (
 
 // How often a server is looked after, and how long it may take to answer.
 const (
-	whileWell = 10 * time.Second
-	whileAway = time.Second
-	patience  = 5 * time.Second
+	healthyInterval = 10 * time.Second
+	retryInterval   = time.Second
+	checkTimeout    = 5 * time.Second
 )
 
 // Server is one server, or some that stand for each other.
 type Server struct {
-	name   string
-	ping   func(context.Context) error
-	doubt  chan struct{} // of size 1: look now
-	cancel context.CancelFunc
-	ended  chan struct{}
+	name    string
+	ping    func(context.Context) error
+	recheck chan struct{} // of size 1: look now
+	cancel  context.CancelFunc
+	ended   chan struct{}
 
 	mu       sync.Mutex
 	why      error     // guarded by mu: nil while it is there
@@ -37,7 +37,7 @@ type Server struct {
 // 10.0.0.1:3306". ping asks it something that costs nothing.
 func Watch(name string, ping func(context.Context) error) *Server {
 	ctx, cancel := context.WithCancel(context.Background())
-	s := &Server{name: name, ping: ping, doubt: make(chan struct{}, 1), cancel: cancel, ended: make(chan struct{}), checked: make(chan struct{})}
+	s := &Server{name: name, ping: ping, recheck: make(chan struct{}, 1), cancel: cancel, ended: make(chan struct{}), checked: make(chan struct{})}
 	go s.run(ctx)
 	return s
 }
@@ -50,7 +50,7 @@ func (s *Server) run(ctx context.Context) {
 		checked := s.checked
 		s.checked = make(chan struct{})
 		s.mu.Unlock()
-		once, cancel := context.WithTimeout(ctx, patience)
+		once, cancel := context.WithTimeout(ctx, checkTimeout)
 		err := s.ping(once)
 		cancel()
 		if ctx.Err() != nil {
@@ -63,23 +63,23 @@ func (s *Server) run(ctx context.Context) {
 		s.why = err
 		s.mu.Unlock()
 		close(checked)
-		wait := whileWell
+		wait := healthyInterval
 		if err != nil {
-			wait = whileAway
+			wait = retryInterval
 		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-time.After(wait):
-		case <-s.doubt:
+		case <-s.recheck:
 		}
 	}
 }
 
 // Doubt says that a question to the server has failed: it is looked after at once.
-func (s *Server) Doubt() {
+func (s *Server) Recheck() {
 	select {
-	case s.doubt <- struct{}{}:
+	case s.recheck <- struct{}{}:
 	default:
 	}
 }
@@ -89,19 +89,19 @@ func (s *Server) checkNow(ctx context.Context) error {
 	s.mu.Lock()
 	checked := s.checked
 	s.mu.Unlock()
-	s.Doubt()
+	s.Recheck()
 	select {
 	case <-checked:
 	case <-ctx.Done():
 	case <-s.ended:
 	}
-	return s.Away()
+	return s.Err()
 }
 
 // Heard says how a question to the server has gone: one that answers is there.
-func (s *Server) Heard(err error) {
+func (s *Server) RecordResult(err error) {
 	if err != nil {
-		s.Doubt()
+		s.Recheck()
 		return
 	}
 	s.mu.Lock()
@@ -111,7 +111,7 @@ func (s *Server) Heard(err error) {
 
 // Away tells why the server does not answer, nil as long as nothing is known against it.
 // Who has a question need not wait for it then.
-func (s *Server) Away() error {
+func (s *Server) Err() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.why
@@ -119,7 +119,7 @@ func (s *Server) Away() error {
 
 // Health is what [plugins.Health] of the plugin says.
 func (s *Server) Health() []plugins.Away {
-	if why := s.Away(); why != nil {
+	if why := s.Err(); why != nil {
 		return []plugins.Away{{What: s.name, Why: why}}
 	}
 	return nil

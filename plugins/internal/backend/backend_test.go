@@ -29,14 +29,14 @@ func TestServer(t *testing.T) {
 			t.Fatalf("got %v", h)
 		}
 		away.Store(false)
-		time.Sleep(whileAway + 1)
+		time.Sleep(retryInterval + 1)
 		synctest.Wait()
 		if h := s.Health(); len(h) != 0 {
 			t.Fatalf("it is back: got %v", h)
 		}
 		away.Store(true)
 		before := asked.Load()
-		s.Doubt()
+		s.Recheck()
 		synctest.Wait()
 		if h := s.Health(); len(h) != 1 || asked.Load() != before+1 {
 			t.Fatalf("after a doubt: got %v, asked %d times", h, asked.Load()-before)

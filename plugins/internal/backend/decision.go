@@ -18,7 +18,7 @@ func Unavailable(why string) engine.Decision {
 
 // Screen is [Anonymous.Screen], and nobody waits for a server that is away.
 func (s *Server) Screen(r *engine.ConnectRequest, a Anonymous) (d engine.Decision, known bool) {
-	if d, known = a.Screen(r); !known && s.Away() != nil {
+	if d, known = a.Screen(r); !known && s.Err() != nil {
 		return Unavailable(s.name + " does not answer"), true
 	}
 	return d, known

@@ -46,7 +46,7 @@ func (s *Server) isOutage(ctx context.Context, err error) bool {
 	if s == nil || !isConnectionLost(err) {
 		return false
 	}
-	why := s.Away()
+	why := s.Err()
 	if why == nil {
 		why = s.checkNow(ctx)
 	}

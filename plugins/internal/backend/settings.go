@@ -87,7 +87,7 @@ func TLS(cfg *config.Config, prefix string) (*tls.Config, error) {
 		}
 	}
 	if c.RootCAs != nil && cfg.String(prefix+".verify") == "" {
-		c.VerifyConnection = func(s tls.ConnectionState) error { return comesFrom(c.RootCAs, s.PeerCertificates) }
+		c.VerifyConnection = func(s tls.ConnectionState) error { return verifyChain(c.RootCAs, s.PeerCertificates) }
 	}
 	cert, key := cfg.Path(prefix+".certfile"), cfg.Path(prefix+".keyfile")
 	if cert == "" && key == "" {
@@ -110,9 +110,9 @@ func TLS(cfg *config.Config, prefix string) (*tls.Config, error) {
 	return c, nil
 }
 
-// comesFrom checks a certificate without its name: files that worked have the address of a
+// verifyChain checks a certificate without its name: files that worked have the address of a
 // server whose certificate names it otherwise.
-func comesFrom(roots *x509.CertPool, chain []*x509.Certificate) error {
+func verifyChain(roots *x509.CertPool, chain []*x509.Certificate) error {
 	o := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool()}
 	for _, c := range chain[1:] {
 		o.Intermediates.AddCert(c)

@@ -62,8 +62,8 @@ func (s source) classify(ctx context.Context, err error) error {
 	switch {
 	case abandoned(ctx):
 	case s.server.isOutage(ctx, err):
-		if s.server != nil && s.server.Away() == nil {
-			s.server.Doubt()
+		if s.server != nil && s.server.Err() == nil {
+			s.server.Recheck()
 		}
 		return Unreachable(shown)
 	default:

@@ -36,7 +36,7 @@ type Call struct {
 
 	client   *Client // nil: it has ended
 	sending  *Transmission
-	patience *Timer
+	timeout  *Timer
 	block    Block    // of the request, that was sent last
 	response *Message // as far as it has come
 }
@@ -63,22 +63,22 @@ func (c *Call) Cancel() {
 	if c == nil || c.client == nil {
 		return
 	}
-	c.rest()
-	c.leaveToken()
+	c.stopWaiting()
+	c.releaseToken()
 	c.client.calls = slices.DeleteFunc(c.client.calls, func(o *Call) bool { return o == c })
 	c.client = nil
 }
 
-func (c *Call) leaveToken() {
+func (c *Call) releaseToken() {
 	if calls := c.client.e.calls; calls[c.Token] == c {
 		delete(calls, c.Token)
 	}
 }
 
-// rest ends the waiting for the last message.
-func (c *Call) rest() {
+// stopWaiting ends the waiting for the last message.
+func (c *Call) stopWaiting() {
 	c.sending.Cancel()
-	c.patience.Stop()
+	c.timeout.Stop()
 }
 
 func (c *Call) end(m *Message, err error) {
@@ -97,14 +97,14 @@ func (c *Call) upload(b Block) {
 }
 
 func (c *Call) send(m *Message) {
-	c.rest()
+	c.stopWaiting()
 	m.Token = slices.Clone(c.Token[:])
 	c.sending = c.client.peer.Confirm(m, func(ack *Message, err error) {
 		if err != nil {
 			c.end(nil, err)
 			return
 		}
-		c.patience = c.client.e.After(exchangeLifetime, func() { c.end(nil, ErrTimeout) })
+		c.timeout = c.client.e.After(exchangeLifetime, func() { c.end(nil, ErrTimeout) })
 		if ack.Code>>5 != 0 && slices.Equal(ack.Token, m.Token) {
 			c.take(ack)
 		} else if acked := c.Acked; acked != nil && !c.block.More && c.response == nil {
@@ -160,7 +160,7 @@ func (c *Call) download(m *Message) {
 	}
 	next := c.Request.Clone()
 	if next.Options.HasOption(message.Observe) { // its token is that of the notifications
-		c.leaveToken()
+		c.releaseToken()
 		c.Token = NewToken()
 		c.client.e.calls[c.Token] = c
 	}
@@ -205,7 +205,7 @@ func (e *Endpoint) response(p *Peer, m *Message, x exchange) {
 		e.acknowledge(p, m, x)
 		o.notify(m)
 		if !o.client.ended && p.addr.Addr() == o.client.host { // another host needs a login
-			o.client.follow(p, m)
+			o.client.updatePeer(p, m)
 		}
 	}
 }

@@ -39,13 +39,13 @@ type Client struct {
 	maxPacket uint32          // 0: no limit
 	subs      []packet.Subscribe
 
-	peer   *Peer     // where the device was heard last; nil before the first login
-	left   *Peer     // where it was before; not held
-	lastID uint16    // of its latest message
-	lastAt time.Time // likewise
-	calls  []*Call
-	life   *Timer
-	queued int64 // bytes
+	peer         *Peer     // where the device was heard last; nil before the first login
+	previousPeer *Peer     // where it was before; not held
+	lastID       uint16    // of its latest message
+	lastAt       time.Time // likewise
+	calls        []*Call
+	keepAlive    *Timer
+	queued       int64 // bytes
 
 	steps   []step
 	nested  int  // while a callback runs: 1 + how many steps it has added
@@ -127,7 +127,7 @@ func (c *Client) May(action engine.Action, topic string, then func(codes.Code)) 
 	c.add(step{then: then, begin: func() bool {
 		info, _ := c.conn.Info()
 		c.e.engine.CheckAccess(&info, action, info.Mountpoint+topic, func(code packet.ReasonCode) {
-			c.e.post(func() { c.pump(func() { c.finish(refusal(code)) }) })
+			c.e.post(func() { c.pump(func() { c.finish(responseCode(code)) }) })
 		})
 		return true
 	}})
@@ -138,8 +138,8 @@ func (c *Client) Live(period, grace time.Duration) {
 	if c.ended {
 		return
 	}
-	c.life.Stop()
-	c.life = c.e.After(period+grace, func() {
+	c.keepAlive.Stop()
+	c.keepAlive = c.e.After(period+grace, func() {
 		c.conn.End(engine.ReasonKeepAlive, "")
 		c.end(codes.ServiceUnavailable)
 	})
@@ -264,30 +264,30 @@ func (c *Client) take(p packet.Packet) bool {
 		}
 		c.device.Deliver(p)
 	case *packet.Ack:
-		c.tell(&packet.Ack{Kind: packet.TypePubcomp, PacketID: p.PacketID})
+		c.sendAck(&packet.Ack{Kind: packet.TypePubcomp, PacketID: p.PacketID})
 	case *packet.Suback:
-		c.finish(refusal(p.Codes[0]))
+		c.finish(responseCode(p.Codes[0]))
 	case *packet.Unsuback, *packet.Pingresp:
 		c.finish(codes.Empty)
 	case *packet.Disconnect:
 		if c.next == nil { // else that may have taken it over
-			c.end(max(refusal(p.Code), codes.BadRequest))
+			c.end(max(responseCode(p.Code), codes.BadRequest))
 		}
 	}
 	return p != nil
 }
 
 // acknowledge takes a delivery over from the engine. QoS 2 comes by subscriptions that others have made for the client.
-func (c *Client) acknowledge(twice bool, id uint16) {
+func (c *Client) acknowledge(qos2 bool, id uint16) {
 	kind := packet.TypePuback
-	if twice {
+	if qos2 {
 		kind = packet.TypePubrec
 	}
-	c.tell(&packet.Ack{Kind: kind, PacketID: id})
+	c.sendAck(&packet.Ack{Kind: kind, PacketID: id})
 }
 
-// tell sends a packet that no step waits behind.
-func (c *Client) tell(p packet.Packet) {
+// sendAck sends a packet that no step waits behind.
+func (c *Client) sendAck(p packet.Packet) {
 	conn := c.conn
 	if conn.Send(p) == nil {
 		return
@@ -309,7 +309,7 @@ func (c *Client) end(code codes.Code) {
 	c.ended = true
 	delete(c.e.clients, c)
 	c.e.queued -= c.queued
-	c.life.Stop()
+	c.keepAlive.Stop()
 	for _, conn := range []*plugins.Client{c.conn, c.next} {
 		if conn != nil {
 			conn.Close()
@@ -325,8 +325,8 @@ func (c *Client) end(code codes.Code) {
 	c.leave()
 }
 
-// refusal gives the response code for a reason code; codes.Empty for a success.
-func refusal(code packet.ReasonCode) codes.Code {
+// responseCode gives the response code for a reason code; codes.Empty for a success.
+func responseCode(code packet.ReasonCode) codes.Code {
 	switch code {
 	case packet.BadUserNameOrPassword, packet.NotAuthorized, packet.Banned:
 		return codes.Forbidden

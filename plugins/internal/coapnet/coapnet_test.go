@@ -70,8 +70,8 @@ func TestRecent(t *testing.T) {
 		for i := range 1000 {
 			r.put(i, i, 0)
 			r.put(-1, i, 0)
-			if _, ok := r.get(max(i-8, 0)); !ok || len(r.young)+len(r.old) > 20 {
-				t.Fatalf("after %d: %d and %d entries, a recent one is there: %v", i, len(r.young), len(r.old), ok)
+			if _, ok := r.get(max(i-8, 0)); !ok || len(r.current)+len(r.old) > 20 {
+				t.Fatalf("after %d: %d and %d entries, a recent one is there: %v", i, len(r.current), len(r.old), ok)
 			}
 		}
 		time.Sleep(exchangeLifetime + 1)

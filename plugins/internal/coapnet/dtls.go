@@ -50,19 +50,19 @@ var suites = []dtls.CipherSuiteID{
 // by itself, and has no bound for handshakes.
 type secureSocket struct {
 	plugins.PacketSocket
-	e        *Endpoint
-	keys     *keyFile // nil without one
-	patience time.Duration
-	most     int // sessions; 0: any number
-	serving  sync.WaitGroup
-	failures loglimit.Limiter // warnings about failed handshakes
+	e           *Endpoint
+	keys        *keyFile // nil without one
+	timeout     time.Duration
+	maxSessions int // sessions; 0: any number
+	serving     sync.WaitGroup
+	failures    loglimit.Limiter // warnings about failed handshakes
 
 	mu          sync.Mutex // guards all below; a leaf
 	closed      bool
 	numbers     uint64
 	alive       int // sessions whose goroutines run
 	established map[netip.AddrPort]*session
-	shaking     map[netip.AddrPort]*session
+	handshaking map[netip.AddrPort]*session
 	unproven    list.List // those of shaking that have not returned their cookie, oldest first
 	byID        map[Token]*session
 }
@@ -70,8 +70,8 @@ type secureSocket struct {
 func listenSecure(e *Endpoint, env plugins.Env, at config.Socket) (s *secureSocket, err error) {
 	l, _ := env.Config.Socket(at)
 	s = &secureSocket{
-		e: e, patience: l.TLS.HandshakeTimeout, most: l.MaxConnections,
-		established: map[netip.AddrPort]*session{}, shaking: map[netip.AddrPort]*session{}, byID: map[Token]*session{},
+		e: e, timeout: l.TLS.HandshakeTimeout, maxSessions: l.MaxConnections,
+		established: map[netip.AddrPort]*session{}, handshaking: map[netip.AddrPort]*session{}, byID: map[Token]*session{},
 	}
 	if name := env.Config.Path(at.Under + ".psk_file"); name != "" {
 		s.keys = &keyFile{name: name, log: env.Logger}
@@ -81,7 +81,7 @@ func listenSecure(e *Endpoint, env plugins.Env, at config.Socket) (s *secureSock
 	}
 	// Where nobody has asked for DTLS it keeps no gateway from starting: EMQ X 3.0 never opened it.
 	asked := s.keys != nil || env.Config.String(at.Key) != "" || e.plain.LocalAddr() == nil
-	if key := claimant(env.Config, l.Address); key != "" && !asked {
+	if key := portOwner(env.Config, l.Address); key != "" && !asked {
 		err = fmt.Errorf("%s has the port of %s", key, l.Address)
 	} else if s.PacketSocket, err = env.Sockets.ListenPacket(env.Config, at); err == nil || asked {
 		return s, err
@@ -92,8 +92,8 @@ func listenSecure(e *Endpoint, env plugins.Env, at config.Socket) (s *secureSock
 	return s, err
 }
 
-// claimant gives the key of the gateway that is configured for the port of an address; "" for none.
-func claimant(cfg *config.Config, address string) string {
+// portOwner gives the key of the gateway that is configured for the port of an address; "" for none.
+func portOwner(cfg *config.Config, address string) string {
 	port := func(address string) string { return address[strings.LastIndexByte(address, ':')+1:] }
 	for _, key := range []string{"coap.port", "lwm2m.port", "mqtt.sn.port"} {
 		if _, _, known := cfg.Table().Lookup(key); known && port(address) != "0" && port(cfg.String(key)) == port(address) {
@@ -125,7 +125,7 @@ func (s *secureSocket) receive(ctx context.Context, from netip.AddrPort, b []byt
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	old, next := s.established[from], s.shaking[from]
+	old, next := s.established[from], s.handshaking[from]
 	switch kind, clear := protocol.ContentType(b[0]), b[atEpoch]|b[atEpoch+1] == 0; {
 	case kind == protocol.ContentTypeConnectionID && len(b) > atID+len(Token{}):
 		old, next = nil, s.byID[Token(b[atID:])]
@@ -149,12 +149,12 @@ func (s *secureSocket) receive(ctx context.Context, from netip.AddrPort, b []byt
 
 // begin starts a handshake, at the limit in place of the oldest one whose address is not proven. s.mu is held.
 func (s *secureSocket) begin(ctx context.Context, from netip.AddrPort, random [randomSize]byte) *session {
-	if was := s.shaking[from]; was != nil {
+	if was := s.handshaking[from]; was != nil {
 		s.remove(was)
-	} else if oldest := s.unproven.Front(); len(s.shaking) >= maxHandshakes && oldest != nil {
+	} else if oldest := s.unproven.Front(); len(s.handshaking) >= maxHandshakes && oldest != nil {
 		s.remove(oldest.Value.(*session))
 	}
-	if s.closed || len(s.shaking) >= maxHandshakes || s.most > 0 && s.alive >= s.most+2*maxHandshakes ||
+	if s.closed || len(s.handshaking) >= maxHandshakes || s.maxSessions > 0 && s.alive >= s.maxSessions+2*maxHandshakes ||
 		s.alive >= len(s.byID)+maxHandshakes { // those that were removed have not ended yet
 		return nil
 	}
@@ -162,7 +162,7 @@ func (s *secureSocket) begin(ctx context.Context, from netip.AddrPort, random [r
 	s.alive++
 	n := newSession(s, from, random)
 	n.number, n.unproven = s.numbers, s.unproven.PushBack(n)
-	s.shaking[from], s.byID[n.id] = n, n
+	s.handshaking[from], s.byID[n.id] = n, n
 	ctx, n.cancel = context.WithCancel(ctx)
 	s.serving.Go(func() {
 		n.serve(ctx)
@@ -178,14 +178,14 @@ func (s *secureSocket) begin(ctx context.Context, from netip.AddrPort, random [r
 func (s *secureSocket) establish(n *session) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.shaking[n.from] != n {
+	if s.handshaking[n.from] != n {
 		return
 	}
 	// With a connection id it may be another device, which has another address by now.
 	if old := s.established[n.from]; old != nil && !old.usesID {
 		s.remove(old)
 	}
-	delete(s.shaking, n.from)
+	delete(s.handshaking, n.from)
 	s.established[n.from], n.established = n, true
 }
 
@@ -195,7 +195,7 @@ func (s *secureSocket) remove(n *session) {
 	n.cancel()
 	s.unproven.Remove(n.unproven)
 	delete(s.byID, n.id)
-	for _, table := range []map[netip.AddrPort]*session{s.shaking, s.established} {
+	for _, table := range []map[netip.AddrPort]*session{s.handshaking, s.established} {
 		if table[n.from] == n {
 			delete(table, n.from)
 		}

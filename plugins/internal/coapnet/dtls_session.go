@@ -96,7 +96,7 @@ func (n *session) serve(ctx context.Context) {
 	n.socket.establish(n)
 	defer context.AfterFunc(ctx, func() { n.conn.Close() })()
 	p := &Peer{e: e, session: n, addr: n.from, proven: true}
-	p.shuffle()
+	p.randomizeIDs()
 	buf := make([]byte, maxRecord)
 	for wanted := true; wanted && ctx.Err() == nil; {
 		_ = n.conn.SetReadDeadline(time.Now().Add(exchangeLifetime)) // never fails
@@ -119,7 +119,7 @@ func (n *session) serve(ctx context.Context) {
 }
 
 func (n *session) handshake(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, n.socket.patience)
+	ctx, cancel := context.WithTimeout(ctx, n.socket.timeout)
 	defer cancel()
 	if err := n.conn.HandshakeContext(ctx); err != nil {
 		return err

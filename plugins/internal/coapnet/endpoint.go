@@ -50,19 +50,19 @@ type Endpoint struct {
 	posted []func()   // under postMu
 	signal chan struct{}
 
-	mu        sync.Mutex // guards all below, and every Peer, Request, Transmission, Call and Client
-	closed    bool
-	held      map[netip.AddrPort]*Peer
-	strangers recent[netip.AddrPort, *Peer]
-	answers   recent[exchange, []byte] // nil: there is none yet, or none to repeat
-	uploads   recent[exchange, []byte]
-	waiting   int   // bytes of requests without a response, and of responses without an acknowledgement
-	queued    int64 // bytes that wait for devices
-	spare     allowance
-	sent      map[transmissionKey]*Transmission
-	calls     map[Token]*Call
-	observers map[Token]observer
-	clients   map[*Client]struct{}
+	mu           sync.Mutex // guards all below, and every Peer, Request, Transmission, Call and Client
+	closed       bool
+	held         map[netip.AddrPort]*Peer
+	unknownPeers recent[netip.AddrPort, *Peer]
+	answers      recent[exchange, []byte] // nil: there is none yet, or none to repeat
+	uploads      recent[exchange, []byte]
+	waiting      int   // bytes of requests without a response, and of responses without an acknowledgement
+	queued       int64 // bytes that wait for devices
+	spare        allowance
+	sent         map[transmissionKey]*Transmission
+	calls        map[Token]*Call
+	observers    map[Token]observer
+	clients      map[*Client]struct{}
 }
 
 // Listen opens the addresses of a gateway. handle gets each request once, with its whole body, and has it answered, now or
@@ -72,7 +72,7 @@ func (e *Endpoint) Listen(env plugins.Env, a Addresses, handle func(*Request)) (
 	e.maxBody, e.maxQueued = int(env.Config.Bytes(a.Plugin+".max_body")), env.Config.Bytes(a.Plugin+".max_queued")
 	e.signal, e.held, e.sent = make(chan struct{}, 1), map[netip.AddrPort]*Peer{}, map[transmissionKey]*Transmission{}
 	e.calls, e.observers, e.clients = map[Token]*Call{}, map[Token]observer{}, map[*Client]struct{}{}
-	e.strangers.budget, e.answers.budget, e.uploads.budget = 4<<20, 32<<20, max(16<<20, 2*e.maxBody)
+	e.unknownPeers.budget, e.answers.budget, e.uploads.budget = 4<<20, 32<<20, max(16<<20, 2*e.maxBody)
 	if e.plain, err = env.Sockets.ListenPacket(env.Config, a.plain()); err != nil {
 		return err
 	}
@@ -130,7 +130,7 @@ func (e *Endpoint) run(ctx context.Context) {
 			e.do(func() {})
 		case <-tick.C:
 			e.do(func() {
-				e.strangers.age()
+				e.unknownPeers.age()
 				e.answers.age()
 				e.uploads.age()
 			})
@@ -210,7 +210,7 @@ func (e *Endpoint) exchange(p *Peer, text []byte) exchange {
 
 // receive handles a datagram.
 func (e *Endpoint) receive(p *Peer, datagram []byte) {
-	p.earn(len(datagram))
+	p.addCredit(len(datagram))
 	if len(datagram) < 4 || datagram[0]>>6 != 1 { // RFC 7252, 3
 		p.Drop("malformed")
 		return

@@ -22,11 +22,11 @@ func (c *Client) Admit(r *Request, hello packet.Connect, then func()) {
 		r.Answer(codes.ServiceUnavailable)
 		return
 	}
-	var anew bool
+	var newLogin bool
 	from := r.Peer.addr
 	c.add(step{
 		begin: func() bool {
-			if anew = c.conn == nil || c.host != from.Addr(); anew {
+			if newLogin = c.conn == nil || c.host != from.Addr(); newLogin {
 				c.dial(r.Peer, engine.ConnInfo{Peer: from, PeerCert: r.Peer.cert()}, hello)
 			} else {
 				c.finish(codes.Empty)
@@ -40,7 +40,7 @@ func (c *Client) Admit(r *Request, hello packet.Connect, then func()) {
 				}
 				return
 			}
-			if c.follow(r.Peer, r.Message); anew {
+			if c.updatePeer(r.Peer, r.Message); newLogin {
 				c.host = from.Addr()
 				c.resubscribe()
 			}
@@ -67,7 +67,7 @@ func (c *Client) awaitLogin() bool {
 	ack, answered := c.next.Next().(*packet.Connack)
 	code := codes.ServiceUnavailable
 	if answered {
-		code = refusal(ack.Code)
+		code = responseCode(ack.Code)
 	} else if !c.next.Closed() {
 		return false
 	}
@@ -98,18 +98,18 @@ func (c *Client) resubscribe() {
 	}
 }
 
-// follow notes that the device has sent m from p, unless m was overtaken by a later message from elsewhere.
-func (c *Client) follow(p *Peer, m *Message) {
+// updatePeer notes that the device has sent m from p, unless m was overtaken by a later message from elsewhere.
+func (c *Client) updatePeer(p *Peer, m *Message) {
 	const maxLatency, near = 100 * time.Second, 16 // RFC 7252, 4.8.2
 	id := uint16(m.MessageID)
-	if behind := c.lastID - id; p == c.left && behind > 0 && behind <= near && time.Since(c.lastAt) < maxLatency {
+	if behind := c.lastID - id; p == c.previousPeer && behind > 0 && behind <= near && time.Since(c.lastAt) < maxLatency {
 		return
 	}
 	if c.lastID, c.lastAt = id, time.Now(); p == c.peer {
 		return
 	}
 	c.leave()
-	c.left, c.peer = c.peer, p.Hold()
+	c.previousPeer, c.peer = c.peer, p.Hold()
 	p.clients++
 	c.e.post(func() { // behind the response to m
 		for _, call := range c.calls {

@@ -17,18 +17,18 @@ import (
 // acknowledges or resets, it gets three quarters of the bytes that it has sent, and what the allowance has. Beyond that it
 // is pinged first.
 type Peer struct {
-	e       *Endpoint
-	session *session // nil without DTLS
-	addr    netip.AddrPort
-	then    []func() // when it is proven
-	holds   int32
-	clients int32
-	credit  int32  // bytes
-	lent    int32  // bytes of the allowance
-	id      uint16 // of the last message
-	ping    uint16 // id of pings
-	proven  bool
-	guessed bool // it has acknowledged what was never sent: ids that are known by now prove nothing
+	e        *Endpoint
+	session  *session // nil without DTLS
+	addr     netip.AddrPort
+	then     []func() // when it is proven
+	holds    int32
+	clients  int32
+	credit   int32  // bytes
+	borrowed int32  // bytes of the allowance
+	id       uint16 // of the last message
+	ping     uint16 // id of pings
+	proven   bool
+	guessed  bool // it has acknowledged what was never sent: ids that are known by now prove nothing
 }
 
 // peer finds or makes the peer of an address without DTLS.
@@ -36,17 +36,17 @@ func (e *Endpoint) peer(addr netip.AddrPort) *Peer {
 	if p := e.held[addr]; p != nil {
 		return p
 	}
-	p, ok := e.strangers.get(addr)
+	p, ok := e.unknownPeers.get(addr)
 	if !ok {
 		p = &Peer{e: e, addr: addr}
-		p.shuffle()
+		p.randomizeIDs()
 	}
-	e.strangers.put(addr, p, 0)
+	e.unknownPeers.put(addr, p, 0)
 	return p
 }
 
-// shuffle chooses ids that nobody knows (RFC 7252, 4.4).
-func (p *Peer) shuffle() {
+// randomizeIDs chooses ids that nobody knows (RFC 7252, 4.4).
+func (p *Peer) randomizeIDs() {
 	p.ping, p.guessed = uint16(rand.Uint32()), false
 	p.id = p.ping
 }
@@ -69,7 +69,7 @@ func (p *Peer) Hold() *Peer {
 func (p *Peer) Release() {
 	if p.holds--; p.holds == 0 && p.session == nil {
 		delete(p.e.held, p.addr)
-		p.e.strangers.put(p.addr, p, 0)
+		p.e.unknownPeers.put(p.addr, p, 0)
 	}
 }
 
@@ -110,8 +110,8 @@ func (p *Peer) socket() plugins.PacketSocket {
 // Drop counts something of the peer, or for it, that was not taken.
 func (p *Peer) Drop(reason string) { p.socket().Drop(reason) }
 
-// earn notes that so many bytes have come.
-func (p *Peer) earn(n int) { p.credit = min(p.credit+int32(n*3/4), 1<<30) }
+// addCredit notes that so many bytes have come.
+func (p *Peer) addCredit(n int) { p.credit = min(p.credit+int32(n*3/4), 1<<30) }
 
 // write sends a datagram, unless that would be too much for an address that is not proven. One that the system does not
 // take is lost as any other.
@@ -122,11 +122,11 @@ func (p *Peer) write(datagram []byte) bool {
 	}
 	if size := int32(len(datagram)); !p.proven {
 		if lack := size - p.credit; lack > 0 {
-			loan := max(lack, leastLoan)
+			loan := max(lack, minLoan)
 			if !p.e.spare.take(loan) {
 				return false
 			}
-			p.lent = min(p.lent+loan, spareBurst)
+			p.borrowed = min(p.borrowed+loan, allowanceBurst)
 		}
 		p.credit = max(p.credit-size, 0)
 	}
@@ -152,7 +152,7 @@ func (p *Peer) reset(m *Message) {
 func (p *Peer) challenge(then func()) {
 	p.Drop("unproven")
 	if p.guessed {
-		p.shuffle()
+		p.randomizeIDs()
 	}
 	if p.write(empty(message.Confirmable, int32(p.ping))) {
 		p.then = append([]func(){then}, p.then[:min(len(p.then), 1)]...)
@@ -164,7 +164,7 @@ func (p *Peer) prove() {
 	if p.proven || p.guessed {
 		return
 	}
-	p.e.spare.giveBack(p.lent)
+	p.e.spare.giveBack(p.borrowed)
 	then := p.then
 	p.proven, p.then = true, nil
 	for i := range then {
@@ -174,17 +174,17 @@ func (p *Peer) prove() {
 
 // The allowance, bytes: at once, in a second, and what a datagram counts at least.
 const (
-	spareBurst = 16 << 10
-	spareRate  = 1 << 10
-	leastLoan  = 32
+	allowanceBurst = 16 << 10
+	allowanceRate  = 1 << 10
+	minLoan        = 32
 )
 
 // allowance is what all peers that are not proven may get beyond their credit. So on a quiet network nobody is pinged.
 type allowance struct{ repaid time.Time } // when all of it is there again
 
 func (a *allowance) take(n int32) bool {
-	debt := max(time.Until(a.repaid), 0) + time.Duration(n)*time.Second/spareRate
-	if debt > spareBurst*time.Second/spareRate {
+	debt := max(time.Until(a.repaid), 0) + time.Duration(n)*time.Second/allowanceRate
+	if debt > allowanceBurst*time.Second/allowanceRate {
 		return false
 	}
 	a.repaid = time.Now().Add(debt)
@@ -192,5 +192,5 @@ func (a *allowance) take(n int32) bool {
 }
 
 func (a *allowance) giveBack(n int32) {
-	a.repaid = a.repaid.Add(-time.Duration(n) * time.Second / spareRate)
+	a.repaid = a.repaid.Add(-time.Duration(n) * time.Second / allowanceRate)
 }

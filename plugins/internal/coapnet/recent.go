@@ -8,9 +8,9 @@ const entryCost = 256
 // recent is a table of what strangers can make grow. An entry lasts for exchangeLifetime, or until twice the budget was
 // put in behind it. Entries go in generations, so that their memory is given back.
 type recent[K comparable, V any] struct {
-	budget     int // bytes of a generation
-	used       int
-	young, old map[K]entry[V]
+	budget       int // bytes of a generation
+	used         int
+	current, old map[K]entry[V]
 }
 
 type entry[V any] struct {
@@ -20,7 +20,7 @@ type entry[V any] struct {
 }
 
 func (r *recent[K, V]) get(key K) (value V, ok bool) {
-	e, ok := r.young[key]
+	e, ok := r.current[key]
 	if !ok {
 		e, ok = r.old[key]
 	}
@@ -36,18 +36,18 @@ func (r *recent[K, V]) put(key K, value V, size int) {
 	if r.used >= r.budget {
 		r.age()
 	}
-	if r.young == nil {
-		r.young = map[K]entry[V]{}
+	if r.current == nil {
+		r.current = map[K]entry[V]{}
 	}
-	r.young[key] = entry[V]{value, entryCost + size, time.Now()}
+	r.current[key] = entry[V]{value, entryCost + size, time.Now()}
 	r.used += entryCost + size
 }
 
 func (r *recent[K, V]) remove(key K) {
-	r.used -= r.young[key].cost
-	delete(r.young, key)
+	r.used -= r.current[key].cost
+	delete(r.current, key)
 	delete(r.old, key)
 }
 
 // age forgets the old generation.
-func (r *recent[K, V]) age() { r.young, r.old, r.used = nil, r.young, 0 }
+func (r *recent[K, V]) age() { r.current, r.old, r.used = nil, r.current, 0 }

@@ -124,7 +124,7 @@ func (r *Request) Respond(m *Message) {
 	defer r.Peer.Release()
 	e := r.Peer.e
 	e.waiting -= r.cost
-	m = r.fit(m)
+	m = r.responseFor(m)
 	// What has changed nothing is not remembered, so that strangers do not push out what has.
 	if !m.Success() && !r.acked {
 		defer e.answers.remove(r.exchange)
@@ -153,8 +153,8 @@ func (r *Request) Describe(m *Message) {
 	r.Peer.e.answers.remove(r.exchange)
 }
 
-// fit makes the response to r of m, which stays as it is.
-func (r *Request) fit(m *Message) *Message {
+// responseFor makes the response to r of m, which stays as it is.
+func (r *Request) responseFor(m *Message) *Message {
 	switch b, asked := r.Block(message.Block2); {
 	case m.Code != codes.Content, !asked && len(m.Payload) <= MaxBlock:
 		m = m.Clone()

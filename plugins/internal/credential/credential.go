@@ -54,15 +54,15 @@ type Plugin struct {
 	// TrustCertificates leaves clients to others whose name a certificate proves, unless they have its password.
 	TrustCertificates bool
 
-	store     *raftstore.Store
-	log       *slog.Logger
-	remove    func()
-	anonymous backend.Anonymous
-	renewals  chan *renewal
+	store       *raftstore.Store
+	log         *slog.Logger
+	remove      func()
+	anonymous   backend.Anonymous
+	rehashQueue chan *rehashJob
 
-	cancel context.CancelFunc
-	done   chan struct{}
-	unmade atomic.Bool // configured credentials wait for a leader
+	cancel  context.CancelFunc
+	done    chan struct{}
+	pending atomic.Bool // configured credentials wait for a leader
 }
 
 // Start begins to be asked, once the configured pairs that do not exist yet are written. A
@@ -70,7 +70,7 @@ type Plugin struct {
 func (p *Plugin) Start(ctx context.Context, env plugins.Env) error {
 	p.store, p.log = env.Store, env.Logger
 	p.anonymous = backend.Anonymous(env.Config.String(p.Table.Prefix + ".anonymous"))
-	pairs, err := p.missing(env.Config)
+	pairs, err := p.missingPairs(env.Config)
 	if err != nil {
 		return err
 	}
@@ -81,12 +81,12 @@ func (p *Plugin) Start(ctx context.Context, env plugins.Env) error {
 	}
 	var life context.Context
 	life, p.cancel = context.WithCancel(context.WithoutCancel(ctx))
-	p.done, p.renewals = make(chan struct{}), make(chan *renewal, maxRenewals)
-	p.unmade.Store(len(pairs) > 0)
+	p.done, p.rehashQueue = make(chan struct{}), make(chan *rehashJob, maxRehashQueue)
+	p.pending.Store(len(pairs) > 0)
 	go func() {
 		defer close(p.done)
-		p.makeLater(life, pairs)
-		p.renew(life)
+		p.createWhenLeader(life, pairs)
+		p.rehashLoop(life)
 	}()
 	p.remove = env.Engine.AddAuthenticator(p.Table.Kind, 0, p)
 	return nil
@@ -102,7 +102,7 @@ func (p *Plugin) Stop(context.Context) error {
 
 // Health implements plugins.Health.
 func (p *Plugin) Health() []plugins.Away {
-	if !p.unmade.Load() {
+	if !p.pending.Load() {
 		return nil
 	}
 	return []plugins.Away{{What: "leader of the cluster", Why: errors.New("configured credentials are made once there is one")}}
@@ -111,9 +111,9 @@ func (p *Plugin) Health() []plugins.Away {
 // pair is a configured credential.
 type pair struct{ key, name, password, hash string }
 
-// missing returns the configured credentials that do not exist. One that exists is not
+// missingPairs returns the configured credentials that do not exist. One that exists is not
 // overwritten: its password may have been changed since.
-func (p *Plugin) missing(cfg *config.Config) (out []pair, err error) {
+func (p *Plugin) missingPairs(cfg *config.Config) (out []pair, err error) {
 	t, view := p.Table, p.store.View()
 	for _, n := range cfg.Instances(t.Prefix + ".$N." + t.Field) {
 		c := pair{
@@ -147,11 +147,11 @@ func (p *Plugin) make(ctx context.Context, pairs []pair) ([]pair, error) {
 	return nil, nil
 }
 
-// betweenTries is the time between two looks whether there is a leader.
-const betweenTries = 500 * time.Millisecond
+// leaderPollInterval is the time between two looks whether there is a leader.
+const leaderPollInterval = 500 * time.Millisecond
 
-// makeLater writes credentials when the cluster has a leader.
-func (p *Plugin) makeLater(ctx context.Context, pairs []pair) {
+// createWhenLeader writes credentials when the cluster has a leader.
+func (p *Plugin) createWhenLeader(ctx context.Context, pairs []pair) {
 	for len(pairs) > 0 {
 		var err error
 		if p.store.Sync(ctx) {
@@ -167,10 +167,10 @@ func (p *Plugin) makeLater(ctx context.Context, pairs []pair) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(betweenTries):
+		case <-time.After(leaderPollInterval):
 		}
 	}
-	p.unmade.Store(false)
+	p.pending.Store(false)
 }
 
 var (

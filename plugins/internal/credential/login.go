@@ -55,29 +55,29 @@ func (p *Plugin) byPassword(r *engine.ConnectRequest, mayBlock bool) (d engine.D
 		return refused, true
 	case c.Renewable():
 		select {
-		case p.renewals <- &renewal{c, string(r.Password)}:
+		case p.rehashQueue <- &rehashJob{c, string(r.Password)}:
 		default:
 		}
 	}
 	return engine.Decision{Result: engine.Allow, IDOnly: p.Table.IDOnly, ExactUsername: true, ExactClientID: true}, true
 }
 
-// renewal is an imported credential with the password that has just opened it.
-type renewal struct {
+// rehashJob is an imported credential with the password that has just opened it.
+type rehashJob struct {
 	old      raftstore.Credential
 	password string
 }
 
-// maxRenewals wait at a time. A further one, like one that fails, is made at a later login.
-const maxRenewals = 16 << 10
+// maxRehashQueue wait at a time. A further one, like one that fails, is made at a later login.
+const maxRehashQueue = 16 << 10
 
-// renew makes imported credentials anew, one at a time, until ctx ends.
-func (p *Plugin) renew(ctx context.Context) {
+// rehashLoop makes imported credentials anew, one at a time, until ctx ends.
+func (p *Plugin) rehashLoop(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case r := <-p.renewals:
+		case r := <-p.rehashQueue:
 			if now, _ := p.store.View().Credential(r.old.Kind, r.old.ID); now.Hash != r.old.Hash || !p.store.HasLeader() {
 				continue
 			}

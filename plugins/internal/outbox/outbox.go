@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	rateTime  = 5 * time.Second // over which rates are taken
-	alarmTime = time.Minute     // that the alarm stays after the last loss
+	rateWindow = 5 * time.Second // over which rates are taken
+	alarmHold  = time.Minute     // that the alarm stays after the last loss
 )
 
 // The default bounds of a queue.
@@ -64,7 +64,7 @@ type Queue struct {
 	droppedAt      time.Time
 	err            error
 	errAt          time.Time
-	rated          time.Time
+	ratesAt        time.Time
 	sent, received int64 // at that time
 	out, in        float64
 }
@@ -77,7 +77,7 @@ func Open(env plugins.Env, name string) *Queue {
 	o.Limit(had.Len+defaultLen, had.Bytes+defaultMB<<20)
 	return &Queue{
 		Outbox: o, alarms: env.Engine.Alarms(), seldom: backend.NewSeldom(env.Logger.With("outbox", name), env.Config),
-		evicted: had.Dropped, rated: time.Now(),
+		evicted: had.Dropped, ratesAt: time.Now(),
 	}
 }
 
@@ -111,16 +111,16 @@ func (q *Queue) Look(now time.Time) {
 		q.dropped += evicted - q.evicted
 		q.evicted, q.why = evicted, errFull
 	}
-	if d := now.Sub(q.rated); d >= rateTime {
+	if d := now.Sub(q.ratesAt); d >= rateWindow {
 		sent, received := q.Sent.Load(), q.Received.Load()
 		q.out, q.in = float64(sent-q.sent)/d.Seconds(), float64(received-q.received)/d.Seconds()
-		q.rated, q.sent, q.received = now, sent, received
+		q.ratesAt, q.sent, q.received = now, sent, received
 	}
 	why, dropped := q.why, q.dropped
 	if why != nil {
 		q.why, q.droppedAt = nil, now
 	}
-	over := now.Sub(q.droppedAt) > alarmTime
+	over := now.Sub(q.droppedAt) > alarmHold
 	q.mu.Unlock()
 	if why != nil {
 		q.alarms.Raise(engine.Alarm{

@@ -52,7 +52,7 @@ type saltPlace uint8
 const (
 	saltNone saltPlace = iota
 	saltBefore
-	saltBehind
+	saltAfter
 )
 
 // maxRounds bounds the iterations of PBKDF2.
@@ -65,7 +65,7 @@ func ParseForm(text string) (Form, error) {
 	f := Form{}
 	if len(words) == 4 && words[0] == "pbkdf2" {
 		var err1, err2 error
-		f = Form{name: "pbkdf2", digest: digests[words[1]], salt: saltBehind}
+		f = Form{name: "pbkdf2", digest: digests[words[1]], salt: saltAfter}
 		f.rounds, err1 = strconv.Atoi(words[2])
 		f.length, err2 = strconv.Atoi(words[3])
 		if f.digest == nil || err1 != nil || err2 != nil || f.rounds < 1 || f.rounds > maxRounds || f.length < 1 || f.length > 1024 {
@@ -77,7 +77,7 @@ func ParseForm(text string) (Form, error) {
 	case len(words) == 2 && words[0] == "salt":
 		f.salt, words = saltBefore, words[1:]
 	case len(words) == 2 && words[1] == "salt":
-		f.salt, words = saltBehind, words[:1]
+		f.salt, words = saltAfter, words[:1]
 	}
 	if len(words) == 1 {
 		switch word := words[0]; word {
@@ -129,7 +129,7 @@ func (f Form) Check(ctx context.Context, stored string, salt *string, given []by
 	}
 	var sum []byte
 	if f.name == "pbkdf2" {
-		done, err := turn(ctx)
+		done, err := acquireSlot(ctx)
 		if err != nil {
 			return false, err
 		}
@@ -143,7 +143,7 @@ func (f Form) Check(ctx context.Context, stored string, salt *string, given []by
 			h.Write([]byte(*salt)) // a hash never fails
 		}
 		h.Write(given)
-		if f.salt == saltBehind {
+		if f.salt == saltAfter {
 			h.Write([]byte(*salt))
 		}
 		sum = h.Sum(nil)
@@ -156,13 +156,13 @@ func isLocked(stored string) bool { return stored == "" || stored == "*" || stor
 
 func same(a, b string) bool { return subtle.ConstantTimeCompare([]byte(a), []byte(b)) == 1 }
 
-// turns bounds how many dear comparisons run at a time: they take the processor from everybody else.
-var turns = make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))
+// hashSlots bounds how many dear comparisons run at a time: they take the processor from everybody else.
+var hashSlots = make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))
 
-func turn(ctx context.Context) (done func(), err error) {
+func acquireSlot(ctx context.Context) (done func(), err error) {
 	select {
-	case turns <- struct{}{}:
-		return func() { <-turns }, nil
+	case hashSlots <- struct{}{}:
+		return func() { <-hashSlots }, nil
 	case <-ctx.Done():
 		return nil, fmt.Errorf("waiting to check a password: %w", ctx.Err())
 	}

@@ -134,12 +134,12 @@ func TestLockedAccountIsAWrongPassword(t *testing.T) {
 
 // Who waits to have a password checked gives up when its time is over.
 func TestTurn(t *testing.T) {
-	for range cap(turns) {
-		turns <- struct{}{}
+	for range cap(hashSlots) {
+		hashSlots <- struct{}{}
 	}
 	defer func() {
-		for range cap(turns) {
-			<-turns
+		for range cap(hashSlots) {
+			<-hashSlots
 		}
 	}()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)

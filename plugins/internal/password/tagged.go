@@ -24,7 +24,7 @@ func isTagged(stored string) bool { return strings.ContainsAny(stored, "${") }
 
 // checkTagged checks a password against a self-describing hash.
 func checkTagged(ctx context.Context, stored string, given []byte) (bool, error) {
-	done, err := turn(ctx)
+	done, err := acquireSlot(ctx)
 	if err != nil {
 		return false, err
 	}

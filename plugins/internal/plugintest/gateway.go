@@ -28,12 +28,12 @@ type Gateway struct {
 
 	serves sync.WaitGroup
 
-	mu    sync.Mutex
-	ports map[string]*port             // under mu: by protocol
-	peers map[netip.AddrPort]*Peer     // under mu
-	ends  map[*plugins.Client]struct{} // under mu
-	drops map[string]int               // under mu: by reason
-	conns []*plugins.Conn              // under mu
+	mu      sync.Mutex
+	ports   map[string]*port             // under mu: by protocol
+	peers   map[netip.AddrPort]*Peer     // under mu
+	clients map[*plugins.Client]struct{} // under mu
+	drops   map[string]int               // under mu: by reason
+	conns   []*plugins.Conn              // under mu
 }
 
 // StartGateway starts a gateway with settings (key=value), and ends it with the test. The engine keeps retained messages.
@@ -41,7 +41,7 @@ func StartGateway(t testing.TB, d plugins.Descriptor, settings ...string) *Gatew
 	t.Helper()
 	g := &Gateway{
 		Broker: &Broker{t: t, name: d.Name}, Plugin: d.New(), drops: map[string]int{},
-		ports: map[string]*port{}, peers: map[netip.AddrPort]*Peer{}, ends: map[*plugins.Client]struct{}{},
+		ports: map[string]*port{}, peers: map[netip.AddrPort]*Peer{}, clients: map[*plugins.Client]struct{}{},
 	}
 	cfg, log := g.startEngine(d, settings, time.Now)
 	must(t, g.Engine.EnableRetainer(engine.RetainerOptions{}))
@@ -64,7 +64,7 @@ func (g *Gateway) Dial(protocol string) net.Conn {
 	g.t.Helper()
 	p := g.port(protocol)
 	near, far := net.Pipe()
-	c, err := plugins.NewConn(far, p.side, engine.ConnInfo{Peer: netip.MustParseAddrPort("192.0.2.8:4000")})
+	c, err := plugins.NewConn(far, p.engineListener, engine.ConnInfo{Peer: netip.MustParseAddrPort("192.0.2.8:4000")})
 	must(g.t, err)
 	g.mu.Lock()
 	g.conns = append(g.conns, c)
@@ -144,7 +144,7 @@ func (n *network) open(cfg *config.Config, s config.Socket, serve func(*plugins.
 		return p, p.Close()
 	}
 	var err error
-	p.side, err = n.Engine.AddListener(engine.ListenerOptions{
+	p.engineListener, err = n.Engine.AddListener(engine.ListenerOptions{
 		Name: s.Key, Protocol: s.Protocol, ProtoName: s.Title, MaxConnections: l.MaxConnections, Mountpoint: l.Mountpoint,
 	})
 	n.mu.Lock()
@@ -163,8 +163,8 @@ func (n *network) ListenPacket(cfg *config.Config, s config.Socket) (plugins.Pac
 
 func (n *network) Close(context.Context) (err error) {
 	n.mu.Lock()
-	ports, ends, conns := n.ports, n.ends, n.conns
-	n.ports, n.ends = nil, map[*plugins.Client]struct{}{}
+	ports, ends, conns := n.ports, n.clients, n.conns
+	n.ports, n.clients = nil, map[*plugins.Client]struct{}{}
 	n.mu.Unlock()
 	for c := range ends {
 		c.Close()
@@ -186,16 +186,16 @@ type datagram struct {
 
 // port is an address of either kind. It has no deadlines.
 type port struct {
-	of     *network
-	side   *engine.Listener // nil: it is off
-	serve  func(*plugins.Conn)
-	in     chan datagram
-	closed chan struct{}
-	once   sync.Once
+	of             *network
+	engineListener *engine.Listener // nil: it is off
+	serve          func(*plugins.Conn)
+	in             chan datagram
+	closed         chan struct{}
+	once           sync.Once
 }
 
 func (p *port) Addr() net.Addr {
-	if p.side == nil {
+	if p.engineListener == nil {
 		return nil
 	}
 	return &net.UDPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 1884}
@@ -242,15 +242,15 @@ func (p *port) WriteTo(b []byte, to net.Addr) (int, error) {
 }
 
 func (p *port) Dial(info engine.ConnInfo, wake func()) (c *plugins.Client, err error) {
-	c, err = plugins.NewClient(p.side, info, wake, func() {
+	c, err = plugins.NewClient(p.engineListener, info, wake, func() {
 		p.of.mu.Lock()
 		defer p.of.mu.Unlock()
-		delete(p.of.ends, c)
+		delete(p.of.clients, c)
 	})
 	if err == nil {
 		p.of.mu.Lock()
 		defer p.of.mu.Unlock()
-		p.of.ends[c] = struct{}{}
+		p.of.clients[c] = struct{}{}
 	}
 	return c, err
 }

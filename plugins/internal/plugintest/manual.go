@@ -126,7 +126,7 @@ func (b *Broker) Listen() string {
 		b.t.Fatal(err)
 	}
 	b.t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 		defer cancel()
 		if err := driver.Close(ctx); err != nil {
 			b.t.Errorf("close the port: %v", err)

@@ -26,9 +26,9 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// patience is how long a client waits for a packet: for a login that asks somebody else.
+// waitTimeout is how long a client waits for a packet: for a login that asks somebody else.
 // Nothing waits that long in a test that passes.
-const patience = 30 * time.Second
+const waitTimeout = 30 * time.Second
 
 // Node is the name of the node.
 const Node = "emqx@127.0.0.1"
@@ -67,7 +67,7 @@ func Start(t testing.TB, d plugins.Descriptor, settings ...string) *Broker {
 	}, d)
 	must(t, b.Plugins.Start(t.Context()))
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 		defer cancel()
 		if err := b.Engine.Close(ctx); err != nil {
 			t.Errorf("close the engine: %v", err)
@@ -180,7 +180,7 @@ type Client struct {
 
 func (c *Client) send(p packet.Packet) {
 	c.t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(waitTimeout)
 	for {
 		err := c.Send(p)
 		if err == nil {
@@ -193,7 +193,7 @@ func (c *Client) send(p packet.Packet) {
 		case <-c.more:
 		case <-time.After(time.Millisecond): // somebody else may have taken the word
 		case <-deadline:
-			c.t.Fatalf("%v for %v", err, patience)
+			c.t.Fatalf("%v for %v", err, waitTimeout)
 		}
 	}
 }
@@ -201,7 +201,7 @@ func (c *Client) send(p packet.Packet) {
 // next takes the next packet, which must be of type T.
 func next[T packet.Packet](c *Client) T {
 	c.t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(waitTimeout)
 	for {
 		if p := c.Next(); p != nil {
 			if got, ok := p.(T); ok {
@@ -220,7 +220,7 @@ func next[T packet.Packet](c *Client) T {
 		select {
 		case <-c.more:
 		case <-deadline:
-			c.t.Fatalf("no answer within %v, want %T", patience, *new(T))
+			c.t.Fatalf("no answer within %v, want %T", waitTimeout, *new(T))
 		}
 	}
 }

@@ -152,14 +152,14 @@ func MariaDB(t testing.TB, options ...string) *Server {
 type Line struct {
 	Addr string // to be used in place of the server's
 
-	l    net.Listener
-	to   string
-	mu   sync.Mutex
-	free *sync.Cond    // of mu
-	held bool          // under mu: nothing gets through
-	away bool          // under mu: nobody is let in
-	late time.Duration // under mu: what each answer takes longer
-	open map[net.Conn]bool
+	l        net.Listener
+	to       string
+	mu       sync.Mutex
+	resumed  *sync.Cond    // of mu
+	paused   bool          // under mu: nothing gets through
+	refusing bool          // under mu: nobody is let in
+	delay    time.Duration // under mu: what each answer takes longer
+	open     map[net.Conn]bool
 }
 
 // NewLine makes a way to a server.
@@ -170,7 +170,7 @@ func NewLine(t testing.TB, to string) *Line {
 		t.Fatal(err)
 	}
 	l := &Line{Addr: n.Addr().String(), l: n, to: to, open: map[net.Conn]bool{}}
-	l.free = sync.NewCond(&l.mu)
+	l.resumed = sync.NewCond(&l.mu)
 	go l.serve()
 	t.Cleanup(func() { _ = n.Close(); l.Hold(false); l.Cut(true) })
 	return l
@@ -183,7 +183,7 @@ func (l *Line) serve() {
 			return // closed
 		}
 		l.mu.Lock()
-		away := l.away
+		away := l.refusing
 		l.mu.Unlock()
 		out, err := net.Dial("tcp", l.to)
 		if away || err != nil {
@@ -196,12 +196,12 @@ func (l *Line) serve() {
 		l.mu.Lock()
 		l.open[in], l.open[out] = true, true
 		l.mu.Unlock()
-		go l.carry(in, out, false)
-		go l.carry(out, in, true)
+		go l.relay(in, out, false)
+		go l.relay(out, in, true)
 	}
 }
 
-func (l *Line) carry(from, to net.Conn, answers bool) {
+func (l *Line) relay(from, to net.Conn, answers bool) {
 	defer func() { // the other direction ends with it
 		_ = from.Close()
 		_ = to.Close()
@@ -213,10 +213,10 @@ func (l *Line) carry(from, to net.Conn, answers bool) {
 	for {
 		n, err := from.Read(buf)
 		l.mu.Lock()
-		for l.held {
-			l.free.Wait()
+		for l.paused {
+			l.resumed.Wait()
 		}
-		late := l.late
+		late := l.delay
 		l.mu.Unlock()
 		if answers {
 			time.Sleep(late) // that is how far away the server is
@@ -231,22 +231,22 @@ func (l *Line) carry(from, to net.Conn, answers bool) {
 func (l *Line) Hold(on bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.held = on
-	l.free.Broadcast()
+	l.paused = on
+	l.resumed.Broadcast()
 }
 
 // Delay has each answer come so much later.
 func (l *Line) Delay(d time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.late = d
+	l.delay = d
 }
 
 // Cut ends all connections, and refuses new ones as long as away says.
 func (l *Line) Cut(away bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.away = away
+	l.refusing = away
 	for c := range l.open {
 		_ = c.Close()
 	}

@@ -51,7 +51,7 @@ func (p *Plugin) run(ctx context.Context, q *query, values placeholder.Values, l
 		return err
 	})
 	if err == nil || !p.Database.Answered(err) {
-		p.server.Heard(err)
+		p.server.RecordResult(err)
 	}
 	if err != nil {
 		return r, fmt.Errorf("%s: %w", q.key, withoutPassword(err, q, values))

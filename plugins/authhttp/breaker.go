@@ -11,8 +11,8 @@ import (
 // trialInterval is the time between two requests to a URL that does not respond.
 const trialInterval = time.Second
 
-// fuse is a circuit breaker: it fails requests immediately that would only wait for their timeout.
-type fuse struct {
+// breaker is a circuit breaker: it fails requests immediately that would only wait for their timeout.
+type breaker struct {
 	limit  int             // consecutive failures; 0: no limit
 	server *backend.Server // nil: no health check
 
@@ -22,8 +22,8 @@ type fuse struct {
 	next     time.Time // of the next trial request
 }
 
-// enter returns an error if the request must not be sent.
-func (f *fuse) enter() error {
+// allow returns an error if the request must not be sent.
+func (f *breaker) allow() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.limit == 0 || f.failures < f.limit {
@@ -37,8 +37,8 @@ func (f *fuse) enter() error {
 	return nil
 }
 
-// leave records the outcome of a request.
-func (f *fuse) leave(err error) {
+// record records the outcome of a request.
+func (f *breaker) record(err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.why = err; err == nil {
@@ -49,12 +49,12 @@ func (f *fuse) leave(err error) {
 		f.next = time.Now().Add(trialInterval)
 	}
 	if f.server != nil {
-		f.server.Doubt()
+		f.server.Recheck()
 	}
 }
 
-// blown returns the reason why requests are held back, or nil.
-func (f *fuse) blown() error {
+// openReason returns the reason why requests are held back, or nil.
+func (f *breaker) openReason() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.limit == 0 || f.failures < f.limit {

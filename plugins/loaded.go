@@ -8,17 +8,17 @@ import (
 	"strings"
 )
 
-// listed is what plugins.loaded says: which plugins are active as long as nobody has
+// loadedList is what plugins.loaded says: which plugins are active as long as nobody has
 // switched them.
-type listed struct {
+type loadedList struct {
 	given bool            // false: each plugin's default holds
 	names map[string]bool // without prefix
 	old   bool            // the list is one of 2.x, where modules are a plugin and the API is none
 }
 
-// readList reads the names of plugins.loaded. EMQ 2.0 had a plugin for each module.
-func readList(names []string, given bool) listed {
-	l := listed{given: given, names: make(map[string]bool)}
+// parseLoadedList reads the names of plugins.loaded. EMQ 2.0 had a plugin for each module.
+func parseLoadedList(names []string, given bool) loadedList {
+	l := loadedList{given: given, names: make(map[string]bool)}
 	for _, name := range names {
 		l.old = l.old || strings.HasPrefix(name, "emq_")
 		bare := BareName(name)
@@ -35,7 +35,7 @@ func readList(names []string, given bool) listed {
 
 // active reports whether a plugin is loaded that nobody has switched. The API stays in
 // any case, and modules, bridges and adopt are no plugin in 3.0, whose list does not name them.
-func (l listed) active(e *entry) bool {
+func (l loadedList) active(e *entry) bool {
 	switch {
 	case !l.given:
 		return e.Default
@@ -45,27 +45,27 @@ func (l listed) active(e *entry) bool {
 	return l.names[e.Name]
 }
 
-// wanted reports whether a plugin is to run.
-func (s *Set) wanted(e *entry, l listed) bool {
+// shouldRun reports whether a plugin is to run.
+func (s *Set) shouldRun(e *entry, l loadedList) bool {
 	if active, known := s.opt.States.Active(e.Name); known {
 		return active
 	}
 	return l.active(e)
 }
 
-// lacking finds what the list names and this build has not, and tells Options.Lacking.
+// updateMissing finds what the list names and this build has not, and tells Options.Lacking.
 // It has the turn.
-func (s *Set) lacking(l listed) {
-	was := s.lacks
-	s.lacks = nil
+func (s *Set) updateMissing(l loadedList) {
+	was := s.missing
+	s.missing = nil
 	for name := range l.names {
 		if active, known := s.opt.States.Active(name); s.entries[name] == nil && (active || !known) {
-			s.lacks = append(s.lacks, name)
+			s.missing = append(s.missing, name)
 		}
 	}
-	slices.Sort(s.lacks)
-	if s.opt.Lacking != nil && !slices.Equal(was, s.lacks) {
-		s.opt.Lacking(s.lacks)
+	slices.Sort(s.missing)
+	if s.opt.Lacking != nil && !slices.Equal(was, s.missing) {
+		s.opt.Lacking(s.missing)
 	}
 }
 
@@ -75,16 +75,16 @@ func Protects(name string) bool {
 	return strings.Contains(name, "auth") || strings.Contains(name, "acl") || name == "psk_file" || name == "sasl"
 }
 
-// strike takes a plugin that this build has not off the list for good; err is what else
+// unloadMissing takes a plugin that this build has not off the list for good; err is what else
 // is to be answered. It has the turn.
-func (s *Set) strike(ctx context.Context, name string, err error) error {
+func (s *Set) unloadMissing(ctx context.Context, name string, err error) error {
 	bare := BareName(name)
-	if !slices.Contains(s.lacks, bare) || !(errors.Is(err, ErrNotInstalled) || errors.Is(err, ErrUnknown)) {
+	if !slices.Contains(s.missing, bare) || !(errors.Is(err, ErrNotInstalled) || errors.Is(err, ErrUnknown)) {
 		return err
 	}
 	if err := s.opt.States.SetActive(ctx, bare, false); err != nil {
 		return named(bare, fmt.Errorf("record state: %w", err))
 	}
-	s.lacking(readList(s.opt.States.Config().LoadedPlugins()))
+	s.updateMissing(parseLoadedList(s.opt.States.Config().LoadedPlugins()))
 	return nil
 }

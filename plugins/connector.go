@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// Connecting is a Plugin that carries messages or events to other systems.
+// Connecting is a Plugin that has connectors, which send messages or events to other systems.
 type Connecting interface {
-	// Connectors describes them as they are on this node.
+	// Connectors returns the state of the plugin's connectors on this node.
 	Connectors() []Connector
-	// Steer does something with one of them. All nodes are told the same, so doing it twice is doing it once.
+	// Steer applies an action to the named connector. Every node receives the same action, so it must be idempotent.
 	Steer(ctx context.Context, name string, a Action) error
 }
 
@@ -24,54 +24,54 @@ const (
 // The states of a connector.
 const (
 	StateRunning    = "running"
-	StateConnecting = "connecting" // nothing has failed yet
-	StateAway       = "away"       // the other system is tried again and again
+	StateConnecting = "connecting" // no attempt has failed yet
+	StateAway       = "away"       // the remote system is unreachable and is being retried
 	StateStopped    = "stopped"
-	StateStandby    = "standby" // another node runs it
-	StateRemoved    = "removed" // it is not configured any more, and messages of it are left
+	StateStandby    = "standby" // another node runs the connector
+	StateRemoved    = "removed" // no longer configured, but messages are still queued
 )
 
-// Connector is a web hook or a bridge on one node. Counts are since the plugin was started.
+// Connector is the state of a web hook or a bridge on one node. The counters start at zero when the plugin starts.
 type Connector struct {
 	Kind, Name, State string
 	Address           string // without secrets
 
 	Queue, QueueBytes       int
-	Oldest                  time.Time // of what waits; zero: nothing does
+	Oldest                  time.Time // time of the oldest queued message; zero if the queue is empty
 	Sent, Received, Dropped int64
-	Late                    int64   // messages that went out by another node after newer ones
-	Out, In                 float64 // a second
+	Late                    int64   // messages that another node sent after newer ones
+	Out, In                 float64 // messages per second
 
-	Error   string // the last one, without secrets
+	Error   string // the latest error, without secrets
 	ErrorAt time.Time
 
-	Forwards      []string       // of a bridge: filters here
-	Subscriptions map[string]int // filters at its far end, with their QoS
+	Forwards      []string       // bridges only: the local topic filters that are forwarded
+	Subscriptions map[string]int // bridges only: the topic filters at the remote broker, with their QoS
 }
 
-// Action is what an operator does with a connector.
+// Action is an operator's command for a connector.
 type Action struct {
 	Verb  string
-	Topic string // a filter
+	Topic string // a topic filter
 	QoS   int
 }
 
 // The verbs of actions.
 const (
 	Start           = "start"
-	Stop            = "stop"  // sends nothing; the queue goes on taking
-	Purge           = "purge" // drops what waits
-	Reset           = "reset" // takes back all other actions: the configuration holds
+	Stop            = "stop"  // stops sending; messages are still queued
+	Purge           = "purge" // drops the queued messages
+	Reset           = "reset" // undoes all other actions, so that only the configuration applies
 	AddForward      = "add_forward"
 	DelForward      = "del_forward"
 	AddSubscription = "add_subscription"
 	DelSubscription = "del_subscription"
 )
 
-// ErrNoConnector says that no plugin that runs has a connector of that kind and name.
+// ErrNoConnector means that no running plugin has a connector of that kind and name.
 var ErrNoConnector = errors.New("no such connector")
 
-// Connectors describes those of all plugins that run.
+// Connectors returns the connectors of all running plugins.
 func (s *Set) Connectors() (all []Connector) {
 	for _, name := range s.order {
 		if p, ok := s.entries[name].running().(Connecting); ok {
@@ -81,7 +81,7 @@ func (s *Set) Connectors() (all []Connector) {
 	return all
 }
 
-// Steer does something with a connector. Errors: ErrNoConnector, that of the plugin.
+// Steer applies an action to a connector. It returns ErrNoConnector or the plugin's error.
 func (s *Set) Steer(ctx context.Context, kind, name string, a Action) error {
 	for _, plugin := range s.order {
 		p, ok := s.entries[plugin].running().(Connecting)

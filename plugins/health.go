@@ -11,51 +11,50 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 )
 
-// Health is a Plugin that needs others: a database, a service, the leader of the cluster.
-// It starts without them, tries again by itself, and says here what it lacks.
+// Health is a Plugin that depends on something external, such as a database, a service or the cluster leader. The
+// plugin starts without its dependencies, reconnects by itself, and reports its current problems through this
+// interface.
 type Health interface {
-	// Health tells what is away now, nothing when all is well. It is called about once a
-	// second, never twice at the same time, and must not block.
+	// Health returns the current problems, if any. It is called about once per second, never concurrently, and must not
+	// block.
 	Health() []Away
 }
 
-// Away is something that a plugin needs and has not.
+// Away is a problem with a dependency of a plugin.
 type Away struct {
-	// What is its name for people, the same as long as it is away: "MySQL server
-	// 10.0.0.1:3306".
+	// What names the dependency, such as "MySQL server 10.0.0.1:3306". It identifies the problem and is part of the
+	// alarm ID, so it must not change.
 	What string
-	// Missing is what has never been there: a table, a key of the configuration. It does not
-	// come back by itself.
+	// Missing marks a dependency that an operator has to provide, such as a table or a configuration key.
 	Missing bool
-	Since   time.Time // zero in an answer of Health: since it was first said
-	// Why is the latest error. Secrets in it are taken out before it is shown.
+	Since   time.Time // when the problem began; if zero, the time at which it was first reported
+	// Why is the latest error. Secrets are removed from it before it is shown.
 	Why error
 }
 
-// Title says in a few words what is the matter.
+// Title describes the problem in a few words.
 func (a Away) Title() string {
 	if a.Missing {
 		return a.What + " is missing"
 	}
-	return a.What + " is away"
+	return a.What + " is unreachable"
 }
 
-// healthInterval is the time between two questions how a plugin is. What is away for less may
-// go unnoticed.
+// healthInterval is the time between two calls of Health. A shorter outage may go unnoticed.
 const healthInterval = time.Second
 
-// healthWatch asks one plugin how it is.
+// healthWatch polls the health of one plugin.
 type healthWatch struct {
 	set    *Set
 	plugin string
 	ended  chan struct{}
 
 	mu      sync.Mutex
-	away    []Away // under mu
-	stopped bool   // under mu: nothing is noted any more
+	away    []Away // the problems at the last poll; guarded by mu
+	stopped bool   // guarded by mu
 }
 
-// healthWatch asks h until stop is called. A plugin that blocks delays nobody else.
+// watchHealth polls h until stop is called. Each plugin has its own goroutine, so one that blocks delays no other.
 func (s *Set) watchHealth(e *entry, h Health) *healthWatch {
 	w := &healthWatch{set: s, plugin: e.Name, ended: make(chan struct{})}
 	go func() {
@@ -73,7 +72,7 @@ func (s *Set) watchHealth(e *entry, h Health) *healthWatch {
 	return w
 }
 
-// update raises an alarm for what is away, and clears those of what is back.
+// update raises an alarm for each new problem and clears the alarms of those that have ended.
 func (w *healthWatch) update(reported []Away, now time.Time) {
 	away := slices.Clone(reported)
 	for i := range away {
@@ -115,7 +114,7 @@ func (w *healthWatch) alarmID(a Away) string {
 	return "plugin_away." + w.plugin + "." + strings.ReplaceAll(a.What, " ", "_")
 }
 
-// list is what was away when the plugin was asked last.
+// list returns the problems of the last poll. w may be nil.
 func (w *healthWatch) list() []Away {
 	if w == nil {
 		return nil
@@ -125,7 +124,7 @@ func (w *healthWatch) list() []Away {
 	return slices.Clone(w.away)
 }
 
-// stop ends the questions and clears the alarms.
+// stop ends the polling and clears the alarms. w may be nil.
 func (w *healthWatch) stop() {
 	if w == nil {
 		return
@@ -139,7 +138,7 @@ func (w *healthWatch) stop() {
 	w.away, w.stopped = nil, true
 }
 
-// raiseAlarm raises an alarm that Say has a line about.
+// raiseAlarm raises an alarm that the caller has already logged.
 func (s *Set) raiseAlarm(a engine.Alarm) {
 	a.Logged = true
 	if s.opt.Engine != nil {
@@ -153,13 +152,13 @@ func (s *Set) clearAlarm(id string) {
 	}
 }
 
-// maxReason is the most bytes of a reason that are shown.
+// maxReason is the maximum length of a displayed error, in bytes.
 const maxReason = 300
 
-// sanitize is an error as it may be shown: one short line without secrets.
+// sanitize returns an error that is safe to display: one short line without secrets.
 func (s *Set) sanitize(err error) error {
 	if err == nil {
-		return errors.New("no reason is known")
+		return errors.New("unknown cause")
 	}
 	text := strings.Join(strings.FieldsFunc(s.opt.States.Config().Hide(err.Error()), func(r rune) bool { return r == ' ' || unicode.IsControl(r) }), " ")
 	if len(text) > maxReason {

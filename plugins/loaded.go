@@ -8,15 +8,16 @@ import (
 	"strings"
 )
 
-// loadedList is what plugins.loaded says: which plugins are active as long as nobody has
-// switched them.
+// loadedList is the parsed value of plugins.loaded. It determines which plugins are active until an operator loads or
+// unloads them.
 type loadedList struct {
-	given bool            // false: each plugin's default holds
+	given bool            // false if the key is not set, so that each plugin's default applies
 	names map[string]bool // without prefix
-	old   bool            // the list is one of 2.x, where modules are a plugin and the API is none
+	old   bool            // the list is from EMQ 2.x, where the modules are a plugin and the API is not
 }
 
-// parseLoadedList reads the names of plugins.loaded. EMQ 2.0 had a plugin for each module.
+// parseLoadedList reads the names in plugins.loaded. It maps the separate module plugins of EMQ 2.0 to their
+// successors.
 func parseLoadedList(names []string, given bool) loadedList {
 	l := loadedList{given: given, names: make(map[string]bool)}
 	for _, name := range names {
@@ -33,8 +34,8 @@ func parseLoadedList(names []string, given bool) loadedList {
 	return l
 }
 
-// active reports whether a plugin is loaded that nobody has switched. The API stays in
-// any case, and modules, bridges and adopt are no plugin in 3.0, whose list does not name them.
+// active reports whether the list makes a plugin active. The API, bridges and adopt are active whatever the list says,
+// and so are the modules unless the list is from EMQ 2.x. EMQ has these in the broker itself, so its lists omit them.
 func (l loadedList) active(e *entry) bool {
 	switch {
 	case !l.given:
@@ -45,7 +46,7 @@ func (l loadedList) active(e *entry) bool {
 	return l.names[e.Name]
 }
 
-// shouldRun reports whether a plugin is to run.
+// shouldRun reports whether a plugin should run. Its recorded state takes precedence over the list.
 func (s *Set) shouldRun(e *entry, l loadedList) bool {
 	if active, known := s.opt.States.Active(e.Name); known {
 		return active
@@ -53,8 +54,8 @@ func (s *Set) shouldRun(e *entry, l loadedList) bool {
 	return l.active(e)
 }
 
-// updateMissing finds what the list names and this build has not, and tells Options.Lacking.
-// It has the turn.
+// updateMissing finds the listed plugins that this build lacks, and reports a change to Options.Lacking. The lifecycle
+// lock is held.
 func (s *Set) updateMissing(l loadedList) {
 	was := s.missing
 	s.missing = nil
@@ -69,21 +70,21 @@ func (s *Set) updateMissing(l loadedList) {
 	}
 }
 
-// Protects reports whether a plugin by its name decides who may come in and what they
-// may do: the name of one that others made says so too.
+// Protects reports whether a plugin authenticates or authorizes clients. It judges by the name, so it also works for
+// third-party plugins that this build lacks.
 func Protects(name string) bool {
 	return strings.Contains(name, "auth") || strings.Contains(name, "acl") || name == "psk_file" || name == "sasl"
 }
 
-// unloadMissing takes a plugin that this build has not off the list for good; err is what else
-// is to be answered. It has the turn.
+// unloadMissing records as inactive a plugin that plugins.loaded names and this build lacks. For any other plugin it
+// returns err, the error of the lookup. The lifecycle lock is held.
 func (s *Set) unloadMissing(ctx context.Context, name string, err error) error {
 	bare := BareName(name)
 	if !slices.Contains(s.missing, bare) || !(errors.Is(err, ErrNotInstalled) || errors.Is(err, ErrUnknown)) {
 		return err
 	}
 	if err := s.opt.States.SetActive(ctx, bare, false); err != nil {
-		return named(bare, fmt.Errorf("record state: %w", err))
+		return named(bare, fmt.Errorf("record the plugin's state: %w", err))
 	}
 	s.updateMissing(parseLoadedList(s.opt.States.Config().LoadedPlugins()))
 	return nil

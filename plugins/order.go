@@ -10,21 +10,21 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 )
 
-// orderKey is the configuration key with the order in which plugins are asked.
+// orderKey is the configuration key that sets the order of the authentication chain.
 const orderKey = "auth.order"
 
-// orderState is in which order the engine asks the plugins. Its lock is held while the engine
-// is told, so that the latest holds.
+// orderState holds the configuration from which the order of the authentication chain is computed. Its lock is held
+// while the order is passed to the engine, so that an older order cannot overwrite a newer one.
 type orderState struct {
 	mu  sync.Mutex
-	cfg *config.Config // under mu
+	cfg *config.Config // guarded by mu
 }
 
-// Arrange tells the engine in which order plugins are asked about a client, after Loads
-// has changed.
+// Arrange recomputes the order of the authentication chain and passes it to the engine. Call it after the result of
+// [States.Loads] has changed.
 func (s *Set) Arrange() { s.applyAuthOrder(nil) }
 
-// applyAuthOrder is Arrange with another configuration from now on, unless it is nil.
+// applyAuthOrder passes the current order to the engine. If cfg is not nil, it replaces the previous configuration.
 func (s *Set) applyAuthOrder(cfg *config.Config) {
 	if s.opt.Engine == nil {
 		return
@@ -41,8 +41,11 @@ func (s *Set) applyAuthOrder(cfg *config.Config) {
 	}
 }
 
-// authOrder gives the names of all plugins, first asked first. Names of auth.order that
-// are no plugins may be authenticators of the program around the node.
+// authOrder returns the names of all plugins in the order in which they are consulted about a client: first those in
+// auth.order, then those that an operator has loaded, then those in plugins.loaded, then the rest. Within each of the
+// last three groups, the latest comes first.
+//
+// Unknown names in auth.order are kept, because a program that embeds the node may register authenticators under them.
 func (s *Set) authOrder(cfg *config.Config) []string {
 	var order []string
 	add := func(names ...string) {
@@ -73,26 +76,27 @@ func configuredOrder(cfg *config.Config) []string {
 	return cfg.List(orderKey)
 }
 
-// warnUnknownNames tells the operator once about names in a new auth.order that mean nobody.
+// warnUnknownNames logs the names in auth.order that match no plugin or authenticator. It does so only when the key
+// changes.
 func (s *Set) warnUnknownNames(from, to *config.Config) {
 	names := configuredOrder(to)
 	if slices.Equal(names, configuredOrder(from)) {
 		return
 	}
 	for _, name := range names {
-		if meant := s.resolveName(name); s.entries[meant] == nil && !slices.Contains(s.opt.Engine.AuthOrder(), meant) {
-			s.opt.Logger.Warn("auth.order names a plugin that does not exist here", "plugin", name)
+		if plugin := s.resolveName(name); s.entries[plugin] == nil && !slices.Contains(s.opt.Engine.AuthOrder(), plugin) {
+			s.opt.Logger.Warn("auth.order names an unknown plugin", "plugin", name)
 		}
 	}
 }
 
-// authAliases are names that people give to plugins after what they ask.
+// authAliases maps common names of backends to the names of their plugins, without the prefix auth_.
 var authAliases = map[string]string{
 	"postgres": "pgsql", "postgresql": "pgsql", "mongodb": "mongo", "user": "username", "client": "clientid", "client_id": "clientid",
 }
 
-// resolveName is the plugin for authentication that a name in auth.order means: emqx_auth_mysql,
-// emqx-auth-mysql, auth_mysql and mysql are one. A name that means none stays as it is.
+// resolveName returns the plugin that a name in auth.order refers to. For example, emqx_auth_mysql, emqx-auth-mysql and
+// mysql all give auth_mysql. An unknown name is returned unchanged.
 func (s *Set) resolveName(name string) string {
 	bare := BareName(strings.ReplaceAll(strings.ToLower(name), "-", "_"))
 	short := strings.TrimPrefix(bare, "auth_")
@@ -107,16 +111,16 @@ func (s *Set) resolveName(name string) string {
 	return name
 }
 
-// putFirst has a plugin that is about to be loaded asked before all others, unless it has
-// its place because another node runs it. It is done before the start: a plugin that does
-// not start after all runs nowhere, and its place is nobody's concern.
+// putFirst moves an authentication plugin that is about to be loaded to the front of the chain. A plugin that another
+// node already runs keeps its position. The position is recorded before the start; if the start fails, it has no
+// effect, because the plugin runs nowhere.
 func (s *Set) putFirst(ctx context.Context, e *entry) error {
 	if !Protects(e.Name) {
 		return nil
 	}
 	activeByDefault := parseLoadedList(s.opt.States.Config().LoadedPlugins()).active(e)
 	if err := s.opt.States.PutFirst(ctx, e.Name, activeByDefault); err != nil {
-		return fmt.Errorf("record its place: %w", err)
+		return fmt.Errorf("record the position in the authentication chain: %w", err)
 	}
 	s.Arrange()
 	return nil

@@ -1,14 +1,13 @@
-// Package plugins keeps the loadable parts of a node: what there is, what is
-// active, how each is configured, and the order in which they start and stop.
+// Package plugins manages the plugins of a node: which exist, which are active, how each is configured, and the order
+// in which they start and stop.
 //
-// A plugin is compiled in. Loading one starts the real thing on this node and
-// unloading it stops that again; both are recorded before they are answered, so
-// that the set comes back as it was after a restart. The names of the documents
-// carry a prefix for each product (emq_retainer, emqx_retainer); inside there is
-// one plugin "retainer" with one state, and a request may use either prefix.
+// Plugins are compiled in. Loading a plugin starts it on this node, and unloading stops it. Both are recorded before
+// the request is answered, so the same plugins run after a restart.
 //
-// The plugins themselves are sub-packages, one for each. They know this package,
-// the engine and the store, and not each other.
+// The EMQ APIs prefix plugin names with emq_ (v2) or emqx_ (v3). Both emq_retainer and emqx_retainer refer to the
+// single plugin "retainer", and a request may use either prefix.
+//
+// Each plugin is a subpackage. Plugins import this package, the engine and the metadata store, but not each other.
 package plugins
 
 import (
@@ -25,38 +24,33 @@ import (
 
 // Errors of Set. They are wrapped with the name of the plugin.
 var (
-	// ErrUnknown says that no document has a plugin of that name.
+	// ErrUnknown means that neither this build nor EMQ has a plugin of that name.
 	ErrUnknown = errors.New("unknown plugin")
-	// ErrNotInstalled says that a document has the plugin and this build does not.
+	// ErrNotInstalled means that EMQ has the plugin and this build does not.
 	ErrNotInstalled = errors.New("plugin is not installed")
-	// ErrAlreadyStarted answers a load of an active plugin.
+	// ErrAlreadyStarted is returned when an active plugin is loaded.
 	ErrAlreadyStarted = errors.New("plugin is already started")
-	// ErrNotStarted answers an unload of a plugin that is not active.
+	// ErrNotStarted is returned when an operation needs an active plugin.
 	ErrNotStarted = errors.New("plugin is not started")
-	// ErrInUse answers an unload that would cut off the caller, or the last
-	// listener of the API.
+	// ErrInUse is returned when unloading would disconnect the caller or close the last API listener.
 	ErrInUse = errors.New("plugin is in use")
-	// ErrBadConfig says that a configuration was refused; nothing has changed.
+	// ErrBadConfig means that a configuration was rejected. Nothing has changed.
 	ErrBadConfig = errors.New("bad plugin configuration")
 )
 
-// Plugin is the running form of one plugin. Start and Stop are called in turn,
-// never at the same time; a stopped plugin is dropped and a new one made for the
-// next start.
+// Plugin is a running instance of a plugin. Start and Stop are never called concurrently. An instance is used once:
+// each start creates a new one.
 type Plugin interface {
-	// Start begins the work of the plugin and returns when it is in effect. On an
-	// error everything it had begun is undone. It waits for no server: one that is away
-	// is no error, see [Health].
+	// Start returns when the plugin is in effect. If it fails, it undoes everything it has done. It does not wait for
+	// external servers, and an unreachable server is not an error; see [Health].
 	Start(ctx context.Context, env Env) error
-	// Stop ends it, waits for its goroutines, and takes back every hook. ctx bounds
-	// the waiting.
+	// Stop removes the plugin's hooks and waits for its goroutines until ctx ends.
 	Stop(ctx context.Context) error
 }
 
-// Configurer is a Plugin that takes a new configuration while it runs. One that
-// is no Configurer is stopped and started again.
+// Configurer is a Plugin that can apply a new configuration while it runs. Other plugins are restarted.
 type Configurer interface {
-	// Configure applies all of cfg or refuses all of it.
+	// Configure applies all of cfg, or returns an error and changes nothing.
 	Configure(ctx context.Context, cfg *config.Config) error
 }
 
@@ -66,40 +60,38 @@ type Guard interface {
 	MayStop(ctx context.Context) error
 }
 
-// Strict is a Plugin for authentication that may leave nobody to others: whom it does not know is
-// refused, whatever mqtt.allow_anonymous says.
+// Strict is an authentication Plugin that may reject every client it does not know, whatever mqtt.allow_anonymous says.
 type Strict interface {
 	Strict() bool
 }
 
-// Env is what a plugin may use. Everything in it outlives the plugin.
+// Env holds what a plugin may use. All of it outlives the plugin.
 type Env struct {
 	Node   string // name of this node, such as emqx@127.0.0.1
 	Engine *engine.Engine
 	Store  *raftstore.Store
-	Config *config.Config // of the whole node; a plugin reads its own keys
+	Config *config.Config // the configuration of the whole node; a plugin reads its own keys
 	Logger *slog.Logger
-	// Sockets opens listening addresses. They are closed when the plugin has stopped.
+	// Sockets opens listeners. They are closed after the plugin has stopped.
 	Sockets Sockets
 }
 
-// Listing is how one of the two documented products shows a plugin. One without
-// Version means that its document does not list it.
+// Listing is how one version of the EMQ API shows a plugin. If Version is empty, that API does not list the plugin.
 type Listing struct {
 	Version     string
 	Description string
 }
 
-// Listed reports whether the document has the plugin.
+// Listed reports whether the API lists the plugin.
 func (l Listing) Listed() bool { return l.Version != "" }
 
-// Descriptor is one plugin that this build has.
+// Descriptor describes a plugin of this build.
 type Descriptor struct {
 	Name    string       // without prefix: "auth_clientid"
 	V2      Listing      // as EMQ 2.3 shows it
 	V3      Listing      // as EMQ X 3.0 shows it
-	Default bool         // active on a node that has no state for it
-	Keys    []config.Key // the plugin's part of the table
+	Default bool         // active unless it was unloaded or plugins.loaded omits it
+	Keys    []config.Key // the plugin's configuration keys
 	New     func() Plugin
 }
 
@@ -108,15 +100,14 @@ type Status struct {
 	Name   string // without prefix
 	V2, V3 Listing
 	Active bool
-	// AuthOrder is its place among those that are asked about a client: 1 is asked first.
-	// 0 is a plugin that is not asked.
+	// AuthOrder is the plugin's position in the authentication chain, starting at 1. It is 0 for a plugin outside the
+	// chain.
 	AuthOrder int
-	Health    bool   // it is a Health that runs
-	Away      []Away // what it lacks
+	Health    bool   // the plugin is running and implements Health
+	Away      []Away // its current problems
 }
 
-// documented holds the plugins of both documents, so that a name without a
-// plugin behind it can be told from a name nobody has heard of.
+// documented holds the plugins that EMQ 2.3 or 3.0 documents. It distinguishes ErrNotInstalled from ErrUnknown.
 var documented = map[string]bool{
 	"auth_clientid": true, "auth_http": true, "auth_jwt": true, "auth_ldap": true,
 	"auth_mongo": true, "auth_mysql": true, "auth_pgsql": true, "auth_redis": true,
@@ -126,8 +117,7 @@ var documented = map[string]bool{
 	"sn": true, "statsd": true, "stomp": true, "web_hook": true,
 }
 
-// BareName takes the prefix emq_ or emqx_ off a plugin name; a name without
-// prefix stays as it is.
+// BareName returns a plugin name without the prefix emq_ or emqx_.
 func BareName(name string) string {
 	for _, prefix := range []string{"emqx_", "emq_"} {
 		if rest, ok := strings.CutPrefix(name, prefix); ok {
@@ -139,9 +129,8 @@ func BareName(name string) string {
 
 type callerKey struct{}
 
-// WithCaller marks ctx as belonging to a request that came in through a plugin's
-// listener ("management" or "dashboard"), so that this plugin can refuse to be
-// switched off by it.
+// WithCaller marks ctx as a request that arrived through the listener of the named plugin ("management" or
+// "dashboard"). That plugin can then refuse to be unloaded by the request.
 func WithCaller(ctx context.Context, name string) context.Context {
 	return context.WithValue(ctx, callerKey{}, name)
 }
@@ -152,5 +141,5 @@ func Caller(ctx context.Context) string {
 	return name
 }
 
-// named wraps one of the errors above with the plugin it is about.
+// named prefixes an error with the name of the plugin.
 func named(name string, err error) error { return fmt.Errorf("plugin %s: %w", name, err) }

@@ -2,15 +2,15 @@ package plugins
 
 import "github.com/lacewing-mqtt/lacewing/engine"
 
-// MayPublish asks the access rules whether the publisher of a message, which a plugin
-// sends on to another topic, may publish there. What comes from inside may; of a client
-// that has gone (the message is its will) only the names are known.
+// MayPublish reports whether the access rules allow the publisher of m to publish to another topic. Plugins call it
+// before they redirect a message. Messages from the broker itself are always allowed. If the publisher has
+// disconnected, as with a will, only its client ID and username are checked.
 func MayPublish(e *engine.Engine, m *engine.Message, to string) bool {
 	if m.Inside {
 		return true
 	}
 	c, connected := e.Client(m.From)
-	if !connected || c.Username != m.Username { // or another user has taken its client ID over
+	if !connected || c.Username != m.Username { // another user may have taken over the client ID
 		c = engine.ClientInfo{ClientID: m.From, Username: m.Username, HasUsername: m.HasUsername}
 	}
 	return e.Authorized(&c, engine.ActionPublish, to)

@@ -15,80 +15,75 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// Options are what a Set is made from.
+// Options configures a Set.
 type Options struct {
 	Node   string
 	Engine *engine.Engine
 	Store  *raftstore.Store
 	Logger *slog.Logger
-	// Say takes the lines about what plugins lack, which an operator needs at any level;
-	// nil is Logger.
+	// Say logs the plugins' health problems, which an operator must see at any log level. If it is nil, Logger is used.
 	Say    *slog.Logger
 	States States
-	// Lacking is told which plugins plugins.loaded names and this build has not, without
-	// prefix, ascending; and again when somebody has taken one off the list by Unload.
-	// It must not call the Set. nil is told nothing.
+	// Lacking receives the sorted, unprefixed names of the plugins that plugins.loaded names and this build lacks. It
+	// is called whenever that list changes, and must not call the Set. It may be nil.
 	Lacking func(names []string)
-	// Sockets makes the room for the addresses of a plugin; nil: there are none.
+	// Sockets returns the listener factory for a plugin. If it is nil, plugins cannot listen.
 	Sockets func(plugin string) Sockets
 }
 
-// States is the lasting memory of a Set: which plugins are active on this node
-// and how they are configured. Writes return when they would survive a crash.
+// States persists which plugins are active on this node and how they are configured. A write is durable when it
+// returns.
 type States interface {
-	// Active returns the recorded state of a plugin; known is false for one that
-	// was never switched.
+	// Active returns the recorded state of a plugin. known is false if the plugin was never loaded or unloaded.
 	Active(name string) (active, known bool)
 	SetActive(ctx context.Context, name string, active bool) error
 
-	// Store keeps the configuration of a plugin: canonical keys with their text.
+	// Store persists the configuration of a plugin, as a map from canonical keys to values.
 	Store(ctx context.Context, name string, set map[string]string) error
 
-	// Loads returns the plugins of the cluster that somebody has loaded, the latest load
-	// first.
+	// Loads returns the plugins that operators have loaded anywhere in the cluster, the latest first.
 	Loads() []string
-	// PutFirst brings a plugin to the front of Loads, unless it is active on another node.
-	// unswitched says what it is on nodes where nobody has switched it.
+	// PutFirst moves a plugin to the front of Loads, unless it is active on another node. activeByDefault is its state
+	// on nodes that have no recorded state for it.
 	PutFirst(ctx context.Context, name string, activeByDefault bool) error
 
-	// Config is the present configuration of the node, stored ones included.
+	// Config returns the node's current configuration, including stored values.
 	Config() *config.Config
-	// Preview is the configuration as it would be with set stored for a plugin.
+	// Preview returns the configuration that would result from storing set for a plugin.
 	Preview(name string, set map[string]string) (*config.Config, error)
 }
 
-// Set holds the plugins of one node. Its methods may be called from any goroutine.
-// Starts and stops are done one at a time, and wait for each other as long as their
-// context lasts; List, Running and Config wait for nobody.
+// Set holds the plugins of one node. It is safe for concurrent use. Operations that start or stop plugins run one at a
+// time, and each waits for the others until its context ends. List, Running and Config never wait.
 type Set struct {
 	opt     Options
-	order   []string // as given to NewSet: the order of starting
+	order   []string // the start order, as given to NewSet
 	entries map[string]*entry
 
-	lifecycle chan struct{} // holds one: who has put it there starts and stops
+	lifecycle chan struct{} // a lock that can be awaited with a context; serializes starts and stops
 	closed    atomic.Bool
-	missing   []string // with the turn: what Lacking was told last
+	missing   []string // the names last passed to Options.Lacking; guarded by lifecycle
 
 	chain orderState
 }
 
 type entry struct {
 	Descriptor
-	now atomic.Pointer[state] // changed with the turn; nil: not active
+	now atomic.Pointer[state] // nil if the plugin is inactive; written under Set.lifecycle
 
-	standIn *standIn // with the turn; nil: there is none
+	standIn *standIn // nil unless the plugin is restarting or has failed; guarded by Set.lifecycle
 	failed  atomic.Pointer[Away]
-	sockets Sockets // with the turn: addresses of the instance that was started last
+	sockets Sockets // the listeners of the latest instance; guarded by Set.lifecycle
 }
 
-// state is a plugin that is active.
+// state describes an active plugin.
 type state struct {
 	plugin Plugin         // nil while it is being restarted
-	config *config.Config // that it runs with
-	health *healthWatch   // nil: it is no Health
+	config *config.Config // the configuration that it runs with
+	health *healthWatch   // nil unless the plugin implements Health
 }
 
-// running returns the plugin, nil if it does not run.
+// running returns the plugin's instance, or nil if it is not running.
 func (e *entry) running() Plugin {
 	if now := e.now.Load(); now != nil {
 		return now.plugin
@@ -96,8 +91,7 @@ func (e *entry) running() Plugin {
 	return nil
 }
 
-// NewSet makes a Set of the given plugins; none is started. It panics on two
-// descriptors of one name and on a name that nobody could load.
+// NewSet returns a Set of the given plugins without starting them. It panics if a name is empty, repeated or prefixed.
 func NewSet(opt Options, descriptors ...Descriptor) *Set {
 	if opt.Say == nil {
 		opt.Say = opt.Logger
@@ -113,7 +107,7 @@ func NewSet(opt Options, descriptors ...Descriptor) *Set {
 	return s
 }
 
-// lock waits until no other plugin is being started or stopped.
+// lock waits until no other plugin is being started or stopped, or until ctx ends.
 func (s *Set) lock(ctx context.Context) error {
 	select {
 	case s.lifecycle <- struct{}{}:
@@ -130,10 +124,9 @@ func (s *Set) lock(ctx context.Context) error {
 
 func (s *Set) unlock() { <-s.lifecycle }
 
-// Start starts every plugin that the stored state, or without one plugins.loaded, or
-// without that its default, says is active. The first failure is returned, after what
-// had been started is stopped again: a broker without its authentication would be an
-// open one.
+// Start starts the active plugins. Whether a plugin is active depends on its recorded state, then on plugins.loaded,
+// then on its default. If one fails, Start stops the others and returns the error, because a broker that runs without
+// its authentication plugin would be open to everyone.
 func (s *Set) Start(ctx context.Context) error {
 	if err := s.lock(ctx); err != nil {
 		return err
@@ -154,9 +147,9 @@ func (s *Set) Start(ctx context.Context) error {
 	return nil
 }
 
-// Sync brings the plugins to the recorded states, after those were changed by others:
-// a restored backup, another node; and starts those that have failed to. A plugin that
-// guards itself stays. Every plugin is tried.
+// Sync starts and stops plugins to match the recorded states, which a restored backup or another node may have changed.
+// It also retries plugins that failed to start. A [Guard] that refuses to stop keeps running. An error for one plugin
+// does not skip the others.
 func (s *Set) Sync(ctx context.Context) error {
 	if err := s.lock(ctx); err != nil {
 		return err
@@ -188,8 +181,7 @@ func (s *Set) Sync(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// Close stops the running plugins, last started first, without changing their
-// recorded state.
+// Close stops the running plugins in reverse start order, without changing their recorded state.
 func (s *Set) Close(ctx context.Context) error {
 	s.closed.Store(true)
 	if err := s.lock(ctx); err != nil {
@@ -209,7 +201,7 @@ func (s *Set) stopAll(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// List returns every plugin of this build, ascending by name.
+// List returns every plugin of this build, sorted by name.
 func (s *Set) List() []Status {
 	var asked []string
 	if s.opt.Engine != nil {
@@ -232,8 +224,7 @@ func (s *Set) List() []Status {
 	return rows
 }
 
-// Running returns the running plugin of that name, for calls that a plugin offers
-// beyond this package.
+// Running returns the running instance of a plugin, so that the caller can use its own methods.
 func (s *Set) Running(name string) (Plugin, bool) {
 	if e := s.entries[BareName(name)]; e != nil {
 		p := e.running()
@@ -242,7 +233,7 @@ func (s *Set) Running(name string) (Plugin, bool) {
 	return nil, false
 }
 
-// Strict reports whether a plugin that runs refuses every client that it does not know.
+// Strict reports whether any running plugin rejects every client that it does not know.
 func (s *Set) Strict() bool {
 	for _, e := range s.entries {
 		if p, ok := e.running().(Strict); ok && p.Strict() {
@@ -252,9 +243,8 @@ func (s *Set) Strict() bool {
 	return false
 }
 
-// Load starts a plugin and records that it is active. Errors: ErrUnknown,
-// ErrNotInstalled, ErrAlreadyStarted, that of the plugin, that of the store; after
-// each of them the plugin is as it was.
+// Load starts a plugin and records it as active. It returns ErrUnknown, ErrNotInstalled, ErrAlreadyStarted, or an error
+// of the plugin or the store. After an error, the plugin's state is unchanged.
 func (s *Set) Load(ctx context.Context, name string) error {
 	if err := s.lock(ctx); err != nil {
 		return err
@@ -274,15 +264,15 @@ func (s *Set) Load(ctx context.Context, name string) error {
 		return err
 	}
 	if err := s.opt.States.SetActive(ctx, e.Name, true); err != nil {
-		return named(e.Name, errors.Join(fmt.Errorf("record state: %w", err), s.stop(ctx, e)))
+		return named(e.Name, errors.Join(fmt.Errorf("record the plugin's state: %w", err), s.stop(ctx, e)))
 	}
 	return nil
 }
 
-// Unload records that a plugin is not active and stops it. Errors: ErrUnknown,
-// ErrNotInstalled, ErrNotStarted, ErrInUse, that of the store. A plugin that fails
-// to stop cleanly is dropped all the same, and its error returned. A plugin that
-// plugins.loaded names and this build has not is taken off that list.
+// Unload records a plugin as inactive and stops it. It returns ErrUnknown, ErrNotInstalled, ErrNotStarted, ErrInUse, or
+// an error of the store. If the plugin does not stop cleanly, it is unloaded anyway and its error is returned.
+//
+// A plugin that plugins.loaded names and this build lacks can be unloaded too, which overrides its entry in that list.
 func (s *Set) Unload(ctx context.Context, name string) error {
 	if err := s.lock(ctx); err != nil {
 		return err
@@ -298,13 +288,12 @@ func (s *Set) Unload(ctx context.Context, name string) error {
 		}
 	}
 	if err := s.opt.States.SetActive(ctx, e.Name, false); err != nil {
-		return named(e.Name, fmt.Errorf("record state: %w", err))
+		return named(e.Name, fmt.Errorf("record the plugin's state: %w", err))
 	}
 	return s.stop(ctx, e)
 }
 
-// findActive is find for a plugin that runs, or is to and failed; ErrNotStarted for
-// any other.
+// findActive is like find, but returns ErrNotStarted unless the plugin is running or has failed to start.
 func (s *Set) findActive(name string) (*entry, error) {
 	e, err := s.find(name)
 	if err == nil && e.running() == nil && e.failed.Load() == nil {
@@ -313,8 +302,7 @@ func (s *Set) findActive(name string) (*entry, error) {
 	return e, err
 }
 
-// Reload stops an active plugin and starts it again with its configuration read
-// anew.
+// Reload restarts an active plugin with the node's current configuration.
 func (s *Set) Reload(ctx context.Context, name string) error {
 	if err := s.lock(ctx); err != nil {
 		return err
@@ -328,8 +316,7 @@ func (s *Set) Reload(ctx context.Context, name string) error {
 	return s.restart(ctx, e, cfg, cfg)
 }
 
-// Config returns the configuration of a plugin: first the keys that have a value,
-// then those that only the table knows. Secrets are stars.
+// Config returns the keys of a plugin: first those that have a value, then the others. Secrets are masked.
 func (s *Set) Config(name string) ([]config.PluginRow, error) {
 	e, err := s.find(name)
 	if err != nil {
@@ -338,11 +325,11 @@ func (s *Set) Config(name string) ([]config.PluginRow, error) {
 	return s.opt.States.Config().PluginRows(e.Name), nil
 }
 
-// SetConfig replaces the whole configuration of a plugin. The set takes the place
-// of what file, environment and flags say; a key left out has its default. An
-// active plugin has taken the new values when SetConfig returns; when it refuses
-// them it goes on with the old ones and nothing is stored. Errors: ErrUnknown,
-// ErrNotInstalled, ErrBadConfig, that of the store.
+// SetConfig replaces the whole configuration of a plugin. set overrides the file, the environment and the flags, and a
+// key that it omits has its default. An active plugin uses the new values when SetConfig returns. If the plugin rejects
+// them, it keeps the old ones and nothing is stored.
+//
+// SetConfig returns ErrUnknown, ErrNotInstalled, ErrBadConfig, or an error of the store.
 func (s *Set) SetConfig(ctx context.Context, name string, set map[string]string) error {
 	if err := s.lock(ctx); err != nil {
 		return err
@@ -355,7 +342,7 @@ func (s *Set) SetConfig(ctx context.Context, name string, set map[string]string)
 	return s.setConfig(ctx, e, set)
 }
 
-// setConfig is SetConfig, with the turn.
+// setConfig implements SetConfig. The lifecycle lock is held.
 func (s *Set) setConfig(ctx context.Context, e *entry, set map[string]string) error {
 	before := s.opt.States.Config()
 	set, err := before.CheckPlugin(e.Name, set)
@@ -373,7 +360,7 @@ func (s *Set) setConfig(ctx context.Context, e *entry, set map[string]string) er
 		}
 	}
 	if err := s.opt.States.Store(ctx, e.Name, set); err != nil {
-		err = fmt.Errorf("store configuration: %w", err)
+		err = fmt.Errorf("store the configuration: %w", err)
 		if active {
 			err = errors.Join(err, s.apply(ctx, e, after, before))
 		}
@@ -382,13 +369,12 @@ func (s *Set) setConfig(ctx context.Context, e *entry, set map[string]string) er
 	return nil
 }
 
-// Refresh brings the active plugins to a configuration: those that run with other
-// values of their keys. Every plugin is tried; one that refuses goes on with its
-// old values.
+// Refresh applies a configuration to the active plugins whose keys it changes. A plugin that rejects it keeps its old
+// values, and the other plugins are still updated.
 type Refresh func(ctx context.Context, to *config.Config) error
 
-// Reconfigure calls change while no plugin is loaded, unloaded or configured, so that
-// none misses what change makes of [States.Config]. Its Refresh is valid until it returns.
+// Reconfigure calls change while no plugin can be loaded, unloaded or configured, so that no plugin misses an update
+// that change makes to [States.Config]. The Refresh is valid until change returns.
 func (s *Set) Reconfigure(ctx context.Context, change func(Refresh) error) error {
 	if err := s.lock(ctx); err != nil {
 		return err
@@ -400,7 +386,7 @@ func (s *Set) Reconfigure(ctx context.Context, change func(Refresh) error) error
 func (s *Set) refresh(ctx context.Context, to *config.Config) error {
 	s.applyAuthOrder(to)
 	var errs []error
-	seen := make(map[*config.Config]map[string]bool) // plugins run with few different ones
+	seen := make(map[*config.Config]map[string]bool) // caches the comparison, since most plugins share one configuration
 	for _, name := range s.order {
 		e := s.entries[name]
 		now := e.now.Load()
@@ -433,7 +419,7 @@ func changedPlugins(from, to *config.Config) map[string]bool {
 	return plugins
 }
 
-// find returns the entry of a name with or without prefix.
+// find returns the entry of a plugin. The name may have a prefix.
 func (s *Set) find(name string) (*entry, error) {
 	bare := BareName(name)
 	if e := s.entries[bare]; e != nil {
@@ -448,7 +434,7 @@ func (s *Set) find(name string) (*entry, error) {
 	return nil, named(bare, ErrUnknown)
 }
 
-// start makes and starts a new instance. It has the turn, as all below.
+// start creates and starts a new instance. Like the methods below, it needs the lifecycle lock.
 func (s *Set) start(ctx context.Context, e *entry, cfg *config.Config) error {
 	p := e.New()
 	e.sockets = s.sockets(e.Name)
@@ -473,7 +459,7 @@ func (s *Set) start(ctx context.Context, e *entry, cfg *config.Config) error {
 	return nil
 }
 
-// stop stops the instance that runs, if any, and ends the wait for one that failed.
+// stop stops the running instance, if any, and marks the plugin inactive. It also clears a failed start.
 func (s *Set) stop(ctx context.Context, e *entry) error {
 	err := s.stopInstance(ctx, e)
 	e.now.Store(nil)
@@ -481,7 +467,7 @@ func (s *Set) stop(ctx context.Context, e *entry) error {
 	return err
 }
 
-// stopInstance stops the instance that runs, if any, and leaves the plugin active.
+// stopInstance stops the running instance, if any, and leaves the plugin marked active.
 func (s *Set) stopInstance(ctx context.Context, e *entry) error {
 	now := e.now.Load()
 	if now == nil || now.plugin == nil {
@@ -496,8 +482,7 @@ func (s *Set) stopInstance(ctx context.Context, e *entry) error {
 	return nil
 }
 
-// apply brings an active plugin from one configuration to another; on an error it
-// runs with the old one.
+// apply changes the configuration of an active plugin. After an error, the plugin runs with the old configuration.
 func (s *Set) apply(ctx context.Context, e *entry, from, to *config.Config) error {
 	now := e.now.Load()
 	c, ok := now.plugin.(Configurer)
@@ -511,8 +496,7 @@ func (s *Set) apply(ctx context.Context, e *entry, from, to *config.Config) erro
 	return nil
 }
 
-// restart stops the instance and starts one with the values to; if that fails, one
-// with the values from.
+// restart stops the instance and starts a new one with the configuration to. If that fails, it falls back to from.
 func (s *Set) restart(ctx context.Context, e *entry, from, to *config.Config) error {
 	s.installStandIn(e)
 	if err := s.stopInstance(ctx, e); err != nil {
@@ -523,7 +507,7 @@ func (s *Set) restart(ctx context.Context, e *entry, from, to *config.Config) er
 		return nil
 	}
 	if back := s.start(ctx, e, from); back != nil {
-		err = errors.Join(err, fmt.Errorf("and with the old configuration: %w", back))
+		err = errors.Join(err, fmt.Errorf("restart with the previous configuration: %w", back))
 		s.markFailed(e, err)
 	}
 	return err

@@ -15,52 +15,55 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// Sockets opens the listening addresses of one plugin. They are like those of MQTT: the same keys, certificates that are
-// read again, access rules, limits, counters, a row in every list. Nobody is let in before the node serves. An address that
-// cannot be opened is an error, which Start returns as it is: it names the key. One that the configuration has off is open
-// for nobody, and that is none.
+// Sockets opens the listeners of one plugin. They have the features of MQTT listeners: the same keys, certificate
+// reloading, address filters, limits and metrics, and they appear in the listener lists. No client is accepted before
+// the node is ready.
+//
+// An error names the key of the listener, so Start can return it unchanged. A listener that the configuration turns off
+// is not an error; it accepts nothing.
 type Sockets interface {
-	// Listen opens s, as cfg has it, for connections. Each is accepted, through its handshakes and counted when serve gets it, on a goroutine
-	// of its own; when serve returns it is closed.
+	// Listen opens the stream listener s with the settings in cfg. It calls serve on a new goroutine for each
+	// connection that has completed its handshakes, and closes the connection when serve returns.
 	Listen(cfg *config.Config, s config.Socket, serve func(*Conn)) (Socket, error)
-	// ListenPacket opens s for datagrams.
+	// ListenPacket opens the datagram listener s.
 	ListenPacket(cfg *config.Config, s config.Socket) (PacketSocket, error)
-	// Close ends the addresses, connections and clients, and waits for every serve to return. The set does that when the
-	// plugin has stopped: whoever has something to say to its peers says it in Stop.
+	// Close closes all listeners, connections and clients, and waits for every call of serve to return. The Set calls
+	// it after Stop, so a plugin must send its final messages to peers in Stop.
 	Close(ctx context.Context) error
 }
 
-// Socket is an address for connections.
+// Socket is a stream listener.
 type Socket interface {
-	Addr() net.Addr // nil: it is off
-	// Close stops listening and ends the connections; it does not wait for serve.
+	Addr() net.Addr // nil if the listener is off
+	// Close stops listening and closes the connections. It does not wait for serve to return.
 	Close() error
 }
 
-// PacketSocket is an address for datagrams. What nobody reads waits in the system's buffer (recbuf); what does not fit there is
-// dropped and counted. Peers that the access rules keep out are not heard.
+// PacketSocket is a datagram listener. Unread datagrams wait in the kernel's receive buffer (recbuf), and those that
+// overflow it are dropped and counted. Datagrams from addresses that the listener's filter denies are never returned.
 type PacketSocket interface {
 	net.PacketConn
-	// ReadFromUDPAddrPort and WriteToUDPAddrPort are those of net.UDPConn: ReadFrom and WriteTo without garbage.
+	// ReadFromUDPAddrPort and WriteToUDPAddrPort are the allocation-free forms of ReadFrom and WriteTo, as in
+	// net.UDPConn.
 	ReadFromUDPAddrPort(p []byte) (n int, from netip.AddrPort, err error)
 	WriteToUDPAddrPort(p []byte, to netip.AddrPort) (int, error)
-	// Dial connects a device to the engine, as inproc.Dial does. Its client counts against max_connections until it is
-	// closed, and is closed with the address at the latest. The errors are those of engine.Listener.Accept.
+	// Dial connects a device to the engine, like inproc.Dial. The client counts against max_connections until it or the
+	// listener is closed. Dial returns the errors of engine.Listener.Accept.
 	Dial(info engine.ConnInfo, wake func()) (*Client, error)
-	// Drop counts a datagram that the plugin has not taken. The reason is one of a few words, such as "malformed": a label of
-	// lacewing_listener_dropped_total.
+	// Drop counts a datagram that the plugin has discarded. reason becomes a label of lacewing_listener_dropped_total,
+	// so it must come from a small fixed set, such as "malformed".
 	Drop(reason string)
-	// TLS has the certificates and authorities of an address for DTLS, as they were read last; nil for another one.
+	// TLS returns the current certificates and CAs of a DTLS listener, or nil for a plain listener.
 	TLS() *tls.Config
 }
 
-// Client is a client of the engine that is closed with its address.
+// Client is an in-process client of the engine that is closed together with its listener.
 type Client struct {
 	*inproc.Client
 	closed func()
 }
 
-// NewClient connects a client at l; closed is called when that is closed, maybe more than once.
+// NewClient connects a client to l. closed is called each time the client is closed.
 func NewClient(l *engine.Listener, info engine.ConnInfo, wake, closed func()) (*Client, error) {
 	c, err := inproc.Dial(l, info, wake)
 	if err != nil {
@@ -69,36 +72,37 @@ func NewClient(l *engine.Listener, info engine.ConnInfo, wake, closed func()) (*
 	return &Client{c, closed}, nil
 }
 
-// Close is that of inproc.Client.
+// Close closes the client and notifies its listener.
 func (c *Client) Close() {
 	c.Client.Close()
 	c.closed()
 }
 
-// Conn is a connection of a peer to a gateway, with the peer's client of the engine at its other end: Read and Write are the
-// peer's side, Next and Send the engine's, and all four wait. So a gateway is two loops, from Read to Send and from Next to
-// Write, and who is slow on one side is not read on the other. Where nothing is sent to the engine within the zone's
-// idle_timeout, the connection ends by itself.
+// Conn pairs a peer's connection to a gateway with the in-process client that represents the peer in the engine. Read
+// and Write talk to the peer, and Next and Send talk to the engine. All four block.
+//
+// A gateway therefore runs two loops, from Read to Send and from Next to Write, and a slow side applies back-pressure
+// to the other. If nothing is sent to the engine within the zone's idle_timeout, the connection is closed.
 type Conn struct {
 	net.Conn
-	// Client has what else there is to say to the engine: will, keep alive. Its Next and Send belong to the Conn.
+	// Client controls the will and the keep-alive. Call Next and Send on the Conn, not on the Client.
 	Client *inproc.Client
 	Info   engine.ConnInfo
 
-	more, room chan struct{} // tokens: Client.Next, Client.Send may be tried again
+	more, room chan struct{} // signal that Client.Next and Client.Send, respectively, may be retried
 	done       chan struct{}
 	once       sync.Once
-	begun      atomic.Bool // Send was called
+	begun      atomic.Bool // Send has been called
 }
 
-// NewConn connects the client of a peer at l. After an error nc is the caller's to close.
+// NewConn connects the client of a peer to l. After an error, the caller must close nc.
 func NewConn(nc net.Conn, l *engine.Listener, info engine.ConnInfo) (*Conn, error) {
 	c := &Conn{Conn: nc, Info: info, more: make(chan struct{}, 1), room: make(chan struct{}, 1), done: make(chan struct{})}
 	var err error
 	c.Client, err = inproc.Dial(l, info, func() {
 		wake(c.more)
 		wake(c.room)
-		if !c.begun.Load() { // the engine has waited for a CONNECT long enough, and nobody has a reason to call Next yet
+		if !c.begun.Load() { // the CONNECT timeout has expired, and the gateway is not calling Next yet
 			go nc.Close()
 		}
 	})
@@ -108,12 +112,12 @@ func NewConn(nc net.Conn, l *engine.Listener, info engine.ConnInfo) (*Conn, erro
 func wake(token chan struct{}) {
 	select {
 	case token <- struct{}{}:
-	default: // there is one
+	default: // a signal is already pending
 	}
 }
 
-// Send gives packets to the engine; see inproc.Client.Send. It waits while the engine holds the client. One goroutine at a time
-// calls it.
+// Send passes packets to the engine; see inproc.Client.Send. It blocks while the engine has paused the client. It must
+// not be called concurrently.
 func (c *Conn) Send(list ...packet.Packet) error {
 	c.begun.Store(true)
 	for {
@@ -129,8 +133,8 @@ func (c *Conn) Send(list ...packet.Packet) error {
 	}
 }
 
-// Next waits for the next packet of the engine; nil when either side has ended. If the engine has ended it, the last packet says
-// why. One goroutine at a time calls it.
+// Next waits for the next packet from the engine. It returns nil when either side has closed. If the engine closed the
+// connection, its last packet gives the reason. Next must not be called concurrently.
 func (c *Conn) Next() packet.Packet {
 	for {
 		if p := c.Client.Next(); p != nil {
@@ -147,7 +151,8 @@ func (c *Conn) Next() packet.Packet {
 	}
 }
 
-// Close ends both sides. The peer gets what was written; to the engine the connection breaks, unless a packet.Disconnect was sent.
+// Close closes both sides. The peer still receives what was written. The engine treats the connection as lost unless a
+// packet.Disconnect was sent first.
 func (c *Conn) Close() error {
 	c.once.Do(func() { close(c.done) })
 	err := c.Conn.Close()
@@ -155,7 +160,7 @@ func (c *Conn) Close() error {
 	return err
 }
 
-// sockets makes the room for the addresses of a plugin.
+// sockets returns the listener factory for a plugin.
 func (s *Set) sockets(plugin string) Sockets {
 	if s.opt.Sockets == nil {
 		return noSockets{}
@@ -163,10 +168,10 @@ func (s *Set) sockets(plugin string) Sockets {
 	return s.opt.Sockets(plugin)
 }
 
-// noSockets is for a set without a node around it.
+// noSockets is the Sockets of a Set that is not part of a node.
 type noSockets struct{}
 
-var errNoSockets = errors.New("there is no node that opens addresses")
+var errNoSockets = errors.New("cannot open a listener outside a node")
 
 func (noSockets) Listen(*config.Config, config.Socket, func(*Conn)) (Socket, error) {
 	return nil, errNoSockets

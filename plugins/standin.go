@@ -12,25 +12,24 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// standIn has the place of a plugin that decides about clients, is to run, and does not. Of
-// who connects it refuses those whom nobody before it knows. If the plugin has access rules,
-// who asks for them waits: until the plugin is back and answers, or is lost.
+// standIn replaces an authentication plugin that is restarting or has failed to start, so that the broker fails closed.
+// It rejects every login that no earlier plugin in the chain has decided. If the plugin provides access rules,
+// authorization requests block until the plugin is running again or its start has failed.
 type standIn struct {
 	remove []func()
-	gaveUp chan struct{} // closed when the plugin will not be back by itself
+	gaveUp chan struct{} // closed when the plugin has failed to start
 }
 
-// errNotRunning is the answer about the rights of a client while a plugin does not run.
-var errNotRunning = errors.New("the plugin does not run")
+// errNotRunning is the result of an authorization request after the plugin has failed to start.
+var errNotRunning = errors.New("the plugin is not running")
 
-// Authenticate implements engine.Authenticator: nobody can say whether the client may
-// connect.
+// Authenticate implements engine.Authenticator. It rejects the client with a code that makes it retry.
 func (*standIn) Authenticate(context.Context, *engine.ConnectRequest) engine.Decision {
 	return engine.Decision{Result: engine.Deny, Code: packet.ServerUnavailable}
 }
 
-// AskTopic implements engine.TopicSource. When it is taken away, whoever waits is held
-// against what is there then.
+// AskTopic implements engine.TopicSource. When the stand-in is removed, the engine cancels ctx and repeats the request
+// with the new chain.
 func (s *standIn) AskTopic(ctx context.Context, _ *engine.ClientInfo, _ engine.Action, _ string) (engine.Verdict, error) {
 	select {
 	case <-ctx.Done():
@@ -53,7 +52,7 @@ func (s *Set) hasRules(e *entry) bool {
 	return slices.ContainsFunc(s.opt.Engine.AccessWaits(), func(w engine.AuthWait) bool { return w.Name == e.Name })
 }
 
-// installStandIn keeps the place of a plugin that decides about clients, until found.
+// installStandIn replaces an authentication plugin with a stand-in until clearFailure is called.
 func (s *Set) installStandIn(e *entry) {
 	if s.opt.Engine == nil || e.standIn != nil || !Protects(e.Name) {
 		return
@@ -66,7 +65,7 @@ func (s *Set) installStandIn(e *entry) {
 	e.standIn = in
 }
 
-// markFailed notes that a plugin which is to run does not start. Sync tries again.
+// markFailed records that an active plugin has failed to start, and raises an alarm. Sync retries the start.
 func (s *Set) markFailed(e *entry, err error) {
 	if e.now.Load() == nil {
 		e.now.Store(&state{config: s.opt.States.Config()})
@@ -81,13 +80,13 @@ func (s *Set) markFailed(e *entry, err error) {
 	summary := away.Why.Error()
 	if s.installStandIn(e); e.standIn != nil {
 		close(e.standIn.gaveUp)
-		summary = "clients that it would be asked about are refused: " + summary
+		summary = "clients that this plugin would check are rejected: " + summary
 	}
-	s.opt.Say.Error("plugin does not run", "plugin", e.Name, "err", summary)
-	s.raiseAlarm(engine.Alarm{ID: "plugin_failed." + e.Name, Severity: "critical", Title: "Plugin " + e.Name + " does not run", Summary: summary})
+	s.opt.Say.Error("plugin failed to start", "plugin", e.Name, "err", summary)
+	s.raiseAlarm(engine.Alarm{ID: "plugin_failed." + e.Name, Severity: "critical", Title: "Plugin " + e.Name + " is not running", Summary: summary})
 }
 
-// clearFailure ends what hold and miss have begun.
+// clearFailure clears the alarm of markFailed and removes the stand-in.
 func (s *Set) clearFailure(e *entry) {
 	if e.failed.Swap(nil) != nil {
 		s.clearAlarm("plugin_failed." + e.Name)

@@ -1,3 +1,3 @@
-// Package gateways tries the gateways of a running node with clients of others: STOMP, MQTT-SN, CoAP and LwM2M. What the
-// standards demand is tested beside each gateway, and listed in its statements.tsv.
+// Package gateways tests the STOMP, MQTT-SN, CoAP and LwM2M gateways of a running node with third-party clients. The
+// requirements of each standard are tested in the gateway's own package and listed in its statements.tsv.
 package gateways

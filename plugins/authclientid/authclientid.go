@@ -1,5 +1,4 @@
-// Package authclientid is the plugin that lets clients in by client identifier and
-// password.
+// Package authclientid is the plugin that authenticates clients by client ID and password.
 package authclientid
 
 import (

@@ -76,7 +76,7 @@ func (a *authHTTP) logSettings(log *slog.Logger) {
 		return r.shown
 	}
 	if a.service.isUnverified() {
-		log.Error("certificate of the HTTP service is not verified, so an attacker on the network can let clients in: set auth.http.ssl.verify = verify_peer")
+		log.Error("certificate of the HTTP service is not verified, so an attacker on the network can forge its responses: set auth.http.ssl.verify = verify_peer")
 	}
 	if a.acl != nil && a.acl.isExample {
 		log.Warn("auth.http.acl_req is not set: its default URL is skipped until a service answers there", "url", a.acl.shown)
@@ -138,7 +138,7 @@ func (a *authHTTP) Authenticate(ctx context.Context, r *engine.ConnectRequest) e
 			super, superErr = a.super.ask(ctx, values)
 		}
 	}()
-	defer func() { // no request outlives its place in the pool
+	defer func() { // no request may outlive its slot in the pool
 		select {
 		case <-done:
 		case <-time.After(superuserGrace):

@@ -11,7 +11,7 @@ import (
 // trialInterval is the time between two requests to a URL that does not respond.
 const trialInterval = time.Second
 
-// breaker is a circuit breaker: it fails requests immediately that would only wait for their timeout.
+// breaker is a circuit breaker: it immediately fails requests that would otherwise wait for their timeout.
 type breaker struct {
 	limit  int             // consecutive failures; 0: no limit
 	server *backend.Server // nil: no health check
@@ -53,7 +53,7 @@ func (f *breaker) record(err error) {
 	}
 }
 
-// openReason returns the reason why requests are held back, or nil.
+// openReason returns the failure that has opened the breaker, or nil if it is closed.
 func (f *breaker) openReason() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -62,7 +62,7 @@ func (a *authJWT) Start(_ context.Context, env plugins.Env) error {
 	a.log = backend.NewSeldom(env.Logger, env.Config)
 	a.isUpgraded = func() bool { return env.Store.View().Upgraded() } // it changes when the node joins a cluster
 	if slices.Contains(publicSecrets, string(a.secret)) {
-		env.Logger.Error("auth.jwt.secret is the publicly known secret of EMQ: anybody can issue tokens")
+		env.Logger.Error("auth.jwt.secret is the publicly known secret of EMQ, so anyone can issue tokens: set your own secret")
 	}
 	if !a.fromUsername && !a.bindsToClient() {
 		env.Logger.Warn("a valid token can be used with any username and client ID: set auth.jwt.verify_claims.username = %u or a similar check")

@@ -25,7 +25,7 @@ func (a *authJWT) checkVerified(t token, r *engine.ConnectRequest) engine.Decisi
 	if err != nil {
 		return refused(err)
 	}
-	// Claims are compared byte for byte, so no other spelling of a name gets in with its token.
+	// Claims are compared byte for byte, so a token is not valid for another spelling of the name.
 	d := engine.Decision{Result: engine.Allow, Until: until, Superuser: t.claims["is_superuser"] == true, ExactUsername: true, ExactClientID: true}
 	if a.aclClaim != "" {
 		rules, _ := findClaim(t.claims, a.aclClaim)
@@ -35,7 +35,7 @@ func (a *authJWT) checkVerified(t token, r *engine.ConnectRequest) engine.Decisi
 		}
 	}
 	d.Attributes = grant.Attributes(t.claims["client_attrs"])
-	if a.fromUsername && strings.HasPrefix(r.Username, t.signed) { // lists and logs show usernames
+	if a.fromUsername && strings.HasPrefix(r.Username, t.signed) { // the token must not appear as a username in lists and logs
 		d.Username = r.ClientID
 		for _, claim := range []string{"sub", "username"} {
 			if s, ok := t.claims[claim].(string); ok && s != "" {
@@ -46,7 +46,7 @@ func (a *authJWT) checkVerified(t token, r *engine.ConnectRequest) engine.Decisi
 	return d
 }
 
-// checkPeriod checks that a token is valid now, and returns when it expires; zero is never.
+// checkPeriod checks that a token is valid now by the wall clock. It returns the expiry time, or zero if there is none.
 func (a *authJWT) checkPeriod(claims map[string]any) (end time.Time, err error) {
 	now := a.now()
 	for _, claim := range []string{"exp", "nbf", "iat"} {

@@ -27,15 +27,16 @@ import (
 const (
 	maxSetBytes = 1 << 20
 	maxSetKeys  = 200
-	// minFetchGap limits how often unauthenticated clients can cause a fetch by tokens with unknown keys.
+	// minFetchGap is the minimum time between two fetches that tokens with unknown keys trigger. It keeps
+	// unauthenticated clients from flooding the key server.
 	minFetchGap = 5 * time.Second
 )
 
-// keySet holds the public keys that a URL publishes (RFC 7517). One goroutine fetches them, and
-// only clients whose key may be new wait for it.
+// keySet caches the public keys of a JSON Web Key Set (JWKS, RFC 7517). The health check goroutine of server fetches
+// the set periodically. A client waits for a fetch only if its token has an unknown key.
 type keySet struct {
 	address         string
-	publicURL       string // address without the parts that may be secret
+	publicURL       string // the address without credentials and query, for logs and alerts
 	client          *http.Client
 	refreshInterval time.Duration
 	gap             time.Duration // see minFetchGap
@@ -44,19 +45,19 @@ type keySet struct {
 
 	mu             sync.Mutex
 	keys           []publicKey   // guarded by mu, as are the fields below
-	fetchedAt      time.Time     // when keys were fetched
-	attemptedAt    time.Time     // when the last attempt ended
-	err            error         // of that attempt
-	fetchRequested bool          // a client waits for newer keys
+	fetchedAt      time.Time     // time of the last successful fetch
+	attemptedAt    time.Time     // time at which the last attempt ended
+	err            error         // result of the last attempt
+	fetchRequested bool          // a client is waiting for newer keys
 	done           chan struct{} // closed when the next attempt has ended
 }
 
 type publicKey struct {
-	id, alg string // "" is any
+	id, alg string // empty matches any key ID or algorithm
 	public  crypto.PublicKey
 }
 
-// watchKeys fetches the set at address until stop is called.
+// watchKeys returns a keySet that fetches the set at address periodically until stop is called.
 func watchKeys(cfg *config.Config, address string, now func() time.Time, gap time.Duration) (*keySet, error) {
 	u, err := url.Parse(address)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
@@ -96,7 +97,7 @@ func (k *keySet) health() []plugins.Away {
 	return away
 }
 
-// refresh fetches the set if that is due.
+// refresh fetches the set if a client has asked for it, the last attempt failed, or the refresh interval has passed.
 func (k *keySet) refresh(ctx context.Context) error {
 	k.mu.Lock()
 	due := k.fetchRequested || k.err != nil || k.fetchedAt.IsZero() || k.now().Sub(k.fetchedAt) >= k.refreshInterval
@@ -116,8 +117,8 @@ func (k *keySet) refresh(ctx context.Context) error {
 	return err
 }
 
-// awaitFetch waits for the next fetch of the set, unless one has just failed. Soon after a successful
-// fetch it first waits for the rest of the gap.
+// awaitFetch requests a fetch and returns its result. The request is delayed until the minimum gap since the last
+// attempt has passed. If that attempt failed, its error is returned at once during the gap.
 func (k *keySet) awaitFetch(ctx context.Context) error {
 	k.mu.Lock()
 	done, err := k.done, k.err
@@ -132,7 +133,7 @@ func (k *keySet) awaitFetch(ctx context.Context) error {
 		select {
 		case <-timer.C:
 			k.mu.Lock()
-			k.fetchRequested = k.fetchRequested || k.done == done // unless the fetch has just ended
+			k.fetchRequested = k.fetchRequested || k.done == done // unless the awaited fetch has just ended
 			k.mu.Unlock()
 			k.server.Recheck()
 		case <-done:

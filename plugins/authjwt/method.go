@@ -8,11 +8,11 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// method is the name of the enhanced authentication of MQTT 5.0: the authentication data is a
-// token. A client that came in by it sends a new one before the old one ends, and stays connected.
+// method is the name of the MQTT 5.0 enhanced authentication method whose authentication data is a token. A client that
+// connects with it can stay connected by reauthenticating before its token expires.
 const method = "jwt"
 
-// exchange takes one token.
+// exchange is one authentication exchange, which consists of a single token.
 type exchange struct {
 	a *authJWT
 	r engine.ConnectRequest
@@ -23,7 +23,7 @@ func (a *authJWT) Begin(r *engine.ConnectRequest) engine.AuthExchange { return &
 
 // Screen implements engine.ScreenedExchange.
 func (x *exchange) Screen(data []byte) (engine.AuthStep, bool) {
-	if data == nil { // it wants to be asked
+	if data == nil { // the client sent no token, so ask for one
 		return engine.AuthStep{Code: packet.ContinueAuthentication}, true
 	}
 	d, known := x.a.checkToken(string(data), &x.r)
@@ -39,15 +39,15 @@ func (x *exchange) Step(ctx context.Context, data []byte) engine.AuthStep {
 	return s
 }
 
-// step gives a decision about a token as the outcome of an exchange, which nobody but the token
-// decides.
+// step converts a decision about a token into the result of an exchange. No other plugin is consulted during an
+// exchange, so Ignore becomes a rejection.
 func step(d engine.Decision) engine.AuthStep {
 	switch {
 	case d.Result == engine.Deny:
 		return engine.AuthStep{Code: d.Code, Decision: d}
 	case d.Result == engine.Ignore:
 		return engine.AuthStep{Code: packet.NotAuthorized, Decision: d}
-	case d.Superuser: // as a rule, which the next token takes back
+	case d.Superuser: // granted as an access rule, so that the next token can revoke it
 		all := &acl.Rules{}
 		if err := all.Add(acl.Rule{Publish: true, Subscribe: true}); err != nil {
 			return engine.AuthStep{Code: packet.UnspecifiedError}

@@ -76,8 +76,8 @@ func decode(s string) ([]byte, error) {
 // errUnknownKey says that the key set must be fetched, because it may have a new key for the token.
 var errUnknownKey = errors.New("unknown key")
 
-// verify checks the signature of t with the keys that are for its method: a token chooses the
-// method, and never the kind of key.
+// verify checks the signature of t with the keys that suit its algorithm. A token selects the algorithm but never the
+// kind of key, so a public key cannot be used as an HMAC secret.
 func (a *authJWT) verify(t token) error {
 	if t.err != nil {
 		return t.err
@@ -94,7 +94,7 @@ func (a *authJWT) verify(t token) error {
 		}
 		return nil
 	case *jwt.SigningMethodRSA, *jwt.SigningMethodRSAPSS, *jwt.SigningMethodECDSA, *jwt.SigningMethodEd25519:
-	default: // none, too
+	default: // including the algorithm "none"
 		return fmt.Errorf("the signature algorithm %.20q is not supported", t.alg)
 	}
 	if a.local == nil && a.set == nil {
@@ -118,7 +118,7 @@ func (a *authJWT) verify(t token) error {
 	return errUnknownKey
 }
 
-// supportsKey reports whether a method works with such a key.
+// supportsKey reports whether a signing method works with that kind of key.
 func supportsKey(m jwt.SigningMethod, key crypto.PublicKey) bool {
 	switch k := key.(type) {
 	case *rsa.PublicKey:
@@ -135,8 +135,8 @@ func supportsKey(m jwt.SigningMethod, key crypto.PublicKey) bool {
 	return false
 }
 
-// verifySignature reports whether key has signed t. Signatures of elliptic curves are two numbers side by
-// side (RFC 7518, 3.4), or in DER, as EMQ and openssl write them.
+// verifySignature reports whether key has signed t. An ECDSA signature may be the two concatenated numbers of RFC 7518,
+// 3.4, or in DER, as EMQ and OpenSSL write it.
 func verifySignature(m jwt.SigningMethod, key crypto.PublicKey, t token) bool {
 	if m.Verify(t.signed, t.signature, key) == nil {
 		return true
@@ -159,7 +159,7 @@ func verifySignature(m jwt.SigningMethod, key crypto.PublicKey, t token) bool {
 	return m.Verify(t.signed, plain, key) == nil
 }
 
-// readPEM reads a public key, or that of a certificate.
+// readPEM reads a public key, or the public key of a certificate.
 func readPEM(text []byte) (crypto.PublicKey, error) {
 	blocks, err := certfile.Blocks(text)
 	if err != nil {

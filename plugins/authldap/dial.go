@@ -128,7 +128,7 @@ func (d *dialer) connect(ctx context.Context, address string, login func(*ldap.C
 		return nil, err
 	}
 	deadline, _ := ctx.Deadline()
-	_ = socket.SetDeadline(deadline) // a broken socket shows below
+	_ = socket.SetDeadline(deadline) // a broken socket fails in the next step
 	secure := d.tls
 	if secure != nil && secure.ServerName == "" {
 		secure = secure.Clone()

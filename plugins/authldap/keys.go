@@ -14,7 +14,7 @@ func keys() []config.Key {
 	hot := func(k config.Key, datatype string) config.Key {
 		v2 := config.V2{App: "emq_auth_ldap", Key: k.Name, Datatype: datatype}
 		if k.Type == config.Duration {
-			v2.Unit = time.Second // as files of 2.3 have it
+			v2.Unit = time.Second // the unit in EMQ 2.3
 		}
 		k.Hot, k.V2 = true, []config.V2{v2}
 		return k
@@ -27,7 +27,7 @@ func keys() []config.Key {
 		hot(config.Key{Name: "auth.ldap.port", Type: config.Integer, Default: "389", Min: 1, Max: 65535, Doc: "Port for addresses that have none. LDAPS usually uses 636."}, "integer"),
 		{Name: "auth.ldap.pool", Type: config.Integer, Default: "8", Min: 1, Max: 10_000, Doc: "Connection pool size, and the maximum number of concurrent lookups. auth.ldap.method = bind adds a second pool of the same size."},
 		hot(config.Key{Name: "auth.ldap.bind_dn", Type: config.String, Default: "cn=root,dc=emqx,dc=io", Doc: "Distinguished name that the broker binds as to read the directory. If it is empty, the broker reads anonymously."}, "string"),
-		hot(config.Key{Name: "auth.ldap.bind_password", Type: config.SecretT, Default: "public", Doc: "Its password."}, "string"),
+		hot(config.Key{Name: "auth.ldap.bind_password", Type: config.SecretT, Default: "public", Doc: "Password of auth.ldap.bind_dn."}, "string"),
 		hot(config.Key{Name: "auth.ldap.timeout", Type: config.Duration, Default: "30s", Min: 1, Doc: "Timeout for a request. A number without a unit is seconds. A login that exceeds it is rejected with the code for server unavailable."}, "integer"),
 		{
 			Name: "auth.ldap.device_dn", Type: config.String, Default: "ou=device,dc=emqx,dc=io",
@@ -66,7 +66,7 @@ func keys() []config.Key {
 		backend.AnonymousKey(name, "auth.ldap.anonymous"),
 		{Name: "auth.ldap.ssl", Type: config.Flag, Default: "false", Doc: "Whether connections use TLS."},
 		{Name: "auth.ldap.ssl.starttls", Type: config.Flag, Default: "false", Doc: "Whether to connect to the plain port and switch to TLS with StartTLS. It implies auth.ldap.ssl."},
-		{Name: "auth.ldap.ssl.fail_if_no_peer_cert", Type: config.Flag, Default: "true", Doc: "Has no effect: a server always shows a certificate."},
+		{Name: "auth.ldap.ssl.fail_if_no_peer_cert", Type: config.Flag, Default: "true", Doc: "Accepted and ignored, because a server always presents a certificate."},
 	}
 	all = append(all, backend.TLSKeys(name, "auth.ldap.ssl")...)
 	for i := range all {
@@ -91,7 +91,7 @@ func checkFilter(text string) error {
 
 func checkHash(text string) error {
 	if f, err := password.ParseForm(text); err != nil || f.Salted() {
-		return errors.New("is none of plain, md5, sha, sha256, sha512, bcrypt")
+		return errors.New("must be one of plain, md5, sha, sha256, sha512 or bcrypt")
 	}
 	return nil
 }

@@ -107,7 +107,7 @@ func (a *authMongo) readQueries(cfg *config.Config) (err error) {
 	if a.form, err = password.ParseForm(get("auth_query.password_hash")); err != nil {
 		return fmt.Errorf("%sauth_query.password_hash: %w", prefix, err)
 	}
-	collection := func(query string) string { // one that is named after a placeholder would know no client
+	collection := func(query string) string { // a placeholder in a collection name is an error, since no client would be found
 		name, e := placeholder.Unescape(get(query + ".collection"))
 		if e != nil {
 			err = errors.Join(err, fmt.Errorf("%s%s.collection: %w", prefix, query, e))

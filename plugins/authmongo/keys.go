@@ -11,7 +11,7 @@ const (
 	noValue = " If other keys of the plugin are set and this one is not, it is off."
 )
 
-// keys are those of 2.3 to 3.2.
+// keys returns the plugin's keys, which include those of EMQ 2.3 to 3.2.
 func keys() []config.Key {
 	key := func(name string, kind config.Type, value, doc string) config.Key {
 		return config.Key{Name: prefix + name, Type: kind, Default: value, Plugin: plugin, Doc: doc}
@@ -20,7 +20,7 @@ func keys() []config.Key {
 	sole := func(k config.Key) config.Key { k.Sole = true; k.Doc += noValue; return k }
 	pool := key("pool", config.Integer, "8", "Connection pool size for each server, and the maximum number of concurrent lookups.")
 	pool.Min, pool.Max = 1, 10_000
-	login := key("login", config.String, "", "Username of the broker at the database.")
+	login := key("login", config.String, "", "Username of the broker's database account.")
 	login.Aliases = []string{prefix + "user"}
 	const pairs = " It is a comma-separated list of FIELD=VALUE pairs, all of which must match. Placeholders such as %u (username), %c (client ID), %C and %d (common name and subject of the certificate) can appear anywhere in a value."
 	return append([]config.Key{
@@ -28,8 +28,8 @@ func keys() []config.Key {
 		key("rs_set_name", config.String, "", "Name of the replica set."),
 		key("server", config.String, "127.0.0.1:27017", "Comma-separated server addresses (host:port), or a mongodb:// or mongodb+srv:// connection string. MongoDB "+minVersion+" or later is required."),
 		pool, login,
-		key("password", config.SecretT, "", "Its password."),
-		key("auth_source", config.String, "mqtt", "Database that has the broker's user."),
+		key("password", config.SecretT, "", "Password of the broker's database account."),
+		key("auth_source", config.String, "mqtt", "Database in which the broker's account is defined."),
 		key("database", config.String, "mqtt", "Name of the database."),
 		key("query_timeout", config.Duration, "5s", "Timeout for a query. A login that exceeds it is rejected with the code for server unavailable."),
 		enum(key("w_mode", config.Enum, "", "Accepted and ignored, because the plugin writes nothing."), "safe", "unsafe"),

@@ -119,7 +119,7 @@ func connector(c sqlauth.Connection) (driver.Connector, error) {
 		return nil, fmt.Errorf("settings of the PostgreSQL driver: %w", err)
 	}
 	host, service, err := net.SplitHostPort(c.Addr)
-	if err != nil { // a socket; the driver wants its folder, and the port that is in its name
+	if err != nil { // a Unix socket: the driver needs its directory and the port in its file name
 		host, service = filepath.Dir(c.Addr), strings.TrimPrefix(filepath.Base(c.Addr), ".s.PGSQL.")
 		if !strings.Contains(c.Addr, ".s.PGSQL.") {
 			host, service = c.Addr, "5432"
@@ -127,10 +127,10 @@ func connector(c sqlauth.Connection) (driver.Connector, error) {
 	}
 	port, err := strconv.ParseUint(service, 10, 16)
 	if err != nil {
-		return nil, fmt.Errorf("%s is no socket of PostgreSQL: %w", c.Addr, err)
+		return nil, fmt.Errorf("%s is not a PostgreSQL socket such as /run/postgresql/.s.PGSQL.5432: %w", c.Addr, err)
 	}
 	p.Host, p.Port = host, uint16(port)
 	p.User, p.Password, p.Database, p.TLSConfig, p.ConnectTimeout, p.Fallbacks = c.User, c.Password, c.Database, c.TLS, c.Timeout, nil
-	p.DefaultQueryExecMode = pgx.QueryExecModeCacheDescribe // one round trip, also behind a pool that has no prepared statements
+	p.DefaultQueryExecMode = pgx.QueryExecModeCacheDescribe // needs one round trip, and works behind a pooler without prepared statements
 	return stdlib.GetConnector(*p), nil
 }

@@ -62,7 +62,7 @@ func newClient(cfg *config.Config) (*client, error) {
 	o := redis.UniversalOptions{
 		Addrs: servers, DB: cfg.Int("auth.redis.database"), Username: cfg.String("auth.redis.username"), Password: cfg.Secret("auth.redis.password").Reveal(),
 		SentinelUsername: cfg.String("auth.redis.sentinel_username"), SentinelPassword: cfg.Secret("auth.redis.sentinel_password").Reveal(),
-		Protocol: 2, // a hash is a list then, and servers before Redis 6 speak it too
+		Protocol: 2, // RESP2 returns a hash as a list, and servers before Redis 6 support it
 		PoolSize: pool, PipelinePoolSize: -1,
 		// Callers have their own deadlines, and retry decides what is sent again.
 		ContextTimeoutEnabled: true, MaxRetries: -1, DialerRetries: 1,
@@ -75,7 +75,7 @@ func newClient(cfg *config.Config) (*client, error) {
 			return nil, err
 		}
 	}
-	logging.Disable() // what goes wrong is in the errors
+	logging.Disable() // failures are reported as errors
 	list := strings.Join(servers, ",")
 	switch kind {
 	case "sentinel":
@@ -86,7 +86,7 @@ func newClient(cfg *config.Config) (*client, error) {
 		return &client{UniversalClient: cluster, cluster: cluster, name: "Redis Cluster " + list, pool: pool}, nil
 	}
 	if len(servers) > 1 {
-		return nil, errors.New("auth.redis.server has several addresses, which needs auth.redis.type")
+		return nil, errors.New("auth.redis.server has several addresses: set auth.redis.type to sentinel or cluster")
 	}
 	return &client{UniversalClient: redis.NewClient(o.Simple()), name: "Redis server " + list, pool: pool}, nil
 }

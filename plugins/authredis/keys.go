@@ -26,21 +26,21 @@ func keys() []config.Key {
 		}, "string"),
 		{
 			Name: "auth.redis.type", Type: config.Enum, Enum: []string{"single", "sentinel", "cluster"},
-			Doc: "What auth.redis.server is: one server, sentinels that know the server, or nodes of a Redis Cluster. Without a value it is sentinel where auth.redis.sentinel is set, and single otherwise.",
+			Doc: "Deployment type: auth.redis.server names a single server, sentinels, or nodes of a Redis Cluster. If unset, the type is sentinel when auth.redis.sentinel is set, and single otherwise.",
 		},
 		{
 			Name: "auth.redis.sentinel", Type: config.String,
-			Doc: "Master name at the sentinels. It is mymaster if only auth.redis.type = sentinel is set.",
+			Doc: "Name of the master that the sentinels monitor. If unset and auth.redis.type is sentinel, the name is mymaster.",
 		},
 		hot(config.Key{
 			Name: "auth.redis.pool", Type: config.Integer, Default: "8", Min: 1, Max: 10_000,
 			Doc: "Connection pool size for each server, and the maximum number of concurrent lookups.",
 		}, "integer"),
-		hot(config.Key{Name: "auth.redis.database", Type: config.Integer, Default: "0", Doc: "Number of the database. A cluster has only 0."}, "integer"),
-		{Name: "auth.redis.username", Type: config.String, Doc: "Username of the broker, for a server with ACL users (Redis 6 or later)."},
-		hot(config.Key{Name: "auth.redis.password", Type: config.SecretT, Doc: "Password of the broker at the server."}, "string"),
-		{Name: "auth.redis.sentinel_username", Type: config.String, Doc: "Username of the broker at the sentinels."},
-		{Name: "auth.redis.sentinel_password", Type: config.SecretT, Doc: "Password of the broker at the sentinels, if they require one."},
+		hot(config.Key{Name: "auth.redis.database", Type: config.Integer, Default: "0", Doc: "Database number. A cluster has only database 0."}, "integer"),
+		{Name: "auth.redis.username", Type: config.String, Doc: "Username of the broker's Redis account, for a server with ACL users (Redis 6 or later)."},
+		hot(config.Key{Name: "auth.redis.password", Type: config.SecretT, Doc: "Password of the broker's Redis account."}, "string"),
+		{Name: "auth.redis.sentinel_username", Type: config.String, Doc: "Username for the sentinels."},
+		{Name: "auth.redis.sentinel_password", Type: config.SecretT, Doc: "Password for the sentinels, if they require one."},
 		{
 			Name: "auth.redis.query_timeout", Type: config.Duration, Default: "5s", Min: 1,
 			Doc: "Timeout for a reply. A login that exceeds it is rejected with the code for server unavailable.",
@@ -64,7 +64,7 @@ func keys() []config.Key {
 		backend.NomatchKey(name, "auth.redis.acl_nomatch", "deny"),
 		backend.FailOpenKey(name, "auth.redis"),
 		backend.AnonymousKey(name, "auth.redis.anonymous"),
-		{Name: "auth.redis.ssl", Type: config.Flag, Default: "off", Doc: "Whether connections to servers and sentinels are encrypted."},
+		{Name: "auth.redis.ssl", Type: config.Flag, Default: "off", Doc: "Whether connections to servers and sentinels use TLS."},
 	}
 	all = append(all, backend.TLSKeys(name, "auth.redis.ssl")...)
 	for i := range all {
@@ -80,7 +80,7 @@ func checkServers(text string) error {
 
 func checkHash(text string) error {
 	if _, err := password.ParseForm(text); err != nil {
-		return errors.New("is none of plain, md5, sha, sha256, sha512, bcrypt, salt,sha256, sha256,salt, pbkdf2,sha256,1000,20 or their like")
+		return errors.New(`must be a password format such as plain, md5, sha, sha256, sha512, bcrypt, "salt,sha256", "sha256,salt" or "pbkdf2,sha256,1000,20"`)
 	}
 	return nil
 }

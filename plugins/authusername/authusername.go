@@ -1,6 +1,5 @@
-// Package authusername is the plugin that lets clients in by user name and password,
-// and by the enhanced authentication SCRAM-SHA-256 of MQTT 5.0 with the same
-// credentials.
+// Package authusername is the plugin that authenticates clients by username and password. It also offers SCRAM-SHA-256
+// as an MQTT 5.0 enhanced authentication method, with the same credentials.
 package authusername
 
 import (
@@ -28,18 +27,18 @@ func Descriptor() plugins.Descriptor {
 		V3:   plugins.Listing{Version: "3.0", Description: "EMQ X Authentication with Username/Password"},
 		Keys: append(table.Keys(), config.Key{
 			Name: "auth.user.trust_certificates", Type: config.Flag, Default: "off", Plugin: Kind,
-			Doc: "Whether a client whose user name is the common name or subject of its verified certificate needs no password here: it is left to the next plugin, and in the end to allow_anonymous of its zone.",
+			Doc: "Whether a client whose username is the common name or subject of its verified certificate may skip this plugin's password check. Such a client is passed to the next plugin, and finally to allow_anonymous of its zone.",
 		}),
 		New: func() plugins.Plugin { return &authUsername{Plugin: credential.Plugin{Table: table}} },
 	}
 }
 
 type authUsername struct {
-	credential.Plugin // by password
+	credential.Plugin // checks passwords
 	remove            func()
 }
 
-// Start begins to be asked, by CONNECT with a password and by SCRAM.
+// Start registers the password check and the SCRAM method.
 func (a *authUsername) Start(ctx context.Context, env plugins.Env) error {
 	a.TrustCertificates = env.Config.Bool("auth.user.trust_certificates")
 	if err := a.Plugin.Start(ctx, env); err != nil {
@@ -49,7 +48,7 @@ func (a *authUsername) Start(ctx context.Context, env plugins.Env) error {
 	return nil
 }
 
-// Stop ends both.
+// Stop removes both.
 func (a *authUsername) Stop(ctx context.Context) error {
 	a.remove()
 	return a.Plugin.Stop(ctx)

@@ -15,10 +15,10 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// Method is the name of the authentication method, as MQTT 5.0 carries it.
+// Method is the name of the authentication method in MQTT 5.0 packets.
 const Method = "SCRAM-SHA-256"
 
-// scram is the server of SCRAM-SHA-256 (RFC 5802, RFC 7677) without channel binding.
+// scram is the server side of SCRAM-SHA-256 (RFC 5802, RFC 7677), without channel binding.
 type scram struct{ store *raftstore.Store }
 
 // Begin implements engine.AuthMethod.
@@ -30,19 +30,19 @@ func (s scram) Begin(r *engine.ConnectRequest) engine.AuthExchange {
 // server-final.
 type exchange struct {
 	store      *raftstore.Store
-	connect    string // user name of CONNECT, which has to be the same where it is given
+	connect    string // the username in CONNECT; if present, it must match the SCRAM username
 	hasConnect bool
 
 	step       int
 	user       string
 	known      bool
 	credential raftstore.Credential
-	gs2        string // header of the first message, echoed in the last one
+	gs2        string // the header of the client's first message, which its final message repeats
 	nonce      string
-	transcript string // of the messages that the proof is over, without the last
+	transcript string // the messages that the proof covers, except the client's final one
 }
 
-// maxMessage bounds a message of the client.
+// maxMessage is the maximum size of a client's message, in bytes.
 const maxMessage = 4096
 
 var failed = engine.AuthStep{Code: packet.NotAuthorized}
@@ -55,7 +55,7 @@ func (e *exchange) Step(_ context.Context, data []byte) engine.AuthStep {
 	e.step++
 	switch {
 	case e.step == 1 && data == nil:
-		// The client waits for the server to begin: SCRAM begins with the client.
+		// In SCRAM the client speaks first, so send it an empty challenge.
 		e.step = 0
 		return engine.AuthStep{Code: packet.ContinueAuthentication}
 	case e.step == 1:
@@ -66,11 +66,11 @@ func (e *exchange) Step(_ context.Context, data []byte) engine.AuthStep {
 	return failed
 }
 
-// first takes "n,,n=user,r=nonce".
+// first handles the client-first message, "n,,n=user,r=nonce".
 func (e *exchange) first(text string) engine.AuthStep {
 	parts := strings.SplitN(text, ",", 3)
 	if len(parts) != 3 || parts[0] != "n" && parts[0] != "y" || parts[1] != "" && !strings.HasPrefix(parts[1], "a=") {
-		return failed // no channel binding here, and nothing else is SCRAM
+		return failed // malformed, or it requires channel binding
 	}
 	e.gs2 = parts[0] + "," + parts[1] + ","
 	bare := parts[2]
@@ -91,10 +91,9 @@ func (e *exchange) first(text string) engine.AuthStep {
 	return engine.AuthStep{Code: packet.ContinueAuthentication, Data: []byte(answer)}
 }
 
-// find looks the user up. Names are kept as they were given, for logins by password, and
-// SCRAM prepares them: that of CONNECT goes first, which the client need not have
-// prepared, then the name as it was sent, then the prepared one, then the stored
-// names that become the prepared one.
+// find looks up the user. Usernames are stored verbatim, but a SCRAM client normalizes them with SASLprep. The
+// candidates are therefore, in order: the username in CONNECT, the name as sent, its normalized form, and the stored
+// names that have the same normalized form.
 func (e *exchange) find(sent string) {
 	names := []string{sent, raftstore.Prepared(sent)}
 	if e.hasConnect {
@@ -111,7 +110,7 @@ func (e *exchange) find(sent string) {
 	e.credential = decoy(raftstore.Prepared(sent))
 }
 
-// final takes "c=biws,r=nonce,p=proof" and answers "v=signature".
+// final handles the client-final message, "c=biws,r=nonce,p=proof", and answers "v=signature".
 func (e *exchange) final(text string) engine.AuthStep {
 	i := strings.LastIndex(text, ",p=")
 	if i < 0 {
@@ -170,15 +169,15 @@ func unescape(s string) (string, bool) {
 	return b.String(), true
 }
 
-// decoyKey makes the salts of users that do not exist.
+// decoyKey derives the salts of users that do not exist.
 var decoyKey = func() []byte {
 	k := make([]byte, 32)
 	rand.Read(k) // never fails: crypto/rand ends the program instead
 	return k
 }()
 
-// decoy is a credential that nothing opens, with a salt that is always the same for
-// a name: an asker does not learn whether the user exists.
+// decoy returns a credential that no password matches. Its salt is always the same for a given name, so a client cannot
+// learn whether the user exists.
 func decoy(user string) raftstore.Credential {
 	salt := mac(decoyKey, user)[:16]
 	return raftstore.Credential{Salt: salt, Scram: &raftstore.Scram{

@@ -1,5 +1,7 @@
-// Package coap is the gateway for CoAP: requests beneath /mqtt and /ps become publications and subscriptions of a client
-// of the engine, and its messages become notifications. Package coapnet carries them, and has the one lock.
+// Package coap is the CoAP gateway. Each device is a client of the engine. Requests under /mqtt and /ps publish and
+// subscribe for that client, and the messages it receives become observe notifications.
+//
+// Package coapnet provides the transport. All code here runs under the lock of its Endpoint.
 package coap
 
 import (
@@ -27,14 +29,14 @@ func Descriptor() plugins.Descriptor {
 	keys := addresses.Keys(
 		config.Key{
 			Name: "coap.keepalive", Type: config.Duration, Bare: time.Second, Default: "120s", Min: 1000,
-			Doc: "How often a device has to be heard, by a request or an acknowledgement. After half as long again its client ends, with its observations.",
+			Doc: "Interval within which a device must send a request or an acknowledgment. After 1.5 times this interval without one, the device is disconnected and its observations end.",
 		},
 		config.Key{
 			Name: "coap.ps.max_size", Type: config.Bytesize, Default: "64MB", Min: 1 << 10,
-			Doc: "Most memory for the topics beneath /ps and their last values. Beyond it those that were written longest ago are forgotten.",
+			Doc: "Maximum memory for the topics under /ps and their last values. At the limit, the least recently written topics are removed.",
 		},
 	)
-	keys[0].Aliases = append(keys[0].Aliases, "coap.server") // the port, in EMQ 2.0
+	keys[0].Aliases = append(keys[0].Aliases, "coap.server") // the name of the port key in EMQ 2.0
 	return plugins.Descriptor{
 		Name: addresses.Plugin,
 		V2:   plugins.Listing{Version: "2.3", Description: "CoAP Gateway"},
@@ -51,7 +53,7 @@ type gateway struct {
 	topics    topics
 }
 
-// deviceKey is a digest of all that a device has logged in with. Its address is no part of it.
+// deviceKey is a digest of a device's credentials. It excludes the address, which may change.
 type deviceKey [sha256.Size]byte
 
 func (g *gateway) Start(_ context.Context, env plugins.Env) error {
@@ -61,7 +63,7 @@ func (g *gateway) Start(_ context.Context, env plugins.Env) error {
 
 func (g *gateway) Stop(context.Context) error { return g.net.Close() }
 
-// escapes are undone here too: some clients put a segment into its option as the URI has it.
+// escapes decodes the percent-escapes that some clients leave in their Uri-Path options.
 var escapes = strings.NewReplacer("%2F", "/", "%2f", "/", "%2B", "+", "%2b", "+", "%23", "#")
 
 func (g *gateway) handle(r *coapnet.Request) {
@@ -87,9 +89,9 @@ func (g *gateway) handle(r *coapnet.Request) {
 	case serve == nil:
 		r.Answer(codes.MethodNotAllowed)
 	case connect.ClientID == "":
-		r.Refuse(codes.BadRequest, "no c=CLIENTID")
+		r.Refuse(codes.BadRequest, "c=CLIENTID required")
 	case !packet.ValidText(connect.ClientID) || !packet.ValidText(connect.Username) || !packet.ValidText(name):
-		r.Refuse(codes.BadRequest, "not UTF-8")
+		r.Refuse(codes.BadRequest, "invalid UTF-8")
 	default:
 		d := g.device(r.Peer.Identity(), connect)
 		connect.KeepAlive = uint16(min(g.keepAlive/time.Second, 1<<16-1))
@@ -101,7 +103,7 @@ func (g *gateway) handle(r *coapnet.Request) {
 	}
 }
 
-// credentials reads the parameters c, u and p.
+// credentials reads the query parameters c (client ID), u (username) and p (password).
 func credentials(r *coapnet.Request) (connect packet.Connect) {
 	for _, parameter := range r.Strings(message.URIQuery) {
 		switch name, value, _ := strings.Cut(parameter, "="); name {
@@ -116,7 +118,7 @@ func credentials(r *coapnet.Request) (connect packet.Connect) {
 	return connect
 }
 
-// device finds or makes one.
+// device returns the device with these credentials, and creates it if necessary.
 func (g *gateway) device(id coapnet.Identity, h packet.Connect) *device {
 	key := sha256.Sum256(fmt.Appendf(nil, "%t%q%q%t%q%t%q", id.Secure, id.Name, h.ClientID, h.HasUsername, h.Username, h.HasPassword, h.Password))
 	d := g.devices[key]
@@ -127,17 +129,17 @@ func (g *gateway) device(id coapnet.Identity, h packet.Connect) *device {
 	return d
 }
 
-// mqttMethods are those beneath /mqtt.
+// mqttMethods holds the handlers for requests under /mqtt.
 var mqttMethods = map[codes.Code]func(*device, *coapnet.Request, string){codes.GET: (*device).get, codes.PUT: (*device).put}
 
-// get observes, ends that, or only shows that the device is there.
+// get starts or cancels an observation. Without the Observe option, it only renews the keep-alive.
 func (d *device) get(r *coapnet.Request, filter string) {
 	if d.nextBlock(r, filter) {
 		return
 	}
 	observe, observing := r.Uint(message.Observe)
 	if _, _, _, valid := topic.ParseShare(filter); observing && !valid {
-		r.Refuse(codes.BadRequest, "no topic filter")
+		r.Refuse(codes.BadRequest, "invalid topic filter")
 		return
 	}
 	if observing && observe == 0 {
@@ -156,24 +158,24 @@ func (d *device) put(r *coapnet.Request, name string) {
 	}
 }
 
-// publish calls then when the payload of r is published, or else answers it. What the rules deny goes to the engine too,
-// which counts it and does what acl_deny_action says.
+// publish publishes the payload of r and calls then. If that fails, it answers r with the error. A message that the
+// access rules deny is still passed to the engine, which counts it and applies acl_deny_action.
 func (d *device) publish(r *coapnet.Request, name string, then func()) {
 	d.client.May(engine.ActionPublish, name, func(denied codes.Code) {
 		d.client.Publish(name, r.Payload, onSuccess(r, func() { onSuccess(r, then)(denied) }))
 	})
 }
 
-// checkTopicName reports whether name is that of a topic, and answers r if not.
+// checkTopicName reports whether name is a valid topic name. If it is not, it answers r with an error.
 func checkTopicName(r *coapnet.Request, name string) bool {
 	if !topic.ValidName(name) {
-		r.Refuse(codes.BadRequest, "no topic name")
+		r.Refuse(codes.BadRequest, "invalid topic name")
 		return false
 	}
 	return true
 }
 
-// onSuccess makes a callback that goes on with then, unless it gets a refusal to answer r with.
+// onSuccess returns a callback that calls then if the code is codes.Empty, and otherwise answers r with the code.
 func onSuccess(r *coapnet.Request, then func()) func(codes.Code) {
 	return func(code codes.Code) {
 		if code != codes.Empty {

@@ -10,23 +10,23 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/coapnet"
 )
 
-// maxObservations is the most of one device.
+// maxObservations is the maximum number of observations per device.
 const maxObservations = 256
 
-// device is all requests with the same credentials, from wherever they come.
+// device represents all requests with the same credentials, from any address.
 type device struct {
 	g            *gateway
 	key          deviceKey
 	client       *coapnet.Client
-	observations []*observation // one for a filter
-	lastID       uint32         // of a subscription
-	requests     uint32         // counts them
+	observations []*observation // at most one per filter
+	lastID       uint32         // the latest subscription identifier
+	requests     uint32         // the number of requests so far
 }
 
-// renewKeepAlive begins its keep alive anew.
+// renewKeepAlive restarts the keep-alive timer.
 func (d *device) renewKeepAlive() { d.client.Live(d.g.keepAlive, d.g.keepAlive/2) }
 
-// resume goes on with the notifications that have not reached the device, since it has sent a request.
+// resume retries the unacknowledged notifications after the device has sent a request.
 func (d *device) resume() {
 	d.requests++
 	for _, o := range d.observations {
@@ -34,7 +34,7 @@ func (d *device) resume() {
 	}
 }
 
-// find gives the observation of a filter, or nil.
+// find returns the observation of a filter, or nil.
 func (d *device) find(filter string) *observation {
 	if i := slices.IndexFunc(d.observations, func(o *observation) bool { return o.filter == filter }); i >= 0 {
 		return d.observations[i]
@@ -42,7 +42,7 @@ func (d *device) find(filter string) *observation {
 	return nil
 }
 
-// observe answers r with first when the subscription is in place. resource is the name of a topic beneath /ps, or "".
+// observe subscribes to a filter and then answers r with first. resource is the name of a topic under /ps, or empty.
 func (d *device) observe(r *coapnet.Request, filter, resource string, first *coapnet.Message) {
 	was := d.find(filter)
 	if was != nil && was.peer == r.Peer && slices.Equal(was.token, r.Token) { // RFC 7641, 4.1
@@ -63,9 +63,9 @@ func (d *device) observe(r *coapnet.Request, filter, resource string, first *coa
 	}
 	block, _ := r.Block(message.Block2)
 	o.blockSize = block.Size
-	o.format, _ = first.Options.ContentFormat() // it has one
+	o.format, _ = first.Options.ContentFormat() // first always has a content format
 	d.client.Subscribe(packet.Subscription{Filter: filter, QoS: 1}, o.id, onSuccess(r, func() {
-		if was := d.find(filter); was != nil { // what has waited for it still does
+		if was := d.find(filter); was != nil { // the new observation inherits the queued messages
 			o.queue, was.queue = was.queue, nil
 			was.end()
 		}
@@ -91,7 +91,7 @@ func (d *device) Deliver(m *packet.Publish) {
 	}
 }
 
-// Ended implements coapnet.Device. Observers are told (RFC 7641, 4.2).
+// Ended implements coapnet.Device. It notifies the observers (RFC 7641, 4.2).
 func (d *device) Ended() {
 	delete(d.g.devices, d.key)
 	for len(d.observations) > 0 {

@@ -13,33 +13,34 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/coapnet"
 )
 
-// headStart is how long a notification is tried only at the address that has asked for it. A request from another one may
-// be the same device behind NAT, or a second program with its credentials: who acknowledges is the observer.
+// headStart is how long a notification is sent only to the address that registered the observation. After that, it is
+// also sent to the device's latest address. A new address may be the same device behind NAT, or a second program with
+// the same credentials, so the address that acknowledges becomes the observer.
 const headStart = 500 * time.Millisecond
 
-// observation is a subscription whose messages are notifications, one at a time and all of them.
+// observation is a subscription whose messages are sent as confirmable notifications, one at a time and in order.
 type observation struct {
 	d         *device
 	filter    string
-	resource  string // beneath /ps: the name of its topic
-	id        uint32 // of the subscription
-	sequence  uint32 // of the last notification that has arrived
+	resource  string // the name of the topic under /ps, or empty
+	id        uint32 // the subscription identifier
+	sequence  uint32 // the sequence number of the last acknowledged notification
 	token     []byte
 	peer      *coapnet.Peer
 	format    message.MediaType
 	blockSize int
 	queue     []*packet.Publish
-	flight    *flight // of the first of queue; nil: nothing waits
+	flight    *flight // the transmission of queue[0]; nil if the queue is empty
 }
 
-// flight is a notification on its way.
+// flight is a notification that is being transmitted.
 type flight struct {
 	whole         *coapnet.Message
-	first         *coapnet.Message // block
-	requests      uint32           // of the device, when it began
+	first         *coapnet.Message // the first block of whole
+	requests      uint32           // device.requests when the transmission began
 	primary       *coapnet.Transmission
-	alternate     *coapnet.Transmission // at the latest address of the device
-	alternatePeer *coapnet.Peer         // that address
+	alternate     *coapnet.Transmission // to the device's latest address, if that differs from the observer's
+	alternatePeer *coapnet.Peer         // the address of alternate
 	timer         *coapnet.Timer
 	state         flightState
 }
@@ -49,8 +50,8 @@ type flightState byte
 const (
 	starting flightState = iota // within headStart
 	trying
-	paused   // nobody has answered: it waits until the device is heard
-	fetching // it has arrived, and the device asks for its other blocks
+	paused   // unanswered; waits for the device's next request
+	fetching // acknowledged; the device is fetching the remaining blocks
 )
 
 func (f *flight) stop() {
@@ -61,7 +62,8 @@ func (f *flight) stop() {
 	}
 }
 
-// contentWithETag makes content with a tag where it needs blocks, by which a device sees that they belong together.
+// contentWithETag returns a 2.05 response. If it needs several blocks, it has an ETag, so that the device can tell that
+// the blocks belong together.
 func contentWithETag(payload []byte, format message.MediaType, blockSize int) *coapnet.Message {
 	m := coapnet.NewMessage(codes.Content, payload).WithFormat(format)
 	if len(payload) > blockSize {
@@ -72,7 +74,7 @@ func contentWithETag(payload []byte, format message.MediaType, blockSize int) *c
 
 func (o *observation) nextSequence() uint32 { return (o.sequence + 1) % (1 << 24) }
 
-// notify sends the first of the queue, unless it is on its way.
+// notify sends the first queued message, unless a notification is already in flight.
 func (o *observation) notify() {
 	if o.flight != nil || len(o.queue) == 0 {
 		return
@@ -94,20 +96,20 @@ func (o *observation) notify() {
 		case err == coapnet.ErrTimeout && f.requests == o.d.requests:
 			f.stop()
 			f.state = paused
-		default: // the device is there, and does not want it (RFC 7641, 4.5)
+		default: // the device is active but has rejected or ignored it (RFC 7641, 4.5)
 			o.cancel()
 		}
 	})
 }
 
-// resume tries a notification that has not arrived where the device was heard last.
+// resume retries an unacknowledged notification, also at the device's latest address.
 func (o *observation) resume() {
 	switch f, latest := o.flight, o.d.client.Peer(); {
 	case f == nil:
 	case f.state == paused:
 		o.flight = nil
 		o.notify()
-		o.flight.requests = f.requests // it is not waited for twice
+		o.flight.requests = f.requests // a second timeout cancels the observation instead of pausing it
 	case f.state == trying && latest != o.peer && latest != f.alternatePeer:
 		f.alternate.Cancel()
 		f.alternatePeer, f.alternate = latest, latest.Confirm(f.first, func(_ *coapnet.Message, err error) {
@@ -120,8 +122,8 @@ func (o *observation) resume() {
 	}
 }
 
-// onAcknowledged goes on when the device has the notification, or a block of it. The next one waits for the last block, or until
-// the device has given up.
+// onAcknowledged is called when the device has received the notification or one of its blocks. The next notification is
+// sent after the last block, or after a timeout if the device stops fetching blocks.
 func (o *observation) onAcknowledged() {
 	f := o.flight
 	f.stop()
@@ -149,7 +151,7 @@ func (o *observation) pop() {
 	}
 }
 
-// nextBlock answers r if it asks for a further block of a notification (RFC 7959, 2.6), and reports whether it does.
+// nextBlock answers r if it requests a later block of a notification (RFC 7959, 2.6), and reports whether it did.
 func (d *device) nextBlock(r *coapnet.Request, filter string) bool {
 	b, _ := r.Block(message.Block2)
 	o := d.find(filter)
@@ -164,7 +166,7 @@ func (d *device) nextBlock(r *coapnet.Request, filter string) bool {
 	return true
 }
 
-// cancel ends it with its subscription. o may be nil.
+// cancel ends the observation and unsubscribes. o may be nil.
 func (o *observation) cancel() {
 	if o != nil {
 		o.end()

@@ -17,15 +17,16 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/coapnet"
 )
 
-// psMethods are those beneath /ps, where topics are resources with a format and a last value. To read one a device needs
-// the right to subscribe; to make or delete one, the right to publish.
+// psMethods holds the handlers for requests under /ps, where each topic is a resource with a content format and a last
+// value. Reading a resource requires the right to subscribe. Creating, writing or deleting one requires the right to
+// publish.
 var psMethods = map[codes.Code]func(*device, *coapnet.Request, string){
 	codes.GET: (*device).read, codes.PUT: (*device).write, codes.POST: (*device).post, codes.DELETE: (*device).remove,
 }
 
-// resource is a topic beneath /ps.
+// resource is a topic under /ps.
 type resource struct {
-	name    string // behind the mountpoint of its client
+	name    string // including the client's mountpoint
 	format  message.MediaType
 	maxAge  time.Duration
 	value   *coapnet.Message
@@ -37,10 +38,10 @@ func (r *resource) Key() string { return r.name }
 
 func (r *resource) cost() int64 { return int64(400 + len(r.name) + len(r.value.Payload)) }
 
-// topics is the resources of this node.
+// topics holds the resources of this node.
 type topics struct {
 	topic.Names[resource, *resource]
-	order         list.List // written longest ago first
+	order         list.List // least recently written first
 	size, maxSize int64     // bytes
 }
 
@@ -51,7 +52,7 @@ func (t *topics) remove(name string) {
 	}
 }
 
-// storeResource enters a resource with a value.
+// storeResource stores a resource with its value, and evicts the oldest resources if the size limit is exceeded.
 func (d *device) storeResource(r resource, payload []byte) {
 	const leastBlock = 16
 	t := &d.g.topics
@@ -63,14 +64,14 @@ func (d *device) storeResource(r resource, payload []byte) {
 	}
 }
 
-// refresh notes the value that an observer of a resource has got, maybe from MQTT.
+// refresh updates a resource with a value that was delivered to an observer, possibly from an MQTT client.
 func (d *device) refresh(name string, payload []byte) {
 	if r := d.g.topics.Get(name); r != nil {
 		d.storeResource(*r, payload)
 	}
 }
 
-// newResource gives the resource that a request would make.
+// newResource returns the resource that a request would create.
 func (d *device) newResource(r *coapnet.Request, name string) resource {
 	res := resource{name: d.client.Mountpoint() + name, format: message.AppOctets, maxAge: time.Minute} // RFC 7252, 5.10.5
 	if f, err := r.Options.ContentFormat(); err == nil {
@@ -86,14 +87,15 @@ func created(name string) *coapnet.Message {
 	return coapnet.NewMessage(codes.Created, nil).WithStrings(message.LocationPath, strings.Split("ps/"+name, "/")...)
 }
 
-// withAccess calls then with the resource of a name, or nil, if the device may do that with it; else it answers r.
+// withAccess checks the access rules and calls then with the named resource, or with nil if it does not exist. If
+// access is denied, it answers r instead.
 func (d *device) withAccess(r *coapnet.Request, action engine.Action, name string, then func(*resource)) {
 	if mounted := d.client.Mountpoint() + name; checkTopicName(r, name) && checkTopicName(r, mounted) {
 		d.client.May(action, name, onSuccess(r, func() { then(d.g.topics.Get(mounted)) }))
 	}
 }
 
-// post makes the topic that a link names beneath parent. With another format it publishes.
+// post creates a topic under parent if the payload is in link format. Otherwise it publishes the payload.
 func (d *device) post(r *coapnet.Request, parent string) {
 	if f, _ := r.Options.ContentFormat(); f != message.AppLinkFormat {
 		d.write(r, parent)
@@ -101,7 +103,7 @@ func (d *device) post(r *coapnet.Request, parent string) {
 	}
 	name, format, ok := parseTopicLink(r.Payload)
 	if !ok {
-		r.Refuse(codes.BadRequest, "not <NAME>;ct=FORMAT")
+		r.Refuse(codes.BadRequest, "expected <NAME>;ct=FORMAT")
 		return
 	}
 	if parent != "" {
@@ -120,7 +122,7 @@ func parseTopicLink(body []byte) (name string, format message.MediaType, ok bool
 	if err != nil || len(links) != 1 || len(body) > coapnet.MaxBlock {
 		return "", 0, false
 	}
-	name, _ = url.PathUnescape(links[0].Target) // "" after an error
+	name, _ = url.PathUnescape(links[0].Target) // empty after an error
 	number, err := strconv.ParseUint(links[0].Attribute("ct"), 10, 16)
 	return name, message.MediaType(number), err == nil && name != "" && packet.ValidText(name)
 }
@@ -130,7 +132,7 @@ func (d *device) write(r *coapnet.Request, name string) {
 		res, answer := d.newResource(r, name), created(name)
 		if was != nil {
 			if r.Options.HasOption(message.ContentFormat) && res.format != was.format {
-				r.Refuse(codes.BadRequest, "the topic has another format")
+				r.Refuse(codes.BadRequest, "content format differs from the topic's")
 				return
 			}
 			res.format, answer = was.format, coapnet.NewMessage(codes.Changed, nil)
@@ -171,7 +173,7 @@ func (d *device) read(r *coapnet.Request, name string) {
 	})
 }
 
-// remove deletes a topic, and those beneath it that the device may publish on.
+// remove deletes a topic, and those of its subtopics that the device may publish to.
 func (d *device) remove(r *coapnet.Request, name string) {
 	d.withAccess(r, engine.ActionPublish, name, func(res *resource) {
 		if res == nil {

@@ -1,6 +1,5 @@
-// Package delayedpublish is the plugin that holds messages back: what is published
-// to $delayed/{seconds}/{topic} reaches the subscribers of {topic} that many seconds
-// later.
+// Package delayedpublish is the plugin that delays messages. A message published to $delayed/{seconds}/{topic} reaches
+// the subscribers of {topic} that many seconds later.
 package delayedpublish
 
 import (
@@ -18,11 +17,11 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
-// Prefix begins the topics that the plugin takes.
+// Prefix begins the topics that the plugin handles.
 const Prefix = "$delayed/"
 
-// MaxDelay is the longest delay in seconds. A larger number is a Unix time, which may
-// lie at most that far ahead.
+// MaxDelay is the longest delay in seconds. A larger number is read as a Unix time, which may be at most MaxDelay
+// seconds in the future.
 const MaxDelay = 4294967
 
 // Descriptor describes the plugin. EMQ 2.3 does not list it.
@@ -39,21 +38,22 @@ func Descriptor() plugins.Descriptor {
 var keys = []config.Key{
 	{
 		Name: "delayed_publish.max_messages", Type: config.Integer, Default: "100000", Min: 1, Plugin: "delayed_publish",
-		Doc: "The most messages that wait at a time; a further one is refused.",
+		Doc: "Maximum number of pending delayed messages. Further messages are rejected.",
 	},
 	{
 		Name: "delayed_publish.max_bytes", Type: config.Bytesize, Default: "64MB", Min: 1, Plugin: "delayed_publish",
-		Doc: "The most bytes of topics, payloads and properties that wait at a time; a message beyond is refused.",
+		Doc: "Maximum total size of the pending delayed messages, counting topics, payloads and properties. A message that would exceed it is rejected.",
 	},
 }
 
-// Delayed is the running plugin. The engine holds what waits.
+// Delayed is the running plugin. The engine stores the pending messages.
 type Delayed struct {
 	engine *engine.Engine
 	remove func()
 }
 
-// Start takes the topics over. What waits already, also from before a restart, is published when it is due.
+// Start registers the publish hook. Messages that are already pending, including those from before a restart, are
+// published when they are due.
 func (d *Delayed) Start(ctx context.Context, env plugins.Env) error {
 	d.engine = env.Engine
 	if err := d.Configure(ctx, env.Config); err != nil {
@@ -63,62 +63,63 @@ func (d *Delayed) Start(ctx context.Context, env plugins.Env) error {
 	return nil
 }
 
-// Configure sets the limits; what waits already stays.
+// Configure sets the limits. Pending messages are not affected.
 func (d *Delayed) Configure(_ context.Context, cfg *config.Config) error {
 	err := d.engine.EnableDelayed(engine.DelayedOptions{
 		MaxMessages: cfg.Int("delayed_publish.max_messages"), MaxBytes: cfg.Bytes("delayed_publish.max_bytes"),
 	})
 	if err != nil {
-		return fmt.Errorf("limits of delayed messages: %w", err)
+		return fmt.Errorf("set the limits for delayed messages: %w", err)
 	}
 	return nil
 }
 
-// Stop takes no more. What waits was acknowledged and goes on waiting: it is published when the plugin is active again.
+// Stop removes the hook. Pending messages have been acknowledged, so they stay in the store and published once
+// the plugin is active again.
 func (d *Delayed) Stop(context.Context) error {
 	d.remove()
 	d.engine.DisableDelayed()
 	return nil
 }
 
-// errDelay says what is wrong with the topic of a delayed message.
-var errDelay = errors.New("bad delay")
+// errDelay is wrapped by the errors about the topic of a delayed message.
+var errDelay = errors.New("invalid delayed topic")
 
-// parse splits $delayed/{seconds}/{topic}. The topic is used as it stands: one that
-// begins with a slash keeps it, and $SYS is allowed.
+// parse splits $delayed/{seconds}/{topic}. The target topic is used verbatim: a leading slash is preserved, and $SYS is
+// allowed.
 func parse(name string, now time.Time) (to string, due time.Time, err error) {
 	rest, ok := strings.CutPrefix(name, Prefix)
 	if !ok {
-		return "", time.Time{}, fmt.Errorf("%w: no delayed topic", errDelay)
+		return "", time.Time{}, fmt.Errorf("%w: it must begin with $delayed/", errDelay)
 	}
 	number, to, ok := strings.Cut(rest, "/")
 	if !ok || !topic.ValidName(to) {
-		return "", time.Time{}, fmt.Errorf("%w: no topic behind the seconds", errDelay)
+		return "", time.Time{}, fmt.Errorf("%w: the delay must be followed by a valid topic name", errDelay)
 	}
 	seconds, err := strconv.ParseUint(number, 10, 33)
 	if err != nil {
-		return "", time.Time{}, fmt.Errorf("%w: %q is no number of seconds", errDelay, number)
+		return "", time.Time{}, fmt.Errorf("%w: %q is not a number of seconds", errDelay, number)
 	}
 	if seconds < MaxDelay {
 		return to, now.Add(time.Duration(seconds) * time.Second), nil
 	}
 	due = time.Unix(int64(seconds), 0)
 	if due.After(now.Add(MaxDelay * time.Second)) {
-		return "", time.Time{}, fmt.Errorf("%w: more than %d s ahead", errDelay, MaxDelay)
+		return "", time.Time{}, fmt.Errorf("%w: the time is more than %d seconds in the future", errDelay, MaxDelay)
 	}
 	return to, due, nil
 }
 
-// target is parse for a message, which may not be delayed twice.
+// target parses the topic of a message. It rejects a target that is itself a delayed topic.
 func target(m *engine.Message) (to string, due time.Time, err error) {
 	to, due, err = parse(m.Topic, m.At)
 	if err == nil && strings.HasPrefix(to, Prefix) {
-		err = fmt.Errorf("%w: the topic behind the seconds is delayed itself", errDelay)
+		err = fmt.Errorf("%w: the target topic must not begin with $delayed/", errDelay)
 	}
 	return to, due, err
 }
 
-// dryRun says what take would do.
+// dryRun reports what onPublish would do with a message.
 func dryRun(m *engine.Message) (handled bool, code packet.ReasonCode, why string) {
 	if !strings.HasPrefix(m.Topic, Prefix) {
 		return false, packet.Success, ""
@@ -128,7 +129,7 @@ func dryRun(m *engine.Message) (handled bool, code packet.ReasonCode, why string
 		return true, packet.TopicNameInvalid, err.Error()
 	}
 	m.Topic = to
-	return true, packet.Success, fmt.Sprintf("it is published in %s", due.Sub(m.At).Round(time.Second))
+	return true, packet.Success, fmt.Sprintf("the message is published after %s", due.Sub(m.At).Round(time.Second))
 }
 
 // onPublish is the publish hook.
@@ -140,7 +141,7 @@ func (d *Delayed) onPublish(m *engine.Message) (bool, packet.ReasonCode) {
 	if err != nil {
 		return true, packet.TopicNameInvalid
 	}
-	// The delay may not open a way to topics that the client may not publish to.
+	// A delay must not let a client reach a topic that it may not publish to directly.
 	if !plugins.MayPublish(d.engine, m, to) {
 		return true, packet.NotAuthorized
 	}

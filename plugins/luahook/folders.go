@@ -14,13 +14,13 @@ import (
 
 const (
 	extension = ".lua"
-	disabled  = ".x" // after the extension
+	disabled  = ".x" // appended to the extension of a disabled script
 )
 
-// ErrNoFile says that no folder has a script.
-var ErrNoFile = errors.New("no file")
+// ErrNoFile means that none of the folders contains the file.
+var ErrNoFile = errors.New("cannot find")
 
-// folders are where scripts are. Of two files with one name, that of the earlier folder counts.
+// folders lists the directories that contain scripts. If two files have the same name, the earlier directory wins.
 type folders []string
 
 func foldersOf(cfg *config.Config) (folders, error) {
@@ -35,27 +35,28 @@ func foldersOf(cfg *config.Config) (folders, error) {
 	return folders{dir}, nil
 }
 
-// fileName is the file of a script. No name leads out of a folder.
+// fileName returns the file name of a script. It rejects a name that could refer to a file outside the folders.
 func fileName(name string) (string, error) {
 	file := strings.TrimSuffix(strings.TrimSuffix(name, extension+disabled), extension) + extension
 	if !isPlainName(file) {
-		return "", fmt.Errorf("%.100q is no name of a script: name its file, without a folder", name)
+		return "", fmt.Errorf("%.100q is not a script name: use the file name without a directory", name)
 	}
 	return file, nil
 }
 
-// isPlainName also leaves out the hidden files that editors and macOS put beside scripts.
+// isPlainName reports whether file is a name without a directory. It excludes the hidden files that editors and macOS
+// create next to scripts.
 func isPlainName(file string) bool {
 	return filepath.IsLocal(file) && file[0] != '.' && !strings.ContainsAny(file, "/\\\x00")
 }
 
-// list gives the paths of the files with a suffix, by name.
+// list returns the paths of the files that have a suffix, by file name.
 func (f folders) list(suffix string) (map[string]string, error) {
 	paths := map[string]string{}
 	for _, dir := range slices.Backward(f) {
 		entries, err := os.ReadDir(dir)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, fmt.Errorf("folder of scripts: %w", err)
+			return nil, fmt.Errorf("read the script directory: %w", err)
 		}
 		for _, e := range entries {
 			if file := e.Name(); strings.HasSuffix(file, suffix) && isPlainName(file) && !e.IsDir() {
@@ -66,7 +67,7 @@ func (f folders) list(suffix string) (map[string]string, error) {
 	return paths, nil
 }
 
-// paths are those of all files that have one of the names.
+// paths returns the paths of all files that have one of the given names.
 func (f folders) paths(files ...string) (found []string) {
 	for _, dir := range f {
 		for _, file := range files {
@@ -86,11 +87,11 @@ func (f folders) find(files ...string) (string, error) {
 	return "", fmt.Errorf("%w %s in %s", ErrNoFile, files[0], strings.Join(f, ", "))
 }
 
-// renamePaths gives the paths of a file before and after it gets a new name, which it may have already. It must be the
-// only one: another would be overwritten, or run in its place after the next start.
+// renamePaths returns the paths of a file before and after a rename. They are equal if the file already has the new
+// name. A second file with either name is an error, because it would be overwritten or would run after the next start.
 func (f folders) renamePaths(file, renamed string) (from, to string, err error) {
 	if found := f.paths(file, renamed); len(found) > 1 {
-		return "", "", fmt.Errorf("there are both %s and %s: remove one", found[0], found[1])
+		return "", "", fmt.Errorf("both %s and %s exist: remove one of them", found[0], found[1])
 	}
 	from, err = f.find(file, renamed)
 	return from, filepath.Join(filepath.Dir(from), renamed), err

@@ -23,7 +23,7 @@ const (
 	onPublish
 	onDelivered
 	onAcked
-	events // how many there are
+	events // the number of events
 )
 
 var functions = [events]string{
@@ -33,7 +33,7 @@ var functions = [events]string{
 	onPublish: "on_message_publish", onDelivered: "on_message_delivered", onAcked: "on_message_acked",
 }
 
-// hooks are those of the engine that make up one event.
+// hooks returns the engine hooks that produce an event.
 func (p *Scripts) hooks(e event) (h engine.Hooks) {
 	checkFilter := func(c *engine.ClientInfo, s *engine.Subscription) packet.ReasonCode { return p.filter(e, c, s) }
 	notifyFilter := func(c engine.ClientName, s engine.Subscription) {
@@ -61,7 +61,7 @@ func (p *Scripts) hooks(e event) (h engine.Hooks) {
 	case onUnsubscribed:
 		h.Unsubscribed = notifyFilter
 	case onPublish:
-		h.Publish = p.publish // without Foresee: that has no payload, by which most scripts decide
+		h.Publish = p.publish // no Foresee hook: a dry run has no payload, which most scripts need
 	case onDelivered:
 		h.DeliveredTo = notifyMessage
 	case onAcked:
@@ -70,7 +70,7 @@ func (p *Scripts) hooks(e event) (h engine.Hooks) {
 	return h
 }
 
-// notify calls the scripts of an event whose results do not count.
+// notify calls the scripts of an event and ignores their results.
 func (p *Scripts) notify(e event, c engine.ClientName, args ...lua.LValue) {
 	var buf [4]lua.LValue
 	for _, s := range *p.bound[e].Load() {
@@ -78,8 +78,8 @@ func (p *Scripts) notify(e event, c engine.ClientName, args ...lua.LValue) {
 	}
 }
 
-// publish hands a message from script to script. m changes only at the end: where the access rules have to be fetched,
-// the engine calls once more with it. BenchmarkPublish has the cost: four allocations for a script that does nothing.
+// publish passes a message through each script in turn. It modifies m only at the end, because the engine calls it
+// again with the same message if access rules have to be fetched. BenchmarkPublish measures its cost.
 func (p *Scripts) publish(m *engine.Message) (handled bool, code packet.ReasonCode) {
 	if hidden(m.Topic) {
 		return false, packet.Success
@@ -102,7 +102,7 @@ func (p *Scripts) publish(m *engine.Message) (handled bool, code packet.ReasonCo
 		}
 	}
 	if now.topic != original.topic {
-		to := strings.Clone(now.topic) // a piece of the payload would keep all of it in memory
+		to := strings.Clone(now.topic) // a substring of the payload would keep the whole payload in memory
 		if !plugins.MayPublish(p.engine, m, to) {
 			return false, packet.NotAuthorized
 		}
@@ -115,8 +115,8 @@ func (p *Scripts) publish(m *engine.Message) (handled bool, code packet.ReasonCo
 	return false, packet.Success
 }
 
-// filter does the same for a filter that is subscribed or taken back. Scripts see it without $share/group/, $queue/ or
-// $local/, so that no client gets past them by a prefix.
+// filter passes the topic filter of a SUBSCRIBE or UNSUBSCRIBE through each script in turn. Scripts see the filter
+// without $share/group/, $queue/ or $local/, so a client cannot bypass them with a prefix.
 func (p *Scripts) filter(e event, c *engine.ClientInfo, sub *engine.Subscription) packet.ReasonCode {
 	now := *sub
 	for _, s := range *p.bound[e].Load() {
@@ -141,14 +141,14 @@ func (p *Scripts) filter(e event, c *engine.ClientInfo, sub *engine.Subscription
 	return packet.Success
 }
 
-// hidden topics reach no script.
+// hidden reports whether a topic is hidden from scripts.
 func hidden(name string) bool { return strings.HasPrefix(name, "$") }
 
 func names(c *engine.ClientInfo) engine.ClientName {
 	return engine.ClientName{ClientID: c.ClientID, Username: c.Username, HasUsername: c.HasUsername}
 }
 
-// returnCode is that of MQTT 3.1.1, and "not authorized" for refusals that have none.
+// returnCode returns the MQTT 3.1.1 return code for a reason code, or "not authorized" if there is no equivalent.
 func returnCode(code packet.ReasonCode) lua.LValue {
 	n, ok := code.ReturnCode()
 	if !ok {

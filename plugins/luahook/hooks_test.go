@@ -153,7 +153,7 @@ func TestFilters(t *testing.T) {
 	want("jobs", "$share/g/jobs")
 	want("bad", "bad")
 	want("other", "other")
-	r.wantLog(4, "which is no topic filter")
+	r.wantLog(4, "which is not a valid topic filter")
 
 	c.Subscribe("stay")
 	equal(t, r.unsubscribe(c, "stay"), packet.ImplementationSpecificError)

@@ -1,6 +1,6 @@
-// Package luahook is the plugin that calls scripts in Lua when clients come, go, subscribe and publish. The functions,
-// their arguments and their results are those of EMQ's lua_hook. A script that fails is logged, and the event goes on
-// as if it were not there.
+// Package luahook is the plugin that calls Lua scripts when clients connect, disconnect, subscribe and publish. The
+// hook functions, their arguments and their results are compatible with EMQ's lua_hook. If a script fails, the error is
+// logged and the event continues unchanged.
 package luahook
 
 import (
@@ -19,10 +19,10 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins/luahook/internal/sandbox"
 )
 
-// Name is that of the plugin, without prefix.
+// Name is the plugin's name, without a prefix.
 const Name = "lua_hook"
 
-// Descriptor describes the plugin. The document of 3.0 does not list it.
+// Descriptor describes the plugin. The v3 API does not list it.
 func Descriptor() plugins.Descriptor {
 	return plugins.Descriptor{
 		Name: Name,
@@ -35,28 +35,28 @@ func Descriptor() plugins.Descriptor {
 var keys = []config.Key{
 	{
 		Name: "lua_hook.dir", Type: config.String, Plugin: Name,
-		Doc: "The folder of the scripts. Unset, they are looked for in hook_lua of the working directory, " +
-			"then in hook_lua and scripts of the data directory.",
+		Doc: "Directory of the scripts. If unset, scripts are read from hook_lua in the working directory, " +
+			"then from hook_lua and scripts in the data directory. The plugin creates scripts when it starts.",
 	},
 	{
 		Name: "lua_hook.max_instructions", Type: config.Integer, Default: "1000000", Min: 1000, Max: 1e9, Plugin: Name,
-		Doc: "Instructions after which a call of a script is stopped. The work of library functions counts too.",
+		Doc: "Maximum number of instructions in one call of a script, including the work of library functions.",
 	},
 	{
 		Name: "lua_hook.max_time", Type: config.Duration, Default: "250ms", Min: 10, Max: 60_000, Plugin: Name,
-		Doc: "Processor time after which a call is stopped. Waiting for a processor does not count.",
+		Doc: "Maximum CPU time of one call of a script. Time spent waiting for a CPU does not count.",
 	},
 	{
 		Name: "lua_hook.max_memory", Type: config.Bytesize, Default: "32MB", Min: 1 << 16, Max: 1 << 27, Plugin: Name,
-		Doc: "What one call may make of texts, tables and functions, whether it keeps them or not.",
+		Doc: "Maximum memory that one call of a script may allocate for strings, tables and functions, including garbage.",
 	},
 	{
 		Name: "lua_hook.env", Type: config.List, Plugin: Name,
-		Doc: "The variables of the environment that os.getenv shows to scripts. All others are nil.",
+		Doc: "Environment variables that scripts may read with os.getenv. All others are nil.",
 	},
 }
 
-// Scripts is the plugin while it runs. Its methods take the name of a script with or without ".lua".
+// Scripts is the running plugin. Its methods accept the name of a script with or without ".lua".
 type Scripts struct {
 	engine  *engine.Engine
 	log     *slog.Logger
@@ -64,16 +64,16 @@ type Scripts struct {
 	limits  sandbox.Limits
 	env     []string
 
-	bound    [events]atomic.Pointer[[]*script] // in the order of the file names
+	bound    [events]atomic.Pointer[[]*script] // the scripts of each event, sorted by file name
 	problems atomic.Pointer[[]plugins.Away]
 
-	mu     sync.Mutex         // no hook takes it
+	mu     sync.Mutex         // guards the fields below; hooks never take it
 	loaded map[string]*script // by file name; nil when the plugin has stopped
-	broken map[string]error   // why a file that should run does not
-	remove [events]func()     // takes the hook of an event back; nil: it has none
+	broken map[string]error   // the scripts that failed to load, by file name
+	remove [events]func()     // unregisters the hook of each event; nil if the event has none
 }
 
-// Start loads all scripts. One that is broken keeps neither the others nor the node from running.
+// Start loads all scripts. A script that fails to load does not affect the other scripts or the node.
 func (p *Scripts) Start(_ context.Context, env plugins.Env) error {
 	cfg := env.Config
 	p.engine, p.log, p.env = env.Engine, env.Logger, cfg.List("lua_hook.env")
@@ -93,14 +93,14 @@ func (p *Scripts) Start(_ context.Context, env plugins.Env) error {
 	p.loaded, p.broken = map[string]*script{}, map[string]error{}
 	for _, file := range slices.Sorted(maps.Keys(files)) {
 		if err := p.load(file, files[file]); err != nil {
-			p.log.Error("script is not loaded", "script", file, "err", err)
+			p.log.Error("script failed to load", "script", file, "err", err)
 		}
 	}
 	p.bind()
 	return nil
 }
 
-// Stop unloads them.
+// Stop unloads all scripts.
 func (p *Scripts) Stop(context.Context) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -109,10 +109,10 @@ func (p *Scripts) Stop(context.Context) error {
 	return nil
 }
 
-// Health names the scripts that could not be loaded: what they would have stopped gets through.
+// Health reports the scripts that failed to load, because messages that they would have dropped now pass.
 func (p *Scripts) Health() []plugins.Away { return *p.problems.Load() }
 
-// Load reads a script. It takes the place of one that runs under that name, which goes on if the new one is broken.
+// Load loads or reloads a script. If the new version fails to load, the running version stays in effect.
 func (p *Scripts) Load(name string) error {
 	return p.change(name, func(file string) error {
 		path, err := p.folders.find(file)
@@ -120,13 +120,14 @@ func (p *Scripts) Load(name string) error {
 			return p.load(file, path)
 		}
 		if _, off := p.folders.find(file + disabled); off == nil {
-			return fmt.Errorf("%s is disabled: enable it", file)
+			return fmt.Errorf("%s is disabled: enable it to load it", file)
 		}
 		return err
 	})
 }
 
-// Unload stops calling a script until it is loaded or the plugin starts again. It need not be loaded, but must exist.
+// Unload stops calling a script until it is loaded again or the plugin restarts. The script must exist, but need not be
+// loaded.
 func (p *Scripts) Unload(name string) error {
 	return p.change(name, func(file string) error {
 		if p.unload(file) {
@@ -137,7 +138,7 @@ func (p *Scripts) Unload(name string) error {
 	})
 }
 
-// Enable renames name.lua.x to name.lua and loads it. A broken script stays disabled.
+// Enable renames name.lua.x to name.lua and loads it. A script that fails to load stays disabled.
 func (p *Scripts) Enable(name string) error {
 	return p.change(name, func(file string) error {
 		from, to, err := p.folders.renamePaths(file+disabled, file)
@@ -157,7 +158,7 @@ func (p *Scripts) Enable(name string) error {
 	})
 }
 
-// Disable renames name.lua to name.lua.x, which no start loads, and unloads it.
+// Disable unloads a script and renames name.lua to name.lua.x, so that it is not loaded at the next start.
 func (p *Scripts) Disable(name string) error {
 	return p.change(name, func(file string) error {
 		from, to, err := p.folders.renamePaths(file, file+disabled)
@@ -172,7 +173,7 @@ func (p *Scripts) Disable(name string) error {
 	})
 }
 
-// change does something to one script with p.mu held, and puts it into effect.
+// change calls do for one script with p.mu held, and then updates the hooks.
 func (p *Scripts) change(name string, do func(file string) error) error {
 	file, err := fileName(name)
 	if err != nil {
@@ -192,7 +193,7 @@ func (p *Scripts) load(file, path string) error {
 	if err == nil {
 		p.put(s)
 	} else if p.loaded[file] != nil {
-		return fmt.Errorf("%w; the script runs on as it was", err)
+		return fmt.Errorf("%w; the previous version is still running", err)
 	} else {
 		p.broken[file] = err
 	}
@@ -202,21 +203,21 @@ func (p *Scripts) load(file, path string) error {
 func (p *Scripts) put(s *script) {
 	p.loaded[s.file] = s
 	delete(p.broken, s.file)
-	s.log.Info("script is loaded", "hooks", s.hooks())
+	s.log.Info("script loaded", "hooks", s.hooks())
 }
 
 func (p *Scripts) unload(file string) (known bool) {
 	s, err := p.loaded[file], p.broken[file]
 	if s != nil {
-		s.log.Info("script is unloaded")
+		s.log.Info("script unloaded")
 	}
 	delete(p.loaded, file)
 	delete(p.broken, file)
 	return s != nil || err != nil
 }
 
-// bind gives the engine a hook for each event that has a script, and none for the others. A hook stays while its
-// scripts change, so no event is missed or seen twice.
+// bind registers an engine hook for each event that has a script, and removes the others. A hook stays registered while
+// its scripts change, so no event is missed or seen twice.
 func (p *Scripts) bind() {
 	files := slices.Sorted(maps.Keys(p.loaded))
 	for e := range events {
@@ -236,7 +237,7 @@ func (p *Scripts) bind() {
 	}
 	var absent []plugins.Away
 	for _, file := range slices.Sorted(maps.Keys(p.broken)) {
-		if err := p.broken[file]; !errors.Is(err, sandbox.ErrNoFunction) { // else it may be a module of the others
+		if err := p.broken[file]; !errors.Is(err, sandbox.ErrNoFunction) { // a file without register_hook may be a module
 			absent = append(absent, plugins.Away{What: "script " + file, Missing: true, Why: err})
 		}
 	}

@@ -147,14 +147,14 @@ func TestSwitching(t *testing.T) {
 	r.wantPayload("bc")
 
 	r.save("b.lua", "error('no')")
-	r.refused(r.Load("b"), "b.lua:1: no; the script runs on")
+	r.refused(r.Load("b"), "b.lua:1: no; the previous version is still running")
 	r.save("c.lua", appending("C"))
 	r.must(errors.Join(r.Load("c"), r.Load("a.lua")))
 	r.wantPayload("abC")
 
 	r.save("c.lua.x", "")
-	r.refused(r.Disable("c"), "there are both")
-	r.refused(r.Disable("b"), "there are both")
+	r.refused(r.Disable("c"), "exist: remove one")
+	r.refused(r.Disable("b"), "exist: remove one")
 	r.must(r.Disable("a"))
 	r.wantPayload("bC")
 
@@ -179,7 +179,7 @@ func TestNamesStayInTheFolder(t *testing.T) {
 	r := start(t, files{"../out.lua": appending("!"), "sub/in.lua": appending("!")})
 	for _, name := range []string{"../out", `..\out`, filepath.Join(r.dir, "../out"), "sub/in", "", "..", "a\x00"} {
 		for _, do := range []func(string) error{r.Load, r.Unload, r.Enable, r.Disable} {
-			r.refused(do(name), "is no name of a script")
+			r.refused(do(name), "is not a script name")
 		}
 	}
 }
@@ -187,18 +187,18 @@ func TestNamesStayInTheFolder(t *testing.T) {
 func TestBrokenFiles(t *testing.T) {
 	r := start(t, nil, "lua_hook.max_instructions=1000")
 	for _, c := range [][2]string{
-		{"", "a.lua: no function register_hook"},
+		{"", "a.lua: missing function register_hook"},
 		{"while true do end", "a.lua:1: stopped after 10000 instructions"},
-		{"function register_hook() end", "returns nothing"},
-		{"function register_hook() return 'on_publish' end", `a.lua:1: register_hook returns "on_publish", which`},
-		{"function register_hook() return 'on_message_acked' end", "no global function on_message_acked"},
+		{"function register_hook() end", "returned no hook names"},
+		{"function register_hook() return 'on_publish' end", `a.lua:1: register_hook returned "on_publish", which`},
+		{"function register_hook() return 'on_message_acked' end", "on_message_acked is not defined"},
 		{"#!lua\r\n\r\nerror('x')", "a.lua:3: x"},
-		{"x =\u00a01", "a.lua:1: not ASCII"},
+		{"x =\u00a01", "a.lua:1: non-ASCII"},
 		{"\x1bLuaR", "is compiled"},
 		{"\xff\xfe\x00\x00x\x00\x00\x00", "save it as UTF-8"},
 		{strings.Repeat(" ", maxSource+1), "larger than 1 MB"},
-		{"require '../out'", "no name of a module"},
-		{"require 'cjson'", "a.lua:1: module 'cjson': no file cjson.lua"},
+		{"require '../out'", "invalid module name"},
+		{"require 'cjson'", "a.lua:1: module 'cjson': cannot find cjson.lua"},
 	} {
 		r.save("a.lua", c[0])
 		r.refused(r.Load("a"), c[1])
@@ -263,7 +263,7 @@ func TestFloodsAreCounted(t *testing.T) {
 		c.Publish("t", "", false)
 	}
 	r.wantLog(10, "script failed")
-	r.wantLog(100, "script prints")
+	r.wantLog(100, "script output")
 	s.errors.since = time.Time{}
 	c.Publish("t", "", false)
 	r.wantLog(1, `script=a.lua hook=on_message_publish clientid=c err="a.lua:2: y" dropped=140`)

@@ -10,12 +10,14 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins/luahook/internal/sandbox"
 )
 
-// maxMisses bounds what is remembered of modules that are not there: a script may make names of payloads.
+// maxMisses limits the number of failed lookups that are cached, because a script may derive module names from
+// payloads.
 const maxMisses = 256
 
 var moduleName = regexp.MustCompile(`^[\w-]+([./][\w-]+)*$`)
 
-// modules are the files that one script requires. Each is read once, even where a hook asks for it in each call.
+// modules caches the modules that one script requires, so that a require inside a hook does not read the file on each
+// call.
 type modules struct {
 	folders folders
 
@@ -28,12 +30,12 @@ type module struct {
 	err   error
 }
 
-// get finds a.b as a/b.lua or lib/a/b.lua in the folders of the scripts.
+// get returns the module a.b from a/b.lua or lib/a/b.lua in the script folders.
 func (m *modules) get(name string) (*sandbox.Chunk, error) {
 	if len(name) > 200 || !moduleName.MatchString(name) {
-		return nil, errors.New("no name of a module")
+		return nil, errors.New("invalid module name")
 	}
-	// EMQ looked in its working directory, so scripts name their own folder.
+	// EMQ resolved modules against its working directory, so existing scripts include their folder in the name.
 	file := strings.TrimPrefix(strings.ReplaceAll(name, ".", "/"), "hook_lua/") + extension
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -14,7 +14,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins/luahook/internal/sandbox"
 )
 
-// message is what scripts see of one.
+// message is the part of a message that scripts see.
 type message struct {
 	topic, payload string
 	qos            packet.QoS
@@ -31,22 +31,22 @@ func (m message) args() []lua.LValue {
 
 func cancels(results []lua.LValue) bool { return len(results) == 1 && results[0] == lua.LFalse }
 
-// readMessage takes the results of on_message_publish.
+// readMessage validates the results of on_message_publish.
 func readMessage(results []lua.LValue) (m message, err error) {
 	if len(results) != 4 {
-		return m, fmt.Errorf("returns %s: want topic, payload, qos, retain, or false", describe(results...))
+		return m, fmt.Errorf("returned %s: it must return topic, payload, qos and retain, or false", describe(results...))
 	}
 	if m.topic, _ = sandbox.Text(results[0]); !topic.ValidName(m.topic) || !utf8.ValidString(m.topic) {
-		return m, fmt.Errorf("returns %s, which is no topic to publish to", describe(results[0]))
+		return m, fmt.Errorf("returned %s, which is not a valid topic name", describe(results[0]))
 	}
 	var ok bool
 	if m.payload, ok = sandbox.Text(results[1]); !ok {
-		return m, fmt.Errorf("returns %s as payload: want a string", describe(results[1]))
+		return m, fmt.Errorf("returned %s as the payload: it must be a string", describe(results[1]))
 	}
 	n, ok := results[2].(lua.LNumber)
 	qos := math.Round(float64(n))
 	if !ok || qos != 0 && qos != 1 && qos != 2 {
-		return m, fmt.Errorf("returns %s as qos: want 0, 1 or 2", describe(results[2]))
+		return m, fmt.Errorf("returned %s as qos: it must be 0, 1 or 2", describe(results[2]))
 	}
 	m.qos = packet.QoS(qos)
 	switch results[3] {
@@ -54,16 +54,16 @@ func readMessage(results []lua.LValue) (m message, err error) {
 	case lua.LTrue, lua.LNumber(1), lua.LString("true"):
 		m.retain = true
 	default:
-		return m, fmt.Errorf("returns %s as retain: want true or false", describe(results[3]))
+		return m, fmt.Errorf("returned %s as retain: it must be true or false", describe(results[3]))
 	}
 	return m, nil
 }
 
-// readFilter puts the result of on_client_subscribe or on_client_unsubscribe into sub, which keeps the prefixes that
-// the script has not seen.
+// readFilter applies the result of on_client_subscribe or on_client_unsubscribe to sub. It preserves the prefixes that
+// were hidden from the script.
 func readFilter(results []lua.LValue, sub *engine.Subscription) error {
 	if len(results) != 1 {
-		return fmt.Errorf("returns %s: want a topic filter or false", describe(results...))
+		return fmt.Errorf("returned %s: it must return a topic filter or false", describe(results...))
 	}
 	text, _ := sandbox.Text(results[0])
 	group, filter, shared, ok := topic.ParseShare(strings.Clone(text))
@@ -77,13 +77,13 @@ func readFilter(results []lua.LValue, sub *engine.Subscription) error {
 		next.Share, next.NoLocal = group, false // [MQTT-3.8.3-4]
 	}
 	if !ok || !topic.ValidFilter(bare) || !utf8.ValidString(text) || len(next.Name()) > topic.MaxLength {
-		return fmt.Errorf("returns %s, which is no topic filter", describe(results[0]))
+		return fmt.Errorf("returned %s, which is not a valid topic filter", describe(results[0]))
 	}
 	*sub = next
 	return nil
 }
 
-// describe says in a few words what a script has returned.
+// describe summarizes a script's return values for an error message.
 func describe(values ...lua.LValue) string {
 	if len(values) != 1 {
 		return fmt.Sprintf("%d values", len(values))

@@ -17,7 +17,7 @@ import (
 
 const register = "register_hook"
 
-// script is a file that is loaded.
+// script is a loaded script.
 type script struct {
 	file, path string
 	program    *sandbox.Program
@@ -25,13 +25,13 @@ type script struct {
 
 	log             *slog.Logger
 	errors, printed ration
-	withheld        sync.Map // names of the environment that the log has told of
+	withheld        sync.Map // the blocked environment variables that have been logged
 
 	calls, failures atomic.Int64
 	lastError       atomic.Value // string
 }
 
-// open runs a file and asks it for its hooks.
+// open runs a file and calls its register_hook function.
 func (p *Scripts) open(file, path string) (*script, error) {
 	chunk, err := compile(file, path)
 	if err != nil {
@@ -46,7 +46,7 @@ func (p *Scripts) open(file, path string) (*script, error) {
 	var names []lua.LValue
 	s.program, names, err = sandbox.Load(chunk, register, sandbox.Options{
 		Limits: p.limits,
-		Print:  func(text string) { s.printed.say("script prints", "text", text) },
+		Print:  func(text string) { s.printed.say("script output", "text", text) },
 		Getenv: func(name string) (string, bool) { return s.getenv(name, p.env) },
 		Module: (&modules{folders: p.folders, known: map[string]module{}}).get,
 	})
@@ -56,25 +56,26 @@ func (p *Scripts) open(file, path string) (*script, error) {
 	return s, s.registerHooks(names)
 }
 
-// registerHooks takes what register_hook has returned. As in EMQ, a wrong name among right ones is only logged.
+// registerHooks records the hooks that register_hook has returned. As in EMQ, an invalid name is only logged if there
+// is also a valid one.
 func (s *script) registerHooks(names []lua.LValue) error {
 	where, _ := s.program.Defined(register)
 	var wrong []error
 	for _, name := range names {
 		if e := slices.Index(functions[:], name.String()); e < 0 {
-			wrong = append(wrong, fmt.Errorf("%s: %s returns %s, which is no hook", where, register, describe(name)))
+			wrong = append(wrong, fmt.Errorf("%s: %s returned %s, which is not a hook name", where, register, describe(name)))
 		} else if _, s.wants[e] = s.program.Defined(functions[e]); !s.wants[e] {
-			wrong = append(wrong, fmt.Errorf("%s: there is no global function %s", where, functions[e]))
+			wrong = append(wrong, fmt.Errorf("%s: the global function %s is not defined", where, functions[e]))
 		}
 	}
 	if len(names) == 0 {
-		return fmt.Errorf("%s: %s returns nothing", where, register)
+		return fmt.Errorf("%s: %s returned no hook names", where, register)
 	} else if len(wrong) == len(names) {
 		return wrong[0]
 	}
 	for _, err := range wrong {
 		s.lastError.Store(err.Error())
-		s.errors.say("hook is left out", "err", err)
+		s.errors.say("invalid hook skipped", "err", err)
 	}
 	return nil
 }
@@ -88,19 +89,20 @@ func (s *script) hooks() (names []string) {
 	return names
 }
 
-// getenv shows only what is allowed: the environment has the cookie and the passwords of the node.
+// getenv returns only the allowed variables, because the environment may hold the node's cookie and passwords.
 func (s *script) getenv(name string, allowed []string) (string, bool) {
 	value, set := os.LookupEnv(name)
 	if !set || slices.Contains(allowed, name) {
 		return value, set
 	}
 	if _, told := s.withheld.LoadOrStore(name, true); !told {
-		s.errors.say("os.getenv gives nil for a variable that lua_hook.env does not name", "variable", name)
+		s.errors.say("os.getenv returned nil: add the variable to lua_hook.env", "variable", name)
 	}
 	return "", false
 }
 
-// call calls the function of an event with the names of a client and more. The results are appended to room.
+// call calls the script's function for an event with the client ID, the username and more. It appends the results to
+// buf.
 func (s *script) call(e event, c engine.ClientName, buf []lua.LValue, more ...lua.LValue) (_ []lua.LValue, ok bool) {
 	var user lua.LValue = lua.LString("undefined")
 	if c.HasUsername {
@@ -115,7 +117,7 @@ func (s *script) call(e event, c engine.ClientName, buf []lua.LValue, more ...lu
 	return results, err == nil
 }
 
-// failResult is the failure of a function that has returned what it may not.
+// failResult records that a hook function has returned an invalid result.
 func (s *script) failResult(e event, c engine.ClientName, err error) {
 	where, _ := s.program.Defined(functions[e])
 	s.fail(e, c, fmt.Errorf("%s: %s %w", where, functions[e], err))

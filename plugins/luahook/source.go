@@ -13,14 +13,14 @@ import (
 
 const maxSource = 1 << 20
 
-// compile reads the file at path. Errors call it name.
+// compile reads and compiles the file at path. Errors refer to it as name.
 func compile(name, path string) (*sandbox.Chunk, error) {
 	info, err := os.Stat(path)
 	switch {
 	case err != nil:
 		return nil, err
-	case !info.Mode().IsRegular(): // a pipe would be read for ever
-		return nil, fmt.Errorf("%s is no ordinary file", name)
+	case !info.Mode().IsRegular(): // reading a pipe could block forever
+		return nil, fmt.Errorf("%s is not a regular file", name)
 	case info.Size() > maxSource:
 		return nil, fmt.Errorf("%s is larger than 1 MB", name)
 	}
@@ -35,7 +35,8 @@ func compile(name, path string) (*sandbox.Chunk, error) {
 	return sandbox.Compile(name, source)
 }
 
-// decode takes a file as editors save it. What is not UTF-16 keeps its bytes, as strings of Lua do.
+// decode converts UTF-16 to UTF-8 and removes a byte order mark. Any other encoding is left unchanged, because Lua
+// strings are bytes.
 func decode(raw []byte) (string, error) {
 	text := string(raw)
 	var order binary.ByteOrder
@@ -46,7 +47,7 @@ func decode(raw []byte) (string, error) {
 	case text[:2] == "\xfe\xff" || raw[0] == 0:
 		order = binary.BigEndian
 	case strings.HasPrefix(text, "\x1bL"):
-		return "", errors.New("is compiled: put its source there")
+		return "", errors.New("is compiled Lua bytecode: use the source file instead")
 	}
 	if order != nil {
 		units := make([]uint16, len(raw)/2)
@@ -58,7 +59,7 @@ func decode(raw []byte) (string, error) {
 		}
 	}
 	if text = strings.TrimLeft(text, "\ufeff"); strings.HasPrefix(text, "#") {
-		text = "--" + text // a first line for the shell
+		text = "--" + text // comment out a shebang line
 	}
 	return text, nil
 }

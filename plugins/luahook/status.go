@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// State says whether a script runs, or why not.
+// State tells whether a script is running, or why it is not.
 type State string
 
 // The states of a script.
@@ -22,11 +22,11 @@ type Status struct {
 	Name, Path      string
 	State           State
 	Hooks           []string
-	Calls, Failures int64  // since it was loaded
-	Error           string // the latest
+	Calls, Failures int64  // since the script was loaded
+	Error           string // the latest error
 }
 
-// List gives the scripts that run and those that are in the folders, in the order in which they are called.
+// List returns the loaded scripts and those in the folders, in the order in which they are called.
 func (p *Scripts) List() ([]Status, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

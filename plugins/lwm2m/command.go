@@ -16,21 +16,22 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins/lwm2m/internal/object"
 )
 
-// maxWrite is the most bytes of a request: as many as the smallest blocks can be numbered for.
+// maxWrite is the maximum size of a request body in bytes. It is the most that block numbers can address with the
+// smallest block size.
 const maxWrite = 16 << 20
 
-// command is what the MQTT side wants of a device.
+// command is a request for a device that was published over MQTT.
 type command struct {
-	fields  map[string]json.RawMessage // all of its JSON, which comes back in the answers
+	fields  map[string]json.RawMessage // all fields of its JSON, which are echoed in the responses
 	kind    string
-	rawPath string // the path as it was given
+	rawPath string // the path as the command spelled it
 	path    object.Path
-	request *coapnet.Message // gets its path when it is sent
+	request *coapnet.Message // its path options are added when it is sent
 	call    *coapnet.Call
-	size    int // about the bytes that it holds
+	size    int // approximate memory use in bytes
 }
 
-// arguments are the member data.
+// arguments is the field "data" of a command.
 type arguments struct {
 	Path, BasePath, Args text
 	Type                 string
@@ -39,10 +40,10 @@ type arguments struct {
 	Pmin, Pmax           *text
 	Gt, Lt, St           *text
 	Epmin, Epmax         *text
-	CodeMsg              text // of an answer
+	CodeMsg              text // present only in a response
 }
 
-// text is a string of JSON, or another value as it is written.
+// text is a JSON string, or the source text of any other JSON value.
 type text string
 
 func (t *text) UnmarshalJSON(b []byte) error {
@@ -52,7 +53,7 @@ func (t *text) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// requestBuilders make the request of each msgType.
+// requestBuilders maps each msgType to the function that builds its CoAP request.
 var requestBuilders = map[string]func(*arguments, object.Path, *object.Definitions) (*coapnet.Message, error){
 	"read":           plain(coapnet.NewMessage(codes.GET, nil)),
 	"discover":       plain(coapnet.NewMessage(codes.GET, nil).WithUint(message.Accept, uint32(message.AppLinkFormat))),
@@ -69,29 +70,30 @@ func plain(m *coapnet.Message) func(*arguments, object.Path, *object.Definitions
 	return func(*arguments, object.Path, *object.Definitions) (*coapnet.Message, error) { return m.Clone(), nil }
 }
 
-// parseCommand reads one. With an error there is a command all the same if it can be answered: it is an object, and no
-// answer itself, so that two devices on overlapping topics do not answer each other for ever.
+// parseCommand parses a command. With an error, it still returns the command if an error response can be published.
+// That requires a JSON object that is not itself a response; otherwise two devices with overlapping topics would answer
+// each other forever.
 func parseCommand(payload []byte, objects *object.Definitions) (*command, error) {
 	c := &command{size: 1024 + len(payload)}
 	if err := json.Unmarshal(bytes.TrimPrefix(payload, []byte("\uFEFF")), &c.fields); err != nil || c.fields == nil {
-		return nil, errors.New("the command is no object of JSON")
+		return nil, errors.New("the command is not a JSON object")
 	}
 	var a arguments
 	if json.Unmarshal(c.fields["data"], &a) != nil {
-		return c, errors.New("data is missing or no object, or its type is no text")
+		return c, errors.New("data must be an object, and its type must be a string")
 	}
 	if a.CodeMsg != "" {
-		return nil, errors.New("it is an answer")
+		return nil, errors.New("the message is a response, not a command")
 	}
 	if a.BasePath == "/" {
 		a.BasePath = ""
 	}
 	c.rawPath = string(cmp.Or(a.BasePath, a.Path))
-	_ = json.Unmarshal(c.fields["msgType"], &c.kind) // else it is none of the kinds
+	_ = json.Unmarshal(c.fields["msgType"], &c.kind) // after an error, kind is empty and is rejected below
 	c.kind = strings.ReplaceAll(strings.ToLower(c.kind), "_", "-")
 	build := requestBuilders[c.kind]
 	if build == nil {
-		return c, errors.New("msgType is none of read, discover, write, write-attr, execute, create, delete, observe, cancel-observe")
+		return c, errors.New("msgType must be read, discover, write, write-attr, execute, create, delete, observe or cancel-observe")
 	}
 	var err error
 	if c.path, err = object.ParsePath(c.rawPath); err != nil || len(c.path) == 0 {
@@ -100,7 +102,7 @@ func parseCommand(payload []byte, objects *object.Definitions) (*command, error)
 	if c.request, err = build(&a, c.path, objects); err != nil {
 		return c, err
 	}
-	if c.kind == "create" { // the instance is named in the body
+	if c.kind == "create" { // the instance ID is in the body
 		c.path = c.path[:1]
 	}
 	if c.size += len(c.request.Payload); len(c.request.Payload) > maxWrite {
@@ -117,7 +119,7 @@ func (a *arguments) write(at object.Path, objects *object.Definitions) (*coapnet
 		return coapnet.NewMessage(codes.PUT, body).WithFormat(message.MediaType(format)), err
 	}
 	method := codes.PUT
-	if len(at) == 2 { // what it does not name of an instance stays
+	if len(at) == 2 { // a partial update, which preserves the instance's other resources
 		method = codes.POST
 	}
 	return a.batch(method, at, objects.WriteBatch)
@@ -130,20 +132,21 @@ func (a *arguments) create(at object.Path, objects *object.Definitions) (*coapne
 func (a *arguments) batch(method codes.Code, at object.Path, encode func(object.Path, []object.Input) ([]byte, error)) (*coapnet.Message, error) {
 	var items []object.Input
 	if json.Unmarshal(a.Content, &items) != nil {
-		return nil, errors.New("content is no list of path, type and value")
+		return nil, errors.New("content must be a list of objects with path, type and value")
 	}
 	body, err := encode(at, items)
 	return coapnet.NewMessage(method, body).WithFormat(message.MediaType(object.TLV)), err
 }
 
 func (a *arguments) execute(object.Path, *object.Definitions) (*coapnet.Message, error) {
-	if a.Args == "undefined" { // EMQ's word for none
+	if a.Args == "undefined" { // EMQ's value for no arguments
 		a.Args = ""
 	}
 	return coapnet.NewMessage(codes.POST, []byte(a.Args)).WithFormat(message.TextPlain), nil
 }
 
-// writeAttributes leaves out those that are null; an empty text unsets one.
+// writeAttributes builds a Write-Attributes request. A null attribute is omitted, and an empty string unsets the
+// attribute.
 func (a *arguments) writeAttributes(object.Path, *object.Definitions) (*coapnet.Message, error) {
 	m := coapnet.NewMessage(codes.PUT, nil)
 	names := []string{"pmin", "pmax", "gt", "lt", "st", "epmin", "epmax"}
@@ -152,12 +155,12 @@ func (a *arguments) writeAttributes(object.Path, *object.Definitions) (*coapnet.
 			continue
 		}
 		if _, err := strconv.ParseFloat(string(cmp.Or(*value, "0")), 64); err != nil || len(*value) > 64 {
-			return nil, fmt.Errorf("%s is no number", names[i])
+			return nil, fmt.Errorf("%s is not a number", names[i])
 		}
 		m.WithStrings(message.URIQuery, strings.TrimSuffix(names[i]+"="+string(*value), "="))
 	}
 	if len(m.Options) == 0 {
-		return nil, errors.New("data has none of " + strings.Join(names, ", "))
+		return nil, errors.New("data must have at least one of " + strings.Join(names, ", "))
 	}
 	return m, nil
 }

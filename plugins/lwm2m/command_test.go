@@ -94,7 +94,7 @@ func TestWrongCommands(t *testing.T) {
 		w.equal("counted", w.Dropped("command"), 8)
 		w.command("read", `{"path":"/3/0"}`)
 		d.Respond(d.Take(), content("\xc8", 11542))
-		w.has("cannot be read")
+		w.has("cannot decode")
 	})
 }
 
@@ -206,7 +206,7 @@ func TestAnswersInBlocks(t *testing.T) {
 		d.Respond(m, content(value, 0).WithUint(message.Observe, 0).Cut(message.Block2, coapnet.Block{Size: 64}))
 		serve(content(value, 0))
 		w.has(value)
-		for i, want := range []string{value, "do not fit together"} {
+		for i, want := range []string{value, "are inconsistent"} {
 			first := d.Message(codes.Content, m.Token, value).WithUint(message.Observe, uint32(i+1)).WithStrings(message.ETag, "0")
 			d.Ask(first.Cut(message.Block2, coapnet.Block{Size: 64}), codes.Empty)
 			serve(content(value, 0).WithStrings(message.ETag, fmt.Sprint(i)))

@@ -11,32 +11,32 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/coapnet"
 )
 
-// device is one from its first registration on.
+// device is an LwM2M client, from its first registration request onward.
 type device struct {
 	deviceKey
 	registration
 	g        *gateway
 	client   *coapnet.Client
-	location string         // "" until it is registered
-	origin   netip.AddrPort // of its registration
+	location string         // empty until the device is registered
+	origin   netip.AddrPort // the address from which it registered
 
-	awakeUntil   time.Time               // until when, in queue mode
-	queue        []*command              // not sent yet
-	due          int                     // how many of them need not wait for an update
-	sending      *command                // not acknowledged yet
-	open         []*command              // sent and not answered
+	awakeUntil   time.Time               // in queue mode, when the device goes back to sleep
+	queue        []*command              // commands that have not been sent yet
+	due          int                     // how many queued commands may be sent now; the others wait for the next update
+	sending      *command                // the command that has not been acknowledged yet
+	open         []*command              // commands that have been sent and not answered
 	observations map[string]*observation // by path
 }
 
-// connectPacket is its login: a client id, and no more.
+// connectPacket returns the CONNECT for the device. It has a client ID and no credentials.
 func (d *device) connectPacket(lifetime time.Duration) packet.Connect {
 	return packet.Connect{ClientID: d.endpoint, KeepAlive: uint16(min(lifetime/time.Second, 1<<16-1))}
 }
 
 func (d *device) topic(c channel) string { return d.g.topic(c, d.endpoint, d.origin.Addr()) }
 
-// register answers r when commands can reach the device. One that registers again has forgotten all that was in progress;
-// what has waited for it goes out.
+// register subscribes to the device's command topic and then answers r. A device that registers again has lost its
+// state, so commands in progress fail and observations end. Queued commands are still sent.
 func (d *device) register(r *coapnet.Request, reg report) {
 	filter := d.g.topic(commands, d.endpoint, r.Peer.Addr().Addr())
 	if was := d.topic(commands); d.location != "" && was != filter {
@@ -44,12 +44,12 @@ func (d *device) register(r *coapnet.Request, reg report) {
 	}
 	d.client.Subscribe(packet.Subscription{Filter: filter, NoLocal: true}, 0, func(code codes.Code) {
 		if code != codes.Empty {
-			r.Refuse(code, "it may not subscribe to its commands")
+			r.Refuse(code, "not authorized to subscribe to the command topic")
 			d.client.Close()
 			return
 		}
-		d.abortSent("the device has registered anew")
-		if d.origin != r.Peer.Addr() { // who has registered from elsewhere does not know the new one
+		d.abortSent("the device has registered again")
+		if d.origin != r.Peer.Addr() { // a new location, which the previous address does not know
 			delete(d.g.locations, d.location)
 			d.location, d.origin = d.g.newLocation(), r.Peer.Addr()
 			d.g.locations[d.location] = d
@@ -63,7 +63,7 @@ func (d *device) register(r *coapnet.Request, reg report) {
 	})
 }
 
-// handleUpdate handles an update, or the end of the registration.
+// handleUpdate handles a registration update or a deregistration.
 func (d *device) handleUpdate(r *coapnet.Request) {
 	if r.Code == codes.DELETE {
 		d.abortAll("the device has deregistered")
@@ -84,7 +84,7 @@ func (d *device) handleUpdate(r *coapnet.Request) {
 	d.renew(reg)
 }
 
-// renew begins the lifetime anew, with a little more for an update that is on its way, and sends what has waited.
+// renew restarts the lifetime, with a grace period for an update in transit, and sends the queued commands.
 func (d *device) renew(reg report) {
 	d.registration, d.awakeUntil = reg.registration, time.Now().Add(d.g.window)
 	d.client.Live(d.lifetime, min(d.lifetime/10, coapnet.MaxTransmitWait))
@@ -99,7 +99,7 @@ func (d *device) publish(c channel, payload []byte) {
 	d.client.Publish(d.topic(c), payload, func(codes.Code) {})
 }
 
-// abortSent ends what the device has been sent.
+// abortSent ends the observations and fails the commands that have been sent.
 func (d *device) abortSent(why string) {
 	for _, o := range d.observations {
 		o.end()
@@ -111,7 +111,7 @@ func (d *device) abortSent(why string) {
 	}
 }
 
-// abortAll is forget, and for what it has not been sent.
+// abortAll is like abortSent, and also fails the queued commands.
 func (d *device) abortAll(why string) {
 	d.abortSent(why)
 	for _, c := range d.queue {
@@ -121,7 +121,7 @@ func (d *device) abortAll(why string) {
 	d.queue, d.due = nil, 0
 }
 
-// Ended implements coapnet.Device. There is no client any more that could publish.
+// Ended implements coapnet.Device. The client is gone, so the failures of its commands are not published.
 func (d *device) Ended() {
 	delete(d.g.devices, d.deviceKey)
 	delete(d.g.locations, d.location)

@@ -12,7 +12,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/coapnet"
 )
 
-// maxOpen is how many commands a device may have acknowledged and not answered; more wait.
+// maxOpen is the maximum number of unanswered commands per device. Further commands stay queued.
 const maxOpen = 16
 
 // Deliver implements coapnet.Device.
@@ -29,7 +29,7 @@ func (d *device) Deliver(m *packet.Publish) {
 	}
 }
 
-// refuse answers a command that is not taken, if there is one and room for its answer.
+// refuse publishes an error response to a command, unless c is nil or the client is busy.
 func (d *device) refuse(c *command, r result) {
 	if c != nil && !d.client.Busy() {
 		d.answer(c, r)
@@ -38,18 +38,18 @@ func (d *device) refuse(c *command, r result) {
 
 func (d *device) enqueue(c *command) {
 	if !d.client.Reserve(c.size) {
-		d.refuse(c, failure(codes.ServiceUnavailable, "too much waits for devices: see lwm2m.max_queued"))
+		d.refuse(c, failure(codes.ServiceUnavailable, "the command queue is full: see lwm2m.max_queued"))
 		return
 	}
 	d.queue = append(d.queue, c)
 }
 
-// dispatch sends the next command when the device has the one before (RFC 7252, 4.7).
+// dispatch sends the next command once the device has acknowledged the previous one (RFC 7252, 4.7).
 func (d *device) dispatch() {
 	for d.due > 0 && d.sending == nil && len(d.open) < maxOpen {
 		c := d.queue[0]
 		if c.isObserving() && slices.ContainsFunc(d.open, func(o *command) bool { return o.isObserving() && slices.Equal(o.path, c.path) }) {
-			return // they have one token
+			return // both commands would use the same token
 		}
 		d.queue[0], d.due = nil, d.due-1
 		if d.queue = d.queue[1:]; len(d.queue) == 0 {
@@ -84,18 +84,18 @@ func (d *device) onResponse(c *command, m *coapnet.Message, err error) {
 	if d.finish(c); c.isObserving() {
 		d.onObserveResponse(c, m, err)
 	}
-	if err == coapnet.ErrTimeout && d.inQueueMode() { // it does so again
+	if err == coapnet.ErrTimeout && d.inQueueMode() { // the device has gone back to sleep
 		d.due, d.awakeUntil = 0, time.Time{}
 	}
 	d.answer(c, c.result(m, err, d.g.objects))
-	d.client.Then(func(code codes.Code) { // no faster than the engine takes the answers
+	d.client.Then(func(code codes.Code) { // waits for the engine to accept the response, which provides back-pressure
 		if code == codes.Empty {
 			d.dispatch()
 		}
 	})
 }
 
-// finish ends a command that has left the queue.
+// finish releases a command that has left the queue.
 func (d *device) finish(c *command) {
 	c.call.Cancel()
 	d.client.Free(c.size)
@@ -106,11 +106,12 @@ func (d *device) finish(c *command) {
 
 func (d *device) answer(c *command, r result) { d.report(responses, c, r, nil) }
 
-// report publishes a result, or that it is too large for that. more are further members of the message.
+// report publishes a result, or an error if the result exceeds the maximum packet size. more holds additional fields
+// for the message.
 func (d *device) report(to channel, c *command, r result, more map[string]any) {
 	d.client.Publish(d.topic(to), c.reply(r, more), func(code codes.Code) {
 		if code == codes.RequestEntityTooLarge {
-			d.publish(to, c.reply(failure(code, "the answer is larger than mqtt.max_packet_size"), more))
+			d.publish(to, c.reply(failure(code, "the response is larger than mqtt.max_packet_size"), more))
 		}
 	})
 }

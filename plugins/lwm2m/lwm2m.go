@@ -1,6 +1,8 @@
-// Package lwm2m is the gateway for OMA Lightweight M2M: a device that registers becomes a client of the engine, commands
-// in JSON on its topic become requests of CoAP, and what it answers is published. Package coapnet carries them, and has
-// the one lock; package object knows the formats of values.
+// Package lwm2m is the gateway for OMA Lightweight M2M. A device that registers becomes a client of the engine. JSON
+// commands published to its topic become CoAP requests, and its responses are published as JSON.
+//
+// Package coapnet provides the transport, and all code here runs under the lock of its Endpoint. Package object encodes
+// and decodes resource values.
 package lwm2m
 
 import (
@@ -37,8 +39,8 @@ type gateway struct {
 	net       coapnet.Endpoint
 	objects   *object.Definitions
 	devices   map[deviceKey]*device
-	locations map[string]*device // those that are registered
-	proven    map[string]*device // of these, by endpoint name, those with a name that DTLS has proven
+	locations map[string]*device // the registered devices, by location
+	proven    map[string]*device // the registered devices that DTLS has authenticated, by endpoint name
 }
 
 type deviceKey struct {
@@ -53,8 +55,8 @@ func (g *gateway) Start(_ context.Context, env plugins.Env) (err error) {
 	g.objects = object.Core()
 	if dir := env.Config.Path("lwm2m.xml_dir"); dir != "" {
 		switch objects, err := object.Load(dir); {
-		case errors.Is(err, fs.ErrNotExist): // EMQ's file names one, which has no more than is built in
-			env.Logger.Error("lwm2m.xml_dir is not there: only the objects 0 to 7 have types", "err", err)
+		case errors.Is(err, fs.ErrNotExist): // EMQ's file names a directory that has only the built-in objects
+			env.Logger.Error("lwm2m.xml_dir does not exist: only the built-in objects 0 to 7 are defined", "err", err)
 		case err != nil:
 			return fmt.Errorf("lwm2m.xml_dir: %w", err)
 		default:
@@ -97,10 +99,10 @@ func (g *gateway) register(r *coapnet.Request) {
 	case err != nil:
 		r.Refuse(codes.BadRequest, err.Error())
 	case !knownVersion(reg.parameter("lwm2m")):
-		r.Refuse(codes.PreconditionFailed, "lwm2m is not 1.0 or 1.1")
+		r.Refuse(codes.PreconditionFailed, "lwm2m must be 1.0 or 1.1")
 	case !g.mayUseEndpoint(key):
 		r.Peer.Drop("identity")
-		r.Refuse(codes.Forbidden, "ep is not that of the key or certificate")
+		r.Refuse(codes.Forbidden, "ep does not match the key or certificate")
 	default:
 		d := g.devices[key]
 		if d == nil {
@@ -111,7 +113,8 @@ func (g *gateway) register(r *coapnet.Request) {
 	}
 }
 
-// mayUseEndpoint reports whether an identity may have an endpoint name. A name that DTLS proves is not to be had without it.
+// mayUseEndpoint reports whether a DTLS identity may register an endpoint name. A name that belongs to a pre-shared key
+// or to an authenticated device cannot be used with another identity.
 func (g *gateway) mayUseEndpoint(k deviceKey) bool {
 	if k.identity.Name == k.endpoint {
 		return true
@@ -122,7 +125,8 @@ func (g *gateway) mayUseEndpoint(k deviceKey) bool {
 	return !(g.matchEndpoint && k.identity.Name != "") && !g.net.HasKey(k.endpoint)
 }
 
-// newLocation makes one of 60 random bits: small devices have little room for it.
+// newLocation returns an unused location with 60 random bits. It is short because constrained devices have little room
+// to store it.
 func (g *gateway) newLocation() string {
 	for {
 		if location := strings.ToLower(rand.Text()[:12]); g.locations[location] == nil {

@@ -129,7 +129,7 @@ func TestRegistration(t *testing.T) {
 		w.sent(codes.GET, "lwm2m/5")
 
 		w.enter("lwm2m=1.1", `</>;rt="oma.lwm2m";ct=110,</3/0>`)
-		w.has("registered anew")
+		w.has("registered again")
 		w.want("resp", `{"msgType":"register","data":{"alternatePath":"/","ep":"ep1","lt":86400,"lwm2m":"1.1","objectList":["/3/0"]}}`)
 		d.Do(codes.DELETE, w.location, "", codes.Deleted)
 		w.equal("registered", w.registered(), false)
@@ -255,7 +255,7 @@ func TestTopics(t *testing.T) {
 		w.enter("lwm2m=1", "</3/0>")
 		w.equal("topic", string(w.app.Message().Topic), "lwm2m/ep1/up/192.0.2.1")
 		w.command("nonsense", "{}")
-		w.has("msgType is none of")
+		w.has("msgType must be")
 		w.quiet() // it does not take its own answers for commands
 	}, "lwm2m.mountpoint=lwm2m/%e/", "lwm2m.topics.command=#", "lwm2m.topics.register=up/%a", "lwm2m.topics.response=up/resp")
 }

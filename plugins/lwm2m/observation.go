@@ -9,22 +9,22 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/coapnet"
 )
 
-// maxObservations is the most of one device.
+// maxObservations is the maximum number of observations per device.
 const maxObservations = 1024
 
-// observation is a path that the device reports on.
+// observation is a path for which the device sends a notification whenever the value changes (RFC 7641).
 type observation struct {
 	d          *device
-	command    *command // that has asked for it last
+	command    *command // the latest observe command for the path; notifications echo its fields
 	token      coapnet.Token
-	blockFetch *coapnet.Call // fetches the blocks of a notification
+	blockFetch *coapnet.Call // fetches the remaining blocks of a large notification
 
-	// Of the latest notification.
+	// The sequence number, payload checksum and arrival time of the latest notification.
 	sequence, digest uint32
 	at               time.Time
 }
 
-// observeAll asks for the paths that are not observed yet, as commands do that have no members of their own.
+// observeAll queues an observe command for each path that is not observed yet. It implements lwm2m.auto_observe.
 func (d *device) observeAll(paths []string) {
 	for _, path := range paths[:min(len(paths), maxObservations)] {
 		c, err := parseCommand(marshal(map[string]any{"msgType": "observe", "data": map[string]string{"path": path}}), d.g.objects)
@@ -34,8 +34,9 @@ func (d *device) observeAll(paths []string) {
 	}
 }
 
-// beginObserving gives an observe or cancel-observe the token that its path has (RFC 7641, 3.3.1 and 3.6). It reports false
-// at the limit.
+// beginObserving prepares an observe or cancel-observe command. If the path is already observed, the command reuses
+// that observation's token (RFC 7641, 3.3.1 and 3.6). An observe command also registers a new observation. The result
+// is false if a limit prevents that.
 func (d *device) beginObserving(c *command) bool {
 	was := d.observations[c.path.String()]
 	if was != nil {
@@ -56,7 +57,8 @@ func (d *device) beginObserving(c *command) bool {
 	return true
 }
 
-// onObserveResponse takes the answer to such a command. One without the option says that no notifications follow.
+// onObserveResponse handles the response to an observe or cancel-observe command. The observation continues only after
+// a successful response to observe that has the Observe option.
 func (d *device) onObserveResponse(c *command, m *coapnet.Message, err error) {
 	switch o := d.observations[c.path.String()]; {
 	case o == nil:
@@ -67,8 +69,8 @@ func (d *device) onObserveResponse(c *command, m *coapnet.Message, err error) {
 	}
 }
 
-// acceptIfNewer notes a notification, and reports whether it is later than those before (RFC 7641, 3.4). Some devices do not count:
-// the same number with other content is news.
+// acceptIfNewer reports whether a notification is newer than the previous one (RFC 7641, 3.4), and records it if so.
+// Some devices never increment the sequence number, so the same number with a different payload counts as newer.
 func (o *observation) acceptIfNewer(m *coapnet.Message) bool {
 	sequence, _ := m.Uint(message.Observe)
 	ahead, digest := (sequence-o.sequence)%(1<<24), crc32.ChecksumIEEE(m.Payload)
@@ -81,7 +83,7 @@ func (o *observation) acceptIfNewer(m *coapnet.Message) bool {
 
 func (o *observation) notify(m *coapnet.Message) {
 	d := o.d
-	if !m.Success() || !m.Options.HasOption(message.Observe) { // the last one
+	if !m.Success() || !m.Options.HasOption(message.Observe) { // the device has ended the observation
 		o.end()
 	} else if !o.acceptIfNewer(m) {
 		d.client.Peer().Drop("overtaken")
@@ -96,7 +98,7 @@ func (o *observation) notify(m *coapnet.Message) {
 	o.blockFetch.Complete(d.client, m)
 }
 
-// end forgets it. o may be nil.
+// end removes the observation. o may be nil.
 func (o *observation) end() {
 	if o != nil {
 		o.blockFetch.Cancel()

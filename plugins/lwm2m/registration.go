@@ -13,27 +13,27 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/coapnet"
 )
 
-// What a device may say of itself: parameters, bytes of one, and bytes of its list of objects.
+// Limits of a registration: the number of parameters, the bytes per parameter, and the bytes of the object list.
 const (
 	maxParameters = 32
 	maxParameter  = 300
 	maxList       = 64 << 10
 )
 
-// registration is what a device has said of itself.
+// registration holds the parameters that a device has registered.
 type registration struct {
 	parameters []string // name=value
 	lifetime   time.Duration
-	root       string // the path before those of objects, without slashes at its ends
+	root       string // the alternate path that precedes object paths, without leading or trailing slashes
 }
 
-// report is a registration with the objects that its request has named, which are not kept.
+// report is a registration together with the object list of its request. The list is published but not stored.
 type report struct {
 	registration
-	objects []string // nil: it has no list
+	objects []string // nil if the request has no list
 }
 
-// defaults is what holds for a device that says nothing.
+// defaults returns the registration of a device that sends no parameters.
 func (s *settings) defaults() registration {
 	return registration{lifetime: min(max(24*time.Hour, s.minLifetime), s.maxLifetime)}
 }
@@ -49,7 +49,8 @@ func (r registration) parameter(name string) (value string) {
 	return value
 }
 
-// inQueueMode reports whether the device is in queue mode, which 1.1 says by a parameter of its own.
+// inQueueMode reports whether the device is in queue mode. LwM2M 1.0 signals it in the binding, and 1.1 with the
+// parameter Q.
 func (r registration) inQueueMode() bool {
 	return strings.Contains(r.parameter("b"), "Q") || r.index("Q") >= 0
 }
@@ -58,7 +59,7 @@ func knownVersion(v string) bool {
 	return v == "1" || strings.HasPrefix(v+".", "1.0.") || strings.HasPrefix(v+".", "1.1.")
 }
 
-// updatedBy gives the registration as a request changes it. The endpoint name stays.
+// updatedBy returns the registration with the changes of a request applied. The endpoint name never changes.
 func (r registration) updatedBy(req *coapnet.Request, s *settings) (report, error) {
 	r.parameters = slices.Clone(r.parameters)
 	for _, p := range req.Strings(message.URIQuery) {
@@ -66,7 +67,7 @@ func (r registration) updatedBy(req *coapnet.Request, s *settings) (report, erro
 		if name == "lt" {
 			seconds, err := strconv.ParseUint(value, 10, 32)
 			if r.lifetime = time.Duration(seconds) * time.Second; err != nil || r.lifetime < s.minLifetime || r.lifetime > s.maxLifetime {
-				return report{}, fmt.Errorf("lt is not %d to %d", s.minLifetime/time.Second, s.maxLifetime/time.Second)
+				return report{}, fmt.Errorf("lt must be %d to %d", s.minLifetime/time.Second, s.maxLifetime/time.Second)
 			}
 		}
 		if i := r.index(name); i < 0 && name != "" {
@@ -83,10 +84,10 @@ func (r registration) updatedBy(req *coapnet.Request, s *settings) (report, erro
 	return out, err
 }
 
-// readList takes the objects and the alternate path from a list of links.
+// readList reads the objects and the alternate path from a list of links.
 func (r *report) readList(list []byte) error {
 	if len(list) > maxList {
-		return errors.New("the list is above 64 KB")
+		return errors.New("the object list exceeds 64 KB")
 	}
 	links, err := coapnet.Links(string(list))
 	if err != nil || len(links) == 0 {
@@ -106,7 +107,7 @@ func (r *report) readList(list []byte) error {
 	return nil
 }
 
-// message is what is published of it.
+// message returns the JSON that is published for a registration or an update.
 func (r report) message(kind string) []byte {
 	data := map[string]any{}
 	for _, p := range r.parameters {

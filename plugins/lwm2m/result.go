@@ -14,13 +14,13 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins/lwm2m/internal/object"
 )
 
-// result is the member data of an answer.
+// result is the field "data" of a response.
 type result struct {
 	Code    string `json:"code"`
 	CodeMsg string `json:"codeMsg"`
 	ReqPath string `json:"reqPath"`
 	Content any    `json:"content,omitempty"`
-	Error   string `json:"error,omitempty"` // where the code is the gateway's and not the device's
+	Error   string `json:"error,omitempty"` // set if the code comes from the gateway, not from the device
 }
 
 var codeWords = map[codes.Code]string{
@@ -49,13 +49,13 @@ func failure(code codes.Code, why string) result {
 	return r
 }
 
-// result says what has come of the command.
+// result converts the device's response, or the error of the exchange, into a result.
 func (c *command) result(m *coapnet.Message, err error, objects *object.Definitions) result {
 	if err != nil {
 		return failure(errorCodes[err], err.Error())
 	}
 	r := resultOf(m.Code)
-	switch format, _ := m.Uint(message.ContentFormat); { // text without one
+	switch format, _ := m.Uint(message.ContentFormat); { // the default format, 0, is plain text
 	case m.Code != codes.Content || c.request.Code != codes.GET:
 	case c.kind == "discover":
 		r.Content, err = linkTexts(m.Payload)
@@ -65,7 +65,7 @@ func (c *command) result(m *coapnet.Message, err error, objects *object.Definiti
 		r.Content, err = objects.Decode(c.path, object.Format(format), m.Payload)
 	}
 	if err != nil {
-		return failure(codes.BadRequest, "the answer of the device cannot be read: "+err.Error())
+		return failure(codes.BadRequest, "cannot decode the device's response: "+err.Error())
 	}
 	return r
 }
@@ -79,7 +79,7 @@ func linkTexts(list []byte) ([]string, error) {
 	return texts, err
 }
 
-// reply is the command with a result as its data, and with more.
+// reply returns the command's JSON with r as its data and with the additional fields in more.
 func (c *command) reply(r result, more map[string]any) []byte {
 	r.ReqPath = c.rawPath
 	all := c.echo()
@@ -88,7 +88,7 @@ func (c *command) reply(r result, more map[string]any) []byte {
 	return marshal(all)
 }
 
-// acknowledgement says that the device has the command.
+// acknowledgement returns the message that tells that the device has received the command.
 func (c *command) acknowledgement() []byte {
 	all := c.echo()
 	all["msgType"] = "ack"
@@ -103,13 +103,13 @@ func (c *command) echo() map[string]any {
 	return all
 }
 
-// marshal writes JSON with the angle brackets of links as they are.
+// marshal encodes JSON without escaping the angle brackets of links.
 func marshal(v any) []byte {
 	var out bytes.Buffer
 	enc := json.NewEncoder(&out)
 	enc.SetEscapeHTML(false)
 	if err := enc.Encode(v); err != nil {
-		panic("lwm2m: " + err.Error()) // texts, numbers that JSON has, and JSON that was read
+		panic("lwm2m: " + err.Error()) // v contains only strings, finite numbers and parsed JSON
 	}
 	return bytes.TrimSpace(out.Bytes())
 }

@@ -16,7 +16,7 @@ import (
 
 var addresses = coapnet.Addresses{Plugin: "lwm2m", Title: "LwM2M", Under: "lwm2m.opts"}
 
-// channel is one of the topics of a device.
+// channel identifies one of a device's topics.
 type channel int
 
 const (
@@ -28,37 +28,37 @@ const (
 )
 
 var channels = [...]struct{ key, topic, doc string }{
-	commands:      {"command", "dn/#", "Filter of the commands for a device."},
-	responses:     {"response", "up/resp", "Topic of what a device answers."},
-	notifications: {"notify", "up/notify", "Topic of what a device reports of an observed path."},
-	registrations: {"register", "up/resp", "Topic of a registration."},
-	updates:       {"update", "up/resp", "Topic of an update that has a list of objects."},
+	commands:      {"command", "dn/#", "Topic filter on which a device receives commands."},
+	responses:     {"response", "up/resp", "Topic for a device's responses to commands."},
+	notifications: {"notify", "up/notify", "Topic for a device's notifications about observed paths."},
+	registrations: {"register", "up/resp", "Topic for a device's registrations."},
+	updates:       {"update", "up/resp", "Topic for a device's registration updates that include an object list."},
 }
 
 func keys() []config.Key {
 	own := []config.Key{
-		{Name: "lwm2m.lifetime_min", Type: config.Duration, Bare: time.Second, Default: "1s", Doc: "Shortest lifetime of a registration; a shorter one gives 4.00."},
-		{Name: "lwm2m.lifetime_max", Type: config.Duration, Bare: time.Second, Default: "3650d", Min: 1000, Doc: "Longest lifetime of a registration; a longer one gives 4.00."},
+		{Name: "lwm2m.lifetime_min", Type: config.Duration, Bare: time.Second, Default: "1s", Doc: "Minimum lifetime of a registration. A shorter one is rejected with 4.00."},
+		{Name: "lwm2m.lifetime_max", Type: config.Duration, Bare: time.Second, Default: "3650d", Min: 1000, Doc: "Maximum lifetime of a registration. A longer one is rejected with 4.00."},
 		{
 			Name: "lwm2m.qmode_time_window", Type: config.Duration, Bare: time.Second, Default: "0",
-			Doc: "How long a device in queue mode listens after a registration or update. Later commands wait for its next update.",
+			Doc: "How long a device in queue mode stays awake after a registration or an update. Later commands are queued until its next update.",
 		},
-		{Name: "lwm2m.auto_observe", Type: config.Flag, Default: "off", Doc: "Whether everything in the list of a registration is observed."},
-		{Name: "lwm2m.xml_dir", Type: config.String, Doc: "Folder with definitions of objects in OMA's XML, which give values their types. The objects 0 to 7 are built in."},
+		{Name: "lwm2m.auto_observe", Type: config.Flag, Default: "off", Doc: "Whether to observe every object that a device lists when it registers."},
+		{Name: "lwm2m.xml_dir", Type: config.String, Doc: "Directory with object definitions in OMA's XML format, which specify the types of resources. Objects 0 to 7 are built in."},
 		{
 			Name: "lwm2m.block_size", Type: config.Enum, Enum: []string{"16", "32", "64", "128", "256", "512", "1024"}, Default: "1024",
-			Doc: "Bytes of a block of what is written to a device, unless that asks for smaller ones.",
+			Doc: "Block size in bytes for writes to a device. The device may ask for a smaller size.",
 		},
 		{
 			Name: "lwm2m.dtls.match_endpoint", Type: config.Flag, Default: "on",
-			Doc: "Whether the endpoint name has to be the identity of the pre-shared key, or the common name of the certificate.",
+			Doc: "Whether the endpoint name must equal the identity of the pre-shared key or the common name of the certificate.",
 		},
-		{Name: "lwm2m.mountpoint", Type: config.String, Doc: "Put before each of lwm2m.topics, with the same placeholders."},
+		{Name: "lwm2m.mountpoint", Type: config.String, Doc: "Prefix for all topics in lwm2m.topics. It accepts the same placeholders."},
 	}
 	for _, c := range channels {
 		own = append(own, config.Key{
 			Name: "lwm2m.topics." + c.key, Type: config.String, Default: "lwm2m/%e/" + c.topic,
-			Doc: c.doc + " %e is its endpoint name, %a the IP address that it has registered from.",
+			Doc: c.doc + " %e is the endpoint name, and %a is the IP address from which the device registered.",
 		})
 	}
 	all := addresses.Keys(own...)
@@ -74,7 +74,7 @@ func keys() []config.Key {
 }
 
 type settings struct {
-	minLifetime, maxLifetime time.Duration // lifetime
+	minLifetime, maxLifetime time.Duration
 	window                   time.Duration
 	autoObserve              bool
 	matchEndpoint            bool
@@ -88,37 +88,37 @@ func readSettings(cfg *config.Config) (settings, error) {
 		window: cfg.Duration("lwm2m.qmode_time_window"), autoObserve: cfg.Bool("lwm2m.auto_observe"),
 		matchEndpoint: cfg.Bool("lwm2m.dtls.match_endpoint"),
 	}
-	s.blockSize, _ = strconv.Atoi(cfg.String("lwm2m.block_size")) // one of its words
+	s.blockSize, _ = strconv.Atoi(cfg.String("lwm2m.block_size")) // the key's values are all numbers
 	if s.minLifetime > s.maxLifetime {
-		return s, errors.New("lwm2m.lifetime_min is above lwm2m.lifetime_max")
+		return s, errors.New("lwm2m.lifetime_min must not be greater than lwm2m.lifetime_max")
 	}
 	for i, c := range channels {
 		s.topics[i] = cfg.String("lwm2m.mountpoint") + cfg.String("lwm2m.topics."+c.key)
 		sample := s.topic(channel(i), strings.Repeat("e", maxEndpoint), netip.IPv6Loopback())
 		_, _, shared, valid := topic.ParseShare(sample)
 		if !valid || shared || channel(i) != commands && topic.HasWildcard(sample) || len(sample) > 4096 || !packet.ValidString([]byte(sample)) {
-			return s, fmt.Errorf("lwm2m.topics.%s: %q is no topic for that", c.key, s.topics[i])
+			return s, fmt.Errorf("lwm2m.topics.%s: %q is not a valid topic; only the command topic may contain wildcards", c.key, s.topics[i])
 		}
 	}
 	return s, nil
 }
 
-// topic gives one of a device whose name checkEndpoint has taken.
+// topic returns a topic of a device. The endpoint name must have passed checkEndpoint.
 func (s *settings) topic(c channel, endpoint string, host netip.Addr) string {
 	return strings.ReplaceAll(strings.ReplaceAll(s.topics[c], "%a", host.WithZone("").String()), "%e", endpoint)
 }
 
-// maxEndpoint is the most bytes of a name: what an option of CoAP holds.
+// maxEndpoint is the maximum length of an endpoint name in bytes, which is the limit of a CoAP query option.
 const maxEndpoint = 255
 
-// checkEndpoint refuses a name that is not one level of a topic: it would reach those of other devices.
+// checkEndpoint rejects a name that is not a single topic level, because it could reach the topics of other devices.
 func checkEndpoint(name string) error {
 	if name == "" {
-		return errors.New("no ep")
+		return errors.New("ep required")
 	}
 	_, fits := topic.Fill(nil, "%c", topic.Owner{ClientID: name}, topic.Grouping)
 	if !fits || len(name) > maxEndpoint || !packet.ValidString([]byte(name)) {
-		return errors.New("ep is no level of a topic")
+		return errors.New("ep is not a valid topic level")
 	}
 	return nil
 }

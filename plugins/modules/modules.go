@@ -1,6 +1,6 @@
-// Package modules is the plugin of three small habits of EMQ: presence (messages
-// about clients that come and go), subscription (filters that the broker subscribes
-// for every client) and rewrite (topics that are replaced on their way in).
+// Package modules is the plugin that provides three small features of EMQ. Presence publishes a message when a client
+// connects or disconnects. Subscription subscribes every client to configured filters. Rewrite replaces the topics of
+// incoming packets.
 package modules
 
 import (
@@ -16,8 +16,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
 )
 
-// Descriptor describes the plugin. EMQ X 3.0 has the three modules in the broker
-// and lists no plugin of that name.
+// Descriptor describes the plugin. EMQ X 3.0 has the modules in the broker itself, so the v3 API does not list it.
 func Descriptor() plugins.Descriptor {
 	return plugins.Descriptor{
 		Name:    "modules",
@@ -31,37 +30,37 @@ func Descriptor() plugins.Descriptor {
 var keys = []config.Key{
 	{
 		Name: "module.presence", Type: config.Flag, Default: "on", Plugin: "modules",
-		Doc: "Publish $SYS/brokers/{node}/clients/{clientid}/connected and .../disconnected, with a JSON body, when clients come and go.",
+		Doc: "Whether to publish a JSON message to $SYS/brokers/{node}/clients/{clientid}/connected or .../disconnected when a client connects or disconnects.",
 	},
 	{
 		Name: "module.presence.qos", Type: config.Integer, Default: "1", Max: 2, Plugin: "modules",
-		Doc: "The QoS of the presence messages.",
+		Doc: "QoS of the presence messages.",
 	},
 	{
 		Name: "module.subscription", Type: config.Flag, Default: "off", Plugin: "modules",
-		Doc: "Subscribe every client that connects to the filters of module.subscription.$N.topic.",
+		Doc: "Whether to subscribe every client to the filters in module.subscription.$N.topic when it connects.",
 	},
 	{
 		Name: "module.subscription.$N.topic", Type: config.String, Plugin: "modules", Check: checkFilter,
-		Doc: "A filter that every client is subscribed to. A level that is %c or %u stands for the client id or the user name; who has none, or one with + or #, is not subscribed.",
+		Doc: "Topic filter to which every client is subscribed. A level that is %c or %u is replaced by the client ID or the username. A client is not subscribed if that value is missing or contains + or #.",
 	},
 	{
 		Name: "module.subscription.$N.qos", Type: config.Integer, Default: "1", Max: 2, Plugin: "modules",
-		Doc: "The QoS of that subscription.",
+		Doc: "QoS of the subscription with the same number.",
 	},
 	{
 		Name: "module.rewrite", Type: config.Flag, Default: "off", Plugin: "modules",
-		Doc: "Rewrite the topics of publications, subscriptions and unsubscriptions by the rules of module.rewrite.rule.$N.",
+		Doc: "Whether to rewrite the topics of PUBLISH, SUBSCRIBE and UNSUBSCRIBE packets by the rules in module.rewrite.rule.$N.",
 	},
 	{
 		Name: "module.rewrite.rule.$N", Type: config.String, Plugin: "modules", Check: checkRule,
-		Doc: "A rule: a filter, a regular expression and a destination with $1, $2, ... for its groups, %c for the client id and %u for the user name, with blanks between. The first rule whose filter matches a topic decides; where its expression does not match, the topic stays as it is.",
+		Doc: "Rewrite rule: a topic filter, a regular expression and a destination, separated by spaces. In the destination, $1, $2 and so on are the groups of the expression, %c is the client ID and %u is the username. The first rule whose filter matches a topic applies. If its expression does not match, the topic is unchanged.",
 	},
 }
 
 func checkFilter(text string) error {
 	if _, _, _, ok := topic.ParseShare(text); !ok {
-		return fmt.Errorf("is no topic filter")
+		return fmt.Errorf("is not a valid topic filter")
 	}
 	return nil
 }
@@ -76,15 +75,15 @@ type modules struct {
 	engine   *engine.Engine
 	log      *slog.Logger
 	errorLog *backend.Seldom
-	// remove takes the hooks back.
+	// remove unregisters the hooks.
 	remove func()
 
 	presence      presence
-	subscriptions []engine.Subscription // filters with %c and %u in them
+	subscriptions []engine.Subscription // their filters may contain %c and %u
 	rules         []rule
 }
 
-// Start puts the modules that are on into effect.
+// Start registers the hooks of the enabled modules.
 func (m *modules) Start(_ context.Context, env plugins.Env) error {
 	cfg := env.Config
 	m.node, m.engine, m.log = env.Node, env.Engine, env.Logger
@@ -102,7 +101,7 @@ func (m *modules) Start(_ context.Context, env plugins.Env) error {
 			}
 			group, filter, _, ok := topic.ParseShare(filter)
 			if !ok {
-				return fmt.Errorf("module.subscription.%s.topic: is no topic filter", n)
+				return fmt.Errorf("module.subscription.%s.topic is not a valid topic filter", n)
 			}
 			m.subscriptions = append(m.subscriptions, engine.Subscription{
 				Filter: filter, Share: group,
@@ -137,28 +136,29 @@ func (m *modules) Start(_ context.Context, env plugins.Env) error {
 	return nil
 }
 
-// Stop takes the hooks back. Subscriptions that were made stay with their sessions.
+// Stop unregisters the hooks. Existing automatic subscriptions remain in their sessions.
 func (m *modules) Stop(context.Context) error {
 	m.remove()
 	return nil
 }
 
-// subscribe gives a client the configured filters, as if it had asked for them.
+// subscribe subscribes a client to the configured filters.
 func (m *modules) subscribe(c engine.ClientInfo) {
 	for _, s := range m.subscriptions {
 		levels := topic.Levels(s.Filter)
 		if !fill(&s, &c) {
-			m.log.Debug("no automatic subscription: the client has no name for it", "clientid", c.ClientID, "topic", s.Filter)
+			m.log.Debug("automatic subscription skipped: no usable value for a placeholder", "clientid", c.ClientID, "topic", s.Filter)
 			continue
 		}
-		// The client a/b may be meant to have dev/a/b, and may be after what is below dev/a: the access rules know.
+		// A name with a slash adds levels to the filter. The client a/b could use that to read the topics of the client
+		// a, so such a subscription must pass the access rules.
 		if topic.Levels(s.Filter) == levels {
 			m.add(c.ClientID, s)
 			continue
 		}
 		m.engine.WhenAuthorized(&c, engine.ActionSubscribe, s.Filter, func(allowed bool) {
 			if !allowed {
-				m.log.Debug("no automatic subscription: access denied", "clientid", c.ClientID, "topic", s.Filter)
+				m.log.Debug("automatic subscription skipped: access denied", "clientid", c.ClientID, "topic", s.Filter)
 				return
 			}
 			m.add(c.ClientID, s)
@@ -176,7 +176,8 @@ func owner(c *engine.ClientInfo) topic.Owner {
 	return topic.Owner{ClientID: c.ClientID, Username: c.Username}
 }
 
-// fill puts the names of a client into a subscription; false, and s as it was, if they have no place there.
+// fill replaces the placeholders in a subscription. It returns false and leaves s unchanged if the client has no usable
+// value for one of them.
 func fill(s *engine.Subscription, c *engine.ClientInfo) bool {
 	o := owner(c)
 	rest, local := topic.CutLocal(s.Filter)

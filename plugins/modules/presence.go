@@ -9,7 +9,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// presence publishes a message when a client has connected and when it is gone.
+// presence publishes a message when a client connects or disconnects.
 type presence struct {
 	engine *engine.Engine
 	node   string
@@ -20,8 +20,7 @@ func (p presence) hooks() engine.Hooks {
 	return engine.Hooks{ClientConnected: p.connected, ClientDisconnected: p.disconnected}
 }
 
-// connectedBody has the members of EMQ X 3.0 and, for what was written against EMQ
-// 2.3, those that it named otherwise.
+// connectedBody has the fields of EMQ X 3.0, and also those that EMQ 2.3 named differently.
 type connectedBody struct {
 	ClientID   string `json:"clientid"`
 	Username   string `json:"username"`
@@ -67,7 +66,7 @@ func (p presence) disconnected(c engine.ClientInfo, reason string) {
 	})
 }
 
-// inTopic writes a client id as a topic name can have it. The body has it as it is.
+// inTopic escapes the wildcard characters of a client ID for use in a topic name. The body has the unescaped ID.
 var inTopic = strings.NewReplacer("+", "%2B", "#", "%23")
 
 func (p presence) topic(clientID, event string) string {
@@ -79,7 +78,7 @@ func (p presence) publish(topic string, body any) {
 	if err != nil {
 		return // strings and numbers always encode
 	}
-	// A message that nobody takes is no fault: these are news.
+	// Presence messages are best effort, so a failure to publish is ignored.
 	_, _ = p.engine.Publish(&engine.Message{
 		Topic:   topic,
 		Payload: text,
@@ -90,7 +89,7 @@ func (p presence) publish(topic string, body any) {
 	})
 }
 
-// username is what the documents print for a client without one.
+// username returns the client's username, or "undefined" if it has none, as EMQ does.
 func username(c engine.ClientInfo) string {
 	if !c.HasUsername {
 		return "undefined"

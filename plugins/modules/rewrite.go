@@ -13,33 +13,33 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
-// rule replaces topics that filter and expression both match.
+// rule rewrites the topics that match both its filter and its expression.
 type rule struct {
 	filter string
 	expr   *regexp.Regexp
 	dest   []part
-	named  bool // dest has %c or %u
+	named  bool // dest contains %c or %u
 }
 
-// part is a piece of a destination: text, or the group of the expression.
+// part is a piece of a destination: literal text or a group of the expression.
 type part struct {
 	text  string
-	group int // 0: text
+	group int // 0 for literal text
 }
 
 // parseRule reads "filter expression destination".
 func parseRule(text string) (rule, error) {
 	f := strings.Fields(text)
 	if len(f) != 3 {
-		return rule{}, errors.New("is not a filter, an expression and a destination")
+		return rule{}, errors.New("must be a topic filter, a regular expression and a destination, separated by spaces")
 	}
 	r := rule{filter: f[0]}
 	if !topic.ValidFilter(r.filter) {
-		return rule{}, fmt.Errorf("has %q, which is no topic filter", r.filter)
+		return rule{}, fmt.Errorf("has the invalid topic filter %q", r.filter)
 	}
 	var err error
 	if r.expr, err = regexp.Compile(f[1]); err != nil {
-		return rule{}, fmt.Errorf("has an expression that is none: %w", err)
+		return rule{}, fmt.Errorf("has an invalid regular expression: %w", err)
 	}
 	if r.dest, err = parseDest(f[2], r.expr.NumSubexp()); err != nil {
 		return rule{}, err
@@ -50,8 +50,8 @@ func parseRule(text string) (rule, error) {
 	return r, nil
 }
 
-// parseDest takes $1 to $9... out of a destination; a dollar before anything else
-// is text, as in $SYS and $share.
+// parseDest splits a destination at its group references, such as $1. A dollar sign that no digit follows is literal
+// text, as in $SYS and $share.
 func parseDest(text string, groups int) ([]part, error) {
 	var parts []part
 	for text != "" {
@@ -66,7 +66,7 @@ func parseDest(text string, groups int) ([]part, error) {
 		if n > i+1 {
 			group, err := strconv.Atoi(text[i+1 : n])
 			if err != nil || group < 1 || group > groups {
-				return nil, fmt.Errorf("has the destination %s and its expression %d groups", text[i:n], groups)
+				return nil, fmt.Errorf("uses %s in its destination, but its expression has %d groups", text[i:n], groups)
 			}
 			parts = append(parts, part{text: text[:i]}, part{group: group})
 			text = text[n:]
@@ -79,8 +79,8 @@ func parseDest(text string, groups int) ([]part, error) {
 	return parts, nil
 }
 
-// rewrite gives the topic that the rules make of t for a client; ok is false where they
-// leave it as it is, and to is "" where the names of the client have no place in it.
+// rewrite applies the rules to the topic t of a client. ok is false if the topic is unchanged. If ok is true and to is
+// empty, the client has no usable value for a placeholder.
 func (m *modules) rewrite(t string, o topic.Owner) (to string, ok bool) {
 	for _, r := range m.rules {
 		if !topic.Match(r.filter, t) {
@@ -103,10 +103,10 @@ func (m *modules) rewrite(t string, o topic.Owner) (to string, ok bool) {
 	return "", false
 }
 
-// destination gives the topic that a message gets, which may be its own.
+// destination returns the topic of a message after rewriting, which may be its original topic.
 func (m *modules) destination(msg *engine.Message) (to string, code packet.ReasonCode) {
 	var o topic.Owner
-	if !msg.Inside { // else From is no client
+	if !msg.Inside { // otherwise From is not a client ID
 		o = topic.Owner{ClientID: msg.From, Username: msg.Username}
 	}
 	to, ok := m.rewrite(msg.Topic, o)
@@ -119,9 +119,8 @@ func (m *modules) destination(msg *engine.Message) (to string, code packet.Reaso
 	return to, packet.Success
 }
 
-// rewriteHooks replaces topics before anything else sees them. The engine has
-// checked the access rules for the topic as it came; the client may not reach by a
-// rewrite what it may not reach by name, so they are asked again for the new one.
+// rewriteHooks returns the hooks that rewrite topics. The engine has checked the access rules only for the original
+// topic, so the hooks check the new topic too. Otherwise a rewrite could grant access.
 func (m *modules) rewriteHooks() engine.Hooks {
 	return engine.Hooks{
 		Publish: func(msg *engine.Message) (bool, packet.ReasonCode) {
@@ -138,7 +137,7 @@ func (m *modules) rewriteHooks() engine.Hooks {
 		Foresee: func(msg *engine.Message) (bool, packet.ReasonCode, string) {
 			to, code := m.destination(msg)
 			if code.Failed() {
-				return false, code, "a rewrite rule makes of it what is no topic"
+				return false, code, "a rewrite rule produces an invalid topic name"
 			}
 			msg.Topic = to
 			return false, packet.Success, ""

@@ -31,9 +31,9 @@ func TestRewriteRules(t *testing.T) {
 
 func TestBadRules(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
-		{"x/#", "is not a filter, an expression and a destination"},
-		{"x/#/y a b", "no topic filter"},
-		{"x/# ( b", "expression that is none"},
+		{"x/#", "must be a topic filter, a regular expression and a destination"},
+		{"x/#/y a b", "invalid topic filter"},
+		{"x/# ( b", "invalid regular expression"},
 		{"x/# ^x$ z/$1", "its expression 0 groups"},
 		{"x/# ^(x)$ z/$99999999999999999999", "destination $99999999999999999999"},
 	} {

@@ -1,5 +1,5 @@
-// Package plugintemplate is the plugin that writes a line for everything that plugins are told, and decides nothing. It is
-// there to be copied: take what you need, and leave out the rest.
+// Package plugintemplate is an example plugin that logs every event and makes no decisions. To write a plugin, copy it
+// and remove the hooks that you do not need.
 package plugintemplate
 
 import (
@@ -47,24 +47,24 @@ func (t *template) Stop(context.Context) error {
 	return nil
 }
 
-// Authenticate implements engine.Authenticator. engine.Allow lets the client in, engine.Deny refuses it, and the zero
-// Decision leaves it to others.
+// Authenticate implements engine.Authenticator. engine.Allow accepts the client, engine.Deny rejects it, and the zero
+// Decision passes it to the next authenticator.
 func (t *template) Authenticate(_ context.Context, r *engine.ConnectRequest) engine.Decision {
-	t.log.Info("may the client connect?", "clientid", r.ClientID, "username", r.Username, "peer", r.Peer)
+	t.log.Info("authenticating client", "clientid", r.ClientID, "username", r.Username, "peer", r.Peer)
 	return engine.Decision{}
 }
 
-// Authorize implements engine.Authorizer. It is asked once for a topic; the connection remembers the answer for a while.
+// Authorize implements engine.Authorizer. The engine caches the result for each connection and topic.
 func (t *template) Authorize(c *engine.ClientInfo, action engine.Action, topic string) engine.Verdict {
-	message := "may the client publish?"
+	message := "authorizing publish"
 	if action == engine.ActionSubscribe {
-		message = "may the client subscribe?"
+		message = "authorizing subscribe"
 	}
 	t.log.Info(message, "clientid", c.ClientID, "topic", topic)
 	return engine.Ignore
 }
 
-// hooks are called while the client or the message waits, so none of them may block.
+// hooks returns the event hooks. They are called synchronously, so they must not block.
 func (t *template) hooks() engine.Hooks {
 	log := t.log
 	return engine.Hooks{
@@ -78,7 +78,7 @@ func (t *template) hooks() engine.Hooks {
 			log.Info("client refused", "clientid", c.ClientID, "code", code)
 		},
 
-		// These three may change what they are given, and refuse it with a code such as packet.NotAuthorized.
+		// The next three hooks may modify their argument, or reject it with a code such as packet.NotAuthorized.
 		Subscribe: func(c *engine.ClientInfo, s *engine.Subscription) packet.ReasonCode {
 			log.Info("client subscribes", "clientid", c.ClientID, "topic", s.Name(), "qos", s.QoS)
 			return packet.Success
@@ -88,13 +88,13 @@ func (t *template) hooks() engine.Hooks {
 			return packet.Success
 		},
 		Publish: func(m *engine.Message) (handled bool, code packet.ReasonCode) {
-			if !m.Sys { // what the broker says below $SYS is no message of a client
+			if !m.Sys { // skip the broker's own $SYS messages
 				log.Info("message published", "clientid", m.From, "topic", m.Topic, "qos", m.QoS, "retain", m.Retain, "bytes", len(m.Payload))
 			}
 			return false, packet.Success
 		},
 
-		Accepted: func(m *engine.Message) { // as all gates have left it
+		Accepted: func(m *engine.Message) { // called after all Publish hooks have run
 			if !m.Sys {
 				log.Info("message accepted", "clientid", m.From, "topic", m.Topic)
 			}

@@ -67,9 +67,9 @@ func TestLines(t *testing.T) {
 	b.Engine.Kick("pump")
 	got := out.take()
 	for _, want := range []string{
-		`"may the client connect?" clientid=pump username=ann`, `"session created" clientid=pump`, `"client connected" clientid=pump`,
-		`"may the client subscribe?" clientid=pump topic=a/#`, `"client subscribes" clientid=pump topic=a/#`, `"session subscribed" clientid=pump`,
-		`"may the client publish?" clientid=pump topic=a/b`, `"message published" clientid=pump topic=a/b`, `"message delivered" clientid=pump topic=a/b`,
+		`"authenticating client" clientid=pump username=ann`, `"session created" clientid=pump`, `"client connected" clientid=pump`,
+		`"authorizing subscribe" clientid=pump topic=a/#`, `"client subscribes" clientid=pump topic=a/#`, `"session subscribed" clientid=pump`,
+		`"authorizing publish" clientid=pump topic=a/b`, `"message published" clientid=pump topic=a/b`, `"message delivered" clientid=pump topic=a/b`,
 		`"message dropped" clientid="" topic=nobody reason=` + engine.DropNoSubscribers, `"client disconnected" clientid=pump reason=` + engine.ReasonKicked,
 		`"session terminated" clientid=pump`,
 	} {

@@ -1,5 +1,5 @@
-// Package recon is the plugin for looking into a running node: goroutines, memory,
-// profiles, and a collection of garbage now and then.
+// Package recon is the plugin that inspects a running node. It reports memory and scheduler statistics, takes profiles,
+// and periodically returns unused memory to the operating system.
 package recon
 
 import (
@@ -35,7 +35,7 @@ func Descriptor() plugins.Descriptor {
 var keys = []config.Key{{
 	Name: "recon.gc_interval", Type: config.Duration, Default: "5m", Hot: true, App: "emqx_recon", Plugin: "recon",
 	V2:  []config.V2{{App: "emq_recon", Key: "recon.gc_interval", Datatype: "integer", Unit: time.Second}},
-	Doc: "The time between two collections of garbage that give unused memory back to the system; 0 leaves it to the runtime.",
+	Doc: "Interval between forced garbage collections, which return unused memory to the operating system. 0 leaves this to the Go runtime.",
 }}
 
 // Recon is the running plugin.
@@ -47,7 +47,7 @@ type Recon struct {
 
 	mu      sync.Mutex // guards what follows
 	last    time.Time
-	profile bool // a processor profile is being taken
+	profile bool // a CPU profile is in progress
 }
 
 // Start begins the periodic collections.
@@ -66,7 +66,7 @@ func (r *Recon) Configure(ctx context.Context, cfg *config.Config) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	case <-r.done:
-		return errors.New("stopped")
+		return errors.New("the plugin has stopped")
 	}
 }
 
@@ -101,8 +101,8 @@ func (r *Recon) run(ctx context.Context, every time.Duration) {
 	}
 }
 
-// Collect collects garbage and gives unused memory back to the system. It returns
-// the bytes of the heap that this freed.
+// Collect runs the garbage collector and returns unused memory to the operating system. It returns the number of heap
+// bytes freed.
 func (r *Recon) Collect() int64 {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
@@ -114,21 +114,21 @@ func (r *Recon) Collect() int64 {
 	return int64(before.HeapAlloc) - int64(after.HeapAlloc)
 }
 
-// Memory is what the process holds, in bytes.
+// Memory is the memory usage of the process. Sizes are in bytes.
 type Memory struct {
-	Used          uint64 // objects that live or are not collected yet
-	Heap          uint64 // memory of the heap, free parts included
+	Used          uint64 // live objects and those not yet collected
+	Heap          uint64 // the heap, including its free parts
 	Stacks        uint64
-	Released      uint64 // given back to the system
-	Total         uint64 // all that the runtime has from the system
+	Released      uint64 // returned to the operating system
+	Total         uint64 // all memory obtained from the operating system
 	Objects       uint64
-	NextCollect   uint64 // heap size that starts the next collection
+	NextCollect   uint64 // the heap size that triggers the next collection
 	Collections   uint32
 	LastCollected time.Time
 	PauseTotal    time.Duration
 }
 
-// Memory returns the figures of the allocator.
+// Memory returns the allocator's statistics.
 func (r *Recon) Memory() Memory {
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
@@ -142,16 +142,17 @@ func (r *Recon) Memory() Memory {
 	return out
 }
 
-// Scheduler is how the runtime gets on.
+// Scheduler holds the statistics of the Go scheduler.
 type Scheduler struct {
 	Goroutines int
 	Threads    int
 	Processors int
-	// LatencyP50 and LatencyP99 are how long goroutines waited to run since the start.
+	// LatencyP50 and LatencyP99 are percentiles of the time that goroutines have waited to run since the process
+	// started.
 	LatencyP50, LatencyP99 time.Duration
 }
 
-// Scheduler returns the figures of the scheduler.
+// Scheduler returns the scheduler's statistics.
 func (r *Recon) Scheduler() Scheduler {
 	s := Scheduler{Goroutines: runtime.NumGoroutine(), Processors: runtime.GOMAXPROCS(0)}
 	if p := pprof.Lookup("threadcreate"); p != nil {
@@ -166,7 +167,7 @@ func (r *Recon) Scheduler() Scheduler {
 	return s
 }
 
-// quantile returns the upper border of the bucket in which the share q lies.
+// quantile returns the upper bound of the bucket that contains the quantile q.
 func quantile(h *metrics.Float64Histogram, q float64) time.Duration {
 	var total, sum uint64
 	for _, n := range h.Counts {
@@ -175,7 +176,7 @@ func quantile(h *metrics.Float64Histogram, q float64) time.Duration {
 	for i, n := range h.Counts {
 		if sum += n; total > 0 && float64(sum) >= q*float64(total) {
 			bound := h.Buckets[min(i+1, len(h.Buckets)-1)]
-			if bound > 3600 { // the last bucket has no upper border
+			if bound > 3600 { // the last bucket has no upper bound
 				bound = h.Buckets[i]
 			}
 			return time.Duration(bound * float64(time.Second))
@@ -184,19 +185,18 @@ func quantile(h *metrics.Float64Histogram, q float64) time.Duration {
 	return 0
 }
 
-// ErrBusy says that another processor profile is being taken.
-var ErrBusy = errors.New("a processor profile is being taken already")
+// ErrBusy means that another CPU profile is in progress.
+var ErrBusy = errors.New("a CPU profile is already in progress")
 
-// ErrNoProfile says that there is no profile of that name.
+// ErrNoProfile means that no profile has that name.
 var ErrNoProfile = errors.New("no such profile")
 
-// MaxProfile is the longest processor profile.
+// MaxProfile is the maximum duration of a CPU profile.
 const MaxProfile = 60 * time.Second
 
-// Profile writes a profile: "cpu" over the given time (at most MaxProfile; ended
-// early when ctx is done), or one of the runtime's ("heap", "goroutine", "allocs",
-// "block", "mutex", "threadcreate") as it is now. debug 0 is the form of go tool
-// pprof, 1 and 2 are text.
+// Profile writes the named profile to w. The profile "cpu" runs for length, at most MaxProfile, and ends early if ctx
+// does. The others ("heap", "goroutine", "allocs", "block", "mutex" and "threadcreate") are snapshots. For those, debug
+// 0 selects the format of go tool pprof, and 1 and 2 select text.
 func (r *Recon) Profile(ctx context.Context, w io.Writer, name string, length time.Duration, debug int) error {
 	if name != "cpu" {
 		p := pprof.Lookup(name)
@@ -217,7 +217,7 @@ func (r *Recon) Profile(ctx context.Context, w io.Writer, name string, length ti
 		r.profile = false
 		r.mu.Unlock()
 	}()
-	var text bytes.Buffer // nothing is written for a profile that cannot start
+	var text bytes.Buffer // buffered, so that nothing is written if the profile cannot start
 	if err := pprof.StartCPUProfile(&text); err != nil {
 		return fmt.Errorf("%w: %w", ErrBusy, err)
 	}

@@ -1,5 +1,5 @@
-// Package reloader is the plugin that reads files again when they have changed on
-// disk: the configuration file, the file of access rules, certificates.
+// Package reloader is the plugin that reloads the configuration file, the ACL file and certificates when they change on
+// disk.
 package reloader
 
 import (
@@ -16,17 +16,17 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
-// File is something that is read from disk.
+// File is a file that the plugin watches.
 type File struct {
-	Name string // as in the log: "ACL file etc/acl.conf"
-	// Changed returns "" while what is on disk is what is in use, and otherwise a
-	// text that tells this version from any other.
+	Name string // for the log: "ACL file etc/acl.conf"
+	// Changed returns "" if the file on disk is the version in use. Otherwise it returns a string that identifies the
+	// version on disk.
 	Changed func() string
-	Reload  func(context.Context) error // an error leaves in use what was
+	Reload  func(context.Context) error // after an error, the previous version stays in use
 }
 
-// Descriptor describes the plugin. files returns what there is to watch at the time
-// of the call; dir is the directory of a log file with a relative name.
+// Descriptor describes the plugin. files returns the files to watch and is called for each check. dir is the directory
+// against which a relative reloader.logfile is resolved.
 func Descriptor(files func() []File, dir string) plugins.Descriptor {
 	return plugins.Descriptor{
 		Name: "reloader",
@@ -40,32 +40,31 @@ func Descriptor(files func() []File, dir string) plugins.Descriptor {
 var keys = []config.Key{
 	{
 		Name: "reloader.interval", Type: config.Duration, Default: "60s", Min: 100, Plugin: "reloader",
-		Doc: "The time between two looks at the files. One that has changed is read when it has stayed the same for a second more, or for this time if that is shorter.",
+		Doc: "Interval between checks for changed files. A changed file is reloaded once it has been stable for one second, or for this interval if that is shorter.",
 	},
 	{
 		Name: "reloader.logfile", Type: config.String, Default: "reloader.log", Plugin: "reloader",
-		Doc: "The file, in the data directory unless the name is absolute, that records what was read again; empty for none. It is cut back to nothing when it has grown to 1 MB.",
+		Doc: "File that records each reload. A relative path is resolved against the data directory, and an empty value turns the file off. The file is truncated when it exceeds 1 MB.",
 	},
 }
 
-// maxLog is the size at which the log file begins anew.
+// maxLog is the size at which the log file is truncated.
 const maxLog = 1 << 20
 
-// settleTime is how long a changed file must stay the same before it is read. Many
-// programs empty a file and then write it, and the first half of access rules may
-// be good rules that allow too much.
+// settleTime is how long a changed file must be stable before it is reloaded. Many programs truncate a file and then
+// write it, and the first half of an ACL file can be valid and allow too much.
 const settleTime = time.Second
 
 type reloader struct {
 	files  func() []File
 	dir    string
 	log    *slog.Logger
-	file   string // "" for none
+	file   string // the log file, or "" for none
 	cancel context.CancelFunc
 	done   chan struct{}
 }
 
-// Start begins to look.
+// Start begins to watch the files.
 func (r *reloader) Start(_ context.Context, env plugins.Env) error {
 	r.log = env.Logger
 	if r.file = env.Config.String("reloader.logfile"); r.file != "" {
@@ -82,7 +81,7 @@ func (r *reloader) Start(_ context.Context, env plugins.Env) error {
 	return nil
 }
 
-// Stop ends the looking.
+// Stop stops watching the files.
 func (r *reloader) Stop(context.Context) error {
 	r.cancel()
 	<-r.done
@@ -93,8 +92,8 @@ func (r *reloader) run(ctx context.Context, interval time.Duration) {
 	defer close(r.done)
 	next := time.NewTimer(interval)
 	defer next.Stop()
-	seen := make(map[string]string)   // name to the changed version of the last look
-	failed := make(map[string]string) // name to the error that was told already
+	seen := make(map[string]string)   // by file name: the changed version seen at the last check
+	failed := make(map[string]string) // by file name: the error that was last logged
 	for {
 		select {
 		case <-ctx.Done():
@@ -114,27 +113,27 @@ func (r *reloader) run(ctx context.Context, interval time.Duration) {
 				wait = min(interval, settleTime)
 				continue
 			}
-			line := f.Name + " read again"
+			line := f.Name + " reloaded"
 			if err := f.Reload(ctx); err != nil {
 				if failed[f.Name] == err.Error() {
-					continue // a file that stays broken is told once
+					continue // a file that stays invalid is logged only once
 				}
 				failed[f.Name] = err.Error()
-				r.log.Error("file not read again, the old one stays in use", "file", f.Name, "err", err)
-				line = f.Name + " refused: " + err.Error()
+				r.log.Error("file reload failed: the previous version stays in use", "file", f.Name, "err", err)
+				line = f.Name + " not reloaded: " + err.Error()
 			} else {
 				delete(failed, f.Name)
-				r.log.Info("file read again", "file", f.Name)
+				r.log.Info("file reloaded", "file", f.Name)
 			}
 			if err := r.appendLog(line); err != nil {
-				r.log.Warn("log of the reloader not written", "err", err)
+				r.log.Warn("cannot write reloader.logfile", "err", err)
 			}
 		}
 		next.Reset(wait)
 	}
 }
 
-// appendLog writes a line to the log file.
+// appendLog appends a line to the log file.
 func (r *reloader) appendLog(line string) (err error) {
 	if r.file == "" {
 		return nil

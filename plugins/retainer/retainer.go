@@ -1,7 +1,6 @@
-// Package retainer is the plugin that keeps the last retained message of each
-// topic and gives it to new subscriptions. The store itself is part of the engine;
-// the plugin switches it on and off and sets its limits. While it is off, retained
-// messages are routed like others and neither stored nor delivered.
+// Package retainer is the plugin that stores the last retained message of each topic and delivers it to new
+// subscriptions. The store is part of the engine; the plugin enables it and sets its limits. While the plugin is off,
+// retained messages are routed like any others, but are neither stored nor sent to new subscriptions.
 package retainer
 
 import (
@@ -29,22 +28,22 @@ func Descriptor() plugins.Descriptor {
 var keys = []config.Key{
 	{
 		Name: "retainer.storage_type", Type: config.Enum, Enum: []string{"ram", "disc", "disc_only"}, Default: "disc", Plugin: "retainer",
-		Doc: "Whether retained messages outlive the node: disc and disc_only keep them in its store as well as in memory; with ram they are lost when the node stops, and the log says so.",
+		Doc: "Where retained messages are stored. disc and disc_only both store them on disk and in memory. With ram they are lost when the node stops, and a warning is logged.",
 	},
 	{
 		Name: "retainer.max_retained_messages", Type: config.Integer, Default: "0", Hot: true, App: "emqx_retainer", Plugin: "retainer",
 		V2:  []config.V2{{App: "emq_retainer", Key: "retainer.max_message_num", Datatype: "integer"}},
-		Doc: "The most topics that may have a retained message; 0 is no limit. At the limit a message is routed and not stored.",
+		Doc: "Maximum number of topics with a retained message. At the limit, a message for another topic is delivered but not retained. 0 means no limit.",
 	},
 	{
 		Name: "retainer.max_payload_size", Type: config.Bytesize, Default: "1MB", Hot: true, App: "emqx_retainer", Plugin: "retainer",
 		V2:  []config.V2{{App: "emq_retainer", Key: "retainer.max_payload_size", Datatype: "bytesize"}},
-		Doc: "The largest payload that is stored; a message with a larger one is routed and not stored. 0 is no limit.",
+		Doc: "Maximum payload size of a retained message. A larger message is delivered but not retained, and it removes the topic's previous retained message. 0 means no limit.",
 	},
 	{
 		Name: "retainer.expiry_interval", Type: config.Duration, Default: "0", Hot: true, App: "emqx_retainer", Datatype: "integer, duration", Plugin: "retainer",
 		V2:  []config.V2{{App: "emq_retainer", Key: "retainer.expiry_interval", Datatype: "integer, duration"}},
-		Doc: "How long a retained message is kept. A message expiry interval of MQTT 5.0 goes before it; 0 is for ever.",
+		Doc: "How long a message is retained. An MQTT 5.0 message expiry interval takes precedence. 0 means that messages never expire.",
 	},
 }
 
@@ -53,13 +52,13 @@ type retainer struct {
 	log    *slog.Logger
 }
 
-// Start switches the store on.
+// Start enables retained messages.
 func (r *retainer) Start(_ context.Context, env plugins.Env) error {
 	r.engine, r.log = env.Engine, env.Logger
 	return r.apply(env.Config)
 }
 
-// Configure sets the limits; what is stored stays.
+// Configure sets the limits. Stored messages remain.
 func (r *retainer) Configure(_ context.Context, cfg *config.Config) error { return r.apply(cfg) }
 
 func (r *retainer) apply(cfg *config.Config) error {
@@ -71,15 +70,15 @@ func (r *retainer) apply(cfg *config.Config) error {
 		Volatile:    where == "ram",
 	})
 	if err != nil {
-		return fmt.Errorf("limits of retained messages: %w", err)
+		return fmt.Errorf("set the limits for retained messages: %w", err)
 	}
 	if where == "ram" {
-		r.log.Warn("retained messages are kept in memory only and are lost when the node stops", "retainer.storage_type", where)
+		r.log.Warn("retained messages are stored only in memory and are lost when the node stops", "retainer.storage_type", where)
 	}
 	return nil
 }
 
-// Stop switches the store off; what it holds stays.
+// Stop disables retained messages. Stored messages remain.
 func (r *retainer) Stop(context.Context) error {
 	r.engine.DisableRetainer()
 	return nil

@@ -2,12 +2,12 @@ package sn
 
 import "container/list"
 
-// bounded is a map within a number of bytes. What was put longest ago makes room.
+// bounded is a map with a size limit in bytes. At the limit, it evicts the least recently written entries.
 type bounded[K comparable, V any] struct {
-	freeBytes int // bytes that are left
+	freeBytes int
 	evicted   func()
 	entries   map[K]*list.Element
-	order     *list.List // of entry, oldest first
+	order     *list.List // holds entry values, oldest first
 }
 
 type entry[K comparable, V any] struct {
@@ -44,7 +44,7 @@ func (b *bounded[K, V]) remove(key K) {
 	}
 }
 
-// expire removes the oldest entries for as long as they are over.
+// expire removes entries, oldest first, until it finds one that has not expired.
 func (b *bounded[K, V]) expire(over func(V) bool) {
 	for b.order.Len() > 0 {
 		e := b.order.Front().Value.(entry[K, V])

@@ -24,13 +24,13 @@ const (
 	fieldTopicID
 	fieldID
 	fieldData
-	fieldTopic // a name or an id, as the flags say
-	mayEnd     // no field: a message that has nothing to say ends here
+	fieldTopic // a topic name or a topic ID, depending on the flags
+	mayEnd     // not a field: the message may end here if the remaining fields are empty
 )
 
-// dialect is a version of the protocol: the fields of each kind of message. Only the frame is the same in all.
+// dialect is a protocol version, defined by the fields of each message type. All versions share the header.
 type dialect struct {
-	protocol byte // by which CONNECT asks for it
+	protocol byte // the protocol ID in CONNECT
 	layouts  map[kind][]field
 }
 
@@ -65,10 +65,10 @@ var v12 = &dialect{protocol: 1, layouts: map[kind][]field{
 	willMsgResp:   {fieldCode},
 }}
 
-// longLength begins a length of three bytes [5.2.1].
+// longLength is the first byte of a three-byte length field [5.2.1].
 const longLength = 1
 
-// unframe takes the header off a datagram, which is one whole message [5.2].
+// unframe splits a datagram into its message type and body. A datagram must hold exactly one message [5.2].
 func unframe(b []byte) (k kind, body []byte, ok bool) {
 	switch {
 	case len(b) >= 4 && b[0] == longLength:
@@ -79,7 +79,7 @@ func unframe(b []byte) (k kind, body []byte, ok bool) {
 	return 0, nil, false
 }
 
-// decode reads a datagram. Nothing in the message aliases it.
+// decode parses a datagram. The message does not refer to the datagram's bytes.
 func (d *dialect) decode(datagram []byte) (message, error) {
 	k, b, ok := unframe(datagram)
 	layout, known := d.layouts[k]
@@ -112,7 +112,7 @@ func (d *dialect) decode(datagram []byte) (message, error) {
 	return m, nil
 }
 
-// append appends the datagram of m, which has to fit one.
+// append appends the encoding of m to dst. The message must fit into a datagram.
 func (d *dialect) append(dst []byte, m message) []byte {
 	start := len(dst)
 	dst = append(dst, 0, byte(m.kind))
@@ -141,7 +141,7 @@ func (d *dialect) append(dst []byte, m message) []byte {
 	return slices.Insert(dst, start+1, byte(n>>8), byte(n))
 }
 
-// place is where m has a plain field; at most one result is set.
+// place returns a pointer to where m stores a field. At most one result is not nil.
 func (m *message) place(f field) (octet *byte, word *uint16, text *string) {
 	switch f {
 	case fieldCode:

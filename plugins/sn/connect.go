@@ -9,7 +9,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// willExchange is a CONNECT whose will is being asked for [6.2]. The engine knows nothing of it yet.
+// willExchange is a CONNECT for which the gateway is still requesting the will [6.2]. The engine has not seen it yet.
 type willExchange struct {
 	hello message
 	will  will
@@ -30,7 +30,7 @@ func (g *gateway) connect(from netip.AddrPort, m message) {
 		d.receive(m)
 	case m.will:
 		next := willExchange{hello: m}
-		if open, ok := g.willExchanges.get(from); ok && open.hello == m { // a copy must not undo a step
+		if open, ok := g.willExchanges.get(from); ok && open.hello == m { // a duplicate CONNECT must not restart the exchange
 			next = open
 		}
 		g.prompt(from, next, willTopicReq)
@@ -39,7 +39,7 @@ func (g *gateway) connect(from netip.AddrPort, m message) {
 	}
 }
 
-// prompt asks for a part of the will.
+// prompt requests the will topic or the will message.
 func (g *gateway) prompt(to netip.AddrPort, d willExchange, question kind) {
 	d.until = time.Now().Add(willStepTimeout)
 	g.willExchanges.expire(willExchange.expired)
@@ -52,7 +52,7 @@ func (g *gateway) continueWillExchange(from netip.AddrPort, m message) {
 	g.willExchanges.expire(willExchange.expired)
 	open, ok := g.willExchanges.get(from)
 	switch d := g.devices[from]; {
-	case !ok && d != nil && d.state == active && d.lastSetup == m: // CONNACK was lost
+	case !ok && d != nil && d.state == active && d.lastSetup == m: // the CONNACK was lost
 		d.send(message{kind: connack})
 	case !ok || m.kind == willMsg && open.will.topic == "":
 		g.sock.Drop(dropUnexpected)
@@ -74,12 +74,13 @@ func (g *gateway) refuse(to netip.AddrPort, code returnCode) {
 	g.send(to, message{kind: connack, code: code})
 }
 
-// open begins a connection in the place of any at that address. last is the message that CONNACK will answer.
+// open starts a connection and replaces any existing one from that address. last is the message that the CONNACK will
+// answer.
 func (g *gateway) open(from netip.AddrPort, pending willExchange, last message) {
 	g.willExchanges.remove(from)
 	former, here := g.byID[pending.hello.data], g.devices[from]
 	if here != nil {
-		if here.hello.data == pending.hello.data { // it is not lost, so no will
+		if here.hello.data == pending.hello.data { // the same device is reconnecting, so its will must not be published
 			here.sendToEngine(&packet.Disconnect{})
 		}
 		here.end()
@@ -91,7 +92,7 @@ func (g *gateway) open(from netip.AddrPort, pending willExchange, last message) 
 	}
 	g.devices[from] = d
 	d.will, d.lastSetup, d.previous = pending.will, last, former
-	if here != nil { // if this CONNECT is a late copy, ids that the device still uses must not come to mean other topics
+	if here != nil { // this CONNECT may be a delayed duplicate, so do not reassign topic IDs that the device still uses
 		d.topics.last = here.topics.last
 	}
 	if former != nil {
@@ -101,12 +102,12 @@ func (g *gateway) open(from netip.AddrPort, pending willExchange, last message) 
 	d.serve()
 }
 
-// dial makes a device with its client; nil if the listener takes no more.
+// dial creates a device and its engine client. It returns nil if the listener rejects the connection.
 func (g *gateway) dial(from netip.AddrPort, hello message) *device {
 	d := &device{g: g, addr: from, hello: hello, clientID: hello.data, topics: topics{settings: g.settings}}
 	var err error
 	if d.client, err = g.sock.Dial(engine.ConnInfo{Peer: from, Local: g.local}, d.wake); err != nil {
-		g.sock.Drop(dropRefused) // the socket logs why
+		g.sock.Drop(dropRefused) // the socket logs the reason
 		return nil
 	}
 	return d
@@ -114,19 +115,19 @@ func (g *gateway) dial(from netip.AddrPort, hello message) *device {
 
 func (d *device) login() {
 	g := d.g
-	d.persistent = !d.hello.clean && d.clientID != "" // nobody could ask for a session without a name
+	d.persistent = !d.hello.clean && d.clientID != "" // a session without a client ID could never be resumed
 	p := &packet.Connect{
 		ClientID: d.clientID, CleanStart: !d.persistent, KeepAlive: d.keepAlive(), Will: d.will.packet(),
 		Username: g.username, HasUsername: g.username != "", Password: []byte(g.password), HasPassword: g.password != "",
-		ReceiveMaximum: 1, MaximumPacketSize: 2 * maxDatagram, // topic and payload have a datagram each
+		ReceiveMaximum: 1, MaximumPacketSize: 2 * maxDatagram, // the topic and the payload each travel in their own datagram
 	}
 	if d.persistent {
-		p.SessionExpiry = packet.SessionNeverExpires // the zone cuts it down
+		p.SessionExpiry = packet.SessionNeverExpires // the zone's limit applies
 	}
 	d.sendToEngine(p)
 }
 
-// handleConnack handles the CONNACK of the engine.
+// handleConnack handles the engine's CONNACK.
 func (d *device) handleConnack(p *packet.Connack) {
 	if p.Code.Failed() {
 		d.disconnectDevice()
@@ -142,11 +143,11 @@ func (d *device) handleConnack(p *packet.Connack) {
 		d.inherit(d.previous)
 	}
 	d.releasePrevious()
-	d.renewKeepAlive() // a keep alive of the zone cannot be told to the device
+	d.renewKeepAlive() // overrides the zone's server_keepalive, which MQTT-SN cannot pass to the device
 	d.send(message{kind: connack})
 }
 
-// releasePrevious gives the connection before its will back, in case that it goes on.
+// releasePrevious restores the will of the previous connection, which continues if this login has failed.
 func (d *device) releasePrevious() {
 	if d.previous != nil {
 		d.previous.suspendWill(-1)

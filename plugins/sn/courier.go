@@ -9,17 +9,17 @@ import (
 
 const courierID = "NegQoS-Client"
 
-// courierAddr is the address of the courier. That of one sender would lend its rights to all.
+// courierAddr is the courier's address. Using a sender's address would give that sender's rights to all others.
 var courierAddr = netip.AddrPortFrom(netip.IPv4Unspecified(), 0)
 
-// courier is the one client that publishes for all who send QoS -1 without a connection [7.1].
+// courier is the shared client that publishes the QoS -1 messages of all unconnected devices [7.1].
 type courier struct {
 	device    *device // nil while it is not connected
 	clientID  string
-	notBefore time.Time // of the next login
+	notBefore time.Time // the earliest time for the next login
 }
 
-// publishUnconnected publishes a message of QoS -1 from an unknown address [6.8].
+// publishUnconnected publishes a QoS -1 message from an address that has no connection [6.8].
 func (g *gateway) publishUnconnected(from netip.AddrPort, m message) {
 	c := &g.courier
 	if g.env.Engine.Banned(courierID, g.username, from.Addr()) || time.Now().Before(c.notBefore) {
@@ -35,9 +35,9 @@ func (g *gateway) publishUnconnected(from netip.AddrPort, m message) {
 	c.device.receive(m)
 }
 
-// ended notes that the courier has lost its connection, or got none.
+// ended is called when the courier's connection has ended or its login has failed.
 func (c *courier) ended(node string, reason packet.ReasonCode) {
-	if reason == packet.SessionTakenOver { // by that of another node: they would take turns for ever
+	if reason == packet.SessionTakenOver { // by another node's courier; change the ID, or the two would evict each other forever
 		c.clientID = courierID + "-" + node
 	}
 	if c.device.state == connecting {

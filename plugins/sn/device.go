@@ -11,51 +11,51 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
-// state is that of a device [6.14].
+// state is the state of a device [6.14].
 type state byte
 
 const (
-	connecting state = iota // the engine has not answered
+	connecting state = iota // waiting for the engine's CONNACK
 	active
 	asleep
-	awake // it fetches what has waited
+	awake // fetching its buffered messages
 	ended
 )
 
-// device is one connection: an address on one side, a client of the engine on the other.
+// device is one connection. It links a UDP address to a client of the engine.
 type device struct {
 	g        *gateway
 	addr     netip.AddrPort
 	client   *plugins.Client
 	clientID string
-	woken    atomic.Bool // it is in gateway.woken
+	woken    atomic.Bool // the device is in gateway.woken
 
 	state      state
-	persistent bool              // its session outlives it
-	reason     packet.ReasonCode // why the engine has ended it
-	sleep      uint16            // seconds
-	hello      message           // its last CONNECT
-	lastSetup  message           // what CONNACK answers, until the device says something else
-	previous   *device           // while connecting: who has the client id
+	persistent bool              // it has a persistent session
+	reason     packet.ReasonCode // why the engine closed the connection
+	sleep      uint16            // the sleep duration in seconds
+	hello      message           // its latest CONNECT
+	lastSetup  message           // the message that the CONNACK answers; cleared when the device sends another
+	previous   *device           // while connecting, the existing connection with the same client ID
 
 	will       will
-	willStale  bool // the engine has another one
+	willStale  bool // the engine's copy of the will is out of date
 	successors int  // see suspendWill
 
 	proof    proof
 	topics   topics
-	inbox    queue[message] // from the device, while the engine holds the client
+	inbox    queue[message] // messages from the device that the engine cannot accept yet
 	requests []request
-	answered int64 // requests so far
+	answered int64 // the number of requests answered so far
 	history  history
 	outbox   queue[delivery]
-	exchange *exchange // about the first of outbox; nil: none is open
+	exchange *exchange // the open exchange for the first outbox entry, or nil
 
-	timer *time.Timer // nil unless something is waited for
-	due   time.Time   // of timer
+	timer *time.Timer // nil unless a timeout is pending
+	due   time.Time   // when timer fires
 }
 
-// receive takes a message of the device.
+// receive queues a message from the device and processes it if possible.
 func (d *device) receive(m message) {
 	if d.inbox.bytes+m.size() > maxInboxBytes {
 		d.reject(m, congestion, dropCongestion)
@@ -65,7 +65,7 @@ func (d *device) receive(m message) {
 	d.serve()
 }
 
-// serve does what can be done for the device now.
+// serve does all work for the device that is possible without blocking.
 func (d *device) serve() {
 	for range maxTurn {
 		if d.state == ended {
@@ -88,16 +88,17 @@ func (d *device) serve() {
 	d.wake()
 }
 
-// step does one thing, and reports whether there was one.
+// step processes one packet or message, and reports whether there was one.
 func (d *device) step() bool {
 	if d.outboxFull() && d.exchange != nil && d.state != asleep {
-		// A slow device slows the engine down. But if the engine does not listen, it may be waiting to be heard.
+		// Stop reading from the engine, so that a slow device causes back-pressure. The exception is an engine that
+		// accepts no input: it may be waiting for its output to be read.
 		return d.handleDeviceMessage() || !d.inbox.empty() && d.handleEnginePacket()
 	}
 	return d.deliver() || d.handleEnginePacket() || d.handleDeviceMessage()
 }
 
-// handleEnginePacket handles a packet of the engine, if there is one.
+// handleEnginePacket handles one packet from the engine, and reports whether there was one.
 func (d *device) handleEnginePacket() bool {
 	switch p := d.client.Next().(type) {
 	case nil:
@@ -124,8 +125,8 @@ func (d *device) handleEnginePacket() bool {
 	return true
 }
 
-// handleDeviceMessage handles a message of the device, if there is one and the engine listens. Each handler may then give the
-// engine one packet: only a packet makes it hold a client.
+// handleDeviceMessage handles one message from the inbox if the engine accepts input, and reports whether it did. The
+// handler can then send one packet without getting ErrBusy, because only a packet makes the engine pause a client.
 func (d *device) handleDeviceMessage() bool {
 	if d.inbox.empty() || d.state == connecting || !d.renewKeepAlive() {
 		return false
@@ -156,8 +157,8 @@ func (d *device) handleDeviceMessage() bool {
 	return true
 }
 
-// keepAlive is how long the device may be silent, in seconds. Over UDP nothing else would ever end a connection, so
-// none means the longest.
+// keepAlive returns the keep-alive in seconds. A requested value of 0 becomes the maximum, because nothing else would
+// ever end a UDP connection.
 func (d *device) keepAlive() uint16 {
 	if d.sleeps() {
 		return d.sleep
@@ -165,10 +166,11 @@ func (d *device) keepAlive() uint16 {
 	return cmp.Or(d.hello.duration, math.MaxUint16)
 }
 
-// renewKeepAlive begins the keep alive anew, and reports whether the engine listens.
+// renewKeepAlive restarts the keep-alive timer, and reports whether the engine accepts input.
 func (d *device) renewKeepAlive() bool { return d.client.SetKeepAlive(d.keepAlive()) == nil }
 
-// sendToEngine reports whether the engine has taken p. If not, it wakes the device when it listens again or has ended it.
+// sendToEngine reports whether the engine has accepted p. If not, the engine wakes the device when it accepts input
+// again or has closed the connection.
 func (d *device) sendToEngine(p packet.Packet) bool { return d.client.Send(p) == nil }
 
 func (d *device) send(m message) {
@@ -192,18 +194,18 @@ func (d *device) stopTimer() {
 
 func (d *device) overdue() bool { return d.timer != nil && !time.Now().Before(d.due) }
 
-// disconnectDevice ends the connection and tells the device so.
+// disconnectDevice closes the connection and notifies the device.
 func (d *device) disconnectDevice() {
 	last := message{kind: disconnect}
 	if d.state == connecting {
-		last = message{kind: connack, code: congestion} // as EMQ, whatever the reason
+		last = message{kind: connack, code: congestion} // EMQ uses this code for every rejection
 		d.g.sock.Drop(dropRefused)
 	}
 	d.end()
 	d.send(last)
 }
 
-// end forgets the device. The engine publishes its will, unless it was told of a DISCONNECT.
+// end removes the device. The engine publishes its will unless it has received a DISCONNECT.
 func (d *device) end() {
 	g := d.g
 	if g.courier.device == d {

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// search answers SEARCHGW [6.1]. The answer is as long as the question, so their number is what is limited.
+// search answers SEARCHGW [6.1]. The response is no larger than the request, so only the rate is limited.
 func (g *gateway) search(from netip.AddrPort) {
 	if now := time.Now(); now.Sub(g.searchesSince) >= time.Second {
 		g.searches, g.searchesSince = 0, now
@@ -21,7 +21,8 @@ func (g *gateway) search(from netip.AddrPort) {
 	g.send(from, message{kind: gwInfo, gatewayID: g.gatewayID})
 }
 
-// advertise broadcasts ADVERTISE until stop [6.1]. It asks for the networks each time: interfaces come and go.
+// advertise broadcasts ADVERTISE until stop is closed [6.1]. It lists the networks each time, because interfaces can
+// change.
 func (g *gateway) advertise(stop <-chan struct{}, networks func() ([]netip.Prefix, error)) {
 	bound := g.local.Addr().Unmap()
 	if g.advertiseEvery == 0 || bound.IsLoopback() {
@@ -45,7 +46,7 @@ func (g *gateway) advertise(stop <-chan struct{}, networks func() ([]netip.Prefi
 	}
 }
 
-// broadcasts are the broadcast addresses of the networks in which a gateway at bound listens.
+// broadcasts returns the broadcast addresses of the networks that a gateway listening on bound can reach.
 func broadcasts(bound netip.Addr, networks []netip.Prefix) (all []netip.Addr) {
 	for _, n := range networks {
 		if n.Addr().Is4() && n.Bits() < 31 && (bound.IsUnspecified() || bound == n.Addr()) {
@@ -58,7 +59,7 @@ func broadcasts(bound netip.Addr, networks []netip.Prefix) (all []netip.Addr) {
 	return slices.Compact(all)
 }
 
-// broadcastNetworks are the addresses of this machine on interfaces that can broadcast.
+// broadcastNetworks returns this machine's addresses on interfaces that support broadcast.
 func broadcastNetworks() (all []netip.Prefix, err error) {
 	interfaces, err := net.Interfaces()
 	for _, i := range interfaces {

@@ -12,28 +12,28 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
-// gateway serves one address. What changes in it and in its devices belongs to the goroutine of run, but for woken.
+// gateway serves one UDP listener. Only the goroutine of run may modify the gateway and its devices, except for woken.
 type gateway struct {
 	*settings
 	env   plugins.Env
 	sock  plugins.PacketSocket
 	local netip.AddrPort
-	in    chan datagram // when it is full, datagrams wait in the buffer of the system
-	out   []byte        // the last datagram that was sent
+	in    chan datagram // while it is full, datagrams wait in the kernel's buffer
+	out   []byte        // a reusable buffer for outgoing datagrams
 
 	devices       map[netip.AddrPort]*device
-	byID          map[string]*device // those that were let in
+	byID          map[string]*device // the connected devices, by client ID
 	willExchanges bounded[netip.AddrPort, willExchange]
-	wills         bounded[string, will] // of sessions that last, by client id
+	wills         bounded[string, will] // the wills of persistent sessions, by client ID
 	courier       courier
 
-	searches      int // since searchesSince
+	searches      int // SEARCHGW requests since searchesSince
 	searchesSince time.Time
 
-	more            chan struct{} // token: woken has somebody
+	more            chan struct{} // signals that woken is not empty
 	mu              sync.Mutex
-	woken           []*device // under mu; each once
-	allowanceFullAt time.Time // when the allowance for devices without a proof is whole again
+	woken           []*device // devices that need to be served, without duplicates; guarded by mu
+	allowanceFullAt time.Time // when the allowance for unproven devices is full again
 }
 
 type datagram struct {
@@ -58,7 +58,7 @@ func (g *gateway) read(stop <-chan struct{}) {
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
-		if err != nil { // some systems report here that an earlier datagram did not arrive
+		if err != nil { // some systems report here that an earlier datagram was not delivered
 			g.env.Logger.Debug("cannot read a datagram", "listener", socket.Protocol, "err", err)
 			continue
 		}
@@ -70,7 +70,7 @@ func (g *gateway) read(stop <-chan struct{}) {
 	}
 }
 
-// run serves all devices until stop, then ends them and the address.
+// run serves all devices until stop is closed. It then disconnects them and closes the listener.
 func (g *gateway) run(stop <-chan struct{}) {
 	defer g.sock.Close()
 	for {
@@ -95,7 +95,7 @@ func (g *gateway) run(stop <-chan struct{}) {
 	}
 }
 
-// wake has run serve the device soon. The engine and timers call it, on any goroutine.
+// wake schedules the device to be served by run. The engine and timers call it from any goroutine.
 func (d *device) wake() {
 	if d.woken.Swap(true) {
 		return
@@ -105,7 +105,7 @@ func (d *device) wake() {
 	d.g.mu.Unlock()
 	select {
 	case d.g.more <- struct{}{}:
-	default: // there is one
+	default: // a signal is already pending
 	}
 }
 
@@ -115,7 +115,7 @@ func (g *gateway) receive(from netip.AddrPort, body []byte) {
 	switch d := g.devices[from]; {
 	case err != nil:
 		g.sock.Drop(dropMalformed)
-	case m.kind == advertise || m.kind == gwInfo: // broadcasts for devices, ours among them
+	case m.kind == advertise || m.kind == gwInfo: // broadcasts meant for devices, including this gateway's own
 	case m.kind == searchGW:
 		g.search(from)
 	case m.kind == connect:
@@ -138,7 +138,7 @@ func (g *gateway) send(to netip.AddrPort, m message) {
 	g.write(to, g.out)
 }
 
-// write may be called on any goroutine. A datagram that cannot be sent is like one that is lost.
+// write sends a datagram and may be called from any goroutine. A write error is counted and treated as a lost datagram.
 func (g *gateway) write(to netip.AddrPort, b []byte) {
 	if _, err := g.sock.WriteToUDPAddrPort(b, to); err != nil {
 		g.sock.Drop(dropUnsent)

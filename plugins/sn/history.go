@@ -6,21 +6,21 @@ import (
 	"time"
 )
 
-// history recognises late copies of requests that the device is done with: a PUBLISH of QoS 2 after its PUBREL, a
-// SUBSCRIBE or UNSUBSCRIBE after the next one. A copy gets no answer. So if it was a new request that only looks the
-// same, the device repeats it, and after copyTime it is taken.
+// history detects delayed duplicates of completed requests: a QoS 2 PUBLISH that arrives after its PUBREL, or a
+// SUBSCRIBE or UNSUBSCRIBE that arrives after the next one. A duplicate is not answered. If it was really a new,
+// identical request, the device retransmits it, and it is accepted after duplicateWindow.
 type history []historyEntry
 
 type historyEntry struct {
 	sum     uint64
 	id      uint16
 	publish bool
-	done    time.Time // zero while the device may repeat it
+	done    time.Time // when the request was completed; zero while the device may still retransmit it
 }
 
 var seed = maphash.MakeSeed()
 
-// admit notes a request, and reports whether it is to be carried out.
+// admit records a request, and reports whether it should be processed.
 func (h *history) admit(m message) bool {
 	m.dup = false
 	sum, now := maphash.Comparable(seed, m), time.Now()
@@ -28,7 +28,7 @@ func (h *history) admit(m message) bool {
 	if i := slices.IndexFunc(*h, func(p historyEntry) bool { return p.sum == sum }); i >= 0 {
 		return (*h)[i].done.IsZero()
 	}
-	if m.kind != publish { // one of them is open at a time [6.9]
+	if m.kind != publish { // a device has only one SUBSCRIBE or UNSUBSCRIBE open at a time [6.9]
 		h.finish(func(p historyEntry) bool { return !p.publish })
 	}
 	if len(*h) == maxHistory {
@@ -38,7 +38,7 @@ func (h *history) admit(m message) bool {
 	return true
 }
 
-// released notes a PUBREL.
+// released records a PUBREL.
 func (h *history) released(id uint16) {
 	h.finish(func(p historyEntry) bool { return p.publish && p.id == id })
 }

@@ -2,24 +2,24 @@ package sn
 
 import "time"
 
-// Limits without a key.
+// Limits that are not configurable.
 const (
-	maxDatagram = 65_507          // bytes that UDP carries over IPv4
-	maxData     = maxDatagram - 9 // bytes behind the longest header of PUBLISH or REGISTER
-	overhead    = 192             // bytes that a message or an entry is charged beyond its text
+	maxDatagram = 65_507          // the maximum UDP payload over IPv4
+	maxData     = maxDatagram - 9 // bytes that fit after the longest PUBLISH or REGISTER header
+	overhead    = 192             // bytes charged for a message or a table entry in addition to its text
 
-	maxWillExchangeBytes = 4 << 20   // of all unfinished CONNECTs
-	maxWillBytes         = 16 << 20  // of all wills that are kept for a next connection
-	maxInboxBytes        = 128 << 10 // of a device that the engine holds
-	maxRequests          = 64        // of a device, that the engine has not answered
-	maxHistory           = 64        // requests of a device whose copies are recognised
-	maxSearches          = 100       // that are answered in a second
-	maxTurn              = 256       // packets for one device before others are served
+	maxWillExchangeBytes = 4 << 20   // for all unfinished CONNECTs
+	maxWillBytes         = 16 << 20  // for all wills that are saved for a later connection
+	maxInboxBytes        = 128 << 10 // per device, while the engine accepts no input from it
+	maxRequests          = 64        // unanswered requests per device
+	maxHistory           = 64        // requests per device that are remembered for duplicate detection
+	maxSearches          = 100       // SEARCHGW requests answered per second
+	maxTurn              = 256       // packets processed for one device before others are served
 
 	willStepTimeout = 10 * time.Second // for each step of a CONNECT with a will
-	duplicateWindow = 5 * time.Second  // that a copy may be late; less than devices wait before they repeat [7.2]
-	lingerTime      = 2 * time.Second  // that a device stays awake for a message that the store holds up
-	loginPause      = time.Second      // after the client for QoS -1 was refused
+	duplicateWindow = 5 * time.Second  // maximum delay of a duplicate; shorter than a device's retry interval [7.2]
+	lingerTime      = 2 * time.Second  // how long a device is kept awake for a message that is still being persisted
+	loginPause      = time.Second      // wait after the courier's login was rejected
 )
 
 // Reasons for PacketSocket.Drop.

@@ -35,7 +35,7 @@ const (
 	willMsgResp   kind = 0x1D
 )
 
-// returnCode says what became of a request [5.3.10].
+// returnCode is the result of a request [5.3.10].
 type returnCode byte
 
 const (
@@ -45,7 +45,7 @@ const (
 	notSupported
 )
 
-// codeOf is the return code nearest to a reason of the engine.
+// codeOf returns the return code that is closest to an MQTT reason code.
 func codeOf(reason packet.ReasonCode) returnCode {
 	switch {
 	case !reason.Failed():
@@ -56,7 +56,7 @@ func codeOf(reason packet.ReasonCode) returnCode {
 	return notSupported
 }
 
-// topicType says what a topic id stands for [5.3.4].
+// topicType tells how a topic ID is to be interpreted [5.3.4].
 type topicType byte
 
 const (
@@ -65,10 +65,10 @@ const (
 	shortTopic
 )
 
-// qosMinusOne is QoS -1 as the flags have it.
+// qosMinusOne is the encoding of QoS -1 in the flags.
 const qosMinusOne packet.QoS = 3
 
-// message is one of any kind and dialect. Fields that its kind does not have are zero.
+// message is an MQTT-SN message of any type and version. Fields that its type does not have are zero.
 type message struct {
 	kind kind
 
@@ -80,8 +80,8 @@ type message struct {
 	protocol, gatewayID, radius byte
 	duration                    uint16 // seconds
 	topicID, id                 uint16
-	data                        string // what ends the message: client id, topic name or payload
+	data                        string // the variable-length last field: a client ID, a topic name or a payload
 }
 
-// size is what a message that waits is charged, in bytes.
+// size returns the bytes that a queued message is charged.
 func (m message) size() int { return overhead + len(m.data) }

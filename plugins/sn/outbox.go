@@ -6,21 +6,22 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// delivery is a PUBLISH or a PUBREL on its way to a device.
+// delivery is a PUBLISH or a PUBREL that is queued for a device.
 type delivery struct {
 	message
 	topic       string
-	behind      int64 // requests that the device had made when it came
-	corrections int   // how often the device has said that it does not know the topic id
+	behind      int64 // the number of requests that the device had made when it was queued
+	corrections int   // how often the device has rejected the topic ID
 }
 
 func (v delivery) size() int { return v.message.size() + len(v.topic) }
 
 func (d *device) outboxFull() bool { return d.outbox.bytes > d.g.maxQueueBytes }
 
-// enqueue has v wait for its turn. The oldest of QoS 0 make room; of the others the engine sends one at a time.
+// enqueue adds v to the outbox. If the outbox is full, the oldest QoS 0 messages are dropped. The engine sends QoS 1
+// and 2 messages one at a time, so those cannot accumulate.
 func (d *device) enqueue(v delivery) {
-	if d.addr == courierAddr { // subscribed by somebody else, and without ears
+	if d.addr == courierAddr { // an operator or a plugin has subscribed the courier, which cannot receive
 		return
 	}
 	i := 0
@@ -39,7 +40,7 @@ func (d *device) enqueue(v delivery) {
 	d.outbox.push(v)
 }
 
-// inherit takes over the messages of QoS 0 that waited at the last address. The engine sends the others again.
+// inherit takes over the QoS 0 messages that were queued for the previous connection. The engine resends the others.
 func (d *device) inherit(former *device) {
 	for _, v := range former.outbox.items {
 		if v.qos == 0 {
@@ -48,7 +49,7 @@ func (d *device) inherit(former *device) {
 	}
 }
 
-// deliver takes the next step with the first of the outbox, and reports whether there was one [6.10].
+// deliver takes the next step in sending the first outbox entry, and reports whether it made progress [6.10].
 func (d *device) deliver() bool {
 	if d.outbox.empty() || d.exchange != nil || d.state == asleep || d.owesAck() {
 		return false
@@ -74,7 +75,7 @@ func (d *device) deliver() bool {
 		if id == 0 {
 			return d.discard(dropTopics)
 		}
-		// Who has forged the address has to guess the message id.
+		// The message ID is random, so a sender with a spoofed address would have to guess it.
 		d.begin(message{kind: register, topicID: id, id: randomID(), data: v.topic}, regack)
 	case v.qos == 0:
 		d.sendCharged(v.message)
@@ -87,8 +88,9 @@ func (d *device) deliver() bool {
 	return true
 }
 
-// owesAck reports whether the first of the outbox would overtake the answer to a PUBLISH. The engine sends a client its
-// own message first, but simple devices take the next datagram for the answer.
+// owesAck reports whether the first outbox entry would overtake the acknowledgment of the device's own PUBLISH. The
+// engine delivers a client's own message before it acknowledges it, but simple devices expect the acknowledgment to be
+// the next datagram.
 func (d *device) owesAck() bool {
 	if d.outbox.items[0].behind <= d.answered || d.outboxFull() {
 		return false
@@ -97,7 +99,7 @@ func (d *device) owesAck() bool {
 	return awaits == packet.TypePuback || awaits == packet.TypePubrec
 }
 
-// discard gives the first of the outbox up, unless the engine cannot be told now.
+// discard drops the first outbox entry. It returns false if the engine cannot be notified now.
 func (d *device) discard(reason string) bool {
 	v := d.outbox.items[0]
 	if v.qos > 0 && !d.sendToEngine(&packet.Ack{Kind: firstAck(v.qos), PacketID: v.id, Code: packet.UnspecifiedError}) {

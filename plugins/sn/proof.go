@@ -7,23 +7,24 @@ import (
 )
 
 const (
-	allowanceTime = 8 * time.Second // so much of mqtt.sn.unproven_rate may go out at once
-	maxGuesses    = 8               // REGACKs for nothing, after which none proves anything
+	allowanceTime = 8 * time.Second // the burst size, as a duration at mqtt.sn.unproven_rate
+	maxGuesses    = 8               // after this many REGACKs with a wrong ID, the device can no longer prove its address
 )
 
-// proof is what shows that a device is at its address, and that nobody has subscribed there in its name: a REGACK with
-// the random message id of a REGISTER. Until then its messages count against an allowance for the whole gateway.
+// proof tracks whether a device has proven that its address is not spoofed. The proof is a REGACK that echoes the
+// random message ID of a REGISTER. Until then, messages to the device count against an allowance that the whole gateway
+// shares, which limits amplification attacks.
 type proof struct {
 	given   bool
-	asked   bool // since the device was heard last
+	asked   bool // a challenge has been sent since the device's last message
 	guesses byte
-	id      uint16 // of the REGISTER that asks for it; 0: none
+	id      uint16 // the message ID of the challenge, or 0
 }
 
 func randomID() uint16 { return 1 + rand.N[uint16](math.MaxUint16) }
 
-// maySend reports whether the device may be sent a message now. If not, it is asked for its proof with a topic id that no
-// message has.
+// maySend reports whether a message may be sent to the device now. If not, it challenges the device with a REGISTER for
+// a reserved topic ID.
 func (d *device) maySend() bool {
 	if d.proof.given || time.Until(d.g.allowanceFullAt) < allowanceTime {
 		return true
@@ -38,7 +39,7 @@ func (d *device) maySend() bool {
 	return false
 }
 
-// sendCharged sends what the device has not asked for.
+// sendCharged sends an unsolicited message. If the device is unproven, the message is charged to the allowance.
 func (d *device) sendCharged(m message) {
 	if g := d.g; !d.proof.given && g.unprovenRate > 0 {
 		const header = 7
@@ -48,7 +49,7 @@ func (d *device) sendCharged(m message) {
 	d.send(m)
 }
 
-// prove looks at a REGACK, and reports whether it is for nothing else.
+// prove checks a REGACK as proof of the address. It reports whether the REGACK answered only the challenge.
 func (d *device) prove(m message) bool {
 	p := &d.proof
 	asked := p.id != 0 && m.id == p.id

@@ -1,6 +1,6 @@
 package sn
 
-// queue is a list that knows its bytes. An empty one holds no memory.
+// queue is a list that tracks its size in bytes. An empty queue holds no memory.
 type queue[T interface{ size() int }] struct {
 	items []T
 	bytes int
@@ -13,7 +13,7 @@ func (q *queue[T]) push(item T) {
 	q.bytes += item.size()
 }
 
-// take removes an item, in time proportional to i.
+// take removes and returns item i, in time proportional to i.
 func (q *queue[T]) take(i int) T {
 	item := q.items[i]
 	copy(q.items[1:], q.items[:i])

@@ -9,13 +9,13 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
-// request is a message of the device that the engine has yet to answer.
+// request is a message from the device that the engine has not answered yet.
 type request struct {
 	awaits      packet.Type
 	id, topicID uint16
 }
 
-// packetID is a message id for the engine. Devices use 0, which MQTT forbids.
+// packetID converts a message ID to an MQTT packet identifier. Some devices use 0, which MQTT forbids.
 func packetID(id uint16) uint16 { return cmp.Or(id, math.MaxUint16) }
 
 // register handles REGISTER [6.5].
@@ -52,7 +52,7 @@ func (d *device) publish(m message) {
 	}
 }
 
-// firstAck is the packet that answers a PUBLISH of QoS 1 or 2.
+// firstAck returns the packet type that answers a PUBLISH with QoS 1 or 2.
 func firstAck(qos packet.QoS) packet.Type {
 	if qos == 2 {
 		return packet.TypePubrec
@@ -86,7 +86,7 @@ func (d *device) subscribe(m message) {
 	}
 }
 
-// subscribeTo finds the topic id for SUBACK, and asks the engine.
+// subscribeTo determines the topic ID for the SUBACK and forwards the subscription to the engine.
 func (d *device) subscribeTo(filter string, m message) {
 	switch _, _, shared, _ := topic.ParseShare(filter); {
 	case m.topicType == shortTopic:
@@ -103,7 +103,7 @@ func (d *device) subscribeTo(filter string, m message) {
 	d.forwardRequest(m, &packet.Subscribe{PacketID: packetID(m.id), Filters: []packet.Subscription{{Filter: filter, QoS: m.qos}}}, packet.TypeSuback)
 }
 
-// forwardRequest gives the engine p, which stands for m.
+// forwardRequest sends p, the translation of m, to the engine, and records that a response is expected.
 func (d *device) forwardRequest(m message, p packet.Packet, awaits packet.Type) {
 	switch r := (request{awaits, m.id, m.topicID}); {
 	case slices.Contains(d.requests, r):
@@ -115,7 +115,7 @@ func (d *device) forwardRequest(m message, p packet.Packet, awaits packet.Type) 
 	}
 }
 
-// answer passes an answer of the engine on.
+// answer translates a response of the engine and sends it to the device.
 func (d *device) answer(typ packet.Type, id uint16, reason packet.ReasonCode) {
 	i := slices.IndexFunc(d.requests, func(r request) bool { return r.awaits == typ && packetID(r.id) == id })
 	if i < 0 {
@@ -136,24 +136,24 @@ func (d *device) answer(typ packet.Type, id uint16, reason packet.ReasonCode) {
 		m.kind = pubcomp
 	case typ == packet.TypePubrec && !reason.Failed():
 		m.kind = pubrec
-	default: // also the refusal of QoS 2: PUBREC has no code
+	default: // also rejects QoS 2, because PUBREC has no return code
 		m.kind = puback
 	}
 	d.send(m)
 }
 
-// reject counts a message that is not taken, and says so where its answer can.
+// reject counts a rejected message, and notifies the device if the message type has a response.
 func (d *device) reject(m message, code returnCode, reason string) {
 	d.g.sock.Drop(reason)
 	switch {
-	case d.state == connecting: // a stranger, so far
+	case d.state == connecting: // not authenticated yet, so send nothing
 	case m.kind == register:
 		d.send(message{kind: regack, id: m.id, code: code})
 	case m.kind == publish && (m.qos == 1 || m.qos == 2):
 		d.send(message{kind: puback, topicID: m.topicID, id: m.id, code: code})
 	case m.kind == subscribe:
 		d.send(message{kind: suback, id: m.id, code: code})
-	case m.kind == unsubscribe && code != congestion: // nobody is subscribed to what is no topic
+	case m.kind == unsubscribe && code != congestion: // an invalid topic has no subscription, so the UNSUBSCRIBE succeeds
 		d.send(message{kind: unsuback, id: m.id})
 	}
 }

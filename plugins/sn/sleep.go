@@ -4,11 +4,12 @@ import "github.com/lacewing-mqtt/lacewing/engine/packet"
 
 func (d *device) sleeps() bool { return d.state == asleep || d.state == awake }
 
-// disconnect handles DISCONNECT: the end [6.12], or with a duration sleep [6.14].
+// disconnect handles DISCONNECT. Without a duration it ends the connection [6.12], and with one the device goes to
+// sleep [6.14].
 func (d *device) disconnect(m message) {
 	if m.duration == 0 {
-		d.state = asleep                     // nothing more is sent,
-		d.sendToEngine(&packet.Disconnect{}) // and serve answers when the engine has ended the connection
+		d.state = asleep                     // stops further deliveries
+		d.sendToEngine(&packet.Disconnect{}) // serve answers once the engine has closed the connection
 		return
 	}
 	d.sleep = m.duration
@@ -22,11 +23,11 @@ func (d *device) fallAsleep() {
 	d.stopTimer()
 }
 
-// ping handles PINGREQ, by which a sleeping device asks for its messages [6.11] [6.14].
+// ping handles PINGREQ, with which a sleeping device also requests its buffered messages [6.11] [6.14].
 func (d *device) ping(m message) {
 	switch {
 	case d.state == active:
-		d.sendToEngine(&packet.Pingreq{}) // for counters and traces: its answer may be behind many messages
+		d.sendToEngine(&packet.Pingreq{}) // only for metrics and traces; the engine's PINGRESP could be queued behind many messages
 		d.send(message{kind: pingresp})
 	case m.data == d.hello.data:
 		d.state = awake
@@ -36,8 +37,8 @@ func (d *device) ping(m message) {
 	}
 }
 
-// finishWakeup sends a device that has fetched everything back to sleep. What its session still has is held up by the store,
-// and worth a short wait.
+// finishWakeup sends a device back to sleep after it has fetched its messages. If its session still has messages, they
+// are being persisted, so it waits briefly for them.
 func (d *device) finishWakeup() {
 	if v, _ := d.g.env.Engine.VitalsOf(d.clientID); v.Queue+v.Inflight > 0 && !d.overdue() {
 		if d.timer == nil {
@@ -50,7 +51,8 @@ func (d *device) finishWakeup() {
 	d.send(message{kind: pingresp})
 }
 
-// resume handles a CONNECT that keeps the connection: that of a sleeping device, or one whose CONNACK was lost.
+// resume handles a CONNECT that continues the existing connection, because the device was asleep or its CONNACK was
+// lost.
 func (d *device) resume(m message) {
 	d.state, d.hello, d.lastSetup, d.history = active, m, m, nil
 	d.renewKeepAlive()

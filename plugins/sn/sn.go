@@ -1,5 +1,7 @@
-// Package sn is the gateway for MQTT-SN 1.2 over UDP. Each device is a client of the engine, which has its session, its
-// will and its keep alive; the gateway adds topic ids, retries and sleep. Numbers in brackets are sections of the standard.
+// Package sn is the gateway for MQTT-SN 1.2 over UDP. Each device is a client of the engine, which manages its session,
+// will and keep-alive. The gateway adds topic IDs, retransmission and sleep.
+//
+// Numbers in brackets refer to sections of the MQTT-SN specification.
 package sn
 
 import (

@@ -5,16 +5,16 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
-// maxTopicID is the highest topic id: 0 and 0xFFFF are reserved [5.3.11].
+// maxTopicID is the highest topic ID, because 0 and 0xFFFF are reserved [5.3.11].
 const maxTopicID = 0xFFFE
 
-// topics are the topic ids of one connection [7.3]. None of them ever changes its meaning.
+// topics holds the topic IDs of one connection [7.3]. An ID is never reassigned to another topic.
 type topics struct {
 	*settings
 	byName map[string]*registration
 	byID   map[uint16]*registration
-	bytes  int    // of the names
-	last   uint16 // id that was given
+	bytes  int    // total length of the names
+	last   uint16 // the ID that was assigned last
 }
 
 type registration struct {
@@ -23,7 +23,7 @@ type registration struct {
 	state topicState
 }
 
-// topicState is what a device thinks of a topic id.
+// topicState tells whether the device has accepted or rejected a topic ID.
 type topicState byte
 
 const (
@@ -32,7 +32,7 @@ const (
 	unwanted
 )
 
-// assign gives the id of a name, a new one if need be; 0 if there is no room.
+// assign returns the ID of a topic name, and assigns a new one if necessary. It returns 0 if the table is full.
 func (t *topics) assign(name string) uint16 {
 	if id := t.predefined.ids[name]; id != 0 {
 		return id
@@ -53,14 +53,14 @@ func (t *topics) assign(name string) uint16 {
 	return r.id
 }
 
-// mark notes what the device thinks of an id, if that is a registered one.
+// mark sets the state of a registered topic ID. It ignores other IDs.
 func (t *topics) mark(id uint16, s topicState) {
 	if r := t.byID[id]; r != nil {
 		r.state = s
 	}
 }
 
-// name is what an id from the device stands for; "" if nothing.
+// name returns the topic name for an ID that the device has sent, or "" if the ID is unknown.
 func (t *topics) name(typ topicType, id uint16) string {
 	switch typ {
 	case shortTopic:
@@ -71,12 +71,12 @@ func (t *topics) name(typ topicType, id uint16) string {
 		if r := t.byID[id]; r != nil {
 			return r.name
 		}
-		return t.predefined.names[id] // REGISTER gives these too
+		return t.predefined.names[id] // REGISTER also returns predefined IDs
 	}
 	return ""
 }
 
-// find says how a name is sent to the device.
+// find returns the topic type, ID and state with which a topic name is sent to the device.
 func (t *topics) find(name string) (topicType, uint16, topicState) {
 	if id := t.predefined.ids[name]; id != 0 {
 		return predefinedTopic, id, known

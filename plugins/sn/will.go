@@ -7,7 +7,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// will is that of a device. Without a topic it is none, though its payload may have come first.
+// will is a device's will. It takes effect only once it has a topic, although the payload may be set first.
 type will struct {
 	topic, payload string
 	qos            packet.QoS
@@ -16,7 +16,8 @@ type will struct {
 
 func (w will) size() int { return overhead + len(w.topic) + len(w.payload) }
 
-// setTopic takes a WILLTOPIC or WILLTOPICUPD, if that is valid. An empty one deletes the payload too [6.4].
+// setTopic applies a WILLTOPIC or WILLTOPICUPD, and reports whether it was valid. An empty topic deletes the whole will
+// [6.4].
 func (w *will) setTopic(m message) bool {
 	switch {
 	case m.data == "":
@@ -53,7 +54,8 @@ func (d *device) updateWill(m message) {
 	d.send(message{kind: answer})
 }
 
-// saveWill notes the will for the next connection: in MQTT-SN it is part of the session [6.3], in the engine it is not.
+// saveWill saves the will for the next connection. In MQTT-SN the will is part of the session [6.3], but in MQTT it is
+// not.
 func (d *device) saveWill() {
 	if d.persistent && d.will != (will{}) {
 		d.g.wills.put(d.clientID, d.will, len(d.clientID)+d.will.size())
@@ -62,15 +64,15 @@ func (d *device) saveWill() {
 	}
 }
 
-// suspendWill counts the logins that are about to take the session over. While there is one the engine has no will to
-// publish: a device with a new address is not lost.
+// suspendWill adjusts the number of logins that are about to take over the session. While that number is positive, the
+// will is removed from the engine, because a device that has only changed its address must not trigger it.
 func (d *device) suspendWill(by int) {
 	d.successors += by
 	d.willStale = d.will.topic != ""
 	d.syncWill()
 }
 
-// syncWill gives the engine the will that it should have. If the engine holds the client, serve tries again.
+// syncWill updates the engine's copy of the will. If the engine accepts no input now, serve retries later.
 func (d *device) syncWill() {
 	if !d.willStale {
 		return

@@ -1,5 +1,5 @@
-// Package statsd is the plugin that sends the figures of the node to a push gateway of
-// Prometheus. Its name is that of EMQ X; the protocol of StatsD is another one.
+// Package statsd is the plugin that pushes the node's metrics to a Prometheus Pushgateway. The name comes from EMQ X;
+// the plugin does not use the StatsD protocol.
 package statsd
 
 import (
@@ -25,15 +25,13 @@ const (
 	tlsKeys   = "statsd.push.gateway.ssl"
 )
 
-// pushTimeout is the longest time for a push. The next one waits for its end.
+// pushTimeout is the timeout of a push. Pushes never overlap.
 const pushTimeout = 10 * time.Second
 
-// maxResponse is the most bytes that are read of an answer: of an error the beginning says
-// what it is.
+// maxResponse is the number of bytes that are read of a response, enough to show the cause of an error.
 const maxResponse = 4 << 10
 
-// Descriptor describes the plugin. figures gives those of the node in the text format of
-// Prometheus.
+// Descriptor describes the plugin. metrics returns the node's metrics in the Prometheus text format.
 func Descriptor(figures func(context.Context) ([]byte, error)) plugins.Descriptor {
 	return plugins.Descriptor{
 		Name: name,
@@ -48,17 +46,17 @@ func keys() []config.Key {
 	for i := range secure {
 		if k := &secure[i]; k.Name == tlsKeys+".verify" {
 			k.Default = "verify_peer"
-			k.Doc = "verify_peer checks the server's certificate and that it is made for its name; verify_none takes any."
+			k.Doc = "verify_peer checks the server's certificate and host name. verify_none accepts any certificate."
 		}
 	}
 	return append([]config.Key{
 		{
 			Name: serverKey, Type: config.String, Default: "http://127.0.0.1:9091", Plugin: name, Check: checkAddress,
-			Doc: "Address of the push gateway, before /metrics; it may have a name and a password: http://NAME:PASSWORD@HOST. The proxy is that of the environment: HTTP_PROXY, HTTPS_PROXY, NO_PROXY.",
+			Doc: "URL of the Prometheus Pushgateway, without /metrics. It may include credentials: http://NAME:PASSWORD@HOST. The variables HTTP_PROXY, HTTPS_PROXY and NO_PROXY select a proxy.",
 		},
 		{
 			Name: "statsd.interval", Type: config.Duration, Default: "15s", Min: 100, Plugin: name,
-			Doc: "The time between two pushes. One that has no answer is given up after 10 s.",
+			Doc: "Interval between pushes. Each push times out after 10 seconds.",
 		},
 	}, secure...)
 }
@@ -71,7 +69,7 @@ func checkAddress(text string) error {
 func parseAddress(text string) (*url.URL, error) {
 	u, err := url.Parse(text)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
-		return nil, errors.New("is no address such as http://127.0.0.1:9091")
+		return nil, errors.New("is not an HTTP URL such as http://127.0.0.1:9091")
 	}
 	return u, nil
 }
@@ -79,16 +77,16 @@ func parseAddress(text string) (*url.URL, error) {
 type statsd struct {
 	metrics func(context.Context) ([]byte, error)
 	client  *http.Client
-	target  string // where the figures of this node go
-	gateway string // for people
+	target  string // the URL for this node's metrics
+	gateway string // the gateway's name in alerts
 	cancel  context.CancelFunc
 	done    chan struct{}
 
 	mu  sync.Mutex
-	why error // guarded by mu: of the last push, nil when the gateway took it
+	why error // result of the last push; guarded by mu
 }
 
-// Start implements plugins.Plugin. The first push is under way when it returns.
+// Start implements plugins.Plugin. The first push begins immediately.
 func (s *statsd) Start(_ context.Context, env plugins.Env) error {
 	server, err := parseAddress(env.Config.String(serverKey))
 	if err != nil {
@@ -111,7 +109,7 @@ func (s *statsd) Start(_ context.Context, env plugins.Env) error {
 	return nil
 }
 
-// Stop implements plugins.Plugin. A push under way is given up.
+// Stop implements plugins.Plugin. It cancels a push that is in progress.
 func (s *statsd) Stop(context.Context) error {
 	s.cancel()
 	<-s.done
@@ -139,11 +137,11 @@ func (s *statsd) run(ctx context.Context, every time.Duration) {
 	}
 }
 
-// push sends the figures as they are now.
+// push sends the current metrics.
 func (s *statsd) push(ctx context.Context) error {
 	figures, err := s.metrics(ctx)
 	if err != nil {
-		return fmt.Errorf("read the figures: %w", err)
+		return fmt.Errorf("collect the metrics: %w", err)
 	}
 	q, err := http.NewRequestWithContext(ctx, http.MethodPost, s.target, bytes.NewReader(figures))
 	if err != nil {
@@ -152,22 +150,22 @@ func (s *statsd) push(ctx context.Context) error {
 	q.Header.Set("Content-Type", "text/plain")
 	a, err := s.client.Do(q)
 	if err != nil {
-		if u, ok := errors.AsType[*url.Error](err); ok { // its text has the whole address
+		if u, ok := errors.AsType[*url.Error](err); ok { // its text contains the URL, which may contain a password
 			err = u.Err
 		}
 		return err
 	}
 	defer a.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(a.Body, maxResponse)) // also so that the connection can be used again
+	text, err := io.ReadAll(io.LimitReader(a.Body, maxResponse)) // reading the body also lets the connection be reused
 	switch {
 	case a.StatusCode/100 == 2:
-		return nil // whatever there is to read
+		return nil // the body does not matter
 	case a.Header.Get("Location") != "":
-		return fmt.Errorf("it answers %s, and sends to %s", a.Status, a.Header.Get("Location"))
+		return fmt.Errorf("the gateway answered %s with a redirect to %s", a.Status, a.Header.Get("Location"))
 	case err != nil || len(text) == 0:
-		return fmt.Errorf("it answers %s", a.Status)
+		return fmt.Errorf("the gateway answered %s", a.Status)
 	}
-	return fmt.Errorf("it answers %s: %s", a.Status, text)
+	return fmt.Errorf("the gateway answered %s: %s", a.Status, text)
 }
 
 // Health implements plugins.Health.

@@ -100,7 +100,7 @@ func TestPush(t *testing.T) {
 			http.Error(w, "emqx_bytes_sent is a gauge", http.StatusBadRequest)
 		}},
 		{"accepted", "", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusAccepted) }},
-		{"a redirect to a page", "302 Found, and sends to /login", func(w http.ResponseWriter, r *http.Request) {
+		{"a redirect to a page", "302 Found with a redirect to /login", func(w http.ResponseWriter, r *http.Request) {
 			if r.Method == http.MethodPost {
 				http.Redirect(w, r, "/login", http.StatusFound)
 			}
@@ -112,7 +112,7 @@ func TestPush(t *testing.T) {
 				http.Redirect(w, r, "/new", http.StatusPermanentRedirect)
 			}
 		}},
-		{"a circle", "redirected too often", func(w http.ResponseWriter, r *http.Request) {
+		{"a circle", "too many redirects", func(w http.ResponseWriter, r *http.Request) {
 			http.Redirect(w, r, "/new", http.StatusPermanentRedirect)
 		}},
 		{"hung up", "EOF", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }},
@@ -192,7 +192,7 @@ func TestAlarm(t *testing.T) {
 	address := testkit.Address(t)
 	b := plugintest.Start(t, Descriptor(figure), serverKey+"=http://"+address, "statsd.interval=100ms")
 	testkit.Eventually(t, "an alarm is raised", func() bool { return len(b.Engine.Alarms().List()) > 0 })
-	if got := fmt.Sprint(b.Engine.Alarms().List()); strings.Count(got, "is away") != 1 || !strings.Contains(got, "push gateway "+address) {
+	if got := fmt.Sprint(b.Engine.Alarms().List()); strings.Count(got, "is unreachable") != 1 || !strings.Contains(got, "push gateway "+address) {
 		t.Errorf("got %s, want one alarm", got)
 	}
 }

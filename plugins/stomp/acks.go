@@ -9,26 +9,28 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// delivery is a PUBLISH of QoS 1 or 2. The engine gets its answer when all copies are acknowledged.
+// delivery is a PUBLISH with QoS 1 or 2. It is acknowledged to the engine when the client has acknowledged all of its
+// copies.
 type delivery struct {
 	packetID uint16
 	answer   packet.Type
 	copies   int
 }
 
-// unacked is a copy that waits for an ACK.
+// unacked is a copy of a message that is waiting for the client's ACK.
 type unacked struct {
 	to *subscription
 	of *delivery
 }
 
-// messageCopy is a message as one subscription gets it.
+// messageCopy is the copy of a message for one subscription.
 type messageCopy struct {
 	to *subscription
 	id string
 }
 
-// match numbers the copies of p. due says that somebody has to call takeDue: no ACK of the client will.
+// match returns a copy of p for each matching subscription. If due is true, the caller must flush the acknowledgments,
+// because no ACK from the client will trigger that.
 func (t *subscriptions) match(p *packet.Publish) (copies []messageCopy, due bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -36,12 +38,12 @@ func (t *subscriptions) match(p *packet.Publish) (copies []messageCopy, due bool
 	if p.QoS > 0 {
 		d = &delivery{packetID: p.PacketID, answer: packet.TypePuback}
 	}
-	if p.QoS == 2 { // an operator or a hook has subscribed so
+	if p.QoS == 2 { // only for a subscription that an operator or a hook has added
 		d.answer = packet.TypePubrec
 	}
 	for _, number := range p.SubscriptionIDs {
 		f := t.byNumber[number]
-		if f == nil { // unsubscribed meanwhile
+		if f == nil { // the client has unsubscribed in the meantime
 			continue
 		}
 		for e := f.members.Front(); e != nil; e = e.Next() {
@@ -56,8 +58,9 @@ func (t *subscriptions) match(p *packet.Publish) (copies []messageCopy, due bool
 	return copies, len(t.due) == 1
 }
 
-// assignID gives the next message of s its id. One of QoS 0, where d is nil, is not remembered: if its ACK would settle
-// earlier ones, its id names the last of them, as in "7-5". mu is held.
+// assignID returns the ID of the next message for s. d is nil for QoS 0, and such a message is not tracked. If its ACK
+// would cumulatively acknowledge earlier messages, its ID includes the number of the last of them, as in "7-5". mu is
+// held.
 func (t *subscriptions) assignID(s *subscription, d *delivery) string {
 	t.lastMessage++
 	switch {
@@ -71,13 +74,13 @@ func (t *subscriptions) assignID(s *subscription, d *delivery) string {
 	return strconv.FormatUint(t.lastMessage, 10)
 }
 
-// parseAckID is the number of the message that an ACK of id settles.
+// parseAckID returns the number of the message that an ACK for id acknowledges.
 func parseAckID(id string) uint64 {
-	number, _ := strconv.ParseUint(id[strings.IndexByte(id, '-')+1:], 10, 64) // on an error it is that of no message
+	number, _ := strconv.ParseUint(id[strings.IndexByte(id, '-')+1:], 10, 64) // an invalid ID gives a number that matches no message
 	return number
 }
 
-// settle takes an ACK. A message that waits for none is no error.
+// settle handles an ACK. An ACK for an untracked message is ignored.
 func (t *subscriptions) settle(number uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -93,7 +96,7 @@ func (t *subscriptions) settle(number uint64) {
 	}
 }
 
-// release forgets s.unacked[from:to]. mu is held.
+// release marks s.unacked[from:to] as acknowledged. mu is held.
 func (t *subscriptions) release(s *subscription, from, to int) {
 	for _, number := range s.unacked[from:to] {
 		d := t.unacked[number].of
@@ -105,12 +108,12 @@ func (t *subscriptions) release(s *subscription, from, to int) {
 	s.unacked = slices.Delete(s.unacked, from, to)
 }
 
-// queueAck notes an acknowledgement for the engine. mu is held.
+// queueAck queues an acknowledgment for the engine. mu is held.
 func (t *subscriptions) queueAck(kind packet.Type, id uint16) {
 	t.due = append(t.due, &packet.Ack{Kind: kind, PacketID: id})
 }
 
-// complete answers a PUBREL. due is that of match.
+// complete queues the PUBCOMP for a PUBREL. due has the same meaning as in match.
 func (t *subscriptions) complete(id uint16) (due bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

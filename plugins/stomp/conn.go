@@ -13,25 +13,25 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
-// conn is one connection. The reader (run) takes the client's frames one after the other, and the pump (pump) the
-// engine's packets.
+// conn is a STOMP connection. It has two goroutines: the reader (run) handles the client's frames in order, and the
+// pump handles the engine's packets.
 type conn struct {
 	link   *plugins.Conn
 	engine *engine.Engine
-	zone   engine.Zone // as it was when the client came
+	zone   engine.Zone // a snapshot from when the client connected
 	wire   wire
 	subs   subscriptions
 
-	// Of the reader alone.
+	// Used only by the reader.
 	in      decoder
 	version version
 	txs     transactions
 
-	sending chanMutex    // for link.Send
-	pending chan receipt // the one question that the engine has not answered
-	answers chan error   // and what came of it
+	sending chanMutex    // serializes link.Send
+	pending chan receipt // the receipt of the one request that the engine has not answered yet
+	answers chan error   // the result of that request
 
-	tasks  sync.WaitGroup // the pump, and what it starts
+	tasks  sync.WaitGroup // the pump and the goroutines that it starts
 	ending atomic.Bool
 	ended  chan struct{}
 }
@@ -42,14 +42,14 @@ func newConn(link *plugins.Conn, e *engine.Engine, zone string, l limits) *conn 
 		subs: newSubscriptions(l.subscriptions), txs: transactions{max: l, byID: map[string]*list.Element{}},
 		sending: make(chanMutex, 1), pending: make(chan receipt, 1), answers: make(chan error, 1), ended: make(chan struct{}),
 	}
-	c.zone, _ = e.Zone(zone) // that of a listener exists
+	c.zone, _ = e.Zone(zone) // a listener's zone always exists
 	c.zone.MaxPacketSize = cmp.Or(c.zone.MaxPacketSize, packet.MaxPacket)
 	l.frame.body = min(l.frame.body, c.zone.MaxPacketSize)
 	c.in = decoder{bufio.NewReader(&c.wire), l.frame}
 	return c
 }
 
-// run returns when the connection has ended.
+// run reads and handles frames until the connection has ended.
 func (c *conn) run() {
 	for !c.ending.Load() {
 		f, err := c.in.next(c.version)
@@ -93,16 +93,16 @@ func (c *conn) handle(f *frame) error {
 }
 
 func (c *conn) handleError(err error, r receipt) {
-	switch e, notified := errors.AsType[*fault](err); {
-	case notified && e.reason == "":
+	switch e, isFault := errors.AsType[*fault](err); {
+	case isFault && e.reason == "":
 		c.wire.write(e.frame(r))
-	case notified:
+	case isFault:
 		c.fail(e, r)
 	case c.wire.stalled.Load():
 		c.end(nil, reasonSendTimeout, "")
 	default:
 		if c.version != "" && c.awaitEngine() != nil {
-			<-c.ended // the engine has ended it, and the pump says why
+			<-c.ended // the engine has closed the connection, and the pump reports the reason
 		}
 		c.end(nil, engine.ReasonClosed, "")
 	}
@@ -116,16 +116,17 @@ func (c *conn) disconnect(f *frame) error {
 	return nil
 }
 
-// fail ends the connection with an ERROR.
+// fail sends an ERROR frame and closes the connection.
 func (c *conn) fail(e *fault, r receipt) { c.end(e.frame(r), e.reason, e.text) }
 
-// end is the one way out, for any goroutine. The first call counts; if the engine was quicker, its reason does.
+// end sends a final frame, if any, and closes the connection. Any goroutine may call it, and only the first call has an
+// effect. If the engine has already closed the connection, the engine's reason is recorded.
 func (c *conn) end(last *frame, reason, detail string) {
 	if c.ending.Swap(true) {
 		return
 	}
 	c.wire.finish(last)
 	c.link.Client.End(reason, detail)
-	_ = c.link.Close() // nobody is left to tell
+	_ = c.link.Close() // the connection is ending anyway
 	close(c.ended)
 }

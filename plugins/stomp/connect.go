@@ -15,13 +15,13 @@ import (
 )
 
 const (
-	// minBeat is the shortest time between heart-beats that a client can ask for.
+	// minBeat is the shortest heart-beat interval that a client can request.
 	minBeat = 100 * time.Millisecond
-	// maxUnacked bounds the messages that wait for an ACK where max_inflight of the zone allows more.
+	// maxUnacked limits the number of unacknowledged messages, even if the zone's max_inflight is higher.
 	maxUnacked = 1000
 )
 
-// heartBeat is the agreed time between signs of life to and from the client; 0: there are none.
+// heartBeat holds the negotiated heart-beat intervals to and from the client. 0 disables a direction.
 type heartBeat struct{ out, in time.Duration }
 
 func (c *conn) connect(f *frame) error {
@@ -48,7 +48,7 @@ func (c *conn) connect(f *frame) error {
 		{"session", session},
 	}}, v, beat)
 	c.tasks.Go(c.pump)
-	// A client of STOMP cannot be told of the zone's server_keepalive.
+	// STOMP cannot pass the zone's server_keepalive to the client, so turn it off.
 	for ack.ServerKeepAlive.Set && errors.Is(c.link.Client.SetKeepAlive(0), inproc.ErrBusy) {
 		if err := c.awaitEngine(); err != nil {
 			return err
@@ -57,7 +57,7 @@ func (c *conn) connect(f *frame) error {
 	return nil
 }
 
-// login connects the client to the engine, with session as its client id.
+// login connects the client to the engine, with session as its client ID.
 func (c *conn) login(session, login, passcode string) (*packet.Connack, error) {
 	err := c.sendToEngine(&packet.Connect{
 		ClientID: session, CleanStart: true, ReceiveMaximum: maxUnacked,
@@ -89,7 +89,7 @@ func agreeVersion(f *frame) (version, error) {
 		}
 	}
 	if best == "" {
-		return "", &fault{engine.ReasonProtocol, "Supported protocol versions < 1.2", []header{{"version", "1.0,1.1,1.2"}}} // as EMQ says it
+		return "", &fault{engine.ReasonProtocol, "Supported protocol versions < 1.2", []header{{"version", "1.0,1.1,1.2"}}} // EMQ's wording
 	}
 	return best, nil
 }

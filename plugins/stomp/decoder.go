@@ -11,20 +11,21 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// frameLimits are the most headers of a frame, and bytes of a header and of a body.
+// frameLimits holds the maximum number of headers per frame, and the maximum bytes per header line and per body.
 type frameLimits struct{ headers, line, body int }
 
-// maxCommand leaves room for the name of any command.
+// maxCommand is longer than the name of any command.
 const maxCommand = 32
 
-// decoder reads frames. It allocates for the bytes that have come, not for those that are announced. Every name and
-// value that it returns is good as a string of MQTT.
+// decoder reads frames. It allocates memory as bytes arrive, not according to the announced length. Every header name
+// and value that it returns is a valid MQTT string.
 type decoder struct {
 	r   *bufio.Reader
 	max frameLimits
 }
 
-// next reads a frame. With an error, which is a *fault or the reader's, it returns as much as it has understood.
+// next reads a frame. An error is a *fault or an error of the reader, and comes with the part of the frame that was
+// parsed.
 func (d *decoder) next(v version) (*frame, error) {
 	f, crlf := &frame{}, false
 	for f.command == "" { // empty lines are heart-beats
@@ -35,7 +36,7 @@ func (d *decoder) next(v version) (*frame, error) {
 		line, crlf = bytes.CutSuffix(line, []byte{'\r'})
 		f.command = string(line)
 	}
-	// Before 1.2 a carriage return is text, unless the client ends its lines so.
+	// Before STOMP 1.2 a carriage return is data, unless the client ends its command line with one.
 	err := d.headers(f, f.escaping(v), crlf || v == v12 || v == "")
 	if err != nil {
 		return f, err
@@ -49,7 +50,7 @@ func (d *decoder) next(v version) (*frame, error) {
 
 func (d *decoder) headers(f *frame, escapes version, crlf bool) error {
 	for {
-		// Examples of the specification leave out the empty line where there is no body.
+		// The specification's examples omit the blank line if there is no body.
 		if b, err := d.r.Peek(1); err != nil || b[0] == 0 {
 			return err
 		}
@@ -65,16 +66,16 @@ func (d *decoder) headers(f *frame, escapes version, crlf bool) error {
 		case len(f.headers) == d.max.headers:
 			return faultf(engine.ReasonTooLarge, "Too many headers")
 		case !packet.ValidString(line):
-			return malformed("Header is not UTF-8, or has a NUL")
+			return malformed("Header is not valid UTF-8 or contains NUL")
 		}
 		left, right, found := bytes.Cut(line, []byte{':'})
 		if !found || len(left) == 0 {
-			return malformed("Header without name or colon")
+			return malformed("Header has no name or no colon")
 		}
 		name, nameOK := unescape(left, escapes)
 		value, valueOK := unescape(right, escapes)
 		if !nameOK || !valueOK {
-			return malformed("Header with an unknown escape")
+			return malformed("Header contains an unknown escape sequence")
 		}
 		f.add(name, value)
 	}
@@ -108,7 +109,8 @@ func (d *decoder) body(f *frame) ([]byte, error) {
 	return body[:length], nil
 }
 
-// until reads at most limit bytes, and end behind them. They are valid until the next read.
+// until reads up to the delimiter end and returns the preceding bytes, of which there may be at most limit. The result
+// is valid until the next read.
 func (d *decoder) until(end byte, limit int, what string) ([]byte, error) {
 	var all []byte
 	for {

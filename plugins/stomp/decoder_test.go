@@ -36,11 +36,11 @@ var decodings = []struct {
 	{v12, strings.Repeat("SEND", 9), "Command too long"},
 	{v12, "SEND|content-length:1||ab", "Body does not end where content-length says"},
 	{v12, "SEND|content-length:-1||", "Invalid content-length"},
-	{v12, `SEND|a:\t||`, "Header with an unknown escape"},
-	{v12, `SEND|a:\||`, "Header with an unknown escape"},
-	{v11, `SEND|a:\r||`, "Header with an unknown escape"},
-	{v12, "SEND|a||", "Header without name or colon"},
-	{v12, "SEND|a:\x00||", "Header is not UTF-8, or has a NUL"},
+	{v12, `SEND|a:\t||`, "Header contains an unknown escape sequence"},
+	{v12, `SEND|a:\||`, "Header contains an unknown escape sequence"},
+	{v11, `SEND|a:\r||`, "Header contains an unknown escape sequence"},
+	{v12, "SEND|a||", "Header has no name or no colon"},
+	{v12, "SEND|a:\x00||", "Header is not valid UTF-8 or contains NUL"},
 }
 
 func decode(r io.Reader, v version, l frameLimits) (*frame, error) {

@@ -8,15 +8,15 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// Reasons for the end of a connection, beside those of the engine. The listener counts each.
+// Disconnect reasons in addition to those of the engine. The listener counts each of them.
 const (
 	reasonSubscriptions = "max_subscriptions"
 	reasonTransactions  = "transaction_limit"
 	reasonSendTimeout   = "send_timeout"
-	reasonRefused       = "refused" // by the engine, and not for access rules
+	reasonRefused       = "refused" // rejected by the engine for a reason other than the access rules
 )
 
-// receipt is the header receipt of a frame, which may be empty.
+// receipt is the receipt header of a frame. Its value may be empty.
 type receipt struct {
 	id     string
 	wanted bool
@@ -27,7 +27,7 @@ func (f *frame) receipt() receipt {
 	return receipt{id, wanted}
 }
 
-// frame is the RECEIPT; nil if none is wanted.
+// frame returns the RECEIPT frame, or nil if the client has not asked for one.
 func (r receipt) frame() *frame {
 	if !r.wanted {
 		return nil
@@ -35,9 +35,9 @@ func (r receipt) frame() *frame {
 	return &frame{command: "RECEIPT", headers: []header{{"receipt-id", r.id}}}
 }
 
-// fault is an error that the client is told.
+// fault is an error that is reported to the client in an ERROR frame.
 type fault struct {
-	reason  string // for which the connection ends; "": it stays
+	reason  string // the disconnect reason; if empty, the connection stays open
 	text    string
 	headers []header
 }
@@ -52,7 +52,7 @@ func malformed(format string, args ...any) error {
 
 func tooLong(what string) error { return faultf(engine.ReasonTooLarge, "%s too long", what) }
 
-// refusal is the error for a code of the engine; nil if that is no failure.
+// refusal returns the error for an MQTT reason code, or nil for a success.
 func refusal(code packet.ReasonCode) error {
 	switch {
 	case !code.Failed():
@@ -65,7 +65,7 @@ func refusal(code packet.ReasonCode) error {
 
 func (e *fault) Error() string { return e.text }
 
-// frame is the ERROR that answers a frame with the receipt r.
+// frame returns the ERROR frame for a client frame whose receipt header was r.
 func (e *fault) frame(r receipt) *frame {
 	f := &frame{command: "ERROR", headers: slices.Clone(e.headers)}
 	if r.wanted {

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// version is a version of STOMP as headers have it; empty until one is agreed.
+// version is a STOMP version as it appears in headers. It is empty until one has been negotiated.
 type version string
 
 const (
@@ -24,7 +24,7 @@ type frame struct {
 	body    []byte
 }
 
-// lookup finds a header. Of several the first one counts.
+// lookup returns the value of a header. If the header is repeated, the first value applies.
 func (f *frame) lookup(name string) (value string, ok bool) {
 	for _, h := range f.headers {
 		if h.name == name {
@@ -39,23 +39,24 @@ func (f *frame) get(name string) string {
 	return value
 }
 
-// need finds a header that must be there and not be empty.
+// need returns the value of a required header, which must not be empty.
 func (f *frame) need(name string) (string, error) {
 	if value := f.get(name); value != "" {
 		return value, nil
 	}
-	return "", malformed("%s needs the header %s", f.command, name)
+	return "", malformed("%s requires the header %s", f.command, name)
 }
 
 func (f *frame) add(name, value string) { f.headers = append(f.headers, header{name, value}) }
 
-// setBody comes behind the last add.
+// setBody sets the body and its content-length. Call it after all other headers have been added.
 func (f *frame) setBody(body []byte) {
 	f.add("content-length", strconv.Itoa(len(body)))
 	f.body = body
 }
 
-// trimHeaders takes away the spaces that clients of 1.0 put behind the colon. What a sender adds to a message stays as it is.
+// trimHeaders removes the spaces that STOMP 1.0 clients put after the colon. The custom headers of a SEND are left
+// unchanged.
 func (f *frame) trimHeaders() {
 	for i, h := range f.headers {
 		if f.command != "SEND" || reserved(h.name) {
@@ -64,8 +65,8 @@ func (f *frame) trimHeaders() {
 	}
 }
 
-// reserved reports whether a header of a message is the protocol's, also in the eyes of a client that trims names or
-// ignores their case. Those do not travel from sender to receiver.
+// reserved reports whether a message header belongs to the protocol. Such headers are not forwarded from sender to
+// receiver. The comparison ignores case and padding, because some clients do.
 func reserved(name string) bool {
 	switch strings.ToLower(strings.TrimSpace(strings.ReplaceAll(name, "\uFEFF", ""))) {
 	case "", "destination", "content-length", "content-type", "transaction", "receipt", "subscription", "message-id", "ack":
@@ -74,8 +75,8 @@ func reserved(name string) bool {
 	return false
 }
 
-// Where a version has no escape for a character that could end a name or a line, its clients read the two characters
-// of the escape of 1.2.
+// If a version has no escape for a character that would end a name or a line, the character is sent as its STOMP 1.2
+// escape, which the client sees as two literal characters.
 var (
 	escapeName10  = strings.NewReplacer("\n", `\n`, "\r", `\r`, ":", `\c`)
 	escapeValue10 = strings.NewReplacer("\n", `\n`, "\r", `\r`)
@@ -83,7 +84,7 @@ var (
 	escape12      = strings.NewReplacer("\n", `\n`, "\r", `\r`, ":", `\c`, `\`, `\\`)
 )
 
-// escaping is the version whose escapes the headers of f have on a connection of version v.
+// escaping returns the version whose escape rules apply to the headers of f on a connection of version v.
 func (f *frame) escaping(v version) version {
 	switch f.command {
 	case "CONNECT", "CONNECTED":
@@ -94,7 +95,7 @@ func (f *frame) escaping(v version) version {
 	return cmp.Or(v, v10)
 }
 
-// encode gives the frame as it is sent.
+// encode returns the frame in wire format.
 func (f *frame) encode(v version) []byte {
 	names, values := escapeName10, escapeValue10
 	switch f.escaping(v) {
@@ -115,7 +116,7 @@ func (f *frame) encode(v version) []byte {
 	return append(append(append(b, '\n'), f.body...), 0)
 }
 
-// unescape reports false for an escape that v has not.
+// unescape decodes a header name or value. It returns false for an escape that v does not define.
 func unescape(text []byte, v version) (string, bool) {
 	if v == v10 || bytes.IndexByte(text, '\\') < 0 {
 		return string(text), true

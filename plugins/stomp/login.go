@@ -11,17 +11,18 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// guest is login and passcode of the default user in every manual, so it proves nothing.
+// guest is the well-known login and passcode of the default user, so it does not authenticate anyone.
 const guest = "guest"
 
-// logins are what the gateway adds to the engine's chain of authenticators, for its own listeners.
+// logins holds the login rules that the gateway adds to the engine's authentication chain. They apply only to the
+// gateway's listeners.
 type logins struct {
 	anonymous bool
 	login     string
 	passcode  [sha256.Size]byte
-	secret    bool            // the default user has a passcode of its own
-	public    bool            // it has that of the manuals, and may try as an anonymous client does
-	certNames map[string]bool // has all listeners of the gateway: whether user names come from certificates
+	secret    bool            // the default user has a passcode other than guest
+	public    bool            // the default user has the passcode guest and is treated as an anonymous client
+	certNames map[string]bool // for each of the gateway's listeners, whether usernames come from certificates
 }
 
 func readLogins(cfg *config.Config) *logins {
@@ -32,7 +33,7 @@ func readLogins(cfg *config.Config) *logins {
 	}
 	origin, _ := cfg.Origin(passcodeKey)
 	l.secret = passcode != "" && passcode != guest
-	// Who turns anonymous clients away does not mean to keep a guest that the configuration never names.
+	// If anonymous clients are turned off, guest is accepted only when the configuration sets it explicitly.
 	l.public = passcode == guest && (l.anonymous || origin != config.OriginDefault)
 	for _, s := range sockets {
 		listener, _ := cfg.Socket(s)
@@ -41,7 +42,8 @@ func readLogins(cfg *config.Config) *logins {
 	return l
 }
 
-// register puts the rules around the chain. Their names are no plugin's, which would give them a place within it.
+// register adds one authenticator before the chain and one after it. Their names differ from any plugin's, so that
+// auth.order cannot move them.
 func (l *logins) register(e *engine.Engine) (remove func()) {
 	last := e.AddAuthenticator("stomp.login", math.MinInt, rule{l, l.after})
 	if l.anonymous && !l.secret {
@@ -54,7 +56,7 @@ func (l *logins) register(e *engine.Engine) (remove func()) {
 	}
 }
 
-// before is asked before any plugin.
+// before runs before all plugins. It accepts the default user and enforces stomp.allow_anonymous.
 func (l *logins) before(r *engine.ConnectRequest) engine.Decision {
 	switch {
 	case l.secret && l.isDefault(r):
@@ -65,12 +67,12 @@ func (l *logins) before(r *engine.ConnectRequest) engine.Decision {
 	return engine.Decision{}
 }
 
-// after is asked about those whom no plugin knows. Whom it leaves alone, allow_anonymous of the zone decides about.
+// after runs for clients that no plugin knows. If it makes no decision, the zone's allow_anonymous applies.
 func (l *logins) after(r *engine.ConnectRequest) engine.Decision {
 	if !r.HasUsername || l.public && l.isDefault(r) || l.certNames[r.Listener] && r.PeerCert != nil {
 		return engine.Decision{}
 	}
-	return engine.Decision{Result: engine.Deny, Code: packet.BadUserNameOrPassword, Why: "no authenticator knows login and passcode"}
+	return engine.Decision{Result: engine.Deny, Code: packet.BadUserNameOrPassword, Why: "no authenticator accepts the login and passcode"}
 }
 
 func (l *logins) isDefault(r *engine.ConnectRequest) bool {

@@ -8,10 +8,10 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// requestID is the packet identifier of all questions to the engine: one is open at a time.
+// requestID is the packet identifier of every request to the engine. Only one request is pending at a time.
 const requestID = 1
 
-// sendToEngine gives packets to the engine, behind the acknowledgements that are due. It waits while the engine holds the client.
+// sendToEngine sends the queued acknowledgments and then the packets. It blocks while the engine has paused the client.
 func (c *conn) sendToEngine(packets ...packet.Packet) error {
 	c.sending.lock()
 	defer c.sending.unlock()
@@ -21,12 +21,12 @@ func (c *conn) sendToEngine(packets ...packet.Packet) error {
 	return c.link.Send(packets...)
 }
 
-// flushAcksAsync has the acknowledgements that are due sent, and does not wait.
+// flushAcksAsync sends the queued acknowledgments on a new goroutine.
 func (c *conn) flushAcksAsync() {
-	c.tasks.Go(func() { _ = c.sendToEngine() }) // it fails when the connection has ended
+	c.tasks.Go(func() { _ = c.sendToEngine() }) // it fails only if the connection has ended
 }
 
-// request gives p to the engine and waits for the answer. If that is no refusal, the client has got its receipt.
+// request sends p to the engine and waits for the response. If it succeeds, the RECEIPT has been sent to the client.
 func (c *conn) request(p packet.Packet, r receipt) error {
 	select {
 	case c.pending <- r:
@@ -44,10 +44,11 @@ func (c *conn) request(p packet.Packet, r receipt) error {
 	}
 }
 
-// awaitEngine waits until the engine has handled all that it was given: a message may be waiting for an access rule.
+// awaitEngine waits until the engine has handled all earlier packets. A message may still be waiting for an
+// authorization lookup.
 func (c *conn) awaitEngine() error { return c.request(&packet.Pingreq{}, receipt{}) }
 
-// confirm ends the work on a frame that the engine has no answer for.
+// confirm sends the RECEIPT, if requested, for a frame that has no response in MQTT.
 func (c *conn) confirm(r receipt) error {
 	if !r.wanted {
 		return c.sendToEngine()
@@ -55,7 +56,8 @@ func (c *conn) confirm(r receipt) error {
 	return c.request(&packet.Pingreq{}, r)
 }
 
-// pump passes on what the engine says. It never waits for the engine to take something: that may wait for the pump.
+// pump forwards the engine's packets to the client. It never blocks on sending to the engine, because the engine may be
+// waiting for the pump.
 func (c *conn) pump() {
 	for {
 		switch p := c.link.Next().(type) {
@@ -83,7 +85,8 @@ func (c *conn) pump() {
 	}
 }
 
-// answer writes the RECEIPT itself, so that it keeps its place among the messages.
+// answer completes the pending request. It writes the RECEIPT itself, so that the RECEIPT stays in order with the
+// messages.
 func (c *conn) answer(code packet.ReasonCode) {
 	r, err := c.takePending(), refusal(code)
 	if err == nil {
@@ -95,7 +98,7 @@ func (c *conn) answer(code packet.ReasonCode) {
 	}
 }
 
-// takePending takes the receipt of the open question, if there is one.
+// takePending removes and returns the receipt of the pending request, if there is one.
 func (c *conn) takePending() (r receipt) {
 	select {
 	case r = <-c.pending:
@@ -104,7 +107,7 @@ func (c *conn) takePending() (r receipt) {
 	return r
 }
 
-// deliver writes a MESSAGE for each subscription that p is for.
+// deliver writes a MESSAGE frame for each subscription that p matches.
 func (c *conn) deliver(p *packet.Publish) {
 	copies, due := c.subs.match(p)
 	for _, m := range copies {

@@ -14,7 +14,7 @@ func (c *conn) send(f *frame) error {
 	return c.doOrHold(f, step{publish: p, receipt: f.receipt()})
 }
 
-// publication makes the message of a SEND, and holds it against the limits of the zone.
+// publication converts a SEND to a PUBLISH and checks it against the zone's limits.
 func (c *conn) publication(f *frame) (*packet.Publish, error) {
 	destination, err := f.need("destination")
 	if err != nil {
@@ -39,7 +39,8 @@ func (c *conn) publication(f *frame) (*packet.Publish, error) {
 	return p, nil
 }
 
-// publish gives p to the engine. sure says that a RECEIPT depends on it: then it has QoS 1, which the engine answers.
+// publish sends p to the engine. If confirmed is true, a RECEIPT depends on the result, so p is sent with QoS 1 where
+// the zone allows that.
 func (c *conn) publish(p *packet.Publish, r receipt, confirmed bool) error {
 	if !confirmed {
 		return c.sendToEngine(p)
@@ -57,7 +58,7 @@ func (c *conn) publish(p *packet.Publish, r receipt, confirmed bool) error {
 	return c.confirm(r)
 }
 
-// mayPublish asks the access rules beforehand. The engine asks them again when p is published.
+// mayPublish checks the access rules in advance. The engine checks them again when p is published.
 func (c *conn) mayPublish(p *packet.Publish) error {
 	info, ok := c.link.Client.Info()
 	if !ok {

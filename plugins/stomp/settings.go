@@ -36,28 +36,28 @@ var sockets = []config.Socket{
 }
 
 func keys() []config.Key {
-	const shipped = ", which the file of EMQ has and EMQ never enforced, counts as not set."
+	const shipped = " is treated as unset, because EMQ's file has that value and EMQ never enforced it."
 	list := []config.Key{
 		{Name: anonymousKey, Type: config.Flag, Default: "true",
-			Doc: "Whether a client may come without a login. It then gets in where a client of MQTT without a user name does."},
+			Doc: "Whether a client may connect without a login. If so, it is treated like an MQTT client without a username."},
 		{Name: loginKey, Type: config.String, Default: guest,
-			Doc: "A user for the listeners of STOMP alone. Empty is none."},
+			Doc: "Login of a user that exists only on the STOMP listeners. An empty value removes the user."},
 		{Name: passcodeKey, Type: config.SecretT, Default: guest,
-			Doc: "Its passcode; empty is no such user. While it is guest, the user gets in only where anonymous clients of MQTT do."},
+			Doc: "Passcode of the default user. An empty value removes the user. While the passcode is guest, the user is accepted only if anonymous MQTT clients are."},
 		{Name: headersKey, Type: config.Integer, Default: strconv.Itoa(defaultHeaders), Min: 1,
-			Doc: "Most headers of a frame. 10" + shipped},
+			Doc: "Maximum number of headers in a frame. The value 10" + shipped},
 		{Name: lineKey, Type: config.Bytesize, Default: strconv.Itoa(defaultLine), Min: 16,
-			Doc: "Longest header, name and value together; never more than 65535 bytes. 1024" + shipped},
+			Doc: "Maximum length of a header, including its name and value. It is capped at 65535 bytes. The value 1024" + shipped},
 		{Name: bodyKey, Type: config.Bytesize, Default: "0",
-			Doc: "Largest body of a frame; 0 leaves it to max_packet_size of the zone, which holds in any case. 8192" + shipped},
+			Doc: "Maximum size of a frame's body. The zone's max_packet_size always applies, and 0 sets no further limit. The value 8192" + shipped},
 		{Name: subscriptionsKey, Type: config.Integer, Default: "1000", Min: 1, Max: 1 << 20,
-			Doc: "Most subscriptions of a connection; one more ends it."},
+			Doc: "Maximum number of subscriptions per connection. A client that exceeds it is disconnected."},
 		{Name: txOpenKey, Type: config.Integer, Default: "100", Min: 1,
-			Doc: "Most open transactions of a connection; one more ends it."},
+			Doc: "Maximum number of open transactions per connection. A client that exceeds it is disconnected."},
 		{Name: txBytesKey, Type: config.Bytesize, Default: "4MB", Min: 1,
-			Doc: "Most that the open transactions of a connection hold together; more ends it."},
+			Doc: "Maximum total size of the open transactions of a connection. A client that exceeds it is disconnected."},
 		{Name: txTimeoutKey, Type: config.Duration, Default: "60s", Min: 1,
-			Doc: "How long after BEGIN a transaction is aborted."},
+			Doc: "Time after BEGIN at which an open transaction is aborted."},
 	}
 	for i := range list {
 		list[i].Plugin = name
@@ -68,7 +68,7 @@ func keys() []config.Key {
 	return list
 }
 
-// limits bound one connection.
+// limits holds the limits of one connection.
 type limits struct {
 	frame         frameLimits
 	subscriptions int
@@ -91,7 +91,8 @@ func readLimits(cfg *config.Config) limits {
 	}
 }
 
-// ignoreDefault is 0 for the value that EMQ shipped: to enforce that would cut off clients that worked there.
+// ignoreDefault returns 0 if value is the one that EMQ shipped. EMQ did not enforce it, so enforcing it would
+// disconnect clients that used to work.
 func ignoreDefault(shipped, value int) int {
 	if value == shipped {
 		return 0

@@ -28,10 +28,10 @@ func Descriptor() plugins.Descriptor {
 type gateway struct {
 	env        plugins.Env
 	limits     limits
-	unregister func() // takes the rules for logins out of the engine
+	unregister func() // removes the login rules from the engine
 
 	mu    sync.Mutex
-	conns map[*conn]struct{} // under mu; nil when it has stopped
+	conns map[*conn]struct{} // nil after Stop; guarded by mu
 }
 
 // Start implements plugins.Plugin.
@@ -66,7 +66,7 @@ func (g *gateway) serve(link *plugins.Conn, zone string) {
 
 // Stop implements plugins.Plugin.
 func (g *gateway) Stop(ctx context.Context) error {
-	defer g.unregister() // last: no login may get past the rules
+	defer g.unregister() // runs last, so that no login bypasses the rules
 	g.mu.Lock()
 	conns := g.conns
 	g.conns = nil

@@ -46,7 +46,8 @@ func (c *conn) subscriptionKey(f *frame) (key subscriptionKey, err error) {
 	return key, err
 }
 
-// ack handles ACK and NACK alike: nothing is delivered again. It takes the header of any version, as EMQ did.
+// ack handles ACK and NACK in the same way, so a message is never redelivered. Like EMQ, it accepts the ID header of
+// any STOMP version.
 func (c *conn) ack(f *frame) error {
 	own, other := "message-id", "id"
 	if c.version == v12 {

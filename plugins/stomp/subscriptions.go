@@ -12,11 +12,12 @@ type ackMode string
 
 const (
 	ackAuto       ackMode = "auto"
-	ackClient     ackMode = "client" // an ACK holds for the earlier messages of the subscription too
+	ackClient     ackMode = "client" // an ACK also acknowledges the subscription's earlier messages
 	ackIndividual ackMode = "client-individual"
 )
 
-// subscriptionKey is what a client calls a subscription: its id or, in 1.0 without one, its destination.
+// subscriptionKey identifies a subscription by its id. In STOMP 1.0 the id is optional, and the destination is used
+// instead.
 type subscriptionKey struct{ id, destination string }
 
 // subscription is one SUBSCRIBE. Its key and mode never change.
@@ -24,30 +25,30 @@ type subscription struct {
 	key     subscriptionKey
 	mode    ackMode
 	feed    *feed
-	place   *list.Element // in feed.members
-	unacked []uint64      // numbers of messages, ascending
+	place   *list.Element // its element in feed.members
+	unacked []uint64      // the numbers of the unacknowledged messages, in ascending order
 }
 
-// feed is the engine's one subscription for all those of a connection to one destination.
+// feed is the single MQTT subscription that serves all of a connection's STOMP subscriptions to one destination.
 type feed struct {
 	destination string
 	number      uint32 // its subscription identifier
 	qos         packet.QoS
-	members     list.List // of *subscription
+	members     list.List // holds *subscription values
 }
 
-// subscriptions are those of a connection, with the messages that they have not acknowledged.
+// subscriptions holds a connection's subscriptions and their unacknowledged messages.
 type subscriptions struct {
 	max int
 
-	mu            sync.Mutex // guards all below, and what it points to
+	mu            sync.Mutex // guards the fields below and the values that they point to
 	byKey         map[subscriptionKey]*subscription
 	byDestination map[string]*feed
 	byNumber      map[uint32]*feed
 	lastFeed      uint32
 	lastMessage   uint64
-	unacked       map[uint64]unacked // by the number of the message
-	due           []packet.Packet    // acknowledgements that the engine is to get
+	unacked       map[uint64]unacked // by message number
+	due           []packet.Packet    // acknowledgments that have not been sent to the engine yet
 }
 
 func newSubscriptions(limit int) subscriptions {
@@ -57,7 +58,8 @@ func newSubscriptions(limit int) subscriptions {
 	}
 }
 
-// add enters a subscription, unless it has the very same, and says how the engine is to be asked for it.
+// add adds a subscription, unless an identical one exists. It returns the subscription identifier and the QoS to
+// request from the engine.
 func (t *subscriptions) add(key subscriptionKey, destination string, mode ackMode) (number uint32, qos packet.QoS, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -77,7 +79,7 @@ func (t *subscriptions) add(key subscriptionKey, destination string, mode ackMod
 	return s.feed.number, s.feed.qos, nil
 }
 
-// feed finds or makes that of a destination. mu is held.
+// feed returns the feed of a destination, and creates it if necessary. mu is held.
 func (t *subscriptions) feed(destination string) *feed {
 	for t.byDestination[destination] == nil {
 		if t.lastFeed = t.lastFeed%packet.MaxSubscriptionID + 1; t.byNumber[t.lastFeed] == nil {
@@ -88,7 +90,8 @@ func (t *subscriptions) feed(destination string) *feed {
 	return t.byDestination[destination]
 }
 
-// remove ends the subscription of an id, or all of a destination. It returns the destination if none is left for it.
+// remove removes the subscription with an id, or all subscriptions to a destination. It returns the destination if that
+// has no subscriptions left.
 func (t *subscriptions) remove(key subscriptionKey) (unused string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -108,7 +111,7 @@ func (t *subscriptions) remove(key subscriptionKey) (unused string) {
 	return f.destination
 }
 
-// drop forgets s and its messages. mu is held.
+// drop removes s and releases its unacknowledged messages. mu is held.
 func (t *subscriptions) drop(s *subscription) {
 	t.release(s, 0, len(s.unacked))
 	s.feed.members.Remove(s.place)

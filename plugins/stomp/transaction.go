@@ -7,14 +7,14 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// step is a SEND, ACK or NACK that has been checked.
+// step is a validated SEND, ACK or NACK.
 type step struct {
-	publish *packet.Publish // nil: it is an ACK or NACK
-	settles uint64          // the number of its message
+	publish *packet.Publish // nil for an ACK or NACK
+	settles uint64          // the number of the acknowledged message
 	receipt receipt
 }
 
-// size is about the memory that s takes.
+// size returns the approximate memory use of s in bytes.
 func (s step) size() int64 {
 	n := 256 + len(s.receipt.id)
 	if p := s.publish; p != nil {
@@ -30,10 +30,10 @@ type transaction struct {
 	bytes int64
 }
 
-// transactions are the open ones of a connection.
+// transactions holds the open transactions of a connection.
 type transactions struct {
 	max   limits
-	byAge list.List // of *transaction
+	byAge list.List // holds *transaction values, oldest first
 	byID  map[string]*list.Element
 	bytes int64
 }
@@ -100,7 +100,7 @@ func (c *conn) begin(f *frame) error {
 	return c.confirm(f.receipt())
 }
 
-// doOrHold does the step of f now, or keeps it for the transaction that f names.
+// doOrHold executes a step now, or adds it to the transaction that f names.
 func (c *conn) doOrHold(f *frame, s step) error {
 	if id := f.get("transaction"); id != "" {
 		return c.txs.hold(id, s)
@@ -108,7 +108,7 @@ func (c *conn) doOrHold(f *frame, s step) error {
 	return c.do(s, false)
 }
 
-// do does a step. sure says that the RECEIPT of a COMMIT depends on it.
+// do executes a step. confirmed means that the RECEIPT of a COMMIT depends on its result.
 func (c *conn) do(s step, confirmed bool) error {
 	if s.publish != nil {
 		return c.publish(s.publish, s.receipt, confirmed || s.receipt.wanted)
@@ -136,7 +136,7 @@ func (c *conn) endTransaction(f *frame) error {
 	return c.confirm(f.receipt())
 }
 
-// commit does no step if the access rules forbid one.
+// commit executes the steps of a transaction. If the access rules deny one of them, it executes none.
 func (c *conn) commit(tx *transaction, confirmed bool) error {
 	for _, s := range tx.steps {
 		if s.publish == nil {

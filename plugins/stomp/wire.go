@@ -11,32 +11,35 @@ import (
 )
 
 const (
-	// sendTimeout is how long a client may take none of the bytes that wait for it.
+	// sendTimeout is how long a write may make no progress before the client is disconnected.
 	sendTimeout = 30 * time.Second
-	// lastWords is how long it has for the last frame.
+	// finalFrameTimeout is the time limit for writing the last frame.
 	finalFrameTimeout = 2 * time.Second
 )
 
-// chanMutex is a lock that is held while somebody is waited for. Unlike a mutex it lets time pass in testing/synctest.
+// chanMutex is a mutex that may be held during blocking I/O. Unlike a sync.Mutex, waiting for it lets the clock of
+// testing/synctest advance.
 type chanMutex chan struct{}
 
 func (t chanMutex) lock()   { t <- struct{}{} }
 func (t chanMutex) unlock() { <-t }
 
-// wire is the client's side of a connection, with the heart-beats of both directions. One goroutine reads, any may write.
+// wire is the network side of a connection, including the heart-beats in both directions. One goroutine reads from it,
+// and any goroutine may write.
 type wire struct {
 	nc          net.Conn
-	readTimeout time.Duration // after which a Read fails; 0: never
-	stalled     atomic.Bool   // sendTimeout has closed nc
+	readTimeout time.Duration // 0 means no timeout
+	stalled     atomic.Bool   // nc was closed because of sendTimeout
 
 	mu          chanMutex
-	version     version       // under turn, as those below
-	every       time.Duration // between heart-beats
-	beat        *time.Timer   // nil without them
-	writeClosed bool          // nothing is written any more
+	version     version       // guarded by mu, as are the fields below
+	every       time.Duration // the interval of outgoing heart-beats
+	beat        *time.Timer   // nil without outgoing heart-beats
+	writeClosed bool          // further writes are discarded
 }
 
-// Read implements io.Reader. Only the time that it waits counts as silence, not that in which the client is held back.
+// Read implements io.Reader. The heart-beat timeout covers only the time spent in Read, so a client that is being
+// throttled does not time out.
 func (w *wire) Read(p []byte) (int, error) {
 	if w.readTimeout > 0 {
 		_ = w.nc.SetReadDeadline(time.Now().Add(w.readTimeout)) // if it fails, so does Read
@@ -48,7 +51,7 @@ func (w *wire) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// open writes the first frame, and begins to keep what it has agreed. The goroutine that reads calls it.
+// open writes the first frame and starts the negotiated heart-beats. Only the reading goroutine may call it.
 func (w *wire) open(f *frame, v version, h heartBeat) {
 	w.mu.lock()
 	defer w.mu.unlock()
@@ -63,7 +66,8 @@ func (w *wire) open(f *frame, v version, h heartBeat) {
 	}
 }
 
-// write writes f unless it is nil. A failure is for the reader to find, behind what the client has sent before.
+// write writes f unless it is nil. It does not report errors: the reader detects a broken connection after it has
+// handled the client's earlier frames.
 func (w *wire) write(f *frame) {
 	if f == nil {
 		return
@@ -89,7 +93,7 @@ func (w *wire) finish(f *frame) {
 	}
 }
 
-// put has the turn.
+// put writes bytes to the connection. mu is held.
 func (w *wire) put(p []byte) {
 	for len(p) > 0 && !w.writeClosed {
 		_ = w.nc.SetWriteDeadline(time.Now().Add(sendTimeout)) // if it fails, so does Write
@@ -108,5 +112,5 @@ func (w *wire) put(p []byte) {
 	}
 }
 
-// closeConn ends all reading and writing.
-func (w *wire) closeConn() { _ = w.nc.Close() } // it is given up either way
+// closeConn closes the network connection, which interrupts reads and writes.
+func (w *wire) closeConn() { _ = w.nc.Close() } // the connection is abandoned even if Close fails

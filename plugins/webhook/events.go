@@ -12,7 +12,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
-// body is an event. Its parts are nil where it does not have them.
+// body is the JSON body of an event. The embedded parts that an event does not have are nil.
 type body struct {
 	Action string `json:"action"`
 	*clientFields
@@ -64,7 +64,7 @@ func client(c *engine.ClientInfo) *clientFields {
 	return &clientFields{c.ClientID, username(c.Username, c.HasUsername)}
 }
 
-// hooks are those that each event needs.
+// hooks returns the engine hooks that produce each event.
 func (w *webHook) hooks() map[string]engine.Hooks {
 	return map[string]engine.Hooks{
 		clientConnected: {ClientConnected: func(c engine.ClientInfo) {
@@ -74,7 +74,7 @@ func (w *webHook) hooks() map[string]engine.Hooks {
 			}}, nil)
 		}},
 		clientDisconnected: {ClientDisconnected: func(c engine.ClientInfo, reason string) {
-			if reason != engine.ReasonTakenOver { // the client is online before and after
+			if reason != engine.ReasonTakenOver { // after a takeover the client is still online
 				reason = w.current.Load().disconnectReason(reason)
 				w.emit(clientDisconnected, body{clientFields: client(&c), Connection: c.Connection, Reason: reason}, nil)
 			}
@@ -122,7 +122,7 @@ func (w *webHook) hooks() map[string]engine.Hooks {
 	}
 }
 
-// emit puts an event into the outbox, once for each rule that wants it. m is the message that it is about, or nil.
+// emit queues an event once for each rule that matches it. m is the message that the event is about, or nil.
 func (w *webHook) emit(event string, b body, m *engine.Message) {
 	s := w.current.Load()
 	for _, r := range s.rules[event] {
@@ -139,15 +139,15 @@ func (w *webHook) emit(event string, b body, m *engine.Message) {
 	}
 }
 
-// eventTopic begins the topic of an event in the outbox. A hash of its client follows, and after a slash its id.
-// Below $SYS it does not count as a message that was sent.
+// eventTopic is the prefix of an event's topic in the outbox: $SYS/{hash of the client ID}/{event ID}. Under $SYS,
+// events do not count as sent messages in the metrics.
 const eventTopic = "$SYS/"
 
-// maxEvent is the largest body, bytes: it has to fit a packet.
+// maxEvent is the maximum size of a body in bytes. An event must fit into an MQTT packet.
 const maxEvent = 128 << 20
 
 func (w *webHook) put(b body, m *engine.Message) error {
-	number := w.count.Add(1) // first, so that an event that is lost leaves a gap
+	number := w.count.Add(1) // numbered first, so that a lost event leaves a gap in the IDs
 	var text bytes.Buffer
 	enc := json.NewEncoder(&text)
 	enc.SetEscapeHTML(false)
@@ -155,7 +155,7 @@ func (w *webHook) put(b body, m *engine.Message) error {
 		return err
 	}
 	if text.Len() > maxEvent {
-		return fmt.Errorf("an event has %d bytes, and %d are the most", text.Len(), maxEvent)
+		return fmt.Errorf("the event has %d bytes, and the limit is %d", text.Len(), maxEvent)
 	}
 	var cause *engine.Message
 	hash := fnv.New64a()
@@ -171,7 +171,7 @@ func (w *webHook) put(b body, m *engine.Message) error {
 	}, cause)
 }
 
-// share is the options of a subscription that say its group.
+// share returns the option that names the group of a shared subscription.
 func share(x *engine.Subscription) map[string]any {
 	if x.Share == "" {
 		return map[string]any{}
@@ -193,7 +193,7 @@ func (s *settings) options(x *engine.Subscription) map[string]any {
 	return opts
 }
 
-// disconnectReason is EMQ's word for why a connection has ended.
+// disconnectReason returns EMQ's name for the reason why a connection ended.
 func (s *settings) disconnectReason(reason string) string {
 	switch {
 	case reason == engine.ReasonProtocol:
@@ -204,7 +204,7 @@ func (s *settings) disconnectReason(reason string) string {
 	return reason
 }
 
-// endReason is the same for a session.
+// endReason returns EMQ's name for the reason why a session ended.
 func (s *settings) endReason(reason string) string {
 	switch {
 	case reason == engine.ReasonTakenOver && s.release2:

@@ -2,7 +2,7 @@ package webhook
 
 import "encoding/base64"
 
-// encode gives a payload as web.hook.encode_payload wants it.
+// encode encodes a payload as web.hook.encode_payload specifies.
 func encode(encoding string, payload []byte) string {
 	switch encoding {
 	case "base64":
@@ -13,8 +13,8 @@ func encode(encoding string, payload []byte) string {
 	return string(payload)
 }
 
-// base62 is that of EMQ X: the digits of base64, with 9A, 9B and 9C for the last three. Bits that are left at the end
-// are a digit as they are, without zeros behind them.
+// base62 is the encoding of EMQ X. It uses the digits of base64, with 9A, 9B and 9C in place of the last three.
+// Leftover bits at the end form a digit without padding.
 func base62(payload []byte) string {
 	const digits = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz012345678"
 	out := make([]byte, 0, len(payload)*3/2+2)

@@ -18,25 +18,26 @@ import (
 
 const (
 	firstPause = 100 * time.Millisecond
-	// maxStrikes is how often a request may get 500 while the receiver takes others: then it is to blame, and no outage.
+	// maxServerErrors is how often a request may get status 500 while the receiver accepts other requests. After that,
+	// the request itself is considered the cause and is not retried.
 	maxServerErrors = 12
-	maxResponse     = 64 << 10 // bytes that are read of an answer, so that its connection can be used again
+	maxResponse     = 64 << 10 // bytes that are read of a response, so that its connection can be reused
 )
 
-// statusError is an answer other than 2xx.
+// statusError is a response with a status other than 2xx.
 type statusError struct {
 	status int
-	wait   time.Duration // Retry-After
+	wait   time.Duration // from the Retry-After header
 }
 
 func (r statusError) Error() string {
-	return fmt.Sprintf("the receiver answers %d %s", r.status, http.StatusText(r.status))
+	return fmt.Sprintf("the receiver answered %d %s", r.status, http.StatusText(r.status))
 }
 
 func (r statusError) final() bool { return r.status < 500 && r.status != http.StatusTooManyRequests }
 
-// deliver posts events until they are taken or given up, and reports false if ctx ends before. retrying is called
-// before each pause.
+// deliver posts a batch until it is accepted or dropped. It returns false if ctx ends first. retrying is called before
+// each backoff.
 func (s *sender) deliver(ctx context.Context, batch []event, retrying func()) bool {
 	rejected, err := s.postWithRetry(ctx, batch, retrying)
 	switch {
@@ -44,16 +45,17 @@ func (s *sender) deliver(ctx context.Context, batch []event, retrying func()) bo
 		s.queue.Sent.Add(int64(len(batch)))
 	case ctx.Err() != nil:
 		return false
-	case rejected && len(batch) > 1: // one bad event does not take the others with it
+	case rejected && len(batch) > 1: // split the batch, so that one bad event does not drop the others
 		half := len(batch) / 2
 		return s.deliver(ctx, batch[:half], retrying) && s.deliver(ctx, batch[half:], retrying)
 	default:
-		s.queue.Drop(len(batch), fmt.Errorf("event %s is given up: %w", batch[0].id, err))
+		s.queue.Drop(len(batch), fmt.Errorf("event %s dropped: %w", batch[0].id, err))
 	}
 	return true
 }
 
-// postWithRetry tries one request as often as it may. blamed says that it fails for what is in it.
+// postWithRetry posts a batch with exponential backoff until it succeeds or a retry limit is reached. rejected reports
+// that the content of the batch caused the failure.
 func (s *sender) postWithRetry(ctx context.Context, batch []event, retrying func()) (rejected bool, err error) {
 	end, pause := time.Now().Add(s.maxTime), min(firstPause, s.maxPause)
 	for tries, serverErrors := 1, 0; ; tries++ {
@@ -82,7 +84,7 @@ func (s *sender) postWithRetry(ctx context.Context, batch []event, retrying func
 	}
 }
 
-// post is one try.
+// post makes one attempt.
 func (s *sender) post(ctx context.Context, batch []event) error {
 	select {
 	case s.slots <- struct{}{}:
@@ -95,14 +97,14 @@ func (s *sender) post(ctx context.Context, batch []event) error {
 		return err
 	}
 	a, err := s.http.Do(q)
-	if u, ok := errors.AsType[*url.Error](err); ok { // its text has the whole address
+	if u, ok := errors.AsType[*url.Error](err); ok { // its text contains the URL, which may contain a secret
 		err = u.Err
 	}
 	if err != nil {
 		return err
 	}
 	defer a.Body.Close()
-	_, _ = io.Copy(io.Discard, io.LimitReader(a.Body, maxResponse)) // the status is the answer
+	_, _ = io.Copy(io.Discard, io.LimitReader(a.Body, maxResponse)) // only the status matters
 	if a.StatusCode/100 == 2 {
 		return nil
 	}

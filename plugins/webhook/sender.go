@@ -14,30 +14,31 @@ import (
 )
 
 const (
-	maxHeld  = 8 << 20 // bytes of events that the sender has taken out of the queue
-	maxBatch = 1 << 20 // bytes from which on a batch gets no further event
-	// maxRetrying is how many requests may wait for their next try before no new one begins. It bounds what a receiver
-	// that is down is asked, and the events whose time runs.
+	maxHeld  = 8 << 20 // maximum bytes of events that the sender holds in its backlog
+	maxBatch = 1 << 20 // a batch of this many bytes gets no more events
+	// maxRetrying is the number of requests in backoff at which no new request starts. It limits the load on a receiver
+	// that is down, and the number of events that use up their retry time.
 	maxRetrying = 64
 )
 
-// event is one that the sender holds.
+// event is an event in the sender's backlog.
 type event struct {
 	packetID   uint16
 	client, id string
 	body       []byte
 }
 
-// sender empties the queue. The events of a client go one request after the other, those of several side by side.
+// sender posts the queued events. The events of one client are sent in order, and those of different clients
+// concurrently.
 type sender struct {
 	*settings
 	queue *outbox.Queue
 	http  *http.Client
-	slots chan struct{} // holds one for each request under way
+	slots chan struct{} // one element for each request in progress
 	stop  func()
 
 	mu     sync.Mutex
-	outage error // guarded by mu: of the last first try that failed, until some request is taken
+	outage error // the latest failure of a first attempt, until any request succeeds; guarded by mu
 }
 
 func startSender(cfg *settings, q *outbox.Queue) *sender {
@@ -52,7 +53,7 @@ func startSender(cfg *settings, q *outbox.Queue) *sender {
 	return s
 }
 
-// outageErr says why the receiver takes nothing, nil if it does.
+// outageErr returns why the receiver is not accepting events, or nil.
 func (s *sender) outageErr() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -65,22 +66,22 @@ func (s *sender) setOutage(err error) {
 	s.outage = err
 }
 
-// progress is what a request tells the sender.
+// progress is a request's report to the sender's loop.
 type progress struct {
-	tried bool    // its first try is over
-	done  []event // they are taken or given up; nil while it is tried again
+	tried bool    // the first attempt has ended
+	done  []event // the events were accepted or dropped; nil while the request is being retried
 }
 
 func (s *sender) run(ctx context.Context) {
 	defer s.http.CloseIdleConnections()
 	c, err := s.queue.Attach(ctx, engine.MaxOutboxWindow)
 	if err != nil {
-		return // the node stops
+		return // the node is stopping
 	}
 	defer c.Close()
 	var requests sync.WaitGroup
 	defer requests.Wait()
-	reports := make(chan progress, 2*(s.pool+maxRetrying)) // has room for all
+	reports := make(chan progress, 2*(s.pool+maxRetrying)) // large enough that no request blocks
 	held := backlog{of: map[string][]event{}}
 	for fresh, open := 0, 0; ; {
 		held.fill(c)
@@ -104,7 +105,7 @@ func (s *sender) run(ctx context.Context) {
 	}
 }
 
-// deliverAndAck delivers a batch and takes it out of the queue.
+// deliverAndAck delivers a batch and removes it from the queue.
 func (s *sender) deliverAndAck(ctx context.Context, c *outbox.Client, batch []event, reports chan<- progress) {
 	first := true
 	over := s.deliver(ctx, batch, func() {
@@ -120,19 +121,19 @@ func (s *sender) deliverAndAck(ctx context.Context, c *outbox.Client, batch []ev
 	for i, e := range batch {
 		acks[i] = &packet.Ack{Kind: packet.TypePuback, PacketID: e.packetID}
 	}
-	if c.Send(acks...) == nil { // else the node stops, and sends them again after its start
+	if c.Send(acks...) == nil { // otherwise the node is stopping, and sends the events again after a restart
 		reports <- progress{tried: first, done: batch}
 	}
 }
 
-// backlog is the events that the sender holds.
+// backlog holds the events that the sender has read from the queue and not yet acknowledged.
 type backlog struct {
-	of    map[string][]event // by client, in order, with those in a request
-	ready []string           // clients that have events and no request, in turn
+	of    map[string][]event // by client, in order, including those in a request
+	ready []string           // clients that have events and no request in progress, in round-robin order
 	bytes int
 }
 
-// fill takes what the queue has, as far as there is room.
+// fill reads events from the queue until the backlog is full.
 func (b *backlog) fill(c *outbox.Client) {
 	for b.bytes < maxHeld {
 		p, ok := c.Next().(*packet.Publish)
@@ -148,7 +149,7 @@ func (b *backlog) fill(c *outbox.Client) {
 	}
 }
 
-// next gives the events of a request. Their clients are not ready until they are removed.
+// next returns the events for one request. Their clients get no other request until the events are removed.
 func (b *backlog) next(limit int) (batch []event) {
 	size := 0
 	room := func() bool { return len(batch) < limit && size < maxBatch }

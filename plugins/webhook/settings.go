@@ -25,7 +25,7 @@ const (
 	ruleKeys = "web.hook.rule."
 )
 
-// The events, as the keys of rules name them.
+// The names of the events in the keys of rules.
 const (
 	clientConnected     = "client.connected"
 	clientDisconnected  = "client.disconnected"
@@ -37,7 +37,7 @@ const (
 	sessionTerminated   = "session.terminated"
 	messagePublish      = "message.publish"
 	messageDelivered    = "message.delivered"
-	messageDeliver      = "message.deliver" // the same, from EMQ X 3.1 on
+	messageDeliver      = "message.deliver" // the name of messageDelivered since EMQ X 3.1
 	messageAcked        = "message.acked"
 )
 
@@ -46,7 +46,7 @@ var events = []string{
 	sessionUnsubscribed, sessionTerminated, messagePublish, messageDelivered, messageDeliver, messageAcked,
 }
 
-// action is the name of an event in its body.
+// action returns the name of an event in its JSON body.
 func action(event string) string { return strings.Replace(event, ".", "_", 1) }
 
 func keys() []config.Key {
@@ -55,32 +55,32 @@ func keys() []config.Key {
 			Name: urlKey, Aliases: []string{"web.hook.url"}, Type: config.String, Default: "http://127.0.0.1:8080",
 			Compat: map[config.Release]string{config.Release2: "http://127.0.0.1"},
 			Check:  func(text string) error { _, err := parseURL(text); return err },
-			Doc:    "Where events are posted; it may have a name and a password: http://NAME:PASSWORD@HOST/PATH. The proxy is that of the environment: HTTP_PROXY, HTTPS_PROXY, NO_PROXY.",
+			Doc:    "URL to which events are posted. It may include credentials: http://NAME:PASSWORD@HOST/PATH. The variables HTTP_PROXY, HTTPS_PROXY and NO_PROXY select a proxy.",
 		},
 		{
 			Name: "web.hook.encode_payload", Type: config.Enum, Enum: []string{"plain", "base64", "base62"}, Default: "plain",
-			Doc: "How payloads stand in events. plain replaces bytes that are no UTF-8 by U+FFFD.",
+			Doc: "Encoding of message payloads in events. plain replaces bytes that are not valid UTF-8 with U+FFFD.",
 		},
-		{Name: "web.hook.headers.$name", Type: config.SecretT, Doc: "A header of all requests, such as Authorization."},
-		{Name: "web.hook.secret", Type: config.SecretT, Doc: "With it requests are signed (HMAC-SHA256) in the header X-Lacewing-Signature."},
+		{Name: "web.hook.headers.$name", Type: config.SecretT, Doc: "A header to send with every request, such as Authorization."},
+		{Name: "web.hook.secret", Type: config.SecretT, Doc: "Secret for signing requests. If it is set, the header X-Lacewing-Signature carries an HMAC-SHA256 signature."},
 		{
 			Name: "web.hook.batch_size", Type: config.Integer, Default: "1", Min: 1, Max: 1000,
-			Doc: "Above 1 each request has a JSON array of as many events as wait, up to this number and about 1 MB. Nothing waits for a batch to fill.",
+			Doc: "Maximum number of events per request. Above 1, each body is a JSON array of the queued events, up to this number and about 1 MB. Requests are never delayed to fill a batch.",
 		},
-		{Name: "web.hook.pool_size", Type: config.Integer, Default: "8", Min: 1, Max: 256, Doc: "Requests at a time. A client has events in one of them only."},
-		{Name: "web.hook.timeout", Type: config.Duration, Default: "5s", Min: 1, Doc: "Longest time for a request with its answer."},
+		{Name: "web.hook.pool_size", Type: config.Integer, Default: "8", Min: 1, Max: 256, Doc: "Maximum number of concurrent requests. The events of one client are never in two requests at once."},
+		{Name: "web.hook.timeout", Type: config.Duration, Default: "5s", Min: 1, Doc: "Timeout of a request, including its response."},
 		{
 			Name: "web.hook.retry.max_pause", Type: config.Duration, Default: "30s", Min: 1,
-			Doc: "A request without an answer, or with 5xx or 429, is tried again after 100 ms, and then after twice the pause before, up to this one. Retry-After may ask for more.",
+			Doc: "Maximum backoff between retries. A request that gets no response, a 5xx status or 429 is retried after 100 ms, and the backoff then doubles up to this value. A Retry-After header can extend it.",
 		},
-		{Name: "web.hook.retry.max_tries", Type: config.Integer, Default: "1000", Min: 1, Doc: "A request is given up after so many tries."},
-		{Name: "web.hook.retry.max_time", Type: config.Duration, Default: "4h", Min: 1, Doc: "A request is given up so long after its first try. The time in the queue does not count."},
+		{Name: "web.hook.retry.max_tries", Type: config.Integer, Default: "1000", Min: 1, Doc: "Maximum number of attempts for a request. After that, its events are dropped."},
+		{Name: "web.hook.retry.max_time", Type: config.Duration, Default: "4h", Min: 1, Doc: "How long a request is retried after its first attempt. After that, its events are dropped. Time spent in the queue does not count."},
 	}
 	for _, event := range events {
 		all = append(all, config.Key{
 			Name: ruleKeys + event + ".$name", Type: config.String,
 			Check: func(text string) error { _, err := parseRule(event, text); return err },
-			Doc:   `{"action": "on_` + action(event) + `"} has this event posted. "topic" may add a filter. Without any rule all events are.`,
+			Doc:   `Rule that posts this event: {"action": "on_` + action(event) + `"}. An optional field "topic" adds a topic filter. If no rule is set for any event, all events are posted.`,
 		})
 	}
 	secure := backend.VerifiedTLSKeys(name, tlsKeys)
@@ -95,14 +95,14 @@ func keys() []config.Key {
 func parseURL(text string) (*url.URL, error) {
 	u, err := url.Parse(text)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
-		return nil, errors.New("is no address such as http://127.0.0.1:8080/events")
+		return nil, errors.New("is not an HTTP URL such as http://127.0.0.1:8080/events")
 	}
 	return u, nil
 }
 
-// rule has an event posted.
+// rule selects events to post.
 type rule struct {
-	action string // for the body
+	action string // the field "action" of the body
 	filter string // "" for all topics
 }
 
@@ -113,15 +113,15 @@ func parseRule(event, text string) (rule, error) {
 	either := strings.HasPrefix(event, messageDeliver) && strings.TrimSuffix(named, "ed") == action(messageDeliver)
 	switch {
 	case err != nil || named != action(event) && !either:
-		return rule{}, fmt.Errorf(`is no rule such as {"action": "on_%s"}`, action(event))
+		return rule{}, fmt.Errorf(`is not a rule such as {"action": "on_%s"}`, action(event))
 	case r.Topic != "" && !topic.ValidFilter(r.Topic):
-		return rule{}, fmt.Errorf("has the topic %q, which is no filter", r.Topic)
+		return rule{}, fmt.Errorf("has the invalid topic filter %q", r.Topic)
 	}
 	return rule{named, r.Topic}, nil
 }
 
-// readRules gives the rules by event. Where nobody has written any, those of EMQ's file hold: one for each event.
-// Variables of its images change single lines of that file, and leave the others.
+// readRules returns the rules by event. If none is configured, the rules of EMQ's default file apply: one for each
+// event. An EMQ environment variable overrides a single rule of that file and leaves the others in effect.
 func readRules(cfg *config.Config) (map[string][]rule, error) {
 	rules, replaced, shipped := map[string][]rule{}, map[string]bool{}, true
 	for _, spelled := range events {
@@ -152,11 +152,11 @@ func readRules(cfg *config.Config) (map[string][]rule, error) {
 	return rules, nil
 }
 
-// settings are the keys as they are used. They never change.
+// settings holds the parsed configuration. It is immutable.
 type settings struct {
 	config   *config.Config
 	rules    map[string][]rule // by event
-	release2 bool              // bodies are those of EMQ 2.3
+	release2 bool              // use the body format of EMQ 2.3
 	encoding string
 
 	url    *url.URL
@@ -183,7 +183,7 @@ func readSettings(cfg *config.Config) (s *settings, err error) {
 	for _, header := range cfg.Instances("web.hook.headers.$name") {
 		value := cfg.Secret("web.hook.headers." + header).Reveal()
 		if !httpguts.ValidHeaderFieldValue(value) {
-			return nil, fmt.Errorf("web.hook.headers.%s has a character that no header may have", header)
+			return nil, fmt.Errorf("web.hook.headers.%s contains a character that is not allowed in an HTTP header", header)
 		}
 		if value != "" {
 			s.header.Set(header, value)

@@ -1,5 +1,5 @@
-// Package webhook is the plugin that posts what happens in the broker to a web service. Hooks put events into an outbox
-// on disk (events.go), and a sender empties it (sender.go), so that the receiver never holds up a client.
+// Package webhook is the plugin that posts broker events to an HTTP service. Hooks append events to a persistent queue
+// (events.go), and a sender posts them (sender.go), so a slow receiver never delays a client.
 package webhook
 
 import (
@@ -31,19 +31,19 @@ func Descriptor() plugins.Descriptor {
 type webHook struct {
 	env      plugins.Env
 	queue    *outbox.Queue
-	idPrefix string       // begins the ids of events
-	count    atomic.Int64 // of events: ends their ids
+	idPrefix string       // random; the first part of each event ID
+	count    atomic.Int64 // the number of events so far; the second part of each event ID
 	current  atomic.Pointer[settings]
-	sender   atomic.Pointer[sender] // nil while it is stopped; changed with mu held
+	sender   atomic.Pointer[sender] // nil while sending is stopped; written under mu
 
 	unhook  map[string]func() // by event
 	unwatch func()
 
 	mu       sync.Mutex
-	finished bool // guarded by mu: Stop was called
+	finished bool // Stop has been called; guarded by mu
 }
 
-// record is what operators have said, for all nodes.
+// record is the cluster-wide state that operators have set.
 type record struct {
 	Stopped bool `json:"stopped,omitempty"`
 }
@@ -63,8 +63,8 @@ func (w *webHook) Start(ctx context.Context, env plugins.Env) error {
 	return nil
 }
 
-// Configure implements plugins.Configurer: no event falls between two configurations. What waits goes to the new
-// address.
+// Configure implements plugins.Configurer, so that no event is missed during a change of configuration. Queued events
+// go to the new URL.
 func (w *webHook) Configure(_ context.Context, cfg *config.Config) error {
 	s, err := readSettings(cfg)
 	if err != nil {
@@ -72,7 +72,7 @@ func (w *webHook) Configure(_ context.Context, cfg *config.Config) error {
 	}
 	w.current.Store(s)
 	w.queue.Limit(cfg.Int("web.hook.queue.max_len"), outbox.MaxBytes(cfg, "web.hook.queue"))
-	for event, hooks := range w.hooks() { // an event without rules costs nothing
+	for event, hooks := range w.hooks() { // an event without rules gets no hook, so it costs nothing
 		switch unhook, wanted := w.unhook[event], len(s.rules[event]) > 0; {
 		case wanted && unhook == nil:
 			w.unhook[event] = w.env.Engine.AddHooks(name, hooks)
@@ -85,7 +85,7 @@ func (w *webHook) Configure(_ context.Context, cfg *config.Config) error {
 	return nil
 }
 
-// Stop implements plugins.Plugin. What waits goes out after the next start.
+// Stop implements plugins.Plugin. Queued events are sent after the next start.
 func (w *webHook) Stop(context.Context) error {
 	for _, unhook := range w.unhook {
 		unhook()
@@ -99,7 +99,7 @@ func (w *webHook) Stop(context.Context) error {
 	return nil
 }
 
-// syncSender has a sender run with the present settings, unless an operator has stopped it.
+// syncSender ensures that a sender runs with the current settings, unless an operator has stopped the web hook.
 func (w *webHook) syncSender() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -113,7 +113,7 @@ func (w *webHook) syncSender() {
 	}
 }
 
-// stopSender ends the sender. mu is held.
+// stopSender stops the sender. mu is held.
 func (w *webHook) stopSender() {
 	if s := w.sender.Swap(nil); s != nil {
 		s.stop()
@@ -135,7 +135,7 @@ func (w *webHook) Connectors() []plugins.Connector {
 	s := w.current.Load()
 	c := w.queue.Describe(s.config)
 	c.Kind, c.Name, c.State = plugins.KindWebHook, name, plugins.StateRunning
-	c.Address = s.url.Scheme + "://" + s.url.Host // the path of a hook is often its secret
+	c.Address = s.url.Scheme + "://" + s.url.Host // without the path, which is often a secret
 	if w.sender.Load() == nil {
 		c.State = plugins.StateStopped
 	} else if w.Health() != nil {
@@ -154,10 +154,10 @@ func (w *webHook) Steer(ctx context.Context, _ string, a plugins.Action) error {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		w.stopSender()
-		w.env.Logger.Warn("an operator has dropped the events that waited", "events", w.queue.Purge())
+		w.env.Logger.Warn("web hook queue purged by an operator", "events", w.queue.Purge())
 		return nil
 	}
-	return errors.New("the topics of a web hook are in its rules: web.hook.rule.*")
+	return errors.New("a web hook has no forwards or subscriptions: set its topics in web.hook.rule.*")
 }
 
 var (

@@ -11,30 +11,30 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
-// How often a server is looked after, and how long it may take to answer.
+// The time between health checks while a server is up and while it is down, and the timeout of a check.
 const (
 	healthyInterval = 10 * time.Second
 	retryInterval   = time.Second
 	checkTimeout    = 5 * time.Second
 )
 
-// Server is one server, or some that stand for each other.
+// Server tracks the health of an external server, or of a group of interchangeable servers.
 type Server struct {
 	name    string
 	ping    func(context.Context) error
-	recheck chan struct{} // of size 1: look now
+	recheck chan struct{} // requests an immediate health check; capacity 1
 	cancel  context.CancelFunc
 	ended   chan struct{}
 
 	mu       sync.Mutex
-	why      error     // guarded by mu: nil while it is there
-	answered time.Time // guarded by mu: when it last was, as Heard knows
+	why      error     // why the server is down, or nil; guarded by mu
+	answered time.Time // time of the last successful request; guarded by mu
 	// checked is closed when the next health check to start has ended. It is guarded by mu.
 	checked chan struct{}
 }
 
-// Watch looks after a server until Stop is called. name is for people: "MySQL server
-// 10.0.0.1:3306". ping asks it something that costs nothing.
+// Watch checks the health of a server until Stop is called. name appears in alerts, such as "MySQL server
+// 10.0.0.1:3306". ping should send a cheap request.
 func Watch(name string, ping func(context.Context) error) *Server {
 	ctx, cancel := context.WithCancel(context.Background())
 	s := &Server{name: name, ping: ping, recheck: make(chan struct{}, 1), cancel: cancel, ended: make(chan struct{}), checked: make(chan struct{})}
@@ -58,7 +58,7 @@ func (s *Server) run(ctx context.Context) {
 		}
 		s.mu.Lock()
 		if s.answered.After(begin) {
-			err = nil // it has come back meanwhile
+			err = nil // a request has succeeded since the check began
 		}
 		s.why = err
 		s.mu.Unlock()
@@ -76,7 +76,7 @@ func (s *Server) run(ctx context.Context) {
 	}
 }
 
-// Doubt says that a question to the server has failed: it is looked after at once.
+// Recheck triggers an immediate health check. Call it after a request has failed.
 func (s *Server) Recheck() {
 	select {
 	case s.recheck <- struct{}{}:
@@ -98,7 +98,8 @@ func (s *Server) checkNow(ctx context.Context) error {
 	return s.Err()
 }
 
-// Heard says how a question to the server has gone: one that answers is there.
+// RecordResult records the result of a request. A success marks the server as up, and a failure triggers a health
+// check.
 func (s *Server) RecordResult(err error) {
 	if err != nil {
 		s.Recheck()
@@ -109,15 +110,14 @@ func (s *Server) RecordResult(err error) {
 	s.why, s.answered = nil, time.Now()
 }
 
-// Away tells why the server does not answer, nil as long as nothing is known against it.
-// Who has a question need not wait for it then.
+// Err returns why the server is down, or nil if it is not known to be down. Callers use it to fail fast.
 func (s *Server) Err() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.why
 }
 
-// Health is what [plugins.Health] of the plugin says.
+// Health returns the server's entry for [plugins.Health], if it is down.
 func (s *Server) Health() []plugins.Away {
 	if why := s.Err(); why != nil {
 		return []plugins.Away{{What: s.name, Why: why}}
@@ -125,7 +125,7 @@ func (s *Server) Health() []plugins.Away {
 	return nil
 }
 
-// Stop ends the looking after.
+// Stop ends the health checks.
 func (s *Server) Stop() {
 	s.cancel()
 	<-s.ended

@@ -5,34 +5,34 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// Refused is the decision about a client whose password is not right, or that has none.
+// Refused returns the decision for a client whose password is wrong or missing.
 func Refused(why string) engine.Decision {
 	return engine.Decision{Result: engine.Deny, Code: packet.BadUserNameOrPassword, Why: why}
 }
 
-// Unavailable is the decision about a client of whom nobody can say anything now. It comes
-// again, where a wrong password is the last word for some devices.
+// Unavailable returns the decision for a client that cannot be checked now. Its code makes clients retry, whereas some
+// devices give up after "bad username or password".
 func Unavailable(why string) engine.Decision {
 	return engine.Decision{Result: engine.Deny, Code: packet.ServerUnavailable, Why: why}
 }
 
-// Screen is [Anonymous.Screen], and nobody waits for a server that is away.
+// Screen is like [Anonymous.Screen], and also rejects a client immediately while the server is down.
 func (s *Server) Screen(r *engine.ConnectRequest, a Anonymous) (d engine.Decision, known bool) {
 	if d, known = a.Screen(r); !known && s.Err() != nil {
-		return Unavailable(s.name + " does not answer"), true
+		return Unavailable(s.name + " is unreachable"), true
 	}
 	return d, known
 }
 
-// Decide puts the answer of a server into a decision. err says that there is none.
+// Decide converts the result of a lookup into a decision. A non-nil err means that the lookup failed.
 func Decide(right, found, superuser bool, err error) engine.Decision {
 	switch {
 	case err != nil:
-		return Unavailable("the server gives no answer about the client")
+		return Unavailable("the lookup of the client failed")
 	case !found:
-		return engine.Decision{Result: engine.Ignore, Why: "the server does not know the client"}
+		return engine.Decision{Result: engine.Ignore, Why: "the server has no record of the client"}
 	case !right:
-		return Refused("it is not the password of the client")
+		return Refused("the password is wrong")
 	}
 	return engine.Decision{Result: engine.Allow, Superuser: superuser}
 }

@@ -6,10 +6,10 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
-// Idle is what [plugins.Health] says of a plugin that runs and asks nobody, because the configuration names its server and
-// no question. key is the one that has clients checked.
+// Idle returns the [plugins.Health] entry of a plugin that checks no client because all of its queries are off. key is
+// the key that turns on login checks.
 func Idle(key string) plugins.Away {
 	return plugins.Away{
-		What: key, Missing: true, Why: errors.New("the plugin checks no client, and leaves who gets in to others and to mqtt.allow_anonymous: set this key, docs/config.md has its usual value"),
+		What: key, Missing: true, Why: errors.New("the plugin checks no clients, so other plugins and mqtt.allow_anonymous decide every login: set this key (docs/config.md shows its usual value)"),
 	}
 }

@@ -8,27 +8,28 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
 )
 
-// Nomatch says what comes of a topic on which no access rule of a server has decided.
+// Nomatch is a plugin's policy for a topic that none of a client's access rules matches.
 type Nomatch string
 
 var nomatches = []string{"ignore", "deny", "deny_all", "allow"}
 
-// NomatchKey is the key of a plugin for it: "auth.mysql.acl_nomatch".
+// NomatchKey returns the key that sets the policy. name is the whole key, such as "auth.mysql.acl_nomatch", and value
+// is its default.
 func NomatchKey(plugin, name, value string) config.Key {
 	return config.Key{
 		Name: name, Type: config.Enum, Enum: nomatches, Default: value, Plugin: plugin,
-		Doc: "What comes of a topic on which none of the client's rules has decided. ignore leaves it to the next plugin and the file of access rules. deny denies it, and leaves clients without rules to the others; deny_all denies it to them too, which is what EMQ 2.0 and 2.1 call deny. allow allows it to everybody.",
+		Doc: "What happens when none of a client's rules matches a topic. ignore passes the topic to the next plugin and the ACL file. deny denies it, but passes on clients that have no rules at all. deny_all denies it for those clients too, like deny in EMQ 2.0 and 2.1. allow allows it for every client.",
 	}
 }
 
-// All reports whether clients of whom the server has nothing are decided about too.
+// All reports whether the policy also applies to clients that the server has no record of.
 func (n Nomatch) All() bool { return !slices.Contains([]Nomatch{"ignore", "deny"}, n) }
 
-// Close puts what n says behind the rules of a client. known is whether the server has
-// anything about it. No rules leave the client to others.
+// Close appends the policy to a client's rules as a final catch-all rule. known reports whether the server has a record
+// of the client. The result is nil if there are no rules, which passes the client to the next plugin.
 func (n Nomatch) Close(rules *acl.Rules, known bool) engine.Authorizer {
 	if n.All() || known && n == "deny" {
-		_ = rules.Add(acl.Rule{Deny: n != "allow", Publish: true, Subscribe: true}) // of every topic, which is valid
+		_ = rules.Add(acl.Rule{Deny: n != "allow", Publish: true, Subscribe: true}) // a rule for all topics is always valid
 	}
 	if rules.Len() == 0 {
 		return nil

@@ -39,7 +39,7 @@ func FollowPublic(r *http.Request, via []*http.Request) error {
 	case via[len(via)-1].URL.Scheme == "https" && r.URL.Scheme != "https":
 		return errors.New("redirect from HTTPS to HTTP is not followed")
 	case len(via) > maxRedirects:
-		return errors.New("redirected too often")
+		return errors.New("too many redirects")
 	}
 	return nil
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/certfile"
 )
 
-// Address reads where a server is: HOST, HOST:PORT, a port alone, which is on this machine,
-// or the path of a socket. port is the usual one.
+// Address parses the address of a server: HOST, HOST:PORT, a port on this machine, or the path of a Unix socket. port
+// is the default port.
 func Address(text string, port int) (string, error) {
 	host, number := strings.TrimSpace(text), strconv.Itoa(port)
 	if strings.HasPrefix(host, "/") {
@@ -28,12 +28,12 @@ func Address(text string, port int) (string, error) {
 		host = strings.TrimSuffix(strings.TrimPrefix(host, "["), "]")
 	}
 	if n, err := strconv.Atoi(number); err != nil || n < 1 || n > 65535 || host == "" || strings.ContainsAny(host, "/@ ") {
-		return "", fmt.Errorf("%q is no address such as 10.0.0.1:%d", text, port)
+		return "", fmt.Errorf("%q is not an address such as 10.0.0.1:%d", text, port)
 	}
 	return net.JoinHostPort(host, number), nil
 }
 
-// TLSKeys are the keys of a plugin for TLS to its server, below prefix:
+// TLSKeys returns the keys for a plugin's TLS connections to its server. prefix begins their names, such as
 // "auth.redis.ssl".
 func TLSKeys(plugin, prefix string) []config.Key {
 	return []config.Key{
@@ -43,25 +43,25 @@ func TLSKeys(plugin, prefix string) []config.Key {
 		},
 		{
 			Name: prefix + ".certfile", Type: config.String, Plugin: plugin,
-			Doc: "Certificate that the server is shown, PEM. It is read for each connection, so a new one needs no restart.",
+			Doc: "Client certificate to present to the server, in PEM format. It is read for each connection, so a renewal needs no restart.",
 		},
 		{
 			Name: prefix + ".keyfile", Type: config.String, Plugin: plugin,
-			Doc: "Private key of that certificate, PEM.",
+			Doc: "Private key of the client certificate, in PEM format.",
 		},
 		{
 			Name: prefix + ".verify", Type: config.Enum, Enum: []string{"verify_peer", "verify_none"}, Plugin: plugin,
-			Doc: "verify_peer checks the server's certificate and that it is made for its name; verify_none takes any, so that somebody between may read and change all answers. Without a value, as in EMQ's files, a certificate has to come from cacertfile where that is set, and is not checked where it is not.",
+			Doc: "verify_peer checks the server's certificate and host name. verify_none accepts any certificate, so an attacker on the network can read and change the traffic. With an empty value, as in EMQ's files, the certificate must chain to cacertfile if that is set, and is not checked otherwise.",
 		},
 		{
 			Name: prefix + ".server_name_indication", Type: config.String, Plugin: plugin,
-			Doc: "Name that the server's certificate has, where that is not the name in its address.",
+			Doc: "Host name to expect in the server's certificate, if it differs from the host in the server's address.",
 		},
 	}
 }
 
-// VerifiedTLSKeys are TLSKeys for which the server's certificate is checked unless somebody says otherwise, or brings the
-// files of EMQ, which checked none.
+// VerifiedTLSKeys is like TLSKeys, but verify defaults to verify_peer. With EMQ's configuration files it stays empty,
+// because EMQ did not verify certificates.
 func VerifiedTLSKeys(plugin, prefix string) []config.Key {
 	keys := TLSKeys(plugin, prefix)
 	for i := range keys {
@@ -72,8 +72,7 @@ func VerifiedTLSKeys(plugin, prefix string) []config.Key {
 	return keys
 }
 
-// TLS gives what those keys say. The server's name is for the dialer to fill in where it is
-// empty.
+// TLS builds a client configuration from the keys of TLSKeys. If ServerName is empty, the dialer must set it.
 func TLS(cfg *config.Config, prefix string) (*tls.Config, error) {
 	c := &tls.Config{
 		ServerName:         cfg.String(prefix + ".server_name_indication"),
@@ -96,7 +95,7 @@ func TLS(cfg *config.Config, prefix string) (*tls.Config, error) {
 	load := func() (*tls.Certificate, error) {
 		pair, err := certfile.LoadPair(cert, key, ca)
 		if err != nil {
-			return nil, fmt.Errorf("certificate of %s: %w", prefix, err)
+			return nil, fmt.Errorf("client certificate of %s: %w", prefix, err)
 		}
 		return &pair, nil
 	}
@@ -110,15 +109,15 @@ func TLS(cfg *config.Config, prefix string) (*tls.Config, error) {
 	return c, nil
 }
 
-// verifyChain checks a certificate without its name: files that worked have the address of a
-// server whose certificate names it otherwise.
+// verifyChain verifies a certificate chain without checking the host name. Existing EMQ configurations often address a
+// server by a name that its certificate lacks.
 func verifyChain(roots *x509.CertPool, chain []*x509.Certificate) error {
 	o := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool()}
 	for _, c := range chain[1:] {
 		o.Intermediates.AddCert(c)
 	}
 	if _, err := chain[0].Verify(o); err != nil {
-		return fmt.Errorf("certificate of the server: %w", err)
+		return fmt.Errorf("verify the server's certificate: %w", err)
 	}
 	return nil
 }

@@ -9,45 +9,49 @@ import (
 	"github.com/plgd-dev/go-coap/v3/message/codes"
 )
 
-// Why a response that comes in blocks is not taken.
+// Errors of a block-wise response.
 var (
-	ErrTooLarge = errors.New("the answer of the device is larger than max_body")
-	ErrBlocks   = errors.New("the blocks of the device do not fit together")
+	ErrTooLarge = errors.New("the device's response is larger than max_body")
+	ErrBlocks   = errors.New("the blocks of the device's response are inconsistent")
 )
 
-// Token names a request of ours. It cannot be guessed, so a response is known by it from whatever address it comes.
+// Token identifies a request that the gateway has sent. It is random, so a response can be matched whatever address it
+// comes from.
 type Token [8]byte
 
-// NewToken makes one.
+// NewToken returns a random token.
 func NewToken() (t Token) {
 	rand.Read(t[:])
 	return t
 }
 
-// Call is a request to a device, in as many blocks as it and its response need. Its exported fields are set before Start.
+// Call is a request to a device, including the block-wise transfer of the request and the response. Set its exported
+// fields before calling Start.
 type Call struct {
 	Request   *Message
 	Token     Token
 	BlockSize int
-	// Acked is called once at most: the device has all of the request, and will respond later. It may be nil.
+	// Acked is called at most once, when the device has acknowledged the whole request and will respond separately. It
+	// may be nil.
 	Acked func()
-	// Done is called once with the whole response, or with an error of this package.
+	// Done is called once, with the complete response or an error of this package.
 	Done func(*Message, error)
 
-	client   *Client // nil: it has ended
+	client   *Client // nil after the call has ended
 	sending  *Transmission
 	timeout  *Timer
-	block    Block    // of the request, that was sent last
-	response *Message // as far as it has come
+	block    Block    // the block of the request that was sent last
+	response *Message // the blocks received so far
 }
 
-// Start sends the request to the device of a client.
+// Start sends the request to a client's device.
 func (c *Call) Start(to *Client) {
 	c.enter(to)
 	c.upload(Block{Size: c.BlockSize})
 }
 
-// Complete is Start for a request whose response has begun: first is a notification, and may be its first block.
+// Complete is like Start for a response that has already begun. first is a notification, and Complete fetches its
+// remaining blocks, if any.
 func (c *Call) Complete(to *Client, first *Message) {
 	c.enter(to)
 	c.download(first)
@@ -58,7 +62,7 @@ func (c *Call) enter(to *Client) {
 	to.e.calls[c.Token] = c
 }
 
-// Cancel ends it without a call of Done. c may be nil, or have ended.
+// Cancel ends the call without calling Done. c may be nil or already ended.
 func (c *Call) Cancel() {
 	if c == nil || c.client == nil {
 		return
@@ -75,7 +79,7 @@ func (c *Call) releaseToken() {
 	}
 }
 
-// stopWaiting ends the waiting for the last message.
+// stopWaiting stops the retransmission and the timeout of the last message.
 func (c *Call) stopWaiting() {
 	c.sending.Cancel()
 	c.timeout.Stop()
@@ -106,7 +110,7 @@ func (c *Call) send(m *Message) {
 		}
 		c.timeout = c.client.e.After(exchangeLifetime, func() { c.end(nil, ErrTimeout) })
 		if ack.Code>>5 != 0 && slices.Equal(ack.Token, m.Token) {
-			c.take(ack)
+			c.handleResponse(ack)
 		} else if acked := c.Acked; acked != nil && !c.block.More && c.response == nil {
 			c.Acked = nil
 			acked()
@@ -114,25 +118,25 @@ func (c *Call) send(m *Message) {
 	})
 }
 
-// take handles a response.
-func (c *Call) take(m *Message) {
+// handleResponse handles a response to the request or to one of its blocks.
+func (c *Call) handleResponse(m *Message) {
 	b, named := m.Block(message.Block1)
 	switch {
 	case c.response != nil:
 		c.download(m)
 	case m.Code == codes.RequestEntityTooLarge && named && b.Size < min(c.block.Size, len(c.Request.Payload)):
 		c.upload(Block{Size: b.Size}) // RFC 7959, 2.9.3
-	case m.Code == codes.Continue && named && b.Size == c.block.Size && b.Offset < c.block.Offset: // about a block before
+	case m.Code == codes.Continue && named && b.Size == c.block.Size && b.Offset < c.block.Offset: // a late response to an earlier block
 	case !c.block.More || !m.Success():
 		c.download(m)
-	case !named && m.Code != codes.Continue: // it has taken a block for the whole
+	case !named && m.Code != codes.Continue: // the device has treated one block as the whole request
 		c.end(nil, ErrBlocks)
 	default:
 		c.upload(Block{Offset: c.block.Offset + c.block.Size, Size: min(c.block.Size, b.Size)})
 	}
 }
 
-// download takes a block of the response, and asks for the next (RFC 7959, 2.4).
+// download appends a block of the response and requests the next one (RFC 7959, 2.4).
 func (c *Call) download(m *Message) {
 	if !m.Success() {
 		c.end(m, nil)
@@ -159,7 +163,7 @@ func (c *Call) download(m *Message) {
 		return
 	}
 	next := c.Request.Clone()
-	if next.Options.HasOption(message.Observe) { // its token is that of the notifications
+	if next.Options.HasOption(message.Observe) { // the notifications keep the original token
 		c.releaseToken()
 		c.Token = NewToken()
 		c.client.e.calls[c.Token] = c
@@ -168,43 +172,46 @@ func (c *Call) download(m *Message) {
 	c.send(next.WithBlock(message.Block2, Block{Offset: len(whole.Payload), Size: b.Size}))
 }
 
-// wants reports whether m is the response, and not a notification that has crossed the end of its observation.
+// wants reports whether m is the call's response. A notification that crosses the cancellation of its observation is
+// not.
 func (c *Call) wants(m *Message) bool {
 	observe, _ := c.Request.Uint(message.Observe)
 	return observe != 1 || !m.Options.HasOption(message.Observe)
 }
 
-// observer takes the notifications of a token.
+// observer receives the notifications for a token.
 type observer struct {
 	client *Client
 	notify func(*Message)
 }
 
-// Observe gives notify the responses with a token that no Call waits for, until Forget.
+// Observe passes responses with the token t to notify, unless a Call is waiting for them. It stays in effect until
+// Forget is called.
 func (c *Client) Observe(t Token, notify func(*Message)) { c.e.observers[t] = observer{c, notify} }
 
-// Forget has notifications with a token reset, which ends the observation in the device (RFC 7641, 3.6).
+// Forget removes an observer. Later notifications get a reset, which ends the observation on the device (RFC 7641,
+// 3.6).
 func (c *Client) Forget(t Token) { delete(c.e.observers, t) }
 
-// response handles one that is a message of its own.
+// response handles a response that is not piggybacked on an acknowledgment.
 func (e *Endpoint) response(p *Peer, m *Message, x exchange) {
 	var o observer
 	if len(m.Token) == len(Token{}) {
 		o = e.observers[Token(m.Token)]
 		if c := e.calls[Token(m.Token)]; c != nil && c.wants(m) {
-			o = observer{c.client, c.take}
+			o = observer{c.client, c.handleResponse}
 		}
 	}
 	switch {
 	case o.client == nil || o.client.peer.Identity() != p.Identity():
 		p.Drop("unexpected")
 		p.reset(m)
-	case o.client.Busy(): // the device tries again
+	case o.client.Busy(): // the device will retransmit
 		p.Drop("busy")
 	default:
 		e.acknowledge(p, m, x)
 		o.notify(m)
-		if !o.client.ended && p.addr.Addr() == o.client.host { // another host needs a login
+		if !o.client.ended && p.addr.Addr() == o.client.host { // a device on another host must log in first
 			o.client.updatePeer(p, m)
 		}
 	}

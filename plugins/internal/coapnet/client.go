@@ -14,73 +14,77 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
-// maxSteps bounds what a device may have waiting for the engine: during its login, or at a limit of its rate.
+// maxSteps is the maximum number of queued operations per device. Operations queue up during a login and while the
+// client is rate-limited.
 const maxSteps = 256
 
-// Device is what a gateway keeps of one.
+// Device is a gateway's state for one device.
 type Device interface {
-	// Deliver gets a message of a subscription.
+	// Deliver is called for each message that matches a subscription.
 	Deliver(*packet.Publish)
-	// Ended is called once: the first login has failed, the client was closed or kicked, or its time is over.
+	// Ended is called once, when the first login fails or the client is closed, kicked or timed out.
 	Ended()
 }
 
-// Client is the client of the engine that stands for a device, wherever that is. What it is asked to do it does in order,
-// and what a callback asks for comes next. A callback is called once, with codes.Empty or with what refuses a request; when
-// the client ends, before Device.Ended.
+// Client is the engine client that represents a device, whatever the device's current address is.
+//
+// Its operations are asynchronous and run in order. An operation that a callback starts runs before those already
+// queued. Each callback is called exactly once, with codes.Empty for success or with the response code of the failure.
+// If the client ends, pending callbacks are called before Device.Ended.
 type Client struct {
 	e      *Endpoint
 	device Device
 	woken  atomic.Bool
 
 	conn      *plugins.Client // nil before the first login
-	next      *plugins.Client // a login in progress
-	host      netip.Addr      // of conn
-	maxPacket uint32          // 0: no limit
+	next      *plugins.Client // the connection of a login in progress
+	host      netip.Addr      // the host from which conn logged in
+	maxPacket uint32          // 0 means no limit
 	subs      []packet.Subscribe
 
-	peer         *Peer     // where the device was heard last; nil before the first login
-	previousPeer *Peer     // where it was before; not held
-	lastID       uint16    // of its latest message
-	lastAt       time.Time // likewise
+	peer         *Peer     // the device's latest address; nil before the first login
+	previousPeer *Peer     // its address before that; not held
+	lastID       uint16    // the ID of its latest message
+	lastAt       time.Time // the time of that message
 	calls        []*Call
 	keepAlive    *Timer
-	queued       int64 // bytes
+	queued       int64 // bytes reserved with Reserve
 
 	steps   []step
-	nested  int  // while a callback runs: 1 + how many steps it has added
-	begun   bool // the first step waits for its answer
+	nested  int  // during a callback, 1 plus the number of steps it has added; otherwise 0
+	begun   bool // the first step has started and is waiting for its result
 	pumping bool
 	ended   bool
 }
 
-// step is something to do with the engine.
+// step is a queued operation on the engine.
 type step struct {
-	// begin reports false if the engine holds the client: it is called again. Else finish follows, within it or later.
+	// begin starts the operation. It returns false if the engine has paused the client, and is then called again later.
+	// Otherwise Client.finish is called, during begin or afterward.
 	begin func() bool
 	then  func(codes.Code)
 }
 
-// NewClient makes a client, which is to be admitted next.
+// NewClient returns a client that is not logged in yet. Call Admit next.
 func (e *Endpoint) NewClient(d Device) *Client {
 	c := &Client{e: e, device: d}
 	e.clients[c] = struct{}{}
 	return c
 }
 
-// Peer is where the device was heard last.
+// Peer returns the device's latest address.
 func (c *Client) Peer() *Peer { return c.peer }
 
-// Mountpoint is what the engine puts before the topics of the client.
+// Mountpoint returns the prefix that the engine adds to the client's topics.
 func (c *Client) Mountpoint() string {
 	info, _ := c.conn.Info()
 	return info.Mountpoint
 }
 
-// Busy reports whether so much waits for the engine that the client is to be given no new work.
+// Busy reports whether the client's queue of operations is full.
 func (c *Client) Busy() bool { return len(c.steps) >= maxSteps }
 
-// Then calls then when all that was asked for before is done, or given up.
+// Then calls then after all earlier operations have completed or failed.
 func (c *Client) Then(then func(codes.Code)) {
 	c.add(step{then: then, begin: func() bool {
 		c.finish(codes.Empty)
@@ -88,10 +92,10 @@ func (c *Client) Then(then func(codes.Code)) {
 	}})
 }
 
-// Publish publishes with QoS 0 on a valid topic. then is called when the engine has handled it, whatever the access rules
-// say.
+// Publish publishes with QoS 0 to a valid topic. then is called when the engine has handled the message, even if the
+// access rules denied it.
 func (c *Client) Publish(topic string, payload []byte, then func(codes.Code)) {
-	const framing = 8 // fixed header, lengths of topic and properties
+	const framing = 8 // the fixed header and the lengths of the topic and the properties
 	if c.maxPacket > 0 && framing+len(topic)+len(payload) > int(c.maxPacket) {
 		c.peer.Drop("too_large")
 		then(codes.RequestEntityTooLarge)
@@ -100,13 +104,13 @@ func (c *Client) Publish(topic string, payload []byte, then func(codes.Code)) {
 	c.send(then, &packet.Publish{Topic: []byte(topic), Payload: payload}, &packet.Pingreq{})
 }
 
-// Subscribe subscribes to a valid filter. id comes with its messages, if it is not 0.
+// Subscribe subscribes to a valid filter. A nonzero id is used as the subscription identifier.
 func (c *Client) Subscribe(s packet.Subscription, id uint32, then func(codes.Code)) {
 	p := packet.Subscribe{PacketID: 1, SubscriptionID: id, Filters: []packet.Subscription{s}}
 	c.send(func(code codes.Code) {
 		if code == codes.Empty {
 			c.unsubscribed(s.Filter)
-			p.Filters[0].RetainHandling = packet.RetainSendNever // when it is made again
+			p.Filters[0].RetainHandling = packet.RetainSendNever // for resubscribing after a new login
 			c.subs = append(c.subs, p)
 		}
 		then(code)
@@ -122,7 +126,7 @@ func (c *Client) unsubscribed(filter string) {
 	c.subs = slices.DeleteFunc(c.subs, func(p packet.Subscribe) bool { return p.Filters[0].Filter == filter })
 }
 
-// May asks the access rules.
+// May checks the access rules for a topic.
 func (c *Client) May(action engine.Action, topic string, then func(codes.Code)) {
 	c.add(step{then: then, begin: func() bool {
 		info, _ := c.conn.Info()
@@ -133,7 +137,8 @@ func (c *Client) May(action engine.Action, topic string, then func(codes.Code)) 
 	}})
 }
 
-// Live has the client end when period and grace have passed from now on. Lists show the period as its keep alive.
+// Live restarts the keep-alive timer, so that the client ends after period plus grace. Client lists show period as the
+// keep-alive.
 func (c *Client) Live(period, grace time.Duration) {
 	if c.ended {
 		return
@@ -156,7 +161,8 @@ func (c *Client) Live(period, grace time.Duration) {
 	}})
 }
 
-// Reserve reports whether something of that size may wait for the device, and counts it until Free or the end.
+// Reserve reserves queue space for a message to the device, and reports whether there was room. The space is held until
+// Free is called or the client ends.
 func (c *Client) Reserve(size int) bool {
 	n := int64(size + entryCost)
 	if c.ended || c.queued+n > c.e.maxQueued/16 || c.e.queued+n > c.e.maxQueued {
@@ -167,22 +173,22 @@ func (c *Client) Reserve(size int) bool {
 	return true
 }
 
-// Free undoes a Reserve.
+// Free releases the space reserved by Reserve.
 func (c *Client) Free(size int) {
 	if n := int64(size + entryCost); !c.ended {
 		c.queued, c.e.queued = c.queued-n, c.e.queued-n
 	}
 }
 
-// Close ends the client in good order, at once.
+// Close disconnects the client gracefully and immediately.
 func (c *Client) Close() {
 	if c.conn != nil {
-		_ = c.conn.Send(&packet.Disconnect{}) // else it counts as broken
+		_ = c.conn.Send(&packet.Disconnect{}) // without a DISCONNECT, the engine would treat the connection as lost
 	}
 	c.end(codes.ServiceUnavailable)
 }
 
-// send adds a step that ends with the answer to the last packet.
+// send queues a step that sends packets and completes with the response to the last one.
 func (c *Client) send(then func(codes.Code), list ...packet.Packet) {
 	c.add(step{then: then, begin: func() bool { return c.conn.Send(list...) == nil }})
 }
@@ -195,13 +201,13 @@ func (c *Client) add(s step) {
 		c.steps = slices.Insert(c.steps, c.nested-1, s)
 		c.nested++
 	default:
-		if c.steps = append(c.steps, s); !c.pumping { // not now: the client could end under the hands of the caller
+		if c.steps = append(c.steps, s); !c.pumping { // run it later, because the step could end the client while the caller is using it
 			c.wake()
 		}
 	}
 }
 
-// finish ends the first step.
+// finish completes the first step and calls its callback.
 func (c *Client) finish(code codes.Code) {
 	if c.ended || !c.begun {
 		return
@@ -216,14 +222,15 @@ func (c *Client) finish(code codes.Code) {
 	c.nested = 0
 }
 
-// wake is called by the engine.
+// wake schedules a call of pump. The engine calls it from any goroutine.
 func (c *Client) wake() {
 	if !c.woken.Swap(true) {
 		c.e.post(func() { c.pump(func() { c.woken.Store(false) }) })
 	}
 }
 
-// pump calls first, and then does what can be done without waiting, up to a share: the rest comes after the others.
+// pump calls first, and then processes packets and steps until it would have to wait. After a fixed number it
+// reschedules itself, so that other clients are served too.
 func (c *Client) pump(first func()) {
 	c.pumping = true
 	defer func() { c.pumping = false }()
@@ -236,9 +243,9 @@ func (c *Client) pump(first func()) {
 	c.wake()
 }
 
-// advance does one thing, and reports whether there was one.
+// advance processes one packet or step, and reports whether there was one.
 func (c *Client) advance() bool {
-	if c.conn != nil && c.take(c.conn.Next()) {
+	if c.conn != nil && c.handlePacket(c.conn.Next()) {
 		return true
 	}
 	switch {
@@ -255,8 +262,8 @@ func (c *Client) advance() bool {
 	return false
 }
 
-// take handles a packet of the engine, and reports whether it is one.
-func (c *Client) take(p packet.Packet) bool {
+// handlePacket handles a packet from the engine, and reports whether p was not nil.
+func (c *Client) handlePacket(p packet.Packet) bool {
 	switch p := p.(type) {
 	case *packet.Publish:
 		if p.QoS > 0 {
@@ -270,14 +277,15 @@ func (c *Client) take(p packet.Packet) bool {
 	case *packet.Unsuback, *packet.Pingresp:
 		c.finish(codes.Empty)
 	case *packet.Disconnect:
-		if c.next == nil { // else that may have taken it over
+		if c.next == nil { // otherwise the new login may have taken the session over
 			c.end(max(responseCode(p.Code), codes.BadRequest))
 		}
 	}
 	return p != nil
 }
 
-// acknowledge takes a delivery over from the engine. QoS 2 comes by subscriptions that others have made for the client.
+// acknowledge acknowledges a message to the engine. QoS 2 occurs only with subscriptions that an operator or a plugin
+// has added for the client.
 func (c *Client) acknowledge(qos2 bool, id uint16) {
 	kind := packet.TypePuback
 	if qos2 {
@@ -286,7 +294,7 @@ func (c *Client) acknowledge(qos2 bool, id uint16) {
 	c.sendAck(&packet.Ack{Kind: kind, PacketID: id})
 }
 
-// sendAck sends a packet that no step waits behind.
+// sendAck sends a packet that has no response. If the engine has paused the client, the packet is queued.
 func (c *Client) sendAck(p packet.Packet) {
 	conn := c.conn
 	if conn.Send(p) == nil {
@@ -301,7 +309,7 @@ func (c *Client) sendAck(p packet.Packet) {
 	}})
 }
 
-// end gives up all that the client has. code is for what waits.
+// end releases all of the client's resources. Pending steps fail with code.
 func (c *Client) end(code codes.Code) {
 	if c.ended {
 		return
@@ -325,7 +333,7 @@ func (c *Client) end(code codes.Code) {
 	c.leave()
 }
 
-// responseCode gives the response code for a reason code; codes.Empty for a success.
+// responseCode maps an MQTT reason code to a CoAP response code, or to codes.Empty for a success.
 func responseCode(code packet.ReasonCode) codes.Code {
 	switch code {
 	case packet.BadUserNameOrPassword, packet.NotAuthorized, packet.Banned:

@@ -43,7 +43,7 @@ func TestKeys(t *testing.T) {
 		"a:b\nsecret":                                       "line 2 is not",
 		"a:0xsecret":                                        "hexadecimal",
 		"a:":                                                "line 1 is not",
-		"a:b\na:secret":                                     "has a key already",
+		"a:b\na:secret":                                     "duplicate identity",
 	} {
 		keys, err := parseKeys([]byte(file))
 		if got := fmt.Sprintf("%q %v", keys, err); !strings.Contains(got, want) || strings.Contains(got, "secret") {

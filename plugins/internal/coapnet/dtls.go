@@ -21,23 +21,23 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
-// Handshakes at a time, and the bytes that one may send.
+// The maximum number of concurrent handshakes, and the maximum bytes that a peer may send in one handshake.
 const (
 	maxHandshakes    = 512
 	maxHandshakeSize = 64 << 10
 )
 
-// Where things are in the first record of a datagram (RFC 6347, 4.1 and 4.2.2; RFC 9146, 4).
+// Offsets in the first record of a datagram (RFC 6347, 4.1 and 4.2.2; RFC 9146, 4).
 const (
 	atEpoch     = 3
 	atID        = 11
 	atHandshake = 13
-	atSequence  = atHandshake + 4 // of the message, and behind it the offset of the fragment
+	atSequence  = atHandshake + 4 // the message sequence number, followed by the fragment offset
 	atRandom    = atHandshake + 14
 	randomSize  = 32
 )
 
-// suites has those that CoAP and LwM2M demand, which the library leaves out by itself.
+// suites includes the cipher suites that CoAP and LwM2M require, which the library does not enable by default.
 var suites = []dtls.CipherSuiteID{
 	dtls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, dtls.TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384,
 	dtls.TLS_ECDHE_ECDSA_WITH_AES_128_CCM, dtls.TLS_ECDHE_ECDSA_WITH_AES_128_CCM_8,
@@ -46,24 +46,24 @@ var suites = []dtls.CipherSuiteID{
 	dtls.TLS_PSK_WITH_AES_128_CBC_SHA256, dtls.TLS_ECDHE_PSK_WITH_AES_128_CBC_SHA256,
 }
 
-// secureSocket is the address for DTLS: it gives each datagram to its session. The listener of the library opens a socket
-// by itself, and has no bound for handshakes.
+// secureSocket is the DTLS listener. It routes each datagram to its session. The library's own listener is unsuitable,
+// because it opens its own socket and does not limit the number of handshakes.
 type secureSocket struct {
 	plugins.PacketSocket
 	e           *Endpoint
-	keys        *keyFile // nil without one
+	keys        *keyFile // nil without psk_file
 	timeout     time.Duration
-	maxSessions int // sessions; 0: any number
+	maxSessions int // 0 means no limit
 	serving     sync.WaitGroup
 	failures    loglimit.Limiter // warnings about failed handshakes
 
-	mu          sync.Mutex // guards all below; a leaf
+	mu          sync.Mutex // guards the fields below; no other lock is taken under it
 	closed      bool
 	numbers     uint64
-	alive       int // sessions whose goroutines run
+	alive       int // the number of sessions whose goroutine is running
 	established map[netip.AddrPort]*session
 	handshaking map[netip.AddrPort]*session
-	unproven    list.List // those of shaking that have not returned their cookie, oldest first
+	unproven    list.List // the handshakes that have not returned their cookie yet, oldest first
 	byID        map[Token]*session
 }
 
@@ -79,20 +79,21 @@ func listenSecure(e *Endpoint, env plugins.Env, at config.Socket) (s *secureSock
 			return nil, fmt.Errorf("%s.psk_file: %w", at.Under, err)
 		}
 	}
-	// Where nobody has asked for DTLS it keeps no gateway from starting: EMQ X 3.0 never opened it.
+	// Unless DTLS was configured explicitly, a failure to open its port does not stop the gateway. EMQ X 3.0 never
+	// opened that port, so existing configurations may use it for something else.
 	asked := s.keys != nil || env.Config.String(at.Key) != "" || e.plain.LocalAddr() == nil
 	if key := portOwner(env.Config, l.Address); key != "" && !asked {
-		err = fmt.Errorf("%s has the port of %s", key, l.Address)
+		err = fmt.Errorf("%s uses the same port as %s", key, l.Address)
 	} else if s.PacketSocket, err = env.Sockets.ListenPacket(env.Config, at); err == nil || asked {
 		return s, err
 	}
-	env.Logger.Error("no DTLS: set "+at.Key+" to an address, or to off", "err", err)
-	at.DTLSOf = "" // so it has no address
+	env.Logger.Error("DTLS listener not started: set its key to a free address, or to off", "key", at.Key, "err", err)
+	at.DTLSOf = "" // removes the default address
 	s.PacketSocket, err = env.Sockets.ListenPacket(env.Config, at)
 	return s, err
 }
 
-// portOwner gives the key of the gateway that is configured for the port of an address; "" for none.
+// portOwner returns the key of the gateway that is configured for the port of an address, or "" if there is none.
 func portOwner(cfg *config.Config, address string) string {
 	port := func(address string) string { return address[strings.LastIndexByte(address, ':')+1:] }
 	for _, key := range []string{"coap.port", "lwm2m.port", "mqtt.sn.port"} {
@@ -103,7 +104,7 @@ func portOwner(cfg *config.Config, address string) string {
 	return ""
 }
 
-// close waits until the sessions, whose context has ended, have told their peers.
+// close waits until all sessions have notified their peers and ended. Their context must already be canceled.
 func (s *secureSocket) close() {
 	s.mu.Lock()
 	s.closed = true
@@ -111,13 +112,14 @@ func (s *secureSocket) close() {
 	s.serving.Wait()
 }
 
-// isHandshake reports whether a datagram begins with such a message in the clear.
+// isHandshake reports whether a datagram begins with an unencrypted handshake message of type t.
 func isHandshake(b []byte, t handshake.Type) bool {
 	return len(b) >= atRandom+randomSize && protocol.ContentType(b[0]) == protocol.ContentTypeHandshake &&
 		b[atEpoch]|b[atEpoch+1] == 0 && handshake.Type(b[atHandshake]) == t
 }
 
-// receive handles a datagram. A session stays until the next one of its address is established (RFC 6347, 4.2.8).
+// receive routes a datagram to its session. An established session remains until a new handshake from its address has
+// completed (RFC 6347, 4.2.8).
 func (s *secureSocket) receive(ctx context.Context, from netip.AddrPort, b []byte) {
 	if len(b) <= atHandshake {
 		s.Drop("malformed")
@@ -138,7 +140,7 @@ func (s *secureSocket) receive(ctx context.Context, from netip.AddrPort, b []byt
 		}
 		old = nil
 	case clear && (next != nil || kind == protocol.ContentTypeAlert || kind == protocol.ContentTypeApplicationData):
-		old = nil // anybody can send that
+		old = nil // an unencrypted record can be forged, so it must not reach the established session
 	}
 	if old == nil && next == nil {
 		s.Drop("unexpected")
@@ -147,7 +149,8 @@ func (s *secureSocket) receive(ctx context.Context, from netip.AddrPort, b []byt
 	next.put(from, b)
 }
 
-// begin starts a handshake, at the limit in place of the oldest one whose address is not proven. s.mu is held.
+// begin starts a handshake. At the limit, it evicts the oldest handshake whose address is not verified. It returns nil
+// if there is no room. s.mu is held.
 func (s *secureSocket) begin(ctx context.Context, from netip.AddrPort, random [randomSize]byte) *session {
 	if was := s.handshaking[from]; was != nil {
 		s.remove(was)
@@ -155,7 +158,7 @@ func (s *secureSocket) begin(ctx context.Context, from netip.AddrPort, random [r
 		s.remove(oldest.Value.(*session))
 	}
 	if s.closed || len(s.handshaking) >= maxHandshakes || s.maxSessions > 0 && s.alive >= s.maxSessions+2*maxHandshakes ||
-		s.alive >= len(s.byID)+maxHandshakes { // those that were removed have not ended yet
+		s.alive >= len(s.byID)+maxHandshakes { // too many removed sessions are still shutting down
 		return nil
 	}
 	s.numbers++
@@ -174,14 +177,14 @@ func (s *secureSocket) begin(ctx context.Context, from netip.AddrPort, random [r
 	return n
 }
 
-// establish makes n the session of its address.
+// establish makes n the established session of its address.
 func (s *secureSocket) establish(n *session) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.handshaking[n.from] != n {
 		return
 	}
-	// With a connection id it may be another device, which has another address by now.
+	// A session with a connection ID is kept, because it may belong to another device that has moved to a new address.
 	if old := s.established[n.from]; old != nil && !old.usesID {
 		s.remove(old)
 	}
@@ -189,7 +192,7 @@ func (s *secureSocket) establish(n *session) {
 	s.established[n.from], n.established = n, true
 }
 
-// remove ends a session without a word to its address, which may be that of another by now. s.mu is held.
+// remove ends a session without notifying its address, which may now belong to another device. s.mu is held.
 func (s *secureSocket) remove(n *session) {
 	n.removed.Store(true)
 	n.cancel()
@@ -202,14 +205,14 @@ func (s *secureSocket) remove(n *session) {
 	}
 }
 
-// options are those of a new session.
+// options returns the library options for a new session.
 func (s *secureSocket) options(id Token) []dtls.ServerOption {
 	files := s.TLS()
 	options := []dtls.ServerOption{
 		dtls.WithCipherSuites(suites...), dtls.WithConnectionIDGenerator(func() []byte { return id[:] }),
 		dtls.WithLoggerFactory(&logging.DefaultLoggerFactory{Writer: io.Discard}),
 	}
-	if files.GetCertificate != nil { // of several the first, which has ECDSA
+	if files.GetCertificate != nil { // with several certificates, use the first, which is the ECDSA one
 		first, _ := files.GetCertificate(&tls.ClientHelloInfo{})
 		options = append(options, dtls.WithCertificates(*first))
 	} else if len(files.Certificates) > 0 {

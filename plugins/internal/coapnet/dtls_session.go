@@ -24,21 +24,21 @@ import (
 // maxRecord is the largest datagram that the library reads.
 const maxRecord = 8 << 10
 
-// session is one of DTLS, and the net.PacketConn beneath it.
+// session is a DTLS session. It also implements the net.PacketConn on which the library runs that session.
 type session struct {
 	socket   *secureSocket
 	number   uint64
-	from     netip.AddrPort   // of its handshake
-	random   [randomSize]byte // of the client's hello
-	id       Token            // connection id
-	inbox    chan datagram    // when it is full, more are dropped
+	from     netip.AddrPort   // the address of the handshake
+	random   [randomSize]byte // the random value of the ClientHello
+	id       Token            // the connection ID
+	inbox    chan datagram    // datagrams are dropped while it is full
 	deadline *deadline.Deadline
 	cancel   context.CancelFunc
 	removed  atomic.Bool
 
 	// Guarded by socket.mu.
 	unproven    *list.Element
-	received    int // bytes of the handshake
+	received    int // bytes received during the handshake
 	established bool
 	usesID      bool
 
@@ -56,7 +56,7 @@ func newSession(s *secureSocket, from netip.AddrPort, random [randomSize]byte) *
 	return &session{socket: s, from: from, random: random, id: NewToken(), inbox: make(chan datagram, 32), deadline: deadline.New()}
 }
 
-// put gives it a datagram. n may be nil. socket.mu is held.
+// put passes a datagram to the session. n may be nil. socket.mu is held.
 func (n *session) put(from netip.AddrPort, b []byte) {
 	if n == nil {
 		return
@@ -76,7 +76,8 @@ func (n *session) put(from netip.AddrPort, b []byte) {
 	}
 }
 
-// serve is its life. It ends when it has been silent for a while and no device is at it.
+// serve runs the handshake and then reads the session's messages. The session ends when it has been idle for
+// exchangeLifetime and no device uses it.
 func (n *session) serve(ctx context.Context) {
 	e := n.socket.e
 	var err error
@@ -127,7 +128,7 @@ func (n *session) handshake(ctx context.Context) error {
 	state, _ := n.conn.ConnectionState()
 	if name := string(state.IdentityHint); name != "" {
 		n.cert = &engine.PeerCert{CommonName: name, Subject: name}
-	} else if len(state.PeerCertificates) > 0 { // the library takes one only if it has asked for it
+	} else if len(state.PeerCertificates) > 0 { // the library accepts a certificate only if it has requested one
 		c, err := x509.ParseCertificate(state.PeerCertificates[0])
 		if err != nil {
 			return err
@@ -137,7 +138,7 @@ func (n *session) handshake(ctx context.Context) error {
 	return nil
 }
 
-// ReadFrom implements net.PacketConn. The library ends it by the deadline.
+// ReadFrom implements net.PacketConn. The library interrupts it by setting the deadline.
 func (n *session) ReadFrom(b []byte) (int, net.Addr, error) {
 	select {
 	case d := <-n.inbox:
@@ -147,9 +148,9 @@ func (n *session) ReadFrom(b []byte) (int, net.Addr, error) {
 	}
 }
 
-// WriteTo implements net.PacketConn. What the system does not take is lost as any datagram.
+// WriteTo implements net.PacketConn. A write error is ignored, like any lost datagram.
 func (n *session) WriteTo(b []byte, to net.Addr) (int, error) {
-	if isHandshake(b, handshake.TypeServerHello) { // the cookie has come back
+	if isHandshake(b, handshake.TypeServerHello) { // the peer has returned the cookie, which verifies its address
 		n.socket.mu.Lock()
 		n.socket.unproven.Remove(n.unproven)
 		n.socket.mu.Unlock()

@@ -1,8 +1,9 @@
-// Package coapnet is what the gateways coap and lwm2m share: the message layer of CoAP over UDP and DTLS (RFC 7252),
-// block-wise transfer (RFC 7959), and the client of the engine that stands for a device.
+// Package coapnet holds what the coap and lwm2m gateways share: the CoAP message layer over UDP and DTLS (RFC 7252),
+// block-wise transfer (RFC 7959), and the engine client that represents a device.
 //
-// An Endpoint has one lock. Every function that it is given runs under it, and none may wait; all methods but Listen and
-// Close are called from such functions. So a gateway needs no lock of its own, and a device no goroutine.
+// An [Endpoint] has a single lock. Every callback runs under that lock and must not block. All methods except Listen
+// and Close must be called from such callbacks. A gateway therefore needs no lock of its own, and a device needs no
+// goroutine.
 package coapnet
 
 import (
@@ -23,17 +24,17 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
-// The parameters of transmission (RFC 7252, 4.8).
+// The transmission parameters (RFC 7252, 4.8).
 const (
 	ackTimeout       = 2 * time.Second
 	maxRetransmit    = 4
-	processingDelay  = time.Second // a response that takes longer is a message of its own
+	processingDelay  = time.Second // a slower response is sent separately from the acknowledgment
 	exchangeLifetime = 247 * time.Second
-	// MaxTransmitWait is how long a confirmable message is tried at most.
+	// MaxTransmitWait is the maximum time that a sender waits for the acknowledgment of a confirmable message.
 	MaxTransmitWait = 93 * time.Second
 )
 
-// Endpoint is the two addresses of a gateway, with all that is in progress at them.
+// Endpoint holds the UDP and DTLS listeners of a gateway, and all exchanges in progress on them.
 type Endpoint struct {
 	engine    *engine.Engine
 	log       *slog.Logger
@@ -46,18 +47,18 @@ type Endpoint struct {
 	cancel    context.CancelFunc
 	running   sync.WaitGroup
 
-	postMu sync.Mutex // a leaf: the engine calls with its locks held
-	posted []func()   // under postMu
+	postMu sync.Mutex // no other lock is taken under it, because the engine calls post with its own locks held
+	posted []func()   // guarded by postMu
 	signal chan struct{}
 
-	mu           sync.Mutex // guards all below, and every Peer, Request, Transmission, Call and Client
+	mu           sync.Mutex // guards the fields below, and every Peer, Request, Transmission, Call and Client
 	closed       bool
 	held         map[netip.AddrPort]*Peer
 	unknownPeers recent[netip.AddrPort, *Peer]
-	answers      recent[exchange, []byte] // nil: there is none yet, or none to repeat
+	answers      recent[exchange, []byte] // responses to repeat for duplicates; nil if there is none to send
 	uploads      recent[exchange, []byte]
-	waiting      int   // bytes of requests without a response, and of responses without an acknowledgement
-	queued       int64 // bytes that wait for devices
+	waiting      int   // bytes of unanswered requests and unacknowledged responses
+	queued       int64 // bytes queued for all devices
 	spare        allowance
 	sent         map[transmissionKey]*Transmission
 	calls        map[Token]*Call
@@ -65,8 +66,8 @@ type Endpoint struct {
 	clients      map[*Client]struct{}
 }
 
-// Listen opens the addresses of a gateway. handle gets each request once, with its whole body, and has it answered, now or
-// later.
+// Listen opens a gateway's listeners. handle is called once for each request, after deduplication and block-wise
+// reassembly. It must answer the request, immediately or later.
 func (e *Endpoint) Listen(env plugins.Env, a Addresses, handle func(*Request)) (err error) {
 	e.engine, e.log, e.handle, e.seed = env.Engine, env.Logger, handle, maphash.MakeSeed()
 	e.maxBody, e.maxQueued = int(env.Config.Bytes(a.Plugin+".max_body")), env.Config.Bytes(a.Plugin+".max_queued")
@@ -89,7 +90,7 @@ func (e *Endpoint) Listen(env plugins.Env, a Addresses, handle func(*Request)) (
 	return nil
 }
 
-// Close ends all clients, and closes the addresses.
+// Close disconnects all clients and closes the listeners.
 func (e *Endpoint) Close() error {
 	e.do(func() {
 		for c := range e.clients {
@@ -104,7 +105,7 @@ func (e *Endpoint) Close() error {
 	return err
 }
 
-// read gives a copy of each datagram to take, until the address is closed.
+// read passes a copy of each datagram to take until the socket is closed.
 func read(s plugins.PacketSocket, take func(netip.AddrPort, []byte)) {
 	buf := make([]byte, 1<<16)
 	for {
@@ -112,13 +113,13 @@ func read(s plugins.PacketSocket, take func(netip.AddrPort, []byte)) {
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
-		if err == nil { // others are about an earlier datagram that has not arrived
+		if err == nil { // other errors report that an earlier datagram was not delivered
 			take(from, bytes.Clone(buf[:n]))
 		}
 	}
 }
 
-// run does what is posted, and forgets what is old.
+// run executes posted functions and expires old table entries.
 func (e *Endpoint) run(ctx context.Context) {
 	tick := time.NewTicker(exchangeLifetime)
 	defer tick.Stop()
@@ -138,7 +139,7 @@ func (e *Endpoint) run(ctx context.Context) {
 	}
 }
 
-// do runs f under the lock, and then what was posted.
+// do runs f under the lock, followed by the posted functions.
 func (e *Endpoint) do(f func()) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -155,24 +156,24 @@ func (e *Endpoint) do(f func()) {
 	}
 }
 
-// post has f run under the lock soon. It may be called from anywhere.
+// post schedules f to run under the lock. It may be called from any goroutine.
 func (e *Endpoint) post(f func()) {
 	e.postMu.Lock()
 	e.posted = append(e.posted, f)
 	e.postMu.Unlock()
 	select {
 	case e.signal <- struct{}{}:
-	default: // run is told
+	default: // a signal is already pending
 	}
 }
 
-// Timer calls a function later.
+// Timer is a pending call of a function under the Endpoint's lock.
 type Timer struct {
 	timer   *time.Timer
 	stopped bool
 }
 
-// After calls f when d has passed.
+// After calls f under the lock when d has passed.
 func (e *Endpoint) After(d time.Duration, f func()) *Timer {
 	t := new(Timer)
 	t.timer = time.AfterFunc(d, func() {
@@ -185,7 +186,7 @@ func (e *Endpoint) After(d time.Duration, f func()) *Timer {
 	return t
 }
 
-// Stop makes sure that the function is not called any more. t may be nil.
+// Stop guarantees that the function will not be called. t may be nil.
 func (t *Timer) Stop() {
 	if t != nil {
 		t.stopped = true
@@ -193,10 +194,10 @@ func (t *Timer) Stop() {
 	}
 }
 
-// exchange names a message of a peer, or the blocks of one request.
+// exchange identifies a message from a peer, or the blocks of one request.
 type exchange struct {
 	addr   netip.AddrPort
-	secure uint64 // number of the session of DTLS
+	secure uint64 // the number of the DTLS session, or 0
 	digest uint64
 }
 
@@ -230,7 +231,8 @@ func (e *Endpoint) receive(p *Peer, datagram []byte) {
 			p.reset(m)
 		}
 	default:
-		// The whole datagram says what a duplicate is: a device that is reset begins with the same ids again.
+		// Duplicates are detected by the whole datagram, not by the message ID, because a rebooted device reuses its
+		// IDs.
 		x := e.exchange(p, datagram)
 		if answer, seen := e.answers.get(x); seen {
 			if answer != nil {
@@ -244,5 +246,5 @@ func (e *Endpoint) receive(p *Peer, datagram []byte) {
 	}
 }
 
-// empty makes an acknowledgement, a reset or a ping.
+// empty encodes an empty message: an acknowledgment, a reset or a ping.
 func empty(t message.Type, id int32) []byte { return (&Message{Type: t, MessageID: id}).Encode() }

@@ -6,11 +6,11 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 )
 
-// Addresses names the two addresses of a gateway: PLUGIN.port and PLUGIN.dtls.port.
+// Addresses names a gateway's two listeners, whose keys are PLUGIN.port and PLUGIN.dtls.port.
 type Addresses struct {
 	Plugin string
-	Title  string // of the protocol
-	Under  string // what the other keys of the first begin with
+	Title  string // the display name of the protocol
+	Under  string // the prefix of the UDP listener's other keys
 }
 
 func (a Addresses) plain() config.Socket {
@@ -27,20 +27,20 @@ func (a Addresses) secure() config.Socket {
 	}
 }
 
-// Keys are the rows of the table that an Endpoint reads, and those of the gateway behind them.
+// Keys returns the configuration keys that an Endpoint reads, followed by the gateway's own.
 func (a Addresses) Keys(own ...config.Key) []config.Key {
 	keys := slices.Concat(a.plain().Keys(), a.secure().Keys(), []config.Key{
 		{
 			Name: a.Plugin + ".dtls.psk_file", Type: config.String,
-			Doc: "Pre-shared keys, IDENTITY:KEY on each line; the key is a text, or hexadecimal behind 0x. The file is read again when it has changed. The identity counts as the common name of a certificate.",
+			Doc: "File with pre-shared keys, one IDENTITY:KEY per line. A key is text, or hexadecimal with the prefix 0x. The file is reloaded when it changes. The identity is treated as the common name of a client certificate.",
 		},
 		{
 			Name: a.Plugin + ".max_body", Type: config.Bytesize, Default: "1MB", Min: MaxBlock, Max: 16 << 20,
-			Doc: "Largest body that a device may send in blocks; a larger one gives 4.13.",
+			Doc: "Maximum size of a body that a device sends block-wise. A larger body is rejected with 4.13.",
 		},
 		{
 			Name: a.Plugin + ".max_queued", Type: config.Bytesize, Default: "512MB", Min: MaxBlock,
-			Doc: "Most that waits for all devices of the gateway together; for one of them a sixteenth of it. What comes beyond is not taken, and counted.",
+			Doc: "Maximum total size of the messages queued for the gateway's devices. One device may use a sixteenth of it. Further messages are dropped and counted.",
 		},
 	}, own)
 	for i := range keys {

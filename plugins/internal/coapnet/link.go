@@ -5,13 +5,13 @@ import (
 	"strings"
 )
 
-// Link is one of the link format (RFC 6690).
+// Link is a link in the CoRE link format (RFC 6690).
 type Link struct {
 	Target string // without < and >
-	Text   string // all of it as it was written
+	Text   string // the whole link, verbatim
 }
 
-// Links takes a list apart. Blanks and line ends around a link, and a comma too many, are passed over.
+// Links parses a list of links. It ignores white space around a link and extra commas.
 func Links(list string) (links []Link, err error) {
 	for list != "" {
 		var text string
@@ -21,14 +21,14 @@ func Links(list string) (links []Link, err error) {
 		}
 		target, _, closed := strings.Cut(text[1:], ">")
 		if text[0] != '<' || !closed {
-			return nil, errors.New("a link is not within < and >")
+			return nil, errors.New("a link is not enclosed in < and >")
 		}
 		links = append(links, Link{target, text})
 	}
 	return links, nil
 }
 
-// Attribute gives the value of one, without quotes; "" if it has none.
+// Attribute returns the value of an attribute without its quotes, or "" if the link has no such attribute.
 func (l Link) Attribute(name string) string {
 	for rest := l.Text[len(l.Target)+2:]; rest != ""; {
 		var one string

@@ -11,11 +11,12 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// Admit calls then when the client is logged in from the host that r comes from, and answers r if it is refused. The
-// strings of hello are valid in MQTT.
+// Admit ensures that the client is logged in from the host that sent r, and then calls then. If the login is rejected,
+// it answers r instead. The strings in hello must be valid MQTT strings.
 //
-// Bans, authenticators and access rules know addresses. So a device that comes from another host logs in and subscribes
-// anew, and stays where it was if that login is refused. Another port is only noted.
+// Bans, authenticators and access rules can depend on the IP address. A device that moves to another host therefore
+// logs in and subscribes again, and keeps its old connection if that login is rejected. A change of port needs no
+// login.
 func (c *Client) Admit(r *Request, hello packet.Connect, then func()) {
 	if c.Busy() {
 		r.Peer.Drop("busy")
@@ -54,15 +55,15 @@ func (c *Client) dial(p *Peer, info engine.ConnInfo, hello packet.Connect) {
 		info.Local = local.AddrPort()
 	}
 	conn, err := p.socket().Dial(info, c.wake)
-	if err != nil { // the listener has counted it
+	if err != nil { // the listener has counted the rejection
 		c.finish(codes.ServiceUnavailable)
 		return
 	}
 	c.next, hello.CleanStart = conn, true
-	_ = conn.Send(&hello) // awaitLogin sees its end
+	_ = conn.Send(&hello) // awaitLogin detects a failure
 }
 
-// awaitLogin ends the step of a login that is answered, and reports whether it is.
+// awaitLogin completes the login step if the engine has answered it, and reports whether it has.
 func (c *Client) awaitLogin() bool {
 	ack, answered := c.next.Next().(*packet.Connack)
 	code := codes.ServiceUnavailable
@@ -75,7 +76,7 @@ func (c *Client) awaitLogin() bool {
 	case codes.Forbidden:
 		code = codes.Unauthorized
 	case codes.Empty:
-		for c.conn != nil && c.take(c.conn.Next()) { // what it got before it was taken over
+		for c.conn != nil && c.handlePacket(c.conn.Next()) { // deliver what the old connection received before the takeover
 		}
 		c.conn, c.next, c.maxPacket = c.next, c.conn, ack.MaximumPacketSize
 	}
@@ -87,7 +88,8 @@ func (c *Client) awaitLogin() bool {
 	return true
 }
 
-// resubscribe makes the subscriptions of the last login. A device that may not have one of them any more begins anew.
+// resubscribe restores the subscriptions of the previous login. If one of them is now denied, the client ends, so that
+// the device starts over.
 func (c *Client) resubscribe() {
 	for _, p := range slices.Clone(c.subs) {
 		c.send(func(code codes.Code) {
@@ -98,7 +100,7 @@ func (c *Client) resubscribe() {
 	}
 }
 
-// updatePeer notes that the device has sent m from p, unless m was overtaken by a later message from elsewhere.
+// updatePeer records p as the device's address. It ignores a delayed message from the previous address.
 func (c *Client) updatePeer(p *Peer, m *Message) {
 	const maxLatency, near = 100 * time.Second, 16 // RFC 7252, 4.8.2
 	id := uint16(m.MessageID)
@@ -111,7 +113,7 @@ func (c *Client) updatePeer(p *Peer, m *Message) {
 	c.leave()
 	c.previousPeer, c.peer = c.peer, p.Hold()
 	p.clients++
-	c.e.post(func() { // behind the response to m
+	c.e.post(func() { // after the response to m has been sent
 		for _, call := range c.calls {
 			call.sending.Move(c.peer)
 		}

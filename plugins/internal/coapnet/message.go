@@ -11,18 +11,18 @@ import (
 	"github.com/plgd-dev/go-coap/v3/udp/coder"
 )
 
-// maxOptions is the most options of a message, and so bounds the levels of a path.
+// maxOptions is the maximum number of options in a message. It also limits the depth of a path.
 const maxOptions = 256
 
-// Message is a message of CoAP.
+// Message is a CoAP message.
 type Message message.Message
 
-// NewMessage makes a request or response. Type, id and token are set when it is sent.
+// NewMessage returns a request or a response. Its type, ID and token are set when it is sent.
 func NewMessage(code codes.Code, payload []byte) *Message {
 	return &Message{Code: code, Payload: payload}
 }
 
-// Decode reads a datagram, which the message refers to from then on.
+// Decode parses a datagram. The message refers to the datagram's bytes.
 func Decode(datagram []byte) (*Message, error) {
 	m := &message.Message{Options: make(message.Options, 0, 16)}
 	_, err := coder.DefaultCoder.Decode(datagram, m)
@@ -33,7 +33,7 @@ func Decode(datagram []byte) (*Message, error) {
 	return (*Message)(m), err
 }
 
-// Encode makes the datagram.
+// Encode returns the message as a datagram.
 func (m *Message) Encode() []byte {
 	size, err := coder.DefaultCoder.Size(message.Message(*m))
 	datagram := make([]byte, max(size, 0))
@@ -41,18 +41,18 @@ func (m *Message) Encode() []byte {
 		_, err = coder.DefaultCoder.Encode(message.Message(*m), datagram)
 	}
 	if err != nil {
-		panic("coapnet: " + err.Error()) // tokens, ids and options are ours, or were decoded
+		panic("coapnet: " + err.Error()) // tokens, IDs and options are generated here or were decoded, so they are valid
 	}
 	return datagram
 }
 
-// Uint gives the value of a numeric option.
+// Uint returns the value of a numeric option.
 func (m *Message) Uint(id message.OptionID) (n uint32, ok bool) {
 	n, err := m.Options.GetUint32(id)
 	return n, err == nil
 }
 
-// Strings gives all values of an option.
+// Strings returns all values of an option.
 func (m *Message) Strings(id message.OptionID) (all []string) {
 	for _, o := range m.Options {
 		if o.ID == id {
@@ -81,27 +81,27 @@ func (m *Message) WithFormat(f message.MediaType) *Message {
 	return m.WithUint(message.ContentFormat, uint32(f))
 }
 
-// Clone makes a message with options of its own and the same payload.
+// Clone returns a copy that has its own options and shares the payload.
 func (m *Message) Clone() *Message {
 	c := *m
 	c.Options = slices.Clone(m.Options)
 	return &c
 }
 
-// Success reports whether it is a response of the class 2.
+// Success reports whether the message is a 2.xx response.
 func (m *Message) Success() bool { return m.Code>>5 == 2 }
 
-// MaxBlock is the size of the largest block, bytes.
+// MaxBlock is the maximum block size in bytes.
 const MaxBlock = 1024
 
 // Block is the value of the options Block1 and Block2 (RFC 7959, 2.2).
 type Block struct {
-	Offset int // bytes, a multiple of Size
-	Size   int // a power of two from 16 on; beyond MaxBlock it is reserved
+	Offset int // in bytes; a multiple of Size
+	Size   int // a power of two, at least 16; sizes above MaxBlock are reserved
 	More   bool
 }
 
-// Block gives the value of a block option; without one the first block of the largest size.
+// Block returns the value of a block option. If the option is absent, it returns the first block of the maximum size.
 func (m *Message) Block(id message.OptionID) (b Block, ok bool) {
 	n, ok := m.Uint(id)
 	if !ok {
@@ -120,7 +120,8 @@ func (m *Message) WithBlock(id message.OptionID, b Block) *Message {
 	return m.WithUint(id, n)
 }
 
-// Cut gives a message with one block of the payload, which begins within it. The first says the size of the whole.
+// Cut returns a message with one block of the payload. The block must begin within the payload. The first of several
+// blocks also carries the total size.
 func (m *Message) Cut(id message.OptionID, b Block) *Message {
 	part, end := m.Clone(), min(b.Offset+b.Size, len(m.Payload))
 	part.Payload, b.More = m.Payload[b.Offset:end], end < len(m.Payload)
@@ -134,7 +135,8 @@ func (m *Message) Cut(id message.OptionID, b Block) *Message {
 	return part.WithBlock(id, b)
 }
 
-// checkOptions gives the code that refuses a request for its options, or codes.Empty (RFC 7252, 5.4.1 and 5.10.2).
+// checkOptions returns the error code for a request with unsupported options, or codes.Empty (RFC 7252, 5.4.1 and
+// 5.10.2).
 func (m *Message) checkOptions() codes.Code {
 	for _, o := range m.Options {
 		switch o.ID {

@@ -11,27 +11,27 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
-// Peer is an address that datagrams come from, or a session of DTLS. Who keeps one beyond the call that gave it holds it.
+// Peer is a remote UDP address or a DTLS session. Code that keeps a Peer beyond the current callback must call Hold.
 //
-// Anybody can write any address on a datagram. So until a peer has shown that it hears us, by the id of a message that it
-// acknowledges or resets, it gets three quarters of the bytes that it has sent, and what the allowance has. Beyond that it
-// is pinged first.
+// A source address can be spoofed, so the gateway limits amplification. A peer is proven once it has acknowledged or
+// reset a message with the right ID. Until then, it is sent at most three quarters of the bytes that it has sent, plus
+// what the shared allowance permits. Beyond that, it must first answer a ping.
 type Peer struct {
 	e        *Endpoint
 	session  *session // nil without DTLS
 	addr     netip.AddrPort
-	then     []func() // when it is proven
+	then     []func() // called once the peer is proven
 	holds    int32
 	clients  int32
-	credit   int32  // bytes
-	borrowed int32  // bytes of the allowance
-	id       uint16 // of the last message
-	ping     uint16 // id of pings
+	credit   int32  // bytes that may be sent while the peer is unproven
+	borrowed int32  // bytes taken from the allowance
+	id       uint16 // the ID of the last message sent
+	ping     uint16 // the message ID of pings
 	proven   bool
-	guessed  bool // it has acknowledged what was never sent: ids that are known by now prove nothing
+	guessed  bool // the current IDs prove nothing: the peer has acknowledged an unsent ID, or another address knows one
 }
 
-// peer finds or makes the peer of an address without DTLS.
+// peer returns the Peer for a plain UDP address, and creates it if necessary.
 func (e *Endpoint) peer(addr netip.AddrPort) *Peer {
 	if p := e.held[addr]; p != nil {
 		return p
@@ -45,19 +45,19 @@ func (e *Endpoint) peer(addr netip.AddrPort) *Peer {
 	return p
 }
 
-// randomizeIDs chooses ids that nobody knows (RFC 7252, 4.4).
+// randomizeIDs picks an unpredictable starting message ID (RFC 7252, 4.4).
 func (p *Peer) randomizeIDs() {
 	p.ping, p.guessed = uint16(rand.Uint32()), false
 	p.id = p.ping
 }
 
-// nextID gives an id for a message.
+// nextID returns the ID for the next message.
 func (p *Peer) nextID() int32 {
 	p.id++
 	return int32(p.id)
 }
 
-// Hold keeps p the peer of its address until Release, and returns it.
+// Hold protects p from eviction until Release is called, and returns p.
 func (p *Peer) Hold() *Peer {
 	if p.holds++; p.holds == 1 && p.session == nil {
 		p.e.held[p.addr] = p
@@ -73,19 +73,19 @@ func (p *Peer) Release() {
 	}
 }
 
-// Addr is where it was heard last.
+// Addr returns the peer's latest address.
 func (p *Peer) Addr() netip.AddrPort { return p.addr }
 
-// HasClient reports whether a device is there that is logged in.
+// HasClient reports whether a logged-in device uses this peer.
 func (p *Peer) HasClient() bool { return p.clients > 0 }
 
-// Identity is what DTLS has proven of a peer. Only a peer with the same one may take the place of another.
+// Identity is what DTLS has authenticated about a peer. A peer may replace another only if their identities are equal.
 type Identity struct {
 	Secure bool
-	Name   string // of its pre-shared key, or the common name of its certificate; "" with neither
+	Name   string // the PSK identity or the certificate's common name; empty if there is neither
 }
 
-// Identity says who it is.
+// Identity returns the peer's authenticated identity.
 func (p *Peer) Identity() Identity {
 	if cert := p.cert(); cert != nil {
 		return Identity{true, cert.CommonName}
@@ -107,14 +107,14 @@ func (p *Peer) socket() plugins.PacketSocket {
 	return p.e.plain
 }
 
-// Drop counts something of the peer, or for it, that was not taken.
+// Drop counts a discarded message from or for the peer.
 func (p *Peer) Drop(reason string) { p.socket().Drop(reason) }
 
-// addCredit notes that so many bytes have come.
+// addCredit credits the peer for n received bytes.
 func (p *Peer) addCredit(n int) { p.credit = min(p.credit+int32(n*3/4), 1<<30) }
 
-// write sends a datagram, unless that would be too much for an address that is not proven. One that the system does not
-// take is lost as any other.
+// write sends a datagram. It returns false if that would exceed the amplification limit of an unproven peer. A write
+// error is ignored, like any lost datagram.
 func (p *Peer) write(datagram []byte) bool {
 	if p.session != nil {
 		_, _ = p.session.conn.Write(datagram)
@@ -134,21 +134,22 @@ func (p *Peer) write(datagram []byte) bool {
 	return true
 }
 
-// answer sends what the peer asks for again if it does not come.
+// answer sends a datagram that needs no retransmission, because the peer repeats its request if the datagram is lost.
 func (p *Peer) answer(datagram []byte) {
 	if !p.write(datagram) {
 		p.challenge(func() { p.write(datagram) })
 	}
 }
 
-// reset refuses a message.
+// reset rejects a message with a Reset.
 func (p *Peer) reset(m *Message) {
 	if !p.write(empty(message.Reset, m.MessageID)) {
 		p.Drop("unproven")
 	}
 }
 
-// challenge pings the peer, and calls then when it has answered. Only the last two are kept: what is sent is sent again.
+// challenge pings the peer and calls then when it answers. Only the last two callbacks are kept; retransmissions make
+// up for the others.
 func (p *Peer) challenge(then func()) {
 	p.Drop("unproven")
 	if p.guessed {
@@ -159,7 +160,7 @@ func (p *Peer) challenge(then func()) {
 	}
 }
 
-// prove notes that the peer has named the id of a message.
+// prove marks the peer as proven after it has echoed a message ID.
 func (p *Peer) prove() {
 	if p.proven || p.guessed {
 		return
@@ -172,15 +173,16 @@ func (p *Peer) prove() {
 	}
 }
 
-// The allowance, bytes: at once, in a second, and what a datagram counts at least.
+// The allowance in bytes: its burst size, its refill rate per second, and the minimum charge per datagram.
 const (
 	allowanceBurst = 16 << 10
 	allowanceRate  = 1 << 10
 	minLoan        = 32
 )
 
-// allowance is what all peers that are not proven may get beyond their credit. So on a quiet network nobody is pinged.
-type allowance struct{ repaid time.Time } // when all of it is there again
+// allowance is a token bucket that all unproven peers share for bytes beyond their credit. On a quiet network it is
+// never empty, so no peer is pinged.
+type allowance struct{ repaid time.Time } // when the bucket is full again
 
 func (a *allowance) take(n int32) bool {
 	debt := max(time.Until(a.repaid), 0) + time.Duration(n)*time.Second/allowanceRate

@@ -13,7 +13,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 )
 
-// maxKeyFile is the most bytes of a file of pre-shared keys: about a million of them.
+// maxKeyFile is the maximum size of a PSK file in bytes, enough for about a million keys.
 const maxKeyFile = 64 << 20
 
 // keyFile is a file of pre-shared keys.
@@ -23,10 +23,10 @@ type keyFile struct {
 	keys atomic.Pointer[map[string][]byte]
 
 	mu   sync.Mutex
-	seen os.FileInfo // under mu: when it was read last
+	seen os.FileInfo // the file's state when it was last read; guarded by mu
 }
 
-// load reads the file if it has changed. After an error the keys stay as they were.
+// load reads the file if it has changed. After an error, the previous keys stay in use.
 func (f *keyFile) load() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -52,15 +52,15 @@ func (f *keyFile) load() error {
 	return nil
 }
 
-// key gives that of an identity.
+// key returns the pre-shared key of an identity.
 func (f *keyFile) key(identity []byte) ([]byte, error) {
 	if err := f.load(); err != nil {
-		f.log.Error("pre-shared keys stay as they were", "err", err)
+		f.log.Error("cannot reload the PSK file: the previous keys stay in use", "err", err)
 	}
 	if key := (*f.keys.Load())[string(identity)]; key != nil {
 		return key, nil
 	}
-	return nil, errors.New("no pre-shared key has that identity")
+	return nil, errors.New("unknown PSK identity")
 }
 
 // HasKey reports whether there is a pre-shared key for an identity.
@@ -72,8 +72,8 @@ func (e *Endpoint) HasKey(identity string) bool {
 	return err == nil
 }
 
-// parseKeys reads lines of IDENTITY:KEY. Identities such as urn:imei:1 have colons, so the last one counts. Errors show no
-// key.
+// parseKeys parses lines of IDENTITY:KEY. It splits at the last colon, because identities such as urn:imei:1 contain
+// colons. Errors never include a key.
 func parseKeys(file []byte) (map[string][]byte, error) {
 	text, err := config.Text(file)
 	if err != nil {
@@ -89,14 +89,14 @@ func parseKeys(file []byte) (map[string][]byte, error) {
 		key := []byte(written)
 		if digits, ok := strings.CutPrefix(strings.ToLower(written), "0x"); ok {
 			if key, err = hex.DecodeString(digits); err != nil {
-				return nil, fmt.Errorf("line %d: behind 0x the key has to be pairs of hexadecimal digits", i+1)
+				return nil, fmt.Errorf("line %d: a key that begins with 0x must consist of pairs of hexadecimal digits", i+1)
 			}
 		}
 		if identity == "" || len(key) == 0 {
-			return nil, fmt.Errorf("line %d is not IDENTITY:KEY", i+1)
+			return nil, fmt.Errorf("line %d must have the form IDENTITY:KEY", i+1)
 		}
 		if keys[identity] != nil {
-			return nil, fmt.Errorf("line %d: %q has a key already", i+1, identity)
+			return nil, fmt.Errorf("line %d: duplicate identity %q", i+1, identity)
 		}
 		keys[identity] = key
 	}

@@ -2,13 +2,14 @@ package coapnet
 
 import "time"
 
-// entryCost is about what an entry of a table takes besides its content, bytes.
+// entryCost is the approximate overhead of a table entry in bytes.
 const entryCost = 256
 
-// recent is a table of what strangers can make grow. An entry lasts for exchangeLifetime, or until twice the budget was
-// put in behind it. Entries go in generations, so that their memory is given back.
+// recent is a size-limited cache for state that unauthenticated peers can create. An entry expires after
+// exchangeLifetime, or earlier if newer entries fill the cache. The cache has two generations and drops the old one as
+// a whole, which releases its memory.
 type recent[K comparable, V any] struct {
-	budget       int // bytes of a generation
+	budget       int // bytes per generation
 	used         int
 	current, old map[K]entry[V]
 }
@@ -30,7 +31,7 @@ func (r *recent[K, V]) get(key K) (value V, ok bool) {
 	return e.value, true
 }
 
-// put enters a value that holds size bytes.
+// put adds a value of size bytes.
 func (r *recent[K, V]) put(key K, value V, size int) {
 	r.remove(key)
 	if r.used >= r.budget {
@@ -49,5 +50,5 @@ func (r *recent[K, V]) remove(key K) {
 	delete(r.old, key)
 }
 
-// age forgets the old generation.
+// age drops the old generation and starts a new one.
 func (r *recent[K, V]) age() { r.current, r.old, r.used = nil, r.current, 0 }

@@ -5,13 +5,14 @@ import (
 	"github.com/plgd-dev/go-coap/v3/message/codes"
 )
 
-// maxWaiting bounds the requests that wait for a login or a limit, bytes; each counts requestCost more than it has.
+// maxWaiting limits the total bytes of requests that are waiting for a login or a rate limit. Each request is charged
+// its size plus requestCost.
 const (
 	maxWaiting  = 64 << 20
 	requestCost = 4 << 10
 )
 
-// Request is one of a device. It is answered once; further answers do nothing.
+// Request is a request from a device. Only the first answer is sent; later ones are ignored.
 type Request struct {
 	*Message
 	Peer *Peer
@@ -19,11 +20,11 @@ type Request struct {
 	exchange exchange
 	cost     int
 	slow     *Timer
-	acked    bool // its response is a message of its own
+	acked    bool // an empty acknowledgment has been sent, so the response is sent separately
 	answered bool
 }
 
-// request handles one that is no duplicate, and has come in so many bytes.
+// request handles a request that is not a duplicate. size is the length of its datagram.
 func (e *Endpoint) request(r *Request, size int) {
 	r.Peer.Hold()
 	if code := r.checkOptions(); code != codes.Empty {
@@ -52,7 +53,7 @@ func (e *Endpoint) request(r *Request, size int) {
 	}
 }
 
-// acknowledge notes that a message is taken, and says so if it is confirmable.
+// acknowledge records a message for deduplication, and sends an empty acknowledgment if it is confirmable.
 func (e *Endpoint) acknowledge(p *Peer, m *Message, x exchange) {
 	var ack []byte
 	if m.Type == message.Confirmable {
@@ -62,8 +63,8 @@ func (e *Endpoint) acknowledge(p *Peer, m *Message, x exchange) {
 	e.answers.put(x, ack, 0)
 }
 
-// assemble collects the blocks of a body (RFC 7959, 2.5). It reports whether r has the whole one now; if not, it is
-// answered.
+// assemble collects the blocks of a request body (RFC 7959, 2.5). It reports whether r now has the whole body. If not,
+// it has answered r.
 func (e *Endpoint) assemble(r *Request) bool {
 	b, inBlocks := r.Block(message.Block1)
 	if !inBlocks {
@@ -85,7 +86,7 @@ func (e *Endpoint) assemble(r *Request) bool {
 		r.Respond(NewMessage(codes.RequestEntityTooLarge, nil).WithUint(message.Size1, uint32(e.maxBody)))
 	case b.More && len(r.Payload) != b.Size:
 		r.Answer(codes.BadRequest)
-	case b.More && b.Offset+b.Size <= len(body): // it is there
+	case b.More && b.Offset+b.Size <= len(body): // a duplicate block
 		r.Answer(codes.Continue)
 	case b.Offset != len(body):
 		r.Answer(codes.RequestEntityIncomplete)
@@ -101,20 +102,20 @@ func (e *Endpoint) assemble(r *Request) bool {
 	return false
 }
 
-// Answer responds with a code alone.
+// Answer sends a response without a payload.
 func (r *Request) Answer(code codes.Code) { r.Respond(NewMessage(code, nil)) }
 
-// Refuse responds with a code and a few words for people (RFC 7252, 5.5.2). They are left out where the response would be
-// more than the peer has earned.
+// Refuse sends an error response with a diagnostic payload (RFC 7252, 5.5.2). The payload is omitted if it would exceed
+// the credit of an unproven peer, so keep it short.
 func (r *Request) Refuse(code codes.Code, why string) {
-	r.Peer.e.log.Debug("request refused", "peer", r.Peer.addr, "err", why)
+	r.Peer.e.log.Debug("request rejected", "peer", r.Peer.addr, "err", why)
 	if !r.Peer.proven && 5+len(r.Token)+len(why) > int(r.Peer.credit) {
 		why = ""
 	}
 	r.Respond(NewMessage(code, []byte(why)))
 }
 
-// Respond sends m, or the block of it that is asked for.
+// Respond sends m, or the requested block of it.
 func (r *Request) Respond(m *Message) {
 	if r.answered {
 		return
@@ -125,7 +126,8 @@ func (r *Request) Respond(m *Message) {
 	e := r.Peer.e
 	e.waiting -= r.cost
 	m = r.responseFor(m)
-	// What has changed nothing is not remembered, so that strangers do not push out what has.
+	// A failed request has changed nothing and is safe to repeat. It is not cached, so that unauthenticated peers
+	// cannot evict the responses of successful requests.
 	if !m.Success() && !r.acked {
 		defer e.answers.remove(r.exchange)
 	}
@@ -147,13 +149,13 @@ func (r *Request) Respond(m *Message) {
 	}
 }
 
-// Describe responds with something that is the same for everybody and at any time: nothing is remembered of it.
+// Describe sends a static response, which need not be cached for deduplication.
 func (r *Request) Describe(m *Message) {
 	r.Respond(m)
 	r.Peer.e.answers.remove(r.exchange)
 }
 
-// responseFor makes the response to r of m, which stays as it is.
+// responseFor builds the response to r from m, without modifying m.
 func (r *Request) responseFor(m *Message) *Message {
 	switch b, asked := r.Block(message.Block2); {
 	case m.Code != codes.Content, !asked && len(m.Payload) <= MaxBlock:

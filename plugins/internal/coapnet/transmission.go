@@ -8,15 +8,15 @@ import (
 	"github.com/plgd-dev/go-coap/v3/message"
 )
 
-// Why a message has not come through.
+// Errors of a transmission.
 var (
-	ErrTimeout = errors.New("the device does not answer")
-	ErrReset   = errors.New("the device has refused the message with a reset")
+	ErrTimeout = errors.New("the device did not respond")
+	ErrReset   = errors.New("the device rejected the message with a reset")
 )
 
-// Transmission is a confirmable message that is sent until the peer acknowledges it (RFC 7252, 4.2).
+// Transmission is a confirmable message that is retransmitted until the peer acknowledges it (RFC 7252, 4.2).
 type Transmission struct {
-	peer  *Peer // nil: it has ended
+	peer  *Peer // nil after the transmission has ended
 	m     Message
 	done  func(ack *Message, err error)
 	timer *Timer
@@ -27,7 +27,8 @@ type transmissionKey struct {
 	id   int32
 }
 
-// Confirm sends m. done is called once, later, with the acknowledgement, ErrReset or ErrTimeout.
+// Confirm sends m as a confirmable message. done is called once, asynchronously, with the acknowledgment, ErrReset or
+// ErrTimeout.
 func (p *Peer) Confirm(m *Message, done func(ack *Message, err error)) *Transmission {
 	t := &Transmission{m: *m, done: done}
 	t.m.Type, t.m.MessageID = message.Confirmable, p.nextID()
@@ -35,7 +36,7 @@ func (p *Peer) Confirm(m *Message, done func(ack *Message, err error)) *Transmis
 	return t
 }
 
-// Tell sends m once, and does not learn whether it arrives.
+// Tell sends m once, as a non-confirmable message.
 func (p *Peer) Tell(m *Message) {
 	m.Type, m.MessageID = message.NonConfirmable, p.nextID()
 	p.answer(m.Encode())
@@ -68,17 +69,17 @@ func (t *Transmission) try(n int, wait time.Duration) {
 	}
 }
 
-// Move goes on at the new address of the device. The id stays, so that the device knows a message that it has. t may be
-// nil, or have ended.
+// Move continues the transmission at the device's new address. The message ID stays the same, so the device can detect
+// a duplicate. t may be nil or already ended.
 func (t *Transmission) Move(to *Peer) {
 	if t != nil && t.peer != nil && t.peer != to {
 		t.Cancel()
-		to.guessed = true // the old address knows the id
+		to.guessed = true // the old address knows the ID, so echoing it proves nothing
 		t.begin(to)
 	}
 }
 
-// Cancel ends it without a call. t may be nil, or have ended.
+// Cancel ends the transmission without calling done. t may be nil or already ended.
 func (t *Transmission) Cancel() {
 	if t == nil || t.peer == nil {
 		return
@@ -91,7 +92,7 @@ func (t *Transmission) Cancel() {
 	t.peer = nil
 }
 
-// confirmed handles an acknowledgement or a reset. Neither is ever answered.
+// confirmed handles an acknowledgment or a reset. Neither is ever answered.
 func (e *Endpoint) confirmed(p *Peer, m *Message) {
 	t := e.sent[transmissionKey{p, m.MessageID}]
 	if t == nil && m.MessageID != int32(p.ping) {

@@ -1,6 +1,5 @@
-// Package credential is what the plugins auth_clientid and auth_username have in
-// common: a table of names with passwords, kept in the replicated store, that is
-// asked when a client connects.
+// Package credential implements the plugins auth_clientid and auth_username. Each checks a connecting client against a
+// table of names and passwords in the replicated metadata store.
 package credential
 
 import (
@@ -18,40 +17,41 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// Table says which names a plugin keeps.
+// Table describes the credentials of one plugin.
 type Table struct {
-	Kind   string // of the credentials: "auth_username"
-	Prefix string // of the keys: "auth.user"
-	Field  string // that names the name in the keys: "username"
-	// Name is what the client is looked up by; ok is false where it gave none.
+	Kind   string // the kind of the credentials in the store: "auth_username"
+	Prefix string // the prefix of the configuration keys: "auth.user"
+	Field  string // the last part of the key that holds the name: "username"
+	// Name returns the name by which a client is looked up. ok is false if the client sent none.
 	Name func(r *engine.ConnectRequest) (name string, ok bool)
-	// IDOnly says that it is the client id.
+	// IDOnly means that the name is the client ID.
 	IDOnly bool
 }
 
-// Keys are the keys of the plugin.
+// Keys returns the plugin's configuration keys.
 func (t Table) Keys() []config.Key {
 	return []config.Key{
 		{
 			Name: t.Prefix + ".$N." + t.Field, Type: config.String, Plugin: t.Kind,
-			Doc: "The " + t.Field + " of a credential that is made when the plugin starts and does not exist yet.",
+			Doc: "The " + t.Field + " of a credential to create when the plugin starts. An existing credential is not overwritten.",
 		},
 		{
 			Name: t.Prefix + ".$N.password", Type: config.SecretT, Plugin: t.Kind,
-			Doc: "The password of that credential.",
+			Doc: "Password of the credential with the same number.",
 		},
 		{
 			Name: t.Prefix + ".password_hash", Type: config.Enum, Enum: []string{"plain", "md5", "sha", "sha256"}, Default: "sha256", Plugin: t.Kind,
-			Doc: "How passwords are stored that are set from now on, salted in every case. plain is taken and stored as sha256.",
+			Doc: "Hash algorithm for passwords that are set from now on. Passwords are always salted. plain is accepted and treated as sha256.",
 		},
 		backend.AnonymousKey(t.Kind, t.Prefix+".anonymous"),
 	}
 }
 
-// Plugin asks one Table.
+// Plugin authenticates clients against one Table.
 type Plugin struct {
 	Table Table
-	// TrustCertificates leaves clients to others whose name a certificate proves, unless they have its password.
+	// TrustCertificates passes a client to the next plugin instead of rejecting it if its certificate proves its
+	// username.
 	TrustCertificates bool
 
 	store       *raftstore.Store
@@ -62,11 +62,11 @@ type Plugin struct {
 
 	cancel  context.CancelFunc
 	done    chan struct{}
-	pending atomic.Bool // configured credentials wait for a leader
+	pending atomic.Bool // configured credentials are waiting for the cluster to have a leader
 }
 
-// Start begins to be asked, once the configured pairs that do not exist yet are written. A
-// cluster without a leader writes nothing: they are made as soon as it has one.
+// Start creates the configured credentials that do not exist yet and registers the authenticator. If the cluster has no
+// leader, the credentials are created in the background once it has one.
 func (p *Plugin) Start(ctx context.Context, env plugins.Env) error {
 	p.store, p.log = env.Store, env.Logger
 	p.anonymous = backend.Anonymous(env.Config.String(p.Table.Prefix + ".anonymous"))
@@ -75,7 +75,7 @@ func (p *Plugin) Start(ctx context.Context, env plugins.Env) error {
 		return err
 	}
 	if len(pairs) > 0 && p.store.HasLeader() {
-		if pairs, err = p.make(ctx, pairs); err != nil && !errors.Is(err, raftstore.ErrNoLeader) {
+		if pairs, err = p.create(ctx, pairs); err != nil && !errors.Is(err, raftstore.ErrNoLeader) {
 			return err
 		}
 	}
@@ -92,7 +92,7 @@ func (p *Plugin) Start(ctx context.Context, env plugins.Env) error {
 	return nil
 }
 
-// Stop ends the asking. Credentials stay.
+// Stop removes the authenticator. The credentials remain stored.
 func (p *Plugin) Stop(context.Context) error {
 	p.remove()
 	p.cancel()
@@ -105,14 +105,14 @@ func (p *Plugin) Health() []plugins.Away {
 	if !p.pending.Load() {
 		return nil
 	}
-	return []plugins.Away{{What: "leader of the cluster", Why: errors.New("configured credentials are made once there is one")}}
+	return []plugins.Away{{What: "leader of the cluster", Why: errors.New("the configured credentials are created once the cluster has a leader")}}
 }
 
 // pair is a configured credential.
 type pair struct{ key, name, password, hash string }
 
-// missingPairs returns the configured credentials that do not exist. One that exists is not
-// overwritten: its password may have been changed since.
+// missingPairs returns the configured credentials that do not exist. An existing credential is never overwritten,
+// because its password may have been changed through the API.
 func (p *Plugin) missingPairs(cfg *config.Config) (out []pair, err error) {
 	t, view := p.Table, p.store.View()
 	for _, n := range cfg.Instances(t.Prefix + ".$N." + t.Field) {
@@ -124,7 +124,7 @@ func (p *Plugin) missingPairs(cfg *config.Config) (out []pair, err error) {
 			continue
 		}
 		if c.name == "" || c.password == "" {
-			return nil, fmt.Errorf("%s has a %s and a password only together", c.key, t.Field)
+			return nil, fmt.Errorf("%s needs both a %s and a password", c.key, t.Field)
 		}
 		if _, there := view.Credential(t.Kind, c.name); !there {
 			out = append(out, c)
@@ -133,31 +133,31 @@ func (p *Plugin) missingPairs(cfg *config.Config) (out []pair, err error) {
 	return out, nil
 }
 
-// make writes credentials, and returns those that an error has left.
-func (p *Plugin) make(ctx context.Context, pairs []pair) ([]pair, error) {
+// create writes credentials to the store. After an error, it returns those that were not written.
+func (p *Plugin) create(ctx context.Context, pairs []pair) ([]pair, error) {
 	for i, one := range pairs {
 		c, err := raftstore.NewCredential(p.Table.Kind, one.name, one.hash, one.password)
 		if err == nil {
 			err = p.store.PutCredential(ctx, c, raftstore.IfAbsent)
 		}
 		if err != nil && !errors.Is(err, raftstore.ErrExists) {
-			return pairs[i:], fmt.Errorf("credential of %s: %w", one.key, err)
+			return pairs[i:], fmt.Errorf("create the credential %s: %w", one.key, err)
 		}
 	}
 	return nil, nil
 }
 
-// leaderPollInterval is the time between two looks whether there is a leader.
+// leaderPollInterval is the time between two checks for a leader.
 const leaderPollInterval = 500 * time.Millisecond
 
-// createWhenLeader writes credentials when the cluster has a leader.
+// createWhenLeader writes credentials as soon as the cluster has a leader.
 func (p *Plugin) createWhenLeader(ctx context.Context, pairs []pair) {
 	for len(pairs) > 0 {
 		var err error
 		if p.store.Sync(ctx) {
-			if pairs, err = p.make(ctx, pairs); err != nil && ctx.Err() == nil && !errors.Is(err, raftstore.ErrNoLeader) {
-				p.log.Error("configured credential not made", "err", err)
-				pairs = pairs[1:] // this one will not be: it was refused
+			if pairs, err = p.create(ctx, pairs); err != nil && ctx.Err() == nil && !errors.Is(err, raftstore.ErrNoLeader) {
+				p.log.Error("cannot create a configured credential", "err", err)
+				pairs = pairs[1:] // the store rejected this one, so a retry would fail too
 				continue
 			}
 		}

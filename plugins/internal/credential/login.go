@@ -11,20 +11,20 @@ import (
 
 var refused = engine.Decision{Result: engine.Deny, Code: packet.BadUserNameOrPassword}
 
-// Authenticate implements engine.Authenticator: without a name or a password the
-// client is refused, a name that is not in the table is left to others.
+// Authenticate implements engine.Authenticator. It rejects a client without a name or password, and passes a client
+// whose name is not in the table to the next plugin.
 func (p *Plugin) Authenticate(_ context.Context, r *engine.ConnectRequest) engine.Decision {
 	d, _ := p.decide(r, true)
 	return d
 }
 
-// Screen implements engine.Screener: only a client with a costly hash has to wait.
+// Screen implements engine.Screener. Only a credential with an expensive hash needs the worker pool.
 func (p *Plugin) Screen(r *engine.ConnectRequest) (engine.Decision, bool) { return p.decide(r, false) }
 
 // Blocking implements engine.Blocking.
 func (p *Plugin) Blocking() bool { return true }
 
-// AuthLimits implements engine.Limited: a hash takes a processor, and some take much memory.
+// AuthLimits implements engine.Limited. Each hash occupies a CPU, and some need a lot of memory.
 func (p *Plugin) AuthLimits() engine.AuthLimits {
 	return engine.AuthLimits{Concurrent: min(runtime.GOMAXPROCS(0), 8)}
 }
@@ -62,16 +62,16 @@ func (p *Plugin) byPassword(r *engine.ConnectRequest, mayBlock bool) (d engine.D
 	return engine.Decision{Result: engine.Allow, IDOnly: p.Table.IDOnly, ExactUsername: true, ExactClientID: true}, true
 }
 
-// rehashJob is an imported credential with the password that has just opened it.
+// rehashJob is an imported credential and its password, which a login has just verified.
 type rehashJob struct {
 	old      raftstore.Credential
 	password string
 }
 
-// maxRehashQueue wait at a time. A further one, like one that fails, is made at a later login.
+// maxRehashQueue is the capacity of the rehash queue. A job that is dropped or fails is repeated at a later login.
 const maxRehashQueue = 16 << 10
 
-// rehashLoop makes imported credentials anew, one at a time, until ctx ends.
+// rehashLoop converts imported credentials to the native hash format, one at a time, until ctx ends.
 func (p *Plugin) rehashLoop(ctx context.Context) {
 	for {
 		select {
@@ -82,7 +82,7 @@ func (p *Plugin) rehashLoop(ctx context.Context) {
 				continue
 			}
 			if err := p.store.RenewCredential(ctx, r.old, r.password); err != nil {
-				p.log.Debug("imported credential not made anew", "err", err)
+				p.log.Debug("cannot rehash an imported credential", "err", err)
 			}
 		}
 	}

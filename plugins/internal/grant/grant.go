@@ -1,4 +1,4 @@
-// Package grant reads what a token or a web service grants to a client, in the JSON that EMQX has for it.
+// Package grant parses the rights that a token or an HTTP service grants to a client, in the JSON formats of EMQX.
 package grant
 
 import (
@@ -13,7 +13,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/acl"
 )
 
-// Moment gives a time in seconds since 1970, or one that is as far away as matters.
+// Moment converts Unix seconds to a time. Extreme values are clamped, so that they cannot overflow.
 func Moment(seconds float64) time.Time {
 	const far = 1 << 40
 	seconds = min(max(seconds, -far), far)
@@ -21,7 +21,7 @@ func Moment(seconds float64) time.Time {
 	return time.Unix(whole, int64((seconds-float64(whole))*1e9))
 }
 
-// Text gives one value of JSON as a configuration has it.
+// Text formats a JSON string, boolean or number as it would be written in the configuration.
 func Text(v any) (string, bool) {
 	switch v := v.(type) {
 	case string:
@@ -34,7 +34,7 @@ func Text(v any) (string, bool) {
 	return "", false
 }
 
-// Attributes reads {"site": "north"}.
+// Attributes parses client attributes such as {"site": "north"}.
 func Attributes(v any) *engine.Attributes {
 	members, _ := v.(map[string]any)
 	m := map[string]string{}
@@ -46,10 +46,11 @@ func Attributes(v any) *engine.Attributes {
 	return engine.NewAttributes(m)
 }
 
-// Rules reads access rules, in either form that EMQX has; nil where there are none:
+// Rules parses access rules in either format of EMQX. It returns nil if there are none. With the first format, all
+// other topics are denied. With the second, they are passed to the next source of rules.
 //
-//	{"pub": ["a/%c"], "sub": ["b/#"], "all": []}                         and nothing else is allowed
-//	[{"permission": "allow", "action": "publish", "topic": "a/${clientid}"}]   all else is for others to decide
+//	{"pub": ["a/%c"], "sub": ["b/#"], "all": []}
+//	[{"permission": "allow", "action": "publish", "topic": "a/${clientid}"}]
 func Rules(v any) (engine.Authorizer, error) {
 	out := &acl.Rules{}
 	switch c := v.(type) {
@@ -82,8 +83,7 @@ func Rules(v any) (engine.Authorizer, error) {
 	return nil, errors.New("the rules are neither a list nor an object")
 }
 
-// addRule adds a rule of the second form. One that says more than is understood here would allow
-// or deny too much.
+// addRule adds a rule of the second format. An unsupported field is an error, because ignoring it would widen the rule.
 func addRule(out *acl.Rules, one any) error {
 	m, _ := one.(map[string]any)
 	u := acl.Rule{Deny: m["permission"] == "deny", Publish: m["action"] != "subscribe", Subscribe: m["action"] != "publish"}
@@ -103,7 +103,7 @@ func addRule(out *acl.Rules, one any) error {
 
 func add(out *acl.Rules, u acl.Rule, topic any) error {
 	text, _ := topic.(string)
-	if u.Topic, u.Equal = strings.CutPrefix(text, "eq "); u.Topic == "" { // which would mean every topic
+	if u.Topic, u.Equal = strings.CutPrefix(text, "eq "); u.Topic == "" { // an empty topic would match every topic
 		return errors.New("a rule has no topic")
 	}
 	return out.Add(u)

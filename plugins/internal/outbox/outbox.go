@@ -1,5 +1,5 @@
-// Package outbox is what web hooks and bridges share: an outbox of the engine with the client that empties it, its
-// figures, the alarm about what it loses, and records that all nodes see.
+// Package outbox holds what web hooks and bridges share: a persistent queue of the engine with its metrics and its
+// alarm about dropped messages, the client that consumes the queue, and cluster-wide records of operators' actions.
 package outbox
 
 import (
@@ -20,36 +20,36 @@ import (
 )
 
 const (
-	rateWindow = 5 * time.Second // over which rates are taken
-	alarmHold  = time.Minute     // that the alarm stays after the last loss
+	rateWindow = 5 * time.Second // the period over which rates are averaged
+	alarmHold  = time.Minute     // how long the alarm stays raised after the last drop
 )
 
-// The default bounds of a queue.
+// The default limits of a queue.
 const (
 	defaultLen = 1_000_000
 	defaultMB  = 256
 )
 
-// Keys are the bounds of a queue, below prefix: "web.hook.queue".
+// Keys returns the keys that limit a queue. prefix begins their names, such as "web.hook.queue".
 func Keys(plugin, prefix string) []config.Key {
 	return []config.Key{
 		{
 			Name: prefix + ".max_len", Type: config.Integer, Default: fmt.Sprint(defaultLen), Min: 1, Plugin: plugin,
-			Doc: "The most entries that wait on one node. They are on disk, and in memory too. At the bound the oldest is dropped, counted, and told in an alarm and the log.",
+			Doc: "Maximum number of queued entries on one node. The queue is held both on disk and in memory. At the limit, the oldest entry is dropped, which is counted, logged and raises an alert.",
 		},
 		{
 			Name: prefix + ".max_total_size", Type: config.Bytesize, Default: fmt.Sprint(defaultMB, "MB"), Min: 1024, Plugin: plugin,
-			Doc: "The most bytes that wait on one node; as max_len otherwise.",
+			Doc: "Maximum size of the queue on one node. At the limit, the oldest entries are dropped, as for max_len.",
 		},
 	}
 }
 
-// MaxBytes is the bound of bytes of those keys.
+// MaxBytes returns the value of the key max_total_size under prefix.
 func MaxBytes(cfg *config.Config, prefix string) int {
 	return int(min(cfg.Bytes(prefix+".max_total_size"), math.MaxInt))
 }
 
-// Queue is an outbox with its figures. Its methods may be called from any goroutine.
+// Queue is an outbox with its metrics. It is safe for concurrent use.
 type Queue struct {
 	*engine.Outbox
 	Sent, Received, Late atomic.Int64
@@ -58,19 +58,19 @@ type Queue struct {
 	seldom *backend.Seldom
 
 	mu             sync.Mutex // guards all below
-	evicted        int64      // OutboxInfo.Dropped at the last look
+	evicted        int64      // OutboxInfo.Dropped at the last call of Look
 	dropped        int64
-	why            error // of the last drop, until Look has told it
+	why            error // the cause of the latest drop, until Look has reported it
 	droppedAt      time.Time
 	err            error
 	errAt          time.Time
 	ratesAt        time.Time
-	sent, received int64 // at that time
+	sent, received int64 // the counters at ratesAt
 	out, in        float64
 }
 
-// Open gives the queue of that name, with what it had when the node stopped. Until Limit is called it may grow by the
-// default bounds.
+// Open returns the named queue, including the messages that it held when the node stopped. Until Limit is called, the
+// queue may grow by the default limits.
 func Open(env plugins.Env, name string) *Queue {
 	o := env.Engine.Outbox(name)
 	had := o.Info()
@@ -81,19 +81,19 @@ func Open(env plugins.Env, name string) *Queue {
 	}
 }
 
-// Close takes the alarm back. What waits stays.
+// Close clears the alarm. Queued messages remain.
 func (q *Queue) Close() { q.alarms.Clear(q.alarm()) }
 
 func (q *Queue) alarm() string { return "outbox_drops." + q.Name() }
 
-// Failed notes the last error.
+// Failed records the latest error.
 func (q *Queue) Failed(err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.err, q.errAt = err, time.Now()
 }
 
-// Drop counts messages that are given up. why has no secrets. Hooks may call it.
+// Drop counts n discarded messages. why must not contain secrets. Drop may be called from a hook.
 func (q *Queue) Drop(n int, why error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -101,9 +101,9 @@ func (q *Queue) Drop(n int, why error) {
 	q.why, q.err, q.errAt = why, why, time.Now()
 }
 
-var errFull = errors.New("the queue is full, and the oldest are dropped (queue.max_len, queue.max_total_size)")
+var errFull = errors.New("the queue is full, so the oldest messages are dropped: restore the connection, or raise queue.max_len and queue.max_total_size")
 
-// Look renews rates, alarm and log. One goroutine calls it, at least once a second.
+// Look updates the rates and the alarm, and logs drops. A single goroutine must call it at least once per second.
 func (q *Queue) Look(now time.Time) {
 	evicted := q.Info().Dropped
 	q.mu.Lock()
@@ -124,15 +124,15 @@ func (q *Queue) Look(now time.Time) {
 	q.mu.Unlock()
 	if why != nil {
 		q.alarms.Raise(engine.Alarm{
-			ID: q.alarm(), Severity: "error", Title: q.Name() + " loses messages", Summary: why.Error(), Logged: true,
+			ID: q.alarm(), Severity: "error", Title: q.Name() + " is dropping messages", Summary: why.Error(), Logged: true,
 		})
-		q.seldom.Error("messages for or from another system are lost", why, "lost", dropped)
+		q.seldom.Error("connector dropped messages", why, "lost", dropped)
 	} else if over {
 		q.alarms.Clear(q.alarm())
 	}
 }
 
-// Describe gives the figures, with the secrets of cfg taken out of the last error.
+// Describe returns the queue's metrics. The secrets of cfg are removed from the latest error.
 func (q *Queue) Describe(cfg *config.Config) plugins.Connector {
 	i := q.Info()
 	q.mu.Lock()
@@ -148,20 +148,20 @@ func (q *Queue) Describe(cfg *config.Config) plugins.Connector {
 	return c
 }
 
-// Client takes messages out of a queue. What it has not acknowledged when it is closed comes again to the next one.
+// Client consumes a queue. Messages that are unacknowledged when it closes are delivered again to the next client.
 type Client struct {
 	*inproc.Client
-	// More yields when Next may have something, or the connection has ended.
+	// More signals that Next may have a packet, or that the connection has ended.
 	More <-chan struct{}
 }
 
-// Attach connects the one client of the queue, which gets so many messages before it acknowledges one.
+// Attach connects the queue's only client. window is the maximum number of unacknowledged messages.
 func (q *Queue) Attach(ctx context.Context, window int) (*Client, error) {
 	more := make(chan struct{}, 1)
 	c, err := inproc.Dial(q.Listener(), engine.ConnInfo{}, func() {
 		select {
 		case more <- struct{}{}:
-		default: // it is told already
+		default: // a signal is already pending
 		}
 	})
 	if err != nil {
@@ -185,7 +185,7 @@ func (q *Queue) Attach(ctx context.Context, window int) (*Client, error) {
 	return nil, fmt.Errorf("open the queue: %w", err)
 }
 
-// Go runs f until stop is called, which waits for its end.
+// Go runs f on a new goroutine. stop cancels its context and waits for it to return.
 func Go(f func(context.Context)) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
@@ -196,7 +196,7 @@ func Go(f func(context.Context)) (stop func()) {
 	}
 }
 
-// Pause waits for d, and reports false if ctx has ended before.
+// Pause waits for d. It returns false if ctx ends first.
 func Pause(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-ctx.Done():

@@ -9,23 +9,23 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// scope holds the records among the replicated configuration. It is no node's, so a release that knows no connectors
-// keeps them and reads none.
+// scope is the scope of the records in the replicated configuration. It is not the name of a node, so a release without
+// connectors preserves the records and ignores them.
 const scope = "connectors"
 
-// Records are what all nodes know about connectors, as JSON by key.
+// Records holds the cluster-wide state of connectors, as JSON by key.
 type Records map[string]string
 
-// Read gives the records as this node has them.
+// Read returns this node's copy of the records.
 func Read(s *raftstore.Store) Records { return s.View().Config(scope) }
 
-// Get fills v with a record, and reports whether there is one that it can hold.
+// Get decodes a record into v. It reports whether the record exists and could be decoded.
 func (r Records) Get(key string, v any) bool {
 	text, ok := r[key]
 	return ok && json.Unmarshal([]byte(text), v) == nil
 }
 
-// Write keeps a record; one without members is deleted. Of two writers the last holds.
+// Write stores a record, or deletes it if v encodes as an empty object. The last write wins.
 func Write(ctx context.Context, s *raftstore.Store, key string, v any) error {
 	text, err := json.Marshal(v)
 	switch {
@@ -36,7 +36,7 @@ func Write(ctx context.Context, s *raftstore.Store, key string, v any) error {
 		err = s.SetConfig(ctx, scope, key, string(text))
 	}
 	if err != nil && !errors.Is(err, raftstore.ErrNotFound) {
-		return fmt.Errorf("tell the cluster: %w", err)
+		return fmt.Errorf("store the change in the cluster: %w", err)
 	}
 	return nil
 }

@@ -9,10 +9,10 @@ import (
 	"strings"
 )
 
-// crypt is the form of crypt(3) for SHA-256 ($5$) and SHA-512 ($6$).
+// crypt is a format of crypt(3), such as SHA-256 ($5$) or SHA-512 ($6$).
 type crypt struct {
 	digest string
-	order  []int // of the bytes of the digest in the text, the last of each three first
+	order  []int // the order in which the digest's bytes are encoded, least significant first within each group of three
 }
 
 var crypts = map[string]crypt{
@@ -25,17 +25,17 @@ var crypts = map[string]crypt{
 
 const (
 	cryptLetters = "./0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
-	// maxCrypt bounds the password, bytes: the work grows with the square of its length.
+	// maxCrypt is the maximum password length in bytes. The cost grows with the square of the length.
 	maxCrypt = 512
 )
 
-// check compares with a text behind $5$ or $6$: [rounds=N$]SALT$HASH.
+// check checks a password against what follows $5$ or $6$: [rounds=N$]SALT$HASH.
 func (k crypt) check(text string, given []byte) (bool, error) {
 	rounds := 5000
 	if number, rest, ok := strings.Cut(strings.TrimPrefix(text, "rounds="), "$"); ok && strings.HasPrefix(text, "rounds=") {
 		n, err := strconv.Atoi(number)
 		if err != nil || !within(n, 1, maxRounds) {
-			return false, fmt.Errorf("the stored password has a number of rounds that is not taken: %.20s", number)
+			return false, fmt.Errorf("the stored password has an unsupported number of rounds: %.20s", number)
 		}
 		rounds, text = max(n, 1000), rest
 	}
@@ -79,7 +79,7 @@ func checkMD5Crypt(text string, given []byte) (bool, error) {
 
 func (k crypt) hash(parts ...[]byte) []byte { return sumOf(digests[k.digest](), parts) }
 
-// sum is the digest as the description of SHA-crypt has it.
+// sum computes the digest as the SHA-crypt specification defines it.
 func (k crypt) sum(given, salt []byte, rounds int) []byte {
 	of := k.hash
 	b := of(given, salt, given)

@@ -27,9 +27,9 @@ import (
 
 // Errors of Form.Check.
 var (
-	// ErrNoSalt says that the form wants a salt and the database gave none.
+	// ErrNoSalt means that the form needs a salt and the database returned none.
 	ErrNoSalt = errors.New("password_hash needs a salt, but the record has none")
-	// ErrSalt says that the database gave a salt that the form does not use.
+	// ErrSalt means that the database returned a salt that the form does not use.
 	ErrSalt = errors.New("the record has a salt, but password_hash uses none")
 )
 
@@ -43,8 +43,8 @@ type Form struct {
 	name   string // "plain", "digest", "bcrypt", "pbkdf2"
 	digest func() hash.Hash
 	salt   saltPlace
-	rounds int // of PBKDF2
-	length int // of its key, bytes
+	rounds int // PBKDF2 iterations
+	length int // PBKDF2 key length in bytes
 }
 
 type saltPlace uint8
@@ -58,8 +58,8 @@ const (
 // maxRounds bounds the iterations of PBKDF2.
 const maxRounds = 10_000_000
 
-// ParseForm reads a value of password_hash: plain, md5, sha, sha256 or sha512, with salt on
-// one side of it where there is one, bcrypt, or pbkdf2,DIGEST,ITERATIONS,BYTES.
+// ParseForm parses a value of password_hash. It is plain, bcrypt, pbkdf2,DIGEST,ITERATIONS,BYTES, or one of the digests
+// md5, sha, sha256 and sha512. A digest may be preceded or followed by "salt".
 func ParseForm(text string) (Form, error) {
 	words := strings.FieldsFunc(strings.ToLower(text), func(r rune) bool { return r == ',' || r == ' ' || r == '\t' })
 	f := Form{}
@@ -69,7 +69,7 @@ func ParseForm(text string) (Form, error) {
 		f.rounds, err1 = strconv.Atoi(words[2])
 		f.length, err2 = strconv.Atoi(words[3])
 		if f.digest == nil || err1 != nil || err2 != nil || f.rounds < 1 || f.rounds > maxRounds || f.length < 1 || f.length > 1024 {
-			return f, fmt.Errorf("%q is not pbkdf2,DIGEST,ITERATIONS,BYTES with a digest of md4, md5, ripemd160, sha, sha224, sha256, sha384, sha512", text)
+			return f, fmt.Errorf("%q must be pbkdf2,DIGEST,ITERATIONS,BYTES, where DIGEST is md4, md5, ripemd160, sha, sha224, sha256, sha384 or sha512", text)
 		}
 		return f, nil
 	}
@@ -93,10 +93,10 @@ func ParseForm(text string) (Form, error) {
 			return f, nil
 		}
 	}
-	return f, fmt.Errorf("%q is no form of a password: plain, md5, sha, sha256, sha512, each but the first also as salt,md5 or md5,salt, bcrypt, pbkdf2,sha256,1000,20", text)
+	return f, fmt.Errorf(`%q is not a password format: use plain, md5, sha, sha256, sha512 or bcrypt, a salted digest such as "salt,md5" or "md5,salt", or PBKDF2 as in "pbkdf2,sha256,1000,20"`, text)
 }
 
-// Salted reports whether the database has to give a salt.
+// Salted reports whether the database must return a salt.
 func (f Form) Salted() bool { return f.salt != saltNone && f.name != "bcrypt" }
 
 // Check reports whether given is the password whose hash is stored. salt is nil if the database has none. A
@@ -156,7 +156,7 @@ func isLocked(stored string) bool { return stored == "" || stored == "*" || stor
 
 func same(a, b string) bool { return subtle.ConstantTimeCompare([]byte(a), []byte(b)) == 1 }
 
-// hashSlots bounds how many dear comparisons run at a time: they take the processor from everybody else.
+// hashSlots limits the number of concurrent expensive hashes, so that they cannot occupy every CPU.
 var hashSlots = make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))
 
 func acquireSlot(ctx context.Context) (done func(), err error) {

@@ -13,7 +13,8 @@ import (
 	"golang.org/x/crypto/scrypt"
 )
 
-// maxMemory bounds what one comparison may take, bytes: a row with a wrong figure must not end the broker.
+// maxMemory is the memory limit of one hash in bytes. A stored hash with a wrong parameter must not exhaust the
+// broker's memory.
 const maxMemory = 256 << 20
 
 // wrappers are what Spring Security and Django put in front of a hash that describes itself anyway.

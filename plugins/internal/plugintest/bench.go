@@ -9,7 +9,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
-// Logins measures how many clients log in a second, 64 for each processor at a time. Each leaves at once.
+// Logins benchmarks logins per second, with 64 concurrent clients per CPU. Each client disconnects immediately.
 func Logins(b *testing.B, k *Broker, name, password string) {
 	b.Helper()
 	login := func() {
@@ -19,7 +19,7 @@ func Logins(b *testing.B, k *Broker, name, password string) {
 			c.Close()
 		}
 	}
-	var first sync.WaitGroup // they open the connections of the plugin
+	var first sync.WaitGroup // warms up the plugin's connection pool
 	for range 200 {
 		first.Go(login)
 	}
@@ -35,7 +35,7 @@ func Logins(b *testing.B, k *Broker, name, password string) {
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "logins/s")
 }
 
-// Nothing is a plugin that does nothing: with it a broker is one without plugins.
+// Nothing describes a plugin that does nothing, as a baseline for benchmarks.
 func Nothing() plugins.Descriptor {
 	return plugins.Descriptor{Name: "plugin_template", New: func() plugins.Plugin { return nothing{} }}
 }

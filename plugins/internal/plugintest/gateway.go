@@ -18,25 +18,27 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
-// Gateway is a broker with one gateway on a network in memory. It is made for a bubble of testing/synctest, where
-// time.Sleep lets the time of engine and gateway pass at once. Of Broker it has Engine, Login and Connect.
+// Gateway is a broker with one gateway plugin on an in-memory network. It is meant for a testing/synctest bubble, where
+// time.Sleep advances the clock of both the engine and the gateway. Of the embedded Broker, only Engine, Login and
+// Connect work.
 type Gateway struct {
 	*Broker
 	Plugin plugins.Plugin
-	// Stop unloads the plugin; the end of the test does so too.
+	// Stop unloads the plugin. It is also called when the test ends.
 	Stop func()
 
 	serves sync.WaitGroup
 
 	mu      sync.Mutex
-	ports   map[string]*port             // under mu: by protocol
-	peers   map[netip.AddrPort]*Peer     // under mu
-	clients map[*plugins.Client]struct{} // under mu
-	drops   map[string]int               // under mu: by reason
-	conns   []*plugins.Conn              // under mu
+	ports   map[string]*port // by protocol; guarded by mu, as are the fields below
+	peers   map[netip.AddrPort]*Peer
+	clients map[*plugins.Client]struct{}
+	drops   map[string]int // by reason
+	conns   []*plugins.Conn
 }
 
-// StartGateway starts a gateway with settings (key=value), and ends it with the test. The engine keeps retained messages.
+// StartGateway starts a gateway with settings (key=value) and stops it when the test ends. Retained messages are
+// enabled.
 func StartGateway(t testing.TB, d plugins.Descriptor, settings ...string) *Gateway {
 	t.Helper()
 	g := &Gateway{
@@ -47,7 +49,7 @@ func StartGateway(t testing.TB, d plugins.Descriptor, settings ...string) *Gatew
 	must(t, g.Engine.EnableRetainer(engine.RetainerOptions{}))
 	ctx, cancel := context.WithCancel(context.Background())
 	var run sync.WaitGroup
-	run.Go(func() { _ = g.Engine.Run(ctx) }) // it has no errors
+	run.Go(func() { _ = g.Engine.Run(ctx) }) // it always returns nil
 	t.Cleanup(func() {
 		defer run.Wait()
 		defer cancel()
@@ -59,7 +61,7 @@ func StartGateway(t testing.TB, d plugins.Descriptor, settings ...string) *Gatew
 	return g
 }
 
-// Dial connects to the address of a protocol (config.Socket.Protocol). The connection is a net.Pipe: it has no buffer.
+// Dial connects to the listener of a protocol (config.Socket.Protocol). The connection is an unbuffered net.Pipe.
 func (g *Gateway) Dial(protocol string) net.Conn {
 	g.t.Helper()
 	p := g.port(protocol)
@@ -86,7 +88,7 @@ func (g *Gateway) port(protocol string) *port {
 	return g.ports[protocol]
 }
 
-// Dropped counts the datagrams that the gateway has not taken for a reason.
+// Dropped returns how many datagrams the gateway has discarded for a reason.
 func (g *Gateway) Dropped(reason string) int {
 	synctest.Wait()
 	g.mu.Lock()
@@ -94,16 +96,16 @@ func (g *Gateway) Dropped(reason string) int {
 	return g.drops[reason]
 }
 
-// Peer is somebody who sends datagrams to a gateway.
+// Peer is a remote address that exchanges datagrams with a gateway.
 type Peer struct {
 	Addr netip.AddrPort
 	to   *port
 
 	mu    sync.Mutex
-	inbox [][]byte // under mu
+	inbox [][]byte // guarded by mu
 }
 
-// Peer makes one at an address, for the port of a protocol.
+// Peer returns a peer at address that talks to the listener of a protocol.
 func (g *Gateway) Peer(protocol, address string) *Peer {
 	g.t.Helper()
 	p := &Peer{Addr: netip.MustParseAddrPort(address), to: g.port(protocol)}
@@ -121,7 +123,7 @@ func (p *Peer) Send(b []byte) {
 	}
 }
 
-// Next lets everybody in the bubble come to rest, and takes the next datagram; nil if there is none. No time passes.
+// Next waits until all goroutines in the bubble are blocked, and returns the next datagram or nil. No time passes.
 func (p *Peer) Next() []byte {
 	synctest.Wait()
 	p.mu.Lock()
@@ -134,7 +136,7 @@ func (p *Peer) Next() []byte {
 	return b
 }
 
-// network is a Gateway as its plugin sees it.
+// network implements plugins.Sockets for a Gateway.
 type network Gateway
 
 func (n *network) open(cfg *config.Config, s config.Socket, serve func(*plugins.Conn)) (*port, error) {
@@ -184,10 +186,10 @@ type datagram struct {
 	body []byte
 }
 
-// port is an address of either kind. It has no deadlines.
+// port is an in-memory stream or datagram listener. It does not support deadlines.
 type port struct {
 	of             *network
-	engineListener *engine.Listener // nil: it is off
+	engineListener *engine.Listener // nil if the listener is off
 	serve          func(*plugins.Conn)
 	in             chan datagram
 	closed         chan struct{}

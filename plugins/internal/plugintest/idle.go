@@ -9,8 +9,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
-// Idle starts a plugin whose configuration names a server, by its key, and nothing that it could be asked. The list of
-// plugins has to say that missing is.
+// Idle starts a plugin with only its server key set, so that it has no query to run. It then checks that the plugin
+// reports the key named by missing.
 func Idle(t *testing.T, d plugins.Descriptor, server, missing string, more ...string) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -22,7 +22,7 @@ func Idle(t *testing.T, d plugins.Descriptor, server, missing string, more ...st
 	b.Misses(missing)
 }
 
-// Misses waits until the list of plugins says that something is missing.
+// Misses waits until the plugin reports what as missing.
 func (b *Broker) Misses(what string) {
 	b.t.Helper()
 	testkit.Retry(b.t, func() error {

@@ -15,14 +15,14 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
-// Samples is what a section of the manual tells its readers to type.
+// Samples holds the code blocks of a section of the manual.
 type Samples struct {
-	Typed    []string // each block of code as it stands, but for settings and sessions
+	Typed    []string // the verbatim code blocks, except settings and shell sessions
 	Settings []string // "key=value", as Start takes them
 	session  []command
 }
 
-// command is a line of a shell after "$ ", and the lines below it. "..." in these stands for anything.
+// command is a shell command, marked by "$ ", and its expected output. In the output, "..." matches any text.
 type command struct{ typed, prints string }
 
 var setting = regexp.MustCompile(`^([a-z_]+\.[a-zA-Z0-9_.]+) = (.*)\n$`)
@@ -44,7 +44,7 @@ func ManualPage(t testing.TB, name, heading string) *Samples {
 		section, _, _ = strings.Cut(section, "\n## ")
 	}
 	s := &Samples{}
-	within, below := false, false // within a block that is typed, below a command
+	within, below := false, false // whether the line continues a code block, or the output of a command
 	for line := range strings.Lines(section) {
 		text, isCode := strings.CutPrefix(line, "    ")
 		typed, isCommand := strings.CutPrefix(text, "$ ")
@@ -70,12 +70,12 @@ func ManualPage(t testing.TB, name, heading string) *Samples {
 	return s
 }
 
-// Try types the commands of the section into a shell, after what first has, and wants the output that the page shows. The
-// mosquitto clients of that shell connect to b, which has the access rules of a fresh node meanwhile.
+// Try runs the script first and then the section's commands in a shell, and compares their output with the page. The
+// mosquitto clients in that shell connect to b, which has the default access rules during the run.
 func (s *Samples) Try(t testing.TB, b *Broker, first string) {
 	t.Helper()
 	if testkit.Program(t, "mosquitto_pub"); len(s.session) == 0 {
-		t.Fatal("the section has no commands with what they print")
+		t.Fatal("the section has no commands with expected output")
 	}
 	_, port, err := net.SplitHostPort(b.Listen())
 	if err != nil {
@@ -88,7 +88,7 @@ func (s *Samples) Try(t testing.TB, b *Broker, first string) {
 			t.Fatal(err)
 		}
 	}
-	const end = "\x01\n" // of the output of a command
+	const end = "\x01\n" // ends the output of a command
 	script := first + "\nprintf '\\001\\n'\n"
 	for _, c := range s.session {
 		script += c.typed + "printf '\\001\\n'\n"
@@ -106,7 +106,7 @@ func (s *Samples) Try(t testing.TB, b *Broker, first string) {
 	}
 }
 
-// Shell runs what somebody types into a shell, and gives what it prints.
+// Shell runs a bash script and returns its output.
 func Shell(t testing.TB, script string, env ...string) string {
 	t.Helper()
 	c := exec.CommandContext(t.Context(), testkit.Program(t, "bash"), "-c", script)
@@ -118,7 +118,7 @@ func Shell(t testing.TB, script string, env ...string) string {
 	return string(out)
 }
 
-// Listen opens a port for clients that are programs of others, and gives its address.
+// Listen opens a TCP listener for external clients and returns its address.
 func (b *Broker) Listen() string {
 	b.t.Helper()
 	driver, err := transport.New(b.Engine, transport.Options{})

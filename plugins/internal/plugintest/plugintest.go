@@ -1,10 +1,10 @@
-// Package plugintest starts a broker with one plugin in a test: an engine on a clock that
-// stands still, a store of metadata, and clients that are structs instead of sockets.
+// Package plugintest starts a broker with one plugin for a test. The broker has an engine on a simulated clock, a
+// metadata store, and in-process clients.
 //
 //	b := plugintest.Start(t, Descriptor(), "auth.user.1.username=ann", "auth.user.1.password=secret")
-//	c := b.Connect(&packet.Connect{ClientID: "c", Username: "ann", HasUsername: true, ...})
+//	c := b.Connect(plugintest.User("c", "ann", "secret"))
 //	c.Subscribe("a/#")
-//	c.Publish("a/b", "hello")
+//	c.Publish("a/b", "hello", false)
 //	c.Want("a/b", "hello")
 package plugintest
 
@@ -26,14 +26,14 @@ import (
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
-// waitTimeout is how long a client waits for a packet: for a login that asks somebody else.
-// Nothing waits that long in a test that passes.
+// waitTimeout is how long a client waits for a packet, such as the result of a login that needs an external server.
+// Only a failing test waits that long.
 const waitTimeout = 30 * time.Second
 
 // Node is the name of the node.
 const Node = "emqx@127.0.0.1"
 
-// Broker is a broker with one plugin, which is active.
+// Broker is a broker with one active plugin.
 type Broker struct {
 	Engine  *engine.Engine
 	Store   *raftstore.Store
@@ -45,9 +45,8 @@ type Broker struct {
 	listener *engine.Listener
 }
 
-// Start starts a plugin with settings (key=value) of its own and of the core table, and
-// ends it with the test. Of the core table mqtt.allow_anonymous and mqtt.acl_nomatch have
-// an effect.
+// Start starts a plugin with settings (key=value) and stops it when the test ends. Settings may name the plugin's keys
+// and core keys. Of the core keys, only mqtt.allow_anonymous and mqtt.acl_nomatch affect the engine.
 func Start(t testing.TB, d plugins.Descriptor, settings ...string) *Broker {
 	t.Helper()
 	b := &Broker{t: t, name: d.Name, clock: engine.NewClock(time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC))}
@@ -79,7 +78,7 @@ func Start(t testing.TB, d plugins.Descriptor, settings ...string) *Broker {
 	return b
 }
 
-// startEngine reads the settings, and makes the engine with a listener for the clients of the test.
+// startEngine loads the settings and creates the engine with a listener for the test's clients.
 func (b *Broker) startEngine(d plugins.Descriptor, settings []string, now func() time.Time) (*config.Config, *slog.Logger) {
 	t := b.t
 	t.Helper()
@@ -108,14 +107,13 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// Pass lets time go by on the clock of the engine. A day takes about a millisecond.
+// Pass advances the engine's clock. A simulated day takes about a millisecond.
 func (b *Broker) Pass(d time.Duration) { b.clock.Pass(b.Engine, d) }
 
-// Now is what the clock of the engine shows.
+// Now returns the time on the engine's clock.
 func (b *Broker) Now() time.Time { return b.clock.Now() }
 
-// Configure gives the plugin a whole new configuration, as the APIs do: a key that is left
-// out has its default.
+// Configure replaces the plugin's whole configuration, as the APIs do. An omitted key has its default.
 func (b *Broker) Configure(set map[string]string) {
 	b.t.Helper()
 	if err := b.Plugins.SetConfig(b.t.Context(), b.name, set); err != nil {
@@ -123,8 +121,7 @@ func (b *Broker) Configure(set map[string]string) {
 	}
 }
 
-// Login sends a CONNECT and returns the code of the answer. A client that is let in is to
-// be used for what comes next, and is nil otherwise.
+// Login sends a CONNECT and returns the code of the CONNACK. The client is nil if the login was rejected.
 func (b *Broker) Login(p *packet.Connect) (*Client, packet.ReasonCode) {
 	b.t.Helper()
 	c := &Client{t: b.t, more: make(chan struct{}, 1)}
@@ -132,7 +129,7 @@ func (b *Broker) Login(p *packet.Connect) (*Client, packet.ReasonCode) {
 	c.Client, err = inproc.Dial(b.listener, engine.ConnInfo{Peer: netip.MustParseAddrPort("192.0.2.7:1883")}, func() {
 		select {
 		case c.more <- struct{}{}:
-		default: // it is told already
+		default: // a signal is already pending
 		}
 	})
 	if err != nil {
@@ -147,35 +144,35 @@ func (b *Broker) Login(p *packet.Connect) (*Client, packet.ReasonCode) {
 	return c, packet.Success
 }
 
-// Connect connects a client that has to be let in.
+// Connect connects a client, and fails the test if the login is rejected.
 func (b *Broker) Connect(p *packet.Connect) *Client {
 	b.t.Helper()
 	c, code := b.Login(p)
 	if c == nil {
-		b.t.Fatalf("client %q: got %v, want to be let in", p.ClientID, code)
+		b.t.Fatalf("client %q: got %v, want success", p.ClientID, code)
 	}
 	return c
 }
 
-// User is a CONNECT of MQTT 5.0 with a name and a password.
+// User returns an MQTT 5.0 CONNECT with a username and a password.
 func User(clientID, name, password string) *packet.Connect {
 	return &packet.Connect{
 		ClientID: clientID, CleanStart: true, Username: name, HasUsername: true, Password: []byte(password), HasPassword: true,
 	}
 }
 
-// Anonymous is a CONNECT of MQTT 5.0 without a name.
+// Anonymous returns an MQTT 5.0 CONNECT without a username.
 func Anonymous(clientID string) *packet.Connect {
 	return &packet.Connect{ClientID: clientID, CleanStart: true}
 }
 
-// Client is a client that is connected. What it does not expect ends the test.
+// Client is a connected client. An unexpected packet fails the test.
 type Client struct {
 	*inproc.Client
 	t        testing.TB
 	more     chan struct{}
 	id       uint16
-	messages []*packet.Publish // that came before the answer to something else
+	messages []*packet.Publish // received while waiting for another packet
 }
 
 func (c *Client) send(p packet.Packet) {
@@ -186,19 +183,19 @@ func (c *Client) send(p packet.Packet) {
 		if err == nil {
 			return
 		}
-		if !errors.Is(err, inproc.ErrBusy) { // its rights are asked for, or were a moment ago
+		if !errors.Is(err, inproc.ErrBusy) { // ErrBusy means that an authorization lookup is pending
 			c.t.Fatal(err)
 		}
 		select {
 		case <-c.more:
-		case <-time.After(time.Millisecond): // somebody else may have taken the word
+		case <-time.After(time.Millisecond): // another goroutine may have consumed the signal
 		case <-deadline:
 			c.t.Fatalf("%v for %v", err, waitTimeout)
 		}
 	}
 }
 
-// next takes the next packet, which must be of type T.
+// next returns the next packet, which must be of type T. It buffers messages that arrive first.
 func next[T packet.Packet](c *Client) T {
 	c.t.Helper()
 	deadline := time.After(waitTimeout)
@@ -225,7 +222,7 @@ func next[T packet.Packet](c *Client) T {
 	}
 }
 
-// Subscribe subscribes to a filter with QoS 0, and returns the code of the answer.
+// Subscribe subscribes to a filter with QoS 0 and returns the code of the SUBACK.
 func (c *Client) Subscribe(filter string) packet.ReasonCode {
 	c.t.Helper()
 	c.id++
@@ -233,7 +230,7 @@ func (c *Client) Subscribe(filter string) packet.ReasonCode {
 	return next[*packet.Suback](c).Codes[0]
 }
 
-// Publish publishes with QoS 1, and returns the code of the answer.
+// Publish publishes with QoS 1 and returns the code of the PUBACK.
 func (c *Client) Publish(topic, payload string, retain bool) packet.ReasonCode {
 	c.t.Helper()
 	c.id++
@@ -241,7 +238,7 @@ func (c *Client) Publish(topic, payload string, retain bool) packet.ReasonCode {
 	return next[*packet.Ack](c).Code
 }
 
-// Want takes the next message, which must be this one.
+// Want fails the test unless the next message has this topic and payload.
 func (c *Client) Want(topic, payload string) {
 	c.t.Helper()
 	if got := c.Message(); string(got.Topic) != topic || string(got.Payload) != payload {
@@ -249,7 +246,7 @@ func (c *Client) Want(topic, payload string) {
 	}
 }
 
-// Message takes the next message.
+// Message waits for the next message.
 func (c *Client) Message() *packet.Publish {
 	c.t.Helper()
 	if len(c.messages) == 0 {
@@ -260,7 +257,7 @@ func (c *Client) Message() *packet.Publish {
 	return m
 }
 
-// WantNothing fails if there is a message now.
+// WantNothing fails the test if a packet is pending.
 func (c *Client) WantNothing(why string) {
 	c.t.Helper()
 	if len(c.messages) > 0 {
@@ -271,10 +268,10 @@ func (c *Client) WantNothing(why string) {
 	}
 }
 
-// states is plugins.States in memory.
+// states is an in-memory plugins.States.
 type states struct {
 	mu     sync.Mutex
-	cfg    *config.Config // under mu, as all
+	cfg    *config.Config // guarded by mu, as are the fields below
 	active map[string]bool
 	loads  []string
 }

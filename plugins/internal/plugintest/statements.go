@@ -7,8 +7,9 @@ import (
 	"testing"
 )
 
-// Statements holds statements.tsv of the package against its tests. Below the heading each line has the clause of a
-// standard, what it demands, and the names of the tests that hold it, or "-" and why it is not kept.
+// Statements checks that the tests named in the package's statements.tsv exist. After the heading, each line has a
+// clause of a standard, its requirement, and either the names of the tests that cover it or "-" and the reason why it
+// is not implemented.
 func Statements(t *testing.T) {
 	t.Helper()
 	table, err := os.ReadFile("statements.tsv")
@@ -38,5 +39,5 @@ func Statements(t *testing.T) {
 			}
 		}
 	}
-	t.Logf("%d of %d statements are kept and tested", kept, len(rows))
+	t.Logf("%d of %d statements are implemented and tested", kept, len(rows))
 }

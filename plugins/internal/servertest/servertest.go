@@ -1,5 +1,5 @@
-// Package servertest starts the servers of others for tests, from Debian's packages, each with
-// data of its own that ends with the test.
+// Package servertest starts database servers from Debian's packages for tests. Each server has its own data directory,
+// which is removed when the test ends.
 package servertest
 
 import (
@@ -25,7 +25,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 )
 
-// unprivileged is the user nobody, which servers run as that refuse to be root; nil for who is not root.
+// unprivileged returns the attributes that run a process as the user nobody, because some servers refuse to run as
+// root. It returns nil if the test is not running as root.
 func unprivileged() *syscall.SysProcAttr {
 	if os.Getuid() != 0 {
 		return nil
@@ -33,7 +34,7 @@ func unprivileged() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534, NoSetGroups: true}}
 }
 
-// folder makes a folder that such a server can use. It is short, as names of sockets have to be.
+// folder creates a directory that the server can use. Its path is short, because socket paths are limited in length.
 func folder(t testing.TB) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("/tmp", "server")
@@ -51,15 +52,15 @@ func folder(t testing.TB) string {
 	return dir
 }
 
-// command is a program in such a folder, with its temporary files: a MariaDB that starts removes those of any other
-// that it finds.
+// command returns a command that runs in dir and keeps its temporary files there. A starting MariaDB deletes any
+// temporary files of other instances that it finds.
 func command(dir, name string, args ...string) *exec.Cmd {
 	c := exec.Command(name, args...)
 	c.Dir, c.SysProcAttr, c.Env = dir, unprivileged(), append(os.Environ(), "HOME="+dir, "TMPDIR="+dir)
 	return c
 }
 
-// run runs a program to its end.
+// run runs a program and waits for it to exit.
 func run(t testing.TB, dir, name string, args ...string) {
 	t.Helper()
 	if out, err := command(dir, name, args...).CombinedOutput(); err != nil {
@@ -76,7 +77,7 @@ type Server struct {
 	t testing.TB
 }
 
-// start runs the server, which is ready when it answers.
+// start starts the server and waits until it answers a ping.
 func (s *Server) start(c *exec.Cmd) {
 	s.t.Helper()
 	s.Process = plugintest.RunCommand(s.t, func() error {
@@ -86,7 +87,7 @@ func (s *Server) start(c *exec.Cmd) {
 	}, c)
 }
 
-// Exec runs statements.
+// Exec runs SQL statements.
 func (s *Server) Exec(statements ...string) {
 	s.t.Helper()
 	for _, text := range statements {
@@ -141,28 +142,28 @@ func MariaDB(t testing.TB, options ...string) *Server {
 		t.Fatal(err)
 	}
 	s.DB = sql.OpenDB(to)
-	s.DB.SetMaxOpenConns(1) // so that "use" holds
+	s.DB.SetMaxOpenConns(1) // so that the "use" statement applies to all later statements
 	t.Cleanup(func() { _ = s.DB.Close() })
 	s.start(command(dir, testkit.Program(t, "mariadbd"), args...))
 	s.Exec("create database mqtt character set utf8mb4", "create user mqtt@'%' identified by 'public'", "grant all on mqtt.* to mqtt@'%'", "use mqtt")
 	return s
 }
 
-// Line is a way to a server that can be cut or hang, as networks do.
+// Line is a TCP proxy that simulates network faults between a client and a server.
 type Line struct {
-	Addr string // to be used in place of the server's
+	Addr string // the address to use instead of the server's
 
 	l        net.Listener
 	to       string
 	mu       sync.Mutex
-	resumed  *sync.Cond    // of mu
-	paused   bool          // under mu: nothing gets through
-	refusing bool          // under mu: nobody is let in
-	delay    time.Duration // under mu: what each answer takes longer
+	resumed  *sync.Cond    // uses mu
+	paused   bool          // no data is forwarded; guarded by mu, as are the fields below
+	refusing bool          // new connections are closed immediately
+	delay    time.Duration // added to each response
 	open     map[net.Conn]bool
 }
 
-// NewLine makes a way to a server.
+// NewLine starts a proxy for the server at the address to.
 func NewLine(t testing.TB, to string) *Line {
 	t.Helper()
 	n, err := net.Listen("tcp", "127.0.0.1:0")
@@ -202,7 +203,7 @@ func (l *Line) serve() {
 }
 
 func (l *Line) relay(from, to net.Conn, answers bool) {
-	defer func() { // the other direction ends with it
+	defer func() { // closing both ends also stops the other direction
 		_ = from.Close()
 		_ = to.Close()
 		l.mu.Lock()
@@ -219,7 +220,7 @@ func (l *Line) relay(from, to net.Conn, answers bool) {
 		late := l.delay
 		l.mu.Unlock()
 		if answers {
-			time.Sleep(late) // that is how far away the server is
+			time.Sleep(late)
 		}
 		if _, werr := to.Write(buf[:n]); werr != nil || errors.Is(err, io.EOF) || err != nil {
 			return
@@ -227,7 +228,7 @@ func (l *Line) relay(from, to net.Conn, answers bool) {
 	}
 }
 
-// Hold has nothing get through, until it is called with false.
+// Hold pauses or resumes the forwarding of data.
 func (l *Line) Hold(on bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -235,14 +236,14 @@ func (l *Line) Hold(on bool) {
 	l.resumed.Broadcast()
 }
 
-// Delay has each answer come so much later.
+// Delay delays each response by d.
 func (l *Line) Delay(d time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.delay = d
 }
 
-// Cut ends all connections, and refuses new ones as long as away says.
+// Cut closes all connections. If refusing is true, new connections are refused until the next call.
 func (l *Line) Cut(away bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

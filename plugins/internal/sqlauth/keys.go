@@ -7,10 +7,10 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/backend"
 )
 
-// shippedRules is the acl_query of EMQ's files. Fleets have it there though they never made the table.
+// shippedRules is the acl_query in EMQ's files. Many installations keep it without ever creating the table.
 const shippedRules = "select allow, ipaddr, username, clientid, access, topic from mqtt_acl where ipaddr = '%a' or username = '%u' or username = '$all' or clientid = '%c'"
 
-// Keys are the keys of the plugin for a database.
+// Keys returns the configuration keys of the database's plugin.
 func (d Database) Keys() []config.Key {
 	key := func(name string, kind config.Type, value, doc string) config.Key {
 		return config.Key{Name: d.Prefix + "." + name, Type: kind, Default: value, Plugin: d.Plugin, Doc: doc}
@@ -36,7 +36,7 @@ func (d Database) Keys() []config.Key {
 		backend.FailOpenKey(d.Plugin, d.Prefix),
 		backend.NomatchKey(d.Plugin, d.Prefix+".acl_nomatch", "ignore"),
 		backend.AnonymousKey(d.Plugin, d.Prefix+".anonymous"),
-		key("ssl", config.Flag, "false", "Whether connections to the database are encrypted."),
+		key("ssl", config.Flag, "false", "Whether connections to the database use TLS."),
 	}, backend.TLSKeys(d.Plugin, d.Prefix+".ssl_opts")...)
 }
 

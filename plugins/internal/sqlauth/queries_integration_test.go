@@ -75,7 +75,7 @@ func (k kind) unreadableDeny(t *testing.T, s *servertest.Server) {
 		"0, '*', 'ann', null, 3, 'x'":            "ipaddr",
 		"2, null, 'ann', null, 3, 'x'":           "allow is",
 		"null, null, 'ann', null, 3, 'x'":        "allow is",
-		"0, null, null, null, 3, 'x'":            "applies to nobody",
+		"0, null, null, null, 3, 'x'":            "applies to no client",
 		"0, null, 'ann', null, 3, null":          "no topic",
 		"0, null, 'ann', null, 3, '${$}{other}'": "unknown placeholder",
 	} {

@@ -19,7 +19,7 @@ type query struct {
 	placeholder.Query
 	key       string
 	statement atomic.Pointer[sql.Stmt] // set on first use if the Database prepares statements
-	verified  bool                     // the health check, which alone uses this field, need not look at it again
+	verified  bool                     // the server has accepted the query; used only by the health check
 }
 
 func (d Database) newQuery(cfg *config.Config, name string, known []string) (*query, error) {
@@ -154,7 +154,7 @@ func (p *Plugin) send(ctx context.Context, q *query, args []any) (*sql.Rows, err
 	return q.statement.Load().QueryContext(ctx, args...)
 }
 
-// normalize removes from a value what only the type of its column has put there.
+// normalize removes the padding and encoding that a column's type adds to a value.
 func normalize(value any, columnType string) any {
 	switch v := value.(type) {
 	case string:

@@ -79,7 +79,7 @@ func parseRule(row []any) (rule acl.Rule, err error) {
 	case user == "$all": // whatever else the row says
 		return rule, nil
 	case network == "" && user == "" && id == "":
-		return rule, errors.New("a row applies to nobody: ipaddr, username and clientid are empty")
+		return rule, errors.New("a row applies to no client: ipaddr, username and clientid are empty")
 	}
 	rule.Username, rule.ClientID = user, id
 	if network != "" {

@@ -50,7 +50,7 @@ type Database struct {
 	Connector func(Connection) (driver.Connector, error)
 }
 
-// Connection says how to get to a database.
+// Connection holds the settings for connecting to a database.
 type Connection struct {
 	Addr     string // host:port, or the path of a socket
 	User     string
@@ -206,7 +206,7 @@ func (p *Plugin) AuthLimits() engine.AuthLimits {
 	return engine.AuthLimits{Concurrent: p.pool, Timeout: p.timeout, TimeoutKey: p.Database.Prefix + ".query_timeout"}
 }
 
-// connection reads where the database is.
+// connection reads the connection settings.
 func (d Database) connection(cfg *config.Config) (c Connection, err error) {
 	get := func(name string) string { return cfg.String(d.Prefix + "." + name) }
 	c = Connection{

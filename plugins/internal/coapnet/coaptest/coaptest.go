@@ -1,4 +1,5 @@
-// Package coaptest is a device of CoAP for tests in a bubble of testing/synctest. It does nothing by itself but answer pings.
+// Package coaptest provides a scripted CoAP device for tests in a testing/synctest bubble. The only thing it does by
+// itself is answer pings.
 package coaptest
 
 import (
@@ -14,14 +15,14 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 )
 
-// Device is one. A test gives it another Peer when its address changes.
+// Device is a CoAP device. To change its address, assign another Peer.
 type Device struct {
 	*plugintest.Peer
 	T  testing.TB
 	id uint16
 }
 
-// Request makes a confirmable one. Segments and parameters of uri are taken as they are.
+// Request returns a confirmable request. The segments and parameters of uri are not unescaped.
 func (d *Device) Request(code codes.Code, uri, payload string) *coapnet.Message {
 	path, query, hasQuery := strings.Cut(uri, "?")
 	m := d.Message(code, fmt.Append(nil, d.id), payload).WithStrings(message.URIPath, strings.Split(path, "/")...)
@@ -31,7 +32,7 @@ func (d *Device) Request(code codes.Code, uri, payload string) *coapnet.Message 
 	return m
 }
 
-// Message makes a confirmable one with the next id.
+// Message returns a confirmable message with the next ID.
 func (d *Device) Message(code codes.Code, token []byte, payload string) *coapnet.Message {
 	d.id++
 	return &coapnet.Message{Code: code, MessageID: int32(d.id), Token: token, Payload: []byte(payload)}
@@ -40,7 +41,7 @@ func (d *Device) Message(code codes.Code, token []byte, payload string) *coapnet
 // Say sends a message.
 func (d *Device) Say(m *coapnet.Message) { d.Send(m.Encode()) }
 
-// Take gives the next message that is no ping, or nil.
+// Take returns the next message other than a ping, or nil.
 func (d *Device) Take() *coapnet.Message {
 	d.T.Helper()
 	for datagram := d.Next(); datagram != nil; datagram = d.Next() {
@@ -56,7 +57,7 @@ func (d *Device) Take() *coapnet.Message {
 	return nil
 }
 
-// Want takes the next message, which has that type and code.
+// Want returns the next message, and fails the test unless it has that type and code.
 func (d *Device) Want(t message.Type, code codes.Code) *coapnet.Message {
 	d.T.Helper()
 	m := d.Take()
@@ -66,7 +67,7 @@ func (d *Device) Want(t message.Type, code codes.Code) *coapnet.Message {
 	return m
 }
 
-// WantNothing fails if there is a message.
+// WantNothing fails the test if a message is pending.
 func (d *Device) WantNothing() {
 	d.T.Helper()
 	if m := d.Take(); m != nil {
@@ -74,7 +75,7 @@ func (d *Device) WantNothing() {
 	}
 }
 
-// Lose throws away what has come, and counts it.
+// Lose discards the pending datagrams and returns their number.
 func (d *Device) Lose() (n int) {
 	for d.Next() != nil {
 		n++
@@ -82,7 +83,7 @@ func (d *Device) Lose() (n int) {
 	return n
 }
 
-// Ask sends a request, and wants that code in its acknowledgement.
+// Ask sends a request, and fails the test unless its acknowledgment has the code want.
 func (d *Device) Ask(m *coapnet.Message, want codes.Code) *coapnet.Message {
 	d.T.Helper()
 	d.Say(m)
@@ -93,7 +94,7 @@ func (d *Device) Ask(m *coapnet.Message, want codes.Code) *coapnet.Message {
 	return got
 }
 
-// Do is Ask of a Request.
+// Do builds a request with Request and sends it with Ask.
 func (d *Device) Do(code codes.Code, uri, payload string, want codes.Code) *coapnet.Message {
 	d.T.Helper()
 	return d.Ask(d.Request(code, uri, payload), want)
@@ -104,12 +105,12 @@ func (d *Device) Ack(m *coapnet.Message) {
 	d.Say(&coapnet.Message{Type: message.Acknowledgement, MessageID: m.MessageID})
 }
 
-// Reset refuses a message.
+// Reset rejects a message.
 func (d *Device) Reset(m *coapnet.Message) {
 	d.Say(&coapnet.Message{Type: message.Reset, MessageID: m.MessageID})
 }
 
-// Respond acknowledges a request with a response.
+// Respond sends m as the piggybacked response to a request.
 func (d *Device) Respond(request, m *coapnet.Message) {
 	m.Type, m.MessageID, m.Token = message.Acknowledgement, request.MessageID, request.Token
 	d.Say(m)

@@ -9,30 +9,31 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// What things count as in the budget of memory, in bytes: about what the library takes for them.
+// The memory charges in bytes, which approximate what gopher-lua allocates.
 const (
 	tableSize    = 512
-	fieldSize    = 192 // a key that is no place in a list
-	slotSize     = 32  // a place in a list
-	functionSize = 64  // and as much for each variable that it holds
-	changeSize   = 48  // an entry of the journal
+	fieldSize    = 192 // a table entry in the hash part
+	slotSize     = 32  // a table entry in the array part
+	functionSize = 64  // a closure, and each of its upvalues
+	changeSize   = 48  // an entry in the undo journal
 )
 
 const (
-	lookEvery    = 64 // instructions between two looks at the clock
-	bytesPerStep = 64 // so many bytes that are searched or read count as an instruction
+	lookEvery    = 64 // instructions between two checks of the limits
+	bytesPerStep = 64 // bytes scanned that count as one instruction
 )
 
-// budget counts what a call uses. The library has no hook for instructions, but asks its context before each whether
-// it is done: so this is that context. It is for one goroutine, and no other context may be derived from it.
+// budget tracks the resources that a call uses. gopher-lua has no instruction hook, but it calls Done on its context
+// before each instruction, so budget acts as that context. It is not safe for concurrent use, and no other context may
+// be derived from it.
 type budget struct {
 	context.Context
 	limits Limits
 	steps  int64
-	look   int64 // the step at which the limits are looked at next
+	look   int64 // the step at which the limits are next checked
 	bytes  int64
 	watch  stopwatch
-	spent  error // once it is set, no instruction runs any more
+	spent  error // once set, no further instruction runs
 }
 
 var closed = func() chan struct{} {
@@ -53,23 +54,23 @@ func (b *budget) Done() <-chan struct{} {
 	return nil
 }
 
-// Err says which limit was reached.
+// Err reports which limit was reached.
 func (b *budget) Err() error { return b.spent }
 
 func (b *budget) exhausted() bool {
 	switch {
 	case b.spent != nil:
 	case b.steps > b.limits.Instructions:
-		b.spent = fmt.Errorf("stopped after %d instructions", b.limits.Instructions)
+		b.spent = fmt.Errorf("stopped after %d instructions (lua_hook.max_instructions)", b.limits.Instructions)
 	case b.watch.over(b.limits.Time):
-		b.spent = fmt.Errorf("stopped after %v of processor time", b.limits.Time)
+		b.spent = fmt.Errorf("stopped after %v of CPU time (lua_hook.max_time)", b.limits.Time)
 	default:
 		b.look = b.steps + lookEvery
 	}
 	return b.spent != nil
 }
 
-// work counts what a function of Go does as so many instructions.
+// work charges the work of a Go function as a number of instructions.
 func work(l *lua.LState, steps int) {
 	b := machineOf(l)
 	if b.steps += int64(steps); b.steps >= b.look && b.exhausted() {
@@ -77,21 +78,21 @@ func work(l *lua.LState, steps int) {
 	}
 }
 
-// take counts memory that is about to be taken.
+// take charges memory that is about to be allocated.
 func take[N int | int64](l *lua.LState, bytes N) {
 	b := machineOf(l)
 	if b.bytes += int64(bytes); b.bytes > b.limits.Memory {
-		b.spent, b.look = fmt.Errorf("stopped at %d bytes of memory", b.limits.Memory), 0
+		b.spent, b.look = fmt.Errorf("stopped at %d bytes of memory (lua_hook.max_memory)", b.limits.Memory), 0
 		l.RaiseError("%v", b.spent)
 	}
 }
 
-// stopwatch measures how long a call has computed, and not how long it has waited for a processor. That takes a thread
-// and calls of the system, so it begins when the call is a millisecond old.
+// stopwatch measures the CPU time of a call. That requires locking the OS thread and making system calls, so it starts
+// only after the call has run for a millisecond.
 type stopwatch struct {
-	read   time.Duration // since epoch, when it was looked at last; 0: never
-	locked bool          // the goroutine is tied to its thread
-	thread time.Duration // what the clock of the thread showed then
+	read   time.Duration // time of the last check, since epoch; 0 before the first
+	locked bool          // the goroutine is locked to its thread
+	thread time.Duration // the thread's CPU time at the last check
 	used   time.Duration
 }
 
@@ -114,8 +115,8 @@ func (w *stopwatch) over(limit time.Duration) bool {
 	return w.advance(threadTime(), limit)
 }
 
-// advance takes a reading of the thread's clock. No single leap ends a call: the host of a virtual machine may have
-// stopped it, or the thread has collected the garbage of others.
+// advance adds a reading of the thread's CPU clock. One reading counts for at most a quarter of the limit, because a
+// paused virtual machine or a garbage collection can cause a jump that is not the script's fault.
 func (w *stopwatch) advance(to, limit time.Duration) (over bool) {
 	w.used += min(to-w.thread, limit/4)
 	w.thread = to

@@ -4,5 +4,5 @@ package sandbox
 
 import "time"
 
-// threadTime is the time that has passed, for want of a fine clock of the thread.
+// threadTime returns the elapsed time, because this platform has no precise CPU clock for threads.
 func threadTime() time.Duration { return time.Since(epoch) }

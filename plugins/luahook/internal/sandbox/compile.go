@@ -12,10 +12,10 @@ import (
 	"github.com/yuin/gopher-lua/parse"
 )
 
-// Chunk is compiled source. It never changes.
+// Chunk is compiled Lua source. It is immutable.
 type Chunk struct{ proto *lua.FunctionProto }
 
-// Compile compiles source. An error begins with name and line.
+// Compile compiles Lua source. An error begins with the name and the line number.
 func Compile(name, source string) (c *Chunk, err error) {
 	defer func() {
 		switch r := recover().(type) {
@@ -23,7 +23,7 @@ func Compile(name, source string) (c *Chunk, err error) {
 		case refusal:
 			err = fmt.Errorf("%s:%d: %s", name, r.line, r.why)
 		default:
-			err = fmt.Errorf("%s: the compiler has failed: %v", name, r)
+			err = fmt.Errorf("%s: internal compiler error: %v", name, r)
 		}
 	}()
 	body, err := parse.Parse(strings.NewReader(lowerEscapes(source)), name)
@@ -33,7 +33,7 @@ func Compile(name, source string) (c *Chunk, err error) {
 			return nil, fmt.Errorf("%s:%d: %s at the end of the file", name, last, e.Message)
 		}
 		if len(e.Token) == 1 && e.Token[0] >= utf8.RuneSelf {
-			e.Message = "not ASCII (a no-break space, a curly quote?)"
+			e.Message = "non-ASCII character (such as a no-break space or a curly quote)"
 		}
 		return nil, fmt.Errorf("%s:%d: %s near %.40q", name, e.Pos.Line, e.Message, e.Token)
 	} else if err != nil {
@@ -52,21 +52,22 @@ func Compile(name, source string) (c *Chunk, err error) {
 	return &Chunk{outer.FunctionPrototypes[0]}, nil
 }
 
-// function is the chunk with env as its globals.
+// function returns the chunk as a function with env as its globals.
 func (c *Chunk) function(env lua.LValue) *lua.LFunction {
 	return &lua.LFunction{Proto: c.proto, Env: operators, Upvalues: []*lua.Upvalue{upvalue(env)}}
 }
 
-// amend corrects compiled functions.
+// amend patches the compiler's output for a function and its nested functions.
 func amend(p *lua.FunctionProto) {
-	p.IsVarArg &^= lua.VarArgNeedsArg // the table arg of Lua 5.0, which no budget would count
+	p.IsVarArg &^= lua.VarArgNeedsArg // Lua 5.0's implicit arg table would escape the memory budget
 	closeAtMarks(p)
 	for _, inner := range p.FunctionPrototypes {
 		amend(inner)
 	}
 }
 
-// lowerEscapes writes \x41 and \z in quoted strings as Lua 5.1 has them: the library would read "x41" and "z".
+// lowerEscapes rewrites the escapes \x41 and \z in quoted strings for Lua 5.1. gopher-lua would read them as "x41" and
+// "z".
 func lowerEscapes(s string) string {
 	var out strings.Builder
 	for s != "" {
@@ -88,7 +89,7 @@ func lowerEscapes(s string) string {
 	return out.String()
 }
 
-// longBracket is the length of the [==[text]==] that s begins with, or 0.
+// longBracket returns the length of the [==[text]==] at the start of s, or 0.
 func longBracket(s string) int {
 	rest, ok := strings.CutPrefix(s, "[")
 	if !ok {
@@ -102,8 +103,8 @@ func longBracket(s string) int {
 	return len(s) - len(after)
 }
 
-// lowerQuoted writes the string that s begins with. Lines that \z skips come after it, so that later ones keep their
-// numbers.
+// lowerQuoted rewrites the quoted string at the start of s. Newlines that \z skips are written after the string, so
+// that later lines keep their numbers.
 func lowerQuoted(out *strings.Builder, s string) (rest string) {
 	quote, lines := s[0], 0
 	out.WriteByte(quote)
@@ -116,7 +117,7 @@ func lowerQuoted(out *strings.Builder, s string) (rest string) {
 		case strings.HasPrefix(s, `\z`):
 			rest := strings.TrimLeft(s[2:], blanks)
 			lines += strings.Count(s[:len(s)-len(rest)], "\n")
-			if s = rest; s != "" && isDigit(s[0]) { // it must not join a \1 before it
+			if s = rest; s != "" && isDigit(s[0]) { // escape the digit, so that it does not extend a preceding escape such as \1
 				fmt.Fprintf(out, `\%03d`, s[0])
 				s = s[1:]
 			}

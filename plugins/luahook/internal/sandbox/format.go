@@ -8,12 +8,12 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// directive is one %-5.2f of string.format.
+// directive is one format directive of string.format, such as %-5.2f.
 type directive struct {
 	text      string // between % and the verb
 	flags     string
 	width     int
-	precision int // -1: none
+	precision int // -1 if absent
 	verb      byte
 }
 
@@ -40,7 +40,7 @@ func format(l *lua.LState) int {
 	}
 }
 
-// readDirective takes two digits of width and precision, as Lua does: so no directive makes much of little.
+// readDirective parses a directive. As in Lua, width and precision have at most two digits, which bounds the output.
 func readDirective(l *lua.LState, s string) directive {
 	rest := strings.TrimLeft(s, "-+ #0")
 	d := directive{flags: s[:len(s)-len(rest)], precision: -1}
@@ -94,7 +94,7 @@ func (d directive) format(l *lua.LState, arg int) string {
 	return ""
 }
 
-// pad counts bytes, where fmt counts letters.
+// pad pads s to the width in bytes. Package fmt would count runes.
 func (d directive) pad(s string) string {
 	fill := strings.Repeat(" ", max(d.width-len(s), 0))
 	if strings.Contains(d.flags, "-") {

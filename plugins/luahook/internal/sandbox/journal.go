@@ -7,14 +7,14 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// journal notes what a call changes of the values that the file has left, to take it back. The zero journal notes
+// journal records a call's changes to the script's initial state, so that they can be undone. The zero journal records
 // nothing.
 type journal struct {
 	lasting   map[*lua.LTable]bool
-	variables []variable // locals of the file that its functions hold
+	variables []variable // the file's local variables that its functions capture
 	changes   []change
-	size      int64 // of the lasting tables, in bytes
-	litter    int64 // the most that keys which were taken back may still hold
+	size      int64 // size of the lasting tables in bytes
+	litter    int64 // upper bound of the bytes that undone keys still hold
 }
 
 type variable struct {
@@ -24,10 +24,10 @@ type variable struct {
 
 type change struct {
 	table    *lua.LTable
-	key, old lua.LValue // without a key, old is the metatable
+	key, old lua.LValue // if key is nil, old is the previous metatable
 }
 
-// store is the one way by which a script writes to a table.
+// store sets a table entry. Every write of a script goes through it.
 func store(l *lua.LState, t *lua.LTable, key, value lua.LValue) {
 	n, isNumber := key.(lua.LNumber)
 	if key == lua.LNil || math.IsNaN(float64(n)) {
@@ -45,7 +45,7 @@ func store(l *lua.LState, t *lua.LTable, key, value lua.LValue) {
 	case i == 1 || t.RawGetInt(i-1) != lua.LNil:
 		take(l, slotSize)
 	default:
-		take(l, slotSize*max(i-t.Len(), 1)) // the gap is filled
+		take(l, slotSize*max(i-t.Len(), 1)) // gopher-lua fills the gap with nil
 	}
 	note(l, change{t, key, old})
 	t.RawSet(key, value)
@@ -58,7 +58,7 @@ func note(l *lua.LState, c change) {
 	}
 }
 
-// undo takes back all changes of a call, which has had held bytes in its hands.
+// undo reverts all changes of a call. held is the number of bytes that the call allocated or received.
 func (j *journal) undo(held int64) {
 	added := false
 	for _, c := range slices.Backward(j.changes) {
@@ -79,5 +79,5 @@ func (j *journal) undo(held int64) {
 	}
 }
 
-// worn says that a new copy is due: a table of the library never forgets a key that it has had.
+// worn reports whether the copy should be discarded. A gopher-lua table never releases a key that it once had.
 func (j *journal) worn() bool { return j.litter > j.size+1<<20 }

@@ -7,15 +7,16 @@ import (
 	"github.com/yuin/gopher-lua/ast"
 )
 
-// A jump must close the variables whose scope it leaves, so that closures keep them. The compiler closes too few at a
-// break and too many at a goto. So the rewriter puts a mark before each: an assignment to a global, of which it leaves
-// no others, whose name is the first register to close. closeAtMarks makes the right instruction of it.
+// A jump must close the upvalues whose scope it leaves. gopher-lua's compiler closes too few at a break and too many at
+// a goto. The rewriter therefore inserts a mark before each jump: an assignment to a global whose name is the number of
+// the first register to close. Rewritten code has no other assignments to globals. closeAtMarks then replaces each mark
+// with the correct instruction.
 
-// frame is what the rewriter knows of the function that it is in.
+// frame is the rewriter's state for the current function.
 type frame struct {
-	base  int    // of its locals among all that are in scope
-	loop  int    // registers that are in use outside the innermost loop
-	gotos []jump // whose labels are not found yet
+	base  int    // index of the function's first local among all locals in scope
+	loop  int    // number of registers in use outside the innermost loop
+	gotos []jump // gotos whose labels have not been seen yet
 }
 
 type jump struct {
@@ -25,7 +26,7 @@ type jump struct {
 
 func (r *rewriter) registers() int { return len(r.locals) - r.base }
 
-// mark gives what has to stand before s.
+// mark returns the mark to insert before s, if s is a jump.
 func (r *rewriter) mark(s ast.Stmt) []ast.Stmt {
 	to, isGoto := s.(*ast.GotoStmt)
 	if _, isBreak := s.(*ast.BreakStmt); !isBreak && !isGoto {
@@ -38,7 +39,8 @@ func (r *rewriter) mark(s ast.Stmt) []ast.Stmt {
 	return []ast.Stmt{r.set(mark, r.number(0))}
 }
 
-// resolve names the marks of the gotos from the first on, by the registers in use at the labels of a block.
+// resolve completes the marks of r.gotos[first:] that jump to one of a block's labels. labels maps each label to the
+// number of registers in use there.
 func (r *rewriter) resolve(first int, labels map[string]int) {
 	open := r.gotos[:first]
 	for _, j := range r.gotos[first:] {
@@ -51,7 +53,7 @@ func (r *rewriter) resolve(first int, labels map[string]int) {
 	r.gotos = open
 }
 
-// enterLoop begins the scope of a loop that keeps some registers for itself.
+// enterLoop opens the scope of a loop that reserves hidden registers for itself.
 func (r *rewriter) enterLoop(hidden int) (leave func()) {
 	loop, locals := r.loop, len(r.locals)
 	r.loop = r.registers()
@@ -59,14 +61,14 @@ func (r *rewriter) enterLoop(hidden int) (leave func()) {
 	return func() { r.loop, r.locals = loop, r.locals[:locals] }
 }
 
-// landing puts an instruction without effect before statements that are jumped back to. Where they begin with a jump,
-// as "if false then" does, the compiler would join the two and get the target wrong.
+// landing inserts a no-op before statements that are the target of a backward jump. If they begin with a jump, as "if
+// false then" does, the compiler would merge the two jumps and compute the wrong target.
 func (r *rewriter) landing(body []ast.Stmt) []ast.Stmt {
 	nothing := at(r.line, &ast.DoBlockStmt{Stmts: []ast.Stmt{r.local([]string{"(unused)"})}})
 	return append([]ast.Stmt{nothing}, body...)
 }
 
-// landingTest does the same for the condition of a while.
+// landingTest does the same for the condition of a while loop.
 func (r *rewriter) landingTest(e ast.Expr) ast.Expr {
 	switch e.(type) {
 	case *ast.LogicalOpExpr, *ast.UnaryNotOpExpr:
@@ -84,7 +86,7 @@ func closeAtMarks(p *lua.FunctionProto) {
 		}
 		first := lua.LVAsNumber(p.Constants[code&(1<<aShift-1)])
 		p.Code[i] = uint32(lua.OP_CLOSE)<<opShift | uint32(first)<<aShift
-		if int(p.Code[i+1]>>opShift) == lua.OP_CLOSE { // the compiler's own
+		if int(p.Code[i+1]>>opShift) == lua.OP_CLOSE { // the compiler's own CLOSE instruction
 			p.Code[i+1] = p.Code[i]
 		}
 	}

@@ -9,7 +9,7 @@ import (
 
 var baseLibrary = library{
 	"assert":         assert,
-	"collectgarbage": func(l *lua.LState) int { return pushNumber(l, 0) }, // the collector is that of the whole node
+	"collectgarbage": func(l *lua.LState) int { return pushNumber(l, 0) }, // a no-op: the garbage collector belongs to the whole node
 	"eprint":         printLine,
 	"error":          raise,
 	"getmetatable":   func(l *lua.LState) int { return push(l, l.GetMetatable(l.CheckAny(1))) },
@@ -68,9 +68,9 @@ func xpcall(l *lua.LState) int {
 	return push(l, lua.LBool(ok)) + push(l, results...)
 }
 
-// try catches errors, but not the end of the budget.
+// try calls fn and catches its errors, except an exhausted budget.
 func try(l *lua.LState, fn lua.LValue, args []lua.LValue) (ok bool, results []lua.LValue) {
-	const threadSteps = 500 // what it takes to replace the thread
+	const threadSteps = 500 // the cost of replacing the thread after an error
 	m := machineOf(l)
 	if m.depth == len(m.threads) {
 		l.RaiseError("stack overflow")
@@ -79,7 +79,7 @@ func try(l *lua.LState, fn lua.LValue, args []lua.LValue) (ok bool, results []lu
 	if f == nil {
 		return true, results
 	}
-	work(l, threadSteps) // raises again if the budget is what has ended
+	work(l, threadSteps) // raises the error again if the budget is exhausted
 	if text, ok := f.value.(lua.LString); ok {
 		take(l, len(text))
 	}

@@ -57,7 +57,7 @@ func shiftLeft(x uint32, by int) uint32 {
 func bitField(l *lua.LState, i int) (first int, mask uint32) {
 	first, width := intArg(l, i), optional(l, i+1, intArg, 1)
 	if first < 0 || width < 1 || first+width > 32 {
-		l.ArgError(i, "no such bits")
+		l.ArgError(i, "bit field out of range")
 	}
 	return first, (uint32(1)<<width - 1) << first
 }

@@ -6,7 +6,7 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// maxLine is how many bytes of a line or an error leave the sandbox.
+// maxLine is the maximum length in bytes of a printed line or an error message.
 const maxLine = 1024
 
 var ioLibrary = library{
@@ -42,7 +42,7 @@ func printLine(l *lua.LState) int {
 	return 0
 }
 
-// print keeps one byte too many, by which flush knows that there was more.
+// print buffers output. It keeps one byte more than maxLine, so that flush can tell that the line was truncated.
 func (m *machine) print(s string) { m.printed.WriteString(s[:min(len(s), maxLine+1-m.printed.Len())]) }
 
 func (m *machine) flush() {

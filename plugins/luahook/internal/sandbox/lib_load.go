@@ -6,9 +6,9 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// Nothing interrupts the compiler, so load pays before it begins.
+// The compiler cannot be interrupted, so load charges the budget in advance.
 const (
-	maxLoaded     = 32 << 10 // bytes of source: the compiler's time grows with the square of the constants
+	maxLoaded     = 32 << 10 // bytes of source; compile time is quadratic in the number of constants
 	stepsPerByte  = 25
 	memoryPerByte = 256
 	memoryPerLoad = 8 << 10
@@ -28,7 +28,7 @@ func load(l *lua.LState) int {
 		source = b.String()
 	}
 	if len(source) > maxLoaded {
-		return push(l, lua.LNil, lua.LString("load takes at most 32 KB"))
+		return push(l, lua.LNil, lua.LString("load accepts at most 32 KB of source"))
 	}
 	work(l, len(source)*stepsPerByte)
 	take(l, len(source)*memoryPerByte+memoryPerLoad)

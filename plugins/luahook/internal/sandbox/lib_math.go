@@ -27,7 +27,7 @@ var mathLibrary = library{
 		return pushNumber(l, whole) + pushNumber(l, fraction)
 	},
 	"random": random,
-	// Calls begin alike: with a seed, each would draw the same numbers.
+	// A no-op: every call starts from the same state, so with a seed each would draw the same numbers.
 	"randomseed": func(*lua.LState) int { return 0 },
 }
 
@@ -57,7 +57,7 @@ func logarithm(l *lua.LState) int {
 	return pushNumber(l, math.Log(x)/math.Log(base))
 }
 
-// log10 is exact for powers of ten: scripts count digits with it.
+// log10 is exact for powers of ten, because scripts use it to count digits.
 func log10(x float64) float64 {
 	n := math.Log10(x)
 	if whole := math.Round(n); math.Pow(10, whole) == x {

@@ -76,7 +76,7 @@ var dateLayouts = map[byte]string{
 	'y': "06", 'Y': "2006", 'z': "-0700", 'Z': "MST", '%': "%",
 }
 
-// datePart is one letter of strftime. One that it has not stays as it is.
+// datePart formats one strftime directive. An unknown directive is returned unchanged.
 func datePart(t time.Time, letter byte) string {
 	if layout, ok := dateLayouts[letter]; ok {
 		return t.Format(layout)

@@ -23,7 +23,7 @@ var stringLibrary = library{
 	"upper":   recoded(func(b []byte) { flipCase(b, 'a', 'z') }),
 }
 
-// place turns a place that is counted from the end into one that is counted from 1.
+// place converts a negative index, which counts from the end, to an index that counts from 1.
 func place(i, length int) int {
 	if i < 0 {
 		return length + i + 1
@@ -76,7 +76,7 @@ func recoded(change func([]byte)) lua.LGFunction {
 	}
 }
 
-// flipCase touches ASCII only: a payload need not be UTF-8.
+// flipCase changes only ASCII letters, because a payload need not be UTF-8.
 func flipCase(b []byte, first, last byte) {
 	for i, c := range b {
 		if first <= c && c <= last {
@@ -94,7 +94,7 @@ func repeat(l *lua.LState) int {
 	return pushText(l, strings.Repeat(between+s, n)[len(between):])
 }
 
-// startArg is the offset at which a search begins.
+// startArg returns the offset at which a search begins.
 func startArg(l *lua.LState, s string) int {
 	return max(place(optional(l, 3, intArg, 1), len(s)), 1) - 1
 }
@@ -125,7 +125,7 @@ func match(l *lua.LState) int {
 func gmatch(l *lua.LState) int {
 	text, pattern := textArg(l, 1), textArg(l, 2)
 	take(l, 3*functionSize)
-	offset := lua.UpvalueIndex(1) // an upvalue is copied and reset like all other values
+	offset := lua.UpvalueIndex(1) // as an upvalue, the offset is copied and reset with the rest of the state
 	f := goFunction(func(l *lua.LState) int {
 		m := matcher{l: l, text: text, pattern: pattern}
 		if !m.search(l.ToInt(offset)) {
@@ -156,7 +156,7 @@ func gsub(l *lua.LState) int {
 	return pushText(l, b.String()) + pushNumber(l, n)
 }
 
-// replace writes what gsub puts in the place of a match.
+// replace writes gsub's replacement for the current match.
 func (m *matcher) replace(b *strings.Builder, with lua.LValue) {
 	l := m.l
 	if template, ok := Text(with); ok {

@@ -11,7 +11,7 @@ var tableLibrary = library{
 	"concat": concatList, "insert": insert, "pack": pack, "remove": remove, "sort": sortList, "unpack": unpack,
 }
 
-// listArg is the first argument and its length.
+// listArg returns the first argument, a table, and its length.
 func listArg(l *lua.LState) (*lua.LTable, int) {
 	t := l.CheckTable(1)
 	return t, max(0, min(l.ObjLen(t), maxList))

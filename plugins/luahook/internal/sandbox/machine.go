@@ -9,22 +9,22 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// machine runs one call at a time. It is the context of its threads, by which functions of Go find it.
+// machine runs one call at a time. It is also the context of its Lua threads, which is how Go functions find it.
 type machine struct {
 	budget
 	world
 	journal
 	program *Program
-	threads [maxProtected + 1]*lua.LState // one for each depth of pcall, made when needed
+	threads [maxProtected + 1]*lua.LState // one for each pcall depth, created on demand
 	depth   int
-	growing strings.Builder // the long text that was appended to last
-	printed strings.Builder // what io.write has written of a line
+	growing strings.Builder // the long string that was last appended to; see join
+	printed strings.Builder // the incomplete line that io.write has produced
 }
 
-// failure is an error of Lua.
+// failure is a Lua error.
 type failure struct {
 	value lua.LValue
-	where string // "name.lua:3:"; "" if no function of Lua was running
+	where string // such as "name.lua:3:"; empty if no Lua function was running
 }
 
 func newMachine(p *Program, w world) *machine {
@@ -33,7 +33,7 @@ func newMachine(p *Program, w world) *machine {
 
 func machineOf(l *lua.LState) *machine { return l.Context().(*machine) }
 
-// call runs a global function with a new budget, and takes back what it has changed.
+// call runs a global function with a fresh budget, and then undoes its changes.
 func (m *machine) call(function string, args, results []lua.LValue) ([]lua.LValue, error) {
 	m.begin(m.program.opt.Limits)
 	results, f := m.protected(m.globals.RawGetString(function), args, results)
@@ -52,8 +52,8 @@ func (m *machine) call(function string, args, results []lua.LValue) ([]lua.LValu
 	return results, nil
 }
 
-// protected calls fn on a thread of its own, which is dropped after an error. The library's PCall would not do: an
-// error in it parts the variables of all callers from their closures.
+// protected calls fn on a separate Lua thread, which is discarded after an error. gopher-lua's PCall is unsuitable,
+// because an error in it detaches the upvalues of all callers from their closures.
 func (m *machine) protected(fn lua.LValue, args, results []lua.LValue) (_ []lua.LValue, f *failure) {
 	if m.threads[m.depth] == nil {
 		m.threads[m.depth] = m.newThread()
@@ -66,7 +66,7 @@ func (m *machine) protected(fn lua.LValue, args, results []lua.LValue) (_ []lua.
 			m.threads[m.depth] = nil
 			value, ok := r.(lua.LValue)
 			if !ok {
-				value = lua.LString(fmt.Sprint("the interpreter has failed: ", r))
+				value = lua.LString(fmt.Sprint("internal interpreter error: ", r))
 			}
 			f = &failure{value, position(l)}
 		}
@@ -97,12 +97,12 @@ func (m *machine) newThread() *lua.LState {
 	return l
 }
 
-// inGo is what the library gives as the place of a function of Go.
+// inGo is the position that gopher-lua reports for a Go function.
 const inGo = "[G]:"
 
-// position is the line at which a thread has stopped.
+// position returns the file and line at which a thread has stopped.
 func position(l *lua.LState) (where string) {
-	defer func() { _ = recover() }() // Where panics for a function that has not begun: then there is no line
+	defer func() { _ = recover() }() // Where panics if the function has not started; there is no line then
 	for level := range maxCalls {
 		if where := l.Where(level); where != inGo {
 			return where
@@ -111,7 +111,7 @@ func position(l *lua.LState) (where string) {
 	return ""
 }
 
-// report makes an error that names the line, whatever the script has thrown.
+// report converts the failure to an error that includes the position, whatever value the script has thrown.
 func (f *failure) report() error {
 	text, ok := Text(f.value)
 	if !ok {

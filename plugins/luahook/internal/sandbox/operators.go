@@ -7,16 +7,18 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// The names of operators are none that a variable can have.
+// The names of the operators are not valid identifiers, so scripts cannot refer to them. The comments list their
+// arguments.
 const (
 	opSet      = "(set)"      // table, key, value
-	opConcat   = "(concat)"   // all parts of a .. b .. c
-	opTable    = "(table)"    // a new table, its size
-	opBuild    = "(build)"    // a list of keys and values, how many pairs, how many had no key, further values
+	opConcat   = "(concat)"   // all operands of a .. b .. c
+	opTable    = "(table)"    // a new table, its size in bytes
+	opBuild    = "(build)"    // a flat list of keys and values, the number of pairs, the number of positional values, further values
 	opFunction = "(function)" // a new closure
 )
 
-// operators is what the virtual machine takes for the globals. Only rewritten code reads it, and nothing writes to it.
+// operators is the table that the virtual machine uses as its globals. Only rewritten code reads it, and nothing writes
+// to it.
 var operators = library{
 	opSet:    setField,
 	opConcat: concat,
@@ -48,7 +50,7 @@ func setField(l *lua.LState) int {
 		}
 		object = handler
 	}
-	l.RaiseError("__newindex leads in a circle")
+	l.RaiseError("loop in the __newindex chain")
 	return 0
 }
 
@@ -82,7 +84,7 @@ func concat(l *lua.LState) int {
 	return pushText(l, join(l, parts...))
 }
 
-// concatObjects goes from the right, two at a time, as __concat expects.
+// concatObjects concatenates pairwise from the right, as __concat requires.
 func concatObjects(l *lua.LState) int {
 	right := l.Get(-1)
 	for i := l.GetTop() - 1; i > 0; i-- {
@@ -107,7 +109,8 @@ func concatObjects(l *lua.LState) int {
 	return push(l, right)
 }
 
-// join lets a long text grow in place. Otherwise s = s .. c for each byte of 8 KB would count as 32 MB.
+// join concatenates strings, and appends to a long string in place. Otherwise, building 8 KB with s = s .. c would be
+// charged as 32 MB.
 func join(l *lua.LState, parts ...string) string {
 	const long = 256
 	var size int64
@@ -132,7 +135,7 @@ func join(l *lua.LState, parts ...string) string {
 	return b.String()
 }
 
-// textArithmetic computes with texts. The virtual machine would make 21 of "025" + 0.
+// textArithmetic implements arithmetic on strings. gopher-lua would evaluate "025" + 0 as octal, giving 21.
 var textArithmetic = library{
 	"__add": arithmetic("__add", func(a, b float64) float64 { return a + b }),
 	"__sub": arithmetic("__sub", func(a, b float64) float64 { return a - b }),

@@ -8,19 +8,19 @@ import (
 
 const (
 	maxCaptures  = 32
-	maxChoices   = 200 // repetitions and captures of a pattern, each of which recurses
-	testsPerStep = 8   // so many looks at a byte count as an instruction
+	maxChoices   = 200 // maximum recursion depth: each repetition or capture adds a level
+	testsPerStep = 8   // byte comparisons that count as one instruction
 )
 
-// matcher matches the patterns of Lua and counts its work. That of the library cannot be stopped.
+// matcher matches Lua patterns and charges the budget for its work. gopher-lua's matcher cannot be interrupted.
 type matcher struct {
 	l             *lua.LState
 	text, pattern string
 	anchored      bool
-	start, end    int // of the match
+	start, end    int // offsets of the match
 	captures      [maxCaptures]span
-	open          int // captures that have begun
-	tests         int // not yet in the budget
+	open          int // number of captures that have been opened
+	tests         int // comparisons not yet charged to the budget
 }
 
 // span is a capture. Its end may be one of the two values below.
@@ -28,12 +28,12 @@ type span struct{ start, end int }
 
 const (
 	unclosed  = -1
-	onlyPlace = -2 // the capture ()
+	onlyPlace = -2 // a position capture, written ()
 )
 
 func (m *matcher) anchor() { m.pattern, m.anchored = strings.CutPrefix(m.pattern, "^") }
 
-// after is where the next match may begin.
+// after returns the offset at which the next match may begin.
 func (m *matcher) after() int { return max(m.end, m.start+1) }
 
 func (m *matcher) count(tests int) {
@@ -43,7 +43,7 @@ func (m *matcher) count(tests int) {
 	}
 }
 
-// search finds the first match from an offset on.
+// search finds the first match at or after an offset.
 func (m *matcher) search(from int) bool {
 	for m.start = from; m.start <= len(m.text); m.start++ {
 		m.open = 0
@@ -54,7 +54,7 @@ func (m *matcher) search(from int) bool {
 	return false
 }
 
-// matches tells whether the rest p of the pattern fits at an offset, and sets m.end if so.
+// matches reports whether the remaining pattern p matches at an offset, and sets m.end if it does.
 func (m *matcher) matches(at int, p string, depth int) bool {
 	if depth > maxChoices {
 		m.l.RaiseError("pattern too complex")
@@ -129,7 +129,7 @@ func (m *matcher) endCapture(at int, p string, depth int) bool {
 			return false
 		}
 	}
-	m.l.RaiseError("malformed pattern (')' closes nothing)")
+	m.l.RaiseError("malformed pattern (unmatched ')')")
 	return false
 }
 
@@ -168,7 +168,7 @@ func (m *matcher) balanced(at int, opens, closes byte) (next int, ok bool) {
 	return 0, false
 }
 
-// byteAt is 0 outside the text.
+// byteAt returns the byte at an offset, or 0 outside the text.
 func (m *matcher) byteAt(i int) byte {
 	if i < 0 || i >= len(m.text) {
 		return 0
@@ -176,7 +176,7 @@ func (m *matcher) byteAt(i int) byte {
 	return m.text[i]
 }
 
-// class is the beginning of p that stands for one byte: x, %d or [a-z].
+// class returns the prefix of p that matches a single byte, such as x, %d or [a-z].
 func (m *matcher) class(p string) string {
 	switch {
 	case p == "%":
@@ -211,7 +211,7 @@ func (m *matcher) has(at int, class string) bool {
 	return class[0] == '.' || class[0] == m.text[at]
 }
 
-// capture is counted from 0. A pattern without any has the whole match for one.
+// capture returns capture i, counting from 0. If the pattern has no captures, capture 0 is the whole match.
 func (m *matcher) capture(i int) lua.LValue {
 	c := m.captures[i]
 	switch {
@@ -281,7 +281,7 @@ func inClass(c, class byte) bool {
 	default:
 		return c == class
 	}
-	return in == (class >= 'a') // a capital is the opposite
+	return in == (class >= 'a') // an uppercase letter negates the class
 }
 
 func isDigit(c byte) bool { return '0' <= c && c <= '9' }

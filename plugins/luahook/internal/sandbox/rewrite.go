@@ -10,20 +10,20 @@ import (
 )
 
 const (
-	maxNesting = 1000     // of statements and expressions: the compiler recurses
-	maxWritten = 511 * 50 // values of a list that is written out: the compiler loses those beyond
+	maxNesting = 1000     // maximum depth of statements and expressions, because the compiler is recursive
+	maxWritten = 511 * 50 // maximum number of values in a table constructor; the compiler drops any more
 )
 
-// rewriter turns all that takes memory or changes a table into calls of operators, which count and note it. Globals
-// become fields of _ENV, so no name that a script writes leads to the operators.
+// rewriter replaces each operation that allocates memory or modifies a table with a call of an operator, which charges
+// the budget and records the change. Globals become fields of _ENV, so a script cannot reach the operators by name.
 type rewriter struct {
 	frame
-	locals []string // in scope, one for each register
+	locals []string // the locals in scope, one per register
 	depth  int
-	line   int // that new nodes get
+	line   int // the line number for new nodes
 }
 
-// refusal is what a rewriter panics with.
+// refusal is the panic value with which the rewriter rejects a script.
 type refusal struct {
 	line int
 	why  string
@@ -40,7 +40,8 @@ func (r *rewriter) enter(n ast.PositionHolder) (leave func()) {
 	return func() { r.depth, r.line = r.depth-1, outer }
 }
 
-// localName keeps a variable arg apart from the one that the compiler declares in each function with "...".
+// localName renames a variable called arg, so that it does not collide with the one that the compiler declares in each
+// variadic function.
 func localName(name string) string {
 	if name == "arg" {
 		return "(arg)"
@@ -55,7 +56,7 @@ func (r *rewriter) declare(names []string) {
 	r.locals = append(r.locals, names...)
 }
 
-// block rewrites statements in a scope that begins with names.
+// block rewrites statements in a new scope that declares names.
 func (r *rewriter) block(body []ast.Stmt, names ...string) []ast.Stmt {
 	outer := len(r.locals)
 	r.declare(names)
@@ -74,7 +75,7 @@ func (r *rewriter) statements(body []ast.Stmt) (out []ast.Stmt) {
 			out, labelled = append(out, r.landing(nil)...), false
 		}
 		out = append(out, r.mark(s)...)
-		// The parser tells "local function f" from "local f = function" only by giving it a last line.
+		// The parser distinguishes "local function f" from "local f = function" only by setting the last line.
 		if f, ok := s.(*ast.LocalAssignStmt); ok && f.LastLine() != 0 {
 			r.declare(f.Names)
 			out = append(out, r.local(f.Names, at(r.line, &ast.FalseExpr{})))
@@ -112,7 +113,7 @@ func (r *rewriter) statement(s ast.Stmt) ast.Stmt {
 		s.Name, s.Stmts = localName(s.Name), r.landing(r.block(s.Stmts, s.Name))
 	case *ast.GenericForStmt:
 		defer r.enterLoop(3)()
-		for len(s.Names) < 3 { // the compiler sets only as many of the loop's three values as it has names
+		for len(s.Names) < 3 { // the compiler initializes only as many of the three control values as there are names
 			s.Names = append(s.Names, "(unused)")
 		}
 		s.Exprs, s.Stmts = r.list(s.Exprs), r.landing(r.block(s.Stmts, s.Names...))
@@ -129,7 +130,7 @@ func (r *rewriter) statement(s ast.Stmt) ast.Stmt {
 	return s
 }
 
-// bound rewrites a number of a for loop, which may be given as a text.
+// bound rewrites a bound of a numeric for loop, which may be a string.
 func (r *rewriter) bound(e ast.Expr) ast.Expr {
 	if e == nil {
 		return nil
@@ -137,7 +138,7 @@ func (r *rewriter) bound(e ast.Expr) ast.Expr {
 	return at(r.line, &ast.ArithmeticOpExpr{Operator: "+", Lhs: r.expr(e), Rhs: r.number(0)})
 }
 
-// assign computes all values before it sets the first. The compiler would build them in the variables themselves,
+// assign evaluates all values before it assigns any. The compiler would evaluate them directly into the variables,
 // which breaks a, b = b, a.
 func (r *rewriter) assign(targets, values []ast.Expr) ast.Stmt {
 	if len(targets) == 1 && len(values) == 1 {
@@ -188,7 +189,7 @@ func (r *rewriter) expr(e ast.Expr) ast.Expr {
 			return r.field(r.name("_ENV"), e.Value)
 		}
 		e.Value = localName(e.Value)
-	case *ast.NumberExpr: // the compiler takes 0010 for octal, and 1e999 for no number
+	case *ast.NumberExpr: // the compiler would read 0010 as octal and reject 1e999
 		n, ok := parseNumber(e.Value)
 		if !ok {
 			panic(refusal{r.line, fmt.Sprintf("malformed number near %.40q", e.Value)})
@@ -229,15 +230,15 @@ func (r *rewriter) function(f *ast.FunctionExpr) ast.Expr {
 	outer := r.frame
 	r.frame = frame{base: len(r.locals)}
 	if f.ParList.HasVargs && lua.CompatVarArg {
-		r.base-- // the compiler's arg has a register too
+		r.base-- // the compiler's implicit arg also occupies a register
 	}
 	f.Stmts = r.block(f.Stmts, f.ParList.Names...)
 	r.frame = outer
 	return f
 }
 
-// table leaves plain lists and records, whose size is known, to the compiler. Other tables are built from a list of
-// their keys and values.
+// table rewrites a table constructor. The compiler builds pure lists and pure records, whose size is known. Other
+// tables are built by opBuild from a flat list of keys and values.
 func (r *rewriter) table(t *ast.TableExpr) ast.Expr {
 	var rest []ast.Expr
 	if n := len(t.Fields) - 1; n >= 0 && t.Fields[n].Key == nil && many(t.Fields[n].Value) {
@@ -260,7 +261,7 @@ func (r *rewriter) table(t *ast.TableExpr) ast.Expr {
 	n := len(t.Fields)
 	switch plain := rest == nil && max(listed, named) == n; {
 	case listed > maxWritten || !plain && len(flat) > maxWritten:
-		panic(refusal{r.line, "too many values between { and }"})
+		panic(refusal{r.line, "too many values in a table constructor"})
 	case plain && n == 0:
 		return r.call(opBuild)
 	case plain:
@@ -270,7 +271,7 @@ func (r *rewriter) table(t *ast.TableExpr) ast.Expr {
 	return r.call(opBuild, append([]ast.Expr{t, r.number(n), r.number(listed)}, rest...)...)
 }
 
-// many tells whether e gives any number of values at the end of a list.
+// many reports whether e expands to multiple values at the end of a list.
 func many(e ast.Expr) bool {
 	switch e := e.(type) {
 	case *ast.FuncCallExpr:
@@ -281,7 +282,7 @@ func many(e ast.Expr) bool {
 	return false
 }
 
-// single puts e in parentheses.
+// single truncates e to one value, as parentheses do.
 func single(e ast.Expr) ast.Expr {
 	switch e := e.(type) {
 	case *ast.FuncCallExpr:

@@ -1,7 +1,8 @@
-// Package sandbox runs Lua 5.2 within bounds, on the compiler and the virtual machine of gopher-lua.
+// Package sandbox runs Lua 5.2 with resource limits, using the compiler and the virtual machine of gopher-lua.
 //
-// A file runs once. Each call of one of its functions begins with the values that the file has left, has a budget of
-// instructions, time and memory, and reaches nothing but what Options give it. The package knows nothing of MQTT.
+// A file runs once. Each later call of one of its functions starts from the state that the file left behind, and has a
+// budget of instructions, CPU time and memory. A script can reach only what [Options] provides. The package knows
+// nothing about MQTT.
 package sandbox
 
 import (
@@ -13,27 +14,27 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// Bounds that nobody sets.
+// Limits that are not configurable.
 const (
-	maxCalls      = 1000    // functions that wait for each other
-	maxInnerCalls = 200     // the same within a pcall, each of whose errors costs a new stack
-	maxValues     = 70_000  // on the stack, within one pcall: the bytes of 64 KB fit
-	maxProtected  = 20      // pcalls within each other
-	maxList       = 1 << 17 // a list is shorter; greater numbers are keys like any other
-	loadFactor    = 10      // a file has so many times the instructions and time of a call
+	maxCalls      = 1000    // call depth
+	maxInnerCalls = 200     // call depth inside a pcall, where each error allocates a new stack
+	maxValues     = 70_000  // stack size per pcall, enough to unpack a 64 KB string into bytes
+	maxProtected  = 20      // depth of nested pcalls
+	maxList       = 1 << 17 // lists are shorter than this; larger indexes are ordinary hash keys
+	loadFactor    = 10      // loading a file may use this many times the instructions and time of a call
 )
 
-// ErrNoFunction says that a file does not define the function that was asked for.
-var ErrNoFunction = errors.New("no function")
+// ErrNoFunction means that a file does not define the requested function.
+var ErrNoFunction = errors.New("missing function")
 
-// Limits are the budget of one call.
+// Limits is the budget of one call.
 type Limits struct {
 	Instructions int64
-	Time         time.Duration // of the processor
-	Memory       int64         // bytes of all texts, tables and functions that it makes
+	Time         time.Duration // CPU time
+	Memory       int64         // total bytes allocated for strings, tables and functions
 }
 
-// Options are all that a program gets from outside. The functions are called from several goroutines at once.
+// Options holds everything that a program can access outside the sandbox. Its functions are called concurrently.
 type Options struct {
 	Limits
 	Print  func(text string)
@@ -41,19 +42,20 @@ type Options struct {
 	Module func(name string) (*Chunk, error) // for require
 }
 
-// Program is a file that has run. Its methods may be called at the same time.
+// Program is a loaded file. It is safe for concurrent use.
 type Program struct {
 	opt    Options
 	loaded time.Time
-	image  world     // as the file has left it; only read
-	idle   sync.Pool // of *machine, each with a copy of image
+	image  world     // the state after loading; read-only
+	idle   sync.Pool // holds machines, each with its own copy of image
 }
 
-// boundLists keeps t[5e7] = 1 from filling 800 MB with nil. The library has this bound once for the process, so it is
-// left alone until there is a script.
+// boundLists lowers gopher-lua's limit for array indexes, so that t[5e7] = 1 does not allocate 800 MB. The limit is
+// global to the process, so it is changed only when the first script is loaded.
 var boundLists = sync.OnceFunc(func() { lua.MaxArrayIndex = maxList })
 
-// Load runs a chunk and then its function setup, whose results it returns. What both have changed stays.
+// Load runs a chunk, calls its function setup, and returns that function's results. The state after both steps is the
+// initial state of every call.
 func Load(c *Chunk, setup string, opt Options) (*Program, []lua.LValue, error) {
 	boundLists()
 	p := &Program{opt: opt, loaded: time.Now(), image: newWorld()}
@@ -73,7 +75,7 @@ func Load(c *Chunk, setup string, opt Options) (*Program, []lua.LValue, error) {
 	return p, results, nil
 }
 
-// Defined tells whether there is a global function, and where it begins: "name.lua:3".
+// Defined reports whether a global function exists, and where it is defined, such as "name.lua:3".
 func (p *Program) Defined(function string) (where string, ok bool) {
 	f, ok := p.image.globals.RawGetString(function).(*lua.LFunction)
 	if !ok || f.IsG {
@@ -82,8 +84,8 @@ func (p *Program) Defined(function string) (where string, ok bool) {
 	return fmt.Sprintf("%s:%d", f.Proto.SourceName, f.Proto.LineDefined), true
 }
 
-// Call calls a global function and appends what it returns to results. Of tables and functions among these only the
-// type may be looked at. An error begins with file and line.
+// Call calls a global function and appends its return values to results. The caller may inspect only the type of a
+// returned table or function. An error begins with the file and the line number.
 func (p *Program) Call(function string, args, results []lua.LValue) ([]lua.LValue, error) {
 	m, ok := p.idle.Get().(*machine)
 	if !ok {

@@ -68,8 +68,8 @@ func TestAsLua52(t *testing.T) {
 
 func TestBounds(t *testing.T) {
 	const (
-		steps  = "t.lua:2: stopped after 100000 instructions"
-		memory = "t.lua:2: stopped at 1048576 bytes of memory"
+		steps  = "t.lua:2: stopped after 100000 instructions (lua_hook.max_instructions)"
+		memory = "t.lua:2: stopped at 1048576 bytes of memory (lua_hook.max_memory)"
 		stack  = "t.lua:2: stack overflow"
 	)
 	for _, c := range []struct{ name, body, want string }{
@@ -142,7 +142,7 @@ func TestFullListIsAnError(t *testing.T) {
 func TestTimeEndsACall(t *testing.T) {
 	p := program(t, "t.lua", `function f() while true do end end`, options())
 	p.opt.Instructions, p.opt.Time = 1<<62, 4*time.Millisecond
-	if got, want := outcome(p.Call("f", nil, nil)), "t.lua:1: stopped after 4ms of processor time"; got != want {
+	if got, want := outcome(p.Call("f", nil, nil)), "t.lua:1: stopped after 4ms of CPU time (lua_hook.max_time)"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
@@ -218,7 +218,7 @@ func TestCompileNamesTheLine(t *testing.T) {
 		"break":       "no loop to break",
 
 		"x = " + strings.Repeat("not ", 2000) + "x": "nested too deeply",
-		"x = {" + strings.Repeat("x,", 26000) + "}": "too many values between { and }",
+		"x = {" + strings.Repeat("x,", 26000) + "}": "too many values in a table constructor",
 	} {
 		if _, err := Compile("t.lua", "\n"+source); fmt.Sprint(err) != "t.lua:2: "+want {
 			t.Errorf("%.20q: got %v, want t.lua:2: %s", source, err, want)
@@ -239,7 +239,7 @@ func FuzzScript(f *testing.F) {
 		if err == nil {
 			_, err = p.Call("f", []lua.LValue{lua.LString(a), lua.LString(b)}, nil)
 		}
-		if strings.Contains(fmt.Sprint(err), "has failed: ") {
+		if text := fmt.Sprint(err); strings.Contains(text, "internal compiler error") || strings.Contains(text, "internal interpreter error") {
 			t.Fatal(err)
 		}
 	})

@@ -11,7 +11,7 @@ import (
 
 const blanks = " \t\n\v\f\r"
 
-// Text gives a string, or a number as a script prints it.
+// Text converts a string or a number to text, as a script would print it.
 func Text(v lua.LValue) (text string, ok bool) {
 	switch v := v.(type) {
 	case lua.LString:
@@ -22,7 +22,7 @@ func Text(v lua.LValue) (text string, ok bool) {
 	return "", false
 }
 
-// formatNumber writes whole numbers with all their digits and without a point.
+// formatNumber formats a number. An integer has all its digits and no decimal point.
 func formatNumber(n float64) string {
 	switch {
 	case n == math.Trunc(n) && math.Abs(n) < 1<<63:
@@ -35,7 +35,7 @@ func formatNumber(n float64) string {
 
 func parseNumber(s string) (float64, bool) {
 	s = strings.Trim(s, blanks)
-	if strings.ContainsAny(s, "nN_") { // inf, nan and 1_000 are numbers of Go
+	if strings.ContainsAny(s, "nN_") { // Go would accept inf, nan and 1_000
 		return 0, false
 	}
 	if strings.ContainsAny(s, "xX") && !strings.ContainsAny(s, "pP") {
@@ -54,7 +54,7 @@ func toNumber(l *lua.LState, v lua.LValue) (float64, bool) {
 	return float64(n), ok
 }
 
-// display is tostring.
+// display implements tostring.
 func display(l *lua.LState, v lua.LValue) string {
 	if s, ok := Text(v); ok {
 		return s
@@ -82,7 +82,7 @@ func numberArg(l *lua.LState, i int) float64 {
 	return n
 }
 
-// intArg is a place or a count. It is cut to where the sum of two fits 32 bits.
+// intArg returns an index or a count. It is clamped so that the sum of two such values fits in 32 bits.
 func intArg(l *lua.LState, i int) int {
 	const most = 1<<30 - 1
 	n := numberArg(l, i)
@@ -92,7 +92,7 @@ func intArg(l *lua.LState, i int) int {
 	return int(max(-most, min(n, most)))
 }
 
-// optional reads an argument that may be left out.
+// optional reads an optional argument.
 func optional[T any](l *lua.LState, i int, read func(*lua.LState, int) T, otherwise T) T {
 	if l.Get(i) == lua.LNil {
 		return otherwise
@@ -120,7 +120,7 @@ func pushNumber[N int | int64 | byte | uint32 | float64](l *lua.LState, n N) int
 	return push(l, lua.LNumber(n))
 }
 
-// apply calls a function for its first result.
+// apply calls a function and returns its first result.
 func apply(l *lua.LState, f lua.LValue, args ...lua.LValue) lua.LValue {
 	work(l, 1)
 	l.Push(f)
@@ -130,9 +130,9 @@ func apply(l *lua.LState, f lua.LValue, args ...lua.LValue) lua.LValue {
 	return result
 }
 
-// write appends to a text within the budget.
+// write appends s to b and charges the budget.
 func write(l *lua.LState, b *strings.Builder, s string) {
 	take(l, len(s))
-	b.Grow(len(s)) // by doubling, which leaves less garbage than append
+	b.Grow(len(s)) // Grow doubles the capacity, which creates less garbage than append
 	b.WriteString(s)
 }

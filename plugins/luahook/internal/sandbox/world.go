@@ -8,7 +8,7 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
-// world is the tables from which all values of a program are reached.
+// world holds the root tables from which all of a program's values are reachable.
 type world struct {
 	globals  *lua.LTable
 	textMeta *lua.LTable // the metatable of strings
@@ -16,7 +16,7 @@ type world struct {
 	preload  *lua.LTable // package.preload
 }
 
-// library is functions of Go by name. They keep nothing, so all machines share them.
+// library maps names to Go functions. The functions are stateless, so all machines share them.
 type library map[string]lua.LGFunction
 
 func (lib library) table() *lua.LTable {
@@ -29,7 +29,7 @@ func (lib library) table() *lua.LTable {
 
 func goFunction(f lua.LGFunction) *lua.LFunction { return &lua.LFunction{IsG: true, GFunction: f} }
 
-// newWorld has the standard library and nothing else.
+// newWorld returns a world that contains only the standard library.
 func newWorld() world {
 	w := world{baseLibrary.table(), textArithmetic.table(), library{}.table(), library{}.table()}
 	add := func(name string, t *lua.LTable) *lua.LTable {
@@ -50,20 +50,20 @@ func newWorld() world {
 	modules := add("package", library{}.table())
 	modules.RawSetString("loaded", w.loaded)
 	modules.RawSetString("preload", w.preload)
-	modules.RawSetString("path", lua.LString("")) // scripts append to these two; nothing reads them
+	modules.RawSetString("path", lua.LString("")) // unused, but scripts commonly append to path and cpath
 	modules.RawSetString("cpath", lua.LString(""))
 	return w
 }
 
-// copier copies all that can be reached from some values. It does not recurse: a chain may have any length.
+// copier makes a deep copy of Lua values. It is iterative, because a chain of references can have any length.
 type copier struct {
 	journal
 	values   map[lua.LValue]lua.LValue
 	upvalues map[*lua.Upvalue]*lua.Upvalue
-	pending  []lua.LValue // whose copies are still empty
+	pending  []lua.LValue // originals whose copies have not been filled yet
 }
 
-// copy makes a machine with values of its own.
+// copy returns a machine with its own copy of the program's state.
 func (p *Program) copy() *machine {
 	c := copier{values: map[lua.LValue]lua.LValue{}, upvalues: map[*lua.Upvalue]*lua.Upvalue{}}
 	c.lasting = map[*lua.LTable]bool{}
@@ -85,7 +85,7 @@ func (p *Program) copy() *machine {
 func (c *copier) of(v lua.LValue) lua.LValue {
 	f, isFunction := v.(*lua.LFunction)
 	if v.Type() != lua.LTTable && (!isFunction || len(f.Upvalues) == 0) {
-		return v // nothing in it changes
+		return v // the value is immutable
 	}
 	to, ok := c.values[v]
 	if !ok {
@@ -127,5 +127,6 @@ func upvalue(v lua.LValue) *lua.Upvalue {
 	return u
 }
 
-// emptyTable has little room. One with none would get room for 32 values at its first.
+// emptyTable returns a table with a small capacity. With zero capacity, gopher-lua would allocate 32 slots at the first
+// write.
 func emptyTable() *lua.LTable { return new(lua.LState).CreateTable(2, 1) }

@@ -27,7 +27,7 @@ const (
 	oldOpaque Format = 1544
 )
 
-// maxItems bounds the values of one answer: two bytes of TLV make an Item of some fifty.
+// maxItems limits the number of values in one response, because two bytes of TLV expand to an Item of about fifty.
 const maxItems = 1 << 16
 
 // An Item is a value that a device reported: an int64, uint64, float64, bool or string (Opaque as base64, Objlnk

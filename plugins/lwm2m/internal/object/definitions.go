@@ -1,6 +1,6 @@
-// Package object is the data model of LwM2M 1.0 and 1.1: paths, the definitions that give resources their types,
-// and the formats in which values travel. It turns a device's answer into Items and a command's Inputs into a
-// payload. Work and memory are linear in the input, and errors are worded for whoever sent the command.
+// Package object implements the data model of LwM2M 1.0 and 1.1: paths, the definitions that give resources their
+// types, and the encodings of values. It decodes a device's response into Items and encodes a command's Inputs as a
+// payload. Time and memory are linear in the input, and errors are worded for the sender of the command.
 package object
 
 import (
@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Definitions knows the types of resources. It never changes once made, so goroutines may share it.
+// Definitions holds the types of resources. It is immutable, so it is safe for concurrent use.
 type Definitions struct {
 	objects map[uint16]resources
 }

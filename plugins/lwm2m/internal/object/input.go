@@ -8,12 +8,12 @@ import (
 	"strings"
 )
 
-// An Input is a value that a command wants written.
+// An Input is a value that a command writes.
 type Input struct {
 	// Path is relative to the base of a batch.
 	Path string
-	// Type is a type of the standard in any letter case, or empty for the type of the definition. An Opaque is
-	// written as its text stands, except that the firmware package is base64. "Base64" is an Opaque given in base64.
+	// Type is an LwM2M type in any letter case, or empty to use the type of the definition. An Opaque value is written
+	// verbatim, except that the firmware package is base64. The type "Base64" is an Opaque given in base64.
 	Type string
 	// Value is a JSON string, number or boolean. Numbers and booleans may be quoted.
 	Value json.RawMessage
@@ -72,7 +72,8 @@ func (d *Definitions) encode(p Path, in Input) ([]byte, error) {
 
 var errMissing = errors.New("is missing")
 
-// literal returns what a JSON string says, or how a number or boolean is spelled. Its errors lack a subject.
+// literal returns the content of a JSON string, or the source text of a number or boolean. The caller must prefix its
+// errors with a subject.
 func literal(raw json.RawMessage) (s string, err error) {
 	switch raw = bytes.TrimSpace(raw); {
 	case len(raw) == 0 || string(raw) == "null":

@@ -59,8 +59,8 @@ func checkJSON(b []byte) error {
 	return fmt.Errorf("malformed JSON: %w", json.Unmarshal(b, new(struct{})))
 }
 
-// jsonRecords walks an array of flat objects, calling set for each member and end after each object.
-// It holds one member at a time, however many there are.
+// jsonRecords walks an array of flat objects, calling set for each field and end after each object. It holds only one
+// field in memory at a time.
 func jsonRecords(valid []byte, set func(label string, v any) error, end func() error) error {
 	dec := json.NewDecoder(bytes.NewReader(valid))
 	dec.UseNumber()

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// maxName bounds a record's name. Without it a long base name would be paid for again by every record.
+// maxName limits the length of a record's name. Otherwise a long base name would be copied for every record.
 const maxName = 255
 
 // A record is an entry of SenML or OMA JSON. The base fields stay in force for the records that follow.
@@ -20,7 +20,7 @@ type record struct {
 	value     any // a scalar: nil, bool, string, []byte or json.Number
 }
 
-// set takes one field. Times, units and sums have no place in an Item and are dropped.
+// set stores one field. Times, units and sums are ignored, because an Item does not have them.
 func (r *record) set(label string, v any) (err error) {
 	ok := true
 	switch label {

@@ -50,7 +50,7 @@ func (d *Definitions) readXML(file []byte) error {
 		}
 		switch err := dec.Decode(&root); {
 		case errors.Is(err, io.EOF) && first:
-			return errors.New("holds no XML element")
+			return errors.New("the file contains no XML element")
 		case errors.Is(err, io.EOF):
 			return nil
 		case err != nil:

@@ -23,7 +23,7 @@ var errMalformed = errors.New("malformed response")
 func (r *request) interpret(a response) (engine.Decision, error) {
 	if a.status != http.StatusOK {
 		if r.isUnexpected(a.status) {
-			r.service.log.Error("unexpected HTTP status treated as a denial", statusError(a.status), "key", r.key, "url", r.shown)
+			r.service.log.Error("unexpected HTTP status treated as a denial", "key", r.key, "url", r.shown, "err", statusError(a.status))
 		}
 		return denied(fmt.Sprintf("the HTTP service answered %d", a.status)), nil
 	}
@@ -40,7 +40,7 @@ func (r *request) interpret(a response) (engine.Decision, error) {
 		return engine.Decision{}, fmt.Errorf("%w: a redirect led to an HTML page, such as a sign-in page", errMalformed)
 	case !r.jsonAnswer:
 		if r.kind == loginRequest && b.fields["acl"] != nil {
-			r.service.log.Error("access rules in the HTTP response are not applied", errors.New("set auth.http.auth_req.answer = json to apply them"))
+			r.service.log.Error("access rules in the HTTP response are not applied: set auth.http.auth_req.answer = json to apply them")
 		}
 		return engine.Decision{Result: engine.Allow}, nil
 	case b.fields == nil:

@@ -171,7 +171,7 @@ func (r *request) uses(name string) bool {
 func (r *request) ask(ctx context.Context, values placeholder.Values) (engine.Decision, error) {
 	q, body, err := r.build(values)
 	if err != nil {
-		r.service.log.Error("client denied: its data cannot be sent to the HTTP service", err, "key", r.key)
+		r.service.log.Error("client denied: its data cannot be sent to the HTTP service", "key", r.key, "err", err)
 		return backend.Refused(err.Error()), nil
 	}
 	cache := r.service.cache

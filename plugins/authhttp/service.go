@@ -30,7 +30,7 @@ func systemNetwork() network { return network{new(net.Dialer).DialContext, http.
 // service is what all requests share.
 type service struct {
 	network     network
-	log         *backend.Seldom
+	log         *slog.Logger
 	transport   *http.Transport
 	client      *http.Client
 	timeout     time.Duration // 0: the context's deadline applies
@@ -56,7 +56,7 @@ func newService(cfg *config.Config, log *slog.Logger, n network) (*service, erro
 	}
 	idle := 3 * cfg.Int("auth.http.pool_size") // a login has two requests, and topics have their own pool
 	s := &service{
-		network: n, log: backend.NewSeldom(log, cfg), timeout: cfg.Duration("auth.http.request.timeout"), maxFailures: cfg.Int("auth.http.max_failures"),
+		network: n, log: backend.LimitedLogger(log, cfg), timeout: cfg.Duration("auth.http.request.timeout"), maxFailures: cfg.Int("auth.http.max_failures"),
 		transport: &http.Transport{
 			DialContext: dial, Proxy: n.proxy, TLSClientConfig: tls,
 			ForceAttemptHTTP2: true, MaxIdleConns: idle, MaxIdleConnsPerHost: idle, IdleConnTimeout: time.Minute,

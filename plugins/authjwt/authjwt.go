@@ -7,6 +7,7 @@ import (
 	"crypto"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"slices"
 	"time"
@@ -38,7 +39,7 @@ type authJWT struct {
 	now        func() time.Time
 	fetchGap   time.Duration // see minFetchGap
 	isUpgraded func() bool   // see raftstore.View.Upgraded
-	log        *backend.Seldom
+	log        *slog.Logger
 
 	secret       []byte           // nil: none
 	local        crypto.PublicKey // from auth.jwt.pubkey; nil: none
@@ -59,7 +60,7 @@ func (a *authJWT) Start(_ context.Context, env plugins.Env) error {
 	if err := a.configure(env.Config); err != nil {
 		return err
 	}
-	a.log = backend.NewSeldom(env.Logger, env.Config)
+	a.log = backend.LimitedLogger(env.Logger, env.Config)
 	a.isUpgraded = func() bool { return env.Store.View().Upgraded() } // it changes when the node joins a cluster
 	if slices.Contains(publicSecrets, string(a.secret)) {
 		env.Logger.Error("auth.jwt.secret is the publicly known secret of EMQ, so anyone can issue tokens: set your own secret")

@@ -63,7 +63,7 @@ func load(t *testing.T, settings ...string) *config.Config {
 func plugin(t *testing.T, settings ...string) *authJWT {
 	t.Helper()
 	cfg := load(t, settings...)
-	a := &authJWT{now: func() time.Time { return began }, log: backend.NewSeldom(slog.New(slog.DiscardHandler), cfg)}
+	a := &authJWT{now: func() time.Time { return began }, log: backend.LimitedLogger(slog.New(slog.DiscardHandler), cfg)}
 	if err := a.configure(cfg); err != nil {
 		t.Fatal(err)
 	}

@@ -135,7 +135,7 @@ func (a *authJWT) checkAudience(claims map[string]any, r *engine.ConnectRequest)
 		return nil
 	}
 	err := errors.New("the token has an audience and none is configured: set " + audienceKey)
-	a.log.Error("token rejected: no audience is configured", err, "clientid", r.ClientID, "aud", fmt.Sprintf("%.200s", fmt.Sprint(claims["aud"])))
+	a.log.Error("token rejected: no audience is configured", "clientid", r.ClientID, "aud", fmt.Sprintf("%.200s", fmt.Sprint(claims["aud"])), "err", err)
 	return err
 }
 

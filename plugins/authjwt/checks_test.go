@@ -43,7 +43,7 @@ func TestAudience(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var log strings.Builder
 			a := plugin(t, append(tt.settings, "auth.jwt.secret=secret")...)
-			a.isUpgraded, a.log = func() bool { return tt.upgraded }, backend.NewSeldom(slog.New(slog.NewTextHandler(&log, nil)), load(t))
+			a.isUpgraded, a.log = func() bool { return tt.upgraded }, backend.LimitedLogger(slog.New(slog.NewTextHandler(&log, nil)), load(t))
 			for token, c := range tokens {
 				if got, want := accepts(t, a, c), strings.Contains(tt.accepted, token); got != want {
 					t.Errorf("audience %s: accepted is %t, want %t", token, got, want)

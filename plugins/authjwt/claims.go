@@ -30,7 +30,7 @@ func (a *authJWT) checkVerified(t token, r *engine.ConnectRequest) engine.Decisi
 	if a.aclClaim != "" {
 		rules, _ := findClaim(t.claims, a.aclClaim)
 		if d.Rules, err = grant.Rules(rules); err != nil {
-			a.log.Error("token rejected: its access rules are invalid", err, "clientid", r.ClientID)
+			a.log.Error("token rejected: its access rules are invalid", "clientid", r.ClientID, "err", err)
 			return refused(fmt.Errorf("access rules of the token: %w", err))
 		}
 	}

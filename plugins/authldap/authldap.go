@@ -15,6 +15,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync/atomic"
 	"time"
 
@@ -53,7 +54,7 @@ type authLDAP struct {
 	binders *pool // for binding as clients; nil if the broker compares passwords itself
 	server  *backend.Server
 	policy  *backend.Policy
-	log     *backend.Seldom
+	log     *slog.Logger
 	remove  []func()
 
 	containerErr atomic.Pointer[error] // set while the container of the entries is missing
@@ -77,7 +78,7 @@ func (a *authLDAP) Start(_ context.Context, env plugins.Env) (err error) {
 		return errors.New("auth.ldap.acl_nomatch has no effect with auth.ldap.auth_dn, whose entries have no topics: use the ACL file")
 	}
 	a.anonymous, a.timeout = backend.Anonymous(cfg.String("auth.ldap.anonymous")), cfg.Duration("auth.ldap.timeout")
-	a.log, a.policy = backend.NewSeldom(env.Logger, cfg), backend.NewPolicy(env, name, "auth.ldap")
+	a.log, a.policy = backend.LimitedLogger(env.Logger, cfg), backend.NewPolicy(env, name, "auth.ldap")
 	if err := a.makePools(cfg); err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"slices"
 	"strings"
@@ -26,7 +27,7 @@ type dialer struct {
 	servers  []*server
 	tls      *tls.Config // nil: no encryption
 	starttls bool
-	log      *backend.Seldom
+	log      *slog.Logger
 }
 
 type server struct {
@@ -45,7 +46,7 @@ type conn struct {
 	opened time.Time
 }
 
-func newDialer(cfg *config.Config, log *backend.Seldom) (d *dialer, err error) {
+func newDialer(cfg *config.Config, log *slog.Logger) (d *dialer, err error) {
 	d = &dialer{starttls: cfg.Bool("auth.ldap.ssl.starttls"), log: log}
 	for _, text := range cfg.List("auth.ldap.servers") {
 		address, err := backend.Address(text, cfg.Int("auth.ldap.port"))
@@ -78,7 +79,7 @@ func (d *dialer) String() string {
 func (d *dialer) markFailed(s *server, err error) {
 	s.failedAt.Store(new(time.Now()))
 	if len(d.servers) > 1 { // the health check reports only the failure of all
-		d.log.Error("LDAP server failed: trying the other servers first", err, "server", s.address)
+		d.log.Error("LDAP server failed: trying the other servers first", "server", s.address, "err", err)
 	}
 }
 

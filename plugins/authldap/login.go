@@ -64,7 +64,7 @@ func (a *authLDAP) Authenticate(ctx context.Context, r *engine.ConnectRequest) e
 func (a *authLDAP) compare(ctx context.Context, entry *ldap.Entry, given []byte) (right bool, err error) {
 	values := entry.GetEqualFoldAttributeValues(a.passwordAttribute)
 	if len(values) == 0 {
-		a.log.Error("login rejected: the entry has no password that the broker may read", errors.New("no "+a.passwordAttribute), "dn", entry.DN)
+		a.log.Error("login rejected: the entry has no password that the broker may read", "dn", entry.DN, "attribute", a.passwordAttribute)
 		return false, nil
 	}
 	var unusable []error
@@ -84,7 +84,7 @@ func (a *authLDAP) compare(ctx context.Context, entry *ldap.Entry, given []byte)
 		return false, err
 	}
 	if err != nil {
-		a.log.Error("unusable password value skipped", err)
+		a.log.Error("unusable password value skipped", "err", err)
 	}
 	return false, nil
 }

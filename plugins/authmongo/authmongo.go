@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 	"time"
 
@@ -30,7 +31,7 @@ func Descriptor() plugins.Descriptor {
 }
 
 type authMongo struct {
-	log     *backend.Seldom
+	log     *slog.Logger
 	policy  *backend.Policy
 	client  *mongo.Client
 	db      *mongo.Database
@@ -52,7 +53,7 @@ type authMongo struct {
 // Start implements [plugins.Plugin]. It does not wait for the database.
 func (a *authMongo) Start(_ context.Context, env plugins.Env) (err error) {
 	cfg := env.Config
-	a.log, a.policy = backend.NewSeldom(env.Logger, cfg), backend.NewPolicy(env, plugin, "auth.mongo")
+	a.log, a.policy = backend.LimitedLogger(env.Logger, cfg), backend.NewPolicy(env, plugin, "auth.mongo")
 	if err := a.readQueries(cfg); err != nil {
 		return err
 	}

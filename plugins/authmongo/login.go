@@ -60,7 +60,7 @@ func (a *authMongo) checkPassword(ctx context.Context, user bson.Raw, given []by
 		return false, err
 	}
 	if stored == nil {
-		a.log.Error("login rejected: the user's document has no password", fmt.Errorf("field %q is missing or null", a.passwordField))
+		a.log.Error("login rejected: the user's document has no password", "field", a.passwordField)
 		return false, nil
 	}
 	var salt *string

@@ -256,16 +256,18 @@ func TestEnvironmentIsWithheld(t *testing.T) {
 
 func TestFloodsAreCounted(t *testing.T) {
 	r := start(t, files{"a.lua": publishing("print('x') error('y')")})
-	s := r.loaded["a.lua"]
-	s.errors.each, s.printed.each = 24*time.Hour, 24*time.Hour
-	c := r.Connect(plugintest.Anonymous("c"))
-	for range 150 {
-		c.Publish("t", "", false)
-	}
-	r.wantLog(10, "script failed")
-	r.wantLog(100, "script output")
-	s.errors.since = time.Time{}
-	c.Publish("t", "", false)
-	r.wantLog(1, `script=a.lua hook=on_message_publish clientid=c err="a.lua:2: y" dropped=140`)
-	equal(t, s.failures.Load(), 151)
+	testkit.Bubble(t, func(t *testing.T) {
+		s, err := r.open("a.lua", filepath.Join(r.dir, "a.lua"))
+		testkit.Must(t, err)
+		call := func() { s.call(onPublish, engine.ClientName{ClientID: "c"}, nil) }
+		for range 150 {
+			call()
+		}
+		r.wantLog(10, "script failed")
+		r.wantLog(100, "script output")
+		time.Sleep(time.Minute)
+		call()
+		r.wantLog(1, `script=a.lua hook=on_message_publish clientid=c err="a.lua:2: y" suppressed=140`)
+		equal(t, s.failures.Load(), 151)
+	})
 }

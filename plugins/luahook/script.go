@@ -12,6 +12,7 @@ import (
 	lua "github.com/yuin/gopher-lua"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 	"github.com/lacewing-mqtt/lacewing/plugins/luahook/internal/sandbox"
 )
 
@@ -23,9 +24,10 @@ type script struct {
 	program    *sandbox.Program
 	wants      [events]bool
 
-	log             *slog.Logger
-	errors, printed ration
-	withheld        sync.Map // the blocked environment variables that have been logged
+	log      *slog.Logger
+	limited  *slog.Logger // for errors, which every event can repeat
+	output   *slog.Logger // for what the script prints
+	withheld sync.Map     // the blocked environment variables that have been logged
 
 	calls, failures atomic.Int64
 	lastError       atomic.Value // string
@@ -40,13 +42,13 @@ func (p *Scripts) open(file, path string) (*script, error) {
 	log := p.log.With("script", file)
 	s := &script{
 		file: file, path: path, log: log,
-		errors:  ration{log: log, level: slog.LevelError, lines: 10, each: time.Minute},
-		printed: ration{log: log, level: slog.LevelInfo, lines: 100, each: time.Second},
+		limited: loglimit.Logger(log, 10, time.Minute),
+		output:  loglimit.Logger(log, 100, time.Second),
 	}
 	var names []lua.LValue
 	s.program, names, err = sandbox.Load(chunk, register, sandbox.Options{
 		Limits: p.limits,
-		Print:  func(text string) { s.printed.say("script output", "text", text) },
+		Print:  func(text string) { s.output.Info("script output", "text", text) },
 		Getenv: func(name string) (string, bool) { return s.getenv(name, p.env) },
 		Module: (&modules{folders: p.folders, known: map[string]module{}}).get,
 	})
@@ -75,7 +77,7 @@ func (s *script) registerHooks(names []lua.LValue) error {
 	}
 	for _, err := range wrong {
 		s.lastError.Store(err.Error())
-		s.errors.say("invalid hook skipped", "err", err)
+		s.limited.Error("invalid hook skipped", "err", err)
 	}
 	return nil
 }
@@ -96,7 +98,7 @@ func (s *script) getenv(name string, allowed []string) (string, bool) {
 		return value, set
 	}
 	if _, told := s.withheld.LoadOrStore(name, true); !told {
-		s.errors.say("os.getenv returned nil: add the variable to lua_hook.env", "variable", name)
+		s.limited.Error("os.getenv returned nil: add the variable to lua_hook.env", "variable", name)
 	}
 	return "", false
 }
@@ -126,5 +128,5 @@ func (s *script) failResult(e event, c engine.ClientName, err error) {
 func (s *script) fail(e event, c engine.ClientName, err error) {
 	s.failures.Add(1)
 	s.lastError.Store(err.Error())
-	s.errors.say("script failed", "hook", functions[e], "clientid", c.ClientID, "err", err)
+	s.limited.Error("script failed", "hook", functions[e], "clientid", c.ClientID, "err", err)
 }

@@ -74,7 +74,7 @@ type modules struct {
 	node     string
 	engine   *engine.Engine
 	log      *slog.Logger
-	errorLog *backend.Seldom
+	errorLog *slog.Logger
 	// remove unregisters the hooks.
 	remove func()
 
@@ -87,7 +87,7 @@ type modules struct {
 func (m *modules) Start(_ context.Context, env plugins.Env) error {
 	cfg := env.Config
 	m.node, m.engine, m.log = env.Node, env.Engine, env.Logger
-	m.errorLog = backend.NewSeldom(env.Logger, env.Config)
+	m.errorLog = backend.LimitedLogger(env.Logger, env.Config)
 	var hooks []engine.Hooks
 	if cfg.Bool("module.presence") {
 		m.presence = presence{engine: env.Engine, node: env.Node, qos: packet.QoS(cfg.Int("module.presence.qos"))}
@@ -168,7 +168,7 @@ func (m *modules) subscribe(c engine.ClientInfo) {
 
 func (m *modules) add(clientID string, s engine.Subscription) {
 	if err := m.engine.Subscribe(clientID, s); err != nil {
-		m.errorLog.Error("automatic subscription failed", err, "clientid", clientID, "topic", s.Filter)
+		m.errorLog.Error("automatic subscription failed", "clientid", clientID, "topic", s.Filter, "err", err)
 	}
 }
 

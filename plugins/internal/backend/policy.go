@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"time"
 
@@ -28,7 +29,7 @@ type Policy struct {
 	env      plugins.Env
 	plugin   string
 	failOpen bool
-	log      *Seldom
+	log      *slog.Logger
 
 	mu       sync.Mutex
 	failures [numFailureKinds]failures // guarded by mu
@@ -56,7 +57,7 @@ const alertHold = time.Minute
 // NewPolicy returns the policy of a plugin whose keys begin with prefix. A plugin without a [FailOpenKey] never fails
 // open.
 func NewPolicy(env plugins.Env, plugin, prefix string) *Policy {
-	p := &Policy{env: env, plugin: plugin, log: NewSeldom(env.Logger, env.Config)}
+	p := &Policy{env: env, plugin: plugin, log: LimitedLogger(env.Logger, env.Config)}
 	if env.Config.Has(prefix + failOpenKey) {
 		p.failOpen = env.Config.Bool(prefix + failOpenKey)
 	}
@@ -66,7 +67,7 @@ func NewPolicy(env plugins.Env, plugin, prefix string) *Policy {
 // LoginFailed returns the decision about a login that could not be checked.
 func (p *Policy) LoginFailed(ctx context.Context, r *engine.ConnectRequest, err error) engine.Decision {
 	if !abandoned(ctx) {
-		p.log.Error("login rejected: credentials could not be checked", err, "clientid", r.ClientID)
+		p.log.Error("login rejected: credentials could not be checked", "clientid", r.ClientID, "err", err)
 		p.count(loginFailure, err)
 	}
 	return Unavailable("the credentials could not be checked: " + p.env.Config.Hide(err.Error()))
@@ -75,7 +76,7 @@ func (p *Policy) LoginFailed(ctx context.Context, r *engine.ConnectRequest, err 
 // SuperuserFailed records that the superuser check failed. The caller treats the client as an ordinary user.
 func (p *Policy) SuperuserFailed(ctx context.Context, err error) {
 	if !abandoned(ctx) {
-		p.log.Error("superuser check failed: client treated as an ordinary user", err)
+		p.log.Error("superuser check failed: client treated as an ordinary user", "err", err)
 	}
 }
 

@@ -43,7 +43,7 @@ func (l *RuleList) Add(rule acl.Rule) {
 // SkipAllow records an unreadable entry that could only have granted access.
 func (l *RuleList) SkipAllow(err error) {
 	l.countEntry()
-	l.policy.log.Error("invalid allow rule skipped", err, "clientid", l.clientID)
+	l.policy.log.Error("invalid allow rule skipped", "clientid", l.clientID, "err", err)
 	l.policy.count(rulesFailure, fmt.Errorf("invalid allow rule skipped: %w", err))
 }
 

@@ -23,7 +23,7 @@ func TestAddress(t *testing.T) {
 	}
 }
 
-func TestSeldom(t *testing.T) {
+func TestLimitedLogger(t *testing.T) {
 	table, err := config.NewTable(config.Core())
 	if err != nil {
 		t.Fatal(err)
@@ -34,15 +34,15 @@ func TestSeldom(t *testing.T) {
 	}
 	testkit.Bubble(t, func(t *testing.T) {
 		var text bytes.Buffer
-		s := NewSeldom(slog.New(slog.NewTextHandler(&text, nil)), cfg)
+		s := LimitedLogger(slog.New(slog.NewTextHandler(&text, nil)), cfg)
 		for range 3 {
-			s.Error("one", errors.New("hidden"))
+			s.Error("one", "err", errors.New("hidden"))
 		}
-		s.Error("two", errors.New("x"), "clientid", "c")
+		s.With("cause", errors.New("hidden")).Error("two", "clientid", "c")
 		time.Sleep(time.Minute)
-		s.Error("one", errors.New("y"))
+		s.Error("one", "err", errors.New("y"))
 		lines := strings.Split(strings.TrimSpace(text.String()), "\n")
-		if len(lines) != 3 || strings.Contains(text.String(), "hidden") || !strings.Contains(lines[2], "dropped=2") {
+		if len(lines) != 3 || strings.Contains(text.String(), "hidden") || !strings.Contains(lines[2], "suppressed=2") {
 			t.Errorf("got %s", text.String())
 		}
 	})

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math"
 	"sync"
 	"sync/atomic"
@@ -55,7 +56,7 @@ type Queue struct {
 	Sent, Received, Late atomic.Int64
 
 	alarms *engine.Alarms
-	seldom *backend.Seldom
+	log    *slog.Logger
 
 	mu             sync.Mutex // guards all below
 	evicted        int64      // OutboxInfo.Dropped at the last call of Look
@@ -76,7 +77,7 @@ func Open(env plugins.Env, name string) *Queue {
 	had := o.Info()
 	o.Limit(had.Len+defaultLen, had.Bytes+defaultMB<<20)
 	return &Queue{
-		Outbox: o, alarms: env.Engine.Alarms(), seldom: backend.NewSeldom(env.Logger.With("outbox", name), env.Config),
+		Outbox: o, alarms: env.Engine.Alarms(), log: backend.LimitedLogger(env.Logger.With("outbox", name), env.Config),
 		evicted: had.Dropped, ratesAt: time.Now(),
 	}
 }
@@ -126,7 +127,7 @@ func (q *Queue) Look(now time.Time) {
 		q.alarms.Raise(engine.Alarm{
 			ID: q.alarm(), Severity: "error", Title: q.Name() + " is dropping messages", Summary: why.Error(), Logged: true,
 		})
-		q.seldom.Error("connector dropped messages", why, "lost", dropped)
+		q.log.Error("connector dropped messages", "lost", dropped, "err", why)
 	} else if over {
 		q.alarms.Clear(q.alarm())
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 func TestConnect(t *testing.T) {
@@ -90,7 +91,7 @@ func TestHeartBeats(t *testing.T) {
 		time.Sleep(999 * time.Millisecond)
 		c.want(receiptOf("1"))
 		_, err := c.Write([]byte("\n"))
-		must(t, err)
+		testkit.Must(t, err)
 		time.Sleep(2199 * time.Millisecond)
 		c.want("|", "|", "|")
 		time.Sleep(time.Millisecond)
@@ -114,7 +115,7 @@ func TestClientThatDoesNotRead(t *testing.T) {
 		c := &client{Conn: b.Dial("stomp")}
 		c.say("CONNECT||", "SUBSCRIBE|destination:a||")
 		_, err := c.Read(make([]byte, 1000))
-		must(t, err)
+		testkit.Must(t, err)
 		synctest.Wait()
 		b.publish("a", 0, slices.Repeat([]string{strings.Repeat("x", 10_000)}, 500)...)
 		time.Sleep(sendTimeout)

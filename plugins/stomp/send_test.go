@@ -8,6 +8,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 func TestHeadersTravel(t *testing.T) {
@@ -36,7 +37,7 @@ func TestTextStaysText(t *testing.T) {
 				p = p.AddUser(name, "0")
 			}
 			_, err := b.Engine.Publish(&engine.Message{Topic: "a\nb:c", Properties: p, Payload: []byte("x")})
-			must(t, err)
+			testkit.Must(t, err)
 			c.want("MESSAGE|subscription:s|message-id:1|" + want + "|content-length:1||x")
 		})
 	}

@@ -29,17 +29,10 @@ func bubble(t *testing.T, settings string, test func(*testing.T, broker)) {
 	})
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func (b broker) zone(change func(*engine.Zone)) {
 	z, _ := b.Engine.Zone("external")
 	change(&z)
-	must(b.t, b.Engine.SetZone("external", z))
+	testkit.Must(b.t, b.Engine.SetZone("external", z))
 }
 
 // watcher is a client of MQTT that gets everything.
@@ -52,7 +45,7 @@ func (b broker) watcher() *plugintest.Client {
 func (b broker) publish(topic string, qos packet.QoS, payloads ...string) {
 	for _, p := range payloads {
 		_, err := b.Engine.Publish(&engine.Message{Topic: topic, QoS: qos, Payload: []byte(p)})
-		must(b.t, err)
+		testkit.Must(b.t, err)
 	}
 }
 
@@ -148,7 +141,7 @@ func TestKick(t *testing.T) {
 		if info, _ := b.Engine.Client(c.id); info.ProtoName != "STOMP" {
 			t.Errorf("got %+v, want a client of STOMP", info)
 		}
-		must(t, b.Engine.Kick(c.id))
+		testkit.Must(t, b.Engine.Kick(c.id))
 		c.want("ERROR|*||Disconnected: administrative action", closed)
 		b.wantEnded(engine.ReasonKicked)
 	})

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 )
 
@@ -78,7 +79,7 @@ func TestWindowIsFreedWithoutAck(t *testing.T) {
 	bubble(t, "", func(t *testing.T, b broker) {
 		b.zone(func(z *engine.Zone) { z.MaxInflight = 1 })
 		c := b.connect(v12)
-		must(t, b.Engine.Subscribe(c.id, engine.Subscription{Filter: "foreign", QoS: 2}))
+		testkit.Must(t, b.Engine.Subscribe(c.id, engine.Subscription{Filter: "foreign", QoS: 2}))
 		c.say("SUBSCRIBE|id:1|destination:a|ack:client||", "SUBSCRIBE|id:2|destination:a||")
 		b.publish("foreign", 2, "x", "y")
 		b.publish("a", 1, "1", "2", "3")

@@ -15,6 +15,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
@@ -46,17 +47,17 @@ func StartGateway(t testing.TB, d plugins.Descriptor, settings ...string) *Gatew
 		ports: map[string]*port{}, peers: map[netip.AddrPort]*Peer{}, clients: map[*plugins.Client]struct{}{},
 	}
 	cfg, log := g.startEngine(d, settings, time.Now)
-	must(t, g.Engine.EnableRetainer(engine.RetainerOptions{}))
+	testkit.Must(t, g.Engine.EnableRetainer(engine.RetainerOptions{}))
 	ctx, cancel := context.WithCancel(context.Background())
 	var run sync.WaitGroup
 	run.Go(func() { _ = g.Engine.Run(ctx) }) // it always returns nil
 	t.Cleanup(func() {
 		defer run.Wait()
 		defer cancel()
-		must(t, g.Engine.Close(ctx))
+		testkit.Must(t, g.Engine.Close(ctx))
 	})
-	must(t, g.Plugin.Start(ctx, plugins.Env{Node: Node, Engine: g.Engine, Config: cfg, Logger: log, Sockets: (*network)(g)}))
-	g.Stop = sync.OnceFunc(func() { must(t, errors.Join(g.Plugin.Stop(ctx), (*network)(g).Close(ctx))) })
+	testkit.Must(t, g.Plugin.Start(ctx, plugins.Env{Node: Node, Engine: g.Engine, Config: cfg, Logger: log, Sockets: (*network)(g)}))
+	g.Stop = sync.OnceFunc(func() { testkit.Must(t, errors.Join(g.Plugin.Stop(ctx), (*network)(g).Close(ctx))) })
 	t.Cleanup(g.Stop)
 	return g
 }
@@ -67,7 +68,7 @@ func (g *Gateway) Dial(protocol string) net.Conn {
 	p := g.port(protocol)
 	near, far := net.Pipe()
 	c, err := plugins.NewConn(far, p.engineListener, engine.ConnInfo{Peer: netip.MustParseAddrPort("192.0.2.8:4000")})
-	must(g.t, err)
+	testkit.Must(g.t, err)
 	g.mu.Lock()
 	g.conns = append(g.conns, c)
 	g.mu.Unlock()

@@ -22,6 +22,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/inproc"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -52,7 +53,7 @@ func Start(t testing.TB, d plugins.Descriptor, settings ...string) *Broker {
 	b := &Broker{t: t, name: d.Name, clock: engine.NewClock(time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC))}
 	var err error
 	b.Store, err = raftstore.Open(raftstore.Options{Dir: t.TempDir()})
-	must(t, err)
+	testkit.Must(t, err)
 	t.Cleanup(func() {
 		if err := b.Store.Close(); err != nil {
 			t.Errorf("close the store: %v", err)
@@ -64,7 +65,7 @@ func Start(t testing.TB, d plugins.Descriptor, settings ...string) *Broker {
 	b.Plugins = plugins.NewSet(plugins.Options{
 		Node: Node, Engine: b.Engine, Store: b.Store, Logger: log, States: &states{cfg: cfg, active: map[string]bool{d.Name: true}},
 	}, d)
-	must(t, b.Plugins.Start(t.Context()))
+	testkit.Must(t, b.Plugins.Start(t.Context()))
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 		defer cancel()
@@ -83,9 +84,9 @@ func (b *Broker) startEngine(d plugins.Descriptor, settings []string, now func()
 	t := b.t
 	t.Helper()
 	table, err := config.NewTable(config.Core(), d.Keys)
-	must(t, err)
+	testkit.Must(t, err)
 	cfg, err := config.Load(table, config.LoadOptions{Set: settings})
-	must(t, err)
+	testkit.Must(t, err)
 	log := slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))
 
 	s := engine.DefaultSettings()
@@ -94,17 +95,10 @@ func (b *Broker) startEngine(d plugins.Descriptor, settings []string, now func()
 		s.ACLNoMatch = engine.Deny
 	}
 	b.Engine, err = engine.New(engine.Options{Node: Node, Now: now, Settings: &s, Logger: log})
-	must(t, err)
+	testkit.Must(t, err)
 	b.listener, err = b.Engine.AddListener(engine.ListenerOptions{Name: "test", Protocol: "mqtt:test"})
-	must(t, err)
+	testkit.Must(t, err)
 	return cfg, log
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // Pass advances the engine's clock. A simulated day takes about a millisecond.

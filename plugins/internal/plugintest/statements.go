@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // Statements checks that the tests named in the package's statements.tsv exist. After the heading, each line has a
@@ -13,13 +15,13 @@ import (
 func Statements(t *testing.T) {
 	t.Helper()
 	table, err := os.ReadFile("statements.tsv")
-	must(t, err)
+	testkit.Must(t, err)
 	files, err := filepath.Glob("*_test.go")
-	must(t, err)
+	testkit.Must(t, err)
 	var source strings.Builder
 	for _, name := range files {
 		text, err := os.ReadFile(name)
-		must(t, err)
+		testkit.Must(t, err)
 		source.Write(text)
 	}
 	rows, kept := strings.Split(strings.TrimSpace(string(table)), "\n")[1:], 0

@@ -25,6 +25,8 @@ type Away struct {
 	// What names the dependency, such as "MySQL server 10.0.0.1:3306". It identifies the problem and is part of the
 	// alarm ID, so it must not change.
 	What string
+	// Message, if not empty, replaces the title that is derived from What and Missing.
+	Message string
 	// Missing marks a dependency that an operator has to provide, such as a table or a configuration key.
 	Missing bool
 	Since   time.Time // when the problem began; if zero, the time at which it was first reported
@@ -34,7 +36,10 @@ type Away struct {
 
 // Title describes the problem in a few words.
 func (a Away) Title() string {
-	if a.Missing {
+	switch {
+	case a.Message != "":
+		return a.Message
+	case a.Missing:
 		return a.What + " is missing"
 	}
 	return a.What + " is unreachable"
@@ -91,7 +96,7 @@ func (w *healthWatch) update(reported []Away, now time.Time) {
 			}
 		}
 		if before < 0 {
-			w.set.opt.Say.Error(a.Title(), "plugin", w.plugin, "err", a.Why)
+			w.set.opt.Say.Error("plugin problem detected", "plugin", w.plugin, "problem", a.Title(), "err", a.Why)
 			w.set.raiseAlarm(engine.Alarm{
 				ID: w.alarmID(a), Severity: "error", Title: a.Title(), Summary: "plugin " + w.plugin + ": " + a.Why.Error(), RaisedAt: away[i].Since,
 			})
@@ -100,11 +105,7 @@ func (w *healthWatch) update(reported []Away, now time.Time) {
 	for _, a := range w.away {
 		if !slices.ContainsFunc(away, func(o Away) bool { return o.What == a.What }) {
 			w.set.clearAlarm(w.alarmID(a))
-			again := " is back"
-			if a.Missing {
-				again = " is there"
-			}
-			w.set.opt.Say.Info(a.What+again, "plugin", w.plugin, "after", now.Sub(a.Since).Round(time.Second))
+			w.set.opt.Say.Info("plugin problem resolved", "plugin", w.plugin, "problem", a.Title(), "after", now.Sub(a.Since).Round(time.Second))
 		}
 	}
 	w.away = away

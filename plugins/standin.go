@@ -70,7 +70,7 @@ func (s *Set) markFailed(e *entry, err error) {
 	if e.now.Load() == nil {
 		e.now.Store(&state{config: s.opt.States.Config()})
 	}
-	away := Away{What: "plugin " + e.Name, Since: time.Now(), Why: s.sanitize(err)}
+	away := Away{What: "plugin " + e.Name, Message: "plugin " + e.Name + " failed to start", Since: time.Now(), Why: s.sanitize(err)}
 	if before := e.failed.Load(); before != nil {
 		away.Since = before.Since
 		e.failed.Store(&away)

@@ -175,7 +175,7 @@ func (s *service) health() (away []plugins.Away) {
 	for _, r := range s.requests {
 		why := r.breaker.openReason()
 		if why != nil && (r.hasAnswered.Load() || !r.isExample && r.breaker.server.Err() == nil) {
-			away = append(away, plugins.Away{What: "answer of " + r.shown, Why: why})
+			away = append(away, plugins.Away{What: "answer of " + r.shown, Message: r.shown + " is not responding", Why: why})
 		}
 	}
 	return away

@@ -90,7 +90,7 @@ func (k *keySet) health() []plugins.Away {
 	defer k.mu.Unlock()
 	if !k.fetchedAt.IsZero() && len(k.keys) == 0 {
 		away = append(away, plugins.Away{
-			What: "a signing key in key set " + k.publicURL, Missing: true,
+			What: "a signing key in key set " + k.publicURL, Message: "key set " + k.publicURL + " has no usable key", Missing: true,
 			Why: errors.New("the set has no valid RSA, ECDSA or Ed25519 key for signatures, so its tokens are rejected"),
 		})
 	}

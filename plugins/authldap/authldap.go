@@ -149,7 +149,9 @@ func (a *authLDAP) ping(ctx context.Context) error {
 func (a *authLDAP) Health() []plugins.Away {
 	away := append(a.server.Health(), a.policy.Health()...)
 	if err := a.containerErr.Load(); err != nil {
-		away = append(away, plugins.Away{What: a.search.containerKey, Missing: true, Why: *err})
+		away = append(away, plugins.Away{
+			What: a.search.containerKey, Message: "the LDAP entry in " + a.search.containerKey + " was not found", Missing: true, Why: *err,
+		})
 	}
 	return away
 }

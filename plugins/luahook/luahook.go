@@ -238,7 +238,7 @@ func (p *Scripts) bind() {
 	var absent []plugins.Away
 	for _, file := range slices.Sorted(maps.Keys(p.broken)) {
 		if err := p.broken[file]; !errors.Is(err, sandbox.ErrNoFunction) { // a file without register_hook may be a module
-			absent = append(absent, plugins.Away{What: "script " + file, Missing: true, Why: err})
+			absent = append(absent, plugins.Away{What: "script " + file, Message: "script " + file + " failed to load", Why: err})
 		}
 	}
 	p.problems.Store(&absent)

@@ -271,3 +271,8 @@ func TestFloodsAreCounted(t *testing.T) {
 		equal(t, s.failures.Load(), 151)
 	})
 }
+
+func TestAlarmOfBrokenScript(t *testing.T) {
+	r := start(t, files{"a.lua": "x = = 1"})
+	equal(t, r.Health()[0].Title(), "script a.lua failed to load")
+}

@@ -175,7 +175,7 @@ func (s *statsd) Health() []plugins.Away {
 	if s.why == nil {
 		return nil
 	}
-	return []plugins.Away{{What: s.gateway, Why: s.why}}
+	return []plugins.Away{{What: s.gateway, Message: s.gateway + " is not accepting metrics", Why: s.why}}
 }
 
 var (

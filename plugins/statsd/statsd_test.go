@@ -192,7 +192,7 @@ func TestAlarm(t *testing.T) {
 	address := testkit.Address(t)
 	b := plugintest.Start(t, Descriptor(figure), serverKey+"=http://"+address, "statsd.interval=100ms")
 	testkit.Eventually(t, "an alarm is raised", func() bool { return len(b.Engine.Alarms().List()) > 0 })
-	if got := fmt.Sprint(b.Engine.Alarms().List()); strings.Count(got, "is unreachable") != 1 || !strings.Contains(got, "push gateway "+address) {
+	if got := fmt.Sprint(b.Engine.Alarms().List()); strings.Count(got, "is not accepting metrics") != 1 || !strings.Contains(got, "push gateway "+address) {
 		t.Errorf("got %s, want one alarm", got)
 	}
 }

@@ -124,7 +124,8 @@ func (w *webHook) stopSender() {
 func (w *webHook) Health() []plugins.Away {
 	if s := w.sender.Load(); s != nil {
 		if err := s.outageErr(); err != nil {
-			return []plugins.Away{{What: "receiver " + s.url.Host, Why: err}}
+			what := "receiver " + s.url.Host
+			return []plugins.Away{{What: what, Message: what + " is not accepting events", Why: err}}
 		}
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 // the key that turns on login checks.
 func Idle(key string) plugins.Away {
 	return plugins.Away{
-		What: key, Missing: true, Why: errors.New("the plugin checks no clients, so other plugins and mqtt.allow_anonymous decide every login: set this key (docs/config.md shows its usual value)"),
+		What: key, Message: key + " is not set", Missing: true,
+		Why: errors.New("the plugin checks no clients, so other plugins and mqtt.allow_anonymous decide every login: set this key (docs/config.md shows its usual value)"),
 	}
 }

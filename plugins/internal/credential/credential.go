@@ -105,7 +105,10 @@ func (p *Plugin) Health() []plugins.Away {
 	if !p.pending.Load() {
 		return nil
 	}
-	return []plugins.Away{{What: "leader of the cluster", Why: errors.New("the configured credentials are created once the cluster has a leader")}}
+	return []plugins.Away{{
+		What: "leader of the cluster", Message: "the cluster has no leader",
+		Why: errors.New("the configured credentials will be created once there is a leader"),
+	}}
 }
 
 // pair is a configured credential.

@@ -151,7 +151,10 @@ func (p *Plugin) Health() []plugins.Away {
 		away = append(away, backend.Idle(p.Database.Prefix+".auth_query"))
 	}
 	if why := p.tableless.Load(); why != nil {
-		away = append(away, plugins.Away{What: "table of " + p.Database.Prefix + ".acl_query", Missing: true, Why: fmt.Errorf("no client gets access rules from the database; create the table, or set acl_query to an empty value: %w", *why)})
+		away = append(away, plugins.Away{
+			What: "table of " + p.Database.Prefix + ".acl_query", Missing: true,
+			Why: fmt.Errorf("no client gets access rules from the database; create the table, or set acl_query to an empty value: %w", *why),
+		})
 	}
 	return away
 }

@@ -108,7 +108,7 @@ func (s *sender) post(ctx context.Context, batch []event) error {
 	if a.StatusCode/100 == 2 {
 		return nil
 	}
-	return statusError{a.StatusCode, retryAfter(a.Header.Get("Retry-After"))}
+	return statusError{a.StatusCode, retryAfter(a.Header, s.maxPause)}
 }
 
 func (s *sender) request(ctx context.Context, batch []event) (*http.Request, error) {
@@ -135,13 +135,21 @@ func (s *sender) request(ctx context.Context, batch []event) (*http.Request, err
 	return q, nil
 }
 
-// retryAfter reads seconds or a date (RFC 9110, 10.2.3); 0 for anything else.
-func retryAfter(text string) time.Duration {
+// retryAfter returns the delay that a response's Retry-After header asks for (RFC 9110, 10.2.3), or 0 if there is none.
+//
+// A date is measured from the response's Date header, so that a wrong clock on this node cannot stall the web hook for
+// hours. Without that header only the local clock is available, and the delay is capped at limit.
+func retryAfter(h http.Header, limit time.Duration) time.Duration {
+	text := h.Get("Retry-After")
 	if seconds, err := strconv.ParseUint(text, 10, 31); err == nil {
 		return time.Duration(seconds) * time.Second
 	}
-	if at, err := http.ParseTime(text); err == nil {
-		return time.Until(at)
+	at, err := http.ParseTime(text)
+	if err != nil {
+		return 0
 	}
-	return 0
+	if sent, err := http.ParseTime(h.Get("Date")); err == nil {
+		return at.Sub(sent)
+	}
+	return min(time.Until(at), limit)
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -23,10 +24,17 @@ var ErrNoFile = errors.New("cannot find")
 // folders lists the directories that contain scripts. If two files have the same name, the earlier directory wins.
 type folders []string
 
-func foldersOf(cfg *config.Config) (folders, error) {
+// openFolders returns the script folders, and creates the default one. A lua_hook.dir that does not exist is an error,
+// because with a mistyped path no script would run.
+func openFolders(cfg *config.Config, log *slog.Logger) (folders, error) {
 	if cfg.String("lua_hook.dir") == "" {
 		data := cfg.String("node.data_dir")
-		return folders{"hook_lua", filepath.Join(data, "hook_lua"), filepath.Join(data, "scripts")}, nil
+		scripts := filepath.Join(data, "scripts")
+		// The other folders may still hold scripts, so a failure does not stop the plugin.
+		if err := os.Mkdir(scripts, 0o750); err != nil && !errors.Is(err, fs.ErrExist) {
+			log.Warn("cannot create the script directory", "err", err)
+		}
+		return folders{"hook_lua", filepath.Join(data, "hook_lua"), scripts}, nil
 	}
 	dir := cfg.Path("lua_hook.dir")
 	if _, err := os.Stat(dir); err != nil {

@@ -36,7 +36,7 @@ var keys = []config.Key{
 	{
 		Name: "lua_hook.dir", Type: config.String, Plugin: Name,
 		Doc: "Directory of the scripts. If unset, scripts are read from hook_lua in the working directory, " +
-			"then from hook_lua and scripts in the data directory. The plugin creates scripts when it starts.",
+			"then from hook_lua and scripts in the data directory. The plugin creates the last of these when it starts.",
 	},
 	{
 		Name: "lua_hook.max_instructions", Type: config.Integer, Default: "1000000", Min: 1000, Max: 1e9, Plugin: Name,
@@ -83,7 +83,7 @@ func (p *Scripts) Start(_ context.Context, env plugins.Env) error {
 		Memory:       cfg.Bytes("lua_hook.max_memory"),
 	}
 	var err error
-	if p.folders, err = foldersOf(cfg); err != nil {
+	if p.folders, err = openFolders(cfg, p.log); err != nil {
 		return err
 	}
 	files, err := p.folders.list(extension)

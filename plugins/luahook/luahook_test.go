@@ -276,3 +276,22 @@ func TestAlarmOfBrokenScript(t *testing.T) {
 	r := start(t, files{"a.lua": "x = = 1"})
 	equal(t, r.Health()[0].Title(), "script a.lua failed to load")
 }
+
+func TestScriptDirectoryIsCreated(t *testing.T) {
+	r := start(t, nil)
+	r.must(os.WriteFile(filepath.Join(r.dir, "../scripts/a.lua"), []byte(appending("a")), 0o600))
+	r.must(r.Load("a"))
+	r.wantPayload("a")
+}
+
+// A script sees the empty message that clears a retained one, and must pass it on unchanged for the clearing to happen.
+func TestClearingRetainedMessage(t *testing.T) {
+	for onEmpty, cleared := range map[string]bool{"return false": false, "return topic, payload, qos, retain": true} {
+		r := start(t, files{"a.lua": publishing("if payload == '' then " + onEmpty + " end return topic, payload .. '!', qos, retain")})
+		r.must(r.Engine.EnableRetainer(engine.RetainerOptions{}))
+		c := r.Connect(plugintest.Anonymous("c"))
+		c.Publish("t", "1", true)
+		c.Publish("t", "", true)
+		equal(t, r.Engine.RetainedOf("t") == nil, cleared)
+	}
+}

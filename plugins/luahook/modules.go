@@ -1,6 +1,7 @@
 package luahook
 
 import (
+	_ "embed"
 	"errors"
 	"path"
 	"regexp"
@@ -16,6 +17,12 @@ const maxMisses = 256
 
 var moduleName = regexp.MustCompile(`^[\w-]+([./][\w-]+)*$`)
 
+//go:embed json.lua
+var jsonSource string
+
+// builtinJSON compiles the json module. It is written in Lua, so the sandbox's limits apply to it as to any script.
+var builtinJSON = sync.OnceValues(func() (*sandbox.Chunk, error) { return sandbox.Compile("(json module)", jsonSource) })
+
 // modules caches the modules that one script requires, so that a require inside a hook does not read the file on each
 // call.
 type modules struct {
@@ -30,7 +37,8 @@ type module struct {
 	err   error
 }
 
-// get returns the module a.b from a/b.lua or lib/a/b.lua in the script folders.
+// get returns the module a.b from a/b.lua or lib/a/b.lua in the script folders. The built-in json module is used
+// only if there is no such file.
 func (m *modules) get(name string) (*sandbox.Chunk, error) {
 	if len(name) > 200 || !moduleName.MatchString(name) {
 		return nil, errors.New("invalid module name")
@@ -42,10 +50,13 @@ func (m *modules) get(name string) (*sandbox.Chunk, error) {
 	found, ok := m.known[file]
 	if !ok {
 		at, err := m.folders.find(file, path.Join("lib", file))
-		if found.err = err; err == nil {
+		switch found.err = err; {
+		case err == nil:
 			found.chunk, found.err = compile(file, at)
+		case file == "json"+extension:
+			found.chunk, found.err = builtinJSON()
 		}
-		if err == nil || len(m.known) < maxMisses {
+		if !errors.Is(found.err, ErrNoFile) || len(m.known) < maxMisses {
 			m.known[file] = found
 		}
 	}

@@ -34,8 +34,8 @@ func TestBadRules(t *testing.T) {
 		{"x/#", "must be a topic filter, a regular expression and a destination"},
 		{"x/#/y a b", "invalid topic filter"},
 		{"x/# ( b", "invalid regular expression"},
-		{"x/# ^x$ z/$1", "its expression 0 groups"},
-		{"x/# ^(x)$ z/$99999999999999999999", "destination $99999999999999999999"},
+		{"x/# ^x$ z/$1", "its expression has 0 groups"},
+		{"x/# ^(x)$ z/$99999999999999999999", "uses $99999999999999999999"},
 	} {
 		if _, err := parseRule(c.text); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want %q in it", c.text, err, c.want)

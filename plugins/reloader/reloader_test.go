@@ -98,7 +98,7 @@ func TestHalfWritten(t *testing.T) {
 				write("broken")
 				after(3*every, "half", "broken", "broken")
 				text, err := os.ReadFile(log)
-				if got := strings.Count(string(text), "refused: not good"); err != nil || got != 1 {
+				if got := strings.Count(string(text), "not reloaded: not good"); err != nil || got != 1 {
 					t.Errorf("the log tells of a broken file %d times, want once (%v): %s", got, err, text)
 				}
 			})

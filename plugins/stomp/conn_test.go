@@ -41,7 +41,7 @@ func TestFaults(t *testing.T) {
 		{"", "send|destination:a||", "Unknown command*", wrong},
 		{"", "SEND|Destination:a||", "SEND requires the header destination", wrong},
 		{"", "SEND|destination:a/#||", "Invalid destination*", wrong},
-		{"", "SEND|destination:\xff||", "Header is not UTF-8*", wrong},
+		{"", "SEND|destination:\xff||", "Header is not valid UTF-8*", wrong},
 		{"", "SUBSCRIBE|id:1||", "SUBSCRIBE requires the header destination", wrong},
 		{"", "SUBSCRIBE|destination:a||", "SUBSCRIBE requires the header id", wrong},
 		{"", "SUBSCRIBE|id:1|destination:a|ack:never||", "Unknown ack mode*", wrong},

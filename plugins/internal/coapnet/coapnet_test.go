@@ -40,9 +40,9 @@ func TestKeys(t *testing.T) {
 	for file, want := range map[string]string{
 		"\uFEFF# keys\r\n\r\nurn:imei:1 : 0X4aFf\r\nb:text": `map["b":"text" "urn:imei:1":"J\xff"]`,
 		"\xff\xfea\x00:\x00b\x00":                           `map["a":"b"]`,
-		"a:b\nsecret":                                       "line 2 is not",
+		"a:b\nsecret":                                       "line 2 must have",
 		"a:0xsecret":                                        "hexadecimal",
-		"a:":                                                "line 1 is not",
+		"a:":                                                "line 1 must have",
 		"a:b\na:secret":                                     "duplicate identity",
 	} {
 		keys, err := parseKeys([]byte(file))

@@ -85,7 +85,6 @@ func (p presence) publish(topic string, body any) {
 		QoS:     p.qos,
 		Sys:     true,
 		From:    "presence",
-		At:      time.Now(),
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
 // What happens when a source of access rules fails. The authorization is then unknown, which is not a denial:
@@ -83,9 +84,9 @@ func (q *question) noteFailure(b *Batch, p *atomic.Pointer[aclCache], err error)
 	}
 	if err != errTimedOut && err != errNotAsked { // the desk reports those
 		b.counts[AccessError]++
-		if dropped, ok := s.failures.Pass(b.now); ok {
+		if suppressed, ok := mayLog(&s.failures, b.now); ok {
 			e.log.Error("access rules could not be fetched", "source", s.desk.name, "clientid", q.client.ClientID,
-				"peer", q.client.Peer, "unreachable", errors.Is(err, ErrUnreachable), "err", err, "dropped", dropped)
+				"peer", q.client.Peer, "unreachable", errors.Is(err, ErrUnreachable), "err", err, loglimit.Key, suppressed)
 		}
 	}
 	open, mayOpen := s.failsOpen(err), s.failsOpen(ErrUnreachable)
@@ -134,9 +135,9 @@ func (h *heard) endOutage(s *source) {
 // countUnknown counts and logs a packet or will that has failed because q got no answer.
 func (b *Batch) countUnknown(q *question, outcome string) {
 	b.counts[AccessUnknown]++
-	if dropped, ok := q.source.unknowns.Pass(b.now); ok {
+	if suppressed, ok := mayLog(&q.source.unknowns, b.now); ok {
 		b.e.log.Error("authorization unknown", "outcome", outcome, "source", q.source.desk.name, "clientid", q.client.ClientID,
-			"action", q.key.action, "topic", q.key.topic, "dropped", dropped)
+			"action", q.key.action, "topic", q.key.topic, loglimit.Key, suppressed)
 	}
 }
 

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/engine/internal/sieve"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
 // source is a link of the chain of access rules that has to ask somebody else.
@@ -29,8 +29,8 @@ type source struct {
 	selective Selective   // nil: it is asked about every client
 	desk      *desk
 	gone      atomic.Bool
-	failures  sieve.Sieve
-	unknowns  sieve.Sieve
+	failures  loglimit.Limiter
+	unknowns  loglimit.Limiter
 }
 
 // AddRuleSource adds a link to the chain of access rules, in the order of AddAuthorizer, and empties the caches of

@@ -3,8 +3,8 @@ package engine
 import (
 	"fmt"
 
-	"github.com/lacewing-mqtt/lacewing/engine/internal/sieve"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
 // known reports whether u is one of the uses of a certificate.
@@ -35,10 +35,10 @@ func (u PeerCertUse) name(cert *PeerCert) string {
 // nameless tells the operator of clients that were refused because nothing proves their user name: one line in a while
 // for each listener. It is an error, for mostly all clients of the listener are refused, and the reason lies in its
 // configuration or that of the balancer.
-type nameless struct{ lines sieve.Sieve }
+type nameless struct{ lines loglimit.Limiter }
 
 func (n *nameless) tell(c *Conn, now int64) {
-	dropped, ok := n.lines.Pass(now)
+	suppressed, ok := mayLog(&n.lines, now)
 	if !ok {
 		return
 	}
@@ -49,7 +49,7 @@ func (n *nameless) tell(c *Conn, now int64) {
 	}
 	c.l.e.log.Error("client refused: peer_cert_as_username is set, and nothing proves its user name: "+
 		"no authentication has accepted a password, and "+why,
-		"listener", o.Protocol+":"+o.Name, "clientid", c.clientID(), "peer", c.info.Peer, "dropped", dropped)
+		"listener", o.Protocol+":"+o.Name, "clientid", c.clientID(), "peer", c.info.Peer, loglimit.Key, suppressed)
 }
 
 // refuseNameless refuses a client whose user name nothing proves, and tells the operator.

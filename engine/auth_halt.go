@@ -225,7 +225,7 @@ func (c *Conn) carryOn(then func(*Batch) Next) {
 		next = c.launch(b)
 	}
 	if next == ReadOn && len(c.tail) > 0 {
-		next, _ = c.read(b, nil)
+		next = c.read(b, nil)
 	}
 	for {
 		now := b.now
@@ -238,6 +238,6 @@ func (c *Conn) carryOn(then func(*Batch) Next) {
 			return
 		}
 		b = e.borrow()
-		next, _ = c.read(b, in)
+		next = c.read(b, in)
 	}
 }

@@ -32,20 +32,21 @@ func (a *Attributes) Get(name string) (value string, ok bool) {
 // timer is beside the access rules that came with it, and not in every connection.
 type lease struct {
 	c     *Conn
-	until int64 // ns since the epoch
+	until int64 // instant
+	wall  int64 // the same as a wall time; after a clock step the earlier of the two applies
 	timer timer
 }
 
 func (x *lease) fire(b *Batch) {
-	if b.now < x.until {
-		b.e.wheel.Set(&x.timer, x.until)
+	if until := min(x.until, b.e.timeline.FromWall(x.wall)); b.now < until {
+		b.e.wheel.Set(&x.timer, until)
 		return
 	}
 	x.c.end(b, ending{reason: ReasonLoginExpired, code: packet.MaximumConnectTime})
 }
 
-// never is a time that no connection sees, and the last that fits ns since the epoch.
-var never = time.Date(2262, 1, 1, 0, 0, 0, 0, time.UTC)
+// never is a time that no connection lives to see. Later ones could overflow an instant.
+var never = time.Date(2200, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // grant gives the client what its login has brought, and takes back what the one before had.
 func (c *Conn) grant(d Decision) {
@@ -55,7 +56,7 @@ func (c *Conn) grant(d Decision) {
 	}
 	var next *lease
 	if timed {
-		next = &lease{c: c, until: d.Until.UnixNano()}
+		next = &lease{c: c, until: c.l.e.timeline.Instant(d.Until), wall: d.Until.UnixNano()}
 		next.timer.Owner = next
 		c.l.e.wheel.Set(&next.timer, next.until)
 	}
@@ -86,6 +87,19 @@ func (c *Conn) endLease() {
 	a.mu.Unlock()
 	if old != nil {
 		c.l.e.wheel.Stop(&old.timer)
+	}
+}
+
+// recheckLease makes the lease of c, if there is one, compute its deadline again.
+func (c *Conn) recheckLease(b *Batch) {
+	a, h := heardOf(&c.acl)
+	if h == nil {
+		return
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if h.lease != nil {
+		b.e.wheel.Set(&h.lease.timer, b.now)
 	}
 }
 

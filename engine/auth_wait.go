@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/list"
-	"github.com/lacewing-mqtt/lacewing/engine/internal/sieve"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
 // AuthLimits bound how many clients an authenticator or a method that is Blocking is asked about, and how long they
@@ -114,7 +114,7 @@ type desk struct {
 	name   string
 	access bool    // it is one of access rules
 	own    Limited // nil: it has no limits of its own
-	lines  [numTardy]sieve.Sieve
+	lines  [numTardy]loglimit.Limiter
 	ctx    context.Context // ends when it is taken away, and with the engine
 	cancel context.CancelFunc
 
@@ -333,19 +333,19 @@ func (d *desk) tell(b *Batch, q *halt, why tardy) {
 		count += AccessQueueFull - AuthQueueFull
 	}
 	b.counts[count]++
-	dropped, ok := d.lines[why].Pass(b.now)
+	suppressed, ok := mayLog(&d.lines[why], b.now)
 	switch {
 	case !ok:
 	case q.c == nil:
 		d.e.log.Error("access rules for a will or a plugin are not known: their source is too slow: "+text,
-			"source", d.name, "key", key, "dropped", dropped)
+			"source", d.name, "key", key, loglimit.Key, suppressed)
 	case d.access:
 		d.e.log.Error("access rules of a client are not known: their source is too slow: "+text,
 			"source", d.name, "key", key, "clientid", q.c.clientID(),
-			"peer", q.c.info.Peer, "listener", q.c.l.name(), "dropped", dropped)
+			"peer", q.c.info.Peer, "listener", q.c.l.name(), loglimit.Key, suppressed)
 	default: // nobody else decides about it, and it is not let in as anonymous
 		d.e.log.Error("client refused: an authenticator is too slow: "+text, "authenticator", d.name, "key", key,
-			"clientid", q.c.clientID(), "peer", q.c.info.Peer, "listener", q.c.l.name(), "dropped", dropped)
+			"clientid", q.c.clientID(), "peer", q.c.info.Peer, "listener", q.c.l.name(), loglimit.Key, suppressed)
 	}
 }
 

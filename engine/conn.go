@@ -73,6 +73,7 @@ type Conn struct {
 	told      bool              // ClientConnected was called
 	gone      bool              // the carrier has ended
 	endReason string
+	record    connRecord
 	marked    marked
 	sent      struct {
 		bytes, packets, messages int64
@@ -87,6 +88,7 @@ func (c *Conn) fire(b *Batch) {
 	}
 	c.mu.Lock()
 	connected, held, since, lim := c.ready, c.held, c.connectedAt, c.limits
+	recordDue := c.record.number == recordPending
 	var patience int64 // 0: for ever
 	if connected {     // before that CONNECT may set the keep alive
 		patience = c.patience()
@@ -98,10 +100,11 @@ func (c *Conn) fire(b *Batch) {
 				b.e.wheel.Set(&c.timer, until)
 				return
 			}
-			lim.until.Store(0)
-			c.lastSeen.Store(b.now) // a client that was not read cannot be blamed for silence
-			c.t.Resume()
+			c.endHold(b, lim)
 		}
+	}
+	if recordDue {
+		c.putRecord(b)
 	}
 	if c.halted.Load() { // it is we who let it wait, and not for ever
 		b.e.wheel.Set(&c.timer, b.now+int64(haltLook))
@@ -191,17 +194,24 @@ func (c *Conn) Feed(b *Batch, p []byte) Next {
 	if !c.ofClient() {
 		return c.feedLink(b, p)
 	}
-	next, messages := c.read(b, p)
+	limits := c.limits // nil for the read that contains the CONNECT
+	if limits != nil {
+		limits.chargeBytes(b.now, len(p))
+	}
+	next := c.read(b, p)
 	if next == listen {
 		return ReadOn
 	}
 	if next != ReadOn {
 		return next
 	}
-	if c.limits != nil && c.limits.spend(b.now, len(p), int(messages)) {
-		b.counts[RateHolds]++
-		b.e.wheel.Set(&c.timer, c.limits.until.Load())
-		return Hold
+	if c.limits != nil {
+		if limits == nil {
+			c.limits.chargeBytes(b.now, len(p))
+		}
+		if c.limits.bytesPaid > b.now {
+			return c.holdUntil(b, c.limits.bytesPaid)
+		}
 	}
 	if c.overfull(b) {
 		return Hold
@@ -209,11 +219,10 @@ func (c *Conn) Feed(b *Batch, p []byte) Next {
 	return ReadOn
 }
 
-// read is parse, and counts what has come. messages are those in p.
-func (c *Conn) read(b *Batch, p []byte) (next Next, messages int64) {
-	packets := b.counts[PacketsReceived]
-	messages = b.counts[MessagesReceived]
-	next = c.parse(b, p)
+// read parses p and updates the connection's counters.
+func (c *Conn) read(b *Batch, p []byte) Next {
+	packets, messages := b.counts[PacketsReceived], b.counts[MessagesReceived]
+	next := c.parse(b, p)
 	messages = b.counts[MessagesReceived] - messages
 	// parts of a packet are no sign of life [MQTT-3.1.2-24] [MQTT-3.1.2-22]
 	if n := b.counts[PacketsReceived] - packets; n != 0 {
@@ -224,7 +233,7 @@ func (c *Conn) read(b *Batch, p []byte) (next Next, messages int64) {
 			c.received.messages.Add(messages)
 		}
 	}
-	return next, messages
+	return next
 }
 
 // overfull reports whether so much output waits for the client that nothing more is read from it, and sees to it that
@@ -261,6 +270,8 @@ func (c *Conn) packets(b *Batch, p []byte) Next {
 		h, n, next := c.frame(b, c.tail)
 		size := n + h.Remaining
 		switch {
+		case next == overRate:
+			return c.throttle(b, p)
 		case next != ReadOn:
 			return next
 		case n == 0: // not even the fixed header
@@ -305,6 +316,9 @@ func (c *Conn) packets(b *Batch, p []byte) Next {
 		}
 		h, n, next := c.frame(b, p)
 		if next != ReadOn {
+			if next == overRate {
+				return c.throttle(b, p)
+			}
 			return next
 		}
 		size := n + h.Remaining
@@ -341,6 +355,9 @@ func (c *Conn) frame(b *Batch, p []byte) (h packet.Header, n int, next Next) {
 		c.end(b, ending{reason: ReasonTooLarge, code: packet.PacketTooLarge})
 		return h, 0, Stop
 	}
+	if c.limits != nil && h.Type == packet.TypePublish && c.limits.messageDelay(b.now) > 0 {
+		return h, n, overRate
+	}
 	return h, n, ReadOn
 }
 
@@ -364,6 +381,9 @@ func (c *Conn) dispatch(b *Batch, h packet.Header, body []byte) Next {
 	}
 	switch h.Type {
 	case packet.TypePublish:
+		if c.limits != nil {
+			c.limits.chargeMessage(b.now)
+		}
 		return c.handlePublish(b, h.Flags, body)
 	case packet.TypePuback, packet.TypePubrec, packet.TypePubrel, packet.TypePubcomp:
 		return c.handleAck(b, h, body)

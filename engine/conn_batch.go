@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
@@ -289,6 +290,13 @@ func (b *Batch) dropped(s *Session, m *refMessage, reason string) {
 		b.counts[MessagesExpired]++
 	case DropQueueFull, DropOutputFull, DropDenied:
 		b.counts[MessagesDropped]++
+	case DropSessionEnded:
+		if (s.link != nil || s.superseded) && m.Topic != linkproto.NoTopic {
+			b.countLostMessage()
+		}
+	case DropMemory:
+		b.counts[MessagesDropped]++
+		b.counts[MemoryRejected]++
 	case DropOffline:
 		if s.link != nil {
 			b.counts[MessagesDropped]++

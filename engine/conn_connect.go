@@ -23,13 +23,14 @@ type handshake struct {
 	data     []byte // authentication data of a CONNACK
 	why      string // it is refused, for operators
 	// work is what handOver was given, until it is started, and desk where it waits for its turn; nil: it does not.
-	work     func(context.Context) func(*Batch) Next
-	unasked  func(*Batch) Next // what follows if nobody can be asked; nil: the client is refused
-	desk     *desk
-	question *question // that work asks, if desk is that of a source
-	recheck  *recheck  // of the session of another user; nil mostly
-	waited   bool      // for a desk, maybe long
-	claim    Fence     // that the registry has to be told about; zero: none
+	work      func(context.Context) func(*Batch) Next
+	unasked   func(*Batch) Next // what follows if nobody can be asked; nil: the client is refused
+	desk      *desk
+	question  *question // that work asks, if desk is that of a source
+	recheck   *recheck  // of the session of another user; nil mostly
+	waited    bool      // for a desk, maybe long
+	announced bool      // another node was told that the session is here
+	claim     Fence     // that the registry has to be told about; zero: none
 	// Of a Handover: the subscriptions here are not all that the client had, and what it is owed a PUBREL for.
 	resubscribe bool
 	releases    []uint16
@@ -404,7 +405,7 @@ func (c *Conn) admit(b *Batch, hs *handshake, d Decision) Next {
 	}
 	c.mu.Lock()
 	c.connectedAt, c.will = b.now, w
-	c.limits = newLimits(c.l.options(), z, b.now)
+	c.limits = newLimits(c.l.options(), z)
 	c.mu.Unlock()
 	if c.maxPacket > 0 { // it may leave no room for the answer [MQTT-3.1.2-24]
 		if ack := c.connack(hs, z, false); c.tooLarge(ack.Append(nil, c.version)) {
@@ -465,6 +466,8 @@ func (c *Conn) enter(b *Batch, hs *handshake) Next {
 	if o.orphan != nil {
 		e.terminate(b, o.orphan, o.reason)
 	}
+	e.router.updateMemberships(s)
+	recordLater := c.beginRecord(b)
 	if o.anew {
 		e.nodeGone(b, c.link.peer)
 	}
@@ -480,6 +483,9 @@ func (c *Conn) enter(b *Batch, hs *handshake) Next {
 		if t, ok := c.t.(KeepAliver); ok {
 			t.KeepAlive()
 		}
+	}
+	if recordLater {
+		e.wheel.Set(&c.timer, b.now+int64(recordDelay))
 	}
 	if c.ofClient() {
 		e.tellSession(s, o.present)

@@ -64,6 +64,9 @@ func (c *Conn) end(b *Batch, x ending) {
 		e.dropLinkConn(c)
 	}
 
+	if mine && !over {
+		e.router.updateMemberships(s)
+	}
 	c.l.count(x.reason)
 	if w != nil && e.publishWill(b, s, w) && mine && !over {
 		e.renew(b, s)
@@ -74,6 +77,7 @@ func (c *Conn) end(b *Batch, x ending) {
 	if told {
 		c.tellDisconnected(x)
 	}
+	c.endRecord(b, hadWill)
 	if over && mine {
 		e.terminate(b, s, x.reason)
 	}

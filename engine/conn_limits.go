@@ -1,32 +1,80 @@
 package engine
 
 import (
+	"cmp"
 	"sync/atomic"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/tokenbucket"
 )
 
-// connLimits are the rate limits of one connection. Their buckets are used by Feed only.
+// connLimits are the rate limits of one connection. Only the goroutine that parses its input uses the buckets.
+//
+// Bytes are charged after they were read, and the connection is not read until the debt is paid. Messages are checked
+// one by one, because a single read may contain any number of them.
 type connLimits struct {
-	bytes, messages, publish RateLimit
-	kb, km, kp               tokenbucket.Bucket
-	until                    atomic.Int64 // nothing is read before, ns since the epoch; 0: no hold
+	bytes, messages, publish                 RateLimit
+	byteTokens, messageTokens, publishTokens tokenbucket.Bucket
+	bytesPaid                                int64        // the instant at which the debt of bytes ends
+	until                                    atomic.Int64 // nothing is read before this instant; 0 if there is no hold
+	throttled                                atomic.Bool  // input waits in Conn.tail until then
 }
 
-// newLimits gives the limits of a connection, nil if there are none.
-func newLimits(o *ListenerOptions, z *Zone, now int64) *connLimits {
+// newLimits returns the limits of a connection, or nil if there are none.
+func newLimits(o *ListenerOptions, z *Zone) *connLimits {
 	if !o.ByteLimit.Limited() && !o.MessageLimit.Limited() && !z.PublishLimit.Limited() {
 		return nil
 	}
 	return &connLimits{bytes: o.ByteLimit, messages: o.MessageLimit, publish: z.PublishLimit}
 }
 
-// spend counts what was read and reports whether the connection has to be held until until.
-func (l *connLimits) spend(now int64, bytes, messages int) (hold bool) {
-	debt := max(l.kb.Spend(now, l.bytes, float64(bytes)), l.km.Spend(now, l.messages, float64(messages)), l.kp.Spend(now, l.publish, float64(messages)))
-	if debt <= 0 {
-		return false
+func (l *connLimits) chargeBytes(now int64, n int) {
+	l.bytesPaid = now + l.byteTokens.Spend(now, l.bytes, float64(n))
+}
+
+func (l *connLimits) chargeMessage(now int64) {
+	l.messageTokens.Spend(now, l.messages, 1)
+	l.publishTokens.Spend(now, l.publish, 1)
+}
+
+// messageDelay returns how long the next message has to wait.
+func (l *connLimits) messageDelay(now int64) int64 {
+	return max(tokenDelay(l.messageTokens, l.messages, now), tokenDelay(l.publishTokens, l.publish, now))
+}
+
+// tokenDelay returns when a copy of a bucket has a token. A bucket whose burst is below one only has to be full.
+func tokenDelay(bucket tokenbucket.Bucket, limit RateLimit, now int64) int64 {
+	return bucket.Spend(now, limit, min(1, cmp.Or(limit.Burst, limit.Rate)))
+}
+
+// holdUntil stops reading from c until the given instant. Conn.fire ends the hold.
+func (c *Conn) holdUntil(b *Batch, until int64) Next {
+	b.counts[RateHolds]++
+	c.limits.until.Store(until)
+	b.e.wheel.Set(&c.timer, until)
+	return Hold
+}
+
+// throttle suspends a connection whose next packet is a PUBLISH above its rate. rest is the input that follows c.tail.
+func (c *Conn) throttle(b *Batch, rest []byte) Next {
+	l := c.limits
+	c.tail = append(c.tail, rest...)
+	c.sendAnswers(b) // before the timer can continue on another goroutine
+	b.e.halts.halt(c, false)
+	if c.ended.Load() { // it may have ended before it was suspended
+		b.e.halts.leave(c)
+		return Stop
 	}
-	l.until.Store(now + debt)
-	return true
+	l.throttled.Store(true)
+	return c.holdUntil(b, max(l.bytesPaid, b.now+l.messageDelay(b.now)))
+}
+
+// endHold continues with a connection whose rate limit allows it again.
+func (c *Conn) endHold(b *Batch, l *connLimits) {
+	l.until.Store(0)
+	c.lastSeen.Store(b.now) // the client was not read, so it was not silent
+	if l.throttled.Swap(false) {
+		c.carryOn(func(*Batch) Next { return ReadOn })
+	} else {
+		c.t.Resume()
+	}
 }

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -176,4 +177,38 @@ func TestLimits(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestPublishLimitHoldsWithinOneRead(t *testing.T) {
+	for _, behindConnect := range []bool{false, true} {
+		w := newWorld(t, zone(func(z *Zone) { z.PublishLimit = RateLimit{Rate: 10.0 / 60, Burst: 10} }))
+		s := w.connect(packet.V311, "s")
+		s.subscribe("t", 0)
+		var burst []packet.Packet
+		p := w.dial(packet.V311)
+		if behindConnect {
+			burst = append(burst, &packet.Connect{Version: packet.V311, CleanStart: true, ClientID: "p"})
+		} else {
+			p.hello("p")
+		}
+		for i := range 34 {
+			burst = append(burst, pub("t", fmt.Sprint(i), 0, 0))
+		}
+		if next := p.say(burst...); next != Hold {
+			t.Fatalf("got %v, want Hold", next)
+		}
+		delivered := 0
+		for _, step := range []struct {
+			wait  time.Duration
+			total int
+		}{{3 * time.Second, 10}, {time.Minute, 20}, {2 * time.Minute, 34}} {
+			for w.pass(step.wait); delivered < step.total; delivered++ {
+				s.expect("t", fmt.Sprint(delivered), 0)
+			}
+			s.silent()
+			if resumed := p.resumed > 0; resumed != (delivered == 34) {
+				t.Errorf("after %d messages: reading resumed is %v", delivered, resumed)
+			}
+		}
+	}
 }

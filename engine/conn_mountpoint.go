@@ -3,6 +3,7 @@ package engine
 import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
 // mount gives the client its mountpoint. A code other than Success refuses it: a name in the mountpoint would be a
@@ -26,9 +27,9 @@ func (c *Conn) mount(b *Batch, z *Zone, r *ConnectRequest) packet.ReasonCode {
 	if _, ok := topic.Fill(nil, text, topic.Owner{ClientID: "id", Username: o.Username}, topic.Mounting); !ok {
 		code = packet.BadUserNameOrPassword
 	}
-	if dropped, ok := b.e.misnamed.Pass(b.now); ok {
+	if suppressed, ok := mayLog(&b.e.misnamed, b.now); ok {
 		b.e.log.Warn("client refused: its name has +, # or a leading $ and cannot be part of the mountpoint", "clientid", r.ClientID,
-			"username", r.Username, "peer", c.info.Peer, "listener", c.l.name(), "mountpoint", text, "dropped", dropped)
+			"username", r.Username, "peer", c.info.Peer, "listener", c.l.name(), "mountpoint", text, loglimit.Key, suppressed)
 	}
 	return code
 }

@@ -152,3 +152,7 @@ func (o *output) free() {
 	o.bufs, o.owners, o.head, o.own, o.size = o.bufs[:0], o.owners[:0], 0, 0, 0
 	outputPool.Put(o)
 }
+
+// admits reports whether a QoS 0 message of the given size may be added. A client that keeps up gets a message of any
+// size, or one above the limit could never be delivered behind a SUBACK. The threshold matches Conn.hasRoom.
+func (o *output) admits(size, limit int) bool { return o.size+size <= limit || o.size <= limit/4 }

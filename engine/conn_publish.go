@@ -1,8 +1,6 @@
 package engine
 
 import (
-	"time"
-
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
@@ -59,7 +57,8 @@ func (c *Conn) takePublish(b *Batch, flags byte, body []byte) Next {
 	m := &b.msg
 	*m = Message{} // BenchmarkForward: a literal with all fields is made elsewhere and copied
 	m.Topic, m.Payload, m.QoS, m.Retain, m.Dup = en.topic, p.Payload, p.QoS, p.Retain, p.Dup
-	m.From, m.Username, m.HasUsername, m.At = s.clientID, c.username, c.hasUsername, time.Unix(0, b.now)
+	m.From, m.Username, m.HasUsername = s.clientID, c.username, c.hasUsername
+	b.setReceived(m)
 	m.HasExpiry, m.Expiry, m.Properties = p.HasExpiry, p.Expiry, p.Properties
 	if b.e.traces.Load() != nil {
 		c.tracePublish(b, m, false, p.QoS, p.Retain, p.Dup, p.PacketID)
@@ -125,7 +124,7 @@ func (c *Conn) pass(b *Batch, p *packet.Publish, z *Zone, en *topicEntry, first 
 // publishRaised publishes a message of QoS 0 that a hook has given a higher one. Its publisher cannot be refused, so
 // where it cannot be kept it goes as it came.
 func (b *Batch) publishRaised(m *Message, en *topicEntry) {
-	if b.unkept(m, en, nil) || b.linkFull(m, en) {
+	if b.exceededLimit(m, en, nil) != "" {
 		m.QoS = 0
 	}
 	if _, back := b.publish(m, en, nil, 0); back != nil {
@@ -144,8 +143,8 @@ func (c *Conn) askGates(b *Batch, p *packet.Publish, en *topicEntry, gates []fun
 		if code == packet.NotAuthorized && c.wonders(b) {
 			return nil, c.postpone(b, p, en.topic, first+n)
 		}
-		if m.staged == cannotKeep && p.QoS > 0 {
-			return nil, c.refuseKept(b, p)
+		if l := m.exceeded(); l != "" && p.QoS > 0 {
+			return nil, c.rejectAtLimit(b, p, l)
 		}
 		return nil, c.reject(b, p, code)
 	case handled:
@@ -168,8 +167,8 @@ func (c *Conn) askGates(b *Batch, p *packet.Publish, en *topicEntry, gates []fun
 func (c *Conn) publishAnswered(b *Batch, p *packet.Publish, en *topicEntry) Next {
 	m := &b.msg
 	publisher := c.durable(p)
-	if b.unkept(m, en, publisher) || b.linkFull(m, en) {
-		return c.refuseKept(b, p)
+	if l := b.exceededLimit(m, en, publisher); l != "" {
+		return c.rejectAtLimit(b, p, l)
 	}
 	code := packet.Success
 	n, sh := b.publish(m, en, publisher, p.PacketID)
@@ -213,11 +212,25 @@ func (c *Conn) rejectName(b *Batch, p *packet.Publish) Next {
 	return c.fail(b, packet.TopicNameInvalid)
 }
 
-// refuseKept answers a publication that has to be stored while the store can promise nothing. 3.x has no answer for it,
-// and a node would forget it: they are cut off, and keep the message.
-func (c *Conn) refuseKept(b *Batch, p *packet.Publish) Next {
+// exceededLimit returns the limit that prevents the broker from accepting m, if any. publisher is as for
+// closePublication.
+func (b *Batch) exceededLimit(m *Message, en *topicEntry, publisher *Session) limit {
+	switch {
+	case b.unkept(m, en, publisher):
+		return limitStore
+	case b.linkFull(m, en):
+		return limitLink
+	case b.exceedsMemory(m, en):
+		return limitMemory
+	}
+	return ""
+}
+
+// rejectAtLimit rejects a message for which there is no room. MQTT 3.x has no negative acknowledgement, and another node
+// would discard the message, so those connections are closed instead and their senders keep the message.
+func (c *Conn) rejectAtLimit(b *Batch, p *packet.Publish, l limit) Next {
 	if c.version == packet.V5 && c.link == nil {
-		return c.reject(b, p, packet.QuotaExceeded)
+		return c.rejectBecause(b, p, packet.QuotaExceeded, string(l))
 	}
 	b.counts[PublishError]++
 	if p.QoS == 2 {
@@ -225,7 +238,7 @@ func (c *Conn) refuseKept(b *Batch, p *packet.Publish) Next {
 		c.session.rel.Remove(p.PacketID)
 		c.session.mu.Unlock()
 	}
-	c.end(b, ending{reason: ReasonBusy})
+	c.end(b, ending{reason: ReasonBusy, words: string(l)})
 	return Stop
 }
 
@@ -318,8 +331,13 @@ func (c *Conn) acknowledge(b *Batch, p *packet.Publish, code packet.ReasonCode, 
 // reject answers a publication that is not taken: with the code in 5.0, with a plain acknowledgement in 3.x, which has
 // no other [MQTT-3.3.5-2]; then the deny action is applied.
 func (c *Conn) reject(b *Batch, p *packet.Publish, code packet.ReasonCode) Next {
+	return c.rejectBecause(b, p, code, "")
+}
+
+// rejectBecause is reject with an explanation for the event log.
+func (c *Conn) rejectBecause(b *Batch, p *packet.Publish, code packet.ReasonCode, why string) Next {
 	b.counts[PublishError]++
-	c.happened(ClientEvent{Kind: PublishRefused, Code: code, Topic: b.msg.Topic})
+	c.happened(ClientEvent{Kind: PublishRefused, Code: code, Topic: b.msg.Topic, Text: why})
 	if len(b.e.hooks.Load().dropped) > 0 && b.msg.Topic != "" {
 		for _, h := range b.e.hooks.Load().dropped {
 			h(ClientName{}, &b.msg, DropDenied)

@@ -118,11 +118,11 @@ func (e *Engine) renew(b *Batch, s *Session) {
 
 // record is s for the store. s.mu and sessions.mu are held.
 func (s *Session) record(d *kept) *StoredSession {
-	c := s.conn.Load()
+	c, clock := s.conn.Load(), &s.e.timeline
 	r := &StoredSession{
 		ClientID: s.clientID, Username: s.username, HasUsername: s.hasUsername, CleanStart: s.cleanStart, Zone: s.zone.Load().name,
-		CreatedAt: s.createdAt, Expiry: s.expiry, ExpireAt: s.expireAt, Connected: c != nil, Seq: d.seq, Begun: d.begun, WillAt: s.willAt,
-		Fence: s.fence,
+		CreatedAt: s.createdAt, Expiry: s.expiry, ExpireAt: clock.Wall(s.expireAt), Connected: c != nil, Seq: d.seq, Begun: d.begun,
+		WillAt: clock.Wall(s.willAt), Fence: s.fence,
 	}
 	if mv := s.moving.Load(); mv != nil {
 		r.Arrival, r.Departure = mv.records()
@@ -130,7 +130,7 @@ func (s *Session) record(d *kept) *StoredSession {
 	if w, author := s.willOf(); w != nil {
 		r.Will = &StoredWill{Message: w.m, Delay: w.delay, Author: author}
 	} else if h, held := s.e.held.of(s); held {
-		r.Will, r.WillAt = &StoredWill{Message: h.w.m, Delay: h.w.delay, Author: h.w.info}, h.at
+		r.Will, r.WillAt = &StoredWill{Message: h.w.m, Delay: h.w.delay, Author: h.w.info}, clock.Wall(h.at)
 	}
 	return r
 }
@@ -240,7 +240,7 @@ func (s *Session) putDelivery(b *Batch, d *kept, sl *slot) {
 	if sl.m.at.Load() <= du.rewritten.Load() {
 		b.e.putMessage(b, sl.m, sl.m.end.Load() == 0)
 	}
-	if x, f := sl.record(&b.delivery), b.feed; f == nil {
+	if x, f := sl.record(b), b.feed; f == nil {
 		d.last = b.stage(du.store.PutDelivery(d.number, x))
 	} else {
 		d.last = b.stage(du.store.PutGiven(d.number, x, f.u.name, f.last))
@@ -264,9 +264,10 @@ func (s *Session) putDelivery(b *Batch, d *kept, sl *slot) {
 	}
 }
 
-// record fills r with sl for the store.
-func (sl *slot) record(r *StoredDelivery) *StoredDelivery {
-	*r = StoredDelivery{Seq: sl.seq, QoS: sl.qos, Retain: sl.flags&slotRetain != 0, At: sl.at, Recorded: sl.state == slotWaitComp}
+// record returns the stored form of sl, which is valid until the next call with b.
+func (sl *slot) record(b *Batch) *StoredDelivery {
+	r := &b.delivery
+	*r = StoredDelivery{Seq: sl.seq, QoS: sl.qos, Retain: sl.flags&slotRetain != 0, At: b.e.timeline.Wall(sl.at), Recorded: sl.state == slotWaitComp}
 	if sl.m != nil {
 		r.Message = sl.m.number.Load()
 	}
@@ -460,7 +461,7 @@ func (k *fanout) store(b *Batch) {
 func (e *Engine) putMessage(b *Batch, m *refMessage, open bool) {
 	du := &e.durable
 	du.name(m)
-	at := uint64(b.stage(du.store.PutMessage(m.number.Load(), &m.Message, open)))
+	at := uint64(b.stage(du.store.PutMessage(m.number.Load(), e.onCurrentClock(&m.Message), open)))
 	m.at.Store(at)
 	if !open {
 		m.end.CompareAndSwap(0, at)
@@ -489,9 +490,9 @@ func (k *fanout) closePublication(b *Batch, publisher *Session, id uint16) {
 	}
 	switch {
 	case k.stored && k.open:
-		k.ref.end.Store(uint64(b.stage(du.store.EndPublication(k.ref.number.Load(), number, id, b.now))))
+		k.ref.end.Store(uint64(b.stage(du.store.EndPublication(k.ref.number.Load(), number, id, b.wall()))))
 	case number != 0:
-		b.stage(du.store.PutRelease(number, id, b.now))
+		b.stage(du.store.PutRelease(number, id, b.wall()))
 	}
 }
 

@@ -7,23 +7,25 @@ import (
 	"sync"
 	"time"
 
+	"pgregory.net/rapid"
+
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
-	"pgregory.net/rapid"
 )
 
 // world is an engine on a store in memory, which the test commits and crashes, with a clock that the test moves.
 type world struct {
-	t     rapid.TB
-	id    string // in a cluster
-	m     *store.Memory
-	e     *engine.Engine
-	l     *engine.Listener
-	b     *engine.Batch
-	mu    sync.Mutex
-	clock time.Time
-	hold  bool // wills of restored sessions
+	t       rapid.TB
+	id      string // in a cluster
+	m       *store.Memory
+	e       *engine.Engine
+	l       *engine.Listener
+	b       *engine.Batch
+	mu      sync.Mutex
+	clock   time.Time
+	hold    bool                 // wills of restored sessions
+	prepare func(*engine.Engine) // if set, called for each new engine before it advances
 }
 
 func newWorld(t rapid.TB) *world {
@@ -55,6 +57,9 @@ func (w *world) boot() {
 	}
 	if w.l, err = e.AddListener(engine.ListenerOptions{Name: "external", Protocol: "mqtt:tcp"}); err != nil {
 		w.t.Fatal(err)
+	}
+	if w.prepare != nil {
+		w.prepare(e)
 	}
 	w.commit()
 }

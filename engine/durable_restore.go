@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
 // restore takes over what the store has kept, before anybody can connect.
@@ -29,7 +30,7 @@ func (e *Engine) restore(store Store, hold bool) error {
 	r := restoring{e: e, b: b, orderly: kept.Orderly, hold: hold, newest: map[string]uint64{}, void: map[string]bool{}}
 	there := map[uint64]bool{}
 	for _, x := range kept.Sessions {
-		if x.Departure == nil {
+		if x.Departure == nil && !x.isConnRecord() {
 			r.newest[x.ClientID] = max(r.newest[x.ClientID], x.Number)
 			there[x.Number] = true
 		}
@@ -64,7 +65,7 @@ func (e *Engine) restore(store Store, hold bool) error {
 	for x := range kept.EachDelayed {
 		m := r.message(x.StoredMessage)
 		du.addUse(m)
-		e.delayed.push(held{x.Due, m})
+		e.delayed.push(held{m.received() + x.Due - m.At.UnixNano(), m})
 		delayed++
 	}
 	if sessions+retained+delayed > 0 {
@@ -100,6 +101,7 @@ func (r *restoring) message(x *StoredMessage) *refMessage {
 		}
 		m, r.slab = &r.slab[0], r.slab[1:]
 		m.Message = x.Message
+		m.skew = m.At.UnixNano() - r.e.timeline.Past(m.At.UnixNano(), r.b.now)
 		m.number.Store(x.Number)
 		m.at.Store(uint64(x.Position))
 		m.end.Store(uint64(x.Position))
@@ -113,6 +115,10 @@ func (r *restoring) message(x *StoredMessage) *refMessage {
 func (r *restoring) session(x *StoredSession, queue iter.Seq[*StoredDelivery]) {
 	e := r.e
 	du := &e.durable
+	if x.isConnRecord() {
+		e.addLostConnection(r.b, x)
+		return
+	}
 	if x.Departure == nil && x.Number != r.newest[x.ClientID] || x.Departure != nil && r.void[x.Departure.Token] {
 		du.store.EndSession(x.Number)
 		return
@@ -120,7 +126,7 @@ func (r *restoring) session(x *StoredSession, queue iter.Seq[*StoredDelivery]) {
 	zone := e.storedZone(x.Zone)
 	s := &Session{
 		e: e, clientID: x.ClientID, createdAt: x.CreatedAt, username: x.Username, hasUsername: x.HasUsername, cleanStart: x.CleanStart,
-		expiry: x.Expiry, expireAt: x.ExpireAt, fence: x.Fence,
+		expiry: x.Expiry, expireAt: r.expiryOf(x), fence: x.Fence,
 	}
 	if strings.HasPrefix(x.ClientID, outboxPrefix) {
 		zone = s.makeOutbox()
@@ -139,13 +145,13 @@ func (r *restoring) session(x *StoredSession, queue iter.Seq[*StoredDelivery]) {
 	s.moving.Store(restoredMove(x, queue))
 	du.live.Add(sizeSession)
 	if w := x.Will; w != nil {
-		s.will, s.willAt = restoredWill(w), x.WillAt
+		s.will, s.willAt = restoredWill(w), r.b.restoredDeadline(x.WillAt, time.Duration(w.Delay)*time.Second)
 	}
 	for i := range x.Subscriptions {
 		r.subscription(s, d, &x.Subscriptions[i])
 	}
 	for _, rel := range x.Releases {
-		s.rel = s.rel.Put(rel.ID, rel.At)
+		s.rel = s.rel.Put(rel.ID, e.timeline.Past(rel.At, r.b.now))
 	}
 	z := zone.load()
 	var maybe unsaid
@@ -162,7 +168,19 @@ func (r *restoring) session(x *StoredSession, queue iter.Seq[*StoredDelivery]) {
 	if n := s.window.n; n > 0 {
 		s.window.last = s.window.at(n - 1).id
 	}
+	if x.Connected && s.ofClient() {
+		e.addLostConnection(r.b, x)
+	}
 	r.enlist(s, x.Connected)
+}
+
+// expiryOf returns the instant at which a stored session expires, or 0.
+func (r *restoring) expiryOf(x *StoredSession) int64 {
+	period := time.Duration(x.Expiry) * time.Second
+	if x.Expiry == packet.SessionNeverExpires { // only an import gives such a session a deadline
+		period = time.Duration(x.ExpireAt - x.CreatedAt)
+	}
+	return r.b.restoredDeadline(x.ExpireAt, period)
 }
 
 // enlist puts a session that is whole again into its table, and sets its timer. connected says that a client was
@@ -170,7 +188,7 @@ func (r *restoring) session(x *StoredSession, queue iter.Seq[*StoredDelivery]) {
 func (r *restoring) enlist(s *Session, connected bool) {
 	e, b, now := r.e, r.b, r.b.now
 	if connected { // until the process ended
-		if s.expiry != 0xFFFFFFFF {
+		if s.expiry != packet.SessionNeverExpires {
 			s.expireAt = now + int64(s.expiry)*int64(time.Second)
 		}
 		if s.will != nil {
@@ -255,7 +273,7 @@ func (u *unsaid) may(seq uint64, priority int) bool {
 // delivery puts a delivery into the window if it has gone out, or may have before all in the queue, and into the queue
 // otherwise.
 func (r *restoring) delivery(s *Session, d *kept, x *StoredDelivery, maybe *unsaid, z *Zone) {
-	sl := slot{seq: x.Seq, qos: x.QoS, at: x.At}
+	sl := slot{seq: x.Seq, qos: x.QoS, at: r.e.timeline.Past(x.At, r.b.now)}
 	if len(x.IDs) > 0 {
 		if r.ids == nil || !slices.Equal(*r.ids, x.IDs) {
 			ids := x.IDs
@@ -325,7 +343,7 @@ func (r *restoring) retained(x *StoredMessage) {
 	n := &retained{m: r.message(x)}
 	n.state.Store(retainedStored)
 	if m := &n.m.Message; m.HasExpiry {
-		e.retainer.until(n, m.At.UnixNano()+int64(m.Expiry)*int64(time.Second))
+		e.retainer.until(n, m.received()+int64(m.Expiry)*int64(time.Second))
 	}
 	e.durable.addUse(n.m)
 	e.retainer.restamp(n, x.Stamp)
@@ -333,14 +351,27 @@ func (r *restoring) retained(x *StoredMessage) {
 	e.retainer.arm(n)
 }
 
-// storeAlarm raises or clears the alarm of a store that can promise nothing.
+// storeAlarm raises or clears the alarms of a store that rejects messages, or soon will.
 func (e *Engine) storeAlarm() {
-	err := e.durable.store.Err()
-	if err == nil {
+	store := e.durable.store
+	err := store.Err()
+	if err != nil {
+		e.alarms.Raise(Alarm{ID: storeAlarmID, Severity: "critical", Title: "Message store is rejecting messages", Summary: err.Error()})
+	} else {
 		e.alarms.Clear(storeAlarmID)
-		return
 	}
-	e.alarms.Raise(Alarm{ID: storeAlarmID, Severity: "critical", Title: "The store refuses messages", Summary: fmt.Sprint(err)})
+	var warning error
+	if w, ok := store.(interface{ Warning() error }); ok && err == nil {
+		warning = w.Warning()
+	}
+	if warning != nil {
+		e.alarms.Raise(Alarm{ID: storeWarningID, Severity: "warning", Title: "Message store nearly full", Summary: warning.Error()})
+	} else {
+		e.alarms.Clear(storeWarningID)
+	}
 }
 
-const storeAlarmID = "store_failed"
+const (
+	storeAlarmID   = "store_failed"
+	storeWarningID = "store_nearly_full"
+)

@@ -32,6 +32,9 @@ func (c storeClient) Rewrite(before Position) bool {
 		}
 		from = some[len(some)-1].clientID + "\x00"
 		for _, s := range some {
+			if c := s.conn.Load(); c != nil {
+				c.rewriteRecord(before)
+			}
 			if !e.rewriteSession(s, before) {
 				return false
 			}
@@ -42,9 +45,11 @@ func (c storeClient) Rewrite(before Position) bool {
 			return false
 		}
 	}
-	if !e.rewriteRetained(before) {
+	if !e.rewriteRetained(before, func(*retained) bool { return true }) {
 		return false
 	}
+	e.retainer.rewriteTombstones(before)
+	e.rewriteLostConnections()
 	b := e.borrow()
 	e.delayed.rewrite(b, before)
 	b.giveBack()
@@ -117,7 +122,7 @@ func (s *Session) rewrite(b *Batch, d *kept, before Position) bool {
 		du.store.PutSubscription(d.number, u.record())
 	}
 	for id, at := range s.rel.All() {
-		du.store.PutRelease(d.number, id, at)
+		du.store.PutRelease(d.number, id, e.timeline.Wall(at))
 	}
 	s.eachStored(func(p *slot) {
 		if p.m != nil {
@@ -126,22 +131,22 @@ func (s *Session) rewrite(b *Batch, d *kept, before Position) bool {
 			}
 			oldest = min(oldest, Position(p.m.at.Load()-1))
 		}
-		du.store.PutDelivery(d.number, p.record(&b.delivery))
+		du.store.PutDelivery(d.number, p.record(b))
 	})
 	d.last = b.stage(du.store.Begun(d.number, d.begun))
 	d.oldest = oldest
 	return true
 }
 
-// rewriteRetained is Rewrite for the retained messages.
-func (e *Engine) rewriteRetained(before Position) bool {
+// rewriteRetained is Rewrite for the retained messages that match.
+func (e *Engine) rewriteRetained(before Position, match func(*retained) bool) bool {
 	var cur topic.Cursor
 	for !cur.Done() {
 		var found []*retained
 		found, cur = e.retainer.names.All(cur, feedChunk, nil)
 		b := e.borrow()
 		for _, r := range found {
-			if !r.stored() || Position(r.at.Load()) > before {
+			if !r.stored() || Position(r.at.Load()) > before || !match(r) {
 				continue
 			}
 			e.retainer.names.Update(r.m.Topic, func(now *retained) *retained {
@@ -156,6 +161,5 @@ func (e *Engine) rewriteRetained(before Position) bool {
 			return false
 		}
 	}
-	e.retainer.rewriteTombstones(before)
 	return true
 }

@@ -8,9 +8,10 @@ import (
 	"testing"
 	"time"
 
+	"pgregory.net/rapid"
+
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
-	"pgregory.net/rapid"
 )
 
 // Whatever promises something waits for the commit, in its order; what promises nothing does not.

@@ -23,9 +23,10 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/internal/hlc"
-	"github.com/lacewing-mqtt/lacewing/engine/internal/sieve"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/timerwheel"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
+	"github.com/lacewing-mqtt/lacewing/internal/steady"
 )
 
 // The errors of management operations.
@@ -58,58 +59,64 @@ type Options struct {
 
 // Engine is one broker. All its methods may be called from any goroutine.
 type Engine struct {
-	id                   string
-	node, version, descr string
-	log                  *slog.Logger
-	now                  func() time.Time
-	started              int64
-	clock                atomic.Int64 // ns since the epoch, renewed by Advance
-	woke                 atomic.Int64 // end of the last step above stallLimit, ns: no silence counts before it
-	settings             atomic.Pointer[Settings]
-	zones                zoneTable
-	hooks                hookTable
-	authenticators       chain[authLink]
-	authorizers          chain[accessLink]
-	parting              parting
-	aclEpoch             atomic.Uint64
-	methods              authMethods
-	foldedBanCheck       atomic.Pointer[func(clientID, username string) bool]
-	otherUsers, rechecks sieve.Sieve // of log lines about sessions of other users
-	banCheck             atomic.Pointer[func(clientID, username string, ip netip.Addr) bool]
-	router               router
-	sessions             sessionTable
-	retainer             retainer
-	delayed              delayed
-	durable              durability
-	links                links
-	homes                homes
-	handovers            handovers
-	held                 heldWills
-	moves                moves
-	listeners            listenerTable
-	wheel                timerwheel.Wheel[timerOwner]
-	alarms               Alarms
-	busy                 busyTopics
-	traces               atomic.Pointer[[]*trace]
-	traceMu              sync.Mutex
-	gauges               gauges
-	counters             [counterShards]counterShard
-	batches              sync.Pool
-	batchCount           atomic.Uint32
-	pumps                pumpList
-	workers              workers
-	halts                halts
-	sysDue, heartbeatDue int64 // used by Advance only
-	sweepDue             int64
-	sweeps               atomic.Uint32
-	stepping             sync.Mutex
-	closing              atomic.Bool
-	draining             atomic.Bool     // see Drain
-	refusal              atomic.Uint32   // see RefuseClients
-	misnamed             sieve.Sieve     // clients whose names have no place in their mountpoint
-	homesLost, undelayed sieve.Sieve     // sessions lost with their home node; delayed messages that were not published
-	ctx                  context.Context // of blocking authenticators
-	cancel               context.CancelFunc
+	id                     string
+	node, version, descr   string
+	log                    *slog.Logger
+	now                    func() time.Time
+	customNow              bool         // Options.Now was set
+	timeline               steady.Clock // see engine_time.go
+	persistedSkew          int64        // the timeline's skew when deadlines were last persisted; used by Advance only
+	started                int64
+	clock                  atomic.Int64 // the instant of the last Advance
+	woke                   atomic.Int64 // end of the last step above stallLimit, ns: no silence counts before it
+	settings               atomic.Pointer[Settings]
+	zones                  zoneTable
+	hooks                  hookTable
+	authenticators         chain[authLink]
+	authorizers            chain[accessLink]
+	parting                parting
+	aclEpoch               atomic.Uint64
+	methods                authMethods
+	foldedBanCheck         atomic.Pointer[func(clientID, username string) bool]
+	otherUsers, rechecks   loglimit.Limiter // of log lines about sessions of other users
+	banCheck               atomic.Pointer[func(clientID, username string, ip netip.Addr) bool]
+	router                 router
+	sessions               sessionTable
+	retainer               retainer
+	delayed                delayed
+	durable                durability
+	links                  links
+	homes                  homes
+	handovers              handovers
+	held                   heldWills
+	lostConns              lostConnections
+	losses                 losses
+	memory                 atomic.Int32 // a MemoryPressure
+	moves                  moves
+	listeners              listenerTable
+	wheel                  timerwheel.Wheel[timerOwner]
+	alarms                 Alarms
+	busy                   busyTopics
+	traces                 atomic.Pointer[[]*trace]
+	traceMu                sync.Mutex
+	gauges                 gauges
+	counters               [counterShards]counterShard
+	batches                sync.Pool
+	batchCount             atomic.Uint32
+	pumps                  pumpList
+	workers                workers
+	halts                  halts
+	sysDue, heartbeatDue   int64 // used by Advance only
+	sweepDue               int64
+	sweeps                 atomic.Uint32
+	stepping               sync.Mutex
+	closing                atomic.Bool
+	draining               atomic.Bool      // see Drain
+	refusal                atomic.Uint32    // see RefuseClients
+	misnamed               loglimit.Limiter // clients whose names have no place in their mountpoint
+	undelayed, delayedFull loglimit.Limiter // delayed messages that were not published, and not accepted
+	ctx                    context.Context  // of blocking authenticators
+	cancel                 context.CancelFunc
 }
 
 // New makes an engine. Nothing runs before Run or Advance is called.
@@ -127,10 +134,12 @@ func New(o Options) (*Engine, error) {
 	if e.log == nil {
 		e.log = slog.New(slog.DiscardHandler)
 	}
-	if e.now == nil {
+	if e.customNow = e.now != nil; !e.customNow {
 		e.now = time.Now
 	}
-	e.started = e.now().UnixNano()
+	start := e.now()
+	e.timeline.Start(start)
+	e.started = start.UnixNano()
 	e.clock.Store(e.started)
 	e.wheel.Begin(e.started)
 	e.batches.New = func() any { return e.NewBatch() }
@@ -210,7 +219,7 @@ func (e *Engine) SetBanCheck(check func(clientID, username string, ip netip.Addr
 }
 
 // Uptime is the time since New.
-func (e *Engine) Uptime() time.Duration { return time.Duration(e.now().UnixNano() - e.started) }
+func (e *Engine) Uptime() time.Duration { return time.Duration(e.time() - e.started) }
 
 // Node is the name of the node.
 func (e *Engine) Node() string { return e.node }

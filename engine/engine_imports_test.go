@@ -35,7 +35,7 @@ func TestNoIO(t *testing.T) {
 		for _, imp := range p.Imports {
 			rest, ours := strings.CutPrefix(imp, module)
 			switch {
-			case rest == "internal/fold": // shared with the metadata store, which indexes bans by it
+			case strings.HasPrefix(rest, "internal/"):
 				visit("../"+rest, imp)
 			case ours:
 				sub, below := strings.CutPrefix(rest, "engine/")

@@ -8,8 +8,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/timerwheel"
 )
 
-// stallLimit is the step of the clock from which on it says nothing about the clients: the process did not run, or
-// somebody set the time. What clients sent meanwhile may not have been read yet.
+// stallLimit is the gap between two ticks from which the process is assumed to have been suspended. What clients sent
+// meanwhile may not have been read yet, so their keep-alive starts again.
 const stallLimit = time.Second
 
 // Run does the housekeeping (clock, timers, $SYS topics, paced deliveries) until ctx ends, and returns nil then.
@@ -19,14 +19,15 @@ func (e *Engine) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	wg.Go(func() { e.runAnswers(ctx) })
 	defer wg.Wait()
+	e.ReportLostConnections()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
 			now := e.now()
-			if now.UnixNano()-e.clock.Load() > int64(stallLimit) {
-				e.woke.Store(now.UnixNano())
+			if t := e.timeline.Instant(now); t-e.clock.Load() > int64(stallLimit) {
+				e.woke.Store(t)
 			}
 			e.Advance(now)
 		case <-e.pumps.wake:
@@ -58,20 +59,15 @@ type timerOwner interface {
 	fire(b *Batch)
 }
 
-// time is the present, ns since the epoch. It does not go back, and it is right even when Run comes late because the
-// processor is busy: a will, an expiry or a keep alive that began with an old clock would end too early.
-func (e *Engine) time() int64 { return max(e.clock.Load(), e.now().UnixNano()) }
-
 // Advance does the housekeeping that is due at now, once: for tests and for programs that have a loop of their own.
 // Time does not go back.
 func (e *Engine) Advance(now time.Time) {
 	e.stepping.Lock()
 	defer e.stepping.Unlock()
-	t := now.UnixNano()
-	if t < e.clock.Load() {
-		t = e.clock.Load()
-	}
+	t := max(e.timeline.Instant(now), e.clock.Load())
 	e.clock.Store(t)
+	e.followWallClock(now)
+	e.ReportLostConnections()
 	due := e.wheel.Advance(t, nil)
 	for len(due) > 0 {
 		b := e.borrow()
@@ -90,6 +86,7 @@ func (e *Engine) Advance(now time.Time) {
 	e.giveDelayed()
 	e.runDelayed(t)
 	e.tickLinks(t)
+	e.tickLosses(t)
 	e.answerCommitted()
 	e.sysTick(t)
 	e.runPumps(maxPumps)

@@ -1,6 +1,9 @@
 package engine
 
-import "context"
+import (
+	"context"
+	"time"
+)
 
 // Fence orders the claims to one client identifier in a cluster: the greater one is the later. The zero Fence is of a
 // session that was never claimed.
@@ -12,6 +15,9 @@ type Fence struct {
 func (f Fence) Before(g Fence) bool {
 	return f.Epoch < g.Epoch || f.Epoch == g.Epoch && f.Count < g.Count
 }
+
+// connection returns the ClientInfo.Connection of the connection that was claimed with f.
+func (f Fence) connection() int64 { return int64(f.Count) / int64(time.Microsecond) }
 
 // Claim is what a claim to a client identifier was answered with.
 type Claim struct {
@@ -29,6 +35,8 @@ type Claim struct {
 type Presence struct {
 	Will   *StoredWill // nil: there is none
 	WillAt int64       // when it is due, ns since the epoch; 0 while the client is connected
+	// Transient says that the session ends with its connection, so the client need not wait for this node to return.
+	Transient bool
 }
 
 // Homes is the registry of a cluster: it knows which node is the home of a client, so that an identifier has one
@@ -41,8 +49,9 @@ type Homes interface {
 	// few seconds at most. An error says that the client cannot be served now; a Claim with a zero Fence, that it is to
 	// be served without the registry.
 	Claim(ctx context.Context, clientID string, durable bool) (Claim, error)
-	// Announce tells those who publish the will of a client if this node dies that the client is about to be let in for
-	// a claim, and waits until they know, or ctx ends. Settle or Forget follow.
+	// Announce tells the node that takes over if this one fails about a client's will, or about a persistent session
+	// that is new on this node (p.Will is nil then), before the client is accepted. It waits until that node knows or
+	// ctx ends. Settle or Forget follows.
 	Announce(ctx context.Context, clientID string, f Fence, p Presence)
 	// Settle ends a claim. taken says that this node is the home from now on; else the one before stays it. It does not
 	// block.

@@ -14,10 +14,9 @@ import (
 type homes struct {
 	registry atomic.Pointer[Homes] // nil: there is none
 	wait     atomic.Int64          // how long a client is refused whose home is lost, ns
-	lostN    atomic.Int64          // clients whose home was lost
 
-	mu   sync.Mutex           // a leaf
-	lost map[string]time.Time // nodes that claims have named as lost, and since when
+	mu        sync.Mutex       // a leaf
+	downSince map[string]int64 // by node: when the first client began to wait for it in its current outage
 }
 
 // claimTime bounds a claim.
@@ -49,10 +48,11 @@ func (e *Engine) home() Homes {
 func (c *Conn) claimHome(b *Batch, hs *handshake) Next {
 	e, id := b.e, hs.req.ClientID
 	a := asking{clientID: id, clean: hs.connect.CleanStart, durable: c.expiry > 0 || !hs.connect.CleanStart, zone: c.zone, who: c.claimant()}
+	persistent := c.expiry > 0
 	return c.handOver(nil, func(ctx context.Context) func(*Batch) Next {
 		claim, code := e.claim(ctx, &a)
 		if code == packet.Success {
-			c.announceWill(ctx, hs, claim)
+			c.announce(ctx, hs, claim, persistent && !a.resumesHere)
 		}
 		return func(b *Batch) Next {
 			if code == packet.NotAuthorized {
@@ -70,25 +70,30 @@ func (c *Conn) claimHome(b *Batch, hs *handshake) Next {
 // announceTime bounds how long a CONNACK waits for another node to know the will of a client.
 const announceTime = time.Second
 
-// announceWill sees to it that the will of a client whose CONNECT is acknowledged is published when this node dies at
-// once.
-func (c *Conn) announceWill(ctx context.Context, hs *handshake, f Fence) {
+// announce makes sure that another node knows what it needs if this node dies right after the CONNACK: the client's
+// will, and that its persistent session is here, if the session is new on this node.
+func (c *Conn) announce(ctx context.Context, hs *handshake, f Fence, newSession bool) {
 	h := c.l.e.home()
+	if h == nil || f == (Fence{}) {
+		return
+	}
 	c.mu.Lock()
 	w := c.will
 	c.mu.Unlock()
-	if h == nil || w == nil || w.local || f == (Fence{}) {
+	var p Presence
+	if w != nil && !w.local {
+		p.Will = &StoredWill{Message: w.m, Delay: w.delay}
+		if c.l.e.asksRules() {
+			info := c.describeAdmitted(hs)
+			info.WillTopic = w.m.Topic
+			p.Will.Author = &info
+		}
+	} else if hs.announced = newSession; !newSession {
 		return
-	}
-	stored := StoredWill{Message: w.m, Delay: w.delay}
-	if c.l.e.asksRules() {
-		info := c.describeAdmitted(hs)
-		info.WillTopic = w.m.Topic
-		stored.Author = &info
 	}
 	ctx, cancel := context.WithTimeout(ctx, announceTime)
 	defer cancel()
-	h.Announce(ctx, hs.req.ClientID, f, Presence{Will: &stored})
+	h.Announce(ctx, hs.req.ClientID, f, p)
 }
 
 // claim asks the registry for a client. A fence that is not zero has to be settled. NotAuthorized says that another
@@ -110,6 +115,9 @@ func (e *Engine) claim(ctx context.Context, a *asking) (Fence, packet.ReasonCode
 	if cl.Fence == (Fence{}) {
 		return Fence{}, packet.Success
 	}
+	if s := e.sessionOf(id); s != nil && cl.Holder == "" && cl.Held != (Fence{}) {
+		a.resumesHere = s.kept.Load() != nil
+	}
 	if code := e.homeElsewhere(ctx, h, a, cl); code != packet.Success {
 		h.Settle(id, cl.Fence, false, Presence{})
 		return Fence{}, code
@@ -123,6 +131,7 @@ type asking struct {
 	clean, durable bool
 	zone           *zoneRef  // of its connection
 	who            *Claimant // nil for an import or an adoption
+	resumesHere    bool      // set by Engine.claim: the registry knows of a persistent session on this node
 	adopt          bool      // it does not itself: see Engine.Adopt
 }
 
@@ -137,6 +146,9 @@ func (c *Conn) settle(b *Batch, hs *handshake, taken bool) {
 	if !taken {
 		if s = b.e.movedHere(id, f); s == nil {
 			h.Settle(id, f, false, Presence{})
+			if hs.announced && b.e.sessionOf(id) == nil {
+				h.Forget(id, f)
+			}
 			return
 		}
 	}
@@ -185,11 +197,11 @@ func (s *Session) presence() (p Presence) {
 
 // presenceLocked is presence with sessions.mu and s.mu held.
 func (s *Session) presenceLocked() (p Presence) {
-	w, author := s.willOf()
-	if w == nil {
-		return p
+	p.Transient = s.expiry == 0
+	if w, author := s.willOf(); w != nil {
+		p.Will, p.WillAt = &StoredWill{Message: w.m, Delay: w.delay, Author: author}, s.e.timeline.Wall(s.willAt)
 	}
-	return Presence{Will: &StoredWill{Message: w.m, Delay: w.delay, Author: author}, WillAt: s.willAt}
+	return p
 }
 
 // willOf is the will of s, or of its connection, and who leaves it. s.mu is held.
@@ -266,6 +278,7 @@ func (e *Engine) Discard(clientID string, f Fence) bool {
 	}
 	s.mu.Lock()
 	s.will, s.willAt = nil, 0
+	s.superseded = s.kept.Load() != nil && !s.isUnsure()
 	s.mu.Unlock()
 	e.drop(b, s, ReasonTakenOver)
 	return true
@@ -305,53 +318,17 @@ func (e *Engine) homeElsewhere(ctx context.Context, h Homes, a *asking, cl Claim
 		return packet.Success // what there may be is discarded when its node is back
 	}
 	if cl.Lost {
-		if code := e.homeLost(id, cl, maybe); code != packet.Success {
-			return code
+		if !a.clean { // a clean start has no use for the old session
+			if code := e.waitForHome(id, cl.Holder, maybe); code != packet.Success {
+				return code
+			}
 		}
 		e.Discard(id, cl.Held)
 		return packet.Success
 	}
-	e.homeFound(cl.Holder)
+	e.homes.noteReachable(cl.Holder)
 	return e.fetch(ctx, h, a, cl)
 }
-
-// homeLost says what becomes of a client whose home is a node that is down, or may be.
-func (e *Engine) homeLost(id string, cl Claim, maybe bool) packet.ReasonCode {
-	hm := &e.homes
-	now := e.now()
-	hm.mu.Lock()
-	since, known := hm.lost[cl.Holder]
-	if !known {
-		if hm.lost == nil {
-			hm.lost = map[string]time.Time{}
-		}
-		since = now
-		hm.lost[cl.Holder] = now
-	}
-	hm.mu.Unlock()
-	if wait := time.Duration(hm.wait.Load()); now.Sub(since) < wait {
-		e.log.Debug("client refused: its home is away", "clientid", id, "id", cl.Holder)
-		return packet.ServerUnavailable
-	}
-	if maybe {
-		return packet.Success
-	}
-	hm.lostN.Add(1)
-	if suppressed, ok := e.homesLost.Pass(e.clock.Load()); ok {
-		e.log.Warn("the home of a client is away: it gets a new session", "clientid", id, "id", cl.Holder, "suppressed", suppressed)
-	}
-	return packet.Success
-}
-
-// homeFound undoes homeLost.
-func (e *Engine) homeFound(node string) {
-	e.homes.mu.Lock()
-	delete(e.homes.lost, node)
-	e.homes.mu.Unlock()
-}
-
-// LostHomes counts the clients that got a new session because the node that had theirs was down.
-func (e *Engine) LostHomes() int64 { return e.homes.lostN.Load() }
 
 // String gives the fence as logs show it.
 func (f Fence) String() string { return fmt.Sprintf("%d.%d", f.Epoch, f.Count) }

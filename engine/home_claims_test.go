@@ -275,7 +275,7 @@ func TestWillIsAnnounced(t *testing.T) {
 		}
 		delete(d.coming, "c")
 		w.e.Discard("c", engine.Fence{Epoch: 1 << 40})
-		if _, ack = w.claimant(t); ack.Code != packet.Success || len(d.coming) > 0 {
+		if _, ack = w.claimant(t); ack.Code != packet.Success || d.coming["c"].p.Will != nil {
 			t.Errorf("CONNACK %v, announced %+v for a client without a will", ack.Code, d.coming)
 		}
 	}

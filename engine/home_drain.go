@@ -22,6 +22,16 @@ func (e *Engine) Draining() bool { return e.draining.Load() }
 // gives the ids of those whose sessions stay, and where to go on: "" at the end. Their wills are published as after any
 // other loss of the connection.
 func (e *Engine) Expel(ctx context.Context, from string) (stay []string, next string, err error) {
+	return e.disconnectPage(ctx, from, ending{reason: ReasonDrained, code: packet.UseAnotherServer}, true)
+}
+
+// DisconnectForShutdown is Expel for a node that is about to stop. Clients are told that the server is shutting
+// down (0x8B), and the result omits the sessions that were already offline.
+func (e *Engine) DisconnectForShutdown(ctx context.Context, from string) (clientIDs []string, next string, err error) {
+	return e.disconnectPage(ctx, from, ending{reason: ReasonShutdown, code: packet.ServerShuttingDown}, false)
+}
+
+func (e *Engine) disconnectPage(ctx context.Context, from string, how ending, withOffline bool) (stay []string, next string, err error) {
 	some := e.sessionsFrom(from)
 	if len(some) == 0 {
 		return nil, "", nil
@@ -34,8 +44,10 @@ func (e *Engine) Expel(ctx context.Context, from string) (stay []string, next st
 			continue
 		}
 		if c := s.conn.Load(); c != nil {
-			c.end(b, ending{reason: ReasonDrained, code: packet.UseAnotherServer})
+			c.end(b, how)
 			ended = append(ended, s)
+		} else if !withOffline {
+			continue
 		}
 		s.mu.Lock()
 		if !s.dead {
@@ -58,7 +70,7 @@ var errAdopt = errors.New("the session cannot be taken now")
 // any more. The error says that it has to be tried again.
 func (e *Engine) Adopt(ctx context.Context, clientID, from string) error {
 	h := e.home()
-	if h == nil || e.draining.Load() {
+	if h == nil || e.draining.Load() || e.memoryPressure() != MemoryNormal {
 		return errAdopt
 	}
 	ctx, cancel := context.WithTimeout(ctx, claimTime)
@@ -81,6 +93,9 @@ func (e *Engine) Adopt(ctx context.Context, clientID, from string) error {
 		}
 		return nil
 	}
+	announceCtx, cancel := context.WithTimeout(ctx, announceTime)
+	defer cancel()
+	h.Announce(announceCtx, clientID, cl.Fence, Presence{})
 	s.settle(h, cl.Fence)
 	return nil
 }
@@ -128,7 +143,7 @@ func (e *Engine) giveDelayed() {
 // sendDelayed puts a delayed message into what goes to the node of l, unless that session ends: a control message with
 // its time and its own QoS, since it crosses once.
 func (b *Batch) sendDelayed(l *Session, x held) (ok bool) {
-	group := controlGroup(linkproto.DelayedName(x.due, x.m.QoS))
+	group := controlGroup(linkproto.DelayedName(b.e.timeline.Wall(x.due), x.m.QoS))
 	k := &b.fanout
 	k.begin(b, &x.m.Message, false)
 	k.open = true
@@ -155,7 +170,7 @@ func (c *Conn) handleDelayed(b *Batch, p *packet.Publish, m *Message, publisher 
 	k := &b.fanout
 	k.begin(b, m, false)
 	k.open = true
-	x := held{due, keepMessage(m)}
+	x := held{b.e.timeline.FromWall(due), keepMessage(m)}
 	k.ref = x.m
 	d.mu.Lock()
 	if du.store != nil {

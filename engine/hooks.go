@@ -95,7 +95,8 @@ const (
 	ReasonBadUser       = "bad_username_or_password"
 	ReasonRefusedBan    = "banned"
 	ReasonBusy          = "server_busy"
-	ReasonShutdown      = "shutdown" // the broker stops
+	ReasonShutdown      = "shutdown"  // the broker stops
+	ReasonNodeDown      = "node_down" // the node that had the connection crashed or became unreachable
 	ReasonAuth          = "auth_failure"
 	ReasonLoginExpired  = "login_expired"   // Decision.Until is over
 	ReasonAccessUnknown = "access_unknown"  // the access rules could not be fetched for a packet of MQTT 3.x
@@ -115,6 +116,7 @@ const (
 	DropTooLarge      = "too_large" // above the client's maximum packet size
 	DropSessionEnded  = "session_ended"
 	DropOffline       = "offline" // QoS 0 for a session without connection that does not store it
+	DropMemory        = "memory"  // QoS 0 under memory pressure
 	DropDenied        = "denied"
 	DropAccessUnknown = "access_unknown" // QoS 0 or a will whose access rules could not be fetched
 )

@@ -170,7 +170,7 @@ func (e *Engine) placeAwaited(b *Batch, x *ImportedSession, claim Fence) (*Sessi
 			return nil, ErrStore
 		}
 		s = &Session{
-			e: e, clientID: x.ClientID, createdAt: b.now, expiry: packet.SessionNeverExpires,
+			e: e, clientID: x.ClientID, createdAt: b.wall(), expiry: packet.SessionNeverExpires,
 			username: x.Username, hasUsername: x.Username != "",
 		}
 		s.timer.Owner = s
@@ -188,7 +188,7 @@ func (e *Engine) placeAwaited(b *Batch, x *ImportedSession, claim Fence) (*Sessi
 	if s.isAwaited() {
 		if s.expireAt = 0; !x.Ends.IsZero() {
 			const century = 100 * 365 * 24 * time.Hour
-			s.expireAt = b.now + int64(min(max(x.Ends.Sub(time.Unix(0, b.now)), time.Second), century))
+			s.expireAt = b.now + int64(min(max(x.Ends.Sub(e.timeline.Time(b.now)), time.Second), century))
 			e.wheel.Set(&s.timer, s.expireAt)
 		}
 	}
@@ -234,9 +234,7 @@ func (s *Session) bring(b *Batch, m *Message, from string, ids []uint32) {
 		Topic: m.Topic, Payload: m.Payload, QoS: m.QoS, Retain: m.Retain, Properties: m.Properties,
 		HasExpiry: m.HasExpiry, Expiry: m.Expiry, At: m.At, From: from, Inside: true,
 	}
-	if m.At.IsZero() {
-		b.msg.At = time.Unix(0, b.now)
-	}
+	b.adoptReceived(&b.msg)
 	k, z := &b.fanout, *s.policy()
 	k.begin(b, &b.msg, true)
 	defer k.end()

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/lacewing-mqtt/lacewing/engine/internal/sieve"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
 // Alarm is a condition that an operator should know of.
@@ -36,7 +36,7 @@ type Alarms struct {
 	raised  map[string]Alarm
 	history []Alarm // cleared ones, the latest last
 	lost    int64
-	queues  sieve.Sieve // warnings about queues, of which clients can cause any number
+	queues  loglimit.Limiter // warnings about queues, of which clients can cause any number
 }
 
 // Alarms gives the table of alarms.
@@ -45,7 +45,7 @@ func (e *Engine) Alarms() *Alarms { return &e.alarms }
 // Raise raises an alarm, or does nothing if one with that ID is raised already.
 func (a *Alarms) Raise(al Alarm) {
 	if al.RaisedAt.IsZero() {
-		al.RaisedAt = time.Unix(0, a.e.clock.Load())
+		al.RaisedAt = a.e.timeline.Time(a.e.clock.Load())
 	}
 	a.mu.Lock()
 	if _, there := a.raised[al.ID]; there {
@@ -72,12 +72,12 @@ func (a *Alarms) Raise(al Alarm) {
 func (a *Alarms) logRaised(al Alarm) {
 	attrs := []any{"id", al.ID, "severity", al.Severity, "title", al.Title}
 	if strings.HasPrefix(al.ID, queueAlarmPrefix) {
-		suppressed, ok := a.queues.Pass(time.Now().UnixNano())
+		suppressed, ok := mayLog(&a.queues, a.e.clock.Load())
 		if !ok {
 			a.e.log.Info("alarm raised", attrs...)
 			return
 		}
-		attrs = append(attrs, "suppressed", suppressed)
+		attrs = append(attrs, loglimit.Key, suppressed)
 	}
 	a.e.log.Warn("alarm raised", attrs...)
 }
@@ -88,7 +88,7 @@ func (a *Alarms) Clear(id string) bool {
 	al, there := a.raised[id]
 	if there {
 		delete(a.raised, id)
-		al.ClearedAt = time.Unix(0, a.e.clock.Load())
+		al.ClearedAt = a.e.timeline.Time(a.e.clock.Load())
 		a.history = append(a.history, al)
 		if over := len(a.history) - a.e.settings.Load().AlarmHistory; over > 0 {
 			a.history = slices.Delete(a.history, 0, over)

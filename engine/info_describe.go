@@ -22,7 +22,7 @@ func (c *Conn) describeTo(info *ClientInfo) {
 	info.Counters.PacketsReceived = c.received.packets.Load()
 	info.Counters.MessagesReceived = c.received.messages.Load()
 	c.mu.Lock()
-	info.ConnectedAt, info.KeepAlive = time.Unix(0, c.connectedAt), c.keepAlive
+	info.ConnectedAt, info.KeepAlive = c.l.e.timeline.Time(c.connectedAt), c.keepAlive
 	if c.will != nil {
 		info.WillTopic = c.will.m.Topic
 	}

@@ -82,6 +82,11 @@ const (
 	AccessFailOpen    // times an unreachable source of access rules was skipped
 	SessionsRechecked // sessions that a client resumed under another username
 	SessionsOtherUser // CONNECTs refused because of Zone.RejectOtherUser
+	HomeWaits         // CONNECTs that were asked to retry because the client's home node was down
+	SessionsLost      // clients that got an empty session because their home node was down
+	MessagesLost      // messages queued for such a session, or for a node that was removed; also in MessagesDropped
+	MemoryRejected    // messages that were rejected or dropped under memory pressure
+	DelayedRejected   // delayed messages that were rejected at a limit of DelayedOptions
 	NumMetrics
 )
 
@@ -109,6 +114,7 @@ var metricNames = [NumMetrics]string{
 	"retained/repaired", "retained/ahead", "retained/forgotten",
 	"auth/queue_full", "auth/timeout", "access/queue_full", "access/timeout",
 	"access/error", "access/unknown", "access/fail_open", "sessions/rechecked", "sessions/other_user_refused",
+	"sessions/home_waits", "sessions/lost", "messages/lost", "limits/memory_rejected", "limits/delayed_rejected",
 }
 
 // Name gives the name of the metric as 3.0 spells it: "packets/publish/received". Metrics that 3.0 does not have are
@@ -134,3 +140,6 @@ func (e *Engine) Metrics() (m Metrics) {
 	m[MessagesRetained] = e.gauges.retained.count.Load()
 	return m
 }
+
+// count increments a counter outside of a Batch.
+func (e *Engine) count(m Metric) { e.counters[0][m].Add(1) }

@@ -25,7 +25,7 @@ func (e *Engine) sysTick(now int64) {
 	if s.SysHeartbeat > 0 && now >= e.heartbeatDue {
 		e.heartbeatDue = now + int64(s.SysHeartbeat)
 		e.publishSys("uptime", []byte(FormatUptime(time.Duration(now-e.started))), false)
-		e.publishSys("datetime", time.Unix(0, now).Local().AppendFormat(nil, time.DateTime), false)
+		e.publishSys("datetime", e.timeline.Time(now).Local().AppendFormat(nil, time.DateTime), false)
 	}
 	if s.SysInterval <= 0 || now < e.sysDue {
 		return

@@ -73,7 +73,7 @@ func (c *Conn) note(b *Batch, ev TraceEvent) {
 		if f.ClientID != "" && f.ClientID != ev.ClientID || f.Topic != "" && (ev.Type != packet.TypePublish || !topic.Match(f.Topic, ev.Topic)) {
 			continue
 		}
-		ev.At = time.Unix(0, b.now)
+		ev.At = b.e.timeline.Time(b.now)
 		ev.Peer = c.info.Peer.String()
 		b.lines = append(b.lines, traceLine{t.w, ev})
 	}

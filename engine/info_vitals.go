@@ -92,18 +92,18 @@ func (s *Session) vitals(v *Vitals, mark bool) {
 		first := s.window.at(0)
 		at := first.at
 		if c != nil && first.flags&slotOpen != 0 {
-			v.Unanswered = time.Unix(0, at)
+			v.Unanswered = s.e.timeline.Time(at)
 		}
 		if oldest == 0 {
 			oldest = at
 		}
 	}
 	if oldest != 0 {
-		v.Oldest = time.Unix(0, oldest)
+		v.Oldest = s.e.timeline.Time(oldest)
 	}
 	if c == nil {
 		if s.expireAt != 0 {
-			v.Since = time.Unix(0, s.expireAt-int64(s.expiry)*int64(time.Second))
+			v.Since = s.e.timeline.Time(s.expireAt - int64(s.expiry)*int64(time.Second))
 		}
 		return
 	}
@@ -112,7 +112,7 @@ func (s *Session) vitals(v *Vitals, mark bool) {
 	v.Received = c.received.messages.Load()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	v.Since, v.Sent, v.Stuck = time.Unix(0, c.connectedAt), c.sent.messages, c.blocked
+	v.Since, v.Sent, v.Stuck = s.e.timeline.Time(c.connectedAt), c.sent.messages, c.blocked
 	if c.out != nil {
 		v.Output = c.out.size
 	}

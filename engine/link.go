@@ -307,6 +307,9 @@ func (e *Engine) tickLinks(now int64) {
 		return
 	}
 	l.pinged = now
+	for _, c := range conns {
+		e.homes.noteReachable(c.link.peer)
+	}
 	probe := now-l.probed >= linkProbe
 	if probe {
 		l.probed = now

@@ -1,8 +1,6 @@
 package engine
 
 import (
-	"time"
-
 	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
@@ -32,7 +30,7 @@ func (c *Conn) handleControlMessage(b *Batch, p *packet.Publish, m *Message) Nex
 		return c.fail(b, packet.ProtocolError)
 	}
 	if store := e.durable.store; store.Err() != nil { // the other node keeps it
-		return c.refuseKept(b, p)
+		return c.rejectAtLimit(b, p, limitStore)
 	}
 	publisher := c.durable(p)
 	switch kind, text := linkproto.ParseControl(b.share); kind {
@@ -119,7 +117,9 @@ func (s *Session) passLocked(b *Batch, out *departure, k *fanout, d linkproto.Tr
 // beginControl begins the publication of a control message that has no message of its own.
 func (b *Batch) beginControl() *fanout {
 	k := &b.fanout
-	k.begin(b, &Message{Topic: linkproto.NoTopic, QoS: 2, At: time.Unix(0, b.now), Inside: true}, false)
+	m := &Message{Topic: linkproto.NoTopic, QoS: 2, Inside: true}
+	b.setReceived(m)
+	k.begin(b, m, false)
 	k.open = true
 	return k
 }

@@ -150,7 +150,8 @@ func (c *Conn) handleForward(b *Batch, flags byte, body []byte) Next {
 	if name, kind, _, ok := cutUser(p.Properties); ok && string(name) == originSync {
 		return c.handleSync(b, string(kind), p.Payload)
 	}
-	o, ok := cutOrigin(m, b.now)
+	m.skew = b.e.timeline.Skew()
+	o, ok := cutOrigin(m, b.now+m.skew)
 	if !ok || !c.link.retains && m.stamp != (Stamp{}) {
 		return c.fail(b, packet.ProtocolError)
 	}
@@ -181,7 +182,10 @@ func (c *Conn) handleForward(b *Batch, flags byte, body []byte) Next {
 	b.peer = c.link.peer
 	defer func() { b.peer = "" }()
 	if b.unkept(m, en, publisher) { // the other node keeps it
-		return c.refuseKept(b, p)
+		return c.rejectAtLimit(b, p, limitStore)
+	}
+	if b.exceedsMemory(m, en) {
+		return c.rejectAtLimit(b, p, limitMemory)
 	}
 	if m.Retain && m.stamp != (Stamp{}) {
 		b.e.retainer.merge(b, m)

@@ -5,9 +5,10 @@ import (
 	"slices"
 	"testing"
 
+	"pgregory.net/rapid"
+
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
-	"pgregory.net/rapid"
 )
 
 // farEnd is one end of a link: what the engine writes waits in out until the test carries it to the other.

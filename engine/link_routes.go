@@ -251,7 +251,8 @@ func (c *Conn) askWeighed(b *Batch, subscribe, unsubscribe []string, weight uint
 	}
 	var p []byte
 	if subscribe != nil {
-		s := packet.Subscribe{PacketID: k.id, SubscriptionID: weight}
+		s := packet.Subscribe{PacketID: k.id}
+		setWeight(&s, weight)
 		for _, name := range subscribe {
 			s.Filters = append(s.Filters, packet.Subscription{Filter: name, QoS: 2, RetainAsPublished: true, RetainHandling: packet.RetainSendNever})
 		}

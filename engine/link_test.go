@@ -7,10 +7,11 @@ import (
 	"testing"
 	"time"
 
+	"pgregory.net/rapid"
+
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/store"
-	"pgregory.net/rapid"
 )
 
 // Messages reach subscribers on the other node at their QoS, with what belongs to them, and nothing comes back.

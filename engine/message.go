@@ -2,6 +2,7 @@ package engine
 
 import (
 	"math"
+	"slices"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
@@ -28,13 +29,35 @@ type Message struct {
 	At          time.Time // when the broker took it
 	Properties  []byte    // further properties of 5.0 to forward, encoded: no topic alias, message expiry, identifiers
 
+	skew   int64    // At minus the instant of reception; see engine_time.go
 	stamp  Stamp    // of a retained message that other nodes hear of
-	staged Position // what hooks have staged for it, or cannotKeep
+	staged Position // what hooks have staged for it; see also hookLimits
 }
 
-// cannotKeep stands in Message.staged where a hook had to refuse the message because there is no room for it, or the
-// store can promise nothing: a client of 3.x, which cannot be told, keeps it.
-const cannotKeep = Position(math.MaxUint64)
+// A limit names the resource that a rejected message would have exceeded. The empty limit is none.
+type limit string
+
+const (
+	limitStore   limit = "the message store is full or failing"
+	limitLink    limit = "the queue for another node is full"
+	limitMemory  limit = "the node is near its memory limit"
+	limitDelayed limit = "the limit on the number or size of delayed messages is reached"
+)
+
+// hookLimits are the limits at which Engine.Delay rejects a message. It reports them to the publish path through
+// Message.staged, as the highest positions, so that a Message needs no further field.
+var hookLimits = [...]limit{limitStore, limitMemory, limitDelayed}
+
+func (m *Message) setExceeded(l limit) {
+	m.staged = math.MaxUint64 - Position(slices.Index(hookLimits[:], l))
+}
+
+func (m *Message) exceeded() limit {
+	if i := math.MaxUint64 - m.staged; i < Position(len(hookLimits)) {
+		return hookLimits[i]
+	}
+	return ""
+}
 
 // Clone gives a copy of m that shares nothing with it but strings.
 func (m *Message) Clone() *Message {
@@ -54,7 +77,7 @@ func (m *Message) Expired(now time.Time) bool {
 // remaining is the message expiry interval that is left at now, ns since the epoch, in seconds; 0 when it is over
 // [MQTT-3.3.2-6].
 func (m *Message) remaining(now int64) uint32 {
-	waited := (now - m.At.UnixNano()) / int64(time.Second)
+	waited := (now - m.received()) / int64(time.Second)
 	switch {
 	case waited <= 0:
 		return m.Expiry
@@ -66,7 +89,7 @@ func (m *Message) remaining(now int64) uint32 {
 
 // expired is Expired in ns since the epoch.
 func (m *Message) expired(now int64) bool {
-	return m.HasExpiry && now-m.At.UnixNano() >= int64(m.Expiry)*int64(time.Second)
+	return m.HasExpiry && now-m.received() >= int64(m.Expiry)*int64(time.Second)
 }
 
 // uncounted reports whether deliveries of m do not count in the metrics: those below $SYS do not.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
 // DelayedOptions are the limits of delayed messages. Zero values do not limit.
@@ -89,26 +90,40 @@ func (e *Engine) Delay(m *Message, name string, due time.Time) error {
 		return ErrQuota
 	}
 	if du.store != nil && du.store.Err() != nil && !(m.left && du.behind() < maxBehind) {
-		m.staged = cannotKeep
+		m.setExceeded(limitStore)
+		return ErrQuota
+	}
+	if e.memoryPressure() != MemoryNormal && !m.left {
+		e.count(MemoryRejected)
+		m.setExceeded(limitMemory)
 		return ErrQuota
 	}
 	sh := keepMessage(m)
-	sh.Topic, sh.staged = name, 0
+	sh.Topic, sh.staged, sh.skew = name, 0, e.timeline.Skew()
+	if sh.At.IsZero() {
+		sh.At = e.timeline.Time(e.time())
+	}
+	at := e.timeline.Instant(due)
 	size := int64(sh.queued())
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if o.MaxMessages > 0 && len(d.waiting) >= o.MaxMessages || o.MaxBytes > 0 && d.bytes+size > o.MaxBytes {
 		d.refused++
-		m.staged = cannotKeep
+		e.count(DelayedRejected)
+		if suppressed, ok := mayLog(&e.delayedFull, e.clock.Load()); ok {
+			e.log.Warn("delayed message rejected: limit reached", "clientid", m.From, "topic", name, "messages", len(d.waiting),
+				"max_messages", o.MaxMessages, "bytes", d.bytes, "max_bytes", o.MaxBytes, loglimit.Key, suppressed)
+		}
+		m.setExceeded(limitDelayed)
 		return ErrQuota
 	}
 	du.name(sh)
 	if du.store != nil {
 		sh.at.Store(uint64(du.store.PutMessage(sh.number.Load(), &sh.Message, false)))
-		m.staged = du.store.PutDelayed(sh.number.Load(), due.UnixNano())
+		m.staged = du.store.PutDelayed(sh.number.Load(), e.timeline.Wall(at))
 		du.addUse(sh)
 	}
-	d.push(held{due.UnixNano(), sh})
+	d.push(held{at, sh})
 	return nil
 }
 
@@ -133,8 +148,8 @@ func (e *Engine) runDelayed(now int64) {
 				break
 			}
 			if _, err := b.inject(&x.m.Message, true); err != nil {
-				if suppressed, ok := e.undelayed.Pass(e.clock.Load()); ok {
-					e.log.Warn("delayed message not published", "topic", x.m.Topic, "err", err, "suppressed", suppressed)
+				if suppressed, ok := mayLog(&e.undelayed, e.clock.Load()); ok {
+					e.log.Warn("delayed message not published", "topic", x.m.Topic, "err", err, loglimit.Key, suppressed)
 				}
 			}
 			e.endDelayed(x)
@@ -190,7 +205,7 @@ func (d *delayed) rewrite(b *Batch, before Position) {
 	again := func(x held) {
 		if Position(x.m.at.Load()) <= before {
 			b.e.putMessage(b, x.m, false)
-			b.stage(du.store.PutDelayed(x.m.number.Load(), x.due))
+			b.stage(du.store.PutDelayed(x.m.number.Load(), b.e.timeline.Wall(x.due)))
 		}
 	}
 	for _, x := range d.waiting {

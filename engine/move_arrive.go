@@ -121,7 +121,7 @@ func (s *Session) putArrived(b *Batch, d *kept, sl *slot, begun bool) {
 		d.begun = max(d.begun, sl.seq)
 	}
 	if sl.m == nil {
-		d.last = b.stage(b.e.durable.store.PutDelivery(d.number, sl.record(&b.delivery)))
+		d.last = b.stage(b.e.durable.store.PutDelivery(d.number, sl.record(b)))
 		b.e.durable.live.Add(sizeDelivery)
 		return
 	}

@@ -124,7 +124,7 @@ func (e *Engine) askHome(ctx context.Context, h Homes, a *asking, cl Claim) (nod
 	if err == nil && !st.Found && !st.Rejected && st.Moved == "" && !a.clean && !a.adopt {
 		var silent string
 		if node, silent, st = e.searchHome(ctx, h, r, asked); silent != "" {
-			code = e.homeLost(a.clientID, Claim{Holder: silent}, true)
+			code = e.waitForHome(a.clientID, silent, true)
 		}
 	}
 	return node, st, code, err
@@ -167,7 +167,8 @@ func (e *Engine) install(a *asking, cl Claim, node string, nodes []string, st *M
 	r.mu.Lock()
 	_, there := r.tree.Get(a.clientID)
 	limit := e.settings.Load().MaxSessions
-	if there || store == nil || store.Err() != nil || e.closing.Load() || limit > 0 && int(r.tree.Total(dimSession)) >= limit {
+	if there || store == nil || store.Err() != nil || e.closing.Load() || e.memoryPressure() == MemoryCritical ||
+		limit > 0 && int(r.tree.Total(dimSession)) >= limit {
 		b.counts[SessionsRefused]++
 		r.mu.Unlock()
 		s.subMu.Unlock()
@@ -179,7 +180,7 @@ func (e *Engine) install(a *asking, cl Claim, node string, nodes []string, st *M
 	d.seq, d.apart = in.base, true
 	s.putSession(b)
 	for _, rel := range st.Releases {
-		s.rel = s.rel.Put(rel.ID, rel.At)
+		s.rel = s.rel.Put(rel.ID, e.timeline.Past(rel.At, b.now))
 		d.last = b.stage(store.PutRelease(d.number, rel.ID, rel.At))
 	}
 	s.mu.Unlock()

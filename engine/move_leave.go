@@ -56,7 +56,7 @@ func (e *Engine) BeginMove(ctx context.Context, r MoveRequest) (st MoveState, er
 			Found: true, Username: s.username, HasUsername: s.hasUsername, CleanStart: s.cleanStart, CreatedAt: s.createdAt,
 			Expiry: s.expiry, Seq: d.seq, Zone: s.zone.Load().name,
 		}
-		now := e.now().UnixNano()
+		now := e.time()
 		if s.expireAt != 0 {
 			st.ExpireIn = max(1, s.expireAt-now)
 		}
@@ -74,7 +74,7 @@ func (e *Engine) BeginMove(ctx context.Context, r MoveRequest) (st MoveState, er
 			st.Subscriptions = append(st.Subscriptions, *x)
 		}
 		for id, at := range s.rel.All() {
-			st.Releases = append(st.Releases, StoredRelease{id, at})
+			st.Releases = append(st.Releases, StoredRelease{id, e.timeline.Wall(at)})
 		}
 	} else if !s.dead {
 		err = fmt.Errorf("%w: its client has come back", errMove)

@@ -13,10 +13,11 @@ import (
 	"testing"
 	"time"
 
+	"pgregory.net/rapid"
+
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
-	"pgregory.net/rapid"
 )
 
 // strand is one end of a link whose engine may write from any goroutine.

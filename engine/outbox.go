@@ -51,7 +51,7 @@ func (e *Engine) outbox(b *Batch, name string) *Outbox {
 	if s, there := e.sessions.tree.Get(outboxPrefix + name); there {
 		return s.outbox
 	}
-	s := &Session{e: e, clientID: outboxPrefix + name, createdAt: b.now, expiry: packet.SessionNeverExpires}
+	s := &Session{e: e, clientID: outboxPrefix + name, createdAt: b.wall(), expiry: packet.SessionNeverExpires}
 	s.timer.Owner = s
 	s.zone.Store(s.makeOutbox())
 	if e.durable.store != nil {
@@ -116,7 +116,7 @@ func (o *Outbox) Limit(messages, bytes int) {
 
 // Put adds a message, which nobody else gets. It does not block, and hooks may call it. cause is nil, or the message
 // that a Publish or Accepted hook has in hand: its publisher is acknowledged when m is stored. The error is
-// ErrBadTopic, ErrClosed, or ErrStore while the store can promise nothing.
+// ErrBadTopic, ErrClosed, or ErrStore while the store or the memory is full.
 func (o *Outbox) Put(m, cause *Message) error {
 	e := o.s.e
 	if !topic.ValidName(m.Topic) || !m.QoS.Valid() {
@@ -127,11 +127,15 @@ func (o *Outbox) Put(m, cause *Message) error {
 			return fmt.Errorf("%w: %w", ErrStore, err)
 		}
 	}
+	if p := e.memoryPressure(); p != MemoryNormal && o.s.rejectsMessages(p) {
+		e.count(MemoryRejected)
+		return fmt.Errorf("%w: %s", ErrStore, limitMemory)
+	}
 	b := e.borrow()
 	defer b.giveBack()
 	b.staged = 0
 	b.msg = *m
-	b.msg.At = time.Unix(0, b.now)
+	b.setReceived(&b.msg)
 	k := &b.fanout
 	k.begin(b, &b.msg, false)
 	defer k.end()

@@ -47,7 +47,7 @@ func (o *Outbox) cross(b *Batch, k *fanout, sl *slot) bool {
 // handleOutbox takes what cross of another node has sent.
 func (c *Conn) handleOutbox(b *Batch, p *packet.Publish, m *Message, name string) Next {
 	if p.QoS > 0 && b.e.durable.store.Err() != nil { // the other node keeps it
-		return c.refuseKept(b, p)
+		return c.rejectAtLimit(b, p, limitStore)
 	}
 	o := b.e.outbox(b, name)
 	m.Topic = string(p.Topic)

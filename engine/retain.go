@@ -9,6 +9,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/hashtree"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/hlc"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
 // Stamp is a timestamp of a hybrid logical clock. It orders the changes of a retained message in a cluster: the
@@ -25,13 +26,14 @@ type RetainerOptions struct {
 
 // retainer keeps the last message with RETAIN of each topic [MQTT-3.3.1-5].
 type retainer struct {
-	e        *Engine
-	options  atomic.Pointer[RetainerOptions] // nil: off
-	names    topic.Names[retained, *retained]
-	restored atomic.Bool // what the store had has no default expiry yet
-	clock    hlc.Clock
-	tree     atomic.Pointer[retainedTree] // nil: the node is alone
-	warned   atomic.Int64                 // when stamps from the future were logged last
+	e          *Engine
+	options    atomic.Pointer[RetainerOptions] // nil: off
+	names      topic.Names[retained, *retained]
+	restored   atomic.Bool // what the store had has no default expiry yet
+	clock      hlc.Clock
+	tree       atomic.Pointer[retainedTree] // nil: the node is alone
+	refusedLog loglimit.Limiter             // of messages that were not retained
+	aheadLog   loglimit.Limiter             // of timestamps from the future
 }
 
 // retained is one stored message. It never changes: the next message of the topic replaces it.
@@ -52,8 +54,13 @@ func (n *retained) stored() bool { return n.state.Load()&retainedStored != 0 }
 
 func (n *retained) over() bool { return n.state.Load()&retainedOver != 0 }
 
-// Expired reports whether its time is over at now.
-func (n *retained) Expired(now int64) bool { return n.expiry != nil && n.expiry.at <= now }
+// expired reports whether n has expired at the given instant.
+func (n *retained) expired(now int64) bool { return n.expiry != nil && n.expiry.at <= now }
+
+// Expired is expired for retainedTree, which uses wall time.
+func (n *retained) Expired(wall int64) bool {
+	return n.expiry != nil && n.expired(n.expiry.r.e.timeline.FromWall(wall))
+}
 
 // until has n, which nobody else knows yet, end at that time, ns since the epoch. The caller arms it when it is in the
 // index.
@@ -87,7 +94,7 @@ func (r *retainer) stamp(b *Batch, m *Message, v *retained) Stamp {
 	if !replicated(m) {
 		return Stamp{}
 	}
-	return r.clock.Next(b.now, r.known(m.Topic, v))
+	return r.clock.Next(b.wall(), r.known(m.Topic, v))
 }
 
 // known gives the stamp of the last change of a topic, which has v, as far as that is known. names is locked.
@@ -122,6 +129,14 @@ func (r *retainer) put(b *Batch, m *Message) {
 	}
 	if o.MaxPayload > 0 && len(m.Payload) > o.MaxPayload {
 		r.refuse(b, m, "payload too large")
+		if !m.Sys { // the previous value is out of date [MQTT-3.3.1-5]
+			r.clear(b, m)
+		}
+		return
+	}
+	if m.QoS == 0 && !m.left && r.lacksMemory(m) {
+		b.counts[MemoryRejected]++
+		r.refuse(b, m, string(limitMemory))
 		return
 	}
 	n := &retained{m: keepMessage(m)}
@@ -236,9 +251,12 @@ func (r *retainer) endTombstone(b *Batch, c *hashtree.Tombstone) {
 	}
 }
 
+// refuse counts and logs a message that is delivered but not retained.
 func (r *retainer) refuse(b *Batch, m *Message, why string) {
 	b.counts[RetainedDropped]++
-	r.e.log.Debug("message not retained", "topic", m.Topic, "clientid", m.From, "err", why)
+	if suppressed, ok := mayLog(&r.refusedLog, b.now); ok {
+		r.e.log.Warn("message not retained", "topic", m.Topic, "clientid", m.From, "err", why, loglimit.Key, suppressed)
+	}
 }
 
 // stage stores n. names is locked, so that the store sees changes of a topic in their order.
@@ -317,7 +335,7 @@ func (r *retainer) age(expiry time.Duration) {
 			}
 			n := &retained{m: v.m}
 			n.state.Store(retainedStored)
-			r.until(n, v.m.At.UnixNano()+int64(expiry))
+			r.until(n, v.m.received()+int64(expiry))
 			if now := r.names.Update(v.m.Topic, func(now *retained) *retained {
 				if now != v {
 					return now
@@ -414,9 +432,7 @@ func (e *Engine) Retain(m *Message) error {
 	defer b.giveBack()
 	own := *m
 	own.Retain = true
-	if own.At.IsZero() {
-		own.At = time.Unix(0, b.now)
-	}
+	b.adoptReceived(&own)
 	e.retainer.put(b, &own)
 	b.tellRetained(nil, &own)
 	return nil

@@ -233,7 +233,7 @@ func (c *Conn) handleLeaves(b *Batch, body []byte) Next {
 // list lists a leaf, in as many packets as it takes.
 func (c *Conn) list(b *Batch, leaf int) {
 	l := b.e.retainer.tree.Load()
-	all := l.Entries(leaf, b.now)
+	all := l.Entries(leaf, b.wall())
 	var parts [][]byte
 	for from, done := uint64(0), false; !done; {
 		n := min(len(all), listMost)
@@ -296,7 +296,7 @@ func (c *Conn) handleList(b *Batch, leaf int, body []byte) Next {
 		return c.fail(b, packet.ProtocolError)
 	}
 	var newer []hashtree.Entry
-	mine := l.Entries(leaf, b.now)
+	mine := l.Entries(leaf, b.wall())
 	want := c.wanted(b, leaf, theirs, mine)
 	for _, x := range mine {
 		if x.Hash < from || x.Hash > to {
@@ -339,7 +339,7 @@ func (c *Conn) handleReply(b *Batch, leaf int, body []byte) Next {
 		return c.fail(b, packet.ProtocolError)
 	}
 	p := binary.LittleEndian.AppendUint16(nil, uint16(leaf))
-	for some := range slices.Chunk(c.wanted(b, leaf, theirs, l.Entries(leaf, b.now)), listMost) {
+	for some := range slices.Chunk(c.wanted(b, leaf, theirs, l.Entries(leaf, b.wall())), listMost) {
 		p = p[:2]
 		for _, hash := range some {
 			p = binary.LittleEndian.AppendUint64(p, hash)
@@ -372,7 +372,7 @@ func (c *Conn) wanted(b *Batch, leaf int, theirs, mine []hashtree.Entry) (hashes
 				k.mu.Unlock()
 			}
 		case x.Deleted:
-			switch over, full := l.Forgets(x.Changed, b.now); {
+			switch over, full := l.Forgets(x.Changed, b.wall()); {
 			case full:
 				refused = true
 			case !over:
@@ -394,7 +394,7 @@ func (c *Conn) wanted(b *Batch, leaf int, theirs, mine []hashtree.Entry) (hashes
 
 // oweWanted notes what the node wants of a leaf.
 func (c *Conn) oweWanted(b *Batch, leaf int, hashes []byte) {
-	mine := b.e.retainer.tree.Load().Entries(leaf, b.now)
+	mine := b.e.retainer.tree.Load().Entries(leaf, b.wall())
 	for ; len(hashes) > 0; hashes = hashes[8:] {
 		if i, ok := hashtree.Find(mine, binary.LittleEndian.Uint64(hashes)); ok {
 			c.link.retained.owe(mine[i].Key, true)

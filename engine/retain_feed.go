@@ -182,7 +182,7 @@ func (s *Session) feedLocked(b *Batch, c *Conn, f *retainedFeed) (more bool) {
 // giveRetained delivers r to f, or what the topic has now if r is over: its successor may have gone out. s.mu is held.
 func (e *Engine) giveRetained(b *Batch, s *Session, f *retainedFeed, r *retained, z *Zone) {
 	give := func(r *retained) *retained {
-		if r == nil || r.Expired(b.now) || f.u.NoLocal && r.m.From == s.clientID {
+		if r == nil || r.expired(b.now) || f.u.NoLocal && r.m.From == s.clientID {
 			return r
 		}
 		k := &b.fed

@@ -9,6 +9,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/hashtree"
 	"github.com/lacewing-mqtt/lacewing/engine/internal/hlc"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
 // How nodes agree on retained messages: each change is told to all of them, with a stamp that says which of two is the
@@ -89,7 +90,7 @@ func (r *retainer) restamp(n *retained, s Stamp) {
 		s = Stamp{Time: max(hlc.TimeOf(m.At.UnixNano()), 1), Node: hlc.NodeOf(r.e.id)}
 	}
 	m.stamp = s
-	r.clock.Observe(r.e.clock.Load(), s)
+	r.clock.Observe(r.e.timeline.Wall(r.e.clock.Load()), s)
 	if l := r.tree.Load(); l != nil {
 		l.Replace(nil, n)
 	}
@@ -99,11 +100,11 @@ func (r *retainer) restamp(n *retained, s Stamp) {
 func (r *retainer) restoreTombstones(b *Batch, list []StoredClear) {
 	l, du := r.tree.Load(), &r.e.durable
 	for _, x := range list {
-		if l == nil || hashtree.TooOld(x.Stamp, b.now) {
+		if l == nil || hashtree.TooOld(x.Stamp, b.wall()) {
 			du.store.EndRetained(x.Topic)
 			continue
 		}
-		r.clock.Observe(b.now, x.Stamp)
+		r.clock.Observe(b.wall(), x.Stamp)
 		c, over := l.Delete(x.Topic, x.Stamp)
 		c.Stored = true
 		du.live.Add(c.Size())
@@ -146,7 +147,7 @@ func (e *Engine) sweepTombstones() {
 	b := e.borrow()
 	defer b.giveBack()
 	for range sweepMost {
-		c := l.Due(b.now)
+		c := l.Due(b.wall())
 		if c == nil {
 			return
 		}
@@ -178,13 +179,13 @@ func (r *retainer) merge(b *Batch, m *Message) merged {
 	if o.Volatile {
 		store = nil
 	}
-	if r.clock.Observe(b.now, m.stamp) {
+	if r.clock.Observe(b.wall(), m.stamp) {
 		r.noteAhead(b, m)
 	}
 	if v := r.names.Get(m.Topic); v != nil && m.stamp.Compare(v.m.stamp) <= 0 { // most of what comes twice
 		return mergeKnown
 	}
-	if store != nil && store.Err() != nil {
+	if store != nil && store.Err() != nil || r.lacksMemory(m) {
 		return mergeLater
 	}
 	n, why := r.takeOver(b, m, o)
@@ -235,26 +236,26 @@ func (r *retainer) takeOver(b *Batch, m *Message, o *RetainerOptions) (n *retain
 	n = &retained{}
 	switch {
 	case m.HasExpiry:
-		r.until(n, m.At.UnixNano()+int64(m.Expiry)*int64(time.Second))
+		r.until(n, m.received()+int64(m.Expiry)*int64(time.Second))
 	case o.Expiry > 0:
-		r.until(n, m.At.UnixNano()+int64(o.Expiry))
+		r.until(n, m.received()+int64(o.Expiry))
 	}
 	switch {
 	case o.MaxPayload > 0 && len(m.Payload) > o.MaxPayload:
 		return n, "payload too large"
-	case n.Expired(b.now):
+	case n.expired(b.now):
 		return n, "its time is over"
 	}
 	n.m = keepMessage(m)
 	return n, ""
 }
 
-// noteAhead counts a stamp from the future, and logs it now and then.
+// noteAhead counts and logs a timestamp from the future.
 func (r *retainer) noteAhead(b *Batch, m *Message) {
 	b.counts[RetainedAhead]++
-	if last := r.warned.Load(); b.now-last > int64(time.Minute) && r.warned.CompareAndSwap(last, b.now) {
-		at := time.UnixMilli(int64(m.stamp.Time >> hlc.CounterBits))
-		r.e.log.Warn("a retained message is from the future: the clocks of nodes differ", "topic", m.Topic, "ahead", at.Sub(time.Unix(0, b.now)).Round(time.Second))
+	if suppressed, ok := r.aheadLog.AllowAt(time.Unix(0, b.now), time.Minute); ok {
+		r.e.log.Warn("retained message has a timestamp in the future; synchronize the clocks of the nodes", "topic", m.Topic,
+			"ahead", time.Duration(m.stamp.At()-b.wall()).Round(time.Second), loglimit.Key, suppressed)
 	}
 }
 
@@ -404,7 +405,7 @@ func (c *Conn) sendState(b *Batch, name string, asked bool) {
 	r := &b.e.retainer
 	m := &Message{Topic: name}
 	if v := r.names.Get(name); v != nil {
-		if m = &v.m.Message; v.Expired(b.now) {
+		if m = &v.m.Message; v.expired(b.now) {
 			return
 		}
 	} else if l := r.tree.Load(); l != nil {
@@ -413,7 +414,7 @@ func (c *Conn) sendState(b *Batch, name string, asked bool) {
 	if m.stamp == (Stamp{}) {
 		return
 	}
-	b.origin = append(appendOrigin(b.origin[:0], m, nil, originState, asked), m.Properties...)
+	b.origin = append(appendOrigin(b.origin[:0], b.e.onCurrentClock(m), nil, originState, asked), m.Properties...)
 	p := packet.Publish{Topic: []byte(name), Payload: m.Payload, Retain: true, Properties: b.origin, HasExpiry: m.HasExpiry}
 	if m.HasExpiry {
 		p.Expiry = m.remaining(b.now)

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -160,5 +161,35 @@ func TestRetainerLimits(t *testing.T) {
 	w.pass(11 * time.Second)
 	if got := w.e.Stats().Retained.Count; got != 0 {
 		t.Errorf("retained: got %d after the expiry, want 0", got)
+	}
+}
+
+func TestQoS0MessageAboveTheOutputLimit(t *testing.T) {
+	w := newWorld(t, zone(func(z *Zone) { z.MaxPacketSize = 0 }))
+	large := pub("t", strings.Repeat("x", 1500<<10), 1, 1)
+	large.Retain = true
+	w.connect(packet.V311, "p").say(large)
+	s := w.connect(packet.V311, "s")
+	s.subscribe("t", 0) // retained, behind the SUBACK
+	if m := want[*packet.Publish](s); len(m.Payload) != len(large.Payload) {
+		t.Errorf("got %d bytes, want %d", len(m.Payload), len(large.Payload))
+	}
+	s.say(&packet.Pingreq{}, large) // live, behind the PINGRESP
+	want[*packet.Pingresp](s)
+	want[*packet.Publish](s)
+}
+
+func TestOversizedRetainedMessageRemovesThePreviousOne(t *testing.T) {
+	w := newWorld(t)
+	if err := w.e.EnableRetainer(RetainerOptions{MaxPayload: 3}); err != nil {
+		t.Fatal(err)
+	}
+	for _, payload := range []string{"old", "too large"} {
+		if _, err := w.e.Publish(&Message{Topic: "t", Payload: []byte(payload), Retain: true}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if m := w.e.RetainedOf("t"); m != nil {
+		t.Errorf("%q is still retained", m.Payload)
 	}
 }

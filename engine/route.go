@@ -22,6 +22,8 @@ type sub struct {
 	pos   int32       // in node.subs() or group.members; guarded by node.mu
 	// weight is how many members of the group the node has whose subscription it is; 0 is one. Guarded by node.mu.
 	weight int32
+	// offline says that a member's client is not connected, or that a node has no connected member. Guarded by node.mu.
+	offline bool
 }
 
 // member is a subscription in the list of its filter or share group, with what match wants to know of it: the
@@ -140,7 +142,6 @@ type router struct {
 	mu         sync.Mutex               // excludes changes
 	foreign    int                      // filters that nobody but other nodes wants; guarded by mu
 	groups     map[*shareGroup]struct{} // all of them; guarded by mu
-	weighty    weighty                  // guarded by mu
 	links      *links
 
 	rowsMu sync.RWMutex // taken after mu
@@ -185,6 +186,7 @@ func (r *router) insert(n, old *sub) {
 		if g := n.group; g != nil && g.sticky == old {
 			g.sticky = n
 		}
+		n.offline = old.offline
 		if old.weight > 1 {
 			n.group.weigh(old, 1)
 			n.group.weigh(n, old.weight)
@@ -253,8 +255,9 @@ func (r *router) count(u *sub, local bool, d int32) {
 	if here := u.counter(); here != nil {
 		if *here += d; *here == max(d, 0) {
 			r.links.noteRoute(u.name, d > 0)
-		} else if u.group != nil {
-			r.noteWeight(u, *here-d, *here)
+		}
+		if u.group != nil {
+			r.countMember(u, d)
 		}
 	}
 	if after := node.foreign() && node.far > 0; after && !before {

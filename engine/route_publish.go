@@ -1,8 +1,6 @@
 package engine
 
 import (
-	"time"
-
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
@@ -109,12 +107,13 @@ func (b *Batch) unmatched(m *Message, en *topicEntry) {
 
 // deliverShared gives the message of k to one member of g, other than not [MQTT-4.8.2-3].
 func (b *Batch) deliverShared(k *fanout, g *shareGroup, not *Session) bool {
-	here := k.crossed
+	strategy := b.e.settings.Load().SharedStrategy
 	for range 3 { // a member may end before it takes the message
-		u := g.pick(b, b.e.settings.Load().SharedStrategy, k.m.From, not, here)
-		if u == nil && here {
-			here = false // the members here have gone meanwhile
-			u = g.pick(b, b.e.settings.Load().SharedStrategy, k.m.From, not, here)
+		u, available := g.pick(b, strategy, k.m.From, not, k.crossed)
+		if !available && k.crossed { // the local members left or disconnected while the message was on its way
+			if other, ok := g.pick(b, strategy, k.m.From, not, false); ok || u == nil {
+				u = other
+			}
 		}
 		if u == nil {
 			return false
@@ -172,8 +171,8 @@ func (b *Batch) inject(m *Message, left bool) (matched int, err error) {
 	}
 	own := *m
 	own.left = left
-	if own.At.IsZero() {
-		own.At = time.Unix(0, b.now)
+	if !left || own.At.IsZero() { // wills and delayed messages are on the timeline already
+		b.adoptReceived(&own)
 	}
 	if gates := b.e.hooks.Load().publish; len(gates) > 0 && !m.Sys {
 		handled, code, _ := gate(gates, &own)
@@ -191,7 +190,7 @@ func (b *Batch) inject(m *Message, left bool) (matched int, err error) {
 	}
 	b.name = append(b.name[:0], own.Topic...)
 	en := b.lookup(b.name)
-	if b.unkept(&own, en, nil) && !(left && b.e.durable.behind() < maxBehind) || !left && b.linkFull(&own, en) {
+	if b.unkept(&own, en, nil) && !(left && b.e.durable.behind() < maxBehind) || !left && (b.linkFull(&own, en) || b.exceedsMemory(&own, en)) {
 		return 0, packet.QuotaExceeded
 	}
 	matched, back := b.publish(&own, en, nil, 0)

@@ -29,34 +29,36 @@ type Session struct {
 	cleanStart  bool
 	fence       Fence // of the claim to the client id; zero: there was none. Changed with sessions.mu and mu held
 
-	mu        sync.Mutex
-	dead      bool // ended: takes nothing any more
-	alarmed   bool // queue_high_watermark is raised
-	armed     bool // the timer is set for retry or trim
-	feeding   bool // somebody looks up the first feed's messages
-	due       bool // it is in a list of sessions that can take more retained messages
-	queue     queue
-	window    window
-	unsent    int32                 // slots of the window that did not go out on the present connection
-	comp      int32                 // slots that wait for PUBCOMP
-	rel       *packetid.AwaitingRel // QoS 2 publications of the client that wait for PUBREL
-	busy      *Conn                 // a connection that lost the session while publishing one of them; nil mostly
-	feeds     feedList              // retained messages that are still to be delivered
-	expiry    uint32                // session expiry interval of the last connection, seconds
-	ackTime   int32                 // see timeAck; 0: nothing was acknowledged since the last mark
-	expireAt  int64                 // when the session ends, ns since the epoch; 0 while connected or never
-	will      *will                 // waits for its delay
-	willAt    int64
-	enqueued  int64
-	delivered int64        // on connections before
-	lost      int64        // dropped from the queue
-	sweepAt   int64        // when to look for messages in the queue that have expired; 0: none can
-	missed    atomic.Int64 // of QoS 0, dropped because the output was full
-	queued0   atomic.Int32 // QoS 0 deliveries in the queue: later ones go behind them [MQTT-4.6.0-6]
+	mu         sync.Mutex
+	dead       bool // ended: takes nothing any more
+	superseded bool // its client has a newer session on another node, so its messages are lost
+	alarmed    bool // queue_high_watermark is raised
+	armed      bool // the timer is set for retry or trim
+	feeding    bool // somebody looks up the first feed's messages
+	due        bool // it is in a list of sessions that can take more retained messages
+	queue      queue
+	window     window
+	unsent     int32                 // slots of the window that did not go out on the present connection
+	comp       int32                 // slots that wait for PUBCOMP
+	rel        *packetid.AwaitingRel // QoS 2 publications of the client that wait for PUBREL
+	busy       *Conn                 // a connection that lost the session while publishing one of them; nil mostly
+	feeds      feedList              // retained messages that are still to be delivered
+	expiry     uint32                // session expiry interval of the last connection, seconds
+	ackTime    int32                 // see timeAck; 0: nothing was acknowledged since the last mark
+	expireAt   int64                 // when the session ends, ns since the epoch; 0 while connected or never
+	will       *will                 // waits for its delay
+	willAt     int64
+	enqueued   int64
+	delivered  int64        // on connections before
+	lost       int64        // dropped from the queue
+	sweepAt    int64        // when to look for messages in the queue that have expired; 0: none can
+	missed     atomic.Int64 // of QoS 0, dropped because the output was full
+	queued0    atomic.Int32 // QoS 0 deliveries in the queue: later ones go behind them [MQTT-4.6.0-6]
 
 	subMu  sync.Mutex // excludes changes of subscriptions; taken before router.mu and sessions.mu
 	subs   subTable
-	closed bool // no subscription is accepted any more
+	closed bool         // no subscription is accepted any more
+	shared atomic.Int32 // its shared subscriptions that other nodes know of
 }
 
 // policy is the zone of the last connection.
@@ -107,7 +109,7 @@ func (s *Session) noteExpiry(b *Batch, m *refMessage) {
 	if !m.HasExpiry {
 		return
 	}
-	at := m.At.UnixNano() + int64(m.Expiry)*int64(time.Second) + expireEvery
+	at := m.received() + int64(m.Expiry)*int64(time.Second) + expireEvery
 	if s.sweepAt == 0 || at < s.sweepAt {
 		s.sweepAt = at
 		b.e.wheel.Set(&s.timer, at)

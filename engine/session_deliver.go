@@ -75,7 +75,7 @@ func (s *Session) deliver(b *Batch, k *fanout, d *delivery, group *shareGroup, f
 // reference to the message. s.mu is held.
 func (s *Session) accept(b *Batch, k *fanout, sl *slot, z *Zone) bool {
 	if s.dead {
-		return false
+		return s.superseded && s.dropLate(b, k, sl)
 	}
 	c := s.conn.Load()
 	d := s.kept.Load()
@@ -120,6 +120,10 @@ func (s *Session) accept(b *Batch, k *fanout, sl *slot, z *Zone) bool {
 	}
 	if sl.qos == 0 && c == nil && !z.StoreQoS0 {
 		b.dropped(s, sl.m, DropOffline)
+		return true
+	}
+	if sl.qos == 0 && s.queueClosed(b.e.memoryPressure()) && (sl.group == nil || sl.group.control == "") {
+		b.dropped(s, sl.m, DropMemory)
 		return true
 	}
 	if s.enqueue(b, *sl, z) && d != nil {
@@ -247,7 +251,7 @@ func (c *Conn) write(b *Batch, k *fanout, ids *[]uint32, qos packet.QoS, retain 
 	}
 	if c.out == nil {
 		c.out = newOutput()
-	} else if qos == 0 && c.out.size+size > b.e.settings.Load().maxOutput() {
+	} else if qos == 0 && !c.out.admits(size, b.e.settings.Load().maxOutput()) {
 		if fresh {
 			delete(c.aliasOut, k.m.Topic)
 		}
@@ -303,7 +307,7 @@ func (c *Conn) shape(b *Batch, k *fanout, ids *[]uint32, qos packet.QoS, retain 
 		if retain && c.link.retains && m.stamp != (Stamp{}) {
 			with = originStamp
 		}
-		b.origin = append(appendOrigin(b.origin[:0], m, k.group, with, false), m.Properties...)
+		b.origin = append(appendOrigin(b.origin[:0], b.e.onCurrentClock(m), k.group, with, false), m.Properties...)
 		p.Properties = b.origin
 	}
 	name := strings.TrimPrefix(m.Topic, c.mountpoint)

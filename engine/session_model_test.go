@@ -6,9 +6,10 @@ import (
 	"testing"
 	"time"
 
+	"pgregory.net/rapid"
+
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
-	"pgregory.net/rapid"
 )
 
 // modelSession is what a session must look like from outside: a list of messages that its client has yet to see for

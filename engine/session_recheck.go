@@ -10,6 +10,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
 // A client can resume the session of another user by naming its client ID. Before it gets the session, each
@@ -57,9 +58,9 @@ func (e *Engine) rejects(clientID string, who *Claimant) bool {
 // refuseOtherUser refuses a client whose client ID is in use by another user.
 func (c *Conn) refuseOtherUser(b *Batch, hs *handshake) Next {
 	b.counts[SessionsOtherUser]++
-	if dropped, ok := b.e.otherUsers.Pass(b.now); ok {
+	if suppressed, ok := mayLog(&b.e.otherUsers, b.now); ok {
 		b.e.log.Warn("client refused: its client ID has a session of another user", "clientid", hs.req.ClientID,
-			"username", c.username, "peer", c.info.Peer, "listener", c.l.name(), "dropped", dropped)
+			"username", c.username, "peer", c.info.Peer, "listener", c.l.name(), loglimit.Key, suppressed)
 	}
 	hs.why = "its client ID has a session of another user"
 	return c.refuse(b, packet.NotAuthorized)
@@ -211,9 +212,9 @@ func (c *Conn) openRechecked(b *Batch, hs *handshake, s *Session) (o opened, cod
 	}
 	b.tellEvents()
 	if len(removed)+messages > 0 {
-		if dropped, ok := e.rechecks.Pass(b.now); ok {
+		if suppressed, ok := mayLog(&e.rechecks, b.now); ok {
 			e.log.Warn("session resumed by another user: removed what its access rules do not allow", "clientid", s.clientID,
-				"username", c.username, "peer", c.info.Peer, "subscriptions", len(removed), "messages", messages, "dropped", dropped)
+				"username", c.username, "peer", c.info.Peer, "subscriptions", len(removed), "messages", messages, loglimit.Key, suppressed)
 		}
 	}
 	return o, code

@@ -130,7 +130,7 @@ func (c *Conn) subscribeRest(b *Batch, p *packet.Subscribe, x subscribing) Next 
 		var code packet.ReasonCode
 		var text string
 		if c.link != nil {
-			code = c.subscribeLink(b, f, p.SubscriptionID)
+			code = c.subscribeLink(b, f, weightOf(p))
 		} else {
 			code = c.subscribe(b, f, p.SubscriptionID, &x.at)
 			if q := b.unknown; q != nil {

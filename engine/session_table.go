@@ -18,7 +18,7 @@ type sessionTable struct {
 
 // number gives a connection its number: that of its claim, or without one the time, both in microseconds. mu is held.
 func (r *sessionTable) number(claim Fence, now int64) int64 {
-	n := int64(claim.Count) / int64(time.Microsecond)
+	n := claim.connection()
 	if n == 0 {
 		n = max(r.numbered+1, now/int64(time.Microsecond))
 	}
@@ -118,7 +118,8 @@ func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o opened, code packet.R
 	if c.link != nil && !hs.connect.CleanStart && !o.present { // it has ended since the nodes agreed to go on with it
 		return opened{}, packet.ServerUnavailable
 	}
-	if store := e.durable.store; store != nil && !o.present && c.expiry > 0 && store.Err() != nil {
+	if store := e.durable.store; !o.present && c.expiry > 0 &&
+		(store != nil && store.Err() != nil || c.ofClient() && e.memoryPressure() == MemoryCritical) {
 		b.counts[SessionsRefused]++
 		return opened{}, packet.QuotaExceeded
 	}
@@ -134,7 +135,7 @@ func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o opened, code packet.R
 			r.persistent++
 		}
 	}
-	c.number = r.number(hs.claim, b.now)
+	c.number = r.number(hs.claim, b.wall())
 	c.session = s // before the connection can be found
 	s.mu.Lock()
 	s.zone.Store(c.zone)
@@ -189,7 +190,7 @@ func (e *Engine) replace(b *Batch, orphan *Session, c *Conn, id string) *Session
 		e.durable.end(orphan)
 		e.held.drop(orphan)
 	}
-	s := &Session{e: e, clientID: id, createdAt: b.now}
+	s := &Session{e: e, clientID: id, createdAt: b.wall()}
 	s.timer.Owner = s
 	if c.link != nil {
 		s.link = &linkSession{}
@@ -297,7 +298,9 @@ func (e *Engine) expire(b *Batch, s *Session) {
 // terminate gives up everything that a dead session has, which is out of the table of sessions already.
 func (e *Engine) terminate(b *Batch, s *Session, reason string) {
 	e.wheel.Stop(&s.timer)
-	e.dropSubs(s)
+	if !e.countLateMessages(b, s) {
+		e.dropSubs(s)
+	}
 
 	s.mu.Lock()
 	w := s.will

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"sync/atomic"
-	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
@@ -91,7 +90,10 @@ func (c *Conn) SetWill(w *packet.Will) error {
 	}
 	c.will = next
 	c.mu.Unlock()
-	c.Do(func(b *Batch) { e.renew(b, c.session) })
+	c.Do(func(b *Batch) {
+		e.renew(b, c.session)
+		c.updateRecord(b)
+	})
 	e.tellHome(c.session)
 	return nil
 }
@@ -129,7 +131,7 @@ func (e *Engine) publishWill(b *Batch, s *Session, w *will) (done bool) {
 	if len(m.Topic) > packet.MaxString || !topic.ValidName(m.Topic) {
 		return true
 	}
-	m.At = time.Unix(0, b.now)
+	b.setReceived(m)
 	if w.info != nil {
 		allow, q := e.permitted(w.info, &w.acl, ActionPublish, m.Topic, b.now)
 		if q != nil {

@@ -13,6 +13,7 @@ type shareGroup struct {
 	next    uint32 // of round robin
 	sticky  *sub
 	here    int32  // members that other nodes are told of
+	online  int32  // those members whose clients are connected
 	heavy   []*sub // the members that are nodes and have more than one member there
 	extra   int    // what their weights have above one, together
 	control string // what a link tells in place of the name of a group; no group then
@@ -99,15 +100,18 @@ const maxShareScan = 256
 // shareDraws is how often a pick by chance draws before it looks at one member after the other.
 const shareDraws = 8
 
-// pick chooses a member for a message from that publisher, other than not: a connected one if there is any, else one
-// whose session queues. A node counts as often as it has members. here leaves other nodes out, and what does not get
-// messages of theirs. nil if there is none.
-func (g *shareGroup) pick(b *Batch, strategy SharedStrategy, from string, not *Session, here bool) *sub {
+// available reports whether a member can deliver a message now. node.mu is held.
+func (u *sub) available() bool { return u.s.conn.Load() != nil && (u.s.link == nil || !u.offline) }
+
+// pick chooses a member other than not for a message from the given publisher, and reports whether it is available.
+// It prefers available members, and otherwise returns one whose session will queue the message, or nil. A node counts
+// once for each of its connected members. here restricts the choice to local members that accept forwarded messages.
+func (g *shareGroup) pick(b *Batch, strategy SharedStrategy, from string, not *Session, here bool) (_ *sub, available bool) {
 	g.node.mu.Lock()
 	defer g.node.mu.Unlock()
 	n := len(g.members)
 	if n == 0 {
-		return nil
+		return nil, false
 	}
 	slots := n + g.extra
 	if here {
@@ -123,10 +127,10 @@ func (g *shareGroup) pick(b *Batch, strategy SharedStrategy, from string, not *S
 			if left == 0 {
 				break
 			}
-			if may(m) && m.s.conn.Load() != nil {
+			if may(m) && m.available() {
 				g.next = uint32(start) + 1
 				g.sticky = m
-				return m
+				return m, true
 			}
 			start = (start + left) % slots
 		}
@@ -137,17 +141,17 @@ func (g *shareGroup) pick(b *Batch, strategy SharedStrategy, from string, not *S
 		m, _ := g.at(int(maphash.String(shareSeed, from) % uint64(slots)))
 		start = int(m.pos)
 	case SharedSticky:
-		if g.sticky != nil && may(g.sticky) && g.sticky.s.conn.Load() != nil {
-			return g.sticky
+		if g.sticky != nil && may(g.sticky) && g.sticky.available() {
+			return g.sticky, true
 		}
 		fallthrough
 	default:
 		// Another draw in place of who is away: what stands behind it would get its part.
 		for range shareDraws {
 			m, _ := g.at(int(b.random() % uint32(slots)))
-			if start = int(m.pos); may(m) && m.s.conn.Load() != nil {
+			if start = int(m.pos); may(m) && m.available() {
 				g.sticky = m
-				return m
+				return m, true
 			}
 		}
 	}
@@ -157,16 +161,16 @@ func (g *shareGroup) pick(b *Batch, strategy SharedStrategy, from string, not *S
 		if !may(m) {
 			continue
 		}
-		if m.s.conn.Load() != nil {
+		if m.available() {
 			if strategy == SharedRoundRobin {
 				g.next += uint32(i)
 			}
 			g.sticky = m
-			return m
+			return m, true
 		}
 		if offline == nil {
 			offline = m
 		}
 	}
-	return offline
+	return offline, false
 }

@@ -1,14 +1,27 @@
 package engine
 
 import (
+	"cmp"
+	"math"
 	"math/bits"
 	"slices"
+
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// A node is one member of a share group on the others, whatever members it has. How many these are is its weight there:
-// a publication goes to each member of the cluster with the same chance. It travels as the subscription identifier of
-// the SUBSCRIBE that tells the route, which a node that does not know of weights passes over: there every node counts
-// as one. It is not stored: it is told anew on each connection.
+// On other nodes, a node is a single member of a share group. Its weight there is the number of its connected members,
+// so that every connected member of the cluster is equally likely to get a message. The weight is sent as the
+// subscription identifier of the SUBSCRIBE that announces the route. It is not persisted, but sent again on each
+// connection of the link.
+//
+// A subscription identifier cannot be zero, so a node without a connected member sends the weight 1 and the user
+// property offlineProperty. Earlier releases ignore the property and treat the node as one connected member.
+
+// offlineProperty marks the share groups of a SUBSCRIBE as having no connected member.
+const offlineProperty = "offline"
+
+// offlineWeight stands for that property in a routeChange.
+const offlineWeight = math.MaxUint32
 
 // maxWeight bounds what a node may say of itself.
 const maxWeight = 1 << 20
@@ -23,21 +36,77 @@ func toldWeight(members int32) uint32 {
 	return min(n, maxWeight)
 }
 
-// weighty is the share groups of which this node has several members, with the name of their subscription.
-type weighty map[*shareGroup]string
-
-// noteWeight notes that the group of u has now as many members here. r.mu and the node's lock are held.
-func (r *router) noteWeight(u *sub, before, now int32) {
-	if now > 1 && before <= 1 {
-		if r.weighty == nil {
-			r.weighty = weighty{}
-		}
-		r.weighty[u.group] = u.name
-	} else if now <= 1 && before > 1 {
-		delete(r.weighty, u.group)
+// announcedWeight returns the weight that other nodes are told for g. node.mu is held.
+func (g *shareGroup) announcedWeight() uint32 {
+	if g.online == 0 {
+		return offlineWeight
 	}
-	if w := toldWeight(now); w != toldWeight(before) {
-		r.links.noteWeight(u.name, w)
+	return toldWeight(g.online)
+}
+
+// weightOf returns the weight in a SUBSCRIBE of another node, or 0 if it has none.
+func weightOf(p *packet.Subscribe) uint32 {
+	if slices.ContainsFunc(p.User, func(u packet.UserProperty) bool { return u.Name == offlineProperty }) {
+		return offlineWeight
+	}
+	return p.SubscriptionID
+}
+
+// setWeight is the inverse of weightOf.
+func setWeight(p *packet.Subscribe, weight uint32) {
+	if p.SubscriptionID = weight; weight == offlineWeight {
+		p.SubscriptionID, p.User = 1, []packet.UserProperty{{Name: offlineProperty}}
+	}
+}
+
+// countMember updates the weight of a group that the local member u has joined (d = 1) or left (d = -1). r.mu, node.mu
+// and the session's subMu are held.
+func (r *router) countMember(u *sub, d int32) {
+	g := u.group
+	before := g.announcedWeight()
+	u.s.shared.Add(d) // before the connection is read, so that updateMemberships cannot miss u
+	if d > 0 {
+		u.offline = u.s.conn.Load() == nil
+		if g.here == 1 {
+			before = 1 // what a new route implies
+		}
+	}
+	if !u.offline {
+		g.online += d
+	}
+	if now := g.announcedWeight(); now != before && g.here > 0 {
+		r.links.noteWeight(u.name, now)
+	}
+}
+
+// updateMemberships updates the weights of the share groups of s after its client has connected or disconnected. No
+// lock is held.
+func (r *router) updateMemberships(s *Session) {
+	if s.shared.Load() == 0 {
+		return
+	}
+	s.subMu.Lock()
+	defer s.subMu.Unlock()
+	offline := s.conn.Load() == nil
+	for _, u := range s.subs.all() {
+		g := u.group
+		if g == nil || !crosses(u.Filter) {
+			continue
+		}
+		r.mu.Lock()
+		g.node.mu.Lock()
+		if before := g.announcedWeight(); u.offline != offline {
+			if u.offline = offline; offline {
+				g.online--
+			} else {
+				g.online++
+			}
+			if now := g.announcedWeight(); now != before {
+				r.links.noteWeight(u.name, now)
+			}
+		}
+		g.node.mu.Unlock()
+		r.mu.Unlock()
 	}
 }
 
@@ -53,15 +122,18 @@ func (l *links) noteWeight(name string, weight uint32) {
 	l.pending.Store(true)
 }
 
-// weights is all that a node has to be told whose connection is new, those of one weight together. r.mu is held.
+// weights returns the weights of all local groups, sorted by weight, for a node whose link has reconnected. That node
+// may remember outdated ones. r.mu is held.
 func (r *router) weights() []routeChange {
 	var all []routeChange
-	for g, name := range r.weighty {
+	for g := range r.groups {
 		g.node.mu.Lock()
-		all = append(all, routeChange{name: name, there: true, weight: toldWeight(g.here)})
+		if g.here > 0 {
+			all = append(all, routeChange{name: g.subscription(), there: true, weight: g.announcedWeight()})
+		}
 		g.node.mu.Unlock()
 	}
-	slices.SortFunc(all, func(a, b routeChange) int { return int(a.weight) - int(b.weight) })
+	slices.SortFunc(all, func(a, b routeChange) int { return cmp.Compare(a.weight, b.weight) })
 	return all
 }
 
@@ -77,6 +149,9 @@ func (s *Session) weigh(name string, weight uint32) bool {
 		return true
 	}
 	u.node.mu.Lock()
+	if u.offline = weight == offlineWeight; u.offline {
+		weight = 1
+	}
 	u.group.weigh(u, int32(min(weight, maxWeight)))
 	u.node.mu.Unlock()
 	return true

@@ -209,3 +209,39 @@ func TestShareWeightsAreOptional(t *testing.T) {
 	got = p.spread(t, pu, 4000, all...)
 	roughly(t, "without: the one here", got[3], 2000)
 }
+
+func TestOfflineMemberOnAnotherNodeGetsNothing(t *testing.T) {
+	for _, strategy := range []engine.SharedStrategy{engine.SharedRandom, engine.SharedRoundRobin, engine.SharedHash, engine.SharedSticky} {
+		t.Run(string(strategy), func(t *testing.T) {
+			p := newPair(t)
+			p.choose(strategy)
+			p.up(t)
+			a, b := p.nodes[0], p.nodes[1]
+			there := b.connect(packet.V5, "there")
+			there.say(sub("$share/g/d", 1))
+			p.quiesce()
+			publisher := a.connect(packet.V5, "p", clean)
+			p.spread(t, publisher, 1, there) // a sticky group now prefers it
+			here := member(a, "here")[0]
+			p.quiesce()
+			there.hangUp() // the first messages cross before the other node knows
+			p.spread(t, publisher, 40, here)
+			forwarded := a.e.Metrics()[engine.MessagesForward]
+			p.spread(t, publisher, 40, here)
+			if n := a.e.Metrics()[engine.MessagesForward] - forwarded; n != 0 {
+				t.Errorf("%d messages went to the node without a connected member", n)
+			}
+
+			p.cut() // the member returns while the other node cannot be told
+			there = b.connect(packet.V5, "there")
+			p.connect()
+			p.up(t)
+			here.hangUp()
+			offline := a.connect(packet.V5, "offline")
+			offline.say(sub("$share/g/d", 1))
+			p.quiesce()
+			offline.hangUp()
+			p.spread(t, publisher, 40, there)
+		})
+	}
+}

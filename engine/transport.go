@@ -34,7 +34,8 @@ const (
 	Hold               // read nothing until Transport.Resume
 	Stop               // read nothing any more; the core has closed the Transport or is about to
 
-	listen // within the engine: ReadOn, but the connection is not the caller's any more
+	listen   // within the engine: ReadOn, but the connection is not the caller's any more
+	overRate // within the engine: the next packet has to wait for the publish rate limit
 )
 
 // ConnInfo is what a driver knows of a connection before its first byte.

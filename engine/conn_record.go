@@ -1,0 +1,126 @@
+package engine
+
+import (
+	"math"
+	"time"
+)
+
+// A session that ends with its connection is not persisted, so a crash would lose its will and its ClientDisconnected
+// event. A connection record preserves both. It is stored as a session with an expiry interval of 0, and is never
+// restored as a session; see conn_lost.go.
+//
+// A will on a single node is committed before the CONNACK. In a cluster another node keeps the will instead. All other
+// records are written in the background, and only for connections that last, so they do not slow down a CONNECT.
+
+// recordDelay is how long a connection lasts before it is recorded in the background.
+const recordDelay = time.Second
+
+// recordPending is the number of a record that is written after recordDelay.
+const recordPending = math.MaxUint64
+
+// connRecord locates the record of a connection in the store. It is guarded by Conn.mu.
+type connRecord struct {
+	number uint64   // of the stored session; 0 if there is none
+	at     Position // where it was last staged
+}
+
+func (r connRecord) stored() bool { return r.number != 0 && r.number != recordPending }
+
+// isConnRecord reports whether x is a connection record.
+func (x *StoredSession) isConnRecord() bool { return x.Expiry == 0 && x.Departure == nil }
+
+// beginRecord records a new connection if it needs that. later tells the caller to set the timer for recordDelay.
+func (c *Conn) beginRecord(b *Batch) (later bool) {
+	if !c.needsRecord() {
+		return false
+	}
+	c.mu.Lock()
+	withWill := c.recordedWill() != nil
+	if later = !withWill && len(b.e.hooks.Load().clientDisconnected) > 0; later {
+		c.record.number = recordPending
+	}
+	c.mu.Unlock()
+	if withWill {
+		b.stage(c.putRecord(b))
+	}
+	return later
+}
+
+// updateRecord records the will that the client has just changed.
+func (c *Conn) updateRecord(b *Batch) {
+	if c.needsRecord() {
+		b.stage(c.putRecord(b))
+	}
+}
+
+func (c *Conn) needsRecord() bool {
+	return c.l.e.durable.store != nil && c.ofClient() && c.session.kept.Load() == nil
+}
+
+// recordedWill returns the will that belongs in the record, or nil. c.mu is held.
+func (c *Conn) recordedWill() *will {
+	if w := c.will; w != nil && !w.local && c.l.e.home() == nil {
+		return w
+	}
+	return nil
+}
+
+// putRecord stages the record of c and returns its position. A store that is full or failing gets no new records, so
+// that clients without a persistent session can still connect.
+func (c *Conn) putRecord(b *Batch) Position {
+	e, s := b.e, c.session
+	du := &e.durable
+	info := c.describe()
+	s.mu.Lock()
+	fence := s.fence
+	s.mu.Unlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.ended.Load() {
+		return 0
+	}
+	if !c.record.stored() {
+		if c.record.number = 0; du.store.Err() != nil {
+			return 0
+		}
+		c.record.number = du.sessions.Add(1)
+		du.live.Add(sizeSession)
+	}
+	x := &StoredSession{
+		ClientID: s.clientID, Username: c.username, HasUsername: c.hasUsername, CleanStart: c.cleanStart, Zone: c.zone.name,
+		CreatedAt: s.createdAt, Connected: true, Fence: fence,
+	}
+	if w := c.recordedWill(); w != nil {
+		x.Will = &StoredWill{Message: w.m, Author: &info}
+	}
+	c.record.at = du.store.PutSession(c.record.number, x)
+	return c.record.at
+}
+
+// rewriteRecord is StoreClient.Rewrite for the record of c.
+func (c *Conn) rewriteRecord(before Position) {
+	c.mu.Lock()
+	old := c.record.stored() && c.record.at <= before
+	c.mu.Unlock()
+	if old {
+		c.Do(func(b *Batch) { c.putRecord(b) })
+	}
+}
+
+// endRecord removes the record of a connection that has ended. It follows the publication of the will, so a crash in
+// between repeats the will rather than losing it. The removal of a will is committed promptly, because a crash before
+// that would publish it even after a normal DISCONNECT.
+func (c *Conn) endRecord(b *Batch, hadWill bool) {
+	c.mu.Lock()
+	record := c.record
+	c.record = connRecord{}
+	c.mu.Unlock()
+	if !record.stored() {
+		return
+	}
+	du := &b.e.durable
+	du.live.Add(-sizeSession)
+	if at := du.store.EndSession(record.number); hadWill {
+		b.wanted = max(b.wanted, at)
+	}
+}

@@ -1,0 +1,84 @@
+package engine
+
+import "slices"
+
+// MemoryPressure says how close the process is to its memory limit. The engine does not measure memory; the program
+// that runs it calls SetMemoryPressure.
+type MemoryPressure int32
+
+// The levels of memory pressure. A message of QoS 1 or 2 that is rejected gets the same answer as when the store is
+// full: reason code 0x97, or a disconnect in MQTT 3.x. A QoS 0 message is dropped for the session in question. Wills are
+// always accepted.
+const (
+	// MemoryNormal restricts nothing.
+	MemoryNormal MemoryPressure = iota
+	// MemoryHigh rejects messages for offline sessions and for clients that have fallen behind, as well as delayed
+	// messages and retained messages for new topics.
+	MemoryHigh
+	// MemoryCritical also rejects messages for any session that has a queue, and new persistent sessions.
+	MemoryCritical
+)
+
+// backlogBytes is the size from which the queue of a connected client may not grow under MemoryHigh. Shorter queues
+// are normal during a burst.
+const backlogBytes = 64 << 10
+
+// SetMemoryPressure restricts what may be queued from now on.
+func (e *Engine) SetMemoryPressure(p MemoryPressure) { e.memory.Store(int32(p)) }
+
+func (e *Engine) memoryPressure() MemoryPressure { return MemoryPressure(e.memory.Load()) }
+
+// queueClosed reports whether the queue of s may not grow under the given pressure. s.mu is held.
+func (s *Session) queueClosed(p MemoryPressure) bool {
+	return p != MemoryNormal && (s.conn.Load() == nil || s.queue.bytes >= backlogBytes || p == MemoryCritical && s.queue.n > 0)
+}
+
+// rejectsMessages is queueClosed for callers that hold no lock. A session that has moved away forwards its messages.
+func (s *Session) rejectsMessages(p MemoryPressure) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	mv := s.moving.Load()
+	return !s.dead && (mv == nil || mv.out == nil) && s.queueClosed(p)
+}
+
+// rejectsMessages reports whether a message for g could end up in a closed queue.
+func (g *shareGroup) rejectsMessages(p MemoryPressure) bool {
+	var available []*Session
+	g.node.mu.Lock()
+	for _, m := range g.members[:min(len(g.members), maxShareScan)] {
+		if m.u.available() {
+			available = append(available, m.s)
+		}
+	}
+	g.node.mu.Unlock()
+	return len(available) == 0 || slices.ContainsFunc(available, func(s *Session) bool { return s.rejectsMessages(p) })
+}
+
+// exceedsMemory reports whether m has to be rejected because of memory pressure, and counts it if so.
+func (b *Batch) exceedsMemory(m *Message, en *topicEntry) bool {
+	p := b.e.memoryPressure()
+	if p == MemoryNormal || m.QoS == 0 || !b.growsMemory(m, en, p) {
+		return false
+	}
+	b.counts[MemoryRejected]++
+	return true
+}
+
+func (b *Batch) growsMemory(m *Message, en *topicEntry, p MemoryPressure) bool {
+	if r := &b.e.retainer; m.Retain && !en.crossed && r.options.Load() != nil && r.lacksMemory(m) {
+		return true
+	}
+	b.route(en)
+	deliveries, groups := en.deliveries, en.groups
+	if en.crossed {
+		deliveries, groups = b.crossed(en)
+	}
+	closed := func(d delivery) bool { return d.grade(d.s.policy(), m) > 0 && d.s.rejectsMessages(p) }
+	return slices.ContainsFunc(deliveries, closed) || slices.ContainsFunc(en.links, closed) ||
+		slices.ContainsFunc(groups, func(g *shareGroup) bool { return g.rejectsMessages(p) })
+}
+
+// lacksMemory reports whether retaining m would add a topic under memory pressure.
+func (r *retainer) lacksMemory(m *Message) bool {
+	return r.e.memoryPressure() != MemoryNormal && len(m.Payload) > 0 && !m.Sys && r.names.Get(m.Topic) == nil
+}

@@ -1,0 +1,135 @@
+package engine
+
+import (
+	"time"
+)
+
+// Every int64 time in the engine's memory is an instant on Engine.timeline, which follows the monotonic clock, so
+// setting the system clock moves no deadline. Times are converted to wall time when they are displayed, persisted or
+// sent to another node. Three values are wall times throughout: Message.At, Session.createdAt and the timestamps of
+// retained messages.
+
+// minStep is the smallest step of the wall clock that is logged and makes the engine persist its deadlines again.
+const minStep = 5 * time.Second
+
+// time returns the current instant. It reads the clock, because Run may be late on a busy machine, and a deadline
+// computed from its last tick would expire early.
+func (e *Engine) time() int64 {
+	if e.customNow {
+		return max(e.clock.Load(), e.timeline.Instant(e.now()))
+	}
+	return max(e.clock.Load(), e.timeline.Now())
+}
+
+// wall returns the time of the current round as a Unix time in nanoseconds.
+func (b *Batch) wall() int64 { return b.now + b.e.timeline.Skew() }
+
+// setReceived records that the broker received m in the current round.
+func (b *Batch) setReceived(m *Message) {
+	m.skew = b.e.timeline.Skew()
+	m.At = time.Unix(0, b.now+m.skew)
+}
+
+// adoptReceived is setReceived for a message that a caller supplies, which may have its own At.
+func (b *Batch) adoptReceived(m *Message) {
+	if m.At.IsZero() {
+		b.setReceived(m)
+	} else {
+		m.skew = b.e.timeline.Skew()
+	}
+}
+
+// received returns the instant at which the broker received m.
+func (m *Message) received() int64 { return m.At.UnixNano() - m.skew }
+
+// onCurrentClock returns m, or a shallow copy whose At is corrected for the clock steps since m was received. The store
+// and other nodes know only At, and derive the message's age from it.
+func (e *Engine) onCurrentClock(m *Message) *Message {
+	skew := e.timeline.Skew()
+	if m.skew == skew {
+		return m
+	}
+	corrected := *m
+	corrected.At, corrected.skew = time.Unix(0, m.received()+skew), skew
+	return &corrected
+}
+
+// restoredDeadline converts the wall time at which a period of the given length ends, as an earlier process recorded
+// it. The period starts again if its beginning is implausible, as after a boot with an unset clock.
+func (b *Batch) restoredDeadline(wall int64, period time.Duration) int64 {
+	if wall == 0 {
+		return 0
+	}
+	return b.e.timeline.Past(wall-int64(period), b.now) + int64(period)
+}
+
+// followWallClock detects a step of the wall clock. e.stepping is held.
+func (e *Engine) followWallClock(now time.Time) {
+	if e.timeline.Observe(now) == 0 {
+		return
+	}
+	step := time.Duration(e.timeline.Skew() - e.persistedSkew)
+	if step.Abs() < minStep {
+		return
+	}
+	e.persistedSkew += int64(step)
+	e.log.Warn("system clock changed; timers and expiry intervals are not affected", "step", step.Round(time.Second))
+	e.workers.start(e.applyClockStep)
+}
+
+// applyClockStep updates everything that is tied to wall time: logins that expire at a fixed date, and the persisted
+// deadlines, which a restart would otherwise read against the wrong clock.
+func (e *Engine) applyClockStep() {
+	var before Position
+	store := e.durable.store
+	if store != nil {
+		before = store.Staged()
+	}
+	for from := ""; e.ctx.Err() == nil; {
+		some := e.sessionsFrom(from)
+		if len(some) == 0 {
+			break
+		}
+		from = some[len(some)-1].clientID + "\x00"
+		b := e.borrow()
+		for _, s := range some {
+			if c := s.conn.Load(); c != nil {
+				c.recheckLease(b)
+			}
+			s.persistDeadlines(b, before)
+		}
+		b.giveBack()
+	}
+	if store != nil && e.rewriteRetained(before, func(r *retained) bool { return r.expiry != nil }) {
+		b := e.borrow()
+		e.delayed.rewrite(b, before)
+		b.giveBack()
+	}
+}
+
+// persistDeadlines stages the records of s from which a restart computes deadlines. Messages that were staged after
+// the given position are current.
+func (s *Session) persistDeadlines(b *Batch, before Position) {
+	e := b.e
+	e.sessions.mu.RLock()
+	defer e.sessions.mu.RUnlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	d := s.kept.Load()
+	if d == nil || s.dead {
+		return
+	}
+	if s.conn.Load() == nil {
+		s.putSession(b)
+	}
+	for id, at := range s.rel.All() {
+		if s.published() && (s.conn.Load() == nil || !s.conn.Load().publishing.Load()) { // else its message may not be staged yet
+			d.last = e.durable.store.PutRelease(d.number, id, e.timeline.Wall(at))
+		}
+	}
+	s.eachStored(func(p *slot) {
+		if m := p.m; m != nil && m.HasExpiry && m.end.Load() != 0 && Position(m.at.Load()) <= before {
+			e.putMessage(b, m, false)
+		}
+	})
+}

@@ -1,0 +1,166 @@
+package engine_test
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/engine/store"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+)
+
+// fiftyYears is about how far a board without a real-time clock is off when it boots.
+const fiftyYears = 50 * 365 * 24 * time.Hour
+
+var clockSteps = []time.Duration{-fiftyYears, -time.Hour, 3 * time.Hour, fiftyYears}
+
+// newSteppableWorld returns a world whose clock has a monotonic reading, as time.Now has.
+func newSteppableWorld(t *testing.T) *world {
+	w := &world{t: t, m: store.NewMemory(false), clock: time.Now()}
+	w.boot()
+	return w
+}
+
+// step sets the wall clock, as NTP does.
+func (w *world) step(d time.Duration) {
+	w.mu.Lock()
+	w.clock = testkit.StepWall(w.clock, d)
+	w.mu.Unlock()
+	w.pass(0)
+}
+
+// deadlines starts one of each kind of persisted period. They all end after a minute.
+func (w *world) deadlines() {
+	offline := w.connect(packet.V5, "offline", func(c *packet.Connect) { c.SessionExpiry = 60 })
+	delayedWill := w.connect(packet.V5, "will", func(c *packet.Connect) { c.Will = &packet.Will{Topic: "t/will", Delay: 60} })
+	queue := w.connect(packet.V5, "queue")
+	queue.say(sub("expiring", 1))
+	w.commit()
+	for _, c := range []*wire{offline, delayedWill, queue} {
+		c.hangUp()
+	}
+	expiring := pub("expiring", "x", 1, 1)
+	expiring.HasExpiry, expiring.Expiry, expiring.Retain = true, 60, true
+	w.connect(packet.V5, "publisher", clean).say(expiring)
+	if err := w.e.Delay(&engine.Message{At: w.now().Round(0)}, "t/delayed", w.now().Round(0).Add(time.Minute)); err != nil {
+		w.t.Fatal(err)
+	}
+	w.commit()
+}
+
+// wantDeadlines checks that the periods of deadlines end after the given time, and not before.
+func (w *world) wantDeadlines(after time.Duration) {
+	w.t.Helper()
+	watcher := w.connect(packet.V5, "watcher", clean)
+	watcher.say(sub("t/#", 0))
+	watcher.all()
+	state := func() string {
+		_, session := w.e.Session("offline")
+		queue, _ := w.e.Session("queue")
+		return fmt.Sprintf("session %v, retained %v, queued %d, published %d", session, w.e.RetainedOf("expiring") != nil, queue.QueueLen, len(watcher.all()))
+	}
+	w.pass(after - time.Second)
+	if got, want := state(), "session true, retained true, queued 1, published 0"; got != want {
+		w.t.Fatalf("just before the deadline: %s, want %s", got, want)
+	}
+	w.pass(12 * time.Second) // expired messages leave a queue within 10 s
+	if got, want := state(), "session false, retained false, queued 0, published 2"; got != want {
+		w.t.Fatalf("after the deadline: %s, want %s", got, want)
+	}
+}
+
+func TestClockStepMovesNoDeadline(t *testing.T) {
+	for _, step := range clockSteps {
+		t.Run(step.String(), func(t *testing.T) {
+			w := newSteppableWorld(t)
+			w.deadlines()
+			silent := w.connect(packet.V5, "silent", clean, func(c *packet.Connect) { c.KeepAlive = 40 })
+			w.pass(20 * time.Second)
+			if w.step(step); silent.closed {
+				t.Error("the step ended a keep-alive")
+			}
+			w.wantDeadlines(40 * time.Second)
+			if !silent.closed {
+				t.Error("the keep-alive did not expire")
+			}
+		})
+	}
+}
+
+func TestClockStepIsShownToUsers(t *testing.T) {
+	w := newSteppableWorld(t)
+	var at time.Time
+	w.e.AddHooks("test", engine.Hooks{Accepted: func(m *engine.Message) { at = m.At }})
+	w.step(-time.Hour)
+	w.connect(packet.V5, "c", clean).say(pub("t", "", 0, 0))
+	client, _ := w.e.Client("c")
+	if now := w.now().Round(0); !at.Equal(now) || !client.ConnectedAt.Equal(now) {
+		t.Errorf("message at %v, connected at %v, want %v", at, client.ConnectedAt, now)
+	}
+}
+
+// After a step, the store must have deadlines that fit the new wall time.
+func TestRestartAfterClockStep(t *testing.T) {
+	for _, step := range clockSteps {
+		t.Run(step.String(), func(t *testing.T) {
+			w := newSteppableWorld(t)
+			w.deadlines()
+			w.pass(20 * time.Second)
+			w.step(step)
+			testkit.Eventually(t, "the deadlines are persisted", func() bool {
+				testkit.Must(t, w.m.CommitAll())
+				stored, err := w.m.Crash(0).Load()
+				testkit.Must(t, err)
+				return stored.Delayed[0].Due == w.now().Add(40*time.Second).UnixNano() // they are written last
+			})
+			w.crash(0)
+			w.wantDeadlines(40 * time.Second)
+		})
+	}
+}
+
+// If the clock was wrong at one of two starts, the downtime is unknown and every period starts again.
+func TestBootWithUnsetClock(t *testing.T) {
+	t.Run("now", func(t *testing.T) {
+		w := newSteppableWorld(t)
+		w.deadlines()
+		w.clock = testkit.StepWall(w.clock, -fiftyYears)
+		w.crash(0)
+		w.pass(20 * time.Second)
+		w.step(fiftyYears)
+		w.wantDeadlines(40 * time.Second)
+	})
+	t.Run("before", func(t *testing.T) {
+		w := &world{t: t, m: store.NewMemory(false), clock: testkit.StepWall(time.Now(), -fiftyYears)}
+		w.boot()
+		w.deadlines()
+		w.clock = testkit.StepWall(w.clock, fiftyYears)
+		w.crash(0)
+		w.wantDeadlines(time.Minute)
+	})
+}
+
+type untilLogin time.Time
+
+func (u untilLogin) Authenticate(context.Context, *engine.ConnectRequest) engine.Decision {
+	return engine.Decision{Result: engine.Allow, Until: time.Time(u)}
+}
+
+// A token expires at a date. One that was accepted while the clock was unset must not stay valid for decades.
+func TestLoginExpiresWhenTheClockIsSet(t *testing.T) {
+	w := newSteppableWorld(t)
+	w.e.AddAuthenticator("token", 0, untilLogin(w.now().Round(0).Add(-time.Minute)))
+	w.step(-fiftyYears)
+	c := w.connect(packet.V5, "c", clean)
+	if w.pass(time.Second); c.closed {
+		t.Fatal("closed before the clock was set")
+	}
+	w.step(fiftyYears)
+	testkit.Eventually(t, "the connection is closed", func() bool {
+		w.pass(100 * time.Millisecond)
+		return c.closed
+	})
+}

@@ -1,0 +1,161 @@
+package engine
+
+import (
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine/packet"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
+)
+
+// A client whose home node is down is asked to retry until SetWaitHome has passed, and then gets an empty session. The
+// node that accepts it counts a lost session. The messages are counted where they are discarded: on the old home when it
+// returns, or on the nodes that queued them for it when it is removed from the cluster.
+
+const (
+	lossAlarmID = "sessions_lost"
+	// lossAlarmTime is how long the alarm stays raised after the last loss.
+	lossAlarmTime = time.Hour
+	// lateWindow is how long a superseded session keeps its subscriptions after the last late message.
+	lateWindow = 5 * time.Second
+)
+
+// losses reports lost sessions and their messages.
+type losses struct {
+	sessions, messages atomic.Int64 // not yet logged
+	lateAt             atomic.Int64 // when a session was last superseded, or got a late message
+	sessionLog         loglimit.Limiter
+	messageLog         loglimit.Limiter
+	clearAt            int64 // when the alarm is cleared, or 0; used by Advance only
+
+	mu sync.Mutex // a leaf
+	// superseded holds dead sessions that still have their subscriptions, with the wall time of their end. Messages that
+	// other nodes queued during the outage may arrive only after the session was discarded, and have to be counted too.
+	superseded map[*Session]time.Time
+}
+
+// waitForHome decides about a client whose session is on a node that is down. unknown says that no running node knows
+// whether the client has a session there.
+func (e *Engine) waitForHome(clientID, node string, unknown bool) packet.ReasonCode {
+	h, now := &e.homes, e.time()
+	h.mu.Lock()
+	since, waiting := h.downSince[node]
+	if !waiting {
+		if h.downSince == nil {
+			h.downSince = map[string]int64{}
+		}
+		since, h.downSince[node] = now, now
+	}
+	h.mu.Unlock()
+	if now-since < h.wait.Load() {
+		e.count(HomeWaits)
+		e.log.Debug("client asked to retry: its home node is down", "clientid", clientID, "id", node)
+		return packet.ServerUnavailable
+	}
+	if unknown {
+		return packet.Success
+	}
+	e.count(SessionsLost)
+	e.losses.sessions.Add(1)
+	if suppressed, ok := mayLog(&e.losses.sessionLog, now); ok {
+		e.log.Warn("session lost: the client's home node is down, so it gets an empty session", "clientid", clientID, "id", node,
+			loglimit.Key, suppressed)
+	}
+	return packet.Success
+}
+
+// noteReachable ends the outage of a node, so that clients wait for the full time in its next one.
+func (h *homes) noteReachable(node string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	delete(h.downSince, node)
+}
+
+// LostHomes returns the number of clients that got an empty session because their home node was down.
+func (e *Engine) LostHomes() int64 { return e.Metrics()[SessionsLost] }
+
+// countLostMessage counts a message that was queued for a lost session, or for a node that will never take it.
+func (b *Batch) countLostMessage() {
+	b.counts[MessagesDropped]++
+	b.counts[MessagesLost]++
+	b.e.losses.messages.Add(1)
+}
+
+// countLateMessages reports whether the dead session s keeps its subscriptions for a while, in order to count the
+// messages that were published for it and are still on their way. Its shared subscriptions end at once.
+func (e *Engine) countLateMessages(b *Batch, s *Session) bool {
+	s.mu.Lock()
+	superseded := s.superseded
+	s.mu.Unlock()
+	if !superseded || !e.links.on.Load() {
+		return false
+	}
+	s.subMu.Lock()
+	s.closed = true
+	for _, u := range s.subs.all() {
+		if u.group != nil || !crosses(u.Filter) {
+			e.dropSub(s, u)
+		}
+	}
+	s.subMu.Unlock()
+	l := &e.losses
+	l.lateAt.Store(b.now)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.superseded == nil {
+		l.superseded = map[*Session]time.Time{}
+	}
+	l.superseded[s] = e.timeline.Time(b.now)
+	return true
+}
+
+// dropLate counts a message for the superseded session s if another node received it before s ended, and reports
+// whether it did. s.mu is held.
+func (s *Session) dropLate(b *Batch, k *fanout, sl *slot) bool {
+	l := &b.e.losses
+	l.mu.Lock()
+	ended := l.superseded[s]
+	l.mu.Unlock()
+	if !k.crossed || sl.group != nil || sl.qos == 0 || k.m.At.After(ended) {
+		return false
+	}
+	l.lateAt.Store(b.now)
+	b.dropped(s, sl.m, DropSessionEnded)
+	return true
+}
+
+// tickLosses logs lost messages and maintains the alarm. e.stepping is held.
+func (e *Engine) tickLosses(now int64) {
+	l := &e.losses
+	if at := l.lateAt.Load(); at != 0 && now-at >= int64(lateWindow) && l.lateAt.CompareAndSwap(at, 0) {
+		l.mu.Lock()
+		superseded := l.superseded
+		l.superseded = nil
+		l.mu.Unlock()
+		b := e.borrow() // its flush tells other nodes of the routes
+		for s := range superseded {
+			e.dropSubs(s)
+		}
+		b.giveBack()
+	}
+	sessions, messages := l.sessions.Swap(0), l.messages.Load()
+	if messages > 0 {
+		if _, ok := mayLog(&l.messageLog, now); ok {
+			e.log.Warn("queued messages lost: their sessions were replaced or their node was removed", "messages", l.messages.Swap(0))
+		}
+	}
+	switch {
+	case sessions+messages > 0:
+		l.clearAt = now + int64(lossAlarmTime)
+		e.alarms.Raise(Alarm{
+			ID: lossAlarmID, Severity: "critical", Title: "Persistent sessions or their messages were lost", Logged: true,
+			Summary: fmt.Sprintf("A node was down for longer than its clients wait for it, or it was removed from the cluster. "+
+				"The metrics count the lost sessions and messages. This alarm clears %.0f minutes after the last loss.", lossAlarmTime.Minutes()),
+		})
+	case l.clearAt != 0 && now >= l.clearAt:
+		l.clearAt = 0
+		e.alarms.Clear(lossAlarmID)
+	}
+}

@@ -45,7 +45,7 @@ setup:
 # and the same goes for the model tests of the topic indexes.
 RACE = -race -gcflags=golang.org/x/crypto/blowfish=-race=false -gcflags=github.com/oasdiff/yaml3=-race=false
 RACED = ./engine ./engine/transport ./engine/store ./engine/inproc ./engine/topic ./raftstore ./cluster \
-	$(addprefix ./impl/,admin diagnosis peer websocket) ./internal/testkit \
+	$(addprefix ./impl/,admin diagnosis peer) ./node/websocket ./node/internal/... ./internal/logbuf ./internal/testkit \
 	$(addprefix ./plugins/,authhttp authjwt coap luahook lwm2m sn stomp internal/backend)
 race race-all race-compile repeat: export CGO_ENABLED = 1
 race race-all repeat: export GORACE = atexit_sleep_ms=0

@@ -96,7 +96,7 @@ func TestDevCluster(t *testing.T) {
 	}
 	again := p.say(t, `n3 has ended \(signal: killed\); start it again in another terminal with: \S+ (.*)`)
 	n3 := launch(t, nil, strings.Fields(again)...)
-	n3.say(t, "serves")
+	n3.say(t, "Lacewing started")
 	n3.say(t, dashboardAddress)
 	if err := n3.Cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)

@@ -11,10 +11,10 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// manualCommand prints the manual page of all commands, for the packages.
+// manualCommand prints the man page that the packages install.
 func manualCommand(root *cobra.Command, stdout io.Writer) *cobra.Command {
 	return &cobra.Command{
-		Use: "manual", Short: "Print the manual page, for man -l", Args: noArgs,
+		Use: "manual", Short: "Print the man page (view it with man -l)", Args: noArgs,
 		RunE: func(*cobra.Command, []string) error {
 			var b bytes.Buffer
 			manual(&b, root)
@@ -24,7 +24,7 @@ func manualCommand(root *cobra.Command, stdout io.Writer) *cobra.Command {
 	}
 }
 
-// manual writes one page with every command in the language of man.
+// manual writes one man page that covers every command.
 func manual(w *bytes.Buffer, root *cobra.Command) {
 	about, text, _ := strings.Cut(root.Long, "\n\n")
 	fmt.Fprintf(w, ".TH LACEWING 1 \"\" \"lacewing %s\"\n.SH NAME\nlacewing \\- %s\n", version(), roff(root.Short))
@@ -37,14 +37,14 @@ func manual(w *bytes.Buffer, root *cobra.Command) {
 	fmt.Fprint(w, `.SH FILES
 .TP
 .I /etc/lacewing/lacewing.conf
-Configuration of the node that the packages install. All keys: lacewing config reference.
+The configuration file that the packages install. To list all keys, run lacewing config reference.
 .TP
 .I /var/lib/lacewing
-Its data, and the socket by which ctl finds the node.
+The data directory. It also holds the control socket that lacewing ctl connects to.
 .SH OTHER NAMES
-Called as
+When it is invoked as
 .BR emqx_ctl ", " emqttd_ctl " or " emq_ctl
-the command takes their words and prints their lines.
+(through a link), the program accepts the arguments of that EMQ command and prints output in its format.
 `)
 }
 
@@ -62,7 +62,7 @@ func describe(w *bytes.Buffer, c *cobra.Command) {
 	if c.Name() == "ctl" {
 		flags(w, c.PersistentFlags())
 	}
-	if c.Name() == "completion" { // one for each shell, all alike
+	if c.Name() == "completion" { // its subcommands differ only in the shell
 		return
 	}
 	for _, sub := range c.Commands() {
@@ -84,7 +84,7 @@ func flags(w *bytes.Buffer, set *pflag.FlagSet) {
 	})
 }
 
-// roff is text as man takes it.
+// roff escapes text for a man page.
 func roff(text string) string {
 	text = strings.NewReplacer(`\`, `\e`, "-", `\-`).Replace(text)
 	var lines []string

@@ -121,7 +121,7 @@ func TestCommands(t *testing.T) {
 				{args: "cluster drain --stop", want: "takes clients"},
 				{args: "cluster join 127.0.0.1:1", fail: "connection refused"},
 				{args: "cluster force-leave nosuch", fail: "no node of that name is a member"},
-				{args: "cluster recover", fail: "it needs --force"},
+				{args: "cluster recover", fail: "needs --force"},
 				{args: "cluster recover --force", fail: "the cluster has a leader"},
 				{args: "broker stats", want: "connections/count           1"},
 				{args: "broker metrics", want: "packets/connect "},

@@ -33,7 +33,7 @@ func (s *Server) page(k Kind, w http.ResponseWriter, r *http.Request) {
 			writeText(w, http.StatusOK, "Node "+name+" is started\n"+app+" is running")
 			return
 		case "/livez":
-			writeText(w, http.StatusOK, "ok")
+			writeReady(w, s.o.Live())
 			return
 		case "/readyz": // ready for MQTT clients
 			writeReady(w, s.o.Ready())

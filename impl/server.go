@@ -68,6 +68,8 @@ type Options struct {
 	Logger *slog.Logger
 	// Ready returns nil if the node accepts MQTT clients, and otherwise the reason why it does not.
 	Ready func() error
+	// Live returns an error when the node is stuck and should be restarted. If Live is nil, /livez always succeeds.
+	Live func() error
 	// Changes returns nil if metadata can be changed through this node, and otherwise the reason why it cannot.
 	Changes func() error
 	// Sync waits until the local metadata includes every write acknowledged in the cluster. It returns false if the
@@ -115,6 +117,9 @@ func New(o Options) (*Server, error) {
 	}
 	if o.Ready == nil {
 		o.Ready = func() error { return nil }
+	}
+	if o.Live == nil {
+		o.Live = func() error { return nil }
 	}
 	if o.Changes == nil {
 		o.Changes = o.Ready

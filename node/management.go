@@ -50,7 +50,7 @@ func (n *Node) startManagement() error {
 	cpu := host.CPUGauge(n.limits)
 	cpu() // starts the first measurement period
 	m.server, err = impl.New(impl.Options{
-		Admin: m.service, Config: n.Config, Logger: n.log, Ready: n.checkReady, Changes: n.checkWritable,
+		Admin: m.service, Config: n.Config, Logger: n.log, Live: n.liveness.err, Ready: n.checkReady, Changes: n.checkWritable,
 		OneListener: func() bool { return n.listeners.URL("dashboard") == "" },
 		Private:     map[string]http.Handler{ControlPath + "/": m.nodeAPI}, Lacewing: lacewingAPI,
 		Console: dashboard.Files(), MQTT: n.listeners.ConsoleMQTT(),

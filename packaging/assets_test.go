@@ -33,7 +33,7 @@ func TestAssets(t *testing.T) {
 			t.Errorf("%s: %v", d, err)
 		}
 	}
-	run(t, "tar", "-tzf", prefix+"_grafana.tar.gz", "grafana/lacewing.json", "grafana/emq.json", "grafana/emq-rules.yaml")
+	run(t, "tar", "-tzf", prefix+"_grafana.tar.gz", "grafana/lacewing.json", "grafana/emq.json", "grafana/emq-rules.yaml", "grafana/alerts.yaml")
 	t.Run("chart", func(t *testing.T) {
 		chart := filepath.Join(dir, "lacewing-"+version+".tgz")
 		run(t, testkit.Program(t, "helm"), "lint", "--strict", "--kube-version", kubeVersion, chart)

@@ -24,7 +24,7 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/transport"
-	"github.com/lacewing-mqtt/lacewing/impl/websocket"
+	"github.com/lacewing-mqtt/lacewing/node/websocket"
 )
 
 func main() {

@@ -1,0 +1,163 @@
+package host
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"os"
+	"runtime"
+	"runtime/debug"
+	"runtime/metrics"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+)
+
+// Shares of the memory limit that live data may take. The rest is needed for garbage between two collections, for the
+// program's code and the kernel's socket buffers, and for loading the same data at the next start.
+const (
+	highShare     = 0.60
+	criticalShare = 0.75
+	hysteresis    = 0.05
+	// garbageShare is how much may be allocated above the live data, or above highShare, before a collection is forced.
+	garbageShare = 0.10
+	// runtimeShare is the soft limit of the Go runtime.
+	runtimeShare = 0.90
+)
+
+const (
+	// fillRate is more than clients can make the heap grow, in bytes per second. It decides how often memory is sampled.
+	fillRate    = 2 << 30
+	minInterval = 20 * time.Millisecond
+	maxInterval = time.Second
+	// recheckInterval is the minimum time between collections that only look for memory that has been freed.
+	recheckInterval = 2 * time.Second
+)
+
+const memoryAlarmID = "memory_limit"
+
+// ApplyMemoryLimit returns the memory that the process may use: the lowest of the configured limit (0 for none),
+// GOMEMLIMIT, the cgroup's limit and the machine's memory. It returns 0 if none is known. If the limit is the configured
+// one or the cgroup's, it also sets the soft limit of the Go runtime, unless GOMEMLIMIT does.
+func ApplyMemoryLimit(configured int64, l Limits) uint64 {
+	explicit := lowest(uint64(configured), CgroupMemory())
+	if os.Getenv("GOMEMLIMIT") == "" {
+		if explicit > 0 {
+			debug.SetMemoryLimit(int64(float64(explicit) * runtimeShare))
+		}
+	} else if soft := debug.SetMemoryLimit(-1); soft != math.MaxInt64 {
+		explicit = lowest(explicit, uint64(soft))
+	}
+	return lowest(explicit, l.Memory)
+}
+
+// lowest returns the lower of two limits, where 0 means none.
+func lowest(a, b uint64) uint64 {
+	if a == 0 || b == 0 {
+		return max(a, b)
+	}
+	return min(a, b)
+}
+
+// LiveMemory returns the memory that was in use after the last garbage collection, in bytes.
+func LiveMemory() uint64 {
+	live, _ := readMemory()
+	return live
+}
+
+// readMemory returns the memory that the Go runtime uses, without and with what was allocated since the last collection.
+// Unlike the resident size, the first figure falls as soon as a queue has been delivered.
+func readMemory() (live, allocated uint64) {
+	s := []metrics.Sample{
+		{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}, {Name: "/memory/classes/heap/free:bytes"},
+		{Name: "/memory/classes/heap/unused:bytes"}, {Name: "/memory/classes/heap/objects:bytes"}, {Name: "/gc/heap/live:bytes"},
+	}
+	metrics.Read(s)
+	allocated = s[0].Value.Uint64() - s[1].Value.Uint64() - s[2].Value.Uint64() - s[3].Value.Uint64()
+	objects := s[4].Value.Uint64()
+	return allocated - objects + min(objects, s[5].Value.Uint64()), allocated
+}
+
+// A MemoryGuard makes an engine reject queued messages before the process runs out of memory.
+type MemoryGuard struct {
+	engine  *engine.Engine
+	limit   uint64
+	read    func() (live, allocated uint64)
+	collect func()
+
+	pressure engine.MemoryPressure
+	recheck  time.Time // when to collect again under pressure
+}
+
+// NewMemoryGuard returns a guard for the given limit in bytes. A limit of 0 disables it.
+func NewMemoryGuard(e *engine.Engine, limit uint64) *MemoryGuard {
+	return &MemoryGuard{engine: e, limit: limit, read: readMemory, collect: runtime.GC}
+}
+
+// Limit returns the limit in bytes.
+func (g *MemoryGuard) Limit() uint64 { return g.limit }
+
+// Run samples memory until ctx ends.
+func (g *MemoryGuard) Run(ctx context.Context) {
+	if g.limit == 0 {
+		return
+	}
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-timer.C:
+			timer.Reset(g.sample())
+		}
+	}
+}
+
+// sample updates the engine's memory pressure and returns the time until the next sample.
+func (g *MemoryGuard) sample() time.Duration {
+	live, allocated := g.shares()
+	// Only a collection tells queued messages from garbage, and the runtime's next one may come too late. Under pressure
+	// little is allocated, so it may also be minutes until the runtime notices that memory was freed.
+	if allocated > max(live, highShare)+garbageShare || g.pressure != engine.MemoryNormal && time.Now().After(g.recheck) {
+		began := time.Now()
+		g.collect()
+		g.recheck = time.Now().Add(max(recheckInterval, 20*time.Since(began)))
+		live, allocated = g.shares()
+	}
+	g.setPressure(live)
+	headroom := (max(live, highShare) + garbageShare - allocated) * float64(g.limit)
+	return min(max(time.Duration(headroom/fillRate*float64(time.Second)), minInterval), maxInterval)
+}
+
+func (g *MemoryGuard) shares() (live, allocated float64) {
+	l, a := g.read()
+	return float64(l) / float64(g.limit), float64(a) / float64(g.limit)
+}
+
+func (g *MemoryGuard) setPressure(live float64) {
+	above := func(level engine.MemoryPressure, share float64) bool {
+		return live > share || g.pressure >= level && live > share-hysteresis
+	}
+	next := engine.MemoryNormal
+	if above(engine.MemoryCritical, criticalShare) {
+		next = engine.MemoryCritical
+	} else if above(engine.MemoryHigh, highShare) {
+		next = engine.MemoryHigh
+	}
+	if next == g.pressure {
+		return
+	}
+	g.pressure = next
+	g.engine.SetMemoryPressure(next)
+	if next == engine.MemoryNormal {
+		g.engine.Alarms().Clear(memoryAlarmID)
+		return
+	}
+	g.engine.Alarms().Raise(engine.Alarm{
+		ID: memoryAlarmID, Severity: "critical", Title: "Near the memory limit: rejecting messages for offline and slow clients",
+		Summary: fmt.Sprintf("Live data takes %.0f%% of the limit of %d MB. Messages are accepted again below %.0f%%. "+
+			"Let clients receive their queued messages, delete unused sessions, or give the node more memory.",
+			live*100, g.limit>>20, (highShare-hysteresis)*100),
+	})
+}

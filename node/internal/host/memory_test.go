@@ -1,0 +1,40 @@
+package host
+
+import (
+	"testing"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+)
+
+func TestMemoryGuardFollowsLiveData(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		e, err := engine.New(engine.Options{})
+		testkit.Must(t, err)
+		// Like the runtime, this heap knows what is live only after a collection.
+		var held, garbage, measured uint64
+		g := NewMemoryGuard(e, 100)
+		g.read = func() (uint64, uint64) { return measured, max(held, measured) + garbage }
+		g.collect = func() { measured, garbage = held, 0 }
+		for _, step := range []struct {
+			held, garbage uint64
+			want          engine.MemoryPressure
+		}{
+			{20, 70, engine.MemoryNormal},
+			{71, 0, engine.MemoryHigh},
+			{76, 0, engine.MemoryCritical},
+			{72, 0, engine.MemoryCritical},
+			{57, 0, engine.MemoryHigh},
+			{54, 0, engine.MemoryNormal},
+		} {
+			held, garbage = step.held, step.garbage
+			time.Sleep(recheckInterval + time.Second)
+			g.sample()
+			alarms := e.Alarms().List()
+			if g.pressure != step.want || (len(alarms) > 0) != (step.want != engine.MemoryNormal) {
+				t.Errorf("%d%% held: pressure %d with alarms %v, want %d", held, g.pressure, alarms, step.want)
+			}
+		}
+	})
+}

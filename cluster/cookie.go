@@ -10,6 +10,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 )
 
 // cookieFile is the file, in the data directory, of the cookie of a node that was
@@ -44,10 +46,7 @@ func Cookie(configured, dir, listen string) ([]byte, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("write the cookie: %w", err)
 	}
-	if err := os.WriteFile(name+".new", []byte(cookie+"\n"), 0o600); err != nil {
-		return nil, fmt.Errorf("write the cookie: %w", err)
-	}
-	if err := os.Rename(name+".new", name); err != nil {
+	if err := atomicfile.WriteFile(name, []byte(cookie+"\n"), 0o600); err != nil {
 		return nil, fmt.Errorf("write the cookie: %w", err)
 	}
 	return []byte(cookie), nil

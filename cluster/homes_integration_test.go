@@ -68,19 +68,16 @@ func TestWillsOfDeadNode(t *testing.T) {
 	}
 }
 
-// TestWillsOfStop stops a node in order: it publishes its wills itself, and the others do not.
-func TestWillsOfStop(t *testing.T) {
-	f := newFleet(t, 3, nil)
+// newFleetWithWills starts three nodes and connects n clients with wills to the first. Half of them have persistent
+// sessions. It returns the wills that a client of the second node has seen, and those to expect.
+func newFleetWithWills(t *testing.T, n int) (f *fleet, got *seen, want []string) {
+	f = newFleet(t, 3, nil)
 	f.start(f.boxes...)
 	f.agree(3, f.boxes...)
 	f.registered(f.boxes...)
-	got := &seen{m: map[string]int{}}
-	s := f.enter(f.boxes[1], "watcher", got)
-	if err := s.Subscribe("wills/#", 1); err != nil {
-		t.Fatal(err)
-	}
-	var want []string
-	for i := range 20 {
+	got = &seen{m: map[string]int{}}
+	testkit.Must(t, f.enter(f.boxes[1], "watcher", got).Subscribe("wills/#", 1))
+	for i := range n {
 		text := fmt.Sprint("will", i)
 		want = append(want, text)
 		f.visitSoon(f.boxes[0], text, func(m *packet.Connect) {
@@ -88,6 +85,12 @@ func TestWillsOfStop(t *testing.T) {
 			m.SessionExpiry = uint32(i%2) * 3600
 		})
 	}
+	return f, got, want
+}
+
+// A node that shuts down gracefully publishes its wills itself, and the others do not repeat them.
+func TestWillsOfStop(t *testing.T) {
+	f, got, want := newFleetWithWills(t, 20)
 	f.stop(f.boxes[0])
 	testkit.Within(f.t, 30*time.Second, "the others mark it down", func() bool {
 		return strings.Contains(f.boxes[1].text()+f.boxes[2].text(), "node is marked down")
@@ -141,24 +144,7 @@ func TestMinorityClients(t *testing.T) {
 // TestWillsOfQuickRestart kills a node and starts it at once, before anybody calls it down: the wills of its clients are published once, also of those
 // whose sessions it does not have any more.
 func TestWillsOfQuickRestart(t *testing.T) {
-	f := newFleet(t, 3, nil)
-	f.start(f.boxes...)
-	f.agree(3, f.boxes...)
-	f.registered(f.boxes...)
-	got := &seen{m: map[string]int{}}
-	s := f.enter(f.boxes[1], "watcher", got)
-	if err := s.Subscribe("wills/#", 1); err != nil {
-		t.Fatal(err)
-	}
-	var want []string
-	for i := range 30 {
-		text := fmt.Sprint("will", i)
-		want = append(want, text)
-		f.visitSoon(f.boxes[0], text, func(m *packet.Connect) {
-			m.Will = &packet.Will{Topic: "wills/x", Payload: []byte(text), QoS: 1}
-			m.SessionExpiry = uint32(i%2) * 3600
-		})
-	}
+	f, got, want := newFleetWithWills(t, 30)
 	testkit.Within(f.t, 30*time.Second, "others know", func() bool { return f.boxes[0].figure("lacewing_registry_outbox") == "0" })
 	f.kill(f.boxes[0])
 	f.start(f.boxes[0])
@@ -179,7 +165,7 @@ func TestWillsOfQuickRestart(t *testing.T) {
 
 // TestPausedNode stops a node without ending it, and has its clients connect elsewhere: when it goes on, their old connections end.
 func TestPausedNode(t *testing.T) {
-	f := newFleet(t, 3, nil)
+	f := newFleet(t, 3, map[string]string{"cluster.takeover.wait_home": "0"})
 	f.start(f.boxes...)
 	f.agree(3, f.boxes...)
 	f.registered(f.boxes...)
@@ -219,4 +205,67 @@ func TestPausedNode(t *testing.T) {
 		a, err := paused.call("GET", "/api/v3/nodes/"+paused.name+"/sessions", nil)
 		return err == nil && a.status == 200 && !strings.Contains(a.body, `"c1"`)
 	})
+}
+
+// When a node is killed, only the clients that have a persistent session on it wait. Its clients are reported as
+// disconnected: at once if they had a will, and otherwise when the node is back.
+func TestClientsOfAKilledNode(t *testing.T) {
+	f := newFleet(t, 3, nil)
+	f.start(f.boxes...)
+	f.agree(3, f.boxes...)
+	f.registered(f.boxes...)
+	killed, other := f.boxes[0], f.boxes[1]
+	resume := func(m *packet.Connect) { m.CleanStart = false }
+	persistent := func(m *packet.Connect) { m.CleanStart, m.SessionExpiry = false, 3600 }
+	const each = 12 // enough for every node to own the registry shard of some
+	for i := range each {
+		f.visitSoon(killed, fmt.Sprint("transient", i), resume)
+	}
+	f.visitSoon(killed, "will", func(m *packet.Connect) { m.Will = &packet.Will{Topic: "w"} })
+	testkit.Eventually(t, "the others know", func() bool { return killed.figure("lacewing_registry_outbox") == "0" })
+	for i := range each {
+		f.visitSoon(killed, fmt.Sprint("persistent", i), persistent)
+	}
+	f.kill(killed)
+	awaitEvent := func(id string) {
+		testkit.Eventually(t, id+" is reported as disconnected", func() bool {
+			a, err := other.call("GET", "/api/lacewing/v1/events?client_id="+id, nil)
+			return err == nil && strings.Contains(a.body, "node_down")
+		})
+	}
+	awaitEvent("will")
+	f.registered(f.others(killed)...)
+	for i := range each {
+		f.visitSoon(other, fmt.Sprint("new", i), persistent)
+		f.visitSoon(other, fmt.Sprint("transient", i), resume)
+	}
+	if n := other.figure("lacewing_sessions_home_waits_total"); n != "0" {
+		t.Errorf("clients without a persistent session were asked to retry %s times", n)
+	}
+	for i := range each {
+		if _, err := other.visit(fmt.Sprint("persistent", i), persistent); !errors.Is(err, packet.ServerUnavailable) {
+			t.Errorf("persistent%d: got %v, want 0x88", i, err)
+		}
+	}
+	f.start(killed)
+	awaitEvent("persistent0")
+}
+
+func TestDrainDoesNotWaitForADeadWebHook(t *testing.T) {
+	f := newFleet(t, 3, map[string]string{"plugins.loaded": "emqx_dashboard,emqx_web_hook", "web.hook.api.url": "http://" + testkit.Address(t)})
+	f.start(f.boxes...)
+	f.agree(3, f.boxes...)
+	f.registered(f.boxes...)
+	b := f.boxes[0]
+	f.must(b, "POST", "/api/node/cluster/drain", nil)
+	testkit.Retry(t, func() error {
+		s, err := b.status()
+		if d := s.Drain; err != nil || d == nil || !d.Done || d.Messages == 0 || d.Note == nil {
+			return fmt.Errorf("drain %+v (%v), want one that is done and reports the queued events", d, err)
+		}
+		return nil
+	})
+	if a, err := b.call("POST", "/api/node/cluster/leave", struct{}{}); err != nil || a.status != 409 {
+		t.Errorf("leaving with queued events: got %d %s (%v), want 409", a.status, a.body, err)
+	}
 }

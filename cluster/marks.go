@@ -146,7 +146,7 @@ func (c *Cluster) writeMarks(ctx context.Context, s *raftstore.Store, down bool)
 	}
 	for id := range was.Up {
 		if up[id] == "" {
-			c.log.Warn("node is marked down", "peer_node", names[id], "id", id, "epoch", was.Epoch+1)
+			c.log.Info("node is marked down", "peer_node", names[id], "id", id, "epoch", was.Epoch+1)
 		}
 	}
 	for id, boot := range up {

@@ -81,8 +81,12 @@ func (c *Cluster) calm(now time.Time) {
 }
 
 func (c *Cluster) raise(id, severity, title, summary string) {
+	c.raiseAlarm(engine.Alarm{ID: id, Severity: severity, Title: title, Summary: summary})
+}
+
+func (c *Cluster) raiseAlarm(alarm engine.Alarm) {
 	if a := c.alarms.Load(); a != nil {
-		a.Raise(engine.Alarm{ID: id, Severity: severity, Title: title, Summary: summary})
+		a.Raise(alarm)
 	}
 }
 

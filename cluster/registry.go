@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/steady"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
 
@@ -45,6 +46,8 @@ type Sessions interface {
 	MovedFrom(from string, yield func(clientID string, f engine.Fence, node string) bool)
 	Discard(clientID string, f engine.Fence) bool
 	PublishWill(clientID string, w engine.StoredWill)
+	// ReportDisconnected reports that a client with a will lost its connection because its node is down.
+	ReportDisconnected(clientID string, f engine.Fence, w engine.StoredWill)
 	// ReleaseWill publishes the held will of a session when it is due, or forgets it.
 	ReleaseWill(clientID string, f engine.Fence, publish bool)
 }
@@ -154,6 +157,7 @@ type Registry struct {
 	o      RegistryOptions
 	log    *slog.Logger
 	now    func() time.Time
+	clock  steady.Clock // the timeline of wills
 	view   atomic.Pointer[homeView]
 	shards [shardCount]homeShard
 	fences atomic.Uint64 // the last count given
@@ -182,6 +186,7 @@ func NewRegistry(o RegistryOptions) *Registry {
 	}
 	r := &Registry{o: o, log: o.Logger, now: o.Now, boxes: map[string]*homeBox{}, pulls: map[string]*homePull{}}
 	r.ctx, r.stop = context.WithCancel(context.Background())
+	r.clock.Start(r.now())
 	changed := o.Changed()
 	r.turn(o.Marks())
 	r.background.Go(func() { r.follow(changed) })
@@ -300,7 +305,10 @@ func (r *Registry) ask(ctx context.Context, v *homeView, c HomeClaim) (HomeGrant
 // Announce implements [engine.Homes].
 func (r *Registry) Announce(ctx context.Context, clientID string, f engine.Fence, p engine.Presence) {
 	p = r.kept(clientID, p)
-	if p.Will == nil || r.o.Level() < comingLevel {
+	rep := HomeReport{Kind: Coming, ClientID: clientID, Fence: f, Presence: p}
+	if p.Will == nil {
+		rep.Kind = Have
+	} else if r.o.Level() < comingLevel {
 		return
 	}
 	for ctx.Err() == nil {
@@ -310,8 +318,10 @@ func (r *Registry) Announce(ctx context.Context, clientID string, f engine.Fence
 		if to == "" || v.up[r.o.Self].Boot != r.o.Boot {
 			return
 		}
-		b, rep := r.box(to), HomeReport{Kind: Coming, ClientID: clientID, Fence: f, Presence: p}
-		if b.put(rep, v.epoch) && b.await(ctx, rep) && r.view.Load() == v {
+		if p.Will == nil && to == v.owner(n) {
+			return // the owner remembers the claim if this node dies before it is settled
+		}
+		if b := r.box(to); b.put(rep, v.epoch) && b.await(ctx, rep) && r.view.Load() == v {
 			return
 		}
 	}
@@ -350,7 +360,7 @@ func (r *Registry) kept(clientID string, p engine.Presence) engine.Presence {
 	if p.Will != nil && willSize(p.Will) > maxKeptWill {
 		r.stats.willsLeft.Add(1)
 		r.log.Debug("will is too large to be kept by another node", "clientid", clientID)
-		return engine.Presence{}
+		return engine.Presence{Transient: p.Transient}
 	}
 	return p
 }

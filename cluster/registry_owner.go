@@ -132,14 +132,18 @@ type homeEntry struct {
 	fence engine.Fence
 	home  unique.Handle[homeLife]
 	will  *homeWill // nil: it has none
+	// transient says that the session ends with its connection. When its node is down, there is nothing to wait for.
+	transient bool
 }
 
-// homeWill is a will, and when it is due: 0 for as long after the end of its node as it says.
+// homeWill is a will that this node keeps for another one.
 type homeWill struct {
 	w     engine.StoredWill
-	at    int64
+	at    int64        // when it is due, on Registry.clock; 0 while its client is connected
 	fence engine.Fence // of the session
 	home  unique.Handle[homeLife]
+	// unreported says that the client was connected when its node went down, and that this is still to be reported.
+	unreported bool
 }
 
 // homeClaim is a claim that is not settled.
@@ -149,12 +153,26 @@ type homeClaim struct {
 	until       time.Time
 }
 
-func newHomeWill(p engine.Presence, f engine.Fence, home unique.Handle[homeLife]) *homeWill {
+// newWill returns the will in p, or nil. Its deadline comes from another node's clock, so it is limited to the delay.
+func (r *Registry) newWill(p engine.Presence, f engine.Fence, home unique.Handle[homeLife]) *homeWill {
 	if p.Will == nil {
 		return nil
 	}
-	return &homeWill{w: *p.Will, at: p.WillAt, fence: f, home: home}
+	w := &homeWill{w: *p.Will, fence: f, home: home}
+	if p.WillAt != 0 {
+		delay := int64(p.Will.Delay) * int64(time.Second)
+		w.at = r.clock.Past(p.WillAt-delay, r.instant()) + delay
+	}
+	return w
 }
+
+// newEntry returns the entry of a client that a node has reported.
+func (r *Registry) newEntry(p engine.Presence, f engine.Fence, home unique.Handle[homeLife]) homeEntry {
+	return homeEntry{fence: f, home: home, will: r.newWill(p, f, home), transient: p.Transient}
+}
+
+// instant returns the current time on r.clock.
+func (r *Registry) instant() int64 { return r.clock.Instant(r.now()) }
 
 // nextFence gives fences in order, after a restart too. The counts alone number the connections of a client in
 // microseconds, so each is that much above held, which the clock of another owner may have given.
@@ -218,6 +236,7 @@ func (r *Registry) grant(v *homeView, from string, c HomeClaim) HomeGrant {
 	switch {
 	case known && e.home.Value().node == from:
 		g.Held = e.fence
+	case lost && e.transient: // its session ended with its node
 	case known:
 		g.Holder, g.Held, g.Lost = e.home.Value().node, e.fence, lost
 	case !known:
@@ -289,7 +308,7 @@ func (r *Registry) note(from string, p HomeReport) {
 		if known && holder != from && !told && v.up[holder].Since > 0 {
 			r.order(holder, Discard, p.ClientID, p.Fence)
 		}
-		sh.put(p.ClientID, homeEntry{p.Fence, life, newHomeWill(p.Presence, p.Fence, life)})
+		sh.put(p.ClientID, r.newEntry(p.Presence, p.Fence, life))
 		if w := sh.wills[p.ClientID]; w != nil && w.fence.Before(p.Fence) { // its client is back
 			delete(sh.wills, p.ClientID)
 		}
@@ -305,7 +324,7 @@ func (r *Registry) noteComing(sh *homeShard, life unique.Handle[homeLife], p Hom
 	if sh.coming == nil {
 		sh.coming = map[string]*homeWill{}
 	}
-	sh.coming[p.ClientID] = newHomeWill(p.Presence, p.Fence, life)
+	sh.coming[p.ClientID] = r.newWill(p.Presence, p.Fence, life)
 }
 
 // noteLost takes over the client of a node from who has kept it, or had it.
@@ -323,9 +342,9 @@ func (r *Registry) noteLost(v *homeView, n int, sh *homeShard, from string, p Ho
 	case known && e.fence.Before(p.Fence) && e.home.Value().node == from && v.isUp(home): // the node that had it says where it has gone
 		sh.put(p.ClientID, homeEntry{fence: p.Fence, home: home})
 	case !known && (v.up[p.Home].Since == 0 || sh.waits[p.Home] && !v.isUp(home)): // else it has told itself what it has
-		sh.put(p.ClientID, homeEntry{fence: p.Fence, home: home})
+		sh.put(p.ClientID, homeEntry{fence: p.Fence, home: home, transient: p.Presence.Transient})
 	}
-	if w := newHomeWill(p.Presence, p.Fence, home); w != nil {
+	if w := r.newWill(p.Presence, p.Fence, home); w != nil {
 		r.adopt(sh, p.ClientID, w)
 	}
 }
@@ -339,15 +358,17 @@ func (sh *homeShard) put(clientID string, e homeEntry) {
 
 // adopt has this node publish a will when it is due.
 func (r *Registry) adopt(sh *homeShard, clientID string, w *homeWill) {
+	next := w.at
 	if w.at == 0 {
-		w.at = r.now().UnixNano() + int64(w.w.Delay)*int64(time.Second)
+		next, w.unreported = r.instant(), true
+		w.at = next + int64(w.w.Delay)*int64(time.Second)
 	}
 	if sh.wills == nil {
 		sh.wills = map[string]*homeWill{}
 	}
 	sh.wills[clientID] = w
-	if due := sh.due.Load(); due == 0 || w.at < due {
-		sh.due.Store(max(w.at, 1))
+	if due := sh.due.Load(); due == 0 || next < due {
+		sh.due.Store(max(next, 1))
 	}
 }
 
@@ -439,8 +460,11 @@ func (r *Registry) turnShard(old, v *homeView, n int, sh *homeShard, left map[st
 			delete(sh.claims, id)
 			// Who died with a claim that was not settled may have the session, and had no time to say so.
 			if life, was := old.lives[c.node]; owns && on && was {
-				if _, known := sh.entries[id]; !known {
+				if e, known := sh.entries[id]; !known {
 					sh.put(id, homeEntry{fence: c.grant.Fence, home: life})
+				} else if e.transient && e.fence.Before(c.grant.Fence) { // the new session may be persistent
+					e.transient = false
+					sh.put(id, e)
 				}
 			}
 		}
@@ -466,9 +490,10 @@ func (r *Registry) turnShard(old, v *homeView, n int, sh *homeShard, left map[st
 			delete(sh.entries, id)
 		default:
 			p := HomeReport{Kind: Lost, ClientID: id, Fence: e.fence, Home: home.node, Since: home.since, Boot: home.boot}
+			p.Presence.Transient = e.transient
 			// With its will, in one report: the owner could not tell a will that follows from one that it has published.
-			if w := sh.wills[id]; w != nil && w.home == e.home && w.at > r.now().UnixNano() {
-				p.Presence = engine.Presence{Will: &w.w, WillAt: w.at}
+			if w := sh.wills[id]; w != nil && w.home == e.home && w.at > r.instant() {
+				p.Presence.Will, p.Presence.WillAt = &w.w, r.clock.Wall(w.at)
 				delete(sh.wills, id)
 			}
 			move = append(move, p)
@@ -477,9 +502,9 @@ func (r *Registry) turnShard(old, v *homeView, n int, sh *homeShard, left map[st
 	}
 	if !owns {
 		for id, w := range sh.wills {
-			if w.at > r.now().UnixNano() {
+			if w.at > r.instant() {
 				l := w.home.Value()
-				move = append(move, HomeReport{Kind: Lost, ClientID: id, Fence: w.fence, Presence: engine.Presence{Will: &w.w, WillAt: w.at}, Home: l.node, Since: l.since, Boot: l.boot})
+				move = append(move, HomeReport{Kind: Lost, ClientID: id, Fence: w.fence, Presence: engine.Presence{Will: &w.w, WillAt: r.clock.Wall(w.at)}, Home: l.node, Since: l.since, Boot: l.boot})
 				delete(sh.wills, id)
 			}
 		}
@@ -487,13 +512,20 @@ func (r *Registry) turnShard(old, v *homeView, n int, sh *homeShard, left map[st
 	// Whom to ask.
 	switch {
 	case owns && !owned:
+		// As the backup owner, this node already knows all clients of the previous owner.
+		known := ""
+		if on && old.top[n][1] == self && !sh.waits[old.owner(n)] {
+			known = old.owner(n)
+		}
 		sh.fresh, sh.until, sh.waits = true, now.Add(shardWait), map[string]bool{}
 		for node := range v.up {
 			sh.waits[node] = true
 		}
 		sh.unsure = make(map[string]bool, len(members))
 		for _, node := range members {
-			sh.unsure[node] = true
+			if node != known {
+				sh.unsure[node] = true
+			}
 		}
 	case owns, keeps:
 		if !owns {
@@ -536,6 +568,7 @@ func (r *Registry) runWills() {
 			return
 		case <-tick.C:
 		}
+		r.clock.Observe(r.now())
 		r.publishDue()
 		if now := r.now(); now.Sub(checked) > memberCheck {
 			checked = now
@@ -551,26 +584,39 @@ func (r *Registry) publishDue() {
 	count := 0
 	for n := range r.shards {
 		sh := &r.shards[n]
-		now := r.now().UnixNano()
+		now := r.instant()
 		if due := sh.due.Load(); due == 0 || due > now {
 			continue
 		}
-		ready := map[string]*homeWill{}
+		ready, disconnected := map[string]*homeWill{}, map[string]*homeWill{}
 		next := int64(0)
 		sh.mu.Lock()
 		for id, w := range sh.wills {
-			if w.at <= now && sh.claims[id] != nil {
+			claimed := sh.claims[id] != nil
+			if w.at <= now && claimed {
 				w.at = now + int64(willPatience)
+			}
+			if w.unreported && !claimed {
+				w.unreported, disconnected[id] = false, w
 			}
 			if w.at <= now {
 				ready[id] = w
 				delete(sh.wills, id)
-			} else if next == 0 || w.at < next {
-				next = w.at
+				continue
+			}
+			at := w.at
+			if w.unreported {
+				at = min(at, now+int64(willPatience))
+			}
+			if next == 0 || at < next {
+				next = at
 			}
 		}
 		sh.due.Store(next)
 		sh.mu.Unlock()
+		for id, w := range disconnected {
+			r.o.Sessions.ReportDisconnected(id, w.fence, w.w)
+		}
 		for id, w := range ready {
 			r.o.Sessions.PublishWill(id, w.w)
 			r.stats.published.Add(1)

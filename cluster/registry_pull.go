@@ -216,7 +216,7 @@ func (r *Registry) merge(v *homeView, node string, row HomeRow) {
 	if w := sh.wills[row.ClientID]; w != nil && (w.fence.Before(row.Fence) || w.fence == row.Fence && w.home.Value().boot == life.Value().boot) {
 		delete(sh.wills, row.ClientID) // its client is there, or its node was only away
 	}
-	mine := homeEntry{row.Fence, life, newHomeWill(row.Presence, row.Fence, life)}
+	mine := r.newEntry(row.Presence, row.Fence, life)
 	switch {
 	case !known:
 		sh.put(row.ClientID, mine)

@@ -300,6 +300,11 @@ func (m *room) Discard(id string, f engine.Fence) bool {
 // PublishWill implements Sessions.
 func (m *room) PublishWill(_ string, w engine.StoredWill) { m.h.wills.add(string(w.Message.Payload)) }
 
+// ReportDisconnected implements Sessions.
+func (m *room) ReportDisconnected(id string, _ engine.Fence, _ engine.StoredWill) {
+	m.h.wills.add("disconnected " + id)
+}
+
 // ReleaseWill implements Sessions.
 func (m *room) ReleaseWill(id string, f engine.Fence, publish bool) {
 	m.mu.Lock()
@@ -1579,4 +1584,28 @@ func TestClaimLeavesOwner(t *testing.T) {
 		t.Error("it waits for the node that is down")
 	}
 	h.kill(b) // its last call ends
+}
+
+// The backup owner knows all clients of the owner, so a client without a session does not wait for a dead owner. A
+// persistent session that was announced is known even if its node dies before it reports anything else.
+func TestBackupOwnerKnowsTheClientsOfADeadOwner(t *testing.T) {
+	h, n := three(t)
+	ctx := within(t)
+	announced, unknown, transient := ownedBy(n[0].reg, "c", "a"), ownedBy(n[0].reg, "c", "b"), ownedBy(n[0].reg, "a", "b")
+	claim, err := n[2].reg.Claim(ctx, transient, true)
+	testkit.Must(t, err)
+	n[2].reg.Settle(transient, claim.Fence, true, engine.Presence{Transient: true})
+	n[2].reg.Flush(ctx)
+	claim, err = n[2].reg.Claim(ctx, announced, true)
+	testkit.Must(t, err)
+	n[2].reg.Announce(ctx, announced, claim.Fence, engine.Presence{})
+	h.kill(n[2])
+	h.mark(n[0], n[1])
+	for id, waits := range map[string]bool{announced: true, unknown: false, transient: false} {
+		var got engine.Claim
+		testkit.Eventually(t, "the node is marked down", func() bool { return n[0].reg.Stats().Epoch > claim.Fence.Epoch })
+		if got, err = n[0].reg.Claim(ctx, id, true); err != nil || got.Lost != waits {
+			t.Errorf("%s: got %+v (%v), want Lost to be %v", id, got, err, waits)
+		}
+	}
 }

@@ -78,14 +78,14 @@ func (h homeCalls) Report(ctx context.Context, node string, epoch uint64, again 
 func reportOut(p HomeReport) api.PeerHomeReport {
 	return api.PeerHomeReport{
 		Kind: api.PeerHomeReportKind(p.Kind), ClientId: p.ClientID, Fence: fenceOut(p.Fence), Will: willOut(p.Presence.Will), WillAt: p.Presence.WillAt,
-		Home: p.Home, Since: int64(p.Since), Boot: p.Boot,
+		Transient: p.Presence.Transient, Home: p.Home, Since: int64(p.Since), Boot: p.Boot,
 	}
 }
 
 func reportIn(p api.PeerHomeReport) HomeReport {
 	return HomeReport{
-		Kind: ReportKind(p.Kind), ClientID: p.ClientId, Fence: fenceIn(p.Fence), Presence: engine.Presence{Will: willIn(p.Will), WillAt: p.WillAt},
-		Home: p.Home, Since: uint64(p.Since), Boot: p.Boot,
+		Kind: ReportKind(p.Kind), ClientID: p.ClientId, Fence: fenceIn(p.Fence), Home: p.Home, Since: uint64(p.Since), Boot: p.Boot,
+		Presence: engine.Presence{Will: willIn(p.Will), WillAt: p.WillAt, Transient: p.Transient},
 	}
 }
 
@@ -117,12 +117,13 @@ func (h homeCalls) Pull(ctx context.Context, node string, epoch uint64, shards S
 }
 
 func rowIn(row api.PeerHomeRow) HomeRow {
-	return HomeRow{row.ClientId, fenceIn(row.Fence), engine.Presence{Will: willIn(row.Will), WillAt: row.WillAt}, row.Held}
+	return HomeRow{row.ClientId, fenceIn(row.Fence), engine.Presence{Will: willIn(row.Will), WillAt: row.WillAt, Transient: row.Transient}, row.Held}
 }
 
 func rowOut(row HomeRow) api.PeerHomeRow {
 	return api.PeerHomeRow{
 		ClientId: row.ClientID, Fence: fenceOut(row.Fence), Will: willOut(row.Presence.Will), WillAt: row.Presence.WillAt, Held: row.Held,
+		Transient: row.Presence.Transient,
 	}
 }
 

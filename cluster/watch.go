@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/lacewing-mqtt/lacewing/engine"
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -15,13 +16,14 @@ const downAfter = 3
 
 // peer is what this node knows about another member.
 type peer struct {
-	name   string
-	heard  time.Time // when it last answered; at first when it was first looked for
-	state  api.PeerState
-	asking bool
-	boot   string    // of its process, as it said last
-	ready  time.Time // when it said so; at first as heard
-	fault  string    // why it has not answered the last time; "" when it has
+	name       string
+	heard      time.Time // when it last answered; at first when it was first looked for
+	state      api.PeerState
+	asking     bool
+	loggedDown bool      // the log says that it is down
+	boot       string    // of its process, as it said last
+	ready      time.Time // when it said so; at first as heard
+	fault      string    // why it has not answered the last time; "" when it has
 }
 
 // watch asks every other member how it is, beat by beat.
@@ -94,6 +96,9 @@ func (c *Cluster) askState(ctx context.Context, m raftstore.Member) {
 	}
 	p.heard, p.state, p.fault = time.Now(), s, ""
 	if s.Boot != nil {
+		if p.boot != "" && p.boot != *s.Boot {
+			c.log.Warn("node has restarted", "peer_node", p.name, "version", s.Version)
+		}
 		p.boot, p.ready = *s.Boot, p.heard
 	}
 	switch {
@@ -120,7 +125,15 @@ func (c *Cluster) judgePeers() {
 	var all []verdict
 	c.mu.Lock()
 	for id, p := range c.peers {
-		all = append(all, verdict{p.name, members[id] && c.isDown(p, now), p.heard})
+		down := members[id] && c.isDown(p, now)
+		all = append(all, verdict{p.name, down, p.heard})
+		if members[id] && p.name != "" && down != p.loggedDown {
+			if p.loggedDown = down; down {
+				c.log.Warn("node is down", "peer_node", p.name, "err", p.fault)
+			} else {
+				c.log.Warn("node is up again", "peer_node", p.name)
+			}
+		}
 		if !members[id] && !p.asking {
 			delete(c.peers, id)
 		}
@@ -132,7 +145,10 @@ func (c *Cluster) judgePeers() {
 			continue
 		}
 		if v.down {
-			c.raise(alarmDown+v.name, "error", "node "+v.name+" is down", "since "+v.since.Format(time.RFC3339))
+			c.raiseAlarm(engine.Alarm{
+				ID: alarmDown + v.name, Severity: "error", Title: "node " + v.name + " is down",
+				Summary: "since " + v.since.Format(time.RFC3339), Logged: true,
+			})
 		} else {
 			c.clear(alarmDown + v.name)
 		}

@@ -156,3 +156,26 @@ func (n *Node) localForPeers() (admin.Node, error) {
 		return nil, &admin.Error{Kind: admin.NodeDown, Message: errStarting.Error()}
 	}
 }
+
+// acceptLink takes an incoming link once the node is serving. Until then the other node keeps dialing.
+func (n *Node) acceptLink(conn net.Conn, from cluster.Hello) {
+	if !isClosed(n.serving) {
+		conn.Close() // nothing was written
+		return
+	}
+	n.links.Accept(conn, from)
+}
+
+// handOverSessions begins a graceful shutdown by moving the sessions of connected clients to other nodes. It uses at
+// most half of the remaining time.
+func (n *Node) handOverSessions(ctx context.Context) {
+	if n.drain == nil {
+		return
+	}
+	n.drain.Stop()
+	if timeout := n.Config().Duration("cluster.handover_timeout"); timeout > 0 && isClosed(n.serving) {
+		ctx, cancel := context.WithTimeout(ctx, min(timeout, timeLeft(ctx)/2))
+		defer cancel()
+		n.drain.HandOver(ctx)
+	}
+}

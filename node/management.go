@@ -85,7 +85,7 @@ func (n *Node) checkReady() error {
 	if err := n.checkRunning(); err != nil {
 		return err
 	}
-	if n.drainStatus() != nil {
+	if n.drain != nil && n.drain.Status() != nil {
 		return errors.New("the node is draining and does not accept clients")
 	}
 	if n.cluster != nil && n.Config().String("cluster.minority.connect") == "refuse_all" && !n.meta.HasLeader() && n.cluster.Alone() {

@@ -24,7 +24,7 @@ func (m *members) Status() (api.ClusterStatus, error) {
 	}
 	n := (*Node)(m)
 	s, err := n.cluster.Status()
-	s.Drain = n.drainStatus()
+	s.Drain = n.drain.Status()
 	links := n.linkStates()
 	for i, m := range s.Members {
 		if state, known := links[m.Id]; known {
@@ -87,14 +87,14 @@ func (m *members) Leave(ctx context.Context, now bool) error {
 		return errNoCluster
 	}
 	n := (*Node)(m)
-	if s := n.undrained(); !now && len(n.cluster.Peers()) > 0 && !s.Done {
-		return fmt.Errorf("%w: the node still has %d sessions, %d messages for other nodes and %d delayed messages: drain the node first, or leave with --now and the cluster loses them",
+	if s := n.drain.Remaining(); !now && len(n.cluster.Peers()) > 0 && !s.Done {
+		return fmt.Errorf("%w: the node still has %d sessions, %d messages for other nodes, web hooks or bridges, and %d delayed messages: drain the node first, or leave with --now and the cluster loses them",
 			cluster.ErrRefused, s.Sessions, s.Messages, s.Delayed)
 	}
 	if err := n.cluster.Leave(ctx); err != nil {
 		return err
 	}
-	n.stopDrain()
+	n.drain.Stop()
 	if n.Config().String("cluster.discovery") == cluster.Manual {
 		return m.afterChange(ctx, nil)
 	}
@@ -125,8 +125,12 @@ func (m *members) Drain() error {
 	if m.cluster == nil {
 		return errNoCluster
 	}
-	return (*Node)(m).beginDrain()
+	return m.drain.Start()
 }
 
 // StopDrain implements control.Members.
-func (m *members) StopDrain() { (*Node)(m).stopDrain() }
+func (m *members) StopDrain() {
+	if m.cluster != nil {
+		m.drain.Stop()
+	}
+}

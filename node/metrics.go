@@ -6,22 +6,27 @@ import (
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/impl"
+	"github.com/lacewing-mqtt/lacewing/node/internal/host"
 	"github.com/lacewing-mqtt/lacewing/plugins"
 )
 
 // metrics returns the Prometheus metrics that the EMQ APIs have no place for.
 func (n *Node) metrics() []impl.Figure {
-	return slices.Concat(n.homesFigures(), n.listeners.Metrics(), n.authMetrics(), n.pluginMetrics(), n.connectorMetrics(), []impl.Figure{{
+	return slices.Concat(n.homesFigures(), n.listeners.Metrics(), n.authMetrics(), n.engineMetrics(), n.pluginMetrics(), n.connectorMetrics(), []impl.Figure{{
 		Name: "lacewing_log_dropped_total", Help: "Log lines that were dropped because the log output was blocked, too slow or failing.",
 		Counter: true, Value: float64(n.logging.dropped()),
+	}, {
+		Name: "lacewing_memory_limit_bytes", Help: "Memory that the node may use, or 0 if that is unknown.", Value: float64(n.memory.Limit()),
+	}, {
+		Name: "lacewing_memory_live_bytes", Help: "Memory in use after the last garbage collection.", Value: float64(host.LiveMemory()),
 	}})
 }
 
 // pushedMetrics returns the metrics for a Prometheus push gateway.
 func (n *Node) pushedMetrics(ctx context.Context) ([]byte, error) { return n.mgmt.server.Pushed(ctx) }
 
-// accessCounters are the engine's counters of failed logins, failed access checks and sessions of other users.
-var accessCounters = []struct {
+// engineCounters are the engine's counters of rejected clients and of lost or rejected messages.
+var engineCounters = []struct {
 	metric     engine.Metric
 	name, help string
 }{
@@ -34,9 +39,14 @@ var accessCounters = []struct {
 	{engine.AccessFailOpen, "access_fail_open", "Times an unreachable source of access rules was skipped because of acl_fail_open."},
 	{engine.SessionsRechecked, "sessions_rechecked", "Sessions that a client resumed under a different username."},
 	{engine.SessionsOtherUser, "sessions_other_user_refused", "Clients rejected because their client ID has a session of another user."},
+	{engine.HomeWaits, "sessions_home_waits", "Connection attempts that were asked to retry because the client's home node was down."},
+	{engine.SessionsLost, "sessions_lost", "Clients that got an empty session because their home node stayed down."},
+	{engine.MessagesLost, "messages_lost", "Queued messages that were lost with such a session, or because their node was removed."},
+	{engine.MemoryRejected, "messages_memory_rejected", "Messages rejected or dropped because the node was near its memory limit."},
+	{engine.DelayedRejected, "messages_delayed_rejected", "Delayed messages rejected because too many were waiting."},
 }
 
-// authMetrics returns the load on each external authenticator and source of access rules, and accessCounters.
+// authMetrics returns the load on each external authenticator and source of access rules.
 func (n *Node) authMetrics() (out []impl.Figure) {
 	for _, w := range n.engine.AuthWaits() {
 		labels := map[string]string{"authenticator": w.Name}
@@ -50,8 +60,12 @@ func (n *Node) authMetrics() (out []impl.Figure) {
 			impl.Figure{Name: "lacewing_access_asked", Help: "Clients whose access rules are currently being fetched from the source.", Labels: labels, Value: float64(w.Asked)},
 			impl.Figure{Name: "lacewing_access_queued", Help: "Clients that are queued for the source of access rules.", Labels: labels, Value: float64(w.Queued)})
 	}
+	return out
+}
+
+func (n *Node) engineMetrics() (out []impl.Figure) {
 	values := n.engine.Metrics()
-	for _, c := range accessCounters {
+	for _, c := range engineCounters {
 		out = append(out, impl.Figure{Name: "lacewing_" + c.name + "_total", Help: c.help, Counter: true, Value: float64(values[c.metric])})
 	}
 	return out

@@ -8,8 +8,6 @@ import (
 	"io"
 	"log/slog"
 	"maps"
-	"os"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"time"
@@ -87,10 +85,12 @@ type Node struct {
 	cluster    *cluster.Cluster  // nil if cluster.listen = off
 	registry   *cluster.Registry // likewise
 	clusterTLS *certs.Bundle     // nil if cluster traffic does not use TLS
-	drain      drain
+	links      *cluster.Links    // nil if cluster is
+	drain      *cluster.Drain    // likewise
 
 	mgmt     management
 	monitor  *host.Monitor
+	memory   *host.MemoryGuard
 	liveness liveness
 }
 
@@ -133,7 +133,7 @@ func loadSettings(settings map[string]string, extra ...plugins.Descriptor) (*con
 
 // start builds the components in dependency order. Goroutines that outlive the start use the context background.
 func (n *Node) start(ctx, background context.Context, storeOptions func(*store.Options)) error {
-	setMemoryLimit()
+	memoryLimit := host.ApplyMemoryLimit(n.Config().Bytes("node.memory_limit"), n.limits)
 	n.mgmt.nodeAPI = n.newNodeAPI()
 	existed := n.data.hasMetadata()
 	if err := n.markNewDirectory(); err != nil {
@@ -155,6 +155,8 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	if err := n.startEngine(); err != nil {
 		return err
 	}
+	n.memory = host.NewMemoryGuard(n.engine, memoryLimit)
+	n.background.Go(func() { n.memory.Run(background) })
 	if err := n.startManagement(); err != nil {
 		return err
 	}
@@ -162,6 +164,7 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	if err := n.plugins.Start(ctx); err != nil {
 		return asStartError(err)
 	}
+	n.engine.ReportLostConnections() // the plugins see these events before any client reconnects
 	// The retainer plugin must be running first, because some of the first $SYS messages are retained.
 	n.background.Go(func() {
 		if err := n.engine.Run(background); err != nil && background.Err() == nil {
@@ -187,17 +190,10 @@ func (n *Node) start(ctx, background context.Context, storeOptions func(*store.O
 	n.background.Go(func() { n.mgmt.diagnosis.Run(background) })
 	n.background.Go(func() { n.followMetadata(background) })
 	if n.cluster != nil {
-		n.background.Go(func() { n.runLinks(background) })
+		n.background.Go(func() { n.links.Run(background) })
 		n.background.Go(func() { n.followHomes(background) })
 	}
 	return nil
-}
-
-// setMemoryLimit makes the garbage collector work harder before the process reaches the container's memory limit.
-func setMemoryLimit() {
-	if m := host.CgroupMemory(); m > 0 && os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(int64(m / 10 * 9))
-	}
 }
 
 // openMetadata locks the data directory, opens the metadata store and connects to the cluster.
@@ -252,6 +248,9 @@ func (n *Node) startEngine() error {
 	n.driver, err = transport.New(n.engine, transport.Options{Logger: n.log, Loops: cfg.Int("node.event_loops"), ReserveFiles: n.reservedDescriptors()})
 	if err != nil {
 		return fmt.Errorf("start transport: %w", err)
+	}
+	if n.cluster != nil {
+		n.links, n.drain = n.cluster.NewLinks(n.engine, n.driver), n.cluster.NewDrain(n.engine)
 	}
 	n.liveness.probe, n.liveness.log = n.driver.Probe, n.log
 	n.listeners = n.newListeners()
@@ -333,7 +332,7 @@ func (n *Node) close(ctx context.Context) error {
 	if n.listeners != nil {
 		try("listeners", n.listeners.StopAccepting())
 	}
-	n.stopDrain()
+	n.handOverSessions(ctx)
 	if n.engine != nil {
 		// The plugins are still running, so they see the wills and the last messages. The engine gets only half of the
 		// time, so that a client that does not read cannot use up the time of the later steps.

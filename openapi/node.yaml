@@ -1783,6 +1783,7 @@ components:
         fence: {$ref: '#/components/schemas/PeerFence'}
         will: {$ref: '#/components/schemas/PeerWill'}
         will_at: {type: integer, format: int64, description: 'When the will is due, in Unix nanoseconds. 0 while the client is connected.', x-go-type-skip-optional-pointer: true}
+        transient: {type: boolean, description: 'True if the session ends with its connection, so that its client need not wait for a node that is down.', x-go-type-skip-optional-pointer: true}
         home: {type: string, description: 'For `lost`: ID of the node that is down.', x-go-type-skip-optional-pointer: true}
         since: {type: integer, format: int64, description: "For `lost`: that node's incarnation.", x-go-type-skip-optional-pointer: true}
         boot: {type: string, description: "For `lost`: that node's process.", x-go-type-skip-optional-pointer: true}
@@ -1824,6 +1825,7 @@ components:
         fence: {$ref: '#/components/schemas/PeerFence'}
         will: {$ref: '#/components/schemas/PeerWill'}
         will_at: {type: integer, format: int64, x-go-type-skip-optional-pointer: true}
+        transient: {type: boolean, description: 'True if the session ends with its connection, so that its client need not wait for a node that is down.', x-go-type-skip-optional-pointer: true}
         held: {type: boolean, description: 'The session had a will before a restart, and is waiting for the decision to publish or drop it.', x-go-type-skip-optional-pointer: true}
 
     PeerWill:

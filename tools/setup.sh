@@ -5,12 +5,14 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 PATH=$PATH:$PWD/bin/.conda:/usr/sbin$(printf ':%s' /usr/lib/postgresql/*/bin) # Debian keeps servers off the PATH
 
-# Each entry is a program and the package that provides it. erl/NAME is an Erlang application.
+# Each entry is a program or a file, and the package that provides it. erl/NAME is an Erlang application.
 debian_programs=(
 	busybox:busybox-static chromium:chromium coap-client-openssl:libcoap3-bin dpkg-deb:dpkg
-	erl:erlang-base erl/crypto:erlang-crypto erl/mnesia:erlang-mnesia flit:flit gcc:gcc git:git ip:iproute2
+	erl:erlang-base erl/crypto:erlang-crypto erl/mnesia:erlang-mnesia flit:flit gcc:gcc git:git haproxy:haproxy
+	ip:iproute2
 	ldapadd:ldap-utils mariadbd:mariadb-server mosquitto:mosquitto mosquitto_pub:mosquitto-clients mypy:mypy
-	nft:nftables nginx:nginx-light openssl:openssl pgbouncer:pgbouncer pip3:python3-pip postgres:postgresql
+	nft:nftables nginx:nginx-light /usr/lib/nginx/modules/ngx_stream_module.so:libnginx-mod-stream
+	openssl:openssl pgbouncer:pgbouncer pip3:python3-pip postgres:postgresql
 	redis-server:redis-server rpm:rpm shellcheck:shellcheck slapd:slapd stomp:python3-stomp systemd-analyze:systemd
 )
 conda_programs=(actionlint:actionlint helm:kubernetes-helm mongod:mongodb)
@@ -19,6 +21,7 @@ npm_projects=(conformance/clients dashboard tools/sdk)
 have() {
 	case $1 in
 	erl/*) erl -noshell -eval "halt(case code:which(${1#erl/}) of non_existing -> 1; _ -> 0 end)." ;;
+	/*) [ -e "$1" ] ;;
 	*) type -P "$1" ;;
 	esac >/dev/null 2>&1
 }

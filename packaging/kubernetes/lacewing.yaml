@@ -59,6 +59,7 @@ spec:
   serviceName: lacewing-nodes
   replicas: 3
   podManagementPolicy: Parallel # none is ready before they have formed the cluster
+  minReadySeconds: 10 # lets a restarted node connect to the others, so that the next one can hand its sessions over
   persistentVolumeClaimRetentionPolicy: {whenScaled: Retain, whenDeleted: Retain}
   selector:
     matchLabels: {app.kubernetes.io/name: lacewing}

@@ -12,6 +12,7 @@ spec:
   serviceName: {{ $name }}-nodes
   replicas: {{ .Values.replicas }}
   podManagementPolicy: Parallel # none is ready before they have formed the cluster
+  minReadySeconds: 10 # lets a restarted node connect to the others, so that the next one can hand its sessions over
   persistentVolumeClaimRetentionPolicy: {whenScaled: Retain, whenDeleted: Retain}
   selector:
     matchLabels:

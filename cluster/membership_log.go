@@ -1,7 +1,9 @@
-package node
+package cluster
 
 import (
 	"log/slog"
+	"maps"
+	"slices"
 
 	"github.com/lacewing-mqtt/lacewing/raftstore"
 )
@@ -32,7 +34,7 @@ func (l *memberLog) update(self string, members []raftstore.Member) {
 			l.log.Warn("cluster member changed its role", "peer_node", m.Name, "voter", m.Voter)
 		}
 	}
-	for _, id := range sortedKeys(l.known) {
+	for _, id := range slices.Sorted(maps.Keys(l.known)) {
 		if _, stays := next[id]; !stays {
 			l.log.Warn("cluster member removed", "peer_node", l.known[id].Name)
 		}

@@ -27,7 +27,7 @@ func (n *Node) startHomes() {
 		Marks:   func() raftstore.Marks { return n.meta.View().Marks() },
 		Changed: func() <-chan struct{} { return n.meta.Watch(raftstore.MarksTable) },
 		Leased:  n.cluster.Leased, Alone: n.cluster.Alone,
-		Members:  n.memberIDs,
+		Members:  n.cluster.MemberIDs,
 		Level:    func() int { return n.meta.FeatureLevel() },
 		Minority: cfg.String("cluster.minority.connect"), Logger: n.log,
 	})

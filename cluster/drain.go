@@ -1,0 +1,279 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+	api "github.com/lacewing-mqtt/lacewing/gen/node"
+)
+
+const (
+	drainPageSize    = 256 // sessions that one node is asked to adopt at a time
+	drainPageTimeout = 60 * time.Second
+	drainInterval    = 200 * time.Millisecond // between two rounds
+	// outboxGrace is how long a drain waits for web hooks and bridges that deliver nothing. Their queues cannot move to
+	// another node, but they stay on disk.
+	outboxGrace = 5 * time.Second
+	// delayedLevel is the feature level from which all members accept another node's delayed messages.
+	delayedLevel = 4
+)
+
+// A Drain moves the sessions of this node to the other nodes. Its methods may be called concurrently.
+type Drain struct {
+	c      *Cluster
+	engine *engine.Engine
+
+	mu    sync.Mutex
+	stop  context.CancelFunc // nil unless a drain is running
+	ended chan struct{}      // closed when that drain has stopped
+	state api.ClusterDrain
+}
+
+// NewDrain returns the drain of an engine. It does nothing until it is started.
+func (c *Cluster) NewDrain(e *engine.Engine) *Drain { return &Drain{c: c, engine: e} }
+
+// Status returns the progress of the running drain, or nil if there is none.
+func (d *Drain) Status() *api.ClusterDrain {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.stop == nil {
+		return nil
+	}
+	return new(d.state)
+}
+
+// Start rejects new clients and moves all sessions in the background, until Stop is called. It returns [ErrRefused] if
+// no other node can take them.
+func (d *Drain) Start() error {
+	switch {
+	case len(d.c.Peers()) == 0:
+		return fmt.Errorf("%w: the node is not in a cluster", ErrRefused)
+	case len(d.targets()) == 0:
+		return fmt.Errorf("%w: all other nodes are down", ErrRefused)
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.stop != nil {
+		return nil
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	ended := make(chan struct{})
+	d.stop, d.ended, d.state = stop, ended, d.Remaining()
+	d.state.Since, d.state.Done = time.Now(), false
+	d.c.log.Info("drain started", "sessions", d.state.Sessions)
+	go func() {
+		defer close(ended)
+		d.run(ctx)
+	}()
+	return nil
+}
+
+// Stop ends the running drain, if any, and accepts clients again.
+func (d *Drain) Stop() {
+	d.mu.Lock()
+	stop, ended := d.stop, d.ended
+	d.mu.Unlock()
+	if stop == nil {
+		return
+	}
+	stop()
+	<-ended
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.ended == ended && d.stop != nil {
+		d.stop = nil
+		d.c.log.Info("drain stopped")
+	}
+}
+
+// run continues after the node is empty, because a client that was connecting at the start may get a session later.
+func (d *Drain) run(ctx context.Context) {
+	d.engine.Drain(true)
+	defer d.engine.Drain(false)
+	defer d.engine.GiveDelayed("")
+	shortestOutbox, progressed := d.outboxLength(), time.Now()
+	for {
+		d.engine.GiveDelayed(d.delayedTarget())
+		_, err := d.moveSessions(ctx, d.engine.Expel)
+		if ctx.Err() != nil {
+			return
+		}
+		if n := d.outboxLength(); n < shortestOutbox {
+			shortestOutbox, progressed = n, time.Now()
+		}
+		s := d.remaining(time.Since(progressed) < outboxGrace)
+		if err != nil && !s.Done {
+			s.Note = new(err.Error())
+		}
+		d.mu.Lock()
+		if s.Since = d.state.Since; s.Done && !d.state.Done {
+			d.c.log.Info("drain complete", "took", time.Since(s.Since).Round(time.Millisecond))
+		}
+		d.state = s
+		d.mu.Unlock()
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(drainInterval):
+		}
+	}
+}
+
+// HandOver prepares a graceful shutdown. It disconnects the clients and moves their sessions to the other nodes, so
+// that they can resume at once instead of waiting for this node. Offline sessions stay, because nobody waits for them.
+// So does any session that has not moved when ctx ends. The engine accepts no clients afterwards.
+//
+// It does nothing unless all other nodes are up, because a move cannot complete without them.
+func (d *Drain) HandOver(ctx context.Context) {
+	if !d.allLinksUp() {
+		return
+	}
+	began := time.Now()
+	d.engine.Drain(true)
+	moved, err := d.moveSessions(ctx, d.engine.DisconnectForShutdown)
+	// A moved session holds back new messages until those that were routed through this node have arrived.
+	for moved > 0 && d.isForwarding() && d.allLinksUp() && ctx.Err() == nil {
+		time.Sleep(10 * time.Millisecond)
+	}
+	if err != nil {
+		d.c.log.Warn("some sessions were not handed over; their clients can resume them when this node is back", "moved", moved, "err", err)
+	} else if moved > 0 {
+		d.c.log.Info("sessions handed over", "moved", moved, "took", time.Since(began).Round(time.Millisecond))
+	}
+}
+
+func (d *Drain) allLinksUp() bool {
+	peers, links := d.c.Peers(), d.engine.Links()
+	for _, p := range peers {
+		if p.Down || !slices.ContainsFunc(links, func(l engine.LinkInfo) bool { return l.Peer == p.ID && l.Up }) {
+			return false
+		}
+	}
+	return len(peers) > 0 && d.c.MarksHold()
+}
+
+// isForwarding reports whether messages are still passing through this node on their way to others.
+func (d *Drain) isForwarding() bool {
+	arriving, stubs := d.engine.Moves()
+	return arriving+stubs > 0 || slices.ContainsFunc(d.engine.Links(), func(l engine.LinkInfo) bool { return l.Queue > 0 })
+}
+
+// targets returns the IDs of the nodes that can adopt sessions.
+func (d *Drain) targets() (ids []string) {
+	for _, p := range d.c.Peers() {
+		if !p.Down {
+			ids = append(ids, p.ID)
+		}
+	}
+	return ids
+}
+
+// delayedTarget returns the ID of the node that gets the delayed messages, or "".
+func (d *Drain) delayedTarget() string {
+	if targets := d.targets(); len(targets) > 0 && d.canMoveDelayed() {
+		return targets[0]
+	}
+	return ""
+}
+
+func (d *Drain) canMoveDelayed() bool { return d.c.store.Load().FeatureLevel() >= delayedLevel }
+
+func (d *Drain) outboxLength() (n int) {
+	for _, o := range d.engine.Outboxes() {
+		n += o.Info().Len
+	}
+	return n
+}
+
+// Remaining returns what would be lost if this node never came back.
+func (d *Drain) Remaining() api.ClusterDrain { return d.remaining(true) }
+
+// remaining is Remaining, except that queued events of web hooks and bridges prevent Done only if awaitOutboxes is set.
+func (d *Drain) remaining(awaitOutboxes bool) (s api.ClusterDrain) {
+	_, s.Sessions = d.engine.Sessions(0, 0)
+	_, forNodes := d.engine.Moves()
+	s.Delayed, _ = d.engine.Delayed()
+	for _, l := range d.engine.Links() {
+		forNodes += l.Queue
+	}
+	outbound := d.outboxLength()
+	s.Messages = forNodes + outbound
+	var down []string
+	for _, p := range d.c.Peers() {
+		if p.Down {
+			down = append(down, p.Name)
+		}
+	}
+	switch {
+	case forNodes > 0 && len(down) > 0:
+		s.Note = new("messages are queued for nodes that are down: " + strings.Join(down, ", "))
+	case outbound > 0:
+		s.Note = new(fmt.Sprintf("%d messages for web hooks or bridges stay on this node until their receivers accept them "+
+			"(see lacewing ctl webhook list and lacewing ctl bridges list)", outbound))
+	}
+	s.Done = s.Sessions+forNodes == 0 && (outbound == 0 || !awaitOutboxes) && (s.Delayed == 0 || !d.canMoveDelayed())
+	return s
+}
+
+// A disconnectFunc disconnects a page of clients and returns the sessions to move; see [engine.Engine.Expel].
+type disconnectFunc func(ctx context.Context, from string) (clientIDs []string, next string, err error)
+
+// moveSessions goes through all sessions once, and returns how many the other nodes adopted and the first failure.
+func (d *Drain) moveSessions(ctx context.Context, disconnect disconnectFunc) (moved int, failure error) {
+	if !d.c.MarksHold() { // only in the first moments of a cluster
+		return 0, errors.New("the leader has not yet recorded which nodes are up")
+	}
+	for from := ""; ctx.Err() == nil; {
+		clientIDs, next, err := disconnect(ctx, from)
+		if err != nil || next == "" {
+			return moved, errors.Join(failure, err)
+		}
+		from = next
+		for len(clientIDs) > 0 && ctx.Err() == nil {
+			targets := d.targets()
+			if len(targets) == 0 {
+				return moved, errors.New("all other nodes are down")
+			}
+			page := clientIDs[:min(len(clientIDs), drainPageSize*len(targets))]
+			clientIDs = clientIDs[len(page):]
+			n, err := d.distribute(ctx, page, targets)
+			if moved += n; failure == nil {
+				failure = err
+			}
+		}
+	}
+	return moved, ctx.Err()
+}
+
+// distribute asks each target to adopt an equal part of the sessions.
+func (d *Drain) distribute(ctx context.Context, clientIDs, targets []string) (moved int, err error) {
+	ctx, cancel := context.WithTimeout(ctx, drainPageTimeout)
+	defer cancel()
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	for i, target := range targets {
+		part := clientIDs[len(clientIDs)*i/len(targets) : len(clientIDs)*(i+1)/len(targets)]
+		if len(part) == 0 {
+			continue
+		}
+		wg.Go(func() {
+			left, failure := d.c.Adopt(ctx, target, part)
+			mu.Lock()
+			defer mu.Unlock()
+			if failure == nil {
+				if moved += len(part) - len(left); len(left) > 0 {
+					failure = fmt.Errorf("%d sessions have not been adopted yet", len(left))
+				}
+			}
+			err = errors.Join(err, failure)
+		})
+	}
+	wg.Wait()
+	return moved, err
+}

@@ -48,7 +48,7 @@ func keys() []config.Key {
 		backend.FailOpenKey(name, "auth.http"),
 		config.Key{
 			Name: "auth.http.header.$name", Type: config.SecretT, Plugin: name,
-			Doc: "A header of all requests, such as Authorization. It may contain the placeholders of the parameters. The header is left out of a request that has no value for one of them.",
+			Doc: "A header to send with every request, such as Authorization. It may contain the placeholders of the parameters. The header is left out of a request that has no value for one of them.",
 		},
 		config.Key{
 			Name: "auth.http.request.timeout", Type: config.Duration, Default: "5s", Plugin: name,

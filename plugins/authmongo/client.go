@@ -111,7 +111,7 @@ func (a *authMongo) find(ctx context.Context, collection string, filter bson.D, 
 			visit(cursor.Current)
 		}
 		err = cursor.Err()
-		_ = cursor.Close(ctx) // the server discards a cursor that it is not told about
+		_ = cursor.Close(ctx) // the server expires a cursor that was not closed
 	}
 	a.server.RecordResult(err)
 	return explain(err)

@@ -146,7 +146,7 @@ func mac(key []byte, message string) []byte {
 	return h.Sum(nil)
 }
 
-// unescape reads a user name, in which =2C is a comma and =3D an equals sign.
+// unescape decodes a SCRAM username, in which =2C is a comma and =3D an equals sign.
 func unescape(s string) (string, bool) {
 	var b strings.Builder
 	for s != "" {

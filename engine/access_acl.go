@@ -32,7 +32,7 @@ type aclCache struct {
 	next   int              // of a full list, the entry that goes next: the oldest
 	epoch  uint64           // of the engine when the entries were made
 
-	heard atomic.Pointer[heard] // of sources; nil: nothing
+	access atomic.Pointer[clientAccess] // of sources; nil: nothing
 }
 
 type aclEntry struct {
@@ -108,8 +108,8 @@ func (a *aclCache) forget(key aclKey) {
 // empty forgets everything. mu is held.
 func (a *aclCache) empty() { a.list, a.hashes, a.index, a.next = nil, nil, nil, 0 }
 
-// accessLink is one link of the chain of access rules.
-type accessLink struct {
+// accessEntry is one link of the chain of access rules.
+type accessEntry struct {
 	Authorizer         // nil for a source
 	source     *source // nil for an Authorizer
 }
@@ -184,11 +184,11 @@ func cacheOf(p *atomic.Pointer[aclCache]) *aclCache {
 
 // walk asks the chain about c, whose cache is in p. The answer holds before until. q is a question that has to be
 // answered first.
-func (e *Engine) walk(links []link[accessLink], p *atomic.Pointer[aclCache], c *ClientInfo, key aclKey, now int64) (
-	allow bool, until int64, q *question) {
+func (e *Engine) walk(links []chainEntry[accessEntry], p *atomic.Pointer[aclCache], c *ClientInfo, key aclKey, now int64) (
+	allow bool, until int64, q *aclLookup) {
 	until = math.MaxInt64
 	v := Ignore
-	if cache := p.Load(); cache != nil && cache.heard.Load() != nil {
+	if cache := p.Load(); cache != nil && cache.access.Load() != nil {
 		v = cache.granted(c, key)
 	}
 	for i := 0; i < len(links) && v == Ignore; i++ {
@@ -212,7 +212,7 @@ func (e *Engine) walk(links []link[accessLink], p *atomic.Pointer[aclCache], c *
 // permitted is allowed for somebody who need not be connected any more, without a cache of decisions. p has what
 // sources have said.
 func (e *Engine) permitted(c *ClientInfo, p *atomic.Pointer[aclCache], action Action, topic string, now int64) (
-	allow bool, q *question) {
+	allow bool, q *aclLookup) {
 	if c.Superuser {
 		return true, nil
 	}
@@ -234,14 +234,14 @@ func (e *Engine) Authorized(c *ClientInfo, action Action, topic string) bool {
 	if action == ActionSubscribe {
 		topic = bareFilter(topic)
 	}
-	b := e.borrow()
-	defer b.giveBack()
+	b := e.borrowBatch()
+	defer b.release()
 	conn := e.connOf(c.ClientID)
 	// After a takeover by another user, the will of one and the packets of the other have the same client ID.
-	if w := e.parting.of(c.ClientID); w != nil && (conn == nil || conn.username != c.Username || conn.username == w.info.Username) {
+	if w := e.willsInProgress.of(c.ClientID); w != nil && (conn == nil || conn.username != c.Username || conn.username == w.info.Username) {
 		allow, q := e.permitted(w.info, &w.acl, action, topic, b.now)
 		if q != nil {
-			q.wish(&w.acl)
+			q.markPending(&w.acl)
 		}
 		return allow
 	}
@@ -249,7 +249,7 @@ func (e *Engine) Authorized(c *ClientInfo, action Action, topic string) bool {
 		allow := conn.allowed(b, action, topic)
 		if q := b.unknown; q != nil {
 			b.unknown = nil
-			q.wish(&conn.acl)
+			q.markPending(&conn.acl)
 		}
 		return allow
 	}
@@ -269,7 +269,7 @@ func bareFilter(s string) string {
 
 // AddAuthorizer adds a link to the chain of authorizers, in the same order, and empties the caches of decisions.
 func (e *Engine) AddAuthorizer(name string, sequence int, a Authorizer) (remove func()) {
-	undo := e.authorizers.add(name, sequence, accessLink{Authorizer: a})
+	undo := e.authorizers.add(name, sequence, accessEntry{Authorizer: a})
 	e.CleanACLAll()
 	return func() {
 		undo()
@@ -289,7 +289,7 @@ func (e *Engine) CleanACL(id, topic string) error {
 		defer cache.mu.Unlock()
 		cache.forget(newACLKey(topic, ActionPublish))
 		cache.forget(newACLKey(topic, ActionSubscribe))
-		if h := cache.heard.Load(); h != nil {
+		if h := cache.access.Load(); h != nil {
 			h.cleaned++
 		}
 	}

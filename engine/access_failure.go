@@ -36,10 +36,10 @@ const (
 )
 
 var (
-	errTimedOut = Unreachable(errNoAnswer)
-	// errNotAsked says that the question found no place at the desk, or that the source was removed. Clients can
+	errTimedOut = Unreachable(errCallTimeout)
+	// errNotAttempted says that the question found no place at the desk, or that the source was removed. Clients can
 	// cause the former, so it never skips a source.
-	errNotAsked = errors.New("the source could not be asked")
+	errNotAttempted = errors.New("the source could not be asked")
 )
 
 // outage records that a packet has failed because of a source.
@@ -63,8 +63,8 @@ func (s *source) failsOpen(err error) bool {
 	return s.topics.OnFailure() == Ignore
 }
 
-// recall adjusts a new question to a recent outage of its source. The mu of the cache is held.
-func (h *heard) recall(q *question, now int64) {
+// recentOutage adjusts a new question to a recent outage of its source. The mu of the cache is held.
+func (h *clientAccess) recentOutage(q *aclLookup, now int64) {
 	for _, o := range h.outages {
 		if o.source != q.source {
 			continue
@@ -77,39 +77,39 @@ func (h *heard) recall(q *question, now int64) {
 
 // noteFailure handles a failed attempt for the client whose cache is in p. It reports whether to ask again, after
 // q.pause.
-func (q *question) noteFailure(b *Batch, p *atomic.Pointer[aclCache], err error) (again bool) {
+func (q *aclLookup) noteFailure(b *Batch, p *atomic.Pointer[aclCache], err error) (again bool) {
 	s, e := q.source, b.e
 	if s.gone.Load() { // the remaining links decide
 		return false
 	}
-	if err != errTimedOut && err != errNotAsked { // the desk reports those
+	if err != errTimedOut && err != errNotAttempted { // the desk reports those
 		b.counts[AccessError]++
 		if suppressed, ok := mayLog(&s.failures, b.now); ok {
-			e.log.Error("access rules could not be fetched", "source", s.desk.name, "clientid", q.client.ClientID,
+			e.log.Error("access rules could not be fetched", "source", s.pool.name, "clientid", q.client.ClientID,
 				"peer", q.client.Peer, "unreachable", errors.Is(err, ErrUnreachable), "err", err, loglimit.Key, suppressed)
 		}
 	}
 	open, mayOpen := s.failsOpen(err), s.failsOpen(ErrUnreachable)
-	left := time.Duration(q.since-b.now) + s.desk.limits().Timeout
+	left := time.Duration(q.since-b.now) + s.pool.limits().Timeout
 	until := b.now + int64(failureHold)
 	a := cacheOf(p)
-	h := a.hear()
+	h := a.ensureAccess()
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	version := h.version(e)
-	i := slices.IndexFunc(h.rules, func(r fetched) bool { return r.source == s && r.known })
+	i := slices.IndexFunc(h.rules, func(r fetchedRules) bool { return r.source == s && r.known })
 	// Rules that an operator has cleared do not come back, unless the alternative is to skip the source.
-	earlier := i >= 0 && (open || h.rules[i].version == version) && (err == errNotAsked || errors.Is(err, ErrUnreachable))
+	earlier := i >= 0 && (open || h.rules[i].version == version) && (err == errNotAttempted || errors.Is(err, ErrUnreachable))
 	switch {
 	case earlier:
 		r := &h.rules[i]
 		r.version, r.until, r.inHand = version, until, true
 	case open && s.rules != nil:
 		b.counts[AccessFailOpen]++
-		h.keep(fetched{source: s, version: version, until: until, inHand: true})
+		h.storeAnswer(fetchedRules{source: s, version: version, until: until, inHand: true})
 	case open:
 		b.counts[AccessFailOpen]++
-		h.answers = append(h.answers, answer{s, q.key, Ignore, until})
+		h.answers = append(h.answers, cachedVerdict{s, q.key, Ignore, until})
 	case left > 0 && !q.once && !e.closing.Load():
 		q.pause = min(max(2*q.pause, firstPause), longestPause, left)
 		return true
@@ -128,15 +128,15 @@ func (q *question) noteFailure(b *Batch, p *atomic.Pointer[aclCache], err error)
 }
 
 // endOutage forgets the outage of s, and those of removed sources. The mu of the cache is held.
-func (h *heard) endOutage(s *source) {
+func (h *clientAccess) endOutage(s *source) {
 	h.outages = slices.DeleteFunc(h.outages, func(o outage) bool { return o.source == s || o.source.gone.Load() })
 }
 
 // countUnknown counts and logs a packet or will that has failed because q got no answer.
-func (b *Batch) countUnknown(q *question, outcome string) {
+func (b *Batch) countUnknown(q *aclLookup, outcome string) {
 	b.counts[AccessUnknown]++
 	if suppressed, ok := mayLog(&q.source.unknowns, b.now); ok {
-		b.e.log.Error("authorization unknown", "outcome", outcome, "source", q.source.desk.name, "clientid", q.client.ClientID,
+		b.e.log.Error("authorization unknown", "outcome", outcome, "source", q.source.pool.name, "clientid", q.client.ClientID,
 			"action", q.key.action, "topic", q.key.topic, loglimit.Key, suppressed)
 	}
 }
@@ -155,7 +155,7 @@ func (c *Conn) failPublish(b *Batch, p *packet.Publish) Next {
 	q := b.unknown
 	b.unknown = nil
 	b.counts[PublishError]++
-	c.happened(ClientEvent{Kind: PublishRefused, Code: unknownCode, Topic: b.msg.Topic, Text: unknownText})
+	c.fireEvent(ClientEvent{Kind: PublishRefused, Code: unknownCode, Topic: b.msg.Topic, Text: unknownText})
 	switch {
 	case p.QoS == 0:
 		b.countUnknown(q, "message dropped")
@@ -170,7 +170,7 @@ func (c *Conn) failPublish(b *Batch, p *packet.Publish) Next {
 }
 
 // endUnknown disconnects an MQTT 3.x client whose packet has failed because of q.
-func (c *Conn) endUnknown(b *Batch, q *question) Next {
+func (c *Conn) endUnknown(b *Batch, q *aclLookup) Next {
 	b.countUnknown(q, "client disconnected")
 	c.end(b, ending{reason: ReasonAccessUnknown})
 	return Stop

@@ -27,7 +27,7 @@ type source struct {
 	rules     RuleSource  // one of the two
 	topics    TopicSource // or nil
 	selective Selective   // nil: it is asked about every client
-	desk      *desk
+	pool      *authPool
 	gone      atomic.Bool
 	failures  loglimit.Limiter
 	unknowns  loglimit.Limiter
@@ -46,44 +46,44 @@ func (e *Engine) AddTopicSource(name string, sequence int, s TopicSource) (remov
 }
 
 func (e *Engine) addSource(name string, sequence int, s *source, a any) (remove func()) {
-	s.desk = e.makeDesk(name, a)
-	s.desk.access = true
+	s.pool = e.newAuthPool(name, a)
+	s.pool.access = true
 	s.selective, _ = a.(Selective)
-	undo := e.authorizers.add(name, sequence, accessLink{source: s})
+	undo := e.authorizers.add(name, sequence, accessEntry{source: s})
 	e.CleanACLAll()
 	return func() {
 		undo()
 		e.CleanACLAll()
 		s.gone.Store(true)
-		s.desk.close()
+		s.pool.close()
 	}
 }
 
 // AccessWaits is AuthWaits for the sources of access rules.
 func (e *Engine) AccessWaits() []AuthWait {
-	var desks []*desk
+	var desks []*authPool
 	for _, l := range e.authorizers.get() {
 		if s := l.value.source; s != nil {
-			desks = append(desks, s.desk)
+			desks = append(desks, s.pool)
 		}
 	}
 	return e.waits(desks)
 }
 
-// heard is what sources have said about one client. The mu of its cache guards it.
-type heard struct {
-	rights     Authorizer // that came with the login, as the next two; nil: none
+// clientAccess is what sources have said about one client. The mu of its cache guards it.
+type clientAccess struct {
+	loginRules Authorizer // that came with the login, as the next two; nil: none
 	attributes *Attributes
 	lease      *lease // nil: the login holds for good
-	rules      []fetched
-	answers    []answer // about topics of the packet in hand: the cache of decisions has what came of older ones
-	outages    []outage // at most one for each source
-	cleaned    uint64   // times that CleanACL was called
-	wished     *question
+	rules      []fetchedRules
+	answers    []cachedVerdict // about topics of the packet in hand: the cache of decisions has what came of older ones
+	outages    []outage        // at most one for each source
+	cleaned    uint64          // times that CleanACL was called
+	pending    *aclLookup
 }
 
-// fetched is the rules that a source has given.
-type fetched struct {
+// fetchedRules is the rules that a source has given.
+type fetchedRules struct {
 	source  *source
 	rules   Authorizer // nil: it has none for the client
 	known   bool       // it has answered; otherwise it is skipped because it fails open
@@ -92,7 +92,7 @@ type fetched struct {
 	inHand  bool       // the packet in hand has waited for them and goes by them, whatever the time is
 }
 
-type answer struct {
+type cachedVerdict struct {
 	source  *source
 	key     aclKey
 	verdict Verdict
@@ -100,20 +100,20 @@ type answer struct {
 }
 
 // version changes whenever what sources have said is to be forgotten.
-func (h *heard) version(e *Engine) uint64 { return e.aclEpoch.Load() + h.cleaned }
+func (h *clientAccess) version(e *Engine) uint64 { return e.aclEpoch.Load() + h.cleaned }
 
-// hear gives the heard of a.
-func (a *aclCache) hear() *heard {
-	if a.heard.Load() == nil {
-		a.heard.CompareAndSwap(nil, new(heard))
+// ensureAccess gives the heard of a.
+func (a *aclCache) ensureAccess() *clientAccess {
+	if a.access.Load() == nil {
+		a.access.CompareAndSwap(nil, new(clientAccess))
 	}
-	return a.heard.Load()
+	return a.access.Load()
 }
 
-// heardOf is what is in p, or nil.
-func heardOf(p *atomic.Pointer[aclCache]) (*aclCache, *heard) {
+// accessOf is what is in p, or nil.
+func accessOf(p *atomic.Pointer[aclCache]) (*aclCache, *clientAccess) {
 	if a := p.Load(); a != nil {
-		return a, a.heard.Load()
+		return a, a.access.Load()
 	}
 	return nil, nil
 }
@@ -121,7 +121,7 @@ func heardOf(p *atomic.Pointer[aclCache]) (*aclCache, *heard) {
 // granted asks the rules that came with the login.
 func (a *aclCache) granted(c *ClientInfo, key aclKey) Verdict {
 	a.mu.Lock()
-	rights := a.heard.Load().rights
+	rights := a.access.Load().loginRules
 	a.mu.Unlock()
 	if rights == nil {
 		return Ignore
@@ -132,14 +132,14 @@ func (a *aclCache) granted(c *ClientInfo, key aclKey) Verdict {
 // known gives what s has said about c, whose cache is in p. It holds before until. q is the question if s has to be
 // asked.
 func (s *source) known(p *atomic.Pointer[aclCache], c *ClientInfo, key aclKey, now int64) (
-	v Verdict, until int64, q *question) {
+	v Verdict, until int64, q *aclLookup) {
 	if s.selective != nil && !s.selective.Concerns(c) {
 		return Ignore, math.MaxInt64, nil
 	}
 	a := cacheOf(p)
-	h := a.hear()
+	h := a.ensureAccess()
 	a.mu.Lock()
-	version := h.version(s.desk.e)
+	version := h.version(s.pool.e)
 	for _, r := range h.rules {
 		if r.source != s || !r.inHand && (now >= r.until || r.version != version) {
 			continue
@@ -156,14 +156,14 @@ func (s *source) known(p *atomic.Pointer[aclCache], c *ClientInfo, key aclKey, n
 			return r.verdict, r.until, nil
 		}
 	}
-	q = &question{source: s, client: *c, key: key, version: version, since: now}
-	h.recall(q, now)
+	q = &aclLookup{source: s, client: *c, key: key, version: version, since: now}
+	h.recentOutage(q, now)
 	a.mu.Unlock()
 	return Ignore, 0, q
 }
 
-// question is what a source has to be asked about a client.
-type question struct {
+// aclLookup is what a source has to be asked about a client.
+type aclLookup struct {
 	source  *source
 	client  ClientInfo
 	key     aclKey
@@ -176,22 +176,22 @@ type question struct {
 	failed   bool          // it is not to be asked: the authorization is unknown
 }
 
-type reply struct {
+type lookupResult struct {
 	rules   Authorizer
 	verdict Verdict
 	err     error
 }
 
-// noReply stands for an answer that did not come.
-func (q *question) noReply() reply {
+// withoutReply stands for an answer that did not come.
+func (q *aclLookup) withoutReply() lookupResult {
 	if q.timedOut {
-		return reply{err: errTimedOut}
+		return lookupResult{err: errTimedOut}
 	}
-	return reply{err: errNotAsked}
+	return lookupResult{err: errNotAttempted}
 }
 
-// ask may block until ctx ends.
-func (q *question) ask(ctx context.Context) (r reply) {
+// call may block until ctx ends.
+func (q *aclLookup) call(ctx context.Context) (r lookupResult) {
 	if s := q.source; s.rules != nil {
 		r.rules, r.err = s.rules.FetchRules(ctx, &q.client)
 	} else {
@@ -200,8 +200,8 @@ func (q *question) ask(ctx context.Context) (r reply) {
 	return r
 }
 
-// note keeps a reply in p. It reports whether the source is to be asked again.
-func (q *question) note(b *Batch, p *atomic.Pointer[aclCache], r reply) (again bool) {
+// record keeps a reply in p. It reports whether the source is to be asked again.
+func (q *aclLookup) record(b *Batch, p *atomic.Pointer[aclCache], r lookupResult) (again bool) {
 	if q.timedOut = false; r.err != nil {
 		return q.noteFailure(b, p, r.err)
 	}
@@ -212,30 +212,30 @@ func (q *question) note(b *Batch, p *atomic.Pointer[aclCache], r reply) (again b
 		until = cfg.end(now)
 	}
 	a := cacheOf(p)
-	h := a.hear()
+	h := a.ensureAccess()
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	h.endOutage(s)
 	if s.rules != nil {
-		h.keep(fetched{source: s, rules: r.rules, known: true, version: q.version, until: until, inHand: true})
+		h.storeAnswer(fetchedRules{source: s, rules: r.rules, known: true, version: q.version, until: until, inHand: true})
 		return false
 	}
 	if q.version != h.version(e) { // somebody wants it asked anew
 		until = now
 	}
-	h.answers = append(h.answers, answer{s, q.key, r.verdict, until})
+	h.answers = append(h.answers, cachedVerdict{s, q.key, r.verdict, until})
 	return false
 }
 
-// keep replaces the rules of a source. The mu of the cache is held.
-func (h *heard) keep(r fetched) {
-	h.rules = slices.DeleteFunc(h.rules, func(old fetched) bool { return old.source == r.source || old.source.gone.Load() })
+// storeAnswer replaces the rules of a source. The mu of the cache is held.
+func (h *clientAccess) storeAnswer(r fetchedRules) {
+	h.rules = slices.DeleteFunc(h.rules, func(old fetchedRules) bool { return old.source == r.source || old.source.gone.Load() })
 	h.rules = append(h.rules, r)
 }
 
 // forgetAnswers drops the answers about single topics, which are searched one by one.
 func forgetAnswers(p *atomic.Pointer[aclCache]) {
-	if a, h := heardOf(p); h != nil {
+	if a, h := accessOf(p); h != nil {
 		a.mu.Lock()
 		h.answers = nil
 		a.mu.Unlock()
@@ -244,7 +244,7 @@ func forgetAnswers(p *atomic.Pointer[aclCache]) {
 
 // handled ends what holds for the packet in hand alone.
 func handled(p *atomic.Pointer[aclCache]) {
-	a, h := heardOf(p)
+	a, h := accessOf(p)
 	if h == nil {
 		return
 	}
@@ -259,42 +259,42 @@ func handled(p *atomic.Pointer[aclCache]) {
 	}
 }
 
-// wish notes a question that a hook had. Who has called the hook sees to it that it is asked.
-func (q *question) wish(p *atomic.Pointer[aclCache]) {
+// markPending notes a question that a hook had. Who has called the hook sees to it that it is asked.
+func (q *aclLookup) markPending(p *atomic.Pointer[aclCache]) {
 	a := cacheOf(p)
-	h := a.hear()
+	h := a.ensureAccess()
 	a.mu.Lock()
-	h.wished = q
+	h.pending = q
 	a.mu.Unlock()
 }
 
-// wished takes the question that a hook had, or nil.
-func wished(p *atomic.Pointer[aclCache]) (q *question) {
-	a, h := heardOf(p)
+// pendingLookup takes the question that a hook had, or nil.
+func pendingLookup(p *atomic.Pointer[aclCache]) (q *aclLookup) {
+	a, h := accessOf(p)
 	if h == nil {
 		return nil
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	q, h.wished = h.wished, nil
+	q, h.pending = h.pending, nil
 	return q
 }
 
-// wonders reports whether a hook has refused only because a source has to be asked first; b.unknown is the question
+// aclLookupPending reports whether a hook has refused only because a source has to be asked first; b.unknown is the question
 // then.
-func (c *Conn) wonders(b *Batch) bool {
-	b.unknown = wished(&c.acl)
+func (c *Conn) aclLookupPending(b *Batch) bool {
+	b.unknown = pendingLookup(&c.acl)
 	return b.unknown != nil
 }
 
-// inquire has the connection wait for the answer to b.unknown, and then go on with then, which handles the packet in
+// startLookup has the connection wait for the answer to b.unknown, and then go on with then, which handles the packet in
 // hand once more.
-func (c *Conn) inquire(b *Batch, then func(*Batch) Next) Next {
+func (c *Conn) startLookup(b *Batch, then func(*Batch) Next) Next {
 	q := b.unknown
 	b.unknown = nil
 	c.sendAnswers(b)
 	hs := c.hs
-	goOn := func(r reply) func(*Batch) Next {
+	goOn := func(r lookupResult) func(*Batch) Next {
 		return func(b *Batch) Next {
 			c.hs = hs
 			if c.ended.Load() {
@@ -303,9 +303,9 @@ func (c *Conn) inquire(b *Batch, then func(*Batch) Next) Next {
 			if r.err != nil && b.e.closing.Load() { // its source is not to blame, and the client can come again
 				return c.refuseWork(b)
 			}
-			if q.note(b, &c.acl, r) {
+			if q.record(b, &c.acl, r) {
 				b.unknown = q
-				return c.inquire(b, then)
+				return c.startLookup(b, then)
 			}
 			b.staged = 0
 			next := then(b)
@@ -319,9 +319,9 @@ func (c *Conn) inquire(b *Batch, then func(*Batch) Next) Next {
 	if hs == nil {
 		c.hs = &handshake{}
 	}
-	c.hs.desk, c.hs.question = q.source.desk, q
-	c.hs.work = func(ctx context.Context) func(*Batch) Next { return goOn(q.ask(ctx)) }
-	c.hs.unasked = func(b *Batch) Next { return goOn(q.noReply())(b) }
+	c.hs.pool, c.hs.lookup = q.source.pool, q
+	c.hs.work = func(ctx context.Context) func(*Batch) Next { return goOn(q.call(ctx)) }
+	c.hs.fallback = func(b *Batch) Next { return goOn(q.withoutReply())(b) }
 	return Hold
 }
 
@@ -342,7 +342,7 @@ func (c *Conn) postpone(b *Batch, p *packet.Publish, name string, next int) Next
 	}
 	in, m, hooks := *p, b.msg.Clone(), b.e.hooks.Load()
 	in.Topic, in.Payload, in.Properties = nil, nil, nil // they lie in the read buffer
-	return c.inquire(b, func(b *Batch) Next {
+	return c.startLookup(b, func(b *Batch) Next {
 		if in.QoS == 2 {
 			c.publishing.Store(true)
 			defer c.publishing.Store(false)
@@ -352,12 +352,12 @@ func (c *Conn) postpone(b *Batch, p *packet.Publish, name string, next int) Next
 		}
 		b.in, b.msg = in, *m
 		b.name = append(b.name[:0], name...)
-		return c.pass(b, &b.in, c.zone.load(), b.lookup(b.name), next)
+		return c.authorizeAndRoute(b, &b.in, c.zone.load(), b.lookup(b.name), next)
 	})
 }
 
-// gated is how far the hooks have come with a subscription when one of them had a question.
-type gated struct {
+// subscribeProgress is how far the hooks have come with a subscription when one of them had a question.
+type subscribeProgress struct {
 	hooks *hookSet
 	next  int
 	sub   Subscription
@@ -366,21 +366,21 @@ type gated struct {
 // postponeSubscribe is postpone for a SUBSCRIBE, of which x is done. Its filters lie where they may stay.
 func (c *Conn) postponeSubscribe(b *Batch, p packet.Subscribe, x subscribing) Next {
 	staged := b.staged
-	return c.inquire(b, func(b *Batch) Next {
+	return c.startLookup(b, func(b *Batch) Next {
 		b.staged = staged
 		return c.subscribeRest(b, &p, x)
 	})
 }
 
-// parting is the wills that are being published, by client id, while there are rules: hooks ask about clients that
+// willsInProgress is the wills that are being published, by client id, while there are rules: hooks ask about clients that
 // have gone.
-type parting struct {
+type willsInProgress struct {
 	n  atomic.Int32
 	mu sync.Mutex // a leaf
 	m  map[string]*will
 }
 
-func (p *parting) of(id string) *will {
+func (p *willsInProgress) of(id string) *will {
 	if p.n.Load() == 0 {
 		return nil
 	}
@@ -390,7 +390,7 @@ func (p *parting) of(id string) *will {
 }
 
 // add says that w is being published until done is called.
-func (p *parting) add(id string, w *will) (done func()) {
+func (p *willsInProgress) add(id string, w *will) (done func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.m == nil {
@@ -408,41 +408,41 @@ func (p *parting) add(id string, w *will) (done func()) {
 	}
 }
 
-// askWill has w wait for the answer to q, or drops it if q has failed. It reports whether w is done with. What the store
+// lookUpForWill has w wait for the answer to q, or drops it if q has failed. It reports whether w is done with. What the store
 // has of it stays until then.
-func (e *Engine) askWill(b *Batch, s *Session, w *will, q *question) (done bool) {
+func (e *Engine) lookUpForWill(b *Batch, s *Session, w *will, q *aclLookup) (done bool) {
 	if q.failed {
 		b.countUnknown(q, "will dropped")
 		b.dropUnknown(&w.m)
 		return true
 	}
-	q.inquire(b, &w.acl, func(b *Batch) {
+	q.runDetached(b, &w.acl, func(b *Batch) {
 		if e.publishWill(b, s, w) {
-			e.renew(b, s)
+			e.restage(b, s)
 		}
 	})
 	return false
 }
 
-// inquire has q answered without a connection that waits for it, notes the outcome in p, and calls then.
-func (q *question) inquire(b *Batch, p *atomic.Pointer[aclCache], then func(*Batch)) {
-	goOn := func(b *Batch, r reply) Next {
-		if q.note(b, p, r) {
-			q.inquire(b, p, then)
+// runDetached has q answered without a connection that waits for it, notes the outcome in p, and calls then.
+func (q *aclLookup) runDetached(b *Batch, p *atomic.Pointer[aclCache], then func(*Batch)) {
+	goOn := func(b *Batch, r lookupResult) Next {
+		if q.record(b, p, r) {
+			q.runDetached(b, p, then)
 		} else {
 			then(b)
 		}
 		return Stop
 	}
-	unasked := func(b *Batch) Next { return goOn(b, q.noReply()) }
+	unasked := func(b *Batch) Next { return goOn(b, q.withoutReply()) }
 	if b.e.closing.Load() { // nobody is asked any more
 		unasked(b)
 		return
 	}
-	h := &halt{unasked: unasked, question: q}
+	h := &suspension{fallback: unasked, lookup: q}
 	h.timer.Owner = h
-	q.source.desk.enter(b, h, func(ctx context.Context) func(*Batch) Next {
-		r := q.ask(ctx)
+	q.source.pool.submit(b, h, func(ctx context.Context) func(*Batch) Next {
+		r := q.call(ctx)
 		return func(b *Batch) Next { return goOn(b, r) }
 	})
 }
@@ -466,10 +466,10 @@ func (e *Engine) CheckAccess(c *ClientInfo, action Action, topic string, then fu
 // checkAccess is CheckAccess. own has what sources have said about a client that is not connected.
 func (e *Engine) checkAccess(
 	c *ClientInfo, own *atomic.Pointer[aclCache], action Action, topic string, then func(packet.ReasonCode)) {
-	b := e.borrow()
-	defer b.giveBack()
+	b := e.borrowBatch()
+	defer b.release()
 	var allowed bool
-	var q *question
+	var q *aclLookup
 	if conn := e.connOf(c.ClientID); conn != nil {
 		own = &conn.acl
 		allowed = conn.allowed(b, action, topic)
@@ -486,7 +486,7 @@ func (e *Engine) checkAccess(
 		b.countUnknown(q, "request refused")
 		code = unknownCode
 	default:
-		q.inquire(b, own, func(*Batch) { e.checkAccess(c, own, action, topic, then) })
+		q.runDetached(b, own, func(*Batch) { e.checkAccess(c, own, action, topic, then) })
 		return
 	}
 	handled(own)
@@ -527,7 +527,7 @@ func (e *Engine) ExplainAccess(ctx context.Context, c *ClientInfo, action Action
 		return v != Ignore
 	}
 	if conn := e.connOf(c.ClientID); conn != nil && conn.username == c.Username {
-		if a, h := heardOf(&conn.acl); h != nil {
+		if a, h := accessOf(&conn.acl); h != nil {
 			if v := a.granted(c, key); v != Ignore {
 				say("", v, e.now(), nil)
 				return v == Allow, steps
@@ -541,7 +541,7 @@ func (e *Engine) ExplainAccess(ctx context.Context, c *ClientInfo, action Action
 		if s := l.value.source; s == nil {
 			v = l.value.Authorize(c, action, topic)
 		} else if s.selective == nil || s.selective.Concerns(c) {
-			v, err = s.judge(ctx, c, key)
+			v, err = s.evaluate(ctx, c, key)
 		}
 		if say(l.name, v, began, err) {
 			if r, ok := l.value.Authorizer.(RuleNamer); ok {
@@ -555,12 +555,12 @@ func (e *Engine) ExplainAccess(ctx context.Context, c *ClientInfo, action Action
 	return v == Allow, steps
 }
 
-// judge asks s now.
-func (s *source) judge(ctx context.Context, c *ClientInfo, key aclKey) (Verdict, error) {
-	ctx, cancel := context.WithTimeout(ctx, s.desk.limits().Timeout)
+// evaluate asks s now.
+func (s *source) evaluate(ctx context.Context, c *ClientInfo, key aclKey) (Verdict, error) {
+	ctx, cancel := context.WithTimeout(ctx, s.pool.limits().Timeout)
 	defer cancel()
-	q := question{source: s, client: *c, key: key}
-	r := q.ask(ctx)
+	q := aclLookup{source: s, client: *c, key: key}
+	r := q.call(ctx)
 	switch {
 	case r.err != nil && (s.failsOpen(r.err) || ctx.Err() == context.DeadlineExceeded && s.failsOpen(errTimedOut)):
 		return Ignore, r.err

@@ -30,14 +30,14 @@ type oracle struct {
 type inquiry struct {
 	what   string
 	ctx    context.Context
-	answer chan reply
+	answer chan lookupResult
 }
 
 func (o *oracle) AuthLimits() AuthLimits      { return o.limits }
 func (o *oracle) OnFailure() Verdict          { return o.failure }
 func (o *oracle) Concerns(c *ClientInfo) bool { return !strings.HasPrefix(c.ClientID, "x") }
-func (o *oracle) ask(ctx context.Context, what string) reply {
-	q := &inquiry{what, ctx, make(chan reply, 1)}
+func (o *oracle) ask(ctx context.Context, what string) lookupResult {
+	q := &inquiry{what, ctx, make(chan lookupResult, 1)}
 	o.mu.Lock()
 	o.asked = append(o.asked, q)
 	o.mu.Unlock()
@@ -45,7 +45,7 @@ func (o *oracle) ask(ctx context.Context, what string) reply {
 	case r := <-q.answer:
 		return r
 	case <-ctx.Done():
-		return reply{err: ctx.Err()}
+		return lookupResult{err: ctx.Err()}
 	}
 }
 
@@ -80,7 +80,7 @@ func (o *oracle) questions() string {
 }
 
 // expect answers the question that is open, which has to be this one.
-func (o *oracle) expect(t *testing.T, what string, r reply) {
+func (o *oracle) expect(t *testing.T, what string, r lookupResult) {
 	t.Helper()
 	if got := o.questions(); got != what {
 		t.Errorf("asked %q, want %q", got, what)
@@ -97,8 +97,8 @@ func (o *oracle) expect(t *testing.T, what string, r reply) {
 }
 
 // except denies one topic and allows all others.
-func except(topic string) reply {
-	return reply{rules: aclFunc(func(_ *ClientInfo, _ Action, t string) Verdict {
+func except(topic string) lookupResult {
+	return lookupResult{rules: aclFunc(func(_ *ClientInfo, _ Action, t string) Verdict {
 		if t == topic {
 			return Deny
 		}
@@ -169,7 +169,7 @@ func TestRuleSource(t *testing.T) {
 		x.expect("b", "5", 1)
 		w.pass(2 * time.Second)
 		p.say(pub("b", "6", 1, 7))
-		o.expect(t, "p", reply{}) // has no rules any more
+		o.expect(t, "p", lookupResult{}) // has no rules any more
 		p.acked(packet.TypePuback, 7, packet.Success)
 		x.expect("b", "6", 1)
 		p.say(pub("closed", "7", 1, 8))
@@ -197,17 +197,17 @@ func TestTopicSource(t *testing.T) {
 		s.subscribe("#", 2)
 		p := w.connect(packet.V311, "p")
 		p.say(wants(1, "$share/g/a/+", "b"), pub("a/1", "one", 2, 2), pub("a/1", "two", 1, 3), pub("a/2", "no", 1, 4))
-		db.expect(t, "p", reply{rules: aclFunc(func(_ *ClientInfo, _ Action, topic string) Verdict {
+		db.expect(t, "p", lookupResult{rules: aclFunc(func(_ *ClientInfo, _ Action, topic string) Verdict {
 			return map[string]Verdict{"b": Allow}[topic]
 		})})
-		web.expect(t, "p subscribe a/+", reply{verdict: Allow})
+		web.expect(t, "p subscribe a/+", lookupResult{verdict: Allow})
 		if a := want[*packet.Suback](p); !slices.Equal(a.Codes, []packet.ReasonCode{1, 1}) {
 			t.Errorf("SUBACK: got %v", a.Codes)
 		}
-		web.expect(t, "p publish a/1", reply{verdict: Allow})
+		web.expect(t, "p publish a/1", lookupResult{verdict: Allow})
 		p.fetch(packet.TypePubrec)
 		p.fetch(packet.TypePuback)
-		web.expect(t, "p publish a/2", reply{verdict: Deny})
+		web.expect(t, "p publish a/2", lookupResult{verdict: Deny})
 		p.fetch(packet.TypePuback)
 		s.expect("a/1", "one", 2)
 		s.expect("a/1", "two", 1)
@@ -215,8 +215,8 @@ func TestTopicSource(t *testing.T) {
 		s.expect("a/1", "three", 0)
 		w.e.CleanACL("p", "a/1")
 		p.say(pub("a/1", "four", 0, 0))
-		db.expect(t, "p", reply{})
-		web.expect(t, "p publish a/1", reply{verdict: Deny})
+		db.expect(t, "p", lookupResult{})
+		web.expect(t, "p publish a/1", lookupResult{verdict: Deny})
 		s.silent()
 		if got := db.questions() + web.questions(); got != "" {
 			t.Errorf("asked %q", got)
@@ -244,7 +244,7 @@ func TestSourceLeft(t *testing.T) {
 		again := pub("t", "1", 2, 7)
 		again.Dup = true
 		q.say(again)
-		o.expect(t, "p publish t", reply{verdict: Allow})
+		o.expect(t, "p publish t", lookupResult{verdict: Allow})
 		q.acked(packet.TypePubrec, 7, packet.Success)
 		s.expect("t", "1", 2)
 		q.say(again)
@@ -276,8 +276,8 @@ func TestWillAsks(t *testing.T) {
 			}).hangUp()
 		}
 		die("a", 0)
-		db.expect(t, "a", reply{})
-		web.expect(t, "a publish w/a", reply{verdict: Allow})
+		db.expect(t, "a", lookupResult{})
+		web.expect(t, "a publish w/a", lookupResult{verdict: Allow})
 		s.expect("w/a", "x", 0)
 		die("b", 60)
 		if got := db.questions(); got != "" {
@@ -286,7 +286,7 @@ func TestWillAsks(t *testing.T) {
 		w.pass(61 * time.Second)
 		db.expect(t, "b", except("w/b"))
 		die("c", 0)
-		db.expect(t, "c", reply{})
+		db.expect(t, "c", lookupResult{})
 		web.questions()
 		w.pass(11 * time.Second)
 		s.silent()
@@ -298,9 +298,9 @@ func TestWillAsks(t *testing.T) {
 			return false, packet.Success
 		}})
 		die("d", 0)
-		db.expect(t, "d", reply{})
-		web.expect(t, "d publish w/d", reply{verdict: Allow})
-		web.expect(t, "d publish to", reply{verdict: Allow})
+		db.expect(t, "d", lookupResult{})
+		web.expect(t, "d publish w/d", lookupResult{verdict: Allow})
+		web.expect(t, "d publish to", lookupResult{verdict: Allow})
 		s.expect("to", "x", 0)
 		remove()
 		die("e", 0)
@@ -348,15 +348,15 @@ func TestHookAsks(t *testing.T) {
 				p := w.connect(packet.V5, "p")
 				calls = 0
 				p.say(pub("a", "1", 1, 1))
-				o.expect(t, "p publish a", reply{verdict: Allow})
-				o.expect(t, "p publish new/a", reply{verdict: Allow})
+				o.expect(t, "p publish a", lookupResult{verdict: Allow})
+				o.expect(t, "p publish new/a", lookupResult{verdict: Allow})
 				p.acked(packet.TypePuback, 1, packet.Success)
 				x.expect("new/a", "1", 0)
 				p.say(wants(2, "b", "c"))
-				o.expect(t, "p subscribe b", reply{verdict: Allow})
-				o.expect(t, "p subscribe new/b", reply{verdict: Allow})
-				o.expect(t, "p subscribe c", reply{verdict: Allow})
-				o.expect(t, "p subscribe new/c", reply{verdict: Deny})
+				o.expect(t, "p subscribe b", lookupResult{verdict: Allow})
+				o.expect(t, "p subscribe new/b", lookupResult{verdict: Allow})
+				o.expect(t, "p subscribe c", lookupResult{verdict: Allow})
+				o.expect(t, "p subscribe new/c", lookupResult{verdict: Deny})
 				if a := want[*packet.Suback](p); !slices.Equal(a.Codes, []packet.ReasonCode{1, packet.NotAuthorized}) {
 					t.Errorf("SUBACK: got %v", a.Codes)
 				}
@@ -365,8 +365,8 @@ func TestHookAsks(t *testing.T) {
 				}
 				p.say(pub("a", "2", 0, 0))
 				if !cached { // then each packet is asked about
-					o.expect(t, "p publish a", reply{verdict: Allow})
-					o.expect(t, "p publish new/a", reply{verdict: Allow})
+					o.expect(t, "p publish a", lookupResult{verdict: Allow})
+					o.expect(t, "p publish new/a", lookupResult{verdict: Allow})
 				}
 				x.expect("new/a", "2", 0)
 			})
@@ -422,7 +422,7 @@ func TestWhenAuthorized(t *testing.T) {
 		p.acked(packet.TypePuback, 1, packet.NotAuthorized)
 		w.pass(2 * time.Minute)
 		p.say(pub("secret", "", 1, 2)) // nor is it held against old rules
-		o.expect(t, "p", reply{})
+		o.expect(t, "p", lookupResult{})
 		p.acked(packet.TypePuback, 2, packet.NoMatchingSubscribers)
 	})
 }
@@ -471,7 +471,7 @@ func TestExplainAccess(t *testing.T) {
 		}))
 		w.e.AddTopicSource("http", 1, topicOracle{o})
 		w.e.AddRuleSource("mysql", 2, ruleOracle{o})
-		ask := func(id string, topic string, answers ...reply) string {
+		ask := func(id string, topic string, answers ...lookupResult) string {
 			done := make(chan string)
 			go func() {
 				allowed, steps := w.e.ExplainAccess(t.Context(), &ClientInfo{ClientID: id}, ActionPublish, topic)
@@ -489,13 +489,13 @@ func TestExplainAccess(t *testing.T) {
 			}
 			return <-done
 		}
-		away := reply{err: Unreachable(errors.New("away"))}
+		away := lookupResult{err: Unreachable(errors.New("away"))}
 		for got, want := range map[string]string{
-			ask("a", "t", except("t")):                         "false, mysql deny -",
-			ask("a", "t", reply{}, away):                       "true, mysql ignore -, http ignore away, file ignore -,  allow -",
-			ask("a", "shut", away, reply{}):                    "false, mysql ignore away, http ignore -, file deny -",
-			ask("a", "t", reply{err: errors.New("bad query")}): "false, mysql deny bad query",
-			ask("x", "shut"):                                   "false, mysql ignore -, http ignore -, file deny -",
+			ask("a", "t", except("t")):                                "false, mysql deny -",
+			ask("a", "t", lookupResult{}, away):                       "true, mysql ignore -, http ignore away, file ignore -,  allow -",
+			ask("a", "shut", away, lookupResult{}):                    "false, mysql ignore away, http ignore -, file deny -",
+			ask("a", "t", lookupResult{err: errors.New("bad query")}): "false, mysql deny bad query",
+			ask("x", "shut"):                                          "false, mysql ignore -, http ignore -, file deny -",
 		} {
 			if got != want {
 				t.Errorf("got %s, want %s", got, want)

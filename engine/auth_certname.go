@@ -32,12 +32,12 @@ func (u PeerCertUse) name(cert *PeerCert) string {
 	return ""
 }
 
-// nameless tells the operator of clients that were refused because nothing proves their user name: one line in a while
+// missingNameLog tells the operator of clients that were refused because nothing proves their user name: one line in a while
 // for each listener. It is an error, for mostly all clients of the listener are refused, and the reason lies in its
 // configuration or that of the balancer.
-type nameless struct{ lines loglimit.Limiter }
+type missingNameLog struct{ lines loglimit.Limiter }
 
-func (n *nameless) tell(c *Conn, now int64) {
+func (n *missingNameLog) log(c *Conn, now int64) {
 	suppressed, ok := mayLog(&n.lines, now)
 	if !ok {
 		return
@@ -52,8 +52,8 @@ func (n *nameless) tell(c *Conn, now int64) {
 		"listener", o.Protocol+":"+o.Name, "clientid", c.clientID(), "peer", c.info.Peer, loglimit.Key, suppressed)
 }
 
-// refuseNameless refuses a client whose user name nothing proves, and tells the operator.
-func (c *Conn) refuseNameless(b *Batch) Next {
-	c.l.nameless.tell(c, b.now)
+// refuseMissingCertName refuses a client whose user name nothing proves, and tells the operator.
+func (c *Conn) refuseMissingCertName(b *Batch) Next {
+	c.l.missingName.log(c, b.now)
 	return c.refuse(b, packet.NotAuthorized)
 }

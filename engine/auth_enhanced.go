@@ -15,12 +15,12 @@ type authMethods struct {
 
 type authMethod struct {
 	AuthMethod
-	desk *desk // where its clients wait; nil: it does not block
+	pool *authPool // where its clients wait; nil: it does not block
 }
 
 // AddAuthMethod adds a method of enhanced authentication, or puts it in the place of one with that name.
 func (e *Engine) AddAuthMethod(name string, m AuthMethod) (remove func()) {
-	added := &authMethod{m, e.newDesk(name, m)}
+	added := &authMethod{m, e.authPoolIfBlocking(name, m)}
 	e.methods.mu.Lock()
 	defer e.methods.mu.Unlock()
 	if e.methods.m == nil {
@@ -33,8 +33,8 @@ func (e *Engine) AddAuthMethod(name string, m AuthMethod) (remove func()) {
 			delete(e.methods.m, name)
 		}
 		e.methods.mu.Unlock()
-		if added.desk != nil {
-			added.desk.close()
+		if added.pool != nil {
+			added.pool.close()
 		}
 	}
 }
@@ -53,11 +53,11 @@ func (c *Conn) beginAuth(b *Batch, hs *handshake) Next {
 		return c.refuse(b, packet.BadAuthenticationMethod)
 	}
 	hs.exchange = m.Begin(&hs.req)
-	return c.stepAuth(b, hs, m.desk, hs.connect.AuthData)
+	return c.stepAuth(b, hs, m.pool, hs.connect.AuthData)
 }
 
 // stepAuth gives the exchange what the client sent and goes on with the outcome.
-func (c *Conn) stepAuth(b *Batch, hs *handshake, d *desk, data []byte) Next {
+func (c *Conn) stepAuth(b *Batch, hs *handshake, d *authPool, data []byte) Next {
 	if d == nil {
 		return c.stepped(b, hs, hs.exchange.Step(b.e.ctx, data))
 	}
@@ -70,7 +70,7 @@ func (c *Conn) stepAuth(b *Batch, hs *handshake, d *desk, data []byte) Next {
 		data = append([]byte{}, data...)
 	}
 	exchange := hs.exchange
-	return c.handOver(d, func(ctx context.Context) func(*Batch) Next {
+	return c.runBlocking(d, func(ctx context.Context) func(*Batch) Next {
 		step := exchange.Step(ctx, data)
 		return func(b *Batch) Next { return c.stepped(b, hs, step) }
 	})
@@ -91,8 +91,8 @@ func (c *Conn) stepped(b *Batch, hs *handshake, step AuthStep) Next {
 		return Stop
 	case first:
 		hs.exchange, hs.data = nil, step.Data
-		if hs.nameless && step.Decision.Username == "" {
-			return c.refuseNameless(b)
+		if hs.certNameMissing && step.Decision.Username == "" {
+			return c.refuseMissingCertName(b)
 		}
 		step.Decision.Result = Allow
 		return c.admit(b, hs, step.Decision)
@@ -154,5 +154,5 @@ func (c *Conn) handleAuth(b *Batch, flags byte, body []byte) Next {
 	if !ok {
 		return c.fail(b, packet.BadAuthenticationMethod)
 	}
-	return c.stepAuth(b, hs, m.desk, a.Data)
+	return c.stepAuth(b, hs, m.pool, a.Data)
 }

@@ -18,7 +18,7 @@ type LoginStep struct {
 func (e *Engine) ExplainLogin(ctx context.Context, r *ConnectRequest) (d Decision, steps []LoginStep) {
 	for _, l := range e.authenticators.get() {
 		began := e.now()
-		d := l.value.judge(ctx, r)
+		d := l.value.evaluate(ctx, r)
 		steps = append(steps, LoginStep{l.name, d, e.now().Sub(began)})
 		if d.Result != Ignore {
 			return d, steps
@@ -35,16 +35,16 @@ func (e *Engine) ExplainLogin(ctx context.Context, r *ConnectRequest) (d Decisio
 	return d, append(steps, LoginStep{Decision: d})
 }
 
-// judge asks l now.
-func (l authLink) judge(ctx context.Context, r *ConnectRequest) Decision {
+// evaluate asks l now.
+func (l authEntry) evaluate(ctx context.Context, r *ConnectRequest) Decision {
 	if l.screener != nil {
 		if d, known := l.screener.Screen(r); known {
 			return d
 		}
 	}
-	if l.desk != nil {
+	if l.pool != nil {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, l.desk.limits().Timeout)
+		ctx, cancel = context.WithTimeout(ctx, l.pool.limits().Timeout)
 		defer cancel()
 	}
 	return l.a.Authenticate(ctx, r)

@@ -51,7 +51,7 @@ var never = time.Date(2200, 1, 1, 0, 0, 0, 0, time.UTC)
 // grant gives the client what its login has brought, and takes back what the one before had.
 func (c *Conn) grant(d Decision) {
 	timed := !d.Until.IsZero() && d.Until.Before(never)
-	if _, h := heardOf(&c.acl); h == nil && d.Rules == nil && d.Attributes == nil && !timed {
+	if _, h := accessOf(&c.acl); h == nil && d.Rules == nil && d.Attributes == nil && !timed {
 		return
 	}
 	var next *lease
@@ -61,10 +61,10 @@ func (c *Conn) grant(d Decision) {
 		c.l.e.wheel.Set(&next.timer, next.until)
 	}
 	a := cacheOf(&c.acl)
-	h := a.hear()
+	h := a.ensureAccess()
 	a.mu.Lock()
 	old := h.lease
-	h.rights, h.attributes, h.lease = d.Rules, d.Attributes, next
+	h.loginRules, h.attributes, h.lease = d.Rules, d.Attributes, next
 	a.empty()
 	a.mu.Unlock()
 	if old != nil {
@@ -77,7 +77,7 @@ func (c *Conn) grant(d Decision) {
 
 // endLease ends the lease of a connection that has ended.
 func (c *Conn) endLease() {
-	a, h := heardOf(&c.acl)
+	a, h := accessOf(&c.acl)
 	if h == nil {
 		return
 	}
@@ -92,7 +92,7 @@ func (c *Conn) endLease() {
 
 // recheckLease makes the lease of c, if there is one, compute its deadline again.
 func (c *Conn) recheckLease(b *Batch) {
-	a, h := heardOf(&c.acl)
+	a, h := accessOf(&c.acl)
 	if h == nil {
 		return
 	}
@@ -105,7 +105,7 @@ func (c *Conn) recheckLease(b *Batch) {
 
 // attributes are what the login has said of the client.
 func (c *Conn) attributes() *Attributes {
-	a, h := heardOf(&c.acl)
+	a, h := accessOf(&c.acl)
 	if h == nil {
 		return nil
 	}

@@ -9,20 +9,20 @@ import (
 
 // chain is who is asked, one after the other: a list that is read often and changed seldom.
 type chain[T any] struct {
-	links atomic.Pointer[[]link[T]] // as they are asked; never changed in place
+	links atomic.Pointer[[]chainEntry[T]] // as they are asked; never changed in place
 
 	mu    sync.Mutex
 	next  int      // under mu
 	order []string // under mu: the names that have a place of their own, first asked first
 }
 
-type link[T any] struct {
+type chainEntry[T any] struct {
 	name             string
 	sequence, number int // of equal sequences the highest number is asked first
 	value            T
 }
 
-func (c *chain[T]) get() []link[T] {
+func (c *chain[T]) get() []chainEntry[T] {
 	if p := c.links.Load(); p != nil {
 		return *p
 	}
@@ -35,11 +35,11 @@ func (c *chain[T]) add(name string, sequence int, v T) (remove func()) {
 	defer c.mu.Unlock()
 	c.next++
 	number := c.next
-	c.put(append(slices.Clone(c.get()), link[T]{name, sequence, number, v}))
+	c.put(append(slices.Clone(c.get()), chainEntry[T]{name, sequence, number, v}))
 	return func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.put(slices.DeleteFunc(slices.Clone(c.get()), func(l link[T]) bool { return l.number == number }))
+		c.put(slices.DeleteFunc(slices.Clone(c.get()), func(l chainEntry[T]) bool { return l.number == number }))
 	}
 }
 
@@ -56,8 +56,8 @@ func (c *chain[T]) arrange(names []string) (changed bool) {
 }
 
 // put has links asked from now on. c.mu is held, as for place.
-func (c *chain[T]) put(links []link[T]) {
-	slices.SortFunc(links, func(a, b link[T]) int {
+func (c *chain[T]) put(links []chainEntry[T]) {
+	slices.SortFunc(links, func(a, b chainEntry[T]) int {
 		aSequence, aRank := c.place(a)
 		bSequence, bRank := c.place(b)
 		return cmp.Or(cmp.Compare(bSequence, aSequence), cmp.Compare(aRank, bRank), cmp.Compare(b.number, a.number))
@@ -66,31 +66,31 @@ func (c *chain[T]) put(links []link[T]) {
 }
 
 // place gives the sequence number of l, and its rank among equal ones.
-func (c *chain[T]) place(l link[T]) (sequence, rank int) {
+func (c *chain[T]) place(l chainEntry[T]) (sequence, rank int) {
 	if i := slices.Index(c.order, l.name); i >= 0 {
 		return 0, i + 1
 	}
 	return l.sequence, 0
 }
 
-// authLink is one authenticator of the chain.
-type authLink struct {
+// authEntry is one authenticator of the chain.
+type authEntry struct {
 	a        Authenticator
-	desk     *desk    // where its clients wait; nil: it does not block
-	screener Screener // nil: it is none
+	pool     *authPool // where its clients wait; nil: it does not block
+	screener Screener  // nil: it is none
 }
 
 // AddAuthenticator adds a link to the chain of authenticators. Higher sequence numbers are asked first, of equal ones
 // the latest, unless SetAuthOrder says otherwise. When one that is Blocking is removed, the clients that wait for it
 // are refused (0x88), and the contexts of those that it is asked about end.
 func (e *Engine) AddAuthenticator(name string, sequence int, a Authenticator) (remove func()) {
-	l := authLink{a: a, desk: e.newDesk(name, a)}
+	l := authEntry{a: a, pool: e.authPoolIfBlocking(name, a)}
 	l.screener, _ = a.(Screener)
 	undo := e.authenticators.add(name, sequence, l)
 	return func() {
 		undo()
-		if l.desk != nil {
-			l.desk.close()
+		if l.pool != nil {
+			l.pool.close()
 		}
 	}
 }

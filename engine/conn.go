@@ -45,7 +45,7 @@ type Conn struct {
 
 	ended      atomic.Bool  // end was called
 	publishing atomic.Bool  // a publication of QoS 2 is in progress
-	halted     atomic.Bool  // it is in Engine.halts
+	suspended  atomic.Bool  // it is in Engine.halts
 	lastSeen   atomic.Int64 // when a packet came last, ns since the epoch
 	timer      timer
 	aliasIn    map[uint16]string        // topic aliases of the client; used by Feed only
@@ -56,26 +56,26 @@ type Conn struct {
 
 	received struct{ bytes, packets, messages atomic.Int64 }
 
-	mu        sync.Mutex
-	out       *output           // nil while nothing waits
-	wait      *deferred         // what the store has to commit first; nil mostly
-	aliasOut  map[string]uint16 // topic aliases of the broker
-	expiry    uint32            // session expiry interval, seconds
-	writing   bool              // somebody is in Transport.Write
-	blocked   bool              // the carrier is full
-	room      bool              // Writable was called since Write began
-	touched   bool              // some Batch will flush it
-	dead      bool              // output is thrown away
-	closing   bool              // Transport.Close follows the output
-	held      bool              // Feed answered Hold because output waits
-	hungry    bool              // the session has something that did not fit the output
-	ready     bool              // CONNACK 0x00 went out: deliveries may follow
-	told      bool              // ClientConnected was called
-	gone      bool              // the carrier has ended
-	endReason string
-	record    connRecord
-	marked    marked
-	sent      struct {
+	mu             sync.Mutex
+	out            *output           // nil while nothing waits
+	wait           *deferred         // what the store has to commit first; nil mostly
+	aliasOut       map[string]uint16 // topic aliases of the broker
+	expiry         uint32            // session expiry interval, seconds
+	writing        bool              // somebody is in Transport.Write
+	blocked        bool              // the carrier is full
+	room           bool              // Writable was called since Write began
+	touched        bool              // some Batch will flush it
+	dead           bool              // output is thrown away
+	closing        bool              // Transport.Close follows the output
+	held           bool              // Feed answered Hold because output waits
+	wantsRoom      bool              // the session has something that did not fit the output
+	ready          bool              // CONNACK 0x00 went out: deliveries may follow
+	connectedFired bool              // ClientConnected was called
+	gone           bool              // the carrier has ended
+	endReason      string
+	record         connRecord
+	marked         marked
+	sent           struct {
 		bytes, packets, messages int64
 		delivered                int64 // messages, without repeats
 	}
@@ -91,7 +91,7 @@ func (c *Conn) fire(b *Batch) {
 	recordDue := c.record.number == recordPending
 	var patience int64 // 0: for ever
 	if connected {     // before that CONNECT may set the keep alive
-		patience = c.patience()
+		patience = c.keepAliveTimeout()
 	}
 	c.mu.Unlock()
 	if lim != nil {
@@ -106,8 +106,8 @@ func (c *Conn) fire(b *Batch) {
 	if recordDue {
 		c.putRecord(b)
 	}
-	if c.halted.Load() { // it is we who let it wait, and not for ever
-		b.e.wheel.Set(&c.timer, b.now+int64(haltLook))
+	if c.suspended.Load() { // it is we who let it wait, and not for ever
+		b.e.wheel.Set(&c.timer, b.now+int64(suspendedCheckInterval))
 		return
 	}
 	held = held || c.link != nil && c.link.feeding.Load()
@@ -138,8 +138,8 @@ func (c *Conn) fire(b *Batch) {
 	c.end(b, ending{reason: ReasonKeepAlive, code: packet.KeepAliveTimeout})
 }
 
-// patience is how long the client may be silent, ns.
-func (c *Conn) patience() int64 {
+// keepAliveTimeout is how long the client may be silent, ns.
+func (c *Conn) keepAliveTimeout() int64 {
 	backoff := c.zone.load().KeepAliveBackoff
 	return int64(2 * backoff * float64(c.keepAlive) * float64(time.Second))
 }
@@ -167,14 +167,14 @@ func (c *Conn) SetKeepAlive(seconds uint16) {
 	c.keepAlive = seconds
 	c.lastSeen.Store(now)
 	if seconds > 0 {
-		c.l.e.wheel.Set(&c.timer, now+c.patience())
+		c.l.e.wheel.Set(&c.timer, now+c.keepAliveTimeout())
 	}
 }
 
 // Do calls f with a Batch and flushes it: for drivers that have none of their own.
 func (c *Conn) Do(f func(b *Batch)) {
-	b := c.l.e.borrow()
-	defer b.giveBack()
+	b := c.l.e.borrowBatch()
+	defer b.release()
 	f(b)
 }
 
@@ -186,8 +186,8 @@ func (c *Conn) Feed(b *Batch, p []byte) Next {
 	}
 	b.counts[BytesReceived] += int64(len(p))
 	c.received.bytes.Add(int64(len(p)))
-	if c.halted.Load() {
-		if next, waits := c.hear(b, p); waits {
+	if c.suspended.Load() {
+		if next, waits := c.bufferInput(b, p); waits {
 			return next
 		}
 	}
@@ -229,7 +229,7 @@ func (c *Conn) read(b *Batch, p []byte) Next {
 		c.lastSeen.Store(b.now)
 		c.received.packets.Add(n)
 		if messages != 0 {
-			b.lookAhead, b.strange = b.strange >= manyStrange, 0
+			b.lookAhead, b.cacheMisses = b.cacheMisses >= manyCacheMisses, 0
 			c.received.messages.Add(messages)
 		}
 	}
@@ -258,7 +258,7 @@ func (c *Conn) overfull(b *Batch) bool {
 
 // parse handles the packets in p, after what was left of the input before, and keeps what is left of p.
 func (c *Conn) parse(b *Batch, p []byte) Next {
-	b.foreseeKept(c.version, p)
+	b.prefetchInflight(c.version, p)
 	next := c.packets(b, p)
 	c.sendAnswers(b)
 	return next
@@ -295,7 +295,7 @@ func (c *Conn) packets(b *Batch, p []byte) Next {
 		if next != ReadOn {
 			if next == Hold { // what follows waits for the handshake
 				c.tail = append(append([]byte(nil), tail[size:]...), p...)
-				return c.launch(b)
+				return c.startBlocking(b)
 			}
 			return next
 		}
@@ -311,8 +311,8 @@ func (c *Conn) packets(b *Batch, p []byte) Next {
 			break
 		}
 		if ahead && foreseen <= 0 {
-			b.foresee(c.version, p)
-			foreseen = mostForeseen
+			b.prefetchRoutes(c.version, p)
+			foreseen = maxPrefetch
 		}
 		h, n, next := c.frame(b, p)
 		if next != ReadOn {
@@ -329,7 +329,7 @@ func (c *Conn) packets(b *Batch, p []byte) Next {
 		if next := c.packet(b, h, p[n:size]); next != ReadOn {
 			if next == Hold {
 				c.tail = append([]byte(nil), p[size:]...)
-				return c.launch(b)
+				return c.startBlocking(b)
 			}
 			return next
 		}
@@ -370,7 +370,7 @@ func (c *Conn) packet(b *Batch, h packet.Header, body []byte) Next {
 	b.staged = 0
 	next := c.dispatch(b, h, body)
 	if len(b.events)+len(b.lines) > 0 {
-		b.tellEvents()
+		b.fireHooks()
 	}
 	return next
 }
@@ -439,7 +439,7 @@ func (c *Conn) fail(b *Batch, err error) Next {
 	if words == code.String() {
 		words = ""
 	}
-	c.end(b, ending{reason: reason, code: code, words: words})
+	c.end(b, ending{reason: reason, code: code, detail: words})
 	return Stop
 }
 

@@ -15,7 +15,7 @@ func (c *Conn) handleAck(b *Batch, h packet.Header, body []byte) Next {
 	s := c.session
 	s.mu.Lock()
 	c.takeAck(b, h.Type, a.PacketID, a.Code)
-	c.goOn(b)
+	c.continueDelivery(b)
 	s.mu.Unlock()
 	return ReadOn
 }
@@ -29,16 +29,16 @@ func (c *Conn) plainAcks(b *Batch, p []byte) []byte {
 	}
 	s := c.session
 	s.mu.Lock()
-	b.foreseeAcked(&s.window, len(p)/4)
+	b.prefetchAcked(&s.window, len(p)/4)
 	for ; id != 0; kind, id = packet.PlainAck(p) {
 		b.counts[PacketsReceived]++
 		c.takeAck(b, kind, id, packet.Success)
 		p = p[4:]
 	}
-	c.goOn(b)
+	c.continueDelivery(b)
 	s.mu.Unlock()
 	if len(b.events)+len(b.lines) > 0 {
-		b.tellEvents()
+		b.fireHooks()
 	}
 	return p
 }
@@ -71,8 +71,8 @@ func (c *Conn) takeAck(b *Batch, kind packet.Type, id uint16, code packet.Reason
 	}
 }
 
-// goOn sends what has waited for acknowledgements. The mu of the session is held.
-func (c *Conn) goOn(b *Batch) {
+// continueDelivery sends what has waited for acknowledgements. The mu of the session is held.
+func (c *Conn) continueDelivery(b *Batch) {
 	if s := c.session; s.queue.n > 0 || s.unsent > 0 || !s.feeds.Empty() {
 		s.pumpLocked(b, c)
 	}
@@ -154,7 +154,7 @@ func (s *Session) takePubrec(b *Batch, c *Conn, id uint16, answer packet.ReasonC
 // takePubrel handles a PUBREL: the identifier is free again [MQTT-4.3.3-11] [MQTT-4.3.3-12]. s.mu is held.
 func (s *Session) takePubrel(b *Batch, c *Conn, id uint16) bool {
 	known := s.rel.Remove(id)
-	if d := s.kept.Load(); d != nil && known {
+	if d := s.persisted.Load(); d != nil && known {
 		d.last = b.stage(b.e.durable.store.EndRelease(d.number, id))
 	}
 	code := packet.Success

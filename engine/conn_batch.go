@@ -25,7 +25,7 @@ type Batch struct {
 	wanted  Position          // what this round waits for
 
 	topics      *topicCache    // nil until used
-	strange     int            // topics that the read in hand had and the cache had not
+	cacheMisses int            // topics that the read in hand had and the cache had not
 	lookAhead   bool           // there were many in the last one: foresee pays
 	ahead       []*filterNode  // scratch of foresee
 	sum         int            // of what foresee and its like have read, so that the compiler keeps that
@@ -53,8 +53,8 @@ type Batch struct {
 	bytes  []byte            // scratch: one encoded packet
 	events []event
 
-	described *Conn     // that the access rules were asked about last in this round
-	unknown   *question // that allowed has no answer to; nil otherwise
+	described *Conn      // that the access rules were asked about last in this round
+	unknown   *aclLookup // that allowed has no answer to; nil otherwise
 
 	answers   []byte // acknowledgements for the connection in hand that wait for nothing, see answer
 	answered  int    // how many
@@ -74,14 +74,14 @@ func (e *Engine) NewBatch() *Batch {
 	return &Batch{e: e, shard: shard, publishLock: &e.moves.locks[e.batchCount.Load()%publishLocks], seen: map[*Session]int32{}}
 }
 
-// borrow gives a Batch for work outside of drivers; giveBack flushes it.
-func (e *Engine) borrow() *Batch {
+// borrowBatch gives a Batch for work outside of drivers; giveBack flushes it.
+func (e *Engine) borrowBatch() *Batch {
 	b := e.batches.Get().(*Batch)
 	b.begin()
 	return b
 }
 
-func (b *Batch) giveBack() {
+func (b *Batch) release() {
 	b.Flush()
 	b.e.batches.Put(b)
 }
@@ -146,7 +146,7 @@ func (q *sessionQueue) pop() *Session {
 // finish ends a round.
 func (b *Batch) finish() {
 	b.begin()
-	b.tellEvents()
+	b.fireHooks()
 	if b.e.links.pending.Load() {
 		b.e.sendRoutes(b)
 	}
@@ -154,7 +154,7 @@ func (b *Batch) finish() {
 		b.want()
 	}
 	b.writeTouched()
-	b.tellEvents()
+	b.fireHooks()
 	b.publishCounts()
 	if n := b.e.sweeps.Load(); n != b.swept {
 		b.swept = n
@@ -250,10 +250,10 @@ const (
 	evRedispatch
 )
 
-// tellEvents tells what has happened. No lock is held.
-func (b *Batch) tellEvents() {
+// fireHooks tells what has happened. No lock is held.
+func (b *Batch) fireHooks() {
 	if len(b.lines) > 0 {
-		b.tellTraces()
+		b.writeTraces()
 	}
 	for i := 0; i < len(b.events); i++ { // hooks may add to it
 		ev := b.events[i]

@@ -14,23 +14,23 @@ import (
 
 // handshake is what a connection needs from CONNECT to CONNACK, or in a re-authentication, and not afterwards.
 type handshake struct {
-	connect  packet.Connect
-	req      ConnectRequest
-	assigned bool // the broker made the client id up
-	nameless bool // the user name should be that of a certificate, but there is none
-	certName bool // the user name is that of a verified certificate
-	exchange AuthExchange
-	data     []byte // authentication data of a CONNACK
-	why      string // it is refused, for operators
+	connect         packet.Connect
+	req             ConnectRequest
+	assigned        bool // the broker made the client id up
+	certNameMissing bool // the user name should be that of a certificate, but there is none
+	certName        bool // the user name is that of a verified certificate
+	exchange        AuthExchange
+	data            []byte // authentication data of a CONNACK
+	why             string // it is refused, for operators
 	// work is what handOver was given, until it is started, and desk where it waits for its turn; nil: it does not.
 	work      func(context.Context) func(*Batch) Next
-	unasked   func(*Batch) Next // what follows if nobody can be asked; nil: the client is refused
-	desk      *desk
-	question  *question // that work asks, if desk is that of a source
-	recheck   *recheck  // of the session of another user; nil mostly
-	waited    bool      // for a desk, maybe long
-	announced bool      // another node was told that the session is here
-	claim     Fence     // that the registry has to be told about; zero: none
+	fallback  func(*Batch) Next // what follows if nobody can be asked; nil: the client is refused
+	pool      *authPool
+	lookup    *aclLookup // that work asks, if desk is that of a source
+	recheck   *recheck   // of the session of another user; nil mostly
+	waited    bool       // for a desk, maybe long
+	announced bool       // another node was told that the session is here
+	claim     Fence      // that the registry has to be told about; zero: none
 	// Of a Handover: the subscriptions here are not all that the client had, and what it is owed a PUBREL for.
 	resubscribe bool
 	releases    []uint16
@@ -155,7 +155,7 @@ func (hs *handshake) fill(c *Conn) {
 	if name := use.name(c.info.PeerCert); name != "" {
 		hs.req.Username, hs.req.HasUsername, hs.certName = name, true, true
 	} else {
-		hs.nameless = o.PeerCertAsUsername != PeerCertNone
+		hs.certNameMissing = o.PeerCertAsUsername != PeerCertNone
 	}
 }
 
@@ -202,69 +202,69 @@ func newClientID() string {
 
 // authenticate asks the links of chain, one after the other, until one decides. The connection waits at those that may
 // block.
-func (c *Conn) authenticate(b *Batch, hs *handshake, chain []link[authLink]) Next {
+func (c *Conn) authenticate(b *Batch, hs *handshake, chain []chainEntry[authEntry]) Next {
 	for i := range chain {
 		var d Decision
 		switch l := &chain[i].value; {
-		case l.desk == nil:
+		case l.pool == nil:
 			d = l.a.Authenticate(b.e.ctx, &hs.req)
 		case l.screener == nil:
-			return c.askLater(hs, l, chain[i+1:])
+			return c.authenticateBlocking(hs, l, chain[i+1:])
 		default:
 			known := false
 			if d, known = l.screener.Screen(&hs.req); !known {
-				return c.askLater(hs, l, chain[i+1:])
+				return c.authenticateBlocking(hs, l, chain[i+1:])
 			}
 		}
 		if d.Result != Ignore {
-			return c.decided(b, hs, d)
+			return c.applyDecision(b, hs, d)
 		}
 	}
-	return c.decided(b, hs, Decision{})
+	return c.applyDecision(b, hs, Decision{})
 }
 
-// askLater has the client wait until l can be asked about it; then comes the rest of the chain.
-func (c *Conn) askLater(hs *handshake, l *authLink, rest []link[authLink]) Next {
-	return c.handOver(l.desk, func(ctx context.Context) func(*Batch) Next {
+// authenticateBlocking has the client wait until l can be asked about it; then comes the rest of the chain.
+func (c *Conn) authenticateBlocking(hs *handshake, l *authEntry, rest []chainEntry[authEntry]) Next {
+	return c.runBlocking(l.pool, func(ctx context.Context) func(*Batch) Next {
 		d := l.a.Authenticate(ctx, &hs.req)
 		return func(b *Batch) Next {
 			if d.Result == Ignore {
 				return c.authenticate(b, hs, rest)
 			}
-			return c.decided(b, hs, d)
+			return c.applyDecision(b, hs, d)
 		}
 	})
 }
 
-// handOver runs work, which may block, on another goroutine while the connection waits, and then what work returned and
+// runBlocking runs work, which may block, on another goroutine while the connection waits, and then what work returned and
 // the input that has come meanwhile. With a desk it waits there for its turn, and the context of work ends with the
 // connection.
-func (c *Conn) handOver(d *desk, work func(context.Context) func(*Batch) Next) Next {
+func (c *Conn) runBlocking(d *authPool, work func(context.Context) func(*Batch) Next) Next {
 	if p := &c.hs.connect; p.Will != nil { // it lies in the read buffer
 		w := *p.Will
 		w.Payload, w.Properties = bytes.Clone(w.Payload), bytes.Clone(w.Properties)
 		p.Will = &w
 	}
-	c.hs.work, c.hs.desk = work, d
+	c.hs.work, c.hs.pool = work, d
 	return Hold
 }
 
-// launch starts what handOver was given, once the input behind the packet in hand is in c.tail.
-func (c *Conn) launch(b *Batch) Next {
-	e, work, d := b.e, c.hs.work, c.hs.desk
+// startBlocking starts what handOver was given, once the input behind the packet in hand is in c.tail.
+func (c *Conn) startBlocking(b *Batch) Next {
+	e, work, d := b.e, c.hs.work, c.hs.pool
 	reading := d != nil && len(c.tail) == 0
-	q, again := e.halts.halt(c, reading)
-	q.unasked, q.question = c.hs.unasked, c.hs.question
-	c.hs.work, c.hs.desk, c.hs.unasked, c.hs.question = nil, nil, nil, nil
+	q, again := e.suspended.suspend(c, reading)
+	q.fallback, q.lookup = c.hs.fallback, c.hs.lookup
+	c.hs.work, c.hs.pool, c.hs.fallback, c.hs.lookup = nil, nil, nil, nil
 	next := Hold
 	if d != nil {
 		c.hs.waited = true
-		next = d.enter(b, q, work)
-	} else if !e.workers.start(func() { c.carryOn(work(e.ctx)) }) {
+		next = d.submit(b, q, work)
+	} else if !e.workers.start(func() { c.resume(work(e.ctx)) }) {
 		next = c.refuseWork(b)
 	}
 	if c.ended.Load() { // maybe before there was a halt that its end could end
-		e.halts.leave(c)
+		e.suspended.remove(c)
 	}
 	if next == Hold && reading && !again {
 		return listen
@@ -272,8 +272,8 @@ func (c *Conn) launch(b *Batch) Next {
 	return next
 }
 
-// decided goes on after the chain has decided.
-func (c *Conn) decided(b *Batch, hs *handshake, d Decision) Next {
+// applyDecision goes on after the chain has decided.
+func (c *Conn) applyDecision(b *Batch, hs *handshake, d Decision) Next {
 	switch d.Result {
 	case Deny:
 		if d.Code == packet.Success {
@@ -282,12 +282,12 @@ func (c *Conn) decided(b *Batch, hs *handshake, d Decision) Next {
 		hs.why = d.Why
 		return c.refuse(b, c.refusedLogin(d.Code))
 	case Allow:
-		if hs.nameless && d.IDOnly && d.Username == "" {
-			return c.refuseNameless(b)
+		if hs.certNameMissing && d.IDOnly && d.Username == "" {
+			return c.refuseMissingCertName(b)
 		}
 	case Ignore:
-		if hs.nameless {
-			return c.refuseNameless(b)
+		if hs.certNameMissing {
+			return c.refuseMissingCertName(b)
 		}
 		anonymous := b.e.settings.Load().AllowAnonymous
 		if z := c.zone.load(); z.AllowAnonymous != nil {
@@ -336,7 +336,7 @@ func (c *Conn) refuse(b *Batch, code packet.ReasonCode) Next {
 	c.end(b, ending{reason: reason})
 	if hs != nil {
 		r := &hs.req
-		c.happened(ClientEvent{Kind: LoginRefused, Client: ClientName{r.ClientID, r.Username, r.HasUsername}, Code: code, Text: hs.why})
+		c.fireEvent(ClientEvent{Kind: LoginRefused, Client: ClientName{r.ClientID, r.Username, r.HasUsername}, Code: code, Text: hs.why})
 	}
 	if hooks := b.e.hooks.Load().clientRefused; len(hooks) > 0 && hs != nil && c.ofClient() {
 		info := c.describeRefused(hs)
@@ -427,20 +427,20 @@ func (c *Conn) findSession(b *Batch, hs *handshake) Next {
 	if c.ofClient() && b.e.homes.registry.Load() != nil {
 		return c.claimHome(b, hs)
 	}
-	return c.enter(b, hs)
+	return c.openSession(b, hs)
 }
 
-// enter lets the client in: session, CONNACK, hooks, and what its session has for it.
-func (c *Conn) enter(b *Batch, hs *handshake) Next {
+// openSession lets the client in: session, CONNACK, hooks, and what its session has for it.
+func (c *Conn) openSession(b *Batch, hs *handshake) Next {
 	e, z := b.e, c.zone.load()
 	o, code := e.open(b, c, hs)
-	if o.foreign != nil {
+	if o.otherUser != nil {
 		if hs.recheck == nil { // it may take long, and the client may leave meanwhile: the claim is made again afterwards
 			c.settle(b, hs, false)
 			hs.claim = Fence{}
-			return c.recheckSession(b, hs, o.foreign)
+			return c.recheckSession(b, hs, o.otherUser)
 		}
-		o, code = c.openRechecked(b, hs, o.foreign)
+		o, code = c.openRechecked(b, hs, o.otherUser)
 	}
 	c.settle(b, hs, code == packet.Success)
 	if code != packet.Success {
@@ -454,10 +454,10 @@ func (c *Conn) enter(b *Batch, hs *handshake) Next {
 	}
 	c.hs = nil
 	s := c.session
-	if o.awaited && (hs.resubscribe || s.subs.len.Load() == 0) { // so that it subscribes
+	if o.imported && (hs.resubscribe || s.subs.len.Load() == 0) { // so that it subscribes
 		o.present = false
 	}
-	if !o.awaited || !o.present {
+	if !o.imported || !o.present {
 		hs.releases = nil
 	}
 	if o.old != nil { // [MQTT-3.1.4-2] [MQTT-3.1.4-3]
@@ -468,7 +468,7 @@ func (c *Conn) enter(b *Batch, hs *handshake) Next {
 	}
 	e.router.updateMemberships(s)
 	recordLater := c.beginRecord(b)
-	if o.anew {
+	if o.newLink {
 		e.nodeGone(b, c.link.peer)
 	}
 	c.mu.Lock()
@@ -477,7 +477,7 @@ func (c *Conn) enter(b *Batch, hs *handshake) Next {
 	}
 	c.mu.Unlock()
 	if c.keepAlive > 0 {
-		e.wheel.Set(&c.timer, b.now+c.patience())
+		e.wheel.Set(&c.timer, b.now+c.keepAliveTimeout())
 	} else {
 		e.wheel.Stop(&c.timer)
 		if t, ok := c.t.(KeepAliver); ok {
@@ -488,8 +488,8 @@ func (c *Conn) enter(b *Batch, hs *handshake) Next {
 		e.wheel.Set(&c.timer, b.now+int64(recordDelay))
 	}
 	if c.ofClient() {
-		e.tellSession(s, o.present)
-		c.tellConnected()
+		e.fireSessionHooks(s, o.present)
+		c.fireConnected()
 	}
 	if c.ended.Load() {
 		return Stop
@@ -498,8 +498,8 @@ func (c *Conn) enter(b *Batch, hs *handshake) Next {
 	return ReadOn
 }
 
-// tellSession calls the hooks of a session that a client has got.
-func (e *Engine) tellSession(s *Session, resumed bool) {
+// fireSessionHooks calls the hooks of a session that a client has got.
+func (e *Engine) fireSessionHooks(s *Session, resumed bool) {
 	hooks := e.hooks.Load()
 	told := hooks.sessionCreated
 	if resumed {

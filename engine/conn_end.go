@@ -9,8 +9,8 @@ type ending struct {
 	reason     string
 	code       packet.ReasonCode // of DISCONNECT in 5.0; Success: none is sent
 	text       string            // reason string
-	said       packet.ReasonCode // of the client, in its DISCONNECT
-	words      string            // for the log of clients: what the client or the system says of it
+	clientCode packet.ReasonCode // of the client, in its DISCONNECT
+	detail     string            // for the log of clients: what the client or the system says of it
 	noWill     bool              // the client said so [MQTT-3.14.4-3]
 	endSession bool              // whatever its expiry
 }
@@ -24,11 +24,11 @@ func (c *Conn) end(b *Batch, x ending) {
 	e := b.e
 	e.wheel.Stop(&c.timer)
 	c.endLease()
-	if c.halted.Load() {
-		e.halts.leave(c)
+	if c.suspended.Load() {
+		e.suspended.remove(c)
 	}
 	if !x.noWill {
-		c.signWill(e)
+		c.recordWillAuthor(e)
 	}
 	c.mu.Lock()
 	hadWill := c.will != nil
@@ -50,13 +50,13 @@ func (c *Conn) end(b *Batch, x ending) {
 			c.traceOut(b, packet.TypeDisconnect, 0, x.code)
 		}
 	}
-	c.ready, c.closing, c.held, c.hungry = false, true, false, false
+	c.ready, c.closing, c.held, c.wantsRoom = false, true, false, false
 	if c.wait != nil { // what was not acknowledged is repeated on the next connection
 		c.wait.drop()
 		c.wait = nil
 	}
 	c.endReason = x.reason
-	told := c.told
+	told := c.connectedFired
 	c.aliasOut = nil
 	c.mu.Unlock()
 	c.flush(b) // and close [MQTT-3.14.4-2] [MQTT-4.13.2-1]
@@ -69,23 +69,23 @@ func (c *Conn) end(b *Batch, x ending) {
 	}
 	c.l.count(x.reason)
 	if w != nil && e.publishWill(b, s, w) && mine && !over {
-		e.renew(b, s)
+		e.restage(b, s)
 	}
 	if hadWill && mine && !over {
-		e.tellHome(s)
+		e.renewPresence(s)
 	}
 	if told {
-		c.tellDisconnected(x)
+		c.fireDisconnected(x)
 	}
 	c.endRecord(b, hadWill)
 	if over && mine {
 		e.terminate(b, s, x.reason)
 	}
-	b.tellEvents()
+	b.fireHooks()
 }
 
-func (c *Conn) tellDisconnected(x ending) {
-	c.happened(ClientEvent{Kind: ClientLeft, Code: max(x.code, x.said), Reason: x.reason, Text: x.words})
+func (c *Conn) fireDisconnected(x ending) {
+	c.fireEvent(ClientEvent{Kind: ClientLeft, Code: max(x.code, x.clientCode), Reason: x.reason, Text: x.detail})
 	if hooks := c.l.e.hooks.Load().clientDisconnected; len(hooks) > 0 {
 		info := c.describe()
 		for _, h := range hooks {
@@ -94,10 +94,10 @@ func (c *Conn) tellDisconnected(x ending) {
 	}
 }
 
-// tellConnected calls the hooks of a new connection, and those of its end if that was quicker.
-func (c *Conn) tellConnected() {
+// fireConnected calls the hooks of a new connection, and those of its end if that was quicker.
+func (c *Conn) fireConnected() {
 	e := c.l.e
-	c.happened(ClientEvent{Kind: ClientCame})
+	c.fireEvent(ClientEvent{Kind: ClientCame})
 	if hooks := e.hooks.Load().clientConnected; len(hooks) > 0 {
 		info := c.describe()
 		for _, h := range hooks {
@@ -105,11 +105,11 @@ func (c *Conn) tellConnected() {
 		}
 	}
 	c.mu.Lock()
-	c.told = true
+	c.connectedFired = true
 	reason := c.endReason
 	c.mu.Unlock()
 	if reason != "" {
-		c.tellDisconnected(ending{reason: reason})
+		c.fireDisconnected(ending{reason: reason})
 	}
 }
 
@@ -123,7 +123,7 @@ func (c *Conn) Closed(b *Batch, err error) {
 	if err != nil {
 		c.l.e.log.Debug("connection lost", "peer", c.info.Peer, "listener", c.l.name(), "err", err)
 	}
-	c.end(b, ending{reason: ReasonClosed, words: lossOf(err)})
+	c.end(b, ending{reason: ReasonClosed, detail: describeLoss(err)})
 }
 
 // End ends the connection for what a gateway has found in its own protocol. reason is counted and given to hooks like
@@ -131,7 +131,7 @@ func (c *Conn) Closed(b *Batch, err error) {
 func (c *Conn) End(reason, words string) {
 	c.Do(func(b *Batch) {
 		b.begin()
-		c.end(b, ending{reason: reason, words: words})
+		c.end(b, ending{reason: reason, detail: words})
 	})
 }
 
@@ -152,6 +152,6 @@ func (c *Conn) handleDisconnect(b *Batch, flags byte, body []byte) Next {
 		c.expiry = capExpiry(d.SessionExpiry.Value, c.zone.load())
 		c.mu.Unlock()
 	}
-	c.end(b, ending{reason: ReasonNormal, noWill: d.Code == packet.NormalDisconnection, said: d.Code, words: d.Reason})
+	c.end(b, ending{reason: ReasonNormal, noWill: d.Code == packet.NormalDisconnection, clientCode: d.Code, detail: d.Reason})
 	return Stop
 }

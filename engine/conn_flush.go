@@ -85,9 +85,9 @@ func (c *Conn) flush(b *Batch) {
 	if resume {
 		c.held = false
 	}
-	feed := c.hungry && c.ready && size <= limit/2
+	feed := c.wantsRoom && c.ready && size <= limit/2
 	if feed {
-		c.hungry = false
+		c.wantsRoom = false
 	}
 	c.mu.Unlock()
 	if resume {

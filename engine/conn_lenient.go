@@ -4,8 +4,8 @@ import "github.com/lacewing-mqtt/lacewing/engine/packet"
 
 // What Zone.Lenient lets devices of 3.x get away with; see packet.Connect.Lenient for what they may send in CONNECT.
 
-// pardon decodes a PUBLISH again that was refused, and takes the packet identifier 0.
-func (c *Conn) pardon(p *packet.Publish, flags byte, body []byte) bool {
+// decodeLenient decodes a PUBLISH again that was refused, and takes the packet identifier 0.
+func (c *Conn) decodeLenient(p *packet.Publish, flags byte, body []byte) bool {
 	if c.version == packet.V5 || !c.zone.load().Lenient {
 		return false
 	}

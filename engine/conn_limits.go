@@ -59,9 +59,9 @@ func (c *Conn) throttle(b *Batch, rest []byte) Next {
 	l := c.limits
 	c.tail = append(c.tail, rest...)
 	c.sendAnswers(b) // before the timer can continue on another goroutine
-	b.e.halts.halt(c, false)
+	b.e.suspended.suspend(c, false)
 	if c.ended.Load() { // it may have ended before it was suspended
-		b.e.halts.leave(c)
+		b.e.suspended.remove(c)
 		return Stop
 	}
 	l.throttled.Store(true)
@@ -73,7 +73,7 @@ func (c *Conn) endHold(b *Batch, l *connLimits) {
 	l.until.Store(0)
 	c.lastSeen.Store(b.now) // the client was not read, so it was not silent
 	if l.throttled.Swap(false) {
-		c.carryOn(func(*Batch) Next { return ReadOn })
+		c.resume(func(*Batch) Next { return ReadOn })
 	} else {
 		c.t.Resume()
 	}

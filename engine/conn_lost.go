@@ -67,7 +67,7 @@ func (e *Engine) ReportLostConnections() {
 		defer l.mu.Unlock()
 		l.list = nil
 	}
-	if e.home() == nil {
+	if e.registry() == nil {
 		for _, lost := range list {
 			e.finishLostConnection(lost, true)
 		}
@@ -95,12 +95,12 @@ func (e *Engine) ReportLostConnections() {
 func (e *Engine) reportLostInCluster(lost *lostConnection) {
 	id := lost.client.ClientID
 	for {
-		h := e.home()
+		h := e.registry()
 		if h == nil {
 			e.finishLostConnection(lost, e.connOf(id) == nil)
 			return
 		}
-		ctx, cancel := context.WithTimeout(e.ctx, claimTime)
+		ctx, cancel := context.WithTimeout(e.ctx, claimTimeout)
 		claim, err := h.Claim(ctx, id, true)
 		cancel()
 		if err == nil && claim.Fence != (Fence{}) {

@@ -15,13 +15,13 @@ func (c *Conn) handlePublish(b *Batch, flags byte, body []byte) Next {
 	if c.link != nil {
 		return c.handleForward(b, flags, body)
 	}
-	return c.takePublish(b, flags, body)
+	return c.handleClientPublish(b, flags, body)
 }
 
-// takePublish is handlePublish for what a client publishes.
-func (c *Conn) takePublish(b *Batch, flags byte, body []byte) Next {
+// handleClientPublish is handlePublish for what a client publishes.
+func (c *Conn) handleClientPublish(b *Batch, flags byte, body []byte) Next {
 	p := &b.in
-	if err := p.Decode(c.version, flags, body); err != nil && !c.pardon(p, flags, body) {
+	if err := p.Decode(c.version, flags, body); err != nil && !c.decodeLenient(p, flags, body) {
 		b.counts[PacketsPublishReceived]++
 		return c.fail(b, err)
 	}
@@ -30,11 +30,11 @@ func (c *Conn) takePublish(b *Batch, flags byte, body []byte) Next {
 	b.counts[MessagesQoS0Received+2*Metric(p.QoS)]++
 	z := c.zone.load()
 	if c.version == packet.V5 {
-		if code := c.resolve(b, p, z); code != packet.Success {
+		if code := c.resolveAlias(b, p, z); code != packet.Success {
 			return c.fail(b, code)
 		}
 	}
-	if code := z.takes(p.QoS, p.Retain); code != packet.Success {
+	if code := z.checkPublish(p.QoS, p.Retain); code != packet.Success {
 		return c.fail(b, code)
 	}
 	if z.MaxTopicLen > 0 && len(p.Topic) > z.MaxTopicLen {
@@ -69,11 +69,11 @@ func (c *Conn) takePublish(b *Batch, flags byte, body []byte) Next {
 	if z.StrictMode && p.CheckPayload() != nil {
 		return c.reject(b, p, packet.PayloadFormatInvalid)
 	}
-	return c.pass(b, p, z, en, 0)
+	return c.authorizeAndRoute(b, p, z, en, 0)
 }
 
-// takes refuses publications of kinds that the zone does not have.
-func (z *Zone) takes(qos packet.QoS, retain bool) packet.ReasonCode {
+// checkPublish refuses publications of kinds that the zone does not have.
+func (z *Zone) checkPublish(qos packet.QoS, retain bool) packet.ReasonCode {
 	if qos > z.MaxQoS { // [MQTT-3.2.2-11]
 		return packet.QoSNotSupported
 	}
@@ -83,12 +83,12 @@ func (z *Zone) takes(qos packet.QoS, retain bool) packet.ReasonCode {
 	return packet.Success
 }
 
-// pass publishes the message in hand, which p has brought and en is the topic of, if the access rules and the hooks
+// authorizeAndRoute publishes the message in hand, which p has brought and en is the topic of, if the access rules and the hooks
 // from the first-th on let it.
-func (c *Conn) pass(b *Batch, p *packet.Publish, z *Zone, en *topicEntry, first int) Next {
+func (c *Conn) authorizeAndRoute(b *Batch, p *packet.Publish, z *Zone, en *topicEntry, first int) Next {
 	m := &b.msg
 	if p.QoS == 2 {
-		known, code := c.take(b, p.PacketID, z)
+		known, code := c.recordQoS2(b, p.PacketID, z)
 		if code != packet.Success {
 			return c.fail(b, code)
 		}
@@ -106,24 +106,24 @@ func (c *Conn) pass(b *Batch, p *packet.Publish, z *Zone, en *topicEntry, first 
 	}
 	if gates := b.e.hooks.Load().publish; len(gates) > first {
 		var next Next
-		if en, next = c.askGates(b, p, en, gates, first); en == nil {
+		if en, next = c.runPublishHooks(b, p, en, gates, first); en == nil {
 			return next
 		}
 	}
 	if p.QoS == 0 {
 		if m.QoS > 0 {
-			b.publishRaised(m, en)
+			b.publishUpgraded(m, en)
 		} else {
 			b.publish(m, en, nil, 0)
 		}
 		return ReadOn
 	}
-	return c.publishAnswered(b, p, en)
+	return c.publishAndAck(b, p, en)
 }
 
-// publishRaised publishes a message of QoS 0 that a hook has given a higher one. Its publisher cannot be refused, so
+// publishUpgraded publishes a message of QoS 0 that a hook has given a higher one. Its publisher cannot be refused, so
 // where it cannot be kept it goes as it came.
-func (b *Batch) publishRaised(m *Message, en *topicEntry) {
+func (b *Batch) publishUpgraded(m *Message, en *topicEntry) {
 	if b.exceededLimit(m, en, nil) != "" {
 		m.QoS = 0
 	}
@@ -132,15 +132,15 @@ func (b *Batch) publishRaised(m *Message, en *topicEntry) {
 	}
 }
 
-// askGates asks the Publish hooks from the first-th on. They may give the message another topic, whose entry is
+// runPublishHooks asks the Publish hooks from the first-th on. They may give the message another topic, whose entry is
 // returned; nil says that one of them has decided, and next what the driver does then.
-func (c *Conn) askGates(b *Batch, p *packet.Publish, en *topicEntry, gates []func(*Message) (bool, packet.ReasonCode), first int) (_ *topicEntry, next Next) {
+func (c *Conn) runPublishHooks(b *Batch, p *packet.Publish, en *topicEntry, gates []func(*Message) (bool, packet.ReasonCode), first int) (_ *topicEntry, next Next) {
 	m := &b.msg
 	m.Inside = c.l.outbox != nil
-	handled, code, n := gate(gates[first:], m)
+	handled, code, n := callPublishHooks(gates[first:], m)
 	switch {
 	case code.Failed():
-		if code == packet.NotAuthorized && c.wonders(b) {
+		if code == packet.NotAuthorized && c.aclLookupPending(b) {
 			return nil, c.postpone(b, p, en.topic, first+n)
 		}
 		if l := m.exceeded(); l != "" && p.QoS > 0 {
@@ -163,10 +163,10 @@ func (c *Conn) askGates(b *Batch, p *packet.Publish, en *topicEntry, gates []fun
 	return en, ReadOn
 }
 
-// publishAnswered publishes the message in hand with QoS 1 or 2, and acknowledges it.
-func (c *Conn) publishAnswered(b *Batch, p *packet.Publish, en *topicEntry) Next {
+// publishAndAck publishes the message in hand with QoS 1 or 2, and acknowledges it.
+func (c *Conn) publishAndAck(b *Batch, p *packet.Publish, en *topicEntry) Next {
 	m := &b.msg
-	publisher := c.durable(p)
+	publisher := c.qos2Session(p)
 	if l := b.exceededLimit(m, en, publisher); l != "" {
 		return c.rejectAtLimit(b, p, l)
 	}
@@ -186,9 +186,9 @@ func (c *Conn) publishAnswered(b *Batch, p *packet.Publish, en *topicEntry) Next
 	return ReadOn
 }
 
-// durable gives the session that p's identifier is to be stored for: that of a QoS 2 publication, if it is durable.
-func (c *Conn) durable(p *packet.Publish) *Session {
-	if p.QoS == 2 && c.session.kept.Load() != nil {
+// qos2Session gives the session that p's identifier is to be stored for: that of a QoS 2 publication, if it is durable.
+func (c *Conn) qos2Session(p *packet.Publish) *Session {
+	if p.QoS == 2 && c.session.persisted.Load() != nil {
 		return c.session
 	}
 	return nil
@@ -196,7 +196,7 @@ func (c *Conn) durable(p *packet.Publish) *Session {
 
 // closeHandled stores the identifier of a QoS 2 publication that a hook has taken over.
 func (b *Batch) closeHandled(c *Conn, p *packet.Publish) {
-	if s := c.durable(p); s != nil {
+	if s := c.qos2Session(p); s != nil {
 		b.fanout.stored = false
 		b.fanout.closePublication(b, s, p.PacketID)
 	}
@@ -216,7 +216,7 @@ func (c *Conn) rejectName(b *Batch, p *packet.Publish) Next {
 // closePublication.
 func (b *Batch) exceededLimit(m *Message, en *topicEntry, publisher *Session) limit {
 	switch {
-	case b.unkept(m, en, publisher):
+	case b.cannotPersist(m, en, publisher):
 		return limitStore
 	case b.linkFull(m, en):
 		return limitLink
@@ -238,12 +238,12 @@ func (c *Conn) rejectAtLimit(b *Batch, p *packet.Publish, l limit) Next {
 		c.session.rel.Remove(p.PacketID)
 		c.session.mu.Unlock()
 	}
-	c.end(b, ending{reason: ReasonBusy, words: string(l)})
+	c.end(b, ending{reason: ReasonBusy, detail: string(l)})
 	return Stop
 }
 
-// resolve applies the rules of 5.0: topic alias, subscription identifiers.
-func (c *Conn) resolve(b *Batch, p *packet.Publish, z *Zone) packet.ReasonCode {
+// resolveAlias applies the rules of 5.0: topic alias, subscription identifiers.
+func (c *Conn) resolveAlias(b *Batch, p *packet.Publish, z *Zone) packet.ReasonCode {
 	if len(p.SubscriptionIDs) > 0 { // [MQTT-3.3.4-6]
 		return packet.ProtocolError
 	}
@@ -274,10 +274,10 @@ func (c *Conn) resolve(b *Batch, p *packet.Publish, z *Zone) packet.ReasonCode {
 	return packet.Success
 }
 
-// take notes the identifier of a QoS 2 publication until its PUBREL. known says that it is noted already: the packet is
+// recordQoS2 notes the identifier of a QoS 2 publication until its PUBREL. known says that it is noted already: the packet is
 // a repeat and its message was taken before [MQTT-4.3.3-10]. ServerBusy says that this may still be in progress on the
 // connection before: what the client sends next would overtake it, and to wait would keep others from being served.
-func (c *Conn) take(b *Batch, id uint16, z *Zone) (known bool, code packet.ReasonCode) {
+func (c *Conn) recordQoS2(b *Batch, id uint16, z *Zone) (known bool, code packet.ReasonCode) {
 	s := c.session
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -285,7 +285,7 @@ func (c *Conn) take(b *Batch, id uint16, z *Zone) (known bool, code packet.Reaso
 		return true, packet.Success
 	}
 	if s.rel.Has(id) {
-		if !s.published() {
+		if !s.publishFinished() {
 			return true, packet.ServerBusy
 		}
 		b.staged = max(b.staged, s.storedTo())
@@ -337,7 +337,7 @@ func (c *Conn) reject(b *Batch, p *packet.Publish, code packet.ReasonCode) Next 
 // rejectBecause is reject with an explanation for the event log.
 func (c *Conn) rejectBecause(b *Batch, p *packet.Publish, code packet.ReasonCode, why string) Next {
 	b.counts[PublishError]++
-	c.happened(ClientEvent{Kind: PublishRefused, Code: code, Topic: b.msg.Topic, Text: why})
+	c.fireEvent(ClientEvent{Kind: PublishRefused, Code: code, Topic: b.msg.Topic, Text: why})
 	if len(b.e.hooks.Load().dropped) > 0 && b.msg.Topic != "" {
 		for _, h := range b.e.hooks.Load().dropped {
 			h(ClientName{}, &b.msg, DropDenied)

@@ -54,12 +54,12 @@ func (c *Conn) updateRecord(b *Batch) {
 }
 
 func (c *Conn) needsRecord() bool {
-	return c.l.e.durable.store != nil && c.ofClient() && c.session.kept.Load() == nil
+	return c.l.e.durable.store != nil && c.ofClient() && c.session.persisted.Load() == nil
 }
 
 // recordedWill returns the will that belongs in the record, or nil. c.mu is held.
 func (c *Conn) recordedWill() *will {
-	if w := c.will; w != nil && !w.local && c.l.e.home() == nil {
+	if w := c.will; w != nil && !w.local && c.l.e.registry() == nil {
 		return w
 	}
 	return nil

@@ -9,25 +9,25 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/packetid"
 )
 
-// kept is what the store has of a durable session: one that outlives its connection. Its fields are guarded by
+// persistedState is what the store has of a durable session: one that outlives its connection. Its fields are guarded by
 // Session.mu.
 //
 // Everything about a session is staged while its mu is held and it is not dead, so that its records stand in the order
 // of its changes. EndSession is staged last, when what it leaves behind has been dealt with.
-type kept struct {
-	number   uint64    // of the session in the store; does not change
-	seq      uint64    // number given to a delivery of QoS 1 or 2 last
-	begun    uint64    // deliveries up to it have gone out
-	last     Position  // of what was staged for the session last
-	oldest   Position  // all that holds of the session was staged behind it
-	barriers []barrier // QoS 2 deliveries in the queue that may not go out yet, by seq
-	lifted   int       // of them, those that are over
-	subs     int64     // estimated bytes of subscriptions
-	listed   bool      // in durability.blocked
-	apart    bool      // deliveries may have numbers so far from each other that they share an identifier
-	over     *overs    // if apart: identifiers of ended deliveries, and the Position behind that; some may be committed
-	overAt   Position  // the greatest of them
-	lentTill int64     // another node may take the session until then, and has been told of its will, which waits
+type persistedState struct {
+	number          uint64           // of the session in the store; does not change
+	seq             uint64           // number given to a delivery of QoS 1 or 2 last
+	begun           uint64           // deliveries up to it have gone out
+	last            Position         // of what was staged for the session last
+	oldest          Position         // all that holds of the session was staged behind it
+	barriers        []barrier        // QoS 2 deliveries in the queue that may not go out yet, by seq
+	removedBarriers int              // of them, those that are over
+	subs            int64            // estimated bytes of subscriptions
+	listed          bool             // in durability.blocked
+	idsMayCollide   bool             // deliveries may have numbers so far from each other that they share an identifier
+	releasedIDs     *releasedIDTable // if apart: identifiers of ended deliveries, and the Position behind that; some may be committed
+	releasedAt      Position         // the greatest of them
+	willLentUntil   int64            // another node may take the session until then, and has been told of its will, which waits
 }
 
 // barrier holds a QoS 2 delivery back until it is committed, and the whole publication with it. If it went out earlier,
@@ -75,12 +75,12 @@ func (m *Message) stored() int64 {
 	return int64(sizeMessage + len(m.Topic) + len(m.Payload) + len(m.Properties) + len(m.From) + len(m.Username))
 }
 
-// maxBehind is how much may be staged and not committed, bytes, before nothing is taken any more that a failing store
+// maxUncommitted is how much may be staged and not committed, bytes, before nothing is taken any more that a failing store
 // might refuse.
-const maxBehind = 64 << 20
+const maxUncommitted = 64 << 20
 
-// behind is how much is staged and not committed, bytes.
-func (du *durability) behind() Position {
+// uncommitted is how much is staged and not committed, bytes.
+func (du *durability) uncommitted() Position {
 	return du.store.Staged() - min(du.store.Committed(), du.store.Staged())
 }
 
@@ -91,24 +91,24 @@ func (b *Batch) stage(p Position) Position {
 	return p
 }
 
-// keep makes s, which is new, a durable session. The caller stages it.
-func (e *Engine) keep(s *Session) {
+// makePersistent makes s, which is new, a durable session. The caller stages it.
+func (e *Engine) makePersistent(s *Session) {
 	du := &e.durable
-	s.kept.Store(&kept{number: du.sessions.Add(1), oldest: du.store.Staged()})
+	s.persisted.Store(&persistedState{number: du.sessions.Add(1), oldest: du.store.Staged()})
 	du.live.Add(sizeSession)
 }
 
 // putSession stages what s is, if it is durable. s.mu and sessions.mu are held.
 func (s *Session) putSession(b *Batch) {
-	d := s.kept.Load()
+	d := s.persisted.Load()
 	if d == nil || s.dead {
 		return
 	}
 	d.last = b.stage(s.e.durable.store.PutSession(d.number, s.record(d)))
 }
 
-// renew is putSession for callers without locks.
-func (e *Engine) renew(b *Batch, s *Session) {
+// restage is putSession for callers without locks.
+func (e *Engine) restage(b *Batch, s *Session) {
 	e.sessions.mu.RLock()
 	s.mu.Lock()
 	s.putSession(b)
@@ -117,7 +117,7 @@ func (e *Engine) renew(b *Batch, s *Session) {
 }
 
 // record is s for the store. s.mu and sessions.mu are held.
-func (s *Session) record(d *kept) *StoredSession {
+func (s *Session) record(d *persistedState) *StoredSession {
 	c, clock := s.conn.Load(), &s.e.timeline
 	r := &StoredSession{
 		ClientID: s.clientID, Username: s.username, HasUsername: s.hasUsername, CleanStart: s.cleanStart, Zone: s.zone.Load().name,
@@ -135,9 +135,9 @@ func (s *Session) record(d *kept) *StoredSession {
 	return r
 }
 
-// letGo ends what the store has of s, which is dead or goes on without the store. s.mu is held.
-func (s *Session) letGo(b *Batch) {
-	d := s.kept.Load()
+// unpersist ends what the store has of s, which is dead or goes on without the store. s.mu is held.
+func (s *Session) unpersist(b *Batch) {
+	d := s.persisted.Load()
 	if d == nil {
 		return
 	}
@@ -151,7 +151,7 @@ func (s *Session) letGo(b *Batch) {
 		p.seq = 0
 	}
 	s.eachStored(forget)
-	s.kept.Store(nil)
+	s.persisted.Store(nil)
 	du.live.Add(-sizeSession - d.subs)
 	b.stage(du.store.EndSession(d.number))
 	du.ended(s)
@@ -169,15 +169,15 @@ func (s *Session) eachStored(f func(*slot)) {
 	}
 	s.queue.each(stored)
 	if mv := s.moving.Load(); mv != nil && mv.in != nil {
-		for i := range mv.in.behind.n {
-			stored(mv.in.behind.at(i))
+		for i := range mv.in.heldBack.n {
+			stored(mv.in.heldBack.at(i))
 		}
 	}
 }
 
 // putSub stages a subscription of s that takes the place of old, nil for none. s.mu is held.
 func (s *Session) putSub(b *Batch, u, old *sub) {
-	if d := s.kept.Load(); d != nil && !s.dead {
+	if d := s.persisted.Load(); d != nil && !s.dead {
 		d.last = b.stage(b.e.durable.store.PutSubscription(d.number, u.record()))
 		if f := u.feed; f != nil {
 			f.noted = f.given
@@ -205,7 +205,7 @@ func (u *sub) stored() int64 { return int64(32 + len(u.name)) }
 
 // number gives the next delivery of s its number. Identifiers that a delivery in the window has are passed over. s.mu
 // is held.
-func (s *Session) number(d *kept) uint64 {
+func (s *Session) number(d *persistedState) uint64 {
 	for {
 		d.seq++
 		if p := s.window.find(identifier(d.seq)); p == nil || p.state == slotFree {
@@ -216,7 +216,7 @@ func (s *Session) number(d *kept) uint64 {
 
 // end marks s, which has died, until the store knows. sessions.mu is held.
 func (du *durability) end(s *Session) {
-	if s.kept.Load() == nil {
+	if s.persisted.Load() == nil {
 		return
 	}
 	du.mu.Lock()
@@ -235,7 +235,7 @@ func (du *durability) ended(s *Session) {
 }
 
 // putDelivery stages the delivery sl of s, whose message is stored. s.mu is held.
-func (s *Session) putDelivery(b *Batch, d *kept, sl *slot) {
+func (s *Session) putDelivery(b *Batch, d *persistedState, sl *slot) {
 	du := &b.e.durable
 	if sl.m.at.Load() <= du.rewritten.Load() {
 		b.e.putMessage(b, sl.m, sl.m.end.Load() == 0)
@@ -282,55 +282,55 @@ func (sl *slot) record(b *Batch) *StoredDelivery {
 
 // endDelivery has the store forget a delivery that is over. m is its message, nil after PUBREC. s.mu is held.
 func (s *Session) endDelivery(b *Batch, seq uint64, m *refMessage) {
-	d := s.kept.Load()
+	d := s.persisted.Load()
 	if d == nil || seq == 0 || s.dead {
 		return
 	}
 	du := &b.e.durable
 	d.last = du.store.EndDelivery(d.number, seq)
-	s.noteOver(d, seq)
+	s.noteIDReleased(d, seq)
 	du.live.Add(-sizeDelivery)
 	if m != nil {
 		du.dropUse(m)
 	}
 	if i, ok := d.barrierOf(seq); ok {
-		d.lift(i)
+		d.removeBarrier(i)
 	}
 }
 
 // identifiers is how many packet identifiers there are: numbers that differ by it share one.
 const identifiers = 65535
 
-// overs are packet identifiers of deliveries that have ended, with the Position behind that.
-type overs = packetid.Table[Position]
+// releasedIDTable are packet identifiers of deliveries that have ended, with the Position behind that.
+type releasedIDTable = packetid.Table[Position]
 
-// noteOver notes that the identifier of a delivery is free once that is committed. After a crash that forgets the end
+// noteIDReleased notes that the identifier of a delivery is free once that is committed. After a crash that forgets the end
 // of a delivery the client would be told to forget the identifier, and take the next message that had it already for a
 // new one. That next one has to be stored already: all others are stored behind the end. s.mu is held.
-func (s *Session) noteOver(d *kept, seq uint64) {
-	d.apart = d.apart || d.seq-seq >= identifiers
-	if !d.apart {
+func (s *Session) noteIDReleased(d *persistedState, seq uint64) {
+	d.idsMayCollide = d.idsMayCollide || d.seq-seq >= identifiers
+	if !d.idsMayCollide {
 		return
 	}
 	if s.moving.Load() == nil && s.queue.n == 0 && s.window.live <= 1 { // nothing else is there
-		d.apart, d.over = false, nil
+		d.idsMayCollide, d.releasedIDs = false, nil
 		return
 	}
-	if d.over == nil {
-		d.over = &overs{}
+	if d.releasedIDs == nil {
+		d.releasedIDs = &releasedIDTable{}
 	}
-	if d.overAt <= s.e.durable.store.Committed() {
-		d.over.Clear()
+	if d.releasedAt <= s.e.durable.store.Committed() {
+		d.releasedIDs.Clear()
 	}
-	d.overAt = d.last
-	d.over.Put(identifier(seq), d.last)
+	d.releasedAt = d.last
+	d.releasedIDs.Put(identifier(seq), d.last)
 }
 
-// overBefore is the Position that has to be committed before a delivery with that number may take its identifier from
+// idFreeAt is the Position that has to be committed before a delivery with that number may take its identifier from
 // the one before. s.mu is held.
-func (d *kept) overBefore(seq uint64) Position {
-	if d.over != nil {
-		at, _ := d.over.Get(identifier(seq))
+func (d *persistedState) idFreeAt(seq uint64) Position {
+	if d.releasedIDs != nil {
+		at, _ := d.releasedIDs.Get(identifier(seq))
 		return at
 	}
 	return 0
@@ -339,7 +339,7 @@ func (d *kept) overBefore(seq uint64) Position {
 // noteRecorded stages that PUBREC has come for a delivery: PUBREL waits for it. If it went out earlier, a crash could
 // make the client get the message again after it has forgotten the identifier. s.mu is held.
 func (s *Session) noteRecorded(b *Batch, seq uint64, m *refMessage) {
-	d := s.kept.Load()
+	d := s.persisted.Load()
 	if d == nil || seq == 0 || s.dead {
 		return
 	}
@@ -349,60 +349,60 @@ func (s *Session) noteRecorded(b *Batch, seq uint64, m *refMessage) {
 
 // storedTo is the position of everything that was staged for s. s.mu is held.
 func (s *Session) storedTo() Position {
-	if d := s.kept.Load(); d != nil {
+	if d := s.persisted.Load(); d != nil {
 		return d.last
 	}
 	return 0
 }
 
 // barrierOf gives the place of the barrier of a delivery, if it has one.
-func (d *kept) barrierOf(seq uint64) (int, bool) {
+func (d *persistedState) barrierOf(seq uint64) (int, bool) {
 	i, ok := d.barrierAt(seq)
 	return i, ok && d.barriers[i].m != nil
 }
 
 // barrierAt gives where that of a delivery is, or would be.
-func (d *kept) barrierAt(seq uint64) (int, bool) {
+func (d *persistedState) barrierAt(seq uint64) (int, bool) {
 	return slices.BinarySearchFunc(d.barriers, seq, func(g barrier, seq uint64) int { return cmp.Compare(g.seq, seq) })
 }
 
-// lift takes the i-th barrier away. There may be many: the others stay where they are until half of them are over
+// removeBarrier takes the i-th barrier away. There may be many: the others stay where they are until half of them are over
 // (BenchmarkBacklog).
-func (d *kept) lift(i int) {
+func (d *persistedState) removeBarrier(i int) {
 	d.barriers[i].m.unref()
 	d.barriers[i].m = nil
-	d.lifted++
+	d.removedBarriers++
 	for len(d.barriers) > 0 && d.barriers[0].m == nil {
 		d.barriers = d.barriers[1:]
-		d.lifted--
+		d.removedBarriers--
 	}
-	if d.lifted > 32 && d.lifted > len(d.barriers)/2 {
+	if d.removedBarriers > 32 && d.removedBarriers > len(d.barriers)/2 {
 		d.barriers = slices.DeleteFunc(d.barriers, func(g barrier) bool { return g.m == nil })
-		d.lifted = 0
+		d.removedBarriers = 0
 	}
 	if len(d.barriers) == 0 {
 		d.barriers = nil
 	}
 }
 
-func (d *kept) dropBarriers() {
+func (d *persistedState) dropBarriers() {
 	for i := range d.barriers {
 		if m := d.barriers[i].m; m != nil {
 			m.unref()
 		}
 	}
-	d.barriers, d.lifted = nil, 0
+	d.barriers, d.removedBarriers = nil, 0
 }
 
 // mayBegin reports whether a QoS 2 delivery in the queue may go out; if not, answerCommitted goes on with it. s.mu is
 // held.
 func (s *Session) mayBegin(b *Batch, seq uint64) bool {
-	d := s.kept.Load()
+	d := s.persisted.Load()
 	if d == nil {
 		return true
 	}
 	committed := b.e.durable.store.Committed()
-	if at := d.overBefore(seq); at > committed {
+	if at := d.idFreeAt(seq); at > committed {
 		b.wanted = max(b.wanted, at)
 		b.e.listBlocked(s, d)
 		return false
@@ -417,12 +417,12 @@ func (s *Session) mayBegin(b *Batch, seq uint64) bool {
 		b.e.listBlocked(s, d)
 		return false
 	}
-	d.lift(i)
+	d.removeBarrier(i)
 	return true
 }
 
 // listBlocked has answerCommitted pump s. s.mu is held.
-func (e *Engine) listBlocked(s *Session, d *kept) {
+func (e *Engine) listBlocked(s *Session, d *persistedState) {
 	if d.listed {
 		return
 	}
@@ -460,7 +460,7 @@ func (k *fanout) store(b *Batch) {
 // putMessage stages m. open says that EndPublication follows.
 func (e *Engine) putMessage(b *Batch, m *refMessage, open bool) {
 	du := &e.durable
-	du.name(m)
+	du.assignNumber(m)
 	at := uint64(b.stage(du.store.PutMessage(m.number.Load(), e.onCurrentClock(&m.Message), open)))
 	m.at.Store(at)
 	if !open {
@@ -468,8 +468,8 @@ func (e *Engine) putMessage(b *Batch, m *refMessage, open bool) {
 	}
 }
 
-// name gives m a number if it has none.
-func (du *durability) name(m *refMessage) {
+// assignNumber gives m a number if it has none.
+func (du *durability) assignNumber(m *refMessage) {
 	if m.number.Load() == 0 {
 		m.number.CompareAndSwap(0, du.messages.Add(1))
 	}
@@ -483,7 +483,7 @@ func (k *fanout) closePublication(b *Batch, publisher *Session, id uint16) {
 	if publisher != nil {
 		publisher.mu.Lock()
 		defer publisher.mu.Unlock()
-		if d := publisher.kept.Load(); d != nil && !publisher.dead {
+		if d := publisher.persisted.Load(); d != nil && !publisher.dead {
 			number = d.number
 			defer func() { d.last = b.staged }()
 		}
@@ -496,9 +496,9 @@ func (k *fanout) closePublication(b *Batch, publisher *Session, id uint16) {
 	}
 }
 
-// unkept reports whether a message has to be stored, but the store can promise nothing now: it is refused before
+// cannotPersist reports whether a message has to be stored, but the store can promise nothing now: it is refused before
 // anything is done with it. publisher is as for closePublication.
-func (b *Batch) unkept(m *Message, en *topicEntry, publisher *Session) bool {
+func (b *Batch) cannotPersist(m *Message, en *topicEntry, publisher *Session) bool {
 	store := b.e.durable.store
 	if store == nil || m.QoS == 0 || store.Err() == nil {
 		return false
@@ -511,7 +511,7 @@ func (b *Batch) unkept(m *Message, en *topicEntry, publisher *Session) bool {
 		return true
 	}
 	for i := range en.deliveries {
-		if d := &en.deliveries[i]; d.qos > 0 && d.s.kept.Load() != nil {
+		if d := &en.deliveries[i]; d.qos > 0 && d.s.persisted.Load() != nil {
 			return true
 		}
 	}
@@ -527,5 +527,5 @@ func (b *Batch) unkept(m *Message, en *topicEntry, publisher *Session) bool {
 func (g *shareGroup) durable() bool {
 	g.node.mu.Lock()
 	defer g.node.mu.Unlock()
-	return slices.ContainsFunc(g.members, func(m member) bool { return m.s.kept.Load() != nil })
+	return slices.ContainsFunc(g.members, func(m member) bool { return m.s.persisted.Load() != nil })
 }

@@ -25,9 +25,9 @@ func (e *Engine) restore(store Store, hold bool) error {
 	du.sessions.Store(kept.LastSession)
 	du.messages.Store(kept.LastMessage)
 	store.Start(storeClient{e})
-	b := e.borrow()
-	defer b.giveBack()
-	r := restoring{e: e, b: b, orderly: kept.Orderly, hold: hold, newest: map[string]uint64{}, void: map[string]bool{}}
+	b := e.borrowBatch()
+	defer b.release()
+	r := restorer{e: e, b: b, orderly: kept.Orderly, hold: hold, newest: map[string]uint64{}, void: map[string]bool{}}
 	there := map[uint64]bool{}
 	for _, x := range kept.Sessions {
 		if x.Departure == nil && !x.isConnRecord() {
@@ -65,7 +65,7 @@ func (e *Engine) restore(store Store, hold bool) error {
 	for x := range kept.EachDelayed {
 		m := r.message(x.StoredMessage)
 		du.addUse(m)
-		e.delayed.push(held{m.received() + x.Due - m.At.UnixNano(), m})
+		e.delayed.push(delayedMessage{m.received() + x.Due - m.At.UnixNano(), m})
 		delayed++
 	}
 	if sessions+retained+delayed > 0 {
@@ -75,8 +75,8 @@ func (e *Engine) restore(store Store, hold bool) error {
 	return nil
 }
 
-// restoring is a restore in progress.
-type restoring struct {
+// restorer is a restore in progress.
+type restorer struct {
 	e       *Engine
 	b       *Batch
 	newest  map[string]uint64 // number of the session that a client id has; a crash may have left an older one
@@ -93,7 +93,7 @@ type restoring struct {
 
 // message gives the message in the form that sessions hold. Each holder has to hold it; the restore itself holds it
 // once for good, so that it never goes to the pool.
-func (r *restoring) message(x *StoredMessage) *refMessage {
+func (r *restorer) message(x *StoredMessage) *refMessage {
 	m, _ := x.Held.(*refMessage)
 	if m == nil {
 		if len(r.slab) == 0 {
@@ -112,7 +112,7 @@ func (r *restoring) message(x *StoredMessage) *refMessage {
 }
 
 // session brings a session back, with its deliveries, as that of a client that is away.
-func (r *restoring) session(x *StoredSession, queue iter.Seq[*StoredDelivery]) {
+func (r *restorer) session(x *StoredSession, queue iter.Seq[*StoredDelivery]) {
 	e := r.e
 	du := &e.durable
 	if x.isConnRecord() {
@@ -135,13 +135,13 @@ func (r *restoring) session(x *StoredSession, queue iter.Seq[*StoredDelivery]) {
 	}
 	s.zone.Store(zone)
 	s.timer.Owner = s
-	d := &kept{number: x.Number, seq: x.Seq, begun: x.Begun}
+	d := &persistedState{number: x.Number, seq: x.Seq, begun: x.Begun}
 	for first := range queue {
-		d.apart = d.seq-first.Seq >= identifiers
+		d.idsMayCollide = d.seq-first.Seq >= identifiers
 		break
 	}
-	d.apart = d.apart || x.Arrival != nil
-	s.kept.Store(d)
+	d.idsMayCollide = d.idsMayCollide || x.Arrival != nil
+	s.persisted.Store(d)
 	s.moving.Store(restoredMove(x, queue))
 	du.live.Add(sizeSession)
 	if w := x.Will; w != nil {
@@ -154,7 +154,7 @@ func (r *restoring) session(x *StoredSession, queue iter.Seq[*StoredDelivery]) {
 		s.rel = s.rel.Put(rel.ID, e.timeline.Past(rel.At, r.b.now))
 	}
 	z := zone.load()
-	var maybe unsaid
+	var maybe possiblySent
 	if x.Connected && !r.orderly {
 		if maybe.most = z.MaxInflight; maybe.most == 0 {
 			maybe.most = maxOpen
@@ -171,11 +171,11 @@ func (r *restoring) session(x *StoredSession, queue iter.Seq[*StoredDelivery]) {
 	if x.Connected && s.ofClient() {
 		e.addLostConnection(r.b, x)
 	}
-	r.enlist(s, x.Connected)
+	r.register(s, x.Connected)
 }
 
 // expiryOf returns the instant at which a stored session expires, or 0.
-func (r *restoring) expiryOf(x *StoredSession) int64 {
+func (r *restorer) expiryOf(x *StoredSession) int64 {
 	period := time.Duration(x.Expiry) * time.Second
 	if x.Expiry == packet.SessionNeverExpires { // only an import gives such a session a deadline
 		period = time.Duration(x.ExpireAt - x.CreatedAt)
@@ -183,9 +183,9 @@ func (r *restoring) expiryOf(x *StoredSession) int64 {
 	return r.b.restoredDeadline(x.ExpireAt, period)
 }
 
-// enlist puts a session that is whole again into its table, and sets its timer. connected says that a client was
+// register puts a session that is whole again into its table, and sets its timer. connected says that a client was
 // connected.
-func (r *restoring) enlist(s *Session, connected bool) {
+func (r *restorer) register(s *Session, connected bool) {
 	e, b, now := r.e, r.b, r.b.now
 	if connected { // until the process ended
 		if s.expiry != packet.SessionNeverExpires {
@@ -213,7 +213,7 @@ func (r *restoring) enlist(s *Session, connected bool) {
 	if !s.cleanStart && s.ofClient() {
 		e.sessions.persistent++
 	}
-	e.weigh(s)
+	e.indexSession(s)
 	if connected {
 		s.putSession(b)
 	}
@@ -231,7 +231,7 @@ func (r *restoring) enlist(s *Session, connected bool) {
 	}
 }
 
-func (r *restoring) subscription(s *Session, d *kept, x *StoredSubscription) {
+func (r *restorer) subscription(s *Session, d *persistedState, x *StoredSubscription) {
 	e := r.e
 	u := &sub{Subscription: x.Subscription, name: x.Name(), s: s}
 	if x.ID != 0 {
@@ -245,9 +245,9 @@ func (r *restoring) subscription(s *Session, d *kept, x *StoredSubscription) {
 	e.durable.live.Add(u.stored())
 }
 
-// unsaid finds the deliveries that may have gone out though nothing says so: the first ones, of each priority, and of
+// possiblySent finds the deliveries that may have gone out though nothing says so: the first ones, of each priority, and of
 // the numbers that a session has been given at its new home as of those from the old one, as these may have come later.
-type unsaid struct {
+type possiblySent struct {
 	most  int         // how many a client had at a time
 	last  uint64      // number
 	left  map[int]int // by priority
@@ -255,11 +255,11 @@ type unsaid struct {
 }
 
 // may reports whether the delivery with that number, greater than the last one, may have gone out.
-func (u *unsaid) may(seq uint64, priority int) bool {
+func (u *possiblySent) may(seq uint64, priority int) bool {
 	if u.most == 0 {
 		return false
 	}
-	if u.left == nil || seq-u.last > moveGap/2 {
+	if u.left == nil || seq-u.last > moveSeqGap/2 {
 		u.left = map[int]int{}
 	}
 	u.last = seq
@@ -272,7 +272,7 @@ func (u *unsaid) may(seq uint64, priority int) bool {
 
 // delivery puts a delivery into the window if it has gone out, or may have before all in the queue, and into the queue
 // otherwise.
-func (r *restoring) delivery(s *Session, d *kept, x *StoredDelivery, maybe *unsaid, z *Zone) {
+func (r *restorer) delivery(s *Session, d *persistedState, x *StoredDelivery, maybe *possiblySent, z *Zone) {
 	sl := slot{seq: x.Seq, qos: x.QoS, at: r.e.timeline.Past(x.At, r.b.now)}
 	if len(x.IDs) > 0 {
 		if r.ids == nil || !slices.Equal(*r.ids, x.IDs) {
@@ -294,7 +294,7 @@ func (r *restoring) delivery(s *Session, d *kept, x *StoredDelivery, maybe *unsa
 		if u := s.subs.get(x.Share); u != nil {
 			sl.group = u.group
 		} else if s.link != nil { // the node has no member any more, but has to be told whose the message is
-			sl.group = farGroup(x.Share)
+			sl.group = remoteGroup(x.Share)
 		}
 	}
 	r.e.durable.live.Add(sizeDelivery)
@@ -310,7 +310,7 @@ func (r *restoring) delivery(s *Session, d *kept, x *StoredDelivery, maybe *unsa
 	r.e.durable.addUse(m)
 	if mv := s.moving.Load(); mv != nil && mv.in != nil && x.Seq > max(mv.in.base, mv.in.open) && (mv.out != nil || mv.in.blocked()) {
 		sl.state = slotQueued
-		mv.in.behind.push(&sl)
+		mv.in.heldBack.push(&sl)
 		return
 	}
 	priority := z.priority(&sl.m.Message)
@@ -338,7 +338,7 @@ func (r *restoring) delivery(s *Session, d *kept, x *StoredDelivery, maybe *unsa
 	s.noteExpiry(r.b, sl.m)
 }
 
-func (r *restoring) retained(x *StoredMessage) {
+func (r *restorer) retained(x *StoredMessage) {
 	e := r.e
 	n := &retained{m: r.message(x)}
 	n.state.Store(retainedStored)

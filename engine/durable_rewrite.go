@@ -50,9 +50,9 @@ func (c storeClient) Rewrite(before Position) bool {
 	}
 	e.retainer.rewriteTombstones(before)
 	e.rewriteLostConnections()
-	b := e.borrow()
+	b := e.borrowBatch()
 	e.delayed.rewrite(b, before)
-	b.giveBack()
+	b.release()
 	return e.awaitEnding()
 }
 
@@ -64,7 +64,7 @@ func (e *Engine) awaitEnding() bool {
 	list := slices.Collect(maps.Keys(du.ending))
 	du.mu.Unlock()
 	for _, s := range list {
-		for s.kept.Load() != nil {
+		for s.persisted.Load() != nil {
 			select {
 			case <-e.ctx.Done():
 				return false
@@ -79,13 +79,13 @@ func (e *Engine) awaitEnding() bool {
 // itself.
 func (e *Engine) rewriteSession(s *Session, before Position) bool {
 	for {
-		d := s.kept.Load()
+		d := s.persisted.Load()
 		if d == nil {
 			return true
 		}
-		b := e.borrow()
+		b := e.borrowBatch()
 		done := s.rewrite(b, d, before)
-		b.giveBack()
+		b.release()
 		if done {
 			return true
 		}
@@ -99,7 +99,7 @@ func (e *Engine) rewriteSession(s *Session, before Position) bool {
 
 // rewrite stages s and all it has, if that was staged at or before that Position in part. It reports false if it has to
 // be tried again.
-func (s *Session) rewrite(b *Batch, d *kept, before Position) bool {
+func (s *Session) rewrite(b *Batch, d *persistedState, before Position) bool {
 	e := b.e
 	du := &e.durable
 	s.subMu.Lock()
@@ -108,7 +108,7 @@ func (s *Session) rewrite(b *Batch, d *kept, before Position) bool {
 	defer e.sessions.mu.RUnlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.dead || s.kept.Load() != d || d.oldest > before {
+	if s.dead || s.persisted.Load() != d || d.oldest > before {
 		return true
 	}
 	open := false
@@ -144,7 +144,7 @@ func (e *Engine) rewriteRetained(before Position, match func(*retained) bool) bo
 	for !cur.Done() {
 		var found []*retained
 		found, cur = e.retainer.names.All(cur, feedChunk, nil)
-		b := e.borrow()
+		b := e.borrowBatch()
 		for _, r := range found {
 			if !r.stored() || Position(r.at.Load()) > before || !match(r) {
 				continue
@@ -156,7 +156,7 @@ func (e *Engine) rewriteRetained(before Position, match func(*retained) bool) bo
 				return now
 			})
 		}
-		b.giveBack()
+		b.release()
 		if e.ctx.Err() != nil {
 			return false
 		}

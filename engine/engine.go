@@ -72,9 +72,9 @@ type Engine struct {
 	settings               atomic.Pointer[Settings]
 	zones                  zoneTable
 	hooks                  hookTable
-	authenticators         chain[authLink]
-	authorizers            chain[accessLink]
-	parting                parting
+	authenticators         chain[authEntry]
+	authorizers            chain[accessEntry]
+	willsInProgress        willsInProgress
 	aclEpoch               atomic.Uint64
 	methods                authMethods
 	foldedBanCheck         atomic.Pointer[func(clientID, username string) bool]
@@ -105,7 +105,7 @@ type Engine struct {
 	batchCount             atomic.Uint32
 	pumps                  pumpList
 	workers                workers
-	halts                  halts
+	suspended              suspensions
 	sysDue, heartbeatDue   int64 // used by Advance only
 	sweepDue               int64
 	sweeps                 atomic.Uint32
@@ -239,16 +239,16 @@ func (e *Engine) Close(ctx context.Context) error {
 			break
 		}
 		from = some[len(some)-1].clientID + "\x00"
-		b := e.borrow()
+		b := e.borrowBatch()
 		for _, s := range some {
 			if c := s.conn.Load(); c != nil {
 				c.end(b, ending{reason: ReasonShutdown, code: packet.ServerShuttingDown, endSession: true})
 			}
-			if s.kept.Load() == nil {
+			if s.persisted.Load() == nil {
 				e.drop(b, s, ReasonShutdown)
 			}
 		}
-		b.giveBack()
+		b.release()
 	}
 	if err != nil {
 		return fmt.Errorf("close: waiting for handshakes: %w", err)

@@ -22,14 +22,14 @@ func (c *Clock) Now() time.Time { return time.Unix(0, c.now.Load()).UTC() }
 // Pass lets time go by. When it returns, e has done all that was due meanwhile, each thing within a second of its time.
 func (c *Clock) Pass(e *Engine, d time.Duration) {
 	for d > 0 {
-		step := min(d, max(e.leisure(c.now.Load()), time.Second))
+		step := min(d, max(e.idleTime(c.now.Load()), time.Second))
 		e.Advance(time.Unix(0, c.now.Add(int64(step))))
 		d -= step
 	}
 }
 
-// leisure is for how long from now on Advance has nothing to do, a minute at most.
-func (e *Engine) leisure(now int64) time.Duration {
+// idleTime is for how long from now on Advance has nothing to do, a minute at most.
+func (e *Engine) idleTime(now int64) time.Duration {
 	e.stepping.Lock()
 	defer e.stepping.Unlock()
 	if e.durable.store != nil || e.links.on.Load() { // they are looked after each time

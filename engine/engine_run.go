@@ -17,7 +17,7 @@ func (e *Engine) Run(ctx context.Context) error {
 	tick := time.NewTicker(timerwheel.Tick)
 	defer tick.Stop()
 	var wg sync.WaitGroup
-	wg.Go(func() { e.runAnswers(ctx) })
+	wg.Go(func() { e.followCommits(ctx) })
 	defer wg.Wait()
 	e.ReportLostConnections()
 	for {
@@ -38,14 +38,14 @@ func (e *Engine) Run(ctx context.Context) error {
 	}
 }
 
-// runAnswers follows the store on a goroutine of its own: acknowledgements wait for nothing but the disk.
-func (e *Engine) runAnswers(ctx context.Context) {
+// followCommits follows the store on a goroutine of its own: acknowledgements wait for nothing but the disk.
+func (e *Engine) followCommits(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-e.durable.progress:
-			e.answerCommitted()
+			e.releaseCommitted()
 			e.storeAlarm()
 		}
 	}
@@ -70,13 +70,13 @@ func (e *Engine) Advance(now time.Time) {
 	e.ReportLostConnections()
 	due := e.wheel.Advance(t, nil)
 	for len(due) > 0 {
-		b := e.borrow()
+		b := e.borrowBatch()
 		n := min(len(due), 1000) // flush now and then
 		for _, o := range due[:n] {
 			o.fire(b)
 		}
 		due = due[n:]
-		b.giveBack()
+		b.release()
 	}
 	if t >= e.sweepDue {
 		e.sweepDue = t + sweepInterval
@@ -87,7 +87,7 @@ func (e *Engine) Advance(now time.Time) {
 	e.runDelayed(t)
 	e.tickLinks(t)
 	e.tickLosses(t)
-	e.answerCommitted()
+	e.releaseCommitted()
 	e.sysTick(t)
 	e.runPumps(maxPumps)
 }
@@ -124,12 +124,12 @@ func (e *Engine) runPumps(rounds int) {
 		if len(list) == 0 {
 			return
 		}
-		b := e.borrow()
+		b := e.borrowBatch()
 		for _, s := range list {
 			e.feedDue(b, s)
 			b.Flush()
 			b.begin()
 		}
-		b.giveBack()
+		b.release()
 	}
 }

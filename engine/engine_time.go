@@ -91,19 +91,19 @@ func (e *Engine) applyClockStep() {
 			break
 		}
 		from = some[len(some)-1].clientID + "\x00"
-		b := e.borrow()
+		b := e.borrowBatch()
 		for _, s := range some {
 			if c := s.conn.Load(); c != nil {
 				c.recheckLease(b)
 			}
 			s.persistDeadlines(b, before)
 		}
-		b.giveBack()
+		b.release()
 	}
 	if store != nil && e.rewriteRetained(before, func(r *retained) bool { return r.expiry != nil }) {
-		b := e.borrow()
+		b := e.borrowBatch()
 		e.delayed.rewrite(b, before)
-		b.giveBack()
+		b.release()
 	}
 }
 
@@ -115,7 +115,7 @@ func (s *Session) persistDeadlines(b *Batch, before Position) {
 	defer e.sessions.mu.RUnlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	d := s.kept.Load()
+	d := s.persisted.Load()
 	if d == nil || s.dead {
 		return
 	}
@@ -123,7 +123,7 @@ func (s *Session) persistDeadlines(b *Batch, before Position) {
 		s.putSession(b)
 	}
 	for id, at := range s.rel.All() {
-		if s.published() && (s.conn.Load() == nil || !s.conn.Load().publishing.Load()) { // else its message may not be staged yet
+		if s.publishFinished() && (s.conn.Load() == nil || !s.conn.Load().publishing.Load()) { // else its message may not be staged yet
 			d.last = e.durable.store.PutRelease(d.number, id, e.timeline.Wall(at))
 		}
 	}

@@ -41,7 +41,7 @@ func (e *Engine) SetZone(name string, z Zone) error {
 		r.value.Store(&z)
 	}
 	if set(name); name == DefaultZoneName {
-		set(awaitedZone)
+		set(importedZone)
 	}
 	return nil
 }

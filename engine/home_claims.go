@@ -19,8 +19,8 @@ type homes struct {
 	downSince map[string]int64 // by node: when the first client began to wait for it in its current outage
 }
 
-// claimTime bounds a claim.
-const claimTime = 10 * time.Second
+// claimTimeout bounds a claim.
+const claimTimeout = 10 * time.Second
 
 // SetHomes sets the registry of the cluster, which is asked about every client that connects from then on. nil: there
 // is none.
@@ -36,8 +36,8 @@ func (e *Engine) SetHomes(h Homes) {
 // SetWaitHome sets how long a client is refused whose session is on a node that is lost, until it gets a new one.
 func (e *Engine) SetWaitHome(d time.Duration) { e.homes.wait.Store(int64(d)) }
 
-// home is the registry, or nil.
-func (e *Engine) home() Homes {
+// registry is the registry, or nil.
+func (e *Engine) registry() Homes {
 	if h := e.homes.registry.Load(); h != nil {
 		return *h
 	}
@@ -47,9 +47,9 @@ func (e *Engine) home() Homes {
 // claimHome makes this node the home of the client that connects, off this goroutine, and goes on with it.
 func (c *Conn) claimHome(b *Batch, hs *handshake) Next {
 	e, id := b.e, hs.req.ClientID
-	a := asking{clientID: id, clean: hs.connect.CleanStart, durable: c.expiry > 0 || !hs.connect.CleanStart, zone: c.zone, who: c.claimant()}
+	a := claimRequest{clientID: id, clean: hs.connect.CleanStart, durable: c.expiry > 0 || !hs.connect.CleanStart, zone: c.zone, who: c.claimant()}
 	persistent := c.expiry > 0
-	return c.handOver(nil, func(ctx context.Context) func(*Batch) Next {
+	return c.runBlocking(nil, func(ctx context.Context) func(*Batch) Next {
 		claim, code := e.claim(ctx, &a)
 		if code == packet.Success {
 			c.announce(ctx, hs, claim, persistent && !a.resumesHere)
@@ -62,18 +62,18 @@ func (c *Conn) claimHome(b *Batch, hs *handshake) Next {
 				return c.refuse(b, code)
 			}
 			hs.claim = claim
-			return c.enter(b, hs)
+			return c.openSession(b, hs)
 		}
 	})
 }
 
-// announceTime bounds how long a CONNACK waits for another node to know the will of a client.
-const announceTime = time.Second
+// announceTimeout bounds how long a CONNACK waits for another node to know the will of a client.
+const announceTimeout = time.Second
 
 // announce makes sure that another node knows what it needs if this node dies right after the CONNACK: the client's
 // will, and that its persistent session is here, if the session is new on this node.
 func (c *Conn) announce(ctx context.Context, hs *handshake, f Fence, newSession bool) {
-	h := c.l.e.home()
+	h := c.l.e.registry()
 	if h == nil || f == (Fence{}) {
 		return
 	}
@@ -83,7 +83,7 @@ func (c *Conn) announce(ctx context.Context, hs *handshake, f Fence, newSession 
 	var p Presence
 	if w != nil && !w.local {
 		p.Will = &StoredWill{Message: w.m, Delay: w.delay}
-		if c.l.e.asksRules() {
+		if c.l.e.hasAccessRules() {
 			info := c.describeAdmitted(hs)
 			info.WillTopic = w.m.Topic
 			p.Will.Author = &info
@@ -91,20 +91,20 @@ func (c *Conn) announce(ctx context.Context, hs *handshake, f Fence, newSession 
 	} else if hs.announced = newSession; !newSession {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, announceTime)
+	ctx, cancel := context.WithTimeout(ctx, announceTimeout)
 	defer cancel()
 	h.Announce(ctx, hs.req.ClientID, f, p)
 }
 
 // claim asks the registry for a client. A fence that is not zero has to be settled. NotAuthorized says that another
 // node has a session of another user, which rejects the client.
-func (e *Engine) claim(ctx context.Context, a *asking) (Fence, packet.ReasonCode) {
+func (e *Engine) claim(ctx context.Context, a *claimRequest) (Fence, packet.ReasonCode) {
 	id := a.clientID
-	h := e.home()
+	h := e.registry()
 	if h == nil {
 		return Fence{}, packet.Success
 	}
-	ctx, cancel := context.WithTimeout(ctx, claimTime)
+	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
 	defer cancel()
 	cl, err := h.Claim(ctx, id, a.durable)
 	if err != nil {
@@ -116,17 +116,17 @@ func (e *Engine) claim(ctx context.Context, a *asking) (Fence, packet.ReasonCode
 		return Fence{}, packet.Success
 	}
 	if s := e.sessionOf(id); s != nil && cl.Holder == "" && cl.Held != (Fence{}) {
-		a.resumesHere = s.kept.Load() != nil
+		a.resumesHere = s.persisted.Load() != nil
 	}
-	if code := e.homeElsewhere(ctx, h, a, cl); code != packet.Success {
+	if code := e.followClaim(ctx, h, a, cl); code != packet.Success {
 		h.Settle(id, cl.Fence, false, Presence{})
 		return Fence{}, code
 	}
 	return cl.Fence, packet.Success
 }
 
-// asking is a client that asks for its session.
-type asking struct {
+// claimRequest is a client that asks for its session.
+type claimRequest struct {
 	clientID       string
 	clean, durable bool
 	zone           *zoneRef  // of its connection
@@ -138,7 +138,7 @@ type asking struct {
 // settle ends the claim of c, which has got its session or not.
 func (c *Conn) settle(b *Batch, hs *handshake, taken bool) {
 	f := hs.claim
-	h := b.e.home()
+	h := b.e.registry()
 	if h == nil || f == (Fence{}) {
 		return
 	}
@@ -217,16 +217,16 @@ func (s *Session) willOf() (*will, *ClientInfo) {
 		return nil, nil
 	}
 	author := w.info
-	if author == nil && c != nil && s.e.asksRules() {
+	if author == nil && c != nil && s.e.hasAccessRules() {
 		info := c.describe()
 		author = &info
 	}
 	return w, author
 }
 
-// tellHome tells the registry that the will of s has changed. No lock is held.
-func (e *Engine) tellHome(s *Session) {
-	h := e.home()
+// renewPresence tells the registry that the will of s has changed. No lock is held.
+func (e *Engine) renewPresence(s *Session) {
+	h := e.registry()
 	if h == nil {
 		return
 	}
@@ -241,9 +241,9 @@ func (e *Engine) tellHome(s *Session) {
 	}
 }
 
-// forgetHome tells the registry that s has ended. No lock is held.
-func (e *Engine) forgetHome(s *Session) {
-	h := e.home()
+// forgetPresence tells the registry that s has ended. No lock is held.
+func (e *Engine) forgetPresence(s *Session) {
+	h := e.registry()
 	if h == nil || s.link != nil {
 		return
 	}
@@ -258,15 +258,15 @@ func (e *Engine) forgetHome(s *Session) {
 // Discard ends the session of a client that lives elsewhere since: one whose fence was given before f. Its connection
 // is told 0x8E, and its will is nobody's any more. It reports whether there was one.
 func (e *Engine) Discard(clientID string, f Fence) bool {
-	b := e.borrow()
-	defer b.giveBack()
+	b := e.borrowBatch()
+	defer b.release()
 	s := e.sessionOf(clientID)
 	if s == nil {
 		return false
 	}
 	s.mu.Lock()
 	has := s.fence
-	if s.isUnsure() {
+	if s.isUncommitted() {
 		has = s.moving.Load().in.fence // that of its last home says nothing about it
 	}
 	s.mu.Unlock()
@@ -278,7 +278,7 @@ func (e *Engine) Discard(clientID string, f Fence) bool {
 	}
 	s.mu.Lock()
 	s.will, s.willAt = nil, 0
-	s.superseded = s.kept.Load() != nil && !s.isUnsure()
+	s.superseded = s.persisted.Load() != nil && !s.isUncommitted()
 	s.mu.Unlock()
 	e.drop(b, s, ReasonTakenOver)
 	return true
@@ -286,15 +286,15 @@ func (e *Engine) Discard(clientID string, f Fence) bool {
 
 // PublishWill publishes the will of a client whose node has died: as its own node would have, rules and hooks included.
 func (e *Engine) PublishWill(clientID string, w StoredWill) {
-	b := e.borrow()
-	defer b.giveBack()
+	b := e.borrowBatch()
+	defer b.release()
 	w.Message = *w.Message.Clone()
 	e.publishWill(b, &Session{e: e, clientID: clientID}, restoredWill(&w))
 }
 
-// homeElsewhere says whether a client may come in although the registry names another node, if it does. What this node
+// followClaim says whether a client may come in although the registry names another node, if it does. What this node
 // has of it is from before.
-func (e *Engine) homeElsewhere(ctx context.Context, h Homes, a *asking, cl Claim) packet.ReasonCode {
+func (e *Engine) followClaim(ctx context.Context, h Homes, a *claimRequest, cl Claim) packet.ReasonCode {
 	id := a.clientID
 	if code := e.resolveArrival(ctx, id); code != packet.Success {
 		// The old home may have left for good. Its word is not needed where a later claim has the session at a node that is up.

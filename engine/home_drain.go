@@ -36,7 +36,7 @@ func (e *Engine) disconnectPage(ctx context.Context, from string, how ending, wi
 	if len(some) == 0 {
 		return nil, "", nil
 	}
-	b := e.borrow()
+	b := e.borrowBatch()
 	var ended []*Session
 	for _, s := range some {
 		next = s.clientID + "\x00"
@@ -55,7 +55,7 @@ func (e *Engine) disconnectPage(ctx context.Context, from string, how ending, wi
 		}
 		s.mu.Unlock()
 	}
-	b.giveBack()
+	b.release()
 	for _, s := range ended {
 		if err := s.awaitPublished(ctx); err != nil {
 			return nil, "", err
@@ -69,11 +69,11 @@ var errAdopt = errors.New("the session cannot be taken now")
 // Adopt takes the session of a client, which is not connected, from the node that gives it away, unless it is not there
 // any more. The error says that it has to be tried again.
 func (e *Engine) Adopt(ctx context.Context, clientID, from string) error {
-	h := e.home()
+	h := e.registry()
 	if h == nil || e.draining.Load() || e.memoryPressure() != MemoryNormal {
 		return errAdopt
 	}
-	ctx, cancel := context.WithTimeout(ctx, claimTime)
+	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
 	defer cancel()
 	cl, err := h.Claim(ctx, clientID, true)
 	if err != nil || cl.Fence == (Fence{}) {
@@ -82,7 +82,7 @@ func (e *Engine) Adopt(ctx context.Context, clientID, from string) error {
 	code := packet.Success
 	if cl.Holder == from && !cl.Lost { // else its client has been faster
 		if code = e.resolveArrival(ctx, clientID); code == packet.Success {
-			code = e.fetch(ctx, h, &asking{clientID: clientID, durable: true, adopt: true}, cl)
+			code = e.fetch(ctx, h, &claimRequest{clientID: clientID, durable: true, adopt: true}, cl)
 		}
 	}
 	s := e.movedHere(clientID, cl.Fence)
@@ -93,7 +93,7 @@ func (e *Engine) Adopt(ctx context.Context, clientID, from string) error {
 		}
 		return nil
 	}
-	announceCtx, cancel := context.WithTimeout(ctx, announceTime)
+	announceCtx, cancel := context.WithTimeout(ctx, announceTimeout)
 	defer cancel()
 	h.Announce(announceCtx, clientID, cl.Fence, Presence{})
 	s.settle(h, cl.Fence)
@@ -105,16 +105,16 @@ func (e *Engine) Adopt(ctx context.Context, clientID, from string) error {
 // (feature level 4). A crash here while one crosses may publish it twice.
 func (e *Engine) GiveDelayed(peer string) {
 	if peer == "" {
-		e.delayed.heir.Store(nil)
+		e.delayed.target.Store(nil)
 	} else {
-		e.delayed.heir.Store(&peer)
+		e.delayed.target.Store(&peer)
 	}
 }
 
 // giveDelayed passes some delayed messages on, the first that are due first.
 func (e *Engine) giveDelayed() {
 	d := &e.delayed
-	heir := d.heir.Load()
+	heir := d.target.Load()
 	if heir == nil || d.next.Load() == 0 {
 		return
 	}
@@ -122,8 +122,8 @@ func (e *Engine) giveDelayed() {
 	if l == nil {
 		return
 	}
-	b := e.borrow()
-	defer b.giveBack()
+	b := e.borrowBatch()
+	defer b.release()
 	for range 1000 {
 		if l.conn.Load() == nil || l.link.full.Load() {
 			return
@@ -142,7 +142,7 @@ func (e *Engine) giveDelayed() {
 
 // sendDelayed puts a delayed message into what goes to the node of l, unless that session ends: a control message with
 // its time and its own QoS, since it crosses once.
-func (b *Batch) sendDelayed(l *Session, x held) (ok bool) {
+func (b *Batch) sendDelayed(l *Session, x delayedMessage) (ok bool) {
 	group := controlGroup(linkproto.DelayedName(b.e.timeline.Wall(x.due), x.m.QoS))
 	k := &b.fanout
 	k.begin(b, &x.m.Message, false)
@@ -170,7 +170,7 @@ func (c *Conn) handleDelayed(b *Batch, p *packet.Publish, m *Message, publisher 
 	k := &b.fanout
 	k.begin(b, m, false)
 	k.open = true
-	x := held{b.e.timeline.FromWall(due), keepMessage(m)}
+	x := delayedMessage{b.e.timeline.FromWall(due), keepMessage(m)}
 	k.ref = x.m
 	d.mu.Lock()
 	if du.store != nil {
@@ -178,7 +178,7 @@ func (c *Conn) handleDelayed(b *Batch, p *packet.Publish, m *Message, publisher 
 		b.stage(du.store.PutDelayed(x.m.number.Load(), due))
 		du.addUse(x.m)
 	} else {
-		du.name(x.m)
+		du.assignNumber(x.m)
 	}
 	d.push(x)
 	d.mu.Unlock()

@@ -134,11 +134,11 @@ func (e *Engine) tickLosses(now int64) {
 		superseded := l.superseded
 		l.superseded = nil
 		l.mu.Unlock()
-		b := e.borrow() // its flush tells other nodes of the routes
+		b := e.borrowBatch() // its flush tells other nodes of the routes
 		for s := range superseded {
 			e.dropSubs(s)
 		}
-		b.giveBack()
+		b.release()
 	}
 	sessions, messages := l.sessions.Swap(0), l.messages.Load()
 	if messages > 0 {

@@ -15,18 +15,18 @@ import (
 // Sessions and queues that come from another broker are marked by names that the store and the links carry anyway, and
 // that an older release takes for a zone that is gone and for publishers.
 const (
-	// awaitedZone is the zone of such a session until its client comes. It has the values of the default zone.
-	awaitedZone = LinkPrefix + "awaited"
+	// importedZone is the zone of such a session until its client comes. It has the values of the default zone.
+	importedZone = LinkPrefix + "awaited"
 	// Message.From of what ImportSession and a Handover have queued.
 	fromImport   = LinkPrefix + "import"
 	fromHandover = LinkPrefix + "handover"
-	// broughtPriority puts them before all others in a queue, where they count for no limit.
-	broughtPriority = math.MaxInt32
+	// importedPriority puts them before all others in a queue, where they count for no limit.
+	importedPriority = math.MaxInt32
 )
 
-func (m *Message) isBrought() bool { return m.From == fromImport || m.From == fromHandover }
+func (m *Message) isImported() bool { return m.From == fromImport || m.From == fromHandover }
 
-func (s *Session) isAwaited() bool { return s.zone.Load().name == awaitedZone }
+func (s *Session) isImportedOnly() bool { return s.zone.Load().name == importedZone }
 
 // ImportedSession is a durable session of another broker.
 type ImportedSession struct {
@@ -57,11 +57,11 @@ func (e *Engine) ImportSession(ctx context.Context, x ImportedSession) (done Imp
 		return done, err
 	}
 	s, err := e.importedSession(ctx, &x)
-	if s == nil || !s.isAwaited() {
+	if s == nil || !s.isImportedOnly() {
 		return Imported{InUse: err == nil}, err
 	}
-	b := e.borrow()
-	defer b.giveBack()
+	b := e.borrowBatch()
+	defer b.release()
 	for _, u := range x.Subscriptions {
 		u.Share, u.Filter, _, _ = topic.ParseShare(u.Name())
 		u.RetainHandling = packet.RetainSendNever
@@ -69,14 +69,14 @@ func (e *Engine) ImportSession(ctx context.Context, x ImportedSession) (done Imp
 			done.Subscriptions++
 		}
 	}
-	e.weighSubs(s)
+	e.indexSubs(s)
 	s.mu.Lock()
-	if done.InUse = s.dead || !s.isAwaited(); !done.InUse { // its client may have come meanwhile
+	if done.InUse = s.dead || !s.isImportedOnly(); !done.InUse { // its client may have come meanwhile
 		s.importQueue(b, x.Queue)
 		done.Queued = len(x.Queue)
 	}
 	s.mu.Unlock()
-	b.tellEvents()
+	b.fireHooks()
 	return done, nil
 }
 
@@ -115,11 +115,11 @@ var errNoRegistry = errors.New("a node that may have its session is away")
 
 // importedSession finds or makes the session. It is nil where another node has it, whose client is not to be disturbed.
 func (e *Engine) importedSession(ctx context.Context, x *ImportedSession) (*Session, error) {
-	h := e.home()
+	h := e.registry()
 	if h == nil || e.sessionOf(x.ClientID) != nil {
 		return e.awaitClient(x, Fence{})
 	}
-	ctx, cancel := context.WithTimeout(ctx, claimTime)
+	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
 	defer cancel()
 	for {
 		cl, err := h.Claim(ctx, x.ClientID, true)
@@ -142,10 +142,10 @@ func (e *Engine) importedSession(ctx context.Context, x *ImportedSession) (*Sess
 
 // awaitClient gives the session of a client, and makes it if there is none. It settles the claim, unless that is zero.
 func (e *Engine) awaitClient(x *ImportedSession, claim Fence) (*Session, error) {
-	b := e.borrow()
-	defer b.giveBack()
+	b := e.borrowBatch()
+	defer b.release()
 	s, err := e.placeAwaited(b, x, claim)
-	switch h := e.home(); {
+	switch h := e.registry(); {
 	case h == nil || claim == Fence{}:
 	case err != nil:
 		h.Settle(x.ClientID, claim, false, Presence{})
@@ -156,7 +156,7 @@ func (e *Engine) awaitClient(x *ImportedSession, claim Fence) (*Session, error) 
 }
 
 func (e *Engine) placeAwaited(b *Batch, x *ImportedSession, claim Fence) (*Session, error) {
-	zone, r := e.zoneRef(awaitedZone), &e.sessions
+	zone, r := e.zoneRef(importedZone), &e.sessions
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s, _ := r.tree.Get(x.ClientID)
@@ -175,17 +175,17 @@ func (e *Engine) placeAwaited(b *Batch, x *ImportedSession, claim Fence) (*Sessi
 		}
 		s.timer.Owner = s
 		if s.zone.Store(zone); e.durable.store != nil {
-			e.keep(s)
+			e.makePersistent(s)
 		}
 		r.persistent++
-		e.weigh(s)
+		e.indexSession(s)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if claim != (Fence{}) {
 		s.fence = claim
 	}
-	if s.isAwaited() {
+	if s.isImportedOnly() {
 		if s.expireAt = 0; !x.Ends.IsZero() {
 			const century = 100 * 365 * 24 * time.Hour
 			s.expireAt = b.now + int64(min(max(x.Ends.Sub(e.timeline.Time(b.now)), time.Second), century))
@@ -221,15 +221,15 @@ func (s *Session) importQueue(b *Batch, queue []*Message) {
 				continue
 			}
 		}
-		s.bring(b, m, fromImport, nil)
+		s.queueImported(b, m, fromImport, nil)
 	}
 	if s.queue.n > before {
 		s.renumber(b)
 	}
 }
 
-// bring queues a message of another broker, with the identifiers of its subscriptions. s.mu is held.
-func (s *Session) bring(b *Batch, m *Message, from string, ids []uint32) {
+// queueImported queues a message of another broker, with the identifiers of its subscriptions. s.mu is held.
+func (s *Session) queueImported(b *Batch, m *Message, from string, ids []uint32) {
 	b.msg = Message{
 		Topic: m.Topic, Payload: m.Payload, QoS: m.QoS, Retain: m.Retain, Properties: m.Properties,
 		HasExpiry: m.HasExpiry, Expiry: m.Expiry, At: m.At, From: from, Inside: true,
@@ -252,12 +252,12 @@ func (s *Session) bring(b *Batch, m *Message, from string, ids []uint32) {
 // renumber gives what waits behind brought messages greater numbers than theirs: a restart takes all numbers below one that
 // has gone out for begun, and sends them first. s.mu is held.
 func (s *Session) renumber(b *Batch) {
-	d := s.kept.Load()
+	d := s.persisted.Load()
 	if d == nil || s.moving.Load() != nil {
 		return
 	}
 	s.queue.each(func(p *slot) {
-		if old := p.seq; old != 0 && p.flags&slotSent == 0 && !p.m.isBrought() {
+		if old := p.seq; old != 0 && p.flags&slotSent == 0 && !p.m.isImported() {
 			p.seq = s.number(d)
 			s.putDelivery(b, d, p)
 			s.endDelivery(b, old, p.m)
@@ -277,7 +277,7 @@ func (e *Engine) Sync(ctx context.Context) error {
 func (e *Engine) Awaited() (ids []string) {
 	for some := e.sessionsFrom(""); len(some) > 0; some = e.sessionsFrom(some[len(some)-1].clientID + "\x00") {
 		for _, s := range some {
-			if s.isAwaited() {
+			if s.isImportedOnly() {
 				ids = append(ids, s.clientID)
 			}
 		}

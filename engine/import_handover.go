@@ -53,7 +53,7 @@ type Handover struct {
 	Hello packet.Connect
 
 	e          *Engine
-	asking     asking
+	asking     claimRequest
 	username   string
 	mountpoint string
 	link       string // client id of its outbox
@@ -76,7 +76,7 @@ func (c *Conn) askPredecessor(b *Batch, hs *handshake, from *Predecessor) Next {
 	}
 	s := e.sessionOf(id)
 	if o.ProtoName != "" || hs.assigned || p.AuthMethod != "" || hs.certName || isLinkID(id) ||
-		p.CleanStart && c.expiry == 0 && (s == nil || !s.isAwaited()) {
+		p.CleanStart && c.expiry == 0 && (s == nil || !s.isImportedOnly()) {
 		return c.findSession(b, hs)
 	}
 	h := &Handover{
@@ -84,10 +84,10 @@ func (c *Conn) askPredecessor(b *Batch, hs *handshake, from *Predecessor) Next {
 			Version: p.Version, ClientID: p.ClientID, CleanStart: p.CleanStart, SessionExpiry: p.SessionExpiry,
 			Username: p.Username, HasUsername: p.HasUsername, Password: hs.req.Password, HasPassword: p.HasPassword,
 		},
-		e: e, asking: asking{clientID: id, durable: true, zone: c.zone, who: c.claimant()}, username: c.username, mountpoint: c.mountpoint,
+		e: e, asking: claimRequest{clientID: id, durable: true, zone: c.zone, who: c.claimant()}, username: c.username, mountpoint: c.mountpoint,
 		link: outboxPrefix + from.Link,
 	}
-	return c.handOver(nil, func(ctx context.Context) func(*Batch) Next {
+	return c.runBlocking(nil, func(ctx context.Context) func(*Batch) Next {
 		_, refused := e.handovers.running.LoadOrStore(id, nil)
 		if !refused {
 			if err := from.Take(ctx, h); err != nil {
@@ -137,7 +137,7 @@ func (h *Handover) Begin(ctx context.Context) (filters []string, err error) {
 	// that was broken off, the session there may have missed some.
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	twin := s.isAwaited()
+	twin := s.isImportedOnly()
 	s.queue.each(func(p *slot) { // those that were brought come first
 		twin = twin && p.m.From != fromHandover
 		if p.flags &^= slotCopy; twin && p.group == nil && (p.m.From == h.link || p.m.passed.Load()) {
@@ -164,7 +164,7 @@ func (h *Handover) Add(ctx context.Context, list []*packet.Publish) error {
 	}
 	return h.change(ctx, func(b *Batch) {
 		for i, m := range queue {
-			h.s.bring(b, m, fromHandover, list[i].SubscriptionIDs)
+			h.s.queueImported(b, m, fromHandover, list[i].SubscriptionIDs)
 		}
 		h.count += len(queue)
 		h.e.handovers.messages.Add(int64(len(queue)))
@@ -222,7 +222,7 @@ func (h *Handover) Finish(ctx context.Context) error {
 
 // change calls f with the mu of the session held, and waits for the store.
 func (h *Handover) change(ctx context.Context, f func(*Batch)) error {
-	b, s := h.e.borrow(), h.s
+	b, s := h.e.borrowBatch(), h.s
 	s.mu.Lock()
 	mv := s.moving.Load()
 	// One that ends with the connection that it still has is about to be replaced.
@@ -234,8 +234,8 @@ func (h *Handover) change(ctx context.Context, f func(*Batch)) error {
 		f(b)
 	}
 	s.mu.Unlock()
-	b.tellEvents()
-	b.giveBack()
+	b.fireHooks()
+	b.release()
 	if gone {
 		return errSessionGone
 	}

@@ -32,8 +32,8 @@ const (
 	SessionOver                                 // a session that outlives its connections has ended
 )
 
-// happened tells the hooks. No lock is held.
-func (c *Conn) happened(ev ClientEvent) {
+// fireEvent tells the hooks. No lock is held.
+func (c *Conn) fireEvent(ev ClientEvent) {
 	hooks := c.l.e.hooks.Load().happened
 	if len(hooks) == 0 || !c.ofClient() {
 		return
@@ -47,8 +47,8 @@ func (c *Conn) happened(ev ClientEvent) {
 	}
 }
 
-// lossOf says why a connection was lost: what the system says of it, without the addresses around. "" for nil.
-func lossOf(err error) string {
+// describeLoss says why a connection was lost: what the system says of it, without the addresses around. "" for nil.
+func describeLoss(err error) string {
 	if err == nil {
 		return ""
 	}

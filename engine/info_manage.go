@@ -14,8 +14,8 @@ func (e *Engine) Kick(id string) error {
 	if c == nil {
 		return fmt.Errorf("kick %q: %w", id, ErrNotFound)
 	}
-	b := e.borrow()
-	defer b.giveBack()
+	b := e.borrowBatch()
+	defer b.release()
 	c.end(b, ending{reason: ReasonKicked, code: packet.AdministrativeAction})
 	return nil
 }
@@ -26,8 +26,8 @@ func (e *Engine) DropSession(id string) error {
 	if s == nil {
 		return fmt.Errorf("drop session %q: %w", id, ErrNotFound)
 	}
-	b := e.borrow()
-	defer b.giveBack()
+	b := e.borrowBatch()
+	defer b.release()
 	if c := s.conn.Load(); c != nil {
 		c.end(b, ending{reason: ReasonSessionEnded, code: packet.AdministrativeAction, endSession: true})
 	}
@@ -56,15 +56,15 @@ func (e *Engine) Subscribe(id string, x Subscription) error {
 	if !s.policy().nameFits(x.Filter) {
 		return fmt.Errorf("subscribe %q to %q: %w", id, x.Filter, ErrBadTopic)
 	}
-	b := e.borrow()
-	defer b.giveBack()
+	b := e.borrowBatch()
+	defer b.release()
 	switch _, code := e.addSub(b, s, x); {
 	case code == packet.QuotaExceeded:
 		return fmt.Errorf("subscribe %q: %w", id, ErrQuota)
 	case code.Failed(): // the session has ended meanwhile
 		return fmt.Errorf("subscribe %q: %w", id, ErrNotFound)
 	}
-	e.weighSubs(s)
+	e.indexSubs(s)
 	e.feed(b, s)
 	return nil
 }
@@ -79,10 +79,10 @@ func (e *Engine) Unsubscribe(id, filter string) error {
 	if s == nil {
 		return fmt.Errorf("unsubscribe %q: %w", id, ErrNotFound)
 	}
-	b := e.borrow()
-	defer b.giveBack()
+	b := e.borrowBatch()
+	defer b.release()
 	if e.cutSub(b, s, Subscription{Filter: bare, Share: group}.Name()) {
-		e.weighSubs(s)
+		e.indexSubs(s)
 	}
 	return nil
 }

@@ -12,8 +12,8 @@ func (e *Engine) publishSys(name string, payload []byte, retain bool) {
 }
 
 func (e *Engine) publishOwn(name string, payload []byte, retain bool) {
-	b := e.borrow()
-	defer b.giveBack()
+	b := e.borrowBatch()
+	defer b.release()
 	if _, err := b.inject(&Message{Topic: name, Payload: payload, Retain: retain, Sys: true, From: e.node}, true); err != nil {
 		e.log.Debug("not published", "topic", name, "err", err)
 	}

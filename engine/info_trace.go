@@ -84,8 +84,8 @@ type traceLine struct {
 	ev TraceEvent
 }
 
-// tellTraces calls the writers of traces. No lock is held.
-func (b *Batch) tellTraces() {
+// writeTraces calls the writers of traces. No lock is held.
+func (b *Batch) writeTraces() {
 	for i := 0; i < len(b.lines); i++ {
 		l := b.lines[i]
 		b.lines[i] = traceLine{}

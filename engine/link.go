@@ -22,20 +22,20 @@ import (
 // LinkPrefix begins the client ids of the sessions of other nodes. Clients may not use it.
 const LinkPrefix = linkproto.Prefix
 
-// The defaults of SetLinkQueue and SetLinkPatience.
+// The defaults of SetLinkQueue and SetSubackWait.
 const (
 	DefaultLinkQueue    = 256 << 20
-	DefaultLinkPatience = 100 * time.Millisecond
+	DefaultSubackWait = 100 * time.Millisecond
 )
 
 // links is all sessions of other nodes and their connections.
 type links struct {
-	zone     *zoneRef
-	listener *Listener
-	on       atomic.Bool  // routes are noted: there is a session of another node, or was
-	limit    atomic.Int64 // bytes that may wait for one node
-	patience atomic.Int64 // how long SUBACKs wait for a node, ns
-	full     atomic.Int32 // sessions that have reached it
+	zone       *zoneRef
+	listener   *Listener
+	on         atomic.Bool  // routes are noted: there is a session of another node, or was
+	limit      atomic.Int64 // bytes that may wait for one node
+	subackWait atomic.Int64 // how long SUBACKs wait for a node, ns
+	full       atomic.Int32 // sessions that have reached it
 	// retaining is how many nodes with connections agree with this one on retained messages.
 	retaining  atomic.Int32
 	pending    atomic.Bool   // there is something for sendRoutes
@@ -70,17 +70,17 @@ type linkConn struct {
 	id    uint16 // of the SUBSCRIBE or UNSUBSCRIBE sent last
 
 	// Guarded by links.mu.
-	resync bool        // the node has other routes than this one thinks
-	asked  []askedNode // what it has not acknowledged, in order
-	known  uint64      // version of the routes that it has acknowledged
-	up     bool        // it has once had all
-	late   bool        // it is not waited for
+	resync   bool           // the node has other routes than this one thinks
+	requests []routeRequest // what it has not acknowledged, in order
+	known    uint64         // version of the routes that it has acknowledged
+	up       bool           // it has once had all
+	late     bool           // it is not waited for
 
 	given map[string]struct{} // routes of the node that came since it began to tell all; used by Feed only
 }
 
-// askedNode is a SUBSCRIBE or UNSUBSCRIBE that a node has to acknowledge.
-type askedNode struct {
+// routeRequest is a SUBSCRIBE or UNSUBSCRIBE that a node has to acknowledge.
+type routeRequest struct {
 	id      uint16
 	probe   bool   // compares the routes
 	whole   bool   // with the version the node knows all of them
@@ -118,7 +118,7 @@ type LinkInfo struct {
 func (e *Engine) beginLinks() error {
 	l := &e.links
 	l.limit.Store(DefaultLinkQueue)
-	l.patience.Store(int64(DefaultLinkPatience))
+	l.subackWait.Store(int64(DefaultSubackWait))
 	l.knownByAll.Store(math.MaxUint64)
 	z := Zone{
 		IdleTimeout: 5 * time.Second, KeepAliveBackoff: 0.75, WildcardSubscription: true, SharedSubscription: true,
@@ -155,15 +155,15 @@ func (e *Engine) OpenLink(o LinkOptions, info ConnInfo, t Transport) (*Conn, err
 func (o LinkOptions) Hello() []byte {
 	p := packet.Connect{
 		Version: packet.V5, ClientID: LinkPrefix + o.Peer, HasUsername: true, Username: o.Epoch, CleanStart: !o.Resume,
-		KeepAlive: linkPatience, SessionExpiry: packet.SessionNeverExpires, ReceiveMaximum: packet.DefaultReceiveMaximum,
+		KeepAlive: linkKeepAlive, SessionExpiry: packet.SessionNeverExpires, ReceiveMaximum: packet.DefaultReceiveMaximum,
 	}
 	return p.Append(nil, packet.V5)
 }
 
 const (
-	linkPatience = 2                      // keep alive, seconds: a node that is silent for 3 s is away
-	linkPing     = int64(time.Second)     // how often a node is asked
-	linkProbe    = int64(5 * time.Second) // how often the routes are compared
+	linkKeepAlive = 2                      // keep alive, seconds: a node that is silent for 3 s is away
+	linkPing      = int64(time.Second)     // how often a node is asked
+	linkProbe     = int64(5 * time.Second) // how often the routes are compared
 )
 
 // linkSessionOf gives the session of a node, or nil.
@@ -192,8 +192,8 @@ func (e *Engine) DropLink(peer string) {
 	if s == nil {
 		return
 	}
-	b := e.borrow()
-	defer b.giveBack()
+	b := e.borrowBatch()
+	defer b.release()
 	if c := s.conn.Load(); c != nil {
 		c.end(b, ending{reason: ReasonSessionEnded, code: packet.AdministrativeAction, endSession: true})
 	}
@@ -210,9 +210,9 @@ func (e *Engine) SetLinkQueue(bytes int64) {
 	e.links.limit.Store(bytes)
 }
 
-// SetLinkPatience sets how long the SUBACKs of clients wait for a node that has not acknowledged the subscription, to a
-// tick of 100 ms.
-func (e *Engine) SetLinkPatience(d time.Duration) { e.links.patience.Store(int64(d)) }
+// SetSubackWait sets how long a SUBACK waits for a node that has not acknowledged the new route, with a resolution of
+// 100 ms.
+func (e *Engine) SetSubackWait(d time.Duration) { e.links.subackWait.Store(int64(d)) }
 
 // Links describes the links in the order of the identities.
 func (e *Engine) Links() (all []LinkInfo) {
@@ -263,7 +263,7 @@ func (e *Engine) dropLinkConn(c *Conn) {
 	}
 	c.dropRetained(e)
 	e.Progress()
-	e.forgetAsked(c.link.peer)
+	e.resetCutRequests(c.link.peer)
 }
 
 // updateKnown renews knownByAll. l.mu is held.
@@ -289,7 +289,7 @@ func (e *Engine) tickLinks(now int64) {
 	late := 0
 	for _, c := range conns {
 		k := c.link
-		if k.up && !k.late && len(k.asked) > 0 && now-k.asked[0].at >= l.patience.Load() {
+		if k.up && !k.late && len(k.requests) > 0 && now-k.requests[0].at >= l.subackWait.Load() {
 			k.late = true
 			late++
 			e.log.Warn("a node has not acknowledged routes in time: subscriptions do not wait for it", "id", k.peer)
@@ -314,8 +314,8 @@ func (e *Engine) tickLinks(now int64) {
 	if probe {
 		l.probed = now
 	}
-	b := e.borrow()
-	defer b.giveBack()
+	b := e.borrowBatch()
+	defer b.release()
 	for _, c := range conns {
 		c.mu.Lock()
 		if c.ready { // before what waits for the store: that may take longer than a silent node is waited for

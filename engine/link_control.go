@@ -32,7 +32,7 @@ func (c *Conn) handleControlMessage(b *Batch, p *packet.Publish, m *Message) Nex
 	if store := e.durable.store; store.Err() != nil { // the other node keeps it
 		return c.rejectAtLimit(b, p, limitStore)
 	}
-	publisher := c.durable(p)
+	publisher := c.qos2Session(p)
 	switch kind, text := linkproto.ParseControl(b.share); kind {
 	case linkproto.Delayed:
 		return c.handleDelayed(b, p, m, publisher, text)
@@ -40,7 +40,7 @@ func (c *Conn) handleControlMessage(b *Batch, p *packet.Publish, m *Message) Nex
 		if kind == linkproto.Marker {
 			e.handleMarker(b, text, c.link.peer)
 		} else {
-			e.stopped(b, text, c.link.peer)
+			e.handleSessionEnded(b, text, c.link.peer)
 		}
 		k := b.beginControl()
 		k.closePublication(b, publisher, p.PacketID)
@@ -68,7 +68,7 @@ func (c *Conn) handleControlMessage(b *Batch, p *packet.Publish, m *Message) Nex
 	k.closePublication(b, publisher, p.PacketID)
 	k.end()
 	if s != nil && (d.Kind == linkproto.NodeDone || d.Kind == linkproto.NodeReady) {
-		e.arrived(b, s)
+		e.advanceArrival(b, s)
 	}
 	c.acknowledge(b, p, packet.Success, nil)
 	return ReadOn
@@ -93,18 +93,18 @@ func (s *Session) groupNamed(name string) *shareGroup {
 
 // relay passes sl, a delivery of a stub, on to where the session is. s.mu is held.
 func (s *Session) relay(b *Batch, out *departure, k *fanout, sl slot, kind linkproto.TransferKind) bool {
-	return s.pass(b, out, k, out.transfer(&sl, kind))
+	return s.forward(b, out, k, out.transfer(&sl, kind))
 }
 
-// pass sends the message of k on with d. s.mu is held.
-func (s *Session) pass(b *Batch, out *departure, k *fanout, d linkproto.Transfer) bool {
+// forward sends the message of k on with d. s.mu is held.
+func (s *Session) forward(b *Batch, out *departure, k *fanout, d linkproto.Transfer) bool {
 	out.link.mu.Lock()
 	defer out.link.mu.Unlock()
-	return s.passLocked(b, out, k, d)
+	return s.forwardLocked(b, out, k, d)
 }
 
-// passLocked is pass with the mu of the link held too.
-func (s *Session) passLocked(b *Batch, out *departure, k *fanout, d linkproto.Transfer) bool {
+// forwardLocked is pass with the mu of the link held too.
+func (s *Session) forwardLocked(b *Batch, out *departure, k *fanout, d linkproto.Transfer) bool {
 	if !packet.ValidString([]byte(k.m.Topic)) {
 		b.dropped(s, k.refMessage(), DropSessionEnded)
 		return true

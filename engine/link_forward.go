@@ -161,7 +161,7 @@ func (c *Conn) handleForward(b *Batch, flags byte, body []byte) Next {
 		return c.handleState(b, m, o.asked)
 	}
 	if p.QoS == 2 {
-		known, code := c.take(b, p.PacketID, c.zone.load())
+		known, code := c.recordQoS2(b, p.PacketID, c.zone.load())
 		if code != packet.Success {
 			return c.fail(b, code)
 		}
@@ -178,10 +178,10 @@ func (c *Conn) handleForward(b *Batch, flags byte, body []byte) Next {
 	en := b.lookupCrossed(p.Topic)
 	m.Topic = en.topic
 	b.route(en)
-	publisher := c.durable(p)
+	publisher := c.qos2Session(p)
 	b.peer = c.link.peer
 	defer func() { b.peer = "" }()
-	if b.unkept(m, en, publisher) { // the other node keeps it
+	if b.cannotPersist(m, en, publisher) { // the other node keeps it
 		return c.rejectAtLimit(b, p, limitStore)
 	}
 	if b.exceedsMemory(m, en) {
@@ -220,8 +220,8 @@ func (b *Batch) crossed(en *topicEntry) ([]delivery, []*shareGroup) {
 	return nil, nil
 }
 
-// farGroup stands for a share group that a node has no member of any more, while messages are on the way to it.
-func farGroup(share string) *shareGroup {
+// remoteGroup stands for a share group that a node has no member of any more, while messages are on the way to it.
+func remoteGroup(share string) *shareGroup {
 	if linkproto.IsControl(share) {
 		return controlGroup(share)
 	}

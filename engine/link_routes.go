@@ -156,16 +156,16 @@ func (e *Engine) sendRoutes(b *Batch) {
 		case !ready:
 		case !c.link.begun:
 			c.link.begun = true
-			c.askChanges(b, weights, 0)
-			c.ask(b, nil, []string{linkproto.RoutesEqual(sum)}, version, true)
+			c.sendRouteChanges(b, weights, 0)
+			c.sendRouteRequest(b, nil, []string{linkproto.RoutesEqual(sum)}, version, true)
 			c.compareRetained(b)
 		case slices.Contains(again, c):
-			c.ask(b, nil, []string{linkproto.RoutesBegin}, 0, false)
-			c.askAll(b, all, true, 0, 0)
-			c.askChanges(b, weights, 0)
-			c.ask(b, nil, []string{linkproto.RoutesEnd}, version, true)
+			c.sendRouteRequest(b, nil, []string{linkproto.RoutesBegin}, 0, false)
+			c.sendRouteBatches(b, all, true, 0, 0)
+			c.sendRouteChanges(b, weights, 0)
+			c.sendRouteRequest(b, nil, []string{linkproto.RoutesEnd}, version, true)
 		case len(changed) > 0:
-			c.askChanges(b, changed, version)
+			c.sendRouteChanges(b, changed, version)
 		}
 	}
 }
@@ -183,19 +183,19 @@ func (e *Engine) probeRoutes(b *Batch) {
 	}
 	for _, c := range conns {
 		if c.link.begun {
-			c.ask(b, nil, []string{linkproto.RoutesEqual(sum)}, version, true)
+			c.sendRouteRequest(b, nil, []string{linkproto.RoutesEqual(sum)}, version, true)
 		}
 	}
 }
 
 // Bounds of a SUBSCRIBE or UNSUBSCRIBE between nodes.
 const (
-	askMost  = 1000
-	askBytes = 64 << 10
+	maxRoutesPerRequest  = 1000
+	maxRouteRequestBytes = 64 << 10
 )
 
-// askChanges tells the node of c what has changed, in order. links.sending is held.
-func (c *Conn) askChanges(b *Batch, changed []routeChange, version uint64) {
+// sendRouteChanges tells the node of c what has changed, in order. links.sending is held.
+func (c *Conn) sendRouteChanges(b *Batch, changed []routeChange, version uint64) {
 	for from := 0; from < len(changed); {
 		to := from + 1
 		for to < len(changed) && changed[to].there == changed[from].there && changed[to].weight == changed[from].weight {
@@ -209,17 +209,17 @@ func (c *Conn) askChanges(b *Batch, changed []routeChange, version uint64) {
 		if to == len(changed) {
 			last = version
 		}
-		c.askAll(b, names, changed[from].there, changed[from].weight, last)
+		c.sendRouteBatches(b, names, changed[from].there, changed[from].weight, last)
 		from = to
 	}
 }
 
-// askAll subscribes to names, all with a weight, or takes them back, in as many packets as it takes. links.sending is
+// sendRouteBatches subscribes to names, all with a weight, or takes them back, in as many packets as it takes. links.sending is
 // held.
-func (c *Conn) askAll(b *Batch, names []string, there bool, weight uint32, version uint64) {
+func (c *Conn) sendRouteBatches(b *Batch, names []string, there bool, weight uint32, version uint64) {
 	for len(names) > 0 {
 		n, size := 0, 0
-		for n < len(names) && n < askMost && (n == 0 || size+len(names[n]) < askBytes) {
+		for n < len(names) && n < maxRoutesPerRequest && (n == 0 || size+len(names[n]) < maxRouteRequestBytes) {
 			size += len(names[n])
 			n++
 		}
@@ -228,22 +228,22 @@ func (c *Conn) askAll(b *Batch, names []string, there bool, weight uint32, versi
 			last = version
 		}
 		if there {
-			c.askWeighed(b, names[:n], nil, weight, last, false)
+			c.sendWeightedRequest(b, names[:n], nil, weight, last, false)
 		} else {
-			c.ask(b, nil, names[:n], last, false)
+			c.sendRouteRequest(b, nil, names[:n], last, false)
 		}
 		names = names[n:]
 	}
 }
 
-// ask sends one SUBSCRIBE or UNSUBSCRIBE. whole says that the node knows all routes of version when it answers, if it
+// sendRouteRequest sends one SUBSCRIBE or UNSUBSCRIBE. whole says that the node knows all routes of version when it answers, if it
 // says that they are equal. links.sending is held.
-func (c *Conn) ask(b *Batch, subscribe, unsubscribe []string, version uint64, whole bool) {
-	c.askWeighed(b, subscribe, unsubscribe, 0, version, whole)
+func (c *Conn) sendRouteRequest(b *Batch, subscribe, unsubscribe []string, version uint64, whole bool) {
+	c.sendWeightedRequest(b, subscribe, unsubscribe, 0, version, whole)
 }
 
-// askWeighed is ask with a weight for what is subscribed to. links.sending is held.
-func (c *Conn) askWeighed(b *Batch, subscribe, unsubscribe []string, weight uint32, version uint64, whole bool) {
+// sendWeightedRequest is ask with a weight for what is subscribed to. links.sending is held.
+func (c *Conn) sendWeightedRequest(b *Batch, subscribe, unsubscribe []string, weight uint32, version uint64, whole bool) {
 	k := c.link
 	probe := whole && unsubscribe[0] != linkproto.RoutesEnd
 	if k.id++; k.id == 0 {
@@ -263,21 +263,21 @@ func (c *Conn) askWeighed(b *Batch, subscribe, unsubscribe []string, weight uint
 	}
 	l := &b.e.links
 	l.mu.Lock()
-	k.asked = append(k.asked, askedNode{k.id, probe, whole, version, b.now})
+	k.requests = append(k.requests, routeRequest{k.id, probe, whole, version, b.now})
 	l.mu.Unlock()
 	c.send(b, p)
 }
 
-// answered handles SUBACK and UNSUBACK of a node.
-func (c *Conn) answered(b *Batch, id uint16, codes []packet.ReasonCode) Next {
+// handleRouteAck handles SUBACK and UNSUBACK of a node.
+func (c *Conn) handleRouteAck(b *Batch, id uint16, codes []packet.ReasonCode) Next {
 	l, k := &b.e.links, c.link
 	l.mu.Lock()
-	if len(k.asked) == 0 || k.asked[0].id != id {
+	if len(k.requests) == 0 || k.requests[0].id != id {
 		l.mu.Unlock()
 		return c.fail(b, packet.ProtocolError)
 	}
-	a := k.asked[0]
-	k.asked = k.asked[1:]
+	a := k.requests[0]
+	k.requests = k.requests[1:]
 	// its store refuses: all is tried again on the next connection
 	if slices.ContainsFunc(codes, packet.ReasonCode.Failed) {
 		l.mu.Unlock()
@@ -294,10 +294,10 @@ func (c *Conn) answered(b *Batch, id uint16, codes []packet.ReasonCode) Next {
 		k.known = max(k.known, a.version)
 		if a.whole && !k.up {
 			k.up = true
-			b.e.moves.asking.Store(true)
+			b.e.moves.cutsPending.Store(true)
 		}
 	}
-	if len(k.asked) == 0 || b.now-k.asked[0].at < l.patience.Load() {
+	if len(k.requests) == 0 || b.now-k.requests[0].at < l.subackWait.Load() {
 		k.late = false
 	}
 	l.updateKnown()
@@ -306,12 +306,12 @@ func (c *Conn) answered(b *Batch, id uint16, codes []packet.ReasonCode) Next {
 	return ReadOn
 }
 
-// askedAbout handles what an UNSUBSCRIBE of a node says about all its routes. handled is false for a route.
-func (c *Conn) askedAbout(b *Batch, name string) (code packet.ReasonCode, handled bool) {
+// handleRouteControl handles what an UNSUBSCRIBE of a node says about all its routes. handled is false for a route.
+func (c *Conn) handleRouteControl(b *Batch, name string) (code packet.ReasonCode, handled bool) {
 	if !strings.HasPrefix(name, LinkPrefix) {
 		return 0, false
 	}
-	if code, handled := c.askedCut(b, name); handled {
+	if code, handled := c.handleCutRequest(b, name); handled {
 		return code, true
 	}
 	s := c.session
@@ -341,7 +341,7 @@ func (c *Conn) askedAbout(b *Batch, name string) (code packet.ReasonCode, handle
 
 // unsubscribeLink handles one filter of the UNSUBSCRIBE of a node.
 func (c *Conn) unsubscribeLink(b *Batch, name string) packet.ReasonCode {
-	if code, handled := c.askedAbout(b, name); handled {
+	if code, handled := c.handleRouteControl(b, name); handled {
 		return code
 	}
 	b.e.cutSub(b, c.session, name)
@@ -359,13 +359,13 @@ func (c *Conn) handleAnswer(b *Batch, h packet.Header, body []byte) Next {
 		if err := p.Decode(c.version, h.Flags, body); err != nil {
 			return c.fail(b, err)
 		}
-		return c.answered(b, p.PacketID, p.Codes)
+		return c.handleRouteAck(b, p.PacketID, p.Codes)
 	case packet.TypeUnsuback:
 		var p packet.Unsuback
 		if err := p.Decode(c.version, h.Flags, body); err != nil {
 			return c.fail(b, err)
 		}
-		return c.answered(b, p.PacketID, p.Codes)
+		return c.handleRouteAck(b, p.PacketID, p.Codes)
 	case packet.TypePingresp:
 		return ReadOn
 	}

@@ -73,10 +73,10 @@ type Listener struct {
 	refused  atomic.Int64
 	removed  atomic.Bool
 
-	mu       sync.Mutex
-	shutdown map[string]int64
-	rate     tokenbucket.Bucket // of MaxConnRate
-	nameless nameless
+	mu          sync.Mutex
+	shutdown    map[string]int64
+	rate        tokenbucket.Bucket // of MaxConnRate
+	missingName missingNameLog
 }
 
 type listenerState struct {

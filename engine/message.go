@@ -22,7 +22,7 @@ type Message struct {
 	Inside      bool // by Engine.Publish or an outbox, and by no client: From is a label then
 	HasUsername bool // there is a Username
 	HasExpiry   bool
-	left        bool      // as for Batch.inject
+	unattended  bool      // as for Batch.inject
 	Expiry      uint32    // message expiry interval, seconds from At [MQTT-3.3.2-5]
 	From        string    // client id of the publisher, or a label for publishers that are no clients
 	Username    string    // of the publisher

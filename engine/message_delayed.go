@@ -21,23 +21,23 @@ type DelayedOptions struct {
 type delayed struct {
 	options atomic.Pointer[DelayedOptions] // nil: off; what waits goes on waiting
 	next    atomic.Int64                   // when the first is due, ns since the epoch; 0: none waits
-	heir    atomic.Pointer[string]         // the node that gets what waits; nil: it stays
+	target  atomic.Pointer[string]         // the node that gets what waits; nil: it stays
 
 	mu      sync.Mutex
 	waiting delayedHeap
-	inHand  *held // being published
+	inHand  *delayedMessage // being published
 	bytes   int64
 	refused int64
 }
 
-// held is a message that waits.
-type held struct {
+// delayedMessage is a message that waits.
+type delayedMessage struct {
 	due int64
 	m   *refMessage // its number orders those that are due at one time
 }
 
 // delayedHeap has the first that is due on top.
-type delayedHeap []held
+type delayedHeap []delayedMessage
 
 func (h delayedHeap) Len() int { return len(h) }
 func (h delayedHeap) Less(i, j int) bool {
@@ -47,11 +47,11 @@ func (h delayedHeap) Less(i, j int) bool {
 	return h[i].due < h[j].due
 }
 func (h delayedHeap) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
-func (h *delayedHeap) Push(x any)   { *h = append(*h, x.(held)) }
+func (h *delayedHeap) Push(x any)   { *h = append(*h, x.(delayedMessage)) }
 func (h *delayedHeap) Pop() any {
 	old := *h
 	x := old[len(old)-1]
-	old[len(old)-1] = held{}
+	old[len(old)-1] = delayedMessage{}
 	*h = old[:len(old)-1]
 	return x
 }
@@ -89,11 +89,11 @@ func (e *Engine) Delay(m *Message, name string, due time.Time) error {
 	if o == nil {
 		return ErrQuota
 	}
-	if du.store != nil && du.store.Err() != nil && !(m.left && du.behind() < maxBehind) {
+	if du.store != nil && du.store.Err() != nil && !(m.unattended && du.uncommitted() < maxUncommitted) {
 		m.setExceeded(limitStore)
 		return ErrQuota
 	}
-	if e.memoryPressure() != MemoryNormal && !m.left {
+	if e.memoryPressure() != MemoryNormal && !m.unattended {
 		e.count(MemoryRejected)
 		m.setExceeded(limitMemory)
 		return ErrQuota
@@ -117,18 +117,18 @@ func (e *Engine) Delay(m *Message, name string, due time.Time) error {
 		m.setExceeded(limitDelayed)
 		return ErrQuota
 	}
-	du.name(sh)
+	du.assignNumber(sh)
 	if du.store != nil {
 		sh.at.Store(uint64(du.store.PutMessage(sh.number.Load(), &sh.Message, false)))
 		m.staged = du.store.PutDelayed(sh.number.Load(), e.timeline.Wall(at))
 		du.addUse(sh)
 	}
-	d.push(held{at, sh})
+	d.push(delayedMessage{at, sh})
 	return nil
 }
 
 // push adds x. d.mu is held.
-func (d *delayed) push(x held) {
+func (d *delayed) push(x delayedMessage) {
 	heap.Push(&d.waiting, x)
 	d.bytes += int64(x.m.queued())
 	d.next.Store(d.waiting[0].due)
@@ -141,7 +141,7 @@ func (e *Engine) runDelayed(now int64) {
 		if next := d.next.Load(); next == 0 || next > now || d.options.Load() == nil {
 			return
 		}
-		b := e.borrow()
+		b := e.borrowBatch()
 		for n := 0; n < 1000; n++ { // flush now and then
 			x, ok := d.pop(now)
 			if !ok {
@@ -154,13 +154,13 @@ func (e *Engine) runDelayed(now int64) {
 			}
 			e.endDelayed(x)
 		}
-		b.giveBack()
+		b.release()
 	}
 }
 
 // endDelayed follows what pop gave, when that is on its way: a crash between the two repeats the message, and does not
 // lose it.
-func (e *Engine) endDelayed(x held) {
+func (e *Engine) endDelayed(x delayedMessage) {
 	d, du := &e.delayed, &e.durable
 	if du.store == nil {
 		return
@@ -173,13 +173,13 @@ func (e *Engine) endDelayed(x held) {
 }
 
 // pop takes the first message that is due at now.
-func (d *delayed) pop(now int64) (held, bool) {
+func (d *delayed) pop(now int64) (delayedMessage, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if len(d.waiting) == 0 || d.waiting[0].due > now {
-		return held{}, false
+		return delayedMessage{}, false
 	}
-	x := heap.Pop(&d.waiting).(held)
+	x := heap.Pop(&d.waiting).(delayedMessage)
 	d.inHand = &x
 	d.bytes -= int64(x.m.queued())
 	d.next.Store(0)
@@ -190,7 +190,7 @@ func (d *delayed) pop(now int64) (held, bool) {
 }
 
 // giveBack undoes pop.
-func (d *delayed) giveBack(x held) {
+func (d *delayed) giveBack(x delayedMessage) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.inHand = nil
@@ -202,7 +202,7 @@ func (d *delayed) rewrite(b *Batch, before Position) {
 	du := &b.e.durable
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	again := func(x held) {
+	again := func(x delayedMessage) {
 		if Position(x.m.at.Load()) <= before {
 			b.e.putMessage(b, x.m, false)
 			b.stage(du.store.PutDelayed(x.m.number.Load(), b.e.timeline.Wall(x.due)))

@@ -15,11 +15,11 @@ type refMessage struct {
 	buf    []byte      // backs Payload and Properties; nil: it does not go to a pool
 
 	// What the store has of it.
-	number atomic.Uint64 // 0: never stored
-	at     atomic.Uint64 // Position behind the record that was staged last
-	end    atomic.Uint64 // Position behind its publication; 0 while that is not whole
-	uses   atomic.Int32  // deliveries, retained and delayed messages that the store has it for
-	fate   atomic.Uint32 // of a stored QoS 2 publication; the first word holds
+	number  atomic.Uint64 // 0: never stored
+	at      atomic.Uint64 // Position behind the record that was staged last
+	end     atomic.Uint64 // Position behind its publication; 0 while that is not whole
+	uses    atomic.Int32  // deliveries, retained and delayed messages that the store has it for
+	outcome atomic.Uint32 // of a stored QoS 2 publication; the first word holds
 
 	Message // last: what an acknowledgement needs lies together, in memory that is cold by then
 }
@@ -105,14 +105,14 @@ func keepMessage(m *Message) *refMessage {
 
 // What becomes of a QoS 2 publication that waits for the store.
 const (
-	fateOpen  = iota
-	fateOut   // it is committed, and somebody gets it
-	fateTaken // its publisher was refused afterwards: nobody gets it
+	commitPending   = iota
+	commitDelivered // it is committed, and somebody gets it
+	commitRevoked   // its publisher was refused afterwards: nobody gets it
 )
 
 // decide gives s that fate unless it has another one. It reports whether that is so.
 func (s *refMessage) decide(fate uint32) bool {
-	return s.fate.Load() == fate || s.fate.CompareAndSwap(fateOpen, fate) || s.fate.Load() == fate
+	return s.outcome.Load() == fate || s.outcome.CompareAndSwap(commitPending, fate) || s.outcome.Load() == fate
 }
 
 func (s *refMessage) ref() *refMessage {
@@ -153,7 +153,7 @@ func (s *refMessage) dropRef() (class int, last bool) {
 		s.at.Store(0)
 		s.end.Store(0)
 		s.uses.Store(0)
-		s.fate.Store(fateOpen)
+		s.outcome.Store(commitPending)
 	}
 	return messageClass(cap(s.buf)), true
 }

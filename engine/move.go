@@ -60,28 +60,28 @@ const publishLocks = 8
 
 // moves is what the engine has around sessions that move between nodes.
 type moves struct {
-	on      atomic.Bool // publications of QoS 1 and 2 hold a publish lock
-	locks   [publishLocks]publishLock
-	asking  atomic.Bool  // nodes may have to be asked for cuts
-	looking atomic.Bool  // resolveAll is in progress
-	looked  int64        // used by Advance only: when it began last
-	refused refusedMoves // guarded by all of locks
+	on          atomic.Bool // publications of QoS 1 and 2 hold a publish lock
+	locks       [publishLocks]publishLock
+	cutsPending atomic.Bool  // nodes may have to be asked for cuts
+	resolving   atomic.Bool  // resolveAll is in progress
+	resolvedAt  int64        // used by Advance only: when it began last
+	refused     refusedMoves // guarded by all of locks
 
-	mu       sync.Mutex            // a leaf
-	arriving map[string]*Session   // by the token of the move
-	stubs    map[string]*Session   // the stubs of sessions that have moved away, likewise
-	stubsOf  map[string][]*Session // the same by client id
-	passing  map[string]int64      // when a node has passed something on for any session last
+	mu            sync.Mutex            // a leaf
+	arriving      map[string]*Session   // by the token of the move
+	stubs         map[string]*Session   // the stubs of sessions that have moved away, likewise
+	stubsOf       map[string][]*Session // the same by client id
+	lastForwarded map[string]int64      // when a node has passed something on for any session last
 }
 
-// heardFrom notes that a node has passed something on.
-func (m *moves) heardFrom(node string, now int64) {
+// noteForwarded notes that a node has passed something on.
+func (m *moves) noteForwarded(node string, now int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.passing == nil {
-		m.passing = map[string]int64{}
+	if m.lastForwarded == nil {
+		m.lastForwarded = map[string]int64{}
 	}
-	m.passing[node] = now
+	m.lastForwarded[node] = now
 }
 
 // addStub notes what is left of a session that has moved away.
@@ -156,49 +156,49 @@ func (o *origins) all() uint64 { return 1<<len(o.nodes) - 1 }
 // arrival is the coming of a session from another node.
 type arrival struct {
 	origins
-	from     string        // the home so far
-	token    string        // of the move
-	fence    Fence         // of the claim
-	base     uint64        // deliveries of this node's own have greater numbers than those that were begun there
-	version  uint64        // of the routes that the nodes have to know
-	sure     atomic.Bool   // the old home has given it up
-	straight atomic.Uint64 // nodes whose messages come straight from now on; changed with Session.mu held
-	done     atomic.Uint64 // nodes of which nothing comes by way of the old home any more; likewise
-	later    atomic.Uint64 // nodes whose cut of the move before has to come first; likewise
+	from         string        // the home so far
+	token        string        // of the move
+	fence        Fence         // of the claim
+	base         uint64        // deliveries of this node's own have greater numbers than those that were begun there
+	version      uint64        // of the routes that the nodes have to know
+	committed    atomic.Bool   // the old home has given it up
+	direct       atomic.Uint64 // nodes whose messages come straight from now on; changed with Session.mu held
+	drained      atomic.Uint64 // nodes of which nothing comes by way of the old home any more; likewise
+	deferredCuts atomic.Uint64 // nodes whose cut of the move before has to come first; likewise
 
 	// Guarded by Session.mu.
-	ready  uint64 // nodes of which that has been heard
-	heard  int64  // when something came by way of the old home last; 0: not in this process
-	low    uint64 // number of what has come by way of the old home last
-	behind ring   // messages that came straight, and wait for those by way of the old home
-	open   uint64 // those with numbers up to that have not to wait, whatever is heard: they may have gone out
-	free   bool   // the old home is away, or says nothing: nothing waits for it
+	ready          uint64 // nodes of which that has been heard
+	lastForwarded  int64  // when something came by way of the old home last; 0: not in this process
+	low            uint64 // number of what has come by way of the old home last
+	heldBack       ring   // messages that came straight, and wait for those by way of the old home
+	open           uint64 // those with numbers up to that have not to wait, whatever is heard: they may have gone out
+	orderAbandoned bool   // the old home is away, or says nothing: nothing waits for it
 
 	resolving atomic.Bool // somebody asks the old home
 
-	asked uint64 // nodes that were asked for their cut; guarded by links.sending
-	lost  int64  // since when the old home is away; used by Advance only
+	cutsRequested uint64 // nodes that were asked for their cut; guarded by links.sending
+	downSince     int64  // since when the old home is away; used by Advance only
 }
 
 // blocked reports whether what came straight has to wait. Session.mu is held.
-func (a *arrival) blocked() bool { return !a.free && a.straight.Load()&^a.done.Load() != 0 }
+func (a *arrival) blocked() bool { return !a.orderAbandoned && a.direct.Load()&^a.drained.Load() != 0 }
 
-// keeps reports whether what comes straight goes behind: also while something is there that need not wait any more, and
+// holdsBack reports whether what comes straight goes behind: also while something is there that need not wait any more, and
 // that unblock has still to give out. Session.mu is held.
-func (a *arrival) keeps() bool { return a.behind.n > 0 || a.blocked() }
+func (a *arrival) holdsBack() bool { return a.heldBack.n > 0 || a.blocked() }
 
-// before is the last number that the session had given a delivery when it left the old home.
-func (a *arrival) before() uint64 { return a.base - moveGap - moveTurn }
+// lastOldSeq is the last number that the session had given a delivery when it left the old home.
+func (a *arrival) lastOldSeq() uint64 { return a.base - moveSeqGap - moveIDOffset }
 
-// isUnsure reports whether the old home of s may still have it.
-func (s *Session) isUnsure() bool {
+// isUncommitted reports whether the old home of s may still have it.
+func (s *Session) isUncommitted() bool {
 	mv := s.moving.Load()
-	return mv != nil && mv.in != nil && !mv.in.sure.Load()
+	return mv != nil && mv.in != nil && !mv.in.committed.Load()
 }
 
 // complete reports whether the move is over.
 func (a *arrival) complete() bool {
-	return a.sure.Load() && a.straight.Load() == a.all() && a.done.Load() == a.all()
+	return a.committed.Load() && a.direct.Load() == a.all() && a.drained.Load() == a.all()
 }
 
 // departure is the leaving of a session to another node. What is left here is a forwarding stub: in no table of
@@ -212,14 +212,14 @@ type departure struct {
 	link   *Session      // of the node to
 
 	// Guarded by Session.mu: what the new home was told.
-	said  uint64 // nodes of which nothing more comes by way of here
-	later uint64 // nodes of which it has still to hear that the cut of the move before is made
+	reportedDone uint64 // nodes of which nothing more comes by way of here
+	deferredCuts uint64 // nodes of which it has still to hear that the cut of the move before is made
 }
 
-// takes reports whether a message of that node, "" for this one, is the session's business here.
-func (m *moving) takes(peer string) bool {
+// accepts reports whether a message of that node, "" for this one, is the session's business here.
+func (m *moving) accepts(peer string) bool {
 	if in := m.in; in != nil {
-		if bit := in.bit(peer); bit != 0 && in.straight.Load()&bit == 0 {
+		if bit := in.bit(peer); bit != 0 && in.direct.Load()&bit == 0 {
 			return false
 		}
 	}
@@ -230,8 +230,8 @@ func (m *moving) takes(peer string) bool {
 	return true
 }
 
-// named gives the bit of a node by its identity.
-func (o *origins) named(node string) uint64 {
+// bitOf gives the bit of a node by its identity.
+func (o *origins) bitOf(node string) uint64 {
 	if node == "" {
 		return 0
 	}
@@ -246,8 +246,8 @@ func (e *Engine) cut(b *Batch, from string, to *Session, token string) {
 	e.moves.unlockPublications()
 }
 
-// askedCut handles what an UNSUBSCRIBE of a node says about a move. handled is false for something else.
-func (c *Conn) askedCut(b *Batch, name string) (code packet.ReasonCode, handled bool) {
+// handleCutRequest handles what an UNSUBSCRIBE of a node says about a move. handled is false for something else.
+func (c *Conn) handleCutRequest(b *Batch, name string) (code packet.ReasonCode, handled bool) {
 	from, token, is, ok := linkproto.ParseCutRequest(name)
 	if !is {
 		return 0, false
@@ -262,16 +262,16 @@ func (c *Conn) askedCut(b *Batch, name string) (code packet.ReasonCode, handled 
 	return packet.Success, true
 }
 
-// askCuts asks nodes for the cuts that moves to this one wait for.
-func (e *Engine) askCuts(b *Batch) {
+// requestCuts asks nodes for the cuts that moves to this one wait for.
+func (e *Engine) requestCuts(b *Batch) {
 	m, l := &e.moves, &e.links
-	if !m.asking.Swap(false) {
+	if !m.cutsPending.Swap(false) {
 		return
 	}
 	m.mu.Lock()
 	list := make([]*arrival, 0, len(m.arriving))
 	for _, s := range m.arriving {
-		if mv := s.moving.Load(); mv != nil && mv.in != nil && mv.in.sure.Load() {
+		if mv := s.moving.Load(); mv != nil && mv.in != nil && mv.in.committed.Load() {
 			list = append(list, mv.in)
 		}
 	}
@@ -288,7 +288,7 @@ func (e *Engine) askCuts(b *Batch) {
 	}
 	l.mu.Unlock()
 	if !quiet { // routes first
-		m.asking.Store(true)
+		m.cutsPending.Store(true)
 		return
 	}
 	for i, c := range conns {
@@ -297,57 +297,57 @@ func (e *Engine) askCuts(b *Batch) {
 		}
 		var names []string
 		for _, a := range list {
-			bit := a.named(c.link.peer)
-			if bit == 0 || c.link.peer == a.from || (a.straight.Load()|a.later.Load()|a.asked)&bit != 0 {
+			bit := a.bitOf(c.link.peer)
+			if bit == 0 || c.link.peer == a.from || (a.direct.Load()|a.deferredCuts.Load()|a.cutsRequested)&bit != 0 {
 				continue
 			}
 			if known[i] < a.version {
-				m.asking.Store(true)
+				m.cutsPending.Store(true)
 				continue
 			}
-			a.asked |= bit
+			a.cutsRequested |= bit
 			names = append(names, linkproto.CutRequest(a.from, a.token))
 		}
-		c.askAll(b, names, false, 0, 0)
+		c.sendRouteBatches(b, names, false, 0, 0)
 	}
 }
 
-// forgetAsked has a node asked again for cuts: it may not have got the question.
-func (e *Engine) forgetAsked(peer string) {
+// resetCutRequests has a node asked again for cuts: it may not have got the question.
+func (e *Engine) resetCutRequests(peer string) {
 	m := &e.moves
 	e.links.sending.Lock()
 	m.mu.Lock()
 	for _, s := range m.arriving {
 		if mv := s.moving.Load(); mv != nil && mv.in != nil {
-			mv.in.asked &^= mv.in.named(peer)
+			mv.in.cutsRequested &^= mv.in.bitOf(peer)
 		}
 	}
 	any := len(m.arriving) > 0
 	m.mu.Unlock()
 	e.links.sending.Unlock()
 	if any {
-		m.asking.Store(true)
+		m.cutsPending.Store(true)
 	}
 }
 
-// homeAway is how long the old home of a session is away at least until what comes straight does not wait for it any
+// minOldHomeWait is how long the old home of a session is away at least until what comes straight does not wait for it any
 // more: the order of the messages is lost then. It is longer where clients wait longer for a home that is away, see
 // SetWaitHome.
-const homeAway = int64(10 * time.Second)
+const minOldHomeWait = int64(10 * time.Second)
 
-// homeSilent is how much longer it is until then if the old home is there and nothing comes by way of it: a home before
+// silentHomeWait is how much longer it is until then if the old home is there and nothing comes by way of it: a home before
 // it may be away.
-const homeSilent = int64(10 * time.Second)
+const silentHomeWait = int64(10 * time.Second)
 
-// homeBusy is how much longer again it is at most while the old home passes on for other sessions: they share one link,
+// busyHomeWait is how much longer again it is at most while the old home passes on for other sessions: they share one link,
 // and what is for this one may wait behind all that.
-const homeBusy = int64(5 * time.Minute)
+const busyHomeWait = int64(5 * time.Minute)
 
 // overdue reports whether the old home is waited for no longer. passing is when it has passed anything on last.
 // Session.mu is held.
 func (a *arrival) overdue(now, away, passing int64) bool {
-	heard := min(max(a.heard, passing), a.heard+homeBusy)
-	return a.lost != 0 && now-a.lost >= away || now-heard >= away+homeSilent
+	heard := min(max(a.lastForwarded, passing), a.lastForwarded+busyHomeWait)
+	return a.downSince != 0 && now-a.downSince >= away || now-heard >= away+silentHomeWait
 }
 
 // tickMoves asks for cuts, and gives up waiting for old homes that are away. e.stepping is held.
@@ -364,33 +364,33 @@ func (e *Engine) tickMoves(now int64) {
 	}
 	e.links.mu.Unlock()
 	m.mu.Lock()
-	passing := maps.Clone(m.passing)
+	passing := maps.Clone(m.lastForwarded)
 	m.mu.Unlock()
-	b := e.borrow()
-	defer b.giveBack()
+	b := e.borrowBatch()
+	defer b.release()
 	unsure, freed := false, 0
-	away := max(homeAway, e.homes.wait.Load())
+	away := max(minOldHomeWait, e.homes.wait.Load())
 	for _, s := range list {
 		mv := s.moving.Load()
 		if mv == nil || mv.in == nil {
 			continue
 		}
-		unsure = unsure || !mv.in.sure.Load()
+		unsure = unsure || !mv.in.committed.Load()
 		if up[mv.in.from] {
-			mv.in.lost = 0
-		} else if mv.in.lost == 0 {
-			mv.in.lost = now
+			mv.in.downSince = 0
+		} else if mv.in.downSince == 0 {
+			mv.in.downSince = now
 		}
 		e.sessions.mu.RLock()
 		s.mu.Lock()
-		if !mv.in.blocked() || mv.in.heard == 0 {
-			mv.in.heard = now
+		if !mv.in.blocked() || mv.in.lastForwarded == 0 {
+			mv.in.lastForwarded = now
 		} else if mv.in.overdue(now, away, passing[mv.in.from]) {
-			mv.in.free = true
+			mv.in.orderAbandoned = true
 			freed++
 			s.putSession(b)
 			s.unblock(b)
-			s.tell(b)
+			s.reportProgress(b)
 		}
 		s.mu.Unlock()
 		e.sessions.mu.RUnlock()
@@ -398,11 +398,11 @@ func (e *Engine) tickMoves(now int64) {
 	if freed > 0 {
 		e.log.Warn("sessions wait no longer for their old home: what still comes from there is out of order", "sessions", freed)
 	}
-	e.askCuts(b)
-	if unsure && e.home() != nil && now-m.looked >= int64(time.Second) && m.looking.CompareAndSwap(false, true) {
-		m.looked = now
-		if !e.workers.start(func() { defer m.looking.Store(false); e.resolveAll(list) }) {
-			m.looking.Store(false)
+	e.requestCuts(b)
+	if unsure && e.registry() != nil && now-m.resolvedAt >= int64(time.Second) && m.resolving.CompareAndSwap(false, true) {
+		m.resolvedAt = now
+		if !e.workers.start(func() { defer m.resolving.Store(false); e.resolveAll(list) }) {
+			m.resolving.Store(false)
 		}
 	}
 }
@@ -414,20 +414,20 @@ func (e *Engine) nodeGone(b *Batch, peer string) {
 		e.sessions.mu.RLock()
 		s.mu.Lock()
 		if mv := s.moving.Load(); mv != nil && mv.in != nil && !s.dead {
-			bit := mv.in.named(peer)
-			mv.in.later.Store(mv.in.later.Load() &^ bit)
+			bit := mv.in.bitOf(peer)
+			mv.in.deferredCuts.Store(mv.in.deferredCuts.Load() &^ bit)
 			if mv.in.from == peer { // nothing more comes from there
-				mv.in.done.Store(mv.in.all())
-				mv.in.later.Store(0)
-				m.asking.Store(true)
+				mv.in.drained.Store(mv.in.all())
+				mv.in.deferredCuts.Store(0)
+				m.cutsPending.Store(true)
 			}
-			mv.in.straight.Store(mv.in.straight.Load() | bit)
-			mv.in.done.Store(mv.in.done.Load() | bit)
+			mv.in.direct.Store(mv.in.direct.Load() | bit)
+			mv.in.drained.Store(mv.in.drained.Load() | bit)
 			s.putSession(b)
 		}
 		s.mu.Unlock()
 		e.sessions.mu.RUnlock()
-		e.arrived(b, s)
+		e.advanceArrival(b, s)
 	}
 	for _, s := range out {
 		mv := s.moving.Load()
@@ -435,8 +435,8 @@ func (e *Engine) nodeGone(b *Batch, peer string) {
 		case mv == nil || mv.out == nil:
 		case mv.out.to == peer:
 			e.endStub(b, s)
-		case mv.out.named(peer) != 0:
-			e.passed(b, s, mv.out, mv.out.named(peer))
+		case mv.out.bitOf(peer) != 0:
+			e.noteCutPassed(b, s, mv.out, mv.out.bitOf(peer))
 		}
 	}
 }
@@ -447,7 +447,7 @@ func (e *Engine) movedTo(clientID string) (node string) {
 	e.moves.mu.Lock()
 	defer e.moves.mu.Unlock()
 	for _, s := range e.moves.stubsOf[clientID] {
-		mv, d := s.moving.Load(), s.kept.Load()
+		mv, d := s.moving.Load(), s.persisted.Load()
 		if mv != nil && mv.out != nil && d != nil && d.number > newest {
 			node, newest = mv.out.to, d.number
 		}
@@ -478,7 +478,7 @@ func (e *Engine) MovedFrom(from string, yield func(clientID string, f Fence, nod
 		}
 	}
 	for _, s := range e.arrivals() {
-		if mv := s.moving.Load(); mv != nil && mv.in != nil && !mv.in.sure.Load() {
+		if mv := s.moving.Load(); mv != nil && mv.in != nil && !mv.in.committed.Load() {
 			note(s, row{mv.in.from, mv.in.fence})
 		}
 	}

@@ -11,18 +11,18 @@ func (s *Session) arrive(b *Batch, k *fanout, d *linkproto.Transfer, group *shar
 	if s.dead || mv == nil || mv.in == nil {
 		return
 	}
-	mv.in.heard = b.now
-	b.e.moves.heardFrom(mv.in.from, b.now)
+	mv.in.lastForwarded = b.now
+	b.e.moves.noteForwarded(mv.in.from, b.now)
 	if d.Kind == linkproto.NodeDone || d.Kind == linkproto.NodeReady {
-		s.heardOf(b, mv.in, d)
+		s.noteNodeProgress(b, mv.in, d)
 		return
 	}
 	// what is left there gave it a number: the client cannot know that
-	if d.Kind == linkproto.Queued && d.Seq > mv.in.before() {
+	if d.Kind == linkproto.Queued && d.Seq > mv.in.lastOldSeq() {
 		d.Seq = 0
 	}
 	if mv.out != nil {
-		s.pass(b, mv.out, k, *d)
+		s.forward(b, mv.out, k, *d)
 		return
 	}
 	s.takeArrived(b, mv.in, k, d, group)
@@ -31,16 +31,16 @@ func (s *Session) arrive(b *Batch, k *fanout, d *linkproto.Transfer, group *shar
 	}
 }
 
-// heardOf notes what the old home says of a node. sessions.mu and s.mu are held.
-func (s *Session) heardOf(b *Batch, in *arrival, d *linkproto.Transfer) {
-	bit := in.named(d.Name)
+// noteNodeProgress notes what the old home says of a node. sessions.mu and s.mu are held.
+func (s *Session) noteNodeProgress(b *Batch, in *arrival, d *linkproto.Transfer) {
+	bit := in.bitOf(d.Name)
 	if d.Kind == linkproto.NodeDone {
-		in.done.Store(in.done.Load() | bit)
+		in.drained.Store(in.drained.Load() | bit)
 	}
 	in.ready |= bit
-	in.later.Store(in.later.Load() &^ bit)
+	in.deferredCuts.Store(in.deferredCuts.Load() &^ bit)
 	s.putSession(b)
-	b.e.moves.asking.Store(true)
+	b.e.moves.cutsPending.Store(true)
 }
 
 // takeArrived puts a delivery of the old home into the window if it was begun there and can go on here, and else into
@@ -50,13 +50,13 @@ func (s *Session) takeArrived(b *Batch, in *arrival, k *fanout, d *linkproto.Tra
 	if len(d.IDs) > 0 {
 		sl.ids = &d.IDs
 	}
-	kept := s.kept.Load()
+	kept := s.persisted.Load()
 	if sl.seq == 0 {
 		sl.seq = s.lowNumber(in)
 	}
 	begun := d.Kind != linkproto.Queued && s.unused(sl.seq)
 	if d.Kind == linkproto.Sent {
-		begun = begun && s.queue.n == 0 && (kept == nil || kept.overBefore(sl.seq) <= b.e.durable.store.Committed())
+		begun = begun && s.queue.n == 0 && (kept == nil || kept.idFreeAt(sl.seq) <= b.e.durable.store.Committed())
 	}
 	in.low = max(in.low, sl.seq)
 	switch {
@@ -116,7 +116,7 @@ func (s *Session) lowNumber(in *arrival) uint64 {
 }
 
 // putArrived stages a delivery that has come from another node. s.mu is held.
-func (s *Session) putArrived(b *Batch, d *kept, sl *slot, begun bool) {
+func (s *Session) putArrived(b *Batch, d *persistedState, sl *slot, begun bool) {
 	if begun {
 		d.begun = max(d.begun, sl.seq)
 	}
@@ -128,7 +128,7 @@ func (s *Session) putArrived(b *Batch, d *kept, sl *slot, begun bool) {
 	s.putDelivery(b, d, sl)
 	if begun { // the client may have it: it goes out without waiting
 		if i, ok := d.barrierOf(sl.seq); ok {
-			d.lift(i)
+			d.removeBarrier(i)
 		}
 	}
 }
@@ -149,10 +149,10 @@ func (s *Session) arriveQueued(b *Batch, sl slot) {
 	}
 }
 
-// setBehind has sl, which has come straight, wait for those by way of the old home. s.mu is held.
-func (s *Session) setBehind(b *Batch, in *arrival, sl slot, z *Zone) {
-	if z.MaxQueueLen > 0 && in.behind.n >= z.MaxQueueLen {
-		old := in.behind.pop()
+// holdBackDirect has sl, which has come straight, wait for those by way of the old home. s.mu is held.
+func (s *Session) holdBackDirect(b *Batch, in *arrival, sl slot, z *Zone) {
+	if z.MaxQueueLen > 0 && in.heldBack.n >= z.MaxQueueLen {
+		old := in.heldBack.pop()
 		s.lost++
 		b.dropped(s, old.m, DropQueueFull)
 		s.endDelivery(b, old.seq, old.m)
@@ -160,7 +160,7 @@ func (s *Session) setBehind(b *Batch, in *arrival, sl slot, z *Zone) {
 	}
 	sl.state, sl.at = slotQueued, b.now
 	sl.m.ref()
-	in.behind.push(&sl)
+	in.heldBack.push(&sl)
 }
 
 // unblock gives out what has waited behind, if it need not wait any more. s.mu is held.
@@ -170,20 +170,20 @@ func (s *Session) unblock(b *Batch) {
 		return
 	}
 	if mv.out != nil {
-		s.giveBehind(b, mv)
+		s.forwardHeldBack(b, mv)
 		return
 	}
 	z := s.policy()
-	if d := s.kept.Load(); d != nil && mv.in.behind.n > 0 { // none of it goes out before it is kept that it may
-		s.holdBack(mv.in.base, d.last)
+	if d := s.persisted.Load(); d != nil && mv.in.heldBack.n > 0 { // none of it goes out before it is kept that it may
+		s.delayUntilCommitted(mv.in.base, d.last)
 	}
-	for mv.in.behind.n > 0 {
-		sl := mv.in.behind.pop()
+	for mv.in.heldBack.n > 0 {
+		sl := mv.in.heldBack.pop()
 		s.queue.push(z.priority(&sl.m.Message), sl)
 		s.enqueued++
 		s.noteExpiry(b, sl.m)
 	}
-	mv.in.behind.trim()
+	mv.in.heldBack.trim()
 	if !s.alarmed {
 		s.alarm(b, z)
 	}
@@ -194,15 +194,15 @@ func (s *Session) unblock(b *Batch) {
 
 // newest is the number of the last delivery of s, 0 if none is stored. s.mu is held.
 func (s *Session) newest() uint64 {
-	if k := s.kept.Load(); k != nil {
+	if k := s.persisted.Load(); k != nil {
 		return k.seq
 	}
 	return 0
 }
 
-// holdBack keeps deliveries of s with greater numbers than from until that position is committed. s.mu is held.
-func (s *Session) holdBack(from uint64, at Position) {
-	if k := s.kept.Load(); k != nil {
+// delayUntilCommitted keeps deliveries of s with greater numbers than from until that position is committed. s.mu is held.
+func (s *Session) delayUntilCommitted(from uint64, at Position) {
+	if k := s.persisted.Load(); k != nil {
 		i, _ := k.barrierAt(from + 1)
 		for ; i < len(k.barriers); i++ {
 			k.barriers[i].at = at
@@ -210,14 +210,14 @@ func (s *Session) holdBack(from uint64, at Position) {
 	}
 }
 
-// arrived goes on with s after something has changed of its arrival.
-func (e *Engine) arrived(b *Batch, s *Session) {
+// advanceArrival goes on with s after something has changed of its arrival.
+func (e *Engine) advanceArrival(b *Batch, s *Session) {
 	e.sessions.mu.RLock()
 	s.mu.Lock()
 	mv := s.moving.Load()
 	over := !s.dead && mv != nil && mv.in != nil && mv.in.complete()
 	s.unblock(b)
-	s.tell(b)
+	s.reportProgress(b)
 	if over {
 		var next *moving
 		if mv.out != nil {
@@ -235,7 +235,7 @@ func (e *Engine) arrived(b *Batch, s *Session) {
 	delete(e.moves.arriving, mv.in.token)
 	e.moves.mu.Unlock()
 	if mv.out != nil {
-		e.passed(b, s, mv.out, 0)
+		e.noteCutPassed(b, s, mv.out, 0)
 	}
 }
 
@@ -251,16 +251,16 @@ func (e *Engine) handleMarker(b *Batch, token, peer string) {
 			if !mv.in.blocked() {
 				mv.in.open = in.newest()
 			}
-			mv.in.straight.Store(mv.in.straight.Load() | mv.in.named(peer))
+			mv.in.direct.Store(mv.in.direct.Load() | mv.in.bitOf(peer))
 			in.putSession(b)
 		}
 		in.mu.Unlock()
 		e.sessions.mu.RUnlock()
-		e.arrived(b, in)
+		e.advanceArrival(b, in)
 	}
 	if out != nil {
 		if mv := out.moving.Load(); mv != nil && mv.out != nil {
-			e.passed(b, out, mv.out, mv.out.named(peer))
+			e.noteCutPassed(b, out, mv.out, mv.out.bitOf(peer))
 		}
 	}
 }

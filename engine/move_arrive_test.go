@@ -14,8 +14,8 @@ func TestBehindInOrder(t *testing.T) {
 	c.subscribe("a", 1)
 	s := w.e.sessionOf("c")
 	in := &arrival{origins: origins{nodes: []string{"old", "self"}, self: 1}, from: "old", token: "t"}
-	in.sure.Store(true)
-	in.straight.Store(in.all())
+	in.committed.Store(true)
+	in.direct.Store(in.all())
 	s.moving.Store(&moving{in: in})
 	publish := func(text string) {
 		t.Helper()
@@ -26,12 +26,12 @@ func TestBehindInOrder(t *testing.T) {
 	publish("1")
 	c.silent()
 	s.mu.Lock()
-	in.done.Store(in.all())
+	in.drained.Store(in.all())
 	s.mu.Unlock()
 	publish("2")
-	b := w.e.borrow()
-	w.e.arrived(b, s)
-	b.giveBack()
+	b := w.e.borrowBatch()
+	w.e.advanceArrival(b, s)
+	b.release()
 	c.expect("a", "1", 1)
 	c.expect("a", "2", 1)
 	if s.moving.Load() != nil {
@@ -53,7 +53,7 @@ func TestOverdue(t *testing.T) {
 		"busy for ever":    {now: 400 * s, passing: 400 * s, want: true},
 		"away":             {now: 12 * s, lost: 2 * s, passing: 2 * s, want: true},
 	} {
-		if got := (&arrival{heard: s, lost: c.lost}).overdue(c.now, homeAway, c.passing); got != c.want {
+		if got := (&arrival{lastForwarded: s, downSince: c.lost}).overdue(c.now, minOldHomeWait, c.passing); got != c.want {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
 	}

@@ -17,13 +17,13 @@ import (
 // moveGap is how far the numbers that a session has at its new home are ahead of those from the old one, and moveTurn
 // by how much their packet identifiers differ from what would follow, so that they rarely meet.
 const (
-	moveGap  = 65535 << 16
-	moveTurn = 32768
+	moveSeqGap   = 65535 << 16
+	moveIDOffset = 32768
 )
 
 // fetch takes the session of a client over from its home, if there is one. The two have to agree on what nodes there are,
 // and each learns in its own time that one has come or gone: so it is tried for some seconds.
-func (e *Engine) fetch(ctx context.Context, h Homes, a *asking, cl Claim) packet.ReasonCode {
+func (e *Engine) fetch(ctx context.Context, h Homes, a *claimRequest, cl Claim) packet.ReasonCode {
 	const often, most = 5, 12
 	for try := 1; try <= most; try++ {
 		code, again := e.tryFetch(ctx, h, a, cl)
@@ -40,9 +40,9 @@ func (e *Engine) fetch(ctx context.Context, h Homes, a *asking, cl Claim) packet
 	return packet.ServerUnavailable
 }
 
-func (e *Engine) tryFetch(ctx context.Context, h Homes, a *asking, cl Claim) (code packet.ReasonCode, again bool) {
+func (e *Engine) tryFetch(ctx context.Context, h Homes, a *claimRequest, cl Claim) (code packet.ReasonCode, again bool) {
 	self := h.Self()
-	node, st, code, err := e.askHome(ctx, h, a, cl)
+	node, st, code, err := e.beginMoveAtHome(ctx, h, a, cl)
 	refused := func(err error) packet.ReasonCode {
 		e.log.Info("client refused: its session is on a node that does not give it up", "clientid", a.clientID, "id", node, "err", err)
 		return packet.ServerUnavailable
@@ -87,7 +87,7 @@ func (e *Engine) tryFetch(ctx context.Context, h Homes, a *asking, cl Claim) (co
 	case err != nil: // it may have been done; see resolve
 		return refused(err), false
 	case res.Done:
-		e.resolved(s, res.Except)
+		e.commitArrival(s, res.Except)
 		return packet.Success, false
 	}
 	e.abandon(s)
@@ -97,9 +97,9 @@ func (e *Engine) tryFetch(ctx context.Context, h Homes, a *asking, cl Claim) (co
 // errHops is errMove, and not to be tried again.
 var errHops = errors.New(errMove.Error())
 
-// askHome has the home of a client say what its session is, wherever that has gone since the registry has heard of it.
+// beginMoveAtHome has the home of a client say what its session is, wherever that has gone since the registry has heard of it.
 // node is that home. A code other than Success refuses the client.
-func (e *Engine) askHome(ctx context.Context, h Homes, a *asking, cl Claim) (node string, st MoveState, code packet.ReasonCode, err error) {
+func (e *Engine) beginMoveAtHome(ctx context.Context, h Homes, a *claimRequest, cl Claim) (node string, st MoveState, code packet.ReasonCode, err error) {
 	self := h.Self()
 	node = cl.Holder
 	r := MoveRequest{ClientID: a.clientID, Fence: cl.Fence, To: self, End: a.clean, Claimant: a.who}
@@ -150,15 +150,15 @@ func (e *Engine) searchHome(ctx context.Context, h Homes, r MoveRequest, asked [
 }
 
 // install makes the session of a client that comes from node: it gets the messages of no node before it is resolved.
-func (e *Engine) install(a *asking, cl Claim, node string, nodes []string, st *MoveState) (*Session, packet.ReasonCode) {
+func (e *Engine) install(a *claimRequest, cl Claim, node string, nodes []string, st *MoveState) (*Session, packet.ReasonCode) {
 	store := e.durable.store
-	b := e.borrow()
-	defer b.giveBack()
+	b := e.borrowBatch()
+	defer b.release()
 	var random [12]byte
 	rand.Read(random[:]) // never fails
-	in := &arrival{from: node, token: hex.EncodeToString(random[:]), fence: cl.Fence, base: st.Seq + moveGap + moveTurn, low: st.Seq}
+	in := &arrival{from: node, token: hex.EncodeToString(random[:]), fence: cl.Fence, base: st.Seq + moveSeqGap + moveIDOffset, low: st.Seq}
 	in.nodes = nodes
-	in.self, _ = slices.BinarySearch(nodes, e.home().Self())
+	in.self, _ = slices.BinarySearch(nodes, e.registry().Self())
 	in.resolving.Store(true)
 	s := e.sessionFrom(b, a, st)
 	s.moving.Store(&moving{in: in})
@@ -175,9 +175,9 @@ func (e *Engine) install(a *asking, cl Claim, node string, nodes []string, st *M
 		return nil, packet.QuotaExceeded
 	}
 	s.mu.Lock()
-	e.keep(s)
-	d := s.kept.Load()
-	d.seq, d.apart = in.base, true
+	e.makePersistent(s)
+	d := s.persisted.Load()
+	d.seq, d.idsMayCollide = in.base, true
 	s.putSession(b)
 	for _, rel := range st.Releases {
 		s.rel = s.rel.Put(rel.ID, e.timeline.Past(rel.At, b.now))
@@ -187,12 +187,12 @@ func (e *Engine) install(a *asking, cl Claim, node string, nodes []string, st *M
 	if !s.cleanStart {
 		r.persistent++
 	}
-	e.weigh(s)
+	e.indexSession(s)
 	r.mu.Unlock()
 	s.takeSubscriptions(b, st.Subscriptions)
 	s.subMu.Unlock()
 	e.gaugeRoutes()
-	e.weighSubs(s)
+	e.indexSubs(s)
 	if s.expireAt != 0 {
 		e.wheel.Set(&s.timer, s.expireAt)
 	}
@@ -210,11 +210,11 @@ func (e *Engine) install(a *asking, cl Claim, node string, nodes []string, st *M
 }
 
 // sessionFrom makes a session that is as st says, but for what the store has to know of.
-func (e *Engine) sessionFrom(b *Batch, a *asking, st *MoveState) *Session {
+func (e *Engine) sessionFrom(b *Batch, a *claimRequest, st *MoveState) *Session {
 	s := &Session{e: e, clientID: a.clientID, createdAt: st.CreatedAt, username: st.Username, hasUsername: st.HasUsername, cleanStart: st.CleanStart, expiry: st.Expiry}
 	s.timer.Owner = s
 	zone := a.zone
-	if zone == nil || st.Zone == awaitedZone {
+	if zone == nil || st.Zone == importedZone {
 		zone = e.storedZone(st.Zone)
 	}
 	s.zone.Store(zone)
@@ -269,36 +269,36 @@ func (e *Engine) awaitRoutes(ctx context.Context, node string, version uint64) e
 	}
 }
 
-// resolved makes s the session of its client: the old home has given it up. except are nodes whose cut of
+// commitArrival makes s the session of its client: the old home has given it up. except are nodes whose cut of
 // the move before has to come first.
-func (e *Engine) resolved(s *Session, except []string) {
+func (e *Engine) commitArrival(s *Session, except []string) {
 	mv := s.moving.Load()
-	if mv == nil || mv.in == nil || mv.in.sure.Load() {
+	if mv == nil || mv.in == nil || mv.in.committed.Load() {
 		return
 	}
 	in := mv.in
 	old := e.linkSessionOf(in.from)
-	b := e.borrow()
-	defer b.giveBack()
+	b := e.borrowBatch()
+	defer b.release()
 	e.moves.lockPublications()
 	e.sessions.mu.Lock()
 	s.mu.Lock()
 	bits := uint64(0)
 	for _, n := range except {
-		bits |= in.named(n)
+		bits |= in.bitOf(n)
 	}
-	in.later.Store(bits &^ in.ready)
-	in.straight.Store(in.straight.Load() | in.bit(""))
-	in.heard = b.now
-	in.sure.Store(true)
+	in.deferredCuts.Store(bits &^ in.ready)
+	in.direct.Store(in.direct.Load() | in.bit(""))
+	in.lastForwarded = b.now
+	in.committed.Store(true)
 	s.fence = in.fence
 	s.putSession(b)
 	s.mu.Unlock()
 	e.sessions.mu.Unlock()
 	b.sendMarker(in.token, old)
 	e.moves.unlockPublications()
-	e.moves.asking.Store(true)
-	e.askCuts(b)
+	e.moves.cutsPending.Store(true)
+	e.requestCuts(b)
 	e.log.Info("session taken over", "clientid", s.clientID, "id", in.from)
 }
 
@@ -310,7 +310,7 @@ func (e *Engine) resolveArrival(ctx context.Context, clientID string) packet.Rea
 		return packet.Success
 	}
 	mv := s.moving.Load()
-	if mv == nil || mv.in == nil || mv.in.sure.Load() {
+	if mv == nil || mv.in == nil || mv.in.committed.Load() {
 		return packet.Success
 	}
 	for !mv.in.resolving.CompareAndSwap(false, true) {
@@ -328,8 +328,8 @@ func (e *Engine) resolveArrival(ctx context.Context, clientID string) packet.Rea
 // resolve asks the old home of s whether it has given it up: that makes s the session of its client, or ends it. It
 // reports whether that is known now. The caller has set resolving.
 func (e *Engine) resolve(ctx context.Context, s *Session) bool {
-	h, mv := e.home(), s.moving.Load()
-	if mv == nil || mv.in == nil || mv.in.sure.Load() {
+	h, mv := e.registry(), s.moving.Load()
+	if mv == nil || mv.in == nil || mv.in.committed.Load() {
 		return true
 	}
 	s.mu.Lock()
@@ -346,7 +346,7 @@ func (e *Engine) resolve(ctx context.Context, s *Session) bool {
 	case err != nil:
 		return false
 	case res.Done:
-		e.resolved(s, res.Except)
+		e.commitArrival(s, res.Except)
 		s.settle(h, in.fence)
 	default:
 		e.abandon(s)
@@ -358,10 +358,10 @@ func (e *Engine) resolve(ctx context.Context, s *Session) bool {
 func (e *Engine) resolveAll(list []*Session) {
 	for _, s := range list {
 		mv := s.moving.Load()
-		if mv == nil || mv.in == nil || mv.in.sure.Load() || !mv.in.resolving.CompareAndSwap(false, true) {
+		if mv == nil || mv.in == nil || mv.in.committed.Load() || !mv.in.resolving.CompareAndSwap(false, true) {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(e.ctx, claimTime)
+		ctx, cancel := context.WithTimeout(e.ctx, claimTimeout)
 		e.resolve(ctx, s)
 		cancel()
 		mv.in.resolving.Store(false)
@@ -370,8 +370,8 @@ func (e *Engine) resolveAll(list []*Session) {
 
 // abandon ends a session that was to come here and does not.
 func (e *Engine) abandon(s *Session) {
-	b := e.borrow()
-	defer b.giveBack()
+	b := e.borrowBatch()
+	defer b.release()
 	e.sessions.mu.Lock()
 	s.mu.Lock()
 	over := !s.dead && s.conn.Load() == nil
@@ -397,7 +397,7 @@ func (e *Engine) abandon(s *Session) {
 		e.moves.mu.Unlock()
 	}
 	s.mu.Lock()
-	s.letGo(b)
+	s.unpersist(b)
 	s.mu.Unlock()
 }
 

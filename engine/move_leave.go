@@ -18,8 +18,8 @@ const moveWait = 2 * time.Second
 
 var errMove = errors.New("session cannot be moved now")
 
-// lendTime is how long the will of a session that another node has asked for waits here. A move takes less.
-const lendTime = time.Minute
+// willLendTime is how long the will of a session that another node has asked for waits here. A move takes less.
+const willLendTime = time.Minute
 
 // BeginMove ends the connection of a client, which connects at another node, and gives what its session is. Nothing
 // else changes before CommitMove. The error says that it has to be tried again.
@@ -50,7 +50,7 @@ func (e *Engine) BeginMove(ctx context.Context, r MoveRequest) (st MoveState, er
 	s.subMu.Lock()
 	e.sessions.mu.RLock()
 	s.mu.Lock()
-	d := s.kept.Load()
+	d := s.persisted.Load()
 	if !s.dead && s.conn.Load() == nil && d != nil {
 		st = MoveState{
 			Found: true, Username: s.username, HasUsername: s.hasUsername, CleanStart: s.cleanStart, CreatedAt: s.createdAt,
@@ -66,7 +66,7 @@ func (e *Engine) BeginMove(ctx context.Context, r MoveRequest) (st MoveState, er
 		}
 		if w != nil && !w.local {
 			st.Will, st.WillIn = &StoredWill{Message: w.m, Delay: w.delay, Author: w.info}, max(1, at-now)
-			d.lentTill = now + int64(lendTime)
+			d.willLentUntil = now + int64(willLendTime)
 		}
 		for _, u := range s.subs.all() {
 			x := u.record()
@@ -91,14 +91,14 @@ func (e *Engine) BeginMove(ctx context.Context, r MoveRequest) (st MoveState, er
 // disconnectFor ends the connection of s for one elsewhere, and the session if it is not to go on, and waits until a
 // publication of QoS 2 that is in progress has been routed.
 func (e *Engine) disconnectFor(ctx context.Context, s *Session, end bool) error {
-	b := e.borrow()
+	b := e.borrowBatch()
 	if c := s.conn.Load(); c != nil {
 		c.end(b, ending{reason: ReasonTakenOver, code: packet.SessionTakenOver, endSession: end})
 	}
 	if end {
 		e.drop(b, s, ReasonTakenOver)
 	}
-	b.giveBack()
+	b.release()
 	return s.awaitPublished(ctx)
 }
 
@@ -106,7 +106,7 @@ func (e *Engine) disconnectFor(ctx context.Context, s *Session, end bool) error 
 func (s *Session) awaitPublished(ctx context.Context) error {
 	for {
 		s.mu.Lock()
-		done := s.published()
+		done := s.publishFinished()
 		s.mu.Unlock()
 		if done {
 			return nil
@@ -135,7 +135,7 @@ func (s *Session) awaitUnblocked(ctx context.Context, to string) error {
 	for {
 		s.mu.Lock()
 		mv := s.moving.Load()
-		waits := mv != nil && mv.in != nil && (mv.in.keeps() || !mv.in.cutBy(to))
+		waits := mv != nil && mv.in != nil && (mv.in.holdsBack() || !mv.in.cutBy(to))
 		s.mu.Unlock()
 		if !waits {
 			return nil
@@ -148,28 +148,28 @@ func (s *Session) awaitUnblocked(ctx context.Context, to string) error {
 
 // cutBy reports whether a node has made its cut, or need not.
 func (a *arrival) cutBy(node string) bool {
-	bit := a.named(node)
-	return a.straight.Load()&bit == bit
+	bit := a.bitOf(node)
+	return a.direct.Load()&bit == bit
 }
 
 // CommitMove gives a session up to the node that has begun to take it. From then on what comes for it here is passed
 // on. It may be repeated, also while it is in progress, and has one answer for a token. After an error it is not known
 // whether it was done.
 func (e *Engine) CommitMove(ctx context.Context, r MoveCommit) (res MoveResult, err error) {
-	h, du := e.home(), &e.durable
+	h, du := e.registry(), &e.durable
 	if h == nil || du.store == nil {
 		return res, errMove
 	}
 	nodes := e.moveNodes(h.Self())
-	b := e.borrow()
+	b := e.borrowBatch()
 	e.moves.lockPublications()
 	s, res, at := e.decideMove(b, r, h.Self(), nodes)
 	e.moves.unlockPublications()
 	if s != nil {
 		e.wheel.Stop(&s.timer)
-		e.stayBehind(b, s)
+		e.pruneStub(b, s)
 	}
-	b.giveBack()
+	b.release()
 	switch {
 	case !res.Done:
 		return res, nil
@@ -222,7 +222,7 @@ type refusedMoves struct {
 func (r *refusedMoves) has(token string) bool { return r.young[token] || r.old[token] }
 
 func (r *refusedMoves) add(token string, now int64) {
-	if r.young == nil || now-r.since >= int64(lendTime) {
+	if r.young == nil || now-r.since >= int64(willLendTime) {
 		r.young, r.old, r.since = map[string]bool{}, r.young, now
 	}
 	r.young[token] = true
@@ -248,12 +248,12 @@ func (s *Session) depart(b *Batch, r MoveCommit, link *Session, self string) (re
 	defer e.sessions.mu.Unlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	old := s.kept.Load()
+	old := s.persisted.Load()
 	if s.dead || old == nil || !s.fence.Before(r.Fence) {
 		return res, 0
 	}
 	mv := s.moving.Load()
-	if s.conn.Load() != nil || mv != nil && (mv.out != nil || !mv.in.sure.Load() || mv.in.keeps() || !mv.in.cutBy(r.To)) {
+	if s.conn.Load() != nil || mv != nil && (mv.out != nil || !mv.in.committed.Load() || mv.in.holdsBack() || !mv.in.cutBy(r.To)) {
 		return res, 0
 	}
 	next := &moving{}
@@ -265,15 +265,15 @@ func (s *Session) depart(b *Batch, r MoveCommit, link *Session, self string) (re
 		res.Except = mv.in.uncut(r.Nodes)
 	}
 	for _, n := range res.Except {
-		out.later |= out.named(n)
+		out.deferredCuts |= out.bitOf(n)
 	}
 	out.passed.Store(out.bit(""))
 	next.out = out
 	s.moving.Store(next)
 
 	// In the store the stub is a session of its own: until the old one has ended, which is staged last, it is void.
-	d := &kept{number: e.durable.sessions.Add(1), seq: old.seq, begun: old.begun, oldest: store.Staged(), subs: old.subs}
-	s.kept.Store(d)
+	d := &persistedState{number: e.durable.sessions.Add(1), seq: old.seq, begun: old.begun, oldest: store.Staged(), subs: old.subs}
+	s.persisted.Store(d)
 	s.fence = r.Fence // who asks where the session is, is told under which
 	s.will, s.willAt, s.expireAt = nil, 0, 0
 	e.held.drop(s)
@@ -286,12 +286,12 @@ func (s *Session) depart(b *Batch, r MoveCommit, link *Session, self string) (re
 	}
 	link.mu.Lock()
 	from := link.newest()
-	s.passAll(b, out)
-	s.report(b, next)
+	s.forwardAll(b, out)
+	s.reportProgressLocked(b, next)
 	b.sendControl(func(k *fanout) { link.acceptMarker(b, k, out.token) })
 	at = b.stage(store.EndSession(old.number))
 	d.last = at
-	link.holdBack(from, at) // none of it goes out before all of it is kept
+	link.delayUntilCommitted(from, at) // none of it goes out before all of it is kept
 	link.mu.Unlock()
 	old.dropBarriers()
 
@@ -305,8 +305,8 @@ func (s *Session) depart(b *Batch, r MoveCommit, link *Session, self string) (re
 	return res, at
 }
 
-// passAll passes on the deliveries of s, and leaves it without. s.mu and that of the link are held.
-func (s *Session) passAll(b *Batch, out *departure) {
+// forwardAll passes on the deliveries of s, and leaves it without. s.mu and that of the link are held.
+func (s *Session) forwardAll(b *Batch, out *departure) {
 	du := &b.e.durable
 	pass := func(p *slot) {
 		kind := linkproto.Queued
@@ -318,7 +318,7 @@ func (s *Session) passAll(b *Batch, out *departure) {
 		case p.flags&slotSent != 0:
 			kind = linkproto.Sent
 		}
-		s.give(b, out, p, kind)
+		s.forwardDelivery(b, out, p, kind)
 		if p.seq != 0 {
 			du.live.Add(-sizeDelivery)
 			if p.m != nil {
@@ -342,8 +342,8 @@ func (s *Session) passAll(b *Batch, out *departure) {
 	}
 }
 
-// give passes one delivery on. s.mu and that of the link are held.
-func (s *Session) give(b *Batch, out *departure, p *slot, kind linkproto.TransferKind) {
+// forwardDelivery passes one delivery on. s.mu and that of the link are held.
+func (s *Session) forwardDelivery(b *Batch, out *departure, p *slot, kind linkproto.TransferKind) {
 	var k *fanout
 	if p.m == nil {
 		k = b.beginControl()
@@ -353,16 +353,16 @@ func (s *Session) give(b *Batch, out *departure, p *slot, kind linkproto.Transfe
 		k.ref = p.m.ref()
 		k.stored = p.seq != 0
 	}
-	s.passLocked(b, out, k, out.transfer(p, kind))
+	s.forwardLocked(b, out, k, out.transfer(p, kind))
 	if p.m == nil {
 		k.closePublication(b, nil, 0)
 	}
 	k.end()
 }
 
-// stayBehind takes back the subscriptions of a stub that need not wait for cuts: messages for share groups go to one
+// pruneStub takes back the subscriptions of a stub that need not wait for cuts: messages for share groups go to one
 // node only, and local ones do not come from elsewhere.
-func (e *Engine) stayBehind(b *Batch, s *Session) {
+func (e *Engine) pruneStub(b *Batch, s *Session) {
 	s.subMu.Lock()
 	defer s.subMu.Unlock()
 	for _, u := range s.subs.all() {
@@ -371,7 +371,7 @@ func (e *Engine) stayBehind(b *Batch, s *Session) {
 		}
 		e.dropSub(s, u)
 		s.mu.Lock()
-		if d := s.kept.Load(); d != nil && !s.dead {
+		if d := s.persisted.Load(); d != nil && !s.dead {
 			d.last = b.stage(e.durable.store.EndSubscription(d.number, u.name))
 			d.subs -= u.stored()
 			e.durable.live.Add(-u.stored())
@@ -380,60 +380,60 @@ func (e *Engine) stayBehind(b *Batch, s *Session) {
 	}
 }
 
-// giveBehind passes on what has waited behind at a stub. s.mu is held.
-func (s *Session) giveBehind(b *Batch, mv *moving) {
+// forwardHeldBack passes on what has waited behind at a stub. s.mu is held.
+func (s *Session) forwardHeldBack(b *Batch, mv *moving) {
 	link := mv.out.link
 	link.mu.Lock()
 	defer link.mu.Unlock()
 	from := link.newest()
-	for mv.in.behind.n > 0 {
-		sl := mv.in.behind.pop()
-		s.give(b, mv.out, &sl, linkproto.Queued)
+	for mv.in.heldBack.n > 0 {
+		sl := mv.in.heldBack.pop()
+		s.forwardDelivery(b, mv.out, &sl, linkproto.Queued)
 		s.endDelivery(b, sl.seq, sl.m)
 		sl.m.unref()
 	}
-	mv.in.behind.trim()
-	if d := s.kept.Load(); d != nil {
-		link.holdBack(from, d.last)
+	mv.in.heldBack.trim()
+	if d := s.persisted.Load(); d != nil {
+		link.delayUntilCommitted(from, d.last)
 	}
 }
 
-// report tells the new home of a stub what it may go by: of which nodes nothing more comes by way of here, and which
+// reportProgressLocked tells the new home of a stub what it may go by: of which nodes nothing more comes by way of here, and which
 // have made the cut of the move before. s.mu and that of the link are held.
-func (s *Session) report(b *Batch, mv *moving) {
+func (s *Session) reportProgressLocked(b *Batch, mv *moving) {
 	in, out := mv.in, mv.out
 	say := func(kind linkproto.TransferKind, node string) {
-		b.sendControl(func(k *fanout) { s.passLocked(b, out, k, linkproto.Transfer{Kind: kind, Name: node}) })
+		b.sendControl(func(k *fanout) { s.forwardLocked(b, out, k, linkproto.Transfer{Kind: kind, Name: node}) })
 	}
 	for i, node := range out.nodes {
 		bit, before := uint64(1)<<i, uint64(0)
 		if in != nil {
-			before = in.named(node)
+			before = in.bitOf(node)
 		}
 		switch {
-		case out.said&bit != 0:
-		case out.passed.Load()&bit != 0 && (in == nil || in.done.Load()&before == before && in.behind.n == 0):
-			out.said |= bit
+		case out.reportedDone&bit != 0:
+		case out.passed.Load()&bit != 0 && (in == nil || in.drained.Load()&before == before && in.heldBack.n == 0):
+			out.reportedDone |= bit
 			say(linkproto.NodeDone, node)
-		case out.later&bit != 0 && (in == nil || in.straight.Load()&before == before):
-			out.later &^= bit
+		case out.deferredCuts&bit != 0 && (in == nil || in.direct.Load()&before == before):
+			out.deferredCuts &^= bit
 			say(linkproto.NodeReady, node)
 		}
 	}
 }
 
-// tell is report where the link is not locked. s.mu is held.
-func (s *Session) tell(b *Batch) {
+// reportProgress is report where the link is not locked. s.mu is held.
+func (s *Session) reportProgress(b *Batch) {
 	if mv := s.moving.Load(); mv != nil && mv.out != nil && mv.out.link != nil && !s.dead {
 		mv.out.link.mu.Lock()
-		s.report(b, mv)
+		s.reportProgressLocked(b, mv)
 		mv.out.link.mu.Unlock()
 	}
 }
 
-// passed notes that a node, whose bit is given, sends nothing more by way of the stub s, says so to the new home once
+// noteCutPassed notes that a node, whose bit is given, sends nothing more by way of the stub s, says so to the new home once
 // nothing of that node is on its way here either, and ends s when that holds of all. It may come again.
-func (e *Engine) passed(b *Batch, s *Session, out *departure, bit uint64) {
+func (e *Engine) noteCutPassed(b *Batch, s *Session, out *departure, bit uint64) {
 	e.sessions.mu.RLock()
 	s.mu.Lock()
 	if s.dead {
@@ -442,7 +442,7 @@ func (e *Engine) passed(b *Batch, s *Session, out *departure, bit uint64) {
 		return
 	}
 	out.passed.Store(out.passed.Load() | bit)
-	s.tell(b) // before the record: a crash between the two repeats it
+	s.reportProgress(b) // before the record: a crash between the two repeats it
 	over := out.passed.Load() == out.all() && s.moving.Load().in == nil
 	if !over {
 		s.putSession(b)
@@ -454,8 +454,8 @@ func (e *Engine) passed(b *Batch, s *Session, out *departure, bit uint64) {
 	}
 }
 
-// stopped ends a stub whose session has ended at its new home.
-func (e *Engine) stopped(b *Batch, token, peer string) {
+// handleSessionEnded ends a stub whose session has ended at its new home.
+func (e *Engine) handleSessionEnded(b *Batch, token, peer string) {
 	e.moves.mu.Lock()
 	s := e.moves.stubs[token]
 	e.moves.mu.Unlock()
@@ -483,14 +483,14 @@ func (e *Engine) endStub(b *Batch, s *Session) {
 	s.mu.Lock()
 	if !s.dead {
 		if mv != nil && mv.in != nil {
-			for mv.in.behind.n > 0 {
-				sl := mv.in.behind.pop()
+			for mv.in.heldBack.n > 0 {
+				sl := mv.in.heldBack.pop()
 				s.endDelivery(b, sl.seq, sl.m)
 				sl.m.unref()
 			}
 		}
 		s.dead = true
-		s.letGo(b)
+		s.unpersist(b)
 	}
 	s.mu.Unlock()
 	e.wheel.Stop(&s.timer)

@@ -12,8 +12,8 @@ import (
 func (m *moving) records() (a *StoredArrival, d *StoredDeparture) {
 	if in := m.in; in != nil {
 		a = &StoredArrival{
-			From: in.from, Token: in.token, Fence: in.fence, Nodes: in.nodes, Self: in.self, Base: in.base, Sure: in.sure.Load(),
-			Marked: in.straight.Load(), Done: in.done.Load(), Later: in.later.Load(), Open: in.open, Free: in.free,
+			From: in.from, Token: in.token, Fence: in.fence, Nodes: in.nodes, Self: in.self, Base: in.base, Sure: in.committed.Load(),
+			Marked: in.direct.Load(), Done: in.drained.Load(), Later: in.deferredCuts.Load(), Open: in.open, Free: in.orderAbandoned,
 		}
 	}
 	if out := m.out; out != nil {
@@ -29,24 +29,24 @@ func restoredMove(x *StoredSession, queue iter.Seq[*StoredDelivery]) *moving {
 	}
 	m := &moving{}
 	if a := x.Arrival; a != nil {
-		m.in = &arrival{origins: origins{a.Nodes, a.Self}, from: a.From, token: a.Token, fence: a.Fence, base: a.Base, open: a.Open, free: a.Free}
-		m.in.low = m.in.before()
+		m.in = &arrival{origins: origins{a.Nodes, a.Self}, from: a.From, token: a.Token, fence: a.Fence, base: a.Base, open: a.Open, orderAbandoned: a.Free}
+		m.in.low = m.in.lastOldSeq()
 		for d := range queue {
 			if d.Seq > a.Base {
 				break
 			}
 			m.in.low = max(m.in.low, d.Seq)
 		}
-		m.in.sure.Store(a.Sure)
-		m.in.straight.Store(a.Marked)
-		m.in.done.Store(a.Done)
-		m.in.later.Store(a.Later)
+		m.in.committed.Store(a.Sure)
+		m.in.direct.Store(a.Marked)
+		m.in.drained.Store(a.Done)
+		m.in.deferredCuts.Store(a.Later)
 	}
 	if d := x.Departure; d != nil {
 		m.out = &departure{origins: origins{d.Nodes, d.Self}, to: d.To, token: d.Token, was: d.Was}
 		m.out.passed.Store(d.Passed)
-		if m.out.said = d.Passed; m.in != nil { // it may not have been said
-			m.out.said, m.out.later = 0, m.out.all()
+		if m.out.reportedDone = d.Passed; m.in != nil { // it may not have been said
+			m.out.reportedDone, m.out.deferredCuts = 0, m.out.all()
 		}
 	}
 	return m
@@ -62,29 +62,29 @@ func (e *Engine) resumeMoves(b *Batch) {
 		}
 		e.sessions.mu.RLock()
 		s.mu.Lock()
-		s.forgetGiven(b, mv)
+		s.dropForwarded(b, mv)
 		s.unblock(b)
 		s.mu.Unlock()
 		e.sessions.mu.RUnlock()
-		e.passed(b, s, mv.out, 0)
+		e.noteCutPassed(b, s, mv.out, 0)
 	}
 	list := e.arrivals()
 	for _, s := range list {
 		// The cut of this node, once more: that of before may not have been kept, and nothing behind it then.
-		if mv := s.moving.Load(); mv.in.sure.Load() {
+		if mv := s.moving.Load(); mv.in.committed.Load() {
 			b.sendMarker(mv.in.token, e.linkSessionOf(mv.in.from))
-			e.moves.asking.Store(true)
+			e.moves.cutsPending.Store(true)
 		}
-		e.arrived(b, s) // the last word may have been kept, and what follows from it not
+		e.advanceArrival(b, s) // the last word may have been kept, and what follows from it not
 	}
 	if len(list) > 0 {
 		e.moves.on.Store(true)
 	}
 }
 
-// forgetGiven ends what the restored stub s had passed on when the process ended, and had not ended. s.mu is held.
-func (s *Session) forgetGiven(b *Batch, mv *moving) {
-	if mv.in == nil || mv.in.behind.n == 0 {
+// dropForwarded ends what the restored stub s had passed on when the process ended, and had not ended. s.mu is held.
+func (s *Session) dropForwarded(b *Batch, mv *moving) {
+	if mv.in == nil || mv.in.heldBack.n == 0 {
 		return
 	}
 	given := map[*refMessage]bool{}
@@ -100,10 +100,10 @@ func (s *Session) forgetGiven(b *Batch, mv *moving) {
 	}
 	link.queue.each(note)
 	link.mu.Unlock()
-	for range mv.in.behind.n {
-		sl := mv.in.behind.pop()
+	for range mv.in.heldBack.n {
+		sl := mv.in.heldBack.pop()
 		if !given[sl.m] {
-			mv.in.behind.push(&sl)
+			mv.in.heldBack.push(&sl)
 			continue
 		}
 		s.endDelivery(b, sl.seq, sl.m)

@@ -40,8 +40,8 @@ type OutboxInfo struct {
 
 // Outbox gives the outbox of that name, and makes it if there is none. It has no bounds until Limit is called.
 func (e *Engine) Outbox(name string) *Outbox {
-	b := e.borrow()
-	defer b.giveBack()
+	b := e.borrowBatch()
+	defer b.release()
 	return e.outbox(b, name)
 }
 
@@ -55,12 +55,12 @@ func (e *Engine) outbox(b *Batch, name string) *Outbox {
 	s.timer.Owner = s
 	s.zone.Store(s.makeOutbox())
 	if e.durable.store != nil {
-		e.keep(s)
+		e.makePersistent(s)
 	}
 	s.mu.Lock()
 	s.putSession(b)
 	s.mu.Unlock()
-	e.weigh(s)
+	e.indexSession(s)
 	return s.outbox
 }
 
@@ -131,8 +131,8 @@ func (o *Outbox) Put(m, cause *Message) error {
 		e.count(MemoryRejected)
 		return fmt.Errorf("%w: %s", ErrStore, limitMemory)
 	}
-	b := e.borrow()
-	defer b.giveBack()
+	b := e.borrowBatch()
+	defer b.release()
 	b.staged = 0
 	b.msg = *m
 	b.setReceived(&b.msg)
@@ -156,8 +156,8 @@ func (o *Outbox) Collect(filters []string, retained bool) error {
 		return ErrBadTopic
 	}
 	s, e := o.s, o.s.e
-	b := e.borrow()
-	defer b.giveBack()
+	b := e.borrowBatch()
+	defer b.release()
 	wanted := make(map[string]bool, len(filters))
 	for _, f := range filters {
 		x := Subscription{Filter: topic.LocalPrefix + f, QoS: 2, NoLocal: true, RetainAsPublished: true}
@@ -225,7 +225,7 @@ func (o *Outbox) SpareID() uint16 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	seq := uint64(s.window.last) + identifiers/2
-	if d := s.kept.Load(); d != nil {
+	if d := s.persisted.Load(); d != nil {
 		seq = d.begun + identifiers/2
 	}
 	for !s.unused(seq) {
@@ -240,7 +240,7 @@ func (o *Outbox) ForgetReleases() {
 	s := o.s
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if d := s.kept.Load(); d != nil {
+	if d := s.persisted.Load(); d != nil {
 		for id := range s.rel.All() {
 			d.last = s.e.durable.store.EndRelease(d.number, id)
 		}
@@ -261,7 +261,7 @@ const removeChunk = 256
 func (o *Outbox) remove(gone func(*Batch, *slot) bool) (n int) {
 	s := o.s
 	for most, more := o.Info().Len, true; more && n < most; {
-		b := s.e.borrow()
+		b := s.e.borrowBatch()
 		s.mu.Lock()
 		for range removeChunk {
 			if more = s.conn.Load() == nil && s.removeFirst(b, gone); !more {
@@ -269,10 +269,10 @@ func (o *Outbox) remove(gone func(*Batch, *slot) bool) (n int) {
 			}
 			n++
 		}
-		s.relaxed(b, s.policy())
+		s.clearQueueAlarm(b, s.policy())
 		s.mu.Unlock()
-		b.tellEvents()
-		b.giveBack()
+		b.fireHooks()
+		b.release()
 	}
 	return n
 }
@@ -283,7 +283,7 @@ func (s *Session) removeFirst(b *Batch, gone func(*Batch, *slot) bool) bool {
 		if s.queue.n == 0 || !gone(b, s.queue.front()) {
 			return false
 		}
-		s.giveUp(b)
+		s.dropFront(b)
 		return true
 	}
 	p := s.window.at(0)

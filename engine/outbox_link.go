@@ -55,7 +55,7 @@ func (c *Conn) handleOutbox(b *Batch, p *packet.Publish, m *Message, name string
 	k.begin(b, m, false)
 	k.open, k.crossed = true, true
 	o.take(b, k, p.QoS)
-	k.closePublication(b, c.durable(p), p.PacketID)
+	k.closePublication(b, c.qos2Session(p), p.PacketID)
 	k.end()
 	c.acknowledge(b, p, packet.Success, nil)
 	return ReadOn

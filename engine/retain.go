@@ -134,7 +134,7 @@ func (r *retainer) put(b *Batch, m *Message) {
 		}
 		return
 	}
-	if m.QoS == 0 && !m.left && r.lacksMemory(m) {
+	if m.QoS == 0 && !m.unattended && r.lacksMemory(m) {
 		b.counts[MemoryRejected]++
 		r.refuse(b, m, string(limitMemory))
 		return
@@ -401,8 +401,8 @@ func (e *Engine) CleanRetained(filter string) int {
 	if !topic.ValidFilter(filter) {
 		return 0
 	}
-	b := e.borrow()
-	defer b.giveBack()
+	b := e.borrowBatch()
+	defer b.release()
 	n := 0
 	var cur topic.Cursor
 	for !cur.Done() {
@@ -413,7 +413,7 @@ func (e *Engine) CleanRetained(filter string) int {
 			if e.retainer.clear(b, &m) {
 				n++
 			}
-			b.tellRetained(nil, &m)
+			b.replicateRetained(nil, &m)
 		}
 		b.writeTouched()
 	}
@@ -428,12 +428,12 @@ func (e *Engine) Retain(m *Message) error {
 	if e.retainer.options.Load() == nil {
 		return errors.New("retainer is off")
 	}
-	b := e.borrow()
-	defer b.giveBack()
+	b := e.borrowBatch()
+	defer b.release()
 	own := *m
 	own.Retain = true
 	b.adoptReceived(&own)
 	e.retainer.put(b, &own)
-	b.tellRetained(nil, &own)
+	b.replicateRetained(nil, &own)
 	return nil
 }

@@ -50,7 +50,7 @@ func (c *Conn) compareRetained(b *Batch) {
 	if !c.link.retains || l == nil {
 		return
 	}
-	c.tellRepaired(b)
+	c.logRepairs(b)
 	if o == nil || !c.asks() || b.e.durable.store.Err() != nil {
 		return
 	}
@@ -72,8 +72,8 @@ func (c *Conn) compareRetained(b *Batch) {
 	c.sendSync(b, syncSums, body)
 }
 
-// tellRepaired logs what was put right, and raises or clears the alarm about what cannot be.
-func (c *Conn) tellRepaired(b *Batch) {
+// logRepairs logs what was put right, and raises or clears the alarm about what cannot be.
+func (c *Conn) logRepairs(b *Batch) {
 	k := &c.link.retained
 	k.mu.Lock()
 	n, refused := k.repaired, len(k.refused)

@@ -109,7 +109,7 @@ func (e *Engine) feed(b *Batch, s *Session) {
 		} else {
 			f.chunk, f.cursor = e.retainer.names.Match(filter, f.cursor, feedChunk, f.chunk[:0])
 			f.pending, f.done = f.chunk, f.cursor.Done()
-			if s.kept.Load() == nil {
+			if s.persisted.Load() == nil {
 				slices.SortStableFunc(f.pending, func(a, b *retained) int { return a.m.At.Compare(b.m.At) })
 			}
 		}
@@ -150,7 +150,7 @@ func (s *Session) feedLocked(b *Batch, c *Conn, f *retainedFeed) (more bool) {
 	if f.again {
 		return true
 	}
-	if mv := s.moving.Load(); mv != nil && mv.in != nil && mv.in.keeps() { // unblock goes on
+	if mv := s.moving.Load(); mv != nil && mv.in != nil && mv.in.holdsBack() { // unblock goes on
 		return false
 	}
 	z := s.policy()
@@ -194,7 +194,7 @@ func (e *Engine) giveRetained(b *Batch, s *Session, f *retainedFeed, r *retained
 		b.feed, k.ref = nil, nil
 		return r
 	}
-	if r.over() || r.stored() && s.kept.Load() != nil && f.u.qosOf(r, z) > 0 {
+	if r.over() || r.stored() && s.persisted.Load() != nil && f.u.qosOf(r, z) > 0 {
 		// What is stored for the session is in the store already as long as it is retained: it must not be replaced
 		// meanwhile.
 		e.retainer.names.Update(r.m.Topic, give)
@@ -211,7 +211,7 @@ func (c *Conn) hasRoom(b *Batch) bool {
 		return false
 	}
 	if c.out != nil && c.out.size > min(b.e.settings.Load().maxOutput()/4, earlyFlush) {
-		c.hungry = true
+		c.wantsRoom = true
 		c.touch(b)
 		return false
 	}

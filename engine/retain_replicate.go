@@ -144,8 +144,8 @@ func (e *Engine) sweepTombstones() {
 	if l == nil {
 		return
 	}
-	b := e.borrow()
-	defer b.giveBack()
+	b := e.borrowBatch()
+	defer b.release()
 	for range sweepMost {
 		c := l.Due(b.wall())
 		if c == nil {
@@ -259,9 +259,9 @@ func (r *retainer) noteAhead(b *Batch, m *Message) {
 	}
 }
 
-// tellRetained tells the other nodes of the change of a retained message that this node has taken, unless the message
+// replicateRetained tells the other nodes of the change of a retained message that this node has taken, unless the message
 // itself goes there: en is where it goes, nil for nowhere.
-func (b *Batch) tellRetained(en *topicEntry, m *Message) {
+func (b *Batch) replicateRetained(en *topicEntry, m *Message) {
 	l := &b.e.links
 	if m.stamp == (Stamp{}) || l.retaining.Load() == 0 {
 		return

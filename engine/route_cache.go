@@ -91,21 +91,21 @@ func (b *Batch) lookup(name []byte) *topicEntry {
 		b.recent = en
 	}
 	if !en.matched {
-		b.strange++
+		b.cacheMisses++
 	}
 	return en
 }
 
-// manyStrange is how many topics of a read the cache has not known when the next read is worth a look ahead.
-const manyStrange = 4
+// manyCacheMisses is how many topics of a read the cache has not known when the next read is worth a look ahead.
+const manyCacheMisses = 4
 
-// foresee looks at the filters that the first publications in p will want, of all of them before the first is routed:
+// prefetchRoutes looks at the filters that the first publications in p will want, of all of them before the first is routed:
 // then the processor waits for memory once and not for each of them (BenchmarkManyTopics). Doing so for all of a long
 // read, part by part, takes 0.8 of the CPU of doing it for its first part alone (mqload wildcard:window=1000). It
 // changes nothing.
-func (b *Batch) foresee(v packet.Version, p []byte) {
+func (b *Batch) prefetchRoutes(v packet.Version, p []byte) {
 	b.ahead = b.ahead[:0]
-	for n := 0; n < mostForeseen && len(p) > 0; n++ {
+	for n := 0; n < maxPrefetch && len(p) > 0; n++ {
 		h, size, err := packet.ParseHeader(v, p)
 		if err != nil || size+h.Remaining > len(p) {
 			break
@@ -129,15 +129,15 @@ func (b *Batch) foresee(v packet.Version, p []byte) {
 	}
 }
 
-// mostForeseen is how many messages foresee, foreseeKept and foreseeAcked look at: more than a processor can wait for
+// maxPrefetch is how many messages foresee, foreseeKept and foreseeAcked look at: more than a processor can wait for
 // at a time, and less than its cache holds.
-const mostForeseen = 64
+const maxPrefetch = 64
 
-// foreseeKept is foresee for the copies that sessions will keep of the publications in p: it looks at the spares that
+// prefetchInflight is foresee for the copies that sessions will keep of the publications in p: it looks at the spares that
 // they go into. Each is written just before a lock is taken, which waits for that memory; looked at together it comes
 // at once. Over sockets a message takes 0.87 of the CPU so (mqload p2p:qos=1,window=32; in BenchmarkPairs all of it is
 // in the cache).
-func (b *Batch) foreseeKept(v packet.Version, p []byte) {
+func (b *Batch) prefetchInflight(v packet.Version, p []byte) {
 	h, size, err := packet.ParseHeader(v, p)
 	if err != nil || h.Type != packet.TypePublish || h.Flags&6 == 0 || h.Remaining < 4 || len(p) < size+h.Remaining {
 		return
@@ -147,7 +147,7 @@ func (b *Batch) foreseeKept(v packet.Version, p []byte) {
 		return
 	}
 	list := b.spares[class]
-	n := min(len(p)/(size+h.Remaining), mostForeseen, len(list))
+	n := min(len(p)/(size+h.Remaining), maxPrefetch, len(list))
 	if n < 2 {
 		return
 	}
@@ -156,9 +156,9 @@ func (b *Batch) foreseeKept(v packet.Version, p []byte) {
 	}
 }
 
-// foreseeAcked is foresee for the messages of the first n deliveries in a window, which are about to be acknowledged.
-func (b *Batch) foreseeAcked(w *window, n int) {
-	for i := range min(n, mostForeseen, w.n) {
+// prefetchAcked is foresee for the messages of the first n deliveries in a window, which are about to be acknowledged.
+func (b *Batch) prefetchAcked(w *window, n int) {
+	for i := range min(n, maxPrefetch, w.n) {
 		if m := w.at(i).m; m != nil {
 			b.sum += int(m.refs.Load())
 		}

@@ -68,15 +68,15 @@ func (e *Engine) Foresee(m *Message, size int, crossed bool, to, peer string) (r
 	if !topic.ValidName(m.Topic) {
 		return r
 	}
-	b := e.borrow()
-	defer b.giveBack()
+	b := e.borrowBatch()
+	defer b.release()
 	b.name = append(b.name[:0], m.Topic...)
 	en := b.lookup(b.name)
 	if crossed {
 		b.name = append(b.name[:0], m.Topic...)
 		en = b.lookupCrossed(b.name)
 	}
-	r.StoreFault, r.LinkFull = b.unkept(m, en, nil), b.linkFull(m, en)
+	r.StoreFault, r.LinkFull = b.cannotPersist(m, en, nil), b.linkFull(m, en)
 	r.Retained = m.Retain && e.retainer.options.Load() != nil
 	b.route(en)
 	k := &b.fanout
@@ -269,7 +269,7 @@ func (e *Engine) ForeseeHooks(m *Message) (steps []HookStep) {
 
 // ForeseePublish says whether a zone takes such a publication at all. name is the topic as the client writes it.
 func (z *Zone) ForeseePublish(name string, qos packet.QoS, retain bool, size int) packet.ReasonCode {
-	if code := z.takes(qos, retain); code.Failed() {
+	if code := z.checkPublish(qos, retain); code.Failed() {
 		return code
 	}
 	if !topic.ValidName(name) || !z.nameFits(name) {

@@ -5,8 +5,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
-// gate asks the Publish hooks. The n-th has decided.
-func gate(gates []func(*Message) (bool, packet.ReasonCode), m *Message) (handled bool, code packet.ReasonCode, n int) {
+// callPublishHooks asks the Publish hooks. The n-th has decided.
+func callPublishHooks(gates []func(*Message) (bool, packet.ReasonCode), m *Message) (handled bool, code packet.ReasonCode, n int) {
 	for n, g := range gates {
 		if handled, code = g(m); handled || code.Failed() {
 			return handled, code, n
@@ -43,7 +43,7 @@ func (b *Batch) publish(m *Message, en *topicEntry, publisher *Session, id uint1
 func (b *Batch) fanOut(m *Message, en *topicEntry, publisher *Session, id uint16) (n int, back *refMessage) {
 	b.route(en)
 	if m.stamp != (Stamp{}) && !en.crossed {
-		b.tellRetained(en, m)
+		b.replicateRetained(en, m)
 	}
 	deliveries, groups := en.deliveries, en.groups
 	if en.crossed {
@@ -150,8 +150,8 @@ func (b *Batch) redispatch(s *Session, sl slot, reason string) {
 // received. matched is the number of sessions that took it. The error is ErrBadTopic or the packet.ReasonCode of a
 // hook. m and what it points to may be used again when Publish returns.
 func (e *Engine) Publish(m *Message) (matched int, err error) {
-	b := e.borrow()
-	defer b.giveBack()
+	b := e.borrowBatch()
+	defer b.release()
 	inside := *m
 	inside.Inside = true
 	return b.inject(&inside, false)
@@ -170,12 +170,12 @@ func (b *Batch) inject(m *Message, left bool) (matched int, err error) {
 		return 0, ErrBadTopic
 	}
 	own := *m
-	own.left = left
+	own.unattended = left
 	if !left || own.At.IsZero() { // wills and delayed messages are on the timeline already
 		b.adoptReceived(&own)
 	}
 	if gates := b.e.hooks.Load().publish; len(gates) > 0 && !m.Sys {
-		handled, code, _ := gate(gates, &own)
+		handled, code, _ := callPublishHooks(gates, &own)
 		if code.Failed() {
 			return 0, code
 		}
@@ -190,13 +190,13 @@ func (b *Batch) inject(m *Message, left bool) (matched int, err error) {
 	}
 	b.name = append(b.name[:0], own.Topic...)
 	en := b.lookup(b.name)
-	if b.unkept(&own, en, nil) && !(left && b.e.durable.behind() < maxBehind) || !left && (b.linkFull(&own, en) || b.exceedsMemory(&own, en)) {
+	if b.cannotPersist(&own, en, nil) && !(left && b.e.durable.uncommitted() < maxUncommitted) || !left && (b.linkFull(&own, en) || b.exceedsMemory(&own, en)) {
 		return 0, packet.QuotaExceeded
 	}
 	matched, back := b.publish(&own, en, nil, 0)
 	if back != nil {
 		back.unref()
 	}
-	b.tellEvents()
+	b.fireHooks()
 	return matched, nil
 }

@@ -51,8 +51,8 @@ func TestForesee(t *testing.T) {
 	}
 	b := w.e.NewBatch()
 	for cut := range len(in) {
-		b.foresee(packet.V311, in[:cut])
-		b.foresee(packet.V311, in[cut:]) // what does not begin with a packet
+		b.prefetchRoutes(packet.V311, in[:cut])
+		b.prefetchRoutes(packet.V311, in[cut:]) // what does not begin with a packet
 	}
 	for round := range 3 {
 		p.raw(in)

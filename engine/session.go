@@ -18,13 +18,13 @@ type Session struct {
 	zone        atomic.Pointer[zoneRef]
 	createdAt   int64
 	timer       timer
-	conn        atomic.Pointer[Conn]   // changed with sessions.mu and mu held
-	link        *linkSession           // of another node; nil for clients
-	outbox      *Outbox                // nil for clients
-	moving      atomic.Pointer[moving] // it is on its way from a node to another; nil mostly
-	screen      atomic.Pointer[screen] // a recheck has removed subscriptions; nil mostly
-	kept        atomic.Pointer[kept]   // what the store has; nil if it ends with its connection; changed with mu held
-	username    string                 // these three as of the last connection; guarded by sessions.mu
+	conn        atomic.Pointer[Conn]           // changed with sessions.mu and mu held
+	link        *linkSession                   // of another node; nil for clients
+	outbox      *Outbox                        // nil for clients
+	moving      atomic.Pointer[moving]         // it is on its way from a node to another; nil mostly
+	screen      atomic.Pointer[screen]         // a recheck has removed subscriptions; nil mostly
+	persisted   atomic.Pointer[persistedState] // what the store has; nil if it ends with its connection; changed with mu held
+	username    string                         // these three as of the last connection; guarded by sessions.mu
 	hasUsername bool
 	cleanStart  bool
 	fence       Fence // of the claim to the client id; zero: there was none. Changed with sessions.mu and mu held
@@ -69,7 +69,7 @@ func (s *Session) policy() *Zone { return s.zone.Load().load() }
 func (s *Session) enqueue(b *Batch, sl slot, z *Zone) bool {
 	priority := z.priority(&sl.m.Message)
 	size := sl.m.queued()
-	for s.queue.full(z, size) && priority != broughtPriority {
+	for s.queue.full(z, size) && priority != importedPriority {
 		old, ok := s.queue.evict(priority)
 		s.lost++
 		if !ok {
@@ -147,7 +147,7 @@ func (s *Session) discard(b *Batch, unwanted func(*slot) bool) {
 		sl.m.unref()
 	}
 	if len(gone) > 0 {
-		s.relaxed(b, s.policy())
+		s.clearQueueAlarm(b, s.policy())
 	}
 }
 
@@ -168,8 +168,8 @@ func (s *Session) alarm(b *Batch, z *Zone) {
 
 // priority gives the priority of a message in the queue.
 func (z *Zone) priority(m *Message) int {
-	if m.isBrought() {
-		return broughtPriority
+	if m.isImported() {
+		return importedPriority
 	}
 	if z.QueuePriorities == nil {
 		return 0
@@ -189,8 +189,8 @@ func (s *Session) dequeue() slot {
 	return sl
 }
 
-// relaxed clears the alarm of a queue that has become short. s.mu is held.
-func (s *Session) relaxed(b *Batch, z *Zone) {
+// clearQueueAlarm clears the alarm of a queue that has become short. s.mu is held.
+func (s *Session) clearQueueAlarm(b *Batch, z *Zone) {
 	if !s.alarmed {
 		return
 	}
@@ -219,7 +219,7 @@ func (s *Session) pumpLocked(b *Batch, c *Conn) {
 		return
 	}
 	z := s.policy()
-	if s.unsent > 0 && !s.repeat(b, c, z) {
+	if s.unsent > 0 && !s.resendWindow(b, c, z) {
 		return
 	}
 	k := &b.fed
@@ -227,15 +227,15 @@ func (s *Session) pumpLocked(b *Batch, c *Conn) {
 		f := s.queue.front()
 		if f.m.expired(b.now) { // [MQTT-3.3.2-5]
 			b.dropped(s, f.m, DropExpired)
-			s.giveUp(b)
+			s.dropFront(b)
 			continue
 		}
 		if f.seq != 0 && f.qos == 2 {
-			if f.m.fate.Load() != fateTaken && !s.mayBegin(b, f.seq) {
+			if f.m.outcome.Load() != commitRevoked && !s.mayBegin(b, f.seq) {
 				break
 			}
-			if !f.m.decide(fateOut) {
-				s.giveUp(b)
+			if !f.m.decide(commitDelivered) {
+				s.dropFront(b)
 				continue
 			}
 		}
@@ -244,7 +244,7 @@ func (s *Session) pumpLocked(b *Batch, c *Conn) {
 		out := s.begin(b, c, k, f, z)
 		k.ref = nil
 		if out == dropped {
-			s.giveUp(b)
+			s.dropFront(b)
 			continue
 		}
 		if out != sent {
@@ -252,7 +252,7 @@ func (s *Session) pumpLocked(b *Batch, c *Conn) {
 		}
 		s.dequeue().m.unref()
 	}
-	s.relaxed(b, z)
+	s.clearQueueAlarm(b, z)
 	if s.queue.n == 0 && len(s.queue.first.buf) > longQueue {
 		s.queue.trim()
 	}
@@ -263,16 +263,16 @@ func (s *Session) pumpLocked(b *Batch, c *Conn) {
 	}
 }
 
-// giveUp drops the front of the queue for good. s.mu is held.
-func (s *Session) giveUp(b *Batch) {
+// dropFront drops the front of the queue for good. s.mu is held.
+func (s *Session) dropFront(b *Batch) {
 	sl := s.dequeue()
 	s.endDelivery(b, sl.seq, sl.m)
 	sl.m.unref()
 }
 
-// repeat sends the slots of the window that the present connection has not seen, in their order [MQTT-4.4.0-1]
+// resendWindow sends the slots of the window that the present connection has not seen, in their order [MQTT-4.4.0-1]
 // [MQTT-4.6.0-1]. It reports whether that is all done. s.mu is held.
-func (s *Session) repeat(b *Batch, c *Conn, z *Zone) bool {
+func (s *Session) resendWindow(b *Batch, c *Conn, z *Zone) bool {
 	limit := s.openMax(c, z)
 	for w := &s.window; s.unsent > 0 && w.seen < w.n; {
 		p := w.at(w.seen)
@@ -299,7 +299,7 @@ func (s *Session) resend(b *Batch, c *Conn, p *slot) bool {
 		return false
 	}
 	if c.out != nil && c.out.size > b.e.settings.Load().maxOutput() {
-		c.hungry = true
+		c.wantsRoom = true
 		return false
 	}
 	if p.state == slotWaitComp {
@@ -369,11 +369,11 @@ func (s *Session) armRetry(b *Batch, c *Conn, z *Zone) {
 	b.e.wheel.Set(&s.timer, b.now+d)
 }
 
-// agenda tells what is due from what is later, and remembers the first of that.
-type agenda struct{ now, next int64 } // ns since the epoch; next is 0 if there is nothing
+// deadlines tells what is due from what is later, and remembers the first of that.
+type deadlines struct{ now, next int64 } // ns since the epoch; next is 0 if there is nothing
 
 // due reports whether something at that time is due; 0 is never.
-func (a *agenda) due(at int64) bool {
+func (a *deadlines) due(at int64) bool {
 	if at == 0 {
 		return false
 	}
@@ -396,7 +396,7 @@ func (s *Session) fire(b *Batch) {
 	}
 	z := s.policy()
 	s.armed = false
-	a := agenda{now: b.now}
+	a := deadlines{now: b.now}
 	if a.due(s.expireAt) {
 		s.mu.Unlock()
 		b.e.expire(b, s)
@@ -421,18 +421,18 @@ func (s *Session) fire(b *Batch) {
 	}
 	if w != nil {
 		if b.e.publishWill(b, s, w) {
-			b.e.renew(b, s) // not before: a crash between the two repeats the will, and does not lose it
+			b.e.restage(b, s) // not before: a crash between the two repeats the will, and does not lose it
 		}
-		b.e.tellHome(s)
+		b.e.renewPresence(s)
 	}
 }
 
 // dueWill takes the will whose delay is over, nil for none [MQTT-3.1.2-8]. s.mu is held.
-func (s *Session) dueWill(a *agenda) (w *will) {
-	if s.isUnsure() { // the old home may publish it
+func (s *Session) dueWill(a *deadlines) (w *will) {
+	if s.isUncommitted() { // the old home may publish it
 		a.due(a.now + int64(time.Second))
-	} else if d := s.kept.Load(); d != nil && s.willAt != 0 && d.lentTill > a.now { // the new home may publish it
-		a.due(d.lentTill)
+	} else if d := s.persisted.Load(); d != nil && s.willAt != 0 && d.willLentUntil > a.now { // the new home may publish it
+		a.due(d.willLentUntil)
 	} else if a.due(s.willAt) {
 		w, s.will, s.willAt = s.will, nil, 0
 	}
@@ -440,7 +440,7 @@ func (s *Session) dueWill(a *agenda) (w *will) {
 }
 
 // retry sends again what a client of 3.x has not acknowledged in time. s.mu is held.
-func (s *Session) retry(b *Batch, a *agenda, z *Zone) {
+func (s *Session) retry(b *Batch, a *deadlines, z *Zone) {
 	c := s.conn.Load()
 	if c == nil || c.version == packet.V5 || z.RetryInterval <= 0 {
 		return
@@ -459,7 +459,7 @@ func (s *Session) retry(b *Batch, a *agenda, z *Zone) {
 }
 
 // dropUnreleased forgets QoS 2 publications of the client whose PUBREL has not come in time. s.mu is held.
-func (s *Session) dropUnreleased(b *Batch, a *agenda, z *Zone) {
+func (s *Session) dropUnreleased(b *Batch, a *deadlines, z *Zone) {
 	if timeout := int64(z.AwaitRelTimeout); timeout > 0 {
 		var gone []uint16
 		for id, at := range s.rel.All() {
@@ -469,7 +469,7 @@ func (s *Session) dropUnreleased(b *Batch, a *agenda, z *Zone) {
 		}
 		for _, id := range gone {
 			s.rel.Remove(id)
-			if d := s.kept.Load(); d != nil {
+			if d := s.persisted.Load(); d != nil {
 				d.last = b.e.durable.store.EndRelease(d.number, id)
 			}
 			b.counts[MessagesQoS2Expired]++

@@ -27,7 +27,7 @@ func (s *Session) deliver(b *Batch, k *fanout, d *delivery, group *shareGroup, f
 		return false
 	}
 	m := k.m
-	if mv := s.moving.Load(); mv != nil && group == nil && !mv.takes(b.peer) {
+	if mv := s.moving.Load(); mv != nil && group == nil && !mv.accepts(b.peer) {
 		return true // it comes, or goes, by way of another node
 	}
 	qos := d.grade(z, m)
@@ -78,9 +78,9 @@ func (s *Session) accept(b *Batch, k *fanout, sl *slot, z *Zone) bool {
 		return s.superseded && s.dropLate(b, k, sl)
 	}
 	c := s.conn.Load()
-	d := s.kept.Load()
+	d := s.persisted.Load()
 	mv := s.moving.Load()
-	if mv != nil && mv.out != nil && (sl.qos == 0 || mv.in == nil || !mv.in.keeps()) {
+	if mv != nil && mv.out != nil && (sl.qos == 0 || mv.in == nil || !mv.in.holdsBack()) {
 		return s.relay(b, mv.out, k, *sl, linkproto.Queued)
 	}
 	if d != nil && sl.qos > 0 {
@@ -90,8 +90,8 @@ func (s *Session) accept(b *Batch, k *fanout, sl *slot, z *Zone) bool {
 		d = nil
 		k.final = k.final || sl.qos == 2
 	}
-	if mv != nil && mv.in != nil && sl.qos > 0 && mv.in.keeps() {
-		s.setBehind(b, mv.in, *sl, z)
+	if mv != nil && mv.in != nil && sl.qos > 0 && mv.in.holdsBack() {
+		s.holdBackDirect(b, mv.in, *sl, z)
 		if d != nil {
 			s.putDelivery(b, d, sl)
 		}
@@ -150,12 +150,12 @@ func (s *Session) begin(b *Batch, c *Conn, k *fanout, sl *slot, z *Zone) outcome
 		case sent:
 			s.noteDelivered(b, c, k, sl.granted())
 		case full:
-			c.hungry = true
+			c.wantsRoom = true
 		}
 		return out
 	}
 	if c.out != nil && c.out.size > b.e.settings.Load().maxOutput() {
-		c.hungry = true
+		c.wantsRoom = true
 		return full
 	}
 	var p *slot
@@ -173,7 +173,7 @@ func (s *Session) begin(b *Batch, c *Conn, k *fanout, sl *slot, z *Zone) outcome
 	out := c.write(b, k, sl.ids, sl.qos, sl.flags&slotRetain != 0, p.id, sl.flags&slotSent != 0)
 	if out == sent {
 		p.flags |= slotSent | slotOpen
-		if d := s.kept.Load(); d != nil {
+		if d := s.persisted.Load(); d != nil {
 			d.begun = max(d.begun, sl.seq)
 		}
 		p.m.ref()

@@ -20,7 +20,7 @@ func (m *Message) queued() int { return len(m.Topic) + len(m.Payload) + len(m.Pr
 type level struct {
 	priority int
 	ring
-	brought int // bytes, at broughtPriority
+	importedBytes int // bytes, at broughtPriority
 }
 
 // reserve makes room for n deliveries of the default priority in a queue that is empty.
@@ -51,8 +51,8 @@ func (q *queue) push(priority int, s slot) {
 
 // weigh counts a message that comes (1) or goes (-1), if it was brought from another broker.
 func (q *queue) weigh(m *refMessage, sign int) {
-	if m.isBrought() {
-		q.more[0].brought += sign * m.queued()
+	if m.isImported() {
+		q.more[0].importedBytes += sign * m.queued()
 	}
 }
 
@@ -100,8 +100,8 @@ func (q *queue) take() slot {
 // full reports whether there is no room for a message of that size.
 func (q *queue) full(z *Zone, size int) bool {
 	n, bytes := q.n, q.bytes
-	if q.more != nil && q.more[0].priority == broughtPriority {
-		n, bytes = n-q.more[0].n, bytes-q.more[0].brought
+	if q.more != nil && q.more[0].priority == importedPriority {
+		n, bytes = n-q.more[0].n, bytes-q.more[0].importedBytes
 	}
 	return z.MaxQueueLen > 0 && n >= z.MaxQueueLen || z.MaxQueueBytes > 0 && n > 0 && bytes+size > z.MaxQueueBytes
 }

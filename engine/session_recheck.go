@@ -39,7 +39,7 @@ func sameUser(a, b string) bool {
 // a listener of another zone would be a way around it. sessions.mu is held.
 func (s *Session) rejects(who *Claimant, now int64) bool {
 	if who == nil || sameUser(s.username, who.Username) || !who.SameUserOnly && !s.policy().RejectOtherUser ||
-		s.isAwaited() && !s.hasUsername { // the other broker did not say whose it is
+		s.isImportedOnly() && !s.hasUsername { // the other broker did not say whose it is
 		return false
 	}
 	s.mu.Lock()
@@ -85,7 +85,7 @@ func (c *Conn) recheckSession(b *Batch, hs *handshake, s *Session) Next {
 		r.pending = s.contentNames()
 		return c.checkPending(b, hs)
 	}
-	return c.handOver(nil, func(ctx context.Context) func(*Batch) Next {
+	return c.runBlocking(nil, func(ctx context.Context) func(*Batch) Next {
 		// The queue of a session that has just moved here follows it from the other node.
 		ctx, cancel := context.WithTimeout(ctx, moveWait)
 		defer cancel()
@@ -141,7 +141,7 @@ func (c *Conn) checkPending(b *Batch, hs *handshake) Next {
 			return c.refuse(b, packet.ServerUnavailable)
 		default:
 			b.unknown = q
-			return c.inquire(b, func(b *Batch) Next { return c.checkPending(b, hs) })
+			return c.startLookup(b, func(b *Batch) Next { return c.checkPending(b, hs) })
 		}
 	}
 	handled(&c.acl)
@@ -167,7 +167,7 @@ func (x *screen) covers(name string) bool {
 
 // openRechecked is Engine.open for a client whose recheck is complete, and s, which is the session of another user.
 // The removals are staged before the new username, so a crash cannot leave the new user with the old content.
-func (c *Conn) openRechecked(b *Batch, hs *handshake, s *Session) (o opened, code packet.ReasonCode) {
+func (c *Conn) openRechecked(b *Batch, hs *handshake, s *Session) (o openResult, code packet.ReasonCode) {
 	e, r := b.e, hs.recheck
 	s.subMu.Lock() // until the connection of the other user can no longer subscribe
 	kept := &screen{generation: math.MaxUint64}
@@ -182,7 +182,7 @@ func (c *Conn) openRechecked(b *Batch, hs *handshake, s *Session) (o opened, cod
 	if s.closed || s.awaitsMessages(len(removed) > 0) {
 		s.subMu.Unlock()
 		hs.why = "it resumes the session of another user, which is still moving between nodes"
-		return opened{}, packet.ServerUnavailable
+		return openResult{}, packet.ServerUnavailable
 	}
 	if len(removed) > 0 {
 		s.screen.Store(kept)
@@ -200,17 +200,17 @@ func (c *Conn) openRechecked(b *Batch, hs *handshake, s *Session) (o opened, cod
 	o, code = e.open(b, c, hs)
 	s.subMu.Unlock()
 
-	if o.foreign != nil { // yet another session has taken its place
-		o, code = opened{}, packet.ServerUnavailable
+	if o.otherUser != nil { // yet another session has taken its place
+		o, code = openResult{}, packet.ServerUnavailable
 	}
-	e.weighSubs(s)
+	e.indexSubs(s)
 	b.counts[SessionsRechecked]++
 	for _, u := range removed {
 		for _, h := range e.hooks.Load().unsubscribed {
 			h(s.names(), u.Subscription)
 		}
 	}
-	b.tellEvents()
+	b.fireHooks()
 	if len(removed)+messages > 0 {
 		if suppressed, ok := mayLog(&e.rechecks, b.now); ok {
 			e.log.Warn("session resumed by another user: removed what its access rules do not allow", "clientid", s.clientID,
@@ -227,7 +227,7 @@ func (s *Session) awaitsMessages(removing bool) bool {
 	if mv == nil {
 		return false
 	}
-	return removing || mv.out != nil || mv.in.done.Load()&mv.in.named(mv.in.from) == 0
+	return removing || mv.out != nil || mv.in.drained.Load()&mv.in.bitOf(mv.in.from) == 0
 }
 
 // removeMessages removes the queued and in-flight messages whose topic is denied, and returns their number. Those of a
@@ -255,7 +255,7 @@ func (s *Session) removeMessages(b *Batch, denied func(topic string) bool) int {
 		}
 		return true
 	})
-	s.relaxed(b, s.policy())
+	s.clearQueueAlarm(b, s.policy())
 	s.mu.Unlock()
 
 	for _, sl := range gone {

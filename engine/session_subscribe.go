@@ -106,7 +106,7 @@ func (c *Conn) handleSubscribe(b *Batch, flags byte, body []byte) Next {
 	c.traceFilters(b, &p)
 	if len(p.Filters) > manyFilters && c.link == nil {
 		many := p // so that p need not outlive this call
-		return c.apart(func(b *Batch) Next { return c.subscribeAll(b, &many) })
+		return c.offload(func(b *Batch) Next { return c.subscribeAll(b, &many) })
 	}
 	return c.subscribeAll(b, &p)
 }
@@ -120,7 +120,7 @@ func (c *Conn) subscribeAll(b *Batch, p *packet.Subscribe) Next {
 type subscribing struct {
 	ack            packet.Suback
 	failed, denied bool
-	at             gated // of the filter behind those that have a code
+	at             subscribeProgress // of the filter behind those that have a code
 }
 
 // subscribeRest is subscribeAll for the filters that have no code yet.
@@ -140,17 +140,17 @@ func (c *Conn) subscribeRest(b *Batch, p *packet.Subscribe, x subscribing) Next 
 				b.unknown = nil
 				if c.version != packet.V5 { // it would take its only failure code for a denial, and not ask again
 					b.counts[SubscribeError]++
-					b.e.weighSubs(s)
+					b.e.indexSubs(s)
 					return c.endUnknown(b, q)
 				}
 				b.countUnknown(q, "subscription rejected")
 				code, text = unknownCode, unknownText
 			}
-			x.at = gated{}
+			x.at = subscribeProgress{}
 		}
 		if code.Failed() {
 			x.failed = true
-			c.happened(ClientEvent{Kind: SubscribeRefused, Code: code, Topic: f.Filter, Text: text})
+			c.fireEvent(ClientEvent{Kind: SubscribeRefused, Code: code, Topic: f.Filter, Text: text})
 		}
 		x.denied = x.denied || code == packet.NotAuthorized
 		if c.version == packet.V31 && code.Failed() { // 3.1 has no way to say it
@@ -164,7 +164,7 @@ func (c *Conn) subscribeRest(b *Batch, p *packet.Subscribe, x subscribing) Next 
 	if x.denied {
 		b.counts[SubscribeAuthError]++
 	}
-	b.e.weighSubs(s)
+	b.e.indexSubs(s)
 	answer := ack.Append(nil, c.version)
 	if c.tooLarge(answer) { // one code for each filter, and nothing to leave out
 		return c.fail(b, packet.PacketTooLarge)
@@ -188,7 +188,7 @@ func (c *Conn) subscribeRest(b *Batch, p *packet.Subscribe, x subscribing) Next 
 
 // subscribe handles one filter of a SUBSCRIBE, with which the hooks have come to at, and gives its code. With b.unknown
 // there is none yet.
-func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *gated) packet.ReasonCode {
+func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *subscribeProgress) packet.ReasonCode {
 	z := c.zone.load()
 	group, filter, shared, ok := topic.ParseShare(f.Filter)
 	if !ok || !z.nameFits(filter) {
@@ -237,8 +237,8 @@ func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *gated) 
 		}
 		for ; next < len(hooks.subscribe); next++ {
 			if code := hooks.subscribe[next](&info, &x); code.Failed() {
-				if code == packet.NotAuthorized && c.wonders(b) {
-					*at = gated{hooks, next, x}
+				if code == packet.NotAuthorized && c.aclLookupPending(b) {
+					*at = subscribeProgress{hooks, next, x}
 				}
 				return subackCode(code)
 			}
@@ -293,7 +293,7 @@ func (e *Engine) addSubOf(b *Batch, s *Session, c *Conn, x Subscription) (existe
 		s.subMu.Unlock()
 		return true, packet.Success
 	}
-	if store := e.durable.store; store != nil && store.Err() != nil && s.kept.Load() != nil && !(existed && old.Subscription == x) {
+	if store := e.durable.store; store != nil && store.Err() != nil && s.persisted.Load() != nil && !(existed && old.Subscription == x) {
 		s.subMu.Unlock()
 		return false, packet.QuotaExceeded
 	}
@@ -316,7 +316,7 @@ func (e *Engine) addSubOf(b *Batch, s *Session, c *Conn, x Subscription) (existe
 	feeds := s.link == nil && x.Share == "" && (x.RetainHandling == packet.RetainSend || x.RetainHandling == packet.RetainSendIfNew && !existed) &&
 		e.retainer.mayHave(x.Filter)
 	// what is retained from now on is routed to u
-	owed := feeds && s.kept.Load() != nil && e.retainer.owes(u, s.policy())
+	owed := feeds && s.persisted.Load() != nil && e.retainer.owes(u, s.policy())
 	s.mu.Lock()
 	if old != nil && old.feed != nil {
 		u.feed, old.feed.u = old.feed, u
@@ -341,8 +341,8 @@ func (e *Engine) addSubOf(b *Batch, s *Session, c *Conn, x Subscription) (existe
 	return existed, packet.Success
 }
 
-// weighSubs tells the table of sessions how many subscriptions a session has.
-func (e *Engine) weighSubs(s *Session) {
+// indexSubs tells the table of sessions how many subscriptions a session has.
+func (e *Engine) indexSubs(s *Session) {
 	e.sessions.mu.Lock()
 	defer e.sessions.mu.Unlock()
 	if cur, _ := e.sessions.tree.Get(s.clientID); cur == s {
@@ -403,7 +403,7 @@ func (e *Engine) cutSub(b *Batch, s *Session, name string) bool {
 func (s *Session) endSub(b *Batch, u *sub) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if d := s.kept.Load(); d != nil && !s.dead {
+	if d := s.persisted.Load(); d != nil && !s.dead {
 		d.last = b.stage(b.e.durable.store.EndSubscription(d.number, u.name))
 		d.subs -= u.stored()
 		b.e.durable.live.Add(-u.stored())
@@ -425,7 +425,7 @@ func (c *Conn) handleUnsubscribe(b *Batch, flags byte, body []byte) Next {
 	c.traceUnsubscribe(b, &p)
 	if len(p.Filters) > manyFilters && c.link == nil {
 		many := p
-		return c.apart(func(b *Batch) Next { return c.unsubscribeAll(b, &many) })
+		return c.offload(func(b *Batch) Next { return c.unsubscribeAll(b, &many) })
 	}
 	return c.unsubscribeAll(b, &p)
 }
@@ -447,7 +447,7 @@ func (c *Conn) unsubscribeAll(b *Batch, p *packet.Unsubscribe) Next {
 	if failed {
 		b.counts[UnsubscribeError]++
 	}
-	b.e.weighSubs(c.session)
+	b.e.indexSubs(c.session)
 	answer := ack.Append(nil, c.version)
 	if c.tooLarge(answer) {
 		return c.fail(b, packet.PacketTooLarge)

@@ -33,8 +33,8 @@ const (
 	dimSubs             // number of subscriptions
 )
 
-// weigh puts a session in, or renews its weights. sessions.mu is held.
-func (e *Engine) weigh(s *Session) {
+// indexSession puts a session in, or renews its weights. sessions.mu is held.
+func (e *Engine) indexSession(s *Session) {
 	e.sessions.tree.Set(s.clientID, s, s.weights())
 	e.gaugeSessions()
 }
@@ -70,22 +70,22 @@ func (e *Engine) unregister(s *Session) {
 	e.gaugeSessions()
 }
 
-// opened is what open found.
-type opened struct {
-	present  bool     // the session was there and goes on
-	awaited  bool     // it has come from another broker, and this is its first connection
-	old      *Conn    // its connection so far
-	orphan   *Session // the session that the new one takes the place of
-	reason   string   // why the orphan ends
-	anew     bool     // it is that of another node, and new
-	will     *will    // what waited for its delay
-	foreign  *Session // of another user: it has to be rechecked first, and nothing was done
-	rejected bool     // the client ID has a session of another user: see Zone.RejectOtherUser
+// openResult is what open found.
+type openResult struct {
+	present   bool     // the session was there and goes on
+	imported  bool     // it has come from another broker, and this is its first connection
+	old       *Conn    // its connection so far
+	orphan    *Session // the session that the new one takes the place of
+	reason    string   // why the orphan ends
+	newLink   bool     // it is that of another node, and new
+	will      *will    // what waited for its delay
+	otherUser *Session // of another user: it has to be rechecked first, and nothing was done
+	rejected  bool     // the client ID has a session of another user: see Zone.RejectOtherUser
 }
 
 // open gives c its session: the stored one, or a new one [MQTT-3.1.2-4] [MQTT-3.1.2-5] [MQTT-3.1.2-6]. From then on the
 // connection can be found, so everything that others read of it is set.
-func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o opened, code packet.ReasonCode) {
+func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o openResult, code packet.ReasonCode) {
 	id := hs.req.ClientID
 	r := &e.sessions
 	r.mu.Lock()
@@ -101,14 +101,14 @@ func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o opened, code packet.R
 	}
 	s, _ := r.tree.Get(id)
 	if s != nil {
-		o.old, o.present, o.reason = s.goesOn(b, hs.connect.CleanStart)
-		o.awaited = s.isAwaited()
+		o.old, o.present, o.reason = s.checkResume(b, hs.connect.CleanStart)
+		o.imported = s.isImportedOnly()
 		if c.ofClient() && !sameUser(s.username, hs.req.Username) {
 			if s.rejects(c.claimant(), b.now) {
-				return opened{rejected: true}, packet.NotAuthorized
+				return openResult{rejected: true}, packet.NotAuthorized
 			}
 			if o.present && (hs.recheck == nil || hs.recheck.cleared != s) {
-				return opened{foreign: s}, packet.Success
+				return openResult{otherUser: s}, packet.Success
 			}
 		}
 	} else if limit := e.settings.Load().MaxSessions; limit > 0 && int(r.tree.Total(dimSession)) >= limit && c.link == nil {
@@ -116,12 +116,12 @@ func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o opened, code packet.R
 		return o, packet.QuotaExceeded
 	}
 	if c.link != nil && !hs.connect.CleanStart && !o.present { // it has ended since the nodes agreed to go on with it
-		return opened{}, packet.ServerUnavailable
+		return openResult{}, packet.ServerUnavailable
 	}
 	if store := e.durable.store; !o.present && c.expiry > 0 &&
 		(store != nil && store.Err() != nil || c.ofClient() && e.memoryPressure() == MemoryCritical) {
 		b.counts[SessionsRefused]++
-		return opened{}, packet.QuotaExceeded
+		return openResult{}, packet.QuotaExceeded
 	}
 	if !o.present {
 		o.orphan = s
@@ -144,26 +144,26 @@ func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o opened, code packet.R
 		s.fence = hs.claim
 	}
 	s.expiry = c.expiry
-	s.connected(c)
+	s.setConn(c)
 	s.attached()
 	o.will, s.will, s.willAt = s.will, nil, 0 // [MQTT-3.1.3-9]
 	e.held.drop(s)
 	if c.expiry == 0 { // it ends with the connection, whatever happens
-		s.letGo(b)
+		s.unpersist(b)
 	}
 	s.putSession(b)
 	s.mu.Unlock()
-	e.weigh(s)
+	e.indexSession(s)
 	if c.link != nil {
 		e.links.add(c)
-		o.anew = !o.present
+		o.newLink = !o.present
 	}
 	return o, packet.Success
 }
 
-// goesOn says whether s goes on for a client that connects, and with which reason it ends if it does not. old is its
+// checkResume says whether s goes on for a client that connects, and with which reason it ends if it does not. old is its
 // connection so far. sessions.mu is held.
-func (s *Session) goesOn(b *Batch, cleanStart bool) (old *Conn, present bool, reason string) {
+func (s *Session) checkResume(b *Batch, cleanStart bool) (old *Conn, present bool, reason string) {
 	old = s.conn.Load()
 	s.mu.Lock()
 	expired := s.expireAt != 0 && s.expireAt <= b.now // [MQTT-4.1.0-2]
@@ -196,13 +196,13 @@ func (e *Engine) replace(b *Batch, orphan *Session, c *Conn, id string) *Session
 		s.link = &linkSession{}
 	}
 	if c.expiry > 0 && e.durable.store != nil {
-		e.keep(s)
+		e.makePersistent(s)
 	}
 	return s
 }
 
-// connected gives s another connection, nil for none. mu is held.
-func (s *Session) connected(c *Conn) {
+// setConn gives s another connection, nil for none. mu is held.
+func (s *Session) setConn(c *Conn) {
 	if old := s.conn.Load(); old != nil {
 		old.mu.Lock()
 		s.delivered += old.sent.delivered
@@ -214,8 +214,8 @@ func (s *Session) connected(c *Conn) {
 	s.conn.Store(c)
 }
 
-// published reports whether no connection that has lost s is still publishing for it. mu is held.
-func (s *Session) published() bool {
+// publishFinished reports whether no connection that has lost s is still publishing for it. mu is held.
+func (s *Session) publishFinished() bool {
 	if s.busy != nil && !s.busy.publishing.Load() {
 		s.busy = nil
 	}
@@ -247,15 +247,15 @@ func (e *Engine) leave(b *Batch, c *Conn, x ending) (s *Session, mine, over bool
 		}
 		return s, false, false, w
 	}
-	s.connected(nil)
+	s.setConn(nil)
 	s.expiry = expiry
-	over = expiry == 0 || x.endSession && (x.reason != ReasonShutdown || s.kept.Load() == nil)
+	over = expiry == 0 || x.endSession && (x.reason != ReasonShutdown || s.persisted.Load() == nil)
 	if over {
 		s.dead = true
 		e.unregister(s)
 		return s, true, true, w
 	}
-	e.weigh(s)
+	e.indexSession(s)
 	if expiry != packet.SessionNeverExpires {
 		s.expireAt = b.now + int64(expiry)*int64(time.Second)
 		e.wheel.Set(&s.timer, s.expireAt)
@@ -265,7 +265,7 @@ func (e *Engine) leave(b *Batch, c *Conn, x ending) (s *Session, mine, over bool
 		e.wheel.Set(&s.timer, s.willAt)
 		w = nil
 	}
-	if d := s.kept.Load(); d != nil {
+	if d := s.persisted.Load(); d != nil {
 		if w != nil { // until it is published: see Conn.end
 			s.will, s.willAt = w, b.now
 		}
@@ -321,7 +321,7 @@ func (e *Engine) terminate(b *Batch, s *Session, reason string) {
 		}
 		sl.m.unref()
 	}
-	b.tellEvents()
+	b.fireHooks()
 	if alarmed {
 		e.queueAlarm(s, false, "")
 	}
@@ -329,7 +329,7 @@ func (e *Engine) terminate(b *Batch, s *Session, reason string) {
 		e.publishWill(b, s, w)
 	}
 	s.mu.Lock()
-	s.letGo(b) // last: a crash leaves what goes to others with one of them at least
+	s.unpersist(b) // last: a crash leaves what goes to others with one of them at least
 	s.mu.Unlock()
 	if s.link != nil {
 		if s.link.full.Swap(false) {
@@ -341,7 +341,7 @@ func (e *Engine) terminate(b *Batch, s *Session, reason string) {
 		return
 	}
 	b.forgetMove(s)
-	e.forgetHome(s)
+	e.forgetPresence(s)
 	hooks := e.hooks.Load()
 	if len(hooks.happened) > 0 && outlives {
 		for _, h := range hooks.happened {
@@ -368,11 +368,11 @@ func (s *Session) takeAll() (rest []slot) {
 		rest = append(rest, s.dequeue())
 	}
 	if mv := s.moving.Load(); mv != nil && mv.in != nil {
-		for mv.in.behind.n > 0 {
-			rest = append(rest, mv.in.behind.pop())
+		for mv.in.heldBack.n > 0 {
+			rest = append(rest, mv.in.heldBack.pop())
 		}
 	}
-	if s.kept.Load() != nil {
+	if s.persisted.Load() != nil {
 		s.e.durable.live.Add(-sizeDelivery * int64(s.comp))
 	}
 	s.window, s.queue, s.rel = window{}, queue{}, nil

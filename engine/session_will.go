@@ -33,7 +33,7 @@ func restoredWill(w *StoredWill) *will {
 
 // loginDenies reports whether the rules that came with the login of the client deny its will.
 func (c *Conn) loginDenies(w *will, describe func() ClientInfo) bool {
-	a, h := heardOf(&c.acl)
+	a, h := accessOf(&c.acl)
 	if h == nil || c.superuser || !c.zone.load().EnableACL {
 		return false
 	}
@@ -91,36 +91,36 @@ func (c *Conn) SetWill(w *packet.Will) error {
 	c.will = next
 	c.mu.Unlock()
 	c.Do(func(b *Batch) {
-		e.renew(b, c.session)
+		e.restage(b, c.session)
 		c.updateRecord(b)
 	})
-	e.tellHome(c.session)
+	e.renewPresence(c.session)
 	return nil
 }
 
-// signWill notes who leaves the will, if there are rules to ask.
-func (c *Conn) signWill(e *Engine) {
+// recordWillAuthor notes who leaves the will, if there are rules to ask.
+func (c *Conn) recordWillAuthor(e *Engine) {
 	c.mu.Lock()
 	w, ready := c.will, c.ready
 	c.mu.Unlock()
 	if w == nil || !ready {
 		return
 	}
-	a, h := heardOf(&c.acl)
+	a, h := accessOf(&c.acl)
 	if h != nil {
 		w.acl.Store(a)
 		a.mu.Lock()
 		h.outages = nil // the will gets a wait of its own
 		a.mu.Unlock()
 	}
-	if h != nil || e.asksRules() {
+	if h != nil || e.hasAccessRules() {
 		info := c.describe()
 		w.info = &info
 	}
 }
 
-// asksRules reports whether there are access rules that a will has to be held against.
-func (e *Engine) asksRules() bool {
+// hasAccessRules reports whether there are access rules that a will has to be held against.
+func (e *Engine) hasAccessRules() bool {
 	return len(e.authorizers.get()) > 0 || e.settings.Load().ACLNoMatch == Deny
 }
 
@@ -135,7 +135,7 @@ func (e *Engine) publishWill(b *Batch, s *Session, w *will) (done bool) {
 	if w.info != nil {
 		allow, q := e.permitted(w.info, &w.acl, ActionPublish, m.Topic, b.now)
 		if q != nil {
-			return e.askWill(b, s, w, q)
+			return e.lookUpForWill(b, s, w, q)
 		}
 		if !allow {
 			e.log.Debug("will denied", "clientid", s.clientID, "topic", m.Topic)
@@ -144,11 +144,11 @@ func (e *Engine) publishWill(b *Batch, s *Session, w *will) (done bool) {
 		}
 	}
 	if w.info != nil && len(e.hooks.Load().publish) > 0 {
-		defer e.parting.add(s.clientID, w)()
+		defer e.willsInProgress.add(s.clientID, w)()
 	}
 	if _, err := b.inject(m, true); err != nil {
-		if q := wished(&w.acl); q != nil && err == packet.NotAuthorized {
-			return e.askWill(b, s, w, q)
+		if q := pendingLookup(&w.acl); q != nil && err == packet.NotAuthorized {
+			return e.lookUpForWill(b, s, w, q)
 		}
 		e.log.Debug("will refused", "clientid", s.clientID, "topic", m.Topic, "err", err)
 	}

@@ -94,8 +94,8 @@ func (e *Engine) ReleaseWills(publish bool) {
 }
 
 func (e *Engine) endHold(s *Session, publish bool) {
-	b := e.borrow()
-	defer b.giveBack()
+	b := e.borrowBatch()
+	defer b.release()
 	e.sessions.mu.RLock()
 	s.mu.Lock()
 	h, held := e.held.drop(s)
@@ -110,7 +110,7 @@ func (e *Engine) endHold(s *Session, publish bool) {
 	s.mu.Unlock()
 	e.sessions.mu.RUnlock()
 	if live && publish {
-		e.tellHome(s)
+		e.renewPresence(s)
 	}
 }
 
@@ -137,7 +137,7 @@ func (e *Engine) ClaimsFrom(from string, yield func(clientID string, f Fence, p 
 				continue
 			}
 			s.mu.Lock()
-			if !s.dead && !s.isUnsure() {
+			if !s.dead && !s.isUncommitted() {
 				_, held := e.held.of(s)
 				rows = append(rows, row{s.clientID, s.fence, s.presenceLocked(), held})
 			}

@@ -23,7 +23,7 @@ func TestWindow(t *testing.T) {
 				return w.push(&slot{state: slotWaitAck})
 			}
 			if r.IntN(500) == 0 {
-				seq += moveTurn
+				seq += moveIDOffset
 			}
 			for {
 				seq++

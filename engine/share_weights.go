@@ -26,9 +26,9 @@ const offlineWeight = math.MaxUint32
 // maxWeight bounds what a node may say of itself.
 const maxWeight = 1 << 20
 
-// toldWeight is what others are told of that number of members: exact up to 16, above that to an eighth, so that a
+// roundedWeight is what others are told of that number of members: exact up to 16, above that to an eighth, so that a
 // large group that grows does not talk about each member.
-func toldWeight(members int32) uint32 {
+func roundedWeight(members int32) uint32 {
 	n := uint32(max(members, 1))
 	if drop := bits.Len32(n) - 4; n > 16 && drop > 0 {
 		n = n >> drop << drop
@@ -41,7 +41,7 @@ func (g *shareGroup) announcedWeight() uint32 {
 	if g.online == 0 {
 		return offlineWeight
 	}
-	return toldWeight(g.online)
+	return roundedWeight(g.online)
 }
 
 // weightOf returns the weight in a SUBSCRIBE of another node, or 0 if it has none.

@@ -63,22 +63,22 @@ type AuthWait struct {
 
 // AuthWaits tells how many clients wait for whom, by name.
 func (e *Engine) AuthWaits() []AuthWait {
-	var desks []*desk
+	var desks []*authPool
 	for _, l := range e.authenticators.get() {
-		desks = append(desks, l.value.desk)
+		desks = append(desks, l.value.pool)
 	}
 	e.methods.mu.RLock()
 	for _, m := range e.methods.m {
-		desks = append(desks, m.desk)
+		desks = append(desks, m.pool)
 	}
 	e.methods.mu.RUnlock()
 	return e.waits(desks)
 }
 
 // waits adds up desks by name.
-func (e *Engine) waits(desks []*desk) (out []AuthWait) {
-	e.halts.mu.Lock()
-	defer e.halts.mu.Unlock()
+func (e *Engine) waits(desks []*authPool) (out []AuthWait) {
+	e.suspended.mu.Lock()
+	defer e.suspended.mu.Unlock()
 	for _, d := range desks {
 		if d == nil {
 			continue
@@ -101,7 +101,7 @@ func (l AuthLimits) validate() error {
 	return nil
 }
 
-// desk is where clients wait for one authenticator or method that is Blocking, or for one source of access rules. Each
+// authPool is where clients wait for one authenticator or method that is Blocking, or for one source of access rules. Each
 // has its own, so a slow one delays nobody who has not to ask it: the connection walks the chain of authenticators,
 // stops at the link that may block, and goes on behind it, maybe at another desk. Bans and RefuseClients are asked
 // again when it has waited. A goroutine that is done with a client goes on with the next in the queue; one whose call
@@ -109,38 +109,38 @@ func (l AuthLimits) validate() error {
 //
 // Who is refused here was not judged, so neither the next link nor AllowAnonymous is asked, even if the authenticator
 // says Ignore when its context ends. e.halts.mu guards what is below it.
-type desk struct {
+type authPool struct {
 	e      *Engine
 	name   string
 	access bool    // it is one of access rules
 	own    Limited // nil: it has no limits of its own
-	lines  [numTardy]loglimit.Limiter
+	lines  [numOverloadReasons]loglimit.Limiter
 	ctx    context.Context // ends when it is taken away, and with the engine
 	cancel context.CancelFunc
 
 	busy    int // goroutines, each with one client
 	waiting int // clients in the queue
-	queue   list.List[*halt]
+	queue   list.List[*suspension]
 	closed  bool
 }
 
-// newDesk gives the desk of a, nil if it does not block.
-func (e *Engine) newDesk(name string, a any) *desk {
+// authPoolIfBlocking gives the desk of a, nil if it does not block.
+func (e *Engine) authPoolIfBlocking(name string, a any) *authPool {
 	if bl, ok := a.(Blocking); !ok || !bl.Blocking() {
 		return nil
 	}
-	return e.makeDesk(name, a)
+	return e.newAuthPool(name, a)
 }
 
-// makeDesk gives the desk of a, which blocks.
-func (e *Engine) makeDesk(name string, a any) *desk {
-	d := &desk{e: e, name: name}
+// newAuthPool gives the desk of a, which blocks.
+func (e *Engine) newAuthPool(name string, a any) *authPool {
+	d := &authPool{e: e, name: name}
 	d.own, _ = a.(Limited)
 	d.ctx, d.cancel = context.WithCancel(e.ctx)
 	return d
 }
 
-func (d *desk) limits() AuthLimits {
+func (d *authPool) limits() AuthLimits {
 	l := d.e.settings.Load().AuthLimits.or(DefaultAuthLimits())
 	if d.own != nil {
 		l = d.own.AuthLimits().or(l)
@@ -148,55 +148,55 @@ func (d *desk) limits() AuthLimits {
 	return l
 }
 
-// tardy says why a client is refused that should have been asked about.
-type tardy int
+// overloadReason says why a client is refused that should have been asked about.
+type overloadReason int
 
 const (
-	queueFull tardy = iota
-	queueSlow
-	noAnswer
-	numTardy
+	queueFull overloadReason = iota
+	queueTimeout
+	callTimeout
+	numOverloadReasons
 )
 
-var errNoAnswer = errors.New("no answer within the time")
+var errCallTimeout = errors.New("no answer within the time")
 
-// enter has q wait for its turn, and work done then, with a context that ends with the connection, or when the time is
+// submit has q wait for its turn, and work done then, with a context that ends with the connection, or when the time is
 // over.
-func (d *desk) enter(b *Batch, q *halt, work func(context.Context) func(*Batch) Next) Next {
-	if q.question == nil || q.question.pause == 0 {
-		return d.queueUp(b, q, work)
+func (d *authPool) submit(b *Batch, q *suspension, work func(context.Context) func(*Batch) Next) Next {
+	if q.lookup == nil || q.lookup.pause == 0 {
+		return d.enqueue(b, q, work)
 	}
-	d.e.halts.mu.Lock()
-	defer d.e.halts.mu.Unlock()
-	q.desk, q.work, q.state, q.due = d, work, turnPauses, b.now+int64(q.question.pause)
+	d.e.suspended.mu.Lock()
+	defer d.e.suspended.mu.Unlock()
+	q.pool, q.work, q.state, q.due = d, work, waitBackoff, b.now+int64(q.lookup.pause)
 	d.e.wheel.Set(&q.timer, q.due)
 	return Hold
 }
 
-// queueUp is enter without the pause that precedes a repeated question.
-func (d *desk) queueUp(b *Batch, q *halt, work func(context.Context) func(*Batch) Next) Next {
-	l, p := d.limits(), &d.e.halts
+// enqueue is enter without the pause that precedes a repeated question.
+func (d *authPool) enqueue(b *Batch, q *suspension, work func(context.Context) func(*Batch) Next) Next {
+	l, p := d.limits(), &d.e.suspended
 	p.mu.Lock()
 	free := d.busy < l.Concurrent
 	if d.closed || !free && d.waiting >= l.Queue {
 		closed := d.closed
 		p.mu.Unlock()
 		if !closed {
-			d.tell(b, q, queueFull)
+			d.reportOverload(b, q, queueFull)
 		}
-		if q.unasked == nil {
+		if q.fallback == nil {
 			return q.c.unavailable(b)
 		}
 		// its driver has others to serve, and much more may lie behind it
-		if !d.e.workers.start(func() { q.goOn(q.unasked) }) {
-			return q.lastWord(b)
+		if !d.e.workers.start(func() { q.resume(q.fallback) }) {
+			return q.abortOnClose(b)
 		}
 		return Hold
 	}
-	q.desk, q.work, q.state, q.due = d, work, turnWaits, b.now+int64(l.QueueTimeout)
+	q.pool, q.work, q.state, q.due = d, work, waitQueued, b.now+int64(l.QueueTimeout)
 	d.push(q)
 	d.e.wheel.Set(&q.timer, q.due)
-	var first *halt
+	var first *suspension
 	if free {
 		d.busy++
 		first = d.pop(b.now, l)
@@ -209,51 +209,51 @@ func (d *desk) queueUp(b *Batch, q *halt, work func(context.Context) func(*Batch
 }
 
 // start has a goroutine ask about q, for which busy has its place already.
-func (d *desk) start(q *halt) {
+func (d *authPool) start(q *suspension) {
 	if d.e.workers.start(func() { d.serve(q) }) {
 		return
 	}
-	p := &d.e.halts
+	p := &d.e.suspended
 	p.mu.Lock()
 	d.busy--
 	p.mu.Unlock()
-	if first, _ := q.answered(); first { // the engine is closing
-		b := d.e.borrow()
-		q.lastWord(b)
-		b.giveBack()
+	if first, _ := q.finishCall(); first { // the engine is closing
+		b := d.e.borrowBatch()
+		q.abortOnClose(b)
+		b.release()
 	}
 }
 
-// lastWord ends the wait of q while the engine closes.
-func (q *halt) lastWord(b *Batch) Next {
+// abortOnClose ends the wait of q while the engine closes.
+func (q *suspension) abortOnClose(b *Batch) Next {
 	if q.c == nil {
-		return q.unasked(b)
+		return q.fallback(b)
 	}
 	return q.c.refuseWork(b)
 }
 
 // serve asks about q and then about those who wait, one after the other.
-func (d *desk) serve(q *halt) {
+func (d *authPool) serve(q *suspension) {
 	for ; q != nil; q = d.next() {
 		var then func(*Batch) Next
 		if q.ctx.Err() == nil {
 			then = q.work(q.ctx)
 		}
-		switch answered, valid := q.answered(); {
+		switch answered, valid := q.finishCall(); {
 		case !answered: // the client has left, or was refused meanwhile
 		case valid:
-			q.goOn(then)
-		case q.unasked != nil:
-			q.goOn(q.unasked)
+			q.resume(then)
+		case q.fallback != nil:
+			q.resume(q.fallback)
 		default:
-			q.goOn(q.c.unavailable)
+			q.resume(q.c.unavailable)
 		}
 	}
 }
 
 // next gives the client whose turn it is; nil: the goroutine is not needed any more.
-func (d *desk) next() *halt {
-	l, now, p := d.limits(), d.e.time(), &d.e.halts
+func (d *authPool) next() *suspension {
+	l, now, p := d.limits(), d.e.time(), &d.e.suspended
 	p.mu.Lock()
 	if d.queue.Empty() || d.busy > l.Concurrent {
 		d.busy--
@@ -261,7 +261,7 @@ func (d *desk) next() *halt {
 		return nil
 	}
 	q := d.pop(now, l)
-	var more *halt // the limit was raised
+	var more *suspension // the limit was raised
 	if !d.queue.Empty() && d.busy < l.Concurrent {
 		d.busy++
 		more = d.pop(now, l)
@@ -274,22 +274,22 @@ func (d *desk) next() *halt {
 }
 
 // push puts q at the end of the queue. e.halts.mu is held, as for the next two.
-func (d *desk) push(q *halt) {
+func (d *authPool) push(q *suspension) {
 	d.queue.Push(&q.place, q)
 	d.waiting++
 }
 
 // unlink takes q out of the queue.
-func (d *desk) unlink(q *halt) {
+func (d *authPool) unlink(q *suspension) {
 	d.queue.Remove(&q.place)
 	d.waiting--
 }
 
 // pop begins the turn of the first in the queue.
-func (d *desk) pop(now int64, l AuthLimits) *halt {
+func (d *authPool) pop(now int64, l AuthLimits) *suspension {
 	q := d.queue.First()
 	d.unlink(q)
-	q.state, q.due = turnAsks, now+int64(l.Timeout)
+	q.state, q.due = waitRunning, now+int64(l.Timeout)
 	q.ctx, q.cancel = context.WithCancelCause(d.ctx)
 	d.e.wheel.Set(&q.timer, q.due)
 	return q
@@ -297,13 +297,13 @@ func (d *desk) pop(now int64, l AuthLimits) *halt {
 
 // close refuses all who wait: another may decide about them when they come again, but not nobody. It is called when the
 // authenticator is taken away.
-func (d *desk) close() {
-	p := &d.e.halts
-	var list []*halt
+func (d *authPool) close() {
+	p := &d.e.suspended
+	var list []*suspension
 	p.mu.Lock()
 	d.closed = true
 	for q := d.queue.First(); q != nil; q = d.queue.First() {
-		q.endTurn()
+		q.endWait()
 		list = append(list, q)
 	}
 	p.mu.Unlock()
@@ -311,22 +311,22 @@ func (d *desk) close() {
 	for len(list) > 0 {
 		some := list[:min(len(list), 1000)]
 		list = list[len(some):]
-		b := d.e.borrow()
+		b := d.e.borrowBatch()
 		for _, q := range some {
 			q.giveUp(b)
 		}
-		b.giveBack()
+		b.release()
 	}
 }
 
-// tell counts a client that could not be asked about, and tells the operator.
-func (d *desk) tell(b *Batch, q *halt, why tardy) {
+// reportOverload counts a client that could not be asked about, and tells the operator.
+func (d *authPool) reportOverload(b *Batch, q *suspension, why overloadReason) {
 	l := d.limits()
 	count, key, text := AuthTimeout, "auth.queue_timeout", "its turn has not come within the time"
 	switch why {
 	case queueFull:
 		count, key, text = AuthQueueFull, "auth.max_queue_len", "too many wait"
-	case noAnswer:
+	case callTimeout:
 		key, text = l.TimeoutKey, "there was no answer within the time"
 	}
 	if d.access {

@@ -113,7 +113,7 @@ func bubble(t *testing.T, test func(t *testing.T, w *world, log *bytes.Buffer)) 
 		if err := w.e.Close(t.Context()); err != nil {
 			t.Error(err)
 		}
-		if n := len(w.e.halts.of); n != 0 {
+		if n := len(w.e.suspended.of); n != 0 {
 			t.Errorf("%d connections are said to wait at the end", n)
 		}
 	})

@@ -11,9 +11,9 @@ import (
 // wait.
 const manyFilters = 1000
 
-// apart has work, which handles the packet in hand, done on a goroutine of its own. The connection is not read
+// offload has work, which handles the packet in hand, done on a goroutine of its own. The connection is not read
 // meanwhile.
-func (c *Conn) apart(work func(*Batch) Next) Next {
+func (c *Conn) offload(work func(*Batch) Next) Next {
 	hs := c.hs
 	if hs == nil {
 		c.hs = &handshake{}

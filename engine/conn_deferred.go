@@ -47,7 +47,7 @@ func (c *Conn) queueWait(b *Batch, w wait, p []byte) {
 	if c.wait == nil {
 		if (w.at == 0 || w.at <= b.e.durable.store.Committed()) && (w.know == 0 || w.know <= b.e.links.knownByAll.Load()) {
 			c.queue(b, p)
-			c.wentOut(w.kind)
+			c.afterSend(w.kind)
 			return
 		}
 		c.wait = new(deferred)
@@ -113,8 +113,8 @@ func (c *Conn) queueAnswers(b *Batch) {
 	b.answering, b.answers, b.answered = nil, b.answers[:0], 0
 }
 
-// wentOut does what follows a packet. c.mu is held.
-func (c *Conn) wentOut(kind packet.Type) {
+// afterSend does what follows a packet. c.mu is held.
+func (c *Conn) afterSend(kind packet.Type) {
 	if kind == packet.TypeConnack && !c.ended.Load() {
 		c.ready = true
 		if c.link != nil { // its node is asked about the routes
@@ -180,9 +180,9 @@ func (q *deferred) drop() {
 	}
 }
 
-// answerCommitted sends what the store has committed, refuses what it has not been able to write, and goes on with the
+// releaseCommitted sends what the store has committed, refuses what it has not been able to write, and goes on with the
 // deliveries that have waited.
-func (e *Engine) answerCommitted() {
+func (e *Engine) releaseCommitted() {
 	du := &e.durable
 	if du.store == nil {
 		return
@@ -195,10 +195,10 @@ func (e *Engine) answerCommitted() {
 	du.mu.Unlock()
 	refused := du.store.Refused() // first: what is committed meanwhile is not refused
 	committed := du.store.Committed()
-	b := e.borrow()
+	b := e.borrowBatch()
 	var later []*Conn
 	for _, c := range conns {
-		if c.answerWaiting(b, committed, refused) {
+		if c.releaseDeferred(b, committed, refused) {
 			later = append(later, c)
 		}
 		if len(b.touched) >= manyTouched {
@@ -207,7 +207,7 @@ func (e *Engine) answerCommitted() {
 	}
 	for _, s := range sessions {
 		s.mu.Lock()
-		if d := s.kept.Load(); d != nil {
+		if d := s.persisted.Load(); d != nil {
 			d.listed = false
 		}
 		if c := s.conn.Load(); c != nil {
@@ -218,7 +218,7 @@ func (e *Engine) answerCommitted() {
 			b.writeTouched()
 		}
 	}
-	b.giveBack()
+	b.release()
 	var calls []caller
 	for _, w := range callers {
 		switch {
@@ -238,8 +238,8 @@ func (e *Engine) answerCommitted() {
 	}
 }
 
-// answerWaiting sends what may go out. It reports whether more waits. No lock but durability.answering is held.
-func (c *Conn) answerWaiting(b *Batch, committed, refused Position) (more bool) {
+// releaseDeferred sends what may go out. It reports whether more waits. No lock but durability.answering is held.
+func (c *Conn) releaseDeferred(b *Batch, committed, refused Position) (more bool) {
 	c.mu.Lock()
 	q := c.wait
 	if q == nil || c.dead || c.ended.Load() {
@@ -257,7 +257,7 @@ func (c *Conn) answerWaiting(b *Batch, committed, refused Position) (more bool) 
 	known := b.e.links.knownByAll.Load()
 	for q.head < len(q.list) && q.list[q.head].at <= committed && q.list[q.head].know <= known {
 		w := &q.list[q.head]
-		c.wentOut(w.kind)
+		c.afterSend(w.kind)
 		subscribed = subscribed || w.kind == packet.TypeSuback
 		if w.m != nil {
 			w.m.unref()
@@ -302,7 +302,7 @@ func (c *Conn) answerWaiting(b *Batch, committed, refused Position) (more bool) 
 // and a node are cut off and keep what was not acknowledged. It reports whether the connection goes on.
 func (c *Conn) refuseStored(b *Batch, list []wait) bool {
 	for i, w := range list {
-		if w.m != nil && !w.m.decide(fateTaken) { // the store could write it after all, and somebody has it
+		if w.m != nil && !w.m.decide(commitRevoked) { // the store could write it after all, and somebody has it
 			w.m.unref()
 			continue
 		}
@@ -314,7 +314,7 @@ func (c *Conn) refuseStored(b *Batch, list []wait) bool {
 		s := c.session
 		s.mu.Lock()
 		if s.conn.Load() == c && s.rel.Remove(w.id) {
-			if d := s.kept.Load(); d != nil && !s.dead {
+			if d := s.persisted.Load(); d != nil && !s.dead {
 				d.last = b.e.durable.store.EndRelease(d.number, w.id)
 			}
 		}
@@ -344,13 +344,13 @@ type caller struct {
 // The error is also packet.QuotaExceeded when the store cannot keep the message, or ctx.Err(), after which it may have
 // been kept.
 func (e *Engine) PublishStored(ctx context.Context, m *Message) (matched int, err error) {
-	b := e.borrow()
+	b := e.borrowBatch()
 	b.staged = 0
 	inside := *m
 	inside.Inside = true
 	matched, err = b.inject(&inside, false)
 	at := b.staged
-	b.giveBack()
+	b.release()
 	if err != nil || m.QoS == 0 || at == 0 {
 		return matched, err
 	}

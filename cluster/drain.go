@@ -100,7 +100,7 @@ func (d *Drain) run(ctx context.Context) {
 	shortestOutbox, progressed := d.outboxLength(), time.Now()
 	for {
 		d.engine.GiveDelayed(d.delayedTarget())
-		_, err := d.moveSessions(ctx, d.engine.Expel)
+		_, err := d.moveSessions(ctx, d.engine.RedirectClients)
 		if ctx.Err() != nil {
 			return
 		}
@@ -221,7 +221,7 @@ func (d *Drain) remaining(awaitOutboxes bool) (s api.ClusterDrain) {
 	return s
 }
 
-// A disconnectFunc disconnects a page of clients and returns the sessions to move; see [engine.Engine.Expel].
+// A disconnectFunc disconnects a page of clients and returns the sessions to move; see [engine.Engine.RedirectClients].
 type disconnectFunc func(ctx context.Context, from string) (clientIDs []string, next string, err error)
 
 // moveSessions goes through all sessions once, and returns how many the other nodes adopted and the first failure.

@@ -18,14 +18,14 @@ func (e *Engine) Drain(on bool) { e.draining.Store(on) }
 // Draining reports what Drain was told last.
 func (e *Engine) Draining() bool { return e.draining.Load() }
 
-// Expel ends the connections of some clients from a client id on, in order, so that they connect elsewhere (0x9C). It
+// RedirectClients ends the connections of some clients from a client id on, in order, so that they connect elsewhere (0x9C). It
 // gives the ids of those whose sessions stay, and where to go on: "" at the end. Their wills are published as after any
 // other loss of the connection.
-func (e *Engine) Expel(ctx context.Context, from string) (stay []string, next string, err error) {
+func (e *Engine) RedirectClients(ctx context.Context, from string) (stay []string, next string, err error) {
 	return e.disconnectPage(ctx, from, ending{reason: ReasonDrained, code: packet.UseAnotherServer}, true)
 }
 
-// DisconnectForShutdown is Expel for a node that is about to stop. Clients are told that the server is shutting
+// DisconnectForShutdown is RedirectClients for a node that is about to stop. Clients are told that the server is shutting
 // down (0x8B), and the result omits the sessions that were already offline.
 func (e *Engine) DisconnectForShutdown(ctx context.Context, from string) (clientIDs []string, next string, err error) {
 	return e.disconnectPage(ctx, from, ending{reason: ReasonShutdown, code: packet.ServerShuttingDown}, false)

@@ -100,7 +100,7 @@ const (
 	ReasonAuth          = "auth_failure"
 	ReasonLoginExpired  = "login_expired"   // Decision.Until is over
 	ReasonAccessUnknown = "access_unknown"  // the access rules could not be fetched for a packet of MQTT 3.x
-	ReasonDrained       = "drained"         // Engine.Expel: the client is to connect to another node
+	ReasonDrained       = "drained"         // Engine.RedirectClients: the client is to connect to another node
 	ReasonSessionEnded  = "session_ended"   // Engine.DropSession
 	ReasonListenerFull  = "max_connections" // of ShutdownCount only, as the next: refused by MaxConnections
 	ReasonAcceptRate    = "max_conn_rate"

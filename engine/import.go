@@ -273,8 +273,8 @@ func (e *Engine) Sync(ctx context.Context) error {
 	return e.await(ctx, e.durable.store.Staged())
 }
 
-// Awaited gives the client ids of the sessions from another broker whose clients have not come yet, in order.
-func (e *Engine) Awaited() (ids []string) {
+// PendingImports gives the client ids of the sessions from another broker whose clients have not come yet, in order.
+func (e *Engine) PendingImports() (ids []string) {
 	for some := e.sessionsFrom(""); len(some) > 0; some = e.sessionsFrom(some[len(some)-1].clientID + "\x00") {
 		for _, s := range some {
 			if s.isImportedOnly() {

@@ -27,10 +27,10 @@ func TestImportSession(t *testing.T) {
 	}
 	var got []byte
 	w.e.sessionOf("d").queue.each(func(p *slot) { got = append(got, p.m.Payload[0]) })
-	if fmt.Sprint(got, w.e.Awaited()) != "[0 0 0 2 3] [d]" {
+	if fmt.Sprint(got, w.e.PendingImports()) != "[0 0 0 2 3] [d]" {
 		t.Errorf("got %v, want each imported message once, and behind them as many others as the limit allows", got)
 	}
-	if w.pass(time.Hour + time.Second); w.e.Awaited() != nil {
+	if w.pass(time.Hour + time.Second); w.e.PendingImports() != nil {
 		t.Error("the session outlasts its end")
 	}
 }
@@ -46,8 +46,8 @@ func TestBadImportChangesNothing(t *testing.T) {
 		"properties":  {ClientID: "d", Queue: []*Message{{Topic: "t", Properties: []byte{0x26}}}},
 		"topic alias": {ClientID: "d", Queue: []*Message{{Topic: "t", Properties: []byte{0x23, 0, 1}}}},
 	} {
-		if _, err := w.e.ImportSession(t.Context(), x); err == nil || w.e.Awaited() != nil {
-			t.Errorf("%s: got %v, and the sessions %q", name, err, w.e.Awaited())
+		if _, err := w.e.ImportSession(t.Context(), x); err == nil || w.e.PendingImports() != nil {
+			t.Errorf("%s: got %v, and the sessions %q", name, err, w.e.PendingImports())
 		}
 	}
 }

@@ -1104,11 +1104,11 @@ func TestAdopt(t *testing.T) {
 	if late.enter(0) || late.code != packet.UseAnotherServer {
 		t.Errorf("a client was answered %v, want 0x9C", late.code)
 	}
-	stay, next, err := e.Expel(context.Background(), "")
+	stay, next, err := e.RedirectClients(context.Background(), "")
 	if want := []string{"fast", "s"}; err != nil || !slices.Equal(stay, want) || next == "" {
 		t.Fatalf("got %q, %q, %v; want %q to stay", stay, next, err, want)
 	}
-	if stay, next, err = e.Expel(context.Background(), next); err != nil || len(stay) > 0 || next != "" {
+	if stay, next, err = e.RedirectClients(context.Background(), next); err != nil || len(stay) > 0 || next != "" {
 		t.Errorf("got %q, %q, %v at the end", stay, next, err)
 	}
 	fast.work()

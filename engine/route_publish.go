@@ -157,9 +157,9 @@ func (e *Engine) Publish(m *Message) (matched int, err error) {
 	return b.inject(&inside, false)
 }
 
-// Wanted reports whether anybody would see a message to that topic which is not retained, be it a Dropped hook: who has
+// HasReceivers reports whether anybody would see a message to that topic which is not retained, be it a Dropped hook: who has
 // news about each client need not make a message of them otherwise.
-func (e *Engine) Wanted(name string) bool {
+func (e *Engine) HasReceivers(name string) bool {
 	return len(e.hooks.Load().dropped) > 0 || len(e.router.trie.Match([]byte(name), nil)) > 0
 }
 

@@ -71,15 +71,15 @@ func TestForesee(t *testing.T) {
 
 func TestWanted(t *testing.T) {
 	w := newWorld(t)
-	if w.e.Wanted("$SYS/a/b") {
+	if w.e.HasReceivers("$SYS/a/b") {
 		t.Error("nobody has subscribed: got true")
 	}
 	w.connect(packet.V311, "s").subscribe("$SYS/a/+", 0)
-	if !w.e.Wanted("$SYS/a/b") || w.e.Wanted("$SYS/b") {
-		t.Errorf("with $SYS/a/+: got %v for $SYS/a/b and %v for $SYS/b, want true and false", w.e.Wanted("$SYS/a/b"), w.e.Wanted("$SYS/b"))
+	if !w.e.HasReceivers("$SYS/a/b") || w.e.HasReceivers("$SYS/b") {
+		t.Errorf("with $SYS/a/+: got %v for $SYS/a/b and %v for $SYS/b, want true and false", w.e.HasReceivers("$SYS/a/b"), w.e.HasReceivers("$SYS/b"))
 	}
 	defer w.e.AddHooks("x", Hooks{Dropped: func(string, *Message, string) {}})()
-	if !w.e.Wanted("$SYS/b") {
+	if !w.e.HasReceivers("$SYS/b") {
 		t.Error("with a Dropped hook: got false")
 	}
 }

@@ -57,7 +57,7 @@ func (im *importer) Status(ctx context.Context) (api.ImportStatus, error) {
 
 func (im *importer) ownStatus(context.Context, struct{}) (api.ImportNode, error) {
 	n, cfg := im.n, im.n.Config()
-	awaited, adopted := n.engine.Awaited(), n.engine.Handovers()
+	awaited, adopted := n.engine.PendingImports(), n.engine.Handovers()
 	s := api.ImportNode{
 		Node: n.name, Adopts: n.engine.HasPredecessor(), Bridges: []string{},
 		Awaited: len(awaited), Names: append([]string{}, awaited[:min(len(awaited), maxListedClients)]...),

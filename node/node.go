@@ -238,7 +238,7 @@ func (n *Node) startEngine() error {
 	}
 	n.engine.SetLinkQueue(cfg.Bytes("cluster.link.max_queue_bytes"))
 	n.startHomes()
-	n.engine.SetLinkPatience(cfg.Duration("cluster.link.suback_wait"))
+	n.engine.SetSubackWait(cfg.Duration("cluster.link.suback_wait"))
 	if n.cluster != nil {
 		n.cluster.SetAlarms(n.engine.Alarms())
 	}

@@ -29,8 +29,8 @@ func TestAdopt(t *testing.T) {
 			device(t, old.address, durable(id, packet.V311), false)
 		}
 	}
-	if got := b.Engine().Handovers(); got != (engine.HandoverCounts{Sessions: 6, Messages: 780}) || b.Engine().Awaited() != nil {
-		t.Errorf("got %+v, and %q are awaited", got, b.Engine().Awaited())
+	if got := b.Engine().Handovers(); got != (engine.HandoverCounts{Sessions: 6, Messages: 780}) || b.Engine().PendingImports() != nil {
+		t.Errorf("got %+v, and %q are awaited", got, b.Engine().PendingImports())
 	}
 
 	t.Log("without an import, or with one that is out of date, the device has to subscribe")

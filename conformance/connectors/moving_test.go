@@ -228,7 +228,7 @@ func TestMoveUnderTraffic(t *testing.T) {
 	t.Logf("the devices came over in %v: %+v", time.Since(begin), b.Engine().Handovers())
 	stop()
 	f.old.save()
-	if out := f.migrate(b, "status"); b.Engine().Awaited() != nil || !strings.Contains(out, "sessions at the old broker: 0") {
+	if out := f.migrate(b, "status"); b.Engine().PendingImports() != nil || !strings.Contains(out, "sessions at the old broker: 0") {
 		t.Error("somebody is still there")
 	}
 	testkit.Must(t, b.Plugins().Unload(t.Context(), "adopt"))

@@ -45,7 +45,7 @@ type disconnectedBody struct {
 
 func (p presence) connected(c engine.ClientInfo) {
 	topic := p.topic(c.ClientID, "connected")
-	if !p.engine.Wanted(topic) {
+	if !p.engine.HasReceivers(topic) {
 		return
 	}
 	p.publish(topic, connectedBody{
@@ -58,7 +58,7 @@ func (p presence) connected(c engine.ClientInfo) {
 
 func (p presence) disconnected(c engine.ClientInfo, reason string) {
 	topic := p.topic(c.ClientID, "disconnected")
-	if !p.engine.Wanted(topic) {
+	if !p.engine.HasReceivers(topic) {
 		return
 	}
 	p.publish(topic, disconnectedBody{

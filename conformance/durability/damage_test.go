@@ -204,7 +204,7 @@ func TestDamage(t *testing.T) {
 	if err = errors.Join(err, os.Remove(filepath.Join(b.data, "ctl.sock"))); err != nil { // a socket cannot be copied
 		t.Fatal(err)
 	}
-	files, err := filepath.Glob(filepath.Join(b.data, "store", "*"))
+	files, err := filepath.Glob(filepath.Join(b.data, "store", "*.log"))
 	if err != nil || len(files) < 3 {
 		t.Fatalf("files of the store: %v, %v, want 3 or more", files, err)
 	}

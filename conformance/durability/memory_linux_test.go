@@ -9,67 +9,72 @@ import (
 	"path/filepath"
 	"regexp"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
-// TestStartMemory compares the memory that a node takes to start after kill -9 with what it had taken until then. Where a container was large
-// enough it has to be able to come back.
+// TestStartMemory compares the peak memory of a start after kill -9 with the peak of the run before it. A node that fits
+// into its container has to be able to start in it.
 func TestStartMemory(t *testing.T) {
-	const sessions, messages, workers = 6000, 100, 16
+	t.Run("shared messages", func(t *testing.T) { compareStartMemory(t, 6000, 1, 100, 100) })
+	// This store is larger than four segments, so a cleaner that ran during the start would add to the peak.
+	t.Run("own messages", func(t *testing.T) { compareStartMemory(t, 5000, 5000, 32, 1024) })
+}
+
+// compareStartMemory spreads the sessions over the topics, and publishes that many messages of that size to each topic.
+func compareStartMemory(t *testing.T, sessions, topics, messages, size int) {
+	const workers = 128
 	b := &broker{program: child(t), data: filepath.Join(t.TempDir(), "data")}
 	address, err := b.start()
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	defer func() { b.kill() }()
-	if _, err := peak(b); err != nil {
-		t.Fatal(err)
-	}
-	errs := make([]error, workers)
-	var tasks sync.WaitGroup
-	for w := range workers {
-		tasks.Go(func() {
-			for i := w; i < sessions && errs[w] == nil; i += workers {
-				c, _, err := load.Connect(address, 5, load.Hello{ID: fmt.Sprintf("away%d", i)})
-				if err == nil {
-					err = errors.Join(c.Subscribe("all", 1), c.Bye())
-				}
-				errs[w] = err
-			}
-		})
-	}
-	tasks.Wait()
-	if err := errors.Join(errs...); err != nil {
-		t.Fatal(err)
-	}
-	c, _, err := load.Connect(address, 5, load.Hello{ID: "filler", Clean: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for n := range messages {
-		if err := c.Publish("all", load.Compose("all", n, 100), false); err != nil {
-			t.Fatal(err)
+	parallel := func(work func(worker int) error) {
+		errs := make([]error, workers)
+		var tasks sync.WaitGroup
+		for w := range workers {
+			tasks.Go(func() { errs[w] = work(w) })
 		}
+		tasks.Wait()
+		testkit.Must(t, errors.Join(errs...))
 	}
-	c.Close()
+	parallel(func(w int) (err error) {
+		for i := w; i < sessions && err == nil; i += workers {
+			var c *load.Conn
+			if c, _, err = load.Connect(address, 5, load.Hello{ID: fmt.Sprint("offline", i)}); err == nil {
+				err = errors.Join(c.Subscribe(fmt.Sprint("t/", i%topics), 1), c.Bye())
+			}
+		}
+		return err
+	})
+	payload := strings.Repeat("x", size)
+	parallel(func(w int) error {
+		c, _, err := load.Connect(address, 5, load.Hello{ID: fmt.Sprint("filler", w), Clean: true})
+		if err != nil {
+			return err
+		}
+		defer c.Close()
+		for i := w; i < topics*messages && err == nil; i += workers {
+			err = c.Publish(fmt.Sprint("t/", i%topics), payload, false)
+		}
+		return err
+	})
 	before, err := peak(b)
+	testkit.Must(t, err)
 	b.kill()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err = b.start(); err != nil {
-		t.Fatal(err)
-	}
+	address, err = b.start()
+	testkit.Must(t, err)
+	c, _, err := load.Connect(address, 5, load.Hello{ID: "first", Clean: true})
+	testkit.Must(t, err)
+	testkit.Must(t, errors.Join(c.Publish("t/0", payload, false), c.Bye()))
 	after, err := peak(b)
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	t.Logf("ran in %d MB, started again in %d MB", before>>10, after>>10)
-	// A tenth more is promised. When the collector runs is a matter of chance, the more so on a busy machine.
-	if after > before*13/10 {
+	// The tolerance covers the timing of the garbage collector, which varies most on a busy machine.
+	if after > before*12/10 {
 		t.Errorf("the start took %d kB, the node had run in %d", after, before)
 	}
 }

@@ -1,66 +1,24 @@
 package store
 
 import (
+	"slices"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 )
 
 const (
-	// leastSegments are kept before anything is cleaned; reserveSegments are what a full store keeps free, for
-	// rewriting and for acknowledgements.
-	leastSegments   = 4
-	reserveSegments = 2
-	// mostSegments is the number of files from which on small ones are put together, however little they hold.
+	// leastSegments is the size, in segments, below which a store with enough room is not cleaned.
+	leastSegments = 4
+	// mostSegments is the number of files above which small ones are merged, however little they hold.
 	mostSegments = 24
 
+	// kickAfter is the minimum time between two wake-ups of the cleaner.
 	kickAfter = 100 * time.Millisecond
 )
 
-// measure counts the bytes on the medium, says if they are too many, and asks the cleaner to look when they may be.
-func (d *Disk) measure() {
-	d.mu.Lock()
-	if n := len(d.segments); n > 0 && d.file != nil {
-		d.used += d.off - d.segments[n-1].size
-		d.segments[n-1].size = d.off
-	}
-	used, files := d.used, len(d.segments)
-	d.mu.Unlock()
-	if limit := d.o.MaxBytes; limit > 0 {
-		taken := used + reserveSegments*d.o.SegmentSize
-		switch {
-		case !d.full && taken > limit:
-			d.full = true
-			d.o.Logger.Error("the store is full; what is to be kept is refused", "dir", d.o.Dir, "max_bytes", limit)
-			if !d.faulty {
-				d.say(nil)
-			}
-		case d.full && taken+d.o.SegmentSize/2 <= limit:
-			d.full = false
-			d.o.Logger.Info("the store has room again", "dir", d.o.Dir, "bytes", used)
-			if !d.faulty {
-				d.say(nil)
-			}
-		}
-	}
-	if d.faulty || files < 2 || used <= leastSegments*d.o.SegmentSize && files <= mostSegments && !d.near(used) {
-		return
-	}
-	if now := time.Now(); now.After(d.kickAt) {
-		d.kickAt = now.Add(kickAfter)
-		select {
-		case d.kick <- struct{}{}:
-		default:
-		}
-	}
-}
-
-// near reports whether the limit is near.
-func (d *Disk) near(used int64) bool {
-	return d.o.MaxBytes > 0 && used+(reserveSegments+1)*d.o.SegmentSize > d.o.MaxBytes
-}
-
-// clean is the cleaner. It has old segments written anew and takes them away, one step at a time.
+// clean is the cleaner goroutine. Step by step, it has the engine rewrite the live data of the oldest segments and
+// then deletes them.
 func (d *Disk) clean() {
 	defer d.tasks.Done()
 	for {
@@ -69,12 +27,19 @@ func (d *Disk) clean() {
 		case <-d.idle:
 			return
 		}
+		if d.loading.Load() {
+			continue // Live is still too low, and would make everything look like garbage
+		}
+		d.compact()
 		for {
-			old, before := d.choose()
-			if len(old) == 0 {
+			before, ok := d.choose()
+			if !ok {
 				break
 			}
-			fruitful, ok := d.cleanStep(old, before)
+			fruitful, ok := d.cleanStep(before)
+			d.mu.Lock()
+			d.cleaning = false
+			d.mu.Unlock()
 			if !ok {
 				break
 			}
@@ -85,7 +50,14 @@ func (d *Disk) clean() {
 	}
 }
 
-// pause waits; false: the end has come first.
+func (d *Disk) wakeCleaner() {
+	select {
+	case d.kick <- struct{}{}:
+	default:
+	}
+}
+
+// pause waits for t. It returns false if the store closes first.
 func (d *Disk) pause(t time.Duration) bool {
 	timer := time.NewTimer(t)
 	defer timer.Stop()
@@ -97,76 +69,171 @@ func (d *Disk) pause(t time.Duration) bool {
 	}
 }
 
-// choose gives the oldest segments, about one full one, and where the next begins, if there is enough to gain.
-func (d *Disk) choose() ([]segment, engine.Position) {
+// choose decides whether a cleaning step is worthwhile and fits on the disk. If so, it returns the position at which
+// the oldest segments end, about one full segment in total.
+func (d *Disk) choose() (before engine.Position, ok bool) {
 	size, live := d.o.SegmentSize, d.client.Live()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	n := len(d.segments)
 	switch {
-	case n < 2:
-		return nil, 0
+	case n < 2 || d.failing:
+		return 0, false
 	case d.used > max(leastSegments*size, 2*live+2*size):
 	case n > mostSegments+2*int(d.used/size):
-	case d.near(d.used) && d.used-live > size:
+	case d.slack < size && d.used-live > size:
 	default:
-		return nil, 0
+		return 0, false
 	}
 	k, sum := 1, d.segments[0].size
 	for k < n-1 && sum+d.segments[k].size <= size {
 		sum += d.segments[k].size
 		k++
 	}
-	return append([]segment(nil), d.segments[:k]...), d.segments[k].base
+	// A rewrite cannot be taken back. One that did not fit would block all removals that are staged after it.
+	cost := min(live, sum+d.rewriteOverhead(live))
+	if d.spaceFS != nil && d.Staged()+engine.Position(cost+size/4) > d.roomEnd {
+		return 0, false
+	}
+	d.cleaning = true
+	return d.segments[k].base, true
 }
 
-// cleanStep frees the segments old, which end at before. It reports whether that gained anything worth the work; ok is
-// false when it was interrupted.
-func (d *Disk) cleanStep(old []segment, before engine.Position) (fruitful, ok bool) {
-	// A publication that is open is nobody's yet, so the engine need not know how to write it anew.
-	if !d.awaitPublications(before, d.idle) {
-		return false, false
-	}
-	d.o.FailPoint("rewrite")
-	from := d.Staged()
-	if !d.client.Rewrite(before) || d.ended() {
-		return false, false
-	}
-	to := d.Staged()
-	// What an open publication replaces is not written anew any more, but is needed until that publication has ended.
-	if !d.awaitPublications(to, d.idle) {
-		return false, false
-	}
-	to = d.Staged()
-	if !d.await(func() bool {
+// cleanStep frees the segments that end at or before the given position. fruitful reports whether that reclaimed
+// enough to be worth the work. ok is false if the step was interrupted.
+func (d *Disk) cleanStep(before engine.Position) (fruitful, ok bool) {
+	from, to, ok := d.rewrite(before)
+	if !ok || !d.await(func() (done, failed bool) {
 		d.syncTo = max(d.syncTo, to)
-		return d.synced >= to
-	}) || !d.await(func() bool {
+		return d.synced >= to, d.stuck
+	}) || !d.await(func() (done, failed bool) {
 		d.discarding = max(d.discarding, before)
-		return d.dropped >= before
+		return d.dropped >= before, d.stuck
 	}) {
 		return false, false
 	}
+	freed, ok := d.release(before, int64(to-from))
+	return int64(to-from)*10 < freed*9, ok
+}
+
+// rewrite has the engine stage again all live data that was staged up to before. The copies lie between from and to.
+func (d *Disk) rewrite(before engine.Position) (from, to engine.Position, ok bool) {
+	// The engine does not own an open publication yet, so it could not rewrite it.
+	if !d.awaitPublications(before, d.idle) {
+		return 0, 0, false
+	}
+	d.o.FailPoint("rewrite")
+	from = d.Staged()
+	if !d.client.Rewrite(before) || d.ended() {
+		return 0, 0, false
+	}
+	// What an open publication replaces is no longer rewritten, but is needed until that publication has ended.
+	if !d.awaitPublications(d.Staged(), d.idle) {
+		return 0, 0, false
+	}
+	return from, d.Staged(), true
+}
+
+// compaction asks the committer to write the records between from and to, a copy of all live data, as the only segment.
+type compaction struct{ from, to engine.Position }
+
+// compact recovers a store that has used up even its reserve. Ordinary cleaning cannot do that, because it first has to
+// write the backlog of staged records. Once all live data fits into one file, compact skips the backlog instead.
+func (d *Disk) compact() {
+	live := d.client.Live()
+	d.mu.Lock()
+	// Each attempt adds a copy of the live data to the backlog, so another one has to be less than half as large.
+	worthwhile := d.stuck && live <= d.lastResort && (d.triedLive < 0 || live < d.triedLive/2)
+	if worthwhile {
+		d.triedLive = live
+	}
+	d.mu.Unlock()
+	if !worthwhile {
+		return
+	}
+	before := d.cut()
+	_, to, ok := d.rewrite(before)
+	if !ok {
+		return
+	}
+	d.cut()
+	d.mu.Lock()
+	if d.stuck {
+		d.compaction = &compaction{before, to}
+	}
+	d.mu.Unlock()
+	if d.await(func() (done, failed bool) {
+		return d.dropped >= before, d.compaction == nil && d.discarding < before
+	}) {
+		d.release(before, int64(to-before))
+	}
+}
+
+// skipBacklog is the committer's half of compact. It drops the unwritten groups that precede the copy of the live data,
+// so that the next file begins with that copy and voids all earlier files.
+func (d *Disk) skipBacklog() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	c := d.compaction
+	if c == nil {
+		return
+	}
+	d.compaction = nil
+	d.notify()
+	d.kept = d.take(d.kept)
+	skipped := groupsBefore(d.kept, c.from)
+	need := segmentHeaderSize + keptBytes(d.kept[skipped:groupsBefore(d.kept, c.to)])
+	if d.file != nil || d.base() > c.from || need > d.lastResort {
+		return
+	}
+	d.kept = slices.Delete(d.kept, 0, skipped)
+	d.end, d.discard, d.discarding, d.together = c.from, c.from, c.from, c.to
+}
+
+// groupsBefore returns how many of the groups start before p.
+func groupsBefore(groups []*group, p engine.Position) int {
+	if i := slices.IndexFunc(groups, func(g *group) bool { return g.start >= p }); i >= 0 {
+		return i
+	}
+	return len(groups)
+}
+
+// release deletes the discarded segments before the given position and returns their size. While the disk is short of
+// space, they become spares instead. rewritten is the number of bytes that were staged again to free them.
+func (d *Disk) release(before engine.Position, rewritten int64) (freed int64, ok bool) {
 	d.o.FailPoint("unlink")
-	freed := int64(0)
+	d.mu.Lock()
+	n := 0
+	for n < len(d.segments) && d.segments[n].base < before {
+		n++
+	}
+	old, shortfall := slices.Clone(d.segments[:n]), d.o.SegmentSize-d.diskSlack
+	d.mu.Unlock()
+	overhead := int64(0)
 	for _, s := range old {
-		freed += s.size
-		if err := d.o.FS.Remove(d.join(s.name)); err != nil {
-			d.o.Logger.Warn("the store cannot delete a segment; it is deleted at the next start", "file", d.join(s.name), "err", err)
+		if d.checkDirectory() != nil {
+			return 0, false
+		}
+		freed, overhead = freed+s.size, overhead+s.overhead
+		if shortfall > 0 && s.size >= minSegmentSize && d.recycleSegment(s) == nil {
+			shortfall -= s.size
+		} else {
+			d.removeFile(s.name)
 		}
 	}
 	if err := d.o.FS.SyncDir(d.o.Dir); err != nil {
-		// deleted files may come back: they are known
-		d.o.Logger.Warn("the store cannot sync its directory", "dir", d.o.Dir, "err", err)
+		// Deleted files may reappear after a power loss. The next start recognizes them as obsolete.
+		d.o.Logger.Warn("cannot sync the store directory", "dir", d.o.Dir, "err", err)
 	}
-	again := min(int64(to-from), freed)
 	d.mu.Lock()
-	d.segments = d.segments[len(old):]
+	d.segments = d.segments[n:]
 	d.used -= freed
-	d.stats.Rewrites += again
+	d.overhead -= overhead
+	d.stats.Rewrites += min(rewritten, freed)
+	d.freed = true
 	d.mu.Unlock()
-	d.rouse() // to see whether the store is still full
-	return again*10 < freed*9, true
+	// The next step has to be chosen from a new measurement.
+	return freed, d.await(func() (done, failed bool) { return !d.freed, d.failing })
 }
 
 func (d *Disk) ended() bool {
@@ -178,14 +245,16 @@ func (d *Disk) ended() bool {
 	}
 }
 
-// await asks the committer until done, which is called with d.mu held. false: the end has come first.
-func (d *Disk) await(done func() bool) bool {
+// await wakes the committer until check, which is called with d.mu held, reports done. It returns false if check
+// reports failure or the store closes first.
+func (d *Disk) await(check func() (done, failed bool)) bool {
 	for {
 		d.mu.Lock()
-		ok, changed := done(), d.changed
+		done, failed := check()
+		changed := d.changed
 		d.mu.Unlock()
-		if ok {
-			return true
+		if done || failed {
+			return done
 		}
 		d.rouse()
 		select {

@@ -3,11 +3,13 @@ package store
 import (
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"pgregory.net/rapid"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 	"github.com/lacewing-mqtt/lacewing/engine/store/storetest"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
 // A publication that was open when cleaning began is not asked for, and one that is open when it could end keeps what
@@ -55,6 +57,35 @@ func TestCleaningWaitsForOpenPublications(t *testing.T) {
 	if discarded.Load() == 0 {
 		t.Fatal("nothing was discarded afterwards")
 	}
+}
+
+// Garbage from the last write is cleaned even if the cleaner was woken just before it.
+func TestCleaningAfterLastWrite(t *testing.T) {
+	testkit.Bubble(t, func(t *testing.T) {
+		unlinked := make(chan struct{}, 100)
+		d := disk(t, Options{FS: newFaultFS(), SegmentSize: minSegmentSize, FailPoint: func(name string) {
+			if name == "unlink" {
+				unlinked <- struct{}{}
+			}
+		}})
+		_, err := d.Load()
+		testkit.Must(t, err)
+		h := &holder{Client: storetest.NewClient(), d: d, live: map[uint64]bool{}}
+		d.Start(h)
+		d.PutSession(1, &engine.StoredSession{ClientID: "a"})
+		for n := range uint64(40) {
+			h.put(n + 1)
+			h.Commit(t, d)
+		}
+		synctest.Wait() // the cleaner has found nothing to do
+		for n := range uint64(40) {
+			h.end(n + 1)
+		}
+		// This write starts a new file, so no marker follows it.
+		d.PutMessage(100, &engine.Message{Topic: "t", Payload: make([]byte, minSegmentSize)}, false)
+		h.Commit(t, d)
+		<-unlinked
+	})
 }
 
 // What referred to an open publication is taken back though the message itself was in a segment that is gone.

@@ -4,10 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"math/bits"
-	"syscall"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
 // writer is what the committer knows of the file it writes.
@@ -32,14 +32,24 @@ type writer struct {
 	claimed engine.Position // the greatest durable that a header in a file tells
 	discard engine.Position // told by headers: nothing before it is needed
 
+	// together is a position up to which the pending groups have to go into one file. That file voids the older copies
+	// as soon as it has its name, so a crash must not find it with only some of them.
+	together engine.Position
+	booting  bool // Start is writing the boot record
+
+	watchedFile *watched // the newest segment
+	watchAt     time.Time
+
 	faulty  bool
-	full    bool
 	faultAt time.Time
 	retryAt time.Time
 	syncAt  time.Time // when Interval syncs
 	markAt  time.Time // when claimed catches up, if nothing is written before
 	kickAt  time.Time // the cleaner is not asked earlier
-	alarmAt time.Time
+	// kickPending means that a wake-up was held back until kickAt. No further write may come to repeat it.
+	kickPending bool
+
+	backlogLog loglimit.Limiter
 }
 
 // commit is the committer: it alone writes.
@@ -71,7 +81,10 @@ func (d *Disk) round(final bool) time.Duration {
 	if d.faulty && !final && now.Before(d.retryAt) {
 		return d.retryAt.Sub(now)
 	}
-	err := d.flush(now, final)
+	err := d.checkFiles(now, final || d.faulty)
+	if err == nil {
+		err = d.flush(now, final)
+	}
 	if err == nil {
 		err = d.tell(now, final)
 	}
@@ -82,12 +95,16 @@ func (d *Disk) round(final bool) time.Duration {
 		d.fault(err)
 	} else if d.faulty {
 		d.faulty = false
-		d.o.Logger.Info("the store can write again", "dir", d.o.Dir, "after", time.Since(d.faultAt).Round(time.Millisecond))
+		d.setFailing(nil)
+		d.o.Logger.Info("store is writable again", "dir", d.o.Dir, "after", time.Since(d.faultAt).Round(time.Millisecond))
 		d.say(nil)
 	}
 	d.publish()
-	d.measure()
-	return d.next(time.Now())
+	now = time.Now()
+	if !final {
+		d.measure(now)
+	}
+	return d.next(now)
 }
 
 // next gives the time until the committer has something to do unasked, or 0.
@@ -107,6 +124,12 @@ func (d *Disk) next(now time.Time) time.Duration {
 	if !d.faulty && d.file != nil && d.claimed < d.durable {
 		sooner(d.markAt)
 	}
+	if d.kickPending {
+		sooner(d.kickAt)
+	}
+	if d.spaceFS != nil || d.watchedDir != nil {
+		sooner(now.Add(pollInterval))
+	}
 	if at.IsZero() {
 		return 0
 	}
@@ -115,6 +138,9 @@ func (d *Disk) next(now time.Time) time.Duration {
 
 // flush writes what is staged, and syncs it if it has to be.
 func (d *Disk) flush(now time.Time, final bool) error {
+	if d.faulty {
+		d.skipBacklog()
+	}
 	d.kept = d.take(d.kept)
 	if d.written < len(d.kept) {
 		d.o.FailPoint("append")
@@ -122,12 +148,12 @@ func (d *Disk) flush(now time.Time, final bool) error {
 	for d.written < len(d.kept) {
 		groups := d.kept[d.written:]
 		if d.file == nil {
-			if err := d.create(groups[:fit(groups, segmentHeaderSize, d.o.SegmentSize)]); err != nil {
+			if err := d.create(); err != nil {
 				return err
 			}
 			continue
 		}
-		n := fit(groups, d.off, d.o.SegmentSize)
+		n := fit(groups, d.off, d.capacity())
 		if n == 0 {
 			if err := d.seal(); err != nil {
 				return err
@@ -139,7 +165,7 @@ func (d *Disk) flush(now time.Time, final bool) error {
 		}
 	}
 	if d.faulty && d.file == nil {
-		return d.create(nil) // shows that it can write again
+		return d.create() // shows that it can write again
 	}
 	if d.durable == d.end {
 		return nil
@@ -200,12 +226,24 @@ func (d *Disk) append(groups []*group, now time.Time) error {
 		d.end = g.end()
 		d.written++
 	}
+	d.mu.Lock()
+	d.addOverhead(groups)
+	d.mu.Unlock()
 	d.claimed = max(d.claimed, d.durable)
 	d.o.FailPoint("written")
 	if d.o.Durability == Off {
 		d.drop()
 	}
 	return nil
+}
+
+// addOverhead accounts for groups that were written to the newest segment. The caller holds d.mu.
+func (d *Disk) addOverhead(groups []*group) {
+	for _, g := range groups {
+		n := int64(len(g.payload()) - g.bodies)
+		d.segments[len(d.segments)-1].overhead += n
+		d.overhead += n
+	}
 }
 
 // sync returns when everything that was written is on the medium.
@@ -245,7 +283,7 @@ func (d *Disk) drop() {
 
 // count adds groups to the statistics that are committed just now.
 func (d *Disk) count(groups []*group) {
-	now := d.o.Now().UnixNano()
+	now := d.now()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, g := range groups {
@@ -276,23 +314,40 @@ func (d *Disk) base() engine.Position {
 
 // create begins a new file with groups, the first of what is kept. It gets its name when all of it is on the medium, so
 // that a file that has its name is whole: what an earlier file holds from its base on is void from then on.
-func (d *Disk) create(groups []*group) error {
+func (d *Disk) create() error {
+	if err := d.checkDirectory(); err != nil {
+		return err
+	}
 	base := d.base()
 	name := segmentName(base)
 	path := d.join(name)
-	head, off, err := d.fill(path+tempSuffix, base, groups)
+	least := groupsBefore(d.kept, max(d.together, d.Committed()))
+	if d.discard == d.dropped { // the file of a compaction must not depend on the size of what follows
+		least = max(least, min(len(d.kept), 1))
+	}
+	length, err := d.allocate(path+tempSuffix, segmentHeaderSize+keptBytes(d.kept[:least]))
+	if err != nil {
+		return err
+	}
+	groups := d.kept[:max(least, fit(d.kept, segmentHeaderSize, min(length, d.o.SegmentSize)))]
+	if segmentHeaderSize+keptBytes(groups) > length {
+		groups = groups[:least]
+	}
+	head, off, err := d.fill(path+tempSuffix, length, base, groups)
 	if err != nil {
 		return errors.Join(err, ignoreMissing(d.o.FS.Remove(path+tempSuffix)))
 	}
+	d.watchedFile.close() // the rename may replace it
+	d.watchedFile = nil
 	if err := d.o.FS.Rename(path+tempSuffix, path); err != nil {
 		return fmt.Errorf("name %s: %w", path, err)
 	}
 	if err := d.o.FS.SyncDir(d.o.Dir); err != nil {
 		return fmt.Errorf("sync %s: %w", d.o.Dir, err)
 	}
-	f, err := d.o.FS.Open(path)
+	f, err := d.openSegment(path)
 	if err != nil {
-		return fmt.Errorf("open %s: %w", path, err)
+		return err
 	}
 	d.filled.trim()
 	d.file, d.path, d.head, d.off, d.end, d.written = f, path, head, off, base, len(groups)
@@ -302,10 +357,16 @@ func (d *Disk) create(groups []*group) error {
 	d.mu.Lock()
 	if n := len(d.segments); n > 0 && d.segments[n-1].base == base {
 		d.used -= d.segments[n-1].size
+		d.overhead -= d.segments[n-1].overhead
 		d.segments = d.segments[:n-1]
 	}
 	d.segments = append(d.segments, segment{name: name, base: base, size: off})
 	d.used += off
+	d.addOverhead(groups)
+	if head.discard > d.dropped {
+		d.dropped = head.discard
+		d.notify()
+	}
 	d.mu.Unlock()
 	d.o.FailPoint("synced")
 	d.noteDurable()
@@ -313,16 +374,27 @@ func (d *Disk) create(groups []*group) error {
 	return nil
 }
 
-// fill writes and syncs a new file.
-func (d *Disk) fill(path string, base engine.Position, groups []*group) (h segmentHeader, off int64, err error) {
-	f, err := d.o.FS.Create(path)
+// openSegment opens the newest segment for writing and starts to watch it.
+func (d *Disk) openSegment(path string) (f File, err error) {
+	if d.watchedFile, err = d.watch(path); err == nil {
+		f, err = d.o.FS.Open(path)
+	}
 	if err != nil {
-		return h, 0, fmt.Errorf("create %s: %w", path, err)
+		return nil, fmt.Errorf("open %s: %w", path, err)
+	}
+	return f, nil
+}
+
+// fill writes the header and the groups into an allocated file of the given length, and syncs it.
+func (d *Disk) fill(path string, length int64, base engine.Position, groups []*group) (h segmentHeader, off int64, err error) {
+	f, err := d.o.FS.Open(path)
+	if err != nil {
+		return h, 0, fmt.Errorf("open %s: %w", path, err)
 	}
 	head := make([]byte, segmentHeaderSize)
 	h = segmentHeader{
 		version: formatVersion, base: base, whole: base, discard: min(d.discard, base), id: d.id,
-		length: max(d.o.SegmentSize, segmentHeaderSize+keptBytes(groups)),
+		length: length,
 	}
 	if len(groups) > 0 {
 		h.whole = groups[len(groups)-1].end()
@@ -334,7 +406,6 @@ func (d *Disk) fill(path string, base engine.Position, groups []*group) (h segme
 			off += int64(len(b))
 		}
 	}
-	err = f.Reserve(h.length)
 	write(head)
 	for _, g := range groups {
 		d.begin(g)
@@ -391,7 +462,7 @@ func (d *Disk) tell(now time.Time, final bool) error {
 		d.discard = to
 		d.o.FailPoint("discard")
 		if d.file == nil {
-			if err := d.create(nil); err != nil {
+			if err := d.create(); err != nil {
 				return err
 			}
 		}
@@ -433,6 +504,11 @@ func (d *Disk) finish() error {
 	if err := d.sync(); err != nil {
 		return err
 	}
+	if d.diskFull { // the next start needs the rest of the file, and could not allocate it again
+		err := d.file.Close()
+		d.file = nil
+		return err
+	}
 	// In this order a file is never shorter than its header says, whenever the machine stops.
 	if err := d.promise(d.off); err != nil {
 		return err
@@ -472,34 +548,48 @@ func (d *Disk) fault(err error) {
 	now := time.Now()
 	if !d.faulty {
 		d.faulty, d.faultAt = true, now
-		d.o.Logger.Error("the store cannot write; what is to be kept is refused", "dir", d.o.Dir, "err", err)
+		d.o.Logger.Error("store write failed: rejecting messages that must be persisted", "dir", d.o.Dir, "err", err)
 	}
 	d.retryAt = now.Add(d.o.RetryInterval)
-	hint := "check the medium"
-	if errors.Is(err, syscall.ENOSPC) {
-		hint = "free some space there"
+	hint := fmt.Sprintf("check the disk (the write is retried every %v)", d.o.RetryInterval)
+	switch {
+	case isNoSpace(err):
+		hint = "the disk is full: free disk space, or delete sessions or retained messages"
+	case errors.Is(err, errDeleted):
+		hint = "stop the node, restore the data directory from a backup if you have one, and start the node again"
 	}
-	d.mu.Lock()
-	d.stats.Faults++
-	d.mu.Unlock()
+	d.setFailing(err)
 	d.refused.Store(uint64(d.Staged()))
-	d.say(fmt.Errorf("the store cannot write: %w; %s, it is tried again every %v", err, hint, d.o.RetryInterval))
-	if n := keptBytes(d.kept) + d.waiting(); n > stagedAlarm && now.After(d.alarmAt) {
-		d.alarmAt = now.Add(time.Minute)
-		d.o.Logger.Warn("the store keeps much in memory that it cannot write", "dir", d.o.Dir, "bytes", n)
+	d.say(fmt.Errorf("the store cannot write: %w; %s", err, hint))
+	if n := keptBytes(d.kept) + d.waiting(); n > stagedAlarm {
+		if _, ok := d.backlogLog.AllowAt(now, time.Minute); ok {
+			d.o.Logger.Warn("large backlog of unwritten changes in memory", "dir", d.o.Dir, "bytes", n)
+		}
 	}
+}
+
+// setFailing tells the cleaner the result of the last write.
+func (d *Disk) setFailing(err error) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.failing, d.stuck = err != nil, isNoSpace(err) && d.spaceFS != nil
+	if err != nil {
+		d.stats.Faults++
+	} else {
+		d.compaction, d.triedLive = nil, -1
+	}
+	d.notify()
 }
 
 // say sets what Err gives, and tells the engine. nil leaves ErrStoreFull if the store is full.
 func (d *Disk) say(err error) {
-	switch {
-	case err != nil:
-		d.failed.Store(&err)
-	case d.full:
-		err = fmt.Errorf("%w: %d bytes", engine.ErrStoreFull, d.o.MaxBytes)
-		d.failed.Store(&err)
-	default:
+	if err == nil {
+		err = d.fullErr()
+	}
+	if err == nil {
 		d.failed.Store(nil)
+	} else {
+		d.failed.Store(&err)
 	}
 	d.client.Progress()
 }

@@ -139,7 +139,7 @@ func TestNoSpace(t *testing.T) {
 				c.Await(t, "commit or refusal", func() bool { return d.Committed() >= p || d.Refused() >= p && d.Err() != nil })
 			}
 			err := d.Err()
-			if !errors.Is(err, syscall.ENOSPC) || !strings.Contains(err.Error(), testDir) || !strings.Contains(err.Error(), "free some space") {
+			if !errors.Is(err, syscall.ENOSPC) || !strings.Contains(err.Error(), testDir) || !strings.Contains(err.Error(), "free disk space") {
 				t.Errorf("err: %v", err)
 			}
 			refused := d.Refused()

@@ -33,6 +33,14 @@ type PartsFS interface {
 	OpenParts(path string) (FileParts, int64, error)
 }
 
+// SpaceFS is an FS that reports its free space. A store on a SpaceFS treats that space as a second limit and keeps a
+// reserve. On other file systems, a full disk is a write error like any other.
+type SpaceFS interface {
+	FS
+	// Space returns the bytes available to this process on the disk that holds dir, and the size of that disk.
+	Space(dir string) (free, size int64, err error)
+}
+
 // FileParts is a file that is open for reading.
 type FileParts interface {
 	io.ReaderAt

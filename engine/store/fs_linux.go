@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"errors"
 	"os"
 	"syscall"
@@ -18,6 +19,16 @@ func reserve(f *os.File, size int64) error {
 		return lengthen(f, size)
 	}
 	return err
+}
+
+// Space implements [SpaceFS]. It exists only on Linux, where reserve really allocates blocks.
+func (systemFS) Space(dir string) (free, size int64, err error) {
+	var st syscall.Statfs_t
+	if err := syscall.Statfs(dir, &st); err != nil {
+		return 0, 0, &os.PathError{Op: "statfs", Path: dir, Err: err}
+	}
+	unit := uint64(cmp.Or(st.Frsize, st.Bsize))
+	return int64(min(st.Bavail*unit, maxLength)), int64(min(st.Blocks*unit, maxLength)), nil
 }
 
 func control(f *os.File, op string, call func(fd int) error) error {

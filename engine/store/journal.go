@@ -24,7 +24,8 @@ type group struct {
 	buf     []byte
 	start   engine.Position
 	records int
-	first   int64 // when the first record was staged, ns since the epoch
+	bodies  int   // bytes of message records in the payload
+	first   int64 // when the first record was staged, by journal.now
 }
 
 func (g *group) payload() []byte      { return g.buf[groupHeaderSize:] }
@@ -32,8 +33,8 @@ func (g *group) end() engine.Position { return g.start + engine.Position(len(g.b
 
 // journal collects records in groups; it is the half of a store that does not know the medium.
 type journal struct {
-	now   func() int64
-	awake func() // called with mu held when the first record of a group is staged
+	now   func() int64 // monotonic time in nanoseconds
+	awake func()       // called with mu held when the first record of a group is staged
 
 	staged atomic.Uint64 // changed with mu held
 
@@ -87,7 +88,7 @@ func (j *journal) fresh() *group {
 	} else {
 		g = &group{buf: make([]byte, groupHeaderSize, 16<<10)}
 	}
-	g.start, g.records, g.first = engine.Position(j.staged.Load()), 0, j.now()
+	g.start, g.records, g.bodies, g.first = engine.Position(j.staged.Load()), 0, 0, j.now()
 	if j.awake != nil && !j.closed {
 		j.awake()
 	}
@@ -106,6 +107,16 @@ func (j *journal) take(list []*group) []*group {
 		j.cur = nil
 	}
 	return list
+}
+
+// cut ends the current group, so that the position it returns is a group boundary.
+func (j *journal) cut() engine.Position {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if g := j.cur; g != nil && g.records > 0 {
+		j.whole, j.size, j.cur = append(j.whole, g), j.size+int64(len(g.buf)), nil
+	}
+	return j.Staged()
 }
 
 // recycle takes groups back that nobody needs any more.
@@ -230,7 +241,9 @@ func (j *journal) EndSubscription(session uint64, name string) engine.Position {
 // PutMessage stages a message; open: EndPublication has to follow.
 func (j *journal) PutMessage(message uint64, m *engine.Message, open bool) engine.Position {
 	g := j.enter()
+	before := len(g.buf)
 	g.buf = appendMessage(g.buf, message, m, open)
+	g.bodies += len(g.buf) - before
 	switch known := j.isOpen(message); {
 	case open && !known && !j.closed:
 		j.open = append(j.open, openPublication{message, g.end()})

@@ -71,6 +71,13 @@ func (d *Disk) LoadParts() (*engine.StoredParts, error) {
 		return nil, fmt.Errorf("load the store: %w", err)
 	}
 	d.loaded = true
+	d.loading.Store(true)
+	eachDelayed := state.EachDelayed // the last part to be fetched
+	state.EachDelayed = func(yield func(engine.StoredDelayed) bool) {
+		eachDelayed(yield)
+		d.loading.Store(false)
+		d.wakeCleaner()
+	}
 	if took := time.Since(begin); took > time.Second {
 		d.o.Logger.Info("the store is loaded", "dir", d.o.Dir, "bytes", r.bytes, "sessions", len(state.Sessions), "after", took.Round(time.Millisecond))
 	}
@@ -85,6 +92,7 @@ func (d *Disk) resume(r *reading) error {
 			return fmt.Errorf("delete %s: %w", d.join(name), err)
 		}
 	}
+	d.adoptSpares(r.spares)
 	d.id, d.seed, d.discard, d.dropped, d.discarding = r.id, r.seed, r.discard, r.discard, r.discard
 	if len(r.files) == 0 {
 		if _, err := rand.Read(d.id[:]); err != nil {
@@ -98,7 +106,8 @@ func (d *Disk) resume(r *reading) error {
 		if i < len(r.files)-1 && f.size > f.used { // the process ended before it did that
 			d.trim(f, f.used)
 		}
-		d.segments = append(d.segments, segment{f.name, f.base, int64(f.used)})
+		d.segments = append(d.segments, segment{f.name, f.base, int64(f.used), f.overhead})
+		d.overhead += f.overhead
 		d.used += int64(f.used)
 	}
 	if len(r.files) > 0 {
@@ -128,7 +137,7 @@ func (d *Disk) replace(r *reading, last *fileReading) error {
 	if int64(last.used) <= min(smallFile, d.o.SegmentSize/2) {
 		from, base = segmentHeaderSize, last.base
 	}
-	d.end, d.durable = base, r.durable
+	d.end, d.durable, d.together = base, r.durable, r.end
 	var w window
 	done, err := w.open(d.o.FS, d.join(last.name))
 	if err != nil {
@@ -181,13 +190,19 @@ func (d *Disk) trim(f *fileReading, length int) {
 // reopen goes on in the last file.
 func (d *Disk) reopen(last *fileReading) error {
 	path := d.join(last.name)
-	f, err := d.o.FS.Open(path)
+	f, err := d.openSegment(path)
 	if err != nil {
-		return fmt.Errorf("open %s: %w", path, err)
+		return err
 	}
 	d.file, d.path, d.head, d.off = f, path, last.head, int64(last.used)
 	length := max(d.o.SegmentSize, int64(last.size))
-	err = f.Reserve(length)
+	if d.spaceFS != nil {
+		d.readFree()
+		length = min(length, int64(last.size)+d.available())
+	}
+	if err = f.Reserve(length); isNoSpace(err) && length == int64(last.size) {
+		err = nil // on a full disk, some file systems fail even if all blocks are allocated
+	}
 	if err == nil {
 		err = f.Sync()
 	}
@@ -208,6 +223,7 @@ func (d *Disk) reopen(last *fileReading) error {
 type reading struct {
 	files   []*fileReading // by base
 	void    []string       // names of files that are not needed: older ones, and new ones that never got their name
+	spares  []string       // names of spare files
 	damage  []Damage
 	bytes   int64
 	id      [16]byte
@@ -229,16 +245,17 @@ type reading struct {
 
 // fileReading is a segment file that was read.
 type fileReading struct {
-	name    string
-	base    engine.Position
-	end     engine.Position // behind what was read of it
-	head    segmentHeader
-	size    int
-	used    int // bytes that hold what counts
-	sure    int // of the last file: bytes of it that are on the medium for certain
-	groups  int
-	records int64
-	bad     bool // its header is damaged
+	name     string
+	base     engine.Position
+	end      engine.Position // behind what was read of it
+	head     segmentHeader
+	size     int
+	used     int // bytes that hold what counts
+	sure     int // of the last file: bytes of it that are on the medium for certain
+	groups   int
+	records  int64
+	overhead int64 // bytes of the records other than messages
+	bad      bool  // its header is damaged
 }
 
 // readDir reads the journal in dir. What is damaged is noted and left out; the error is about what keeps it from being
@@ -284,6 +301,9 @@ func (r *reading) open() error {
 	for _, name := range names {
 		if strings.HasSuffix(name, segmentSuffix+tempSuffix) {
 			r.void = append(r.void, name)
+		}
+		if _, ok := spareNumber(name); ok {
+			r.spares = append(r.spares, name)
 		}
 		if base, ok := segmentBase(name); ok {
 			r.files = append(r.files, &fileReading{name: name, base: base, end: base})
@@ -454,6 +474,7 @@ func (r *reading) file(f *fileReading, limit engine.Position, last bool) error {
 
 // group takes one whole group in.
 func (r *reading) group(f *fileReading, off int, h groupHeader, payload []byte, last bool) error {
+	bodies := r.state.bodies
 	if err := r.state.group(payload, h.start, h.records); err != nil {
 		if errors.Is(err, ErrNewer) {
 			return err
@@ -462,6 +483,7 @@ func (r *reading) group(f *fileReading, off int, h groupHeader, payload []byte, 
 	}
 	r.end, f.end = h.end(), h.end()
 	f.groups++
+	f.overhead += int64(h.length) - (r.state.bodies - bodies)
 	f.records += int64(h.records)
 	if last && h.end() <= r.durable {
 		f.sure = off + groupHeaderSize + h.length

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
 )
@@ -38,7 +37,7 @@ var _ engine.Store = (*Memory)(nil)
 // Commit and CommitAll.
 func NewMemory(auto bool) *Memory {
 	m := &Memory{auto: auto, wake: make(chan struct{}, 1)}
-	m.journal = &journal{now: func() int64 { return time.Now().UnixNano() }}
+	m.journal = &journal{now: func() int64 { return 0 }} // commit times are not measured
 	m.stats.Durability = "memory"
 	return m
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"iter"
 	"maps"
+	"runtime"
 	"slices"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -46,8 +47,11 @@ func (l *replay) parts() *engine.StoredParts {
 		}
 	}
 	slices.SortFunc(late, func(a, b *delayed) int { return cmp.Compare(a.message.number, b.message.number) })
-	*l = replay{records: l.records}
 	f := fetcher{names: names{}}
+	if n := len(l.messages); n >= manyMessages {
+		f.collectEvery = n/collections + 1
+	}
+	*l = replay{records: l.records}
 	out.Queue = func(i int) (int, iter.Seq[*engine.StoredDelivery]) {
 		n, runs := queues[i].all-queues[i].dead, queues[i].live()
 		queues[i] = deliveries{}
@@ -93,7 +97,17 @@ func (s *session) build() *engine.StoredSession {
 // fetcher makes what is stored out of what replay has kept.
 type fetcher struct {
 	names names
+
+	fetched      int // messages
+	collectEvery int // messages between two garbage collections; 0 means none
 }
+
+// While the engine builds its own state, the replay's state turns into garbage. The heap does not grow enough to trigger
+// the garbage collector, so both would be in memory at the end. A large load therefore forces a few collections.
+const (
+	manyMessages = 20_000
+	collections  = 4
+)
 
 // deliveries gives those of one session.
 func (f *fetcher) deliveries(runs [][]delivery) iter.Seq[*engine.StoredDelivery] {
@@ -135,14 +149,19 @@ func (d *delivery) build() engine.StoredDelivery {
 // fetch makes m into out.
 func (f *fetcher) fetch(m *message, out *engine.StoredMessage) {
 	*out = engine.StoredMessage{Number: m.number, Position: m.position, Held: m.held}
-	if m.held == nil {
-		out.Message = f.names.readBody(m.body)
+	if m.held != nil {
+		return
 	}
+	if f.collectEvery > 0 && f.fetched%f.collectEvery == 0 {
+		runtime.GC()
+	}
+	f.fetched++
+	out.Message = f.names.decodeBody(m.body, m.data)
 }
 
 // keep notes what has been made of m; the body is not needed any more then.
 func (m *message) keep(out *engine.StoredMessage) {
 	if m.held = out.Held; m.held != nil {
-		m.body = nil
+		m.body, m.data = nil, nil
 	}
 }

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -605,7 +606,7 @@ func readTopic(b []byte) []byte {
 }
 
 // readBody copies a message out of what body has found good.
-func readBody(b []byte) engine.Message { return names(nil).readBody(b) }
+func readBody(b []byte) engine.Message { return names(nil).decodeBody(bytes.Clone(b), nil) }
 
 // names holds texts that many messages have, so that each is in memory once. nil: it is not looked for them.
 type names map[string]string
@@ -628,9 +629,9 @@ func (n names) of(b []byte) string {
 	return s
 }
 
-// readBody makes a message out of what body has found good. The data stays where it lies if that is most of b and n is
-// not nil.
-func (n names) readBody(b []byte) engine.Message {
+// decodeBody decodes a message that body has validated. Payload and properties alias the end of b, or separate if that
+// is not nil.
+func (n names) decodeBody(b []byte, separate *[]byte) engine.Message {
 	c := cursor{b: b}
 	h := c.bodyHead()
 	m := engine.Message{
@@ -640,8 +641,8 @@ func (n names) readBody(b []byte) engine.Message {
 		Expiry: h.expiry, At: timeOf(h.at),
 	}
 	data := c.b
-	if n == nil || len(data) < cap(b)/8*7 {
-		data = append([]byte(nil), data...)
+	if separate != nil {
+		data = *separate
 	}
 	if h.payload > 0 {
 		m.Payload = data[:h.payload:h.payload]

@@ -1,7 +1,9 @@
 package store
 
 import (
+	"bytes"
 	"fmt"
+	"math/bits"
 	"slices"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
@@ -23,6 +25,7 @@ type replay struct {
 	lastSession, lastMessage uint64
 	orderly                  bool
 	records                  int64
+	bodies                   int64 // bytes of message records
 
 	fresh  bool     // the change at hand has a higher number of a message than any before: it is not in messages
 	madeUp bool     // something was referred to before it was put
@@ -51,7 +54,8 @@ type session struct {
 // message is a message while the journal is read.
 type message struct {
 	number   uint64
-	body     []byte // empty: not put yet, or held
+	body     []byte  // encoded; empty in a placeholder, and once held is set
+	data     *[]byte // payload and properties, if they are not at the end of body
 	position engine.Position
 	refs     int32
 	at       int32        // in replay.open
@@ -62,17 +66,32 @@ type message struct {
 // there reports whether the message was put.
 func (m *message) there() bool { return len(m.body) > 0 || m.held != nil }
 
-// bodyOf copies a body to where there was one before, if it fits. One that is longer than any buffer that is used again
-// (window) stays where it is.
-func bodyOf(before, b []byte) []byte {
-	switch {
-	case len(b) > windowSize:
-		return b
-	case cap(before) < len(b) || cap(before) > min(2*len(b), windowSize):
-		before = make([]byte, 0, len(b))
+// setBody copies an encoded message into m, in the buffer that the engine will take over.
+//
+// A running engine keeps payload and properties in a buffer whose size is a power of two. If the header and the strings
+// would push the copy over that size, they are stored separately, so that the loaded message is no larger than it was.
+func (m *message) setBody(body []byte) {
+	m.data = nil
+	if len(body) > windowSize { // the window does not reuse such a buffer
+		m.body = body
+		return
 	}
-	return append(before[:0], b...)
+	c := cursor{b: body}
+	h := c.bodyHead()
+	size := int(h.payload + h.properties)
+	limit := max(minEngineBuffer, 1<<bits.Len(uint(max(size, 1)-1)))
+	if len(body) > limit && size > 0 {
+		data := bytes.Clone(body[len(body)-size:])
+		m.data, body = &data, body[:len(body)-size]
+	}
+	if cap(m.body) < len(body) || cap(m.body) > min(2*len(body), max(limit, len(body))) {
+		m.body = make([]byte, 0, len(body))
+	}
+	m.body = append(m.body[:0], body...)
 }
+
+// minEngineBuffer is the smallest buffer that the engine allocates for a message.
+const minEngineBuffer = 128
 
 // publication is what refers to an open message.
 type publication struct {
@@ -133,6 +152,9 @@ func (l *replay) all(records []byte, start engine.Position) error {
 			return err
 		}
 		off += n
+		if r.kind == kindMessage {
+			l.bodies += int64(n)
+		}
 		l.apply(&r, start+engine.Position(off))
 	}
 	return nil
@@ -171,7 +193,8 @@ func (l *replay) apply(r *record, at engine.Position) {
 		}
 	case kindMessage:
 		m := l.message(r.message)
-		m.body, m.position = bodyOf(m.body, r.body), at
+		m.setBody(r.body)
+		m.position = at
 		if r.open {
 			l.begin(m)
 		} else {

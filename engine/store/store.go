@@ -62,8 +62,8 @@ type Options struct {
 	MaxBytes     int64         // on the medium; 0: no limit. At least MinMaxBytes
 	Logger       *slog.Logger  // default: nothing is logged
 
-	RetryInterval time.Duration // between attempts to write after a fault; default DefaultRetryInterval
-	Now           func() time.Time
+	RetryInterval time.Duration    // between attempts to write after a fault; default DefaultRetryInterval
+	Now           func() time.Time // wall clock for the timestamps in the files; default time.Now
 	FS            FS
 	// FailPoint is called by tests' wish at named points: "boot", "append", "written", "synced", "committed" (it can be
 	// acknowledged, and nothing was), "roll", "rewrite", "discard", "unlink", "close". nil: not at all.
@@ -121,6 +121,10 @@ type Disk struct {
 
 	committed, refused atomic.Uint64
 	failed             atomic.Pointer[error] // what Err says
+	warning            atomic.Pointer[error] // the result of Warning
+	loading            atomic.Bool           // the engine is still fetching the loaded state
+
+	watchedDir *watched
 
 	wake  chan struct{} // the committer has something to do
 	kick  chan struct{} // the cleaner has
@@ -137,6 +141,7 @@ type Disk struct {
 	closed          error
 
 	writer // the committer's alone, once Start was called
+	space  // likewise
 
 	mu         sync.Mutex      // a leaf; guards what follows
 	segments   []segment       // by base; the last one may take more
@@ -147,6 +152,20 @@ type Disk struct {
 	dropped    engine.Position // is
 	changed    chan struct{}   // closed and replaced when synced or dropped has grown
 	stats      engine.StoreStats
+
+	overhead   int64           // sum of segment.overhead
+	spares     []spare         // by size
+	lastSpare  uint64          // highest number in the name of a spare
+	slack      int64           // bytes until the store is full; negative if it is
+	diskSlack  int64           // the same for the disk alone
+	roomEnd    engine.Position // up to here, staged records fit on the disk, including the reserve
+	lastResort int64           // size of the largest file that an essential write can get
+	freed      bool            // the cleaner has freed segments since the last measurement
+	cleaning   bool            // a cleaning step is in progress
+	failing    bool            // the last write failed
+	stuck      bool            // it failed for lack of space
+	compaction *compaction     // requested by the cleaner
+	triedLive  int64           // live bytes at the last compaction since the store got stuck; -1 if there was none
 }
 
 // segment is a file of the journal.
@@ -154,6 +173,8 @@ type segment struct {
 	name string
 	base engine.Position
 	size int64 // used
+	// overhead is the size of the records other than messages.
+	overhead int64
 }
 
 var _ engine.Store = (*Disk)(nil)
@@ -182,7 +203,12 @@ func Open(o Options) (*Disk, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open the store: %w", err), lock.Close())
 	}
-	return open(o, lock), nil
+	d := open(o, lock)
+	if d.watchedDir, err = d.watch(o.Dir); err != nil {
+		return nil, errors.Join(fmt.Errorf("open the store: %w", err), lock.Close())
+	}
+	d.fitDisk()
+	return d, nil
 }
 
 // lockName is beside the directory: a repair puts another directory in its place while it holds the lock.
@@ -193,9 +219,10 @@ func open(o Options, lock io.Closer) *Disk {
 	d := &Disk{
 		o: o, lock: lock,
 		wake: make(chan struct{}, 1), kick: make(chan struct{}, 1), stop: make(chan struct{}), idle: make(chan struct{}),
-		changed: make(chan struct{}),
+		changed: make(chan struct{}), triedLive: -1,
 	}
-	d.journal = &journal{now: func() int64 { return o.Now().UnixNano() }, awake: d.arm}
+	opened := time.Now()
+	d.journal = &journal{now: func() int64 { return int64(time.Since(opened)) }, awake: d.arm}
 	d.stats.Durability, d.stats.MaxBytes = string(o.Durability), o.MaxBytes
 	return d
 }
@@ -223,8 +250,13 @@ func (d *Disk) Start(c engine.StoreClient) {
 	})
 	d.note(kindBoot)
 	d.o.FailPoint("boot")
+	d.booting = true
 	d.round(false)
+	d.booting = false
 	d.client = c
+	if d.Err() != nil || d.Warning() != nil {
+		c.Progress()
+	}
 	d.rouse() // for the times that round would have come again
 	d.tasks.Add(2)
 	go d.clean()
@@ -286,6 +318,8 @@ func (d *Disk) Close() error {
 		} else if d.file != nil {
 			_ = d.file.Close() // nothing was written
 		}
+		d.watchedDir.close()
+		d.watchedFile.close()
 		err := d.Err()
 		if err != nil && !errors.Is(err, engine.ErrStoreFull) {
 			d.closed = fmt.Errorf("close the store: %w", err)

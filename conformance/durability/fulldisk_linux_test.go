@@ -1,0 +1,185 @@
+//go:build integration
+
+package durability
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
+	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+)
+
+const offlineSessions = 10
+
+// smallNode is the real binary with the default store settings on a file system of 100 MB.
+type smallNode struct {
+	*broker
+	t       *testing.T
+	mount   string
+	address string
+}
+
+func startSmallNode(t *testing.T) *smallNode {
+	t.Helper()
+	mount := t.TempDir()
+	if err := syscall.Mount("tmpfs", mount, "tmpfs", 0, "size=100m"); err != nil {
+		testkit.Unavailable(t, "cannot mount a tmpfs: "+err.Error())
+	}
+	t.Cleanup(func() { testkit.Must(t, syscall.Unmount(mount, 0)) })
+	n := &smallNode{t: t, mount: mount, broker: &broker{
+		program: command(t), data: filepath.Join(mount, "data"),
+		settings: map[string]string{"cluster.listen": "127.0.0.1:0"}, // open, as it is by default
+	}}
+	n.restart()
+	t.Cleanup(func() {
+		if n.kill(); t.Failed() {
+			t.Log(n.process.Output.Tail(4000))
+		}
+	})
+	for i := range offlineSessions {
+		c, _, err := load.Connect(n.address, 5, load.Hello{ID: fmt.Sprint("offline", i)})
+		testkit.Must(t, err)
+		testkit.Must(t, errors.Join(c.Subscribe(fmt.Sprint("t/", i), 1), c.Bye()))
+	}
+	return n
+}
+
+func (n *smallNode) restart() {
+	n.t.Helper()
+	var err error
+	n.address, err = n.start()
+	testkit.Must(n.t, err)
+}
+
+// publish sends count messages of 64 KB to the offline sessions in turn. It returns how many were acknowledged.
+func (n *smallNode) publish(count int) (int, error) {
+	c, _, err := load.Connect(n.address, 5, load.Hello{ID: "publisher", Clean: true})
+	testkit.Must(n.t, err)
+	defer c.Close()
+	payload := strings.Repeat("x", 64<<10)
+	for i := range count {
+		if err := c.Publish(fmt.Sprint("t/", i%offlineSessions), payload, false); err != nil {
+			return i, err
+		}
+	}
+	return count, nil
+}
+
+func (n *smallNode) ctl(args ...string) (string, error) {
+	out, err := exec.Command(n.program, append([]string{"ctl", "--data-dir", n.data}, args...)...).CombinedOutput()
+	return string(out), err
+}
+
+// dropSessions deletes all sessions but the first.
+func (n *smallNode) dropSessions() {
+	n.t.Helper()
+	for i := 1; i < offlineSessions; i++ {
+		if out, err := n.ctl("sessions", "drop", fmt.Sprint("offline", i)); err != nil {
+			n.t.Fatalf("drop a session: %v: %s", err, out)
+		}
+	}
+}
+
+// checkRecovery waits until the node accepts messages, kills it, and checks that only the first session comes back,
+// with its share of the acknowledged messages.
+func (n *smallNode) checkRecovery(acknowledged int) {
+	n.t.Helper()
+	testkit.Retry(n.t, func() error { _, err := n.publish(1); return err })
+	n.kill()
+	n.restart()
+	rows, err := n.rows("sessions/")
+	if err != nil || len(rows) != 1 {
+		n.t.Fatalf("%d sessions after the restart, want 1: %v", len(rows), err)
+	}
+	c, _, err := load.Connect(n.address, 5, load.Hello{ID: "offline0"})
+	testkit.Must(n.t, err)
+	defer c.Close()
+	for range (acknowledged+offlineSessions-1)/offlineSessions + 1 {
+		p, err := c.Want(wire.TypePublish)
+		testkit.Must(n.t, err)
+		testkit.Must(n.t, c.Acknowledge(p))
+	}
+}
+
+// fillDisk takes all free space, as another program would.
+func (n *smallNode) fillDisk() {
+	n.t.Helper()
+	f, err := os.OpenFile(filepath.Join(n.mount, "filler"), os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o600)
+	testkit.Must(n.t, err)
+	defer f.Close()
+	for block := make([]byte, 1<<20); err == nil; {
+		_, err = f.Write(block)
+	}
+	if !errors.Is(err, syscall.ENOSPC) {
+		n.t.Fatal(err)
+	}
+}
+
+func TestStoreFillsDisk(t *testing.T) {
+	n := startSmallNode(t)
+	acknowledged, err := n.publish(2000)
+	if t.Logf("%d MB acknowledged, then: %v", acknowledged/16, err); err == nil || acknowledged < 50*16 {
+		t.Error("want a rejection after more than 50 MB")
+	}
+	first := n.process
+	if out, err := n.ctl("banned", "add", "client_id", "intruder"); err != nil {
+		t.Errorf("the store has left no room for metadata: %v: %s", err, out)
+	}
+	n.dropSessions()
+	n.checkRecovery(acknowledged)
+	if before, _, found := strings.Cut(first.Output.String(), "disk full"); !found || !strings.Contains(before, "nearly full") {
+		t.Error("want a warning in the log, and then an error that names the disk")
+	}
+}
+
+func TestStartOnFullDisk(t *testing.T) {
+	n := startSmallNode(t)
+	acknowledged, err := n.publish(600)
+	testkit.Must(t, err)
+	if out, err := n.ctl("banned", "add", "client_id", "intruder"); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	n.fillDisk()
+	// Metadata can be written until raft's file has to grow.
+	for i := 0; ; i++ {
+		out, err := n.ctl("banned", "add", "client_id", fmt.Sprint(i, strings.Repeat("x", 1<<10)))
+		if err != nil {
+			if !strings.Contains(out, "no space left") {
+				t.Errorf("the error does not name the disk: %s", out)
+			}
+			break
+		}
+	}
+	// Every start appends a small entry to raft's log, until one does not fit.
+	for starts := 0; starts < 3 || !strings.Contains(n.process.Output.String(), "no space left"); starts++ {
+		if starts == 100 {
+			t.Fatal("raft never ran out of space")
+		}
+		testkit.Must(t, n.stop())
+		n.fillDisk()
+		n.restart()
+		if _, _, err := load.Connect(n.address, 5, load.Hello{ID: "intruder", Clean: true}); err == nil {
+			t.Fatal("a banned client was let in")
+		}
+	}
+	if _, err := n.publish(200); err == nil {
+		t.Error("messages are accepted without limit")
+	}
+	n.dropSessions()
+	n.checkRecovery(acknowledged)
+}
+
+func TestDataDirectoryDeleted(t *testing.T) {
+	n := startSmallNode(t)
+	testkit.Must(t, os.RemoveAll(n.data))
+	testkit.Eventually(t, "messages are rejected", func() bool { _, err := n.publish(1); return err != nil })
+	testkit.Eventually(t, "the log names the deletion", func() bool { return strings.Contains(n.process.Output.String(), "was deleted") })
+}

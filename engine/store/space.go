@@ -1,0 +1,214 @@
+package store
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+)
+
+const (
+	// reserveSegments is how much room, in segments, a full store keeps for removals and for cleaning.
+	reserveSegments = 2
+
+	// On a small disk, a segment and the headroom each take at most 1/diskShare of it.
+	diskShare = 16
+	// minScaledSegment is the lower bound of that scaling. It holds any group of ordinary messages.
+	minScaledSegment = 2 * groupTarget
+	// maxHeadroom is the free space that the store leaves to the rest of the data directory, in bytes.
+	maxHeadroom = 64 << 20
+
+	// pollInterval is how often an idle store checks the free space and its directory.
+	pollInterval = time.Second
+)
+
+// space is the committer's view of the disk.
+type space struct {
+	spaceFS  SpaceFS // nil if the free space is unknown; the store then has no spare files
+	headroom int64   // free bytes that the store does not use
+	free     int64   // at the last reading
+	freeAt   time.Time
+	denied   bool // an allocation has failed despite the reading, for example because of a quota
+	refillAt time.Time
+
+	atLimit  bool // MaxBytes is reached
+	diskFull bool
+}
+
+// fitDisk scales the segment size and the headroom to the size of the disk.
+func (d *Disk) fitDisk() {
+	fsys, ok := d.o.FS.(SpaceFS)
+	if !ok {
+		return
+	}
+	free, size, err := fsys.Space(d.o.Dir)
+	if err != nil || size <= 0 {
+		return // some network and FUSE file systems report nothing
+	}
+	d.spaceFS, d.free, d.headroom = fsys, free, min(size/diskShare, maxHeadroom)
+	d.o.SegmentSize = min(d.o.SegmentSize, max(size/diskShare, minScaledSegment))
+}
+
+// readFree updates the reading of the free space. If that fails, the previous reading stays.
+func (d *Disk) readFree() {
+	if free, _, err := d.spaceFS.Space(d.o.Dir); err == nil {
+		d.free = free
+	}
+	d.freeAt = time.Now()
+}
+
+// available returns how much of the free space the store may allocate.
+func (d *Disk) available() int64 {
+	if d.denied {
+		return 0
+	}
+	return max(d.free-d.headroom, 0)
+}
+
+// remainder returns the unused bytes of the current segment file.
+func (d *Disk) remainder() int64 {
+	if d.file == nil {
+		return 0
+	}
+	return max(d.capacity()-d.off, 0)
+}
+
+// capacity returns the offset up to which the current segment file takes groups.
+func (d *Disk) capacity() int64 { return min(d.head.length, d.o.SegmentSize) }
+
+// isNoSpace reports whether err means that the disk is full or a quota is used up.
+func isNoSpace(err error) bool {
+	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
+}
+
+// rewriteOverhead is an upper bound on what a cleaning step stages besides messages. The engine rewrites a session
+// with all of its deliveries, including those in newer segments. The caller holds d.mu.
+func (d *Disk) rewriteOverhead(live int64) int64 { return min(d.overhead, live) }
+
+// measure checks the store against its two limits, MaxBytes and the disk, and wakes the cleaner if it may have work.
+func (d *Disk) measure(now time.Time) {
+	size, live := d.o.SegmentSize, d.client.Live()
+	d.mu.Lock()
+	if n := len(d.segments); n > 0 && d.file != nil {
+		d.used += d.off - d.segments[n-1].size
+		d.segments[n-1].size = d.off
+	}
+	stale := d.freed
+	d.mu.Unlock()
+	if d.spaceFS != nil && (stale || d.freeAt.IsZero() || now.Sub(d.freeAt) >= pollInterval) {
+		d.readFree()
+		d.refillSpares(now)
+	}
+
+	d.mu.Lock()
+	used, files := d.used, len(d.segments)
+	limitSlack, diskSlack := int64(maxLength), int64(maxLength) // bytes until the store is full
+	if d.o.MaxBytes > 0 {
+		limitSlack = d.o.MaxBytes - used - reserveSegments*size
+	}
+	if d.spaceFS != nil {
+		room := d.remainder() + d.spareBytes() + d.available()
+		d.roomEnd = d.end + engine.Position(room)
+		d.lastResort = 0
+		if !d.denied {
+			d.lastResort = min(d.free, size)
+		}
+		if n := len(d.spares); n > 0 {
+			d.lastResort = max(d.lastResort, d.spares[n-1].size)
+		}
+		diskSlack = room - reserveSegments*size - d.rewriteOverhead(live)
+	}
+	d.slack, d.diskSlack = min(limitSlack, diskSlack), diskSlack
+	if stale {
+		d.freed = false
+		d.notify()
+	}
+	urgent := d.slack < size || d.stuck
+	d.mu.Unlock()
+
+	d.updateFull(limitSlack, diskSlack)
+	d.updateWarning(min(live, used), used, limitSlack, diskSlack)
+	d.kickPending = urgent || files >= 2 && (used > leastSegments*size || files > mostSegments)
+	if d.kickPending && !now.Before(d.kickAt) {
+		d.kickAt, d.kickPending = now.Add(kickAfter), false
+		d.wakeCleaner()
+	}
+}
+
+// updateFull enters the full state when either slack is used up, and leaves it half a segment later.
+func (d *Disk) updateFull(limitSlack, diskSlack int64) {
+	full := func(was bool, slack int64) bool { return slack < 0 || was && slack < d.o.SegmentSize/2 }
+	atLimit, diskFull := full(d.atLimit, limitSlack), full(d.diskFull, diskSlack)
+	switch {
+	case atLimit == d.atLimit && diskFull == d.diskFull:
+		return
+	case diskFull:
+		d.o.Logger.Error("disk full: rejecting messages that must be persisted", "dir", d.o.Dir, "free_bytes", d.free)
+	case atLimit:
+		d.o.Logger.Error("store full: rejecting messages that must be persisted", "dir", d.o.Dir, "max_bytes", d.o.MaxBytes)
+	default:
+		d.o.Logger.Info("store has space again: accepting messages", "dir", d.o.Dir)
+	}
+	d.atLimit, d.diskFull = atLimit, diskFull
+	if !d.faulty {
+		d.say(nil)
+	}
+}
+
+// fullError is an [engine.ErrStoreFull] that names the limit.
+type fullError string
+
+func (e fullError) Error() string { return string(e) }
+func (e fullError) Unwrap() error { return engine.ErrStoreFull }
+
+// fullErr returns the reason why the store is full, or nil if it is not.
+func (d *Disk) fullErr() error {
+	switch {
+	case d.diskFull:
+		return fullError(fmt.Sprintf("the disk that holds %s is full; free disk space, or delete sessions or retained messages",
+			filepath.Clean(d.o.Dir)))
+	case d.atLimit:
+		return fullError(fmt.Sprintf("the store has reached its limit of %d bytes; raise store.max_bytes, or delete sessions or retained messages",
+			d.o.MaxBytes))
+	}
+	return nil
+}
+
+// updateWarning sets the warning when live data takes more than 80% of what the store can hold, or when less than two
+// segments are left for more. Garbage counts as free, because the cleaner reclaims it in time.
+func (d *Disk) updateWarning(live, used, limitSlack, diskSlack int64) {
+	capacity := used + min(limitSlack, diskSlack)
+	margin := max(capacity/5, 2*d.o.SegmentSize)
+	warned := d.Warning() != nil
+	if warned {
+		margin += d.o.SegmentSize / 2
+	}
+	switch low := capacity-live < margin; {
+	case low == warned:
+		return
+	case low:
+		err := fmt.Errorf("the disk that holds %s is nearly full; free disk space, or delete sessions or retained messages",
+			filepath.Clean(d.o.Dir))
+		if limitSlack < diskSlack {
+			err = fmt.Errorf("the store is close to its limit of %d bytes; raise store.max_bytes, or delete sessions or retained messages",
+				d.o.MaxBytes)
+		}
+		d.warning.Store(&err)
+		d.o.Logger.Warn("store nearly full", "dir", d.o.Dir, "err", err)
+	default:
+		d.warning.Store(nil)
+	}
+	d.client.Progress()
+}
+
+// Warning returns a description while the store is nearly full, and nil otherwise. It is set before [Disk.Err] reports
+// [engine.ErrStoreFull], and the client's Progress is called when it changes.
+func (d *Disk) Warning() error {
+	if err := d.warning.Load(); err != nil {
+		return *err
+	}
+	return nil
+}

@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 
 	"github.com/google/uuid"
+
+	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 )
 
 // dirFormat is the version of the layout of the data directory:
@@ -78,7 +80,7 @@ func (d *dataDir) fill() error {
 
 // reseal takes the key of the cluster over.
 func (d *dataDir) reseal(to *sealer) error {
-	if err := writeWhole(filepath.Join(d.path, "seal.key"), to.key); err != nil {
+	if err := atomicfile.WriteFile(filepath.Join(d.path, "seal.key"), to.key, 0o600); err != nil {
 		return fmt.Errorf("write the data directory: %w", err)
 	}
 	d.seal.Store(to)
@@ -112,28 +114,10 @@ func (d *dataDir) keep(name string, make func() []byte) ([]byte, error) {
 		return b, nil
 	}
 	b = make()
-	if err := writeWhole(path, b); err != nil {
+	if err := atomicfile.WriteFile(path, b, 0o600); err != nil {
 		return nil, fmt.Errorf("write the data directory: %w", err)
 	}
 	return b, nil
-}
-
-func writeWhole(path string, b []byte) error {
-	f, err := os.OpenFile(path+".new", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(b)
-	if err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(path+".new", path); err != nil {
-		return err
-	}
-	return syncDir(filepath.Dir(path))
 }
 
 // heldBy is the error of a lock that another process holds.

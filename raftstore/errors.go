@@ -18,6 +18,9 @@ var (
 	ErrNoLeader  = errors.New("the cluster has no leader")
 	ErrNotLeader = errors.New("another node leads the cluster")
 	ErrClosed    = errors.New("the store is closed")
+	// ErrDisk means that this node cannot write to its data directory, typically because the disk is full. An error that
+	// matches it also matches [ErrNoLeader].
+	ErrDisk = errors.New("cannot write metadata to disk")
 	// ErrForgotten is an [ErrNoLeader] too: a write was tried again after so many
 	// others that it is not known any more whether the first try was applied.
 	ErrForgotten = fmt.Errorf("%w that knows whether the write was applied", ErrNoLeader)

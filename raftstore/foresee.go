@@ -3,11 +3,14 @@ package raftstore
 import (
 	"context"
 	"encoding/binary"
+	"math"
 	"os"
 	"path/filepath"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 )
 
 // Raft learns what of its log is committed from the leader alone: a node that
@@ -48,10 +51,9 @@ func (s *Store) writeMark(r *run) {
 	if at <= r.marked {
 		return
 	}
-	name := s.markFile()
-	err := os.WriteFile(name+".new", binary.BigEndian.AppendUint64(nil, at), 0o600)
+	err := r.disk.checkFile() // a directory that has replaced ours has a different log
 	if err == nil {
-		err = os.Rename(name+".new", name)
+		err = atomicfile.WriteFile(s.markFile(), binary.BigEndian.AppendUint64(nil, at), 0o600)
 	}
 	if err != nil {
 		s.log.Debug("metadata: the mark is not written", "err", err)
@@ -80,9 +82,17 @@ func (s *Store) foresee(logs raft.LogStore, snapshots raft.SnapshotStore, list [
 		}
 		after = meta.Index
 	}
+	return s.showLog(logs, st, after, mark)
+}
+
+// maxIndex is beyond every entry of the log.
+const maxIndex = math.MaxUint64
+
+// showLog applies the entries after one index and up to another to st, and shows the result until raft has caught up.
+func (s *Store) showLog(logs raft.LogStore, st *state, after, last uint64) error {
 	at := uint64(0)
-	err = eachLog(logs, after+1, func(l *raft.Log) bool {
-		if l.Index > mark {
+	err := eachLog(logs, after+1, func(l *raft.Log) bool {
+		if l.Index > last {
 			return false
 		}
 		if l.Type == raft.LogCommand {

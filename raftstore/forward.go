@@ -1,10 +1,12 @@
 package raftstore
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -31,6 +33,21 @@ func (s *Store) do(ctx context.Context, k kind, body any) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
+	err := s.retry(ctx, k, body)
+	if err == nil || isOutcome(err) || ctx.Err() != nil {
+		return err
+	}
+	// Raft reports a failed write as a lost leadership. Name the real cause.
+	return cmp.Or(s.run.Load().disk.err(), err)
+}
+
+// isOutcome reports whether err is the result of applying a command, or says that the store is closed.
+func isOutcome(err error) bool {
+	return slices.ContainsFunc([]error{ErrExists, ErrNotFound, ErrLimit, ErrInvalid, ErrClosed}, func(e error) bool { return errors.Is(err, e) })
+}
+
+// retry proposes a command until it is applied or WriteWait has passed.
+func (s *Store) retry(ctx context.Context, k kind, body any) error {
 	within, cancel := context.WithTimeout(ctx, s.o.WriteWait)
 	defer cancel()
 	var entry []byte
@@ -53,6 +70,9 @@ func (s *Store) do(ctx context.Context, k kind, body any) error {
 			continue // this node was far behind when the request began, and nobody else has it
 		}
 		tried = tried || !errors.Is(err, errUnsent)
+		if r := s.run.Load(); r.brisk && r.disk.err() != nil { // no other node could take the write
+			return err
+		}
 		if s.net == nil || !errors.Is(err, ErrNoLeader) && !errors.Is(err, ErrNotLeader) {
 			return gaveUp(ctx, err)
 		}
@@ -347,8 +367,12 @@ func (s *Store) ReadIndex(ctx context.Context) (uint64, error) {
 // before the call. It reports false when that cannot be known, because there is no
 // leader or it does not answer in time: what View shows may be old then.
 func (s *Store) Sync(ctx context.Context) bool {
+	return s.serveReadOnly(s.run.Load()) || s.syncWithLeader(ctx)
+}
+
+func (s *Store) syncWithLeader(ctx context.Context) bool {
 	if s.net == nil && s.Leads() {
-		return true // who is acknowledged is in the view
+		return true // every acknowledged write is in the view
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.o.ReadWait)
 	defer cancel()

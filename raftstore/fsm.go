@@ -42,9 +42,20 @@ func (f *fsm) view() *state { return f.shown.Load().state }
 
 // foresee shows a state until the log has come to it.
 func (f *fsm) foresee(s *state, index uint64) {
-	if f.shown.Load().index < index {
-		f.shown.Store(&reached{s, index})
-		f.wake(^changes(0))
+	f.show(&reached{s, index}, ^changes(0))
+}
+
+// show makes a state readable unless a later one already is.
+func (f *fsm) show(next *reached, ch changes) {
+	for {
+		shown := f.shown.Load()
+		if shown.index > next.index {
+			return
+		}
+		if f.shown.CompareAndSwap(shown, next) {
+			f.wake(ch)
+			return
+		}
 	}
 }
 
@@ -63,10 +74,7 @@ func (f *fsm) again(forget bool) {
 // runs ahead of it.
 func (f *fsm) reach(s *state, index uint64, ch changes) {
 	now := &reached{s, index}
-	if f.shown.Load().index <= index {
-		f.shown.Store(now)
-		f.wake(ch)
-	}
+	f.show(now, ch)
 	f.current.Store(now) // last: who has seen the index reads what is shown, and finds the watchers awake
 	f.mu.Lock()
 	defer f.mu.Unlock()

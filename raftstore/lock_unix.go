@@ -17,11 +17,3 @@ func lockFile(f *os.File) error {
 	}
 	return err
 }
-
-func syncDir(path string) error {
-	d, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
-}

@@ -8,10 +8,16 @@ import (
 	"net"
 	"slices"
 	"syscall"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
+
+// errorLogInterval limits repeated errors: on a full disk, raft fails several times a second.
+const errorLogInterval = time.Minute
 
 // raftLogger hands raft's lines on. What raft tells about elections is for
 // those who look for a fault: it is logged at debug, as is what it says about
@@ -19,7 +25,7 @@ import (
 // warnings too, as they are about the peers it does not have.
 func raftLogger(to *slog.Logger, alone bool) hclog.Logger {
 	l := hclog.NewInterceptLogger(&hclog.LoggerOptions{Output: io.Discard, Level: hclog.Debug})
-	l.RegisterSink(sink{to, alone})
+	l.RegisterSink(sink{to, loglimit.Logger(to, 1, errorLogInterval), alone})
 	return l
 }
 
@@ -27,8 +33,9 @@ func raftLogger(to *slog.Logger, alone bool) hclog.Logger {
 var connectionEnds = []error{net.ErrClosed, raft.ErrTransportShutdown, syscall.ECONNRESET, syscall.EPIPE}
 
 type sink struct {
-	to    *slog.Logger
-	alone bool
+	to      *slog.Logger
+	limited *slog.Logger // for errors
+	alone   bool
 }
 
 // Accept logs one line.
@@ -52,7 +59,8 @@ func (s sink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 	case aboutPeer: // it is down, and that is told elsewhere, once
 	case closed: // by this node or the other, which stops
 	case level >= hclog.Error:
-		to = slog.LevelError
+		s.limited.Error("raft: "+msg, args...)
+		return
 	case level == hclog.Warn && !s.alone:
 		to = slog.LevelInfo
 	}

@@ -15,6 +15,8 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
+
+	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
 // run is raft from one start to its stop. A store has one after the other: raft
@@ -23,6 +25,7 @@ type run struct {
 	raft  *raft.Raft
 	reach *hearing
 	logs  *raftboltdb.BoltStore
+	disk  *diskGuard
 	brisk bool          // with the timing of a node that is alone
 	over  chan struct{} // closed when raft has stopped: it answers no command any more
 	once  sync.Once
@@ -30,6 +33,9 @@ type run struct {
 	// leaders before it had acknowledged.
 	settled atomic.Uint64
 	marked  uint64 // what the mark on disk says; of keepMark and Close
+
+	readOnly    sync.Once // see serveReadOnly
+	readOnlyErr error
 
 	asking  sync.RWMutex // held for reading while raft is asked something: it answers nobody who asks while it stops
 	stopped bool         // guarded by asking
@@ -108,6 +114,10 @@ func (s *Store) launch(r *run, path string, snapshots raft.SnapshotStore, hlog h
 			return err
 		}
 	}
+	var err error
+	if r.disk, err = newDiskGuard(filepath.Join(path, "raft.db")); err != nil {
+		return err
+	}
 	list, err := snapshots.List()
 	if err != nil {
 		return fmt.Errorf("read the snapshots: %w", err)
@@ -129,8 +139,12 @@ func (s *Store) launch(r *run, path string, snapshots raft.SnapshotStore, hlog h
 		}
 	}
 	r.reach = &hearing{Transport: transport, heard: map[raft.ServerID]answered{}}
-	stable := &steadyStore{StableStore: r.logs, log: s.log}
-	if r.raft, err = raft.NewRaft(s.raftConfig(hlog, r.brisk), s.fsm, r.logs, stable, snapshots, r.reach); err != nil {
+	stable := &steadyStore{StableStore: r.logs, log: loglimit.Logger(s.log, 1, errorLogInterval), guard: r.disk}
+	logs := guardedLog{r.logs, r.disk}
+	if s.o.wrapLog != nil {
+		logs.LogStore = s.o.wrapLog(r.logs)
+	}
+	if r.raft, err = raft.NewRaft(s.raftConfig(hlog, r.brisk), s.fsm, logs, stable, snapshots, r.reach); err != nil {
 		return errors.Join(err, transport.Close())
 	}
 	return nil

@@ -15,7 +15,8 @@ import (
 // Writes are refused meanwhile, as there is no leader.
 type steadyStore struct {
 	raft.StableStore
-	log *slog.Logger
+	log   *slog.Logger
+	guard *diskGuard
 }
 
 // SetUint64 stores a number, however often the disk refuses.
@@ -35,14 +36,14 @@ func (s *steadyStore) Set(key, val []byte) error {
 // process would be right.
 func (s *steadyStore) until(try func() error) {
 	for wait := 50 * time.Millisecond; ; wait = min(2*wait, 2*time.Second) {
-		err := try()
+		err := s.guard.note(&s.guard.voteErr, try())
 		if err == nil {
 			return
 		}
 		if errors.Is(err, bbolt.ErrDatabaseNotOpen) {
 			runtime.Goexit()
 		}
-		s.log.Error("metadata: the disk does not take a vote, writes are refused until it does", "err", err)
+		s.log.Error("cannot write raft's vote to disk: rejecting metadata changes", "err", err)
 		time.Sleep(wait)
 	}
 }

@@ -48,7 +48,8 @@ type Options struct {
 	// of a leader that hears nobody; 0 is 1 s. It is the same on all nodes.
 	Heartbeat time.Duration
 
-	tune func(*raft.Config) // for tests
+	tune    func(*raft.Config)                // for tests
+	wrapLog func(raft.LogStore) raft.LogStore // for tests
 }
 
 // Network reaches the stores of the other nodes.
@@ -162,7 +163,12 @@ func (s *Store) start() error {
 	for {
 		// A long log takes its time: as long as it is being applied nothing is wrong.
 		before := s.AppliedIndex()
-		if err := s.AwaitLeader(ctx, s.o.LeaderWait); err == nil || s.AppliedIndex() == before {
+		err := s.AwaitLeader(ctx, s.o.LeaderWait)
+		if errors.Is(err, ErrDisk) && s.serveReadOnly(s.run.Load()) {
+			s.log.Error("metadata is read-only until the disk accepts writes", "err", err)
+			return nil
+		}
+		if err == nil || s.AppliedIndex() == before {
 			return err
 		}
 	}
@@ -175,12 +181,17 @@ func (s *Store) AwaitLeader(ctx context.Context, most time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, most)
 	defer cancel()
 	for {
-		if r := s.run.Load(); r.raft.State() == raft.Leader {
+		r := s.run.Load()
+		if r.raft.State() == raft.Leader {
 			if r.settles(ctx) {
 				return nil
 			}
-		} else if s.Sync(ctx) {
+		} else if s.net != nil && s.syncWithLeader(ctx) {
 			return nil
+		}
+		if err := r.disk.err(); err != nil {
+			s.serveReadOnly(r)
+			return err
 		}
 		if !pause(ctx, 5*time.Millisecond) {
 			return fmt.Errorf("%w after %v", ErrNoLeader, most)

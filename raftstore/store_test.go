@@ -533,7 +533,7 @@ func TestClosed(t *testing.T) {
 // kept.
 func TestSteadyStore(t *testing.T) {
 	disk := &refusing{times: 3}
-	s := &steadyStore{StableStore: disk, log: slog.New(slog.DiscardHandler)}
+	s := &steadyStore{StableStore: disk, guard: &diskGuard{}, log: slog.New(slog.DiscardHandler)}
 	if err := s.SetUint64([]byte("CurrentTerm"), 7); err != nil || disk.value != 7 || disk.times != 0 {
 		t.Errorf("got %v, value %d, %d refusals left", err, disk.value, disk.times)
 	}
@@ -546,7 +546,7 @@ func TestVoteAfterClose(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &steadyStore{StableStore: logs, log: slog.New(slog.DiscardHandler)}
+	s := &steadyStore{StableStore: logs, guard: &diskGuard{}, log: slog.New(slog.DiscardHandler)}
 	if err := errors.Join(s.SetUint64([]byte("CurrentTerm"), 7), logs.Close()); err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,98 @@
+package raftstore
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"sync/atomic"
+
+	"github.com/hashicorp/raft"
+	bbolt "go.etcd.io/bbolt/errors"
+)
+
+// diskGuard remembers why the last write to raft's log or vote failed. Raft itself only steps down, which callers could
+// not tell from a failed election.
+type diskGuard struct {
+	path string      // of raft.db
+	info fs.FileInfo // of raft.db when it was opened
+
+	logErr, voteErr atomic.Pointer[error]
+}
+
+func newDiskGuard(path string) (*diskGuard, error) {
+	info, err := os.Stat(path)
+	return &diskGuard{path: path, info: info}, err
+}
+
+// err returns an [ErrDisk] while writes fail, and nil otherwise.
+func (g *diskGuard) err() error {
+	for _, last := range [...]*atomic.Pointer[error]{&g.logErr, &g.voteErr} {
+		if err := last.Load(); err != nil {
+			return diskError{*err}
+		}
+	}
+	return nil
+}
+
+// note records the result of a write in last, and returns it.
+func (g *diskGuard) note(last *atomic.Pointer[error], err error) error {
+	switch {
+	case err == nil:
+		last.Store(nil)
+	case !errors.Is(err, bbolt.ErrDatabaseNotOpen): // that is a shutdown, not a fault of the disk
+		last.Store(&err)
+	}
+	return err
+}
+
+// checkFile returns an error if raft.db is no longer the file that was opened. Writes to a deleted file would succeed,
+// and be lost at the next start.
+func (g *diskGuard) checkFile() error {
+	info, err := os.Stat(g.path)
+	if errors.Is(err, fs.ErrNotExist) || err == nil && !os.SameFile(info, g.info) {
+		return fmt.Errorf("%s was deleted or replaced while the node was running", g.path)
+	}
+	return err
+}
+
+// guardedLog is a log store that reports to a diskGuard.
+type guardedLog struct {
+	raft.LogStore
+	guard *diskGuard
+}
+
+// StoreLog implements [raft.LogStore].
+func (l guardedLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
+
+// StoreLogs implements [raft.LogStore].
+func (l guardedLog) StoreLogs(entries []*raft.Log) error {
+	err := l.guard.checkFile()
+	if err == nil {
+		err = l.LogStore.StoreLogs(entries)
+	}
+	return l.guard.note(&l.guard.logErr, err)
+}
+
+// diskError is an [ErrDisk]. It also matches [ErrNoLeader], because callers treat both alike: they retry later.
+type diskError struct{ cause error }
+
+func (e diskError) Error() string {
+	return fmt.Sprintf("%v: %v; check the disk that holds the data directory", ErrDisk, e.cause)
+}
+
+func (e diskError) Unwrap() []error { return []error{ErrDisk, ErrNoLeader, e.cause} }
+
+// serveReadOnly reports whether this node is the only member and cannot write. If so, it makes sure that the view has
+// all entries of the log. Raft applies them only after it has committed a new entry, but the only member is its own
+// quorum, so every entry on its disk is certain to be committed.
+func (s *Store) serveReadOnly(r *run) bool {
+	if !r.brisk || r.disk.err() == nil {
+		return false
+	}
+	r.readOnly.Do(func() {
+		base := s.fsm.current.Load()
+		r.readOnlyErr = s.showLog(r.logs, base.state, base.index, maxIndex)
+	})
+	return r.readOnlyErr == nil
+}

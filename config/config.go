@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Origin is the layer that a value came from. A higher one wins.
+// Origin is the layer that a value came from. A higher layer takes precedence over a lower one.
 type Origin uint8
 
 // The layers, lowest first.
@@ -18,9 +18,9 @@ const (
 	OriginFile               // the configuration file
 	OriginEnvironment        // LACEWING_... variables
 	OriginFlag               // --set key=value
-	OriginCluster            // replicated, for all nodes
-	OriginPlugin             // replicated, the plugin_configs of this node
-	OriginNode               // replicated, for this node
+	OriginCluster            // runtime change for all nodes
+	OriginPlugin             // runtime change of this node's plugin configuration
+	OriginNode               // runtime change for this node
 )
 
 // String returns default, file, environment, flag, cluster, plugin or node.
@@ -28,19 +28,18 @@ func (o Origin) String() string {
 	return [...]string{"default", "file", "environment", "flag", "cluster", "plugin", "node"}[o]
 }
 
-// Config is a frozen snapshot of all values. Getters take canonical names or
-// aliases; asking for a name that is in no table, or as another type than the
-// key has, is a mistake of the program and panics.
+// Config is an immutable snapshot of all values. Its getters accept canonical names and aliases. They panic if the key
+// does not exist or has a different type, because that is a programming error.
 type Config struct {
 	table   *Table
-	set     map[string]entry // by canonical concrete name
-	base    map[string]entry // set without the replicated layers
-	file    string           // the configuration file, "" without one
+	set     map[string]entry // explicitly set values, by canonical name with placeholders filled in
+	base    map[string]entry // like set, but without the runtime changes
+	file    string           // path of the configuration file, or ""
 	guessed Release          // see GuessedRelease
 	notices []string
 }
 
-// entry is a value that some layer set.
+// entry is a value together with where it was set.
 type entry struct {
 	key    *Key
 	value  value
@@ -48,27 +47,27 @@ type entry struct {
 	source string // "etc/lacewing.conf:12", "LACEWING_NODE__NAME", ...
 }
 
-// Overrides are the replicated layers: canonical or alias name to text.
+// Overrides are the runtime changes, which the cluster replicates. Each map goes from a key's name or alias to its
+// value.
 type Overrides struct {
 	Cluster map[string]string
 	Plugin  map[string]string
 	Node    map[string]string
-	// Replaced are the plugins whose whole configuration is in Plugin: what file,
-	// environment and flags say about their keys does not hold.
+	// Replaced lists the plugins whose entire configuration is in Plugin. The file, the environment and the flags are
+	// ignored for their keys.
 	Replaced []string
 }
 
-// Table returns the table under this snapshot.
+// Table returns the table of keys that this snapshot uses.
 func (c *Config) Table() *Table { return c.table }
 
-// Notices returns what an operator should know about the loaded layers and
-// what is no fault: keys of EMQ that have no effect here.
+// Notices returns warnings about the loaded configuration that do not prevent a start, such as EMQ keys that have no
+// effect in Lacewing.
 func (c *Config) Notices() []string { return slices.Clone(c.notices) }
 
-// With returns a snapshot with these replicated layers over the layers that
-// [Load] read; layers of an earlier With are gone. An override that is not
-// valid (of a plugin that is no longer built, from a newer release) is left
-// out and reported in the error; the snapshot is good either way.
+// With returns a snapshot with the overrides applied to what [Load] read. Overrides from an earlier call are
+// discarded. An invalid override, for example one written by a newer release, is skipped and reported in the error.
+// The returned snapshot is usable even then.
 func (c *Config) With(o Overrides) (*Config, error) {
 	l := loader{table: c.table, set: map[string]entry{}, hot: true}
 	for k, e := range c.base {
@@ -108,31 +107,32 @@ func (c *Config) resolve(tg target) entry {
 	if !named {
 		text = k.Default
 	}
-	if k.Sole && c.configures(k) {
+	if k.Sole && c.pluginConfigured(k) {
 		text = ""
 	}
 	e := entry{key: k, origin: OriginDefault}
 	if text != "" {
-		e.value, _ = parse(k, text, 0) // NewTable has tried every default
+		e.value, _ = parse(k, text, 0) // NewTable has validated every default
 	} else {
 		e.value = value{shown: emptyShown(k.Type)}
 	}
 	return e
 }
 
-// configures reports whether somebody has set keys of the plugin of a key and left that
-// one out. Variables of EMQ's images do not leave anything out: they change lines of the
-// file that the image has. Its secrets are known to everybody, so those do not count.
-func (c *Config) configures(k *Key) bool {
+// pluginConfigured reports whether any key of k's plugin is set, which disables a Sole default: an operator who
+// configures a plugin and omits such a key wants it off. The variables of EMQ's container images do not count, because
+// they only edit single lines of the file in the image. They do count for a secret, because the secrets in that file
+// are public.
+func (c *Config) pluginConfigured(k *Key) bool {
 	for _, e := range c.set {
-		if e.key.Plugin == k.Plugin && (k.Type == SecretT || !e.ofImage()) {
+		if e.key.Plugin == k.Plugin && (k.Type == SecretT || !e.fromImageVariable()) {
 			return true
 		}
 	}
 	return false
 }
 
-// release is the release of EMQ whose defaults hold, Own for none.
+// release returns the EMQ release whose defaults apply, or Own.
 func (c *Config) release() Release {
 	if r := c.set["compat.release"].value.raw; r != "documented" {
 		return Release(r)
@@ -182,35 +182,32 @@ func (c *Config) List(name string) []string { return slices.Clone(c.must(name, L
 // Secret returns a secret.
 func (c *Config) Secret(name string) Secret { return Secret(c.must(name, SecretT).value.raw) }
 
-// Rate returns a Rate: the amount a second, and the burst, which is the amount where it
-// is not given.
+// Rate returns a Rate as an amount per second and a burst size. The burst size defaults to the amount.
 func (c *Config) Rate(name string) (perSecond float64, burst int64) {
 	v := c.must(name, Rate).value
 	return v.frac, v.num2
 }
 
-// Text returns any value as the hot configuration shows it (sizes in bytes,
-// durations in milliseconds, flags as words, fractions with four decimals);
-// secrets as stars.
+// Text returns a value of any type as the APIs display it: sizes in bytes, durations in milliseconds, flags as true or
+// false, and fractions with four decimals. Secrets are masked.
 func (c *Config) Text(name string) string { return c.must(name).shown() }
 
-// Raw returns any value as it was written in its layer; secrets as stars.
+// Raw returns a value of any type as it was written. Secrets are masked.
 func (c *Config) Raw(name string) string {
 	e := c.must(name)
 	return e.masked(e.value.raw)
 }
 
-// Origin returns the layer that the value came from, and where exactly
-// ("etc/lacewing.conf:12", "LACEWING_NODE__NAME"; "" for defaults).
+// Origin returns the layer that a value came from and its exact source, such as "etc/lacewing.conf:12" or
+// "LACEWING_NODE__NAME". The source of a default is "".
 func (c *Config) Origin(name string) (Origin, string) {
 	e := c.must(name)
 	return e.origin, e.source
 }
 
-// Instances returns what the pattern level of a pattern holds: the names of
-// "listener.tcp.$name" or "zone.$name.max_inflight" in bytewise order, the
-// numbers of "auth.client.$N.clientid" in numeric order. An instance exists
-// when the table names it (Named, For) or any key beneath it is set.
+// Instances returns the existing instances of a pattern: names in byte order for "zone.$name.max_inflight", or numbers
+// in numeric order for "auth.client.$N.clientid". An instance exists if the table names it (Key.Named, Key.For) or any
+// of its keys is set.
 func (c *Config) Instances(pattern string) []string {
 	levels := strings.Split(pattern, ".")
 	wild := wildLevel(pattern)
@@ -247,16 +244,16 @@ func (c *Config) Instances(pattern string) []string {
 
 // Value is one effective value of a snapshot.
 type Value struct {
-	Key    string // canonical and concrete
-	Text   string // as shown; secrets as stars
+	Key    string // canonical name, with placeholders filled in
+	Text   string // as displayed, with secrets masked
 	Origin Origin
 	Source string
 	Hot    bool
-	Row    *Key // of the table: what the key means, and what it may be
+	Row    *Key // the key's definition
 }
 
-// Values returns every value of the snapshot in the order of the table,
-// instances of patterns in the order of [Config.Instances].
+// Values returns every value of the snapshot in table order. The instances of a pattern are in the order of
+// [Config.Instances].
 func (c *Config) Values() []Value {
 	var out []Value
 	for _, k := range c.table.keys {
@@ -268,7 +265,7 @@ func (c *Config) Values() []Value {
 	return out
 }
 
-// concrete returns the names that a key has in this snapshot.
+// concrete returns the name of k, or for a pattern, the name of each existing instance.
 func (c *Config) concrete(k *Key) []string {
 	if k.wild < 0 {
 		return []string{k.Name}
@@ -291,14 +288,13 @@ func (c *Config) concrete(k *Key) []string {
 
 // Change is one key whose effective value differs between two snapshots.
 type Change struct {
-	Key      string // canonical and concrete
-	Old, New string // as shown; secrets as stars
-	Hot      bool   // false: takes effect at the next start
+	Key      string // canonical name, with placeholders filled in
+	Old, New string // as displayed, with secrets masked
+	Hot      bool   // if false, the change takes effect at the next start
 }
 
-// Diff returns what differs from one snapshot of a table to another, in the
-// order of the table. Keys that inherit are listed when what they inherit has
-// changed.
+// Diff returns the keys whose values differ between two snapshots of the same table, in table order. A key that
+// inherits its value is listed when the inherited value has changed.
 func Diff(from, to *Config) []Change {
 	var out []Change
 	for _, k := range from.table.keys {
@@ -321,7 +317,7 @@ func Diff(from, to *Config) []Change {
 
 func (e entry) shown() string { return e.masked(e.value.text()) }
 
-// masked returns text, which is a form of the entry's value, with stars in place of secrets.
+// masked hides any secret in text, which is some representation of the entry's value.
 func (e entry) masked(text string) string {
 	if e.key.Type == SecretT && e.value.raw != "" {
 		return Stars
@@ -338,7 +334,7 @@ func sortedKeys[V any](m map[string]V) []string {
 	return out
 }
 
-// atoi reads the number that a $N level has matched.
+// atoi parses a number that a $N placeholder has matched.
 func atoi(s string) int {
 	n, _ := strconv.Atoi(s) // the pattern matches numbers only
 	return n

@@ -10,22 +10,21 @@ import (
 	"time"
 )
 
-// Release is the line of EMQ releases that a file or a variable was written for.
+// Release is the series of EMQ releases that a file or variable was written for.
 type Release string
 
-// The releases that are told apart. Own is what was written for Lacewing, or could
-// have been.
+// The release series. Own is for configuration that is not recognizably from EMQ.
 const (
 	Own      Release = ""
 	Release2 Release = "2.3" // 2.0 to 2.3
 	Release3 Release = "3.0" // 3.0 to 3.2
 )
 
-// foreign are keys of EMQ's files that have no meaning here: they set the Erlang
-// machine, its sockets and files, ways to find a cluster, or features that Lacewing
-// does in another way. A configuration that is brought along may keep them; they are
-// named in a notice. * stands for one level, a last ** for all that follow.
-var foreign = patterns(`
+// ignoredEMQKeys are the EMQ keys that have no effect in Lacewing. They configure the Erlang VM, its sockets and log
+// files, unsupported discovery methods, or features that Lacewing implements differently. A migrated configuration may
+// keep them, and a notice lists them. In these patterns, * matches one level and a final ** matches the rest of the
+// name.
+var ignoredEMQKeys = patterns(`
 	node.process_limit node.max_ports node.async_threads node.dist_buffer_size
 	node.max_ets_tables node.global_gc_interval node.fullsweep_after node.crash_dump
 	node.proto_dist node.ssl_dist_optfile node.dist_net_ticktime node.dist_listen_min
@@ -62,10 +61,9 @@ var foreign = patterns(`
 	auth.http.acl_nomatch prometheus.collector.* template.** web.hook.**
 	coap.** lwm2m.** mqtt.sn.** stomp.** psk.**`)
 
-// besides are keys that mean something else here than in EMQ: they have no effect where
-// a file or variable of EMQ sets them. Its procmem_high_watermark is about one process of
-// the Erlang machine.
-var besides = patterns(`os_mon.procmem_high_watermark`)
+// conflictingEMQKeys mean something different in EMQ, so they are ignored in EMQ files and variables. EMQ's
+// procmem_high_watermark applies to a single Erlang process.
+var conflictingEMQKeys = patterns(`os_mon.procmem_high_watermark`)
 
 func patterns(list string) (out [][]string) {
 	for s := range strings.FieldsSeq(list) {
@@ -74,8 +72,8 @@ func patterns(list string) (out [][]string) {
 	return out
 }
 
-// among reports whether name fits one of the patterns.
-func among(patterns [][]string, name string) bool {
+// matchesAny reports whether name matches one of the patterns.
+func matchesAny(patterns [][]string, name string) bool {
 	levels := strings.Split(name, ".")
 next:
 	for _, f := range patterns {
@@ -94,15 +92,13 @@ next:
 	return false
 }
 
-// meaningless reports whether name is a key of EMQ that has no effect here, when a layer
-// for that release sets it.
-func meaningless(name string, release Release) bool {
-	return among(foreign, name) || among(foreign, present(name)) || release != Own && among(besides, name)
+// isIgnoredEMQKey reports whether name is an EMQ key that has no effect when a source for that release sets it.
+func isIgnoredEMQKey(name string, release Release) bool {
+	return matchesAny(ignoredEMQKeys, name) || matchesAny(ignoredEMQKeys, currentName(name)) || release != Own && matchesAny(conflictingEMQKeys, name)
 }
 
-// oldNames are the names that keys had in EMQ 2.0 and 2.1, and in early releases of 3.0:
-// the beginning of a name to what stands in its place. Their durations are seconds where
-// they have no unit.
+// oldNames maps the key prefixes of EMQ 2.0, 2.1 and early 3.0 releases to their current form. Under these names, a
+// duration without a unit is in seconds.
 var oldNames = []struct{ old, now string }{
 	{"mqtt.listener.tcp", "listener.tcp.external"},
 	{"mqtt.listener.ssl", "listener.ssl.external"},
@@ -123,9 +119,8 @@ var oldNames = []struct{ old, now string }{
 	{"cluster.id", "cluster.name"},
 }
 
-// present returns the name that a key of an early release has today, and name itself for
-// all others.
-func present(name string) string {
+// currentName returns the current name of a key from an early EMQ release. Other names are returned unchanged.
+func currentName(name string) string {
 	for _, o := range oldNames {
 		if rest, ok := strings.CutPrefix(name, o.old); ok && (rest == "" || rest[0] == '.') {
 			return o.now + rest
@@ -134,9 +129,9 @@ func present(name string) string {
 	return name
 }
 
-// credential takes the lines of EMQ 2.0 that are a name and its password:
-// auth.username.pump = secret, auth.client.pump = secret.
-func (l *loader) credential(origin Origin, source, name, text string) bool {
+// putOldCredential handles the EMQ 2.0 syntax in which the key contains a username or client ID and the value is its
+// password, as in "auth.username.pump = secret". It reports whether name has that form.
+func (l *loader) putOldCredential(origin Origin, source, name, text string) bool {
 	for _, of := range []struct{ old, now, field string }{{"auth.username.", "auth.user.", "username"}, {"auth.client.", "auth.client.", "clientid"}} {
 		who, ok := strings.CutPrefix(name, of.old)
 		if !ok || l.release != Release2 || strings.Contains(who, ".") {
@@ -155,23 +150,32 @@ func (l *loader) credential(origin Origin, source, name, text string) bool {
 	return false
 }
 
-// inSeconds are the durations that 2.0 and 2.1 wrote as a number of seconds under a name
-// that the key still has.
-var inSeconds = []string{"mqtt.session.retry_interval", "mqtt.session.await_rel_timeout", "reloader.interval"}
+// plainDurations are the durations that EMQ's files give as a plain number under a name that is still current, with
+// the unit of that number.
+var plainDurations = map[Release]map[string]time.Duration{
+	Release2: {
+		"mqtt.session.retry_interval":    time.Second,
+		"mqtt.session.await_rel_timeout": time.Second,
+		"reloader.interval":              time.Second,
+	},
+	Release3: {
+		"statsd.interval": time.Millisecond,
+	},
+}
 
-// emqValue says in today's terms what a value means that was written for a release of
-// EMQ. key is canonical.
+// emqValue converts a value written for an EMQ release to the value that means the same in Lacewing. key must be
+// canonical.
 func emqValue(release Release, key, text string) (value, notice string) {
 	last := key[strings.LastIndexByte(key, '.')+1:]
 	switch {
 	case text == "infinity" && last == "max_mqueue_len":
 		return "0", ""
 	case release == Release2 && last == "acl_nomatch" && text == "deny" && strings.HasPrefix(key, "auth."):
-		return "deny_all", "" // to clients without rules as well
+		return "deny_all", "" // EMQ 2.x also denied clients that have no rules
 	case key == "cluster.discovery" && slices.Contains([]string{"mcast", "etcd", "k8s"}, text):
-		return "manual", "cluster.discovery = " + text + " does not exist here, so the node looks for no others: static and dns do, and dns suits Kubernetes"
+		return "manual", "cluster.discovery = " + text + " is not supported, so the node does not discover other nodes; use static, or dns on Kubernetes"
 	case release == Release2 && last == "rate_limit":
-		// Burst and rate, in kilobytes: 100,10.
+		// EMQ 2.x gives the burst first and then the rate, both in kilobytes: 100,10.
 		burst, rate, both := strings.Cut(text, ",")
 		if b, err := parseBytes(burst); err == nil && both && b < 1<<20 {
 			if r, err := parseBytes(rate); err == nil && r < 1<<20 {
@@ -182,18 +186,18 @@ func emqValue(release Release, key, text string) (value, notice string) {
 	return text, ""
 }
 
-// wordsOf are keys that stand in every file of a release as it was shipped, and that
-// nobody writes for Lacewing.
-var wordsOf = map[string]Release{
+// releaseMarkers are keys that appear in every main file that a release shipped, and never in a file written for
+// Lacewing.
+var releaseMarkers = map[string]Release{
 	"mqtt.plugins.loaded_file": Release2, "mqtt.plugins.etc_dir": Release2,
 	"plugins.loaded_file": Release3, "plugins.etc_dir": Release3,
 }
 
-// releaseOf tells by its name and its keys which release a file was written for. shipped
-// is true for a whole file of EMQ: what it does not name does not exist there.
+// releaseOf determines from a file's name and keys which release it was written for. shipped is true if the file is a
+// complete EMQ main file, in which an omitted listener is a disabled one.
 func releaseOf(path string, lines []line) (r Release, shipped bool) {
 	for _, l := range lines {
-		if of := wordsOf[l.key]; of != Own {
+		if of := releaseMarkers[l.key]; of != Own {
 			r, shipped = of, true
 		}
 	}
@@ -208,15 +212,14 @@ func releaseOf(path string, lines []line) (r Release, shipped bool) {
 	return r, shipped
 }
 
-// platform are the places that EMQ's files name as {{ platform_etc_dir }} before they are
-// installed.
+// platform expands the directory placeholders that EMQ's files contain before they are installed.
 var platform = strings.NewReplacer(
 	"{{ platform_etc_dir }}", "etc", "{{ platform_data_dir }}", "data", "{{ platform_log_dir }}", "log",
 	"{{ platform_plugins_dir }}", "plugins", "{{ platform_lib_dir }}", "lib", "{{ platform_bin_dir }}", "bin")
 
-// unnamed closes the listeners that a whole file of EMQ does not name, as they are closed
-// there: who took the line of plain TCP out meant it.
-func (l *loader) unnamed(source string) {
+// disableUnlistedListeners turns off the default listeners that a complete EMQ main file omits, as EMQ does. An
+// operator who removed the plain TCP listener from the file does not want it open.
+func (l *loader) disableUnlistedListeners(source string) {
 	var closed, named []string
 	for _, name := range []string{"tcp.external", "tcp.internal", "ssl.external", "ws.external", "wss.external"} {
 		key := "listener." + name
@@ -232,49 +235,49 @@ func (l *loader) unnamed(source string) {
 	for _, key := range closed {
 		l.put(OriginFile, source, key, "off")
 	}
-	l.notices = append(l.notices, source+": listeners that it does not name are closed: "+strings.Join(closed, ", "))
+	l.notices = append(l.notices, source+": these listeners are disabled because the file does not list them: "+strings.Join(closed, ", "))
 }
 
-// shippedCookies are those of EMQ's files, which everybody knows.
+// shippedCookies are the publicly known cookies in EMQ's default files.
 var shippedCookies = []string{"emq_dist_cookie", "emqsecretcookie", "emqxsecretcookie"}
 
-// finish says what follows from all layers together.
+// finish derives the values and notices that depend on all layers together.
 func (l *loader) finish(c *Config) {
 	if e := l.set["node.cookie"]; slices.Contains(shippedCookies, e.value.raw) {
-		l.notices = append(l.notices, e.source+": node.cookie is the one that EMQ ships, which everybody knows: who reaches the cluster port is let in")
+		l.notices = append(l.notices, e.source+": node.cookie is EMQ's publicly known default, so anyone who can reach the cluster port can join the cluster; set your own")
 	}
-	if _, set := l.set["compat.release"]; !set && l.brought != Own && c.Has("compat.release") {
-		l.put(OriginFile, l.by, "compat.release", string(l.brought))
-		c.guessed = l.brought
+	if _, set := l.set["compat.release"]; !set && l.emqRelease != Own && c.Has("compat.release") {
+		l.put(OriginFile, l.emqSource, "compat.release", string(l.emqRelease))
+		c.guessed = l.emqRelease
 	}
-	if len(l.without) > 0 {
-		slices.Sort(l.without)
-		l.notices = append(l.notices, "settings of EMQ without a meaning here: "+strings.Join(slices.Compact(l.without), ", "))
+	if len(l.ignored) > 0 {
+		slices.Sort(l.ignored)
+		l.notices = append(l.notices, "ignoring EMQ settings that have no effect in Lacewing: "+strings.Join(slices.Compact(l.ignored), ", "))
 	}
 	c.notices = l.notices
 }
 
-// bare is the unit of a duration without one, 0 where a unit is needed.
-func (l *loader) bare(tg target, name string) time.Duration {
-	var seconds time.Duration
-	if present(name) != name || l.release == Release2 && slices.Contains(inSeconds, name) {
-		seconds = time.Second
+// defaultUnit returns the unit of a duration that is written as a plain number, or 0 if a unit is required.
+func (l *loader) defaultUnit(tg target, name string) time.Duration {
+	unit := plainDurations[l.release][name]
+	if currentName(name) != name {
+		unit = time.Second
 	}
-	return cmp.Or(l.bareUnit(tg), seconds)
+	return cmp.Or(l.displayedUnit(tg), unit)
 }
 
-// emqPrefixes begin the variables by which EMQ's images are configured.
+// emqPrefixes are the prefixes of the environment variables that configure EMQ's container images.
 var emqPrefixes = []struct {
 	prefix  string
 	release Release
 }{{"EMQX_", Release3}, {"EMQ_", Release2}}
 
-// ofImage reports whether such a variable has set the value.
-func (e entry) ofImage() bool {
+// fromImageVariable reports whether a variable of EMQ's container images set the value.
+func (e entry) fromImageVariable() bool {
 	return e.origin == OriginEnvironment && (strings.HasPrefix(e.source, "EMQX_") || strings.HasPrefix(e.source, "EMQ_"))
 }
 
-// imageNames are variables of the images that are named otherwise than their key.
+// imageNames maps the image variables whose names do not follow from their keys.
 var imageNames = map[string]string{
 	"LOADED_PLUGINS": "plugins.loaded", "ADMIN_PASSWORD": "dashboard.default_user.password",
 	"NODE_NAME": "node.name", "NODE_COOKIE": "node.cookie", "LOG_LEVEL": "log.level", "MAX_PACKET_SIZE": "mqtt.max_packet_size",
@@ -282,8 +285,8 @@ var imageNames = map[string]string{
 	"HTTPS_PORT": "listener.wss.external", "DASHBOARD_HTTP_PORT": "dashboard.listener.http",
 }
 
-// emqEnviron reads the variables that EMQ's images take. An unknown one is no fault, because
-// the images ignore it and other programs use such names. A near miss gets a notice.
+// emqEnviron reads the variables of EMQ's container images. An unknown variable is not an error, because the images
+// ignore it and other programs use similar names. A likely misspelling causes a notice.
 func (l *loader) emqEnviron(vars []string) {
 	defer func() { l.release = Own }()
 	for _, p := range slices.Backward(emqPrefixes) {
@@ -296,7 +299,7 @@ func (l *loader) emqEnviron(vars []string) {
 			}
 		}
 		if name, host := given["NAME"], given["HOST"]; name != "" && host != "" && !strings.HasPrefix(name, "/") && given["NODE__NAME"] == "" {
-			given["NODE__NAME"] = name + "@" + host // as the image puts it together
+			given["NODE__NAME"] = name + "@" + host // as the image's entry point does
 		}
 		for _, rest := range sortedKeys(given) {
 			key, ok := imageNames[rest]
@@ -305,22 +308,21 @@ func (l *loader) emqEnviron(vars []string) {
 			}
 			if _, known := l.find(key); known {
 				l.put(OriginEnvironment, p.prefix+rest, key, given[rest])
-				l.brought, l.by = p.release, p.prefix+"..."
+				l.emqRelease, l.emqSource = p.release, p.prefix+"..."
 			} else if near := l.table.nearMiss(rest, sortedKeys(imageNames)...); near != "" && near != key {
 				l.noteNearMiss(p.prefix+rest, variableName(p.prefix, near))
 			} else if strings.Contains(rest, "__") {
-				l.without = append(l.without, p.prefix+rest)
+				l.ignored = append(l.ignored, p.prefix+rest)
 			}
 		}
 	}
 }
 
-// GuessedRelease returns the release that compat.release has because of EMQ's files or
-// variables; guessed is false where nothing or somebody has set it.
+// GuessedRelease returns the value of compat.release that was inferred from EMQ files or variables. guessed is false
+// if the key was set explicitly or nothing was inferred.
 func (c *Config) GuessedRelease() (r Release, guessed bool) { return c.guessed, c.guessed != Own }
 
-// WithoutGuess returns a snapshot of the layers that Load read in which such files and
-// variables do not decide about compat.release.
+// WithoutGuess returns a snapshot of what Load read, without an inferred compat.release.
 func (c *Config) WithoutGuess() *Config {
 	if c.guessed == Own {
 		return c

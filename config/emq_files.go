@@ -6,28 +6,28 @@ import (
 	"strings"
 )
 
-// first reads the first of some main files of EMQ that is there. Without any it reads the
-// first folder of one that has something: people mount single files into EMQ's images,
-// and the main file of the image says where the others are. It returns the path of the
-// main file, "" where nothing is.
-func (l *loader) first(mains []string) string {
+// readFirstEMQFile reads the first of the given EMQ main files that exists. If none exists, it reads the first of
+// their directories that contains other EMQ files, because users mount single files into EMQ's container images and
+// rely on the image's main file to refer to them. It returns the path of the chosen main file, or "" if it found
+// nothing.
+func (l *loader) readFirstEMQFile(mains []string) string {
 	for _, main := range mains {
 		if _, err := os.Stat(main); err == nil {
-			l.file(main)
+			l.readFile(main)
 			return main
 		}
 	}
 	for _, main := range mains {
-		if l.around(main) {
+		if l.readEMQDirectory(main) {
 			return main
 		}
 	}
 	return ""
 }
 
-// around reads what is in the folder of a main file that is missing, as the shipped main
-// file would have it read.
-func (l *loader) around(main string) bool {
+// readEMQDirectory reads the files that a missing main file would refer to if it were the one that EMQ ships. It
+// reports whether there were any.
+func (l *loader) readEMQDirectory(main string) bool {
 	dir := filepath.Dir(main)
 	has := func(names ...string) bool {
 		for _, n := range names {
@@ -48,22 +48,22 @@ func (l *loader) around(main string) bool {
 			add(listener+".certfile", "certs/cert.pem")
 		}
 	}
-	if len(lines) == 0 && !has("plugins") && !listOf(main) {
+	if len(lines) == 0 && !has("plugins") && !hasPluginList(main) {
 		return false
 	}
 	l.release, _ = releaseOf(main, nil)
 	defer func() { l.release = Own }()
-	l.brought, l.by = l.release, dir
+	l.emqRelease, l.emqSource = l.release, dir
 	for _, s := range lines {
 		l.put(OriginFile, s.value, s.key, s.value)
 	}
-	l.plugins(main, nil)
+	l.readPluginFiles(main, nil)
 	return true
 }
 
-// listOf reports whether the folder of a main file has a list of loaded plugins, and one
-// of that release: emqx_retainer is none of emq.conf.
-func listOf(main string) bool {
+// hasPluginList reports whether the installation of a main file has a list of loaded plugins from the same release.
+// For example, a list that names emqx_retainer does not belong to emq.conf.
+func hasPluginList(main string) bool {
 	text, err := readText(filepath.Join(filepath.Dir(main), "..", "data", "loaded_plugins"))
-	return err == nil && strings.HasPrefix(listed(text), strings.TrimSuffix(filepath.Base(main), ".conf")+"_")
+	return err == nil && strings.HasPrefix(parseLoadedPlugins(text), strings.TrimSuffix(filepath.Base(main), ".conf")+"_")
 }

@@ -4,30 +4,32 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"unicode"
 	"unicode/utf8"
 )
 
-// Bounds of a configuration file, in bytes.
+// Size limits of a configuration file, in bytes.
 const (
 	maxFile = 4 << 20
 	maxLine = 64 << 10
 )
 
-// line is a setting of a file.
+// line is one "key = value" line of a file.
 type line struct {
 	n          int
 	key, value string
-	fault      string // why it is none
+	fault      string // set if the line is malformed
 }
 
-// file reads a configuration file and, of one of EMQ, the folder around it.
-func (l *loader) file(path string) {
-	lines, ok := l.lines(path)
+// readFile reads a configuration file. For an EMQ main file, it also reads the plugin files that belong to it.
+func (l *loader) readFile(path string) {
+	lines, ok := l.readLines(path)
 	if !ok {
 		return
 	}
@@ -35,11 +37,11 @@ func (l *loader) file(path string) {
 	l.release = release
 	l.putAll(path, lines)
 	if release != Own {
-		l.brought, l.by = release, path
-		l.plugins(path, lines)
+		l.emqRelease, l.emqSource = release, path
+		l.readPluginFiles(path, lines)
 	}
 	if shipped {
-		l.unnamed(path)
+		l.disableUnlistedListeners(path)
 	}
 	l.release = Own
 }
@@ -53,16 +55,16 @@ func (l *loader) putAll(path string, lines []line) {
 			continue
 		}
 		if before := seen[s.key]; before > 0 {
-			l.notices = append(l.notices, fmt.Sprintf("%s: %s is also set in line %d; the last one holds", source, s.key, before))
+			l.notices = append(l.notices, fmt.Sprintf("%s: %s is also set on line %d; the later value applies", source, s.key, before))
 		}
 		seen[s.key] = s.n
 		l.put(OriginFile, source, s.key, s.value)
 	}
 }
 
-// lines reads "key = value" lines. A line that begins with # is a comment; # in
-// a value belongs to it, as topic filters need it.
-func (l *loader) lines(path string) (out []line, ok bool) {
+// readLines parses a file of "key = value" lines. A line that begins with # is a comment. Elsewhere # is part of the
+// value, because topic filters contain it.
+func (l *loader) readLines(path string) (out []line, ok bool) {
 	text, err := readText(path)
 	if err != nil {
 		l.fault(path, "", "%v", err)
@@ -71,18 +73,18 @@ func (l *loader) lines(path string) (out []line, ok bool) {
 	n := 0
 	for s := range strings.SplitSeq(text, "\n") {
 		n++
-		if s = strings.TrimSpace(s); s == "" || s[0] == '#' || strings.HasPrefix(s, "{{") { // the last: what a build of EMQ puts in
+		if s = strings.TrimSpace(s); s == "" || s[0] == '#' || strings.HasPrefix(s, "{{") { // {{ marks a placeholder of EMQ's build
 			continue
 		}
 		key, val, ok := strings.Cut(s, "=")
 		one := line{n: n, key: strings.TrimSpace(key), value: val}
 		switch {
 		case len(s) > maxLine:
-			one = line{n: n, fault: fmt.Sprintf("is longer than %d bytes", maxLine)}
+			one = line{n: n, fault: fmt.Sprintf("the line is longer than %d bytes", maxLine)}
 		case !utf8.ValidString(s):
-			one = line{n: n, fault: "is not UTF-8"}
+			one = line{n: n, fault: "the line is not valid UTF-8"}
 		case !ok:
-			one = line{n: n, fault: "is not key = value"}
+			one = line{n: n, fault: "expected key = value"}
 		}
 		out = append(out, one)
 	}
@@ -95,20 +97,19 @@ func readText(path string) (string, error) {
 	if err != nil {
 		return "", errors.Unwrap(err)
 	}
-	defer f.Close() // only read
+	defer f.Close() // opened for reading only
 	b, err := io.ReadAll(io.LimitReader(f, maxFile+1))
 	switch {
 	case err != nil:
 		return "", errors.Unwrap(err)
 	case len(b) > maxFile:
-		return "", fmt.Errorf("is larger than %d bytes", maxFile)
+		return "", fmt.Errorf("the file is larger than %d bytes", maxFile)
 	}
 	return Text(b)
 }
 
-// plugins reads what EMQ keeps beside its main file: the files of its plugins, and the
-// list of those that are loaded.
-func (l *loader) plugins(main string, lines []line) {
+// readPluginFiles reads the plugin configuration files and the list of loaded plugins that belong to an EMQ main file.
+func (l *loader) readPluginFiles(main string, lines []line) {
 	dir, list := filepath.Join(filepath.Dir(main), "plugins"), ""
 	for _, s := range lines {
 		at := platform.Replace(strings.TrimSpace(s.value))
@@ -121,10 +122,18 @@ func (l *loader) plugins(main string, lines []line) {
 			list = locate(at, main, "")
 		}
 	}
-	files, _ := filepath.Glob(filepath.Join(dir, "*.conf")) // a folder with [ in its name has none
-	for _, f := range files {
-		if lines, ok := l.lines(f); ok {
-			l.putAll(f, slices.DeleteFunc(lines, func(s line) bool { return s.fault == "" && l.strange(s.key) }))
+	// Skipping an unreadable directory would silently drop the authentication settings in it.
+	entries, err := os.ReadDir(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENOTDIR) {
+		l.fault(dir, "", "cannot read the plugin directory: %v", errors.Unwrap(err))
+	}
+	for _, entry := range entries {
+		if filepath.Ext(entry.Name()) != ".conf" {
+			continue
+		}
+		f := filepath.Join(dir, entry.Name())
+		if lines, ok := l.readLines(f); ok {
+			l.putAll(f, slices.DeleteFunc(lines, func(s line) bool { return s.fault == "" && l.skipUnknownPluginKey(s.key) }))
 		}
 	}
 	if list == "" {
@@ -138,12 +147,13 @@ func (l *loader) plugins(main string, lines []line) {
 		l.fault(list, "", "%v", err)
 		return
 	}
-	l.put(OriginFile, list, "plugins.loaded", listed(text))
+	l.put(OriginFile, list, "plugins.loaded", parseLoadedPlugins(text))
 }
 
-// strange tells whether a key is that of a plugin which nobody here knows. It is noted.
-func (l *loader) strange(name string) bool {
-	if _, ok := l.find(name); ok || meaningless(name, l.release) {
+// skipUnknownPluginKey reports whether name belongs to a plugin that Lacewing does not have, and if so records it as
+// ignored. An unknown key beside known ones is probably misspelled, so it is not skipped.
+func (l *loader) skipUnknownPluginKey(name string) bool {
+	if _, ok := l.find(name); ok || isIgnoredEMQKey(name, l.release) {
 		return false
 	}
 	family := strings.Split(name, ".")
@@ -151,15 +161,16 @@ func (l *loader) strange(name string) bool {
 	for _, k := range l.table.keys {
 		levels := strings.Split(k.Name, ".")
 		if len(levels) >= len(family) && slices.EqualFunc(family, levels[:len(family)], func(a, b string) bool { return a == b || b[0] == '$' }) {
-			return false // a typing error
+			return false
 		}
 	}
-	l.without = append(l.without, name)
+	l.ignored = append(l.ignored, name)
 	return true
 }
 
-// listed reads a list of loaded plugins: Erlang terms, a name or {name, true} each.
-func listed(text string) string {
+// parseLoadedPlugins converts EMQ's loaded_plugins file to a comma-separated list. Each line of the file is an Erlang
+// term: a name, {name, true} or {name, false}.
+func parseLoadedPlugins(text string) string {
 	var names []string
 	for term := range strings.SplitSeq(text, "\n") {
 		term, _, _ = strings.Cut(term, "%")
@@ -180,37 +191,36 @@ func pluginWords(text string) []string {
 	return strings.FieldsFunc(text, func(r rune) bool { return r != '_' && !unicode.IsLetter(r) && !unicode.IsDigit(r) })
 }
 
-// pluginNames refuses a list that has what cannot be the name of a plugin.
+// pluginNames checks that every item of a list could be a plugin name.
 func pluginNames(text string) error {
 	for _, name := range splitList(text) {
 		if words := pluginWords(strings.ReplaceAll(name, "-", "_")); len(words) != 1 || len(words[0]) != len(name) {
-			return fmt.Errorf("has %q, which is no name of a plugin", name)
+			return fmt.Errorf("contains %q, which is not a valid plugin name", name)
 		}
 	}
 	return nil
 }
 
-// LoadedPlugins returns the plugins of plugins.loaded by the names that were written;
-// given is false where nothing says which are loaded.
+// LoadedPlugins returns the names in plugins.loaded as they were written. given is false if the key is not set.
 func (c *Config) LoadedPlugins() (names []string, given bool) {
 	e, ok := c.set["plugins.loaded"]
 	return pluginWords(e.value.raw), ok
 }
 
-// File returns the configuration file that was loaded; "" for none. With [LoadOptions.Brought]
-// it may be a main file that does not exist, whose folder was read.
+// File returns the path of the loaded configuration file, or "". With [LoadOptions.Brought], this may be a main file
+// that does not exist but whose directory was read.
 func (c *Config) File() string { return c.file }
 
-// Path returns the file that a String names, where it is found: beside the configuration
-// file, in its folder's parent (EMQ's files say etc/acl.conf), in the working directory,
-// in the data directory. A name that is nowhere stays as it was written.
+// Path returns the path of the file that a String key names. A relative name is looked up beside the configuration
+// file, in the parent of its directory (EMQ's files refer to etc/acl.conf), in the working directory, and in the data
+// directory. If the file is not found, the name is returned unchanged.
 func (c *Config) Path(key string) string {
 	e := c.must(key, String)
 	name := e.value.raw
 	if name == "" || filepath.IsAbs(name) {
 		return name
 	}
-	if e.origin != OriginFile { // as it was typed
+	if e.origin != OriginFile { // a flag or variable is relative to the working directory first
 		if _, err := os.Stat(name); err == nil {
 			return name
 		}
@@ -221,8 +231,7 @@ func (c *Config) Path(key string) string {
 	return name
 }
 
-// locate finds a file or folder that is named relative to a configuration file; "" is
-// nowhere.
+// locate finds a file or directory in the places that [Config.Path] describes. It returns "" if there is none.
 func locate(name, main, data string) string {
 	if filepath.IsAbs(name) {
 		if _, err := os.Stat(name); err != nil {
@@ -234,7 +243,7 @@ func locate(name, main, data string) string {
 	if main != "" {
 		dir := filepath.Dir(main)
 		places = append(places, filepath.Join(dir, name))
-		if whole, err := filepath.Abs(dir); err == nil && filepath.Base(whole) == "etc" {
+		if abs, err := filepath.Abs(dir); err == nil && filepath.Base(abs) == "etc" {
 			places = append(places, filepath.Join(dir, "..", name))
 		}
 		if rest, ok := strings.CutPrefix(filepath.ToSlash(filepath.Clean(name)), "etc/"); ok {

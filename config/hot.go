@@ -10,12 +10,11 @@ import (
 	"time"
 )
 
-// Errors of [Config.Update] and [Config.CheckPlugin]. Beside them a value that
-// does not parse is a [*Fault].
+// Errors returned by [Config.Update] and [Config.CheckPlugin]. An invalid value is reported as a [*Fault].
 var (
 	ErrUnknownKey = errors.New("unknown key")
-	ErrWrongApp   = errors.New("key of another application")
-	ErrNotHot     = errors.New("key takes effect at the next start only")
+	ErrWrongApp   = errors.New("key belongs to a different application")
+	ErrNotHot     = errors.New("key cannot be changed while the node runs")
 )
 
 // Row is a row of the hot configuration as the APIs show it.
@@ -26,8 +25,8 @@ type Row struct {
 	App      string
 }
 
-// HotV3 returns the rows that the v3 API lists, sorted by key. active says of
-// a plugin (without prefix) whether it runs: rows of others are left out.
+// HotV3 returns the rows that the v3 API lists, sorted by key. It omits the keys of plugins for which active returns
+// false. active receives the plugin's name without the EMQ prefix.
 func (c *Config) HotV3(active func(plugin string) bool) []Row {
 	var out []Row
 	for _, k := range c.table.keys {
@@ -43,8 +42,7 @@ func (c *Config) HotV3(active func(plugin string) bool) []Row {
 	return out
 }
 
-// HotV2 returns the rows that the v2 API lists, sorted by key; active as in
-// [Config.HotV3].
+// HotV2 is like [Config.HotV3], for the v2 API.
 func (c *Config) HotV2(active func(plugin string) bool) []Row {
 	var out []Row
 	for _, k := range c.table.keys {
@@ -74,8 +72,8 @@ func (e entry) shownV2(v2 V2) string {
 	return e.shown()
 }
 
-// plain is an application without the prefix of its release: "retainer", ""
-// for the broker itself.
+// plainApp returns an Erlang application name without its EMQ prefix, such as "retainer". It returns "" for the broker
+// itself.
 func plainApp(app string) string {
 	switch app {
 	case "emqttd", "emqx", "emq":
@@ -93,11 +91,10 @@ func appActive(app string, active func(string) bool) bool {
 	return p == "" || active(p)
 }
 
-// Update checks a change of the hot configuration: app in either release's
-// spelling, key by its name or any alias, value as text or as the API shows
-// it. It returns the canonical key and the text to keep for it. Errors:
-// [ErrUnknownKey], [ErrWrongApp], [ErrNotHot], or a [*Fault].
-func (c *Config) Update(app, key, text string) (canonical, keep string, err error) {
+// Update validates a change to the hot configuration. app may have the prefix of either EMQ release, key may be an
+// alias, and text may be in file syntax or in the form that the API displays. It returns the canonical key and the
+// text to store. The error is [ErrUnknownKey], [ErrWrongApp], [ErrNotHot] or a [*Fault].
+func (c *Config) Update(app, key, text string) (canonical, stored string, err error) {
 	tg, ok := c.table.find(key)
 	if !ok {
 		return "", "", fmt.Errorf("%w %s", ErrUnknownKey, key)
@@ -122,17 +119,18 @@ func (c *Config) Update(app, key, text string) (canonical, keep string, err erro
 	case !k.Hot:
 		return "", "", fmt.Errorf("%w: %s", ErrNotHot, key)
 	}
-	// An instance that does not exist would come into being by a typing error.
+	// Otherwise a misspelled name would create a new instance.
 	if tg.instance != "" && !slices.Contains(c.Instances(k.Name), tg.instance) {
 		return "", "", fmt.Errorf("%w %s", ErrUnknownKey, key)
 	}
-	keep, err = c.keep(tg, key, text)
-	return tg.name, keep, err
+	stored, err = c.textToStore(tg, key, text)
+	return tg.name, stored, err
 }
 
-func (c *Config) keep(tg target, key, text string) (string, error) {
+// textToStore validates a value from an API and returns the text to persist for it.
+func (c *Config) textToStore(tg target, key, text string) (string, error) {
 	text = strings.TrimSpace(text)
-	if tg.key.Type == SecretT && text == Stars { // as it was shown: nobody has changed it
+	if tg.key.Type == SecretT && text == Stars { // the masked value was sent back unchanged
 		text = c.resolve(tg).value.raw
 	}
 	if strings.Contains(text, Stars) && strings.Contains(text, "://") && tg.key.Type != SecretT {
@@ -143,7 +141,7 @@ func (c *Config) keep(tg target, key, text string) (string, error) {
 		text = current
 	}
 	l := loader{table: c.table, hot: true}
-	unit := l.bareUnit(tg)
+	unit := l.displayedUnit(tg)
 	if text == "" && tg.key.Type.mayBeEmpty() {
 		return "", nil
 	}
@@ -153,9 +151,9 @@ func (c *Config) keep(tg target, key, text string) (string, error) {
 	}
 	_, notNumber := strconv.ParseInt(text, 10, 64)
 	if notNumber == nil && tg.key.Type == Duration && v.num != 0 {
-		return v.shown + "ms", nil // what was meant, whatever name it is read under
+		return v.shown + "ms", nil // an explicit unit means the same under every alias
 	}
-	// v2 shows and sets the first number of a pair only: what it has not changed stays.
+	// The v2 API shows only the first number of a rate. If that number is unchanged, keep the second one too.
 	if notNumber == nil && tg.v2 != nil && tg.key.Type == Rate {
 		if is := c.resolve(tg).value; is.num == v.num && is.raw != "" {
 			return is.raw, nil
@@ -172,9 +170,8 @@ type PluginRow struct {
 	Required bool
 }
 
-// PluginRows returns the configuration of a plugin (without prefix): first the
-// keys that have a value, in the order of the table, then the others with the
-// value "". It returns nil for a plugin without keys.
+// PluginRows returns the configuration of a plugin, named without the EMQ prefix. Keys that have a value come first,
+// in table order, followed by the other keys with the value "". It returns nil if the plugin has no keys.
 func (c *Config) PluginRows(plugin string) []PluginRow {
 	var with, without []PluginRow
 	for _, k := range c.table.keys {
@@ -200,11 +197,9 @@ func (c *Config) PluginRows(plugin string) []PluginRow {
 	return append(with, without...)
 }
 
-// CheckPlugin checks a whole set of plugin_configs for a plugin (without
-// prefix) and returns it with canonical keys and the texts to keep, for
-// [Overrides.Plugin]. A number, flag or the like without a value is left out:
-// its default holds again. A secret that is written as stars keeps the value
-// it has. All faults are reported, joined.
+// CheckPlugin validates the complete configuration of a plugin, named without the EMQ prefix. It returns the canonical
+// keys with the texts to store in [Overrides.Plugin]. An empty number, flag or similar value is omitted, so that its
+// default applies again. A secret given as [Stars] keeps its current value. All errors are returned, joined.
 func (c *Config) CheckPlugin(plugin string, set map[string]string) (map[string]string, error) {
 	out := map[string]string{}
 	var faults []error
@@ -212,17 +207,17 @@ func (c *Config) CheckPlugin(plugin string, set map[string]string) (map[string]s
 		tg, ok := c.table.find(name)
 		if !ok || tg.key.Plugin != plugin || plugin == "" {
 			if strings.Contains(name, "$") && set[name] == "" {
-				continue // the row of a pattern without instances, sent back
+				continue // the placeholder row from PluginRows, sent back unchanged
 			}
 			faults = append(faults, fmt.Errorf("%w %s", ErrUnknownKey, name))
 			continue
 		}
-		text, err := c.keep(tg, name, set[name])
+		text, err := c.textToStore(tg, name, set[name])
 		if err != nil && strings.TrimSpace(set[name]) != "" {
 			faults = append(faults, err)
 			continue
 		}
-		// Text taken back stays empty; anything else without a value is the default's.
+		// A cleared text value stays empty. Other empty values revert to their defaults.
 		clear := tg.instance == "" && tg.key.Type.mayBeEmpty()
 		if text != "" || clear {
 			out[tg.name] = text

@@ -1,21 +1,21 @@
-// Package config holds the one table of keys: what a key is called, what it
-// may be, what it means, where its value came from. The configuration file,
-// the environment, the flags, the hot configuration of both REST APIs, the
-// configuration of plugins and the printed reference are all read from it.
+// Package config defines every configuration key of a node and loads their values. One table of keys drives the
+// configuration file, environment variables, flags, runtime changes through the REST APIs, plugin configuration and
+// the printed reference.
 //
-// A [Table] is assembled once from the keys of this package ([Core]) and those
-// of the plugins. [Load] reads the layers over it into a [Config], a frozen
-// snapshot with typed getters; a change while the node runs makes a new
-// snapshot ([Config.With]), and [Diff] says what differs.
+// A [Table] is built once from the keys of this package ([Core]) and the keys of the plugins. [Load] reads the file,
+// the environment and the flags into a [Config], which is an immutable snapshot with typed getters. A runtime change
+// creates a new snapshot ([Config.With]), and [Diff] lists the differences between two snapshots.
+//
+// "Hot" is EMQ's term for a key that can be changed while the node runs. The "hot configuration" is the set of such
+// keys that the EMQ APIs list.
 package config
 
 import "time"
 
-// Type is the kind of a value: how text is read, checked and shown.
+// Type determines how a value is parsed, validated and displayed.
 type Type string
 
-// The types of values. The text in brackets is what the hot configuration
-// shows.
+// The value types. Brackets give the form in which the APIs display a value.
 const (
 	String   Type = "string"   // any text
 	Flag     Type = "flag"     // on, off, true, false [true, false]
@@ -26,66 +26,64 @@ const (
 	Percent  Type = "percent"  // 20% or 0.2 [four decimals of the fraction]
 	Enum     Type = "enum"     // one word of Key.Enum
 	Address  Type = "address"  // off, port, host:port, [v6]:port
-	List     Type = "list"     // words separated by commas; each of Key.Enum where that is set
-	SecretT  Type = "secret"   // text that is never shown
-	Rate     Type = "rate"     // amount a second, and the burst after a comma: 10,100; or an amount and its time: 10,1m; 0 is unlimited
-	Access   Type = "access"   // allow or deny, and all, an address or a CIDR range
+	List     Type = "list"     // comma-separated words, restricted to Key.Enum if that is set
+	SecretT  Type = "secret"   // text that is never displayed
+	Rate     Type = "rate"     // amount per second with optional burst (10,100), or amount per period (10,1m); 0 is unlimited
+	Access   Type = "access"   // allow or deny, followed by all, an IP address or a CIDR range
 )
 
-// Key is one row of the table.
+// Key defines one configuration key.
 type Key struct {
-	// Name is the canonical name. One level may be a pattern: $name stands for
-	// any name, $N for a number from 1 (zone.$name.max_inflight,
-	// auth.client.$N.clientid). A further level may be $N in a key that has no
-	// default (listener.tcp.$name.access.$N).
+	// Name is the canonical name. One of its dot-separated levels may be a placeholder, which makes the key a pattern:
+	// $name matches any name and $N any number from 1 (zone.$name.max_inflight, auth.client.$N.clientid). The text
+	// that fills the placeholder is called an instance. A key without a default may have a second placeholder, which
+	// must be $N (listener.tcp.$name.access.$N).
 	Name string
-	// Aliases are further names that mean this key in every layer. An alias of
-	// a pattern key either has the same pattern level, or stands for the
-	// instance that For names.
+	// Aliases are other names for the key, accepted in every layer. An alias of a pattern either has the same
+	// placeholder or refers to the instance named by For.
 	Aliases []string
-	// For is the instance that aliases and V2 rows without a pattern level
-	// mean, and that always exists: "external" for zone.$name.max_inflight.
+	// For is the instance that aliases and V2 rows without a placeholder refer to, such as "external" for
+	// zone.$name.max_inflight. This instance always exists.
 	For string
 
 	Type    Type
-	Default string             // text as a file would have it; "" is unset
-	Named   map[string]string  // defaults of single instances of a pattern; these instances always exist
-	Sole    bool               // the default holds only while no key of Plugin is set, but for variables of EMQ's images: who sets some and leaves this one out means it off
-	Compat  map[Release]string // defaults that hold instead where compat.release names a release
-	Inherit string             // the key whose value is used while this one is not set
-	Enum    []string           // the words of an Enum, or those a List may hold
-	Min     float64            // lower bound of numbers, in the unit that is shown
-	Max     float64            // upper bound; 0 is none
-	Bare    time.Duration      // unit of a Duration that is written without one; 0: it needs one
+	Default string             // in the syntax of the configuration file; "" means unset
+	Named   map[string]string  // defaults for particular instances of a pattern; these instances always exist
+	Sole    bool               // the default applies only while no key of Plugin is set; see Config.pluginConfigured
+	Compat  map[Release]string // defaults that replace Default when compat.release selects that release
+	Inherit string             // the key whose value applies while this one is not set
+	Enum    []string           // the allowed values of an Enum, or the allowed items of a List
+	Min     float64            // lower bound of a number, in the displayed unit
+	Max     float64            // upper bound; 0 means none
+	Bare    time.Duration      // unit of a Duration written as a plain number; 0 makes the unit mandatory
 	Check   func(string) error
 
-	// Hot keys take effect at once, the others at the next start.
+	// Hot keys take effect immediately, and other keys at the next start.
 	Hot bool
-	// App is the application under which the v3 API lists the key ("emqx",
-	// "emqx_retainer"); "" for keys outside the hot configuration.
+	// App is the Erlang application name under which the v3 API lists the key ("emqx", "emqx_retainer"). It is empty
+	// for keys that the API does not list.
 	App string
-	// Datatype is the word that the v3 API shows, where it is not the Type.
+	// Datatype is the type name that the v3 API shows, if it differs from Type.
 	Datatype string
 	// V2 are the rows of the v2 API that show this key.
 	V2 []V2
 
-	// Plugin is the plugin (without prefix: "retainer") in whose
-	// plugin_configs the key appears; "" for none.
+	// Plugin names the plugin that owns the key, without the EMQ prefix ("retainer"). The key appears in that plugin's
+	// plugin_configs. It is empty for keys of the broker itself.
 	Plugin string
 
-	Doc string // what the key does, in sentences, for the reference
+	Doc string // description for the reference, in full sentences
 
-	levels []string // of Name, set by NewTable
-	wild   int      // the pattern level among them, -1 without one
+	levels []string // Name split at dots; set by NewTable
+	wild   int      // index of the placeholder in levels, or -1
 }
 
-// V2 is a row of the hot configuration of the REST API v2. Key is accepted as
-// an alias in every layer.
+// V2 describes how the v2 API lists a key in its hot configuration. Key is also accepted as an alias in every layer.
 type V2 struct {
 	App      string // "emqttd", "emq_retainer"
 	Key      string // "mqtt.session.max_inflight"
-	Datatype string // the documented word
-	// Unit of a duration that v2 shows as a plain number other than
-	// milliseconds; a number without a unit is read in it too.
+	Datatype string // the type name in EMQ's documentation
+	// Unit is set for a duration that the v2 API shows as a plain number of a unit other than milliseconds. A plain
+	// number given under this name is read in the same unit.
 	Unit time.Duration
 }

@@ -7,20 +7,19 @@ import (
 	"time"
 )
 
-// EnvPrefix begins every variable of the environment that sets a key. The
-// rest is the key in capitals, with __ for a dot:
-// LACEWING_LISTENER__TCP__EXTERNAL.
+// EnvPrefix is the prefix of the environment variables that set keys. It is followed by the key in upper case, with __
+// for each dot: LACEWING_LISTENER__TCP__EXTERNAL.
 const EnvPrefix = "LACEWING_"
 
-// LoadOptions name the layers above the defaults.
+// LoadOptions are the sources that [Load] reads.
 type LoadOptions struct {
 	File    string   // path of the configuration file; "" for none
-	Brought []string // without File: main files of EMQ of which the first is read that is there, or has something in its folder
+	Brought []string // EMQ main files to look for if File is ""; the first that exists, or whose directory has files, is read
 	Environ []string // as os.Environ returns it
-	Set     []string // key=value, as --set takes it
+	Set     []string // key=value pairs, as given to --set
 }
 
-// Fault is one thing that is wrong with a configuration.
+// Fault is one error in a configuration.
 type Fault struct {
 	Source string // "etc/lacewing.conf:12", "LACEWING_...", "--set", "cluster override"
 	Key    string // as it was written
@@ -35,31 +34,31 @@ func (f *Fault) Error() string {
 	return f.Source + ": " + f.Key + ": " + f.Reason
 }
 
-// Load reads the layers over the defaults of the table. It reports all faults
-// at once, joined, each a [*Fault]; an unknown key comes with the nearest
-// known one. A key that EMQ has and that has no effect here is named in a notice.
+// Load applies the file, the environment and the flags to the table's defaults. It returns all errors at once, joined,
+// each a [*Fault]. The error for an unknown key suggests the most similar known key. An EMQ key that has no effect in
+// Lacewing causes only a notice.
 //
-// A file of EMQ brings its folder along: plugins/*.conf beside it, and the list
-// of loaded plugins.
+// If the file is an EMQ main file (emqx.conf or emq.conf), Load also reads the plugins/*.conf files beside it and
+// EMQ's list of loaded plugins.
 func Load(table *Table, o LoadOptions) (*Config, error) {
 	l := loader{table: table, set: map[string]entry{}}
 	if o.File != "" {
-		l.file(o.File)
+		l.readFile(o.File)
 	} else {
-		o.File = l.first(o.Brought)
+		o.File = l.readFirstEMQFile(o.Brought)
 	}
 	l.emqEnviron(o.Environ)
 	l.environ(o.Environ)
 	for _, s := range o.Set {
 		key, val, ok := strings.Cut(s, "=")
 		if !ok {
-			l.fault("--set "+s, "", "has no =")
+			l.fault("--set "+s, "", "expected key=value")
 			continue
 		}
 		l.put(OriginFlag, "--set", strings.TrimSpace(key), val)
 	}
 	c := &Config{table: table, set: l.set, base: l.set, file: o.File}
-	l.whole(c)
+	l.validate(c)
 	l.finish(c)
 	if err := l.err(); err != nil {
 		return nil, err
@@ -67,18 +66,18 @@ func Load(table *Table, o LoadOptions) (*Config, error) {
 	return c, nil
 }
 
-// loader gathers values and faults.
+// loader collects values, errors and notices.
 type loader struct {
 	table   *Table
 	set     map[string]entry
-	hot     bool    // replicated layers: numbers shown by the API are read back
-	release Release // of EMQ, that the layer in hand was written for
+	hot     bool    // reading runtime changes, where a plain number is in the unit that the API displays
+	release Release // the EMQ release that the current source was written for
 	faults  []error
 	notices []string
-	without []string // names without a meaning here, in the order they came
+	ignored []string // EMQ keys and variables that have no effect
 
-	brought Release // the release whose files or variables the node was given
-	by      string  // which of them
+	emqRelease Release // the EMQ release whose files or variables were read, if any
+	emqSource  string  // the file or variables that determined emqRelease
 }
 
 func (l *loader) err() error { return errors.Join(l.faults...) }
@@ -87,34 +86,35 @@ func (l *loader) fault(source, key, format string, args ...any) {
 	l.faults = append(l.faults, &Fault{Source: source, Key: key, Reason: fmt.Sprintf(format, args...)})
 }
 
-// find is that of the table, for a name of any release.
+// find looks up a key by the name that it has in Lacewing or had in any EMQ release.
 func (l *loader) find(name string) (target, bool) {
-	if l.release != Own && among(besides, name) {
+	if l.release != Own && matchesAny(conflictingEMQKeys, name) {
 		return target{}, false
 	}
 	if tg, ok := l.table.find(name); ok {
 		return tg, true
 	}
-	return l.table.find(present(name))
+	return l.table.find(currentName(name))
 }
 
+// put parses and records one value, or records why it cannot be used.
 func (l *loader) put(origin Origin, source, name, text string) {
 	tg, ok := l.find(name)
 	if !ok {
-		if l.credential(origin, source, name, text) {
+		if l.putOldCredential(origin, source, name, text) {
 			return
 		}
-		if meaningless(name, l.release) {
-			l.without = append(l.without, name)
+		if isIgnoredEMQKey(name, l.release) {
+			l.ignored = append(l.ignored, name)
 		} else if near := l.table.nearest(name); near != "" {
-			l.fault(source, name, "unknown key; the nearest is %s", near)
+			l.fault(source, name, "unknown key; did you mean %s?", near)
 		} else {
 			l.fault(source, name, "unknown key")
 		}
 		return
 	}
 	if strings.TrimSpace(text) == "" && tg.key.Type.mayBeEmpty() {
-		// "key =" takes back what a lower layer set.
+		// "key =" clears a value that a lower layer set.
 		l.set[tg.name] = entry{key: tg.key, value: value{shown: emptyShown(tg.key.Type)}, origin: origin, source: source}
 		return
 	}
@@ -125,7 +125,7 @@ func (l *loader) put(origin Origin, source, name, text string) {
 			l.notices = append(l.notices, source+": "+notice)
 		}
 	}
-	v, err := parse(tg.key, text, l.bare(tg, name))
+	v, err := parse(tg.key, text, l.defaultUnit(tg, name))
 	if err != nil {
 		l.fault(source, name, "%v", err)
 		return
@@ -136,7 +136,9 @@ func (l *loader) put(origin Origin, source, name, text string) {
 	l.set[tg.name] = entry{key: tg.key, value: v, origin: origin, source: source}
 }
 
-func (l *loader) bareUnit(tg target) time.Duration {
+// displayedUnit returns the unit in which an API displays this duration as a plain number, or 0 if the value does
+// not come from an API.
+func (l *loader) displayedUnit(tg target) time.Duration {
 	switch {
 	case tg.v2 != nil && tg.v2.Unit > 0:
 		return tg.v2.Unit
@@ -164,7 +166,8 @@ func (l *loader) environ(vars []string) {
 			continue
 		}
 		key := l.table.variableKey(rest)
-		// Other programs use the prefix too, so without __ only a key or a near miss of one counts.
+		// Other programs use the prefix too, so a variable without __ is ignored unless it spells a key or nearly
+		// does.
 		if _, known := l.table.find(key); !known && !strings.Contains(rest, "__") {
 			if near := l.table.nearMiss(rest); near != "" {
 				l.fault(name, "", "unknown variable; did you mean %s?", variableName(EnvPrefix, near))

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// serviceVariable matches the names that Kubernetes and Docker links derive from a service,
-// except for NAME_PORT, which only its value gives away.
+// serviceVariable matches the variables that Kubernetes and Docker links derive from a service name. NAME_PORT is not
+// included, because only its value identifies it.
 var serviceVariable = regexp.MustCompile(`(^|_)(SERVICE_HOST|SERVICE_PORT(_.+)?|PORT_\d+_(TCP|UDP|SCTP)(_PROTO|_PORT|_ADDR)?)$`)
 
 var serviceAddress = regexp.MustCompile(`^(tcp|udp|sctp)://`)
@@ -19,15 +19,15 @@ func isServiceVariable(name, value string) bool {
 
 // Bounds of the search for a near miss.
 const (
-	minTypoLength    = 6 // letters; shorter names are one letter away from too much
-	maxInstanceWords = 3 // of the name of a listener or zone
+	minTypoLength    = 6 // letters; shorter names are one typo away from too many words
+	maxInstanceWords = 3 // in the name of a listener or zone
 	maxVariableWords = 16
 )
 
 var separators = strings.NewReplacer("_", "", ".", "", "-", "")
 
-// nearMiss returns the name, among those of the table and others, that a variable spells except
-// for its underscores or one letter; "" if there is none. variable has no prefix.
+// nearMiss returns the key, or the name among others, that variable matches except for its underscores or one typo. It
+// returns "" if there is none. variable must not include its prefix.
 func (t *Table) nearMiss(variable string, others ...string) string {
 	written := separators.Replace(strings.ToLower(variable))
 	best := ""
@@ -42,8 +42,8 @@ func (t *Table) nearMiss(variable string, others ...string) string {
 	return best
 }
 
-// namesFor returns the concrete names that a variable might have been meant as: the fixed
-// ones, and the patterns filled with words of the variable, shorter instances first.
+// namesFor returns the candidates for nearMiss: all fixed names, then the patterns filled with words from the
+// variable, shorter instances first.
 func (t *Table) namesFor(variable string) []string {
 	names := sortedKeys(t.exact)
 	words := strings.FieldsFunc(strings.ToLower(variable), func(r rune) bool { return r == '_' || r == '.' })
@@ -83,7 +83,7 @@ func variableName(prefix, key string) string {
 	return prefix + strings.ToUpper(strings.ReplaceAll(key, ".", "__"))
 }
 
-// noteMistypedPrefix reports a variable that would set a key but for the spelling of its prefix.
+// noteMistypedPrefix adds a notice for a variable that would set a key if its prefix were spelled correctly.
 func (l *loader) noteMistypedPrefix(name string) {
 	prefix, rest, _ := strings.Cut(strings.ToUpper(name), "_")
 	if prefix += "_"; prefix != EnvPrefix && !isOneTypoApart(prefix, EnvPrefix) {

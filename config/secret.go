@@ -10,11 +10,10 @@ import (
 	"strings"
 )
 
-// Stars is what every secret prints as.
+// Stars is the mask that is displayed in place of a secret.
 const Stars = "******"
 
-// Secret is text that prints as stars, however it is printed. Reveal is the
-// only way to the text.
+// Secret is a string that is masked however it is printed, logged or marshaled. Reveal returns its content.
 type Secret string
 
 // Reveal returns the text.
@@ -40,15 +39,14 @@ var (
 	_ slog.LogValuer = Secret("")
 )
 
-// Parts of addresses that may hold a secret: what is before the @, and the query.
+// The parts of a URL that may contain a secret: the query and the user information.
 var (
 	queries = regexp.MustCompile(`(://[^\s"'?]*\?)[^\s"']*`)
 	logins  = regexp.MustCompile(`(://)[^\s"']*@`)
 )
 
-// Hide returns a text that came from elsewhere, such as the error of a database, with
-// stars in the place of every secret of the configuration, and of what addresses have as
-// user, password or query.
+// Hide masks secrets in text from an outside source, such as a database error. It masks every configured secret, and
+// the user information and query of every URL.
 func (c *Config) Hide(text string) string {
 	text = queries.ReplaceAllString(text, "${1}"+Stars)
 	text = logins.ReplaceAllString(text, "${1}"+Stars+"@")
@@ -63,7 +61,7 @@ func (c *Config) Hide(text string) string {
 			}
 		}
 	}
-	slices.SortFunc(secrets, func(a, b string) int { return len(b) - len(a) }) // one may be part of another
+	slices.SortFunc(secrets, func(a, b string) int { return len(b) - len(a) }) // one secret may contain another
 	for _, secret := range secrets {
 		if secret != Stars {
 			text = strings.ReplaceAll(text, secret, Stars)

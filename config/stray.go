@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// Values have no comment or quoting syntax, because topic filters and passwords may contain any
-// character. This file catches values that were written as if they had: it rejects them where
-// the characters cannot be meant, and reports them where they can.
+// Values have no comment or quoting syntax, because topic filters and passwords may contain any character. This file
+// detects values that were written as if there were such a syntax. It rejects them if the characters cannot be
+// intended, and warns about them otherwise.
 
 var (
 	// hashComment matches a # comment, but not the topic filters "#" and "a/#".
@@ -23,7 +23,7 @@ const quotes = "\"'`“”‘’"
 
 var (
 	errComment = errors.New("has a trailing comment, which would become part of the value (a comment needs its own line)")
-	errQuotes  = errors.New("has quotes around it, which would belong to the value")
+	errQuotes  = errors.New("is enclosed in quotes, which would become part of the value")
 )
 
 // rejectStrayText rejects a comment or quotes in a list or a URL.
@@ -35,7 +35,7 @@ func rejectStrayText(k *Key, text string) error {
 				return errComment
 			}
 			if item = strings.Trim(item, "[]"); strings.Trim(item, quotes) != item {
-				return errors.New("has quotes around an item, which would belong to the item")
+				return errors.New("has quotes around an item, which would become part of the item")
 			}
 		}
 	case k.Name == "plugins.loaded": // a String, because EMQ's images allow any separator
@@ -56,8 +56,8 @@ func rejectStrayText(k *Key, text string) error {
 	return nil
 }
 
-// describeStrayText says what looks like a comment or quotes in a text value; "" if nothing does.
-// It never quotes the value, which may be a secret.
+// describeStrayText returns a warning if a text value appears to contain a comment or quotes, and "" otherwise. The
+// warning never includes the value, which may be a secret.
 func describeStrayText(k *Key, text string) string {
 	if k.Type != String && k.Type != SecretT || k.Name == "plugins.loaded" {
 		return ""

@@ -12,16 +12,16 @@ import (
 // Table is the set of all keys of a node. It is immutable.
 type Table struct {
 	keys     []*Key            // in the order they were given
-	exact    map[string]target // names and aliases without a pattern level
+	exact    map[string]target // names and aliases without a placeholder
 	patterns []pattern
 }
 
-// target is what a concrete name means.
+// target is the result of looking up a name.
 type target struct {
 	key      *Key
-	name     string // canonical, concrete
-	instance string // what the pattern level holds; "" without one
-	v2       *V2    // the v2 row, where the name is one
+	name     string // canonical name, with placeholders filled in
+	instance string // the text that filled the placeholder, or ""
+	v2       *V2    // set if the key was looked up by its v2 name
 }
 
 type pattern struct {
@@ -30,14 +30,12 @@ type pattern struct {
 	key    *Key
 }
 
-// claimLevel is the pattern level that stands for a name from outside the
-// configuration, the name of a JWT claim. It must be the last level, and it
-// matches the whole rest of a key, including dots, colons and slashes.
+// claimLevel is the placeholder for the name of a JWT claim. It must be the last level of a key. It matches the entire
+// rest of the name, including dots, colons and slashes.
 const claimLevel = "$claim"
 
-// NewTable assembles the table of a node. It refuses names that are given
-// twice, as name or alias, and keys that do not hold together (a default that
-// does not parse, an inherited key that is not there).
+// NewTable builds the table of a node. It returns an error for duplicate names or aliases and for inconsistent
+// definitions, such as an invalid default or inheritance from a missing key.
 func NewTable(groups ...[]Key) (*Table, error) {
 	t := &Table{exact: map[string]target{}}
 	var faults []error
@@ -67,7 +65,7 @@ func NewTable(groups ...[]Key) (*Table, error) {
 			claim(name, k.Name)
 			if w := wildLevel(name); w >= 0 {
 				if wild < 0 {
-					faults = append(faults, fmt.Errorf("alias %s of %s has a pattern level, the key has none", name, k.Name))
+					faults = append(faults, fmt.Errorf("alias %s has a placeholder, but its key %s has none", name, k.Name))
 				}
 				t.patterns = append(t.patterns, pattern{levels: strings.Split(name, "."), wild: w, key: k})
 				continue
@@ -75,7 +73,7 @@ func NewTable(groups ...[]Key) (*Table, error) {
 			tg := target{key: k, name: k.Name}
 			if wild >= 0 {
 				if k.For == "" {
-					faults = append(faults, fmt.Errorf("alias %s of %s does not say for which instance", name, k.Name))
+					faults = append(faults, fmt.Errorf("alias %s of %s needs Key.For to select an instance", name, k.Name))
 				}
 				tg.name, tg.instance = instanceName(k.Name, k.For), k.For
 			}
@@ -90,7 +88,7 @@ func NewTable(groups ...[]Key) (*Table, error) {
 	for _, k := range t.keys {
 		if k.Inherit != "" {
 			if in, ok := t.exact[k.Inherit]; !ok || in.key.Type != k.Type {
-				faults = append(faults, fmt.Errorf("key %s inherits %s, which is no key of its type", k.Name, k.Inherit))
+				faults = append(faults, fmt.Errorf("key %s inherits from %s, which is not a key of the same type", k.Name, k.Inherit))
 			}
 		}
 		defaults := []string{k.Default}
@@ -115,8 +113,7 @@ func NewTable(groups ...[]Key) (*Table, error) {
 	return t, nil
 }
 
-// Lookup returns the key that a concrete name or alias means, and its
-// canonical concrete name.
+// Lookup returns the definition for a name or alias, and the canonical name with placeholders filled in.
 func (t *Table) Lookup(name string) (key Key, canonical string, ok bool) {
 	tg, ok := t.find(name)
 	if !ok {
@@ -189,7 +186,7 @@ func validInstance(s string) bool {
 	return s != ""
 }
 
-// instanceOf returns what the pattern level holds in a concrete name of k.
+// instanceOf returns the part of name that fills k's placeholder.
 func (k *Key) instanceOf(name string) string {
 	levels := strings.Split(name, ".")
 	if k.levels[k.wild] == claimLevel {
@@ -214,7 +211,7 @@ func (t *Table) variableKey(variable string) string {
 	return key
 }
 
-// wildLevel is the index of the pattern level of a name, -1 without one.
+// wildLevel returns the index of the first placeholder among the levels of name, or -1.
 func wildLevel(name string) int {
 	return slices.IndexFunc(strings.Split(name, "."), func(l string) bool { return strings.HasPrefix(l, "$") })
 }
@@ -225,7 +222,7 @@ func instanceName(pattern, instance string) string {
 	return strings.Join(levels, ".")
 }
 
-// nearest returns the known name that is most like name, "" when none is.
+// nearest returns the known name that is most similar to name, or "" if none is close.
 func (t *Table) nearest(name string) string {
 	best, bestDist := "", len(name)/3+2
 	try := func(candidate string) {
@@ -252,7 +249,7 @@ func (t *Table) nearest(name string) string {
 		}
 		try(candidate)
 	}
-	// A name whose last level is right needs no more likeness than that.
+	// Fall back to any key with the same last level.
 	if best == "" && len(levels) > 1 {
 		last := "." + levels[len(levels)-1]
 		for _, k := range t.keys {
@@ -264,7 +261,7 @@ func (t *Table) nearest(name string) string {
 	return best
 }
 
-// distance is the edit distance of a and b, or limit when it is not below it.
+// distance returns the edit distance between a and b, capped at limit.
 func distance(a, b string, limit int) int {
 	if len(a)-len(b) >= limit || len(b)-len(a) >= limit {
 		return limit

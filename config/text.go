@@ -12,7 +12,7 @@ import (
 func Text(file []byte) (string, error) {
 	text := textfile.Decode(file)
 	if strings.ContainsRune(text, 0) {
-		return "", errors.New("holds zero bytes, so it is no text file")
+		return "", errors.New("not a text file: it contains zero bytes")
 	}
 	return text, nil
 }

@@ -5,16 +5,17 @@ import (
 	"strings"
 )
 
-// ErrNoMeaning says that a key of EMQ has no effect here.
-var ErrNoMeaning = errors.New("has no meaning here")
+// ErrNoMeaning is returned for an EMQ key that has no effect in Lacewing.
+var ErrNoMeaning = errors.New("has no effect in Lacewing")
 
-// Translate says what one setting of a release of EMQ is in a file of Lacewing. shown is true for a value of the hot
-// configuration. key is canonical, and is also given where only the value is wrong. No error quotes free text.
+// Translate converts one setting of an EMQ release to a key and value for a Lacewing configuration file. Set shown if
+// text is in the form that EMQ's hot configuration API displays. The returned key is canonical, and is set even if the
+// value is invalid. Errors never include a text value, which may be a secret.
 func (t *Table) Translate(release Release, name, text string, shown bool) (key, value string, err error) {
 	l := loader{table: t, release: release, hot: shown}
 	tg, ok := l.find(name)
 	switch {
-	case !ok && meaningless(name, release):
+	case !ok && isIgnoredEMQKey(name, release):
 		return "", "", ErrNoMeaning
 	case !ok:
 		return "", "", ErrUnknownKey
@@ -23,10 +24,10 @@ func (t *Table) Translate(release Release, name, text string, shown bool) (key, 
 	if text == "" && tg.key.Type.mayBeEmpty() {
 		return tg.name, "", nil
 	}
-	v, err := parse(tg.key, text, l.bare(tg, name))
+	v, err := parse(tg.key, text, l.defaultUnit(tg, name))
 	if err != nil {
 		if err = errors.Unwrap(err); err == nil || tg.key.Type == String || tg.key.Type == SecretT {
-			err = errors.New("is none that this key takes")
+			err = errors.New("is not a valid value for this key")
 		}
 		return tg.name, "", err
 	}
@@ -38,5 +39,5 @@ func (t *Table) Translate(release Release, name, text string, shown bool) (key, 
 	return tg.name, v.raw, nil
 }
 
-// Listed returns the names that are switched on in EMQ's file loaded_plugins or loaded_modules.
-func Listed(text string) []string { return splitList(listed(text)) }
+// Listed returns the enabled names in the text of EMQ's loaded_plugins or loaded_modules file.
+func Listed(text string) []string { return splitList(parseLoadedPlugins(text)) }

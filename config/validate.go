@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// whole checks what no single key can say.
-func (l *loader) whole(c *Config) {
+// validate checks the rules that involve more than one key.
+func (l *loader) validate(c *Config) {
 	for _, typ := range listenerTypes {
 		pattern := "listener." + typ + ".$name"
 		if !c.Has(instanceName(pattern, "any")) {
@@ -19,13 +19,13 @@ func (l *loader) whole(c *Config) {
 			}
 			for _, set := range sortedKeys(c.set) {
 				if strings.HasPrefix(set, key+".") {
-					l.fault(c.set[set].source, set, "belongs to a listener that has no address: %s is not set", key)
+					l.fault(c.set[set].source, set, "belongs to a listener that has no address; set %s", key)
 					break
 				}
 			}
 		}
 	}
-	l.zones(c)
+	l.noteUndefinedZones(c)
 	for _, pair := range [][2]string{
 		{"mqtt.mqueue.low_watermark", "mqtt.mqueue.high_watermark"},
 		{"os_mon.cpu_low_watermark", "os_mon.cpu_high_watermark"},
@@ -36,18 +36,18 @@ func (l *loader) whole(c *Config) {
 			if source == "" {
 				_, source = c.Origin(pair[1])
 			}
-			l.fault(source, pair[0], "is above %s", pair[1])
+			l.fault(source, pair[0], "must not be greater than %s", pair[1])
 		}
 	}
 }
 
-// zones names those of listeners that nothing else names.
-func (l *loader) zones(c *Config) {
+// noteUndefinedZones adds a notice for each listener whose zone has no settings, because the name may be misspelled.
+func (l *loader) noteUndefinedZones(c *Config) {
 	for _, name := range sortedKeys(c.set) {
 		e := c.set[name]
 		if !strings.HasPrefix(name, "listener.") || !strings.HasSuffix(name, ".zone") || slices.Contains(c.Zones(), e.value.raw) {
 			continue
 		}
-		l.notices = append(l.notices, e.source+": nothing else names the zone "+e.value.raw+": its settings are the defaults")
+		l.notices = append(l.notices, e.source+": zone "+e.value.raw+" has no settings, so the defaults apply")
 	}
 }

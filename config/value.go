@@ -13,10 +13,10 @@ import (
 	"time"
 )
 
-// value is a parsed value. Which numbers are meaningful depends on the type.
+// value is a parsed value. Its key's type determines which fields are used.
 type value struct {
-	raw   string // as written, blanks around it removed
-	shown string // as the hot configuration shows it
+	raw   string // as written, without surrounding white space
+	shown string // as the APIs display it
 	num   int64
 	num2  int64
 	frac  float64
@@ -25,10 +25,10 @@ type value struct {
 
 func (v value) text() string { return v.shown }
 
-// maxValue bounds a value in bytes.
+// maxValue is the maximum length of a value, in bytes.
 const maxValue = 64 << 10
 
-// emptyShown is what an unset value of a type is shown as.
+// emptyShown returns how an unset value of type t is displayed.
 func emptyShown(t Type) string {
 	switch t {
 	case Flag:
@@ -42,7 +42,7 @@ func emptyShown(t Type) string {
 	}
 }
 
-// mayBeEmpty reports whether "key =" is a value of the type.
+// mayBeEmpty reports whether an empty value ("key =") is valid for the type.
 func (t Type) mayBeEmpty() bool {
 	switch t {
 	case String, List, SecretT, Address, Access, Rate:
@@ -51,12 +51,12 @@ func (t Type) mayBeEmpty() bool {
 	return false
 }
 
-// parse reads text as a value of the key. A duration without a unit is read
-// in unit; 0 refuses it.
+// parse parses text as a value of k. A duration written as a plain number is read in unit, or is rejected if unit is
+// 0. The error quotes the value, with secrets masked.
 func parse(k *Key, text string, unit time.Duration) (value, error) {
 	text = strings.TrimSpace(text)
 	if k.Type != String && k.Type != SecretT {
-		text = unquoted(text) // in text they belong to the value, as in EMQ
+		text = unquoted(text) // in text values, quotes are part of the value, as in EMQ
 	}
 	v := value{raw: text, shown: text}
 	var err error
@@ -66,7 +66,7 @@ func parse(k *Key, text string, unit time.Duration) (value, error) {
 	switch k.Type {
 	case String, SecretT:
 		if strings.ContainsFunc(text, func(r rune) bool { return r < ' ' && r != '\t' || r == 0x7f }) {
-			err = errors.New("holds a control character")
+			err = errors.New("contains a control character")
 		}
 	case Flag:
 		switch strings.ToLower(text) {
@@ -82,14 +82,14 @@ func parse(k *Key, text string, unit time.Duration) (value, error) {
 			err = errors.New("is not a whole number")
 		} else {
 			v.shown = strconv.FormatInt(v.num, 10)
-			err = k.within(float64(v.num), "")
+			err = k.checkRange(float64(v.num), "")
 		}
 	case Float:
 		if v.frac, err = strconv.ParseFloat(text, 64); err != nil || math.IsNaN(v.frac) || math.IsInf(v.frac, 0) {
 			err = errors.New("is not a number")
 		} else {
 			v.shown = strconv.FormatFloat(v.frac, 'f', 4, 64)
-			err = k.within(v.frac, "")
+			err = k.checkRange(v.frac, "")
 		}
 	case Percent:
 		v.frac, err = parsePercent(text)
@@ -99,16 +99,16 @@ func parse(k *Key, text string, unit time.Duration) (value, error) {
 		if d, err = parseDuration(text, cmp.Or(unit, k.Bare)); err == nil {
 			v.num = d.Milliseconds()
 			v.shown = strconv.FormatInt(v.num, 10)
-			err = k.within(float64(v.num), "ms")
+			err = k.checkRange(float64(v.num), "ms")
 		}
 	case Bytesize:
 		if v.num, err = parseBytes(text); err == nil {
 			v.shown = strconv.FormatInt(v.num, 10)
-			err = k.within(float64(v.num), " bytes")
+			err = k.checkRange(float64(v.num), " bytes")
 		}
 	case Enum:
 		if !slices.Contains(k.Enum, text) {
-			err = fmt.Errorf("is none of %s", strings.Join(k.Enum, ", "))
+			err = fmt.Errorf("is not one of %s", strings.Join(k.Enum, ", "))
 		}
 	case Address:
 		err = checkAddress(text)
@@ -117,7 +117,7 @@ func parse(k *Key, text string, unit time.Duration) (value, error) {
 		v.shown = strings.Join(v.list, ",")
 		for _, w := range v.list {
 			if len(k.Enum) > 0 && !slices.Contains(k.Enum, w) {
-				err = fmt.Errorf("holds %q, which is none of %s", w, strings.Join(k.Enum, ", "))
+				err = fmt.Errorf("contains %q, which is not one of %s", w, strings.Join(k.Enum, ", "))
 			}
 		}
 	case Rate:
@@ -147,24 +147,24 @@ func parse(k *Key, text string, unit time.Duration) (value, error) {
 	return v, nil
 }
 
-func (k *Key) within(n float64, unit string) error {
+func (k *Key) checkRange(n float64, unit string) error {
 	switch num := func(f float64) string { return strconv.FormatFloat(f, 'f', -1, 64) + unit }; {
 	case n < k.Min && k.Max > 0, k.Max > 0 && n > k.Max:
 		return fmt.Errorf("is not between %s and %s", num(k.Min), num(k.Max))
 	case n < k.Min:
-		return fmt.Errorf("is below %s", num(k.Min))
+		return fmt.Errorf("is less than %s", num(k.Min))
 	}
 	return nil
 }
 
-// parseRate reads an amount a second, and the burst after a comma, or as EMQ has it, an
-// amount and the time in which it may come: 10,1m is ten at once, and then one in six seconds.
+// parseRate parses an amount per second with an optional burst size ("100,500"), or EMQ's form with an amount and a
+// period. For example, "10,1m" allows ten at once and then one every six seconds.
 func (v *value) parseRate(text string) error {
 	amount, second, both := strings.Cut(text, ",")
 	second = strings.TrimSpace(second)
 	n, err := parseBytes(amount)
 	if err != nil {
-		return errors.New("is not an amount a second such as 100 or 100KB, or two with a comma between")
+		return errors.New("is not a rate such as 100, 100KB, 100,500 or 10,1m")
 	}
 	v.num, v.num2, v.frac = n, n, float64(n)
 	v.shown = strconv.FormatInt(n, 10)
@@ -173,7 +173,7 @@ func (v *value) parseRate(text string) error {
 	}
 	if d, err := parseDuration(second, 0); err == nil && second != "0" {
 		if d < time.Millisecond {
-			return errors.New("has no time for the amount")
+			return errors.New("has a period shorter than 1ms")
 		}
 		v.frac /= d.Seconds()
 		v.num = int64(math.Ceil(v.frac))
@@ -182,7 +182,7 @@ func (v *value) parseRate(text string) error {
 	}
 	burst, err := parseBytes(second)
 	if err != nil {
-		return errors.New("has neither a burst nor a time behind the comma")
+		return errors.New("must have a burst size or a period after the comma")
 	}
 	v.shown += "," + strconv.FormatInt(burst, 10)
 	if burst > 0 {
@@ -191,7 +191,7 @@ func (v *value) parseRate(text string) error {
 	return nil
 }
 
-// unquoted takes a pair of quotes off.
+// unquoted removes one pair of enclosing quotes.
 func unquoted(text string) string {
 	if n := len(text); n > 1 && text[0] == text[n-1] && (text[0] == '"' || text[0] == '\'') {
 		return strings.TrimSpace(text[1 : n-1])
@@ -219,8 +219,18 @@ var durationUnits = []struct {
 // maxDuration keeps sums of durations and times far from overflow.
 const maxDuration = 100 * 365 * 24 * time.Hour
 
+// ParseDuration parses a duration in the syntax of the configuration file: one or more numbers, each with one of the
+// units ms, s, m, h, d and w.
+func ParseDuration(text string) (time.Duration, error) {
+	d, err := parseDuration(text, 0)
+	if err != nil {
+		return 0, fmt.Errorf("%q %w", text, err)
+	}
+	return d, nil
+}
+
 func parseDuration(text string, bare time.Duration) (time.Duration, error) {
-	bad := errors.New("is not a duration such as 500ms, 30s or 1h30m")
+	bad := errors.New("is not a duration such as 500ms, 30s, 1h30m or 7d")
 	var sum time.Duration
 	rest := strings.ToLower(strings.ReplaceAll(text, " ", ""))
 	if rest == "" {
@@ -242,7 +252,7 @@ func parseDuration(text string, bare time.Duration) (time.Duration, error) {
 			case n == 0 && sum == 0:
 				return 0, nil
 			case bare == 0 || sum != 0:
-				return 0, errors.New("has no unit: 500ms, 30s, 1h30m")
+				return 0, errors.New("has no unit; write a duration such as 500ms, 30s, 1h30m or 7d")
 			}
 			rest = ""
 		} else {
@@ -263,10 +273,10 @@ func parseDuration(text string, bare time.Duration) (time.Duration, error) {
 			unit, rest = durationUnits[k].d, rest[j:]
 		}
 		if n > float64(maxDuration/unit) {
-			return 0, errors.New("is longer than a hundred years")
+			return 0, errors.New("is longer than 100 years")
 		}
 		if sum += time.Duration(n * float64(unit)); sum > maxDuration {
-			return 0, errors.New("is longer than a hundred years")
+			return 0, errors.New("is longer than 100 years")
 		}
 	}
 	return sum, nil
@@ -299,14 +309,14 @@ func checkAddress(text string) error {
 	if strings.Contains(text, ":") {
 		var err error
 		if host, port, err = net.SplitHostPort(text); err != nil {
-			return errors.New("is not off, a port, or an address with a port")
+			return errors.New("is not a port, host:port or off")
 		}
 	}
 	if _, err := strconv.ParseUint(port, 10, 16); err != nil {
-		return errors.New("is not off, a port (0 to 65535), or an address with a port")
+		return errors.New("is not a port (0 to 65535), host:port or off")
 	}
 	if strings.ContainsAny(host, " \t/") {
-		return errors.New("holds an address that is none")
+		return errors.New("has an invalid host")
 	}
 	return nil
 }
@@ -321,19 +331,19 @@ func splitList(text string) []string {
 	return out
 }
 
-// AccessRule admits or refuses peers of a listener by their address.
+// AccessRule allows or denies connections to a listener by source address.
 type AccessRule struct {
 	Allow bool
 	Net   netip.Prefix // the zero Prefix means every address
 }
 
-// Match reports whether the rule speaks of the address.
+// Match reports whether the rule applies to the address.
 func (r AccessRule) Match(a netip.Addr) bool {
 	return !r.Net.IsValid() || r.Net.Contains(a.Unmap())
 }
 
 func parseAccess(text string) (AccessRule, error) {
-	bad := errors.New("is not allow or deny, and all, an address or a CIDR range")
+	bad := errors.New("is not allow or deny followed by all, an IP address or a CIDR range")
 	verb, who, _ := strings.Cut(text, " ")
 	who = strings.TrimSpace(who)
 	r := AccessRule{Allow: verb == "allow"}

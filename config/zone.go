@@ -9,12 +9,11 @@ import (
 	"time"
 )
 
-// Zone is the resolved settings of a zone: its own keys, and where it has none
-// those it inherits.
+// Zone holds the effective settings of a zone, including the values that it inherits.
 type Zone struct {
 	Name                 string
 	IdleTimeout          time.Duration
-	PublishRate          float64 // messages a second; 0 is no limit
+	PublishRate          float64 // messages per second; 0 is no limit
 	PublishBurst         int64
 	AllowAnonymous       bool
 	EnableACL            bool
@@ -29,32 +28,31 @@ type Zone struct {
 	RetainAvailable      bool
 	WildcardSubscription bool
 	SharedSubscription   bool
-	ServerKeepAlive      int     // seconds; 0 leaves the client's
-	KeepAliveBackoff     float64 // half of the factor on the keep-alive
+	ServerKeepAlive      int     // seconds; 0 keeps the client's value
+	KeepAliveBackoff     float64 // the keep-alive timeout is twice this times the keep-alive
 	MaxSubscriptions     int     // 0 is no limit
 	UpgradeQoS           bool
-	MaxInflight          int           // 0 is as many as the client takes
+	MaxInflight          int           // 0 is as many as the client accepts
 	RetryInterval        time.Duration // 0 is never
 	MaxAwaitingRel       int           // 0 is no limit
 	AwaitRelTimeout      time.Duration // 0 is never
 	IgnoreLoopDeliver    bool
-	SessionExpiry        time.Duration  // 0 is for ever
+	SessionExpiry        time.Duration  // 0 means that sessions never expire
 	MaxMqueueLen         int            // 0 is no limit
 	MaxQueueBytes        int64          // 0 is no limit
-	MqueuePriorities     map[string]int // nil: as published
+	MqueuePriorities     map[string]int // nil means publish order
 	MqueueDefaultLowest  bool           // mqueue_default_priority = lowest
 	MqueueStoreQoS0      bool
 	Mountpoint           string
 	UsernameAsClientID   bool
 	RejectOtherUser      bool    // session_user_mismatch = reject
-	Release              Release // of EMQ, whose ways with devices hold; Own: those of the standard
+	Release              Release // the EMQ release to emulate toward clients; Own follows the MQTT standard
 }
 
 // Zones returns the names of all zones.
 func (c *Config) Zones() []string { return c.Instances("zone.$name.idle_timeout") }
 
-// Zone returns the settings of a zone. A zone that nobody has configured has
-// the defaults.
+// Zone returns the settings of a zone. A zone that is not configured has the defaults.
 func (c *Config) Zone(name string) Zone {
 	p := "zone." + name + "."
 	z := Zone{
@@ -94,41 +92,41 @@ func (c *Config) Zone(name string) Zone {
 	}
 	z.PublishRate, z.PublishBurst = c.Rate(p + "publish_limit")
 	typ := c.must(p+"mqueue_type", Enum)
-	prio, _ := ParsePriorities(c.String(p + "mqueue_priorities")) // checked when it was set
+	prio, _ := ParsePriorities(c.String(p + "mqueue_priorities")) // validated by parse
 	if len(prio) > 0 && (typ.value.raw == "priority" || typ.origin == OriginDefault) {
 		z.MqueuePriorities = prio
 	}
 	return z
 }
 
-// Listener is the resolved settings of an MQTT listener.
+// Listener holds the effective settings of an MQTT listener.
 type Listener struct {
 	Type                 string // tcp, ssl, ws, wss
 	Name                 string // external, internal, ...
 	Address              string // as configured: "8883", "0.0.0.0:1883", "[::1]:0"
 	Acceptors            int
 	MaxConnections       int
-	MaxConnRate          int // connections a second; 0 is no limit
+	MaxConnRate          int // connections per second; 0 is no limit
 	Zone                 string
 	Mountpoint           string
-	ByteRate             float64 // bytes a second read from one connection; 0 is no limit
+	ByteRate             float64 // bytes per second read from one connection; 0 is no limit
 	ByteBurst            int64
-	Access               []AccessRule // the first that matches decides; none: let in
+	Access               []AccessRule // the first match decides; without a match the connection is allowed
 	ProxyProtocol        bool
 	ProxyProtocolTimeout time.Duration
 	PeerCertAsUsername   string // "", cn, dn, crt
 	PeerCertLogin        bool
-	datagrams            bool // TLS is DTLS, where a pre-shared key can stand for a certificate
+	datagrams            bool // the listener uses DTLS, where a pre-shared key can replace a certificate
 	TLS                  *TLS // nil for tcp and ws
 	KeepAlive            KeepAlive
 	Backlog              int
-	ReceiveBuffer        int64      // bytes; 0 leaves it to the system
-	SendBuffer           int64      // as above
+	ReceiveBuffer        int64      // bytes; 0 uses the system default
+	SendBuffer           int64      // bytes; 0 uses the system default
 	WebSocket            *WebSocket // nil for tcp and ssl
 }
 
-// CheckCertLogin returns an error if peer_cert_login is on but would let in nobody, or anybody with a certificate from
-// a public CA.
+// CheckCertLogin returns an error if peer_cert_login is on but would accept no client, or would accept any client that
+// has a certificate from a public CA.
 func (l Listener) CheckCertLogin() error {
 	verifies := l.TLS != nil && (l.TLS.VerifyPeer || l.TLS.FailIfNoPeerCert)
 	switch {
@@ -141,27 +139,27 @@ func (l Listener) CheckCertLogin() error {
 	return nil
 }
 
-// KeepAlive is the resolved tcp_keepalive of a listener; the zero value is off.
+// KeepAlive is a listener's parsed tcp_keepalive. The zero value means off.
 type KeepAlive struct {
 	Idle, Interval time.Duration
 	Probes         int
 }
 
-// WebSocket is the resolved settings of a WebSocket listener.
+// WebSocket holds the effective settings of a WebSocket listener.
 type WebSocket struct {
 	Path                      string
-	AddressHeader, PortHeader string // "": none is believed
+	AddressHeader, PortHeader string // "" means that no header is trusted
 	TrustedProxies            []AccessRule
 	MaxHeaderSize             int // bytes
 }
 
-// TLS is the resolved settings of a TLS listener.
+// TLS holds the effective settings of a TLS listener.
 type TLS struct {
 	KeyFile, CertFile, CAFile string // "" when not configured
 	VerifyPeer                bool
 	FailIfNoPeerCert          bool
 	Versions                  []string // tlsv1.3, tlsv1.2, ...
-	Ciphers                   []string // empty: the library's choice
+	Ciphers                   []string // empty selects the default suites
 	HandshakeTimeout          time.Duration
 }
 
@@ -199,7 +197,7 @@ func (c *Config) Listeners() []Listener {
 	return out
 }
 
-// parseKeepAlive reads tcp_keepalive: off, or idle, interval and probes.
+// parseKeepAlive parses tcp_keepalive, which is "off" or "idle,interval,probes".
 func parseKeepAlive(s string) (k KeepAlive, err error) {
 	if s == "off" || s == "none" {
 		return k, nil
@@ -207,27 +205,27 @@ func parseKeepAlive(s string) (k KeepAlive, err error) {
 	words := splitList(s)
 	if len(words) == 3 {
 		var n [3]int
-		for i, most := range [3]int{32767, 32767, 127} { // what Linux takes
+		for i, most := range [3]int{32767, 32767, 127} { // the limits of Linux
 			if n[i], err = strconv.Atoi(words[i]); err != nil || n[i] < 1 || n[i] > most {
-				return k, errors.New("needs numbers from 1 to 32767, and at most 127 probes")
+				return k, errors.New("must have times from 1 to 32767 seconds and from 1 to 127 probes")
 			}
 		}
 		return KeepAlive{time.Duration(n[0]) * time.Second, time.Duration(n[1]) * time.Second, n[2]}, nil
 	}
-	return k, errors.New("is not off, and not seconds before the first probe, seconds between probes and their number, such as 600,60,10")
+	return k, errors.New("is not off or three numbers (idle seconds, seconds between probes, number of probes) such as 600,60,10")
 }
 
 var listenerTypes = []string{"tcp", "ssl", "ws", "wss"}
 
-// TLS returns the TLS settings beneath a listener's key
-// ("listener.ssl.external", "management.listener.https").
+// TLS returns the TLS settings of the listener with the given key, such as "listener.ssl.external" or
+// "management.listener.https".
 func (c *Config) TLS(key string) TLS {
 	t := c.certificates(key)
 	t.Versions, t.Ciphers = c.List(key+".tls_versions"), c.List(key+".ciphers")
 	return t
 }
 
-// certificates is what TLS and DTLS have in common.
+// certificates returns the settings that TLS and DTLS have in common.
 func (c *Config) certificates(key string) TLS {
 	return TLS{
 		KeyFile:          c.Path(key + ".keyfile"),
@@ -239,9 +237,8 @@ func (c *Config) certificates(key string) TLS {
 	}
 }
 
-// Access returns the rules on addresses beneath a listener's key
-// ("management.listener.http"): the first that matches decides. Their numbers are the second pattern
-// level of their key, so they are found here and not by Instances.
+// Access returns, in numerical order, the address rules of the listener with the given key, such as
+// "management.listener.http". It cannot use Instances, because the rule number may be the key's second placeholder.
 func (c *Config) Access(listener string) []AccessRule {
 	type numbered struct {
 		n    int
@@ -253,7 +250,7 @@ func (c *Config) Access(listener string) []AccessRule {
 		if !ok || e.key.Type != Access || e.value.raw == "" {
 			continue
 		}
-		r, _ := parseAccess(e.value.raw) // checked when it was set
+		r, _ := parseAccess(e.value.raw) // validated by parse
 		rules = append(rules, numbered{atoi(rest), r})
 	}
 	slices.SortFunc(rules, func(a, b numbered) int { return cmp.Compare(a.n, b.n) })

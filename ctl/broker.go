@@ -21,7 +21,7 @@ import (
 )
 
 func (s *session) statusCommand() *cobra.Command {
-	return leaf("status", "Say whether the node runs", func(cmd *cobra.Command, _ []string) error {
+	return leaf("status", "Show whether the node is running, and its listeners", func(cmd *cobra.Command, _ []string) error {
 		st, err := ask.Fetch[nodeapi.NodeStatus](s.Control.NodeStatus(cmd.Context()))
 		if err != nil {
 			return err
@@ -31,8 +31,8 @@ func (s *session) statusCommand() *cobra.Command {
 		}
 		v := st.Value
 		uptime := time.Duration(v.UptimeSeconds) * time.Second
-		fmt.Fprintf(cmd.OutOrStdout(), "Node %s is started\nlacewing %s is running for %s (APIs of EMQ %s)\n", v.Node, v.Version, uptime, v.Compatible)
-		p := s.printer(cmd, "LISTENER", "ADDRESS")
+		fmt.Fprintf(cmd.OutOrStdout(), "Node %s is started\nlacewing %s is running (uptime %s, compatible with EMQ %s)\n", v.Node, v.Version, uptime, v.Compatible)
+		p := s.table(cmd, "no listeners are open", "LISTENER", "ADDRESS")
 		for _, l := range v.Listeners {
 			if err := p.row(l, l.Name, l.Address); err != nil {
 				return err
@@ -43,7 +43,7 @@ func (s *session) statusCommand() *cobra.Command {
 }
 
 func (s *session) brokerCommand() *cobra.Command {
-	c := leaf("broker [stats|metrics]", "Describe the nodes, or show their gauges or counters", func(cmd *cobra.Command, args []string) error {
+	c := leaf("broker [stats|metrics]", "Show the nodes, or this node's stats or metrics", func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 {
 			return s.brokers(cmd)
 		}
@@ -53,11 +53,11 @@ func (s *session) brokerCommand() *cobra.Command {
 		}
 		switch args[0] {
 		case "stats":
-			return s.figures(cmd)(s.V3.LookupNodeStats(cmd.Context(), name))
+			return s.printNumbers(cmd)(s.V3.LookupNodeStats(cmd.Context(), name))
 		case "metrics":
-			return s.figures(cmd)(s.V3.ListNodeMetrics(cmd.Context(), name))
+			return s.printNumbers(cmd)(s.V3.ListNodeMetrics(cmd.Context(), name))
 		}
-		return fmt.Errorf("%q is neither stats nor metrics", args[0])
+		return fmt.Errorf("unknown argument %q; use stats or metrics", args[0])
 	})
 	c.ValidArgs = []string{"stats", "metrics"}
 	return c
@@ -71,7 +71,7 @@ func (s *session) brokers(cmd *cobra.Command) error {
 	if s.json {
 		return printJSON(cmd.OutOrStdout(), rows.Raw)
 	}
-	p := s.printer(cmd, "NODE", "STATUS", "RELEASE", "UPTIME", "TIME", "DESCRIPTION")
+	p := s.table(cmd, "no nodes", "NODE", "STATUS", "VERSION", "UPTIME", "TIME", "DESCRIPTION")
 	for _, r := range rows.Value {
 		if err := p.row(r, text(r["node"]), text(r["node_status"]), text(r["version"]), text(r["uptime"]), text(r["datetime"]), text(r["sysdescr"])); err != nil {
 			return err
@@ -80,8 +80,8 @@ func (s *session) brokers(cmd *cobra.Command) error {
 	return p.end()
 }
 
-// figures prints an object of numbers, sorted by name.
-func (s *session) figures(cmd *cobra.Command) func(*http.Response, error) error {
+// printNumbers returns a function that prints a response of named numbers, sorted by name.
+func (s *session) printNumbers(cmd *cobra.Command) func(*http.Response, error) error {
 	return func(resp *http.Response, err error) error {
 		m, err := ask.Fetch[map[string]json.Number](resp, err)
 		if err != nil {
@@ -90,7 +90,7 @@ func (s *session) figures(cmd *cobra.Command) func(*http.Response, error) error 
 		if s.json {
 			return printJSON(cmd.OutOrStdout(), m.Raw)
 		}
-		p := s.printer(cmd, "NAME", "VALUE")
+		p := s.table(cmd, "no metrics", "NAME", "VALUE")
 		for _, name := range slices.Sorted(maps.Keys(m.Value)) {
 			if err := p.row(nil, name, m.Value[name]); err != nil {
 				return err
@@ -100,7 +100,7 @@ func (s *session) figures(cmd *cobra.Command) func(*http.Response, error) error 
 	}
 }
 
-// text shows a value of an answer; what is absent there is a dash.
+// text formats a value from a response. A missing or empty value becomes a dash.
 func text(v any) string {
 	switch v := v.(type) {
 	case nil:
@@ -120,15 +120,15 @@ func text(v any) string {
 	return fmt.Sprint(v)
 }
 
-// pageSize is how many rows are asked for at a time.
+// pageSize is the number of rows requested at a time.
 const pageSize = 1000
 
-// errPassed is the answer of a show that has not printed its row.
-var errPassed = errors.New("not shown")
+// errSkipRow is returned by the show function of printPages for a row that it filtered out.
+var errSkipRow = errors.New("row skipped")
 
-// paged prints the rows of a list, as many as limit says (0: all). get asks for one
-// page.
-func paged[Row any](s *session, p *printer, limit int, get func(page, size int) (rows []Row, total int, err error), show func(Row) error) error {
+// printPages prints up to limit rows of a list that is paged by number. A limit of 0 prints all rows. get fetches one
+// page, and show prints one row.
+func printPages[Row any](s *session, p *printer, limit int, get func(page, size int) (rows []Row, total int, err error), show func(Row) error) error {
 	for page, seen, shown := 1, 0, 0; ; page++ {
 		rows, total, err := get(page, pageSize)
 		if err != nil {
@@ -136,7 +136,7 @@ func paged[Row any](s *session, p *printer, limit int, get func(page, size int) 
 		}
 		for _, r := range rows {
 			seen++
-			if err := show(r); err == errPassed {
+			if err := show(r); err == errSkipRow {
 				continue
 			} else if err != nil {
 				return err
@@ -151,19 +151,19 @@ func paged[Row any](s *session, p *printer, limit int, get func(page, size int) 
 	}
 }
 
-// limitFlag adds --limit to a list.
+// limitFlag adds the flag --limit to a command that prints a list.
 func limitFlag(c *cobra.Command, limit *int) *cobra.Command {
-	c.Flags().IntVarP(limit, "limit", "n", 0, "most rows to print; 0 is all")
+	c.Flags().IntVarP(limit, "limit", "n", 0, "maximum `NUMBER` of rows; 0 means all")
 	return c
 }
 
 func (s *session) listenersCommand() *cobra.Command {
-	c := leaf("listeners", "List the open listeners", func(cmd *cobra.Command, _ []string) error {
+	c := leaf("listeners", "List open listeners, or stop and restart them", func(cmd *cobra.Command, _ []string) error {
 		all, err := ask.Fetch[[]v3.NodeListeners](s.V3.ListListeners(cmd.Context()))
 		if err != nil {
 			return err
 		}
-		p := s.printer(cmd, "NODE", "PROTOCOL", "LISTEN ON", "CONNECTIONS", "MOST", "ACCEPTORS", "ENDED")
+		p := s.table(cmd, "no listeners are open", "NODE", "PROTOCOL", "ADDRESS", "CONNECTIONS", "LIMIT", "ACCEPTORS", "DISCONNECTS")
 		for _, n := range all.Value {
 			for _, l := range n.Listeners {
 				ended := text(l.ShutdownCount)
@@ -178,7 +178,7 @@ func (s *session) listenersCommand() *cobra.Command {
 		return p.end()
 	})
 	var node string
-	stop := leaf("stop <protocol> <address>", "Close an MQTT listener, mqtt:tcp 1883; who is connected stays", func(cmd *cobra.Command, args []string) (err error) {
+	stop := leaf("stop <protocol> <address>", "Stop accepting connections on an MQTT listener", func(cmd *cobra.Command, args []string) (err error) {
 		name, flag := args[0]+" "+args[1], ""
 		if node == "" {
 			err = ask.Do(s.Control.StopListener(cmd.Context(), name))
@@ -188,9 +188,9 @@ func (s *session) listenersCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return s.say(cmd, "nobody can connect to %s any more, until: lacewing ctl listeners restart %s", name, name+flag)
+		return s.report(cmd, "stopped listener %s; to start it again, run: lacewing ctl listeners restart %s", name, name+flag)
 	})
-	restart := leaf("restart <protocol> <address>", "Open an MQTT listener anew, as it is configured", func(cmd *cobra.Command, args []string) (err error) {
+	restart := leaf("restart <protocol> <address>", "Restart an MQTT listener with its configured settings", func(cmd *cobra.Command, args []string) (err error) {
 		name := args[0] + " " + args[1]
 		if node == "" {
 			err = ask.Do(s.Control.RestartListener(cmd.Context(), name))
@@ -200,12 +200,12 @@ func (s *session) listenersCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return s.say(cmd, "%s is open", name)
+		return s.report(cmd, "restarted listener %s", name)
 	})
 	for _, sub := range []*cobra.Command{stop, restart} {
-		sub.Flags().StringVar(&node, "node", "", "another node than the one that is asked (`NAME`)")
+		sub.Flags().StringVar(&node, "node", "", "act on the node with this `NAME` instead")
 	}
-	c.AddCommand(stop, restart, leaf("configured", "List the MQTT listeners, the closed ones too", s.configuredListeners))
+	c.AddCommand(stop, restart, leaf("configured", "List configured MQTT listeners, including stopped ones", s.configuredListeners))
 	return c
 }
 
@@ -214,7 +214,7 @@ func (s *session) configuredListeners(cmd *cobra.Command, _ []string) error {
 	if err != nil {
 		return err
 	}
-	p := s.printer(cmd, "NODE", "NAME", "ADDRESS", "OPEN")
+	p := s.table(cmd, "no MQTT listeners are configured", "NODE", "NAME", "ADDRESS", "OPEN")
 	for _, l := range all.Value.Items {
 		if err := p.row(l, l.Node, l.Name, l.Address, l.Open); err != nil {
 			return err
@@ -224,12 +224,12 @@ func (s *session) configuredListeners(cmd *cobra.Command, _ []string) error {
 }
 
 func (s *session) alarmsCommand() *cobra.Command {
-	return leaf("alarms", "List the alarms that are raised", func(cmd *cobra.Command, _ []string) error {
+	return leaf("alarms", "List active alarms", func(cmd *cobra.Command, _ []string) error {
 		all, err := ask.Fetch[[]v3.NodeAlarms](s.V3.ListAllAlarms(cmd.Context()))
 		if err != nil {
 			return err
 		}
-		p := s.printer(cmd, "NODE", "ALARM", "SEVERITY", "SINCE", "SUMMARY")
+		p := s.table(cmd, "no active alarms", "NODE", "ALARM", "SEVERITY", "SINCE", "SUMMARY")
 		for _, n := range all.Value {
 			for _, a := range n.Alarms {
 				if err := p.row(a, n.Node, a.Id, a.Severity, a.Timestamp, cmp.Or(a.Summary, a.Title)); err != nil {
@@ -253,16 +253,16 @@ func (s *session) publishCommand() *cobra.Command {
 		if err := ask.Do(s.V3.MqttPublish(cmd.Context(), v3.PublishBody{Topic: &args[0], Payload: &payload, Qos: &qos, Retain: &retain, ClientId: &from})); err != nil {
 			return err
 		}
-		return s.say(cmd, "published to %s", args[0])
+		return s.report(cmd, "published to %s", args[0])
 	})
-	c.Flags().IntVarP(&qos, "qos", "q", 0, "QoS, 0 to 2")
+	c.Flags().IntVarP(&qos, "qos", "q", 0, "`QoS` of the message: 0, 1 or 2")
 	c.Flags().BoolVarP(&retain, "retain", "r", false, "retain the message")
-	c.Flags().StringVar(&from, "from", "ctl", "name of the sender")
+	c.Flags().StringVar(&from, "from", "ctl", "client `ID` to show as the publisher")
 	return c
 }
 
-// onNode calls f with the name of the node that answers.
-func (s *session) onNode(ctx context.Context, f func(name string) error) error {
+// withNodeName calls f with the name of the node that ctl is connected to.
+func (s *session) withNodeName(ctx context.Context, f func(name string) error) error {
 	name, err := s.Name(ctx)
 	if err != nil {
 		return err

@@ -14,23 +14,23 @@ import (
 
 func (s *session) clusterCommand() *cobra.Command {
 	var force, forceRecover, now, stop bool
-	join := leaf("join <node>", "Join the cluster of a node, name@host[:port], and take over its metadata", func(cmd *cobra.Command, args []string) error {
+	join := leaf("join <node>", "Join this node to another node's cluster", func(cmd *cobra.Command, args []string) error {
 		a, err := ask.Fetch[nodeapi.ClusterStatus](s.Control.ClusterJoin(cmd.Context(), nodeapi.ClusterJoin{Node: args[0], Force: &force}))
 		if err != nil {
 			return err
 		}
-		return s.say(cmd, "%s is a member of the cluster with %d others", a.Value.Node, len(a.Value.Members)-1)
+		return s.report(cmd, "%s joined the cluster, which now has %s", a.Value.Node, count(len(a.Value.Members), "node"))
 	})
-	join.Flags().BoolVar(&force, "force", false, "give up the users, applications, bans and configuration of this node")
-	recoverAlone := leaf("recover", "Make a cluster of this node alone, after the majority is lost for good", func(cmd *cobra.Command, _ []string) error {
+	join.Flags().BoolVar(&force, "force", false, "discard this node's users, API keys, bans and runtime configuration changes")
+	recoverAlone := leaf("recover", "Make this node a single-node cluster after the quorum is permanently lost", func(cmd *cobra.Command, _ []string) error {
 		a, err := ask.Fetch[nodeapi.ClusterStatus](s.Control.ClusterRecover(cmd.Context(), nodeapi.ClusterRecover{Force: forceRecover}))
 		if err != nil {
 			return err
 		}
-		return s.say(cmd, "%s is a cluster of its own; the other nodes must not come back with their data", a.Value.Node)
+		return s.report(cmd, "%s is now a single-node cluster; the other nodes must not return with their old data", a.Value.Node)
 	})
-	recoverAlone.Flags().BoolVar(&forceRecover, "force", false, "the other nodes are lost and will never come back with their data")
-	leave := leaf("leave", "Give the sessions to the other nodes, leave the cluster and be alone, with empty metadata", func(cmd *cobra.Command, _ []string) error {
+	recoverAlone.Flags().BoolVar(&forceRecover, "force", false, "confirm that the other nodes will never return with their data")
+	leave := leaf("leave", "Drain this node and remove it from the cluster", func(cmd *cobra.Command, _ []string) error {
 		if !now {
 			if err := s.drain(cmd); err != nil {
 				return err
@@ -40,43 +40,43 @@ func (s *session) clusterCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return s.say(cmd, "%s is alone", a.Value.Node)
+		return s.report(cmd, "%s left the cluster", a.Value.Node)
 	})
-	leave.Flags().BoolVar(&now, "now", false, "the cluster gives up the sessions and messages that are here")
-	drain := leaf("drain", "Give the sessions to the other nodes and take no clients, until --stop or the end of the process", func(cmd *cobra.Command, _ []string) error {
+	leave.Flags().BoolVar(&now, "now", false, "leave without draining; the sessions and messages on this node are lost to the cluster")
+	drain := leaf("drain", "Move this node's sessions to other nodes and stop accepting clients", func(cmd *cobra.Command, _ []string) error {
 		if stop {
 			a, err := ask.Fetch[nodeapi.ClusterStatus](s.Control.ClusterDrainStop(cmd.Context()))
 			if err != nil {
 				return err
 			}
-			return s.say(cmd, "%s takes clients", a.Value.Node)
+			return s.report(cmd, "%s is accepting clients", a.Value.Node)
 		}
 		if err := s.drain(cmd); err != nil {
 			return err
 		}
-		return s.say(cmd, "nothing is left here, and clients are sent elsewhere; cluster drain --stop lets them in again")
+		return s.report(cmd, "the node is drained and refuses clients; to accept them again, run: lacewing ctl cluster drain --stop")
 	})
-	drain.Flags().BoolVar(&stop, "stop", false, "take clients again")
-	return group("cluster", "Who is in the cluster",
-		leaf("status", "Show the members, their roles, and who is down since when", s.clusterStatus),
+	drain.Flags().BoolVar(&stop, "stop", false, "end the drain and accept clients again")
+	return group("cluster", "Manage the cluster's membership",
+		leaf("status", "Show the cluster's nodes with their roles and states", s.clusterStatus),
 		join,
 		drain,
 		leave,
-		leaf("force-leave <node>", "Take a dead node out of the cluster", func(cmd *cobra.Command, args []string) error {
+		leaf("force-leave <node>", "Remove a node that is permanently down from the cluster", func(cmd *cobra.Command, args []string) error {
 			if err := ask.Do(s.Control.ClusterForceLeave(cmd.Context(), args[0])); err != nil {
 				return err
 			}
-			return s.say(cmd, "%s is no member any more", args[0])
+			return s.report(cmd, "removed %s from the cluster", args[0])
 		}),
 		recoverAlone,
 	)
 }
 
-// drainPatience is how long a drain may make no progress.
-const drainPatience = 60 * time.Second
+// drainStallTimeout is how long a drain may make no progress before it is canceled.
+const drainStallTimeout = 60 * time.Second
 
-// drain has the node give its sessions away and waits until it has, and shows how far it is. If it is interrupted or does not get on, the node
-// takes clients again.
+// drain starts moving the node's sessions to other nodes, prints the progress, and waits until it is done. If the
+// drain is interrupted or stalls, the node accepts clients again.
 func (s *session) drain(cmd *cobra.Command) (err error) {
 	ctx := cmd.Context()
 	if _, err := ask.Fetch[nodeapi.ClusterStatus](s.Control.ClusterDrain(ctx)); err != nil {
@@ -88,7 +88,7 @@ func (s *session) drain(cmd *cobra.Command) (err error) {
 			err = errors.Join(err, failed)
 		}
 	}()
-	said, least, moved := "", -1, time.Now()
+	lastLine, least, lastProgress := "", -1, time.Now()
 	for {
 		a, err := ask.Fetch[nodeapi.ClusterStatus](s.Control.ClusterStatus(ctx))
 		d := a.Value.Drain
@@ -96,27 +96,27 @@ func (s *session) drain(cmd *cobra.Command) (err error) {
 		case err != nil:
 			return err
 		case d == nil:
-			return errors.New("somebody has stopped it")
+			return errors.New("the drain was stopped by another command")
 		case d.Done && d.Delayed > 0:
-			_, err := fmt.Fprintf(cmd.ErrOrStderr(), "%d delayed messages stay here until all nodes are of this release\n", d.Delayed)
+			_, err := fmt.Fprintf(cmd.ErrOrStderr(), "%d delayed messages remain on this node until all nodes are upgraded to this release\n", d.Delayed)
 			return err
 		case d.Done:
 			return nil
 		}
-		line := fmt.Sprintf("%d sessions, %d messages for other nodes, %d delayed", d.Sessions, d.Messages, d.Delayed)
+		line := fmt.Sprintf("remaining: %d sessions, %d messages for other nodes, %d delayed messages", d.Sessions, d.Messages, d.Delayed)
 		if d.Note != nil {
 			line += ": " + *d.Note
 		}
-		if line != said {
-			said = line
+		if line != lastLine {
+			lastLine = line
 			if _, err := fmt.Fprintln(cmd.ErrOrStderr(), clean(line)); err != nil {
 				return err
 			}
 		}
 		if left := d.Sessions + d.Messages + d.Delayed; least < 0 || left < least {
-			least, moved = left, time.Now()
-		} else if time.Since(moved) > drainPatience {
-			return fmt.Errorf("no progress in %v, the node takes clients again: %s; what is here is given up by: ctl cluster leave --now", drainPatience, line)
+			least, lastProgress = left, time.Now()
+		} else if time.Since(lastProgress) > drainStallTimeout {
+			return fmt.Errorf("the drain made no progress for %v and was canceled (%s); to leave anyway and lose what remains, run: lacewing ctl cluster leave --now", drainStallTimeout, line)
 		}
 		select {
 		case <-ctx.Done():
@@ -147,7 +147,7 @@ func (s *session) clusterStatus(cmd *cobra.Command, _ []string) error {
 			return err
 		}
 	}
-	p := s.printer(cmd, "NODE", "ROLE", "STATE", "ADDRESS", "VERSION", "LEVEL", "LINK", "DOWN SINCE")
+	p := s.table(cmd, "", "NODE", "ROLE", "STATE", "ADDRESS", "VERSION", "LEVEL", "LINK", "DOWN SINCE")
 	for _, m := range st.Members {
 		state, link, since := "running", "", ""
 		if !m.Running {

@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"errors"
 	"fmt"
 	"strconv"
 
@@ -21,57 +20,58 @@ func (s *session) bridgesCommand() *cobra.Command {
 			if len(args) > 2 {
 				qos, err := strconv.Atoi(args[2])
 				if a.Qos = &qos; err != nil || qos < 0 || qos > 2 {
-					return errors.New("the QoS is 0, 1 or 2")
+					return fmt.Errorf("invalid QoS %q; use 0, 1 or 2", args[2])
 				}
 			}
 			if err := ask.Do(s.Own.ActOnConnector(cmd.Context(), lacewing.KindBridge, args[0], a)); err != nil {
 				return err
 			}
-			return s.say(cmd, "bridge %s %s", args[0], done)
+			return s.report(cmd, "bridge %s: %s", args[0], done)
 		})
 	}
-	return group("bridges", "Bridges to other MQTT brokers",
-		s.connectorsList(lacewing.KindBridge),
-		leaf("start <name>", "Start a bridge, and say whether it connects", s.startBridge),
-		act("stop <name>", "Disconnect a bridge; its messages wait", lacewing.ActionStop, "is stopped; its messages wait"),
-		act("purge <name>", "Drop the messages that wait, on all nodes", lacewing.ActionPurge, "has an empty queue"),
-		act("reset <name>", "Take back all starts, stops and changes of topics", lacewing.ActionReset, "is as configured"),
-		leaf("forwards <name>", "List the filters whose messages go out", s.bridgeForwards),
-		act("add-forward <name> <filter>", "Have more messages go out", lacewing.ActionAddForward, "forwards it"),
-		act("del-forward <name> <filter>", "Have them go out no more", lacewing.ActionDelForward, "forwards it no more"),
-		leaf("subscriptions <name>", "List the filters whose messages come in", s.bridgeSubscriptions),
-		act("add-subscription <name> <filter> [qos]", "Have more messages come in", lacewing.ActionAddSubscription, "subscribes to it"),
-		act("del-subscription <name> <filter>", "Have them come in no more", lacewing.ActionDelSubscription, "unsubscribes from it"),
+	return group("bridges", "Manage bridges to other MQTT brokers",
+		s.connectorsList(lacewing.KindBridge, "List bridges with their state and queue on each node", "no bridges are configured"),
+		leaf("start <name>", "Start a bridge", s.startBridge),
+		act("stop <name>", "Stop a bridge and queue its messages", lacewing.ActionStop, "stopped; outgoing messages are queued"),
+		withAliases(act("delete-queued <name>", "Delete a bridge's queued messages on all nodes", lacewing.ActionPurge, "deleted the queued messages"), "purge"),
+		act("reset <name>", "Reset a bridge to its configuration", lacewing.ActionReset, "reset to its configuration"),
+		leaf("forwards <name>", "List the topic filters that a bridge forwards", s.bridgeForwards),
+		act("add-forward <name> <filter>", "Start forwarding a topic filter to the remote broker", lacewing.ActionAddForward, "added the forward"),
+		withAliases(act("delete-forward <name> <filter>", "Stop forwarding a topic filter", lacewing.ActionDelForward, "deleted the forward"), "del-forward"),
+		leaf("subscriptions <name>", "List a bridge's subscriptions on the remote broker", s.bridgeSubscriptions),
+		act("add-subscription <name> <filter> [qos]", "Subscribe to a topic filter on the remote broker", lacewing.ActionAddSubscription, "added the subscription"),
+		withAliases(act("delete-subscription <name> <filter>", "Unsubscribe from a topic filter on the remote broker",
+			lacewing.ActionDelSubscription, "deleted the subscription"), "del-subscription"),
 	)
 }
 
 func (s *session) webhookCommand() *cobra.Command {
-	act := func(verb lacewing.ConnectorVerb, short, done string) *cobra.Command {
-		return leaf(string(verb), short, func(cmd *cobra.Command, _ []string) error {
+	act := func(use string, verb lacewing.ConnectorVerb, short, done string) *cobra.Command {
+		return leaf(use, short, func(cmd *cobra.Command, _ []string) error {
 			err := ask.Do(s.Own.ActOnConnector(cmd.Context(), lacewing.KindWebHook, "web_hook", lacewing.ConnectorAction{Action: verb}))
 			if err != nil {
-				return needs("emqx_web_hook", err)
+				return requirePlugin("emqx_web_hook", err)
 			}
-			return s.say(cmd, "the web hook %s", done)
+			return s.report(cmd, "web hook: %s", done)
 		})
 	}
-	return group("webhook", "The web hook and its queue",
-		s.connectorsList(lacewing.KindWebHook),
-		act(lacewing.ActionStop, "Post nothing; events wait", "is stopped; its events wait"),
-		act(lacewing.ActionStart, "Post again", "is started"),
-		act(lacewing.ActionPurge, "Drop the events that wait, on all nodes", "has an empty queue"),
+	return group("webhook", "Manage the web hook and its queue",
+		s.connectorsList(lacewing.KindWebHook, "Show the web hook's state and queue on each node", "no web hook is loaded"),
+		act("stop", lacewing.ActionStop, "Stop posting events and queue them", "stopped; events are queued"),
+		act("start", lacewing.ActionStart, "Resume posting events", "started"),
+		withAliases(act("delete-queued", lacewing.ActionPurge, "Delete the queued events on all nodes", "deleted the queued events"), "purge"),
 	)
 }
 
-func (s *session) connectorsList(kind lacewing.ConnectorKind) *cobra.Command {
-	return leaf("list", "Show state, queue, rates and the last error on each node", func(cmd *cobra.Command, _ []string) error {
+func (s *session) connectorsList(kind lacewing.ConnectorKind, short, empty string) *cobra.Command {
+	return leaf("list", short, func(cmd *cobra.Command, _ []string) error {
 		all, err := s.Connectors(cmd.Context(), kind)
 		if err != nil {
 			return err
 		}
-		p := s.printer(cmd, "NAME", "NODE", "STATE", "ADDRESS", "QUEUE", "OUT/S", "IN/S", "DROPPED", "LATE", "LAST ERROR")
+		p := s.table(cmd, empty, "NAME", "NODE", "STATE", "ADDRESS", "QUEUE", "OUT/S", "IN/S", "DROPPED", "LATE", "LAST ERROR")
 		for _, c := range all {
-			err := p.row(c, c.Name, c.Node, c.State, or(c.Address), c.Queue, decimal(&c.Out), decimal(&c.In), c.Dropped, c.Late, or(c.Error))
+			err := p.row(c, c.Name, c.Node, connectorState(c.State), orDash(c.Address), c.Queue, decimal(&c.Out), decimal(&c.In), c.Dropped, c.Late, orDash(c.Error))
 			if err != nil {
 				return err
 			}
@@ -80,15 +80,23 @@ func (s *session) connectorsList(kind lacewing.ConnectorKind) *cobra.Command {
 	})
 }
 
+// connectorState returns the display name of a state. The API's value for an unreachable server is "away".
+func connectorState(state lacewing.ConnectorState) string {
+	if state == lacewing.ConnectorAway {
+		return "unreachable"
+	}
+	return string(state)
+}
+
 func (s *session) startBridge(cmd *cobra.Command, args []string) error {
 	c, err := s.StartBridge(cmd.Context(), args[0])
 	switch {
 	case err != nil:
 		return err
 	case c.State == lacewing.ConnectorAway:
-		return fmt.Errorf("bridge %s is started and goes on trying to connect: %s", c.Name, clean(or(c.Error)))
+		return fmt.Errorf("bridge %s was started but cannot connect, and will keep trying: %s", c.Name, clean(orDash(c.Error)))
 	}
-	return s.say(cmd, "bridge %s is %s on %s", c.Name, c.State, c.Node)
+	return s.report(cmd, "bridge %s is %s on %s", c.Name, c.State, c.Node)
 }
 
 func (s *session) bridgeForwards(cmd *cobra.Command, args []string) error {
@@ -96,7 +104,7 @@ func (s *session) bridgeForwards(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	p := s.printer(cmd, "FILTER")
+	p := s.table(cmd, "the bridge forwards no topics", "FILTER")
 	for _, f := range c.Forwards {
 		if err := p.row(f, f); err != nil {
 			return err
@@ -110,7 +118,7 @@ func (s *session) bridgeSubscriptions(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	p := s.printer(cmd, "FILTER", "QOS")
+	p := s.table(cmd, "the bridge has no subscriptions", "FILTER", "QOS")
 	for _, x := range c.Subscriptions {
 		if err := p.row(x, x.Topic, x.Qos); err != nil {
 			return err

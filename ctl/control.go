@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,21 +10,17 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"path/filepath"
-	"strconv"
+
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/ctl/ask"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/gen/v3"
-	"github.com/lacewing-mqtt/lacewing/node"
+	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 )
-
-func tableLookup(key string) (config.Key, string, bool) { return node.Table().Lookup(key) }
 
 func (s *session) reload(cmd *cobra.Command, what ...nodeapi.ReloadParamsWhat) error {
 	a, err := ask.Fetch[nodeapi.Reloaded](s.Control.Reload(cmd.Context(), &nodeapi.ReloadParams{What: &what}))
@@ -33,45 +30,42 @@ func (s *session) reload(cmd *cobra.Command, what ...nodeapi.ReloadParamsWhat) e
 	var done []string
 	for _, name := range a.Value.Reloaded {
 		if acl := a.Value.Acl; acl != nil && name == string(nodeapi.Acl) {
-			name = fmt.Sprintf("ACL file %s: %d rule", acl.File, acl.Rules)
-			if acl.Rules != 1 {
-				name += "s"
-			}
+			name = fmt.Sprintf("ACL file %s: %s", acl.File, count(acl.Rules, "rule"))
 		}
 		done = append(done, "reloaded "+name)
 	}
-	return s.say(cmd, "%s", strings.Join(done, "; "))
+	return s.report(cmd, "%s", strings.Join(done, "; "))
 }
 
 func (s *session) aclCommand() *cobra.Command {
-	return group("acl", "Access rules",
+	return group("acl", "Manage access rules (ACL)",
 		leaf("reload", "Reload the ACL file of this node", func(cmd *cobra.Command, _ []string) error {
 			return s.reload(cmd, nodeapi.Acl)
 		}),
-		leaf("clean <clientid> <topic>", "Forget the remembered decision on a topic of a client", func(cmd *cobra.Command, args []string) error {
+		withAliases(leaf("delete-cached <clientid> <topic>", "Delete a client's cached ACL decision for a topic", func(cmd *cobra.Command, args []string) error {
 			if err := ask.Do(s.V3.CleanAclCache(cmd.Context(), args[0], args[1])); err != nil {
-				return err
+				return explain("client", args[0], err)
 			}
-			return s.say(cmd, "decision on %s for %s is forgotten", args[1], args[0])
-		}),
+			return s.report(cmd, "deleted the cached ACL decision of client %s for topic %s", args[0], args[1])
+		}), "clean"),
 	)
 }
 
 func (s *session) reloadCommand() *cobra.Command {
-	return leaf("reload [acl|certificates|configuration]", "Reload the ACL file and the certificates, or what is named", func(cmd *cobra.Command, args []string) error {
+	return leaf("reload [acl|certificates|configuration]", "Reload the ACL file, the certificates or the configuration file", func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 {
 			return s.reload(cmd, nodeapi.Acl, nodeapi.Certificates)
 		}
 		what := nodeapi.ReloadParamsWhat(args[0])
 		if !what.Valid() {
-			return fmt.Errorf("%q is none of acl, certificates, configuration; code is not loaded into a running node", args[0])
+			return fmt.Errorf("cannot reload %q; use acl, certificates or configuration", args[0])
 		}
 		return s.reload(cmd, what)
 	})
 }
 
 func (s *session) logCommand() *cobra.Command {
-	level := leaf("level [level]", "Show or set the level below which nothing is logged: "+strings.Join(config.LogLevels, ", "), func(cmd *cobra.Command, args []string) error {
+	level := leaf("level [level]", "Show or set the log level", func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 {
 			a, err := ask.Fetch[[]nodeapi.EffectiveConfig](s.Control.EffectiveConfigs(cmd.Context()))
 			if err != nil {
@@ -83,21 +77,21 @@ func (s *session) logCommand() *cobra.Command {
 					return err
 				}
 			}
-			return errors.New("the node has no key log.level")
+			return errors.New("the node did not report the key log.level")
 		}
-		return s.onNode(cmd.Context(), func(name string) error {
+		return s.withNodeName(cmd.Context(), func(name string) error {
 			if err := ask.Do(s.V3.UpdateNodeConfig(cmd.Context(), name, "emqx", v3.ConfigChange{Key: "log.level", Value: args[0]})); err != nil {
-				return fmt.Errorf("level %s: %w", args[0], err)
+				return fmt.Errorf("cannot set the log level to %s: %w", args[0], err)
 			}
-			return s.say(cmd, "log level is %s", args[0])
+			return s.report(cmd, "set the log level to %s", args[0])
 		})
 	})
 	level.Aliases = []string{"set-level", "primary-level"}
-	return group("log", "Logging", level)
+	return group("log", "Manage the node's log", level)
 }
 
 func (s *session) traceCommand() *cobra.Command {
-	var seconds int
+	seconds := 600
 	var into string
 	run := func(params func(arg string) *nodeapi.TraceParams) func(cmd *cobra.Command, args []string) error {
 		return func(cmd *cobra.Command, args []string) error {
@@ -112,7 +106,7 @@ func (s *session) traceCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			defer lines.Close() // it is only read
+			defer lines.Close() // opened for reading only
 			err = s.traceLines(cmd.OutOrStdout(), lines)
 			if ctx.Err() != nil {
 				return nil // stopped by the operator
@@ -120,14 +114,14 @@ func (s *session) traceCommand() *cobra.Command {
 			return err
 		}
 	}
-	c := group("trace", "Watch packets as they pass, until interrupted, or write them to files",
+	c := group("trace", "Trace MQTT packets to the terminal or to a file",
 		s.traceStart(), s.traceList(), s.traceStop(),
-		leaf("client <clientid>", "Packets of a client", run(func(a string) *nodeapi.TraceParams { return &nodeapi.TraceParams{ClientId: &a} })),
-		leaf("topic <filter>", "Publications to topics", run(func(a string) *nodeapi.TraceParams { return &nodeapi.TraceParams{Topic: &a} })),
+		leaf("client <clientid>", "Print the packets of a client", run(func(a string) *nodeapi.TraceParams { return &nodeapi.TraceParams{ClientId: &a} })),
+		leaf("topic <filter>", "Print the messages published to matching topics", run(func(a string) *nodeapi.TraceParams { return &nodeapi.TraceParams{Topic: &a} })),
 	)
-	c.PersistentFlags().IntVar(&seconds, "seconds", 600, "longest time")
+	c.PersistentFlags().Var((*secondsValue)(&seconds), "seconds", "end the trace after this `DURATION`, in seconds or with a unit such as 10m")
 	c.PersistentFlags().StringVar(&into, "into", "", "")
-	if err := c.PersistentFlags().MarkHidden("into"); err != nil { // it is for the process that trace start leaves behind
+	if err := c.PersistentFlags().MarkHidden("into"); err != nil { // used only by the background process of "trace start"
 		panic(err)
 	}
 	return c
@@ -145,7 +139,7 @@ func (s *session) traceLines(out io.Writer, in io.Reader) error {
 		}
 		var p nodeapi.TracedPacket
 		if err := json.Unmarshal(lines.Bytes(), &p); err != nil {
-			return fmt.Errorf("answer of the node: %w", err)
+			return fmt.Errorf("invalid response from the node: %w", err)
 		}
 		if p.Missed != nil {
 			if _, err := fmt.Fprintf(out, "(%d packets not shown)\n", *p.Missed); err != nil {
@@ -190,14 +184,14 @@ func tracedLine(p nodeapi.TracedPacket) string {
 }
 
 func (s *session) vmCommand() *cobra.Command {
-	var seconds, debug int
+	seconds, debug := 10, 0
 	var file string
-	profile := leaf("profile <cpu|heap|allocs|goroutine|block|mutex|threadcreate>", "Take a profile", func(cmd *cobra.Command, args []string) error {
+	profile := leaf("profile <cpu|heap|allocs|goroutine|block|mutex|threadcreate>", "Save a Go runtime profile of the node", func(cmd *cobra.Command, args []string) error {
 		body, err := ask.Stream(s.Control.VmProfile(cmd.Context(), nodeapi.VmProfileParamsName(args[0]), &nodeapi.VmProfileParams{Seconds: &seconds, Debug: &debug}))
 		if err != nil {
 			return err
 		}
-		defer body.Close() // it is only read
+		defer body.Close() // opened for reading only
 		if file == "-" {
 			_, err := io.Copy(cmd.OutOrStdout(), body)
 			return err
@@ -209,12 +203,12 @@ func (s *session) vmCommand() *cobra.Command {
 		if err := saveTo(name, body); err != nil {
 			return err
 		}
-		return s.say(cmd, "written to %s", name)
+		return s.report(cmd, "wrote the profile to %s", name)
 	})
-	profile.Flags().IntVar(&seconds, "seconds", 10, "length of a processor profile")
-	profile.Flags().IntVar(&debug, "debug", 0, "0 for go tool pprof, 1 or 2 for text")
-	profile.Flags().StringVarP(&file, "output", "o", "", "`FILE` to write, - for standard output")
-	c := leaf("vm [all|load|memory|process|io|ports]", "Memory, goroutines and scheduler of the node, or the parts that emqx_ctl has", func(cmd *cobra.Command, args []string) error {
+	profile.Flags().Var((*secondsValue)(&seconds), "seconds", "`DURATION` of a CPU profile, in seconds or with a unit such as 1m")
+	profile.Flags().IntVar(&debug, "debug", 0, "output `FORMAT`: 0 for go tool pprof, 1 or 2 for text")
+	profile.Flags().StringVarP(&file, "output", "o", "", "`FILE` to write, or - for standard output")
+	c := leaf("vm [all|load|memory|process|io|ports]", "Show the node's memory, goroutine and scheduler statistics", func(cmd *cobra.Command, args []string) error {
 		if len(args) > 0 {
 			return s.vmParts(cmd, args[0])
 		}
@@ -233,9 +227,9 @@ func (s *session) vmCommand() *cobra.Command {
 		}{
 			{"memory/process", m.Process}, {"memory/used", m.Used}, {"memory/heap", m.Heap}, {"memory/stacks", m.Stacks},
 			{"memory/released", m.Released}, {"memory/total", m.Total}, {"memory/objects", m.Objects},
-			{"gc/collections", m.Collections}, {"gc/next", m.NextCollect}, {"gc/pauses", seconds64(m.PauseSeconds)},
+			{"gc/collections", m.Collections}, {"gc/next", m.NextCollect}, {"gc/pauses", secondsToDuration(m.PauseSeconds)},
 			{"goroutines", sch.Goroutines}, {"threads", sch.Threads}, {"processors", sch.Processors},
-			{"latency/p50", seconds64(sch.LatencyP50Seconds)}, {"latency/p99", seconds64(sch.LatencyP99Seconds)},
+			{"latency/p50", secondsToDuration(sch.LatencyP50Seconds)}, {"latency/p99", secondsToDuration(sch.LatencyP99Seconds)},
 		} {
 			if err := p.row(nil, r.name, r.value); err != nil {
 				return err
@@ -243,17 +237,17 @@ func (s *session) vmCommand() *cobra.Command {
 		}
 		return p.end()
 	})
-	c.AddCommand(profile, leaf("gc", "Collect garbage now", func(cmd *cobra.Command, _ []string) error {
+	c.AddCommand(profile, leaf("gc", "Run the garbage collector now", func(cmd *cobra.Command, _ []string) error {
 		a, err := ask.Fetch[nodeapi.Collected](s.Control.VmCollect(cmd.Context()))
 		if err != nil {
 			return err
 		}
-		return s.say(cmd, "%d bytes freed", a.Value.FreedBytes)
+		return s.report(cmd, "freed %d bytes", a.Value.FreedBytes)
 	}))
 	return c
 }
 
-func seconds64(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
+func secondsToDuration(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
 
 func (s *session) retainerCommand() *cobra.Command {
 	var limit int
@@ -261,8 +255,11 @@ func (s *session) retainerCommand() *cobra.Command {
 		a, err := ask.Fetch[nodeapi.RetainedPage](s.Control.ListRetained(ctx, &nodeapi.ListRetainedParams{Offset: &offset, Limit: &size}))
 		return a.Value, err
 	}
-	return group("retainer", "Retained messages",
-		leaf("info", "Count them", func(cmd *cobra.Command, _ []string) error {
+	// The earlier spelling is not a plain alias, because it deletes everything when the filter is omitted.
+	clean := leaf("clean [filter]", "Delete all retained messages, or those that match a topic filter", s.deleteRetained)
+	clean.Hidden = true
+	return group("retainer", "Inspect and delete retained messages",
+		leaf("info", "Count the retained messages", func(cmd *cobra.Command, _ []string) error {
 			page, err := get(cmd.Context(), 0, 1)
 			if err != nil {
 				return err
@@ -274,70 +271,77 @@ func (s *session) retainerCommand() *cobra.Command {
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "retained/total: %d\n", page.Total)
 			return err
 		}),
-		limitFlag(leaf("topics", "List their topics", func(cmd *cobra.Command, _ []string) error {
-			p := s.printer(cmd, "TOPIC", "QOS", "BYTES", "FROM", "AT")
-			return paged(s, p, limit, func(page, size int) ([]nodeapi.RetainedMessage, int, error) {
+		limitFlag(leaf("topics", "List the topics that have a retained message", func(cmd *cobra.Command, _ []string) error {
+			p := s.table(cmd, "no retained messages", "TOPIC", "QOS", "BYTES", "PUBLISHER", "PUBLISHED")
+			return printPages(s, p, limit, func(page, size int) ([]nodeapi.RetainedMessage, int, error) {
 				a, err := get(cmd.Context(), (page-1)*size, size)
 				return a.Items, a.Total, err
 			}, func(r nodeapi.RetainedMessage) error {
 				return p.row(r, r.Topic, r.Qos, r.Size, text(r.From), r.At.Local().Format("2006-01-02 15:04:05"))
 			})
 		}), &limit),
-		leaf("clean [filter]", "Forget them: all, or those whose topics match", func(cmd *cobra.Command, args []string) error {
-			filter := "#"
-			if len(args) > 0 {
-				filter = args[0]
-			}
-			a, err := ask.Fetch[nodeapi.Counted](s.Control.CleanRetained(cmd.Context(), &nodeapi.CleanRetainedParams{Filter: filter}))
-			if err != nil {
-				return err
-			}
-			return s.say(cmd, "%d messages forgotten", a.Value.Count)
-		}),
+		leaf("delete <filter>", "Delete the retained messages that match a topic filter", s.deleteRetained),
+		clean,
 	)
 }
 
+func (s *session) deleteRetained(cmd *cobra.Command, args []string) error {
+	filter := "#"
+	if len(args) > 0 {
+		filter = args[0]
+	}
+	a, err := ask.Fetch[nodeapi.Counted](s.Control.CleanRetained(cmd.Context(), &nodeapi.CleanRetainedParams{Filter: filter}))
+	if err != nil {
+		return err
+	}
+	return s.report(cmd, "deleted %s", count(int(a.Value.Count), "retained message"))
+}
+
 func (s *session) backupCommand() *cobra.Command {
-	return leaf("backup <file>", "Write all metadata (users, applications, bans, configuration, credentials) to a file", func(cmd *cobra.Command, args []string) error {
+	return leaf("backup <file>", "Back up the cluster's metadata to a file", func(cmd *cobra.Command, args []string) error {
 		body, err := ask.Stream(s.Control.Backup(cmd.Context()))
 		if err != nil {
 			return err
 		}
-		defer body.Close() // it is only read
+		defer body.Close() // opened for reading only
 		if err := saveTo(args[0], body); err != nil {
 			return err
 		}
-		return s.say(cmd, "metadata written to %s; it holds secrets", args[0])
+		return s.report(cmd, "backed up the metadata to %s; the file contains secrets", args[0])
 	})
 }
 
 func (s *session) restoreCommand() *cobra.Command {
-	return leaf("restore <file>", "Replace all metadata by that of a backup", func(cmd *cobra.Command, args []string) error {
+	return leaf("restore <file>", "Replace the cluster's metadata with a backup", func(cmd *cobra.Command, args []string) error {
 		f, err := os.Open(args[0])
 		if err != nil {
-			return fmt.Errorf("backup: %w", err)
+			return fmt.Errorf("cannot read the backup: %w", err)
 		}
-		defer f.Close() // it is only read
+		defer f.Close() // opened for reading only
 		if err := ask.Do(s.Control.RestoreWithBody(cmd.Context(), "application/octet-stream", f)); err != nil {
-			return err
+			return cmp.Or(s.notLeaderError(cmd.Context()), err)
 		}
-		return s.say(cmd, "metadata is that of %s", args[0])
+		return s.report(cmd, "restored the metadata from %s", args[0])
 	})
 }
 
-// saveTo writes a file for the caller alone, whole or not at all.
-func saveTo(name string, from io.Reader) (err error) {
-	f, err := os.CreateTemp(filepath.Dir(name), "."+filepath.Base(name)+"-"+strconv.Itoa(os.Getpid())+"-*")
-	if err != nil {
-		return fmt.Errorf("write %s: %w", name, err)
+// notLeaderError returns an error that names the leader if this node is a follower, and nil otherwise.
+func (s *session) notLeaderError(ctx context.Context) error {
+	a, err := ask.Fetch[nodeapi.ClusterStatus](s.Control.ClusterStatus(ctx))
+	if st := a.Value; err == nil && st.Leader != nil && *st.Leader != st.Node {
+		return fmt.Errorf("only the cluster's leader can restore a backup; run this command on %s", clean(*st.Leader))
 	}
-	_, err = io.Copy(f, from)
-	err = errors.Join(err, f.Close())
-	if err == nil {
-		err = os.Rename(f.Name(), name)
-	}
+	return nil
+}
+
+// saveTo writes a file that only its owner can read. The file is either complete and on disk, or unchanged.
+func saveTo(name string, from io.Reader) error {
+	err := atomicfile.Write(name, 0o600, func(w io.Writer) error {
+		_, err := io.Copy(w, from)
+		return err
+	})
 	if err != nil {
-		return fmt.Errorf("write %s: %w", name, errors.Join(err, os.Remove(f.Name())))
+		return fmt.Errorf("cannot write %s: %w", name, err)
 	}
 	return nil
 }

@@ -4,5 +4,5 @@ package ctl
 
 import "os/exec"
 
-// detach does nothing: processes outlive the terminal here.
+// detach does nothing, because processes outlive their terminal on these systems.
 func detach(*exec.Cmd) {}

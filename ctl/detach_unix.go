@@ -7,5 +7,5 @@ import (
 	"syscall"
 )
 
-// detach has a process outlive the terminal that it is started from.
+// detach makes the process outlive the terminal that started it.
 func detach(c *exec.Cmd) { c.SysProcAttr = &syscall.SysProcAttr{Setsid: true} }

@@ -25,17 +25,18 @@ import (
 	"github.com/lacewing-mqtt/lacewing/config"
 	"github.com/lacewing-mqtt/lacewing/ctl/ask"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 )
 
-// devHost is where the nodes of a cluster to try out listen. They differ by their
-// ports, because not every system has a second loopback address.
+// devHost is the address of all nodes of a development cluster. The nodes differ by port, because not every system has
+// a second loopback address.
 const devHost = "127.0.0.1"
 
-// maxDevNodes is what the documents promise of a cluster.
+// maxDevNodes is the largest documented cluster size.
 const maxDevNodes = 9
 
-// devPort is one port of a node: the key of its address, what it is for, and the
-// number for the first node. Further nodes count up.
+// devPort describes one port of a node: its configuration key, its purpose, and its number on the first node. Each
+// further node uses the next number.
 type devPort struct {
 	key, what string
 	first     int
@@ -56,33 +57,33 @@ const (
 	devLink
 )
 
-// devNode is one node of a cluster to try out, a process of its own.
+// devNode is one node of a development cluster. It runs as a child process.
 type devNode struct {
 	short     string // n1
 	conf, dir string
 	ports     [len(devPorts)]int
 
 	cmd *exec.Cmd
-	in  io.Closer     // its standard input: closed, the node stops in order
+	in  io.Closer     // standard input; closing it shuts the node down gracefully
 	end chan struct{} // closed when the process has ended
-	err error         // how, once end is closed
+	err error         // the exit status; valid once end is closed
 }
 
-func (n *devNode) name() string                { return n.short + "@" + devHost }
-func (n *devNode) address(of int) string       { return fmt.Sprint(devHost, ":", n.ports[of]) }
-func (n *devNode) startAgain(me string) string { return me + " --config " + n.conf }
+func (n *devNode) name() string                            { return n.short + "@" + devHost }
+func (n *devNode) address(kind int) string                 { return fmt.Sprint(devHost, ":", n.ports[kind]) }
+func (n *devNode) restartCommand(executable string) string { return executable + " --config " + n.conf }
 
-// devCluster is a run of the command.
+// devCluster is the state of a running "dev cluster" command.
 type devCluster struct {
-	nodes   []*devNode
-	dir     string
-	passing bool // dir is removed at the end
-	verbose bool
-	out     io.Writer
+	nodes     []*devNode
+	dir       string
+	temporary bool // dir is removed at the end
+	verbose   bool
+	out       io.Writer
 
 	mu    sync.Mutex
-	begun bool         // the summary is out
-	held  bytes.Buffer // lines of the nodes from before it
+	begun bool         // the summary has been printed
+	held  bytes.Buffer // log lines from before the summary
 }
 
 func (s *session) devCommand() *cobra.Command {
@@ -90,40 +91,41 @@ func (s *session) devCommand() *cobra.Command {
 	var set []string
 	var free, verbose bool
 	var size int
-	c := leaf("cluster", "Start a cluster on this machine to try things out, and stop it with Ctrl-C", func(cmd *cobra.Command, _ []string) error {
+	c := leaf("cluster", "Run a local cluster for testing until you press Ctrl-C", func(cmd *cobra.Command, _ []string) error {
 		if size < 1 || size > maxDevNodes {
-			return fmt.Errorf("--nodes is 1 to %d", maxDevNodes)
+			return fmt.Errorf("--nodes must be between 1 and %d", maxDevNodes)
 		}
 		return runDev(cmd, &devCluster{dir: dir, verbose: verbose, out: cmd.OutOrStdout()}, size, free, set)
 	})
 	c.Annotations = map[string]string{offline: "yes"}
-	c.Long = fmt.Sprintf(`Start a cluster on this machine to try things out, and stop it with Ctrl-C.
+	c.Long = fmt.Sprintf(`Run a local cluster for testing until you press Ctrl-C.
 
-Each node is a process of its own that listens on %s only: MQTT from port %d on, the dashboard
-and the APIs for admin users from %d, the API for applications from %d, the cluster port from %d.
-Without --dir the data are in a temporary directory, which is removed at the end. With it they
-stay, and the cluster goes on with them the next time. Settings are those of --set; variables
-of the environment are left out.`, devHost, devPorts[devMQTT].first, devPorts[devDashboard].first, devPorts[devAPI].first, devPorts[devLink].first)
+Each node is a separate process that listens only on %s. The first node uses port %d for MQTT,
+%d for the console, %d for the REST API and %d for the cluster. Each further node uses the next
+port numbers.
+
+The data is stored in a temporary directory that is deleted on exit. Use --dir to keep it between
+runs. Configure the nodes with --set; LACEWING_ variables are not passed on to them.`, devHost, devPorts[devMQTT].first, devPorts[devDashboard].first, devPorts[devAPI].first, devPorts[devLink].first)
 	f := c.Flags()
-	f.StringVar(&dir, "dir", "", "keep the data of the nodes in `DIR`")
-	f.IntVar(&size, "nodes", 3, "how many nodes")
-	f.BoolVar(&free, "free-ports", false, "choose ports that are free instead of the usual ones")
-	f.StringArrayVarP(&set, "set", "s", nil, "set a key of all nodes: `key=value`")
-	f.BoolVarP(&verbose, "verbose", "v", false, "show what the nodes log while they start, too")
-	return group("dev", "For those who develop and try things out", c)
+	f.StringVar(&dir, "dir", "", "keep the nodes' data in `DIR` between runs")
+	f.IntVar(&size, "nodes", 3, "`NUMBER` of nodes")
+	f.BoolVar(&free, "free-ports", false, "use random free ports instead of the default ports")
+	f.StringArrayVarP(&set, "set", "s", nil, "set `key=value` on all nodes; may be repeated")
+	f.BoolVarP(&verbose, "verbose", "v", false, "also show the nodes' startup logs")
+	return group("dev", "Run tools for development and testing", c)
 }
 
-// runDev starts the nodes, says how to use them, and waits.
+// runDev starts the nodes, prints how to use them, and waits until it is interrupted.
 func runDev(cmd *cobra.Command, d *devCluster, size int, free bool, set []string) (err error) {
-	defer ownTerminal()()
-	// A Ctrl-C goes to the nodes too; the end of their input is the same to them.
+	defer takeForeground()()
+	// Ctrl-C reaches the nodes too. On other signals, they stop because their standard input is closed.
 	ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
 	if d.dir == "" {
 		if d.dir, err = os.MkdirTemp("", "lacewing-cluster-"); err != nil {
 			return err
 		}
-		d.passing = true
+		d.temporary = true
 		defer func() { err = errors.Join(err, os.RemoveAll(d.dir)) }()
 	} else if d.dir, err = filepath.Abs(d.dir); err != nil {
 		return err
@@ -131,21 +133,21 @@ func runDev(cmd *cobra.Command, d *devCluster, size int, free bool, set []string
 	if err := d.prepare(size, free, set); err != nil {
 		return err
 	}
-	me, err := os.Executable()
+	executable, err := os.Executable()
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, d.stop()) }()
 	for _, n := range d.nodes {
-		if err := d.start(me, n); err != nil {
+		if err := d.start(executable, n); err != nil {
 			return err
 		}
 	}
-	if err := d.form(ctx); err != nil {
+	if err := d.awaitCluster(ctx); err != nil {
 		if ctx.Err() != nil {
 			return nil
 		}
-		d.release()
+		d.printHeldLines()
 		return err
 	}
 	stopped := make(chan *devNode)
@@ -158,30 +160,30 @@ func runDev(cmd *cobra.Command, d *devCluster, size int, free bool, set []string
 			}
 		}()
 	}
-	if err := d.summary(me); err != nil {
+	if err := d.printSummary(executable); err != nil {
 		return err
 	}
 	for left := len(d.nodes); left > 0; left-- {
 		select {
 		case <-ctx.Done():
-			fmt.Fprintln(d.out, "stopping") // whoever read it may be gone
+			fmt.Fprintln(d.out, "stopping") // ignore errors: the reader may have exited
 			return nil
 		case n := <-stopped:
-			d.line("", fmt.Sprintf("%s has ended (%v); start it again in another terminal with: %s", n.short, ended(n.err), n.startAgain(me)))
+			d.printLine("", fmt.Sprintf("%s exited (%v); to restart it, run this in another terminal: %s", n.short, exitStatus(n.err), n.restartCommand(executable)))
 		}
 	}
-	return errors.New("all nodes have ended")
+	return errors.New("all nodes have exited")
 }
 
-// ended says how a process has ended.
-func ended(err error) string {
+// exitStatus describes how a process exited.
+func exitStatus(err error) string {
 	if err == nil {
-		return "in order"
+		return "graceful shutdown"
 	}
 	return err.Error()
 }
 
-// prepare makes the directories and the configurations of the nodes.
+// prepare chooses the ports and writes the configuration file of each node.
 func (d *devCluster) prepare(size int, free bool, set []string) error {
 	if err := os.MkdirAll(d.dir, 0o700); err != nil {
 		return err
@@ -191,7 +193,7 @@ func (d *devCluster) prepare(size int, free bool, set []string) error {
 	for i := range size {
 		n := &devNode{short: fmt.Sprint("n", i+1)}
 		n.conf, n.dir = filepath.Join(d.dir, n.short+".conf"), filepath.Join(d.dir, n.short)
-		for of, p := range devPorts {
+		for kind, p := range devPorts {
 			port, err := p.first+i, error(nil)
 			if free {
 				port, err = freePort(given)
@@ -199,9 +201,9 @@ func (d *devCluster) prepare(size int, free bool, set []string) error {
 				err = tryPort(port)
 			}
 			if err != nil {
-				return fmt.Errorf("port %d, %s of %s, cannot be had (%w); end what uses it, or choose other ports with --free-ports", port, p.what, n.short, err)
+				return fmt.Errorf("port %d (%s port of %s) is not available: %w; stop the program that uses it, or use --free-ports", port, p.what, n.short, err)
 			}
-			n.ports[of] = port
+			n.ports[kind] = port
 		}
 		d.nodes = append(d.nodes, n)
 		seeds = append(seeds, n.short+"@"+n.address(devLink))
@@ -216,8 +218,8 @@ func (d *devCluster) prepare(size int, free bool, set []string) error {
 			"cluster.name = dev", "cluster.discovery = static", "cluster.static.seeds = " + strings.Join(seeds, ","),
 			"listener.tcp.internal = off", "listener.ssl.external = off", "listener.ws.external = off", "listener.wss.external = off",
 		}
-		for of, p := range devPorts {
-			lines = append(lines, p.key+" = "+n.address(of))
+		for kind, p := range devPorts {
+			lines = append(lines, p.key+" = "+n.address(kind))
 		}
 		own := map[string]bool{}
 		for _, l := range lines {
@@ -229,9 +231,9 @@ func (d *devCluster) prepare(size int, free bool, set []string) error {
 			key = strings.TrimSpace(key)
 			switch {
 			case !is:
-				return fmt.Errorf("--set %s has no =", s)
+				return fmt.Errorf("--set %s: expected key=value", s)
 			case own[key] || strings.ContainsAny(s, "\r\n"):
-				return fmt.Errorf("--set %s: that is chosen for each node", key)
+				return fmt.Errorf("--set %s: this key is set separately for each node, or its value has a line break", key)
 			}
 			lines = append(lines, key+" = "+value)
 		}
@@ -242,13 +244,14 @@ func (d *devCluster) prepare(size int, free bool, set []string) error {
 	return nil
 }
 
-// cookie is the one of the directory: what is stored there is sealed under it.
+// cookie returns the cluster's cookie, creating it on the first run. It must not change, because stored secrets are
+// encrypted with it.
 func (d *devCluster) cookie() (string, error) {
 	path := filepath.Join(d.dir, "cookie")
 	text, err := os.ReadFile(path)
 	if errors.Is(err, os.ErrNotExist) {
 		text = []byte(rand.Text())
-		err = os.WriteFile(path, text, 0o600)
+		err = atomicfile.WriteFile(path, text, 0o600)
 	}
 	return string(text), err
 }
@@ -264,8 +267,8 @@ func tryPort(port int) error {
 	return l.Close()
 }
 
-// freePort finds a port below those that systems hand out, so that nobody gets it
-// by accident before the node does, and adds it to given: nobody listens on those yet.
+// freePort picks a free port below the ephemeral range, so that no outgoing connection takes it before the node
+// starts. given records the ports already picked, on which nothing listens yet.
 func freePort(given map[int]bool) (port int, err error) {
 	for range 1000 {
 		port = 15000 + mathrand.IntN(15000)
@@ -280,10 +283,10 @@ func freePort(given map[int]bool) (port int, err error) {
 	return port, err
 }
 
-// start starts the process of a node. Variables that set keys are meant for another
-// node, and would go before what is in the file of this one.
-func (d *devCluster) start(me string, n *devNode) error {
-	n.cmd = exec.Command(me, "start", "--stop-on-eof", "--config", n.conf)
+// start starts a node's process. Environment variables that set keys are removed, because they are meant for another
+// node and would take precedence over this node's file.
+func (d *devCluster) start(executable string, n *devNode) error {
+	n.cmd = exec.Command(executable, "start", "--stop-on-eof", "--config", n.conf)
 	for _, v := range os.Environ() {
 		name, _, _ := strings.Cut(v, "=")
 		if key, is := strings.CutPrefix(name, config.EnvPrefix); !is || !strings.Contains(key, "__") {
@@ -307,7 +310,7 @@ func (d *devCluster) start(me string, n *devNode) error {
 		for {
 			text, err := lines.ReadString('\n')
 			if text = strings.TrimRight(text, "\r\n"); text != "" {
-				d.line(n.short, text)
+				d.printLine(n.short, text)
 			}
 			if err != nil {
 				return
@@ -323,61 +326,61 @@ func (d *devCluster) start(me string, n *devNode) error {
 	return nil
 }
 
-// line prints a line of a node, or of the command itself. Those of the start are
-// kept, for when it fails.
-func (d *devCluster) line(from, text string) {
+// printLine prints a log line from a node, or from this command if from is "". During startup, lines are held back and
+// printed only if the start fails.
+func (d *devCluster) printLine(from, text string) {
 	if from != "" {
 		text = from + " | " + text
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.begun || d.verbose {
-		fmt.Fprintln(d.out, text) // whoever read it may be gone
+		fmt.Fprintln(d.out, text) // ignore errors: the reader may have exited
 		return
 	}
 	fmt.Fprintln(&d.held, text)
 }
 
-// release prints what was kept of the start.
-func (d *devCluster) release() {
+// printHeldLines prints the log lines that were held back during startup.
+func (d *devCluster) printHeldLines() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.begun = true
-	d.out.Write(d.held.Bytes()) // whoever read it may be gone
+	d.out.Write(d.held.Bytes()) // ignore errors: the reader may have exited
 	d.held.Reset()
 }
 
-// devPatience bounds the forming of the cluster.
-const devPatience = time.Minute
+// devTimeout limits the wait for the cluster to form, and for the nodes to stop.
+const devTimeout = time.Minute
 
-// form waits until the nodes are one cluster and messages cross.
-func (d *devCluster) form(ctx context.Context) error {
+// awaitCluster waits until all nodes are in one cluster and their links are up.
+func (d *devCluster) awaitCluster(ctx context.Context) error {
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
-	late := time.After(devPatience)
+	late := time.After(devTimeout)
 	for _, n := range d.nodes {
-		s := &session{where: ask.Where{DataDir: n.dir}}
-		for why := "it does not answer"; why != ""; {
+		s := &session{where: ask.Where{DataDir: n.dir, NoWait: true}}
+		for why := "the node is not responding"; why != ""; {
 			select {
 			case <-ctx.Done():
 				return ctx.Err()
 			case <-n.end:
-				return fmt.Errorf("%s has ended (%s)", n.short, ended(n.err))
+				return fmt.Errorf("%s exited (%s)", n.short, exitStatus(n.err))
 			case <-late:
-				return fmt.Errorf("no cluster after %v: %s: %s", devPatience, n.short, why)
+				return fmt.Errorf("the cluster did not form within %v: %s: %s", devTimeout, n.short, why)
 			case <-tick.C:
 			}
 			if s.Node == nil && s.connect() != nil {
 				continue
 			}
-			why = d.stands(ctx, s)
+			why = d.notReadyReason(ctx, s)
 		}
 	}
 	return nil
 }
 
-// stands asks a node whether it is in the cluster with all others; "" is yes.
-func (d *devCluster) stands(ctx context.Context, s *session) (why string) {
+// notReadyReason returns why a node is not yet connected to all other nodes, or "" if it is.
+func (d *devCluster) notReadyReason(ctx context.Context, s *session) (why string) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	a, err := ask.Fetch[nodeapi.ClusterStatus](s.Control.ClusterStatus(ctx))
@@ -395,22 +398,22 @@ func (d *devCluster) stands(ctx context.Context, s *session) (why string) {
 	}
 	for _, m := range st.Members {
 		if !m.Running || m.Link != nil && *m.Link != nodeapi.Up {
-			return m.Name + " is not there yet"
+			return m.Name + " is not connected yet"
 		}
 	}
 	return ""
 }
 
-// summary says what runs where, and how to try it.
-func (d *devCluster) summary(me string) error {
+// printSummary prints the nodes' addresses and some commands to try.
+func (d *devCluster) printSummary(executable string) error {
 	var b bytes.Buffer
 	stay := "kept"
-	if d.passing {
-		stay = "removed at the end"
+	if d.temporary {
+		stay = "deleted on exit"
 	}
-	fmt.Fprintf(&b, "One cluster of %d nodes. Data: %s (%s)\n\n", len(d.nodes), d.dir, stay)
+	fmt.Fprintf(&b, "Started a cluster of %d nodes. Data directory: %s (%s)\n\n", len(d.nodes), d.dir, stay)
 	tab := tabwriter.NewWriter(&b, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(tab, "NODE\tMQTT\tDASHBOARD, API (admin, public)\tAPI FOR APPLICATIONS\tPROCESS")
+	fmt.Fprintln(tab, "NODE\tMQTT\tCONSOLE (admin/public)\tREST API\tPID")
 	for _, n := range d.nodes {
 		fmt.Fprintf(tab, "%s\t%s\thttp://%s\thttp://%s\t%d\n", n.name(), n.address(devMQTT), n.address(devDashboard), n.address(devAPI), n.cmd.Process.Pid)
 	}
@@ -419,15 +422,15 @@ func (d *devCluster) summary(me string) error {
 	}
 	first, second, last := d.nodes[0], d.nodes[min(1, len(d.nodes)-1)], d.nodes[len(d.nodes)-1]
 	fmt.Fprintf(&b, `
-In other terminals:
+Try these in other terminals:
   mosquitto_sub -h %s -p %d -t 'hello/#' -v
   mosquitto_pub -h %s -p %d -t hello/world -q 1 -m 'from the other side'
   curl -u admin:public http://%s/api/v3/connections
   %s ctl --data-dir %s cluster status
-  kill -9 %d    # a node; the others go on
+  kill -9 %d    # kill one node; the others keep running
 
-Ctrl-C ends all. What the nodes log:
-`, devHost, second.ports[devMQTT], devHost, last.ports[devMQTT], first.address(devDashboard), me, first.dir, last.cmd.Process.Pid)
+Press Ctrl-C to stop all nodes. Their logs follow.
+`, devHost, second.ports[devMQTT], devHost, last.ports[devMQTT], first.address(devDashboard), executable, first.dir, last.cmd.Process.Pid)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.begun = true
@@ -435,16 +438,16 @@ Ctrl-C ends all. What the nodes log:
 	return err
 }
 
-// stop ends the nodes in order, and by force those that take too long.
+// stop shuts the nodes down gracefully, and kills any that take too long.
 func (d *devCluster) stop() error {
 	var errs []error
 	for _, n := range d.nodes {
 		if n.cmd == nil || n.end == nil {
 			continue
 		}
-		n.in.Close() // the node may have ended
+		n.in.Close() // ignore errors: the node may have exited
 	}
-	late := time.After(devPatience)
+	late := time.After(devTimeout)
 	for _, n := range d.nodes {
 		if n.end == nil {
 			continue

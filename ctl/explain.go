@@ -13,7 +13,7 @@ func (s *session) explainCommand() *cobra.Command {
 	var from, to, user string
 	var qos, size int
 	var retain bool
-	c := leaf("explain <topic>", "Say why a message does not arrive: each step from its publisher to its receiver; nothing is published", func(cmd *cobra.Command, args []string) error {
+	c := leaf("explain <topic>", "Explain whether and why a message would be delivered", func(cmd *cobra.Command, args []string) error {
 		q := api.Question{Topic: args[0], Qos: &qos, Size: &size, Retain: &retain}
 		for flag, to := range map[string]struct {
 			value *string
@@ -24,7 +24,7 @@ func (s *session) explainCommand() *cobra.Command {
 			}
 		}
 		if q.Publisher == nil && q.Receiver == nil {
-			return errors.New("name the client that publishes (--from), the one that should get the message (--to), or both")
+			return errors.New("give the publisher with --from, the receiver with --to, or both")
 		}
 		a, err := ask.Fetch[api.Explanation](s.Own.Explain(cmd.Context(), q))
 		if err != nil {
@@ -36,12 +36,12 @@ func (s *session) explainCommand() *cobra.Command {
 		return s.showExplanation(cmd, a.Value)
 	})
 	f := c.Flags()
-	f.StringVar(&from, "from", "", "client id of the publisher (`ID`)")
-	f.StringVar(&to, "to", "", "client id of the receiver (`ID`)")
-	f.StringVar(&user, "username", "", "user name of the publisher, where it is not connected (`NAME`)")
-	f.IntVar(&qos, "qos", 0, "QoS of the message")
-	f.IntVar(&size, "size", 0, "`BYTES` of its payload")
-	f.BoolVar(&retain, "retain", false, "it is to be retained")
+	f.StringVar(&from, "from", "", "client `ID` of the publisher")
+	f.StringVar(&to, "to", "", "client `ID` of the receiver")
+	f.StringVar(&user, "username", "", "`USERNAME` of the publisher, if it is not connected")
+	f.IntVar(&qos, "qos", 0, "`QoS` of the message: 0, 1 or 2")
+	f.IntVar(&size, "size", 0, "payload size in `BYTES`")
+	f.BoolVar(&retain, "retain", false, "treat the message as retained")
 	return c
 }
 
@@ -54,7 +54,7 @@ func (s *session) showExplanation(cmd *cobra.Command, e api.Explanation) error {
 		if step.Rule != nil {
 			what += " [" + *step.Rule + "]"
 		}
-		if err := p.row(nil, sign, step.Stage, or(step.ClientId), or(step.Node), what); err != nil {
+		if err := p.row(nil, sign, step.Stage, orDash(step.ClientId), orDash(step.Node), what); err != nil {
 			return err
 		}
 		if step.Advice != nil && (step.Outcome == api.StepOutcomeEnds || advice == "") {
@@ -66,16 +66,16 @@ func (s *session) showExplanation(cmd *cobra.Command, e api.Explanation) error {
 	}
 	switch e.Arrives {
 	case "yes":
-		result = "such a message arrives"
+		result = "the message would be delivered"
 	case "later":
-		result = "such a message arrives later"
+		result = "the message would be delivered later"
 	case "no":
-		result = "such a message does not arrive"
+		result = "the message would not be delivered"
 	default:
-		result = "nobody can say for sure whether such a message arrives"
+		result = "it is uncertain whether the message would be delivered"
 	}
-	if err := s.say(cmd, "%s; clients that get it: %d", result, e.Receivers); err != nil || advice == "" {
+	if err := s.report(cmd, "%s; total receivers: %d", result, e.Receivers); err != nil || advice == "" {
 		return err
 	}
-	return s.say(cmd, "what to do: %s", advice)
+	return s.report(cmd, "what to do: %s", advice)
 }

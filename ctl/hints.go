@@ -2,7 +2,6 @@ package ctl
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/http"
 
@@ -12,27 +11,26 @@ import (
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 )
 
-// habits are words of emqx_ctl and emqttd_ctl that mean nothing here or go by another
-// name, below the command that they are typed after, and what to type instead.
-var habits = map[string]string{
-	"ctl mnesia":   "there is no Mnesia here; to see how the data are, type: lacewing ctl store status, or: lacewing ctl cluster status",
-	"ctl recon":    "there is no Erlang here; type: lacewing ctl vm, lacewing ctl vm gc, or: lacewing ctl vm profile heap",
-	"ctl set":      "type: lacewing ctl configs set KEY VALUE",
-	"ctl show":     "type: lacewing ctl configs list KEY",
-	"ctl modules":  "modules are the plugin emqx_modules: lacewing ctl plugins list",
-	"log handlers": "a node has one log, on its standard output; type: lacewing ctl log level LEVEL",
+// emqCommandHints has advice for emqx_ctl and emqttd_ctl commands that do not exist in ctl. Each key is the parent
+// command followed by the unknown word.
+var emqCommandHints = map[string]string{
+	"ctl mnesia":   "Lacewing does not use Mnesia; use lacewing ctl store status, or lacewing ctl cluster status",
+	"ctl recon":    "Lacewing does not run on Erlang; use lacewing ctl vm, lacewing ctl vm gc, or lacewing ctl vm profile heap",
+	"ctl set":      "to change a key, run: lacewing ctl config set KEY VALUE",
+	"ctl show":     "to show a key, run: lacewing ctl config get KEY",
+	"ctl modules":  "the modules are part of the plugin emqx_modules; see lacewing ctl plugins list",
+	"log handlers": "a node has a single log, on standard output; to change its level, run: lacewing ctl log level LEVEL",
 }
 
-// helpCommand is help after ctl, as people are used to: a command of its own, because
-// the one of cobra stands before ctl.
+// helpCommand returns "ctl help COMMAND". Cobra itself provides only "help ctl COMMAND".
 func helpCommand(top *cobra.Command) *cobra.Command {
 	return &cobra.Command{
-		Use: "help [command]", Short: "Help about a command",
-		Annotations: map[string]string{onlyHelps: "yes"},
+		Use: "help [command]", Short: "Show help for a command",
+		Annotations: map[string]string{helpOnly: "yes"},
 		RunE: func(_ *cobra.Command, args []string) error {
 			about, rest, err := top.Find(args)
 			if err == nil && len(rest) > 0 && about.HasSubCommands() {
-				err = onlyCommands(about, rest)
+				err = rejectUnknownCommand(about, rest)
 			}
 			if err != nil {
 				return err
@@ -42,30 +40,40 @@ func helpCommand(top *cobra.Command) *cobra.Command {
 	}
 }
 
-// needs says that the plugin of a command is not loaded, which the API answers as if the
-// call did not exist.
-func needs(plugin string, err error) error {
-	if r := ask.Refused(err); r != nil && r.Status == http.StatusNotFound {
-		return fmt.Errorf("the plugin %s is not loaded; type: lacewing ctl plugins load %s", plugin, plugin)
+// explain turns the terse refusals of EMQ's API, such as "existed", into a sentence about the named object.
+func explain(kind, name string, err error) error {
+	switch r := ask.Refused(err); {
+	case r == nil:
+	case r.AlreadyExists():
+		return fmt.Errorf("%s %q already exists", kind, name)
+	case r.NotFound():
+		return fmt.Errorf("%s %q does not exist", kind, name)
 	}
 	return err
 }
 
-// pluginError says why a plugin was not loaded, unloaded or reloaded. One that is not
-// built is unknown to the node, whatever the documents know.
+// requirePlugin explains status 404 from a plugin's API, whose routes exist only while the plugin is loaded.
+func requirePlugin(plugin string, err error) error {
+	if r := ask.Refused(err); r != nil && r.Status == http.StatusNotFound {
+		return fmt.Errorf("the plugin %s is not loaded; load it with: lacewing ctl plugins load %s", plugin, plugin)
+	}
+	return err
+}
+
+// pluginError explains why a command for a plugin failed. A plugin that EMQ documents may not be part of this build.
 func (s *session) pluginError(ctx context.Context, name string, err error) error {
 	if r := ask.Refused(err); r != nil {
 		all, listed := ask.Fetch[nodeapi.PluginList](s.Control.ListPlugins(ctx))
 		if listed == nil && !ask.HasPlugin(all.Value, name) {
-			return fmt.Errorf("plugin %s is not built into this node; lacewing ctl plugins list shows those that are", name)
+			return fmt.Errorf("plugin %s is not built into this node; to see the available plugins, run: lacewing ctl plugins list", name)
 		}
 	}
 	return fmt.Errorf("plugin %s: %w", name, err)
 }
 
-// vmParts prints what emqx_ctl calls parts of its virtual machine.
+// vmParts prints one section of "emqx_ctl vm", or all of them.
 func (s *session) vmParts(cmd *cobra.Command, part string) error {
-	f, err := s.Figures(cmd.Context())
+	f, err := s.ProcessInfo(cmd.Context())
 	if err != nil {
 		return err
 	}
@@ -93,7 +101,7 @@ func (s *session) vmParts(cmd *cobra.Command, part string) error {
 		}
 	}
 	if !known {
-		return errors.New("the parts are all, load, memory, process, io and ports")
+		return fmt.Errorf("unknown section %q; use all, load, memory, process, io or ports", part)
 	}
 	return p.end()
 }

@@ -14,19 +14,19 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/lacewing"
 )
 
-// chartPoints is how wide a chart is, in characters.
+// chartPoints is the width of a chart, in characters.
 const chartPoints = 48
 
 func (s *session) historyCommand() *cobra.Command {
-	var last time.Duration
+	last := time.Hour
 	var node string
-	c := leaf("history [figures]", "Show figures of the last seven days, all or those that are named with commas between, and what was changed", func(cmd *cobra.Command, args []string) error {
+	c := leaf("history [metrics]", "Chart the recent history of metrics", func(cmd *cobra.Command, args []string) error {
 		if last <= 0 {
-			return errors.New("--last is no time")
+			return errors.New("--last must be a positive duration, such as 10m or 7d")
 		}
 		points := chartPoints
 		from := time.Now().Add(-last)
-		p := api.GetHistoryParams{From: &from, Points: &points, Node: said[string](node)}
+		p := api.GetHistoryParams{From: &from, Points: &points, Node: optional[string](node)}
 		if len(args) > 0 {
 			names := strings.Split(args[0], ",")
 			p.Figures = &names
@@ -40,8 +40,8 @@ func (s *session) historyCommand() *cobra.Command {
 		}
 		return s.showHistory(cmd, a.Value)
 	})
-	c.Flags().DurationVar(&last, "last", time.Hour, "how far back (`TIME`): 10m, 24h, 168h")
-	c.Flags().StringVar(&node, "node", "", "of one node (`NAME`)")
+	DurationVar(c.Flags(), &last, "last", "`DURATION` to show, such as 10m, 24h or 7d")
+	c.Flags().StringVar(&node, "node", "", "show only the node with this `NAME`")
 	return c
 }
 
@@ -50,10 +50,10 @@ func (s *session) showHistory(cmd *cobra.Command, h api.History) error {
 	for _, f := range h.Figures {
 		units[f.Name] = f.Unit
 	}
-	p := s.printer(cmd, "FIGURE", "NODE", "LOWEST", "HIGHEST", "LATEST", "FROM "+h.From.Local().Format("2006-01-02 15:04"))
+	p := s.table(cmd, "no history is recorded for this period", "METRIC", "NODE", "MIN", "MAX", "LATEST", "FROM "+h.From.Local().Format("2006-01-02 15:04"))
 	for _, r := range h.Series {
 		low, high, latest, chart := sparkline(r.Values)
-		show := func(v *float64) string { return amount(v, units[r.Figure]) }
+		show := func(v *float64) string { return formatAmount(v, units[r.Figure]) }
 		if err := p.row(nil, r.Figure, r.Node, show(low), show(high), show(latest), chart); err != nil {
 			return err
 		}
@@ -66,21 +66,22 @@ func (s *session) showHistory(cmd *cobra.Command, h api.History) error {
 	}
 	p = s.printer(cmd)
 	for _, m := range h.Marks {
-		if err := p.row(nil, m.At.Local().Format("2006-01-02 15:04:05"), orAll(m.Node), m.Text); err != nil {
+		if err := p.row(nil, m.At.Local().Format("2006-01-02 15:04:05"), nodeOrAll(m.Node), m.Text); err != nil {
 			return err
 		}
 	}
 	return p.end()
 }
 
-func orAll(node *string) string {
+func nodeOrAll(node *string) string {
 	if node == nil {
 		return "all nodes"
 	}
 	return *node
 }
 
-// sparkline draws values from 0, or from the lowest one below it, to the highest, with a blank where there is none.
+// sparkline draws values as bars, with a blank for each missing value. The scale runs from 0, or from the minimum if
+// that is negative, to the maximum.
 func sparkline(values []nullable.Nullable[float64]) (low, high, latest *float64, chart string) {
 	for _, v := range values {
 		if x, err := v.Get(); err == nil {
@@ -112,8 +113,8 @@ func sparkline(values []nullable.Nullable[float64]) (low, high, latest *float64,
 	return low, high, latest, b.String()
 }
 
-// amount shows a value with its unit, "-" for none.
-func amount(v *float64, unit api.FigureUnit) string {
+// formatAmount formats a value with its unit, or returns "-" for nil.
+func formatAmount(v *float64, unit api.FigureUnit) string {
 	if v == nil {
 		return "-"
 	}

@@ -27,7 +27,7 @@ func TestSparkline(t *testing.T) {
 		{[]float64{7, -1, 14, 3}, "3", "14", "3", "▄ █▂"},
 	} {
 		low, high, latest, chart := sparkline(some(c.values...))
-		if a, b, l := amount(low, api.FigureUnitCount), amount(high, api.FigureUnitCount), amount(latest, api.FigureUnitCount); a != c.low || b != c.high || l != c.latest || chart != c.chart {
+		if a, b, l := formatAmount(low, api.FigureUnitCount), formatAmount(high, api.FigureUnitCount), formatAmount(latest, api.FigureUnitCount); a != c.low || b != c.high || l != c.latest || chart != c.chart {
 			t.Errorf("%v: got %s, %s, %s, %q", c.values, a, b, l, chart)
 		}
 	}

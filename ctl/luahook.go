@@ -16,16 +16,16 @@ func (s *session) luahookCommand() *cobra.Command {
 			if err := ask.Do(s.Control.SwitchScript(cmd.Context(), action, params)); err != nil {
 				return err
 			}
-			return s.say(cmd, "script %s is %s", args[0], done)
+			return s.report(cmd, "%s script %s", done, args[0])
 		})
 	}
-	return group("luahook", "Lua scripts of the node",
-		leaf("list", "List the scripts with their calls and failures", s.listScripts),
-		act(nodeapi.LoadScript, "Read a script and call it from now on", "loaded"),
-		act(nodeapi.UnloadScript, "Stop calling a script, until the plugin starts again", "unloaded"),
-		act(nodeapi.ReloadScript, "Read a script again; if it is broken, the old one goes on", "reloaded"),
-		act(nodeapi.EnableScript, "Rename name.lua.x to name.lua and load it", "enabled"),
-		act(nodeapi.DisableScript, "Rename name.lua to name.lua.x and unload it", "disabled"),
+	return group("luahook", "Manage the Lua scripts of a node",
+		leaf("list", "List scripts with their call and failure counts", s.listScripts),
+		act(nodeapi.LoadScript, "Load a script", "loaded"),
+		act(nodeapi.UnloadScript, "Unload a script", "unloaded"),
+		act(nodeapi.ReloadScript, "Reload a script from its file", "reloaded"),
+		act(nodeapi.EnableScript, "Enable a disabled script and load it", "enabled"),
+		act(nodeapi.DisableScript, "Unload a script and keep it from loading again", "disabled"),
 	)
 }
 
@@ -34,7 +34,7 @@ func (s *session) listScripts(cmd *cobra.Command, _ []string) error {
 	if err != nil {
 		return err
 	}
-	p := s.printer(cmd, "SCRIPT", "STATE", "CALLS", "FAILURES", "HOOKS", "LAST ERROR")
+	p := s.table(cmd, "no scripts", "SCRIPT", "STATE", "CALLS", "FAILURES", "HOOKS", "LAST ERROR")
 	for _, r := range a.Value {
 		hooks, last := strings.Join(r.Hooks, ","), ""
 		if r.Error != nil {

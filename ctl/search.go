@@ -5,23 +5,21 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"time"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"github.com/lacewing-mqtt/lacewing/ctl/ask"
 	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
 )
 
-// searchPage is how many rows a search asks for at once.
+// searchPage is the number of rows that a search requests at a time.
 const searchPage = 1000
 
-// whole prints all pages of a search, or so many rows.
-func whole[Row any](p *printer, limit int, get func(cursor *string, size int) (rows []Row, next *string, err error), show func(Row) error) error {
+// printCursorPages prints up to limit rows of a list that is paged by cursor. A limit of 0 prints all rows.
+func printCursorPages[Row any](p *printer, limit int, get func(cursor *string, size int) (rows []Row, next *string, err error), show func(Row) error) error {
 	var cursor *string
 	for shown := 0; ; {
 		size := searchPage
@@ -47,14 +45,14 @@ func whole[Row any](p *printer, limit int, get func(cursor *string, size int) (r
 func (s *session) clientsSearch() *cobra.Command {
 	var state, sort, node string
 	var limit int
-	c := leaf("search [text]", "Find clients, connected or away, by the beginning of client id, user name or address; * is any text, id:, user: and address: look there alone",
+	c := leaf("search [text]", "Search connected and offline clients",
 		func(cmd *cobra.Command, args []string) error {
-			in := &lacewing.SearchClientsParams{State: said[lacewing.ClientState](state), Sort: said[lacewing.ClientOrder](sort), Node: said[string](node)}
+			in := &lacewing.SearchClientsParams{State: optional[lacewing.ClientState](state), Sort: optional[lacewing.ClientOrder](sort), Node: optional[string](node)}
 			if len(args) > 0 {
 				in.Q = &args[0]
 			}
-			p := s.printer(cmd, "CLIENT", "USER", "ADDRESS", "ONLINE", "SINCE", "SUBSCRIPTIONS", "QUEUE", "DROPPED", "NODE")
-			return whole(p, limit, func(cursor *string, size int) ([]lacewing.Client, *string, error) {
+			p := s.table(cmd, "no clients match", "CLIENT", "USER", "ADDRESS", "ONLINE", "SINCE", "SUBSCRIPTIONS", "QUEUE", "DROPPED", "NODE")
+			return printCursorPages(p, limit, func(cursor *string, size int) ([]lacewing.Client, *string, error) {
 				in.Cursor, in.Limit = cursor, &size
 				a, err := ask.Fetch[lacewing.Clients](s.Own.SearchClients(cmd.Context(), in))
 				return a.Value.Items, a.Value.Next, err
@@ -63,17 +61,17 @@ func (s *session) clientsSearch() *cobra.Command {
 				if r.Since != nil {
 					since = r.Since.Local().Format(time.DateTime)
 				}
-				return p.row(r, r.ClientId, or(r.Username), or(r.Address), r.Connected, since, r.Subscriptions, r.Queue, r.Dropped, r.Node)
+				return p.row(r, r.ClientId, orDash(r.Username), orDash(r.Address), r.Connected, since, r.Subscriptions, r.Queue, r.Dropped, r.Node)
 			})
 		})
-	c.Flags().StringVar(&state, "state", "", "online or offline alone (`STATE`)")
-	c.Flags().StringVar(&sort, "sort", "", "highest first: queue, age, dropped, ack_time, in, out or reconnects (`FIGURE`)")
-	c.Flags().StringVar(&node, "node", "", "of this node alone (`NAME`)")
+	c.Flags().StringVar(&state, "state", "", "show only clients in this `STATE`: online or offline")
+	c.Flags().StringVar(&sort, "sort", "", "sort by this `METRIC`, highest first: queue, age, dropped, ack_time, in, out or reconnects")
+	c.Flags().StringVar(&node, "node", "", "search only the node with this `NAME`")
 	return limitFlag(c, &limit)
 }
 
 func (s *session) clientsAbout() *cobra.Command {
-	return leaf("about <clientid>", "Show all about one client, connected or away", func(cmd *cobra.Command, args []string) error {
+	return leaf("about <clientid>", "Show all details of a connected or offline client", func(cmd *cobra.Command, args []string) error {
 		a, err := ask.Fetch[map[string]any](s.Own.GetClient(cmd.Context(), args[0]))
 		if err != nil {
 			return err
@@ -81,56 +79,57 @@ func (s *session) clientsAbout() *cobra.Command {
 		if s.json {
 			return printJSON(cmd.OutOrStdout(), a.Raw)
 		}
-		return s.members(cmd, a.Value)
+		return s.printFields(cmd, a.Value)
 	})
 }
 
 func (s *session) clientsQueue() *cobra.Command {
 	limit := 20
-	c := leaf("queue <clientid>", "Look at the first messages that wait for a client; they stay there", func(cmd *cobra.Command, args []string) error {
+	c := leaf("queue <clientid>", "Show the first queued messages of a client", func(cmd *cobra.Command, args []string) error {
 		a, err := ask.Fetch[lacewing.Queue](s.Own.GetClientQueue(cmd.Context(), args[0], &lacewing.GetClientQueueParams{Limit: &limit}))
 		if err != nil {
 			return err
 		}
-		p := s.printer(cmd, "PUBLISHED", "TOPIC", "QOS", "FROM", "BYTES", "PAYLOAD")
+		p := s.table(cmd, "no queued messages", "PUBLISHED", "TOPIC", "QOS", "PUBLISHER", "BYTES", "PAYLOAD")
 		for _, m := range a.Value.Items {
 			payload := string(m.Payload)
 			if !utf8.ValidString(payload) {
 				payload = fmt.Sprintf("%x", m.Payload[:min(len(m.Payload), 32)])
 			}
-			if err := p.row(m, m.At.Local().Format(time.DateTime), m.Topic, m.Qos, or(m.From), m.Size, payload); err != nil {
+			if err := p.row(m, m.At.Local().Format(time.DateTime), m.Topic, m.Qos, orDash(m.From), m.Size, payload); err != nil {
 				return err
 			}
 		}
 		return p.end()
 	})
-	c.Flags().IntVarP(&limit, "limit", "n", limit, "most rows to print, up to 1000")
+	c.Flags().IntVarP(&limit, "limit", "n", limit, "maximum `NUMBER` of rows, up to 1000")
 	return c
 }
 
-// many is an action on all clients that a search finds.
-type many struct {
+// clientSelection holds the flags that apply a command to every client that a search finds.
+type clientSelection struct {
 	matching string
 	expect   int
 }
 
-func (m *many) flags(c *cobra.Command) {
-	c.Flags().StringVar(&m.matching, "matching", "", "all clients that lacewing ctl clients search finds for this (`TEXT`)")
-	c.Flags().IntVar(&m.expect, "expect", -1, "with --matching: how many these are; without it that is asked for (`NUMBER`)")
+func (m *clientSelection) flags(c *cobra.Command) {
+	c.Flags().StringVar(&m.matching, "matching", "", "apply to every client that a search for `TEXT` finds")
+	c.Flags().IntVar(&m.expect, "expect", -1, "`NUMBER` of clients that --matching must find; skips the confirmation prompt")
 	one := c.Args
 	c.Args = func(cmd *cobra.Command, args []string) error {
 		switch {
 		case !cmd.Flags().Changed("matching"):
 			return one(cmd, args)
 		case len(args) > 0:
-			return errors.New("name a client id, or those with --matching, not both")
+			return errors.New("give either a client ID or --matching, not both")
 		}
 		return nil
 	}
 }
 
-// act does something to the client of that id, or to all that match.
-func (s *session) act(cmd *cobra.Command, m *many, args []string, a lacewing.ClientAction, done string) error {
+// applyToClients applies an action to the client in args, or to all clients that m selects. done begins the result
+// message: "disconnected".
+func (s *session) applyToClients(cmd *cobra.Command, m *clientSelection, args []string, a lacewing.ClientAction, done string) error {
 	if len(args) > 0 {
 		a.ClientIds, a.Expected = &args, 1
 	} else {
@@ -154,104 +153,106 @@ func (s *session) act(cmd *cobra.Command, m *many, args []string, a lacewing.Cli
 	if s.json {
 		return printJSON(cmd.OutOrStdout(), out.Raw)
 	}
-	whole := fmt.Sprintf("%d clients are %s", out.Value.Done, done)
-	if out.Value.Done == 1 {
-		whole = "1 client is " + done
-	}
+	result := done + " " + count(out.Value.Done, "client")
 	if out.Value.Failed > 0 {
-		return fmt.Errorf("%s; %d had gone or could not be reached", whole, out.Value.Failed)
+		return fmt.Errorf("%s; %d more no longer existed or could not be reached", result, out.Value.Failed)
 	}
-	return s.say(cmd, "%s", whole)
+	return s.report(cmd, "%s", result)
 }
 
-// confirm has people type the number of clients; programs have to know it.
+// confirm asks the operator to type the number of matching clients. Without a terminal it fails, so that a script has
+// to pass --expect.
 func confirm(cmd *cobra.Command, found int) error {
-	add := fmt.Errorf("%d clients match, and nothing was done; to go on add --expect %d", found, found)
-	in, ok := cmd.InOrStdin().(*os.File)
 	if found == 0 {
-		return errors.New("no client matches")
-	} else if !ok || !term.IsTerminal(int(in.Fd())) {
-		return add
+		return errors.New("no clients match")
 	}
-	fmt.Fprintf(cmd.ErrOrStderr(), "%d clients match. To go on type their number: ", found)
+	unconfirmed := fmt.Errorf("found %s and changed nothing; to confirm, add --expect %d", count(found, "client"), found)
+	in := cmd.InOrStdin()
+	if _, ok := terminalOf(in); !ok {
+		return unconfirmed
+	}
+	fmt.Fprintf(cmd.ErrOrStderr(), "Found %s. Type that number to confirm: ", count(found, "client"))
 	line, err := bufio.NewReader(io.LimitReader(in, 100)).ReadString('\n')
 	if err != nil || strings.TrimSpace(line) != fmt.Sprint(found) {
-		return add
+		return unconfirmed
 	}
 	return nil
 }
 
 func (s *session) clientsKick() *cobra.Command {
-	var m many
-	c := leaf("kick <clientid>", "Close the connection of a client, or of all that match", func(cmd *cobra.Command, args []string) error {
+	var m clientSelection
+	c := leaf("kick <clientid>", "Disconnect a client", func(cmd *cobra.Command, args []string) error {
 		if len(args) > 0 {
 			if err := ask.Do(s.V3.KickoutConnection(cmd.Context(), args[0])); err != nil {
-				return fmt.Errorf("client %s: %w", args[0], err)
+				if r := ask.Refused(err); r != nil && r.NotFound() {
+					return fmt.Errorf("client %q is not connected", args[0])
+				}
+				return fmt.Errorf("cannot disconnect client %q: %w", args[0], err)
 			}
-			return s.say(cmd, "client %s is disconnected", args[0])
+			return s.report(cmd, "disconnected client %s", args[0])
 		}
 		online := lacewing.Online
-		return s.act(cmd, &m, args, lacewing.ClientAction{Action: lacewing.Kick, State: &online}, "disconnected")
+		return s.applyToClients(cmd, &m, args, lacewing.ClientAction{Action: lacewing.Kick, State: &online}, "disconnected")
 	})
 	m.flags(c)
 	return c
 }
 
 func (s *session) clientsBan() *cobra.Command {
-	var m many
+	var m clientSelection
 	var reason string
 	length := 10 * time.Minute
-	c := leaf("ban <clientid>", "Disconnect a client, or all that match, and keep them out for a time", func(cmd *cobra.Command, args []string) error {
+	c := leaf("ban <clientid>", "Disconnect a client and ban it temporarily", func(cmd *cobra.Command, args []string) error {
 		seconds := int64(length / time.Second)
-		return s.act(cmd, &m, args, lacewing.ClientAction{Action: lacewing.Ban, Seconds: &seconds, Reason: said[string](reason)}, "banned")
+		return s.applyToClients(cmd, &m, args, lacewing.ClientAction{Action: lacewing.Ban, Seconds: &seconds, Reason: optional[string](reason)}, "banned")
 	})
 	m.flags(c)
-	c.Flags().DurationVar(&length, "for", length, "how long (`TIME`)")
-	c.Flags().StringVar(&reason, "reason", "", "why; it is kept with the ban (`TEXT`)")
+	DurationVar(c.Flags(), &length, "for", "`DURATION` of the ban, such as 30m or 7d")
+	c.Flags().StringVar(&reason, "reason", "", "reason to record with the ban (`TEXT`)")
 	return c
 }
 
-func (s *session) sessionsDrop() *cobra.Command {
-	var m many
-	c := leaf("drop <clientid>", "End a session, with its subscriptions and queue, or those of all clients that match", func(cmd *cobra.Command, args []string) error {
+func (s *session) sessionsDelete() *cobra.Command {
+	var m clientSelection
+	c := leaf("delete <clientid>", "Delete a session with its subscriptions and queued messages", func(cmd *cobra.Command, args []string) error {
 		if len(args) > 0 {
 			if err := ask.Do(s.Control.DropSession(cmd.Context(), args[0])); err != nil {
 				return err
 			}
-			return s.say(cmd, "session %s is gone", args[0])
+			return s.report(cmd, "deleted the session of client %s", args[0])
 		}
-		return s.act(cmd, &m, args, lacewing.ClientAction{Action: lacewing.EndSession}, "without a session now")
+		return s.applyToClients(cmd, &m, args, lacewing.ClientAction{Action: lacewing.EndSession}, "deleted the sessions of")
 	})
 	m.flags(c)
-	return c
+	return withAliases(c, "del", "drop")
 }
 
 func (s *session) subscriptionsSearch() *cobra.Command {
-	var topic, client, node string
+	var topic, clientID, node string
 	var limit int
-	c := leaf("search [text]", "Find subscriptions by the beginning of the filter, or with *TEXT by a part of it", func(cmd *cobra.Command, args []string) error {
-		in := &lacewing.SearchSubscriptionsParams{Topic: said[string](topic), ClientId: said[string](client), Node: said[string](node)}
+	c := leaf("search [text]", "Search subscriptions", func(cmd *cobra.Command, args []string) error {
+		in := &lacewing.SearchSubscriptionsParams{Topic: optional[string](topic), ClientId: optional[string](clientID), Node: optional[string](node)}
 		if len(args) > 0 {
 			in.Q = &args[0]
 		}
-		p := s.printer(cmd, "CLIENT", "FILTER", "QOS", "ONLINE", "NODE")
-		return whole(p, limit, func(cursor *string, size int) ([]lacewing.Subscription, *string, error) {
+		p := s.table(cmd, "no subscriptions match", "CLIENT", "FILTER", "QOS", "ONLINE", "NODE")
+		return printCursorPages(p, limit, func(cursor *string, size int) ([]lacewing.Subscription, *string, error) {
 			in.Cursor, in.Limit = cursor, &size
 			a, err := ask.Fetch[lacewing.Subscriptions](s.Own.SearchSubscriptions(cmd.Context(), in))
 			return a.Value.Items, a.Value.Next, err
 		}, func(r lacewing.Subscription) error { return p.row(r, r.ClientId, r.Filter, r.Qos, r.Connected, r.Node) })
 	})
-	c.Flags().StringVar(&topic, "topic", "", "those that get a message of this topic (`TOPIC`)")
-	c.Flags().StringVar(&client, "client", "", "those of this client (`ID`)")
-	c.Flags().StringVar(&node, "node", "", "of this node alone (`NAME`)")
+	c.Flags().StringVar(&topic, "topic", "", "show only subscriptions that would receive a message on this `TOPIC`")
+	c.Flags().StringVar(&clientID, "client", "", "show only the subscriptions of the client with this `ID`")
+	c.Flags().StringVar(&node, "node", "", "search only the node with this `NAME`")
 	return limitFlag(c, &limit)
 }
 
 func (s *session) eventsCommand() *cobra.Command {
 	var user, kind string
 	limit := 50
-	c := leaf("events [clientid]", "Tell what happened to clients, the latest first: who came, who left and why, what was refused or dropped", func(cmd *cobra.Command, args []string) error {
-		in := &lacewing.ListEventsParams{Username: said[string](user), Kind: said[lacewing.EventKind](kind), Limit: &limit}
+	c := leaf("events [clientid]", "List recent client events, newest first", func(cmd *cobra.Command, args []string) error {
+		in := &lacewing.ListEventsParams{Username: optional[string](user), Kind: optional[lacewing.EventKind](kind), Limit: &limit}
 		if len(args) > 0 {
 			in.ClientId = &args[0]
 		}
@@ -259,16 +260,16 @@ func (s *session) eventsCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		p := s.printer(cmd, "AT", "CLIENT", "USER", "EVENT", "COUNT", "BY", "REASON", "TOPIC", "ADDRESS", "NODE")
+		p := s.table(cmd, "no events", "TIME", "CLIENT", "USER", "EVENT", "COUNT", "BY", "REASON", "TOPIC", "ADDRESS", "NODE")
 		for _, e := range a.Value.Items {
-			if err := p.row(e, e.At.Local().Format(time.DateTime), e.ClientId, or(e.Username), e.Kind, e.Count, or(e.By), or(e.Reason), or(e.Topic), or(e.Address), e.Node); err != nil {
+			if err := p.row(e, e.At.Local().Format(time.DateTime), e.ClientId, orDash(e.Username), e.Kind, e.Count, orDash(e.By), orDash(e.Reason), orDash(e.Topic), orDash(e.Address), e.Node); err != nil {
 				return err
 			}
 		}
 		return p.end()
 	})
-	c.Flags().StringVar(&user, "of-user", "", "those of this user (`NAME`)")
-	c.Flags().StringVar(&kind, "kind", "", "connected, disconnected, taken_over, kicked, refused_login, refused_publish, refused_subscribe, dropped or session_ended (`KIND`)")
-	c.Flags().IntVarP(&limit, "limit", "n", limit, "most rows to print, up to 1000")
+	c.Flags().StringVar(&user, "of-user", "", "show only the events of this `USERNAME`")
+	c.Flags().StringVar(&kind, "kind", "", "show only events of this `KIND`: connected, disconnected, taken_over, kicked, refused_login, refused_publish, refused_subscribe, dropped or session_ended")
+	c.Flags().IntVarP(&limit, "limit", "n", limit, "maximum `NUMBER` of rows, up to 1000")
 	return c
 }

@@ -10,25 +10,25 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// one prints the members of the only row of a list; absent is the error for none.
-func (s *session) one(cmd *cobra.Command, raw json.RawMessage, rows int, err error, absent string) error {
+// printSingleRow prints the fields of the only row in a list response. notFound is the error text for an empty list.
+func (s *session) printSingleRow(cmd *cobra.Command, raw json.RawMessage, rows int, err error, notFound string) error {
 	switch {
 	case err != nil:
 		return err
 	case rows == 0:
-		return errors.New(absent)
+		return errors.New(notFound)
 	case s.json:
 		return printJSON(cmd.OutOrStdout(), raw)
 	}
 	var list []map[string]any
 	if err := json.Unmarshal(raw, &list); err != nil {
-		return fmt.Errorf("answer of the node: %w", err)
+		return fmt.Errorf("invalid response from the node: %w", err)
 	}
-	return s.members(cmd, list[0])
+	return s.printFields(cmd, list[0])
 }
 
-// members prints an object, a member on each line.
-func (s *session) members(cmd *cobra.Command, object map[string]any) error {
+// printFields prints the fields of a JSON object, one per line.
+func (s *session) printFields(cmd *cobra.Command, object map[string]any) error {
 	p := s.printer(cmd)
 	for _, name := range slices.Sorted(maps.Keys(object)) {
 		v := object[name]

@@ -17,17 +17,17 @@ import (
 )
 
 func (s *session) storeCommand() *cobra.Command {
-	check := leaf("check", "Read the store of a node that does not run, and say what it holds and what is damaged", func(cmd *cobra.Command, _ []string) error {
+	check := leaf("check", "Check the store of a stopped node for damage", func(cmd *cobra.Command, _ []string) error {
 		return s.offlineStore(cmd, store.Check)
 	})
-	repair := leaf("repair", "Keep what can be read of a damaged store, and put the damaged files aside", func(cmd *cobra.Command, _ []string) error {
+	repair := leaf("repair", "Repair the damaged store of a stopped node", func(cmd *cobra.Command, _ []string) error {
 		return s.offlineStore(cmd, store.Repair)
 	})
 	for _, c := range []*cobra.Command{check, repair} {
 		c.Annotations = map[string]string{offline: "yes"}
 	}
-	return group("store", "Store of sessions and messages",
-		leaf("status", "Show how safe an acknowledgement is, and what the store does", s.storeStatus), check, repair)
+	return group("store", "Inspect and repair the on-disk store of sessions and messages",
+		leaf("status", "Show the store's durability, size and write latency", s.storeStatus), check, repair)
 }
 
 func (s *session) storeStatus(cmd *cobra.Command, _ []string) error {
@@ -41,27 +41,27 @@ func (s *session) storeStatus(cmd *cobra.Command, _ []string) error {
 	v, w := a.Value, cmd.OutOrStdout()
 	fmt.Fprintf(w, "durability      %s: %s\n", v.Durability, v.Promise)
 	if v.Error != nil {
-		fmt.Fprintf(w, "refusing        %s\n", *v.Error)
+		fmt.Fprintf(w, "write error     %s\n", *v.Error)
 	}
 	limit := "no limit"
 	if v.MaxBytes > 0 {
-		limit = size(v.MaxBytes)
+		limit = formatSize(v.MaxBytes)
 	}
-	fmt.Fprintf(w, "on disk         %s in %d files (limit %s), about %s of it in use\n", size(v.Bytes), v.Segments, limit, size(v.LiveBytes))
-	fmt.Fprintf(w, "committed       %d changes in %d groups, %s; %s rewritten\n", v.Changes, v.Commits, size(v.CommittedBytes), size(v.RewrittenBytes))
-	fmt.Fprintf(w, "group           p50 %.0f, p99 %.0f changes\n", v.GroupP50, v.GroupP99)
+	fmt.Fprintf(w, "on disk         %s in %d files (limit %s), about %s in use\n", formatSize(v.Bytes), v.Segments, limit, formatSize(v.LiveBytes))
+	fmt.Fprintf(w, "committed       %d changes in %d batches, %s; %s rewritten\n", v.Changes, v.Commits, formatSize(v.CommittedBytes), formatSize(v.RewrittenBytes))
+	fmt.Fprintf(w, "batch size      p50 %.0f, p99 %.0f changes\n", v.GroupP50, v.GroupP99)
 	seconds := func(x float64) time.Duration { return time.Duration(x * float64(time.Second)).Round(time.Microsecond) }
-	fmt.Fprintf(w, "commit          p50 %s, p99 %s\n", seconds(v.CommitP50Seconds), seconds(v.CommitP99Seconds))
+	fmt.Fprintf(w, "commit latency  p50 %s, p99 %s\n", seconds(v.CommitP50Seconds), seconds(v.CommitP99Seconds))
 	mean := time.Duration(0)
 	if v.Syncs > 0 {
 		mean = seconds(v.SyncSeconds / float64(v.Syncs))
 	}
-	_, err = fmt.Fprintf(w, "syncs           %d, %s each; %d faults\n", v.Syncs, mean, v.Faults)
+	_, err = fmt.Fprintf(w, "syncs           %d, %s on average; %d I/O errors\n", v.Syncs, mean, v.Faults)
 	return err
 }
 
-// size is a number of bytes for people.
-func size(n int64) string {
+// formatSize formats a number of bytes with a suitable unit.
+func formatSize(n int64) string {
 	switch {
 	case n >= 10<<30:
 		return fmt.Sprintf("%d GB", n>>30)
@@ -73,13 +73,13 @@ func size(n int64) string {
 	return fmt.Sprintf("%d B", n)
 }
 
-// errDamaged ends a check that has found damage.
-var errDamaged = errors.New("the store is damaged")
+// errDamaged makes a check that found damage exit with an error.
+var errDamaged = errors.New("the store is damaged; to repair it, run: lacewing ctl store repair")
 
 // offlineStore runs a check or a repair and prints its report.
 func (s *session) offlineStore(cmd *cobra.Command, run func(dir string) (*store.Report, error)) error {
 	if s.where.URL != "" {
-		return errors.New("the files of a store are worked on where they are: leave --url out and name the directory with --data-dir")
+		return errors.New("this command works on local files, so it does not support --url; use --data-dir")
 	}
 	dir, err := s.where.Dir()
 	if err != nil {
@@ -87,7 +87,7 @@ func (s *session) offlineStore(cmd *cobra.Command, run func(dir string) (*store.
 	}
 	r, err := run(filepath.Join(dir, node.StoreDir))
 	if errors.Is(err, store.ErrInUse) {
-		return fmt.Errorf("a node runs on the data directory %s: stop it first", dir)
+		return fmt.Errorf("a node is running in the data directory %s; stop it first", dir)
 	}
 	if err != nil {
 		return err
@@ -98,15 +98,15 @@ func (s *session) offlineStore(cmd *cobra.Command, run func(dir string) (*store.
 			return err
 		}
 		err = printJSON(cmd.OutOrStdout(), text)
-		return errors.Join(err, damaged(r))
+		return errors.Join(err, damageError(r))
 	}
 	if err := printReport(cmd.OutOrStdout(), r); err != nil {
 		return err
 	}
-	return damaged(r)
+	return damageError(r)
 }
 
-func damaged(r *store.Report) error {
+func damageError(r *store.Report) error {
 	if len(r.Damage) > 0 && r.Saved == "" {
 		return errDamaged
 	}
@@ -117,14 +117,14 @@ func printReport(w io.Writer, r *store.Report) error {
 	for _, f := range r.Files {
 		note := ""
 		if f.Leftover {
-			note = ", not needed any more"
+			note = ", no longer needed"
 		}
-		fmt.Fprintf(w, "%s  %s, %d groups, %d changes%s\n", f.Name, size(f.Used), f.Groups, f.Records, note)
+		fmt.Fprintf(w, "%s  %s, %d batches, %d changes%s\n", f.Name, formatSize(f.Used), f.Groups, f.Records, note)
 	}
 	fmt.Fprintf(w, "sessions %d, subscriptions %d, deliveries %d, QoS 2 identifiers %d, messages %d, retained %d, delayed %d\n",
 		r.Sessions, r.Subscriptions, r.Deliveries, r.Releases, r.Messages, r.Retained, r.Delayed)
 	if r.Torn > 0 {
-		fmt.Fprintf(w, "%d bytes at the end were being written when the node stopped; nothing in them was acknowledged\n", r.Torn)
+		fmt.Fprintf(w, "the last %d bytes are an incomplete write from when the node stopped; nothing in them was acknowledged\n", r.Torn)
 	}
 	for _, d := range r.Damage {
 		fmt.Fprintf(w, "damaged: %s\n", d)
@@ -132,7 +132,7 @@ func printReport(w io.Writer, r *store.Report) error {
 	var err error
 	switch {
 	case r.Saved != "":
-		_, err = fmt.Fprintf(w, "repaired; the files as they were are in %s\n", r.Saved)
+		_, err = fmt.Fprintf(w, "repaired; the original files are in %s\n", r.Saved)
 	case len(r.Damage) == 0:
 		_, err = fmt.Fprintln(w, "no damage")
 	}

@@ -14,21 +14,31 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// printer writes rows, or with --json the answers.
+// printer writes a table, or with --json an array of the rows' values.
 type printer struct {
 	out      io.Writer
+	notes    io.Writer // standard error
+	empty    string    // the note for a table without rows
 	json     bool
 	terminal bool
-	first    bool // no row of a JSON list yet
+	first    bool // no JSON row has been written yet
 	head     []string
 	tab      *tabwriter.Writer
 }
 
-func (s *session) printer(cmd *cobra.Command, head ...string) *printer {
-	return &printer{out: cmd.OutOrStdout(), json: s.json, terminal: s.terminal, head: head, first: true}
+// printer returns a printer for aligned lines without a heading.
+func (s *session) printer(cmd *cobra.Command) *printer { return s.table(cmd, "") }
+
+// table returns a printer for a table with the column headings head. If the table has no rows, the printer writes
+// the note empty to standard error, so that scripts still read no output.
+func (s *session) table(cmd *cobra.Command, empty string, head ...string) *printer {
+	return &printer{
+		out: cmd.OutOrStdout(), notes: cmd.ErrOrStderr(), json: s.json, terminal: s.terminal,
+		empty: empty, head: head, first: true,
+	}
 }
 
-// row adds a row; value is what --json shows of it.
+// row adds a row. With --json, value is printed instead of the cells.
 func (p *printer) row(value any, cells ...any) error {
 	if p.json {
 		text, err := json.Marshal(value)
@@ -46,7 +56,7 @@ func (p *printer) row(value any, cells ...any) error {
 	if p.tab == nil {
 		p.tab = tabwriter.NewWriter(p.out, 0, 8, 2, ' ', 0)
 		if len(p.head) > 0 {
-			fmt.Fprintln(p.tab, strings.Join(p.head, "\t")) // errors show at the flush
+			fmt.Fprintln(p.tab, strings.Join(p.head, "\t")) // Flush reports errors
 		}
 	}
 	text := make([]string, len(cells))
@@ -68,17 +78,17 @@ func (p *printer) end() error {
 		return err
 	case p.tab != nil:
 		return p.tab.Flush()
-	case p.terminal:
-		_, err := fmt.Fprintln(p.out, "there are none")
+	case p.empty != "":
+		_, err := fmt.Fprintln(p.notes, p.empty)
 		return err
 	}
 	return nil
 }
 
-// maxCell is how wide a column of a table gets on a terminal, in characters.
+// maxCell is the maximum width of a table cell on a terminal, in characters.
 const maxCell = 60
 
-// cell is the text of a cell. Programs get it whole; people get it short where there are others beside it.
+// cell sanitizes the text of a cell. It truncates long text only in a table on a terminal.
 func (p *printer) cell(text string) string {
 	if !p.terminal {
 		return clean(text)
@@ -90,8 +100,8 @@ func (p *printer) cell(text string) string {
 	return text
 }
 
-// said is nil for a flag that has no text.
-func said[T ~string](flag string) *T {
+// optional returns a pointer to a flag's value, or nil if the flag is empty.
+func optional[T ~string](flag string) *T {
 	if flag == "" {
 		return nil
 	}
@@ -99,8 +109,8 @@ func said[T ~string](flag string) *T {
 	return &v
 }
 
-// or gives what is there, or a dash.
-func or[T any](p *T) string {
+// orDash formats *p, or returns a dash if p is nil or *p is empty.
+func orDash[T any](p *T) string {
 	if p != nil {
 		if text := fmt.Sprint(*p); text != "" {
 			return text
@@ -109,7 +119,15 @@ func or[T any](p *T) string {
 	return "-"
 }
 
-// clean keeps text of strangers from writing to the terminal as it likes.
+// count formats n with a noun that has a regular plural.
+func count(n int, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprint(n, " ", noun)
+}
+
+// clean replaces control characters, so that text from MQTT clients cannot send escape sequences to the terminal.
 func clean(s string) string {
 	return strings.Map(func(r rune) rune {
 		if r < ' ' || r >= 0x7f && r < 0xa0 {
@@ -119,7 +137,8 @@ func clean(s string) string {
 	}, s)
 }
 
-// Visible makes a stranger's text fit for a terminal: what turns or hides text stands there as its code.
+// Visible makes untrusted text safe to show on a terminal. It replaces control characters, and shows invisible and
+// direction-changing characters as their code points.
 func Visible(s string) string {
 	var b strings.Builder
 	for _, r := range clean(s) {
@@ -132,7 +151,7 @@ func Visible(s string) string {
 	return b.String()
 }
 
-// isTerminal says whether people read what is written.
+// isTerminal reports whether w is a terminal.
 func isTerminal(w io.Writer) bool {
 	f, ok := w.(*os.File)
 	if !ok {
@@ -142,18 +161,18 @@ func isTerminal(w io.Writer) bool {
 	return err == nil && info.Mode()&os.ModeCharDevice != 0
 }
 
-// printJSON writes an answer indented.
+// printJSON writes a response as indented JSON.
 func printJSON(out io.Writer, raw json.RawMessage) error {
 	var b bytes.Buffer
 	if err := json.Indent(&b, raw, "", "  "); err != nil {
-		return fmt.Errorf("answer of the node: %w", err)
+		return fmt.Errorf("invalid response from the node: %w", err)
 	}
 	_, err := fmt.Fprintln(out, b.String())
 	return err
 }
 
-// say writes a line about what was done; with --json nothing but success.
-func (s *session) say(cmd *cobra.Command, format string, args ...any) error {
+// report prints one line about the command's result. With --json, it prints only "ok".
+func (s *session) report(cmd *cobra.Command, format string, args ...any) error {
 	if s.json {
 		_, err := fmt.Fprintln(cmd.OutOrStdout(), `"ok"`)
 		return err

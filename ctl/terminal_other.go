@@ -2,5 +2,5 @@
 
 package ctl
 
-// ownTerminal does nothing where processes have no groups.
-func ownTerminal() (giveBack func()) { return func() {} }
+// takeForeground does nothing on systems without process groups.
+func takeForeground() (restore func()) { return func() {} }

@@ -9,24 +9,25 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ownTerminal sees to it that a Ctrl-C is for this command and its children alone. make
-// and go run get it otherwise too, when they have started the command, and fail though it
-// ends in order. giveBack undoes it.
-func ownTerminal() (giveBack func()) {
+// takeForeground makes this process the terminal's foreground process group, so that Ctrl-C reaches only it and its
+// children. Otherwise a parent such as make or "go run" would get the signal too and report a failure after a graceful
+// shutdown. restore returns the terminal to the previous group.
+func takeForeground() (restore func()) {
 	none := func() {}
 	terminal, err := os.OpenFile("/dev/tty", os.O_RDWR, 0)
 	if err != nil {
-		return none // there is no Ctrl-C either
+		return none // without a terminal there is no Ctrl-C
 	}
-	fd, me := int(terminal.Fd()), os.Getpid()
+	fd, executable := int(terminal.Fd()), os.Getpid()
 	before, err := unix.IoctlGetInt(fd, unix.TIOCGPGRP)
-	if err != nil || before != unix.Getpgrp() || before == me { // in the background, or started by a shell that has seen to it
+	if err != nil || before != unix.Getpgrp() || before == executable { // running in the background, or already in its own group
 		terminal.Close()
 		return none
 	}
-	// The first would stop who takes a terminal; by the second, a Ctrl-Z, those who wait for this command would not be stopped with it.
+	// SIGTTOU would stop this process when it takes the terminal. SIGTSTP (Ctrl-Z) would stop it without stopping the
+	// parent that waits for it.
 	signal.Ignore(unix.SIGTTOU, unix.SIGTSTP)
-	if unix.Setpgid(0, 0) != nil || unix.IoctlSetPointerInt(fd, unix.TIOCSPGRP, me) != nil {
+	if unix.Setpgid(0, 0) != nil || unix.IoctlSetPointerInt(fd, unix.TIOCSPGRP, executable) != nil {
 		terminal.Close()
 		return none
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
 )
 
-func (s *session) troublesCommand() *cobra.Command {
-	return leaf("troubles", "Say what is wrong in the cluster, worst first", func(cmd *cobra.Command, _ []string) error {
+func (s *session) alertsCommand() *cobra.Command {
+	return withAliases(leaf("alerts", "List the cluster's current problems, most severe first", func(cmd *cobra.Command, _ []string) error {
 		a, err := ask.Fetch[lacewing.Troubles](s.Own.ListTroubles(cmd.Context()))
 		if err != nil {
 			return err
@@ -21,11 +21,11 @@ func (s *session) troublesCommand() *cobra.Command {
 			return printJSON(cmd.OutOrStdout(), a.Raw)
 		}
 		if len(a.Value.Items) == 0 {
-			return s.say(cmd, "all is well; clients: %d, messages a second: %.0f in, %.0f out", a.Value.Clients, a.Value.MessagesIn, a.Value.MessagesOut)
+			return s.report(cmd, "no alerts; clients: %d, messages per second: %.0f in, %.0f out", a.Value.Clients, a.Value.MessagesIn, a.Value.MessagesOut)
 		}
 		p := s.printer(cmd)
 		for _, t := range a.Value.Items {
-			if err := p.row(nil, t.Severity, t.Since.Local().Format(time.DateTime), subject(&t)); err != nil {
+			if err := p.row(nil, t.Severity, t.Since.Local().Format(time.DateTime), alertSubject(&t)); err != nil {
 				return err
 			}
 			if err := p.row(nil, "", "", t.Message); err != nil {
@@ -33,11 +33,11 @@ func (s *session) troublesCommand() *cobra.Command {
 			}
 		}
 		return p.end()
-	})
+	}), "troubles")
 }
 
-// subject names who or what a trouble is about.
-func subject(t *lacewing.Trouble) string {
+// alertSubject returns an alert's kind and the client, topic or node that it concerns.
+func alertSubject(t *lacewing.Trouble) string {
 	text := string(t.Kind)
 	for _, part := range []struct {
 		what string
@@ -51,35 +51,35 @@ func subject(t *lacewing.Trouble) string {
 }
 
 func (s *session) topCommand() *cobra.Command {
-	var by, of string
+	var by, node string
 	limit := 20
 	run := func(cmd *cobra.Command, _ []string) error {
-		figure := lacewing.ClientFigure(by)
-		if !figure.Valid() {
-			return fmt.Errorf("%q is none of queue, age, dropped, ack_time, in, out, reconnects", by)
+		metric := lacewing.ClientFigure(by)
+		if !metric.Valid() {
+			return fmt.Errorf("unknown metric %q; use queue, age, dropped, ack_time, in, out or reconnects", by)
 		}
-		a, err := ask.Fetch[lacewing.Clients](s.Own.TopClients(cmd.Context(), &lacewing.TopClientsParams{By: &figure, Limit: &limit, Node: said[string](of)}))
+		a, err := ask.Fetch[lacewing.Clients](s.Own.TopClients(cmd.Context(), &lacewing.TopClientsParams{By: &metric, Limit: &limit, Node: optional[string](node)}))
 		if err != nil {
 			return err
 		}
-		p := s.printer(cmd, "CLIENT", "USER", "ONLINE", "QUEUE", "AGE", "INFLIGHT", "DROPPED", "ACK MS", "IN/S", "OUT/S", "RECONNECTS", "NODE")
+		p := s.table(cmd, "no clients to show for the metric "+by, "CLIENT", "USER", "ONLINE", "QUEUE", "AGE", "INFLIGHT", "DROPPED", "ACK MS", "IN/S", "OUT/S", "RECONNECTS", "NODE")
 		for _, c := range a.Value.Items {
-			if err := p.row(c, c.ClientId, or(c.Username), c.Connected, growing(c.Queue, c.QueueRate), seconds(c.Age), c.Inflight, c.Dropped,
+			if err := p.row(c, c.ClientId, orDash(c.Username), c.Connected, formatQueue(c.Queue, c.QueueRate), seconds(c.Age), c.Inflight, c.Dropped,
 				decimal(c.AckTime), decimal(&c.In), decimal(&c.Out), c.Reconnects, c.Node); err != nil {
 				return err
 			}
 		}
 		return p.end()
 	}
-	c := leaf("top", "Name the clients with the longest queues, or with most of something else", run)
-	c.Flags().StringVar(&by, "by", "queue", "queue, age, dropped, ack_time, in, out or reconnects (`FIGURE`)")
-	c.Flags().IntVar(&limit, "limit", limit, "the most rows")
-	c.Flags().StringVar(&of, "node", "", "of this node alone (`NAME`)")
+	c := leaf("top", "List the top clients by queue length or another metric", run)
+	c.Flags().StringVar(&by, "by", "queue", "`METRIC` to rank by: queue, age, dropped, ack_time, in, out or reconnects")
+	c.Flags().IntVar(&limit, "limit", limit, "maximum `NUMBER` of rows")
+	c.Flags().StringVar(&node, "node", "", "show only the node with this `NAME`")
 	return c
 }
 
-// growing is a queue with a sign of where it goes.
-func growing(n int, rate *float64) string {
+// formatQueue formats a queue length, followed by its rate of change if that is at least one message per second.
+func formatQueue(n int, rate *float64) string {
 	switch {
 	case rate != nil && *rate >= 1:
 		return fmt.Sprintf("%d +%.0f/s", n, *rate)
@@ -103,11 +103,11 @@ func decimal(p *float64) string {
 	return fmt.Sprintf("%.1f", *p)
 }
 
-// topicsCommand is that of emqx_ctl, and what it does not have.
+// topicsCommand returns the list and show commands of emqx_ctl, together with top, tree and groups.
 func (s *session) topicsCommand() *cobra.Command {
 	var bytes bool
 	limit := 20
-	top := leaf("top", "Name the topics with most messages", func(cmd *cobra.Command, _ []string) error {
+	top := leaf("top", "List the busiest topics", func(cmd *cobra.Command, _ []string) error {
 		by := lacewing.TopTopicsParamsByMessages
 		if bytes {
 			by = lacewing.TopTopicsParamsByBytes
@@ -116,32 +116,32 @@ func (s *session) topicsCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		p := s.printer(cmd, "TOPIC", "MESSAGES/S", "BYTES/S", "PUBLISHER", "SHARE")
+		p := s.table(cmd, "no recent messages", "TOPIC", "MESSAGES/S", "BYTES/S", "TOP PUBLISHER", "SHARE")
 		for _, t := range a.Value.Items {
 			share := ""
 			if t.Share != nil {
 				share = fmt.Sprintf("%.0f%%", 100**t.Share)
 			}
-			if err := p.row(t, t.Topic, decimal(&t.Messages), fmt.Sprintf("%.0f", t.Bytes), or(t.Publisher), share); err != nil {
+			if err := p.row(t, t.Topic, decimal(&t.Messages), fmt.Sprintf("%.0f", t.Bytes), orDash(t.Publisher), share); err != nil {
 				return err
 			}
 		}
 		return p.end()
 	})
-	top.Flags().BoolVar(&bytes, "bytes", false, "those with most bytes")
-	top.Flags().IntVar(&limit, "limit", limit, "the most rows")
+	top.Flags().BoolVar(&bytes, "bytes", false, "rank by bytes instead of messages")
+	top.Flags().IntVar(&limit, "limit", limit, "maximum `NUMBER` of rows")
 
-	most := 0
-	tree := leaf("tree [branch]", "Open a branch of the topics: those of retained messages, of subscriptions, and busy ones", func(cmd *cobra.Command, args []string) error {
+	maxRows := 0
+	tree := leaf("tree [branch]", "List the topic levels directly below a branch", func(cmd *cobra.Command, args []string) error {
 		params := lacewing.BrowseTopicsParams{}
 		if len(args) > 0 {
 			params.Under = &args[0]
 		}
-		p := s.printer(cmd, "TOPIC", "RETAINED", "SUBSCRIPTIONS", "MESSAGES/S", "BYTES/S")
+		p := s.table(cmd, "no topics", "TOPIC", "RETAINED", "SUBSCRIPTIONS", "MESSAGES/S", "BYTES/S")
 		for n := 0; ; {
 			size := 1000
-			if most > 0 {
-				size = min(size, most-n)
+			if maxRows > 0 {
+				size = min(size, maxRows-n)
 			}
 			params.Limit = &size
 			a, err := ask.Fetch[lacewing.TopicLevels](s.Own.BrowseTopics(cmd.Context(), &params))
@@ -153,34 +153,34 @@ func (s *session) topicsCommand() *cobra.Command {
 				if l.Deeper {
 					name += "/"
 				}
-				if err := p.row(l, name, or(l.RetainedBelow), or(l.Subscribers), decimal(l.Messages), decimal(l.Bytes)); err != nil {
+				if err := p.row(l, name, orDash(l.RetainedBelow), orDash(l.Subscribers), decimal(l.Messages), decimal(l.Bytes)); err != nil {
 					return err
 				}
 			}
 			n += len(a.Value.Items)
-			if params.Cursor = a.Value.Next; params.Cursor == nil || most > 0 && n >= most {
+			if params.Cursor = a.Value.Next; params.Cursor == nil || maxRows > 0 && n >= maxRows {
 				return p.end()
 			}
 		}
 	})
-	tree.Flags().IntVar(&most, "limit", most, "the most rows; 0 for all")
+	tree.Flags().IntVar(&maxRows, "limit", maxRows, "maximum `NUMBER` of rows; 0 means all")
 
-	groups := leaf("groups", "List the shared subscriptions by what waits in them", func(cmd *cobra.Command, _ []string) error {
-		most := 1000
-		a, err := ask.Fetch[lacewing.Groups](s.Own.ListGroups(cmd.Context(), &lacewing.ListGroupsParams{Limit: &most}))
+	groups := leaf("groups", "List shared subscription groups, longest queue first", func(cmd *cobra.Command, _ []string) error {
+		maxRows := 1000
+		a, err := ask.Fetch[lacewing.Groups](s.Own.ListGroups(cmd.Context(), &lacewing.ListGroupsParams{Limit: &maxRows}))
 		if err != nil {
 			return err
 		}
-		p := s.printer(cmd, "GROUP", "FILTER", "ONLINE", "QUEUE", "AGE", "OUT/S")
+		p := s.table(cmd, "no shared subscriptions", "GROUP", "FILTER", "ONLINE", "QUEUE", "AGE", "OUT/S")
 		for _, g := range a.Value.Items {
-			if err := p.row(g, g.Group, g.Filter, fmt.Sprintf("%d/%d", g.Online, g.Members), growing(g.Queue, g.QueueRate), seconds(g.Age), decimal(g.Out)); err != nil {
+			if err := p.row(g, g.Group, g.Filter, fmt.Sprintf("%d/%d", g.Online, g.Members), formatQueue(g.Queue, g.QueueRate), seconds(g.Age), decimal(g.Out)); err != nil {
 				return err
 			}
 		}
 		return p.end()
 	})
 	c := s.routesCommand("topics")
-	c.Short = "Topics: the busiest ones, their tree, filters that have subscribers"
+	c.Short = "Browse topics and find the busiest ones"
 	c.AddCommand(top, tree, groups)
 	return c
 }

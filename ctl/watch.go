@@ -12,13 +12,13 @@ import (
 	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
 )
 
-// watchEvery is the time between two questions for packets.
-const watchEvery = 250 * time.Millisecond
+// watchInterval is the time between two polls for new packets.
+const watchInterval = 250 * time.Millisecond
 
 func (s *session) clientsWatch() *cobra.Command {
 	var limit int
-	return limitFlag(leaf("watch <clientid>", "Print the packets of a client as they pass, on whichever node it is", func(cmd *cobra.Command, args []string) error {
-		last := map[string]lacewing.Packet{} // that was printed, by node
+	return limitFlag(leaf("watch <clientid>", "Print the packets of a client in real time", func(cmd *cobra.Command, args []string) error {
+		last := map[string]lacewing.Packet{} // the last packet printed from each node
 		for shown := 0; ; {
 			a, err := ask.Fetch[lacewing.Packets](s.Own.WatchClient(cmd.Context(), args[0]))
 			if err != nil && cmd.Context().Err() == nil {
@@ -26,11 +26,11 @@ func (s *session) clientsWatch() *cobra.Command {
 			}
 			for _, p := range a.Value.Items {
 				before := last[p.Node]
-				if p.Number <= before.Number && p.At.Sub(before.At) < time.Second { // else the node has begun anew
+				if p.Number <= before.Number && p.At.Sub(before.At) < time.Second { // already printed; a later packet with a low number means that the node restarted its count
 					continue
 				}
 				if missed := p.Number - before.Number - 1; missed > 0 {
-					fmt.Fprintf(cmd.ErrOrStderr(), "%d packets came too quickly and are missing\n", missed)
+					fmt.Fprintf(cmd.ErrOrStderr(), "missed %d packets that arrived too quickly\n", missed)
 				}
 				last[p.Node] = p
 				shown++
@@ -41,7 +41,7 @@ func (s *session) clientsWatch() *cobra.Command {
 			select {
 			case <-cmd.Context().Done():
 				return nil
-			case <-time.After(watchEvery):
+			case <-time.After(watchInterval):
 			}
 		}
 	}), &limit)
@@ -51,11 +51,11 @@ func (s *session) printPacket(w io.Writer, p lacewing.Packet) error {
 	if s.json {
 		return json.NewEncoder(w).Encode(p)
 	}
-	way := "in "
+	direction := "in "
 	if p.Sent {
-		way = "out"
+		direction = "out"
 	}
-	line := fmt.Sprint(p.At.Local().Format("15:04:05.000"), " ", p.Node, " ", way, " ", p.Type)
+	line := fmt.Sprint(p.At.Local().Format("15:04:05.000"), " ", p.Node, " ", direction, " ", p.Type)
 	if p.PacketId != nil {
 		line += fmt.Sprintf(" id=%d", *p.PacketId)
 	}

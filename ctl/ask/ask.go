@@ -1,5 +1,5 @@
-// Package ask finds a running node and calls its management APIs, through the control
-// socket in its data directory or over HTTP.
+// Package ask is the API client of the command-line tools. It locates a running node and calls its management APIs,
+// either through the control socket in the node's data directory or over HTTP.
 package ask
 
 import (
@@ -11,8 +11,11 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
+	"time"
+	"unicode/utf8"
 
 	"github.com/spf13/pflag"
 
@@ -25,28 +28,29 @@ import (
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
-// PasswordVariable is the variable of the environment with the password for Where.User.
+// PasswordVariable is the environment variable that supplies the password if Where.User has none.
 const PasswordVariable = "LACEWING_PASSWORD"
 
-// packaged is the data directory of the node that the packages install. Its unit names
-// it on the command line, so no file does.
-var packaged = "/var/lib/lacewing"
+// packageDataDir is the data directory of a node installed from a package. The systemd unit passes it as a flag, so it
+// cannot be found in a configuration file.
+var packageDataDir = "/var/lib/lacewing"
 
-// Where says which node is meant. The zero value is the one of this machine: that of the
-// environment, of the working directory, or of the packages.
+// Where selects a node. The zero value selects the local node, whose data directory is taken from the environment, or
+// else is ./data or the directory that the packages use.
 type Where struct {
 	DataDir string
-	File    string // configuration that names the data directory
-	URL     string // dashboard listener, instead of a directory
-	User    string // name, or name:password, for URL
+	File    string // configuration file that sets the data directory
+	URL     string // URL of the dashboard listener; takes precedence over DataDir and File
+	User    string // admin user for URL, as name or name:password
+	NoWait  bool   // fail immediately if the control socket is not open yet
 }
 
-// Flags adds those that set w.
+// Flags defines the command-line flags that set w.
 func (w *Where) Flags(f *pflag.FlagSet) {
-	f.StringVarP(&w.DataDir, "data-dir", "d", "", "data directory of the node (`DIR`)")
-	f.StringVarP(&w.File, "config", "c", "", "configuration file that names the data directory (`FILE`)")
-	f.StringVar(&w.URL, "url", "", "dashboard listener of the node (`URL`)")
-	f.StringVar(&w.User, "user", "", "admin user for --url (`NAME[:PASSWORD]`)")
+	f.StringVarP(&w.DataDir, "data-dir", "d", "", "data directory (`DIR`) of the node")
+	f.StringVarP(&w.File, "config", "c", "", "configuration `FILE` that sets the node's data directory")
+	f.StringVar(&w.URL, "url", "", "connect over HTTP to the node's dashboard listener at this `URL`")
+	f.StringVar(&w.User, "user", "", "admin user for --url, as `NAME[:PASSWORD]`")
 }
 
 // Node calls the APIs of one node.
@@ -55,10 +59,23 @@ type Node struct {
 	V3      *v3.APIClient
 	Control *nodeapi.APIClient
 	Own     *lacewing.APIClient // the Lacewing API
-	name    string
+
+	name        string
+	invalidText error // see CheckText
 }
 
-// Name asks the node for its name, once.
+// CheckText makes every later request with a JSON body fail if text is not valid UTF-8. JSON encoding would silently
+// replace the invalid bytes. Requests that carry their arguments in the URL are not affected. what describes the text
+// in the error, which does not include the text because it may be a password.
+func (n *Node) CheckText(what, text string) {
+	if n.invalidText == nil && !utf8.ValidString(text) {
+		n.invalidText = fmt.Errorf("%s %w", what, errNotUTF8)
+	}
+}
+
+var errNotUTF8 = errors.New("is not valid UTF-8, which the API requires; nothing was changed")
+
+// Name returns the node's name, which is cached after the first call.
 func (n *Node) Name(ctx context.Context) (string, error) {
 	if n.name == "" {
 		st, err := Fetch[nodeapi.NodeStatus](n.Control.NodeStatus(ctx))
@@ -70,24 +87,25 @@ func (n *Node) Name(ctx context.Context) (string, error) {
 	return n.name, nil
 }
 
-// Connect finds the node and makes the clients. Over HTTP nothing is dialed yet.
+// Connect locates the node and creates the API clients. It waits briefly for a local node that is starting. With a
+// URL, no connection is made until the first request.
 func (w Where) Connect() (*Node, error) {
 	transport := &http.Transport{}
-	client := &http.Client{Transport: transport}
-	base, edit := "http://node", func(context.Context, *http.Request) error { return nil }
+	httpClient := &http.Client{Transport: retryWhileStarting{transport}}
+	base, authorize := "http://node", func(*http.Request) {}
 	if w.URL != "" {
 		base = strings.TrimRight(w.URL, "/")
 		if !strings.HasPrefix(base, "http://") && !strings.HasPrefix(base, "https://") {
-			return nil, fmt.Errorf("--url %s does not begin with http:// or https://", w.URL)
+			return nil, fmt.Errorf("--url %s must begin with http:// or https://", w.URL)
 		}
 		name, password, given := strings.Cut(w.User, ":")
 		if !given {
 			password = os.Getenv(PasswordVariable)
 		}
 		if name == "" || password == "" {
-			return nil, errors.New("--url needs --user NAME:PASSWORD, or the password in " + PasswordVariable)
+			return nil, errors.New("--url needs --user NAME:PASSWORD, or --user NAME and the password in " + PasswordVariable)
 		}
-		edit = func(_ context.Context, r *http.Request) error { r.SetBasicAuth(name, password); return nil }
+		authorize = func(r *http.Request) { r.SetBasicAuth(name, password) }
 	} else {
 		path, err := w.socket()
 		if err != nil {
@@ -96,11 +114,18 @@ func (w Where) Connect() (*Node, error) {
 		transport.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx, path) }
 	}
 	n := &Node{}
+	edit := func(_ context.Context, r *http.Request) error {
+		if n.invalidText != nil && r.Header.Get("Content-Type") == "application/json" {
+			return n.invalidText
+		}
+		authorize(r)
+		return nil
+	}
 	var err1, err2, err3, err4 error
-	n.V3, err1 = v3.NewClient(base+"/api/v3", v3.WithHTTPClient(client), v3.WithRequestEditorFn(edit))
-	n.Control, err2 = nodeapi.NewClient(base+node.ControlPath, nodeapi.WithHTTPClient(client), nodeapi.WithRequestEditorFn(edit))
-	n.V2, err3 = v2.NewClient(base+"/api/v2", v2.WithHTTPClient(client), v2.WithRequestEditorFn(edit))
-	n.Own, err4 = lacewing.NewClient(base+own.Path, lacewing.WithHTTPClient(client), lacewing.WithRequestEditorFn(edit))
+	n.V3, err1 = v3.NewClient(base+"/api/v3", v3.WithHTTPClient(httpClient), v3.WithRequestEditorFn(edit))
+	n.Control, err2 = nodeapi.NewClient(base+node.ControlPath, nodeapi.WithHTTPClient(httpClient), nodeapi.WithRequestEditorFn(edit))
+	n.V2, err3 = v2.NewClient(base+"/api/v2", v2.WithHTTPClient(httpClient), v2.WithRequestEditorFn(edit))
+	n.Own, err4 = lacewing.NewClient(base+own.Path, lacewing.WithHTTPClient(httpClient), lacewing.WithRequestEditorFn(edit))
 	return n, errors.Join(err1, err2, err3, err4)
 }
 
@@ -113,7 +138,7 @@ func dial(ctx context.Context, path string) (net.Conn, error) {
 	return new(net.Dialer).DialContext(ctx, "unix", name)
 }
 
-// dirs are the data directories that may be meant, the likeliest first.
+// dirs returns the candidate data directories, most likely first.
 func (w Where) dirs() ([]string, error) {
 	if w.DataDir != "" {
 		return []string{w.DataDir}, nil
@@ -124,17 +149,17 @@ func (w Where) dirs() ([]string, error) {
 	}
 	dirs := []string{cfg.String("node.data_dir")}
 	if origin, _ := cfg.Origin("node.data_dir"); origin == config.OriginDefault {
-		dirs = append(dirs, packaged)
+		dirs = append(dirs, packageDataDir)
 	}
 	return dirs, nil
 }
 
-// Config is the configuration that a node would start with here.
+// Config returns the configuration that a node started in this environment would have.
 func (w Where) Config() (*config.Config, error) {
 	return config.Load(node.Table(), config.LoadOptions{File: w.File, Environ: os.Environ()})
 }
 
-// Dir is the data directory, for work on the files of a node that does not run.
+// Dir returns the data directory, for commands that work on the files of a stopped node.
 func (w Where) Dir() (string, error) {
 	dirs, err := w.dirs()
 	if err != nil {
@@ -148,34 +173,58 @@ func (w Where) Dir() (string, error) {
 	return dirs[0], nil
 }
 
-// socket is the path of the control socket. One that nobody answers at was left by a node
-// that was killed.
+// socket returns the path of the control socket. It waits briefly for a node that is starting.
 func (w Where) socket() (string, error) {
 	dirs, err := w.dirs()
 	if err != nil {
 		return "", err
 	}
-	var looked []string
-	dead := ""
+	for began := time.Now(); ; time.Sleep(pollInterval) {
+		path, err := findSocket(dirs)
+		if !errors.Is(err, errNoNode) || w.NoWait {
+			return path, err
+		}
+		locked := slices.IndexFunc(dirs, isLocked)
+		switch waited := time.Since(began); {
+		case locked < 0 && waited >= launchGrace:
+			return "", err
+		case locked >= 0 && waited >= startTimeout:
+			return "", fmt.Errorf("the node in %s is still starting or stopping after %v; check its log, or try again", absolute(dirs[locked]), startTimeout)
+		}
+	}
+}
+
+var errNoNode = errors.New("no node is running")
+
+// findSocket returns the first control socket in dirs that accepts a connection.
+func findSocket(dirs []string) (string, error) {
+	var searched []string
+	killed := ""
 	for _, dir := range dirs {
 		path := filepath.Join(dir, node.ControlSocket)
 		c, err := dial(context.Background(), path)
 		if err == nil {
 			return path, c.Close()
 		}
-		if full, err := filepath.Abs(dir); err == nil {
-			dir = full
-		}
+		dir = absolute(dir)
 		switch {
 		case errors.Is(err, fs.ErrPermission):
-			return "", fmt.Errorf("the socket of the node in %s is for its own account and root: use sudo, or --url", dir)
+			return "", fmt.Errorf("permission denied: only the node's own user and root can open the control socket in %s; use sudo or --url", dir)
 		case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR):
-		case errors.Is(err, syscall.ECONNREFUSED):
-			dead = "; the one that had " + dir + " was killed"
+		case errors.Is(err, syscall.ECONNREFUSED): // a graceful shutdown removes the socket
+			killed = "; the node that last used " + dir + " was killed or crashed"
 		default:
-			return "", fmt.Errorf("control socket %s: %w", path, err)
+			return "", fmt.Errorf("cannot connect to the control socket %s: %w", path, err)
 		}
-		looked = append(looked, dir)
+		searched = append(searched, dir)
 	}
-	return "", fmt.Errorf("no node runs on the data directory %s%s; name another with --data-dir, or use --url", strings.Join(looked, " or "), dead)
+	return "", fmt.Errorf("%w in the data directory %s%s; select another with --data-dir, or use --url", errNoNode, strings.Join(searched, " or "), killed)
+}
+
+// absolute returns dir as an absolute path for messages, or unchanged if that fails.
+func absolute(dir string) string {
+	if full, err := filepath.Abs(dir); err == nil {
+		return full
+	}
+	return dir
 }

@@ -30,9 +30,9 @@ func answering(t *testing.T, dir string) {
 func TestNodeOfPackages(t *testing.T) {
 	here, there := t.TempDir(), filepath.Join(t.TempDir(), "lacewing")
 	t.Chdir(here)
-	saved := packaged
-	defer func() { packaged = saved }()
-	packaged = there
+	saved := packageDataDir
+	defer func() { packageDataDir = saved }()
+	packageDataDir = there
 	file := filepath.Join(here, "lacewing.conf")
 	if err := os.WriteFile(file, []byte("mqtt.allow_anonymous = true\n"), 0o600); err != nil {
 		t.Fatal(err)

@@ -9,13 +9,14 @@ import (
 	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
 )
 
-// Connectors gives those of a kind, a row for each node.
+// Connectors returns the connectors of one kind, with a row for each node.
 func (n *Node) Connectors(ctx context.Context, kind lacewing.ConnectorKind) ([]lacewing.Connector, error) {
 	all, err := Fetch[lacewing.Connectors](n.Own.ListConnectors(ctx))
 	return slices.DeleteFunc(all.Value.Items, func(c lacewing.Connector) bool { return c.Kind != kind }), err
 }
 
-// Bridges gives one row for each bridge: that of the node that runs it, or else of one that has it configured.
+// Bridges returns one row for each bridge. The row comes from the node that runs the bridge, or else from a node on
+// which it is configured.
 func (n *Node) Bridges(ctx context.Context) (out []lacewing.Connector, err error) {
 	all, err := n.Connectors(ctx, lacewing.KindBridge)
 	for _, c := range all {
@@ -28,7 +29,7 @@ func (n *Node) Bridges(ctx context.Context) (out []lacewing.Connector, err error
 	return out, err
 }
 
-// Bridge is Bridges for one.
+// Bridge returns the row of one bridge, as [Node.Bridges] does.
 func (n *Node) Bridge(ctx context.Context, name string) (lacewing.Connector, error) {
 	all, err := n.Bridges(ctx)
 	if i := slices.IndexFunc(all, func(c lacewing.Connector) bool { return c.Name == name }); i >= 0 {
@@ -40,13 +41,13 @@ func (n *Node) Bridge(ctx context.Context, name string) (lacewing.Connector, err
 	return lacewing.Connector{}, err
 }
 
-// connectTime is a little more than a bridge gives its far end.
-const connectTime = 35 * time.Second
+// bridgeConnectWait is slightly longer than a bridge's timeout for connecting to the remote broker.
+const bridgeConnectWait = 35 * time.Second
 
-// StartBridge starts a bridge and gives its row once the first try to connect is over.
+// StartBridge starts a bridge and returns its row when the first connection attempt has finished.
 func (n *Node) StartBridge(ctx context.Context, name string) (c lacewing.Connector, err error) {
 	err = Do(n.Own.ActOnConnector(ctx, lacewing.KindBridge, name, lacewing.ConnectorAction{Action: lacewing.ActionStart}))
-	for end := time.Now().Add(connectTime); err == nil && time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
+	for end := time.Now().Add(bridgeConnectWait); err == nil && time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 		if c, err = n.Bridge(ctx, name); c.State != lacewing.ConnectorConnecting && c.State != lacewing.ConnectorStandby {
 			break
 		}

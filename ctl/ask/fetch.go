@@ -9,20 +9,21 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 )
 
-// Answer is what a call came to: the decoded value, and the JSON that it was.
+// Answer is a successful response, both decoded and as JSON.
 type Answer[T any] struct {
 	Value T
 	Raw   json.RawMessage
 }
 
-// maxAnswer bounds what is read of an answer.
-const maxAnswer = 1 << 30
+// maxResponse is the maximum number of bytes read from a response.
+const maxResponse = 1 << 30
 
-// Fetch takes the response of a generated client and returns its value, or an error
-// in one line.
+// Fetch decodes the result of a call to a generated client. If the node refused the request, the error is a
+// [*Refusal].
 func Fetch[T any](resp *http.Response, err error) (Answer[T], error) {
 	var out Answer[T]
 	body, err := read(resp, err)
@@ -36,12 +37,12 @@ func Fetch[T any](resp *http.Response, err error) (Answer[T], error) {
 		return out, nil
 	}
 	if err := json.Unmarshal(out.Raw, &out.Value); err != nil {
-		return out, fmt.Errorf("answer of the node: %w", err)
+		return out, fmt.Errorf("invalid response from the node: %w", err)
 	}
 	return out, nil
 }
 
-// Do takes the response of a call that has no value.
+// Do is like [Fetch] for a call that returns no value.
 func Do(resp *http.Response, err error) error {
 	body, err := read(resp, err)
 	if err == nil && len(body) > 0 {
@@ -50,10 +51,10 @@ func Do(resp *http.Response, err error) error {
 	return err
 }
 
-// Stream takes the response of a call whose answer is read as it comes.
+// Stream is like [Fetch] for a call whose response is read as it arrives. The caller must close the reader.
 func Stream(resp *http.Response, err error) (io.ReadCloser, error) {
 	if err != nil {
-		return nil, connection(err)
+		return nil, connectionError(err)
 	}
 	if resp.StatusCode/100 == 2 {
 		return resp.Body, nil
@@ -64,12 +65,12 @@ func Stream(resp *http.Response, err error) (io.ReadCloser, error) {
 
 func read(resp *http.Response, err error) ([]byte, error) {
 	if err != nil {
-		return nil, connection(err)
+		return nil, connectionError(err)
 	}
-	defer resp.Body.Close() // all of it was read
-	body, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
+	defer resp.Body.Close() // opened for reading only
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse))
 	if err != nil {
-		return nil, fmt.Errorf("answer of the node: %w", err)
+		return nil, fmt.Errorf("invalid response from the node: %w", err)
 	}
 	if resp.StatusCode/100 == 2 {
 		return body, nil
@@ -83,65 +84,91 @@ func read(resp *http.Response, err error) ([]byte, error) {
 	}
 	switch {
 	case resp.StatusCode == http.StatusUnauthorized:
-		text = "user or password refused: " + text
+		text = "invalid username or password: " + text
 	case text == "":
 		text = resp.Status
 	}
 	return nil, &Refusal{Status: resp.StatusCode, Message: strings.TrimSuffix(text, ".")}
 }
 
-// Refusal is the error of a call that the node has answered and not carried out.
+// Refusal is the error for a request that the node received but did not carry out.
 type Refusal struct {
-	Status  int // of HTTP; 200 where the answer has a code in its body
-	Code    int // of that body
+	Status  int // HTTP status; 200 if the error is reported only by Code
+	Code    int // EMQ error code from the response body, or 0
 	Message string
 }
 
 func (r *Refusal) Error() string {
-	if text := plain[r.Message]; text != "" {
+	if text := sentences[r.Message]; text != "" {
 		return text
 	}
-	if r.Code != 0 {
+	switch {
+	case r.AlreadyExists():
+		return "already exists"
+	case r.NotFound():
+		return "not found"
+	case r.Code != 0 && r.Code != codeUnknownError:
 		return fmt.Sprintf("%s (code %d)", r.Message, r.Code)
 	}
 	return r.Message
 }
 
-// plain is what the words of the documented API mean to who reads a terminal.
-var plain = map[string]string{
-	"alread_existed":  "there is one of that name already",
-	"already_started": "it is loaded already",
-	"no_leader":       "the cluster has no leader",
-	"not_found":       "there is none of that name",
-	"not_started":     "it is not loaded",
+// codeUnknownError is EMQ's catch-all error code, which adds nothing to the message.
+const codeUnknownError = 102
+
+// sentences explains the terse error messages that EMQ's API specifies.
+var sentences = map[string]string{
+	"already_started":     "the plugin is already loaded",
+	"not_started":         "the plugin is not loaded",
+	"no_leader":           "the cluster has no leader, so changes are not possible; check that a quorum of its nodes is running",
+	"nodedown":            "a node that this request needs is down or unreachable",
+	"bad_topic":           "the topic name or filter is not valid",
+	"session_not_found":   "the client has no session",
+	"quota_exceeded":      "the broker has reached a limit and rejected the request; see lacewing ctl alerts",
+	"Cannot delete admin": "the user admin cannot be deleted",
+
+	"Username or password undefined": "the username and the password must not be empty",
 }
 
-// Refused returns the refusal that err is, nil when it is none: the node has not been reached then.
+// AlreadyExists reports whether the request tried to create something that exists.
+func (r *Refusal) AlreadyExists() bool {
+	return slices.Contains([]string{"existed", "alread_existed", "username already exist"}, r.Message)
+}
+
+// NotFound reports whether the request named something that does not exist.
+func (r *Refusal) NotFound() bool {
+	return slices.Contains([]string{"not_found", "ont_found", "Username Not Found"}, r.Message)
+}
+
+// Refused returns the [*Refusal] in err. It returns nil for other errors, such as an unreachable node.
 func Refused(err error) *Refusal {
 	r, _ := errors.AsType[*Refusal](err)
 	return r
 }
 
-// connection strips what an operator does not need off an error of the client.
-func connection(err error) error {
+// connectionError removes the details that an operator does not need from an error of the HTTP client.
+func connectionError(err error) error {
+	if errors.Is(err, errNotUTF8) {
+		return err
+	}
 	if u, ok := errors.AsType[*url.Error](err); ok {
 		err = u.Err
 	}
 	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" {
-		return fmt.Errorf("the node does not answer: %w", op.Err)
+		return fmt.Errorf("cannot reach the node: %w", op.Err)
 	}
-	return fmt.Errorf("the node does not answer: %w", err)
+	return fmt.Errorf("cannot reach the node: %w", err)
 }
 
-// unwrap brings an answer of the code dialect, which a node may be configured to
-// speak, to the form of the items dialect, and turns its codes into errors.
+// unwrap converts a response in the code dialect (see management.v3_dialect) or the v2 format to the items dialect,
+// and turns a nonzero code into an error.
 func unwrap(body []byte) (json.RawMessage, error) {
 	var c struct {
 		Code    *int            `json:"code"`
 		Message string          `json:"message"`
 		Data    json.RawMessage `json:"data"`
 		Meta    json.RawMessage `json:"meta"`
-		Result  json.RawMessage `json:"result"` // of v2
+		Result  json.RawMessage `json:"result"` // v2 API
 	}
 	if !bytes.HasPrefix(bytes.TrimSpace(body), []byte("{")) || json.Unmarshal(body, &c) != nil || c.Code == nil {
 		return body, nil
@@ -161,5 +188,5 @@ func unwrap(body []byte) (json.RawMessage, error) {
 	return c.Data, nil
 }
 
-// codes are the words for codes that come without a message.
+// codes supplies the message for error codes that arrive without one.
 var codes = map[int]string{112: "no such client or session", 115: "bad topic"}

@@ -7,20 +7,20 @@ import (
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 )
 
-// Figures are what the process of a node and its machine show now.
-type Figures struct {
-	Load1, Load5, Load15       string // averages, two decimals
-	MemoryTotal, MemoryUsed    int64  // bytes of the Go runtime
-	ProcessCount, ProcessLimit int64  // goroutines; the limit is the one that the API shows
+// ProcessInfo describes the current resource usage of a node's process and its host.
+type ProcessInfo struct {
+	Load1, Load5, Load15       string // load averages, with two decimals
+	MemoryTotal, MemoryUsed    int64  // memory of the Go runtime, in bytes
+	ProcessCount, ProcessLimit int64  // number of goroutines, and the limit that the EMQ API reports
 	Connections                int64
-	MaxFiles                   int64 // open files and connections that the process may have
+	MaxFiles                   int64 // limit on open files and connections
 }
 
-// Figures asks for them. They need no plugin.
-func (n *Node) Figures(ctx context.Context) (Figures, error) {
+// ProcessInfo returns the node's resource usage. It works without the recon plugin.
+func (n *Node) ProcessInfo(ctx context.Context) (ProcessInfo, error) {
 	name, err := n.Name(ctx)
 	if err != nil {
-		return Figures{}, err
+		return ProcessInfo{}, err
 	}
 	a, err := Fetch[struct {
 		Load1       string `json:"load1"`
@@ -34,27 +34,27 @@ func (n *Node) Figures(ctx context.Context) (Figures, error) {
 		MaxFiles    int64  `json:"max_fds"`
 	}](n.V3.GetNode(ctx, name))
 	if err != nil {
-		return Figures{}, err
+		return ProcessInfo{}, err
 	}
 	v := a.Value
-	return Figures{
+	return ProcessInfo{
 		Load1: v.Load1, Load5: v.Load5, Load15: v.Load15,
 		ProcessCount: v.Used, ProcessLimit: v.Available, Connections: v.Connections, MaxFiles: v.MaxFiles,
 		MemoryTotal: v.MemoryTotal, MemoryUsed: v.MemoryUsed,
 	}, nil
 }
 
-// HasPlugin says whether a plugin is in the list, with or without a prefix.
+// HasPlugin reports whether a plugin is in the list. The name may have an EMQ prefix.
 func HasPlugin(all nodeapi.PluginList, name string) bool {
 	for _, p := range all {
-		if bare(p.Name) == bare(name) {
+		if withoutEMQPrefix(p.Name) == withoutEMQPrefix(name) {
 			return true
 		}
 	}
 	return false
 }
 
-func bare(plugin string) string {
+func withoutEMQPrefix(plugin string) string {
 	for _, prefix := range []string{"emqx_", "emqttd_", "emq_"} {
 		if rest, ok := strings.CutPrefix(plugin, prefix); ok {
 			return rest

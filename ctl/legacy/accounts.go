@@ -11,34 +11,34 @@ import (
 	"github.com/lacewing-mqtt/lacewing/gen/v3"
 )
 
-// ok prints the word for done.
+// ok prints EMQ's success message.
 func (c *call) ok() error {
 	c.printf("ok\n")
 	return nil
 }
 
-// done prints ok, or the answer for a refusal, which has its words in place of a %s.
+// done prints ok on success. For a refusal it prints refused, with the node's message in place of %s.
 func (c *call) done(err error, refused string) error {
 	if err == nil {
 		return c.ok()
 	}
-	why, other := refusal(err)
+	why, other := refusalMessage(err)
 	if other == nil {
-		c.printf("%s\n", strings.ReplaceAll(refused, "%s", bare(why)))
+		c.printf("%s\n", strings.ReplaceAll(refused, "%s", sanitize(why)))
 	}
 	return other
 }
 
-// plugin is a row of either API.
+// plugin is a row of the plugin list of either API version.
 type plugin struct {
 	Name, Version, Description string
 	Active                     bool
 }
 
 func (c *call) pluginRows() ([]plugin, error) {
-	if c.release == old {
+	if c.release == emq2 {
 		a, err := ask.Fetch[[]plugin](c.V2.ListNodePlugins(c, c.self))
-		for i := range a.Value { // the document of the API has 2.3
+		for i := range a.Value { // the documented v2 API reports version 2.3
 			_, a.Value[i].Version, _ = c.product()
 		}
 		return a.Value, err
@@ -56,30 +56,31 @@ func (c *call) plugins([]string) error {
 	return err
 }
 
-// pluginFault prints why a plugin was not switched; unknown is the word for one that is not there.
-func (c *call) pluginFault(doing string, err error, unknown string) error {
-	why, other := refusal(err)
+// printPluginError prints why a plugin could not be loaded or unloaded. unknown is the reason to print for a plugin
+// that does not exist.
+func (c *call) printPluginError(doing string, err error, unknown string) error {
+	why, other := refusalMessage(err)
 	if other != nil {
 		return other
 	}
 	if why == "Not found" || why == "not_found" {
 		why = unknown
 	}
-	c.printf("%s plugin error: %s\n", doing, bare(why))
+	c.printf("%s plugin error: %s\n", doing, sanitize(why))
 	return nil
 }
 
 func (c *call) load(args []string) error {
 	if err := ask.Do(c.V3.LoadPlugin(c, c.self, args[0])); err != nil {
-		return c.pluginFault("load", err, "not_found")
+		return c.printPluginError("load", err, "not_found")
 	}
-	c.printf("Start apps: [%s]\nPlugin %s loaded successfully.\n", quoted(args[0]), args[0])
+	c.printf("Start apps: [%s]\nPlugin %s loaded successfully.\n", atom(args[0]), args[0])
 	return nil
 }
 
 func (c *call) unload(args []string) error {
 	if err := ask.Do(c.V3.UnloadPlugin(c, c.self, args[0])); err != nil {
-		return c.pluginFault("unload", err, "not_started")
+		return c.printPluginError("unload", err, "not_started")
 	}
 	c.printf("Plugin %s unloaded successfully.\n", args[0])
 	return nil
@@ -87,7 +88,7 @@ func (c *call) unload(args []string) error {
 
 func (c *call) reload(args []string) error {
 	if err := ask.Do(c.Control.ReloadPlugin(c, args[0])); err != nil {
-		return c.pluginFault("reload", err, "not_started")
+		return c.printPluginError("reload", err, "not_started")
 	}
 	c.printf("Plugin %s reloaded successfully.\n", args[0])
 	return nil
@@ -96,7 +97,7 @@ func (c *call) reload(args []string) error {
 func (c *call) names(resp *http.Response, err error) error {
 	a, err := ask.Fetch[[]string](resp, err)
 	for _, n := range a.Value {
-		c.printf("%s\n", bare(n))
+		c.printf("%s\n", sanitize(n))
 	}
 	return err
 }
@@ -113,18 +114,18 @@ func (c *call) delUser(args []string) error {
 
 func (c *call) clientids([]string) error { return c.names(c.V3.ListClientid(c)) }
 
-// addClientid replaces the password where the client id has one.
+// addClientid adds a client ID, or replaces its password if it exists.
 func (c *call) addClientid(args []string) error {
 	err := ask.Do(c.V3.AddClientid(c, v3.ClientidCredentials{Clientid: args[0], Password: args[1]}))
-	if why, _ := refusal(err); strings.Contains(why, "existed") {
+	if why, _ := refusalMessage(err); strings.Contains(why, "existed") {
 		err = ask.Do(c.V3.UpdateClientid(c, args[0], v3.PasswordChange{Password: args[1]}))
 	}
-	why, other := refusal(err)
+	why, other := refusalMessage(err)
 	switch {
 	case other != nil:
 		return other
 	case why != "":
-		c.printf("{aborted,%s}\n", quoted(why))
+		c.printf("{aborted,%s}\n", atom(why))
 	default:
 		c.printf("{atomic,ok}\n")
 	}
@@ -149,19 +150,19 @@ func (c *call) passwd(args []string) error {
 
 func (c *call) delAdmin(args []string) error { return c.admin(ask.Do(c.V3.DeleteUser(c, args[0]))) }
 
-// admin prints what became of an admin user; one that is not there has its own words.
+// admin prints the result of a change to an admin user. A missing user has a special message.
 func (c *call) admin(err error) error {
-	why, _ := refusal(err)
+	why, _ := refusalMessage(err)
 	if low := strings.ToLower(why); strings.Contains(low, "not found") || strings.Contains(low, "no admin user") {
 		return c.done(err, `{error,"Username Not Found"}`)
 	}
 	return c.done(err, `{error,"%s"}`)
 }
 
-// lookup returns an application, nil where there is none.
+// lookup returns an API key, or nil if it does not exist.
 func (c *call) lookup(id string) (*v3.AppDetail, error) {
 	a, err := ask.Fetch[any](c.V3.LookupApp(c, id))
-	if _, err := refusal(err); err != nil {
+	if _, err := refusalMessage(err); err != nil {
 		return nil, err
 	}
 	if m, ok := a.Value.(map[string]any); !ok || m["app_id"] == nil {
@@ -177,7 +178,7 @@ func appFields(d *v3.AppDetail) []string {
 		expired = strings.Trim(string(text), `"`)
 	}
 	return []string{
-		"app_id: " + bare(d.AppId), "secret: " + bare(d.Secret), "name: " + bare(d.Name), "desc: " + bare(d.Desc),
+		"app_id: " + sanitize(d.AppId), "secret: " + sanitize(d.Secret), "name: " + sanitize(d.Name), "desc: " + sanitize(d.Desc),
 		"status: " + strconv.FormatBool(d.Status), "expired: " + expired,
 	}
 }
@@ -191,7 +192,7 @@ func (c *call) apps([]string) error {
 		switch d, err := c.lookup(r.AppId); {
 		case err != nil:
 			return err
-		case d != nil: // it may be gone since
+		case d != nil: // it may have been deleted since it was listed
 			c.printf("%s\n", strings.Join(appFields(d), ", "))
 		}
 	}
@@ -229,7 +230,7 @@ func (c *call) updateApp(args []string) error {
 	case err != nil:
 		return err
 	case d == nil:
-		c.printf("Error: ont_found\n") // as it is written there
+		c.printf("Error: ont_found\n") // EMQ's spelling
 		return nil
 	}
 	if err := c.ctl("mgmt", "update", "--", args[0], args[1]); err != nil {
@@ -241,7 +242,7 @@ func (c *call) updateApp(args []string) error {
 
 func (c *call) delApp(args []string) error { return c.done(ask.Do(c.V3.DelApp(c, args[0])), "ok") }
 
-// eachRetained asks for the retained messages; limit 1 is for their number.
+// eachRetained calls show for each retained message and returns their number. With a size of 1, it only counts them.
 func (c *call) eachRetained(size int, show func(nodeapi.RetainedMessage)) (total int, err error) {
 	for offset := 0; ; offset += size {
 		a, err := ask.Fetch[nodeapi.RetainedPage](c.Control.ListRetained(c, &nodeapi.ListRetainedParams{Offset: &offset, Limit: &size}))
@@ -266,7 +267,7 @@ func (c *call) retained([]string) error {
 }
 
 func (c *call) retainedTopics([]string) error {
-	_, err := c.eachRetained(pageSize, func(m nodeapi.RetainedMessage) { c.printf("%s\n", bare(m.Topic)) })
+	_, err := c.eachRetained(pageSize, func(m nodeapi.RetainedMessage) { c.printf("%s\n", sanitize(m.Topic)) })
 	return err
 }
 
@@ -278,14 +279,14 @@ func (c *call) cleanRetained([]string) error {
 	return err
 }
 
-// set changes a key. The option names an application, which its key says too.
+// set changes a key. It ignores the application option, because the key determines the application.
 func (c *call) set(args []string) error {
 	key, value, ok := strings.Cut(args[0], "=")
 	if !ok {
 		return errUsage
 	}
 	if err := c.ctl("configs", "set", "--", key, value); err != nil {
-		c.printf("Error: %s\n", bare(err.Error()))
+		c.printf("Error: %s\n", sanitize(err.Error()))
 		return nil
 	}
 	c.printf("%q set to %q successfully\n\n", key, value)
@@ -299,7 +300,7 @@ func (c *call) show(args []string) error {
 	}
 	value, ok := m[args[0]]
 	if !ok {
-		c.printf("Error: there is no key %s\n", bare(args[0]))
+		c.printf("Error: there is no key %s\n", sanitize(args[0]))
 		return nil
 	}
 	line := "+" + strings.Repeat("-", len(args[0])+2) + "+" + strings.Repeat("-", len(value)+2) + "+"

@@ -7,13 +7,13 @@ import (
 	"github.com/lacewing-mqtt/lacewing/gen/lacewing"
 )
 
-// nodeBridges answers for the bridges of EMQ 2.3, which went from one Erlang node to another.
-var nodeBridges = say("there are no bridges between nodes here; those to an MQTT broker are configured: bridge.NAME.address")
+// nodeBridges handles the bridge commands of EMQ 2.3, whose bridges connected Erlang nodes.
+var nodeBridges = printOnly("there are no bridges between nodes here; those to an MQTT broker are configured: bridge.NAME.address")
 
 func (c *call) bridges([]string) error {
 	all, err := c.Bridges(c)
 	for _, b := range all {
-		status := "Stopped" // also while it tries to connect
+		status := "Stopped" // also while it is connecting
 		if b.State == lacewing.ConnectorRunning {
 			status = "Running"
 		}
@@ -48,7 +48,7 @@ func (c *call) stopBridge(args []string) error {
 func (c *call) forwards(args []string) error {
 	b, err := c.Bridge(c, args[0])
 	for _, f := range b.Forwards {
-		c.printf("topic:   %s\n", bare(f))
+		c.printf("topic:   %s\n", sanitize(f))
 	}
 	return err
 }
@@ -56,12 +56,12 @@ func (c *call) forwards(args []string) error {
 func (c *call) bridgeSubscriptions(args []string) error {
 	b, err := c.Bridge(c, args[0])
 	for _, s := range b.Subscriptions {
-		c.printf("topic: %s, qos: %d\n", bare(s.Topic), s.Qos)
+		c.printf("topic: %s, qos: %d\n", sanitize(s.Topic), s.Qos)
 	}
 	return err
 }
 
-// changeBridge takes the name, and where the verb has them, filter and QoS.
+// changeBridge returns a command whose arguments are the bridge's name and, depending on verb, a filter and a QoS.
 func changeBridge(verb lacewing.ConnectorVerb, what string) func(*call, []string) error {
 	return func(c *call, args []string) error {
 		a := lacewing.ConnectorAction{Action: verb}

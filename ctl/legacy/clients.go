@@ -13,11 +13,11 @@ import (
 	"github.com/lacewing-mqtt/lacewing/gen/v3"
 )
 
-// pageSize is how many rows are asked for at a time.
+// pageSize is the number of rows requested at a time.
 const pageSize = 1000
 
-// each shows the rows of a list, of which get asks for one page.
-func each[Row any](get func(page, size *int) (*http.Response, error), show func(Row)) error {
+// forEachRow calls show for each row of a paged list. get fetches one page.
+func forEachRow[Row any](get func(page, size *int) (*http.Response, error), show func(Row)) error {
 	for page, size, seen := 1, pageSize, 0; ; page++ {
 		a, err := ask.Fetch[struct {
 			Items []Row
@@ -35,7 +35,7 @@ func each[Row any](get func(page, size *int) (*http.Response, error), show func(
 	}
 }
 
-// seconds is a local time of the API as Unix seconds.
+// seconds converts a local time from the API to Unix seconds.
 func seconds(local string) int64 {
 	t, err := time.ParseInLocation("2006-01-02 15:04:05", local, time.Local)
 	if err != nil {
@@ -52,17 +52,17 @@ func (c *call) notFound() error {
 func (c *call) printClient(r v3.ConnectionRow) {
 	user := "undefined"
 	if text, err := json.Marshal(r.Username); err == nil {
-		_ = json.Unmarshal(text, &user) // an absent one is that word already
+		_ = json.Unmarshal(text, &user) // a missing username is already "undefined"
 	}
 	format := "Connection(%s, clean_start=%t, username=%s, peername=%s:%d, connected_at=%d)\n"
-	if c.release == old {
+	if c.release == emq2 {
 		format = "Client(%s, clean_sess=%t, username=%s, peername=%s:%d, connected_at=%d)\n"
 	}
-	c.printf(format, bare(r.ClientId), r.CleanStart, bare(user), r.Ipaddress, r.Port, seconds(r.ConnectedAt))
+	c.printf(format, sanitize(r.ClientId), r.CleanStart, sanitize(user), r.Ipaddress, r.Port, seconds(r.ConnectedAt))
 }
 
 func (c *call) clients([]string) error {
-	return each(func(page, size *int) (*http.Response, error) {
+	return forEachRow(func(page, size *int) (*http.Response, error) {
 		return c.V3.ListNodeConnections(c, c.self, &v3.ListNodeConnectionsParams{Page: page, Limit: size})
 	}, c.printClient)
 }
@@ -70,15 +70,15 @@ func (c *call) clients([]string) error {
 func (c *call) client(args []string) error {
 	a, err := ask.Fetch[[]v3.ConnectionRow](c.V3.LookupNodeConnections(c, c.self, args[0]))
 	if err != nil || len(a.Value) == 0 {
-		return c.absent(err)
+		return c.notFoundUnlessFailed(err)
 	}
 	c.printClient(a.Value[0])
 	return nil
 }
 
-// absent says that there is none, unless the node was not asked at all.
-func (c *call) absent(err error) error {
-	if _, err := refusal(err); err != nil {
+// notFoundUnlessFailed prints the not-found message, unless the request did not reach the node.
+func (c *call) notFoundUnlessFailed(err error) error {
+	if _, err := refusalMessage(err); err != nil {
 		return err
 	}
 	return c.notFound()
@@ -86,23 +86,23 @@ func (c *call) absent(err error) error {
 
 func (c *call) kick(args []string) error {
 	if err := ask.Do(c.V3.KickoutConnection(c, args[0])); err != nil {
-		return c.absent(err)
+		return c.notFoundUnlessFailed(err)
 	}
 	return nil
 }
 
 func (c *call) printSession(r v3.SessionRow) {
-	if c.release == old {
-		c.printf("Session(%s, clean_sess=%t, subscriptions=%d,", bare(r.ClientId), r.CleanStart, r.SubscriptionsCount)
+	if c.release == emq2 {
+		c.printf("Session(%s, clean_sess=%t, subscriptions=%d,", sanitize(r.ClientId), r.CleanStart, r.SubscriptionsCount)
 	} else {
-		c.printf("Session(%s, clean_start=%t, expiry_interval=%d, subscriptions_count=%d,", bare(r.ClientId), r.CleanStart, r.ExpiryInterval, r.SubscriptionsCount)
+		c.printf("Session(%s, clean_start=%t, expiry_interval=%d, subscriptions_count=%d,", sanitize(r.ClientId), r.CleanStart, r.ExpiryInterval, r.SubscriptionsCount)
 	}
 	c.printf(" max_inflight=%d, inflight=%d, mqueue_len=%d, mqueue_dropped=%d, awaiting_rel=%d, deliver_msg=%d, enqueue_msg=%d, created_at=%d)\n",
 		r.MaxInflight, r.InflightLen, r.MqueueLen, r.MqueueDropped, r.AwaitingRelLen, r.DeliverMsg, r.EnqueueMsg, seconds(r.CreatedAt))
 }
 
 func (c *call) eachSession(show func(v3.SessionRow)) error {
-	return each(func(page, size *int) (*http.Response, error) {
+	return forEachRow(func(page, size *int) (*http.Response, error) {
 		return c.V3.ListNodeSessions(c, c.self, &v3.ListNodeSessionsParams{Page: page, Limit: size})
 	}, show)
 }
@@ -120,25 +120,25 @@ func (c *call) sessionsOf(clean bool) error {
 func (c *call) session(args []string) error {
 	a, err := ask.Fetch[[]v3.SessionRow](c.V3.LookupNodeSession(c, c.self, args[0]))
 	if err != nil || len(a.Value) == 0 {
-		return c.absent(err)
+		return c.notFoundUnlessFailed(err)
 	}
 	c.printSession(a.Value[0])
 	return nil
 }
 
 func (c *call) eachRoute(show func(v3.RouteRow)) error {
-	return each(func(page, size *int) (*http.Response, error) {
+	return forEachRow(func(page, size *int) (*http.Response, error) {
 		return c.V3.ListRoutes(c, &v3.ListRoutesParams{Page: page, Limit: size})
 	}, show)
 }
 
-func (c *call) printRoute(r v3.RouteRow) { c.printf("%s -> %s\n", bare(r.Topic), r.Node) }
+func (c *call) printRoute(r v3.RouteRow) { c.printf("%s -> %s\n", sanitize(r.Topic), r.Node) }
 
 func (c *call) routes([]string) error { return c.eachRoute(c.printRoute) }
 
 func (c *call) routesOf(filter string) ([]v3.RouteRow, error) {
 	a, err := ask.Fetch[[]v3.RouteRow](c.V3.LookupRoutes(c, filter))
-	_, err = refusal(err)
+	_, err = refusalMessage(err)
 	return a.Value, err
 }
 
@@ -155,7 +155,7 @@ func (c *call) topics([]string) error {
 	return c.eachRoute(func(r v3.RouteRow) {
 		if !seen[r.Topic] {
 			seen[r.Topic] = true
-			c.printf("%s\n", bare(r.Topic))
+			c.printf("%s\n", sanitize(r.Topic))
 		}
 	})
 }
@@ -167,23 +167,23 @@ func (c *call) topic(args []string) error {
 		nodes = append(nodes, r.Node)
 	}
 	if len(nodes) > 0 {
-		c.printf("%s -> %s\n", bare(args[0]), strings.Join(slices.Compact(nodes), ","))
+		c.printf("%s -> %s\n", sanitize(args[0]), strings.Join(slices.Compact(nodes), ","))
 	}
 	return err
 }
 
-// printSubscription prints a row. Release 2.3 names a process of Erlang; here the number of the row stands in its place.
-func (c *call) printSubscription(r v3.SubscriptionRow, number int) {
+// printSubscription prints one subscription. Where EMQ 2.3 prints an Erlang process ID, it prints the row number.
+func (c *call) printSubscription(r v3.SubscriptionRow, rowNumber int) {
 	process := ""
-	if c.release == old {
-		process = fmt.Sprintf("<0.%d.0>", number)
+	if c.release == emq2 {
+		process = fmt.Sprintf("<0.%d.0>", rowNumber)
 	}
-	c.printf("%s%s -> %s\n", bare(r.ClientId), process, bare(r.Topic))
+	c.printf("%s%s -> %s\n", sanitize(r.ClientId), process, sanitize(r.Topic))
 }
 
 func (c *call) subscriptions([]string) error {
 	n := 0
-	err := each(func(page, size *int) (*http.Response, error) {
+	err := forEachRow(func(page, size *int) (*http.Response, error) {
 		return c.V3.ListNodeSubscriptions(c, c.self, &v3.ListNodeSubscriptionsParams{Page: page, Limit: size})
 	}, func(r v3.SubscriptionRow) {
 		n++
@@ -195,11 +195,11 @@ func (c *call) subscriptions([]string) error {
 func (c *call) subscriptionsOf(args []string) error {
 	a, err := ask.Fetch[[]v3.SubscriptionRow](c.V3.LookupClientSubscriptionsWithNode(c, c.self, args[0]))
 	if err != nil || len(a.Value) == 0 {
-		return c.absent(err)
+		return c.notFoundUnlessFailed(err)
 	}
 	for i, r := range a.Value {
 		c.printSubscription(r, i+1)
-		if c.release == old {
+		if c.release == emq2 {
 			c.printf("  %-8.8s: %d\n", "qos", r.Qos)
 		}
 	}
@@ -212,18 +212,18 @@ func (c *call) subscribe(args []string) error {
 		c.printf("QoS should be 0, 1, 2\n")
 		return nil
 	}
-	return c.changed(ask.Do(c.V3.MqttSubscribe(c, v3.SubscribeBody{ClientId: args[0], Topic: &args[1], Qos: &qos})))
+	return c.printSessionResult(ask.Do(c.V3.MqttSubscribe(c, v3.SubscribeBody{ClientId: args[0], Topic: &args[1], Qos: &qos})))
 }
 
 func (c *call) unsubscribe(args []string) error {
-	return c.changed(ask.Do(c.V3.MqttUnsubscribe(c, v3.UnsubscribeBody{ClientId: args[0], Topic: args[1]})))
+	return c.printSessionResult(ask.Do(c.V3.MqttUnsubscribe(c, v3.UnsubscribeBody{ClientId: args[0], Topic: args[1]})))
 }
 
-// noSession is the code of a session that does not exist.
+// noSession is the API's error code for a session that does not exist.
 const noSession = 112
 
-// changed prints what became of a change of a session.
-func (c *call) changed(err error) error {
+// printSessionResult prints the result of a change to a session.
+func (c *call) printSessionResult(err error) error {
 	r := ask.Refused(err)
 	switch {
 	case err == nil:
@@ -231,9 +231,9 @@ func (c *call) changed(err error) error {
 	case r == nil:
 		return err
 	case r.Code == noSession:
-		c.printf("Error: Session not found!") // no end of line
+		c.printf("Error: Session not found!") // EMQ prints no newline here
 	default:
-		c.printf("Error: %s\n", bare(r.Message))
+		c.printf("Error: %s\n", sanitize(r.Message))
 	}
 	return nil
 }

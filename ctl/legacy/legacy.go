@@ -1,7 +1,6 @@
-// Package legacy is the command under the names emqx_ctl, emqttd_ctl and emq_ctl: it takes
-// the words of those commands and prints their lines, which the scripts of a fleet cut. The
-// first speaks as release 3.0 did, the others as 2.3. The node is found as lacewing ctl
-// finds it, without an option.
+// Package legacy emulates EMQ's command-line tools when the program is run as emqx_ctl, emqttd_ctl or emq_ctl. It
+// accepts their commands and reproduces their output exactly, because existing scripts parse it. emqx_ctl behaves like
+// EMQ X 3.0, and the other two like EMQ 2.3. The node is located as "lacewing ctl" locates it without flags.
 package legacy
 
 import (
@@ -19,46 +18,47 @@ import (
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 )
 
-// release is one of the two ways to speak.
+// release is the EMQ release whose tool is emulated.
 type release int
 
 const (
-	old release = 2 // 2.3.11
-	new release = 3 // 3.0.1
+	emq2 release = 2 // 2.3.11
+	emq3 release = 3 // 3.0.1
 )
 
-var names = map[string]release{"emqx_ctl": new, "emqttd_ctl": old, "emq_ctl": old}
+var names = map[string]release{"emqx_ctl": emq3, "emqttd_ctl": emq2, "emq_ctl": emq2}
 
-// Is says whether a program that was called by this path is one of the old commands.
+// Is reports whether path, the name by which the program was run, is one of EMQ's tools.
 func Is(path string) bool { return names[filepath.Base(path)] != 0 }
 
-// call is one run of the command.
+// call holds the state of one run.
 type call struct {
 	context.Context
 	*ask.Node
 	release release
-	words   []string // as typed, without the name of the command
+	words   []string // the arguments, without the program name
 	self    string   // name of the node
 	out     bytes.Buffer
 }
 
-// command is one usage line and what it does. Its words are taken as they stand, <x> is an argument, [<x>] one that may be left out.
+// command is one line of the usage text and its implementation. In use, <x> is a required argument, [<x>] is an
+// optional argument, and other words are literal.
 type command struct {
 	use, what string
-	only      release // 0: both
+	only      release // 0 means both releases
 	run       func(c *call, args []string) error
 }
 
-// errUsage has the usage lines of the command printed.
+// errUsage makes the command print its usage lines.
 var errUsage = errors.New("usage")
 
-// plugins are the first words that exist while a plugin runs.
+// plugins maps each command that exists only while a plugin is loaded to that plugin.
 var plugins = map[string]string{
 	"users": "auth_username", "clientid": "auth_clientid", "admins": "dashboard", "retainer": "retainer", "recon": "recon", "reload": "reloader",
 	"luahook": "lua_hook",
 }
 
-// Run runs the command; args begin with the path that it was called by. It returns the exit code.
+// Run runs a command and returns its exit code. args[0] is the name by which the program was run.
 func Run(args []string, stdout, stderr io.Writer) int {
 	name, args := filepath.Base(args[0]), args[1:]
 	c := &call{Context: context.Background(), release: names[name], words: args}
@@ -72,20 +72,23 @@ func Run(args []string, stdout, stderr io.Writer) int {
 		if cfg, err := (ask.Where{}).Config(); err == nil {
 			self = cfg.String("node.name")
 		}
-		fmt.Fprintf(stderr, "Node %s not responding to pings.\n%s: %v\n", quoted(self), name, err)
+		fmt.Fprintf(stderr, "Node %s not responding to pings.\n%s: %v\n", atom(self), name, err)
 		return 1
 	}
-	code := c.do(name, args)
+	for i, arg := range args {
+		n.CheckText(fmt.Sprintf("argument %d", i+1), arg)
+	}
+	code := c.dispatch(name, args)
 	if _, err := stdout.Write(c.out.Bytes()); err != nil {
 		return 1
 	}
 	return code
 }
 
-func (c *call) do(name string, args []string) (exit int) {
+func (c *call) dispatch(name string, args []string) (exit int) {
 	loaded, err := ask.Fetch[nodeapi.PluginList](c.Control.ListPlugins(c))
 	if err != nil {
-		return c.broken(err)
+		return c.printRPCError(err)
 	}
 	active := map[string]bool{}
 	for _, p := range loaded.Value {
@@ -98,13 +101,13 @@ func (c *call) do(name string, args []string) (exit int) {
 			known = append(known, one)
 		}
 	}
-	var mine []command
+	var candidates []command
 	for _, one := range known {
 		if first, _, _ := strings.Cut(one.use, " "); len(args) > 0 && first == args[0] {
-			mine = append(mine, one)
+			candidates = append(candidates, one)
 		}
 	}
-	if len(mine) == 0 {
+	if len(candidates) == 0 {
 		c.printf("Usage: %s\n", name)
 		last := ""
 		for _, one := range known {
@@ -114,13 +117,13 @@ func (c *call) do(name string, args []string) (exit int) {
 			}
 			c.usage(one)
 		}
-		if c.release == old && (len(args) == 0 || len(args) == 1 && args[0] == "help") {
+		if c.release == emq2 && (len(args) == 0 || len(args) == 1 && args[0] == "help") {
 			return 0
 		}
 		return 1
 	}
 	err = errUsage
-	for _, one := range mine {
+	for _, one := range candidates {
 		if given, ok := one.match(args); ok {
 			err = one.run(c, given)
 			break
@@ -129,24 +132,24 @@ func (c *call) do(name string, args []string) (exit int) {
 	switch {
 	case errors.Is(err, errUsage):
 		c.out.Reset()
-		for _, one := range mine {
+		for _, one := range candidates {
 			c.usage(one)
 		}
 	case err != nil:
-		return c.broken(err)
+		return c.printRPCError(err)
 	}
 	return 0
 }
 
 func (c *call) usage(one command) { c.printf("%-48.48s# %s\n", one.use, one.what) }
 
-// broken is a command that could not be carried out to its end.
-func (c *call) broken(err error) int {
-	c.printf("RPC to %s error: %s\n", c.self, bare(err.Error()))
+// printRPCError reports a failed command as EMQ reports a failed remote call, and returns the exit code.
+func (c *call) printRPCError(err error) int {
+	c.printf("RPC to %s error: %s\n", c.self, sanitize(err.Error()))
 	return 1
 }
 
-// match takes the arguments out of the words of a call.
+// match reports whether words invoke this command, and returns the arguments among them.
 func (one command) match(words []string) (args []string, ok bool) {
 	parts := strings.Fields(one.use)
 	for i, part := range parts {
@@ -165,15 +168,15 @@ func (one command) match(words []string) (args []string, ok bool) {
 
 func (c *call) printf(format string, args ...any) { fmt.Fprintf(&c.out, format, args...) }
 
-// say returns a command that prints a line: what this broker does not have.
-func say(line string) func(*call, []string) error {
+// printOnly returns a command that just prints a line. It is used for features that Lacewing does not have.
+func printOnly(line string) func(*call, []string) error {
 	return func(c *call, _ []string) error {
 		c.printf("%s\n", line)
 		return nil
 	}
 }
 
-// ctl runs a command of lacewing ctl and returns its complaint.
+// ctl runs a "lacewing ctl" command and discards its output.
 func (c *call) ctl(args ...string) error {
 	cmd := ctl.Command()
 	cmd.SetArgs(args)
@@ -183,16 +186,16 @@ func (c *call) ctl(args ...string) error {
 	return cmd.ExecuteContext(c)
 }
 
-// refusal returns the words of a node that has refused a call; an error is of another kind.
-func refusal(err error) (words string, other error) {
+// refusalMessage returns the node's message if err is a refusal. Any other error is returned as other.
+func refusalMessage(err error) (words string, other error) {
 	if r := ask.Refused(err); r != nil {
 		return r.Message, nil
 	}
 	return "", err
 }
 
-// bare is text of others on a line of its own: as it is, but for what would begin another line or write to the terminal.
-func bare(s string) string {
+// sanitize replaces control characters, so that untrusted text cannot start a new line or control the terminal.
+func sanitize(s string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) {
 			return unicode.ReplacementChar

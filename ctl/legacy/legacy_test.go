@@ -208,10 +208,10 @@ func TestNamedLists(t *testing.T) {
 }
 
 func TestEnds(t *testing.T) {
-	if got, want := ends(map[string]int64{"normal": 7, "keepalive_timeout": 2, "closed": 1}), "[{closed,1},{keepalive_timeout,2}]"; got != want {
+	if got, want := formatShutdownCounts(map[string]int64{"normal": 7, "keepalive_timeout": 2, "closed": 1}), "[{closed,1},{keepalive_timeout,2}]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
-	if got := ends(map[string]int64{"normal": 7}); got != "[]" {
+	if got := formatShutdownCounts(map[string]int64{"normal": 7}); got != "[]" {
 		t.Errorf("got %s, want []", got)
 	}
 }

@@ -14,12 +14,12 @@ func (c *call) scripts([]string) error {
 		return err
 	}
 	for _, s := range a.Value {
-		c.printf("Script(%s, state=%s, calls=%d, failures=%d)\n", bare(s.Name), s.State, s.Calls, s.Failures)
+		c.printf("Script(%s, state=%s, calls=%d, failures=%d)\n", sanitize(s.Name), s.State, s.Calls, s.Failures)
 	}
 	return nil
 }
 
-// switchScript is load, unload, reload, enable and disable. To unload what does not exist is a success.
+// switchScript implements load, unload, reload, enable and disable. Unloading a script that does not exist succeeds.
 func (c *call) switchScript(args []string) error {
 	word, result := c.words[1], "successfully"
 	action := nodeapi.ScriptAction(word)

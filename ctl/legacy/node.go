@@ -4,19 +4,21 @@ import (
 	"encoding/json"
 	"errors"
 	"maps"
+	"net/http"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/lacewing-mqtt/lacewing/ctl"
 	"github.com/lacewing-mqtt/lacewing/ctl/ask"
 	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
 	"github.com/lacewing-mqtt/lacewing/gen/v3"
 )
 
-// product is what a release calls itself.
+// product returns the application name, version and description that the emulated release prints.
 func (c *call) product() (app, version, description string) {
-	if c.release == old {
+	if c.release == emq2 {
 		return "emqttd", "2.3.11", "Erlang MQTT Broker"
 	}
 	return "emqx", "3.0.1", "EMQ X Broker"
@@ -24,7 +26,7 @@ func (c *call) product() (app, version, description string) {
 
 func (c *call) status([]string) error {
 	app, version, _ := c.product()
-	c.printf("Node %s is started\n%s %s is running\n", quoted(c.self), app, version)
+	c.printf("Node %s is started\n%s %s is running\n", atom(c.self), app, version)
 	return nil
 }
 
@@ -46,13 +48,13 @@ func (c *call) stats([]string) error {
 		return err
 	}
 	m := a.Value
-	m["suboptions/max"] = m["subscriptions/max"] // a table of the same rows there
+	m["suboptions/max"] = m["subscriptions/max"] // in EMQ, both tables have the same rows
 	shown := []string{
 		"connections/count", "connections/max", "sessions/count", "sessions/max", "sessions/persistent/count", "sessions/persistent/max",
 		"suboptions/max", "topics/count", "topics/max", "subscribers/count", "subscribers/max", "subscriptions/count", "subscriptions/max",
 		"subscriptions/shared/count", "subscriptions/shared/max", "routes/count", "routes/max", "retained/count", "retained/max",
 	}
-	if c.release == old {
+	if c.release == emq2 {
 		m["clients/count"], m["clients/max"] = m["connections/count"], m["connections/max"]
 		shown = []string{
 			"clients/count", "clients/max", "retained/count", "retained/max", "routes/count", "routes/max", "sessions/count", "sessions/max",
@@ -60,13 +62,13 @@ func (c *call) stats([]string) error {
 		}
 	}
 	for _, name := range shown {
-		c.printf("%-20.20s: %s\n", name, number(m, name))
+		c.printf("%-20.20s: %s\n", name, metricValue(m, name))
 	}
 	return nil
 }
 
-// number is a figure by its name of 3.0, or by that of 3.2 where the API is told to use those.
-func number(m map[string]json.Number, name string) string {
+// metricValue returns a metric by its 3.0 name, also if management.metric_names selects the names of 3.2.
+func metricValue(m map[string]json.Number, name string) string {
 	for _, n := range []string{name, strings.ReplaceAll(name, "/", ".")} {
 		if v, ok := m[n]; ok && v != "" {
 			return v.String()
@@ -75,7 +77,7 @@ func number(m map[string]json.Number, name string) string {
 	return "0"
 }
 
-// counters are those of both releases.
+// counters are the metrics that both releases print.
 const counters = `bytes/received bytes/sent messages/dropped messages/qos0/received messages/qos0/sent messages/qos1/received messages/qos1/sent
 messages/qos2/dropped messages/qos2/received messages/qos2/sent messages/received messages/retained messages/sent packets/connack packets/connect
 packets/pingreq packets/pingresp packets/puback/missed packets/puback/received packets/puback/sent packets/pubcomp/missed packets/pubcomp/received
@@ -89,22 +91,22 @@ func (c *call) metrics([]string) error {
 		return err
 	}
 	m, names := a.Value, strings.Fields(counters)
-	if c.release == old {
-		m["packets/disconnect"] = json.Number(number(m, "packets/disconnect/received"))
+	if c.release == emq2 {
+		m["packets/disconnect"] = json.Number(metricValue(m, "packets/disconnect/received"))
 		names = append(names, "packets/disconnect")
 	} else {
 		names = append(names, "messages/expired", "messages/forward", "messages/qos2/expired", "packets/auth", "packets/disconnect/received", "packets/disconnect/sent")
 	}
 	slices.Sort(names)
 	for _, name := range names {
-		c.printf("%-24.24s: %s\n", name, number(m, name))
+		c.printf("%-24.24s: %s\n", name, metricValue(m, name))
 	}
 	return nil
 }
 
-// vm prints the parts that Erlang has, with what is like them here. What is not is 0.
+// vm prints the Erlang VM's statistics, using the closest Go equivalents. Values without an equivalent are 0.
 func (c *call) vm([]string) error {
-	f, err := c.Figures(c)
+	f, err := c.ProcessInfo(c)
 	if err != nil {
 		return err
 	}
@@ -142,7 +144,7 @@ func (c *call) listeners([]string) error {
 	}
 	most, current := "max_conns", "current_conn"
 	protocols := strings.NewReplacer()
-	if c.release == old {
+	if c.release == emq2 {
 		most, current = "max_clients", "current_clients"
 		protocols = strings.NewReplacer("http:management", "mqtt:api", "http:dashboard", "dashboard:http", "https:management", "mqtt:api", "https:dashboard", "dashboard:https")
 	}
@@ -153,10 +155,10 @@ func (c *call) listeners([]string) error {
 		for _, l := range n.Listeners {
 			ended := map[string]int64{}
 			if text, err := l.ShutdownCount.MarshalJSON(); err == nil {
-				_ = json.Unmarshal(text, &ended) // a list is an empty one
+				_ = json.Unmarshal(text, &ended) // the API sends an empty list instead of an empty object
 			}
 			c.printf("listener on %s:%s\n", protocols.Replace(l.Protocol), l.ListenOn)
-			for _, r := range [][2]any{{"acceptors", l.Acceptors}, {most, l.MaxConns}, {current, l.CurrentConns}, {"shutdown_count", ends(ended)}} {
+			for _, r := range [][2]any{{"acceptors", l.Acceptors}, {most, l.MaxConns}, {current, l.CurrentConns}, {"shutdown_count", formatShutdownCounts(ended)}} {
 				c.printf("  %-16.16s: %v\n", r[0], r[1])
 			}
 		}
@@ -164,7 +166,7 @@ func (c *call) listeners([]string) error {
 	return nil
 }
 
-// fullName adds the mqtt: that is left out of a protocol.
+// fullName adds the prefix "mqtt:" to a protocol that lacks it.
 func fullName(protocol string) string {
 	if strings.Contains(protocol, ":") {
 		return protocol
@@ -185,20 +187,20 @@ func (c *call) listener(done, undone string, args []string, err error) error {
 		c.printf("%s %s listener on %s successfully.\n", done, fullName(args[0]), args[1])
 		return nil
 	}
-	why, err := refusal(err)
-	if err != nil {
-		return err
+	why, other := refusalMessage(err)
+	if other != nil {
+		return other
 	}
-	if strings.HasPrefix(why, "no such") {
+	if ask.Refused(err).Status == http.StatusNotFound {
 		why = "not_found"
 	}
-	c.printf("Failed to %s %s listener on %s, error:%s\n", undone, bare(fullName(args[0])), bare(args[1]), bare(why))
+	c.printf("Failed to %s %s listener on %s, error:%s\n", undone, sanitize(fullName(args[0])), sanitize(args[1]), sanitize(why))
 	return nil
 }
 
 func (c *call) clusterStatus([]string) error {
 	a, err := ask.Fetch[nodeapi.ClusterStatus](c.Control.ClusterStatus(c))
-	if _, err := refusal(err); err != nil {
+	if _, err := refusalMessage(err); err != nil {
 		return err
 	}
 	const running, stopped = "running_nodes", "stopped_nodes"
@@ -208,27 +210,27 @@ func (c *call) clusterStatus([]string) error {
 		if m.Running {
 			word = running
 		}
-		lists[word] = append(lists[word], quoted(m.Name))
+		lists[word] = append(lists[word], atom(m.Name))
 	}
-	if len(a.Value.Members) == 0 { // without a cluster port there is this node
-		lists[running] = []string{quoted(c.self)}
+	if len(a.Value.Members) == 0 { // a node without a cluster port lists no members
+		lists[running] = []string{atom(c.self)}
 	}
 	const lead = "Cluster status: "
 	c.printf("%s%s\n", lead, namedLists(len(lead)+1, slices.Sorted(maps.Keys(lists)), lists))
 	return nil
 }
 
-// clusterDone prints what became of a change, and the cluster after it.
+// clusterDone prints the result of a membership change, followed by the cluster's status.
 func (c *call) clusterDone(done, undone string, err error) error {
 	if err != nil {
-		c.printf("%s: %s\n", undone, bare(err.Error()))
+		c.printf("%s: %s\n", undone, sanitize(err.Error()))
 		return nil
 	}
 	c.printf("%s\n", done)
 	return c.clusterStatus(nil)
 }
 
-// unreachable is what systems say of a node that is not there.
+// unreachable matches the operating system's errors for a node that cannot be reached.
 var unreachable = regexp.MustCompile(`connection refused|no such host|unreachable|no route|i/o timeout|deadline exceeded`)
 
 func (c *call) join(args []string) error {
@@ -237,25 +239,25 @@ func (c *call) join(args []string) error {
 		return nil
 	}
 	a, err := ask.Fetch[nodeapi.ClusterStatus](c.Control.ClusterStatus(c))
-	if _, err := refusal(err); err != nil {
+	if _, err := refusalMessage(err); err != nil {
 		return err
 	}
 	for _, m := range a.Value.Members {
 		if m.Name == args[0] {
-			c.printf("Failed to join the cluster: {already_in_cluster,%s}\n", quoted(args[0]))
+			c.printf("Failed to join the cluster: {already_in_cluster,%s}\n", atom(args[0]))
 			return nil
 		}
 	}
 	err = c.ctl("cluster", "join", "--", args[0])
 	if err != nil && unreachable.MatchString(err.Error()) {
-		err = errors.New("{node_down," + quoted(args[0]) + "}")
+		err = errors.New("{node_down," + atom(args[0]) + "}")
 	}
 	return c.clusterDone("Join the cluster successfully.", "Failed to join the cluster", err)
 }
 
 func (c *call) leave([]string) error {
 	a, err := ask.Fetch[nodeapi.ClusterStatus](c.Control.ClusterStatus(c))
-	if _, err := refusal(err); err != nil {
+	if _, err := refusalMessage(err); err != nil {
 		return err
 	}
 	if len(a.Value.Members) < 2 {
@@ -276,13 +278,13 @@ func (c *call) forceLeave(args []string) error {
 func (c *call) acl([]string) error {
 	what := []nodeapi.ReloadParamsWhat{nodeapi.Acl}
 	err := ask.Do(c.Control.Reload(c, &nodeapi.ReloadParams{What: &what}))
-	why, other := refusal(err)
+	why, other := refusalMessage(err)
 	switch {
 	case other != nil:
 		return other
 	case err != nil:
-		c.printf("Error: %s\n", bare(why))
-	case c.release == old:
+		c.printf("Error: %s\n", sanitize(why))
+	case c.release == emq2:
 		c.printf("reload acl_internal successfully\n")
 	}
 	return nil
@@ -307,15 +309,15 @@ func (c *call) level([]string) error {
 
 func (c *call) setLevel(args []string) error {
 	if err := c.ctl("log", "level", "--", args[0]); err != nil {
-		c.printf("[error] set overall log level failed: %s\n", bare(err.Error()))
+		c.printf("[error] set overall log level failed: %s\n", sanitize(err.Error()))
 		return nil
 	}
 	return c.level(nil)
 }
 
-// setPrimary prints the level that holds, the old one where the new one is none.
+// setPrimary sets the log level and prints the level in effect, which is unchanged if the argument is invalid.
 func (c *call) setPrimary(args []string) error {
-	_ = c.ctl("log", "level", "--", args[0]) // the answer shows it
+	_ = c.ctl("log", "level", "--", args[0]) // the printed level shows a failure
 	return c.level(nil)
 }
 
@@ -329,7 +331,7 @@ func (c *call) handlers([]string) error {
 
 func (c *call) setHandler(args []string) error {
 	if args[0] != "console" {
-		c.printf("[error] {not_found,%s}\n", quoted(args[0]))
+		c.printf("[error] {not_found,%s}\n", atom(args[0]))
 		return nil
 	}
 	return c.setLevel(args[1:])
@@ -342,32 +344,33 @@ func (c *call) traces([]string) error {
 		if of == "" {
 			kind, of = "topic", t.Topic
 		}
-		if c.release == old {
-			c.printf("trace %s %s -> %s\n", strings.TrimSuffix(kind, "_id"), bare(of), bare(t.File))
+		if c.release == emq2 {
+			c.printf("trace %s %s -> %s\n", strings.TrimSuffix(kind, "_id"), sanitize(of), sanitize(t.File))
 			continue
 		}
-		c.printf("Trace(%s=%s, level=all, destination=%s)\n", kind, bare(of), strconv.Quote(t.File))
+		c.printf("Trace(%s=%s, level=all, destination=%s)\n", kind, sanitize(of), strconv.Quote(t.File))
 	}
 	return err
 }
 
-// traceStart makes the command that starts a trace; kind is the word for lacewing ctl, shown the one in the answer.
+// traceStart returns the command that starts a trace. kind is the subcommand of "lacewing ctl trace start", and shown
+// is its name in the output.
 func traceStart(kind, shown string) func(*call, []string) error {
 	return func(c *call, args []string) error {
 		err := c.ctl(append([]string{"trace", "start", kind, "--"}, args...)...)
 		switch {
-		case err != nil && c.release == old:
-			c.printf("trace %s %s error: %s.\n", shown, bare(args[0]), bare(err.Error()))
+		case err != nil && c.release == emq2:
+			c.printf("trace %s %s error: %s.\n", shown, sanitize(args[0]), sanitize(err.Error()))
 		case err != nil:
 			why := err.Error()
-			if strings.Contains(why, "is no level") {
-				why = "{invalid_level," + quoted(args[2]) + "}"
+			if errors.Is(err, ctl.ErrTraceLevel) {
+				why = "{invalid_level," + atom(args[2]) + "}"
 			}
-			c.printf("[error] trace %s %s: %s\n", shown, bare(args[0]), bare(why))
-		case c.release == old:
-			c.printf("trace %s %s successfully.\n", shown, bare(args[0]))
+			c.printf("[error] trace %s %s: %s\n", shown, sanitize(args[0]), sanitize(why))
+		case c.release == emq2:
+			c.printf("trace %s %s successfully.\n", shown, sanitize(args[0]))
 		default:
-			c.printf("trace %s %s successfully\n", shown, bare(args[0]))
+			c.printf("trace %s %s successfully\n", shown, sanitize(args[0]))
 		}
 		return nil
 	}
@@ -379,14 +382,14 @@ func traceStop(kind, shown string) func(*call, []string) error {
 		switch {
 		case err != nil && ask.Refused(err) == nil:
 			return err
-		case err != nil && c.release == old:
-			c.printf("stop tracing %s %s error: not_found.\n", shown, bare(args[0]))
+		case err != nil && c.release == emq2:
+			c.printf("stop tracing %s %s error: not_found.\n", shown, sanitize(args[0]))
 		case err != nil:
-			c.printf("[error] stop tracing %s %s: not_found\n", shown, bare(args[0]))
-		case c.release == old:
-			c.printf("stop tracing %s %s successfully.\n", shown, bare(args[0]))
+			c.printf("[error] stop tracing %s %s: not_found\n", shown, sanitize(args[0]))
+		case c.release == emq2:
+			c.printf("stop tracing %s %s successfully.\n", shown, sanitize(args[0]))
 		default:
-			c.printf("stop tracing %s %s successfully\n", shown, bare(args[0]))
+			c.printf("stop tracing %s %s successfully\n", shown, sanitize(args[0]))
 		}
 		return nil
 	}

@@ -9,34 +9,34 @@ import (
 	"unicode/utf8"
 )
 
-// plainAtom is an atom of Erlang that is written without quotes.
+// plainAtom matches the Erlang atoms that need no quotes.
 var plainAtom = regexp.MustCompile(`^[a-z][A-Za-z0-9_@]*$`)
 
-// quoted writes a name as an atom.
-func quoted(name string) string {
+// atom formats name as an Erlang atom.
+func atom(name string) string {
 	if plainAtom.MatchString(name) {
 		return name
 	}
-	return "'" + strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(bare(name)) + "'"
+	return "'" + strings.NewReplacer(`\`, `\\`, `'`, `\'`).Replace(sanitize(name)) + "'"
 }
 
-// ends writes how often connections have ended for each reason, as a list of pairs. What
-// was in order is not among them.
-func ends(reasons map[string]int64) string {
+// formatShutdownCounts formats the number of disconnects for each reason as an Erlang list of pairs. Normal
+// disconnects are omitted.
+func formatShutdownCounts(reasons map[string]int64) string {
 	var pairs []string
 	for _, name := range slices.Sorted(maps.Keys(reasons)) {
 		if name != "normal" {
-			pairs = append(pairs, fmt.Sprintf("{%s,%d}", quoted(name), reasons[name]))
+			pairs = append(pairs, fmt.Sprintf("{%s,%d}", atom(name), reasons[name]))
 		}
 	}
 	return "[" + strings.Join(pairs, ",") + "]"
 }
 
-// width is the length of a line that terms are fitted into.
+// width is the line length at which Erlang wraps terms.
 const width = 80
 
-// namedLists writes a list of tuples, each a word and a list of atoms, from a column on (the first is 1). What does not fit into a line is
-// broken as Erlang does it: tuples each on a line, atoms as many as go on one.
+// namedLists formats an Erlang list of {word, [atoms]} tuples that starts at the given 1-based column. A list that is
+// too long is wrapped as Erlang wraps it: one tuple per line, with as many atoms on a line as fit.
 func namedLists(column int, words []string, lists map[string][]string) string {
 	tuples := make([]string, len(words))
 	for i, w := range words {
@@ -47,20 +47,20 @@ func namedLists(column int, words []string, lists map[string][]string) string {
 	}
 	column++
 	for i, w := range words {
-		closing := 0 // brackets that follow
+		closing := 0 // number of closing brackets that follow
 		if i == len(words)-1 {
 			closing = 1
 		}
 		if utf8.RuneCountInString(tuples[i]) >= width-column-closing {
 			inner := column + len(w) + 3
-			tuples[i] = "{" + w + ",[" + filled(inner, closing+2, lists[w]) + "]}"
+			tuples[i] = "{" + w + ",[" + fillLines(inner, closing+2, lists[w]) + "]}"
 		}
 	}
 	return "[" + strings.Join(tuples, ",\n"+strings.Repeat(" ", column-1)) + "]"
 }
 
-// filled writes atoms from a column on, as many as fit on each line.
-func filled(column, closing int, atoms []string) string {
+// fillLines formats atoms from the given column, with as many on each line as fit.
+func fillLines(column, closing int, atoms []string) string {
 	var b strings.Builder
 	at := column
 	for i, a := range atoms {

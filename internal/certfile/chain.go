@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// buildChain returns leaf followed by its issuers, each one after the certificate that it
-// signed. All of own is included, because a certificate off that path may be a cross-signed one
-// that some clients need. From authorities it takes only missing intermediates that have not expired.
+// buildChain returns leaf followed by its issuers, each after the certificate that it signed. Every certificate in own
+// (the certificate file) is included, because one that is not on this path may be a cross-signed certificate that some
+// clients need. From authorities (the CA file), only missing intermediates that have not expired are taken.
 func buildChain(leaf *x509.Certificate, own, authorities []*x509.Certificate) []*x509.Certificate {
 	chain := []*x509.Certificate{leaf}
 	unused := func(c *x509.Certificate) bool { return !slices.ContainsFunc(chain, c.Equal) }

@@ -30,7 +30,7 @@ func Blocks(data []byte) ([]*pem.Block, error) {
 	if !strings.Contains(text, "-----BEGIN") && !strings.Contains(text, "-----END") {
 		return nil, nil
 	}
-	if strings.Contains(text, "\x00\x00") { // a single one ends the files of some embedded tools
+	if strings.Contains(text, "\x00\x00") { // some embedded tools end a file with a single zero byte
 		return nil, errors.New("contains zero bytes: the file is damaged or was not written completely")
 	}
 	fail := func(offset int, format string, args ...any) error {

@@ -1,9 +1,9 @@
-// Package fold compares names as loosely as databases and directories do. A server that ignores case, accents, blanks,
-// invisible characters and character width accepts many spellings of one username, and each of them has to meet the
-// deny rules and bans of that user.
+// Package fold compares names as loosely as databases and LDAP directories do. A server that ignores case, accents,
+// white space, invisible characters and character width accepts many spellings of one username. The deny rules and
+// bans for that user must apply to every one of those spellings.
 //
-// Folding covers the common collations of MySQL, MariaDB and MongoDB and the matching rules of LDAP together, so it
-// joins some names that a given server tells apart. Use it to deny, never to allow.
+// Folding combines the common collations of MySQL, MariaDB and MongoDB with the matching rules of LDAP, so it treats
+// some names as equal that a particular server distinguishes. Use it only to deny access, never to allow it.
 package fold
 
 import (
@@ -17,8 +17,8 @@ import (
 
 // Name returns the comparison key of a name. All spellings of a name have the same key.
 func Name(name string) string {
-	var room [64]byte
-	if key := Append(room[:0], name); string(key) != name {
+	var buf [64]byte
+	if key := Append(buf[:0], name); string(key) != name {
 		return string(key)
 	}
 	return name
@@ -26,8 +26,8 @@ func Name(name string) string {
 
 // Equal reports whether a and b are spellings of the same name.
 func Equal(a, b string) bool {
-	var roomA, roomB [64]byte
-	return a == b || bytes.Equal(Append(roomA[:0], a), Append(roomB[:0], b))
+	var bufA, bufB [64]byte
+	return a == b || bytes.Equal(Append(bufA[:0], a), Append(bufB[:0], b))
 }
 
 // Append appends the comparison key of a name to dst.
@@ -60,14 +60,14 @@ func appendRune(dst []byte, r rune) []byte {
 		return append(dst, key...)
 	}
 	switch {
-	case 0xac00 <= r && r <= 0xd7a3: // a Hangul syllable is its two or three letters
+	case 0xac00 <= r && r <= 0xd7a3: // decompose a Hangul syllable into its two or three letters
 		n := r - 0xac00
 		dst = utf8.AppendRune(utf8.AppendRune(dst, 0x1100+n/588), 0x1161+n%588/28)
 		if n%28 != 0 {
 			dst = appendRune(dst, 0x11a7+n%28)
 		}
 		return dst
-	case r > 0xffff: // the older collations of MySQL give all of these one weight
+	case r > 0xffff: // MySQL's older collations treat all of these characters as equal
 		r = utf8.RuneError
 	}
 	return utf8.AppendRune(dst, r)

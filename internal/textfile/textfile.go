@@ -1,4 +1,4 @@
-// Package textfile decodes text files as editors and shells save them.
+// Package textfile decodes text files in the encodings and with the line endings that editors and shells produce.
 package textfile
 
 import (

@@ -1,0 +1,93 @@
+package ctl
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/oapi-codegen/nullable"
+	"github.com/spf13/cobra"
+
+	"github.com/lacewing-mqtt/lacewing/ctl/ask"
+	"github.com/lacewing-mqtt/lacewing/gen/v3"
+)
+
+func (s *session) bannedCommand() *cobra.Command {
+	var reason, by, desc, until string
+	add := leaf("add <client_id|username|ip_address> <value>", "Ban a client ID, username or IP address", func(cmd *cobra.Command, args []string) error {
+		ban := v3.Ban{As: v3.BanKind(args[0]), Who: args[1], Reason: &reason, By: &by, Desc: &desc}
+		if until != "" {
+			at, err := parseExpiry(until)
+			if err != nil {
+				return err
+			}
+			if at > 0 && at <= time.Now().Unix() {
+				return fmt.Errorf("--until %s is in the past, so the ban would have no effect", until)
+			}
+			ban.Until = nullable.NewNullableWithValue(at)
+		}
+		if err := ask.Do(s.V3.CreateBanned(cmd.Context(), ban)); err != nil {
+			return err
+		}
+		return s.report(cmd, "banned %s %s", args[0], args[1])
+	})
+	add.Flags().StringVar(&reason, "reason", "", "reason for the ban (`TEXT`)")
+	add.Flags().StringVar(&by, "by", "ctl", "`NAME` to record as the author of the ban")
+	add.Flags().StringVar(&desc, "desc", "", "description of the ban (`TEXT`)")
+	add.Flags().StringVar(&until, "until", "", "`TIME` at which the ban expires: a duration such as 7d, a date, or Unix seconds")
+	var limit int
+	return group("banned", "Manage bans on client IDs, usernames and IP addresses",
+		limitFlag(leaf("list", "List bans", func(cmd *cobra.Command, _ []string) error {
+			p := s.table(cmd, "no bans", "TYPE", "VALUE", "EXPIRES", "BY", "REASON", "DESCRIPTION")
+			return printPages(s, p, limit, func(page, size int) ([]v3.BannedRow, int, error) {
+				a, err := ask.Fetch[v3.BannedPage](s.V3.ListBanned(cmd.Context(), &v3.ListBannedParams{Page: &page, Limit: &size}))
+				return a.Value.Items, a.Value.Meta.Count, err
+			}, func(r v3.BannedRow) error {
+				return p.row(r, r.As, r.Who, formatExpiry(r.Until), text(r.By), text(r.Reason), text(r.Desc))
+			})
+		}), &limit),
+		add,
+		withAliases(leaf("delete <client_id|username|ip_address> <value>", "Delete a ban", func(cmd *cobra.Command, args []string) error {
+			as := v3.BanKind(args[0])
+			was, err := s.isBanned(cmd.Context(), as, args[1])
+			if err != nil {
+				return err
+			}
+			if err := ask.Do(s.V3.DeleteBanned(cmd.Context(), args[1], &v3.DeleteBannedParams{As: &as}, v3.BanKindBody{})); err != nil {
+				return err
+			}
+			if !was {
+				return s.report(cmd, "%s %s was not banned", args[0], args[1])
+			}
+			return s.report(cmd, "deleted the ban on %s %s", args[0], args[1])
+		}), "del"),
+	)
+}
+
+// isBanned reports whether a ban exists. The API has no lookup, and deleting a missing ban succeeds.
+func (s *session) isBanned(ctx context.Context, as v3.BanKind, who string) (bool, error) {
+	for page, size, seen := 1, pageSize, 0; ; page++ {
+		a, err := ask.Fetch[v3.BannedPage](s.V3.ListBanned(ctx, &v3.ListBannedParams{Page: &page, Limit: &size}))
+		if err != nil {
+			return false, err
+		}
+		for _, r := range a.Value.Items {
+			if r.Who == who && string(r.As) == string(as) {
+				return true, nil
+			}
+		}
+		if seen += len(a.Value.Items); len(a.Value.Items) == 0 || seen >= a.Value.Meta.Count {
+			return false, nil
+		}
+	}
+}
+
+// formatExpiry formats the expiry time of an API key or a ban.
+func formatExpiry(d v3.Deadline) string {
+	shown := text(d)
+	if n, err := strconv.ParseInt(shown, 10, 64); err == nil {
+		return time.Unix(n, 0).Format("2006-01-02 15:04:05")
+	}
+	return "never"
+}

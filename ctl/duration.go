@@ -1,0 +1,77 @@
+package ctl
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/lacewing-mqtt/lacewing/config"
+)
+
+// parseDuration accepts the units of the configuration file, such as 7d, in addition to Go's duration syntax.
+func parseDuration(text string) (time.Duration, error) {
+	if d, err := time.ParseDuration(text); err == nil {
+		return d, nil
+	}
+	return config.ParseDuration(text)
+}
+
+// DurationVar defines a duration flag that also accepts the units of the configuration file, such as 7d. The flag's
+// default is the current value of d.
+func DurationVar(flags *pflag.FlagSet, d *time.Duration, name, usage string) {
+	flags.Var((*durationValue)(d), name, usage)
+}
+
+type durationValue time.Duration
+
+func (v *durationValue) Type() string   { return "duration" }
+func (v *durationValue) String() string { return time.Duration(*v).String() }
+
+func (v *durationValue) Set(text string) error {
+	d, err := parseDuration(text)
+	if err == nil {
+		*v = durationValue(d)
+	}
+	return err
+}
+
+// secondsValue is a flag that takes a number of seconds or a duration with a unit.
+type secondsValue int
+
+func (v *secondsValue) Type() string   { return "duration" }
+func (v *secondsValue) String() string { return strconv.Itoa(int(*v)) }
+
+func (v *secondsValue) Set(text string) error {
+	if n, err := strconv.ParseInt(text, 0, 0); err == nil {
+		*v = secondsValue(n)
+		return nil
+	}
+	d, err := parseDuration(text)
+	if err != nil {
+		return err
+	}
+	if d%time.Second != 0 {
+		return errors.New("must be a whole number of seconds")
+	}
+	*v = secondsValue(d / time.Second)
+	return nil
+}
+
+// parseExpiry converts a Unix time, a local date with an optional time, or a duration from now to a Unix time.
+func parseExpiry(text string) (int64, error) {
+	if n, err := strconv.ParseInt(text, 10, 64); err == nil {
+		return n, nil
+	}
+	if d, err := parseDuration(text); err == nil {
+		return time.Now().Add(d).Unix(), nil
+	}
+	for _, layout := range []string{time.RFC3339, time.DateTime, "2006-01-02 15:04", time.DateOnly} {
+		if t, err := time.ParseInLocation(layout, text, time.Local); err == nil {
+			return t.Unix(), nil
+		}
+	}
+	return 0, fmt.Errorf("%q is not a valid time; use a duration such as 7d, a date such as 2027-01-31, or Unix seconds", text)
+}

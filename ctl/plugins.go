@@ -1,0 +1,109 @@
+package ctl
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/lacewing-mqtt/lacewing/config"
+	"github.com/lacewing-mqtt/lacewing/ctl/ask"
+	nodeapi "github.com/lacewing-mqtt/lacewing/gen/node"
+	"github.com/lacewing-mqtt/lacewing/gen/v3"
+	"github.com/lacewing-mqtt/lacewing/node"
+)
+
+func (s *session) pluginsCommand() *cobra.Command {
+	act := func(use, short, done string, call func(cmd *cobra.Command, nodeName, name string) error) *cobra.Command {
+		return leaf(use, short, func(cmd *cobra.Command, args []string) error {
+			err := s.withNodeName(cmd.Context(), func(nodeName string) error { return call(cmd, nodeName, args[0]) })
+			if err != nil {
+				return s.pluginError(cmd.Context(), args[0], err)
+			}
+			return s.report(cmd, "%s plugin %s", done, args[0])
+		})
+	}
+	return group("plugins", "Manage the plugins of a node",
+		leaf("list", "List plugins", func(cmd *cobra.Command, _ []string) error {
+			st, err := ask.Fetch[nodeapi.PluginList](s.Control.ListPlugins(cmd.Context()))
+			if err != nil {
+				return err
+			}
+			p := s.table(cmd, "no plugins", "PLUGIN", "LOADED", "DESCRIPTION", "AUTH ORDER", "UNREACHABLE")
+			for _, r := range st.Value {
+				order, unreachable := "", ""
+				if r.AuthOrder != nil {
+					order = strconv.Itoa(*r.AuthOrder)
+				}
+				if r.Away != nil {
+					for _, a := range *r.Away {
+						unreachable += fmt.Sprintf("; %s since %s: %s", a.What, a.Since.Local().Format(time.DateTime), a.Why)
+					}
+				}
+				if err := p.row(r, r.Name, r.Active, r.Description, order, strings.TrimPrefix(unreachable, "; ")); err != nil {
+					return err
+				}
+			}
+			return p.end()
+		}),
+		act("load <plugin>", "Load a plugin", "loaded", func(cmd *cobra.Command, nodeName, name string) error {
+			return ask.Do(s.V3.LoadPlugin(cmd.Context(), nodeName, name))
+		}),
+		act("unload <plugin>", "Unload a plugin", "unloaded", func(cmd *cobra.Command, nodeName, name string) error {
+			return ask.Do(s.V3.UnloadPlugin(cmd.Context(), nodeName, name))
+		}),
+		act("reload <plugin>", "Restart a plugin", "reloaded", func(cmd *cobra.Command, _, name string) error {
+			return ask.Do(s.Control.ReloadPlugin(cmd.Context(), name))
+		}),
+		leaf("config <plugin> [key=value,...]", "Show or change the configuration of a plugin", func(cmd *cobra.Command, args []string) error {
+			return s.withNodeName(cmd.Context(), func(nodeName string) error {
+				a, err := ask.Fetch[[]v3.PluginConfigEntry](s.V3.GetPluginConfigs(cmd.Context(), nodeName, args[0]))
+				if err != nil {
+					return s.pluginError(cmd.Context(), args[0], err)
+				}
+				if len(args) == 1 {
+					p := s.table(cmd, "the plugin has no configuration keys", "KEY", "VALUE")
+					for _, r := range a.Value {
+						if err := p.row(r, r.Key, text(r.Value)); err != nil {
+							return err
+						}
+					}
+					return p.end()
+				}
+				set := v3.PluginConfigValues{}
+				for _, r := range a.Value {
+					if r.Required {
+						set[r.Key] = r.Value
+					}
+				}
+				for setting := range strings.SplitSeq(args[1], ",") {
+					key, value, err := parsePluginSetting(cmd, setting)
+					if err != nil {
+						return err
+					}
+					set[key] = value
+				}
+				if err := ask.Do(s.V3.UpdatePluginConfigs(cmd.Context(), nodeName, args[0], set)); err != nil {
+					return fmt.Errorf("plugin %s: %w", args[0], err)
+				}
+				return s.report(cmd, "updated the configuration of plugin %s", args[0])
+			})
+		}),
+	)
+}
+
+// parsePluginSetting splits "key=value". For a secret key without "=", it reads the value from standard input.
+func parsePluginSetting(cmd *cobra.Command, setting string) (key, value string, err error) {
+	key, value, ok := strings.Cut(setting, "=")
+	key = strings.TrimSpace(key)
+	if ok {
+		return key, strings.TrimSpace(value), nil
+	}
+	if k, _, known := node.Table().Lookup(key); !known || k.Type != config.SecretT {
+		return "", "", fmt.Errorf("%q is not of the form key=value", setting)
+	}
+	value, err = readNewSecret(cmd, "value of "+key)
+	return key, value, err
+}

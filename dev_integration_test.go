@@ -94,7 +94,7 @@ func TestDevCluster(t *testing.T) {
 	if out, err := exec.Command("sh", "-c", kill).CombinedOutput(); err != nil {
 		t.Fatalf("%s: %v\n%s", kill, err, out)
 	}
-	again := p.say(t, `n3 has ended \(signal: killed\); start it again in another terminal with: \S+ (.*)`)
+	again := p.say(t, `n3 exited \(signal: killed\); to restart it, run this in another terminal: \S+ (.*)`)
 	n3 := launch(t, nil, strings.Fields(again)...)
 	n3.say(t, "Lacewing started")
 	n3.say(t, dashboardAddress)

@@ -31,7 +31,7 @@ func TestDevClusterUnderMake(t *testing.T) {
 		n, err := keys.Read(buf)
 		before := said.String()
 		said.Write(buf[:n])
-		if ready := "Ctrl-C ends all"; !strings.Contains(before, ready) && strings.Contains(said.String(), ready) {
+		if ready := "Press Ctrl-C"; !strings.Contains(before, ready) && strings.Contains(said.String(), ready) {
 			if _, err := keys.Write([]byte{3}); err != nil {
 				t.Fatal(err)
 			}

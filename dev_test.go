@@ -15,10 +15,10 @@ func TestDevClusterRefused(t *testing.T) {
 		args []string
 		want string
 	}{
-		{[]string{"--set", "listener.tcp.external=127.0.0.1:0"}, "--set listener.tcp.external: that is chosen for each node"},
-		{[]string{"--set", "nonsense"}, "--set nonsense has no ="},
-		{[]string{"--nodes", "10"}, "--nodes is 1 to 9"},
-		{[]string{"--set", "no.such.key=1"}, "has ended (exit status 3)"},
+		{[]string{"--set", "listener.tcp.external=127.0.0.1:0"}, "--set listener.tcp.external: this key is set separately for each node"},
+		{[]string{"--set", "nonsense"}, "--set nonsense: expected key=value"},
+		{[]string{"--nodes", "10"}, "--nodes must be between 1 and 9"},
+		{[]string{"--set", "no.such.key=1"}, "exited (exit status 3)"},
 	} {
 		p := launch(t, nil, append([]string{"ctl", "dev", "cluster", "--free-ports", "--dir", t.TempDir()}, c.args...)...)
 		if code := p.wait(t); code == node.ExitOK || !strings.Contains(p.Stderr.String(), c.want) {

@@ -97,25 +97,25 @@ func TestFaults(t *testing.T) {
 		Set:     []string{"acl_nomatch", "acl_nomatch=perhaps"},
 	})
 	want := []string{
-		conf + ":2: mqtt.max_packt_size: unknown key; the nearest is mqtt.max_packet_size",
-		conf + ":3: zone.external.max_inflght: unknown key; the nearest is zone.external.max_inflight",
+		conf + ":2: mqtt.max_packt_size: unknown key; did you mean mqtt.max_packet_size?",
+		conf + ":3: zone.external.max_inflght: unknown key; did you mean zone.external.max_inflight?",
 		conf + ":4: completely.unknown.thing: unknown key",
-		conf + `:5: log.level: "loud" is none of debug, info, notice, warning, error, critical, alert, emergency, none`,
-		conf + ":6: is not key = value",
-		conf + `:9: zone.external.idle_timeout: "15" has no unit: 500ms, 30s, 1h30m`,
+		conf + `:5: log.level: "loud" is not one of debug, info, notice, warning, error, critical, alert, emergency, none`,
+		conf + ":6: expected key = value",
+		conf + `:9: zone.external.idle_timeout: "15" has no unit; write a duration such as 500ms, 30s, 1h30m or 7d`,
 		conf + `:10: mqtt.max_clientid_len: "12 # bytes" is not a whole number (a comment needs its own line)`,
-		conf + `:11: dashboard.default_user.password: "******" holds a control character`,
-		conf + `:14: listener.ssl.external.tls_versions: "tlsv1.2,sslv3" holds "sslv3", which is none of tlsv1.3, tlsv1.2, tlsv1.1, tlsv1`,
-		conf + `:15: listener.tcp.external.access.1: "forbid all" is not allow or deny, and all, an address or a CIDR range`,
-		conf + ":16: listener.tcp.external.access.one: unknown key; the nearest is listener.tcp.external.access.$N",
+		conf + `:11: dashboard.default_user.password: "******" contains a control character`,
+		conf + `:14: listener.ssl.external.tls_versions: "tlsv1.2,sslv3" contains "sslv3", which is not one of tlsv1.3, tlsv1.2, tlsv1.1, tlsv1`,
+		conf + `:15: listener.tcp.external.access.1: "forbid all" is not allow or deny followed by all, an IP address or a CIDR range`,
+		conf + ":16: listener.tcp.external.access.one: unknown key; did you mean listener.tcp.external.access.$N?",
 		conf + `:17: mqtt.max_topic_alias: "" is not a whole number`,
-		conf + ":18: is not UTF-8",
-		`LACEWING_NODE__NAME: node.name: "nohost" is not name@host`,
+		conf + ":18: the line is not valid UTF-8",
+		`LACEWING_NODE__NAME: node.name: "nohost" is not of the form name@host`,
 		"LACEWING_NO__SUCH: no.such: unknown key",
-		"--set acl_nomatch: has no =",
-		`--set: acl_nomatch: "perhaps" is none of allow, deny`,
-		conf + ":12: listener.tcp.other.acceptors: belongs to a listener that has no address: listener.tcp.other is not set",
-		conf + ":13: mqtt.mqueue.low_watermark: is above mqtt.mqueue.high_watermark",
+		"--set acl_nomatch: expected key=value",
+		`--set: acl_nomatch: "perhaps" is not one of allow, deny`,
+		conf + ":12: listener.tcp.other.acceptors: belongs to a listener that has no address; set listener.tcp.other",
+		conf + ":13: mqtt.mqueue.low_watermark: must not be greater than mqtt.mqueue.high_watermark",
 	}
 	if err == nil {
 		t.Fatal("no error")
@@ -148,8 +148,8 @@ func TestFaults(t *testing.T) {
 func TestBroughtAlong(t *testing.T) {
 	c := load(t, config.LoadOptions{File: "testdata/brought.conf"})
 	if got, want := c.Notices(), []string{
-		"testdata/brought.conf:3: node.cookie is the one that EMQ ships, which everybody knows: who reaches the cluster port is let in",
-		"settings of EMQ without a meaning here: cluster.autoheal, listener.ssl.external.reuse_sessions, " +
+		"testdata/brought.conf:3: node.cookie is EMQ's publicly known default, so anyone who can reach the cluster port can join the cluster; set your own",
+		"ignoring EMQ settings that have no effect in Lacewing: cluster.autoheal, listener.ssl.external.reuse_sessions, " +
 			"listener.tcp.external.send_timeout, log.to, node.max_ports, node.process_limit, rpc.tcp_server_port, zone.external.force_gc_policy",
 	}; !slices.Equal(got, want) {
 		t.Errorf("notices: got %q, want %q", got, want)

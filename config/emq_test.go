@@ -54,8 +54,8 @@ func TestSaved(t *testing.T) {
 		}
 	}
 	for saved, want := range map[string]string{
-		`node.name = "plant@127.0.0.1"`:      "has quotes around it",
-		"node.name = a@h\nx\x00\x00y = 1":    "holds zero bytes",
+		`node.name = "plant@127.0.0.1"`:      "is enclosed in quotes",
+		"node.name = a@h\nx\x00\x00y = 1":    "contains zero bytes",
 		strings.Repeat("# comment\n", 500e3): "is larger than",
 	} {
 		if _, err := config.Load(coreTable(t), config.LoadOptions{File: file(t, saved)}); err == nil || !strings.Contains(err.Error(), want) {
@@ -67,7 +67,7 @@ func TestSaved(t *testing.T) {
 // The last of two lines for one key holds, as in EMQ.
 func TestTwice(t *testing.T) {
 	c := load(t, config.LoadOptions{File: file(t, "log.format = json\nlog.format = text\n")})
-	if got := c.Notices(); c.String("log.format") != "text" || len(got) != 1 || !strings.HasSuffix(got[0], ":2: log.format is also set in line 1; the last one holds") {
+	if got := c.Notices(); c.String("log.format") != "text" || len(got) != 1 || !strings.HasSuffix(got[0], ":2: log.format is also set on line 1; the later value applies") {
 		t.Errorf("got %s, %q", c.String("log.format"), got)
 	}
 }
@@ -137,7 +137,7 @@ func TestFolder(t *testing.T) {
 		t.Errorf("got %v, %s, %s", c.Duration("broker.sys_interval"), c.String("management.v3_dialect"), c.String("cluster.discovery"))
 	}
 	notices := strings.Join(c.Notices(), "\n")
-	for _, want := range []string{"cluster.discovery = k8s does not exist here", "closed: listener.tcp.external", "os_mon.procmem_high_watermark, plant.colour"} {
+	for _, want := range []string{"cluster.discovery = k8s is not supported", "does not list them: listener.tcp.external", "os_mon.procmem_high_watermark, plant.colour"} {
 		if !strings.Contains(notices, want) {
 			t.Errorf("no notice %q in\n%s", want, notices)
 		}
@@ -145,7 +145,7 @@ func TestFolder(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "etc/plugins/emqx_modules.conf"), []byte("broker.sys_intervall = 7s\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := config.Load(coreTable(t), config.LoadOptions{File: filepath.Join(dir, "etc/emqx.conf")}); err == nil || !strings.Contains(err.Error(), "emqx_modules.conf:1: broker.sys_intervall: unknown key; the nearest is broker.sys_interval") {
+	if _, err := config.Load(coreTable(t), config.LoadOptions{File: filepath.Join(dir, "etc/emqx.conf")}); err == nil || !strings.Contains(err.Error(), "emqx_modules.conf:1: broker.sys_intervall: unknown key; did you mean broker.sys_interval?") {
 		t.Errorf("a typing error in the file of a plugin: got %v", err)
 	}
 }
@@ -196,7 +196,7 @@ func TestRate(t *testing.T) {
 // A zone that nothing else names is a typing error more often than not.
 func TestUnknownZone(t *testing.T) {
 	c := load(t, config.LoadOptions{File: file(t, "listener.tcp.external.zone = Externel\nzone.external.allow_anonymous = false\n")})
-	if got := c.Notices(); len(got) != 1 || !strings.HasSuffix(got[0], ":1: nothing else names the zone Externel: its settings are the defaults") {
+	if got := c.Notices(); len(got) != 1 || !strings.HasSuffix(got[0], ":1: zone Externel has no settings, so the defaults apply") {
 		t.Errorf("got %q", got)
 	}
 }

@@ -42,7 +42,7 @@ func TestListenerKeys(t *testing.T) {
 		"listener.tcp.external.tcp_keepalive=60":                  "600,60,10",
 		"listener.tcp.external.tcp_keepalive=60,0,5":              "1 to 32767",
 		"listener.ws.external.mqtt_path=mqtt":                     "begins with /",
-		"listener.ws.external.proxy_address_header=X-A: b":        "name of a header",
+		"listener.ws.external.proxy_address_header=X-A: b":        "HTTP header name",
 		"listener.ws.external.trusted_proxies=10.0.0.1,localhost": `"localhost"`,
 	} {
 		if _, err := config.Load(coreTable(t), config.LoadOptions{Set: []string{set}}); err == nil || !strings.Contains(err.Error(), want) {

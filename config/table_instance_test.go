@@ -9,7 +9,7 @@ import (
 
 func TestInvalidInstanceIsNotItsOwnNearestKey(t *testing.T) {
 	_, err := config.Load(coreTable(t), config.LoadOptions{Set: []string{"zone.a:b.max_inflight=1"}})
-	if want := "the nearest is zone.$name.max_inflight"; err == nil || !strings.Contains(err.Error(), want) {
+	if want := "did you mean zone.$name.max_inflight?"; err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("got %v, want %q", err, want)
 	}
 }

@@ -70,9 +70,9 @@ func TestNewTableRefuses(t *testing.T) {
 		{"alias twice", []config.Key{k("a.b"), {Name: "a.c", Aliases: []string{"a.b"}, Type: config.Integer, Doc: "d"}}, "a.b of a.c is also a name of a.b"},
 		{"default", []config.Key{{Name: "a", Type: config.Integer, Default: "x", Doc: "d"}}, "default of a"},
 		{"default of an instance", []config.Key{{Name: "a.$name", Type: config.Integer, Named: map[string]string{"n": "x"}, Doc: "d"}}, "default of a.$name"},
-		{"inherits nothing", []config.Key{{Name: "a", Type: config.Integer, Inherit: "b", Doc: "d"}}, "inherits b"},
-		{"inherits another type", []config.Key{k("b"), {Name: "a", Type: config.Flag, Inherit: "b", Doc: "d"}}, "inherits b"},
-		{"alias of no instance", []config.Key{{Name: "a.$name", Aliases: []string{"b"}, Type: config.Integer, Doc: "d"}}, "for which instance"},
+		{"inherits nothing", []config.Key{{Name: "a", Type: config.Integer, Inherit: "b", Doc: "d"}}, "inherits from b"},
+		{"inherits another type", []config.Key{k("b"), {Name: "a", Type: config.Flag, Inherit: "b", Doc: "d"}}, "inherits from b"},
+		{"alias of no instance", []config.Key{{Name: "a.$name", Aliases: []string{"b"}, Type: config.Integer, Doc: "d"}}, "select an instance"},
 		{"no doc", []config.Key{{Name: "a", Type: config.Integer}}, "not documented"},
 		{"no type", []config.Key{{Name: "a", Type: "colour", Default: "red", Doc: "d"}}, "unknown type"},
 	} {

@@ -19,7 +19,7 @@ func TestDevPortTaken(t *testing.T) {
 	devPorts[devMQTT].first = l.Addr().(*net.TCPAddr).Port
 	d := &devCluster{dir: t.TempDir()}
 	err = d.prepare(3, false, nil)
-	want := fmt.Sprintf("port %d, MQTT of n1, cannot be had (", devPorts[devMQTT].first)
+	want := fmt.Sprintf("port %d (MQTT port of n1) is not available: ", devPorts[devMQTT].first)
 	if err == nil || !strings.HasPrefix(err.Error(), want) || !strings.Contains(err.Error(), "--free-ports") {
 		t.Errorf("got %v, want %s", err, want)
 	}

@@ -29,7 +29,7 @@ func TestDiagnosis(t *testing.T) {
 	}
 	worker.Leave()
 	testkit.Retry(t, func() error {
-		out, err := ctl(t.Context(), n, "troubles", "--json")
+		out, err := ctl(t.Context(), n, "alerts", "--json")
 		testkit.Must(t, err)
 		var got lacewing.Troubles
 		testkit.Must(t, json.Unmarshal([]byte(out), &got))
@@ -44,7 +44,7 @@ func TestDiagnosis(t *testing.T) {
 	})
 	for _, tt := range []step{
 		{args: "top --by reconnects", want: "flaps"},
-		{args: "top --by weight", fail: `"weight" is none of queue`},
+		{args: "top --by weight", fail: `unknown metric "weight"`},
 		{args: "top", want: "worker - false"},
 		{args: "topics top", want: "jobs/1"},
 		{args: "topics top --bytes --json", want: `"topic":"jobs/1"`},
@@ -53,7 +53,8 @@ func TestDiagnosis(t *testing.T) {
 		{args: "topics tree kept --json", want: `"retained":true`},
 		{args: "history connections,messages_in", want: "connections emqx@127.0.0.1 "},
 		{args: "history nosuch", fail: "nosuch"},
-		{args: "history --last 0s", fail: "--last is no time"},
+		{args: "history --last 0s", fail: "--last must be a positive duration"},
+		{args: "history connections --last 7d", want: "METRIC"},
 	} {
 		testkit.Retry(t, func() error { // the node samples itself at intervals
 			testkit.Must(t, c.Publish("jobs/1", 1, false, "x"))
@@ -74,7 +75,7 @@ func TestTroublesOfHealthyNode(t *testing.T) {
 	defer server.Close()
 	var out strings.Builder
 	err := run(t.Context(), &out, []string{"--url", server.URL, "--user", "admin:public", "troubles"})
-	if err != nil || !strings.HasPrefix(out.String(), "all is well; clients: 1") {
+	if err != nil || !strings.HasPrefix(out.String(), "no alerts; clients: 1") {
 		t.Errorf("got %q, %v", &out, err)
 	}
 }

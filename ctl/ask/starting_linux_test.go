@@ -1,0 +1,59 @@
+package ask
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/internal/testkit"
+	"github.com/lacewing-mqtt/lacewing/node"
+)
+
+func TestWaitForControlSocket(t *testing.T) {
+	const never = time.Hour
+	for _, c := range []struct {
+		name    string
+		held    bool          // whether the process named in the lock file has it open
+		opens   time.Duration // when the control socket opens
+		wantErr string
+		maxWait time.Duration
+	}{
+		{"starting", true, 5 * time.Second, "", 6 * time.Second},
+		{"just launched", false, 200 * time.Millisecond, "", time.Second},
+		{"stuck", true, never, "still starting", 11 * time.Second},
+		{"stopped, and its process ID reused", false, never, "no node is running", time.Second},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			dir := t.TempDir()
+			path := testkit.WriteFile(t, filepath.Join(dir, "lock"), fmt.Appendf(nil, "%-20d\n", os.Getpid()))
+			if c.held {
+				lock, err := os.Open(path)
+				testkit.Must(t, err)
+				defer lock.Close()
+			}
+			short, done, err := node.ShortSocket(filepath.Join(dir, "pending"))
+			testkit.Must(t, err)
+			defer done()
+			l, err := net.Listen("unix", short)
+			testkit.Must(t, err)
+			defer l.Close()
+			testkit.Bubble(t, func(t *testing.T) {
+				opening := time.AfterFunc(c.opens, func() { os.Rename(short, filepath.Join(dir, node.ControlSocket)) })
+				defer opening.Stop()
+				began := time.Now()
+				_, err := Where{DataDir: dir}.socket()
+				if (err == nil) != (c.wantErr == "") || !strings.Contains(fmt.Sprint(err), c.wantErr) || time.Since(began) > c.maxWait {
+					t.Errorf("got %v after %v, want %q within %v", err, time.Since(began), c.wantErr, c.maxWait)
+				}
+			})
+		})
+	}
+	if _, err := (Where{DataDir: t.TempDir(), NoWait: true}).socket(); !errors.Is(err, errNoNode) {
+		t.Errorf("NoWait: got %v", err)
+	}
+}

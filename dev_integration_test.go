@@ -59,7 +59,7 @@ func TestDevCluster(t *testing.T) {
 		return p.say(t, `(?m)^n`+row+`@127\.0\.0\.1 +127\.0\.0\.1:(\d+) `)
 	}
 	second, third := port("2"), port("3")
-	p.say(t, "Ctrl-C ends all")
+	p.say(t, "Press Ctrl-C")
 
 	sub := exec.Command("sh", "-c", "exec "+strings.Replace(subscribe, "1884", second, 1)+" -C 1 -W 60")
 	got := make(chan string, 1)

@@ -116,12 +116,12 @@ func TestCommands(t *testing.T) {
 				{args: "status", want: "Node emqx@127.0.0.1 is started\nlacewing 1.2.3 is running"},
 				{args: "broker", want: "emqx@127.0.0.1  Running"},
 				{args: "cluster status", want: "member, leader emqx@127.0.0.1"},
-				{args: "cluster leave", fail: "the node is alone"},
+				{args: "cluster leave", fail: "not in a cluster"},
 				{args: "cluster leave --now", fail: "the node is alone"},
-				{args: "cluster drain", fail: "the node is alone"},
+				{args: "cluster drain", fail: "not in a cluster"},
 				{args: "cluster drain --stop", want: "is accepting clients"},
 				{args: "cluster join 127.0.0.1:1", fail: "connection refused"},
-				{args: "cluster force-leave nosuch", fail: "no node of that name is a member"},
+				{args: "cluster force-leave nosuch", fail: "no member with that name"},
 				{args: "cluster recover", fail: "needs --force"},
 				{args: "cluster recover --force", fail: "the cluster has a leader"},
 				{args: "broker stats", want: "connections/count           1"},
@@ -148,7 +148,7 @@ func TestCommands(t *testing.T) {
 				{args: "publish a/# x", fail: "topic"},
 				{args: "retainer topics", want: "r/1"},
 				{args: "retainer clean r/#", want: "deleted 1 retained message"},
-				{args: "retainer clean a#", fail: "no topic filter"},
+				{args: "retainer clean a#", fail: "invalid topic filter"},
 				{args: "plugins list", want: "emqx_retainer         true    EMQ X Retainer"},
 				{args: "users list", fail: "the plugin auth_username is not loaded; load it with: lacewing ctl plugins load auth_username"},
 				{args: "clientid add a b", fail: "the plugin auth_clientid is not loaded"},
@@ -203,7 +203,7 @@ func TestCommands(t *testing.T) {
 				{args: "admins add eve", fail: `admin user "eve" already exists`},
 				{args: "admins delete nosuch", fail: `admin user "nosuch" does not exist`},
 				{args: "admins passwd eve pw2", want: "changed the password of admin user eve"},
-				{args: "admins passwd nosuch pw2", fail: "no admin user of that name"},
+				{args: "admins passwd nosuch pw2", fail: "no admin user"},
 				{args: "admins list", want: "eve    viewer"},
 				{args: "admins del admin", fail: "the user admin cannot be deleted"},
 				{args: "mgmt insert app My~App --secret s3 --expired 2030-01-02", want: "AppSecret: s3"},
@@ -238,7 +238,7 @@ func TestCommands(t *testing.T) {
 				{args: "vm load", want: "cpu/load15"},
 				{args: "vm disks", fail: "unknown section"},
 				{args: "mnesia", fail: "use lacewing ctl store status"},
-				{args: "bridges start nowhere", fail: "there is no such bridge"},
+				{args: "bridges start nowhere", fail: "no such bridge"},
 				{args: "webhook stop", fail: "plugins load emqx_web_hook"},
 				{args: "reload emqx_auth", fail: "use acl, certificates or configuration"},
 				{args: "help clients", want: "Usage: ctl clients"},
@@ -256,7 +256,7 @@ func TestCommands(t *testing.T) {
 				{args: "clients kick dev/1", want: "disconnected client dev/1"},
 				{args: "clients kick dev/1", fail: `client "dev/1" is not connected`},
 				{args: "sessions drop dev/1", want: "deleted the session of client dev/1"},
-				{args: "sessions drop dev/1", fail: "no session of that client"},
+				{args: "sessions drop dev/1", fail: "no session"},
 				{args: "nosuch", fail: `unknown command "nosuch"`},
 				{args: "clients nosuch", fail: `unknown command "nosuch"`},
 				{args: "clients kick", fail: "usage: ctl clients kick <clientid>"},
@@ -347,7 +347,7 @@ func TestTrace(t *testing.T) {
 	if err := <-done; err != nil && !errors.Is(err, context.Canceled) {
 		t.Errorf("an interrupted trace: got %v", err)
 	}
-	if _, err := ctl(t.Context(), n, "trace", "topic", "a/#/b"); err == nil || !strings.Contains(err.Error(), "no topic filter") {
+	if _, err := ctl(t.Context(), n, "trace", "topic", "a/#/b"); err == nil || !strings.Contains(err.Error(), "invalid topic filter") {
 		t.Errorf("bad filter: got %v", err)
 	}
 }

@@ -232,8 +232,10 @@ func (d *devCluster) prepare(size int, free bool, set []string) error {
 			switch {
 			case !is:
 				return fmt.Errorf("--set %s: expected key=value", s)
-			case own[key] || strings.ContainsAny(s, "\r\n"):
-				return fmt.Errorf("--set %s: this key is set separately for each node, or its value has a line break", key)
+			case own[key]:
+				return fmt.Errorf("--set %s: this key is set separately for each node", key)
+			case strings.ContainsAny(s, "\r\n"):
+				return fmt.Errorf("--set %s: the value must not contain a line break", key)
 			}
 			lines = append(lines, key+" = "+value)
 		}

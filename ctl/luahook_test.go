@@ -31,8 +31,8 @@ func TestLuahook(t *testing.T) {
 		{"luahook list --json", `a.lua.x"`},
 		{"luahook enable a", "enabled script a"},
 		{"luahook list", "a loaded"},
-		{"luahook unload b", "no file b.lua"},
-		{"luahook load ../a", "is no name of a script"},
+		{"luahook unload b", "cannot find b.lua"},
+		{"luahook load ../a", "is not a script name"},
 	} {
 		out, err := ctl(t.Context(), n, strings.Fields(c[0])...)
 		if got := strings.Join(strings.Fields(fmt.Sprint(out, err)), " "); !strings.Contains(got, c[1]) {

@@ -125,18 +125,22 @@ func versionCommand(stdout io.Writer) *cobra.Command {
 
 func configCommand(stdout io.Writer) *cobra.Command {
 	c := &cobra.Command{Use: "config", Short: "Print the configuration reference or an example file"}
-	for _, sub := range []struct {
-		name, short string
-		print       func(*config.Table, io.Writer) error
-	}{
-		{"reference", "Print the reference of all keys (docs/config.md)", (*config.Table).Reference},
-		{"example", "Print a configuration file with all keys and their defaults", (*config.Table).Example},
-	} {
-		c.AddCommand(&cobra.Command{
-			Use: sub.name, Short: sub.short, Args: noArgs,
-			RunE: func(*cobra.Command, []string) error { return sub.print(node.Table(), stdout) },
-		})
+	reference := &cobra.Command{
+		Use: "reference", Short: "Print the reference of all configuration keys", Args: noArgs,
+		RunE: func(*cobra.Command, []string) error { return node.Table().Reference(stdout) },
 	}
+	var short bool
+	example := &cobra.Command{
+		Use: "example", Short: "Print an example configuration file", Args: noArgs,
+		RunE: func(*cobra.Command, []string) error {
+			if short {
+				return node.Table().ShortExample(stdout)
+			}
+			return node.Table().Example(stdout)
+		},
+	}
+	example.Flags().BoolVar(&short, "short", false, "print only the most common keys")
+	c.AddCommand(reference, example)
 	return c
 }
 

@@ -101,7 +101,7 @@ func TestFirstRun(t *testing.T) {
 	out := p.output()
 	for _, want := range []string{
 		`msg="Lacewing started" version=` + version(), "node=emqx@127.0.0.1", `listener="mqtt:tcp external"`, "descriptors=", "cores=", "memory=",
-		"/api-docs/", "ctl --data-dir " + data + " mgmt insert myapp MyApp", "username=admin password=public",
+		"/api-docs/", "ctl --data-dir " + data + " apikeys add myapp", "username=admin password=public",
 		`msg="console available" url=http://127.0.0.1:`, "REST API available", "no API keys yet", "anonymous access is enabled", "key=mqtt.allow_anonymous",
 	} {
 		if !strings.Contains(out, want) {
@@ -109,9 +109,9 @@ func TestFirstRun(t *testing.T) {
 		}
 	}
 	// What it says works as it is written.
-	c := launch(t, nil, "ctl", "--data-dir", data, "mgmt", "insert", "myapp", "MyApp")
+	c := launch(t, nil, "ctl", "--data-dir", data, "apikeys", "add", "myapp")
 	if code := c.wait(t); code != 0 || !strings.HasPrefix(c.output(), "AppSecret: ") {
-		t.Errorf("ctl mgmt insert: got %d %s%s", code, c.output(), c.Stderr.String())
+		t.Errorf("ctl apikeys add: got %d %s%s", code, c.output(), c.Stderr.String())
 	}
 	if err := p.Cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
@@ -294,11 +294,11 @@ func TestCommandLine(t *testing.T) {
 		{"unknown command", []string{"strat"}, node.ExitUsage, []string{`unknown command "strat"; did you mean start?`}},
 		{"unknown flag", []string{"--nosuch"}, node.ExitUsage, []string{"unknown flag: --nosuch"}},
 		{"faults of a file", []string{"--config", file}, node.ExitConfig, []string{
-			"lacewing.conf:2: mqtt.allow_anonymos: unknown key; the nearest is mqtt.allow_anonymous", "lacewing.conf:3: listener.tcp.external: ",
+			"lacewing.conf:2: mqtt.allow_anonymos: unknown key; did you mean mqtt.allow_anonymous", "lacewing.conf:3: listener.tcp.external: ",
 		}},
 		{"no file", []string{"--config", filepath.Join(dir, "nosuch.conf")}, node.ExitConfig, []string{"nosuch.conf: no such file or directory"}},
-		{"--set without =", []string{"--set", "x"}, node.ExitConfig, []string{"--set x: has no ="}},
-		{"ctl without a node", []string{"ctl", "--data-dir", dir, "status"}, node.ExitFault, []string{"no node runs on the data directory " + dir}},
+		{"--set without =", []string{"--set", "x"}, node.ExitConfig, []string{"--set x: expected key=value"}},
+		{"ctl without a node", []string{"ctl", "--data-dir", dir, "status"}, node.ExitFault, []string{"no node is running in the data directory " + dir}},
 		{"ctl unknown", []string{"ctl", "nosuch"}, node.ExitFault, []string{`unknown command "nosuch"`}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -323,6 +323,13 @@ func TestCommandLine(t *testing.T) {
 			if code := run([]string{arg}, &out, io.Discard); code != 0 || !strings.HasPrefix(out.String(), "lacewing "+version()+" (") {
 				t.Errorf("%s: got %d %q", arg, code, out.String())
 			}
+		}
+	})
+	t.Run("short example", func(t *testing.T) {
+		var short, full bytes.Buffer
+		codes := run([]string{"config", "example", "--short"}, &short, io.Discard) + run([]string{"config", "example"}, &full, io.Discard)
+		if codes != 0 || short.Len() == 0 || short.Len() > full.Len()/4 {
+			t.Errorf("got %d bytes with --short and %d without", short.Len(), full.Len())
 		}
 	})
 	t.Run("reference", func(t *testing.T) {

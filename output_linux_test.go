@@ -60,11 +60,13 @@ func TestLogReaderCannotStopTheNode(t *testing.T) {
 			t.Parallel()
 			mqtt, api := testkit.Address(t), testkit.Address(t)
 			p, wait := launchInto(t, pipe(t), loopback(t.TempDir(), "log.level=debug", "listener.tcp.external="+mqtt, "management.listener.http="+api)...)
-			testkit.Retry(t, testkit.Listening("tcp", mqtt))
-			testkit.Must(t, p.Signal(syscall.SIGHUP))
-			client, err := testclient.Dial(mqtt, packet.Connect{ClientID: "pump", CleanStart: true})
-			testkit.Must(t, err)
+			var client *testclient.Client
+			testkit.Retry(t, func() (err error) {
+				client, err = testclient.Dial(mqtt, packet.Connect{ClientID: "pump", CleanStart: true})
+				return err
+			})
 			defer client.Leave()
+			testkit.Must(t, p.Signal(syscall.SIGHUP))
 			testkit.Must(t, client.Publish("a", 1, false, "hello"))
 			if name == "exited" {
 				testkit.Eventually(t, "the dropped lines are counted", func() bool {

@@ -94,7 +94,7 @@ func (n *Node) announceAPI() {
 		if n.data.path != "data" {
 			command += " --data-dir " + n.data.path
 		}
-		log.Info("no API keys yet: create one with this command", "command", command+" mgmt insert myapp MyApp")
+		log.Info("no API keys yet: create one with this command", "command", command+" apikeys add myapp")
 	}
 }
 

@@ -3,7 +3,7 @@
 //
 //	LACEWING_SECRET=... go run ./examples/apiclient -url http://127.0.0.1:8080 -app my_app
 //
-// First create an API key (EMQ calls it an application) with "lacewing ctl mgmt insert my_app MyApp" or in the console.
+// First create an API key (EMQ calls it an application) with "lacewing ctl apikeys add my_app" or in the console.
 package main
 
 import (

@@ -180,7 +180,7 @@ func TestContract(t *testing.T) {
 func TestFlags(t *testing.T) {
 	for _, tc := range []struct{ name, flags, want string }{
 		{"no base", "", "-base is required"},
-		{"base that is no URL", "--base localhost", "is no URL"},
+		{"base that is no URL", "--base localhost", "is not a valid URL"},
 		{"version", "--base http://a --version v4", `-version "v4"`},
 		{"dialect", "--base http://a --dialect x", `-dialect "x"`},
 		{"aggregates", "--base http://a --aggregates x", `-aggregates "x"`},

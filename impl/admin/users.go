@@ -109,6 +109,8 @@ func storeError(err error) error {
 	switch {
 	case err == nil:
 		return nil
+	case errors.Is(err, raftstore.ErrDisk): // also matches ErrNoLeader, which would hide the cause
+		return &Error{Kind: NoLeader, Message: err.Error()}
 	case errors.Is(err, raftstore.ErrNoLeader), errors.Is(err, raftstore.ErrNotLeader), errors.Is(err, raftstore.ErrClosed), errors.Is(err, context.DeadlineExceeded):
 		return failBy(NoLeader, NoLeaderMessage, err)
 	case errors.Is(err, raftstore.ErrInvalid):

@@ -120,7 +120,7 @@ var disconnectReasons = map[string]struct {
 	engine.ReasonDrained:       {api.EventByOperator, "redirected to another node"},
 	engine.ReasonSessionEnded:  {api.EventByOperator, "the session was deleted"},
 	engine.ReasonExpired:       {api.EventByBroker, "the client was offline for longer than its session expiry interval"},
-	"node_down":                {api.EventByBroker, "the client's node went down"},
+	engine.ReasonNodeDown:      {api.EventByBroker, "the client's node went down"},
 }
 
 // dropReasons maps the engine's reasons for dropping a message to descriptions.
@@ -132,7 +132,7 @@ var dropReasons = map[string]string{
 	engine.DropSessionEnded: "the session ended",
 	engine.DropDenied:       "another user resumed the session and may not read the topic",
 	engine.DropOffline:      "QoS 0 message for an offline client",
-	"memory":                "QoS 0 message dropped near the node's memory limit",
+	engine.DropMemory:       "QoS 0 message dropped near the node's memory limit",
 }
 
 // happened is the engine hook for client events.

@@ -1,0 +1,17 @@
+package admin
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/lacewing-mqtt/lacewing/raftstore"
+)
+
+func TestFullDiskIsNotBlamedOnTheLeader(t *testing.T) {
+	err := storeError(fmt.Errorf("%w: %w: no space left on device", raftstore.ErrNoLeader, raftstore.ErrDisk))
+	if e, ok := errors.AsType[*Error](err); !ok || e.Kind != NoLeader || !strings.Contains(e.Message, "no space left") {
+		t.Errorf("got %#v, want a retryable error that names the disk", err)
+	}
+}

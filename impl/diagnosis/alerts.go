@@ -133,7 +133,7 @@ func explainsCPULoad(t api.Trouble) bool {
 }
 
 // alarms converts the engine's active alarms to alerts. sampled are the alerts of the last round. Any alarm becomes an
-// alert, with two exceptions. Queue and store alarms are skipped, because sampling reports the same conditions in more
+// alert, with two exceptions. Queue and store failure alarms are skipped, because sampling reports the same conditions in more
 // detail. Machine-wide CPU and memory alarms are skipped on a node that has only had local clients.
 func (m *Monitor) alarms(sampled []api.Trouble) (found []api.Trouble) {
 	now := m.o.Now().UTC()
@@ -157,7 +157,7 @@ func (m *Monitor) alarms(sampled []api.Trouble) (found []api.Trouble) {
 		case of("node_down."):
 			node := strings.TrimPrefix(a.ID, "node_down.")
 			t.Kind, t.Node, name = api.TroubleKindNodeAway, &node, ""
-			t.Message = "The node is down. Its clients reconnect to other nodes; its sessions and queued messages are unavailable."
+			t.Message = "The node is down. Its persistent sessions and queued messages are unavailable until it returns."
 		case a.ID == "cluster_no_leader":
 			t.Kind, name = api.TroubleKindNoMajority, ""
 			t.Message = "The cluster has no quorum: too few nodes can reach each other, so settings cannot be changed."

@@ -144,3 +144,13 @@ func FuzzReader(f *testing.F) {
 		}
 	})
 }
+
+// A bridge reads every incoming message through ReadPacket.
+func TestReadPacketAllocations(t *testing.T) {
+	const runs = 100
+	stream := bytes.Repeat(publish(64, 1).Append(nil, packet.V311), runs+1)
+	r := NewReader(bytes.NewReader(stream), packet.V311, 1000, 4096)
+	if got := testing.AllocsPerRun(runs, func() { _, _ = r.ReadPacket() }); got != 2 {
+		t.Errorf("got %v allocations, want 2: the packet and its body", got)
+	}
+}

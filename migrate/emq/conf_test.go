@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -102,4 +103,12 @@ func TestKeysPage(t *testing.T) {
 	} else if string(page) != want {
 		t.Errorf("%s is out of date: run this test with -update", path)
 	}
+}
+
+func TestDirectoryNameIsNotAPattern(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "emqx [old]")
+	testkit.Must(t, os.CopyFS(dir, os.DirFS("testdata/emqx4")))
+	got, want := read(t, dir), read(t, "testdata/emqx4")
+	equal(t, "logins", logins(got), "[username:gauge]") // defined in etc/plugins
+	equal(t, "settings", got.Settings, fmt.Sprint(want.Settings))
 }

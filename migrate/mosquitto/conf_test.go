@@ -78,6 +78,13 @@ func TestCopiedTree(t *testing.T) {
 	}
 }
 
+func TestDirectoryNameIsNotAPattern(t *testing.T) {
+	inv := read(t, tree(t, files{
+		"etc [old]/mosquitto.conf": "include_dir conf.d", "etc [old]/conf.d/a.conf": "listener 1884",
+	}), "etc [old]")
+	equal(t, "listener", inv.Settings["listener.tcp.external"], "1884")
+}
+
 func TestUnknownRulesAllowNothing(t *testing.T) {
 	for _, line := range []string{"acl_file gone", "acl_file bad", "include_dir gone", "plugin x.so",
 		"plugin mosquitto_dynamic_security.so\nplugin_opt_config_file bad"} {

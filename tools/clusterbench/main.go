@@ -1,12 +1,12 @@
 //go:build linux
 
-// Command clusterbench measures what being several nodes costs: how soon a dead node is noticed and a leader elected, what a message costs that
-// crosses from one node to another beside one that does not, how long a node takes to join with many routes, and what a route, a client and a
-// page cost in memory and time. It runs nodes of this tree on loopback, and the benchmarks of its packages.
+// Command clusterbench measures the cost of running Lacewing as a cluster: failover times, messages between nodes,
+// joining with many routes, and the memory and time per route, client and API page. It starts nodes built from this
+// source tree on loopback, and runs the Go benchmarks of the cluster code.
 //
 //	go run ./tools/clusterbench [-rounds 3] [-seconds 1.5] [-routes 1000000] [-parts faults,forward,join,inside]
 //
-// One line for each figure. What the figures were on one machine, and how they grow, is in docs/performance.md.
+// README.md describes the parts, and docs/performance.md has the results.
 package main
 
 import (
@@ -32,16 +32,16 @@ type bench struct {
 	rounds          int
 	seconds         time.Duration
 	routes          int
-	work            string // directory of everything
+	work            string // directory for the binaries and the nodes' data
 	program, mqload string
 }
 
 func main() {
-	dir := flag.String("dir", "", "`directory` for what the nodes store; default: a temporary one")
-	rounds := flag.Int("rounds", 3, "rounds of each measurement")
-	seconds := flag.Float64("seconds", 1.5, "length of a round of messages")
-	routes := flag.Int("routes", 1_000_000, "routes that a node joins with")
-	parts := flag.String("parts", "faults,forward,join,inside", "what to measure")
+	dir := flag.String("dir", "", "parent `directory` for the nodes' data (default: a temporary directory)")
+	rounds := flag.Int("rounds", 3, "number of rounds for each measurement")
+	seconds := flag.Float64("seconds", 1.5, "length of each messaging round, in seconds")
+	routes := flag.Int("routes", 1_000_000, "number of routes in the cluster when a node joins")
+	parts := flag.String("parts", "faults,forward,join,inside", "comma-separated parts to run")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -64,11 +64,11 @@ func (b *bench) run(dir string, parts []string) (err error) {
 		}) bool {
 			return a.name == p
 		}) {
-			return fmt.Errorf("-parts: there is no %q", p)
+			return fmt.Errorf("-parts: unknown part %q", p)
 		}
 	}
 	if b.rounds < 1 || b.seconds <= 0 || b.routes < 1 {
-		return errors.New("-rounds, -seconds and -routes are above 0")
+		return errors.New("-rounds, -seconds and -routes must be positive")
 	}
 	if b.work, err = os.MkdirTemp(dir, "clusterbench-"); err != nil {
 		return err
@@ -80,7 +80,7 @@ func (b *bench) run(dir string, parts []string) (err error) {
 			return err
 		}
 	}
-	fmt.Printf("%d processors, %s, nodes and clients on loopback, medians (least to most) of %d rounds\n", runtime.NumCPU(), runtime.Version(), b.rounds)
+	fmt.Printf("%d CPUs, %s, nodes and clients on loopback, medians (minimum to maximum) of %d rounds\n", runtime.NumCPU(), runtime.Version(), b.rounds)
 	for _, p := range all {
 		if !slices.Contains(parts, p.name) {
 			continue
@@ -94,7 +94,7 @@ func (b *bench) run(dir string, parts []string) (err error) {
 	return nil
 }
 
-// wait asks until the answer is yes, and gives the time since begin.
+// wait polls ok until it returns true, and returns the time since begin.
 func (b *bench) wait(what string, within time.Duration, begin time.Time, ok func() bool) (time.Duration, error) {
 	for end := time.Now().Add(within); ; time.Sleep(5 * time.Millisecond) {
 		if err := b.ctx.Err(); err != nil {
@@ -104,12 +104,12 @@ func (b *bench) wait(what string, within time.Duration, begin time.Time, ok func
 			return time.Since(begin), nil
 		}
 		if time.Now().After(end) {
-			return 0, fmt.Errorf("not within %v: %s", within, what)
+			return 0, fmt.Errorf("timed out after %v waiting until %s", within, what)
 		}
 	}
 }
 
-// times are those of several rounds.
+// times holds the results of several rounds.
 type times []time.Duration
 
 func (t times) String() string {
@@ -126,7 +126,7 @@ func median(v []float64) float64 {
 	return (s[(len(s)-1)/2] + s[len(s)/2]) / 2
 }
 
-// spread gives median, least and most.
+// spread formats the median, minimum and maximum.
 func spread(v []float64, format string) string {
 	return fmt.Sprintf(format+" ("+format+" to "+format+")", median(v), slices.Min(v), slices.Max(v))
 }

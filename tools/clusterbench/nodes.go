@@ -31,12 +31,12 @@ type node struct {
 	name             string
 	mqtt, http, link string // addresses
 	dir              string
-	seeds            string           // empty: it is alone
+	seeds            string           // empty for a standalone node
 	process          *testkit.Process // nil while the node does not run
-	said             testkit.Log      // of all its processes
+	said             testkit.Log      // output of all its processes
 }
 
-// freeAddress finds a port below those that the system hands out.
+// freeAddress finds a free port below the ephemeral range.
 func freeAddress() (string, error) {
 	for range 1000 {
 		address := fmt.Sprint("127.0.0.1:", 15000+rand.IntN(15000))
@@ -47,7 +47,8 @@ func freeAddress() (string, error) {
 	return "", errors.New("no free port")
 }
 
-// prepare gives nodes that are not started. Seeds are the first seeds of them; 0 makes nodes that are alone.
+// prepare returns size nodes that are not started yet. The first seeds nodes are the cluster's seeds. With 0 seeds, the
+// nodes are standalone.
 func (b *bench) prepare(size, seeds int) (nodes []*node, err error) {
 	dir, err := os.MkdirTemp(b.work, "nodes-")
 	if err != nil {
@@ -71,7 +72,7 @@ func (b *bench) prepare(size, seeds int) (nodes []*node, err error) {
 	return nodes, nil
 }
 
-// start starts processes.
+// start starts the nodes' processes.
 func (b *bench) start(nodes ...*node) error {
 	for _, n := range nodes {
 		args := []string{"--data-dir", n.dir}
@@ -99,7 +100,7 @@ func (b *bench) start(nodes ...*node) error {
 	return nil
 }
 
-// kill ends processes without notice.
+// kill ends the nodes' processes with SIGKILL.
 func kill(nodes ...*node) {
 	for _, n := range nodes {
 		if n.process != nil {
@@ -111,7 +112,7 @@ func kill(nodes ...*node) {
 
 var client = &http.Client{Timeout: 15 * time.Second, Transport: &http.Transport{MaxIdleConnsPerHost: 4}}
 
-// call asks a node something and decodes the answer into out, if there is one.
+// call sends an HTTP request to a node, and decodes the response into out unless that is nil.
 func (n *node) call(method, path string, in, out any) (status int, err error) {
 	text, err := json.Marshal(in)
 	if err != nil {
@@ -143,7 +144,7 @@ func (n *node) status() (s api.ClusterStatus, err error) {
 	return s, err
 }
 
-// member is the row of another node.
+// member returns a node's entry in a cluster status.
 func member(s api.ClusterStatus, of *node) (m api.ClusterMember) {
 	for _, m := range s.Members {
 		if m.Name == of.name {
@@ -153,7 +154,7 @@ func member(s api.ClusterStatus, of *node) (m api.ClusterMember) {
 	return m
 }
 
-// figure reads a figure of /metrics.
+// metric reads one metric from /metrics.
 func (n *node) figure(name string) (v float64, err error) {
 	resp, err := client.Get("http://" + n.http + "/metrics")
 	if err != nil {
@@ -172,7 +173,7 @@ func (n *node) figure(name string) (v float64, err error) {
 	return v, lines.Err()
 }
 
-// together waits until nodes are one cluster with all links up.
+// awaitCluster waits until the nodes form one cluster with all links up.
 func (b *bench) together(nodes ...*node) error {
 	for _, n := range nodes {
 		last := ""
@@ -196,7 +197,7 @@ func (b *bench) together(nodes ...*node) error {
 	return nil
 }
 
-// used is resident memory of nodes, in bytes, and their processor time, in seconds.
+// usage returns each node's resident memory in bytes and CPU time in seconds.
 func used(nodes []*node) (memory, cpu []float64, err error) {
 	for _, n := range nodes {
 		u, err := proc.Read(n.process.Cmd.Process.Pid)
@@ -208,7 +209,7 @@ func used(nodes []*node) (memory, cpu []float64, err error) {
 	return memory, cpu, nil
 }
 
-// mqtt is a client that waits for each answer.
+// mqtt is a synchronous MQTT client.
 type mqtt struct {
 	net.Conn
 	r *bufio.Reader
@@ -229,7 +230,7 @@ func dialAs(address string, p packet.Connect) (*mqtt, error) {
 	return c, err
 }
 
-// ask writes a packet and gives the body of the answer, which has to be of that type.
+// request sends a packet and returns the body of the response, which must be of type want.
 func (c *mqtt) ask(p []byte, want packet.Type) ([]byte, error) {
 	if _, err := c.Write(p); err != nil {
 		return nil, err
@@ -258,7 +259,7 @@ func (c *mqtt) read(want packet.Type) ([]byte, error) {
 		return nil, err
 	}
 	if packet.Type(head>>4) != want {
-		return nil, fmt.Errorf("a packet of type %d came, not %d", head>>4, want)
+		return nil, fmt.Errorf("got a packet of type %d, want %d", head>>4, want)
 	}
 	return body, nil
 }

@@ -20,8 +20,8 @@ import (
 	api "github.com/lacewing-mqtt/lacewing/gen/node"
 )
 
-// faults ends one of three nodes, the leader by a crash and by a pause and one that does not lead by a crash, and looks at how soon the others
-// know it and go on.
+// faults measures how quickly a three-node cluster recovers when the leader is killed, the leader is paused, or a
+// follower is killed.
 func (b *bench) faults() error {
 	nodes, err := b.prepare(3, 3)
 	if err != nil {
@@ -68,7 +68,7 @@ func (b *bench) faults() error {
 				return err
 			}
 			defer victim.Close()
-			if err := b.settled(nodes); err != nil { // its will is known elsewhere
+			if err := b.settled(nodes); err != nil { // wait until the will has been replicated
 				return err
 			}
 			begin := time.Now()
@@ -77,7 +77,7 @@ func (b *bench) faults() error {
 			} else if err := dead.process.Cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 				return err
 			}
-			// A write waits for a leader by itself; what waits longer than that is asked again.
+			// A write blocks until there is a leader. If it times out, it is retried.
 			type answer struct {
 				took time.Duration
 				err  error
@@ -97,11 +97,11 @@ func (b *bench) faults() error {
 				to   *times
 				ok   func() bool
 			}{
-				{"another leads", &elected, func() bool {
+				{"a new leader is elected", &elected, func() bool {
 					s, err := at.status()
 					return err == nil && s.Leader != nil && *s.Leader != dead.name
 				}},
-				{"it is shown as down", &down, func() bool {
+				{"the node is reported as down", &down, func() bool {
 					s, err := at.status()
 					return err == nil && !member(s, dead).Running
 				}},
@@ -142,20 +142,21 @@ func (b *bench) faults() error {
 			}
 		}
 		if kind == "follower" {
-			fmt.Printf("one of three that does not lead killed (heartbeat 1s): a write is answered after %v, the node is shown as down after %v, the will of a client of it comes from another node after %v\n",
+			fmt.Printf("follower killed (3 nodes, heartbeat 1s): write succeeds after %v, node reported down after %v, its client's will published after %v\n",
 				written, down, published)
 			continue
 		}
-		fmt.Printf("leader of three %s (heartbeat 1s): another leads after %v, a write is answered after %v, the node is shown as down after %v, the will of a client of it comes from another node after %v\n",
+		fmt.Printf("leader %s (3 nodes, heartbeat 1s): new leader after %v, write succeeds after %v, node reported down after %v, its client's will published after %v\n",
 			kind, elected, written, down, published)
 	}
 	return nil
 }
 
-// settled waits until who is up has not changed for longer than it takes to be noticed, and nothing is on its way to other registries.
+// settled waits until the set of live nodes has been stable for longer than the detection time, and no registry updates
+// are pending.
 func (b *bench) settled(nodes []*node) error {
 	last, since := "", time.Now()
-	_, err := b.wait("the nodes agree who is up", time.Minute, since, func() bool {
+	_, err := b.wait("the nodes agree on which members are up", time.Minute, since, func() bool {
 		now := ""
 		for _, n := range nodes {
 			for _, name := range []string{"epoch", "outbox", "unready_shards"} {
@@ -175,7 +176,7 @@ func (b *bench) settled(nodes []*node) error {
 	return err
 }
 
-// sample is what mqload says of one round.
+// sample is mqload's result for one round.
 type sample struct {
 	Rate   float64 `json:"rate"`
 	CPU    float64 `json:"cpu_us"`
@@ -201,7 +202,7 @@ func (b *bench) load(from, to *node, qos int) (s sample, err error) {
 	return s, err
 }
 
-// forward sends messages from one node to another, beside delivery on the node itself and on a node that is alone.
+// forward compares messages between two nodes with messages within one node of a cluster, and within a standalone node.
 func (b *bench) forward() error {
 	nodes, err := b.prepare(3, 3)
 	if err != nil {
@@ -218,7 +219,7 @@ func (b *bench) forward() error {
 	if err := b.together(nodes...); err != nil {
 		return err
 	}
-	if _, err := b.wait("the lone node answers", time.Minute, time.Now(), func() bool {
+	if _, err := b.wait("the standalone node accepts connections", time.Minute, time.Now(), func() bool {
 		c, err := dial(lone[0].mqtt, "probe")
 		if err != nil {
 			return false
@@ -231,7 +232,7 @@ func (b *bench) forward() error {
 	ways := []struct {
 		name     string
 		from, to *node
-	}{{"on a node that is alone", lone[0], lone[0]}, {"on one node of three", nodes[0], nodes[0]}, {"from one node to another", nodes[0], nodes[1]}}
+	}{{"on a standalone node", lone[0], lone[0]}, {"on one node of three", nodes[0], nodes[0]}, {"from one node to another", nodes[0], nodes[1]}}
 	for qos := range 2 {
 		rates, cpus := make([][]float64, len(ways)), make([][]float64, len(ways))
 		for range b.rounds {
@@ -244,9 +245,9 @@ func (b *bench) forward() error {
 			}
 		}
 		for i, w := range ways {
-			fmt.Printf("QoS %d, 50 pairs, 32 in flight, %s: %s thousand messages/s, %s us of processor each", qos, w.name, spread(rates[i], "%.0f"), spread(cpus[i], "%.2f"))
+			fmt.Printf("QoS %d, 50 pairs, 32 in flight, %s: %s thousand messages/s, %s us of CPU each", qos, w.name, spread(rates[i], "%.0f"), spread(cpus[i], "%.2f"))
 			if i > 0 {
-				fmt.Printf("; %.2f of the rate and %.2f of the processor of a node that is alone", ratio(rates[i], rates[0]), ratio(cpus[i], cpus[0]))
+				fmt.Printf("; %.2f times the rate and %.2f times the CPU of a standalone node", ratio(rates[i], rates[0]), ratio(cpus[i], cpus[0]))
 			}
 			fmt.Println()
 		}
@@ -254,7 +255,7 @@ func (b *bench) forward() error {
 	return nil
 }
 
-// ratio is the median of the ratios of rounds.
+// ratio returns the median of the per-round ratios.
 func ratio(a, b []float64) float64 {
 	var all []float64
 	for i := range a {
@@ -265,10 +266,10 @@ func ratio(a, b []float64) float64 {
 
 const (
 	joinClients = 100
-	joinFilters = 500 // in a SUBSCRIBE
+	joinFilters = 500 // filters per SUBSCRIBE
 )
 
-// join lets a node with nothing join three that have no routes, then three that have many.
+// join measures how long a new node takes to join a cluster, first without routes and then with many.
 func (b *bench) join() error {
 	nodes, err := b.prepare(5, 3)
 	if err != nil {
@@ -348,7 +349,7 @@ func (b *bench) join() error {
 	if err != nil {
 		return err
 	}
-	// That it has them is shown by messages.
+	// Verify that the new node has the routes by publishing through it.
 	p, err := dial(full.mqtt, "publisher")
 	if err != nil {
 		return err
@@ -363,24 +364,24 @@ func (b *bench) join() error {
 		c := clients[k/joinFilters%joinClients]
 		c.SetReadDeadline(time.Now().Add(30 * time.Second))
 		if _, err := c.read(packet.TypePublish); err != nil {
-			return fmt.Errorf("a message of the node that has joined: %w", err)
+			return fmt.Errorf("message published on the new node: %w", err)
 		}
 	}
 	size, entry, err := used([]*node{full})
 	if err != nil {
 		return err
 	}
-	fmt.Printf("a node joins, from the start of its process until all links are up: %v without routes, %v with %d routes\n", none.Round(10*time.Millisecond), with.Round(10*time.Millisecond), b.routes)
-	fmt.Printf("%d subscriptions of %d clients of one node, until three others have acknowledged the routes: %v, %.1f us each\n",
+	fmt.Printf("join time, from process start until all links are up: %v without routes, %v with %d routes\n", none.Round(10*time.Millisecond), with.Round(10*time.Millisecond), b.routes)
+	fmt.Printf("%d subscriptions from %d clients on one node, until three other nodes have acknowledged the routes: %v, %.1f us each\n",
 		b.routes, joinClients, told.Round(10*time.Millisecond), float64(told.Microseconds())/float64(b.routes))
-	fmt.Printf("resident memory for each of these: %.0f bytes at the node of the clients, %.0f, %.0f and %.0f at the others, %.0f at the one that has joined, which has all of its memory counted\n",
+	fmt.Printf("resident memory per subscription: %.0f bytes on the clients' node, %.0f, %.0f and %.0f on the others, %.0f on the new node (including its base memory)\n",
 		grown[0], grown[1], grown[2], grown[3], size[0]/float64(b.routes))
-	fmt.Printf("processor time for each: %.1f us at the node of the clients, %.1f, %.1f and %.1f at the others, %.1f at the one that has joined\n",
+	fmt.Printf("CPU time per subscription: %.1f us on the clients' node, %.1f, %.1f and %.1f on the others, %.1f on the new node\n",
 		work[0], work[1], work[2], work[3], entry[0]/float64(b.routes)*1e6)
 	return nil
 }
 
-// route is the filter of a number; one in eight has a wildcard.
+// route returns filter number i. One in eight has a wildcard.
 func route(i int) string {
 	if i%8 == 0 {
 		return fmt.Sprintf("site/%d/device/%d/+/state", i%1000, i)
@@ -388,34 +389,34 @@ func route(i int) string {
 	return fmt.Sprintf("site/%d/device/%d/state", i%1000, i)
 }
 
-// inside runs the benchmarks of the packages, and says what their figures are.
+// inside runs the Go benchmarks of the cluster code, and prints their results with descriptions.
 func (b *bench) inside() error {
 	for _, part := range []struct {
 		pkg, bench, time string
-		say              map[string]string // name of the benchmark and its unit: what it is
+		say              map[string]string // description, by benchmark name and unit
 	}{
 		{"./engine", "^BenchmarkGate$", "20x", map[string]string{
-			"Gate/QoS1 ns/msg-alone":   "a publication of QoS 1 in process, without the gate of a cluster: %.0f ns",
-			"Gate/QoS1 ns/msg-cluster": "a publication of QoS 1 in process, with it: %.0f ns",
-			"Gate/QoS2 ns/msg-alone":   "a publication of QoS 2 in process, without it: %.0f ns",
-			"Gate/QoS2 ns/msg-cluster": "a publication of QoS 2 in process, with it: %.0f ns",
+			"Gate/QoS1 ns/msg-alone":   "QoS 1 publish in process, without the cluster's publish lock: %.0f ns",
+			"Gate/QoS1 ns/msg-cluster": "QoS 1 publish in process, with the cluster's publish lock: %.0f ns",
+			"Gate/QoS2 ns/msg-alone":   "QoS 2 publish in process, without the cluster's publish lock: %.0f ns",
+			"Gate/QoS2 ns/msg-cluster": "QoS 2 publish in process, with the cluster's publish lock: %.0f ns",
 		}},
 		{"./engine", "^BenchmarkLink(Routes)?$", "2s", map[string]string{
 			"Link/QoS0 ns/msg":    "a message from one node to another in process, store in memory, QoS 0: %.0f ns",
 			"Link/QoS1 ns/msg":    "a message from one node to another in process, store in memory, QoS 1: %.0f ns",
-			"LinkRoutes ns/route": "a route told to a node that comes, both ends: %.0f ns",
-			"LinkRoutes B/route":  "a route of another node, in memory: %.0f bytes",
+			"LinkRoutes ns/route": "sending a route to a joining node, both ends: %.0f ns",
+			"LinkRoutes B/route":  "memory for another node's route: %.0f bytes",
 		}},
 		{"./cluster", "^BenchmarkRegistryEntry$", "300000x", map[string]string{
-			"RegistryEntry/memory B/entry":   "an entry of the registry at its owner, identifier of 23 characters: %.0f bytes",
+			"RegistryEntry/memory B/entry":   "a registry entry at its owner, with a 23-character client ID: %.0f bytes",
 			"RegistryEntry/claim ns/op":      "a claim and its settlement, three nodes: %.0f ns",
-			"RegistryEntry/claim-here ns/op": "a claim and its settlement where the owner is the node itself: %.0f ns",
+			"RegistryEntry/claim-here ns/op": "a claim and its settlement on the owning node: %.0f ns",
 		}},
 		{"./impl/peer", "^BenchmarkClusterPages$", "300ms", map[string]string{
 			"ClusterPages/nodes=1/first20 ns/op":     "the first page of 20 of 100 000 clients on one node: %.0f ns",
 			"ClusterPages/nodes=1/last20 ns/op":      "the last page, one node: %.0f ns",
 			"ClusterPages/nodes=3/first20 ns/op":     "the first page of 20 of 100 000 clients on three nodes: %.0f ns",
-			"ClusterPages/nodes=3/middle20 ns/op":    "the page in the middle, three nodes: %.0f ns",
+			"ClusterPages/nodes=3/middle20 ns/op":    "a middle page, three nodes: %.0f ns",
 			"ClusterPages/nodes=3/last20 ns/op":      "the last page, three nodes: %.0f ns",
 			"ClusterPages/nodes=1/border10000 ns/op": "a page of 10 000 clients, one node: %.0f ns",
 			"ClusterPages/nodes=3/border10000 ns/op": "a page of 10 000 clients that two of three nodes share: %.0f ns",
@@ -436,7 +437,7 @@ func (b *bench) inside() error {
 			}
 			name := strings.TrimPrefix(f[0], "Benchmark")
 			if i := strings.LastIndexByte(name, '-'); i > 0 {
-				name = name[:i] // the number of processors
+				name = name[:i] // strip the GOMAXPROCS suffix
 			}
 			for i := 2; i+1 < len(f); i += 2 {
 				text, there := part.say[name+" "+f[i+1]]
@@ -452,7 +453,7 @@ func (b *bench) inside() error {
 			}
 		}
 		if said != len(part.say) {
-			return fmt.Errorf("go test -bench %s %s gave %d of %d figures:\n%s", part.bench, part.pkg, said, len(part.say), out)
+			return fmt.Errorf("go test -bench %s %s reported %d of %d results:\n%s", part.bench, part.pkg, said, len(part.say), out)
 		}
 	}
 	return nil

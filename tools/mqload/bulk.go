@@ -11,9 +11,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/tools/internal/proc"
 )
 
-// runConns opens n idle connections as fast as the broker answers, holds them
-// for a moment, and reports the rate and the memory and CPU time of each.
-// Handshakes of TLS and WebSocket are done atATime.
+// runConns opens n idle connections as fast as the broker accepts them, and reports the rate and the memory and CPU
+// time per connection. concurrency is the number of simultaneous TLS or WebSocket handshakes.
 func runConns(tg target, n, atATime int, o options) (r result, err error) {
 	lp, err := newLoop()
 	if err != nil {
@@ -53,7 +52,7 @@ func runConns(tg target, n, atATime int, o options) (r result, err error) {
 	if err != nil {
 		return r, err
 	}
-	held, err := settled(lp, tg, o) // meanwhile dropped connections show
+	held, err := settled(lp, tg, o) // this also detects dropped connections
 	if err != nil {
 		return r, err
 	}
@@ -75,7 +74,7 @@ func runConns(tg target, n, atATime int, o options) (r result, err error) {
 	return r, nil
 }
 
-// settled waits until the memory of the broker has settled after a load, and gives its usage.
+// settled waits for the broker's memory to settle after a load, and returns its resource usage.
 func settled(lp *loop, tg target, o options) (proc.Usage, error) {
 	if _, err := lp.until(time.Now().Add(o.settle), func() bool { return false }); err != nil {
 		return proc.Usage{}, err
@@ -135,7 +134,7 @@ func runRetained(tg target, n, size int, o options) (r result, err error) {
 	if err != nil {
 		return r, err
 	}
-	sub.close() // it is not to see the removals
+	sub.close() // it must not receive the messages that clear the topics
 	if err = publishAll(lp, pub, retainedTopics, n, 0, time.Now().Add(setupLimit)); err != nil {
 		return r, err
 	}
@@ -177,11 +176,11 @@ func connectOne(lp *loop, tg target, id string, deadline time.Time) (*conn, erro
 	return c, nil
 }
 
-// retainedTopics is how the topics of retained messages begin.
+// retainedTopics is the topic prefix of the retained messages.
 const retainedTopics = "mqload/r/g"
 
-// publishAll publishes n messages with QoS 1 to as many topics that begin with
-// prefix. Those of retainedTopics are retained, or, with size 0, removed.
+// publishAll publishes one QoS 1 message to each of n topics under prefix. If prefix is retainedTopics, the messages
+// are retained, and size 0 clears them.
 func publishAll(lp *loop, c *conn, prefix string, n, size int, deadline time.Time) error {
 	const window = 64
 	sent, acked := 0, 0

@@ -197,11 +197,11 @@ func subackCodes(version byte, body []byte) ([]byte, error) {
 	return body[at:], nil
 }
 
-// Every payload starts with a stamp: the run it belongs to, who sent it, which
-// one it is, and when it was due to be sent. The rest is filler.
+// Every payload starts with a stamp that holds the publisher, the sequence number, the scheduled send time and the
+// run's tag. The rest is filler.
 const stampLen = 20
 
-// runTag tells this run's messages from another's that a broker still held.
+// runTag distinguishes this run's messages from those that a broker kept from an earlier run.
 var runTag uint32
 
 func putStamp(payload []byte, pub, seq uint32, at int64) {

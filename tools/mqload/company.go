@@ -9,27 +9,26 @@ import (
 	"time"
 )
 
-// company is what a broker can be given to do beside the messages that are
-// measured, to see whether they suffer.
+// background describes extra load that runs during a measurement, to show its effect on the measured messages.
 type company struct {
-	stuck    int // subscribers to everything that never read
-	retained int // messages that one more subscriber gets over and over
-	pace     int // how many of them it reads a second; 0: as they come
+	stuck    int // number of subscribers to all topics that never read
+	retained int // number of retained messages that an extra subscriber requests repeatedly
+	pace     int // retained messages that it reads per second; 0 means no limit
 }
 
-// A feed is a subscriber that gets all of n retained messages for each
-// SUBSCRIBE. It reads pace of them a second, or, with 0, as fast as they come.
+// A feed is a subscriber that receives all n retained messages for each SUBSCRIBE. It reads pace messages per second,
+// or as fast as possible if pace is 0.
 type feed struct {
 	*conn
 	n, size, pace int
-	seen          seqTracker // of this SUBSCRIBE
-	got           int        // of this SUBSCRIBE; n when none is open
+	seen          seqTracker // messages seen since the latest SUBSCRIBE
+	got           int        // their number; n if no SUBSCRIBE is in progress
 	total         int
 	duplicates    int
 	bad           int
 	paused        bool
-	start         time.Time // of the first SUBSCRIBE
-	progress      time.Time // when the last message came
+	start         time.Time // time of the first SUBSCRIBE
+	progress      time.Time // time of the latest message
 }
 
 func newFeed(c *conn, n, size, pace int) *feed {
@@ -66,8 +65,8 @@ func (f *feed) onPacket(first byte, body []byte) error {
 	return nil
 }
 
-// keepUp is called once a round: it stops and resumes reading to keep the pace,
-// and asks for everything again when all has come and again is true.
+// keepUp runs once per round. It pauses and resumes reading to keep the pace. If again is true, it resubscribes once
+// all messages have arrived.
 func (f *feed) keepUp(again bool) {
 	if f.got >= f.n && again {
 		f.subscribe()
@@ -83,7 +82,7 @@ func (f *feed) keepUp(again bool) {
 	}
 }
 
-// openFeed stores the retained messages and connects who is to get them.
+// openFeed stores the retained messages and connects their subscriber.
 func (t *traffic) openFeed(deadline time.Time) error {
 	pub, err := connectOne(t.lp, t.target, "mqload-rp", deadline)
 	if err != nil {
@@ -96,15 +95,14 @@ func (t *traffic) openFeed(deadline time.Time) error {
 	if err != nil {
 		return err
 	}
-	// Short reads, as the messages that are measured wait behind them.
+	// Keep reads short, because the measured messages wait behind them.
 	sub.most = 16 << 10
 	t.store, t.feed = pub, newFeed(sub, t.retained, t.size, t.pace)
 	return nil
 }
 
-// openStuck connects clients that subscribe to every topic and read nothing
-// from then on, and fills what the kernel holds for them, so that the broker is
-// left with whatever comes after.
+// openStuck connects clients that subscribe to every topic and then stop reading. It fills their socket buffers, so
+// that the broker has to hold all later messages itself.
 func (t *traffic) openStuck(deadline time.Time) error {
 	const fill, size = 8192, 4096
 	for i := range t.stuck {
@@ -124,7 +122,7 @@ func (t *traffic) openStuck(deadline time.Time) error {
 		if ok, err := t.lp.until(deadline, func() bool { return granted }); err != nil || !ok {
 			return orTimeout(err, "subscribing")
 		}
-		// Off the loop: should the broker cut it off, that is no fault either.
+		// Remove the socket from the loop: the broker may disconnect this client, which is not a fault.
 		if err := syscall.EpollCtl(t.lp.epfd, syscall.EPOLL_CTL_DEL, c.fd, nil); err != nil {
 			return err
 		}

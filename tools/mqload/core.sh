@@ -1,14 +1,14 @@
 #!/bin/bash
-# Measures the core scenarios for each broker in turn, and prints markdown tables
-# of CPU time for a message: 64 bytes of payload in five rounds, then once each
-# with 20, 1024 and 4096 bytes, and over MQTT 5.
+# Runs the core scenarios against each broker, and prints Markdown tables of CPU
+# time per message: five rounds with 64-byte payloads, and then one round each with
+# 20, 1024 and 4096 bytes and with MQTT 5.
 #
-#   core.sh [flag of sidebyside.sh but -o …] name=host:port:pid …
+#   core.sh [flags of sidebyside.sh, except -o] name=host:port:pid ...
 #
-# The first broker is the one that is compared with the others.
+# The first broker is compared with the others.
 set -euo pipefail
 
-# table TITLE, PAYLOAD, WINDOW of one to one, then arguments of sidebyside.sh
+# Arguments: title, payload size, window of the p2p scenarios, then arguments for sidebyside.sh.
 table() {
 	local size=$2 window=$3 scenarios
 	printf '\n%s\n\n' "$1"

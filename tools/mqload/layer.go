@@ -17,17 +17,16 @@ import (
 	"time"
 )
 
-// carriage says what lies between TCP and MQTT.
+// transportOptions selects the layers between TCP and MQTT.
 type carriage struct {
-	tls  bool   // certificates are not checked: it is the broker that is measured
+	tls  bool   // TLS, without certificate verification
 	ws   bool   // WebSocket, after TLS if that is on
-	path string // of the WebSocket request
+	path string // path of the WebSocket request
 }
 
 const handshakeLimit = 20 * time.Second
 
-// A layer packs what a connection sends and unpacks what it gets. It works in
-// memory; only its handshake waits.
+// A layer encodes and decodes a connection's TLS records and WebSocket frames in memory. Only its handshake blocks.
 type layer struct {
 	wire *wire
 	tls  *tls.Conn
@@ -39,7 +38,7 @@ type layer struct {
 	skip  bool   // that payload belongs to a control frame
 }
 
-// wire is what TLS reads from and writes to.
+// wire is the connection beneath TLS: the socket during the handshake, and memory buffers afterwards.
 type wire struct {
 	net.Conn // nil once the loop has taken over
 	in, out  []byte
@@ -47,7 +46,7 @@ type wire struct {
 
 var errAgain error = againError{}
 
-// againError is temporary, so TLS goes on after it.
+// againError is a temporary error, so the TLS connection stays usable after it.
 type againError struct{}
 
 func (againError) Error() string   { return "no input yet" }
@@ -74,13 +73,13 @@ func (w *wire) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// dialLayer connects, shakes hands, and returns the bare descriptor.
+// dialLayer connects, performs the handshakes, and returns the raw file descriptor.
 func dialLayer(addr netip.AddrPort, how carriage) (fd int, l *layer, err error) {
 	nc, err := net.DialTimeout("tcp", addr.String(), handshakeLimit)
 	if err != nil {
 		return -1, nil, err
 	}
-	defer nc.Close() // the descriptor returned is another
+	defer nc.Close() // the returned descriptor is a duplicate
 	if err := nc.SetDeadline(time.Now().Add(handshakeLimit)); err != nil {
 		return -1, nil, err
 	}
@@ -109,7 +108,7 @@ func dialLayer(addr netip.AddrPort, how carriage) (fd int, l *layer, err error) 
 		fd = int(n)
 	})
 	if err != nil || errno != 0 {
-		return -1, nil, fmt.Errorf("take the descriptor over: %w", errors.Join(err, errno))
+		return -1, nil, fmt.Errorf("duplicate the file descriptor: %w", errors.Join(err, errno))
 	}
 	l.wire.Conn = nil
 	return fd, l, nil
@@ -122,7 +121,7 @@ func upgrade(c net.Conn, addr netip.AddrPort, path string) error {
 	if err != nil {
 		return err
 	}
-	// Byte by byte: nothing behind the header may be read here.
+	// Read byte by byte, so that nothing after the header is consumed.
 	var header strings.Builder
 	b := make([]byte, 1)
 	for !strings.HasSuffix(header.String(), "\r\n\r\n") && header.Len() < 8<<10 {
@@ -135,14 +134,14 @@ func upgrade(c net.Conn, addr netip.AddrPort, path string) error {
 	if err != nil {
 		return fmt.Errorf("WebSocket handshake: %w", err)
 	}
-	_ = resp.Body.Close() // there is none
+	_ = resp.Body.Close() // the response has no body
 	if resp.StatusCode != http.StatusSwitchingProtocols {
 		return fmt.Errorf("WebSocket handshake: %s", resp.Status)
 	}
 	return nil
 }
 
-// pack appends MQTT bytes to raw, as they go on the wire.
+// pack encodes the MQTT bytes in p for the wire, and appends them to raw.
 func (l *layer) pack(raw, p []byte) ([]byte, error) {
 	var head []byte
 	if l.ws {
@@ -192,7 +191,7 @@ func (l *layer) unpack(p []byte, got func([]byte)) error {
 	}
 }
 
-// frames takes WebSocket frames off; what a server sends is not masked.
+// frames removes the WebSocket framing. Frames from a server are not masked.
 func (l *layer) frames(p []byte, got func([]byte)) error {
 	if !l.ws {
 		got(p)

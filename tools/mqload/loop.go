@@ -39,8 +39,8 @@ type conn struct {
 	version byte
 	in      []byte // an incomplete packet left over from the last read
 	out     []byte
-	most    int    // bytes to read at a time; 0: what fits the buffer
-	raw     []byte // with a layer: what goes on the wire
+	most    int    // maximum bytes per read; 0 means the buffer size
+	raw     []byte // encoded output, if there is a layer
 	layer   *layer // TLS or WebSocket; nil for plain TCP
 	dirty   bool
 	blocked bool // the socket is full; waiting for EPOLLOUT
@@ -76,7 +76,7 @@ type opened struct {
 	err   error
 }
 
-// open connects and shakes hands.
+// open connects and performs the TLS and WebSocket handshakes.
 func (tg target) open() (o opened) {
 	if tg.carriage.tls || tg.carriage.ws {
 		o.fd, o.layer, o.err = dialLayer(tg.addr, tg.carriage)
@@ -86,7 +86,8 @@ func (tg target) open() (o opened) {
 	return o
 }
 
-// openAhead opens n connections, some at a time, as a fleet does that comes back. next gives one after the other; stop gives up those that are left.
+// openAhead opens n connections with several concurrent handshakes, like a fleet that reconnects. next returns one
+// connection at a time, and stop abandons the remaining ones.
 func (tg target) openAhead(n, atATime int) (next func() opened, stop func()) {
 	if !tg.carriage.tls && !tg.carriage.ws {
 		return tg.open, func() {}
@@ -112,7 +113,7 @@ func (tg target) openAhead(n, atATime int) (next func() opened, stop func()) {
 	return func() opened { return <-ready }, func() { close(done); wg.Wait() }
 }
 
-// greet puts a connection on the loop and says CONNECT.
+// connect adds a connection to the loop and queues its CONNECT.
 func (lp *loop) greet(tg target, o opened, clientID string) (*conn, error) {
 	if o.err != nil {
 		return nil, fmt.Errorf("connect %v: %w", tg.addr, o.err)
@@ -146,7 +147,7 @@ func dialPlain(addr netip.AddrPort) (int, error) {
 	return fd, nil
 }
 
-// take puts a connected socket on the loop.
+// add adds a connected socket to the loop.
 func (lp *loop) take(fd int, version byte) (*conn, error) {
 	if err := syscall.SetNonblock(fd, true); err != nil {
 		return nil, err
@@ -197,8 +198,8 @@ func (lp *loop) closeAll() {
 
 const maxWait = 20 * time.Millisecond
 
-// until runs rounds until done returns true, the deadline passes (reported as
-// false) or a connection fails. done is asked once a round.
+// until runs the loop until done returns true, the deadline passes or a connection fails. It calls done once per round,
+// and returns false if the deadline passed.
 func (lp *loop) until(deadline time.Time, done func() bool) (bool, error) {
 	for {
 		wait := lp.finishRound()
@@ -274,7 +275,7 @@ func (c *conn) read() {
 	}
 }
 
-// input takes MQTT bytes apart.
+// input splits MQTT bytes into packets.
 func (c *conn) input(data []byte) {
 	if len(c.in) > 0 {
 		c.in = append(c.in, data...)
@@ -353,8 +354,8 @@ func (c *conn) want(events uint32) {
 
 const sysEpollPwait2 = 441 // Linux 5.11; the same number on every architecture
 
-// poll first asks without waiting, which spares the Go scheduler a blocking
-// system call when there is work already; then it waits, to the nanosecond.
+// poll first checks for events without blocking, which avoids involving the Go scheduler when there is work. Otherwise
+// it waits, with nanosecond resolution.
 func (lp *loop) poll(wait time.Duration) int {
 	n, _, _ := syscall.RawSyscall6(syscall.SYS_EPOLL_PWAIT, uintptr(lp.epfd),
 		uintptr(unsafe.Pointer(&lp.event[0])), uintptr(len(lp.event)), 0, 0, 0)

@@ -1,9 +1,8 @@
 //go:build linux
 
-// Command mqload measures MQTT brokers: what a delivered message, an idle
-// connection, a subscription or a retained message costs them, and whether
-// they lose, double or reorder anything meanwhile. It runs on Linux only (epoll,
-// /proc); README.md has the scenarios and how to read the figures.
+// Command mqload measures what a delivered message, an idle connection, a subscription or a retained message costs an
+// MQTT broker. It also checks that the broker does not lose, duplicate or reorder messages. It runs only on Linux,
+// because it uses epoll and /proc. README.md describes the scenarios and the results.
 package main
 
 import (
@@ -18,20 +17,22 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/lacewing-mqtt/lacewing/config"
 )
 
-// options bound a run, whatever the scenario.
+// options holds the limits that apply to every scenario.
 type options struct {
 	warmup, duration time.Duration
-	settle           time.Duration // between a load and the look at the memory that it takes
+	settle           time.Duration // wait between applying a load and reading the broker's memory
 	messages         uint64
 }
 
-// A spec names a kind of scenario and sets its parameters.
+// A spec is a kind of scenario with its parameters.
 type spec struct {
 	name, kind string
 	n, m       int // n publishers (or connections, messages, fan-out width), m subscribers
-	total      int // wildcard: filters
+	total      int // number of filters in a wildcard scenario
 	qos        int
 	size       int
 	window     int
@@ -39,7 +40,7 @@ type spec struct {
 	company
 }
 
-// kinds gives every kind its default parameters.
+// kinds holds the default parameters of each kind of scenario.
 var kinds = map[string]spec{
 	"p2p":      {n: 50, size: 64, window: 32},
 	"fanout":   {n: 100, size: 64, window: 16},
@@ -59,13 +60,13 @@ var presets = []struct{ name, spec, about string }{
 	{"p2p-q1", "p2p:qos=1,window=16", "50 pairs, QoS 1"},
 	{"p2p-q2", "p2p:qos=2,window=16", "50 pairs, QoS 2"},
 	{"fanout100-q0", "fanout:n=100,qos=0", "1 publisher, 100 subscribers"},
-	{"fanout100-q1", "fanout:n=100,qos=1", "the same, QoS 1"},
+	{"fanout100-q1", "fanout:n=100,qos=1", "as above, with QoS 1"},
 	{"fanout1000-q0", "fanout:n=1000,qos=0,window=8", "1 publisher, 1000 subscribers"},
-	{"fanout1000-q1", "fanout:n=1000,qos=1,window=8", "the same, QoS 1"},
+	{"fanout1000-q1", "fanout:n=1000,qos=1,window=8", "as above, with QoS 1"},
 	{"fanin", "fanin:qos=0", "200 publishers, 1 wildcard subscriber"},
 	{"shared", "shared:qos=1", "10 publishers, a shared subscription with 10 members, QoS 1"},
 	{"latency", "latency:qos=0", "50 pairs, open loop, 5000 msg/s"},
-	{"latency-q1", "latency:qos=1", "the same, QoS 1"},
+	{"latency-q1", "latency:qos=1", "as above, with QoS 1"},
 	{"wildcard", "wildcard:qos=0", "100 000 filters over 100 clients, random topics"},
 	{"retained", "retained", "50 000 retained messages delivered to a new subscriber"},
 	{"conns", "conns", "10 000 idle connections"},
@@ -87,7 +88,7 @@ func parseSpec(s string) (spec, error) {
 		}
 	}
 	if !ok {
-		return sp, fmt.Errorf("no scenario %q (see -list)", head)
+		return sp, fmt.Errorf("unknown scenario %q (see -list)", head)
 	}
 	sp.name = s
 	fields := map[string]*int{"n": &sp.n, "m": &sp.m, "total": &sp.total, "qos": &sp.qos,
@@ -99,18 +100,18 @@ func parseSpec(s string) (spec, error) {
 			field, known := fields[key]
 			v, err := strconv.Atoi(value)
 			if !known || err != nil || v < 0 {
-				return sp, fmt.Errorf("scenario %q: bad parameter %q", s, kv)
+				return sp, fmt.Errorf("scenario %q: invalid parameter %q", s, kv)
 			}
 			*field = v
 		}
 	}
 	switch {
 	case sp.qos > 2:
-		return sp, fmt.Errorf("scenario %q: qos is 0, 1 or 2", s)
+		return sp, fmt.Errorf("scenario %q: qos must be 0, 1 or 2", s)
 	case sp.kind != "conns" && sp.size < stampLen:
-		return sp, fmt.Errorf("scenario %q: size is at least %d", s, stampLen)
+		return sp, fmt.Errorf("scenario %q: size must be at least %d", s, stampLen)
 	case sp.window > 30000:
-		return sp, fmt.Errorf("scenario %q: window is at most 30000", s)
+		return sp, fmt.Errorf("scenario %q: window must be at most 30000", s)
 	case sp.n == 0, sp.window == 0 && sp.rate == 0 && sp.kind != "conns" && sp.kind != "retained":
 		return sp, fmt.Errorf("scenario %q: n, and window or rate, must be positive", s)
 	}
@@ -141,8 +142,8 @@ func (sp spec) run(tg target, o options) (r result, err error) {
 	return runTraffic(tg, p, o)
 }
 
-// result is what one run of a scenario found, and the JSON line it prints.
-// CPU times are per delivered message (or per connection).
+// result is the outcome of one run of a scenario, printed as one line of JSON. CPU times are per delivered message, or
+// per connection.
 type result struct {
 	Scenario    string  `json:"scenario"`
 	Broker      string  `json:"broker"`
@@ -177,7 +178,7 @@ type result struct {
 	Error       string  `json:"error,omitempty"`
 }
 
-// faults sums up the self-checks in words; "" when all is well.
+// faults describes the failed delivery checks. It returns "" if all passed.
 func (r result) faults() string {
 	if r.Error != "" {
 		return "ERROR " + r.Error
@@ -197,30 +198,30 @@ func (r result) faults() string {
 
 func main() {
 	var (
-		addr     = flag.String("addr", "127.0.0.1:1883", "the broker's address `ip:port`")
-		name     = flag.String("name", "", "the broker's name in the output (default: its address)")
-		pid      = flag.Int("pid", 0, "the broker's process id, to account CPU time and memory")
-		to       = flag.String("to", "", "address `ip:port` of another node of the broker: subscribers connect there, publishers to -addr")
-		toPID    = flag.Int("to-pid", 0, "with -to: the process id there; CPU time is that of both")
+		addr     = flag.String("addr", "127.0.0.1:1883", "broker address as `ip:port`")
+		name     = flag.String("name", "", "broker name in the output (default: its address)")
+		pid      = flag.Int("pid", 0, "broker process ID, for measuring CPU time and memory")
+		to       = flag.String("to", "", "connect subscribers to a second node at `ip:port`; publishers use -addr")
+		toPID    = flag.Int("to-pid", 0, "with -to: process ID of the second node, whose CPU time is added")
 		version  = flag.Int("v", 4, "protocol version: 4 (3.1.1) or 5")
-		duration = flag.Duration("d", 3*time.Second, "time to measure for")
-		warmup   = flag.Duration("warmup", 500*time.Millisecond, "time to run before measuring")
-		settle   = flag.Duration("settle", time.Second, "time to wait after connections, subscriptions or retained messages were made before the memory that they take is read")
-		messages = flag.Uint64("messages", 0, "stop after so many messages sent (0: by time only)")
-		quiet    = flag.Duration("quiet", 0, "before each scenario, wait at most so long for an idle machine")
+		duration = durationFlag("d", 3*time.Second, "`duration` of the measurement")
+		warmup   = durationFlag("warmup", 500*time.Millisecond, "`duration` of the warm-up before the measurement")
+		settle   = durationFlag("settle", time.Second, "`duration` to wait after applying a load before reading the broker's memory")
+		messages = flag.Uint64("messages", 0, "stop after sending this many messages (0: no limit)")
+		quiet    = durationFlag("quiet", 0, "wait up to this `duration` for an idle machine before each scenario")
 		jsonOnly = flag.Bool("json", false, "print JSON lines only, no table")
-		useTLS   = flag.Bool("tls", false, "connect with TLS; certificates are not checked")
+		useTLS   = flag.Bool("tls", false, "connect with TLS, without verifying the certificate")
 		useWS    = flag.Bool("ws", false, "connect with WebSocket (with -tls: secure WebSocket)")
-		path     = flag.String("path", "/mqtt", "with -ws: the path of the request")
+		path     = flag.String("path", "/mqtt", "with -ws: the request path")
 		list     = flag.Bool("list", false, "list the scenarios and exit")
-		report   = flag.Bool("report", false, "read JSON lines from the files given (or stdin), print medians and ratios")
+		report   = flag.Bool("report", false, "read JSON lines from files or standard input, and print medians and ratios")
 		base     = flag.String("base", "", "with -report: the broker that ratios are relative to (default: the first)")
 		markdown = flag.Bool("markdown", false, "with -report: print markdown tables")
-		short    = flag.Bool("short", false, "with -report: one table of CPU time, a line for each scenario")
-		relayAt  = flag.String("relay", "", "be the bare relay on `ip:port`: what moving the bytes alone costs (README.md)")
+		short    = flag.Bool("short", false, "with -report: print one table of CPU time, with a row per scenario")
+		relayAt  = flag.String("relay", "", "run the baseline relay on `ip:port` (see README.md)")
 	)
 	flag.Usage = func() {
-		fmt.Fprintf(os.Stderr, "usage: mqload [flags] scenario…\n       mqload -report [file…]\nscenario is std, or a name from -list with changes, such as p2p-q1:size=1024,window=4\n")
+		fmt.Fprintf(os.Stderr, "usage: mqload [flags] scenario…\n       mqload -report [file…]\nA scenario is std, or a name from -list with optional parameters, such as p2p-q1:size=1024,window=4.\n")
 		flag.PrintDefaults()
 	}
 	flag.Parse()
@@ -267,7 +268,7 @@ func main() {
 		}
 	}
 
-	debug.SetGCPercent(1000) // there is little garbage; do not spend the broker's cores on it
+	debug.SetGCPercent(1000) // mqload allocates little; leave the CPUs to the broker
 	o := options{warmup: *warmup, duration: *duration, settle: *settle, messages: *messages}
 	var all []result
 	failed := false
@@ -290,6 +291,27 @@ func main() {
 	if failed {
 		os.Exit(1)
 	}
+}
+
+// durationFlag is like [flag.Duration], but also accepts the units of Lacewing's configuration file, such as 7d.
+func durationFlag(name string, value time.Duration, usage string) *time.Duration {
+	flag.Var((*durationValue)(&value), name, usage)
+	return &value
+}
+
+type durationValue time.Duration
+
+func (v *durationValue) String() string { return time.Duration(*v).String() }
+
+func (v *durationValue) Set(text string) error {
+	d, err := time.ParseDuration(text)
+	if err != nil {
+		if d, err = config.ParseDuration(text); err != nil {
+			return err
+		}
+	}
+	*v = durationValue(d)
+	return nil
 }
 
 func check(err error) {

@@ -132,3 +132,12 @@ func TestShortReport(t *testing.T) {
 		t.Errorf("got\n%s\nwant\n%s", b.String(), want)
 	}
 }
+
+func TestDurationFlag(t *testing.T) {
+	for text, want := range map[string]time.Duration{"0.5s": 500 * time.Millisecond, "7d": 7 * 24 * time.Hour, "soon": 0} {
+		var v durationValue
+		if err := v.Set(text); time.Duration(v) != want || (err != nil) != (want == 0) {
+			t.Errorf("%s: got %v, %v; want %v", text, &v, err, want)
+		}
+	}
+}

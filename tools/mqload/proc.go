@@ -21,7 +21,7 @@ func selfCPU() time.Duration {
 	return time.Duration(ru.Utime.Nano() + ru.Stime.Nano())
 }
 
-// A rssWatch samples a process's resident size and keeps the peak.
+// An rssWatch samples a process's resident memory and records the peak.
 type rssWatch struct {
 	mu   sync.Mutex
 	peak int64
@@ -66,7 +66,7 @@ func (w *rssWatch) end() int64 {
 	return w.peak
 }
 
-// machineBusy is the time all processors together have spent working.
+// machineBusy returns the total busy time of all CPUs.
 func machineBusy() time.Duration {
 	stat, err := os.ReadFile("/proc/stat")
 	if err != nil {
@@ -75,8 +75,8 @@ func machineBusy() time.Duration {
 	line, _, _ := strings.Cut(string(stat), "\n")
 	var busy int64
 	for i, f := range strings.Fields(line)[1:] {
-		// user nice system idle iowait irq softirq steal; then guest time,
-		// which is part of user time already
+		// The fields are user, nice, system, idle, iowait, irq, softirq and steal. Guest time follows, but is already
+		// included in user time.
 		if n, err := strconv.ParseInt(f, 10, 64); err == nil && i < 8 && i != 3 && i != 4 {
 			busy += n
 		}
@@ -84,8 +84,7 @@ func machineBusy() time.Duration {
 	return time.Duration(busy) * proc.Tick
 }
 
-// waitQuiet waits, at most so long, for a moment in which the machine does
-// nearly nothing.
+// waitQuiet waits until the machine is nearly idle, or until limit has passed.
 func waitQuiet(limit time.Duration) {
 	const look = 400 * time.Millisecond
 	for deadline := time.Now().Add(limit); time.Now().Before(deadline); {

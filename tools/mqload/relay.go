@@ -12,29 +12,27 @@ import (
 	"unsafe"
 )
 
-// A relay moves the bytes of the message kinds as a broker has to, with one
-// read for each ready socket and one write for each receiver of a round, and
-// does nothing else: it keeps no session and no state of a message, checks
-// nobody, and does not bound what it holds for a client. What it costs is the
-// floor under every broker on this machine. It is for measuring only.
+// A relay is the baseline for measurements. It forwards the messages of each scenario with one read per ready socket
+// and one write per receiver in each round, so its cost is little more than the system calls. It has no sessions,
+// message state, authentication or buffer limits, and must not be used as a broker.
 type relay struct {
 	lp *loop
 	ln int
-	// filters has who subscribed, topics what has been matched of it: a topic is
-	// taken apart when it is first published to, and looked up whole from then on.
+	// filters holds the subscribers of each filter. topics caches the matching filters of each topic from its first
+	// message on.
 	filters map[string]*receivers
 	topics  map[string][]*receivers
 	frame   []byte
 }
 
-// receivers are those of one filter: all get a message, or one in turn.
+// receivers are the subscribers of one filter. Each gets every message, unless the subscription is shared.
 type receivers struct {
 	conns  []*conn
 	shared bool
 	next   int
 }
 
-// serveRelay is a relay on addr, until the process ends.
+// serveRelay runs a relay on addr until the process ends.
 func serveRelay(addr string) error {
 	l, err := net.Listen("tcp", addr)
 	if err != nil {
@@ -91,7 +89,7 @@ func (r *relay) accept() {
 
 func (r *relay) packet(c *conn, first byte, body []byte) error {
 	if len(body) < 2 {
-		return errMalformed // DISCONNECT too: there is nothing to say to it
+		return errMalformed // this includes DISCONNECT, which closes the connection too
 	}
 	reply := byte(0)
 	switch first & 0xf0 {

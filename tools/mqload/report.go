@@ -53,7 +53,7 @@ func runReport(files []string, base string, markdown, short bool) error {
 	return nil
 }
 
-// summary is the medians of the runs of one broker in one scenario.
+// summary holds the runs of one broker in one scenario.
 type summary struct {
 	broker string
 	runs   []result
@@ -102,7 +102,7 @@ func (s summary) faults() string {
 func getRate(r result) float64 { return r.Rate }
 func getCPU(r result) float64  { return r.CPUus }
 
-// columns of the table. A ratio is this broker's median over the base's.
+// columns defines the result table. A ratio is a broker's median divided by the base broker's median.
 var columns = []struct {
 	head string
 	cell func(s, base summary) string
@@ -135,7 +135,7 @@ var columns = []struct {
 	{"faults", func(s, _ summary) string { return s.faults() }},
 }
 
-// A group is the runs of one scenario, by broker.
+// A group holds the runs of one scenario, by broker.
 type group struct {
 	scenario string
 	sums     []summary
@@ -153,7 +153,7 @@ func groups(all []result) (gs []group) {
 	return gs
 }
 
-// of returns the runs of a broker, none if it is new.
+// of returns a broker's summary, and adds an empty one if the broker is new.
 func (g *group) of(broker string) *summary {
 	i := slices.IndexFunc(g.sums, func(s summary) bool { return s.broker == broker })
 	if i < 0 {
@@ -162,8 +162,8 @@ func (g *group) of(broker string) *summary {
 	return &g.sums[i]
 }
 
-// printCPU prints one table of the CPU time for a message: a line for each
-// scenario, with half the range of the runs, and the base's ratio to the others.
+// printCPU prints one table of CPU time per message. Each scenario has a row with the medians, half the range of the
+// runs, and the ratio of the base broker to each other broker.
 func printCPU(w io.Writer, all []result, base string, markdown bool) {
 	var others []string
 	for _, r := range all {

@@ -7,18 +7,17 @@ import (
 	"time"
 )
 
-// A seqTracker notes which of the sequence numbers 0, 1, 2, … have arrived. It
-// costs one comparison for a number that is the next one, and a bit in a ring
-// for one that came early.
+// A seqTracker records which of the sequence numbers 0, 1, 2, … have arrived. A number that arrives in order costs one
+// comparison, and an early one costs a bit in a ring.
 type seqTracker struct {
-	next  uint32   // everything below has arrived, or was given up
+	next  uint32   // all lower numbers have arrived or were given up on
 	ring  []uint64 // arrivals at or above next, one bit each; nil until needed
 	early int      // bits set in ring
 }
 
 const ringBits = 1 << 16
 
-// add notes an arrival and reports whether it was there already.
+// add records an arrival and reports whether it is a duplicate.
 func (t *seqTracker) add(seq uint32) (duplicate bool) {
 	if seq == t.next && t.early == 0 {
 		t.next++

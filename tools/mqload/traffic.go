@@ -12,15 +12,14 @@ import (
 	"github.com/lacewing-mqtt/lacewing/tools/internal/proc"
 )
 
-// A plan describes one message-passing scenario. Every message a publisher
-// sends is expected copies times at the subscribers together.
+// A plan describes one messaging scenario. Each published message must be delivered copies times in total.
 type plan struct {
 	pubs, subs  int
 	copies      int
-	qos         byte // of publications and subscriptions
+	qos         byte // for both publishing and subscribing
 	size        int  // payload bytes
-	window      int  // messages of one publisher in flight at most
-	rate        int  // open loop: messages sent a second in all; 0: closed loop
+	window      int  // maximum messages in flight per publisher
+	rate        int  // total messages per second in an open loop; 0 for a closed loop
 	filters     func(sub int) []string
 	topic       func(b []byte, pub int, random uint32) []byte
 	fixedTopic  bool // topic does not depend on random
@@ -34,12 +33,12 @@ type target struct {
 	addr    netip.AddrPort
 	pid     int
 	to      netip.AddrPort // where subscribers connect; addr if it is not valid
-	toPID   int            // the process there, which counts with pid
+	toPID   int            // process ID of that node; its usage is added to pid's
 	version byte
 	carriage
 }
 
-// subscribersAt is the target of those who subscribe.
+// subscribersAt returns the target that subscribers connect to.
 func (tg target) subscribersAt() target {
 	if tg.to.IsValid() {
 		tg.addr = tg.to
@@ -47,7 +46,7 @@ func (tg target) subscribersAt() target {
 	return tg
 }
 
-// usage is that of the broker, of both its nodes if there are two.
+// usage returns the broker's resource usage, summed over both nodes if there are two.
 func (tg target) usage() (proc.Usage, error) {
 	u, err := proc.Read(tg.pid)
 	if err != nil || tg.toPID == 0 {
@@ -66,7 +65,7 @@ type traffic struct {
 	pubC  []*publisher
 	subC  []*subscriber
 	group []seqTracker // by publisher, when anyReceiver
-	feed  *feed        // who gets the retained messages that store has set; nil without
+	feed  *feed        // subscriber of the retained messages that store published; may be nil
 	store *conn
 
 	running bool
@@ -76,7 +75,7 @@ type traffic struct {
 	openStart time.Time // open loop: when message 0 was due
 	nextPub   int
 
-	now       int64 // the clock, read once a round
+	now       int64 // time since epoch, read once per round
 	epoch     time.Time
 	lat       *histogram // nil while warming up and draining
 	setupTime time.Duration
@@ -84,7 +83,7 @@ type traffic struct {
 	counters
 }
 
-// counters are the self-checks and totals.
+// counters holds the totals and the results of the delivery checks.
 type counters struct {
 	sent, received, acked           uint64
 	duplicates, reordered, misroute uint64
@@ -96,7 +95,7 @@ type publisher struct {
 	t         *traffic
 	id        uint32
 	seq       uint32
-	copiesDue int // copies sent for but not yet delivered
+	copiesDue int // deliveries still expected
 	unacked   int
 	inflight  []bool // by packet identifier
 	pid       uint16
@@ -118,10 +117,10 @@ type subscriber struct {
 const (
 	setupLimit   = 60 * time.Second
 	drainLimit   = 5 * time.Second
-	drainIdle    = time.Second // no progress for so long ends the draining too
+	drainIdle    = time.Second // draining also ends after this long without progress
 	maxDialing   = 64          // unanswered CONNECTs
 	filtersAtOne = 100         // filters in one SUBSCRIBE
-	manyFilters  = 1000        // from this number on subscribing is timed, and its memory measured
+	manyFilters  = 1000        // with this many filters or more, their subscribe rate and memory are measured
 )
 
 // open connects all clients and places all subscriptions.
@@ -255,8 +254,7 @@ func (s *subscriber) subscribeMore() {
 	s.touch()
 }
 
-// start lets the publishers go. limit, if not 0, is the number of messages
-// after which they stop by themselves.
+// start starts the publishers. If limit is not 0, they stop after that many messages.
 func (t *traffic) start(limit uint64) {
 	t.running, t.openStart = true, time.Now()
 	for _, p := range t.pubC {
@@ -289,14 +287,12 @@ func (t *traffic) pump(limit uint64) {
 	t.ready = t.ready[:0]
 }
 
-// awakeBefore is how long before a message is due the generator stops sleeping and
-// watches the clock: a timer wakes it up to so much late, which the broker would be
-// blamed for.
+// awakeBefore is how long before a message is due the generator stops sleeping and polls the clock. A timer can fire
+// this late, and the delay would count as broker latency.
 const awakeBefore = 60 * time.Microsecond
 
-// paced sends what is due by now, stamped with the time it was due, so that a
-// late send counts as latency too. It returns how long the loop may sleep before the
-// next: not at all if that is 0 or less.
+// paced sends the messages that are due, stamped with their scheduled time so that a late send also counts as latency.
+// It returns how long the loop may sleep, which can be zero or negative.
 func (t *traffic) paced() time.Duration {
 	if !t.running {
 		return maxWait
@@ -505,7 +501,7 @@ func runTraffic(tg target, p plan, o options) (r result, err error) {
 	}
 	if t.received == 0 {
 		watch.end()
-		return r, fmt.Errorf("nothing was delivered during the warm-up: unsupported?")
+		return r, fmt.Errorf("no message was delivered during the warm-up; the broker may not support this scenario")
 	}
 
 	u0, err := tg.usage()
@@ -539,7 +535,7 @@ func runTraffic(tg target, p plan, o options) (r result, err error) {
 		return r, err
 	}
 
-	// What was sent must all arrive; the time this takes is not measured.
+	// Wait for the remaining deliveries. This time is not measured.
 	left, progress := -1, time.Now()
 	_, err = t.lp.until(time.Now().Add(drainLimit), func() bool {
 		if now := t.outstanding(); now != left {
@@ -584,7 +580,7 @@ func runTraffic(tg target, p plan, o options) (r result, err error) {
 		r.Lost += int64(f.n - f.got)
 		r.Duplicates += uint64(f.duplicates)
 		r.BadPackets += uint64(f.bad)
-		f.close() // it is not to see the removals
+		f.close() // it must not receive the messages that clear the topics
 		if err := publishAll(t.lp, t.store, retainedTopics, f.n, 0, time.Now().Add(setupLimit)); err != nil {
 			return r, err
 		}
@@ -615,14 +611,14 @@ func ownTopic(b []byte, pub int, _ uint32) []byte {
 	return strconv.AppendInt(append(b, "mqload/p2p/"...), int64(pub), 10)
 }
 
-// p2p: n publishers to n subscribers, a topic each.
+// p2p returns a plan with n pairs of publisher and subscriber, each with its own topic.
 func p2p(n int, qos byte, size, window int) plan {
 	return plan{pubs: n, subs: n, copies: 1, qos: qos, size: size, window: window,
 		filters: func(i int) []string { return []string{string(ownTopic(nil, i, 0))} },
 		topic:   ownTopic, fixedTopic: true}
 }
 
-// fanout: one publisher to n subscribers of one topic.
+// fanout returns a plan with one publisher and n subscribers on one topic.
 func fanout(n int, qos byte, size, window int) plan {
 	const name = "mqload/fanout"
 	return plan{pubs: 1, subs: n, copies: n, qos: qos, size: size, window: window,
@@ -630,23 +626,22 @@ func fanout(n int, qos byte, size, window int) plan {
 		topic:   func(b []byte, _ int, _ uint32) []byte { return append(b, name...) }, fixedTopic: true}
 }
 
-// fanin: n publishers with a topic each to one wildcard subscriber.
+// fanin returns a plan with n publishers, each with its own topic, and one wildcard subscriber.
 func fanin(n int, qos byte, size, window int) plan {
 	return plan{pubs: n, subs: 1, copies: 1, qos: qos, size: size, window: window,
 		filters: func(int) []string { return []string{"mqload/p2p/+"} },
 		topic:   ownTopic, fixedTopic: true}
 }
 
-// shared: n publishers to one shared subscription with m members.
+// shared returns a plan with n publishers and one shared subscription with m members.
 func shared(n, m int, qos byte, size, window int) plan {
 	return plan{pubs: n, subs: m, copies: 1, qos: qos, size: size, window: window,
 		filters: func(int) []string { return []string{"$share/mqload/mqload/p2p/+"} },
 		topic:   ownTopic, fixedTopic: true, anyReceiver: true}
 }
 
-// wildcard: total different filters over m subscribers, a tenth of them with +
-// and a tenth with + and #; n publishers to random topics, each of which
-// matches exactly one filter.
+// wildcard returns a plan with total distinct filters spread over m subscribers. A tenth of the filters contain +, and
+// another tenth contain both + and #. The n publishers use random topics that each match exactly one filter.
 func wildcard(n, m, total int, qos byte, size, window int) plan {
 	topic := func(b []byte, i int) []byte {
 		b = strconv.AppendInt(append(b, "mqload/w/g"...), int64(i/1000), 10)

@@ -1,6 +1,5 @@
-// Command bare is the engine on its drivers and nothing else: no management, no
-// stored metadata, no plugins. It is what the measurements of engine/transport/DESIGN.md
-// that concern engine and transport alone are made with.
+// Command bare runs only the engine and its transports, without the management API, metadata or plugins. Use it to
+// measure those two layers alone.
 //
 //	go run ./tools/mqload/testdata/bare -tcp 127.0.0.1:1883
 package main
@@ -32,10 +31,10 @@ func main() {
 	tls := flag.String("tls", "", "address of the TLS listener")
 	ws := flag.String("ws", "", "address of the WebSocket listener")
 	wss := flag.String("wss", "", "address of the secure WebSocket listener")
-	loops := flag.Int("loops", 0, "event loops; 0: the default")
-	buffer := flag.Int("buffer", 0, "read buffer of a loop, bytes; 0: the default")
-	goroutines := flag.Bool("goroutines", false, "a goroutine for each connection in place of event loops")
-	pprof := flag.String("pprof", "", "address for profiles")
+	loops := flag.Int("loops", 0, "number of event loops (0: the default)")
+	buffer := flag.Int("buffer", 0, "read buffer size of each loop in bytes (0: the default)")
+	goroutines := flag.Bool("goroutines", false, "use one goroutine per connection instead of event loops")
+	pprof := flag.String("pprof", "", "address of the pprof server")
 	flag.Parse()
 	if err := run(*tcp, *tls, *ws, *wss, *pprof, transport.Options{Loops: *loops, ReadBuffer: *buffer, Goroutines: *goroutines}); err != nil {
 		fmt.Fprintln(os.Stderr, "bare:", err)

@@ -96,6 +96,7 @@ func TestQueue(t *testing.T) {
 	here.Say("t", 2, numbers(0, 60)...)
 	b.awaitAlarm("outbox_drops.bridge/far")
 	b.awaitAlarm("plugin_away.bridge_mqtt.far_end_of_bridge_far")
+	b.awaitAlarm("remote broker of bridge far is unreachable")
 	if _, sessions := b.Engine().Sessions(0, 0); b.row().Dropped != 10 || sessions != 1 {
 		t.Errorf("%d sessions, %+v", sessions, b.row())
 	}

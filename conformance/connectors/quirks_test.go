@@ -97,6 +97,7 @@ func TestSaysWhy(t *testing.T) {
 	far.accept(packet.V311, packet.Connack{})
 	far.grant(packet.UnspecifiedError)
 	b.awaitAlarm("plugin_away.bridge_mqtt.a_subscription_of_bridge_far")
+	b.awaitAlarm("a subscription of bridge far was refused")
 	connect(t, b.Address(), "here").Say("up", 2, "not for everybody")
 	far.want("not for everybody")
 	far.Close()

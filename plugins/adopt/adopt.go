@@ -115,7 +115,7 @@ func (p *plugin) Stop(context.Context) error {
 func (p *plugin) Health() []plugins.Away {
 	if s := p.source.Load(); s != nil {
 		if o := s.outage.Load(); o != nil {
-			return []plugins.Away{{What: s.address, Why: o.err}}
+			return []plugins.Away{{What: s.address, Message: "old broker " + s.address + " is unreachable", Why: o.err}}
 		}
 	}
 	return nil

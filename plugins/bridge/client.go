@@ -77,14 +77,20 @@ func (c *client) state() string {
 	return plugins.StateConnecting
 }
 
+// health reports the bridge's current problem. The What texts are part of the alarm IDs and must not change.
 func (c *client) health() []plugins.Away {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
 	case c.lastErr != nil:
-		return []plugins.Away{{What: "far end of bridge " + c.name, Why: c.lastErr}}
+		return []plugins.Away{{
+			What: "far end of bridge " + c.name, Message: "remote broker of bridge " + c.name + " is unreachable", Why: c.lastErr,
+		}}
 	case c.refused != nil:
-		return []plugins.Away{{What: "a subscription of bridge " + c.name, Missing: true, Why: c.refused}}
+		return []plugins.Away{{
+			What: "a subscription of bridge " + c.name, Message: "a subscription of bridge " + c.name + " was refused",
+			Missing: true, Why: c.refused,
+		}}
 	}
 	return nil
 }

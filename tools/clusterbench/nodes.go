@@ -33,7 +33,7 @@ type node struct {
 	dir              string
 	seeds            string           // empty for a standalone node
 	process          *testkit.Process // nil while the node does not run
-	said             testkit.Log      // output of all its processes
+	output           testkit.Log      // output of all its processes
 }
 
 // freeAddress finds a free port below the ephemeral range.
@@ -90,7 +90,7 @@ func (b *bench) start(nodes ...*node) error {
 			args = append(args, "--set", s)
 		}
 		cmd := exec.CommandContext(b.ctx, b.program, args...)
-		cmd.Stdout, cmd.Stderr = &n.said, &n.said
+		cmd.Stdout, cmd.Stderr = &n.output, &n.output
 		cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 		var err error
 		if n.process, err = testkit.Launch(cmd); err != nil {
@@ -155,7 +155,7 @@ func member(s api.ClusterStatus, of *node) (m api.ClusterMember) {
 }
 
 // metric reads one metric from /metrics.
-func (n *node) figure(name string) (v float64, err error) {
+func (n *node) metric(name string) (v float64, err error) {
 	resp, err := client.Get("http://" + n.http + "/metrics")
 	if err != nil {
 		return 0, err
@@ -174,7 +174,7 @@ func (n *node) figure(name string) (v float64, err error) {
 }
 
 // awaitCluster waits until the nodes form one cluster with all links up.
-func (b *bench) together(nodes ...*node) error {
+func (b *bench) awaitCluster(nodes ...*node) error {
 	for _, n := range nodes {
 		last := ""
 		_, err := b.wait(n.name+" is in the cluster", time.Minute, time.Now(), func() bool {
@@ -191,14 +191,14 @@ func (b *bench) together(nodes ...*node) error {
 			return true
 		})
 		if err != nil {
-			return fmt.Errorf("%w: %s\n%s", err, last, n.said.String())
+			return fmt.Errorf("%w: %s\n%s", err, last, n.output.String())
 		}
 	}
 	return nil
 }
 
 // usage returns each node's resident memory in bytes and CPU time in seconds.
-func used(nodes []*node) (memory, cpu []float64, err error) {
+func usage(nodes []*node) (memory, cpu []float64, err error) {
 	for _, n := range nodes {
 		u, err := proc.Read(n.process.Cmd.Process.Pid)
 		if err != nil {
@@ -226,12 +226,12 @@ func dialAs(address string, p packet.Connect) (*mqtt, error) {
 	}
 	c := &mqtt{conn, bufio.NewReaderSize(conn, 64<<10)}
 	p.Version = packet.V311
-	_, err = c.ask(p.Append(nil, packet.V311), packet.TypeConnack)
+	_, err = c.request(p.Append(nil, packet.V311), packet.TypeConnack)
 	return c, err
 }
 
 // request sends a packet and returns the body of the response, which must be of type want.
-func (c *mqtt) ask(p []byte, want packet.Type) ([]byte, error) {
+func (c *mqtt) request(p []byte, want packet.Type) ([]byte, error) {
 	if _, err := c.Write(p); err != nil {
 		return nil, err
 	}

@@ -31,7 +31,7 @@ func (b *bench) faults() error {
 	if err := b.start(nodes...); err != nil {
 		return err
 	}
-	if err := b.together(nodes...); err != nil {
+	if err := b.awaitCluster(nodes...); err != nil {
 		return err
 	}
 	for _, kind := range []string{"killed", "paused", "follower"} {
@@ -60,7 +60,7 @@ func (b *bench) faults() error {
 				return err
 			}
 			defer watcher.Close()
-			if _, err := watcher.ask((&packet.Subscribe{PacketID: 1, Filters: []packet.Subscription{{Filter: topic}}}).Append(nil, packet.V311), packet.TypeSuback); err != nil {
+			if _, err := watcher.request((&packet.Subscribe{PacketID: 1, Filters: []packet.Subscription{{Filter: topic}}}).Append(nil, packet.V311), packet.TypeSuback); err != nil {
 				return err
 			}
 			victim, err := dialAs(dead.mqtt, packet.Connect{ClientID: "victim", CleanStart: true, Will: &packet.Will{Topic: topic}})
@@ -137,7 +137,7 @@ func (b *bench) faults() error {
 			if err != nil {
 				return err
 			}
-			if err := b.together(nodes...); err != nil {
+			if err := b.awaitCluster(nodes...); err != nil {
 				return err
 			}
 		}
@@ -160,7 +160,7 @@ func (b *bench) settled(nodes []*node) error {
 		now := ""
 		for _, n := range nodes {
 			for _, name := range []string{"epoch", "outbox", "unready_shards"} {
-				v, err := n.figure("lacewing_registry_" + name)
+				v, err := n.metric("lacewing_registry_" + name)
 				if err != nil || name != "epoch" && v != 0 {
 					since = time.Now()
 					return false
@@ -208,19 +208,19 @@ func (b *bench) forward() error {
 	if err != nil {
 		return err
 	}
-	lone, err := b.prepare(1, 0)
+	standalone, err := b.prepare(1, 0)
 	if err != nil {
 		return err
 	}
-	defer kill(append(nodes, lone...)...)
-	if err := b.start(append(nodes, lone...)...); err != nil {
+	defer kill(append(nodes, standalone...)...)
+	if err := b.start(append(nodes, standalone...)...); err != nil {
 		return err
 	}
-	if err := b.together(nodes...); err != nil {
+	if err := b.awaitCluster(nodes...); err != nil {
 		return err
 	}
 	if _, err := b.wait("the standalone node accepts connections", time.Minute, time.Now(), func() bool {
-		c, err := dial(lone[0].mqtt, "probe")
+		c, err := dial(standalone[0].mqtt, "probe")
 		if err != nil {
 			return false
 		}
@@ -229,14 +229,14 @@ func (b *bench) forward() error {
 	}); err != nil {
 		return err
 	}
-	ways := []struct {
+	paths := []struct {
 		name     string
 		from, to *node
-	}{{"on a standalone node", lone[0], lone[0]}, {"on one node of three", nodes[0], nodes[0]}, {"from one node to another", nodes[0], nodes[1]}}
+	}{{"on a standalone node", standalone[0], standalone[0]}, {"on one node of three", nodes[0], nodes[0]}, {"from one node to another", nodes[0], nodes[1]}}
 	for qos := range 2 {
-		rates, cpus := make([][]float64, len(ways)), make([][]float64, len(ways))
+		rates, cpus := make([][]float64, len(paths)), make([][]float64, len(paths))
 		for range b.rounds {
-			for i, w := range ways {
+			for i, w := range paths {
 				s, err := b.load(w.from, w.to, qos)
 				if err != nil {
 					return fmt.Errorf("QoS %d %s: %w", qos, w.name, err)
@@ -244,7 +244,7 @@ func (b *bench) forward() error {
 				rates[i], cpus[i] = append(rates[i], s.Rate/1000), append(cpus[i], s.CPU)
 			}
 		}
-		for i, w := range ways {
+		for i, w := range paths {
 			fmt.Printf("QoS %d, 50 pairs, 32 in flight, %s: %s thousand messages/s, %s us of CPU each", qos, w.name, spread(rates[i], "%.0f"), spread(cpus[i], "%.2f"))
 			if i > 0 {
 				fmt.Printf("; %.2f times the rate and %.2f times the CPU of a standalone node", ratio(rates[i], rates[0]), ratio(cpus[i], cpus[0]))
@@ -280,7 +280,7 @@ func (b *bench) join() error {
 	if err := b.start(first...); err != nil {
 		return err
 	}
-	if err := b.together(first...); err != nil {
+	if err := b.awaitCluster(first...); err != nil {
 		return err
 	}
 	enter := func(n *node, with []*node) (time.Duration, error) {
@@ -303,7 +303,7 @@ func (b *bench) join() error {
 			return true
 		})
 		if err != nil {
-			err = fmt.Errorf("%w\n%s", err, n.said.String())
+			err = fmt.Errorf("%w\n%s", err, n.output.String())
 		}
 		return took, err
 	}
@@ -312,7 +312,7 @@ func (b *bench) join() error {
 		return err
 	}
 	four := append(append([]*node(nil), first...), empty)
-	before, worked, err := used(four)
+	before, worked, err := usage(four)
 	if err != nil {
 		return err
 	}
@@ -329,15 +329,15 @@ func (b *bench) join() error {
 		for k := i; k < min(i+joinFilters, b.routes); k++ {
 			m.Filters = append(m.Filters, packet.Subscription{Filter: route(k), QoS: 1})
 		}
-		if _, err := clients[i/joinFilters%joinClients].ask(m.Append(nil, packet.V311), packet.TypeSuback); err != nil {
+		if _, err := clients[i/joinFilters%joinClients].request(m.Append(nil, packet.V311), packet.TypeSuback); err != nil {
 			return fmt.Errorf("subscribe: %w", err)
 		}
 	}
-	if err := b.together(four...); err != nil {
+	if err := b.awaitCluster(four...); err != nil {
 		return err
 	}
 	told := time.Since(begin)
-	grown, work, err := used(four)
+	grown, work, err := usage(four)
 	if err != nil {
 		return err
 	}
@@ -367,7 +367,7 @@ func (b *bench) join() error {
 			return fmt.Errorf("message published on the new node: %w", err)
 		}
 	}
-	size, entry, err := used([]*node{full})
+	size, entry, err := usage([]*node{full})
 	if err != nil {
 		return err
 	}
@@ -393,7 +393,7 @@ func route(i int) string {
 func (b *bench) inside() error {
 	for _, part := range []struct {
 		pkg, bench, time string
-		say              map[string]string // description, by benchmark name and unit
+		descriptions     map[string]string // description, by benchmark name and unit
 	}{
 		{"./engine", "^BenchmarkGate$", "20x", map[string]string{
 			"Gate/QoS1 ns/msg-alone":   "QoS 1 publish in process, without the cluster's publish lock: %.0f ns",
@@ -428,7 +428,7 @@ func (b *bench) inside() error {
 		if err != nil {
 			return fmt.Errorf("go test %s: %w\n%s", part.pkg, err, out)
 		}
-		said := 0
+		reported := 0
 		lines := bufio.NewScanner(bytes.NewReader(out))
 		for lines.Scan() {
 			f := strings.Fields(lines.Text())
@@ -440,20 +440,20 @@ func (b *bench) inside() error {
 				name = name[:i] // strip the GOMAXPROCS suffix
 			}
 			for i := 2; i+1 < len(f); i += 2 {
-				text, there := part.say[name+" "+f[i+1]]
-				if !there {
+				text, found := part.descriptions[name+" "+f[i+1]]
+				if !found {
 					continue
 				}
 				v, err := strconv.ParseFloat(f[i], 64)
 				if err != nil {
 					return err
 				}
-				said++
+				reported++
 				fmt.Printf(text+"\n", v)
 			}
 		}
-		if said != len(part.say) {
-			return fmt.Errorf("go test -bench %s %s reported %d of %d results:\n%s", part.bench, part.pkg, said, len(part.say), out)
+		if reported != len(part.descriptions) {
+			return fmt.Errorf("go test -bench %s %s reported %d of %d results:\n%s", part.bench, part.pkg, reported, len(part.descriptions), out)
 		}
 	}
 	return nil

@@ -35,7 +35,7 @@ func startToyTLS(t *testing.T, cfg *tls.Config) target {
 		t.Fatal(err)
 	}
 	tg := serveToy(t, ln, nil)
-	tg.carriage.tls = true
+	tg.transportOptions.tls = true
 	return tg
 }
 

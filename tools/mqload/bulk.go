@@ -13,7 +13,7 @@ import (
 
 // runConns opens n idle connections as fast as the broker accepts them, and reports the rate and the memory and CPU
 // time per connection. concurrency is the number of simultaneous TLS or WebSocket handshakes.
-func runConns(tg target, n, atATime int, o options) (r result, err error) {
+func runConns(tg target, n, concurrency int, o options) (r result, err error) {
 	lp, err := newLoop()
 	if err != nil {
 		return r, err
@@ -26,13 +26,13 @@ func runConns(tg target, n, atATime int, o options) (r result, err error) {
 	g0, start := selfCPU(), time.Now()
 	deadline := start.Add(setupLimit)
 	opened, refused := 0, 0
-	next, stop := tg.openAhead(n, atATime)
+	next, stop := tg.openAhead(n, concurrency)
 	defer stop()
 	for i := range n {
 		if ok, err := lp.until(deadline, func() bool { return i-opened < maxDialing }); err != nil || !ok {
 			return r, orTimeout(err, fmt.Sprintf("connecting (%d of %d done)", opened, n))
 		}
-		c, err := lp.greet(tg, next(), "mqload-c"+strconv.Itoa(i))
+		c, err := lp.connect(tg, next(), "mqload-c"+strconv.Itoa(i))
 		if err != nil {
 			return r, fmt.Errorf("after %d connections: %w", opened, err)
 		}

@@ -18,7 +18,7 @@ import (
 )
 
 // transportOptions selects the layers between TCP and MQTT.
-type carriage struct {
+type transportOptions struct {
 	tls  bool   // TLS, without certificate verification
 	ws   bool   // WebSocket, after TLS if that is on
 	path string // path of the WebSocket request
@@ -74,7 +74,7 @@ func (w *wire) Write(p []byte) (int, error) {
 }
 
 // dialLayer connects, performs the handshakes, and returns the raw file descriptor.
-func dialLayer(addr netip.AddrPort, how carriage) (fd int, l *layer, err error) {
+func dialLayer(addr netip.AddrPort, opts transportOptions) (fd int, l *layer, err error) {
 	nc, err := net.DialTimeout("tcp", addr.String(), handshakeLimit)
 	if err != nil {
 		return -1, nil, err
@@ -83,17 +83,17 @@ func dialLayer(addr netip.AddrPort, how carriage) (fd int, l *layer, err error) 
 	if err := nc.SetDeadline(time.Now().Add(handshakeLimit)); err != nil {
 		return -1, nil, err
 	}
-	l = &layer{wire: &wire{Conn: nc}, ws: how.ws, plain: make([]byte, 16<<10)}
+	l = &layer{wire: &wire{Conn: nc}, ws: opts.ws, plain: make([]byte, 16<<10)}
 	var c net.Conn = l.wire
-	if how.tls {
+	if opts.tls {
 		l.tls = tls.Client(l.wire, &tls.Config{InsecureSkipVerify: true, ServerName: addr.Addr().String()})
 		if err := l.tls.Handshake(); err != nil {
 			return -1, nil, fmt.Errorf("TLS handshake: %w", err)
 		}
 		c = l.tls
 	}
-	if how.ws {
-		if err := upgrade(c, addr, how.path); err != nil {
+	if opts.ws {
+		if err := upgrade(c, addr, opts.path); err != nil {
 			return -1, nil, err
 		}
 	}

@@ -39,7 +39,7 @@ type conn struct {
 	version byte
 	in      []byte // an incomplete packet left over from the last read
 	out     []byte
-	most    int    // maximum bytes per read; 0 means the buffer size
+	maxRead int    // maximum bytes per read; 0 means the buffer size
 	raw     []byte // encoded output, if there is a layer
 	layer   *layer // TLS or WebSocket; nil for plain TCP
 	dirty   bool
@@ -66,7 +66,7 @@ func (lp *loop) fail(err error) {
 // and queues the CONNECT. The caller keeps the number of unanswered dials
 // below the broker's listen backlog.
 func (lp *loop) dial(tg target, clientID string) (*conn, error) {
-	return lp.greet(tg, tg.open(), clientID)
+	return lp.connect(tg, tg.open(), clientID)
 }
 
 // opened is a connection before CONNECT.
@@ -78,8 +78,8 @@ type opened struct {
 
 // open connects and performs the TLS and WebSocket handshakes.
 func (tg target) open() (o opened) {
-	if tg.carriage.tls || tg.carriage.ws {
-		o.fd, o.layer, o.err = dialLayer(tg.addr, tg.carriage)
+	if tg.transportOptions.tls || tg.transportOptions.ws {
+		o.fd, o.layer, o.err = dialLayer(tg.addr, tg.transportOptions)
 	} else {
 		o.fd, o.err = dialPlain(tg.addr)
 	}
@@ -88,14 +88,14 @@ func (tg target) open() (o opened) {
 
 // openAhead opens n connections with several concurrent handshakes, like a fleet that reconnects. next returns one
 // connection at a time, and stop abandons the remaining ones.
-func (tg target) openAhead(n, atATime int) (next func() opened, stop func()) {
-	if !tg.carriage.tls && !tg.carriage.ws {
+func (tg target) openAhead(n, concurrency int) (next func() opened, stop func()) {
+	if !tg.transportOptions.tls && !tg.transportOptions.ws {
 		return tg.open, func() {}
 	}
 	ready, done := make(chan opened), make(chan struct{})
 	var begun atomic.Int64
 	var wg sync.WaitGroup
-	for range atATime {
+	for range concurrency {
 		wg.Go(func() {
 			for begun.Add(1) <= int64(n) {
 				o := tg.open()
@@ -114,11 +114,11 @@ func (tg target) openAhead(n, atATime int) (next func() opened, stop func()) {
 }
 
 // connect adds a connection to the loop and queues its CONNECT.
-func (lp *loop) greet(tg target, o opened, clientID string) (*conn, error) {
+func (lp *loop) connect(tg target, o opened, clientID string) (*conn, error) {
 	if o.err != nil {
 		return nil, fmt.Errorf("connect %v: %w", tg.addr, o.err)
 	}
-	c, err := lp.take(o.fd, tg.version)
+	c, err := lp.add(o.fd, tg.version)
 	if err != nil {
 		syscall.Close(o.fd)
 		return nil, err
@@ -148,7 +148,7 @@ func dialPlain(addr netip.AddrPort) (int, error) {
 }
 
 // add adds a connected socket to the loop.
-func (lp *loop) take(fd int, version byte) (*conn, error) {
+func (lp *loop) add(fd int, version byte) (*conn, error) {
 	if err := syscall.SetNonblock(fd, true); err != nil {
 		return nil, err
 	}
@@ -252,8 +252,8 @@ func (lp *loop) finishRound() (wait time.Duration) {
 
 func (c *conn) read() {
 	buf := c.lp.buf
-	if c.most > 0 {
-		buf = buf[:c.most]
+	if c.maxRead > 0 {
+		buf = buf[:c.maxRead]
 	}
 	n, errno := rawRead(c.fd, buf)
 	switch {

@@ -37,7 +37,7 @@ type spec struct {
 	size       int
 	window     int
 	rate       int
-	company
+	background
 }
 
 // kinds holds the default parameters of each kind of scenario.
@@ -138,7 +138,7 @@ func (sp spec) run(tg target, o options) (r result, err error) {
 	case "wildcard":
 		p = wildcard(sp.n, sp.m, sp.total, qos, sp.size, sp.window)
 	}
-	p.rate, p.company = sp.rate, sp.company
+	p.rate, p.background = sp.rate, sp.background
 	return runTraffic(tg, p, o)
 }
 
@@ -243,7 +243,7 @@ func main() {
 	ap, err := netip.ParseAddrPort(*addr)
 	check(err)
 	tg := target{name: *name, addr: ap, pid: *pid, version: byte(*version),
-		carriage: carriage{tls: *useTLS, ws: *useWS, path: *path}}
+		transportOptions: transportOptions{tls: *useTLS, ws: *useWS, path: *path}}
 	if tg.name == "" {
 		tg.name = *addr
 	}

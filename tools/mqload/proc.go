@@ -86,11 +86,11 @@ func machineBusy() time.Duration {
 
 // waitQuiet waits until the machine is nearly idle, or until limit has passed.
 func waitQuiet(limit time.Duration) {
-	const look = 400 * time.Millisecond
+	const interval = 400 * time.Millisecond
 	for deadline := time.Now().Add(limit); time.Now().Before(deadline); {
 		before := machineBusy()
-		time.Sleep(look)
-		if machineBusy()-before < look/10 {
+		time.Sleep(interval)
+		if machineBusy()-before < interval/10 {
 			return
 		}
 	}

@@ -79,7 +79,7 @@ func (r *relay) accept() {
 	if err != nil {
 		return
 	}
-	c, err := r.lp.take(fd, 4)
+	c, err := r.lp.add(fd, 4)
 	if err != nil {
 		syscall.Close(fd)
 		return

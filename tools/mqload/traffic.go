@@ -24,7 +24,7 @@ type plan struct {
 	topic       func(b []byte, pub int, random uint32) []byte
 	fixedTopic  bool // topic does not depend on random
 	anyReceiver bool // any subscriber may get a copy (shared, wildcard)
-	company
+	background
 }
 
 // target is a broker under test.
@@ -35,7 +35,7 @@ type target struct {
 	to      netip.AddrPort // where subscribers connect; addr if it is not valid
 	toPID   int            // process ID of that node; its usage is added to pid's
 	version byte
-	carriage
+	transportOptions
 }
 
 // subscribersAt returns the target that subscribers connect to.
@@ -115,12 +115,12 @@ type subscriber struct {
 }
 
 const (
-	setupLimit   = 60 * time.Second
-	drainLimit   = 5 * time.Second
-	drainIdle    = time.Second // draining also ends after this long without progress
-	maxDialing   = 64          // unanswered CONNECTs
-	filtersAtOne = 100         // filters in one SUBSCRIBE
-	manyFilters  = 1000        // with this many filters or more, their subscribe rate and memory are measured
+	setupLimit       = 60 * time.Second
+	drainLimit       = 5 * time.Second
+	drainIdle        = time.Second // draining also ends after this long without progress
+	maxDialing       = 64          // unanswered CONNECTs
+	filtersPerPacket = 100         // filters in one SUBSCRIBE
+	manyFilters      = 1000        // with this many filters or more, their subscribe rate and memory are measured
 )
 
 // open connects all clients and places all subscriptions.
@@ -245,7 +245,7 @@ func (t *traffic) subscribe(deadline time.Time) error {
 }
 
 func (s *subscriber) subscribeMore() {
-	n := min(len(s.filters), filtersAtOne)
+	n := min(len(s.filters), filtersPerPacket)
 	if n == 0 {
 		return
 	}

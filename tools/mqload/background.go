@@ -10,7 +10,7 @@ import (
 )
 
 // background describes extra load that runs during a measurement, to show its effect on the measured messages.
-type company struct {
+type background struct {
 	stuck    int // number of subscribers to all topics that never read
 	retained int // number of retained messages that an extra subscriber requests repeatedly
 	pace     int // retained messages that it reads per second; 0 means no limit
@@ -96,7 +96,7 @@ func (t *traffic) openFeed(deadline time.Time) error {
 		return err
 	}
 	// Keep reads short, because the measured messages wait behind them.
-	sub.most = 16 << 10
+	sub.maxRead = 16 << 10
 	t.store, t.feed = pub, newFeed(sub, t.retained, t.size, t.pace)
 	return nil
 }

@@ -281,7 +281,7 @@ func TestAway(t *testing.T) {
 	d.Stop()
 	d.Start()
 	running, _ := b.Plugins.Running(name)
-	testkit.Retry(t, running.(*authLDAP).server.Away) // it may have been looked after just then
+	testkit.Retry(t, running.(*authLDAP).server.Err) // it may have been looked after just then
 	all("after a restart, when all connections are dead")
 
 	b = broker(t, d, "auth.ldap.timeout=1s")

@@ -250,7 +250,7 @@ func TestDeadConnections(t *testing.T) {
 		s.Start()
 		s.hash(t, "mqtt_user:ann", "password", "p")
 		running, _ := b.Plugins.Running(name)
-		testkit.Retry(t, running.(*authRedis).server.Away) // it may have been looked after just then
+		testkit.Retry(t, running.(*authRedis).server.Err) // it may have been looked after just then
 		all("after a restart")
 	}
 }

@@ -82,7 +82,7 @@ func (c *Config) With(o Overrides) (*Config, error) {
 	return n, l.err()
 }
 
-// lookup finds the effective value of a concrete name.
+// lookup returns the effective value of a key, and whether the key exists.
 func (c *Config) lookup(name string) (entry, bool) {
 	tg, ok := c.table.find(name)
 	if !ok {

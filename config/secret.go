@@ -19,19 +19,19 @@ type Secret string
 // Reveal returns the text.
 func (s Secret) Reveal() string { return string(s) }
 
-// String returns stars.
+// String returns [Stars].
 func (s Secret) String() string { return Stars }
 
-// GoString returns stars.
+// GoString returns [Stars].
 func (s Secret) GoString() string { return Stars }
 
-// Format prints stars for every verb.
+// Format prints [Stars] for every verb.
 func (s Secret) Format(f fmt.State, _ rune) { io.WriteString(f, Stars) } // fmt has nowhere to report an error to
 
-// LogValue returns stars.
+// LogValue returns [Stars].
 func (s Secret) LogValue() slog.Value { return slog.StringValue(Stars) }
 
-// MarshalText returns stars; encoding/json uses it too.
+// MarshalText returns [Stars]. encoding/json uses it too.
 func (s Secret) MarshalText() ([]byte, error) { return []byte(Stars), nil }
 
 var (

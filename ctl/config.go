@@ -19,7 +19,7 @@ func (s *session) configCommand() *cobra.Command {
 	return withAliases(group("config", "Show and change the configuration",
 		s.configList(),
 		leaf("get <key>", "Print the current value of a key", s.configGet),
-		leaf("set <key> <value>", "Change a key on all nodes, without a restart", s.configSet),
+		leaf("set <key> [value]", "Change a key on all nodes, without a restart", s.configSet),
 	), "configs")
 }
 
@@ -77,7 +77,7 @@ func (s *session) configGet(cmd *cobra.Command, args []string) error {
 }
 
 func (s *session) configSet(cmd *cobra.Command, args []string) error {
-	name, value := args[0], args[1]
+	name := args[0]
 	key, _, ok := node.Table().Lookup(name)
 	switch {
 	case !ok:
@@ -94,6 +94,10 @@ func (s *session) configSet(cmd *cobra.Command, args []string) error {
 	default:
 		return fmt.Errorf("%s cannot be changed while the node runs; set it in the configuration file and restart the node", name)
 	}
+	value, err := configValue(cmd, args, key)
+	if err != nil {
+		return err
+	}
 	if err := ask.Do(s.V3.UpdateConfig(cmd.Context(), key.App, v3.ConfigChange{Key: name, Value: value})); err != nil {
 		return fmt.Errorf("cannot set %s: %w", name, err)
 	}
@@ -101,6 +105,18 @@ func (s *session) configSet(cmd *cobra.Command, args []string) error {
 		value = config.Stars
 	}
 	return s.report(cmd, "set %s to %s", name, value)
+}
+
+// configValue returns the value argument of "config set". Only a secret may be omitted, and is then read from
+// standard input.
+func configValue(cmd *cobra.Command, args []string, key config.Key) (string, error) {
+	switch {
+	case len(args) > 1:
+		return args[1], nil
+	case key.Type == config.SecretT:
+		return readNewSecret(cmd, "value of "+args[0])
+	}
+	return "", fmt.Errorf("%s needs a value; usage: %s", args[0], cmd.UseLine())
 }
 
 func unknownKey(name string) error {

@@ -190,6 +190,7 @@ func TestCommands(t *testing.T) {
 				{args: "config get mqtt.allow_anonymous --json", want: `"origin":"cluster"`},
 				{args: "config get dashboard.default_user.password", want: "******"},
 				{args: "config get zone.nosuch.max_inflight", fail: "is not set"},
+				{args: "config set log.level", fail: "needs a value"},
 				{args: "config get nosuch", fail: "unknown key nosuch"},
 				{args: "config set auth.timeout 5s", fail: "ctl reload configuration"},
 				{args: "config set bridge.two.address h", fail: "ctl plugins config bridge_mqtt bridge.two.address=VALUE"},

@@ -31,18 +31,22 @@ func (s *session) pluginsCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			p := s.table(cmd, "no plugins", "PLUGIN", "LOADED", "DESCRIPTION", "AUTH ORDER", "UNREACHABLE")
+			p := s.table(cmd, "no plugins", "PLUGIN", "LOADED", "DESCRIPTION", "AUTH ORDER", "PROBLEMS")
 			for _, r := range st.Value {
-				order, unreachable := "", ""
+				order, problems := "", ""
 				if r.AuthOrder != nil {
 					order = strconv.Itoa(*r.AuthOrder)
 				}
 				if r.Away != nil {
 					for _, a := range *r.Away {
-						unreachable += fmt.Sprintf("; %s since %s: %s", a.What, a.Since.Local().Format(time.DateTime), a.Why)
+						what := a.What
+						if a.Title != nil { // earlier releases send no title
+							what = *a.Title
+						}
+						problems += fmt.Sprintf("; %s (since %s): %s", what, a.Since.Local().Format(time.DateTime), a.Why)
 					}
 				}
-				if err := p.row(r, r.Name, r.Active, r.Description, order, strings.TrimPrefix(unreachable, "; ")); err != nil {
+				if err := p.row(r, r.Name, r.Active, r.Description, order, strings.TrimPrefix(problems, "; ")); err != nil {
 					return err
 				}
 			}

@@ -97,11 +97,14 @@ func (s *session) drain(cmd *cobra.Command) (err error) {
 			return err
 		case d == nil:
 			return errors.New("the drain was stopped by another command")
-		case d.Done && d.Delayed > 0:
-			_, err := fmt.Fprintf(cmd.ErrOrStderr(), "%d delayed messages remain on this node until all nodes are upgraded to this release\n", d.Delayed)
-			return err
 		case d.Done:
-			return nil
+			if d.Delayed > 0 {
+				_, err = fmt.Fprintf(cmd.ErrOrStderr(), "%d delayed messages remain on this node until all nodes are upgraded to this release\n", d.Delayed)
+			}
+			if d.Note != nil && err == nil {
+				_, err = fmt.Fprintln(cmd.ErrOrStderr(), clean(*d.Note))
+			}
+			return err
 		}
 		line := fmt.Sprintf("remaining: %d sessions, %d messages for other nodes, %d delayed messages", d.Sessions, d.Messages, d.Delayed)
 		if d.Note != nil {

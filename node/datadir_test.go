@@ -72,6 +72,6 @@ func TestNewAndUpgradedInstallations(t *testing.T) {
 	expect(t, fresh, 200, "POST", "/api/node/cluster/join", map[string]any{"node": address})
 	want("new node in an upgraded cluster", fresh, true)
 	testkit.Eventually(t, "the node raises an alert", func() bool {
-		return slices.ContainsFunc(fresh.Engine().Alarms().List(), func(a engine.Alarm) bool { return a.Title == "auth.jwt.audience is missing" })
+		return slices.ContainsFunc(fresh.Engine().Alarms().List(), func(a engine.Alarm) bool { return a.Title == "auth.jwt.audience is not set" })
 	})
 }

@@ -235,11 +235,11 @@ func TestReloader(t *testing.T) {
 			return err == nil && strings.Contains(string(text), what)
 		})
 	}
-	noted("ACL file " + acl + " read again")
+	noted("ACL file " + acl + " reloaded")
 	pub.publish(t, "a/2", 1, false, "denied") // on another topic: what was allowed once is remembered
 	sub.wantNothing(t, "denied by the new rules")
 	replaceFile(t, acl, "{deny all.")
-	noted("ACL file " + acl + " refused")
+	noted("ACL file " + acl + " not reloaded")
 	pub.publish(t, "a/3", 1, false, "denied")
 	sub.wantNothing(t, "denied by the last good rules")
 	replaceFile(t, file, "# changed\nmqtt.allow_anonymous = false\n")

@@ -13,7 +13,8 @@ debian_programs=(
 	ldapadd:ldap-utils mariadbd:mariadb-server mosquitto:mosquitto mosquitto_pub:mosquitto-clients mypy:mypy
 	nft:nftables nginx:nginx-light /usr/lib/nginx/modules/ngx_stream_module.so:libnginx-mod-stream
 	openssl:openssl pgbouncer:pgbouncer pip3:python3-pip postgres:postgresql
-	redis-server:redis-server rpm:rpm shellcheck:shellcheck slapd:slapd stomp:python3-stomp systemd-analyze:systemd
+	redis-server:redis-server rpm:rpm shellcheck:shellcheck slapd:slapd stomp:python3-stomp strace:strace
+	systemd-analyze:systemd
 )
 conda_programs=(actionlint:actionlint helm:kubernetes-helm mongod:mongodb)
 npm_projects=(conformance/clients dashboard tools/sdk)

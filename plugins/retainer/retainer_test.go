@@ -7,6 +7,15 @@ import (
 	"github.com/lacewing-mqtt/lacewing/plugins/internal/plugintest"
 )
 
+func TestOversizedMessageRemovesPrevious(t *testing.T) {
+	b := plugintest.Start(t, Descriptor(), "retainer.max_payload_size=4")
+	c := b.Connect(plugintest.Anonymous("c"))
+	c.Publish("r", "old", true)
+	c.Publish("r", "too large", true)
+	c.Subscribe("r")
+	c.WantNothing("the previous message is out of date")
+}
+
 // TestRetained keeps messages up to the limits, which may change meanwhile, and for a time.
 func TestRetained(t *testing.T) {
 	b := plugintest.Start(t, Descriptor(), "retainer.expiry_interval=1h", "retainer.max_payload_size=4")

@@ -25,8 +25,8 @@ func (s *session) historyCommand() *cobra.Command {
 			return errors.New("--last must be a positive duration, such as 10m or 7d")
 		}
 		points := chartPoints
-		from := time.Now().Add(-last)
-		p := api.GetHistoryParams{From: &from, Points: &points, Node: optional[string](node)}
+		seconds := int(min(max(last/time.Second, 1), 1<<31-1)) // measured by the node's clock, which may differ from ours
+		p := api.GetHistoryParams{Last: &seconds, Points: &points, Node: optional[string](node)}
 		if len(args) > 0 {
 			names := strings.Split(args[0], ",")
 			p.Figures = &names

@@ -74,10 +74,10 @@ func TestEvents(t *testing.T) {
 		from.publish(t, "f", 1, false, "x")
 	}
 	for id, want := range map[string]string{
-		"left":   "connected\ndisconnected by client: DISCONNECT of the client",
-		"taken":  "taken_over by client: the client id connected again\nconnected ×2",
+		"left":   "connected\ndisconnected by client: the client sent DISCONNECT",
+		"taken":  "taken_over by client: another connection used the same client ID\nconnected ×2",
 		"kicked": "connected\nkicked by operator: kicked",
-		"full":   "connected\ndisconnected by client: DISCONNECT of the client\ndropped: its queue is full (f) ×7",
+		"full":   "connected\ndisconnected by client: the client sent DISCONNECT\ndropped: the client's queue is full (f) ×7",
 	} {
 		testkit.Retry(t, func() error {
 			if got := history(t, n, id); got != want {
@@ -178,7 +178,7 @@ func TestClientsOfACluster(t *testing.T) {
 	if _, err := dial(t, nodes[0], "fleet-20"); err == nil {
 		t.Error("a client comes in that is banned")
 	}
-	if got, want := history(t, nodes[2], "a/b"), "session_ended by"; strings.Contains(got, want) || !strings.HasSuffix(got, "session_ended: its session was ended") {
+	if got, want := history(t, nodes[2], "a/b"), "session_ended by"; strings.Contains(got, want) || !strings.HasSuffix(got, "session_ended: the session was deleted") {
 		t.Errorf("the events of a/b are\n%s", got)
 	}
 }

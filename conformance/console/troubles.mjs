@@ -19,7 +19,7 @@ await page.locator('.totals').filter({ hasText: '20,000' }).waitFor()
 console.log('the page is open')
 
 // What the line has, and what the page behind its link has.
-const troubles = { 'deaf-reader': 'plant/speed', 'plant/flood': 'flood', 'loose-wire': 'connected', 'login was refused': 'Login rejected', 'The disk takes': 'emqx@' }
+const troubles = { 'deaf-reader': 'plant/speed', 'plant/flood': 'flood', 'loose-wire': 'connected', 'login was rejected': 'Login rejected', 'Disk syncs take': 'emqx@' }
 const line = (text) => page.locator('.alerts li').filter({ hasText: text }).first()
 const began = Date.now()
 await Promise.all(

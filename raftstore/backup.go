@@ -9,14 +9,13 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Backup writes all metadata as one file that [Store.Restore] reads. The file
-// opens the secrets of applications: it is to be kept as the data directory
-// is.
+// Backup writes all metadata in the format that [Store.Restore] reads. The output includes the key to the API key
+// secrets, so protect it like the data directory.
 func (s *Store) Backup(w io.Writer) error {
 	out := newStreamWriter(w)
 	out.record(recBackup, backupRecord{Node: s.NodeID(), SealKey: s.dir.seal.Load().key, Time: time.Now().Unix()})
 	st := *s.fsm.view()
-	st.members, st.key, st.marks = tree[Member]{}, clusterKey{}, Marks{} // of this cluster, not of what it keeps
+	st.members, st.key, st.marks = tree[Member]{}, clusterKey{}, Marks{} // these describe the cluster, not its data
 	st.recent, st.recentAge = tree[request]{}, tree[string]{}
 	st.write(out)
 	if err := out.end(); err != nil {
@@ -25,20 +24,19 @@ func (s *Store) Backup(w io.Writer) error {
 	return nil
 }
 
-// restoreWait bounds a restore.
+// restoreWait is the timeout of a restore.
 const restoreWait = 60 * time.Second
 
-// Restore replaces all metadata by those of a backup. A file that is damaged,
-// cut short, or of a newer release changes nothing. What the backup holds for
-// the node that wrote it holds for this node afterwards. Errors: [ErrInvalid],
-// [ErrNewer], [ErrNoLeader], [ErrNotLeader].
+// Restore replaces all metadata with a backup. A backup that is damaged, truncated or from a newer release changes
+// nothing. The rows of the node that wrote the backup become this node's. Errors: [ErrInvalid], [ErrNewer],
+// [ErrNoLeader], [ErrNotLeader].
 func (s *Store) Restore(r io.Reader) error {
 	st, from, err := readStream(r)
 	if err != nil {
 		return fmt.Errorf("%w: the backup %w", ErrInvalid, err)
 	}
 	if from == nil {
-		return invalid("the file is no backup")
+		return invalid("the file is not a metadata backup")
 	}
 	if err := s.adopt(st, from); err != nil {
 		return fmt.Errorf("restore backup: %w", err)
@@ -56,14 +54,14 @@ func (s *Store) Restore(r io.Reader) error {
 	return nil
 }
 
-// adopt makes the metadata of another node this one's: secrets are sealed with
-// this node's key, and rows of the other node are renamed.
+// localize adapts a backup's state to this node: it encrypts the secrets with this node's key, and moves the rows of
+// the backup's node to this node's scope.
 func (s *Store) adopt(st *state, from *backupRecord) error {
 	now := s.fsm.view()
 	st.members, st.key, st.marks = now.members, now.key, now.marks
 	st.marks.Epoch += marksAhead
-	// What was applied is forgotten: no request that began before is to be taken for
-	// a new one.
+	// The restored state has no request history. Advance the count, so that a retry of an earlier request is rejected
+	// instead of being applied again.
 	st.clock = now.clock + requestsAhead
 	st.remember("restore", done)
 	theirs, err := newSealer(from.SealKey)
@@ -73,7 +71,7 @@ func (s *Store) adopt(st *state, from *backupRecord) error {
 	for _, a := range all(st.apps) {
 		secret, err := theirs.open(a.Sealed, a.ID)
 		if err != nil {
-			return fmt.Errorf("%w: secret of application %q: %w", ErrInvalid, a.ID, err)
+			return fmt.Errorf("%w: secret of API key %q: %w", ErrInvalid, a.ID, err)
 		}
 		a.Sealed = s.dir.seal.Load().seal(secret, a.ID)
 		st.apps = st.apps.put(a.ID, a)
@@ -84,7 +82,7 @@ func (s *Store) adopt(st *state, from *backupRecord) error {
 	return s.adoptImports(st, theirs)
 }
 
-// What a restore does not go back to: fewer are written while it goes on.
+// A restore advances the epoch and the request count by more than concurrent writes can, so that neither goes backward.
 const (
 	marksAhead    = 16
 	requestsAhead = 1 << 20
@@ -95,7 +93,7 @@ func all[V any](t tree[V]) []V {
 	return rows
 }
 
-// renamed moves the rows of a node.
+// renamed moves all rows of one node to another.
 func renamed[V any](t tree[V], from, to string) tree[V] {
 	if from == to {
 		return t

@@ -6,21 +6,20 @@ import (
 	"fmt"
 )
 
-// A command is an entry of the log: type, version, request id, body.
+// kind is the type of a command. A command is a log entry with this layout:
 //
 //	byte 0      type
 //	byte 1      version
-//	byte 2-17   request id, chosen by the proposer, the same in every retry
-//	byte 18-25  in version 2: how many requests the proposer had seen applied when this one began
+//	byte 2-17   request ID, chosen by the proposer and the same in every retry
+//	byte 18-25  version 2 only: how many requests the proposer had seen applied when this one began
 //	the rest    body, JSON
 //
-// The proposer stamps time, identifiers, salts, hashes and limits: applying a
-// command reads nothing but the command and the tables.
+// The proposer supplies times, identifiers, salts, hashes and limits, so applying a command depends only on the command
+// and the tables.
 type kind uint8
 
-// The types of commands. Numbers are never reused; a type that is retired
-// keeps its line. A type from skippable on may be passed over by a node that
-// does not know it.
+// The command types. Numbers are never reused, and a retired type keeps its line. A node may ignore an unknown type
+// that is at least skippable.
 const (
 	cmdCreateUser        kind = 1
 	cmdUserTags          kind = 2
@@ -41,27 +40,27 @@ const (
 	cmdPutMember         kind = 17
 	cmdDropMember        kind = 18
 	cmdClusterKey        kind = 19
-	cmdPutMarks          kind = 20 // of feature level MarksLevel
+	cmdPutMarks          kind = 20 // requires feature level MarksLevel
 
 	skippable kind = 0x80
 )
 
 const (
-	undated       = 1 // version that does not say when the request began
-	dated         = 2 // version that does; of feature level datedLevel
+	undated       = 1 // version without the request count
+	dated         = 2 // version with the request count; requires feature level datedLevel
 	requestIDSize = 16
 	headerSize    = 2 + requestIDSize
 	sinceSize     = 8
 )
 
-// Feature levels that the log asks for: see [Store.LogLevel].
+// The feature levels that log entries can require; see [Store.LogLevel].
 const (
 	MarksLevel  = 2
 	datedLevel  = 5
 	importLevel = 6
 )
 
-// The bodies.
+// The command bodies.
 type (
 	createUser struct {
 		User User `json:"user"`
@@ -74,7 +73,7 @@ type (
 	userPassword struct {
 		Name string `json:"name"`
 		Hash Hash   `json:"hash"`
-		Was  Hash   `json:"was,omitempty"` // only in the place of this one; of feature level importLevel
+		Was  Hash   `json:"was,omitempty"` // apply only if this is the current hash; requires feature level importLevel
 	}
 	byName struct {
 		Name string `json:"name"`
@@ -84,7 +83,7 @@ type (
 		Max int         `json:"max"`
 	}
 	updateApplication struct {
-		App Application `json:"app"` // without secret and time
+		App Application `json:"app"` // without the secret and the creation time
 	}
 	putBan struct {
 		Ban Ban `json:"ban"`
@@ -117,14 +116,14 @@ type (
 		Node   string   `json:"node"`
 		Plugin string   `json:"plugin"`
 		Pairs  []Pair   `json:"pairs"`
-		Keys   []string `json:"keys"` // of the plugin: the node's own values of these go
+		Keys   []string `json:"keys"` // all keys of the plugin; the node's own values for them are removed
 		Max    int      `json:"max"`
 	}
 	putCredential struct {
 		Cred Credential `json:"cred"`
 		When When       `json:"when"`
 		Max  int        `json:"max"`
-		Was  Hash       `json:"was,omitempty"` // only in the place of this one; of feature level importLevel
+		Was  Hash       `json:"was,omitempty"` // apply only if this is the current hash; requires feature level importLevel
 	}
 	deleteCredential struct {
 		Kind string `json:"kind"`
@@ -132,8 +131,8 @@ type (
 	}
 	putMember struct {
 		Member   Member `json:"member"`
-		Join     bool   `json:"join"`     // it may be new
-		Replaces string `json:"replaces"` // identity that goes: what it had of its own becomes the member's
+		Join     bool   `json:"join"`     // the row may be new
+		Replaces string `json:"replaces"` // ID of a node whose rows this member takes over
 		Max      int    `json:"max"`
 	}
 	dropMember struct {
@@ -141,18 +140,17 @@ type (
 	}
 )
 
-// When says on what a [Store.PutCredential] depends.
+// When is the precondition of [Store.PutCredential].
 type When uint8
 
-// The conditions.
+// The preconditions.
 const (
 	Always    When = 0
 	IfAbsent  When = 1 // ErrExists otherwise
 	IfPresent When = 2 // ErrNotFound otherwise
 )
 
-// encode makes an entry. Since is how many requests were applied when this one
-// began; 0 is not known.
+// encode builds a log entry. since is the number of requests applied when this one began, or 0 if that is unknown.
 func encode(k kind, id [requestIDSize]byte, since uint64, body any) ([]byte, error) {
 	b := append([]byte{byte(k), undated}, id[:]...)
 	if since > 0 {
@@ -166,19 +164,18 @@ func encode(k kind, id [requestIDSize]byte, since uint64, body any) ([]byte, err
 	return append(b, j...), nil
 }
 
-// decoded is a command with its body as one of the types above; the body is
-// nil when the type is unknown and may be skipped.
+// decoded is a command with a body of one of the types above. The body is nil for an unknown type that may be skipped.
 type decoded struct {
 	kind  kind
 	id    string
-	since uint64 // 0: not known
+	since uint64 // 0 if unknown
 	body  any
 }
 
-// decode reads an entry. An error means that this release cannot apply it.
+// decode parses a log entry. An error means that this release cannot apply it.
 func decode(b []byte) (decoded, error) {
 	if len(b) < headerSize {
-		return decoded{}, fmt.Errorf("command of %d bytes", len(b))
+		return decoded{}, fmt.Errorf("command is too short: %d bytes", len(b))
 	}
 	d := decoded{kind: kind(b[0]), id: string(b[2:headerSize])}
 	switch d.kind {

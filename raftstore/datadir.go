@@ -15,16 +15,16 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 )
 
-// dirFormat is the version of the layout of the data directory:
+// dirFormat is the version of the data directory's layout:
 //
-//	lock        held by the node that runs
+//	lock        locked by the running node
 //	format      this version
-//	node_id     the identity of the node
-//	seal.key    the key of sealed secrets, the same on all nodes of a cluster
+//	node_id     the node's ID
+//	seal.key    the key that encrypts stored secrets, the same on all nodes of a cluster
 //	raft/       log, votes and snapshots
 const dirFormat = 1
 
-// dataDir is a data directory that this process holds.
+// dataDir is a data directory that this process has locked.
 type dataDir struct {
 	path   string
 	lock   *os.File
@@ -32,14 +32,14 @@ type dataDir struct {
 	seal   atomic.Pointer[sealer]
 }
 
-// holdDir takes a data directory, making what is not there.
+// openDataDir locks a data directory and creates whatever is missing in it.
 func holdDir(path string) (*dataDir, error) {
 	if err := os.MkdirAll(path, 0o700); err != nil {
-		return nil, fmt.Errorf("make the data directory: %w", err)
+		return nil, fmt.Errorf("create the data directory: %w", err)
 	}
 	lock, err := os.OpenFile(filepath.Join(path, "lock"), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
-		return nil, fmt.Errorf("the data directory cannot be written: %w", err)
+		return nil, fmt.Errorf("cannot write to the data directory: %w", err)
 	}
 	d := &dataDir{path: path, lock: lock}
 	if err := d.fill(); err != nil {
@@ -54,7 +54,7 @@ func (d *dataDir) fill() error {
 	}
 	// The file tells an operator who holds the lock.
 	if _, err := d.lock.WriteAt([]byte(fmt.Sprintf("%-20d\n", os.Getpid())), 0); err != nil {
-		return fmt.Errorf("the data directory cannot be written: %w", err)
+		return fmt.Errorf("cannot write to the data directory: %w", err)
 	}
 	if err := d.checkFormat(); err != nil {
 		return err
@@ -64,7 +64,7 @@ func (d *dataDir) fill() error {
 		return err
 	}
 	if d.nodeID = strings.TrimSpace(string(id)); d.nodeID == "" || len(d.nodeID) > maxName {
-		return fmt.Errorf("%s holds no identity", filepath.Join(d.path, "node_id"))
+		return fmt.Errorf("%s does not contain a valid node ID", filepath.Join(d.path, "node_id"))
 	}
 	key, err := d.keep("seal.key", newSealKey)
 	if err != nil {
@@ -78,7 +78,7 @@ func (d *dataDir) fill() error {
 	return nil
 }
 
-// reseal takes the key of the cluster over.
+// reseal replaces this node's sealing key with the cluster's.
 func (d *dataDir) reseal(to *sealer) error {
 	if err := atomicfile.WriteFile(filepath.Join(d.path, "seal.key"), to.key, 0o600); err != nil {
 		return fmt.Errorf("write the data directory: %w", err)
@@ -95,16 +95,16 @@ func (d *dataDir) checkFormat() error {
 	n, err := strconv.Atoi(strings.TrimSpace(string(b)))
 	switch {
 	case err != nil || n < 1:
-		return fmt.Errorf("%s holds no format: is %s a data directory?", filepath.Join(d.path, "format"), d.path)
+		return fmt.Errorf("%s does not contain a format version: check that %s is a Lacewing data directory", filepath.Join(d.path, "format"), d.path)
 	case n > dirFormat:
-		return fmt.Errorf("%w: format %d, this release knows %d: %s", ErrNewer, n, dirFormat, d.path)
+		return fmt.Errorf("%w: format %d, but this release supports up to %d: %s", ErrNewer, n, dirFormat, d.path)
 	}
 	return nil
 }
 
-// keep returns what a file of the directory holds, writing it first when the
-// file is not there. A file is there whole or not at all.
-func (d *dataDir) keep(name string, make func() []byte) ([]byte, error) {
+// readOrCreate returns the content of a file in the directory. If the file does not exist, it is created atomically
+// with the result of generate.
+func (d *dataDir) keep(name string, generate func() []byte) ([]byte, error) {
 	path := filepath.Join(d.path, name)
 	b, err := os.ReadFile(path)
 	if err == nil || !errors.Is(err, fs.ErrNotExist) {
@@ -113,21 +113,21 @@ func (d *dataDir) keep(name string, make func() []byte) ([]byte, error) {
 		}
 		return b, nil
 	}
-	b = make()
+	b = generate()
 	if err := atomicfile.WriteFile(path, b, 0o600); err != nil {
 		return nil, fmt.Errorf("write the data directory: %w", err)
 	}
 	return b, nil
 }
 
-// heldBy is the error of a lock that another process holds.
+// heldBy returns the error for a lock that another process holds.
 func heldBy(lock *os.File) error {
 	pid := make([]byte, 20)
-	n, _ := lock.ReadAt(pid, 0) // without a number the line is a little poorer
+	n, _ := lock.ReadAt(pid, 0) // the process ID is optional
 	if who := strings.TrimSpace(string(pid[:n])); who != "" {
-		return fmt.Errorf("its lock is held by process %s", who)
+		return fmt.Errorf("locked by process %s", who)
 	}
-	return errors.New("its lock is held")
+	return errors.New("locked by another process")
 }
 
 func (d *dataDir) release() error { return d.lock.Close() }

@@ -5,10 +5,8 @@ import (
 	"fmt"
 )
 
-// Errors of writes. The first group is a refusal that was decided in the order
-// of the log, or by a check of the arguments; nothing has changed. After one of
-// the second group the write may or may not have been done, and repeating it
-// is harmless.
+// Errors of writes. After an error of the first group, nothing has changed. After one of the second group, the write
+// may or may not have been applied, and it is safe to repeat it.
 var (
 	ErrExists   = errors.New("already exists")
 	ErrNotFound = errors.New("not found")
@@ -16,24 +14,23 @@ var (
 	ErrInvalid  = errors.New("not valid")
 
 	ErrNoLeader  = errors.New("the cluster has no leader")
-	ErrNotLeader = errors.New("another node leads the cluster")
-	ErrClosed    = errors.New("the store is closed")
+	ErrNotLeader = errors.New("this node is not the cluster's leader")
+	ErrClosed    = errors.New("the metadata store is closed")
 	// ErrDisk means that this node cannot write to its data directory, typically because the disk is full. An error that
 	// matches it also matches [ErrNoLeader].
 	ErrDisk = errors.New("cannot write metadata to disk")
-	// ErrForgotten is an [ErrNoLeader] too: a write was tried again after so many
-	// others that it is not known any more whether the first try was applied.
+	// ErrForgotten means that a write was retried after so many other writes that the result of its first attempt is no
+	// longer known. It also matches [ErrNoLeader].
 	ErrForgotten = fmt.Errorf("%w that knows whether the write was applied", ErrNoLeader)
 )
 
 // Errors of [Open].
 var (
-	ErrInUse = errors.New("the data directory is used by another node")
+	ErrInUse = errors.New("the data directory is in use by another node")
 	ErrNewer = errors.New("written by a newer release")
 )
 
-// outcome is what applying a command has come to. It is kept in snapshots:
-// numbers are never reused.
+// outcome is the result of applying a command. Outcomes are stored in snapshots, so numbers are never reused.
 type outcome uint8
 
 const (
@@ -41,7 +38,7 @@ const (
 	exists    outcome = 1
 	notFound  outcome = 2
 	tooMany   outcome = 3
-	forgotten outcome = 4 // of a request that is too old to know; never kept
+	forgotten outcome = 4 // the request is too old to be recognized; never stored
 )
 
 func (o outcome) err() error {

@@ -21,20 +21,20 @@ import (
 	"golang.org/x/crypto/bcrypt"
 )
 
-// Foreign is a password as another broker has kept it. Algo says how Sum is made:
+// Foreign is a password hash imported from another broker. Algo says what Sum is:
 //
-//	plain                     it is the password
-//	md5, sha, sha256, sha512  digest of Salt, then the password
-//	sha512-suffix             digest of the password, then Salt
-//	pbkdf2-sha512             with Salt and Iterations
-//	argon2id, bcrypt          it is the whole text, from $argon2id$ or $2 on
+//	plain                     the password itself
+//	md5, sha, sha256, sha512  the digest of Salt followed by the password
+//	sha512-suffix             the digest of the password followed by Salt
+//	pbkdf2-sha512             the key derived with Salt and Iterations
+//	argon2id, bcrypt          the whole encoded hash, starting with $argon2id$ or $2
 type Foreign struct {
 	Algo       string
 	Salt, Sum  []byte
 	Iterations int
 }
 
-// What one check may cost: everybody who knows a name can ask for it.
+// Bounds on the cost of one check, which anyone who knows a username can trigger.
 const (
 	maxIterations  = 1_000_000
 	maxBcryptCost  = 14
@@ -44,14 +44,14 @@ const (
 	minSum, maxSum = 16, 64 // bytes
 )
 
-// foreignPrefix begins the Hash of a Foreign: $foreign$algo$iterations$salt$sum.
+// foreignPrefix starts the stored form of a Foreign: $foreign$algo$iterations$salt$sum.
 const foreignPrefix = "$foreign$"
 
 var digests = map[string]func() hash.Hash{
 	"md5": md5.New, "sha": sha1.New, "sha256": sha256.New, "sha512": sha512.New, "sha512-suffix": sha512.New,
 }
 
-// Hash returns the form that is kept; of a plain password that is a salted digest. Error: [ErrInvalid].
+// Hash returns the stored form of f. A plain password is stored as a salted digest. Error: [ErrInvalid].
 func (f Foreign) Hash() (Hash, error) {
 	if f.Algo == "plain" {
 		salt := newSalt()
@@ -60,15 +60,15 @@ func (f Foreign) Hash() (Hash, error) {
 	}
 	text := fmt.Sprintf("%s%s$%d$%x$%x", foreignPrefix, f.Algo, f.Iterations, f.Salt, f.Sum)
 	if !f.good() || len(text) > maxName {
-		return "", invalid("password hash %.20q is unknown, damaged, or costs too much to check", f.Algo)
+		return "", invalid("password hash %.20q is unsupported, malformed, or too expensive to check", f.Algo)
 	}
 	return Hash(text), nil
 }
 
-// IsForeign reports whether another broker has made the hash.
+// IsForeign reports whether the hash was imported from another broker.
 func (h Hash) IsForeign() bool { return strings.HasPrefix(string(h), foreignPrefix) }
 
-// foreign takes h apart. Of any other hash comes one that no password fits.
+// foreign parses h. For any other kind of hash, it returns a Foreign that matches no password.
 func (h Hash) foreign() Foreign {
 	rest, ok := strings.CutPrefix(string(h), foreignPrefix)
 	parts := strings.Split(rest, "$")
@@ -84,7 +84,7 @@ func (h Hash) foreign() Foreign {
 	return Foreign{Algo: parts[0], Salt: salt, Sum: sum, Iterations: iterations}
 }
 
-// isDigest reports whether a check costs next to nothing.
+// isDigest reports whether f is a single digest, which is cheap to check.
 func (f Foreign) isDigest() bool { return digests[f.Algo] != nil }
 
 func (f Foreign) good() bool {
@@ -112,7 +112,7 @@ func (f Foreign) check(password string) bool {
 	case "bcrypt":
 		return bcrypt.CompareHashAndPassword(f.Sum, []byte(password)) == nil
 	case "argon2id":
-		a, _ := parseArgon(string(f.Sum)) // it is good
+		a, _ := parseArgon(string(f.Sum)) // validated above
 		return equalSums(argon2.IDKey([]byte(password), a.salt, a.passes, a.memory, a.lanes, uint32(len(a.sum))), a.sum)
 	}
 	first, second := f.Salt, []byte(password)
@@ -150,6 +150,6 @@ func equalSums(a, b []byte) bool { return subtle.ConstantTimeCompare(a, b) == 1 
 
 func newSalt() []byte {
 	salt := make([]byte, 16)
-	rand.Read(salt) // never fails: crypto/rand ends the program instead
+	rand.Read(salt) // never returns an error
 	return salt
 }

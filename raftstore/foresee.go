@@ -13,18 +13,16 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/atomicfile"
 )
 
-// Raft learns what of its log is committed from the leader alone: a node that
-// starts where there is no majority would know its last snapshot and nothing
-// after it. The mark, a file beside the log, says how far the log was known to be
-// committed; the entries up to it never change. What they come to is shown until
-// raft has got as far.
+// Raft learns the commit index only from a leader, so a node that starts without a quorum would see nothing after its
+// last snapshot. The commit hint, a file next to the log, records an index that is known to be committed. Entries up to
+// it can never change, so the node shows their result until raft has caught up.
 
-// markEvery is how often the mark follows the log.
+// commitHintInterval is how often the commit hint is updated.
 const markEvery = time.Second
 
 func (s *Store) markFile() string { return filepath.Join(s.raftDir(), "committed") }
 
-// keepMark writes the mark as the log goes on.
+// commitHintLoop updates the commit hint until ctx ends.
 func (s *Store) keepMark(ctx context.Context) {
 	tick := time.NewTicker(markEvery)
 	defer tick.Stop()
@@ -44,8 +42,8 @@ func (s *Store) keepMark(ctx context.Context) {
 	}
 }
 
-// writeMark is called with turning held. A mark that is old, or gone, costs
-// what it says and no more.
+// writeCommitHint writes the current commit index. A stale or missing hint only makes the next start show older
+// metadata. The caller holds restartMu.
 func (s *Store) writeMark(r *run) {
 	at := r.raft.CommitIndex()
 	if at <= r.marked {
@@ -56,33 +54,33 @@ func (s *Store) writeMark(r *run) {
 		err = atomicfile.WriteFile(s.markFile(), binary.BigEndian.AppendUint64(nil, at), 0o600)
 	}
 	if err != nil {
-		s.log.Debug("metadata: the mark is not written", "err", err)
+		s.log.Debug("cannot write the raft commit hint", "err", err)
 		return
 	}
 	r.marked = at
 }
 
-// foresee shows what the disk, with these snapshots, is known to come to.
+// showCommitted shows the newest snapshot in list, with the log applied up to the commit hint.
 func (s *Store) foresee(logs raft.LogStore, snapshots raft.SnapshotStore, list []*raft.SnapshotMeta) error {
 	b, err := os.ReadFile(s.markFile())
 	if err != nil || len(b) != 8 {
-		return nil // nothing is known
+		return nil // there is no hint
 	}
-	mark := binary.BigEndian.Uint64(b)
+	hint := binary.BigEndian.Uint64(b)
 	st, after := &state{}, uint64(0)
 	if len(list) > 0 {
 		meta, r, err := snapshots.Open(list[0].ID)
 		if err != nil {
-			return nil // raft tries the one before
+			return nil // raft falls back to the previous snapshot
 		}
 		st, _, err = readStream(r)
-		r.Close() // only read
+		r.Close() // read-only, so the error does not matter
 		if err != nil {
 			return nil // as above
 		}
 		after = meta.Index
 	}
-	return s.showLog(logs, st, after, mark)
+	return s.showLog(logs, st, after, hint)
 }
 
 // maxIndex is beyond every entry of the log.
@@ -101,7 +99,7 @@ func (s *Store) showLog(logs raft.LogStore, st *state, after, last uint64) error
 		}
 		return true
 	})
-	if err != nil || at == 0 { // without entries it is the snapshot, which raft restores
+	if err != nil || at == 0 { // without later entries, the snapshot that raft restores is enough
 		return err
 	}
 	s.fsm.foresee(st, at)

@@ -13,22 +13,20 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Applied is what has become of a command: where it stands in the log, and its
-// outcome there.
+// Applied is the result of a command: its index in the log and its outcome.
 type Applied struct {
 	Index   uint64
 	Outcome uint8
 }
 
 const (
-	enqueueWait  = 5 * time.Second         // for raft to take a command in
-	attemptWait  = 1500 * time.Millisecond // for the answer of the leader, before another is looked for
+	enqueueWait  = 5 * time.Second         // for raft to accept a command
+	attemptWait  = 1500 * time.Millisecond // for the leader's response, before the leader is looked up again
 	betweenTries = 20 * time.Millisecond
 )
 
-// do has a command applied, wherever the leader is, and returns its refusal.
-// When it returns, this node has applied it too. Over changes of the leader it is
-// tried again under the same request id, so that it is done once.
+// do has the leader apply a command and returns the command's error, if any. On success, this node has applied it too.
+// Retries after a leader change use the same request ID, so the command takes effect only once.
 func (s *Store) do(ctx context.Context, k kind, body any) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -51,9 +49,9 @@ func (s *Store) retry(ctx context.Context, k kind, body any) error {
 	within, cancel := context.WithTimeout(ctx, s.o.WriteWait)
 	defer cancel()
 	var entry []byte
-	tried := false // and may have been applied
+	tried := false // an attempt may have been applied
 	for {
-		if !tried { // what this node has seen by now says more
+		if !tried { // encode again, with the current request count
 			var err error
 			if entry, err = s.request(k, body); err != nil {
 				return err
@@ -67,7 +65,7 @@ func (s *Store) retry(ctx context.Context, k kind, body any) error {
 			if out := outcome(a.Outcome); out != forgotten || tried {
 				return out.err()
 			}
-			continue // this node was far behind when the request began, and nobody else has it
+			continue // this node's request count was stale, and the command has not been applied
 		}
 		tried = tried || !errors.Is(err, errUnsent)
 		if r := s.run.Load(); r.brisk && r.disk.err() != nil { // no other node could take the write
@@ -86,19 +84,19 @@ func (s *Store) retry(ctx context.Context, k kind, body any) error {
 	}
 }
 
-// request encodes a command under a new request id. This node has not seen it
-// applied, so it is none of those before; that is said where all members can read it.
+// request encodes a command with a new request ID. If all members support it, the command includes the number of
+// requests that this node has seen applied, none of which can be this one.
 func (s *Store) request(k kind, body any) ([]byte, error) {
 	since := uint64(0)
 	if s.LogLevel() >= datedLevel {
 		since = s.fsm.view().clock
 	}
 	var id [requestIDSize]byte
-	rand.Read(id[:]) // never fails: crypto/rand ends the program instead
+	rand.Read(id[:]) // never returns an error
 	return encode(k, id, since, body)
 }
 
-// gaveUp tells the end of the caller's patience from that of the store.
+// timeoutError distinguishes the end of the caller's context from the store's own timeout.
 func gaveUp(ctx context.Context, err error) error {
 	switch {
 	case ctx.Err() != nil:
@@ -109,10 +107,10 @@ func gaveUp(ctx context.Context, err error) error {
 	return err
 }
 
-// errUnsent is the error of a command that was handed to nobody.
-var errUnsent = fmt.Errorf("%w that this node knows", ErrNoLeader)
+// errUnsent means that a command was not sent to any leader.
+var errUnsent = fmt.Errorf("%w that is known to this node", ErrNoLeader)
 
-// propose hands a command to the leader, once.
+// propose makes one attempt to send a command to the leader.
 func (s *Store) propose(ctx context.Context, entry []byte) (Applied, error) {
 	select {
 	case <-s.stopped:
@@ -134,12 +132,12 @@ func (s *Store) propose(ctx context.Context, entry []byte) (Applied, error) {
 	defer cancel()
 	a, err := s.net.Apply(once, string(leader), entry)
 	if err != nil && once.Err() != nil && ctx.Err() == nil {
-		return a, fmt.Errorf("%w: the leader does not answer: %w", ErrNoLeader, err)
+		return a, fmt.Errorf("%w: the leader did not respond: %w", ErrNoLeader, err)
 	}
 	return a, err
 }
 
-// applyHere has raft apply a command on this node, which leads.
+// applyHere applies a command through this node, which must be the leader.
 func (s *Store) applyHere(ctx context.Context, r *run, entry []byte) (Applied, error) {
 	var future raft.ApplyFuture
 	applied := r.ask(func() raft.Future {
@@ -149,7 +147,7 @@ func (s *Store) applyHere(ctx context.Context, r *run, entry []byte) (Applied, e
 	var err error
 	select {
 	case err = <-applied:
-	case <-r.over: // raft was given up: see closeWait
+	case <-r.over: // raft did not stop; see closeWait
 		err = raft.ErrRaftShutdown
 	case <-ctx.Done():
 		return Applied{}, ctx.Err()
@@ -185,9 +183,8 @@ func translate(err error) error {
 	return fmt.Errorf("write metadata: %w", err)
 }
 
-// Apply applies a command that another node has encoded. A command that this
-// release cannot read is refused: no node could go on after it. Errors:
-// [ErrNotLeader], [ErrNoLeader], [ErrInvalid], [ErrClosed].
+// Apply applies a command that another node has forwarded. It rejects a command that this release cannot decode,
+// because such an entry would stop every node. Errors: [ErrNotLeader], [ErrNoLeader], [ErrInvalid], [ErrClosed].
 func (s *Store) Apply(ctx context.Context, command []byte) (Applied, error) {
 	d, err := decode(command)
 	if err != nil {
@@ -198,7 +195,7 @@ func (s *Store) Apply(ctx context.Context, command []byte) (Applied, error) {
 		return Applied{}, ErrNotLeader
 	}
 	if m, is := d.body.(*putMember); is && !s.isServer(m.Member.ID) {
-		return Applied{}, invalid("node %s is no member", m.Member.Name)
+		return Applied{}, invalid("node %s is not a member of the cluster", m.Member.Name)
 	}
 	return s.applyHere(ctx, r, command)
 }
@@ -215,7 +212,7 @@ func (s *Store) awaitIndex(ctx context.Context, index uint64) error {
 		}
 		select {
 		case <-next:
-		case <-time.After(50 * time.Millisecond): // a snapshot may have brought it
+		case <-time.After(50 * time.Millisecond): // the index may have arrived in a snapshot
 		case <-s.stopped:
 			return ErrClosed
 		case <-ctx.Done():
@@ -224,8 +221,8 @@ func (s *Store) awaitIndex(ctx context.Context, index uint64) error {
 	}
 }
 
-// has reports whether this node has applied all commands up to an index of the
-// log, which need not be that of a command.
+// hasApplied reports whether this node has applied all commands up to a log index. The entry at that index need not be
+// a command.
 func (s *Store) has(index uint64) bool {
 	if s.fsm.index() >= index {
 		return true
@@ -234,8 +231,8 @@ func (s *Store) has(index uint64) bool {
 	if r.raft.AppliedIndex() < index {
 		return false
 	}
-	// Raft counts an entry as applied once it has handed it on. What is not in the
-	// log any more came with a snapshot, and that is restored before it counts.
+	// Raft counts an entry as applied as soon as it is queued for the state machine. An entry that is not in the log
+	// came with a snapshot, and raft counts a snapshot only after restoring it.
 	for i := index; i > 0; i-- {
 		if s.fsm.index() >= i {
 			return true
@@ -251,9 +248,8 @@ func (s *Store) has(index uint64) bool {
 	return true
 }
 
-// rounds joins questions for the read index: those that come while one is under
-// way wait for the next, all together, as the answer to the first may be older
-// than they are.
+// readBatcher batches requests for the read index. Callers that arrive during one request share the next, because the
+// response to the current one may predate their call.
 type rounds struct {
 	mu   sync.Mutex
 	busy bool   // guarded by mu
@@ -266,8 +262,7 @@ type round struct {
 	err   error
 }
 
-// readIndex is an index up to which everything is in the log that was
-// acknowledged before the call.
+// readIndex returns a log index that covers every write acknowledged before the call.
 func (s *Store) readIndex(ctx context.Context) (uint64, error) {
 	s.reads.mu.Lock()
 	r := s.reads.next
@@ -288,8 +283,8 @@ func (s *Store) readIndex(ctx context.Context) (uint64, error) {
 	}
 }
 
-// ask asks as long as somebody wants to know. It is bounded by the patience of
-// one question, and so not waited for.
+// serveReads requests the read index for as long as callers are waiting. Each request has a timeout, so Close does not
+// wait for this goroutine.
 func (s *Store) ask() {
 	for {
 		s.reads.mu.Lock()
@@ -323,8 +318,8 @@ func (s *Store) askOnce(ctx context.Context) (uint64, error) {
 	return s.net.ReadIndex(ctx, leader)
 }
 
-// leaderIndex is the index to which this node has committed, if it led still
-// after it was read: then nobody else has acknowledged anything.
+// leaderIndex returns this node's commit index, after confirming that the node was still the leader when it read the
+// index. No other node can then have acknowledged a later write.
 func (s *Store) leaderIndex(ctx context.Context, r *run) (uint64, error) {
 	index, questions, term, err := s.leads(r)
 	if err != nil {
@@ -333,8 +328,8 @@ func (s *Store) leaderIndex(ctx context.Context, r *run) (uint64, error) {
 	return index, r.confirm(ctx, s.NodeID(), questions, term)
 }
 
-// leads asks raft whether this node leads, and gives what it had committed, how
-// often it had asked the others, and its term before.
+// verifyLeader has raft verify that this node is the leader. It returns the commit index, the request count and the
+// term from before the verification.
 func (s *Store) leads(r *run) (index, questions, term uint64, err error) {
 	r.asking.RLock()
 	defer r.asking.RUnlock()
@@ -343,19 +338,17 @@ func (s *Store) leads(r *run) (index, questions, term uint64, err error) {
 	}
 	term = r.raft.CurrentTerm()
 	if r.settled.Load() != term {
-		// A new leader does not know how far the one before it had committed until it
-		// has committed something itself.
+		// A new leader knows the commit index only after it has committed an entry of its own term.
 		if err := r.raft.Barrier(s.o.ReadWait).Error(); err != nil {
 			return 0, 0, 0, err
 		}
 		r.settled.Store(term)
 	}
 	index, questions = r.raft.CommitIndex(), r.reach.questions()
-	return index, questions, term, r.raft.VerifyLeader().Error() // it has the others asked, too
+	return index, questions, term, r.raft.VerifyLeader().Error() // this also triggers heartbeats
 }
 
-// ReadIndex is what the leader answers to a node that reads. Errors:
-// [ErrNotLeader], [ErrNoLeader], [ErrClosed].
+// ReadIndex answers a follower's request for the read index. Errors: [ErrNotLeader], [ErrNoLeader], [ErrClosed].
 func (s *Store) ReadIndex(ctx context.Context) (uint64, error) {
 	if !s.Leads() {
 		return 0, ErrNotLeader
@@ -363,9 +356,8 @@ func (s *Store) ReadIndex(ctx context.Context) (uint64, error) {
 	return s.readIndex(ctx)
 }
 
-// Sync waits until [Store.View] has everything that was acknowledged anywhere
-// before the call. It reports false when that cannot be known, because there is no
-// leader or it does not answer in time: what View shows may be old then.
+// Sync waits until [Store.View] includes every write that any node acknowledged before the call. It returns false if
+// there is no leader or the leader does not respond in time; the view may then be stale.
 func (s *Store) Sync(ctx context.Context) bool {
 	return s.serveReadOnly(s.run.Load()) || s.syncWithLeader(ctx)
 }

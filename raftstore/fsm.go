@@ -9,18 +9,17 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// reached is a state and the index of the last entry in it.
+// indexedState is a state and the index of the last entry applied to it.
 type reached struct {
 	state *state
 	index uint64
 }
 
-// fsm hands entries of the log to the processor. Raft calls it from one
-// goroutine; views are read from any.
+// fsm connects raft to the command processor. Raft calls it from one goroutine; any goroutine may read the view.
 type fsm struct {
 	current atomic.Pointer[reached]
-	// shown is what can be read: current, or what current will have come to where
-	// that is known before raft tells it.
+	// shown is the state that readers see. It equals current, or is ahead of it if later entries are known to be
+	// committed before raft has applied them.
 	shown atomic.Pointer[reached]
 
 	mu    sync.Mutex
@@ -37,10 +36,10 @@ func newFSM() *fsm {
 	return f
 }
 
-// view is the state to show.
+// view returns the state that readers see.
 func (f *fsm) view() *state { return f.shown.Load().state }
 
-// foresee shows a state until the log has come to it.
+// showAhead shows a state until raft has applied the log up to its index.
 func (f *fsm) foresee(s *state, index uint64) {
 	f.show(&reached{s, index}, ^changes(0))
 }
@@ -59,9 +58,8 @@ func (f *fsm) show(next *reached, ch changes) {
 	}
 }
 
-// again begins anew for another run of raft, which applies what is on disk once
-// more. Until it is through, what was known stays to be seen, unless it is to be
-// forgotten.
+// reset prepares for a new raft instance, which applies the snapshot and the log again. Unless forget is set, readers
+// keep seeing the previous state until raft has caught up.
 func (f *fsm) again(forget bool) {
 	f.current.Store(&reached{state: &state{}})
 	if forget {
@@ -70,12 +68,11 @@ func (f *fsm) again(forget bool) {
 	}
 }
 
-// reach makes a state the current one. [fsm.index] follows what can be read, and never
-// runs ahead of it.
+// advance makes a state the current one. [fsm.index] never runs ahead of what readers see.
 func (f *fsm) reach(s *state, index uint64, ch changes) {
 	now := &reached{s, index}
 	f.show(now, ch)
-	f.current.Store(now) // last: who has seen the index reads what is shown, and finds the watchers awake
+	f.current.Store(now) // last, so that whoever sees the index also sees the state and the closed watch channels
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.moved != nil {
@@ -84,7 +81,7 @@ func (f *fsm) reach(s *state, index uint64, ch changes) {
 	}
 }
 
-// index is that of the last entry that was applied.
+// index returns the index of the last applied entry.
 func (f *fsm) index() uint64 { return f.current.Load().index }
 
 // next returns a channel that is closed when the next entry has been applied.
@@ -104,19 +101,18 @@ func (f *fsm) Apply(l *raft.Log) any {
 	return out
 }
 
-// Snapshot captures the state, which never changes.
+// Snapshot captures the current state, which is immutable.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	return &snapshot{f.current.Load().state}, nil
 }
 
-// Restore replaces the state by that of a snapshot, which is one of [indexed]. It
-// refuses one that is older than the state: raft installs whatever arrives, be it
-// a snapshot that was sent long ago, given up and sent anew.
+// Restore replaces the state with a snapshot from [indexedSnapshots]. It rejects a snapshot that is older than the
+// state, because raft installs any snapshot that arrives, even a delayed copy of one that the leader has sent again.
 func (f *fsm) Restore(r io.ReadCloser) error {
-	defer r.Close() // only read
+	defer r.Close() // read-only, so the error does not matter
 	index := indexOf(r)
 	if at := f.index(); index < at {
-		return fmt.Errorf("restore metadata: the snapshot ends at entry %d of the log, and %d is here", index, at)
+		return fmt.Errorf("restore metadata: the snapshot ends at log index %d, but this node has already applied index %d", index, at)
 	}
 	s, _, err := readStream(r)
 	if err != nil {
@@ -126,8 +122,8 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	return nil
 }
 
-// indexed is a store of snapshots that say where in the log they end: raft does
-// not tell the state machine.
+// indexedSnapshots is a snapshot store whose readers carry the snapshot's last log index. Raft does not pass that index
+// to the state machine.
 type indexed struct{ raft.SnapshotStore }
 
 type indexedReader struct {
@@ -144,7 +140,7 @@ func (s indexed) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	return meta, indexedReader{r, meta.Index}, nil
 }
 
-// indexOf is where a snapshot ends that raft hands over.
+// indexOf returns the last log index of a snapshot that raft passes to Restore.
 func indexOf(r io.ReadCloser) uint64 {
 	if w, is := r.(raft.ReadCloserWrapper); is {
 		r = w.WrappedReadCloser()
@@ -153,8 +149,7 @@ func indexOf(r io.ReadCloser) uint64 {
 	return s.index
 }
 
-// wake wakes the watchers of the changed tables. It is called after the new
-// state can be read.
+// wake notifies the watchers of the changed tables. The new state must already be visible.
 func (f *fsm) wake(ch changes) {
 	if ch == 0 {
 		return
@@ -177,8 +172,7 @@ func (f *fsm) watcher(t Table) <-chan struct{} {
 
 type snapshot struct{ s *state }
 
-// Persist streams the state; a snapshot that was not written whole is given
-// up.
+// Persist writes the state to sink, and cancels the snapshot if that fails.
 func (s *snapshot) Persist(sink raft.SnapshotSink) error {
 	w := newStreamWriter(sink)
 	s.s.write(w)
@@ -187,13 +181,13 @@ func (s *snapshot) Persist(sink raft.SnapshotSink) error {
 		err = sink.Close()
 	}
 	if err != nil {
-		sink.Cancel() // the error that matters is the one before
-		return fmt.Errorf("write snapshot of metadata: %w", err)
+		sink.Cancel() // the write error matters more
+		return fmt.Errorf("write a metadata snapshot: %w", err)
 	}
 	return nil
 }
 
-// Release has nothing to let go of.
+// Release does nothing.
 func (s *snapshot) Release() {}
 
 var (

@@ -8,27 +8,26 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Transport is how raft talks to the other nodes.
+// Transport carries raft's messages between nodes.
 type Transport interface {
 	raft.Transport
 	raft.WithPreVote
 	raft.WithClose
 }
 
-// hearing is a transport that remembers who answered what was asked when.
-// Raft's VerifyLeader counts any answer that comes after the call, also that to
-// a question from before: a node that was stopped for a while finds old answers
-// in its buffers, and would believe that it leads still.
+// trackingTransport numbers the AppendEntries requests and records the latest one that each follower has answered.
+// Raft's VerifyLeader counts any response that arrives after the call, even a response to an earlier request. A leader
+// that was paused would find such responses in its buffers and wrongly conclude that it still leads.
 type hearing struct {
 	Transport
 
 	mu      sync.Mutex
-	asked   uint64                     // guarded by mu: questions so far
+	asked   uint64                     // guarded by mu; number of requests so far
 	heard   map[raft.ServerID]answered // guarded by mu
-	changed chan struct{}              // guarded by mu; closed at the next answer, nil while nobody waits
+	changed chan struct{}              // guarded by mu; closed at the next response, nil while nobody waits
 }
 
-// answered is the latest question that a node has answered as a follower.
+// followerAck is the latest request that a node has answered as a follower.
 type answered struct{ term, question uint64 }
 
 // AppendEntries implements [raft.Transport].
@@ -43,7 +42,7 @@ func (h *hearing) AppendEntries(id raft.ServerID, target raft.ServerAddress, arg
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if question > h.heard[id].question { // heartbeats and entries go beside each other
+	if question > h.heard[id].question { // heartbeats and entries are sent concurrently
 		h.heard[id] = answered{args.Term, question}
 	}
 	if h.changed != nil {
@@ -63,12 +62,12 @@ func (h *hearing) RequestVote(id raft.ServerID, target raft.ServerAddress, args 
 	return pastStale(func() error { return h.Transport.RequestVote(id, target, args, resp) })
 }
 
-// PooledConns is how many connections to a node a [Transport] may keep open while nobody needs them.
+// PooledConns is the maximum number of idle connections that a [Transport] may keep to one node.
 const PooledConns = 3
 
-// pastStale repeats a call that fails at once. A connection that the transport has kept may have ended, with the process at its other end, and the
-// transport finds that out by the call that it fails. Raft asks for a vote once in a round of an election: with three such connections a cluster of which
-// one node had been restarted, and another died, could be without a leader for three rounds more.
+// retryStale repeats a call that fails quickly. A pooled connection to a node that has restarted fails only when it is
+// used, and raft sends one vote request per election round. Without the retries, each stale connection would cost a
+// whole round.
 func pastStale(call func() error) (err error) {
 	begin := time.Now()
 	for range PooledConns + 1 {
@@ -79,23 +78,22 @@ func pastStale(call func() error) (err error) {
 	return err
 }
 
-// AppendEntriesPipeline implements [raft.Transport]: there is none. In hashicorp/raft
-// v1.7.3 a pipeline whose first answer fails loses its reader, and then the one who
-// sends may wait for it for ever: that node gets no entries any more, and raft does
-// not stop. Without, one call carries up to 512 entries, and its answer is heard.
+// AppendEntriesPipeline implements [raft.Transport] by disabling pipelining. In hashicorp/raft v1.7.3, a pipeline loses
+// its reader after a failed response, and the sender can then block forever: that node gets no more entries, and raft
+// cannot stop. Without a pipeline, one call still carries up to 512 entries, and its response is tracked.
 func (h *hearing) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
-// questions is how many there have been.
+// requestCount returns the number of requests sent so far.
 func (h *hearing) questions() uint64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.asked
 }
 
-// since counts the voters that have answered a question after those so far in a
-// term, and gives a channel that is closed when there may be more.
+// acksSince counts the voters that have answered, in the given term, a request with a number above requests. The
+// channel is closed when the count may have changed.
 func (h *hearing) since(voters []raft.Server, questions, term uint64) (int, <-chan struct{}) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -111,9 +109,9 @@ func (h *hearing) since(voters []raft.Server, questions, term uint64) (int, <-ch
 	return n, h.changed
 }
 
-// confirm waits until a majority has said, asked after so many questions, that no
-// later term has begun: then nobody was elected in one before it was asked.
-// Errors: [ErrNotLeader], [ErrNoLeader] when that is not heard in time.
+// confirmLeadership waits until a quorum has answered, in the given term, requests with a number above requests. That
+// proves that no later leader had been elected when those requests were sent. Errors: [ErrNotLeader], or [ErrNoLeader]
+// on timeout.
 func (r *run) confirm(ctx context.Context, self string, questions, term uint64) error {
 	for {
 		if r.raft.State() != raft.Leader || r.raft.CurrentTerm() != term {
@@ -131,12 +129,12 @@ func (r *run) confirm(ctx context.Context, self string, questions, term uint64) 
 			}
 		}
 		heard, more := r.reach.since(others, questions, term)
-		if heard+voters-len(others) > voters/2 { // with this node's own word
+		if heard+voters-len(others) > voters/2 { // including this node, if it votes
 			return nil
 		}
 		select {
 		case <-more:
-		case <-time.After(betweenTries): // it may not lead any more
+		case <-time.After(betweenTries): // check again whether this node is the leader
 		case <-r.over:
 			return ErrNoLeader
 		case <-ctx.Done():

@@ -10,31 +10,31 @@ import (
 	"strings"
 )
 
-// importName is that of no plugin. Its configuration for the cluster is the Setup, and its credentials are receipts:
-// snapshots and backups carry both in the records that they have.
+// importName is a pseudo-plugin. Its cluster-wide configuration holds the Setup, and its credentials hold the import
+// receipts, so snapshots and backups need no new record types for them.
 const importName = "$import"
 
-// maxSetup bounds a Setup as it is stored, in bytes.
+// maxSetup is the maximum stored size of a Setup in bytes.
 const maxSetup = 32 << 20
 
-// Setup is the configuration that has come from another broker.
+// Setup is the configuration imported from another broker.
 type Setup struct {
 	Settings          map[string]string
-	Files             map[string][]byte // by the keys that name them; kept sealed
+	Files             map[string][]byte // by the configuration key that names the file; stored encrypted
 	Rules, FirstRules string
 }
 
-// MayImport says why foreign hashes and a Setup cannot be stored: a member would not know them.
+// MayImport returns an error if a member runs a release that cannot read imported hashes or a Setup.
 func (s *Store) MayImport() error {
 	for _, m := range s.Members() {
 		if m.ID != s.NodeID() && m.Level < importLevel {
-			return fmt.Errorf("node %s is of an older release, which knows no imports: upgrade it first", m.Name)
+			return fmt.Errorf("node %s runs an older release that does not support imports: upgrade it first", m.Name)
 		}
 	}
 	return nil
 }
 
-// BeginImport comes before anything is imported: from then on no node of an older release is taken in.
+// BeginImport must precede an import. From then on, nodes of releases without import support cannot join.
 func (s *Store) BeginImport(ctx context.Context) error {
 	if err := s.MayImport(); err != nil || s.fsm.view().hasImports() {
 		return err
@@ -47,14 +47,14 @@ func (s *state) hasImports() bool {
 	return n > 0
 }
 
-// AddReceipts keeps a page of the notes on what was imported. The store does not read it.
+// AddReceipts stores a page of receipts, which record what has been imported. The store does not interpret it.
 func (s *Store) AddReceipts(ctx context.Context, page []byte) error {
 	_, n := s.View().Credentials(importName, 0, 0)
 	c := Credential{Kind: importName, ID: ageKey(uint64(n)) + rand.Text(), Salt: page}
 	return s.do(ctx, cmdPutCredential, putCredential{Cred: c, Max: s.limits.Credentials + n + 1})
 }
 
-// Receipts returns the pages, the oldest first, and an identifier of each.
+// Receipts returns the pages and their IDs, oldest first.
 func (v View) Receipts() (ids []string, pages [][]byte) {
 	rows, _ := v.Credentials(importName, 0, -1)
 	for _, c := range rows {
@@ -63,10 +63,10 @@ func (v View) Receipts() (ids []string, pages [][]byte) {
 	return ids, pages
 }
 
-// Setup returns what PutSetup has kept, in maps of its own. A file that cannot be opened is nil, and named in the error.
+// Setup returns a copy of what PutSetup has stored. A file that cannot be decrypted is nil, and the error names it.
 func (s *Store) Setup() (Setup, error) {
 	v := s.View()
-	if s.wrap != nil { // a node that has just joined has not taken the key over yet
+	if s.wrap != nil { // a node that has just joined may not have adopted the cluster's key yet
 		if key, err := s.wrap.open(v.s.key.Sealed, keyOwner); err == nil {
 			if seal, err := newSealer(key); err == nil {
 				v.seal = seal
@@ -77,7 +77,7 @@ func (s *Store) Setup() (Setup, error) {
 	return openSetup(pairs, v.seal)
 }
 
-// PutSetup replaces the Setup as a whole. It is a change of [PluginConfigs].
+// PutSetup replaces the whole Setup. Watchers of [PluginConfigs] are notified.
 func (s *Store) PutSetup(ctx context.Context, u Setup) error {
 	seal, err := s.sealing(ctx)
 	if err != nil {
@@ -88,7 +88,7 @@ func (s *Store) PutSetup(ctx context.Context, u Setup) error {
 		size += len(p.Key) + len(p.Value)
 	}
 	if size > maxSetup {
-		return invalid("settings, files and rules have more than %d bytes", maxSetup)
+		return invalid("the imported settings, files and rules exceed %d bytes", maxSetup)
 	}
 	if err := s.BeginImport(ctx); err != nil {
 		return err
@@ -118,7 +118,7 @@ func openSetup(pairs []Pair, seal *sealer) (u Setup, fault error) {
 		case "set":
 			u.Settings[key] = p.Value
 		case "file":
-			sealed, _ := base64.StdEncoding.DecodeString(p.Value) // what is damaged does not open
+			sealed, _ := base64.StdEncoding.DecodeString(p.Value) // damaged data fails to decrypt below
 			var err error
 			if u.Files[key], err = seal.open(sealed, key); err != nil {
 				fault = fmt.Errorf("imported file of %s: %w", key, err)
@@ -128,7 +128,7 @@ func openSetup(pairs []Pair, seal *sealer) (u Setup, fault error) {
 	return u, fault
 }
 
-// adoptImports is the part of adopt for what the other node has imported.
+// localizeImports does for the imported Setup what localize does for the other rows.
 func (s *Store) adoptImports(st *state, theirs *sealer) error {
 	if !st.hasImports() {
 		return nil

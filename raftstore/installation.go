@@ -2,9 +2,8 @@ package raftstore
 
 import "context"
 
-// upgradedName is the name of no plugin. Its state in the scope of the cluster records whether
-// the installation was upgraded. Earlier releases replicate that row and never read it, and
-// [Store.HasOwn] does not count it.
+// upgradedName is a pseudo-plugin whose cluster-wide state records whether the installation was upgraded. Earlier
+// releases replicate that row and never read it, and [Store.HasOwn] does not count it.
 const upgradedName = "$upgraded"
 
 // Upgraded reports whether the installation was created by a release that did not record its

@@ -10,19 +10,19 @@ import (
 	"time"
 )
 
-// clusterKey is the key of sealed secrets, which all nodes need, sealed under the
-// secret of the cluster: the log carries it to whoever is let in.
+// clusterKey is the key that encrypts stored secrets, itself encrypted with the cluster's shared secret. The log
+// replicates it to every member.
 type clusterKey struct {
-	ID     string `json:"id"` // of the key, not of what it is sealed under
+	ID     string `json:"id"` // fingerprint of the unencrypted key
 	Sealed []byte `json:"sealed"`
 }
 
-// keyOwner binds a sealed key to its purpose.
+// keyOwner binds the encrypted key to its purpose.
 const keyOwner = "lacewing cluster key"
 
 func newWrap(secret []byte) (*sealer, error) {
 	if len(secret) == 0 {
-		return nil, errors.New("a cluster needs a secret")
+		return nil, errors.New("a cluster needs a shared secret (cookie)")
 	}
 	h := hmac.New(sha256.New, secret)
 	h.Write([]byte(keyOwner)) // never fails
@@ -34,8 +34,8 @@ func keyID(key []byte) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// sealing returns the sealer for new secrets. In a cluster that is the one of
-// the cluster and no other: nobody else could open what this node sealed.
+// awaitSealer returns the sealer for new secrets. In a cluster it waits until this node has the cluster's key, because
+// no other node could decrypt a secret sealed with a different one.
 func (s *Store) sealing(ctx context.Context) (*sealer, error) {
 	if s.net == nil {
 		return s.dir.seal.Load(), nil
@@ -48,7 +48,7 @@ func (s *Store) sealing(ctx context.Context) (*sealer, error) {
 			return seal, nil
 		}
 		if !pause(ctx, betweenTries) {
-			return nil, fmt.Errorf("%w: the key of the cluster's secrets is not here yet", ErrNoLeader)
+			return nil, fmt.Errorf("%w: this node has not received the cluster's encryption key yet", ErrNoLeader)
 		}
 		if s.isClosed() {
 			return nil, ErrClosed
@@ -56,15 +56,15 @@ func (s *Store) sealing(ctx context.Context) (*sealer, error) {
 	}
 }
 
-// keepKey takes the key of the cluster over as the log brings it, and as leader
-// sees to it that the log has it under the present secret.
+// keyLoop adopts the cluster's key when the log delivers it. On the leader, it also makes sure that the log has the
+// key, encrypted with the current shared secret.
 func (s *Store) keepKey(ctx context.Context) {
 	said := ""
 	for {
 		changed := s.Watch(sealKeys)
 		if err := s.matchKey(ctx); err != nil && ctx.Err() == nil {
 			if err.Error() != said {
-				s.log.Warn("metadata: the key of the cluster's secrets", "err", err)
+				s.log.Warn("cannot synchronize the cluster's encryption key", "err", err)
 			}
 			said = err.Error()
 		}
@@ -72,7 +72,7 @@ func (s *Store) keepKey(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-changed:
-		case <-time.After(250 * time.Millisecond): // who leads may have changed
+		case <-time.After(250 * time.Millisecond): // the leader may have changed
 		}
 	}
 }
@@ -91,22 +91,21 @@ func (s *Store) matchKey(ctx context.Context) error {
 		case err == nil:
 			return nil
 		case row.ID != keyID(own.key):
-			return fmt.Errorf("%w: it was kept under another cookie", err)
+			return fmt.Errorf("%w: the key was stored with a different node.cookie", err)
 		}
 	}
-	// There is none yet, or the secret of the cluster has changed and this node has
-	// the key.
+	// Either the log has no key yet, or the shared secret has changed and this node still has the key.
 	if !s.Leads() || !s.Sync(ctx) || s.fsm.view().key.ID != row.ID {
 		return nil
 	}
 	err := s.do(ctx, cmdClusterKey, clusterKey{ID: keyID(own.key), Sealed: s.wrap.seal(own.key, keyOwner)})
 	if errors.Is(err, ErrNoLeader) || errors.Is(err, ErrClosed) {
-		return nil // whoever leads next does it
+		return nil // the next leader will write it
 	}
 	return err
 }
 
-// Derive returns a key of 32 bytes for a purpose of its own. All nodes of a cluster have the same.
+// Derive returns a 32-byte key for the given purpose. It is the same on all nodes of a cluster.
 func (v View) Derive(purpose string) []byte {
 	h := hmac.New(sha256.New, v.seal.key)
 	h.Write([]byte(purpose)) // never fails

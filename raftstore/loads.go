@@ -8,12 +8,11 @@ import (
 	"strings"
 )
 
-// loadKey is the one key of a plugin's configuration for the whole cluster: the number of
-// its latest load. No other release reads or writes plugin configurations of that scope.
+// loadKey is the only key in a plugin's cluster-wide configuration. Its value is the sequence number of the plugin's
+// latest load. Earlier releases ignore plugin configurations in that scope.
 const loadKey = "load"
 
-// PluginLoads returns the plugins that [Store.PutPluginLoad] was called for, the latest
-// first.
+// PluginLoads returns the plugins that [Store.PutPluginLoad] has recorded, most recently loaded first.
 func (v View) PluginLoads() []string {
 	loads := map[string]uint64{}
 	for plugin, pairs := range v.PluginConfigs(Cluster) {
@@ -31,9 +30,8 @@ func (v View) PluginLoads() []string {
 	return names
 }
 
-// PutPluginLoad notes that a plugin was loaded after all others. Of two that are loaded on
-// two nodes at the same time either may come first, on all nodes the same. Errors:
-// [ErrLimit], [ErrInvalid].
+// PutPluginLoad records that a plugin was loaded after all others. If two nodes load plugins concurrently, the order is
+// arbitrary but the same on all nodes. Errors: [ErrLimit], [ErrInvalid].
 func (s *Store) PutPluginLoad(ctx context.Context, plugin string) error {
 	if err := checkName("plugin", plugin, maxName); err != nil {
 		return err
@@ -46,7 +44,7 @@ func (s *Store) PutPluginLoad(ctx context.Context, plugin string) error {
 			return nil
 		}
 		pairs, _ := v.PluginConfig(Cluster, names[0])
-		last, _ = strconv.ParseUint(pairs[0].Value, 10, 64) // it was one
+		last, _ = strconv.ParseUint(pairs[0].Value, 10, 64) // PluginLoads has validated it
 	}
 	return s.do(ctx, cmdPluginConfig, pluginConfig{Cluster, plugin, []Pair{{loadKey, strconv.FormatUint(last+1, 10)}}, nil, s.limits.Plugins})
 }

@@ -8,8 +8,7 @@ import (
 	"syscall"
 )
 
-// lockFile takes the lock of a data directory; the system lets go of it when
-// the process ends, however it ends.
+// lockFile locks the data directory. The operating system releases the lock when the process exits for any reason.
 func lockFile(f *os.File) error {
 	err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
 	if errors.Is(err, syscall.EWOULDBLOCK) {

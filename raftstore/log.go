@@ -19,10 +19,8 @@ import (
 // errorLogInterval limits repeated errors: on a full disk, raft fails several times a second.
 const errorLogInterval = time.Minute
 
-// raftLogger hands raft's lines on. What raft tells about elections is for
-// those who look for a fault: it is logged at debug, as is what it says about
-// single peers each time it cannot reach them; for a node without peers its
-// warnings too, as they are about the peers it does not have.
+// raftLogger forwards raft's log to slog. Messages about elections and about unreachable peers are logged at debug
+// level. So are the warnings of a standalone node, which concern peers that it does not have.
 func raftLogger(to *slog.Logger, alone bool) hclog.Logger {
 	l := hclog.NewInterceptLogger(&hclog.LoggerOptions{Output: io.Discard, Level: hclog.Debug})
 	l.RegisterSink(sink{to, loglimit.Logger(to, 1, errorLogInterval), alone})
@@ -49,15 +47,15 @@ func (s sink) Accept(_ string, level hclog.Level, msg string, args ...any) {
 			args[i] = "err"
 			err, is := args[i+1].(error)
 			closed = is && slices.ContainsFunc(connectionEnds, func(end error) bool { return errors.Is(err, end) })
-		case "time", "level", "msg": // the line has these of its own
+		case "time", "level", "msg": // slog uses these keys itself
 			args[i] = "raft_" + args[i].(string)
 		case "peer", "target", "server-id":
 			aboutPeer = true
 		}
 	}
 	switch {
-	case aboutPeer: // it is down, and that is told elsewhere, once
-	case closed: // by this node or the other, which stops
+	case aboutPeer: // package cluster logs a node that is down, once
+	case closed: // one of the two nodes is shutting down
 	case level >= hclog.Error:
 		s.limited.Error("raft: "+msg, args...)
 		return

@@ -7,8 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// lone is the transport of a node that has no peers: nobody calls, and calls
-// reach nobody.
+// singleTransport is the transport of a node without peers. It receives nothing, and every call fails.
 type lone struct {
 	addr  raft.ServerAddress
 	calls chan raft.RPC

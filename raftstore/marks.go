@@ -5,42 +5,42 @@ import (
 	"maps"
 )
 
-// Marks say which members are up, for all nodes alike: the leader writes what it sees. What depends on it, the places of clients, changes
-// with the epoch.
+// Marks is the replicated record of which members are up. The leader writes it. Each write starts a new epoch, for
+// which the shards of the client registry are assigned again.
 type Marks struct {
-	Epoch uint64          `json:"epoch"` // counts the writes; 0: there was none yet
-	Up    map[string]Life `json:"up"`    // by identity; never changed in place
+	Epoch uint64          `json:"epoch"` // number of writes; 0 before the first
+	Up    map[string]Life `json:"up"`    // by node ID; never modified in place
 }
 
-// Life is one life of a process, as long as it was up without a break.
+// Life is one incarnation of a node: a period in which the same process was continuously up.
 type Life struct {
-	Since uint64 `json:"since"` // epoch with which it was marked up
-	Boot  string `json:"boot"`  // names the process
+	Since uint64 `json:"since"` // the epoch in which it was marked up
+	Boot  string `json:"boot"`  // identifies the process
 }
 
 type putMarks struct {
-	From uint64            `json:"from"` // epoch that they follow on: what was seen meanwhile is not written over
-	Up   map[string]string `json:"up"`   // identity to boot
+	From uint64            `json:"from"` // the epoch that the writer has seen; the command fails if it has changed
+	Up   map[string]string `json:"up"`   // boot ID by node ID
 }
 
-// Marks returns the marks. The map is shared: it must not be changed.
+// Marks returns the liveness record. The caller must not modify its map.
 func (v View) Marks() Marks { return v.s.marks }
 
-// PutMarks marks these nodes up, named by identity with the boot of their process, and all others down. From is the epoch that the caller
-// has seen. Error: [ErrExists] when there is a later one.
+// PutMarks marks the given nodes as up and all others as down. up maps node IDs to boot IDs, and from is the epoch that
+// the caller has seen. Error: [ErrExists] if the epoch has changed.
 func (s *Store) PutMarks(ctx context.Context, from uint64, up map[string]string) error {
 	if len(up) > maxMembers {
 		return invalid("more than %d nodes", maxMembers)
 	}
 	for id, boot := range up {
-		if err := firstOf(checkName("identity", id, maxName), checkName("boot", boot, maxName)); err != nil {
+		if err := firstOf(checkName("node ID", id, maxName), checkName("boot", boot, maxName)); err != nil {
 			return err
 		}
 	}
 	return s.do(ctx, cmdPutMarks, putMarks{from, maps.Clone(up)})
 }
 
-// putMarks makes the marks of the next epoch. A process that goes on being up keeps its life.
+// putMarks starts the next epoch. A process that stays up keeps its incarnation.
 func (s *state) putMarks(c *putMarks) (outcome, changes) {
 	if c.From != s.marks.Epoch {
 		return exists, 0

@@ -11,30 +11,29 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Member is a node of the cluster: a row of the address book, and what raft's
-// configuration says about it. The configuration is the truth about who is in the
-// cluster; the row says what it is called and where it is.
+// Member is a node of the cluster. Raft's configuration decides who is a member and who votes. The member table adds
+// each node's name, address and version.
 type Member struct {
 	ID      string `json:"id"`      // see [Store.NodeID]
 	Name    string `json:"name"`    // unique in the cluster
 	Address string `json:"address"` // of its cluster port, host:port
 	Version string `json:"version"` // release
-	Level   int    `json:"level"`   // of the features it knows
+	Level   int    `json:"level"`   // feature level
 	Joined  int64  `json:"joined"`  // Unix seconds
 
 	Voter  bool `json:"-"`
 	Leader bool `json:"-"`
 }
 
-// MaxVoters is how many nodes vote at most; further ones only follow.
+// MaxVoters is the maximum number of voting nodes. Any others replicate without voting.
 const MaxVoters = 5
 
-// maxMembers bounds a cluster.
+// maxMembers is the maximum size of a cluster.
 const maxMembers = 64
 
 func (s *Store) servers() []raft.Server { return s.run.Load().servers() }
 
-// servers is raft's configuration as this node knows it.
+// servers returns raft's configuration as this node knows it.
 func (r *run) servers() []raft.Server {
 	f := r.raft.GetConfiguration()
 	if f.Error() != nil {
@@ -47,8 +46,8 @@ func (s *Store) isServer(id string) bool {
 	return slices.ContainsFunc(s.servers(), func(v raft.Server) bool { return v.ID == raft.ServerID(id) })
 }
 
-// Members returns the nodes of the cluster by name. One whose row this node does
-// not have yet has an identity alone.
+// Members returns the nodes of the cluster, ordered by name. A member whose row has not been replicated yet has only an
+// ID.
 func (s *Store) Members() []Member {
 	rows, leader := s.fsm.view().members, s.Leader()
 	var out []Member
@@ -64,8 +63,8 @@ func (s *Store) Members() []Member {
 	return out
 }
 
-// FeatureLevel is what all members know: the least level of their rows, 0
-// while the row of one is missing. What a level adds is not used below it.
+// FeatureLevel returns the lowest feature level of all members, or 0 while a member's row is missing. A feature is used
+// only when all members have its level.
 func (s *Store) FeatureLevel() int {
 	level := 0
 	for i, m := range s.Members() {
@@ -76,9 +75,8 @@ func (s *Store) FeatureLevel() int {
 	return level
 }
 
-// LogLevel is the feature level from which on a node can read all that may be in
-// the log. It is 0 before there are marks: a node that never had others can be
-// joined by those of any release, unless it has imported.
+// LogLevel returns the feature level that a node needs to read everything that the log may contain. It is 0 for a node
+// that has never had peers or imported data, so a node of any release can join it.
 func (s *Store) LogLevel() int {
 	switch {
 	case s.fsm.view().hasImports():
@@ -91,31 +89,30 @@ func (s *Store) LogLevel() int {
 	return datedLevel
 }
 
-// IsMember reports whether this node is in a cluster, be it one of its own.
+// IsMember reports whether this node belongs to a cluster, which may be a cluster of one.
 func (s *Store) IsMember() bool { return s.isServer(s.NodeID()) }
 
-// Book returns the row of a node in the address book, whether or not raft's
-// configuration has it.
+// Book returns a node's row of the member table, whether or not the node is in raft's configuration.
 func (s *Store) Book(id string) (Member, bool) { return s.fsm.view().members.get(id) }
 
-// BookRows returns the whole address book by identity.
+// BookRows returns all rows of the member table, ordered by ID.
 func (s *Store) BookRows() []Member { return all(s.fsm.view().members) }
 
-// IsEmpty reports whether this node has nothing of any cluster on disk.
+// IsEmpty reports whether this node has no raft state on disk.
 func (s *Store) IsEmpty() bool {
 	r := s.run.Load()
 	return r.raft.LastIndex() == 0
 }
 
-// HasOwn reports whether somebody has stored something: users beyond the first,
-// applications, bans, configuration, plugin configurations or credentials.
+// HasOwn reports whether the metadata contains anything that an operator has added: more than one user, API keys, bans,
+// configuration values, plugin configurations or credentials.
 func (s *Store) HasOwn() bool {
 	v := s.fsm.view()
 	return v.users.len() > 1 || v.apps.len()+v.bans.len()+v.config.len()+v.plugins.len()+v.creds.len() > 0
 }
 
-// Form makes one cluster of nodes that have none, of which this is one. The
-// caller has made sure that nobody else forms one of them. At most MaxVoters vote.
+// Form bootstraps a cluster from nodes that have none, including this one. The caller must make sure that no other node
+// bootstraps a different one. The first MaxVoters members vote.
 func (s *Store) Form(members []Member) error {
 	var c raft.Configuration
 	for i, m := range members {
@@ -126,13 +123,13 @@ func (s *Store) Form(members []Member) error {
 		c.Servers = append(c.Servers, server(m.ID, as))
 	}
 	if err := s.run.Load().raft.BootstrapCluster(c).Error(); err != nil {
-		return fmt.Errorf("form a cluster of %d: %w", len(members), err)
+		return fmt.Errorf("form a cluster of %d nodes: %w", len(members), err)
 	}
 	return nil
 }
 
-// PutMember keeps the row of a node that is in the cluster: its own, mostly.
-// Errors: [ErrExists] (the name is another's), [ErrNotFound], [ErrInvalid].
+// PutMember stores a member's row, usually this node's own. Errors: [ErrExists] (another node has the name),
+// [ErrNotFound], [ErrInvalid].
 func (s *Store) PutMember(ctx context.Context, m Member, isNew bool) error {
 	if err := checkMember(m); err != nil {
 		return err
@@ -142,19 +139,18 @@ func (s *Store) PutMember(ctx context.Context, m Member, isNew bool) error {
 }
 
 func checkMember(m Member) error {
-	return firstOf(checkName("identity", m.ID, maxName), checkName("node name", m.Name, maxName), checkName("address", m.Address, maxName), checkText("version", m.Version, maxName))
+	return firstOf(checkName("node ID", m.ID, maxName), checkName("node name", m.Name, maxName), checkName("address", m.Address, maxName), checkText("version", m.Version, maxName))
 }
 
-// turnWait bounds the start of a node that is alone after a change.
+// restartWait is how long a single node may take to become the leader after raft restarts.
 const turnWait = 30 * time.Second
 
-// changeWait bounds one change of raft's configuration.
+// changeWait is the timeout of one change to raft's configuration.
 const changeWait = 5 * time.Second
 
-// AddMember takes a node into the cluster, to follow; it votes when somebody
-// calls [Store.Promote]. It takes the place, the name and the own rows of the
-// node that it replaces, if that is not "". This node has to lead. Errors:
-// [ErrNotLeader], [ErrNoLeader], [ErrExists] (the name is another's), [ErrLimit].
+// AddMember adds a node as a non-voter; [Store.Promote] makes it a voter. If replaces is not empty, the new node takes
+// over the name, configuration and plugin rows of that node. This node must be the leader. Errors: [ErrNotLeader],
+// [ErrNoLeader], [ErrExists] (another node has the name), [ErrLimit].
 func (s *Store) AddMember(ctx context.Context, m Member, replaces string) error {
 	if err := checkMember(m); err != nil {
 		return err
@@ -163,12 +159,12 @@ func (s *Store) AddMember(ctx context.Context, m Member, replaces string) error 
 		return ErrNotLeader
 	}
 	if s.run.Load().brisk {
-		// The timing of a node that is alone is too short for two.
-		s.log.Info("metadata: another node joins")
+		// The timeouts of a single node are too short for a cluster.
+		s.log.Info("restarting raft with cluster timeouts because a node is joining")
 		if err := s.restart(false, false, nil); err != nil {
 			return err
 		}
-		// It leads again as soon as it is up: nobody else votes.
+		// This node is still the only voter, so it becomes the leader again.
 		if err := s.AwaitLeader(ctx, turnWait); err != nil {
 			return err
 		}
@@ -196,8 +192,7 @@ func (s *Store) AddMember(ctx context.Context, m Member, replaces string) error 
 		}
 		added = true
 	}
-	// A node without a row writes it itself; a name that somebody else has taken
-	// meanwhile is the only refusal.
+	// If this write fails, the new node writes its row itself. Only a name conflict undoes the addition.
 	m.Joined = time.Now().Unix()
 	err := s.do(ctx, cmdPutMember, putMember{Member: m, Join: true, Replaces: replaces, Max: maxMembers})
 	if errors.Is(err, ErrExists) && added {
@@ -206,16 +201,15 @@ func (s *Store) AddMember(ctx context.Context, m Member, replaces string) error 
 	return err
 }
 
-// Promote lets a member vote. This node has to lead.
+// Promote makes a member a voter. This node must be the leader.
 func (s *Store) Promote(id string) error {
 	return s.change(func(r *raft.Raft) raft.Future {
 		return r.AddVoter(raft.ServerID(id), raft.ServerAddress(id), 0, changeWait)
 	})
 }
 
-// RemoveMember takes a node out of the cluster, with what it had of its own.
-// This node has to lead and be another. Errors: [ErrNotLeader], [ErrNoLeader],
-// [ErrNotFound].
+// RemoveMember removes another node from the cluster, with its configuration and plugin rows. This node must be the
+// leader. Errors: [ErrNotLeader], [ErrNoLeader], [ErrNotFound].
 func (s *Store) RemoveMember(ctx context.Context, id string) error {
 	_, known := s.Book(id)
 	if !known && !s.isServer(id) {
@@ -235,7 +229,7 @@ func (s *Store) change(f func(*raft.Raft) raft.Future) error {
 	return nil
 }
 
-// HandOver makes another voter the leader, if this node is it.
+// HandOver transfers the leadership to another voter, if this node is the leader.
 func (s *Store) HandOver() error {
 	if !s.Leads() {
 		return nil
@@ -243,11 +237,11 @@ func (s *Store) HandOver() error {
 	return s.change(func(r *raft.Raft) raft.Future { return r.LeadershipTransfer() })
 }
 
-// Forget gives up all metadata and the membership in a cluster. The node waits
-// then to be added to one, or with alone is a cluster of one.
+// Forget deletes all metadata and the cluster membership. If alone is set, the node then forms a cluster of one.
+// Otherwise it waits to be added to a cluster.
 func (s *Store) Forget(alone bool) error {
 	if err := s.restart(true, alone, nil); err != nil {
-		return fmt.Errorf("give up the metadata: %w", err)
+		return fmt.Errorf("delete the metadata: %w", err)
 	}
 	if alone {
 		return s.AwaitLeader(context.Background(), turnWait)
@@ -255,9 +249,8 @@ func (s *Store) Forget(alone bool) error {
 	return nil
 }
 
-// Recover makes a cluster of this node alone of what it has, entries that were
-// never committed included. The others must not come back with their data: they
-// would be another cluster of the same history.
+// Recover turns this node into a cluster of one with all of its log, including uncommitted entries. The other nodes
+// must not return with their data, because they would form a second cluster with the same history.
 func (s *Store) Recover() error {
 	err := s.restart(false, false, s.recoverAlone)
 	if err != nil {
@@ -281,11 +274,10 @@ func (s *Store) recoverAlone() error {
 	return errors.Join(err, logs.Close())
 }
 
-// AppliedIndex is how far this node has come in the log.
+// AppliedIndex returns the index of the last log entry that this node has applied.
 func (s *Store) AppliedIndex() uint64 { return s.run.Load().raft.AppliedIndex() }
 
-// DropRow forgets the row of a node that is no member, with what it had of its
-// own.
+// DropRow deletes the rows of a node that is no longer a member.
 func (s *Store) DropRow(ctx context.Context, id string) error {
 	if err := s.do(ctx, cmdDropMember, dropMember{id}); !errors.Is(err, ErrNotFound) {
 		return err

@@ -27,9 +27,8 @@ func passwordCost() int {
 	return 10
 }
 
-// HashPassword returns the salted hash that is kept of an admin user's
-// password. Passwords of any length count whole: bcrypt itself reads 72 bytes,
-// so it is given a digest.
+// HashPassword returns the salted hash of an admin user's password. bcrypt reads only 72 bytes, so it is given a digest
+// of the password.
 func HashPassword(password string) (Hash, error) {
 	h, err := bcrypt.GenerateFromPassword(digest(password), passwordCost())
 	if err != nil {
@@ -46,30 +45,28 @@ func CheckPassword(hash Hash, password string) bool {
 	return bcrypt.CompareHashAndPassword([]byte(hash), digest(password)) == nil
 }
 
-// digest is text: bcrypt ends at a zero byte.
+// digest returns the password's SHA-256 in base64, because bcrypt stops at a zero byte.
 func digest(password string) []byte {
 	sum := sha256.Sum256([]byte(password))
 	return base64.StdEncoding.AppendEncode(nil, sum[:])
 }
 
-// Credential is the password of an MQTT client or user, kept by a built-in
-// authentication plugin.
+// Credential is the password hash of an MQTT client ID or username in a built-in authentication plugin.
 type Credential struct {
 	Kind string `json:"kind"` // the plugin: "auth_clientid", "auth_username"
 	ID   string `json:"id"`
-	Algo string `json:"algo"` // md5, sha, sha256; of imported ones also algoForeign, algoScram
+	Algo string `json:"algo"` // md5, sha or sha256; for imported credentials also algoForeign or algoScram
 	Salt []byte `json:"salt"`
 	Hash Hash   `json:"hash"` // lower-case hex of the digest of salt and password
-	// Scram checks the same password by SCRAM-SHA-256, with the same salt; nil in
-	// credentials that were made without it.
+	// Scram verifies the same password for SCRAM-SHA-256, with the same salt. It is nil in credentials that were
+	// created without it.
 	Scram *Scram `json:"scram,omitempty"`
 }
 
-// ScramIterations is how often a password is hashed for SCRAM: the least that RFC
-// 7677 allows.
+// ScramIterations is the SCRAM iteration count, the minimum that RFC 7677 allows.
 const ScramIterations = 4096
 
-// Scram is what a server of SCRAM-SHA-256 keeps of a password (RFC 5802, section 3).
+// Scram is the verifier that a SCRAM-SHA-256 server stores for a password (RFC 5802, section 3).
 type Scram struct {
 	Iterations int    `json:"i"`
 	StoredKey  []byte `json:"stored"`
@@ -90,8 +87,7 @@ func newScram(password string, salt []byte, iterations int) (*Scram, error) {
 	return &Scram{Iterations: iterations, StoredKey: stored[:], ServerKey: key("Server Key")}, nil
 }
 
-// NewCredential hashes a password with a new salt. Algo is plain, md5, sha or
-// sha256; plain is kept as sha256.
+// NewCredential hashes a password with a new salt. algo is plain, md5, sha or sha256; plain is stored as sha256.
 func NewCredential(kind, id, algo, password string) (Credential, error) {
 	if algo == "plain" {
 		algo = "sha256"
@@ -99,7 +95,7 @@ func NewCredential(kind, id, algo, password string) (Credential, error) {
 	c := Credential{Kind: kind, ID: id, Algo: algo, Salt: newSalt()}
 	var ok bool
 	if c.Hash, ok = c.digest(password); !ok {
-		return Credential{}, invalid("password hash %q is none of plain, md5, sha, sha256", algo)
+		return Credential{}, invalid("unknown password hash %q: use plain, md5, sha or sha256", algo)
 	}
 	var err error
 	if c.Scram, err = newScram(password, c.Salt, ScramIterations); err != nil {
@@ -108,10 +104,10 @@ func NewCredential(kind, id, algo, password string) (Credential, error) {
 	return c, nil
 }
 
-// Check reports whether password is the credential's, in constant time.
+// Check reports, in constant time, whether password matches the credential.
 func (c Credential) Check(password string) bool {
 	if c.Algo == algoForeign || c.Algo == algoScram {
-		return c.checkImported(strings.Clone(password)) // so that the passwords of all others stay off the heap
+		return c.checkImported(strings.Clone(password)) // the copy keeps password from escaping to the heap on the common path
 	}
 	h, ok := c.digest(password)
 	return ok && equalSecrets(string(h), string(c.Hash))

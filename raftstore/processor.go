@@ -1,9 +1,9 @@
 package raftstore
 
-// This file knows no raft: it says what a command does to the tables, and
-// nothing else. Replaying the same commands gives the same tables everywhere.
+// This file defines what each command does to the tables, independently of raft. Applying the same commands gives the
+// same tables on every node.
 
-// recentRequests is how many outcomes are kept for requests that are repeated.
+// recentRequests is how many outcomes are remembered for retried requests.
 const recentRequests = 4096
 
 // changes is a set of tables.
@@ -11,8 +11,8 @@ type changes uint16
 
 func changed(t Table) changes { return 1 << t }
 
-// apply returns the state after a command. A command that this release cannot
-// read panics: going on would make this node differ from the others.
+// apply returns the state after a command. It panics on a command that this release cannot decode, because skipping it
+// would make this node diverge from the others.
 func apply(s *state, entry []byte) (*state, outcome, changes) {
 	d, err := decode(entry)
 	if err != nil {
@@ -23,7 +23,7 @@ func apply(s *state, entry []byte) (*state, outcome, changes) {
 		return &n, r.Outcome, 0
 	}
 	if d.since > 0 && s.clock > d.since+recentRequests {
-		// More were applied since it began than are remembered: it may be one of them.
+		// The request is older than the remembered outcomes, so it may already have been applied.
 		return &n, forgotten, 0
 	}
 	var out outcome
@@ -96,7 +96,7 @@ func dropFrom[V any](t *tree[V], key string, table Table) (outcome, changes) {
 	return done, changed(table)
 }
 
-// full reports whether a table has no room for one more key.
+// full reports whether adding key would exceed the table's limit.
 func full[V any](t tree[V], key string, most int) bool {
 	_, there := t.get(key)
 	return !there && t.len() >= most
@@ -196,8 +196,8 @@ func (s *state) sweepBans(now int64) (outcome, changes) {
 	return done, changed(Bans)
 }
 
-// setConfig sets a value of a scope. A value for the cluster holds on every
-// node from now on: what nodes had set for this key themselves goes.
+// setConfig sets a value in one scope. A cluster-wide value removes the nodes' own values for that key, so that it
+// takes effect on every node.
 func (s *state) setConfig(c *setConfig) (outcome, changes) {
 	key := pairKey(c.Scope, c.Key)
 	if full(s.config, key, c.Max) {
@@ -225,7 +225,8 @@ func (s *state) setConfig(c *setConfig) (outcome, changes) {
 	return done, ch
 }
 
-// withoutPluginKeys takes a key out of the plugin configurations of nodes.
+// withoutPluginKeys removes a key from the plugin configurations of the selected nodes, and reports whether any
+// changed.
 func (s *state) withoutPluginKeys(of func(node string) bool, key string) bool {
 	type change struct {
 		at    string
@@ -292,7 +293,7 @@ func (s *state) putCredential(c *putCredential) (outcome, changes) {
 	return done, changed(Credentials)
 }
 
-// putMember keeps the row of a node. Names are unique.
+// putMember stores a member's row. Node names must be unique.
 func (s *state) putMember(c *putMember) (outcome, changes) {
 	m := c.Member
 	old, there := s.members.get(m.ID)
@@ -324,7 +325,7 @@ func (s *state) putMember(c *putMember) (outcome, changes) {
 	return done, ch
 }
 
-// dropMember forgets a node and what it had of its own.
+// dropMember deletes a node's row, configuration and plugin rows.
 func (s *state) dropMember(id string) (outcome, changes) {
 	out, ch := dropFrom(&s.members, id, Members)
 	if out != done {
@@ -336,7 +337,7 @@ func (s *state) dropMember(id string) (outcome, changes) {
 	return done, ch | changed(Config) | changed(PluginStates) | changed(PluginConfigs)
 }
 
-// without drops the rows of a node.
+// without deletes all rows of a node.
 func without[V any](t tree[V], node string) tree[V] {
 	from := t
 	from.from(pairKey(node, ""), func(k string, _ V) { t = t.drop(k) })

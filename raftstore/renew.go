@@ -8,19 +8,19 @@ import (
 
 // Values of Credential.Algo that only imported credentials have.
 const (
-	algoForeign = "foreign" // Hash is that of a Foreign
-	algoScram   = "scram"   // Scram alone checks the password: a digest beside it would be the cheaper one to guess by
+	algoForeign = "foreign" // Hash is the stored form of a Foreign
+	algoScram   = "scram"   // only Scram is stored, because an additional digest would be easier to crack
 )
 
 const (
-	// roundsPerSHA512 rounds of PBKDF2 with SHA-256 cost a guesser what one with SHA-512 does.
+	// For an attacker, roundsPerSHA512 rounds of PBKDF2-SHA-256 cost as much as one round of PBKDF2-SHA-512.
 	roundsPerSHA512 = 3
-	// roundsOfBcrypt rounds of PBKDF2 with SHA-512 cost a guesser less than passwordCost does.
+	// For an attacker, roundsOfBcrypt rounds of PBKDF2-SHA-512 cost less than bcrypt at passwordCost.
 	roundsOfBcrypt = 50_000
 )
 
-// ForeignCredential makes a credential of the password that another broker has kept. Its Salt stays when it is renewed,
-// and changes with the password. Error: [ErrInvalid].
+// ForeignCredential returns a credential for an imported hash. Its Salt survives a renewal, and changes only with the
+// password. Error: [ErrInvalid].
 func ForeignCredential(kind, id string, f Foreign) (Credential, error) {
 	h, err := f.Hash()
 	return Credential{Kind: kind, ID: id, Algo: algoForeign, Salt: newSalt(), Hash: h}, err
@@ -34,25 +34,26 @@ func (c Credential) checkImported(password string) bool {
 	return err == nil && equalSums(s.StoredKey, c.Scram.StoredKey)
 }
 
-// Costly reports whether Check takes more than a digest does.
+// Costly reports whether Check is more expensive than a single digest.
 func (c Credential) Costly() bool {
 	return c.Algo == algoScram || c.Algo == algoForeign && !c.Hash.foreign().isDigest()
 }
 
-// Renewable reports whether the hash is foreign and one of ours would be no weaker.
+// Renewable reports whether the hash is imported and can be replaced with a native one that is at least as strong.
 func (c Credential) Renewable() bool {
 	return c.Algo == algoForeign && c.Hash.foreign().atMost(maxIterations/roundsPerSHA512)
 }
 
-// Renewable reports whether the hash is foreign and one of ours would be no weaker.
+// Renewable reports whether the hash is imported and can be replaced with a native one that is at least as strong.
 func (u User) Renewable() bool { return u.Hash.foreign().atMost(roundsOfBcrypt) }
 
-// atMost reports whether f is no stronger than so many rounds of PBKDF2.
+// atMost reports whether f is no stronger than the given number of PBKDF2 rounds.
 func (f Foreign) atMost(rounds int) bool {
 	return f.isDigest() || f.Algo == "pbkdf2-sha512" && f.Iterations <= rounds
 }
 
-// RenewCredential makes a Renewable credential anew from its password. Error: [ErrNotFound] when it has changed since.
+// RenewCredential replaces a renewable credential with a native hash of its password. Error: [ErrNotFound] if the
+// credential has changed in the meantime.
 func (s *Store) RenewCredential(ctx context.Context, old Credential, password string) error {
 	f, rounds := old.Hash.foreign(), ScramIterations
 	if !f.isDigest() {
@@ -64,14 +65,14 @@ func (s *Store) RenewCredential(ctx context.Context, old Credential, password st
 	}
 	c := Credential{Kind: old.Kind, ID: old.ID, Algo: "sha256", Salt: old.Salt, Scram: scram}
 	if f.isDigest() {
-		c.Hash, _ = c.digest(password) // sha256 is known
+		c.Hash, _ = c.digest(password) // sha256 is always supported
 	} else {
 		c.Algo, c.Hash = algoScram, Hash(hex.EncodeToString(scram.StoredKey))
 	}
 	return s.ReplaceCredential(ctx, c, old.Hash)
 }
 
-// ReplaceCredential keeps c in the place of the credential whose hash is was. Error: [ErrNotFound].
+// ReplaceCredential stores c if the current credential's hash is was. Error: [ErrNotFound].
 func (s *Store) ReplaceCredential(ctx context.Context, c Credential, was Hash) error {
 	if err := s.MayImport(); err != nil {
 		return err
@@ -79,15 +80,15 @@ func (s *Store) ReplaceCredential(ctx context.Context, c Credential, was Hash) e
 	return s.do(ctx, cmdPutCredential, putCredential{Cred: c, When: IfPresent, Was: was})
 }
 
-// ImportUser makes an admin user that has its hash already. Errors are those of [Store.CreateUser].
+// ImportUser creates an admin user from an existing hash. It returns the same errors as [Store.CreateUser].
 func (s *Store) ImportUser(ctx context.Context, name string, h Hash, tags string) error {
-	if err := firstOf(checkName("user name", name, maxName), checkText("tags", tags, maxText)); err != nil {
+	if err := firstOf(checkName("username", name, maxName), checkText("tags", tags, maxText)); err != nil {
 		return err
 	}
 	return s.do(ctx, cmdCreateUser, createUser{User{Name: name, Hash: h, Tags: tags, Created: time.Now().Unix()}, s.limits.Users})
 }
 
-// ReplaceUserHash gives an admin user another hash. Error: [ErrNotFound] when it has not that of old any more.
+// ReplaceUserHash replaces an admin user's hash. Error: [ErrNotFound] if the current hash is no longer that of old.
 func (s *Store) ReplaceUserHash(ctx context.Context, old User, h Hash) error {
 	if err := s.MayImport(); err != nil {
 		return err

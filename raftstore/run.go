@@ -19,29 +19,29 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
-// run is raft from one start to its stop. A store has one after the other: raft
-// cannot forget its log or change its timing while it runs.
+// instance is raft from one start to its shutdown. A store replaces its instance when raft has to drop its log or
+// change its timeouts, neither of which it can do while running.
 type run struct {
 	raft  *raft.Raft
 	reach *hearing
 	logs  *raftboltdb.BoltStore
 	disk  *diskGuard
-	brisk bool          // with the timing of a node that is alone
-	over  chan struct{} // closed when raft has stopped: it answers no command any more
+	brisk bool          // the node is the only member, and uses short timeouts
+	over  chan struct{} // closed when raft has stopped and answers no more requests
 	once  sync.Once
-	// settled is the term of this node's leadership in which it has applied what the
-	// leaders before it had acknowledged.
+	// settled is the last term in which this node, as leader, has applied everything that earlier leaders committed.
 	settled atomic.Uint64
-	marked  uint64 // what the mark on disk says; of keepMark and Close
+	marked  uint64 // the index in the commit hint file; guarded by Store.restartMu
 
 	readOnly    sync.Once // see serveReadOnly
 	readOnlyErr error
 
-	asking  sync.RWMutex // held for reading while raft is asked something: it answers nobody who asks while it stops
-	stopped bool         // guarded by asking
+	asking  sync.RWMutex // read-locked during a request, because raft never answers one made while it stops
+	stopped bool         // guarded by requestMu
 }
 
-// ask hands raft something by put, and gives where the answer comes. Raft is not stopped before it has answered.
+// submit calls put to make a request of raft, and returns a channel for the result. Raft is not shut down before it has
+// answered.
 func (r *run) ask(put func() raft.Future) <-chan error {
 	answer := make(chan error, 1)
 	r.asking.RLock()
@@ -58,13 +58,12 @@ func (r *run) ask(put func() raft.Future) <-chan error {
 	return answer
 }
 
-// closeWait is how long raft may take to stop: it does not while the disk
-// refuses to keep a vote.
+// closeWait is how long raft may take to stop. It cannot stop while it retries writing a vote.
 const closeWait = 10 * time.Second
 
 func (r *run) shutdown() error {
 	defer r.once.Do(func() { close(r.over) })
-	r.reach.Close() // what waits for other nodes would keep raft from stopping
+	r.reach.Close() // calls to other nodes would block the shutdown
 	stopped := make(chan error, 1)
 	go func() {
 		r.asking.Lock()
@@ -76,14 +75,14 @@ func (r *run) shutdown() error {
 	case err := <-stopped:
 		return err
 	case <-time.After(closeWait):
-		return errors.New("raft does not stop")
+		return errors.New("raft did not stop in time")
 	}
 }
 
 func (s *Store) raftDir() string { return filepath.Join(s.dir.path, "raft") }
 
-// turn starts raft on what is on disk. With form an empty directory becomes a
-// cluster of one. Called at the start and with turning held.
+// startRaft starts raft on the data on disk. If form is set, an empty directory becomes a cluster of one. Except at
+// startup, the caller holds restartMu.
 func (s *Store) turn(form bool) error {
 	if err := os.RemoveAll(s.raftDir() + ".old"); err != nil {
 		return err
@@ -150,9 +149,8 @@ func (s *Store) launch(r *run, path string, snapshots raft.SnapshotStore, hlog h
 	return nil
 }
 
-// commitEvery is how soon followers hear, when nothing else is sent, that an
-// entry is committed: writes and reads on followers wait for it. Raft's 50 ms
-// would be felt in every one of them.
+// commitEvery is how soon an idle leader tells its followers that an entry is committed. Every read and write on a
+// follower waits for that, so raft's default of 50 ms is too long.
 const commitEvery = 10 * time.Millisecond
 
 func (s *Store) raftConfig(hlog hclog.Logger, brisk bool) *raft.Config {
@@ -161,11 +159,11 @@ func (s *Store) raftConfig(hlog hclog.Logger, brisk bool) *raft.Config {
 	cfg.Logger = hlog
 	cfg.BatchApplyCh = true
 	cfg.MaxAppendEntries = 512
-	cfg.ShutdownOnRemove = false // who leaves is told by its own node, which has work to do
+	cfg.ShutdownOnRemove = false // a removed node keeps running and cleans up by itself
 	cfg.CommitTimeout = commitEvery
 	cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLeaseTimeout = s.o.Heartbeat, s.o.Heartbeat, s.o.Heartbeat/2
 	if brisk {
-		// Nobody else can lead, so there is nothing to wait for at the start.
+		// No other node can be the leader, so the first election need not wait.
 		cfg.HeartbeatTimeout = 100 * time.Millisecond
 		cfg.ElectionTimeout = cfg.HeartbeatTimeout
 		cfg.LeaderLeaseTimeout = cfg.HeartbeatTimeout
@@ -176,8 +174,8 @@ func (s *Store) raftConfig(hlog hclog.Logger, brisk bool) *raft.Config {
 	return cfg
 }
 
-// openSnapshots opens the snapshots while raft is not running. One that a crash has interrupted is a directory that raft leaves there for
-// ever; it is deleted.
+// openSnapshots opens the snapshot store, and deletes the partial snapshots of a crash, which raft would keep forever.
+// Raft must not be running.
 func openSnapshots(path string, hlog hclog.Logger) (raft.SnapshotStore, error) {
 	dir := filepath.Join(path, "snapshots")
 	entries, err := os.ReadDir(dir)
@@ -200,30 +198,29 @@ func openLogs(path string) (*raftboltdb.BoltStore, error) {
 		Path: filepath.Join(path, "raft.db"),
 		BoltOptions: &bbolt.Options{
 			Timeout: time.Second,
-			// The list of free pages is made at start by reading the file,
-			// which is small, and not written with every entry.
+			// The file is small, so rebuilding the free list at startup is cheaper than writing it with every entry.
 			NoFreelistSync: true,
 			FreelistType:   bbolt.FreelistMapType,
 		},
 		MsgpackUseNewTimeFormat: true,
 	})
 	if err != nil {
-		return nil, fmt.Errorf("open the log: %w", err)
+		return nil, fmt.Errorf("open the raft log: %w", err)
 	}
 	return logs, nil
 }
 
-// server is a node in raft's configuration. Its address there is its identity:
-// where it can be reached is in the address book.
+// server returns a node's entry in raft's configuration. Its raft address is its ID; the network address is in the
+// member table.
 func server(id string, suffrage raft.ServerSuffrage) raft.Server {
 	return raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(id), Suffrage: suffrage}
 }
 
-// isEmpty reports whether there is no cluster on disk.
+// isEmpty reports whether the disk holds no log entry and no snapshot.
 func isEmpty(logs raft.LogStore, snapshots raft.SnapshotStore) (bool, error) {
 	last, err := logs.LastIndex()
 	if err != nil {
-		return false, fmt.Errorf("read the log: %w", err)
+		return false, fmt.Errorf("read the raft log: %w", err)
 	}
 	list, err := snapshots.List()
 	if err != nil {
@@ -232,16 +229,16 @@ func isEmpty(logs raft.LogStore, snapshots raft.SnapshotStore) (bool, error) {
 	return last == 0 && len(list) == 0, nil
 }
 
-// formAlone makes a cluster of this node alone when there is none on disk.
+// formAlone bootstraps a cluster of one, unless the disk already holds a cluster.
 func (s *Store) formAlone(r *run, path string, snapshots raft.SnapshotStore, hlog hclog.Logger) error {
 	if empty, err := isEmpty(r.logs, snapshots); err != nil || !empty {
 		return err
 	}
 	if some, err := raft.HasExistingState(r.logs, r.logs, snapshots); err != nil {
-		return fmt.Errorf("read the log: %w", err)
+		return fmt.Errorf("read the raft log: %w", err)
 	} else if some {
-		// The node was killed while it formed the cluster: a vote but no entry.
-		// Nothing was acknowledged; start anew.
+		// The node was killed during the bootstrap, which left a term but no entry. Nothing was acknowledged, so start
+		// over.
 		if err := errors.Join(r.logs.Close(), os.Remove(filepath.Join(path, "raft.db"))); err != nil {
 			return err
 		}
@@ -251,14 +248,14 @@ func (s *Store) formAlone(r *run, path string, snapshots raft.SnapshotStore, hlo
 	}
 	self := raft.Configuration{Servers: []raft.Server{server(s.NodeID(), raft.Voter)}}
 	if err := raft.BootstrapCluster(s.raftConfig(hlog, true), r.logs, r.logs, snapshots, newLone(raft.ServerAddress(s.NodeID())), self); err != nil {
-		return fmt.Errorf("form a cluster of one: %w", err)
+		return fmt.Errorf("form a single-node cluster: %w", err)
 	}
-	s.log.Info("metadata: formed a cluster of one", "id", s.NodeID())
+	s.log.Info("formed a single-node cluster", "id", s.NodeID())
 	return nil
 }
 
-// storedServers is the newest configuration on disk, in the log or the newest of
-// these snapshots, committed or not.
+// storedServers returns the newest raft configuration in the log or the newest snapshot, whether or not it is
+// committed.
 func storedServers(logs raft.LogStore, snapshots []*raft.SnapshotMeta) ([]raft.Server, error) {
 	var servers []raft.Server
 	after := uint64(0)
@@ -274,21 +271,20 @@ func storedServers(logs raft.LogStore, snapshots []*raft.SnapshotMeta) ([]raft.S
 	return servers, err
 }
 
-// eachLog calls f for the entries on disk from an index on, until it returns
-// false.
+// eachLog calls f for each log entry from the given index on, until f returns false.
 func eachLog(logs raft.LogStore, from uint64, f func(*raft.Log) bool) error {
 	first, err := logs.FirstIndex()
 	if err != nil {
-		return fmt.Errorf("read the log: %w", err)
+		return fmt.Errorf("read the raft log: %w", err)
 	}
 	last, err := logs.LastIndex()
 	if err != nil {
-		return fmt.Errorf("read the log: %w", err)
+		return fmt.Errorf("read the raft log: %w", err)
 	}
 	for i := max(first, from, 1); i <= last; i++ {
 		var l raft.Log
 		if err := logs.GetLog(i, &l); err != nil {
-			return fmt.Errorf("read entry %d of the log: %w", i, err)
+			return fmt.Errorf("read entry %d of the raft log: %w", i, err)
 		}
 		if !f(&l) {
 			return nil
@@ -297,9 +293,8 @@ func eachLog(logs raft.LogStore, from uint64, f func(*raft.Log) bool) error {
 	return nil
 }
 
-// restart stops raft and starts it again: on what is on disk, on an empty
-// directory (forget), or as what change makes of the disk. Calls that are under
-// way find another leader or are tried again.
+// restart replaces the raft instance. If forget is set, the new one starts with an empty directory. If change is not
+// nil, it runs while raft is stopped. Calls in progress are retried.
 func (s *Store) restart(forget, form bool, change func() error) error {
 	s.turning.Lock()
 	defer s.turning.Unlock()
@@ -313,7 +308,7 @@ func (s *Store) restart(forget, form bool, change func() error) error {
 		return fmt.Errorf("stop raft: %w", err)
 	}
 	if forget {
-		// Renamed first: half a directory would be read as a whole one.
+		// Rename before deleting, because a half-deleted directory would be mistaken for a complete one.
 		if err := os.Rename(s.raftDir(), s.raftDir()+".old"); err != nil {
 			return err
 		}

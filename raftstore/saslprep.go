@@ -2,13 +2,12 @@ package raftstore
 
 import "github.com/xdg-go/stringprep"
 
-// Prepared returns text as both ends of a SCRAM exchange write a name or a password (RFC
-// 5802, section 5.1): by SASLprep (RFC 4013), so that what looks the same is the same. Text
-// that SASLprep refuses stays as it is: its tables end in 2002, and people have passwords
-// with younger characters, which many clients send unprepared.
+// Prepared normalizes a username or password with SASLprep (RFC 4013), as SCRAM requires (RFC 5802, section 5.1). Text
+// that SASLprep rejects is returned unchanged: its tables date from 2002, and many clients send passwords with newer
+// characters unprepared.
 //
-// OpaqueString of RFC 8265, which came later, is no substitute: it keeps apart what
-// SASLprep makes equal, such as full-width letters, and clients of SCRAM do not use it.
+// The later OpaqueString profile (RFC 8265) is no substitute. It distinguishes characters that SASLprep treats as
+// equal, such as full-width letters, and SCRAM clients do not use it.
 func Prepared(text string) string {
 	ascii := true
 	for i := range len(text) {

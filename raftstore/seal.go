@@ -8,9 +8,8 @@ import (
 	"fmt"
 )
 
-// sealer keeps secrets that have to be read again, such as those of
-// applications, readable with the node's key alone: a copy of the log or of a
-// snapshot does not give them away.
+// sealer encrypts secrets that must be readable again, such as those of API keys. Without the node's key, a copy of the
+// log or of a snapshot does not reveal them.
 type sealer struct {
 	key  []byte
 	aead cipher.AEAD
@@ -20,13 +19,13 @@ const sealKeySize = 32
 
 func newSealKey() []byte {
 	key := make([]byte, sealKeySize)
-	rand.Read(key) // never fails: crypto/rand ends the program instead
+	rand.Read(key) // never returns an error
 	return key
 }
 
 func newSealer(key []byte) (*sealer, error) {
 	if len(key) != sealKeySize {
-		return nil, fmt.Errorf("key of %d bytes, want %d", len(key), sealKeySize)
+		return nil, fmt.Errorf("the key has %d bytes instead of %d", len(key), sealKeySize)
 	}
 	block, err := aes.NewCipher(key)
 	if err != nil {
@@ -39,22 +38,21 @@ func newSealer(key []byte) (*sealer, error) {
 	return &sealer{key: key, aead: aead}, nil
 }
 
-// seal encrypts a secret that belongs to the row owner; it can be opened for
-// that row only.
+// seal encrypts a secret and binds it to the row named by owner.
 func (s *sealer) seal(secret []byte, owner string) []byte {
 	nonce := make([]byte, s.aead.NonceSize())
-	rand.Read(nonce) // never fails, as above
+	rand.Read(nonce) // never returns an error
 	return s.aead.Seal(nonce, nonce, secret, []byte(owner))
 }
 
 func (s *sealer) open(sealed []byte, owner string) ([]byte, error) {
 	if len(sealed) < s.aead.NonceSize() {
-		return nil, errors.New("sealed value is too short")
+		return nil, errors.New("the encrypted value is too short")
 	}
 	n := s.aead.NonceSize()
 	b, err := s.aead.Open(nil, sealed[:n], sealed[n:], []byte(owner))
 	if err != nil {
-		return nil, errors.New("sealed with another key")
+		return nil, errors.New("encrypted with a different key")
 	}
 	return b, nil
 }

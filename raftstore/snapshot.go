@@ -11,16 +11,14 @@ import (
 	"slices"
 )
 
-// A stream of records holds all metadata: snapshots and backups are made of
-// it.
+// Snapshots and backups are streams of records:
 //
 //	magic    "LACEMETA", version byte
 //	record   type byte, length (uvarint), JSON
 //	...
-//	end      type byte 0, number of records (uvarint), CRC-32C of all before (4 bytes, big endian)
+//	end      type byte 0, number of records (uvarint), CRC-32C of all preceding bytes (4 bytes, big endian)
 //
-// Record types are never reused. A reader refuses a type that it does not
-// know: leaving it out would lose metadata.
+// Record types are never reused. A reader rejects an unknown type, because skipping it would lose metadata.
 const (
 	streamMagic   = "LACEMETA"
 	streamVersion = 1
@@ -38,13 +36,13 @@ const (
 	recPluginConfig record = 6
 	recCredential   record = 7
 	recRequest      record = 8
-	recBackup       record = 9 // first record of a backup: where it comes from
+	recBackup       record = 9 // first record of a backup: the node that wrote it
 	recMember       record = 10
 	recClusterKey   record = 11
 	recMarks        record = 12
 )
 
-// maxRecord bounds a record that is read.
+// maxRecord is the maximum size of a record that is read.
 const maxRecord = 16 << 20
 
 type (
@@ -75,7 +73,7 @@ type (
 	}
 )
 
-// streamWriter writes records; the first error stays and is reported by end.
+// streamWriter writes records. It remembers the first error, which end returns.
 type streamWriter struct {
 	w   *bufio.Writer
 	crc uint32
@@ -119,8 +117,7 @@ func (s *streamWriter) end() error {
 	return s.err
 }
 
-// write streams all records of a state in a fixed order: equal states give
-// equal bytes.
+// write writes all records of a state in a fixed order, so that equal states produce equal bytes.
 func (s *state) write(w *streamWriter) {
 	s.users.walk(0, func(_ string, u User) bool { return w.record(recUser, u) })
 	s.apps.walk(0, func(_ string, a Application) bool { return w.record(recApplication, a) })
@@ -151,16 +148,16 @@ func (s *state) write(w *streamWriter) {
 	})
 }
 
-// readStream reads records into a new state. The backup record is returned
-// when the stream has one.
+// readStream reads a stream into a new state, and returns the backup record if there is one. Its errors are predicates,
+// to which the caller adds the subject, such as "the backup".
 func readStream(in io.Reader) (*state, *backupRecord, error) {
 	r := &streamReader{r: bufio.NewReader(in)}
 	head := r.bytes(len(streamMagic) + 1)
 	switch {
 	case r.err != nil || string(head[:len(streamMagic)]) != streamMagic:
-		return nil, nil, errors.New("is not a file of metadata")
+		return nil, nil, errors.New("is not a Lacewing metadata file")
 	case head[len(streamMagic)] != streamVersion:
-		return nil, nil, fmt.Errorf("%w: version %d of metadata, this release reads %d", ErrNewer, head[len(streamMagic)], streamVersion)
+		return nil, nil, fmt.Errorf("was %w (format version %d; this release reads version %d)", ErrNewer, head[len(streamMagic)], streamVersion)
 	}
 	s := &state{}
 	var backup *backupRecord
@@ -173,7 +170,7 @@ func readStream(in io.Reader) (*state, *backupRecord, error) {
 			switch {
 			case r.err != nil:
 			case size != n:
-				return nil, nil, fmt.Errorf("has %d records of %d", n, size)
+				return nil, nil, fmt.Errorf("has %d records instead of %d", n, size)
 			case binary.BigEndian.Uint32(sum) != want:
 				return nil, nil, errors.New("is damaged: the checksum is wrong")
 			default:
@@ -181,7 +178,7 @@ func readStream(in io.Reader) (*state, *backupRecord, error) {
 			}
 		}
 		if r.err == nil && size > maxRecord {
-			r.err = fmt.Errorf("has a record of %d bytes", size)
+			r.err = fmt.Errorf("has an oversized record of %d bytes", size)
 		}
 		var j []byte
 		if r.err == nil {
@@ -189,7 +186,7 @@ func readStream(in io.Reader) (*state, *backupRecord, error) {
 		}
 		if r.err != nil {
 			if errors.Is(r.err, io.EOF) || errors.Is(r.err, io.ErrUnexpectedEOF) {
-				return nil, nil, fmt.Errorf("is cut short after %d records", n)
+				return nil, nil, fmt.Errorf("is truncated after %d records", n)
 			}
 			return nil, nil, r.err
 		}
@@ -201,12 +198,12 @@ func readStream(in io.Reader) (*state, *backupRecord, error) {
 			err = s.read(record(t[0]), j)
 		}
 		if err != nil {
-			return nil, nil, fmt.Errorf("record %d: %w", n+1, err)
+			return nil, nil, fmt.Errorf("has an unreadable record %d: %w", n+1, err)
 		}
 	}
 }
 
-// read adds a record to a state that is being filled.
+// read adds a record to a state under construction.
 func (s *state) read(t record, j []byte) error {
 	switch t {
 	case recUser:
@@ -255,8 +252,8 @@ type streamReader struct {
 	err error
 }
 
-// bytes reads n bytes; after an error they are 0. A length that lies costs no
-// more memory than there is input.
+// bytes reads n bytes, or returns zeros after an error. It allocates in chunks, so a corrupt length cannot exhaust the
+// memory.
 func (s *streamReader) bytes(n int) []byte {
 	const chunk = 64 << 10
 	b := make([]byte, 0, min(n, chunk))
@@ -282,7 +279,7 @@ func (s *streamReader) uvarint() uint64 {
 		}
 	}
 	if s.err == nil {
-		s.err = errors.New("has a length that is none")
+		s.err = errors.New("has an invalid record length")
 	}
 	return 0
 }

@@ -10,30 +10,28 @@ import (
 	bbolt "go.etcd.io/bbolt/errors"
 )
 
-// steadyStore does not give up on a vote or term that the disk refuses: raft
-// would end the process, and a node whose disk is full serves its clients on.
-// Writes are refused meanwhile, as there is no leader.
+// retryingStore retries writing a vote or term until the disk accepts it. Raft would panic on such an error, but a node
+// with a full disk should keep serving its clients. Metadata writes are rejected meanwhile.
 type steadyStore struct {
 	raft.StableStore
 	log   *slog.Logger
 	guard *diskGuard
 }
 
-// SetUint64 stores a number, however often the disk refuses.
+// SetUint64 implements [raft.StableStore].
 func (s *steadyStore) SetUint64(key []byte, val uint64) error {
 	s.until(func() error { return s.StableStore.SetUint64(key, val) })
 	return nil
 }
 
-// Set stores a value, however often the disk refuses.
+// Set implements [raft.StableStore].
 func (s *steadyStore) Set(key, val []byte) error {
 	s.until(func() error { return s.StableStore.Set(key, val) })
 	return nil
 }
 
-// until ends the goroutine of its caller if the file is closed: what another node
-// sent before may still be in hand then, and neither an answer nor an end of the
-// process would be right.
+// retry calls try until it succeeds. If the database has been closed, it ends the calling goroutine: that goroutine
+// handles a late request from another node, and must neither confirm an unwritten vote nor panic.
 func (s *steadyStore) until(try func() error) {
 	for wait := 50 * time.Millisecond; ; wait = min(2*wait, 2*time.Second) {
 		err := s.guard.note(&s.guard.voteErr, try())

@@ -1,8 +1,9 @@
-// Package raftstore keeps the metadata that several nodes may write: admin
-// users, applications, bans, configuration, states and configuration of
-// plugins, credentials of the built-in authentication plugins. It is a
-// replicated state machine on hashicorp/raft: a write that was acknowledged is
-// on disk and in the next [View]. A node without peers is a cluster of one.
+// Package raftstore holds the metadata that any node of a cluster may change: admin users, API keys (called
+// applications), bans, configuration overrides, plugin states and settings, and the credentials of the built-in
+// authentication plugins.
+//
+// It is a replicated state machine built on hashicorp/raft. An acknowledged write is on disk and visible in the next
+// [View]. A node without peers is a cluster of one. DESIGN.md describes the write and read paths.
 package raftstore
 
 import (
@@ -21,60 +22,56 @@ import (
 // Cluster is the configuration scope of all nodes.
 const Cluster = ""
 
-// Options say where a store is and how large it may grow. Dir is needed.
+// Options configure a [Store]. Only Dir is required.
 type Options struct {
-	// Dir is the data directory; made when it is not there. The store locks it
-	// as long as it is open. Its own there are lock, format, node_id, seal.key
-	// and raft.
+	// Dir is the data directory, which is created if necessary and locked while the store is open. The store owns the
+	// entries lock, format, node_id, seal.key and raft in it.
 	Dir    string
-	Logger *slog.Logger // nil: nothing is logged
+	Logger *slog.Logger // if nil, nothing is logged
 	Limits Limits
 
-	// Network makes what reaches the other nodes, given the identity of this one.
-	// Nil is a node that has no others.
+	// Network returns the connection to the other nodes, given this node's ID. It is nil for a standalone node.
 	Network func(self string) (Network, error)
-	// Wait keeps a node with an empty directory from forming a cluster of one: it
-	// waits for [Store.Form], or to be added to a cluster.
+	// Wait prevents a node with an empty directory from forming a cluster of one. The node then waits for [Store.Form],
+	// or to be added to a cluster.
 	Wait bool
 
-	// LeaderWait is how long Open waits until the node leads; 0 is 30 s. With
-	// Network it does not wait: see [Store.AwaitLeader].
+	// LeaderWait is how long Open waits for a standalone node to become the leader. The default is 30 s. With a
+	// Network, Open does not wait; see [Store.AwaitLeader].
 	LeaderWait time.Duration
-	// WriteWait is how long a write is tried over changes of the leader; 0 is 5 s.
+	// WriteWait is how long a write is retried across leader changes. The default is 5 s.
 	WriteWait time.Duration
-	// ReadWait is how long [Store.Sync] waits for the leader; 0 is 1 s.
+	// ReadWait is how long [Store.Sync] waits for the leader. The default is 1 s.
 	ReadWait time.Duration
-	// Heartbeat is after how long a silent leader is replaced, and twice the lease
-	// of a leader that hears nobody; 0 is 1 s. It is the same on all nodes.
+	// Heartbeat is the time after which a silent leader is replaced. A leader that reaches no quorum steps down after
+	// half of it. It must be the same on all nodes. The default is 1 s.
 	Heartbeat time.Duration
 
 	tune    func(*raft.Config)                // for tests
 	wrapLog func(raft.LogStore) raft.LogStore // for tests
 }
 
-// Network reaches the stores of the other nodes.
+// Network connects a store to the stores of the other nodes.
 type Network interface {
-	// Secret is known to all nodes of the cluster and to nobody else: under it the
-	// key of sealed secrets goes from node to node.
+	// Secret returns the cluster's shared secret. It encrypts the sealing key that the log carries to the other nodes.
 	Secret() []byte
-	// Transport makes the transport of one run of raft, which closes it. The
-	// addresses that raft dials are identities of nodes.
+	// Transport returns a transport for one raft instance, which closes it. The addresses that raft dials are node IDs.
 	Transport(log hclog.Logger) (Transport, error)
-	// Apply has [Store.Apply] of the node that leads called. An error that
-	// another try may cure is an [ErrNoLeader] or [ErrNotLeader].
+	// Apply calls [Store.Apply] on the leader. An error that is worth a retry must match [ErrNoLeader] or
+	// [ErrNotLeader].
 	Apply(ctx context.Context, leader string, command []byte) (Applied, error)
-	// ReadIndex has [Store.ReadIndex] of the node that leads called.
+	// ReadIndex calls [Store.ReadIndex] on the leader.
 	ReadIndex(ctx context.Context, leader string) (uint64, error)
 }
 
-// Limits bound what can be stored. Zero values are the defaults, in brackets.
+// Limits are the maximum numbers of rows. A zero field means the default.
 type Limits struct {
-	Users        int // [1 000]
-	Applications int // [10 000]
-	Bans         int // [100 000]
-	Overrides    int // values of the configuration in all scopes [10 000]
-	Plugins      int // states and configurations, each, of plugins on nodes [10 000]
-	Credentials  int // [1 000 000]
+	Users        int // default 1,000
+	Applications int // default 10,000
+	Bans         int // default 100,000
+	Overrides    int // configuration values in all scopes; default 10,000
+	Plugins      int // plugin states, and separately plugin configurations; default 10,000
+	Credentials  int // default 1,000,000
 }
 
 func (l Limits) withDefaults() Limits {
@@ -92,31 +89,30 @@ func (l Limits) withDefaults() Limits {
 	return l
 }
 
-// Store is the metadata of a node. Its methods may be called from any
-// goroutine.
+// Store is a node's copy of the metadata. It is safe for concurrent use.
 type Store struct {
 	log    *slog.Logger
 	limits Limits
 	dir    *dataDir
 	fsm    *fsm
-	net    Network // nil: there are no other nodes
-	wrap   *sealer // of Network.Secret
+	net    Network // nil for a standalone node
+	wrap   *sealer // keyed by Network.Secret
 	o      Options
 	reads  rounds
 
-	turning sync.Mutex // held while run is replaced
+	turning sync.Mutex // held while the raft instance is replaced
 	run     atomic.Pointer[run]
 
 	background sync.WaitGroup
 	stop       context.CancelFunc
-	stopped    chan struct{} // closed when the store stops for good
+	stopped    chan struct{} // closed by Close
 	closeOnce  sync.Once
 	closeErr   error
 }
 
-// Open takes the data directory and starts the store. Without Network it returns
-// when the node leads and every write that was ever acknowledged can be read.
-// Errors: [ErrInUse], [ErrNewer], [ErrNoLeader], and those of the file system.
+// Open locks the data directory and starts the store. Without a Network, it returns once every acknowledged write can
+// be read. If the disk is full, the store opens read-only. Errors: [ErrInUse], [ErrNewer], [ErrNoLeader], and file
+// system errors.
 func Open(o Options) (*Store, error) {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
@@ -161,7 +157,7 @@ func (s *Store) start() error {
 		return nil
 	}
 	for {
-		// A long log takes its time: as long as it is being applied nothing is wrong.
+		// Replaying a long log takes time, so keep waiting while there is progress.
 		before := s.AppliedIndex()
 		err := s.AwaitLeader(ctx, s.o.LeaderWait)
 		if errors.Is(err, ErrDisk) && s.serveReadOnly(s.run.Load()) {
@@ -174,9 +170,8 @@ func (s *Store) start() error {
 	}
 }
 
-// AwaitLeader waits until the node leads, or knows who does, and every write that
-// was ever acknowledged can be read. Error: [ErrNoLeader] when that is not so in
-// time; the store goes on without.
+// AwaitLeader waits until there is a leader and every acknowledged write can be read. It returns [ErrNoLeader] after
+// the timeout, and [ErrDisk] as soon as this node fails to write. The store keeps running in both cases.
 func (s *Store) AwaitLeader(ctx context.Context, most time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, most)
 	defer cancel()
@@ -199,21 +194,21 @@ func (s *Store) AwaitLeader(ctx context.Context, most time.Duration) error {
 	}
 }
 
-// settles reports whether everything that was in the log is applied before ctx ends. Raft bounds only how long a barrier waits to be taken: without a
-// majority, or behind a long log, it would last.
+// awaitBarrier reports whether the whole log was applied before ctx ended. Raft's own timeout covers only the enqueuing
+// of a barrier, so without a quorum or behind a long log it could block indefinitely.
 func (r *run) settles(ctx context.Context) bool {
 	done := make(chan error, 1)
-	go func() { done <- <-r.ask(func() raft.Future { return r.raft.Barrier(turnWait) }) }() // it ends with the lead at the latest
+	go func() { done <- <-r.ask(func() raft.Future { return r.raft.Barrier(turnWait) }) }() // ends at the latest when leadership is lost
 	select {
 	case err := <-done:
 		return err == nil
-	case <-r.over: // raft was given up: see closeWait
+	case <-r.over: // raft did not stop; see closeWait
 	case <-ctx.Done():
 	}
 	return false
 }
 
-// Close stops the store and lets go of the data directory. It is idempotent.
+// Close stops the store and unlocks the data directory. It is idempotent.
 func (s *Store) Close() error {
 	s.closeOnce.Do(func() {
 		var errs []error
@@ -238,30 +233,27 @@ func (s *Store) Close() error {
 	return s.closeErr
 }
 
-// NodeID is the identity of this node: a UUID made at its first start. It is
-// the scope of the node's own configuration and plugins.
+// NodeID returns this node's ID, a UUID generated at its first start. It is also the scope of the node's own
+// configuration and plugins.
 func (s *Store) NodeID() string { return s.dir.nodeID }
 
-// Leads reports whether this node leads the cluster.
+// Leads reports whether this node is the leader.
 func (s *Store) Leads() bool { return s.run.Load().raft.State() == raft.Leader }
 
-// Term is raft's term as this node knows it: there is one leader in it at most.
+// Term returns the current raft term as this node knows it. Each term has at most one leader.
 func (s *Store) Term() uint64 { return s.run.Load().raft.CurrentTerm() }
 
-// Leader is the identity of the node that leads, as this node knows it; "" when
-// it knows none.
+// Leader returns the leader's node ID, or "" if this node knows no leader.
 func (s *Store) Leader() string {
 	_, id := s.run.Load().raft.LeaderWithID()
 	return string(id)
 }
 
-// HasLeader reports whether the cluster has a leader that this node knows.
+// HasLeader reports whether this node knows a leader.
 func (s *Store) HasLeader() bool { return s.Leader() != "" }
 
-// View returns the state of all metadata as this node knows it. A write of
-// this store that has returned without an error is in it.
+// View returns this node's current metadata. It includes every write through this store that has succeeded.
 func (s *Store) View() View { return View{s: s.fsm.view(), seal: s.dir.seal.Load()} }
 
-// Watch returns a channel that is closed at the next change of a table. Take
-// the channel first and the view after it: then no change is missed.
+// Watch returns a channel that is closed at the next change of a table. To miss no change, call Watch before View.
 func (s *Store) Watch(t Table) <-chan struct{} { return s.fsm.watcher(t) }

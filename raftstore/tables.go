@@ -21,16 +21,16 @@ const (
 	PluginStates
 	PluginConfigs
 	Credentials
-	Members    // who is in the cluster; see [Store.Members]
+	Members    // the member table; see [Store.Members]
 	MarksTable // see [Store.PutMarks]
 	sealKeys
 	tableCount
 )
 
-// Hash is a stored password hash. It prints as stars.
+// Hash is a stored password hash. It prints as asterisks.
 type Hash string
 
-// Format prints stars for every verb.
+// Format prints asterisks for every verb.
 func (Hash) Format(f fmt.State, _ rune) { io.WriteString(f, "******") } // fmt has nowhere to report an error to
 
 // User is an admin user of the management API.
@@ -41,74 +41,74 @@ type User struct {
 	Created int64  `json:"created"` // Unix seconds
 }
 
-// Check reports whether password is the user's. It takes some 50 ms of a core:
-// callers bound how many run at a time, and remember what was right.
+// Check reports whether password is the user's. It takes about 50 ms of CPU time, so callers should limit concurrent
+// checks and cache successes.
 func (u User) Check(password string) bool { return CheckPassword(u.Hash, password) }
 
-// Application may use the v3 API with its identifier and secret.
+// Application is an API key, which EMQ calls an application: an ID and a secret for the v3 API.
 type Application struct {
 	ID      string `json:"id"`
 	Name    string `json:"name"`
 	Desc    string `json:"desc"`
-	Status  bool   `json:"status"`  // false: its credentials are refused
-	Expired int64  `json:"expired"` // Unix seconds after which it is refused; 0 is never
+	Status  bool   `json:"status"`  // false if the key is disabled
+	Expired int64  `json:"expired"` // expiry time in Unix seconds; 0 means never
 	Created int64  `json:"created"` // Unix seconds
-	Sealed  []byte `json:"sealed"`  // the secret, readable with the node's key alone
+	Sealed  []byte `json:"sealed"`  // the secret, encrypted with the sealing key
 }
 
-// Good reports whether the application may log in at a time.
+// Good reports whether the API key is enabled and has not expired.
 func (a Application) Good(now time.Time) bool {
 	return a.Status && (a.Expired == 0 || a.Expired >= now.Unix())
 }
 
-// The kinds of a ban: what Who is compared with.
+// The types of bans, which determine what Who is compared with.
 const (
 	BanClientID  = "client_id"
 	BanUsername  = "username"
 	BanIPAddress = "ip_address"
 )
 
-// Ban keeps clients from connecting.
+// Ban prevents matching clients from connecting.
 type Ban struct {
 	As     string `json:"as"`  // BanClientID, BanUsername or BanIPAddress
-	Who    string `json:"who"` // an address is kept in its shortest form
+	Who    string `json:"who"` // an IP address is stored in canonical form
 	Reason string `json:"reason"`
 	By     string `json:"by"`
 	Desc   string `json:"desc"`
-	Until  int64  `json:"until"` // Unix seconds at which it ends; 0 is never
+	Until  int64  `json:"until"` // expiry time in Unix seconds; 0 means never
 }
 
-// Ended reports whether the ban is over.
+// Ended reports whether the ban has expired.
 func (b Ban) Ended(now time.Time) bool { return b.Until != 0 && b.Until <= now.Unix() }
 
-// Pair is one key of a plugin's configuration.
+// Pair is one key and value of a plugin's configuration.
 type Pair struct {
 	Key   string `json:"k"`
 	Value string `json:"v"`
 }
 
-// state is all metadata at one index of the log. It is immutable: a command
-// makes a new one that shares what it did not change.
+// state is all metadata at one log index. It is immutable: a command produces a new state that shares the unchanged
+// parts.
 type state struct {
 	users         tree[User]
 	apps          tree[Application]
 	bans          tree[Ban]      // by as, 0, who
-	banEnds       tree[struct{}] // by end and key, of those bans that end
+	banEnds       tree[struct{}] // by expiry time and key, for the bans that expire
 	banSpellings  tree[string]   // by as, folded name and name: the key in bans
 	config        tree[string]   // by node ("" is the cluster), 0, key
 	states        tree[bool]     // by node, 0, plugin
 	plugins       tree[[]Pair]   // by node, 0, plugin
 	creds         tree[Credential]
 	credSpellings tree[string] // by kind, prepared name and name, where the two differ: the name
-	members       tree[Member] // by identity
+	members       tree[Member] // by node ID
 	key           clusterKey
 	marks         Marks
-	recent        tree[request] // by request id: what was answered, for a repeated request
+	recent        tree[request] // by request ID: the outcome, for retries
 	recentAge     tree[string]  // by age: request id
 	clock         uint64        // counts requests; the age of the next one
 }
 
-// request is the outcome of a command that may be asked for again.
+// request is the remembered outcome of a command that may be retried.
 type request struct {
 	Age     uint64  `json:"age"`
 	Outcome outcome `json:"outcome"`
@@ -121,8 +121,7 @@ func splitKey(k string) (a, b string) {
 	return a, b
 }
 
-// endKey orders bans by their end: a fixed number of digits sorts bytewise as
-// the numbers do.
+// endKey orders bans by expiry time. The fixed number of digits makes the byte order numeric.
 func endKey(until int64, key string) string {
 	return fmt.Sprintf("%020d", max(until, 0)) + key
 }
@@ -132,8 +131,7 @@ func ageKey(age uint64) string {
 	return strings.Repeat("0", 20-len(s)) + s
 }
 
-// View is a consistent read-only state of all metadata. It costs nothing to
-// take and never changes; what was acknowledged before it was taken is in it.
+// View is a consistent, immutable snapshot of all metadata. Taking one is free.
 type View struct {
 	s    *state
 	seal *sealer
@@ -142,15 +140,13 @@ type View struct {
 // User returns an admin user.
 func (v View) User(name string) (User, bool) { return v.s.users.get(name) }
 
-// Users returns a page of the admin users by name, and how many there are. A
-// limit below 0 is no limit.
+// Users returns a page of the admin users ordered by name, and their total. A negative limit means no limit.
 func (v View) Users(offset, limit int) ([]User, int) { return page(v.s.users, offset, limit) }
 
 // Application returns an application.
 func (v View) Application(id string) (Application, bool) { return v.s.apps.get(id) }
 
-// Applications returns a page of the applications by identifier, and how many
-// there are. A limit below 0 is no limit.
+// Applications returns a page of the API keys ordered by ID, and their total. A negative limit means no limit.
 func (v View) Applications(offset, limit int) ([]Application, int) {
 	return page(v.s.apps, offset, limit)
 }
@@ -159,7 +155,7 @@ func (v View) Applications(offset, limit int) ([]Application, int) {
 func (v View) Secret(a Application) (string, error) {
 	b, err := v.seal.open(a.Sealed, a.ID)
 	if err != nil {
-		return "", fmt.Errorf("read the secret of application %q: %w", a.ID, err)
+		return "", fmt.Errorf("read the secret of API key %q: %w", a.ID, err)
 	}
 	return string(b), nil
 }
@@ -174,15 +170,13 @@ func (v View) CheckApplication(id, secret string, now time.Time) bool {
 	return err == nil && equalSecrets(is, secret)
 }
 
-// Ban returns the ban of (as, who), also one that has ended and was not swept
-// yet.
+// Ban returns the ban for (as, who), even if it has expired and has not been swept yet.
 func (v View) Ban(as, who string) (Ban, bool) {
 	return v.s.bans.get(pairKey(as, canonicalWho(as, who)))
 }
 
-// Bans returns a page of the bans in force, ordered by as and who, and how
-// many there are. A limit below 0 is no limit. While bans that have ended are
-// not swept yet, a page costs what is before it too.
+// Bans returns a page of the active bans ordered by type and subject, and their total. A negative limit means no limit.
+// While expired bans await the sweep, the cost also grows with the offset.
 func (v View) Bans(now time.Time, offset, limit int) ([]Ban, int) {
 	ended := v.s.banEnds.rank(endKey(now.Unix()+1, ""))
 	total := v.s.bans.len() - ended
@@ -205,9 +199,8 @@ func (v View) Bans(now time.Time, offset, limit int) ([]Ban, int) {
 	return rows, total
 }
 
-// Banned returns the ban that keeps a client out: by its identifier, its user
-// name, or its address. An empty identifier or user name and the zero address
-// are not looked up.
+// Banned returns an active ban that matches a client's ID, username or address. Empty names and the zero address are
+// not looked up.
 func (v View) Banned(clientID, username string, addr netip.Addr, now time.Time) (Ban, bool) {
 	for _, k := range [...]struct{ as, who string }{{BanClientID, clientID}, {BanUsername, username}, {BanIPAddress, addrText(addr)}} {
 		if k.who == "" {
@@ -220,13 +213,13 @@ func (v View) Banned(clientID, username string, addr netip.Addr, now time.Time) 
 	return Ban{}, false
 }
 
-// NextBanEnd returns when the first ban ends.
+// NextBanEnd returns the earliest expiry time of any ban.
 func (v View) NextBanEnd() (time.Time, bool) {
 	var end time.Time
 	v.s.banEnds.walk(0, func(k string, _ struct{}) bool {
 		n, err := strconv.ParseInt(k[:20], 10, 64)
 		if err != nil {
-			panic("raftstore: index of bans holds " + strconv.Quote(k))
+			panic("raftstore: invalid key in the ban expiry index: " + strconv.Quote(k))
 		}
 		end = time.Unix(n, 0)
 		return false
@@ -234,16 +227,13 @@ func (v View) NextBanEnd() (time.Time, bool) {
 	return end, !end.IsZero()
 }
 
-// Config returns the configuration of a scope: a node's, or with [Cluster] the
-// one of all nodes.
+// Config returns the configuration values of one node, or the cluster-wide ones if scope is [Cluster].
 func (v View) Config(scope string) map[string]string { return scoped(v.s.config, scope) }
 
-// PluginStates returns the plugins of a node whose state somebody has set, and
-// whether they are to be loaded.
+// PluginStates returns, for each plugin whose state has been set on a node, whether it is to be loaded.
 func (v View) PluginStates(node string) map[string]bool { return scoped(v.s.states, node) }
 
-// PluginConfig returns the configuration that was set for a plugin of a node,
-// in the order in which it was set; false when none was.
+// PluginConfig returns the stored configuration of a plugin on a node in its original order, and whether there is one.
 func (v View) PluginConfig(node, plugin string) ([]Pair, bool) {
 	pairs, ok := v.s.plugins.get(pairKey(node, plugin))
 	return append([]Pair(nil), pairs...), ok
@@ -258,8 +248,8 @@ func (v View) Credential(kind, id string) (Credential, bool) {
 	return v.s.creds.get(pairKey(kind, id))
 }
 
-// Credentials returns a page of the credentials of a kind by identifier, and
-// how many there are. A limit below 0 is no limit.
+// Credentials returns a page of the credentials of one kind ordered by ID, and their total. A negative limit means no
+// limit.
 func (v View) Credentials(kind string, offset, limit int) ([]Credential, int) {
 	first, end := v.s.creds.rank(pairKey(kind, "")), v.s.creds.rank(kind+"\x01")
 	rows, total := []Credential{}, end-first
@@ -298,8 +288,7 @@ func scoped[V any](t tree[V], scope string) map[string]V {
 	return out
 }
 
-// addrText is the form in which an address is kept: IPv4-mapped ones as IPv4,
-// without a zone.
+// addrText returns the canonical form of an address: without a zone, and with IPv4-mapped addresses as IPv4.
 func addrText(a netip.Addr) string {
 	if !a.IsValid() {
 		return ""
@@ -307,8 +296,7 @@ func addrText(a netip.Addr) string {
 	return a.Unmap().WithZone("").String()
 }
 
-// canonicalWho returns who as it is kept. Text that is no address stays: it is
-// in no table.
+// canonicalWho returns who in its stored form. An invalid address is returned unchanged, and matches no ban.
 func canonicalWho(as, who string) string {
 	if as == BanIPAddress {
 		if a, err := netip.ParseAddr(who); err == nil {

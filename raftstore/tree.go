@@ -1,10 +1,8 @@
 package raftstore
 
-// tree is a persistent ordered map from string keys, bytewise: put and drop
-// return a new tree and leave the old one as it is, at the cost of one path. A
-// snapshot of a table is therefore a copy of its root, and every subtree knows
-// its size, so that the page of a list costs the page and not what is before
-// it. It is a weight-balanced tree. The zero value is empty.
+// tree is a persistent weight-balanced tree that maps string keys to values in byte order. put and drop copy one path
+// and leave the old tree unchanged, so a snapshot of a table is a copy of its root. Every subtree knows its size, so
+// reading a page does not visit the rows before it. The zero value is an empty tree.
 type tree[V any] struct{ root *branch[V] }
 
 type branch[V any] struct {
@@ -57,8 +55,7 @@ func (t tree[V]) rank(key string) int {
 	return n
 }
 
-// walk calls f for the entries from the position skip on, in order, until it
-// returns false.
+// walk calls f for the entries in order, skipping the first skip of them, until f returns false.
 func (t tree[V]) walk(skip int, f func(key string, value V) bool) { t.root.walk(skip, f) }
 
 // from calls f for the entries whose key begins with prefix, in order.

@@ -10,11 +10,11 @@ import (
 	"unicode/utf8"
 )
 
-// Sizes of fields in bytes; longer ones are [ErrInvalid].
+// Maximum field sizes in bytes. A longer value is an [ErrInvalid].
 const (
 	maxName  = 1024     // names and identifiers
 	maxText  = 4096     // descriptions, tags, reasons
-	maxValue = 64 << 10 // a value of the configuration
+	maxValue = 64 << 10 // a configuration value
 	maxPairs = 1024     // keys of a plugin's configuration
 	maxWho   = 64 << 10 // a client identifier
 )
@@ -26,7 +26,7 @@ func checkName(what, s string, most int) error {
 	case len(s) > most:
 		return invalid("%s is longer than %d bytes", what, most)
 	case !utf8.ValidString(s) || strings.ContainsRune(s, 0):
-		return invalid("%s is not text", what)
+		return invalid("%s must be valid UTF-8 without NUL characters", what)
 	}
 	return nil
 }
@@ -47,8 +47,8 @@ func firstOf(errs ...error) error {
 	return nil
 }
 
-// doTo has a command applied to a row that has to be there. Text that no row
-// can be named finds none; JSON would turn it into another name.
+// doTo applies a command to an existing row. A name that is not valid UTF-8 matches no row, and must not be encoded,
+// because JSON would turn it into a different name.
 func (s *Store) doTo(ctx context.Context, name string, k kind, body any) error {
 	if !utf8.ValidString(name) {
 		return ErrNotFound
@@ -56,10 +56,9 @@ func (s *Store) doTo(ctx context.Context, name string, k kind, body any) error {
 	return s.do(ctx, k, body)
 }
 
-// CreateUser makes an admin user. Errors: [ErrExists], [ErrLimit], [ErrInvalid]
-// (an empty name or password).
+// CreateUser creates an admin user. Errors: [ErrExists], [ErrLimit], [ErrInvalid] (an empty name or password).
 func (s *Store) CreateUser(ctx context.Context, name, password, tags string) error {
-	if err := firstOf(checkName("user name", name, maxName), checkName("password", password, maxText), checkText("tags", tags, maxText)); err != nil {
+	if err := firstOf(checkName("username", name, maxName), checkName("password", password, maxText), checkText("tags", tags, maxText)); err != nil {
 		return err
 	}
 	h, err := HashPassword(password)
@@ -90,21 +89,20 @@ func (s *Store) SetUserPassword(ctx context.Context, name, password string) erro
 	return s.doTo(ctx, name, cmdUserPassword, userPassword{Name: name, Hash: h})
 }
 
-// DeleteUser deletes an admin user, whoever it is. Error: [ErrNotFound].
+// DeleteUser deletes an admin user, even the last one. Error: [ErrNotFound].
 func (s *Store) DeleteUser(ctx context.Context, name string) error {
 	return s.doTo(ctx, name, cmdDeleteUser, byName{name})
 }
 
-// CreateApplication makes an application from ID, Name, Desc, Status and
-// Expired, and returns its secret, which is made when secret is empty. Errors:
-// [ErrExists], [ErrLimit], [ErrInvalid].
+// CreateApplication creates an API key from the fields ID, Name, Desc, Status and Expired, and returns its secret. If
+// secret is empty, a random one is generated. Errors: [ErrExists], [ErrLimit], [ErrInvalid].
 func (s *Store) CreateApplication(ctx context.Context, a Application, secret string) (string, error) {
-	if err := firstOf(checkName("application id", a.ID, maxName), checkApplication(a), checkText("secret", secret, maxText)); err != nil {
+	if err := firstOf(checkName("API key ID", a.ID, maxName), checkApplication(a), checkText("secret", secret, maxText)); err != nil {
 		return "", err
 	}
 	if secret == "" {
 		var b [24]byte
-		rand.Read(b[:]) // never fails: crypto/rand ends the program instead
+		rand.Read(b[:]) // never returns an error
 		secret = base64.RawURLEncoding.EncodeToString(b[:])
 	}
 	seal, err := s.sealing(ctx)
@@ -138,20 +136,19 @@ func (s *Store) DeleteApplication(ctx context.Context, id string) error {
 	return s.doTo(ctx, id, cmdDeleteApplication, byName{id})
 }
 
-// PutBan adds a ban, or replaces the one of the same As and Who. Errors:
-// [ErrLimit], [ErrInvalid] (As is none of the kinds, Who is empty or no
-// address).
+// PutBan adds a ban, or replaces the one with the same As and Who. Errors: [ErrLimit], [ErrInvalid] (an unknown As, or
+// an empty or malformed Who).
 func (s *Store) PutBan(ctx context.Context, b Ban) error {
 	switch b.As {
 	case BanClientID, BanUsername:
 	case BanIPAddress:
 		a, err := netip.ParseAddr(b.Who)
 		if err != nil {
-			return invalid("%q is no address", b.Who)
+			return invalid("%q is not an IP address", b.Who)
 		}
 		b.Who = addrText(a)
 	default:
-		return invalid("%q is none of client_id, username, ip_address", b.As)
+		return invalid("unknown ban type %q: use client_id, username or ip_address", b.As)
 	}
 	if b.Until < 0 {
 		return invalid("until is before 1970")
@@ -167,8 +164,7 @@ func (s *Store) DeleteBan(ctx context.Context, as, who string) error {
 	return s.doTo(ctx, as+who, cmdDeleteBan, deleteBan{as, canonicalWho(as, who)})
 }
 
-// SweepBans deletes the bans that have ended at a time. It writes nothing when
-// there is none.
+// SweepBans deletes the bans that have expired by now. It writes nothing if there are none.
 func (s *Store) SweepBans(ctx context.Context, now time.Time) error {
 	if end, ok := s.View().NextBanEnd(); !ok || end.After(now) {
 		return nil
@@ -176,9 +172,8 @@ func (s *Store) SweepBans(ctx context.Context, now time.Time) error {
 	return s.do(ctx, cmdSweepBans, sweepBans{now.Unix()})
 }
 
-// SetConfig sets a value of the configuration for a node, or with [Cluster]
-// for all. The last write holds: a value for the cluster takes the place of
-// what nodes had set for that key, by SetConfig or SetPluginConfig. Errors:
+// SetConfig sets a configuration value for one node, or for all nodes if scope is [Cluster]. The last write wins: a
+// cluster-wide value removes the nodes' own values for that key, including those set by SetPluginConfig. Errors:
 // [ErrLimit], [ErrInvalid].
 func (s *Store) SetConfig(ctx context.Context, scope, key, value string) error {
 	if err := firstOf(checkText("node", scope, maxName), checkName("key", key, maxName), checkText("value", value, maxValue)); err != nil {
@@ -187,13 +182,12 @@ func (s *Store) SetConfig(ctx context.Context, scope, key, value string) error {
 	return s.do(ctx, cmdSetConfig, setConfig{scope, key, value, s.limits.Overrides})
 }
 
-// DeleteConfig takes a value of the configuration back. Error: [ErrNotFound].
+// DeleteConfig removes a configuration value. Error: [ErrNotFound].
 func (s *Store) DeleteConfig(ctx context.Context, scope, key string) error {
 	return s.doTo(ctx, scope+key, cmdDeleteConfig, deleteConfig{scope, key})
 }
 
-// SetPluginState keeps whether a plugin is to be loaded on a node. Errors:
-// [ErrLimit], [ErrInvalid].
+// SetPluginState records whether a plugin is to be loaded on a node. Errors: [ErrLimit], [ErrInvalid].
 func (s *Store) SetPluginState(ctx context.Context, node, plugin string, loaded bool) error {
 	if err := firstOf(checkName("node", node, maxName), checkName("plugin", plugin, maxName)); err != nil {
 		return err
@@ -201,10 +195,8 @@ func (s *Store) SetPluginState(ctx context.Context, node, plugin string, loaded 
 	return s.do(ctx, cmdPluginState, pluginState{node, plugin, loaded, s.limits.Plugins})
 }
 
-// SetPluginConfig replaces the whole configuration of a plugin on a node. Keys
-// are all keys that the plugin knows: what the node had set for them by
-// SetConfig goes, so that the new configuration holds. Errors: [ErrLimit],
-// [ErrInvalid].
+// SetPluginConfig replaces the whole configuration of a plugin on a node. keys lists all keys of the plugin. The node's
+// SetConfig values for them are removed, so that the new configuration takes effect. Errors: [ErrLimit], [ErrInvalid].
 func (s *Store) SetPluginConfig(ctx context.Context, node, plugin string, pairs []Pair, keys []string) error {
 	if err := firstOf(checkName("node", node, maxName), checkName("plugin", plugin, maxName)); err != nil {
 		return err
@@ -220,8 +212,8 @@ func (s *Store) SetPluginConfig(ctx context.Context, node, plugin string, pairs 
 	return s.do(ctx, cmdPluginConfig, pluginConfig{node, plugin, pairs, keys, s.limits.Plugins})
 }
 
-// PutCredential keeps a credential, made by [NewCredential]. Errors:
-// [ErrExists] and [ErrNotFound] as when asks for, [ErrLimit], [ErrInvalid].
+// PutCredential stores a credential from [NewCredential]. Errors: [ErrExists] or [ErrNotFound], depending on when;
+// [ErrLimit]; [ErrInvalid].
 func (s *Store) PutCredential(ctx context.Context, c Credential, when When) error {
 	if err := firstOf(checkName("kind", c.Kind, maxName), checkName("identifier", c.ID, maxWho), checkName("hash", string(c.Hash), maxName)); err != nil {
 		return err

@@ -22,7 +22,7 @@ const (
 	nodeName  = "emqx@127.0.0.1"
 )
 
-// settings are those of a node that loses nothing by a limit and does nothing by itself.
+// settings configure a node that drops no message because of a limit and publishes nothing by itself.
 var settings = testkit.NodeSettings(map[string]string{
 	"node.name":                       nodeName,
 	"cluster.listen":                  "off",
@@ -37,23 +37,23 @@ var settings = testkit.NodeSettings(map[string]string{
 	"zone.external.max_awaiting_rel":  "0",
 })
 
-// broker is a program of the suite or the command itself, and the data that its processes leave to each other.
+// broker is a broker program and the data directory that its successive processes share.
 type broker struct {
 	program  string
 	data     string
 	settings map[string]string
 	env      []string
 
-	process *process // the one that runs, or has run last
+	process *process // the current or most recent process
 }
 
-// process is one run.
+// process is one run of the broker.
 type process struct {
 	*testkit.Process
 	begun time.Time
 }
 
-// begin starts a process and returns at once.
+// launch starts a process without waiting for it.
 func (b *broker) begin(env ...string) error {
 	all := maps.Clone(settings)
 	maps.Copy(all, b.settings)
@@ -69,7 +69,7 @@ func (b *broker) begin(env ...string) error {
 	return nil
 }
 
-// start starts a process and waits until it takes clients.
+// start starts a process and waits until it accepts clients.
 func (b *broker) start(env ...string) (address string, err error) {
 	if err := b.begin(env...); err != nil {
 		return "", err
@@ -123,7 +123,7 @@ func (b *broker) rows(path string) ([]map[string]any, error) {
 	var rows []map[string]any
 	list, ok := v.([]any)
 	if !ok {
-		return nil, fmt.Errorf("GET %s: no list in %v", path, v)
+		return nil, fmt.Errorf("GET %s: the response is not a list: %v", path, v)
 	}
 	for _, x := range list {
 		row, _ := x.(map[string]any)

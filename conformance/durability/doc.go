@@ -1,7 +1,7 @@
-// Package durability holds a node to what its acknowledgements promise: what was answered with PUBACK, PUBREC or SUBACK is on disk.
-// Its clients keep a ledger over any number of kills, losses of power and faults of the disk, and remember themselves what MQTT has
-// them remember, so that what they check is the broker alone. README.md says what is tried and what is not.
+// Package durability tests that whatever a node has acknowledged with PUBACK, PUBREC or SUBACK survives kills, power
+// losses and disk faults. Its clients record every acknowledgement and delivery in a ledger. They also keep their own
+// MQTT session state, so any loss is the broker's. README.md lists what is covered.
 //
-// The suite shares no code with the broker. The program that it kills is child, a node with seams for faults, or the command
-// itself; lossyfs is the disk that loses its power, and mutants proves that the tests can fail.
+// The suite shares no code with the broker. It runs either the lacewing command or child, a node with fault injection.
+// Package lossyfs simulates power loss, and command mutants proves that the tests can fail.
 package durability

@@ -14,7 +14,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
-// world is a broker, the clients that load it, and the ledger of what it owes them.
+// workload is a broker, the clients that load it, and the ledger of what it has acknowledged.
 type world struct {
 	*broker
 	ledger *load.Ledger
@@ -25,9 +25,9 @@ type world struct {
 	publishers  []*load.Publisher
 	subscribers []*load.Subscriber
 	audiences   []*load.Audience
-	late        []*load.Subscriber // connect at the end only
-	joiner      *load.Subscriber   // subscribes in the middle
-	leaver      *load.Subscriber   // gives its subscription up in the middle
+	late        []*load.Subscriber // offline for most of the run
+	joiner      *load.Subscriber   // subscribes halfway through
+	leaver      *load.Subscriber   // unsubscribes halfway through
 
 	gone    map[string]bool // topics whose retained message was deleted
 	wills   int
@@ -39,7 +39,7 @@ type world struct {
 	drained sync.WaitGroup // publishers
 }
 
-// pace says how heavy the clients of a world are. The zero value of each field is as much as the broker takes.
+// pace throttles the clients of a workload. The zero value means full speed.
 type pace struct {
 	pause time.Duration // of each publisher between two messages
 }
@@ -47,7 +47,7 @@ type pace struct {
 // exitData is the exit code of a node that cannot use its data directory.
 const exitData = 5
 
-// newWorld makes the clients. Nothing is connected before open.
+// newWorkload creates the clients. They connect when open is called.
 func newWorld(b *broker, seed uint64, how pace) *world {
 	w := &world{broker: b, ledger: load.NewLedger(), place: load.NewPlace(), seed: seed, gone: map[string]bool{},
 		random: rand.New(rand.NewPCG(seed, 1))}
@@ -100,7 +100,8 @@ func newWorld(b *broker, seed uint64, how pace) *world {
 	return w
 }
 
-// subscriber makes a subscriber to everything that begins with prefix, and to the markers. "" is for members of a group.
+// subscriber creates a subscriber to the markers and to all topics that start with prefix. Members of a shared
+// subscription pass "".
 func (w *world) subscriber(id string, v wire.Version, qos byte, prefix string) *load.Subscriber {
 	s := &load.Subscriber{ID: id, Version: v, Audience: load.NewAudience(id, false), Ledger: w.ledger, Place: w.place}
 	s.Filters = []*load.Filter{{Name: "m/#", Interest: &load.Interest{Prefix: "m/", QoS: qos}}}
@@ -115,7 +116,7 @@ func (w *world) subscriber(id string, v wire.Version, qos byte, prefix string) *
 	return s
 }
 
-// open lets the clients in: subscribers first, and the publishers once all of those have their SUBACK.
+// open connects the subscribers, and then the publishers once every subscription is acknowledged.
 func (w *world) open(address string) error {
 	w.place.Set(address)
 	ctx, cancel := context.WithTimeout(w.ctx, load.Patience)
@@ -147,7 +148,7 @@ func (w *world) open(address string) error {
 	return nil
 }
 
-// close ends the clients.
+// close stops the clients.
 func (w *world) close() {
 	w.cancel()
 	w.tasks.Wait()
@@ -159,12 +160,12 @@ func (w *world) crash() {
 	w.kill()
 }
 
-// again starts the broker and tells the clients where it is.
+// restart starts the broker and gives the clients its new address.
 func (w *world) again(env ...string) (time.Duration, error) {
 	address, err := w.start(env...)
 	if err != nil {
 		if errors.Is(err, testkit.ErrExited) && w.process.Cmd.ProcessState.ExitCode() == exitData {
-			w.ledger.Broken("the broker does not start any more")
+			w.ledger.Broken("the broker no longer starts")
 		}
 		return 0, err
 	}
@@ -172,12 +173,13 @@ func (w *world) again(env ...string) (time.Duration, error) {
 	return time.Since(w.process.begun), nil
 }
 
-// address is where the broker listens.
+// address returns the broker's MQTT address.
 func (w *world) address() string {
 	return w.place.Address()
 }
 
-// acked waits until so many more messages are acknowledged, or the process has ended, or nothing was acknowledged for too long.
+// awaitAcks waits until that many more messages are acknowledged. It fails if the process exits or acknowledgements
+// stall.
 func (w *world) acked(more int) error {
 	first, _ := w.ledger.Counts()
 	for {
@@ -190,12 +192,12 @@ func (w *world) acked(more int) error {
 		case <-w.process.Done():
 			return fmt.Errorf("%w: %s\n%s", testkit.ErrExited, w.process.Cmd.ProcessState, &w.process.Output)
 		case <-time.After(load.Patience):
-			return fmt.Errorf("nothing was acknowledged for %v, %d of %d were\n%s", load.Patience, now-first, more, &w.process.Output)
+			return fmt.Errorf("no acknowledgement for %v, after %d of %d\n%s", load.Patience, now-first, more, &w.process.Output)
 		}
 	}
 }
 
-// changes does what happens in the middle of a run: somebody subscribes, somebody gives a subscription up.
+// changeSubscriptions makes one client subscribe and another unsubscribe.
 func (w *world) changes() error {
 	ctx, cancel := context.WithTimeout(w.ctx, load.Patience)
 	defer cancel()
@@ -204,11 +206,10 @@ func (w *world) changes() error {
 	return errors.Join(w.joiner.Settled(ctx), w.leaver.Settled(ctx))
 }
 
-// willDelay is the delay of the wills.
+// willDelay is the will delay interval of the clients.
 const willDelay = time.Second
 
-// episode does what takes a client of its own and has to be remembered over the next kill: a retained message that is deleted, and
-// a will whose client is gone.
+// addRetainedAndWill deletes a retained message and leaves a will pending. Both must survive the next kill.
 func (w *world) episode() error {
 	address := w.address()
 	c, _, err := load.Connect(address, 5, load.Hello{ID: "episode", Clean: true})
@@ -225,7 +226,7 @@ func (w *world) episode() error {
 	}
 	w.gone[topic] = true
 
-	// The will of a client that is gone before the kill: known to be so by the API, and kept because what comes after it is.
+	// The API confirms that the client has gone. The later acknowledged message then proves that its will is committed.
 	id := fmt.Sprintf("dying%d", w.wills)
 	topic = "w/" + id
 	s := w.ledger.Stream(id, topic, 2, load.Will)
@@ -234,7 +235,7 @@ func (w *world) episode() error {
 	if err != nil {
 		return err
 	}
-	if w.wills%2 == 0 { // the others die with the broker
+	if w.wills%2 == 0 { // the others stay connected until the broker is killed
 		if err := d.Drop(); err != nil {
 			return err
 		}
@@ -254,14 +255,14 @@ func (w *world) episode() error {
 	} else {
 		context.AfterFunc(w.ctx, func() { d.Close() })
 	}
-	if err := c.Publish("m/after", "", false); err != nil { // durable sessions want it
+	if err := c.Publish("m/after", "", false); err != nil { // persistent sessions subscribe to it
 		return err
 	}
 	w.ledger.Ack(s, n, false)
 	return nil
 }
 
-// catchUp lets those who come late have what waits for them, so that the broker can forget it, and go again.
+// catchUp lets the offline subscribers receive their queues and disconnect again, so that the store can be cleaned.
 func (w *world) catchUp() error {
 	for _, s := range w.late {
 		s.Come()
@@ -273,12 +274,13 @@ func (w *world) catchUp() error {
 	return err
 }
 
-// observe looks at the retained messages as a new subscriber sees them.
+// observe checks the retained messages as a new subscriber sees them.
 func (w *world) observe(address string) error { return load.Observe(w.ledger, address, "r/", w.gone) }
 
-// settle ends the load, lets everybody have what is for them and writes down what has not come. The broker must run.
+// settle stops the load, lets every subscriber receive its messages, and records the missing ones in the ledger. The
+// broker must be running.
 func (w *world) settle() {
-	begun := time.Now() // after the last start: what was due before is published from then on, and wills have their delay once more
+	begun := time.Now() // overdue messages and will delays count from the last start
 	for _, p := range w.publishers {
 		p.Drain()
 	}
@@ -299,7 +301,8 @@ func (w *world) settle() {
 		w.ledger.Broken("%v", err)
 	}
 	for _, a := range w.audiences {
-		// What has been sent before the marker has come now. Shared messages have no order, and delayed ones and wills their time.
+		// Everything sent before the marker has arrived, except shared, delayed and will messages, which are not
+		// ordered with it.
 		limit := time.Now()
 		switch {
 		case a.Shared:
@@ -324,7 +327,7 @@ func (w *world) settle() {
 	}
 }
 
-// mark publishes a message to everybody and waits until all have it.
+// mark publishes a marker message and waits until every subscriber has received it.
 func (w *world) mark() error {
 	ctx, cancel := context.WithTimeout(w.ctx, load.Patience)
 	defer cancel()
@@ -349,7 +352,7 @@ func (w *world) mark() error {
 	return errors.Join(errs...)
 }
 
-// report is the last line of a run.
+// report returns the summary line of a run.
 func (w *world) report(what string) string {
 	acked, arrived := w.ledger.Counts()
 	return fmt.Sprintf("%s: seed %d, %d messages acknowledged, %d arrivals checked", what, w.seed, acked, arrived)

@@ -12,40 +12,40 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 )
 
-// Report is what Check finds.
+// Report is the result of [Check] or [Repair].
 type Report struct {
 	Dir     string
 	Files   []FileReport
-	Damage  []Damage // what keeps the store from being loaded; empty: nothing does
-	Torn    int      // bytes at the end that were being written when the process stopped; they are no damage
-	Orderly bool     // the last stop was
+	Damage  []Damage // empty if the store can be loaded
+	Torn    int      // bytes of an incomplete last write, which is not damage
+	Orderly bool     // the last shutdown was graceful
 
 	Bytes    int64
-	Records  int64 // changes that can be read
+	Records  int64 // readable records
 	Sessions int
-	// What the sessions have, and what is kept besides.
+	// Totals over the whole store.
 	Subscriptions, Deliveries, Releases, Messages, Retained, Delayed int
 
-	// Saved is the directory into which Repair has put the damaged files; "" if it had nothing to do.
+	// Saved is the directory to which Repair has moved the damaged files, or "" if there was no damage.
 	Saved string
 }
 
-// FileReport is one file of a store.
+// FileReport describes one file of a store.
 type FileReport struct {
 	Name     string
-	Base     engine.Position // of its first change
-	End      engine.Position // behind its last
-	Bytes    int64           // its length
-	Used     int64           // of that, what counts
+	Base     engine.Position // position of its first record
+	End      engine.Position // position after its last record
+	Bytes    int64           // file length
+	Used     int64           // bytes that hold valid groups
 	Groups   int
-	Records  int64 // changes
-	Leftover bool  // not needed any more; the next start deletes it
+	Records  int64
+	Leftover bool // obsolete; the next start deletes it
 }
 
-const repairSuffix = ".repair" // of the directory that a repair makes
+const repairSuffix = ".repair" // marks the directory that a repair builds
 
-// Check reads the store in dir and reports what it holds and what is damaged. It changes nothing. The error says why it
-// cannot be read at all, such as ErrInUse and ErrNewer.
+// Check reads the store in dir and reports its contents and any damage. It changes nothing. An error, such as
+// [ErrInUse] or [ErrNewer], means that the store cannot be read at all.
 func Check(dir string) (*Report, error) {
 	lock, err := systemFS{}.Lock(lockName(dir))
 	if err != nil {
@@ -58,7 +58,7 @@ func Check(dir string) (*Report, error) {
 	return report, errors.Join(err, lock.Close())
 }
 
-// read reads the store. The report lacks what take counts.
+// read replays the store. The report lacks the totals, which consume adds.
 func read(dir string) (*Report, *engine.StoredParts, error) {
 	if _, err := os.Stat(dir); err != nil {
 		return nil, nil, fmt.Errorf("check the store: %w", err)
@@ -82,8 +82,8 @@ func read(dir string) (*Report, *engine.StoredParts, error) {
 	return report, s, nil
 }
 
-// Repair writes what can be read of the store in dir anew, and puts the damaged files beside it, into a directory named
-// in the report, which says what is lost. A store that is not damaged stays as it is.
+// Repair rebuilds the store in dir from everything that is readable, and moves the damaged files to a directory next to
+// it. The report names that directory and what was lost. An undamaged store is not changed.
 func Repair(dir string) (*Report, error) {
 	dir = filepath.Clean(dir)
 	lock, err := systemFS{}.Lock(lockName(dir))
@@ -110,7 +110,7 @@ func repair(dir string) (*Report, error) {
 		return report, nil
 	}
 	fresh := dir + repairSuffix
-	if err := os.RemoveAll(fresh); err != nil { // of a repair that was interrupted
+	if err := os.RemoveAll(fresh); err != nil { // left by an interrupted repair
 		return nil, err
 	}
 	if err := write(fresh, report, parts); err != nil {
@@ -124,7 +124,7 @@ func repair(dir string) (*Report, error) {
 	return report, finishRepair(systemFS{}, dir)
 }
 
-// write makes a store of parts in the directory dir.
+// write creates a store in dir from parts.
 func write(dir string, report *Report, parts *engine.StoredParts) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
@@ -143,7 +143,7 @@ func write(dir string, report *Report, parts *engine.StoredParts) error {
 	return d.Close()
 }
 
-// nothing is a lock and a client that do nothing.
+// noop is a lock and a store client that do nothing.
 type nothing struct{}
 
 func (nothing) Close() error                 { return nil }
@@ -151,12 +151,12 @@ func (nothing) Progress()                    {}
 func (nothing) Rewrite(engine.Position) bool { return false }
 func (nothing) Live() int64                  { return 0 }
 
-// maxWaiting is how much a repair stages that is not written yet, bytes.
+// maxWaiting is how many bytes a repair may stage ahead of the disk.
 const maxWaiting = 8 << 20
 
-// take fetches everything that parts has, counts it, and stages it in d unless that is nil.
+// consume fetches and counts everything in parts. If d is not nil, it also stages it in d.
 func (r *Report) take(parts *engine.StoredParts, d *Disk) {
-	j := &journal{now: func() int64 { return 0 }, closed: true} // throws away what is staged
+	j := &journal{now: func() int64 { return 0 }, closed: true} // ignores what is staged
 	if d != nil {
 		j = d.journal
 	}
@@ -203,8 +203,8 @@ func (r *Report) take(parts *engine.StoredParts, d *Disk) {
 	}
 }
 
-// finishRepair ends a repair that was interrupted between its last two steps: the damaged directory is out of the way,
-// the new one is whole.
+// finishRepair performs the last step of a repair: if the damaged directory has been moved away, it renames the rebuilt
+// one. Open calls it too, in case a repair was interrupted at that point.
 func finishRepair(fsys FS, dir string) error {
 	dir = filepath.Clean(dir)
 	if _, err := fsys.List(dir); !errors.Is(err, fs.ErrNotExist) {

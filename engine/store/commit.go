@@ -10,27 +10,27 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
-// writer is what the committer knows of the file it writes.
+// writer is the committer's state.
 type writer struct {
 	id   [16]byte
-	seed uint32 // of the checksums
+	seed uint32 // initial value of the checksums
 
-	file File // nil: what comes next begins a new one
+	file File // nil if the next write starts a new file
 	path string
-	head segmentHeader   // of the file
+	head segmentHeader
 	off  int64           // where the next group goes
-	end  engine.Position // behind everything that was written
+	end  engine.Position // end of everything that was written
 
-	filled fullFile // the one before, until the new one has its name
+	filled fullFile // the previous segment, until the new one has its final name
 
-	// kept are the groups that are not on the medium for certain, in order; the first written ones are in the file.
-	// With Off they are let go once they are written.
+	// unsynced holds the groups that are not known to be on disk, in order. The first d.written of them are in the
+	// file. With Off, groups are released as soon as they are written.
 	kept    []*group
 	written int
 
-	durable engine.Position // on the medium
-	claimed engine.Position // the greatest durable that a header in a file tells
-	discard engine.Position // told by headers: nothing before it is needed
+	durable engine.Position // everything before it is on disk
+	claimed engine.Position // the highest durable position that a header records
+	discard engine.Position // written to headers: nothing before it is needed
 
 	// together is a position up to which the pending groups have to go into one file. That file voids the older copies
 	// as soon as it has its name, so a crash must not find it with only some of them.
@@ -43,16 +43,16 @@ type writer struct {
 	faulty  bool
 	faultAt time.Time
 	retryAt time.Time
-	syncAt  time.Time // when Interval syncs
-	markAt  time.Time // when claimed catches up, if nothing is written before
-	kickAt  time.Time // the cleaner is not asked earlier
+	syncAt  time.Time // when the next sync of Interval is due
+	markAt  time.Time // when a marker is due, unless another write comes first
+	kickAt  time.Time // earliest time to wake the cleaner again
 	// kickPending means that a wake-up was held back until kickAt. No further write may come to repeat it.
 	kickPending bool
 
 	backlogLog loglimit.Limiter
 }
 
-// commit is the committer: it alone writes.
+// commit is the committer goroutine, the only one that writes segments.
 func (d *Disk) commit() {
 	defer d.tasks.Done()
 	timer := time.NewTimer(time.Hour)
@@ -75,7 +75,8 @@ func (d *Disk) commit() {
 	}
 }
 
-// round writes what is staged and tells how it went. It gives the time until it has to come again unasked, or 0.
+// round writes the staged changes and publishes the result. It returns the time until the next round is due, or 0 if
+// none is scheduled.
 func (d *Disk) round(final bool) time.Duration {
 	now := time.Now()
 	if d.faulty && !final && now.Before(d.retryAt) {
@@ -107,7 +108,7 @@ func (d *Disk) round(final bool) time.Duration {
 	return d.next(now)
 }
 
-// next gives the time until the committer has something to do unasked, or 0.
+// untilNextRound returns the time until the committer has scheduled work, or 0 if it has none.
 func (d *Disk) next(now time.Time) time.Duration {
 	var at time.Time
 	sooner := func(t time.Time) {
@@ -136,7 +137,7 @@ func (d *Disk) next(now time.Time) time.Duration {
 	return max(at.Sub(now), time.Microsecond)
 }
 
-// flush writes what is staged, and syncs it if it has to be.
+// flush writes the staged changes, and syncs them if the durability or the cleaner requires it.
 func (d *Disk) flush(now time.Time, final bool) error {
 	if d.faulty {
 		d.skipBacklog()
@@ -165,7 +166,7 @@ func (d *Disk) flush(now time.Time, final bool) error {
 		}
 	}
 	if d.faulty && d.file == nil {
-		return d.create() // shows that it can write again
+		return d.create() // proves that writes work again
 	}
 	if d.durable == d.end {
 		return nil
@@ -194,7 +195,8 @@ func keptBytes(groups []*group) int64 {
 	return n
 }
 
-// fit is the number of groups that a segment takes from off on. An empty one takes a group of any size.
+// fit returns how many of the groups fit into a segment of the given size from offset off. An empty segment takes one
+// group of any size.
 func fit(groups []*group, off, size int64) int {
 	for i, g := range groups {
 		if off += int64(len(g.buf)); off > size && (i > 0 || off-int64(len(g.buf)) > segmentHeaderSize) {
@@ -204,7 +206,7 @@ func fit(groups []*group, off, size int64) int {
 	return len(groups)
 }
 
-// begin writes the header of g.
+// putHeader fills in the header of g.
 func (d *Disk) begin(g *group) {
 	h := groupHeader{
 		start: g.start, durable: min(d.durable, g.start), discard: d.discard, time: d.o.Now().UnixNano(), records: uint32(g.records),
@@ -212,7 +214,7 @@ func (d *Disk) begin(g *group) {
 	h.put(g.buf, d.seed, g.payload())
 }
 
-// append writes groups behind what the file has.
+// append writes groups at the end of the current file.
 func (d *Disk) append(groups []*group, now time.Time) error {
 	for _, g := range groups {
 		d.begin(g)
@@ -246,7 +248,7 @@ func (d *Disk) addOverhead(groups []*group) {
 	}
 }
 
-// sync returns when everything that was written is on the medium.
+// sync returns when everything written is on disk.
 func (d *Disk) sync() error {
 	begin := time.Now()
 	err := d.file.Sync()
@@ -262,14 +264,14 @@ func (d *Disk) sync() error {
 	return nil
 }
 
-// noteDurable notes that everything written is on the medium.
+// noteDurable records that everything written is on disk.
 func (d *Disk) noteDurable() {
 	d.durable = d.end
 	d.markAt = time.Now().Add(markAfter)
 	d.drop()
 }
 
-// drop lets the groups go that were written.
+// releaseWritten recycles the groups that have been written.
 func (d *Disk) drop() {
 	if d.written == 0 {
 		return
@@ -281,7 +283,7 @@ func (d *Disk) drop() {
 	d.kept, d.written = d.kept[:n], 0
 }
 
-// count adds groups to the statistics that are committed just now.
+// count adds newly committed groups to the statistics.
 func (d *Disk) count(groups []*group) {
 	now := d.now()
 	d.mu.Lock()
@@ -298,13 +300,13 @@ func (d *Disk) count(groups []*group) {
 	}
 }
 
-// add counts a value, 0 or more, below the first power of two that it is not above.
+// observe counts a non-negative value in the first bucket whose bound is not below it.
 func add(h *engine.Histogram, v int64) {
 	h.Counts[min(bits.Len64(uint64(max(v-1, 0))), len(h.Counts)-1)]++
 	h.Sum += v
 }
 
-// base is where a new file begins: at the first thing that is not on the medium for certain.
+// base returns the position at which a new file starts: the first change that is not known to be on disk.
 func (d *Disk) base() engine.Position {
 	if len(d.kept) > 0 {
 		return d.kept[0].start
@@ -312,8 +314,9 @@ func (d *Disk) base() engine.Position {
 	return d.end
 }
 
-// create begins a new file with groups, the first of what is kept. It gets its name when all of it is on the medium, so
-// that a file that has its name is whole: what an earlier file holds from its base on is void from then on.
+// create starts a new segment with the first unsynced groups. The file gets its final name only after it is synced, so
+// a segment is always complete up to its header's "whole" position. From then on, whatever an earlier file holds at or
+// after the new base is void.
 func (d *Disk) create() error {
 	if err := d.checkDirectory(); err != nil {
 		return err
@@ -340,7 +343,7 @@ func (d *Disk) create() error {
 	d.watchedFile.close() // the rename may replace it
 	d.watchedFile = nil
 	if err := d.o.FS.Rename(path+tempSuffix, path); err != nil {
-		return fmt.Errorf("name %s: %w", path, err)
+		return fmt.Errorf("rename to %s: %w", path, err)
 	}
 	if err := d.o.FS.SyncDir(d.o.Dir); err != nil {
 		return fmt.Errorf("sync %s: %w", d.o.Dir, err)
@@ -421,24 +424,24 @@ func (d *Disk) fill(path string, length int64, base engine.Position, groups []*g
 	return h, off, nil
 }
 
-// fullFile is a file that is full: what it has no use for is given up once another one follows. Before, a file that is
-// shorter than its header says is one that has lost its end.
+// sealedFile is a segment that takes no more groups. It is truncated only after the next segment exists, because a last
+// file that is shorter than its header says counts as damaged.
 type fullFile struct {
-	file File // nil: there is none
+	file File // nil if there is none
 	off  int64
 }
 
-// trim gives up the room that the file does not use. If that fails it stays taken; nothing else depends on it.
+// trim frees the unused end of the file and closes it. A failure only wastes space.
 func (f *fullFile) trim() {
 	if f.file == nil {
 		return
 	}
 	_ = f.file.Truncate(f.off)
-	_ = f.file.Close() // it was synced
+	_ = f.file.Close() // already synced
 	*f = fullFile{}
 }
 
-// seal ends the file. All of it is on the medium then, whatever the durability: only the last file may have a torn end.
+// seal finishes the current file. It syncs whatever the durability, because only the last file may have a torn end.
 func (d *Disk) seal() error {
 	d.o.FailPoint("roll")
 	if d.durable < d.end {
@@ -450,10 +453,10 @@ func (d *Disk) seal() error {
 	return nil
 }
 
-// setAside ends writing to the file, which was synced. It keeps its length until filled is trimmed.
+// setAside stops writing to the current file, which must be synced. The file keeps its length until it is trimmed.
 func (d *Disk) setAside() { d.filled, d.file = fullFile{d.file, d.off}, nil }
 
-// tell writes down what the cleaner wants to be known, and lazily up to where everything is on the medium.
+// writeMarkers records the discard position that the cleaner has asked for and, after a delay, the durable position.
 func (d *Disk) tell(now time.Time, final bool) error {
 	d.mu.Lock()
 	to, known := d.discarding, d.dropped
@@ -483,8 +486,8 @@ func (d *Disk) tell(now time.Time, final bool) error {
 	return nil
 }
 
-// claim writes an empty group: its header tells what is on the medium, so that damage there can be told from a torn
-// end.
+// writeMarker appends an empty group. Its header records what is on disk, which lets the next start tell damage from a
+// torn end.
 func (d *Disk) claim() error {
 	g := &group{buf: make([]byte, groupHeaderSize), start: d.end}
 	d.begin(g)
@@ -496,7 +499,7 @@ func (d *Disk) claim() error {
 	return nil
 }
 
-// finish leaves the file as the next process wants it.
+// finish prepares the last file for the next start.
 func (d *Disk) finish() error {
 	if d.file == nil {
 		return nil
@@ -509,7 +512,7 @@ func (d *Disk) finish() error {
 		d.file = nil
 		return err
 	}
-	// In this order a file is never shorter than its header says, whenever the machine stops.
+	// In this order, the file is never shorter than its header says, even after a power loss.
 	if err := d.promise(d.off); err != nil {
 		return err
 	}
@@ -518,7 +521,7 @@ func (d *Disk) finish() error {
 	return nil
 }
 
-// promise writes into the header of the file how long it is at least, and syncs that.
+// writeLength records the minimum length of the file in its header, and syncs it.
 func (d *Disk) promise(length int64) error {
 	d.head.length = length
 	b := make([]byte, segmentHeaderSize)
@@ -532,15 +535,15 @@ func (d *Disk) promise(length int64) error {
 	return nil
 }
 
-// fault gives up the file: after a failed write or sync nobody knows what it holds from then on. What is not on the
-// medium stays in memory and goes to a new file.
+// fault abandons the current file, whose content is unknown after a failed write or sync. The unsynced groups stay in
+// memory and go into a new file.
 func (d *Disk) fault(err error) {
 	if d.file != nil {
-		_ = d.file.Close() // there is a worse error
+		_ = d.file.Close() // the write error matters more
 		d.file = nil
 	}
-	if d.filled.file != nil { // nobody knows whether another one follows it
-		_ = d.filled.file.Close() // it was synced
+	if d.filled.file != nil { // not trimmed, because its successor may not exist
+		_ = d.filled.file.Close() // already synced
 		d.filled = fullFile{}
 	}
 	d.end = d.base()
@@ -581,7 +584,7 @@ func (d *Disk) setFailing(err error) {
 	d.notify()
 }
 
-// say sets what Err gives, and tells the engine. nil leaves ErrStoreFull if the store is full.
+// setErr sets the result of Err and notifies the engine. With nil, Err still reports a full store.
 func (d *Disk) say(err error) {
 	if err == nil {
 		err = d.fullErr()
@@ -594,7 +597,7 @@ func (d *Disk) say(err error) {
 	d.client.Progress()
 }
 
-// publish tells what is committed now.
+// publish advances the committed position and notifies the engine and the cleaner.
 func (d *Disk) publish() {
 	p := d.durable
 	if d.o.Durability != Fsync && !d.faulty {
@@ -614,7 +617,7 @@ func (d *Disk) publish() {
 	d.mu.Unlock()
 }
 
-// notify wakes the cleaner where it waits. d.mu is held.
+// notify wakes the cleaner if it waits in await. The caller holds d.mu.
 func (d *Disk) notify() {
 	close(d.changed)
 	d.changed = make(chan struct{})

@@ -7,40 +7,41 @@ import (
 )
 
 var (
-	// ErrInUse is wrapped when another process, or another store of this one, holds the directory.
+	// ErrInUse is wrapped by the error for a directory that another process, or another store in this process, has
+	// locked.
 	ErrInUse = errors.New("the store is in use")
 
 	errClosed = errors.New("the store is closed")
 )
 
-// Damage is a place where something that was kept cannot be read.
+// Damage is a place in the journal where committed data cannot be read.
 type Damage struct {
 	File   string
 	Offset int64
-	Lost   string // what is lost, in words
+	Lost   string // description of the lost data
 }
 
 func (d Damage) String() string {
 	return fmt.Sprintf("%s, byte %d: lost: %s", d.File, d.Offset, d.Lost)
 }
 
-// DamageError says that a store cannot be loaded without losing something that was promised, and how to go on.
+// DamageError means that a store cannot be loaded without losing committed data. Its text says how to proceed.
 type DamageError struct {
 	Damage
 	Dir  string // of the store
-	More int    // further places
+	More int    // number of other damaged places
 }
 
 func (e *DamageError) Error() string {
 	more := ""
 	if e.More > 0 {
-		more = fmt.Sprintf(" (and %s more)", count(e.More, "place"))
+		more = fmt.Sprintf(" (and %s)", count(e.More, "other place"))
 	}
-	return fmt.Sprintf("the store is damaged: %s%s; see what is left with \"lacewing ctl store check --data-dir %[3]s\" and go on without what "+
-		"is lost with \"lacewing ctl store repair --data-dir %[3]s\", or bring the directory back from a backup", e.Damage, more, filepath.Dir(e.Dir))
+	return fmt.Sprintf("the store is damaged: %s%s; run \"lacewing ctl store check --data-dir %[3]s\" for details, then either restore "+
+		"a backup or run \"lacewing ctl store repair --data-dir %[3]s\" to continue without the lost data", e.Damage, more, filepath.Dir(e.Dir))
 }
 
-// count is "1 group", "2 groups".
+// count formats a number with a noun: "1 group", "2 groups".
 func count(n int, what string) string {
 	if n == 1 {
 		return "1 " + what

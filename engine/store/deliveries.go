@@ -5,32 +5,32 @@ import (
 	"slices"
 )
 
-// delivery is a delivery while the journal is read.
+// delivery is the replay's form of a delivery.
 type delivery struct {
 	seq     uint64
 	at      int64
 	message *message // nil after PUBREC
-	terms   *terms   // nil: it is dead
+	terms   *terms   // nil if the delivery has been removed
 }
 
-// terms are what many deliveries have in common.
+// deliveryOptions are the fields that many deliveries share.
 type terms struct {
 	flags   byte
-	encoded []byte   // identifiers as in a record
+	encoded []byte   // subscription identifiers as encoded in the record
 	ids     []uint32 // decoded
 	share   string
 }
 
-// deliveries are those of one session: sorted runs, each more than twice as long as the next. Numbers nearly always
-// ascend, so that there is one run; what is put again out of order opens another. No run holds a number that another
-// has.
+// deliveries holds the deliveries of one session as runs sorted by sequence number, each more than twice as long as the
+// next. There is usually a single run. A delivery that is rewritten out of order starts another. Each sequence number
+// is in at most one run.
 type deliveries struct {
 	runs [][]delivery
 	dead int
-	all  int // dead ones too
+	all  int // including the dead ones
 }
 
-// find gives the delivery of a number, dead or not; nil: there is none.
+// find returns the delivery with the given sequence number, even if it is dead, or nil.
 func (d *deliveries) find(seq uint64) *delivery {
 	for i := len(d.runs) - 1; i >= 0; i-- {
 		run := d.runs[i]
@@ -52,7 +52,7 @@ func (d *deliveries) find(seq uint64) *delivery {
 	return nil
 }
 
-// plain are terms without identifiers and share, by their flags.
+// plainOptions holds the options without identifiers and share name, indexed by their flags.
 var plain = func() (all [1 << 7]terms) {
 	for i := range all {
 		all[i].flags = byte(i)
@@ -60,7 +60,7 @@ var plain = func() (all [1 << 7]terms) {
 	return all
 }()
 
-// terms gives those of r, which is put next.
+// optionsFor returns the options of r. It reuses those of the previous delivery if they are equal.
 func (d *deliveries) terms(r *record) *terms {
 	if len(r.ids)+len(r.name) == 0 {
 		return &plain[r.flags]
@@ -74,7 +74,7 @@ func (d *deliveries) terms(r *record) *terms {
 	return &terms{r.flags, bytes.Clone(r.ids), readIDs(r.ids), string(r.name)}
 }
 
-// add takes a delivery whose number is not there.
+// add inserts a delivery with a new sequence number.
 func (d *deliveries) add(x delivery) {
 	d.all++
 	n := len(d.runs)
@@ -113,8 +113,8 @@ func merge(a, b []delivery) []delivery {
 	return append(append(out, a...), b...)
 }
 
-// kill takes a delivery out. What is dead is thrown out once it is the greater part, so that a long queue costs no more
-// for each acknowledgement than a short one.
+// remove marks a delivery as dead. Dead deliveries are purged once they are the majority, which keeps the amortized
+// cost of an acknowledgement constant.
 func (d *deliveries) kill(x *delivery) {
 	*x = delivery{seq: x.seq}
 	if d.dead++; d.dead > 16 && 2*d.dead > d.all {
@@ -127,7 +127,7 @@ func (d *deliveries) kill(x *delivery) {
 	}
 }
 
-// live gives what is not dead as one run at most.
+// live returns the deliveries that are not dead, as at most one run.
 func (d *deliveries) live() [][]delivery {
 	if d.dead == 0 && len(d.runs) < 2 {
 		return d.runs

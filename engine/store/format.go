@@ -9,12 +9,12 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 )
 
-// The layout of a segment file; all numbers are little endian. DESIGN.md has it as tables.
+// The layout of a segment file. All numbers are little endian. DESIGN.md shows it as tables.
 const (
 	segmentMagic = "LWSTORE\n"
-	// formatVersion is the newest version of the format that this release reads, and the one it writes.
+	// formatVersion is the version that this release writes, and the newest that it reads.
 	formatVersion     = 2
-	segmentHeaderSize = 64 // the same in every version, with magic, version and checksum where they are
+	segmentHeaderSize = 64 // the size and the offsets of magic, version and checksum never change
 
 	groupMagic      = 0x9C4757E1
 	groupHeaderSize = 56
@@ -24,23 +24,23 @@ var (
 	castagnoli     = crc32.MakeTable(crc32.Castagnoli)
 	groupMagicText = binary.LittleEndian.AppendUint32(nil, groupMagic)
 
-	// ErrNewer is wrapped by errors about files that a newer release has written.
-	ErrNewer = errors.New("a newer release has written it")
+	// ErrNewer is wrapped by errors about files that a newer release wrote.
+	ErrNewer = errors.New("written by a newer release")
 
-	errBadHeader = errors.New("its header is damaged")
+	errBadHeader = errors.New("the file header is damaged")
 )
 
-// segmentHeader is the head of a file.
+// segmentHeader is the header of a segment file.
 type segmentHeader struct {
 	version uint16
-	base    engine.Position // where its first group begins
+	base    engine.Position // position of the first group
 	discard engine.Position // nothing before this is needed
 	id      [16]byte        // of the store
-	length  int64           // the file is at least that long, bytes; 0 in version 1, which does not tell
-	whole   engine.Position // up to here everything was on the medium when the file got its name
+	length  int64           // minimum length of the file in bytes; 0 in version 1
+	whole   engine.Position // everything before it was on disk when the file got its final name
 }
 
-// maxLength bounds lengths that are read.
+// maxLength is the largest valid file length.
 const maxLength = 1 << 50
 
 func (h *segmentHeader) put(b []byte) {
@@ -59,8 +59,8 @@ func segmentChecksum(b []byte) uint32 {
 	return crc32.Update(crc32.Checksum(b[:12], castagnoli), castagnoli, b[16:segmentHeaderSize])
 }
 
-// parseSegmentHeader reads the head of a file. The error is errBadHeader, or ErrNewer when only that is why it cannot
-// be read.
+// parseSegmentHeader decodes a segment header. The error is errBadHeader, or ErrNewer for an intact header of a newer
+// version.
 func parseSegmentHeader(b []byte) (h segmentHeader, err error) {
 	if len(b) < segmentHeaderSize || string(b[:8]) != segmentMagic || binary.LittleEndian.Uint32(b[12:]) != segmentChecksum(b) {
 		return h, errBadHeader
@@ -82,28 +82,28 @@ func parseSegmentHeader(b []byte) (h segmentHeader, err error) {
 	return h, nil
 }
 
-// maxPosition bounds positions that are read, so that adding to them cannot overflow.
+// maxPosition is the largest valid position. Adding a length to it cannot overflow.
 const maxPosition = 1 << 62
 
-// seed begins every checksum of a group, so that a group of another store, or one that a client has put into a message,
-// is none.
+// seed returns the initial value of all group checksums. It depends on the store's identity, so neither a group of
+// another store nor bytes in a client's message can pass as a group.
 func (h segmentHeader) seed() uint32 { return crc32.Checksum(h.id[:], castagnoli) }
 
-// groupHeader is the head of a group.
+// groupHeader is the header of a group.
 type groupHeader struct {
 	checksum uint32          // of the payload
 	length   int             // of the payload, bytes
 	start    engine.Position // of the payload
-	durable  engine.Position // what was known to be on the medium when this was written
+	durable  engine.Position // everything before it was on disk when this group was written
 	discard  engine.Position // nothing before this is needed
 	time     int64           // when it was written, ns since the epoch
 	records  uint32
 }
 
-// end is the position behind the group.
+// end returns the position after the group.
 func (h *groupHeader) end() engine.Position { return h.start + engine.Position(h.length) }
 
-// put writes the header of payload into b.
+// put encodes the header for payload into b.
 func (h *groupHeader) put(b []byte, seed uint32, payload []byte) {
 	binary.LittleEndian.PutUint32(b, groupMagic)
 	binary.LittleEndian.PutUint32(b[8:], crc32.Update(seed, castagnoli, payload))
@@ -117,7 +117,7 @@ func (h *groupHeader) put(b []byte, seed uint32, payload []byte) {
 	binary.LittleEndian.PutUint32(b[4:], crc32.Update(seed, castagnoli, b[8:groupHeaderSize]))
 }
 
-// parseGroupHeader reads the head of a group; false: it is none.
+// parseGroupHeader decodes a group header, and reports whether b starts with a valid one.
 func parseGroupHeader(b []byte, seed uint32) (h groupHeader, ok bool) {
 	if len(b) < groupHeaderSize || binary.LittleEndian.Uint32(b) != groupMagic ||
 		binary.LittleEndian.Uint32(b[4:]) != crc32.Update(seed, castagnoli, b[8:groupHeaderSize]) {
@@ -136,7 +136,7 @@ func parseGroupHeader(b []byte, seed uint32) (h groupHeader, ok bool) {
 	return h, length < 1<<30 && h.start <= maxPosition && h.durable <= h.start && h.discard <= h.start
 }
 
-// parseGroup reads the group that b begins with; false: it begins with none that is whole. The payload lies in b.
+// parseGroup decodes the group at the start of b, and reports whether it is intact. The payload aliases b.
 func parseGroup(b []byte, seed uint32) (h groupHeader, payload []byte, ok bool) {
 	h, ok = parseGroupHeader(b, seed)
 	if !ok || h.length > len(b)-groupHeaderSize {
@@ -146,7 +146,7 @@ func parseGroup(b []byte, seed uint32) (h groupHeader, payload []byte, ok bool) 
 	return h, payload, crc32.Update(seed, castagnoli, payload) == h.checksum
 }
 
-// used gives the length of b without the zeros at its end.
+// used returns the length of b without its trailing zeros.
 func used(b []byte) int {
 	for len(b) >= len(zeros) && bytes.Equal(b[len(b)-len(zeros):], zeros[:]) {
 		b = b[:len(b)-len(zeros)]

@@ -6,30 +6,30 @@ import (
 	"os"
 )
 
-// FS is what a store needs of a file system. Tests put their own in its place; the default is the system's.
+// FS is the file system interface of a store. The default is [SystemFS]; tests substitute their own.
 type FS interface {
 	MkdirAll(dir string) error
-	// List gives the names of everything in dir.
+	// List returns the names of all entries of dir.
 	List(dir string) ([]string, error)
 	ReadFile(path string) ([]byte, error)
-	// Create makes a file anew, for writing. What had that name before is gone.
+	// Create creates an empty file for writing. It replaces an existing one.
 	Create(path string) (File, error)
-	// Open opens a file that is there, for writing.
+	// Open opens an existing file for writing.
 	Open(path string) (File, error)
-	// Rename gives a file that is not open another name. What had that name before is gone.
+	// Rename renames a file that is not open. It replaces an existing file of the new name.
 	Rename(from, to string) error
 	Remove(path string) error
-	// SyncDir returns when the names in dir are on the medium.
+	// SyncDir returns when the entries of dir are on disk.
 	SyncDir(dir string) error
-	// Lock takes the lock that path stands for, until it is closed or the process ends. The error is ErrInUse if
-	// another has it.
+	// Lock locks path until the result is closed or the process exits. The error wraps [ErrInUse] if it is already
+	// locked.
 	Lock(path string) (io.Closer, error)
 }
 
-// PartsFS is an FS that can read files in parts. Of others whole files are read.
+// PartsFS is an FS that can read parts of a file. With any other FS, the store reads whole files into memory.
 type PartsFS interface {
 	FS
-	// OpenParts opens a file for reading, and gives its length.
+	// OpenParts opens a file for reading and returns its length.
 	OpenParts(path string) (FileParts, int64, error)
 }
 
@@ -50,15 +50,15 @@ type FileParts interface {
 // File is a file that is open for writing.
 type File interface {
 	io.WriterAt
-	// Sync returns when what was written, and the length, are on the medium.
+	// Sync returns when the written data and the file's length are on disk.
 	Sync() error
-	// Reserve makes the file at least that long, and takes the room for it where the system can.
+	// Reserve extends the file to at least size bytes, and allocates its blocks if the system can.
 	Reserve(size int64) error
 	Truncate(size int64) error
 	Close() error
 }
 
-// SystemFS gives the file system of the operating system, for those who wrap it.
+// SystemFS returns the operating system's file system.
 func SystemFS() FS { return systemFS{} }
 
 type systemFS struct{}
@@ -115,7 +115,7 @@ type systemFile struct{ *os.File }
 func (f systemFile) Sync() error              { return syncData(f.File) }
 func (f systemFile) Reserve(size int64) error { return reserve(f.File, size) }
 
-// lengthen makes a file at least that long, without taking the room.
+// lengthen extends a file to at least size bytes without allocating blocks.
 func lengthen(f *os.File, size int64) error {
 	info, err := f.Stat()
 	if err != nil || info.Size() >= size {

@@ -7,12 +7,12 @@ import (
 	"syscall"
 )
 
-// syncData is fdatasync: the length counts as data, times do not.
+// syncData calls fdatasync, which syncs the data and the length but not the timestamps.
 func syncData(f *os.File) error {
 	return control(f, "fdatasync", syscall.Fdatasync)
 }
 
-// reserve allocates the room of a file. Writing into it later costs no allocation, and it cannot run out.
+// reserve allocates the blocks of a file, so that later writes are faster and cannot run out of space.
 func reserve(f *os.File, size int64) error {
 	err := control(f, "fallocate", func(fd int) error { return syscall.Fallocate(fd, 0, 0, size) })
 	if errors.Is(err, syscall.ENOSYS) || errors.Is(err, syscall.EOPNOTSUPP) {

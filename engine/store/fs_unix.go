@@ -37,7 +37,7 @@ func lockPath(path string) (io.Closer, error) {
 		return nil, err
 	}
 	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
-		f.Close() // nothing was written
+		f.Close() // nothing was written, so the error does not matter
 		if errors.Is(err, syscall.EWOULDBLOCK) {
 			err = ErrInUse
 		}

@@ -8,13 +8,13 @@ import (
 	"syscall"
 )
 
-// syncDir does nothing: Windows keeps the names of files itself.
+// syncDir does nothing, because directories cannot be synced on Windows.
 func syncDir(string) error { return nil }
 
-// errSharing is what Windows says when another process has the file open.
+// errSharing is ERROR_SHARING_VIOLATION: another process has the file open.
 const errSharing = syscall.Errno(32)
 
-// lockPath opens the file so that nobody else can.
+// lockPath opens the file for exclusive access.
 func lockPath(path string) (io.Closer, error) {
 	name, err := syscall.UTF16PtrFromString(path)
 	if err != nil {

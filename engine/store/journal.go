@@ -10,16 +10,16 @@ import (
 )
 
 const (
-	// groupTarget is the payload from which on a group takes no further record.
+	// groupTarget is the size at which a group takes no more records.
 	groupTarget = 1 << 20
-	// Buffers up to spareSize are kept for the next groups, spareGroups of them.
+	// Up to pooledGroups buffers of at most pooledSize bytes are reused.
 	spareSize, spareGroups = 2 << 20, 4
 
-	// never is the Position of what is staged after Close: it is not reached.
+	// never is the position of a change that is staged after Close. It is never committed.
 	never = engine.Position(math.MaxUint64)
 )
 
-// group is a number of records that are written together. Its buffer has room for the header in front.
+// group is a batch of records that are written together. Its buffer starts with room for the header.
 type group struct {
 	buf     []byte
 	start   engine.Position
@@ -31,7 +31,7 @@ type group struct {
 func (g *group) payload() []byte      { return g.buf[groupHeaderSize:] }
 func (g *group) end() engine.Position { return g.start + engine.Position(len(g.buf)-groupHeaderSize) }
 
-// journal collects records in groups; it is the half of a store that does not know the medium.
+// journal collects staged records in groups. It is the part of a store that does no I/O.
 type journal struct {
 	now   func() int64 // monotonic time in nanoseconds
 	awake func()       // called with mu held when the first record of a group is staged
@@ -39,22 +39,22 @@ type journal struct {
 	staged atomic.Uint64 // changed with mu held
 
 	mu     sync.Mutex
-	cur    *group   // takes records; nil: none is begun
-	whole  []*group // take no more
-	size   int64    // of the whole ones
+	cur    *group   // the group that takes records, or nil
+	whole  []*group // completed groups
+	size   int64    // bytes of the completed groups
 	spare  []*group
-	open   []openPublication // few: as many as goroutines publish
-	quiet  chan struct{}     // told when a publication ends; nil: nobody asks
+	open   []openPublication // at most one per publishing goroutine
+	quiet  chan struct{}     // signaled when a publication ends; nil if nobody waits
 	closed bool
 }
 
-// openPublication is a message whose publication has not ended, and the Position behind it.
+// openPublication is a message whose publication has not ended, and the position after its record.
 type openPublication struct {
 	message uint64
 	at      engine.Position
 }
 
-// enter locks the journal and gives the group to append one record to.
+// beginRecord locks the journal and returns the group to which the caller appends one record.
 func (j *journal) enter() *group {
 	j.mu.Lock()
 	if j.cur == nil {
@@ -63,7 +63,7 @@ func (j *journal) enter() *group {
 	return j.cur
 }
 
-// leave counts the record and unlocks. It gives the Position behind it.
+// endRecord counts the record, unlocks the journal, and returns the position after the record.
 func (j *journal) leave() engine.Position {
 	g := j.cur
 	if j.closed {
@@ -95,7 +95,7 @@ func (j *journal) fresh() *group {
 	return g
 }
 
-// take appends what is staged to list.
+// take moves all staged groups to the end of list.
 func (j *journal) take(list []*group) []*group {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -119,7 +119,7 @@ func (j *journal) cut() engine.Position {
 	return j.Staged()
 }
 
-// recycle takes groups back that nobody needs any more.
+// recycle returns groups to the pool.
 func (j *journal) recycle(list []*group) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -131,7 +131,7 @@ func (j *journal) recycle(list []*group) {
 	}
 }
 
-// waiting is the number of bytes that are staged and not taken.
+// waiting returns the number of staged bytes that have not been taken.
 func (j *journal) waiting() int64 {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -142,7 +142,8 @@ func (j *journal) waiting() int64 {
 	return n
 }
 
-// last stages, if orderly, that the stop is orderly, and makes the journal throw away what comes after.
+// stopStaging makes the journal ignore all further changes. If orderly is set, it first stages the record of a graceful
+// shutdown.
 func (j *journal) last(orderly bool) {
 	g := j.enter()
 	if orderly && !j.closed {
@@ -157,7 +158,7 @@ func (j *journal) last(orderly bool) {
 	j.mu.Unlock()
 }
 
-// isOpen reports whether the publication of message is open. mu is held.
+// isOpen reports whether the publication of message is open. The caller holds j.mu.
 func (j *journal) isOpen(message uint64) bool {
 	for i := range j.open {
 		if j.open[i].message == message {
@@ -167,7 +168,7 @@ func (j *journal) isOpen(message uint64) bool {
 	return false
 }
 
-// endOpen notes that a publication is not open any more. mu is held.
+// endOpen records the end of a publication. The caller holds j.mu.
 func (j *journal) endOpen(message uint64) {
 	for i := range j.open {
 		if j.open[i].message == message {
@@ -183,7 +184,8 @@ func (j *journal) endOpen(message uint64) {
 	}
 }
 
-// awaitPublications waits until every publication that was begun at or before p has ended. false: stop came first.
+// awaitPublications waits until every publication that began at or before p has ended. It returns false if stop is
+// closed first.
 func (j *journal) awaitPublications(p engine.Position, stop <-chan struct{}) bool {
 	quiet := make(chan struct{}, 1)
 	defer func() {
@@ -207,17 +209,17 @@ func (j *journal) awaitPublications(p engine.Position, stop <-chan struct{}) boo
 	}
 }
 
-// Staged is the Position behind everything that was staged.
+// Staged returns the position after the last staged change.
 func (j *journal) Staged() engine.Position { return engine.Position(j.staged.Load()) }
 
-// PutSession stages the state of a session, without its lists.
+// PutSession stages a session without its subscriptions, deliveries and releases.
 func (j *journal) PutSession(session uint64, s *engine.StoredSession) engine.Position {
 	g := j.enter()
 	g.buf = appendSession(g.buf, session, s)
 	return j.leave()
 }
 
-// EndSession stages the end of a session and of everything it has.
+// EndSession stages the removal of a session and everything in it.
 func (j *journal) EndSession(session uint64) engine.Position {
 	g := j.enter()
 	g.buf = appendUint(append(g.buf, byte(kindSessionEnd)), session)
@@ -231,14 +233,14 @@ func (j *journal) PutSubscription(session uint64, x *engine.StoredSubscription) 
 	return j.leave()
 }
 
-// EndSubscription stages the end of a subscription, known by its name.
+// EndSubscription stages the removal of the named subscription.
 func (j *journal) EndSubscription(session uint64, name string) engine.Position {
 	g := j.enter()
 	g.buf = appendText(appendUint(append(g.buf, byte(kindSubscriptionEnd)), session), name)
 	return j.leave()
 }
 
-// PutMessage stages a message; open: EndPublication has to follow.
+// PutMessage stages a message. If open is set, EndPublication must follow.
 func (j *journal) PutMessage(message uint64, m *engine.Message, open bool) engine.Position {
 	g := j.enter()
 	before := len(g.buf)
@@ -268,24 +270,24 @@ func (j *journal) PutDelivery(session uint64, d *engine.StoredDelivery) engine.P
 	return j.leave()
 }
 
-// PutGiven stages the delivery of a retained message that a subscription was owed.
+// PutGiven stages the delivery of a retained message to a new subscription.
 func (j *journal) PutGiven(session uint64, d *engine.StoredDelivery, name string, last bool) engine.Position {
 	g := j.enter()
 	g.buf = appendGiven(g.buf, session, d, j.isOpen(d.Message), name, last)
 	return j.leave()
 }
 
-// EndDelivery stages the end of a delivery.
+// EndDelivery stages the removal of a delivery.
 func (j *journal) EndDelivery(session, seq uint64) engine.Position {
 	return j.pair(kindDeliveryEnd, session, seq)
 }
 
-// Recorded stages that PUBREC has come for a delivery.
+// Recorded stages the receipt of PUBREC for a delivery.
 func (j *journal) Recorded(session, seq uint64) engine.Position {
 	return j.pair(kindRecorded, session, seq)
 }
 
-// Begun stages that deliveries up to seq have gone out.
+// Begun stages that the deliveries up to seq have been sent at least once.
 func (j *journal) Begun(session, seq uint64) engine.Position {
 	return j.pair(kindBegun, session, seq)
 }
@@ -303,49 +305,49 @@ func (j *journal) PutRelease(session uint64, id uint16, at int64) engine.Positio
 	return j.leave()
 }
 
-// EndRelease stages that it waits no more.
+// EndRelease stages the end of the wait for PUBREL.
 func (j *journal) EndRelease(session uint64, id uint16) engine.Position {
 	g := j.enter()
 	g.buf = appendReleaseEnd(g.buf, session, id)
 	return j.leave()
 }
 
-// PutRetained stages that a message is the retained one of topic.
+// PutRetained stages a message as the retained message of topic.
 func (j *journal) PutRetained(message uint64, topic string, stamp engine.Stamp) engine.Position {
 	g := j.enter()
 	g.buf = appendRetained(g.buf, message, topic, stamp, j.isOpen(message))
 	return j.leave()
 }
 
-// ClearRetained stages that topic has no retained message since that stamp.
+// ClearRetained stages a tombstone: topic has had no retained message since stamp.
 func (j *journal) ClearRetained(topic string, stamp engine.Stamp) engine.Position {
 	g := j.enter()
 	g.buf = appendRetainedClear(g.buf, topic, stamp)
 	return j.leave()
 }
 
-// EndRetained stages that nothing is known of the retained message of topic.
+// EndRetained stages the removal of topic's retained message or tombstone.
 func (j *journal) EndRetained(topic string) engine.Position {
 	g := j.enter()
 	g.buf = appendText(append(g.buf, byte(kindRetainedEnd)), topic)
 	return j.leave()
 }
 
-// PutDelayed stages that a message is published at due.
+// PutDelayed stages a delayed message and its due time.
 func (j *journal) PutDelayed(message uint64, due int64) engine.Position {
 	g := j.enter()
 	g.buf = appendDelayed(g.buf, message, due, j.isOpen(message))
 	return j.leave()
 }
 
-// EndDelayed stages that it is not any more.
+// EndDelayed stages the removal of a delayed message.
 func (j *journal) EndDelayed(message uint64) engine.Position {
 	g := j.enter()
 	g.buf = appendUint(append(g.buf, byte(kindDelayedEnd)), message)
 	return j.leave()
 }
 
-// note stages a record that is only its kind.
+// stageKind stages a record that has no fields.
 func (j *journal) note(k kind) engine.Position {
 	g := j.enter()
 	g.buf = append(g.buf, byte(k))

@@ -18,14 +18,14 @@ import (
 
 const (
 	segmentSuffix = ".log"
-	tempSuffix    = ".new" // of a file that is not whole yet
+	tempSuffix    = ".new" // marks a file that is still being prepared
 )
 
 func segmentName(base engine.Position) string {
 	return fmt.Sprintf("%016x%s", uint64(base), segmentSuffix)
 }
 
-// segmentBase is where the segment of that name begins; false: it is the name of none.
+// segmentBase returns the base position in a segment's file name, and whether name is that of a segment.
 func segmentBase(name string) (engine.Position, bool) {
 	digits, ok := strings.CutSuffix(name, segmentSuffix)
 	n, err := strconv.ParseUint(digits, 16, 62)
@@ -41,8 +41,8 @@ func ignoreMissing(err error) error {
 	return err
 }
 
-// Load reads everything that is stored. The error is a *DamageError when something that was promised cannot be read,
-// and wraps ErrNewer when a newer release has written the files.
+// Load reads everything that is stored. The error is a [*DamageError] if committed data cannot be read, and wraps
+// [ErrNewer] if a newer release wrote the files.
 func (d *Disk) Load() (*engine.Stored, error) {
 	parts, err := d.LoadParts()
 	if err != nil {
@@ -51,10 +51,10 @@ func (d *Disk) Load() (*engine.Stored, error) {
 	return parts.Whole(), nil
 }
 
-// LoadParts is Load for who takes over what is stored one by one. It needs less memory than what it gives will take.
+// LoadParts is like Load, but hands over the state piece by piece, so that it is never in memory twice.
 func (d *Disk) LoadParts() (*engine.StoredParts, error) {
 	if d.loaded {
-		panic("store: Load comes once")
+		panic("store: Load must be called only once")
 	}
 	begin := time.Now()
 	r, err := readDir(d.o.FS, d.o.Dir, d.o.Logger)
@@ -79,15 +79,15 @@ func (d *Disk) LoadParts() (*engine.StoredParts, error) {
 		d.wakeCleaner()
 	}
 	if took := time.Since(begin); took > time.Second {
-		d.o.Logger.Info("the store is loaded", "dir", d.o.Dir, "bytes", r.bytes, "sessions", len(state.Sessions), "after", took.Round(time.Millisecond))
+		d.o.Logger.Info("store files read", "dir", d.o.Dir, "bytes", r.bytes, "sessions", len(state.Sessions), "after", took.Round(time.Millisecond))
 	}
 	return state, nil
 }
 
-// resume takes up writing where r ends.
+// resume prepares the writer to continue where the scan ended.
 func (d *Disk) resume(r *reading) error {
 	for _, name := range r.void {
-		d.o.Logger.Warn("a file of the store is deleted that is not needed any more", "file", d.join(name))
+		d.o.Logger.Warn("deleting an obsolete store file", "file", d.join(name))
 		if err := d.o.FS.Remove(d.join(name)); err != nil {
 			return fmt.Errorf("delete %s: %w", d.join(name), err)
 		}
@@ -103,7 +103,7 @@ func (d *Disk) resume(r *reading) error {
 	d.staged.Store(uint64(r.end))
 	d.end, d.durable, d.claimed = r.end, r.end, r.durable
 	for i, f := range r.files {
-		if i < len(r.files)-1 && f.size > f.used { // the process ended before it did that
+		if i < len(r.files)-1 && f.size > f.used { // the previous process did not get to trim it
 			d.trim(f, f.used)
 		}
 		d.segments = append(d.segments, segment{f.name, f.base, int64(f.used), f.overhead})
@@ -113,7 +113,7 @@ func (d *Disk) resume(r *reading) error {
 	if len(r.files) > 0 {
 		last := r.files[len(r.files)-1]
 		if r.torn > 0 {
-			d.o.Logger.Warn("the end of the store was being written when it stopped; it was not acknowledged and is cut", "file", d.join(last.name),
+			d.o.Logger.Warn("discarding an incomplete, unacknowledged write at the end of the store", "file", d.join(last.name),
 				"offset", last.used, "bytes", r.torn)
 		}
 		if r.torn == 0 && r.durable == r.end && int64(last.used) < d.o.SegmentSize && last.head.version == formatVersion {
@@ -128,10 +128,9 @@ func (d *Disk) resume(r *reading) error {
 	return nil
 }
 
-// replace has the next file begin with what last holds and is not known to be on the medium, also if it can be read: a
-// process that ended after a failed sync leaves pages that look written and are not. The old file is void from there
-// on. If it holds little, the next file takes all of it and its name: otherwise there would be one more with each
-// crash.
+// rewriteTail queues the groups of the last file that are not known to be on disk, so that the next file starts with
+// them. Being readable is not enough: after a failed sync, pages look written although they are not. If the last file
+// is small, the next one takes all of its content and its name, so that crashes do not accumulate files.
 func (d *Disk) replace(r *reading, last *fileReading) error {
 	from, base := last.sure, r.durable
 	if int64(last.used) <= min(smallFile, d.o.SegmentSize/2) {
@@ -144,7 +143,7 @@ func (d *Disk) replace(r *reading, last *fileReading) error {
 		return err
 	}
 	target := groupTarget
-	// it was larger; one group goes into one file, whatever its size, and the old one is void from then on
+	// The segment size has been reduced. A single group always goes into one file, whatever its size.
 	if int64(last.used-from) > d.o.SegmentSize {
 		target = last.used
 	}
@@ -152,7 +151,7 @@ func (d *Disk) replace(r *reading, last *fileReading) error {
 	for off := from; off < last.used; {
 		h, payload, ok := w.group(off, r.seed)
 		if !ok {
-			return errors.Join(errors.New("it changes while it is read"), done())
+			return errors.Join(errors.New("the file changed while it was being read"), done())
 		}
 		off += groupHeaderSize + h.length
 		if h.length == 0 {
@@ -169,25 +168,24 @@ func (d *Disk) replace(r *reading, last *fileReading) error {
 		return err
 	}
 	if base > last.base {
-		if f, err := d.o.FS.Open(d.join(last.name)); err == nil { // else the next start does it
+		if f, err := d.o.FS.Open(d.join(last.name)); err == nil { // otherwise the next start trims it
 			d.filled = fullFile{f, int64(from)}
 		}
 	}
 	return nil
 }
 
-// smallFile is what a file may hold to be written anew at a start after a crash, bytes.
+// smallFile is the size in bytes up to which a start after a crash rewrites the whole last file.
 const smallFile = groupTarget
 
-// trim cuts a file that is followed by another to what it uses. If that fails it stays as long as it is; nothing else
-// depends on it.
+// trim truncates a file other than the last to the given length. A failure only wastes space.
 func (d *Disk) trim(f *fileReading, length int) {
 	if file, err := d.o.FS.Open(d.join(f.name)); err == nil {
 		(&fullFile{file, int64(length)}).trim()
 	}
 }
 
-// reopen goes on in the last file.
+// reopen continues writing in the last file.
 func (d *Disk) reopen(last *fileReading) error {
 	path := d.join(last.name)
 	f, err := d.openSegment(path)
@@ -206,12 +204,12 @@ func (d *Disk) reopen(last *fileReading) error {
 	if err == nil {
 		err = f.Sync()
 	}
-	if err == nil { // not before it is that long, whenever the machine stops
+	if err == nil { // the header must not claim the length before the file has it
 		err = d.promise(length)
 	}
-	if err != nil { // the next file will tell
-		d.o.Logger.Warn("the last file of the store cannot be continued", "file", path, "err", err)
-		_ = f.Close() // there is a worse error
+	if err != nil { // the first write creates a new file, and reports the error if that fails too
+		d.o.Logger.Warn("cannot append to the last store file; starting a new one", "file", path, "err", err)
+		_ = f.Close() // the first error matters more
 		d.file = nil
 	}
 	d.committed.Store(uint64(d.durable))
@@ -219,23 +217,23 @@ func (d *Disk) reopen(last *fileReading) error {
 	return nil
 }
 
-// reading is what was found in a directory.
+// scan is the result of reading a store's directory.
 type reading struct {
-	files   []*fileReading // by base
-	void    []string       // names of files that are not needed: older ones, and new ones that never got their name
+	files   []*fileReading // ordered by base
+	void    []string       // obsolete files: discarded segments and unfinished new ones
 	spares  []string       // names of spare files
 	damage  []Damage
 	bytes   int64
 	id      [16]byte
 	seed    uint32
-	known   bool // the identity
+	known   bool // id and seed are known
 	discard engine.Position
-	durable engine.Position // at least that much of what can be read is on the medium
+	durable engine.Position // everything before it is known to be on disk
 	end     engine.Position
-	torn    int // bytes behind the last whole group that nothing says was acknowledged
+	torn    int // bytes after the last intact group that no header marks as committed
 	state   *replay
 
-	window window // on the file at hand
+	window window // onto the file being read
 
 	fsys FS
 	dir  string
@@ -243,23 +241,23 @@ type reading struct {
 	told time.Time
 }
 
-// fileReading is a segment file that was read.
+// scannedFile is a segment file that has been read.
 type fileReading struct {
 	name     string
 	base     engine.Position
-	end      engine.Position // behind what was read of it
+	end      engine.Position // position after its last intact group
 	head     segmentHeader
 	size     int
-	used     int // bytes that hold what counts
-	sure     int // of the last file: bytes of it that are on the medium for certain
+	used     int // bytes that hold valid groups
+	sure     int // bytes that are known to be on disk; set for the last file only
 	groups   int
 	records  int64
 	overhead int64 // bytes of the records other than messages
 	bad      bool  // its header is damaged
 }
 
-// readDir reads the journal in dir. What is damaged is noted and left out; the error is about what keeps it from being
-// read at all.
+// readDir replays the journal in dir. Damaged parts are recorded in the result and skipped. An error means that the
+// journal cannot be read at all.
 func readDir(fsys FS, dir string, log *slog.Logger) (*reading, error) {
 	r := &reading{state: newReplay(), fsys: fsys, dir: dir, log: log, told: time.Now()}
 	if err := r.open(); err != nil {
@@ -278,9 +276,9 @@ func readDir(fsys FS, dir string, log *slog.Logger) (*reading, error) {
 		if err := r.within(f, func() error { return r.file(f, limit, last) }); err != nil {
 			return nil, err
 		}
-		// one that is being written never is, and one that was ended in order says where
+		// A file is at least as long as its header says, both while it is written and after a graceful shutdown.
 		if last && int64(f.size) < f.head.length {
-			r.lose(f, f.size, fmt.Sprintf("its end, or the file that followed it: %d bytes are left of at least %d", f.size, f.head.length))
+			r.lose(f, f.size, fmt.Sprintf("the end of the file, or the next file (%d bytes remain of at least %d)", f.size, f.head.length))
 			r.state.giveIn()
 		}
 	}
@@ -291,7 +289,7 @@ func readDir(fsys FS, dir string, log *slog.Logger) (*reading, error) {
 	return r, nil
 }
 
-// open finds the files.
+// listFiles finds the segments, spares and temporary files.
 func (r *reading) open() error {
 	names, err := r.fsys.List(r.dir)
 	if ignoreMissing(err) != nil {
@@ -312,7 +310,7 @@ func (r *reading) open() error {
 	return nil
 }
 
-// within calls do with the window on f.
+// withWindow calls do with the window opened on f.
 func (r *reading) within(f *fileReading, do func() error) error {
 	path := filepath.Join(r.dir, f.name)
 	done, err := r.window.open(r.fsys, path)
@@ -320,7 +318,7 @@ func (r *reading) within(f *fileReading, do func() error) error {
 		return err
 	}
 	err = do()
-	if derr := done(); derr != nil { // what was found is worth nothing then
+	if derr := done(); derr != nil { // a read error invalidates whatever do has found
 		err = derr
 	}
 	if err != nil {
@@ -329,7 +327,7 @@ func (r *reading) within(f *fileReading, do func() error) error {
 	return nil
 }
 
-// heads reads the headers of the files, and what the headers of groups tell.
+// readHeaders reads the segment headers, and takes the discard and durable positions from the group headers.
 func (r *reading) heads() error {
 	bad := false
 	for _, f := range r.files {
@@ -343,7 +341,7 @@ func (r *reading) heads() error {
 	}
 	for i, f := range r.files {
 		last := i == len(r.files)-1
-		if !last && !bad { // the header of the last file tells as much
+		if !last && !bad { // the last file has the highest positions
 			continue
 		}
 		if err := r.within(f, func() error {
@@ -361,14 +359,14 @@ func (r *reading) heads() error {
 	return nil
 }
 
-// head reads the header of f.
+// readHeader reads the header of f.
 func (r *reading) head(f *fileReading) error {
 	f.size = r.window.size
 	r.bytes += int64(f.size)
 	h, err := parseSegmentHeader(r.window.at(0, segmentHeaderSize))
 	switch {
 	case errors.Is(err, ErrNewer):
-		return fmt.Errorf("%w (its format is version %d, this release reads up to %d)", err, h.version, formatVersion)
+		return fmt.Errorf("%w (format version %d; this release reads up to version %d)", err, h.version, formatVersion)
 	case err != nil || h.base != f.base:
 		f.bad = true
 	case !r.known:
@@ -382,7 +380,7 @@ func (r *reading) head(f *fileReading) error {
 	return nil
 }
 
-// guess finds the seed where the header of every file is damaged.
+// recoverSeed finds the checksum seed if every segment header is damaged.
 func (r *reading) guess() error {
 	for _, f := range r.files {
 		if r.known {
@@ -398,7 +396,8 @@ func (r *reading) guess() error {
 	return nil
 }
 
-// sift leaves out the files before what is needed, and notes when the first of what is needed is not there.
+// skipDiscarded sets aside the files before the discard position, and records damage if the first needed file is
+// missing.
 func (r *reading) sift() {
 	n := 0
 	for n < len(r.files) && r.files[n].base < r.discard {
@@ -406,9 +405,9 @@ func (r *reading) sift() {
 	}
 	if n == len(r.files) && n > 0 {
 		r.damage = append(r.damage, Damage{r.files[n-1].name, 0, fmt.Sprintf("every file from %s on", segmentName(r.discard))})
-		n = len(r.files) - 1 // something may be left in it
+		n = len(r.files) - 1 // it may still hold usable data
 	} else if n < len(r.files) && r.files[n].base > r.discard {
-		r.damage = append(r.damage, Damage{segmentName(r.discard), 0, "the file is not there: " + span(r.discard, r.files[n].base)})
+		r.damage = append(r.damage, Damage{segmentName(r.discard), 0, "the whole file, " + span(r.discard, r.files[n].base)})
 		r.state.giveIn()
 	}
 	for _, f := range r.files[:n] {
@@ -420,7 +419,7 @@ func (r *reading) sift() {
 	}
 }
 
-// span says how much lies between two positions.
+// span describes the range between two positions.
 func span(from, to engine.Position) string {
 	return fmt.Sprintf("%d bytes of changes (positions %d to %d)", to-from, from, to)
 }
@@ -429,7 +428,7 @@ func (r *reading) lose(f *fileReading, off int, what string) {
 	r.damage = append(r.damage, Damage{f.name, int64(off), what})
 }
 
-// file reads the groups of f up to limit, where the next file begins.
+// replayFile replays the groups of f up to limit, the base of the next file.
 func (r *reading) file(f *fileReading, limit engine.Position, last bool) error {
 	if f.bad {
 		r.lose(f, 0, "the header of the file")
@@ -440,7 +439,7 @@ func (r *reading) file(f *fileReading, limit engine.Position, last bool) error {
 	for {
 		f.used = off
 		if !last && r.end >= limit {
-			return nil // what follows is void: it was written anew in the next file
+			return nil // the rest is void: it was written again in the next file
 		}
 		h, payload, ok := w.group(off, r.seed)
 		if ok && h.start == r.end && h.end() <= limit {
@@ -452,7 +451,7 @@ func (r *reading) file(f *fileReading, limit engine.Position, last bool) error {
 		}
 		rest := w.rest(off)
 		if last && r.durable <= r.end {
-			// The end of everything; what follows was being written, and nothing says that it was acknowledged.
+			// This is the end of the journal. The rest was being written, and no header marks it as committed.
 			r.torn = rest
 			return nil
 		}
@@ -472,14 +471,14 @@ func (r *reading) file(f *fileReading, limit engine.Position, last bool) error {
 	}
 }
 
-// group takes one whole group in.
+// replayGroup applies one intact group.
 func (r *reading) group(f *fileReading, off int, h groupHeader, payload []byte, last bool) error {
 	bodies := r.state.bodies
 	if err := r.state.group(payload, h.start, h.records); err != nil {
 		if errors.Is(err, ErrNewer) {
 			return err
 		}
-		r.lose(f, off, fmt.Sprintf("a part of %s", count(int(h.records), "change")))
+		r.lose(f, off, fmt.Sprintf("some of %s", count(int(h.records), "change")))
 	}
 	r.end, f.end = h.end(), h.end()
 	f.groups++
@@ -492,7 +491,7 @@ func (r *reading) group(f *fileReading, off int, h groupHeader, payload []byte, 
 	return nil
 }
 
-// after gives the offset of the next whole group, or -1.
+// nextGroup returns the offset of the next intact group after off, or -1.
 func (r *reading) after(off int, limit engine.Position) int {
 	for {
 		next, _ := r.window.find(off+1, r.seed)
@@ -506,7 +505,7 @@ func (r *reading) after(off int, limit engine.Position) int {
 	}
 }
 
-// lost says what is gone between off and next.
+// describeLoss describes what is missing between the offsets off and next.
 func (r *reading) lost(off, next int, limit engine.Position) string {
 	if h, ok := r.window.header(off, r.seed); ok && h.start == r.end {
 		if to := off + groupHeaderSize + h.length; to == next || next < 0 && h.end() == limit {
@@ -523,16 +522,16 @@ func (r *reading) lost(off, next int, limit engine.Position) string {
 	return "at least " + span(r.end, r.durable)
 }
 
-// tell logs how far reading is, now and then.
+// logProgress logs the progress of a long load.
 func (r *reading) tell() {
 	if now := time.Now(); now.Sub(r.told) > 2*time.Second {
 		r.told = now
-		r.log.Info("the store is being loaded", "dir", r.dir, "bytes", r.bytes, "position", uint64(r.end), "changes", r.state.records)
+		r.log.Info("loading the store", "dir", r.dir, "bytes", r.bytes, "position", uint64(r.end), "changes", r.state.records)
 	}
 }
 
-// guessSeed finds what checksums of a store begin with when every header of a file is damaged: a checksum can be
-// computed backwards. false: no group bears it out.
+// guessSeed recovers the checksum seed from the first group, by running its header's CRC backward. It returns false if
+// the group's payload does not confirm the result.
 func guessSeed(w *window) (uint32, bool) {
 	b := w.at(segmentHeaderSize, groupHeaderSize)
 	if len(b) < groupHeaderSize {
@@ -543,7 +542,7 @@ func guessSeed(w *window) (uint32, bool) {
 	return seed, ok
 }
 
-// unwind gives the seed with which p has the checksum sum.
+// unwind returns the seed with which p has the checksum sum.
 func unwind(sum uint32, p []byte) uint32 {
 	crc := ^sum
 	for i := len(p) - 1; i >= 0; i-- {

@@ -8,8 +8,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 )
 
-// Memory is a store whose medium is a slice of bytes: the journal of Disk without files. It is for tests, which say
-// when it commits, fails and crashes. It forgets nothing but by Clean.
+// Memory is a store that keeps its journal in a byte slice. It is for tests, which control when it commits, fails and
+// crashes. Only Clean shortens the journal.
 type Memory struct {
 	*journal
 	committed, refused atomic.Uint64
@@ -19,22 +19,22 @@ type Memory struct {
 	loaded  bool
 	closing sync.Once
 	closed  error
-	wake    chan struct{} // Auto: something is wanted
-	done    chan struct{} // closed when the goroutine of Auto has ended; nil: there is none
+	wake    chan struct{} // signals a requested commit in automatic mode
+	done    chan struct{} // closed when the commit goroutine has ended; nil if there is none
 
 	auto bool
 
 	mu    sync.Mutex
 	ended bool            // wake is closed
-	base  engine.Position // of data
-	data  []byte          // records, staged and taken
+	base  engine.Position // position of data[0]
+	data  []byte          // the records taken from the journal
 	stats engine.StoreStats
 }
 
 var _ engine.Store = (*Memory)(nil)
 
-// NewMemory makes an empty store. If auto, a goroutine commits what is wanted; otherwise nothing is committed but by
-// Commit and CommitAll.
+// NewMemory returns an empty store. If auto is set, a goroutine commits whatever Want requests. Otherwise only Commit
+// and CommitAll commit.
 func NewMemory(auto bool) *Memory {
 	m := &Memory{auto: auto, wake: make(chan struct{}, 1)}
 	m.journal = &journal{now: func() int64 { return 0 }} // commit times are not measured
@@ -42,7 +42,7 @@ func NewMemory(auto bool) *Memory {
 	return m
 }
 
-// Load gives what an earlier store has left: see Crash.
+// Load returns the state that an earlier store has left; see [Memory.Crash].
 func (m *Memory) Load() (*engine.Stored, error) {
 	parts, err := m.LoadParts()
 	if err != nil {
@@ -51,10 +51,10 @@ func (m *Memory) Load() (*engine.Stored, error) {
 	return parts.Whole(), nil
 }
 
-// LoadParts is Load for who takes over what is stored one by one.
+// LoadParts is like Load, but hands over the state piece by piece.
 func (m *Memory) LoadParts() (*engine.StoredParts, error) {
 	if m.loaded {
-		panic("store: Load comes once")
+		panic("store: Load must be called only once")
 	}
 	m.loaded = true
 	r := newReplay()
@@ -70,7 +70,7 @@ func (m *Memory) LoadParts() (*engine.StoredParts, error) {
 	return s, nil
 }
 
-// Start begins the work in the background.
+// Start commits a boot record and, in automatic mode, starts the commit goroutine.
 func (m *Memory) Start(c engine.StoreClient) {
 	m.client = c
 	m.committed.Store(uint64(m.note(kindBoot)))
@@ -83,11 +83,11 @@ func (m *Memory) Start(c engine.StoreClient) {
 func (m *Memory) run() {
 	defer close(m.done)
 	for range m.wake {
-		_ = m.CommitAll() // Err tells
+		_ = m.CommitAll() // reported by Err
 	}
 }
 
-// Want asks that everything up to p is committed soon.
+// Want requests a prompt commit of everything up to p.
 func (m *Memory) Want(p engine.Position) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -99,10 +99,11 @@ func (m *Memory) Want(p engine.Position) {
 	}
 }
 
-// CommitAll commits everything that is staged. The error is that of Fail.
+// CommitAll commits all staged changes. It returns the error set by Fail, if any.
 func (m *Memory) CommitAll() error { return m.Commit(m.Staged()) }
 
-// Commit commits what is staged up to p, the Position behind a change. The error is that of Fail.
+// Commit commits the changes up to p, which must be the position after a change. It returns the error set by Fail, if
+// any.
 func (m *Memory) Commit(p engine.Position) error {
 	if err := m.Err(); err != nil {
 		m.refused.Store(m.staged.Load())
@@ -126,7 +127,7 @@ func (m *Memory) commit(p engine.Position) {
 	m.client.Progress()
 }
 
-// drain takes in what is staged. m.mu is held.
+// drain moves the staged records to m.data. The caller holds m.mu.
 func (m *Memory) drain() {
 	groups := m.take(nil)
 	for _, g := range groups {
@@ -137,7 +138,7 @@ func (m *Memory) drain() {
 	m.recycle(groups)
 }
 
-// Fail makes the store one that cannot commit, for err. nil: it can again.
+// Fail makes every commit fail with err. Fail(nil) ends the failure.
 func (m *Memory) Fail(err error) {
 	if err == nil {
 		m.failed.Store(nil)
@@ -156,8 +157,8 @@ func (m *Memory) Fail(err error) {
 	}
 }
 
-// Crash gives the store that is found after m has stopped where it is: what was committed, and at most more changes of
-// what was staged. m can be closed afterwards without being heard of again.
+// Crash returns the store that a restart would find if m crashed now: the committed changes, and up to more uncommitted
+// ones. Closing m afterwards does not affect the result.
 func (m *Memory) Crash(more int) *Memory {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -168,7 +169,7 @@ func (m *Memory) Crash(more int) *Memory {
 	for r := (record{}); more > 0 && n < len(m.data); more-- {
 		size, err := r.decode(m.data[n:])
 		if err != nil {
-			panic(fmt.Sprintf("store: what was staged cannot be read: %v", err))
+			panic(fmt.Sprintf("store: cannot decode a staged record: %v", err))
 		}
 		n += size
 	}
@@ -179,8 +180,8 @@ func (m *Memory) Crash(more int) *Memory {
 	return c
 }
 
-// Clean has the engine stage again what holds, commits that and forgets what was staged before. It waits for
-// publications that are open, and reports whether it could.
+// Clean has the engine stage its live data again, commits that, and drops all earlier records. It waits for open
+// publications, and reports whether it succeeded.
 func (m *Memory) Clean() bool {
 	before := m.Staged()
 	stop := make(chan struct{})
@@ -195,13 +196,13 @@ func (m *Memory) Clean() bool {
 	return true
 }
 
-// Committed is the Position up to which everything is kept.
+// Committed returns the position up to which all changes are committed.
 func (m *Memory) Committed() engine.Position { return engine.Position(m.committed.Load()) }
 
-// Refused is the Position up to which what is not committed has to be refused.
+// Refused returns the position up to which uncommitted changes must be reported as rejected.
 func (m *Memory) Refused() engine.Position { return engine.Position(m.refused.Load()) }
 
-// Err gives the error of Fail.
+// Err returns the error set by Fail.
 func (m *Memory) Err() error {
 	if err := m.failed.Load(); err != nil {
 		return *err
@@ -209,7 +210,7 @@ func (m *Memory) Err() error {
 	return nil
 }
 
-// Stats reads the counters.
+// Stats returns the current counters.
 func (m *Memory) Stats() engine.StoreStats {
 	m.mu.Lock()
 	s := m.stats
@@ -222,7 +223,7 @@ func (m *Memory) Stats() engine.StoreStats {
 	return s
 }
 
-// Close commits what is staged, unless the store fails, and ends the work in the background.
+// Close commits all staged changes, unless the store is failing, and stops the commit goroutine.
 func (m *Memory) Close() error {
 	m.closing.Do(func() {
 		if m.client == nil {

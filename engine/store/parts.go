@@ -11,11 +11,11 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// finish is parts for who wants all of it at once.
+// finish is like parts, but returns the whole state at once.
 func (l *replay) finish() *engine.Stored { return l.parts().Whole() }
 
-// parts gives up what is open and hands over the result; l is empty afterwards. What is missing, and what refers to it,
-// is left out. What has been fetched is not kept, so that it is in memory once, as what it becomes.
+// parts rolls back the open publications and hands over the state, leaving l empty. Missing sessions and messages are
+// left out, with everything that refers to them. Each piece is released once it has been fetched.
 func (l *replay) parts() *engine.StoredParts {
 	l.giveUp()
 	out := &engine.StoredParts{Stored: engine.Stored{LastSession: l.lastSession, LastMessage: l.lastMessage, Orderly: l.orderly}}
@@ -30,7 +30,7 @@ func (l *replay) parts() *engine.StoredParts {
 	}
 	retained := make([]stamped, 0, len(l.retained))
 	for _, t := range l.retained {
-		delete(l.cleared, t.topic) // it has a message again
+		delete(l.cleared, t.topic) // the topic has a retained message again
 		if m := t.list[len(t.list)-1]; m.there() {
 			retained = append(retained, m)
 		}
@@ -94,7 +94,7 @@ func (s *session) build() *engine.StoredSession {
 	return out
 }
 
-// fetcher makes what is stored out of what replay has kept.
+// fetcher converts replayed data to the engine's types.
 type fetcher struct {
 	names names
 
@@ -109,7 +109,7 @@ const (
 	collections  = 4
 )
 
-// deliveries gives those of one session.
+// deliveries iterates over the deliveries of one session.
 func (f *fetcher) deliveries(runs [][]delivery) iter.Seq[*engine.StoredDelivery] {
 	return func(yield func(*engine.StoredDelivery) bool) {
 		var out engine.StoredDelivery
@@ -137,7 +137,7 @@ func (f *fetcher) deliveries(runs [][]delivery) iter.Seq[*engine.StoredDelivery]
 	}
 }
 
-// build gives d without its message.
+// build converts d, without its message.
 func (d *delivery) build() engine.StoredDelivery {
 	t := d.terms
 	return engine.StoredDelivery{
@@ -146,7 +146,7 @@ func (d *delivery) build() engine.StoredDelivery {
 	}
 }
 
-// fetch makes m into out.
+// fetch converts m into out.
 func (f *fetcher) fetch(m *message, out *engine.StoredMessage) {
 	*out = engine.StoredMessage{Number: m.number, Position: m.position, Held: m.held}
 	if m.held != nil {
@@ -159,7 +159,7 @@ func (f *fetcher) fetch(m *message, out *engine.StoredMessage) {
 	out.Message = f.names.decodeBody(m.body, m.data)
 }
 
-// keep notes what has been made of m; the body is not needed any more then.
+// keep remembers the caller's own form of m, and releases the body if there is one.
 func (m *message) keep(out *engine.StoredMessage) {
 	if m.held = out.Held; m.held != nil {
 		m.body, m.data = nil, nil

@@ -12,7 +12,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// kind is the type of a record. Numbers are never used again.
+// kind is the type of a record. Numbers are never reused.
 type kind byte
 
 const (
@@ -32,11 +32,11 @@ const (
 	kindRetainedEnd     kind = 14
 	kindDelayed         kind = 15
 	kindDelayedEnd      kind = 16
-	kindBoot            kind = 17 // a process has begun: publications that are open have been given up
-	kindOrderly         kind = 18 // a process has stopped and nothing of it is unknown
+	kindBoot            kind = 17 // a process has started; all open publications are rolled back
+	kindOrderly         kind = 18 // a process has shut down gracefully, with its state completely recorded
 	kindRetainedClear   kind = 19
-	kindOwed            kind = 20 // a subscription that is still to be given retained messages
-	kindGiven           kind = 21 // a delivery that is one of them
+	kindOwed            kind = 20 // a subscription that has not yet received all its retained messages
+	kindGiven           kind = 21 // the delivery of one of those retained messages
 )
 
 // Flags of records.
@@ -54,7 +54,7 @@ const (
 	deliveryRecorded = 1 << 3
 	deliveryIDs      = 1 << 4
 	deliveryShare    = 1 << 5
-	deliveryOpen     = 1 << 6 // of an open message, as flagOpen
+	deliveryOpen     = 1 << 6 // the message's publication is open, like flagOpen
 
 	subscriptionNoLocal   = 1 << 2
 	subscriptionPublished = 1 << 3
@@ -74,15 +74,15 @@ const (
 	authorSuperuser   = 1 << 2
 	authorBridge      = 1 << 3
 
-	flagOpen    = 1 << 0 // of messages, retained and delayed ones: the publication has not ended
-	flagStamped = 1 << 1 // of retained ones: a stamp follows
+	flagOpen    = 1 << 0 // of messages and of retained and delayed entries: the publication is open
+	flagStamped = 1 << 1 // of retained entries: a stamp follows
 
-	flagLast = 1 << 0 // of what a subscription is owed: there is no more
+	flagLast = 1 << 0 // of kindGiven: this is the last retained message for the subscription
 )
 
 var (
-	errRecord     = errors.New("a change cannot be read")
-	errRecordKind = fmt.Errorf("a change of an unknown kind: %w", ErrNewer)
+	errRecord     = errors.New("invalid record")
+	errRecordKind = fmt.Errorf("record of an unknown type: %w", ErrNewer)
 )
 
 func appendUint(b []byte, n uint64) []byte { return binary.AppendUvarint(b, n) }
@@ -96,7 +96,7 @@ func bit(b bool, flag byte) byte {
 	return 0
 }
 
-// appendTime writes a time; the zero Time is 0.
+// appendTime encodes a time. The zero Time is encoded as 0.
 func appendTime(b []byte, t time.Time) []byte {
 	if t.IsZero() {
 		return appendInt(b, 0)
@@ -191,7 +191,8 @@ func appendMessage(b []byte, message uint64, m *engine.Message, open bool) []byt
 	return appendBody(b, m)
 }
 
-// appendBody writes a message: lengths first, then all text, then all data, so that a reader copies each of them once.
+// appendBody encodes a message: first the lengths, then all strings, then payload and properties. A reader can thus
+// copy payload and properties in one piece.
 func appendBody(b []byte, m *engine.Message) []byte {
 	b = append(b, byte(m.QoS)|bit(m.Retain, messageRetain)|bit(m.Sys, messageSys)|bit(m.Dup, messageDup)|bit(m.Inside, messageInside)|
 		bit(m.HasUsername, messageHasUsername)|bit(m.HasExpiry, messageHasExpiry))
@@ -214,7 +215,7 @@ func appendDelivery(b []byte, session uint64, d *engine.StoredDelivery, open boo
 	return appendDeliveryBody(append(b, byte(kindDelivery)), session, d, open)
 }
 
-// appendGiven writes a delivery that the subscription of that name was owed.
+// appendGiven encodes the delivery of a retained message to the named subscription.
 func appendGiven(b []byte, session uint64, d *engine.StoredDelivery, open bool, name string, last bool) []byte {
 	b = appendText(append(b, byte(kindGiven), bit(last, flagLast)), name)
 	return appendDeliveryBody(b, session, d, open)
@@ -237,7 +238,7 @@ func appendDeliveryBody(b []byte, session uint64, d *engine.StoredDelivery, open
 	return b
 }
 
-// appendPair writes one of the records of two numbers.
+// appendPair encodes a record that consists of two numbers.
 func appendPair(b []byte, k kind, one, two uint64) []byte {
 	return appendUint(appendUint(append(b, byte(k)), one), two)
 }
@@ -273,12 +274,12 @@ func appendDelayed(b []byte, message uint64, due int64, open bool) []byte {
 	return appendInt(append(appendUint(append(b, byte(kindDelayed)), message), bit(open, flagOpen)), due)
 }
 
-// record is a change as it is read. Its slices lie in what was read.
+// record is a decoded change. Its slices alias the input.
 type record struct {
 	kind    kind
 	session uint64
 	seq     uint64
-	message uint64 // its number
+	message uint64 // message number
 	id      uint16
 	at      int64
 	flags   byte
@@ -287,14 +288,14 @@ type record struct {
 	ids     []byte // subscription identifiers, encoded
 	body    []byte // of the message, encoded
 	stamp   engine.Stamp
-	owed    []byte // name of the subscription that was owed a delivery
-	last    bool   // and is owed no more
+	owed    []byte // name of the subscription that receives a retained message
+	last    bool   // this is the last such message
 
 	stored       *engine.StoredSession
 	subscription engine.StoredSubscription
 }
 
-// decode reads the record that b begins with and gives its length. Nothing is allocated beyond what b holds.
+// decode decodes the record at the start of b and returns its length. Allocations are bounded by the length of b.
 func (r *record) decode(b []byte) (int, error) {
 	c := cursor{b: b}
 	*r = record{kind: kind(c.byte())}
@@ -371,7 +372,7 @@ func (r *record) decode(b []byte) (int, error) {
 	return len(b) - len(c.b), nil
 }
 
-// cursor reads encoded values. Once it meets something that cannot be, it is bad and gives zeros.
+// cursor reads encoded values. After the first invalid value it sets bad and returns only zeros.
 type cursor struct {
 	b   []byte
 	bad bool
@@ -450,7 +451,7 @@ func (c *cursor) open() bool {
 	return v == flagOpen
 }
 
-// ids gives the encoded list of subscription identifiers.
+// ids validates a list of subscription identifiers and returns it still encoded.
 func (c *cursor) ids() []byte {
 	from := c.b
 	n := c.uint()
@@ -461,7 +462,7 @@ func (c *cursor) ids() []byte {
 	return from[:len(from)-len(c.b)]
 }
 
-// readIDs decodes what ids has found good.
+// readIDs decodes a list that ids has validated.
 func readIDs(b []byte) []uint32 {
 	if len(b) == 0 {
 		return nil
@@ -537,7 +538,7 @@ func (c *cursor) session() *engine.StoredSession {
 	return s
 }
 
-// nodes reads a list of at most 64 identities.
+// nodes reads a list of at most 64 node IDs.
 func (c *cursor) nodes() (list []string) {
 	n := c.uint()
 	c.must(n <= 64)
@@ -547,7 +548,7 @@ func (c *cursor) nodes() (list []string) {
 	return list
 }
 
-// node reads which of nodes one is.
+// node reads an index into nodes.
 func (c *cursor) node(nodes []string) int {
 	n := c.uint()
 	c.must(n < uint64(len(nodes)))
@@ -573,7 +574,7 @@ func (c *cursor) author() *engine.ClientInfo {
 	return a
 }
 
-// bodyHead is what stands before the text of a message.
+// bodyHead is the fixed part of an encoded message.
 type bodyHead struct {
 	flags                          byte
 	at                             int64
@@ -589,7 +590,7 @@ func (c *cursor) bodyHead() (h bodyHead) {
 	return h
 }
 
-// body gives an encoded message, whole.
+// body validates a message and returns it still encoded.
 func (c *cursor) body() []byte {
 	from := c.b
 	h := c.bodyHead()
@@ -599,19 +600,19 @@ func (c *cursor) body() []byte {
 	return from[:len(from)-len(c.b)]
 }
 
-// readTopic gives the topic of what body has found good, where it lies.
+// readTopic returns the topic of a message that body has validated. The result aliases b.
 func readTopic(b []byte) []byte {
 	c := cursor{b: b}
 	return c.take(c.bodyHead().topic)
 }
 
-// readBody copies a message out of what body has found good.
+// readBody decodes a copy of a message that body has validated.
 func readBody(b []byte) engine.Message { return names(nil).decodeBody(bytes.Clone(b), nil) }
 
-// names holds texts that many messages have, so that each is in memory once. nil: it is not looked for them.
+// interner shares the strings that many messages have in common. A nil interner copies every string.
 type names map[string]string
 
-// mostNames is how many are remembered: messages that have the same follow each other mostly.
+// maxInterned bounds an interner. A small one is enough, because messages with the same strings tend to be adjacent.
 const mostNames = 4 << 10
 
 func (n names) of(b []byte) string {

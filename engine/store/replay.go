@@ -9,61 +9,60 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 )
 
-// replay makes the state out of changes. What it keeps of them is less than what the engine will have of the same, and
-// it keeps nothing of the bytes that it is given, but long bodies (bodyOf).
+// replay rebuilds the state from the records of the journal. It copies what it needs from its input, except for very
+// large message bodies.
 //
-// Once old segments are gone, a change may come before what it refers to is put again. Sessions and messages are made
-// up then; finish counts those that never came.
+// After old segments have been deleted, a record may precede the rewritten session or message that it refers to. Replay
+// then creates a placeholder. A placeholder that is never filled means that data was lost; see missing.
 type replay struct {
 	sessions map[uint64]*session
 	messages map[uint64]*message
 	retained map[string]*topicStack
-	cleared  map[string]cleared // topics, also of some that have a message again
+	cleared  map[string]cleared // tombstones by topic; the topic may have a retained message again
 	delayed  map[uint64]*delayed
-	open     []*message // whose publication has not ended
+	open     []*message // messages whose publication is open
 
 	lastSession, lastMessage uint64
 	orderly                  bool
 	records                  int64
 	bodies                   int64 // bytes of message records
 
-	fresh  bool     // the change at hand has a higher number of a message than any before: it is not in messages
-	madeUp bool     // something was referred to before it was put
-	latest *message // that was looked up; changes of one publication follow each other
+	fresh  bool     // the current record has the highest message number so far, so no lookup is needed
+	madeUp bool     // a placeholder has been created
+	latest *message // the last lookup; the records of one publication are adjacent
 
-	spare        []*message // to use again, as the next
+	spare        []*message // free lists
 	publications []*publication
 }
 
-// Few messages are kept to be used again, without long bodies, and few publications: what there was of them once is not
-// needed for ever.
+// The free lists are bounded, so that a burst in the journal does not keep its memory for the whole replay.
 const (
 	spareMessages, spareBody             = 1024, 4 << 10
 	sparePublications, spareDeliveryKeys = 16, 4 << 10
 )
 
-// session is a session while the journal is read.
+// session is the replay's form of a session.
 type session struct {
-	stored        *engine.StoredSession // nil: not put yet
+	stored        *engine.StoredSession // nil for a placeholder
 	seq, begun    uint64
 	subscriptions subscriptions
 	deliveries    deliveries
 	releases      map[uint16]int64
 }
 
-// message is a message while the journal is read.
+// message is the replay's form of a message.
 type message struct {
 	number   uint64
 	body     []byte  // encoded; empty in a placeholder, and once held is set
 	data     *[]byte // payload and properties, if they are not at the end of body
 	position engine.Position
 	refs     int32
-	at       int32        // in replay.open
-	open     *publication // nil: its publication has ended
-	held     any          // what it has become: there is no body then
+	at       int32        // index in replay.open
+	open     *publication // nil once its publication has ended
+	held     any          // the loader's own form of the message, which replaces the body
 }
 
-// there reports whether the message was put.
+// exists reports whether m is more than a placeholder.
 func (m *message) there() bool { return len(m.body) > 0 || m.held != nil }
 
 // setBody copies an encoded message into m, in the buffer that the engine will take over.
@@ -93,7 +92,7 @@ func (m *message) setBody(body []byte) {
 // minEngineBuffer is the smallest buffer that the engine allocates for a message.
 const minEngineBuffer = 128
 
-// publication is what refers to an open message.
+// publication lists what refers to an open message.
 type publication struct {
 	deliveries []deliveryKey
 	topics     []*topicStack
@@ -101,20 +100,20 @@ type publication struct {
 
 type deliveryKey struct{ session, seq uint64 }
 
-// topicStack holds the retained messages of one topic: the last one whose publication has ended, and those put after it
-// whose publications are open.
+// topicStack holds the retained messages of one topic: the last one whose publication has ended, followed by those
+// whose publications are still open.
 type topicStack struct {
 	topic string
 	list  []stamped
 }
 
-// stamped is a message as the retained one of a topic.
+// stamped is a retained message with its stamp.
 type stamped struct {
 	*message
 	stamp engine.Stamp
 }
 
-// cleared is when a topic was cleared, and the Position behind the record that says so.
+// cleared is a topic's tombstone and the position after its record.
 type cleared struct {
 	stamp engine.Stamp
 	at    engine.Position
@@ -131,7 +130,7 @@ func newReplay() *replay {
 	}
 }
 
-// group applies the payload of a group, which begins at start.
+// group applies the payload of a group that starts at start, and checks the number of records.
 func (l *replay) group(payload []byte, start engine.Position, records uint32) error {
 	before := l.records
 	if err := l.all(payload, start); err != nil {
@@ -143,7 +142,7 @@ func (l *replay) group(payload []byte, start engine.Position, records uint32) er
 	return nil
 }
 
-// all applies records that begin at start.
+// all applies the records that start at start.
 func (l *replay) all(records []byte, start engine.Position) error {
 	var r record
 	for off := 0; off < len(records); {
@@ -160,7 +159,7 @@ func (l *replay) all(records []byte, start engine.Position) error {
 	return nil
 }
 
-// apply makes the change r; at is the Position behind it.
+// apply applies r. at is the position after the record.
 func (l *replay) apply(r *record, at engine.Position) {
 	l.records++
 	l.fresh = r.message > l.lastMessage
@@ -204,7 +203,7 @@ func (l *replay) apply(r *record, at engine.Position) {
 		if m := l.known(r.message); m != nil {
 			l.end(m)
 			l.ref(m)
-			l.unref(m) // it is not there any more unless something refers to it
+			l.unref(m) // drops the message if nothing refers to it
 		}
 		if r.session != 0 {
 			l.session(r.session).release(r.id, r.at)
@@ -263,7 +262,7 @@ func (l *replay) apply(r *record, at engine.Position) {
 	}
 }
 
-// session gives the session of a number; it is made up when it is not there.
+// session returns the session with the given number, or a new placeholder.
 func (l *replay) session(number uint64) *session {
 	s := l.sessions[number]
 	if s == nil {
@@ -281,7 +280,7 @@ func (s *session) release(id uint16, at int64) {
 	s.releases[id] = at
 }
 
-// message gives the message of a number; it is made up when it is not there.
+// message returns the message with the given number, or a new placeholder.
 func (l *replay) message(number uint64) *message {
 	m := l.known(number)
 	if m == nil {
@@ -297,7 +296,7 @@ func (l *replay) message(number uint64) *message {
 	return m
 }
 
-// known gives the message of a number, or nil.
+// known returns the message with the given number, or nil.
 func (l *replay) known(number uint64) *message {
 	if l.latest != nil && l.latest.number == number {
 		return l.latest
@@ -312,7 +311,7 @@ func (l *replay) known(number uint64) *message {
 	return m
 }
 
-// refer gives the message that a change refers to.
+// refer returns the message that r refers to.
 func (l *replay) refer(r *record) *message {
 	m := l.message(r.message)
 	if !m.there() {
@@ -330,7 +329,7 @@ func (l *replay) ref(m *message) {
 	}
 }
 
-// unref takes a reference back. The last one takes the message with it.
+// unref drops a reference. The last one deletes the message.
 func (l *replay) unref(m *message) {
 	if m == nil {
 		return
@@ -350,7 +349,7 @@ func (l *replay) unref(m *message) {
 	}
 }
 
-// begin notes that the publication of m is open.
+// begin marks the publication of m as open.
 func (l *replay) begin(m *message) {
 	if m.open != nil {
 		return
@@ -364,7 +363,7 @@ func (l *replay) begin(m *message) {
 	l.open = append(l.open, m)
 }
 
-// end notes that the publication of m has ended: what it retains takes the place of what was retained before.
+// end completes the publication of m. Its retained entries replace the earlier ones.
 func (l *replay) end(m *message) {
 	p := m.open
 	if p == nil {
@@ -382,7 +381,7 @@ func (l *replay) end(m *message) {
 	l.reuse(p)
 }
 
-// close takes m out of the open ones.
+// close removes m from the list of open messages.
 func (l *replay) close(m *message) {
 	last := l.open[len(l.open)-1]
 	l.open[m.at], last.at = last, m.at
@@ -398,7 +397,7 @@ func (l *replay) reuse(p *publication) {
 	}
 }
 
-// cut takes the n oldest messages of t away.
+// cut removes the n oldest messages from t.
 func (l *replay) cut(t *topicStack, n int) {
 	for _, x := range t.list[:n] {
 		l.unref(x.message)
@@ -406,7 +405,7 @@ func (l *replay) cut(t *topicStack, n int) {
 	t.list = slices.Delete(t.list, 0, n)
 }
 
-// giveUp takes all open publications back.
+// rollBackOpen undoes all open publications.
 func (l *replay) giveUp() {
 	for len(l.open) > 0 {
 		m := l.open[len(l.open)-1]
@@ -473,8 +472,8 @@ func (l *replay) deliver(r *record) {
 	l.unref(m)
 }
 
-// give notes how far the subscription has come that was owed the delivery r. One that is not there has ended, or is put
-// again later.
+// advanceOwed records which retained messages a subscription has received after the delivery r. If the subscription
+// does not exist, it has been removed or will be rewritten later.
 func (l *replay) give(r *record) {
 	x := l.sessions[r.session].subscriptions.find(string(r.owed))
 	if x == nil {
@@ -517,22 +516,22 @@ func (l *replay) undelay(number uint64) {
 	}
 }
 
-// missing says what is referred to and was never put.
+// missing counts the placeholders that were never filled.
 type missing struct{ sessions, messages int }
 
 func (m missing) String() string {
-	return fmt.Sprintf("%s and %s that changes refer to", count(m.sessions, "session"), count(m.messages, "message"))
+	return fmt.Sprintf("%s and %s that other records refer to", count(m.sessions, "session"), count(m.messages, "message"))
 }
 
-// giveIn ends all open publications: what says so may be lost, and what was acknowledged is worth more than what was
-// not.
+// commitOpen completes all open publications. It is used after damage, which may have destroyed their end records:
+// delivering an unacknowledged message is better than losing an acknowledged one.
 func (l *replay) giveIn() {
 	for len(l.open) > 0 {
 		l.end(l.open[len(l.open)-1])
 	}
 }
 
-// missing counts what is referred to and was never put.
+// missing counts the sessions and messages that records refer to but that were never stored.
 func (l *replay) missing() (lost missing) {
 	if !l.madeUp {
 		return missing{}

@@ -1,8 +1,9 @@
-// Package store keeps an engine's durable state: engine.Store as a journal on disk, and as one in memory for tests.
+// Package store persists an engine's sessions, queues, and retained and delayed messages. It has two implementations of
+// [engine.Store]: [Disk], a journal on disk, and [Memory], for tests.
 //
-// A Disk appends what the engine stages to segment files, many changes with one write and one sync, reads them once at
-// the start, and drops old segments after it has had the engine stage again what still holds. DESIGN.md has the format
-// of the files, what is promised when, and why.
+// The engine stages changes in memory. A Disk appends them to segment files, many changes with one write and one sync,
+// and reads the files only at startup. To reclaim space, it has the engine stage its live data again and then deletes
+// the oldest segments. DESIGN.md describes the file format and the guarantees.
 package store
 
 import (
@@ -18,16 +19,16 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 )
 
-// Durability says when a change counts as committed.
+// Durability selects when a change counts as committed.
 type Durability string
 
 const (
-	// Fsync: once it is on the medium. Nothing committed is lost, whatever stops.
+	// Fsync commits a change once it is on disk. Neither a crash nor a power loss loses a committed change.
 	Fsync Durability = "fsync"
-	// Interval: once the operating system has it; the medium has it within SyncInterval. When the machine stops, as
-	// much is lost.
+	// Interval commits a change once the operating system has it, and syncs within SyncInterval. A power loss can lose
+	// the changes of that interval.
 	Interval Durability = "interval"
-	// Off: once the operating system has it. When the machine stops, anything since the last segment began may be lost.
+	// Off commits a change once the operating system has it. A power loss can lose anything in the current segment.
 	Off Durability = "off"
 )
 
@@ -37,52 +38,52 @@ const (
 	DefaultSyncInterval  = time.Second
 	DefaultRetryInterval = 250 * time.Millisecond
 
-	// MinMaxBytes is the least limit that leaves room to work in.
+	// MinMaxBytes is the smallest valid MaxBytes.
 	MinMaxBytes = 1 << 20
 
 	minSegmentSize = 4 << 10
 	maxSegmentSize = 1 << 30
 
-	// linger is how long a change waits that nobody wants.
+	// lazyWriteDelay is how long a change stays in memory if nobody waits for its commit.
 	linger = 50 * time.Millisecond
-	// markAfter is how long after a commit the store writes down that there was one, if nothing else says so before.
+	// markerDelay is how long after the last commit an idle store writes a marker.
 	markAfter = 100 * time.Millisecond
-	// maxUnsynced bounds what Interval keeps in memory, bytes: it syncs earlier.
+	// maxUnsynced is the number of unsynced bytes at which Interval syncs early.
 	maxUnsynced = 32 << 20
-	// stagedAlarm is what may be staged and not written before the log says so.
+	// backlogWarning is the number of unwritten bytes above which a warning is logged.
 	stagedAlarm = 256 << 20
 )
 
-// Options are what a Disk needs to know. The zero value of all but Dir works.
+// Options configure a Disk. Only Dir is required.
 type Options struct {
-	Dir          string        // the store's own; its lock is Dir with ".lock" behind it
+	Dir          string        // used by the store alone; the lock file is Dir + ".lock"
 	Durability   Durability    // default Fsync
-	SyncInterval time.Duration // of Interval; default DefaultSyncInterval
-	SegmentSize  int64         // bytes, default DefaultSegmentSize; at most an eighth of MaxBytes
-	MaxBytes     int64         // on the medium; 0: no limit. At least MinMaxBytes
+	SyncInterval time.Duration // for Interval; default DefaultSyncInterval
+	SegmentSize  int64         // bytes; default DefaultSegmentSize; reduced to fit MaxBytes and a small disk
+	MaxBytes     int64         // limit on disk usage, at least MinMaxBytes; 0 means no limit
 	Logger       *slog.Logger  // default: nothing is logged
 
-	RetryInterval time.Duration    // between attempts to write after a fault; default DefaultRetryInterval
+	RetryInterval time.Duration    // between attempts after a failed write; default DefaultRetryInterval
 	Now           func() time.Time // wall clock for the timestamps in the files; default time.Now
 	FS            FS
-	// FailPoint is called by tests' wish at named points: "boot", "append", "written", "synced", "committed" (it can be
-	// acknowledged, and nothing was), "roll", "rewrite", "discard", "unlink", "close". nil: not at all.
+	// FailPoint, if set, lets tests intervene at named points: "boot", "append", "written", "synced", "committed"
+	// (before anything is acknowledged), "roll", "rewrite", "discard", "unlink" and "close".
 	FailPoint func(name string)
 }
 
 func (o *Options) fill() error {
 	if o.Dir == "" {
-		return errors.New("the store has no directory")
+		return errors.New("no store directory is configured")
 	}
 	switch o.Durability {
 	case "":
 		o.Durability = Fsync
 	case Fsync, Interval, Off:
 	default:
-		return fmt.Errorf("durability %q is none of %s, %s, %s", o.Durability, Fsync, Interval, Off)
+		return fmt.Errorf("unknown durability %q: use %s, %s or %s", o.Durability, Fsync, Interval, Off)
 	}
 	if o.MaxBytes != 0 && o.MaxBytes < MinMaxBytes {
-		return fmt.Errorf("the limit of the store is %d bytes, at least %d are needed", o.MaxBytes, MinMaxBytes)
+		return fmt.Errorf("the store's size limit of %d bytes is too small: use at least %d", o.MaxBytes, MinMaxBytes)
 	}
 	if o.SegmentSize == 0 {
 		o.SegmentSize = DefaultSegmentSize
@@ -120,37 +121,37 @@ type Disk struct {
 	client engine.StoreClient
 
 	committed, refused atomic.Uint64
-	failed             atomic.Pointer[error] // what Err says
+	failed             atomic.Pointer[error] // the result of Err
 	warning            atomic.Pointer[error] // the result of Warning
 	loading            atomic.Bool           // the engine is still fetching the loaded state
 
 	watchedDir *watched
 
-	wake  chan struct{} // the committer has something to do
-	kick  chan struct{} // the cleaner has
-	stop  chan struct{} // the committer ends
-	idle  chan struct{} // the cleaner ends
+	wake  chan struct{} // wakes the committer
+	kick  chan struct{} // wakes the cleaner
+	stop  chan struct{} // closed to stop the committer
+	idle  chan struct{} // closed to stop the cleaner
 	tasks sync.WaitGroup
-	// lazy wakes the committer for what nobody wants. armed is guarded by journal.mu.
+	// lazy wakes the committer for changes that nobody waits for. armed is guarded by journal.mu.
 	lazy  *time.Timer
 	armed bool
 
 	loaded, started bool
-	plain           bool // Close says nothing of an orderly stop
+	plain           bool // Close does not record a graceful shutdown
 	closing         sync.Once
 	closed          error
 
-	writer // the committer's alone, once Start was called
+	writer // owned by the committer after Start
 	space  // likewise
 
-	mu         sync.Mutex      // a leaf; guards what follows
-	segments   []segment       // by base; the last one may take more
-	used       int64           // bytes of them
-	syncTo     engine.Position // has to be on the medium soon, whatever the durability
-	synced     engine.Position // is
-	discarding engine.Position // nothing before it is needed; has to be written down
-	dropped    engine.Position // is
-	changed    chan struct{}   // closed and replaced when synced or dropped has grown
+	mu         sync.Mutex      // guards the fields below; only journal.mu may be locked while it is held
+	segments   []segment       // ordered by base; the last one is being written
+	used       int64           // sum of their sizes
+	syncTo     engine.Position // the cleaner needs a sync up to here, whatever the durability
+	synced     engine.Position // reached so far
+	discarding engine.Position // the cleaner needs a header that discards everything before this
+	dropped    engine.Position // reached so far
+	changed    chan struct{}   // closed and replaced when something changes that the cleaner waits for
 	stats      engine.StoreStats
 
 	overhead   int64           // sum of segment.overhead
@@ -172,15 +173,15 @@ type Disk struct {
 type segment struct {
 	name string
 	base engine.Position
-	size int64 // used
+	size int64 // bytes in use
 	// overhead is the size of the records other than messages.
 	overhead int64
 }
 
 var _ engine.Store = (*Disk)(nil)
 
-// Open takes the directory of a store, making it if it is not there. Nothing is read before Load. The error wraps
-// ErrInUse when somebody else has it.
+// Open locks the store's directory, and creates it if necessary. It reads nothing; call Load next. The error wraps
+// [ErrInUse] if the directory is already locked.
 func Open(o Options) (*Disk, error) {
 	if err := o.fill(); err != nil {
 		return nil, err
@@ -197,7 +198,7 @@ func Open(o Options) (*Disk, error) {
 	if err = finishRepair(o.FS, o.Dir); err == nil {
 		err = o.FS.MkdirAll(o.Dir)
 	}
-	if err == nil { // a loss of power must not take the directory with all that is in it
+	if err == nil { // otherwise a power loss could lose the whole directory
 		err = o.FS.SyncDir(filepath.Dir(o.Dir))
 	}
 	if err != nil {
@@ -211,10 +212,11 @@ func Open(o Options) (*Disk, error) {
 	return d, nil
 }
 
-// lockName is beside the directory: a repair puts another directory in its place while it holds the lock.
+// lockName returns the path of the lock file. It lies next to the directory, because a repair replaces the directory
+// while it holds the lock.
 func lockName(dir string) string { return filepath.Clean(dir) + ".lock" }
 
-// open makes the store of filled options.
+// open creates a Disk from options that have their defaults.
 func open(o Options, lock io.Closer) *Disk {
 	d := &Disk{
 		o: o, lock: lock,
@@ -227,7 +229,7 @@ func open(o Options, lock io.Closer) *Disk {
 	return d
 }
 
-// arm sees to it that what is staged is written though nobody wants it. journal.mu is held.
+// arm schedules a write for changes that nobody waits for. The caller holds journal.mu.
 func (d *Disk) arm() {
 	if d.lazy != nil && !d.armed {
 		d.armed = true
@@ -235,11 +237,11 @@ func (d *Disk) arm() {
 	}
 }
 
-// Start begins the work in the background. That a process has begun is on the medium when it returns, unless that
-// fails: otherwise a crash soon after would look like the orderly stop before it.
+// Start starts the committer and the cleaner. It first commits a boot record, if the disk allows: without one, a crash
+// soon afterwards would look like the graceful shutdown before it.
 func (d *Disk) Start(c engine.StoreClient) {
 	if !d.loaded || d.started {
-		panic("store: Start comes once, after Load")
+		panic("store: Start must be called once, after Load")
 	}
 	d.client, d.started = nothing{}, true
 	d.lazy = time.AfterFunc(linger, func() {
@@ -257,7 +259,7 @@ func (d *Disk) Start(c engine.StoreClient) {
 	if d.Err() != nil || d.Warning() != nil {
 		c.Progress()
 	}
-	d.rouse() // for the times that round would have come again
+	d.rouse() // the committer has to set its timer
 	d.tasks.Add(2)
 	go d.clean()
 	go d.commit()
@@ -270,20 +272,20 @@ func (d *Disk) rouse() {
 	}
 }
 
-// Want asks that everything up to p is committed soon.
+// Want requests a prompt commit of everything up to p.
 func (d *Disk) Want(p engine.Position) {
 	if uint64(p) > d.committed.Load() && p != never {
 		d.rouse()
 	}
 }
 
-// Committed is the Position up to which everything is kept.
+// Committed returns the position up to which all changes are committed.
 func (d *Disk) Committed() engine.Position { return engine.Position(d.committed.Load()) }
 
-// Refused is the Position up to which what is not committed has to be refused.
+// Refused returns the position up to which uncommitted changes must be reported as rejected.
 func (d *Disk) Refused() engine.Position { return engine.Position(d.refused.Load()) }
 
-// Err says why nothing new can be promised.
+// Err returns the reason why the store accepts no new messages, or nil.
 func (d *Disk) Err() error {
 	if err := d.failed.Load(); err != nil {
 		return *err
@@ -291,7 +293,7 @@ func (d *Disk) Err() error {
 	return nil
 }
 
-// Stats reads the counters.
+// Stats returns the current counters.
 func (d *Disk) Stats() engine.StoreStats {
 	d.mu.Lock()
 	s := d.stats
@@ -304,8 +306,8 @@ func (d *Disk) Stats() engine.StoreStats {
 	return s
 }
 
-// Close commits what is staged and ends the work in the background. It gives the error that keeps the last changes from
-// being committed, if there is one.
+// Close commits all staged changes and stops the background goroutines. It returns an error if the last changes could
+// not be committed.
 func (d *Disk) Close() error {
 	d.closing.Do(func() {
 		if d.started {
@@ -316,7 +318,7 @@ func (d *Disk) Close() error {
 			d.tasks.Wait()
 			d.lazy.Stop()
 		} else if d.file != nil {
-			_ = d.file.Close() // nothing was written
+			_ = d.file.Close() // nothing was written, so the error does not matter
 		}
 		d.watchedDir.close()
 		d.watchedFile.close()

@@ -7,16 +7,16 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 )
 
-// subscriptions are those of one session while the journal is read. Most sessions have few: these are looked through,
-// as a map for each of a million sessions would take more than all else.
+// subscriptions holds the subscriptions of one session during replay. A few are searched linearly, because a map for
+// each of a million sessions would dominate the memory use.
 type subscriptions struct {
 	list []engine.StoredSubscription
-	at   map[string]int // by name, once there are many
+	at   map[string]int // index by name, once there are many
 }
 
 const fewSubscriptions = 8
 
-// place gives the one of that name; -1: there is none.
+// index returns the index of the named subscription, or -1.
 func (s *subscriptions) place(name string) int {
 	if s.at == nil {
 		return slices.IndexFunc(s.list, func(x engine.StoredSubscription) bool { return x.Name() == name })
@@ -27,7 +27,7 @@ func (s *subscriptions) place(name string) int {
 	return -1
 }
 
-// find gives the one of that name, or nil.
+// find returns the named subscription, or nil.
 func (s *subscriptions) find(name string) *engine.StoredSubscription {
 	if i := s.place(name); i >= 0 {
 		return &s.list[i]
@@ -67,7 +67,7 @@ func (s *subscriptions) remove(name string) {
 	s.list = s.list[:last]
 }
 
-// sorted gives them by name.
+// sorted returns the subscriptions ordered by name.
 func (s *subscriptions) sorted() []engine.StoredSubscription {
 	if len(s.list) == 0 {
 		return nil

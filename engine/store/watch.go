@@ -42,7 +42,7 @@ func (w *watched) check() error {
 
 func (w *watched) close() {
 	if w != nil {
-		_ = w.file.Close() // nothing was written
+		_ = w.file.Close() // nothing was written, so the error does not matter
 	}
 }
 

@@ -9,24 +9,24 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 )
 
-// windowSize is how much of a file is read at a time, bytes: more than a group without long messages has.
+// windowSize is how many bytes are read at a time. It exceeds any group without very large messages.
 const windowSize = 2 << 20
 
-// window is a file that is read in parts, so that the memory for it is that for one group. What it gives is good until
-// the next call, but for what is longer than windowSize: that is nobody else's.
+// window reads a file in parts, to bound the memory of a load. A slice that it returns is valid until the next call,
+// unless it is longer than windowSize: such a buffer is never reused.
 type window struct {
-	file io.ReaderAt // nil: all of it is at hand
+	file io.ReaderAt // nil if buf holds the whole file
 	size int         // of the file
-	step int         // how much is read at a time, windowSize at most
-	buf  []byte      // at hand
-	off  int         // where buf begins
-	err  error       // what has kept it from being read; nothing is found from then on
+	step int         // bytes per read, at most windowSize
+	buf  []byte      // the part that has been read
+	off  int         // file offset of buf
+	err  error       // the first read error; after it, every read returns nothing
 }
 
-// whole is a window on what is in memory.
+// whole returns a window onto b.
 func whole(b []byte) *window { return &window{size: len(b), buf: b} }
 
-// open gives a window on a file of fsys. done closes it, and gives the error that has kept it from being read.
+// open points the window at a file. done closes the file and returns the first read error.
 func (w *window) open(fsys FS, path string) (done func() error, err error) {
 	p, ok := fsys.(PartsFS)
 	if !ok {
@@ -40,12 +40,12 @@ func (w *window) open(fsys FS, path string) (done func() error, err error) {
 	}
 	*w = window{file: f, size: int(size), step: windowSize, buf: w.buf[:0]}
 	return func() error {
-		_ = f.Close() // nothing was written
+		_ = f.Close() // nothing was written, so the error does not matter
 		return w.err
 	}, nil
 }
 
-// from gives what is at hand from off on, at least n bytes unless the file ends before.
+// from returns the buffered bytes from off on. There are at least n, unless the file ends first.
 func (w *window) from(off, n int) []byte {
 	n = min(n, w.size-off)
 	if n <= 0 || w.err != nil {
@@ -60,7 +60,7 @@ func (w *window) from(off, n int) []byte {
 	return w.buf[off-w.off:]
 }
 
-// read makes n bytes from off on what is at hand.
+// read fills the buffer with n bytes from off.
 func (w *window) read(off, n int) {
 	if cap(w.buf) < n || cap(w.buf) > w.step {
 		w.buf = make([]byte, max(n, w.step))
@@ -74,18 +74,18 @@ func (w *window) read(off, n int) {
 	}
 }
 
-// at gives n bytes from off on, or what there is of them.
+// at returns n bytes from off, or fewer at the end of the file.
 func (w *window) at(off, n int) []byte {
 	b := w.from(off, n)
 	return b[:min(n, len(b))]
 }
 
-// header reads the head of a group; false: there is none.
+// header reads the group header at off, and reports whether it is valid.
 func (w *window) header(off int, seed uint32) (groupHeader, bool) {
 	return parseGroupHeader(w.at(off, groupHeaderSize), seed)
 }
 
-// group reads the group at off; false: there is none that is whole.
+// group reads the group at off, and reports whether it is intact.
 func (w *window) group(off int, seed uint32) (h groupHeader, payload []byte, ok bool) {
 	h, ok = w.header(off, seed)
 	if !ok || h.length > w.size-off-groupHeaderSize {
@@ -94,7 +94,7 @@ func (w *window) group(off int, seed uint32) (h groupHeader, payload []byte, ok 
 	return parseGroup(w.at(off, groupHeaderSize+h.length), seed)
 }
 
-// find looks for the header of a group from off on; -1: there is none.
+// find returns the first valid group header at or after off, or the offset -1.
 func (w *window) find(off int, seed uint32) (int, groupHeader) {
 	for {
 		b := w.from(off, len(groupMagicText))
@@ -114,7 +114,7 @@ func (w *window) find(off int, seed uint32) (int, groupHeader) {
 	}
 }
 
-// rest is how many bytes there are from off on, without the zeros at the end.
+// rest returns the number of bytes from off to the end of the file, without trailing zeros.
 func (w *window) rest(off int) int {
 	n := 0
 	for at := off; ; {
@@ -129,10 +129,10 @@ func (w *window) rest(off int) int {
 	}
 }
 
-// claims are the greatest positions that headers tell of.
+// headerPositions are the highest positions that group headers record.
 type claims struct{ durable, discard engine.Position }
 
-// gather adds what all group headers of w from off on tell, whether their payloads are whole or not.
+// gather includes all group headers of w from off on, even those whose payload is damaged.
 func (c *claims) gather(w *window, off int, seed uint32) {
 	for {
 		h, ok := w.header(off, seed)

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// bare is what there is to win: n callers append a record to a file and wait until it is synced; those that come while a sync is under way
-// share the next one. The file is reserved beforehand, as the store's are.
+// bare measures the baseline: n callers append a record to a file and wait for its sync. Callers that arrive during a
+// sync share the next one. The file is preallocated, like the store's segments.
 func (b *bench) bare(n int) (s sample, err error) {
 	f, err := os.Create(filepath.Join(b.work, "bare"))
 	if err != nil {
@@ -17,7 +17,7 @@ func (b *bench) bare(n int) (s sample, err error) {
 	}
 	defer f.Close()
 	defer os.Remove(f.Name())
-	_ = syscall.Fallocate(int(f.Fd()), 0, 0, 64<<20) // where it cannot be had, neither has the store
+	_ = syscall.Fallocate(int(f.Fd()), 0, 0, 64<<20) // if this is unsupported, the store cannot preallocate either
 	record := make([]byte, b.payload+60)
 	l := &log{f: f, wake: make(chan struct{}, 1), stop: make(chan struct{})}
 	l.next = make(chan struct{})
@@ -48,7 +48,7 @@ func (b *bench) bare(n int) (s sample, err error) {
 	return s, nil
 }
 
-// log is a file with a group commit.
+// log is a file with group commit.
 type log struct {
 	f    *os.File
 	wake chan struct{}
@@ -56,7 +56,7 @@ type log struct {
 
 	mu   sync.Mutex
 	buf  []byte
-	next chan struct{} // closed when what is in buf is synced
+	next chan struct{} // closed when the content of buf is synced
 }
 
 func (l *log) append(record []byte) {

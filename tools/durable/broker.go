@@ -22,7 +22,7 @@ import (
 type process struct {
 	*testkit.Process
 	addr string
-	took time.Duration // until it was ready
+	took time.Duration // startup time
 }
 
 // launch starts the broker on a data directory.
@@ -61,14 +61,14 @@ func (b *bench) launch(data string) (*process, error) {
 	}
 }
 
-// kill ends the broker without notice.
+// kill sends SIGKILL to the broker and waits for it to exit.
 func (p *process) kill() error {
 	err := p.Cmd.Process.Kill()
 	<-p.Done()
 	return err
 }
 
-// used is the processor time and what the process has caused to be written.
+// used returns the CPU time of the process and the bytes that it has written to disk.
 func (p *process) used() (cpu time.Duration, written float64, err error) {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.Cmd.Process.Pid))
 	if err != nil {
@@ -102,7 +102,7 @@ func dial(addr, id string, clean bool) (*client, error) {
 	return c, err
 }
 
-// ask writes p and reads one packet of at most 127 bytes.
+// roundTrip writes p and reads one packet of at most 127 bytes.
 func (c *client) ask(p []byte) (byte, error) {
 	if _, err := c.Write(p); err != nil {
 		return 0, err
@@ -123,7 +123,8 @@ func (c *client) read() (byte, error) {
 	return head, err
 }
 
-// broker measures n publishers to one session, which is durable or not. Its client takes everything and acknowledges it.
+// broker measures n publishers that send to one subscriber, whose session is persistent if durable is set. The
+// subscriber acknowledges every message.
 func (b *bench) broker(n int, durable bool) (s sample, err error) {
 	data := filepath.Join(b.work, "data")
 	defer func() { err = errors.Join(err, os.RemoveAll(data)) }()
@@ -185,7 +186,7 @@ func (b *bench) broker(n int, durable bool) (s sample, err error) {
 	return s, nil
 }
 
-// drain acknowledges what comes.
+// drain acknowledges every message that c receives.
 func drain(c *client) {
 	var ack []byte
 	for {
@@ -221,7 +222,7 @@ func drain(c *client) {
 	}
 }
 
-// start measures how long a node takes to be ready that was killed with that much in its queues.
+// start measures the startup time of a node that was killed with the given number of queued messages.
 func (b *bench) start(sessions, queued int) (err error) {
 	data := filepath.Join(b.work, "data")
 	defer func() { err = errors.Join(err, os.RemoveAll(data)) }()
@@ -242,7 +243,7 @@ func (b *bench) start(sessions, queued int) (err error) {
 	return p.kill()
 }
 
-// fill makes durable sessions and publishes as many messages to each. It returns when all are acknowledged.
+// fill creates persistent sessions and spreads the messages evenly over them. It returns when all are acknowledged.
 func fill(addr string, sessions, queued, payload int) error {
 	const workers = 32
 	each := max(queued/sessions, 1)

@@ -14,8 +14,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/store"
 )
 
-// inside measures engine and store without sockets: n publishers, on two drivers, to a durable session whose client is away. It says what
-// the way through the broker costs beside the bare loop.
+// inProcess measures the engine and the store without sockets: n publishers send to an offline persistent session. The
+// difference from the baseline is the broker's own cost.
 func (b *bench) inside(n int) (s sample, err error) {
 	dir := filepath.Join(b.work, "inside")
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
@@ -87,14 +87,14 @@ func processorTime() (time.Duration, error) {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano()), err
 }
 
-// driver feeds connections that have got an answer, in rounds, as an event loop does.
+// driver feeds packets to the connections that have received a response, in batches, like an event loop.
 type driver struct {
 	b     *engine.Batch
-	ready chan *inner // of which the last packet was answered
+	ready chan *inner // connections whose last packet has been answered
 	times []time.Duration
 }
 
-// inner is a connection without a carrier.
+// localConn is a connection without a network transport.
 type inner struct {
 	d    *driver
 	c    *engine.Conn
@@ -106,7 +106,7 @@ func newDriver(e *engine.Engine, n int) *driver {
 	return &driver{b: e.NewBatch(), ready: make(chan *inner, n+1)}
 }
 
-// open says CONNECT. The connection is ready when that was answered.
+// open sends CONNECT. The connection becomes ready when CONNACK arrives.
 func (d *driver) open(l *engine.Listener, id string, clean bool) (*inner, error) {
 	p := &inner{d: d}
 	var err error
@@ -122,19 +122,19 @@ func (p *inner) feed(m []byte) {
 	p.d.b.Flush()
 }
 
-// Write takes the answer.
+// Write receives the broker's response.
 func (p *inner) Write(bufs [][]byte) (n int, err error) {
 	for _, b := range bufs {
 		n += len(b)
 	}
-	p.d.ready <- p // there is room: one packet is open at a time
+	p.d.ready <- p // never blocks: each connection has one packet in flight
 	return n, nil
 }
 
 func (p *inner) Resume() {}
 func (p *inner) Close()  {}
 
-// run publishes on every connection as soon as it is ready, for that long.
+// run publishes on each connection as soon as it is ready, for the given duration.
 func (d *driver) run(ctx context.Context, long time.Duration) {
 	begin := time.Now()
 	for ctx.Err() == nil {

@@ -1,10 +1,10 @@
-// Command durable measures what an acknowledgement that is kept costs: publishers of QoS 1 with one message in flight each, to a durable
-// session, beside a bare loop that appends as much to a file and syncs it, on the same disk in the same run; then the same publishers to a
-// session that ends with its connection, and the time that a node takes to start with what waits in its queues.
+// Command durable measures the cost of persisted acknowledgements. QoS 1 publishers, each with one message in flight,
+// send to a persistent session. For comparison, it measures a bare append-and-sync loop on the same disk, the engine
+// without sockets, and a clean session. Finally it measures the startup time with full queues.
 //
 //	go run ./tools/durable [-dir DIR] [-seconds 3] [-rounds 3] [-publishers 1,64,1024] [-queued 1000000]
 //
-// Rounds alternate between the contestants; the table has medians.
+// The rounds alternate between the variants, and the table shows medians.
 package main
 
 import (
@@ -25,13 +25,13 @@ import (
 )
 
 func main() {
-	dir := flag.String("dir", "", "`directory` on the disk to measure; default: a temporary one below the present directory")
-	seconds := flag.Float64("seconds", 3, "length of a round")
-	rounds := flag.Int("rounds", 3, "rounds of each contestant")
-	publishers := flag.String("publishers", "1,64,1024", "numbers of publishers")
-	queued := flag.Int("queued", 1_000_000, "messages in queues for the time of a start; 0 leaves it out")
-	sessions := flag.Int("sessions", 100_000, "durable sessions for it")
-	payload := flag.Int("payload", 64, "bytes of a payload")
+	dir := flag.String("dir", "", "`directory` on the disk to measure (default: the current directory)")
+	seconds := flag.Float64("seconds", 3, "duration of a round in seconds")
+	rounds := flag.Int("rounds", 3, "number of rounds per variant")
+	publishers := flag.String("publishers", "1,64,1024", "comma-separated numbers of publishers")
+	queued := flag.Int("queued", 1_000_000, "queued messages for the startup measurement (0 skips it)")
+	sessions := flag.Int("sessions", 100_000, "persistent sessions for the startup measurement")
+	payload := flag.Int("payload", 64, "payload size in bytes")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -39,7 +39,7 @@ func main() {
 	for _, f := range strings.FieldsFunc(*publishers, func(r rune) bool { return r == ',' }) {
 		n, err := strconv.Atoi(f)
 		if err != nil || n < 1 || n > 10000 {
-			fail(fmt.Errorf("-publishers: %q is no number of publishers", f))
+			fail(fmt.Errorf("-publishers: %q is not a number from 1 to 10000", f))
 		}
 		counts = append(counts, n)
 	}
@@ -60,7 +60,7 @@ type bench struct {
 	round   time.Duration
 	rounds  int
 	payload int
-	work    string // directory of everything
+	work    string // working directory
 	program string
 }
 
@@ -76,8 +76,8 @@ func (b *bench) run(dir string, counts []int, queued, sessions int) (err error) 
 	if err := testkit.GoBuild(testkit.Target{Package: ".", Static: true}, b.program); err != nil {
 		return err
 	}
-	fmt.Printf("%d bytes of payload, QoS 1, one message in flight for each publisher, %d rounds of %v, medians\n\n", b.payload, b.rounds, b.round)
-	fmt.Println("| publishers | contestant | messages/s | of the bare loop | PUBACK p50 | PUBACK p99 | CPU us/message | bytes written/message |")
+	fmt.Printf("%d-byte payloads, QoS 1, one message in flight per publisher, %d rounds of %v, medians\n\n", b.payload, b.rounds, b.round)
+	fmt.Println("| publishers | variant | messages/s | ratio to bare loop | PUBACK p50 | PUBACK p99 | CPU us/message | bytes written/message |")
 	fmt.Println("|--:|---|--:|--:|--:|--:|--:|--:|")
 	for _, n := range counts {
 		if err := b.compare(n); err != nil {
@@ -87,7 +87,7 @@ func (b *bench) run(dir string, counts []int, queued, sessions int) (err error) 
 	if queued == 0 {
 		return nil
 	}
-	fmt.Printf("\n| sessions | messages queued | from the start of the process until it is ready |\n|--:|--:|--:|\n")
+	fmt.Printf("\n| sessions | queued messages | startup time |\n|--:|--:|--:|\n")
 	for _, part := range []int{100, 10, 1} {
 		if err := b.start(max(sessions/part, 1), queued/part); err != nil {
 			return err
@@ -96,13 +96,13 @@ func (b *bench) run(dir string, counts []int, queued, sessions int) (err error) 
 	return nil
 }
 
-// sample is what one round has measured.
+// sample is the result of one round.
 type sample struct {
 	rate, cpu, bytes float64
 	p50, p99         time.Duration
 }
 
-// compare measures n publishers.
+// compare measures all variants with n publishers.
 func (b *bench) compare(n int) error {
 	kinds := []struct {
 		name string
@@ -110,8 +110,8 @@ func (b *bench) compare(n int) error {
 	}{
 		{"bare append and sync", b.bare},
 		{"engine and store in process", b.inside},
-		{"durable session", func(n int) (sample, error) { return b.broker(n, true) }},
-		{"session of the connection", func(n int) (sample, error) { return b.broker(n, false) }},
+		{"persistent session", func(n int) (sample, error) { return b.broker(n, true) }},
+		{"clean session", func(n int) (sample, error) { return b.broker(n, false) }},
 	}
 	all := make([][]sample, len(kinds))
 	for range b.rounds {
@@ -149,7 +149,7 @@ func median(list []sample, f func(sample) float64) float64 {
 	return values[len(values)/2]
 }
 
-// latencies gives the median and the 99th percentile.
+// latencies returns the median, the 99th percentile and the number of samples.
 func latencies(all [][]time.Duration) (p50, p99 time.Duration, n int) {
 	list := slices.Concat(all...)
 	if len(list) == 0 {

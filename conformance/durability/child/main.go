@@ -1,5 +1,5 @@
-// Command child is a node as the command lacewing runs it, with the seams through which the durability suite makes it fail: what
-// the environment asks for is in seams.go. Arguments are pairs of --set and key=value.
+// Command child runs a node like the lacewing command, with fault injection for the durability suite (see seams.go).
+// Its arguments are pairs of --set and key=value.
 package main
 
 import (

@@ -12,10 +12,11 @@ import (
 	"github.com/lacewing-mqtt/lacewing/node"
 )
 
-// failEnv is "point:count": at the count-th time that the store comes to the point, the process ends as kill -9 ends it.
+// failEnv names a variable of the form "point:count". The process kills itself with SIGKILL when the store reaches that
+// fail point for the count-th time.
 const failEnv = "LACEWING_DURABILITY_FAIL"
 
-// seams puts into o what the environment asks for.
+// seams adds the fault injection that the environment requests to o.
 func seams(o *node.Options) error {
 	text := os.Getenv(failEnv)
 	if text == "" {
@@ -31,7 +32,7 @@ func seams(o *node.Options) error {
 		s.FailPoint = func(name string) {
 			if name == point && passed.Add(1) == count {
 				_ = syscall.Kill(os.Getpid(), syscall.SIGKILL) // cannot fail
-				select {}                                      // not a step further
+				select {}                                      // do nothing more until the signal arrives
 			}
 		}
 	}

@@ -1,9 +1,8 @@
-// Package lossyfs is a file system that forgets, as a disk does that loses its power: what was written and not synced, names that
-// were made and whose directory was not synced. It keeps everything in memory, twice where the two differ: as processes see it, and
-// as it would be found after a crash. It can also fail on demand. Only Linux can mount it; it needs root and /dev/fuse.
+// Package lossyfs is an in-memory file system that simulates power loss. A crash loses unsynced writes, and directory
+// entries whose directory was not synced. It can also inject errors. Mounting it requires Linux, root and /dev/fuse.
 //
-// It is stricter than the file systems in use. A name lasts once its directory was synced, not with the file. After a failed sync
-// the pages that were to be written count as clean, as Linux has it, so that a second sync succeeds and saves nothing.
+// It is stricter than real file systems: syncing a file does not persist its name. As on Linux, a failed sync marks the
+// dirty pages as clean, so a second sync succeeds without saving them.
 package lossyfs
 
 import (
@@ -21,38 +20,38 @@ const (
 	sectorSize = 512
 )
 
-// Disk is the file system without the mount. Its methods may be called from any goroutine.
+// Disk is the state of the file system, independent of any mount. It is safe for concurrent use.
 type Disk struct {
 	mu      sync.Mutex
 	root    *inode
 	next    uint64
-	pending []change // of names, in order, that no sync of a directory has saved
+	pending []change // unsynced directory changes, in order
 	faults  Faults
 	stats   Stats
 }
 
-// Faults are what a disk does wrong. The zero value is nothing.
+// Faults are the errors that a disk injects. The zero value injects none.
 type Faults struct {
-	// Match says which files are meant, by their path from the root; nil: all.
+	// Match selects the affected files by their path from the root. If nil, all files are affected.
 	Match func(path string) bool
-	// Full makes whatever needs room fail with ENOSPC: a file that grows, a name that is made.
+	// Full makes growing a file or creating a name fail with ENOSPC.
 	Full bool
-	// Writes and Syncs fail with EIO so many times; below 0: for ever.
+	// Writes and Syncs are the numbers of writes and syncs that fail with EIO. A negative number means all.
 	Writes, Syncs int
-	// SyncTime is what every sync takes, before anything is saved.
+	// SyncTime delays every sync before it saves anything.
 	SyncTime time.Duration
 }
 
-// Stats count what was done.
+// Stats counts the operations of a disk.
 type Stats struct {
 	Writes, Syncs, Failed int
 	Bytes                 int64
 }
 
-// Crash says what a loss of power leaves of what was not synced.
+// Crash describes which unsynced changes survive a power loss.
 type Crash struct {
-	// Random makes every page that was written and not synced last, be lost or be torn into sectors by chance, in no order, and a
-	// prefix by chance of the changes of names last. nil: none of it lasts.
+	// Random decides for each unsynced page whether it survives, is lost or is torn at sector boundaries. It also picks
+	// a prefix of the unsynced directory changes that survives. If nil, nothing unsynced survives.
 	Random *rand.Rand
 }
 
@@ -63,27 +62,27 @@ type inode struct {
 	mode  uint32
 	mtime time.Time
 
-	names, lasting map[string]*inode // of a directory: as seen, and as it is after a crash
+	names, lasting map[string]*inode // entries of a directory: now, and after a crash
 
-	pages map[int64]*page // of a file, by number; one that is not there is zeros
+	pages map[int64]*page // pages of a file by number; a missing page is zeros
 	size  int64
 	saved int64 // size after a crash
 }
 
-// page is a piece of a file as it is seen and as it is after a crash; a nil slice is zeros.
+// page is a part of a file, now and after a crash. A nil slice means zeros.
 type page struct {
 	seen, saved []byte
 	dirty       bool
 }
 
-// change is one of names: from is what loses a name, to what gains one.
+// change is a directory change. It removes a name from one directory, adds a name to another, or both.
 type change struct {
-	from, to         *inode // directories; nil: none
+	from, to         *inode // directories; either may be nil
 	fromName, toName string
-	node             *inode // what gains it
+	node             *inode // the file that gets the new name
 }
 
-// New makes an empty disk.
+// New returns an empty disk.
 func New() *Disk {
 	d := &Disk{next: 1}
 	d.root = d.make(true, 0o700)
@@ -101,21 +100,21 @@ func (d *Disk) make(dir bool, mode uint32) *inode {
 	return n
 }
 
-// Fail sets what goes wrong from now on.
+// Fail sets the faults to inject from now on.
 func (d *Disk) Fail(f Faults) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.faults = f
 }
 
-// Stats gives the counts.
+// Stats returns the counters.
 func (d *Disk) Stats() Stats {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.stats
 }
 
-// Crash takes the power away and gives it back: from now on the disk is what was left. It must not be mounted.
+// Crash simulates a power loss. The disk must not be mounted.
 func (d *Disk) Crash(c Crash) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -158,7 +157,7 @@ func (n *inode) crash(c Crash, done map[*inode]bool) {
 	}
 }
 
-// tear saves all, some sectors or nothing of a page.
+// tear saves all, some or none of a page's sectors.
 func (p *page) tear(r *rand.Rand) {
 	kind := r.IntN(3)
 	if kind == 0 {
@@ -172,7 +171,7 @@ func (p *page) tear(r *rand.Rand) {
 			continue
 		}
 		sector := p.saved[i : i+sectorSize]
-		if p.seen == nil { // the file was cut
+		if p.seen == nil { // the file was truncated
 			clear(sector)
 		} else {
 			copy(sector, p.seen[i:])
@@ -180,7 +179,7 @@ func (p *page) tear(r *rand.Rand) {
 	}
 }
 
-// save makes a change of names last.
+// save makes a directory change durable.
 func (x *change) save() {
 	if x.from != nil {
 		delete(x.from.lasting, x.fromName)
@@ -199,7 +198,7 @@ func sorted[K int64 | string, V any](m map[K]V) []K {
 	return keys
 }
 
-// where gives the path of a node, "" for the root or what has no name any more. d.mu is held.
+// pathOf returns the path of an inode, or "" for the root or a deleted file. The caller holds d.mu.
 func (d *Disk) where(n *inode) string {
 	var find func(dir *inode, at string) string
 	find = func(dir *inode, at string) string {
@@ -218,10 +217,10 @@ func (d *Disk) where(n *inode) string {
 	return find(d.root, "")
 }
 
-// meant reports whether the faults are for a file. d.mu is held.
+// affected reports whether the faults apply to a file. The caller holds d.mu.
 func (d *Disk) meant(p string) bool { return d.faults.Match == nil || d.faults.Match(p) }
 
-// room is ENOSPC if a file may not grow or be made now. d.mu is held.
+// checkSpace returns ENOSPC if the file may not grow or be created. The caller holds d.mu.
 func (d *Disk) room(p string) syscall.Errno {
 	if d.faults.Full && d.meant(p) {
 		d.stats.Failed++
@@ -230,7 +229,7 @@ func (d *Disk) room(p string) syscall.Errno {
 	return 0
 }
 
-// broken is EIO if this one fails; left counts those that still do. d.mu is held.
+// shouldFail reports whether this operation fails, and counts it against left. The caller holds d.mu.
 func (d *Disk) broken(n *inode, left *int) bool {
 	if *left == 0 || !d.meant(d.where(n)) {
 		return false
@@ -242,7 +241,7 @@ func (d *Disk) broken(n *inode, left *int) bool {
 	return true
 }
 
-// create gives a directory a new name.
+// create adds a file or directory to dir.
 func (d *Disk) create(dir *inode, name string, isDir bool, mode uint32) (*inode, syscall.Errno) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -296,14 +295,14 @@ func (d *Disk) rename(from *inode, name string, to *inode, newName string) sysca
 	return 0
 }
 
-// lookup gives what has a name, or nil.
+// lookup returns the named entry of dir, or nil.
 func (d *Disk) lookup(dir *inode, name string) *inode {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return dir.names[name]
 }
 
-// list gives the names in a directory.
+// list returns the entries of dir.
 func (d *Disk) list(dir *inode) (names []string, nodes []*inode) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -368,7 +367,7 @@ func (n *inode) put(from []byte, off int64) {
 	}
 }
 
-// clip makes everything behind size zeros.
+// clip zeroes everything after size.
 func (n *inode) clip(size int64) {
 	for number, p := range n.pages {
 		start := number * pageSize
@@ -398,7 +397,7 @@ func (d *Disk) truncate(n *inode, size int64) syscall.Errno {
 	return 0
 }
 
-// allocate makes the file at least that long, unless keep.
+// allocate extends the file to end, unless keep is set.
 func (d *Disk) allocate(n *inode, end int64, keep bool) syscall.Errno {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -411,7 +410,7 @@ func (d *Disk) allocate(n *inode, end int64, keep bool) syscall.Errno {
 	return 0
 }
 
-// sync saves a file, or the names in a directory.
+// sync makes a file's data or a directory's entries durable.
 func (d *Disk) sync(n *inode) syscall.Errno {
 	d.mu.Lock()
 	wait := d.faults.SyncTime
@@ -423,7 +422,7 @@ func (d *Disk) sync(n *inode) syscall.Errno {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.broken(n, &d.faults.Syncs) {
-		for _, p := range n.pages { // they count as written
+		for _, p := range n.pages { // as on Linux, they now count as written
 			p.dirty = false
 		}
 		return syscall.EIO
@@ -448,7 +447,7 @@ func (d *Disk) sync(n *inode) syscall.Errno {
 	return 0
 }
 
-// Under gives a Match for everything below a directory, itself included.
+// Under returns a Match function for dir and everything below it.
 func Under(dir string) func(string) bool {
 	return func(p string) bool { return p == dir || strings.HasPrefix(p, dir+"/") }
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
 
-// Available says why the file system cannot be mounted here; nil: it can.
+// Available returns the reason why the file system cannot be mounted here, or nil.
 func Available() error {
 	if os.Geteuid() != 0 {
 		return errors.New("mounting needs root")
@@ -26,24 +26,24 @@ func Available() error {
 	return f.Close()
 }
 
-// apartVar marks the run of a program that has its mounts for itself.
+// apartVar is set in a process that already runs in its own mount namespace.
 const apartVar = "LACEWING_LOSSYFS_APART"
 
-// Apart runs the program once more where others do not see its mounts, unless it is there already or may not mount, and gives the exit code. What begins
-// elsewhere on the machine with mounts of its own, as services and containers do, would otherwise take a copy of a disk that is mounted at that
-// moment, and unmounting would wait for its end.
+// Apart runs the program again in a private mount namespace and returns its exit code. done is false if the program is
+// already in one or may not mount. Without the namespace, a service or container that starts meanwhile would inherit
+// the mount and block the unmounting.
 func Apart() (code int, done bool) {
 	if os.Getenv(apartVar) != "" || Available() != nil {
 		return 0, false
 	}
-	runtime.LockOSThread() // the program is ended with this thread
+	runtime.LockOSThread() // Pdeathsig fires when this thread ends
 	defer runtime.UnlockOSThread()
 	again := exec.Command(os.Args[0], os.Args[1:]...)
 	again.Stdin, again.Stdout, again.Stderr = os.Stdin, os.Stdout, os.Stderr
 	again.Env = append(os.Environ(), apartVar+"=1")
 	again.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS, Pdeathsig: syscall.SIGKILL}
 	if again.Start() != nil {
-		return 0, false // Mount will tell what is not allowed
+		return 0, false // Mount will report the missing permission
 	}
 	if err := again.Wait(); err != nil && again.ProcessState.ExitCode() <= 0 {
 		fmt.Fprintln(os.Stderr, err)
@@ -52,7 +52,7 @@ func Apart() (code int, done bool) {
 	return again.ProcessState.ExitCode(), true
 }
 
-// Mount shows the disk at a directory until the returned function unmounts it, which fails while files there are open.
+// Mount mounts the disk at dir. The returned function unmounts it, and fails while files are open.
 func (d *Disk) Mount(dir string) (unmount func() error, err error) {
 	never := time.Duration(0)
 	server, err := fs.Mount(dir, &node{disk: d, inode: d.root}, &fs.Options{
@@ -72,7 +72,7 @@ func (d *Disk) Mount(dir string) (unmount func() error, err error) {
 	}, nil
 }
 
-// node is what the kernel knows of an inode.
+// node is the FUSE view of an inode.
 type node struct {
 	fs.Inode
 	disk  *Disk
@@ -113,7 +113,7 @@ func (n *node) attr(of *inode, out *fuse.Attr) {
 	out.SetTimes(nil, &of.mtime, &of.mtime)
 }
 
-// known makes what the kernel is told of an inode.
+// newChild returns the FUSE inode for a directory entry.
 func (n *node) known(ctx context.Context, of *inode, out *fuse.EntryOut) *fs.Inode {
 	n.attr(of, &out.Attr)
 	return n.NewInode(ctx, &node{disk: n.disk, inode: of}, fs.StableAttr{Mode: kindOf(of), Ino: of.ino})
@@ -152,7 +152,7 @@ func (n *node) Mkdir(ctx context.Context, name string, mode uint32, out *fuse.En
 	return n.known(ctx, x, out), 0
 }
 
-// Mknod makes the sockets of a data directory. They do not last: they are no more than names.
+// Mknod creates the Unix sockets of a data directory. They are only names, without content.
 func (n *node) Mknod(ctx context.Context, name string, mode, _ uint32, out *fuse.EntryOut) (*fs.Inode, syscall.Errno) {
 	x, errno := n.disk.create(n.inode, name, false, mode&0o777)
 	if errno != 0 {

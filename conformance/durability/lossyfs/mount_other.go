@@ -4,9 +4,9 @@ package lossyfs
 
 import "errors"
 
-var errLinux = errors.New("only Linux mounts lossyfs")
+var errLinux = errors.New("lossyfs can be mounted only on Linux")
 
-// Available says why the file system cannot be mounted here.
+// Available returns the reason why the file system cannot be mounted here.
 func Available() error { return errLinux }
 
 // Apart does nothing.

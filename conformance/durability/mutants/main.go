@@ -11,7 +11,7 @@ var suite = mutants.Suite{
 	Mutations: mutations,
 }
 
-// mutations are the faults that the suite has to find, each time.
+// mutations are the injected bugs that the suite must detect in every run.
 var mutations = []mutants.Mutation{
 	{
 		Name: "nothing is synced",

@@ -1,5 +1,5 @@
-// Package storetest is the suite of engine.Store: its contract clause by clause, and a model that random histories are
-// compared with.
+// Package storetest is the test suite for implementations of [engine.Store]. It checks the contract clause by clause,
+// and compares random histories with a model.
 package storetest
 
 import (
@@ -8,26 +8,26 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 )
 
-// Medium is where the stores of one test keep what they keep.
+// Medium is the storage that the successive stores of one test share.
 type Medium struct {
-	// Open gives a store over what the medium holds; the first time that is nothing.
+	// Open returns a store on the medium, which is empty at first.
 	Open func() engine.Store
-	// Crash ends s as the end of its process and of the power would. The next Open finds what that leaves: what
-	// random(n), from [0, n), decides about what was not committed. s may still be closed.
+	// Crash ends s as a crash or a power loss would. random(n) returns a number in [0, n), and decides which
+	// uncommitted changes the next Open finds. s may still be closed afterwards.
 	Crash func(s engine.Store, random func(n int) int)
-	// Fail makes the medium of s one that cannot be written, until Fail(s, nil).
+	// Fail makes all writes of s fail with err, until Fail(s, nil).
 	Fail func(s engine.Store, err error)
-	// Clean has s forget what it does not need, if it can be told to; nil: it does so by itself.
+	// Clean makes s drop obsolete records. It is nil for a store that does so by itself.
 	Clean func(s engine.Store)
 }
 
 // Client is an engine.StoreClient.
 type Client struct {
-	Moved     chan struct{} // gets a value after every Progress, unless it has one
+	Moved     chan struct{} // signaled by every Progress
 	OnRewrite func(before engine.Position) bool
 }
 
-// NewClient makes a client that has nothing to write anew.
+// NewClient returns a client that has nothing to rewrite.
 func NewClient() *Client { return &Client{Moved: make(chan struct{}, 1)} }
 
 // Progress is called by the store.
@@ -43,19 +43,19 @@ func (c *Client) Rewrite(before engine.Position) bool {
 	return c.OnRewrite == nil || c.OnRewrite(before)
 }
 
-// Live says little, so that the store cleans early.
+// Live returns 0, so that the store cleans early.
 func (c *Client) Live() int64 { return 0 }
 
-// T is what a test and a check of rapid have in common.
+// T is the part of testing.T that rapid.T has too.
 type T interface {
 	Helper()
 	Fatalf(format string, args ...any)
 }
 
-// deadline bounds what a test waits for.
+// deadline is the timeout of every wait.
 const deadline = 20 * time.Second
 
-// Await waits until done, looking again after every Progress.
+// Await waits until done returns true, and calls it again after every Progress.
 func (c *Client) Await(t T, what string, done func() bool) {
 	t.Helper()
 	timer := time.NewTimer(deadline)
@@ -69,7 +69,7 @@ func (c *Client) Await(t T, what string, done func() bool) {
 	}
 }
 
-// Commit waits until everything that is staged is committed.
+// Commit waits until all staged changes are committed.
 func (c *Client) Commit(t T, s engine.Store) {
 	t.Helper()
 	p := s.Staged()

@@ -8,13 +8,13 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine"
 )
 
-// History stages changes as an engine might, commits, fails, cleans, stops and crashes, and compares what is found
-// after each stop with what a naive reading of the changes says. draw(what, n), from [0, n), decides everything.
+// History runs a random sequence of changes, commits, faults, cleanings, shutdowns and crashes. After each restart it
+// compares the loaded state with the model. draw(what, n) returns a number in [0, n) and makes every decision.
 func History(t T, medium *Medium, draw func(what string, n int) int) {
 	h := &history{world: newWorld(t, medium), draw: draw}
 	defer func() {
 		h.quit()
-		_ = h.s.Close() // where the test did not, it does not matter how
+		_ = h.s.Close() // in case the test has not closed it
 	}()
 	for range 20 + draw("steps", 200) {
 		h.step()
@@ -26,7 +26,7 @@ func History(t T, medium *Medium, draw func(what string, n int) int) {
 type history struct {
 	*world
 	draw     func(what string, n int) int
-	sessions uint64 // numbers given
+	sessions uint64 // highest numbers assigned
 	messages uint64
 	open     []uint64 // messages whose publications have not ended
 	failing  bool
@@ -67,7 +67,7 @@ func (h *history) step() {
 	}
 }
 
-// mend ends a fault.
+// clearFault ends a fault.
 func (h *history) mend() {
 	if h.failing {
 		h.failing = false
@@ -75,7 +75,7 @@ func (h *history) mend() {
 	}
 }
 
-// change stages something; turn is held.
+// change stages a random change. The caller holds staging.
 func (h *history) change() {
 	state := h.state(true)
 	if len(state.Sessions) == 0 {
@@ -110,7 +110,7 @@ func (h *history) change() {
 		if len(s.Deliveries) > 0 {
 			d := s.Deliveries[h.draw("delivery", len(s.Deliveries))]
 			switch {
-			case slices.Contains(h.open, d.Message): // nobody has it yet
+			case slices.Contains(h.open, d.Message): // not delivered yet
 			case h.draw("acknowledgement", 3) == 0:
 				h.recorded(n, d.Seq)
 			default:
@@ -150,13 +150,13 @@ func (h *history) newSession() {
 	h.putSession(h.sessions, sessionOf(fmt.Sprint("client", h.sessions)))
 }
 
-// stamp gives one that says little; some have none.
+// stamp returns an arbitrary stamp, which is sometimes zero.
 func (h *history) stamp() engine.Stamp {
 	n := uint64(h.draw("stamp", 4))
 	return engine.Stamp{Time: n << 40, Node: n}
 }
 
-// begin stages a publication and ends it, or does not yet.
+// begin stages a publication, and sometimes leaves it open.
 func (h *history) begin(state *engine.Stored) {
 	h.messages++
 	n := h.messages
@@ -183,7 +183,7 @@ func (h *history) begin(state *engine.Stored) {
 	}
 }
 
-// end ends an open publication. session may be that of its publisher.
+// end ends an open publication. session may be the publisher's session.
 func (h *history) end(session uint64) {
 	if len(h.open) == 0 {
 		return

@@ -22,14 +22,14 @@ type op struct {
 	name    string // topic or subscription
 	stored  engine.StoredSession
 	sub     engine.StoredSubscription
-	last    bool // of what a subscription was owed
+	last    bool // the last retained message for a subscription
 	stamp   engine.Stamp
 	msg     engine.Message
 	del     engine.StoredDelivery
 }
 
-// model stages changes and remembers them. What a store must hold at a Position follows from the list of what was
-// staged up to there, as naively as can be.
+// model stages changes and remembers them. It derives the expected state at any position from that list, as simply as
+// possible.
 type model struct {
 	s   engine.Store
 	ops []op
@@ -95,10 +95,10 @@ func (m *model) endDelayed(n uint64) {
 	m.note(op{kind: "end delayed", message: n}, m.s.EndDelayed(n))
 }
 
-// boot notes that a process has begun: m.s is a store that was just started.
+// boot records a start. m.s must be the store that has just started.
 func (m *model) boot() { m.note(op{kind: "boot"}, m.s.Staged()) }
 
-// cut forgets what was staged behind p. false: no change ends there.
+// cut forgets the changes after p. It returns false if no change ends at p.
 func (m *model) cut(p engine.Position) bool {
 	n := len(m.ops)
 	for n > 0 && m.ops[n-1].at > p {
@@ -116,8 +116,8 @@ type modelSession struct {
 	releases   map[uint16]int64
 }
 
-// void gives the changes that do not count: those that refer to a publication that has not ended before the process
-// did. With now set the publications that are open at the end count.
+// void returns the changes that belong to a publication that was still open when its process ended. If now is set, the
+// open publications of the running process are not void.
 func (m *model) void(now bool) []bool {
 	void := make([]bool, len(m.ops))
 	open := map[uint64][]int{}
@@ -153,7 +153,8 @@ func (m *model) void(now bool) []bool {
 	return void
 }
 
-// state is what must be stored. now: the view of the process that runs, which sees its open publications.
+// state returns the state that a store must hold. If now is set, it includes the open publications of the running
+// process.
 func (m *model) state(now bool) *engine.Stored {
 	void := m.void(now)
 	sessions := map[uint64]*modelSession{}
@@ -266,8 +267,7 @@ func (m *model) state(now bool) *engine.Stored {
 	return out
 }
 
-// rewrite stages everything again that holds, as an engine does: it knows nothing of what an open publication has
-// replaced, and leaves open publications alone.
+// rewrite stages all live data again, as an engine does: it skips open publications and whatever they have replaced.
 func (m *model) rewrite() {
 	open := map[uint64]bool{}
 	for _, o := range m.ops {

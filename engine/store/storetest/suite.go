@@ -13,15 +13,15 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// world is one test's store, through all its restarts.
+// fixture is the store of one test, across all its restarts.
 type world struct {
 	*model
 	t      T
 	medium *Medium
 	client *Client
 
-	turn sync.Mutex // whoever stages holds it; the model has one user at a time
-	over bool       // the store is being stopped: nothing is written anew any more
+	turn sync.Mutex // held while staging, because the model is not safe for concurrent use
+	over bool       // the store is stopping, so nothing is rewritten anymore
 }
 
 func newWorld(t T, medium *Medium) *world {
@@ -30,7 +30,7 @@ func newWorld(t T, medium *Medium) *world {
 	return w
 }
 
-// start opens what the medium holds and compares it with what was staged up to there.
+// start opens the store and compares its state with the model.
 func (w *world) start() *engine.Stored {
 	w.t.Helper()
 	w.turn.Lock()
@@ -59,14 +59,14 @@ func (w *world) start() *engine.Stored {
 	return got
 }
 
-// quit sees to it that nothing is staged any more.
+// quit prevents any further staging.
 func (w *world) quit() {
 	w.turn.Lock()
 	w.over = true
 	w.turn.Unlock()
 }
 
-// compare fails unless got is what the model holds.
+// compare fails the test unless got equals the model's state.
 func (w *world) compare(got *engine.Stored) {
 	w.t.Helper()
 	want := w.state(false)
@@ -123,7 +123,7 @@ func (w *world) restart() *engine.Stored {
 	return w.start()
 }
 
-// crash ends the store; of what was not committed, random decides how much is found.
+// crash ends the store. random decides how many uncommitted changes survive.
 func (w *world) crash(random func(int) int) *engine.Stored {
 	w.t.Helper()
 	w.quit()
@@ -138,7 +138,7 @@ func (w *world) crash(random func(int) int) *engine.Stored {
 
 func (w *world) commit() { w.t.Helper(); w.client.Commit(w.t, w.s) }
 
-// nothing of what is uncommitted survives, or as much as can.
+// These choices for crash keep no uncommitted change, or as many as possible.
 func nothing(int) int { return 0 }
 func most(n int) int  { return n - 1 }
 
@@ -234,7 +234,7 @@ var clauses = []struct {
 		w.endRetained("2")
 		w.endDelayed(11)
 		w.restart()
-		w.endSession(9) // nobody knows it
+		w.endSession(9) // an unknown session
 		w.endDelivery(1, 99)
 		w.endSubscription(8, "x")
 		w.restart()
@@ -340,7 +340,7 @@ var clauses = []struct {
 			w.t.Fatalf("retained: got %s", show(got))
 		}
 		w.putRelease(1, 1, 1)
-		w.restart() // and stays so
+		w.restart() // the state survives another restart
 	}},
 	{"publications of one topic end in any order", func(w *world) {
 		for i := range uint64(3) {
@@ -470,7 +470,7 @@ func everyField(w *world) {
 	w.restart()
 }
 
-// cleaning writes many times what holds.
+// cleaning writes many times as much as stays live.
 func cleaning(w *world) {
 	w.putSession(1, sessionOf("a"))
 	w.putSession(2, sessionOf("b"))
@@ -507,12 +507,12 @@ func cleaning(w *world) {
 	w.restart()
 }
 
-// Run runs the suite. medium makes one for each test.
+// Run runs the suite. medium returns a new Medium for each test.
 func Run(t *testing.T, medium func(t testing.TB) *Medium) {
 	for _, c := range clauses {
 		t.Run(c.name, func(t *testing.T) {
 			w := newWorld(t, medium(t))
-			t.Cleanup(func() { _ = w.s.Close() }) // where the test did not, it does not matter how
+			t.Cleanup(func() { _ = w.s.Close() }) // in case the test has not closed it
 			c.run(w)
 		})
 	}

@@ -38,7 +38,7 @@ func (s *Store) Restore(r io.Reader) error {
 	if from == nil {
 		return invalid("the file is not a metadata backup")
 	}
-	if err := s.adopt(st, from); err != nil {
+	if err := s.localize(st, from); err != nil {
 		return fmt.Errorf("restore backup: %w", err)
 	}
 	var b bytes.Buffer
@@ -56,7 +56,7 @@ func (s *Store) Restore(r io.Reader) error {
 
 // localize adapts a backup's state to this node: it encrypts the secrets with this node's key, and moves the rows of
 // the backup's node to this node's scope.
-func (s *Store) adopt(st *state, from *backupRecord) error {
+func (s *Store) localize(st *state, from *backupRecord) error {
 	now := s.fsm.view()
 	st.members, st.key, st.marks = now.members, now.key, now.marks
 	st.marks.Epoch += marksAhead
@@ -79,7 +79,7 @@ func (s *Store) adopt(st *state, from *backupRecord) error {
 	st.config = renamed(st.config, from.Node, s.NodeID())
 	st.states = renamed(st.states, from.Node, s.NodeID())
 	st.plugins = renamed(st.plugins, from.Node, s.NodeID())
-	return s.adoptImports(st, theirs)
+	return s.localizeImports(st, theirs)
 }
 
 // A restore advances the epoch and the request count by more than concurrent writes can, so that neither goes backward.

@@ -33,7 +33,7 @@ type dataDir struct {
 }
 
 // openDataDir locks a data directory and creates whatever is missing in it.
-func holdDir(path string) (*dataDir, error) {
+func openDataDir(path string) (*dataDir, error) {
 	if err := os.MkdirAll(path, 0o700); err != nil {
 		return nil, fmt.Errorf("create the data directory: %w", err)
 	}
@@ -59,14 +59,14 @@ func (d *dataDir) fill() error {
 	if err := d.checkFormat(); err != nil {
 		return err
 	}
-	id, err := d.keep("node_id", func() []byte { return []byte(uuid.NewString()) })
+	id, err := d.readOrCreate("node_id", func() []byte { return []byte(uuid.NewString()) })
 	if err != nil {
 		return err
 	}
 	if d.nodeID = strings.TrimSpace(string(id)); d.nodeID == "" || len(d.nodeID) > maxName {
 		return fmt.Errorf("%s does not contain a valid node ID", filepath.Join(d.path, "node_id"))
 	}
-	key, err := d.keep("seal.key", newSealKey)
+	key, err := d.readOrCreate("seal.key", newSealKey)
 	if err != nil {
 		return err
 	}
@@ -88,7 +88,7 @@ func (d *dataDir) reseal(to *sealer) error {
 }
 
 func (d *dataDir) checkFormat() error {
-	b, err := d.keep("format", func() []byte { return []byte(strconv.Itoa(dirFormat) + "\n") })
+	b, err := d.readOrCreate("format", func() []byte { return []byte(strconv.Itoa(dirFormat) + "\n") })
 	if err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func (d *dataDir) checkFormat() error {
 
 // readOrCreate returns the content of a file in the directory. If the file does not exist, it is created atomically
 // with the result of generate.
-func (d *dataDir) keep(name string, generate func() []byte) ([]byte, error) {
+func (d *dataDir) readOrCreate(name string, generate func() []byte) ([]byte, error) {
 	path := filepath.Join(d.path, name)
 	b, err := os.ReadFile(path)
 	if err == nil || !errors.Is(err, fs.ErrNotExist) {

@@ -86,8 +86,8 @@ func (e diskError) Unwrap() []error { return []error{ErrDisk, ErrNoLeader, e.cau
 // serveReadOnly reports whether this node is the only member and cannot write. If so, it makes sure that the view has
 // all entries of the log. Raft applies them only after it has committed a new entry, but the only member is its own
 // quorum, so every entry on its disk is certain to be committed.
-func (s *Store) serveReadOnly(r *run) bool {
-	if !r.brisk || r.disk.err() == nil {
+func (s *Store) serveReadOnly(r *instance) bool {
+	if !r.single || r.disk.err() == nil {
 		return false
 	}
 	r.readOnly.Do(func() {

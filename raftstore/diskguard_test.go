@@ -32,7 +32,7 @@ func TestStartOnFullDisk(t *testing.T) {
 	s := open(t, Options{})
 	testkit.Must(t, s.PutBan(t.Context(), Ban{As: BanClientID, Who: "intruder"}))
 	testkit.Must(t, s.Close())
-	testkit.Must(t, os.Remove(s.markFile())) // it lags behind the log after a crash
+	testkit.Must(t, os.Remove(s.commitHintFile())) // it lags behind the log after a crash
 
 	var full atomic.Bool
 	full.Store(true)
@@ -41,7 +41,7 @@ func TestStartOnFullDisk(t *testing.T) {
 		t.Errorf("the view is incomplete; it has the ban: %v", banned)
 	}
 	write := func() error { return s.SetConfig(t.Context(), Cluster, "key", "value") }
-	for _, err := range []error{write(), s.AwaitLeader(t.Context(), turnWait)} {
+	for _, err := range []error{write(), s.AwaitLeader(t.Context(), restartWait)} {
 		if !errors.Is(err, ErrDisk) || !errors.Is(err, syscall.ENOSPC) || strings.Contains(err.Error(), "leader") {
 			t.Errorf("got %v, want an error that names the disk", err)
 		}

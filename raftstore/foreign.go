@@ -59,7 +59,7 @@ func (f Foreign) Hash() (Hash, error) {
 		f = Foreign{Algo: "sha256", Salt: salt, Sum: sum[:]}
 	}
 	text := fmt.Sprintf("%s%s$%d$%x$%x", foreignPrefix, f.Algo, f.Iterations, f.Salt, f.Sum)
-	if !f.good() || len(text) > maxName {
+	if !f.valid() || len(text) > maxName {
 		return "", invalid("password hash %.20q is unsupported, malformed, or too expensive to check", f.Algo)
 	}
 	return Hash(text), nil
@@ -87,7 +87,7 @@ func (h Hash) foreign() Foreign {
 // isDigest reports whether f is a single digest, which is cheap to check.
 func (f Foreign) isDigest() bool { return digests[f.Algo] != nil }
 
-func (f Foreign) good() bool {
+func (f Foreign) valid() bool {
 	switch f.Algo {
 	case "pbkdf2-sha512":
 		return f.Iterations >= 1 && f.Iterations <= maxIterations && len(f.Sum) >= minSum && len(f.Sum) <= maxSum
@@ -102,7 +102,7 @@ func (f Foreign) good() bool {
 }
 
 func (f Foreign) check(password string) bool {
-	if !f.good() {
+	if !f.valid() {
 		return false
 	}
 	switch f.Algo {

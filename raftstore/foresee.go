@@ -18,13 +18,13 @@ import (
 // it can never change, so the node shows their result until raft has caught up.
 
 // commitHintInterval is how often the commit hint is updated.
-const markEvery = time.Second
+const commitHintInterval = time.Second
 
-func (s *Store) markFile() string { return filepath.Join(s.raftDir(), "committed") }
+func (s *Store) commitHintFile() string { return filepath.Join(s.raftDir(), "committed") }
 
 // commitHintLoop updates the commit hint until ctx ends.
-func (s *Store) keepMark(ctx context.Context) {
-	tick := time.NewTicker(markEvery)
+func (s *Store) commitHintLoop(ctx context.Context) {
+	tick := time.NewTicker(commitHintInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -32,37 +32,37 @@ func (s *Store) keepMark(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		s.turning.Lock()
+		s.restartMu.Lock()
 		select {
 		case <-s.stopped:
 		default:
-			s.writeMark(s.run.Load())
+			s.writeCommitHint(s.run.Load())
 		}
-		s.turning.Unlock()
+		s.restartMu.Unlock()
 	}
 }
 
 // writeCommitHint writes the current commit index. A stale or missing hint only makes the next start show older
 // metadata. The caller holds restartMu.
-func (s *Store) writeMark(r *run) {
+func (s *Store) writeCommitHint(r *instance) {
 	at := r.raft.CommitIndex()
-	if at <= r.marked {
+	if at <= r.hinted {
 		return
 	}
 	err := r.disk.checkFile() // a directory that has replaced ours has a different log
 	if err == nil {
-		err = atomicfile.WriteFile(s.markFile(), binary.BigEndian.AppendUint64(nil, at), 0o600)
+		err = atomicfile.WriteFile(s.commitHintFile(), binary.BigEndian.AppendUint64(nil, at), 0o600)
 	}
 	if err != nil {
 		s.log.Debug("cannot write the raft commit hint", "err", err)
 		return
 	}
-	r.marked = at
+	r.hinted = at
 }
 
 // showCommitted shows the newest snapshot in list, with the log applied up to the commit hint.
-func (s *Store) foresee(logs raft.LogStore, snapshots raft.SnapshotStore, list []*raft.SnapshotMeta) error {
-	b, err := os.ReadFile(s.markFile())
+func (s *Store) showCommitted(logs raft.LogStore, snapshots raft.SnapshotStore, list []*raft.SnapshotMeta) error {
+	b, err := os.ReadFile(s.commitHintFile())
 	if err != nil || len(b) != 8 {
 		return nil // there is no hint
 	}
@@ -102,6 +102,6 @@ func (s *Store) showLog(logs raft.LogStore, st *state, after, last uint64) error
 	if err != nil || at == 0 { // without later entries, the snapshot that raft restores is enough
 		return err
 	}
-	s.fsm.foresee(st, at)
+	s.fsm.showAhead(st, at)
 	return nil
 }

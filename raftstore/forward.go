@@ -60,7 +60,7 @@ func (s *Store) retry(ctx context.Context, k kind, body any) error {
 		a, err := s.propose(within, entry)
 		if err == nil {
 			if err := s.awaitIndex(within, a.Index); err != nil {
-				return gaveUp(ctx, err)
+				return timeoutError(ctx, err)
 			}
 			if out := outcome(a.Outcome); out != forgotten || tried {
 				return out.err()
@@ -68,15 +68,15 @@ func (s *Store) retry(ctx context.Context, k kind, body any) error {
 			continue // this node's request count was stale, and the command has not been applied
 		}
 		tried = tried || !errors.Is(err, errUnsent)
-		if r := s.run.Load(); r.brisk && r.disk.err() != nil { // no other node could take the write
+		if r := s.run.Load(); r.single && r.disk.err() != nil { // no other node could take the write
 			return err
 		}
 		if s.net == nil || !errors.Is(err, ErrNoLeader) && !errors.Is(err, ErrNotLeader) {
-			return gaveUp(ctx, err)
+			return timeoutError(ctx, err)
 		}
 		select {
 		case <-within.Done():
-			return gaveUp(ctx, fmt.Errorf("%w within %v: %w", ErrNoLeader, s.o.WriteWait, err))
+			return timeoutError(ctx, fmt.Errorf("%w within %v: %w", ErrNoLeader, s.o.WriteWait, err))
 		case <-s.stopped:
 			return ErrClosed
 		case <-time.After(betweenTries):
@@ -97,7 +97,7 @@ func (s *Store) request(k kind, body any) ([]byte, error) {
 }
 
 // timeoutError distinguishes the end of the caller's context from the store's own timeout.
-func gaveUp(ctx context.Context, err error) error {
+func timeoutError(ctx context.Context, err error) error {
 	switch {
 	case ctx.Err() != nil:
 		return fmt.Errorf("the write may still be applied: %w", ctx.Err())
@@ -138,9 +138,9 @@ func (s *Store) propose(ctx context.Context, entry []byte) (Applied, error) {
 }
 
 // applyHere applies a command through this node, which must be the leader.
-func (s *Store) applyHere(ctx context.Context, r *run, entry []byte) (Applied, error) {
+func (s *Store) applyHere(ctx context.Context, r *instance, entry []byte) (Applied, error) {
 	var future raft.ApplyFuture
-	applied := r.ask(func() raft.Future {
+	applied := r.submit(func() raft.Future {
 		future = r.raft.Apply(entry, enqueueWait)
 		return future
 	})
@@ -207,7 +207,7 @@ func (s *Store) awaitIndex(ctx context.Context, index uint64) error {
 		if s.fsm.index() >= index {
 			return nil
 		}
-		if s.has(index) {
+		if s.hasApplied(index) {
 			return nil
 		}
 		select {
@@ -223,7 +223,7 @@ func (s *Store) awaitIndex(ctx context.Context, index uint64) error {
 
 // hasApplied reports whether this node has applied all commands up to a log index. The entry at that index need not be
 // a command.
-func (s *Store) has(index uint64) bool {
+func (s *Store) hasApplied(index uint64) bool {
 	if s.fsm.index() >= index {
 		return true
 	}
@@ -250,13 +250,13 @@ func (s *Store) has(index uint64) bool {
 
 // readBatcher batches requests for the read index. Callers that arrive during one request share the next, because the
 // response to the current one may predate their call.
-type rounds struct {
+type readBatcher struct {
 	mu   sync.Mutex
-	busy bool   // guarded by mu
-	next *round // guarded by mu
+	busy bool       // guarded by mu
+	next *readBatch // guarded by mu
 }
 
-type round struct {
+type readBatch struct {
 	done  chan struct{}
 	index uint64
 	err   error
@@ -267,12 +267,12 @@ func (s *Store) readIndex(ctx context.Context) (uint64, error) {
 	s.reads.mu.Lock()
 	r := s.reads.next
 	if r == nil {
-		r = &round{done: make(chan struct{})}
+		r = &readBatch{done: make(chan struct{})}
 		s.reads.next = r
 	}
 	if !s.reads.busy {
 		s.reads.busy = true
-		go s.ask()
+		go s.serveReads()
 	}
 	s.reads.mu.Unlock()
 	select {
@@ -285,7 +285,7 @@ func (s *Store) readIndex(ctx context.Context) (uint64, error) {
 
 // serveReads requests the read index for as long as callers are waiting. Each request has a timeout, so Close does not
 // wait for this goroutine.
-func (s *Store) ask() {
+func (s *Store) serveReads() {
 	for {
 		s.reads.mu.Lock()
 		r := s.reads.next
@@ -297,13 +297,13 @@ func (s *Store) ask() {
 		}
 		s.reads.mu.Unlock()
 		ctx, cancel := context.WithTimeout(context.Background(), s.o.ReadWait)
-		r.index, r.err = s.askOnce(ctx)
+		r.index, r.err = s.requestReadIndex(ctx)
 		cancel()
 		close(r.done)
 	}
 }
 
-func (s *Store) askOnce(ctx context.Context) (uint64, error) {
+func (s *Store) requestReadIndex(ctx context.Context) (uint64, error) {
 	if s.isClosed() {
 		return 0, ErrClosed
 	}
@@ -320,19 +320,19 @@ func (s *Store) askOnce(ctx context.Context) (uint64, error) {
 
 // leaderIndex returns this node's commit index, after confirming that the node was still the leader when it read the
 // index. No other node can then have acknowledged a later write.
-func (s *Store) leaderIndex(ctx context.Context, r *run) (uint64, error) {
-	index, questions, term, err := s.leads(r)
+func (s *Store) leaderIndex(ctx context.Context, r *instance) (uint64, error) {
+	index, requests, term, err := s.verifyLeader(r)
 	if err != nil {
 		return 0, translate(err)
 	}
-	return index, r.confirm(ctx, s.NodeID(), questions, term)
+	return index, r.confirmLeadership(ctx, s.NodeID(), requests, term)
 }
 
 // verifyLeader has raft verify that this node is the leader. It returns the commit index, the request count and the
 // term from before the verification.
-func (s *Store) leads(r *run) (index, questions, term uint64, err error) {
-	r.asking.RLock()
-	defer r.asking.RUnlock()
+func (s *Store) verifyLeader(r *instance) (index, requests, term uint64, err error) {
+	r.requestMu.RLock()
+	defer r.requestMu.RUnlock()
 	if r.stopped {
 		return 0, 0, 0, raft.ErrRaftShutdown
 	}
@@ -344,8 +344,8 @@ func (s *Store) leads(r *run) (index, questions, term uint64, err error) {
 		}
 		r.settled.Store(term)
 	}
-	index, questions = r.raft.CommitIndex(), r.reach.questions()
-	return index, questions, term, r.raft.VerifyLeader().Error() // this also triggers heartbeats
+	index, requests = r.raft.CommitIndex(), r.transport.requestCount()
+	return index, requests, term, r.raft.VerifyLeader().Error() // this also triggers heartbeats
 }
 
 // ReadIndex answers a follower's request for the read index. Errors: [ErrNotLeader], [ErrNoLeader], [ErrClosed].
@@ -371,7 +371,7 @@ func (s *Store) syncWithLeader(ctx context.Context) bool {
 	for s.HasLeader() {
 		index, err := s.readIndex(ctx)
 		for err == nil {
-			if s.has(index) {
+			if s.hasApplied(index) {
 				return true
 			}
 			if !pause(ctx, time.Millisecond) {

@@ -10,17 +10,17 @@ import (
 )
 
 // indexedState is a state and the index of the last entry applied to it.
-type reached struct {
+type indexedState struct {
 	state *state
 	index uint64
 }
 
 // fsm connects raft to the command processor. Raft calls it from one goroutine; any goroutine may read the view.
 type fsm struct {
-	current atomic.Pointer[reached]
+	current atomic.Pointer[indexedState]
 	// shown is the state that readers see. It equals current, or is ahead of it if later entries are known to be
 	// committed before raft has applied them.
-	shown atomic.Pointer[reached]
+	shown atomic.Pointer[indexedState]
 
 	mu    sync.Mutex
 	watch [tableCount]chan struct{} // guarded by mu
@@ -32,7 +32,7 @@ func newFSM() *fsm {
 	for i := range f.watch {
 		f.watch[i] = make(chan struct{})
 	}
-	f.again(true)
+	f.reset(true)
 	return f
 }
 
@@ -40,12 +40,12 @@ func newFSM() *fsm {
 func (f *fsm) view() *state { return f.shown.Load().state }
 
 // showAhead shows a state until raft has applied the log up to its index.
-func (f *fsm) foresee(s *state, index uint64) {
-	f.show(&reached{s, index}, ^changes(0))
+func (f *fsm) showAhead(s *state, index uint64) {
+	f.show(&indexedState{s, index}, ^changes(0))
 }
 
 // show makes a state readable unless a later one already is.
-func (f *fsm) show(next *reached, ch changes) {
+func (f *fsm) show(next *indexedState, ch changes) {
 	for {
 		shown := f.shown.Load()
 		if shown.index > next.index {
@@ -60,8 +60,8 @@ func (f *fsm) show(next *reached, ch changes) {
 
 // reset prepares for a new raft instance, which applies the snapshot and the log again. Unless forget is set, readers
 // keep seeing the previous state until raft has caught up.
-func (f *fsm) again(forget bool) {
-	f.current.Store(&reached{state: &state{}})
+func (f *fsm) reset(forget bool) {
+	f.current.Store(&indexedState{state: &state{}})
 	if forget {
 		f.shown.Store(f.current.Load())
 		f.wake(^changes(0))
@@ -69,8 +69,8 @@ func (f *fsm) again(forget bool) {
 }
 
 // advance makes a state the current one. [fsm.index] never runs ahead of what readers see.
-func (f *fsm) reach(s *state, index uint64, ch changes) {
-	now := &reached{s, index}
+func (f *fsm) advance(s *state, index uint64, ch changes) {
+	now := &indexedState{s, index}
 	f.show(now, ch)
 	f.current.Store(now) // last, so that whoever sees the index also sees the state and the closed watch channels
 	f.mu.Lock()
@@ -97,7 +97,7 @@ func (f *fsm) next() <-chan struct{} {
 // Apply applies one entry and returns its outcome.
 func (f *fsm) Apply(l *raft.Log) any {
 	next, out, ch := apply(f.current.Load().state, l.Data)
-	f.reach(next, l.Index, ch)
+	f.advance(next, l.Index, ch)
 	return out
 }
 
@@ -118,13 +118,13 @@ func (f *fsm) Restore(r io.ReadCloser) error {
 	if err != nil {
 		return fmt.Errorf("restore metadata: the snapshot %w", err)
 	}
-	f.reach(s, index, ^changes(0))
+	f.advance(s, index, ^changes(0))
 	return nil
 }
 
 // indexedSnapshots is a snapshot store whose readers carry the snapshot's last log index. Raft does not pass that index
 // to the state machine.
-type indexed struct{ raft.SnapshotStore }
+type indexedSnapshots struct{ raft.SnapshotStore }
 
 type indexedReader struct {
 	io.ReadCloser
@@ -132,7 +132,7 @@ type indexedReader struct {
 }
 
 // Open implements [raft.SnapshotStore].
-func (s indexed) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
+func (s indexedSnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	meta, r, err := s.SnapshotStore.Open(id)
 	if err != nil {
 		return nil, nil, err
@@ -193,5 +193,5 @@ func (s *snapshot) Release() {}
 var (
 	_ raft.FSM           = (*fsm)(nil)
 	_ raft.FSMSnapshot   = (*snapshot)(nil)
-	_ raft.SnapshotStore = indexed{}
+	_ raft.SnapshotStore = indexedSnapshots{}
 )

@@ -18,23 +18,23 @@ type Transport interface {
 // trackingTransport numbers the AppendEntries requests and records the latest one that each follower has answered.
 // Raft's VerifyLeader counts any response that arrives after the call, even a response to an earlier request. A leader
 // that was paused would find such responses in its buffers and wrongly conclude that it still leads.
-type hearing struct {
+type trackingTransport struct {
 	Transport
 
 	mu      sync.Mutex
-	asked   uint64                     // guarded by mu; number of requests so far
-	heard   map[raft.ServerID]answered // guarded by mu
-	changed chan struct{}              // guarded by mu; closed at the next response, nil while nobody waits
+	sent    uint64                        // guarded by mu; number of requests so far
+	acks    map[raft.ServerID]followerAck // guarded by mu
+	changed chan struct{}                 // guarded by mu; closed at the next response, nil while nobody waits
 }
 
 // followerAck is the latest request that a node has answered as a follower.
-type answered struct{ term, question uint64 }
+type followerAck struct{ term, number uint64 }
 
 // AppendEntries implements [raft.Transport].
-func (h *hearing) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+func (h *trackingTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	h.mu.Lock()
-	h.asked++
-	question := h.asked
+	h.sent++
+	number := h.sent
 	h.mu.Unlock()
 	err := h.Transport.AppendEntries(id, target, args, resp)
 	if err != nil || resp.Term != args.Term {
@@ -42,8 +42,8 @@ func (h *hearing) AppendEntries(id raft.ServerID, target raft.ServerAddress, arg
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if question > h.heard[id].question { // heartbeats and entries are sent concurrently
-		h.heard[id] = answered{args.Term, question}
+	if number > h.acks[id].number { // heartbeats and entries are sent concurrently
+		h.acks[id] = followerAck{args.Term, number}
 	}
 	if h.changed != nil {
 		close(h.changed)
@@ -53,13 +53,13 @@ func (h *hearing) AppendEntries(id raft.ServerID, target raft.ServerAddress, arg
 }
 
 // RequestPreVote implements [raft.WithPreVote].
-func (h *hearing) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	return pastStale(func() error { return h.Transport.RequestPreVote(id, target, args, resp) })
+func (h *trackingTransport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+	return retryStale(func() error { return h.Transport.RequestPreVote(id, target, args, resp) })
 }
 
 // RequestVote implements [raft.Transport].
-func (h *hearing) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	return pastStale(func() error { return h.Transport.RequestVote(id, target, args, resp) })
+func (h *trackingTransport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+	return retryStale(func() error { return h.Transport.RequestVote(id, target, args, resp) })
 }
 
 // PooledConns is the maximum number of idle connections that a [Transport] may keep to one node.
@@ -68,7 +68,7 @@ const PooledConns = 3
 // retryStale repeats a call that fails quickly. A pooled connection to a node that has restarted fails only when it is
 // used, and raft sends one vote request per election round. Without the retries, each stale connection would cost a
 // whole round.
-func pastStale(call func() error) (err error) {
+func retryStale(call func() error) (err error) {
 	begin := time.Now()
 	for range PooledConns + 1 {
 		if err = call(); err == nil || time.Since(begin) > time.Second {
@@ -81,25 +81,25 @@ func pastStale(call func() error) (err error) {
 // AppendEntriesPipeline implements [raft.Transport] by disabling pipelining. In hashicorp/raft v1.7.3, a pipeline loses
 // its reader after a failed response, and the sender can then block forever: that node gets no more entries, and raft
 // cannot stop. Without a pipeline, one call still carries up to 512 entries, and its response is tracked.
-func (h *hearing) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
+func (h *trackingTransport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
 	return nil, raft.ErrPipelineReplicationNotSupported
 }
 
 // requestCount returns the number of requests sent so far.
-func (h *hearing) questions() uint64 {
+func (h *trackingTransport) requestCount() uint64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.asked
+	return h.sent
 }
 
 // acksSince counts the voters that have answered, in the given term, a request with a number above requests. The
 // channel is closed when the count may have changed.
-func (h *hearing) since(voters []raft.Server, questions, term uint64) (int, <-chan struct{}) {
+func (h *trackingTransport) acksSince(voters []raft.Server, requests, term uint64) (int, <-chan struct{}) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	n := 0
 	for _, v := range voters {
-		if a := h.heard[v.ID]; a.question > questions && a.term == term {
+		if a := h.acks[v.ID]; a.number > requests && a.term == term {
 			n++
 		}
 	}
@@ -112,7 +112,7 @@ func (h *hearing) since(voters []raft.Server, questions, term uint64) (int, <-ch
 // confirmLeadership waits until a quorum has answered, in the given term, requests with a number above requests. That
 // proves that no later leader had been elected when those requests were sent. Errors: [ErrNotLeader], or [ErrNoLeader]
 // on timeout.
-func (r *run) confirm(ctx context.Context, self string, questions, term uint64) error {
+func (r *instance) confirmLeadership(ctx context.Context, self string, requests, term uint64) error {
 	for {
 		if r.raft.State() != raft.Leader || r.raft.CurrentTerm() != term {
 			return ErrNotLeader
@@ -128,7 +128,7 @@ func (r *run) confirm(ctx context.Context, self string, questions, term uint64) 
 				others = append(others, v)
 			}
 		}
-		heard, more := r.reach.since(others, questions, term)
+		heard, more := r.transport.acksSince(others, requests, term)
 		if heard+voters-len(others) > voters/2 { // including this node, if it votes
 			return nil
 		}

@@ -27,8 +27,8 @@ func TestOldAnswersDoNotConfirm(t *testing.T) {
 		// The leader writes that by itself. Close would wait for such a write at a lock, which holds up this clock.
 		testkit.Eventually(t, "it reads the key of the cluster", func() bool { return l.Sync(t.Context()) && l.fsm.view().key.ID != "" })
 
-		answers, questions := make(chan struct{}), make(chan struct{})
-		tell, ask := sync.OnceFunc(func() { close(answers) }), sync.OnceFunc(func() { close(questions) })
+		answers, requests := make(chan struct{}), make(chan struct{})
+		tell, ask := sync.OnceFunc(func() { close(answers) }), sync.OnceFunc(func() { close(requests) })
 		defer ask()
 		defer tell()
 		g.set(answers, nil)
@@ -37,12 +37,12 @@ func TestOldAnswersDoNotConfirm(t *testing.T) {
 			defer g.mu.Unlock()
 			return len(g.held) == 4
 		})
-		g.set(nil, questions)
+		g.set(nil, requests)
 
 		begin := func(ctx context.Context) <-chan error {
 			read := make(chan error, 1)
 			go func() {
-				_, err := l.askOnce(ctx)
+				_, err := l.requestReadIndex(ctx)
 				read <- err
 			}()
 			return read
@@ -76,7 +76,7 @@ func TestOldAnswersDoNotConfirm(t *testing.T) {
 func TestSnapshotAfterStart(t *testing.T) {
 	f := newFSM()
 	foreseen := &state{}
-	f.foresee(foreseen, 300)
+	f.showAhead(foreseen, 300)
 	restore := func(index uint64) {
 		t.Helper()
 		var b bytes.Buffer
@@ -99,7 +99,7 @@ func TestSnapshotAfterStart(t *testing.T) {
 // TestStaleConnections asks for votes over connections that have ended, as those to a node that was restarted have.
 func TestStaleConnections(t *testing.T) {
 	stale := &staleTransport{}
-	h := &hearing{Transport: stale}
+	h := &trackingTransport{Transport: stale}
 	for name, ask := range map[string]func() error{
 		"vote": func() error { return h.RequestVote("n", "n", &raft.RequestVoteRequest{}, &raft.RequestVoteResponse{}) },
 		"pre-vote": func() error {

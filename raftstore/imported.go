@@ -79,7 +79,7 @@ func (s *Store) Setup() (Setup, error) {
 
 // PutSetup replaces the whole Setup. Watchers of [PluginConfigs] are notified.
 func (s *Store) PutSetup(ctx context.Context, u Setup) error {
-	seal, err := s.sealing(ctx)
+	seal, err := s.awaitSealer(ctx)
 	if err != nil {
 		return err
 	}
@@ -129,7 +129,7 @@ func openSetup(pairs []Pair, seal *sealer) (u Setup, fault error) {
 }
 
 // localizeImports does for the imported Setup what localize does for the other rows.
-func (s *Store) adoptImports(st *state, theirs *sealer) error {
+func (s *Store) localizeImports(st *state, theirs *sealer) error {
 	if !st.hasImports() {
 		return nil
 	}

@@ -36,7 +36,7 @@ func keyID(key []byte) string {
 
 // awaitSealer returns the sealer for new secrets. In a cluster it waits until this node has the cluster's key, because
 // no other node could decrypt a secret sealed with a different one.
-func (s *Store) sealing(ctx context.Context) (*sealer, error) {
+func (s *Store) awaitSealer(ctx context.Context) (*sealer, error) {
 	if s.net == nil {
 		return s.dir.seal.Load(), nil
 	}
@@ -58,7 +58,7 @@ func (s *Store) sealing(ctx context.Context) (*sealer, error) {
 
 // keyLoop adopts the cluster's key when the log delivers it. On the leader, it also makes sure that the log has the
 // key, encrypted with the current shared secret.
-func (s *Store) keepKey(ctx context.Context) {
+func (s *Store) keyLoop(ctx context.Context) {
 	said := ""
 	for {
 		changed := s.Watch(sealKeys)

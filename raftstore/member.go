@@ -34,7 +34,7 @@ const maxMembers = 64
 func (s *Store) servers() []raft.Server { return s.run.Load().servers() }
 
 // servers returns raft's configuration as this node knows it.
-func (r *run) servers() []raft.Server {
+func (r *instance) servers() []raft.Server {
 	f := r.raft.GetConfiguration()
 	if f.Error() != nil {
 		return nil // raft has stopped
@@ -143,7 +143,7 @@ func checkMember(m Member) error {
 }
 
 // restartWait is how long a single node may take to become the leader after raft restarts.
-const turnWait = 30 * time.Second
+const restartWait = 30 * time.Second
 
 // changeWait is the timeout of one change to raft's configuration.
 const changeWait = 5 * time.Second
@@ -158,14 +158,14 @@ func (s *Store) AddMember(ctx context.Context, m Member, replaces string) error 
 	if !s.Leads() {
 		return ErrNotLeader
 	}
-	if s.run.Load().brisk {
+	if s.run.Load().single {
 		// The timeouts of a single node are too short for a cluster.
 		s.log.Info("restarting raft with cluster timeouts because a node is joining")
 		if err := s.restart(false, false, nil); err != nil {
 			return err
 		}
 		// This node is still the only voter, so it becomes the leader again.
-		if err := s.AwaitLeader(ctx, turnWait); err != nil {
+		if err := s.AwaitLeader(ctx, restartWait); err != nil {
 			return err
 		}
 	}
@@ -223,7 +223,7 @@ func (s *Store) RemoveMember(ctx context.Context, id string) error {
 
 func (s *Store) change(f func(*raft.Raft) raft.Future) error {
 	r := s.run.Load()
-	if err := <-r.ask(func() raft.Future { return f(r.raft) }); err != nil {
+	if err := <-r.submit(func() raft.Future { return f(r.raft) }); err != nil {
 		return translate(err)
 	}
 	return nil
@@ -244,7 +244,7 @@ func (s *Store) Forget(alone bool) error {
 		return fmt.Errorf("delete the metadata: %w", err)
 	}
 	if alone {
-		return s.AwaitLeader(context.Background(), turnWait)
+		return s.AwaitLeader(context.Background(), restartWait)
 	}
 	return nil
 }
@@ -256,7 +256,7 @@ func (s *Store) Recover() error {
 	if err != nil {
 		return fmt.Errorf("recover the cluster: %w", err)
 	}
-	return s.AwaitLeader(context.Background(), turnWait)
+	return s.AwaitLeader(context.Background(), restartWait)
 }
 
 func (s *Store) recoverAlone() error {
@@ -270,7 +270,7 @@ func (s *Store) recoverAlone() error {
 		return err
 	}
 	alone := raft.Configuration{Servers: []raft.Server{server(s.NodeID(), raft.Voter)}}
-	err = raft.RecoverCluster(s.raftConfig(hlog, true), newFSM(), logs, logs, snapshots, newLone(raft.ServerAddress(s.NodeID())), alone)
+	err = raft.RecoverCluster(s.raftConfig(hlog, true), newFSM(), logs, logs, snapshots, newSingleTransport(raft.ServerAddress(s.NodeID())), alone)
 	return errors.Join(err, logs.Close())
 }
 

@@ -31,10 +31,10 @@ type wires struct {
 // gate is in front of the answers to what raft asks as a leader, or in front of
 // the questions.
 type gate struct {
-	mu        sync.Mutex
-	answers   chan struct{}    // guarded by mu; until it is closed, nil: open
-	questions chan struct{}    // guarded by mu; likewise
-	held      map[waiting]bool // guarded by mu: whose answer waits
+	mu       sync.Mutex
+	answers  chan struct{}    // guarded by mu; until it is closed, nil: open
+	requests chan struct{}    // guarded by mu; likewise
+	held     map[waiting]bool // guarded by mu: whose answer waits
 }
 
 // waiting is a call of one of the two loops that raft has for each follower.
@@ -44,10 +44,10 @@ type waiting struct {
 }
 
 // set puts the gate in front of what comes from now on.
-func (g *gate) set(answers, questions chan struct{}) {
+func (g *gate) set(answers, requests chan struct{}) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.answers, g.questions, g.held = answers, questions, map[waiting]bool{}
+	g.answers, g.requests, g.held = answers, requests, map[waiting]bool{}
 }
 
 type gated struct {
@@ -57,7 +57,7 @@ type gated struct {
 
 func (t gated) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	t.g.mu.Lock()
-	before, after := t.g.questions, t.g.answers
+	before, after := t.g.requests, t.g.answers
 	t.g.mu.Unlock()
 	if before != nil {
 		<-before

@@ -311,8 +311,8 @@ func FuzzDecode(f *testing.F) {
 		once, _, _ := apply(&state{}, b)
 		twice, _, _ := apply(&state{}, again)
 		x, y := &fsm{}, &fsm{}
-		x.current.Store(&reached{state: once})
-		y.current.Store(&reached{state: twice})
+		x.current.Store(&indexedState{state: once})
+		y.current.Store(&indexedState{state: twice})
 		if !bytes.Equal(snapshotBytes(t, x), snapshotBytes(t, y)) {
 			t.Fatal("a command that was read and written again does something else")
 		}

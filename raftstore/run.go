@@ -21,38 +21,38 @@ import (
 
 // instance is raft from one start to its shutdown. A store replaces its instance when raft has to drop its log or
 // change its timeouts, neither of which it can do while running.
-type run struct {
-	raft  *raft.Raft
-	reach *hearing
-	logs  *raftboltdb.BoltStore
-	disk  *diskGuard
-	brisk bool          // the node is the only member, and uses short timeouts
-	over  chan struct{} // closed when raft has stopped and answers no more requests
-	once  sync.Once
+type instance struct {
+	raft      *raft.Raft
+	transport *trackingTransport
+	logs      *raftboltdb.BoltStore
+	disk      *diskGuard
+	single    bool          // the node is the only member, and uses short timeouts
+	over      chan struct{} // closed when raft has stopped and answers no more requests
+	once      sync.Once
 	// settled is the last term in which this node, as leader, has applied everything that earlier leaders committed.
 	settled atomic.Uint64
-	marked  uint64 // the index in the commit hint file; guarded by Store.restartMu
+	hinted  uint64 // the index in the commit hint file; guarded by Store.restartMu
 
 	readOnly    sync.Once // see serveReadOnly
 	readOnlyErr error
 
-	asking  sync.RWMutex // read-locked during a request, because raft never answers one made while it stops
-	stopped bool         // guarded by requestMu
+	requestMu sync.RWMutex // read-locked during a request, because raft never answers one made while it stops
+	stopped   bool         // guarded by requestMu
 }
 
 // submit calls put to make a request of raft, and returns a channel for the result. Raft is not shut down before it has
 // answered.
-func (r *run) ask(put func() raft.Future) <-chan error {
+func (r *instance) submit(put func() raft.Future) <-chan error {
 	answer := make(chan error, 1)
-	r.asking.RLock()
+	r.requestMu.RLock()
 	if r.stopped {
-		r.asking.RUnlock()
+		r.requestMu.RUnlock()
 		answer <- raft.ErrRaftShutdown
 		return answer
 	}
 	future := put()
 	go func() {
-		defer r.asking.RUnlock()
+		defer r.requestMu.RUnlock()
 		answer <- future.Error()
 	}()
 	return answer
@@ -61,14 +61,14 @@ func (r *run) ask(put func() raft.Future) <-chan error {
 // closeWait is how long raft may take to stop. It cannot stop while it retries writing a vote.
 const closeWait = 10 * time.Second
 
-func (r *run) shutdown() error {
+func (r *instance) shutdown() error {
 	defer r.once.Do(func() { close(r.over) })
-	r.reach.Close() // calls to other nodes would block the shutdown
+	r.transport.Close() // calls to other nodes would block the shutdown
 	stopped := make(chan error, 1)
 	go func() {
-		r.asking.Lock()
+		r.requestMu.Lock()
 		r.stopped = true
-		r.asking.Unlock()
+		r.requestMu.Unlock()
 		stopped <- r.raft.Shutdown().Error()
 	}()
 	select {
@@ -83,7 +83,7 @@ func (s *Store) raftDir() string { return filepath.Join(s.dir.path, "raft") }
 
 // startRaft starts raft on the data on disk. If form is set, an empty directory becomes a cluster of one. Except at
 // startup, the caller holds restartMu.
-func (s *Store) turn(form bool) error {
+func (s *Store) startRaft(form bool) error {
 	if err := os.RemoveAll(s.raftDir() + ".old"); err != nil {
 		return err
 	}
@@ -96,7 +96,7 @@ func (s *Store) turn(form bool) error {
 	if err != nil {
 		return err
 	}
-	r := &run{over: make(chan struct{})}
+	r := &instance{over: make(chan struct{})}
 	if r.logs, err = openLogs(path); err != nil {
 		return err
 	}
@@ -107,7 +107,7 @@ func (s *Store) turn(form bool) error {
 	return nil
 }
 
-func (s *Store) launch(r *run, path string, snapshots raft.SnapshotStore, hlog hclog.Logger, form bool) error {
+func (s *Store) launch(r *instance, path string, snapshots raft.SnapshotStore, hlog hclog.Logger, form bool) error {
 	if form {
 		if err := s.formAlone(r, path, snapshots, hlog); err != nil {
 			return err
@@ -125,25 +125,25 @@ func (s *Store) launch(r *run, path string, snapshots raft.SnapshotStore, hlog h
 	if err != nil {
 		return err
 	}
-	r.brisk = len(servers) == 1 && servers[0].ID == raft.ServerID(s.NodeID())
-	if !r.brisk {
-		if err := s.foresee(r.logs, snapshots, list); err != nil {
+	r.single = len(servers) == 1 && servers[0].ID == raft.ServerID(s.NodeID())
+	if !r.single {
+		if err := s.showCommitted(r.logs, snapshots, list); err != nil {
 			return err
 		}
 	}
-	transport := Transport(newLone(raft.ServerAddress(s.NodeID())))
+	transport := Transport(newSingleTransport(raft.ServerAddress(s.NodeID())))
 	if s.net != nil {
 		if transport, err = s.net.Transport(hlog); err != nil {
 			return err
 		}
 	}
-	r.reach = &hearing{Transport: transport, heard: map[raft.ServerID]answered{}}
-	stable := &steadyStore{StableStore: r.logs, log: loglimit.Logger(s.log, 1, errorLogInterval), guard: r.disk}
+	r.transport = &trackingTransport{Transport: transport, acks: map[raft.ServerID]followerAck{}}
+	stable := &retryingStore{StableStore: r.logs, log: loglimit.Logger(s.log, 1, errorLogInterval), guard: r.disk}
 	logs := guardedLog{r.logs, r.disk}
 	if s.o.wrapLog != nil {
 		logs.LogStore = s.o.wrapLog(r.logs)
 	}
-	if r.raft, err = raft.NewRaft(s.raftConfig(hlog, r.brisk), s.fsm, logs, stable, snapshots, r.reach); err != nil {
+	if r.raft, err = raft.NewRaft(s.raftConfig(hlog, r.single), s.fsm, logs, stable, snapshots, r.transport); err != nil {
 		return errors.Join(err, transport.Close())
 	}
 	return nil
@@ -153,7 +153,7 @@ func (s *Store) launch(r *run, path string, snapshots raft.SnapshotStore, hlog h
 // follower waits for that, so raft's default of 50 ms is too long.
 const commitEvery = 10 * time.Millisecond
 
-func (s *Store) raftConfig(hlog hclog.Logger, brisk bool) *raft.Config {
+func (s *Store) raftConfig(hlog hclog.Logger, single bool) *raft.Config {
 	cfg := raft.DefaultConfig()
 	cfg.LocalID = raft.ServerID(s.NodeID())
 	cfg.Logger = hlog
@@ -162,7 +162,7 @@ func (s *Store) raftConfig(hlog hclog.Logger, brisk bool) *raft.Config {
 	cfg.ShutdownOnRemove = false // a removed node keeps running and cleans up by itself
 	cfg.CommitTimeout = commitEvery
 	cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLeaseTimeout = s.o.Heartbeat, s.o.Heartbeat, s.o.Heartbeat/2
-	if brisk {
+	if single {
 		// No other node can be the leader, so the first election need not wait.
 		cfg.HeartbeatTimeout = 100 * time.Millisecond
 		cfg.ElectionTimeout = cfg.HeartbeatTimeout
@@ -190,7 +190,7 @@ func openSnapshots(path string, hlog hclog.Logger) (raft.SnapshotStore, error) {
 		}
 	}
 	files, err := raft.NewFileSnapshotStoreWithLogger(path, 2, hlog)
-	return indexed{files}, err
+	return indexedSnapshots{files}, err
 }
 
 func openLogs(path string) (*raftboltdb.BoltStore, error) {
@@ -230,7 +230,7 @@ func isEmpty(logs raft.LogStore, snapshots raft.SnapshotStore) (bool, error) {
 }
 
 // formAlone bootstraps a cluster of one, unless the disk already holds a cluster.
-func (s *Store) formAlone(r *run, path string, snapshots raft.SnapshotStore, hlog hclog.Logger) error {
+func (s *Store) formAlone(r *instance, path string, snapshots raft.SnapshotStore, hlog hclog.Logger) error {
 	if empty, err := isEmpty(r.logs, snapshots); err != nil || !empty {
 		return err
 	}
@@ -247,7 +247,7 @@ func (s *Store) formAlone(r *run, path string, snapshots raft.SnapshotStore, hlo
 		}
 	}
 	self := raft.Configuration{Servers: []raft.Server{server(s.NodeID(), raft.Voter)}}
-	if err := raft.BootstrapCluster(s.raftConfig(hlog, true), r.logs, r.logs, snapshots, newLone(raft.ServerAddress(s.NodeID())), self); err != nil {
+	if err := raft.BootstrapCluster(s.raftConfig(hlog, true), r.logs, r.logs, snapshots, newSingleTransport(raft.ServerAddress(s.NodeID())), self); err != nil {
 		return fmt.Errorf("form a single-node cluster: %w", err)
 	}
 	s.log.Info("formed a single-node cluster", "id", s.NodeID())
@@ -296,8 +296,8 @@ func eachLog(logs raft.LogStore, from uint64, f func(*raft.Log) bool) error {
 // restart replaces the raft instance. If forget is set, the new one starts with an empty directory. If change is not
 // nil, it runs while raft is stopped. Calls in progress are retried.
 func (s *Store) restart(forget, form bool, change func() error) error {
-	s.turning.Lock()
-	defer s.turning.Unlock()
+	s.restartMu.Lock()
+	defer s.restartMu.Unlock()
 	select {
 	case <-s.stopped:
 		return ErrClosed
@@ -315,9 +315,9 @@ func (s *Store) restart(forget, form bool, change func() error) error {
 	}
 	if change != nil {
 		if err := change(); err != nil {
-			return errors.Join(err, s.turn(form))
+			return errors.Join(err, s.startRaft(form))
 		}
 	}
-	s.fsm.again(forget)
-	return s.turn(form)
+	s.fsm.reset(forget)
+	return s.startRaft(form)
 }

@@ -98,10 +98,10 @@ type Store struct {
 	net    Network // nil for a standalone node
 	wrap   *sealer // keyed by Network.Secret
 	o      Options
-	reads  rounds
+	reads  readBatcher
 
-	turning sync.Mutex // held while the raft instance is replaced
-	run     atomic.Pointer[run]
+	restartMu sync.Mutex // held while the raft instance is replaced
+	run       atomic.Pointer[instance]
 
 	background sync.WaitGroup
 	stop       context.CancelFunc
@@ -125,7 +125,7 @@ func Open(o Options) (*Store, error) {
 			*d.at = d.def
 		}
 	}
-	dir, err := holdDir(o.Dir)
+	dir, err := openDataDir(o.Dir)
 	if err != nil {
 		return nil, fmt.Errorf("open metadata: %w", err)
 	}
@@ -146,14 +146,14 @@ func (s *Store) start() error {
 			return err
 		}
 	}
-	if err := s.turn(!s.o.Wait); err != nil {
+	if err := s.startRaft(!s.o.Wait); err != nil {
 		return err
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	s.stop = stop
-	s.background.Go(func() { s.keepMark(ctx) })
+	s.background.Go(func() { s.commitHintLoop(ctx) })
 	if s.net != nil {
-		s.background.Go(func() { s.keepKey(ctx) })
+		s.background.Go(func() { s.keyLoop(ctx) })
 		return nil
 	}
 	for {
@@ -178,7 +178,7 @@ func (s *Store) AwaitLeader(ctx context.Context, most time.Duration) error {
 	for {
 		r := s.run.Load()
 		if r.raft.State() == raft.Leader {
-			if r.settles(ctx) {
+			if r.awaitBarrier(ctx) {
 				return nil
 			}
 		} else if s.net != nil && s.syncWithLeader(ctx) {
@@ -196,9 +196,9 @@ func (s *Store) AwaitLeader(ctx context.Context, most time.Duration) error {
 
 // awaitBarrier reports whether the whole log was applied before ctx ended. Raft's own timeout covers only the enqueuing
 // of a barrier, so without a quorum or behind a long log it could block indefinitely.
-func (r *run) settles(ctx context.Context) bool {
+func (r *instance) awaitBarrier(ctx context.Context) bool {
 	done := make(chan error, 1)
-	go func() { done <- <-r.ask(func() raft.Future { return r.raft.Barrier(turnWait) }) }() // ends at the latest when leadership is lost
+	go func() { done <- <-r.submit(func() raft.Future { return r.raft.Barrier(restartWait) }) }() // ends at the latest when leadership is lost
 	select {
 	case err := <-done:
 		return err == nil
@@ -214,11 +214,11 @@ func (s *Store) Close() error {
 		var errs []error
 		s.stop()
 		s.background.Wait()
-		s.turning.Lock()
-		defer s.turning.Unlock()
+		s.restartMu.Lock()
+		defer s.restartMu.Unlock()
 		r := s.run.Load()
 		if r != nil {
-			s.writeMark(r)
+			s.writeCommitHint(r)
 			errs = append(errs, r.shutdown())
 		}
 		close(s.stopped)

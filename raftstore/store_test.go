@@ -531,9 +531,9 @@ func TestClosed(t *testing.T) {
 
 // TestSteadyStore lets the disk refuse a vote: raft hears of it only once it is
 // kept.
-func TestSteadyStore(t *testing.T) {
+func TestRetryingStore(t *testing.T) {
 	disk := &refusing{times: 3}
-	s := &steadyStore{StableStore: disk, guard: &diskGuard{}, log: slog.New(slog.DiscardHandler)}
+	s := &retryingStore{StableStore: disk, guard: &diskGuard{}, log: slog.New(slog.DiscardHandler)}
 	if err := s.SetUint64([]byte("CurrentTerm"), 7); err != nil || disk.value != 7 || disk.times != 0 {
 		t.Errorf("got %v, value %d, %d refusals left", err, disk.value, disk.times)
 	}
@@ -546,7 +546,7 @@ func TestVoteAfterClose(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &steadyStore{StableStore: logs, guard: &diskGuard{}, log: slog.New(slog.DiscardHandler)}
+	s := &retryingStore{StableStore: logs, guard: &diskGuard{}, log: slog.New(slog.DiscardHandler)}
 	if err := errors.Join(s.SetUint64([]byte("CurrentTerm"), 7), logs.Close()); err != nil {
 		t.Fatal(err)
 	}

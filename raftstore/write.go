@@ -105,7 +105,7 @@ func (s *Store) CreateApplication(ctx context.Context, a Application, secret str
 		rand.Read(b[:]) // never returns an error
 		secret = base64.RawURLEncoding.EncodeToString(b[:])
 	}
-	seal, err := s.sealing(ctx)
+	seal, err := s.awaitSealer(ctx)
 	if err != nil {
 		return "", err
 	}

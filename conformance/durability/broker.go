@@ -54,7 +54,7 @@ type process struct {
 }
 
 // launch starts a process without waiting for it.
-func (b *broker) begin(env ...string) error {
+func (b *broker) launch(env ...string) error {
 	all := maps.Clone(settings)
 	maps.Copy(all, b.settings)
 	all["node.data_dir"] = b.data
@@ -71,7 +71,7 @@ func (b *broker) begin(env ...string) error {
 
 // start starts a process and waits until it accepts clients.
 func (b *broker) start(env ...string) (address string, err error) {
-	if err := b.begin(env...); err != nil {
+	if err := b.launch(env...); err != nil {
 		return "", err
 	}
 	return b.process.Address("mqtt:tcp external")

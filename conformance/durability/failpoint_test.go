@@ -27,7 +27,7 @@ var points = []struct {
 // soon.
 func TestFailPoints(t *testing.T) {
 	seed := chance(t)
-	w := newWorld(&broker{program: child(t), data: filepath.Join(t.TempDir(), "data"), settings: map[string]string{"store.segment_size": "64KB"}}, seed, pace{})
+	w := newWorkload(&broker{program: child(t), data: filepath.Join(t.TempDir(), "data"), settings: map[string]string{"store.segment_size": "64KB"}}, seed, pace{})
 	defer w.close()
 	defer func() { w.kill() }()
 	address, err := w.start()
@@ -37,17 +37,17 @@ func TestFailPoints(t *testing.T) {
 	if err := w.open(address); err != nil {
 		t.Fatal(err)
 	}
-	if err := w.acked(50); err != nil {
+	if err := w.awaitAcks(50); err != nil {
 		t.Fatal(err)
 	}
-	if err := w.changes(); err != nil {
+	if err := w.changeSubscriptions(); err != nil {
 		t.Fatal(err)
 	}
 	rounds := number("LACEWING_DURABILITY_ROUNDS", 1)
 	for range rounds {
 		for _, i := range w.random.Perm(len(points)) {
 			point := fmt.Sprintf("%s:%d", points[i].name, 1+w.random.IntN(points[i].within))
-			if err := errors.Join(w.episode(), w.catchUp()); err != nil {
+			if err := errors.Join(w.addRetainedAndWill(), w.catchUp()); err != nil {
 				t.Fatal(err)
 			}
 			w.crash()
@@ -55,7 +55,7 @@ func TestFailPoints(t *testing.T) {
 			if err := w.dieAt(point); err != nil {
 				t.Fatalf("%s: %v", point, err)
 			}
-			_, err := w.again()
+			_, err := w.restart()
 			if err == nil {
 				err = w.observe(w.address())
 			}
@@ -76,13 +76,13 @@ func TestFailPoints(t *testing.T) {
 }
 
 // dieAt starts a process that ends itself at a point, and waits until it has.
-func (w *world) dieAt(point string) error {
-	_, err := w.again("LACEWING_DURABILITY_FAIL=" + point)
+func (w *workload) dieAt(point string) error {
+	_, err := w.restart("LACEWING_DURABILITY_FAIL=" + point)
 	if err != nil && !errors.Is(err, testkit.ErrExited) {
 		return err
 	}
 	if err == nil && point == "close:1" {
-		if err := w.acked(50); err != nil {
+		if err := w.awaitAcks(50); err != nil {
 			return err
 		}
 		if err := w.process.Cmd.Process.Signal(syscall.SIGTERM); err != nil {

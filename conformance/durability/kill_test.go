@@ -53,7 +53,7 @@ func chance(t *testing.T) uint64 {
 }
 
 // must ends a test that cannot go on, and says what was broken until then.
-func (w *world) must(t *testing.T, err error) {
+func (w *workload) must(t *testing.T, err error) {
 	t.Helper()
 	if err == nil {
 		return
@@ -65,7 +65,7 @@ func (w *world) must(t *testing.T, err error) {
 }
 
 // enough fails a run that has proved nothing.
-func enough(t *testing.T, w *world, what string, least int) {
+func enough(t *testing.T, w *workload, what string, least int) {
 	t.Helper()
 	t.Log(w.report(what))
 	if acked, arrived := w.ledger.Counts(); acked < least || arrived < least {
@@ -79,7 +79,7 @@ func enough(t *testing.T, w *world, what string, least int) {
 // TestKill ends the broker with kill -9 at instants of chance under load of QoS 1 and 2, over and over.
 func TestKill(t *testing.T) {
 	seed := chance(t)
-	w := newWorld(&broker{program: command(t), data: filepath.Join(t.TempDir(), "data")}, seed, pace{})
+	w := newWorkload(&broker{program: command(t), data: filepath.Join(t.TempDir(), "data")}, seed, pace{})
 	defer w.close()
 	defer func() { w.kill() }()
 	w.must(t, w.run(*cycles, w.crash))
@@ -88,7 +88,7 @@ func TestKill(t *testing.T) {
 
 // run loads the broker and has crash end it so many times, while it is under load and sometimes while it starts; then everything
 // that was promised has to be there, also after a stop in order.
-func (w *world) run(cycles int, crash func()) error {
+func (w *workload) run(cycles int, crash func()) error {
 	address, err := w.start()
 	if err != nil {
 		return err
@@ -99,28 +99,28 @@ func (w *world) run(cycles int, crash func()) error {
 	var slowest time.Duration
 	for i := range cycles {
 		if i == cycles/2 {
-			if err := w.changes(); err != nil {
+			if err := w.changeSubscriptions(); err != nil {
 				return err
 			}
 		}
 		if i%3 == 0 {
-			if err := w.episode(); err != nil {
+			if err := w.addRetainedAndWill(); err != nil {
 				return err
 			}
 		}
-		if err := w.acked(50 + w.random.IntN(400)); err != nil {
+		if err := w.awaitAcks(50 + w.random.IntN(400)); err != nil {
 			return err
 		}
 		time.Sleep(time.Duration(w.random.IntN(3000)) * time.Microsecond) // the instant of the kill
 		crash()
 		if w.random.IntN(4) == 0 { // and again while it starts
-			if err := w.begin(); err != nil {
+			if err := w.launch(); err != nil {
 				return err
 			}
 			time.Sleep(time.Duration(w.random.Int64N(int64(max(slowest, 100*time.Millisecond)))))
 			crash()
 		}
-		took, err := w.again()
+		took, err := w.restart()
 		if err != nil {
 			return err
 		}
@@ -137,7 +137,7 @@ func (w *world) run(cycles int, crash func()) error {
 		return err
 	}
 	w.place.Set("")
-	if _, err := w.again(); err != nil {
+	if _, err := w.restart(); err != nil {
 		return err
 	}
 	if err := w.mark(); err != nil { // whatever comes again comes before

@@ -63,7 +63,7 @@ func (p *platter) down() {
 
 // powerCut takes the power away from a world whose data is on the disk: in half of the cases nothing that was not synced lasts, in
 // the others any part of it.
-func (p *platter) powerCut(w *world) {
+func (p *platter) powerCut(w *workload) {
 	p.t.Helper()
 	w.crash()
 	p.down()
@@ -98,7 +98,7 @@ func TestPowerLoss(t *testing.T) {
 	seed := chance(t)
 	disk := newPlatter(t)
 	cycles := max(*cycles/2, 1)
-	w := newWorld(&broker{program: child(t), data: disk.data(), settings: map[string]string{"store.segment_size": "256KB"}}, seed, pace{})
+	w := newWorkload(&broker{program: child(t), data: disk.data(), settings: map[string]string{"store.segment_size": "256KB"}}, seed, pace{})
 	defer func() { w.kill() }()
 	defer w.close()
 	disk.Fail(lossyfs.Faults{Match: lossyfs.Under("data/store"), SyncTime: 3 * time.Millisecond})
@@ -125,7 +125,7 @@ func TestDiskFaults(t *testing.T) {
 		t.Run(strings.ReplaceAll(c.name, " ", "_"), func(t *testing.T) {
 			seed := chance(t)
 			disk := newPlatter(t)
-			w := newWorld(&broker{program: child(t), data: disk.data(), settings: map[string]string{"store.segment_size": "64KB"}}, seed, pace{pause: time.Millisecond})
+			w := newWorkload(&broker{program: child(t), data: disk.data(), settings: map[string]string{"store.segment_size": "64KB"}}, seed, pace{pause: time.Millisecond})
 			defer func() { w.kill() }()
 			defer w.close()
 			address, err := w.start()
@@ -135,7 +135,7 @@ func TestDiskFaults(t *testing.T) {
 			if err := w.open(address); err != nil {
 				t.Fatal(err)
 			}
-			if err := errors.Join(w.acked(100), w.changes(), w.episode()); err != nil {
+			if err := errors.Join(w.awaitAcks(100), w.changeSubscriptions(), w.addRetainedAndWill()); err != nil {
 				t.Fatal(err)
 			}
 			f := c.faults
@@ -146,15 +146,15 @@ func TestDiskFaults(t *testing.T) {
 				w.refusing(t)
 			}
 			disk.Fail(lossyfs.Faults{})
-			if err := w.acked(300); err != nil {
+			if err := w.awaitAcks(300); err != nil {
 				t.Fatalf("the disk works again: %v", err)
 			}
 			testkit.Eventually(t, "the alarm is cleared", func() bool { return !w.alarmed(t) })
-			if err := w.episode(); err != nil {
+			if err := w.addRetainedAndWill(); err != nil {
 				t.Fatal(err)
 			}
 			disk.powerCut(w)
-			_, err = w.again()
+			_, err = w.restart()
 			w.must(t, err)
 			w.must(t, w.observe(w.address()))
 			if w.ledger.Verdict() == "" {
@@ -166,7 +166,7 @@ func TestDiskFaults(t *testing.T) {
 }
 
 // refusing holds the broker to what it promises while its disk fails.
-func (w *world) refusing(t *testing.T) {
+func (w *workload) refusing(t *testing.T) {
 	t.Helper()
 	testkit.Eventually(t, "an alarm stands", func() bool { return w.alarmed(t) })
 	since := time.Now() // what was sent before may have been kept, and its acknowledgement be on its way
@@ -222,7 +222,7 @@ func (w *world) refusing(t *testing.T) {
 }
 
 // alarmed reports whether an alarm of the store stands.
-func (w *world) alarmed(t *testing.T) bool {
+func (w *workload) alarmed(t *testing.T) bool {
 	t.Helper()
 	rows, err := w.rows("alarms/" + nodeName)
 	if err != nil {

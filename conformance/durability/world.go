@@ -15,7 +15,7 @@ import (
 )
 
 // workload is a broker, the clients that load it, and the ledger of what it has acknowledged.
-type world struct {
+type workload struct {
 	*broker
 	ledger *load.Ledger
 	place  *load.Place
@@ -48,8 +48,8 @@ type pace struct {
 const exitData = 5
 
 // newWorkload creates the clients. They connect when open is called.
-func newWorld(b *broker, seed uint64, how pace) *world {
-	w := &world{broker: b, ledger: load.NewLedger(), place: load.NewPlace(), seed: seed, gone: map[string]bool{},
+func newWorkload(b *broker, seed uint64, how pace) *workload {
+	w := &workload{broker: b, ledger: load.NewLedger(), place: load.NewPlace(), seed: seed, gone: map[string]bool{},
 		random: rand.New(rand.NewPCG(seed, 1))}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	for i, c := range []struct {
@@ -102,7 +102,7 @@ func newWorld(b *broker, seed uint64, how pace) *world {
 
 // subscriber creates a subscriber to the markers and to all topics that start with prefix. Members of a shared
 // subscription pass "".
-func (w *world) subscriber(id string, v wire.Version, qos byte, prefix string) *load.Subscriber {
+func (w *workload) subscriber(id string, v wire.Version, qos byte, prefix string) *load.Subscriber {
 	s := &load.Subscriber{ID: id, Version: v, Audience: load.NewAudience(id, false), Ledger: w.ledger, Place: w.place}
 	s.Filters = []*load.Filter{{Name: "m/#", Interest: &load.Interest{Prefix: "m/", QoS: qos}}}
 	if prefix != "" {
@@ -117,7 +117,7 @@ func (w *world) subscriber(id string, v wire.Version, qos byte, prefix string) *
 }
 
 // open connects the subscribers, and then the publishers once every subscription is acknowledged.
-func (w *world) open(address string) error {
+func (w *workload) open(address string) error {
 	w.place.Set(address)
 	ctx, cancel := context.WithTimeout(w.ctx, load.Patience)
 	defer cancel()
@@ -149,19 +149,19 @@ func (w *world) open(address string) error {
 }
 
 // close stops the clients.
-func (w *world) close() {
+func (w *workload) close() {
 	w.cancel()
 	w.tasks.Wait()
 }
 
 // crash ends the process as kill -9 does.
-func (w *world) crash() {
+func (w *workload) crash() {
 	w.place.Set("")
 	w.kill()
 }
 
 // restart starts the broker and gives the clients its new address.
-func (w *world) again(env ...string) (time.Duration, error) {
+func (w *workload) restart(env ...string) (time.Duration, error) {
 	address, err := w.start(env...)
 	if err != nil {
 		if errors.Is(err, testkit.ErrExited) && w.process.Cmd.ProcessState.ExitCode() == exitData {
@@ -174,13 +174,13 @@ func (w *world) again(env ...string) (time.Duration, error) {
 }
 
 // address returns the broker's MQTT address.
-func (w *world) address() string {
+func (w *workload) address() string {
 	return w.place.Address()
 }
 
 // awaitAcks waits until that many more messages are acknowledged. It fails if the process exits or acknowledgements
 // stall.
-func (w *world) acked(more int) error {
+func (w *workload) awaitAcks(more int) error {
 	first, _ := w.ledger.Counts()
 	for {
 		now, grown := w.ledger.Progress()
@@ -198,7 +198,7 @@ func (w *world) acked(more int) error {
 }
 
 // changeSubscriptions makes one client subscribe and another unsubscribe.
-func (w *world) changes() error {
+func (w *workload) changeSubscriptions() error {
 	ctx, cancel := context.WithTimeout(w.ctx, load.Patience)
 	defer cancel()
 	w.joiner.Come()
@@ -210,7 +210,7 @@ func (w *world) changes() error {
 const willDelay = time.Second
 
 // addRetainedAndWill deletes a retained message and leaves a will pending. Both must survive the next kill.
-func (w *world) episode() error {
+func (w *workload) addRetainedAndWill() error {
 	address := w.address()
 	c, _, err := load.Connect(address, 5, load.Hello{ID: "episode", Clean: true})
 	if err != nil {
@@ -263,7 +263,7 @@ func (w *world) episode() error {
 }
 
 // catchUp lets the offline subscribers receive their queues and disconnect again, so that the store can be cleaned.
-func (w *world) catchUp() error {
+func (w *workload) catchUp() error {
 	for _, s := range w.late {
 		s.Come()
 	}
@@ -275,11 +275,13 @@ func (w *world) catchUp() error {
 }
 
 // observe checks the retained messages as a new subscriber sees them.
-func (w *world) observe(address string) error { return load.Observe(w.ledger, address, "r/", w.gone) }
+func (w *workload) observe(address string) error {
+	return load.Observe(w.ledger, address, "r/", w.gone)
+}
 
 // settle stops the load, lets every subscriber receive its messages, and records the missing ones in the ledger. The
 // broker must be running.
-func (w *world) settle() {
+func (w *workload) settle() {
 	begun := time.Now() // overdue messages and will delays count from the last start
 	for _, p := range w.publishers {
 		p.Drain()
@@ -328,7 +330,7 @@ func (w *world) settle() {
 }
 
 // mark publishes a marker message and waits until every subscriber has received it.
-func (w *world) mark() error {
+func (w *workload) mark() error {
 	ctx, cancel := context.WithTimeout(w.ctx, load.Patience)
 	defer cancel()
 	address, err := w.place.Wait(ctx)
@@ -353,7 +355,7 @@ func (w *world) mark() error {
 }
 
 // report returns the summary line of a run.
-func (w *world) report(what string) string {
+func (w *workload) report(what string) string {
 	acked, arrived := w.ledger.Counts()
 	return fmt.Sprintf("%s: seed %d, %d messages acknowledged, %d arrivals checked", what, w.seed, acked, arrived)
 }

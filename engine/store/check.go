@@ -53,7 +53,7 @@ func Check(dir string) (*Report, error) {
 	}
 	report, parts, err := read(dir)
 	if err == nil {
-		report.take(parts, nil)
+		report.consume(parts, nil)
 	}
 	return report, errors.Join(err, lock.Close())
 }
@@ -106,7 +106,7 @@ func repair(dir string) (*Report, error) {
 		return nil, err
 	}
 	if len(report.Damage) == 0 {
-		report.take(parts, nil)
+		report.consume(parts, nil)
 		return report, nil
 	}
 	fresh := dir + repairSuffix
@@ -130,32 +130,32 @@ func write(dir string, report *Report, parts *engine.StoredParts) error {
 		return err
 	}
 	o := Options{Dir: dir}
-	if err := o.fill(); err != nil {
+	if err := o.setDefaults(); err != nil {
 		return err
 	}
-	d := open(o, nothing{})
+	d := open(o, noop{})
 	if _, err := d.Load(); err != nil {
 		return err
 	}
-	d.plain = true
-	d.Start(nothing{})
-	report.take(parts, d)
+	d.unclean = true
+	d.Start(noop{})
+	report.consume(parts, d)
 	return d.Close()
 }
 
 // noop is a lock and a store client that do nothing.
-type nothing struct{}
+type noop struct{}
 
-func (nothing) Close() error                 { return nil }
-func (nothing) Progress()                    {}
-func (nothing) Rewrite(engine.Position) bool { return false }
-func (nothing) Live() int64                  { return 0 }
+func (noop) Close() error                 { return nil }
+func (noop) Progress()                    {}
+func (noop) Rewrite(engine.Position) bool { return false }
+func (noop) Live() int64                  { return 0 }
 
 // maxWaiting is how many bytes a repair may stage ahead of the disk.
 const maxWaiting = 8 << 20
 
 // consume fetches and counts everything in parts. If d is not nil, it also stages it in d.
-func (r *Report) take(parts *engine.StoredParts, d *Disk) {
+func (r *Report) consume(parts *engine.StoredParts, d *Disk) {
 	j := &journal{now: func() int64 { return 0 }, closed: true} // ignores what is staged
 	if d != nil {
 		j = d.journal
@@ -167,7 +167,7 @@ func (r *Report) take(parts *engine.StoredParts, d *Disk) {
 			r.Messages++
 		}
 		for d != nil && j.waiting() > maxWaiting && d.Err() == nil {
-			d.rouse()
+			d.wakeCommitter()
 			time.Sleep(time.Millisecond)
 		}
 	}

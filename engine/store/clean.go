@@ -8,10 +8,10 @@ import (
 )
 
 const (
-	// leastSegments is the size, in segments, below which a store with enough room is not cleaned.
-	leastSegments = 4
-	// mostSegments is the number of files above which small ones are merged, however little they hold.
-	mostSegments = 24
+	// minSegments is the size, in segments, below which a store with enough room is not cleaned.
+	minSegments = 4
+	// maxSegments is the number of files above which small ones are merged, however little they hold.
+	maxSegments = 24
 
 	// kickAfter is the minimum time between two wake-ups of the cleaner.
 	kickAfter = 100 * time.Millisecond
@@ -24,7 +24,7 @@ func (d *Disk) clean() {
 	for {
 		select {
 		case <-d.kick:
-		case <-d.idle:
+		case <-d.stopCleaner:
 			return
 		}
 		if d.loading.Load() {
@@ -64,7 +64,7 @@ func (d *Disk) pause(t time.Duration) bool {
 	select {
 	case <-timer.C:
 		return true
-	case <-d.idle:
+	case <-d.stopCleaner:
 		return false
 	}
 }
@@ -79,8 +79,8 @@ func (d *Disk) choose() (before engine.Position, ok bool) {
 	switch {
 	case n < 2 || d.failing:
 		return 0, false
-	case d.used > max(leastSegments*size, 2*live+2*size):
-	case n > mostSegments+2*int(d.used/size):
+	case d.used > max(minSegments*size, 2*live+2*size):
+	case n > maxSegments+2*int(d.used/size):
 	case d.slack < size && d.used-live > size:
 	default:
 		return 0, false
@@ -119,7 +119,7 @@ func (d *Disk) cleanStep(before engine.Position) (fruitful, ok bool) {
 // rewrite has the engine stage again all live data that was staged up to before. The copies lie between from and to.
 func (d *Disk) rewrite(before engine.Position) (from, to engine.Position, ok bool) {
 	// The engine does not own an open publication yet, so it could not rewrite it.
-	if !d.awaitPublications(before, d.idle) {
+	if !d.awaitPublications(before, d.stopCleaner) {
 		return 0, 0, false
 	}
 	d.o.FailPoint("rewrite")
@@ -128,7 +128,7 @@ func (d *Disk) rewrite(before engine.Position) (from, to engine.Position, ok boo
 		return 0, 0, false
 	}
 	// What an open publication replaces is no longer rewritten, but is needed until that publication has ended.
-	if !d.awaitPublications(d.Staged(), d.idle) {
+	if !d.awaitPublications(d.Staged(), d.stopCleaner) {
 		return 0, 0, false
 	}
 	return from, d.Staged(), true
@@ -180,13 +180,13 @@ func (d *Disk) skipBacklog() {
 	}
 	d.compaction = nil
 	d.notify()
-	d.kept = d.take(d.kept)
-	skipped := groupsBefore(d.kept, c.from)
-	need := segmentHeaderSize + keptBytes(d.kept[skipped:groupsBefore(d.kept, c.to)])
+	d.unsynced = d.take(d.unsynced)
+	skipped := groupsBefore(d.unsynced, c.from)
+	need := segmentHeaderSize + groupBytes(d.unsynced[skipped:groupsBefore(d.unsynced, c.to)])
 	if d.file != nil || d.base() > c.from || need > d.lastResort {
 		return
 	}
-	d.kept = slices.Delete(d.kept, 0, skipped)
+	d.unsynced = slices.Delete(d.unsynced, 0, skipped)
 	d.end, d.discard, d.discarding, d.together = c.from, c.from, c.from, c.to
 }
 
@@ -238,7 +238,7 @@ func (d *Disk) release(before engine.Position, rewritten int64) (freed int64, ok
 
 func (d *Disk) ended() bool {
 	select {
-	case <-d.idle:
+	case <-d.stopCleaner:
 		return true
 	default:
 		return false
@@ -256,10 +256,10 @@ func (d *Disk) await(check func() (done, failed bool)) bool {
 		if done || failed {
 			return done
 		}
-		d.rouse()
+		d.wakeCommitter()
 		select {
 		case <-changed:
-		case <-d.idle:
+		case <-d.stopCleaner:
 			return false
 		}
 	}

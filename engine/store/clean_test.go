@@ -98,7 +98,7 @@ func TestOpenPublicationWithoutItsMessage(t *testing.T) {
 	j.PutDelivery(1, &engine.StoredDelivery{Seq: 1, Message: 2, QoS: 1})
 	j.PutRetained(2, "t", engine.Stamp{})
 	j.PutDelayed(2, 5)
-	j.note(kindBoot)
+	j.stageKind(kindBoot)
 	j.PutSession(1, &engine.StoredSession{ClientID: "a"})
 	j.PutMessage(1, &engine.Message{Topic: "t", Payload: []byte("before")}, false)
 	j.PutRetained(1, "t", engine.Stamp{})
@@ -123,18 +123,18 @@ func TestDeliveries(t *testing.T) {
 		for i := range rapid.IntRange(1, 300).Draw(rt, "steps") {
 			seq := uint64(rapid.IntRange(1, 200).Draw(rt, "seq"))
 			x := d.find(seq)
-			if _, ok := want[seq]; ok != (x != nil && x.terms != nil) {
+			if _, ok := want[seq]; ok != (x != nil && x.options != nil) {
 				rt.Fatalf("%d: found %v, want %v", seq, x, ok)
 			}
 			switch {
 			case x == nil:
-				d.add(delivery{seq: seq, at: int64(i), terms: &plain[0]})
+				d.add(delivery{seq: seq, at: int64(i), options: &plainOptions[0]})
 				want[seq] = int64(i)
-			case x.terms != nil:
+			case x.options != nil:
 				if x.at != want[seq] {
 					rt.Fatalf("%d: got %d, want %d", seq, x.at, want[seq])
 				}
-				d.kill(x)
+				d.remove(x)
 				delete(want, seq)
 			}
 		}

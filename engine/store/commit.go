@@ -21,15 +21,15 @@ type writer struct {
 	off  int64           // where the next group goes
 	end  engine.Position // end of everything that was written
 
-	filled fullFile // the previous segment, until the new one has its final name
+	sealed sealedFile // the previous segment, until the new one has its final name
 
 	// unsynced holds the groups that are not known to be on disk, in order. The first d.written of them are in the
 	// file. With Off, groups are released as soon as they are written.
-	kept    []*group
-	written int
+	unsynced []*group
+	written  int
 
 	durable engine.Position // everything before it is on disk
-	claimed engine.Position // the highest durable position that a header records
+	marked  engine.Position // the highest durable position that a header records
 	discard engine.Position // written to headers: nothing before it is needed
 
 	// together is a position up to which the pending groups have to go into one file. That file voids the older copies
@@ -62,7 +62,7 @@ func (d *Disk) commit() {
 		select {
 		case <-d.wake:
 		case <-timer.C:
-		case <-d.stop:
+		case <-d.stopCommitter:
 			final = true
 		}
 		wait := d.round(final)
@@ -87,7 +87,7 @@ func (d *Disk) round(final bool) time.Duration {
 		err = d.flush(now, final)
 	}
 	if err == nil {
-		err = d.tell(now, final)
+		err = d.writeMarkers(now, final)
 	}
 	if err == nil && final {
 		err = d.finish()
@@ -98,18 +98,18 @@ func (d *Disk) round(final bool) time.Duration {
 		d.faulty = false
 		d.setFailing(nil)
 		d.o.Logger.Info("store is writable again", "dir", d.o.Dir, "after", time.Since(d.faultAt).Round(time.Millisecond))
-		d.say(nil)
+		d.setErr(nil)
 	}
 	d.publish()
 	now = time.Now()
 	if !final {
 		d.measure(now)
 	}
-	return d.next(now)
+	return d.untilNextRound(now)
 }
 
 // untilNextRound returns the time until the committer has scheduled work, or 0 if it has none.
-func (d *Disk) next(now time.Time) time.Duration {
+func (d *Disk) untilNextRound(now time.Time) time.Duration {
 	var at time.Time
 	sooner := func(t time.Time) {
 		if at.IsZero() || t.Before(at) {
@@ -122,7 +122,7 @@ func (d *Disk) next(now time.Time) time.Duration {
 	case d.durable < d.end && d.o.Durability == Interval:
 		sooner(d.syncAt)
 	}
-	if !d.faulty && d.file != nil && d.claimed < d.durable {
+	if !d.faulty && d.file != nil && d.marked < d.durable {
 		sooner(d.markAt)
 	}
 	if d.kickPending {
@@ -142,12 +142,12 @@ func (d *Disk) flush(now time.Time, final bool) error {
 	if d.faulty {
 		d.skipBacklog()
 	}
-	d.kept = d.take(d.kept)
-	if d.written < len(d.kept) {
+	d.unsynced = d.take(d.unsynced)
+	if d.written < len(d.unsynced) {
 		d.o.FailPoint("append")
 	}
-	for d.written < len(d.kept) {
-		groups := d.kept[d.written:]
+	for d.written < len(d.unsynced) {
+		groups := d.unsynced[d.written:]
 		if d.file == nil {
 			if err := d.create(); err != nil {
 				return err
@@ -179,7 +179,7 @@ func (d *Disk) flush(now time.Time, final bool) error {
 	case Fsync:
 		due = true
 	case Interval:
-		due = !now.Before(d.syncAt) || keptBytes(d.kept) > maxUnsynced
+		due = !now.Before(d.syncAt) || groupBytes(d.unsynced) > maxUnsynced
 	}
 	if due || asked || final {
 		return d.sync()
@@ -187,7 +187,7 @@ func (d *Disk) flush(now time.Time, final bool) error {
 	return nil
 }
 
-func keptBytes(groups []*group) int64 {
+func groupBytes(groups []*group) int64 {
 	n := int64(0)
 	for _, g := range groups {
 		n += int64(len(g.buf))
@@ -207,7 +207,7 @@ func fit(groups []*group, off, size int64) int {
 }
 
 // putHeader fills in the header of g.
-func (d *Disk) begin(g *group) {
+func (d *Disk) putHeader(g *group) {
 	h := groupHeader{
 		start: g.start, durable: min(d.durable, g.start), discard: d.discard, time: d.o.Now().UnixNano(), records: uint32(g.records),
 	}
@@ -217,7 +217,7 @@ func (d *Disk) begin(g *group) {
 // append writes groups at the end of the current file.
 func (d *Disk) append(groups []*group, now time.Time) error {
 	for _, g := range groups {
-		d.begin(g)
+		d.putHeader(g)
 		if _, err := d.file.WriteAt(g.buf, d.off); err != nil {
 			return fmt.Errorf("write %s: %w", d.path, err)
 		}
@@ -231,10 +231,10 @@ func (d *Disk) append(groups []*group, now time.Time) error {
 	d.mu.Lock()
 	d.addOverhead(groups)
 	d.mu.Unlock()
-	d.claimed = max(d.claimed, d.durable)
+	d.marked = max(d.marked, d.durable)
 	d.o.FailPoint("written")
 	if d.o.Durability == Off {
-		d.drop()
+		d.releaseWritten()
 	}
 	return nil
 }
@@ -267,20 +267,20 @@ func (d *Disk) sync() error {
 // noteDurable records that everything written is on disk.
 func (d *Disk) noteDurable() {
 	d.durable = d.end
-	d.markAt = time.Now().Add(markAfter)
-	d.drop()
+	d.markAt = time.Now().Add(markerDelay)
+	d.releaseWritten()
 }
 
 // releaseWritten recycles the groups that have been written.
-func (d *Disk) drop() {
+func (d *Disk) releaseWritten() {
 	if d.written == 0 {
 		return
 	}
-	d.count(d.kept[:d.written])
-	d.recycle(d.kept[:d.written])
-	n := copy(d.kept, d.kept[d.written:])
-	clear(d.kept[n:])
-	d.kept, d.written = d.kept[:n], 0
+	d.count(d.unsynced[:d.written])
+	d.recycle(d.unsynced[:d.written])
+	n := copy(d.unsynced, d.unsynced[d.written:])
+	clear(d.unsynced[n:])
+	d.unsynced, d.written = d.unsynced[:n], 0
 }
 
 // count adds newly committed groups to the statistics.
@@ -295,21 +295,21 @@ func (d *Disk) count(groups []*group) {
 		d.stats.Commits++
 		d.stats.Records += int64(g.records)
 		d.stats.CommittedBytes += int64(len(g.buf))
-		add(&d.stats.GroupSizes, int64(g.records))
-		add(&d.stats.CommitTimes, (max(now-g.first, 0)+999)/1000)
+		observe(&d.stats.GroupSizes, int64(g.records))
+		observe(&d.stats.CommitTimes, (max(now-g.first, 0)+999)/1000)
 	}
 }
 
 // observe counts a non-negative value in the first bucket whose bound is not below it.
-func add(h *engine.Histogram, v int64) {
+func observe(h *engine.Histogram, v int64) {
 	h.Counts[min(bits.Len64(uint64(max(v-1, 0))), len(h.Counts)-1)]++
 	h.Sum += v
 }
 
 // base returns the position at which a new file starts: the first change that is not known to be on disk.
 func (d *Disk) base() engine.Position {
-	if len(d.kept) > 0 {
-		return d.kept[0].start
+	if len(d.unsynced) > 0 {
+		return d.unsynced[0].start
 	}
 	return d.end
 }
@@ -324,16 +324,16 @@ func (d *Disk) create() error {
 	base := d.base()
 	name := segmentName(base)
 	path := d.join(name)
-	least := groupsBefore(d.kept, max(d.together, d.Committed()))
+	least := groupsBefore(d.unsynced, max(d.together, d.Committed()))
 	if d.discard == d.dropped { // the file of a compaction must not depend on the size of what follows
-		least = max(least, min(len(d.kept), 1))
+		least = max(least, min(len(d.unsynced), 1))
 	}
-	length, err := d.allocate(path+tempSuffix, segmentHeaderSize+keptBytes(d.kept[:least]))
+	length, err := d.allocate(path+tempSuffix, segmentHeaderSize+groupBytes(d.unsynced[:least]))
 	if err != nil {
 		return err
 	}
-	groups := d.kept[:max(least, fit(d.kept, segmentHeaderSize, min(length, d.o.SegmentSize)))]
-	if segmentHeaderSize+keptBytes(groups) > length {
+	groups := d.unsynced[:max(least, fit(d.unsynced, segmentHeaderSize, min(length, d.o.SegmentSize)))]
+	if segmentHeaderSize+groupBytes(groups) > length {
 		groups = groups[:least]
 	}
 	head, off, err := d.fill(path+tempSuffix, length, base, groups)
@@ -352,7 +352,7 @@ func (d *Disk) create() error {
 	if err != nil {
 		return err
 	}
-	d.filled.trim()
+	d.sealed.trim()
 	d.file, d.path, d.head, d.off, d.end, d.written = f, path, head, off, base, len(groups)
 	if len(groups) > 0 {
 		d.end = groups[len(groups)-1].end()
@@ -373,7 +373,7 @@ func (d *Disk) create() error {
 	d.mu.Unlock()
 	d.o.FailPoint("synced")
 	d.noteDurable()
-	d.claimed = d.durable
+	d.marked = d.durable
 	return nil
 }
 
@@ -411,7 +411,7 @@ func (d *Disk) fill(path string, length int64, base engine.Position, groups []*g
 	}
 	write(head)
 	for _, g := range groups {
-		d.begin(g)
+		d.putHeader(g)
 		write(g.buf)
 	}
 	if err == nil {
@@ -426,19 +426,19 @@ func (d *Disk) fill(path string, length int64, base engine.Position, groups []*g
 
 // sealedFile is a segment that takes no more groups. It is truncated only after the next segment exists, because a last
 // file that is shorter than its header says counts as damaged.
-type fullFile struct {
+type sealedFile struct {
 	file File // nil if there is none
 	off  int64
 }
 
 // trim frees the unused end of the file and closes it. A failure only wastes space.
-func (f *fullFile) trim() {
+func (f *sealedFile) trim() {
 	if f.file == nil {
 		return
 	}
 	_ = f.file.Truncate(f.off)
 	_ = f.file.Close() // already synced
-	*f = fullFile{}
+	*f = sealedFile{}
 }
 
 // seal finishes the current file. It syncs whatever the durability, because only the last file may have a torn end.
@@ -454,10 +454,10 @@ func (d *Disk) seal() error {
 }
 
 // setAside stops writing to the current file, which must be synced. The file keeps its length until it is trimmed.
-func (d *Disk) setAside() { d.filled, d.file = fullFile{d.file, d.off}, nil }
+func (d *Disk) setAside() { d.sealed, d.file = sealedFile{d.file, d.off}, nil }
 
 // writeMarkers records the discard position that the cleaner has asked for and, after a delay, the durable position.
-func (d *Disk) tell(now time.Time, final bool) error {
+func (d *Disk) writeMarkers(now time.Time, final bool) error {
 	d.mu.Lock()
 	to, known := d.discarding, d.dropped
 	d.mu.Unlock()
@@ -469,7 +469,7 @@ func (d *Disk) tell(now time.Time, final bool) error {
 				return err
 			}
 		}
-		if err := d.claim(); err != nil {
+		if err := d.writeMarker(); err != nil {
 			return err
 		}
 		if err := d.sync(); err != nil {
@@ -480,22 +480,22 @@ func (d *Disk) tell(now time.Time, final bool) error {
 		d.notify()
 		d.mu.Unlock()
 	}
-	if d.file != nil && d.claimed < d.durable && (final || !now.Before(d.markAt)) {
-		return d.claim()
+	if d.file != nil && d.marked < d.durable && (final || !now.Before(d.markAt)) {
+		return d.writeMarker()
 	}
 	return nil
 }
 
 // writeMarker appends an empty group. Its header records what is on disk, which lets the next start tell damage from a
 // torn end.
-func (d *Disk) claim() error {
+func (d *Disk) writeMarker() error {
 	g := &group{buf: make([]byte, groupHeaderSize), start: d.end}
-	d.begin(g)
+	d.putHeader(g)
 	if _, err := d.file.WriteAt(g.buf, d.off); err != nil {
 		return fmt.Errorf("write %s: %w", d.path, err)
 	}
 	d.off += groupHeaderSize
-	d.claimed = d.durable
+	d.marked = d.durable
 	return nil
 }
 
@@ -513,16 +513,16 @@ func (d *Disk) finish() error {
 		return err
 	}
 	// In this order, the file is never shorter than its header says, even after a power loss.
-	if err := d.promise(d.off); err != nil {
+	if err := d.writeLength(d.off); err != nil {
 		return err
 	}
 	d.setAside()
-	d.filled.trim()
+	d.sealed.trim()
 	return nil
 }
 
 // writeLength records the minimum length of the file in its header, and syncs it.
-func (d *Disk) promise(length int64) error {
+func (d *Disk) writeLength(length int64) error {
 	d.head.length = length
 	b := make([]byte, segmentHeaderSize)
 	d.head.put(b)
@@ -542,9 +542,9 @@ func (d *Disk) fault(err error) {
 		_ = d.file.Close() // the write error matters more
 		d.file = nil
 	}
-	if d.filled.file != nil { // not trimmed, because its successor may not exist
-		_ = d.filled.file.Close() // already synced
-		d.filled = fullFile{}
+	if d.sealed.file != nil { // not trimmed, because its successor may not exist
+		_ = d.sealed.file.Close() // already synced
+		d.sealed = sealedFile{}
 	}
 	d.end = d.base()
 	d.written = 0
@@ -563,8 +563,8 @@ func (d *Disk) fault(err error) {
 	}
 	d.setFailing(err)
 	d.refused.Store(uint64(d.Staged()))
-	d.say(fmt.Errorf("the store cannot write: %w; %s", err, hint))
-	if n := keptBytes(d.kept) + d.waiting(); n > stagedAlarm {
+	d.setErr(fmt.Errorf("the store cannot write: %w; %s", err, hint))
+	if n := groupBytes(d.unsynced) + d.waiting(); n > backlogWarning {
 		if _, ok := d.backlogLog.AllowAt(now, time.Minute); ok {
 			d.o.Logger.Warn("large backlog of unwritten changes in memory", "dir", d.o.Dir, "bytes", n)
 		}
@@ -585,7 +585,7 @@ func (d *Disk) setFailing(err error) {
 }
 
 // setErr sets the result of Err and notifies the engine. With nil, Err still reports a full store.
-func (d *Disk) say(err error) {
+func (d *Disk) setErr(err error) {
 	if err == nil {
 		err = d.fullErr()
 	}
@@ -604,7 +604,7 @@ func (d *Disk) publish() {
 		p = d.end
 	}
 	if uint64(p) > d.committed.Load() {
-		d.count(d.kept[:d.written])
+		d.count(d.unsynced[:d.written])
 		d.committed.Store(uint64(p))
 		d.o.FailPoint("committed")
 		d.client.Progress()

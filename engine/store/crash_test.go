@@ -84,7 +84,7 @@ func TestWindow(t *testing.T) {
 	all := whole(file)
 	for _, step := range []int{groupHeaderSize, 100, 1000, len(file), windowSize} {
 		w := &window{file: bytes.NewReader(file), size: len(file), step: step}
-		var a, b claims
+		var a, b headerPositions
 		a.gather(all, segmentHeaderSize, seed)
 		b.gather(w, segmentHeaderSize, seed)
 		if a != b || a.durable == 0 {

@@ -224,7 +224,7 @@ func TestDamageInTheLastGroup(t *testing.T) {
 	name := d.join(segmentName(0))
 	seed := headerOf(t, f.contents()[name]).seed()
 	testkit.Eventually(t, "the committer catches up", func() bool {
-		var c claims
+		var c headerPositions
 		c.gather(whole(f.contents()[name]), segmentHeaderSize, seed)
 		return c.durable == d.Staged()
 	})

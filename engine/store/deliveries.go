@@ -9,12 +9,12 @@ import (
 type delivery struct {
 	seq     uint64
 	at      int64
-	message *message // nil after PUBREC
-	terms   *terms   // nil if the delivery has been removed
+	message *message         // nil after PUBREC
+	options *deliveryOptions // nil if the delivery has been removed
 }
 
 // deliveryOptions are the fields that many deliveries share.
-type terms struct {
+type deliveryOptions struct {
 	flags   byte
 	encoded []byte   // subscription identifiers as encoded in the record
 	ids     []uint32 // decoded
@@ -53,7 +53,7 @@ func (d *deliveries) find(seq uint64) *delivery {
 }
 
 // plainOptions holds the options without identifiers and share name, indexed by their flags.
-var plain = func() (all [1 << 7]terms) {
+var plainOptions = func() (all [1 << 7]deliveryOptions) {
 	for i := range all {
 		all[i].flags = byte(i)
 	}
@@ -61,17 +61,17 @@ var plain = func() (all [1 << 7]terms) {
 }()
 
 // optionsFor returns the options of r. It reuses those of the previous delivery if they are equal.
-func (d *deliveries) terms(r *record) *terms {
+func (d *deliveries) optionsFor(r *record) *deliveryOptions {
 	if len(r.ids)+len(r.name) == 0 {
-		return &plain[r.flags]
+		return &plainOptions[r.flags]
 	}
 	if n := len(d.runs); n > 0 {
 		last := d.runs[n-1]
-		if x := last[len(last)-1].terms; x != nil && x.flags == r.flags && x.share == string(r.name) && bytes.Equal(x.encoded, r.ids) {
+		if x := last[len(last)-1].options; x != nil && x.flags == r.flags && x.share == string(r.name) && bytes.Equal(x.encoded, r.ids) {
 			return x
 		}
 	}
-	return &terms{r.flags, bytes.Clone(r.ids), readIDs(r.ids), string(r.name)}
+	return &deliveryOptions{r.flags, bytes.Clone(r.ids), readIDs(r.ids), string(r.name)}
 }
 
 // add inserts a delivery with a new sequence number.
@@ -115,7 +115,7 @@ func merge(a, b []delivery) []delivery {
 
 // remove marks a delivery as dead. Dead deliveries are purged once they are the majority, which keeps the amortized
 // cost of an acknowledgement constant.
-func (d *deliveries) kill(x *delivery) {
+func (d *deliveries) remove(x *delivery) {
 	*x = delivery{seq: x.seq}
 	if d.dead++; d.dead > 16 && 2*d.dead > d.all {
 		d.runs, d.all, d.dead = d.live(), d.all-d.dead, 0
@@ -134,7 +134,7 @@ func (d *deliveries) live() [][]delivery {
 	}
 	var all []delivery
 	for i, run := range d.runs {
-		run = slices.DeleteFunc(run, func(x delivery) bool { return x.terms == nil })
+		run = slices.DeleteFunc(run, func(x delivery) bool { return x.options == nil })
 		switch {
 		case len(run) == 0:
 		case i == 0 || all == nil:

@@ -57,7 +57,7 @@ func (r *record) encode() []byte {
 	case kindPublicationEnd:
 		return appendPublicationEnd(nil, r.message, r.session, r.id, r.at)
 	case kindDelivery, kindGiven:
-		d := delivery{seq: r.seq, at: r.at, terms: (&deliveries{}).terms(r)}
+		d := delivery{seq: r.seq, at: r.at, options: (&deliveries{}).optionsFor(r)}
 		x := d.build()
 		x.Message = r.message
 		if r.kind == kindGiven {
@@ -233,7 +233,7 @@ func FuzzLoad(f *testing.F) {
 			t.Fatal(err)
 		}
 		d.Start(storetest.NewClient())
-		(&Report{}).take(parts, d)
+		(&Report{}).consume(parts, d)
 		if err := d.Close(); err != nil {
 			t.Fatal(err)
 		}

@@ -13,7 +13,7 @@ const (
 	// groupTarget is the size at which a group takes no more records.
 	groupTarget = 1 << 20
 	// Up to pooledGroups buffers of at most pooledSize bytes are reused.
-	spareSize, spareGroups = 2 << 20, 4
+	pooledSize, pooledGroups = 2 << 20, 4
 
 	// never is the position of a change that is staged after Close. It is never committed.
 	never = engine.Position(math.MaxUint64)
@@ -38,14 +38,14 @@ type journal struct {
 
 	staged atomic.Uint64 // changed with mu held
 
-	mu     sync.Mutex
-	cur    *group   // the group that takes records, or nil
-	whole  []*group // completed groups
-	size   int64    // bytes of the completed groups
-	spare  []*group
-	open   []openPublication // at most one per publishing goroutine
-	quiet  chan struct{}     // signaled when a publication ends; nil if nobody waits
-	closed bool
+	mu        sync.Mutex
+	cur       *group   // the group that takes records, or nil
+	completed []*group // completed groups
+	size      int64    // bytes of the completed groups
+	pool      []*group
+	open      []openPublication // at most one per publishing goroutine
+	quiet     chan struct{}     // signaled when a publication ends; nil if nobody waits
+	closed    bool
 }
 
 // openPublication is a message whose publication has not ended, and the position after its record.
@@ -55,7 +55,7 @@ type openPublication struct {
 }
 
 // beginRecord locks the journal and returns the group to which the caller appends one record.
-func (j *journal) enter() *group {
+func (j *journal) beginRecord() *group {
 	j.mu.Lock()
 	if j.cur == nil {
 		j.cur = j.fresh()
@@ -64,7 +64,7 @@ func (j *journal) enter() *group {
 }
 
 // endRecord counts the record, unlocks the journal, and returns the position after the record.
-func (j *journal) leave() engine.Position {
+func (j *journal) endRecord() engine.Position {
 	g := j.cur
 	if j.closed {
 		g.buf = g.buf[:groupHeaderSize]
@@ -74,7 +74,7 @@ func (j *journal) leave() engine.Position {
 	g.records++
 	p := g.end()
 	if len(g.buf) >= groupTarget {
-		j.whole, j.size, j.cur = append(j.whole, g), j.size+int64(len(g.buf)), nil
+		j.completed, j.size, j.cur = append(j.completed, g), j.size+int64(len(g.buf)), nil
 	}
 	j.staged.Store(uint64(p))
 	j.mu.Unlock()
@@ -83,8 +83,8 @@ func (j *journal) leave() engine.Position {
 
 func (j *journal) fresh() *group {
 	var g *group
-	if n := len(j.spare); n > 0 {
-		g, j.spare = j.spare[n-1], j.spare[:n-1]
+	if n := len(j.pool); n > 0 {
+		g, j.pool = j.pool[n-1], j.pool[:n-1]
 	} else {
 		g = &group{buf: make([]byte, groupHeaderSize, 16<<10)}
 	}
@@ -99,9 +99,9 @@ func (j *journal) fresh() *group {
 func (j *journal) take(list []*group) []*group {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	list = append(list, j.whole...)
-	clear(j.whole)
-	j.whole, j.size = j.whole[:0], 0
+	list = append(list, j.completed...)
+	clear(j.completed)
+	j.completed, j.size = j.completed[:0], 0
 	if j.cur != nil && j.cur.records > 0 {
 		list = append(list, j.cur)
 		j.cur = nil
@@ -114,7 +114,7 @@ func (j *journal) cut() engine.Position {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if g := j.cur; g != nil && g.records > 0 {
-		j.whole, j.size, j.cur = append(j.whole, g), j.size+int64(len(g.buf)), nil
+		j.completed, j.size, j.cur = append(j.completed, g), j.size+int64(len(g.buf)), nil
 	}
 	return j.Staged()
 }
@@ -124,9 +124,9 @@ func (j *journal) recycle(list []*group) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for _, g := range list {
-		if cap(g.buf) <= spareSize && len(j.spare) < spareGroups {
+		if cap(g.buf) <= pooledSize && len(j.pool) < pooledGroups {
 			g.buf = g.buf[:groupHeaderSize]
-			j.spare = append(j.spare, g)
+			j.pool = append(j.pool, g)
 		}
 	}
 }
@@ -144,15 +144,15 @@ func (j *journal) waiting() int64 {
 
 // stopStaging makes the journal ignore all further changes. If orderly is set, it first stages the record of a graceful
 // shutdown.
-func (j *journal) last(orderly bool) {
-	g := j.enter()
+func (j *journal) stopStaging(orderly bool) {
+	g := j.beginRecord()
 	if orderly && !j.closed {
 		g.buf = append(g.buf, byte(kindOrderly))
 		g.records++
 		j.staged.Store(uint64(g.end()))
 	}
 	if len(g.buf) > groupHeaderSize {
-		j.whole, j.size = append(j.whole, g), j.size+int64(len(g.buf))
+		j.completed, j.size = append(j.completed, g), j.size+int64(len(g.buf))
 	}
 	j.cur, j.closed = nil, true
 	j.mu.Unlock()
@@ -214,35 +214,35 @@ func (j *journal) Staged() engine.Position { return engine.Position(j.staged.Loa
 
 // PutSession stages a session without its subscriptions, deliveries and releases.
 func (j *journal) PutSession(session uint64, s *engine.StoredSession) engine.Position {
-	g := j.enter()
+	g := j.beginRecord()
 	g.buf = appendSession(g.buf, session, s)
-	return j.leave()
+	return j.endRecord()
 }
 
 // EndSession stages the removal of a session and everything in it.
 func (j *journal) EndSession(session uint64) engine.Position {
-	g := j.enter()
+	g := j.beginRecord()
 	g.buf = appendUint(append(g.buf, byte(kindSessionEnd)), session)
-	return j.leave()
+	return j.endRecord()
 }
 
 // PutSubscription stages a subscription of a session.
 func (j *journal) PutSubscription(session uint64, x *engine.StoredSubscription) engine.Position {
-	g := j.enter()
+	g := j.beginRecord()
 	g.buf = appendSubscription(g.buf, session, x)
-	return j.leave()
+	return j.endRecord()
 }
 
 // EndSubscription stages the removal of the named subscription.
 func (j *journal) EndSubscription(session uint64, name string) engine.Position {
-	g := j.enter()
+	g := j.beginRecord()
 	g.buf = appendText(appendUint(append(g.buf, byte(kindSubscriptionEnd)), session), name)
-	return j.leave()
+	return j.endRecord()
 }
 
 // PutMessage stages a message. If open is set, EndPublication must follow.
 func (j *journal) PutMessage(message uint64, m *engine.Message, open bool) engine.Position {
-	g := j.enter()
+	g := j.beginRecord()
 	before := len(g.buf)
 	g.buf = appendMessage(g.buf, message, m, open)
 	g.bodies += len(g.buf) - before
@@ -252,29 +252,29 @@ func (j *journal) PutMessage(message uint64, m *engine.Message, open bool) engin
 	case !open && known:
 		j.endOpen(message)
 	}
-	return j.leave()
+	return j.endRecord()
 }
 
 // EndPublication stages the end of an open publication.
 func (j *journal) EndPublication(message, session uint64, id uint16, at int64) engine.Position {
-	g := j.enter()
+	g := j.beginRecord()
 	g.buf = appendPublicationEnd(g.buf, message, session, id, at)
 	j.endOpen(message)
-	return j.leave()
+	return j.endRecord()
 }
 
 // PutDelivery stages a delivery.
 func (j *journal) PutDelivery(session uint64, d *engine.StoredDelivery) engine.Position {
-	g := j.enter()
+	g := j.beginRecord()
 	g.buf = appendDelivery(g.buf, session, d, j.isOpen(d.Message))
-	return j.leave()
+	return j.endRecord()
 }
 
 // PutGiven stages the delivery of a retained message to a new subscription.
 func (j *journal) PutGiven(session uint64, d *engine.StoredDelivery, name string, last bool) engine.Position {
-	g := j.enter()
+	g := j.beginRecord()
 	g.buf = appendGiven(g.buf, session, d, j.isOpen(d.Message), name, last)
-	return j.leave()
+	return j.endRecord()
 }
 
 // EndDelivery stages the removal of a delivery.
@@ -293,63 +293,63 @@ func (j *journal) Begun(session, seq uint64) engine.Position {
 }
 
 func (j *journal) pair(k kind, session, seq uint64) engine.Position {
-	g := j.enter()
+	g := j.beginRecord()
 	g.buf = appendPair(g.buf, k, session, seq)
-	return j.leave()
+	return j.endRecord()
 }
 
 // PutRelease stages a QoS 2 publication that waits for PUBREL.
 func (j *journal) PutRelease(session uint64, id uint16, at int64) engine.Position {
-	g := j.enter()
+	g := j.beginRecord()
 	g.buf = appendRelease(g.buf, session, id, at)
-	return j.leave()
+	return j.endRecord()
 }
 
 // EndRelease stages the end of the wait for PUBREL.
 func (j *journal) EndRelease(session uint64, id uint16) engine.Position {
-	g := j.enter()
+	g := j.beginRecord()
 	g.buf = appendReleaseEnd(g.buf, session, id)
-	return j.leave()
+	return j.endRecord()
 }
 
 // PutRetained stages a message as the retained message of topic.
 func (j *journal) PutRetained(message uint64, topic string, stamp engine.Stamp) engine.Position {
-	g := j.enter()
+	g := j.beginRecord()
 	g.buf = appendRetained(g.buf, message, topic, stamp, j.isOpen(message))
-	return j.leave()
+	return j.endRecord()
 }
 
 // ClearRetained stages a tombstone: topic has had no retained message since stamp.
 func (j *journal) ClearRetained(topic string, stamp engine.Stamp) engine.Position {
-	g := j.enter()
+	g := j.beginRecord()
 	g.buf = appendRetainedClear(g.buf, topic, stamp)
-	return j.leave()
+	return j.endRecord()
 }
 
 // EndRetained stages the removal of topic's retained message or tombstone.
 func (j *journal) EndRetained(topic string) engine.Position {
-	g := j.enter()
+	g := j.beginRecord()
 	g.buf = appendText(append(g.buf, byte(kindRetainedEnd)), topic)
-	return j.leave()
+	return j.endRecord()
 }
 
 // PutDelayed stages a delayed message and its due time.
 func (j *journal) PutDelayed(message uint64, due int64) engine.Position {
-	g := j.enter()
+	g := j.beginRecord()
 	g.buf = appendDelayed(g.buf, message, due, j.isOpen(message))
-	return j.leave()
+	return j.endRecord()
 }
 
 // EndDelayed stages the removal of a delayed message.
 func (j *journal) EndDelayed(message uint64) engine.Position {
-	g := j.enter()
+	g := j.beginRecord()
 	g.buf = appendUint(append(g.buf, byte(kindDelayedEnd)), message)
-	return j.leave()
+	return j.endRecord()
 }
 
 // stageKind stages a record that has no fields.
-func (j *journal) note(k kind) engine.Position {
-	g := j.enter()
+func (j *journal) stageKind(k kind) engine.Position {
+	g := j.beginRecord()
 	g.buf = append(g.buf, byte(k))
-	return j.leave()
+	return j.endRecord()
 }

@@ -85,7 +85,7 @@ func (d *Disk) LoadParts() (*engine.StoredParts, error) {
 }
 
 // resume prepares the writer to continue where the scan ended.
-func (d *Disk) resume(r *reading) error {
+func (d *Disk) resume(r *scan) error {
 	for _, name := range r.void {
 		d.o.Logger.Warn("deleting an obsolete store file", "file", d.join(name))
 		if err := d.o.FS.Remove(d.join(name)); err != nil {
@@ -101,7 +101,7 @@ func (d *Disk) resume(r *reading) error {
 		d.seed = segmentHeader{id: d.id}.seed()
 	}
 	d.staged.Store(uint64(r.end))
-	d.end, d.durable, d.claimed = r.end, r.end, r.durable
+	d.end, d.durable, d.marked = r.end, r.end, r.durable
 	for i, f := range r.files {
 		if i < len(r.files)-1 && f.size > f.used { // the previous process did not get to trim it
 			d.trim(f, f.used)
@@ -119,7 +119,7 @@ func (d *Disk) resume(r *reading) error {
 		if r.torn == 0 && r.durable == r.end && int64(last.used) < d.o.SegmentSize && last.head.version == formatVersion {
 			return d.reopen(last)
 		}
-		if err := d.replace(r, last); err != nil {
+		if err := d.rewriteTail(r, last); err != nil {
 			return fmt.Errorf("%s: %w", d.join(last.name), err)
 		}
 	}
@@ -131,7 +131,7 @@ func (d *Disk) resume(r *reading) error {
 // rewriteTail queues the groups of the last file that are not known to be on disk, so that the next file starts with
 // them. Being readable is not enough: after a failed sync, pages look written although they are not. If the last file
 // is small, the next one takes all of its content and its name, so that crashes do not accumulate files.
-func (d *Disk) replace(r *reading, last *fileReading) error {
+func (d *Disk) rewriteTail(r *scan, last *scannedFile) error {
 	from, base := last.sure, r.durable
 	if int64(last.used) <= min(smallFile, d.o.SegmentSize/2) {
 		from, base = segmentHeaderSize, last.base
@@ -159,7 +159,7 @@ func (d *Disk) replace(r *reading, last *fileReading) error {
 		}
 		if g == nil || len(g.buf)+h.length > target {
 			g = &group{buf: make([]byte, groupHeaderSize, groupHeaderSize+h.length), start: h.start, first: d.now()}
-			d.kept = append(d.kept, g)
+			d.unsynced = append(d.unsynced, g)
 		}
 		g.buf = append(g.buf, payload...)
 		g.records += int(h.records)
@@ -169,7 +169,7 @@ func (d *Disk) replace(r *reading, last *fileReading) error {
 	}
 	if base > last.base {
 		if f, err := d.o.FS.Open(d.join(last.name)); err == nil { // otherwise the next start trims it
-			d.filled = fullFile{f, int64(from)}
+			d.sealed = sealedFile{f, int64(from)}
 		}
 	}
 	return nil
@@ -179,14 +179,14 @@ func (d *Disk) replace(r *reading, last *fileReading) error {
 const smallFile = groupTarget
 
 // trim truncates a file other than the last to the given length. A failure only wastes space.
-func (d *Disk) trim(f *fileReading, length int) {
+func (d *Disk) trim(f *scannedFile, length int) {
 	if file, err := d.o.FS.Open(d.join(f.name)); err == nil {
-		(&fullFile{file, int64(length)}).trim()
+		(&sealedFile{file, int64(length)}).trim()
 	}
 }
 
 // reopen continues writing in the last file.
-func (d *Disk) reopen(last *fileReading) error {
+func (d *Disk) reopen(last *scannedFile) error {
 	path := d.join(last.name)
 	f, err := d.openSegment(path)
 	if err != nil {
@@ -205,7 +205,7 @@ func (d *Disk) reopen(last *fileReading) error {
 		err = f.Sync()
 	}
 	if err == nil { // the header must not claim the length before the file has it
-		err = d.promise(length)
+		err = d.writeLength(length)
 	}
 	if err != nil { // the first write creates a new file, and reports the error if that fails too
 		d.o.Logger.Warn("cannot append to the last store file; starting a new one", "file", path, "err", err)
@@ -218,8 +218,8 @@ func (d *Disk) reopen(last *fileReading) error {
 }
 
 // scan is the result of reading a store's directory.
-type reading struct {
-	files   []*fileReading // ordered by base
+type scan struct {
+	files   []*scannedFile // ordered by base
 	void    []string       // obsolete files: discarded segments and unfinished new ones
 	spares  []string       // names of spare files
 	damage  []Damage
@@ -235,14 +235,14 @@ type reading struct {
 
 	window window // onto the file being read
 
-	fsys FS
-	dir  string
-	log  *slog.Logger
-	told time.Time
+	fsys     FS
+	dir      string
+	log      *slog.Logger
+	loggedAt time.Time
 }
 
 // scannedFile is a segment file that has been read.
-type fileReading struct {
+type scannedFile struct {
 	name     string
 	base     engine.Position
 	end      engine.Position // position after its last intact group
@@ -258,31 +258,31 @@ type fileReading struct {
 
 // readDir replays the journal in dir. Damaged parts are recorded in the result and skipped. An error means that the
 // journal cannot be read at all.
-func readDir(fsys FS, dir string, log *slog.Logger) (*reading, error) {
-	r := &reading{state: newReplay(), fsys: fsys, dir: dir, log: log, told: time.Now()}
-	if err := r.open(); err != nil {
+func readDir(fsys FS, dir string, log *slog.Logger) (*scan, error) {
+	r := &scan{state: newReplay(), fsys: fsys, dir: dir, log: log, loggedAt: time.Now()}
+	if err := r.listFiles(); err != nil {
 		return nil, err
 	}
-	if err := r.heads(); err != nil {
+	if err := r.readHeaders(); err != nil {
 		return nil, err
 	}
-	r.sift()
+	r.skipDiscarded()
 	for i, f := range r.files {
 		limit := engine.Position(maxPosition)
 		last := i == len(r.files)-1
 		if !last {
 			limit = r.files[i+1].base
 		}
-		if err := r.within(f, func() error { return r.file(f, limit, last) }); err != nil {
+		if err := r.withWindow(f, func() error { return r.replayFile(f, limit, last) }); err != nil {
 			return nil, err
 		}
 		// A file is at least as long as its header says, both while it is written and after a graceful shutdown.
 		if last && int64(f.size) < f.head.length {
 			r.lose(f, f.size, fmt.Sprintf("the end of the file, or the next file (%d bytes remain of at least %d)", f.size, f.head.length))
-			r.state.giveIn()
+			r.state.commitOpen()
 		}
 	}
-	r.state.giveUp()
+	r.state.rollBackOpen()
 	if lost := r.state.missing(); lost != (missing{}) {
 		r.lose(r.files[0], 0, lost.String())
 	}
@@ -290,7 +290,7 @@ func readDir(fsys FS, dir string, log *slog.Logger) (*reading, error) {
 }
 
 // listFiles finds the segments, spares and temporary files.
-func (r *reading) open() error {
+func (r *scan) listFiles() error {
 	names, err := r.fsys.List(r.dir)
 	if ignoreMissing(err) != nil {
 		return err
@@ -304,14 +304,14 @@ func (r *reading) open() error {
 			r.spares = append(r.spares, name)
 		}
 		if base, ok := segmentBase(name); ok {
-			r.files = append(r.files, &fileReading{name: name, base: base, end: base})
+			r.files = append(r.files, &scannedFile{name: name, base: base, end: base})
 		}
 	}
 	return nil
 }
 
 // withWindow calls do with the window opened on f.
-func (r *reading) within(f *fileReading, do func() error) error {
+func (r *scan) withWindow(f *scannedFile, do func() error) error {
 	path := filepath.Join(r.dir, f.name)
 	done, err := r.window.open(r.fsys, path)
 	if err != nil {
@@ -328,15 +328,15 @@ func (r *reading) within(f *fileReading, do func() error) error {
 }
 
 // readHeaders reads the segment headers, and takes the discard and durable positions from the group headers.
-func (r *reading) heads() error {
+func (r *scan) readHeaders() error {
 	bad := false
 	for _, f := range r.files {
-		if err := r.within(f, func() error { return r.head(f) }); err != nil {
+		if err := r.withWindow(f, func() error { return r.readHeader(f) }); err != nil {
 			return err
 		}
 		bad = bad || f.bad
 	}
-	if err := r.guess(); err != nil {
+	if err := r.recoverSeed(); err != nil {
 		return err
 	}
 	for i, f := range r.files {
@@ -344,8 +344,8 @@ func (r *reading) heads() error {
 		if !last && !bad { // the last file has the highest positions
 			continue
 		}
-		if err := r.within(f, func() error {
-			c := claims{}
+		if err := r.withWindow(f, func() error {
+			c := headerPositions{}
 			c.gather(&r.window, segmentHeaderSize, r.seed)
 			r.discard = max(r.discard, c.discard)
 			if last {
@@ -360,7 +360,7 @@ func (r *reading) heads() error {
 }
 
 // readHeader reads the header of f.
-func (r *reading) head(f *fileReading) error {
+func (r *scan) readHeader(f *scannedFile) error {
 	f.size = r.window.size
 	r.bytes += int64(f.size)
 	h, err := parseSegmentHeader(r.window.at(0, segmentHeaderSize))
@@ -381,12 +381,12 @@ func (r *reading) head(f *fileReading) error {
 }
 
 // recoverSeed finds the checksum seed if every segment header is damaged.
-func (r *reading) guess() error {
+func (r *scan) recoverSeed() error {
 	for _, f := range r.files {
 		if r.known {
 			break
 		}
-		if err := r.within(f, func() error {
+		if err := r.withWindow(f, func() error {
 			r.seed, r.known = guessSeed(&r.window)
 			return nil
 		}); err != nil {
@@ -398,7 +398,7 @@ func (r *reading) guess() error {
 
 // skipDiscarded sets aside the files before the discard position, and records damage if the first needed file is
 // missing.
-func (r *reading) sift() {
+func (r *scan) skipDiscarded() {
 	n := 0
 	for n < len(r.files) && r.files[n].base < r.discard {
 		n++
@@ -408,7 +408,7 @@ func (r *reading) sift() {
 		n = len(r.files) - 1 // it may still hold usable data
 	} else if n < len(r.files) && r.files[n].base > r.discard {
 		r.damage = append(r.damage, Damage{segmentName(r.discard), 0, "the whole file, " + span(r.discard, r.files[n].base)})
-		r.state.giveIn()
+		r.state.commitOpen()
 	}
 	for _, f := range r.files[:n] {
 		r.void = append(r.void, f.name)
@@ -424,12 +424,12 @@ func span(from, to engine.Position) string {
 	return fmt.Sprintf("%d bytes of changes (positions %d to %d)", to-from, from, to)
 }
 
-func (r *reading) lose(f *fileReading, off int, what string) {
+func (r *scan) lose(f *scannedFile, off int, what string) {
 	r.damage = append(r.damage, Damage{f.name, int64(off), what})
 }
 
 // replayFile replays the groups of f up to limit, the base of the next file.
-func (r *reading) file(f *fileReading, limit engine.Position, last bool) error {
+func (r *scan) replayFile(f *scannedFile, limit engine.Position, last bool) error {
 	if f.bad {
 		r.lose(f, 0, "the header of the file")
 	}
@@ -443,7 +443,7 @@ func (r *reading) file(f *fileReading, limit engine.Position, last bool) error {
 		}
 		h, payload, ok := w.group(off, r.seed)
 		if ok && h.start == r.end && h.end() <= limit {
-			if err := r.group(f, off, h, payload, last); err != nil {
+			if err := r.replayGroup(f, off, h, payload, last); err != nil {
 				return err
 			}
 			off += groupHeaderSize + h.length
@@ -455,9 +455,9 @@ func (r *reading) file(f *fileReading, limit engine.Position, last bool) error {
 			r.torn = rest
 			return nil
 		}
-		next := r.after(off, limit)
-		r.lose(f, off, r.lost(off, next, limit))
-		r.state.giveIn()
+		next := r.nextGroup(off, limit)
+		r.lose(f, off, r.describeLoss(off, next, limit))
+		r.state.commitOpen()
 		if next < 0 {
 			if !last {
 				r.end, f.end = limit, limit
@@ -472,7 +472,7 @@ func (r *reading) file(f *fileReading, limit engine.Position, last bool) error {
 }
 
 // replayGroup applies one intact group.
-func (r *reading) group(f *fileReading, off int, h groupHeader, payload []byte, last bool) error {
+func (r *scan) replayGroup(f *scannedFile, off int, h groupHeader, payload []byte, last bool) error {
 	bodies := r.state.bodies
 	if err := r.state.group(payload, h.start, h.records); err != nil {
 		if errors.Is(err, ErrNewer) {
@@ -487,12 +487,12 @@ func (r *reading) group(f *fileReading, off int, h groupHeader, payload []byte, 
 	if last && h.end() <= r.durable {
 		f.sure = off + groupHeaderSize + h.length
 	}
-	r.tell()
+	r.logProgress()
 	return nil
 }
 
 // nextGroup returns the offset of the next intact group after off, or -1.
-func (r *reading) after(off int, limit engine.Position) int {
+func (r *scan) nextGroup(off int, limit engine.Position) int {
 	for {
 		next, _ := r.window.find(off+1, r.seed)
 		if next < 0 {
@@ -506,7 +506,7 @@ func (r *reading) after(off int, limit engine.Position) int {
 }
 
 // describeLoss describes what is missing between the offsets off and next.
-func (r *reading) lost(off, next int, limit engine.Position) string {
+func (r *scan) describeLoss(off, next int, limit engine.Position) string {
 	if h, ok := r.window.header(off, r.seed); ok && h.start == r.end {
 		if to := off + groupHeaderSize + h.length; to == next || next < 0 && h.end() == limit {
 			return fmt.Sprintf("1 group of %s, %s", count(int(h.records), "change"), span(h.start, h.end()))
@@ -523,9 +523,9 @@ func (r *reading) lost(off, next int, limit engine.Position) string {
 }
 
 // logProgress logs the progress of a long load.
-func (r *reading) tell() {
-	if now := time.Now(); now.Sub(r.told) > 2*time.Second {
-		r.told = now
+func (r *scan) logProgress() {
+	if now := time.Now(); now.Sub(r.loggedAt) > 2*time.Second {
+		r.loggedAt = now
 		r.log.Info("loading the store", "dir", r.dir, "bytes", r.bytes, "position", uint64(r.end), "changes", r.state.records)
 	}
 }

@@ -61,7 +61,7 @@ func (m *Memory) LoadParts() (*engine.StoredParts, error) {
 	if err := r.all(m.data, m.base); err != nil {
 		return nil, fmt.Errorf("load the store: %w", err)
 	}
-	r.giveUp()
+	r.rollBackOpen()
 	if lost := r.missing(); lost != (missing{}) {
 		return nil, fmt.Errorf("load the store: lost: %v", lost)
 	}
@@ -73,7 +73,7 @@ func (m *Memory) LoadParts() (*engine.StoredParts, error) {
 // Start commits a boot record and, in automatic mode, starts the commit goroutine.
 func (m *Memory) Start(c engine.StoreClient) {
 	m.client = c
-	m.committed.Store(uint64(m.note(kindBoot)))
+	m.committed.Store(uint64(m.stageKind(kindBoot)))
 	if m.auto {
 		m.done = make(chan struct{})
 		go m.run()
@@ -236,7 +236,7 @@ func (m *Memory) Close() error {
 		if m.done != nil {
 			<-m.done
 		}
-		m.last(true)
+		m.stopStaging(true)
 		if m.closed = m.Err(); m.closed == nil {
 			m.commit(m.Staged())
 		} else {

@@ -17,7 +17,7 @@ func (l *replay) finish() *engine.Stored { return l.parts().Whole() }
 // parts rolls back the open publications and hands over the state, leaving l empty. Missing sessions and messages are
 // left out, with everything that refers to them. Each piece is released once it has been fetched.
 func (l *replay) parts() *engine.StoredParts {
-	l.giveUp()
+	l.rollBackOpen()
 	out := &engine.StoredParts{Stored: engine.Stored{LastSession: l.lastSession, LastMessage: l.lastMessage, Orderly: l.orderly}}
 	out.Sessions = make([]*engine.StoredSession, 0, len(l.sessions))
 	queues := make([]deliveries, 0, len(l.sessions))
@@ -31,7 +31,7 @@ func (l *replay) parts() *engine.StoredParts {
 	retained := make([]stamped, 0, len(l.retained))
 	for _, t := range l.retained {
 		delete(l.cleared, t.topic) // the topic has a retained message again
-		if m := t.list[len(t.list)-1]; m.there() {
+		if m := t.list[len(t.list)-1]; m.exists() {
 			retained = append(retained, m)
 		}
 	}
@@ -42,12 +42,12 @@ func (l *replay) parts() *engine.StoredParts {
 	slices.SortFunc(out.Cleared, func(a, b engine.StoredClear) int { return cmp.Compare(a.Position, b.Position) })
 	late := make([]*delayed, 0, len(l.delayed))
 	for _, d := range l.delayed {
-		if d.message.there() {
+		if d.message.exists() {
 			late = append(late, d)
 		}
 	}
 	slices.SortFunc(late, func(a, b *delayed) int { return cmp.Compare(a.message.number, b.message.number) })
-	f := fetcher{names: names{}}
+	f := fetcher{names: interner{}}
 	if n := len(l.messages); n >= manyMessages {
 		f.collectEvery = n/collections + 1
 	}
@@ -96,7 +96,7 @@ func (s *session) build() *engine.StoredSession {
 
 // fetcher converts replayed data to the engine's types.
 type fetcher struct {
-	names names
+	names interner
 
 	fetched      int // messages
 	collectEvery int // messages between two garbage collections; 0 means none
@@ -118,7 +118,7 @@ func (f *fetcher) deliveries(runs [][]delivery) iter.Seq[*engine.StoredDelivery]
 			for i := range run {
 				d := &run[i]
 				m := d.message
-				if m != nil && !m.there() {
+				if m != nil && !m.exists() {
 					continue
 				}
 				if out = d.build(); m != nil {
@@ -139,7 +139,7 @@ func (f *fetcher) deliveries(runs [][]delivery) iter.Seq[*engine.StoredDelivery]
 
 // build converts d, without its message.
 func (d *delivery) build() engine.StoredDelivery {
-	t := d.terms
+	t := d.options
 	return engine.StoredDelivery{
 		Seq: d.seq, At: d.at, QoS: packet.QoS(t.flags & flagQoS), Retain: t.flags&deliveryRetain != 0, Recorded: t.flags&deliveryRecorded != 0,
 		IDs: t.ids, Share: t.share,

@@ -607,21 +607,21 @@ func readTopic(b []byte) []byte {
 }
 
 // readBody decodes a copy of a message that body has validated.
-func readBody(b []byte) engine.Message { return names(nil).decodeBody(bytes.Clone(b), nil) }
+func readBody(b []byte) engine.Message { return interner(nil).decodeBody(bytes.Clone(b), nil) }
 
 // interner shares the strings that many messages have in common. A nil interner copies every string.
-type names map[string]string
+type interner map[string]string
 
 // maxInterned bounds an interner. A small one is enough, because messages with the same strings tend to be adjacent.
-const mostNames = 4 << 10
+const maxInterned = 4 << 10
 
-func (n names) of(b []byte) string {
+func (n interner) of(b []byte) string {
 	if n == nil {
 		return string(b)
 	}
 	s, ok := n[string(b)]
 	if !ok {
-		if len(n) >= mostNames {
+		if len(n) >= maxInterned {
 			clear(n)
 		}
 		s = string(b)
@@ -632,7 +632,7 @@ func (n names) of(b []byte) string {
 
 // decodeBody decodes a message that body has validated. Payload and properties alias the end of b, or separate if that
 // is not nil.
-func (n names) decodeBody(b []byte, separate *[]byte) engine.Message {
+func (n interner) decodeBody(b []byte, separate *[]byte) engine.Message {
 	c := cursor{b: b}
 	h := c.bodyHead()
 	m := engine.Message{

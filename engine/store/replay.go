@@ -27,18 +27,18 @@ type replay struct {
 	records                  int64
 	bodies                   int64 // bytes of message records
 
-	fresh  bool     // the current record has the highest message number so far, so no lookup is needed
-	madeUp bool     // a placeholder has been created
-	latest *message // the last lookup; the records of one publication are adjacent
+	fresh           bool     // the current record has the highest message number so far, so no lookup is needed
+	hasPlaceholders bool     // a placeholder has been created
+	latest          *message // the last lookup; the records of one publication are adjacent
 
-	spare        []*message // free lists
+	free         []*message // free lists
 	publications []*publication
 }
 
 // The free lists are bounded, so that a burst in the journal does not keep its memory for the whole replay.
 const (
-	spareMessages, spareBody             = 1024, 4 << 10
-	sparePublications, spareDeliveryKeys = 16, 4 << 10
+	freeMessages, freeBodySize         = 1024, 4 << 10
+	freePublications, freeDeliveryKeys = 16, 4 << 10
 )
 
 // session is the replay's form of a session.
@@ -63,7 +63,7 @@ type message struct {
 }
 
 // exists reports whether m is more than a placeholder.
-func (m *message) there() bool { return len(m.body) > 0 || m.held != nil }
+func (m *message) exists() bool { return len(m.body) > 0 || m.held != nil }
 
 // setBody copies an encoded message into m, in the buffer that the engine will take over.
 //
@@ -212,21 +212,21 @@ func (l *replay) apply(r *record, at engine.Position) {
 		l.deliver(r)
 	case kindGiven:
 		l.deliver(r)
-		l.give(r)
+		l.advanceOwed(r)
 	case kindDeliveryEnd:
 		if s, d := l.delivery(r.session, r.seq); d != nil {
 			m := d.message
-			s.deliveries.kill(d)
+			s.deliveries.remove(d)
 			l.unref(m)
 		}
 	case kindRecorded:
 		if _, d := l.delivery(r.session, r.seq); d != nil {
 			l.unref(d.message)
-			t := *d.terms
+			t := *d.options
 			t.flags |= deliveryRecorded
-			d.message, d.terms = nil, &t
+			d.message, d.options = nil, &t
 			if len(t.encoded)+len(t.share) == 0 {
-				d.terms = &plain[t.flags]
+				d.options = &plainOptions[t.flags]
 			}
 		}
 	case kindBegun:
@@ -258,7 +258,7 @@ func (l *replay) apply(r *record, at engine.Position) {
 	case kindDelayedEnd:
 		l.undelay(r.message)
 	case kindBoot:
-		l.giveUp()
+		l.rollBackOpen()
 	}
 }
 
@@ -268,7 +268,7 @@ func (l *replay) session(number uint64) *session {
 	if s == nil {
 		s = &session{}
 		l.sessions[number] = s
-		l.madeUp = true
+		l.hasPlaceholders = true
 	}
 	return s
 }
@@ -284,8 +284,8 @@ func (s *session) release(id uint16, at int64) {
 func (l *replay) message(number uint64) *message {
 	m := l.known(number)
 	if m == nil {
-		if n := len(l.spare); n > 0 {
-			m, l.spare = l.spare[n-1], l.spare[:n-1]
+		if n := len(l.free); n > 0 {
+			m, l.free = l.free[n-1], l.free[:n-1]
 		} else {
 			m = &message{}
 		}
@@ -314,8 +314,8 @@ func (l *replay) known(number uint64) *message {
 // refer returns the message that r refers to.
 func (l *replay) refer(r *record) *message {
 	m := l.message(r.message)
-	if !m.there() {
-		l.madeUp = true
+	if !m.exists() {
+		l.hasPlaceholders = true
 		if r.open {
 			l.begin(m)
 		}
@@ -339,12 +339,12 @@ func (l *replay) unref(m *message) {
 		if l.latest == m {
 			l.latest = nil
 		}
-		if len(l.spare) < spareMessages {
+		if len(l.free) < freeMessages {
 			*m = message{body: m.body[:0]}
-			if cap(m.body) > spareBody {
+			if cap(m.body) > freeBodySize {
 				m.body = nil
 			}
-			l.spare = append(l.spare, m)
+			l.free = append(l.free, m)
 		}
 	}
 }
@@ -392,7 +392,7 @@ func (l *replay) close(m *message) {
 func (l *replay) reuse(p *publication) {
 	clear(p.topics)
 	p.deliveries, p.topics = p.deliveries[:0], p.topics[:0]
-	if n := len(l.publications); n == 0 || n < sparePublications && cap(p.deliveries) <= spareDeliveryKeys {
+	if n := len(l.publications); n == 0 || n < freePublications && cap(p.deliveries) <= freeDeliveryKeys {
 		l.publications = append(l.publications, p)
 	}
 }
@@ -406,13 +406,13 @@ func (l *replay) cut(t *topicStack, n int) {
 }
 
 // rollBackOpen undoes all open publications.
-func (l *replay) giveUp() {
+func (l *replay) rollBackOpen() {
 	for len(l.open) > 0 {
 		m := l.open[len(l.open)-1]
 		p := m.open
 		for _, k := range p.deliveries {
 			if s, d := l.delivery(k.session, k.seq); d != nil && d.message == m {
-				s.deliveries.kill(d)
+				s.deliveries.remove(d)
 				l.unref(m)
 			}
 		}
@@ -441,7 +441,7 @@ func (l *replay) delivery(number, seq uint64) (*session, *delivery) {
 		return nil, nil
 	}
 	d := s.deliveries.find(seq)
-	if d == nil || d.terms == nil {
+	if d == nil || d.options == nil {
 		return s, nil
 	}
 	return s, d
@@ -450,7 +450,7 @@ func (l *replay) delivery(number, seq uint64) (*session, *delivery) {
 func (l *replay) deliver(r *record) {
 	s := l.session(r.session)
 	s.seq = max(s.seq, r.seq)
-	d := delivery{seq: r.seq, at: r.at, terms: s.deliveries.terms(r)}
+	d := delivery{seq: r.seq, at: r.at, options: s.deliveries.optionsFor(r)}
 	if r.message != 0 && r.flags&deliveryRecorded == 0 {
 		m := l.refer(r)
 		d.message = m
@@ -464,7 +464,7 @@ func (l *replay) deliver(r *record) {
 		s.deliveries.add(d)
 		return
 	}
-	if old.terms == nil {
+	if old.options == nil {
 		s.deliveries.dead--
 	}
 	m := old.message
@@ -474,14 +474,14 @@ func (l *replay) deliver(r *record) {
 
 // advanceOwed records which retained messages a subscription has received after the delivery r. If the subscription
 // does not exist, it has been removed or will be rewritten later.
-func (l *replay) give(r *record) {
+func (l *replay) advanceOwed(r *record) {
 	x := l.sessions[r.session].subscriptions.find(string(r.owed))
 	if x == nil {
 		return
 	}
 	if x.Owed = !r.last; r.last {
 		x.Given = ""
-	} else if m := l.known(r.message); m != nil && m.there() {
+	} else if m := l.known(r.message); m != nil && m.exists() {
 		x.Given = string(readTopic(m.body))
 	}
 }
@@ -525,7 +525,7 @@ func (m missing) String() string {
 
 // commitOpen completes all open publications. It is used after damage, which may have destroyed their end records:
 // delivering an unacknowledged message is better than losing an acknowledged one.
-func (l *replay) giveIn() {
+func (l *replay) commitOpen() {
 	for len(l.open) > 0 {
 		l.end(l.open[len(l.open)-1])
 	}
@@ -533,11 +533,11 @@ func (l *replay) giveIn() {
 
 // missing counts the sessions and messages that records refer to but that were never stored.
 func (l *replay) missing() (lost missing) {
-	if !l.madeUp {
+	if !l.hasPlaceholders {
 		return missing{}
 	}
 	for _, m := range l.messages {
-		if m.refs > 0 && !m.there() {
+		if m.refs > 0 && !m.exists() {
 			lost.messages++
 		}
 	}

@@ -131,7 +131,7 @@ func (d *Disk) measure(now time.Time) {
 
 	d.updateFull(limitSlack, diskSlack)
 	d.updateWarning(min(live, used), used, limitSlack, diskSlack)
-	d.kickPending = urgent || files >= 2 && (used > leastSegments*size || files > mostSegments)
+	d.kickPending = urgent || files >= 2 && (used > minSegments*size || files > maxSegments)
 	if d.kickPending && !now.Before(d.kickAt) {
 		d.kickAt, d.kickPending = now.Add(kickAfter), false
 		d.wakeCleaner()
@@ -154,7 +154,7 @@ func (d *Disk) updateFull(limitSlack, diskSlack int64) {
 	}
 	d.atLimit, d.diskFull = atLimit, diskFull
 	if !d.faulty {
-		d.say(nil)
+		d.setErr(nil)
 	}
 }
 

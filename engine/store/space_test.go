@@ -221,7 +221,7 @@ func (q *queues) await(what string, condition func() bool) {
 		q.d.mu.Lock()
 		q.d.freed = true
 		q.d.mu.Unlock()
-		q.d.rouse()
+		q.d.wakeCommitter()
 		return condition()
 	})
 }
@@ -345,7 +345,7 @@ func TestDirectoryDeleted(t *testing.T) {
 			d, c := running(t, Options{Dir: dir, SegmentSize: 1 << 20, RetryInterval: time.Millisecond})
 			releases(t, d, c, 0, 3)
 			testkit.Must(t, destroy(dir))
-			testkit.Eventually(t, "the store fails", func() bool { d.rouse(); return d.Err() != nil })
+			testkit.Eventually(t, "the store fails", func() bool { d.wakeCommitter(); return d.Err() != nil })
 			p := d.PutRelease(1, 4, 1)
 			d.Want(p)
 			c.Await(t, "refusal", func() bool { return d.Refused() >= p })

@@ -45,13 +45,13 @@ const (
 	maxSegmentSize = 1 << 30
 
 	// lazyWriteDelay is how long a change stays in memory if nobody waits for its commit.
-	linger = 50 * time.Millisecond
+	lazyWriteDelay = 50 * time.Millisecond
 	// markerDelay is how long after the last commit an idle store writes a marker.
-	markAfter = 100 * time.Millisecond
+	markerDelay = 100 * time.Millisecond
 	// maxUnsynced is the number of unsynced bytes at which Interval syncs early.
 	maxUnsynced = 32 << 20
 	// backlogWarning is the number of unwritten bytes above which a warning is logged.
-	stagedAlarm = 256 << 20
+	backlogWarning = 256 << 20
 )
 
 // Options configure a Disk. Only Dir is required.
@@ -71,7 +71,7 @@ type Options struct {
 	FailPoint func(name string)
 }
 
-func (o *Options) fill() error {
+func (o *Options) setDefaults() error {
 	if o.Dir == "" {
 		return errors.New("no store directory is configured")
 	}
@@ -127,17 +127,17 @@ type Disk struct {
 
 	watchedDir *watched
 
-	wake  chan struct{} // wakes the committer
-	kick  chan struct{} // wakes the cleaner
-	stop  chan struct{} // closed to stop the committer
-	idle  chan struct{} // closed to stop the cleaner
-	tasks sync.WaitGroup
+	wake          chan struct{} // wakes the committer
+	kick          chan struct{} // wakes the cleaner
+	stopCommitter chan struct{} // closed to stop the committer
+	stopCleaner   chan struct{} // closed to stop the cleaner
+	tasks         sync.WaitGroup
 	// lazy wakes the committer for changes that nobody waits for. armed is guarded by journal.mu.
 	lazy  *time.Timer
 	armed bool
 
 	loaded, started bool
-	plain           bool // Close does not record a graceful shutdown
+	unclean         bool // Close does not record a graceful shutdown
 	closing         sync.Once
 	closed          error
 
@@ -183,7 +183,7 @@ var _ engine.Store = (*Disk)(nil)
 // Open locks the store's directory, and creates it if necessary. It reads nothing; call Load next. The error wraps
 // [ErrInUse] if the directory is already locked.
 func Open(o Options) (*Disk, error) {
-	if err := o.fill(); err != nil {
+	if err := o.setDefaults(); err != nil {
 		return nil, err
 	}
 	lock, err := o.FS.Lock(lockName(o.Dir))
@@ -220,7 +220,7 @@ func lockName(dir string) string { return filepath.Clean(dir) + ".lock" }
 func open(o Options, lock io.Closer) *Disk {
 	d := &Disk{
 		o: o, lock: lock,
-		wake: make(chan struct{}, 1), kick: make(chan struct{}, 1), stop: make(chan struct{}), idle: make(chan struct{}),
+		wake: make(chan struct{}, 1), kick: make(chan struct{}, 1), stopCommitter: make(chan struct{}), stopCleaner: make(chan struct{}),
 		changed: make(chan struct{}), triedLive: -1,
 	}
 	opened := time.Now()
@@ -233,7 +233,7 @@ func open(o Options, lock io.Closer) *Disk {
 func (d *Disk) arm() {
 	if d.lazy != nil && !d.armed {
 		d.armed = true
-		d.lazy.Reset(linger)
+		d.lazy.Reset(lazyWriteDelay)
 	}
 }
 
@@ -243,14 +243,14 @@ func (d *Disk) Start(c engine.StoreClient) {
 	if !d.loaded || d.started {
 		panic("store: Start must be called once, after Load")
 	}
-	d.client, d.started = nothing{}, true
-	d.lazy = time.AfterFunc(linger, func() {
+	d.client, d.started = noop{}, true
+	d.lazy = time.AfterFunc(lazyWriteDelay, func() {
 		d.journal.mu.Lock()
 		d.armed = false
 		d.journal.mu.Unlock()
-		d.rouse()
+		d.wakeCommitter()
 	})
-	d.note(kindBoot)
+	d.stageKind(kindBoot)
 	d.o.FailPoint("boot")
 	d.booting = true
 	d.round(false)
@@ -259,13 +259,13 @@ func (d *Disk) Start(c engine.StoreClient) {
 	if d.Err() != nil || d.Warning() != nil {
 		c.Progress()
 	}
-	d.rouse() // the committer has to set its timer
+	d.wakeCommitter() // the committer has to set its timer
 	d.tasks.Add(2)
 	go d.clean()
 	go d.commit()
 }
 
-func (d *Disk) rouse() {
+func (d *Disk) wakeCommitter() {
 	select {
 	case d.wake <- struct{}{}:
 	default:
@@ -275,7 +275,7 @@ func (d *Disk) rouse() {
 // Want requests a prompt commit of everything up to p.
 func (d *Disk) Want(p engine.Position) {
 	if uint64(p) > d.committed.Load() && p != never {
-		d.rouse()
+		d.wakeCommitter()
 	}
 }
 
@@ -312,9 +312,9 @@ func (d *Disk) Close() error {
 	d.closing.Do(func() {
 		if d.started {
 			d.o.FailPoint("close")
-			close(d.idle)
-			d.last(!d.plain)
-			close(d.stop)
+			close(d.stopCleaner)
+			d.stopStaging(!d.unclean)
+			close(d.stopCommitter)
 			d.tasks.Wait()
 			d.lazy.Stop()
 		} else if d.file != nil {

@@ -17,7 +17,7 @@ type subscriptions struct {
 const fewSubscriptions = 8
 
 // index returns the index of the named subscription, or -1.
-func (s *subscriptions) place(name string) int {
+func (s *subscriptions) index(name string) int {
 	if s.at == nil {
 		return slices.IndexFunc(s.list, func(x engine.StoredSubscription) bool { return x.Name() == name })
 	}
@@ -29,7 +29,7 @@ func (s *subscriptions) place(name string) int {
 
 // find returns the named subscription, or nil.
 func (s *subscriptions) find(name string) *engine.StoredSubscription {
-	if i := s.place(name); i >= 0 {
+	if i := s.index(name); i >= 0 {
 		return &s.list[i]
 	}
 	return nil
@@ -37,7 +37,7 @@ func (s *subscriptions) find(name string) *engine.StoredSubscription {
 
 func (s *subscriptions) put(x engine.StoredSubscription) {
 	name := x.Name()
-	if i := s.place(name); i >= 0 {
+	if i := s.index(name); i >= 0 {
 		s.list[i] = x
 		return
 	}
@@ -54,7 +54,7 @@ func (s *subscriptions) put(x engine.StoredSubscription) {
 }
 
 func (s *subscriptions) remove(name string) {
-	i := s.place(name)
+	i := s.index(name)
 	if i < 0 {
 		return
 	}

@@ -130,10 +130,10 @@ func (w *window) rest(off int) int {
 }
 
 // headerPositions are the highest positions that group headers record.
-type claims struct{ durable, discard engine.Position }
+type headerPositions struct{ durable, discard engine.Position }
 
 // gather includes all group headers of w from off on, even those whose payload is damaged.
-func (c *claims) gather(w *window, off int, seed uint32) {
+func (c *headerPositions) gather(w *window, off int, seed uint32) {
 	for {
 		h, ok := w.header(off, seed)
 		if !ok {

@@ -98,12 +98,12 @@ func dial(addr, id string, clean bool) (*client, error) {
 		return nil, err
 	}
 	c := &client{conn, bufio.NewReaderSize(conn, 4096)}
-	_, err = c.ask((&packet.Connect{Version: packet.V311, ClientID: id, CleanStart: clean}).Append(nil, packet.V311))
+	_, err = c.roundTrip((&packet.Connect{Version: packet.V311, ClientID: id, CleanStart: clean}).Append(nil, packet.V311))
 	return c, err
 }
 
 // roundTrip writes p and reads one packet of at most 127 bytes.
-func (c *client) ask(p []byte) (byte, error) {
+func (c *client) roundTrip(p []byte) (byte, error) {
 	if _, err := c.Write(p); err != nil {
 		return 0, err
 	}
@@ -138,7 +138,7 @@ func (b *bench) broker(n int, durable bool) (s sample, err error) {
 		return s, err
 	}
 	defer sub.Close()
-	if _, err := sub.ask((&packet.Subscribe{PacketID: 1, Filters: []packet.Subscription{{Filter: "t/#", QoS: 1}}}).Append(nil, packet.V311)); err != nil {
+	if _, err := sub.roundTrip((&packet.Subscribe{PacketID: 1, Filters: []packet.Subscription{{Filter: "t/#", QoS: 1}}}).Append(nil, packet.V311)); err != nil {
 		return s, err
 	}
 	go drain(sub)
@@ -162,7 +162,7 @@ func (b *bench) broker(n int, durable bool) (s sample, err error) {
 			m := (&packet.Publish{Topic: []byte(fmt.Sprint("t/", i)), QoS: 1, PacketID: 1, Payload: make([]byte, b.payload)}).Append(nil, packet.V311)
 			for b.ctx.Err() == nil && time.Since(begin) < b.round {
 				t := time.Now()
-				if _, errs[i] = c.ask(m); errs[i] != nil {
+				if _, errs[i] = c.roundTrip(m); errs[i] != nil {
 					return
 				}
 				times[i] = append(times[i], time.Since(t))
@@ -254,7 +254,7 @@ func fill(addr string, sessions, queued, payload int) error {
 			for i := w; i < sessions && errs[w] == nil; i += workers {
 				var c *client
 				if c, errs[w] = dial(addr, fmt.Sprint("s", i), false); errs[w] == nil {
-					_, errs[w] = c.ask((&packet.Subscribe{PacketID: 1, Filters: []packet.Subscription{{Filter: fmt.Sprint("q/", i), QoS: 1}}}).Append(nil, packet.V311))
+					_, errs[w] = c.roundTrip((&packet.Subscribe{PacketID: 1, Filters: []packet.Subscription{{Filter: fmt.Sprint("q/", i), QoS: 1}}}).Append(nil, packet.V311))
 					c.Close()
 				}
 			}

@@ -16,7 +16,7 @@ import (
 
 // inProcess measures the engine and the store without sockets: n publishers send to an offline persistent session. The
 // difference from the baseline is the broker's own cost.
-func (b *bench) inside(n int) (s sample, err error) {
+func (b *bench) inProcess(n int) (s sample, err error) {
 	dir := filepath.Join(b.work, "inside")
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	disk, err := store.Open(store.Options{Dir: dir})
@@ -60,7 +60,7 @@ func (b *bench) inside(n int) (s sample, err error) {
 		}
 		p.m = (&packet.Publish{Topic: []byte(fmt.Sprint("t/", i)), QoS: 1, PacketID: 1, Payload: make([]byte, b.payload)}).Append(nil, packet.V311)
 	}
-	cpu, err := processorTime()
+	cpu, err := cpuTime()
 	if err != nil {
 		return s, err
 	}
@@ -70,7 +70,7 @@ func (b *bench) inside(n int) (s sample, err error) {
 	d.run(b.ctx, b.round)
 	took := time.Since(begin)
 	count := e.Metrics()[engine.MessagesReceived] - before
-	cpu2, err := processorTime()
+	cpu2, err := cpuTime()
 	if err != nil {
 		return s, err
 	}
@@ -81,7 +81,7 @@ func (b *bench) inside(n int) (s sample, err error) {
 	return s, nil
 }
 
-func processorTime() (time.Duration, error) {
+func cpuTime() (time.Duration, error) {
 	var u syscall.Rusage
 	err := syscall.Getrusage(syscall.RUSAGE_SELF, &u)
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano()), err
@@ -90,12 +90,12 @@ func processorTime() (time.Duration, error) {
 // driver feeds packets to the connections that have received a response, in batches, like an event loop.
 type driver struct {
 	b     *engine.Batch
-	ready chan *inner // connections whose last packet has been answered
+	ready chan *localConn // connections whose last packet has been answered
 	times []time.Duration
 }
 
 // localConn is a connection without a network transport.
-type inner struct {
+type localConn struct {
 	d    *driver
 	c    *engine.Conn
 	m    []byte
@@ -103,12 +103,12 @@ type inner struct {
 }
 
 func newDriver(e *engine.Engine, n int) *driver {
-	return &driver{b: e.NewBatch(), ready: make(chan *inner, n+1)}
+	return &driver{b: e.NewBatch(), ready: make(chan *localConn, n+1)}
 }
 
 // open sends CONNECT. The connection becomes ready when CONNACK arrives.
-func (d *driver) open(l *engine.Listener, id string, clean bool) (*inner, error) {
-	p := &inner{d: d}
+func (d *driver) open(l *engine.Listener, id string, clean bool) (*localConn, error) {
+	p := &localConn{d: d}
 	var err error
 	if p.c, err = l.Accept(engine.ConnInfo{}, p); err != nil {
 		return nil, err
@@ -117,13 +117,13 @@ func (d *driver) open(l *engine.Listener, id string, clean bool) (*inner, error)
 	return p, nil
 }
 
-func (p *inner) feed(m []byte) {
+func (p *localConn) feed(m []byte) {
 	p.c.Feed(p.d.b, m)
 	p.d.b.Flush()
 }
 
 // Write receives the broker's response.
-func (p *inner) Write(bufs [][]byte) (n int, err error) {
+func (p *localConn) Write(bufs [][]byte) (n int, err error) {
 	for _, b := range bufs {
 		n += len(b)
 	}
@@ -131,8 +131,8 @@ func (p *inner) Write(bufs [][]byte) (n int, err error) {
 	return n, nil
 }
 
-func (p *inner) Resume() {}
-func (p *inner) Close()  {}
+func (p *localConn) Resume() {}
+func (p *localConn) Close()  {}
 
 // run publishes on each connection as soon as it is ready, for the given duration.
 func (d *driver) run(ctx context.Context, long time.Duration) {

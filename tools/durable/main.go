@@ -109,7 +109,7 @@ func (b *bench) compare(n int) error {
 		run  func(int) (sample, error)
 	}{
 		{"bare append and sync", b.bare},
-		{"engine and store in process", b.inside},
+		{"engine and store in process", b.inProcess},
 		{"persistent session", func(n int) (sample, error) { return b.broker(n, true) }},
 		{"clean session", func(n int) (sample, error) { return b.broker(n, false) }},
 	}

@@ -62,7 +62,7 @@ type inode struct {
 	mode  uint32
 	mtime time.Time
 
-	names, lasting map[string]*inode // entries of a directory: now, and after a crash
+	names, savedNames map[string]*inode // entries of a directory: now, and after a crash
 
 	pages map[int64]*page // pages of a file by number; a missing page is zeros
 	size  int64
@@ -93,7 +93,7 @@ func (d *Disk) make(dir bool, mode uint32) *inode {
 	n := &inode{ino: d.next, dir: dir, mode: mode, mtime: time.Now()}
 	d.next++
 	if dir {
-		n.names, n.lasting = map[string]*inode{}, map[string]*inode{}
+		n.names, n.savedNames = map[string]*inode{}, map[string]*inode{}
 	} else {
 		n.pages = map[int64]*page{}
 	}
@@ -134,9 +134,9 @@ func (n *inode) crash(c Crash, done map[*inode]bool) {
 	done[n] = true
 	if n.dir {
 		n.names = map[string]*inode{}
-		for _, name := range sorted(n.lasting) {
-			n.names[name] = n.lasting[name]
-			n.lasting[name].crash(c, done)
+		for _, name := range sorted(n.savedNames) {
+			n.names[name] = n.savedNames[name]
+			n.savedNames[name].crash(c, done)
 		}
 		return
 	}
@@ -182,10 +182,10 @@ func (p *page) tear(r *rand.Rand) {
 // save makes a directory change durable.
 func (x *change) save() {
 	if x.from != nil {
-		delete(x.from.lasting, x.fromName)
+		delete(x.from.savedNames, x.fromName)
 	}
 	if x.to != nil {
-		x.to.lasting[x.toName] = x.node
+		x.to.savedNames[x.toName] = x.node
 	}
 }
 
@@ -199,7 +199,7 @@ func sorted[K int64 | string, V any](m map[K]V) []K {
 }
 
 // pathOf returns the path of an inode, or "" for the root or a deleted file. The caller holds d.mu.
-func (d *Disk) where(n *inode) string {
+func (d *Disk) pathOf(n *inode) string {
 	var find func(dir *inode, at string) string
 	find = func(dir *inode, at string) string {
 		for name, x := range dir.names {
@@ -218,11 +218,11 @@ func (d *Disk) where(n *inode) string {
 }
 
 // affected reports whether the faults apply to a file. The caller holds d.mu.
-func (d *Disk) meant(p string) bool { return d.faults.Match == nil || d.faults.Match(p) }
+func (d *Disk) affected(p string) bool { return d.faults.Match == nil || d.faults.Match(p) }
 
 // checkSpace returns ENOSPC if the file may not grow or be created. The caller holds d.mu.
-func (d *Disk) room(p string) syscall.Errno {
-	if d.faults.Full && d.meant(p) {
+func (d *Disk) checkSpace(p string) syscall.Errno {
+	if d.faults.Full && d.affected(p) {
 		d.stats.Failed++
 		return syscall.ENOSPC
 	}
@@ -230,8 +230,8 @@ func (d *Disk) room(p string) syscall.Errno {
 }
 
 // shouldFail reports whether this operation fails, and counts it against left. The caller holds d.mu.
-func (d *Disk) broken(n *inode, left *int) bool {
-	if *left == 0 || !d.meant(d.where(n)) {
+func (d *Disk) shouldFail(n *inode, left *int) bool {
+	if *left == 0 || !d.affected(d.pathOf(n)) {
 		return false
 	}
 	if *left > 0 {
@@ -248,7 +248,7 @@ func (d *Disk) create(dir *inode, name string, isDir bool, mode uint32) (*inode,
 	if dir.names[name] != nil {
 		return nil, syscall.EEXIST
 	}
-	if errno := d.room(path.Join(d.where(dir), name)); errno != 0 {
+	if errno := d.checkSpace(path.Join(d.pathOf(dir), name)); errno != 0 {
 		return nil, errno
 	}
 	n := d.make(isDir, mode)
@@ -286,7 +286,7 @@ func (d *Disk) rename(from *inode, name string, to *inode, newName string) sysca
 	case old != nil && old.dir && len(old.names) > 0:
 		return syscall.ENOTEMPTY
 	}
-	if errno := d.room(path.Join(d.where(to), newName)); errno != 0 {
+	if errno := d.checkSpace(path.Join(d.pathOf(to), newName)); errno != 0 {
 		return errno
 	}
 	delete(from.names, name)
@@ -335,11 +335,11 @@ func (d *Disk) read(n *inode, to []byte, off int64) int {
 func (d *Disk) write(n *inode, from []byte, off int64) syscall.Errno {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.broken(n, &d.faults.Writes) {
+	if d.shouldFail(n, &d.faults.Writes) {
 		return syscall.EIO
 	}
 	if off+int64(len(from)) > n.size {
-		if errno := d.room(d.where(n)); errno != 0 {
+		if errno := d.checkSpace(d.pathOf(n)); errno != 0 {
 			return errno
 		}
 	}
@@ -385,7 +385,7 @@ func (d *Disk) truncate(n *inode, size int64) syscall.Errno {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if size > n.size {
-		if errno := d.room(d.where(n)); errno != 0 {
+		if errno := d.checkSpace(d.pathOf(n)); errno != 0 {
 			return errno
 		}
 	}
@@ -401,7 +401,7 @@ func (d *Disk) truncate(n *inode, size int64) syscall.Errno {
 func (d *Disk) allocate(n *inode, end int64, keep bool) syscall.Errno {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if errno := d.room(d.where(n)); errno != 0 {
+	if errno := d.checkSpace(d.pathOf(n)); errno != 0 {
 		return errno
 	}
 	if !keep {
@@ -414,14 +414,14 @@ func (d *Disk) allocate(n *inode, end int64, keep bool) syscall.Errno {
 func (d *Disk) sync(n *inode) syscall.Errno {
 	d.mu.Lock()
 	wait := d.faults.SyncTime
-	if wait > 0 && !d.meant(d.where(n)) {
+	if wait > 0 && !d.affected(d.pathOf(n)) {
 		wait = 0
 	}
 	d.mu.Unlock()
 	time.Sleep(wait)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.broken(n, &d.faults.Syncs) {
+	if d.shouldFail(n, &d.faults.Syncs) {
 		for _, p := range n.pages { // as on Linux, they now count as written
 			p.dirty = false
 		}

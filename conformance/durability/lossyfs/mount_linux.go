@@ -114,7 +114,7 @@ func (n *node) attr(of *inode, out *fuse.Attr) {
 }
 
 // newChild returns the FUSE inode for a directory entry.
-func (n *node) known(ctx context.Context, of *inode, out *fuse.EntryOut) *fs.Inode {
+func (n *node) newChild(ctx context.Context, of *inode, out *fuse.EntryOut) *fs.Inode {
 	n.attr(of, &out.Attr)
 	return n.NewInode(ctx, &node{disk: n.disk, inode: of}, fs.StableAttr{Mode: kindOf(of), Ino: of.ino})
 }
@@ -124,7 +124,7 @@ func (n *node) Lookup(ctx context.Context, name string, out *fuse.EntryOut) (*fs
 	if x == nil {
 		return nil, syscall.ENOENT
 	}
-	return n.known(ctx, x, out), 0
+	return n.newChild(ctx, x, out), 0
 }
 
 func (n *node) Readdir(context.Context) (fs.DirStream, syscall.Errno) {
@@ -141,7 +141,7 @@ func (n *node) Create(ctx context.Context, name string, _, mode uint32, out *fus
 	if errno != 0 {
 		return nil, nil, 0, errno
 	}
-	return n.known(ctx, x, out), nil, 0, 0
+	return n.newChild(ctx, x, out), nil, 0, 0
 }
 
 func (n *node) Mkdir(ctx context.Context, name string, mode uint32, out *fuse.EntryOut) (*fs.Inode, syscall.Errno) {
@@ -149,7 +149,7 @@ func (n *node) Mkdir(ctx context.Context, name string, mode uint32, out *fuse.En
 	if errno != 0 {
 		return nil, errno
 	}
-	return n.known(ctx, x, out), 0
+	return n.newChild(ctx, x, out), 0
 }
 
 // Mknod creates the Unix sockets of a data directory. They are only names, without content.

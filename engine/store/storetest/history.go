@@ -11,7 +11,7 @@ import (
 // History runs a random sequence of changes, commits, faults, cleanings, shutdowns and crashes. After each restart it
 // compares the loaded state with the model. draw(what, n) returns a number in [0, n) and makes every decision.
 func History(t T, medium *Medium, draw func(what string, n int) int) {
-	h := &history{world: newWorld(t, medium), draw: draw}
+	h := &history{fixture: newFixture(t, medium), draw: draw}
 	defer func() {
 		h.quit()
 		_ = h.s.Close() // in case the test has not closed it
@@ -19,12 +19,12 @@ func History(t T, medium *Medium, draw func(what string, n int) int) {
 	for range 20 + draw("steps", 200) {
 		h.step()
 	}
-	h.mend()
+	h.clearFault()
 	h.restart()
 }
 
 type history struct {
-	*world
+	*fixture
 	draw     func(what string, n int) int
 	sessions uint64 // highest numbers assigned
 	messages uint64
@@ -42,7 +42,7 @@ func (h *history) step() {
 	case 1:
 		h.s.Want(h.s.Staged())
 	case 2:
-		h.mend()
+		h.clearFault()
 		h.restart()
 		h.open = nil
 	case 3:
@@ -51,7 +51,7 @@ func (h *history) step() {
 		h.open = nil
 	case 4:
 		if h.failing {
-			h.mend()
+			h.clearFault()
 		} else {
 			h.failing = true
 			h.medium.Fail(h.s, errors.New("drawn fault"))
@@ -61,14 +61,14 @@ func (h *history) step() {
 			h.medium.Clean(h.s)
 		}
 	default:
-		h.turn.Lock()
+		h.staging.Lock()
 		h.change()
-		h.turn.Unlock()
+		h.staging.Unlock()
 	}
 }
 
 // clearFault ends a fault.
-func (h *history) mend() {
+func (h *history) clearFault() {
 	if h.failing {
 		h.failing = false
 		h.medium.Fail(h.s, nil)

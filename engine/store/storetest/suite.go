@@ -14,27 +14,27 @@ import (
 )
 
 // fixture is the store of one test, across all its restarts.
-type world struct {
+type fixture struct {
 	*model
 	t      T
 	medium *Medium
 	client *Client
 
-	turn sync.Mutex // held while staging, because the model is not safe for concurrent use
-	over bool       // the store is stopping, so nothing is rewritten anymore
+	staging sync.Mutex // held while staging, because the model is not safe for concurrent use
+	over    bool       // the store is stopping, so nothing is rewritten anymore
 }
 
-func newWorld(t T, medium *Medium) *world {
-	w := &world{model: &model{}, t: t, medium: medium}
+func newFixture(t T, medium *Medium) *fixture {
+	w := &fixture{model: &model{}, t: t, medium: medium}
 	w.start()
 	return w
 }
 
 // start opens the store and compares its state with the model.
-func (w *world) start() *engine.Stored {
+func (w *fixture) start() *engine.Stored {
 	w.t.Helper()
-	w.turn.Lock()
-	defer w.turn.Unlock()
+	w.staging.Lock()
+	defer w.staging.Unlock()
 	w.over = false
 	w.s = w.medium.Open()
 	got, err := w.s.Load()
@@ -47,8 +47,8 @@ func (w *world) start() *engine.Stored {
 	w.compare(got)
 	w.client = NewClient()
 	w.client.OnRewrite = func(engine.Position) bool {
-		w.turn.Lock()
-		defer w.turn.Unlock()
+		w.staging.Lock()
+		defer w.staging.Unlock()
 		if !w.over {
 			w.rewrite()
 		}
@@ -60,14 +60,14 @@ func (w *world) start() *engine.Stored {
 }
 
 // quit prevents any further staging.
-func (w *world) quit() {
-	w.turn.Lock()
+func (w *fixture) quit() {
+	w.staging.Lock()
 	w.over = true
-	w.turn.Unlock()
+	w.staging.Unlock()
 }
 
 // compare fails the test unless got equals the model's state.
-func (w *world) compare(got *engine.Stored) {
+func (w *fixture) compare(got *engine.Stored) {
 	w.t.Helper()
 	want := w.state(false)
 	for _, s := range want.Sessions {
@@ -108,7 +108,7 @@ func show(s *engine.Stored) string {
 }
 
 // stop closes the store.
-func (w *world) stop() {
+func (w *fixture) stop() {
 	w.t.Helper()
 	w.quit()
 	if err := w.s.Close(); err != nil {
@@ -117,14 +117,14 @@ func (w *world) stop() {
 	w.note(op{kind: "orderly"}, w.s.Staged())
 }
 
-func (w *world) restart() *engine.Stored {
+func (w *fixture) restart() *engine.Stored {
 	w.t.Helper()
 	w.stop()
 	return w.start()
 }
 
 // crash ends the store. random decides how many uncommitted changes survive.
-func (w *world) crash(random func(int) int) *engine.Stored {
+func (w *fixture) crash(random func(int) int) *engine.Stored {
 	w.t.Helper()
 	w.quit()
 	kept := w.s.Committed()
@@ -136,7 +136,7 @@ func (w *world) crash(random func(int) int) *engine.Stored {
 	return got
 }
 
-func (w *world) commit() { w.t.Helper(); w.client.Commit(w.t, w.s) }
+func (w *fixture) commit() { w.t.Helper(); w.client.Commit(w.t, w.s) }
 
 // These choices for crash keep no uncommitted change, or as many as possible.
 func nothing(int) int { return 0 }
@@ -159,7 +159,7 @@ func deliveryOf(seq, message uint64) engine.StoredDelivery {
 }
 
 // publish stages a message for sessions, as one publication.
-func (w *world) publish(message uint64, seq uint64, sessions ...uint64) {
+func (w *fixture) publish(message uint64, seq uint64, sessions ...uint64) {
 	w.putMessage(message, text("t", fmt.Sprint(message)), true)
 	for _, s := range sessions {
 		w.putDelivery(s, deliveryOf(seq, message))
@@ -169,15 +169,15 @@ func (w *world) publish(message uint64, seq uint64, sessions ...uint64) {
 
 var clauses = []struct {
 	name string
-	run  func(w *world)
+	run  func(w *fixture)
 }{
-	{"an empty medium gives nothing", func(w *world) {
+	{"an empty medium gives nothing", func(w *fixture) {
 		if got := w.restart(); len(got.Sessions)+len(got.Retained)+len(got.Delayed) != 0 {
 			w.t.Fatalf("got %s", show(got))
 		}
 	}},
 	{"every field comes back", everyField},
-	{"positions ascend with what is staged", func(w *world) {
+	{"positions ascend with what is staged", func(w *fixture) {
 		last := w.s.Staged()
 		w.putSession(1, sessionOf("a"))
 		for i := range 50 {
@@ -193,7 +193,7 @@ var clauses = []struct {
 			w.t.Fatalf("staged: got %d, want %d", w.s.Staged(), last)
 		}
 	}},
-	{"a put takes the place of the one before", func(w *world) {
+	{"a put takes the place of the one before", func(w *fixture) {
 		w.putSession(1, sessionOf("a"))
 		s := sessionOf("a")
 		s.Connected, s.ExpireAt, s.Seq = false, 77, 9
@@ -209,7 +209,7 @@ var clauses = []struct {
 		w.putRelease(1, 5, 2)
 		w.restart()
 	}},
-	{"the end of a session ends everything it has", func(w *world) {
+	{"the end of a session ends everything it has", func(w *fixture) {
 		w.putSession(1, sessionOf("a"))
 		w.putSession(2, sessionOf("b"))
 		w.putSubscription(1, engine.Subscription{Filter: "x"})
@@ -218,7 +218,7 @@ var clauses = []struct {
 		w.endSession(1)
 		w.restart()
 	}},
-	{"each removal removes what it names", func(w *world) {
+	{"each removal removes what it names", func(w *fixture) {
 		w.putSession(1, sessionOf("a"))
 		for i := range uint64(4) {
 			w.putSubscription(1, engine.Subscription{Filter: fmt.Sprint(i), Share: "g"})
@@ -239,7 +239,7 @@ var clauses = []struct {
 		w.endSubscription(8, "x")
 		w.restart()
 	}},
-	{"a cleared topic is remembered until it has a message or is forgotten", func(w *world) {
+	{"a cleared topic is remembered until it has a message or is forgotten", func(w *fixture) {
 		stamp := engine.Stamp{Time: 1<<63 - 1, Node: 1<<64 - 1}
 		for i := range uint64(4) {
 			w.putMessage(i+1, text(fmt.Sprint(i), "x"), false)
@@ -259,7 +259,7 @@ var clauses = []struct {
 		w.clearRetained("1", stamp)
 		w.restart()
 	}},
-	{"a message lasts while something refers to it", func(w *world) {
+	{"a message lasts while something refers to it", func(w *fixture) {
 		w.putSession(1, sessionOf("a"))
 		w.putSession(2, sessionOf("b"))
 		w.putMessage(1, text("t", "x"), true)
@@ -275,7 +275,7 @@ var clauses = []struct {
 		w.recorded(2, 1)
 		w.restart()
 	}},
-	{"a subscription that is owed retained messages has come as far as the last of them that was stored", func(w *world) {
+	{"a subscription that is owed retained messages has come as far as the last of them that was stored", func(w *fixture) {
 		w.putSession(1, sessionOf("a"))
 		for i := range uint64(3) {
 			topic := string(rune('a' + i))
@@ -297,7 +297,7 @@ var clauses = []struct {
 		w.commit()
 		w.crash(nothing)
 	}},
-	{"PUBREC lets the message go and keeps the delivery", func(w *world) {
+	{"PUBREC lets the message go and keeps the delivery", func(w *fixture) {
 		w.putSession(1, sessionOf("a"))
 		w.publish(1, 1, 1)
 		w.recorded(1, 1)
@@ -306,7 +306,7 @@ var clauses = []struct {
 			w.t.Fatalf("got %+v", d)
 		}
 	}},
-	{"deliveries of one message share it", func(w *world) {
+	{"deliveries of one message share it", func(w *fixture) {
 		w.putSession(1, sessionOf("a"))
 		w.putSession(2, sessionOf("b"))
 		w.publish(1, 1, 1, 2)
@@ -315,7 +315,7 @@ var clauses = []struct {
 			w.t.Fatalf("got two of it")
 		}
 	}},
-	{"numbers that were in use are known", func(w *world) {
+	{"numbers that were in use are known", func(w *fixture) {
 		w.putSession(7, sessionOf("a"))
 		w.publish(30, 5, 7)
 		w.endDelivery(7, 5)
@@ -326,7 +326,7 @@ var clauses = []struct {
 			w.t.Fatalf("got session %d, message %d, delivery %d", got.LastSession, got.LastMessage, got.Sessions[0].Seq)
 		}
 	}},
-	{"an open publication is taken back", func(w *world) {
+	{"an open publication is taken back", func(w *fixture) {
 		w.putSession(1, sessionOf("a"))
 		w.putMessage(1, text("t", "before"), false)
 		w.putRetained(1, "t", engine.Stamp{})
@@ -342,7 +342,7 @@ var clauses = []struct {
 		w.putRelease(1, 1, 1)
 		w.restart() // the state survives another restart
 	}},
-	{"publications of one topic end in any order", func(w *world) {
+	{"publications of one topic end in any order", func(w *fixture) {
 		for i := range uint64(3) {
 			w.putMessage(i+1, text("t", fmt.Sprint(i)), true)
 			w.putRetained(i+1, "t", engine.Stamp{})
@@ -355,7 +355,7 @@ var clauses = []struct {
 			w.t.Fatalf("got %s", show(got))
 		}
 	}},
-	{"the end of a publication notes its identifier", func(w *world) {
+	{"the end of a publication notes its identifier", func(w *fixture) {
 		w.putSession(1, sessionOf("a"))
 		w.putMessage(1, text("t", ""), true)
 		w.endPublication(1, 1, 77, 5)
@@ -364,7 +364,7 @@ var clauses = []struct {
 			w.t.Fatalf("got %v", r)
 		}
 	}},
-	{"what was committed survives a crash", func(w *world) {
+	{"what was committed survives a crash", func(w *fixture) {
 		w.putSession(1, sessionOf("a"))
 		for i := range uint64(20) {
 			w.publish(i+1, i+1, 1)
@@ -374,7 +374,7 @@ var clauses = []struct {
 			w.t.Fatalf("got %d deliveries", len(got.Sessions[0].Deliveries))
 		}
 	}},
-	{"only an orderly stop is one", func(w *world) {
+	{"only an orderly stop is one", func(w *fixture) {
 		w.putSession(1, sessionOf("a"))
 		if got := w.restart(); !got.Orderly {
 			w.t.Fatalf("after Close: not orderly")
@@ -384,7 +384,7 @@ var clauses = []struct {
 			w.t.Fatalf("after a crash: orderly")
 		}
 	}},
-	{"what cannot be written is refused, and may be written later", func(w *world) {
+	{"what cannot be written is refused, and may be written later", func(w *fixture) {
 		w.putSession(1, sessionOf("a"))
 		w.commit()
 		cause := errors.New("no medium")
@@ -407,7 +407,7 @@ var clauses = []struct {
 			w.t.Fatalf("faults of the new store: %d", n)
 		}
 	}},
-	{"a fault that lasts beyond Close is told", func(w *world) {
+	{"a fault that lasts beyond Close is told", func(w *fixture) {
 		w.putSession(1, sessionOf("a"))
 		w.commit()
 		cause := errors.New("no medium")
@@ -417,7 +417,7 @@ var clauses = []struct {
 			w.t.Fatalf("close: got %v", err)
 		}
 	}},
-	{"nothing is kept that is staged after Close", func(w *world) {
+	{"nothing is kept that is staged after Close", func(w *fixture) {
 		w.putSession(1, sessionOf("a"))
 		w.stop()
 		p := w.s.EndSession(1)
@@ -433,7 +433,7 @@ var clauses = []struct {
 	{"what still holds survives cleaning, and no more is kept", cleaning},
 }
 
-func everyField(w *world) {
+func everyField(w *fixture) {
 	at := time.Unix(1700000000, 123)
 	m := engine.Message{
 		Topic: "topic", Payload: []byte("payload"), QoS: 2, Retain: true, Sys: true, Dup: true, Inside: true, From: "from",
@@ -471,7 +471,7 @@ func everyField(w *world) {
 }
 
 // cleaning writes many times as much as stays live.
-func cleaning(w *world) {
+func cleaning(w *fixture) {
 	w.putSession(1, sessionOf("a"))
 	w.putSession(2, sessionOf("b"))
 	w.putSubscription(1, engine.Subscription{Filter: "x"})
@@ -482,13 +482,13 @@ func cleaning(w *world) {
 	w.commit()
 	payload := string(make([]byte, 200))
 	for i := range uint64(2000) {
-		w.turn.Lock()
+		w.staging.Lock()
 		n := i + 3
 		w.putMessage(n, text("t", payload), true)
 		w.putDelivery(1, deliveryOf(n, n))
 		w.endPublication(n, 0, 0, 0)
 		w.endDelivery(1, n)
-		w.turn.Unlock()
+		w.staging.Unlock()
 		if i%20 == 0 {
 			w.commit()
 		}
@@ -511,7 +511,7 @@ func cleaning(w *world) {
 func Run(t *testing.T, medium func(t testing.TB) *Medium) {
 	for _, c := range clauses {
 		t.Run(c.name, func(t *testing.T) {
-			w := newWorld(t, medium(t))
+			w := newFixture(t, medium(t))
 			t.Cleanup(func() { _ = w.s.Close() }) // in case the test has not closed it
 			c.run(w)
 		})

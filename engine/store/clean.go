@@ -91,8 +91,8 @@ func (d *Disk) choose() (before engine.Position, ok bool) {
 		k++
 	}
 	// A rewrite cannot be taken back. One that did not fit would block all removals that are staged after it.
-	cost := min(live, sum+d.rewriteOverhead(live))
-	if d.spaceFS != nil && d.Staged()+engine.Position(cost+size/4) > d.roomEnd {
+	cost, removals := min(live, sum+d.rewriteOverhead(live)), min(live, size/4)
+	if d.spaceFS != nil && d.Staged()+engine.Position(cost+removals) > d.roomEnd {
 		return 0, false
 	}
 	d.cleaning = true
@@ -143,7 +143,7 @@ func (d *Disk) compact() {
 	live := d.client.Live()
 	d.mu.Lock()
 	// Each attempt adds a copy of the live data to the backlog, so another one has to be less than half as large.
-	worthwhile := d.stuck && live <= d.lastResort && (d.triedLive < 0 || live < d.triedLive/2)
+	worthwhile := d.stuck && max(live, minSegmentSize) <= d.lastResort && (d.triedLive < 0 || live < d.triedLive/2)
 	if worthwhile {
 		d.triedLive = live
 	}

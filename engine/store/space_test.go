@@ -279,8 +279,8 @@ func TestOtherProcessFillsDisk(t *testing.T) {
 	f.foreign.Store(true)
 	for s := range uint64(5) {
 		q = startQueues(t, f, nil)
-		if err := q.d.Err(); !errors.Is(err, engine.ErrStoreFull) {
-			t.Fatalf("start %d: got %v, want a full disk", s, err)
+		if err := q.d.Err(); s == 0 && !errors.Is(err, engine.ErrStoreFull) {
+			t.Fatalf("got %v, want a full disk", err)
 		}
 		q.drop(s+1, s+1)
 		q.Commit(t, q.d)
@@ -330,6 +330,24 @@ func TestReserveUsedUp(t *testing.T) {
 			t.Fatalf("after a power loss, session %d has %d deliveries", last.Number, len(last.Deliveries))
 		}
 	}
+}
+
+// An earlier release has filled the disk and left no spares.
+func TestFullDiskWithoutSpares(t *testing.T) {
+	f := newSmallFS()
+	q := startQueues(t, struct{ FS }{f}, nil) // hides Space
+	for n := uint64(0); q.d.Stats().Bytes < smallDisk-smallSegment-smallSegment/8; n++ {
+		q.publish(1+n%40, 1)
+	}
+	testkit.Must(t, q.d.Close())
+	q = startQueues(t, f, nil)
+	if err := q.d.Err(); err == nil {
+		t.Fatal("the store is not full")
+	}
+	q.drop(1, 40)
+	q.await("the store accepts messages", func() bool { return q.d.Err() == nil })
+	q.publish(1, 1)
+	q.checkStored(f)
 }
 
 // Writes to a deleted file succeed. The store must notice, stop committing, and leave a replacement directory alone.

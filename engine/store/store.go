@@ -171,11 +171,10 @@ type Disk struct {
 
 // segment is a file of the journal.
 type segment struct {
-	name string
-	base engine.Position
-	size int64 // bytes in use
-	// overhead is the size of the records other than messages.
-	overhead int64
+	name     string
+	base     engine.Position
+	size     int64 // bytes in use
+	overhead int64 // bytes of the records other than messages
 }
 
 var _ engine.Store = (*Disk)(nil)

@@ -21,7 +21,7 @@ var (
 	ErrDisk = errors.New("cannot write metadata to disk")
 	// ErrForgotten means that a write was retried after so many other writes that the result of its first attempt is no
 	// longer known. It also matches [ErrNoLeader].
-	ErrForgotten = fmt.Errorf("%w that knows whether the write was applied", ErrNoLeader)
+	ErrForgotten = fmt.Errorf("%w that still knows whether the write was applied", ErrNoLeader)
 )
 
 // Errors of [Open].

@@ -455,7 +455,7 @@ func TestDirectory(t *testing.T) {
 	}{
 		{"newer format", func(t *testing.T, dir string) { write(t, dir, "format", "2\n") }, ErrNewer, "format 2"},
 		{"no format", func(t *testing.T, dir string) { write(t, dir, "format", "hello") }, nil, "does not contain a format version"},
-		{"short key", func(t *testing.T, dir string) { write(t, dir, "seal.key", "x") }, nil, "key of 1 bytes"},
+		{"short key", func(t *testing.T, dir string) { write(t, dir, "seal.key", "x") }, nil, "has 1 bytes"},
 		{"a file in the way", func(t *testing.T, dir string) { write(t, dir, "raft", "x") }, nil, "raft"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

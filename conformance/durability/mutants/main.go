@@ -22,20 +22,20 @@ var mutations = []mutants.Mutation{
 	},
 	{
 		Name: "acknowledged before the commit",
-		File: "engine/conn_answers.go",
+		File: "engine/conn_deferred.go",
 		Old:  "if (w.at == 0 || w.at <= b.e.durable.store.Committed()) && (",
 		New:  "if (",
 		Test: "TestPowerLoss",
 	},
 	{
 		Name: "acknowledged before the commit, kill -9",
-		File: "engine/conn_answers.go",
+		File: "engine/conn_deferred.go",
 		Old:  "if (w.at == 0 || w.at <= b.e.durable.store.Committed()) && (",
 		New:  "if (",
 		Test: "TestFailPoints",
 	},
 	{
-		Name: "checksums of groups are not compared",
+		Name: "group checksums are not verified",
 		File: "engine/store/format.go",
 		Old:  "return h, payload, crc32.Update(seed, castagnoli, payload) == h.checksum",
 		New:  "return h, payload, true",

@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"pgregory.net/rapid"
 
@@ -77,13 +78,18 @@ func TestCleaningAfterLastWrite(t *testing.T) {
 			h.put(n + 1)
 			h.Commit(t, d)
 		}
+		time.Sleep(time.Minute) // simulated; lets all timers expire
+		// Such a write starts a new file, so no marker follows it.
+		writeSegment := func() {
+			d.PutMessage(100, &engine.Message{Topic: "t", Payload: make([]byte, minSegmentSize)}, false)
+			h.Commit(t, d)
+		}
+		writeSegment()
 		synctest.Wait() // the cleaner has found nothing to do
 		for n := range uint64(40) {
 			h.end(n + 1)
 		}
-		// This write starts a new file, so no marker follows it.
-		d.PutMessage(100, &engine.Message{Topic: "t", Payload: make([]byte, minSegmentSize)}, false)
-		h.Commit(t, d)
+		writeSegment()
 		<-unlinked
 	})
 }

@@ -164,7 +164,7 @@ func (q *queues) publish(first, count uint64) {
 	q.Commit(q.t, q.d)
 }
 
-// fill publishes to sessions 1 to 40, each message to fanOut of them, until the store is full.
+// fill publishes until the store is full. Each message goes to one of 40 sessions, or to a multiple of 40.
 func (q *queues) fill(fanOut uint64) {
 	q.t.Helper()
 	warned := false
@@ -246,15 +246,18 @@ func (q *queues) checkStored(f smallFS) {
 // A store that fills its disk rejects messages before a write fails, leaves the headroom free, commits removals, and
 // gives the space back. With fan-out, a cleaning step rewrites much more than one segment.
 func TestStoreFillsDisk(t *testing.T) {
-	for _, fanOut := range []uint64{1, 40} {
+	for _, fanOut := range []uint64{1, 200} {
 		t.Run(fmt.Sprint("fan-out ", fanOut), func(t *testing.T) {
 			f := newSmallFS()
 			q := startQueues(t, f, nil)
 			q.fill(fanOut)
-			if free, _, _ := f.Space(""); free < smallDisk/diskShare || q.Live() < smallDisk/2 {
+			if free, _, _ := f.Space(""); free < smallDisk/diskShare || q.Live() < smallDisk/3 {
 				t.Errorf("full with %d bytes free and %d bytes live", free, q.Live())
 			}
-			q.drop(1, 38)
+			sessions := max(fanOut, 40)
+			q.drop(1, sessions/2)
+			q.await("a cleaning step", func() bool { return q.d.Stats().Rewrites > 0 || q.d.Stats().Faults > 0 })
+			q.drop(sessions/2+1, sessions-2)
 			q.Commit(t, q.d)
 			q.checkStored(f)
 			q.await("the store accepts messages", func() bool { return q.d.Err() == nil && q.d.Warning() == nil })

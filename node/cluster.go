@@ -97,7 +97,7 @@ func (n *Node) joinCluster(ctx context.Context) error {
 	n.supervisor.Extend(timeout + host.ExtendBy)
 	err := n.meta.AwaitLeader(ctx, timeout)
 	if err != nil && ctx.Err() == nil {
-		n.log.Warn("the cluster has no leader yet: starting with local metadata, which is read-only and may be stale")
+		n.log.Warn("starting with local metadata, which is read-only and may be stale", "err", err)
 		return nil
 	}
 	return ctx.Err()

@@ -58,7 +58,7 @@ func changes(goroot, root string) []change {
 	return []change{
 		{filepath.Join(goroot, "src/time/time.go"), "func Now() Time {\n\tsec, nsec, mono := runtimeNow()\n",
 			"func Now() Time {\n\tsec, nsec, mono := runtimeNow()\n\tsec += shifted()\n"},
-		{filepath.Join(root, "raftstore/run.go"), "\tcfg.CommitTimeout = commitEvery\n",
+		{filepath.Join(root, "raftstore/instance.go"), "\tcfg.CommitTimeout = commitEvery\n",
 			"\tcfg.CommitTimeout = commitEvery\n\tcfg.SnapshotInterval, cfg.SnapshotThreshold, cfg.TrailingLogs = time.Second, 64, 16\n"},
 	}
 }

@@ -37,7 +37,7 @@ var mutations = []mutants.Mutation{
 	{
 		Name: "metadata are read without asking the leader",
 		File: "raftstore/forward.go",
-		Old:  "			if s.has(index) {",
+		Old:  "			if s.hasApplied(index) {",
 		New:  "			if index > 0 {",
 		Test: "TestFaults",
 	}, {

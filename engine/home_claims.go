@@ -269,8 +269,12 @@ func (e *Engine) Discard(clientID string, f Fence) bool {
 	if s.isUncommitted() {
 		has = s.moving.Load().in.fence // that of its last home says nothing about it
 	}
+	older := has.Before(f)
+	if older && s.persisted.Load() != nil && !s.isUncommitted() {
+		s.superseded = true // before the connection ends, because that already drops the messages
+	}
 	s.mu.Unlock()
-	if !has.Before(f) {
+	if !older {
 		return false
 	}
 	if c := s.conn.Load(); c != nil {
@@ -278,7 +282,6 @@ func (e *Engine) Discard(clientID string, f Fence) bool {
 	}
 	s.mu.Lock()
 	s.will, s.willAt = nil, 0
-	s.superseded = s.persisted.Load() != nil && !s.isUncommitted()
 	s.mu.Unlock()
 	e.drop(b, s, ReasonTakenOver)
 	return true

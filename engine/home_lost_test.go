@@ -100,3 +100,18 @@ func TestMessagesForARemovedNodeAreCounted(t *testing.T) {
 	w.commit()
 	wantLost(t, w.e, 2)
 }
+
+// A node that was paused or partitioned may still have the client's connection when it learns of the newer session.
+func TestMessagesOfALostConnectedSessionAreCounted(t *testing.T) {
+	w := newWorld(t)
+	w.connect(packet.V5, "c").say(sub("t", 1))
+	publisher := w.connect(packet.V5, "p", clean)
+	w.commit()
+	for id := range uint16(6) { // four are in flight, two are queued
+		publisher.say(pub("t", "x", 1, id+1))
+	}
+	w.commit()
+	w.e.Discard("c", engine.Fence{Epoch: 2})
+	w.commit()
+	wantLost(t, w.e, 6)
+}

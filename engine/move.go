@@ -161,6 +161,7 @@ type arrival struct {
 	fence        Fence         // of the claim
 	base         uint64        // deliveries of this node's own have greater numbers than those that were begun there
 	version      uint64        // of the routes that the nodes have to know
+	restored     bool          // it was loaded from the store
 	committed    atomic.Bool   // the old home has given it up
 	direct       atomic.Uint64 // nodes whose messages come straight from now on; changed with Session.mu held
 	drained      atomic.Uint64 // nodes of which nothing comes by way of the old home any more; likewise

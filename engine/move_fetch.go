@@ -339,7 +339,13 @@ func (e *Engine) resolve(ctx context.Context, s *Session) bool {
 		return false
 	}
 	in := mv.in
-	res, err := h.CommitMove(ctx, in.from, MoveCommit{ClientID: s.clientID, Fence: in.fence, To: h.Self(), Token: in.token, Nodes: in.nodes})
+	r := MoveCommit{ClientID: s.clientID, Fence: in.fence, To: h.Self(), Token: in.token, Nodes: in.nodes}
+	if in.restored {
+		// The crash may have interrupted install, so the session may lack subscriptions. With the zero fence, the old
+		// home confirms a move that it has already committed, and refuses to commit one now.
+		r.Fence = Fence{}
+	}
+	res, err := h.CommitMove(ctx, in.from, r)
 	switch {
 	case err != nil && e.linkSessionOf(in.from) == nil: // it is no member any more, and will never say
 		e.abandon(s)

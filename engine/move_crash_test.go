@@ -1,0 +1,288 @@
+package engine_test
+
+import (
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/lacewing-mqtt/lacewing/engine"
+)
+
+// The nodes of a moveScene.
+const (
+	oldHome   = 0
+	newHome   = 1
+	thirdNode = 2
+	nextHome  = 3 // only in a chained move
+)
+
+// moveScene stops a session move at a chosen point. It runs in a synctest bubble.
+type moveScene struct {
+	*fabric
+	client     *roamer
+	publishers []*roamer
+	at         map[*roamer]int
+	stalled    [nextHome + 1]atomic.Bool // nodes whose stores commit nothing
+}
+
+// newMoveScene returns a cluster with publishers on the old home and on the third node. The client is on the old home
+// and has deliveries that wait for PUBCOMP, deliveries that wait for PUBREC, and a queued one.
+func newMoveScene(t *testing.T, nodes int) *moveScene {
+	c := &moveScene{fabric: newFabric(t, nodes)}
+	c.client, c.publishers = c.roamer("s"), []*roamer{c.roamer("p"), c.roamer("q")}
+	c.at = map[*roamer]int{c.client: oldHome, c.publishers[0]: thirdNode, c.publishers[1]: oldHome}
+	for _, r := range c.guests {
+		if !r.enter(c.at[r]) {
+			t.Fatalf("%s: CONNACK %v", r.id, r.code)
+		}
+	}
+	c.client.subscribe("from/p", 2)
+	c.client.subscribe("from/q", 2)
+	c.quiesce()
+	c.publish()
+	c.client.work()
+	c.publish()
+	c.publishers[0].publish()
+	c.run()
+	return c
+}
+
+// run lets the cluster work until only stalled stores and muted links hold it up. The client reads nothing.
+func (c *moveScene) run() {
+	for idle := 0; idle < 3; idle++ {
+		time.Sleep(time.Millisecond) // on the bubble's clock; a move polls at this interval
+		synctest.Wait()
+		for i, w := range c.nodes {
+			if c.engines[i] != nil && !c.stalled[i].Load() {
+				if w.m.Staged() > w.m.Committed() {
+					idle = 0
+				}
+				w.commit()
+				synctest.Wait()
+			}
+			for j := range c.nodes {
+				if c.carry(i, j, 1<<20) {
+					idle = 0
+				}
+			}
+		}
+		for _, p := range c.publishers {
+			p.work()
+		}
+	}
+}
+
+// publish sends one message from each publisher.
+func (c *moveScene) publish() {
+	for _, p := range c.publishers {
+		p.publish()
+	}
+	c.run()
+}
+
+// moveTo connects the client to a node.
+func (c *moveScene) moveTo(node int) {
+	c.at[c.client] = node
+	c.client.ask(node)
+	c.run()
+}
+
+// stallFromStart begins the move while the store of a node commits nothing.
+func (c *moveScene) stallFromStart(node int) {
+	c.stalled[node].Store(true)
+	c.moveTo(newHome)
+}
+
+// stallFromCommit begins the move, and stalls the store of a node just before CommitMove.
+func (c *moveScene) stallFromCommit(node int) {
+	c.intercept(func(_ string, call func() (engine.MoveResult, error)) (engine.MoveResult, error) {
+		c.stalled[node].Store(true)
+		return call()
+	})
+	c.moveTo(newHome)
+}
+
+// loseRequest begins a move whose CommitMove does not reach the old home.
+func (c *moveScene) loseRequest(int) {
+	c.intercept(func(string, func() (engine.MoveResult, error)) (engine.MoveResult, error) {
+		return engine.MoveResult{}, errors.New("request lost")
+	})
+	c.moveTo(newHome)
+}
+
+// loseReply begins a move in which the new home does not learn that CommitMove succeeded.
+func (c *moveScene) loseReply(int) {
+	c.intercept(func(_ string, call func() (engine.MoveResult, error)) (engine.MoveResult, error) {
+		_, err := call()
+		return engine.MoveResult{}, errors.Join(err, errors.New("reply lost"))
+	})
+	c.moveTo(newHome)
+}
+
+// holdBack moves the session while a message and the marker of the third node are stuck on their way to the old home.
+// The later messages are held back on the new home.
+func (c *moveScene) holdBack(int) {
+	c.mute[[2]int{thirdNode, oldHome}] = true
+	c.publish()
+	c.moveTo(newHome)
+	c.publish()
+	c.client.work()
+	c.run()
+}
+
+// release continues after holdBack while the store of a node commits nothing. The client reads what it is sent.
+func (c *moveScene) release(node int) {
+	c.holdBack(node)
+	for range 5 { // empty the window, so that it does not stop a message that is released too early
+		c.client.work()
+		c.run()
+	}
+	c.stalled[node].Store(true)
+	clear(c.mute)
+	c.run()
+	c.client.work()
+}
+
+// chain moves the session twice before the third node makes its first cut. The stub in the middle then holds messages
+// back, and forwards them while its store commits nothing.
+func (c *moveScene) chain(node int) {
+	c.cut(thirdNode, newHome)
+	c.mute[[2]int{thirdNode, oldHome}] = true
+	c.publish()
+	c.moveTo(newHome)
+	c.moveTo(nextHome)
+	c.mute[[2]int{nextHome, thirdNode}] = true // delays the request for the second cut
+	c.connect(thirdNode, newHome)
+	c.run()
+	c.publish()
+	c.publish()
+	c.stalled[node].Store(true)
+	delete(c.mute, [2]int{thirdNode, oldHome})
+	c.run()
+}
+
+// restart crashes a node, whose store keeps that many uncommitted records, and starts it again. Messages are published
+// before its links are back.
+func (c *moveScene) restart(node, records int) {
+	c.crash(node, records)
+	synctest.Wait()
+	c.intercept(nil)
+	c.stalled[node].Store(false)
+	clear(c.mute)
+	c.begin(node)
+	c.pass(time.Second) // an uncommitted arrival asks its old home once per second
+	c.run()
+	for _, p := range c.publishers {
+		if c.at[p] == node {
+			p.enter(node)
+		}
+	}
+	c.publish()
+	for other := range c.nodes {
+		if other != node {
+			c.connect(node, other)
+		}
+	}
+}
+
+// verify checks that the client has one session and has received every message once and in order.
+func (c *moveScene) verify() {
+	c.t.Helper()
+	c.run()
+	if s := c.client; !s.enter(c.at[s]) || !s.present {
+		c.t.Fatalf("CONNACK %v, session present %v", s.code, s.present)
+	}
+	c.publish()
+	c.atRest()
+	for before := -1; before < len(c.client.got); {
+		before = len(c.client.got)
+		for range 3 {
+			c.client.work()
+			c.run()
+		}
+	}
+	for _, p := range c.publishers {
+		c.client.all(p)
+	}
+	c.homes(c.at)
+}
+
+// TestMoveCrashPoints covers the table of crash points in MOVE.md. Where the node has staged records, it crashes once
+// for each prefix of them that its store may keep.
+func TestMoveCrashPoints(t *testing.T) {
+	for _, point := range []struct {
+		name            string
+		nodes, crashes  int
+		reach           func(c *moveScene, crashes int)
+		arrivals, stubs int  // on the node that crashes
+		staged          bool // it has uncommitted records
+	}{
+		{"old home in BeginMove", 3, oldHome, (*moveScene).stallFromStart, 0, 0, true},
+		{"old home before CommitMove", 3, oldHome, (*moveScene).loseRequest, 0, 0, false},
+		{"old home in CommitMove", 3, oldHome, (*moveScene).stallFromCommit, 0, 1, true},
+		{"old home after CommitMove", 3, oldHome, (*moveScene).loseReply, 0, 1, false},
+		{"old home before the last marker", 3, oldHome, (*moveScene).holdBack, 0, 1, false},
+		{"old home at the last marker", 3, oldHome, (*moveScene).release, 0, 0, true},
+		{"new home in install", 3, newHome, (*moveScene).stallFromStart, 1, 0, true},
+		{"new home before CommitMove", 3, newHome, (*moveScene).loseRequest, 1, 0, false},
+		{"new home before the reply", 3, newHome, (*moveScene).loseReply, 1, 0, false},
+		{"new home after the reply", 3, newHome, (*moveScene).stallFromCommit, 1, 0, true},
+		{"new home while holding back", 3, newHome, (*moveScene).holdBack, 1, 0, false},
+		{"new home while releasing", 3, newHome, (*moveScene).release, 0, 0, true},
+		{"third node in its cut", 3, thirdNode, (*moveScene).stallFromCommit, 0, 0, true},
+		{"third node after its cut", 3, thirdNode, (*moveScene).holdBack, 0, 0, false},
+		{"middle of a chain", 4, newHome, (*moveScene).chain, 0, 1, true},
+	} {
+		t.Run(point.name, func(t *testing.T) {
+			for records, last := 0, false; !last; records++ {
+				t.Run(fmt.Sprint(records), func(t *testing.T) {
+					last = true
+					synctest.Test(t, func(t *testing.T) {
+						c := newMoveScene(t, point.nodes)
+						point.reach(c, point.crashes)
+						w := c.nodes[point.crashes]
+						arrivals, stubs := w.e.Moves()
+						if staged := w.m.Staged() > w.m.Committed(); arrivals != point.arrivals || stubs != point.stubs || staged != point.staged {
+							t.Fatalf("crash point not reached: %d arrivals, %d stubs, staged records %v", arrivals, stubs, staged)
+						}
+						last = w.m.Crash(records).Staged() == w.m.Staged()
+						c.restart(point.crashes, records)
+						c.verify()
+					})
+				})
+			}
+		})
+	}
+}
+
+// When a node is removed from the cluster, the other nodes stop waiting for it and their parts of the move end.
+func TestMoveEndsWhenNodeIsRemoved(t *testing.T) {
+	for name, removed := range map[string]int{"old home": oldHome, "new home": newHome, "third node": thirdNode} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newMoveScene(t, 3)
+				c.holdBack(removed)
+				c.crash(removed, 0)
+				for i, w := range c.nodes {
+					if i != removed {
+						w.e.DropLink(fmt.Sprint("n", removed))
+					}
+				}
+				clear(c.mute)
+				c.atRest()
+				if removed == newHome {
+					return
+				}
+				p := c.publishers[0]
+				c.until("held-back message", func() bool {
+					c.client.work()
+					got := c.client.from(p.id)
+					return got[len(got)-1] == fmt.Sprint(p.id, ":", p.next)
+				})
+			})
+		})
+	}
+}

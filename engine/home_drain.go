@@ -21,7 +21,7 @@ func (e *Engine) Draining() bool { return e.draining.Load() }
 // RedirectClients ends the connections of some clients from a client id on, in order, so that they connect elsewhere (0x9C). It
 // gives the ids of those whose sessions stay, and where to go on: "" at the end. Their wills are published as after any
 // other loss of the connection.
-func (e *Engine) RedirectClients(ctx context.Context, from string) (stay []string, next string, err error) {
+func (e *Engine) RedirectClients(ctx context.Context, from string) (clientIDs []string, next string, err error) {
 	return e.disconnectPage(ctx, from, ending{reason: ReasonDrained, code: packet.UseAnotherServer}, true)
 }
 
@@ -31,7 +31,7 @@ func (e *Engine) DisconnectForShutdown(ctx context.Context, from string) (client
 	return e.disconnectPage(ctx, from, ending{reason: ReasonShutdown, code: packet.ServerShuttingDown}, false)
 }
 
-func (e *Engine) disconnectPage(ctx context.Context, from string, how ending, withOffline bool) (stay []string, next string, err error) {
+func (e *Engine) disconnectPage(ctx context.Context, from string, how ending, withOffline bool) (clientIDs []string, next string, err error) {
 	some := e.sessionsFrom(from)
 	if len(some) == 0 {
 		return nil, "", nil
@@ -51,7 +51,7 @@ func (e *Engine) disconnectPage(ctx context.Context, from string, how ending, wi
 		}
 		s.mu.Lock()
 		if !s.dead {
-			stay = append(stay, s.clientID)
+			clientIDs = append(clientIDs, s.clientID)
 		}
 		s.mu.Unlock()
 	}
@@ -61,7 +61,7 @@ func (e *Engine) disconnectPage(ctx context.Context, from string, how ending, wi
 			return nil, "", err
 		}
 	}
-	return stay, next, nil
+	return clientIDs, next, nil
 }
 
 var errAdopt = errors.New("the session cannot be taken now")
@@ -114,11 +114,11 @@ func (e *Engine) GiveDelayed(peer string) {
 // giveDelayed passes some delayed messages on, the first that are due first.
 func (e *Engine) giveDelayed() {
 	d := &e.delayed
-	heir := d.target.Load()
-	if heir == nil || d.next.Load() == 0 {
+	target := d.target.Load()
+	if target == nil || d.next.Load() == 0 {
 		return
 	}
-	l := e.linkSessionOf(*heir)
+	l := e.linkSessionOf(*target)
 	if l == nil {
 		return
 	}

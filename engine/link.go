@@ -24,7 +24,7 @@ const LinkPrefix = linkproto.Prefix
 
 // The defaults of SetLinkQueue and SetSubackWait.
 const (
-	DefaultLinkQueue    = 256 << 20
+	DefaultLinkQueue  = 256 << 20
 	DefaultSubackWait = 100 * time.Millisecond
 )
 
@@ -40,8 +40,8 @@ type links struct {
 	retaining  atomic.Int32
 	pending    atomic.Bool   // there is something for sendRoutes
 	knownByAll atomic.Uint64 // every node that is up knows the routes up to this version
-	pinged     int64         // used by Advance only: when the nodes were asked last
-	probed     int64         // used by Advance only: when the routes were compared last
+	pingedAt   int64         // used by Advance only: when the nodes were asked last
+	probedAt   int64         // used by Advance only: when the routes were compared last
 
 	sending sync.Mutex // one sendRoutes at a time; taken before router.mu and Conn.mu
 
@@ -76,16 +76,16 @@ type linkConn struct {
 	up       bool           // it has once had all
 	late     bool           // it is not waited for
 
-	given map[string]struct{} // routes of the node that came since it began to tell all; used by Feed only
+	received map[string]struct{} // routes of the node that came since it began to tell all; used by Feed only
 }
 
 // routeRequest is a SUBSCRIBE or UNSUBSCRIBE that a node has to acknowledge.
 type routeRequest struct {
-	id      uint16
-	probe   bool   // compares the routes
-	whole   bool   // with the version the node knows all of them
-	version uint64 // that the node knows then; 0: more follows
-	at      int64
+	id       uint16
+	probe    bool   // compares the routes
+	complete bool   // with the version the node knows all of them
+	version  uint64 // that the node knows then; 0: more follows
+	at       int64
 }
 
 // LinkOptions say whose link it is.
@@ -161,9 +161,9 @@ func (o LinkOptions) Hello() []byte {
 }
 
 const (
-	linkKeepAlive = 2                      // keep alive, seconds: a node that is silent for 3 s is away
-	linkPing      = int64(time.Second)     // how often a node is asked
-	linkProbe     = int64(5 * time.Second) // how often the routes are compared
+	linkKeepAlive     = 2                      // keep alive, seconds: a node that is silent for 3 s is away
+	linkPingInterval  = int64(time.Second)     // how often a node is asked
+	linkProbeInterval = int64(5 * time.Second) // how often the routes are compared
 )
 
 // linkSessionOf gives the session of a node, or nil.
@@ -303,16 +303,16 @@ func (e *Engine) tickLinks(now int64) {
 		e.Progress()
 	}
 	e.tickMoves(now)
-	if len(conns) == 0 || now-l.pinged < linkPing {
+	if len(conns) == 0 || now-l.pingedAt < linkPingInterval {
 		return
 	}
-	l.pinged = now
+	l.pingedAt = now
 	for _, c := range conns {
 		e.homes.noteReachable(c.link.peer)
 	}
-	probe := now-l.probed >= linkProbe
+	probe := now-l.probedAt >= linkProbeInterval
 	if probe {
-		l.probed = now
+		l.probedAt = now
 	}
 	b := e.borrowBatch()
 	defer b.release()

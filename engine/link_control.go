@@ -61,7 +61,7 @@ func (c *Conn) handleControlMessage(b *Batch, p *packet.Publish, m *Message) Nex
 		group := s.groupNamed(d.Name)
 		e.sessions.mu.RLock()
 		s.mu.Lock()
-		s.arrive(b, k, &d, group)
+		s.handleTransfer(b, k, &d, group)
 		s.mu.Unlock()
 		e.sessions.mu.RUnlock()
 	}

@@ -25,12 +25,12 @@ const (
 	originStamp    = 1 << 2 // there is a third
 	originState    = 1 << 3 // it is not published, but what its topic has
 
-	originSync  = "8" // the name of the first property where there is no message
-	originAsked = "?" // the node has asked for it; behind the QoS
+	originSync      = "8" // the name of the first property where there is no message
+	originRequested = "?" // the node has asked for it; behind the QoS
 )
 
 // appendOrigin appends these properties of a message. with is originStamp, originState or 0.
-func appendOrigin(dst packet.Properties, m *Message, g *shareGroup, with byte, asked bool) packet.Properties {
+func appendOrigin(dst packet.Properties, m *Message, g *shareGroup, with byte, requested bool) packet.Properties {
 	flags := byte('0') | with
 	if m.HasUsername {
 		flags |= originUsername
@@ -50,8 +50,8 @@ func appendOrigin(dst packet.Properties, m *Message, g *shareGroup, with byte, a
 		return dst
 	}
 	more := string(rune('0' + m.QoS))
-	if asked {
-		more += originAsked
+	if requested {
+		more += originRequested
 	}
 	return dst.AddUser(string(m.stamp.Append(scratch[:0])), more)
 }
@@ -93,9 +93,9 @@ func cutUser(p []byte) (name, value, rest []byte, ok bool) {
 
 // origin is what the properties of appendOrigin say besides the message.
 type origin struct {
-	share string // name of the shared subscription, "" for none
-	state bool   // it is what the topic has
-	asked bool   // this node has asked for it
+	share     string // name of the shared subscription, "" for none
+	state     bool   // it is what the topic has
+	requested bool   // this node has asked for it
 }
 
 // cutOrigin takes the properties of appendOrigin off m.
@@ -119,7 +119,7 @@ func cutOrigin(m *Message, now int64) (o origin, ok bool) {
 			return o, false
 		}
 		if o.state {
-			m.QoS, o.asked = packet.QoS(more[0]-'0'), string(more[1:]) == originAsked
+			m.QoS, o.requested = packet.QoS(more[0]-'0'), string(more[1:]) == originRequested
 		}
 	}
 	at = min(at, now) // the clock there may be ahead
@@ -158,7 +158,7 @@ func (c *Conn) handleForward(b *Batch, flags byte, body []byte) Next {
 	b.share = o.share
 	if o.state {
 		m.Topic = string(p.Topic)
-		return c.handleState(b, m, o.asked)
+		return c.handleState(b, m, o.requested)
 	}
 	if p.QoS == 2 {
 		known, code := c.recordQoS2(b, p.PacketID, c.zone.load())

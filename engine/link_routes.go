@@ -15,7 +15,7 @@ import (
 // routeChange is a route that is new, or gone, or a share group that has another number of members.
 type routeChange struct {
 	name   string
-	there  bool
+	exists bool
 	weight uint32 // of the share group; 0 says nothing of it
 }
 
@@ -38,14 +38,14 @@ func (u *sub) counter() *int32 {
 }
 
 // noteRoute notes a change of the routes of this node. router.mu is held.
-func (l *links) noteRoute(name string, there bool) {
+func (l *links) noteRoute(name string, exists bool) {
 	if !l.on.Load() {
 		return
 	}
 	l.mu.Lock()
-	l.changed = append(l.changed, routeChange{name: name, there: there})
+	l.changed = append(l.changed, routeChange{name: name, exists: exists})
 	l.version++
-	l.routes.Change(name, there)
+	l.routes.Change(name, exists)
 	l.mu.Unlock()
 	l.pending.Store(true)
 }
@@ -118,16 +118,16 @@ func (e *Engine) sendRoutes(b *Batch) {
 		return
 	}
 	l.mu.Lock()
-	whole := slices.ContainsFunc(l.conns, func(c *Conn) bool { return c.link.resync })
+	complete := slices.ContainsFunc(l.conns, func(c *Conn) bool { return c.link.resync })
 	fresh := slices.ContainsFunc(l.conns, func(c *Conn) bool { return !c.link.begun })
 	l.mu.Unlock()
 	var all []string
 	var weights []routeChange
-	if whole || fresh {
+	if complete || fresh {
 		e.router.mu.Lock() // all of them and what has changed are one state
 		weights = e.router.weights()
 	}
-	if whole {
+	if complete {
 		for name := range e.router.routes {
 			all = append(all, name)
 		}
@@ -136,7 +136,7 @@ func (e *Engine) sendRoutes(b *Batch) {
 	changed, version, sum, conns := l.changed, l.version, l.routes, l.conns
 	l.changed = nil
 	var again []*Conn
-	if whole {
+	if complete {
 		for _, c := range conns {
 			if c.link.resync {
 				c.link.resync = false
@@ -145,7 +145,7 @@ func (e *Engine) sendRoutes(b *Batch) {
 		}
 	}
 	l.mu.Unlock()
-	if whole || fresh {
+	if complete || fresh {
 		e.router.mu.Unlock()
 	}
 	for _, c := range conns {
@@ -198,7 +198,7 @@ const (
 func (c *Conn) sendRouteChanges(b *Batch, changed []routeChange, version uint64) {
 	for from := 0; from < len(changed); {
 		to := from + 1
-		for to < len(changed) && changed[to].there == changed[from].there && changed[to].weight == changed[from].weight {
+		for to < len(changed) && changed[to].exists == changed[from].exists && changed[to].weight == changed[from].weight {
 			to++
 		}
 		names := make([]string, 0, to-from)
@@ -209,14 +209,14 @@ func (c *Conn) sendRouteChanges(b *Batch, changed []routeChange, version uint64)
 		if to == len(changed) {
 			last = version
 		}
-		c.sendRouteBatches(b, names, changed[from].there, changed[from].weight, last)
+		c.sendRouteBatches(b, names, changed[from].exists, changed[from].weight, last)
 		from = to
 	}
 }
 
 // sendRouteBatches subscribes to names, all with a weight, or takes them back, in as many packets as it takes. links.sending is
 // held.
-func (c *Conn) sendRouteBatches(b *Batch, names []string, there bool, weight uint32, version uint64) {
+func (c *Conn) sendRouteBatches(b *Batch, names []string, exists bool, weight uint32, version uint64) {
 	for len(names) > 0 {
 		n, size := 0, 0
 		for n < len(names) && n < maxRoutesPerRequest && (n == 0 || size+len(names[n]) < maxRouteRequestBytes) {
@@ -227,7 +227,7 @@ func (c *Conn) sendRouteBatches(b *Batch, names []string, there bool, weight uin
 		if n == len(names) {
 			last = version
 		}
-		if there {
+		if exists {
 			c.sendWeightedRequest(b, names[:n], nil, weight, last, false)
 		} else {
 			c.sendRouteRequest(b, nil, names[:n], last, false)
@@ -238,14 +238,14 @@ func (c *Conn) sendRouteBatches(b *Batch, names []string, there bool, weight uin
 
 // sendRouteRequest sends one SUBSCRIBE or UNSUBSCRIBE. whole says that the node knows all routes of version when it answers, if it
 // says that they are equal. links.sending is held.
-func (c *Conn) sendRouteRequest(b *Batch, subscribe, unsubscribe []string, version uint64, whole bool) {
-	c.sendWeightedRequest(b, subscribe, unsubscribe, 0, version, whole)
+func (c *Conn) sendRouteRequest(b *Batch, subscribe, unsubscribe []string, version uint64, complete bool) {
+	c.sendWeightedRequest(b, subscribe, unsubscribe, 0, version, complete)
 }
 
 // sendWeightedRequest is ask with a weight for what is subscribed to. links.sending is held.
-func (c *Conn) sendWeightedRequest(b *Batch, subscribe, unsubscribe []string, weight uint32, version uint64, whole bool) {
+func (c *Conn) sendWeightedRequest(b *Batch, subscribe, unsubscribe []string, weight uint32, version uint64, complete bool) {
 	k := c.link
-	probe := whole && unsubscribe[0] != linkproto.RoutesEnd
+	probe := complete && unsubscribe[0] != linkproto.RoutesEnd
 	if k.id++; k.id == 0 {
 		k.id = 1
 	}
@@ -263,7 +263,7 @@ func (c *Conn) sendWeightedRequest(b *Batch, subscribe, unsubscribe []string, we
 	}
 	l := &b.e.links
 	l.mu.Lock()
-	k.requests = append(k.requests, routeRequest{k.id, probe, whole, version, b.now})
+	k.requests = append(k.requests, routeRequest{k.id, probe, complete, version, b.now})
 	l.mu.Unlock()
 	c.send(b, p)
 }
@@ -292,7 +292,7 @@ func (c *Conn) handleRouteAck(b *Batch, id uint16, codes []packet.ReasonCode) Ne
 		}
 	} else {
 		k.known = max(k.known, a.version)
-		if a.whole && !k.up {
+		if a.complete && !k.up {
 			k.up = true
 			b.e.moves.cutsPending.Store(true)
 		}
@@ -317,17 +317,17 @@ func (c *Conn) handleRouteControl(b *Batch, name string) (code packet.ReasonCode
 	s := c.session
 	switch {
 	case name == linkproto.RoutesBegin:
-		c.link.given = map[string]struct{}{}
+		c.link.received = map[string]struct{}{}
 	case name == linkproto.RoutesEnd:
 		s.subMu.Lock()
 		all := s.subs.all()
 		s.subMu.Unlock()
 		for _, u := range all {
-			if _, there := c.link.given[u.name]; !there {
+			if _, exists := c.link.received[u.name]; !exists {
 				b.e.cutSub(b, s, u.name)
 			}
 		}
-		c.link.given = nil
+		c.link.received = nil
 	default:
 		s.subMu.Lock()
 		equal := name == linkproto.RoutesEqual(s.link.routes)
@@ -345,8 +345,8 @@ func (c *Conn) unsubscribeLink(b *Batch, name string) packet.ReasonCode {
 		return code
 	}
 	b.e.cutSub(b, c.session, name)
-	if c.link.given != nil {
-		delete(c.link.given, name)
+	if c.link.received != nil {
+		delete(c.link.received, name)
 	}
 	return packet.Success
 }
@@ -379,14 +379,14 @@ func (c *Conn) subscribeLink(b *Batch, f packet.Subscription, weight uint32) pac
 		return packet.TopicFilterInvalid
 	}
 	x := Subscription{Filter: filter, Share: group, QoS: f.QoS, RetainAsPublished: true, RetainHandling: packet.RetainSendNever}
-	if weight == 0 || !c.session.weigh(f.Filter, weight) { // what only has another weight is not stored again
+	if weight == 0 || !c.session.setMemberWeight(f.Filter, weight) { // what only has another weight is not stored again
 		if _, code := b.e.addSub(b, c.session, x); code.Failed() {
 			return code
 		}
-		c.session.weigh(f.Filter, weight)
+		c.session.setMemberWeight(f.Filter, weight)
 	}
-	if c.link.given != nil {
-		c.link.given[f.Filter] = struct{}{}
+	if c.link.received != nil {
+		c.link.received[f.Filter] = struct{}{}
 	}
 	return packet.ReasonCode(x.QoS)
 }

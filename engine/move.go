@@ -135,12 +135,12 @@ type moving struct {
 }
 
 // origins are the nodes whose cut a move waits for, as bits.
-type origins struct {
+type nodeSet struct {
 	nodes []string // identities, sorted, at most 64
 	self  int      // of them
 }
 
-func (o *origins) bit(peer string) uint64 {
+func (o *nodeSet) bit(peer string) uint64 {
 	i := o.self
 	if peer != "" {
 		var ok bool
@@ -151,11 +151,11 @@ func (o *origins) bit(peer string) uint64 {
 	return 1 << i
 }
 
-func (o *origins) all() uint64 { return 1<<len(o.nodes) - 1 }
+func (o *nodeSet) all() uint64 { return 1<<len(o.nodes) - 1 }
 
 // arrival is the coming of a session from another node.
 type arrival struct {
-	origins
+	nodeSet
 	from         string        // the home so far
 	token        string        // of the move
 	fence        Fence         // of the claim
@@ -168,12 +168,12 @@ type arrival struct {
 	deferredCuts atomic.Uint64 // nodes whose cut of the move before has to come first; likewise
 
 	// Guarded by Session.mu.
-	ready          uint64 // nodes of which that has been heard
-	lastForwarded  int64  // when something came by way of the old home last; 0: not in this process
-	low            uint64 // number of what has come by way of the old home last
-	heldBack       ring   // messages that came straight, and wait for those by way of the old home
-	open           uint64 // those with numbers up to that have not to wait, whatever is heard: they may have gone out
-	orderAbandoned bool   // the old home is away, or says nothing: nothing waits for it
+	ready            uint64 // nodes of which that has been heard
+	lastForwarded    int64  // when something came by way of the old home last; 0: not in this process
+	lastForwardedSeq uint64 // number of what has come by way of the old home last
+	heldBack         ring   // messages that came straight, and wait for those by way of the old home
+	open             uint64 // those with numbers up to that have not to wait, whatever is heard: they may have gone out
+	orderAbandoned   bool   // the old home is away, or says nothing: nothing waits for it
 
 	resolving atomic.Bool // somebody asks the old home
 
@@ -205,12 +205,12 @@ func (a *arrival) complete() bool {
 // departure is the leaving of a session to another node. What is left here is a forwarding stub: in no table of
 // clients, it passes on what it gets.
 type departure struct {
-	origins
-	to     string
-	token  string
-	was    uint64        // number of the session in the store before it left
-	passed atomic.Uint64 // nodes that send nothing more by way of here; changed with Session.mu held
-	link   *Session      // of the node to
+	nodeSet
+	to        string
+	token     string
+	oldNumber uint64        // number of the session in the store before it left
+	passed    atomic.Uint64 // nodes that send nothing more by way of here; changed with Session.mu held
+	link      *Session      // of the node to
 
 	// Guarded by Session.mu: what the new home was told.
 	reportedDone uint64 // nodes of which nothing more comes by way of here
@@ -232,7 +232,7 @@ func (m *moving) accepts(peer string) bool {
 }
 
 // bitOf gives the bit of a node by its identity.
-func (o *origins) bitOf(node string) uint64 {
+func (o *nodeSet) bitOf(node string) uint64 {
 	if node == "" {
 		return 0
 	}
@@ -323,10 +323,10 @@ func (e *Engine) resetCutRequests(peer string) {
 			mv.in.cutsRequested &^= mv.in.bitOf(peer)
 		}
 	}
-	any := len(m.arriving) > 0
+	pending := len(m.arriving) > 0
 	m.mu.Unlock()
 	e.links.sending.Unlock()
-	if any {
+	if pending {
 		m.cutsPending.Store(true)
 	}
 }
@@ -346,9 +346,9 @@ const busyHomeWait = int64(5 * time.Minute)
 
 // overdue reports whether the old home is waited for no longer. passing is when it has passed anything on last.
 // Session.mu is held.
-func (a *arrival) overdue(now, away, passing int64) bool {
-	heard := min(max(a.lastForwarded, passing), a.lastForwarded+busyHomeWait)
-	return a.downSince != 0 && now-a.downSince >= away || now-heard >= away+silentHomeWait
+func (a *arrival) overdue(now, timeout, lastForwarded int64) bool {
+	lastActive := min(max(a.lastForwarded, lastForwarded), a.lastForwarded+busyHomeWait)
+	return a.downSince != 0 && now-a.downSince >= timeout || now-lastActive >= timeout+silentHomeWait
 }
 
 // tickMoves asks for cuts, and gives up waiting for old homes that are away. e.stepping is held.
@@ -365,18 +365,18 @@ func (e *Engine) tickMoves(now int64) {
 	}
 	e.links.mu.Unlock()
 	m.mu.Lock()
-	passing := maps.Clone(m.lastForwarded)
+	lastForwarded := maps.Clone(m.lastForwarded)
 	m.mu.Unlock()
 	b := e.borrowBatch()
 	defer b.release()
-	unsure, freed := false, 0
-	away := max(minOldHomeWait, e.homes.wait.Load())
+	uncommitted, abandoned := false, 0
+	timeout := max(minOldHomeWait, e.homes.wait.Load())
 	for _, s := range list {
 		mv := s.moving.Load()
 		if mv == nil || mv.in == nil {
 			continue
 		}
-		unsure = unsure || !mv.in.committed.Load()
+		uncommitted = uncommitted || !mv.in.committed.Load()
 		if up[mv.in.from] {
 			mv.in.downSince = 0
 		} else if mv.in.downSince == 0 {
@@ -386,9 +386,9 @@ func (e *Engine) tickMoves(now int64) {
 		s.mu.Lock()
 		if !mv.in.blocked() || mv.in.lastForwarded == 0 {
 			mv.in.lastForwarded = now
-		} else if mv.in.overdue(now, away, passing[mv.in.from]) {
+		} else if mv.in.overdue(now, timeout, lastForwarded[mv.in.from]) {
 			mv.in.orderAbandoned = true
-			freed++
+			abandoned++
 			s.putSession(b)
 			s.unblock(b)
 			s.reportProgress(b)
@@ -396,11 +396,11 @@ func (e *Engine) tickMoves(now int64) {
 		s.mu.Unlock()
 		e.sessions.mu.RUnlock()
 	}
-	if freed > 0 {
-		e.log.Warn("sessions wait no longer for their old home: what still comes from there is out of order", "sessions", freed)
+	if abandoned > 0 {
+		e.log.Warn("sessions wait no longer for their old home: what still comes from there is out of order", "sessions", abandoned)
 	}
 	e.requestCuts(b)
-	if unsure && e.registry() != nil && now-m.resolvedAt >= int64(time.Second) && m.resolving.CompareAndSwap(false, true) {
+	if uncommitted && e.registry() != nil && now-m.resolvedAt >= int64(time.Second) && m.resolving.CompareAndSwap(false, true) {
 		m.resolvedAt = now
 		if !e.workers.start(func() { defer m.resolving.Store(false); e.resolveAll(list) }) {
 			m.resolving.Store(false)
@@ -466,7 +466,7 @@ func (e *Engine) MovedFrom(from string, yield func(clientID string, f Fence, nod
 	}
 	last := map[string]row{}
 	note := func(s *Session, r row) {
-		if was, there := last[s.clientID]; s.clientID >= from && (!there || was.f.Before(r.f)) {
+		if was, exists := last[s.clientID]; s.clientID >= from && (!exists || was.f.Before(r.f)) {
 			last[s.clientID] = r
 		}
 	}

@@ -6,7 +6,7 @@ import "github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
 // for that.
 
 // arrive takes what the old home of s has passed on. sessions.mu and s.mu are held.
-func (s *Session) arrive(b *Batch, k *fanout, d *linkproto.Transfer, group *shareGroup) {
+func (s *Session) handleTransfer(b *Batch, k *fanout, d *linkproto.Transfer, group *shareGroup) {
 	mv := s.moving.Load()
 	if s.dead || mv == nil || mv.in == nil {
 		return
@@ -25,7 +25,7 @@ func (s *Session) arrive(b *Batch, k *fanout, d *linkproto.Transfer, group *shar
 		s.forward(b, mv.out, k, *d)
 		return
 	}
-	s.takeArrived(b, mv.in, k, d, group)
+	s.acceptTransfer(b, mv.in, k, d, group)
 	if c := s.conn.Load(); c != nil {
 		s.pumpLocked(b, c)
 	}
@@ -45,20 +45,20 @@ func (s *Session) noteNodeProgress(b *Batch, in *arrival, d *linkproto.Transfer)
 
 // takeArrived puts a delivery of the old home into the window if it was begun there and can go on here, and else into
 // the queue. s.mu is held.
-func (s *Session) takeArrived(b *Batch, in *arrival, k *fanout, d *linkproto.Transfer, group *shareGroup) {
+func (s *Session) acceptTransfer(b *Batch, in *arrival, k *fanout, d *linkproto.Transfer, group *shareGroup) {
 	sl := slot{seq: d.Seq, qos: d.QoS, flags: retainFlag(d.Retain), at: b.now, group: group}
 	if len(d.IDs) > 0 {
 		sl.ids = &d.IDs
 	}
-	kept := s.persisted.Load()
+	stored := s.persisted.Load()
 	if sl.seq == 0 {
-		sl.seq = s.lowNumber(in)
+		sl.seq = s.nextForwardedSeq(in)
 	}
 	begun := d.Kind != linkproto.Queued && s.unused(sl.seq)
 	if d.Kind == linkproto.Sent {
-		begun = begun && s.queue.n == 0 && (kept == nil || kept.idFreeAt(sl.seq) <= b.e.durable.store.Committed())
+		begun = begun && s.queue.n == 0 && (stored == nil || stored.idFreeAt(sl.seq) <= b.e.durable.store.Committed())
 	}
-	in.low = max(in.low, sl.seq)
+	in.lastForwardedSeq = max(in.lastForwardedSeq, sl.seq)
 	switch {
 	case d.Kind == linkproto.Recorded && !begun: // it cannot be told the client any more
 		return
@@ -67,7 +67,7 @@ func (s *Session) takeArrived(b *Batch, in *arrival, k *fanout, d *linkproto.Tra
 		s.comp++
 	default:
 		sl.m = k.refMessage()
-		if sl.qos > 0 && kept != nil {
+		if sl.qos > 0 && stored != nil {
 			k.store(b)
 		}
 		if d.Kind == linkproto.Sent {
@@ -80,20 +80,20 @@ func (s *Session) takeArrived(b *Batch, in *arrival, k *fanout, d *linkproto.Tra
 			}
 		}
 	}
-	if (kept == nil || sl.qos == 0) && !begun {
+	if (stored == nil || sl.qos == 0) && !begun {
 		sl.seq = 0
 	}
-	if kept != nil && sl.qos > 0 {
-		s.putArrived(b, kept, &sl, begun)
+	if stored != nil && sl.qos > 0 {
+		s.stageTransfer(b, stored, &sl, begun)
 	}
 	if !begun {
-		s.arriveQueued(b, sl)
+		s.queueTransfer(b, sl)
 	} else {
 		if sl.m != nil {
 			sl.m.ref()
 		}
 		p := s.window.pushNumbered(&sl)
-		if kept == nil {
+		if stored == nil {
 			p.seq = 0
 		}
 		s.unsent++
@@ -107,8 +107,8 @@ func (s *Session) unused(seq uint64) bool {
 }
 
 // lowNumber gives the next of what comes by way of the old home its number. s.mu is held.
-func (s *Session) lowNumber(in *arrival) uint64 {
-	seq := in.low + 1
+func (s *Session) nextForwardedSeq(in *arrival) uint64 {
+	seq := in.lastForwardedSeq + 1
 	for !s.unused(seq) {
 		seq++
 	}
@@ -116,7 +116,7 @@ func (s *Session) lowNumber(in *arrival) uint64 {
 }
 
 // putArrived stages a delivery that has come from another node. s.mu is held.
-func (s *Session) putArrived(b *Batch, d *persistedState, sl *slot, begun bool) {
+func (s *Session) stageTransfer(b *Batch, d *persistedState, sl *slot, begun bool) {
 	if begun {
 		d.begun = max(d.begun, sl.seq)
 	}
@@ -134,7 +134,7 @@ func (s *Session) putArrived(b *Batch, d *persistedState, sl *slot, begun bool) 
 }
 
 // arriveQueued puts sl into the queue, whatever its limit: the old home had one. s.mu is held.
-func (s *Session) arriveQueued(b *Batch, sl slot) {
+func (s *Session) queueTransfer(b *Batch, sl slot) {
 	z := s.policy()
 	sl.state, sl.at = slotQueued, b.now
 	sl.m.ref()
@@ -215,10 +215,10 @@ func (e *Engine) advanceArrival(b *Batch, s *Session) {
 	e.sessions.mu.RLock()
 	s.mu.Lock()
 	mv := s.moving.Load()
-	over := !s.dead && mv != nil && mv.in != nil && mv.in.complete()
+	finished := !s.dead && mv != nil && mv.in != nil && mv.in.complete()
 	s.unblock(b)
 	s.reportProgress(b)
-	if over {
+	if finished {
 		var next *moving
 		if mv.out != nil {
 			next = &moving{out: mv.out}
@@ -228,7 +228,7 @@ func (e *Engine) advanceArrival(b *Batch, s *Session) {
 	}
 	s.mu.Unlock()
 	e.sessions.mu.RUnlock()
-	if !over {
+	if !finished {
 		return
 	}
 	e.moves.mu.Lock()

@@ -13,7 +13,7 @@ func TestBehindInOrder(t *testing.T) {
 	c := w.connect(packet.V5, "c")
 	c.subscribe("a", 1)
 	s := w.e.sessionOf("c")
-	in := &arrival{origins: origins{nodes: []string{"old", "self"}, self: 1}, from: "old", token: "t"}
+	in := &arrival{nodeSet: nodeSet{nodes: []string{"old", "self"}, self: 1}, from: "old", token: "t"}
 	in.committed.Store(true)
 	in.direct.Store(in.all())
 	s.moving.Store(&moving{in: in})
@@ -43,17 +43,17 @@ func TestBehindInOrder(t *testing.T) {
 func TestOverdue(t *testing.T) {
 	const s = int64(1e9)
 	for name, c := range map[string]struct {
-		now, lost, passing int64
-		want               bool
+		now, lost, lastForwarded int64
+		want                     bool
 	}{
 		"heard lately":     {now: 20 * s},
 		"silent":           {now: 21 * s, want: true},
-		"busy":             {now: 100 * s, passing: 99 * s},
-		"busy, then quiet": {now: 100 * s, passing: 80 * s, want: true},
-		"busy for ever":    {now: 400 * s, passing: 400 * s, want: true},
-		"away":             {now: 12 * s, lost: 2 * s, passing: 2 * s, want: true},
+		"busy":             {now: 100 * s, lastForwarded: 99 * s},
+		"busy, then quiet": {now: 100 * s, lastForwarded: 80 * s, want: true},
+		"busy for ever":    {now: 400 * s, lastForwarded: 400 * s, want: true},
+		"away":             {now: 12 * s, lost: 2 * s, lastForwarded: 2 * s, want: true},
 	} {
-		if got := (&arrival{lastForwarded: s, downSince: c.lost}).overdue(c.now, minOldHomeWait, c.passing); got != c.want {
+		if got := (&arrival{lastForwarded: s, downSince: c.lost}).overdue(c.now, minOldHomeWait, c.lastForwarded); got != c.want {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)
 		}
 	}

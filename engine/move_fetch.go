@@ -24,10 +24,10 @@ const (
 // fetch takes the session of a client over from its home, if there is one. The two have to agree on what nodes there are,
 // and each learns in its own time that one has come or gone: so it is tried for some seconds.
 func (e *Engine) fetch(ctx context.Context, h Homes, a *claimRequest, cl Claim) packet.ReasonCode {
-	const often, most = 5, 12
-	for try := 1; try <= most; try++ {
+	const maxTriesAfterError, maxTries = 5, 12
+	for try := 1; try <= maxTries; try++ {
 		code, again := e.tryFetch(ctx, h, a, cl)
-		if !again || code != packet.Success && try >= often { // the home has waited itself then
+		if !again || code != packet.Success && try >= maxTriesAfterError { // the home has waited itself then
 			return code
 		}
 		select {
@@ -95,7 +95,7 @@ func (e *Engine) tryFetch(ctx context.Context, h Homes, a *claimRequest, cl Clai
 }
 
 // errHops is errMove, and not to be tried again.
-var errHops = errors.New(errMove.Error())
+var errTooManyHops = errors.New(errMove.Error())
 
 // beginMoveAtHome has the home of a client say what its session is, wherever that has gone since the registry has heard of it.
 // node is that home. A code other than Success refuses the client.
@@ -115,7 +115,7 @@ func (e *Engine) beginMoveAtHome(ctx context.Context, h Homes, a *claimRequest, 
 			break
 		}
 		if hops == 8 {
-			return node, st, packet.Success, errHops
+			return node, st, packet.Success, errTooManyHops
 		}
 		node = st.Moved
 		st, err = h.BeginMove(ctx, node, r)
@@ -156,7 +156,7 @@ func (e *Engine) install(a *claimRequest, cl Claim, node string, nodes []string,
 	defer b.release()
 	var random [12]byte
 	rand.Read(random[:]) // never fails
-	in := &arrival{from: node, token: hex.EncodeToString(random[:]), fence: cl.Fence, base: st.Seq + moveSeqGap + moveIDOffset, low: st.Seq}
+	in := &arrival{from: node, token: hex.EncodeToString(random[:]), fence: cl.Fence, base: st.Seq + moveSeqGap + moveIDOffset, lastForwardedSeq: st.Seq}
 	in.nodes = nodes
 	in.self, _ = slices.BinarySearch(nodes, e.registry().Self())
 	in.resolving.Store(true)
@@ -165,9 +165,9 @@ func (e *Engine) install(a *claimRequest, cl Claim, node string, nodes []string,
 	r := &e.sessions
 	s.subMu.Lock()
 	r.mu.Lock()
-	_, there := r.tree.Get(a.clientID)
+	_, exists := r.tree.Get(a.clientID)
 	limit := e.settings.Load().MaxSessions
-	if there || store == nil || store.Err() != nil || e.closing.Load() || e.memoryPressure() == MemoryCritical ||
+	if exists || store == nil || store.Err() != nil || e.closing.Load() || e.memoryPressure() == MemoryCritical ||
 		limit > 0 && int(r.tree.Total(dimSession)) >= limit {
 		b.counts[SessionsRefused]++
 		r.mu.Unlock()
@@ -189,7 +189,7 @@ func (e *Engine) install(a *claimRequest, cl Claim, node string, nodes []string,
 	}
 	e.indexSession(s)
 	r.mu.Unlock()
-	s.takeSubscriptions(b, st.Subscriptions)
+	s.installSubscriptions(b, st.Subscriptions)
 	s.subMu.Unlock()
 	e.gaugeRoutes()
 	e.indexSubs(s)
@@ -231,7 +231,7 @@ func (e *Engine) sessionFrom(b *Batch, a *claimRequest, st *MoveState) *Session 
 }
 
 // takeSubscriptions gives s, which is new, its subscriptions. s.subMu is held.
-func (s *Session) takeSubscriptions(b *Batch, list []StoredSubscription) {
+func (s *Session) installSubscriptions(b *Batch, list []StoredSubscription) {
 	for i := range list {
 		x := &list[i]
 		u := &sub{Subscription: x.Subscription, name: x.Name(), s: s}
@@ -380,14 +380,14 @@ func (e *Engine) abandon(s *Session) {
 	defer b.release()
 	e.sessions.mu.Lock()
 	s.mu.Lock()
-	over := !s.dead && s.conn.Load() == nil
-	if over {
+	finished := !s.dead && s.conn.Load() == nil
+	if finished {
 		s.dead = true
 		e.unregister(s)
 	}
 	s.mu.Unlock()
 	e.sessions.mu.Unlock()
-	if !over {
+	if !finished {
 		return
 	}
 	e.wheel.Stop(&s.timer)

@@ -135,7 +135,7 @@ func (s *Session) awaitUnblocked(ctx context.Context, to string) error {
 	for {
 		s.mu.Lock()
 		mv := s.moving.Load()
-		waits := mv != nil && mv.in != nil && (mv.in.holdsBack() || !mv.in.cutBy(to))
+		waits := mv != nil && mv.in != nil && (mv.in.holdsBack() || !mv.in.hasCut(to))
 		s.mu.Unlock()
 		if !waits {
 			return nil
@@ -147,7 +147,7 @@ func (s *Session) awaitUnblocked(ctx context.Context, to string) error {
 }
 
 // cutBy reports whether a node has made its cut, or need not.
-func (a *arrival) cutBy(node string) bool {
+func (a *arrival) hasCut(node string) bool {
 	bit := a.bitOf(node)
 	return a.direct.Load()&bit == bit
 }
@@ -196,7 +196,7 @@ func (e *Engine) decideMove(b *Batch, r MoveCommit, self string, nodes []string)
 	if s != nil {
 		if mv := s.moving.Load(); mv != nil && mv.out != nil {
 			s.mu.Lock()
-			res = MoveResult{Done: true, Except: mv.in.uncut(r.Nodes)}
+			res = MoveResult{Done: true, Except: mv.in.pendingCuts(r.Nodes)}
 			s.mu.Unlock()
 		}
 		return nil, res, 0
@@ -215,23 +215,23 @@ func (e *Engine) decideMove(b *Batch, r MoveCommit, self string, nodes []string)
 // refusedMoves are the tokens of commits that were refused, each for lendTime at least: longer than a call is on its
 // way. Only nodes of the cluster make them.
 type refusedMoves struct {
-	young, old map[string]bool
-	since      int64 // when young was begun
+	current, previous map[string]bool
+	since             int64 // when young was begun
 }
 
-func (r *refusedMoves) has(token string) bool { return r.young[token] || r.old[token] }
+func (r *refusedMoves) has(token string) bool { return r.current[token] || r.previous[token] }
 
 func (r *refusedMoves) add(token string, now int64) {
-	if r.young == nil || now-r.since >= int64(willLendTime) {
-		r.young, r.old, r.since = map[string]bool{}, r.young, now
+	if r.current == nil || now-r.since >= int64(willLendTime) {
+		r.current, r.previous, r.since = map[string]bool{}, r.current, now
 	}
-	r.young[token] = true
+	r.current[token] = true
 }
 
 // uncut gives those of nodes that have still to make their cut for a.
-func (a *arrival) uncut(nodes []string) (out []string) {
+func (a *arrival) pendingCuts(nodes []string) (out []string) {
 	for _, n := range nodes {
-		if a != nil && !a.cutBy(n) {
+		if a != nil && !a.hasCut(n) {
 			out = append(out, n)
 		}
 	}
@@ -253,16 +253,16 @@ func (s *Session) depart(b *Batch, r MoveCommit, link *Session, self string) (re
 		return res, 0
 	}
 	mv := s.moving.Load()
-	if s.conn.Load() != nil || mv != nil && (mv.out != nil || !mv.in.committed.Load() || mv.in.holdsBack() || !mv.in.cutBy(r.To)) {
+	if s.conn.Load() != nil || mv != nil && (mv.out != nil || !mv.in.committed.Load() || mv.in.holdsBack() || !mv.in.hasCut(r.To)) {
 		return res, 0
 	}
 	next := &moving{}
-	out := &departure{to: r.To, token: r.Token, was: old.number, link: link}
+	out := &departure{to: r.To, token: r.Token, oldNumber: old.number, link: link}
 	out.nodes = r.Nodes
 	out.self, _ = slices.BinarySearch(out.nodes, self)
 	if mv != nil {
 		next.in = mv.in
-		res.Except = mv.in.uncut(r.Nodes)
+		res.Except = mv.in.pendingCuts(r.Nodes)
 	}
 	for _, n := range res.Except {
 		out.deferredCuts |= out.bitOf(n)
@@ -402,7 +402,7 @@ func (s *Session) forwardHeldBack(b *Batch, mv *moving) {
 // have made the cut of the move before. s.mu and that of the link are held.
 func (s *Session) reportProgressLocked(b *Batch, mv *moving) {
 	in, out := mv.in, mv.out
-	say := func(kind linkproto.TransferKind, node string) {
+	send := func(kind linkproto.TransferKind, node string) {
 		b.sendControl(func(k *fanout) { s.forwardLocked(b, out, k, linkproto.Transfer{Kind: kind, Name: node}) })
 	}
 	for i, node := range out.nodes {
@@ -414,10 +414,10 @@ func (s *Session) reportProgressLocked(b *Batch, mv *moving) {
 		case out.reportedDone&bit != 0:
 		case out.passed.Load()&bit != 0 && (in == nil || in.drained.Load()&before == before && in.heldBack.n == 0):
 			out.reportedDone |= bit
-			say(linkproto.NodeDone, node)
+			send(linkproto.NodeDone, node)
 		case out.deferredCuts&bit != 0 && (in == nil || in.direct.Load()&before == before):
 			out.deferredCuts &^= bit
-			say(linkproto.NodeReady, node)
+			send(linkproto.NodeReady, node)
 		}
 	}
 }
@@ -443,13 +443,13 @@ func (e *Engine) noteCutPassed(b *Batch, s *Session, out *departure, bit uint64)
 	}
 	out.passed.Store(out.passed.Load() | bit)
 	s.reportProgress(b) // before the record: a crash between the two repeats it
-	over := out.passed.Load() == out.all() && s.moving.Load().in == nil
-	if !over {
+	finished := out.passed.Load() == out.all() && s.moving.Load().in == nil
+	if !finished {
 		s.putSession(b)
 	}
 	s.mu.Unlock()
 	e.sessions.mu.RUnlock()
-	if over {
+	if finished {
 		e.endStub(b, s)
 	}
 }

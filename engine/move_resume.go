@@ -17,7 +17,7 @@ func (m *moving) records() (a *StoredArrival, d *StoredDeparture) {
 		}
 	}
 	if out := m.out; out != nil {
-		d = &StoredDeparture{To: out.to, Token: out.token, Nodes: out.nodes, Self: out.self, Was: out.was, Passed: out.passed.Load()}
+		d = &StoredDeparture{To: out.to, Token: out.token, Nodes: out.nodes, Self: out.self, Was: out.oldNumber, Passed: out.passed.Load()}
 	}
 	return a, d
 }
@@ -29,14 +29,14 @@ func restoredMove(x *StoredSession, queue iter.Seq[*StoredDelivery]) *moving {
 	}
 	m := &moving{}
 	if a := x.Arrival; a != nil {
-		m.in = &arrival{origins: origins{a.Nodes, a.Self}, from: a.From, token: a.Token, fence: a.Fence, base: a.Base, open: a.Open, orderAbandoned: a.Free}
+		m.in = &arrival{nodeSet: nodeSet{a.Nodes, a.Self}, from: a.From, token: a.Token, fence: a.Fence, base: a.Base, open: a.Open, orderAbandoned: a.Free}
 		m.in.restored = true
-		m.in.low = m.in.lastOldSeq()
+		m.in.lastForwardedSeq = m.in.lastOldSeq()
 		for d := range queue {
 			if d.Seq > a.Base {
 				break
 			}
-			m.in.low = max(m.in.low, d.Seq)
+			m.in.lastForwardedSeq = max(m.in.lastForwardedSeq, d.Seq)
 		}
 		m.in.committed.Store(a.Sure)
 		m.in.direct.Store(a.Marked)
@@ -44,7 +44,7 @@ func restoredMove(x *StoredSession, queue iter.Seq[*StoredDelivery]) *moving {
 		m.in.deferredCuts.Store(a.Later)
 	}
 	if d := x.Departure; d != nil {
-		m.out = &departure{origins: origins{d.Nodes, d.Self}, to: d.To, token: d.Token, was: d.Was}
+		m.out = &departure{nodeSet: nodeSet{d.Nodes, d.Self}, to: d.To, token: d.Token, oldNumber: d.Was}
 		m.out.passed.Store(d.Passed)
 		if m.out.reportedDone = d.Passed; m.in != nil { // it may not have been said
 			m.out.reportedDone, m.out.deferredCuts = 0, m.out.all()
@@ -88,10 +88,10 @@ func (s *Session) dropForwarded(b *Batch, mv *moving) {
 	if mv.in == nil || mv.in.heldBack.n == 0 {
 		return
 	}
-	given := map[*refMessage]bool{}
+	forwarded := map[*refMessage]bool{}
 	note := func(p *slot) {
 		if p.m != nil && p.group != nil && linkproto.IsTransferOf(p.group.control, mv.out.token) {
-			given[p.m] = true
+			forwarded[p.m] = true
 		}
 	}
 	link := mv.out.link
@@ -103,7 +103,7 @@ func (s *Session) dropForwarded(b *Batch, mv *moving) {
 	link.mu.Unlock()
 	for range mv.in.heldBack.n {
 		sl := mv.in.heldBack.pop()
-		if !given[sl.m] {
+		if !forwarded[sl.m] {
 			mv.in.heldBack.push(&sl)
 			continue
 		}

@@ -6,17 +6,17 @@ import (
 
 // shareGroup is a shared subscription: each message goes to one of its members. Its fields are guarded by node.mu.
 type shareGroup struct {
-	node    *filterNode
-	name    string
-	place   int // among those of the filter
-	members members
-	next    uint32 // of round robin
-	sticky  *sub
-	here    int32  // members that other nodes are told of
-	online  int32  // those members whose clients are connected
-	heavy   []*sub // the members that are nodes and have more than one member there
-	extra   int    // what their weights have above one, together
-	control string // what a link tells in place of the name of a group; no group then
+	node        *filterNode
+	name        string
+	index       int // among those of the filter
+	members     members
+	next        uint32 // of round robin
+	sticky      *sub
+	here        int32  // members that other nodes are told of
+	online      int32  // those members whose clients are connected
+	weighted    []*sub // the members that are nodes and have more than one member there
+	extraWeight int    // what their weights have above one, together
+	control     string // what a link tells in place of the name of a group; no group then
 }
 
 // groupTable is the share groups of one filter. It is guarded by node.mu.
@@ -61,7 +61,7 @@ func (n *filterNode) groupOf(name string) *shareGroup {
 		t = &groupTable{}
 		n.groups = t
 	}
-	g := &shareGroup{node: n, name: name, place: len(t.list)}
+	g := &shareGroup{node: n, name: name, index: len(t.list)}
 	t.list = append(t.list, g)
 	switch {
 	case t.named != nil:
@@ -83,8 +83,8 @@ func (n *filterNode) dropGroup(g *shareGroup) {
 		n.groups = nil
 		return
 	}
-	t.list[last].place = g.place
-	t.list[g.place], t.list[last] = t.list[last], nil
+	t.list[last].index = g.index
+	t.list[g.index], t.list[last] = t.list[last], nil
 	t.list = t.list[:last]
 	if t.named != nil {
 		delete(t.named, g.name)
@@ -98,7 +98,7 @@ var shareSeed = maphash.MakeSeed()
 const maxShareScan = 256
 
 // shareDraws is how often a pick by chance draws before it looks at one member after the other.
-const shareDraws = 8
+const maxShareDraws = 8
 
 // available reports whether a member can deliver a message now. node.mu is held.
 func (u *sub) available() bool { return u.s.conn.Load() != nil && (u.s.link == nil || !u.offline) }
@@ -113,7 +113,7 @@ func (g *shareGroup) pick(b *Batch, strategy SharedStrategy, from string, not *S
 	if n == 0 {
 		return nil, false
 	}
-	slots := n + g.extra
+	slots := n + g.extraWeight
 	if here {
 		slots = n // nodes are left out
 	}
@@ -122,7 +122,7 @@ func (g *shareGroup) pick(b *Batch, strategy SharedStrategy, from string, not *S
 	switch strategy {
 	case SharedRoundRobin:
 		start = int(g.next % uint32(slots))
-		for range len(g.heavy) { // a node that is away is passed over with all of its weight
+		for range len(g.weighted) { // a node that is away is passed over with all of its weight
 			m, left := g.at(start)
 			if left == 0 {
 				break
@@ -147,7 +147,7 @@ func (g *shareGroup) pick(b *Batch, strategy SharedStrategy, from string, not *S
 		fallthrough
 	default:
 		// Another draw in place of who is away: what stands behind it would get its part.
-		for range shareDraws {
+		for range maxShareDraws {
 			m, _ := g.at(int(b.random() % uint32(slots)))
 			if start = int(m.pos); may(m) && m.available() {
 				g.sticky = m

@@ -116,7 +116,7 @@ func (l *links) noteWeight(name string, weight uint32) {
 		return
 	}
 	l.mu.Lock()
-	l.changed = append(l.changed, routeChange{name: name, there: true, weight: weight})
+	l.changed = append(l.changed, routeChange{name: name, exists: true, weight: weight})
 	l.version++
 	l.mu.Unlock()
 	l.pending.Store(true)
@@ -129,7 +129,7 @@ func (r *router) weights() []routeChange {
 	for g := range r.groups {
 		g.node.mu.Lock()
 		if g.here > 0 {
-			all = append(all, routeChange{name: g.subscription(), there: true, weight: g.announcedWeight()})
+			all = append(all, routeChange{name: g.subscription(), exists: true, weight: g.announcedWeight()})
 		}
 		g.node.mu.Unlock()
 	}
@@ -138,7 +138,7 @@ func (r *router) weights() []routeChange {
 }
 
 // weigh sets the weight of a subscription of a node and reports whether there is such a subscription, to a share group.
-func (s *Session) weigh(name string, weight uint32) bool {
+func (s *Session) setMemberWeight(name string, weight uint32) bool {
 	s.subMu.Lock()
 	defer s.subMu.Unlock()
 	u := s.subs.get(name)
@@ -163,12 +163,12 @@ func (g *shareGroup) weigh(u *sub, weight int32) {
 	if weight == before {
 		return
 	}
-	g.extra += int(weight - before)
+	g.extraWeight += int(weight - before)
 	u.weight = weight
-	if i := slices.Index(g.heavy, u); i < 0 {
-		g.heavy = append(g.heavy, u)
+	if i := slices.Index(g.weighted, u); i < 0 {
+		g.weighted = append(g.weighted, u)
 	} else if weight == 1 {
-		g.heavy = slices.Delete(g.heavy, i, i+1)
+		g.weighted = slices.Delete(g.weighted, i, i+1)
 	}
 }
 
@@ -179,7 +179,7 @@ func (g *shareGroup) at(slot int) (m *sub, left int) {
 		return g.members[slot].u, 0
 	}
 	slot -= len(g.members)
-	for _, m := range g.heavy {
+	for _, m := range g.weighted {
 		rest := int(m.weight) - 1
 		if slot < rest {
 			return m, rest - slot

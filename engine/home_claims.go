@@ -10,20 +10,20 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// homes is what the engine has around the registry of the cluster.
+// homes holds the engine's state for the cluster's client registry.
 type homes struct {
-	registry atomic.Pointer[Homes] // nil: there is none
-	wait     atomic.Int64          // how long a client is refused whose home is lost, ns
+	registry atomic.Pointer[Homes] // nil without a cluster
+	wait     atomic.Int64          // see SetWaitHome; nanoseconds
 
-	mu        sync.Mutex       // a leaf
+	mu        sync.Mutex       // no other lock is taken while it is held
 	downSince map[string]int64 // by node: when the first client began to wait for it in its current outage
 }
 
-// claimTimeout bounds a claim.
+// claimTimeout limits the duration of a claim, including the session move.
 const claimTimeout = 10 * time.Second
 
-// SetHomes sets the registry of the cluster, which is asked about every client that connects from then on. nil: there
-// is none.
+// SetHomes sets the cluster's client registry, which is then consulted for every connecting client. A nil registry
+// turns this off.
 func (e *Engine) SetHomes(h Homes) {
 	if h == nil {
 		e.homes.registry.Store(nil)
@@ -33,10 +33,11 @@ func (e *Engine) SetHomes(h Homes) {
 	e.homes.registry.Store(&h)
 }
 
-// SetWaitHome sets how long a client is refused whose session is on a node that is lost, until it gets a new one.
+// SetWaitHome sets how long clients are asked to retry while their home node is down. After that time they get an empty
+// session.
 func (e *Engine) SetWaitHome(d time.Duration) { e.homes.wait.Store(int64(d)) }
 
-// registry is the registry, or nil.
+// registry returns the client registry, or nil.
 func (e *Engine) registry() Homes {
 	if h := e.homes.registry.Load(); h != nil {
 		return *h
@@ -44,7 +45,7 @@ func (e *Engine) registry() Homes {
 	return nil
 }
 
-// claimHome makes this node the home of the client that connects, off this goroutine, and goes on with it.
+// claimHome makes this node the home of the connecting client, on another goroutine, and then continues the handshake.
 func (c *Conn) claimHome(b *Batch, hs *handshake) Next {
 	e, id := b.e, hs.req.ClientID
 	a := claimRequest{clientID: id, clean: hs.connect.CleanStart, durable: c.expiry > 0 || !hs.connect.CleanStart, zone: c.zone, who: c.claimant()}
@@ -67,7 +68,7 @@ func (c *Conn) claimHome(b *Batch, hs *handshake) Next {
 	})
 }
 
-// announceTimeout bounds how long a CONNACK waits for another node to know the will of a client.
+// announceTimeout limits how long a CONNACK waits for Homes.Announce.
 const announceTimeout = time.Second
 
 // announce makes sure that another node knows what it needs if this node dies right after the CONNACK: the client's
@@ -96,8 +97,9 @@ func (c *Conn) announce(ctx context.Context, hs *handshake, f Fence, newSession 
 	h.Announce(ctx, hs.req.ClientID, f, p)
 }
 
-// claim asks the registry for a client. A fence that is not zero has to be settled. NotAuthorized says that another
-// node has a session of another user, which rejects the client.
+// claim claims a client ID in the registry and fetches the client's session if another node has it. The caller must
+// settle a nonzero fence. NotAuthorized means that the session belongs to another user and its zone rejects this
+// client.
 func (e *Engine) claim(ctx context.Context, a *claimRequest) (Fence, packet.ReasonCode) {
 	id := a.clientID
 	h := e.registry()
@@ -108,10 +110,10 @@ func (e *Engine) claim(ctx context.Context, a *claimRequest) (Fence, packet.Reas
 	defer cancel()
 	cl, err := h.Claim(ctx, id, a.durable)
 	if err != nil {
-		e.log.Debug("client cannot be registered", "clientid", id, "err", err)
+		e.log.Debug("cannot claim client ID in the registry", "clientid", id, "err", err)
 		return Fence{}, packet.ServerUnavailable
 	}
-	e.log.Debug("client is registered", "clientid", id, "fence", cl.Fence, "holder", cl.Holder, "held", cl.Held, "lost", cl.Lost)
+	e.log.Debug("client ID claimed in the registry", "clientid", id, "fence", cl.Fence, "holder", cl.Holder, "held", cl.Held, "lost", cl.Lost)
 	if cl.Fence == (Fence{}) {
 		return Fence{}, packet.Success
 	}
@@ -125,17 +127,17 @@ func (e *Engine) claim(ctx context.Context, a *claimRequest) (Fence, packet.Reas
 	return cl.Fence, packet.Success
 }
 
-// claimRequest is a client that asks for its session.
+// claimRequest describes the client for which a claim is made.
 type claimRequest struct {
 	clientID       string
 	clean, durable bool
-	zone           *zoneRef  // of its connection
+	zone           *zoneRef  // zone of the client's connection
 	who            *Claimant // nil for an import or an adoption
 	resumesHere    bool      // set by Engine.claim: the registry knows of a persistent session on this node
-	adopt          bool      // it does not itself: see Engine.Adopt
+	adopt          bool      // the client is offline; see Engine.Adopt
 }
 
-// settle ends the claim of c, which has got its session or not.
+// settle ends the claim of c. taken reports whether c got its session.
 func (c *Conn) settle(b *Batch, hs *handshake, taken bool) {
 	f := hs.claim
 	h := b.e.registry()
@@ -155,14 +157,14 @@ func (c *Conn) settle(b *Batch, hs *handshake, taken bool) {
 	s.settle(h, f)
 }
 
-// settle ends a claim by which this node has got s.
+// settle ends the claim with which this node got s.
 func (s *Session) settle(h Homes, f Fence) {
 	h.Settle(s.clientID, f, true, s.presence())
 	s.retractIfDead(h, f)
 }
 
-// retractIfDead follows each report that s is here. No lock is held over such a report, so that of its end may have
-// come first.
+// retractIfDead must follow every report that s is on this node. Reports are made without a lock, so the report that s
+// has ended may have overtaken it.
 func (s *Session) retractIfDead(h Homes, f Fence) {
 	s.mu.Lock()
 	dead := s.dead
@@ -172,7 +174,8 @@ func (s *Session) retractIfDead(h Homes, f Fence) {
 	}
 }
 
-// movedHere gives the session that has moved here for a claim, if it has, although the client has not stayed for it.
+// movedHere returns the session that the claim with fence f has moved to this node, or nil. The client need not be
+// connected.
 func (e *Engine) movedHere(clientID string, f Fence) *Session {
 	s := e.sessionOf(clientID)
 	if s == nil {
@@ -186,7 +189,7 @@ func (e *Engine) movedHere(clientID string, f Fence) *Session {
 	return s
 }
 
-// presence is what others have to know of s.
+// presence returns what other nodes need to know about s.
 func (s *Session) presence() (p Presence) {
 	s.e.sessions.mu.RLock()
 	defer s.e.sessions.mu.RUnlock()
@@ -195,7 +198,7 @@ func (s *Session) presence() (p Presence) {
 	return s.presenceLocked()
 }
 
-// presenceLocked is presence with sessions.mu and s.mu held.
+// presenceLocked is like presence, but sessions.mu and s.mu are held.
 func (s *Session) presenceLocked() (p Presence) {
 	p.Transient = s.expiry == 0
 	if w, author := s.willOf(); w != nil {
@@ -204,7 +207,8 @@ func (s *Session) presenceLocked() (p Presence) {
 	return p
 }
 
-// willOf is the will of s, or of its connection, and who leaves it. s.mu is held.
+// willOf returns the will of s or of its connection, and the client to check access rules against. It returns nil for
+// a will that must not be stored or sent to other nodes (see will.local). s.mu is held.
 func (s *Session) willOf() (*will, *ClientInfo) {
 	c := s.conn.Load()
 	w := s.will
@@ -255,8 +259,8 @@ func (e *Engine) forgetPresence(s *Session) {
 	}
 }
 
-// Discard ends the session of a client that lives elsewhere since: one whose fence was given before f. Its connection
-// is told 0x8E, and its will is nobody's any more. It reports whether there was one.
+// Discard ends the client's session if its fence is older than f, because the client has a newer session on another
+// node. It reports whether it did. A connected client is disconnected with reason 0x8E, and the will is not published.
 func (e *Engine) Discard(clientID string, f Fence) bool {
 	b := e.borrowBatch()
 	defer b.release()
@@ -267,7 +271,7 @@ func (e *Engine) Discard(clientID string, f Fence) bool {
 	s.mu.Lock()
 	has := s.fence
 	if s.isUncommitted() {
-		has = s.moving.Load().in.fence // that of its last home says nothing about it
+		has = s.moving.Load().in.fence // an uncommitted session has no fence of its own yet
 	}
 	older := has.Before(f)
 	if older && s.persisted.Load() != nil && !s.isUncommitted() {
@@ -287,7 +291,8 @@ func (e *Engine) Discard(clientID string, f Fence) bool {
 	return true
 }
 
-// PublishWill publishes the will of a client whose node has died: as its own node would have, rules and hooks included.
+// PublishWill publishes the will of a client whose home node has failed. Access rules and hooks apply as they would
+// have on that node.
 func (e *Engine) PublishWill(clientID string, w StoredWill) {
 	b := e.borrowBatch()
 	defer b.release()
@@ -295,30 +300,31 @@ func (e *Engine) PublishWill(clientID string, w StoredWill) {
 	e.publishWill(b, &Session{e: e, clientID: clientID}, restoredWill(&w))
 }
 
-// followClaim says whether a client may come in although the registry names another node, if it does. What this node
-// has of it is from before.
+// followClaim acts on the registry's answer: it fetches the session from its home node, asks the client to retry while
+// that node is down, or lets the client continue on this node. A code other than Success refuses the client.
 func (e *Engine) followClaim(ctx context.Context, h Homes, a *claimRequest, cl Claim) packet.ReasonCode {
 	id := a.clientID
 	if code := e.resolveArrival(ctx, id); code != packet.Success {
-		// The old home may have left for good. Its word is not needed where a later claim has the session at a node that is up.
+		// The old home may never answer. Its answer is not needed if a later claim has moved the session to a node that
+		// is up.
 		if cl.Holder == "" || cl.Lost || !e.Discard(id, cl.Held) {
 			return code
 		}
 	}
-	maybe := cl.Lost && cl.Held == (Fence{}) // nobody knows whether the holder has a session
+	maybe := cl.Lost && cl.Held == (Fence{}) // it is unknown whether the holder has a session
 	if cl.Holder == "" || maybe {
 		if e.sessionOf(id) != nil {
 			return packet.Success
 		}
-		if to := e.movedTo(id); to != "" { // the registry has not heard of a move
+		if to := e.movedTo(id); to != "" { // the registry has missed a move
 			cl.Lost = maybe && cl.Holder == to
 			cl.Holder, maybe = to, false
-		} else if cl.Holder == "" && cl.Held != (Fence{}) { // it has gone, and the registry has not heard of it
+		} else if cl.Holder == "" && cl.Held != (Fence{}) { // the registry names this node, but the session is not here
 			cl.Holder = h.Self()
 		}
 	}
 	if cl.Holder == "" || maybe && (a.clean || e.homes.wait.Load() == 0) {
-		return packet.Success // what there may be is discarded when its node is back
+		return packet.Success // an old session, if any, is discarded when its node returns
 	}
 	if cl.Lost {
 		if !a.clean { // a clean start has no use for the old session
@@ -333,5 +339,5 @@ func (e *Engine) followClaim(ctx context.Context, h Homes, a *claimRequest, cl C
 	return e.fetch(ctx, h, a, cl)
 }
 
-// String gives the fence as logs show it.
+// String formats the fence for logs.
 func (f Fence) String() string { return fmt.Sprintf("%d.%d", f.Epoch, f.Count) }

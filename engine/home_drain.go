@@ -9,18 +9,19 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// A node that is to go gives its sessions to others without their clients: it lets nobody in, ends the connections that
-// it has, and the others adopt what is left. Each of them does what it would for the client, see move_fetch.go.
+// Draining moves a node's sessions to other nodes without waiting for their clients. The node refuses new clients and
+// disconnects the existing ones. The other nodes then adopt the remaining sessions with an ordinary move; see MOVE.md.
 
-// Drain has all clients refused from now on (0x9C, before 5.0 server unavailable), or lets them in again.
+// Drain starts or stops refusing all new clients. MQTT 5.0 clients get reason 0x9C (use another server), and older
+// clients get "server unavailable".
 func (e *Engine) Drain(on bool) { e.draining.Store(on) }
 
-// Draining reports what Drain was told last.
+// Draining reports whether the engine refuses clients because of Drain.
 func (e *Engine) Draining() bool { return e.draining.Load() }
 
-// RedirectClients ends the connections of some clients from a client id on, in order, so that they connect elsewhere (0x9C). It
-// gives the ids of those whose sessions stay, and where to go on: "" at the end. Their wills are published as after any
-// other loss of the connection.
+// RedirectClients disconnects one page of clients with reason 0x9C, so that they connect to another node. The page
+// starts at client ID from. It returns the IDs of the sessions that remain on this node, and the start of the next
+// page, which is "" at the end. Wills are published as after any other lost connection.
 func (e *Engine) RedirectClients(ctx context.Context, from string) (clientIDs []string, next string, err error) {
 	return e.disconnectPage(ctx, from, ending{reason: ReasonDrained, code: packet.UseAnotherServer}, true)
 }
@@ -64,10 +65,10 @@ func (e *Engine) disconnectPage(ctx context.Context, from string, how ending, wi
 	return clientIDs, next, nil
 }
 
-var errAdopt = errors.New("the session cannot be taken now")
+var errAdopt = errors.New("session cannot be adopted at the moment")
 
-// Adopt takes the session of a client, which is not connected, from the node that gives it away, unless it is not there
-// any more. The error says that it has to be tried again.
+// Adopt moves the session of an offline client from the node named from to this node. It does nothing if the session is
+// no longer there. After an error, the caller should retry.
 func (e *Engine) Adopt(ctx context.Context, clientID, from string) error {
 	h := e.registry()
 	if h == nil || e.draining.Load() || e.memoryPressure() != MemoryNormal {
@@ -80,7 +81,7 @@ func (e *Engine) Adopt(ctx context.Context, clientID, from string) error {
 		return errors.Join(errAdopt, err)
 	}
 	code := packet.Success
-	if cl.Holder == from && !cl.Lost { // else its client has been faster
+	if cl.Holder == from && !cl.Lost { // otherwise the client has already reconnected elsewhere
 		if code = e.resolveArrival(ctx, clientID); code == packet.Success {
 			code = e.fetch(ctx, h, &claimRequest{clientID: clientID, durable: true, adopt: true}, cl)
 		}
@@ -100,9 +101,9 @@ func (e *Engine) Adopt(ctx context.Context, clientID, from string) error {
 	return nil
 }
 
-// GiveDelayed has the messages that wait for their time go to another node, which publishes them when they are due;
-// those that come later follow. With "", or while there is no way to that node, they stay. The node has to know of it
-// (feature level 4). A crash here while one crosses may publish it twice.
+// GiveDelayed starts handing all current and future delayed messages over to peer, which publishes them when they are
+// due. They stay on this node while the link is down or full, and an empty peer stops the handover. The peer must
+// support feature level 4. If this node crashes during the handover of a message, that message may be published twice.
 func (e *Engine) GiveDelayed(peer string) {
 	if peer == "" {
 		e.delayed.target.Store(nil)
@@ -111,7 +112,7 @@ func (e *Engine) GiveDelayed(peer string) {
 	}
 }
 
-// giveDelayed passes some delayed messages on, the first that are due first.
+// giveDelayed hands one batch of delayed messages over, earliest first.
 func (e *Engine) giveDelayed() {
 	d := &e.delayed
 	target := d.target.Load()
@@ -140,8 +141,8 @@ func (e *Engine) giveDelayed() {
 	}
 }
 
-// sendDelayed puts a delayed message into what goes to the node of l, unless that session ends: a control message with
-// its time and its own QoS, since it crosses once.
+// sendDelayed queues a delayed message on the link session l, and reports false if that session has ended. It is sent
+// as a QoS 2 control message that carries the due time and the original QoS.
 func (b *Batch) sendDelayed(l *Session, x delayedMessage) (ok bool) {
 	group := controlGroup(linkproto.DelayedName(b.e.timeline.Wall(x.due), x.m.QoS))
 	k := &b.fanout
@@ -159,7 +160,8 @@ func (b *Batch) sendDelayed(l *Session, x delayedMessage) (ok bool) {
 	return ok
 }
 
-// handleDelayed takes what sendDelayed of another node has sent. It was acknowledged there, so no limit refuses it.
+// handleDelayed stores a delayed message that another node has handed over. No limit applies, because the publisher has
+// already been acknowledged.
 func (c *Conn) handleDelayed(b *Batch, p *packet.Publish, m *Message, publisher *Session, text string) Next {
 	due, qos, ok := linkproto.ParseDelayed(text)
 	if !ok {
@@ -183,7 +185,7 @@ func (c *Conn) handleDelayed(b *Batch, p *packet.Publish, m *Message, publisher 
 	d.push(x)
 	d.mu.Unlock()
 	k.closePublication(b, publisher, p.PacketID)
-	k.ref = nil // its reference is never given up
+	k.ref = nil // the delayed queue keeps the reference
 	k.end()
 	c.acknowledge(b, p, packet.Success, nil)
 	return ReadOn

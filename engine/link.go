@@ -14,12 +14,12 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// A link carries messages to another node and from it. It is the connection of a durable session, like that of a
-// client, with the engine of the other node at its far end: what one of them writes the other reads. PUBLISH and its
-// acknowledgements mean the same in both directions, so the session of the node holds what is on the way to it, and the
-// QoS 2 identifiers of what it sends. DESIGN.md of package cluster says what crosses and how.
+// A link carries messages between two nodes. Each node treats the other like an MQTT client with a persistent session,
+// called the link session, and the two connections are joined back to back. PUBLISH and its acknowledgments mean the
+// same in both directions. The link session therefore holds both the messages queued for the peer and the QoS 2 packet
+// identifiers received from it. cluster/DESIGN.md describes what is sent over a link.
 
-// LinkPrefix begins the client ids of the sessions of other nodes. Clients may not use it.
+// LinkPrefix is the prefix of the client IDs of link sessions. Clients may not use it.
 const LinkPrefix = linkproto.Prefix
 
 // The defaults of SetLinkQueue and SetSubackWait.
@@ -28,76 +28,76 @@ const (
 	DefaultSubackWait = 100 * time.Millisecond
 )
 
-// links is all sessions of other nodes and their connections.
+// links holds the engine's state for all links.
 type links struct {
 	zone       *zoneRef
 	listener   *Listener
-	on         atomic.Bool  // routes are noted: there is a session of another node, or was
-	limit      atomic.Int64 // bytes that may wait for one node
-	subackWait atomic.Int64 // how long SUBACKs wait for a node, ns
-	full       atomic.Int32 // sessions that have reached it
-	// retaining is how many nodes with connections agree with this one on retained messages.
+	on         atomic.Bool  // route changes are recorded; set once the first link session exists
+	limit      atomic.Int64 // maximum bytes queued for one peer
+	subackWait atomic.Int64 // how long a SUBACK waits for a peer, in nanoseconds
+	full       atomic.Int32 // number of link sessions that have reached limit
+	// retaining is the number of connected peers that replicate retained messages with this node.
 	retaining  atomic.Int32
-	pending    atomic.Bool   // there is something for sendRoutes
-	knownByAll atomic.Uint64 // every node that is up knows the routes up to this version
-	pingedAt   int64         // used by Advance only: when the nodes were asked last
-	probedAt   int64         // used by Advance only: when the routes were compared last
+	pending    atomic.Bool   // sendRoutes has work to do
+	knownByAll atomic.Uint64 // route version acknowledged by all peers that are up and not late
+	pingedAt   int64         // when the peers were last pinged; used by Advance only
+	probedAt   int64         // when the routes were last compared; used by Advance only
 
-	sending sync.Mutex // one sendRoutes at a time; taken before router.mu and Conn.mu
+	sending sync.Mutex // serializes route requests; taken before router.mu and Conn.mu
 
-	mu      sync.Mutex // a leaf
+	mu      sync.Mutex // no other lock is taken while it is held
 	conns   []*Conn
-	changed []routeChange // what nobody was told yet
-	version uint64        // counts changes of routes
-	routes  digest.Set    // of the routes of this node
+	changed []routeChange // changes that have not been sent yet
+	version uint64        // incremented for each route change
+	routes  digest.Set    // checksum of this node's routes
 }
 
-// linkSession is what the session of a node has more than those of clients.
+// linkSession is the additional state of a link session.
 type linkSession struct {
-	routes digest.Set  // of the node, which are the subscriptions of the session; guarded by Session.subMu
-	full   atomic.Bool // it counts in links.full
+	routes digest.Set  // checksum of the peer's routes, which are the session's subscriptions; guarded by Session.subMu
+	full   atomic.Bool // the session is counted in links.full
 }
 
-// linkConn is what the connection of a node has more than those of clients.
+// linkConn is the additional state of a link's connection.
 type linkConn struct {
 	peer     string
-	retains  bool // it agrees with this one on retained messages
+	retains  bool // the peer replicates retained messages with this node
 	retained linkRetained
-	feeding  atomic.Bool // what it has sent is being worked on: it is not read, and so not silent
+	feeding  atomic.Bool // input is being processed, so the absence of reads does not mean that the peer is silent
 
 	// Guarded by links.sending.
 	begun bool
-	id    uint16 // of the SUBSCRIBE or UNSUBSCRIBE sent last
+	id    uint16 // packet identifier of the last route request
 
 	// Guarded by links.mu.
-	resync   bool           // the node has other routes than this one thinks
-	requests []routeRequest // what it has not acknowledged, in order
-	known    uint64         // version of the routes that it has acknowledged
-	up       bool           // it has once had all
-	late     bool           // it is not waited for
+	resync   bool           // the peer's copy of the routes differs, so all of them must be sent
+	requests []routeRequest // unacknowledged requests, oldest first
+	known    uint64         // route version that the peer has acknowledged
+	up       bool           // the peer has had all routes at some point on this connection
+	late     bool           // an acknowledgment is overdue, so SUBACKs do not wait for the peer
 
-	received map[string]struct{} // routes of the node that came since it began to tell all; used by Feed only
+	received map[string]struct{} // routes received since RoutesBegin; used by Feed only
 }
 
-// routeRequest is a SUBSCRIBE or UNSUBSCRIBE that a node has to acknowledge.
+// routeRequest is a SUBSCRIBE or UNSUBSCRIBE that the peer has not acknowledged yet.
 type routeRequest struct {
 	id       uint16
-	probe    bool   // compares the routes
-	complete bool   // with the version the node knows all of them
-	version  uint64 // that the node knows then; 0: more follows
+	probe    bool   // the request compares checksums
+	complete bool   // after a successful answer, the peer has all routes
+	version  uint64 // route version that the answer acknowledges; 0 if more requests follow
 	at       int64
 }
 
-// LinkOptions say whose link it is.
+// LinkOptions describe the link to open.
 type LinkOptions struct {
-	// Peer is the identity of the other node.
+	// Peer is the ID of the other node.
 	Peer string
-	// Epoch names the pair of sessions, here and there. Both ends have to agree on it.
+	// Epoch identifies the pair of link sessions. Both nodes must use the same value.
 	Epoch string
-	// Resume goes on with the session of that epoch; else a new one takes its place, and what waits in the old one is
-	// lost.
+	// Resume continues the link session of that epoch. Otherwise a new session replaces the old one, whose queued
+	// messages are lost.
 	Resume bool
-	// Retained says that both ends tell each other of retained messages.
+	// Retained enables the replication of retained messages. Both nodes must use the same value.
 	Retained bool
 }
 
@@ -105,16 +105,16 @@ type LinkOptions struct {
 type LinkInfo struct {
 	Peer       string
 	Connected  bool
-	Up         bool // it is connected and knows the routes of this node
-	Late       bool // it owes an acknowledgement of routes, and SUBACKs do not wait for it
-	Routes     int  // that it has
-	Queue      int  // messages of QoS 1 and 2 that wait for it or for its acknowledgement
-	QueueBytes int  // of those that have not been sent yet
-	Retained   bool // the nodes tell each other of retained messages
-	Differ     int  // parts of them, of 256, that differed when this node looked at it last; only one of the two does
+	Up         bool // the peer is connected and has this node's routes
+	Late       bool // the peer is late in acknowledging routes, so SUBACKs do not wait for it
+	Routes     int  // number of the peer's routes
+	Queue      int  // QoS 1 and 2 messages that are queued for the peer or in flight
+	QueueBytes int  // size of the queued messages
+	Retained   bool // the link replicates retained messages
+	Differ     int  // how many of the 256 buckets of retained messages last differed; only one of the two nodes compares them
 }
 
-// beginLinks prepares what is there whether or not there are other nodes.
+// beginLinks initializes the link state. It is called whether or not the node is in a cluster.
 func (e *Engine) beginLinks() error {
 	l := &e.links
 	l.limit.Store(DefaultLinkQueue)
@@ -135,8 +135,9 @@ func (e *Engine) beginLinks() error {
 	return nil
 }
 
-// OpenLink makes the connection of another node, which is not held against access rules and hooks: who calls it knows
-// who is there. The driver feeds o.Hello before what comes from the other end. It needs a store.
+// OpenLink creates the connection for a link to another node. The engine must have a store. Access rules and hooks do
+// not apply, so the caller must have authenticated the peer. The caller feeds o.Hello to the connection before any
+// input from the peer.
 func (e *Engine) OpenLink(o LinkOptions, info ConnInfo, t Transport) (*Conn, error) {
 	if e.durable.store == nil {
 		return nil, fmt.Errorf("link: %w", ErrStore)
@@ -151,7 +152,7 @@ func (e *Engine) OpenLink(o LinkOptions, info ConnInfo, t Transport) (*Conn, err
 	return c, nil
 }
 
-// Hello is the CONNECT of the link.
+// Hello returns the CONNECT packet that opens the link session.
 func (o LinkOptions) Hello() []byte {
 	p := packet.Connect{
 		Version: packet.V5, ClientID: LinkPrefix + o.Peer, HasUsername: true, Username: o.Epoch, CleanStart: !o.Resume,
@@ -161,12 +162,12 @@ func (o LinkOptions) Hello() []byte {
 }
 
 const (
-	linkKeepAlive     = 2                      // keep alive, seconds: a node that is silent for 3 s is away
-	linkPingInterval  = int64(time.Second)     // how often a node is asked
+	linkKeepAlive     = 2                      // in seconds; a peer that is silent for 3 s is disconnected
+	linkPingInterval  = int64(time.Second)     // how often each peer is pinged
 	linkProbeInterval = int64(5 * time.Second) // how often the routes are compared
 )
 
-// linkSessionOf gives the session of a node, or nil.
+// linkSessionOf returns the link session of peer, or nil.
 func (e *Engine) linkSessionOf(peer string) *Session {
 	e.sessions.mu.RLock()
 	defer e.sessions.mu.RUnlock()
@@ -174,7 +175,7 @@ func (e *Engine) linkSessionOf(peer string) *Session {
 	return s
 }
 
-// LinkEpoch gives the epoch of the session of a node, "" if there is none.
+// LinkEpoch returns the epoch of the link session of peer, or "" if there is none.
 func (e *Engine) LinkEpoch(peer string) string {
 	s := e.linkSessionOf(peer)
 	if s == nil {
@@ -185,8 +186,8 @@ func (e *Engine) LinkEpoch(peer string) string {
 	return s.username
 }
 
-// DropLink ends the session of a node that is none of the cluster any more, with its routes and with what waits for it.
-// What a share group has given to it goes to other members.
+// DropLink ends the link session of a node that has left the cluster, and discards its routes and queued messages.
+// Messages for share groups go to other members instead.
 func (e *Engine) DropLink(peer string) {
 	s := e.linkSessionOf(peer)
 	if s == nil {
@@ -201,8 +202,8 @@ func (e *Engine) DropLink(peer string) {
 	e.nodeGone(b, peer)
 }
 
-// SetLinkQueue sets how many bytes may wait for one node; 0: no limit. At it publishers whose messages would have to
-// wait for the node are refused.
+// SetLinkQueue sets how many bytes may be queued for one peer; 0 means no limit. At the limit, QoS 1 and 2 messages for
+// that peer are rejected.
 func (e *Engine) SetLinkQueue(bytes int64) {
 	if bytes <= 0 {
 		bytes = math.MaxInt64
@@ -214,7 +215,7 @@ func (e *Engine) SetLinkQueue(bytes int64) {
 // 100 ms.
 func (e *Engine) SetSubackWait(d time.Duration) { e.links.subackWait.Store(int64(d)) }
 
-// Links describes the links in the order of the identities.
+// Links describes all links, sorted by node ID.
 func (e *Engine) Links() (all []LinkInfo) {
 	for _, s := range e.sessionsFrom(LinkPrefix) {
 		if s.outbox != nil {
@@ -239,7 +240,7 @@ func (e *Engine) Links() (all []LinkInfo) {
 	return all
 }
 
-// add takes a new connection in, whose session is open.
+// add registers a link connection whose session is open.
 func (l *links) add(c *Conn) {
 	l.mu.Lock()
 	l.conns = append(slices.Clone(l.conns), c)
@@ -249,7 +250,7 @@ func (l *links) add(c *Conn) {
 	}
 }
 
-// drop forgets a connection that has ended.
+// dropLinkConn unregisters a link connection that has closed.
 func (e *Engine) dropLinkConn(c *Conn) {
 	l := &e.links
 	l.mu.Lock()
@@ -266,7 +267,7 @@ func (e *Engine) dropLinkConn(c *Conn) {
 	e.resetCutRequests(c.link.peer)
 }
 
-// updateKnown renews knownByAll. l.mu is held.
+// updateKnown recomputes knownByAll. l.mu is held.
 func (l *links) updateKnown() {
 	least := uint64(math.MaxUint64)
 	for _, c := range l.conns {
@@ -277,7 +278,7 @@ func (l *links) updateKnown() {
 	l.knownByAll.Store(least)
 }
 
-// tickLinks asks the nodes whether they are there, compares routes, and gives up waiting for those that are late.
+// tickLinks does the periodic work of links: it marks late peers, advances moves, sends pings and compares routes.
 // e.stepping is held.
 func (e *Engine) tickLinks(now int64) {
 	l := &e.links
@@ -292,7 +293,7 @@ func (e *Engine) tickLinks(now int64) {
 		if k.up && !k.late && len(k.requests) > 0 && now-k.requests[0].at >= l.subackWait.Load() {
 			k.late = true
 			late++
-			e.log.Warn("a node has not acknowledged routes in time: subscriptions do not wait for it", "id", k.peer)
+			e.log.Warn("node is slow to acknowledge routes: SUBACKs no longer wait for it", "id", k.peer)
 		}
 	}
 	if late > 0 {
@@ -318,7 +319,7 @@ func (e *Engine) tickLinks(now int64) {
 	defer b.release()
 	for _, c := range conns {
 		c.mu.Lock()
-		if c.ready { // before what waits for the store: that may take longer than a silent node is waited for
+		if c.ready { // bypass output that waits for the store, which may take longer than the keep-alive
 			c.queue(b, (*packet.Pingreq)(nil).Append(nil, packet.V5))
 		}
 		c.mu.Unlock()
@@ -331,7 +332,7 @@ func (e *Engine) tickLinks(now int64) {
 	}
 }
 
-// limitLink notes that so much waits for the node of s that publishers have to stop. s.mu is held.
+// limitLink marks the link session s as full and raises an alarm if its queue has reached the limit. s.mu is held.
 func (s *Session) limitLink(b *Batch) {
 	l := &b.e.links
 	limit := l.limit.Load()
@@ -340,10 +341,10 @@ func (s *Session) limitLink(b *Batch) {
 	}
 	l.full.Add(1)
 	s.alarmed = true
-	b.events = append(b.events, event{kind: evQueueAlarm, s: s, alarm: true, reason: fmt.Sprintf("%d bytes wait for the node: publications that it should get are refused", s.queue.bytes)})
+	b.events = append(b.events, event{kind: evQueueAlarm, s: s, alarm: true, reason: fmt.Sprintf("%d bytes are queued for the node: QoS 1 and 2 messages for it are rejected", s.queue.bytes)})
 }
 
-// relaxLink undoes limitLink when enough has gone out. s.mu is held.
+// relaxLink reverses limitLink once the queue has shrunk to 90% of the limit. s.mu is held.
 func (s *Session) relaxLink(b *Batch) {
 	if !s.link.full.Load() || int64(s.queue.bytes) > b.e.links.limit.Load()/10*9 {
 		return
@@ -354,7 +355,7 @@ func (s *Session) relaxLink(b *Batch) {
 	b.events = append(b.events, event{kind: evQueueAlarm, s: s})
 }
 
-// linkFull reports whether a message would have to wait for a node for which as much waits as may.
+// linkFull reports whether m would be queued for a peer whose link session is full.
 func (b *Batch) linkFull(m *Message, en *topicEntry) bool {
 	if m.QoS == 0 || b.e.links.full.Load() == 0 {
 		return false

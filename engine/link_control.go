@@ -5,9 +5,10 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// Control messages of a link: what crosses it for a session that moves, and delayed messages. See package linkproto.
+// This file sends and receives the control messages of a link, which carry session moves and delayed messages. Package
+// linkproto defines their format.
 
-// transfer says what a slot is at the new home.
+// transfer returns the metadata with which the delivery p is forwarded to the new home.
 func (out *departure) transfer(p *slot, kind linkproto.TransferKind) linkproto.Transfer {
 	d := linkproto.Transfer{Token: out.token, Kind: kind, Seq: p.seq, QoS: p.qos, Retain: p.flags&slotRetain != 0}
 	if p.ids != nil {
@@ -19,17 +20,16 @@ func (out *departure) transfer(p *slot, kind linkproto.TransferKind) linkproto.T
 	return d
 }
 
-// controlGroup stands for a share group where a slot is a control message of that name.
+// controlGroup returns a pseudo share group that marks a delivery as the control message with that name.
 func controlGroup(name string) *shareGroup { return &shareGroup{control: name} }
 
-// handleControlMessage handles a PUBLISH of another node that goes to no subscriber: it belongs to a move, or waits for
-// its time.
+// handleControlMessage handles a PUBLISH from a peer that belongs to a session move or hands over a delayed message.
 func (c *Conn) handleControlMessage(b *Batch, p *packet.Publish, m *Message) Next {
 	e := b.e
 	if p.QoS != 2 {
 		return c.fail(b, packet.ProtocolError)
 	}
-	if store := e.durable.store; store.Err() != nil { // the other node keeps it
+	if store := e.durable.store; store.Err() != nil { // the peer keeps the message and sends it again
 		return c.rejectAtLimit(b, p, limitStore)
 	}
 	publisher := c.qos2Session(p)
@@ -74,14 +74,14 @@ func (c *Conn) handleControlMessage(b *Batch, p *packet.Publish, m *Message) Nex
 	return ReadOn
 }
 
-// arrivingSession gives the session that arrives by a token, or nil.
+// arrivingSession returns the session that arrives with the given move token, or nil.
 func (e *Engine) arrivingSession(token string) *Session {
 	e.moves.mu.Lock()
 	defer e.moves.mu.Unlock()
 	return e.moves.arriving[token]
 }
 
-// groupNamed gives the share group of a subscription that s has, or nil.
+// groupNamed returns the share group of the named subscription of s, or nil.
 func (s *Session) groupNamed(name string) *shareGroup {
 	s.subMu.Lock()
 	defer s.subMu.Unlock()
@@ -91,19 +91,19 @@ func (s *Session) groupNamed(name string) *shareGroup {
 	return nil
 }
 
-// relay passes sl, a delivery of a stub, on to where the session is. s.mu is held.
+// relay forwards sl, a delivery to the stub s, to the new home. s.mu is held.
 func (s *Session) relay(b *Batch, out *departure, k *fanout, sl slot, kind linkproto.TransferKind) bool {
 	return s.forward(b, out, k, out.transfer(&sl, kind))
 }
 
-// forward sends the message of k on with d. s.mu is held.
+// forward queues the message of k with the metadata d on the link to the new home. s.mu is held.
 func (s *Session) forward(b *Batch, out *departure, k *fanout, d linkproto.Transfer) bool {
 	out.link.mu.Lock()
 	defer out.link.mu.Unlock()
 	return s.forwardLocked(b, out, k, d)
 }
 
-// forwardLocked is pass with the mu of the link held too.
+// forwardLocked is like forward, but the link session's mu is held too.
 func (s *Session) forwardLocked(b *Batch, out *departure, k *fanout, d linkproto.Transfer) bool {
 	if !packet.ValidString([]byte(k.m.Topic)) {
 		b.dropped(s, k.refMessage(), DropSessionEnded)
@@ -114,7 +114,7 @@ func (s *Session) forwardLocked(b *Batch, out *departure, k *fanout, d linkproto
 	return l.accept(b, k, &slot{m: k.refMessage(), qos: 2, at: b.now, flags: retainFlag(d.Retain), group: controlGroup(d.String())}, l.policy())
 }
 
-// beginControl begins the publication of a control message that has no message of its own.
+// beginControl starts the publication of a control message that carries no application message.
 func (b *Batch) beginControl() *fanout {
 	k := &b.fanout
 	m := &Message{Topic: linkproto.NoTopic, QoS: 2, Inside: true}
@@ -124,7 +124,7 @@ func (b *Batch) beginControl() *fanout {
 	return k
 }
 
-// sendControl is the whole publication of one: to puts it into sessions.
+// sendControl publishes such a control message atomically. The function to adds it to the link sessions.
 func (b *Batch) sendControl(to func(k *fanout)) {
 	k := b.beginControl()
 	to(k)
@@ -132,7 +132,7 @@ func (b *Batch) sendControl(to func(k *fanout)) {
 	k.end()
 }
 
-// sendMarker puts the marker of a move into what goes to the nodes of these sessions. All publish locks are held.
+// sendMarker queues the marker of a move on each of the link sessions that is not nil. All publish locks are held.
 func (b *Batch) sendMarker(token string, links ...*Session) {
 	b.sendControl(func(k *fanout) {
 		for _, l := range links {
@@ -145,7 +145,7 @@ func (b *Batch) sendMarker(token string, links ...*Session) {
 	})
 }
 
-// acceptMarker takes the marker of a move, at the session of a node. s.mu is held.
+// acceptMarker queues the marker of a move on the link session s. s.mu is held.
 func (s *Session) acceptMarker(b *Batch, k *fanout, token string) {
 	s.accept(b, k, &slot{m: k.refMessage(), qos: 2, at: b.now, group: controlGroup(linkproto.Marker.Name(token))}, s.policy())
 }

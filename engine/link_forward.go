@@ -12,24 +12,26 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
-// A message crosses a link as a PUBLISH, with what MQTT has no place for in two user properties in front of its own:
-// the first is when it was taken and by which way, and its publisher; the second the publisher's user name, and for a
-// share group the name of that subscription. A third one follows for a retained message, with its stamp: the node keeps
-// it as well as giving it to its clients. What a topic has is told in the same form, and goes to no client; the third
-// has the QoS of the message then.
+// A message is sent over a link as a PUBLISH. Metadata that MQTT has no field for is carried in user properties that
+// precede the message's own.
+//
+// The first property has the flags and the time of receipt as its name, and the publisher's client ID as its value. The
+// second has the publisher's username as its name, and the shared subscription or control message, if any, as its
+// value. A retained message has a third property with its stamp and QoS; the peer then stores the message as well as
+// delivering it. With originState, the peer only stores it.
 
-// Flags of the first property.
+// Flags in the name of the first property, and other reserved values.
 const (
 	originUsername = 1 << 0
 	originInside   = 1 << 1
-	originStamp    = 1 << 2 // there is a third
-	originState    = 1 << 3 // it is not published, but what its topic has
+	originStamp    = 1 << 2 // a third property follows
+	originState    = 1 << 3 // the packet replicates a topic's retained state and goes to no subscriber
 
-	originSync      = "8" // the name of the first property where there is no message
-	originRequested = "?" // the node has asked for it; behind the QoS
+	originSync      = "8" // name of the first property in a packet that compares retained messages
+	originRequested = "?" // follows the QoS if the peer requested this retained state
 )
 
-// appendOrigin appends these properties of a message. with is originStamp, originState or 0.
+// appendOrigin appends the metadata properties of m. with is originStamp, originState or 0.
 func appendOrigin(dst packet.Properties, m *Message, g *shareGroup, with byte, requested bool) packet.Properties {
 	flags := byte('0') | with
 	if m.HasUsername {
@@ -56,7 +58,7 @@ func appendOrigin(dst packet.Properties, m *Message, g *shareGroup, with byte, r
 	return dst.AddUser(string(m.stamp.Append(scratch[:0])), more)
 }
 
-// subscription is the name under which members subscribe, or the control message that stands for it.
+// subscription returns the filter with which members subscribe to g, or the control message name for a pseudo group.
 func (g *shareGroup) subscription() string {
 	if g.control != "" {
 		return g.control
@@ -64,7 +66,7 @@ func (g *shareGroup) subscription() string {
 	return Subscription{Filter: g.node.filter, Share: g.name}.Name()
 }
 
-// text gives s if it can be sent.
+// text returns s if it is a valid MQTT string, and "" otherwise.
 func text(s string) string {
 	if !packet.ValidText(s) {
 		return ""
@@ -72,7 +74,7 @@ func text(s string) string {
 	return s
 }
 
-// cutUser takes a user property off the front of encoded properties.
+// cutUser splits the leading user property off the encoded properties p.
 func cutUser(p []byte) (name, value, rest []byte, ok bool) {
 	if len(p) == 0 || packet.PropertyID(p[0]) != packet.PropUser {
 		return nil, nil, nil, false
@@ -91,14 +93,14 @@ func cutUser(p []byte) (name, value, rest []byte, ok bool) {
 	return name, value, p, true
 }
 
-// origin is what the properties of appendOrigin say besides the message.
+// origin is the metadata from appendOrigin that Message has no field for.
 type origin struct {
-	share     string // name of the shared subscription, "" for none
-	state     bool   // it is what the topic has
-	requested bool   // this node has asked for it
+	share     string // the shared subscription or control message, or ""
+	state     bool   // see originState
+	requested bool   // see originRequested
 }
 
-// cutOrigin takes the properties of appendOrigin off m.
+// cutOrigin removes the metadata properties from m and decodes them into m and o.
 func cutOrigin(m *Message, now int64) (o origin, ok bool) {
 	stamp, from, rest, ok1 := cutUser(m.Properties)
 	user, group, rest, ok2 := cutUser(rest)
@@ -122,18 +124,19 @@ func cutOrigin(m *Message, now int64) (o origin, ok bool) {
 			m.QoS, o.requested = packet.QoS(more[0]-'0'), string(more[1:]) == originRequested
 		}
 	}
-	at = min(at, now) // the clock there may be ahead
+	at = min(at, now) // the peer's clock may be ahead
 	m.From, m.Username = string(from), string(user)
 	m.HasUsername, m.Inside = flags&originUsername != 0, flags&originInside != 0
 	m.At = time.Unix(0, at)
-	if m.HasExpiry { // what is left, counted from now
+	if m.HasExpiry { // the peer sent the remaining time, but Expiry counts from m.At
 		m.Expiry = uint32(min(int64(m.Expiry)+(now-at)/int64(time.Second), 0xFFFFFFFF))
 	}
 	m.Properties = rest
 	return o, true
 }
 
-// handleForward handles a PUBLISH of another node: it goes to the clients of this one, and to no other node.
+// handleForward handles a PUBLISH from a peer. The message is delivered to local subscribers and never sent on to
+// another node.
 func (c *Conn) handleForward(b *Batch, flags byte, body []byte) Next {
 	p := &b.in
 	if err := p.Decode(c.version, flags, body); err != nil {
@@ -181,7 +184,7 @@ func (c *Conn) handleForward(b *Batch, flags byte, body []byte) Next {
 	publisher := c.qos2Session(p)
 	b.peer = c.link.peer
 	defer func() { b.peer = "" }()
-	if b.cannotPersist(m, en, publisher) { // the other node keeps it
+	if b.cannotPersist(m, en, publisher) { // the peer keeps the message and sends it again
 		return c.rejectAtLimit(b, p, limitStore)
 	}
 	if b.exceedsMemory(m, en) {
@@ -191,7 +194,8 @@ func (c *Conn) handleForward(b *Batch, flags byte, body []byte) Next {
 		b.e.retainer.merge(b, m)
 	}
 	_, sh := b.publish(m, en, publisher, p.PacketID)
-	// not to be taken back: the other node sends it again under an identifier that its session knows
+	// The publication is never revoked: after a store failure, the peer repeats it with a packet identifier that the
+	// link session already knows.
 	c.acknowledge(b, p, packet.Success, nil)
 	if sh != nil {
 		sh.unref()
@@ -199,14 +203,14 @@ func (c *Conn) handleForward(b *Batch, flags byte, body []byte) Next {
 	return ReadOn
 }
 
-// crossed gives who gets a message of another node: the clients of this one, or for a share group a member of that
-// alone.
+// crossed returns the receivers of a message from a peer: the local subscribers, or only the share group that the peer
+// has named.
 func (b *Batch) crossed(en *topicEntry) ([]delivery, []*shareGroup) {
 	if b.share == "" {
 		return en.deliveries, nil
 	}
 	name, filter, _, _ := topic.ParseShare(b.share)
-	if len(en.groups) > fewGroups { // clients make groups, and each of them may get the message
+	if len(en.groups) > fewGroups { // clients control the number of groups, so avoid a linear search
 		if b.one[0] = b.e.router.groupOf(filter, name); b.one[0] == nil {
 			return nil, nil
 		}
@@ -220,7 +224,8 @@ func (b *Batch) crossed(en *topicEntry) ([]delivery, []*shareGroup) {
 	return nil, nil
 }
 
-// remoteGroup stands for a share group that a node has no member of any more, while messages are on the way to it.
+// remoteGroup returns a placeholder group for a restored link delivery whose subscription no longer exists. The peer
+// still has to be told which group or control message the delivery is for.
 func remoteGroup(share string) *shareGroup {
 	if linkproto.IsControl(share) {
 		return controlGroup(share)
@@ -229,9 +234,9 @@ func remoteGroup(share string) *shareGroup {
 	return &shareGroup{node: &filterNode{filter: filter}, name: name}
 }
 
-// feedLink is Feed for a node or an outbox. Its packets do not count. It is read whatever waits for it: two that do not
-// read because the other does not would wait for ever. What waits is bounded all the same, deliveries as for clients,
-// and answers by the window of the other.
+// feedLink is Feed for a link or an outbox. Its packets are not counted in the metrics. It never stops reading because
+// of pending output, since two nodes that both did so would deadlock. The output is still bounded: deliveries as for
+// clients, and acknowledgments by the peer's inflight window.
 func (c *Conn) feedLink(b *Batch, p []byte) Next {
 	var before [MessagesReceived]int64
 	copy(before[:], b.counts[:])
@@ -242,7 +247,7 @@ func (c *Conn) feedLink(b *Batch, p []byte) Next {
 	}
 	next := c.parse(b, p)
 	sent, bytes, published = b.counts[PacketsSent]-sent, b.counts[BytesSent]-bytes, b.counts[PacketsPublishSent]-published
-	if len(p) > 0 { // also a part of a large packet; and the work may have taken long
+	if len(p) > 0 { // a partial packet counts as activity, and parsing may have taken long
 		c.lastSeen.Store(b.e.time())
 	}
 	before[BytesReceived] -= int64(len(p))
@@ -253,5 +258,5 @@ func (c *Conn) feedLink(b *Batch, p []byte) Next {
 	return next
 }
 
-// isLinkID reports whether a client id is that of the session of a node, or of an outbox.
+// isLinkID reports whether a client ID belongs to a link session or an outbox.
 func isLinkID(id string) bool { return strings.HasPrefix(id, LinkPrefix) }

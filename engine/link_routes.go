@@ -9,24 +9,25 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
-// The routes of a node are what its clients have subscribed to: each filter once, and each share group of a filter
-// once. Other nodes hold them as subscriptions of the session that they have for the node.
+// A node's routes are the distinct filters and share groups that its clients subscribe to. Each peer stores them as the
+// subscriptions of its link session for that node. Changes are sent as SUBSCRIBE and UNSUBSCRIBE packets, and checksums
+// detect copies that differ.
 
-// routeChange is a route that is new, or gone, or a share group that has another number of members.
+// routeChange is an added route, a removed route, or a new weight of a share group.
 type routeChange struct {
 	name   string
 	exists bool
-	weight uint32 // of the share group; 0 says nothing of it
+	weight uint32 // weight of the share group; 0 leaves it unchanged
 }
 
-// crosses reports whether other nodes are told of subscriptions to the filter, which has no prefix of a shared
-// subscription.
+// crosses reports whether subscriptions to filter are announced to other nodes. The filter must not have a shared
+// subscription prefix.
 func crosses(filter string) bool {
 	_, local := topic.CutLocal(filter)
 	return !local && !isSys(filter)
 }
 
-// counter gives where the subscription u counts for the routes of this node, nil if it does not. node.mu is held.
+// counter returns the count of local subscribers behind the route of u, or nil if u creates no route. node.mu is held.
 func (u *sub) counter() *int32 {
 	if u.s.link != nil || !crosses(u.Filter) {
 		return nil
@@ -37,7 +38,7 @@ func (u *sub) counter() *int32 {
 	return &u.node.plain
 }
 
-// noteRoute notes a change of the routes of this node. router.mu is held.
+// noteRoute records that a route of this node was added or removed. router.mu is held.
 func (l *links) noteRoute(name string, exists bool) {
 	if !l.on.Load() {
 		return
@@ -50,7 +51,7 @@ func (l *links) noteRoute(name string, exists bool) {
 	l.pending.Store(true)
 }
 
-// noteRoutes begins to note changes of routes.
+// noteRoutes starts recording route changes.
 func (e *Engine) noteRoutes() {
 	l := &e.links
 	e.router.mu.Lock()
@@ -66,7 +67,7 @@ func (e *Engine) noteRoutes() {
 	l.on.Store(true)
 }
 
-// routes gives the routes of this node, for a range loop. r.mu is held.
+// routes iterates over the routes of this node. r.mu is held.
 func (r *router) routes(yield func(string) bool) {
 	r.rowsMu.RLock()
 	defer r.rowsMu.RUnlock()
@@ -97,8 +98,7 @@ func (r *router) routes(yield func(string) bool) {
 	}
 }
 
-// routeVersion gives what a node has to have acknowledged so that it knows all routes as they are now; 0: there are no
-// other nodes.
+// routeVersion returns the version that a peer must acknowledge to have all current routes, or 0 if there are no links.
 func (e *Engine) routeVersion() uint64 {
 	l := &e.links
 	if !l.on.Load() {
@@ -109,7 +109,8 @@ func (e *Engine) routeVersion() uint64 {
 	return l.version
 }
 
-// sendRoutes tells all nodes what has changed, and those that are new, or have something else, all.
+// sendRoutes sends the pending route changes to all peers. A newly connected peer is asked to compare checksums
+// instead, and a peer whose copy differs gets all routes.
 func (e *Engine) sendRoutes(b *Batch) {
 	l := &e.links
 	l.sending.Lock()
@@ -124,7 +125,7 @@ func (e *Engine) sendRoutes(b *Batch) {
 	var all []string
 	var weights []routeChange
 	if complete || fresh {
-		e.router.mu.Lock() // all of them and what has changed are one state
+		e.router.mu.Lock() // the full list and the pending changes must be one snapshot
 		weights = e.router.weights()
 	}
 	if complete {
@@ -170,7 +171,7 @@ func (e *Engine) sendRoutes(b *Batch) {
 	}
 }
 
-// probeRoutes compares the routes of this node with what the others have, unless they are being told.
+// probeRoutes asks each peer to compare the checksum of this node's routes, unless changes are pending.
 func (e *Engine) probeRoutes(b *Batch) {
 	l := &e.links
 	l.sending.Lock()
@@ -188,13 +189,13 @@ func (e *Engine) probeRoutes(b *Batch) {
 	}
 }
 
-// Bounds of a SUBSCRIBE or UNSUBSCRIBE between nodes.
+// Size limits of a route request.
 const (
 	maxRoutesPerRequest  = 1000
 	maxRouteRequestBytes = 64 << 10
 )
 
-// sendRouteChanges tells the node of c what has changed, in order. links.sending is held.
+// sendRouteChanges sends route changes to the peer, in order. links.sending is held.
 func (c *Conn) sendRouteChanges(b *Batch, changed []routeChange, version uint64) {
 	for from := 0; from < len(changed); {
 		to := from + 1
@@ -214,8 +215,8 @@ func (c *Conn) sendRouteChanges(b *Batch, changed []routeChange, version uint64)
 	}
 }
 
-// sendRouteBatches subscribes to names, all with a weight, or takes them back, in as many packets as it takes. links.sending is
-// held.
+// sendRouteBatches adds the named routes with the given weight, or removes them, in as many requests as needed.
+// links.sending is held.
 func (c *Conn) sendRouteBatches(b *Batch, names []string, exists bool, weight uint32, version uint64) {
 	for len(names) > 0 {
 		n, size := 0, 0
@@ -236,13 +237,13 @@ func (c *Conn) sendRouteBatches(b *Batch, names []string, exists bool, weight ui
 	}
 }
 
-// sendRouteRequest sends one SUBSCRIBE or UNSUBSCRIBE. whole says that the node knows all routes of version when it answers, if it
-// says that they are equal. links.sending is held.
+// sendRouteRequest sends one SUBSCRIBE or UNSUBSCRIBE. If complete is true, a successful answer means that the peer has
+// all routes of that version. links.sending is held.
 func (c *Conn) sendRouteRequest(b *Batch, subscribe, unsubscribe []string, version uint64, complete bool) {
 	c.sendWeightedRequest(b, subscribe, unsubscribe, 0, version, complete)
 }
 
-// sendWeightedRequest is ask with a weight for what is subscribed to. links.sending is held.
+// sendWeightedRequest is like sendRouteRequest, with a weight for the added routes. links.sending is held.
 func (c *Conn) sendWeightedRequest(b *Batch, subscribe, unsubscribe []string, weight uint32, version uint64, complete bool) {
 	k := c.link
 	probe := complete && unsubscribe[0] != linkproto.RoutesEnd
@@ -268,7 +269,7 @@ func (c *Conn) sendWeightedRequest(b *Batch, subscribe, unsubscribe []string, we
 	c.send(b, p)
 }
 
-// handleRouteAck handles SUBACK and UNSUBACK of a node.
+// handleRouteAck handles a SUBACK or UNSUBACK from the peer.
 func (c *Conn) handleRouteAck(b *Batch, id uint16, codes []packet.ReasonCode) Next {
 	l, k := &b.e.links, c.link
 	l.mu.Lock()
@@ -278,7 +279,7 @@ func (c *Conn) handleRouteAck(b *Batch, id uint16, codes []packet.ReasonCode) Ne
 	}
 	a := k.requests[0]
 	k.requests = k.requests[1:]
-	// its store refuses: all is tried again on the next connection
+	// The peer's store rejects writes. Everything is retried on the next connection.
 	if slices.ContainsFunc(codes, packet.ReasonCode.Failed) {
 		l.mu.Unlock()
 		c.end(b, ending{reason: ReasonBusy, code: packet.ServerBusy})
@@ -288,7 +289,7 @@ func (c *Conn) handleRouteAck(b *Batch, id uint16, codes []packet.ReasonCode) Ne
 		k.resync = true
 		l.pending.Store(true)
 		if k.up {
-			b.e.log.Warn("a node has other routes of this one than it should: it is told all of them", "id", k.peer)
+			b.e.log.Warn("node has an incorrect copy of this node's routes: sending all routes again", "id", k.peer)
 		}
 	} else {
 		k.known = max(k.known, a.version)
@@ -306,7 +307,8 @@ func (c *Conn) handleRouteAck(b *Batch, id uint16, codes []packet.ReasonCode) Ne
 	return ReadOn
 }
 
-// handleRouteControl handles what an UNSUBSCRIBE of a node says about all its routes. handled is false for a route.
+// handleRouteControl handles a reserved name in an UNSUBSCRIBE from the peer: a cut request, the start or end of a full
+// route list, or a checksum comparison. handled is false for an ordinary route.
 func (c *Conn) handleRouteControl(b *Batch, name string) (code packet.ReasonCode, handled bool) {
 	if !strings.HasPrefix(name, LinkPrefix) {
 		return 0, false
@@ -339,7 +341,7 @@ func (c *Conn) handleRouteControl(b *Batch, name string) (code packet.ReasonCode
 	return packet.Success, true
 }
 
-// unsubscribeLink handles one filter of the UNSUBSCRIBE of a node.
+// unsubscribeLink handles one filter of an UNSUBSCRIBE from the peer.
 func (c *Conn) unsubscribeLink(b *Batch, name string) packet.ReasonCode {
 	if code, handled := c.handleRouteControl(b, name); handled {
 		return code
@@ -351,7 +353,7 @@ func (c *Conn) unsubscribeLink(b *Batch, name string) packet.ReasonCode {
 	return packet.Success
 }
 
-// handleAnswer handles what only servers send to clients, and nodes to each other.
+// handleAnswer handles the packet types that clients never send but peers do: SUBACK, UNSUBACK and PINGRESP.
 func (c *Conn) handleAnswer(b *Batch, h packet.Header, body []byte) Next {
 	switch h.Type {
 	case packet.TypeSuback:
@@ -372,14 +374,14 @@ func (c *Conn) handleAnswer(b *Batch, h packet.Header, body []byte) Next {
 	return c.fail(b, packet.ProtocolError)
 }
 
-// subscribeLink handles one filter of the SUBSCRIBE of a node, with the weight of a share group or 0.
+// subscribeLink handles one filter of a SUBSCRIBE from the peer. weight is the weight of a share group, or 0.
 func (c *Conn) subscribeLink(b *Batch, f packet.Subscription, weight uint32) packet.ReasonCode {
 	group, filter, _, ok := topic.ParseShare(f.Filter)
 	if !ok || !crosses(filter) {
 		return packet.TopicFilterInvalid
 	}
 	x := Subscription{Filter: filter, Share: group, QoS: f.QoS, RetainAsPublished: true, RetainHandling: packet.RetainSendNever}
-	if weight == 0 || !c.session.setMemberWeight(f.Filter, weight) { // what only has another weight is not stored again
+	if weight == 0 || !c.session.setMemberWeight(f.Filter, weight) { // a change of weight alone is not persisted
 		if _, code := b.e.addSub(b, c.session, x); code.Failed() {
 			return code
 		}

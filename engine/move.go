@@ -11,70 +11,32 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// A session moves to another node while messages for it are on their way from every node. The registry of the cluster
-// (Homes) gives a fence, and says who has the session. The new home then
+// A persistent session moves to the node that its client connects to, without losing, repeating or reordering messages.
+// MOVE.md describes the protocol, its terms and the recovery from crashes; read it before you change these files.
 //
-// 1. has the old one end the connection and say what the session is (BeginMove), once no publication of the client is
-//    in progress, and all of it is committed;
-// 2. makes the session, unsure and deaf, subscribes, and waits until every node that is up knows the routes, and its
-//    own store has the session;
-// 3. has the old home give it up (CommitMove). What is left there is a forwarding stub under a new number, in no table
-//    of clients: what it has is put into the queue of the link to the new home, in order, with number and state, and
-//    from then on it passes on what still comes. The record that ends the old number is staged last, and nothing goes
-//    out before it is kept: a crash leaves the session there or here, whole;
-// 4. lets the client in, and asks every node for its cut.
-//
-// A cut decides which messages go by way of the old home and which straight. The node that publishes puts one marker
-// into the queues of both links, while none of its own publications of QoS 1 and 2 is being routed. Before the marker
-// the stub takes a message and the new home ignores it; behind it the other way round. Links keep the order and deliver
-// once, so nothing is compared or remembered, and messages carry no serial number for the few that move. What comes
-// straight waits behind what comes by way of the stub, until that has said that the node's marker has reached it too
-// (linkproto.NodeDone). If the old home is away it waits as long as clients wait for a home (SetWaitHome), 10 s at
-// least; then only the order is given up. Until then the session does not move again. A stub ends when all markers have
-// come.
-//
-// A session that is not sure is nobody's: the registry is not told of it, and only a claim after its own ends it. Where
-// the registry names a node that has no such session, all others are asked before the client gets a new one: two of the
-// three that know of a move may have died.
-//
-// What is stored of a move stands in the record of the session, so both ends go on after a crash: an unsure session
-// asks the old home, which repeats the answer; the cut of this node is made again before anybody can publish; the first
-// marker of a node counts. What has waited goes out when it is committed that it need not wait (arrival.open, free): a
-// crash would put it back behind the others, although the client may have it. Deliveries of the new home have numbers
-// 2^32 ahead, so that what comes by way of the old one stays before them and keeps its number, and so its packet
-// identifier: also what has waited in a queue, since a home that has crashed does not know how much of that had gone
-// out (TestMoveBehindCrash). Where two open deliveries have one identifier, the later waits until the end of the
-// earlier is committed (TestIdentifierOfTwo).
-//
-// Several moves at a time: a node that is away may not have made its cut for the first move when the session goes on.
-// It moves all the same, unless the new home is that node, and the stubs form a chain. CommitMove names the nodes that
-// are late (Except); the new home asks them only when the stub before it says that they have made the cut of the move
-// before (linkproto.NodeReady), so a node makes the cuts in the order of the moves. A stub that is still an arrival
-// keeps what comes straight behind what comes by the way before it, on disk too, and passes it on then.
-//
-// Retained messages that a subscription is still owed are not passed on: BeginMove says behind which name they begin,
-// and the new home gives them from its own table. An older node neither says nor hears that.
+// This file has the state of both ends and the cut. move_fetch.go and move_arrive.go implement the new home,
+// move_leave.go the old home, and move_resume.go the recovery after a restart.
 
-// publishLocks is how many locks the publications of QoS 1 and 2 are spread over.
+// publishLocks is the number of publish locks. Batches are spread over them to avoid contention.
 const publishLocks = 8
 
-// moves is what the engine has around sessions that move between nodes.
+// moves holds the engine's state for session moves.
 type moves struct {
-	on          atomic.Bool // publications of QoS 1 and 2 hold a publish lock
+	on          atomic.Bool // QoS 1 and 2 messages are routed under a publish lock
 	locks       [publishLocks]publishLock
-	cutsPending atomic.Bool  // nodes may have to be asked for cuts
+	cutsPending atomic.Bool  // requestCuts may have work to do
 	resolving   atomic.Bool  // resolveAll is in progress
-	resolvedAt  int64        // used by Advance only: when it began last
-	refused     refusedMoves // guarded by all of locks
+	resolvedAt  int64        // when resolveAll last started; used by Advance only
+	refused     refusedMoves // guarded by all publish locks together
 
-	mu            sync.Mutex            // a leaf
-	arriving      map[string]*Session   // by the token of the move
-	stubs         map[string]*Session   // the stubs of sessions that have moved away, likewise
-	stubsOf       map[string][]*Session // the same by client id
-	lastForwarded map[string]int64      // when a node has passed something on for any session last
+	mu            sync.Mutex            // no other lock is taken while it is held
+	arriving      map[string]*Session   // sessions with an arrival, by move token
+	stubs         map[string]*Session   // forwarding stubs, by move token
+	stubsOf       map[string][]*Session // forwarding stubs, by client ID
+	lastForwarded map[string]int64      // by node: when its last transfer for any session arrived
 }
 
-// noteForwarded notes that a node has passed something on.
+// noteForwarded records that a transfer has arrived from node.
 func (m *moves) noteForwarded(node string, now int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -84,7 +46,7 @@ func (m *moves) noteForwarded(node string, now int64) {
 	m.lastForwarded[node] = now
 }
 
-// addStub notes what is left of a session that has moved away.
+// addStub registers the forwarding stub of a session that has moved away.
 func (m *moves) addStub(token string, s *Session) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -95,7 +57,7 @@ func (m *moves) addStub(token string, s *Session) {
 	m.stubsOf[s.clientID] = append(m.stubsOf[s.clientID], s)
 }
 
-// removeStub undoes addStub. m.mu is held.
+// removeStub unregisters a stub. m.mu is held.
 func (m *moves) removeStub(token string) {
 	s := m.stubs[token]
 	if s == nil {
@@ -108,13 +70,14 @@ func (m *moves) removeStub(token string) {
 	}
 }
 
-// publishLock is a lock on a cache line of its own.
+// publishLock is held for reading while a QoS 1 or 2 message is routed. The padding gives it its own cache line.
 type publishLock struct {
 	sync.RWMutex
 	_ [40]byte
 }
 
-// lockPublications waits for the publications in progress and keeps others from beginning until unlockPublications.
+// lockPublications waits for the QoS 1 and 2 messages that are being routed, and blocks new ones until
+// unlockPublications.
 func (m *moves) lockPublications() {
 	for i := range m.locks {
 		m.locks[i].Lock()
@@ -127,19 +90,20 @@ func (m *moves) unlockPublications() {
 	}
 }
 
-// moving says that a session is on its way: here, from here, or both. It is replaced as a whole with sessions.mu and
-// Session.mu held.
+// moving is the move state of a session: an arrival, a departure, or both in a chained move. It is replaced as a whole,
+// with sessions.mu and Session.mu held.
 type moving struct {
 	in  *arrival
 	out *departure
 }
 
-// origins are the nodes whose cut a move waits for, as bits.
+// nodeSet lists the nodes that take part in a move. A subset is a bit mask, in which bit i stands for nodes[i].
 type nodeSet struct {
-	nodes []string // identities, sorted, at most 64
-	self  int      // of them
+	nodes []string // node IDs, sorted, at most 64
+	self  int      // index of this node
 }
 
+// bit returns the bit of a peer, or of this node if peer is empty. It returns 0 for a node that is not in the set.
 func (o *nodeSet) bit(peer string) uint64 {
 	i := o.self
 	if peer != "" {
@@ -153,71 +117,74 @@ func (o *nodeSet) bit(peer string) uint64 {
 
 func (o *nodeSet) all() uint64 { return 1<<len(o.nodes) - 1 }
 
-// arrival is the coming of a session from another node.
+// arrival is the state of a move on the new home.
 type arrival struct {
 	nodeSet
-	from         string        // the home so far
-	token        string        // of the move
-	fence        Fence         // of the claim
-	base         uint64        // deliveries of this node's own have greater numbers than those that were begun there
-	version      uint64        // of the routes that the nodes have to know
-	restored     bool          // it was loaded from the store
-	committed    atomic.Bool   // the old home has given it up
-	direct       atomic.Uint64 // nodes whose messages come straight from now on; changed with Session.mu held
-	drained      atomic.Uint64 // nodes of which nothing comes by way of the old home any more; likewise
-	deferredCuts atomic.Uint64 // nodes whose cut of the move before has to come first; likewise
+	from         string        // node ID of the old home
+	token        string        // identifies the move
+	fence        Fence         // of the claim that started the move
+	base         uint64        // direct deliveries have greater sequence numbers, forwarded ones do not
+	version      uint64        // the route version that includes the session's subscriptions
+	restored     bool          // the arrival was loaded from the store
+	committed    atomic.Bool   // the old home has confirmed the move
+	direct       atomic.Uint64 // nodes whose marker has arrived; changed with Session.mu held
+	drained      atomic.Uint64 // nodes for which NodeDone has arrived; changed with Session.mu held
+	deferredCuts atomic.Uint64 // nodes that still owe their cut of the previous move; changed with Session.mu held
 
 	// Guarded by Session.mu.
-	ready            uint64 // nodes of which that has been heard
-	lastForwarded    int64  // when something came by way of the old home last; 0: not in this process
-	lastForwardedSeq uint64 // number of what has come by way of the old home last
-	heldBack         ring   // messages that came straight, and wait for those by way of the old home
-	open             uint64 // those with numbers up to that have not to wait, whatever is heard: they may have gone out
-	orderAbandoned   bool   // the old home is away, or says nothing: nothing waits for it
+	ready            uint64 // nodes for which NodeReady or NodeDone has arrived
+	lastForwarded    int64  // when the last transfer arrived; 0 after a restart
+	lastForwardedSeq uint64 // highest sequence number of a forwarded delivery
+	heldBack         ring   // direct deliveries that wait for the forwarded ones
+	open             uint64 // deliveries up to this number were not held back, so a restart must not hold them back
+	orderAbandoned   bool   // the old home is down or silent, so nothing is held back any more
 
-	resolving atomic.Bool // somebody asks the old home
+	resolving atomic.Bool // a goroutine is driving this move or asking for its outcome
 
 	cutsRequested uint64 // nodes that were asked for their cut; guarded by links.sending
-	downSince     int64  // since when the old home is away; used by Advance only
+	downSince     int64  // since when the link to the old home is down, or 0; used by Advance only
 }
 
-// blocked reports whether what came straight has to wait. Session.mu is held.
+// blocked reports whether direct deliveries must wait, because some node has switched to the direct path while its
+// earlier messages may still be on the forwarded path. Session.mu is held.
 func (a *arrival) blocked() bool { return !a.orderAbandoned && a.direct.Load()&^a.drained.Load() != 0 }
 
-// holdsBack reports whether what comes straight goes behind: also while something is there that need not wait any more, and
-// that unblock has still to give out. Session.mu is held.
+// holdsBack reports whether a new direct delivery must go to heldBack. To preserve the order, this remains true after
+// the arrival is no longer blocked, until unblock has emptied heldBack. Session.mu is held.
 func (a *arrival) holdsBack() bool { return a.heldBack.n > 0 || a.blocked() }
 
-// lastOldSeq is the last number that the session had given a delivery when it left the old home.
+// lastOldSeq returns the last sequence number that the old home reported in BeginMove.
 func (a *arrival) lastOldSeq() uint64 { return a.base - moveSeqGap - moveIDOffset }
 
-// isUncommitted reports whether the old home of s may still have it.
+// isUncommitted reports whether s is arriving and the old home has not confirmed the move. The old home may then still
+// own the session.
 func (s *Session) isUncommitted() bool {
 	mv := s.moving.Load()
 	return mv != nil && mv.in != nil && !mv.in.committed.Load()
 }
 
-// complete reports whether the move is over.
+// complete reports whether the move is committed and every node has switched to the direct path and been drained.
 func (a *arrival) complete() bool {
 	return a.committed.Load() && a.direct.Load() == a.all() && a.drained.Load() == a.all()
 }
 
-// departure is the leaving of a session to another node. What is left here is a forwarding stub: in no table of
-// clients, it passes on what it gets.
+// departure is the state of a move on the old home. A session with a departure is a forwarding stub: it is not in the
+// session table, and it forwards the messages that it receives to the new home.
 type departure struct {
 	nodeSet
 	to        string
 	token     string
-	oldNumber uint64        // number of the session in the store before it left
-	passed    atomic.Uint64 // nodes that send nothing more by way of here; changed with Session.mu held
-	link      *Session      // of the node to
+	oldNumber uint64        // the session's number in the store before it became a stub
+	passed    atomic.Uint64 // nodes whose marker has arrived; changed with Session.mu held
+	link      *Session      // link session of the new home
 
-	// Guarded by Session.mu: what the new home was told.
-	reportedDone uint64 // nodes of which nothing more comes by way of here
-	deferredCuts uint64 // nodes of which it has still to hear that the cut of the move before is made
+	// Progress reports to the new home. Guarded by Session.mu.
+	reportedDone uint64 // nodes for which NodeDone was sent
+	deferredCuts uint64 // nodes for which NodeReady is still to be sent
 }
 
-// accepts reports whether a message of that node, "" for this one, is the session's business here.
+// accepts reports whether the session takes a message that was published on peer, or on this node if peer is empty. An
+// arrival takes it only after that node's marker, and a stub only before, so exactly one of them does.
 func (m *moving) accepts(peer string) bool {
 	if in := m.in; in != nil {
 		if bit := in.bit(peer); bit != 0 && in.direct.Load()&bit == 0 {
@@ -231,7 +198,7 @@ func (m *moving) accepts(peer string) bool {
 	return true
 }
 
-// bitOf gives the bit of a node by its identity.
+// bitOf is like bit, but returns 0 for an empty node ID.
 func (o *nodeSet) bitOf(node string) uint64 {
 	if node == "" {
 		return 0
@@ -239,7 +206,8 @@ func (o *nodeSet) bitOf(node string) uint64 {
 	return o.bit(node)
 }
 
-// cut makes the cut of a move for this node: from is the old home, requested by the new one, whose session is given.
+// cut makes this node's cut for a move. from is the node ID of the old home, and to is the link session of the new
+// home.
 func (e *Engine) cut(b *Batch, from string, to *Session, token string) {
 	old := e.linkSessionOf(from)
 	e.moves.lockPublications()
@@ -247,7 +215,8 @@ func (e *Engine) cut(b *Batch, from string, to *Session, token string) {
 	e.moves.unlockPublications()
 }
 
-// handleCutRequest handles what an UNSUBSCRIBE of a node says about a move. handled is false for something else.
+// handleCutRequest handles a cut request, which arrives as a filter in an UNSUBSCRIBE on a link. handled is false if
+// name is not a cut request.
 func (c *Conn) handleCutRequest(b *Batch, name string) (code packet.ReasonCode, handled bool) {
 	from, token, is, ok := linkproto.ParseCutRequest(name)
 	if !is {
@@ -263,7 +232,8 @@ func (c *Conn) handleCutRequest(b *Batch, name string) (code packet.ReasonCode, 
 	return packet.Success, true
 }
 
-// requestCuts asks nodes for the cuts that moves to this one wait for.
+// requestCuts sends the outstanding cut requests of all committed arrivals. A node is asked only after it has
+// acknowledged the session's routes, because it could not send direct messages otherwise.
 func (e *Engine) requestCuts(b *Batch) {
 	m, l := &e.moves, &e.links
 	if !m.cutsPending.Swap(false) {
@@ -288,7 +258,7 @@ func (e *Engine) requestCuts(b *Batch) {
 		ready[i], known[i] = c.link.up && !c.link.resync, c.link.known
 	}
 	l.mu.Unlock()
-	if !quiet { // routes first
+	if !quiet { // route changes have to be sent first
 		m.cutsPending.Store(true)
 		return
 	}
@@ -313,7 +283,7 @@ func (e *Engine) requestCuts(b *Batch) {
 	}
 }
 
-// resetCutRequests has a node asked again for cuts: it may not have got the question.
+// resetCutRequests makes requestCuts ask peer again, because requests may have been lost with its connection.
 func (e *Engine) resetCutRequests(peer string) {
 	m := &e.moves
 	e.links.sending.Lock()
@@ -331,27 +301,27 @@ func (e *Engine) resetCutRequests(peer string) {
 	}
 }
 
-// minOldHomeWait is how long the old home of a session is away at least until what comes straight does not wait for it any
-// more: the order of the messages is lost then. It is longer where clients wait longer for a home that is away, see
-// SetWaitHome.
+// minOldHomeWait is the minimum time for which held-back deliveries wait for an old home that is down. After that they
+// are released, and messages that are forwarded later arrive out of order. SetWaitHome can extend it.
 const minOldHomeWait = int64(10 * time.Second)
 
-// silentHomeWait is how much longer it is until then if the old home is there and nothing comes by way of it: a home before
-// it may be away.
+// silentHomeWait is added to that time if the old home is up but forwards nothing. In a chained move, it may itself be
+// waiting for an earlier home that is down.
 const silentHomeWait = int64(10 * time.Second)
 
-// busyHomeWait is how much longer again it is at most while the old home passes on for other sessions: they share one link,
-// and what is for this one may wait behind all that.
+// busyHomeWait is the most that is added again while the old home forwards for other sessions. They share one link, so
+// this session's transfers may be queued behind theirs.
 const busyHomeWait = int64(5 * time.Minute)
 
-// overdue reports whether the old home is waited for no longer. passing is when it has passed anything on last.
-// Session.mu is held.
+// overdue reports whether to stop waiting for the old home. lastForwarded is when its last transfer for any session
+// arrived. Session.mu is held.
 func (a *arrival) overdue(now, timeout, lastForwarded int64) bool {
 	lastActive := min(max(a.lastForwarded, lastForwarded), a.lastForwarded+busyHomeWait)
 	return a.downSince != 0 && now-a.downSince >= timeout || now-lastActive >= timeout+silentHomeWait
 }
 
-// tickMoves asks for cuts, and gives up waiting for old homes that are away. e.stepping is held.
+// tickMoves does the periodic work of arrivals: it stops waiting for overdue old homes, sends cut requests, and retries
+// uncommitted moves once per second. e.stepping is held.
 func (e *Engine) tickMoves(now int64) {
 	m := &e.moves
 	list := e.arrivals()
@@ -397,7 +367,7 @@ func (e *Engine) tickMoves(now int64) {
 		e.sessions.mu.RUnlock()
 	}
 	if abandoned > 0 {
-		e.log.Warn("sessions wait no longer for their old home: what still comes from there is out of order", "sessions", abandoned)
+		e.log.Warn("stopped waiting for the previous home node of moved sessions: its remaining messages will arrive out of order", "sessions", abandoned)
 	}
 	e.requestCuts(b)
 	if uncommitted && e.registry() != nil && now-m.resolvedAt >= int64(time.Second) && m.resolving.CompareAndSwap(false, true) {
@@ -408,7 +378,7 @@ func (e *Engine) tickMoves(now int64) {
 	}
 }
 
-// nodeGone has no move wait any more for a node that has lost its session here, or is no member.
+// nodeGone stops all moves from waiting for peer, which has left the cluster or lost its link session.
 func (e *Engine) nodeGone(b *Batch, peer string) {
 	m, in, out := &e.moves, e.arrivals(), e.stubs()
 	for _, s := range in {
@@ -417,7 +387,7 @@ func (e *Engine) nodeGone(b *Batch, peer string) {
 		if mv := s.moving.Load(); mv != nil && mv.in != nil && !s.dead {
 			bit := mv.in.bitOf(peer)
 			mv.in.deferredCuts.Store(mv.in.deferredCuts.Load() &^ bit)
-			if mv.in.from == peer { // nothing more comes from there
+			if mv.in.from == peer { // nothing more will be forwarded
 				mv.in.drained.Store(mv.in.all())
 				mv.in.deferredCuts.Store(0)
 				m.cutsPending.Store(true)
@@ -442,7 +412,7 @@ func (e *Engine) nodeGone(b *Batch, peer string) {
 	}
 }
 
-// movedTo gives the node that a client's session has moved to, as far as this one knows.
+// movedTo returns the node that the client's newest stub forwards to, or "" if there is no stub.
 func (e *Engine) movedTo(clientID string) (node string) {
 	newest := uint64(0)
 	e.moves.mu.Lock()
@@ -456,9 +426,9 @@ func (e *Engine) movedTo(clientID string) (node string) {
 	return node
 }
 
-// MovedFrom calls yield for every client from a client id on, in order, that another node knows more of, until that
-// says false: its session has moved there and may still have messages on their way here, or was to come from there, and
-// it is not known whether it was given up. It gives the fence that it moved under, and the node.
+// MovedFrom lists the clients whose session may be on another node because of an unfinished move: those with a stub
+// here, and those with an uncommitted arrival. It calls yield with the fence of the move and the other node, in client
+// ID order starting at from, until yield returns false.
 func (e *Engine) MovedFrom(from string, yield func(clientID string, f Fence, node string) bool) {
 	type row struct {
 		node string
@@ -490,21 +460,21 @@ func (e *Engine) MovedFrom(from string, yield func(clientID string, f Fence, nod
 	}
 }
 
-// stubs gives what is left of sessions that have moved away.
+// stubs returns all forwarding stubs.
 func (e *Engine) stubs() []*Session {
 	e.moves.mu.Lock()
 	defer e.moves.mu.Unlock()
 	return slices.Collect(maps.Values(e.moves.stubs))
 }
 
-// arrivals gives the sessions that have come from other nodes, or may, and wait for something still.
+// arrivals returns all sessions with an unfinished arrival.
 func (e *Engine) arrivals() []*Session {
 	e.moves.mu.Lock()
 	defer e.moves.mu.Unlock()
 	return slices.Collect(maps.Values(e.moves.arriving))
 }
 
-// moveNodes is this node and all that it has sessions of, in order.
+// moveNodes returns the sorted IDs of this node and of all nodes that it has a link session for.
 func (e *Engine) moveNodes(self string) []string {
 	nodes := []string{self}
 	for _, l := range e.Links() {
@@ -514,8 +484,8 @@ func (e *Engine) moveNodes(self string) []string {
 	return nodes
 }
 
-// Moves counts the sessions that are coming from other nodes, and what is left of those that have gone to others.
-func (e *Engine) Moves() (coming, left int) {
+// Moves returns the number of unfinished arrivals and the number of forwarding stubs on this node.
+func (e *Engine) Moves() (arrivals, stubs int) {
 	e.moves.mu.Lock()
 	defer e.moves.mu.Unlock()
 	return len(e.moves.arriving), len(e.moves.stubs)

@@ -2,10 +2,10 @@ package engine
 
 import "github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
 
-// The new home of a session that has moved: what comes by way of the old home, and what comes straight and has to wait
-// for that.
+// This file implements how the new home receives messages during a move: transfers from the old home, markers, and the
+// direct deliveries that are held back. See MOVE.md.
 
-// arrive takes what the old home of s has passed on. sessions.mu and s.mu are held.
+// handleTransfer handles a delivery or a progress report from the old home of s. sessions.mu and s.mu are held.
 func (s *Session) handleTransfer(b *Batch, k *fanout, d *linkproto.Transfer, group *shareGroup) {
 	mv := s.moving.Load()
 	if s.dead || mv == nil || mv.in == nil {
@@ -17,7 +17,7 @@ func (s *Session) handleTransfer(b *Batch, k *fanout, d *linkproto.Transfer, gro
 		s.noteNodeProgress(b, mv.in, d)
 		return
 	}
-	// what is left there gave it a number: the client cannot know that
+	// The old home assigned this number after BeginMove, so the client has never seen it and it can be replaced.
 	if d.Kind == linkproto.Queued && d.Seq > mv.in.lastOldSeq() {
 		d.Seq = 0
 	}
@@ -31,7 +31,7 @@ func (s *Session) handleTransfer(b *Batch, k *fanout, d *linkproto.Transfer, gro
 	}
 }
 
-// noteNodeProgress notes what the old home says of a node. sessions.mu and s.mu are held.
+// noteNodeProgress records a NodeDone or NodeReady report. sessions.mu and s.mu are held.
 func (s *Session) noteNodeProgress(b *Batch, in *arrival, d *linkproto.Transfer) {
 	bit := in.bitOf(d.Name)
 	if d.Kind == linkproto.NodeDone {
@@ -43,8 +43,8 @@ func (s *Session) noteNodeProgress(b *Batch, in *arrival, d *linkproto.Transfer)
 	b.e.moves.cutsPending.Store(true)
 }
 
-// takeArrived puts a delivery of the old home into the window if it was begun there and can go on here, and else into
-// the queue. s.mu is held.
+// acceptTransfer adds a forwarded delivery to s. A delivery that was in flight on the old home goes into the window if
+// its packet identifier is free and the order allows it. All others are queued. s.mu is held.
 func (s *Session) acceptTransfer(b *Batch, in *arrival, k *fanout, d *linkproto.Transfer, group *shareGroup) {
 	sl := slot{seq: d.Seq, qos: d.QoS, flags: retainFlag(d.Retain), at: b.now, group: group}
 	if len(d.IDs) > 0 {
@@ -60,7 +60,7 @@ func (s *Session) acceptTransfer(b *Batch, in *arrival, k *fanout, d *linkproto.
 	}
 	in.lastForwardedSeq = max(in.lastForwardedSeq, sl.seq)
 	switch {
-	case d.Kind == linkproto.Recorded && !begun: // it cannot be told the client any more
+	case d.Kind == linkproto.Recorded && !begun: // another delivery has its packet identifier, so PUBREL cannot be sent
 		return
 	case d.Kind == linkproto.Recorded:
 		sl.state, sl.flags, sl.group = slotWaitComp, slotSent, nil
@@ -100,13 +100,13 @@ func (s *Session) acceptTransfer(b *Batch, in *arrival, k *fanout, d *linkproto.
 	}
 }
 
-// unused reports whether the packet identifier of a number is free. s.mu is held.
+// unused reports whether the packet identifier for sequence number seq is free. s.mu is held.
 func (s *Session) unused(seq uint64) bool {
 	p := s.window.find(identifier(seq))
 	return p == nil || p.state == slotFree
 }
 
-// lowNumber gives the next of what comes by way of the old home its number. s.mu is held.
+// nextForwardedSeq returns a sequence number for a forwarded delivery that has none. s.mu is held.
 func (s *Session) nextForwardedSeq(in *arrival) uint64 {
 	seq := in.lastForwardedSeq + 1
 	for !s.unused(seq) {
@@ -115,7 +115,7 @@ func (s *Session) nextForwardedSeq(in *arrival) uint64 {
 	return seq
 }
 
-// putArrived stages a delivery that has come from another node. s.mu is held.
+// stageTransfer stages a forwarded delivery. s.mu is held.
 func (s *Session) stageTransfer(b *Batch, d *persistedState, sl *slot, begun bool) {
 	if begun {
 		d.begun = max(d.begun, sl.seq)
@@ -126,14 +126,15 @@ func (s *Session) stageTransfer(b *Batch, d *persistedState, sl *slot, begun boo
 		return
 	}
 	s.putDelivery(b, d, sl)
-	if begun { // the client may have it: it goes out without waiting
+	if begun { // the client may already have it, so it need not wait for the commit
 		if i, ok := d.barrierOf(sl.seq); ok {
 			d.removeBarrier(i)
 		}
 	}
 }
 
-// arriveQueued puts sl into the queue, whatever its limit: the old home had one. s.mu is held.
+// queueTransfer queues a forwarded delivery. It ignores the queue limit, which the old home has already applied. s.mu
+// is held.
 func (s *Session) queueTransfer(b *Batch, sl slot) {
 	z := s.policy()
 	sl.state, sl.at = slotQueued, b.now
@@ -149,7 +150,8 @@ func (s *Session) queueTransfer(b *Batch, sl slot) {
 	}
 }
 
-// holdBackDirect has sl, which has come straight, wait for those by way of the old home. s.mu is held.
+// holdBackDirect makes the direct delivery sl wait for the forwarded ones. At the queue limit, it drops the oldest
+// held-back delivery. s.mu is held.
 func (s *Session) holdBackDirect(b *Batch, in *arrival, sl slot, z *Zone) {
 	if z.MaxQueueLen > 0 && in.heldBack.n >= z.MaxQueueLen {
 		old := in.heldBack.pop()
@@ -163,7 +165,8 @@ func (s *Session) holdBackDirect(b *Batch, in *arrival, sl slot, z *Zone) {
 	in.heldBack.push(&sl)
 }
 
-// unblock gives out what has waited behind, if it need not wait any more. s.mu is held.
+// unblock releases the held-back deliveries if the arrival is no longer blocked. A stub forwards them, and any other
+// session queues them. s.mu is held.
 func (s *Session) unblock(b *Batch) {
 	mv := s.moving.Load()
 	if mv == nil || mv.in == nil || mv.in.blocked() {
@@ -174,7 +177,7 @@ func (s *Session) unblock(b *Batch) {
 		return
 	}
 	z := s.policy()
-	if d := s.persisted.Load(); d != nil && mv.in.heldBack.n > 0 { // none of it goes out before it is kept that it may
+	if d := s.persisted.Load(); d != nil && mv.in.heldBack.n > 0 { // a crash must not hold back what the client has already received
 		s.delayUntilCommitted(mv.in.base, d.last)
 	}
 	for mv.in.heldBack.n > 0 {
@@ -192,7 +195,7 @@ func (s *Session) unblock(b *Batch) {
 	}
 }
 
-// newest is the number of the last delivery of s, 0 if none is stored. s.mu is held.
+// newest returns the last sequence number that s has assigned, or 0 if s is not persisted. s.mu is held.
 func (s *Session) newest() uint64 {
 	if k := s.persisted.Load(); k != nil {
 		return k.seq
@@ -200,7 +203,8 @@ func (s *Session) newest() uint64 {
 	return 0
 }
 
-// delayUntilCommitted keeps deliveries of s with greater numbers than from until that position is committed. s.mu is held.
+// delayUntilCommitted delays the QoS 2 deliveries of s with sequence numbers above from until the store has committed
+// position at. s.mu is held.
 func (s *Session) delayUntilCommitted(from uint64, at Position) {
 	if k := s.persisted.Load(); k != nil {
 		i, _ := k.barrierAt(from + 1)
@@ -210,7 +214,8 @@ func (s *Session) delayUntilCommitted(from uint64, at Position) {
 	}
 }
 
-// advanceArrival goes on with s after something has changed of its arrival.
+// advanceArrival acts on a change in the arrival of s: it releases held-back deliveries, reports progress if s is a
+// stub, and ends the arrival if it is complete.
 func (e *Engine) advanceArrival(b *Batch, s *Session) {
 	e.sessions.mu.RLock()
 	s.mu.Lock()
@@ -239,7 +244,7 @@ func (e *Engine) advanceArrival(b *Batch, s *Session) {
 	}
 }
 
-// handleMarker handles the marker of a cut that a node has made.
+// handleMarker handles the marker of peer's cut, on the new home or on the old home.
 func (e *Engine) handleMarker(b *Batch, token, peer string) {
 	e.moves.mu.Lock()
 	in, out := e.moves.arriving[token], e.moves.stubs[token]

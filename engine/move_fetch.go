@@ -12,22 +12,23 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// The new home of a session that moves: how it asks for the session.
+// This file implements the new home's side of a session move, up to the commit. See MOVE.md.
 
-// moveGap is how far the numbers that a session has at its new home are ahead of those from the old one, and moveTurn
-// by how much their packet identifiers differ from what would follow, so that they rarely meet.
+// On the new home, sequence numbers jump ahead by the sum of these constants, so that forwarded deliveries sort before
+// direct ones. moveSeqGap is a multiple of the number of packet identifiers. moveIDOffset shifts the identifiers by
+// half of their range, so that the two kinds of deliveries rarely share one.
 const (
 	moveSeqGap   = 65535 << 16
 	moveIDOffset = 32768
 )
 
-// fetch takes the session of a client over from its home, if there is one. The two have to agree on what nodes there are,
-// and each learns in its own time that one has come or gone: so it is tried for some seconds.
+// fetch moves the client's session to this node, if it has one. It retries for a few seconds, because both nodes must
+// agree on the cluster's members and learn of changes at different times.
 func (e *Engine) fetch(ctx context.Context, h Homes, a *claimRequest, cl Claim) packet.ReasonCode {
 	const maxTriesAfterError, maxTries = 5, 12
 	for try := 1; try <= maxTries; try++ {
 		code, again := e.tryFetch(ctx, h, a, cl)
-		if !again || code != packet.Success && try >= maxTriesAfterError { // the home has waited itself then
+		if !again || code != packet.Success && try >= maxTriesAfterError { // in these attempts the old home has already waited
 			return code
 		}
 		select {
@@ -36,15 +37,16 @@ func (e *Engine) fetch(ctx context.Context, h Homes, a *claimRequest, cl Claim) 
 			return packet.ServerUnavailable
 		}
 	}
-	e.log.Info("client refused: the node that has its session knows other nodes than this one", "clientid", a.clientID, "id", cl.Holder)
+	e.log.Info("client refused: its home node keeps refusing the session move, probably because the nodes disagree on the cluster members", "clientid", a.clientID, "id", cl.Holder)
 	return packet.ServerUnavailable
 }
 
+// tryFetch makes one attempt to move the session. again reports whether another attempt may succeed.
 func (e *Engine) tryFetch(ctx context.Context, h Homes, a *claimRequest, cl Claim) (code packet.ReasonCode, again bool) {
 	self := h.Self()
 	node, st, code, err := e.beginMoveAtHome(ctx, h, a, cl)
 	refused := func(err error) packet.ReasonCode {
-		e.log.Info("client refused: its session is on a node that does not give it up", "clientid", a.clientID, "id", node, "err", err)
+		e.log.Info("client refused: cannot move its session from its home node", "clientid", a.clientID, "id", node, "err", err)
 		return packet.ServerUnavailable
 	}
 	if code != packet.Success {
@@ -56,7 +58,7 @@ func (e *Engine) tryFetch(ctx context.Context, h Homes, a *claimRequest, cl Clai
 	case st.Rejected:
 		return packet.NotAuthorized, false
 	case st.Moved == self:
-		return packet.Success, false // and the registry has not heard of it
+		return packet.Success, false // the session is already here, and the registry is out of date
 	}
 	if !a.adopt || st.Found {
 		e.Discard(a.clientID, cl.Held)
@@ -66,7 +68,7 @@ func (e *Engine) tryFetch(ctx context.Context, h Homes, a *claimRequest, cl Clai
 	}
 	nodes := e.moveNodes(self)
 	if !slices.Contains(nodes, node) || len(nodes) > 64 {
-		return refused(errors.New("there is no link to it")), false
+		return refused(errors.New("this node has no link to the home node, or the cluster has more than 64 nodes")), false
 	}
 	s, code := e.install(a, cl, node, nodes, &st)
 	if s == nil {
@@ -75,7 +77,7 @@ func (e *Engine) tryFetch(ctx context.Context, h Homes, a *claimRequest, cl Clai
 	in := s.moving.Load().in
 	defer in.resolving.Store(false)
 	err = e.awaitRoutes(ctx, node, in.version)
-	if err == nil { // this node may end as soon as the old home has given the session up
+	if err == nil { // the session must survive a crash here before the old home gives it up
 		err = e.await(ctx, e.durable.store.Staged())
 	}
 	if err != nil {
@@ -84,21 +86,22 @@ func (e *Engine) tryFetch(ctx context.Context, h Homes, a *claimRequest, cl Clai
 	}
 	res, err := h.CommitMove(ctx, node, MoveCommit{ClientID: a.clientID, Fence: cl.Fence, To: self, Token: in.token, Nodes: nodes})
 	switch {
-	case err != nil: // it may have been done; see resolve
+	case err != nil: // the outcome is unknown, so the arrival stays until resolve finds out
 		return refused(err), false
 	case res.Done:
 		e.commitArrival(s, res.Except)
 		return packet.Success, false
 	}
 	e.abandon(s)
-	return packet.Success, true // also if it has gone: another node may have it, which had asked for it before
+	return packet.Success, true // retry even if the session is gone: an earlier move may have taken it to another node
 }
 
-// errHops is errMove, and not to be tried again.
-var errTooManyHops = errors.New(errMove.Error())
+// errTooManyHops ends the search along a chain of stubs. Unlike errMove, it is not retried.
+var errTooManyHops = errors.New("session not found after following 8 moves")
 
-// beginMoveAtHome has the home of a client say what its session is, wherever that has gone since the registry has heard of it.
-// node is that home. A code other than Success refuses the client.
+// beginMoveAtHome calls BeginMove on the client's home node and returns that node and its answer. The registry may be
+// out of date, so it follows stubs, and asks all other nodes as a last resort. A code other than Success refuses the
+// client.
 func (e *Engine) beginMoveAtHome(ctx context.Context, h Homes, a *claimRequest, cl Claim) (node string, st MoveState, code packet.ReasonCode, err error) {
 	self := h.Self()
 	node = cl.Holder
@@ -109,7 +112,7 @@ func (e *Engine) beginMoveAtHome(ctx context.Context, h Homes, a *claimRequest, 
 	asked := []string{self, node}
 	for hops := 0; err == nil && !a.adopt; hops++ {
 		if st.Moved == self && e.sessionOf(a.clientID) == nil {
-			st.Moved = e.movedTo(a.clientID) // it has gone on from here since
+			st.Moved = e.movedTo(a.clientID) // the session has since left this node too
 		}
 		if st.Moved == "" || st.Moved == self {
 			break
@@ -130,9 +133,9 @@ func (e *Engine) beginMoveAtHome(ctx context.Context, h Homes, a *claimRequest, 
 	return node, st, code, err
 }
 
-// searchHome asks all nodes but those that were asked already for a session that its home in the eyes of the registry
-// does not have: it has ended, or moved while the registry was not told, since one of those that should have done so
-// has died. silent is a node that did not answer and could have it, if none has.
+// searchHome calls BeginMove on all nodes that were not asked yet. It is needed when the node that the registry names
+// has no session: the session has either ended, or it has moved and the nodes that should have reported this have
+// crashed. If no node has the session, silent is a node that did not answer, or "".
 func (e *Engine) searchHome(ctx context.Context, h Homes, r MoveRequest, asked []string) (node, silent string, st MoveState) {
 	for _, node := range e.moveNodes(h.Self()) {
 		if slices.Contains(asked, node) {
@@ -142,14 +145,15 @@ func (e *Engine) searchHome(ctx context.Context, h Homes, r MoveRequest, asked [
 		if err != nil {
 			silent = node
 		} else if st.Found || st.Rejected {
-			e.log.Info("the session of a client was found on a node that the registry does not name", "clientid", r.ClientID, "id", node)
+			e.log.Info("session found on a different node than the registry reported", "clientid", r.ClientID, "id", node)
 			return node, "", st
 		}
 	}
 	return "", silent, MoveState{}
 }
 
-// install makes the session of a client that comes from node: it gets the messages of no node before it is resolved.
+// install creates and stages the uncommitted copy of a session that arrives from node. The copy has its subscriptions,
+// but accepts a node's messages only after that node's cut. The caller must clear arrival.resolving.
 func (e *Engine) install(a *claimRequest, cl Claim, node string, nodes []string, st *MoveState) (*Session, packet.ReasonCode) {
 	store := e.durable.store
 	b := e.borrowBatch()
@@ -209,7 +213,7 @@ func (e *Engine) install(a *claimRequest, cl Claim, node string, nodes []string,
 	return s, packet.Success
 }
 
-// sessionFrom makes a session that is as st says, but for what the store has to know of.
+// sessionFrom returns a new session with the properties and the will in st. It stages nothing.
 func (e *Engine) sessionFrom(b *Batch, a *claimRequest, st *MoveState) *Session {
 	s := &Session{e: e, clientID: a.clientID, createdAt: st.CreatedAt, username: st.Username, hasUsername: st.HasUsername, cleanStart: st.CleanStart, expiry: st.Expiry}
 	s.timer.Owner = s
@@ -230,7 +234,7 @@ func (e *Engine) sessionFrom(b *Batch, a *claimRequest, st *MoveState) *Session 
 	return s
 }
 
-// takeSubscriptions gives s, which is new, its subscriptions. s.subMu is held.
+// installSubscriptions adds and stages the subscriptions of the new session s. s.subMu is held.
 func (s *Session) installSubscriptions(b *Batch, list []StoredSubscription) {
 	for i := range list {
 		x := &list[i]
@@ -251,7 +255,7 @@ func (s *Session) installSubscriptions(b *Batch, list []StoredSubscription) {
 	}
 }
 
-// awaitRoutes waits until every node that is up, and that one, knows the routes of version.
+// awaitRoutes waits until node and all other nodes that are up have acknowledged the given route version.
 func (e *Engine) awaitRoutes(ctx context.Context, node string, version uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, moveWait)
 	defer cancel()
@@ -264,13 +268,13 @@ func (e *Engine) awaitRoutes(ctx context.Context, node string, version uint64) e
 			return nil
 		}
 		if pause(ctx) != nil {
-			return errors.New("it does not acknowledge routes")
+			return errors.New("other nodes did not acknowledge the session's routes in time")
 		}
 	}
 }
 
-// commitArrival makes s the session of its client: the old home has given it up. except are nodes whose cut of
-// the move before has to come first.
+// commitArrival makes s the client's session after the old home has confirmed the move, and makes this node's cut.
+// except lists the nodes that still owe their cut of the previous move.
 func (e *Engine) commitArrival(s *Session, except []string) {
 	mv := s.moving.Load()
 	if mv == nil || mv.in == nil || mv.in.committed.Load() {
@@ -299,11 +303,11 @@ func (e *Engine) commitArrival(s *Session, except []string) {
 	e.moves.unlockPublications()
 	e.moves.cutsPending.Store(true)
 	e.requestCuts(b)
-	e.log.Info("session taken over", "clientid", s.clientID, "id", in.from)
+	e.log.Info("session moved to this node", "clientid", s.clientID, "id", in.from)
 }
 
-// resolveArrival finds out about the session of a client that was on its way here when this node ended, or lost the
-// answer.
+// resolveArrival determines the outcome of the client's uncommitted arrival, if it has one. Such an arrival remains
+// after a crash or a lost reply. It returns ServerUnavailable if the outcome is still unknown.
 func (e *Engine) resolveArrival(ctx context.Context, clientID string) packet.ReasonCode {
 	s := e.sessionOf(clientID)
 	if s == nil {
@@ -325,8 +329,8 @@ func (e *Engine) resolveArrival(ctx context.Context, clientID string) packet.Rea
 	return packet.Success
 }
 
-// resolve asks the old home of s whether it has given it up: that makes s the session of its client, or ends it. It
-// reports whether that is known now. The caller has set resolving.
+// resolve repeats CommitMove for the uncommitted session s, and commits or abandons s according to the answer. It
+// reports whether the outcome is now known. The caller has set arrival.resolving.
 func (e *Engine) resolve(ctx context.Context, s *Session) bool {
 	h, mv := e.registry(), s.moving.Load()
 	if mv == nil || mv.in == nil || mv.in.committed.Load() {
@@ -335,7 +339,7 @@ func (e *Engine) resolve(ctx context.Context, s *Session) bool {
 	s.mu.Lock()
 	dead := s.dead
 	s.mu.Unlock()
-	if h == nil || dead { // to ask again for a session that was not given up would have it given up to nobody
+	if h == nil || dead { // for a dead copy, CommitMove would hand the session over to nobody
 		return false
 	}
 	in := mv.in
@@ -347,7 +351,7 @@ func (e *Engine) resolve(ctx context.Context, s *Session) bool {
 	}
 	res, err := h.CommitMove(ctx, in.from, r)
 	switch {
-	case err != nil && e.linkSessionOf(in.from) == nil: // it is no member any more, and will never say
+	case err != nil && e.linkSessionOf(in.from) == nil: // the old home has left the cluster and will never answer
 		e.abandon(s)
 	case err != nil:
 		return false
@@ -360,7 +364,7 @@ func (e *Engine) resolve(ctx context.Context, s *Session) bool {
 	return true
 }
 
-// resolveAll finds out about arrivals of which a crash, or a lost answer, has left open whether they came about.
+// resolveAll calls resolve for each uncommitted arrival that no other goroutine is working on.
 func (e *Engine) resolveAll(list []*Session) {
 	for _, s := range list {
 		mv := s.moving.Load()
@@ -374,7 +378,7 @@ func (e *Engine) resolveAll(list []*Session) {
 	}
 }
 
-// abandon ends a session that was to come here and does not.
+// abandon removes the uncommitted copy of a session whose move has failed. It publishes no will and calls no hooks.
 func (e *Engine) abandon(s *Session) {
 	b := e.borrowBatch()
 	defer b.release()
@@ -407,7 +411,7 @@ func (e *Engine) abandon(s *Session) {
 	s.mu.Unlock()
 }
 
-// forgetMove tells the old home of a session that has ended while it came from there that nothing has to be passed on.
+// forgetMove tells the old home to end its stub, if s has ended before its arrival was complete.
 func (b *Batch) forgetMove(s *Session) {
 	mv := s.moving.Load()
 	if mv == nil || mv.in == nil {

@@ -11,21 +11,24 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// The old home of a session that moves: how it gives the session, and what the stub that is left of it passes on.
+// This file implements the old home's side of a session move: BeginMove, CommitMove and the forwarding stub. See
+// MOVE.md.
 
-// moveWait bounds how long a move waits for the one before it, and for nodes to know the routes.
+// moveWait limits how long a move waits for the previous move, or for other nodes to acknowledge routes.
 const moveWait = 2 * time.Second
 
-var errMove = errors.New("session cannot be moved now")
+var errMove = errors.New("session cannot be moved at the moment")
 
-// willLendTime is how long the will of a session that another node has asked for waits here. A move takes less.
+// willLendTime is how long the old home postpones a will after BeginMove has copied it to the new home, so that only
+// one of them publishes it. It is longer than any move.
 const willLendTime = time.Minute
 
-// BeginMove ends the connection of a client, which connects at another node, and gives what its session is. Nothing
-// else changes before CommitMove. The error says that it has to be tried again.
+// BeginMove is the first step of a move on the old home. It disconnects the client and returns the session without its
+// deliveries. The session stays on this node until CommitMove, unless r.End discards it. After an error, the caller may
+// retry.
 func (e *Engine) BeginMove(ctx context.Context, r MoveRequest) (st MoveState, err error) {
 	if code := e.resolveArrival(ctx, r.ClientID); code != packet.Success {
-		return st, fmt.Errorf("%w: its last move has not ended", errMove)
+		return st, fmt.Errorf("%w: the outcome of its previous move is not known yet", errMove)
 	}
 	s := e.sessionOf(r.ClientID)
 	if s == nil {
@@ -36,7 +39,7 @@ func (e *Engine) BeginMove(ctx context.Context, r MoveRequest) (st MoveState, er
 	older := s.fence.Before(r.Fence)
 	s.mu.Unlock()
 	if !older {
-		return st, fmt.Errorf("%w: a later claim has it", errMove)
+		return st, fmt.Errorf("%w: a newer claim owns it", errMove)
 	}
 	if e.rejects(r.ClientID, r.Claimant) {
 		return MoveState{Rejected: true}, nil
@@ -77,19 +80,19 @@ func (e *Engine) BeginMove(ctx context.Context, r MoveRequest) (st MoveState, er
 			st.Releases = append(st.Releases, StoredRelease{id, e.timeline.Wall(at)})
 		}
 	} else if !s.dead {
-		err = fmt.Errorf("%w: its client has come back", errMove)
+		err = fmt.Errorf("%w: its client has reconnected to its home node", errMove)
 	}
 	s.mu.Unlock()
 	e.sessions.mu.RUnlock()
 	s.subMu.Unlock()
-	if err == nil { // what the new home takes for known has to be
+	if err == nil { // the new home must not rely on state that a crash here could undo
 		err = e.await(ctx, e.durable.store.Staged())
 	}
 	return st, err
 }
 
-// disconnectFor ends the connection of s for one elsewhere, and the session if it is not to go on, and waits until a
-// publication of QoS 2 that is in progress has been routed.
+// disconnectFor closes the connection of s because its client has connected to another node, and discards s if end is
+// set. It then waits like awaitPublished.
 func (e *Engine) disconnectFor(ctx context.Context, s *Session, end bool) error {
 	b := e.borrowBatch()
 	if c := s.conn.Load(); c != nil {
@@ -102,7 +105,8 @@ func (e *Engine) disconnectFor(ctx context.Context, s *Session, end bool) error 
 	return s.awaitPublished(ctx)
 }
 
-// awaitPublished waits until a publication of QoS 2 has been routed that was in progress when the connection ended.
+// awaitPublished waits until the QoS 2 message that the client was publishing when its connection closed, if any, has
+// been routed.
 func (s *Session) awaitPublished(ctx context.Context) error {
 	for {
 		s.mu.Lock()
@@ -117,7 +121,7 @@ func (s *Session) awaitPublished(ctx context.Context) error {
 	}
 }
 
-// pause waits a moment.
+// pause sleeps for one polling interval, or until ctx is done.
 func pause(ctx context.Context) error {
 	select {
 	case <-time.After(time.Millisecond):
@@ -127,8 +131,8 @@ func pause(ctx context.Context) error {
 	}
 }
 
-// awaitUnblocked waits until nothing of s waits for the old home of a move before, and the node that it is to go to has
-// made its cut for that.
+// awaitUnblocked waits until the previous move of s allows another one: no deliveries are held back, and the node to
+// has made its cut.
 func (s *Session) awaitUnblocked(ctx context.Context, to string) error {
 	ctx, cancel := context.WithTimeout(ctx, moveWait)
 	defer cancel()
@@ -141,20 +145,20 @@ func (s *Session) awaitUnblocked(ctx context.Context, to string) error {
 			return nil
 		}
 		if pause(ctx) != nil {
-			return fmt.Errorf("%w: its last move is not over", errMove)
+			return fmt.Errorf("%w: its previous move is still in progress", errMove)
 		}
 	}
 }
 
-// cutBy reports whether a node has made its cut, or need not.
+// hasCut reports whether node has made its cut. This is also true for a node that does not take part in the move.
 func (a *arrival) hasCut(node string) bool {
 	bit := a.bitOf(node)
 	return a.direct.Load()&bit == bit
 }
 
-// CommitMove gives a session up to the node that has begun to take it. From then on what comes for it here is passed
-// on. It may be repeated, also while it is in progress, and has one answer for a token. After an error it is not known
-// whether it was done.
+// CommitMove is the second step of a move on the old home. It hands the session over to r.To and leaves a forwarding
+// stub. It may be repeated, also concurrently, and always gives the same answer for a token. After an error, the
+// outcome is unknown.
 func (e *Engine) CommitMove(ctx context.Context, r MoveCommit) (res MoveResult, err error) {
 	h, du := e.registry(), &e.durable
 	if h == nil || du.store == nil {
@@ -173,11 +177,11 @@ func (e *Engine) CommitMove(ctx context.Context, r MoveCommit) (res MoveResult, 
 	switch {
 	case !res.Done:
 		return res, nil
-	case s == nil: // it was done before
+	case s == nil: // an earlier call committed the move
 		return res, e.await(ctx, du.store.Staged())
 	}
-	e.log.Debug("session has moved", "clientid", r.ClientID, "id", r.To)
-	// Not ctx: if who asked dies meanwhile, others have to know all the more.
+	e.log.Debug("session moved to another node", "clientid", r.ClientID, "id", r.To)
+	// Do not use ctx: if the new home dies now, the registry needs this report all the more.
 	if err := e.await(e.ctx, at); err != nil {
 		return res, err
 	}
@@ -185,9 +189,9 @@ func (e *Engine) CommitMove(ctx context.Context, r MoveCommit) (res MoveResult, 
 	return res, nil
 }
 
-// decideMove answers a commit as before, if it was asked before: the new home ends its session at a refusal, so that
-// a departure beside one would lose it. left is the session, if it has left by this call, and at is where that is
-// kept. All publish locks are held.
+// decideMove commits or refuses a move, or repeats the earlier answer for its token. The answer must never change: the
+// new home discards its copy after a refusal, so a later departure would lose the session. If this call made the
+// session a stub, left is that session and at is the store position to wait for. All publish locks are held.
 func (e *Engine) decideMove(b *Batch, r MoveCommit, self string, nodes []string) (left *Session, res MoveResult, at Position) {
 	m := &e.moves
 	m.mu.Lock()
@@ -212,11 +216,11 @@ func (e *Engine) decideMove(b *Batch, r MoveCommit, self string, nodes []string)
 	return nil, res, 0
 }
 
-// refusedMoves are the tokens of commits that were refused, each for lendTime at least: longer than a call is on its
-// way. Only nodes of the cluster make them.
+// refusedMoves remembers the tokens of refused moves for at least willLendTime, which is longer than a call can be in
+// flight. It needs no size limit, because only cluster members send tokens.
 type refusedMoves struct {
 	current, previous map[string]bool
-	since             int64 // when young was begun
+	since             int64 // when current was started
 }
 
 func (r *refusedMoves) has(token string) bool { return r.current[token] || r.previous[token] }
@@ -228,7 +232,7 @@ func (r *refusedMoves) add(token string, now int64) {
 	r.current[token] = true
 }
 
-// uncut gives those of nodes that have still to make their cut for a.
+// pendingCuts returns the nodes that have not yet made their cut for a, which may be nil.
 func (a *arrival) pendingCuts(nodes []string) (out []string) {
 	for _, n := range nodes {
 		if a != nil && !a.hasCut(n) {
@@ -238,7 +242,8 @@ func (a *arrival) pendingCuts(nodes []string) (out []string) {
 	return out
 }
 
-// depart makes s a stub and passes on what it has. All publish locks are held.
+// depart turns s into a stub and forwards its deliveries, unless the move has to be refused. All publish locks are
+// held.
 func (s *Session) depart(b *Batch, r MoveCommit, link *Session, self string) (res MoveResult, at Position) {
 	e := b.e
 	store := e.durable.store
@@ -271,10 +276,11 @@ func (s *Session) depart(b *Batch, r MoveCommit, link *Session, self string) (re
 	next.out = out
 	s.moving.Store(next)
 
-	// In the store the stub is a session of its own: until the old one has ended, which is staged last, it is void.
+	// The stub is stored as a new session. A restart ignores it and its transfers unless the end of the old session,
+	// which is staged last, was committed too.
 	d := &persistedState{number: e.durable.sessions.Add(1), seq: old.seq, begun: old.begun, oldest: store.Staged(), subs: old.subs}
 	s.persisted.Store(d)
-	s.fence = r.Fence // who asks where the session is, is told under which
+	s.fence = r.Fence // MovedFrom reports this fence
 	s.will, s.willAt, s.expireAt = nil, 0, 0
 	e.held.drop(s)
 	s.rel = nil
@@ -291,7 +297,7 @@ func (s *Session) depart(b *Batch, r MoveCommit, link *Session, self string) (re
 	b.sendControl(func(k *fanout) { link.acceptMarker(b, k, out.token) })
 	at = b.stage(store.EndSession(old.number))
 	d.last = at
-	link.delayUntilCommitted(from, at) // none of it goes out before all of it is kept
+	link.delayUntilCommitted(from, at) // send nothing until the whole departure is committed
 	link.mu.Unlock()
 	old.dropBarriers()
 
@@ -305,7 +311,8 @@ func (s *Session) depart(b *Batch, r MoveCommit, link *Session, self string) (re
 	return res, at
 }
 
-// forwardAll passes on the deliveries of s, and leaves it without. s.mu and that of the link are held.
+// forwardAll forwards all inflight and queued deliveries of s, in order, and removes them from s. s.mu and the link
+// session's mu are held.
 func (s *Session) forwardAll(b *Batch, out *departure) {
 	du := &b.e.durable
 	pass := func(p *slot) {
@@ -342,7 +349,7 @@ func (s *Session) forwardAll(b *Batch, out *departure) {
 	}
 }
 
-// forwardDelivery passes one delivery on. s.mu and that of the link are held.
+// forwardDelivery forwards one delivery. s.mu and the link session's mu are held.
 func (s *Session) forwardDelivery(b *Batch, out *departure, p *slot, kind linkproto.TransferKind) {
 	var k *fanout
 	if p.m == nil {
@@ -360,8 +367,8 @@ func (s *Session) forwardDelivery(b *Batch, out *departure, p *slot, kind linkpr
 	k.end()
 }
 
-// pruneStub takes back the subscriptions of a stub that need not wait for cuts: messages for share groups go to one
-// node only, and local ones do not come from elsewhere.
+// pruneStub removes the subscriptions of a stub that need no cut. A message for a share group is sent to only one node
+// anyway, and a node-local subscription receives nothing from other nodes.
 func (e *Engine) pruneStub(b *Batch, s *Session) {
 	s.subMu.Lock()
 	defer s.subMu.Unlock()
@@ -380,7 +387,7 @@ func (e *Engine) pruneStub(b *Batch, s *Session) {
 	}
 }
 
-// forwardHeldBack passes on what has waited behind at a stub. s.mu is held.
+// forwardHeldBack forwards the deliveries that a stub in a chained move has held back. s.mu is held.
 func (s *Session) forwardHeldBack(b *Batch, mv *moving) {
 	link := mv.out.link
 	link.mu.Lock()
@@ -398,8 +405,9 @@ func (s *Session) forwardHeldBack(b *Batch, mv *moving) {
 	}
 }
 
-// reportProgressLocked tells the new home of a stub what it may go by: of which nodes nothing more comes by way of here, and which
-// have made the cut of the move before. s.mu and that of the link are held.
+// reportProgressLocked sends the reports that are due to the new home: NodeDone when the stub has forwarded everything
+// from a node, and NodeReady when a node has made its cut for the previous move. s.mu and the link session's mu are
+// held.
 func (s *Session) reportProgressLocked(b *Batch, mv *moving) {
 	in, out := mv.in, mv.out
 	send := func(kind linkproto.TransferKind, node string) {
@@ -422,7 +430,7 @@ func (s *Session) reportProgressLocked(b *Batch, mv *moving) {
 	}
 }
 
-// reportProgress is report where the link is not locked. s.mu is held.
+// reportProgress locks the link session and calls reportProgressLocked, if s is a stub. s.mu is held.
 func (s *Session) reportProgress(b *Batch) {
 	if mv := s.moving.Load(); mv != nil && mv.out != nil && mv.out.link != nil && !s.dead {
 		mv.out.link.mu.Lock()
@@ -431,8 +439,8 @@ func (s *Session) reportProgress(b *Batch) {
 	}
 }
 
-// noteCutPassed notes that a node, whose bit is given, sends nothing more by way of the stub s, says so to the new home once
-// nothing of that node is on its way here either, and ends s when that holds of all. It may come again.
+// noteCutPassed records that the marker of the node with that bit has reached the stub s, reports the progress, and
+// ends the stub after the last marker. It is idempotent. With a zero bit it only does the last two steps.
 func (e *Engine) noteCutPassed(b *Batch, s *Session, out *departure, bit uint64) {
 	e.sessions.mu.RLock()
 	s.mu.Lock()
@@ -442,7 +450,7 @@ func (e *Engine) noteCutPassed(b *Batch, s *Session, out *departure, bit uint64)
 		return
 	}
 	out.passed.Store(out.passed.Load() | bit)
-	s.reportProgress(b) // before the record: a crash between the two repeats it
+	s.reportProgress(b) // staged before the session record, so a crash repeats the report instead of losing it
 	finished := out.passed.Load() == out.all() && s.moving.Load().in == nil
 	if !finished {
 		s.putSession(b)
@@ -454,7 +462,7 @@ func (e *Engine) noteCutPassed(b *Batch, s *Session, out *departure, bit uint64)
 	}
 }
 
-// handleSessionEnded ends a stub whose session has ended at its new home.
+// handleSessionEnded ends a stub because its session has ended on the new home.
 func (e *Engine) handleSessionEnded(b *Batch, token, peer string) {
 	e.moves.mu.Lock()
 	s := e.moves.stubs[token]
@@ -468,7 +476,7 @@ func (e *Engine) handleSessionEnded(b *Batch, token, peer string) {
 	}
 }
 
-// endStub ends what is left of a session that has moved away.
+// endStub removes a stub from the router and the store.
 func (e *Engine) endStub(b *Batch, s *Session) {
 	mv := s.moving.Load()
 	e.moves.mu.Lock()

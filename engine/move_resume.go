@@ -6,9 +6,9 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/linkproto"
 )
 
-// What the store has of moves, and how they go on after a restart.
+// This file converts move state to and from its stored form, and resumes moves after a restart. See MOVE.md.
 
-// records gives what the store has of a move.
+// records returns the stored form of m.
 func (m *moving) records() (a *StoredArrival, d *StoredDeparture) {
 	if in := m.in; in != nil {
 		a = &StoredArrival{
@@ -22,7 +22,7 @@ func (m *moving) records() (a *StoredArrival, d *StoredDeparture) {
 	return a, d
 }
 
-// restoredMove is the move of a session that is restored, with its deliveries.
+// restoredMove returns the move state of a stored session with the given deliveries, or nil if it is not moving.
 func restoredMove(x *StoredSession, queue iter.Seq[*StoredDelivery]) *moving {
 	if x.Arrival == nil && x.Departure == nil {
 		return nil
@@ -46,14 +46,14 @@ func restoredMove(x *StoredSession, queue iter.Seq[*StoredDelivery]) *moving {
 	if d := x.Departure; d != nil {
 		m.out = &departure{nodeSet: nodeSet{d.Nodes, d.Self}, to: d.To, token: d.Token, oldNumber: d.Was}
 		m.out.passed.Store(d.Passed)
-		if m.out.reportedDone = d.Passed; m.in != nil { // it may not have been said
+		if m.out.reportedDone = d.Passed; m.in != nil { // in a chain, the record does not tell which reports were sent, so repeat them
 			m.out.reportedDone, m.out.deferredCuts = 0, m.out.all()
 		}
 	}
 	return m
 }
 
-// resumeMoves goes on with the moves that a restart has interrupted, before anybody can publish.
+// resumeMoves continues the moves that a restart has interrupted. It runs before any client can publish.
 func (e *Engine) resumeMoves(b *Batch) {
 	for _, s := range e.stubs() {
 		mv := s.moving.Load()
@@ -71,19 +71,21 @@ func (e *Engine) resumeMoves(b *Batch) {
 	}
 	list := e.arrivals()
 	for _, s := range list {
-		// The cut of this node, once more: that of before may not have been kept, and nothing behind it then.
+		// Repeat this node's cut. If the earlier marker was not committed, no later message was either. If it was, the
+		// old home ignores the second one.
 		if mv := s.moving.Load(); mv.in.committed.Load() {
 			b.sendMarker(mv.in.token, e.linkSessionOf(mv.in.from))
 			e.moves.cutsPending.Store(true)
 		}
-		e.advanceArrival(b, s) // the last word may have been kept, and what follows from it not
+		e.advanceArrival(b, s) // the last report may have been committed without its consequences
 	}
 	if len(list) > 0 {
 		e.moves.on.Store(true)
 	}
 }
 
-// dropForwarded ends what the restored stub s had passed on when the process ended, and had not ended. s.mu is held.
+// dropForwarded removes the held-back deliveries of a restored stub that are already in the link's queue. A crash in
+// forwardHeldBack can leave a delivery in both places. s.mu is held.
 func (s *Session) dropForwarded(b *Batch, mv *moving) {
 	if mv.in == nil || mv.in.heldBack.n == 0 {
 		return

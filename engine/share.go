@@ -8,26 +8,27 @@ import (
 type shareGroup struct {
 	node        *filterNode
 	name        string
-	index       int // among those of the filter
+	index       int // position in groupTable.list
 	members     members
-	next        uint32 // of round robin
+	next        uint32 // next slot for round robin
 	sticky      *sub
-	here        int32  // members that other nodes are told of
-	online      int32  // those members whose clients are connected
-	weighted    []*sub // the members that are nodes and have more than one member there
-	extraWeight int    // what their weights have above one, together
-	control     string // what a link tells in place of the name of a group; no group then
+	here        int32  // number of local members that create a route
+	online      int32  // how many of those are connected
+	weighted    []*sub // members that are nodes with a weight above 1
+	extraWeight int    // sum of their weights, minus 1 for each
+	control     string // if set, this is a pseudo group that names a control message; see controlGroup
 }
 
-// groupTable is the share groups of one filter. It is guarded by node.mu.
+// groupTable holds the share groups of one filter. It is guarded by node.mu.
 type groupTable struct {
 	list  []*shareGroup
-	named map[string]*shareGroup // nil while there are few
+	named map[string]*shareGroup // nil until there are more than fewGroups
 }
 
+// fewGroups is the number of groups up to which a linear search is used.
 const fewGroups = 8
 
-// all gives the groups. The next change spoils the list.
+// all returns the groups. The slice is valid until the next change.
 func (t *groupTable) all() []*shareGroup {
 	if t == nil {
 		return nil
@@ -35,7 +36,7 @@ func (t *groupTable) all() []*shareGroup {
 	return t.list
 }
 
-// get gives the group of that name, or nil.
+// get returns the group with that name, or nil.
 func (t *groupTable) get(name string) *shareGroup {
 	if t == nil {
 		return nil
@@ -51,7 +52,7 @@ func (t *groupTable) get(name string) *shareGroup {
 	return nil
 }
 
-// groupOf gives the group of that name and makes it if need be. n.mu is held.
+// groupOf returns the group with that name, and creates it if necessary. n.mu is held.
 func (n *filterNode) groupOf(name string) *shareGroup {
 	t := n.groups
 	if g := t.get(name); g != nil {
@@ -93,11 +94,11 @@ func (n *filterNode) dropGroup(g *shareGroup) {
 
 var shareSeed = maphash.MakeSeed()
 
-// maxShareScan is how many members a pick looks at to find a connected one. Groups with more disconnected members in a
-// row get an occasional message into the queue of one of these.
+// maxShareScan is how many members pick examines to find an available one. If a group has more consecutive offline
+// members, one of them occasionally gets a message queued.
 const maxShareScan = 256
 
-// shareDraws is how often a pick by chance draws before it looks at one member after the other.
+// maxShareDraws is how many random members pick tries before it scans the members in order.
 const maxShareDraws = 8
 
 // available reports whether a member can deliver a message now. node.mu is held.
@@ -115,14 +116,14 @@ func (g *shareGroup) pick(b *Batch, strategy SharedStrategy, from string, not *S
 	}
 	slots := n + g.extraWeight
 	if here {
-		slots = n // nodes are left out
+		slots = n // nodes are not eligible, so their weights do not count
 	}
 	may := func(m *sub) bool { return m.s != not && !(here && m.counter() == nil) }
 	start := 0
 	switch strategy {
 	case SharedRoundRobin:
 		start = int(g.next % uint32(slots))
-		for range len(g.weighted) { // a node that is away is passed over with all of its weight
+		for range len(g.weighted) { // skip all slots of an unavailable node at once
 			m, left := g.at(start)
 			if left == 0 {
 				break
@@ -146,7 +147,7 @@ func (g *shareGroup) pick(b *Batch, strategy SharedStrategy, from string, not *S
 		}
 		fallthrough
 	default:
-		// Another draw in place of who is away: what stands behind it would get its part.
+		// Draw again if the member is unavailable. Taking the next member would give that one a double share.
 		for range maxShareDraws {
 			m, _ := g.at(int(b.random() % uint32(slots)))
 			if start = int(m.pos); may(m) && m.available() {

@@ -23,11 +23,11 @@ const offlineProperty = "offline"
 // offlineWeight stands for that property in a routeChange.
 const offlineWeight = math.MaxUint32
 
-// maxWeight bounds what a node may say of itself.
+// maxWeight limits the weight that a peer can announce.
 const maxWeight = 1 << 20
 
-// roundedWeight is what others are told of that number of members: exact up to 16, above that to an eighth, so that a
-// large group that grows does not talk about each member.
+// roundedWeight returns the weight for a number of members. Above 16 it is rounded down to four significant bits, so
+// that a large group does not send a route change for every member that joins.
 func roundedWeight(members int32) uint32 {
 	n := uint32(max(members, 1))
 	if drop := bits.Len32(n) - 4; n > 16 && drop > 0 {
@@ -110,7 +110,7 @@ func (r *router) updateMemberships(s *Session) {
 	}
 }
 
-// noteWeight notes what the nodes have to be told of a share group. router.mu is held.
+// noteWeight records a new weight of a share group, to be sent to the peers. router.mu is held.
 func (l *links) noteWeight(name string, weight uint32) {
 	if !l.on.Load() {
 		return
@@ -137,7 +137,8 @@ func (r *router) weights() []routeChange {
 	return all
 }
 
-// weigh sets the weight of a subscription of a node and reports whether there is such a subscription, to a share group.
+// setMemberWeight sets the weight of the named shared subscription of the link session s, and reports whether that
+// subscription exists. A weight of 0 changes nothing.
 func (s *Session) setMemberWeight(name string, weight uint32) bool {
 	s.subMu.Lock()
 	defer s.subMu.Unlock()
@@ -157,7 +158,7 @@ func (s *Session) setMemberWeight(name string, weight uint32) bool {
 	return true
 }
 
-// weigh sets the weight of a member, which is a node or has the weight of one anyway. g.node.mu is held.
+// weigh sets the weight of the member u. Only nodes have weights above 1. g.node.mu is held.
 func (g *shareGroup) weigh(u *sub, weight int32) {
 	before := max(u.weight, 1)
 	if weight == before {
@@ -172,8 +173,9 @@ func (g *shareGroup) weigh(u *sub, weight int32) {
 	}
 }
 
-// at gives the member of a slot: each has one, in order, and behind them each node the rest of its weight. left is how
-// many slots of that rest there are from this one on, 0 for one of the first kind. g.node.mu is held.
+// at returns the member that owns a slot. The first slots are one per member, in order. After them, each weighted
+// member has a run of weight-1 slots. left is the number of slots remaining in such a run, including this one, and 0
+// for the first kind of slot. g.node.mu is held.
 func (g *shareGroup) at(slot int) (m *sub, left int) {
 	if slot < len(g.members) {
 		return g.members[slot].u, 0
@@ -186,5 +188,5 @@ func (g *shareGroup) at(slot int) (m *sub, left int) {
 		}
 		slot -= rest
 	}
-	return g.members[0].u, 0 // unreachable: extra is the sum of what heavy has
+	return g.members[0].u, 0 // unreachable, because extraWeight is the total length of the runs
 }

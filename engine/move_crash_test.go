@@ -75,6 +75,17 @@ func (c *moveScene) run() {
 	}
 }
 
+// read lets the client receive and acknowledge messages until no more arrive.
+func (c *moveScene) read() {
+	for before := -1; before < len(c.client.got); {
+		before = len(c.client.got)
+		for range 3 {
+			c.client.work()
+			c.run()
+		}
+	}
+}
+
 // publish sends one message from each publisher.
 func (c *moveScene) publish() {
 	for _, p := range c.publishers {
@@ -136,10 +147,7 @@ func (c *moveScene) holdBack(int) {
 // release continues after holdBack while the store of a node commits nothing. The client reads what it is sent.
 func (c *moveScene) release(node int) {
 	c.holdBack(node)
-	for range 5 { // empty the window, so that it does not stop a message that is released too early
-		c.client.work()
-		c.run()
-	}
+	c.read()
 	c.stalled[node].Store(true)
 	clear(c.mute)
 	c.run()
@@ -188,6 +196,37 @@ func (c *moveScene) restart(node, records int) {
 	}
 }
 
+// awaitCompletion waits until no node has an arrival or a stub.
+func (c *moveScene) awaitCompletion() {
+	c.t.Helper()
+	for range 20 {
+		c.pass(150 * time.Millisecond)
+		c.run()
+		pending := 0
+		for _, e := range c.engines {
+			if e != nil {
+				arrivals, stubs := e.Moves()
+				pending += arrivals + stubs
+			}
+		}
+		if pending == 0 {
+			return
+		}
+	}
+	c.t.Fatal("the move does not complete")
+}
+
+// commitPrefix commits some staged records of a stalled node, and delivers the output that was waiting for them.
+func (c *moveScene) commitPrefix(node, records int) {
+	w := c.nodes[node]
+	if err := w.m.Commit(w.m.Crash(records).Staged()); err != nil {
+		c.t.Fatal(err)
+	}
+	w.pass(0)
+	c.run()
+	c.client.work()
+}
+
 // verify checks that the client has one session and has received every message once and in order.
 func (c *moveScene) verify() {
 	c.t.Helper()
@@ -196,22 +235,16 @@ func (c *moveScene) verify() {
 		c.t.Fatalf("CONNACK %v, session present %v", s.code, s.present)
 	}
 	c.publish()
-	c.atRest()
-	for before := -1; before < len(c.client.got); {
-		before = len(c.client.got)
-		for range 3 {
-			c.client.work()
-			c.run()
-		}
-	}
+	c.awaitCompletion()
+	c.read()
 	for _, p := range c.publishers {
 		c.client.all(p)
 	}
 	c.homes(c.at)
 }
 
-// TestMoveCrashPoints covers the table of crash points in MOVE.md. Where the node has staged records, it crashes once
-// for each prefix of them that its store may keep.
+// TestMoveCrashPoints covers the table of crash points in MOVE.md. Where the node has staged records, it crashes with each
+// prefix of them: once before the node knows that the prefix is on disk, and once after it has acted on that.
 func TestMoveCrashPoints(t *testing.T) {
 	for _, point := range []struct {
 		name            string
@@ -237,25 +270,61 @@ func TestMoveCrashPoints(t *testing.T) {
 		{"middle of a chain", 4, newHome, (*moveScene).chain, 0, 1, true},
 	} {
 		t.Run(point.name, func(t *testing.T) {
-			for records, last := 0, false; !last; records++ {
-				t.Run(fmt.Sprint(records), func(t *testing.T) {
-					last = true
+			for records, last := 0, false; !last && !t.Failed(); records++ {
+				for _, committed := range []bool{false, true} {
+					if committed && records == 0 {
+						continue
+					}
 					synctest.Test(t, func(t *testing.T) {
+						defer func() {
+							if t.Failed() {
+								t.Logf("crashed with %d records, committed %v", records, committed)
+							}
+						}()
 						c := newMoveScene(t, point.nodes)
 						point.reach(c, point.crashes)
 						w := c.nodes[point.crashes]
 						arrivals, stubs := w.e.Moves()
-						if staged := w.m.Staged() > w.m.Committed(); arrivals != point.arrivals || stubs != point.stubs || staged != point.staged {
+						staged := w.m.Staged() > w.m.Committed()
+						if arrivals != point.arrivals || stubs != point.stubs || staged != point.staged {
 							t.Fatalf("crash point not reached: %d arrivals, %d stubs, staged records %v", arrivals, stubs, staged)
 						}
 						last = w.m.Crash(records).Staged() == w.m.Staged()
-						c.restart(point.crashes, records)
+						if committed {
+							c.commitPrefix(point.crashes, records)
+							c.restart(point.crashes, 0)
+						} else {
+							c.restart(point.crashes, records)
+						}
 						c.verify()
 					})
-				})
+				}
 			}
 		})
 	}
+}
+
+// A held-back QoS 2 message is not sent before the record that releases it is committed.
+func TestReleaseWaitsForCommit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newMoveScene(t, 3)
+		c.mute[[2]int{thirdNode, oldHome}] = true
+		c.moveTo(newHome)
+		c.publish()
+		c.read()
+		before := len(c.client.got)
+		c.stalled[newHome].Store(true)
+		clear(c.mute)
+		c.read()
+		if got := c.client.got[before:]; len(got) > 0 {
+			t.Errorf("got %q before the commit", got)
+		}
+		c.stalled[newHome].Store(false)
+		c.read()
+		if len(c.client.got) == before {
+			t.Error("no message was held back")
+		}
+	})
 }
 
 // When a node is removed from the cluster, the other nodes stop waiting for it and their parts of the move end.
@@ -272,16 +341,15 @@ func TestMoveEndsWhenNodeIsRemoved(t *testing.T) {
 					}
 				}
 				clear(c.mute)
-				c.atRest()
+				c.awaitCompletion()
 				if removed == newHome {
 					return
 				}
 				p := c.publishers[0]
-				c.until("held-back message", func() bool {
-					c.client.work()
-					got := c.client.from(p.id)
-					return got[len(got)-1] == fmt.Sprint(p.id, ":", p.next)
-				})
+				c.read()
+				if got := c.client.from(p.id); got[len(got)-1] != fmt.Sprint(p.id, ":", p.next) {
+					t.Errorf("got %q, want the held-back message at the end", got)
+				}
 			})
 		})
 	}

@@ -248,7 +248,7 @@ func TestReloader(t *testing.T) {
 		t.Error("an anonymous client was let in")
 	}
 	replaceFile(t, file, "# needs a restart\nmqtt.allow_anonymous = true\nnode.name = other@127.0.0.1\n")
-	noted("refused: a restart is needed for node.name")
+	noted("not reloaded: a restart is needed for node.name")
 	if n.Config().Bool("mqtt.allow_anonymous") {
 		t.Error("a file that needs a restart was taken in part")
 	}

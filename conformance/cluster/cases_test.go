@@ -37,7 +37,7 @@ func TestSubscribed(t *testing.T) {
 // slowDown has everything between the nodes take a time between two, on connections that begin from now on.
 func (w *world) slowDown(from, to time.Duration) error {
 	for p := range w.between(w.nodes, w.nodes, drop) {
-		if err := w.net.slow(p, w.chance(from, to)); err != nil {
+		if err := w.net.slow(p, w.randomDuration(from, to)); err != nil {
 			return err
 		}
 	}
@@ -98,22 +98,22 @@ func (w *world) wiped() error {
 	if err := w.acked(50); err != nil {
 		return err
 	}
-	if err := w.shun(n); err != nil { // sessions of others do not die with it
+	if err := w.avoid(n); err != nil { // sessions of others do not die with it
 		return err
 	}
-	if err := w.rested(); err != nil { // nor what is on its way to them through it
+	if err := w.pauseRoaming(); err != nil { // nor what is on its way to them through it
 		return err
 	}
 	n.kill()
-	w.still.Store(false)
+	w.roamingPaused.Store(false)
 	if err := n.wipe(); err != nil {
 		return err
 	}
-	w.rest(w.chance(0, 2*time.Second))
+	w.rest(w.randomDuration(0, 2*time.Second))
 	if err := n.start(); err != nil {
 		return err
 	}
-	if err := w.healed("a node has lost its disk", &newcomers{topic: "new/wiped"}); err != nil {
+	if err := w.awaitRecovery("a node has lost its disk", &faultSubscribers{topic: "new/wiped"}); err != nil {
 		return err
 	}
 	if v, err := voters(n); err != nil || v != len(w.nodes) {
@@ -124,8 +124,8 @@ func (w *world) wiped() error {
 			return err
 		}
 	}
-	w.shunned.Store(nil)
-	fresh := &crew{node: n}
+	w.avoided.Store(nil)
+	fresh := &clientGroup{node: n}
 	w.groups[w.index(n)] = fresh
 	fresh.publisher(w, "again", 5, 8, 20*time.Millisecond)
 	fresh.late = fresh.subscriber(w, "again-late", 4, 2, "t/p1a/")
@@ -138,8 +138,8 @@ func (w *world) wiped() error {
 }
 
 // shun has no client that roams be at a node, from now on.
-func (w *world) shun(n *node) error {
-	w.shunned.Store(n)
+func (w *world) avoid(n *node) error {
+	w.avoided.Store(n)
 	for _, s := range w.roamers {
 		// One that is nowhere may have chosen that node a moment ago. Who is elsewhere chooses anew.
 		err := w.poll(s.ID+" has left "+n.name, 2*load.Patience, func() (bool, string) {
@@ -157,7 +157,7 @@ func (w *world) shun(n *node) error {
 }
 
 // retire lets the clients of a node have what they are owed, and ends them.
-func (w *world) retire(c *crew) error {
+func (w *world) retire(c *clientGroup) error {
 	for _, p := range c.publishers {
 		p.Drain()
 	}

@@ -11,18 +11,18 @@ import (
 
 // Room for what may come and go in a process that does not grow.
 const (
-	roomGoroutines  = 24
-	roomDescriptors = 24
-	roomHeap        = 32 << 20
-	roomResident    = 128 << 20
+	slackGoroutines  = 24
+	slackDescriptors = 24
+	slackHeap        = 32 << 20
+	slackResident    = 128 << 20
 )
 
 // unusedFor is how long nodes keep connections to each other that nobody uses: with five of them there are more than there is room for.
-const unusedFor = time.Minute
+const idleConnTimeout = time.Minute
 
 // baseline measures the nodes for growth to compare with.
 func (w *world) baseline() error {
-	w.base = map[*node]figures{}
+	w.base = map[*node]resourceUsage{}
 	for _, n := range w.nodes {
 		f, err := n.measure()
 		if err != nil {
@@ -34,16 +34,16 @@ func (w *world) baseline() error {
 }
 
 // growth measures the nodes after everything, with the same clients: what they have more is what faults have left.
-func (w *world) growth() {
+func (w *world) checkGrowth() {
 	for _, n := range w.nodes {
 		b := w.base[n]
-		err := w.poll(n.name+" is as large as it was", unusedFor+load.Patience, func() (bool, string) {
+		err := w.poll(n.name+" is as large as it was", idleConnTimeout+load.Patience, func() (bool, string) {
 			f, err := n.measure()
 			if err != nil {
 				return false, err.Error()
 			}
-			return f.Goroutines <= b.Goroutines+roomGoroutines && f.Descriptors <= b.Descriptors+roomDescriptors &&
-				f.Heap <= b.Heap+roomHeap && f.Resident <= b.Resident+roomResident, fmt.Sprintf("%+v, was %+v", f, b)
+			return f.Goroutines <= b.Goroutines+slackGoroutines && f.Descriptors <= b.Descriptors+slackDescriptors &&
+				f.Heap <= b.Heap+slackHeap && f.Resident <= b.Resident+slackResident, fmt.Sprintf("%+v, was %+v", f, b)
 		})
 		if err != nil {
 			w.ledger.Broken("something grows (G8): %v", err)
@@ -61,11 +61,11 @@ func (w *world) retained() {
 }
 
 // restarted stops all nodes in order, starts them and lets everybody have what comes: nothing may come twice.
-func (w *world) restarted() error {
-	if err := w.rested(); err != nil {
+func (w *world) checkRestart() error {
+	if err := w.pauseRoaming(); err != nil {
 		return err
 	}
-	defer w.still.Store(false)
+	defer w.roamingPaused.Store(false)
 	if err := each(w.nodes, (*node).stop); err != nil {
 		w.ledger.Broken("%v", err)
 	}
@@ -74,13 +74,13 @@ func (w *world) restarted() error {
 			return err
 		}
 	}
-	if err := each(w.nodes, (*node).listens); err != nil {
+	if err := each(w.nodes, (*node).awaitListening); err != nil {
 		return err
 	}
-	if err := w.formed(w.nodes); err != nil {
+	if err := w.awaitFormed(w.nodes); err != nil {
 		return err
 	}
-	if err := w.crossing(); err != nil {
+	if err := w.probeRouting(); err != nil {
 		return err
 	}
 	if err := w.mark(); err != nil { // whatever comes again comes before

@@ -82,8 +82,8 @@ func without(err error) (code int) {
 	return 0
 }
 
-// chance gives the seed of a test, and says it.
-func chance(t *testing.T) uint64 {
+// chooseSeed gives the seed of a test, and says it.
+func chooseSeed(t *testing.T) uint64 {
 	s := *seed
 	if s == 0 {
 		s = rand.Uint64() >> 32
@@ -120,7 +120,7 @@ func pause() time.Duration {
 // build makes a world of so many nodes.
 func build(t *testing.T, size int, program string, pause time.Duration, more map[string]string) *world {
 	t.Helper()
-	seed := chance(t)
+	seed := chooseSeed(t)
 	net, err := newNetwork(size)
 	if err != nil {
 		t.Fatal(err)
@@ -138,7 +138,7 @@ func build(t *testing.T, size int, program string, pause time.Duration, more map
 			t.Fatal(err)
 		}
 	}
-	w.unrested = onTheMove()
+	w.roamDuringFaults = onTheMove()
 	t.Cleanup(w.close)
 	return w
 }
@@ -151,7 +151,7 @@ func (w *world) keepLogs(t *testing.T, dir string) error {
 			return err
 		}
 		t.Cleanup(func() { _ = f.Close() }) // it has served
-		n.whole = f
+		n.fullLog = f
 	}
 	return nil
 }
@@ -201,9 +201,9 @@ func (w *world) finish(t *testing.T, what string, least int) {
 	t.Helper()
 	w.settle()
 	w.metadata.check()
-	w.growth()
+	w.checkGrowth()
 	w.retained()
-	w.must(t, w.restarted())
+	w.must(t, w.checkRestart())
 	w.retained()
 	w.enough(t, what, least)
 }
@@ -226,7 +226,7 @@ func TestFaults(t *testing.T) {
 				continue
 			}
 			begun := time.Now()
-			w.must(t, w.suffer(faults[i], beat()))
+			w.must(t, w.inject(faults[i], beat()))
 			t.Logf("%-50s %v", faults[i].name, time.Since(begun).Round(10*time.Millisecond))
 			if w.ledger.Verdict() != "" {
 				w.broken(t) // it does not get better

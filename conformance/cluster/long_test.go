@@ -37,7 +37,7 @@ func allOrders(t *testing.T) {
 	w := build(t, 3, command(t), 4*time.Millisecond, nil)
 	w.must(t, w.open())
 	for _, order := range [][]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}} {
-		w.must(t, w.suffer(fault{fmt.Sprint("a restart of all in the order ", order), true, func(w *world, _ *happening) error { return w.order(order) }}, beat()))
+		w.must(t, w.inject(fault{fmt.Sprint("a restart of all in the order ", order), true, func(w *world, _ *faultRun) error { return w.restartAll(order) }}, beat()))
 	}
 	w.finish(t, "all six orders", 2000)
 }
@@ -48,7 +48,7 @@ func five(t *testing.T) {
 	w.must(t, w.open())
 	for _, i := range w.random.Perm(len(faults)) {
 		if faults[i].chosen() {
-			w.must(t, w.suffer(faults[i], beat()))
+			w.must(t, w.inject(faults[i], beat()))
 		}
 	}
 	w.finish(t, "five nodes", 5000)
@@ -63,7 +63,7 @@ func tried(t *testing.T, more map[string]string) *world {
 	}
 	w := build(t, 3, program, 4*time.Millisecond, more)
 	for _, n := range w.nodes {
-		w.must(t, n.giveClock())
+		w.must(t, n.enableClock())
 	}
 	return w
 }
@@ -74,50 +74,50 @@ func clocks(t *testing.T) {
 	w := tried(t, nil)
 	w.must(t, w.open())
 	jump := func(n *node, shift time.Duration) error {
-		if err := n.setClock(shift); err != nil || !n.answers() {
+		if err := n.setClock(shift); err != nil || !n.isResponsive() {
 			return err
 		}
-		is, err := n.clockIs()
+		is, err := n.clockOffset()
 		if err == nil && (is-shift).Abs() > 5*time.Second {
 			err = fmt.Errorf("the clock of %s is %v from that of the system, want %v", n.name, is, shift)
 		}
 		return err
 	}
-	span := func() time.Duration { return w.chance(-25*time.Minute, 25*time.Minute).Truncate(time.Second) }
+	span := func() time.Duration { return w.randomDuration(-25*time.Minute, 25*time.Minute).Truncate(time.Second) }
 	for _, f := range []fault{
-		{"the clock of the leader is ahead", false, func(w *world, _ *happening) error {
-			n, err := w.leader(w.anyone())
+		{"the clock of the leader is ahead", false, func(w *world, _ *faultRun) error {
+			n, err := w.leader(w.randomNode())
 			if err != nil {
 				return err
 			}
 			return jump(n, 20*time.Minute)
 		}},
-		{"the clock of the leader is behind", false, func(w *world, _ *happening) error {
-			n, err := w.leader(w.anyone())
+		{"the clock of the leader is behind", false, func(w *world, _ *faultRun) error {
+			n, err := w.leader(w.randomNode())
 			if err != nil {
 				return err
 			}
 			return jump(n, -20*time.Minute)
 		}},
-		{"clocks jump", false, func(w *world, _ *happening) error {
+		{"clocks jump", false, func(w *world, _ *faultRun) error {
 			for range 10 {
-				if err := jump(w.anyone(), span()); err != nil {
+				if err := jump(w.randomNode(), span()); err != nil {
 					return err
 				}
-				w.rest(w.chance(0, 500*time.Millisecond))
+				w.rest(w.randomDuration(0, 500*time.Millisecond))
 			}
 			return nil
 		}},
-		{"a clock jumps while its node does not run", true, func(w *world, f *happening) error {
-			n := w.anyone()
+		{"a clock jumps while its node does not run", true, func(w *world, f *faultRun) error {
+			n := w.randomNode()
 			n.kill()
 			if err := jump(n, span()); err != nil {
 				return err
 			}
 			return n.start()
 		}},
-		{"clocks jump while the leader dies", true, func(w *world, f *happening) error {
-			n, err := w.leader(w.anyone())
+		{"clocks jump while the leader dies", true, func(w *world, f *faultRun) error {
+			n, err := w.leader(w.randomNode())
 			if err != nil {
 				return err
 			}
@@ -129,7 +129,7 @@ func clocks(t *testing.T) {
 			}
 			return n.start()
 		}},
-		{"all clocks are right again", false, func(w *world, _ *happening) error {
+		{"all clocks are right again", false, func(w *world, _ *faultRun) error {
 			for _, n := range w.nodes {
 				if err := jump(n, 0); err != nil {
 					return err
@@ -138,7 +138,7 @@ func clocks(t *testing.T) {
 			return nil
 		}},
 	} {
-		w.must(t, w.suffer(f, beat()))
+		w.must(t, w.inject(f, beat()))
 	}
 	w.finish(t, "clocks", 1000)
 }
@@ -155,7 +155,7 @@ func snapshot(t *testing.T) {
 	}
 	for i := range 3 {
 		before := installed()
-		w.must(t, w.suffer(fault{"a node that is far behind", true, func(w *world, f *happening) error {
+		w.must(t, w.inject(fault{"a node that is far behind", true, func(w *world, f *faultRun) error {
 			n, err := w.follower()
 			if err != nil {
 				return err

@@ -28,21 +28,21 @@ type metadata struct {
 	seed   uint64
 	zero   time.Time
 
-	mu      sync.Mutex
-	history []porcupine.Operation
-	made    map[string]bool // bans whose creation was answered with success
-	written int             // values of registers
-	known   int             // operations that were answered
-	stale   int             // reads that were marked
-	lacking int             // writes answered with 503
+	mu          sync.Mutex
+	history     []porcupine.Operation
+	made        map[string]bool // bans whose creation was answered with success
+	written     int             // values of registers
+	known       int             // operations that were answered
+	stale       int             // reads that were marked
+	unavailable int             // writes answered with 503
 }
 
 const (
-	registers  = 3
-	metaTurn   = 5 * time.Second       // for which there are these registers
-	metaPause  = 40 * time.Millisecond // of each client between two operations
-	metaWrites = 4                     // clients
-	metaMade   = 8000                  // bans that are made once at the most: a read gets 10 000 rows, the registers among them
+	registers        = 3
+	registerLifetime = 5 * time.Second       // for which there are these registers
+	metaPause        = 40 * time.Millisecond // of each client between two operations
+	metaClients      = 4                     // clients
+	maxCreatedBans   = 8000                  // bans that are made once at the most: a read gets 10 000 rows, the registers among them
 )
 
 // register is the input of an operation.
@@ -128,12 +128,12 @@ func (m *metadata) run(ctx context.Context, client int) {
 	for n := 0; ctx.Err() == nil; n++ {
 		at := m.nodes[rng.IntN(len(m.nodes))]
 		m.mu.Lock()
-		room := len(m.made) < metaMade
+		room := len(m.made) < maxCreatedBans
 		m.mu.Unlock()
 		if n%4 == 3 && room {
 			m.create(fmt.Sprintf("made-%d-%d", client, n), at, m.nodes[rng.IntN(len(m.nodes))])
 		} else {
-			m.operate(client, register{key: int(time.Since(m.zero)/metaTurn)*registers + rng.IntN(registers), write: rng.IntN(2) == 0}, at)
+			m.operate(client, register{key: int(time.Since(m.zero)/registerLifetime)*registers + rng.IntN(registers), write: rng.IntN(2) == 0}, at)
 		}
 		select {
 		case <-ctx.Done():
@@ -199,7 +199,7 @@ func (m *metadata) refused(at *node, a answer) {
 		m.ledger.Broken("%s: a write was answered with %d %s", at.name, a.status, a.body)
 		return
 	}
-	m.lacking++
+	m.unavailable++
 	if a.header.Get("Retry-After") == "" {
 		m.ledger.Broken("%s: 503 without Retry-After", at.name)
 	}
@@ -231,7 +231,7 @@ func (m *metadata) check() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if result := porcupine.CheckOperationsTimeout(registerModel, decidable(m.history), time.Minute); result != porcupine.Ok {
-		m.ledger.Broken("the history of %d writes and reads of metadata is not that of one copy: %v%s", len(m.history), result, m.culprits())
+		m.ledger.Broken("the history of %d writes and reads of metadata is not that of one copy: %v%s", len(m.history), result, m.describeViolations())
 	}
 	for _, n := range m.nodes {
 		all, stale, err := bans(n)
@@ -252,7 +252,7 @@ func (m *metadata) check() {
 }
 
 // culprits tells the history of the registers that have none of one copy. m.mu is held.
-func (m *metadata) culprits() (text string) {
+func (m *metadata) describeViolations() (text string) {
 	for _, part := range registerModel.Partition(decidable(m.history)) {
 		if porcupine.CheckOperationsTimeout(registerModel, part, time.Minute) == porcupine.Ok {
 			continue
@@ -270,5 +270,5 @@ func (m *metadata) culprits() (text string) {
 func (m *metadata) report() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return fmt.Sprintf("%d metadata operations answered, %d writes refused for want of a majority, %d stale reads", m.known, m.lacking, m.stale)
+	return fmt.Sprintf("%d metadata operations answered, %d writes refused for want of a majority, %d stale reads", m.known, m.unavailable, m.stale)
 }

@@ -64,13 +64,13 @@ func probe() error {
 }
 
 // door is a network namespace: a thread that lives in it.
-type door struct {
+type namespace struct {
 	do  chan func()
 	tid int
 }
 
-func newDoor() (*door, error) {
-	d := &door{do: make(chan func())}
+func newNamespace() (*namespace, error) {
+	d := &namespace{do: make(chan func())}
 	made := make(chan error)
 	go func() {
 		runtime.LockOSThread() // and not unlocked: the thread ends with the goroutine
@@ -88,13 +88,13 @@ func newDoor() (*door, error) {
 }
 
 // in runs f in the namespace: what it starts is there, and ends when the door is closed if it asks for that.
-func (d *door) in(f func() error) error {
+func (d *namespace) in(f func() error) error {
 	done := make(chan error)
 	d.do <- func() { done <- f() }
 	return <-done
 }
 
-func (d *door) close() { close(d.do) }
+func (d *namespace) close() { close(d.do) }
 
 // tool runs a command of the system.
 func tool(input string, command ...string) error {
@@ -122,7 +122,7 @@ func lose(percent int) string { return fmt.Sprintf("numgen random mod 100 < %d d
 type network struct {
 	bridge string
 	prefix string // of the addresses
-	hosts  []*door
+	hosts  []*namespace
 
 	mu        sync.Mutex
 	filters   map[pair]string
@@ -162,7 +162,7 @@ func newNetwork(size int) (*network, error) {
 }
 
 func (n *network) add(id, i int) error {
-	d, err := newDoor()
+	d, err := newNamespace()
 	if err != nil {
 		return err
 	}

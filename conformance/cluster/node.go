@@ -51,12 +51,12 @@ type node struct {
 	env      []string
 	clock    string // file of the test build
 	settings map[string]string
-	host     *door
+	host     *namespace
 	place    *load.Place // where clients find it
 	client   *http.Client
 
-	log   testkit.Log // of all its processes
-	whole io.Writer   // also gets the log, if not nil
+	log     testkit.Log // of all its processes
+	fullLog io.Writer   // also gets the log, if not nil
 
 	mu      sync.Mutex
 	starts  int
@@ -92,7 +92,7 @@ func (n *node) mqtt() string { return n.ip + ":1883" }
 func (n *node) http() string { return n.ip + ":18083" }
 
 // answers reports whether there is a process that is not paused.
-func (n *node) answers() bool {
+func (n *node) isResponsive() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.process != nil && !n.paused
@@ -103,8 +103,8 @@ func (n *node) begin() error {
 	c := exec.Command(n.program, testkit.SetFlags(n.settings)...)
 	c.Env = append(os.Environ(), n.env...)
 	c.Stdout = &n.log
-	if n.whole != nil {
-		c.Stdout = io.MultiWriter(&n.log, n.whole)
+	if n.fullLog != nil {
+		c.Stdout = io.MultiWriter(&n.log, n.fullLog)
 	}
 	c.Stderr = c.Stdout
 	c.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} // with the thread of the host
@@ -127,7 +127,7 @@ func (n *node) running() *testkit.Process {
 }
 
 // listens waits until the node accepts MQTT clients, and then directs its clients to it.
-func (n *node) listens() error {
+func (n *node) awaitListening() error {
 	var c *load.Conn
 	if err := n.running().Await(func() (err error) {
 		c, _, err = load.Connect(n.mqtt(), 5, load.Hello{ID: "knock-" + n.ip, Clean: true})
@@ -144,7 +144,7 @@ func (n *node) start() error {
 	if err := n.begin(); err != nil {
 		return err
 	}
-	return n.listens()
+	return n.awaitListening()
 }
 
 // kill ends the process as a crash does.
@@ -172,8 +172,8 @@ func (n *node) stop() error {
 }
 
 // pause stops the process where it is; again lets it go on.
-func (n *node) pause() error { return n.hold(true, syscall.SIGSTOP) }
-func (n *node) again() error { return n.hold(false, syscall.SIGCONT) }
+func (n *node) pause() error  { return n.hold(true, syscall.SIGSTOP) }
+func (n *node) resume() error { return n.hold(false, syscall.SIGCONT) }
 
 func (n *node) hold(paused bool, s syscall.Signal) error {
 	n.mu.Lock()
@@ -199,7 +199,7 @@ func (a answer) stale() bool { return a.header.Get("X-Cluster-Stale") != "" }
 var errDown = errors.New("the node is down")
 
 func (n *node) call(method, path string, body any) (answer, error) {
-	if !n.answers() {
+	if !n.isResponsive() {
 		return answer{}, errDown
 	}
 	var r io.Reader
@@ -253,12 +253,12 @@ func (n *node) status() (s api.ClusterStatus, err error) {
 }
 
 // figures are what may not grow.
-type figures struct {
+type resourceUsage struct {
 	Goroutines, Descriptors, Heap, Resident int
 }
 
 // measure collects garbage and gives the figures of a node.
-func (n *node) measure() (f figures, err error) {
+func (n *node) measure() (f resourceUsage, err error) {
 	if a, err := n.call("POST", "/api/node/vm/gc", nil); err != nil || a.status/100 != 2 {
 		return f, fmt.Errorf("%s: collect garbage: %w %d %s", n.name, err, a.status, a.body)
 	}
@@ -279,5 +279,5 @@ func (n *node) measure() (f figures, err error) {
 	}
 	fields := strings.Fields(string(text))
 	pages, err := strconv.Atoi(fields[1])
-	return figures{int(vm.Scheduler.Goroutines), len(files), int(vm.Memory.Used), pages * os.Getpagesize()}, err
+	return resourceUsage{int(vm.Scheduler.Goroutines), len(files), int(vm.Memory.Used), pages * os.Getpagesize()}, err
 }

@@ -105,7 +105,7 @@ func buildTest(dir string) (program string, err error) {
 }
 
 // giveClock gives a node of the test build a clock.
-func (n *node) giveClock() error {
+func (n *node) enableClock() error {
 	if err := os.MkdirAll(n.dir, 0o700); err != nil {
 		return err
 	}
@@ -126,7 +126,7 @@ func (n *node) setClock(shift time.Duration) error {
 }
 
 // clockIs asks a node for its time and gives how far it is from that of the system.
-func (n *node) clockIs() (time.Duration, error) {
+func (n *node) clockOffset() (time.Duration, error) {
 	var rows []struct {
 		Node     string
 		Datetime string

@@ -95,7 +95,7 @@ func TestUpgrade(t *testing.T) {
 	replace := func(i int, program, version string) {
 		t.Helper()
 		is[i] = version
-		w.must(t, w.suffer(fault{fmt.Sprintf("%s becomes %s", w.nodes[i].name, version), true, func(w *world, _ *happening) error {
+		w.must(t, w.inject(fault{fmt.Sprintf("%s becomes %s", w.nodes[i].name, version), true, func(w *world, _ *faultRun) error {
 			if err := w.nodes[i].stop(); err != nil {
 				return err
 			}
@@ -106,10 +106,10 @@ func TestUpgrade(t *testing.T) {
 		w.must(t, w.subscriptions(5)) // a SUBACK means the same across releases
 	}
 	replace(order[0], command(t), now)
-	w.must(t, w.suffer(fault{"somebody has doubts", true, func(w *world, _ *happening) error { return w.back(w.nodes[order[0]], old) }}, beat()))
+	w.must(t, w.inject(fault{"somebody has doubts", true, func(w *world, _ *faultRun) error { return w.back(w.nodes[order[0]], old) }}, beat()))
 	replace(order[1], command(t), now)
 	// One of this release leads from now on, while a member does not know all that it does.
-	w.must(t, w.suffer(fault{"the last one of the release before restarts", true, func(w *world, _ *happening) error {
+	w.must(t, w.inject(fault{"the last one of the release before restarts", true, func(w *world, _ *faultRun) error {
 		return errors.Join(w.nodes[order[2]].stop(), w.nodes[order[2]].start())
 	}}, beat()))
 	if marked := w.nodes[order[0]].logged("node is marked up") + w.nodes[order[1]].logged("node is marked up"); marked > 0 {

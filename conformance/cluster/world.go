@@ -30,17 +30,17 @@ type world struct {
 	random   *rand.Rand
 	seed     uint64
 
-	groups      []*crew // by node
-	roamers     []*load.Subscriber
-	shunned     atomic.Pointer[node] // no roamer goes there
-	still       atomic.Bool          // no roamer goes anywhere
-	unrested    bool                 // roamers go on while a fault lasts
-	deaths      int                  // clients that have left a will
-	audiences   []*load.Audience     // that have to get everything
-	probes      int
-	slowest     time.Duration // from the end of a fault until all nodes agree
-	slowestWhat string
-	base        map[*node]figures // before the load
+	groups           []*clientGroup // by node
+	roamers          []*load.Subscriber
+	avoided          atomic.Pointer[node] // no roamer goes there
+	roamingPaused    atomic.Bool          // no roamer goes anywhere
+	roamDuringFaults bool                 // roamers go on while a fault lasts
+	willClients      int                  // clients that have left a will
+	audiences        []*load.Audience     // that have to get everything
+	probes           int
+	slowest          time.Duration // from the end of a fault until all nodes agree
+	slowestWhat      string
+	base             map[*node]resourceUsage // before the load
 
 	ctx     context.Context
 	cancel  context.CancelFunc
@@ -49,7 +49,7 @@ type world struct {
 }
 
 // crew is the clients of one node. They stay there, with their sessions.
-type crew struct {
+type clientGroup struct {
 	node        *node
 	publishers  []*load.Publisher
 	subscribers []*load.Subscriber
@@ -68,7 +68,7 @@ func newWorld(net *network, nodes []*node, seed uint64, pause time.Duration) *wo
 	shared.Filters = []*load.Interest{{Prefix: "s/", QoS: 2}}
 	w.audiences = append(w.audiences, shared)
 	for i, n := range nodes {
-		c := &crew{node: n}
+		c := &clientGroup{node: n}
 		w.groups = append(w.groups, c)
 		for k, v := range []wire.Version{4, 5} {
 			c.publisher(w, fmt.Sprintf("p%d%c", i+1, 'a'+k), v, []int{6, 16}[k], pause)
@@ -87,10 +87,10 @@ func newWorld(net *network, nodes []*node, seed uint64, pause time.Duration) *wo
 		c.member(w, id("member"), "g", shared)
 	}
 	// Clients that go from node to node, with their sessions and without a word to the node before.
-	roaming := &crew{}
+	roaming := &clientGroup{}
 	for k := range 3 {
 		s := roaming.subscriber(w, fmt.Sprint("roamer-", k+1), wire.Version(4+k%2), 2, fmt.Sprintf("t/p%d%c/", 1+k%len(nodes), 'a'+k%2))
-		s.Patience, s.Roam = 60, w.somewhere(s, rand.New(rand.NewPCG(seed, uint64(10+k))))
+		s.Patience, s.Roam = 60, w.nodePicker(s, rand.New(rand.NewPCG(seed, uint64(10+k))))
 	}
 	w.roamers = roaming.subscribers
 	// A group that only the first node has members of.
@@ -103,7 +103,7 @@ func newWorld(net *network, nodes []*node, seed uint64, pause time.Duration) *wo
 	return w
 }
 
-func (c *crew) publisher(w *world, id string, v wire.Version, window int, pause time.Duration) {
+func (c *clientGroup) publisher(w *world, id string, v wire.Version, window int, pause time.Duration) {
 	p := &load.Publisher{ID: id, Version: v, Window: window, Pause: pause, Ledger: w.ledger, Place: c.node.place,
 		Random: rand.New(rand.NewPCG(w.seed, uint64(100+len(w.groups)*10+len(c.publishers))))}
 	add := func(topic string, qos byte, k load.Kind, weight int) {
@@ -121,7 +121,7 @@ func (c *crew) publisher(w *world, id string, v wire.Version, window int, pause 
 }
 
 // subscriber makes a subscriber to everything that begins with prefix, and to the markers. "" is for members of a group.
-func (c *crew) subscriber(w *world, id string, v wire.Version, qos byte, prefix string) *load.Subscriber {
+func (c *clientGroup) subscriber(w *world, id string, v wire.Version, qos byte, prefix string) *load.Subscriber {
 	s := &load.Subscriber{ID: id, Version: v, Audience: load.NewAudience(id, false), Ledger: w.ledger}
 	if c.node != nil {
 		s.Place = c.node.place
@@ -139,21 +139,21 @@ func (c *crew) subscriber(w *world, id string, v wire.Version, qos byte, prefix 
 }
 
 // member makes a member of a share group.
-func (c *crew) member(w *world, id, group string, of *load.Audience) {
+func (c *clientGroup) member(w *world, id, group string, of *load.Audience) {
 	s := c.subscriber(w, id, 5, 2, "")
 	s.Audience = of
 	s.Filters = append(s.Filters, &load.Filter{Name: "$share/" + group + "/s/#", Interest: of.Filters[0]})
 }
 
 // somewhere gives a node that takes clients, by chance.
-func (w *world) somewhere(s *load.Subscriber, random *rand.Rand) func() string {
+func (w *world) nodePicker(s *load.Subscriber, random *rand.Rand) func() string {
 	return func() string {
-		if at := s.At(); w.still.Load() && at != "" {
+		if at := s.At(); w.roamingPaused.Load() && at != "" {
 			return at
 		}
 		var all []string
 		for _, n := range w.nodes {
-			if at := n.place.Address(); at != "" && n != w.shunned.Load() {
+			if at := n.place.Address(); at != "" && n != w.avoided.Load() {
 				all = append(all, at)
 			}
 		}
@@ -171,27 +171,27 @@ func (w *world) open() error {
 		errs = append(errs, n.begin())
 	}
 	for _, n := range w.nodes {
-		errs = append(errs, n.listens())
+		errs = append(errs, n.awaitListening())
 	}
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
-	if err := w.formed(w.nodes); err != nil {
+	if err := w.awaitFormed(w.nodes); err != nil {
 		return err
 	}
-	if err := w.crossing(); err != nil {
+	if err := w.probeRouting(); err != nil {
 		return err
 	}
-	if err := w.registered(); err != nil {
+	if err := w.awaitRegistry(); err != nil {
 		return err
 	}
-	for _, c := range append(w.groups, &crew{subscribers: w.roamers}) {
+	for _, c := range append(w.groups, &clientGroup{subscribers: w.roamers}) {
 		if err := w.subscribe(c); err != nil {
 			return err
 		}
 	}
 	// On a busy machine a SUBACK may not have waited for a node that was late. Routes go in order, so those of this probe are the last.
-	if err := w.crossing(); err != nil {
+	if err := w.probeRouting(); err != nil {
 		return err
 	}
 	if err := w.baseline(); err != nil {
@@ -200,14 +200,14 @@ func (w *world) open() error {
 	for _, c := range w.groups {
 		w.publish(c)
 	}
-	for k := range metaWrites {
+	for k := range metaClients {
 		w.tasks.Go(func() { w.metadata.run(w.ctx, k) })
 	}
 	return nil
 }
 
 // subscribe connects the subscribers of a node and waits for their SUBACKs.
-func (w *world) subscribe(c *crew) error {
+func (w *world) subscribe(c *clientGroup) error {
 	ctx, cancel := context.WithTimeout(w.ctx, load.Patience)
 	defer cancel()
 	for _, s := range c.subscribers {
@@ -226,7 +226,7 @@ func (w *world) subscribe(c *crew) error {
 }
 
 // publish lets the publishers of a node begin.
-func (w *world) publish(c *crew) {
+func (w *world) publish(c *clientGroup) {
 	for _, p := range c.publishers {
 		w.drained.Add(1)
 		w.tasks.Go(func() {
@@ -257,12 +257,12 @@ func (w *world) poll(what string, within time.Duration, ready func() (bool, stri
 }
 
 // formed waits until these nodes all see each other, all of them running, and read metadata that are not stale.
-func (w *world) formed(nodes []*node) error {
-	return w.poll("the nodes are one cluster", 2*load.Patience, func() (bool, string) { return together(nodes) })
+func (w *world) awaitFormed(nodes []*node) error {
+	return w.poll("the nodes are one cluster", 2*load.Patience, func() (bool, string) { return isFormed(nodes) })
 }
 
 // together reports whether nodes are one cluster, and what is missing.
-func together(nodes []*node) (ok bool, missing string) {
+func isFormed(nodes []*node) (ok bool, missing string) {
 	leader := ""
 	for _, n := range nodes {
 		s, err := n.status()
@@ -293,7 +293,7 @@ func together(nodes []*node) (ok bool, missing string) {
 }
 
 // registered waits until every node has its clients registered, if some are to roam: in the first seconds of a cluster nobody does.
-func (w *world) registered() error {
+func (w *world) awaitRegistry() error {
 	if len(w.roamers) == 0 {
 		return nil
 	}
@@ -317,7 +317,7 @@ func (w *world) registered() error {
 }
 
 // crossing waits until messages cross between all nodes.
-func (w *world) crossing() error {
+func (w *world) probeRouting() error {
 	w.probes++
 	topic := fmt.Sprint("probe/", w.probes)
 	var ends []*load.Conn
@@ -336,11 +336,11 @@ func (w *world) crossing() error {
 			return err
 		}
 	}
-	return w.crosses(topic, ends)
+	return w.awaitDelivery(topic, ends)
 }
 
 // crosses publishes through every node until each of these, which are subscribed, has what came through each.
-func (w *world) crosses(topic string, ends []*load.Conn) error {
+func (w *world) awaitDelivery(topic string, ends []*load.Conn) error {
 	const again = 100 * time.Millisecond
 	ctx, cancel := context.WithTimeout(w.ctx, agreeWithin)
 	defer cancel()
@@ -400,7 +400,7 @@ func (w *world) leader(of *node) (found *node, err error) {
 		if err != nil || s.Leader == nil {
 			return false, fmt.Sprint(s, err)
 		}
-		i := slices.IndexFunc(w.nodes, func(n *node) bool { return n.name == *s.Leader && n.answers() })
+		i := slices.IndexFunc(w.nodes, func(n *node) bool { return n.name == *s.Leader && n.isResponsive() })
 		if i < 0 {
 			return false, *s.Leader + " does not run"
 		}
@@ -431,7 +431,7 @@ func (w *world) follower() (*node, error) {
 }
 
 // anyone is a node by chance.
-func (w *world) anyone() *node { return w.nodes[w.random.IntN(len(w.nodes))] }
+func (w *world) randomNode() *node { return w.nodes[w.random.IntN(len(w.nodes))] }
 
 func (w *world) index(n *node) int { return slices.Index(w.nodes, n) }
 
@@ -455,13 +455,13 @@ func (w *world) acked(more int) error {
 func (w *world) rest(d time.Duration) { time.Sleep(d) }
 
 // healed waits until the nodes agree again and says how long that took.
-func (w *world) healed(what string, newcomers *newcomers) error {
+func (w *world) awaitRecovery(what string, faultSubscribers *faultSubscribers) error {
 	begun := time.Now()
-	if err := w.poll("the nodes are one cluster after "+what, agreeWithin, func() (bool, string) { return together(w.nodes) }); err != nil {
+	if err := w.poll("the nodes are one cluster after "+what, agreeWithin, func() (bool, string) { return isFormed(w.nodes) }); err != nil {
 		w.ledger.Broken("the nodes do not agree (G7): %v", err)
 		return nil
 	}
-	if err := newcomers.reached(w); err != nil {
+	if err := faultSubscribers.checkDelivery(w); err != nil {
 		w.ledger.Broken("the nodes do not agree (G7): routes after %s: %v", what, err)
 	}
 	if err := w.sameMetadata(); err != nil {
@@ -558,7 +558,7 @@ func (w *world) mark() error {
 		}
 	}
 	var errs []error
-	for _, c := range append(w.groups, &crew{subscribers: w.roamers}) {
+	for _, c := range append(w.groups, &clientGroup{subscribers: w.roamers}) {
 		for _, s := range c.subscribers {
 			if !s.Online() {
 				continue

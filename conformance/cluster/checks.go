@@ -9,7 +9,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
 )
 
-// Room for what may come and go in a process that does not grow.
+// How much a node's resource usage may exceed its baseline without counting as a leak.
 const (
 	slackGoroutines  = 24
 	slackDescriptors = 24
@@ -17,10 +17,11 @@ const (
 	slackResident    = 128 << 20
 )
 
-// unusedFor is how long nodes keep connections to each other that nobody uses: with five of them there are more than there is room for.
+// idleConnTimeout is how long nodes keep idle connections to each other. With five nodes, these connections exceed the
+// slack, so the check has to outwait them.
 const idleConnTimeout = time.Minute
 
-// baseline measures the nodes for growth to compare with.
+// baseline records the resource usage of each node for checkGrowth.
 func (w *world) baseline() error {
 	w.base = map[*node]resourceUsage{}
 	for _, n := range w.nodes {
@@ -33,11 +34,12 @@ func (w *world) baseline() error {
 	return nil
 }
 
-// growth measures the nodes after everything, with the same clients: what they have more is what faults have left.
+// checkGrowth checks that each node has returned to its baseline. The clients are the same as then, so any excess was
+// leaked during the faults.
 func (w *world) checkGrowth() {
 	for _, n := range w.nodes {
 		b := w.base[n]
-		err := w.poll(n.name+" is as large as it was", idleConnTimeout+load.Patience, func() (bool, string) {
+		err := w.poll(n.name+" returns to its baseline", idleConnTimeout+load.Patience, func() (bool, string) {
 			f, err := n.measure()
 			if err != nil {
 				return false, err.Error()
@@ -46,12 +48,12 @@ func (w *world) checkGrowth() {
 				f.Heap <= b.Heap+slackHeap && f.Resident <= b.Resident+slackResident, fmt.Sprintf("%+v, was %+v", f, b)
 		})
 		if err != nil {
-			w.ledger.Broken("something grows (G8): %v", err)
+			w.ledger.Broken("resource leak (G8): %v", err)
 		}
 	}
 }
 
-// retained holds the retained messages that a new subscriber gets through each node to what was acknowledged by any.
+// retained checks that a new subscriber on each node gets the retained messages that any node has acknowledged.
 func (w *world) retained() {
 	for _, n := range w.nodes {
 		if err := load.Observe(w.ledger, n.mqtt(), "r/", nil); err != nil {
@@ -60,7 +62,7 @@ func (w *world) retained() {
 	}
 }
 
-// restarted stops all nodes in order, starts them and lets everybody have what comes: nothing may come twice.
+// checkRestart stops all nodes gracefully and starts them again, to check that no message is delivered twice.
 func (w *world) checkRestart() error {
 	if err := w.pauseRoaming(); err != nil {
 		return err
@@ -83,9 +85,9 @@ func (w *world) checkRestart() error {
 	if err := w.probeRouting(); err != nil {
 		return err
 	}
-	if err := w.mark(); err != nil { // whatever comes again comes before
-		w.ledger.Broken("after a stop in order: %v", err)
+	if err := w.mark(); err != nil { // duplicates would arrive before the markers
+		w.ledger.Broken("after a graceful restart: %v", err)
 	}
-	time.Sleep(200 * time.Millisecond) // what is wrong and comes behind it
+	time.Sleep(200 * time.Millisecond) // give duplicates that follow the markers time to arrive
 	return nil
 }

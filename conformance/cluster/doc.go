@@ -1,3 +1,4 @@
-// Package cluster is the fault suite of clusters: real processes of the broker, each in a network namespace of its own, that are killed,
-// paused, cut off from each other and started again under load, and the ledger of what they owe. README.md says what is tried.
+// Package cluster is the cluster fault suite. It runs real broker processes, each in its own network namespace, and
+// kills, pauses, partitions and restarts them under load. A ledger of acknowledged messages shows whether the cluster
+// has met its guarantees. README.md lists the faults and the checks.
 package cluster

@@ -16,21 +16,22 @@ import (
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 )
 
-// fault is something that happens to a cluster of three or five nodes under load, and is over when it returns.
+// fault is a failure that is injected into a loaded cluster of three or five nodes. Its do function removes the failure
+// again before it returns.
 type fault struct {
 	name     string
-	restarts bool // processes: the figures of those that come after say nothing about growth
+	restarts bool // it restarts processes, so clients may lose their connections
 	do       func(w *world, f *faultRun) error
 }
 
-// happening is what is known of a fault while it lasts.
+// faultRun is the state of one injection of a fault.
 type faultRun struct {
 	faultSubscribers faultSubscribers
-	steady           map[*node][]int // connections of the clients that have to stay
+	steady           map[*node][]int // connection counts before the fault; see connectCounts
 	beat             time.Duration
 }
 
-// faults are all that can be done to a cluster that stays one.
+// faults lists the faults that leave the cluster's membership unchanged. LACEWING_CLUSTER_FAULT matches their names.
 var faults = []fault{
 	{"kill -9 of the leader", true, func(w *world, f *faultRun) error {
 		n, err := w.leader(w.randomNode())
@@ -46,13 +47,13 @@ var faults = []fault{
 		}
 		return w.killAndRestart(f, n, w.randomDuration(0, 1500*time.Millisecond))
 	}},
-	{"kill -9 of a node, away until it counts as down", true, func(w *world, f *faultRun) error {
+	{"kill -9 of a node until it counts as down", true, func(w *world, f *faultRun) error {
 		return w.killAndRestart(f, w.randomNode(), 4*f.beat+w.randomDuration(0, time.Second))
 	}},
 	{"kill -9 of a node whose clients leave wills", true, func(w *world, f *faultRun) error {
 		return w.killWithWills(f, 0)
 	}},
-	{"kill -9 of a node whose clients leave wills, away until it counts as down", true, func(w *world, f *faultRun) error {
+	{"kill -9 of a node whose clients leave wills until it counts as down", true, func(w *world, f *faultRun) error {
 		return w.killWithWills(f, 4*f.beat+w.randomDuration(0, time.Second))
 	}},
 	{"kill -9 of the node that a session comes from", true, func(w *world, f *faultRun) error {
@@ -71,7 +72,7 @@ var faults = []fault{
 			if err := n.begin(); err != nil {
 				return err
 			}
-			time.Sleep(w.randomDuration(0, 400*time.Millisecond)) // the instant of the kill
+			time.Sleep(w.randomDuration(0, 400*time.Millisecond)) // randomizes the moment of the kill
 			n.kill()
 		}
 		return n.start()
@@ -111,15 +112,15 @@ var faults = []fault{
 		}
 		return w.partition(f, w.others(n)[:(len(w.nodes)-1)/2]...)
 	}},
-	{"a partition with everybody alone", false, func(w *world, f *faultRun) error {
+	{"a partition that isolates every node", false, func(w *world, f *faultRun) error {
 		if err := w.net.filter(w.between(w.nodes, w.nodes, drop)); err != nil {
 			return err
 		}
 		return w.checkPartition(f, w.nodes, nil)
 	}},
-	{"a leader that is not heard", false, func(w *world, f *faultRun) error { return w.oneWay(f, true) }},
-	{"a leader that does not hear", false, func(w *world, f *faultRun) error { return w.oneWay(f, false) }},
-	{"a partition that comes and goes", false, func(w *world, f *faultRun) error {
+	{"a leader that cannot send", false, func(w *world, f *faultRun) error { return w.oneWay(f, true) }},
+	{"a leader that cannot receive", false, func(w *world, f *faultRun) error { return w.oneWay(f, false) }},
+	{"a flapping partition", false, func(w *world, f *faultRun) error {
 		for i := range 8 {
 			a := w.randomNode()
 			b := w.others(a)[w.random.IntN(len(w.nodes)-1)]
@@ -148,19 +149,19 @@ var faults = []fault{
 		}
 		return nil
 	}},
-	{"loss of packets", false, func(w *world, f *faultRun) error {
+	{"packet loss", false, func(w *world, f *faultRun) error {
 		if err := w.net.filter(w.between(w.nodes, w.nodes, lose(5+w.random.IntN(20)))); err != nil {
 			return err
 		}
 		w.rest(4 * time.Second)
 		return w.net.heal()
 	}},
-	{"links that are open at one end only", true, func(w *world, f *faultRun) error {
+	{"half-open links", true, func(w *world, f *faultRun) error {
 		n := w.randomNode()
 		if err := w.net.filter(w.between([]*node{n}, w.others(n), drop)); err != nil {
 			return err
 		}
-		n.kill() // nobody is told
+		n.kill() // the filter hides the closed connections from the peers
 		if err := f.faultSubscribers.subscribe(w); err != nil {
 			return err
 		}
@@ -170,7 +171,7 @@ var faults = []fault{
 		w.rest(w.randomDuration(0, time.Second))
 		return w.net.heal()
 	}},
-	{"a restart of one node after the other", true, func(w *world, f *faultRun) error {
+	{"a rolling restart", true, func(w *world, f *faultRun) error {
 		for _, n := range w.nodes {
 			if err := n.stop(); err != nil {
 				w.ledger.Broken("%v", err)
@@ -189,12 +190,12 @@ var faults = []fault{
 	}},
 }
 
-// chance is a time between two.
+// randomDuration returns a random duration in [from, to).
 func (w *world) randomDuration(from, to time.Duration) time.Duration {
 	return from + time.Duration(w.random.Int64N(int64(to-from)))
 }
 
-// suffer has a fault happen under load, and checks what has to hold afterwards.
+// inject runs a fault under load and checks that the cluster recovers.
 func (w *world) inject(f fault, beat time.Duration) error {
 	if err := w.acked(50 + w.random.IntN(100)); err != nil {
 		return fmt.Errorf("before %s: %w", f.name, err)
@@ -225,7 +226,8 @@ func (w *world) inject(f fault, beat time.Duration) error {
 	return nil
 }
 
-// newcomers are clients that have subscribed while a fault lasted, on every node that took them in: everything has to reach them after it.
+// faultSubscribers are clients that subscribe during a fault, one on each responsive node. After the fault, they must
+// receive messages from all nodes.
 type faultSubscribers struct {
 	topic string
 	ends  []*load.Conn
@@ -238,7 +240,7 @@ func (x *faultSubscribers) subscribe(w *world) error {
 		}
 		c, _, err := load.Connect(n.mqtt(), 5, load.Hello{ID: "newcomer-" + n.ip, Clean: true})
 		if err != nil {
-			return fmt.Errorf("%s takes no new client: %w", n.name, err)
+			return fmt.Errorf("%s accepts no new client: %w", n.name, err)
 		}
 		x.ends = append(x.ends, c)
 		if err := c.Subscribe(x.topic, 1); err != nil {
@@ -249,7 +251,7 @@ func (x *faultSubscribers) subscribe(w *world) error {
 }
 
 func (x *faultSubscribers) checkDelivery(w *world) error {
-	if len(x.ends) == 0 { // then they come now
+	if len(x.ends) == 0 { // the fault has not connected any, so connect them now
 		if err := x.subscribe(w); err != nil {
 			return err
 		}
@@ -259,11 +261,11 @@ func (x *faultSubscribers) checkDelivery(w *world) error {
 
 func (x *faultSubscribers) close() {
 	for _, c := range x.ends {
-		_ = c.Close() // it has served
+		_ = c.Close() // the error does not matter here
 	}
 }
 
-// die kills a node and starts it again after a while.
+// killAndRestart kills a node and starts it again after downtime.
 func (w *world) killAndRestart(f *faultRun, n *node, downtime time.Duration) error {
 	n.kill()
 	if err := f.faultSubscribers.subscribe(w); err != nil {
@@ -273,7 +275,8 @@ func (w *world) killAndRestart(f *faultRun, n *node, downtime time.Duration) err
 	return n.start()
 }
 
-// moving has clients go elsewhere, and kills a node in the midst of it: from is where the client was, owner decides where it is.
+// killDuringMove makes each roaming client change nodes, and kills a node during the move. victim chooses that node,
+// given the client's previous node and the owner of its registry shard.
 func (w *world) killDuringMove(f *faultRun, victim func(s *load.Subscriber, from, owner *node) *node) error {
 	for _, s := range w.roamers {
 		at := s.At()
@@ -284,7 +287,7 @@ func (w *world) killDuringMove(f *faultRun, victim func(s *load.Subscriber, from
 		}
 		n := victim(s, from, owner)
 		s.Move()
-		time.Sleep(w.randomDuration(0, 40*time.Millisecond)) // the instant of the kill
+		time.Sleep(w.randomDuration(0, 40*time.Millisecond)) // randomizes the moment of the kill
 		n.kill()
 		w.rest(w.randomDuration(0, 4*f.beat))
 		if err := n.start(); err != nil {
@@ -297,7 +300,7 @@ func (w *world) killDuringMove(f *faultRun, victim func(s *load.Subscriber, from
 	return nil
 }
 
-// owner is the node that decides where a client is, of those that are all up.
+// owner returns the node that owns the client's registry shard when all nodes are up.
 func (w *world) owner(clientID string) (*node, error) {
 	s, err := w.randomNode().status()
 	if err != nil {
@@ -313,11 +316,11 @@ func (w *world) owner(clientID string) (*node, error) {
 	if i := slices.IndexFunc(w.nodes, func(n *node) bool { return n.name == name }); i >= 0 {
 		return w.nodes[i], nil
 	}
-	return nil, fmt.Errorf("%s is none of the nodes", name)
+	return nil, fmt.Errorf("%s is not a node of this cluster", name)
 }
 
-// bereave kills a node whose clients leave wills, and starts it again, at once or after a while: either it has them still to publish, or others
-// have done so.
+// killWithWills kills a node whose clients have wills, and starts it again after downtime. Each will must be published
+// once, by that node or by the others.
 func (w *world) killWithWills(f *faultRun, downtime time.Duration) error {
 	n := w.randomNode()
 	wills, err := w.connectWithWills(n, 4, 4)
@@ -325,7 +328,7 @@ func (w *world) killWithWills(f *faultRun, downtime time.Duration) error {
 		return err
 	}
 	n.kill()
-	wills() // are owed from now on
+	wills() // the wills must now be published
 	if downtime > 0 {
 		if err := f.faultSubscribers.subscribe(w); err != nil {
 			return err
@@ -335,7 +338,8 @@ func (w *world) killWithWills(f *faultRun, downtime time.Duration) error {
 	return n.start()
 }
 
-// mortals are clients of a node that leave wills, so many with a session that stays and so many without. owed says that the node is dead.
+// connectWithWills connects the given numbers of clients with persistent and with clean sessions to n, each with a
+// will. Call owed after killing the node, to enter the wills in the ledger.
 func (w *world) connectWithWills(n *node, persistent, clean int) (owed func(), err error) {
 	var dead []func()
 	for i := range persistent + clean {
@@ -349,7 +353,7 @@ func (w *world) connectWithWills(n *node, persistent, clean int) (owed func(), e
 			return nil, err
 		}
 		dead = append(dead, func() {
-			_ = c.Close() // its node is gone
+			_ = c.Close() // the connection is already broken
 			w.ledger.Ack(s, number, false)
 		})
 	}
@@ -360,9 +364,10 @@ func (w *world) connectWithWills(n *node, persistent, clean int) (owed func(), e
 	}, nil
 }
 
-// admit connects a client, which comes again for a while when it is refused: a node that was cut off has to hear from its leader first.
+// admit connects a client and retries for a while, because a node that was partitioned refuses clients until it hears
+// from the leader.
 func (w *world) admit(n *node, h load.Hello) (c *load.Conn, err error) {
-	err = w.poll(h.ID+" is let in", 5*time.Second, func() (bool, string) {
+	err = w.poll(h.ID+" is accepted", 5*time.Second, func() (bool, string) {
 		var refusal error
 		c, _, refusal = load.Connect(n.mqtt(), 5, h)
 		return refusal == nil, fmt.Sprint(refusal)
@@ -370,12 +375,12 @@ func (w *world) admit(n *node, h load.Hello) (c *load.Conn, err error) {
 	return c, err
 }
 
-// hold pauses a node for a while.
+// pauseNode suspends a node for d.
 func (w *world) pauseNode(f *faultRun, n *node, d time.Duration) error {
 	if err := n.pause(); err != nil {
 		return err
 	}
-	defer func() { _ = n.resume() }() // on the way of an error; else it goes on already
+	defer func() { _ = n.resume() }() // only has an effect after an error
 	if err := f.faultSubscribers.subscribe(w); err != nil {
 		return err
 	}
@@ -383,7 +388,7 @@ func (w *world) pauseNode(f *faultRun, n *node, d time.Duration) error {
 	return n.resume()
 }
 
-// between gives the same filter for both directions between two sets of nodes.
+// between returns the same filter for both directions between two sets of nodes.
 func (w *world) between(a, b []*node, filter string) map[pair]string {
 	all := map[pair]string{}
 	for _, x := range a {
@@ -396,7 +401,7 @@ func (w *world) between(a, b []*node, filter string) map[pair]string {
 	return all
 }
 
-// part cuts nodes off that are no majority.
+// partition isolates a minority of the nodes.
 func (w *world) partition(f *faultRun, minority ...*node) error {
 	if err := w.net.filter(w.between(minority, w.others(minority...), drop)); err != nil {
 		return err
@@ -404,7 +409,7 @@ func (w *world) partition(f *faultRun, minority ...*node) error {
 	return w.checkPartition(f, minority, w.others(minority...))
 }
 
-// oneWay takes one direction between the leader and all others away.
+// oneWay drops the leader's outbound packets to all other nodes, or its inbound ones.
 func (w *world) oneWay(f *faultRun, outbound bool) error {
 	n, err := w.leader(w.randomNode())
 	if err != nil {
@@ -424,8 +429,8 @@ func (w *world) oneWay(f *faultRun, outbound bool) error {
 	return w.checkPartition(f, []*node{n}, w.others(n))
 }
 
-// minority checks what a partition leaves: those without a majority serve their clients, refuse to change metadata and say that what they
-// show may be old, the others can be written again. Then it heals the partition.
+// checkPartition checks the cluster during a partition, and then heals it. Nodes without a quorum must keep serving
+// their clients, reject metadata writes and mark reads as stale. The other nodes must accept writes.
 func (w *world) checkPartition(f *faultRun, minority, majority []*node) error {
 	err := each(minority, func(n *node) error {
 		return w.poll(n.name+" refuses writes and marks reads", load.Patience, func() (bool, string) {
@@ -444,14 +449,14 @@ func (w *world) checkPartition(f *faultRun, minority, majority []*node) error {
 		return err
 	}
 	if err := each(majority, func(n *node) error {
-		return w.poll(n.name+" takes writes", load.Patience, func() (bool, string) {
+		return w.poll(n.name+" accepts writes", load.Patience, func() (bool, string) {
 			a, err := ban(n, "taken", "taken")
 			return err == nil && a.status/100 == 2, fmt.Sprintf("write: %v %d %s", err, a.status, a.body)
 		})
 	}); err != nil {
 		return err
 	}
-	if err := each(minority, func(n *node) error { // publishers there go on
+	if err := each(minority, func(n *node) error { // publishing must still work in the minority
 		for _, p := range w.groups[w.index(n)].publishers {
 			before, _ := p.Acknowledged()
 			if err := w.poll("publications on "+n.name+" are acknowledged", load.Patience, func() (bool, string) {
@@ -469,7 +474,7 @@ func (w *world) checkPartition(f *faultRun, minority, majority []*node) error {
 	return w.net.heal()
 }
 
-// each does something for all of these nodes at the same time.
+// each calls f for all nodes concurrently.
 func each(nodes []*node, f func(*node) error) error {
 	errs := make([]error, len(nodes))
 	var all sync.WaitGroup
@@ -480,9 +485,10 @@ func each(nodes []*node, f func(*node) error) error {
 	return errors.Join(errs...)
 }
 
-// everybody waits until all clients that do not drop their connections themselves have one: what the fault before has ended is made again.
+// awaitClients waits until the clients have reconnected after the previous fault. It ignores those that drop their
+// connections on purpose.
 func (w *world) awaitClients() error {
-	return w.poll("everybody is connected", load.Patience, func() (bool, string) {
+	return w.poll("all clients are connected", load.Patience, func() (bool, string) {
 		for _, c := range w.groups {
 			for _, p := range c.publishers {
 				if !p.Connected() {
@@ -499,7 +505,7 @@ func (w *world) awaitClients() error {
 	})
 }
 
-// connects counts the connections of all clients that do not drop them themselves.
+// connectCounts returns how often each client has connected, except for those that drop their connections on purpose.
 func (w *world) connectCounts() map[*node][]int {
 	all := map[*node][]int{}
 	for _, c := range w.groups {
@@ -516,7 +522,7 @@ func (w *world) connectCounts() map[*node][]int {
 	return all
 }
 
-// stayed checks that no client has lost its connection.
+// checkConnections checks that no client has reconnected since before was recorded.
 func (w *world) checkConnections(what string, before map[*node][]int) {
 	now := w.connectCounts()
 	for n, counts := range before {
@@ -526,18 +532,18 @@ func (w *world) checkConnections(what string, before map[*node][]int) {
 	}
 }
 
-// rested has all roamers stay where they are, and waits until their sessions have arrived there with everything.
+// pauseRoaming keeps the roaming clients on their nodes and waits until all session moves are complete.
 func (w *world) pauseRoaming() error {
 	if len(w.roamers) == 0 {
 		return nil
 	}
 	w.roamingPaused.Store(true)
-	chosen := map[*load.Subscriber]bool{} // where it stays: it has been seen there
+	chosen := map[*load.Subscriber]bool{} // clients that were seen connected
 	since := 0
 	return w.poll("no session moves", 2*load.Patience, func() (bool, string) {
 		for _, s := range w.roamers {
 			if chosen[s] = chosen[s] || s.Where() != ""; !chosen[s] {
-				return false, s.ID + " is nowhere"
+				return false, s.ID + " is not connected"
 			}
 		}
 		for _, n := range w.nodes {
@@ -553,12 +559,12 @@ func (w *world) pauseRoaming() error {
 			}
 		}
 		since++
-		return since >= 5, "" // what one node has not begun yet another has ended
+		return since >= 5, "" // the nodes are sampled one by one, so a single round could miss a move
 	})
 }
 
-// order kills all nodes and starts them again in an order, with gaps. Nobody is left who knows the wills of its clients but the node
-// itself, which has those of clients with a session.
+// restartAll kills all nodes and starts them in the given order, with gaps. No other node survives to publish a
+// client's will, so the home node must recover it from its store.
 func (w *world) restartAll(order []int) error {
 	wills, err := w.connectWithWills(w.randomNode(), 8, 0)
 	if err != nil {
@@ -567,7 +573,7 @@ func (w *world) restartAll(order []int) error {
 	for _, n := range w.nodes {
 		n.kill()
 	}
-	wills() // are owed from now on
+	wills() // the wills must now be published
 	var errs []error
 	for _, i := range order {
 		w.rest(w.randomDuration(0, 3*time.Second))

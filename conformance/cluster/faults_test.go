@@ -46,12 +46,12 @@ func TestMain(m *testing.M) {
 		}
 		code, err := enter()
 		if err != nil {
-			code = without(err)
+			code = runWithoutNetwork(m, err)
 		}
 		os.Exit(code)
 	}
 	if err := probe(); err != nil {
-		os.Exit(without(err))
+		os.Exit(runWithoutNetwork(m, err))
 	}
 	dir, err := os.MkdirTemp("", "lacewing-cluster-")
 	if err != nil {
@@ -73,13 +73,22 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// without says that there are no tests here, which in CI is a failure.
-func without(err error) (code int) {
-	fmt.Fprintf(os.Stderr, "conformance/cluster: %v; the suite needs root or user namespaces, ip and nft\n", err)
-	if os.Getenv("CI") != "" {
-		return 1
+// noNetwork says why this machine cannot run clusters. It is empty if it can.
+var noNetwork string
+
+// runWithoutNetwork runs the tests so that each one that needs a cluster reports that it cannot run.
+func runWithoutNetwork(m *testing.M, err error) (code int) {
+	noNetwork = fmt.Sprintf("%v; the suite needs ip, nft, and root or user namespaces", err)
+	fmt.Fprintln(os.Stderr, "conformance/cluster:", noNetwork)
+	return m.Run()
+}
+
+// needNetwork skips the test, or fails it in CI, if this machine cannot run clusters.
+func needNetwork(t *testing.T) {
+	t.Helper()
+	if noNetwork != "" {
+		testkit.Unavailable(t, noNetwork)
 	}
-	return 0
 }
 
 // chooseSeed gives the seed of a test, and says it.
@@ -95,6 +104,7 @@ func chooseSeed(t *testing.T) uint64 {
 // command gives the program that the tests start: that of this tree, or the one that the environment names.
 func command(t *testing.T) string {
 	t.Helper()
+	needNetwork(t)
 	if path := os.Getenv("LACEWING_CLUSTER_COMMAND"); path != "" {
 		return path
 	}
@@ -120,6 +130,7 @@ func pause() time.Duration {
 // build makes a world of so many nodes.
 func build(t *testing.T, size int, program string, pause time.Duration, more map[string]string) *world {
 	t.Helper()
+	needNetwork(t)
 	seed := chooseSeed(t)
 	net, err := newNetwork(size)
 	if err != nil {

@@ -24,8 +24,7 @@ var long = []struct {
 // TestLong runs the long part.
 func TestLong(t *testing.T) {
 	if *rounds == 0 {
-		t.Log("this is the short set: LACEWING_CLUSTER_ROUNDS=1 or more runs orders, five nodes, clocks and snapshots")
-		return
+		t.Skip("part of the long set; set LACEWING_CLUSTER_ROUNDS to 1 or more to run it")
 	}
 	for _, l := range long {
 		t.Run(l.name, l.test)
@@ -57,6 +56,7 @@ func five(t *testing.T) {
 // tried makes a world of the test build.
 func tried(t *testing.T, more map[string]string) *world {
 	t.Helper()
+	needNetwork(t)
 	program, err := buildTest(programDir)
 	if err != nil {
 		t.Fatal(err)

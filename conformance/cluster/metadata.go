@@ -19,9 +19,9 @@ import (
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/load"
 )
 
-// metadata are clients that write and read bans through all nodes: some bans are registers, whose history has to be that of one
-// copy, others are made once and have to be there from then on. Reads that are marked stale promise nothing. There are other registers
-// every few seconds, so that each history is short enough to be decided.
+// metadata runs clients that write and read bans through all nodes. Some bans serve as registers, whose history must be
+// linearizable. The others are created once and must exist from then on. Reads that are marked as stale are not
+// checked. The registers are replaced every few seconds, to keep each history short enough to check.
 type metadata struct {
 	nodes  []*node
 	ledger *load.Ledger
@@ -30,19 +30,19 @@ type metadata struct {
 
 	mu          sync.Mutex
 	history     []porcupine.Operation
-	made        map[string]bool // bans whose creation was answered with success
-	written     int             // values of registers
-	known       int             // operations that were answered
-	stale       int             // reads that were marked
+	made        map[string]bool // bans that were created successfully
+	written     int             // last value written to a register
+	known       int             // operations with a known result
+	stale       int             // reads that were marked as stale
 	unavailable int             // writes answered with 503
 }
 
 const (
 	registers        = 3
-	registerLifetime = 5 * time.Second       // for which there are these registers
-	metaPause        = 40 * time.Millisecond // of each client between two operations
-	metaClients      = 4                     // clients
-	maxCreatedBans   = 8000                  // bans that are made once at the most: a read gets 10 000 rows, the registers among them
+	registerLifetime = 5 * time.Second       // how long a set of registers is used
+	metaPause        = 40 * time.Millisecond // pause between two operations of a client
+	metaClients      = 4                     // number of clients
+	maxCreatedBans   = 8000                  // leaves room for the registers in a page of 10,000 bans
 )
 
 // register is the input of an operation.
@@ -50,10 +50,10 @@ type register struct {
 	key   int
 	write bool
 	value int
-	at    string // node
+	at    string // name of the node that was called
 }
 
-// registerModel is a set of registers.
+// registerModel is the sequential specification of a set of registers.
 var registerModel = porcupine.Model{
 	Partition: func(history []porcupine.Operation) [][]porcupine.Operation {
 		parts := map[int][]porcupine.Operation{}
@@ -79,12 +79,12 @@ var registerModel = porcupine.Model{
 	},
 }
 
-// open is when a write returns of which nobody knows whether it was done.
+// open is the return time of a write whose outcome is unknown.
 const open = int64(24 * time.Hour)
 
-// decidable gives a history without the writes that are open and were never read. It is that of one copy if and only if the whole one is: such a
-// write may never have been done, and if it was, nobody looked between it and the next. With all of them there are too many orders to try, when
-// no node answers for some seconds.
+// decidable removes the writes whose outcome is unknown and whose value was never read. This does not change whether
+// the history is linearizable: such a write may never have happened, and if it did, nothing observed it. Without this
+// step, a few seconds of outage leave too many orders to search.
 func decidable(history []porcupine.Operation) []porcupine.Operation {
 	read := map[register]bool{}
 	for _, o := range history {
@@ -109,7 +109,7 @@ func ban(n *node, who, text string) (answer, error) {
 	return n.call("POST", "/api/v3/banned", map[string]any{"who": who, "as": "client_id", "reason": "a test", "desc": text, "until": 4102444800})
 }
 
-// bans reads all of them through a node, with their texts.
+// bans returns all bans and their descriptions, as read through n.
 func bans(n *node) (all map[string]string, stale bool, err error) {
 	var page struct {
 		Items []struct{ Who, Desc string }
@@ -122,7 +122,7 @@ func bans(n *node) (all map[string]string, stale bool, err error) {
 	return all, stale, err
 }
 
-// run is one client.
+// run is the main loop of one client.
 func (m *metadata) run(ctx context.Context, client int) {
 	rng := rand.New(rand.NewPCG(m.seed, uint64(1000+client)))
 	for n := 0; ctx.Err() == nil; n++ {
@@ -158,11 +158,11 @@ func (m *metadata) operate(client int, in register, at *node) {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		switch {
-		case err == errDown: // was not asked
+		case err == errDown: // the request was not sent
 			return
 		case err == nil && a.status/100 == 2:
 			m.known++
-		default: // it may have been done, be done now, later or never
+		default: // the write may take effect at any later time, or never
 			o.Return = open
 			if err == nil {
 				m.refused(at, a)
@@ -182,7 +182,7 @@ func (m *metadata) operate(client int, in register, at *node) {
 		return
 	}
 	v := 0
-	if text := all[registerName(in.key)]; text != "" { // it was not written before
+	if text := all[registerName(in.key)]; text != "" { // an unwritten register reads as 0
 		if v, err = strconv.Atoi(text); err != nil {
 			m.ledger.Broken("%s: register %d is %q", at.name, in.key, text)
 			return
@@ -193,7 +193,8 @@ func (m *metadata) operate(client int, in register, at *node) {
 	m.history = append(m.history, o)
 }
 
-// refused notes a write that was refused: by want of a majority, and by nothing else. m.mu is held.
+// refused counts a rejected write. The only acceptable rejection is 503 with Retry-After, for a missing quorum. m.mu is
+// held.
 func (m *metadata) refused(at *node, a answer) {
 	if a.status != http.StatusServiceUnavailable {
 		m.ledger.Broken("%s: a write was answered with %d %s", at.name, a.status, a.body)
@@ -205,7 +206,7 @@ func (m *metadata) refused(at *node, a answer) {
 	}
 }
 
-// create makes a ban through one node, and looks for it through another as soon as that is answered.
+// create creates a ban through one node and checks that another node returns it immediately.
 func (m *metadata) create(who string, at, through *node) {
 	a, err := ban(at, who, "made")
 	if err != nil {
@@ -222,16 +223,17 @@ func (m *metadata) create(who string, at, through *node) {
 	m.known++
 	m.mu.Unlock()
 	if all, stale, err := bans(through); err == nil && !stale && all[who] == "" {
-		m.ledger.Broken("%s: the ban of %s, answered with %d by %s, is not there", through.name, who, a.status, at.name)
+		m.ledger.Broken("%s: the ban of %s, answered with %d by %s, is missing", through.name, who, a.status, at.name)
 	}
 }
 
-// check holds the history against the model, and every node against what was answered. All of them run and are not cut off.
+// check verifies that the history is linearizable and that every node has every created ban. All nodes must be running
+// and connected.
 func (m *metadata) check() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if result := porcupine.CheckOperationsTimeout(registerModel, decidable(m.history), time.Minute); result != porcupine.Ok {
-		m.ledger.Broken("the history of %d writes and reads of metadata is not that of one copy: %v%s", len(m.history), result, m.describeViolations())
+		m.ledger.Broken("the history of %d writes and reads of metadata is not linearizable: %v%s", len(m.history), result, m.describeViolations())
 	}
 	for _, n := range m.nodes {
 		all, stale, err := bans(n)
@@ -246,12 +248,12 @@ func (m *metadata) check() {
 			}
 		}
 		if lost > 0 {
-			m.ledger.Broken("%s: %d of %d bans that were answered with success are lost", n.name, lost, len(m.made))
+			m.ledger.Broken("%s: %d of %d successfully created bans are lost", n.name, lost, len(m.made))
 		}
 	}
 }
 
-// culprits tells the history of the registers that have none of one copy. m.mu is held.
+// describeViolations prints the histories of the registers that are not linearizable. m.mu is held.
 func (m *metadata) describeViolations() (text string) {
 	for _, part := range registerModel.Partition(decidable(m.history)) {
 		if porcupine.CheckOperationsTimeout(registerModel, part, time.Minute) == porcupine.Ok {
@@ -266,9 +268,9 @@ func (m *metadata) describeViolations() (text string) {
 	return text
 }
 
-// report says what was done.
+// report summarizes the operations.
 func (m *metadata) report() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return fmt.Sprintf("%d metadata operations answered, %d writes refused for want of a majority, %d stale reads", m.known, m.unavailable, m.stale)
+	return fmt.Sprintf("%d metadata operations answered, %d writes refused without a quorum, %d stale reads", m.known, m.unavailable, m.stale)
 }

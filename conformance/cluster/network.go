@@ -16,16 +16,17 @@ import (
 	"time"
 )
 
-// enteredVar marks the run of the test program that has a network of its own.
+// enteredVar is set in the environment of the test process that runs in its own network namespace.
 const enteredVar = "LACEWING_CLUSTER_ENTERED"
 
-// errNoNetwork says that network namespaces cannot be made here.
-var errNoNetwork = errors.New("no network namespaces here")
+// errNoNetwork means that this machine does not allow the suite to create its networks.
+var errNoNetwork = errors.New("cannot create network namespaces")
 
-// enter runs the test program once more, in a network namespace of its own, where it has its bridges and is alone with them; everything is gone
-// with the process. Who is not root is root in a user namespace, where the system allows that.
+// enter runs the test program again in a new network namespace and returns its exit code. The suite's bridges are
+// invisible outside that namespace and disappear with the process. Without root, it also creates a user namespace, if
+// the system allows that.
 func enter() (code int, err error) {
-	runtime.LockOSThread() // the program is ended with this thread
+	runtime.LockOSThread() // Pdeathsig kills the child when this thread exits
 	defer runtime.UnlockOSThread()
 	again := exec.Command(os.Args[0], os.Args[1:]...)
 	again.Stdin, again.Stdout, again.Stderr = os.Stdin, os.Stdout, os.Stderr
@@ -45,7 +46,7 @@ func enter() (code int, err error) {
 	return again.ProcessState.ExitCode(), nil
 }
 
-// probe says whether the tools for a network are here and work.
+// probe checks that ip and nft are installed and can build a network.
 func probe() error {
 	for _, name := range []string{"ip", "nft"} {
 		if _, err := exec.LookPath(name); err != nil {
@@ -63,7 +64,7 @@ func probe() error {
 	return nil
 }
 
-// door is a network namespace: a thread that lives in it.
+// namespace is a network namespace, represented by an OS thread that runs in it.
 type namespace struct {
 	do  chan func()
 	tid int
@@ -73,7 +74,7 @@ func newNamespace() (*namespace, error) {
 	d := &namespace{do: make(chan func())}
 	made := make(chan error)
 	go func() {
-		runtime.LockOSThread() // and not unlocked: the thread ends with the goroutine
+		runtime.LockOSThread() // never unlocked, so the thread exits with the goroutine
 		err := syscall.Unshare(syscall.CLONE_NEWNET)
 		d.tid = syscall.Gettid()
 		made <- err
@@ -87,7 +88,8 @@ func newNamespace() (*namespace, error) {
 	return d, <-made
 }
 
-// in runs f in the namespace: what it starts is there, and ends when the door is closed if it asks for that.
+// in runs f in the namespace. Processes that f starts inherit the namespace. If they set Pdeathsig, they are killed
+// when it is closed.
 func (d *namespace) in(f func() error) error {
 	done := make(chan error)
 	d.do <- func() { done <- f() }
@@ -96,7 +98,7 @@ func (d *namespace) in(f func() error) error {
 
 func (d *namespace) close() { close(d.do) }
 
-// tool runs a command of the system.
+// tool runs a system command with the given standard input.
 func tool(input string, command ...string) error {
 	c := exec.Command(command[0], command[1:]...)
 	c.Stdin = strings.NewReader(input)
@@ -106,27 +108,28 @@ func tool(input string, command ...string) error {
 	return nil
 }
 
-// pair is a direction between two hosts.
+// pair is one direction between two hosts.
 type pair struct{ from, to int }
 
-// What a filter does with packets.
+// Packet filters, as nftables statements.
 const (
 	drop   = "drop"
 	reject = "meta l4proto tcp reject with tcp reset"
 )
 
-// lose is a filter that drops so many packets in a hundred.
+// lose returns a filter that drops the given percentage of packets.
 func lose(percent int) string { return fmt.Sprintf("numgen random mod 100 < %d drop", percent) }
 
-// network is a bridge with hosts, each in its namespace. The test is on the bridge and reaches all of them, whatever is cut.
+// network is a bridge with hosts, each in its own namespace. The test process is also on the bridge, and filters never
+// affect its connections.
 type network struct {
 	bridge string
-	prefix string // of the addresses
+	prefix string // common prefix of the IP addresses
 	hosts  []*namespace
 
 	mu        sync.Mutex
 	filters   map[pair]string
-	redirects map[pair]int // port of the test that gets what goes to the cluster port
+	redirects map[pair]int // local port that receives the connections to the cluster port instead
 	proxies   []*proxy
 }
 
@@ -136,10 +139,10 @@ var networks struct {
 	n int
 }
 
-// clusterPort is that of every node.
+// clusterPort is the port on which every node listens for its peers.
 const clusterPort = 5370
 
-// newNetwork makes a network.
+// newNetwork creates a network with size hosts.
 func newNetwork(size int) (*network, error) {
 	networks.Lock()
 	networks.n++
@@ -182,7 +185,7 @@ func (n *network) add(id, i int) error {
 	})
 }
 
-// here is the address of the test, address that of a host.
+// here returns the IP address of the test process, and address returns the address of host i.
 func (n *network) here() string         { return n.prefix + "254" }
 func (n *network) address(i int) string { return n.prefix + fmt.Sprint(i+1) }
 
@@ -193,13 +196,13 @@ func (n *network) close() {
 	for _, d := range n.hosts {
 		d.close()
 	}
-	_ = tool("", "ip", "link", "del", n.bridge) // it goes with the process at the latest
+	_ = tool("", "ip", "link", "del", n.bridge) // if this fails, the bridge disappears with the process
 }
 
-// cut filters what goes in one direction.
+// cut sets the filter for one direction.
 func (n *network) cut(p pair, filter string) error { return n.filter(map[pair]string{p: filter}) }
 
-// filter sets filters; "" takes one away.
+// filter sets several filters. An empty string removes a filter.
 func (n *network) filter(filters map[pair]string) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -214,7 +217,7 @@ func (n *network) filter(filters map[pair]string) error {
 	return n.apply(changed)
 }
 
-// heal takes all filters away.
+// heal removes all filters.
 func (n *network) heal() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -226,7 +229,8 @@ func (n *network) heal() error {
 	return n.apply(changed)
 }
 
-// redirect sends new connections from a host to the cluster port of another to a port of the test; 0 ends that.
+// redirect sends new cluster connections in one direction to a port of the test process. Port 0 removes the
+// redirection.
 func (n *network) redirect(p pair, port int) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -234,7 +238,7 @@ func (n *network) redirect(p pair, port int) error {
 	return n.apply(map[int]bool{p.from: true})
 }
 
-// apply makes the rules of hosts what they should be, at once for each. n.mu is held.
+// apply replaces the nftables rules of the given hosts, atomically for each host. n.mu is held.
 func (n *network) apply(hosts map[int]bool) error {
 	var errs []error
 	for _, i := range slices.Sorted(maps.Keys(hosts)) {
@@ -258,7 +262,7 @@ func (n *network) apply(hosts map[int]bool) error {
 	return errors.Join(errs...)
 }
 
-// slow delays what one host sends and gets on connections to another that begin from now on.
+// slow delays the traffic, in both directions, of all future connections from p.from to p.to.
 func (n *network) slow(p pair, delay time.Duration) error {
 	x, err := newProxy(n.here()+":0", fmt.Sprintf("%s:%d", n.address(p.to), clusterPort), delay)
 	if err != nil {

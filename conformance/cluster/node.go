@@ -27,12 +27,11 @@ import (
 
 const password = "a password of this suite"
 
-// settings are those of nodes that lose nothing by a limit and do nothing by themselves.
+// settings turn off the limits that could drop messages and the background traffic that would disturb the checks.
 var settings = testkit.NodeSettings(map[string]string{
 	"node.cookie":                     "a cookie of this suite",
 	"cluster.discovery":               "static",
 	"cluster.start_wait":              "1s",
-	"cluster.takeover.wait_home":      "10m",
 	"management.listener.http":        "off",
 	"dashboard.default_user.password": password,
 	"log.level":                       "info",
@@ -43,20 +42,20 @@ var settings = testkit.NodeSettings(map[string]string{
 	"zone.external.max_awaiting_rel":  "0",
 })
 
-// Node is one node: its host, its process, and what stays when that ends.
+// node is one broker: its host, its current process, and the state that outlives a process.
 type node struct {
 	name, ip string
 	dir      string
 	program  string
 	env      []string
-	clock    string // file of the test build
+	clock    string // clock offset file of the test build
 	settings map[string]string
 	host     *namespace
-	place    *load.Place // where clients find it
+	place    *load.Place // the address for its clients; empty while it is down
 	client   *http.Client
 
-	log     testkit.Log // of all its processes
-	fullLog io.Writer   // also gets the log, if not nil
+	log     testkit.Log // output of all its processes
+	fullLog io.Writer   // if not nil, also receives the output
 
 	mu      sync.Mutex
 	starts  int
@@ -67,7 +66,7 @@ type node struct {
 // logged counts how often a text appears in the log.
 func (n *node) logged(text string) int { return strings.Count(n.log.String(), text) }
 
-// newNodes makes the nodes of a cluster, which are not started.
+// newNodes creates one node for each host of the network, without starting it.
 func newNodes(net *network, dir, program string, more map[string]string) (nodes []*node) {
 	var seeds []string
 	for i := range net.hosts {
@@ -91,14 +90,14 @@ func newNodes(net *network, dir, program string, more map[string]string) (nodes 
 func (n *node) mqtt() string { return n.ip + ":1883" }
 func (n *node) http() string { return n.ip + ":18083" }
 
-// answers reports whether there is a process that is not paused.
+// isResponsive reports whether the node is running and not paused.
 func (n *node) isResponsive() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.process != nil && !n.paused
 }
 
-// begin starts a process and returns at once. Clients try from now on.
+// begin starts the node's process and returns without waiting for it.
 func (n *node) begin() error {
 	c := exec.Command(n.program, testkit.SetFlags(n.settings)...)
 	c.Env = append(os.Environ(), n.env...)
@@ -107,7 +106,7 @@ func (n *node) begin() error {
 		c.Stdout = io.MultiWriter(&n.log, n.fullLog)
 	}
 	c.Stderr = c.Stdout
-	c.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} // with the thread of the host
+	c.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} // dies with the namespace's thread
 	var p *testkit.Process
 	if err := n.host.in(func() (err error) { p, err = testkit.Launch(c); return err }); err != nil {
 		return err
@@ -126,7 +125,7 @@ func (n *node) running() *testkit.Process {
 	return n.process
 }
 
-// listens waits until the node accepts MQTT clients, and then directs its clients to it.
+// awaitListening waits until the node accepts MQTT clients, and then directs its clients to it.
 func (n *node) awaitListening() error {
 	var c *load.Conn
 	if err := n.running().Await(func() (err error) {
@@ -139,7 +138,7 @@ func (n *node) awaitListening() error {
 	return c.Bye()
 }
 
-// start starts a process and waits until clients are taken.
+// start starts the node and waits until it accepts clients.
 func (n *node) start() error {
 	if err := n.begin(); err != nil {
 		return err
@@ -147,7 +146,7 @@ func (n *node) start() error {
 	return n.awaitListening()
 }
 
-// kill ends the process as a crash does.
+// kill ends the process with SIGKILL.
 func (n *node) kill() {
 	n.place.Set("")
 	n.mu.Lock()
@@ -171,7 +170,7 @@ func (n *node) stop() error {
 	return nil
 }
 
-// pause stops the process where it is; again lets it go on.
+// pause suspends the process with SIGSTOP, and resume continues it.
 func (n *node) pause() error  { return n.hold(true, syscall.SIGSTOP) }
 func (n *node) resume() error { return n.hold(false, syscall.SIGCONT) }
 
@@ -182,20 +181,20 @@ func (n *node) hold(paused bool, s syscall.Signal) error {
 	return n.process.Cmd.Process.Signal(s)
 }
 
-// wipe takes the disk of a node away that does not run.
+// wipe deletes the data directory of a stopped node.
 func (n *node) wipe() error { return os.RemoveAll(n.dir) }
 
-// answer is what a call came to.
+// answer is an HTTP response.
 type answer struct {
 	status int
 	header http.Header
 	body   []byte
 }
 
-// stale reports whether the answer says that it may be old.
+// stale reports whether the response is marked as possibly out of date.
 func (a answer) stale() bool { return a.header.Get("X-Cluster-Stale") != "" }
 
-// errDown is a call of a node that does not run or is paused: it is not made.
+// errDown means that a request was not sent because the node is stopped or paused.
 var errDown = errors.New("the node is down")
 
 func (n *node) call(method, path string, body any) (answer, error) {
@@ -225,7 +224,7 @@ func (n *node) call(method, path string, body any) (answer, error) {
 	return answer{p.StatusCode, p.Header, all}, err
 }
 
-// get reads into a value. stale says that it may be old.
+// get decodes the JSON response for path, and reports whether it is marked as stale.
 func (n *node) get(path string, into any) (stale bool, err error) {
 	a, err := n.call("GET", path, nil)
 	if err != nil {
@@ -237,7 +236,7 @@ func (n *node) get(path string, into any) (stale bool, err error) {
 	return a.stale(), json.Unmarshal(a.body, into)
 }
 
-// metrics are the figures of a node as it shows them.
+// metrics returns the node's Prometheus metrics.
 func (n *node) metrics() (string, error) {
 	a, err := n.call("GET", "/metrics", nil)
 	if err == nil && a.status != http.StatusOK {
@@ -246,18 +245,18 @@ func (n *node) metrics() (string, error) {
 	return string(a.body), err
 }
 
-// status is how a node sees its cluster.
+// status returns the node's view of the cluster.
 func (n *node) status() (s api.ClusterStatus, err error) {
 	_, err = n.get("/api/node/cluster", &s)
 	return s, err
 }
 
-// figures are what may not grow.
+// resourceUsage holds the quantities that are checked for leaks.
 type resourceUsage struct {
 	Goroutines, Descriptors, Heap, Resident int
 }
 
-// measure collects garbage and gives the figures of a node.
+// measure runs the node's garbage collector and returns its resource usage.
 func (n *node) measure() (f resourceUsage, err error) {
 	if a, err := n.call("POST", "/api/node/vm/gc", nil); err != nil || a.status/100 != 2 {
 		return f, fmt.Errorf("%s: collect garbage: %w %d %s", n.name, err, a.status, a.body)

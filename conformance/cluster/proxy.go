@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// proxy is a way between two hosts on which everything takes a while: this kernel and those of many test machines have no netem.
+// proxy is a TCP proxy that delays all data. It replaces netem, which the kernels of many test machines lack.
 type proxy struct {
 	l     net.Listener
 	to    string
@@ -42,7 +42,7 @@ func newProxy(listen, to string, delay time.Duration) (*proxy, error) {
 func (p *proxy) port() int { return p.l.Addr().(*net.TCPAddr).Port }
 
 func (p *proxy) close() {
-	_ = p.l.Close() // nothing is lost
+	_ = p.l.Close() // the error does not matter here
 	p.mu.Lock()
 	p.ended = true
 	for c := range p.conns {
@@ -52,7 +52,7 @@ func (p *proxy) close() {
 	p.tasks.Wait()
 }
 
-// keep notes a connection so that close ends it.
+// keep registers a connection for close. It reports false if the proxy is already closed.
 func (p *proxy) keep(c net.Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -86,25 +86,25 @@ func (p *proxy) drop(c net.Conn) {
 	delete(p.conns, c)
 }
 
-// piece is what was read at once, and when it is to go on.
+// piece is the result of one read, and the time at which to write it.
 type piece struct {
 	b  []byte
 	at time.Time
 }
 
-// pass carries one direction until an end closes.
+// pass copies one direction until either side closes.
 func (p *proxy) pass(from, to net.Conn) {
-	pieces := make(chan piece, 1024) // what is on the way; then it is not read
+	pieces := make(chan piece, 1024) // data in transit; reading blocks while it is full
 	var writing sync.WaitGroup
 	writing.Go(func() {
 		for x := range pieces {
-			time.Sleep(time.Until(x.at)) // the delay
+			time.Sleep(time.Until(x.at))
 			if _, err := to.Write(x.b); err != nil {
 				from.Close()
 				break
 			}
 		}
-		for range pieces { // nobody wants the rest
+		for range pieces { // discard the rest, so that the reader does not block
 		}
 		to.Close()
 	})

@@ -15,14 +15,14 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
 
-// The test build is the command of this tree with two changes that an overlay makes while it is compiled: the wall clock of the process is shifted
-// by what a file says, as a clock that is set shifts it, timers and durations left alone; and raft makes snapshots so often that a node
-// that was away for a moment needs one. Nothing of it is in the product.
+// The test build is the broker of this tree with two changes, which are applied by a compiler overlay so that the
+// product needs no test hooks. The wall clock is shifted by an offset read from a file, while timers and durations are
+// unaffected. Raft takes snapshots so often that a node needs one after a short outage.
 
-// clockVar names the file.
+// clockVar is the environment variable that names the file with the clock offset.
 const clockVar = "LACEWING_CLUSTER_CLOCK"
 
-// shiftSource is put into package time.
+// shiftSource is added to package time.
 const shiftSource = `package time
 
 import (
@@ -50,10 +50,10 @@ var shift = func() *int64 {
 func shifted() int64 { return atomic.LoadInt64(shift) }
 `
 
-// change is a text of a source and what the test build has in its place.
+// change replaces a piece of text in a source file.
 type change struct{ file, old, new string }
 
-// changes are those of the test build.
+// changes returns the replacements of the test build.
 func changes(goroot, root string) []change {
 	return []change{
 		{filepath.Join(goroot, "src/time/time.go"), "func Now() Time {\n\tsec, nsec, mono := runtimeNow()\n",
@@ -63,7 +63,8 @@ func changes(goroot, root string) []change {
 	}
 }
 
-// buildTest makes the test build in dir. All that imports package time is compiled anew for it, which takes some minutes the first time.
+// buildTest compiles the test build into dir. The first call takes minutes, because every package that imports time is
+// recompiled.
 func buildTest(dir string) (program string, err error) {
 	goroot, err := exec.Command("go", "env", "GOROOT").Output()
 	if err != nil {
@@ -104,7 +105,7 @@ func buildTest(dir string) (program string, err error) {
 	return program, testkit.GoBuild(testkit.Target{Package: ".", Flags: []string{"-overlay", overlay}}, program)
 }
 
-// giveClock gives a node of the test build a clock.
+// enableClock creates the clock offset file for a node that runs the test build.
 func (n *node) enableClock() error {
 	if err := os.MkdirAll(n.dir, 0o700); err != nil {
 		return err
@@ -114,7 +115,7 @@ func (n *node) enableClock() error {
 	return n.setClock(0)
 }
 
-// setClock sets its clock to a time from that of the system.
+// setClock sets the offset of the node's wall clock from the system clock.
 func (n *node) setClock(shift time.Duration) error {
 	f, err := os.OpenFile(n.clock, os.O_WRONLY|os.O_CREATE, 0o600)
 	if err != nil {
@@ -125,7 +126,7 @@ func (n *node) setClock(shift time.Duration) error {
 	return err
 }
 
-// clockIs asks a node for its time and gives how far it is from that of the system.
+// clockOffset returns the offset from the system clock of the time that the node reports.
 func (n *node) clockOffset() (time.Duration, error) {
 	var rows []struct {
 		Node     string

@@ -79,9 +79,9 @@ func buildBefore(t *testing.T) string {
 // metadata stay one copy, and what all members have to know for is not done before all of them do.
 func TestUpgrade(t *testing.T) {
 	if *rounds > 0 {
-		t.Log("part of the short set")
-		return
+		t.Skip("part of the short set")
 	}
+	needNetwork(t)
 	old := buildBefore(t)
 	w := build(t, 3, old, pause(), map[string]string{
 		"cluster.link.suback_wait": "20s", // a busy machine is not what is tried
@@ -148,9 +148,6 @@ func (w *world) stay() {
 		w.audiences = slices.DeleteFunc(w.audiences, func(a *load.Audience) bool { return a == s.Audience })
 	}
 	w.roamers = nil
-	for _, n := range w.nodes {
-		delete(n.settings, "cluster.takeover.wait_home")
-	}
 }
 
 // version is that of this tree.

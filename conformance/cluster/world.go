@@ -21,7 +21,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/conformance/internal/wire"
 )
 
-// world is a cluster, the clients that load it, and the ledger of what it owes them.
+// world is a cluster, the clients that load it, and the ledger of the messages that they must receive.
 type world struct {
 	net      *network
 	nodes    []*node
@@ -30,36 +30,37 @@ type world struct {
 	random   *rand.Rand
 	seed     uint64
 
-	groups           []*clientGroup // by node
+	groups           []*clientGroup // one per node
 	roamers          []*load.Subscriber
-	avoided          atomic.Pointer[node] // no roamer goes there
-	roamingPaused    atomic.Bool          // no roamer goes anywhere
-	roamDuringFaults bool                 // roamers go on while a fault lasts
-	willClients      int                  // clients that have left a will
-	audiences        []*load.Audience     // that have to get everything
+	avoided          atomic.Pointer[node] // a node that roaming clients do not choose
+	roamingPaused    atomic.Bool          // roaming clients stay on their nodes
+	roamDuringFaults bool                 // roaming clients keep moving during faults
+	willClients      int                  // number of clients with a will so far
+	audiences        []*load.Audience     // the receivers whose deliveries are checked
 	probes           int
-	slowest          time.Duration // from the end of a fault until all nodes agree
+	slowest          time.Duration // longest recovery after a fault
 	slowestWhat      string
-	base             map[*node]resourceUsage // before the load
+	base             map[*node]resourceUsage // usage before the load started
 
 	ctx     context.Context
 	cancel  context.CancelFunc
 	tasks   sync.WaitGroup
-	drained sync.WaitGroup // publishers
+	drained sync.WaitGroup // the running publishers
 }
 
-// crew is the clients of one node. They stay there, with their sessions.
+// clientGroup is the set of clients that always connect to one node.
 type clientGroup struct {
 	node        *node
 	publishers  []*load.Publisher
 	subscribers []*load.Subscriber
-	late        *load.Subscriber // connects at the end only
+	late        *load.Subscriber // is offline until the end of the test
 }
 
-// agreeWithin is how long after a fault all nodes have to agree: 10 s, and three times that where the test is not alone on the machine.
+// agreeWithin is how long the nodes may take to recover from a fault. The target is 10 s, which is tripled because
+// other tests share the machine.
 var agreeWithin = 30 * time.Second
 
-// newWorld makes nodes and clients. Nothing runs before open.
+// newWorld creates the clients for the given nodes. Nothing runs until open is called.
 func newWorld(net *network, nodes []*node, seed uint64, pause time.Duration) *world {
 	w := &world{net: net, nodes: nodes, ledger: load.NewLedger(), seed: seed, random: rand.New(rand.NewPCG(seed, 1))}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
@@ -74,7 +75,8 @@ func newWorld(net *network, nodes []*node, seed uint64, pause time.Duration) *wo
 			c.publisher(w, fmt.Sprintf("p%d%c", i+1, 'a'+k), v, []int{6, 16}[k], pause)
 		}
 		id := func(what string) string { return fmt.Sprint(what, "-", i+1) }
-		// Every message of every node, in both versions and both qualities of service; one narrow window, one that drops its connections.
+		// The subscribers cover both protocol versions and QoS 1 and 2. One has a small inflight window, and one drops
+		// its connection regularly.
 		c.subscriber(w, id("all"), wire.Version(4+i%2), 2, "t/")
 		c.subscriber(w, id("once"), wire.Version(5-i%2), 1, "t/")
 		c.subscriber(w, id("kept"), 5, 2, "r/")
@@ -86,14 +88,14 @@ func newWorld(net *network, nodes []*node, seed uint64, pause time.Duration) *wo
 		c.late = c.subscriber(w, id("late"), wire.Version(4+i%2), 2, fmt.Sprintf("t/p%da/", 1+(i+2)%len(nodes)))
 		c.member(w, id("member"), "g", shared)
 	}
-	// Clients that go from node to node, with their sessions and without a word to the node before.
+	// Roaming clients resume their sessions on random nodes without closing their previous connections.
 	roaming := &clientGroup{}
 	for k := range 3 {
 		s := roaming.subscriber(w, fmt.Sprint("roamer-", k+1), wire.Version(4+k%2), 2, fmt.Sprintf("t/p%d%c/", 1+k%len(nodes), 'a'+k%2))
 		s.Patience, s.Roam = 60, w.nodePicker(s, rand.New(rand.NewPCG(seed, uint64(10+k))))
 	}
 	w.roamers = roaming.subscribers
-	// A group that only the first node has members of.
+	// This share group has members on the first node only.
 	one := load.NewAudience("group of one node", true)
 	one.Filters = []*load.Interest{{Prefix: "s/", QoS: 2}}
 	w.audiences = append(w.audiences, one)
@@ -120,7 +122,8 @@ func (c *clientGroup) publisher(w *world, id string, v wire.Version, window int,
 	c.publishers = append(c.publishers, p)
 }
 
-// subscriber makes a subscriber to everything that begins with prefix, and to the markers. "" is for members of a group.
+// subscriber adds a client that subscribes to the marker topics and to all topics under prefix. Members of share groups
+// pass an empty prefix.
 func (c *clientGroup) subscriber(w *world, id string, v wire.Version, qos byte, prefix string) *load.Subscriber {
 	s := &load.Subscriber{ID: id, Version: v, Audience: load.NewAudience(id, false), Ledger: w.ledger}
 	if c.node != nil {
@@ -138,14 +141,14 @@ func (c *clientGroup) subscriber(w *world, id string, v wire.Version, qos byte, 
 	return s
 }
 
-// member makes a member of a share group.
+// member adds a member of a share group.
 func (c *clientGroup) member(w *world, id, group string, of *load.Audience) {
 	s := c.subscriber(w, id, 5, 2, "")
 	s.Audience = of
 	s.Filters = append(s.Filters, &load.Filter{Name: "$share/" + group + "/s/#", Interest: of.Filters[0]})
 }
 
-// somewhere gives a node that takes clients, by chance.
+// nodePicker returns a function that picks the address of a random running node for the roaming client s.
 func (w *world) nodePicker(s *load.Subscriber, random *rand.Rand) func() string {
 	return func() string {
 		if at := s.At(); w.roamingPaused.Load() && at != "" {
@@ -164,7 +167,7 @@ func (w *world) nodePicker(s *load.Subscriber, random *rand.Rand) func() string 
 	}
 }
 
-// open starts the nodes and lets the clients in: subscribers first, and the publishers once all of those have their SUBACK.
+// open starts the nodes and the clients. Publishers start only after all subscribers have their SUBACKs.
 func (w *world) open() error {
 	var errs []error
 	for _, n := range w.nodes {
@@ -190,7 +193,8 @@ func (w *world) open() error {
 			return err
 		}
 	}
-	// On a busy machine a SUBACK may not have waited for a node that was late. Routes go in order, so those of this probe are the last.
+	// On a busy machine, a SUBACK may have been sent before a slow node had the route. Routes are sent in order, so
+	// once this probe succeeds, all earlier routes are in place.
 	if err := w.probeRouting(); err != nil {
 		return err
 	}
@@ -225,7 +229,7 @@ func (w *world) subscribe(c *clientGroup) error {
 	return nil
 }
 
-// publish lets the publishers of a node begin.
+// publish starts the publishers of a group.
 func (w *world) publish(c *clientGroup) {
 	for _, p := range c.publishers {
 		w.drained.Add(1)
@@ -236,7 +240,7 @@ func (w *world) publish(c *clientGroup) {
 	}
 }
 
-// close ends everything.
+// close stops all clients and nodes, and removes the network.
 func (w *world) close() {
 	w.cancel()
 	for _, n := range w.nodes {
@@ -256,12 +260,13 @@ func (w *world) poll(what string, within time.Duration, ready func() (bool, stri
 	})
 }
 
-// formed waits until these nodes all see each other, all of them running, and read metadata that are not stale.
+// awaitFormed waits until the nodes form one cluster.
 func (w *world) awaitFormed(nodes []*node) error {
 	return w.poll("the nodes are one cluster", 2*load.Patience, func() (bool, string) { return isFormed(nodes) })
 }
 
-// together reports whether nodes are one cluster, and what is missing.
+// isFormed reports whether the nodes agree on a leader, see each other running and serve current metadata. If not, it
+// also describes what is missing.
 func isFormed(nodes []*node) (ok bool, missing string) {
 	leader := ""
 	for _, n := range nodes {
@@ -292,7 +297,8 @@ func isFormed(nodes []*node) (ok bool, missing string) {
 	return true, ""
 }
 
-// registered waits until every node has its clients registered, if some are to roam: in the first seconds of a cluster nobody does.
+// awaitRegistry waits until every node claims its clients in the registry, which starts a few seconds after the cluster
+// has formed. Only roaming clients need it.
 func (w *world) awaitRegistry() error {
 	if len(w.roamers) == 0 {
 		return nil
@@ -303,27 +309,27 @@ func (w *world) awaitRegistry() error {
 			if err != nil {
 				return false, fmt.Sprint(n.name, ": ", err)
 			}
-			_ = c.Close() // it has served
+			_ = c.Close() // the error does not matter here
 			m, err := n.metrics()
 			if err != nil {
 				return false, err.Error()
 			}
 			if strings.Contains(m, "\nlacewing_registry_claims_total 0\n") || !strings.Contains(m, "\nlacewing_registry_unready_shards 0\n") {
-				return false, n.name + " registers nobody"
+				return false, n.name + " does not use the registry yet"
 			}
 		}
 		return true, ""
 	})
 }
 
-// crossing waits until messages cross between all nodes.
+// probeRouting waits until messages are routed between all pairs of nodes.
 func (w *world) probeRouting() error {
 	w.probes++
 	topic := fmt.Sprint("probe/", w.probes)
 	var ends []*load.Conn
 	defer func() {
 		for _, c := range ends {
-			_ = c.Close() // it has served
+			_ = c.Close() // the error does not matter here
 		}
 	}()
 	for i, n := range w.nodes {
@@ -339,7 +345,8 @@ func (w *world) probeRouting() error {
 	return w.awaitDelivery(topic, ends)
 }
 
-// crosses publishes through every node until each of these, which are subscribed, has what came through each.
+// awaitDelivery publishes to topic through every node until each of the subscribers in ends has received a message
+// through each node.
 func (w *world) awaitDelivery(topic string, ends []*load.Conn) error {
 	const again = 100 * time.Millisecond
 	ctx, cancel := context.WithTimeout(w.ctx, agreeWithin)
@@ -372,13 +379,13 @@ func (w *world) awaitDelivery(topic string, ends []*load.Conn) error {
 			for len(got) < len(w.nodes) {
 				p, err := c.Await(ctx)
 				if err != nil {
-					missing[i] = fmt.Sprintf("a subscriber has got only what came through %v: %v", slices.Sorted(maps.Keys(got)), err)
+					missing[i] = fmt.Sprintf("a subscriber has only received messages through %v: %v", slices.Sorted(maps.Keys(got)), err)
 					return
 				}
 				if p.Type == wire.TypePublish && p.Topic == topic {
 					got[p.Payload] = true
 					if p.QoS == 1 {
-						_ = c.Acknowledge(p) // reading tells
+						_ = c.Acknowledge(p) // the next read reports a broken connection
 					}
 				}
 			}
@@ -393,7 +400,7 @@ func (w *world) awaitDelivery(topic string, ends []*load.Conn) error {
 	return nil
 }
 
-// leader is the node that leads in the eyes of another.
+// leader returns the leader according to the node of.
 func (w *world) leader(of *node) (found *node, err error) {
 	err = w.poll("there is a leader", load.Patience, func() (bool, string) {
 		s, err := of.status()
@@ -402,7 +409,7 @@ func (w *world) leader(of *node) (found *node, err error) {
 		}
 		i := slices.IndexFunc(w.nodes, func(n *node) bool { return n.name == *s.Leader && n.isResponsive() })
 		if i < 0 {
-			return false, *s.Leader + " does not run"
+			return false, *s.Leader + " is not running"
 		}
 		found = w.nodes[i]
 		return true, ""
@@ -410,7 +417,7 @@ func (w *world) leader(of *node) (found *node, err error) {
 	return found, err
 }
 
-// others are the nodes that are not among these.
+// others returns all nodes except these.
 func (w *world) others(these ...*node) (rest []*node) {
 	for _, n := range w.nodes {
 		if !slices.Contains(these, n) {
@@ -420,7 +427,7 @@ func (w *world) others(these ...*node) (rest []*node) {
 	return rest
 }
 
-// follower is a node that does not lead, by chance.
+// follower returns a random node that is not the leader.
 func (w *world) follower() (*node, error) {
 	l, err := w.leader(w.nodes[0])
 	if err != nil {
@@ -430,12 +437,12 @@ func (w *world) follower() (*node, error) {
 	return rest[w.random.IntN(len(rest))], nil
 }
 
-// anyone is a node by chance.
+// randomNode returns a random node.
 func (w *world) randomNode() *node { return w.nodes[w.random.IntN(len(w.nodes))] }
 
 func (w *world) index(n *node) int { return slices.Index(w.nodes, n) }
 
-// acked waits until so many more messages are acknowledged.
+// acked waits until that many more messages have been acknowledged.
 func (w *world) acked(more int) error {
 	first, _ := w.ledger.Counts()
 	for {
@@ -451,10 +458,11 @@ func (w *world) acked(more int) error {
 	}
 }
 
-// rest lets the load run for a while: how long a fault lasts.
+// rest lets the load run for d, which is how a fault gets its duration.
 func (w *world) rest(d time.Duration) { time.Sleep(d) }
 
-// healed waits until the nodes agree again and says how long that took.
+// awaitRecovery checks that the nodes agree on members, routes and metadata after a fault, and records how long that
+// took.
 func (w *world) awaitRecovery(what string, faultSubscribers *faultSubscribers) error {
 	begun := time.Now()
 	if err := w.poll("the nodes are one cluster after "+what, agreeWithin, func() (bool, string) { return isFormed(w.nodes) }); err != nil {
@@ -473,7 +481,7 @@ func (w *world) awaitRecovery(what string, faultSubscribers *faultSubscribers) e
 	return nil
 }
 
-// sameMetadata holds what the nodes answer against each other.
+// sameMetadata waits until every node has all bans that the first node has.
 func (w *world) sameMetadata() error {
 	return w.poll("metadata are equal", agreeWithin, func() (bool, string) {
 		var first map[string]bool
@@ -489,7 +497,7 @@ func (w *world) sameMetadata() error {
 			if first == nil {
 				first = names
 			}
-			for who := range first { // bans are made meanwhile, and none is taken back
+			for who := range first { // bans are only ever added, so later reads may have more
 				if !names[who] {
 					return false, fmt.Sprintf("%s does not have the ban of %s", n.name, who)
 				}
@@ -499,7 +507,8 @@ func (w *world) sameMetadata() error {
 	})
 }
 
-// settle ends the load, lets everybody have what is for them and writes down what has not come. All nodes run.
+// settle stops the publishers, waits for all deliveries, and records the missing ones in the ledger. All nodes must be
+// running.
 func (w *world) settle() {
 	for _, c := range w.groups {
 		for _, p := range c.publishers {
@@ -523,7 +532,7 @@ func (w *world) settle() {
 		w.ledger.Broken("%v", err)
 	}
 	for _, a := range w.audiences {
-		// What was sent through a node before its marker has come now, unless its quality of service is another, or it is shared.
+		// Messages with a different QoS than the marker, and shared ones, may still be on their way.
 		for limit := time.Now().Add(load.Patience); ; {
 			texts, count := w.ledger.Missing(a, 5)
 			if count == 0 {
@@ -538,8 +547,8 @@ func (w *world) settle() {
 	}
 }
 
-// mark publishes a message through every node and waits until all subscribers that are there have all of them: what was sent before
-// through a node is before its marker.
+// mark publishes a marker message through every node and waits until all online subscribers have received all markers.
+// Earlier messages through the same node arrive before its marker.
 func (w *world) mark() error {
 	ctx, cancel := context.WithTimeout(w.ctx, 2*load.Patience)
 	defer cancel()
@@ -571,7 +580,7 @@ func (w *world) mark() error {
 	return errors.Join(errs...)
 }
 
-// voters counts the members that vote in the eyes of a node.
+// voters returns the number of voting members according to n.
 func voters(n *node) (count int, err error) {
 	s, err := n.status()
 	for _, m := range s.Members {
@@ -582,9 +591,9 @@ func voters(n *node) (count int, err error) {
 	return count, err
 }
 
-// report is the last line of a run.
+// report returns the summary line of a run.
 func (w *world) report(what string) string {
 	acked, arrived := w.ledger.Counts()
-	return fmt.Sprintf("%s: seed %d, %d messages acknowledged, %d arrivals checked, %s; agreed %v after a fault at the latest (%s)", what, w.seed, acked, arrived,
+	return fmt.Sprintf("%s: seed %d, %d messages acknowledged, %d arrivals checked, %s; slowest recovery %v (%s)", what, w.seed, acked, arrived,
 		w.metadata.report(), w.slowest.Round(10*time.Millisecond), w.slowestWhat)
 }

@@ -11,10 +11,10 @@ var suite = mutants.Suite{
 	Mutations: mutations,
 }
 
-// mutations are the faults that the suite has to find, each time.
+// mutations are the bugs that the suite must detect on every run.
 var mutations = []mutants.Mutation{
 	{
-		Name: "what waits for a node is dropped on reconnect",
+		Name: "a link's queue is dropped on reconnect",
 		File: "node/links.go",
 		Old:  "answer.SessionPresent = answer.AssignedClientID != \"\" && answer.AssignedClientID == hello.Username",
 		New:  "answer.SessionPresent = false",
@@ -28,34 +28,34 @@ var mutations = []mutants.Mutation{
 		Test: "TestSubscribed",
 	},
 	{
-		Name: "a repeated QoS 2 message of a node is new",
+		Name: "QoS 2 duplicates on links are delivered",
 		File: "engine/link_forward.go",
 		Old:  "		if known {\n",
 		New:  "		if false && known {\n",
 		Test: "TestFaults",
 	},
 	{
-		Name: "metadata are read without asking the leader",
+		Name: "metadata is read without asking the leader",
 		File: "raftstore/forward.go",
 		Old:  "			if s.hasApplied(index) {",
 		New:  "			if index > 0 {",
 		Test: "TestFaults",
 	}, {
-		Name: "marks are written before all members know them",
+		Name: "the liveness table is written too early",
 		File: "cluster/marks.go",
 		Old:  "s.FeatureLevel() < raftstore.MarksLevel",
 		New:  "s.FeatureLevel() < 0",
 		Test: "TestUpgrade",
 	},
 	{
-		Name: "clients are registered at their own node only",
+		Name: "clients are not claimed in the registry",
 		File: "engine/home_claims.go",
-		Old:  "	h := e.home()\n	if h == nil {\n		return Fence{}, packet.Success\n",
-		New:  "	h := e.home()\n	if h == nil || len(id) > 0 {\n		return Fence{}, packet.Success\n",
+		Old:  "	h := e.registry()\n	if h == nil {\n		return Fence{}, packet.Success\n",
+		New:  "	h := e.registry()\n	if h == nil || len(id) > 0 {\n		return Fence{}, packet.Success\n",
 		Test: "TestFaults",
 	},
 	{
-		Name: "wills of a dead node's clients are nobody's",
+		Name: "wills held after a restart are dropped",
 		File: "cluster/registry.go",
 		Old:  "r.o.Sessions.ReleaseWill(p.ClientID, p.Fence, p.Kind == Publish)",
 		New:  "r.o.Sessions.ReleaseWill(p.ClientID, p.Fence, false)",

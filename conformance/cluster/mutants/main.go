@@ -15,7 +15,7 @@ var suite = mutants.Suite{
 var mutations = []mutants.Mutation{
 	{
 		Name: "a link's queue is dropped on reconnect",
-		File: "node/links.go",
+		File: "cluster/link.go",
 		Old:  "answer.SessionPresent = answer.AssignedClientID != \"\" && answer.AssignedClientID == hello.Username",
 		New:  "answer.SessionPresent = false",
 		Test: "TestFaults",

@@ -9,96 +9,95 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/packetid"
 )
 
-// persistedState is what the store has of a durable session: one that outlives its connection. Its fields are guarded by
-// Session.mu.
+// persistedState tracks what the store holds for a persistent session. Its fields are guarded by Session.mu.
 //
-// Everything about a session is staged while its mu is held and it is not dead, so that its records stand in the order
-// of its changes. EndSession is staged last, when what it leaves behind has been dealt with.
+// Every record of a session is staged while Session.mu is held and the session is not dead, so the records are in the
+// order of the changes. EndSession is staged last, after the session's will and shared deliveries have been handled.
 type persistedState struct {
-	number          uint64           // of the session in the store; does not change
-	seq             uint64           // number given to a delivery of QoS 1 or 2 last
-	begun           uint64           // deliveries up to it have gone out
-	last            Position         // of what was staged for the session last
-	oldest          Position         // all that holds of the session was staged behind it
-	barriers        []barrier        // QoS 2 deliveries in the queue that may not go out yet, by seq
-	removedBarriers int              // of them, those that are over
-	subs            int64            // estimated bytes of subscriptions
-	listed          bool             // in durability.blocked
-	idsMayCollide   bool             // deliveries may have numbers so far from each other that they share an identifier
-	releasedIDs     *releasedIDTable // if apart: identifiers of ended deliveries, and the Position behind that; some may be committed
-	releasedAt      Position         // the greatest of them
-	willLentUntil   int64            // another node may take the session until then, and has been told of its will, which waits
+	number          uint64           // the session's number in the store; immutable
+	seq             uint64           // sequence number of the newest QoS 1 or 2 delivery
+	begun           uint64           // deliveries up to this sequence number have been sent
+	last            Position         // position of the session's newest record
+	oldest          Position         // all live records of the session are after this position
+	barriers        []barrier        // queued QoS 2 deliveries that may not be sent yet, sorted by seq
+	removedBarriers int              // number of removed entries that are still in barriers
+	subs            int64            // estimated bytes of the subscriptions
+	listed          bool             // the session is in durability.blocked
+	idsMayCollide   bool             // two deliveries may be far enough apart to share a packet identifier
+	releasedIDs     *releasedIDTable // if idsMayCollide: where the release of each identifier was staged
+	releasedAt      Position         // the highest position in releasedIDs
+	willLentUntil   int64            // until then a node that is taking the session over may publish its will
 }
 
-// barrier holds a QoS 2 delivery back until it is committed, and the whole publication with it. If it went out earlier,
-// a crash would make the broker forget that, and the client would get it again when the publisher repeats it
+// A barrier holds a QoS 2 delivery back until the delivery and its whole publication are committed. If it were sent
+// earlier, a crash could make the broker forget it, and the client would receive it twice when the publisher resends it
 // [MQTT-4.3.3-2].
 type barrier struct {
 	seq uint64
 	at  Position
-	m   *refMessage // held; nil: it is over
+	m   *refMessage // holds a reference; nil once the barrier is removed
 }
 
-// durability is what the engine has around its store.
+// durability is the engine's state around its store.
 type durability struct {
-	store    Store // nil: nothing is durable
-	sessions atomic.Uint64
-	messages atomic.Uint64 // numbers given last
-	live     atomic.Int64  // bytes of what holds, estimated
-	progress chan struct{} // holds one: the store has moved on
-	restored chan struct{} // closed when everything that was stored is in the tables
-	// rewritten is the Position up to which the store may forget what was staged: a message that was staged before it,
-	// and gets another delivery, is staged again.
+	store    Store         // nil if nothing is persisted
+	sessions atomic.Uint64 // the last session number that was assigned
+	messages atomic.Uint64 // the last message number that was assigned
+	live     atomic.Int64  // estimated bytes of all live records
+	progress chan struct{} // signals that the store has made progress; capacity 1
+	restored chan struct{} // closed when the restore has finished
+	// rewritten is the position up to which the store may discard records. If a message that was staged before it gets
+	// another delivery, the message is staged again.
 	rewritten atomic.Uint64
 
-	answering sync.Mutex            // excludes calls of answerCommitted
-	mu        sync.Mutex            // a leaf
-	pending   []*Conn               // have output that waits
-	blocked   []*Session            // have deliveries that wait, and a client
-	callers   []caller              // wait for a position
-	ending    map[*Session]struct{} // dead, out of the table of sessions, and still in the store
+	answering sync.Mutex            // serializes releaseCommitted
+	mu        sync.Mutex            // a leaf lock; guards the fields below
+	pending   []*Conn               // connections whose output waits for a commit
+	blocked   []*Session            // connected sessions whose deliveries wait for a commit
+	callers   []caller              // API callers that wait for a commit
+	ending    map[*Session]struct{} // dead sessions that have left the session table but not yet the store
 }
 
-// What records take on the medium, about, bytes.
+// Approximate record sizes in bytes.
 const (
 	sizeSession  = 128
 	sizeDelivery = 32
 	sizeMessage  = 96
 )
 
-// identifier is the packet identifier of a stored delivery. It follows from the number of the delivery, so that it goes
-// out again under the identifier that it had before a crash [MQTT-4.4.0-1].
+// identifier returns the packet identifier of a persisted delivery. It is derived from the sequence number, so after a
+// crash the delivery is resent with the same identifier [MQTT-4.4.0-1].
 func identifier(seq uint64) uint16 { return uint16((seq-1)%identifiers) + 1 }
 
-// stored is what m takes on the medium, about, bytes.
+// stored returns the approximate size of m in the store, in bytes.
 func (m *Message) stored() int64 {
 	return int64(sizeMessage + len(m.Topic) + len(m.Payload) + len(m.Properties) + len(m.From) + len(m.Username))
 }
 
-// maxUncommitted is how much may be staged and not committed, bytes, before nothing is taken any more that a failing store
-// might refuse.
+// maxUncommitted limits the staged but uncommitted bytes. Beyond it, even wills and delayed messages are rejected while
+// the store is failing.
 const maxUncommitted = 64 << 20
 
-// uncommitted is how much is staged and not committed, bytes.
+// uncommitted returns the number of bytes that are staged but not committed.
 func (du *durability) uncommitted() Position {
 	return du.store.Staged() - min(du.store.Committed(), du.store.Staged())
 }
 
-// stage notes that something was staged which what the packet in hand is answered with has to wait for.
+// stage records that the response to the current packet must wait until p is committed. It returns p.
 func (b *Batch) stage(p Position) Position {
 	b.staged = max(b.staged, p)
 	b.wanted = max(b.wanted, p)
 	return p
 }
 
-// makePersistent makes s, which is new, a durable session. The caller stages it.
+// makePersistent turns the new session s into a persistent session. The caller stages it.
 func (e *Engine) makePersistent(s *Session) {
 	du := &e.durable
 	s.persisted.Store(&persistedState{number: du.sessions.Add(1), oldest: du.store.Staged()})
 	du.live.Add(sizeSession)
 }
 
-// putSession stages what s is, if it is durable. s.mu and sessions.mu are held.
+// putSession stages the session record of s if s is persistent. s.mu and sessions.mu are held.
 func (s *Session) putSession(b *Batch) {
 	d := s.persisted.Load()
 	if d == nil || s.dead {
@@ -107,7 +106,7 @@ func (s *Session) putSession(b *Batch) {
 	d.last = b.stage(s.e.durable.store.PutSession(d.number, s.record(d)))
 }
 
-// restage is putSession for callers without locks.
+// restage is putSession for callers that hold no lock.
 func (e *Engine) restage(b *Batch, s *Session) {
 	e.sessions.mu.RLock()
 	s.mu.Lock()
@@ -116,7 +115,7 @@ func (e *Engine) restage(b *Batch, s *Session) {
 	e.sessions.mu.RUnlock()
 }
 
-// record is s for the store. s.mu and sessions.mu are held.
+// record returns the stored form of s. s.mu and sessions.mu are held.
 func (s *Session) record(d *persistedState) *StoredSession {
 	c, clock := s.conn.Load(), &s.e.timeline
 	r := &StoredSession{
@@ -135,7 +134,7 @@ func (s *Session) record(d *persistedState) *StoredSession {
 	return r
 }
 
-// unpersist ends what the store has of s, which is dead or goes on without the store. s.mu is held.
+// unpersist removes s from the store, because s is dead or is no longer persistent. s.mu is held.
 func (s *Session) unpersist(b *Batch) {
 	d := s.persisted.Load()
 	if d == nil {
@@ -157,7 +156,7 @@ func (s *Session) unpersist(b *Batch) {
 	du.ended(s)
 }
 
-// eachStored calls f for every delivery of s that the store has. s.mu is held.
+// eachStored calls f for every persisted delivery of s. s.mu is held.
 func (s *Session) eachStored(f func(*slot)) {
 	stored := func(p *slot) {
 		if p.seq != 0 && p.state != slotFree {
@@ -175,7 +174,7 @@ func (s *Session) eachStored(f func(*slot)) {
 	}
 }
 
-// putSub stages a subscription of s that takes the place of old, nil for none. s.mu is held.
+// putSub stages the subscription u of s. old is the subscription that u replaces, or nil. s.mu is held.
 func (s *Session) putSub(b *Batch, u, old *sub) {
 	if d := s.persisted.Load(); d != nil && !s.dead {
 		d.last = b.stage(b.e.durable.store.PutSubscription(d.number, u.record()))
@@ -191,7 +190,7 @@ func (s *Session) putSub(b *Batch, u, old *sub) {
 	}
 }
 
-// record is u for the store. The mu of its session is held.
+// record returns the stored form of u. The session's mu is held.
 func (u *sub) record() *StoredSubscription {
 	x := &StoredSubscription{Subscription: u.Subscription}
 	if f := u.feed; f != nil {
@@ -200,10 +199,10 @@ func (u *sub) record() *StoredSubscription {
 	return x
 }
 
-// stored is what u takes on the medium, about, bytes.
+// stored returns the approximate size of u in the store, in bytes.
 func (u *sub) stored() int64 { return int64(32 + len(u.name)) }
 
-// number gives the next delivery of s its number. Identifiers that a delivery in the window has are passed over. s.mu
+// number assigns the next sequence number of s. It skips numbers whose packet identifier is in use in the window. s.mu
 // is held.
 func (s *Session) number(d *persistedState) uint64 {
 	for {
@@ -214,7 +213,7 @@ func (s *Session) number(d *persistedState) uint64 {
 	}
 }
 
-// end marks s, which has died, until the store knows. sessions.mu is held.
+// end tracks the dead session s until its removal has been staged. sessions.mu is held.
 func (du *durability) end(s *Session) {
 	if s.persisted.Load() == nil {
 		return
@@ -227,14 +226,14 @@ func (du *durability) end(s *Session) {
 	du.ending[s] = struct{}{}
 }
 
-// ended undoes end.
+// ended stops tracking s once its removal has been staged.
 func (du *durability) ended(s *Session) {
 	du.mu.Lock()
 	defer du.mu.Unlock()
 	delete(du.ending, s)
 }
 
-// putDelivery stages the delivery sl of s, whose message is stored. s.mu is held.
+// putDelivery stages the delivery sl of s. Its message must be staged already. s.mu is held.
 func (s *Session) putDelivery(b *Batch, d *persistedState, sl *slot) {
 	du := &b.e.durable
 	if sl.m.at.Load() <= du.rewritten.Load() {
@@ -251,7 +250,7 @@ func (s *Session) putDelivery(b *Batch, d *persistedState, sl *slot) {
 	du.live.Add(sizeDelivery)
 	if sl.qos == 2 {
 		g := barrier{sl.seq, d.last, sl.m.ref()}
-		// it has come from another node, behind this node's own
+		// A delivery that the old home node forwards can have a lower number than those accepted here.
 		if n := len(d.barriers); n > 0 && d.barriers[n-1].seq > sl.seq {
 			i, _ := d.barrierAt(sl.seq)
 			d.barriers = slices.Insert(d.barriers, i, g)
@@ -280,7 +279,7 @@ func (sl *slot) record(b *Batch) *StoredDelivery {
 	return r
 }
 
-// endDelivery has the store forget a delivery that is over. m is its message, nil after PUBREC. s.mu is held.
+// endDelivery removes a finished delivery from the store. m is its message, or nil after PUBREC. s.mu is held.
 func (s *Session) endDelivery(b *Batch, seq uint64, m *refMessage) {
 	d := s.persisted.Load()
 	if d == nil || seq == 0 || s.dead {
@@ -298,21 +297,22 @@ func (s *Session) endDelivery(b *Batch, seq uint64, m *refMessage) {
 	}
 }
 
-// identifiers is how many packet identifiers there are: numbers that differ by it share one.
+// identifiers is the number of packet identifiers. Sequence numbers that differ by this much share an identifier.
 const identifiers = 65535
 
-// releasedIDTable are packet identifiers of deliveries that have ended, with the Position behind that.
+// releasedIDTable maps the packet identifiers of finished deliveries to the positions of their EndDelivery records.
 type releasedIDTable = packetid.Table[Position]
 
-// noteIDReleased notes that the identifier of a delivery is free once that is committed. After a crash that forgets the end
-// of a delivery the client would be told to forget the identifier, and take the next message that had it already for a
-// new one. That next one has to be stored already: all others are stored behind the end. s.mu is held.
+// noteIDReleased records that a delivery's packet identifier may be reused only after its end is committed. Otherwise a
+// crash could revive the old delivery. Its PUBREL would release the identifier at the client, which would then treat a
+// resend of the next message with that identifier as a new message. Only deliveries that are already staged are at
+// risk, because later ones are committed after this end anyway. s.mu is held.
 func (s *Session) noteIDReleased(d *persistedState, seq uint64) {
 	d.idsMayCollide = d.idsMayCollide || d.seq-seq >= identifiers
 	if !d.idsMayCollide {
 		return
 	}
-	if s.moving.Load() == nil && s.queue.n == 0 && s.window.live <= 1 { // nothing else is there
+	if s.moving.Load() == nil && s.queue.n == 0 && s.window.live <= 1 { // no other delivery exists
 		d.idsMayCollide, d.releasedIDs = false, nil
 		return
 	}
@@ -326,8 +326,8 @@ func (s *Session) noteIDReleased(d *persistedState, seq uint64) {
 	d.releasedIDs.Put(identifier(seq), d.last)
 }
 
-// idFreeAt is the Position that has to be committed before a delivery with that number may take its identifier from
-// the one before. s.mu is held.
+// idFreeAt returns the position that must be committed before delivery seq may reuse its packet identifier. Session.mu
+// is held.
 func (d *persistedState) idFreeAt(seq uint64) Position {
 	if d.releasedIDs != nil {
 		at, _ := d.releasedIDs.Get(identifier(seq))
@@ -336,8 +336,9 @@ func (d *persistedState) idFreeAt(seq uint64) Position {
 	return 0
 }
 
-// noteRecorded stages that PUBREC has come for a delivery: PUBREL waits for it. If it went out earlier, a crash could
-// make the client get the message again after it has forgotten the identifier. s.mu is held.
+// noteRecorded stages the arrival of a PUBREC, and makes the PUBREL wait for the commit. If the PUBREL were sent
+// earlier, a crash could make the broker resend the message after the client has forgotten its identifier. s.mu is
+// held.
 func (s *Session) noteRecorded(b *Batch, seq uint64, m *refMessage) {
 	d := s.persisted.Load()
 	if d == nil || seq == 0 || s.dead {
@@ -347,7 +348,7 @@ func (s *Session) noteRecorded(b *Batch, seq uint64, m *refMessage) {
 	b.e.durable.dropUse(m)
 }
 
-// storedTo is the position of everything that was staged for s. s.mu is held.
+// storedTo returns the position of the newest record of s. s.mu is held.
 func (s *Session) storedTo() Position {
 	if d := s.persisted.Load(); d != nil {
 		return d.last
@@ -355,19 +356,19 @@ func (s *Session) storedTo() Position {
 	return 0
 }
 
-// barrierOf gives the place of the barrier of a delivery, if it has one.
+// barrierOf returns the index of a delivery's barrier, and whether it has one.
 func (d *persistedState) barrierOf(seq uint64) (int, bool) {
 	i, ok := d.barrierAt(seq)
 	return i, ok && d.barriers[i].m != nil
 }
 
-// barrierAt gives where that of a delivery is, or would be.
+// barrierAt returns the index at which a delivery's barrier is, or would be inserted.
 func (d *persistedState) barrierAt(seq uint64) (int, bool) {
 	return slices.BinarySearchFunc(d.barriers, seq, func(g barrier, seq uint64) int { return cmp.Compare(g.seq, seq) })
 }
 
-// removeBarrier takes the i-th barrier away. There may be many: the others stay where they are until half of them are over
-// (BenchmarkBacklog).
+// removeBarrier removes the barrier at index i. The list can be long, so it is compacted only when half of its entries
+// have been removed (BenchmarkBacklog).
 func (d *persistedState) removeBarrier(i int) {
 	d.barriers[i].m.unref()
 	d.barriers[i].m = nil
@@ -394,8 +395,8 @@ func (d *persistedState) dropBarriers() {
 	d.barriers, d.removedBarriers = nil, 0
 }
 
-// mayBegin reports whether a QoS 2 delivery in the queue may go out; if not, answerCommitted goes on with it. s.mu is
-// held.
+// mayBegin reports whether a queued QoS 2 delivery may be sent. If not, releaseCommitted retries it after the next
+// commit. s.mu is held.
 func (s *Session) mayBegin(b *Batch, seq uint64) bool {
 	d := s.persisted.Load()
 	if d == nil {
@@ -421,7 +422,7 @@ func (s *Session) mayBegin(b *Batch, seq uint64) bool {
 	return true
 }
 
-// listBlocked has answerCommitted pump s. s.mu is held.
+// listBlocked makes releaseCommitted resume the deliveries of s. s.mu is held.
 func (e *Engine) listBlocked(s *Session, d *persistedState) {
 	if d.listed {
 		return
@@ -433,7 +434,7 @@ func (e *Engine) listBlocked(s *Session, d *persistedState) {
 	du.mu.Unlock()
 }
 
-// addUse counts something that the store has m for.
+// addUse counts a stored record that refers to m.
 func (du *durability) addUse(m *refMessage) {
 	if m.uses.Add(1) == 1 {
 		du.live.Add(m.stored())
@@ -447,7 +448,7 @@ func (du *durability) dropUse(m *refMessage) {
 	}
 }
 
-// store has the store take the message of k, once, for the deliveries that follow.
+// store stages the message of k unless it is staged already. It precedes the message's deliveries.
 func (k *fanout) store(b *Batch) {
 	if k.stored {
 		return
@@ -457,7 +458,7 @@ func (k *fanout) store(b *Batch) {
 	b.e.putMessage(b, m, k.open)
 }
 
-// putMessage stages m. open says that EndPublication follows.
+// putMessage stages m. If open is set, an EndPublication record will follow.
 func (e *Engine) putMessage(b *Batch, m *refMessage, open bool) {
 	du := &e.durable
 	du.assignNumber(m)
@@ -468,15 +469,16 @@ func (e *Engine) putMessage(b *Batch, m *refMessage, open bool) {
 	}
 }
 
-// assignNumber gives m a number if it has none.
+// assignNumber assigns m a message number if it has none.
 func (du *durability) assignNumber(m *refMessage) {
 	if m.number.Load() == 0 {
 		m.number.CompareAndSwap(0, du.messages.Add(1))
 	}
 }
 
-// closePublication ends the publication of k: a crash leaves all of it or nothing. With it the identifier of a QoS 2
-// publication is noted for publisher, a durable session; nil for others.
+// closePublication ends the publication of k, so that a crash preserves all of its deliveries or none. For a QoS 2
+// message from a persistent session, publisher is that session, and the packet identifier id is recorded in the same
+// step. Otherwise publisher is nil.
 func (k *fanout) closePublication(b *Batch, publisher *Session, id uint16) {
 	du := &b.e.durable
 	var number uint64
@@ -496,8 +498,8 @@ func (k *fanout) closePublication(b *Batch, publisher *Session, id uint16) {
 	}
 }
 
-// cannotPersist reports whether a message has to be stored, but the store can promise nothing now: it is refused before
-// anything is done with it. publisher is as for closePublication.
+// cannotPersist reports whether m would have to be persisted while the store is full or failing. Such a message is
+// rejected before it has any effect. publisher has the same meaning as in closePublication.
 func (b *Batch) cannotPersist(m *Message, en *topicEntry, publisher *Session) bool {
 	store := b.e.durable.store
 	if store == nil || m.QoS == 0 || store.Err() == nil {
@@ -523,7 +525,7 @@ func (b *Batch) cannotPersist(m *Message, en *topicEntry, publisher *Session) bo
 	return false
 }
 
-// durable reports whether a member of the group is a durable session.
+// durable reports whether any member of the group is a persistent session.
 func (g *shareGroup) durable() bool {
 	g.node.mu.Lock()
 	defer g.node.mu.Unlock()

@@ -2,28 +2,29 @@ package engine
 
 import "iter"
 
-// PartsStore is a Store that an engine loads by LoadParts instead of Load, so that the queues are never in memory
-// twice.
+// PartsStore is a [Store] that can be loaded incrementally. The engine prefers LoadParts to Load, so that the queues
+// are never in memory twice.
 type PartsStore interface {
 	Store
-	// LoadParts is Load for who takes over what is stored one by one.
+	// LoadParts is like Load, but returns iterators over the deliveries and messages.
 	LoadParts() (*StoredParts, error)
 }
 
-// StoredParts is everything that a store has kept, most of it still to be fetched. What a sequence yields is good until
-// the next one is asked for.
+// StoredParts is the content of a store, most of it still to be read through iterators. A value that an iterator yields
+// is valid only until the next one.
 type StoredParts struct {
-	Stored // Sessions are without Deliveries; Retained and Delayed are empty
+	Stored // Sessions have no Deliveries; Retained and Delayed are empty
 
-	// Queue gives the deliveries of Sessions[i], by ascending Seq, and how many there are at most. It is called once
-	// for each session: the store lets go of them. They can be gone through more than once.
+	// Queue returns an iterator over the deliveries of Sessions[i] in ascending Seq order, and an upper bound on their
+	// number. It is called once per session, after which the store may release them. The iterator may be run
+	// repeatedly.
 	Queue func(i int) (n int, each iter.Seq[*StoredDelivery])
-	// EachRetained and EachDelayed give what their namesakes in Stored would hold, once.
+	// EachRetained and EachDelayed yield what Stored.Retained and Stored.Delayed would hold. Each may be run once.
 	EachRetained iter.Seq[*StoredMessage]
 	EachDelayed  iter.Seq[StoredDelayed]
 }
 
-// Whole fetches everything.
+// Whole runs all iterators and returns the complete content.
 func (p *StoredParts) Whole() *Stored {
 	out := p.Stored
 	whole := func(m *StoredMessage) *StoredMessage {
@@ -55,7 +56,7 @@ func (p *StoredParts) Whole() *Stored {
 	return &out
 }
 
-// loadParts loads store by parts, whether it can or not.
+// loadParts loads a store incrementally, adapting Load if the store is not a PartsStore.
 func loadParts(store Store) (*StoredParts, error) {
 	if s, ok := store.(PartsStore); ok {
 		return s.LoadParts()

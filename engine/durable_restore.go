@@ -11,7 +11,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// restore takes over what the store has kept, before anybody can connect.
+// restore rebuilds the engine's state from the store. It runs before any client can connect.
 func (e *Engine) restore(store Store, hold bool) error {
 	begin := time.Now()
 	kept, err := loadParts(store)
@@ -36,7 +36,7 @@ func (e *Engine) restore(store Store, hold bool) error {
 		}
 	}
 	for _, x := range kept.Sessions {
-		if x.Departure != nil && there[x.Departure.Was] { // it has not left
+		if x.Departure != nil && there[x.Departure.Was] { // the move was not committed
 			r.void[x.Departure.Token] = true
 		}
 	}
@@ -70,29 +70,29 @@ func (e *Engine) restore(store Store, hold bool) error {
 	}
 	if sessions+retained+delayed > 0 {
 		e.log.Info("store loaded", "sessions", sessions, "deliveries", r.deliveries, "retained", retained, "delayed", delayed,
-			"orderly", kept.Orderly, "bytes", kept.Bytes, "took", time.Since(begin).Round(time.Millisecond))
+			"graceful_shutdown", kept.Orderly, "bytes", kept.Bytes, "took", time.Since(begin).Round(time.Millisecond))
 	}
 	return nil
 }
 
-// restorer is a restore in progress.
+// restorer holds the state of a restore.
 type restorer struct {
 	e       *Engine
 	b       *Batch
-	newest  map[string]uint64 // number of the session that a client id has; a crash may have left an older one
-	void    map[string]bool   // tokens of moves that have not come about
+	newest  map[string]uint64 // the newest session number per client ID; a crash may have left older ones
+	void    map[string]bool   // tokens of moves that were not committed
 	orderly bool
 	hold    bool         // see Options.HoldWills
-	links   bool         // there are sessions of other nodes
-	slab    []refMessage // messages to come: one allocation for many
-	ids     *[]uint32    // of the delivery before that had some: many have the same
+	links   bool         // sessions of other nodes were restored
+	slab    []refMessage // preallocated messages
+	ids     *[]uint32    // the previous delivery's subscription identifiers, shared if they repeat
 
 	deliveries int
-	left       int // deliveries of the session at hand that are still to come, at most
+	left       int // upper bound on the remaining deliveries of the current session
 }
 
-// message gives the message in the form that sessions hold. Each holder has to hold it; the restore itself holds it
-// once for good, so that it never goes to the pool.
+// message returns x in the form that sessions hold. Each holder takes its own reference. The restore keeps one
+// reference forever, so the message never enters a pool.
 func (r *restorer) message(x *StoredMessage) *refMessage {
 	m, _ := x.Held.(*refMessage)
 	if m == nil {
@@ -111,7 +111,7 @@ func (r *restorer) message(x *StoredMessage) *refMessage {
 	return m
 }
 
-// session brings a session back, with its deliveries, as that of a client that is away.
+// session restores a session and its deliveries. The session is offline afterwards.
 func (r *restorer) session(x *StoredSession, queue iter.Seq[*StoredDelivery]) {
 	e := r.e
 	du := &e.durable
@@ -183,11 +183,11 @@ func (r *restorer) expiryOf(x *StoredSession) int64 {
 	return r.b.restoredDeadline(x.ExpireAt, period)
 }
 
-// register puts a session that is whole again into its table, and sets its timer. connected says that a client was
-// connected.
+// register adds a restored session to its table and sets its timer. connected says that its client was connected when
+// the previous process ended.
 func (r *restorer) register(s *Session, connected bool) {
 	e, b, now := r.e, r.b, r.b.now
-	if connected { // until the process ended
+	if connected { // the expiry interval and the will delay start now
 		if s.expiry != packet.SessionNeverExpires {
 			s.expireAt = now + int64(s.expiry)*int64(time.Second)
 		}
@@ -204,7 +204,7 @@ func (r *restorer) register(s *Session, connected bool) {
 			e.moves.arriving[mv.in.token] = s
 			e.moves.mu.Unlock()
 		}
-		if mv.out != nil { // it is in no table
+		if mv.out != nil { // a forwarding stub is not in the session table
 			e.moves.addStub(mv.out.token, s)
 			return
 		}
@@ -245,16 +245,17 @@ func (r *restorer) subscription(s *Session, d *persistedState, x *StoredSubscrip
 	e.durable.live.Add(u.stored())
 }
 
-// possiblySent finds the deliveries that may have gone out though nothing says so: the first ones, of each priority, and of
-// the numbers that a session has been given at its new home as of those from the old one, as these may have come later.
+// possiblySent identifies the deliveries that may have been sent before a crash although no record says so. They are
+// the first deliveries of each priority, up to the size of the in-flight window. After a move, the deliveries numbered
+// by the old home node and by the new one are counted separately, because either range may have been sent first.
 type possiblySent struct {
-	most  int         // how many a client had at a time
-	last  uint64      // number
-	left  map[int]int // by priority
-	stuck bool        // one of them waits for a packet identifier
+	most  int         // size of the in-flight window; 0 if nothing was sent unrecorded
+	last  uint64      // the previous sequence number
+	left  map[int]int // deliveries counted so far, by priority
+	stuck bool        // one of the deliveries waits for a packet identifier
 }
 
-// may reports whether the delivery with that number, greater than the last one, may have gone out.
+// may reports whether delivery seq may have been sent. It must be called in ascending order of seq.
 func (u *possiblySent) may(seq uint64, priority int) bool {
 	if u.most == 0 {
 		return false
@@ -270,8 +271,8 @@ func (u *possiblySent) may(seq uint64, priority int) bool {
 	return true
 }
 
-// delivery puts a delivery into the window if it has gone out, or may have before all in the queue, and into the queue
-// otherwise.
+// delivery restores a delivery. It goes into the window if it was sent, or may have been sent ahead of everything in
+// the queue. Otherwise it goes into the queue.
 func (r *restorer) delivery(s *Session, d *persistedState, x *StoredDelivery, maybe *possiblySent, z *Zone) {
 	sl := slot{seq: x.Seq, qos: x.QoS, at: r.e.timeline.Past(x.At, r.b.now)}
 	if len(x.IDs) > 0 {
@@ -293,7 +294,7 @@ func (r *restorer) delivery(s *Session, d *persistedState, x *StoredDelivery, ma
 	if x.Share != "" {
 		if u := s.subs.get(x.Share); u != nil {
 			sl.group = u.group
-		} else if s.link != nil { // the node has no member any more, but has to be told whose the message is
+		} else if s.link != nil { // the node has left the group, but must still be told which group the message is for
 			sl.group = remoteGroup(x.Share)
 		}
 	}
@@ -317,7 +318,7 @@ func (r *restorer) delivery(s *Session, d *persistedState, x *StoredDelivery, ma
 	begun := x.Seq <= d.begun
 	if begun || maybe.may(x.Seq, priority) {
 		sl.flags |= slotSent
-		// else it waits for the delivery that has its identifier, as it did before, and those behind it too
+		// If another delivery has its packet identifier, this one and all later ones wait, as they did before.
 		free := s.unused(x.Seq)
 		maybe.stuck = maybe.stuck || !free
 		if free && (begun && !maybe.stuck || s.queue.n == 0) {

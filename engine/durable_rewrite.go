@@ -8,14 +8,14 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
-// storeClient is what the store sees of the engine.
+// storeClient implements StoreClient for the engine.
 type storeClient struct{ e *Engine }
 
 func (c storeClient) Progress()   { c.e.Progress() }
 func (c storeClient) Live() int64 { return c.e.durable.live.Load() }
 
-// Rewrite stages what holds and was staged at or before that Position once more: sessions with all they have, retained
-// and delayed messages. It looks at everything, some at a time, and holds no lock between.
+// Rewrite restages all live state that was staged at or before the given position: sessions with their contents, and
+// retained and delayed messages. It works in chunks and holds no lock between them.
 func (c storeClient) Rewrite(before Position) bool {
 	e := c.e
 	du := &e.durable
@@ -24,7 +24,7 @@ func (c storeClient) Rewrite(before Position) bool {
 	case <-e.ctx.Done():
 		return false
 	}
-	du.rewritten.Store(uint64(before)) // first: deliveries that are begun meanwhile see it
+	du.rewritten.Store(uint64(before)) // must come first, so that concurrent deliveries see it
 	for from := ""; e.ctx.Err() == nil; {
 		some := e.sessionsFrom(from)
 		if len(some) == 0 {
@@ -56,8 +56,8 @@ func (c storeClient) Rewrite(before Position) bool {
 	return e.awaitEnding()
 }
 
-// awaitEnding waits until the sessions that have died so far are out of the store: what they leave behind may be staged
-// before that Position still.
+// awaitEnding waits until the removal of every session that has died so far is staged. Until then their wills and
+// shared deliveries may depend on old records.
 func (e *Engine) awaitEnding() bool {
 	du := &e.durable
 	du.mu.Lock()
@@ -75,8 +75,8 @@ func (e *Engine) awaitEnding() bool {
 	return true
 }
 
-// rewriteSession is Rewrite for one session. A publication in progress is waited for: what is staged again stands for
-// itself.
+// rewriteSession is Rewrite for one session. It waits for publications in progress, because restaged records are not
+// part of any publication and would survive a crash on their own.
 func (e *Engine) rewriteSession(s *Session, before Position) bool {
 	for {
 		d := s.persisted.Load()
@@ -97,8 +97,8 @@ func (e *Engine) rewriteSession(s *Session, before Position) bool {
 	}
 }
 
-// rewrite stages s and all it has, if that was staged at or before that Position in part. It reports false if it has to
-// be tried again.
+// rewrite restages s and its contents if any of them were staged at or before the given position. It returns false if
+// it must be retried.
 func (s *Session) rewrite(b *Batch, d *persistedState, before Position) bool {
 	e := b.e
 	du := &e.durable

@@ -6,121 +6,132 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// Store keeps what has to outlive the process: durable sessions with their subscriptions, queues, windows and wills,
-// retained and delayed messages. It is a journal: a call stages a change, in the order of the calls, and gives the
-// Position behind it; the change is kept, as the store's durability promises, once Committed has reached that Position.
-// What a crash finds stored is always a prefix of what was staged, and at least what was committed.
+// Store persists the state that must outlive the process: persistent sessions with their subscriptions, queues,
+// in-flight windows and wills, and retained and delayed messages. Package
+// [github.com/lacewing-mqtt/lacewing/engine/store] has two implementations, and its storetest package checks this
+// contract.
 //
-// Calls that stage copy what they are given, never wait for the medium and never fail: a store that cannot write says
-// so by Err, keeps what is staged, and tries again. They may come from any goroutine, also while the caller holds locks
-// of its own. Nothing is staged before Load and Start.
+// A Store is a journal. Each method that returns a [Position] stages a change, in call order, and returns the position
+// just after it. The change is durable once Committed has reached that position. After a crash the store holds a prefix
+// of the staged changes that includes all committed ones.
 //
-// Sessions and messages are known by numbers, which the engine gives and never uses twice while anything refers to
-// them. A put takes the place of what was put under the same key before. Package store has two implementations and
-// their one suite.
+// Staging methods copy their arguments, never wait for the disk, and never fail. A store that cannot write reports that
+// through Err, keeps the staged changes, and retries. Staging methods may be called from any goroutine, and while the
+// engine holds its locks. Nothing is staged before Load and Start.
+//
+// Sessions and messages are identified by numbers that the engine assigns. A number is not reused while anything refers
+// to it. A Put method replaces the previous value under the same key. Times are Unix times in nanoseconds.
 type Store interface {
-	// Load gives everything that is stored. It is called once, first. An error says what is damaged and how to go on.
-	// See PartsStore.
+	// Load returns the store's content. It is called once, before any other method. An error describes the damage and
+	// how to recover. See also PartsStore.
 	Load() (*Stored, error)
-	// Start begins the work in the background. c is told of commits and asked for what only the engine knows, from now
-	// on. That a process has begun is committed when Start returns, if the medium allows.
+	// Start begins the background work. From then on the store notifies c of commits and asks it to rewrite records.
+	// Before Start returns, it commits a record of the process start if the disk allows.
 	Start(c StoreClient)
 
-	// PutSession stores a session without its Subscriptions, Deliveries and Releases. Its Seq and Begun are never less
-	// than what a delivery or Begun has said before.
+	// PutSession stores a session without its Subscriptions, Deliveries and Releases. Its Seq and Begun are never lower
+	// than those of earlier calls to PutDelivery and Begun.
 	PutSession(session uint64, s *StoredSession) Position
-	// EndSession ends the session and everything it has. Nothing is staged for it afterwards: a store that finds
-	// something for a session that is not there takes it for damage.
+	// EndSession removes a session and its contents. Nothing is staged for the session afterwards, so a store may treat
+	// a record of an unknown session as corruption.
 	EndSession(session uint64) Position
+	// PutSubscription stores a subscription under its name.
 	PutSubscription(session uint64, x *StoredSubscription) Position
+	// EndSubscription removes a subscription.
 	EndSubscription(session uint64, name string) Position
 
-	// PutMessage stores a message, for what is staged next: it lasts as long as a delivery, a retained or a delayed
-	// message refers to it. An open message is part of a publication that EndPublication ends: until that is staged
-	// nothing may have it, and a crash takes the message and all that refers to it back.
+	// PutMessage stores a message for the records that follow. The message is kept as long as a delivery, a retained
+	// message or a delayed message refers to it. An open message belongs to a publication that EndPublication
+	// completes. A crash before that discards the message and every record that refers to it.
 	PutMessage(message uint64, m *Message, open bool) Position
-	// EndPublication ends the publication of an open message. If session is not 0, the identifier of the QoS 2
-	// publication is noted for that session with it, as PutRelease does.
+	// EndPublication completes the publication of an open message. If session is not 0, it also records the QoS 2
+	// packet identifier for that session in the same step, as PutRelease does.
 	EndPublication(message, session uint64, id uint16, at int64) Position
+	// PutDelivery stores a delivery under its sequence number.
 	PutDelivery(session uint64, d *StoredDelivery) Position
-	// PutGiven is PutDelivery for a retained message that the subscription of that name was owed: with it, it has been
-	// given those up to the topic of the message, or all there are if it is the last one. The message is not open.
+	// PutGiven is PutDelivery for a retained message that is delivered because of a new subscription. It also records
+	// that the named subscription has received the retained messages up to this topic, or all of them if last is set.
+	// The message is not open.
 	PutGiven(session uint64, d *StoredDelivery, name string, last bool) Position
-	// EndDelivery forgets the delivery: it was acknowledged or given up.
+	// EndDelivery removes a delivery that was acknowledged or dropped.
 	EndDelivery(session, seq uint64) Position
-	// Recorded notes that PUBREC has come for the delivery. Its message is let go.
+	// Recorded notes that the client has sent PUBREC for a delivery. The delivery no longer refers to its message.
 	Recorded(session, seq uint64) Position
-	// Begun notes that deliveries up to seq have gone out at least once.
+	// Begun notes that the deliveries up to seq have been sent at least once.
 	Begun(session, seq uint64) Position
 
+	// PutRelease records a QoS 2 message from the client that awaits its PUBREL.
 	PutRelease(session uint64, id uint16, at int64) Position
+	// EndRelease removes the record of PutRelease.
 	EndRelease(session uint64, id uint16) Position
 
-	// PutRetained makes a message the retained one of topic. The stamp may be zero.
+	// PutRetained makes a message the retained message of topic. The stamp may be zero.
 	PutRetained(message uint64, topic string, stamp Stamp) Position
-	// ClearRetained says that topic has no retained message since that stamp, and is to be remembered; EndRetained,
-	// that nothing is known of the topic.
+	// ClearRetained replaces the retained message of topic with a tombstone that has the given stamp.
 	ClearRetained(topic string, stamp Stamp) Position
+	// EndRetained removes the retained message or tombstone of topic.
 	EndRetained(topic string) Position
+	// PutDelayed schedules a message for publication at the time due.
 	PutDelayed(message uint64, due int64) Position
+	// EndDelayed removes a delayed message.
 	EndDelayed(message uint64) Position
 
-	// Staged is the Position behind everything that was staged.
+	// Staged returns the position after the last staged change.
 	Staged() Position
-	// Committed is the Position up to which everything is kept.
+	// Committed returns the position up to which all changes are durable.
 	Committed() Position
-	// Refused is the Position up to which what is not committed must be answered as refused: it could not be written so
-	// far. It may be committed later all the same.
+	// Refused returns the position up to which writing has failed. The engine rejects the uncommitted requests up to
+	// that position, although their changes may still be committed later.
 	Refused() Position
-	// Want asks that everything up to p is committed soon. What nobody wants is written after a while.
+	// Want asks the store to commit everything up to p promptly. Other changes are written after a delay.
 	Want(p Position)
-	// Err says why nothing new can be promised: the medium fails, or is full (ErrStoreFull). nil: it can. It costs an
-	// atomic load.
+	// Err returns nil while the store accepts new data. Otherwise it returns the write error, or an error that wraps
+	// ErrStoreFull. It must be as cheap as an atomic load.
 	Err() error
 
+	// Stats returns the store's statistics.
 	Stats() StoreStats
-	// Close commits what is staged, says that the stop was orderly, and ends the work in the background.
+	// Close commits the staged changes, records a graceful shutdown, and stops the background work.
 	Close() error
 }
 
-// StoreClient is what a store asks of the engine. The calls come from the store's goroutines.
+// StoreClient is the engine as a [Store] sees it. The store calls it from its own goroutines.
 type StoreClient interface {
-	// Progress says that Committed, Refused or Err has changed. It must return at once.
+	// Progress reports that Committed, Refused or Err has changed. It must not block.
 	Progress()
-	// Rewrite stages everything that still holds and was staged at or before that Position once more, so that the store
-	// can forget what was staged before. It returns when all of it is staged, or false when it was interrupted by the
-	// engine's end. Each thing counts by itself: a delivery that was staged at or before that Position, and a message
-	// that was, whatever the other was. Publications that are open need not be staged again: the store waits for them.
-	// Staging more than that does no harm.
+	// Rewrite restages all live records that were staged at or before the given position, so that the store can discard
+	// the old ones. It returns true when they are all staged, and false if the engine was closed first. A delivery and
+	// its message are separate records, and each is restaged according to its own position. Open publications need not
+	// be restaged, because the store waits for them. Restaging more than necessary is harmless.
 	Rewrite(before Position) bool
-	// Live estimates the bytes of everything that holds.
+	// Live estimates the size of all live records in bytes.
 	Live() int64
 }
 
-// Position is a place in the order of everything that was ever staged. It grows with the bytes staged; 0 is before
-// everything.
+// Position is an offset in a store's journal. It grows with the number of bytes staged, and 0 precedes every change.
 type Position uint64
 
-// ErrStoreFull is wrapped by Store.Err while the store has reached the limit of its size.
+// ErrStoreFull is wrapped by the error of Store.Err while the store is at its size limit or its disk is full.
 var ErrStoreFull error = storeFull{}
 
 type storeFull struct{}
 
 func (storeFull) Error() string { return "the store has reached its limit" }
 
-// Stored is everything that a store has kept.
+// Stored is the content of a store.
 type Stored struct {
 	Sessions []*StoredSession
 	Retained []*StoredMessage
-	Cleared  []StoredClear // topics without a retained message
+	Cleared  []StoredClear // tombstones of retained messages
 	Delayed  []StoredDelayed
 
 	LastSession, LastMessage uint64 // the highest numbers in use
-	Orderly                  bool   // the last stop was: it is known exactly what has gone out
-	Bytes                    int64  // read to find it
+	Orderly                  bool   // the last shutdown was graceful, so Begun is exact
+	Bytes                    int64  // bytes read while loading
 }
 
-// StoredSession is a durable session.
+// StoredSession is the stored form of a persistent session. All its times are Unix times in nanoseconds. With an Expiry
+// of 0 and no Departure, it records only a connection, so that a crash does not lose its will and disconnect event.
 type StoredSession struct {
 	Number      uint64 // set by Load
 	ClientID    string
@@ -128,129 +139,131 @@ type StoredSession struct {
 	HasUsername bool
 	CleanStart  bool
 	Zone        string
-	CreatedAt   int64  // ns since the epoch, as all times here
-	Expiry      uint32 // session expiry interval, seconds
-	ExpireAt    int64  // when the session ends; 0: a client was connected, or it never ends
+	CreatedAt   int64
+	Expiry      uint32 // session expiry interval in seconds
+	ExpireAt    int64  // when the session expires; 0 if it is connected or never expires
 	Connected   bool   // a client was connected
-	Seq         uint64 // the highest number of a delivery given so far
+	Seq         uint64 // the highest sequence number assigned to a delivery
 	Will        *StoredWill
 	WillAt      int64 // when Will is due; 0 while a client is connected
 
-	Fence Fence // of the last claim to the client id; zero: there was none
+	Fence Fence // fence of the last claim to the client ID; zero if there was none
 
-	Arrival   *StoredArrival   // it is coming from another node
-	Departure *StoredDeparture // it has gone to another node, and passes on what still comes here
+	Arrival   *StoredArrival   // set while the session is moving here from another node
+	Departure *StoredDeparture // set for the forwarding stub of a session that has moved away
 
-	Begun         uint64 // deliveries up to this number have gone out
+	Begun         uint64 // deliveries up to this sequence number have been sent
 	Subscriptions []StoredSubscription
-	Deliveries    []StoredDelivery // by ascending Seq
+	Deliveries    []StoredDelivery // in ascending Seq order
 	Releases      []StoredRelease
 }
 
-// StoredSubscription is a subscription of a durable session.
+// StoredSubscription is a subscription of a persistent session.
 type StoredSubscription struct {
 	Subscription
-	Owed  bool   // it is still to be given retained messages
-	Given string // those of topics up to this one, in the order of their names, it has been given; "" for none
+	Owed  bool   // retained messages remain to be delivered
+	Given string // they have been delivered up to this topic, in name order; "" for none
 }
 
-// StoredArrival is the move of a session to this node.
+// StoredArrival is the state of a session's move to this node. MOVE.md describes the protocol. Marked, Done and Later
+// are bit sets over Nodes.
 type StoredArrival struct {
-	From, Token  string   // the home so far, and the name of the move
-	Fence        Fence    // of the claim
-	Nodes        []string // whose cuts it waits for, in order
-	Self         int      // this node, of Nodes
-	Base         uint64   // deliveries that were begun at the old home have no greater numbers
-	Sure         bool     // the old home has given it up
-	Marked, Done uint64   // of Nodes, as bits: whose messages come straight; of which no more come by the old home
-	Later        uint64   // of Nodes, as bits: those whose cut of the move before has to come first
-	Open         uint64   // deliveries up to that number which came straight wait for the old home no more
-	Free         bool     // nothing waits for the old home: it is away, or says nothing
+	From, Token  string   // the old home node, and the identifier of the move
+	Fence        Fence    // fence of the claim
+	Nodes        []string // the nodes whose cuts the move waits for, in order
+	Self         int      // index of this node in Nodes
+	Base         uint64   // upper bound on the sequence numbers of deliveries begun at the old home
+	Sure         bool     // the old home has committed the move
+	Marked, Done uint64   // nodes that now send directly; nodes with nothing left to forward by the old home
+	Later        uint64   // nodes whose cut for the previous move must arrive first
+	Open         uint64   // direct deliveries up to this sequence number are no longer held back
+	Free         bool     // nothing is held back, because the old home is down or silent
 }
 
-// StoredDeparture is the move of a session to another node.
+// StoredDeparture is the state of a session's move to another node.
 type StoredDeparture struct {
 	To, Token string
 	Nodes     []string
 	Self      int
-	Was       uint64 // number of the session before: while that is stored, this one and what it has passed on is void
-	Passed    uint64 // of Nodes, as bits: those that send nothing more by way of here
+	Was       uint64 // the session's previous number; while that session is stored, the move is not committed
+	Passed    uint64 // bit set over Nodes: those that no longer send through this node
 }
 
-// StoredWill is a will message and its delay in seconds. Author is who left it, for the access rules; nil where there
-// are none.
+// StoredWill is a will message with its delay in seconds. Author describes the client for the access rules, and is nil
+// if there are no rules.
 type StoredWill struct {
 	Message Message
 	Delay   uint32
 	Author  *ClientInfo // without Counters and PeerCert
 }
 
-// StoredDelivery is a delivery of QoS 1 or 2 that is not over. The packet identifier follows from its number.
+// StoredDelivery is an unfinished QoS 1 or 2 delivery. Its packet identifier is derived from Seq.
 type StoredDelivery struct {
-	Seq      uint64         // counts the deliveries of the session from 1
-	Message  uint64         // its number; 0 after PUBREC
-	QoS      packet.QoS     // of the delivery
-	Retain   bool           // goes out with RETAIN 1
-	Recorded bool           // PUBREC has come
+	Seq      uint64         // sequence number within the session, starting at 1
+	Message  uint64         // message number; 0 after PUBREC
+	QoS      packet.QoS     // QoS of the delivery
+	Retain   bool           // sent with the RETAIN flag
+	Recorded bool           // PUBREC has been received
 	IDs      []uint32       // subscription identifiers to send
-	Share    string         // name of the shared subscription; "" for others
-	At       int64          // when it was queued
+	Share    string         // name of the shared subscription, or ""
+	At       int64          // when it was queued, as a Unix time in nanoseconds
 	Body     *StoredMessage // set by Load; nil after PUBREC
 }
 
-// StoredRelease is a QoS 2 publication of the client that waits for PUBREL.
+// StoredRelease is a QoS 2 message from the client that awaits its PUBREL. At is the Unix time of its arrival in
+// nanoseconds.
 type StoredRelease struct {
 	ID uint16
 	At int64
 }
 
-// StoredMessage is a message, its number, and where it was stored last.
+// StoredMessage is a message with its number and the position of its newest record.
 type StoredMessage struct {
 	Number   uint64
 	Position Position
 	Message  Message
-	Stamp    Stamp // of a retained message
+	Stamp    Stamp // set for a retained message
 
-	// Held is what the one who loads has made of the message. In StoredParts it comes back whenever the message does,
-	// and Message, once there is a Held, is empty.
+	// Held lets the caller of LoadParts attach its own form of the message. The store returns the same Held each time
+	// it yields the message, and leaves Message empty once Held is set.
 	Held any
 }
 
-// StoredClear is a topic whose retained message was cleared, and where that was stored last.
+// StoredClear is the tombstone of a retained message, with the position of its newest record.
 type StoredClear struct {
 	Topic    string
 	Stamp    Stamp
 	Position Position
 }
 
-// StoredDelayed is a message that is published at Due.
+// StoredDelayed is a message that is published at Due, a Unix time in nanoseconds.
 type StoredDelayed struct {
 	*StoredMessage
 	Due int64
 }
 
-// StoreStats is a reading of what a store does.
+// StoreStats is a snapshot of a store's statistics.
 type StoreStats struct {
-	Durability string // "fsync", "interval", "off"; "memory" where nothing outlives the process
-	Bytes      int64  // on the medium
-	MaxBytes   int64  // 0: no limit
-	Live       int64  // bytes of what holds, estimated
+	Durability string // "fsync", "interval" or "off"; "memory" if nothing is persisted
+	Bytes      int64  // size on disk
+	MaxBytes   int64  // 0 means no limit
+	Live       int64  // estimated bytes of live records
 	Segments   int
 
 	Staged, Committed Position
-	Commits           int64 // groups written
-	Records           int64 // changes in them
+	Commits           int64 // number of group commits
+	Records           int64 // number of changes committed
 	CommittedBytes    int64
 	Syncs             int64
-	SyncTime          time.Duration // spent in them
-	Rewrites          int64         // bytes staged again to free space
+	SyncTime          time.Duration // total time spent in syncs
+	Rewrites          int64         // bytes restaged to free space
 	Faults            int64         // failed writes and syncs
-	GroupSizes        Histogram     // changes in a group
-	CommitTimes       Histogram     // from the first change of a group to its commit, in microseconds
+	GroupSizes        Histogram     // changes per group commit
+	CommitTimes       Histogram     // microseconds from the first change of a group to its commit
 }
 
-// Histogram counts values by powers of two: Counts[i] those up to 1<<i that no earlier one has counted; the last has no
-// bound.
+// Histogram counts values in buckets whose bounds are powers of two. Counts[i] counts the values up to 1<<i that fit no
+// earlier bucket. The last bucket is unbounded.
 type Histogram struct {
 	Counts [24]int64
 	Sum    int64

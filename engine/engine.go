@@ -1,12 +1,3 @@
-// Package engine is the MQTT broker: connections as state machines, sessions, routing, retained messages, wills, shared
-// subscriptions, limits, hooks, and what management wants to read and do. It speaks MQTT 3.1, 3.1.1 and 5.0 and does no
-// I/O: a driver (package engine/transport, a test, a fuzzer) hands it the bytes that arrive with Conn.Feed and carries
-// away what it hands to Transport.Write. DESIGN.md says how it works and why.
-//
-//	e, err := engine.New(engine.Options{Node: "emqx@127.0.0.1"})
-//	go e.Run(ctx)
-//	l, err := e.AddListener(engine.ListenerOptions{Name: "external", Protocol: "mqtt:tcp"})
-//	// for each connection: c, err := l.Accept(info, transport); c.Feed(batch, bytes); batch.Flush()
 package engine
 
 import (
@@ -29,35 +20,35 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/steady"
 )
 
-// The errors of management operations.
+// Errors that the engine's methods wrap. Test for them with [errors.Is].
 var (
 	ErrNotFound = errors.New("not found")
-	ErrBadTopic = errors.New("bad topic")
+	ErrBadTopic = errors.New("invalid topic")
 	ErrQuota    = errors.New("quota exceeded")
 	ErrExists   = errors.New("already exists")
-	ErrStore    = errors.New("the store cannot be loaded") // wrapped by New, with what Store.Load says
+	ErrStore    = errors.New("message store unavailable") // the store cannot be loaded, or cannot accept data
 )
 
-// DefaultZoneName is the zone of listeners that name none. It always exists.
+// DefaultZoneName is the zone of listeners that do not name one. It always exists.
 const DefaultZoneName = "external"
 
-// Options are what New needs. The zero value works.
+// Options configure [New]. The zero value is a single broker that persists nothing.
 type Options struct {
-	ID       string           // identity of the node in its cluster; nodes with links to each other have different ones
-	Node     string           // name of the node in $SYS topics; "": "emqx@127.0.0.1"
-	Version  string           // shown in $SYS/brokers/{node}/version
-	SysDescr string           // shown in $SYS/brokers/{node}/sysdescr; "": "Lacewing"
-	Logger   *slog.Logger     // nil: logs are discarded
-	Settings *Settings        // nil: DefaultSettings
-	Zones    map[string]Zone  // "external" is made with DefaultZone if absent
-	Store    Store            // keeps sessions, retained and delayed messages; nil: they end with the process
-	Now      func() time.Time // test seam; nil: time.Now
-	// HoldWills keeps the wills of restored sessions back until ReleaseWill or ReleaseWills: another node may have
-	// published them.
+	ID       string           // identifies the node; must be unique in a cluster
+	Node     string           // node name in $SYS topics; the default is "emqx@127.0.0.1"
+	Version  string           // published in $SYS/brokers/{node}/version
+	SysDescr string           // published in $SYS/brokers/{node}/sysdescr; the default is "Lacewing"
+	Logger   *slog.Logger     // nil discards the log
+	Settings *Settings        // nil means DefaultSettings
+	Zones    map[string]Zone  // if "external" is missing, it is created from DefaultZone
+	Store    Store            // persists sessions and retained and delayed messages; may be nil
+	Now      func() time.Time // replaces time.Now in tests; see Clock
+	// HoldWills suspends the wills of restored sessions until ReleaseWill or ReleaseWills is called. A cluster sets it
+	// because another node may have published them already.
 	HoldWills bool
 }
 
-// Engine is one broker. All its methods may be called from any goroutine.
+// Engine is an MQTT broker. Its methods are safe for concurrent use.
 type Engine struct {
 	id                     string
 	node, version, descr   string
@@ -65,10 +56,10 @@ type Engine struct {
 	now                    func() time.Time
 	customNow              bool         // Options.Now was set
 	timeline               steady.Clock // see engine_time.go
-	persistedSkew          int64        // the timeline's skew when deadlines were last persisted; used by Advance only
+	persistedSkew          int64        // the timeline's skew when deadlines were last persisted; only Advance uses it
 	started                int64
 	clock                  atomic.Int64 // the instant of the last Advance
-	woke                   atomic.Int64 // end of the last step above stallLimit, ns: no silence counts before it
+	woke                   atomic.Int64 // when the last stall ended (see stallLimit); keep-alives restart from it
 	settings               atomic.Pointer[Settings]
 	zones                  zoneTable
 	hooks                  hookTable
@@ -78,7 +69,7 @@ type Engine struct {
 	aclEpoch               atomic.Uint64
 	methods                authMethods
 	foldedBanCheck         atomic.Pointer[func(clientID, username string) bool]
-	otherUsers, rechecks   loglimit.Limiter // of log lines about sessions of other users
+	otherUsers, rechecks   loglimit.Limiter // limit the log lines about sessions of other users
 	banCheck               atomic.Pointer[func(clientID, username string, ip netip.Addr) bool]
 	router                 router
 	sessions               sessionTable
@@ -106,20 +97,21 @@ type Engine struct {
 	pumps                  pumpList
 	workers                workers
 	suspended              suspensions
-	sysDue, heartbeatDue   int64 // used by Advance only
+	sysDue, heartbeatDue   int64 // only Advance uses them
 	sweepDue               int64
 	sweeps                 atomic.Uint32
 	stepping               sync.Mutex
 	closing                atomic.Bool
 	draining               atomic.Bool      // see Drain
 	refusal                atomic.Uint32    // see RefuseClients
-	misnamed               loglimit.Limiter // clients whose names have no place in their mountpoint
-	undelayed, delayedFull loglimit.Limiter // delayed messages that were not published, and not accepted
-	ctx                    context.Context  // of blocking authenticators
+	misnamed               loglimit.Limiter // limits the log lines about names that are invalid in a mountpoint
+	undelayed, delayedFull loglimit.Limiter // limit the log lines about delayed messages
+	ctx                    context.Context  // canceled by Close; ends blocking calls and background work
 	cancel                 context.CancelFunc
 }
 
-// New makes an engine. Nothing runs before Run or Advance is called.
+// New creates an engine and restores the content of o.Store, if any. Timers do not run until [Engine.Run] or
+// [Engine.Advance] is called.
 func New(o Options) (*Engine, error) {
 	e := &Engine{node: o.Node, version: o.Version, descr: o.SysDescr, log: o.Logger, now: o.Now}
 	if e.node == "" {
@@ -129,7 +121,7 @@ func New(o Options) (*Engine, error) {
 		e.descr = "Lacewing"
 	}
 	if strings.ContainsAny(e.node, "/+#\x00") {
-		return nil, fmt.Errorf("%w: node name %q cannot be part of a topic", ErrBadSetting, e.node)
+		return nil, fmt.Errorf("%w: node name %q must not contain /, +, # or a zero byte", ErrBadSetting, e.node)
 	}
 	if e.log == nil {
 		e.log = slog.New(slog.DiscardHandler)
@@ -175,7 +167,7 @@ func New(o Options) (*Engine, error) {
 	return e, nil
 }
 
-// Configure replaces the settings. A bad value refuses all of it.
+// Configure replaces the settings. If any value is invalid, it changes nothing.
 func (e *Engine) Configure(s Settings) error {
 	if err := s.Validate(); err != nil {
 		return err
@@ -187,10 +179,10 @@ func (e *Engine) Configure(s Settings) error {
 	return nil
 }
 
-// Settings gives the settings that hold.
+// Settings returns the current settings.
 func (e *Engine) Settings() Settings { return *e.settings.Load() }
 
-// maxOutput is the bound of the output of one connection, bytes.
+// maxOutput returns the limit on a connection's pending output in bytes.
 func (s *Settings) maxOutput() int {
 	if s.MaxOutput == 0 {
 		return 1 << 20
@@ -198,9 +190,9 @@ func (s *Settings) maxOutput() int {
 	return s.MaxOutput
 }
 
-// SetFoldedBanCheck sets the function that says whether any spelling of a client ID or username is banned (see package
-// fold); nil: none is. It is called after a login that may accept other spellings, with "" for a name that is not to be
-// looked up. It must not block.
+// SetFoldedBanCheck sets the function that reports whether any spelling of a client ID or username is banned (see
+// package fold). The function is called after a login that may accept other spellings, and receives "" for a name that
+// it should not look up. It must not block. nil disables the check.
 func (e *Engine) SetFoldedBanCheck(check func(clientID, username string) bool) {
 	if check == nil {
 		e.foldedBanCheck.Store(nil)
@@ -209,7 +201,7 @@ func (e *Engine) SetFoldedBanCheck(check func(clientID, username string) bool) {
 	e.foldedBanCheck.Store(&check)
 }
 
-// SetBanCheck sets the function that says who is banned; nil: nobody. It must not block.
+// SetBanCheck sets the function that reports whether a client is banned. It must not block. nil disables the check.
 func (e *Engine) SetBanCheck(check func(clientID, username string, ip netip.Addr) bool) {
 	if check == nil {
 		e.banCheck.Store(nil)
@@ -218,15 +210,17 @@ func (e *Engine) SetBanCheck(check func(clientID, username string, ip netip.Addr
 	e.banCheck.Store(&check)
 }
 
-// Uptime is the time since New.
+// Uptime returns the time since [New].
 func (e *Engine) Uptime() time.Duration { return time.Duration(e.time() - e.started) }
 
-// Node is the name of the node.
+// Node returns the node's name.
 func (e *Engine) Node() string { return e.node }
 
-// Close ends all connections with DISCONNECT 0x8B, publishes wills as the standard says and ends all sessions that are
-// not durable. Afterwards Accept refuses. What is staged then is the store's to commit: who has made it closes it. ctx
-// bounds the waiting for handshakes in progress. Calls after the first return nil.
+// Close disconnects all clients with reason code 0x8B, publishes their wills as the standard requires, and ends all
+// sessions that are not persisted. Listeners reject connections afterwards. ctx limits the wait for logins and other
+// background work. Further calls return nil.
+//
+// Close does not close the store. The caller closes it afterwards, which commits the last changes.
 func (e *Engine) Close(ctx context.Context) error {
 	if !e.closing.CompareAndSwap(false, true) {
 		return nil
@@ -251,7 +245,7 @@ func (e *Engine) Close(ctx context.Context) error {
 		b.release()
 	}
 	if err != nil {
-		return fmt.Errorf("close: waiting for handshakes: %w", err)
+		return fmt.Errorf("close engine: wait for logins and background work: %w", err)
 	}
 	return nil
 }

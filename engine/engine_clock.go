@@ -5,21 +5,22 @@ import (
 	"time"
 )
 
-// Clock is a clock for tests, of programs that embed the engine too: it stands still until Pass. Its Now belongs into
-// Options, and nobody calls Run. A day takes about a millisecond, if Settings.SysInterval and SysHeartbeat are 0.
+// Clock is a simulated clock for tests, including those of programs that embed the engine. Set Options.Now to its Now
+// method, and call [Clock.Pass] instead of [Engine.Run]. Long periods pass fastest when Settings.SysInterval and
+// Settings.SysHeartbeat are 0.
 type Clock struct{ now atomic.Int64 }
 
-// NewClock makes a clock that shows t.
+// NewClock returns a clock that is set to t.
 func NewClock(t time.Time) *Clock {
 	c := &Clock{}
 	c.now.Store(t.UnixNano())
 	return c
 }
 
-// Now is what the clock shows.
+// Now returns the clock's time.
 func (c *Clock) Now() time.Time { return time.Unix(0, c.now.Load()).UTC() }
 
-// Pass lets time go by. When it returns, e has done all that was due meanwhile, each thing within a second of its time.
+// Pass advances the clock by d. It runs all work of e that becomes due, each item within a second of its deadline.
 func (c *Clock) Pass(e *Engine, d time.Duration) {
 	for d > 0 {
 		step := min(d, max(e.idleTime(c.now.Load()), time.Second))
@@ -28,11 +29,11 @@ func (c *Clock) Pass(e *Engine, d time.Duration) {
 	}
 }
 
-// idleTime is for how long from now on Advance has nothing to do, a minute at most.
+// idleTime returns how long Advance has nothing to do after now, at most one minute.
 func (e *Engine) idleTime(now int64) time.Duration {
 	e.stepping.Lock()
 	defer e.stepping.Unlock()
-	if e.durable.store != nil || e.links.on.Load() { // they are looked after each time
+	if e.durable.store != nil || e.links.on.Load() { // the store and the links need every tick
 		return 0
 	}
 	next := e.wheel.Next(now + int64(time.Minute))

@@ -6,9 +6,9 @@ import "slices"
 // that runs it calls SetMemoryPressure.
 type MemoryPressure int32
 
-// The levels of memory pressure. A message of QoS 1 or 2 that is rejected gets the same answer as when the store is
-// full: reason code 0x97, or a disconnect in MQTT 3.x. A QoS 0 message is dropped for the session in question. Wills are
-// always accepted.
+// The levels of memory pressure. A rejected QoS 1 or 2 message gets the same response as when the store is full: reason
+// code 0x97, or a disconnect in MQTT 3.x. A QoS 0 message is dropped only for the affected sessions. Wills are never
+// rejected.
 const (
 	// MemoryNormal restricts nothing.
 	MemoryNormal MemoryPressure = iota

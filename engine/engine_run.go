@@ -8,11 +8,12 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/internal/timerwheel"
 )
 
-// stallLimit is the gap between two ticks from which the process is assumed to have been suspended. What clients sent
-// meanwhile may not have been read yet, so their keep-alive starts again.
+// stallLimit is the gap between two ticks above which the process is assumed to have been suspended. Packets that
+// clients sent in the meantime may still be unread, so all keep-alive periods restart.
 const stallLimit = time.Second
 
-// Run does the housekeeping (clock, timers, $SYS topics, paced deliveries) until ctx ends, and returns nil then.
+// Run performs the engine's background work until ctx is done, and then returns nil. That work includes timers, $SYS
+// topics, large sets of retained messages, and acknowledgements that wait for the store.
 func (e *Engine) Run(ctx context.Context) error {
 	tick := time.NewTicker(timerwheel.Tick)
 	defer tick.Stop()
@@ -38,7 +39,7 @@ func (e *Engine) Run(ctx context.Context) error {
 	}
 }
 
-// followCommits follows the store on a goroutine of its own: acknowledgements wait for nothing but the disk.
+// followCommits reacts to the store's progress. It has its own goroutine, so that timers never delay acknowledgements.
 func (e *Engine) followCommits(ctx context.Context) {
 	for {
 		select {
@@ -51,16 +52,16 @@ func (e *Engine) followCommits(ctx context.Context) {
 	}
 }
 
-// timer is an entry of the wheel, embedded in what it belongs to.
+// timer is an entry of the timer wheel. It is embedded in its owner.
 type timer = timerwheel.Timer[timerOwner]
 
-// timerOwner is called without locks when its timer fires. It may set the timer again.
+// A timerOwner is called, with no lock held, when its timer fires. It may set the timer again.
 type timerOwner interface {
 	fire(b *Batch)
 }
 
-// Advance does the housekeeping that is due at now, once: for tests and for programs that have a loop of their own.
-// Time does not go back.
+// Advance performs the background work that is due at now. Tests and programs with their own main loop call it instead
+// of [Engine.Run]. The engine's time never goes backward.
 func (e *Engine) Advance(now time.Time) {
 	e.stepping.Lock()
 	defer e.stepping.Unlock()
@@ -71,7 +72,7 @@ func (e *Engine) Advance(now time.Time) {
 	due := e.wheel.Advance(t, nil)
 	for len(due) > 0 {
 		b := e.borrowBatch()
-		n := min(len(due), 1000) // flush now and then
+		n := min(len(due), 1000) // flush after this many timers
 		for _, o := range due[:n] {
 			o.fire(b)
 		}
@@ -92,17 +93,17 @@ func (e *Engine) Advance(now time.Time) {
 	e.runPumps(maxPumps)
 }
 
-// maxPumps bounds the chunks of retained messages of one Advance.
+// maxPumps limits the rounds of retained-message delivery in one call of Advance.
 const maxPumps = 1000
 
-// pumpList is the sessions that can take more retained messages.
+// pumpList holds the sessions that are ready for more retained messages.
 type pumpList struct {
 	mu   sync.Mutex
 	list []*Session
 	wake chan struct{}
 }
 
-// needPump has Run go on with the retained messages of s.
+// needPump asks Run to continue delivering retained messages to s.
 func (e *Engine) needPump(s *Session) {
 	p := &e.pumps
 	p.mu.Lock()
@@ -114,7 +115,7 @@ func (e *Engine) needPump(s *Session) {
 	}
 }
 
-// runPumps gives each session of the list one chunk, for as many rounds. e.stepping is held.
+// runPumps delivers one chunk to each listed session, for at most the given number of rounds. e.stepping is held.
 func (e *Engine) runPumps(rounds int) {
 	for range rounds {
 		e.pumps.mu.Lock()

@@ -11,58 +11,57 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// ErrBadSetting is wrapped by every error that refuses a value of Settings, Zone or ListenerOptions.
-var ErrBadSetting = errors.New("bad setting")
+// ErrBadSetting is wrapped by every error about an invalid value in [Settings], [Zone] or [ListenerOptions].
+var ErrBadSetting = errors.New("invalid setting")
 
-// SharedStrategy says which member of a shared subscription gets a message.
+// SharedStrategy selects the member of a shared subscription that receives a message.
 type SharedStrategy string
 
 // The strategies of shared subscriptions.
 const (
-	SharedRandom     SharedStrategy = "random"      // any member
-	SharedRoundRobin SharedStrategy = "round_robin" // one after the other
-	SharedSticky     SharedStrategy = "sticky"      // one member until it goes
-	SharedHash       SharedStrategy = "hash"        // by the client id of the publisher
+	SharedRandom     SharedStrategy = "random"      // a random member
+	SharedRoundRobin SharedStrategy = "round_robin" // each member in turn
+	SharedSticky     SharedStrategy = "sticky"      // the same member until it leaves
+	SharedHash       SharedStrategy = "hash"        // by a hash of the publisher's client ID
 )
 
-// DenyAction says what happens to a client whose publication the access rules deny.
+// DenyAction selects what happens when the access rules deny a PUBLISH.
 type DenyAction string
 
 // The deny actions.
 const (
-	DenyIgnore     DenyAction = "ignore"     // acknowledge, with 0x87 in MQTT 5.0, and drop
-	DenyDisconnect DenyAction = "disconnect" // do that and end the connection
+	DenyIgnore     DenyAction = "ignore"     // drop the message and acknowledge it, with 0x87 in MQTT 5.0
+	DenyDisconnect DenyAction = "disconnect" // also close the connection
 )
 
-// Settings are the values that hold for the whole broker. DefaultSettings gives the shipped ones; the zero value of a
-// limit means no limit.
+// Settings apply to the whole broker. Start from [DefaultSettings]. A limit of 0 means no limit unless noted.
 type Settings struct {
-	AllowAnonymous bool       // a client that no authenticator decides about may connect
-	ACLNoMatch     Verdict    // Allow or Deny: what holds where no authorizer decides
-	ACLDenyAction  DenyAction // what follows a denied publication
+	AllowAnonymous bool       // accept a client if no authenticator decides its login
+	ACLNoMatch     Verdict    // Allow or Deny; applies if no authorizer decides
+	ACLDenyAction  DenyAction // what happens after a denied PUBLISH
 	ACLCache       ACLCache
-	AuthLimits     AuthLimits // of Blocking authenticators that have none of their own; 0: those of DefaultAuthLimits
+	AuthLimits     AuthLimits // for Blocking authenticators without their own; 0 means DefaultAuthLimits
 
-	SysInterval      time.Duration // time between two publications of the $SYS topics; 0 switches them off
-	SysHeartbeat     time.Duration // time between two publications of uptime and datetime; 0 switches them off
-	SysNames         SysNames      // second names of figures in $SYS
+	SysInterval      time.Duration // interval of the $SYS topics; 0 disables them
+	SysHeartbeat     time.Duration // interval of the $SYS uptime and datetime topics; 0 disables them
+	SysNames         SysNames      // additional names for some $SYS metrics
 	SharedStrategy   SharedStrategy
-	QueueHighMark    float64 // share of MaxQueueLen at which queue_high_watermark.{clientid} is raised, 0 to 1
-	QueueLowMark     float64 // share below which it is cleared
-	MaxSessions      int     // sessions of all kinds; a CONNECT above it is refused with 0x97
-	MaxSubscriptions int     // of all sessions together; a SUBSCRIBE above it is refused with 0x97
-	MaxOutput        int     // bytes queued for a connection before QoS 0 is dropped and QoS>0 waits; 0: 1 MiB
-	AlarmHistory     int     // cleared alarms that are remembered
+	QueueHighMark    float64 // fraction of a queue's limit that raises queue_high_watermark.{clientid}
+	QueueLowMark     float64 // fraction at which that alarm is cleared
+	MaxSessions      int     // connected and offline sessions; further clients get 0x97
+	MaxSubscriptions int     // subscriptions of all sessions together; further ones get 0x97
+	MaxOutput        int     // pending bytes per connection before QoS 0 is dropped and QoS 1 and 2 queue; 0 means 1 MiB
+	AlarmHistory     int     // number of cleared alarms to remember
 }
 
-// ACLCache configures the cache of access decisions that each connection has.
+// ACLCache configures the per-connection cache of access decisions.
 type ACLCache struct {
 	Enabled bool
-	Size    int           // entries for each connection
-	TTL     time.Duration // life of an entry; 0: that of the connection
+	Size    int           // entries per connection
+	TTL     time.Duration // lifetime of an entry; 0 means the lifetime of the connection
 }
 
-// DefaultSettings gives the shipped settings.
+// DefaultSettings returns the default settings.
 func DefaultSettings() Settings {
 	return Settings{
 		AllowAnonymous: true,
@@ -80,95 +79,97 @@ func DefaultSettings() Settings {
 	}
 }
 
-// Validate reports all faults of s, joined, each wrapping ErrBadSetting.
+// Validate returns all errors in s, joined. Each wraps [ErrBadSetting].
 func (s Settings) Validate() error {
 	var errs []error
 	bad := func(field, why string) { errs = append(errs, fmt.Errorf("%w: %s %s", ErrBadSetting, field, why)) }
 	if s.ACLNoMatch != Allow && s.ACLNoMatch != Deny {
-		bad("ACLNoMatch", "is neither allow nor deny")
+		bad("ACLNoMatch", "must be allow or deny")
 	}
 	if s.ACLDenyAction != DenyIgnore && s.ACLDenyAction != DenyDisconnect {
-		bad("ACLDenyAction", "is neither ignore nor disconnect")
+		bad("ACLDenyAction", "must be ignore or disconnect")
 	}
 	if s.ACLCache.Size < 0 || s.ACLCache.TTL < 0 {
-		bad("ACLCache", "has a negative size or life")
+		bad("ACLCache", "must not have a negative size or TTL")
 	}
 	if err := s.AuthLimits.validate(); err != nil {
 		errs = append(errs, err)
 	}
 	if s.SysInterval < 0 || s.SysHeartbeat < 0 {
-		bad("SysInterval", "is negative")
+		bad("SysInterval and SysHeartbeat", "must not be negative")
 	}
 	switch s.SharedStrategy {
 	case SharedRandom, SharedRoundRobin, SharedSticky, SharedHash:
 	default:
-		bad("SharedStrategy", "is unknown")
+		bad("SharedStrategy", "must be random, round_robin, sticky or hash")
 	}
 	if !(s.QueueLowMark >= 0 && s.QueueLowMark <= s.QueueHighMark && s.QueueHighMark <= 1) {
-		bad("QueueLowMark and QueueHighMark", "are not 0 <= low <= high <= 1")
+		bad("QueueLowMark and QueueHighMark", "must satisfy 0 <= low <= high <= 1")
 	}
 	for _, n := range []struct {
 		name string
 		v    int
 	}{{"MaxSessions", s.MaxSessions}, {"MaxSubscriptions", s.MaxSubscriptions}, {"MaxOutput", s.MaxOutput}, {"AlarmHistory", s.AlarmHistory}} {
 		if n.v < 0 {
-			bad(n.name, "is negative")
+			bad(n.name, "must not be negative")
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// Zone is a set of limits and habits that listeners name. DefaultZone gives those of the zone external. Changes hold
-// for new decisions: sizes of queues and windows at once, what CONNACK announced from the next connection on.
+// Zone is a named set of limits and options that applies to the clients of one or more listeners. Start from
+// [DefaultZone]. A change to queue and window sizes takes effect at once. A change to a value that CONNACK announces
+// takes effect at the client's next connection.
 type Zone struct {
-	IdleTimeout      time.Duration // CONNECT has to come within it
-	KeepAliveBackoff float64       // a client is gone after 2 * backoff * keep alive; 0.75 is the 1.5 of the standard
-	ServerKeepAlive  uint16        // overrides that of 5.0 clients, who are told; 0: the client's holds [MQTT-3.2.2-21]
+	IdleTimeout      time.Duration // time allowed for the CONNECT packet
+	KeepAliveBackoff float64       // a client times out after 2 * backoff * keep-alive; 0.75 gives the standard's 1.5
+	ServerKeepAlive  uint16        // overrides the keep-alive of MQTT 5.0 clients unless 0 [MQTT-3.2.2-21]
 
-	AllowAnonymous       *bool // nil: Settings.AllowAnonymous
+	AllowAnonymous       *bool // nil means Settings.AllowAnonymous
 	EnableACL            bool
 	EnableBan            bool
-	ACLDenyAction        DenyAction        // empty: Settings.ACLDenyAction
-	UseUsernameAsID      bool              // the user name takes the place of the client id
-	RejectOtherUser      bool              // refuse a client whose client ID has a session of another username, even with clean start
-	Mountpoint           string            // prefix of all topics and filters; %c and %u: client id and user name
-	StrictMode           bool              // refuse what the standards forbid clients and brokers mostly forgive
-	Lenient              bool              // take what broken devices of 3.x send; see packet.Connect
-	RefusedLogin         packet.ReasonCode // what a client hears whose login is refused; 0: what the authenticator says
-	IgnoreLoopDeliver    bool              // nothing comes back to its publisher: all subscriptions are no-local
+	ACLDenyAction        DenyAction        // empty means Settings.ACLDenyAction
+	UseUsernameAsID      bool              // use the username as the client ID
+	RejectOtherUser      bool              // reject a client whose client ID has another user's session, even with clean start
+	Mountpoint           string            // prefix of all topics and filters; %c is the client ID and %u the username
+	StrictMode           bool              // reject violations of the standard that brokers commonly tolerate
+	Lenient              bool              // accept some malformed MQTT 3.x packets; see packet.Connect
+	RefusedLogin         packet.ReasonCode // reason code for every rejected login; 0 uses the authenticator's code
+	IgnoreLoopDeliver    bool              // treat every subscription as No Local
 	WildcardSubscription bool
 	SharedSubscription   bool
 	RetainAvailable      bool
-	HideFigures          bool // SessionInfo has 0 for what a session holds and counts
+	HideFigures          bool // report 0 for the sizes and counters in SessionInfo
 
-	MaxPacketSize    int            // bytes of a packet from a client, fixed header included; 0: what MQTT allows
-	MaxClientIDLen   int            // bytes
-	MaxTopicLevels   int            // levels of a topic name or filter; 0: no limit
-	MaxTopicLen      int            // bytes of a topic name or filter; 0: what MQTT allows
-	MaxQoS           packet.QoS     // highest QoS of publications of clients
-	MaxTopicAlias    uint16         // aliases that a client may use; 0: none
-	MaxTopicAliasOut uint16         // aliases that the broker uses towards a client at most
-	ReceiveMaximum   uint16         // QoS>0 publications that a 5.0 client is told it may have open; 0: MaxAwaitingRel
-	MaxInflight      int            // QoS>0 deliveries that a client may have open; 0: 32767, which is the most
-	RetryInterval    time.Duration  // unacknowledged deliveries go out again after it, to 3.1 and 3.1.1 only; 0: never
-	MaxAwaitingRel   int            // ReceiveMaximum where that is 0; of 5.0 only: 3.x cannot be told. 0: no limit
-	AwaitRelTimeout  time.Duration  // a QoS 2 publication waits for PUBREL that long; 0: for ever
-	MaxSubscriptions int            // of one session; 0: no limit
-	UpgradeQoS       bool           // deliver with the QoS of the subscription even where the message has a lower one
-	SessionExpiry    time.Duration  // of a 3.x session after its connection, and the most that 5.0 gets; 0: for ever
-	MaxQueueLen      int            // messages in the queue of a session; 0: no limit
-	MaxQueueBytes    int            // bytes of topics, payloads and properties in it; 0: no limit
-	QueuePriorities  map[string]int // by topic, 1 to 255, higher first; nil: one queue
-	DefaultPriority  int            // of topics that QueuePriorities does not name: 0 is below all of them
-	StoreQoS0        bool           // queue QoS 0 messages for persistent sessions that are not connected
+	MaxPacketSize    int            // bytes per incoming packet, including the fixed header; 0 means MQTT's limit
+	MaxClientIDLen   int            // in bytes
+	MaxTopicLevels   int            // levels per topic name or filter; 0 means no limit
+	MaxTopicLen      int            // bytes per topic name or filter; 0 means MQTT's limit
+	MaxQoS           packet.QoS     // highest QoS that clients may use
+	MaxTopicAlias    uint16         // topic aliases that a client may use; 0 disables them
+	MaxTopicAliasOut uint16         // topic aliases that the broker uses per client
+	ReceiveMaximum   uint16         // Receive Maximum announced to MQTT 5.0 clients; 0 means MaxAwaitingRel
+	MaxInflight      int            // unacknowledged QoS 1 and 2 deliveries per client; 0 means the maximum of 32767
+	RetryInterval    time.Duration  // resend interval for unacknowledged deliveries in MQTT 3.x; 0 disables resending
+	MaxAwaitingRel   int            // default for ReceiveMaximum; does not apply to MQTT 3.x; 0 means no limit
+	AwaitRelTimeout  time.Duration  // how long an incoming QoS 2 message waits for PUBREL; 0 means forever
+	MaxSubscriptions int            // per session; 0 means no limit
+	UpgradeQoS       bool           // deliver with the subscription's QoS even if the message has a lower one
+	SessionExpiry    time.Duration  // session expiry in MQTT 3.x, and its maximum in MQTT 5.0; 0 means never
+	MaxQueueLen      int            // queued messages per session; 0 means no limit
+	MaxQueueBytes    int            // queued bytes of topics, payloads and properties per session; 0 means no limit
+	QueuePriorities  map[string]int // priority by topic, from 1 to 255; higher ones are delivered first
+	DefaultPriority  int            // priority of all other topics; 0 is the lowest
+	StoreQoS0        bool           // queue QoS 0 messages for offline sessions
 
-	PublishLimit RateLimit // publications of one client; at it the client is not read for a while
+	PublishLimit RateLimit // PUBLISH packets per client; a faster client is slowed down
 }
 
-// RateLimit is a token bucket: Rate tokens a second, Burst of them at once. The zero value does not limit.
+// RateLimit configures a token bucket with Rate tokens per second and a capacity of Burst. The zero value means no
+// limit.
 type RateLimit = tokenbucket.Limit
 
-// DefaultZone gives the shipped values of the zone external.
+// DefaultZone returns the default values of the zone "external".
 func DefaultZone() Zone {
 	return Zone{
 		IdleTimeout:          15 * time.Second,
@@ -193,28 +194,28 @@ func DefaultZone() Zone {
 	}
 }
 
-// Validate reports all faults of z, joined, each wrapping ErrBadSetting.
+// Validate returns all errors in z, joined. Each wraps [ErrBadSetting].
 func (z Zone) Validate() error {
 	var errs []error
 	bad := func(field, why string) { errs = append(errs, fmt.Errorf("%w: %s %s", ErrBadSetting, field, why)) }
 	if !(z.KeepAliveBackoff >= 0.5 && z.KeepAliveBackoff <= 1000) {
-		bad("KeepAliveBackoff", "is below 0.5")
+		bad("KeepAliveBackoff", "must be between 0.5 and 1000")
 	}
 	if !z.MaxQoS.Valid() {
-		bad("MaxQoS", "is above 2")
+		bad("MaxQoS", "must be 0, 1 or 2")
 	}
 	if z.ACLDenyAction != "" && z.ACLDenyAction != DenyIgnore && z.ACLDenyAction != DenyDisconnect {
-		bad("ACLDenyAction", "is neither ignore nor disconnect")
+		bad("ACLDenyAction", "must be ignore or disconnect")
 	}
 	if strings.ContainsAny(z.Mountpoint, "+#\x00") {
-		bad("Mountpoint", "has a wildcard")
+		bad("Mountpoint", "has a wildcard or a zero byte")
 	}
 	for _, d := range []struct {
 		name string
 		v    time.Duration
 	}{{"IdleTimeout", z.IdleTimeout}, {"RetryInterval", z.RetryInterval}, {"AwaitRelTimeout", z.AwaitRelTimeout}, {"SessionExpiry", z.SessionExpiry}} {
 		if d.v < 0 {
-			bad(d.name, "is negative")
+			bad(d.name, "must not be negative")
 		}
 	}
 	for _, n := range []struct {
@@ -228,16 +229,16 @@ func (z Zone) Validate() error {
 		{"MaxQueueBytes", z.MaxQueueBytes, math.MaxInt},
 	} {
 		if n.v < 0 || n.v > n.max {
-			bad(n.name, fmt.Sprintf("is not within 0 to %d", n.max))
+			bad(n.name, fmt.Sprintf("must be between 0 and %d", n.max))
 		}
 	}
 	for t, p := range z.QueuePriorities {
 		if t == "" || p < 1 || p > 255 {
-			bad("QueuePriorities", fmt.Sprintf("has an empty topic or a priority that is not within 1 to 255: %q", t))
+			bad("QueuePriorities", fmt.Sprintf("entry %q must have a topic and a priority between 1 and 255", t))
 		}
 	}
 	if z.PublishLimit.Rate < 0 || z.PublishLimit.Burst < 0 {
-		bad("PublishLimit", "is negative")
+		bad("PublishLimit", "must not be negative")
 	}
 	return errors.Join(errs...)
 }

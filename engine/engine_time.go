@@ -1,8 +1,6 @@
 package engine
 
-import (
-	"time"
-)
+import "time"
 
 // Every int64 time in the engine's memory is an instant on Engine.timeline, which follows the monotonic clock, so
 // setting the system clock moves no deadline. Times are converted to wall time when they are displayed, persisted or

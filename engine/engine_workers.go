@@ -5,14 +5,14 @@ import (
 	"sync"
 )
 
-// workers are the goroutines of what may block or take long.
+// workers tracks the goroutines that run blocking or long tasks.
 type workers struct {
 	mu     sync.Mutex
 	wg     sync.WaitGroup
 	closed bool
 }
 
-// start runs f on a goroutine of its own, or reports false if no more are started.
+// start runs f on a new goroutine. It returns false, without running f, once wait has been called.
 func (w *workers) start(f func()) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -27,7 +27,7 @@ func (w *workers) start(f func()) bool {
 	return true
 }
 
-// wait lets no more start and waits until all have ended.
+// wait prevents new tasks and waits for the running ones.
 func (w *workers) wait(ctx context.Context) error {
 	w.mu.Lock()
 	w.closed = true

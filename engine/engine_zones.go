@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 )
 
-// zoneRef is a zone as listeners and sessions refer to it: its values may be replaced at any time.
+// zoneRef is the handle through which listeners and sessions refer to a zone. Its value may be replaced at any time.
 type zoneRef struct {
 	name  string
 	value atomic.Pointer[Zone]
@@ -15,13 +15,13 @@ type zoneRef struct {
 
 func (r *zoneRef) load() *Zone { return r.value.Load() }
 
-// zoneTable is all zones.
+// zoneTable holds all zones by name.
 type zoneTable struct {
 	mu sync.Mutex
 	m  map[string]*zoneRef
 }
 
-// SetZone adds or replaces a zone. A bad value refuses all of it.
+// SetZone adds or replaces a zone. If any value is invalid, it changes nothing.
 func (e *Engine) SetZone(name string, z Zone) error {
 	if err := z.Validate(); err != nil {
 		return fmt.Errorf("zone %s: %w", name, err)
@@ -46,7 +46,7 @@ func (e *Engine) SetZone(name string, z Zone) error {
 	return nil
 }
 
-// Zone gives the zone that listeners with that name use.
+// Zone returns a copy of the named zone, and whether it exists.
 func (e *Engine) Zone(name string) (Zone, bool) {
 	r := e.zoneRef(name)
 	if r == nil {
@@ -63,7 +63,7 @@ func (e *Engine) zoneRef(name string) *zoneRef {
 	return e.zones.m[name]
 }
 
-// storedZone is the zone that a session had, or the default one where there is none of that name any more.
+// storedZone returns the zone of a restored session, or the default zone if that zone no longer exists.
 func (e *Engine) storedZone(name string) *zoneRef {
 	if z := e.zoneRef(name); z != nil {
 		return z

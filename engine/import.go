@@ -12,15 +12,16 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
-// Sessions and queues that come from another broker are marked by names that the store and the links carry anyway, and
-// that an older release takes for a zone that is gone and for publishers.
+// Sessions and messages that were imported from another broker are marked with reserved zone and publisher names. The
+// store and the links carry these names anyway, and an older release reads them as a deleted zone and ordinary
+// publishers.
 const (
-	// importedZone is the zone of such a session until its client comes. It has the values of the default zone.
+	// importedZone is the zone of an imported session until its client connects. It mirrors the default zone.
 	importedZone = LinkPrefix + "awaited"
-	// Message.From of what ImportSession and a Handover have queued.
+	// fromImport and fromHandover are the Message.From of messages that ImportSession and a Handover have queued.
 	fromImport   = LinkPrefix + "import"
 	fromHandover = LinkPrefix + "handover"
-	// importedPriority puts them before all others in a queue, where they count for no limit.
+	// importedPriority puts imported messages at the front of a queue and exempts them from its limits.
 	importedPriority = math.MaxInt32
 )
 
@@ -28,25 +29,26 @@ func (m *Message) isImported() bool { return m.From == fromImport || m.From == f
 
 func (s *Session) isImportedOnly() bool { return s.zone.Load().name == importedZone }
 
-// ImportedSession is a durable session of another broker.
+// ImportedSession is a persistent session from another broker.
 type ImportedSession struct {
 	ClientID, Username string
-	Ends               time.Time // unless its client comes; zero: never
+	Ends               time.Time // when it expires unless its client connects; zero means never
 	Subscriptions      []Subscription
-	Queue              []*Message // the oldest first, each with the QoS and the retain flag of its delivery
+	Queue              []*Message // oldest first, each with the QoS and the RETAIN flag of its delivery
 }
 
-// Imported is what has become of one.
+// Imported is the result of [Engine.ImportSession].
 type Imported struct {
-	// InUse says that its client has been here, or that another node has its session: nothing was changed.
+	// InUse means that nothing was changed, because the client has connected already or another node has its session.
 	InUse bool
-	// Subscriptions and Queued are how many of those that were given the session has now.
+	// Subscriptions and Queued count the given subscriptions and messages that the session now has.
 	Subscriptions, Queued int
 }
 
-// ImportSession makes a session that waits for its client, or adds to one that still does. Messages that an earlier call
-// has queued are not queued again. Neither access rules nor the limits of queues are asked, and no retained message is
-// delivered. It does not wait for the store: see Sync. What is not valid changes nothing.
+// ImportSession creates an offline session, or adds to an imported session whose client has not connected yet. Messages
+// that an earlier call has queued are not queued again. Access rules and queue limits do not apply, and no retained
+// messages are delivered. Invalid input changes nothing, and neither does a session with queued messages under memory
+// pressure, which fails with [ErrQuota]. Call [Engine.Sync] to wait until the session is persisted.
 func (e *Engine) ImportSession(ctx context.Context, x ImportedSession) (done Imported, err error) {
 	defer func() {
 		if err != nil {
@@ -71,7 +73,7 @@ func (e *Engine) ImportSession(ctx context.Context, x ImportedSession) (done Imp
 	}
 	e.indexSubs(s)
 	s.mu.Lock()
-	if done.InUse = s.dead || !s.isImportedOnly(); !done.InUse { // its client may have come meanwhile
+	if done.InUse = s.dead || !s.isImportedOnly(); !done.InUse { // the client may have connected in the meantime
 		s.importQueue(b, x.Queue)
 		done.Queued = len(x.Queue)
 	}
@@ -94,7 +96,7 @@ func (x *ImportedSession) validate() error {
 	return validateQueue(x.Queue)
 }
 
-// validateQueue takes only what a client could have published.
+// validateQueue accepts only messages that a client could have published.
 func validateQueue(queue []*Message) error {
 	for _, m := range queue {
 		if !topic.ValidName(m.Topic) || !packet.ValidText(m.Topic) || !m.QoS.Valid() {
@@ -111,9 +113,10 @@ func validateQueue(queue []*Message) error {
 	return nil
 }
 
-var errNoRegistry = errors.New("a node that may have its session is away")
+var errNoRegistry = errors.New("a node that may have the session is down; retry when it is up")
 
-// importedSession finds or makes the session. It is nil where another node has it, whose client is not to be disturbed.
+// importedSession finds or creates the session for x. It returns nil if another node has the session, so that its
+// client is not disturbed.
 func (e *Engine) importedSession(ctx context.Context, x *ImportedSession) (*Session, error) {
 	h := e.registry()
 	if h == nil || e.sessionOf(x.ClientID) != nil {
@@ -132,7 +135,7 @@ func (e *Engine) importedSession(ctx context.Context, x *ImportedSession) (*Sess
 		if h.Settle(x.ClientID, cl.Fence, false, Presence{}); !cl.Lost {
 			return nil, nil
 		}
-		select { // a node that may have it is not marked up, which takes a moment after its start
+		select { // a node that may have the session is marked down; it may have just started
 		case <-time.After(200 * time.Millisecond):
 		case <-ctx.Done():
 			return nil, errNoRegistry
@@ -140,7 +143,7 @@ func (e *Engine) importedSession(ctx context.Context, x *ImportedSession) (*Sess
 	}
 }
 
-// awaitClient gives the session of a client, and makes it if there is none. It settles the claim, unless that is zero.
+// ensureSession returns the client's session, creating an imported one if necessary. It settles a nonzero claim.
 func (e *Engine) awaitClient(x *ImportedSession, claim Fence) (*Session, error) {
 	b := e.borrowBatch()
 	defer b.release()
@@ -196,7 +199,7 @@ func (e *Engine) placeAwaited(b *Batch, x *ImportedSession, claim Fence) (*Sessi
 	return s, nil
 }
 
-// content stands for the topic and payload of a message.
+// content is a hash of a message's topic and payload.
 type content [sha256.Size]byte
 
 func (m *Message) content() content {
@@ -206,7 +209,7 @@ func (m *Message) content() content {
 	return content(h.Sum(nil))
 }
 
-// importQueue brings those messages that are not there yet. s.mu is held.
+// importQueue queues the messages that an earlier import has not queued already. s.mu is held.
 func (s *Session) importQueue(b *Batch, queue []*Message) {
 	there, before := map[content]int{}, s.queue.n
 	s.queue.each(func(p *slot) {
@@ -228,7 +231,7 @@ func (s *Session) importQueue(b *Batch, queue []*Message) {
 	}
 }
 
-// queueImported queues a message of another broker, with the identifiers of its subscriptions. s.mu is held.
+// queueImported queues a message from another broker, with the given subscription identifiers. s.mu is held.
 func (s *Session) queueImported(b *Batch, m *Message, from string, ids []uint32) {
 	b.msg = Message{
 		Topic: m.Topic, Payload: m.Payload, QoS: m.QoS, Retain: m.Retain, Properties: m.Properties,
@@ -249,8 +252,8 @@ func (s *Session) queueImported(b *Batch, m *Message, from string, ids []uint32)
 	s.accept(b, k, &sl, &z)
 }
 
-// renumber gives what waits behind brought messages greater numbers than theirs: a restart takes all numbers below one that
-// has gone out for begun, and sends them first. s.mu is held.
+// renumber gives the deliveries behind the imported ones higher sequence numbers than theirs. Otherwise a restart would
+// send them first, because it assumes that every delivery below a sent one has been sent too. s.mu is held.
 func (s *Session) renumber(b *Batch) {
 	d := s.persisted.Load()
 	if d == nil || s.moving.Load() != nil {
@@ -265,7 +268,7 @@ func (s *Session) renumber(b *Batch) {
 	})
 }
 
-// Sync waits until the store has all that the engine was given so far.
+// Sync waits until the store has committed every change made so far.
 func (e *Engine) Sync(ctx context.Context) error {
 	if e.durable.store == nil {
 		return nil
@@ -273,7 +276,7 @@ func (e *Engine) Sync(ctx context.Context) error {
 	return e.await(ctx, e.durable.store.Staged())
 }
 
-// PendingImports gives the client ids of the sessions from another broker whose clients have not come yet, in order.
+// PendingImports returns the sorted client IDs of the imported sessions whose clients have not connected yet.
 func (e *Engine) PendingImports() (ids []string) {
 	for some := e.sessionsFrom(""); len(some) > 0; some = e.sessionsFrom(some[len(some)-1].clientID + "\x00") {
 		for _, s := range some {

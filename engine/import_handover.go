@@ -13,65 +13,67 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
-// Predecessor is the broker that clients come from.
+// Predecessor describes the old broker during a migration. When a client connects, the engine can fetch the messages
+// that the old broker has queued for it.
 type Predecessor struct {
-	// Take moves what that broker has for a client into h, while the client waits for its CONNACK. It is called for clients
-	// of MQTT that have logged in with a client id of their own, without enhanced authentication or the name of a
-	// certificate, and whose session there may outlive its connection. It may block.
+	// Take moves a client's queued messages from the old broker into h, while the client waits for its CONNACK. It may
+	// block. It is called after a successful MQTT login if the client may have a persistent session on the old broker.
+	// It is not called if the client ID was assigned by the engine, or if the login used enhanced authentication or a
+	// name from a certificate.
 	Take func(ctx context.Context, h *Handover) error
-	// Strict has the client refused after an error of Take. Else it comes in with what it has.
+	// Strict rejects the client if Take fails. Otherwise the client connects with the messages taken so far.
 	Strict bool
-	// Link is the name of the outbox that exchanges messages with that broker under their own topics; "" for none.
+	// Link names the outbox that exchanges messages with the old broker under unchanged topics, or is "".
 	Link string
 }
 
-// HandoverCounts are since the engine was made.
+// HandoverCounts counts the handovers since the engine was created.
 type HandoverCounts struct{ Sessions, Messages, Failed int64 }
 
 type handovers struct {
 	from                       atomic.Pointer[Predecessor]
-	running                    sync.Map // client ids
+	running                    sync.Map // client IDs whose handover is in progress
 	sessions, messages, failed atomic.Int64
 }
 
-// SetPredecessor has it asked about the clients that connect from now on. nil: there is none.
+// SetPredecessor sets the old broker for clients that connect from now on. nil removes it.
 func (e *Engine) SetPredecessor(p *Predecessor) { e.handovers.from.Store(p) }
 
-// HasPredecessor reports whether there is one.
+// HasPredecessor reports whether a [Predecessor] is set.
 func (e *Engine) HasPredecessor() bool { return e.handovers.from.Load() != nil }
 
-// Handovers counts what was taken from the predecessor.
+// Handovers returns the counts of sessions and messages taken from the [Predecessor].
 func (e *Engine) Handovers() HandoverCounts {
 	h := &e.handovers
 	return HandoverCounts{h.sessions.Load(), h.messages.Load(), h.failed.Load()}
 }
 
-// Handover is the way of one queue from the predecessor into a session here: Begin, any number of Add, Finish. What was
-// added stays, whatever follows.
+// Handover transfers one client's queue from the [Predecessor] into its session on this node. Call Begin, then Add any
+// number of times, then Finish. Messages that were added stay in the session even if a later step fails.
 type Handover struct {
-	// Hello is what the client has shown of itself, without its will. With CleanStart it wants nothing of its old session.
+	// Hello is the client's CONNECT without its will. If CleanStart is set, the client does not want its old session.
 	Hello packet.Connect
 
 	e          *Engine
 	asking     claimRequest
 	username   string
 	mountpoint string
-	link       string // client id of its outbox
+	link       string // client ID of the predecessor's outbox
 	s          *Session
 	subs       []Subscription
 	taken      map[content]int
 	count      int
-	surprised  bool     // a message fits none of subs
+	surprised  bool     // a message matched none of subs
 	releases   []uint16 // see Release
 }
 
-var errSessionGone = errors.New("the session has ended or moved meanwhile")
+var errSessionGone = errors.New("the session ended or moved to another node during the handover")
 
-// askPredecessor goes on with a client that is admitted when the predecessor has been asked about it, if it is to be.
+// askPredecessor continues the login of an authenticated client, after a handover from the old broker if one applies.
 func (c *Conn) askPredecessor(b *Batch, hs *handshake, from *Predecessor) Next {
 	e, p, id, o := b.e, &hs.connect, hs.req.ClientID, c.l.options()
-	if _, busy := e.handovers.running.Load(id); busy { // it is impatient, or the predecessor's address leads here
-		hs.why = "its session is being taken from the old broker"
+	if _, busy := e.handovers.running.Load(id); busy { // the client retried, or the predecessor's address points to this node
+		hs.why = "the session is still being transferred from the old broker"
 		return c.refuse(b, packet.ServerUnavailable)
 	}
 	s := e.sessionOf(id)
@@ -98,7 +100,7 @@ func (c *Conn) askPredecessor(b *Batch, hs *handshake, from *Predecessor) Next {
 		}
 		return func(b *Batch) Next {
 			if refused {
-				hs.why = "its session could not be taken from the old broker"
+				hs.why = "the session could not be transferred from the old broker"
 				return c.refuse(b, packet.ServerUnavailable)
 			}
 			hs.resubscribe, hs.releases = h.surprised, h.releases
@@ -107,11 +109,11 @@ func (c *Conn) askPredecessor(b *Batch, hs *handshake, from *Predecessor) Next {
 	})
 }
 
-// arrivalTime is how long a Handover waits for a move to be over.
+// moveWait limits how long a Handover waits for the session to finish moving to this node.
 const arrivalTime = 10 * time.Second
 
-// Begin says that the predecessor has a session. It has this node hold the one here, and gives the filters that it is
-// subscribed to, as the client writes them.
+// Begin starts the handover once the predecessor is known to have a session for the client. It creates the session on
+// this node or moves it here, and returns its topic filters without the mountpoint.
 func (h *Handover) Begin(ctx context.Context) (filters []string, err error) {
 	claim, code := h.e.claim(ctx, &h.asking)
 	if code != packet.Success {
@@ -121,7 +123,8 @@ func (h *Handover) Begin(ctx context.Context) (filters []string, err error) {
 		return nil, err
 	}
 	s := h.s
-	// Its queue follows it from another node. While a node is away that takes long, and only the order is at stake.
+	// The queue may still be arriving from another node. That takes long if a node is down, and not waiting only
+	// affects the order of messages.
 	for end := time.Now().Add(arrivalTime); s.moving.Load() != nil && ctx.Err() == nil && time.Now().Before(end); {
 		time.Sleep(5 * time.Millisecond)
 	}
@@ -133,12 +136,12 @@ func (h *Handover) Begin(ctx context.Context) (filters []string, err error) {
 	}
 	s.subMu.Unlock()
 	h.taken = map[content]int{}
-	// While the client was over there, the session here has collected copies of what crossed the link. After a handover
-	// that was broken off, the session there may have missed some.
+	// While the client used the old broker, the imported session collected copies of the messages that crossed the
+	// link. Mark them, unless an earlier handover was interrupted: the old broker's session may have missed some since.
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	twin := s.isImportedOnly()
-	s.queue.each(func(p *slot) { // those that were brought come first
+	s.queue.each(func(p *slot) { // imported messages come first
 		twin = twin && p.m.From != fromHandover
 		if p.flags &^= slotCopy; twin && p.group == nil && (p.m.From == h.link || p.m.passed.Load()) {
 			p.flags |= slotCopy
@@ -147,7 +150,8 @@ func (h *Handover) Begin(ctx context.Context) (filters []string, err error) {
 	return filters, nil
 }
 
-// Add queues messages behind those of earlier calls and before all others, and returns when they are stored.
+// Add queues messages after those of earlier calls and ahead of all others. It returns when they are persisted. Under
+// [MemoryCritical] it queues nothing and returns [ErrQuota].
 func (h *Handover) Add(ctx context.Context, list []*packet.Publish) error {
 	queue := make([]*Message, len(list))
 	for i, p := range list {
@@ -171,26 +175,30 @@ func (h *Handover) Add(ctx context.Context, list []*packet.Publish) error {
 	})
 }
 
-// expects reports whether a subscription of the session fits a topic. Among very many it does not look: that would take a
-// time of their number by that of the messages.
+// expects reports whether a subscription of the session matches the topic. It assumes so if there are very many
+// subscriptions, because the check runs for every message.
 func (h *Handover) expects(name string) bool {
 	return len(h.subs) > 1000 || slices.ContainsFunc(h.subs, func(u Subscription) bool { return topic.Match(bareFilter(u.Filter), name) })
 }
 
-// Release has the client get a PUBREL for a packet identifier of the predecessor. It may hold a message of QoS 2 back until
-// then, and would take the next one with that identifier for a repeat.
+// Release makes the engine send the client a PUBREL for a packet identifier that the predecessor used. Until then the
+// client may hold back a QoS 2 message, and would treat the next message with that identifier as a duplicate.
 func (h *Handover) Release(id uint16) {
 	if len(h.releases) < identifiers {
 		h.releases = append(h.releases, id)
 	}
 }
 
-// maybeFull is the length from which a queue may have been full: the least default among brokers.
+// possiblyFullQueue is the length from which the predecessor's queue may have overflowed. It is the lowest default
+// limit among brokers.
 const maybeFull = 100
 
-// Finish says that the predecessor has nothing more, and drops what the client would get twice: what was imported and has
-// come again, and the copies, which it has either taken over there or gets by Add. Copies behind the end of a long queue stay:
-// the predecessor may have had no room for them. Without an error the session there may be ended.
+// Finish completes the handover once the predecessor has no more messages. If it succeeds, the session on the
+// predecessor may be deleted.
+//
+// Finish drops the messages that the client would receive twice: imported messages that Add has queued again, and
+// copies that the client has already received from the predecessor or will receive through Add. If the predecessor's
+// queue was long, the copies after its last message are kept, because that queue may have overflowed.
 func (h *Handover) Finish(ctx context.Context) error {
 	return h.change(ctx, func(b *Batch) {
 		s := h.s
@@ -220,12 +228,12 @@ func (h *Handover) Finish(ctx context.Context) error {
 	})
 }
 
-// change calls f with the mu of the session held, and waits for the store.
+// change calls f with the session's mu held, and then waits for the store to commit.
 func (h *Handover) change(ctx context.Context, f func(*Batch)) error {
 	b, s := h.e.borrowBatch(), h.s
 	s.mu.Lock()
 	mv := s.moving.Load()
-	// One that ends with the connection that it still has is about to be replaced.
+	// A session with an expiry interval of 0 is about to be replaced.
 	gone := s.dead || s.expiry == 0 || mv != nil && mv.out != nil
 	if !gone {
 		if s.expireAt != 0 {
@@ -242,7 +250,7 @@ func (h *Handover) change(ctx context.Context, f func(*Batch)) error {
 	return h.e.Sync(ctx)
 }
 
-// notePassed marks a message that the predecessor has got by way of the outbox.
+// notePassed marks a message that the predecessor has received through the outbox.
 func (o *Outbox) notePassed(m *refMessage) {
 	if p := o.s.e.handovers.from.Load(); p != nil && m != nil && p.Link == o.Name() {
 		m.passed.Store(true)

@@ -11,38 +11,39 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
-// Alarm is a condition that an operator should know of.
+// Alarm is a condition that needs an operator's attention.
 type Alarm struct {
 	ID       string // such as "queue_high_watermark.{clientid}"
 	Severity string // "notice", "warning", "error" or "critical"
 	Title    string
 	Summary  string
-	RaisedAt time.Time // zero in Raise: now
-	// ClearedAt is zero while the alarm lasts.
+	RaisedAt time.Time // Raise uses the current time if this is zero
+	// ClearedAt is zero while the alarm is raised.
 	ClearedAt time.Time
-	// Logged says that whoever raises and clears the alarm writes lines of its own about it.
+	// Logged means that the caller logs the alarm itself, so Raise and Clear do not.
 	Logged bool
 }
 
-// maxAlarms bounds the raised alarms: sessions make them, and strangers make sessions. Further ones are counted only.
+// maxAlarms limits the number of raised alarms, because any client can cause a queue alarm. Further alarms are only
+// counted.
 const maxAlarms = 10000
 
 const queueAlarmPrefix = "queue_high_watermark."
 
-// Alarms is the table of alarms. Raising and clearing is published below $SYS/brokers/{node}/alarms/.
+// Alarms is the table of alarms. Every change is published under $SYS/brokers/{node}/alarms/.
 type Alarms struct {
 	e       *Engine
 	mu      sync.Mutex
 	raised  map[string]Alarm
-	history []Alarm // cleared ones, the latest last
+	history []Alarm // cleared alarms, oldest first
 	lost    int64
-	queues  loglimit.Limiter // warnings about queues, of which clients can cause any number
+	queues  loglimit.Limiter // limits the warnings about queues, which clients can cause
 }
 
-// Alarms gives the table of alarms.
+// Alarms returns the table of alarms.
 func (e *Engine) Alarms() *Alarms { return &e.alarms }
 
-// Raise raises an alarm, or does nothing if one with that ID is raised already.
+// Raise raises an alarm. It does nothing if an alarm with the same ID is already raised.
 func (a *Alarms) Raise(al Alarm) {
 	if al.RaisedAt.IsZero() {
 		al.RaisedAt = a.e.timeline.Time(a.e.clock.Load())
@@ -82,7 +83,7 @@ func (a *Alarms) logRaised(al Alarm) {
 	a.e.log.Warn("alarm raised", attrs...)
 }
 
-// Clear clears an alarm; it reports whether it was raised.
+// Clear clears an alarm and reports whether it was raised.
 func (a *Alarms) Clear(id string) bool {
 	a.mu.Lock()
 	al, there := a.raised[id]
@@ -108,14 +109,14 @@ func (a *Alarms) Clear(id string) bool {
 	return there
 }
 
-// List gives the raised alarms in the order of their IDs.
+// List returns the raised alarms, sorted by ID.
 func (a *Alarms) List() []Alarm {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return slices.SortedFunc(maps.Values(a.raised), func(x, y Alarm) int { return strings.Compare(x.ID, y.ID) })
 }
 
-// History gives the cleared alarms, the latest first, as many as Settings.AlarmHistory.
+// History returns up to Settings.AlarmHistory cleared alarms, newest first.
 func (a *Alarms) History() []Alarm {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -124,7 +125,7 @@ func (a *Alarms) History() []Alarm {
 	return h
 }
 
-// publish tells subscribers of $SYS.
+// publish publishes a change of an alarm under $SYS.
 func (a *Alarms) publish(al Alarm, what string) {
 	body := map[string]any{"id": al.ID}
 	if what == "alert" {
@@ -135,13 +136,13 @@ func (a *Alarms) publish(al Alarm, what string) {
 		a.e.log.Error("alarm not published", "id", al.ID, "err", err)
 		return
 	}
-	// A client id may have what a topic name must not.
+	// The ID may include a client ID, which may contain wildcard characters.
 	id := strings.NewReplacer("+", "_", "#", "_").Replace(al.ID)
 	a.e.publishSys("alarms/"+id+"/"+what, payload, false)
 }
 
-// queueAlarm raises or clears the alarm of a session whose queue passed a watermark.
-// Its words are those that 2.3 has for it.
+// queueAlarm raises or clears the alarm of a session whose queue has crossed a watermark. The texts are those of EMQ
+// 2.3.
 func (e *Engine) queueAlarm(s *Session, raise bool, summary string) {
 	id := queueAlarmPrefix + s.clientID
 	if !raise {

@@ -8,16 +8,16 @@ import (
 	"time"
 )
 
-// BusyTopic is what was published to a topic, estimated from a sample.
+// BusyTopic estimates the traffic on a topic from a sample.
 type BusyTopic struct {
 	Topic           string
-	Messages, Bytes int64  // of payload
-	From            string // client id of whoever published most of it
+	Messages, Bytes int64  // Bytes counts payloads only
+	From            string // client ID of the busiest publisher
 	FromMessages    int64
 }
 
-// The bounds of what is remembered of busy topics: topics, publishers of each, and bytes of their names above which
-// long ones are passed over.
+// Limits of the sample: the number of topics, the publishers per topic, and the total bytes of topic names above which
+// topics longer than busyLongTopic are skipped.
 const (
 	busyMost      = 512
 	busyFrom      = 4
@@ -25,22 +25,23 @@ const (
 	busyLongTopic = 1 << 10
 )
 
-// busyTopics finds the topics that get most messages: space-saving, by A. Metwally and others, over one message in
-// every. The topic with the fewest gives its place, and its count as a fault, to one that is new.
+// busyTopics finds the topics with the most messages, using the Space-Saving algorithm of Metwally et al. on a random
+// sample. When the list is full, a new topic replaces the one with the lowest count, and inherits that count as its
+// error bound.
 type busyTopics struct {
-	every atomic.Int64 // 0: nobody wants to know
+	every atomic.Int64 // one message in this many is sampled; 0 disables sampling
 
 	mu     sync.Mutex
 	list   []busyTopic
 	places map[string]int
-	names  int   // bytes
-	tick   int64 // when seen began, ns since the epoch
-	seen   int   // samples since
+	names  int   // total bytes of the topic names
+	tick   int64 // the instant at which the current period began
+	seen   int   // samples in the current period
 }
 
 type busyTopic struct {
 	BusyTopic
-	fault int64 // what of Messages may be those of others
+	fault int64 // the part of Messages that may belong to other topics
 	from  [busyFrom]busyPublisher
 }
 
@@ -49,8 +50,9 @@ type busyPublisher struct {
 	n  int64
 }
 
-// BusyTopics gives the topics with most messages since the last call, those of $SYS and of other nodes left out, in no
-// order. The first call begins to take samples and gives none. It is for one observer.
+// BusyTopics returns the topics with the most messages since the previous call, in no particular order. It excludes
+// $SYS topics and messages forwarded by other nodes. The first call starts the sampling and returns nothing. Each call
+// resets the counts, so there should be only one caller.
 func (e *Engine) BusyTopics() []BusyTopic {
 	t := &e.busy
 	t.every.CompareAndSwap(0, 1)
@@ -71,11 +73,11 @@ func (e *Engine) BusyTopics() []BusyTopic {
 	return out
 }
 
-// unwatched is after how many messages a Batch asks again whether somebody wants to know.
+// idleSampleInterval is the number of messages after which a Batch checks again whether sampling has started.
 const unwatched = 1 << 10
 
-// sample counts m for all messages since the last sample, and says when the next one is due: by chance, and each
-// message with the same one, however short the life of a Batch is.
+// sample counts m on behalf of all messages since the last sample, and schedules the next sample. The gap is random, so
+// that every message has the same probability even in a short-lived Batch.
 func (b *Batch) sample(m *Message, en *topicEntry) {
 	t := &b.e.busy
 	every := t.every.Load()
@@ -83,7 +85,7 @@ func (b *Batch) sample(m *Message, en *topicEntry) {
 	case every == 0:
 		b.weight, b.unsampled = 0, unwatched
 		return
-	case b.weight == 0: // it has taken none yet
+	case b.weight == 0: // this Batch has not sampled yet
 		b.weight = every
 		if b.unsampled = b.skip(); b.unsampled > 0 {
 			b.unsampled--
@@ -97,7 +99,7 @@ func (b *Batch) sample(m *Message, en *topicEntry) {
 	b.unsampled = b.skip()
 }
 
-// skip is how many messages are passed over when one in weight is taken.
+// skip returns a random number of messages to skip, such that one in b.weight is sampled on average.
 func (b *Batch) skip() int64 {
 	if b.weight == 1 {
 		return 0
@@ -106,7 +108,8 @@ func (b *Batch) skip() int64 {
 	return int64(math.Log(u) / math.Log1p(-1/float64(b.weight)))
 }
 
-// The samples of a tenth of a second: above the most fewer messages are looked at, below the least more.
+// The sampling rate adapts to the load. It is halved after busyManySamples within one busyTick, and doubled after fewer
+// than busyFewSamples.
 const (
 	busyTick  = int64(100 * time.Millisecond)
 	busyMany  = 200
@@ -132,7 +135,7 @@ func (t *busyTopics) add(now int64, m *Message, weight int64) {
 	case known:
 	case len(m.Topic) > busyLongTopic && t.names+len(m.Topic) > busyNames:
 		return
-	case t.places == nil: // not asked for yet
+	case t.places == nil: // BusyTopics has not been called yet
 		return
 	case len(t.list) < busyMost:
 		i = len(t.list)

@@ -15,73 +15,74 @@ type ClientInfo struct {
 	Peer        netip.AddrPort
 	Local       netip.AddrPort
 	CleanStart  bool
-	ProtoName   string         // "MQTT", "MQIsdp", or what the listener says
+	ProtoName   string         // "MQTT", "MQIsdp", or ListenerOptions.ProtoName
 	ProtoVer    packet.Version // 3, 4 or 5
-	KeepAlive   uint16         // seconds, as it holds
+	KeepAlive   uint16         // the effective value in seconds
 	ConnectedAt time.Time
 	Zone        string
 	Listener    string // name of the listener
-	Protocol    string // of the listener: "mqtt:tcp", ...
-	Mountpoint  string // "" without one
+	Protocol    string // the listener's protocol, such as "mqtt:tcp"
+	Mountpoint  string // "" if there is none
 	Superuser   bool
-	Bridge      bool // said so by the upper bit of the protocol level
+	Bridge      bool // the client set the bridge bit of the protocol level
 	PeerCert    *PeerCert
-	Attributes  *Attributes // that its login has said; nil: none
-	WillTopic   string      // "" without a will
+	Attributes  *Attributes // set by the authenticator; may be nil
+	WillTopic   string      // "" if there is no will
 	Counters    ClientCounters
-	// Connection is greater than that of the client's connections before, on whichever node, and below 2^53.
+	// Connection orders the connections of a client: it is greater than that of every earlier connection, on any node.
+	// It is less than 2^53.
 	Connection int64
 	// FoldUsername and FoldClientID say that the client's login may accept other spellings of the name, so deny rules
 	// and bans compare it by its folded key (ignoring case, accents, blanks and width).
 	FoldUsername, FoldClientID bool
 }
 
-// ClientCounters is the traffic of one connection.
+// ClientCounters counts the traffic of one connection.
 type ClientCounters struct {
 	BytesReceived, BytesSent       int64
 	PacketsReceived, PacketsSent   int64
 	MessagesReceived, MessagesSent int64
-	BytesWaiting                   int64 // to be sent
+	BytesWaiting                   int64 // pending output
 }
 
-// SessionInfo describes a session, connected or not.
+// SessionInfo describes a connected or offline session.
 type SessionInfo struct {
 	ClientID    string
 	Username    string
 	HasUsername bool
 	CleanStart  bool
 	Connected   bool
-	Persistent  bool   // it outlives its connection
-	Expiry      uint32 // seconds it lives after its connection; 0xFFFFFFFF: for ever
+	Persistent  bool   // the session outlives its connection
+	Expiry      uint32 // session expiry interval in seconds; 0xFFFFFFFF means never
 	CreatedAt   time.Time
 
 	Subscriptions    int
-	MaxSubscriptions int // 0: no limit
+	MaxSubscriptions int // 0 means no limit
 	Inflight         int
 	MaxInflight      int
 	QueueLen         int
-	MaxQueue         int // 0: no limit
+	MaxQueue         int // 0 means no limit
 	QueueDropped     int64
-	AwaitingRel      int   // QoS 2 publications of the client that wait for its PUBREL
-	MaxAwaitingRel   int   // 0: no limit
-	AwaitingAck      int   // deliveries that wait for PUBACK or PUBREC
-	AwaitingComp     int   // deliveries that wait for PUBCOMP
+	AwaitingRel      int   // QoS 2 messages from the client that await PUBREL
+	MaxAwaitingRel   int   // 0 means no limit
+	AwaitingAck      int   // deliveries that await PUBACK or PUBREC
+	AwaitingComp     int   // deliveries that await PUBCOMP
 	Delivered        int64 // messages sent to the client
-	Enqueued         int64 // messages that went into the queue
+	Enqueued         int64 // messages that were queued
 }
 
-// Subscription is a filter with its options.
+// Subscription is a topic filter with its options.
 type Subscription struct {
-	Filter            string // without the prefix of shared subscriptions; with $local/
-	Share             string // name of the group; "" for an ordinary subscription; "$queue/" for a $queue/ one
+	Filter            string // without a $share/group/ or $queue/ prefix, but with any $local/ prefix
+	Share             string // the share group; "" if not shared, and "$queue/" for a $queue/ subscription
 	QoS               packet.QoS
 	NoLocal           bool
 	RetainAsPublished bool
-	RetainHandling    byte   // 0, 1, 2
-	ID                uint32 // subscription identifier; 0: none
+	RetainHandling    byte   // 0, 1 or 2
+	ID                uint32 // subscription identifier, or 0
 }
 
-// Name gives the filter as the client wrote it: $share/group/filter, $queue/filter, or the filter itself.
+// Name returns the filter with its share prefix: $share/group/filter, $queue/filter, or just the filter.
 func (s Subscription) Name() string {
 	switch s.Share {
 	case "":
@@ -92,16 +93,17 @@ func (s Subscription) Name() string {
 	return "$share/" + s.Share + "/" + s.Filter
 }
 
-// queueGroup is the group of $queue/ subscriptions; topic.QueueGroup is the same. No $share group can have a slash.
+// queueGroup is the group of $queue/ subscriptions, and equals topic.QueueGroup. It cannot collide with a $share group,
+// because group names contain no slash.
 const queueGroup = "$queue/"
 
-// SubscriptionInfo is a row of the table of subscriptions.
+// SubscriptionInfo is a subscription and the client that has it.
 type SubscriptionInfo struct {
 	ClientID string
 	Subscription
 }
 
-// RouteInfo is a row of the table of routes: a filter that somebody here has subscribed to.
+// RouteInfo is a route: a topic filter to which a client of this node has subscribed.
 type RouteInfo struct {
 	Filter string
 }

@@ -2,13 +2,13 @@ package engine
 
 import "time"
 
-// describe gives what management and hooks see of the client.
+// describe returns the client's description for hooks and management.
 func (c *Conn) describe() (info ClientInfo) {
 	c.describeTo(&info)
 	return info
 }
 
-// describeTo is describe into info.
+// describeTo is like describe, but fills in info.
 func (c *Conn) describeTo(info *ClientInfo) {
 	o := c.l.options()
 	*info = ClientInfo{
@@ -33,7 +33,7 @@ func (c *Conn) describeTo(info *ClientInfo) {
 	c.mu.Unlock()
 }
 
-// describeRefused gives what is known of a client that did not get in.
+// describeRefused returns what is known about a client whose login was rejected.
 func (c *Conn) describeRefused(hs *handshake) ClientInfo {
 	o := c.l.options()
 	r := &hs.req
@@ -52,7 +52,7 @@ func (c *Conn) describeAdmitted(hs *handshake) ClientInfo {
 	return info
 }
 
-// describe gives what management and hooks see of the session.
+// describe returns the session's description for hooks and management.
 func (s *Session) describe() SessionInfo {
 	s.e.sessions.mu.RLock()
 	z := s.policy()

@@ -7,32 +7,32 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// ClientEvent is something that happened to a client, for those who keep a log of it. Its texts may be kept; strangers
-// have written some of them.
+// ClientEvent is an entry for a log of client activity; see Hooks.Happened. Its strings may be kept. Some of them come
+// from unauthenticated clients and must not be trusted.
 type ClientEvent struct {
 	Kind   ClientEventKind
 	Client ClientName
-	Peer   netip.AddrPort    // zero while it is away
-	Code   packet.ReasonCode // of MQTT 5.0, whatever the client speaks; Success: none
-	Reason string            // of ClientLeft and SessionOver: a Reason constant or a reason of Refuse
-	Text   string            // further words: of the client, of the system, or of who has refused it; "" mostly
-	Topic  string            // of what was refused
+	Peer   netip.AddrPort    // zero if the client is offline
+	Code   packet.ReasonCode // an MQTT 5.0 reason code, also for other versions; Success if there is none
+	Reason string            // for ClientLeft and SessionOver: as in Hooks.ClientDisconnected
+	Text   string            // optional detail from the client, the operating system or the rejecting plugin
+	Topic  string            // the rejected topic or filter
 }
 
-// ClientEventKind is what happened.
+// ClientEventKind is the type of a [ClientEvent].
 type ClientEventKind byte
 
 // The kinds of events.
 const (
-	ClientCame       ClientEventKind = iota + 1 // it is connected
-	ClientLeft                                  // once for each ClientCame
-	LoginRefused                                // its CONNECT was refused
-	PublishRefused                              // a message of it was not taken
-	SubscribeRefused                            //
-	SessionOver                                 // a session that outlives its connections has ended
+	ClientCame       ClientEventKind = iota + 1 // the client connected
+	ClientLeft                                  // the client disconnected; once for each ClientCame
+	LoginRefused                                // a CONNECT was rejected
+	PublishRefused                              // a PUBLISH was rejected
+	SubscribeRefused                            // a filter of a SUBSCRIBE was rejected
+	SessionOver                                 // a persistent session ended
 )
 
-// fireEvent tells the hooks. No lock is held.
+// fireEvent calls the Happened hooks. No lock is held.
 func (c *Conn) fireEvent(ev ClientEvent) {
 	hooks := c.l.e.hooks.Load().happened
 	if len(hooks) == 0 || !c.ofClient() {
@@ -47,7 +47,7 @@ func (c *Conn) fireEvent(ev ClientEvent) {
 	}
 }
 
-// describeLoss says why a connection was lost: what the system says of it, without the addresses around. "" for nil.
+// describeLoss returns the innermost text of a connection error, which omits the addresses. It returns "" for nil.
 func describeLoss(err error) string {
 	if err == nil {
 		return ""
@@ -58,8 +58,8 @@ func describeLoss(err error) string {
 	return err.Error()
 }
 
-// UsernameOf gives the user name that a client has connected with last; ok is false if there is no session of it, or it
-// gave none.
+// UsernameOf returns the username of a client's last connection. ok is false if the client has no session or sent no
+// username.
 func (e *Engine) UsernameOf(clientID string) (name string, ok bool) {
 	s := e.sessionOf(clientID)
 	if s == nil {

@@ -2,16 +2,17 @@ package engine
 
 import "time"
 
-// GroupInfo is a shared subscription, with what its members here come to.
+// GroupInfo describes a shared subscription and its members on this node.
 type GroupInfo struct {
 	Share, Filter   string
 	Members, Online int
-	Queue           int       // messages that wait for them, whatever subscription they came by
-	Oldest          time.Time // of these; zero: there are none
-	Sent            int64     // messages that went to the members on their present connections
+	Queue           int       // messages queued for the members, from any subscription
+	Oldest          time.Time // when the oldest of those was queued; zero if there are none
+	Sent            int64     // messages sent to the members on their current connections
 }
 
-// Groups gives all shared subscriptions that clients of this node have, in no order. It looks at each member.
+// Groups returns the shared subscriptions of this node's clients, in no particular order. Its cost is proportional to
+// the number of members.
 func (e *Engine) Groups() []GroupInfo {
 	e.router.mu.Lock()
 	groups := make([]*shareGroup, 0, len(e.router.groups))

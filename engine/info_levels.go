@@ -7,33 +7,33 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
-// TopicLevel is one level below a branch of the tree of topics.
+// TopicLevel is a child of a node in the topic tree.
 type TopicLevel struct {
-	Level         string // the last level alone
-	Topic         string // all levels up to it
-	Deeper        bool   // levels follow
+	Level         string // the last level of Topic
+	Topic         string // the full topic
+	Deeper        bool   // the topic has children
 	Retained      bool   // the topic has a retained message
-	RetainedBelow int    // retained messages at and below it
-	Subscribers   int    // subscriptions of clients to exactly this filter
+	RetainedBelow int    // retained messages on the topic and its descendants
+	Subscribers   int    // client subscriptions to exactly this filter
 }
 
-// levelIndex is names in their order, of which some begin with the branch.
+// levelIndex is a sorted set of topic names or filters.
 type levelIndex interface {
-	first(from string) (name string, ok bool) // the first that is not below from
+	first(from string) (name string, ok bool) // the lowest name that is >= from
 	has(name string) bool
 }
 
-// mostSearches is how much one call of TopicLevels searches. A level costs about ten searches, or hundreds where names
-// have been made for that.
+// maxSearchCost limits the work of one TopicLevels call. A level costs about ten lookups, or hundreds for adversarial
+// names.
 const mostSearches = 25000
 
-// search counts what is searched: one for each search, and one for each 256 bytes that are compared.
+// search looks up names in several indexes. Its cost grows by one per lookup, and by one per 256 bytes compared.
 type search struct {
 	all  []levelIndex
 	cost int
 }
 
-// first gives the lowest name that is not below from and begins with prefix.
+// first returns the lowest name that is >= from and starts with prefix.
 func (s *search) first(from, prefix string) (name string, found bool) {
 	for _, ix := range s.all {
 		s.cost += 1 + len(from)>>8
@@ -49,10 +49,12 @@ func (s *search) any(below string) bool {
 	return found
 }
 
-// TopicLevels gives the levels that follow prefix, which is empty or ends with a slash: those of retained messages, of
-// filters that clients have subscribed to, and of others, which are sorted. They come by name, at most limit of them,
-// behind the level after; nil begins. more says that others may follow: there are fewer than limit, but one, where it
-// would take long to find them. Each costs a few searches, whatever is below it.
+// TopicLevels returns up to limit children of prefix in the topic tree, sorted by name. prefix is empty or ends with a
+// slash. The tree consists of the retained topics, the subscribed filters, and the sorted names in others. If after is
+// not nil, the result starts after that level.
+//
+// more reports that further levels may follow. If the search is expensive, the result has fewer than limit levels, but
+// at least one. The cost of a level does not depend on the number of its descendants.
 func (e *Engine) TopicLevels(prefix string, after *string, limit int, others []string) (levels []TopicLevel, more bool) {
 	s := search{all: []levelIndex{retainedNames{&e.retainer}, filterNames{&e.router}, sortedNames(others)}}
 	for len(levels) < limit && s.cost < mostSearches {
@@ -63,7 +65,7 @@ func (e *Engine) TopicLevels(prefix string, after *string, limit int, others []s
 		name := prefix + level
 		x := TopicLevel{Level: level, Topic: name, Retained: s.all[0].has(name), Subscribers: e.router.subscribers(name)}
 		below := name + "/"
-		_, x.RetainedBelow = e.retainer.names.Range(below, name+"0", 0, 0, nil) // 0 is the byte after the slash
+		_, x.RetainedBelow = e.retainer.names.Range(below, name+"0", 0, 0, nil) // '0' is the byte after '/'
 		if x.Retained {
 			x.RetainedBelow++
 		}
@@ -74,11 +76,11 @@ func (e *Engine) TopicLevels(prefix string, after *string, limit int, others []s
 	return levels, true
 }
 
-// mostBeginnings is how many beginnings of a level are looked for as levels of their own. A level of which another one,
-// with more such characters than that, is the beginning may be left out where nothing but what is below it is known.
+// maxPrefixProbes limits how many prefixes of a level are checked for being levels themselves. A level that exists only
+// through its descendants may be missed if it is a prefix of a sibling with more bytes below '/' than this.
 const mostBeginnings = 64
 
-// next gives the lowest level below prefix that is higher than after.
+// next returns the lowest child level of prefix that is greater than after.
 func (s *search) next(prefix string, after *string) (level string, ok bool) {
 	from := prefix
 	if after != nil {
@@ -93,15 +95,15 @@ func (s *search) next(prefix string, after *string) (level string, ok bool) {
 		if after == nil || level > *after {
 			break
 		}
-		from = prefix + level + "0" // behind all that is below it: it had its turn
+		from = prefix + level + "0" // skip the descendants of a level that was already returned
 	}
-	// "a/b" comes behind "a-c", and its level a before a-c.
+	// The name "a/b" sorts after "a-c", but its level "a" sorts before "a-c". So check the prefixes of level too.
 	begin := 0
 	if after != nil {
 		for begin < len(level) && begin < len(*after) && level[begin] == (*after)[begin] {
 			begin++
 		}
-		begin++ // what is no longer than what both have in common is not higher
+		begin++ // the common prefix is not greater than after
 	}
 	for i, looked := begin, 0; i < len(level) && looked < mostBeginnings; i++ {
 		if level[i] < '/' {
@@ -158,7 +160,7 @@ func (x sortedNames) first(from string) (string, bool) {
 	return x[i], true
 }
 
-// subscribers is how many subscriptions clients have to exactly that filter.
+// subscribers returns the number of client subscriptions to exactly this filter.
 func (r *router) subscribers(filter string) int {
 	bare, _ := topic.CutLocal(filter)
 	node := r.trie.Get(bare)

@@ -1,18 +1,18 @@
 package engine
 
-// Clients gives a page of the connected clients in the bytewise order of their ids, and how many there are.
+// Clients returns a page of the connected clients, sorted bytewise by client ID, and their total number.
 func (e *Engine) Clients(offset, limit int) (rows []ClientInfo, total int) {
 	some, total := e.page(dimConnected, offset, limit)
 	rows = make([]ClientInfo, 0, len(some))
 	for _, s := range some {
-		if c := s.conn.Load(); c != nil { // it may have gone since
+		if c := s.conn.Load(); c != nil { // the client may have disconnected since
 			rows = append(rows, c.describe())
 		}
 	}
 	return rows, total
 }
 
-// Client gives a connected client.
+// Client returns the connected client with the given ID, and whether there is one.
 func (e *Engine) Client(id string) (ClientInfo, bool) {
 	if c := e.connOf(id); c != nil {
 		return c.describe(), true
@@ -20,8 +20,8 @@ func (e *Engine) Client(id string) (ClientInfo, bool) {
 	return ClientInfo{}, false
 }
 
-// ClientsByUsername gives the connected clients with that user name in the order of their ids. It looks at all clients,
-// some at a time.
+// ClientsByUsername returns the connected clients with the given username, sorted by client ID. It scans all clients,
+// in chunks.
 func (e *Engine) ClientsByUsername(name string) (rows []ClientInfo) {
 	for from := ""; ; {
 		var some []*Session
@@ -44,7 +44,7 @@ func (e *Engine) ClientsByUsername(name string) (rows []ClientInfo) {
 	}
 }
 
-// Sessions gives a page of the sessions in the order of their client ids, and how many there are.
+// Sessions returns a page of the sessions, sorted by client ID, and their total number.
 func (e *Engine) Sessions(offset, limit int) (rows []SessionInfo, total int) {
 	some, total := e.page(dimSession, offset, limit)
 	rows = make([]SessionInfo, 0, len(some))
@@ -54,7 +54,7 @@ func (e *Engine) Sessions(offset, limit int) (rows []SessionInfo, total int) {
 	return rows, total
 }
 
-// Session gives a session.
+// Session returns the session with the given client ID, and whether there is one.
 func (e *Engine) Session(id string) (SessionInfo, bool) {
 	if s := e.sessionOf(id); s != nil {
 		return s.describe(), true
@@ -62,8 +62,8 @@ func (e *Engine) Session(id string) (SessionInfo, bool) {
 	return SessionInfo{}, false
 }
 
-// Subscriptions gives a page of all subscriptions in the order of client id and filter, and how many there are. The
-// filter counts with its prefix of a shared subscription.
+// Subscriptions returns a page of all subscriptions, sorted by client ID and [Subscription.Name], and their total
+// number.
 func (e *Engine) Subscriptions(offset, limit int) (rows []SubscriptionInfo, total int) {
 	r := &e.sessions
 	r.mu.RLock()
@@ -101,7 +101,7 @@ func (s *Session) appendSubs(rows []SubscriptionInfo, offset, limit int) []Subsc
 	return rows
 }
 
-// SubscriptionsOf gives the subscriptions of a session in the order of their filters.
+// SubscriptionsOf returns the subscriptions of a session, sorted by name.
 func (e *Engine) SubscriptionsOf(id string) []SubscriptionInfo {
 	s := e.sessionOf(id)
 	if s == nil {
@@ -110,7 +110,7 @@ func (e *Engine) SubscriptionsOf(id string) []SubscriptionInfo {
 	return s.appendSubs(nil, 0, int(s.subs.len.Load())+1)
 }
 
-// Routes gives a page of the filters that are subscribed to, in their order, and how many there are.
+// Routes returns a page of the subscribed topic filters in sorted order, and their total number.
 func (e *Engine) Routes(offset, limit int) (rows []RouteInfo, total int) {
 	r := &e.router
 	r.rowsMu.RLock()
@@ -132,7 +132,7 @@ func (e *Engine) Routes(offset, limit int) (rows []RouteInfo, total int) {
 	return rows, total
 }
 
-// RoutesOf gives the route of exactly that filter, if there is one.
+// RoutesOf returns the route for exactly this filter, or nil.
 func (e *Engine) RoutesOf(filter string) []RouteInfo {
 	r := &e.router
 	r.rowsMu.RLock()

@@ -7,8 +7,8 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
-// Kick ends the connection of a client: its row is gone when Kick returns, its will is published, a persistent session
-// stays.
+// Kick disconnects a client and publishes its will. A persistent session is kept. When Kick returns, the client is no
+// longer listed. The error wraps [ErrNotFound].
 func (e *Engine) Kick(id string) error {
 	c := e.connOf(id)
 	if c == nil {
@@ -20,7 +20,7 @@ func (e *Engine) Kick(id string) error {
 	return nil
 }
 
-// DropSession ends a session, and its connection if there is one.
+// DropSession ends a session and disconnects its client. The error wraps [ErrNotFound].
 func (e *Engine) DropSession(id string) error {
 	s := e.sessionOf(id)
 	if s == nil {
@@ -35,8 +35,9 @@ func (e *Engine) DropSession(id string) error {
 	return nil
 }
 
-// Subscribe subscribes a session, connected or not, without asking authorizers and gates. Retained messages are
-// delivered. The filter may have the prefix $share/ or $queue/. Errors: ErrNotFound, ErrBadTopic, ErrQuota.
+// Subscribe adds a subscription to a connected or offline session, and delivers the matching retained messages. It
+// bypasses the access rules and Hooks.Subscribe. x.Filter may start with $share/ or $queue/. The error wraps
+// [ErrNotFound], [ErrBadTopic] or [ErrQuota].
 func (e *Engine) Subscribe(id string, x Subscription) error {
 	if x.Share == "" {
 		group, filter, _, ok := topic.ParseShare(x.Filter)
@@ -61,7 +62,7 @@ func (e *Engine) Subscribe(id string, x Subscription) error {
 	switch _, code := e.addSub(b, s, x); {
 	case code == packet.QuotaExceeded:
 		return fmt.Errorf("subscribe %q: %w", id, ErrQuota)
-	case code.Failed(): // the session has ended meanwhile
+	case code.Failed(): // the session has ended in the meantime
 		return fmt.Errorf("subscribe %q: %w", id, ErrNotFound)
 	}
 	e.indexSubs(s)
@@ -69,7 +70,8 @@ func (e *Engine) Subscribe(id string, x Subscription) error {
 	return nil
 }
 
-// Unsubscribe takes a subscription back; one that is not there is no error. Errors: ErrNotFound, ErrBadTopic.
+// Unsubscribe removes a subscription from a session. It is not an error if the subscription does not exist. The error
+// wraps [ErrNotFound] or [ErrBadTopic].
 func (e *Engine) Unsubscribe(id, filter string) error {
 	group, bare, _, ok := topic.ParseShare(filter)
 	if !ok {

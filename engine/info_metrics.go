@@ -2,10 +2,10 @@ package engine
 
 import "sync/atomic"
 
-// Metric names a counter since the start of the engine.
+// Metric identifies a counter. Counters start at 0 when the engine is created.
 type Metric int
 
-// The metrics, in the order of the documents.
+// The metrics. The first [NumMetricsV30] are in the order of the EMQ X 3.0 documentation.
 const (
 	BytesReceived Metric = iota
 	BytesSent
@@ -51,7 +51,7 @@ const (
 	MessagesExpired
 	MessagesForward
 
-	// Further counters; the metrics of 3.2 need the first ten.
+	// Further counters. The first ten correspond to metrics of EMQ X 3.2.
 	AuthAnonymous
 	ConnackError
 	ConnackAuthError
@@ -62,26 +62,26 @@ const (
 	UnsubscribeError
 	AuthReceived
 	AuthSent
-	OutputDropped     // QoS 0 messages dropped because a connection had MaxOutput bytes queued
-	OutputTooLarge    // messages not sent because they are above the client's maximum packet size
-	RetainedDropped   // messages not retained because of a limit of the retainer
-	SessionsRefused   // CONNECTs refused because of MaxSessions
-	SessionsDropped   // sessions ended by their expiry
-	RateHolds         // times a connection was not read because of a rate limit
-	OutputHolds       // times a connection was not read because it did not take its output
-	SharedRedelivered // messages of a shared subscription that went to another member
-	RetainedRepaired  // retained messages that were not as another node had them, and were put right
-	RetainedAhead     // changes of retained messages whose stamps are from the future
-	RetainedForgotten // topics of which was forgotten too early that they have no retained message any more
-	AuthQueueFull     // clients refused because too many waited for an authenticator
-	AuthTimeout       // clients refused because an authenticator did not get to them, or did not answer, in time
-	AccessQueueFull   // times access rules were not known because too many waited for their source
-	AccessTimeout     // times they were not because the source did not get to it, or did not answer, in time
-	AccessError       // attempts to fetch access rules that ended with an error
+	OutputDropped     // QoS 0 messages dropped because a connection had reached MaxOutput
+	OutputTooLarge    // messages dropped because they exceed the client's Maximum Packet Size
+	RetainedDropped   // messages not retained because of a retainer limit
+	SessionsRefused   // CONNECTs rejected because of MaxSessions, a failing store or memory pressure
+	SessionsDropped   // sessions that expired
+	RateHolds         // times that reading from a connection was paused by a rate limit
+	OutputHolds       // times that reading was paused because the client did not read its output
+	SharedRedelivered // shared-subscription messages that were redelivered to another member
+	RetainedRepaired  // retained messages that anti-entropy updated from another node
+	RetainedAhead     // retained-message changes with a timestamp in the future
+	RetainedForgotten // tombstones of retained messages that were evicted early
+	AuthQueueFull     // clients rejected because an authenticator's queue was full
+	AuthTimeout       // clients rejected because an authenticator timed out
+	AccessQueueFull   // access checks that failed because the source's queue was full
+	AccessTimeout     // access checks that failed because the source timed out
+	AccessError       // attempts to fetch access rules that returned an error
 	AccessUnknown     // messages, subscriptions, wills and logins that failed because their authorization was unknown
-	AccessFailOpen    // times an unreachable source of access rules was skipped
+	AccessFailOpen    // times that an unreachable source of access rules was skipped
 	SessionsRechecked // sessions that a client resumed under another username
-	SessionsOtherUser // CONNECTs refused because of Zone.RejectOtherUser
+	SessionsOtherUser // CONNECTs rejected because of Zone.RejectOtherUser
 	HomeWaits         // CONNECTs that were asked to retry because the client's home node was down
 	SessionsLost      // clients that got an empty session because their home node was down
 	MessagesLost      // messages queued for such a session, or for a node that was removed; also in MessagesDropped
@@ -90,7 +90,7 @@ const (
 	NumMetrics
 )
 
-// NumMetricsV30 is how many metrics, from the first, the documents of 3.0 have.
+// NumMetricsV30 is the number of leading metrics that EMQ X 3.0 documents.
 const NumMetricsV30 = int(MessagesForward) + 1
 
 var metricNames = [NumMetrics]string{
@@ -117,20 +117,20 @@ var metricNames = [NumMetrics]string{
 	"sessions/home_waits", "sessions/lost", "messages/lost", "limits/memory_rejected", "limits/delayed_rejected",
 }
 
-// Name gives the name of the metric as 3.0 spells it: "packets/publish/received". Metrics that 3.0 does not have are
-// named after 3.2 with slashes, or by us.
+// Name returns the metric's name in the style of EMQ X 3.0, such as "packets/publish/received". Metrics from EMQ X 3.2
+// have their names from that release, with slashes as separators.
 func (m Metric) Name() string { return metricNames[m] }
 
-// Metrics is a reading of all metrics. Readings of counters that move together may be apart by what was in progress.
+// Metrics is a snapshot of all metrics, indexed by [Metric]. It is not atomic, so related counters may differ by the
+// work in progress.
 type Metrics [NumMetrics]int64
 
-// counterShards is how many copies of the counters there are, so that driver goroutines seldom write to the same cache
-// lines.
+// counterShards is the number of copies of the counters. Sharding keeps driver goroutines off each other's cache lines.
 const counterShards = 8
 
 type counterShard [NumMetrics]atomic.Int64
 
-// Metrics reads all metrics.
+// Metrics returns a snapshot of all metrics.
 func (e *Engine) Metrics() (m Metrics) {
 	for i := range e.counters {
 		for j := range m {

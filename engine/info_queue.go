@@ -5,14 +5,14 @@ import (
 	"fmt"
 )
 
-// Waiting is a message that waits for a client, with the beginning of its payload.
+// Waiting is a queued message with a truncated payload.
 type Waiting struct {
-	Message     // QoS and Retain are those that the client will see
-	Size    int // of the payload, bytes
+	Message     // with the QoS and the Retain flag of the delivery
+	Size    int // size of the whole payload in bytes
 }
 
-// Waiting gives the first messages in the queue of a client, the next one first, and how many wait in it. Of each
-// payload there are at most so many bytes. Nothing changes. The error is ErrNotFound.
+// Waiting returns up to limit messages from the front of a client's queue without removing them, and the length of the
+// queue. Each payload is truncated to the given number of bytes. The error wraps [ErrNotFound].
 func (e *Engine) Waiting(id string, limit, payload int) (first []Waiting, total int, err error) {
 	s := e.sessionOf(id)
 	if s == nil {
@@ -37,7 +37,7 @@ func (e *Engine) Waiting(id string, limit, payload int) (first []Waiting, total 
 	return first, total, nil
 }
 
-// next gives copies of the slots that are next, at most so many.
+// next returns copies of up to limit slots from the front of the queue.
 func (q *queue) next(limit int) []slot {
 	some := make([]slot, 0, min(limit, q.n))
 	take := func(r *ring) {

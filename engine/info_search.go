@@ -9,19 +9,19 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
-// searchStep is how many clients or subscriptions are looked at while others wait.
+// searchStep is the number of clients or subscriptions that a scan reads per acquisition of a lock.
 const searchStep = 1000
 
-// ClientLabels is what a client can be looked for by.
+// ClientLabels holds the fields by which a client can be searched.
 type ClientLabels struct {
 	ClientID  string
-	Username  string // "" for clients that gave none
+	Username  string // "" if the client sent none
 	Peer      netip.AddrPort
 	Connected bool
 }
 
-// Labels gives the clients from that client id on, connected or not, in the order of their ids. Clients may come and go
-// meanwhile: who stays is there.
+// Labels iterates over the connected and offline clients in client ID order, starting at from. Clients may come and go
+// during the iteration. Every client that exists throughout is included.
 func (e *Engine) Labels(from string) iter.Seq[ClientLabels] {
 	return func(yield func(ClientLabels) bool) {
 		rows := make([]ClientLabels, 0, searchStep)
@@ -47,12 +47,12 @@ func (e *Engine) Labels(from string) iter.Seq[ClientLabels] {
 				return
 			}
 			from = rows[len(rows)-1].ClientID + "\x00"
-			runtime.Gosched() // messages first
+			runtime.Gosched() // let message traffic run
 		}
 	}
 }
 
-// SubscriptionsFrom gives the subscriptions of the clients from that client id on, in the order of ids and names.
+// SubscriptionsFrom iterates over all subscriptions in order of client ID and name, starting at the given client ID.
 func (e *Engine) SubscriptionsFrom(clientID string) iter.Seq[SubscriptionInfo] {
 	return func(yield func(SubscriptionInfo) bool) {
 		var some []*Session
@@ -93,7 +93,7 @@ func (e *Engine) SubscriptionsFrom(clientID string) iter.Seq[SubscriptionInfo] {
 	}
 }
 
-// after appends at most limit subscriptions that come after that name, "" for all.
+// after appends up to limit subscriptions whose names are greater than name.
 func (t *subTable) after(name string, limit int, to []*sub) []*sub {
 	if t.tree != nil {
 		for _, u := range t.tree.Ascend(ordered.Any, name+"\x00") {
@@ -110,15 +110,15 @@ func (t *subTable) after(name string, limit int, to []*sub) []*sub {
 	return append(to, t.list[i:min(len(t.list), i+limit)]...)
 }
 
-// Receivers gives the subscriptions that a message to that topic goes to, of the clients of this node and in no order:
-// all members of a shared subscription, of whom one gets it.
+// Receivers returns the subscriptions of this node's clients that match a topic, in no particular order. It includes
+// every member of a shared subscription, although only one would receive a message.
 func (e *Engine) Receivers(name string) (rows []SubscriptionInfo) {
 	if !topic.ValidName(name) {
 		return nil
 	}
 	var all members
 	for _, node := range e.router.trie.Match([]byte(name), nil) {
-		node.mu.Lock() // as long as match has it
+		node.mu.Lock() // held no longer than in router.match
 		all = append(all[:0], node.subs()...)
 		for _, g := range node.groups.all() {
 			all = append(all, g.members...)

@@ -2,25 +2,25 @@ package engine
 
 import "sync/atomic"
 
-// Stat is a gauge with its highest value since the start.
+// Stat is the current value of a gauge and its maximum since the engine was created.
 type Stat struct {
 	Count, Max int64
 }
 
-// Stats is a reading of all gauges.
+// Stats is a snapshot of all gauges.
 type Stats struct {
-	Connections         Stat // clients connected
+	Connections         Stat // connected clients
 	Sessions            Stat
 	SessionsPersistent  Stat // sessions of clients that connected without clean start
-	Topics              Stat // distinct filters
-	Subscribers         Stat // subscriber entries of filters; equal to Subscriptions on one node
+	Topics              Stat // distinct topic filters
+	Subscribers         Stat // equal to Subscriptions on a single node
 	Subscriptions       Stat // pairs of session and filter
-	SubscriptionsShared Stat // those of share groups among them
-	Routes              Stat // route rows
+	SubscriptionsShared Stat // shared subscriptions among them
+	Routes              Stat // entries in the route table
 	Retained            Stat
 }
 
-// gauge is a value and the highest it ever had.
+// gauge holds a value and its maximum.
 type gauge struct {
 	count, max atomic.Int64
 }
@@ -46,8 +46,7 @@ func (g *gauge) read() Stat {
 	return Stat{n, max(n, g.max.Load())}
 }
 
-// StoreStats reads what the store does, and why it can promise nothing now; nil while it can. Without a store
-// Durability is "memory".
+// StoreStats returns the store's statistics and the result of its Err method. Without a store, Durability is "memory".
 func (e *Engine) StoreStats() (StoreStats, error) {
 	store := e.durable.store
 	if store == nil {
@@ -58,12 +57,12 @@ func (e *Engine) StoreStats() (StoreStats, error) {
 	return st, store.Err()
 }
 
-// gauges are the values behind Stats. They are renewed where something changes, so reading them costs nothing.
+// gauges holds the values of Stats. They are updated on every change, so reading them is cheap.
 type gauges struct {
 	connections, sessions, persistent, topics, subscriptions, shared, routes, retained gauge
 }
 
-// Stats reads all gauges.
+// Stats returns a snapshot of all gauges.
 func (e *Engine) Stats() Stats {
 	g := &e.gauges
 	return Stats{

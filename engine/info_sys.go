@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// publishSys publishes a message of the broker about itself below $SYS/brokers/{node}/.
+// publishSys publishes a message under $SYS/brokers/{node}/.
 func (e *Engine) publishSys(name string, payload []byte, retain bool) {
 	e.publishOwn("$SYS/brokers/"+e.node+"/"+name, payload, retain)
 }
@@ -15,7 +15,7 @@ func (e *Engine) publishOwn(name string, payload []byte, retain bool) {
 	b := e.borrowBatch()
 	defer b.release()
 	if _, err := b.inject(&Message{Topic: name, Payload: payload, Retain: retain, Sys: true, From: e.node}, true); err != nil {
-		e.log.Debug("not published", "topic", name, "err", err)
+		e.log.Debug("$SYS message not published", "topic", name, "err", err)
 	}
 }
 
@@ -51,25 +51,25 @@ func (e *Engine) sysTick(now int64) {
 	}
 }
 
-// SysNames says for which monitors the figures in $SYS have a second name.
+// SysNames selects additional names for some $SYS metrics, for monitoring tools that expect another EMQ release.
 type SysNames string
 
-// SysNames23 adds the names that EMQ 2.3 has where 3.0 has another.
+// SysNames23 adds the names that EMQ 2.3 uses where they differ from those of EMQ X 3.0.
 const SysNames23 SysNames = "2.3"
 
-// sysNames are second names of figures, by their first.
+// sysNames maps the standard names of metrics to their additional names.
 var sysNames = map[SysNames]map[string]string{SysNames23: {
 	"stats/connections/count": "stats/clients/count", "stats/connections/max": "stats/clients/max",
 	"metrics/packets/disconnect/received": "metrics/packets/disconnect",
 }}
 
-// NamedStat is a Stat and its name in the documents, without /count and /max.
+// NamedStat is a [Stat] with its EMQ X 3.0 name, without the suffix /count or /max.
 type NamedStat struct {
 	Name string
 	Stat
 }
 
-// Named gives the stats with the names that 3.0 has for them.
+// Named returns the gauges with their EMQ X 3.0 names.
 func (s Stats) Named() []NamedStat {
 	return []NamedStat{
 		{"connections", s.Connections}, {"sessions", s.Sessions}, {"sessions/persistent", s.SessionsPersistent},
@@ -78,7 +78,8 @@ func (s Stats) Named() []NamedStat {
 	}
 }
 
-// FormatUptime writes a duration as EMQ does: largest unit that is not zero first, smaller ones kept, always plural.
+// FormatUptime formats a duration as EMQ does: every unit from the largest nonzero one down to seconds, always in the
+// plural.
 func FormatUptime(d time.Duration) string {
 	n := int64(d / time.Second)
 	s := fmt.Sprintf("%d seconds", n%60)

@@ -9,11 +9,11 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
-// TraceFilter selects what a trace shows: the packets of one client, or the publications whose topic matches a filter.
-// With both set both have to hold.
+// TraceFilter selects the packets of a trace: those of one client, or the PUBLISH packets whose topic matches a filter.
+// If both fields are set, both must match.
 type TraceFilter struct {
 	ClientID string
-	Topic    string // a filter
+	Topic    string // a topic filter
 }
 
 // TraceEvent is one packet of a trace.
@@ -21,15 +21,15 @@ type TraceEvent struct {
 	At       time.Time
 	ClientID string
 	Peer     string
-	Sent     bool // by the broker
+	Sent     bool // the broker sent the packet
 	Type     packet.Type
 	PacketID uint16
 	QoS      packet.QoS
 	Retain   bool
 	Dup      bool
-	Topic    string            // of PUBLISH; filters of SUBSCRIBE and UNSUBSCRIBE joined with blanks
-	Size     int               // of the payload of PUBLISH, bytes
-	Code     packet.ReasonCode // where the packet has one; the first of several
+	Topic    string            // the topic of a PUBLISH, or the space-separated filters of a SUBSCRIBE or UNSUBSCRIBE
+	Size     int               // payload size of a PUBLISH in bytes
+	Code     packet.ReasonCode // the packet's first reason code, if it has any
 }
 
 type trace struct {
@@ -37,7 +37,8 @@ type trace struct {
 	w      func(TraceEvent)
 }
 
-// Trace calls w for each packet that filter selects until stop is called. w is called without locks and must not block.
+// Trace calls w for each packet that matches filter, until stop is called. w is called with no lock held and must not
+// block.
 func (e *Engine) Trace(filter TraceFilter, w func(TraceEvent)) (stop func()) {
 	t := &trace{filter, w}
 	e.traceMu.Lock()
@@ -49,7 +50,7 @@ func (e *Engine) Trace(filter TraceFilter, w func(TraceEvent)) (stop func()) {
 		defer e.traceMu.Unlock()
 		list := slices.DeleteFunc(slices.Clone(e.traceList()), func(o *trace) bool { return o == t })
 		if len(list) == 0 {
-			e.traces.Store(nil) // so that the path of messages looks at a nil pointer only
+			e.traces.Store(nil) // the message path then only checks for nil
 			return
 		}
 		e.traces.Store(&list)
@@ -63,7 +64,7 @@ func (e *Engine) traceList() []*trace {
 	return nil
 }
 
-// note keeps an event for those who trace it until tellEvents tells them.
+// note buffers an event for each matching trace. writeTraces delivers the events later.
 func (c *Conn) note(b *Batch, ev TraceEvent) {
 	if c.link != nil {
 		return
@@ -84,7 +85,7 @@ type traceLine struct {
 	ev TraceEvent
 }
 
-// writeTraces calls the writers of traces. No lock is held.
+// writeTraces delivers the buffered trace events. No lock is held.
 func (b *Batch) writeTraces() {
 	for i := 0; i < len(b.lines); i++ {
 		l := b.lines[i]

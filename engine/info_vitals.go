@@ -8,42 +8,43 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// Vitals is how the client of a session is doing: what waits for it, and what it has done.
+// Vitals describes the backlog and the activity of a connected or offline client. Some fields count from the last mark;
+// see [Engine.Vitals].
 type Vitals struct {
 	ClientID    string
-	Username    string // as of its last connection
+	Username    string // from the last connection
 	HasUsername bool
 	Connected   bool
-	Since       time.Time // when it connected, or left; zero where that is not known
+	Since       time.Time // when the client connected or disconnected; zero if unknown
 
-	Peer      netip.AddrPort // while it is connected, as the next six
+	Peer      netip.AddrPort // this field and the next six are set only while the client is connected
 	ProtoName string
 	ProtoVer  packet.Version
-	Received  int64 // messages from it on this connection
-	Sent      int64 // messages to it on this connection
-	Output    int   // bytes that wait to be sent
-	Stuck     bool  // its carrier takes nothing
+	Received  int64 // messages received on this connection
+	Sent      int64 // messages sent on this connection
+	Output    int   // pending output in bytes
+	Stuck     bool  // the transport accepts no more output
 
 	Subscriptions int
 	Queue         int
-	MaxQueue      int // 0: no limit
+	MaxQueue      int // 0 means no limit
 	Inflight      int
-	Oldest        time.Time     // when the first in the queue came, or went out if only acknowledgements are waited for; zero: none
-	Dropped       int64         // messages that it did not get because its queue or its output was full
-	AckTime       time.Duration // from a message to its acknowledgement, the latest since the last mark; 0: none
-	Unanswered    time.Time     // when the first message went out that is not acknowledged; zero: none
+	Oldest        time.Time     // when the oldest queued message was queued, or else the oldest in-flight one was sent
+	Dropped       int64         // messages dropped because the queue or the output was full
+	AckTime       time.Duration // moving average of the acknowledgement latency since the last mark, or 0
+	Unanswered    time.Time     // when the oldest unacknowledged message was sent; zero if there is none
 
-	// Since the last mark, or since it connected.
+	// NewReceived and NewSent count the messages since the last mark, or since the client connected.
 	NewReceived, NewSent int64
 }
 
-// marked is what a connection had done at the last mark: the lower bits of its counters.
+// marked holds the low bits of a connection's counters at the last mark.
 type marked struct{ received, sent uint32 }
 
-// Vitals fills rows with how the clients from that client id on are doing, connected or not, in the order of their ids,
-// and says how many these are. What goes on behind the last one finds the next. It looks at one client at a time, so
-// nobody waits for it for long. mark begins anew what is counted since the last mark; it is for one observer, who comes
-// to each client again and again.
+// Vitals fills rows with the clients in client ID order, starting at from, and returns the number of rows filled. To
+// get the next page, pass the last client ID followed by a zero byte. It locks one client at a time.
+//
+// If mark is set, the values that count from the last mark are reset for these clients. Only one caller should set it.
 func (e *Engine) Vitals(from string, rows []Vitals, mark bool) (n int) {
 	some := make([]*Session, 0, len(rows))
 	e.sessions.mu.RLock()
@@ -61,7 +62,7 @@ func (e *Engine) Vitals(from string, rows []Vitals, mark bool) (n int) {
 	return len(some)
 }
 
-// VitalsOf is Vitals for one client.
+// VitalsOf returns the vitals of one client, without setting a mark.
 func (e *Engine) VitalsOf(id string) (v Vitals, ok bool) {
 	s := e.sessionOf(id)
 	if s == nil {
@@ -74,7 +75,7 @@ func (e *Engine) VitalsOf(id string) (v Vitals, ok bool) {
 	return v, true
 }
 
-// vitals fills in what the table of sessions does not say.
+// vitals fills in all fields except the client's names.
 func (s *Session) vitals(v *Vitals, mark bool) {
 	v.MaxQueue = s.policy().MaxQueueLen
 	v.Subscriptions = int(s.subs.len.Load())
@@ -88,7 +89,7 @@ func (s *Session) vitals(v *Vitals, mark bool) {
 	}
 	oldest := s.queue.oldest()
 	c := s.conn.Load()
-	if s.window.n > 0 { // the first one is never free
+	if s.window.n > 0 { // the first slot is never free
 		first := s.window.at(0)
 		at := first.at
 		if c != nil && first.flags&slotOpen != 0 {
@@ -118,12 +119,12 @@ func (s *Session) vitals(v *Vitals, mark bool) {
 	}
 	now := marked{uint32(v.Received), uint32(v.Sent)}
 	v.NewReceived, v.NewSent = int64(now.received-c.marked.received), int64(now.sent-c.marked.sent)
-	if mark && now != c.marked { // an idle one is only read
+	if mark && now != c.marked { // avoid writing to the memory of an idle connection
 		c.marked = now
 	}
 }
 
-// oldest is when the message was queued that has waited for the longest, ns since the epoch; 0 if none waits.
+// oldest returns the instant at which the oldest message was queued, or 0 if the queue is empty.
 func (q *queue) oldest() (at int64) {
 	if q.more == nil {
 		if q.first.n > 0 {
@@ -139,10 +140,11 @@ func (q *queue) oldest() (at int64) {
 	return at
 }
 
-// ackShift makes units of ackTime, about a microsecond, of nanoseconds.
+// ackShift converts nanoseconds to the unit of Session.ackTime, which is about a microsecond.
 const ackShift = 10
 
-// timeAck notes that what went out at that time was acknowledged. s.mu is held.
+// timeAck updates the average latency with an acknowledgement of a message that was sent at the given instant. s.mu is
+// held.
 func (s *Session) timeAck(b *Batch, at int64) {
 	took := int32(min(max(b.now-at, 0)>>ackShift, math.MaxInt32)) | 1
 	if s.ackTime == 0 {

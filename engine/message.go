@@ -9,29 +9,30 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
-// Message is an application message. Once it is published nobody may change it, except a Publish hook while it is
-// called. A Message that a hook is given, and what it points to, is valid during that call only: Clone it to keep it.
+// Message is an application message. Once it is published, only a Publish hook may change it, during the call. A
+// Message that is passed to a hook, including its slices, is valid only during that call. Use [Message.Clone] to keep
+// it.
 type Message struct {
 	Topic   string
 	Payload []byte
 	QoS     packet.QoS
 	Retain  bool
-	Sys     bool // the broker's own: not counted, and delivered below $SYS without counting
-	Dup     bool // as received; never passed on [MQTT-3.3.1-3]
+	Sys     bool // published by the broker itself; skips Publish hooks and is neither persisted nor replicated
+	Dup     bool // the DUP flag as received; never forwarded [MQTT-3.3.1-3]
 
-	Inside      bool // by Engine.Publish or an outbox, and by no client: From is a label then
-	HasUsername bool // there is a Username
+	Inside      bool // published by Engine.Publish or an outbox, so From is a label and not a client ID
+	HasUsername bool // Username is set
 	HasExpiry   bool
-	unattended  bool      // as for Batch.inject
-	Expiry      uint32    // message expiry interval, seconds from At [MQTT-3.3.2-5]
-	From        string    // client id of the publisher, or a label for publishers that are no clients
-	Username    string    // of the publisher
-	At          time.Time // when the broker took it
-	Properties  []byte    // further properties of 5.0 to forward, encoded: no topic alias, message expiry, identifiers
+	unattended  bool      // no publisher could retry it; see Batch.inject
+	Expiry      uint32    // message expiry interval in seconds from At [MQTT-3.3.2-5]
+	From        string    // the publisher's client ID, or a label if the publisher is not a client
+	Username    string    // the publisher's username
+	At          time.Time // wall time at which the broker received the message
+	Properties  []byte    // encoded MQTT 5.0 properties, except topic alias, expiry and subscription identifiers
 
 	skew   int64    // At minus the instant of reception; see engine_time.go
-	stamp  Stamp    // of a retained message that other nodes hear of
-	staged Position // what hooks have staged for it; see also hookLimits
+	stamp  Stamp    // timestamp of a retained message that is replicated
+	staged Position // position of what hooks have staged for it; see also hookLimits
 }
 
 // A limit names the resource that a rejected message would have exceeded. The empty limit is none.
@@ -59,7 +60,7 @@ func (m *Message) exceeded() limit {
 	return ""
 }
 
-// Clone gives a copy of m that shares nothing with it but strings.
+// Clone returns a deep copy of m.
 func (m *Message) Clone() *Message {
 	c := *m
 	c.Payload = append([]byte(nil), m.Payload...)
@@ -69,12 +70,12 @@ func (m *Message) Clone() *Message {
 	return &c
 }
 
-// Expired reports whether the message expiry interval of m is over at now [MQTT-3.3.2-5].
+// Expired reports whether the message expiry interval of m has passed at the wall time now [MQTT-3.3.2-5].
 func (m *Message) Expired(now time.Time) bool {
 	return m.HasExpiry && now.Sub(m.At) >= time.Duration(m.Expiry)*time.Second
 }
 
-// remaining is the message expiry interval that is left at now, ns since the epoch, in seconds; 0 when it is over
+// remaining returns the seconds left of the message expiry interval at the instant now, or 0 if it has passed
 // [MQTT-3.3.2-6].
 func (m *Message) remaining(now int64) uint32 {
 	waited := (now - m.received()) / int64(time.Second)
@@ -87,12 +88,12 @@ func (m *Message) remaining(now int64) uint32 {
 	return m.Expiry - uint32(waited)
 }
 
-// expired is Expired in ns since the epoch.
+// expired is like Expired for an instant on the engine's timeline.
 func (m *Message) expired(now int64) bool {
 	return m.HasExpiry && now-m.received() >= int64(m.Expiry)*int64(time.Second)
 }
 
-// uncounted reports whether deliveries of m do not count in the metrics: those below $SYS do not.
+// uncounted reports whether deliveries of m are excluded from the metrics, as those of $SYS topics are.
 func (m *Message) uncounted() bool { return isSys(m.Topic) }
 
 func isSys[S ~string | ~[]byte](s S) bool { return topic.IsSys(s) }

@@ -11,32 +11,32 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
-// DelayedOptions are the limits of delayed messages. Zero values do not limit.
+// DelayedOptions limits the delayed messages that are waiting. A limit of 0 means no limit.
 type DelayedOptions struct {
-	MaxMessages int   // a message above it is refused
-	MaxBytes    int64 // of topics, payloads and properties
+	MaxMessages int   // further messages are rejected
+	MaxBytes    int64 // total size of topics, payloads and properties
 }
 
-// delayed holds the messages that are to be published later. They are durable like retained ones.
+// delayed holds the messages that are scheduled for later publication. They are persisted like retained messages.
 type delayed struct {
-	options atomic.Pointer[DelayedOptions] // nil: off; what waits goes on waiting
-	next    atomic.Int64                   // when the first is due, ns since the epoch; 0: none waits
-	target  atomic.Pointer[string]         // the node that gets what waits; nil: it stays
+	options atomic.Pointer[DelayedOptions] // nil if disabled; waiting messages are then kept
+	next    atomic.Int64                   // the instant at which the first message is due, or 0
+	target  atomic.Pointer[string]         // the node that takes over the messages during a drain, or nil
 
 	mu      sync.Mutex
 	waiting delayedHeap
-	inHand  *delayedMessage // being published
+	inHand  *delayedMessage // popped, but not yet removed from the store
 	bytes   int64
 	refused int64
 }
 
-// delayedMessage is a message that waits.
+// delayedMessage is a message and the instant at which it is due.
 type delayedMessage struct {
 	due int64
-	m   *refMessage // its number orders those that are due at one time
+	m   *refMessage // its number orders messages that are due at the same time
 }
 
-// delayedHeap has the first that is due on top.
+// delayedHeap is a min-heap ordered by due time.
 type delayedHeap []delayedMessage
 
 func (h delayedHeap) Len() int { return len(h) }
@@ -56,19 +56,21 @@ func (h *delayedHeap) Pop() any {
 	return x
 }
 
-// EnableDelayed switches delayed messages on, or changes the limits; what waits already stays.
+// EnableDelayed enables delayed messages or changes their limits. Messages that are already waiting are kept.
 func (e *Engine) EnableDelayed(o DelayedOptions) error {
 	if o.MaxMessages < 0 || o.MaxBytes < 0 {
-		return fmt.Errorf("%w: limits of delayed messages are negative", ErrBadSetting)
+		return fmt.Errorf("%w: limits of delayed messages must not be negative", ErrBadSetting)
 	}
 	e.delayed.options.Store(&o)
 	return nil
 }
 
-// DisableDelayed switches delayed messages off: none is taken, and what waits goes on waiting until they are on again.
+// DisableDelayed disables delayed messages. New ones are rejected, and waiting ones are held until
+// [Engine.EnableDelayed] is called.
 func (e *Engine) DisableDelayed() { e.delayed.options.Store(nil) }
 
-// Delayed gives how many messages wait, and how many were refused at a limit since the start.
+// Delayed returns the number of waiting delayed messages, and the number rejected at a limit since the engine was
+// created.
 func (e *Engine) Delayed() (waiting int, refused int64) {
 	d := &e.delayed
 	d.mu.Lock()
@@ -76,10 +78,12 @@ func (e *Engine) Delayed() (waiting int, refused int64) {
 	return len(d.waiting), d.refused
 }
 
-// Delay takes m over for a Publish hook, which returns handled: a copy of it is published under another topic when it
-// is due, through hooks, retainer and routing, and with the time of m for its expiry. The publisher is answered when
-// the store has it. Errors: ErrBadTopic; ErrQuota at a limit, when the store cannot keep it, or when delayed messages
-// are off.
+// Delay schedules a copy of m for publication on the topic name at the time due. It is meant for a Publish hook, which
+// then returns handled, or a failure code if Delay fails. The publisher is acknowledged once the copy is persisted.
+// When the copy is due, it passes through the hooks, the retainer and routing. Its expiry interval counts from m.At.
+//
+// The error is [ErrBadTopic], or [ErrQuota] if delayed messages are disabled, a limit is reached, the store is failing,
+// or memory is under pressure.
 func (e *Engine) Delay(m *Message, name string, due time.Time) error {
 	if !topic.ValidName(name) || !m.QoS.Valid() {
 		return ErrBadTopic
@@ -134,7 +138,7 @@ func (d *delayed) push(x delayedMessage) {
 	d.next.Store(d.waiting[0].due)
 }
 
-// runDelayed publishes what is due at now.
+// runDelayed publishes the delayed messages that are due.
 func (e *Engine) runDelayed(now int64) {
 	d := &e.delayed
 	for {
@@ -142,7 +146,7 @@ func (e *Engine) runDelayed(now int64) {
 			return
 		}
 		b := e.borrowBatch()
-		for n := 0; n < 1000; n++ { // flush now and then
+		for n := 0; n < 1000; n++ { // flush after this many messages
 			x, ok := d.pop(now)
 			if !ok {
 				break
@@ -158,8 +162,8 @@ func (e *Engine) runDelayed(now int64) {
 	}
 }
 
-// endDelayed follows what pop gave, when that is on its way: a crash between the two repeats the message, and does not
-// lose it.
+// endDelayed removes a popped message from the store. It is called after the message was published, so a crash in
+// between repeats the message instead of losing it.
 func (e *Engine) endDelayed(x delayedMessage) {
 	d, du := &e.delayed, &e.durable
 	if du.store == nil {
@@ -172,7 +176,7 @@ func (e *Engine) endDelayed(x delayedMessage) {
 	du.dropUse(x.m)
 }
 
-// pop takes the first message that is due at now.
+// pop removes and returns the first message if it is due.
 func (d *delayed) pop(now int64) (delayedMessage, bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -197,7 +201,7 @@ func (d *delayed) giveBack(x delayedMessage) {
 	d.push(x)
 }
 
-// rewrite stages again what was staged at or before that Position.
+// rewrite restages the delayed messages that were staged at or before the given position.
 func (d *delayed) rewrite(b *Batch, before Position) {
 	du := &b.e.durable
 	d.mu.Lock()

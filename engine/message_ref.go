@@ -6,34 +6,33 @@ import (
 	"sync/atomic"
 )
 
-// refMessage is a message that sessions hold: one copy for all queues, windows and outputs that refer to it. It is
-// counted and pooled, so that steady forwarding allocates nothing. A reference belongs to the slot or output segment
-// that holds it.
+// refMessage is the single copy of a message that all queues, windows and outputs share. It is reference-counted and
+// pooled, so that steady forwarding does not allocate. Each slot or output segment that holds it owns one reference.
 type refMessage struct {
 	refs   atomic.Int32
-	passed atomic.Bool // the predecessor has it too
-	buf    []byte      // backs Payload and Properties; nil: it does not go to a pool
+	passed atomic.Bool // the Predecessor has received it too
+	buf    []byte      // backs Payload and Properties; nil if the message is not pooled
 
-	// What the store has of it.
-	number  atomic.Uint64 // 0: never stored
-	at      atomic.Uint64 // Position behind the record that was staged last
-	end     atomic.Uint64 // Position behind its publication; 0 while that is not whole
-	uses    atomic.Int32  // deliveries, retained and delayed messages that the store has it for
-	outcome atomic.Uint32 // of a stored QoS 2 publication; the first word holds
+	// The message's state in the store.
+	number  atomic.Uint64 // 0 if it was never staged
+	at      atomic.Uint64 // position of its newest record
+	end     atomic.Uint64 // position at which its publication ended; 0 while that is open
+	uses    atomic.Int32  // stored deliveries, retained and delayed messages that refer to it
+	outcome atomic.Uint32 // outcome of a persisted QoS 2 publication; see decide
 
-	Message // last: what an acknowledgement needs lies together, in memory that is cold by then
+	Message // last, so that the fields an acknowledgement needs share a cache line
 }
 
-// Messages go back to the pool with their buffers. There is one for each size of these, of which each is twice the one
-// before.
+// Messages are pooled together with their buffers. There is one pool per size class, and each class doubles the buffer
+// size.
 const (
-	leastMessageBits = 7  // the smallest buffers: 128 bytes
-	messageClasses   = 15 // the largest: 2 MB; larger messages are left to the collector
+	leastMessageBits = 7  // the smallest buffers have 128 bytes
+	messageClasses   = 15 // the largest have 2 MiB; larger messages are left to the garbage collector
 )
 
 var messagePools [messageClasses]sync.Pool
 
-// messageClass is the class of the smallest buffers with room for n bytes; it may be beyond the last.
+// messageClass returns the smallest size class that holds n bytes. The result may be messageClasses or higher.
 func messageClass(n int) int {
 	if n <= 1<<leastMessageBits {
 		return 0
@@ -41,17 +40,17 @@ func messageClass(n int) int {
 	return bits.Len(uint(n-1)) - leastMessageBits
 }
 
-// spares are messages that a Batch has given up and will need again until it sweeps, a list for each class: the pools,
-// which all Batches share, cost more than the copy (BenchmarkPairs).
+// spares holds the free messages of one Batch, by size class, until the Batch is swept. Using the shared pools for
+// every message would cost more than copying it (BenchmarkPairs).
 type spares [spareTypes][]*refMessage
 
 const (
-	spareTypes     = 7 // up to buffers of 8 KB
+	spareTypes     = 7 // buffers of up to 8 KiB
 	mostSpares     = 1024
-	mostSpareBytes = 1 << 20 // of buffers of one class
+	mostSpareBytes = 1 << 20 // per size class
 )
 
-// put keeps m unless there are enough.
+// put keeps m and returns true, unless its class is full.
 func (l *spares) put(class int, m *refMessage) bool {
 	if class >= spareTypes || len(l[class]) >= min(mostSpares, mostSpareBytes>>(class+leastMessageBits)) {
 		return false
@@ -60,7 +59,7 @@ func (l *spares) put(class int, m *refMessage) bool {
 	return true
 }
 
-// get gives a message with a buffer of that class, or nil.
+// get returns a free message of the given size class, or nil.
 func (l *spares) get(class int) *refMessage {
 	if class >= spareTypes {
 		return nil
@@ -76,7 +75,7 @@ func (l *spares) get(class int) *refMessage {
 	return m
 }
 
-// newRefMessage copies m, into one of the spares if it can. The caller owns the one reference.
+// newRefMessage copies m, into a spare message if possible. The caller owns the only reference.
 func newRefMessage(m *Message, from *spares) *refMessage {
 	n := len(m.Payload) + len(m.Properties)
 	class := messageClass(n)
@@ -96,21 +95,21 @@ func newRefMessage(m *Message, from *spares) *refMessage {
 	return s
 }
 
-// keepMessage copies m for good, into memory of the right size. The copy never goes to the pool.
+// keepMessage copies m into memory of the exact size, for long-term storage. The copy is never pooled.
 func keepMessage(m *Message) *refMessage {
 	s := &refMessage{Message: *m.Clone()}
 	s.refs.Store(1)
 	return s
 }
 
-// What becomes of a QoS 2 publication that waits for the store.
+// The outcomes of a QoS 2 publication that waits for the store.
 const (
 	commitPending   = iota
-	commitDelivered // it is committed, and somebody gets it
-	commitRevoked   // its publisher was refused afterwards: nobody gets it
+	commitDelivered // it was committed, and a subscriber is receiving it
+	commitRevoked   // its publisher got a rejection, so no subscriber may receive it
 )
 
-// decide gives s that fate unless it has another one. It reports whether that is so.
+// decide sets the outcome if it is still pending, and reports whether s now has that outcome.
 func (s *refMessage) decide(fate uint32) bool {
 	return s.outcome.Load() == fate || s.outcome.CompareAndSwap(commitPending, fate) || s.outcome.Load() == fate
 }
@@ -126,21 +125,21 @@ func (s *refMessage) unref() {
 	}
 }
 
-// unref is that of m, which may become a spare.
+// unref releases a reference to m, and keeps m as a spare if that was the last one.
 func (b *Batch) unref(m *refMessage) {
 	if class, last := m.dropRef(); last && class < messageClasses && !b.spares.put(class, m) {
 		messagePools[class].Put(m)
 	}
 }
 
-// dropRef gives a reference up, and says whether it was the last and to which class s goes back then. What s has of the
-// message stays until it is used again: to forget it costs more than it frees, as it has left the processor's cache.
+// dropRef releases a reference. If it was the last one, dropRef also returns the size class of s. The Message fields
+// are not cleared until s is reused, because their memory has left the CPU cache by now.
 func (s *refMessage) dropRef() (class int, last bool) {
 	switch n := s.refs.Add(-1); {
 	case n > 0:
 		return 0, false
 	case n < 0:
-		panic("engine: reference given up twice")
+		panic("engine: message reference released twice")
 	}
 	if s.buf == nil {
 		return messageClasses, true

@@ -11,34 +11,35 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
-// outboxPrefix begins the client ids of outboxes. It is below LinkPrefix, which no client may use.
+// outboxPrefix starts the client ID of every outbox. It starts with LinkPrefix, which clients may not use.
 const outboxPrefix = LinkPrefix + "outbox/"
 
-// MaxOutboxWindow is the most deliveries of an outbox that are open at a time.
+// MaxOutboxWindow is the maximum number of unacknowledged deliveries of an outbox.
 const MaxOutboxWindow = 4096
 
-// Outbox is a durable queue of messages for another system. It is a session of the program itself: stored as those of
-// clients are, but in no list, told to no hook, and bound to this node. Its methods may be called from any goroutine.
+// Outbox is a persistent queue of messages for an external system, such as a web hook or a bridge. It is an internal
+// session: persisted like a client's session, but not listed, not reported to hooks, and never moved to another node.
+// As in every session, QoS 0 messages are queued in memory only. Its methods are safe for concurrent use.
 //
-// Messages come in by Put and Collect. They are taken out by a client of package inproc, which dials Listener and
-// sends Hello. That client may publish too, whatever the access rules say, and gets nothing of its own back. As for
-// all sessions, messages of QoS 0 wait in memory only.
+// [Outbox.Put] and [Outbox.Collect] add messages. The consumer is a client of package inproc that dials
+// [Outbox.Listener] and sends [Outbox.Hello]. It may also publish, without access checks, and does not receive its own
+// messages.
 type Outbox struct {
 	s        *Session
 	listener *Listener
-	control  *shareGroup // names it on links
-	via      *Session    // of the node that sends for this one, nil for none; guarded by s.mu
+	control  *shareGroup // identifies the outbox on links
+	via      *Session    // link session of the node set by PassOn, or nil; guarded by s.mu
 }
 
 // OutboxInfo describes an outbox.
 type OutboxInfo struct {
-	Len     int       // messages that wait, or are not acknowledged yet
-	Bytes   int       // of those that have not gone out
-	Oldest  time.Time // when the first was published; zero without one
-	Dropped int64     // at the bounds, since the engine was made
+	Len     int       // queued and unacknowledged messages
+	Bytes   int       // size of the queued messages
+	Oldest  time.Time // when the oldest message was published; zero if there is none
+	Dropped int64     // messages dropped at the limits since the engine was created
 }
 
-// Outbox gives the outbox of that name, and makes it if there is none. It has no bounds until Limit is called.
+// Outbox returns the named outbox, creating it if necessary. An outbox is unbounded until [Outbox.Limit] is called.
 func (e *Engine) Outbox(name string) *Outbox {
 	b := e.borrowBatch()
 	defer b.release()
@@ -64,7 +65,7 @@ func (e *Engine) outbox(b *Batch, name string) *Outbox {
 	return s.outbox
 }
 
-// makeOutbox makes an outbox of a session that nobody can find yet, and gives its zone.
+// makeOutbox turns a session that is not yet in the session table into an outbox, and returns its zone.
 func (s *Session) makeOutbox() *zoneRef {
 	zone := &zoneRef{name: outboxPrefix}
 	zone.value.Store(&Zone{RetainAvailable: true, MaxQoS: 2, MaxInflight: MaxOutboxWindow, StoreQoS0: true})
@@ -76,7 +77,7 @@ func (s *Session) makeOutbox() *zoneRef {
 	return zone
 }
 
-// Outboxes gives all outboxes by name, those that the store has brought back too.
+// Outboxes returns all outboxes, including restored ones, sorted by name.
 func (e *Engine) Outboxes() (all []*Outbox) {
 	e.sessions.mu.RLock()
 	defer e.sessions.mu.RUnlock()
@@ -89,17 +90,18 @@ func (e *Engine) Outboxes() (all []*Outbox) {
 	return all
 }
 
-// Name is what the outbox was made with.
+// Name returns the outbox's name.
 func (o *Outbox) Name() string { return strings.TrimPrefix(o.s.clientID, outboxPrefix) }
 
-// ClientID is Message.From of what its client publishes.
+// ClientID returns the Message.From of the messages that the outbox's consumer publishes.
 func (o *Outbox) ClientID() string { return o.s.clientID }
 
-// Listener is where its client connects. A second one takes the place of the first.
+// Listener returns the listener to which the consumer connects. A new connection replaces the previous one.
 func (o *Outbox) Listener() *Listener { return o.listener }
 
-// Hello is the CONNECT of a client that takes so many deliveries before it acknowledges one. The engine never holds
-// that client: two brokers that each wait until the other one reads would wait for ever.
+// Hello returns the consumer's CONNECT packet, for a window of the given number of unacknowledged deliveries. The
+// engine never pauses reading from the consumer, because two bridged brokers that each wait for the other to read would
+// deadlock.
 func (o *Outbox) Hello(window int) *packet.Connect {
 	return &packet.Connect{
 		Version: packet.V5, ClientID: o.s.clientID, SessionExpiry: packet.SessionNeverExpires,
@@ -107,16 +109,18 @@ func (o *Outbox) Hello(window int) *packet.Connect {
 	}
 }
 
-// Limit bounds the messages that have not gone out, and their bytes; 0: no bound. At a bound the oldest is dropped.
+// Limit sets the maximum number and total size of queued messages. 0 means no limit. At a limit the oldest message is
+// dropped.
 func (o *Outbox) Limit(messages, bytes int) {
 	z := *o.s.policy()
 	z.MaxQueueLen, z.MaxQueueBytes = messages, bytes
 	o.s.zone.Load().value.Store(&z)
 }
 
-// Put adds a message, which nobody else gets. It does not block, and hooks may call it. cause is nil, or the message
-// that a Publish or Accepted hook has in hand: its publisher is acknowledged when m is stored. The error is
-// ErrBadTopic, ErrClosed, or ErrStore while the store or the memory is full.
+// Put adds a message to the outbox without publishing it. It does not block, and hooks may call it. cause is nil or the
+// message that a Publish or Accepted hook is handling; the publisher of cause is then acknowledged only after m is
+// persisted. The error wraps [ErrBadTopic], [ErrClosed], or [ErrStore] if the store is failing or memory is under
+// pressure.
 func (o *Outbox) Put(m, cause *Message) error {
 	e := o.s.e
 	if !topic.ValidName(m.Topic) || !m.QoS.Valid() {
@@ -148,9 +152,9 @@ func (o *Outbox) Put(m, cause *Message) error {
 	return nil
 }
 
-// Collect has the outbox take what is published on this node to these filters, once each, with its QoS and retain flag,
-// and nothing else; also after a restart. With retained, the messages that are retained now are added. The error is
-// ErrBadTopic or ErrStore.
+// Collect replaces the outbox's topic filters, which persist across restarts. Each matching message that is published
+// on this node is added once, with its QoS and RETAIN flag. If retained is set, the current retained messages are added
+// too. The error wraps [ErrBadTopic] or [ErrStore].
 func (o *Outbox) Collect(filters []string, retained bool) error {
 	if slices.ContainsFunc(filters, func(f string) bool { return !topic.ValidFilter(f) }) {
 		return ErrBadTopic
@@ -181,19 +185,21 @@ func (o *Outbox) Collect(filters []string, retained bool) error {
 	return nil
 }
 
-// take gives the message of k to the outbox, or straight to the node that sends for it if nothing waits here.
+// take adds the message of k to the outbox. If the outbox is empty and PassOn has set a node, the message is forwarded
+// to that node at once.
 func (o *Outbox) take(b *Batch, k *fanout, qos packet.QoS) bool {
 	s := o.s
 	sl := slot{m: k.refMessage(), at: k.now, qos: qos}
 	if k.m.Retain {
 		sl.flags = slotRetain
 	}
-	if qos == 0 { // nobody will say so, and it must not come twice
+	if qos == 0 { // it will not be acknowledged, and a Handover must not duplicate it
 		o.notePassed(sl.m)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	// What has come from a node waits for PassOn: two that disagree on who sends would play ball with it.
+	// A message from another node waits for PassOn. Otherwise two nodes that disagree about the sender would bounce it
+	// back and forth.
 	if o.via != nil && !k.crossed && s.queue.n+s.window.live == 0 && o.cross(b, k, &sl) {
 		return true
 	}
@@ -218,8 +224,8 @@ func (o *Outbox) Info() OutboxInfo {
 	return i
 }
 
-// SpareID gives a packet identifier that no delivery has, or gets soon. A client that passes the identifiers on to
-// another broker needs one for SUBSCRIBE [MQTT-2.2.1-3].
+// SpareID returns a packet identifier that no delivery uses now or will use soon. A consumer that reuses the outbox's
+// identifiers toward a remote broker needs one for SUBSCRIBE [MQTT-2.2.1-3].
 func (o *Outbox) SpareID() uint16 {
 	s := o.s
 	s.mu.Lock()
@@ -234,8 +240,8 @@ func (o *Outbox) SpareID() uint16 {
 	return identifier(seq)
 }
 
-// ForgetReleases forgets which QoS 2 publications of its client wait for PUBREL: their source has lost its session, and
-// uses the identifiers for other messages. The next CONNACK comes when that is stored.
+// ForgetReleases discards the consumer's QoS 2 messages that await PUBREL. Call it when the remote broker has lost its
+// session and will reuse their packet identifiers. The next CONNACK waits until this change is persisted.
 func (o *Outbox) ForgetReleases() {
 	s := o.s
 	s.mu.Lock()
@@ -248,16 +254,16 @@ func (o *Outbox) ForgetReleases() {
 	s.rel = nil
 }
 
-// Purge drops all that waits and says how much that was. It does nothing while its client is connected.
+// Purge drops all messages and returns their number. It does nothing while the consumer is connected.
 func (o *Outbox) Purge() int {
 	return o.remove(func(*Batch, *slot) bool { return true })
 }
 
-// removeChunk is how many deliveries remove takes out while publishers wait for the session.
+// removeChunk is the number of deliveries that remove handles per acquisition of the session's lock.
 const removeChunk = 256
 
-// remove takes out the deliveries that are there now, the oldest first, for as long as gone says so and no client is
-// connected. gone is called with s.mu held.
+// remove removes the current deliveries, oldest first, until gone returns false or a consumer connects. It returns
+// their number. gone is called with s.mu held.
 func (o *Outbox) remove(gone func(*Batch, *slot) bool) (n int) {
 	s := o.s
 	for most, more := o.Info().Len, true; more && n < most; {
@@ -287,19 +293,19 @@ func (s *Session) removeFirst(b *Batch, gone func(*Batch, *slot) bool) bool {
 		return true
 	}
 	p := s.window.at(0)
-	if p.state == slotWaitComp { // the message has arrived
+	if p.state == slotWaitComp { // the consumer has received the message
 		return s.takePubcomp(b, p.id)
 	}
 	return gone(b, p) && s.acknowledge(b, p.state, p.id)
 }
 
-// ofClient reports whether the session is neither that of another node nor an outbox.
+// ofClient reports whether s belongs to a client, and not to another node or an outbox.
 func (s *Session) ofClient() bool { return s.link == nil && s.outbox == nil }
 
-// ofClient is the same for a connection.
+// ofClient reports whether c belongs to a client, and not to another node or an outbox.
 func (c *Conn) ofClient() bool { return c.link == nil && c.l.outbox == nil }
 
-// mayBe reports whether the connection may have the session of that client id.
+// mayUseSession reports whether c is the right kind of connection for the session with the given client ID.
 func (c *Conn) mayBe(id string, cleanStart bool) bool {
 	if o := c.l.outbox; o != nil {
 		return id == o.s.clientID && !cleanStart && c.expiry == packet.SessionNeverExpires

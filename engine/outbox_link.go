@@ -2,16 +2,18 @@ package engine
 
 import "github.com/lacewing-mqtt/lacewing/engine/packet"
 
-// Where one node sends for a whole cluster, each collects what is published on it and gives that to the outbox of the
-// same name there. No route is told, so nothing piles up for a sender that has died, and a message is in one place.
+// If one node sends to an external system on behalf of the cluster, every node collects the messages that are published
+// on it and forwards them to the sender's outbox of the same name. These subscriptions are not announced as routes, so
+// nothing piles up for a sender that is down, and each message is in exactly one place.
 
-// linkBacklog is how many messages may wait on a link before an outbox keeps its own: they must not fill it, since
-// publishers are refused then.
+// linkBacklog is the length of a link's queue at which an outbox stops forwarding. An outbox must not fill the link,
+// because publishers would then be rejected.
 const linkBacklog = 16384
 
-// PassOn has the messages go to the outbox of the same name on another node, in order, or stay here for "". They wait
-// here while that node is away or behind, so it is to be called again and again; it says how many of those that had
-// waited have gone. That node has to know outboxes. A crash while one is handed over may double it.
+// PassOn forwards the outbox's messages, in order, to the outbox of the same name on the node peer. If peer is "", they
+// stay on this node. Messages also stay while peer is down or its link is congested, so call PassOn periodically. It
+// returns the number of waiting messages that it forwarded. peer must run a release that supports outboxes. A crash
+// during forwarding may duplicate a message.
 func (o *Outbox) PassOn(peer string) (waited int) {
 	s := o.s
 	var via *Session
@@ -33,7 +35,7 @@ func (o *Outbox) PassOn(peer string) (waited int) {
 	})
 }
 
-// cross puts a delivery on the link, if that is up and has room. o.s.mu is held.
+// cross queues a delivery on the link if the link is up and has room, and reports whether it did. o.s.mu is held.
 func (o *Outbox) cross(b *Batch, k *fanout, sl *slot) bool {
 	l := o.via
 	l.mu.Lock()
@@ -44,9 +46,9 @@ func (o *Outbox) cross(b *Batch, k *fanout, sl *slot) bool {
 	return l.accept(b, k, &slot{m: sl.m, at: b.now, qos: sl.qos, flags: sl.flags & slotRetain, group: o.control}, l.policy())
 }
 
-// handleOutbox takes what cross of another node has sent.
+// handleOutbox receives a message that another node's outbox has forwarded.
 func (c *Conn) handleOutbox(b *Batch, p *packet.Publish, m *Message, name string) Next {
-	if p.QoS > 0 && b.e.durable.store.Err() != nil { // the other node keeps it
+	if p.QoS > 0 && b.e.durable.store.Err() != nil { // the other node keeps the message
 		return c.rejectAtLimit(b, p, limitStore)
 	}
 	o := b.e.outbox(b, name)

@@ -12,42 +12,43 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
-// Stamp is a timestamp of a hybrid logical clock. It orders the changes of a retained message in a cluster: the
-// greatest one wins on every node. The zero Stamp is that of a message which was stored before there were stamps.
+// Stamp is a timestamp of a hybrid logical clock. It orders the changes to a retained message in a cluster: the
+// greatest stamp wins on every node. Messages that an older release stored have the zero Stamp.
 type Stamp = hlc.Timestamp
 
-// RetainerOptions are the limits of the retainer. Zero values do not limit.
+// RetainerOptions limits the retained messages. A limit of 0 means no limit. A message that exceeds a limit is still
+// delivered to current subscribers.
 type RetainerOptions struct {
-	MaxMessages int           // a message for a further topic, or any message while there are more, is not retained
-	MaxPayload  int           // bytes; a larger payload is not retained
-	Expiry      time.Duration // life of messages that bring no expiry interval; those below $SYS/ have none
-	Volatile    bool          // messages are not stored: they end with the process
+	MaxMessages int           // at this number no new topics are retained; above it, no messages at all
+	MaxPayload  int           // in bytes; a larger message is not retained, and removes the previous one
+	Expiry      time.Duration // lifetime of messages without an expiry interval, except under $SYS/
+	Volatile    bool          // do not persist retained messages
 }
 
 // retainer keeps the last message with RETAIN of each topic [MQTT-3.3.1-5].
 type retainer struct {
 	e          *Engine
-	options    atomic.Pointer[RetainerOptions] // nil: off
+	options    atomic.Pointer[RetainerOptions] // nil if disabled
 	names      topic.Names[retained, *retained]
-	restored   atomic.Bool // what the store had has no default expiry yet
+	restored   atomic.Bool // restored messages still lack the default expiry
 	clock      hlc.Clock
-	tree       atomic.Pointer[retainedTree] // nil: the node is alone
-	refusedLog loglimit.Limiter             // of messages that were not retained
-	aheadLog   loglimit.Limiter             // of timestamps from the future
+	tree       atomic.Pointer[retainedTree] // nil outside a cluster
+	refusedLog loglimit.Limiter             // limits the log lines about messages that were not retained
+	aheadLog   loglimit.Limiter             // limits the log lines about timestamps in the future
 }
 
-// retained is one stored message. It never changes: the next message of the topic replaces it.
+// retained is one retained message. It is immutable; a newer message on the topic replaces it.
 type retained struct {
-	m      *refMessage     // never goes back to the pool, because deliveries in progress may refer to it
-	expiry *retainedExpiry // nil for never
-	at     atomic.Uint64   // Position behind the record that it is stored; others may have staged its message again
-	place  int32           // in the tree
-	state  atomic.Uint32   // retainedStored, retainedOver: two fields would make each of many half as large again
+	m      *refMessage     // never pooled, because deliveries in progress may refer to it
+	expiry *retainedExpiry // nil if it never expires
+	at     atomic.Uint64   // position of its PutRetained record; m may have been restaged since
+	place  int32           // index in the retainedTree
+	state  atomic.Uint32   // the flags below; two separate fields would make the struct 50% larger
 }
 
 const (
-	retainedStored = 1 << iota // the store has it; set before others know of it
-	retainedOver               // it was taken out or replaced; set before a successor is routed
+	retainedStored = 1 << iota // it is persisted; set before it becomes visible
+	retainedOver               // it was removed or replaced; set before its successor is routed
 )
 
 func (n *retained) stored() bool { return n.state.Load()&retainedStored != 0 }
@@ -62,34 +63,32 @@ func (n *retained) Expired(wall int64) bool {
 	return n.expiry != nil && n.expired(n.expiry.r.e.timeline.FromWall(wall))
 }
 
-// until has n, which nobody else knows yet, end at that time, ns since the epoch. The caller arms it when it is in the
-// index.
+// until makes n expire at the given instant. n must not be visible yet. The caller calls arm once n is in the index.
 func (r *retainer) until(n *retained, at int64) {
 	n.expiry = &retainedExpiry{r: r, n: n, at: at}
 	n.expiry.timer.Owner = n.expiry
 }
 
-// arm sets the timer of n, if it has one.
+// arm starts the expiry timer of n, if it has one.
 func (r *retainer) arm(n *retained) {
 	if n.expiry != nil {
 		r.e.wheel.Set(&n.expiry.timer, n.expiry.at)
 	}
 }
 
-// Key gives the topic.
+// Key returns the topic.
 func (n *retained) Key() string { return n.m.Topic }
 
-// retainedTree is what a node of a cluster knows of its retained messages so that it can be held against what another
-// has.
+// retainedTree is the hash tree with which nodes compare their retained messages.
 type retainedTree = hashtree.Tree[*retained]
 
-// What a retainedTree wants to know of n besides its Key.
+// Changed, Size and Place complete the interface that retainedTree requires.
 func (n *retained) Changed() Stamp { return n.m.stamp }
 func (n *retained) Size() int      { return len(n.m.Payload) }
 func (n *retained) Place() *int32  { return &n.place }
 
-// stamp gives the stamp of a change of m's topic, which has v, that this node takes now; zero if other nodes do not
-// hear of it. names is locked.
+// stamp returns the timestamp for a local change to the topic of m, whose current retained message is v. It returns
+// zero if the change is not replicated. names is locked.
 func (r *retainer) stamp(b *Batch, m *Message, v *retained) Stamp {
 	if !replicated(m) {
 		return Stamp{}
@@ -97,7 +96,8 @@ func (r *retainer) stamp(b *Batch, m *Message, v *retained) Stamp {
 	return r.clock.Next(b.wall(), r.known(m.Topic, v))
 }
 
-// known gives the stamp of the last change of a topic, which has v, as far as that is known. names is locked.
+// known returns the timestamp of the last known change to a topic, whose current retained message is v. names is
+// locked.
 func (r *retainer) known(name string, v *retained) Stamp {
 	if v != nil {
 		return v.m.stamp
@@ -108,8 +108,7 @@ func (r *retainer) known(name string, v *retained) Stamp {
 	return Stamp{}
 }
 
-// put stores or removes the retained message of m's topic. It gives m the stamp of the change, if others are to hear of
-// it.
+// put sets or removes the retained message of m's topic. If the change is replicated, put sets m.stamp.
 func (r *retainer) put(b *Batch, m *Message) {
 	o := r.options.Load()
 	if o == nil {
@@ -123,8 +122,8 @@ func (r *retainer) put(b *Batch, m *Message) {
 	if m.Sys || isSys(m.Topic) || o.Volatile {
 		store = nil
 	}
-	if store != nil && store.Err() != nil && m.QoS == 0 { // with QoS 1 and 2 it was refused, or is a will
-		r.refuse(b, m, "the store cannot keep it")
+	if store != nil && store.Err() != nil && m.QoS == 0 { // a QoS 1 or 2 message was rejected earlier, unless it is a will
+		r.refuse(b, m, string(limitStore))
 		return
 	}
 	if o.MaxPayload > 0 && len(m.Payload) > o.MaxPayload {
@@ -155,7 +154,7 @@ func (r *retainer) put(b *Batch, m *Message) {
 		}
 		old = v
 		if v != nil {
-			n.m.Topic = v.m.Topic // the text that the index has
+			n.m.Topic = v.m.Topic // share the index's copy of the string
 		}
 		m.stamp = r.stamp(b, m, v)
 		n.m.stamp = m.stamp
@@ -169,7 +168,7 @@ func (r *retainer) put(b *Batch, m *Message) {
 	r.entered(n, old)
 }
 
-// enter stages that n takes the place of v, if it is to be stored, and notes it in the tree. names is locked.
+// enter records in the store and in the tree that n replaces v. store is nil if n is not persisted. names is locked.
 func (r *retainer) enter(b *Batch, n, v *retained, store Store) {
 	if store != nil {
 		r.stage(b, n)
@@ -187,7 +186,7 @@ func (r *retainer) enter(b *Batch, n, v *retained, store Store) {
 	}
 }
 
-// entered follows enter. names is not locked.
+// entered completes enter after names has been unlocked.
 func (r *retainer) entered(n, old *retained) {
 	if old != nil {
 		r.forget(old)
@@ -196,8 +195,8 @@ func (r *retainer) entered(n, old *retained) {
 	r.e.gauges.retained.set(int64(r.names.Len()))
 }
 
-// clear removes the retained message of m's topic. It gives m the stamp of the change, if others are to hear of it, and
-// reports whether there was a message.
+// clear removes the retained message of m's topic and reports whether there was one. If the change is replicated, clear
+// sets m.stamp.
 func (r *retainer) clear(b *Batch, m *Message) bool {
 	var old *retained
 	r.names.Update(m.Topic, func(v *retained) *retained {
@@ -212,8 +211,8 @@ func (r *retainer) clear(b *Batch, m *Message) bool {
 	return old != nil
 }
 
-// leave stages that v, nil for none, is not the message of a topic any more, and notes it in the tree. With a stamp,
-// nodes that have not heard of it are told. names is locked.
+// leave records in the store and in the tree that a topic no longer has the retained message v, which may be nil. A
+// nonzero stamp leaves a tombstone, so that other nodes learn of the removal. names is locked.
 func (r *retainer) leave(b *Batch, name string, v *retained, s Stamp) {
 	du, l := &r.e.durable, r.tree.Load()
 	if l == nil || s == (Stamp{}) {
@@ -243,7 +242,7 @@ func (r *retainer) leave(b *Batch, name string, v *retained, s Stamp) {
 	}
 }
 
-// endTombstone has the store forget a tombstone that is out of the tree. names is locked.
+// endTombstone removes a tombstone from the store after it has left the tree. names is locked.
 func (r *retainer) endTombstone(b *Batch, c *hashtree.Tombstone) {
 	if c.Stored {
 		r.e.durable.store.EndRetained(c.Key)
@@ -259,13 +258,13 @@ func (r *retainer) refuse(b *Batch, m *Message, why string) {
 	}
 }
 
-// stage stores n. names is locked, so that the store sees changes of a topic in their order.
+// stage stages n. names is locked, so the store sees the changes to a topic in order.
 func (r *retainer) stage(b *Batch, n *retained) {
 	r.e.putMessage(b, n.m, false)
 	n.at.Store(uint64(b.stage(r.e.durable.store.PutRetained(n.m.number.Load(), n.m.Topic, n.m.stamp))))
 }
 
-// expire takes v out, if it is there still: every node does that by itself.
+// expire removes v if it is still current. Expiry is not replicated, because every node detects it.
 func (r *retainer) expire(b *Batch, v *retained) {
 	out := false
 	r.names.Update(v.m.Topic, func(now *retained) *retained {
@@ -280,7 +279,7 @@ func (r *retainer) expire(b *Batch, v *retained) {
 	}
 }
 
-// forget cleans up after a message that was taken out or replaced.
+// forget releases the resources of a message that was removed or replaced.
 func (r *retainer) forget(old *retained) {
 	old.state.Or(retainedOver)
 	if old.stored() {
@@ -292,12 +291,12 @@ func (r *retainer) forget(old *retained) {
 	r.e.gauges.retained.set(int64(r.names.Len()))
 }
 
-// retainedExpiry takes a message out when its time is over.
+// retainedExpiry is the timer that removes an expired retained message.
 type retainedExpiry struct {
 	timer timer
 	r     *retainer
 	n     *retained
-	at    int64 // ns since the epoch
+	at    int64 // the instant of expiry
 }
 
 func (x *retainedExpiry) fire(b *Batch) {
@@ -308,16 +307,16 @@ func (x *retainedExpiry) fire(b *Batch) {
 	x.r.expire(b, x.n)
 }
 
-// EnableRetainer switches retained messages on, or changes the limits.
+// EnableRetainer enables retained messages or changes their limits. They are disabled in a new engine.
 func (e *Engine) EnableRetainer(o RetainerOptions) error {
 	if o.MaxMessages < 0 || o.MaxPayload < 0 || o.Expiry < 0 {
-		return fmt.Errorf("%w: retainer limits are negative", ErrBadSetting)
+		return fmt.Errorf("%w: retainer limits must not be negative", ErrBadSetting)
 	}
 	e.retainer.options.Store(&o)
 	e.links.mu.Lock()
 	conns := e.links.conns
 	e.links.mu.Unlock()
-	for _, c := range conns { // what was above the old limits may be wanted now
+	for _, c := range conns { // messages that exceeded the old limits may fit now
 		c.link.retained.acceptLeaves(func(uint16) bool { return true })
 	}
 	if o.Expiry > 0 && e.retainer.restored.CompareAndSwap(true, false) {
@@ -326,7 +325,7 @@ func (e *Engine) EnableRetainer(o RetainerOptions) error {
 	return nil
 }
 
-// age gives those restored messages that bring no expiry interval the one of the options, from when they came.
+// age applies the default expiry, counted from their arrival, to the restored messages that have no expiry interval.
 func (r *retainer) age(expiry time.Duration) {
 	r.eachSome(func(found []*retained) {
 		for _, v := range found {
@@ -351,10 +350,10 @@ func (r *retainer) age(expiry time.Duration) {
 	})
 }
 
-// DisableRetainer switches retained messages off: they are neither stored nor delivered; what is stored stays.
+// DisableRetainer disables retained messages. Existing ones are kept, but none are added or delivered.
 func (e *Engine) DisableRetainer() { e.retainer.options.Store(nil) }
 
-// eachSome gives all messages to f, some at a time.
+// eachSome calls f with all retained messages, in chunks.
 func (r *retainer) eachSome(f func([]*retained)) {
 	var cur topic.Cursor
 	for !cur.Done() {
@@ -364,7 +363,7 @@ func (r *retainer) eachSome(f func([]*retained)) {
 	}
 }
 
-// RetainedOf gives the retained message of a topic, or nil.
+// RetainedOf returns the retained message of a topic, or nil. The caller must not modify it.
 func (e *Engine) RetainedOf(name string) *Message {
 	if v := e.retainer.names.Get(name); v != nil && !v.over() {
 		return &v.m.Message
@@ -372,8 +371,8 @@ func (e *Engine) RetainedOf(name string) *Message {
 	return nil
 }
 
-// Retained gives a page of the retained messages in the order of their topics, those below $SYS last, and how many
-// there are.
+// Retained returns a page of the retained messages, sorted by topic with $SYS topics last, and their total number. The
+// caller must not modify them.
 func (e *Engine) Retained(offset, limit int) (rows []*Message, total int) {
 	total = e.retainer.names.Len()
 	if offset < 0 || limit <= 0 {
@@ -393,10 +392,10 @@ func (e *Engine) Retained(offset, limit int) (rows []*Message, total int) {
 	return rows, total
 }
 
-// retainedOrder is the topics that # and $SYS/# match, from and to.
+// retainedOrder lists the ranges of topics that # and $SYS/# match.
 var retainedOrder = [...][2]string{{"", "$"}, {"%", ""}, {"$SYS", "$SYS\x00"}, {"$SYS/", "$SYS0"}}
 
-// CleanRetained removes the retained messages whose topics match filter and says how many these were.
+// CleanRetained removes the retained messages whose topics match filter, and returns their number.
 func (e *Engine) CleanRetained(filter string) int {
 	if !topic.ValidFilter(filter) {
 		return 0
@@ -420,13 +419,14 @@ func (e *Engine) CleanRetained(filter string) int {
 	return n
 }
 
-// Retain stores m as the retained message of its topic without publishing it: for what was stored before a restart.
+// Retain makes m the retained message of its topic without publishing it, for example during an import. The limits of
+// [RetainerOptions] apply. Under memory pressure, a message for a new topic fails with [ErrQuota].
 func (e *Engine) Retain(m *Message) error {
 	if !topic.ValidName(m.Topic) || !m.QoS.Valid() {
 		return ErrBadTopic
 	}
 	if e.retainer.options.Load() == nil {
-		return errors.New("retainer is off")
+		return errors.New("retained messages are disabled")
 	}
 	b := e.borrowBatch()
 	defer b.release()

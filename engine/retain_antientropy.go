@@ -9,41 +9,42 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// Anti-entropy: how two nodes find out in what their retained messages differ: one of them sends the sums of its
-// buckets, then of the leaves of those that are not equal, then lists the leaves; both tell what the other lacks
-// (retain_replicate.go).
+// This file implements anti-entropy, with which two nodes find the differences between their retained messages. One
+// node sends the checksums of its hash tree's buckets. The other replies with the leaf checksums of the buckets that
+// differ. The first then lists the entries of the leaves that differ, and each node sends what the other lacks (see
+// retain_replicate.go).
 
-// syncPacket is something about retained messages that is none of them.
+// syncPacket is a message of the anti-entropy protocol.
 type syncPacket struct {
 	kind byte
 	body []byte
 }
 
-// The kinds of sync packets. All numbers in them are little endian.
+// The kinds of sync packets. All numbers in them are little-endian.
 const (
-	syncSums   = 's' // sums of all buckets
-	syncLeaves = 'l' // buckets that differ: 1 byte number, 8 bytes of leaves left out, sums of the rest. Answers sums
-	syncList   = 't' // a leaf, 2 bytes; from, to: the hashes that the list is about; entries
-	syncReply  = 'r' // a leaf; 4 bytes number of wanted hashes; these; entries that the other may want. Answers a list
-	syncWant   = 'w' // a leaf; hashes that are wanted. Answers a reply
+	syncSums   = 's' // the checksums of all buckets
+	syncLeaves = 'l' // answers syncSums; per differing bucket: number (1 byte), skipped leaves (8), leaf checksums
+	syncList   = 't' // leaf (2 bytes), first and last hash of the listed range, entries
+	syncReply  = 'r' // answers syncList: leaf, count (4 bytes) and list of wanted hashes, newer entries
+	syncWant   = 'w' // answers syncReply: leaf, wanted hashes
 )
 
 const (
-	syncTopic = LinkPrefix // of sync packets; nobody looks at it
+	syncTopic = LinkPrefix // the topic of sync packets; the receiver ignores it
 
-	listMost  = 1000 // entries of a list
-	listsOpen = 4    // that were not answered
-	inboxMost = 64   // sync packets that wait: no node sends more
-	leavesPer = 16   // buckets in one packet
+	listMost  = 1000 // entries per list
+	listsOpen = 4    // unanswered lists
+	inboxMost = 64   // queued sync packets; a correct peer never exceeds it
+	leavesPer = 16   // buckets per syncLeaves packet
 	bucketLen = 1 + 8 + 8*hashtree.BucketLeaves
 
 	refusedFirst, refusedMost = 10 * time.Second, 10 * time.Minute
 )
 
-// asks reports whether it is this node that begins to compare. One of two does.
+// initiatesSync reports whether this node starts the comparisons. Exactly one end of a link does.
 func (c *Conn) asks() bool { return c.l.e.id < c.link.peer }
 
-// compareRetained begins to hold what this node has against what the node of c has, unless that is being done.
+// compareRetained starts a comparison with the node of c, unless one is in progress.
 func (c *Conn) compareRetained(b *Batch) {
 	r := &b.e.retainer
 	l, o := r.tree.Load(), r.options.Load()
@@ -72,7 +73,8 @@ func (c *Conn) compareRetained(b *Batch) {
 	c.sendSync(b, syncSums, body)
 }
 
-// logRepairs logs what was put right, and raises or clears the alarm about what cannot be.
+// logRepairs logs the number of repaired messages. It also raises or clears the alarm about messages that exceed this
+// node's limits.
 func (c *Conn) logRepairs(b *Batch) {
 	k := &c.link.retained
 	k.mu.Lock()
@@ -82,12 +84,12 @@ func (c *Conn) logRepairs(b *Batch) {
 	k.alarmed = refused > 0
 	k.mu.Unlock()
 	if n > 0 {
-		b.e.log.Info("retained messages were put right: another node had newer ones", "id", c.link.peer, "messages", n)
+		b.e.log.Info("retained messages updated from another node", "id", c.link.peer, "messages", n)
 	}
 	if changed && refused > 0 {
 		b.e.alarms.Raise(Alarm{
-			ID: retainedAlarmID + c.link.peer, Severity: "warning", Title: "Limits keep retained messages out",
-			Summary: "another node has retained messages that are above the limits of this one",
+			ID: retainedAlarmID + c.link.peer, Severity: "warning", Title: "Retained messages exceed this node's limits",
+			Summary: "Another node has retained messages that this node cannot store. Use the same retainer limits on all nodes.",
 		})
 	} else if changed {
 		b.e.alarms.Clear(retainedAlarmID + c.link.peer)
@@ -96,7 +98,7 @@ func (c *Conn) logRepairs(b *Batch) {
 
 const retainedAlarmID = "retained_limit." + LinkPrefix
 
-// dropRetained ends what depends on the connection.
+// dropRetained clears the anti-entropy state and alarm of a link that has closed.
 func (c *Conn) dropRetained(e *Engine) {
 	k := &c.link.retained
 	k.mu.Lock()
@@ -115,7 +117,7 @@ func (c *Conn) sendSync(b *Batch, kind byte, body []byte) {
 	c.send(b, p.Append(nil, c.version))
 }
 
-// handleSync takes a sync packet of a node.
+// handleSync handles a sync packet from another node.
 func (c *Conn) handleSync(b *Batch, kind string, body []byte) Next {
 	if !c.link.retains || len(kind) != 1 {
 		return c.fail(b, packet.ProtocolError)
@@ -146,7 +148,7 @@ func (c *Conn) handleSync(b *Batch, kind string, body []byte) Next {
 	return ReadOn
 }
 
-// handleSums answers which buckets differ here.
+// handleSums replies with the leaf checksums of the buckets that differ.
 func (c *Conn) handleSums(b *Batch, body []byte) Next {
 	if len(body) != 8*hashtree.Buckets {
 		return c.fail(b, packet.ProtocolError)
@@ -164,7 +166,7 @@ func (c *Conn) handleSums(b *Batch, body []byte) Next {
 		if equal[i] = binary.LittleEndian.Uint64(body[8*i:]) == mine; equal[i] {
 			continue
 		}
-		if n++; n > 1 && n%leavesPer == 1 { // a packet that is full says by its length that more follow
+		if n++; n > 1 && n%leavesPer == 1 { // a full packet implies that another one follows
 			c.sendSync(b, syncLeaves, list)
 			list = list[:0]
 		}
@@ -183,7 +185,7 @@ func (c *Conn) handleSums(b *Batch, body []byte) Next {
 	return ReadOn
 }
 
-// handleLeaves notes which leaves differ: they are listed.
+// handleLeaves finds the leaves that differ and schedules them for listing.
 func (c *Conn) handleLeaves(b *Batch, body []byte) Next {
 	r, k := &b.e.retainer, &c.link.retained
 	l := r.tree.Load()
@@ -204,7 +206,7 @@ func (c *Conn) handleLeaves(b *Batch, body []byte) Next {
 		}
 	}
 	k.mu.Lock()
-	if !k.waiting { // nobody has asked
+	if !k.waiting { // unsolicited
 		k.mu.Unlock()
 		return c.fail(b, packet.ProtocolError)
 	}
@@ -230,7 +232,7 @@ func (c *Conn) handleLeaves(b *Batch, body []byte) Next {
 	return ReadOn
 }
 
-// list lists a leaf, in as many packets as it takes.
+// list sends the first packet of a leaf's entries, and queues any further packets.
 func (c *Conn) list(b *Batch, leaf int) {
 	l := b.e.retainer.tree.Load()
 	all := l.Entries(leaf, b.wall())
@@ -259,7 +261,7 @@ func (c *Conn) list(b *Batch, leaf int) {
 	c.sendSync(b, syncList, parts[0])
 }
 
-// handleListed looks at a list, a reply or what is wanted.
+// handleListed handles a syncList, syncReply or syncWant packet.
 func (c *Conn) handleListed(b *Batch, p syncPacket) Next {
 	body := p.body
 	if len(body) < 2 {
@@ -283,8 +285,8 @@ func (c *Conn) handleListed(b *Batch, p syncPacket) Next {
 	return ReadOn
 }
 
-// handleList holds the list of a part of a leaf against what is here: it wants what is newer there, and names what is
-// newer here.
+// handleList compares the peer's entries for a range of a leaf with the local ones. The reply requests the peer's newer
+// entries and lists the newer local ones.
 func (c *Conn) handleList(b *Batch, leaf int, body []byte) Next {
 	l := b.e.retainer.tree.Load()
 	if l == nil || len(body) < 16 {
@@ -319,7 +321,7 @@ func (c *Conn) handleList(b *Batch, leaf int, body []byte) Next {
 	return ReadOn
 }
 
-// handleReply takes the answer to a list.
+// handleReply handles the reply to a list.
 func (c *Conn) handleReply(b *Batch, leaf int, body []byte) Next {
 	l, k := b.e.retainer.tree.Load(), &c.link.retained
 	k.mu.Lock()
@@ -349,7 +351,8 @@ func (c *Conn) handleReply(b *Batch, leaf int, body []byte) Next {
 	return ReadOn
 }
 
-// wanted gives the hashes of what is newer there and can be taken here. What was cleared there is cleared here at once.
+// wanted returns the hashes of the peer's entries that are newer and within this node's limits. It applies the peer's
+// removals of local messages at once.
 func (c *Conn) wanted(b *Batch, leaf int, theirs, mine []hashtree.Entry) (hashes []uint64) {
 	r, k := &b.e.retainer, &c.link.retained
 	o, l := r.options.Load(), r.tree.Load()
@@ -392,7 +395,7 @@ func (c *Conn) wanted(b *Batch, leaf int, theirs, mine []hashtree.Entry) (hashes
 	return hashes
 }
 
-// oweWanted notes what the node wants of a leaf.
+// oweWanted schedules the entries of a leaf that the peer has requested.
 func (c *Conn) oweWanted(b *Batch, leaf int, hashes []byte) {
 	mine := b.e.retainer.tree.Load().Entries(leaf, b.wall())
 	for ; len(hashes) > 0; hashes = hashes[8:] {
@@ -402,7 +405,7 @@ func (c *Conn) oweWanted(b *Batch, leaf int, hashes []byte) {
 	}
 }
 
-// describe gives how many buckets differed when that was looked at last.
+// describe returns the number of buckets that differed in the last comparison.
 func (k *linkRetained) describe() int {
 	k.mu.Lock()
 	defer k.mu.Unlock()

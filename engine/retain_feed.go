@@ -8,31 +8,31 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
-// retainedFeed is a subscription that still gets retained messages. It is guarded by Session.mu, but for what feed uses
-// while Session.feeding is set.
+// retainedFeed tracks the delivery of retained messages to a new subscription. It is guarded by Session.mu, except for
+// the fields that Engine.feed uses while Session.feeding is set.
 type retainedFeed struct {
 	u       *sub
 	cursor  topic.Cursor
-	chunk   []*retained              // what was found last; it is used again for what comes next
-	pending []*retained              // the part of it that is not delivered
-	done    bool                     // there is nothing more to find
-	place   list.Node[*retainedFeed] // in the session's
-	again   bool                     // begin anew
+	chunk   []*retained              // the result of the last lookup; its memory is reused
+	pending []*retained              // the undelivered part of chunk
+	done    bool                     // all lookups are finished
+	place   list.Node[*retainedFeed] // links it into Session.feeds
+	again   bool                     // restart from the beginning
 
-	// What a crash or a move goes on from. It means something where messages go out in the order of their names: in
-	// durable sessions. So one name says what is left, and there is no record for what was found and not delivered.
-	given string // topic of the last message that was gone through; "" for none
-	noted string // given, as far as the store knows
-	owed  bool   // the store has it that there are more
-	last  bool   // the message in hand is the last one that is stored for the session
+	// The fields below let the feed resume after a crash or a move. A persistent session receives retained messages in
+	// topic order, so a single topic name records its progress.
+	given string // topic of the last message processed, or ""
+	noted string // the value of given in the store
+	owed  bool   // the store records that messages remain
+	last  bool   // the current message is the last one that is persisted for the session
 }
 
-// feedList is the feeds of a session in the order in which they began. Each may leave it at any time: a client may have
-// many.
+// feedList holds the feeds of a session, oldest first. It is a linked list because a client may have many feeds, and
+// any of them may end at any time.
 type feedList = list.List[*retainedFeed]
 
-// startFeed has u get the retained messages. If it still gets those of before, that begins anew: what a client that
-// does not read can make grow is bounded by its subscriptions. owed says that the store is to know. s.mu is held.
+// startFeed starts delivering retained messages to u. A feed in progress restarts, so a client that does not read has
+// at most one feed per subscription. owed says that the feed must be persisted. s.mu is held.
 func (s *Session) startFeed(u *sub, owed bool) {
 	if u.feed == nil {
 		u.feed = &retainedFeed{u: u}
@@ -43,7 +43,7 @@ func (s *Session) startFeed(u *sub, owed bool) {
 	u.feed.owed = owed
 }
 
-// resumeFeed has u, which is new here, get the retained messages that it is owed. s.mu is held, or nobody else has s.
+// resumeFeed continues the feed of a restored or moved subscription. s.mu is held, or s is not yet shared.
 func (s *Session) resumeFeed(u *sub, x *StoredSubscription) {
 	if x.Owed {
 		u.feed = &retainedFeed{u: u, cursor: topic.Behind(x.Given), given: x.Given, noted: x.Given, owed: true}
@@ -51,8 +51,8 @@ func (s *Session) resumeFeed(u *sub, x *StoredSubscription) {
 	}
 }
 
-// mayHave reports whether there may be retained messages for a filter. Where it does not, what is retained from now on
-// is routed to those who have subscribed to it.
+// mayHave reports whether any retained message may match filter. If not, no feed is needed, because later messages
+// reach the subscriber through routing.
 func (r *retainer) mayHave(filter string) bool {
 	if r.options.Load() == nil || r.names.Len() == 0 {
 		return false
@@ -61,15 +61,15 @@ func (r *retainer) mayHave(filter string) bool {
 	return topic.HasWildcard(filter) || r.names.Get(filter) != nil
 }
 
-// owes reports whether some of the retained messages for u will be stored for its session, or there are so many that
-// this takes a while to find out.
+// owes reports whether the feed of u must be persisted. That is so if a matching retained message would be delivered
+// with QoS 1 or 2, or if there are too many matches to check.
 func (r *retainer) owes(u *sub, z *Zone) bool {
 	filter, _ := topic.CutLocal(u.Filter)
 	found, cur := r.names.Match(filter, topic.Cursor{}, owesLook, nil)
 	return !cur.Done() || slices.ContainsFunc(found, func(r *retained) bool { return u.qosOf(r, z) > 0 })
 }
 
-// qosOf is the QoS with which u gets a retained message.
+// qosOf returns the QoS with which r is delivered to u.
 func (u *sub) qosOf(r *retained, z *Zone) packet.QoS {
 	if z.UpgradeQoS {
 		return u.QoS
@@ -77,14 +77,14 @@ func (u *sub) qosOf(r *retained, z *Zone) packet.QoS {
 	return min(r.m.QoS, u.QoS)
 }
 
-// owesLook is how many of them owes looks at: a client may have many subscriptions.
+// owesScanLimit limits the messages that owes checks, because a client may have many subscriptions.
 const owesLook = 32
 
-// feedChunk is how many retained messages are looked up at a time.
+// feedChunk is the number of retained messages per lookup.
 const feedChunk = 256
 
-// feed delivers retained messages to a session as far as its connection takes them, one chunk at most: the rest follows
-// in later rounds, so that nobody waits for a subscriber to many.
+// feed delivers at most one chunk of retained messages to s, as far as its connection has room. The rest follows in
+// later rounds, so that a subscription with many matches does not delay other clients.
 func (e *Engine) feed(b *Batch, s *Session) {
 	if s.link != nil {
 		e.feedNode(b, s)
@@ -129,7 +129,7 @@ func (e *Engine) feed(b *Batch, s *Session) {
 	s.mu.Unlock()
 }
 
-// needFeed has the driver of b, or Run, go on with the retained messages of s. s.mu is held.
+// needFeed asks the driver of b, or Run, to continue the feeds of s. s.mu is held.
 func (s *Session) needFeed(b *Batch) {
 	if !s.due {
 		s.due = true
@@ -137,7 +137,7 @@ func (s *Session) needFeed(b *Batch) {
 	}
 }
 
-// feedDue is feed for a session that was in such a list.
+// feedDue is feed for a session that needFeed has scheduled.
 func (e *Engine) feedDue(b *Batch, s *Session) {
 	s.mu.Lock()
 	s.due = false
@@ -145,12 +145,12 @@ func (e *Engine) feedDue(b *Batch, s *Session) {
 	e.feed(b, s)
 }
 
-// feedLocked delivers what f has pending. It reports whether feed can go on at once. s.mu is held.
+// feedLocked delivers the pending messages of f, and reports whether feed can continue at once. s.mu is held.
 func (s *Session) feedLocked(b *Batch, c *Conn, f *retainedFeed) (more bool) {
 	if f.again {
 		return true
 	}
-	if mv := s.moving.Load(); mv != nil && mv.in != nil && mv.in.holdsBack() { // unblock goes on
+	if mv := s.moving.Load(); mv != nil && mv.in != nil && mv.in.holdsBack() { // the feed resumes when the move stops holding messages back
 		return false
 	}
 	z := s.policy()
@@ -158,14 +158,14 @@ func (s *Session) feedLocked(b *Batch, c *Conn, f *retainedFeed) (more bool) {
 	for i, r := range f.pending {
 		if !c.hasRoom(b) || s.unsent > 0 || stored(r) && (s.queue.n > 0 || s.window.live >= s.openMax(c, z)) {
 			f.pending = f.pending[i:]
-			return false // a flush or an acknowledgement goes on
+			return false // the next flush or acknowledgement resumes the feed
 		}
 		f.given, f.last = r.m.Topic, f.done && stored(r) && !slices.ContainsFunc(f.pending[i+1:], stored)
 		b.e.giveRetained(b, s, f, r, z)
 	}
 	f.pending = nil
 	if !f.done {
-		if f.given != f.noted { // the chunk ended with messages that are not stored for s
+		if f.given != f.noted { // the chunk ended with messages that are not persisted for s
 			f.owed = true
 			s.putSub(b, f.u, f.u)
 		}
@@ -179,7 +179,8 @@ func (s *Session) feedLocked(b *Batch, c *Conn, f *retainedFeed) (more bool) {
 	return !s.feeds.Empty()
 }
 
-// giveRetained delivers r to f, or what the topic has now if r is over: its successor may have gone out. s.mu is held.
+// deliverRetained delivers r to the subscription of f. If r has been replaced, it delivers the current message instead,
+// because that one may have been routed already. s.mu is held.
 func (e *Engine) giveRetained(b *Batch, s *Session, f *retainedFeed, r *retained, z *Zone) {
 	give := func(r *retained) *retained {
 		if r == nil || r.expired(b.now) || f.u.NoLocal && r.m.From == s.clientID {
@@ -195,15 +196,15 @@ func (e *Engine) giveRetained(b *Batch, s *Session, f *retainedFeed, r *retained
 		return r
 	}
 	if r.over() || r.stored() && s.persisted.Load() != nil && f.u.qosOf(r, z) > 0 {
-		// What is stored for the session is in the store already as long as it is retained: it must not be replaced
-		// meanwhile.
+		// A persisted delivery refers to the retained message's record in the store. Lock the topic, so that the record
+		// is not removed in the meantime.
 		e.retainer.names.Update(r.m.Topic, give)
 		return
 	}
 	give(r)
 }
 
-// hasRoom reports whether the output is short enough for bulk; if not, its flush goes on with it.
+// hasRoom reports whether the output is short enough for bulk data. If not, the next flush resumes the delivery.
 func (c *Conn) hasRoom(b *Batch) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

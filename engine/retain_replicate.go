@@ -12,48 +12,48 @@ import (
 	"github.com/lacewing-mqtt/lacewing/internal/loglimit"
 )
 
-// How nodes agree on retained messages: each change is told to all of them, with a stamp that says which of two is the
-// later one, and every few seconds each two of them compare sums, list the parts that differ, and tell each other what
-// is missing. DESIGN.md of package cluster says why that is enough.
+// This file replicates retained messages. Each change is sent to all nodes with a timestamp, and the latest change
+// wins. Every few seconds each pair of nodes also compares checksums and repairs the differences; see
+// retain_antientropy.go. cluster/DESIGN.md explains why this converges.
 
-// linkRetained is what the connection of a node has for retained messages. Its fields are guarded by mu, a leaf.
+// linkRetained is the replication state of one link. Its fields are guarded by mu, a leaf lock.
 type linkRetained struct {
 	mu    sync.Mutex
-	tell  map[string]bool // topics whose state the node is to be told; true: it has asked
-	order []string        // of them
-	inbox []syncPacket    // that wait until there is less to tell
+	tell  map[string]bool // topics whose state must be sent; true if the peer requested it
+	order []string        // the same topics in sending order
+	inbox []syncPacket    // sync packets that wait until few topics are pending
 
-	// Of the one of the two that asks.
-	leaves  []uint16 // to be listed
-	listed  int      // lists that were not answered
-	waiting bool     // for the sums of leaves
-	parts   [][]byte // of a leaf that is larger than a list
-	differ  int      // buckets that differed when that was looked at last
+	// Only the node that initiates comparisons uses these fields.
+	leaves  []uint16 // leaves that remain to be listed
+	listed  int      // unanswered lists
+	waiting bool     // waiting for leaf checksums
+	parts   [][]byte // unsent list packets of a large leaf
+	differ  int      // buckets that differed in the last comparison
 	seen    [hashtree.Buckets]bool
 
-	refused  map[uint16]refusal // leaves that cannot be equal because of a limit of this node
+	refused  map[uint16]refusal // leaves that cannot converge because of this node's limits
 	alarmed  bool
-	repaired int // since the last look, here
+	repaired int // repairs since the last logRepairs
 }
 
-// refusal says when a leaf that cannot be equal is looked at again.
+// refusal holds the backoff of a leaf that cannot converge.
 type refusal struct {
 	until int64
 	pause time.Duration
 }
 
 const (
-	tellMost  = 64 << 10 // topics that wait to be told; what is more is left to the comparison
-	tellFew   = 1000     // below it the next list is looked at
-	sweepMost = 100000   // tombstones that are forgotten at a time
+	tellMost  = 64 << 10 // further changes are left to anti-entropy
+	tellFew   = 1000     // sync packets are handled only up to this many pending topics
+	sweepMost = 100000   // tombstones removed per sweep
 )
 
-// replicated reports whether other nodes hear of m as a retained message.
+// replicated reports whether m is replicated to other nodes when it is retained.
 func replicated(m *Message) bool {
 	return !m.Sys && crosses(m.Topic) && len(m.Topic) <= packet.MaxString && (!m.Inside || packet.ValidString([]byte(m.Topic)))
 }
 
-// keepTree begins to keep one.
+// keepTree creates the hash tree, unless it exists, and adds the current retained messages to it.
 func (r *retainer) keepTree() {
 	l := hashtree.New[*retained]()
 	r.names.Update("$", func(v *retained) *retained {
@@ -79,8 +79,7 @@ func (r *retainer) keepTree() {
 	})
 }
 
-// restamp takes over the stamp of a message that comes from the store. One that has none has that of the time when it
-// was taken.
+// restamp sets the timestamp of a restored message. If the store has none, it is derived from the time of arrival.
 func (r *retainer) restamp(n *retained, s Stamp) {
 	m := &n.m.Message
 	if !replicated(m) {
@@ -96,7 +95,7 @@ func (r *retainer) restamp(n *retained, s Stamp) {
 	}
 }
 
-// restoreTombstones takes over the tombstones.
+// restoreTombstones restores the tombstones, and removes the obsolete ones from the store.
 func (r *retainer) restoreTombstones(b *Batch, list []StoredClear) {
 	l, du := r.tree.Load(), &r.e.durable
 	for _, x := range list {
@@ -137,7 +136,7 @@ func (r *retainer) rewriteTombstones(before Position) {
 	}
 }
 
-// sweepTombstones forgets those that are old.
+// sweepTombstones removes the tombstones that have expired.
 func (e *Engine) sweepTombstones() {
 	r := &e.retainer
 	l := r.tree.Load()
@@ -160,17 +159,17 @@ func (e *Engine) sweepTombstones() {
 	}
 }
 
-// merged is what became of a change of another node.
+// merged is the result of applying a change from another node.
 type merged byte
 
 const (
-	mergeKnown   merged = iota // it is not newer than what is here
-	mergeTaken                 //
-	mergeRefused               // a limit of this node refuses it
-	mergeLater                 // nothing can be taken now
+	mergeKnown   merged = iota // the change is not newer than the local state
+	mergeTaken                 // the change was applied
+	mergeRefused               // the message exceeds a limit of this node
+	mergeLater                 // the change cannot be applied now
 )
 
-// merge takes a change of another node over, m with its stamp, if it is newer than what is known of the topic.
+// merge applies a change from another node if m.stamp is newer than the last known change to the topic.
 func (r *retainer) merge(b *Batch, m *Message) merged {
 	o, store := r.options.Load(), r.e.durable.store
 	if o == nil || !replicated(m) || r.tree.Load() == nil {
@@ -182,7 +181,7 @@ func (r *retainer) merge(b *Batch, m *Message) merged {
 	if r.clock.Observe(b.wall(), m.stamp) {
 		r.noteAhead(b, m)
 	}
-	if v := r.names.Get(m.Topic); v != nil && m.stamp.Compare(v.m.stamp) <= 0 { // most of what comes twice
+	if v := r.names.Get(m.Topic); v != nil && m.stamp.Compare(v.m.stamp) <= 0 { // the fast path for duplicates
 		return mergeKnown
 	}
 	if store != nil && store.Err() != nil || r.lacksMemory(m) {
@@ -201,7 +200,7 @@ func (r *retainer) merge(b *Batch, m *Message) merged {
 		}
 		old = v
 		switch {
-		case why != "": // what was here is not the message of the topic any more
+		case why != "": // the local message is out of date, so remove it
 			result = mergeRefused
 			r.leave(b, m.Topic, v, Stamp{})
 			return nil
@@ -227,8 +226,8 @@ func (r *retainer) merge(b *Batch, m *Message) merged {
 	return result
 }
 
-// takeOver gives the message of m, which another node has, in the form that is kept; nil for a tombstone. why says that
-// a limit of this node refuses it.
+// takeOver converts a message from another node into a retained message, or returns nil for a removal. why is not empty
+// if the message cannot be retained here.
 func (r *retainer) takeOver(b *Batch, m *Message, o *RetainerOptions) (n *retained, why string) {
 	if len(m.Payload) == 0 {
 		return nil, ""
@@ -244,7 +243,7 @@ func (r *retainer) takeOver(b *Batch, m *Message, o *RetainerOptions) (n *retain
 	case o.MaxPayload > 0 && len(m.Payload) > o.MaxPayload:
 		return n, "payload too large"
 	case n.expired(b.now):
-		return n, "its time is over"
+		return n, "the message has expired"
 	}
 	n.m = keepMessage(m)
 	return n, ""
@@ -259,8 +258,8 @@ func (r *retainer) noteAhead(b *Batch, m *Message) {
 	}
 }
 
-// replicateRetained tells the other nodes of the change of a retained message that this node has taken, unless the message
-// itself goes there: en is where it goes, nil for nowhere.
+// replicateRetained sends a local change of a retained message to the other nodes. It skips the nodes in en, which may
+// be nil, because routing sends them the message anyway.
 func (b *Batch) replicateRetained(en *topicEntry, m *Message) {
 	l := &b.e.links
 	if m.stamp == (Stamp{}) || l.retaining.Load() == 0 {
@@ -281,21 +280,21 @@ func (b *Batch) replicateRetained(en *topicEntry, m *Message) {
 	}
 }
 
-// oweRetained notes that m, which was on its way to the node of s, was dropped.
+// oweRetained schedules the replication of m after it was dropped from the link session s.
 func (b *Batch) oweRetained(s *Session, m *Message) {
 	if c := s.conn.Load(); c != nil && m.Retain && m.stamp != (Stamp{}) && c.link.retains && c.link.retained.owe(m.Topic, false) {
 		b.e.needPump(s)
 	}
 }
 
-// idle reports whether nothing waits to be told.
+// idle reports whether no topics are pending.
 func (k *linkRetained) idle() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return len(k.order) == 0
 }
 
-// owe notes that the node is to be told of a topic. It reports whether that is the first one.
+// owe schedules the state of a topic for sending, and reports whether it is the only pending topic.
 func (k *linkRetained) owe(name string, asked bool) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -314,7 +313,7 @@ func (k *linkRetained) owe(name string, asked bool) bool {
 	return len(k.order) == 1
 }
 
-// next takes out the first topic that is to be told.
+// next removes and returns the first pending topic.
 func (k *linkRetained) next() (name string, asked, ok bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -331,7 +330,7 @@ func (k *linkRetained) next() (name string, asked, ok bool) {
 	return name, asked, true
 }
 
-// work gives what can be done besides telling: a sync packet to look at, or a leaf to list.
+// work returns the next anti-entropy task: a sync packet to handle or send, or a leaf to list.
 func (k *linkRetained) work() (p syncPacket, leaf int, ok bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -358,7 +357,7 @@ func (k *linkRetained) work() (p syncPacket, leaf int, ok bool) {
 	return p, 0, false
 }
 
-// owesRetained reports whether feedNode has something to do.
+// owesRetained reports whether feedNode has work to do.
 func (c *Conn) owesRetained() bool {
 	k := &c.link.retained
 	k.mu.Lock()
@@ -366,15 +365,15 @@ func (c *Conn) owesRetained() bool {
 	return len(k.order)+len(k.inbox) > 0 || k.listed < listsOpen && len(k.leaves)+len(k.parts) > 0
 }
 
-// feedNode tells a node what it is to be told of retained messages, as far as its connection takes it, one chunk at
-// most: the rest follows from Run, as for subscribers.
+// feedNode sends at most one chunk of pending replication data to another node, as far as the link has room. Run sends
+// the rest, as it does for subscribers.
 func (e *Engine) feedNode(b *Batch, s *Session) {
 	c := s.conn.Load()
 	if c == nil || !c.link.retains {
 		return
 	}
 	for range feedChunk {
-		if !c.hasRoom(b) { // its flush goes on
+		if !c.hasRoom(b) { // the next flush resumes this
 			return
 		}
 		if name, asked, ok := c.link.retained.next(); ok {
@@ -400,7 +399,7 @@ func (e *Engine) feedNode(b *Batch, s *Session) {
 	}
 }
 
-// sendState tells a node what a topic has: its message, or that it was cleared.
+// sendState sends the retained message or the tombstone of a topic to another node.
 func (c *Conn) sendState(b *Batch, name string, asked bool) {
 	r := &b.e.retainer
 	m := &Message{Topic: name}
@@ -421,11 +420,11 @@ func (c *Conn) sendState(b *Batch, name string, asked bool) {
 	}
 	b.bytes = p.Append(b.bytes[:0], c.version)
 	c.mu.Lock()
-	c.queue(b, b.bytes) // behind no acknowledgement: hasRoom does not see what waits for the store
+	c.queue(b, b.bytes) // bypass the output that waits for the store, which hasRoom does not count
 	c.mu.Unlock()
 }
 
-// handleState takes over what a node tells of a topic.
+// handleState applies the retained message or tombstone that another node has sent.
 func (c *Conn) handleState(b *Batch, m *Message, asked bool) Next {
 	k := &c.link.retained
 	switch b.e.retainer.merge(b, m) {
@@ -444,7 +443,7 @@ func (c *Conn) handleState(b *Batch, m *Message, asked bool) Next {
 	return ReadOn
 }
 
-// refuseLeaf notes that a leaf cannot be equal because of a limit here. It is looked at less and less often.
+// refuseLeaf records that a leaf cannot converge because of a local limit. Its comparisons back off exponentially.
 func (c *Conn) refuseLeaf(b *Batch, leaf uint16) {
 	k := &c.link.retained
 	k.mu.Lock()
@@ -461,7 +460,7 @@ func (c *Conn) refuseLeaf(b *Batch, leaf uint16) {
 	k.refused[leaf] = x
 }
 
-// acceptLeaves forgets refusals of leaves which are, or can be, equal.
+// acceptLeaves ends the backoff of the selected leaves, which are equal or can converge again.
 func (k *linkRetained) acceptLeaves(which func(leaf uint16) bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -472,7 +471,7 @@ func (k *linkRetained) acceptLeaves(which func(leaf uint16) bool) {
 	}
 }
 
-// left gives the leaves of a bucket that are not looked at now, a bit for each.
+// left returns a bit set of the bucket's leaves that are in backoff.
 func (k *linkRetained) left(bucket int, now int64) (bits uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -9,40 +9,41 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
-// sub is one subscription of a session. Its options never change: another SUBSCRIBE to the filter replaces it.
+// sub is one subscription of a session. Its options are immutable; a new SUBSCRIBE for the filter replaces it.
 type sub struct {
 	Subscription
-	name string // as the client wrote it, behind the mountpoint
+	name string // Subscription.Name, including the mountpoint
 	s    *Session
-	feed *retainedFeed // of retained messages; guarded by Session.mu
-	ids  *[]uint32     // the identifier as deliveries want it; nil without one
+	feed *retainedFeed // pending retained messages, or nil; guarded by Session.mu
+	ids  *[]uint32     // the subscription identifier in the form that deliveries use, or nil
 
 	node  *filterNode
 	group *shareGroup // nil for an ordinary subscription
-	pos   int32       // in node.subs() or group.members; guarded by node.mu
-	// weight is how many members of the group the node has whose subscription it is; 0 is one. Guarded by node.mu.
+	pos   int32       // index in node.subs() or group.members; guarded by node.mu
+	// weight is the number of group members that another node's subscription stands for; 0 means one. Guarded by
+	// node.mu.
 	weight int32
 	// offline says that a member's client is not connected, or that a node has no connected member. Guarded by node.mu.
 	offline bool
 }
 
-// member is a subscription in the list of its filter or share group, with what match wants to know of it: the
-// subscription itself is memory that no cache holds (BenchmarkManyTopics).
+// member is a subscription's entry in the list of its filter or share group. It duplicates the fields that matching
+// needs, because reading the subscription itself would be a cache miss (BenchmarkManyTopics).
 type member struct {
 	u       *sub
 	s       *Session
 	qos     packet.QoS
 	noLocal bool
-	rap     bool
-	ids     bool // it has an identifier
-	far     bool // it is that of another node
-	crosses bool // it gets messages of other nodes
+	rap     bool // Retain As Published
+	ids     bool // the subscription has an identifier
+	far     bool // the subscription belongs to another node
+	crosses bool // the subscription receives messages from other nodes
 }
 
-// members is a list of subscriptions, each of which knows its place.
+// members is a list of subscriptions. Each subscription records its index in sub.pos.
 type members []member
 
-// put adds u, or puts it in the place of old. node.mu is held.
+// put adds u, replacing old if that is not nil. node.mu is held.
 func (l *members) put(u, old *sub) {
 	m := member{u: u, s: u.s, qos: u.QoS, noLocal: u.NoLocal, rap: u.RetainAsPublished, ids: u.ids != nil, far: u.s.link != nil, crosses: crosses(u.Filter)}
 	if old != nil {
@@ -54,7 +55,7 @@ func (l *members) put(u, old *sub) {
 	*l = append(*l, m)
 }
 
-// remove takes u out. node.mu is held.
+// remove removes u. node.mu is held.
 func (l *members) remove(u *sub) {
 	last := len(*l) - 1
 	(*l)[u.pos] = (*l)[last]
@@ -66,7 +67,7 @@ func (l *members) remove(u *sub) {
 	}
 }
 
-// delivery gives what m alone comes to.
+// delivery returns the delivery for m as a session's only matching subscription.
 func (m *member) delivery() delivery {
 	d := delivery{s: m.s, qos: m.qos, noLocal: m.noLocal, rap: m.rap}
 	if m.ids {
@@ -75,26 +76,26 @@ func (m *member) delivery() delivery {
 	return d
 }
 
-// filterNode is what the trie holds for a filter: everybody who subscribed to it. Most have one subscriber, and then
-// all that match needs of them lies between filter and alone, in two lines of the processor's cache.
+// filterNode is the trie's value for a filter, and holds all its subscribers. Most filters have one subscriber. In that
+// case matching reads only the fields from filter to alone, which fit in two cache lines.
 type filterNode struct {
 	filter string // without $local/
 
 	mu     sync.Mutex
-	many   *members    // who subscribed, unless only does
-	groups *groupTable // nil without any
-	only   [1]member   // the one subscriber; empty if there are none, or many
-	// alone is the Generation of the trie when no filter with wildcards was found to match the topic that the filter
-	// equals.
+	many   *members    // the subscribers, if they do not fit in only
+	groups *groupTable // nil if there are no share groups
+	only   [1]member   // the single subscriber; empty if there are none or many is set
+	// alone caches that no wildcard filter matches the topic that equals this filter. It holds the trie's Generation at
+	// the time of that check.
 	alone atomic.Uint64
 
-	local  int32 // how many of the clients' subs and members of groups have the prefix $local/
-	global int32 // the others
-	plain  int32 // how many of the clients' subs other nodes are told of
-	far    int32 // how many of subs and members of groups are those of other nodes
+	local  int32 // client subscriptions, shared or not, with the prefix $local/
+	global int32 // all other client subscriptions
+	plain  int32 // unshared client subscriptions that are announced to other nodes
+	far    int32 // subscriptions of other nodes, shared or not
 }
 
-// subs gives the subscriptions that belong to no group. n.mu is held.
+// subs returns the unshared subscriptions. n.mu is held.
 func (n *filterNode) subs() members {
 	switch {
 	case n.many != nil:
@@ -105,7 +106,7 @@ func (n *filterNode) subs() members {
 	return n.only[:]
 }
 
-// put adds u to them, or puts it in the place of old. n.mu is held.
+// put adds the unshared subscription u, replacing old if that is not nil. n.mu is held.
 func (n *filterNode) put(u, old *sub) {
 	l := n.subs()
 	l.put(u, old)
@@ -117,7 +118,7 @@ func (n *filterNode) put(u, old *sub) {
 	}
 }
 
-// remove takes u out of them. n.mu is held.
+// remove removes the unshared subscription u. n.mu is held.
 func (n *filterNode) remove(u *sub) {
 	l := n.subs()
 	l.remove(u)
@@ -128,27 +129,27 @@ func (n *filterNode) remove(u *sub) {
 	}
 }
 
-// Key gives the filter.
+// Key returns the filter.
 func (n *filterNode) Key() string { return n.filter }
 
-// foreign reports whether nobody but other nodes wants the filter. n.mu is held.
+// foreign reports whether the filter has no local subscribers. n.mu is held.
 func (n *filterNode) foreign() bool { return n.local+n.global == 0 }
 
-// router finds the subscriptions of a topic.
+// router finds the subscriptions that match a topic.
 type router struct {
 	trie topic.Trie[filterNode, *filterNode]
-	// generation changes after each change of a subscription; results of match are current as long as it does not.
+	// generation is incremented after every change of a subscription, which invalidates cached match results.
 	generation atomic.Uint64
-	mu         sync.Mutex               // excludes changes
-	foreign    int                      // filters that nobody but other nodes wants; guarded by mu
-	groups     map[*shareGroup]struct{} // all of them; guarded by mu
+	mu         sync.Mutex               // serializes changes
+	foreign    int                      // filters with only remote subscribers; guarded by mu
+	groups     map[*shareGroup]struct{} // all share groups; guarded by mu
 	links      *links
 
 	rowsMu sync.RWMutex // taken after mu
 	rows   ordered.Tree[string, struct{}]
 }
 
-// row adds or removes a row of the table of routes. r.mu is held.
+// row adds a filter to the route table or removes it. r.mu is held.
 func (r *router) row(filter string, there bool) {
 	r.rowsMu.Lock()
 	defer r.rowsMu.Unlock()
@@ -165,7 +166,7 @@ func (r *router) rowCount() int64 {
 	return int64(r.rows.Len())
 }
 
-// insert adds n, or puts it in the place of old, which has the same name and session.
+// insert adds the subscription n. If old is not nil, it has the same name and session, and n replaces it.
 func (r *router) insert(n, old *sub) {
 	filter, local := topic.CutLocal(n.Filter)
 	r.mu.Lock()
@@ -198,7 +199,7 @@ func (r *router) insert(n, old *sub) {
 	r.generation.Add(1)
 }
 
-// remove takes o out, which is in.
+// remove removes the subscription o, which must be present.
 func (r *router) remove(o *sub) {
 	_, local := topic.CutLocal(o.Filter)
 	r.mu.Lock()
@@ -227,7 +228,7 @@ func (r *router) remove(o *sub) {
 	r.generation.Add(1)
 }
 
-// addGroup notes a new group. r.mu is held.
+// addGroup registers a new share group. r.mu is held.
 func (r *router) addGroup(g *shareGroup) {
 	if r.groups == nil {
 		r.groups = map[*shareGroup]struct{}{}
@@ -235,8 +236,8 @@ func (r *router) addGroup(g *shareGroup) {
 	r.groups[g] = struct{}{}
 }
 
-// count notes that u has come, d = 1, or goes, d = -1: in the table of routes and, for other nodes, in the routes of
-// this one. r.mu and node.mu are held.
+// count updates the route table, and the routes announced to other nodes, after u was added (d = 1) or removed (d =
+// -1). r.mu and node.mu are held.
 func (r *router) count(u *sub, local bool, d int32) {
 	node := u.node
 	before := node.foreign() && node.far > 0
@@ -267,7 +268,7 @@ func (r *router) count(u *sub, local bool, d int32) {
 	}
 }
 
-// groupOf gives the share group of that filter and name, or nil.
+// groupOf returns the share group with the given filter and name, or nil.
 func (r *router) groupOf(filter, name string) *shareGroup {
 	node := r.trie.Get(filter)
 	if node == nil {
@@ -278,27 +279,27 @@ func (r *router) groupOf(filter, name string) *shareGroup {
 	return node.groups.get(name)
 }
 
-// topics is how many filters clients have subscribed to, without $local/.
+// topics returns the number of filters that clients have subscribed to, ignoring the prefix $local/.
 func (r *router) topics() int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return int64(r.trie.Len() - r.foreign)
 }
 
-// delivery is one session of a match result, with what its matching subscriptions come to.
+// delivery is one session in a match result, with the combined options of its matching subscriptions.
 type delivery struct {
 	s   *Session
 	ids *[]uint32 // subscription identifiers [MQTT-3.3.4-3] [MQTT-3.3.4-4]
-	// self holds in place of this one for the publisher's own session, when some but not all subscriptions are
-	// no-local.
+	// self replaces this delivery when the session itself is the publisher. It is set if only some of the subscriptions
+	// are No Local.
 	self    *delivery
 	qos     packet.QoS
-	noLocal bool // not to the publisher's own session [MQTT-3.8.3-3]
-	rap     bool // retain as published
-	own     bool // nobody else has ids: more may go behind them
+	noLocal bool // skip the session's own messages [MQTT-3.8.3-3]
+	rap     bool // Retain As Published
+	own     bool // ids is not shared, so it may be appended to
 }
 
-// match fills en with the current subscriptions of its topic.
+// match fills en with the subscriptions that currently match its topic.
 func (r *router) match(b *Batch, en *topicEntry) {
 	b.name = append(b.name[:0], en.topic...)
 	if g := r.generation.Load(); en.generation != g {
@@ -334,8 +335,9 @@ func (u *sub) delivery() delivery {
 	return delivery{s: u.s, ids: u.ids, qos: u.QoS, noLocal: u.NoLocal, rap: u.RetainAsPublished}
 }
 
-// nodes gives the filters that match the topic in b.name, in b.nodes. exact is the one that equals it, or nil. That one
-// notes if there are no others: then a message to one of many topics costs one lookup (BenchmarkManyTopics).
+// nodes returns the filters that match the topic in b.name, using b.nodes as the buffer. exact is the filter that
+// equals the topic, or nil. It caches whether it is the only match, so that most messages cost a single lookup
+// (BenchmarkManyTopics).
 func (r *router) nodes(b *Batch, exact *filterNode) []*filterNode {
 	if exact == nil {
 		return r.trie.Wild(b.name, b.nodes[:0])
@@ -351,7 +353,7 @@ func (r *router) nodes(b *Batch, exact *filterNode) []*filterNode {
 	return nodes
 }
 
-// forgetSeen empties b.seen. To clear a map costs as much as it has ever held, so one that was large goes.
+// forgetSeen empties b.seen. Clearing a map takes time in proportion to its peak size, so an oversized map is replaced.
 func (b *Batch) forgetSeen() {
 	b.mostSeen = max(b.mostSeen, len(b.seen))
 	if b.mostSeen > 64 && len(b.seen) < b.mostSeen/8 {
@@ -361,8 +363,8 @@ func (b *Batch) forgetSeen() {
 	clear(b.seen)
 }
 
-// overlap adds m to the deliveries of en, or to that of its session if there is one: a session gets one copy with the
-// highest QoS and all identifiers [MQTT-3.3.5-1] [MQTT-3.3.4-2] [MQTT-3.3.4-4].
+// overlap adds m to the deliveries of en, merging it with an existing delivery to the same session. A session receives
+// one copy, with the highest QoS and all subscription identifiers [MQTT-3.3.5-1] [MQTT-3.3.4-2] [MQTT-3.3.4-4].
 func (b *Batch) overlap(en *topicEntry, m *member) {
 	i, there := b.seen[m.s]
 	if !there {
@@ -388,7 +390,7 @@ func (b *Batch) overlap(en *topicEntry, m *member) {
 	d.noLocal = noLocal
 }
 
-// forPublisher gives what holds if the message is from that client.
+// forPublisher returns the delivery that applies to a message from the given client.
 func (d *delivery) forPublisher(from string) *delivery {
 	if d.self != nil && d.s.clientID == from {
 		return d.self

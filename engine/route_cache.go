@@ -8,20 +8,20 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
-// topicEntry is what a Batch remembers of a topic: that its name is valid, and who gets it.
+// topicEntry caches the match result of a valid topic name in a Batch.
 type topicEntry struct {
 	topic      string
-	generation uint64      // of the router when exact was found, and deliveries and groups if matched
-	exact      *filterNode // that equals topic; nil without one
+	generation uint64      // the router's generation for exact and, if matched, for the lists below
+	exact      *filterNode // the filter that equals topic, or nil
 	matched    bool
-	sys        bool // below $SYS
-	crossed    bool // of messages of other nodes
+	sys        bool // the topic is under $SYS
+	crossed    bool // the entry is for messages from other nodes
 	deliveries []delivery
 	links      []delivery // other nodes
 	groups     []*shareGroup
 }
 
-// empty forgets who gets the topic.
+// empty clears the receivers.
 func (en *topicEntry) empty() {
 	clear(en.deliveries)
 	clear(en.links)
@@ -29,13 +29,13 @@ func (en *topicEntry) empty() {
 	en.deliveries, en.links, en.groups = en.deliveries[:0], en.links[:0], en.groups[:0]
 }
 
-// forget lets go of everything that the router has found.
+// forget drops all references into the router.
 func (en *topicEntry) forget() {
 	en.matched, en.exact, en.generation = false, nil, 0
 	en.empty()
 }
 
-// far adds m to the nodes that get the topic, once each, unless its messages come from a node themselves.
+// far adds the node of m to the receivers, once. Messages that came from another node are not forwarded again.
 func (en *topicEntry) far(m *member) {
 	if en.crossed || slices.ContainsFunc(en.links, func(d delivery) bool { return d.s == m.s }) {
 		return
@@ -43,27 +43,27 @@ func (en *topicEntry) far(m *member) {
 	en.links = append(en.links, m.delivery())
 }
 
-// longTopic is the length in bytes from which on a topic is not remembered.
+// longTopic is the length in bytes from which a topic is not cached.
 const longTopic = 1 << 10
 
-// topicSlots is the size of a cache of topics, a power of two. A topic has two places.
+// topicSlots is the size of a topicCache, a power of two. The cache is two-way set-associative.
 const topicSlots = 2048
 
-// topicCache is the cache of match results by topic. A topic that comes for the first time is only noted; it gets an
-// entry if it comes again before the next such topic has taken its place. So topics that hardly ever come twice do not
-// send thousands of entries through the processor's cache (BenchmarkManyTopics).
+// topicCache caches match results by topic. On a first miss it records only the topic's hash. The topic gets an entry
+// if it recurs before another miss overwrites that hash. This keeps topics that rarely repeat from cycling thousands of
+// entries through the CPU cache (BenchmarkManyTopics).
 type topicCache struct {
 	places  [topicSlots]topicPlace
-	passing topicEntry // of the topic in hand, if it has no place
+	passing topicEntry // the entry of the current topic if it is not cached
 }
 
 type topicPlace struct {
 	en   *topicEntry
-	tag  uint32 // part of the hash of en
-	seen uint32 // part of the hash of the topic that was noted here last
+	tag  uint32 // part of the hash of en.topic
+	seen uint32 // part of the hash of the last topic that missed here
 }
 
-// sweep forgets match results that are not of that generation of the router.
+// sweep drops the match results that are older than the given generation of the router.
 func (t *topicCache) sweep(generation uint64) {
 	if t == nil {
 		return
@@ -78,9 +78,9 @@ func (t *topicCache) sweep(generation uint64) {
 
 var topicSeed = maphash.MakeSeed()
 
-// lookup gives the entry of a topic name, which is valid. It is good until the next lookup of another topic.
+// lookup returns the entry for a valid topic name. The entry is valid until the next lookup of another topic.
 func (b *Batch) lookup(name []byte) *topicEntry {
-	if en := b.recent; en != nil && en.topic == string(name) { // BenchmarkForward: a round has mostly one topic
+	if en := b.recent; en != nil && en.topic == string(name) { // most rounds have one topic (BenchmarkForward)
 		return en
 	}
 	if b.topics == nil {
@@ -96,13 +96,12 @@ func (b *Batch) lookup(name []byte) *topicEntry {
 	return en
 }
 
-// manyCacheMisses is how many topics of a read the cache has not known when the next read is worth a look ahead.
+// manyCacheMisses is the number of cache misses in one read from which the next read is prefetched.
 const manyCacheMisses = 4
 
-// prefetchRoutes looks at the filters that the first publications in p will want, of all of them before the first is routed:
-// then the processor waits for memory once and not for each of them (BenchmarkManyTopics). Doing so for all of a long
-// read, part by part, takes 0.8 of the CPU of doing it for its first part alone (mqload wildcard:window=1000). It
-// changes nothing.
+// prefetchRoutes touches the filters that the next PUBLISH packets in p will need, before any of them is routed. The
+// CPU then overlaps the cache misses instead of waiting for each in turn (BenchmarkManyTopics). A long read is
+// prefetched part by part, which saves CPU in mqload wildcard:window=1000. It has no other effect.
 func (b *Batch) prefetchRoutes(v packet.Version, p []byte) {
 	b.ahead = b.ahead[:0]
 	for n := 0; n < maxPrefetch && len(p) > 0; n++ {
@@ -129,20 +128,19 @@ func (b *Batch) prefetchRoutes(v packet.Version, p []byte) {
 	}
 }
 
-// maxPrefetch is how many messages foresee, foreseeKept and foreseeAcked look at: more than a processor can wait for
-// at a time, and less than its cache holds.
+// maxPrefetch is the number of messages that the prefetch functions touch. It is more than a CPU can load in parallel,
+// and less than its cache holds.
 const maxPrefetch = 64
 
-// prefetchInflight is foresee for the copies that sessions will keep of the publications in p: it looks at the spares that
-// they go into. Each is written just before a lock is taken, which waits for that memory; looked at together it comes
-// at once. Over sockets a message takes 0.87 of the CPU so (mqload p2p:qos=1,window=32; in BenchmarkPairs all of it is
-// in the cache).
+// prefetchInflight touches the spare messages into which the QoS 1 and 2 packets in p will be copied. Each copy is
+// written just before a lock is taken, which would otherwise stall on the cache miss. The gain shows in mqload
+// p2p:qos=1,window=32, but not in BenchmarkPairs, whose data fits in the cache.
 func (b *Batch) prefetchInflight(v packet.Version, p []byte) {
 	h, size, err := packet.ParseHeader(v, p)
 	if err != nil || h.Type != packet.TypePublish || h.Flags&6 == 0 || h.Remaining < 4 || len(p) < size+h.Remaining {
 		return
 	}
-	class := messageClass(h.Remaining - 4 - int(p[size])<<8 - int(p[size+1])) // what is not topic or packet identifier
+	class := messageClass(h.Remaining - 4 - int(p[size])<<8 - int(p[size+1])) // the size without topic and packet identifier
 	if class >= spareTypes {
 		return
 	}
@@ -151,12 +149,12 @@ func (b *Batch) prefetchInflight(v packet.Version, p []byte) {
 	if n < 2 {
 		return
 	}
-	for _, m := range list[len(list)-n:] { // a field in each line of the cache
+	for _, m := range list[len(list)-n:] { // touch one field in each cache line
 		b.sum += int(m.refs.Load()) + len(m.Topic) + len(m.From) + int(m.staged) + int(m.buf[:1][0])
 	}
 }
 
-// prefetchAcked is foresee for the messages of the first n deliveries in a window, which are about to be acknowledged.
+// prefetchAcked touches the messages of the first n deliveries in a window, which are about to be acknowledged.
 func (b *Batch) prefetchAcked(w *window, n int) {
 	for i := range min(n, maxPrefetch, w.n) {
 		if m := w.at(i).m; m != nil {
@@ -165,7 +163,7 @@ func (b *Batch) prefetchAcked(w *window, n int) {
 	}
 }
 
-// lookupCrossed is lookup for messages of other nodes.
+// lookupCrossed is lookup for messages from other nodes.
 func (b *Batch) lookupCrossed(name []byte) *topicEntry {
 	if b.crossing == nil {
 		b.crossing = new(topicCache)
@@ -190,7 +188,7 @@ func (t *topicCache) lookup(r *router, name []byte) *topicEntry {
 	}
 	en := &t.passing
 	if p.seen == tag {
-		// The older of the two goes: what is in p moves on, its neighbour is used again.
+		// Evict the older entry, q, and reuse its memory. The entry in p moves to q.
 		if en = q.en; en == nil {
 			en = new(topicEntry)
 		}
@@ -200,7 +198,7 @@ func (t *topicCache) lookup(r *router, name []byte) *topicEntry {
 	en.empty()
 	*en = topicEntry{deliveries: en.deliveries, links: en.links, groups: en.groups, generation: r.generation.Load(), exact: r.trie.Exact(name, h)}
 	if en.exact != nil {
-		en.topic = en.exact.filter // so there is no need for another copy
+		en.topic = en.exact.filter // share the filter's string
 	} else {
 		en.topic = string(name)
 	}
@@ -208,7 +206,7 @@ func (t *topicCache) lookup(r *router, name []byte) *topicEntry {
 	return en
 }
 
-// route makes the match result of en current.
+// route brings the match result of en up to date.
 func (b *Batch) route(en *topicEntry) {
 	if r := &b.e.router; !en.matched || en.generation != r.generation.Load() {
 		r.match(b, en)

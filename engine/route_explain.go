@@ -9,61 +9,61 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
-// Here people are told what would become of a message. Nothing is published and nothing changes: the same functions are
-// asked that decide when a message passes, in the same order.
+// This file predicts what would happen to a message, without publishing it or changing any state. It calls the same
+// checks as the publish path, in the same order.
 
-// Fate is what becomes of a message at one client.
+// Fate is the predicted outcome of a message for one client.
 type Fate byte
 
-// The fates.
+// The outcomes.
 const (
-	FateNone       Fate = iota // nothing: it has not subscribed, or has no session here
-	FateSent                   // it goes out at once
-	FateQueued                 // it waits for the connection, or behind others
-	FateReplaces               // it waits, and an older message is dropped for it: the queue is full
-	FateNoLocal                // it is the client's own, which it does not want
-	FateOffline                // QoS 0 while the client is away, which is not kept
-	FateTooLarge               // above the client's maximum packet size
-	FateOutputFull             // QoS 0 while the client does not read what it has got
-	FateQueueFull              // everything in the full queue has a higher priority
-	FateMoving                 // the session moves from a node to another, and the message goes after it
+	FateNone       Fate = iota // the client has no matching subscription or no session on this node
+	FateSent                   // sent at once
+	FateQueued                 // queued until the client connects or catches up
+	FateReplaces               // queued, and an older message is dropped because the queue is full
+	FateNoLocal                // not delivered, because it is the client's own message and No Local applies
+	FateOffline                // dropped, because it has QoS 0 and the client is offline
+	FateTooLarge               // dropped, because it exceeds the client's Maximum Packet Size
+	FateOutputFull             // dropped, because it has QoS 0 and the client is not reading its output
+	FateQueueFull              // dropped, because the queue is full of messages with a higher priority
+	FateMoving                 // forwarded, because the session is moving to another node
 )
 
-// Gets reports whether the client gets the message, now or later.
+// Gets reports whether the client would receive the message, now or later.
 func (f Fate) Gets() bool { return f >= FateSent && f <= FateReplaces || f == FateMoving }
 
-// Reach is who gets a message of a node.
+// Reach predicts who would receive a message on one node; see [Engine.Foresee].
 type Reach struct {
-	StoreFault bool // it is refused: it would have to be stored, and the store can promise nothing
-	LinkFull   bool // it is refused: as much as may waits for a node that should get it
-	Retained   bool // it becomes the retained message of its topic, or clears it
+	StoreFault bool // rejected: it must be persisted, and the store is full or failing
+	LinkFull   bool // rejected: the queue for a receiving node is full
+	Retained   bool // it would set or clear the topic's retained message
 
-	Clients int // that get it, now or later; of each share group one
+	Clients int // clients that would receive it, counting one per share group
 	Nodes   []NodeReach
-	Groups  []GroupReach // that the client asked about is in
+	Groups  []GroupReach // the matching share groups that include the client in question
 
-	Fate    Fate // at the client asked about, by its own subscriptions
+	Fate    Fate // the outcome for the client in question through its unshared subscriptions
 	QoS     packet.QoS
-	Waiting int // messages in its queue
+	Waiting int // the length of that client's queue
 }
 
-// NodeReach is another node that gets the message.
+// NodeReach is another node that would receive the message.
 type NodeReach struct {
-	Peer      string // its identity
+	Peer      string // the node's ID
 	Connected bool
 }
 
-// GroupReach is a share group that gets the message.
+// GroupReach is a share group that would receive the message.
 type GroupReach struct {
-	Name       string // $share/group/filter, or $queue/filter
-	Candidates int    // members that may be chosen: connected ones if any are, a node once for each of its members
-	Chosen     bool   // the client, or for one elsewhere its node, is among them
-	Fate       Fate   // at the client, if it is here and chosen
+	Name       string // $share/group/filter or $queue/filter
+	Candidates int    // members that may be chosen, in the whole cluster; only connected ones if there are any
+	Chosen     bool   // the client, or its node if it is remote, is a candidate
+	Fate       Fate   // the outcome for the client if it is local and is chosen
 }
 
-// Foresee says who gets m here, and what becomes of it at the client to, "" for none. size is that of the payload,
-// which need not be there. A message of another node, by whose subscriptions it is here, is crossed. peer is the node
-// of the client, "" for this one.
+// Foresee predicts who would receive m on this node, without publishing it. size is the payload size, so m needs no
+// payload. crossed says that m would arrive from another node. If to is not empty, the result includes the outcome for
+// that client; peer is the client's node, or "" for this node.
 func (e *Engine) Foresee(m *Message, size int, crossed bool, to, peer string) (r Reach) {
 	if !topic.ValidName(m.Topic) {
 		return r
@@ -100,7 +100,7 @@ func (e *Engine) Foresee(m *Message, size int, crossed bool, to, peer string) (r
 		if len(candidates) == 0 {
 			continue
 		}
-		if !crossed { // else the other node has chosen
+		if !crossed { // otherwise the publisher's node has counted it
 			r.Clients++
 		}
 		if member == nil {
@@ -120,14 +120,14 @@ func (e *Engine) Foresee(m *Message, size int, crossed bool, to, peer string) (r
 	return r
 }
 
-// candidate is a member of a share group with its weight.
+// candidate is a member of a share group, with its weight.
 type candidate struct {
 	*sub
 	weight int32
 }
 
-// candidates are the members of which one gets a message, as pick takes them; member is that of the client, or of its
-// node.
+// candidates returns the members from which pick would choose. member is the subscription of the client to, or of its
+// node peer.
 func (g *shareGroup) candidates(here bool, to, peer string) (online []candidate, member *sub) {
 	if peer != "" {
 		to = LinkPrefix + peer
@@ -155,7 +155,7 @@ func (g *shareGroup) candidates(here bool, to, peer string) (online []candidate,
 	return online, member
 }
 
-// foresee says what deliver would do.
+// foresee predicts the outcome of deliver.
 func (s *Session) foresee(b *Batch, k *fanout, d *delivery, from string, size int) (f Fate, qos packet.QoS, waiting int) {
 	z := s.policy()
 	if d.loops(z, from) {
@@ -190,7 +190,7 @@ func (s *Session) foresee(b *Batch, k *fanout, d *delivery, from string, size in
 	return FateReplaces, qos, waiting
 }
 
-// foresee says what write would do. Session.mu is held.
+// foresee predicts the outcome of write. Session.mu is held.
 func (c *Conn) foresee(b *Batch, k *fanout, d *delivery, qos packet.QoS, size int) Fate {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -220,24 +220,24 @@ func (c *Conn) foresee(b *Batch, k *fanout, d *delivery, qos packet.QoS, size in
 	return FateSent
 }
 
-// Banned reports whether a client of that name and address would be refused because it is banned, whatever its zone says.
+// Banned reports whether a ban matches the client, regardless of Zone.EnableBan.
 func (e *Engine) Banned(clientID, username string, ip netip.Addr) bool {
 	check := e.banCheck.Load()
 	return check != nil && (*check)(clientID, username, ip.Unmap())
 }
 
-// HookStep is what a plugin would do with a message of a client.
+// HookStep is the predicted effect of one Publish hook on a message.
 type HookStep struct {
 	Name    string
-	Unknown bool   // it cannot say
-	Handled bool   // it takes the message over
-	Topic   string // that it gives to the message; "" as it is
+	Unknown bool   // the hook has no Foresee function
+	Handled bool   // the hook would consume the message
+	Topic   string // the new topic, or "" if it is unchanged
 	Code    packet.ReasonCode
 	Why     string
 }
 
-// ForeseeHooks says what the Publish hooks would do with m, up to the one that decides, and gives the message its new
-// topic. Only those that would do something are named, and those that cannot say.
+// ForeseeHooks predicts the effect of the Publish hooks on m, up to the first one that consumes or rejects it. It
+// updates m.Topic if a hook would rewrite it. Hooks that are known to have no effect are omitted.
 func (e *Engine) ForeseeHooks(m *Message) (steps []HookStep) {
 	t := &e.hooks
 	t.mu.Lock()
@@ -267,7 +267,8 @@ func (e *Engine) ForeseeHooks(m *Message) (steps []HookStep) {
 	return steps
 }
 
-// ForeseePublish says whether a zone takes such a publication at all. name is the topic as the client writes it.
+// ForeseePublish returns the reason code with which the zone's limits would answer a PUBLISH. name is the topic without
+// the mountpoint, and size is the payload size.
 func (z *Zone) ForeseePublish(name string, qos packet.QoS, retain bool, size int) packet.ReasonCode {
 	if code := z.checkPublish(qos, retain); code.Failed() {
 		return code

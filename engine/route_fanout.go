@@ -4,22 +4,22 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// fanout is a publication on its way to its receivers: its frames, each encoded once.
+// fanout holds a message while it is delivered to its receivers, and caches its encoded headers.
 type fanout struct {
 	m          *Message
-	ref        *refMessage // m for those who keep it; nil until one does
-	spares     *spares     // of the Batch
+	ref        *refMessage // a shared copy of m; nil until a receiver needs one
+	spares     *spares     // the Batch's spares
 	now        int64
-	generation uint64 // of the router when the receivers were matched; set by those who call Session.deliver
+	generation uint64 // the router's generation at the match; set by callers of Session.deliver
 	frames     [fanoutFrames]frame
-	made       uint16      // of frames, by bit
-	count      bool        // it counts in the metrics: not below $SYS
+	made       uint16      // bit set of the frames that are encoded
+	count      bool        // the message counts in the metrics, unlike $SYS messages
 	open       bool        // EndPublication will follow
-	stored     bool        // the store has it
-	crossed    bool        // it came from another node
-	several    bool        // it has more than one receiver
-	group      *shareGroup // that it is delivered for, where that is told; nil mostly
-	final      bool        // a QoS 2 delivery has gone to a session that is not durable: it cannot be taken back
+	stored     bool        // the message is staged
+	crossed    bool        // the message came from another node
+	several    bool        // the message has more than one receiver
+	group      *shareGroup // the share group of the current delivery, which a link reports; usually nil
+	final      bool        // a QoS 2 delivery was not persisted, so the publication cannot be revoked
 }
 
 // frame is an encoded PUBLISH without its payload.
@@ -28,16 +28,16 @@ type frame struct {
 	id int // offset of the packet identifier
 }
 
-const fanoutFrames = 12 // 5.0 or not, RETAIN or not, three QoS
+const fanoutFrames = 12 // two protocol versions, two RETAIN flags, three QoS levels
 
-// begin prepares for m.
+// begin resets k for the message m.
 func (k *fanout) begin(b *Batch, m *Message, count bool) {
 	k.m, k.now, k.count, k.spares = m, b.now, count, &b.spares
 	k.open, k.stored, k.final, k.crossed, k.several, k.group = false, false, false, false, false, nil
 	k.made = 0
 }
 
-// end gives up what begin and the deliveries have taken.
+// end releases the references that k holds.
 func (k *fanout) end() {
 	if k.ref != nil {
 		k.ref.unref()
@@ -46,7 +46,7 @@ func (k *fanout) end() {
 	k.m = nil
 }
 
-// refMessage gives the message in a form that can be kept. The reference stays with the fan-out.
+// refMessage returns a copy of the message that can be kept. k owns the reference.
 func (k *fanout) refMessage() *refMessage {
 	if k.ref == nil {
 		k.ref = newRefMessage(k.m, k.spares)
@@ -54,7 +54,8 @@ func (k *fanout) refMessage() *refMessage {
 	return k.ref
 }
 
-// refers says whether an output is to refer to the message, which costs it two more segments, instead of copying it.
+// refers reports whether the payload is large enough for an output to refer to it instead of copying it. A reference
+// costs two extra output segments.
 func (k *fanout) refers() bool {
 	border := referAlone
 	if k.ref != nil {
@@ -65,7 +66,7 @@ func (k *fanout) refers() bool {
 	return len(k.m.Payload) >= border
 }
 
-// frame gives the frame for a plain client, with identifier 0.
+// frame returns the shared header for clients that need no individual encoding. Its packet identifier is 0.
 func (k *fanout) frame(b *Batch, v5 bool, qos packet.QoS, retain bool) *frame {
 	i := int(qos) * 4
 	v := packet.V311
@@ -81,7 +82,7 @@ func (k *fanout) frame(b *Batch, v5 bool, qos packet.QoS, retain bool) *frame {
 		return f
 	}
 	k.made |= 1 << i
-	if v == packet.V311 { // BenchmarkForward: most frames need nothing of what follows
+	if v == packet.V311 { // the fast path (BenchmarkForward)
 		f.b, f.id = packet.AppendPlain(f.b[:0], qos, retain, k.m.Topic, len(k.m.Payload))
 		return f
 	}

@@ -5,7 +5,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
-// callPublishHooks asks the Publish hooks. The n-th has decided.
+// callPublishHooks calls the hooks until one consumes or rejects m. n is the index of that hook.
 func callPublishHooks(gates []func(*Message) (bool, packet.ReasonCode), m *Message) (handled bool, code packet.ReasonCode, n int) {
 	for n, g := range gates {
 		if handled, code = g(m); handled || code.Failed() {
@@ -15,9 +15,9 @@ func callPublishHooks(gates []func(*Message) (bool, packet.ReasonCode), m *Messa
 	return false, packet.Success, 0
 }
 
-// publish stores and routes a message whose entry is en, and gives the number of sessions that took it. publisher and
-// id are those of a QoS 2 publication of a durable session. back is the message, held, if the publication can be taken
-// back later.
+// publish retains and routes m, whose cache entry is en, and returns the number of sessions that accepted it. publisher
+// and id are set for a QoS 2 message from a persistent session. If the publication can still be revoked, revocable is a
+// reference to the message, which the caller must release.
 func (b *Batch) publish(m *Message, en *topicEntry, publisher *Session, id uint16) (n int, back *refMessage) {
 	if b.unsampled--; b.unsampled < 0 {
 		b.sample(m, en)
@@ -39,7 +39,7 @@ func (b *Batch) publish(m *Message, en *topicEntry, publisher *Session, id uint1
 	return n, back
 }
 
-// fanOut routes the message of publish.
+// fanOut is the routing step of publish.
 func (b *Batch) fanOut(m *Message, en *topicEntry, publisher *Session, id uint16) (n int, back *refMessage) {
 	b.route(en)
 	if m.stamp != (Stamp{}) && !en.crossed {
@@ -95,7 +95,7 @@ func (b *Batch) fanOut(m *Message, en *topicEntry, publisher *Session, id uint16
 	return n, back
 }
 
-// unmatched counts a message that nobody wants.
+// unmatched counts and reports a message that has no subscribers.
 func (b *Batch) unmatched(m *Message, en *topicEntry) {
 	if !en.sys {
 		b.counts[MessagesDropped]++
@@ -105,10 +105,10 @@ func (b *Batch) unmatched(m *Message, en *topicEntry) {
 	}
 }
 
-// deliverShared gives the message of k to one member of g, other than not [MQTT-4.8.2-3].
+// deliverShared delivers the message of k to one member of g, excluding the session not [MQTT-4.8.2-3].
 func (b *Batch) deliverShared(k *fanout, g *shareGroup, not *Session) bool {
 	strategy := b.e.settings.Load().SharedStrategy
-	for range 3 { // a member may end before it takes the message
+	for range 3 { // the chosen session may end before it accepts the message
 		u, available := g.pick(b, strategy, k.m.From, not, k.crossed)
 		if !available && k.crossed { // the local members left or disconnected while the message was on its way
 			if other, ok := g.pick(b, strategy, k.m.From, not, false); ok || u == nil {
@@ -127,8 +127,8 @@ func (b *Batch) deliverShared(k *fanout, g *shareGroup, not *Session) bool {
 	return false
 }
 
-// redispatch gives a message of a share group that a session did not acknowledge to another member. Without one it
-// is dropped for that reason.
+// redispatch delivers an unacknowledged message of a shared subscription to another member. If there is none, the
+// message is dropped with the given reason.
 func (b *Batch) redispatch(s *Session, sl slot, reason string) {
 	if sl.m.expired(b.now) {
 		b.dropped(s, sl.m, DropExpired)
@@ -137,7 +137,7 @@ func (b *Batch) redispatch(s *Session, sl slot, reason string) {
 	k := &b.fanout
 	k.begin(b, &sl.m.Message, !sl.m.uncounted())
 	k.ref, k.generation = sl.m.ref(), b.e.router.generation.Load()
-	k.stored = sl.seq != 0 // the session that gives it up still holds it there
+	k.stored = sl.seq != 0 // the delivery of s still keeps it in the store
 	if b.deliverShared(k, sl.group, s) {
 		b.counts[SharedRedelivered]++
 	} else {
@@ -146,9 +146,12 @@ func (b *Batch) redispatch(s *Session, sl slot, reason string) {
 	k.end()
 }
 
-// Publish publishes a message from inside: it goes through the hooks, the retainer and routing, and is not counted as
-// received. matched is the number of sessions that took it. The error is ErrBadTopic or the packet.ReasonCode of a
-// hook. m and what it points to may be used again when Publish returns.
+// Publish publishes a message on behalf of the program. The message passes through the hooks, the retainer and routing,
+// but is not checked against access rules or counted as received. matched is the number of sessions that accepted it.
+// The caller may reuse m and its slices afterwards. Publish does not wait for the store; see [Engine.PublishStored].
+//
+// The error is [ErrBadTopic] or a [packet.ReasonCode]: the code of a hook that rejected the message, or QuotaExceeded
+// if the store, the queue for another node, or memory is full.
 func (e *Engine) Publish(m *Message) (matched int, err error) {
 	b := e.borrowBatch()
 	defer b.release()
@@ -157,14 +160,14 @@ func (e *Engine) Publish(m *Message) (matched int, err error) {
 	return b.inject(&inside, false)
 }
 
-// HasReceivers reports whether anybody would see a message to that topic which is not retained, be it a Dropped hook: who has
-// news about each client need not make a message of them otherwise.
+// HasReceivers reports whether a subscriber or a DroppedFor hook would see a non-retained message on the topic. A
+// publisher of frequent events can use it to avoid building messages that nobody receives.
 func (e *Engine) HasReceivers(name string) bool {
 	return len(e.hooks.Load().dropped) > 0 || len(e.router.trie.Match([]byte(name), nil)) > 0
 }
 
-// inject is Publish within a round, also for what clients have left behind (wills): these are taken even if the store
-// can promise nothing, because nobody would repeat them.
+// inject is Publish within an existing Batch. unattended marks a message that no publisher could retry, such as a will
+// or a delayed message. It is accepted even if the store is failing or memory is under pressure.
 func (b *Batch) inject(m *Message, left bool) (matched int, err error) {
 	if !topic.ValidName(m.Topic) || !m.QoS.Valid() {
 		return 0, ErrBadTopic

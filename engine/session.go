@@ -10,62 +10,62 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// Session is all state of one client id: subscriptions, queue, window, will. It outlives connections; a connection
-// borrows it.
+// Session holds the state of one client ID: its subscriptions, queue, in-flight window and will. It may outlive its
+// connections. It has no exported methods; see [SessionInfo].
 type Session struct {
 	e           *Engine
 	clientID    string
 	zone        atomic.Pointer[zoneRef]
-	createdAt   int64
+	createdAt   int64 // wall time, as a Unix time in nanoseconds
 	timer       timer
 	conn        atomic.Pointer[Conn]           // changed with sessions.mu and mu held
-	link        *linkSession                   // of another node; nil for clients
-	outbox      *Outbox                        // nil for clients
-	moving      atomic.Pointer[moving]         // it is on its way from a node to another; nil mostly
-	screen      atomic.Pointer[screen]         // a recheck has removed subscriptions; nil mostly
-	persisted   atomic.Pointer[persistedState] // what the store has; nil if it ends with its connection; changed with mu held
-	username    string                         // these three as of the last connection; guarded by sessions.mu
+	link        *linkSession                   // set if the session belongs to another node
+	outbox      *Outbox                        // set if the session belongs to an outbox
+	moving      atomic.Pointer[moving]         // set while the session moves between nodes
+	screen      atomic.Pointer[screen]         // set after a recheck has removed subscriptions
+	persisted   atomic.Pointer[persistedState] // nil if the session is not persisted; changed with mu held
+	username    string                         // this and the next two are from the last connection; guarded by sessions.mu
 	hasUsername bool
 	cleanStart  bool
-	fence       Fence // of the claim to the client id; zero: there was none. Changed with sessions.mu and mu held
+	fence       Fence // of the claim to the client ID, or zero; changed with sessions.mu and mu held
 
 	mu         sync.Mutex
-	dead       bool // ended: takes nothing any more
+	dead       bool // the session has ended and accepts nothing
 	superseded bool // its client has a newer session on another node, so its messages are lost
-	alarmed    bool // queue_high_watermark is raised
-	armed      bool // the timer is set for retry or trim
-	feeding    bool // somebody looks up the first feed's messages
-	due        bool // it is in a list of sessions that can take more retained messages
+	alarmed    bool // the queue_high_watermark alarm is raised
+	armed      bool // the timer is set for a retry or a trim
+	feeding    bool // a goroutine is looking up the first feed's messages
+	due        bool // the session is scheduled for more retained messages
 	queue      queue
 	window     window
-	unsent     int32                 // slots of the window that did not go out on the present connection
-	comp       int32                 // slots that wait for PUBCOMP
-	rel        *packetid.AwaitingRel // QoS 2 publications of the client that wait for PUBREL
-	busy       *Conn                 // a connection that lost the session while publishing one of them; nil mostly
-	feeds      feedList              // retained messages that are still to be delivered
-	expiry     uint32                // session expiry interval of the last connection, seconds
-	ackTime    int32                 // see timeAck; 0: nothing was acknowledged since the last mark
-	expireAt   int64                 // when the session ends, ns since the epoch; 0 while connected or never
-	will       *will                 // waits for its delay
-	willAt     int64
+	unsent     int32                 // slots of the window that have not been sent on the current connection
+	comp       int32                 // slots that await PUBCOMP
+	rel        *packetid.AwaitingRel // QoS 2 messages from the client that await PUBREL
+	busy       *Conn                 // a replaced connection that is still publishing one of those; usually nil
+	feeds      feedList              // subscriptions with undelivered retained messages
+	expiry     uint32                // session expiry interval of the last connection, in seconds
+	ackTime    int32                 // see timeAck; 0 if nothing was acknowledged since the last mark
+	expireAt   int64                 // the instant of expiry; 0 if connected or if it never expires
+	will       *will                 // a will that waits for its delay
+	willAt     int64                 // the instant at which will is due
 	enqueued   int64
-	delivered  int64        // on connections before
-	lost       int64        // dropped from the queue
-	sweepAt    int64        // when to look for messages in the queue that have expired; 0: none can
-	missed     atomic.Int64 // of QoS 0, dropped because the output was full
-	queued0    atomic.Int32 // QoS 0 deliveries in the queue: later ones go behind them [MQTT-4.6.0-6]
+	delivered  int64        // messages sent on earlier connections
+	lost       int64        // messages dropped from the full queue
+	sweepAt    int64        // when to remove expired messages from the queue; 0 if none can expire
+	missed     atomic.Int64 // QoS 0 messages dropped because the output was full
+	queued0    atomic.Int32 // queued QoS 0 deliveries, which later ones must follow [MQTT-4.6.0-6]
 
-	subMu  sync.Mutex // excludes changes of subscriptions; taken before router.mu and sessions.mu
+	subMu  sync.Mutex // guards subs and closed; taken before router.mu and sessions.mu
 	subs   subTable
-	closed bool         // no subscription is accepted any more
-	shared atomic.Int32 // its shared subscriptions that other nodes know of
+	closed bool         // no further subscriptions are accepted
+	shared atomic.Int32 // shared subscriptions that are announced to other nodes
 }
 
-// policy is the zone of the last connection.
+// policy returns the zone of the last connection.
 func (s *Session) policy() *Zone { return s.zone.Load().load() }
 
-// enqueue puts sl into the queue and makes room for it if need be. It takes its own reference to the message, and
-// reports false when it is sl that had to go. s.mu is held.
+// enqueue adds sl to the queue, evicting older messages if the queue is full. It takes its own reference to the
+// message. It returns false if sl itself was dropped. s.mu is held.
 func (s *Session) enqueue(b *Batch, sl slot, z *Zone) bool {
 	priority := z.priority(&sl.m.Message)
 	size := sl.m.queued()
@@ -100,11 +100,11 @@ func (s *Session) enqueue(b *Batch, sl slot, z *Zone) bool {
 	return true
 }
 
-// expireEvery is how long a session leaves messages in its queue at most that have expired.
+// expireEvery is the longest time that an expired message stays in a queue.
 const expireEvery = int64(10 * time.Second)
 
-// noteExpiry has fire look after a message in the queue that expires, whether its client comes back or not
-// [MQTT-3.3.2-5]. s.mu is held.
+// noteExpiry schedules the removal of a queued message that has an expiry interval, so that it expires even if the
+// client stays offline [MQTT-3.3.2-5]. s.mu is held.
 func (s *Session) noteExpiry(b *Batch, m *refMessage) {
 	if !m.HasExpiry {
 		return
@@ -116,7 +116,7 @@ func (s *Session) noteExpiry(b *Batch, m *refMessage) {
 	}
 }
 
-// dropExpired takes messages out of the queue that have expired. s.mu is held.
+// dropExpired removes the expired messages from the queue. s.mu is held.
 func (s *Session) dropExpired(b *Batch) {
 	s.sweepAt = 0
 	s.discard(b, func(p *slot) bool {
@@ -129,7 +129,7 @@ func (s *Session) dropExpired(b *Batch) {
 	s.queue.each(func(p *slot) { s.noteExpiry(b, p.m) })
 }
 
-// discard takes those out of the queue for good that unwanted says so of. s.mu is held.
+// discard permanently removes the queued deliveries for which unwanted returns true. s.mu is held.
 func (s *Session) discard(b *Batch, unwanted func(*slot) bool) {
 	var gone []slot
 	s.queue.remove(func(p *slot) bool {
@@ -151,7 +151,7 @@ func (s *Session) discard(b *Batch, unwanted func(*slot) bool) {
 	}
 }
 
-// alarm raises the alarm of a queue that has become long. s.mu is held.
+// alarm raises the queue alarm if the queue is above the high watermark. s.mu is held.
 func (s *Session) alarm(b *Batch, z *Zone) {
 	high := b.e.settings.Load().QueueHighMark
 	reason := ""
@@ -166,7 +166,7 @@ func (s *Session) alarm(b *Batch, z *Zone) {
 	}
 }
 
-// priority gives the priority of a message in the queue.
+// priority returns the queue priority of m.
 func (z *Zone) priority(m *Message) int {
 	if m.isImported() {
 		return importedPriority
@@ -180,7 +180,7 @@ func (z *Zone) priority(m *Message) int {
 	return z.DefaultPriority
 }
 
-// dequeue takes the front of the queue once it is in the output, or is dropped. s.mu is held.
+// dequeue removes the first slot of the queue after it was sent or dropped. s.mu is held.
 func (s *Session) dequeue() slot {
 	sl := s.queue.pop()
 	if sl.qos == 0 {
@@ -189,7 +189,7 @@ func (s *Session) dequeue() slot {
 	return sl
 }
 
-// clearQueueAlarm clears the alarm of a queue that has become short. s.mu is held.
+// clearQueueAlarm clears the queue alarm if the queue has fallen to the low watermark. s.mu is held.
 func (s *Session) clearQueueAlarm(b *Batch, z *Zone) {
 	if !s.alarmed {
 		return
@@ -206,7 +206,7 @@ func (s *Session) clearQueueAlarm(b *Batch, z *Zone) {
 	}
 }
 
-// pump sends what waits for c: repeats first, then the queue, then retained messages.
+// pump sends what is waiting for c: first the resends, then the queue, then retained messages.
 func (s *Session) pump(b *Batch, c *Conn) {
 	s.mu.Lock()
 	s.pumpLocked(b, c)
@@ -263,15 +263,15 @@ func (s *Session) pumpLocked(b *Batch, c *Conn) {
 	}
 }
 
-// dropFront drops the front of the queue for good. s.mu is held.
+// dropFront permanently removes the first delivery of the queue. s.mu is held.
 func (s *Session) dropFront(b *Batch) {
 	sl := s.dequeue()
 	s.endDelivery(b, sl.seq, sl.m)
 	sl.m.unref()
 }
 
-// resendWindow sends the slots of the window that the present connection has not seen, in their order [MQTT-4.4.0-1]
-// [MQTT-4.6.0-1]. It reports whether that is all done. s.mu is held.
+// resendWindow sends, in order, the slots of the window that have not been sent on the current connection
+// [MQTT-4.4.0-1] [MQTT-4.6.0-1]. It reports whether all of them have been sent. s.mu is held.
 func (s *Session) resendWindow(b *Batch, c *Conn, z *Zone) bool {
 	limit := s.openMax(c, z)
 	for w := &s.window; s.unsent > 0 && w.seen < w.n; {
@@ -290,8 +290,8 @@ func (s *Session) resendWindow(b *Batch, c *Conn, z *Zone) bool {
 	return s.unsent == 0
 }
 
-// resend sends the slot p, again if it went out before. It reports false when the output is full or gone. A PUBLISH
-// that is too large for the client is given up. s.mu is held.
+// resend sends the PUBLISH or PUBREL of the slot p. It returns false if the output is full or closed. A PUBLISH that is
+// too large for the client is dropped. s.mu is held.
 func (s *Session) resend(b *Batch, c *Conn, p *slot) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -338,7 +338,7 @@ func (s *Session) resend(b *Batch, c *Conn, p *slot) bool {
 	return true
 }
 
-// attached prepares the session for its new connection. s.mu is held.
+// attached prepares the session for a new connection. s.mu is held.
 func (s *Session) attached() {
 	s.expireAt = 0
 	s.rel.Attach()
@@ -350,13 +350,13 @@ func (s *Session) attached() {
 	}
 }
 
-// longQueue is the queue, slots, whose memory goes back as soon as it is empty.
+// longQueue is the capacity, in slots, above which a queue's memory is released as soon as it is empty.
 const longQueue = 64
 
-// trimAfter is how long a session keeps the memory of a window and a queue that have become empty.
+// trimAfter is how long a session keeps the memory of an empty window and queue.
 const trimAfter = int64(20 * time.Second)
 
-// armRetry sees to it that fire looks after the window. s.mu is held.
+// armRetry sets the timer that resends and trims the window. s.mu is held.
 func (s *Session) armRetry(b *Batch, c *Conn, z *Zone) {
 	if s.armed {
 		return
@@ -369,10 +369,10 @@ func (s *Session) armRetry(b *Batch, c *Conn, z *Zone) {
 	b.e.wheel.Set(&s.timer, b.now+d)
 }
 
-// deadlines tells what is due from what is later, and remembers the first of that.
-type deadlines struct{ now, next int64 } // ns since the epoch; next is 0 if there is nothing
+// deadlines checks instants against now, and remembers the earliest one that is not due yet.
+type deadlines struct{ now, next int64 } // next is 0 if there is none
 
-// due reports whether something at that time is due; 0 is never.
+// due reports whether the instant at has been reached. 0 means never.
 func (a *deadlines) due(at int64) bool {
 	if at == 0 {
 		return false
@@ -386,8 +386,8 @@ func (a *deadlines) due(at int64) bool {
 	return false
 }
 
-// fire is called by the wheel: session expiry, will delay, retries, messages that expire, time-outs of PUBREL,
-// trimming.
+// fire handles the session's timer: session expiry, the will delay, resends, message expiry, PUBREL timeouts, and the
+// release of unused memory.
 func (s *Session) fire(b *Batch) {
 	s.mu.Lock()
 	if s.dead {
@@ -421,17 +421,17 @@ func (s *Session) fire(b *Batch) {
 	}
 	if w != nil {
 		if b.e.publishWill(b, s, w) {
-			b.e.restage(b, s) // not before: a crash between the two repeats the will, and does not lose it
+			b.e.restage(b, s) // after publishing, so that a crash in between repeats the will instead of losing it
 		}
 		b.e.renewPresence(s)
 	}
 }
 
-// dueWill takes the will whose delay is over, nil for none [MQTT-3.1.2-8]. s.mu is held.
+// dueWill removes and returns the will if its delay has passed [MQTT-3.1.2-8]. s.mu is held.
 func (s *Session) dueWill(a *deadlines) (w *will) {
-	if s.isUncommitted() { // the old home may publish it
+	if s.isUncommitted() { // the old home node may publish it
 		a.due(a.now + int64(time.Second))
-	} else if d := s.persisted.Load(); d != nil && s.willAt != 0 && d.willLentUntil > a.now { // the new home may publish it
+	} else if d := s.persisted.Load(); d != nil && s.willAt != 0 && d.willLentUntil > a.now { // the new home node may publish it
 		a.due(d.willLentUntil)
 	} else if a.due(s.willAt) {
 		w, s.will, s.willAt = s.will, nil, 0
@@ -439,13 +439,13 @@ func (s *Session) dueWill(a *deadlines) (w *will) {
 	return w
 }
 
-// retry sends again what a client of 3.x has not acknowledged in time. s.mu is held.
+// retry resends the deliveries that an MQTT 3.x client has not acknowledged in time. s.mu is held.
 func (s *Session) retry(b *Batch, a *deadlines, z *Zone) {
 	c := s.conn.Load()
 	if c == nil || c.version == packet.V5 || z.RetryInterval <= 0 {
 		return
 	}
-	stuck := c.stuck() // what it was sent has not left yet: a repeat would only be longer
+	stuck := c.stuck() // earlier output is still pending, so a resend would only add to it
 	for i := 0; i < s.window.n; i++ {
 		p := s.window.at(i)
 		if p.state == slotFree || p.flags&slotOpen == 0 {
@@ -458,7 +458,7 @@ func (s *Session) retry(b *Batch, a *deadlines, z *Zone) {
 	}
 }
 
-// dropUnreleased forgets QoS 2 publications of the client whose PUBREL has not come in time. s.mu is held.
+// dropUnreleased discards the client's QoS 2 packet identifiers whose PUBREL has timed out. s.mu is held.
 func (s *Session) dropUnreleased(b *Batch, a *deadlines, z *Zone) {
 	if timeout := int64(z.AwaitRelTimeout); timeout > 0 {
 		var gone []uint16

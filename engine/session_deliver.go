@@ -7,20 +7,20 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// outcome is what became of a delivery.
+// outcome is the result of an attempt to deliver a message.
 type outcome byte
 
 const (
-	sent    outcome = iota // in the output of the connection
-	queued                 // in the queue of the session
-	dropped                // given up; counted
+	sent    outcome = iota // added to the connection's output
+	queued                 // added to the session's queue
+	dropped                // dropped and counted
 	full                   // the output is full; nothing was done
 	waiting                // the connection is not ready yet; nothing was done
-	closed                 // the connection is gone; nothing was done
+	closed                 // the connection is closed; nothing was done
 )
 
-// deliver gives a message to a session: straight into the output of its connection if order and limits allow that, else
-// into its queue. group is the share group through which it comes, nil mostly.
+// deliver delivers a message to s. It writes directly to the connection's output if ordering and limits allow that, and
+// queues the message otherwise. group is the share group that chose s, or nil. from is the publisher's client ID.
 func (s *Session) deliver(b *Batch, k *fanout, d *delivery, group *shareGroup, from string) (taken bool) {
 	z := s.policy()
 	if d.loops(z, from) {
@@ -28,7 +28,7 @@ func (s *Session) deliver(b *Batch, k *fanout, d *delivery, group *shareGroup, f
 	}
 	m := k.m
 	if mv := s.moving.Load(); mv != nil && group == nil && !mv.accepts(b.peer) {
-		return true // it comes, or goes, by way of another node
+		return true // another node delivers it as part of the move
 	}
 	qos := d.grade(z, m)
 	if s.outbox != nil {
@@ -37,7 +37,7 @@ func (s *Session) deliver(b *Batch, k *fanout, d *delivery, group *shareGroup, f
 	retain := m.Retain && d.rap // [MQTT-3.3.1-9] [MQTT-3.3.1-12] [MQTT-3.3.1-13]
 	if qos == 0 && s.queued0.Load() == 0 {
 		if c := s.conn.Load(); c != nil {
-			if s.screens(k) { // after the load, since a screen is set before the connection that it is for
+			if s.screens(k) { // must follow the load, because a screen is set before the connection that it protects
 				return false
 			}
 			c.mu.Lock()
@@ -60,7 +60,7 @@ func (s *Session) deliver(b *Batch, k *fanout, d *delivery, group *shareGroup, f
 			}
 		}
 	}
-	var sl slot // BenchmarkForward: a literal is made elsewhere and copied
+	var sl slot // a composite literal would be built elsewhere and copied (BenchmarkForward)
 	sl.m, sl.ids, sl.group, sl.at, sl.qos = k.refMessage(), d.ids, group, k.now, qos
 	if retain {
 		sl.flags |= slotRetain
@@ -71,8 +71,8 @@ func (s *Session) deliver(b *Batch, k *fanout, d *delivery, group *shareGroup, f
 	return taken
 }
 
-// accept begins the delivery of sl or queues it, and may change sl, which stays the caller's. It takes its own
-// reference to the message. s.mu is held.
+// accept sends or queues the delivery sl. It takes its own reference to the message. It may modify sl, but does not
+// keep the pointer. s.mu is held.
 func (s *Session) accept(b *Batch, k *fanout, sl *slot, z *Zone) bool {
 	if s.dead {
 		return s.superseded && s.dropLate(b, k, sl)
@@ -97,7 +97,7 @@ func (s *Session) accept(b *Batch, k *fanout, sl *slot, z *Zone) bool {
 		}
 		return true
 	}
-	// A stored QoS 2 delivery waits in the queue until it is committed.
+	// A persisted QoS 2 delivery waits in the queue until it is committed.
 	if c != nil && s.queue.n == 0 && (d == nil || sl.qos == 1) {
 		switch s.begin(b, c, k, sl, z) {
 		case sent:
@@ -108,14 +108,14 @@ func (s *Session) accept(b *Batch, k *fanout, sl *slot, z *Zone) bool {
 		case dropped:
 			return true
 		case full:
-			if sl.qos == 0 && s.outbox == nil && (sl.group == nil || sl.group.control == "") { // those of outboxes wait
+			if sl.qos == 0 && s.outbox == nil && (sl.group == nil || sl.group.control == "") { // messages for outboxes are queued instead
 				b.counts[OutputDropped]++
 				s.missed.Add(1)
 				b.dropped(s, sl.m, DropOutputFull)
 				return true
 			}
 		}
-	} else if c == nil && s.expiry == 0 { // on its way out
+	} else if c == nil && s.expiry == 0 { // the session is ending
 		return false
 	}
 	if sl.qos == 0 && c == nil && !z.StoreQoS0 {
@@ -132,8 +132,8 @@ func (s *Session) accept(b *Batch, k *fanout, sl *slot, z *Zone) bool {
 	return true
 }
 
-// begin puts sl into the output of c, and for QoS 1 and 2 into the window. It takes its own reference to the message.
-// s.mu is held.
+// begin writes sl to the output of c and, for QoS 1 and 2, adds it to the window. It takes its own reference to the
+// message. s.mu is held.
 func (s *Session) begin(b *Batch, c *Conn, k *fanout, sl *slot, z *Zone) outcome {
 	if sl.qos > 0 && s.windowFull(c, z) {
 		return full
@@ -163,7 +163,7 @@ func (s *Session) begin(b *Batch, c *Conn, k *fanout, sl *slot, z *Zone) outcome
 		p = s.window.push(sl)
 	} else if old := s.window.find(identifier(sl.seq)); old == nil || old.state == slotFree {
 		p = s.window.pushNumbered(sl)
-	} else { // that delivery has been open for 65 534 others
+	} else { // a delivery from 65,535 sequence numbers ago still has the identifier
 		return full
 	}
 	p.state, p.at = slotWaitAck, b.now
@@ -185,12 +185,12 @@ func (s *Session) begin(b *Batch, c *Conn, k *fanout, sl *slot, z *Zone) outcome
 	return out
 }
 
-// loops reports whether the message comes from the client itself, which does not want it then [MQTT-3.8.3-3].
+// skipsOwn reports whether the message is the client's own and No Local applies [MQTT-3.8.3-3].
 func (d *delivery) loops(z *Zone, from string) bool {
 	return (d.noLocal || z.IgnoreLoopDeliver) && d.s.clientID == from
 }
 
-// grade is the QoS with which m is delivered [MQTT-3.8.4-6] [MQTT-3.8.4-8].
+// effectiveQoS returns the QoS with which m is delivered [MQTT-3.8.4-6] [MQTT-3.8.4-8].
 func (d *delivery) grade(z *Zone, m *Message) packet.QoS {
 	if z.UpgradeQoS {
 		return d.qos
@@ -198,13 +198,13 @@ func (d *delivery) grade(z *Zone, m *Message) packet.QoS {
 	return min(m.QoS, d.qos)
 }
 
-// windowFull reports whether a delivery of QoS 1 or 2 has to wait for others [MQTT-3.3.4-9] [MQTT-4.9.0-2]. s.mu is
-// held.
+// windowFull reports whether a QoS 1 or 2 delivery must wait for acknowledgements [MQTT-3.3.4-9] [MQTT-4.9.0-2]. s.mu
+// is held.
 func (s *Session) windowFull(c *Conn, z *Zone) bool {
 	return s.unsent > 0 || s.window.live >= s.openMax(c, z)
 }
 
-// openMax is how many QoS>0 deliveries may be open at once.
+// openMax returns the maximum number of unacknowledged QoS 1 and 2 deliveries.
 func (s *Session) openMax(c *Conn, z *Zone) int {
 	n := min(maxOpen, int(c.receiveMax))
 	if z.MaxInflight > 0 {
@@ -213,7 +213,7 @@ func (s *Session) openMax(c *Conn, z *Zone) int {
 	return n
 }
 
-// noteDelivered counts a message that has gone out for the first time, and notes it for the hooks. c.mu is held.
+// noteDelivered counts a message that was sent for the first time, and buffers the event for the hooks. c.mu is held.
 func (s *Session) noteDelivered(b *Batch, c *Conn, k *fanout, given granted) {
 	c.sent.delivered++
 	if len(b.e.hooks.Load().delivered) > 0 && s.ofClient() {
@@ -221,7 +221,7 @@ func (s *Session) noteDelivered(b *Batch, c *Conn, k *fanout, given granted) {
 	}
 }
 
-// write encodes the message of k for the client and puts it into the output; QoS 0 is subject to its bound. c.mu is
+// write encodes the message of k into the connection's output. It enforces the output limit only for QoS 0. c.mu is
 // held.
 func (c *Conn) write(b *Batch, k *fanout, ids *[]uint32, qos packet.QoS, retain bool, id uint16, dup bool) outcome {
 	if c.dead {
@@ -232,7 +232,7 @@ func (c *Conn) write(b *Batch, k *fanout, ids *[]uint32, qos packet.QoS, retain 
 	}
 	var head []byte
 	var at int
-	var fresh bool // the topic alias in head is new to the client
+	var fresh bool // head introduces a new topic alias
 	if ids == nil && !c.shaped {
 		f := k.frame(b, c.version == packet.V5, qos, retain)
 		head, at = f.b, f.id
@@ -291,8 +291,8 @@ func (c *Conn) write(b *Batch, k *fanout, ids *[]uint32, qos packet.QoS, retain 
 	return sent
 }
 
-// shape encodes the message of k for this client alone: mountpoint, topic alias, subscription identifiers. fresh says
-// that it has a new topic alias, to be forgotten if the frame is not sent. c.mu is held.
+// shape encodes a header for this client alone, applying its mountpoint, topic alias and subscription identifiers.
+// fresh reports a new topic alias, which the caller must remove if it does not send the packet. c.mu is held.
 func (c *Conn) shape(b *Batch, k *fanout, ids *[]uint32, qos packet.QoS, retain bool) (head []byte, fresh bool) {
 	m := k.m
 	p := &b.out

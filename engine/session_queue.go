@@ -5,25 +5,25 @@ import (
 	"slices"
 )
 
-// queue holds the deliveries that a session cannot begin yet: first in, first out for each priority. Most sessions have
-// one priority and so one ring.
+// queue holds the deliveries that a session cannot send yet. It is FIFO within each priority. Most sessions use one
+// priority, and therefore one ring.
 type queue struct {
-	first ring    // of the default priority while there is no other
-	more  []level // by falling priority; replaces first once two priorities are in use
+	first ring    // used while all messages have priority 0
+	more  []level // sorted by descending priority; replaces first once another priority is used
 	n     int
-	bytes int // of the messages
+	bytes int // total size of the messages
 }
 
-// queued is what m counts for in the bytes of a queue.
+// queued returns the size that m contributes to a queue.
 func (m *Message) queued() int { return len(m.Topic) + len(m.Payload) + len(m.Properties) }
 
 type level struct {
 	priority int
 	ring
-	importedBytes int // bytes, at broughtPriority
+	importedBytes int // size of the messages; used only at importedPriority
 }
 
-// reserve makes room for n deliveries of the default priority in a queue that is empty.
+// reserve allocates room for n deliveries of priority 0 in an empty queue.
 func (q *queue) reserve(n int) {
 	if n > len(q.first.buf) && q.more == nil {
 		q.first = ring{buf: make([]slot, max(4, 1<<bits.Len(uint(n-1))))}
@@ -49,14 +49,14 @@ func (q *queue) push(priority int, s slot) {
 	q.weigh(s.m, 1)
 }
 
-// weigh counts a message that comes (1) or goes (-1), if it was brought from another broker.
+// weigh updates importedBytes when an imported message is added (sign 1) or removed (sign -1).
 func (q *queue) weigh(m *refMessage, sign int) {
 	if m.isImported() {
 		q.more[0].importedBytes += sign * m.queued()
 	}
 }
 
-// front gives the slot that is next, or nil.
+// front returns the first slot, or nil.
 func (q *queue) front() *slot {
 	if q.n == 0 {
 		return nil
@@ -72,7 +72,7 @@ func (q *queue) front() *slot {
 	return nil
 }
 
-// pop takes the slot that is next; the queue is not empty.
+// pop removes and returns the first slot. The queue must not be empty.
 func (q *queue) pop() slot {
 	s := q.take()
 	q.bytes -= s.m.queued()
@@ -97,7 +97,7 @@ func (q *queue) take() slot {
 	panic("engine: queue count is wrong")
 }
 
-// full reports whether there is no room for a message of that size.
+// full reports whether a message of the given size would exceed the zone's limits. Imported messages do not count.
 func (q *queue) full(z *Zone, size int) bool {
 	n, bytes := q.n, q.bytes
 	if q.more != nil && q.more[0].priority == importedPriority {
@@ -106,8 +106,8 @@ func (q *queue) full(z *Zone, size int) bool {
 	return z.MaxQueueLen > 0 && n >= z.MaxQueueLen || z.MaxQueueBytes > 0 && n > 0 && bytes+size > z.MaxQueueBytes
 }
 
-// victim gives the ring whose oldest slot a full queue gives up for one of the given priority: that of the lowest one.
-// It is nil if everything in the queue has a higher priority than the new one, which is then dropped itself.
+// victim returns the ring from which a full queue evicts to make room for the given priority: the one with the lowest
+// priority. It returns nil if every queued message has a higher priority, in which case the new message is dropped.
 func (q *queue) victim(priority int) *ring {
 	if q.more == nil {
 		if q.first.n == 0 || priority < 0 {
@@ -126,7 +126,7 @@ func (q *queue) victim(priority int) *ring {
 	return nil
 }
 
-// evict takes the oldest slot of the victim; ok is false if there is none.
+// evict removes the oldest slot of the victim ring. ok is false if there is none.
 func (q *queue) evict(priority int) (s slot, ok bool) {
 	r := q.victim(priority)
 	if r == nil {
@@ -138,7 +138,7 @@ func (q *queue) evict(priority int) (s slot, ok bool) {
 	return s, true
 }
 
-// each calls f for every slot, by falling priority.
+// each calls f for every slot, in order of descending priority.
 func (q *queue) each(f func(*slot)) {
 	for i := range q.first.n {
 		f(q.first.at(i))
@@ -150,7 +150,7 @@ func (q *queue) each(f func(*slot)) {
 	}
 }
 
-// remove takes out the slots that gone says so of.
+// remove removes the slots for which gone returns true.
 func (q *queue) remove(gone func(*slot) bool) {
 	cut := func(r *ring) {
 		kept := 0
@@ -181,7 +181,7 @@ func (q *queue) remove(gone func(*slot) bool) {
 	}
 }
 
-// trim gives back the memory of an empty queue.
+// trim releases the memory of an empty queue.
 func (q *queue) trim() {
 	if q.n == 0 {
 		*q = queue{}

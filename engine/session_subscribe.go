@@ -9,7 +9,7 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
-// subTable holds the subscriptions of a session by name: a sorted list while they are few, a tree from then on.
+// subTable holds the subscriptions of a session by name. It is a sorted slice up to fewSubs entries, and then a tree.
 type subTable struct {
 	len  atomic.Int32 // may be read without Session.subMu
 	list []*sub
@@ -72,7 +72,7 @@ func (t *subTable) remove(name string) {
 	}
 }
 
-// page gives at most limit subscriptions from the offset-th on in the order of names.
+// page returns up to limit subscriptions in name order, starting at offset.
 func (t *subTable) page(offset, limit int) []*sub {
 	if t.tree != nil {
 		from, _, ok := t.tree.Seek(0, int64(offset))
@@ -105,25 +105,25 @@ func (c *Conn) handleSubscribe(b *Batch, flags byte, body []byte) Next {
 	}
 	c.traceFilters(b, &p)
 	if len(p.Filters) > manyFilters && c.link == nil {
-		many := p // so that p need not outlive this call
+		many := p // copy, so that p does not escape to the heap
 		return c.offload(func(b *Batch) Next { return c.subscribeAll(b, &many) })
 	}
 	return c.subscribeAll(b, &p)
 }
 
-// subscribeAll handles the filters of a SUBSCRIBE and answers it.
+// subscribeAll handles the filters of a SUBSCRIBE and sends the SUBACK.
 func (c *Conn) subscribeAll(b *Batch, p *packet.Subscribe) Next {
 	return c.subscribeRest(b, p, subscribing{ack: packet.Suback{PacketID: p.PacketID}}) // [MQTT-3.8.4-2]
 }
 
-// subscribing is how far it is with a SUBSCRIBE.
+// subscribing holds the progress of a SUBSCRIBE, which may pause while access rules are fetched.
 type subscribing struct {
 	ack            packet.Suback
 	failed, denied bool
-	at             subscribeProgress // of the filter behind those that have a code
+	at             subscribeProgress // progress of the first filter that has no reason code yet
 }
 
-// subscribeRest is subscribeAll for the filters that have no code yet.
+// subscribeRest is subscribeAll for the filters that have no reason code yet.
 func (c *Conn) subscribeRest(b *Batch, p *packet.Subscribe, x subscribing) Next {
 	s, ack := c.session, &x.ack
 	for _, f := range p.Filters[len(ack.Codes):] { // [MQTT-3.8.4-5] [MQTT-3.8.4-6]
@@ -138,7 +138,7 @@ func (c *Conn) subscribeRest(b *Batch, p *packet.Subscribe, x subscribing) Next 
 					return c.postponeSubscribe(b, *p, x)
 				}
 				b.unknown = nil
-				if c.version != packet.V5 { // it would take its only failure code for a denial, and not ask again
+				if c.version != packet.V5 { // a 3.x client would read its only failure code as a denial, and not retry
 					b.counts[SubscribeError]++
 					b.e.indexSubs(s)
 					return c.endUnknown(b, q)
@@ -153,7 +153,7 @@ func (c *Conn) subscribeRest(b *Batch, p *packet.Subscribe, x subscribing) Next 
 			c.fireEvent(ClientEvent{Kind: SubscribeRefused, Code: code, Topic: f.Filter, Text: text})
 		}
 		x.denied = x.denied || code == packet.NotAuthorized
-		if c.version == packet.V31 && code.Failed() { // 3.1 has no way to say it
+		if c.version == packet.V31 && code.Failed() { // MQTT 3.1 has no failure code
 			code = packet.ReasonCode(f.QoS)
 		}
 		ack.Codes = append(ack.Codes, code) // [MQTT-3.9.3-1]
@@ -166,11 +166,11 @@ func (c *Conn) subscribeRest(b *Batch, p *packet.Subscribe, x subscribing) Next 
 	}
 	b.e.indexSubs(s)
 	answer := ack.Append(nil, c.version)
-	if c.tooLarge(answer) { // one code for each filter, and nothing to leave out
+	if c.tooLarge(answer) { // a SUBACK has no optional parts to omit
 		return c.fail(b, packet.PacketTooLarge)
 	}
 	w := wait{at: b.staged, kind: packet.TypeSuback}
-	if c.link == nil { // a publish on any node arrives from then on
+	if c.link == nil { // wait for the other nodes, so that any message published after the SUBACK arrives
 		w.know = b.e.routeVersion()
 	}
 	c.mu.Lock()
@@ -179,15 +179,15 @@ func (c *Conn) subscribeRest(b *Batch, p *packet.Subscribe, x subscribing) Next 
 	c.mu.Unlock()
 	b.counts[PacketsSuback]++
 	c.traceOut(b, packet.TypeSuback, p.PacketID, ack.Codes[0])
-	if !waits { // or answerCommitted does it: retained messages come behind SUBACK
+	if !waits { // otherwise releaseCommitted does this, because retained messages follow the SUBACK
 		s.pump(b, c)
 		b.e.feed(b, s)
 	}
 	return ReadOn
 }
 
-// subscribe handles one filter of a SUBSCRIBE, with which the hooks have come to at, and gives its code. With b.unknown
-// there is none yet.
+// subscribe handles one filter of a SUBSCRIBE and returns its reason code. at records how far the hooks have run. If
+// b.unknown is set afterwards, the authorization is still unknown and the code is meaningless.
 func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *subscribeProgress) packet.ReasonCode {
 	z := c.zone.load()
 	group, filter, shared, ok := topic.ParseShare(f.Filter)
@@ -253,7 +253,7 @@ func (c *Conn) subscribe(b *Batch, f packet.Subscription, id uint32, at *subscri
 	return packet.ReasonCode(x.QoS) // [MQTT-3.8.4-7]
 }
 
-// subackCode gives code, or what stands for it in SUBACK [MQTT-3.9.3-2].
+// subackCode maps code to a reason code that is valid in a SUBACK [MQTT-3.9.3-2].
 func subackCode(code packet.ReasonCode) packet.ReasonCode {
 	switch code {
 	case packet.UnspecifiedError, packet.ImplementationSpecificError, packet.NotAuthorized, packet.TopicFilterInvalid,
@@ -273,13 +273,13 @@ func unsubackCode(code packet.ReasonCode) packet.ReasonCode {
 	return packet.UnspecifiedError
 }
 
-// addSub makes x a subscription of s, or puts it in the place of one with the same name [MQTT-3.8.4-3], and prepares
-// the delivery of retained messages. The caller calls weighSubs and feed afterwards.
+// addSub adds the subscription x to s, replacing one with the same name [MQTT-3.8.4-3], and prepares the delivery of
+// retained messages. The caller must call indexSubs and feed afterwards.
 func (e *Engine) addSub(b *Batch, s *Session, x Subscription) (existed bool, code packet.ReasonCode) {
 	return e.addSubOf(b, s, nil, x)
 }
 
-// addSubOf is addSub for what the connection c asks for; nil is none. It fails if another user has taken s over.
+// addSubOf is addSub on behalf of the connection c, which may be nil. It fails if another user has taken s over.
 func (e *Engine) addSubOf(b *Batch, s *Session, c *Conn, x Subscription) (existed bool, code packet.ReasonCode) {
 	name := x.Name()
 	s.subMu.Lock()
@@ -315,7 +315,7 @@ func (e *Engine) addSubOf(b *Batch, s *Session, c *Conn, x Subscription) (existe
 	// [MQTT-3.3.1-9] [MQTT-3.3.1-10] [MQTT-3.3.1-11]
 	feeds := s.link == nil && x.Share == "" && (x.RetainHandling == packet.RetainSend || x.RetainHandling == packet.RetainSendIfNew && !existed) &&
 		e.retainer.mayHave(x.Filter)
-	// what is retained from now on is routed to u
+	// Messages that are retained from now on reach u through routing.
 	owed := feeds && s.persisted.Load() != nil && e.retainer.owes(u, s.policy())
 	s.mu.Lock()
 	if old != nil && old.feed != nil {
@@ -341,7 +341,7 @@ func (e *Engine) addSubOf(b *Batch, s *Session, c *Conn, x Subscription) (existe
 	return existed, packet.Success
 }
 
-// indexSubs tells the table of sessions how many subscriptions a session has.
+// indexSubs updates the subscription count of s in the session table.
 func (e *Engine) indexSubs(s *Session) {
 	e.sessions.mu.Lock()
 	defer e.sessions.mu.Unlock()
@@ -350,13 +350,13 @@ func (e *Engine) indexSubs(s *Session) {
 	}
 }
 
-// gaugeRoutes renews the gauges of filters and rows.
+// gaugeRoutes updates the gauges of filters and routes.
 func (e *Engine) gaugeRoutes() {
 	e.gauges.topics.set(e.router.topics())
 	e.gauges.routes.set(e.router.rowCount())
 }
 
-// dropSub takes u, which s has, out of all tables. s.subMu is held.
+// dropSub removes the subscription u of s from all tables. s.subMu is held.
 func (e *Engine) dropSub(s *Session, u *sub) {
 	e.router.remove(u)
 	s.subs.remove(u.name)
@@ -364,7 +364,7 @@ func (e *Engine) dropSub(s *Session, u *sub) {
 	e.gaugeRoutes()
 }
 
-// gaugeSub counts u, which has come, d = 1, or gone, d = -1. s.subMu is held.
+// gaugeSub updates the gauges after u was added (d = 1) or removed (d = -1). s.subMu is held.
 func (e *Engine) gaugeSub(u *sub, d int64) {
 	if k := u.s.link; k != nil {
 		k.routes.Change(u.name, d > 0)
@@ -379,7 +379,7 @@ func (e *Engine) gaugeSub(u *sub, d int64) {
 	}
 }
 
-// cutSub takes back the subscription of that name. The caller calls weighSubs afterwards.
+// cutSub removes the named subscription and reports whether it existed. The caller must call indexSubs afterwards.
 func (e *Engine) cutSub(b *Batch, s *Session, name string) bool {
 	s.subMu.Lock()
 	u := s.subs.get(name) // compared byte by byte [MQTT-3.10.4-1]
@@ -399,7 +399,7 @@ func (e *Engine) cutSub(b *Batch, s *Session, name string) bool {
 	return true
 }
 
-// endSub ends what the store and the retained feeds have of a subscription that was dropped.
+// endSub removes a dropped subscription from the store and ends its feed of retained messages.
 func (s *Session) endSub(b *Batch, u *sub) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -414,7 +414,7 @@ func (s *Session) endSub(b *Batch, u *sub) {
 	}
 }
 
-// handleUnsubscribe handles UNSUBSCRIBE. Deliveries that were begun go on [MQTT-3.10.4-3].
+// handleUnsubscribe handles UNSUBSCRIBE. Deliveries in progress are completed [MQTT-3.10.4-3].
 func (c *Conn) handleUnsubscribe(b *Batch, flags byte, body []byte) Next {
 	b.counts[PacketsUnsubscribe]++
 	var p packet.Unsubscribe
@@ -430,7 +430,7 @@ func (c *Conn) handleUnsubscribe(b *Batch, flags byte, body []byte) Next {
 	return c.unsubscribeAll(b, &p)
 }
 
-// unsubscribeAll handles the filters of an UNSUBSCRIBE and answers it.
+// unsubscribeAll handles the filters of an UNSUBSCRIBE and sends the UNSUBACK.
 func (c *Conn) unsubscribeAll(b *Batch, p *packet.Unsubscribe) Next {
 	ack := packet.Unsuback{PacketID: p.PacketID} // [MQTT-3.10.4-5]
 	failed := false
@@ -485,8 +485,8 @@ func (c *Conn) unsubscribe(b *Batch, name string) packet.ReasonCode {
 	return packet.Success
 }
 
-// dropSubs takes all subscriptions of s, which ends, out of the tables, and lets it have no more. Of many, most are
-// still there when it returns: they get nothing.
+// dropSubs removes all subscriptions of the dead session s and prevents new ones. If there are many, they are removed
+// in the background, and receive nothing in the meantime.
 func (e *Engine) dropSubs(s *Session) {
 	s.subMu.Lock()
 	s.closed = true
@@ -498,7 +498,7 @@ func (e *Engine) dropSubs(s *Session) {
 			subs = subs[len(some):]
 			s.subMu.Lock()
 			for _, u := range some {
-				if s.subs.get(u.name) == u { // else it was taken back meanwhile
+				if s.subs.get(u.name) == u { // otherwise it was removed in the meantime
 					e.dropSub(s, u)
 				}
 			}

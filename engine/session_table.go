@@ -8,15 +8,16 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// sessionTable is the sessions in the order of client ids.
+// sessionTable holds all sessions, sorted by client ID.
 type sessionTable struct {
 	mu         sync.RWMutex
 	tree       ordered.Tree[string, *Session]
 	persistent int   // sessions of clients that connected without clean start
-	numbered   int64 // the greatest number of a connection
+	numbered   int64 // the highest connection number so far
 }
 
-// number gives a connection its number: that of its claim, or without one the time, both in microseconds. mu is held.
+// number returns the ClientInfo.Connection of a new connection. It is derived from the claim, or without one from the
+// wall time now, both in microseconds. r.mu is held.
 func (r *sessionTable) number(claim Fence, now int64) int64 {
 	n := claim.connection()
 	if n == 0 {
@@ -26,21 +27,21 @@ func (r *sessionTable) number(claim Fence, now int64) int64 {
 	return n
 }
 
-// The weights of a session in their table.
+// The weights of a session in the table. Their sums give the totals and the page offsets of the lists.
 const (
-	dimSession   = iota // 1
+	dimSession   = iota // 1 for every client session
 	dimConnected        // 1 while a client is connected
 	dimSubs             // number of subscriptions
 )
 
-// indexSession puts a session in, or renews its weights. sessions.mu is held.
+// indexSession adds s to the table or updates its weights. sessions.mu is held.
 func (e *Engine) indexSession(s *Session) {
 	e.sessions.tree.Set(s.clientID, s, s.weights())
 	e.gaugeSessions()
 }
 
 func (s *Session) weights() (w ordered.Weights) {
-	if !s.ofClient() { // it is in no list
+	if !s.ofClient() { // links and outboxes are not listed
 		return w
 	}
 	w[dimSession] = 1
@@ -51,7 +52,7 @@ func (s *Session) weights() (w ordered.Weights) {
 	return w
 }
 
-// gaugeSessions renews the gauges that the table of sessions knows. sessions.mu is held.
+// gaugeSessions updates the gauges of sessions and connections. sessions.mu is held.
 func (e *Engine) gaugeSessions() {
 	t := &e.sessions.tree
 	e.gauges.sessions.set(t.Total(dimSession))
@@ -59,7 +60,7 @@ func (e *Engine) gaugeSessions() {
 	e.gauges.persistent.set(int64(e.sessions.persistent))
 }
 
-// unregister takes a dead session out. sessions.mu is held.
+// unregister removes a dead session from the table. sessions.mu is held.
 func (e *Engine) unregister(s *Session) {
 	e.durable.end(s)
 	e.held.drop(s)
@@ -70,21 +71,21 @@ func (e *Engine) unregister(s *Session) {
 	e.gaugeSessions()
 }
 
-// openResult is what open found.
+// openResult is the result of Engine.open.
 type openResult struct {
-	present   bool     // the session was there and goes on
-	imported  bool     // it has come from another broker, and this is its first connection
-	old       *Conn    // its connection so far
-	orphan    *Session // the session that the new one takes the place of
+	present   bool     // an existing session was resumed
+	imported  bool     // the session was imported, and this is its first connection
+	old       *Conn    // the session's previous connection
+	orphan    *Session // the session that the new one replaces
 	reason    string   // why the orphan ends
-	newLink   bool     // it is that of another node, and new
-	will      *will    // what waited for its delay
-	otherUser *Session // of another user: it has to be rechecked first, and nothing was done
-	rejected  bool     // the client ID has a session of another user: see Zone.RejectOtherUser
+	newLink   bool     // a new session was created for another node
+	will      *will    // the will that was waiting for its delay
+	otherUser *Session // another user's session that must be rechecked first; nothing was changed
+	rejected  bool     // Zone.RejectOtherUser rejected the client
 }
 
-// open gives c its session: the stored one, or a new one [MQTT-3.1.2-4] [MQTT-3.1.2-5] [MQTT-3.1.2-6]. From then on the
-// connection can be found, so everything that others read of it is set.
+// open attaches c to its existing session or to a new one [MQTT-3.1.2-4] [MQTT-3.1.2-5] [MQTT-3.1.2-6]. Other
+// goroutines can find the connection from then on, so all fields that they read must be set.
 func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o openResult, code packet.ReasonCode) {
 	id := hs.req.ClientID
 	r := &e.sessions
@@ -93,7 +94,7 @@ func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o openResult, code pack
 	if c.ended.Load() || e.closing.Load() {
 		return o, packet.ServerShuttingDown
 	}
-	if c.ofClient() && e.draining.Load() { // since its CONNECT
+	if c.ofClient() && e.draining.Load() { // the drain began after the CONNECT arrived
 		return o, packet.UseAnotherServer
 	}
 	if !c.mayBe(id, hs.connect.CleanStart) {
@@ -115,7 +116,7 @@ func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o openResult, code pack
 		b.counts[SessionsRefused]++
 		return o, packet.QuotaExceeded
 	}
-	if c.link != nil && !hs.connect.CleanStart && !o.present { // it has ended since the nodes agreed to go on with it
+	if c.link != nil && !hs.connect.CleanStart && !o.present { // the session ended after the nodes agreed to resume it
 		return openResult{}, packet.ServerUnavailable
 	}
 	if store := e.durable.store; !o.present && c.expiry > 0 &&
@@ -148,7 +149,7 @@ func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o openResult, code pack
 	s.attached()
 	o.will, s.will, s.willAt = s.will, nil, 0 // [MQTT-3.1.3-9]
 	e.held.drop(s)
-	if c.expiry == 0 { // it ends with the connection, whatever happens
+	if c.expiry == 0 { // the session is no longer persistent
 		s.unpersist(b)
 	}
 	s.putSession(b)
@@ -161,14 +162,14 @@ func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o openResult, code pack
 	return o, packet.Success
 }
 
-// checkResume says whether s goes on for a client that connects, and with which reason it ends if it does not. old is its
-// connection so far. sessions.mu is held.
+// checkResume reports whether a connecting client resumes s, and otherwise the reason with which s ends. old is the
+// session's current connection. sessions.mu is held.
 func (s *Session) checkResume(b *Batch, cleanStart bool) (old *Conn, present bool, reason string) {
 	old = s.conn.Load()
 	s.mu.Lock()
 	expired := s.expireAt != 0 && s.expireAt <= b.now // [MQTT-4.1.0-2]
 	s.mu.Unlock()
-	if old != nil { // a session that ends with its connection is not handed on [MQTT-3.1.2-6]
+	if old != nil { // a session that ends with its connection cannot be resumed [MQTT-3.1.2-6]
 		old.mu.Lock()
 		expired = old.expiry == 0
 		old.mu.Unlock()
@@ -180,7 +181,8 @@ func (s *Session) checkResume(b *Batch, cleanStart bool) (old *Conn, present boo
 	return old, !cleanStart && !expired, reason
 }
 
-// replace makes a session for c, in the place of orphan, nil for none, which dies. sessions.mu is held.
+// replace creates a session for c. If orphan is not nil, it is the previous session and is marked dead. sessions.mu is
+// held.
 func (e *Engine) replace(b *Batch, orphan *Session, c *Conn, id string) *Session {
 	if orphan != nil {
 		orphan.mu.Lock()
@@ -201,7 +203,7 @@ func (e *Engine) replace(b *Batch, orphan *Session, c *Conn, id string) *Session
 	return s
 }
 
-// setConn gives s another connection, nil for none. mu is held.
+// setConn sets the connection of s, which may be nil. s.mu is held.
 func (s *Session) setConn(c *Conn) {
 	if old := s.conn.Load(); old != nil {
 		old.mu.Lock()
@@ -214,7 +216,7 @@ func (s *Session) setConn(c *Conn) {
 	s.conn.Store(c)
 }
 
-// publishFinished reports whether no connection that has lost s is still publishing for it. mu is held.
+// publishFinished reports whether no replaced connection is still publishing for s. s.mu is held.
 func (s *Session) publishFinished() bool {
 	if s.busy != nil && !s.busy.publishing.Load() {
 		s.busy = nil
@@ -222,8 +224,8 @@ func (s *Session) publishFinished() bool {
 	return s.busy == nil
 }
 
-// leave takes the session of c away from it. mine is false when another connection has taken it over before; over says
-// that the session ends. w is the will to publish now.
+// leave detaches c from its session. mine is false if another connection has already taken the session over. over
+// reports that the session ends. w is the will to publish now, or nil.
 func (e *Engine) leave(b *Batch, c *Conn, x ending) (s *Session, mine, over bool, w *will) {
 	r := &e.sessions
 	r.mu.Lock()
@@ -241,7 +243,7 @@ func (e *Engine) leave(b *Batch, c *Conn, x ending) (s *Session, mine, over bool
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.conn.Load() != c {
-		// Taken over: a will with a delay is not sent if the session goes on [MQTT-3.1.3-9].
+		// After a takeover, a delayed will is not published if the session continues [MQTT-3.1.3-9].
 		if w != nil && w.delay > 0 && !s.dead {
 			w = nil
 		}
@@ -266,7 +268,7 @@ func (e *Engine) leave(b *Batch, c *Conn, x ending) (s *Session, mine, over bool
 		w = nil
 	}
 	if d := s.persisted.Load(); d != nil {
-		if w != nil { // until it is published: see Conn.end
+		if w != nil { // persist the will until Conn.end has published it
 			s.will, s.willAt = w, b.now
 		}
 		s.putSession(b)
@@ -278,7 +280,7 @@ func (e *Engine) leave(b *Batch, c *Conn, x ending) (s *Session, mine, over bool
 	return s, true, false, w
 }
 
-// expire ends a session whose time is over, unless its client came back.
+// expire ends an expired session, unless its client has reconnected.
 func (e *Engine) expire(b *Batch, s *Session) {
 	e.sessions.mu.Lock()
 	s.mu.Lock()
@@ -295,7 +297,7 @@ func (e *Engine) expire(b *Batch, s *Session) {
 	}
 }
 
-// terminate gives up everything that a dead session has, which is out of the table of sessions already.
+// terminate releases everything that a dead session holds. The session has already left the table.
 func (e *Engine) terminate(b *Batch, s *Session, reason string) {
 	e.wheel.Stop(&s.timer)
 	if !e.countLateMessages(b, s) {
@@ -329,7 +331,7 @@ func (e *Engine) terminate(b *Batch, s *Session, reason string) {
 		e.publishWill(b, s, w)
 	}
 	s.mu.Lock()
-	s.unpersist(b) // last: a crash leaves what goes to others with one of them at least
+	s.unpersist(b) // last, so that after a crash each redispatched message is in at least one session
 	s.mu.Unlock()
 	if s.link != nil {
 		if s.link.full.Swap(false) {
@@ -353,11 +355,11 @@ func (e *Engine) terminate(b *Batch, s *Session, reason string) {
 	}
 }
 
-// takeAll takes all deliveries out of s, which has died, and all else that it waits for. s.mu is held.
+// takeAll clears the dead session s and returns its deliveries. s.mu is held.
 func (s *Session) takeAll() (rest []slot) {
 	for i := range s.window.n {
 		if p := s.window.at(i); p.m != nil {
-			// A QoS 2 delivery that was begun goes to nobody else [MQTT-4.8.2-5].
+			// A QoS 2 delivery that was sent must not go to another member [MQTT-4.8.2-5].
 			if p.qos == 2 && p.flags&slotSent != 0 {
 				p.group = nil
 			}
@@ -381,7 +383,7 @@ func (s *Session) takeAll() (rest []slot) {
 	return rest
 }
 
-// sessionOf gives the session of a client id, or nil.
+// sessionOf returns the session of a client, or nil.
 func (e *Engine) sessionOf(id string) *Session {
 	if isLinkID(id) {
 		return nil
@@ -392,7 +394,7 @@ func (e *Engine) sessionOf(id string) *Session {
 	return s
 }
 
-// connOf gives the connection of a client id, or nil.
+// connOf returns the connection of a client, or nil.
 func (e *Engine) connOf(id string) *Conn {
 	if s := e.sessionOf(id); s != nil {
 		return s.conn.Load()
@@ -400,7 +402,7 @@ func (e *Engine) connOf(id string) *Conn {
 	return nil
 }
 
-// drop ends a session without connection.
+// drop ends s if it is offline.
 func (e *Engine) drop(b *Batch, s *Session, reason string) {
 	e.sessions.mu.Lock()
 	s.mu.Lock()
@@ -418,7 +420,7 @@ func (e *Engine) drop(b *Batch, s *Session, reason string) {
 
 const anyWeight = ordered.Any
 
-// page gives at most limit sessions from the offset-th on that have weight dim, and how many have it.
+// page returns up to limit sessions that have the weight dim, starting at offset, and their total number.
 func (e *Engine) page(dim, offset, limit int) (some []*Session, total int) {
 	r := &e.sessions
 	r.mu.RLock()
@@ -442,7 +444,7 @@ func (e *Engine) page(dim, offset, limit int) (some []*Session, total int) {
 	return some, total
 }
 
-// sessionsFrom gives some sessions from that client id on, in order; none at the end.
+// sessionsFrom returns the next chunk of sessions in client ID order, starting at id. It returns none at the end.
 func (e *Engine) sessionsFrom(id string) (some []*Session) {
 	e.sessions.mu.RLock()
 	defer e.sessions.mu.RUnlock()

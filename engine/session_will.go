@@ -7,20 +7,20 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/topic"
 )
 
-// will is the message that a client leaves behind [MQTT-3.1.2-8] [MQTT-3.1.2-7]. It belongs to the connection, and to
-// the session while it waits for its delay.
+// will is a client's will message [MQTT-3.1.2-8] [MQTT-3.1.2-7]. It belongs to the connection, and then to the session
+// while it waits for its delay.
 type will struct {
 	m     Message
-	delay uint32                   // seconds
-	info  *ClientInfo              // who left it, for the access rules; nil where there are none
-	acl   atomic.Pointer[aclCache] // what sources have said about that client
-	// local says that the rules of its login deny it. Those rules are not stored, so the will goes neither to the store
-	// nor to other nodes.
+	delay uint32                   // in seconds
+	info  *ClientInfo              // the client, for the access rules; nil if there are no rules
+	acl   atomic.Pointer[aclCache] // the client's cached access rules
+	// local means that the rules from the client's login deny the will. Those rules are not persisted, so the will is
+	// neither persisted nor sent to other nodes.
 	local bool
 }
 
-// restoredWill returns the will that the store or another node has kept. They do not record how its author logged in,
-// so deny rules apply to all spellings of its names.
+// restoredWill converts a will from the store or from another node. Neither records how the client logged in, so deny
+// rules apply to all spellings of its names.
 func restoredWill(w *StoredWill) *will {
 	out := &will{m: w.Message, delay: w.Delay}
 	if w.Author != nil {
@@ -31,7 +31,7 @@ func restoredWill(w *StoredWill) *will {
 	return out
 }
 
-// loginDenies reports whether the rules that came with the login of the client deny its will.
+// loginDenies reports whether the rules from the client's login deny its will.
 func (c *Conn) loginDenies(w *will, describe func() ClientInfo) bool {
 	a, h := accessOf(&c.acl)
 	if h == nil || c.superuser || !c.zone.load().EnableACL {
@@ -53,7 +53,7 @@ func newWill(w *packet.Will, mountpoint string, r *ConnectRequest) *will {
 	}
 }
 
-// checkWill holds the will of a client against the rules and limits of the zone; nil is none.
+// checkWill checks a will, which may be nil, against the zone's limits.
 func (z *Zone) checkWill(w *packet.Will) packet.ReasonCode {
 	switch {
 	case w == nil:
@@ -67,9 +67,9 @@ func (z *Zone) checkWill(w *packet.Will) packet.ReasonCode {
 	return packet.Success
 }
 
-// SetWill changes the will that the client leaves, nil for none. An error is the packet.ReasonCode that a CONNECT with
-// it would get, or packet.ProtocolError before the client is let in. It is for drivers whose clients may do so, and
-// called as Feed is.
+// SetWill replaces the client's will, or removes it if w is nil. It is for gateways whose protocols allow that, and has
+// the same calling rules as [Conn.Feed]. The error is the [packet.ReasonCode] that a CONNECT with this will would
+// receive, or packet.ProtocolError if the login has not succeeded yet.
 func (c *Conn) SetWill(w *packet.Will) error {
 	if code := c.zone.load().checkWill(w); code != packet.Success {
 		return code
@@ -98,7 +98,7 @@ func (c *Conn) SetWill(w *packet.Will) error {
 	return nil
 }
 
-// recordWillAuthor notes who leaves the will, if there are rules to ask.
+// recordWillAuthor saves the client's identity in its will if access rules will need it.
 func (c *Conn) recordWillAuthor(e *Engine) {
 	c.mu.Lock()
 	w, ready := c.will, c.ready
@@ -110,7 +110,7 @@ func (c *Conn) recordWillAuthor(e *Engine) {
 	if h != nil {
 		w.acl.Store(a)
 		a.mu.Lock()
-		h.outages = nil // the will gets a wait of its own
+		h.outages = nil // the will gets its own timeout for fetching rules
 		a.mu.Unlock()
 	}
 	if h != nil || e.hasAccessRules() {
@@ -119,13 +119,13 @@ func (c *Conn) recordWillAuthor(e *Engine) {
 	}
 }
 
-// hasAccessRules reports whether there are access rules that a will has to be held against.
+// hasAccessRules reports whether a will has to be checked against access rules.
 func (e *Engine) hasAccessRules() bool {
 	return len(e.authorizers.get()) > 0 || e.settings.Load().ACLNoMatch == Deny
 }
 
-// publishWill publishes a will once its time has come; the access rules are asked now. It reports false if that is
-// still to come, because a source of them has to be asked first.
+// publishWill checks a due will against the access rules and publishes it. It returns false if the rules must be
+// fetched first, in which case the will is handled later.
 func (e *Engine) publishWill(b *Batch, s *Session, w *will) (done bool) {
 	m := &w.m
 	if len(m.Topic) > packet.MaxString || !topic.ValidName(m.Topic) {
@@ -138,7 +138,7 @@ func (e *Engine) publishWill(b *Batch, s *Session, w *will) (done bool) {
 			return e.lookUpForWill(b, s, w, q)
 		}
 		if !allow {
-			e.log.Debug("will denied", "clientid", s.clientID, "topic", m.Topic)
+			e.log.Debug("will denied by access rules", "clientid", s.clientID, "topic", m.Topic)
 			b.counts[PublishAuthError]++
 			return true
 		}
@@ -150,7 +150,7 @@ func (e *Engine) publishWill(b *Batch, s *Session, w *will) (done bool) {
 		if q := pendingLookup(&w.acl); q != nil && err == packet.NotAuthorized {
 			return e.lookUpForWill(b, s, w, q)
 		}
-		e.log.Debug("will refused", "clientid", s.clientID, "topic", m.Topic, "err", err)
+		e.log.Debug("will rejected", "clientid", s.clientID, "topic", m.Topic, "err", err)
 	}
 	return true
 }

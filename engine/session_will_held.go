@@ -5,20 +5,20 @@ import (
 	"sync/atomic"
 )
 
-// heldWills are the wills of sessions that the store has brought back, while it is not known whether another node has
-// published them: see Options.HoldWills.
+// heldWills holds the wills of restored sessions until it is known whether another node has published them. See
+// Options.HoldWills.
 type heldWills struct {
 	n  atomic.Int64
-	mu sync.Mutex // a leaf
+	mu sync.Mutex // a leaf lock
 	m  map[*Session]heldWill
 }
 
 type heldWill struct {
 	w  *will
-	at int64 // when it is due
+	at int64 // the instant at which it is due
 }
 
-// hold takes the will of a session that is being restored. What the store has of it stays.
+// hold takes the will from a session that is being restored. The will stays in the store.
 func (h *heldWills) hold(s *Session) {
 	if s.will == nil {
 		return
@@ -33,7 +33,7 @@ func (h *heldWills) hold(s *Session) {
 	s.will, s.willAt = nil, 0
 }
 
-// of is what is held of a session.
+// of returns the held will of s.
 func (h *heldWills) of(s *Session) (heldWill, bool) {
 	if h.n.Load() == 0 {
 		return heldWill{}, false
@@ -44,7 +44,7 @@ func (h *heldWills) of(s *Session) (heldWill, bool) {
 	return w, ok
 }
 
-// drop forgets what is held of a session: its client is back, or it has ended.
+// drop removes and returns the held will of s, for example because its client has reconnected.
 func (h *heldWills) drop(s *Session) (heldWill, bool) {
 	if h.n.Load() == 0 {
 		return heldWill{}, false
@@ -59,8 +59,8 @@ func (h *heldWills) drop(s *Session) (heldWill, bool) {
 	return w, ok
 }
 
-// ReleaseWill ends the hold of the will of one session, if that is of this fence: it is published when it is due, or
-// forgotten because another node has done so.
+// ReleaseWill ends the hold on a session's will if the session has the fence f; see Options.HoldWills. If publish is
+// set, the will is published when it is due. Otherwise it is discarded, because another node has published it.
 func (e *Engine) ReleaseWill(clientID string, f Fence, publish bool) {
 	if e.held.n.Load() == 0 {
 		return
@@ -77,10 +77,10 @@ func (e *Engine) ReleaseWill(clientID string, f Fence, publish bool) {
 	}
 }
 
-// HoldsWills reports whether wills are held.
+// HoldsWills reports whether any will is still held.
 func (e *Engine) HoldsWills() bool { return e.held.n.Load() > 0 }
 
-// ReleaseWills is ReleaseWill for all sessions.
+// ReleaseWills is like [Engine.ReleaseWill] for all sessions.
 func (e *Engine) ReleaseWills(publish bool) {
 	e.held.mu.Lock()
 	all := make([]*Session, 0, len(e.held.m))
@@ -114,9 +114,9 @@ func (e *Engine) endHold(s *Session, publish bool) {
 	}
 }
 
-// ClaimsFrom calls yield for every session of a client here from a client id on, in order, with its fence, what others
-// have to know of it and whether its will is held, until that says false. The fence of one that was never claimed is
-// zero.
+// ClaimsFrom calls yield for each client session on this node in client ID order, starting at from, until yield returns
+// false. It passes the session's fence, its [Presence], and whether its will is held. The fence is zero if the session
+// was never claimed.
 func (e *Engine) ClaimsFrom(from string, yield func(clientID string, f Fence, p Presence, held bool) bool) {
 	type row struct {
 		id   string

@@ -7,34 +7,34 @@ import (
 // The states of a slot.
 const (
 	slotQueued   = iota
-	slotWaitAck  // PUBLISH of QoS 1 went out, or has to
-	slotWaitRec  // PUBLISH of QoS 2 went out, or has to
-	slotWaitComp // PUBREC came: PUBREL goes out, again after a reconnect
+	slotWaitAck  // a QoS 1 PUBLISH awaits PUBACK
+	slotWaitRec  // a QoS 2 PUBLISH awaits PUBREC
+	slotWaitComp // a PUBREL awaits PUBCOMP, and is resent after a reconnect
 	slotFree     // acknowledged, but not yet at the front of the window
 )
 
-// slot is one delivery of a message to a session, in its queue or in its window. It owns a reference to its message.
+// slot is one delivery of a message to a session, in its queue or its window. It owns a reference to the message.
 type slot struct {
-	m     *refMessage // nil from slotWaitComp on
-	ids   *[]uint32   // subscription identifiers to send; nil for none
-	group *shareGroup // of a shared subscription; nil otherwise
-	at    int64       // when it was sent last or queued, ns since the epoch
-	seq   uint64      // number of the delivery in a durable session; 0: it is not stored
-	id    uint16      // packet identifier, in the window only
-	qos   packet.QoS  // of the delivery
+	m     *refMessage // nil in slotWaitComp and slotFree
+	ids   *[]uint32   // subscription identifiers to send, or nil
+	group *shareGroup // set for a shared subscription
+	at    int64       // the instant at which it was queued or last sent
+	seq   uint64      // sequence number in a persistent session; 0 if it is not persisted
+	id    uint16      // packet identifier; set only in the window
+	qos   packet.QoS  // QoS of the delivery
 	state uint8
 	flags uint8
 }
 
 // The flags of a slot.
 const (
-	slotRetain = 1 << iota // goes out with RETAIN 1
-	slotSent               // went out at least once: the next time is a repeat with DUP [MQTT-3.3.1-1]
-	slotOpen               // went out on the present connection
-	slotCopy               // during a Handover: the predecessor has had it for the client too
+	slotRetain = 1 << iota // send with the RETAIN flag
+	slotSent               // sent at least once, so a resend has the DUP flag [MQTT-3.3.1-1]
+	slotOpen               // sent on the current connection
+	slotCopy               // during a Handover: the predecessor also had this message for the client
 )
 
-// retainFlag gives slotRetain for a message that goes out with RETAIN 1.
+// retainFlag returns slotRetain if retain is set.
 func retainFlag(retain bool) uint8 {
 	if retain {
 		return slotRetain
@@ -42,7 +42,7 @@ func retainFlag(retain bool) uint8 {
 	return 0
 }
 
-// ring is a queue of slots in one array that grows by doubling.
+// ring is a circular buffer of slots that grows by doubling.
 type ring struct {
 	buf  []slot
 	head int
@@ -51,7 +51,7 @@ type ring struct {
 
 func (r *ring) at(i int) *slot { return &r.buf[(r.head+i)&(len(r.buf)-1)] }
 
-// push puts a copy of s at the end.
+// push appends a copy of s.
 func (r *ring) push(s *slot) *slot {
 	if r.n == len(r.buf) {
 		buf := make([]slot, max(4, 2*len(r.buf)))
@@ -75,38 +75,38 @@ func (r *ring) pop() slot {
 	return s
 }
 
-// trim gives back the array of an empty ring.
+// trim releases the memory of an empty ring.
 func (r *ring) trim() {
 	if r.n == 0 {
 		*r = ring{}
 	}
 }
 
-// maxOpen is how many deliveries a window may hold. With half of the identifiers in use it takes no search to find one
-// that is free.
+// maxOpen is the maximum number of deliveries in a window. With at most half of the packet identifiers in use, a free
+// one is quick to find.
 const maxOpen = 32767
 
-// window holds the deliveries of QoS 1 and 2 that were begun and are not acknowledged, in the order in which they were
-// begun [MQTT-4.6.0-1]. Identifiers are taken in ascending order, so that a lookup is a subtraction.
+// window holds the unacknowledged QoS 1 and 2 deliveries in the order in which they were sent [MQTT-4.6.0-1]. Packet
+// identifiers are assigned in ascending order, so a lookup is usually a subtraction.
 type window struct {
 	ring
 	live int    // slots that are not free
-	seen int    // so many from the first on have gone out on the present connection, or are free: see Session.repeat
-	last uint16 // the identifier given last
-	// places says where identifiers are when they do not ascend: one delivery has been open for more than 32 000
-	// others, or the session has moved. It counts from the slot that was first when it was made; gone of them have left
-	// since. nil: they ascend.
+	seen int    // this many leading slots are free or were sent on the current connection; see resendWindow
+	last uint16 // the last identifier assigned
+	// places indexes the slots by identifier, and is nil while the identifiers ascend. They stop ascending if one
+	// delivery stays unacknowledged during more than 32,000 others, or if the session has moved. An index counts from
+	// the slot that was first when the map was built; gone is the number of slots removed since.
 	places map[uint16]int
 	gone   int
 }
 
-// distance is how many identifiers id comes after from, going round from 65535 to 1.
+// distance returns how far id is after from, wrapping from 65535 to 1.
 func distance(from, id uint16) int {
 	return (int(id) - int(from) + 65535) % 65535
 }
 
-// push takes s into the window with an unused identifier [MQTT-2.3.1-4] [MQTT-2.2.1-4]. The caller has made sure that
-// no more than maxOpen are live.
+// push adds s to the window with an unused identifier [MQTT-2.3.1-4] [MQTT-2.2.1-4]. The caller ensures that at most
+// maxOpen slots are live.
 func (w *window) push(s *slot) *slot {
 	for {
 		if w.last++; w.last == 0 {
@@ -122,7 +122,7 @@ func (w *window) push(s *slot) *slot {
 	return w.add(s, w.last)
 }
 
-// pushNumbered is push for a delivery of a durable session, whose identifier follows from its number and is not in use.
+// pushNumbered is push for a persisted delivery. Its identifier is derived from its sequence number, and must be free.
 func (w *window) pushNumbered(s *slot) *slot {
 	id := identifier(s.seq)
 	if w.n > 0 && w.places == nil {
@@ -144,13 +144,13 @@ func (w *window) add(s *slot, id uint16) *slot {
 	return p
 }
 
-// scatter prepares the window for identifiers that do not ascend.
+// indexByID builds the index for identifiers that do not ascend.
 func (w *window) scatter() {
 	w.places = map[uint16]int{}
 	w.compact()
 }
 
-// find gives the slot with that identifier, free or not, or nil.
+// find returns the slot with the given identifier, which may be free, or nil.
 func (w *window) find(id uint16) *slot {
 	if w.n == 0 {
 		return nil
@@ -167,7 +167,7 @@ func (w *window) find(id uint16) *slot {
 			return p
 		}
 	}
-	// Slots were compacted away: they still ascend.
+	// Compaction has removed slots, but the identifiers still ascend.
 	lo, hi := 0, min(w.n, d+1)
 	for lo < hi {
 		mid := (lo + hi) / 2
@@ -183,13 +183,13 @@ func (w *window) find(id uint16) *slot {
 	return nil
 }
 
-// free ends the delivery in p, which is in the window. The caller has taken over the reference to its message.
+// free ends the delivery in the window slot p. The caller has taken over the reference to its message.
 func (w *window) free(p *slot) {
 	*p = slot{id: p.id, seq: p.seq, state: slotFree}
 	w.live--
 	for w.n > 0 && w.at(0).state == slotFree {
 		if w.places != nil {
-			if id := w.at(0).id; w.places[id] == w.gone { // else it is another's by now
+			if id := w.at(0).id; w.places[id] == w.gone { // otherwise a later slot has reused the identifier
 				delete(w.places, id)
 			}
 			w.gone++
@@ -230,7 +230,7 @@ func (w *window) compact() {
 		w.places = nil
 		return
 	}
-	w.places = make(map[uint16]int, w.n) // to clear one that was large costs as much as it was
+	w.places = make(map[uint16]int, w.n) // clearing the old map would cost as much as its peak size
 	w.gone = 0
 	for i := range w.n {
 		w.places[w.at(i).id] = i

@@ -8,120 +8,145 @@ import (
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 )
 
-// Hooks are functions that the engine calls when something happens; nil ones are absent. All are called in the order of
-// registration, on the goroutine where it happens, and never with a lock held. They must not block. Gates return a
-// reason code: below 0x80 the next one is asked, from 0x80 up the engine refuses with it. Observers return nothing.
+// Hooks is a set of callbacks for [Engine.AddHooks]. Any of them may be nil.
+//
+// Hooks run in registration order, on the goroutine that caused the event, and must not block. Except for Lost, they
+// are called with no lock held and may call the engine. A hook that returns a reason code can veto the operation: a
+// code of 0x80 or higher rejects it with that code, and a lower code continues with the next hook.
 type Hooks struct {
-	// ClientConnected is called when CONNACK 0x00 is about to go out.
+	// ClientConnected is called just before a successful CONNACK is sent.
 	ClientConnected func(c ClientInfo)
-	// ClientDisconnected is called once for each ClientConnected. reason is one of the Reason constants or a reason of
-	// Refuse.
+	// ClientDisconnected is called once for each ClientConnected. reason is one of the Reason constants, or the reason
+	// that a driver passed to Conn.End. For ReasonNodeDown it may be called twice, with the same c.Connection.
 	ClientDisconnected func(c ClientInfo, reason string)
-	// ClientRefused is called when a CONNECT is refused. What is unknown of the client is zero.
+	// ClientRefused is called when a CONNECT is rejected. Fields of c that are not known yet are zero.
 	ClientRefused func(c ClientInfo, code packet.ReasonCode)
 
-	// Subscribe is a gate before each subscription of a client. It may rewrite the fields of s. It is not called for
-	// Engine.Subscribe.
+	// Subscribe is called for each filter of a SUBSCRIBE packet, and may veto it or change the fields of s. It is not
+	// called for Engine.Subscribe.
 	Subscribe func(c *ClientInfo, s *Subscription) packet.ReasonCode
-	// Unsubscribe may rewrite the filter that a client takes back.
+	// Unsubscribe may rewrite a filter of an UNSUBSCRIBE packet.
+	//
+	// Deprecated: Use Unsubscribing, which also sees the share group and can veto.
 	Unsubscribe func(c *ClientInfo, filter *string)
-	// Unsubscribing is a gate before each subscription that a client takes back, be it there or not. s has Filter and
-	// Share, which it may rewrite. A client that is refused keeps the subscription; one of 3.x cannot be told.
+	// Unsubscribing is called for each filter of an UNSUBSCRIBE packet, whether or not the subscription exists. It may
+	// veto the operation or change s.Filter and s.Share, which are the only fields set. After a veto the client keeps
+	// the subscription; MQTT 3.x has no way to report that.
 	Unsubscribing func(c *ClientInfo, s *Subscription) packet.ReasonCode
 
+	// SessionCreated is called when a client gets a new session.
 	SessionCreated func(s SessionInfo)
+	// SessionResumed is called when a client resumes its session.
 	SessionResumed func(s SessionInfo)
-	// Subscribed is called for each subscription that a session gets. again says that it had one of that name.
+	// Subscribed is called after a subscription has been added. again is true if it replaced one with the same name.
 	Subscribed func(c ClientName, s Subscription, again bool)
-	// Unsubscribed is called for each subscription that is taken back, and not when a session ends.
+	// Unsubscribed is called after a subscription has been removed, but not when its session ends.
 	Unsubscribed func(c ClientName, s Subscription)
 	// Terminated is called when a session has ended.
 	Terminated func(c ClientName, reason string)
 
-	// The same three, with less.
-	SessionSubscribed   func(clientID string, s Subscription)
+	// SessionSubscribed is like Subscribed.
+	//
+	// Deprecated: Use Subscribed, which also provides the username.
+	SessionSubscribed func(clientID string, s Subscription)
+	// SessionUnsubscribed is like Unsubscribed.
+	//
+	// Deprecated: Use Unsubscribed, which also provides the username and the subscription's options.
 	SessionUnsubscribed func(clientID, filter string)
-	SessionTerminated   func(clientID, reason string)
+	// SessionTerminated is like Terminated.
+	//
+	// Deprecated: Use Terminated, which also provides the username.
+	SessionTerminated func(clientID, reason string)
 
-	// Publish is a gate before each message, from clients and from inside. It may change m, which is valid during the
-	// call only. handled says that the hook has taken the message over: nobody else sees it, and the publisher gets
-	// code.
+	// Publish is called before each message is routed, whether it comes from a client or from Engine.Publish. It may
+	// veto or change m, which is valid only during the call. If it returns handled, the hook has consumed the message:
+	// no other hook or subscriber sees it, and the publisher receives code.
 	Publish func(m *Message) (handled bool, code packet.ReasonCode)
-	// Accepted is called for each message that all Publish hooks have let pass, as they have left it, before anybody
-	// gets it; in a cluster on the node of its publisher.
+	// Accepted is called for each message that has passed all Publish hooks, with their changes, before it is routed.
+	// In a cluster it is called only on the publisher's node.
 	Accepted func(m *Message)
-	// Foresee says what Publish would do with m, for people who ask why a message did not arrive: it may change m.Topic
-	// and says why, and does nothing else. Whoever calls it asks the access rules for a new topic. nil: nobody can say.
+	// Foresee is a dry run of Publish, used to explain why a message would not arrive. It may change m.Topic and must
+	// have no other effect. why explains the result. The caller checks the access rules for a changed topic. If Foresee
+	// is nil, the effect of Publish is reported as unknown.
 	Foresee func(m *Message) (handled bool, code packet.ReasonCode, why string)
-	// DeliveredTo is called when a message was written to the output of a client. m has QoS and Retain as that client
-	// gets them.
+	// DeliveredTo is called when a message has been added to a client's output. m has the QoS and the Retain flag of
+	// the delivery.
 	DeliveredTo func(c ClientName, m *Message)
-	// AckedBy is called when a client has acknowledged a QoS>0 message, with m as for DeliveredTo.
+	// AckedBy is called when a client has acknowledged a QoS 1 or 2 message. m is the same as for DeliveredTo.
 	AckedBy func(c ClientName, m *Message)
-	// DroppedFor is called when a message will not reach a client, or no client at all; c is zero then.
+	// DroppedFor is called when a message is dropped for a client, with one of the Drop constants. c is zero if the
+	// message had no subscribers.
 	DroppedFor func(c ClientName, m *Message, reason string)
 
-	// The same three, with the client id alone and m as it was published.
+	// Delivered is like DeliveredTo, but m has the QoS and the Retain flag with which it was published.
+	//
+	// Deprecated: Use DeliveredTo.
 	Delivered func(clientID string, m *Message)
-	Acked     func(clientID string, m *Message)
-	Dropped   func(clientID string, m *Message, reason string)
+	// Acked is like AckedBy, but m has the QoS and the Retain flag with which it was published.
+	//
+	// Deprecated: Use AckedBy.
+	Acked func(clientID string, m *Message)
+	// Dropped is like DroppedFor.
+	//
+	// Deprecated: Use DroppedFor, which also provides the username.
+	Dropped func(clientID string, m *Message, reason string)
 
-	// Happened is called for what a log of clients has: that they come, leave and are refused.
+	// Happened is called for the events of a client log: connects, disconnects, rejections and ended sessions.
 	Happened func(ev ClientEvent)
-	// Lost is called when a message will not reach a client, with its topic and one of the Drop reasons: Dropped for
-	// those who count. Unlike all others it is called with locks held: it must not call the engine, and what it takes
-	// is added to the way of a message.
+	// Lost is a cheaper form of DroppedFor for counting drops. Unlike all other hooks it is called with locks held, on
+	// the delivery path, so it must be fast and must not call the engine.
 	Lost func(clientID, topic, reason string)
 }
 
-// ClientName is what a client calls itself, connected or not.
+// ClientName identifies a connected or offline client.
 type ClientName struct {
 	ClientID    string
 	Username    string
 	HasUsername bool
 }
 
-// The reasons of ClientDisconnected, which are also the keys of ListenerInfo.ShutdownCount.
+// The reasons that Hooks.ClientDisconnected and Hooks.Terminated report. They are also the keys of
+// ListenerInfo.ShutdownCount.
 const (
-	ReasonNormal        = "normal"            // the client said DISCONNECT
-	ReasonClosed        = "closed"            // the carrier ended without one
+	ReasonNormal        = "normal"            // the client sent DISCONNECT
+	ReasonClosed        = "closed"            // the network connection closed without a DISCONNECT
 	ReasonKicked        = "kicked"            // Engine.Kick
-	ReasonTakenOver     = "discard"           // the client id connected again
-	ReasonKeepAlive     = "keepalive_timeout" // no packet within the keep alive
-	ReasonIdle          = "idle_timeout"      // no CONNECT within the idle timeout
-	ReasonProtocol      = "protocol_error"    // a packet that the standards forbid
+	ReasonTakenOver     = "discard"           // another connection used the same client ID
+	ReasonKeepAlive     = "keepalive_timeout" // no packet arrived within the keep-alive period
+	ReasonIdle          = "idle_timeout"      // no CONNECT arrived within the idle timeout
+	ReasonProtocol      = "protocol_error"    // the client violated the protocol
 	ReasonTooLarge      = "packet_too_large"
-	ReasonNotAllowed    = "not_authorized" // refused, or an ACL denial with deny action disconnect
+	ReasonNotAllowed    = "not_authorized" // the login was rejected, or a PUBLISH was denied under DenyDisconnect
 	ReasonBadUser       = "bad_username_or_password"
 	ReasonRefusedBan    = "banned"
 	ReasonBusy          = "server_busy"
-	ReasonShutdown      = "shutdown"  // the broker stops
+	ReasonShutdown      = "shutdown"  // the broker is shutting down
 	ReasonNodeDown      = "node_down" // the node that had the connection crashed or became unreachable
 	ReasonAuth          = "auth_failure"
-	ReasonLoginExpired  = "login_expired"   // Decision.Until is over
-	ReasonAccessUnknown = "access_unknown"  // the access rules could not be fetched for a packet of MQTT 3.x
-	ReasonDrained       = "drained"         // Engine.RedirectClients: the client is to connect to another node
+	ReasonLoginExpired  = "login_expired"   // Decision.Until has passed
+	ReasonAccessUnknown = "access_unknown"  // the access rules for an MQTT 3.x packet could not be fetched
+	ReasonDrained       = "drained"         // Engine.RedirectClients sent the client to another node
 	ReasonSessionEnded  = "session_ended"   // Engine.DropSession
-	ReasonListenerFull  = "max_connections" // of ShutdownCount only, as the next: refused by MaxConnections
-	ReasonAcceptRate    = "max_conn_rate"
-	ReasonExpired       = "expired" // of SessionTerminated only: the session expiry interval is over
+	ReasonListenerFull  = "max_connections" // only in ShutdownCount: the listener was at MaxConnections
+	ReasonAcceptRate    = "max_conn_rate"   // only in ShutdownCount: the listener's connection rate was exceeded
+	ReasonExpired       = "expired"         // only for Terminated: the session expiry interval has passed
 )
 
-// The reasons of Dropped.
+// The reasons that Hooks.DroppedFor and Hooks.Lost report.
 const (
 	DropNoSubscribers = "no_subscribers"
 	DropQueueFull     = "queue_full"
-	DropOutputFull    = "output_full" // QoS 0 and MaxOutput reached
+	DropOutputFull    = "output_full" // QoS 0 for a connection that has reached MaxOutput
 	DropExpired       = "expired"
-	DropTooLarge      = "too_large" // above the client's maximum packet size
+	DropTooLarge      = "too_large" // larger than the client's Maximum Packet Size
 	DropSessionEnded  = "session_ended"
-	DropOffline       = "offline" // QoS 0 for a session without connection that does not store it
+	DropOffline       = "offline" // QoS 0 for an offline session without Zone.StoreQoS0
 	DropMemory        = "memory"  // QoS 0 under memory pressure
 	DropDenied        = "denied"
 	DropAccessUnknown = "access_unknown" // QoS 0 or a will whose access rules could not be fetched
 )
 
-// hookSet is all registered hooks by event, so that an event without hooks costs a look at a length.
+// hookSet holds the registered hooks by event, so that an event without hooks costs only a length check.
 type hookSet struct {
 	clientConnected    []func(ClientInfo)
 	clientDisconnected []func(ClientInfo, string)
@@ -141,7 +166,7 @@ type hookSet struct {
 	lost               []func(clientID, topic, reason string)
 }
 
-// granted is how a client gets a message.
+// granted holds the QoS and the RETAIN flag of a delivery.
 type granted struct {
 	qos    packet.QoS
 	retain bool
@@ -149,14 +174,14 @@ type granted struct {
 
 func (sl *slot) granted() granted { return granted{sl.qos, sl.flags&slotRetain != 0} }
 
-// as gives f a copy of the message as its client gets it.
+// as calls f with a copy of m that has the QoS and the RETAIN flag of the delivery.
 func (g granted) as(f func(ClientName, *Message), c ClientName, m *Message) {
 	own := *m
 	own.QoS, own.Retain = g.qos, g.retain
 	f(c, &own)
 }
 
-// hookTable is the hookSet that holds, and what it was made of.
+// hookTable holds the current hookSet and the registrations from which it is built.
 type hookTable struct {
 	atomic.Pointer[hookSet]
 	mu   sync.Mutex
@@ -164,7 +189,8 @@ type hookTable struct {
 	name map[*Hooks]string
 }
 
-// AddHooks registers hooks until remove is called. A hook that is running then may still be when remove returns.
+// AddHooks registers h until remove is called. name identifies the hooks in [Engine.ForeseeHooks]. remove does not wait
+// for hooks that are running.
 func (e *Engine) AddHooks(name string, h Hooks) (remove func()) {
 	t := &e.hooks
 	p := &h
@@ -185,7 +211,7 @@ func (e *Engine) AddHooks(name string, h Hooks) (remove func()) {
 	}
 }
 
-// rebuild makes the set anew. t.mu is held.
+// rebuild replaces the hookSet. t.mu is held.
 func (t *hookTable) rebuild() {
 	s := &hookSet{}
 	for _, h := range t.list {
@@ -222,7 +248,7 @@ func (t *hookTable) rebuild() {
 		collect(&s.happened, h.Happened, h.Happened != nil)
 		collect(&s.lost, h.Lost, h.Lost != nil)
 	}
-	for _, h := range t.list { // as the last gates: without them a message costs nothing more
+	for _, h := range t.list { // Accepted runs as the last Publish hooks, so it needs no check of its own per message
 		collect(&s.publish, func(m *Message) (bool, packet.ReasonCode) {
 			h.Accepted(m)
 			return false, packet.Success
@@ -237,7 +263,7 @@ func collect[F any](list *[]F, f F, there bool) {
 	}
 }
 
-// names are those of the client of s, as of its last connection. No lock is held.
+// names returns the client ID and the username of the session's last connection. No lock is held.
 func (s *Session) names() ClientName {
 	if c := s.conn.Load(); c != nil {
 		return ClientName{s.clientID, c.username, c.hasUsername}

@@ -144,7 +144,7 @@ func TestOwedRetainedQoS0(t *testing.T) {
 	w.commit()
 	var found *store.Memory // by the next process
 	delivered := 0
-	remove := w.e.AddHooks("crash", engine.Hooks{Delivered: func(string, *engine.Message) {
+	remove := w.e.AddHooks("crash", engine.Hooks{DeliveredTo: func(engine.ClientName, *engine.Message) {
 		if delivered++; delivered == 300 {
 			if err := w.m.CommitAll(); err != nil {
 				t.Error(err)

@@ -61,11 +61,11 @@ func loadParts(store Store) (*StoredParts, error) {
 	if s, ok := store.(PartsStore); ok {
 		return s.LoadParts()
 	}
-	kept, err := store.Load()
+	stored, err := store.Load()
 	if err != nil {
 		return nil, err
 	}
-	p := &StoredParts{Stored: *kept}
+	p := &StoredParts{Stored: *stored}
 	p.Retained, p.Delayed = nil, nil
 	for _, s := range p.Sessions {
 		if n := len(s.Deliveries); n > 0 {
@@ -85,14 +85,14 @@ func loadParts(store Store) (*StoredParts, error) {
 		}
 	}
 	p.EachRetained = func(yield func(*StoredMessage) bool) {
-		for _, m := range kept.Retained {
+		for _, m := range stored.Retained {
 			if !yield(m) {
 				return
 			}
 		}
 	}
 	p.EachDelayed = func(yield func(StoredDelayed) bool) {
-		for _, d := range kept.Delayed {
+		for _, d := range stored.Delayed {
 			if !yield(d) {
 				return
 			}

@@ -14,7 +14,7 @@ import (
 // restore rebuilds the engine's state from the store. It runs before any client can connect.
 func (e *Engine) restore(store Store, hold bool) error {
 	begin := time.Now()
-	kept, err := loadParts(store)
+	stored, err := loadParts(store)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrStore, err)
 	}
@@ -22,30 +22,30 @@ func (e *Engine) restore(store Store, hold bool) error {
 	du.store = store
 	du.restored = make(chan struct{})
 	defer close(du.restored)
-	du.sessions.Store(kept.LastSession)
-	du.messages.Store(kept.LastMessage)
+	du.sessions.Store(stored.LastSession)
+	du.messages.Store(stored.LastMessage)
 	store.Start(storeClient{e})
 	b := e.borrowBatch()
 	defer b.release()
-	r := restorer{e: e, b: b, orderly: kept.Orderly, hold: hold, newest: map[string]uint64{}, void: map[string]bool{}}
-	there := map[uint64]bool{}
-	for _, x := range kept.Sessions {
+	r := restorer{e: e, b: b, orderly: stored.Orderly, hold: hold, newest: map[string]uint64{}, aborted: map[string]bool{}}
+	present := map[uint64]bool{}
+	for _, x := range stored.Sessions {
 		if x.Departure == nil && !x.isConnRecord() {
 			r.newest[x.ClientID] = max(r.newest[x.ClientID], x.Number)
-			there[x.Number] = true
+			present[x.Number] = true
 		}
 	}
-	for _, x := range kept.Sessions {
-		if x.Departure != nil && there[x.Departure.Was] { // the move was not committed
-			r.void[x.Departure.Token] = true
+	for _, x := range stored.Sessions {
+		if x.Departure != nil && present[x.Departure.Was] { // the move was not committed
+			r.aborted[x.Departure.Token] = true
 		}
 	}
-	sessions := len(kept.Sessions)
-	for i, x := range kept.Sessions {
+	sessions := len(stored.Sessions)
+	for i, x := range stored.Sessions {
 		var queue iter.Seq[*StoredDelivery]
-		r.left, queue = kept.Queue(i)
+		r.left, queue = stored.Queue(i)
 		r.session(x, queue)
-		kept.Sessions[i] = nil
+		stored.Sessions[i] = nil
 	}
 	e.gaugeRoutes()
 	if r.links {
@@ -54,15 +54,15 @@ func (e *Engine) restore(store Store, hold bool) error {
 	}
 	e.resumeMoves(b)
 	retained := 0
-	for x := range kept.EachRetained {
+	for x := range stored.EachRetained {
 		r.retained(x)
 		retained++
 	}
-	e.retainer.restoreTombstones(b, kept.Cleared)
+	e.retainer.restoreTombstones(b, stored.Cleared)
 	e.retainer.restored.Store(retained > 0)
 	e.gauges.retained.set(int64(e.retainer.names.Len()))
 	delayed := 0
-	for x := range kept.EachDelayed {
+	for x := range stored.EachDelayed {
 		m := r.message(x.StoredMessage)
 		du.addUse(m)
 		e.delayed.push(delayedMessage{m.received() + x.Due - m.At.UnixNano(), m})
@@ -70,7 +70,7 @@ func (e *Engine) restore(store Store, hold bool) error {
 	}
 	if sessions+retained+delayed > 0 {
 		e.log.Info("store loaded", "sessions", sessions, "deliveries", r.deliveries, "retained", retained, "delayed", delayed,
-			"graceful_shutdown", kept.Orderly, "bytes", kept.Bytes, "took", time.Since(begin).Round(time.Millisecond))
+			"graceful_shutdown", stored.Orderly, "bytes", stored.Bytes, "took", time.Since(begin).Round(time.Millisecond))
 	}
 	return nil
 }
@@ -80,7 +80,7 @@ type restorer struct {
 	e       *Engine
 	b       *Batch
 	newest  map[string]uint64 // the newest session number per client ID; a crash may have left older ones
-	void    map[string]bool   // tokens of moves that were not committed
+	aborted map[string]bool   // tokens of moves that were not committed
 	orderly bool
 	hold    bool         // see Options.HoldWills
 	links   bool         // sessions of other nodes were restored
@@ -119,7 +119,7 @@ func (r *restorer) session(x *StoredSession, queue iter.Seq[*StoredDelivery]) {
 		e.addLostConnection(r.b, x)
 		return
 	}
-	if x.Departure == nil && x.Number != r.newest[x.ClientID] || x.Departure != nil && r.void[x.Departure.Token] {
+	if x.Departure == nil && x.Number != r.newest[x.ClientID] || x.Departure != nil && r.aborted[x.Departure.Token] {
 		du.store.EndSession(x.Number)
 		return
 	}
@@ -286,7 +286,7 @@ func (r *restorer) delivery(s *Session, d *persistedState, x *StoredDelivery, ma
 		sl.flags |= slotRetain
 	}
 	if s.link != nil && linkproto.IsControl(x.Share) {
-		if r.void[linkproto.TokenOf(x.Share)] {
+		if r.aborted[linkproto.TokenOf(x.Share)] {
 			r.e.durable.store.EndDelivery(d.number, x.Seq)
 			return
 		}

@@ -50,64 +50,64 @@ type Options struct {
 
 // Engine is an MQTT broker. Its methods are safe for concurrent use.
 type Engine struct {
-	id                     string
-	node, version, descr   string
-	log                    *slog.Logger
-	now                    func() time.Time
-	customNow              bool         // Options.Now was set
-	timeline               steady.Clock // see engine_time.go
-	persistedSkew          int64        // the timeline's skew when deadlines were last persisted; only Advance uses it
-	started                int64
-	clock                  atomic.Int64 // the instant of the last Advance
-	woke                   atomic.Int64 // when the last stall ended (see stallLimit); keep-alives restart from it
-	settings               atomic.Pointer[Settings]
-	zones                  zoneTable
-	hooks                  hookTable
-	authenticators         chain[authEntry]
-	authorizers            chain[accessEntry]
-	willsInProgress        willsInProgress
-	aclEpoch               atomic.Uint64
-	methods                authMethods
-	foldedBanCheck         atomic.Pointer[func(clientID, username string) bool]
-	otherUsers, rechecks   loglimit.Limiter // limit the log lines about sessions of other users
-	banCheck               atomic.Pointer[func(clientID, username string, ip netip.Addr) bool]
-	router                 router
-	sessions               sessionTable
-	retainer               retainer
-	delayed                delayed
-	durable                durability
-	links                  links
-	homes                  homes
-	handovers              handovers
-	held                   heldWills
-	lostConns              lostConnections
-	losses                 losses
-	memory                 atomic.Int32 // a MemoryPressure
-	moves                  moves
-	listeners              listenerTable
-	wheel                  timerwheel.Wheel[timerOwner]
-	alarms                 Alarms
-	busy                   busyTopics
-	traces                 atomic.Pointer[[]*trace]
-	traceMu                sync.Mutex
-	gauges                 gauges
-	counters               [counterShards]counterShard
-	batches                sync.Pool
-	batchCount             atomic.Uint32
-	pumps                  pumpList
-	workers                workers
-	suspended              suspensions
-	sysDue, heartbeatDue   int64 // only Advance uses them
-	sweepDue               int64
-	sweeps                 atomic.Uint32
-	stepping               sync.Mutex
-	closing                atomic.Bool
-	draining               atomic.Bool      // see Drain
-	refusal                atomic.Uint32    // see RefuseClients
-	misnamed               loglimit.Limiter // limits the log lines about names that are invalid in a mountpoint
-	undelayed, delayedFull loglimit.Limiter // limit the log lines about delayed messages
-	ctx                    context.Context  // canceled by Close; ends blocking calls and background work
-	cancel                 context.CancelFunc
+	id                               string
+	node, version, descr             string
+	log                              *slog.Logger
+	now                              func() time.Time
+	customNow                        bool         // Options.Now was set
+	timeline                         steady.Clock // see engine_time.go
+	persistedSkew                    int64        // the timeline's skew when deadlines were last persisted; only Advance uses it
+	started                          int64
+	clock                            atomic.Int64 // the instant of the last Advance
+	woke                             atomic.Int64 // when the last stall ended (see stallLimit); keep-alives restart from it
+	settings                         atomic.Pointer[Settings]
+	zones                            zoneTable
+	hooks                            hookTable
+	authenticators                   chain[authEntry]
+	authorizers                      chain[accessEntry]
+	willsInProgress                  willsInProgress
+	aclEpoch                         atomic.Uint64
+	methods                          authMethods
+	foldedBanCheck                   atomic.Pointer[func(clientID, username string) bool]
+	otherUsers, rechecks             loglimit.Limiter // limit the log lines about sessions of other users
+	banCheck                         atomic.Pointer[func(clientID, username string, ip netip.Addr) bool]
+	router                           router
+	sessions                         sessionTable
+	retainer                         retainer
+	delayed                          delayed
+	durable                          durability
+	links                            links
+	homes                            homes
+	handovers                        handovers
+	held                             heldWills
+	lostConns                        lostConnections
+	losses                           losses
+	memory                           atomic.Int32 // a MemoryPressure
+	moves                            moves
+	listeners                        listenerTable
+	wheel                            timerwheel.Wheel[timerOwner]
+	alarms                           Alarms
+	busy                             busyTopics
+	traces                           atomic.Pointer[[]*trace]
+	traceMu                          sync.Mutex
+	gauges                           gauges
+	counters                         [counterShards]counterShard
+	batches                          sync.Pool
+	batchCount                       atomic.Uint32
+	pumps                            pumpList
+	workers                          workers
+	suspended                        suspensions
+	sysDue, heartbeatDue             int64 // only Advance uses them
+	sweepDue                         int64
+	sweeps                           atomic.Uint32
+	stepping                         sync.Mutex
+	closing                          atomic.Bool
+	draining                         atomic.Bool      // see Drain
+	refusal                          atomic.Uint32    // see RefuseClients
+	misnamed                         loglimit.Limiter // limits the log lines about names that are invalid in a mountpoint
+	delayedFailedLog, delayedFullLog loglimit.Limiter // limit the log lines about delayed messages
+	ctx                              context.Context  // canceled by Close; ends blocking calls and background work
+	cancel                           context.CancelFunc
 }
 
 // New creates an engine and restores the content of o.Store, if any. Timers do not run until [Engine.Run] or

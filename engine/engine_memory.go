@@ -73,7 +73,7 @@ func (b *Batch) growsMemory(m *Message, en *topicEntry, p MemoryPressure) bool {
 	if en.crossed {
 		deliveries, groups = b.crossed(en)
 	}
-	closed := func(d delivery) bool { return d.grade(d.s.policy(), m) > 0 && d.s.rejectsMessages(p) }
+	closed := func(d delivery) bool { return d.effectiveQoS(d.s.policy(), m) > 0 && d.s.rejectsMessages(p) }
 	return slices.ContainsFunc(deliveries, closed) || slices.ContainsFunc(en.links, closed) ||
 		slices.ContainsFunc(groups, func(g *shareGroup) bool { return g.rejectsMessages(p) })
 }

@@ -257,8 +257,8 @@ func (t *hookTable) rebuild() {
 	t.Store(s)
 }
 
-func collect[F any](list *[]F, f F, there bool) {
-	if there {
+func collect[F any](list *[]F, f F, exists bool) {
+	if exists {
 		*list = append(*list, f)
 	}
 }

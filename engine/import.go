@@ -120,7 +120,7 @@ var errNoRegistry = errors.New("a node that may have the session is down; retry 
 func (e *Engine) importedSession(ctx context.Context, x *ImportedSession) (*Session, error) {
 	h := e.registry()
 	if h == nil || e.sessionOf(x.ClientID) != nil {
-		return e.awaitClient(x, Fence{})
+		return e.ensureSession(x, Fence{})
 	}
 	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
 	defer cancel()
@@ -130,7 +130,7 @@ func (e *Engine) importedSession(ctx context.Context, x *ImportedSession) (*Sess
 			return nil, fmt.Errorf("%w: %w", errNoRegistry, err)
 		}
 		if cl.Fence == (Fence{}) || cl.Holder == "" && e.movedTo(x.ClientID) == "" {
-			return e.awaitClient(x, cl.Fence)
+			return e.ensureSession(x, cl.Fence)
 		}
 		if h.Settle(x.ClientID, cl.Fence, false, Presence{}); !cl.Lost {
 			return nil, nil
@@ -144,10 +144,10 @@ func (e *Engine) importedSession(ctx context.Context, x *ImportedSession) (*Sess
 }
 
 // ensureSession returns the client's session, creating an imported one if necessary. It settles a nonzero claim.
-func (e *Engine) awaitClient(x *ImportedSession, claim Fence) (*Session, error) {
+func (e *Engine) ensureSession(x *ImportedSession, claim Fence) (*Session, error) {
 	b := e.borrowBatch()
 	defer b.release()
-	s, err := e.placeAwaited(b, x, claim)
+	s, err := e.findOrCreateImported(b, x, claim)
 	switch h := e.registry(); {
 	case h == nil || claim == Fence{}:
 	case err != nil:
@@ -158,7 +158,7 @@ func (e *Engine) awaitClient(x *ImportedSession, claim Fence) (*Session, error) 
 	return s, err
 }
 
-func (e *Engine) placeAwaited(b *Batch, x *ImportedSession, claim Fence) (*Session, error) {
+func (e *Engine) findOrCreateImported(b *Batch, x *ImportedSession, claim Fence) (*Session, error) {
 	zone, r := e.zoneRef(importedZone), &e.sessions
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -211,16 +211,16 @@ func (m *Message) content() content {
 
 // importQueue queues the messages that an earlier import has not queued already. s.mu is held.
 func (s *Session) importQueue(b *Batch, queue []*Message) {
-	there, before := map[content]int{}, s.queue.n
+	queued, before := map[content]int{}, s.queue.n
 	s.queue.each(func(p *slot) {
 		if p.m.From == fromImport {
-			there[p.m.content()]++
+			queued[p.m.content()]++
 		}
 	})
 	for _, m := range queue {
-		if len(there) > 0 {
-			if c := m.content(); there[c] > 0 {
-				there[c]--
+		if len(queued) > 0 {
+			if c := m.content(); queued[c] > 0 {
+				queued[c]--
 				continue
 			}
 		}

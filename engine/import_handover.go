@@ -54,17 +54,17 @@ type Handover struct {
 	// Hello is the client's CONNECT without its will. If CleanStart is set, the client does not want its old session.
 	Hello packet.Connect
 
-	e          *Engine
-	asking     claimRequest
-	username   string
-	mountpoint string
-	link       string // client ID of the predecessor's outbox
-	s          *Session
-	subs       []Subscription
-	taken      map[content]int
-	count      int
-	surprised  bool     // a message matched none of subs
-	releases   []uint16 // see Release
+	e               *Engine
+	request         claimRequest
+	username        string
+	mountpoint      string
+	link            string // client ID of the predecessor's outbox
+	s               *Session
+	subs            []Subscription
+	taken           map[content]int
+	count           int
+	unexpectedTopic bool     // a message matched none of subs
+	releases        []uint16 // see Release
 }
 
 var errSessionGone = errors.New("the session ended or moved to another node during the handover")
@@ -86,7 +86,7 @@ func (c *Conn) askPredecessor(b *Batch, hs *handshake, from *Predecessor) Next {
 			Version: p.Version, ClientID: p.ClientID, CleanStart: p.CleanStart, SessionExpiry: p.SessionExpiry,
 			Username: p.Username, HasUsername: p.HasUsername, Password: hs.req.Password, HasPassword: p.HasPassword,
 		},
-		e: e, asking: claimRequest{clientID: id, durable: true, zone: c.zone, who: c.claimant()}, username: c.username, mountpoint: c.mountpoint,
+		e: e, request: claimRequest{clientID: id, durable: true, zone: c.zone, who: c.claimant()}, username: c.username, mountpoint: c.mountpoint,
 		link: outboxPrefix + from.Link,
 	}
 	return c.runBlocking(nil, func(ctx context.Context) func(*Batch) Next {
@@ -103,29 +103,29 @@ func (c *Conn) askPredecessor(b *Batch, hs *handshake, from *Predecessor) Next {
 				hs.why = "the session could not be transferred from the old broker"
 				return c.refuse(b, packet.ServerUnavailable)
 			}
-			hs.resubscribe, hs.releases = h.surprised, h.releases
+			hs.resubscribe, hs.releases = h.unexpectedTopic, h.releases
 			return c.findSession(b, hs)
 		}
 	})
 }
 
-// moveWait limits how long a Handover waits for the session to finish moving to this node.
-const arrivalTime = 10 * time.Second
+// handoverMoveWait limits how long a Handover waits for the session to finish moving to this node.
+const handoverMoveWait = 10 * time.Second
 
 // Begin starts the handover once the predecessor is known to have a session for the client. It creates the session on
 // this node or moves it here, and returns its topic filters without the mountpoint.
 func (h *Handover) Begin(ctx context.Context) (filters []string, err error) {
-	claim, code := h.e.claim(ctx, &h.asking)
+	claim, code := h.e.claim(ctx, &h.request)
 	if code != packet.Success {
 		return nil, code
 	}
-	if h.s, err = h.e.awaitClient(&ImportedSession{ClientID: h.asking.clientID, Username: h.username}, claim); err != nil {
+	if h.s, err = h.e.ensureSession(&ImportedSession{ClientID: h.request.clientID, Username: h.username}, claim); err != nil {
 		return nil, err
 	}
 	s := h.s
 	// The queue may still be arriving from another node. That takes long if a node is down, and not waiting only
 	// affects the order of messages.
-	for end := time.Now().Add(arrivalTime); s.moving.Load() != nil && ctx.Err() == nil && time.Now().Before(end); {
+	for end := time.Now().Add(handoverMoveWait); s.moving.Load() != nil && ctx.Err() == nil && time.Now().Before(end); {
 		time.Sleep(5 * time.Millisecond)
 	}
 	s.subMu.Lock()
@@ -140,10 +140,10 @@ func (h *Handover) Begin(ctx context.Context) (filters []string, err error) {
 	// link. Mark them, unless an earlier handover was interrupted: the old broker's session may have missed some since.
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	twin := s.isImportedOnly()
+	hasCopies := s.isImportedOnly()
 	s.queue.each(func(p *slot) { // imported messages come first
-		twin = twin && p.m.From != fromHandover
-		if p.flags &^= slotCopy; twin && p.group == nil && (p.m.From == h.link || p.m.passed.Load()) {
+		hasCopies = hasCopies && p.m.From != fromHandover
+		if p.flags &^= slotCopy; hasCopies && p.group == nil && (p.m.From == h.link || p.m.passed.Load()) {
 			p.flags |= slotCopy
 		}
 	})
@@ -161,7 +161,7 @@ func (h *Handover) Add(ctx context.Context, list []*packet.Publish) error {
 		}
 		queue[i] = m
 		h.taken[m.content()]++
-		h.surprised = h.surprised || !h.expects(m.Topic)
+		h.unexpectedTopic = h.unexpectedTopic || !h.expects(m.Topic)
 	}
 	if err := validateQueue(queue); err != nil {
 		return err
@@ -191,7 +191,7 @@ func (h *Handover) Release(id uint16) {
 
 // possiblyFullQueue is the length from which the predecessor's queue may have overflowed. It is the lowest default
 // limit among brokers.
-const maybeFull = 100
+const possiblyFullQueue = 100
 
 // Finish completes the handover once the predecessor has no more messages. If it succeeds, the session on the
 // predecessor may be deleted.
@@ -202,7 +202,7 @@ const maybeFull = 100
 func (h *Handover) Finish(ctx context.Context) error {
 	return h.change(ctx, func(b *Batch) {
 		s := h.s
-		if h.count >= maybeFull {
+		if h.count >= possiblyFullQueue {
 			var behind []*slot
 			s.queue.each(func(p *slot) {
 				if behind = append(behind, p); h.taken[p.m.content()] > 0 {

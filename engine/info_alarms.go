@@ -49,7 +49,7 @@ func (a *Alarms) Raise(al Alarm) {
 		al.RaisedAt = a.e.timeline.Time(a.e.clock.Load())
 	}
 	a.mu.Lock()
-	if _, there := a.raised[al.ID]; there {
+	if _, exists := a.raised[al.ID]; exists {
 		a.mu.Unlock()
 		return
 	}
@@ -86,8 +86,8 @@ func (a *Alarms) logRaised(al Alarm) {
 // Clear clears an alarm and reports whether it was raised.
 func (a *Alarms) Clear(id string) bool {
 	a.mu.Lock()
-	al, there := a.raised[id]
-	if there {
+	al, exists := a.raised[id]
+	if exists {
 		delete(a.raised, id)
 		al.ClearedAt = a.e.timeline.Time(a.e.clock.Load())
 		a.history = append(a.history, al)
@@ -97,16 +97,16 @@ func (a *Alarms) Clear(id string) bool {
 	}
 	a.mu.Unlock()
 	switch {
-	case !there || al.Logged:
+	case !exists || al.Logged:
 	case strings.HasPrefix(id, queueAlarmPrefix):
 		a.e.log.Info("alarm cleared", "id", id)
 	default:
 		a.e.log.Warn("alarm cleared", "id", id)
 	}
-	if there {
+	if exists {
 		a.publish(al, "clear")
 	}
-	return there
+	return exists
 }
 
 // List returns the raised alarms, sorted by ID.

@@ -19,10 +19,10 @@ type BusyTopic struct {
 // Limits of the sample: the number of topics, the publishers per topic, and the total bytes of topic names above which
 // topics longer than busyLongTopic are skipped.
 const (
-	busyMost      = 512
-	busyFrom      = 4
-	busyNames     = 4 << 20
-	busyLongTopic = 1 << 10
+	maxBusyTopics     = 512
+	maxBusyPublishers = 4
+	maxBusyNameBytes  = 4 << 20
+	busyLongTopic     = 1 << 10
 )
 
 // busyTopics finds the topics with the most messages, using the Space-Saving algorithm of Metwally et al. on a random
@@ -41,8 +41,8 @@ type busyTopics struct {
 
 type busyTopic struct {
 	BusyTopic
-	fault int64 // the part of Messages that may belong to other topics
-	from  [busyFrom]busyPublisher
+	overcount int64 // the part of Messages that may belong to other topics
+	from      [maxBusyPublishers]busyPublisher
 }
 
 type busyPublisher struct {
@@ -58,23 +58,23 @@ func (e *Engine) BusyTopics() []BusyTopic {
 	t.every.CompareAndSwap(0, 1)
 	t.mu.Lock()
 	list := t.list
-	t.list, t.places, t.names = make([]busyTopic, 0, min(len(list)+8, busyMost)), make(map[string]int, len(list)), 0
+	t.list, t.places, t.names = make([]busyTopic, 0, min(len(list)+8, maxBusyTopics)), make(map[string]int, len(list)), 0
 	t.mu.Unlock()
 	out := make([]BusyTopic, 0, len(list))
 	for i := range list {
 		x := &list[i]
-		sure := x.Messages - x.fault
-		x.Bytes = int64(float64(x.Bytes) * float64(sure) / float64(x.Messages))
-		x.Messages = sure
+		certain := x.Messages - x.overcount
+		x.Bytes = int64(float64(x.Bytes) * float64(certain) / float64(x.Messages))
+		x.Messages = certain
 		top := slices.MaxFunc(x.from[:], func(a, b busyPublisher) int { return int(a.n - b.n) })
-		x.From, x.FromMessages = top.id, min(top.n, sure)
+		x.From, x.FromMessages = top.id, min(top.n, certain)
 		out = append(out, x.BusyTopic)
 	}
 	return out
 }
 
 // idleSampleInterval is the number of messages after which a Batch checks again whether sampling has started.
-const unwatched = 1 << 10
+const idleSampleInterval = 1 << 10
 
 // sample counts m on behalf of all messages since the last sample, and schedules the next sample. The gap is random, so
 // that every message has the same probability even in a short-lived Batch.
@@ -83,7 +83,7 @@ func (b *Batch) sample(m *Message, en *topicEntry) {
 	every := t.every.Load()
 	switch {
 	case every == 0:
-		b.weight, b.unsampled = 0, unwatched
+		b.weight, b.unsampled = 0, idleSampleInterval
 		return
 	case b.weight == 0: // this Batch has not sampled yet
 		b.weight = every
@@ -111,33 +111,33 @@ func (b *Batch) skip() int64 {
 // The sampling rate adapts to the load. It is halved after busyManySamples within one busyTick, and doubled after fewer
 // than busyFewSamples.
 const (
-	busyTick  = int64(100 * time.Millisecond)
-	busyMany  = 200
-	busyFew   = 50
-	busyRarer = 1 << 20
+	busyTick          = int64(100 * time.Millisecond)
+	busyManySamples   = 200
+	busyFewSamples    = 50
+	maxSampleInterval = 1 << 20
 )
 
 func (t *busyTopics) add(now int64, m *Message, weight int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if now-t.tick >= busyTick {
-		if every := t.every.Load(); t.seen < busyFew && every > 1 {
+		if every := t.every.Load(); t.seen < busyFewSamples && every > 1 {
 			t.every.Store(every / 2)
 		}
 		t.tick, t.seen = now, 0
 	}
-	if t.seen++; t.seen >= busyMany {
+	if t.seen++; t.seen >= busyManySamples {
 		t.seen = 0
-		t.every.Store(min(t.every.Load()*2, busyRarer))
+		t.every.Store(min(t.every.Load()*2, maxSampleInterval))
 	}
 	i, known := t.places[m.Topic]
 	switch {
 	case known:
-	case len(m.Topic) > busyLongTopic && t.names+len(m.Topic) > busyNames:
+	case len(m.Topic) > busyLongTopic && t.names+len(m.Topic) > maxBusyNameBytes:
 		return
 	case t.places == nil: // BusyTopics has not been called yet
 		return
-	case len(t.list) < busyMost:
+	case len(t.list) < maxBusyTopics:
 		i = len(t.list)
 		t.list = append(t.list, busyTopic{BusyTopic: BusyTopic{Topic: m.Topic}})
 	default:
@@ -149,7 +149,7 @@ func (t *busyTopics) add(now int64, m *Message, weight int64) {
 		old := &t.list[i]
 		delete(t.places, old.Topic)
 		t.names -= len(old.Topic)
-		*old = busyTopic{BusyTopic: BusyTopic{Topic: m.Topic, Messages: old.Messages, Bytes: old.Bytes}, fault: old.Messages}
+		*old = busyTopic{BusyTopic: BusyTopic{Topic: m.Topic, Messages: old.Messages, Bytes: old.Bytes}, overcount: old.Messages}
 	}
 	x := &t.list[i]
 	if !known {

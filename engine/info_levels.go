@@ -25,7 +25,7 @@ type levelIndex interface {
 
 // maxSearchCost limits the work of one TopicLevels call. A level costs about ten lookups, or hundreds for adversarial
 // names.
-const mostSearches = 25000
+const maxSearchCost = 25000
 
 // search looks up names in several indexes. Its cost grows by one per lookup, and by one per 256 bytes compared.
 type search struct {
@@ -57,7 +57,7 @@ func (s *search) any(below string) bool {
 // at least one. The cost of a level does not depend on the number of its descendants.
 func (e *Engine) TopicLevels(prefix string, after *string, limit int, others []string) (levels []TopicLevel, more bool) {
 	s := search{all: []levelIndex{retainedNames{&e.retainer}, filterNames{&e.router}, sortedNames(others)}}
-	for len(levels) < limit && s.cost < mostSearches {
+	for len(levels) < limit && s.cost < maxSearchCost {
 		level, ok := s.next(prefix, after)
 		if !ok {
 			return levels, false
@@ -78,7 +78,7 @@ func (e *Engine) TopicLevels(prefix string, after *string, limit int, others []s
 
 // maxPrefixProbes limits how many prefixes of a level are checked for being levels themselves. A level that exists only
 // through its descendants may be missed if it is a prefix of a sibling with more bytes below '/' than this.
-const mostBeginnings = 64
+const maxPrefixProbes = 64
 
 // next returns the lowest child level of prefix that is greater than after.
 func (s *search) next(prefix string, after *string) (level string, ok bool) {
@@ -105,7 +105,7 @@ func (s *search) next(prefix string, after *string) (level string, ok bool) {
 		}
 		begin++ // the common prefix is not greater than after
 	}
-	for i, looked := begin, 0; i < len(level) && looked < mostBeginnings; i++ {
+	for i, looked := begin, 0; i < len(level) && looked < maxPrefixProbes; i++ {
 		if level[i] < '/' {
 			if looked++; s.any(prefix + level[:i] + "/") {
 				return level[:i], true

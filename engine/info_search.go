@@ -103,8 +103,8 @@ func (t *subTable) after(name string, limit int, to []*sub) []*sub {
 		}
 		return to
 	}
-	i, there := t.find(name)
-	if there {
+	i, exists := t.find(name)
+	if exists {
 		i++
 	}
 	return append(to, t.list[i:min(len(t.list), i+limit)]...)

@@ -34,7 +34,7 @@ func (e *Engine) sysTick(now int64) {
 	e.publishOwn("$SYS/brokers", []byte(e.node), true)
 	e.publishSys("version", []byte(e.version), true)
 	e.publishSys("sysdescr", []byte(e.descr), true)
-	figure := func(name string, n int64) {
+	publishMetric := func(name string, n int64) {
 		text := strconv.AppendInt(nil, n, 10)
 		e.publishSys(name, text, false)
 		if also := sysNames[s.SysNames][name]; also != "" {
@@ -43,11 +43,11 @@ func (e *Engine) sysTick(now int64) {
 	}
 	m := e.Metrics()
 	for i := range NumMetricsV30 {
-		figure("metrics/"+Metric(i).Name(), m[i])
+		publishMetric("metrics/"+Metric(i).Name(), m[i])
 	}
 	for _, st := range e.Stats().Named() {
-		figure("stats/"+st.Name+"/count", st.Count)
-		figure("stats/"+st.Name+"/max", st.Max)
+		publishMetric("stats/"+st.Name+"/count", st.Count)
+		publishMetric("stats/"+st.Name+"/max", st.Max)
 	}
 }
 

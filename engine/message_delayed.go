@@ -23,11 +23,11 @@ type delayed struct {
 	next    atomic.Int64                   // the instant at which the first message is due, or 0
 	target  atomic.Pointer[string]         // the node that takes over the messages during a drain, or nil
 
-	mu      sync.Mutex
-	waiting delayedHeap
-	inHand  *delayedMessage // popped, but not yet removed from the store
-	bytes   int64
-	refused int64
+	mu         sync.Mutex
+	waiting    delayedHeap
+	publishing *delayedMessage // popped, but not yet removed from the store
+	bytes      int64
+	refused    int64
 }
 
 // delayedMessage is a message and the instant at which it is due.
@@ -102,32 +102,32 @@ func (e *Engine) Delay(m *Message, name string, due time.Time) error {
 		m.setExceeded(limitMemory)
 		return ErrQuota
 	}
-	sh := keepMessage(m)
-	sh.Topic, sh.staged, sh.skew = name, 0, e.timeline.Skew()
-	if sh.At.IsZero() {
-		sh.At = e.timeline.Time(e.time())
+	copied := keepMessage(m)
+	copied.Topic, copied.staged, copied.skew = name, 0, e.timeline.Skew()
+	if copied.At.IsZero() {
+		copied.At = e.timeline.Time(e.time())
 	}
 	at := e.timeline.Instant(due)
-	size := int64(sh.queued())
+	size := int64(copied.queued())
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if o.MaxMessages > 0 && len(d.waiting) >= o.MaxMessages || o.MaxBytes > 0 && d.bytes+size > o.MaxBytes {
 		d.refused++
 		e.count(DelayedRejected)
-		if suppressed, ok := mayLog(&e.delayedFull, e.clock.Load()); ok {
+		if suppressed, ok := mayLog(&e.delayedFullLog, e.clock.Load()); ok {
 			e.log.Warn("delayed message rejected: limit reached", "clientid", m.From, "topic", name, "messages", len(d.waiting),
 				"max_messages", o.MaxMessages, "bytes", d.bytes, "max_bytes", o.MaxBytes, loglimit.Key, suppressed)
 		}
 		m.setExceeded(limitDelayed)
 		return ErrQuota
 	}
-	du.assignNumber(sh)
+	du.assignNumber(copied)
 	if du.store != nil {
-		sh.at.Store(uint64(du.store.PutMessage(sh.number.Load(), &sh.Message, false)))
-		m.staged = du.store.PutDelayed(sh.number.Load(), e.timeline.Wall(at))
-		du.addUse(sh)
+		copied.at.Store(uint64(du.store.PutMessage(copied.number.Load(), &copied.Message, false)))
+		m.staged = du.store.PutDelayed(copied.number.Load(), e.timeline.Wall(at))
+		du.addUse(copied)
 	}
-	d.push(delayedMessage{at, sh})
+	d.push(delayedMessage{at, copied})
 	return nil
 }
 
@@ -152,7 +152,7 @@ func (e *Engine) runDelayed(now int64) {
 				break
 			}
 			if _, err := b.inject(&x.m.Message, true); err != nil {
-				if suppressed, ok := mayLog(&e.undelayed, e.clock.Load()); ok {
+				if suppressed, ok := mayLog(&e.delayedFailedLog, e.clock.Load()); ok {
 					e.log.Warn("delayed message not published", "topic", x.m.Topic, "err", err, loglimit.Key, suppressed)
 				}
 			}
@@ -171,7 +171,7 @@ func (e *Engine) endDelayed(x delayedMessage) {
 	}
 	d.mu.Lock()
 	du.store.EndDelayed(x.m.number.Load())
-	d.inHand = nil
+	d.publishing = nil
 	d.mu.Unlock()
 	du.dropUse(x.m)
 }
@@ -184,7 +184,7 @@ func (d *delayed) pop(now int64) (delayedMessage, bool) {
 		return delayedMessage{}, false
 	}
 	x := heap.Pop(&d.waiting).(delayedMessage)
-	d.inHand = &x
+	d.publishing = &x
 	d.bytes -= int64(x.m.queued())
 	d.next.Store(0)
 	if len(d.waiting) > 0 {
@@ -197,7 +197,7 @@ func (d *delayed) pop(now int64) (delayedMessage, bool) {
 func (d *delayed) giveBack(x delayedMessage) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.inHand = nil
+	d.publishing = nil
 	d.push(x)
 }
 
@@ -215,7 +215,7 @@ func (d *delayed) rewrite(b *Batch, before Position) {
 	for _, x := range d.waiting {
 		again(x)
 	}
-	if d.inHand != nil {
-		again(*d.inHand)
+	if d.publishing != nil {
+		again(*d.publishing)
 	}
 }

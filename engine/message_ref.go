@@ -26,33 +26,33 @@ type refMessage struct {
 // Messages are pooled together with their buffers. There is one pool per size class, and each class doubles the buffer
 // size.
 const (
-	leastMessageBits = 7  // the smallest buffers have 128 bytes
-	messageClasses   = 15 // the largest have 2 MiB; larger messages are left to the garbage collector
+	minMessageBits = 7  // the smallest buffers have 128 bytes
+	messageClasses = 15 // the largest have 2 MiB; larger messages are left to the garbage collector
 )
 
 var messagePools [messageClasses]sync.Pool
 
 // messageClass returns the smallest size class that holds n bytes. The result may be messageClasses or higher.
 func messageClass(n int) int {
-	if n <= 1<<leastMessageBits {
+	if n <= 1<<minMessageBits {
 		return 0
 	}
-	return bits.Len(uint(n-1)) - leastMessageBits
+	return bits.Len(uint(n-1)) - minMessageBits
 }
 
 // spares holds the free messages of one Batch, by size class, until the Batch is swept. Using the shared pools for
 // every message would cost more than copying it (BenchmarkPairs).
-type spares [spareTypes][]*refMessage
+type spares [spareClasses][]*refMessage
 
 const (
-	spareTypes     = 7 // buffers of up to 8 KiB
-	mostSpares     = 1024
-	mostSpareBytes = 1 << 20 // per size class
+	spareClasses  = 7 // buffers of up to 8 KiB
+	maxSpares     = 1024
+	maxSpareBytes = 1 << 20 // per size class
 )
 
 // put keeps m and returns true, unless its class is full.
 func (l *spares) put(class int, m *refMessage) bool {
-	if class >= spareTypes || len(l[class]) >= min(mostSpares, mostSpareBytes>>(class+leastMessageBits)) {
+	if class >= spareClasses || len(l[class]) >= min(maxSpares, maxSpareBytes>>(class+minMessageBits)) {
 		return false
 	}
 	l[class] = append(l[class], m)
@@ -61,7 +61,7 @@ func (l *spares) put(class int, m *refMessage) bool {
 
 // get returns a free message of the given size class, or nil.
 func (l *spares) get(class int) *refMessage {
-	if class >= spareTypes {
+	if class >= spareClasses {
 		return nil
 	}
 	list := l[class]
@@ -82,7 +82,7 @@ func newRefMessage(m *Message, from *spares) *refMessage {
 	s := from.get(class)
 	if s == nil && class < messageClasses {
 		s, _ = messagePools[class].Get().(*refMessage)
-		n = 1 << (class + leastMessageBits)
+		n = 1 << (class + minMessageBits)
 	}
 	if s == nil {
 		s = &refMessage{buf: make([]byte, 0, n)}
@@ -110,8 +110,8 @@ const (
 )
 
 // decide sets the outcome if it is still pending, and reports whether s now has that outcome.
-func (s *refMessage) decide(fate uint32) bool {
-	return s.outcome.Load() == fate || s.outcome.CompareAndSwap(commitPending, fate) || s.outcome.Load() == fate
+func (s *refMessage) decide(outcome uint32) bool {
+	return s.outcome.Load() == outcome || s.outcome.CompareAndSwap(commitPending, outcome) || s.outcome.Load() == outcome
 }
 
 func (s *refMessage) ref() *refMessage {

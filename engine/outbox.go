@@ -49,7 +49,7 @@ func (e *Engine) Outbox(name string) *Outbox {
 func (e *Engine) outbox(b *Batch, name string) *Outbox {
 	e.sessions.mu.Lock()
 	defer e.sessions.mu.Unlock()
-	if s, there := e.sessions.tree.Get(outboxPrefix + name); there {
+	if s, exists := e.sessions.tree.Get(outboxPrefix + name); exists {
 		return s.outbox
 	}
 	s := &Session{e: e, clientID: outboxPrefix + name, createdAt: b.wall(), expiry: packet.SessionNeverExpires}
@@ -306,7 +306,7 @@ func (s *Session) ofClient() bool { return s.link == nil && s.outbox == nil }
 func (c *Conn) ofClient() bool { return c.link == nil && c.l.outbox == nil }
 
 // mayUseSession reports whether c is the right kind of connection for the session with the given client ID.
-func (c *Conn) mayBe(id string, cleanStart bool) bool {
+func (c *Conn) mayUseSession(id string, cleanStart bool) bool {
 	if o := c.l.outbox; o != nil {
 		return id == o.s.clientID && !cleanStart && c.expiry == packet.SessionNeverExpires
 	}

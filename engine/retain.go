@@ -47,13 +47,13 @@ type retained struct {
 }
 
 const (
-	retainedStored = 1 << iota // it is persisted; set before it becomes visible
-	retainedOver               // it was removed or replaced; set before its successor is routed
+	retainedStored  = 1 << iota // it is persisted; set before it becomes visible
+	retainedRemoved             // it was removed or replaced; set before its successor is routed
 )
 
 func (n *retained) stored() bool { return n.state.Load()&retainedStored != 0 }
 
-func (n *retained) over() bool { return n.state.Load()&retainedOver != 0 }
+func (n *retained) over() bool { return n.state.Load()&retainedRemoved != 0 }
 
 // expired reports whether n has expired at the given instant.
 func (n *retained) expired(now int64) bool { return n.expiry != nil && n.expiry.at <= now }
@@ -281,7 +281,7 @@ func (r *retainer) expire(b *Batch, v *retained) {
 
 // forget releases the resources of a message that was removed or replaced.
 func (r *retainer) forget(old *retained) {
-	old.state.Or(retainedOver)
+	old.state.Or(retainedRemoved)
 	if old.stored() {
 		r.e.durable.dropUse(old.m)
 	}
@@ -380,11 +380,11 @@ func (e *Engine) Retained(offset, limit int) (rows []*Message, total int) {
 	}
 	var found []*retained
 	for _, part := range retainedOrder {
-		var there int
+		var inRange int
 		was := len(found)
-		found, there = e.retainer.names.Range(part[0], part[1], offset, limit, found)
+		found, inRange = e.retainer.names.Range(part[0], part[1], offset, limit, found)
 		limit -= len(found) - was
-		offset = max(0, offset-there)
+		offset = max(0, offset-inRange)
 	}
 	for _, r := range found {
 		rows = append(rows, &r.m.Message)

@@ -32,17 +32,17 @@ const (
 const (
 	syncTopic = LinkPrefix // the topic of sync packets; the receiver ignores it
 
-	listMost  = 1000 // entries per list
-	listsOpen = 4    // unanswered lists
-	inboxMost = 64   // queued sync packets; a correct peer never exceeds it
-	leavesPer = 16   // buckets per syncLeaves packet
-	bucketLen = 1 + 8 + 8*hashtree.BucketLeaves
+	maxListEntries   = 1000 // entries per list
+	maxOpenLists     = 4    // unanswered lists
+	maxInbox         = 64   // queued sync packets; a correct peer never exceeds it
+	bucketsPerPacket = 16   // buckets per syncLeaves packet
+	bucketLen        = 1 + 8 + 8*hashtree.BucketLeaves
 
-	refusedFirst, refusedMost = 10 * time.Second, 10 * time.Minute
+	minRefusalPause, maxRefusalPause = 10 * time.Second, 10 * time.Minute
 )
 
 // initiatesSync reports whether this node starts the comparisons. Exactly one end of a link does.
-func (c *Conn) asks() bool { return c.l.e.id < c.link.peer }
+func (c *Conn) initiatesSync() bool { return c.l.e.id < c.link.peer }
 
 // compareRetained starts a comparison with the node of c, unless one is in progress.
 func (c *Conn) compareRetained(b *Batch) {
@@ -52,7 +52,7 @@ func (c *Conn) compareRetained(b *Batch) {
 		return
 	}
 	c.logRepairs(b)
-	if o == nil || !c.asks() || b.e.durable.store.Err() != nil {
+	if o == nil || !c.initiatesSync() || b.e.durable.store.Err() != nil {
 		return
 	}
 	k := &c.link.retained
@@ -122,7 +122,7 @@ func (c *Conn) handleSync(b *Batch, kind string, body []byte) Next {
 	if !c.link.retains || len(kind) != 1 {
 		return c.fail(b, packet.ProtocolError)
 	}
-	if answer := kind[0] == syncLeaves || kind[0] == syncReply; answer != c.asks() {
+	if answer := kind[0] == syncLeaves || kind[0] == syncReply; answer != c.initiatesSync() {
 		return c.fail(b, packet.ProtocolError)
 	}
 	switch kind[0] {
@@ -136,7 +136,7 @@ func (c *Conn) handleSync(b *Batch, kind string, body []byte) Next {
 	}
 	k := &c.link.retained
 	k.mu.Lock()
-	full := len(k.inbox) >= inboxMost
+	full := len(k.inbox) >= maxInbox
 	if !full {
 		k.inbox = append(k.inbox, syncPacket{kind[0], slices.Clone(body)})
 	}
@@ -166,7 +166,7 @@ func (c *Conn) handleSums(b *Batch, body []byte) Next {
 		if equal[i] = binary.LittleEndian.Uint64(body[8*i:]) == mine; equal[i] {
 			continue
 		}
-		if n++; n > 1 && n%leavesPer == 1 { // a full packet implies that another one follows
+		if n++; n > 1 && n%bucketsPerPacket == 1 { // a full packet implies that another one follows
 			c.sendSync(b, syncLeaves, list)
 			list = list[:0]
 		}
@@ -176,7 +176,7 @@ func (c *Conn) handleSums(b *Batch, body []byte) Next {
 			list = binary.LittleEndian.AppendUint64(list, x)
 		}
 	}
-	if n > 0 && n%leavesPer == 0 {
+	if n > 0 && n%bucketsPerPacket == 0 {
 		c.sendSync(b, syncLeaves, list)
 		list = nil
 	}
@@ -189,7 +189,7 @@ func (c *Conn) handleSums(b *Batch, body []byte) Next {
 func (c *Conn) handleLeaves(b *Batch, body []byte) Next {
 	r, k := &b.e.retainer, &c.link.retained
 	l := r.tree.Load()
-	if len(body)%bucketLen != 0 || len(body) > leavesPer*bucketLen || l == nil {
+	if len(body)%bucketLen != 0 || len(body) > bucketsPerPacket*bucketLen || l == nil {
 		return c.fail(b, packet.ProtocolError)
 	}
 	n := len(body) / bucketLen
@@ -218,7 +218,7 @@ func (c *Conn) handleLeaves(b *Batch, body []byte) Next {
 	for i := range seen {
 		k.seen[i] = k.seen[i] || seen[i]
 	}
-	all := n < leavesPer
+	all := n < bucketsPerPacket
 	if seen = k.seen; all {
 		k.waiting = false
 	}
@@ -238,7 +238,7 @@ func (c *Conn) list(b *Batch, leaf int) {
 	all := l.Entries(leaf, b.wall())
 	var parts [][]byte
 	for from, done := uint64(0), false; !done; {
-		n := min(len(all), listMost)
+		n := min(len(all), maxListEntries)
 		to := ^uint64(0)
 		if done = n == len(all); !done {
 			for n < len(all) && all[n].Hash == all[n-1].Hash {
@@ -278,7 +278,7 @@ func (c *Conn) handleListed(b *Batch, p syncPacket) Next {
 	case syncReply:
 		return c.handleReply(b, leaf, body)
 	}
-	if len(body)%8 != 0 || len(body) > 8*listMost {
+	if len(body)%8 != 0 || len(body) > 8*maxListEntries {
 		return c.fail(b, packet.ProtocolError)
 	}
 	c.oweWanted(b, leaf, body)
@@ -304,11 +304,11 @@ func (c *Conn) handleList(b *Batch, leaf int, body []byte) Next {
 		if x.Hash < from || x.Hash > to {
 			continue
 		}
-		if len(newer) == listMost {
+		if len(newer) == maxListEntries {
 			break // the next comparison finds the rest
 		}
-		i, there := hashtree.Find(theirs, x.Hash)
-		if !there || x.Changed.Compare(theirs[i].Changed) > 0 {
+		i, exists := hashtree.Find(theirs, x.Hash)
+		if !exists || x.Changed.Compare(theirs[i].Changed) > 0 {
 			newer = append(newer, x)
 		}
 	}
@@ -341,7 +341,7 @@ func (c *Conn) handleReply(b *Batch, leaf int, body []byte) Next {
 		return c.fail(b, packet.ProtocolError)
 	}
 	p := binary.LittleEndian.AppendUint16(nil, uint16(leaf))
-	for some := range slices.Chunk(c.wanted(b, leaf, theirs, l.Entries(leaf, b.wall())), listMost) {
+	for some := range slices.Chunk(c.wanted(b, leaf, theirs, l.Entries(leaf, b.wall())), maxListEntries) {
 		p = p[:2]
 		for _, hash := range some {
 			p = binary.LittleEndian.AppendUint64(p, hash)

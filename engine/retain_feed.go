@@ -65,7 +65,7 @@ func (r *retainer) mayHave(filter string) bool {
 // with QoS 1 or 2, or if there are too many matches to check.
 func (r *retainer) owes(u *sub, z *Zone) bool {
 	filter, _ := topic.CutLocal(u.Filter)
-	found, cur := r.names.Match(filter, topic.Cursor{}, owesLook, nil)
+	found, cur := r.names.Match(filter, topic.Cursor{}, owesScanLimit, nil)
 	return !cur.Done() || slices.ContainsFunc(found, func(r *retained) bool { return u.qosOf(r, z) > 0 })
 }
 
@@ -78,7 +78,7 @@ func (u *sub) qosOf(r *retained, z *Zone) packet.QoS {
 }
 
 // owesScanLimit limits the messages that owes checks, because a client may have many subscriptions.
-const owesLook = 32
+const owesScanLimit = 32
 
 // feedChunk is the number of retained messages per lookup.
 const feedChunk = 256
@@ -161,7 +161,7 @@ func (s *Session) feedLocked(b *Batch, c *Conn, f *retainedFeed) (more bool) {
 			return false // the next flush or acknowledgement resumes the feed
 		}
 		f.given, f.last = r.m.Topic, f.done && stored(r) && !slices.ContainsFunc(f.pending[i+1:], stored)
-		b.e.giveRetained(b, s, f, r, z)
+		b.e.deliverRetained(b, s, f, r, z)
 	}
 	f.pending = nil
 	if !f.done {
@@ -181,8 +181,8 @@ func (s *Session) feedLocked(b *Batch, c *Conn, f *retainedFeed) (more bool) {
 
 // deliverRetained delivers r to the subscription of f. If r has been replaced, it delivers the current message instead,
 // because that one may have been routed already. s.mu is held.
-func (e *Engine) giveRetained(b *Batch, s *Session, f *retainedFeed, r *retained, z *Zone) {
-	give := func(r *retained) *retained {
+func (e *Engine) deliverRetained(b *Batch, s *Session, f *retainedFeed, r *retained, z *Zone) {
+	deliver := func(r *retained) *retained {
 		if r == nil || r.expired(b.now) || f.u.NoLocal && r.m.From == s.clientID {
 			return r
 		}
@@ -198,10 +198,10 @@ func (e *Engine) giveRetained(b *Batch, s *Session, f *retainedFeed, r *retained
 	if r.over() || r.stored() && s.persisted.Load() != nil && f.u.qosOf(r, z) > 0 {
 		// A persisted delivery refers to the retained message's record in the store. Lock the topic, so that the record
 		// is not removed in the meantime.
-		e.retainer.names.Update(r.m.Topic, give)
+		e.retainer.names.Update(r.m.Topic, deliver)
 		return
 	}
-	give(r)
+	deliver(r)
 }
 
 // hasRoom reports whether the output is short enough for bulk data. If not, the next flush resumes the delivery.

@@ -18,10 +18,10 @@ import (
 
 // linkRetained is the replication state of one link. Its fields are guarded by mu, a leaf lock.
 type linkRetained struct {
-	mu    sync.Mutex
-	tell  map[string]bool // topics whose state must be sent; true if the peer requested it
-	order []string        // the same topics in sending order
-	inbox []syncPacket    // sync packets that wait until few topics are pending
+	mu      sync.Mutex
+	pending map[string]bool // topics whose state must be sent; true if the peer requested it
+	order   []string        // the same topics in sending order
+	inbox   []syncPacket    // sync packets that wait until few topics are pending
 
 	// Only the node that initiates comparisons uses these fields.
 	leaves  []uint16 // leaves that remain to be listed
@@ -43,9 +43,9 @@ type refusal struct {
 }
 
 const (
-	tellMost  = 64 << 10 // further changes are left to anti-entropy
-	tellFew   = 1000     // sync packets are handled only up to this many pending topics
-	sweepMost = 100000   // tombstones removed per sweep
+	maxPendingTopics   = 64 << 10 // further changes are left to anti-entropy
+	fewPendingTopics   = 1000     // sync packets are handled only up to this many pending topics
+	maxSweptTombstones = 100000   // tombstones removed per sweep
 )
 
 // replicated reports whether m is replicated to other nodes when it is retained.
@@ -145,7 +145,7 @@ func (e *Engine) sweepTombstones() {
 	}
 	b := e.borrowBatch()
 	defer b.release()
-	for range sweepMost {
+	for range maxSweptTombstones {
 		c := l.Due(b.wall())
 		if c == nil {
 			return
@@ -298,17 +298,17 @@ func (k *linkRetained) idle() bool {
 func (k *linkRetained) owe(name string, asked bool) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if was, there := k.tell[name]; there {
-		k.tell[name] = was || asked
+	if was, exists := k.pending[name]; exists {
+		k.pending[name] = was || asked
 		return false
 	}
-	if len(k.order) >= tellMost && !asked {
+	if len(k.order) >= maxPendingTopics && !asked {
 		return false
 	}
-	if k.tell == nil {
-		k.tell = map[string]bool{}
+	if k.pending == nil {
+		k.pending = map[string]bool{}
 	}
-	k.tell[name] = asked
+	k.pending[name] = asked
 	k.order = append(k.order, name)
 	return len(k.order) == 1
 }
@@ -321,11 +321,11 @@ func (k *linkRetained) next() (name string, asked, ok bool) {
 		return "", false, false
 	}
 	name = k.order[0]
-	asked = k.tell[name]
-	delete(k.tell, name)
+	asked = k.pending[name]
+	delete(k.pending, name)
 	k.order[0] = ""
 	if k.order = k.order[1:]; len(k.order) == 0 {
-		k.order, k.tell = nil, nil
+		k.order, k.pending = nil, nil
 	}
 	return name, asked, true
 }
@@ -335,19 +335,19 @@ func (k *linkRetained) work() (p syncPacket, leaf int, ok bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	switch {
-	case len(k.order) > tellFew:
+	case len(k.order) > fewPendingTopics:
 	case len(k.inbox) > 0:
 		p = k.inbox[0]
 		if k.inbox = k.inbox[1:]; len(k.inbox) == 0 {
 			k.inbox = nil
 		}
 		return p, 0, true
-	case k.listed < listsOpen && len(k.parts) > 0:
+	case k.listed < maxOpenLists && len(k.parts) > 0:
 		p = syncPacket{syncList, k.parts[0]}
 		k.parts = k.parts[1:]
 		k.listed++
 		return p, 0, true
-	case k.listed < listsOpen && len(k.leaves) > 0:
+	case k.listed < maxOpenLists && len(k.leaves) > 0:
 		leaf = int(k.leaves[0])
 		if k.leaves = k.leaves[1:]; len(k.leaves) == 0 {
 			k.leaves = nil
@@ -362,7 +362,7 @@ func (c *Conn) owesRetained() bool {
 	k := &c.link.retained
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return len(k.order)+len(k.inbox) > 0 || k.listed < listsOpen && len(k.leaves)+len(k.parts) > 0
+	return len(k.order)+len(k.inbox) > 0 || k.listed < maxOpenLists && len(k.leaves)+len(k.parts) > 0
 }
 
 // feedNode sends at most one chunk of pending replication data to another node, as far as the link has room. Run sends
@@ -384,7 +384,7 @@ func (e *Engine) feedNode(b *Batch, s *Session) {
 		switch {
 		case !ok:
 			return
-		case p.kind == syncList && p.body != nil && c.asks():
+		case p.kind == syncList && p.body != nil && c.initiatesSync():
 			c.sendSync(b, p.kind, p.body)
 		case p.kind != 0:
 			if c.handleListed(b, p) != ReadOn {
@@ -455,7 +455,7 @@ func (c *Conn) refuseLeaf(b *Batch, leaf uint16) {
 	if x.until > b.now {
 		return
 	}
-	x.pause = min(max(2*x.pause, refusedFirst), refusedMost)
+	x.pause = min(max(2*x.pause, minRefusalPause), maxRefusalPause)
 	x.until = b.now + int64(x.pause)
 	k.refused[leaf] = x
 }

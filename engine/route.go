@@ -150,10 +150,10 @@ type router struct {
 }
 
 // row adds a filter to the route table or removes it. r.mu is held.
-func (r *router) row(filter string, there bool) {
+func (r *router) row(filter string, exists bool) {
 	r.rowsMu.Lock()
 	defer r.rowsMu.Unlock()
-	if there {
+	if exists {
 		r.rows.Set(filter, struct{}{}, ordered.Weights{1})
 	} else {
 		r.rows.Delete(filter)
@@ -366,8 +366,8 @@ func (b *Batch) forgetSeen() {
 // overlap adds m to the deliveries of en, merging it with an existing delivery to the same session. A session receives
 // one copy, with the highest QoS and all subscription identifiers [MQTT-3.3.5-1] [MQTT-3.3.4-2] [MQTT-3.3.4-4].
 func (b *Batch) overlap(en *topicEntry, m *member) {
-	i, there := b.seen[m.s]
-	if !there {
+	i, exists := b.seen[m.s]
+	if !exists {
 		b.seen[m.s] = int32(len(en.deliveries))
 		en.deliveries = append(en.deliveries, m.delivery())
 		return

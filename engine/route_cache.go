@@ -53,8 +53,8 @@ const topicSlots = 2048
 // if it recurs before another miss overwrites that hash. This keeps topics that rarely repeat from cycling thousands of
 // entries through the CPU cache (BenchmarkManyTopics).
 type topicCache struct {
-	places  [topicSlots]topicPlace
-	passing topicEntry // the entry of the current topic if it is not cached
+	places   [topicSlots]topicPlace
+	uncached topicEntry // the entry of the current topic if it is not cached
 }
 
 type topicPlace struct {
@@ -68,7 +68,7 @@ func (t *topicCache) sweep(generation uint64) {
 	if t == nil {
 		return
 	}
-	t.passing.forget()
+	t.uncached.forget()
 	for i := range t.places {
 		if en := t.places[i].en; en != nil && en.generation != generation {
 			en.forget()
@@ -141,7 +141,7 @@ func (b *Batch) prefetchInflight(v packet.Version, p []byte) {
 		return
 	}
 	class := messageClass(h.Remaining - 4 - int(p[size])<<8 - int(p[size+1])) // the size without topic and packet identifier
-	if class >= spareTypes {
+	if class >= spareClasses {
 		return
 	}
 	list := b.spares[class]
@@ -186,7 +186,7 @@ func (t *topicCache) lookup(r *router, name []byte) *topicEntry {
 	if q.en != nil && q.tag == tag && q.en.topic == string(name) {
 		return q.en
 	}
-	en := &t.passing
+	en := &t.uncached
 	if p.seen == tag {
 		// Evict the older entry, q, and reuse its memory. The entry in p moves to q.
 		if en = q.en; en == nil {

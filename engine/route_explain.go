@@ -158,10 +158,10 @@ func (g *shareGroup) candidates(here bool, to, peer string) (online []candidate,
 // foresee predicts the outcome of deliver.
 func (s *Session) foresee(b *Batch, k *fanout, d *delivery, from string, size int) (f Fate, qos packet.QoS, waiting int) {
 	z := s.policy()
-	if d.loops(z, from) {
+	if d.skipsOwn(z, from) {
 		return FateNoLocal, 0, 0
 	}
-	qos = d.grade(z, k.m)
+	qos = d.effectiveQoS(z, k.m)
 	if s.moving.Load() != nil {
 		return FateMoving, qos, 0
 	}

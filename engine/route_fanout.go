@@ -57,13 +57,13 @@ func (k *fanout) refMessage() *refMessage {
 // refers reports whether the payload is large enough for an output to refer to it instead of copying it. A reference
 // costs two extra output segments.
 func (k *fanout) refers() bool {
-	border := referAlone
+	threshold := referAlone
 	if k.ref != nil {
-		border = referKept
+		threshold = referKept
 	} else if k.several {
-		border = referSeveral
+		threshold = referSeveral
 	}
-	return len(k.m.Payload) >= border
+	return len(k.m.Payload) >= threshold
 }
 
 // frame returns the shared header for clients that need no individual encoding. Its packet identifier is 0.

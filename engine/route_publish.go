@@ -6,8 +6,8 @@ import (
 )
 
 // callPublishHooks calls the hooks until one consumes or rejects m. n is the index of that hook.
-func callPublishHooks(gates []func(*Message) (bool, packet.ReasonCode), m *Message) (handled bool, code packet.ReasonCode, n int) {
-	for n, g := range gates {
+func callPublishHooks(hooks []func(*Message) (bool, packet.ReasonCode), m *Message) (handled bool, code packet.ReasonCode, n int) {
+	for n, g := range hooks {
 		if handled, code = g(m); handled || code.Failed() {
 			return handled, code, n
 		}
@@ -18,7 +18,7 @@ func callPublishHooks(gates []func(*Message) (bool, packet.ReasonCode), m *Messa
 // publish retains and routes m, whose cache entry is en, and returns the number of sessions that accepted it. publisher
 // and id are set for a QoS 2 message from a persistent session. If the publication can still be revoked, revocable is a
 // reference to the message, which the caller must release.
-func (b *Batch) publish(m *Message, en *topicEntry, publisher *Session, id uint16) (n int, back *refMessage) {
+func (b *Batch) publish(m *Message, en *topicEntry, publisher *Session, id uint16) (n int, revocable *refMessage) {
 	if b.unsampled--; b.unsampled < 0 {
 		b.sample(m, en)
 	}
@@ -29,18 +29,18 @@ func (b *Batch) publish(m *Message, en *topicEntry, publisher *Session, id uint1
 	if locked {
 		b.publishLock.RLock()
 	}
-	n, back = b.fanOut(m, en, publisher, id)
+	n, revocable = b.fanOut(m, en, publisher, id)
 	if locked {
 		b.publishLock.RUnlock()
 	}
 	if n == 0 {
 		b.unmatched(m, en)
 	}
-	return n, back
+	return n, revocable
 }
 
 // fanOut is the routing step of publish.
-func (b *Batch) fanOut(m *Message, en *topicEntry, publisher *Session, id uint16) (n int, back *refMessage) {
+func (b *Batch) fanOut(m *Message, en *topicEntry, publisher *Session, id uint16) (n int, revocable *refMessage) {
 	b.route(en)
 	if m.stamp != (Stamp{}) && !en.crossed {
 		b.replicateRetained(en, m)
@@ -85,14 +85,14 @@ func (b *Batch) fanOut(m *Message, en *topicEntry, publisher *Session, id uint16
 	if k.stored || publisher != nil {
 		k.closePublication(b, publisher, id)
 		if m.QoS == 2 && k.stored && !k.final && !m.Retain {
-			back = k.ref.ref()
+			revocable = k.ref.ref()
 		}
 	}
 	k.end()
 	if len(b.urgent) > 0 {
 		b.flushUrgent()
 	}
-	return n, back
+	return n, revocable
 }
 
 // unmatched counts and reports a message that has no subscribers.
@@ -168,17 +168,17 @@ func (e *Engine) HasReceivers(name string) bool {
 
 // inject is Publish within an existing Batch. unattended marks a message that no publisher could retry, such as a will
 // or a delayed message. It is accepted even if the store is failing or memory is under pressure.
-func (b *Batch) inject(m *Message, left bool) (matched int, err error) {
+func (b *Batch) inject(m *Message, unattended bool) (matched int, err error) {
 	if !topic.ValidName(m.Topic) || !m.QoS.Valid() {
 		return 0, ErrBadTopic
 	}
 	own := *m
-	own.unattended = left
-	if !left || own.At.IsZero() { // wills and delayed messages are on the timeline already
+	own.unattended = unattended
+	if !unattended || own.At.IsZero() { // wills and delayed messages are on the timeline already
 		b.adoptReceived(&own)
 	}
-	if gates := b.e.hooks.Load().publish; len(gates) > 0 && !m.Sys {
-		handled, code, _ := callPublishHooks(gates, &own)
+	if hooks := b.e.hooks.Load().publish; len(hooks) > 0 && !m.Sys {
+		handled, code, _ := callPublishHooks(hooks, &own)
 		if code.Failed() {
 			return 0, code
 		}
@@ -193,12 +193,12 @@ func (b *Batch) inject(m *Message, left bool) (matched int, err error) {
 	}
 	b.name = append(b.name[:0], own.Topic...)
 	en := b.lookup(b.name)
-	if b.cannotPersist(&own, en, nil) && !(left && b.e.durable.uncommitted() < maxUncommitted) || !left && (b.linkFull(&own, en) || b.exceedsMemory(&own, en)) {
+	if b.cannotPersist(&own, en, nil) && !(unattended && b.e.durable.uncommitted() < maxUncommitted) || !unattended && (b.linkFull(&own, en) || b.exceedsMemory(&own, en)) {
 		return 0, packet.QuotaExceeded
 	}
-	matched, back := b.publish(&own, en, nil, 0)
-	if back != nil {
-		back.unref()
+	matched, revocable := b.publish(&own, en, nil, 0)
+	if revocable != nil {
+		revocable.unref()
 	}
 	b.fireHooks()
 	return matched, nil

@@ -23,14 +23,14 @@ const (
 // queues the message otherwise. group is the share group that chose s, or nil. from is the publisher's client ID.
 func (s *Session) deliver(b *Batch, k *fanout, d *delivery, group *shareGroup, from string) (taken bool) {
 	z := s.policy()
-	if d.loops(z, from) {
+	if d.skipsOwn(z, from) {
 		return false
 	}
 	m := k.m
 	if mv := s.moving.Load(); mv != nil && group == nil && !mv.accepts(b.peer) {
 		return true // another node delivers it as part of the move
 	}
-	qos := d.grade(z, m)
+	qos := d.effectiveQoS(z, m)
 	if s.outbox != nil {
 		return s.outbox.take(b, k, qos)
 	}
@@ -186,12 +186,12 @@ func (s *Session) begin(b *Batch, c *Conn, k *fanout, sl *slot, z *Zone) outcome
 }
 
 // skipsOwn reports whether the message is the client's own and No Local applies [MQTT-3.8.3-3].
-func (d *delivery) loops(z *Zone, from string) bool {
+func (d *delivery) skipsOwn(z *Zone, from string) bool {
 	return (d.noLocal || z.IgnoreLoopDeliver) && d.s.clientID == from
 }
 
 // effectiveQoS returns the QoS with which m is delivered [MQTT-3.8.4-6] [MQTT-3.8.4-8].
-func (d *delivery) grade(z *Zone, m *Message) packet.QoS {
+func (d *delivery) effectiveQoS(z *Zone, m *Message) packet.QoS {
 	if z.UpgradeQoS {
 		return d.qos
 	}

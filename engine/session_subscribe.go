@@ -471,9 +471,9 @@ func (c *Conn) unsubscribe(b *Batch, name string) packet.ReasonCode {
 		}
 	}
 	x := Subscription{Filter: filter, Share: group}
-	if gates := b.e.hooks.Load().unsubscribe; len(gates) > 0 {
+	if hooks := b.e.hooks.Load().unsubscribe; len(hooks) > 0 {
 		info := c.describe()
-		for _, g := range gates {
+		for _, g := range hooks {
 			if code := g(&info, &x); code.Failed() {
 				return unsubackCode(code)
 			}

@@ -97,7 +97,7 @@ func (e *Engine) open(b *Batch, c *Conn, hs *handshake) (o openResult, code pack
 	if c.ofClient() && e.draining.Load() { // the drain began after the CONNECT arrived
 		return o, packet.UseAnotherServer
 	}
-	if !c.mayBe(id, hs.connect.CleanStart) {
+	if !c.mayUseSession(id, hs.connect.CleanStart) {
 		return o, packet.ClientIdentifierNotValid
 	}
 	s, _ := r.tree.Get(id)

@@ -113,7 +113,7 @@ func (w *window) push(s *slot) *slot {
 			w.last = 1
 		}
 		if w.n > 0 && w.places == nil && w.last == w.at(0).id {
-			w.scatter()
+			w.indexByID()
 		}
 		if w.places == nil || w.find(w.last) == nil {
 			break
@@ -127,7 +127,7 @@ func (w *window) pushNumbered(s *slot) *slot {
 	id := identifier(s.seq)
 	if w.n > 0 && w.places == nil {
 		if first, last := w.at(0), w.at(w.n-1); s.seq < last.seq || distance(first.id, id) < distance(first.id, last.id) {
-			w.scatter()
+			w.indexByID()
 		}
 	}
 	w.last = id
@@ -145,7 +145,7 @@ func (w *window) add(s *slot, id uint16) *slot {
 }
 
 // indexByID builds the index for identifiers that do not ascend.
-func (w *window) scatter() {
+func (w *window) indexByID() {
 	w.places = map[uint16]int{}
 	w.compact()
 }

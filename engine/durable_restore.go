@@ -176,11 +176,16 @@ func (r *restorer) session(x *StoredSession, queue iter.Seq[*StoredDelivery]) {
 
 // expiryOf returns the instant at which a stored session expires, or 0.
 func (r *restorer) expiryOf(x *StoredSession) int64 {
-	period := time.Duration(x.Expiry) * time.Second
-	if x.Expiry == packet.SessionNeverExpires { // only an import gives such a session a deadline
-		period = time.Duration(x.ExpireAt - x.CreatedAt)
+	if x.Expiry != packet.SessionNeverExpires || x.ExpireAt == 0 {
+		return r.b.restoredDeadline(x.ExpireAt, time.Duration(x.Expiry)*time.Second)
 	}
-	return r.b.restoredDeadline(x.ExpireAt, period)
+	// An imported session has a deadline but no interval. CreatedAt is not corrected after a clock step, so the period
+	// between the two is used only if the deadline itself is implausible.
+	const plausible = 10 * 365 * 24 * time.Hour
+	if at := r.e.timeline.FromWall(x.ExpireAt); time.Duration(at-r.b.now).Abs() <= plausible {
+		return at
+	}
+	return r.b.restoredDeadline(x.ExpireAt, time.Duration(x.ExpireAt-x.CreatedAt))
 }
 
 // register adds a restored session to its table and sets its timer. connected says that its client was connected when

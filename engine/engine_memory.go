@@ -1,8 +1,11 @@
 package engine
 
-import "slices"
+import (
+	"fmt"
+	"slices"
+)
 
-// MemoryPressure says how close the process is to its memory limit. The engine does not measure memory; the program
+// MemoryPressure reports how close the process is to its memory limit. The engine does not measure memory; the program
 // that runs it calls SetMemoryPressure.
 type MemoryPressure int32
 
@@ -13,7 +16,7 @@ const (
 	// MemoryNormal restricts nothing.
 	MemoryNormal MemoryPressure = iota
 	// MemoryHigh rejects messages for offline sessions and for clients that have fallen behind, as well as delayed
-	// messages and retained messages for new topics.
+	// messages, retained messages for new topics, and imported queues.
 	MemoryHigh
 	// MemoryCritical also rejects messages for any session that has a queue, and new persistent sessions.
 	MemoryCritical
@@ -45,8 +48,8 @@ func (s *Session) rejectsMessages(p MemoryPressure) bool {
 func (g *shareGroup) rejectsMessages(p MemoryPressure) bool {
 	var available []*Session
 	g.node.mu.Lock()
-	for _, m := range g.members[:min(len(g.members), maxShareScan)] {
-		if m.u.available() {
+	for i := 0; i < len(g.members) && len(available) < maxShareScan; i++ {
+		if m := &g.members[i]; m.u.available() {
 			available = append(available, m.s)
 		}
 	}
@@ -64,6 +67,7 @@ func (b *Batch) exceedsMemory(m *Message, en *topicEntry) bool {
 	return true
 }
 
+// growsMemory reports whether m would add a retained topic or enter a closed queue.
 func (b *Batch) growsMemory(m *Message, en *topicEntry, p MemoryPressure) bool {
 	if r := &b.e.retainer; m.Retain && !en.crossed && r.options.Load() != nil && r.lacksMemory(m) {
 		return true
@@ -73,9 +77,18 @@ func (b *Batch) growsMemory(m *Message, en *topicEntry, p MemoryPressure) bool {
 	if en.crossed {
 		deliveries, groups = b.crossed(en)
 	}
-	closed := func(d delivery) bool { return d.effectiveQoS(d.s.policy(), m) > 0 && d.s.rejectsMessages(p) }
+	closed := func(d delivery) bool {
+		z := d.s.policy()
+		return d.effectiveQoS(z, m) > 0 && !d.skipsOwn(z, m.From) && d.s.rejectsMessages(p)
+	}
 	return slices.ContainsFunc(deliveries, closed) || slices.ContainsFunc(en.links, closed) ||
 		slices.ContainsFunc(groups, func(g *shareGroup) bool { return g.rejectsMessages(p) })
+}
+
+// rejectForMemory counts a message that an import cannot add under memory pressure, and returns the error for it.
+func (e *Engine) rejectForMemory() error {
+	e.count(MemoryRejected)
+	return fmt.Errorf("%w: %s", ErrQuota, limitMemory)
 }
 
 // lacksMemory reports whether retaining m would add a topic under memory pressure.

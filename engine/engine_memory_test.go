@@ -1,12 +1,15 @@
 package engine_test
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/lacewing-mqtt/lacewing/engine"
+	"github.com/lacewing-mqtt/lacewing/engine/inproc"
 	"github.com/lacewing-mqtt/lacewing/engine/packet"
 	"github.com/lacewing-mqtt/lacewing/internal/testkit"
 )
@@ -109,5 +112,92 @@ func TestDelayedLimitIsNamedAndCounted(t *testing.T) {
 	w.connect(packet.V311, "p", clean).say(pub("t", "", 1, 1), pub("t", "", 1, 2))
 	if n := w.e.Metrics()[engine.DelayedRejected]; n != 1 || !strings.Contains(why, "delayed messages") {
 		t.Errorf("%d rejections with the explanation %q, want one that names the limit", n, why)
+	}
+}
+
+// A QoS 0 message cannot be rejected, so it is dropped even if the zone would deliver it with a higher QoS.
+func TestMemoryPressureBoundsUpgradedMessages(t *testing.T) {
+	w := newWorld(t)
+	z, _ := w.e.Zone(engine.DefaultZoneName)
+	z.UpgradeQoS = true
+	testkit.Must(t, w.e.SetZone(engine.DefaultZoneName, z))
+	offline := w.connect(packet.V5, "offline")
+	offline.say(sub("t", 1))
+	w.commit()
+	offline.hangUp()
+	w.e.SetMemoryPressure(engine.MemoryHigh)
+	w.connect(packet.V5, "p", clean).say(pub("t", "x", 0, 0))
+	if s, _ := w.e.Session("offline"); s.QueueLen != 0 || w.e.Metrics()[engine.MemoryRejected] != 1 {
+		t.Errorf("%d messages are queued and %d counted, want 0 and 1", s.QueueLen, w.e.Metrics()[engine.MemoryRejected])
+	}
+}
+
+func TestMemoryPressureIgnoresNoLocalSubscriptions(t *testing.T) {
+	w := newWorld(t)
+	o := w.e.Outbox("bridge") // its subscriptions are No Local, and it is offline
+	testkit.Must(t, o.Collect([]string{"t"}, false))
+	w.e.SetMemoryPressure(engine.MemoryHigh)
+	if _, err := w.e.Publish(&engine.Message{Topic: "t", QoS: 1, From: o.ClientID()}); err != nil {
+		t.Errorf("a message that nobody would queue was rejected: %v", err)
+	}
+}
+
+func TestMemoryPressureFindsConnectedGroupMember(t *testing.T) {
+	w := newWorld(t)
+	for i := range 300 {
+		c := w.connect(packet.V5, fmt.Sprint("member", i))
+		if c.say(sub("$share/g/t", 1)); i < 260 {
+			c.hangUp()
+		}
+	}
+	w.commit()
+	w.e.SetMemoryPressure(engine.MemoryHigh)
+	if _, err := w.e.Publish(&engine.Message{Topic: "t", QoS: 1}); err != nil {
+		t.Errorf("a message for a group with connected members was rejected: %v", err)
+	}
+}
+
+func TestMemoryPressureRejectsImports(t *testing.T) {
+	w := newWorld(t)
+	w.e.SetMemoryPressure(engine.MemoryHigh)
+	for qos := range packet.QoS(2) {
+		m := &engine.Message{Topic: "t", Payload: []byte("x"), QoS: qos}
+		_, err := w.e.ImportSession(t.Context(), engine.ImportedSession{ClientID: "c", Queue: []*engine.Message{m}})
+		if _, exists := w.e.Session("c"); exists || !errors.Is(err, engine.ErrQuota) {
+			t.Errorf("ImportSession with QoS %d: got %v, session %v; want ErrQuota and no session", qos, err, exists)
+		}
+		if err := w.e.Retain(m); !errors.Is(err, engine.ErrQuota) || w.e.RetainedOf("t") != nil {
+			t.Errorf("Retain with QoS %d: got %v, want ErrQuota and no message", qos, err)
+		}
+	}
+}
+
+// The client of a handover is about to read its queue, so only critical pressure stops the handover.
+func TestMemoryPressureAndHandover(t *testing.T) {
+	for pressure, want := range map[engine.MemoryPressure]error{engine.MemoryHigh: nil, engine.MemoryCritical: engine.ErrQuota} {
+		e, err := engine.New(engine.Options{})
+		testkit.Must(t, err)
+		defer e.Close(context.Background())
+		l, err := e.AddListener(engine.ListenerOptions{Name: "external", Protocol: "mqtt:tcp"})
+		testkit.Must(t, err)
+		done := make(chan struct{})
+		e.SetPredecessor(&engine.Predecessor{Take: func(ctx context.Context, h *engine.Handover) error {
+			defer close(done)
+			if _, err := h.Begin(ctx); err != nil {
+				t.Error(err)
+				return err
+			}
+			e.SetMemoryPressure(pressure)
+			err := h.Add(ctx, []*packet.Publish{{Topic: []byte("t")}})
+			if s, _ := e.Session("c"); !errors.Is(err, want) || (s.QueueLen == 1) != (want == nil) {
+				t.Errorf("pressure %d: got %v and %d queued messages, want %v", pressure, err, s.QueueLen, want)
+			}
+			return err
+		}})
+		c, err := inproc.Dial(l, engine.ConnInfo{}, nil)
+		testkit.Must(t, err)
+		defer c.Close()
+		testkit.Must(t, c.Send(&packet.Connect{ClientID: "c", SessionExpiry: 60}))
+		<-done
 	}
 }

@@ -3,6 +3,7 @@ package engine_test
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -163,4 +164,50 @@ func TestLoginExpiresWhenTheClockIsSet(t *testing.T) {
 		w.pass(100 * time.Millisecond)
 		return c.closed
 	})
+}
+
+// An imported session has a deadline but no expiry interval, and its creation time does not follow a step.
+func TestImportedDeadlineAfterClockStep(t *testing.T) {
+	for _, step := range clockSteps {
+		t.Run(step.String(), func(t *testing.T) {
+			w := newSteppableWorld(t)
+			_, err := w.e.ImportSession(t.Context(), engine.ImportedSession{ClientID: "c", Ends: w.now().Add(time.Minute)})
+			testkit.Must(t, err)
+			w.step(step)
+			testkit.Eventually(t, "the deadline is persisted", func() bool {
+				testkit.Must(t, w.m.CommitAll())
+				stored, err := w.m.Crash(0).Load()
+				testkit.Must(t, err)
+				return stored.Sessions[0].ExpireAt == w.now().Add(time.Minute).UnixNano()
+			})
+			w.crash(0)
+			w.pass(59 * time.Second)
+			_, before := w.e.Session("c")
+			w.pass(2 * time.Second)
+			if _, after := w.e.Session("c"); !before || after {
+				t.Errorf("the session exists before its deadline: %v, and after it: %v", before, after)
+			}
+		})
+	}
+}
+
+// Hooks compute wall times from Message.At, so a delayed message must have a corrected At when it is due.
+func TestDelayKeepsTheAgeAcrossClockStep(t *testing.T) {
+	w := newSteppableWorld(t)
+	w.e.AddHooks("test", engine.Hooks{Publish: func(m *engine.Message) (bool, packet.ReasonCode) {
+		rest, delayed := strings.CutPrefix(m.Topic, "later/")
+		if delayed {
+			testkit.Must(t, w.e.Delay(m, rest, m.At.Add(time.Duration(2-strings.Count(rest, "/"))*time.Minute)))
+		}
+		return delayed, packet.Success
+	}})
+	c := w.connect(packet.V5, "c", clean)
+	c.say(sub("t", 0), pub("later/later/t", "", 0, 0))
+	c.all()
+	w.step(3 * time.Hour)
+	w.pass(119 * time.Second)
+	early := len(c.all())
+	if w.pass(2 * time.Second); early != 0 || len(c.all()) != 1 {
+		t.Errorf("the message was not published after two minutes; %d came earlier", early)
+	}
 }

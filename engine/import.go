@@ -58,6 +58,9 @@ func (e *Engine) ImportSession(ctx context.Context, x ImportedSession) (done Imp
 	if err := x.validate(); err != nil {
 		return done, err
 	}
+	if len(x.Queue) > 0 && e.memoryPressure() != MemoryNormal {
+		return done, e.rejectForMemory()
+	}
 	s, err := e.importedSession(ctx, &x)
 	if s == nil || !s.isImportedOnly() {
 		return Imported{InUse: err == nil}, err

@@ -153,6 +153,9 @@ func (h *Handover) Begin(ctx context.Context) (filters []string, err error) {
 // Add queues messages after those of earlier calls and ahead of all others. It returns when they are persisted. Under
 // [MemoryCritical] it queues nothing and returns [ErrQuota].
 func (h *Handover) Add(ctx context.Context, list []*packet.Publish) error {
+	if len(list) > 0 && h.e.memoryPressure() == MemoryCritical {
+		return h.e.rejectForMemory()
+	}
 	queue := make([]*Message, len(list))
 	for i, p := range list {
 		m := &Message{

@@ -151,7 +151,7 @@ func (e *Engine) runDelayed(now int64) {
 			if !ok {
 				break
 			}
-			if _, err := b.inject(&x.m.Message, true); err != nil {
+			if _, err := b.inject(e.onCurrentClock(&x.m.Message), true); err != nil {
 				if suppressed, ok := mayLog(&e.delayedFailedLog, e.clock.Load()); ok {
 					e.log.Warn("delayed message not published", "topic", x.m.Topic, "err", err, loglimit.Key, suppressed)
 				}

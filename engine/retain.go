@@ -428,6 +428,9 @@ func (e *Engine) Retain(m *Message) error {
 	if e.retainer.options.Load() == nil {
 		return errors.New("retained messages are disabled")
 	}
+	if e.retainer.lacksMemory(m) {
+		return e.rejectForMemory()
+	}
 	b := e.borrowBatch()
 	defer b.release()
 	own := *m

@@ -143,7 +143,7 @@ func (g *shareGroup) candidates(here bool, to, peer string) (online []candidate,
 		if u.s.clientID == to {
 			member = u
 		}
-		if c := (candidate{u, u.weight}); u.s.conn.Load() != nil {
+		if c := (candidate{u, u.weight}); u.available() {
 			online = append(online, c)
 		} else {
 			offline = append(offline, c)
@@ -212,7 +212,7 @@ func (c *Conn) foresee(b *Batch, k *fanout, d *delivery, qos packet.QoS, size in
 	case c.maxPacket > 0 && whole > int(c.maxPacket):
 		return FateTooLarge
 	case c.out == nil:
-	case qos == 0 && c.out.size+whole > limit:
+	case qos == 0 && !c.out.admits(whole, limit):
 		return FateOutputFull
 	case qos > 0 && c.out.size > limit:
 		return FateQueued

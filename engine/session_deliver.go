@@ -122,7 +122,9 @@ func (s *Session) accept(b *Batch, k *fanout, sl *slot, z *Zone) bool {
 		b.dropped(s, sl.m, DropOffline)
 		return true
 	}
-	if sl.qos == 0 && s.queueClosed(b.e.memoryPressure()) && (sl.group == nil || sl.group.control == "") {
+	// A message that was published with QoS 0 has not passed exceedsMemory, even if the zone upgrades its delivery.
+	if (sl.qos == 0 || k.m.QoS == 0) && s.queueClosed(b.e.memoryPressure()) && !k.m.isImported() &&
+		(sl.group == nil || sl.group.control == "") {
 		b.dropped(s, sl.m, DropMemory)
 		return true
 	}
